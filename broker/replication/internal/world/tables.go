@@ -322,20 +322,8 @@ func topics(w *World) {
 		require.Len(w.T, c.Topics[0].Partitions[0].Replicas, len(w.All()))
 		require.Subset(w.T, c.Topics[0].Partitions[0].Replicas, c.Topics[0].Partitions[0].ISR)
 	}
-	_, created, err = b.CreateTopic(context.Background(), "u", 1, nil, true)
-	require.NoError(w.T, err)
-	require.True(w.T, created)
-	_, err = b.Replica("u", uuid.Nil, 0)
-	require.ErrorIs(w.T, err, kerr.UnknownTopicOrPartition, "it was only asked about")
-	_, _, err = b.CreateTopic(context.Background(), "", 1, nil, false)
-	require.ErrorIs(w.T, err, kerr.InvalidTopicException)
-	_, _, err = b.CreateTopic(context.Background(), "u", -1, nil, false)
-	require.ErrorIs(w.T, err, kerr.InvalidPartitions)
+	unchanged(w, b)
 
-	_, err = b.GrowTopic(context.Background(), topic, 1, false)
-	require.ErrorIs(w.T, err, kerr.InvalidPartitions)
-	_, err = b.GrowTopic(context.Background(), "u", 3, false)
-	require.ErrorIs(w.T, err, kerr.UnknownTopicOrPartition)
 	grown, err := b.GrowTopic(context.Background(), topic, 3, false)
 	require.NoError(w.T, err)
 	require.Len(w.T, grown.Partitions, 3)
@@ -377,6 +365,24 @@ func topics(w *World) {
 	if len(w.All()) > 1 {
 		missed(w, leader)
 	}
+}
+
+// unchanged: a dry run and an invalid request change no topic.
+func unchanged(w *World, b replication.Broker) {
+	_, created, err := b.CreateTopic(context.Background(), "u", 1, nil, true)
+	require.NoError(w.T, err)
+	require.True(w.T, created)
+	_, err = b.Replica("u", uuid.Nil, 0)
+	require.ErrorIs(w.T, err, kerr.UnknownTopicOrPartition, "it was only asked about")
+	_, _, err = b.CreateTopic(context.Background(), "", 1, nil, false)
+	require.ErrorIs(w.T, err, kerr.InvalidTopicException)
+	_, _, err = b.CreateTopic(context.Background(), "u", -1, nil, false)
+	require.ErrorIs(w.T, err, kerr.InvalidPartitions)
+
+	_, err = b.GrowTopic(context.Background(), topic, 1, false)
+	require.ErrorIs(w.T, err, kerr.InvalidPartitions)
+	_, err = b.GrowTopic(context.Background(), "u", 3, false)
+	require.ErrorIs(w.T, err, kerr.UnknownTopicOrPartition)
 }
 
 // missed: a node that was away while a topic was deleted and created again has nothing of the old
