@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/ci"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/matrix"
 	"github.com/assay-project/assay/harness"
@@ -107,7 +106,7 @@ func (a *app) matrix(ctx context.Context, f *matrixFlags) error {
 	if err = cmp.Or(err, f.check(a.catalog.EnvironmentNames())); err != nil {
 		return err
 	}
-	rows, err := matrix.Read(ci.Matrix, f.env)
+	rows, err := matrix.Rows(f.env)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/ci"
 	"github.com/assay-project/assay/report"
 )
 
@@ -43,7 +42,7 @@ func table(t *testing.T) string {
 	var b strings.Builder
 	b.WriteString("| row | what it says | what has to appear, or must not | simulated | in containers |\n|---|---|---|---|---|\n")
 	sim, docker := last(t, "sim"), last(t, "docker")
-	rows, err := Read(ci.Matrix, "sim")
+	rows, err := Rows("sim")
 	require.NoError(t, err)
 	cell := func(text string) string { return strings.ReplaceAll(text, " | ", "<br>") }
 	for i := range rows {
@@ -61,7 +60,7 @@ func last(t *testing.T, env string) map[string]*report.MatrixRow {
 	require.NoError(t, err, again)
 	var sum report.Matrix
 	require.NoError(t, json.Unmarshal(b, &sum))
-	rows, err := Read(ci.Matrix, env)
+	rows, err := Rows(env)
 	require.NoError(t, err)
 	require.Equal(t, len(rows), len(sum.Rows), again) //nolint:testifylint // Len prints them all
 	all := make(map[string]*report.MatrixRow)

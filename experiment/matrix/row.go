@@ -8,6 +8,7 @@ package matrix
 
 import (
 	"bytes"
+	_ "embed" // for matrix.yaml
 	"errors"
 	"fmt"
 	"io"
@@ -101,7 +102,13 @@ type loose struct {
 	Rows []yaml.Node `yaml:"rows"`
 }
 
-// Read reads the rows of matrix.yaml with their settings for an environment.
+//go:embed matrix.yaml
+var matrixYAML []byte
+
+// Rows returns the rows of matrix.yaml with their settings for an environment.
+func Rows(env string) ([]Row, error) { return Read(matrixYAML, env) }
+
+// Read is Rows for any text in the format of matrix.yaml.
 func Read(b []byte, env string) ([]Row, error) {
 	var f file
 	if err := strictly(b, &f); err != nil {

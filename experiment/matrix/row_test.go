@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/ci"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
 )
@@ -67,7 +66,7 @@ func TestReadRefuses(t *testing.T) {
 func TestEveryRowCanBeRun(t *testing.T) {
 	catalog := experiment.Standard()
 	for _, env := range []string{experiment.EnvSim, experiment.EnvDocker} {
-		rows, err := Read(ci.Matrix, env)
+		rows, err := Rows(env)
 		require.NoError(t, err)
 		todo := 0
 		for i := range rows {

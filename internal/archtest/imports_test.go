@@ -65,7 +65,7 @@ var layers = []layer{
 
 	{of: "experiment", may: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/program"}, why: "it joins the parts, and no code of a system", libs: true},
 	{of: "assaytest", may: []string{"experiment", "checker/judge", "histories"}, why: "it stands on experiment", libs: true},
-	{of: "cli", may: []string{"=ci", "experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "internal"}, why: "the command line stands on experiment", libs: true},
+	{of: "cli", may: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "internal"}, why: "the command line stands on experiment", libs: true},
 	{of: "cmd", may: []string{"cli", "experiment"}, why: "a binary is one call of cli", libs: true},
 	{of: "ci", may: nil, why: "it tests from outside", libs: true},
 	{of: "docs", may: []string{"assaytest", "experiment", "harness", "histories", "checker", "nemesis", "workloads", "cli"}, why: "examples use what users may", libs: true},
