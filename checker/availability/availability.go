@@ -13,7 +13,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -57,9 +57,9 @@ func (*Checker) Name() string { return "availability" }
 // Check implements checker.Checker. The verdict is Unknown if faults excuse all times at which
 // sends were tried, and the history has no note about the recovery.
 func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	v, err := logview.Build(ctx, h)
-	if err != nil {
-		return finding.Unknown(err.Error())
+	v := recorded.Of(h)
+	if ctx.Err() != nil {
+		return checker.Result{Reason: "out of time while reading the history"}
 	}
 	j := &judge{v: v, budget: int64(c.cfg.Budget), excused: c.cfg.Excused}
 	if j.excused == nil {
@@ -97,7 +97,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 
 // judge is one check.
 type judge struct {
-	v       *logview.View
+	v       *recorded.Run
 	budget  int64
 	excused func(part int32) []Span
 	set     finding.Set
@@ -118,7 +118,7 @@ func (j *judge) recovery() bool {
 		}
 		j.set.Add(checker.Anomaly{
 			Class: checker.Stall, Part: noPart, Witnesses: []int64{n.Index},
-			Explanation: fmt.Sprintf("after all faults were healed the cluster was not well again in time, at %s: %s", logview.Seconds(n.Time), n.Err),
+			Explanation: fmt.Sprintf("after all faults were healed the cluster was not well again in time, at %s: %s", recorded.Seconds(n.Time), n.Err),
 		})
 	}
 	return noted
@@ -142,7 +142,7 @@ func (j *judge) windows() []Span {
 func (j *judge) struck(int32) []Span {
 	var all []Span
 	for _, f := range j.v.Strikes {
-		all = append(all, Span{f.From, min(f.To, logview.Never-j.budget) + j.budget})
+		all = append(all, Span{f.From, min(f.To, recorded.Never-j.budget) + j.budget})
 	}
 	return all
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -28,7 +28,7 @@ type polled struct{ invoke, done, at int64 }
 // acknowledged a send before and after it. Where no poll of the run was ever answered, that may be
 // the test's mistake.
 func (j *judge) refusals(h histories.Reader) {
-	if !slices.ContainsFunc(j.v.Reads, func(r logview.Read) bool { return r.F == histories.Poll && r.Invoke < j.v.LoadOver }) {
+	if !slices.ContainsFunc(j.v.Reads, func(r recorded.Read) bool { return r.F == histories.Poll && r.Invoke < j.v.LoadOver }) {
 		return
 	}
 	parts := make(map[int32]*refusal)
@@ -76,6 +76,6 @@ func (j *judge) refused(part int32, r *refusal) {
 	j.set.Add(checker.Anomaly{
 		Class: checker.Stall, Part: part, Witnesses: []int64{r.first.invoke, r.first.done, r.last.invoke, r.last.done},
 		Explanation: fmt.Sprintf("%s answered none of %d polls of partition %d from %s to %s, though it acknowledged messages there all the time",
-			r.node, r.polls, part, logview.Seconds(r.first.at), logview.Seconds(r.last.at)),
+			r.node, r.polls, part, recorded.Seconds(r.first.at), recorded.Seconds(r.last.at)),
 	})
 }

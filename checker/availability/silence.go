@@ -6,20 +6,20 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
 // part is one partition, as this checker sees it.
 type part struct {
-	*logview.Part
+	*recorded.Part
 	acks    []int64 // times of the acknowledgements under load, ok or weak, in order
 	calls   []int32 // the sends under load, in the order of their invocations
 	probes  []int32 // those after the recovery, in the same order
 	excused []Span  // in order, apart from each other
 }
 
-func (j *judge) part(p *logview.Part) *part {
+func (j *judge) part(p *recorded.Part) *part {
 	x := &part{Part: p, excused: merge(j.excused(p.ID))}
 	for _, i := range p.Sends {
 		s := &j.v.Sends[i]
@@ -39,7 +39,7 @@ func (j *judge) part(p *logview.Part) *part {
 	return x
 }
 
-func acknowledged(s *logview.Send) bool { return s.Type == histories.OK || s.Type == histories.Weak }
+func acknowledged(s *recorded.Send) bool { return s.Type == histories.OK || s.Type == histories.Weak }
 
 // merge sorts spans, and makes one of those that overlap.
 func merge(all []Span) []Span {
@@ -97,7 +97,7 @@ func (j *judge) silences(p *part, others bool) (tried bool) {
 
 // silence reports that p acknowledged nothing within w, if enough was tried that nothing excuses.
 func (j *judge) silence(p *part, w Span) {
-	var vain []*logview.Send
+	var vain []*recorded.Send
 	tries, before := 0, int64(-1) // the messages of a batch are one try
 	for _, i := range p.calls {
 		s := &j.v.Sends[i]
@@ -118,17 +118,17 @@ func (j *judge) silence(p *part, w Span) {
 	a, b := vain[0], vain[len(vain)-1]
 	why := "no fault excuses that"
 	if owed := p.owed(w); owed < w.Until-w.From {
-		why = fmt.Sprintf("faults excuse only %s of that", logview.Seconds(w.Until-w.From-owed))
+		why = fmt.Sprintf("faults excuse only %s of that", recorded.Seconds(w.Until-w.From-owed))
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.Stall, Part: p.ID, Witnesses: witnesses(a, b),
 		Explanation: fmt.Sprintf("partition %d acknowledged nothing from %s to %s, though %d sends were tried, and %s",
-			p.ID, logview.Seconds(w.From), logview.Seconds(w.Until), tries, why),
+			p.ID, recorded.Seconds(w.From), recorded.Seconds(w.Until), tries, why),
 	})
 }
 
 // witnesses are the ops of two sends, the first of which was invoked first.
-func witnesses(a, b *logview.Send) []int64 {
+func witnesses(a, b *recorded.Send) []int64 {
 	all := []int64{a.Invoke, a.Done, b.Invoke, b.Done}
 	all = slices.DeleteFunc(all, func(i int64) bool { return i == histories.Unset })
 	slices.Sort(all)
@@ -141,7 +141,7 @@ func (j *judge) probes(p *part, others bool) {
 	if len(p.probes) == 0 || j.v.Events.Interrupted() {
 		return
 	}
-	var acked *logview.Send
+	var acked *recorded.Send
 	weak := 0
 	for _, i := range p.probes {
 		switch s := &j.v.Sends[i]; s.Type {
@@ -167,13 +167,13 @@ func (j *judge) probes(p *part, others bool) {
 	j.set.Add(checker.Anomaly{
 		Class: checker.Stall, Part: p.ID, Witnesses: witnesses(a, b),
 		Explanation: fmt.Sprintf("after the faults and the recovery partition %d %s, though %d messages were sent to it from %s to %s",
-			p.ID, what, len(p.probes), logview.Seconds(a.Call), logview.Seconds(b.Call)),
+			p.ID, what, len(p.probes), recorded.Seconds(a.Call), recorded.Seconds(b.Call)),
 	})
 }
 
 // served reports a probe that was acknowledged, and that polls did not return for longer than the
 // budget, or nobody at all.
-func (j *judge) served(p *part, probe *logview.Send) {
+func (j *judge) served(p *part, probe *recorded.Send) {
 	// Other checkers report what a complete final read lacks.
 	read, until := p.Truth.Known && p.Truth.Client, probe.Return
 	for _, i := range p.Reads {
@@ -199,17 +199,17 @@ func (j *judge) served(p *part, probe *logview.Send) {
 	}
 	what := "no poll and no final read returned it"
 	if late {
-		what = "no poll returned it until " + logview.Seconds(until)
+		what = "no poll returned it until " + recorded.Seconds(until)
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.Unseen, Part: p.ID, Values: []int64{probe.Value}, Offsets: []int64{probe.Offset}, Witnesses: witnesses(probe, probe),
 		Explanation: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d at %s, after the faults and the recovery, and %s",
-			probe.Value, probe.Offset, p.ID, logview.Seconds(probe.Return), what),
+			probe.Value, probe.Offset, p.ID, recorded.Seconds(probe.Return), what),
 	})
 }
 
 // gone reports whether a probe is neither in the end state nor in the log of the leader.
-func (j *judge) gone(p *part, probe *logview.Send) bool {
+func (j *judge) gone(p *part, probe *recorded.Send) bool {
 	for _, i := range p.probes {
 		if &j.v.Sends[i] != probe {
 			continue
@@ -217,7 +217,7 @@ func (j *judge) gone(p *part, probe *logview.Send) bool {
 		held := false
 		for _, c := range p.Scans {
 			if c.Node == p.Leader {
-				j.v.Each(c, func(m histories.Message, _ *logview.Read) { held = held || m.Value == probe.Value })
+				j.v.Each(c, func(m histories.Message, _ *recorded.Read) { held = held || m.Value == probe.Value })
 			}
 		}
 		return j.v.Lost(i) && !held

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -39,7 +39,7 @@ func (j *judge) phantoms() {
 			Class: checker.AbortedRead, Part: at.part, Values: []int64{send.Value}, Offsets: []int64{at.offset},
 			Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done},
 			Explanation: fmt.Sprintf("message %d was refused by %s at %s, so it was certainly not stored, and yet %s at offset %d of partition %d",
-				send.Value, logview.OrSystem(send.Node), logview.Seconds(send.Return), readBy(r), at.offset, at.part),
+				send.Value, recorded.OrSystem(send.Node), recorded.Seconds(send.Return), readBy(r), at.offset, at.part),
 		})
 	}
 }
@@ -65,12 +65,12 @@ func (j *judge) phantom(k stray, at sighting) {
 		send := &j.v.Sends[s]
 		a.Witnesses = append(a.Witnesses, send.Invoke, send.Done)
 		a.Explanation = fmt.Sprintf("message %d %s at offset %d of partition %d, before it was sent, at %s",
-			k.value, readBy(r), at.offset, k.part, logview.Seconds(send.Call))
+			k.value, readBy(r), at.offset, k.part, recorded.Seconds(send.Call))
 	case s >= 0 && j.v.Before(j.v.Sends[s].Part, k.part):
 		send := &j.v.Sends[s]
 		a.Witnesses = append(a.Witnesses, send.Invoke, send.Done)
 		a.Explanation = fmt.Sprintf("message %d was sent to partition %d, whose topic was deleted at %s, and came back when the topic was made again: it %s at offset %d of partition %d",
-			k.value, send.Part, logview.Seconds(j.v.Part(send.Part).Over.At), readBy(r), at.offset, k.part)
+			k.value, send.Part, recorded.Seconds(j.v.Part(send.Part).Over.At), readBy(r), at.offset, k.part)
 	case s >= 0:
 		send := &j.v.Sends[s]
 		a.Witnesses = append(a.Witnesses, send.Invoke, send.Done)
@@ -156,27 +156,27 @@ func (j *judge) elsewhere(s int32, at sighting) {
 		Class: class, Part: send.Part, Values: []int64{send.Value}, Offsets: []int64{send.Offset, at.offset},
 		Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done},
 		Explanation: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d by %s at %s, and %s at offset %d of partition %d%s",
-			send.Value, send.Offset, send.Part, logview.OrSystem(send.Node), logview.Seconds(send.Return), readBy(r), at.offset, at.part, but),
+			send.Value, send.Offset, send.Part, recorded.OrSystem(send.Node), recorded.Seconds(send.Return), readBy(r), at.offset, at.part, but),
 	})
 }
 
 // passed reports whether a read that counts for where messages are went over the offset of an
 // acknowledgement.
-func (j *judge) passed(send *logview.Send) bool {
+func (j *judge) passed(send *recorded.Send) bool {
 	over := func(i int32) bool {
 		r := &j.v.Reads[i]
 		return r.From <= send.Offset && send.Offset < r.Next()
 	}
 	p := j.v.Part(send.Part)
-	return p.Truth.Known || slices.ContainsFunc(p.Reads, over) || slices.ContainsFunc(p.Scans, func(c logview.Chain) bool {
+	return p.Truth.Known || slices.ContainsFunc(p.Reads, over) || slices.ContainsFunc(p.Scans, func(c recorded.Chain) bool {
 		return (c.Node == p.Leader || c.Node == j.v.StandIn(p)) && slices.ContainsFunc(c.Reads, over)
 	})
 }
 
 // conflicts reports the offsets of p that two messages hold, by acknowledgements and committed
 // reads. A weak acknowledgement promised nothing, so its offset may be taken by another message.
-func (j *judge) conflicts(p *logview.Part) {
-	var held logview.Grid[holder]
+func (j *judge) conflicts(p *recorded.Part) {
+	var held recorded.Grid[holder]
 	known := make(map[histories.Message]bool) // conflicts reported already
 	put := func(m histories.Message, op int64) {
 		h := held.At(m.Offset)
@@ -203,7 +203,7 @@ func (j *judge) conflicts(p *logview.Part) {
 
 // conflict reports that h and m are at one offset. What is lost comes first, for whoever asks
 // whether the loss explains it.
-func (j *judge) conflict(p *logview.Part, h holder, m histories.Message, op int64) {
+func (j *judge) conflict(p *recorded.Part, h holder, m histories.Message, op int64) {
 	if !j.set.Count(checker.InconsistentOffsets, p.ID) {
 		return
 	}
@@ -220,12 +220,12 @@ func (j *judge) conflict(p *logview.Part, h holder, m histories.Message, op int6
 }
 
 // readBy says who read something, to follow the name of a message.
-func readBy(r *logview.Read) string {
+func readBy(r *recorded.Read) string {
 	switch r.F {
 	case histories.Scan:
-		return fmt.Sprintf("is in the log of %s", logview.OrSystem(r.Node))
+		return fmt.Sprintf("is in the log of %s", recorded.OrSystem(r.Node))
 	case histories.Final:
-		return fmt.Sprintf("was returned by the final read of process %d at %s", r.Proc, logview.Seconds(r.Return))
+		return fmt.Sprintf("was returned by the final read of process %d at %s", r.Proc, recorded.Seconds(r.Return))
 	}
-	return fmt.Sprintf("was read by process %d from %s at %s", r.Proc, logview.OrSystem(r.Node), logview.Seconds(r.Return))
+	return fmt.Sprintf("was read by process %d from %s at %s", r.Proc, recorded.OrSystem(r.Node), recorded.Seconds(r.Return))
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -43,7 +43,7 @@ func (*Checker) FollowsLoss() []checker.Class {
 // partition with acknowledged messages has neither a complete final read nor a complete scan of its
 // leader.
 func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	v, err := logview.BuildSound(ctx, h)
+	v, err := recorded.Sound(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
@@ -61,7 +61,7 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 
 // judge is one check.
 type judge struct {
-	v   *logview.View
+	v   *recorded.Run
 	set finding.Set
 
 	// seen is by index of Send; moved are the sends seen at more than one place, with all their
@@ -166,4 +166,4 @@ func (j *judge) sight(s int32, at sighting) {
 }
 
 // readOf returns the read of a sighting.
-func (j *judge) readOf(s sighting) *logview.Read { return &j.v.Reads[s.read-1] }
+func (j *judge) readOf(s sighting) *recorded.Read { return &j.v.Reads[s.read-1] }

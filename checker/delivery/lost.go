@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -50,7 +50,7 @@ func (j *judge) lost() {
 
 // undecided notes that p has no truth, if something of it was to be judged, its topic was not
 // deleted, and other replicas do not have all of it.
-func (j *judge) undecided(p *logview.Part) {
+func (j *judge) undecided(p *recorded.Part) {
 	if p.Over.Is() || j.v.Elsewhere(p) {
 		return
 	}
@@ -63,13 +63,13 @@ func (j *judge) undecided(p *logview.Part) {
 }
 
 // held returns which replicas hold the sends that the truth lacks, by the index of the send.
-func (j *judge) held(p *logview.Part) map[int32][]string {
+func (j *judge) held(p *recorded.Part) map[int32][]string {
 	if held := j.holders[p.ID]; held != nil {
 		return held
 	}
 	held := make(map[int32][]string)
 	for _, c := range p.Scans {
-		j.v.Each(c, func(m histories.Message, _ *logview.Read) {
+		j.v.Each(c, func(m histories.Message, _ *recorded.Read) {
 			s := j.v.SendOf(m.Value)
 			if s >= 0 && j.v.Lost(s) && j.v.Sends[s].Part == p.ID && !slices.Contains(held[s], c.Node) {
 				held[s] = append(held[s], c.Node)
@@ -83,7 +83,7 @@ func (j *judge) held(p *logview.Part) map[int32][]string {
 	return held
 }
 
-func (j *judge) unseen(p *logview.Part, s int32) {
+func (j *judge) unseen(p *recorded.Part, s int32) {
 	if !j.set.Count(checker.Unseen, p.ID) {
 		return
 	}
@@ -130,7 +130,7 @@ func (j *judge) report(lost []int32) {
 	}
 }
 
-func (j *judge) lostWrite(p *logview.Part, s, last int32) {
+func (j *judge) lostWrite(p *recorded.Part, s, last int32) {
 	send := &j.v.Sends[s]
 	a := checker.Anomaly{
 		Class: checker.LostWrite, Part: p.ID, Values: []int64{send.Value},
@@ -146,7 +146,7 @@ func (j *judge) lostWrite(p *logview.Part, s, last int32) {
 		r := &j.v.Reads[last-1]
 		a.Witnesses = append(a.Witnesses, r.Invoke, r.Done)
 		since = max(since, r.Return)
-		fmt.Fprintf(&b, ", was last read by process %d from %s at %s,", r.Proc, logview.OrSystem(r.Node), logview.Seconds(r.Return))
+		fmt.Fprintf(&b, ", was last read by process %d from %s at %s,", r.Proc, recorded.OrSystem(r.Node), recorded.Seconds(r.Return))
 	} else {
 		b.WriteByte(',')
 	}
@@ -183,12 +183,12 @@ func (j *judge) faults(a *checker.Anomaly, since, until int64) string {
 }
 
 // acknowledged says what a client was promised.
-func acknowledged(s *logview.Send) string {
+func acknowledged(s *recorded.Send) string {
 	where := fmt.Sprintf("in partition %d", s.Part)
 	if s.Offset != histories.Unset {
 		where = fmt.Sprintf("at offset %d of partition %d", s.Offset, s.Part)
 	}
-	by := logview.OrSystem(s.Node)
+	by := recorded.OrSystem(s.Node)
 	switch s.Acks {
 	case "", histories.AcksAll:
 	case histories.AcksAlone:
@@ -196,5 +196,5 @@ func acknowledged(s *logview.Send) string {
 	default:
 		by += ", with acks=" + s.Acks + ","
 	}
-	return fmt.Sprintf("message %d was acknowledged %s at %s by %s to process %d", s.Value, where, logview.Seconds(s.Return), by, s.Proc)
+	return fmt.Sprintf("message %d was acknowledged %s at %s by %s to process %d", s.Value, where, recorded.Seconds(s.Return), by, s.Proc)
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -20,7 +20,7 @@ func (j *judge) unserved() {
 			continue // nobody asked, or somebody got to the end
 		}
 		returned := make(map[int32]bool)
-		var last *logview.Read
+		var last *recorded.Read
 		for _, i := range p.Reads {
 			if r := &j.v.Reads[i]; r.F == histories.Final {
 				last = r
@@ -44,18 +44,18 @@ func (j *judge) unserved() {
 // refusesReaders reports whether the final reads of p, of which last was answered last, did not get
 // to its end, though there was time and the cluster was well again. A node whose log has a flipped
 // bit refuses to serve it, and one whose disk has failed may be needed for what is committed.
-func (j *judge) refusesReaders(p *logview.Part, last *logview.Read) bool {
+func (j *judge) refusesReaders(p *recorded.Part, last *recorded.Read) bool {
 	if !j.v.Recovered() || j.v.Events.Interrupted() {
 		return false
 	}
 	// The harness asks until an answer reaches the end. If it went on to the scans instead, it had
 	// given up; but a read that was never answered may just have been tried once.
-	givenUp := last != nil && last.Done == p.Asked.Last && j.v.Scanned != logview.Never && j.v.Scanned > last.Done
+	givenUp := last != nil && last.Done == p.Asked.Last && j.v.Scanned != recorded.Never && j.v.Scanned > last.Done
 	return (givenUp || p.Asked.To-p.Asked.From >= patience) && !j.v.Damaged(p, histories.HarmBits, histories.HarmWrites)
 }
 
 // neverServed reports one of them. last is the last final read that was answered, nil for none.
-func (j *judge) neverServed(p *logview.Part, send *logview.Send, last *logview.Read) {
+func (j *judge) neverServed(p *recorded.Part, send *recorded.Send, last *recorded.Read) {
 	if !j.set.Count(checker.Unseen, p.ID) {
 		return
 	}
@@ -70,6 +70,6 @@ func (j *judge) neverServed(p *logview.Part, send *logview.Send, last *logview.R
 		got = fmt.Sprintf("the final read got no further than offset %d, though the committed end was stated as %d", last.Next(), last.HW)
 	}
 	a.Explanation = fmt.Sprintf("%s. The cluster was well again, and from %s to %s %s",
-		acknowledged(send), logview.Seconds(p.Asked.From), logview.Seconds(p.Asked.To), got)
+		acknowledged(send), recorded.Seconds(p.Asked.From), recorded.Seconds(p.Asked.To), got)
 	j.set.Add(a)
 }

@@ -17,11 +17,11 @@ import (
 	"github.com/assay-project/assay/checker/availability"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/delivery"
-	"github.com/assay-project/assay/checker/internal/logview"
 	"github.com/assay-project/assay/checker/internal/oracle"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/linear"
 	"github.com/assay-project/assay/checker/order"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replicas"
 	"github.com/assay-project/assay/harness/target/reference/promise"
 	"github.com/assay-project/assay/histories"
@@ -125,9 +125,8 @@ func TestLostIsWhatExcuses(t *testing.T) {
 	gone, there, after := 0, 0, 0
 	for range 3000 {
 		h := oracle.Generate(r)
-		view, err := logview.Build(t.Context(), h)
-		require.NoError(t, err)
-		var sends []logview.Send
+		view := recorded.Of(h)
+		var sends []recorded.Send
 		var asked []checker.Anomaly
 		for i, s := range view.Sends {
 			truth := view.Part(s.Part).Truth
@@ -173,16 +172,12 @@ func text(h histories.History) string {
 }
 
 // watching is a checker that keeps the view that it judges by.
-type watching struct{ saw *[]*logview.View }
+type watching struct{ saw *[]*recorded.Run }
 
 func (watching) Name() string { return "watching" }
 
-func (w watching) Check(ctx context.Context, h histories.Reader) checker.Result {
-	v, err := logview.Build(ctx, h)
-	if err != nil {
-		panic(err)
-	}
-	*w.saw = append(*w.saw, v)
+func (w watching) Check(_ context.Context, h histories.Reader) checker.Result {
+	*w.saw = append(*w.saw, recorded.Of(h))
 	return checker.Result{Verdict: checker.Valid}
 }
 
@@ -199,7 +194,7 @@ func (c *counted) Ops() iter.Seq[*histories.Op] {
 
 // All checkers of a judgement share one view, and so one end state; it is built once.
 func TestOneView(t *testing.T) {
-	var saw []*logview.View
+	var saw []*recorded.Run
 	h := &counted{Reader: torn().h}
 	judged(judge.Input{History: h, Promise: losing()}, watching{&saw}, watching{&saw}, delivery.New(), order.New(), replicas.New(replicas.Config{}))
 	require.Len(t, saw, 2)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -17,7 +17,7 @@ const minAcked = 0.01
 
 // evidence is what a history offers to be judged by.
 type evidence struct {
-	view    *logview.View
+	view    *recorded.Run
 	ops     histories.OpCounts // of the load
 	invoked int64              // of the load
 	want    Evidence
@@ -32,7 +32,7 @@ type evidence struct {
 }
 
 // collect reads the evidence from a history.
-func collect(view *logview.View, h histories.Reader, want Evidence) evidence {
+func collect(view *recorded.Run, h histories.Reader, want Evidence) evidence {
 	ev := evidence{
 		view: view, want: want, by: make(map[string]*histories.OpCounts), acked: make(map[int32]int64), parts: make(map[int32]*histories.OpCounts), first: histories.Never,
 	}

@@ -1,7 +1,7 @@
 package judge
 
 import (
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -20,14 +20,14 @@ type Fate struct {
 
 // FateOf reads the fate of a message from a history.
 func FateOf(h histories.Reader, part int32, value int64) Fate {
-	_, v := logview.Cache(h)
+	v := recorded.Of(h)
 	p := v.Part(part)
 	if p == nil {
 		return Fate{}
 	}
 	f := Fate{ByClient: p.Truth.Known && p.Truth.Client, Leader: p.Leader}
 	for _, c := range p.Truth.Chains {
-		v.Each(c, func(m histories.Message, _ *logview.Read) { f.Held = f.Held || m.Value == value })
+		v.Each(c, func(m histories.Message, _ *recorded.Read) { f.Held = f.Held || m.Value == value })
 	}
 	f.Known = f.Held || p.Truth.Known && !v.SentAfter(value, p)
 	return f

@@ -6,7 +6,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -68,7 +68,7 @@ type vanished struct {
 type offsetRange struct{ from, to int64 }
 
 // newPermits looks at the history only if it matters: if some anomaly may be permitted.
-func newPermits(v *logview.View, h histories.Reader, in *Input, j *Judgement) *permits {
+func newPermits(v *recorded.Run, h histories.Reader, in *Input, j *Judgement) *permits {
 	p := &permits{contract: &j.Contract, groups: in.Promise.Groups, times: make(map[int64]int64), refused: make(map[int]bool), notes: v.Events.Notes}
 	for _, c := range j.Checkers {
 		if f, ok := c.(checker.Follower); ok {
@@ -91,7 +91,7 @@ func newPermits(v *logview.View, h histories.Reader, in *Input, j *Judgement) *p
 }
 
 // refusals finds the groups with replicas that their leader may refuse.
-func (p *permits) refusals(v *logview.View, all []checker.Anomaly) {
+func (p *permits) refusals(v *recorded.Run, all []checker.Anomaly) {
 	for i := range all {
 		if a := &all[i]; a.Class == checker.ReplicaDivergence && p.parts[a.Part] != nil && !p.parts[a.Part].lacks(a) {
 			p.refused[p.group(a.Part)] = true

@@ -14,7 +14,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/retention"
 	"github.com/assay-project/assay/histories"
 )
@@ -125,7 +125,10 @@ func Judge(ctx context.Context, in Input) Judgement {
 		defer cancel()
 	}
 	in.History = retention.Restore(in.History, in.Promise.Retention, in.Promise.Groups)
-	history, view := logview.Cache(in.History) // one view, and with it one end state, for everybody
+	view := recorded.Of(in.History) // one run, and with it one end state, for everybody
+	if in.NodeEvents != nil {
+		view = view.WithNodes(in.NodeEvents)
+	}
 	k, terms := in.Promise.After(contract.FactsOf(view.Events))
 	terms.Silence = in.Promise.Silence(view.Events)
 	var rules Rules
@@ -135,12 +138,12 @@ func Judge(ctx context.Context, in Input) Judgement {
 	if in.NodeEvents != nil && in.Promise.Invariants != nil {
 		rules.Checkers = append(slices.Clip(rules.Checkers), in.Promise.Invariants(in.NodeEvents))
 	}
-	ev := collect(view, history, rules.Evidence)
+	ev := collect(view, view, rules.Evidence)
 	j := Judgement{
-		Contract: k, Checkers: rules.Checkers, Report: checker.Run(ctx, history, rules.Checkers...), Faults: ev.faults, Ops: ev.ops, Ladder: ladder(view),
+		Contract: k, Checkers: rules.Checkers, Report: checker.Run(ctx, view, rules.Checkers...), Faults: ev.faults, Ops: ev.ops, Ladder: ladder(view),
 		Interrupted: in.Interrupted || view.Events.Interrupted(),
 	}
-	permits := newPermits(view, history, &in, &j)
+	permits := newPermits(view, view, &in, &j)
 	permits.load = rules.Permits
 	excluded := j.sort(permits)
 	undecided := j.undecided(&ev)

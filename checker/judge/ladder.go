@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -23,7 +23,7 @@ type Rung struct {
 // ladder returns a Rung for each acknowledgement of a history in which producers ask for different
 // ones, or leaders gave less than was asked for; nil for another history. The strongest comes
 // first.
-func ladder(v *logview.View) []Rung {
+func ladder(v *recorded.Run) []Rung {
 	all := []Rung{{Acks: histories.AcksAll}, {Acks: histories.AcksAlone}, {Acks: histories.AcksLeader}, {Acks: histories.AcksNone}}
 	took, differ := make([][]int64, len(all)), false
 	for i := range v.Sends {

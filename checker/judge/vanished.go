@@ -8,7 +8,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -52,7 +52,7 @@ func (p *partHistory) of(value int64) []place {
 }
 
 // known reports whether a history names a message that was at an offset at a time.
-func (p *partHistory) known(v *logview.View, offset, at int64) bool {
+func (p *partHistory) known(v *recorded.Run, offset, at int64) bool {
 	if p.values == nil {
 		p.values = make(map[int64][]int64)
 		for value := range p.places {
@@ -65,7 +65,7 @@ func (p *partHistory) known(v *logview.View, offset, at int64) bool {
 }
 
 // vanishedOf finds what vanished from each partition.
-func (p *permits) vanishedOf(v *logview.View) map[int32]*vanished {
+func (p *permits) vanishedOf(v *recorded.Run) map[int32]*vanished {
 	parts := placesOf(v)
 	newer := make(map[int]firsts)
 	for i := range v.Sends {
@@ -92,7 +92,7 @@ type laterAcks struct {
 }
 
 // fullOf returns the sends of a partition that were acknowledged as the configuration promises.
-func fullOf(v *logview.View, part *logview.Part) (full firsts) {
+func fullOf(v *recorded.Run, part *recorded.Part) (full firsts) {
 	for _, i := range part.Sends {
 		if s := &v.Sends[i]; s.Full() {
 			full = append(full, first{s.Call, s.Return})
@@ -103,12 +103,12 @@ func fullOf(v *logview.View, part *logview.Part) (full firsts) {
 }
 
 // placesOf collects where messages were.
-func placesOf(v *logview.View) map[int32]*partHistory {
+func placesOf(v *recorded.Run) map[int32]*partHistory {
 	parts := make(map[int32]*partHistory)
 	for _, p := range v.Parts {
 		parts[p.ID] = &partHistory{places: make(map[int64]place), more: make(map[int64][]place), ends: make(map[int64]int64)}
 	}
-	read := func(r *logview.Read) {
+	read := func(r *recorded.Read) {
 		p, truth := parts[r.Part], &v.Part(r.Part).Truth
 		if r.F == histories.Poll && truth.Known && r.Done > truth.Began {
 			return // it saw what came later than the end state
@@ -171,8 +171,8 @@ func (f firsts) from(at int64) int64 {
 
 // ending is what a partition holds in the end, beside what it held before.
 type ending struct {
-	v     *logview.View
-	part  *logview.Part
+	v     *recorded.Run
+	part  *recorded.Part
 	was   *partHistory
 	end   map[int64]int64            // value -> its first offset
 	twice map[histories.Message]bool // those that are there again
@@ -187,12 +187,12 @@ type ending struct {
 // newEnding compares what a partition holds in the end with what it held. repeats: a producer may
 // have sent a message again, in vain or not, until its send was over. So one that was seen before
 // that may have been lost and, by chance, have got the same offset again.
-func newEnding(v *logview.View, part *logview.Part, was *partHistory, later laterAcks, repeats bool) *ending {
+func newEnding(v *recorded.Run, part *recorded.Part, was *partHistory, later laterAcks, repeats bool) *ending {
 	e := &ending{
 		v: v, part: part, was: was, end: make(map[int64]int64), twice: make(map[histories.Message]bool), since: make(map[int64]int64), over: make(map[int64]int64), laterAcks: later,
 	}
 	for _, c := range part.Truth.Chains {
-		v.Each(c, func(m histories.Message, _ *logview.Read) {
+		v.Each(c, func(m histories.Message, _ *recorded.Read) {
 			if o, ok := e.end[m.Value]; !ok {
 				e.end[m.Value] = m.Offset
 			} else if o != m.Offset {
@@ -274,7 +274,7 @@ func (e *ending) copy(value int64, at place) *contract.Gone {
 }
 
 // ackOf returns what the acknowledgement of a send was worth.
-func ackOf(s *logview.Send) contract.Ack {
+func ackOf(s *recorded.Send) contract.Ack {
 	if s.Type != histories.OK {
 		return contract.AckNone
 	}
@@ -282,7 +282,7 @@ func ackOf(s *logview.Send) contract.Ack {
 }
 
 // acked returns the send of a message that was acknowledged, weakly or strongly; nil if it was not.
-func (e *ending) acked(value int64) *logview.Send {
+func (e *ending) acked(value int64) *recorded.Send {
 	if s := e.v.SendOf(value); s >= 0 && (e.v.Sends[s].Type == histories.OK || e.v.Sends[s].Type == histories.Weak) {
 		return &e.v.Sends[s]
 	}
@@ -308,7 +308,7 @@ func (e *ending) retried(value int64, at place) bool {
 // stuck reports whether an earlier attempt of an acknowledged message may have been stored after
 // the one at a place: it was on its way to a node that a fault had stopped, and an operator has
 // given up later what the others had.
-func (e *ending) stuck(s *logview.Send, value int64, at place) bool {
+func (e *ending) stuck(s *recorded.Send, value int64, at place) bool {
 	if !slices.ContainsFunc(e.v.Between(s.Call, s.Return), func(f histories.Strike) bool { return f.To > s.Return && e.v.Hit(e.part, &f) }) {
 		return false
 	}
@@ -330,7 +330,7 @@ func (ok excuse) loss(g *contract.Gone, acked bool) bool {
 }
 
 // vanished compares what was known to be in a partition with what is there in the end.
-func (p *permits) vanished(v *logview.View, part *logview.Part, was *partHistory, later laterAcks) *vanished {
+func (p *permits) vanished(v *recorded.Run, part *recorded.Part, was *partHistory, later laterAcks) *vanished {
 	out := &vanished{known: part.Truth.Known, values: make(map[int64]bool), broken: make(map[int64]bool), again: make(map[int64]bool), sole: make(map[int64]bool)}
 	if !out.known {
 		out.kept = agreed(v, part)
@@ -455,14 +455,14 @@ func (out *vanished) moved(e *ending, value int64, excused excuse) []place {
 
 // agreed returns a function that reports whether each replica that has anything at an offset has a
 // message there.
-func agreed(v *logview.View, part *logview.Part) func(value, offset int64) bool {
+func agreed(v *recorded.Run, part *recorded.Part) func(value, offset int64) bool {
 	type slot struct {
 		value int64
 		other bool
 	}
 	at := make(map[int64]slot)
 	for _, c := range part.Scans {
-		v.Each(c, func(m histories.Message, _ *logview.Read) {
+		v.Each(c, func(m histories.Message, _ *recorded.Read) {
 			s, ok := at[m.Offset]
 			at[m.Offset] = slot{m.Value, s.other || ok && s.value != m.Value}
 		})

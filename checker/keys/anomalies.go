@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -22,7 +22,7 @@ func (j *judge) swapped(late, before int32) {
 		Class: checker.NonmonotonicKey, Part: a.Part, Values: []int64{a.Value, b.Value}, Offsets: []int64{at.offset, above.offset},
 		Witnesses: []int64{a.Invoke, a.Done, b.Invoke, b.Done, at.read.Invoke, at.read.Done, above.read.Invoke, above.read.Done},
 		Explanation: fmt.Sprintf("partition %d has message %d of key %d (%d) at offset %d, and message %d (%d) after it at offset %d, though message %[6]d was acknowledged at %[9]s, before message %[2]d was sent",
-			a.Part, b.Nth, b.Key, b.Value, above.offset, a.Nth, a.Value, at.offset, logview.Seconds(a.Return)),
+			a.Part, b.Nth, b.Key, b.Value, above.offset, a.Nth, a.Value, at.offset, recorded.Seconds(a.Return)),
 	})
 }
 
@@ -40,8 +40,8 @@ func (j *judge) overtaken(late, before receipt) {
 			before.read.Invoke, before.read.Done, late.read.Invoke, late.read.Done,
 		},
 		Explanation: fmt.Sprintf("process %d read message %d of key %d (%d) from partition %d at %s, and message %d (%d) from partition %d only at %s, though message %[7]d was acknowledged at %[11]s, before message %[2]d was sent",
-			late.read.Proc, sent.Nth, sent.Key, before.send.Value, before.read.Part, logview.Seconds(before.read.Return),
-			acked.Nth, late.send.Value, late.read.Part, logview.Seconds(late.read.Return), logview.Seconds(acked.Return)),
+			late.read.Proc, sent.Nth, sent.Key, before.send.Value, before.read.Part, recorded.Seconds(before.read.Return),
+			acked.Nth, late.send.Value, late.read.Part, recorded.Seconds(late.read.Return), recorded.Seconds(acked.Return)),
 	})
 }
 

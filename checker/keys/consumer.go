@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -27,8 +27,8 @@ type source struct {
 // were sent later than all before them.
 type receipt struct {
 	message int32
-	send    *logview.Send // the try that it got
-	read    *logview.Read
+	send    *recorded.Send // the try that it got
+	read    *recorded.Read
 }
 
 // read reports messages that a consumer got from one partition after a later one of the same key

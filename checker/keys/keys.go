@@ -10,7 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -38,7 +38,7 @@ func (*Checker) Name() string { return "keys" }
 // Check implements checker.Checker. The verdict is Unknown without an acknowledged message that has
 // a key, and without an answered poll.
 func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	v, err := logview.BuildSound(ctx, h)
+	v, err := recorded.Sound(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
@@ -47,7 +47,7 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	if !slices.ContainsFunc(j.messages, func(m message) bool { return m.acked != nil }) {
 		j.set.Undecided("no message with a key was acknowledged")
 	}
-	if !slices.ContainsFunc(v.Reads, func(r logview.Read) bool { return r.F == histories.Poll }) {
+	if !slices.ContainsFunc(v.Reads, func(r recorded.Read) bool { return r.F == histories.Poll }) {
 		j.set.Undecided("no poll was answered")
 	}
 	for _, step := range []func(){j.locate, j.stored, j.read, j.twice, j.waits} {
@@ -62,7 +62,7 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 
 // judge is one check.
 type judge struct {
-	v        *logview.View
+	v        *recorded.Run
 	set      finding.Set
 	messages []message
 	of       []int32 // by index of Send, that of its message; -1: it has no key
@@ -71,15 +71,15 @@ type judge struct {
 
 // message is what its sender sees as one, however often it was sent.
 type message struct {
-	tries []int32       // indexes into View.Sends, in the order in which they began
-	acked *logview.Send // the first try that was acknowledged ok; nil: none was
-	late  bool          // it is reported
+	tries []int32        // indexes into View.Sends, in the order in which they began
+	acked *recorded.Send // the first try that was acknowledged ok; nil: none was
+	late  bool           // it is reported
 }
 
 // place is where the final truth of its partition has a send first. Without a read it has none.
 type place struct {
 	offset int64
-	read   *logview.Read
+	read   *recorded.Read
 }
 
 // collect puts the tries of each message together.
@@ -112,7 +112,7 @@ func (j *judge) collect() {
 }
 
 // first returns the first try of a message.
-func (j *judge) first(m *message) *logview.Send { return &j.v.Sends[m.tries[0]] }
+func (j *judge) first(m *message) *recorded.Send { return &j.v.Sends[m.tries[0]] }
 
 // before reports whether a message was acknowledged before another one was first sent. Of others
 // nobody can say which one is the earlier.
@@ -122,7 +122,7 @@ func (j *judge) before(a, b *message) bool { return a.acked.Done < j.first(b).In
 func (j *judge) locate() {
 	for _, p := range j.v.Parts {
 		for _, c := range p.Truth.Chains {
-			j.v.Each(c, func(m histories.Message, r *logview.Read) {
+			j.v.Each(c, func(m histories.Message, r *recorded.Read) {
 				i := j.v.SendOf(m.Value)
 				if i < 0 || j.of[i] < 0 || j.v.Sends[i].Part != p.ID {
 					return

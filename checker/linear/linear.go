@@ -19,7 +19,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -77,7 +77,7 @@ func (*Checker) FollowsLoss() []checker.Class {
 // replicas have every message. A search of Porcupine that reaches its limit does not change the
 // verdict.
 func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	v, err := logview.BuildSound(ctx, h)
+	v, err := recorded.Sound(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
@@ -106,7 +106,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 
 // elsewhere reports whether nobody can read a partition to its end for a flipped bit alone, and
 // other replicas show that nothing is missing.
-func elsewhere(v *logview.View) bool {
+func elsewhere(v *recorded.Run) bool {
 	some := false
 	for _, p := range v.Parts {
 		if p.Over.Is() || len(p.Sends) == 0 {
@@ -123,7 +123,7 @@ func elsewhere(v *logview.View) bool {
 // model builds and sweeps one partition. One acknowledgement with a wrong offset makes all reads
 // after it look stale. So where something is wrong, such acknowledgements are looked for, and each
 // is one violation.
-func (c *Checker) model(v *logview.View, p *logview.Part) *model {
+func (c *Checker) model(v *recorded.Run, p *recorded.Part) *model {
 	m := build(v, p, c.cfg, c.off, nil)
 	m.sweep()
 	if len(m.found) == 0 {
@@ -138,7 +138,7 @@ func (c *Checker) model(v *logview.View, p *logview.Part) *model {
 
 // judge is one check.
 type judge struct {
-	v   *logview.View
+	v   *recorded.Run
 	cfg Config
 	off rules
 	set finding.Set
@@ -180,7 +180,7 @@ func (j *judge) part(ctx context.Context, m *model) {
 // the first violation and the operations around it. Without a violation, it shows the whole
 // partition if that is short enough, and otherwise returns an error.
 func (c *Checker) Visualize(ctx context.Context, h histories.Reader, part int32, w io.Writer) error {
-	v, err := logview.Build(ctx, h)
+	v, err := recorded.Sound(ctx, h)
 	if err != nil {
 		return fmt.Errorf("drawing partition %d: %w", part, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -34,7 +34,7 @@ type entry struct {
 	read int32 // index into View.Reads of a read; -1 for an append
 	bad  bool  // nothing explains it, whenever it happened
 	call int64 // op index
-	ret  int64 // op index; logview.Never for an open one
+	ret  int64 // op index; recorded.Never for an open one
 
 	rank int64 // append: takes the length from rank to rank+1
 	// read: needs minLen <= length <= maxLen
@@ -66,8 +66,8 @@ type violation struct {
 
 // model is one partition in compact form.
 type model struct {
-	v     *logview.View
-	part  *logview.Part
+	v     *recorded.Run
+	part  *recorded.Part
 	off   rules
 	cfg   Config
 	reads int // reads that count, bad ones included
@@ -77,15 +77,15 @@ type model struct {
 	byRank  []int   // rank -> entry of its append
 	found   []violation
 
-	held logview.Grid[int32] // offset -> index of the Send that holds it, + 1
-	gone map[int32]bool      // acknowledged or read, and not in the final read
+	held recorded.Grid[int32] // offset -> index of the Send that holds it, + 1
+	gone map[int32]bool       // acknowledged or read, and not in the final read
 
 	wrong map[int32]int64 // sends that were acknowledged at a wrong offset -> the right one
 }
 
 // build makes the model of p, and notes what is wrong with the contents of reads, whatever their
 // order.
-func build(v *logview.View, p *logview.Part, cfg Config, off rules, wrong map[int32]int64) *model {
+func build(v *recorded.Run, p *recorded.Part, cfg Config, off rules, wrong map[int32]int64) *model {
 	m := &model{v: v, part: p, off: off, cfg: cfg, gone: make(map[int32]bool), wrong: wrong}
 	var reads []int32
 	for _, i := range p.Reads {
@@ -104,7 +104,7 @@ func build(v *logview.View, p *logview.Part, cfg Config, off rules, wrong map[in
 }
 
 // counts reports whether a read is judged: final reads are, and polls as the configuration says.
-func (m *model) counts(r *logview.Read) bool {
+func (m *model) counts(r *recorded.Read) bool {
 	return r.F == histories.Final || m.cfg.ReadsUnderLoad && (m.cfg.Counts == nil || m.cfg.Counts(r.Part, r.Call, r.Return))
 }
 
@@ -152,14 +152,14 @@ func (m *model) reportGone(p place, i int32) {
 		class: checker.Nonlinearizable, values: []int64{send.Value}, ops: []int64{send.Invoke, send.Done, t.Done},
 		places: []place{p}, truth: true,
 		text: fmt.Sprintf("message %d was acknowledged at %s, before the final read of partition %d began, which does not return it",
-			send.Value, logview.Seconds(send.Return), m.part.ID),
+			send.Value, recorded.Seconds(send.Return), m.part.ID),
 	}
 	if i >= 0 {
 		r := &m.v.Reads[i]
 		f.ops = append(f.ops, r.Invoke, r.Done)
 		f.reads = []int32{i}
 		f.text = fmt.Sprintf("message %d was read by process %d at %s, before the final read of partition %d began, which does not return it",
-			send.Value, r.Proc, logview.Seconds(r.Return), m.part.ID)
+			send.Value, r.Proc, recorded.Seconds(r.Return), m.part.ID)
 	}
 	if send.Offset != histories.Unset {
 		f.offsets = []int64{send.Offset}
@@ -170,11 +170,11 @@ func (m *model) reportGone(p place, i int32) {
 
 // returnOf returns the op index by which a send certainly had its effect. A weak one may take
 // effect later, and so may one that only its leader need have.
-func returnOf(s *logview.Send) int64 {
+func returnOf(s *recorded.Send) int64 {
 	if s.Visible() {
 		return s.Done
 	}
-	return logview.Never
+	return recorded.Never
 }
 
 // addBad adds an entry that nothing explains.
@@ -214,14 +214,14 @@ func (m *model) placeSends(reads []int32) {
 
 // misplaced returns the sends that were acknowledged at an offset before the final read began,
 // which returns them from another one only.
-func misplaced(v *logview.View, p *logview.Part) map[int32]int64 {
+func misplaced(v *recorded.Run, p *recorded.Part) map[int32]int64 {
 	t := &p.Truth
 	if !t.Known || !t.Client {
 		return nil
 	}
 	wrong, right := make(map[int32]int64), make(map[int32]bool)
 	for _, c := range t.Chains {
-		v.Each(c, func(msg histories.Message, _ *logview.Read) {
+		v.Each(c, func(msg histories.Message, _ *recorded.Read) {
 			s := v.SendOf(msg.Value)
 			if s < 0 {
 				return
@@ -300,7 +300,7 @@ func (m *model) appends() {
 		send := &m.v.Sends[s]
 		e := entry{send: s, read: -1, call: send.Invoke, ret: returnOf(send), rank: int64(rank)}
 		if send.Offset != o && send.Offset != histories.Unset {
-			e.ret = logview.Never
+			e.ret = recorded.Never
 		}
 		m.byRank = append(m.byRank, len(m.entries))
 		m.entries = append(m.entries, e)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -104,7 +104,7 @@ func (w *window) value(i int) int64 { return w.m.v.Sends[w.acts[i].send].Value }
 func (w *window) operations() []porcupine.Operation {
 	end := int64(0)
 	for i := range w.acts {
-		if end = max(end, w.acts[i].call); w.acts[i].ret != logview.Never {
+		if end = max(end, w.acts[i].call); w.acts[i].ret != recorded.Never {
 			end = max(end, w.acts[i].ret)
 		}
 	}
@@ -162,7 +162,7 @@ func (w *window) annotations() []porcupine.Annotation {
 	if w.f == nil {
 		return nil
 	}
-	from, to, next := int64(logview.Never), int64(0), int64(0)
+	from, to, next := int64(recorded.Never), int64(0), int64(0)
 	for i := range w.acts {
 		a := &w.acts[i]
 		if !a.witness {
@@ -177,7 +177,7 @@ func (w *window) annotations() []porcupine.Annotation {
 	}
 	var all []porcupine.Annotation
 	for _, f := range w.m.v.Strikes {
-		if f.Inject < to && (f.Heal == histories.Unset && f.To == logview.Never || f.Heal > from || f.Inject > from) && len(all) < maxFaults {
+		if f.Inject < to && (f.Heal == histories.Unset && f.To == recorded.Never || f.Heal > from || f.Inject > from) && len(all) < maxFaults {
 			all = append(all, porcupine.Annotation{Tag: "faults", Start: f.Inject, Description: f.String(), BackgroundColor: "#ffe9b3"})
 		}
 	}
@@ -201,11 +201,11 @@ func (w *window) details(a *act) string {
 		first, last := &w.m.v.Reads[a.reads[0]], &w.m.v.Reads[a.reads[len(a.reads)-1]]
 		node, call, ret = last.Node, first.Call, last.Return
 	}
-	text := fmt.Sprintf("Process %d and %s, from %s", w.process(a), logview.OrSystem(node), logview.Seconds(call))
-	if ret == logview.Never {
+	text := fmt.Sprintf("Process %d and %s, from %s", w.process(a), recorded.OrSystem(node), recorded.Seconds(call))
+	if ret == recorded.Never {
 		return text + fmt.Sprintf(", never answered; op %d", from)
 	}
-	return text + fmt.Sprintf(" to %s; op %d and %d", logview.Seconds(ret), from, to)
+	return text + fmt.Sprintf(" to %s; op %d and %d", recorded.Seconds(ret), from, to)
 }
 
 // describe is the text of an act: "p3 send 4711 -> offset 120", "p7 final read 0..1915: without
@@ -218,7 +218,7 @@ func (w *window) describe(a *act) string {
 	return text + w.describeRead(a)
 }
 
-func describeSend(s *logview.Send, a *act) string {
+func describeSend(s *recorded.Send, a *act) string {
 	text := fmt.Sprintf("send %d -> ", s.Value)
 	switch {
 	case a.inert && s.Type == histories.Fail:

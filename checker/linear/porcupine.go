@@ -6,7 +6,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 )
 
 // windowTime bounds the search that draws one window.
@@ -83,7 +83,7 @@ func operations(entries []entry) []porcupine.Operation {
 	last := int64(0)
 	for i := range entries {
 		last = max(last, entries[i].call)
-		if entries[i].ret != logview.Never {
+		if entries[i].ret != recorded.Never {
 			last = max(last, entries[i].ret)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -45,13 +45,13 @@ func (m *model) addRead(i int32) {
 
 // tells reports whether a read shows by the committed end that it states how long the log is. A
 // chunk of a final read that did not reach that end does not: the next one may state another.
-func tells(r *logview.Read) bool {
+func tells(r *recorded.Read) bool {
 	return r.HW != histories.Unset && (r.F == histories.Poll || r.Next() >= r.HW)
 }
 
 // content reports whether a log can hold what r returned. If not, the violation says why; it is nil
 // when r shows something that is a violation of its own already.
-func (m *model) content(r *logview.Read) (*violation, bool) {
+func (m *model) content(r *recorded.Read) (*violation, bool) {
 	at := r.From
 	for _, msg := range r.Msgs {
 		s := m.v.SendOf(msg.Value)

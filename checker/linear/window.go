@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -29,7 +29,7 @@ type act struct {
 	reads   []int32 // indexes into View.Reads: one, or the chunks of a final read
 	witness bool    // it proves the violation, and is not only near
 	call    int64   // op index
-	ret     int64   // op index; logview.Never for an open one
+	ret     int64   // op index; recorded.Never for an open one
 
 	offset int64 // send: where it appends
 	slot   int   // send: that of offset
@@ -145,7 +145,7 @@ func (w *window) addSend(p place, witness bool) {
 		}
 	}
 	send := &w.m.v.Sends[p.send]
-	a := act{send: p.send, offset: p.offset, witness: witness, call: send.Invoke, ret: logview.Never}
+	a := act{send: p.send, offset: p.offset, witness: witness, call: send.Invoke, ret: recorded.Never}
 	switch {
 	case !w.m.sent(p.send):
 		a.inert = true
@@ -254,7 +254,7 @@ func (w *window) demand(a *act) {
 func (w *window) neighbours() {
 	var near []*entry
 	for i := range w.m.entries {
-		if e := &w.m.entries[i]; !e.bad && e.ret != logview.Never {
+		if e := &w.m.entries[i]; !e.bad && e.ret != recorded.Never {
 			near = append(near, e)
 		}
 	}
@@ -284,7 +284,7 @@ func (m *model) lastFinal() []int32 {
 	if !m.part.Truth.Known || !m.part.Truth.Client {
 		return nil
 	}
-	return slices.MaxFunc(m.part.Truth.Chains, func(a, b logview.Chain) int {
+	return slices.MaxFunc(m.part.Truth.Chains, func(a, b recorded.Chain) int {
 		return cmp.Compare(m.v.Reads[a.Reads[0]].Invoke, m.v.Reads[b.Reads[0]].Invoke)
 	}).Reads
 }

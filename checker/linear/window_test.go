@@ -8,15 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 )
 
 // models returns the swept model of each partition of h.
 func models(t testing.TB, h histories.History) []*model {
-	v, err := logview.Build(t.Context(), h)
-	require.NoError(t, err)
+	v := recorded.Of(h)
 	var all []*model
 	for _, p := range v.Parts {
 		all = append(all, New(Config{ReadsUnderLoad: true}).model(v, p))
@@ -94,8 +93,7 @@ func TestPictureOfALostMessage(t *testing.T) {
 	h := lossy().History()
 	requirePictures(t, h, searchIllegal)
 	for _, underLoad := range []bool{true, false} { // whether polls are judged or not, one that returned the message is shown
-		v, err := logview.Build(t.Context(), h)
-		require.NoError(t, err)
+		v := recorded.Of(h)
 		m := New(Config{ReadsUnderLoad: underLoad}).model(v, v.Part(0))
 		require.NotEmpty(t, m.found)
 		w := m.picture(&m.found[0])

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -19,10 +19,10 @@ type ends struct {
 // stated is a poll, and the index of the op that orders it.
 type stated struct {
 	at int64
-	*logview.Read
+	*recorded.Read
 }
 
-func newEnds(j *judge, p *logview.Part) ends {
+func newEnds(j *judge, p *recorded.Part) ends {
 	var e ends
 	for _, i := range p.Reads {
 		if r := &j.v.Reads[i]; r.F == histories.Poll && r.HW != histories.Unset && j.cfg.Fresh(r.Part, r.Call, r.Return) {
@@ -45,7 +45,7 @@ func newEnds(j *judge, p *logview.Part) ends {
 
 // contradicted reports an end that is below the one that an earlier poll stated, or above that of a
 // later one: what is committed stays so.
-func (j *judge) contradicted(l *logview.List, e ends) {
+func (j *judge) contradicted(l *recorded.List, e ends) {
 	place := func(all []stated, at int64) int {
 		i, _ := slices.BinarySearchFunc(all, at, func(s stated, at int64) int { return cmp.Compare(s.at, at) })
 		return i
@@ -57,13 +57,13 @@ func (j *judge) contradicted(l *logview.List, e ends) {
 	}
 }
 
-func (j *judge) disagree(l *logview.List, r *logview.Read, when string) {
+func (j *judge) disagree(l *recorded.List, r *recorded.Read, when string) {
 	if !j.set.Count(checker.WrongListOffset, l.Part) {
 		return
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.WrongListOffset, Part: l.Part, Offsets: []int64{max(l.Offset, r.HW) - 1}, Witnesses: []int64{l.Invoke, l.Done, r.Invoke, r.Done},
 		Explanation: fmt.Sprintf("%s stated %d as the end of partition %d at %s, though %s stated %d to process %d, which polled %s, at %s",
-			logview.OrSystem(l.Node), l.Offset, l.Part, logview.Seconds(l.Return), logview.OrSystem(r.Node), r.HW, r.Proc, when, logview.Seconds(r.Return)),
+			recorded.OrSystem(l.Node), l.Offset, l.Part, recorded.Seconds(l.Return), recorded.OrSystem(r.Node), r.HW, r.Proc, when, recorded.Seconds(r.Return)),
 	})
 }

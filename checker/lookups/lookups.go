@@ -13,7 +13,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -56,7 +56,7 @@ func (*Checker) FollowsLoss() []checker.Class { return []checker.Class{checker.W
 
 // Check implements checker.Checker. Without look-ups the verdict is Valid.
 func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	v, err := logview.BuildSound(ctx, h)
+	v, err := recorded.Sound(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
@@ -78,7 +78,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 
 // judge is one check.
 type judge struct {
-	v      *logview.View
+	v      *recorded.Run
 	cfg    Config
 	set    finding.Set
 	judged int
@@ -92,7 +92,7 @@ type stored struct {
 
 // part judges the look-ups in the order of their invocations, each by what was acknowledged, or
 // read, before.
-func (j *judge) part(p *logview.Part) {
+func (j *judge) part(p *recorded.Part) {
 	all := j.stored(p)
 	later, ends := j.later(all), newEnds(j, p)
 	known := newTimes(j.v, all)
@@ -137,7 +137,7 @@ func (j *judge) part(p *logview.Part) {
 
 // stored returns the acknowledged messages of p that are not lost, in the order of their
 // acknowledgements.
-func (j *judge) stored(p *logview.Part) []stored {
+func (j *judge) stored(p *recorded.Part) []stored {
 	var all []stored
 	for _, s := range p.Sends {
 		if send := &j.v.Sends[s]; send.Type == histories.OK && send.Offset != histories.Unset && !j.v.Lost(s) {
@@ -171,7 +171,7 @@ type sent struct {
 
 // beyond reports an answer that counts offsets below end as taken though the message at one of them
 // was sent later.
-func (j *judge) beyond(l *logview.List, later []sent, end int64) {
+func (j *judge) beyond(l *recorded.List, later []sent, end int64) {
 	i, _ := slices.BinarySearchFunc(later, l.Done, func(s sent, at int64) int { return cmp.Compare(s.at, at) })
 	if i == len(later) || later[i].offset >= end || !j.set.Count(checker.WrongListOffset, l.Part) {
 		return
@@ -181,13 +181,13 @@ func (j *judge) beyond(l *logview.List, later []sent, end int64) {
 	j.set.Add(checker.Anomaly{
 		Class: checker.WrongListOffset, Part: l.Part, Offsets: []int64{end - 1}, Witnesses: []int64{l.Invoke, l.Done, send.Invoke, send.Done},
 		Explanation: fmt.Sprintf("%s answered offset %d of partition %d to process %d, which asked for %s, at %s, though message %d at offset %d was sent only later, at %s",
-			logview.OrSystem(l.Node), l.Offset, l.Part, l.Proc, asked(l), logview.Seconds(l.Return), send.Value, s.offset, logview.Seconds(send.Call)),
+			recorded.OrSystem(l.Node), l.Offset, l.Part, l.Proc, asked(l), recorded.Seconds(l.Return), send.Value, s.offset, recorded.Seconds(send.Call)),
 	})
 }
 
 // first returns the acknowledged message of the least offset of those that are there in the end;
 // its send is -1 where none is, or nobody knows.
-func (j *judge) first(p *logview.Part) stored {
+func (j *judge) first(p *recorded.Part) stored {
 	first := stored{send: -1}
 	for _, s := range p.Sends {
 		if send := &j.v.Sends[s]; send.Type == histories.OK && send.Offset != histories.Unset && j.v.InTruth(s) && (first.send < 0 || send.Offset < first.offset) {
@@ -199,7 +199,7 @@ func (j *judge) first(p *logview.Part) stored {
 
 // byTime judges an answer to a time: it is the offset of the first message with a timestamp that is
 // not before it.
-func (j *judge) byTime(l *logview.List, known *times, fresh bool) {
+func (j *judge) byTime(l *recorded.List, known *times, fresh bool) {
 	if at, ok := known.at(l.Offset); ok && j.v.Sends[at.send].Stamp < l.Stamp {
 		j.wrong(l, at, fmt.Sprintf("answered offset %%d of partition %%d for the time %d at %%s, though message %%d at offset %%d, acknowledged by %%s, has the time %d", l.Stamp, j.v.Sends[at.send].Stamp))
 		return
@@ -216,7 +216,7 @@ func (j *judge) byTime(l *logview.List, known *times, fresh bool) {
 
 // wrong reports that an answer contradicts a message. The text has places for the answer, the
 // partition, the time, the message, its offset and when it was acknowledged.
-func (j *judge) wrong(l *logview.List, s stored, text string) {
+func (j *judge) wrong(l *recorded.List, s stored, text string) {
 	if !j.set.Count(checker.WrongListOffset, l.Part) {
 		return
 	}
@@ -224,12 +224,12 @@ func (j *judge) wrong(l *logview.List, s stored, text string) {
 	j.set.Add(checker.Anomaly{
 		Class: checker.WrongListOffset, Part: l.Part, Values: []int64{send.Value}, Offsets: []int64{s.offset},
 		Witnesses:   []int64{send.Invoke, send.Done, l.Invoke, l.Done},
-		Explanation: logview.OrSystem(l.Node) + " " + fmt.Sprintf(text, l.Offset, l.Part, logview.Seconds(l.Return), send.Value, s.offset, logview.Seconds(send.Return)),
+		Explanation: recorded.OrSystem(l.Node) + " " + fmt.Sprintf(text, l.Offset, l.Part, recorded.Seconds(l.Return), send.Value, s.offset, recorded.Seconds(send.Return)),
 	})
 }
 
 // asked says what a look-up asked for.
-func asked(l *logview.List) string {
+func asked(l *recorded.List) string {
 	switch l.Stamp {
 	case histories.Earliest:
 		return "the first"

@@ -4,20 +4,20 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 )
 
 // times finds the first offset with a timestamp not before a given one, among the messages that
 // were added so far: a tree of maxima over all offsets that will come.
 type times struct {
-	v     *logview.View
+	v     *recorded.Run
 	all   []stored // by offset; those with a known timestamp
 	added []bool
 	most  []int64 // most[1] is the root, those of most[i] are most[2i] and most[2i+1]; 0: none
 	width int     // leaves
 }
 
-func newTimes(v *logview.View, all []stored) *times {
+func newTimes(v *recorded.Run, all []stored) *times {
 	t := &times{v: v, width: 1}
 	for _, s := range all {
 		if v.Sends[s.send].Stamp > 0 {

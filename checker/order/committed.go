@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -14,7 +14,7 @@ import (
 const maxAbove = 100
 
 // above reports the messages that r returned from above the committed end that it states.
-func (j *judge) above(r *logview.Read) {
+func (j *judge) above(r *recorded.Read) {
 	a := checker.Anomaly{Class: checker.UncommittedRead, Part: r.Part, Witnesses: []int64{r.Invoke, r.Done}}
 	n := 0
 	for _, m := range r.Msgs {
@@ -29,7 +29,7 @@ func (j *judge) above(r *logview.Read) {
 		return
 	}
 	a.Explanation = fmt.Sprintf("process %d read partition %d from %s at %s and got message %d at offset %d, though the answer states %d as the committed end",
-		r.Proc, r.Part, logview.OrSystem(r.Node), logview.Seconds(r.Return), a.Values[0], a.Offsets[0], r.HW)
+		r.Proc, r.Part, recorded.OrSystem(r.Node), recorded.Seconds(r.Return), a.Values[0], a.Offsets[0], r.HW)
 	if n > 1 {
 		a.Explanation += fmt.Sprintf(" (%d messages are above it)", n)
 	}
@@ -42,7 +42,7 @@ func (j *judge) above(r *logview.Read) {
 const maxBarren = 3
 
 // withheld reports polls that returned nothing from below the committed end that they state.
-func (j *judge) withheld(p *logview.Part, polls []int32) {
+func (j *judge) withheld(p *recorded.Part, polls []int32) {
 	if !j.set.Count(checker.UncommittedRead, p.ID) {
 		return
 	}
@@ -53,7 +53,7 @@ func (j *judge) withheld(p *logview.Part, polls []int32) {
 	r := &j.v.Reads[polls[0]]
 	a.Offsets = []int64{r.From}
 	a.Explanation = fmt.Sprintf("%s stated %d as the committed end of partition %d at %s, but returned no message from offset %d on, in %d polls",
-		logview.OrSystem(r.Node), r.HW, p.ID, logview.Seconds(r.Return), r.From, len(polls))
+		recorded.OrSystem(r.Node), r.HW, p.ID, recorded.Seconds(r.Return), r.From, len(polls))
 	j.set.Add(a)
 }
 
@@ -112,7 +112,7 @@ func (j *judge) falls(nodes map[string]*tenure, i int32) {
 	j.set.Add(checker.Anomaly{
 		Class: checker.UncommittedRead, Part: r.Part, Offsets: []int64{was.HW, r.HW}, Witnesses: []int64{was.Invoke, was.Done, r.Invoke, r.Done},
 		Explanation: fmt.Sprintf("%s stated %d as the committed end of partition %d at %s, and only %d at %s, though no other node became leader in between",
-			r.Node, was.HW, r.Part, logview.Seconds(was.Return), r.HW, logview.Seconds(r.Return)),
+			r.Node, was.HW, r.Part, recorded.Seconds(was.Return), r.HW, recorded.Seconds(r.Return)),
 	})
 }
 
@@ -134,7 +134,7 @@ func (j *judge) changes(part int32, node string) []change {
 		to := s.Heal
 		switch {
 		case !s.Healed():
-			to = logview.Never
+			to = recorded.Never
 		case e.LeaderAt(group, s.Heal) != e.LeaderAt(group, j.calm(s)):
 			to = max(to, j.lastRead(s.To+checker.Fenced))
 		}
@@ -175,7 +175,7 @@ func (j *judge) calm(s *histories.Strike) int64 {
 
 // lastRead returns the index of the last read that was answered by a time, ns; 0 for none.
 func (j *judge) lastRead(by int64) int64 {
-	n, _ := slices.BinarySearchFunc(j.v.Reads, by+1, func(r logview.Read, at int64) int { return cmp.Compare(r.Return, at) })
+	n, _ := slices.BinarySearchFunc(j.v.Reads, by+1, func(r recorded.Read, at int64) int { return cmp.Compare(r.Return, at) })
 	if n == 0 {
 		return 0
 	}

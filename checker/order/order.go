@@ -12,7 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -47,7 +47,7 @@ func (*Checker) FollowsLoss() []checker.Class {
 // Check implements checker.Checker. The verdict is Unknown without an acknowledged message, and
 // without an answered read.
 func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	v, err := logview.BuildSound(ctx, h)
+	v, err := recorded.Sound(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
@@ -55,7 +55,7 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	if v.Count(histories.OK) == 0 {
 		j.set.Undecided("no message was acknowledged")
 	}
-	if !slices.ContainsFunc(v.Parts, func(p *logview.Part) bool { return len(p.Reads) > 0 }) {
+	if !slices.ContainsFunc(v.Parts, func(p *recorded.Part) bool { return len(p.Reads) > 0 }) {
 		j.set.Undecided("no read was answered")
 	}
 	for _, p := range v.Parts {
@@ -75,7 +75,7 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 
 // judge is one check.
 type judge struct {
-	v           *logview.View
+	v           *recorded.Run
 	set         finding.Set
 	regressions int
 	stalest     int64 // ns
@@ -90,7 +90,7 @@ type sender struct {
 	moved    bool // of its messages those that are at another offset in the end
 }
 
-func senderOf(s *logview.Send) sender {
+func senderOf(s *recorded.Send) sender {
 	if s.Producer > 0 && s.Seq > 0 {
 		return sender{producer: true, number: s.Producer}
 	}
@@ -108,7 +108,7 @@ func (s sender) String() string {
 // process or producer sent before. A producer may have had both on their way at once. A lost
 // message is left out: that is reported, and whatever takes its offset is in order. So is what
 // takes that of one which is at another offset in the end: those are compared with each other only.
-func (j *judge) sends(p *logview.Part) {
+func (j *judge) sends(p *recorded.Part) {
 	by := make(map[sender][]int32)
 	var all []sender // in the order of their first sends
 	for _, s := range p.Sends {
@@ -137,7 +137,7 @@ func (j *judge) sends(p *logview.Part) {
 }
 
 // swapped reports that a message is not above the one that was sent before it.
-func (j *judge) swapped(p *logview.Part, who sender, before, s int32) {
+func (j *judge) swapped(p *recorded.Part, who sender, before, s int32) {
 	if !j.set.Count(checker.NonmonotonicSend, p.ID) {
 		return
 	}
@@ -156,7 +156,7 @@ func (j *judge) swapped(p *logview.Part, who sender, before, s int32) {
 
 // reads judges each poll and final read of p against itself and against what is known of the
 // partition.
-func (j *judge) reads(p *logview.Part) {
+func (j *judge) reads(p *recorded.Part) {
 	known := j.known(p)
 	hw := make(map[int]int64)
 	var barren []int32
@@ -195,7 +195,7 @@ func (j *judge) reads(p *logview.Part) {
 
 // backwards reports that the k-th message of r is below the one before it, or below what r asked
 // for.
-func (j *judge) backwards(r *logview.Read, k int) {
+func (j *judge) backwards(r *recorded.Read, k int) {
 	if !j.set.Count(checker.NonmonotonicPoll, r.Part) {
 		return
 	}
@@ -225,12 +225,12 @@ type holder struct {
 
 // offsets are the offsets of a partition that certainly hold a message.
 type offsets struct {
-	held   logview.Grid[holder]
+	held   recorded.Grid[holder]
 	sorted []int64 // the same offsets, in order; built when first needed
 }
 
 // known collects what acknowledgements and committed reads say of p.
-func (j *judge) known(p *logview.Part) (o offsets) {
+func (j *judge) known(p *recorded.Part) (o offsets) {
 	for _, s := range p.Sends {
 		if send := &j.v.Sends[s]; send.Type == histories.OK && send.Offset != histories.Unset {
 			if h := o.held.At(send.Offset); h.op == 0 {
@@ -251,7 +251,7 @@ func (j *judge) known(p *logview.Part) (o offsets) {
 
 // gap reports the messages that r jumped over in [from, to). An offset that nobody knows a message
 // at may be empty: Kafka's logs have such gaps.
-func (j *judge) gap(r *logview.Read, known *offsets, from, to int64) {
+func (j *judge) gap(r *recorded.Read, known *offsets, from, to int64) {
 	if known.sorted == nil {
 		known.sorted = []int64{}
 		known.held.Keys(func(k int64, h *holder) {
@@ -275,7 +275,7 @@ func (j *judge) gap(r *logview.Read, known *offsets, from, to int64) {
 		}
 	}
 	a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d at %s and got offset %d, but not message %d at offset %d (known from op %d)",
-		r.Proc, r.Part, r.From, logview.Seconds(r.Return), to, a.Values[0], a.Offsets[0], known.held.Get(a.Offsets[0]).op-1)
+		r.Proc, r.Part, r.From, recorded.Seconds(r.Return), to, a.Values[0], a.Offsets[0], known.held.Get(a.Offsets[0]).op-1)
 	if n := end - first - 1; n > 0 {
 		a.Explanation += fmt.Sprintf(", nor %d more", n)
 	}

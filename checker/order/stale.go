@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -17,7 +17,7 @@ type acked struct {
 
 // staleness finds the poll of p that was furthest behind what had been acknowledged before it
 // began.
-func (j *judge) staleness(p *logview.Part) {
+func (j *judge) staleness(p *recorded.Part) {
 	var all []acked
 	for _, s := range p.Sends {
 		if send := &j.v.Sends[s]; send.Type == histories.OK && send.Offset != histories.Unset && j.v.InTruth(s) && !j.v.Moved(s) {

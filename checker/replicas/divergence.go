@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -20,15 +20,15 @@ type slot struct {
 
 // replica is one replica's log.
 type replica struct {
-	chain logview.Chain
-	log   logview.Grid[slot]
+	chain recorded.Chain
+	log   recorded.Grid[slot]
 	next  int64 // after the last message
 }
 
 // divergence compares every replica with a reference: the leader or who stands in for it, or where
 // neither is known the replica with the longest log. Beyond what the reference has, the others are
 // compared with each other.
-func (j *judge) divergence(p *logview.Part) {
+func (j *judge) divergence(p *recorded.Part) {
 	if len(p.Scans) < 2 {
 		return
 	}
@@ -41,7 +41,7 @@ func (j *judge) divergence(p *logview.Part) {
 		}
 	}
 	standIn := j.v.StandIn(p)
-	lead := slices.IndexFunc(p.Scans, func(c logview.Chain) bool { return c.Complete && (c.Node == p.Leader || c.Node == standIn) })
+	lead := slices.IndexFunc(p.Scans, func(c recorded.Chain) bool { return c.Complete && (c.Node == p.Leader || c.Node == standIn) })
 	if lead >= 0 {
 		ref = lead
 	}
@@ -62,9 +62,9 @@ func (j *judge) divergence(p *logview.Part) {
 }
 
 // load puts a replica's log into a table.
-func (j *judge) load(c logview.Chain) *replica {
+func (j *judge) load(c recorded.Chain) *replica {
 	r := &replica{chain: c}
-	j.v.Each(c, func(m histories.Message, _ *logview.Read) {
+	j.v.Each(c, func(m histories.Message, _ *recorded.Read) {
 		*r.log.At(m.Offset) = slot{m.Value, true}
 		r.next = max(r.next, m.Offset+1)
 	})
@@ -74,9 +74,9 @@ func (j *judge) load(c logview.Chain) *replica {
 // compare reports the offsets from one on where r holds another message than ref does, or where one
 // of them has a hole below its end, and, when ref is the leader and the cluster had recovered
 // (settled), those beyond the end of one that the other holds: then nothing is on its way any more.
-func (j *judge) compare(p *logview.Part, ref, r *replica, from int64, settled bool) {
+func (j *judge) compare(p *recorded.Part, ref, r *replica, from int64, settled bool) {
 	d := &difference{a: checker.Anomaly{Class: checker.ReplicaDivergence, Part: p.ID}}
-	j.v.Each(r.chain, func(m histories.Message, read *logview.Read) {
+	j.v.Each(r.chain, func(m histories.Message, read *recorded.Read) {
 		at := ref.log.Get(m.Offset)
 		switch {
 		case m.Offset < from:
@@ -88,7 +88,7 @@ func (j *judge) compare(p *logview.Part, ref, r *replica, from int64, settled bo
 			d.add(&d.tail, m, read)
 		}
 	})
-	j.v.Each(ref.chain, func(m histories.Message, read *logview.Read) {
+	j.v.Each(ref.chain, func(m histories.Message, read *recorded.Read) {
 		switch {
 		case m.Offset < from, r.log.Get(m.Offset).held:
 		case r.passed(m.Offset):
@@ -120,7 +120,7 @@ type kindOfDifference struct {
 	first histories.Message
 }
 
-func (d *difference) add(k *kindOfDifference, m histories.Message, read *logview.Read) {
+func (d *difference) add(k *kindOfDifference, m histories.Message, read *recorded.Read) {
 	if k.count++; k.count == 1 {
 		k.first = m
 	}
@@ -132,7 +132,7 @@ func (d *difference) add(k *kindOfDifference, m histories.Message, read *logview
 
 // explain says the worst of it: other messages, else holes, else too long a log, else too short a
 // one.
-func (d *difference) explain(p *logview.Part, ref, r *replica) string {
+func (d *difference) explain(p *recorded.Part, ref, r *replica) string {
 	switch {
 	case d.differs.count > 0:
 		offsets := "offset"
@@ -158,7 +158,7 @@ func (d *difference) explain(p *logview.Part, ref, r *replica) string {
 }
 
 // reference names the replica that others are held against.
-func reference(p *logview.Part, r *replica) string {
+func reference(p *recorded.Part, r *replica) string {
 	if r.chain.Node == p.Leader {
 		return "its leader " + r.chain.Node
 	}
@@ -169,7 +169,7 @@ func reference(p *logview.Part, r *replica) string {
 // was not scanned, or not to its end, gets the benefit of the doubt, and where a fault may have
 // destroyed what a disk held of them, too few copies are only counted: then lost-write is what
 // counts.
-func (j *judge) copies(p *logview.Part) {
+func (j *judge) copies(p *recorded.Part) {
 	if j.cfg.Copies < 2 || len(p.Scans) == 0 {
 		return
 	}
@@ -202,11 +202,11 @@ func (j *judge) copies(p *logview.Part) {
 
 // count returns, by index of Send, how many scanned replicas of p hold it. A message twice in one
 // log is one copy.
-func (j *judge) count(p *logview.Part) []int {
+func (j *judge) count(p *recorded.Part) []int {
 	holders := make([]int, len(j.v.Sends))
 	last := make([]int, len(j.v.Sends)) // the latest replica counted, + 1
 	for i, c := range p.Scans {
-		j.v.Each(c, func(m histories.Message, _ *logview.Read) {
+		j.v.Each(c, func(m histories.Message, _ *recorded.Read) {
 			if s := j.v.SendOf(m.Value); s >= 0 && last[s] != i+1 {
 				last[s] = i + 1
 				holders[s]++
@@ -220,7 +220,7 @@ func (j *judge) count(p *logview.Part) []int {
 // on one of them, and whether there was a promote. What was sent after the heal was on no disk that
 // the fault took from, but for a flipped bit: that is found at the next start, and what follows it
 // is cut off, until the node has another disk.
-func (j *judge) destroyed(p *logview.Part) (until int64, promoted bool) {
+func (j *judge) destroyed(p *recorded.Part) (until int64, promoted bool) {
 	until = histories.Unset
 	for i := range j.v.Strikes {
 		f := &j.v.Strikes[i]
@@ -239,14 +239,14 @@ func (j *judge) destroyed(p *logview.Part) (until int64, promoted bool) {
 	return until, promoted
 }
 
-func (j *judge) lie(p *logview.Part, send *logview.Send, copies int) {
+func (j *judge) lie(p *recorded.Part, send *recorded.Send, copies int) {
 	if !j.set.Count(checker.WeakAckLie, p.ID) {
 		return
 	}
 	a := checker.Anomaly{
 		Class: checker.WeakAckLie, Part: p.ID, Values: []int64{send.Value}, Witnesses: []int64{send.Invoke, send.Done},
 		Explanation: fmt.Sprintf("message %d of partition %d was acknowledged as stored on %d replicas by %s at %s, but is only on %d of the %d scanned ones, and no fault has destroyed data of a replica since",
-			send.Value, p.ID, j.cfg.Copies, logview.OrSystem(send.Node), logview.Seconds(send.Return), copies, len(p.Scans)),
+			send.Value, p.ID, j.cfg.Copies, recorded.OrSystem(send.Node), recorded.Seconds(send.Return), copies, len(p.Scans)),
 	}
 	if send.Offset != histories.Unset {
 		a.Offsets = []int64{send.Offset}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -54,7 +54,7 @@ func (*Checker) NeedsScans() []checker.Class {
 // Check implements checker.Checker. The verdict is Unknown without an acknowledged message, or if a
 // partition with messages has no complete final read, and fewer than two complete scans.
 func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	v, err := logview.BuildSound(ctx, h)
+	v, err := recorded.Sound(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
@@ -77,14 +77,14 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 
 // judge is one check.
 type judge struct {
-	v   *logview.View
+	v   *recorded.Run
 	cfg Config
 	set finding.Set
 
 	behind, scanned, underCopied int
 }
 
-func (j *judge) part(p *logview.Part) {
+func (j *judge) part(p *recorded.Part) {
 	complete := 0
 	for _, c := range p.Scans {
 		if c.Complete {
@@ -103,7 +103,7 @@ func (j *judge) part(p *logview.Part) {
 
 // rolledBack reports messages that a client read and that the final truth does not hold. Values
 // that nobody sent are phantoms, and not reported again.
-func (j *judge) rolledBack(p *logview.Part) {
+func (j *judge) rolledBack(p *recorded.Part) {
 	if !p.Truth.Known {
 		return
 	}
@@ -124,14 +124,14 @@ func (j *judge) rolledBack(p *logview.Part) {
 				Class: checker.RolledBackRead, Part: p.ID, Values: []int64{m.Value}, Offsets: []int64{m.Offset},
 				Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done, p.Truth.Done},
 				Explanation: fmt.Sprintf("message %d (%s) was read by process %d from %s at offset %d of partition %d at %s, and is absent from %s",
-					m.Value, outcome(send), r.Proc, logview.OrSystem(r.Node), m.Offset, p.ID, logview.Seconds(r.Return), p.Truth.Source),
+					m.Value, outcome(send), r.Proc, recorded.OrSystem(r.Node), m.Offset, p.ID, recorded.Seconds(r.Return), p.Truth.Source),
 			})
 		}
 	}
 }
 
 // outcome says what the sender of a message was told.
-func outcome(s *logview.Send) string {
+func outcome(s *recorded.Send) string {
 	switch s.Type {
 	case histories.OK:
 		return "acknowledged"

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/logview"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -13,7 +13,7 @@ import (
 // acknowledgement that promised a second copy promised one on another node. So a message is lost
 // that none of them holds, if all were scanned to their end and nothing has ever touched what they
 // had: no fault of their disks, and no promote.
-func (j *judge) spared(p *logview.Part) {
+func (j *judge) spared(p *recorded.Part) {
 	lead := j.v.Unreadable(p)
 	if j.cfg.Copies < 2 || lead == "" || !j.untouched(p, lead) {
 		return
@@ -27,7 +27,7 @@ func (j *judge) spared(p *logview.Part) {
 		a := checker.Anomaly{
 			Class: checker.LostWrite, Part: p.ID, Values: []int64{send.Value}, Witnesses: []int64{send.Invoke, send.Done},
 			Explanation: fmt.Sprintf("message %d of partition %d was acknowledged as stored on %d replicas by %s at %s. The log of the leader %s cannot be read because of a flipped bit, and no other replica has the message",
-				send.Value, p.ID, j.cfg.Copies, logview.OrSystem(send.Node), logview.Seconds(send.Return), lead),
+				send.Value, p.ID, j.cfg.Copies, recorded.OrSystem(send.Node), recorded.Seconds(send.Return), lead),
 		}
 		if send.Offset != histories.Unset {
 			a.Offsets = []int64{send.Offset}
@@ -41,7 +41,7 @@ func (j *judge) spared(p *logview.Part) {
 
 // untouched reports whether every replica of p but the leader's was scanned to its end, and has all
 // that it ever had.
-func (j *judge) untouched(p *logview.Part, lead string) bool {
+func (j *judge) untouched(p *recorded.Part, lead string) bool {
 	for _, n := range j.v.Members(p) {
 		if c, ok := p.ScanOf(n); n != lead && (!ok || !c.Complete) {
 			return false

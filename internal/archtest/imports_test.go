@@ -31,10 +31,11 @@ var layers = []layer{
 	{of: "histories/histtest", may: []string{"histories"}, why: "it makes histories for tests", libs: true},
 	{of: "histories", may: nil, why: "histories import the standard library only"},
 
-	{of: "checker/contract", may: []string{"=checker", "histories"}, why: "a promise is data about anomalies and events", libs: true},
+	{of: "checker/recorded", may: []string{"histories"}, why: "a run is what was recorded, and judges nothing", libs: true},
+	{of: "checker/contract", may: []string{"=checker", "checker/recorded", "histories"}, why: "a promise is data about anomalies and events", libs: true},
 	{of: "checker/judge", may: []string{"checker", "histories"}, why: "the judge is pure: it knows histories, checkers and contracts", libs: true},
-	{of: "checker/internal", may: []string{"=checker", "checker/internal", "histories"}, why: "judges are pure and know only histories", libs: true},
-	{of: "checker", may: []string{"=checker", "checker/internal", "histories"}, why: "judges are pure and know only histories", libs: true},
+	{of: "checker/internal", may: []string{"=checker", "checker/internal", "checker/recorded", "histories"}, why: "judges are pure and know only histories", libs: true},
+	{of: "checker", may: []string{"=checker", "checker/internal", "checker/recorded", "histories"}, why: "judges are pure and know only histories", libs: true},
 	{of: "report", may: []string{"checker", "histories"}, why: "a report shows what others decided", libs: true},
 
 	{of: "broker/replication/internal/world", may: []string{"broker", "internal/vfs", "internal/netsim", "internal/trials"}, why: "it is for tests", libs: true},
@@ -57,7 +58,7 @@ var layers = []layer{
 	{of: "=harness", may: []string{"checker", "histories"}, why: "the harness knows neither environment nor system", libs: true},
 	{of: "harness/fakecluster", may: []string{"=harness", "histories"}, why: "it fakes a cluster", libs: true},
 	{of: "=harness/target", may: []string{"=harness", "checker/contract", "histories", "internal/vfs"}, why: "what a target is depends on no target", libs: true},
-	{of: "harness/target/reference/promise", may: []string{"=checker", "checker/contract", "checker/invariants", "histories"}, why: "a promise imports no code of the system that gave it", libs: true},
+	{of: "harness/target/reference/promise", may: []string{"=checker", "checker/contract", "checker/invariants", "checker/recorded", "histories"}, why: "a promise imports no code of the system that gave it", libs: true},
 	{of: "harness/target", may: []string{"=harness", "=harness/target", "checker/contract", "histories", "broker"}, why: "a target knows no environment", libs: true},
 	{of: "harness/cluster", may: []string{"=harness", "=harness/target", "histories", "internal"}, why: "an environment knows no target", libs: true},
 	{of: "workloads", may: []string{"=harness", "checker", "histories"}, why: "a workload sees the system through harness interfaces", libs: true},
@@ -75,7 +76,7 @@ var layers = []layer{
 var siblings = []string{"broker/replication", "workloads", "checker", "harness/target", "harness/cluster"}
 
 // shared are subfolders of siblings that the others may import.
-var shared = []string{"checker/contract", "checker/judge", "broker/replication/options"}
+var shared = []string{"checker/contract", "checker/recorded", "checker/judge", "broker/replication/options"}
 
 func under(pkg, prefix string) bool {
 	if exact, ok := strings.CutPrefix(prefix, "="); ok {
@@ -204,7 +205,7 @@ func TestImportRulesCanFail(t *testing.T) {
 		"checker/order":                    module + "/checker/delivery",
 		"checker/judge":                    module + "/harness",
 		"checker/contract":                 module + "/checker/judge",
-		"checker/internal/logview":         module + "/checker/order",
+		"checker/recorded":                 module + "/checker/order",
 		"harness":                          module + "/harness/cluster/sim",
 		"harness/target":                   module + "/harness/target/reference",
 		"harness/target/reference":         module + "/harness/cluster/sim",
@@ -223,7 +224,7 @@ func TestImportRulesCanFail(t *testing.T) {
 		require.Len(t, violations(map[string][]string{pkg: {"fmt", imp}}), 1, "%s imports %s", pkg, imp)
 	}
 	require.Empty(t, violations(map[string][]string{
-		"checker/order": {module + "/checker", module + "/checker/internal/logview"},
+		"checker/order": {module + "/checker", module + "/checker/recorded"},
 		"harness":       {module + "/checker", module + "/histories"},
 		"workloads/log": {module + "/checker/judge", module + "/checker/order", module + "/harness"},
 		"cmd/assay":     {module + "/cli"},

@@ -1,7 +1,7 @@
 // Package oracle supports the differential tests of the checkers: it makes small histories of the
 // workload log, broken in a few places, and reads from them what the definitions in
 // docs/anomalies.md speak of, in the plainest way and without any code of the checkers or of
-// logview. It is for tests, slow, and judges nothing.
+// recorded. It is for tests, slow, and judges nothing.
 package oracle
 
 import (

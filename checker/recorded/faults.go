@@ -1,4 +1,4 @@
-package logview
+package recorded
 
 import (
 	"cmp"
@@ -11,12 +11,12 @@ import (
 const Never = histories.Never
 
 // Between returns the strikes that were on at some time within [from, to], ns.
-func (v *View) Between(from, to int64) []histories.Strike {
+func (v *Run) Between(from, to int64) []histories.Strike {
 	return slices.DeleteFunc(slices.Clone(v.Strikes), func(s histories.Strike) bool { return s.From > to || s.To < from })
 }
 
 // Recovered reports whether the harness noted last that the cluster was well again.
-func (v *View) Recovered() bool {
+func (v *Run) Recovered() bool {
 	n := v.Events.Recovery()
 	return n != nil && n.Err == ""
 }
@@ -28,13 +28,13 @@ func Seconds(ns int64) string { return histories.Seconds(ns) }
 func OrSystem(node string) string { return cmp.Or(node, "the system") }
 
 // Damaged reports whether a strike of one of the harms hit a replica of p.
-func (v *View) Damaged(p *Part, harms ...histories.Harm) bool {
+func (v *Run) Damaged(p *Part, harms ...histories.Harm) bool {
 	return slices.ContainsFunc(v.Strikes, func(s histories.Strike) bool { return slices.Contains(harms, s.Harm) && v.Hit(p, &s) })
 }
 
 // Hit reports whether a strike hit a node that may have a replica of p. Any node may where nobody
 // said who has one, and a strike without nodes may have hit all.
-func (v *View) Hit(p *Part, s *histories.Strike) bool {
+func (v *Run) Hit(p *Part, s *histories.Strike) bool {
 	members := v.Members(p)
 	return len(s.Nodes) == 0 || len(members) == 0 || slices.ContainsFunc(s.Nodes, func(n string) bool { return slices.Contains(members, n) })
 }
@@ -42,7 +42,7 @@ func (v *View) Hit(p *Part, s *histories.Strike) bool {
 // Unreadable returns the leader of p if nobody can read p to its end as a bit flipped in that
 // leader's log, which it then refuses to serve; else nothing. A leader that could not start again
 // is the one that its group had last.
-func (v *View) Unreadable(p *Part) (leader string) {
+func (v *Run) Unreadable(p *Part) (leader string) {
 	lead := p.Leader
 	if lead == "" {
 		lead = v.Events.LeaderAt(histories.GroupOf(p.ID, len(v.Events.Groups())), Never)
@@ -56,7 +56,7 @@ func (v *View) Unreadable(p *Part) (leader string) {
 // StandIn returns the node whose log tells what p holds where its leader cannot be read (see
 // Unreadable) though the cluster was well again: of the complete scans the one that goes furthest.
 // It returns nothing where there is none, or the leader can be read.
-func (v *View) StandIn(p *Part) (node string) {
+func (v *Run) StandIn(p *Part) (node string) {
 	if !v.Recovered() || v.Unreadable(p) == "" {
 		return ""
 	}
@@ -71,7 +71,7 @@ func (v *View) StandIn(p *Part) (node string) {
 
 // Flipped reports whether a bit of the log of a node flipped and is still there, so that the node
 // may refuse to be scanned.
-func (v *View) Flipped(node string) bool {
+func (v *Run) Flipped(node string) bool {
 	return node != "" && slices.ContainsFunc(v.Strikes, func(s histories.Strike) bool {
 		return s.Harm == histories.HarmBits && slices.Contains(s.Nodes, node) && v.Events.BitsOf(&s, node) == histories.Never
 	})
@@ -80,7 +80,7 @@ func (v *View) Flipped(node string) bool {
 // Elsewhere reports whether p, though it is Unreadable, has kept everything that anybody knew of:
 // each message that was acknowledged ok, or read by a client, is in some replica's log. What is in
 // none of them may still be in the log that cannot be read.
-func (v *View) Elsewhere(p *Part) bool {
+func (v *Run) Elsewhere(p *Part) bool {
 	if v.Unreadable(p) == "" {
 		return false
 	}
@@ -105,7 +105,7 @@ func (v *View) Elsewhere(p *Part) bool {
 
 // Members returns the nodes that have a replica of p: those of its group, as noted, and those whose
 // scan was asked for.
-func (v *View) Members(p *Part) []string {
+func (v *Run) Members(p *Part) []string {
 	groups := v.Events.Groups()
 	members := slices.Clone(groups[histories.GroupOf(p.ID, len(groups))])
 	for _, n := range p.Tried {

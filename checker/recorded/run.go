@@ -1,23 +1,26 @@
-// Package logview turns a history of the workload log into what its checkers ask for: every message
-// that was sent and what became of it, every read, the final truth of each partition, and the
-// faults with their spans. It finds no anomalies.
+// Package recorded reads a history once, into what judges, checkers and reports ask for: every
+// message that was sent and what became of it, every read, what each partition holds in the end,
+// the faults with their spans, and the events of the nodes. It finds no anomalies.
+//
+// A checker gets a histories.Reader. Of turns it into the Run, at no cost if it is one already.
+// Callers must not change a Run or anything that it points to.
 //
 // The workload log sends values that are unique in the run to partitions, and reads partitions from
 // assigned positions. After the faults it reads every partition to its committed end as a client
 // (final), and every replica to its log end (scan).
-package logview
+package recorded
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
+	"slices"
+	"sort"
 
 	"github.com/assay-project/assay/histories"
 )
-
-// checkEvery is after how many operations a loop looks at its context.
-const checkEvery = 1 << 14
 
 // Send is one message that a client sent. A batch is one Send per message.
 type Send struct {
@@ -84,7 +87,7 @@ func (r *Read) Next() int64 {
 type Chain struct {
 	Node     string
 	Proc     int
-	Reads    []int32 // indexes into View.Reads
+	Reads    []int32 // indexes into Run.Reads
 	End      int64   // the committed end (final) or the log end (scan) that the last chunk stated
 	Complete bool    // the chunks reach End without a gap
 
@@ -94,9 +97,9 @@ type Chain struct {
 // Part is one partition.
 type Part struct {
 	ID     int32
-	Sends  []int32 // indexes into View.Sends, in order of completion
-	Reads  []int32 // polls and finals, indexes into View.Reads, in order of completion
-	Lists  []int32 // indexes into View.Lists, in order of completion
+	Sends  []int32 // indexes into Run.Sends, in order of completion
+	Reads  []int32 // polls and finals, indexes into Run.Reads, in order of completion
+	Lists  []int32 // indexes into Run.Lists, in order of completion
 	Finals []Chain
 	Scans  []Chain  // of each node the last complete one, or else its last
 	Tried  []string // nodes whose scan was asked for, answered or not
@@ -111,7 +114,7 @@ type Part struct {
 	// Brief: its topic was made or deleted under load, so that it was there for a part of that only.
 	Brief bool
 
-	full []int32 // finals and scans, indexes into View.Reads
+	full []int32 // finals and scans, indexes into Run.Reads
 }
 
 // Asked says when the final reads of a partition were asked for. The zero value means never.
@@ -134,8 +137,8 @@ type Truth struct {
 	Chains []Chain
 }
 
-// View is a history, sorted out. It is read only.
-type View struct {
+// Run is a history, sorted out. It is read only, so goroutines may share it.
+type Run struct {
 	Sends []Send
 	Reads []Read
 	Lists []List
@@ -153,49 +156,49 @@ type View struct {
 	LoadEnd int64
 	// Scanned is the index of the first invocation of a scan; histories.Never without one.
 	Scanned int64
+	// Nodes are the events in the nodes' own logs; nil without event logs.
+	Nodes []histories.NodeEvent
 
+	ops     histories.History
+	pairs   []pair // in the order of Pairs
 	lives   lives
 	byValue Grid[int32] // value -> index of its Send + 1
 	inTruth []truth     // by index of Send
 	parts   map[int32]*Part
 }
 
-// BuildSound is Build for judges that tell messages apart by their values: it also fails when h has
-// a Problem.
-func BuildSound(ctx context.Context, h histories.Reader) (*View, error) {
-	v, err := Build(ctx, h)
-	if err == nil && v.Problem != "" {
-		err = errors.New(v.Problem)
+// pair is an operation of a client: positions in Run.ops. done is -1 if it never completed.
+type pair struct{ invoke, done int32 }
+
+var _ histories.Reader = (*Run)(nil)
+
+// Sound is Of for checkers that tell messages apart by their values. It fails if the run has a
+// Problem, or if ctx has ended.
+func Sound(ctx context.Context, h histories.Reader) (*Run, error) {
+	v := Of(h)
+	if v.Problem != "" {
+		return nil, errors.New(v.Problem)
 	}
-	return v, err
+	if err := ctx.Err(); err != nil {
+		return nil, fmt.Errorf("out of time while reading the history: %w", err)
+	}
+	return v, nil
 }
 
-// Build reads h. It fails only when ctx ends. Of a Cached history it returns the view that is
-// there.
-func Build(ctx context.Context, h histories.Reader) (*View, error) {
-	if c, ok := h.(*Cached); ok {
-		return c.view, nil
+// Of returns h itself if it is a Run. Otherwise it reads h, once. The Run keeps a histories.History
+// without copying it.
+func Of(h histories.Reader) *Run {
+	if v, ok := h.(*Run); ok {
+		return v
 	}
-	v := &View{parts: make(map[int32]*Part), Scanned: Never}
-	if ops, ok := h.(histories.History); ok { // growing by copies would be half of all the work
-		v.Sends, v.Reads = make([]Send, 0, len(ops)/4+1), make([]Read, 0, len(ops)/4+1)
-	}
-	n := 0
-	var events histories.EventReader
-	for inv, done := range histories.Pairs(tee{h, events.Add, v.lives.add}) {
-		if n++; n%checkEvery == 0 && ctx.Err() != nil {
-			return nil, fmt.Errorf("out of time while reading the history: %w", ctx.Err())
-		}
-		switch inv.F {
-		case histories.Send:
-			v.addSend(inv, done)
-		case histories.Poll, histories.Final, histories.Scan:
-			v.addRead(inv, done)
-		case histories.List:
-			v.addList(inv, done)
+	ops, ok := h.(histories.History)
+	if !ok {
+		for op := range h.Ops() {
+			ops = append(ops, *op)
 		}
 	}
-	v.Events = events.Events()
+	v := &Run{ops: ops, parts: make(map[int32]*Part), Scanned: Never}
+	v.Events = v.read()
 	v.Strikes = v.Events.Struck()
 	v.LoadOver = v.Events.LoadOver()
 	for i := range v.Sends {
@@ -208,49 +211,104 @@ func Build(ctx context.Context, h histories.Reader) (*View, error) {
 		v.chains(p)
 		v.findTruth(p)
 	}
-	return v, nil
+	return v
 }
 
-// Cached is a history whose view is built already: several judges of one history share it.
-type Cached struct {
-	histories.Reader
-	view *View
-}
-
-// Cache builds the view of a history for all who judge it.
-func Cache(h histories.Reader) (*Cached, *View) {
-	v, err := Build(context.Background(), h)
-	if err != nil { // cannot happen: only the end of its context is an error
-		panic(fmt.Sprintf("building the view of a history: %v", err))
+// read sorts the ops into sends, reads and look-ups, and returns the events among them.
+func (v *Run) read() *histories.Events {
+	// Growing these by copies would be half of all the work.
+	v.Sends, v.Reads = make([]Send, 0, len(v.ops)/4+1), make([]Read, 0, len(v.ops)/4+1)
+	v.pairs = make([]pair, 0, len(v.ops)/2)
+	var events histories.EventReader
+	open := make(map[int]int32) // by process: the position of its invocation
+	for i := range v.ops {
+		op := &v.ops[i]
+		if op.Process == histories.NemesisProcess {
+			events.Add(op)
+			continue
+		}
+		if op.F == histories.Create || op.F == histories.Delete {
+			v.lives.add(op)
+		}
+		if op.Type == histories.Invoke {
+			open[op.Process] = int32(i)
+		} else if invoke, ok := open[op.Process]; ok {
+			delete(open, op.Process)
+			v.add(pair{invoke, int32(i)})
+		}
 	}
-	return &Cached{Reader: h, view: v}, v
+	for _, invoke := range slices.Sorted(maps.Values(open)) {
+		v.add(pair{invoke, -1})
+	}
+	return events.Events()
 }
 
-// tee shows the ops of the nemesis, and those that make and delete topics, to functions as they
-// pass by, so that the history is read only once.
-type tee struct {
-	histories.Reader
-	nemesis, topics func(op *histories.Op)
+func (v *Run) add(p pair) {
+	v.pairs = append(v.pairs, p)
+	switch inv, done := v.opsOf(p); inv.F {
+	case histories.Send:
+		v.addSend(inv, done)
+	case histories.Poll, histories.Final, histories.Scan:
+		v.addRead(inv, done)
+	case histories.List:
+		v.addList(inv, done)
+	}
 }
 
-// Ops implements histories.Reader.
-func (t tee) Ops() iter.Seq[*histories.Op] {
-	return func(yield func(*histories.Op) bool) {
-		for op := range t.Reader.Ops() {
-			if op.Process == histories.NemesisProcess {
-				t.nemesis(op)
-			} else if op.F == histories.Create || op.F == histories.Delete {
-				t.topics(op)
-			}
-			if !yield(op) {
+func (v *Run) opsOf(p pair) (invoke, done *histories.Op) {
+	if p.done >= 0 {
+		done = &v.ops[p.done]
+	}
+	return &v.ops[p.invoke], done
+}
+
+// WithNodes returns the same run with the events of its nodes.
+func (v *Run) WithNodes(events []histories.NodeEvent) *Run {
+	with := *v
+	with.Nodes = events
+	return &with
+}
+
+// Ops implements histories.Reader. The ops stay valid after their turn.
+func (v *Run) Ops() iter.Seq[*histories.Op] { return v.ops.Ops() }
+
+// Pairs is histories.Pairs without the work of matching. The ops stay valid after their turn.
+func (v *Run) Pairs() iter.Seq2[*histories.Op, *histories.Op] {
+	return func(yield func(invoke, done *histories.Op) bool) {
+		for _, p := range v.pairs {
+			if !yield(v.opsOf(p)) {
 				return
 			}
 		}
 	}
 }
 
+// Op returns the op with an index; nil if there is none.
+func (v *Run) Op(index int64) *histories.Op {
+	if index >= 0 && index < int64(len(v.ops)) && v.ops[index].Index == index {
+		return &v.ops[index]
+	}
+	// Only an excerpt of a history has gaps in its indexes.
+	i := sort.Search(len(v.ops), func(i int) bool { return v.ops[i].Index >= index })
+	if i == len(v.ops) || v.ops[i].Index != index {
+		return nil
+	}
+	return &v.ops[i]
+}
+
+// Len returns the number of ops.
+func (v *Run) Len() int { return len(v.ops) }
+
+// End returns the time of the last op, ns; 0 without any.
+func (v *Run) End() int64 {
+	if len(v.ops) == 0 {
+		return 0
+	}
+	return v.ops[len(v.ops)-1].Time
+}
+
 // part returns the partition, and makes it if needed.
-func (v *View) part(id int32) *Part {
+func (v *Run) part(id int32) *Part {
 	p := v.parts[id]
 	if p == nil {
 		p = &Part{ID: id}
@@ -261,9 +319,9 @@ func (v *View) part(id int32) *Part {
 }
 
 // Part returns a partition, nil if the history does not name it.
-func (v *View) Part(id int32) *Part { return v.parts[id] }
+func (v *Run) Part(id int32) *Part { return v.parts[id] }
 
-func (v *View) addSend(inv, done *histories.Op) {
+func (v *Run) addSend(inv, done *histories.Op) {
 	s := Send{
 		Offset: histories.Unset, Invoke: inv.Index, Done: histories.Unset, Call: inv.Time, Return: Never,
 		Proc: inv.Process, Part: inv.Part, Type: histories.Info, Node: inv.Node, Producer: inv.Producer, Acks: inv.Acks,
@@ -298,7 +356,7 @@ func (v *View) addSend(inv, done *histories.Op) {
 	}
 }
 
-func (v *View) keepSend(s Send) {
+func (v *Run) keepSend(s Send) {
 	slot := v.byValue.At(s.Value)
 	if *slot != 0 {
 		if v.Problem == "" {
@@ -313,7 +371,7 @@ func (v *View) keepSend(s Send) {
 	p.Sends = append(p.Sends, int32(len(v.Sends)-1))
 }
 
-func (v *View) addRead(inv, done *histories.Op) {
+func (v *Run) addRead(inv, done *histories.Op) {
 	p := v.part(inv.Part)
 	switch inv.F {
 	case histories.Scan:
@@ -346,7 +404,7 @@ func (v *View) addRead(inv, done *histories.Op) {
 	}
 }
 
-func (v *View) addList(inv, done *histories.Op) {
+func (v *Run) addList(inv, done *histories.Op) {
 	if done == nil || done.Type != histories.OK || v.lives.over(inv.Part, done.Index) {
 		return
 	}
@@ -382,7 +440,7 @@ func (p *Part) tried(node string) {
 }
 
 // SendOf returns the index of the Send of a value, -1 if the value was never sent.
-func (v *View) SendOf(value int64) int32 { return v.byValue.Get(value) - 1 }
+func (v *Run) SendOf(value int64) int32 { return v.byValue.Get(value) - 1 }
 
 // Full reports whether a message was acknowledged as the configuration promises, and not only by
 // its leader.
@@ -395,13 +453,13 @@ func (s *Send) Full() bool {
 func (s *Send) Visible() bool { return s.Type == histories.OK && s.Acks != histories.AcksLeader }
 
 // Strong reports whether a message was acknowledged ok.
-func (v *View) Strong(value int64) bool {
+func (v *Run) Strong(value int64) bool {
 	s := v.SendOf(value)
 	return s >= 0 && v.Sends[s].Type == histories.OK
 }
 
 // SentAt returns when the send of a message was invoked, ns; 0 if it was never sent.
-func (v *View) SentAt(value int64) int64 {
+func (v *Run) SentAt(value int64) int64 {
 	if s := v.SendOf(value); s >= 0 {
 		return v.Sends[s].Call
 	}
@@ -410,11 +468,11 @@ func (v *View) SentAt(value int64) int64 {
 
 // InTruth reports whether the final truth of its partition holds the i-th Send. It is false where
 // no truth is known.
-func (v *View) InTruth(i int32) bool { return v.inTruth[i] != absent }
+func (v *Run) InTruth(i int32) bool { return v.inTruth[i] != absent }
 
 // Lost reports whether the truth of its partition is known, was read after the i-th Send was over
 // (open sends count as over), and does not hold it.
-func (v *View) Lost(i int32) bool {
+func (v *Run) Lost(i int32) bool {
 	s := &v.Sends[i]
 	t := &v.parts[s.Part].Truth
 	return t.Known && !v.InTruth(i) && s.Done < t.Began
@@ -422,17 +480,17 @@ func (v *View) Lost(i int32) bool {
 
 // Moved reports whether the final truth of its partition holds the i-th Send, and not at the
 // offset at which it was acknowledged.
-func (v *View) Moved(i int32) bool { return v.inTruth[i] == elsewhere }
+func (v *Run) Moved(i int32) bool { return v.inTruth[i] == elsewhere }
 
 // SentAfter reports whether a message was sent to p, and its send was not over when p's truth
 // began: that it is absent from the truth says nothing. Open sends count as over.
-func (v *View) SentAfter(value int64, p *Part) bool {
+func (v *Run) SentAfter(value int64, p *Part) bool {
 	i := v.SendOf(value)
 	return i >= 0 && v.Sends[i].Part == p.ID && p.Truth.Known && v.Sends[i].Done >= p.Truth.Began
 }
 
 // Count returns how many sends ended as t.
-func (v *View) Count(t histories.Type) int {
+func (v *Run) Count(t histories.Type) int {
 	n := 0
 	for i := range v.Sends {
 		if v.Sends[i].Type == t {

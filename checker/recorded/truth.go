@@ -1,4 +1,4 @@
-package logview
+package recorded
 
 import (
 	"slices"
@@ -7,7 +7,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-func (v *View) sortParts() {
+func (v *Run) sortParts() {
 	slices.SortFunc(v.Parts, func(a, b *Part) int { return int(a.ID) - int(b.ID) })
 	for _, p := range v.Parts {
 		p.Leader = v.Events.Leader(p.ID)
@@ -19,7 +19,7 @@ func (v *View) sortParts() {
 }
 
 // chains puts the chunks of finals and scans together.
-func (v *View) chains(p *Part) {
+func (v *Run) chains(p *Part) {
 	type owner struct {
 		proc int
 		node string
@@ -47,12 +47,12 @@ func (v *View) chains(p *Part) {
 
 // chainer collects chains; O says whose chunks belong together.
 type chainer[O comparable] struct {
-	v    *View
+	v    *Run
 	all  []Chain
 	last map[O]int // the chain that an owner's next chunk may continue
 }
 
-func newChainer[O comparable](v *View) *chainer[O] {
+func newChainer[O comparable](v *Run) *chainer[O] {
 	return &chainer[O]{v: v, last: make(map[O]int)}
 }
 
@@ -91,7 +91,7 @@ const (
 
 // findTruth decides what p holds in the end: the union of the complete final reads, or else the
 // complete scan of its leader.
-func (v *View) findTruth(p *Part) {
+func (v *Run) findTruth(p *Part) {
 	t := &p.Truth
 	if p.Over.Is() {
 		return
@@ -141,7 +141,7 @@ func (p *Part) ScanOf(node string) (Chain, bool) {
 }
 
 // Each calls do for every message of a chain. Where chunks overlap, a message comes once per chunk.
-func (v *View) Each(c Chain, do func(m histories.Message, r *Read)) {
+func (v *Run) Each(c Chain, do func(m histories.Message, r *Read)) {
 	for _, i := range c.Reads {
 		r := &v.Reads[i]
 		for _, m := range r.Msgs {

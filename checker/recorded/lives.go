@@ -1,4 +1,4 @@
-package logview
+package recorded
 
 import (
 	"slices"
@@ -95,13 +95,13 @@ func (l *lives) over(part int32, index int64) bool {
 
 // Before reports whether a partition is of an earlier life of the topic of another one, and has the
 // same place in it: a send to the one can reach the other if it is late.
-func (v *View) Before(old, part int32) bool {
+func (v *Run) Before(old, part int32) bool {
 	a, b := v.lives.of(old), v.lives.of(part)
 	return a != nil && b != nil && a.topic == b.topic && a.over.Is() && a.over.Index < b.born && old-a.first == part-b.first
 }
 
 // Late reports whether the s-th Send may have reached a partition of a later life of its topic: its
 // result was not known when its own was deleted.
-func (v *View) Late(s, part int32) bool {
+func (v *Run) Late(s, part int32) bool {
 	return v.Sends[s].Type == histories.Info && v.Before(v.Sends[s].Part, part)
 }

@@ -1,4 +1,4 @@
-package logview
+package recorded
 
 const (
 	// denseSlack is how far beyond 8 slots per known key a Grid still prefers an array to a map.

@@ -1,7 +1,6 @@
-package logview
+package recorded
 
 import (
-	"context"
 	"iter"
 	"math/rand/v2"
 	"slices"
@@ -74,8 +73,7 @@ func TestFaults(t *testing.T) {
 	undone.Index, undone.F = 4, histories.Heal
 	healed := histories.New(histories.Info, histories.NemesisProcess, histories.Heal)
 	healed.Index, healed.Time, healed.Fault, healed.Node = 5, 9e6, "kill", "n1"
-	v, err := Build(t.Context(), append(h, missed, undone, healed))
-	require.NoError(t, err)
+	v := Of(append(h, missed, undone, healed))
 	require.Equal(t, []histories.Strike{
 		{Fault: "kill", Name: "kill", Role: "one", Nodes: []string{"n1"}, Harm: histories.HarmNone, Inject: 0, Heal: 5, From: 1e6, To: 9e6, Effect: "seen"},
 		{Fault: "kill", Name: "kill", Role: "one", Nodes: []string{"n2"}, Harm: histories.HarmNone, Inject: 1, Heal: histories.Unset, From: 2e6, To: Never, Effect: "seen"},
@@ -96,37 +94,32 @@ func (c counted) Ops() iter.Seq[*histories.Op] {
 	return c.Reader.Ops()
 }
 
-// Whoever judges a cached history gets the one view of it, and the history is read for it once.
-func TestCache(t *testing.T) {
+// A history is read once, whoever asks for its run, and the run is still that history.
+func TestOf(t *testing.T) {
 	b := histtest.New()
 	b.Send(1, 0, 10).OK(0)
+	b.Send(2, 0, 11)
+	b.Inject("kill", "n1")
 	b.Send(1, 0, 10).OK(1)
-	b.Whole(0, 10)
-	reads := 0
-	cached, view := Cache(counted{b.History(), &reads})
-	require.Equal(t, 1, reads)
-	over, cancel := context.WithCancel(t.Context())
-	cancel()
-	for _, ctx := range []context.Context{t.Context(), over} {
-		got, err := Build(ctx, cached)
-		require.NoError(t, err)
-		require.Same(t, view, got)
-	}
-	_, err := BuildSound(t.Context(), cached)
-	require.ErrorContains(t, err, "value 10 was sent twice", "a problem of the history is one for whoever asks")
-	again, same := Cache(cached)
-	require.Same(t, view, same)
-	require.Equal(t, 1, reads)
-	require.Equal(t, b.History(), histories.History(slices.Collect(func(yield func(histories.Op) bool) {
-		for op := range again.Ops() {
-			yield(*op)
-		}
-	})), "it is still the history")
+	h, reads := b.History(), 0
+	v := Of(counted{h, &reads})
+	require.Same(t, v, Of(v))
+	require.Equal(t, Of(h), v)
+	_, err := Sound(t.Context(), v)
+	require.ErrorContains(t, err, "value 10 was sent twice")
 
-	other, err := Build(t.Context(), b.History())
-	require.NoError(t, err)
-	require.NotSame(t, view, other)
-	require.Equal(t, view, other)
+	require.Equal(t, slices.Collect(h.Ops()), slices.Collect(v.Ops()))
+	var pairs [][2]*histories.Op
+	for inv, done := range v.Pairs() {
+		pairs = append(pairs, [2]*histories.Op{inv, done})
+	}
+	require.Equal(t, [][2]*histories.Op{{&h[0], &h[1]}, {&h[4], &h[5]}, {&h[2], nil}}, pairs)
+	require.Equal(t, 1, reads)
+
+	excerpt := Of(h[2:])
+	require.Equal(t, []*histories.Op{nil, nil, &h[2], nil}, []*histories.Op{v.Op(-1), excerpt.Op(1), excerpt.Op(2), v.Op(6)})
+	require.Len(t, v.WithNodes(make([]histories.NodeEvent, 1)).Nodes, 1)
+	require.Nil(t, v.Nodes)
 }
 
 // What is in the truth of a partition is what the chains of it hold, and nothing of a chain that is
@@ -136,8 +129,7 @@ func TestTruthIsOfCompleteChains(t *testing.T) {
 	b.Batch(1, 0, 10, 11, 12).OK(0)
 	b.Final(5, 0, 0).OK(3, histtest.Msgs(0, 10, 11)...) // one is missing, and the reader never comes back
 	b.Final(6, 0, 0).OK(1, histtest.Msgs(0, 10)...)
-	v, err := Build(t.Context(), b.History())
-	require.NoError(t, err)
+	v := Of(b.History())
 	truth := v.Parts[0].Truth
 	require.True(t, truth.Known)
 	require.Len(t, truth.Chains, 1)
