@@ -11,7 +11,7 @@ import (
 )
 
 // unlisted lists the mutants that plant a documented bug, by their source, and whom the bug's row
-// in docs/spec/bugs.md does not name.
+// in bugs.md does not name.
 func unlisted(page string, all []*mutant) []string {
 	rows := make(map[string]string)
 	for _, m := range regexp.MustCompile(`(?m)^\| <a id="[^"]+"></a>(\S+) .*$`).FindAllStringSubmatch(page, -1) {
@@ -19,7 +19,7 @@ func unlisted(page string, all []*mutant) []string {
 	}
 	var bad []string
 	for _, m := range all {
-		link := "[" + m.ID + "](../../ci/mutants/" + filepath.ToSlash(m.file) + ")"
+		link := "[" + m.ID + "](" + filepath.ToSlash(m.file) + ")"
 		for _, bug := range regexp.MustCompile(`\b(?:MS|RF|IS|ST|CL)-\d\d\b`).FindAllString(m.Source, -1) {
 			if !strings.Contains(rows[bug], link) {
 				bad = append(bad, bug+": "+link)
@@ -32,9 +32,9 @@ func unlisted(page string, all []*mutant) []string {
 func TestBugsNameTheirMutants(t *testing.T) {
 	all, err := load(".")
 	require.NoError(t, err)
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "spec", "bugs.md"))
+	page, err := os.ReadFile("bugs.md")
 	require.NoError(t, err)
-	require.Empty(t, unlisted(string(page), all), "add these to the last column of docs/spec/bugs.md")
+	require.Empty(t, unlisted(string(page), all), "add these to the last column of ci/mutants/bugs.md")
 	all = append(all, &mutant{ID: "gone", Source: "own; MS-01", file: "broker/gone.patch"})
-	require.Equal(t, []string{"MS-01: [gone](../../ci/mutants/broker/gone.patch)"}, unlisted(string(page), all), "it can fail")
+	require.Equal(t, []string{"MS-01: [gone](broker/gone.patch)"}, unlisted(string(page), all), "it can fail")
 }

@@ -115,7 +115,7 @@ func TestLinkTestCanFail(t *testing.T) {
 	known := make(places)
 	page := "# A `page`, of two\n\n## Two\n\n## Two\n\n<a id=\"x-1\"></a>\n\n"
 	require.Empty(t, known.broken(page+"[a](#a-page-of-two), [b](#two-1), [c](#x-1), [d](links_test.go), [e](https://example.com#x)", "."))
-	require.Empty(t, known.broken("[a](../spec/matrix.md#vms-04), [b](../spec/README.md#the-ids)", "."))
+	require.Empty(t, known.broken("[a](../spec/matrix.md#vms-04), [b](../../CONTRIBUTING.md#releases)", "."))
 	for _, link := range []string{"gone.md#x", "gone.md", "#e", "#two-2", "../spec/matrix.md#vms-99"} {
 		require.Equal(t, []string{link}, known.broken(page+"[a]("+link+")", "."))
 	}

@@ -13,11 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// facts is the folder of the facts about real systems.
+const facts = "experiment/matrix/facts"
+
 // shelf is what a text can refer to.
 type shelf struct {
 	tops  map[string]bool // files and folders of the root
 	pages map[string]bool // by their name alone
-	ids   map[string]bool // the anchors of docs/spec: those of facts after the name of their page
+	ids   map[string]bool // the anchors of rows, bugs and facts: those of facts after their prefix
 }
 
 func newShelf(t *testing.T) *shelf {
@@ -29,8 +32,11 @@ func newShelf(t *testing.T) *shelf {
 	for _, e := range entries {
 		s.tops[e.Name()] = true
 	}
-	for page, prefix := range map[string]string{"matrix": "", "bugs": "", "master-slave": "ms ", "dledger": "rf ", "isr": "is "} {
-		b, err := os.ReadFile(filepath.Join(root, "docs", "spec", page+".md"))
+	for page, prefix := range map[string]string{
+		"docs/spec/matrix.md": "", "ci/mutants/bugs.md": "",
+		facts + "/master-slave.md": "ms ", facts + "/dledger.md": "rf ", facts + "/isr.md": "is ",
+	} {
+		b, err := os.ReadFile(filepath.Join(root, filepath.FromSlash(page)))
 		require.NoError(t, err)
 		for id := range anchors(string(b)) {
 			s.ids[prefix+id] = true
@@ -114,7 +120,7 @@ func (s *shelf) missing(file, text string) []string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		found := s.absent(path.Dir(file), line)
-		if has(line, "pecification") && path.Dir(file) != "docs/spec" {
+		if has(line, "pecification") {
 			if !located.MatchString(strings.Join(lines[max(i-1, 0):min(i+2, len(lines))], "\n")) {
 				found = append(found, "specification")
 			}

@@ -14,15 +14,15 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-var update = flag.Bool("update", false, "write the table of docs/guarantees.md anew")
+var update = flag.Bool("update", false, "write the table of docs/spec/matrix.md anew")
 
 // again says how to bring the page up to date.
-const again = "run assay matrix --store ci/results, the same with --env docker, and go test ./experiment/matrix -run Guarantees -update"
+const again = "run assay matrix --store ci/results, the same with --env docker, and go test ./experiment/matrix -run Page -update"
 
-// TestGuaranteesShowTheMatrix holds the table of docs/guarantees.md against the rows, and against
+// TestPageShowsTheMatrix holds the table of docs/spec/matrix.md against the rows, and against
 // what came of them last.
-func TestGuaranteesShowTheMatrix(t *testing.T) {
-	const page, begin, end = "../../docs/guarantees.md", "<!-- matrix: begin -->\n", "<!-- matrix: end -->"
+func TestPageShowsTheMatrix(t *testing.T) {
+	const page, begin, end = "../../docs/spec/matrix.md", "<!-- matrix: begin -->\n", "<!-- matrix: end -->"
 	b, err := os.ReadFile(page)
 	require.NoError(t, err)
 	head, rest, ok := strings.Cut(string(b), begin)
@@ -47,8 +47,8 @@ func table(t *testing.T) string {
 	cell := func(text string) string { return strings.ReplaceAll(text, " | ", "<br>") }
 	for i := range rows {
 		r := &rows[i]
-		link := fmt.Sprintf("[%s](%s#%s)", r.ID, strings.TrimPrefix("docs/spec/matrix.md", "docs/"), strings.ToLower(r.ID))
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", link, r.What, cell(r.Expected()), cameOf(sim[r.ID]), cameOf(docker[r.ID]))
+		id := fmt.Sprintf("<a id=%q></a>%s", strings.ToLower(r.ID), r.ID)
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", id, r.What, cell(r.Expected()), cameOf(sim[r.ID]), cameOf(docker[r.ID]))
 	}
 	return b.String()
 }
