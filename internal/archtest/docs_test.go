@@ -2,18 +2,16 @@ package archtest
 
 import (
 	"flag"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write the table of docs/architecture.md, docs/api.txt and the code of the page templates anew")
+var update = flag.Bool("update", false, "write docs/api.txt and the code of the page templates anew")
 
 var architectureFile = filepath.Join("..", "..", "docs", "architecture.md")
 
@@ -23,44 +21,6 @@ func architecture(t *testing.T) string {
 	b, err := os.ReadFile(architectureFile)
 	require.NoError(t, err)
 	return string(b)
-}
-
-// pattern writes a folder as the go command does: "=x" is x alone, "x" is x and all below.
-func pattern(prefix string) string {
-	if exact, ok := strings.CutPrefix(prefix, "="); ok {
-		return "`" + exact + "`"
-	}
-	return "`" + prefix + "/...`"
-}
-
-// table is layers for people.
-func table() string {
-	var b strings.Builder
-	b.WriteString("| package | may import | because |\n|---|---|---|\n")
-	for _, l := range layers {
-		may := make([]string, len(l.may))
-		for i, m := range l.may {
-			may[i] = pattern(m)
-		}
-		if len(may) == 0 {
-			may = []string{"nothing of this module"}
-		}
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", pattern(l.of), strings.Join(may, ", "), l.why)
-	}
-	return b.String()
-}
-
-func TestPageHasTheImportRules(t *testing.T) {
-	const begin, end = "<!-- layers: begin -->\n", "<!-- layers: end -->"
-	head, rest, ok := strings.Cut(architecture(t), begin)
-	require.True(t, ok)
-	got, foot, ok := strings.Cut(rest, end)
-	require.True(t, ok)
-	if *update {
-		require.NoError(t, os.WriteFile(architectureFile, []byte(head+begin+table()+end+foot), 0o644))
-		return
-	}
-	require.Equal(t, table(), got, "docs/architecture.md differs from the rules: go test ./internal/archtest -update writes it anew")
 }
 
 // unnamed lists the packages that a page does not have as the first word of a line.

@@ -28,7 +28,7 @@ type layer struct {
 // layers holds every package: the first entry that fits counts, and a package that none fits is an
 // error. Arrows go down only.
 var layers = []layer{
-	{of: "histories/histtest", may: []string{"histories"}, why: "it makes histories for tests", libs: true},
+	{of: "histories/histtest", may: []string{"histories"}, why: "it makes histories for tests"},
 	{of: "histories", may: nil, why: "histories import the standard library only"},
 
 	{of: "checker/recorded", may: []string{"histories"}, why: "a run is what was recorded, and judges nothing", libs: true},
@@ -61,6 +61,7 @@ var layers = []layer{
 	{of: "harness/target/reference/promise", may: []string{"=checker", "checker/contract", "checker/invariants", "checker/recorded", "histories"}, why: "a promise imports no code of the system that gave it", libs: true},
 	{of: "harness/target", may: []string{"=harness", "=harness/target", "checker/contract", "histories", "broker"}, why: "a target knows no environment", libs: true},
 	{of: "harness/cluster", may: []string{"=harness", "=harness/target", "histories", "internal"}, why: "an environment knows no target", libs: true},
+	{of: "workloads/internal", may: []string{"=harness", "checker", "histories"}, why: "what workloads share knows none of them", libs: true},
 	{of: "workloads", may: []string{"=harness", "checker", "histories"}, why: "a workload sees the system through harness interfaces", libs: true},
 	{of: "nemesis", may: []string{"=harness", "histories"}, why: "a fault sees the system through harness interfaces", libs: true},
 
@@ -213,6 +214,9 @@ func TestImportRulesCanFail(t *testing.T) {
 		"harness/target/kafka":             module + "/harness/target/reference",
 		"harness/cluster/sim":              module + "/harness/target/reference",
 		"harness/cluster/docker":           module + "/harness/cluster/sim",
+		"workloads/internal/partitions":    module + "/workloads/log",
+		"internal/dockertest":              module + "/experiment",
+		"cli":                              module + "/ci/night",
 		"workloads/log":                    module + "/harness/target",
 		"nemesis":                          module + "/checker/contract",
 		"report":                           module + "/harness",
