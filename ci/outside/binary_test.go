@@ -3,17 +3,20 @@ package outside_test
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 )
+
+const modulePath = "github.com/assay-project/assay"
 
 // binary is an executable of this machine.
 type binary string
@@ -50,40 +53,89 @@ func (b binary) json(t *testing.T, args ...string) (exit int, s judge.Summary) {
 	return exit, s
 }
 
-// args is the scenario for the command line.
-func (c *scenario) args(t *testing.T, env string) []string {
+// foreignModule copies the examples below docs/guide into a module of another name, which can use
+// nothing but the exported packages of assay. It returns the module's directory.
+func foreignModule(t *testing.T) string {
 	t.Helper()
-	s := c.spec(t)
-	args := []string{
-		"run", "--env", env, "--target", s.Target, "--workload", s.Workload, "--keep", s.Keep, "--store", s.Store,
-		"--time", s.Time.String(), "--interval", s.Interval.String(), "--seed", strconv.FormatUint(s.Seed, 10),
+	root, err := filepath.Abs(filepath.Join("..", ".."))
+	require.NoError(t, err)
+	dir, guide := t.TempDir(), filepath.Join(root, "docs", "guide")
+	rewrite := func(from, to string, edit *strings.Replacer) {
+		b, err := os.ReadFile(from)
+		require.NoError(t, err)
+		require.NoError(t, os.MkdirAll(filepath.Dir(to), 0o755))
+		require.NoError(t, os.WriteFile(to, []byte(edit.Replace(string(b))), 0o644))
 	}
-	if len(c.faults) > 0 {
-		args = append(args, "--nemesis", strings.Join(c.faults, ","))
+	files, err := filepath.Glob(filepath.Join(guide, "*", "*.go"))
+	require.NoError(t, err)
+	for _, f := range files {
+		rewrite(f, filepath.Join(dir, strings.TrimPrefix(f, guide)), strings.NewReplacer(modulePath+"/docs/guide", "example.com/mine"))
 	}
-	for k, v := range c.options {
-		args = append(args, "--set", k+"="+v)
-	}
-	return args
+	head := fmt.Sprintf("module example.com/mine\n\nrequire %s v0.0.0\n\nreplace %[1]s => %q", modulePath, root)
+	rewrite(filepath.Join(root, "go.mod"), filepath.Join(dir, "go.mod"), strings.NewReplacer("module "+modulePath, head))
+	rewrite(filepath.Join(root, "go.sum"), filepath.Join(dir, "go.sum"), strings.NewReplacer())
+	return dir
 }
 
-// TestBinary: a binary of one's own has the whole command line with the parts of this module.
-func TestBinary(t *testing.T) {
-	own, stock := build(t, ".", "./cmd/outside"), build(t, "../..", "./cmd/assay")
+// A foreign module tests its target with assaytest, in the simulation and with processes.
+func TestForeignTests(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-v", "-run", "^(TestBrokenPromiseIsCaught|TestProcesses)$", "./shardlog")
+	cmd.Dir = foreignModule(t)
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, string(out))
+	require.Contains(t, string(out), "--- PASS: TestBrokenPromiseIsCaught")
+	require.Contains(t, string(out), "--- PASS: TestProcesses")
+}
+
+// The binary of a foreign module has the whole command line, with the parts of that module.
+func TestForeignBinary(t *testing.T) {
+	own, stock := build(t, foreignModule(t), "./myassay"), build(t, "../..", "./cmd/assay")
 	t.Run("run and check", func(t *testing.T) { runAndCheck(t, own, stock) })
+	t.Run("foreign fault", func(t *testing.T) { foreignFault(t, own, stock) })
 	t.Run("text", func(t *testing.T) { text(t, own) })
 	t.Run("refused", func(t *testing.T) { refused(t, own) })
-	t.Run("local", func(t *testing.T) { local(t, own) })
 }
 
+// shardlog returns the arguments of a short run of that target, which is kept.
+func shardlog(t *testing.T, flags string) []string {
+	t.Helper()
+	args := strings.Fields("run --target shardlog --time 12s --interval 3s --rate 50 --seed 1 --keep always " + flags)
+	return append(args, "--store", t.TempDir())
+}
+
+// staleRegisters makes a run in which registers forget what was written.
+const staleRegisters = "--workload register --set registers=9 --nemesis wipe"
+
 // runAndCheck: it runs the parts and judges what it saved. Stock assay names the part that it
-// lacks.
+// lacks. With --env local, the binary is also what runs as a node.
 func runAndCheck(t *testing.T, own, stock binary) {
-	for name, c := range scenarios() {
-		t.Run(name, func(t *testing.T) {
-			_, got := own.json(t, c.args(t, "sim")...)
-			c.holds(t, &got)
-			require.True(t, strings.HasPrefix(got.Reproduce, "outside run --target logserver "), got.Reproduce)
+	for flags, want := range map[string]struct {
+		exit  int
+		class checker.Class // that has to be found; "": nothing may be
+	}{
+		"--nemesis kill,power":                                        {judge.ExitValid, ""},
+		"--nemesis recrash,power --set sync=false":                    {judge.ExitPermitted, checker.LostWrite},
+		"--workload register --nemesis recrash":                       {judge.ExitValid, ""},
+		staleRegisters:                                                {judge.ExitInvalid, checker.Nonlinearizable},
+		"--env local --time 6s --nemesis wipe":                        {judge.ExitPermitted, checker.LostWrite},
+		"--env local --time 6s --workload register --nemesis recrash": {judge.ExitValid, ""},
+	} {
+		t.Run(flags, func(t *testing.T) {
+			t.Parallel()
+			_, got := own.json(t, shardlog(t, flags)...)
+			require.Equal(t, want.exit, got.Exit, "%+v", got)
+			require.Positive(t, got.Ops.OK)
+			require.NotEmpty(t, got.Faults)
+			found := want.class == "" && len(got.Anomalies) == 0
+			for _, a := range got.Anomalies {
+				require.NotEmpty(t, a.Witnesses)
+				found = found || a.Class == want.class
+			}
+			require.True(t, found, "%s in %+v", want.class, got.Anomalies)
+			require.Regexp(t, `^myassay run .*--target shardlog `, got.Reproduce)
+			page, err := os.ReadFile(filepath.Join(got.Run, "report.html"))
+			require.NoError(t, err)
+			require.Contains(t, string(page), string(want.class))
 
 			_, again := own.json(t, "check", got.Run)
 			require.Equal(t, got.Verdict, again.Verdict)
@@ -92,66 +144,66 @@ func runAndCheck(t *testing.T, own, stock binary) {
 
 			exit, _, errs := stock.run(t, "check", got.Run)
 			require.Equal(t, judge.ExitError, exit)
-			require.Contains(t, errs, `unknown target "logserver" (want reference`)
+			require.Contains(t, errs, `this program cannot judge the run: unknown target "shardlog" (want reference`)
+			require.Contains(t, errs, "; judge it with the program that made it")
 		})
 	}
-	t.Run("foreign fault", func(t *testing.T) { // which the judge need not know
-		_, got := own.json(t, "run", "--nemesis", "drain", "--time", "9s", "--interval", "4s", "--keep", "always", "--store", t.TempDir(), "--seed", "1")
-		require.Equal(t, judge.ExitValid, got.Exit, got.Unknown)
-		_, again := stock.json(t, "check", got.Run)
-		require.Equal(t, got.Verdict, again.Verdict)
-		exit, _, errs := stock.run(t, "run", "--plan", got.Run)
-		require.Equal(t, judge.ExitError, exit)
-		require.Contains(t, errs, `unknown fault "drain"`)
-	})
+}
+
+// foreignFault: stock assay judges a run with a fault that it does not know, but cannot repeat it.
+func foreignFault(t *testing.T, own, stock binary) {
+	_, got := own.json(t, "run", "--nemesis", "recrash", "--time", "9s", "--interval", "4s", "--keep", "always", "--store", t.TempDir(), "--seed", "1")
+	require.Equal(t, judge.ExitValid, got.Exit, got.Unknown)
+	_, again := stock.json(t, "check", got.Run)
+	require.Equal(t, got.Verdict, again.Verdict)
+	exit, _, errs := stock.run(t, "run", "--plan", got.Run)
+	require.Equal(t, judge.ExitError, exit)
+	require.Contains(t, errs, `unknown fault "recrash"`)
 }
 
 // text: what people read knows the parts, too.
 func text(t *testing.T, own binary) {
 	for what, line := range map[string]string{
-		"targets":   `logserver +a log server`,
-		"modes":     `copies +target logserver: `,
-		"workloads": `register +registers are read`,
-		"options":   `bug=none\n +a planted bug \(none, ack-before-write or stale-cache; copies\)$`,
-		"faults":    `resync +instant +sim,local +make a follower`,
+		"targets":   `shardlog +the log server`,
+		"modes":     `sharded +target shardlog: one copy`,
+		"workloads": `register +unique values are written`,
+		"options":   `sync=true\n +an append waits for the disk \(true or false; sharded\)$`,
+		"faults":    `recrash +instant +\S*sim\S* +kill the process`,
 	} {
 		exit, out, errs := own.run(t, "list", what)
 		require.Zero(t, exit, errs)
 		require.Regexp(t, `(?m)^`+line, out)
 	}
 
-	c := scenarios()["register with the bug"]
-	_, got := own.json(t, c.args(t, "sim")...)
+	_, got := own.json(t, shardlog(t, staleRegisters)...)
 	exit, out, _ := own.run(t, "check", got.Run)
 	require.Equal(t, judge.ExitInvalid, exit)
-	require.Contains(t, out, "look closer: outside show ")
+	require.Contains(t, out, "look closer: myassay show ")
 	require.Contains(t, out, "longest time without an ok write: ")
-	require.NotContains(t, out, "longest time without an ok final-read: ")
 	exit, out, _ = own.run(t, "show", got.Run, "--anomaly", "1")
 	require.Zero(t, exit)
-	require.Contains(t, out, "no order of the operations before it explains op")
+	require.Contains(t, out, "operations explains what was read from register")
 	exit, out, _ = own.run(t, "show", got.Run, "--message", "1")
 	require.Zero(t, exit)
-	require.Regexp(t, `p\d+ (write|cas) partition \d.*, value 1`, out)
+	require.Regexp(t, `p\d+ write partition \d.*, value 1`, out)
 }
 
-// refused: what does not fit together is refused before anything starts.
+// refused: what does not fit together is refused before anything starts, and the message says why.
 func refused(t *testing.T, own binary) {
-	for want, args := range map[string][]string{
-		`bad option bug="none?" (want none, ack-before-write or stale-cache)`:     {"--set", "bug=none?"},
-		`bad option registers="0" (want 1 to 100)`:                                {"--workload", "register", "--set", "registers=0"},
-		`want bug or registers`:                                                   {"--workload", "register", "--set", "batch=2"},
-		`fault promote: neither this environment nor the mode can promote a node`: {"--nemesis", "promote"},
-		`fault resync: no group has a follower`:                                   {"--nemesis", "resync", "--nodes", "1"},
-		`unknown role "leader" of resync (want follower)`:                         {"--nemesis", "resync:leader"},
-		`target logserver: it does not run in containers`:                         {"--env", "docker"},
+	for flags, want := range map[string]string{
+		"--set sync=maybe":                       `bad option sync="maybe" (want true or false)`,
+		"--set flush=sync":                       `has no option "flush"`,
+		"--set registers=2":                      `"registers"`,
+		"--workload register --set registers=0":  `bad option registers="0" (want 1 to 9)`,
+		"--workload register --set batch=2":      `registers`,
+		"--workload register --target reference": `workload register needs the operation "write"`,
+		"--nemesis promote":                      "fault promote: neither this environment nor the mode can promote a node",
+		"--nemesis power --env local":            "myassay list faults --env local",
+		"--nemesis kill:leader":                  "this cluster does not say who leads",
+		"--nemesis recrush":                      `unknown fault "recrush"`,
 	} {
-		exit, _, errs := own.run(t, append([]string{"run", "--target", "logserver"}, args...)...)
+		exit, _, errs := own.run(t, shardlog(t, flags)...)
 		require.Equal(t, judge.ExitError, exit, errs)
 		require.Contains(t, errs, want)
 	}
-	exit, _, errs := own.run(t, "run", "--nemesis", "resync")
-	require.Equal(t, judge.ExitError, exit, errs)
-	require.Contains(t, errs, "fault resync: neither this environment nor the mode can make a node fetch its copy again")
-	require.Contains(t, errs, "outside list faults --env sim")
 }

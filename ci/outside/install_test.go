@@ -12,12 +12,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/mod/module"
-	"golang.org/x/mod/zip"
 )
 
-// assay is a release of the module, as the next tag would make it.
-var assay = module.Version{Path: "github.com/assay-project/assay", Version: "v0.1.0"}
+// tag is the version of the releases that these tests make.
+const tag = "v0.1.0"
 
 // TestInstallsFromATag: `go install PATH@VERSION` works with what is committed, in a directory
 // without sources, and the binary can do its main job there. A tag is what the module proxy makes
@@ -32,7 +30,7 @@ func TestInstallsFromATag(t *testing.T) {
 	proxies := []string{"file://" + release(t), "file://" + filepath.Join(settings[1], "cache", "download"), settings[0]}
 
 	bin := t.TempDir()
-	install := exec.CommandContext(t.Context(), "go", "install", assay.Path+"/cmd/assay@"+assay.Version)
+	install := exec.CommandContext(t.Context(), "go", "install", modulePath+"/cmd/assay@"+tag)
 	install.Dir = t.TempDir()
 	install.Env = append(os.Environ(), "GOBIN="+bin, "GOPROXY="+strings.Join(proxies, ","), "GOSUMDB=off", "GOWORK=off",
 		"GOMODCACHE="+t.TempDir(), "GOFLAGS=-modcacherw -trimpath", "CGO_ENABLED=0") // as `make build`, whose packages are built already
@@ -42,7 +40,7 @@ func TestInstallsFromATag(t *testing.T) {
 	installed := binary(filepath.Join(bin, "assay"))
 	exit, stdout, stderr := installed.run(t, "version")
 	require.Zero(t, exit, stderr)
-	require.Regexp(t, "^assay "+assay.Version+" go", stdout)
+	require.Regexp(t, "^assay "+tag+" go", stdout)
 	exit, got := installed.json(t, "run", "--nemesis", "kill", "--time", "10s", "--interval", "4s", "--seed", "1", "--store", t.TempDir())
 	require.Zero(t, exit)
 	require.Positive(t, got.Ops.OK)
@@ -53,34 +51,36 @@ func TestInstallsFromATag(t *testing.T) {
 func release(t *testing.T) string {
 	t.Helper()
 	proxy, root := t.TempDir(), filepath.Join("..", "..")
-	versions := filepath.Join(proxy, filepath.FromSlash(assay.Path), "@v")
+	versions := filepath.Join(proxy, filepath.FromSlash(modulePath), "@v")
 	require.NoError(t, os.MkdirAll(versions, 0o755))
 	write := func(name string, b []byte) {
 		require.NoError(t, os.WriteFile(filepath.Join(versions, name), b, 0o644))
 	}
-	info, err := json.Marshal(map[string]any{"Version": assay.Version, "Time": time.Now().UTC()})
+	info, err := json.Marshal(map[string]any{"Version": tag, "Time": time.Now().UTC()})
 	require.NoError(t, err)
-	head := exec.CommandContext(t.Context(), "git", "show", "HEAD:go.mod")
-	head.Dir = root
-	mod, err := head.Output()
-	require.NoError(t, err, "a release is made from a git repository")
-	write("list", []byte(assay.Version+"\n"))
-	write(assay.Version+".info", info)
-	write(assay.Version+".mod", mod)
+	git := func(args ...string) []byte {
+		out, err := exec.CommandContext(t.Context(), "git", append([]string{"-C", root}, args...)...).Output()
+		require.NoError(t, err, "a release is made from a git repository")
+		return out
+	}
+	write("list", []byte(tag+"\n"))
+	write(tag+".info", info)
+	write(tag+".mod", git("show", "HEAD:go.mod"))
 
-	file, err := os.Create(filepath.Join(versions, assay.Version+".zip"))
-	require.NoError(t, err)
-	root, err = filepath.Abs(root)
-	require.NoError(t, err)
-	require.NoError(t, zip.CreateFromVCS(file, assay, root, "HEAD", ""))
-	require.NoError(t, file.Close())
+	archive := []string{"archive", "--format=zip", "--prefix=" + modulePath + "@" + tag + "/", "HEAD", "."}
+	for file := range strings.Lines(string(git("ls-tree", "-r", "--name-only", "HEAD"))) {
+		if nested, ok := strings.CutSuffix(file, "/go.mod\n"); ok {
+			archive = append(archive, ":(exclude)"+nested)
+		}
+	}
+	write(tag+".zip", git(archive...))
 	return proxy
 }
 
 // TestRelease: what a tag publishes, for this machine only.
 func TestRelease(t *testing.T) {
 	script, out := filepath.Join("..", "release.sh"), t.TempDir()
-	made, err := exec.CommandContext(t.Context(), script, assay.Version, out, runtime.GOOS+"/"+runtime.GOARCH).CombinedOutput()
+	made, err := exec.CommandContext(t.Context(), script, tag, out, runtime.GOOS+"/"+runtime.GOARCH).CombinedOutput()
 	require.NoError(t, err, string(made))
 	archive := strings.TrimSpace(string(made))
 	require.Equal(t, "assay_0.1.0_"+runtime.GOOS+"_"+runtime.GOARCH+".tar.gz", archive)
@@ -96,7 +96,7 @@ func TestRelease(t *testing.T) {
 	require.NoError(t, err, string(unpacked))
 	exit, version, _ := binary(filepath.Join(out, "assay")).run(t, "version")
 	require.Zero(t, exit)
-	require.Contains(t, version, "assay "+assay.Version+" ")
+	require.Contains(t, version, "assay "+tag+" ")
 
 	for _, wrong := range [][]string{{}, {"0.1.0", out}, {"v99.0.0", out}} {
 		refused, err := exec.CommandContext(t.Context(), script, wrong...).CombinedOutput()

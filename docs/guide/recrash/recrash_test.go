@@ -113,3 +113,20 @@ func TestUnsupported(t *testing.T) {
 	require.NoError(t, faults[0].Supports(c))
 	require.ErrorIs(t, faults[0].Supports(struct{ harness.Cluster }{c}), harness.ErrUnsupported)
 }
+
+// After a strike that says it destroys a disk, the stock nemesis watches until the victim has
+// caught up.
+func TestHarmIsRecorded(t *testing.T) {
+	k := recrash.Kind()
+	k.Harm = histories.HarmDisk
+	events := histories.EventsOf(assaytest.Run(t, spec("recrash:follower"), assaytest.With(catalog(k))).History)
+	require.NotEmpty(t, events.Strikes)
+	for _, s := range events.Strikes {
+		require.Equal(t, histories.HarmDisk, s.Harm)
+		caughtUp := false
+		for _, n := range events.Notes {
+			caughtUp = caughtUp || n.Note == histories.NoteCaughtUp && n.Node() == s.Nodes[0] && n.Time > s.From
+		}
+		require.True(t, caughtUp, "%v", s.Nodes)
+	}
+}

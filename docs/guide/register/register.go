@@ -4,7 +4,9 @@ package register
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
+	"strconv"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -20,14 +22,13 @@ const (
 	read  = "read"  // register Op.Part; the answer is Op.Value, or histories.Unset where nothing was written
 )
 
-const registers = 3
-
 // Workload returns the workload for a catalog.
 func Workload() experiment.Workload {
 	return experiment.Workload{
-		Name: "register",
-		Doc:  "unique values are written to registers, and read back",
-		New:  func(experiment.WorkloadConfig) (harness.Workload, error) { return workload{}, nil },
+		Name:    "register",
+		Doc:     "unique values are written to registers, and read back",
+		Options: []harness.Option{{Name: "registers", Default: "3", Allowed: "1 to 9", Doc: "how many there are"}},
+		New:     newWorkload,
 		Judging: func(contract.Terms) judge.Rules {
 			return judge.Rules{
 				Checkers: []checker.Checker{linearizable{}},
@@ -37,7 +38,15 @@ func Workload() experiment.Workload {
 	}
 }
 
-type workload struct{}
+type workload struct{ registers int32 }
+
+func newWorkload(c experiment.WorkloadConfig) (harness.Workload, error) {
+	n, err := strconv.Atoi(c.Options["registers"])
+	if err != nil || n < 1 || n > 9 {
+		return nil, fmt.Errorf("bad option registers=%q (want 1 to 9)", c.Options["registers"])
+	}
+	return workload{registers: int32(n)}, nil
+}
 
 func (workload) Name() string { return "register" }
 
@@ -51,14 +60,14 @@ func (workload) Functions() []harness.Function {
 // Setup has nothing to make: registers are there.
 func (workload) Setup(context.Context, harness.Cluster) error { return nil }
 
-func (workload) Generator(seed uint64) harness.Generator {
-	return &generator{rng: rand.New(rand.NewPCG(seed, 0)), next: 1}
+func (w workload) Generator(seed uint64) harness.Generator {
+	return &generator{workload: w, rng: rand.New(rand.NewPCG(seed, 0)), next: 1}
 }
 
 // Finals reads every register once, after everything was healed.
-func (workload) Finals(harness.Cluster) [][]harness.FinalRead {
+func (w workload) Finals(harness.Cluster) [][]harness.FinalRead {
 	var all []harness.FinalRead
-	for part := range int32(registers) {
+	for part := range w.registers {
 		op := histories.New(histories.Invoke, 0, read)
 		op.Part = part
 		all = append(all, harness.FinalRead{Op: op})
@@ -68,13 +77,14 @@ func (workload) Finals(harness.Cluster) [][]harness.FinalRead {
 
 // generator writes and reads in equal numbers.
 type generator struct {
+	workload
 	rng  *rand.Rand
 	next int64 // value: unique within the run
 }
 
 func (g *generator) Next(harness.Context) (histories.Op, harness.Status) {
 	op := histories.New(histories.Invoke, 0, read)
-	op.Part = g.rng.Int32N(registers)
+	op.Part = g.rng.Int32N(g.registers)
 	if g.rng.IntN(2) == 0 {
 		op.F, op.Value = write, g.next
 		g.next++

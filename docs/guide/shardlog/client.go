@@ -18,14 +18,15 @@ type client struct {
 	dial  target.DialFunc
 }
 
-// Invoke implements harness.Client.
+// Invoke implements harness.Client. It also knows "write" and "read" of docs/new-workload.md: the
+// value of a register is the last one of a partition.
 func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
 	n := c.nodes[int(op.Part)%len(c.nodes)]
 	q := request{Part: op.Part, Value: op.Value, From: op.From}
 	switch {
-	case op.F == histories.Send && op.Msgs == nil:
+	case op.F == histories.Send && op.Msgs == nil, op.F == "write":
 		q.Do = "append"
-	case op.F == histories.Poll || op.F == histories.Final:
+	case op.F == histories.Poll, op.F == histories.Final, op.F == "read":
 		q.Do = "read"
 	default: // certainly not done: fail
 		return op, fmt.Errorf("this client has no %s of %d messages: %w", op.F, len(op.Msgs), harness.ErrNotApplied)
@@ -44,13 +45,18 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 		return op, errors.New(a.Err)
 	}
 	op.Node = string(n)
-	if op.F == histories.Send {
+	switch op.F {
+	case histories.Send:
 		op.Offset = a.Offset
-		return op, nil
-	}
-	op.HW = a.Offset // after a loss it may be below what was asked for
-	for i, v := range a.Values {
-		op.Msgs = append(op.Msgs, histories.Message{Offset: op.From + int64(i), Value: v})
+	case histories.Poll, histories.Final:
+		op.HW = a.Offset // after a loss it may be below what was asked for
+		for i, v := range a.Values {
+			op.Msgs = append(op.Msgs, histories.Message{Offset: op.From + int64(i), Value: v})
+		}
+	case "read":
+		if n := len(a.Values); n > 0 {
+			op.Value = a.Values[n-1]
+		}
 	}
 	return op, nil
 }
