@@ -153,7 +153,9 @@ func (j *judge) probes(p *part, others bool) {
 	}
 	a, b := &j.v.Sends[p.probes[0]], &j.v.Sends[p.probes[len(p.probes)-1]]
 	if acked != nil {
-		j.served(p, acked)
+		if !acked.Removed {
+			j.served(p, acked)
+		}
 		return
 	}
 	// Where nothing ever worked, one try may have met a mistake of the test.

@@ -124,7 +124,6 @@ func Judge(ctx context.Context, in Input) Judgement {
 		ctx, cancel = context.WithTimeout(ctx, in.Timeout)
 		defer cancel()
 	}
-	in.History = retention.Restore(in.History, in.Promise.Retention, in.Promise.Groups)
 	view := recorded.Of(in.History) // one run, and with it one end state, for everybody
 	if in.NodeEvents != nil {
 		view = view.WithNodes(in.NodeEvents)
@@ -134,6 +133,10 @@ func Judge(ctx context.Context, in Input) Judgement {
 	var rules Rules
 	if in.Rules != nil {
 		rules = in.Rules(terms)
+	}
+	if r := in.Promise.Retention; r.Removes {
+		rules.Checkers = append(slices.Clip(rules.Checkers), retention.New(view, r, in.Promise.Groups))
+		view = view.Retained()
 	}
 	if in.NodeEvents != nil && in.Promise.Invariants != nil {
 		rules.Checkers = append(slices.Clip(rules.Checkers), in.Promise.Invariants(in.NodeEvents))

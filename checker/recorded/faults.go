@@ -89,7 +89,7 @@ func (v *Run) Elsewhere(p *Part) bool {
 		v.Each(c, func(m histories.Message, _ *Read) { held[m.Value] = true })
 	}
 	for _, s := range p.Sends {
-		if v.Sends[s].Type == histories.OK && !held[v.Sends[s].Value] {
+		if v.Sends[s].Type == histories.OK && !v.Sends[s].Removed && !held[v.Sends[s].Value] {
 			return false
 		}
 	}

@@ -42,6 +42,9 @@ type Send struct {
 	Acks     string // see histories.Op
 	// Key is what the message belongs to, and Nth which one of that it is; 0: see histories.Op.
 	Key, Nth int64
+	// Removed: it was acknowledged below the start of its partition. It has no Offset, and counts as
+	// part of the truth. See Retained.
+	Removed bool
 }
 
 // Read is one answered poll, final read or scan.
@@ -53,6 +56,7 @@ type Read struct {
 	Call   int64 // ns
 	Return int64 // ns
 	From   int64
+	Start  int64 // see histories.Op
 	HW     int64
 	Proc   int
 	Part   int32
@@ -113,6 +117,8 @@ type Part struct {
 	Over Over
 	// Brief: its topic was made or deleted under load, so that it was there for a part of that only.
 	Brief bool
+	// Start is the offset below which nothing is judged. It is 0 unless the run is Retained.
+	Start int64
 
 	full []int32 // finals and scans, indexes into Run.Reads
 }
@@ -393,7 +399,7 @@ func (v *Run) addRead(inv, done *histories.Op) {
 	}
 	v.Reads = append(v.Reads, Read{
 		F: inv.F, Node: node, Invoke: inv.Index, Done: done.Index, Call: inv.Time, Return: done.Time,
-		From: from, HW: done.HW, Proc: inv.Process, Part: inv.Part, Msgs: done.Msgs,
+		From: from, Start: done.Start, HW: done.HW, Proc: inv.Process, Part: inv.Part, Msgs: done.Msgs,
 	})
 	i := int32(len(v.Reads) - 1)
 	if inv.F != histories.Scan {
@@ -443,9 +449,9 @@ func (p *Part) tried(node string) {
 func (v *Run) SendOf(value int64) int32 { return v.byValue.Get(value) - 1 }
 
 // Full reports whether a message was acknowledged as the configuration promises, and not only by
-// its leader.
+// its leader. It is false for a Removed one, whose copies are gone.
 func (s *Send) Full() bool {
-	return s.Type == histories.OK && (s.Acks == "" || s.Acks == histories.AcksAll)
+	return s.Type == histories.OK && !s.Removed && (s.Acks == "" || s.Acks == histories.AcksAll)
 }
 
 // Visible reports whether a reader who begins after the acknowledgement sees the message. One that

@@ -74,7 +74,7 @@ func (c *chainer[O]) add(o O, i int32) {
 	}
 	ch := &c.all[at]
 	ch.Reads = append(ch.Reads, i)
-	ch.next = max(ch.next, r.Next())
+	ch.next = max(ch.next, r.Next(), r.Start)
 	ch.End = r.HW
 	ch.Complete = r.HW >= 0 && ch.next >= r.HW
 }
