@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/nemesis"
@@ -131,7 +132,7 @@ func ReadTopology(path string) (*topology.Topology, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := topology.Run{History: h}
+	r := recorded.Of(h)
 	if run != nil {
 		if r.Nodes, err = run.ReadNodeEvents(); err != nil {
 			return nil, err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
@@ -29,13 +31,22 @@ type Result struct {
 	History histories.History
 	// Picture is Porcupine's HTML page of a partition that is not linearizable; nil: there is none.
 	Picture []byte
-	// nodes is what the nodes say that they did; nil: nobody kept it.
-	nodes []histories.NodeEvent
+
+	run *recorded.Run // of History, with the events of the nodes
 }
 
-// figures are what others than the judges made of the run for its page.
-func (r *Result) figures() report.Figures {
-	return report.Figures{Picture: r.Picture, Topology: topology.Of(topology.Run{History: r.History, Nodes: r.nodes})}
+// Recorded returns the run as the judge read it.
+func (r *Result) Recorded() *recorded.Run {
+	if r.run == nil { // somebody else made the Result
+		return recorded.Of(r.History)
+	}
+	return r.run
+}
+
+// writeHTML writes the page of the run.
+func (r *Result) writeHTML(w io.Writer) error {
+	run := r.Recorded()
+	return report.HTML(w, &r.Document, run, report.Figures{Picture: r.Picture, Topology: topology.Of(run), Stats: &r.Stats})
 }
 
 // Why returns the reasons for the verdict, one in each line.
@@ -99,7 +110,7 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 			return nil, err
 		}
 	}
-	res, err := c.judge(ctx, recorded{manifest: manifest, history: h, nodes: nodes, timeout: opts.Timeout, assume: opts.Assume})
+	res, err := c.judge(ctx, stored{manifest: manifest, history: h, nodes: nodes, timeout: opts.Timeout, assume: opts.Assume})
 	if err != nil {
 		return nil, err
 	}
@@ -118,8 +129,8 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 	return res, nil
 }
 
-// recorded is a recorded run.
-type recorded struct {
+// stored is what is known about a run when it is judged.
+type stored struct {
 	manifest    *harness.Manifest // nil: unknown
 	assume      map[string]string // without a manifest; see JudgeOptions
 	history     histories.History
@@ -130,13 +141,14 @@ type recorded struct {
 }
 
 // judge lets the judge judge, and gathers what reports show.
-func (c Catalog) judge(ctx context.Context, in recorded) (*Result, error) {
-	res := &Result{History: in.history, nodes: in.nodes}
+func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
+	run := recorded.Of(in.history).WithNodes(in.nodes)
+	res := &Result{History: in.history, run: run}
 	ji, err := c.rulesFor(in.manifest, in.assume)
 	if err != nil {
 		return nil, err
 	}
-	ji.History, ji.NodeEvents, ji.Err, ji.Interrupted = in.history, in.nodes, in.err, in.interrupted
+	ji.History, ji.NodeEvents, ji.Err, ji.Interrupted = run, run.Nodes, in.err, in.interrupted
 	if m := in.manifest; m != nil {
 		ji.Faults, ji.Timeout, ji.Expected = m.Nemesis, m.Load.CheckTimeout, expected(m)
 		ji.Swarm = slices.Contains(m.Nemesis, nemesis.Swarm)
@@ -157,8 +169,8 @@ func (c Catalog) judge(ctx context.Context, in recorded) (*Result, error) {
 	res.Program = c.Program
 	res.Findings = findings(&j)
 	res.Checkers = checkerNotes(&j.Report)
-	res.Stats = report.Measure(in.history)
-	res.Picture = picture(ctx, &j, in.history, res.Findings)
+	res.Stats = report.Measure(run)
+	res.Picture = picture(ctx, &j, run, res.Findings)
 	return res, nil
 }
 
@@ -238,12 +250,7 @@ func settingsOf(m *harness.Manifest) []report.Setting {
 		{Name: "rate", Value: strconv.FormatFloat(m.Load.Rate, 'g', -1, 64)}, {Name: "clients", Value: strconv.Itoa(m.Load.Clients)},
 		{Name: "interval", Value: m.Load.Interval.String()}, {Name: "check-timeout", Value: m.Load.CheckTimeout.String()},
 	}
-	keys := make([]string, 0, len(m.Options))
-	for k := range m.Options {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	for _, k := range keys {
+	for _, k := range slices.Sorted(maps.Keys(m.Options)) {
 		all = append(all, report.Setting{Name: k, Value: m.Options[k]})
 	}
 	return append(all, report.Setting{Name: "target", Value: m.Target}, report.Setting{Name: "assay", Value: m.Versions.Assay},

@@ -17,7 +17,6 @@ import (
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/program"
 	"github.com/assay-project/assay/nemesis"
-	"github.com/assay-project/assay/report"
 )
 
 // HarnessLog is the name of the harness's log in a run directory.
@@ -159,7 +158,7 @@ func (p *prepared) judged(ctx context.Context, run *histories.Run, m *harness.Ma
 	out.err = errors.Join(out.err, err)
 	// An interrupted run is judged all the same: its context is over, the judges have their own
 	// bound.
-	res, err := p.catalog.judge(context.WithoutCancel(ctx), recorded{manifest: m, history: h, nodes: nodes, err: out.err, interrupted: out.Interrupted})
+	res, err := p.catalog.judge(context.WithoutCancel(ctx), stored{manifest: m, history: h, nodes: nodes, err: out.err, interrupted: out.Interrupted})
 	if err != nil {
 		return nil, errors.Join(out.err, err)
 	}
@@ -220,7 +219,7 @@ func (r *Result) write(run *histories.Run) error {
 	err := run.WriteJSON(histories.VerdictFile, &r.Document)
 	f, ferr := os.Create(run.ReportPath())
 	if ferr == nil {
-		ferr = errors.Join(report.HTML(f, &r.Document, r.History, r.figures()), f.Close())
+		ferr = errors.Join(r.writeHTML(f), f.Close())
 	}
 	if ferr != nil {
 		r.NoReport = true

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -38,7 +39,7 @@ func AnomalyText(w io.Writer, d *Document, h histories.Reader, n int, term Termi
 	}
 	p.line("")
 	about := subjectOf(f)
-	for _, l := range gather(h, d.Findings[n-1:n]).lines(f, maxFaultsShown) {
+	for _, l := range witnessLines(recorded.Of(h), f, maxFaultsShown) {
 		var paint func(string) string
 		if l.Fault {
 			paint = p.style.yellow
@@ -56,68 +57,35 @@ func listed(name string, ns []int64) string {
 	return ", " + name + " " + joinInts(ns, 12)
 }
 
-// evidence holds the ops that findings name, and what is shown around them. It is filled in one
-// pass over the history.
-type evidence struct {
-	ops    map[int64]histories.Op // the witnesses
-	calls  map[int64]histories.Op // the invocation of each witness that is a completion
-	faults []histories.Op         // every op of the nemesis
-}
-
-// gather collects the evidence of several findings.
-func gather(h histories.Reader, findings []Finding) *evidence {
-	e := &evidence{ops: make(map[int64]histories.Op), calls: make(map[int64]histories.Op)}
-	wanted := make(map[int64]bool)
-	for i := range findings {
-		for _, w := range findings[i].Witnesses {
-			wanted[w] = true
-		}
-	}
-	open := make(map[int]histories.Op)
-	for op := range h.Ops() {
-		switch {
-		case op.Process == histories.NemesisProcess:
-			e.faults = append(e.faults, *op)
-		case op.Type == histories.Invoke:
-			open[op.Process] = *op
-		case wanted[op.Index]:
-			if inv, ok := open[op.Process]; ok {
-				e.calls[op.Index] = inv
-			}
-		}
-		if wanted[op.Index] {
-			e.ops[op.Index] = *op
-		}
-	}
-	return e
-}
-
-// lines returns the witnesses of one finding with their invocations and the first faults between
-// them, in the order of the history.
-func (e *evidence) lines(f *Finding, maxFaults int) []LifeLine {
+// witnessLines returns the witnesses of a finding with their invocations and the first faults
+// between them, in the order of the history.
+func witnessLines(run *recorded.Run, f *Finding, maxFaults int) (lines []LifeLine) {
 	if len(f.Witnesses) == 0 {
 		return nil
 	}
-	byIndex := make(map[int64]LifeLine)
+	byIndex := make(map[int64]histories.Op)
 	for _, w := range f.Witnesses {
-		if op, ok := e.ops[w]; ok {
-			byIndex[w] = LifeLine{Op: op, Fault: op.Process == histories.NemesisProcess}
-		}
-		if inv, ok := e.calls[w]; ok {
-			byIndex[inv.Index] = LifeLine{Op: inv}
+		for _, op := range []*histories.Op{run.Op(w), run.Invocation(w)} {
+			if op != nil {
+				byIndex[op.Index] = *op
+			}
 		}
 	}
+	var between []histories.Op
 	first, last := slices.Min(f.Witnesses), slices.Max(f.Witnesses)
-	between := slices.DeleteFunc(slices.Clone(e.faults), func(op histories.Op) bool { return op.Index <= first || op.Index >= last })
+	for _, op := range run.Nemesis {
+		if first < op.Index && op.Index < last {
+			between = append(between, *op)
+		}
+	}
 	between = foldRefusals(between)
 	for _, op := range between[:min(len(between), maxFaults)] {
-		byIndex[op.Index] = LifeLine{Op: op, Fault: true}
+		byIndex[op.Index] = op
 	}
-	out := make([]LifeLine, 0, len(byIndex))
 	for _, i := range slices.Sorted(maps.Keys(byIndex)) {
-		out = append(out, byIndex[i])
+		lines = append(lines, LifeLine{Op: byIndex[i], Fault: byIndex[i].Process == histories.NemesisProcess})
 	}
-	return out
+	return lines
 }
 
 // foldRefusals makes one op of the notes that a promote was refused again and again for the same

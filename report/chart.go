@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -63,14 +64,14 @@ func percent(t, end time.Duration) float64 {
 
 // latencyChart draws every op of the load as a point, by class, and the 99th percentile of each
 // second as a line for each function; the scale is logarithmic.
-func latencyChart(h histories.Reader, st *Stats) chart {
-	lo, hi := decades(h)
+func latencyChart(run *recorded.Run, st *Stats) chart {
+	lo, hi := decades(st)
 	y := func(d time.Duration) int {
 		at := (math.Log10(float64(max(d, lo))) - math.Log10(float64(lo))) / (math.Log10(float64(hi)) - math.Log10(float64(lo)))
 		return int(math.Round(chartH * (1 - min(at, 1))))
 	}
 	c := chart{}
-	points := scatter(h, st.End, y)
+	points := scatter(run, st.End, y)
 	for _, t := range classes {
 		if points[t] != nil && points[t].Len() > 0 {
 			c.Layers = append(c.Layers, layer{Class: "dot " + t.String(), Path: points[t].String()})
@@ -97,19 +98,11 @@ func decade(d time.Duration) string {
 }
 
 // decades returns the powers of ten that enclose the latencies, at least two decades apart.
-func decades(h histories.Reader) (lo, hi time.Duration) {
-	least, most := time.Hour, time.Duration(0)
-	load := loadOf(h)
-	for inv, done := range histories.Pairs(h) {
-		if done != nil && load(inv) {
-			d := max(time.Duration(done.Time-inv.Time), 10*time.Microsecond)
-			least, most = min(least, d), max(most, d)
-		}
-	}
-	for lo = 10 * time.Microsecond; lo*10 <= least; lo *= 10 {
+func decades(st *Stats) (lo, hi time.Duration) {
+	for lo = 10 * time.Microsecond; lo*10 <= st.fastest; lo *= 10 {
 		continue
 	}
-	for hi = lo * 100; hi < most; hi *= 10 {
+	for hi = lo * 100; hi < st.slowest; hi *= 10 {
 		continue
 	}
 	return lo, hi
@@ -117,16 +110,15 @@ func decades(h histories.Reader) (lo, hi time.Duration) {
 
 // scatter writes a dot for each completion of the load. Two completions of one class at one place
 // are one dot, which bounds the drawing whatever the length of the history.
-func scatter(h histories.Reader, end time.Duration, y func(time.Duration) int) map[histories.Type]*strings.Builder {
+func scatter(run *recorded.Run, end time.Duration, y func(time.Duration) int) map[histories.Type]*strings.Builder {
 	type place struct {
 		x, y int
 		t    histories.Type
 	}
 	seen := make(map[place]bool)
 	out := make(map[histories.Type]*strings.Builder)
-	load := loadOf(h)
-	for inv, done := range histories.Pairs(h) {
-		if done == nil || !load(inv) || end <= 0 {
+	for inv, done := range run.Pairs() {
+		if done == nil || !run.OfLoad(inv) || end <= 0 {
 			continue
 		}
 		at := place{x: int(chartW * done.Time / int64(end)), y: y(time.Duration(done.Time - inv.Time)), t: done.Type}

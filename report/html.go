@@ -2,216 +2,142 @@ package report
 
 import (
 	"bytes"
-	"context"
 	_ "embed" // the page's parts
+	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report/topology"
 )
 
+// The page is a tree of gomponents nodes. They escape every text and the value of every attribute.
+// g.Raw does not: it is only for the embedded files, and for JSON from encoding/json.
+
 // What the page shows at most; all of it is in verdict.json and history.jsonl.
 const (
-	maxPageFindings   = 40      // of each class
-	maxPageOpen       = 5       // of them that are not folded away
-	maxPageWitnesses  = 40      // op lines of each finding
-	maxPageFaultLines = 12      // of them that are faults
-	maxPageFaults     = 2000    // in the table
-	maxPicture        = 8 << 20 // bytes of Porcupine's picture
-	laneHeight        = 26      // pixels from one lane of faults to the next
+	maxPageFaults = 2000    // in the table
+	maxOpenFaults = 25      // a longer table is folded away
+	maxPicture    = 8 << 20 // bytes of Porcupine's picture
 )
 
-//go:embed page.css
-var pageStyle string
-
-//go:embed chart.js
-var chartScript string
-
-//go:embed reveal.js
-var revealScript string
-
-//go:embed picture.js
-var pictureScript string
+var (
+	//go:embed page.css
+	pageStyle string
+	//go:embed chart.js
+	chartScript string
+	//go:embed reveal.js
+	revealScript string
+	//go:embed picture.js
+	pictureScript string
+)
 
 // Figures are parts of the page that other packages made.
 type Figures struct {
 	Picture  []byte             // Porcupine's, a page of its own; nil: there is none
 	Topology *topology.Topology // nil: nobody looked
+	Stats    *Stats             // what Measure returned for the run; nil: HTML measures it
+}
+
+// page is a run with everything that its report shows.
+type page struct {
+	*Document
+	Figures
+	run    *recorded.Run
+	groups []findingGroup
+	notes  []string
 }
 
 // HTML writes the run as one page without external resources. Text from the system under test is
 // escaped, and Porcupine's picture is in a sandboxed frame.
-func HTML(w io.Writer, d *Document, h histories.Reader, f Figures) error {
-	var b bytes.Buffer // a page is written as a whole or not at all
-	if err := wholePage(newPage(d, h, f)).Render(context.Background(), &b); err != nil {
+func HTML(w io.Writer, d *Document, history histories.Reader, f Figures) error {
+	p := &page{Document: d, Figures: f, run: recorded.Of(history)}
+	if p.Stats == nil {
+		p.Stats = new(Measure(p.run))
+	}
+	if p.Topology == nil {
+		p.Topology = &topology.Topology{}
+	}
+	p.groups = findingGroups(d, p.run)
+	p.notes = slices.Concat(d.Summary.Unknown, d.Summary.Incomplete, notes(d))
+	if len(p.Picture) > maxPicture {
+		p.notes = append(p.notes, fmt.Sprintf("Porcupine's picture has %d MB and is left out.", len(p.Picture)>>20))
+		p.Picture = nil
+	}
+	var b bytes.Buffer                   // a page is written as a whole or not at all
+	told, err := json.Marshal(p.hover()) // escapes <, > and &, so no text can end the script
+	if err == nil {
+		err = p.whole(told).Render(&b)
+	}
+	if err != nil {
 		return fmt.Errorf("writing the report: %w", err)
 	}
-	_, err := w.Write(b.Bytes())
+	_, err = w.Write(b.Bytes())
 	return err
 }
 
-// page is what the templates (page.templ and those that it calls) show.
-type page struct {
-	Summary    judge.Summary
-	Verdict    string
-	Headline   string
-	Facts      []Setting
-	Notes      []string
-	HasChart   bool
-	Latency    plot
-	Throughput plot
-	LineNames  []lineName // of the latency chart
-	Lanes      [][]band
-	FaultNames []lineName
-	Leaders    []leadRow
-	NodeNames  []lineName // of the nodes that led
-	Replicas   *replicasPart
-	Marks      []mark
-	XTicks     []tick
-	Groups     []findingGroup
-	Picture    string
-	Functions  [][]string
-	Ladder     [][]string // see ladderRows
-	Gaps       []string
-	Faults     []faultRow
-	ByNode     []Setting
-	Checkers   []checkerRow
-	Settings   []Setting
-	Hover      hover
+// whole is the page. told is the data of the charts' tooltip, in JSON.
+func (p *page) whole(told []byte) g.Node {
+	s, picture := &p.Summary, len(p.Picture) > 0
+	exit := fmt.Sprintf("exit %d", s.Exit)
+	if s.Interrupted {
+		exit += ", interrupted"
+	}
+	return h.Doctype(h.HTML(h.Lang("en"),
+		h.Head(
+			h.Meta(h.Charset("utf-8")),
+			h.Meta(h.Name("viewport"), h.Content("width=device-width, initial-scale=1")),
+			h.TitleEl(g.Textf("assay: %s, %s %s, seed %d", s.Verdict, s.Mode, s.Workload, s.Seed)),
+			h.StyleEl(g.Raw(pageStyle))),
+		h.Body(
+			h.Header(h.Class(s.Verdict),
+				h.P(h.Class("verdict"), h.B(g.Text(s.Verdict)), g.Text(" "), h.Span(g.Text(exit))),
+				h.H1(g.Text(headline(s))),
+				definitions("facts", facts(s))),
+			h.Main(
+				p.noteSection(),
+				g.Iff(p.hasCharts(), p.chartSection),
+				g.If(len(p.groups) > 0, section("Anomalies", g.Map(p.groups, p.article))),
+				g.If(picture, section("Linearizability, as Porcupine draws it", h.IFrame(
+					h.Title("Porcupine's picture of the partition that is not linearizable"),
+					g.Attr("sandbox", "allow-scripts"), h.Data("page", string(p.Picture))))),
+				g.Iff(len(p.Topology.Partitions) > 0, p.replicaSection),
+				g.Iff(len(p.Stats.Functions) > 0, p.operationSection),
+				g.Iff(len(s.Faults) > 0, p.faultSection),
+				g.Iff(len(p.Checkers) > 0, p.checkerSection),
+				g.If(len(p.Settings) > 0, section("Configuration", definitions("settings", p.Settings))),
+				g.If(s.Reproduce != "", section("Run it again", h.Pre(h.Class("cmd"), g.Text(s.Reproduce))))),
+			h.Script(g.Raw(revealScript)),
+			g.If(p.hasCharts(), g.Group{h.Script(g.Rawf("const run = %s;", told)), h.Script(g.Raw(chartScript))}),
+			g.If(picture, h.Script(g.Raw(pictureScript))))))
 }
 
-// lineName is the key of a line.
-type lineName struct{ Class, Text string }
-
-// plot is a chart with its title and the faults behind it.
-type plot struct {
-	chart
-	Title  string
-	Shades []band
+func section(title string, content ...g.Node) g.Node {
+	return h.Section(h.H2(g.Text(title)), g.Group(content))
 }
 
-// findingGroup is the anomalies of one class with one answer of the contract.
-type findingGroup struct {
-	Class     string
-	Count     string
-	Permitted bool
-	Why       string
-	Findings  []findingRow // the first ones
-	Folded    []findingRow
-	More      int
+// remark is a paragraph in a soft colour.
+func remark(content ...g.Node) g.Node { return h.P(h.Class("more"), g.Group(content)) }
+
+// numbered is a class or an address with a number in it.
+func numbered(name string, n int) string { return name + strconv.Itoa(n) }
+
+func definitions(class string, all []Setting) g.Node {
+	return h.Dl(h.Class(class), g.Map(all, func(s Setting) g.Node {
+		return h.Div(h.Dt(g.Text(s.Name)), h.Dd(g.Text(s.Value)))
+	}))
 }
 
-type findingRow struct {
-	Number      int
-	Began       time.Duration // of the first op of a client that proves it
-	Program     string
-	Explanation string
-	Open        bool
-	Lines       []opRow
-	More        int
-}
-
-type opRow struct {
-	Class string
-	At    string
-	Index int64
-	Text  string
-}
-
-type faultRow struct {
-	Number                                      int
-	Name, Target, Nodes, At, Lasted, OK, Effect string
-	None                                        bool
-}
-
-type checkerRow struct{ Name, Verdict, Took, Text string }
-
-// hover is the data of the tooltip.
-type hover struct {
-	End     int64    `json:"end"`     // ms
-	Seconds [][5]any `json:"seconds"` // ok, weak, info, fail, latencies
-	Faults  [][3]any `json:"faults"`  // from ms, to ms, text
-}
-
-func newPage(d *Document, h histories.Reader, f Figures) *page {
-	st, picture := Measure(h), f.Picture
-	s := &d.Summary
-	p := &page{
-		Summary: *s, Verdict: s.Verdict, Headline: headline(s), Facts: facts(d), Settings: d.Settings,
-		Groups: findingGroups(d, h), Gaps: gapLines(&st), Ladder: ladderRows(s), ByNode: byNode(s.Faults, histories.EventsOf(h)),
-	}
-	p.Notes = slices.Concat(s.Unknown, s.Incomplete, notes(d))
-	if len(picture) > maxPicture {
-		p.Notes = append(p.Notes, fmt.Sprintf("Porcupine's picture has %d MB and is left out.", len(picture)>>20))
-		picture = nil
-	}
-	p.Picture = string(picture)
-	for i := range st.Functions {
-		p.Functions = append(p.Functions, functionRow(&st.Functions[i]))
-	}
-	for i := range s.Faults[:min(len(s.Faults), maxPageFaults)] {
-		f := &s.Faults[i]
-		p.Faults = append(p.Faults, faultRow{
-			Number: i + 1, Name: f.Name, Target: orDash(f.Target), Nodes: orDash(nodeList(f.Nodes)), At: seconds(ms(f.AtMS)), Lasted: lasted(f),
-			OK: okOfTried(f), Effect: effectText(f), None: f.Effect == "",
-		})
-	}
-	for i := range d.Checkers {
-		p.Checkers = append(p.Checkers, checkerLine(&d.Checkers[i]))
-	}
-	p.charts(h, &st)
-	p.topology(f.Topology, st.End)
-	return p
-}
-
-// charts draws what the history has to show over time.
-func (p *page) charts(h histories.Reader, st *Stats) {
-	if len(st.Seconds) == 0 || st.End <= 0 {
-		return
-	}
-	p.HasChart = true
-	p.Lanes = faultLanes(p.Summary.Faults, st.End)
-	p.FaultNames = faultNames(p.Lanes)
-	p.Marks = marksOf(p.Groups, st.End)
-	var shades []band
-	for _, lane := range p.Lanes {
-		shades = append(shades, lane...)
-	}
-	p.Latency = plot{chart: latencyChart(h, st), Title: "latency", Shades: shades}
-	p.Throughput = plot{chart: throughputChart(st), Title: "ops per second", Shades: shades}
-	p.XTicks = timeTicks(st.End)
-	for i, f := range st.load() {
-		p.LineNames = append(p.LineNames, lineName{functionClass(i), "p99 of " + f.F})
-	}
-	p.Hover = hover{End: st.End.Milliseconds(), Seconds: [][5]any{}, Faults: [][3]any{}}
-	for i := range st.Seconds {
-		o := &st.Seconds[i].Ops
-		p.Hover.Seconds = append(p.Hover.Seconds, [5]any{o.OK, o.Weak, o.Info, o.Fail, latencies(st, i)})
-	}
-	for i := range p.Summary.Faults {
-		f := &p.Summary.Faults[i]
-		p.Hover.Faults = append(p.Hover.Faults, [3]any{f.AtMS, healedAt(f, st.End), strings.TrimSpace(f.Name+" "+nodeList(f.Nodes)) + ": " + effectText(f)})
-	}
-}
-
-// latencies are the quantiles of a second, one function a line.
-func latencies(st *Stats, second int) string {
-	var lines []string
-	for _, f := range st.load() {
-		if l := f.Seconds[second]; l.P50 > 0 {
-			lines = append(lines, fmt.Sprintf("%s: p50 %s, p99 %s", f.F, latency(l.P50), latency(l.P99)))
-		}
-	}
-	return strings.Join(lines, "\n")
-}
-
-func facts(d *Document) []Setting {
-	s := &d.Summary
+func facts(s *judge.Summary) []Setting {
 	all := []Setting{
 		{"environment", s.Env}, {"mode", s.Mode}, {"workload", s.Workload}, {"nemesis", s.Nemesis}, {"seed", fmt.Sprint(s.Seed)},
 		{"ok / weak / info / fail", fmt.Sprintf("%s / %s / %s / %s", group(s.Ops.OK), group(s.Ops.Weak), group(s.Ops.Info), group(s.Ops.Fail))},
@@ -222,98 +148,101 @@ func facts(d *Document) []Setting {
 	return slices.DeleteFunc(all, func(f Setting) bool { return f.Value == "" })
 }
 
-func functionRow(f *FunctionStats) []string {
-	row := []string{f.F, group(f.Ops.OK), group(f.Ops.Weak), group(f.Ops.Info), group(f.Ops.Fail), "-", "-", "-", "-"}
-	if f.Ops.OK+f.Ops.Weak > 0 {
-		row = append(row[:5], latency(f.Latency.P50), latency(f.Latency.P90), latency(f.Latency.P99), latency(f.Latency.Max))
+func (p *page) noteSection() g.Node {
+	title := "Notes"
+	if len(p.Summary.Unknown) > 0 {
+		title = "Not decided, and notes"
 	}
-	return row
+	items := g.Map(p.notes, func(note string) g.Node { return h.Li(g.Text(note)) })
+	return g.If(len(items) > 0, section(title, h.Ul(h.Class("notes"), items)))
 }
 
-// findingGroups brings the anomalies of one class together, in the order in which people read them.
-func findingGroups(d *Document, h histories.Reader) []findingGroup {
-	var (
-		groups []findingGroup
-		shown  []Finding
-	)
-	for _, a := range ordered(d.Summary.Anomalies) {
-		g := findingGroup{Class: string(a.Class), Count: group(a.Count), Permitted: a.Permitted}
-		if _, f := d.first(a.Class, a.Permitted); f != nil {
-			g.Why = f.Why
-		}
-		for j := range d.Findings {
-			f := &d.Findings[j]
-			if f.Class != a.Class || f.Permitted != a.Permitted {
-				continue
-			}
-			if len(g.Findings) < maxPageFindings {
-				g.Findings = append(g.Findings, findingRow{Number: j + 1, Program: d.program(), Explanation: f.Explanation})
-				shown = append(shown, *f)
-			}
-		}
-		g.More = max(0, int(a.Count)-len(g.Findings))
-		groups = append(groups, g)
-	}
-	e := gather(h, shown)
-	for i := range groups {
-		g := &groups[i]
-		for j := range g.Findings {
-			row := &g.Findings[j]
-			row.fill(e, &d.Findings[row.Number-1])
-		}
-		if len(g.Findings) > maxPageOpen+1 {
-			g.Findings, g.Folded = g.Findings[:maxPageOpen], g.Findings[maxPageOpen:]
-		}
-	}
-	if len(groups) > 0 && len(groups[0].Findings) > 0 {
-		groups[0].Findings[0].Open = true
-	}
-	return groups
+// columns lays out a table, with a letter for each column: l is aligned left, r is aligned right,
+// and h names its row. The last letter counts for all further columns.
+type columns string
+
+// table has the head and then the content.
+func (c columns) table(head []string, content ...g.Node) g.Node {
+	return h.Div(h.Class("scroll"), h.Table(h.Class("grid"), h.THead(h.Tr(c.cells(h.Th, head))), g.Group(content)))
 }
 
-// fill writes the witnesses' lines.
-func (r *findingRow) fill(e *evidence, f *Finding) {
-	about := subjectOf(f)
-	lines := e.lines(f, maxPageFaultLines)
-	r.More = max(0, len(lines)-maxPageWitnesses)
-	for i := range lines[:len(lines)-r.More] {
-		op := &lines[i].Op
-		row := opRow{Class: op.Type.String(), At: strings.TrimSpace(stamp(op)), Index: op.Index, Text: describe(op, about)}
-		if lines[i].Fault {
-			row.Class = "fault"
-		}
-		r.Lines = append(r.Lines, row)
-		if r.Began == 0 && !lines[i].Fault {
-			r.Began = time.Duration(op.Time)
-		}
-	}
+// plain is a table whose first row is its head.
+func (c columns) plain(rows [][]string) g.Node { return c.table(rows[0], h.TBody(c.rows(rows[1:]))) }
+
+func (c columns) rows(rows [][]string) g.Node {
+	return g.Map(rows, func(row []string) g.Node { return h.Tr(c.cells(h.Td, row)) })
 }
 
-func gapLines(st *Stats) []string {
-	var lines []string
+func (c columns) cells(cell func(...g.Node) g.Node, row []string) (all g.Group) {
+	for i, text := range row {
+		if kind := c[min(i, len(c)-1)]; kind == 'h' {
+			all = append(all, h.Th(g.Text(text)))
+		} else {
+			all = append(all, cell(g.If(kind == 'l', h.Class("l")), g.Text(text)))
+		}
+	}
+	return all
+}
+
+func (p *page) operationSection() g.Node {
+	st := p.Stats
+	content := g.Group{columns("hr").plain(functionRows("", st))}
 	if st.Topics != "" {
-		lines = append(lines, strings.ToUpper(st.Topics[:1])+st.Topics[1:]+".")
+		content = append(content, h.P(g.Text(strings.ToUpper(st.Topics[:1])+st.Topics[1:]+".")))
 	}
 	for i := range st.Functions {
 		if f := &st.Functions[i]; f.Gap.Length() > 0 {
-			lines = append(lines, fmt.Sprintf("Longest time without an ok %s: %s, from %s to %s.", f.F, latency(f.Gap.Length()), seconds(f.Gap.From), seconds(f.Gap.To)))
+			content = append(content, h.P(g.Textf("Longest %s.", gapText(f))))
 		}
 	}
-	return lines
+	if ladder := ladderRows(&p.Summary); ladder != nil {
+		content = append(content, columns("hr").plain(ladder))
+	}
+	return section("Operations", content)
 }
 
-func checkerLine(c *CheckerNote) checkerRow {
-	row := checkerRow{Name: c.Name, Verdict: c.Verdict.String(), Took: fmt.Sprintf("%.1f ms", c.TookMS), Text: c.Reason}
-	names := make([]string, 0, len(c.Figures))
-	for name := range c.Figures {
-		names = append(names, name)
+func (p *page) faultSection() g.Node {
+	const layout = columns("rlllrrrl")
+	faults := p.Summary.Faults
+	var rows g.Group
+	for i := range faults[:min(len(faults), maxPageFaults)] {
+		f := &faults[i]
+		cells := layout.cells(h.Td, append([]string{strconv.Itoa(i + 1)}, faultRow(f)...))
+		rows = append(rows, h.Tr(h.ID(numbered("fault", i+1)), g.If(f.Effect == "", h.Class("none")), cells))
 	}
-	slices.Sort(names)
-	for _, name := range names {
-		if row.Text != "" {
-			row.Text += ", "
+	hits := byNode(faults, p.run.Events)
+	return section("Faults", h.ID("faults"),
+		g.If(len(hits) > 0, columns("hl").plain(append([][]string{{"node", "what hit it"}}, hits...))),
+		h.Details(g.If(len(rows) <= maxOpenFaults, g.Attr("open")),
+			h.Summary(g.Textf("All %d in order", len(rows))),
+			layout.table([]string{"#", "fault", "target", "nodes", "at", "lasted", "ok / tried", "effect"}, h.TBody(rows))))
+}
+
+func (p *page) checkerSection() g.Node {
+	rows := [][]string{{"checker", "verdict", "took", "figures, reason"}}
+	for _, c := range p.Checkers {
+		var texts []string
+		if c.Reason != "" {
+			texts = append(texts, c.Reason)
 		}
-		row.Text += fmt.Sprintf("%s %g", name, c.Figures[name])
+		for _, name := range slices.Sorted(maps.Keys(c.Figures)) {
+			texts = append(texts, fmt.Sprintf("%s %g", name, c.Figures[name]))
+		}
+		rows = append(rows, []string{c.Name, c.Verdict.String(), fmt.Sprintf("%.1f ms", c.TookMS), strings.Join(texts, ", ")})
 	}
-	return row
+	return section("Judges", columns("llrl").plain(rows))
+}
+
+// replicaSection shows who has what in the end, and all changes of leaders.
+func (p *page) replicaSection() g.Node {
+	const left = columns("l")
+	t := p.Topology
+	rows, changes, more := replicaTable(t), changeTable(t.Changes()), len(t.Rows())-maxLeadRows
+	return section("Who has what in the end", h.ID("replicas"),
+		h.P(g.Text(layout(t))),
+		left.table(rows[0], h.TBody(left.rows(rows[1:])), h.TFoot(left.rows(leadCounts(t)))),
+		remark(g.Text(replicaKey)),
+		g.If(len(changes) > 1, h.Details(
+			h.Summary(g.Text("Changes of leaders")), left.plain(changes), remark(g.If(!t.ByNodes, g.Text(byAnswers))))),
+		g.If(more > 0, remark(g.Textf("%d more rows of leaders are left out above.", more))))
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/html"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report/topology"
 )
@@ -33,7 +34,7 @@ func TestHTMLEscapes(t *testing.T) {
 	d.Checkers[0].Name, d.Checkers[0].Reason = attack, attack
 	d.Settings = []Setting{{attack, attack}}
 	var b bytes.Buffer
-	require.NoError(t, HTML(&b, d, h, Figures{Picture: []byte("<p>picture</p>" + attack), Topology: topology.Of(topology.Run{History: h})}))
+	require.NoError(t, HTML(&b, d, h, Figures{Picture: []byte("<p>picture</p>" + attack), Topology: topology.Of(recorded.Of(h))}))
 	page := b.String()
 	require.NotContains(t, page, "<script>alert")
 	require.NotContains(t, page, "<img")
@@ -98,9 +99,6 @@ func TestHTMLStandsAlone(t *testing.T) {
 	for _, outside := range []string{"http://", "https://", "@import", "url(", "<link", " src="} {
 		require.False(t, strings.Contains(page, outside), outside)
 	}
-	for _, refused := range []string{"zTempl", "TemplFailedSanitization", "--templ"} {
-		require.False(t, strings.Contains(page, refused), "templ refused a value: %s", refused)
-	}
 	for _, part := range []string{`class="dot ok"`, `class="bar fail"`, `<span>partition</span> <span>n1,n2</span>`, "message 4 was acknowledged by n1"} {
 		require.True(t, strings.Contains(page, part), part)
 	}
@@ -147,9 +145,7 @@ func TestExcludedClassesComeFirst(t *testing.T) {
 	other := d.Summary.Anomalies[0]
 	other.Class, other.Permitted = checker.Phantom, false
 	d.Summary.Anomalies = append(d.Summary.Anomalies, other)
-	groups := findingGroups(d, small())
-	require.Equal(t, "phantom", groups[0].Class)
-	require.True(t, groups[0].Findings[0].Open)
-	require.Equal(t, 2, groups[0].Findings[0].Number)
-	require.False(t, groups[1].Findings[0].Open)
+	var b strings.Builder
+	require.NoError(t, HTML(&b, d, small(), Figures{}))
+	require.Regexp(t, `<h3>phantom .* id="anomaly2" open>.*<h3>lost-write .* id="anomaly1">`, b.String())
 }

@@ -26,16 +26,3 @@ func ladderRows(s *judge.Summary) [][]string {
 	}
 	return rows
 }
-
-// ladder prints what each acknowledgement was worth.
-func (p *printer) ladder(s *judge.Summary) {
-	rows := ladderRows(s)
-	if rows == nil {
-		return
-	}
-	for _, row := range rows[1:] {
-		row[0] = "  " + row[0]
-	}
-	p.line("")
-	p.table(rows, 1)
-}

@@ -22,7 +22,8 @@ type band struct {
 	Number      int     // from 1, in the table of faults
 	Name, Nodes string
 	Title       string
-	Hue         int // 0 to 5, by the fault's name
+	Hue         int // by the fault's name
+	Lane        int // from 0
 	Instant     bool
 }
 
@@ -43,17 +44,17 @@ func faultLanes(faults []judge.FaultRecord, end time.Duration) [][]band {
 		order[i] = i
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(faults[a].AtMS, faults[b].AtMS) })
-	hues := map[string]int{}
+	hueOf := map[string]int{}
 	var lanes [][]band
 	for _, i := range order {
 		f := &faults[i]
-		if _, ok := hues[f.Name]; !ok {
-			hues[f.Name] = len(hues) % 6
+		if _, ok := hueOf[f.Name]; !ok {
+			hueOf[f.Name] = len(hueOf) % hues
 		}
 		healed := healedAt(f, end)
-		b := band{Number: i + 1, From: percent(ms(f.AtMS), end), Name: f.Name, Nodes: nodeList(f.Nodes), Hue: hues[f.Name], Instant: healed == f.AtMS}
+		b := band{Number: i + 1, From: percent(ms(f.AtMS), end), Name: f.Name, Nodes: nodeList(f.Nodes), Hue: hueOf[f.Name], Instant: healed == f.AtMS}
 		b.Width = max(percent(ms(healed), end)-b.From, 0.15)
-		b.Title = fmt.Sprintf("%d: %s %s on %s, %s to %s: %s", b.Number, f.Name, f.Target, orDash(b.Nodes), seconds(ms(f.AtMS)), seconds(ms(healed)), effectText(f))
+		b.Title = fmt.Sprintf("%d: %s %s on %s, %s to %s: %s", b.Number, f.Name, f.Target, cmp.Or(b.Nodes, "-"), seconds(ms(f.AtMS)), seconds(ms(healed)), effectText(f))
 		lanes = place(lanes, b)
 	}
 	return lanes
@@ -63,28 +64,14 @@ func faultLanes(faults []judge.FaultRecord, end time.Duration) [][]band {
 // the left, so that its number has room.
 func place(lanes [][]band, b band) [][]band {
 	b.From = min(b.From, 100-minBand)
-	for i := range lanes {
-		last := lanes[i][len(lanes[i])-1]
-		if last.From+max(last.Width, minBand) <= b.From {
-			lanes[i] = append(lanes[i], b)
+	for ; b.Lane < len(lanes); b.Lane++ {
+		lane := lanes[b.Lane]
+		if last := lane[len(lane)-1]; last.From+max(last.Width, minBand) <= b.From {
+			lanes[b.Lane] = append(lane, b)
 			return lanes
 		}
 	}
 	return append(lanes, []band{b})
-}
-
-// faultNames is the key of the bands: a narrow one shows its number alone.
-func faultNames(lanes [][]band) []lineName {
-	var names []lineName
-	for _, lane := range lanes {
-		for i := range lane {
-			name := lineName{fmt.Sprintf("h%d", lane[i].Hue), lane[i].Name}
-			if !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
-	}
-	return names
 }
 
 // mark stands for the anomalies of a stretch of the time axis, and leads to the first of them.
@@ -105,16 +92,16 @@ func marksOf(groups []findingGroup, end time.Duration) []mark {
 	all := make([]mark, stretches)
 	for i := range groups {
 		g := &groups[i]
-		for _, f := range slices.Concat(g.Findings, g.Folded) {
+		for _, f := range g.Findings {
 			if len(f.Lines) == 0 || end <= 0 {
 				continue
 			}
-			at := percent(f.Began, end)
+			at := percent(f.began(), end)
 			n := min(int(at*stretches/100), stretches-1)
 			m := &all[n]
 			if m.Count++; m.Count == 1 {
 				m.At, m.Number = (float64(n)+0.5)*100/stretches, f.Number
-				m.Title = fmt.Sprintf("%s at %s: %s", g.Class, seconds(f.Began), f.Explanation)
+				m.Title = fmt.Sprintf("%s at %s: %s", g.Class, seconds(f.began()), f.Explanation)
 			}
 			m.Ticks = append(m.Ticks, at)
 			m.Invalid = m.Invalid || !g.Permitted
@@ -129,8 +116,9 @@ func marksOf(groups []findingGroup, end time.Duration) []mark {
 	return all
 }
 
-// byNode lists what hit each node: faults, and promotes, which name their node only afterwards.
-func byNode(faults []judge.FaultRecord, events *histories.Events) []Setting {
+// byNode has a row for each node with what hit it: faults, and promotes, which name their node
+// only afterwards.
+func byNode(faults []judge.FaultRecord, events *histories.Events) (rows [][]string) {
 	type hit struct {
 		at   time.Duration
 		text string
@@ -151,7 +139,6 @@ func byNode(faults []judge.FaultRecord, events *histories.Events) []Setting {
 			hits[n.Node()] = append(hits[n.Node()], hit{time.Duration(n.Time), text})
 		}
 	}
-	var rows []Setting
 	for n, list := range hits {
 		slices.SortStableFunc(list, func(a, b hit) int { return cmp.Compare(a.at, b.at) })
 		var texts []string
@@ -162,10 +149,10 @@ func byNode(faults []judge.FaultRecord, events *histories.Events) []Setting {
 		if len(list) > 12 {
 			text += fmt.Sprintf(" and %d more", len(list)-12)
 		}
-		rows = append(rows, Setting{Name: n, Value: text})
+		rows = append(rows, []string{n, text})
 	}
-	slices.SortFunc(rows, func(a, b Setting) int {
-		return cmp.Or(len(a.Name)-len(b.Name), strings.Compare(a.Name, b.Name)) // n2 before n10
+	slices.SortFunc(rows, func(a, b []string) int {
+		return cmp.Or(len(a[0])-len(b[0]), strings.Compare(a[0], b[0])) // n2 before n10
 	})
 	return rows
 }

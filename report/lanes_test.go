@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 )
@@ -40,9 +41,12 @@ func TestBandsHaveRoom(t *testing.T) {
 // TestMarks: an anomaly is marked where it began, and the mark leads to the first one of the
 // weightiest class near it.
 func TestMarks(t *testing.T) {
+	at := func(number int, began time.Duration) shownFinding {
+		return shownFinding{&Finding{Anomaly: checker.Anomaly{Explanation: "gone"}}, number, []LifeLine{{Fault: true}, {Op: histories.Op{Time: int64(began)}}}}
+	}
 	groups := []findingGroup{
-		{Class: "lost-write", Findings: []findingRow{{Number: 1, Began: 31 * time.Second, Explanation: "gone", Lines: []opRow{{}}}, {Number: 2, Began: 5 * time.Second, Lines: []opRow{{}}}}},
-		{Class: "duplicate", Permitted: true, Folded: []findingRow{{Number: 3, Began: 30 * time.Second, Lines: []opRow{{}}}, {Number: 4, Began: time.Minute, Lines: []opRow{{}}}, {Number: 5}}},
+		{judge.AnomalySummary{Class: checker.LostWrite}, []shownFinding{at(1, 31*time.Second), at(2, 5*time.Second)}},
+		{judge.AnomalySummary{Class: checker.Duplicate, Permitted: true}, []shownFinding{at(3, 30*time.Second), at(4, time.Minute), {Number: 5}}},
 	}
 	marks := marksOf(groups, time.Minute)
 	require.Len(t, marks, 3, "one without witnesses has no place")
@@ -67,7 +71,7 @@ func TestWhatHitANode(t *testing.T) {
 	promote.Node, promote.Time = "n2", int64(2*time.Second)
 	promote.Event = &histories.Event{Promote: &histories.Promote{Epoch: 3, Forced: true}}
 	faults := []judge.FaultRecord{{Name: "slow", Nodes: []string{"n2", "n10"}, AtMS: 3000}, {Name: "wipe", Nodes: []string{"n1"}, AtMS: 1000}}
-	require.Equal(t, []Setting{{"n1", "wipe at 1.00 s"}, {"n2", "promoted by force at 2.00 s, slow at 3.00 s"}, {"n10", "slow at 3.00 s"}},
+	require.Equal(t, [][]string{{"n1", "wipe at 1.00 s"}, {"n2", "promoted by force at 2.00 s, slow at 3.00 s"}, {"n10", "slow at 3.00 s"}},
 		byNode(faults, histories.EventsOf(histories.History{promote})))
 }
 

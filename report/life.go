@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -47,17 +48,18 @@ type LifeLine struct {
 // Life collects the life of a message. It judges nothing: Judgement says what the ops show, not
 // whether that was permitted.
 func Life(h histories.Reader, value int64) (*MessageLife, error) {
-	l := &MessageLife{Value: value, Offset: histories.Unset, over: histories.EventsOf(h).LoadOver()}
+	run := recorded.Of(h)
+	l := &MessageLife{Value: value, Offset: histories.Unset, over: run.LoadOver}
 	if value == histories.Unset {
 		return nil, fmt.Errorf("message %d: %w: it is what stands for no value", value, ErrNoMessage)
 	}
-	first, last, err := l.locate(h)
+	first, last, err := l.locate(run)
 	if err != nil {
 		return nil, err
 	}
 	tracked := make(map[int]bool) // processes whose open invocation is of this message
 	misses := 0
-	for op := range h.Ops() {
+	for op := range run.Ops() {
 		switch {
 		case op.Process == histories.NemesisProcess:
 			if op.Index > first && op.Index < last {
@@ -79,7 +81,7 @@ func Life(h histories.Reader, value int64) (*MessageLife, error) {
 			}
 		}
 	}
-	l.Judgement = l.judge(judge.FateOf(h, l.Part, value))
+	l.Judgement = l.judge(judge.FateOf(run, l.Part, value))
 	return l, nil
 }
 
@@ -98,9 +100,9 @@ func (l *MessageLife) again(op *histories.Op) bool {
 
 // locate finds the message's partition and offset, and the first and the last op index that matter
 // for it.
-func (l *MessageLife) locate(h histories.Reader) (first, last int64, err error) {
+func (l *MessageLife) locate(run *recorded.Run) (first, last int64, err error) {
 	first = -1
-	for op := range h.Ops() {
+	for op := range run.Ops() {
 		if op.Process == histories.NemesisProcess {
 			continue
 		}

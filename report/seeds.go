@@ -63,13 +63,12 @@ func (p *printer) notValid(s *judge.Summary) {
 			}
 			names += "," + string(c)
 		}
-		rows = append(rows, []string{fmt.Sprintf("  %d", seed.Seed), seed.Verdict, names, seed.Run})
+		rows = append(rows, []string{fmt.Sprint(seed.Seed), seed.Verdict, names, seed.Run})
 	}
 	if len(rows) == 1 {
 		return
 	}
-	p.line("")
-	p.table(rows, len(rows[0]))
+	p.indented(rows, len(rows[0]))
 	if more > 0 {
 		p.line("  and %d more", more)
 	}

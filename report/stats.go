@@ -7,6 +7,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -67,64 +68,69 @@ type Stats struct {
 	Acked, Weak int64
 	// Parts are the partitions that were there during the whole load, by number.
 	Parts []PartGap
+
+	// fastest and slowest are the extreme latencies of the load's completions, of any type.
+	fastest, slowest time.Duration
 }
 
-// Measure reads h once.
+// PartGap is the longest time within the load without an ok send to one partition.
+type PartGap struct {
+	Part int32
+	Gap  Gap
+}
+
+// Measure computes the figures of a run.
 func Measure(h histories.Reader) Stats {
-	m := measure{functions: make(map[string]*functionAcc), parts: make(map[int32]*partAcc), load: loadOf(h)}
-	for op := range h.Ops() {
-		m.stats.End = time.Duration(op.Time)
-		if op.Process != histories.NemesisProcess && m.load(op) {
-			if !m.loaded {
-				m.loaded, m.stats.LoadFrom = true, time.Duration(op.Time)
-			}
-			m.stats.LoadTo = time.Duration(op.Time)
-		}
-	}
-	for inv, done := range histories.Pairs(h) {
+	run := recorded.Of(h)
+	m := measure{run: run, topics: make(topicLives), functions: make(map[string]*functionAcc), parts: make(map[int32]*silence), stats: Stats{
+		LoadFrom: time.Duration(run.LoadFrom), LoadTo: time.Duration(run.LoadTo), End: time.Duration(run.End()), fastest: maxLatency,
+	}}
+	for inv, done := range run.Pairs() {
 		m.add(inv, done)
 	}
 	return m.finish()
 }
 
-// loadOf returns what tells whether an op is of the load, not of what follows it. Final reads
-// follow the recovery, whatever a workload calls them; a history without that note has only their
-// usual names.
-func loadOf(h histories.Reader) func(op *histories.Op) bool {
-	over := histories.EventsOf(h).LoadOver()
-	return func(op *histories.Op) bool {
-		return op.Index < over && op.F != histories.Final && op.F != histories.Scan
-	}
+// silence finds the longest time without an ok.
+type silence struct {
+	longest Gap
+	lastOK  time.Duration
+}
+
+// end ends the current gap, and returns the longest one so far.
+func (s *silence) end(at time.Duration) Gap {
+	s.longest, s.lastOK = longer(s.longest, Gap{From: s.lastOK, To: at}), at
+	return s.longest
 }
 
 type functionAcc struct {
 	ops      histories.OpCounts
 	load     bool // some op was of the load
 	latency  *hdrhistogram.Histogram
-	lastOK   time.Duration
-	gap      Gap
+	silence  silence
 	answered []time.Duration // latencies of the second that is being filled
 	seconds  []SecondLatency
 }
 
 type measure struct {
 	stats     Stats
-	load      func(op *histories.Op) bool
-	loaded    bool
+	run       *recorded.Run
 	functions map[string]*functionAcc
-	topics    topicParts
-	parts     map[int32]*partAcc
+	topics    topicLives
+	parts     map[int32]*silence
 	second    int // that is being filled
 }
 
 func (m *measure) add(inv, done *histories.Op) {
-	m.topics.add(inv)
+	if inv.F == histories.Create || inv.F == histories.Delete {
+		m.topics.add(inv)
+	}
 	f := m.functions[inv.F]
 	if f == nil {
-		f = &functionAcc{latency: newLatencies(), lastOK: m.stats.LoadFrom}
+		f = &functionAcc{latency: newLatencies(), silence: silence{lastOK: m.stats.LoadFrom}}
 		m.functions[inv.F] = f
 	}
-	load := m.load(inv)
+	load := m.run.OfLoad(inv)
 	f.load = f.load || load
 	if inv.F == histories.Send {
 		m.sent(inv, done, load)
@@ -145,12 +151,29 @@ func (m *measure) add(inv, done *histories.Op) {
 	}
 	at := time.Duration(done.Time)
 	if done.Type == histories.OK {
-		f.gap = longer(f.gap, Gap{From: f.lastOK, To: at})
-		f.lastOK = at
+		f.silence.end(at)
 	}
+	m.stats.fastest, m.stats.slowest = min(m.stats.fastest, took), max(m.stats.slowest, took)
 	m.place(at, done.Type)
 	if answered {
 		f.answered = append(f.answered, took)
+	}
+}
+
+// sent counts the messages of a send, and notes when its partition served. done may be nil.
+func (m *measure) sent(inv, done *histories.Op, load bool) {
+	if load && m.parts[inv.Part] == nil {
+		m.parts[inv.Part] = &silence{lastOK: m.stats.LoadFrom}
+	}
+	switch messages := int64(max(1, len(inv.Msgs))); {
+	case done == nil:
+	case done.Type == histories.Weak:
+		m.stats.Weak += messages
+	case done.Type == histories.OK:
+		m.stats.Acked += messages
+		if load {
+			m.parts[inv.Part].end(time.Duration(done.Time))
+		}
 	}
 }
 
@@ -182,18 +205,18 @@ func (m *measure) closeSecond() {
 
 func (m *measure) finish() Stats {
 	m.closeSecond()
-	m.stats.Topics = m.topics.text()
+	m.stats.Topics = m.topics.text(m.run.Topics)
 	for name, f := range m.functions {
 		fs := FunctionStats{F: name, Ops: f.ops, Latency: quantiles(f.latency), latencies: f.latency}
 		if f.load && !occasional(name) {
-			fs.Gap = longer(f.gap, Gap{From: f.lastOK, To: m.stats.LoadTo})
+			fs.Gap = f.silence.end(m.stats.LoadTo)
 			fs.Seconds = append(f.seconds, make([]SecondLatency, len(m.stats.Seconds)-len(f.seconds))...)
 		}
 		m.stats.Functions = append(m.stats.Functions, fs)
 	}
 	for id, p := range m.parts {
 		if !m.topics.remade(id) {
-			m.stats.Parts = append(m.stats.Parts, PartGap{id, longer(p.gap, Gap{From: p.lastOK, To: m.stats.LoadTo})})
+			m.stats.Parts = append(m.stats.Parts, PartGap{id, p.end(m.stats.LoadTo)})
 		}
 	}
 	m.stats.sort()

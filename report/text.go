@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -60,7 +61,9 @@ func Text(w io.Writer, d *Document, st *Stats, term Terminal) error {
 	p.operations(st)
 	p.gaps(st)
 	p.staleness(d.Checkers)
-	p.ladder(s)
+	if rows := ladderRows(s); rows != nil {
+		p.indented(rows, 1)
+	}
 	if text := dropped(&s.Ops); text != "" && len(notes(d)) == len(d.Warnings) { // it is not told above
 		p.paragraph(2, text)
 	}
@@ -208,18 +211,30 @@ func (p *printer) operations(st *Stats) {
 	if len(st.Functions) == 0 {
 		return
 	}
-	rows := [][]string{{"Operations", "ok", "weak", "info", "fail", "p50", "p90", "p99", "max"}}
+	p.indented(functionRows("Operations", st), 1)
+}
+
+// functionRows is a table of the operations by function. title is the first cell of its head.
+func functionRows(title string, st *Stats) [][]string {
+	rows := [][]string{{title, "ok", "weak", "info", "fail", "p50", "p90", "p99", "max"}}
 	for i := range st.Functions {
 		f := &st.Functions[i]
-		row := []string{"  " + f.F, group(f.Ops.OK), group(f.Ops.Weak), group(f.Ops.Info), group(f.Ops.Fail), "-", "-", "-", "-"}
-		if f.Ops.OK+f.Ops.Weak > 0 {
-			q := f.Latency
+		row := []string{f.F, group(f.Ops.OK), group(f.Ops.Weak), group(f.Ops.Info), group(f.Ops.Fail), "-", "-", "-", "-"}
+		if q := f.Latency; f.Ops.OK+f.Ops.Weak > 0 {
 			row = append(row[:5], latency(q.P50), latency(q.P90), latency(q.P99), latency(q.Max))
 		}
 		rows = append(rows, row)
 	}
+	return rows
+}
+
+// indented writes an empty line, and a table whose rows are indented below its head.
+func (p *printer) indented(rows [][]string, rightFrom int) {
+	for _, row := range rows[1:] {
+		row[0] = "  " + row[0]
+	}
 	p.line("")
-	p.table(rows, 1)
+	p.table(rows, rightFrom)
 }
 
 // table writes rows aligned, the first one bold; columns from rightFrom on are right-aligned. A
@@ -328,12 +343,16 @@ func (p *printer) gaps(st *Stats) {
 	}
 	for i := range st.Functions {
 		if f := &st.Functions[i]; f.Gap.Length() > 0 {
-			p.line("  longest time without an ok %s: %s, from %s to %s", f.F, latency(f.Gap.Length()), seconds(f.Gap.From), seconds(f.Gap.To))
+			p.line("  longest %s", gapText(f))
 			if f.F == histories.Send {
 				p.partitions(st.Parts, f.Gap.Length())
 			}
 		}
 	}
+}
+
+func gapText(f *FunctionStats) string {
+	return fmt.Sprintf("time without an ok %s: %s, from %s to %s", f.F, latency(f.Gap.Length()), seconds(f.Gap.From), seconds(f.Gap.To))
 }
 
 // partitions lists the longest times without an ok send to each partition where some of them
@@ -376,26 +395,20 @@ func (p *printer) faults(faults []judge.FaultRecord) {
 	}
 	rows := [][]string{{"Faults", "target", "nodes", "at", "lasted", "ok/tried", "effect"}}
 	for i := range faults[:min(len(faults), maxFaultLines)] {
-		f := &faults[i]
-		rows = append(rows, []string{
-			"  " + f.Name, orDash(f.Target), orDash(nodeList(f.Nodes)), seconds(ms(f.AtMS)), lasted(f), okOfTried(f), clean(effectText(f)),
-		})
+		rows = append(rows, faultRow(&faults[i]))
 	}
-	p.line("")
-	p.table(rows, len(rows[0]))
+	p.indented(rows, len(rows[0]))
 	if len(faults) > maxFaultLines {
 		p.line("  and %d more, in the report", len(faults)-maxFaultLines)
 	}
 }
 
-// okOfTried is how many of the ops that were tried while a fault was on were acknowledged.
-func okOfTried(f *judge.FaultRecord) string { return group(f.OK) + "/" + group(f.Tried) }
-
-func orDash(s string) string {
-	if s == "" {
-		return "-"
+// faultRow has a fault's name, target, nodes, time, length, ok of tried ops, and effect.
+func faultRow(f *judge.FaultRecord) []string {
+	return []string{
+		f.Name, cmp.Or(f.Target, "-"), cmp.Or(nodeList(f.Nodes), "-"), seconds(ms(f.AtMS)), lasted(f),
+		group(f.OK) + "/" + group(f.Tried), clean(effectText(f)),
 	}
-	return s
 }
 
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 )
@@ -438,10 +439,10 @@ func TestCharts(t *testing.T) {
 	st := Measure(h)
 	lanes := faultLanes(faults, st.End)
 	require.Len(t, lanes, 2, "the promotes strike inside the lasting faults, so they have a lane of their own")
-	for _, l := range latencyChart(h, &st).Layers {
+	for _, l := range latencyChart(recorded.Of(h), &st).Layers {
 		require.NotContains(t, l.Path, "NaN")
 	}
-	lo, hi := decades(histories.History{})
+	lo, hi := decades(new(Measure(histories.History{})))
 	require.Less(t, lo, hi)
 }
 

@@ -12,58 +12,45 @@ import (
 // parts are the numbers of a topic's partitions, from the first to the last.
 type parts struct{ first, last int32 }
 
-// topicParts collects which partitions each topic had, in each of its lives.
-type topicParts struct {
-	seen  map[string]map[int32]bool // by topic
-	lives map[string][]parts        // those that were made or deleted under load
-}
+func (p parts) has(part int32) bool { return p.first <= part && part <= p.last }
 
-func (t *topicParts) add(inv *histories.Op) {
-	if inv.Topic == "" {
-		return
-	}
-	if t.seen == nil {
-		t.seen, t.lives = make(map[string]map[int32]bool), make(map[string][]parts)
-	}
-	if t.seen[inv.Topic] == nil {
-		t.seen[inv.Topic] = make(map[int32]bool)
-	}
-	if inv.F != histories.Create && inv.F != histories.Delete {
-		t.seen[inv.Topic][inv.Part] = true
-		return
-	}
-	if life := (parts{inv.Part, inv.Part + int32(max(inv.Value, 1)) - 1}); !slices.Contains(t.lives[inv.Topic], life) {
-		t.lives[inv.Topic] = append(t.lives[inv.Topic], life)
+// topicLives has the partitions of each life of the topics that were made or deleted under load.
+type topicLives map[string][]parts
+
+// add takes the invocation of a Create or Delete.
+func (t topicLives) add(inv *histories.Op) {
+	life := parts{inv.Part, inv.Part + int32(max(inv.Value, 1)) - 1}
+	if inv.Topic != "" && !slices.Contains(t[inv.Topic], life) {
+		t[inv.Topic] = append(t[inv.Topic], life)
 	}
 }
 
 // remade reports whether a partition is of a topic that was made or deleted under load.
-func (t *topicParts) remade(part int32) bool {
-	for _, lives := range t.lives {
-		if slices.ContainsFunc(lives, func(l parts) bool { return l.first <= part && part <= l.last }) {
+func (t topicLives) remade(part int32) bool {
+	for _, lives := range t {
+		if slices.ContainsFunc(lives, func(l parts) bool { return l.has(part) }) {
 			return true
 		}
 	}
 	return false
 }
 
-// text says which partitions belong to which topic; empty where there is one topic only.
-func (t *topicParts) text() string {
+// text says which partitions belong to which topic; empty where there is one topic only. used has
+// the topic of each partition that a client used.
+func (t topicLives) text(used map[int32]string) string {
+	all, lasting := maps.Clone(t), make(map[string][]int32)
+	for part, topic := range used {
+		if topic != "" && !t.remade(part) {
+			lasting[topic] = append(lasting[topic], part)
+		}
+	}
+	for topic, of := range lasting {
+		all[topic] = append(all[topic], parts{slices.Min(of), slices.Max(of)})
+	}
 	var topics []string
-	for _, name := range slices.Sorted(maps.Keys(t.seen)) {
-		lives := t.lives[name]
-		var rest []int32
-		for p := range t.seen[name] {
-			if !slices.ContainsFunc(lives, func(l parts) bool { return l.first <= p && p <= l.last }) {
-				rest = append(rest, p)
-			}
-		}
-		if len(rest) > 0 {
-			lives = append(lives, parts{slices.Min(rest), slices.Max(rest)})
-		}
-		slices.SortFunc(lives, func(a, b parts) int { return int(a.first) - int(b.first) })
+	for _, name := range slices.Sorted(maps.Keys(all)) {
 		var texts []string
-		for _, l := range lives {
+		for _, l := range slices.SortedFunc(slices.Values(all[name]), func(a, b parts) int { return int(a.first) - int(b.first) }) {
 			texts = append(texts, l.String())
 		}
 		topics = append(topics, fmt.Sprintf("%s has %s", name, strings.Join(texts, ", and made again ")))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 	"github.com/assay-project/assay/report/topology"
@@ -28,7 +29,7 @@ func topologyOf(t *testing.T, dir string) *topology.Topology {
 	}
 	nodes, err := histories.DecodeNodeEvents(b)
 	require.NoError(t, err)
-	return topology.Of(topology.Run{History: h, Nodes: nodes})
+	return topology.Of(recorded.Of(h).WithNodes(nodes))
 }
 
 func TestTopologyGolden(t *testing.T) {
@@ -59,7 +60,7 @@ func TestTopologyOfOldRuns(t *testing.T) {
 
 func TestTopologyOfNothing(t *testing.T) {
 	var b bytes.Buffer
-	err := TopologyText(&b, topology.Of(topology.Run{History: histories.History{}}), Terminal{})
+	err := TopologyText(&b, topology.Of(recorded.Of(histories.History{})), Terminal{})
 	require.ErrorContains(t, err, "no topology to show")
 	require.Empty(t, b.String())
 }
@@ -71,7 +72,7 @@ func TestManyChangesAreShortened(t *testing.T) {
 		h.At(0).Send(int(i), 0, i).On([]string{"n1", "n2"}[i%2]).OK(i)
 	}
 	var b bytes.Buffer
-	require.NoError(t, TopologyText(&b, topology.Of(topology.Run{History: h.History()}), Terminal{}))
+	require.NoError(t, TopologyText(&b, topology.Of(recorded.Of(h.History())), Terminal{}))
 	require.Contains(t, b.String(), "60 changes more")
 	require.Less(t, strings.Count(b.String(), "\n"), maxChanges+20)
 }

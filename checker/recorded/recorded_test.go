@@ -116,6 +116,9 @@ func TestOf(t *testing.T) {
 	require.Equal(t, [][2]*histories.Op{{&h[0], &h[1]}, {&h[4], &h[5]}, {&h[2], nil}}, pairs)
 	require.Equal(t, 1, reads)
 
+	require.Equal(t, 2, v.Passes())
+	require.Equal(t, []*histories.Op{&h[0], nil, nil, &h[4], nil}, []*histories.Op{v.Invocation(1), v.Invocation(2), v.Invocation(3), v.Invocation(5), v.Invocation(6)})
+
 	excerpt := Of(h[2:])
 	require.Equal(t, []*histories.Op{nil, nil, &h[2], nil}, []*histories.Op{v.Op(-1), excerpt.Op(1), excerpt.Op(2), v.Op(6)})
 	require.Len(t, v.WithNodes(make([]histories.NodeEvent, 1)).Nodes, 1)

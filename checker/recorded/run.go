@@ -14,10 +14,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
-	"sort"
+	"sync/atomic"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -162,21 +161,24 @@ type Run struct {
 	LoadEnd int64
 	// Scanned is the index of the first invocation of a scan; histories.Never without one.
 	Scanned int64
+	// LoadFrom and LoadTo are the times of the first and the last op of the load, ns. See OfLoad.
+	LoadFrom, LoadTo int64
+	// Topics has the topic of each partition that a client used, whatever the workload. A topic is
+	// empty if the run has only one.
+	Topics map[int32]string
+	// Nemesis are the ops of the nemesis and the harness, from which Events were read.
+	Nemesis []*histories.Op
 	// Nodes are the events in the nodes' own logs; nil without event logs.
 	Nodes []histories.NodeEvent
 
 	ops     histories.History
-	pairs   []pair // in the order of Pairs
+	passes  *atomic.Int64 // shared by the copies that WithNodes makes
+	pairs   []pair        // in the order of Pairs
 	lives   lives
 	byValue Grid[int32] // value -> index of its Send + 1
 	inTruth []truth     // by index of Send
 	parts   map[int32]*Part
 }
-
-// pair is an operation of a client: positions in Run.ops. done is -1 if it never completed.
-type pair struct{ invoke, done int32 }
-
-var _ histories.Reader = (*Run)(nil)
 
 // Sound is Of for checkers that tell messages apart by their values. It fails if the run has a
 // Problem, or if ctx has ended.
@@ -203,15 +205,11 @@ func Of(h histories.Reader) *Run {
 			ops = append(ops, *op)
 		}
 	}
-	v := &Run{ops: ops, parts: make(map[int32]*Part), Scanned: Never}
+	v := &Run{ops: ops, passes: new(atomic.Int64), Topics: make(map[int32]string), parts: make(map[int32]*Part), Scanned: Never}
 	v.Events = v.read()
 	v.Strikes = v.Events.Struck()
 	v.LoadOver = v.Events.LoadOver()
-	for i := range v.Sends {
-		if s := &v.Sends[i]; s.Invoke < v.LoadOver {
-			v.LoadEnd = max(v.LoadEnd, s.Call)
-		}
-	}
+	v.spanLoad()
 	v.sortParts()
 	for _, p := range v.Parts {
 		v.chains(p)
@@ -231,6 +229,7 @@ func (v *Run) read() *histories.Events {
 		op := &v.ops[i]
 		if op.Process == histories.NemesisProcess {
 			events.Add(op)
+			v.Nemesis = append(v.Nemesis, op)
 			continue
 		}
 		if op.F == histories.Create || op.F == histories.Delete {
@@ -251,7 +250,11 @@ func (v *Run) read() *histories.Events {
 
 func (v *Run) add(p pair) {
 	v.pairs = append(v.pairs, p)
-	switch inv, done := v.opsOf(p); inv.F {
+	inv, done := v.opsOf(p)
+	if _, ok := v.Topics[inv.Part]; !ok && inv.F != histories.Create && inv.F != histories.Delete {
+		v.Topics[inv.Part] = inv.Topic
+	}
+	switch inv.F {
 	case histories.Send:
 		v.addSend(inv, done)
 	case histories.Poll, histories.Final, histories.Scan:
@@ -261,56 +264,29 @@ func (v *Run) add(p pair) {
 	}
 }
 
-func (v *Run) opsOf(p pair) (invoke, done *histories.Op) {
-	if p.done >= 0 {
-		done = &v.ops[p.done]
-	}
-	return &v.ops[p.invoke], done
-}
-
-// WithNodes returns the same run with the events of its nodes.
-func (v *Run) WithNodes(events []histories.NodeEvent) *Run {
-	with := *v
-	with.Nodes = events
-	return &with
-}
-
-// Ops implements histories.Reader. The ops stay valid after their turn.
-func (v *Run) Ops() iter.Seq[*histories.Op] { return v.ops.Ops() }
-
-// Pairs is histories.Pairs without the work of matching. The ops stay valid after their turn.
-func (v *Run) Pairs() iter.Seq2[*histories.Op, *histories.Op] {
-	return func(yield func(invoke, done *histories.Op) bool) {
-		for _, p := range v.pairs {
-			if !yield(v.opsOf(p)) {
-				return
-			}
+// spanLoad finds out when the load began and ended.
+func (v *Run) spanLoad() {
+	for i := range v.Sends {
+		if s := &v.Sends[i]; s.Invoke < v.LoadOver {
+			v.LoadEnd = max(v.LoadEnd, s.Call)
 		}
 	}
+	first, last := 0, len(v.ops)-1
+	for first <= last && !v.OfLoad(&v.ops[first]) {
+		first++
+	}
+	for last > first && !v.OfLoad(&v.ops[last]) {
+		last--
+	}
+	if first <= last {
+		v.LoadFrom, v.LoadTo = v.ops[first].Time, v.ops[last].Time
+	}
 }
 
-// Op returns the op with an index; nil if there is none.
-func (v *Run) Op(index int64) *histories.Op {
-	if index >= 0 && index < int64(len(v.ops)) && v.ops[index].Index == index {
-		return &v.ops[index]
-	}
-	// Only an excerpt of a history has gaps in its indexes.
-	i := sort.Search(len(v.ops), func(i int) bool { return v.ops[i].Index >= index })
-	if i == len(v.ops) || v.ops[i].Index != index {
-		return nil
-	}
-	return &v.ops[i]
-}
-
-// Len returns the number of ops.
-func (v *Run) Len() int { return len(v.ops) }
-
-// End returns the time of the last op, ns; 0 without any.
-func (v *Run) End() int64 {
-	if len(v.ops) == 0 {
-		return 0
-	}
-	return v.ops[len(v.ops)-1].Time
+// OfLoad reports whether an op is a client's under load. Final reads follow the recovery, whatever
+// a workload calls them. In a history without that note they are known by their usual names.
+func (v *Run) OfLoad(op *histories.Op) bool {
+	return op.Process != histories.NemesisProcess && op.Index < v.LoadOver && op.F != histories.Final && op.F != histories.Scan
 }
 
 // part returns the partition, and makes it if needed.

@@ -118,8 +118,8 @@ func (c *Condition) measure(r *experiment.Result) (float64, bool) {
 		return float64(longest.Milliseconds()), len(r.Stats.Parts) > 0
 	case "truncations told":
 		n := 0
-		for op := range r.History.Ops() {
-			if op.F == histories.Poll && op.Type == histories.Fail && strings.Contains(op.Err, truncated) {
+		for _, op := range r.Recorded().Pairs() {
+			if op != nil && op.F == histories.Poll && op.Type == histories.Fail && strings.Contains(op.Err, truncated) {
 				n++
 			}
 		}
@@ -140,11 +140,10 @@ const truncated = "LOG_TRUNCATED"
 // and were answered while the fault was on. false: none began, so that no count of them says
 // anything.
 func (c *Condition) sends(r *experiment.Result, t histories.Type) (float64, bool) {
-	events := histories.EventsOf(r.History)
-	over := events.LoadOver()
+	run := r.Recorded()
 	n, all := 0, 0
-	for inv, done := range histories.Pairs(r.History) {
-		if inv.F != histories.Send || inv.Index >= over {
+	for inv, done := range run.Pairs() {
+		if inv.F != histories.Send || inv.Index >= run.LoadOver {
 			continue
 		}
 		is, answered, node := histories.Info, inv.Time, inv.Node
@@ -154,11 +153,11 @@ func (c *Condition) sends(r *experiment.Result, t histories.Type) (float64, bool
 		if is != histories.Info {
 			answered = done.Time
 		}
-		if !c.within(events.Strikes, node, inv.Time, inv.Time) {
+		if !c.within(run.Events.Strikes, node, inv.Time, inv.Time) {
 			continue
 		}
 		all++
-		if is == t && c.within(events.Strikes, node, inv.Time, answered) {
+		if is == t && c.within(run.Events.Strikes, node, inv.Time, answered) {
 			n++
 		}
 	}

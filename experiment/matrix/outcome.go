@@ -8,7 +8,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )
 
@@ -79,7 +78,7 @@ func (c *Case) missed(r *experiment.Result) string {
 	if c.Plan == "" || c.finds() {
 		return ""
 	}
-	strikes := histories.EventsOf(r.History).Strikes
+	strikes := r.Recorded().Events.Strikes
 	for i := range strikes {
 		if s := &strikes[i]; s.Missed || !s.Felt() {
 			return fmt.Sprintf("strike %d of the plan, %s, missed: %s", i+1, s.Fault, s.Effect+s.Err)

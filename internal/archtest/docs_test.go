@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write docs/api.txt and the code of the page templates anew")
+var update = flag.Bool("update", false, "write docs/api.txt anew")
 
 var architectureFile = filepath.Join("..", "..", "docs", "architecture.md")
 

@@ -1,6 +1,9 @@
 package topology
 
-import "github.com/assay-project/assay/histories"
+import (
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
 
 // seen is who led by the word of clients and operators.
 type seen struct {
@@ -10,22 +13,25 @@ type seen struct {
 }
 
 // answered returns who led each partition where the nodes do not say it: who acknowledges a send
-// leads. Where an operator promotes, his word counts from then on, because a leader that he has
-// replaced may go on answering.
-func answered(h histories.Reader, ev *histories.Events, groups int) map[int32]*leaders {
+// leads. After a promote only promotes count, because the replaced leader may go on answering.
+func answered(run *recorded.Run, groups int) map[int32]*leaders {
 	s := &seen{groups: groups, parts: make(map[int32]*leaders), promoted: make(map[int]*histories.Noted)}
-	notes := ev.Notes
-	for op := range h.Ops() {
-		for ; len(notes) > 0 && notes[0].Index <= op.Index; notes = notes[1:] {
+	notes := run.Events.Notes
+	noteUntil := func(index int64) {
+		for ; len(notes) > 0 && notes[0].Index <= index; notes = notes[1:] {
 			s.note(&notes[0])
 		}
-		if op.F == histories.Send && op.Type == histories.OK && op.Node != "" {
-			l := s.of(op.Part)
-			if now := l.now(); now == nil || now.Node != op.Node && s.promoted[histories.GroupOf(op.Part, groups)] == nil {
-				l.begin(op.Node, 0, op.Time)
+	}
+	for i := range run.Sends {
+		if send := &run.Sends[i]; send.Type == histories.OK && send.Node != "" {
+			noteUntil(send.Done)
+			l := s.of(send.Part)
+			if now := l.now(); now == nil || now.Node != send.Node && s.promoted[histories.GroupOf(send.Part, groups)] == nil {
+				l.begin(send.Node, 0, send.Return)
 			}
 		}
 	}
+	noteUntil(histories.Never)
 	return s.parts
 }
 

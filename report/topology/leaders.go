@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -160,7 +161,7 @@ func (t *told) log(part int32, group int, firsts map[uint64]int32) *leaders {
 // topics returns for each topic whose partitions have logs of their own the number that its first
 // partition has in the history. Nodes know topics by other names: the two are told to be the same
 // by the answers to sends.
-func (t *told) topics(r Run) map[uint64]int32 {
+func (t *told) topics(r *recorded.Run) map[uint64]int32 {
 	type answer struct {
 		node   string
 		offset int64
@@ -176,18 +177,19 @@ func (t *told) topics(r Run) map[uint64]int32 {
 		return nil
 	}
 	votes := make(map[uint64]map[int32]int)
-	for inv, done := range histories.Pairs(r.History) {
-		if done == nil || inv.F != histories.Send || done.Type != histories.OK {
+	for i := range r.Sends {
+		send := &r.Sends[i]
+		if send.Type != histories.OK || i > 0 && r.Sends[i-1].Invoke == send.Invoke { // a batch has one answer
 			continue
 		}
-		for _, e := range answers[answer{done.Node, firstOffset(done)}] {
-			if e.Time < inv.Time || e.Time > done.Time {
+		for _, e := range answers[answer{send.Node, send.Offset}] {
+			if e.Time < send.Call || e.Time > send.Return {
 				continue
 			}
 			if votes[e.Topic] == nil {
 				votes[e.Topic] = make(map[int32]int)
 			}
-			votes[e.Topic][done.Part-e.Part]++
+			votes[e.Topic][send.Part-e.Part]++
 		}
 	}
 	firsts := make(map[uint64]int32)
@@ -195,12 +197,4 @@ func (t *told) topics(r Run) map[uint64]int32 {
 		firsts[topic] = slices.MaxFunc(slices.Sorted(maps.Keys(of)), func(a, b int32) int { return of[a] - of[b] })
 	}
 	return firsts
-}
-
-// firstOffset is where the first message of a send is.
-func firstOffset(send *histories.Op) int64 {
-	if len(send.Msgs) > 0 {
-		return send.Msgs[0].Offset
-	}
-	return send.Offset
 }

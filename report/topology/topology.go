@@ -10,17 +10,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
-
-// Run is the input of Of: the recordings of a run.
-type Run struct {
-	History histories.Reader
-	// Nodes is what the nodes say that they did; nil: nobody kept it. Changes of leaders are then
-	// known from what clients were answered, so that each is seen with the new leader's first
-	// answer.
-	Nodes []histories.NodeEvent
-}
 
 // Topology says who led each partition, and what each replica has.
 type Topology struct {
@@ -68,20 +60,21 @@ type Replica struct {
 	End  int64 // the offset at which its log ends; histories.Unset: it was not read
 }
 
-// Of returns the topology of a run.
-func Of(r Run) *Topology {
-	ev, read := histories.EventsOf(r.History), look(r.History)
-	told := listen(r.Nodes, ev, read.end)
+// Of returns the topology of a run. Without node events, changes of leaders are known from what
+// clients were answered, so each is seen with the new leader's first answer.
+func Of(run *recorded.Run) *Topology {
+	ev, ends := run.Events, endsOf(run)
+	told := listen(run.Nodes, ev, run.End())
 	members := ev.Groups()
-	t := &Topology{Groups: max(len(members), told.groups, 1), End: read.end, ByNodes: len(told.logs) > 0}
+	t := &Topology{Groups: max(len(members), told.groups, 1), End: run.End(), ByNodes: len(told.logs) > 0}
 	var answers map[int32]*leaders
 	if !t.ByNodes {
-		answers = answered(r.History, ev, t.Groups)
+		answers = answered(run, t.Groups)
 	}
-	firsts := told.topics(r)
+	firsts := told.topics(run)
 	logs := make(map[int32]*leaders)
-	for _, part := range read.alive(ev) {
-		p := Partition{Number: part, Topic: read.topics[part], Group: histories.GroupOf(part, t.Groups)}
+	for _, part := range alive(run) {
+		p := Partition{Number: part, Topic: run.Topics[part], Group: histories.GroupOf(part, t.Groups)}
 		log := answers[part]
 		if t.ByNodes {
 			log = told.log(part, p.Group, firsts)
@@ -93,12 +86,15 @@ func Of(r Run) *Topology {
 		logs[part] = log
 		t.Partitions = append(t.Partitions, p)
 	}
-	t.Nodes = t.nodes(members, read, told)
+	t.Nodes = t.nodes(members, ends, told)
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		lead := cmp.Or(ev.Leader(p.Number), p.last(t.End))
 		for _, n := range t.Nodes {
-			replica := Replica{Role: role(n, lead, members[p.Group], logs[p.Number]), End: read.endOf(p.Number, n)}
+			replica := Replica{Role: role(n, lead, members[p.Group], logs[p.Number]), End: histories.Unset}
+			if end, ok := ends[copyOf{p.Number, n}]; ok {
+				replica.End = end
+			}
 			if replica.End != histories.Unset && (replica.Role == None || replica.Role == Unknown) {
 				replica.Role = Follower // it joined its group later
 			}
@@ -106,6 +102,40 @@ func Of(r Run) *Topology {
 		}
 	}
 	return t
+}
+
+// copyOf is a replica of a partition.
+type copyOf struct {
+	part int32
+	node string
+}
+
+// endsOf returns where the log of each scanned replica ends.
+func endsOf(run *recorded.Run) map[copyOf]int64 {
+	ends := make(map[copyOf]int64)
+	for i := range run.Reads {
+		if r := &run.Reads[i]; r.F == histories.Scan {
+			ends[copyOf{r.Part, r.Node}] = r.HW
+		}
+	}
+	return ends
+}
+
+// alive returns the partitions that there were in the end: those whose leader was noted after the
+// recovery or, if the run did not get there, those of topics that nobody deleted.
+func alive(run *recorded.Run) []int32 {
+	noted := make(map[int32]bool)
+	for i := range run.Events.Notes {
+		if n := &run.Events.Notes[i]; n.Note == histories.NoteLeader {
+			noted[n.Part] = true
+		}
+	}
+	if len(noted) > 0 {
+		return slices.Sorted(maps.Keys(noted))
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(run.Topics)), func(part int32) bool {
+		return run.Part(part) != nil && run.Part(part).Over.Is()
+	})
 }
 
 // last returns who led when the run ended; empty: nobody, or nobody knows.
@@ -143,14 +173,14 @@ func closed(all []Leadership, end int64) []Leadership {
 }
 
 // nodes returns all nodes that have replicas, in the order of their numbers.
-func (t *Topology) nodes(members map[int][]string, read *ends, told *told) []string {
+func (t *Topology) nodes(members map[int][]string, ends map[copyOf]int64, told *told) []string {
 	all := make(map[string]bool)
 	for _, group := range members {
 		for _, n := range group {
 			all[n] = true
 		}
 	}
-	for at := range read.replicas {
+	for at := range ends {
 		all[at.node] = true
 	}
 	for n, p := range told.nodes {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 )
@@ -47,14 +48,14 @@ func killed() *histtest.Builder {
 }
 
 func TestElection(t *testing.T) {
-	top := Of(Run{History: killed().History(), Nodes: []histories.NodeEvent{
+	top := Of(recorded.Of(killed().History()).WithNodes([]histories.NodeEvent{
 		event(0, "n1", histories.NodeOpened), event(0, "n2", histories.NodeOpened),
 		event(1, "n1", histories.NodeLed, epoch(1)),
 		event(4.9, "n1", histories.NodeAppended, epoch(1)),
 		event(6, "n2", histories.NodeLed, epoch(2)),
 		event(7, "n1", histories.NodeOpened),
 		event(12, "n1", histories.NodeLed, epoch(3)), // the run is over
-	}})
+	}))
 	require.True(t, top.ByNodes)
 	p := top.Partitions[0]
 	require.Equal(t, []Leadership{
@@ -70,11 +71,11 @@ func TestElection(t *testing.T) {
 
 // TestSteppedDown: who hears of a newer epoch than its own leads no more.
 func TestSteppedDown(t *testing.T) {
-	top := Of(Run{History: killed().History(), Nodes: []histories.NodeEvent{
+	top := Of(recorded.Of(killed().History()).WithNodes([]histories.NodeEvent{
 		event(1, "n1", histories.NodeLed, epoch(1)),
 		event(3, "n1", histories.NodeRecorded, epoch(2)),
 		event(4, "n1", histories.NodeLed, epoch(3)),
-	}})
+	}))
 	led := top.Partitions[0].Leaders
 	require.Len(t, led, 2)
 	require.Equal(t, int64(3*s), led[0].To)
@@ -90,7 +91,7 @@ func TestPartitionsOfTheirOwn(t *testing.T) {
 	h.Leader(4, "n2")
 	h.Replica("n2", 4, 1, 2, 3)
 	const topic = 0xabc
-	top := Of(Run{History: h.History(), Nodes: []histories.NodeEvent{
+	top := Of(recorded.Of(h.History()).WithNodes([]histories.NodeEvent{
 		event(1, "n1", histories.NodeAssigned, of(topic, 1), assigned(1, 2, "n2,n1,n3")),
 		event(1, "n2", histories.NodeLed, of(topic, 1), epoch(1)),
 		event(1, "n1", histories.NodeLed, of(topic, 0), epoch(1)),
@@ -99,7 +100,7 @@ func TestPartitionsOfTheirOwn(t *testing.T) {
 		event(6, "n1", histories.NodeAssigned, of(topic, 1), assigned(1, 2, "n2,n1,n3")), // it is late
 		event(7, "n2", histories.NodeLed, of(topic, 1), epoch(3)),
 		event(8, "n2", histories.NodeAssigned, of(topic, 1), assigned(3, 2, "n2,n3")),
-	}})
+	}))
 	require.Len(t, top.Partitions, 2)
 	require.Equal(t, "n1", top.Partitions[0].Leaders[0].Node)
 	p := top.Partitions[1]
@@ -113,7 +114,7 @@ func TestPartitionsOfTheirOwn(t *testing.T) {
 // replaced may still answer.
 func TestAnswers(t *testing.T) {
 	h := killed().History()
-	led := Of(Run{History: h}).Partitions[0].Leaders
+	led := Of(recorded.Of(h)).Partitions[0].Leaders
 	require.Len(t, led, 2)
 	require.Equal(t, "n2", led[1].Node)
 
@@ -122,7 +123,7 @@ func TestAnswers(t *testing.T) {
 	b.At(2 * s).Did(histories.NewPromoteNote(0, "n2", histories.Promote{Epoch: 4, Forced: true}))
 	b.Send(1, 0, 101).On("n1").OK(1)
 	b.Send(2, 0, 102).On("n2").OK(1)
-	led = Of(Run{History: b.History()}).Partitions[0].Leaders
+	led = Of(recorded.Of(b.History())).Partitions[0].Leaders
 	require.Len(t, led, 2, "n1 answers, and leads no more")
 	require.Equal(t, Leadership{Node: "n2", Epoch: 4, From: int64(2 * s), To: led[1].To, After: "promoted by force"}, led[1])
 }
@@ -133,7 +134,7 @@ func TestDeletedTopics(t *testing.T) {
 	h.Send(0, 0, 100).On("n1").OK(0)
 	h.Send(0, 2, 101).On("n1").OK(0)
 	h.Delete(1, "log-2", 2, 2).Done()
-	top := Of(Run{History: h.History()})
+	top := Of(recorded.Of(h.History()))
 	require.Len(t, top.Partitions, 1)
 	require.Zero(t, top.Partitions[0].Number)
 }
@@ -145,7 +146,7 @@ func TestRows(t *testing.T) {
 		h.Send(int(part), part, int64(part)).On([]string{"n1", "n2", "n1"}[part]).OK(0)
 	}
 	h.At(10*s).Send(9, 0, 9).On("n1").OK(1)
-	top := Of(Run{History: h.History()})
+	top := Of(recorded.Of(h.History()))
 	rows := top.Rows()
 	require.Len(t, rows, 2)
 	require.Equal(t, []int32{0, 2}, rows[0].Parts)

@@ -1,0 +1,96 @@
+package report
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+)
+
+// What the page shows of anomalies at most.
+const (
+	maxPageFindings   = 40 // of each class
+	maxPageOpen       = 5  // of them that are not folded away
+	maxPageWitnesses  = 40 // op lines of each finding
+	maxPageFaultLines = 12 // of them that are faults
+)
+
+// findingGroup is the anomalies of one class with one answer of the contract.
+type findingGroup struct {
+	judge.AnomalySummary
+	Findings []shownFinding // the first ones
+}
+
+// shownFinding is a finding with the ops that prove it.
+type shownFinding struct {
+	*Finding
+	Number int // from 1, in Document.Findings
+	Lines  []LifeLine
+}
+
+// began returns the time of the first op of a client that proves the finding; 0 if there is none.
+func (f *shownFinding) began() time.Duration {
+	if i := slices.IndexFunc(f.Lines, func(l LifeLine) bool { return !l.Fault }); i >= 0 {
+		return time.Duration(f.Lines[i].Op.Time)
+	}
+	return 0
+}
+
+// findingGroups brings the anomalies of one class together, in the order in which people read them.
+func findingGroups(d *Document, run *recorded.Run) (groups []findingGroup) {
+	for _, a := range ordered(d.Summary.Anomalies) {
+		class := findingGroup{AnomalySummary: a}
+		for i := range d.Findings {
+			if f := &d.Findings[i]; f.Class == a.Class && f.Permitted == a.Permitted && len(class.Findings) < maxPageFindings {
+				class.Findings = append(class.Findings, shownFinding{f, i + 1, witnessLines(run, f, maxPageFaultLines)})
+			}
+		}
+		groups = append(groups, class)
+	}
+	return groups
+}
+
+// article shows the anomalies of one group.
+func (p *page) article(of findingGroup) g.Node {
+	class, tag := "invalid", "excluded by the contract"
+	if of.Permitted {
+		class, tag = "permitted", "permitted"
+	}
+	var why, folded g.Node
+	if len(of.Findings) > 0 && of.Findings[0].Why != "" {
+		why = h.P(h.Class("why"), g.Text("Contract: "+of.Findings[0].Why))
+	}
+	shown, more := g.Map(of.Findings, p.finding), int(of.Count)-len(of.Findings)
+	if n := len(shown) - maxPageOpen; n > 1 {
+		shown, folded = shown[:maxPageOpen], h.Details(h.Summary(h.Class("more"), g.Textf("%d more", n)), shown[maxPageOpen:])
+	}
+	return h.Article(h.Class(class),
+		h.H3(g.Textf("%s ", of.Class), h.Span(h.Class("n"), g.Text(group(of.Count))), g.Text(" "), h.Span(h.Class("tag"), g.Text(tag))),
+		why, shown, folded,
+		g.If(more > 0, remark(g.Textf("%d more of this class in verdict.json.", more))))
+}
+
+// finding shows one anomaly. Only the first one of the page is unfolded.
+func (p *page) finding(f shownFinding) g.Node {
+	first := len(p.groups[0].Findings) > 0 && p.groups[0].Findings[0].Number == f.Number
+	more := max(0, len(f.Lines)-maxPageWitnesses)
+	rows := g.Map(f.Lines[:len(f.Lines)-more], func(l LifeLine) g.Node {
+		class := l.Op.Type.String()
+		if l.Fault {
+			class = "fault"
+		}
+		return h.Tr(h.Class(class),
+			h.Td(h.Class("r"), g.Text(strings.TrimSpace(stamp(&l.Op)))),
+			h.Td(h.Class("r"), g.Textf("op %d", l.Op.Index)),
+			h.Td(g.Text(describe(&l.Op, subjectOf(f.Finding)))))
+	})
+	return h.Details(h.Class("finding"), h.ID(numbered("anomaly", f.Number)), g.If(first, g.Attr("open")),
+		h.Summary(h.Span(h.Class("num"), g.Textf("#%d", f.Number)), g.Text(" "+f.Explanation)),
+		h.Div(h.Class("scroll"), h.Table(h.Class("ops"), rows)),
+		g.If(more > 0, remark(g.Textf("and %d more lines: ", more), h.Code(g.Textf("%s show RUN --anomaly %d", p.program(), f.Number)))))
+}
