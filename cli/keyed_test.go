@@ -3,25 +3,24 @@ package cli
 import (
 	"os"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// TestKeyedRows runs the commands in the table of docs/keyed.md.
+// TestKeyedRows runs the commands in the table of docs/running.md.
 func TestKeyedRows(t *testing.T) {
-	b, err := os.ReadFile("../docs/keyed.md")
+	b, err := os.ReadFile("../docs/running.md")
 	require.NoError(t, err)
-	rows := regexp.MustCompile("(?m)^\\| (VMS-\\d+) .*\\| `(--[^`]*)` \\| (\\d)(?:: `([a-z-]+)`)? \\|$").FindAllStringSubmatch(string(b), -1)
+	rows := regexp.MustCompile("(?m)^\\| (VMS-\\d+) .*\\| `(--[^`]*)` \\| (valid|permitted)(?:: `([a-z-]+)`)? \\|$").FindAllStringSubmatch(string(b), -1)
 	require.Len(t, rows, 4)
 	for _, m := range rows {
 		t.Run(m[1]+" "+m[2], func(t *testing.T) {
 			t.Parallel()
 			flags := strings.Fields("run --nodes 4 --set groups=2 --workload keyed --time 20s --interval 5s --seed 1 --store " + t.TempDir() + " " + m[2])
 			r := runCLI(t, flags...)
-			require.Equal(t, m[3], strconv.Itoa(r.code), "%s", r.stdout+r.stderr)
+			require.Equal(t, map[string]int{"valid": 0, "permitted": 4}[m[3]], r.code, "%s", r.stdout+r.stderr)
 			require.Contains(t, r.stdout, m[4])
 		})
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // TestClients: every client does every operation in every mode, and with Kafka itself.
-// docs/clients.md has the table that comes of it; with -write it is written anew.
+// README.md has the table that comes of it; with -update it is written anew.
 func TestClients(t *testing.T) {
 	programs := installPrograms(t)
 	jars, _ := installJava(t)

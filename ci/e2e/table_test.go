@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,7 +14,7 @@ import (
 )
 
 var (
-	update    = flag.Bool("update", false, "write the tables of docs/clients.md anew")
+	update    = flag.Bool("update", false, "write the tables of ci/e2e/README.md anew")
 	withKafka = flag.Bool("kafka", false, "run Apache Kafka itself, too")
 	only      = flag.String("clients", "", "a regular expression: test only clients with such names, and leave the page alone")
 )
@@ -225,7 +224,7 @@ func (t *table) compareWithKafka(known map[string]string) {
 // check fails for what does not work with assay, though the client can do it, and where the page
 // says something else.
 func (t *table) check(test *testing.T) {
-	file := filepath.Join("..", "..", "docs", "clients.md")
+	file := "README.md"
 	text, err := os.ReadFile(file)
 	require.NoError(test, err)
 	page := string(text)
@@ -258,7 +257,7 @@ func (t *table) check(test *testing.T) {
 			for _, operation := range s.operations {
 				own, _, _ := strings.Cut(t.text(client, operation), ", Kafka:")
 				if says, _, _ := strings.Cut(known[client+operation], ", Kafka:"); says != own {
-					test.Errorf("docs/clients.md says of %s, %s: %q, and it is %q (`make clients` writes the tables anew)", client, operation, says, own)
+					test.Errorf("ci/e2e/README.md says of %s, %s: %q, and it is %q (`make clients` writes the tables anew)", client, operation, says, own)
 				}
 			}
 		}

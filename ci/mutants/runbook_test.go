@@ -22,31 +22,26 @@ type example struct {
 	classes []string
 }
 
-// examplesOf returns the runs of the page, by the class that has them. A section without a run of
-// its own names the one that it shares.
+// examplesOf returns the runs in the table of the page, by their first class. A run takes 20 s
+// unless its row says otherwise.
 func examplesOf(page string) (map[string]*example, error) {
-	section := regexp.MustCompile(`(?m)^## (.*)$`)
-	ownRun := regexp.MustCompile(`(?m)^\$ (?:ASSAY_MUTANT=(\S+) \S+|assay) run (.*) --seed (\d+)$`)
-	sameRun := regexp.MustCompile(`The run of \[(\S+)\]`)
+	row := regexp.MustCompile("^\\| `([a-z`, -]+)` \\| (?:(\\S+) )?\\| `(.*)--seed (\\d+)` \\|")
+	_, table, _ := strings.Cut(page, "## An example of each class\n")
 	all := make(map[string]*example)
-	heads := section.FindAllStringSubmatchIndex(page, -1)
-	for i, at := range heads {
-		end := len(page)
-		if i+1 < len(heads) {
-			end = heads[i+1][0]
+	for line := range strings.Lines(table) {
+		if !strings.HasPrefix(line, "| `") {
+			continue
 		}
-		class, text := page[at[2]:at[3]], page[at[1]:end]
-		if m := ownRun.FindStringSubmatch(text); m != nil {
-			seed, err := strconv.ParseUint(m[3], 10, 64)
-			if err != nil {
-				return nil, err
-			}
-			all[class] = &example{mutant: m[1], flags: strings.Fields(m[2]), seed: seed, classes: []string{class}}
-		} else if m := sameRun.FindStringSubmatch(text); m != nil && all[m[1]] != nil {
-			all[m[1]].classes = append(all[m[1]].classes, class)
-		} else if i > 0 {
-			return nil, fmt.Errorf("section %q has no run", class)
+		m := row.FindStringSubmatch(line)
+		if m == nil {
+			return nil, fmt.Errorf("row %q has no run", line)
 		}
+		seed, err := strconv.ParseUint(m[4], 10, 64)
+		if err != nil {
+			return nil, err
+		}
+		classes := strings.Split(m[1], "`, `")
+		all[classes[0]] = &example{mutant: m[2], flags: strings.Fields("--time 20s " + m[3]), seed: seed, classes: classes}
 	}
 	return all, nil
 }
@@ -70,17 +65,17 @@ func (e *example) shows(ctx context.Context, dir, binary string) (bool, []outcom
 	return false, all
 }
 
-// runbook runs the examples of docs/runbook.md. Each class that docs/anomalies.md defines has one.
+// runbook runs the examples of docs/runbook.md. Each class of package checker has one.
 func runbook(t *testing.T, root, dir string, common shared) {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "runbook.md"))
 	require.NoError(t, err)
 	examples, err := examplesOf(string(page))
 	require.NoError(t, err)
-	anomalies, err := os.ReadFile(filepath.Join(root, "docs", "anomalies.md"))
+	api, err := os.ReadFile(filepath.Join(root, "docs", "api.txt"))
 	require.NoError(t, err)
 	var defined, shown []string
-	for _, m := range regexp.MustCompile(`\[([a-z-]+)\]\(#([a-z-]+)\)`).FindAllStringSubmatch(string(anomalies), -1) {
-		if m[1] == m[2] {
+	for _, m := range regexp.MustCompile(` Class = "([a-z-]+)"`).FindAllStringSubmatch(string(api), -1) {
+		if m[1] != "offset-regress" { // it needs consumer groups
 			defined = append(defined, m[1])
 		}
 	}
@@ -97,13 +92,14 @@ func runbook(t *testing.T, root, dir string, common shared) {
 }
 
 func TestExamplesOf(t *testing.T) {
-	const page = "# P\n\n## The steps\n\n## a\n\n$ assay run --x 1 --seed 3\n$ assay show\n\n## b\n\n$ ASSAY_MUTANT=M /m run --seed 4 --y --seed 5\n\n## c\n\nThe run of [a](#a) too.\n"
+	const page = "| `ok` | no run |\n\n## An example of each class\n\n| class | bug | flags | cause |\n|---|---|---|---|\n" +
+		"| `a`, `c-d` | | `--x 1 --seed 3` | why |\n| `b` | M-1 | `--seed 5` | why |\n"
 	all, err := examplesOf(page)
 	require.NoError(t, err)
 	require.Equal(t, map[string]*example{
-		"a": {flags: []string{"--x", "1"}, seed: 3, classes: []string{"a", "c"}},
-		"b": {mutant: "M", flags: []string{"--seed", "4", "--y"}, seed: 5, classes: []string{"b"}},
+		"a": {flags: []string{"--time", "20s", "--x", "1"}, seed: 3, classes: []string{"a", "c-d"}},
+		"b": {mutant: "M-1", flags: []string{"--time", "20s"}, seed: 5, classes: []string{"b"}},
 	}, all)
-	_, err = examplesOf(page + "\n## d\n\nNo run.\n")
-	require.ErrorContains(t, err, `"d"`)
+	_, err = examplesOf(page + "| `e` | | | no run |\n")
+	require.ErrorContains(t, err, "`e`")
 }

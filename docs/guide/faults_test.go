@@ -50,3 +50,27 @@ func TestFaultsPage(t *testing.T) {
 		}
 	}
 }
+
+// The page of the environments says how each fault works that real processes can have.
+func TestEnvironmentsPage(t *testing.T) {
+	b, err := os.ReadFile(filepath.Join("..", "environments.md"))
+	require.NoError(t, err)
+	_, table, _ := strings.Cut(string(b), "## Faults with real processes\n")
+	table, _, _ = strings.Cut(table, "\n## ")
+	shown := make(map[string][]string)
+	for line := range strings.Lines(table) {
+		if cells := strings.Split(line, "|"); strings.HasPrefix(line, "| `") {
+			for name := range strings.SplitSeq(strings.Trim(cells[1], " `"), "`, `") {
+				shown[name] = cells[2:4]
+			}
+		}
+	}
+	entries, err := experiment.Standard().FaultEntries()
+	require.NoError(t, err)
+	for _, e := range entries {
+		for i, env := range []string{experiment.EnvDocker, experiment.EnvLocal} {
+			has := shown[e.Name] != nil && strings.TrimSpace(shown[e.Name][i]) != "no"
+			require.Equal(t, slices.Contains(e.Envs, env), has, "%s in %s", e.Name, env)
+		}
+	}
+}

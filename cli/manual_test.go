@@ -15,7 +15,7 @@ import (
 	"github.com/assay-project/assay/harness/cluster/sim"
 )
 
-var update = flag.Bool("update", false, "write the outputs in README.md, docs/questions.md and docs/questions.zh.md anew")
+var update = flag.Bool("update", false, "write the outputs that the manual quotes anew")
 
 // The questions in two languages.
 const (
@@ -30,23 +30,41 @@ func readPage(t *testing.T, name string) string {
 	return string(b)
 }
 
-// TestQuestionsExactly runs the commands in docs/questions.md. They still print what the page
-// shows, and its answers rely on.
-func TestQuestionsExactly(t *testing.T) {
+// TestManualExactly runs the commands whose output the manual quotes. They still print what the
+// pages show, and what their text relies on.
+func TestManualExactly(t *testing.T) {
 	if why := sim.Repeatable().Why; why != "" { // another course may show something else
-		t.Skipf("NOBODY TESTED THE COMMANDS IN docs/questions.md, AS RUNS ARE NOT BYTE-IDENTICAL HERE: %s", why)
+		t.Skipf("NOBODY TESTED THE COMMANDS IN THE MANUAL, AS RUNS ARE NOT BYTE-IDENTICAL HERE: %s", why)
 	}
-	all := shownIn(readPage(t, questions))
-	require.Greater(t, len(all), 30)
+	for _, c := range []struct {
+		pages    []string // all have the same commands
+		commands int      // at least
+		seeds    int      // after a change of the broker, a seed may miss what it showed
+	}{
+		{[]string{"../README.md"}, 2, 1},
+		{[]string{"../docs/running.md"}, 1, 5},
+		{[]string{"../docs/runbook.md"}, 3, 5},
+		{[]string{questions, questionsZH}, 31, 5},
+	} {
+		t.Run(filepath.Base(c.pages[0]), func(t *testing.T) {
+			all := shownIn(readPage(t, c.pages[0]))
+			require.GreaterOrEqual(t, len(all), c.commands)
+			t.Cleanup(func() { // when the parallel tests are done
+				if *update && !t.Failed() {
+					rewrite(t, all, c.pages...)
+				}
+			})
+			runShown(t, all, c.seeds)
+		})
+	}
+}
+
+// runShown runs each experiment of a page in a parallel test, with up to so many seeds.
+func runShown(t *testing.T, all []shown, seeds int) {
 	runs := make(map[string][]*shown)
 	for i := range all {
 		runs[all[i].run] = append(runs[all[i].run], &all[i])
 	}
-	t.Cleanup(func() { // when the parallel tests are done
-		if *update && !t.Failed() {
-			rewrite(t, all, questions, questionsZH)
-		}
-	})
 	for run, about := range runs {
 		t.Run(run, func(t *testing.T) {
 			t.Parallel()
@@ -55,27 +73,10 @@ func TestQuestionsExactly(t *testing.T) {
 				if err == nil {
 					return
 				}
-				// After a change of the broker, a seed may miss what it showed.
-				require.False(t, try == 5 || *update || !strings.Contains(run, "--seed"), "%v", err)
+				require.False(t, try == seeds || *update || !strings.Contains(run, "--seed"), "%v", err)
 				run = strings.Join(nextSeed(t, strings.Fields(run)), " ")
 			}
 		})
-	}
-}
-
-// TestReadmeExactly does the same with the README.
-func TestReadmeExactly(t *testing.T) {
-	if why := sim.Repeatable().Why; why != "" {
-		t.Skipf("NOBODY TESTED THE COMMANDS IN README.md, AS RUNS ARE NOT BYTE-IDENTICAL HERE: %s", why)
-	}
-	const readme = "../README.md"
-	all := shownIn(readPage(t, readme))
-	require.NotEmpty(t, all)
-	for i := range all {
-		require.NoError(t, printed(t, all[i].run, []*shown{&all[i]}))
-	}
-	if *update {
-		rewrite(t, all, readme)
 	}
 }
 
