@@ -36,9 +36,10 @@ func refusals() []*kerr.Error {
 	}
 }
 
-// sequenceErrors say that the broker and the client no longer agree on the producer's numbers.
-func sequenceErrors() []*kerr.Error {
-	return []*kerr.Error{kerr.OutOfOrderSequenceNumber, kerr.InvalidProducerEpoch, kerr.UnknownProducerID}
+// badSequence says whether the broker and the client no longer agree on the producer's numbers.
+func badSequence(err error) bool {
+	return errors.Is(err, kerr.OutOfOrderSequenceNumber) || errors.Is(err, kerr.InvalidProducerEpoch) ||
+		errors.Is(err, kerr.UnknownProducerID)
 }
 
 // produceError classifies the code of a Produce response. The text is the broker's message, if

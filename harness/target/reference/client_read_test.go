@@ -4,9 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"net"
-	"syscall"
 	"testing"
 	"time"
 
@@ -200,61 +197,6 @@ func TestFailedReadsAreFail(t *testing.T) {
 		w.cluster.SetFaults(kafkafake.Faults{})
 		_, err = c.testRead(t, histories.Poll, "", 0, 0)
 		require.NoError(t, err, "the client lives on")
-	})
-}
-
-// kgo's producer repeats what was refused; what it gives up on is info once anything was sent, and
-// fail when nothing was.
-func TestSendRetrying(t *testing.T) {
-	for _, idempotence := range []bool{true, false} {
-		t.Run(fmt.Sprint("idempotence=", idempotence), func(t *testing.T) {
-			inWorld(t, 2, func(t *testing.T, w *world) {
-				o := ClientOptions{Acks: -1, Idempotence: idempotence, Retries: 20}
-				c := w.client(o)
-				refusals := 3
-				w.cluster.SetFaults(kafkafake.Faults{BeforeAppend: func(int32, string, int32, []byte) error {
-					if refusals--; refusals >= 0 {
-						return kerr.NotEnoughReplicas
-					}
-					return nil
-				}})
-				op, err := c.testSend(t, 1, 5)
-				require.NoError(t, err)
-				require.Zero(t, op.Offset)
-				require.Equal(t, 4, w.cluster.Appends())
-				op, err = c.testSend(t, 1, 6, 7)
-				require.NoError(t, err)
-				require.Equal(t, []histories.Message{{Offset: 1, Value: 6}, {Offset: 2, Value: 7}}, op.Msgs)
-
-				hanging := w.client(o)
-				_, err = hanging.testSend(t, 0, 8)
-				require.NoError(t, err)
-				w.cluster.SetFaults(kafkafake.Faults{AfterAppend: func(context.Context, int32, string, int32, int64) error {
-					return kerr.NotEnoughReplicasAfterAppend
-				}})
-				start := time.Now()
-				_, err = hanging.testSend(t, 0, 9)
-				require.Equal(t, "info", class(err), "%v", err)
-				require.LessOrEqual(t, time.Since(start), DefaultClientTimeout+time.Second)
-			})
-		})
-	}
-}
-
-// What kgo's producer still holds when an op's time is over is dropped with its client, and sent by
-// nobody.
-func TestSendRetryingNothingSent(t *testing.T) {
-	inWorld(t, 1, func(t *testing.T, w *world) {
-		c := w.client(ClientOptions{Acks: -1, Idempotence: true, Retries: 3})
-		w.breakDial(func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED })
-		_, err := c.testSend(t, 0, 5)
-		require.Equal(t, "fail", class(err), "%v", err)
-		w.breakDial(nil)
-		time.Sleep(time.Minute)
-		require.Zero(t, w.cluster.Appends())
-		_, err = c.testSend(t, 0, 6)
-		require.NoError(t, err)
-		require.EqualValues(t, 1, w.cluster.End("t", 0))
 	})
 }
 

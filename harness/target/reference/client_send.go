@@ -24,31 +24,19 @@ func (s *Producers) get(number int, o ClientOptions) *producer {
 		s.all = make(map[int]*producer)
 	}
 	if s.all[number] == nil {
-		s.all[number] = newProducer(o, o.Resend.by(number))
+		s.all[number] = newProducer(o, number)
 	}
 	return s.all[number]
 }
 
-// leave closes the connections that a client has opened for others.
-func (s *Producers) leave(c *Client) {
-	s.mu.Lock()
-	all := make([]*producer, 0, len(s.all))
-	for _, p := range s.all {
-		all = append(all, p)
-	}
-	s.mu.Unlock()
-	for _, p := range all {
-		p.leave(c)
-	}
-}
-
-// producer returns who sends for an op.
+// producer returns who sends for an op. With retries, each process has a producer of its own.
 func (c *Client) producer(op *histories.Op) *producer {
-	if op.Producer > 0 && c.cfg.Producers != nil {
-		return c.cfg.Producers.get(op.Producer, c.cfg.Options.by(op.Acks))
+	o := c.cfg.Options.by(op.Acks)
+	if op.Producer > 0 && c.cfg.Producers != nil && o.Retries == 0 {
+		return c.cfg.Producers.get(op.Producer, o)
 	}
 	if c.own == nil {
-		c.own = newProducer(c.cfg.Options.by(op.Acks), c.cfg.Options.Resend.by(op.Process))
+		c.own = newProducer(o, op.Process)
 	}
 	return c.own
 }
@@ -62,15 +50,15 @@ func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	if op.Stamp <= 0 {
 		op.Stamp = time.Now().UnixMilli()
 	}
-	if c.cfg.Options.Retries > 0 {
-		return c.sendRetrying(ctx, op)
-	}
 	values, size, stamp := op.Sent(), valueBytes(&op), op.Stamp
-	got, err := c.producer(&op).send(ctx, c, outgoing{
+	p := c.producer(&op)
+	got, err := p.send(ctx, c, outgoing{
 		part: op.Part, records: int32(len(values)),
 		encode: func(by sequence) []byte { return encodeBatch(values, size, by, stamp) },
 	})
-	op.Seq = got.order
+	if p != c.own || op.Producer == 0 { // else it is no place in the order of op.Producer
+		op.Seq = got.order
+	}
 	if got.alone {
 		op.Acks = histories.AcksAlone
 	}

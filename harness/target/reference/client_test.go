@@ -318,7 +318,7 @@ func TestConnectionBreaksDuringSend(t *testing.T) {
 }
 
 // A connection on which nothing can be written any more (the broker closed it while it was idle) is
-// replaced by kgo, once: the request still arrives exactly once.
+// replaced, once: the request still arrives exactly once.
 func TestStaleConnectionIsReplaced(t *testing.T) {
 	inWorld(t, 1, func(t *testing.T, w *world) {
 		broken := true

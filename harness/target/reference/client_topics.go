@@ -20,7 +20,7 @@ func (c *Client) create(ctx context.Context, op histories.Op) (histories.Op, err
 	if err := c.cfg.Topics.begin(topic); err != nil {
 		return op, notApplied("%w", err)
 	}
-	return op, createTopic(ctx, c.link.Client, c.cfg.Topics, topic)
+	return op, createTopic(ctx, c.link, c.cfg.Topics, topic)
 }
 
 // delete deletes a topic by its id, so that a late request cannot delete the next one of that name.
@@ -31,7 +31,7 @@ func (c *Client) delete(ctx context.Context, op histories.Op) (histories.Op, err
 	if !ok || topic.Name != op.Topic || topic.First != op.Part {
 		return op, notApplied("there was no topic %s with the partitions from %d on", op.Topic, op.Part)
 	}
-	t, _, err := topicMetadata(ctx, c.link.Client, topic.Name)
+	t, _, err := topicMetadata(ctx, c.link, topic.Name)
 	if err != nil {
 		return op, notApplied("asking for topic %s: %w", topic.Name, err)
 	}
@@ -39,7 +39,7 @@ func (c *Client) delete(ctx context.Context, op histories.Op) (histories.Op, err
 		return op, notApplied("topic %s with the partitions from %d on is not there: another life of it is", topic.Name, topic.First)
 	}
 	c.cfg.Topics.end(topic)
-	return op, deleteTopic(ctx, c.link.Client, t.TopicID, c.cfg.Timeout)
+	return op, deleteTopic(ctx, c.link, t.TopicID, c.cfg.Timeout)
 }
 
 // deleteTopic deletes a topic by its id.

@@ -3,11 +3,9 @@ package reference
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,13 +23,12 @@ import (
 //     of a batch, the producer begins a new epoch, as Kafka's does.
 //   - When a send's time is over, or its process ends, the connection is closed, as when a real
 //     producer dies. Nobody knows what became of other batches that were on their way there.
-//   - With again, a batch that was lost is sent once more with the same numbers, and so on until
-//     its time is over. All that were lost go in their old order, and new ones behind them. Without
-//     numbers, what was refused is sent again as well, and nothing waits for it.
+//   - A batch that is sent again keeps its numbers. All that were lost go in their old order, and
+//     new ones behind them. Without numbers, nothing waits for a batch that will be sent again.
 type producer struct {
 	idempotent bool
-	again      bool
 	acks       int16
+	again      repeats
 
 	// turn is a lock of size 1. Who has it decides what is sent next, and writes it; meanwhile it may
 	// wait for the network.
@@ -39,8 +36,8 @@ type producer struct {
 
 	mu    sync.Mutex // guards the rest; held for its access only
 	named *producerID
-	lanes map[int32]*lane // by the partition's number within the run
-	pipes map[int32]*pipe // by broker
+	lanes map[int32]*lane  // by the partition's number within the run
+	pipes map[string]*pipe // by address
 }
 
 // producerID is a producer as brokers know it.
@@ -68,19 +65,19 @@ type lane struct {
 
 // sending is one batch on its way.
 type sending struct {
-	part    int32
-	order   int64
-	by      *producerID // nil without idempotence
-	first   int32       // sequence number
-	count   int32
-	on      *pipe // nil: nowhere; it was lost
-	unclear bool  // an earlier try may have been stored
+	outgoing
+	order int64       // its place in what the producer sent to the partition; 0: none yet
+	by    *producerID // nil without idempotence
+	first int32       // sequence number
+	on    *pipe       // nil: nowhere; it was lost
+	attempts
 }
 
-func newProducer(o ClientOptions, again bool) *producer {
+// newProducer returns the producer of a number.
+func newProducer(o ClientOptions, number int) *producer {
 	return &producer{
-		idempotent: o.Idempotence, again: again && (o.Idempotence || o.Resend == ResendBlind), acks: o.Acks,
-		turn: make(chan struct{}, 1), lanes: make(map[int32]*lane), pipes: make(map[int32]*pipe),
+		idempotent: o.Idempotence, acks: o.Acks, again: repeatsOf(o, number),
+		turn: make(chan struct{}, 1), lanes: make(map[int32]*lane), pipes: make(map[string]*pipe),
 	}
 }
 
@@ -102,93 +99,68 @@ type stored struct {
 // send sends a batch for a process, and waits until it is over. The error is classified as those of
 // harness.Client.Invoke are.
 func (p *producer) send(ctx context.Context, c *Client, o outgoing) (stored, error) {
-	s := &sending{part: o.part, count: o.records}
-	out := stored{base: -1}
+	s := &sending{outgoing: o, attempts: attempts{stored: stored{base: -1}}}
 	for {
-		r, err := c.leader(ctx, o.part)
-		if err == nil {
-			out.node = r.leader
-			out.base, out.alone, err = p.try(ctx, c, r, s, o)
-		}
-		out.order = s.order
+		err := p.try(ctx, c, s)
 		if movedOn(err) {
 			c.outdated(o.part)
 		}
-		if !p.repeats(ctx, s, err) {
-			return out, p.settle(s, err)
+		if !p.again.after(&s.attempts, p.idempotent) || ctx.Err() != nil {
+			break
+		}
+		if badSequence(err) { // it is nowhere, and needs numbers of the next epoch
+			p.settle(s)
+			s.order, s.by = 0, nil
 		}
 		p.lose(s)
-		if !harness.Sleep(ctx, resendAfter) {
-			return out, p.settle(s, err)
+		if !harness.Sleep(ctx, repeatAfter) {
+			break
 		}
 	}
+	p.settle(s)
+	s.stored.order = s.order
+	return s.stored, s.result()
 }
 
-// resendAfter is how long a producer waits before it sends a batch again.
-const resendAfter = 100 * time.Millisecond
-
-// repeats says whether a batch is to be sent again. One that was refused the first time is over.
-func (p *producer) repeats(ctx context.Context, s *sending, err error) bool {
-	return p.again && (s.unclear || !p.idempotent) && err != nil && !errors.Is(err, harness.ErrWeak) && !quarrel(err) && ctx.Err() == nil
-}
-
-// quarrel says whether broker and producer no longer agree on its numbers.
-func quarrel(err error) bool {
-	return slices.ContainsFunc(sequenceErrors(), func(e *kerr.Error) bool { return errors.Is(err, e) })
-}
-
-// try sends a batch once and waits for its answer: where it is, and whether only its leader has it.
-func (p *producer) try(ctx context.Context, c *Client, r route, s *sending, o outgoing) (base int64, alone bool, err error) {
-	f, err := p.write(ctx, c, r, s, o)
+// try sends a batch once, waits for the answer, and notes what came of it.
+func (p *producer) try(ctx context.Context, c *Client, s *sending) (err error) {
+	got := stored{base: -1}
+	defer func() { s.add(got, err) }()
+	r, err := c.leader(ctx, s.part)
+	if err != nil {
+		return err
+	}
+	got.node = r.leader
+	f, err := p.write(ctx, c, r, s)
 	switch {
 	case err != nil:
-		return -1, false, err
+		return err
 	case p.acks == 0:
-		return -1, false, ErrNoAck
+		return ErrNoAck
 	}
-	if p.again { // longer than a broker needs for its weak answer, and not the whole time
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.cfg.Timeout*7/10)
-		defer cancel()
+	resp, err := s.on.await(ctx, f, p.again.patience(c.cfg.Timeout))
+	if err != nil {
+		return err
 	}
-	select {
-	case a := <-f.answer:
-		return p.read(s, a)
-	case <-ctx.Done():
-		s.unclear = true
-		s.on.close(fmt.Errorf("the connection was closed, because a send got no answer: %w", ctx.Err()))
-		return -1, false, fmt.Errorf("no answer: %w", ctx.Err())
-	}
-}
-
-// read classifies an answer.
-func (p *producer) read(s *sending, a answer) (base int64, alone bool, err error) {
-	if a.lost != nil {
-		s.unclear = true
-		return -1, false, a.lost
-	}
-	t := a.resp.Topics
+	t := resp.(*kmsg.ProduceResponse).Topics
 	if len(t) != 1 || len(t[0].Partitions) != 1 {
-		s.unclear = true
-		return -1, false, errors.New("the answer is not about what was sent")
+		return errNotAsked
 	}
 	part := &t[0].Partitions[0]
-	err = produceError(part.ErrorCode, part.ErrorMessage)
-	if err != nil && !errors.Is(err, harness.ErrWeak) && !errors.Is(err, harness.ErrNotApplied) {
-		s.unclear = true
-	}
-	return part.BaseOffset, err == nil && part.ErrorMessage != nil, err // see replication.Appended.Note
+	got.base = part.BaseOffset
+	got.alone = part.ErrorCode == 0 && part.ErrorMessage != nil // see replication.Appended.Note
+	return produceError(part.ErrorCode, part.ErrorMessage)
 }
 
 // write waits for the batch's turn, numbers it unless it has its numbers from before, and writes
 // it. Its errors are ErrNotApplied when no byte was written.
-func (p *producer) write(ctx context.Context, c *Client, r route, s *sending, o outgoing) (*flight, error) {
-	if err := p.take(ctx, r.leader, s); err != nil {
+func (p *producer) write(ctx context.Context, c *Client, r route, s *sending) (*flight, error) {
+	if err := p.take(ctx, r.addr, s); err != nil {
 		return nil, notApplied("%w: %w", errNotWritten, err)
 	}
 	defer func() { <-p.turn }()
 	for fresh := false; ; fresh = true {
-		pipe, err := p.pipeTo(ctx, c, r)
+		pipe, err := p.pipeTo(ctx, c, r.addr)
 		if err != nil {
 			return nil, notApplied("%w: %w", errNotWritten, err)
 		}
@@ -196,14 +168,9 @@ func (p *producer) write(ctx context.Context, c *Client, r route, s *sending, o 
 			return nil, err
 		}
 		undo := p.number(s, pipe)
-		until, _ := ctx.Deadline()
-		f, err := pipe.write(c.produceRequest(r, p.acks, o.encode(s.sequence())), until)
-		switch {
-		case err == nil:
-			return f, nil
-		case !errors.Is(err, errNotWritten):
-			s.unclear = true
-			return nil, err
+		f, err := pipe.write(ctx, c.produceRequest(r, p.acks, s.encode(s.sequence())))
+		if !errors.Is(err, errNotWritten) {
+			return f, err
 		}
 		undo()
 		if fresh || ctx.Err() != nil {
@@ -214,14 +181,14 @@ func (p *producer) write(ctx context.Context, c *Client, r route, s *sending, o 
 
 // take waits for the producer's turn, and until nothing that was sent to the partition before can
 // be stored after what is sent now.
-func (p *producer) take(ctx context.Context, broker int32, s *sending) error {
+func (p *producer) take(ctx context.Context, addr string, s *sending) error {
 	for {
 		select {
 		case p.turn <- struct{}{}:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		wait := p.blocked(broker, s)
+		wait := p.blocked(addr, s)
 		if wait == nil {
 			return nil
 		}
@@ -235,8 +202,8 @@ func (p *producer) take(ctx context.Context, broker int32, s *sending) error {
 }
 
 // blocked returns a channel that is closed when it is worth looking again, or nil when the batch
-// may be sent to the broker now.
-func (p *producer) blocked(broker int32, s *sending) <-chan struct{} {
+// may be sent to that address now.
+func (p *producer) blocked(addr string, s *sending) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l := p.lane(s.part)
@@ -247,7 +214,7 @@ func (p *producer) blocked(broker int32, s *sending) <-chan struct{} {
 		if before.on == nil && !p.idempotent {
 			continue
 		}
-		if before.on == nil || before.on != p.pipes[broker] || !before.on.alive() {
+		if before.on == nil || before.on != p.pipes[addr] || !before.on.alive() {
 			return l.changed
 		}
 	}
@@ -269,21 +236,21 @@ func (l *lane) change() {
 	l.changed = make(chan struct{})
 }
 
-// pipeTo returns a connection to the leader of a partition. The caller has the turn.
-func (p *producer) pipeTo(ctx context.Context, c *Client, r route) (*pipe, error) {
+// pipeTo returns a connection to a broker. The caller has the turn.
+func (p *producer) pipeTo(ctx context.Context, c *Client, addr string) (*pipe, error) {
 	p.mu.Lock()
-	old := p.pipes[r.leader]
+	old := p.pipes[addr]
 	p.mu.Unlock()
-	if old != nil && old.alive() {
+	if old.alive() {
 		return old, nil
 	}
-	fresh, err := dialPipe(ctx, c, r.addr)
+	fresh, err := c.openPipe(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pipes[r.leader] = fresh
+	p.pipes[addr] = fresh
 	return fresh, nil
 }
 
@@ -324,7 +291,7 @@ func (p *producer) number(s *sending, on *pipe) (undo func()) {
 	s.order, s.by = l.sent, p.named
 	if s.by != nil {
 		s.first = s.by.next[s.part]
-		s.by.next[s.part] += s.count // a producer does not live long enough to wrap
+		s.by.next[s.part] += s.records // a producer does not live long enough to wrap
 	}
 	l.open = append(l.open, s)
 	return func() {
@@ -355,43 +322,22 @@ func (p *producer) lose(s *sending) {
 	p.lane(s.part).change()
 }
 
-// settle notes that a batch is over, and returns the error of its send: fail only if every try was
-// refused.
-func (p *producer) settle(s *sending, err error) error {
+// settle notes that a batch needs its place and its numbers no more.
+func (p *producer) settle(s *sending) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if s.order == 0 {
-		return err // it was never written
+		return // it was never written
 	}
 	l := p.lane(s.part)
 	l.open = slices.DeleteFunc(l.open, func(o *sending) bool { return o == s })
 	l.change()
-	refused := errors.Is(err, harness.ErrNotApplied)
-	if s.by != nil && s.by == p.named && err != nil && !errors.Is(err, harness.ErrWeak) {
-		if refused && !s.unclear && !quarrel(err) && l.sent == s.order {
-			s.by.next[s.part] = s.first // the next batch takes its place
-		} else {
-			p.named = p.named.renewed()
-		}
-	}
-	if s.unclear && err != nil {
-		return fmt.Errorf("it may have been stored: %s", err) //nolint:errorlint // the class of one try is not that of all
-	}
-	return err
-}
-
-// leave closes the connections that go over the network of a process that ends.
-func (p *producer) leave(c *Client) {
-	p.mu.Lock()
-	var all []*pipe
-	for broker, pipe := range p.pipes {
-		if pipe.owner == c {
-			all = append(all, pipe)
-			delete(p.pipes, broker)
-		}
-	}
-	p.mu.Unlock()
-	for _, pipe := range all {
-		pipe.close(errors.New("the process that had opened the connection ended"))
+	switch agreed := !s.unclear && !badSequence(s.last); {
+	case s.by == nil || s.by != p.named || s.last == nil:
+	case errors.Is(s.last, harness.ErrWeak), agreed && s.weak != nil: // it has used its numbers
+	case agreed && l.sent == s.order:
+		s.by.next[s.part] = s.first // the next batch takes its place
+	default:
+		p.named = p.named.renewed()
 	}
 }

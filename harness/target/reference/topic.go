@@ -134,9 +134,14 @@ func topicMetadata(ctx context.Context, cl *kgo.Client, name string) (t *kmsg.Me
 	if uuid.UUID(t.TopicID) == uuid.Nil {
 		return nil, nil, errors.New("the answer has no id of the topic")
 	}
-	addrs = make(map[int32]string, len(resp.Brokers))
+	return t, brokerAddrs(resp), nil
+}
+
+// brokerAddrs returns the addresses of the brokers that an answer names, by their ids.
+func brokerAddrs(resp *kmsg.MetadataResponse) map[int32]string {
+	addrs := make(map[int32]string, len(resp.Brokers))
 	for _, b := range resp.Brokers {
 		addrs[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 	}
-	return t, addrs, nil
+	return addrs
 }
