@@ -297,13 +297,18 @@ func (d *decoder) peek() byte {
 	return 0
 }
 
+// expect skips the byte c, which has to come next.
 func (d *decoder) expect(c byte) error {
-	if d.at >= len(d.line) {
-		return d.errorf("the line ends where %q is expected", c)
-	}
-	if d.line[d.at] != c {
-		return d.errorf("%q where %q is expected", d.line[d.at], c)
+	if d.peek() != c {
+		return d.unexpected(c)
 	}
 	d.at++
 	return nil
+}
+
+func (d *decoder) unexpected(want byte) error {
+	if d.at >= len(d.line) {
+		return d.errorf("the line ends where %q is expected", want)
+	}
+	return d.errorf("%q where %q is expected", d.line[d.at], want)
 }

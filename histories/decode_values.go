@@ -15,22 +15,19 @@ func (d *decoder) integer() (int64, error) {
 		neg = true
 		d.at++
 	}
-	start, n := d.at, uint64(0)
-	for ; d.at < len(d.line); d.at++ {
-		c := d.line[d.at] - '0'
-		if c > 9 {
-			break
-		}
-		if n > (math.MaxUint64-9)/10 {
-			return 0, d.errorf("number out of range")
-		}
-		n = n*10 + uint64(c)
+	const maxDigits = 19 // any such number fits into a uint64
+	line, start, end, n := d.line, d.at, d.at, uint64(0)
+	for ; end < len(line) && line[end]-'0' <= 9; end++ {
+		n = n*10 + uint64(line[end]-'0')
 	}
+	d.at = end
 	switch {
 	case d.at == start:
 		return 0, d.errorf("want an integer")
 	case d.line[start] == '0' && d.at > start+1:
 		return 0, d.errorf("number with leading zero")
+	case end-start > maxDigits:
+		return 0, d.errorf("number out of range")
 	case d.peek() == '.' || d.peek() == 'e' || d.peek() == 'E':
 		return 0, d.errorf("want an integer, not a fraction or an exponent")
 	case neg && n <= 1<<63:
@@ -156,16 +153,17 @@ func (d *decoder) rawString() ([]byte, error) {
 	if err := d.expect('"'); err != nil {
 		return nil, err
 	}
-	start := d.at
-	for ; d.at < len(d.line); d.at++ {
-		switch c := d.line[d.at]; {
+	for i, c := range d.line[d.at:] {
+		switch {
 		case c == '"':
-			d.at++
-			return d.line[start : d.at-1], nil
+			d.at += i + 1
+			return d.line[d.at-i-1 : d.at-1], nil
 		case c == '\\' || c < ' ' || c >= utf8.RuneSelf:
+			d.at += i
 			return nil, d.errorf("unexpected %q", c)
 		}
 	}
+	d.at = len(d.line)
 	return nil, d.errorf("the line ends inside a string")
 }
 

@@ -1,7 +1,11 @@
 package histories
 
 import (
+	"bytes"
+	"compress/gzip"
 	"encoding/json"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,6 +35,49 @@ func TestNodeEventsComeBack(t *testing.T) {
 	got, err = DecodeNodeEvents(file[:len(file)-3])
 	require.NoError(t, err, "a killed process leaves a line that is cut short")
 	require.Equal(t, all[:len(all)-1], got)
+}
+
+// A long event log reads the same whether it is packed or not. A packed one that is cut short is
+// an error: no killed process leaves one, so events are missing that the judge needs.
+func TestNodeEventsOfARun(t *testing.T) {
+	var (
+		all    []NodeEvent
+		plain  []byte
+		packed bytes.Buffer
+	)
+	for i := range 3000 {
+		all = append(all, NodeEvent{Time: int64(i), Node: "n1", Kind: NodeAppended})
+		if i == 2000 {
+			all[i].Name = strings.Repeat("longer than the buffer", 5000)
+		}
+		plain = append(AppendNodeEvent(plain, &all[i]), '\n')
+	}
+	z := gzip.NewWriter(&packed)
+	z.Write(plain)
+	require.NoError(t, z.Close())
+	read := func(name string, file []byte) ([]NodeEvent, error) {
+		run, err := NewStore(t.TempDir()).Create(RunName{Mode: "m", Workload: "w"})
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(run.Path(name), file, 0o644))
+		return run.ReadNodeEvents()
+	}
+	for name, file := range map[string][]byte{EventsFile: append(plain, `{"t":30`...), EventsFile + ".gz": packed.Bytes()} {
+		got, err := read(name, file)
+		require.NoError(t, err, name)
+		require.Equal(t, all, got, name)
+	}
+	_, err := read(EventsFile+".gz", packed.Bytes()[:packed.Len()/2])
+	require.ErrorContains(t, err, "the gzip file is cut short")
+	_, err = read(EventsFile, append(plain, "{}\n"...))
+	require.ErrorContains(t, err, "line 3001")
+}
+
+// The size of a file is only a hint: a huge one with few events takes little memory.
+func TestRoomFollowsWhatWasDecoded(t *testing.T) {
+	full := make([]int, 1000)
+	require.InDelta(t, maxGrowth*1000, cap(withRoom(full, 50_000, 1<<50)), 16)
+	require.InDelta(t, 3300, cap(withRoom(full, 50_000, 150_000)), 16)
+	require.InDelta(t, 2000, cap(withRoom(full, 50_000, 0)), 16)
 }
 
 func TestNodeEventsAreChecked(t *testing.T) {

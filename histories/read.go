@@ -9,7 +9,6 @@ import (
 	"io"
 	"iter"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 )
@@ -85,10 +84,6 @@ func (s *scanner) next(op *Op) error {
 			return s.last(line, op)
 		}
 		s.line++
-		s.bytes += int64(len(line))
-		if errors.Is(err, io.ErrUnexpectedEOF) {
-			err = errors.New("the gzip file is cut short")
-		}
 		if err != nil {
 			return &LineError{Line: s.line, Err: err}
 		}
@@ -131,6 +126,16 @@ func (s *scanner) decode(line []byte, op *Op) error {
 // readLine returns the next line with its newline; at the end of the file io.EOF with what is there
 // without one.
 func (s *scanner) readLine() ([]byte, error) {
+	line, err := s.readLong()
+	s.bytes += int64(len(line))
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errors.New("the gzip file is cut short")
+	}
+	return line, err
+}
+
+// readLong reads up to a newline, also beyond the end of the buffer.
+func (s *scanner) readLong() ([]byte, error) {
 	line, err := s.r.ReadSlice('\n')
 	if !errors.Is(err, bufio.ErrBufferFull) {
 		return line, err
@@ -151,11 +156,34 @@ func (s *scanner) readLine() ([]byte, error) {
 // that is cut short is only a warning.
 func Read(r io.Reader) (History, Warnings, error) { return read(r, 0) }
 
-// sizeAfter is after how many ops the rest of a history is estimated.
-const sizeAfter = 1024
+// maxGrowth bounds the room for what a file may still hold, as a multiple of what was decoded.
+const maxGrowth = 8
 
-// read is Read of about size bytes, 0 if unknown: allocating once saves the copies of growing,
-// which cost more than decoding.
+// withRoom returns all with room for one more. all was decoded from the first done bytes of a file
+// of size bytes. Copying costs more than decoding, so it makes room for the estimated rest. It
+// doubles where the size says nothing: it is unknown (0), or that of a packed file.
+func withRoom[T any](all []T, done, size int64) []T {
+	n := len(all)
+	if n < cap(all) {
+		return all
+	}
+	want := 2 * n
+	if 0 < done && done <= size {
+		want = int(float64(n) * min(1.1*float64(size)/float64(done), maxGrowth))
+	}
+	return append(make([]T, 0, want+16), all...)
+}
+
+// sizeOf returns the bytes of a file; 0 if that is unknown.
+func sizeOf(f *os.File) int64 {
+	info, err := f.Stat()
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
+// read is Read of a file of size bytes; 0: unknown.
 func read(r io.Reader, size int64) (History, Warnings, error) {
 	var (
 		h History
@@ -166,10 +194,7 @@ func read(r io.Reader, size int64) (History, Warnings, error) {
 		return nil, Warnings{}, err
 	}
 	for {
-		if len(h) == sizeAfter && s.bytes > 0 {
-			h = slices.Grow(h, int(max(0, size-s.bytes)*sizeAfter/s.bytes*21/20))
-		}
-		h = append(h, Op{})
+		h = append(withRoom(h, s.bytes, size), Op{})
 		op := &h[len(h)-1]
 		err := s.next(op)
 		if errors.Is(err, io.EOF) {
@@ -193,11 +218,7 @@ func ReadFile(path string) (History, Warnings, error) {
 		return nil, Warnings{}, fmt.Errorf("reading a history: %w", err)
 	}
 	defer f.Close()
-	size := int64(0)
-	if info, err := f.Stat(); err == nil { // only a hint
-		size = info.Size()
-	}
-	h, w, err := read(f, size)
+	h, w, err := read(f, sizeOf(f))
 	if err != nil {
 		return nil, w, fmt.Errorf("reading the history %s: %w", path, err)
 	}
