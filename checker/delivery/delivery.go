@@ -80,7 +80,7 @@ type judge struct {
 // sighting is one place where a message was read. The zero sighting is none.
 type sighting struct {
 	offset int64
-	read   int32 // index into View.Reads, + 1
+	read   int32 // index into Run.Reads, + 1
 	part   int32
 }
 

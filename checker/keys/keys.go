@@ -71,7 +71,7 @@ type judge struct {
 
 // message is what its sender sees as one, however often it was sent.
 type message struct {
-	tries []int32        // indexes into View.Sends, in the order in which they began
+	tries []int32        // indexes into Run.Sends, in the order in which they began
 	acked *recorded.Send // the first try that was acknowledged ok; nil: none was
 	late  bool           // it is reported
 }

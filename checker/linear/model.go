@@ -30,8 +30,8 @@ const unbounded = math.MaxInt64 / 4
 // entry is one operation of the compact model. The state of the model is the length of the log, in
 // ranks: the n-th known offset, in order, has rank n.
 type entry struct {
-	send int32 // index into View.Sends of an append; -1 for a read
-	read int32 // index into View.Reads of a read; -1 for an append
+	send int32 // index into Run.Sends of an append; -1 for a read
+	read int32 // index into Run.Reads of a read; -1 for an append
 	bad  bool  // nothing explains it, whenever it happened
 	call int64 // op index
 	ret  int64 // op index; recorded.Never for an open one
@@ -58,7 +58,7 @@ type violation struct {
 	ops     []int64 // witnesses
 	text    string
 
-	// What proves it, as indexes into View. See window.go.
+	// What proves it, as indexes into Run. See window.go.
 	places []place // sends, and where they put their messages
 	reads  []int32
 	truth  bool // the final read as a whole
@@ -94,6 +94,7 @@ func build(v *recorded.Run, p *recorded.Part, cfg Config, off rules, wrong map[i
 		}
 	}
 	m.reads = len(reads)
+	m.entries = make([]entry, 0, len(p.Sends)+len(reads))
 	m.findGone(reads)
 	m.placeSends(reads)
 	m.appends()
@@ -130,7 +131,7 @@ func (m *model) findGone(reads []int32) {
 		}
 		for _, msg := range r.Msgs {
 			s := m.v.SendOf(msg.Value)
-			if s >= 0 && m.sent(s) && !m.v.InTruth(s) && !m.gone[s] {
+			if s >= 0 && !m.v.InTruth(s) && m.sent(s) && !m.gone[s] {
 				m.gone[s] = true
 				m.reportGone(place{s, msg.Offset}, i)
 			}
@@ -277,12 +278,11 @@ func (m *model) hold(s int32, offset, op int64) {
 // observe notes where a message was read. A message may be at several offsets: a copy that a retry
 // made is no matter of linearizability, and the class duplicate reports it.
 func (m *model) observe(msg histories.Message) {
-	s := m.v.SendOf(msg.Value)
-	if s < 0 || !m.sent(s) || m.gone[s] {
+	if m.held.Get(msg.Offset) != 0 {
 		return
 	}
-	if slot := m.held.At(msg.Offset); *slot == 0 {
-		*slot = s + 1
+	if s := m.v.SendOf(msg.Value); s >= 0 && m.sent(s) && !m.gone[s] {
+		*m.held.At(msg.Offset) = s + 1
 	}
 }
 

@@ -19,14 +19,14 @@ const (
 // place is a send, and an offset at which it put its message; histories.Unset where nobody knows
 // the offset.
 type place struct {
-	send   int32 // index into View.Sends
+	send   int32 // index into Run.Sends
 	offset int64
 }
 
 // act is one operation of a window.
 type act struct {
-	send    int32   // index into View.Sends; -1 for a read
-	reads   []int32 // indexes into View.Reads: one, or the chunks of a final read
+	send    int32   // index into Run.Sends; -1 for a read
+	reads   []int32 // indexes into Run.Reads: one, or the chunks of a final read
 	witness bool    // it proves the violation, and is not only near
 	call    int64   // op index
 	ret     int64   // op index; recorded.Never for an open one

@@ -71,7 +71,7 @@ type tenure struct {
 // stated is a committed end that a read stated.
 type stated struct {
 	end  int64
-	read int32 // index into View.Reads
+	read int32 // index into Run.Reads
 }
 
 // falls reports that a node stated a lower committed end than before, though it led, or followed,

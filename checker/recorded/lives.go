@@ -35,7 +35,6 @@ type deletion struct {
 
 // lives are those that a history tells of: of topics that were made or deleted under load.
 type lives struct {
-	all  []*life
 	part map[int32]*life
 }
 
@@ -54,7 +53,6 @@ func (l *lives) add(op *histories.Op) {
 		if op.F == histories.Create {
 			at.born = op.Index
 		}
-		l.all = append(l.all, at)
 		if l.part == nil {
 			l.part = make(map[int32]*life)
 		}
@@ -96,6 +94,9 @@ func (l *lives) over(part int32, index int64) bool {
 // Before reports whether a partition is of an earlier life of the topic of another one, and has the
 // same place in it: a send to the one can reach the other if it is late.
 func (v *Run) Before(old, part int32) bool {
+	if old == part { // nearly always: checkers ask for every message that was read
+		return false
+	}
 	a, b := v.lives.of(old), v.lives.of(part)
 	return a != nil && b != nil && a.topic == b.topic && a.over.Is() && a.over.Index < b.born && old-a.first == part-b.first
 }

@@ -220,9 +220,7 @@ func Of(h histories.Reader) *Run {
 
 // read sorts the ops into sends, reads and look-ups, and returns the events among them.
 func (v *Run) read() *histories.Events {
-	// Growing these by copies would be half of all the work.
-	v.Sends, v.Reads = make([]Send, 0, len(v.ops)/4+1), make([]Read, 0, len(v.ops)/4+1)
-	v.pairs = make([]pair, 0, len(v.ops)/2)
+	v.makeRoom()
 	var events histories.EventReader
 	open := make(map[int]int32) // by process: the position of its invocation
 	for i := range v.ops {
@@ -246,6 +244,21 @@ func (v *Run) read() *histories.Events {
 		v.add(pair{invoke, -1})
 	}
 	return events.Events()
+}
+
+// makeRoom allocates the long lists at once. Growing them by copies would be half of all the work.
+func (v *Run) makeRoom() {
+	sends, reads := 0, 0
+	for i := range v.ops {
+		switch op := &v.ops[i]; {
+		case op.Type != histories.Invoke:
+		case op.F == histories.Send:
+			sends += max(1, len(op.Msgs))
+		default:
+			reads++
+		}
+	}
+	v.Sends, v.Reads, v.pairs = make([]Send, 0, sends), make([]Read, 0, reads), make([]pair, 0, len(v.ops)/2)
 }
 
 func (v *Run) add(p pair) {

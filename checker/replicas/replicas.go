@@ -112,7 +112,7 @@ func (j *judge) rolledBack(p *recorded.Part) {
 		r := &j.v.Reads[i]
 		for _, m := range r.Msgs {
 			s := j.v.SendOf(m.Value)
-			if s < 0 || j.v.Sends[s].Part != p.ID || j.v.InTruth(s) || r.Done > p.Truth.Began || done[s] {
+			if s < 0 || j.v.InTruth(s) || j.v.Sends[s].Part != p.ID || r.Done > p.Truth.Began || done[s] {
 				continue
 			}
 			done[s] = true
