@@ -86,12 +86,7 @@ type combined struct {
 
 // variant is the name of a mutant's own copy of a function. "" is the function as it is.
 func variant(f *ast.FuncDecl, id string) string {
-	return f.Name.Name + "__" + strings.Map(func(r rune) rune {
-		if r == '-' || r == '.' {
-			return '_'
-		}
-		return r
-	}, id)
+	return f.Name.Name + "__" + strings.NewReplacer("-", "_", ".", "_").Replace(id)
 }
 
 // combine returns the files of a program that has every mutant it can have, and the ids of those.

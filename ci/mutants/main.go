@@ -24,13 +24,12 @@ type tool struct {
 	every   []*mutant // those that are not meant included
 	battery battery
 	clean   map[string][]uint64 // seeds of the battery that find nothing on the broker as it is, by mode
-	repeat  int
-	within  time.Duration // no mutant is begun later; 0: no limit
-	keep    string        // folder for binaries and runs; "": they are removed
-	out     string        // the results go to out.json and out.md; "": nowhere
-	replay  bool          // the battery of each mutant begins with the seed that caught it last
-	note    bool          // that seed is to be written down
-	broke   []string      // runs of assay that end in a violation on the broker as it is
+	within  time.Duration       // no mutant is begun later; 0: no limit
+	keep    string              // folder for binaries and runs; "": they are removed
+	out     string              // the results go to out.json and out.md; "": nowhere
+	replay  bool                // the battery of each mutant begins with the seed that caught it last
+	note    bool                // that seed is to be written down
+	broke   []string            // runs of assay that end in a violation on the broker as it is
 }
 
 // picks says which mutants are meant.
@@ -59,7 +58,6 @@ func command(ctx context.Context, args []string, stdout io.Writer) error {
 	first := fl.Uint64("seed", 1, "first seed of the battery")
 	seeds := fl.Int("seeds", 40, "seeds of the battery")
 	fl.IntVar(&t.battery.jobs, "jobs", 2, "runs at a time")
-	fl.IntVar(&t.repeat, "repeat", 0, "run a seed that caught a mutant so often again, and say how often it did again")
 	fl.DurationVar(&t.within, "within", 0, "begin no mutant after this time, and say which were left out")
 	fl.StringVar(&t.keep, "keep", "", "keep the binaries and the runs in this folder")
 	fl.StringVar(&t.out, "out", "", "write the results to this name with .json and .md")

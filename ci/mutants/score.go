@@ -32,7 +32,6 @@ type result struct {
 	Seed     uint64    `json:"seed,omitempty"`  // of the battery, that caught it
 	Classes  []string  `json:"classes,omitempty"`
 	Why      string    `json:"why,omitempty"`
-	Repeated string    `json:"repeated,omitempty"` // how often the seed that caught it did so again
 	Seconds  float64   `json:"seconds"`
 	Battery  []outcome `json:"battery,omitempty"`
 	Own      []outcome `json:"own,omitempty"`
@@ -65,7 +64,6 @@ func (t *tool) judge(ctx context.Context, b built) (r result) {
 	r.Battery = b.meets(ctx, t.batteryOf(b.mutant))
 	if c := caughtBy(r.Battery); c != nil {
 		r.caught(byBattery, len(r.Battery), c)
-		r.Repeated = t.repeats(ctx, &b, c)
 		return r.explain(&b)
 	}
 	if t.replay {
@@ -123,17 +121,15 @@ func (s *score) blunt() error {
 	return fmt.Errorf("the seeds that had caught %d mutants catch only %d of them: the harness has become blunt, or the draw has changed (then run the battery with -note)", s.Mutants, s.Battery)
 }
 
-// note writes the seeds that caught mutants of the broker into their patches.
-func (s *score) note(all []*mutant) error {
-	var bad []error
-	for _, r := range s.Results {
-		for _, m := range all {
-			if m.ID == r.ID && !m.ofJudge() && r.How != broken {
-				bad = append(bad, m.note(r.Seed))
-			}
+// note writes the seeds that caught mutants of the broker into their patches. The results are in
+// the order of the mutants.
+func (s *score) note(all []*mutant) (err error) {
+	for i, r := range s.Results {
+		if !all[i].ofJudge() && r.How != broken {
+			err = errors.Join(err, all[i].note(r.Seed))
 		}
 	}
-	return errors.Join(bad...)
+	return err
 }
 
 func (r *result) caught(how string, seeds int, by *outcome) {
@@ -141,20 +137,6 @@ func (r *result) caught(how string, seeds int, by *outcome) {
 	if how == byBattery {
 		r.Seed = by.Seed
 	}
-}
-
-// repeats runs the seed that caught a mutant again, and says how often that caught it again.
-func (t *tool) repeats(ctx context.Context, b *built, by *outcome) string {
-	if t.repeat == 0 {
-		return ""
-	}
-	again := 0
-	for range t.repeat {
-		if b.run(ctx, t.batteryOf(b.mutant).flags, by.Seed).Exit == exitViolation {
-			again++
-		}
-	}
-	return fmt.Sprintf("%d of %d", again, t.repeat)
 }
 
 // explain says why a mutant was missed, and what is wrong with the result.

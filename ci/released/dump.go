@@ -20,33 +20,6 @@ func connect(addrs []string, opts ...kgo.Opt) (*kgo.Client, error) {
 	}, opts...)...)
 }
 
-// serving says what is missing until every partition of so many topics has a leader that answers.
-func serving(ctx context.Context, addrs []string, topics int) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	cl, err := connect(addrs)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	admin := kadm.NewClient(cl)
-	all, err := admin.ListTopics(ctx)
-	if err != nil {
-		return err
-	}
-	if err := all.Error(); err != nil {
-		return err
-	}
-	if len(all) < topics {
-		return fmt.Errorf("%d topics (want %d)", len(all), topics)
-	}
-	if len(all) == 0 {
-		return nil
-	}
-	ends, err := admin.ListEndOffsets(ctx, all.Names()...)
-	return errors.Join(err, ends.Error())
-}
-
 // part is a partition as clients see it.
 type part struct {
 	start, end int64

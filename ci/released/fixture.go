@@ -7,12 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -220,34 +218,4 @@ func pack(dir, file string) (err error) {
 		return err
 	})
 	return errors.Join(err, archive.Close(), zipped.Close())
-}
-
-// unpack writes the files of an archive below dir.
-func unpack(file, dir string) error {
-	in, err := os.Open(file)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	zipped, err := gzip.NewReader(in)
-	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
-	}
-	for archive := tar.NewReader(zipped); ; {
-		head, err := archive.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", file, err)
-		}
-		if strings.HasSuffix(head.Name, "/") {
-			continue
-		}
-		path := filepath.Join(dir, filepath.FromSlash(head.Name))
-		b, err := io.ReadAll(archive)
-		if err := errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, b, 0o644)); err != nil {
-			return err
-		}
-	}
 }

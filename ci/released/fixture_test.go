@@ -3,14 +3,19 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	_ "github.com/assay-project/assay/cli" // go test would not see a change of what today builds
@@ -30,6 +35,51 @@ func within(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+// unpack writes the files of an archive below dir.
+func unpack(t *testing.T, file, dir string) {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), "tar", "-xzf", file, "-C", dir).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
+
+// serving says what is missing until every partition of so many topics has a leader that answers.
+func serving(ctx context.Context, addrs []string, topics int) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	cl, err := connect(addrs)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	admin := kadm.NewClient(cl)
+	all, err := admin.ListTopics(ctx)
+	if err != nil {
+		return err
+	}
+	if err := all.Error(); err != nil {
+		return err
+	}
+	if len(all) < topics {
+		return fmt.Errorf("%d topics (want %d)", len(all), topics)
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	ends, err := admin.ListEndOffsets(ctx, all.Names()...)
+	return errors.Join(err, ends.Error())
+}
+
+// exited reports whether the process has ended by itself.
+func (s *server) exited() bool { return len(s.ended) > 0 }
+
+// stop is a clean stop.
+func (s *server) stop() error {
+	if err := s.end(syscall.SIGTERM); err != nil {
+		return fmt.Errorf("%s did not stop cleanly: %w; its log ends with\n%s", s.name, err, s.lastWords())
+	}
+	return nil
 }
 
 // move gives a fixture free addresses in place of those with which it was made.
@@ -69,7 +119,7 @@ func TestEveryReleasesDataOpens(t *testing.T) {
 
 func opens(t *testing.T, binary, file string) {
 	dir := t.TempDir()
-	require.NoError(t, unpack(file, dir))
+	unpack(t, file, dir)
 	move(t, dir)
 	want, err := os.ReadFile(filepath.Join(dir, dumpFile))
 	require.NoError(t, err)

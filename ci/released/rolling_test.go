@@ -365,7 +365,7 @@ func TestDowngrade(t *testing.T) {
 	for _, mode := range modes {
 		t.Run(mode, func(t *testing.T) {
 			dir := t.TempDir()
-			require.NoError(t, unpack(filepath.Join("testdata", "nodes", previous+"-"+mode+".tar.gz"), dir))
+			unpack(t, filepath.Join("testdata", "nodes", previous+"-"+mode+".tar.gz"), dir)
 			move(t, dir)
 			s, err := newServer(dir, "n1")
 			require.NoError(t, err)

@@ -20,7 +20,7 @@ func TestEveryReleasesRunsAreRead(t *testing.T) {
 	require.NotEmpty(t, runs)
 	for _, file := range runs {
 		dir := t.TempDir()
-		require.NoError(t, unpack(file, dir))
+		unpack(t, file, dir)
 		found, err := filepath.Glob(filepath.Join(dir, "*", "manifest.json"))
 		require.NoError(t, err)
 		require.Len(t, found, 1)

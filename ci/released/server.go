@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"syscall"
 	"time"
 )
 
@@ -66,17 +65,6 @@ func (s *server) end(by os.Signal) error {
 	err := <-s.ended
 	s.cmd = nil
 	return err
-}
-
-// exited reports whether the process has ended by itself.
-func (s *server) exited() bool { return len(s.ended) > 0 }
-
-// stop is a clean stop.
-func (s *server) stop() error {
-	if err := s.end(syscall.SIGTERM); err != nil {
-		return fmt.Errorf("%s did not stop cleanly: %w; its log ends with\n%s", s.name, err, s.lastWords())
-	}
-	return nil
 }
 
 // kill is kill -9.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
@@ -15,11 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/assay-project/assay/ci/e2e/clients/line"
-)
-
-const (
-	module  = "github.com/twmb/franz-go"
-	setting = "retention.ms"
 )
 
 type client struct {
@@ -39,7 +33,7 @@ func main() {
 	}
 	c.admin = kadm.NewClient(conn)
 	c.Serve(map[string]line.Op{
-		"version":  func([]string) (string, error) { return version(), nil },
+		"version":  line.Version("github.com/twmb/franz-go"),
 		"create":   c.create,
 		"describe": c.describe,
 		"alter":    c.alter,
@@ -52,16 +46,6 @@ func main() {
 	}, c.send)
 }
 
-func version() string {
-	info, _ := debug.ReadBuildInfo()
-	for _, m := range info.Deps {
-		if m.Path == module {
-			return m.Version
-		}
-	}
-	return "unknown"
-}
-
 func within(d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	time.AfterFunc(d, cancel)
@@ -71,7 +55,7 @@ func within(d time.Duration) context.Context {
 func (c *client) create(args []string) (string, error) {
 	partitions, _ := strconv.Atoi(args[1])
 	replicas, _ := strconv.Atoi(args[2])
-	_, err := c.admin.CreateTopic(within(30*time.Second), int32(partitions), int16(replicas), map[string]*string{setting: &args[3]}, args[0])
+	_, err := c.admin.CreateTopic(within(30*time.Second), int32(partitions), int16(replicas), map[string]*string{line.Retention: &args[3]}, args[0])
 	return "", err
 }
 
@@ -88,15 +72,15 @@ func (c *client) describe(args []string) (string, error) {
 		return "", err
 	}
 	for _, s := range configs[0].Configs {
-		if s.Key == setting {
+		if s.Key == line.Retention {
 			return fmt.Sprint(len(topics[args[0]].Partitions), " ", s.MaybeValue()), configs[0].Err
 		}
 	}
-	return "", errors.Join(configs[0].Err, fmt.Errorf("no %s", setting))
+	return "", errors.Join(configs[0].Err, fmt.Errorf("no %s", line.Retention))
 }
 
 func (c *client) alter(args []string) (string, error) {
-	set := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: setting, Value: &args[1]}}
+	set := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: line.Retention, Value: &args[1]}}
 	altered, err := c.admin.AlterTopicConfigs(within(30*time.Second), set, args[0])
 	if err != nil {
 		return "", err

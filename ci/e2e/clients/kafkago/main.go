@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,11 +14,6 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/assay-project/assay/ci/e2e/clients/line"
-)
-
-const (
-	module  = "github.com/segmentio/kafka-go"
-	setting = "retention.ms"
 )
 
 type client struct {
@@ -33,7 +27,7 @@ func main() {
 	brokers := strings.Split(os.Args[1], ",")
 	c := &client{Program: line.New(), brokers: brokers, admin: &kafka.Client{Addr: kafka.TCP(brokers...), Timeout: 30 * time.Second, Transport: transport()}}
 	c.Serve(map[string]line.Op{
-		"version":  func([]string) (string, error) { return version(), nil },
+		"version":  line.Version("github.com/segmentio/kafka-go"),
 		"create":   c.create,
 		"describe": c.describe,
 		"alter":    c.alter,
@@ -50,22 +44,12 @@ func main() {
 // before that.
 func transport() *kafka.Transport { return &kafka.Transport{MetadataTTL: time.Second} }
 
-func version() string {
-	info, _ := debug.ReadBuildInfo()
-	for _, m := range info.Deps {
-		if m.Path == module {
-			return m.Version
-		}
-	}
-	return "unknown"
-}
-
 func (c *client) create(args []string) (string, error) {
 	partitions, _ := strconv.Atoi(args[1])
 	replicas, _ := strconv.Atoi(args[2])
 	created, err := c.admin.CreateTopics(context.Background(), &kafka.CreateTopicsRequest{Topics: []kafka.TopicConfig{{
 		Topic: args[0], NumPartitions: partitions, ReplicationFactor: replicas,
-		ConfigEntries: []kafka.ConfigEntry{{ConfigName: setting, ConfigValue: args[3]}},
+		ConfigEntries: []kafka.ConfigEntry{{ConfigName: line.Retention, ConfigValue: args[3]}},
 	}}})
 	if err != nil {
 		return "", err
@@ -87,18 +71,18 @@ func (c *client) describe(args []string) (string, error) {
 		return "", err
 	}
 	for _, s := range settings.Resources[0].ConfigEntries {
-		if s.ConfigName == setting {
+		if s.ConfigName == line.Retention {
 			return fmt.Sprint(len(topics.Topics[0].Partitions), " ", s.ConfigValue), nil
 		}
 	}
-	return "", errors.Join(settings.Resources[0].Error, fmt.Errorf("no %s", setting))
+	return "", errors.Join(settings.Resources[0].Error, fmt.Errorf("no %s", line.Retention))
 }
 
 func (c *client) alter(args []string) (string, error) {
 	altered, err := c.admin.IncrementalAlterConfigs(context.Background(), &kafka.IncrementalAlterConfigsRequest{
 		Resources: []kafka.IncrementalAlterConfigsRequestResource{{
 			ResourceType: kafka.ResourceTypeTopic, ResourceName: args[0],
-			Configs: []kafka.IncrementalAlterConfigsRequestConfig{{Name: setting, Value: args[1]}},
+			Configs: []kafka.IncrementalAlterConfigsRequestConfig{{Name: line.Retention, Value: args[1]}},
 		}},
 	})
 	if err != nil {

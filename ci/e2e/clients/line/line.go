@@ -24,6 +24,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"runtime/debug"
 	"strings"
 	"sync"
 )
@@ -49,6 +50,22 @@ func (e CannotError) Error() string { return string(e) }
 
 // Op does an operation with its arguments, and returns what it says.
 type Op func(args []string) (string, error)
+
+// Retention is the setting of topics that the operations give and ask for.
+const Retention = "retention.ms"
+
+// Version returns the operation that says with which version of a module the program was built.
+func Version(module string) Op {
+	return func([]string) (string, error) {
+		info, _ := debug.ReadBuildInfo()
+		for _, m := range info.Deps {
+			if m.Path == module {
+				return m.Version, nil
+			}
+		}
+		return "unknown", nil
+	}
+}
 
 // Program answers the lines of a test. Its methods may be called at any time, by several
 // goroutines.

@@ -5,18 +5,12 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"runtime/debug"
 	"strconv"
 	"strings"
 
 	"github.com/IBM/sarama"
 
 	"github.com/assay-project/assay/ci/e2e/clients/line"
-)
-
-const (
-	module  = "github.com/IBM/sarama"
-	setting = "retention.ms"
 )
 
 type client struct {
@@ -29,7 +23,7 @@ type client struct {
 func main() {
 	c := &client{Program: line.New(), brokers: strings.Split(os.Args[1], ",")}
 	c.Serve(map[string]line.Op{
-		"version":  func([]string) (string, error) { return version(), nil },
+		"version":  line.Version("github.com/IBM/sarama"),
 		"create":   c.create,
 		"describe": c.describe,
 		"alter":    c.alter,
@@ -42,16 +36,6 @@ func main() {
 		"group":    c.group,
 		"transact": c.transact,
 	}, c.send)
-}
-
-func version() string {
-	info, _ := debug.ReadBuildInfo()
-	for _, m := range info.Deps {
-		if m.Path == module {
-			return m.Version
-		}
-	}
-	return "unknown"
 }
 
 func config() *sarama.Config {
@@ -77,7 +61,7 @@ func (c *client) create(args []string) (string, error) {
 	return "", c.admin(func(a sarama.ClusterAdmin) error {
 		return a.CreateTopic(args[0], &sarama.TopicDetail{
 			NumPartitions: int32(partitions), ReplicationFactor: int16(replicas),
-			ConfigEntries: map[string]*string{setting: &args[3]},
+			ConfigEntries: map[string]*string{line.Retention: &args[3]},
 		}, false)
 	})
 }
@@ -96,7 +80,7 @@ func (c *client) describe(args []string) (says string, err error) {
 			return err
 		}
 		for _, s := range all[0].Configs {
-			if s.Name == setting {
+			if s.Name == line.Retention {
 				says = fmt.Sprint(len(topics[0].Partitions), " ", s.Value)
 			}
 		}
@@ -106,7 +90,7 @@ func (c *client) describe(args []string) (says string, err error) {
 
 func (c *client) alter(args []string) (string, error) {
 	set := map[string]sarama.IncrementalAlterConfigsEntry{
-		setting: {Operation: sarama.IncrementalAlterConfigsOperationSet, Value: &args[1]},
+		line.Retention: {Operation: sarama.IncrementalAlterConfigsOperationSet, Value: &args[1]},
 	}
 	return "", c.admin(func(a sarama.ClusterAdmin) error {
 		return a.IncrementalAlterConfig(sarama.TopicResource, args[0], set, false)
