@@ -1,8 +1,6 @@
 package delivery_test
 
 import (
-	"maps"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -217,7 +215,7 @@ func (o *judging) conflicts(part int32) {
 
 // found is what the checker says, the same each time. Where a refused message was read first is not
 // compared.
-func found(t testing.TB, h histories.History) oracle.Found {
+func found(t testing.TB, h histories.History) checker.Result {
 	res := delivery.New().Check(t.Context(), h)
 	require.Equal(t, res, delivery.New().Check(t.Context(), h))
 	for i := range res.Anomalies {
@@ -225,35 +223,13 @@ func found(t testing.TB, h histories.History) oracle.Found {
 			a.Part = -1
 		}
 	}
-	return oracle.Listed(res)
+	return res
 }
 
 func TestDeliveryFollowsItsDefinitions(t *testing.T) {
-	runs := 12_000
-	if testing.Short() {
-		runs = 8_000
-	}
-	r := rand.New(rand.NewPCG(7, 8))
-	classes := make(map[checker.Class]int)
-	missed := definitions(0)
-	for i := range runs {
-		h := oracle.Generate(r)
-		require.NoError(t, histories.Validate(h))
-		got := found(t, h)
-		if want := judged(h, 0); !maps.Equal(got, want) {
-			t.Fatalf("history %d: the checker finds %v, the definitions %v\n%s", i, got, want, oracle.Text(h))
-		}
-		for _, a := range delivery.New().Check(t.Context(), h).Anomalies {
-			classes[a.Class]++
-		}
-		for d := lostWrites; d < noDefinition; d <<= 1 {
-			if missed&d == 0 && !maps.Equal(got, judged(h, d)) {
-				missed |= d
-			}
-		}
-	}
-	require.Equal(t, noDefinition-1, missed, "a definition that makes no difference: %b", noDefinition-1-missed)
-	for _, c := range []checker.Class{checker.LostWrite, checker.Unseen, checker.Duplicate, checker.Phantom, checker.AbortedRead, checker.InconsistentOffsets} {
-		require.Greater(t, classes[c], runs/500, "%s is too rare to say anything", c)
-	}
+	oracle.Differential[definitions]{
+		Runs: 12_000, ShortRuns: 8_000, Seed: 7, Judged: judged, All: noDefinition - 1,
+		Check:   func(h histories.History) checker.Result { return found(t, h) },
+		Classes: []checker.Class{checker.LostWrite, checker.Unseen, checker.Duplicate, checker.Phantom, checker.AbortedRead, checker.InconsistentOffsets},
+	}.Test(t)
 }

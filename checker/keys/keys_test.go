@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/oracle"
 	"github.com/assay-project/assay/checker/keys"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
@@ -14,128 +15,8 @@ import (
 
 var msgs = histtest.Msgs
 
-// Each rule with what breaks it and, next to it, the closest history that does not.
 func TestKeys(t *testing.T) {
-	// moved sends message 1 of a key to partition 0, and message 2 to partition 1.
-	moved := func(b *histtest.Builder) {
-		b.Send(1, 0, 11).Of(7, 1).OK(0)
-		b.Send(1, 1, 12).Of(7, 2).OK(0)
-	}
-	for _, c := range []struct {
-		name  string
-		build func(b *histtest.Builder)
-		want  []checker.Class
-	}{
-		{"a consumer gets the later one first", func(b *histtest.Builder) {
-			moved(b)
-			b.Poll(2, 1, 0).OK(1, msgs(0, 12)...)
-			b.Poll(2, 0, 0).OK(1, msgs(0, 11)...)
-		}, []checker.Class{checker.NonmonotonicKey}},
-		{"a consumer gets them in order", func(b *histtest.Builder) {
-			moved(b)
-			b.Poll(2, 0, 0).OK(1, msgs(0, 11)...)
-			b.Poll(2, 1, 0).OK(1, msgs(0, 12)...)
-		}, nil},
-		{"two consumers get one each", func(b *histtest.Builder) {
-			moved(b)
-			b.Poll(2, 1, 0).OK(1, msgs(0, 12)...)
-			b.Poll(3, 0, 0).OK(1, msgs(0, 11)...)
-		}, nil},
-		{"final reads of single partitions have no order", func(b *histtest.Builder) {
-			moved(b)
-			b.Poll(2, 0, 0).OK(1, msgs(0, 11)...)
-			b.Whole(1, 12)
-			b.Whole(0, 11)
-		}, nil},
-		{"messages of two keys have no order", func(b *histtest.Builder) {
-			b.Send(1, 0, 11).Of(7, 1).OK(0)
-			b.Send(1, 1, 12).Of(8, 1).OK(0)
-			b.Poll(2, 1, 0).OK(1, msgs(0, 12)...)
-			b.Poll(2, 0, 0).OK(1, msgs(0, 11)...)
-		}, nil},
-		{"concurrent messages have no order", func(b *histtest.Builder) {
-			open := b.Send(3, 1, 12).Of(7, 2)
-			b.Send(1, 0, 11).Of(7, 1).OK(0)
-			open.OK(0)
-			b.Poll(2, 1, 0).OK(1, msgs(0, 12)...)
-			b.Poll(2, 0, 0).OK(1, msgs(0, 11)...)
-		}, nil},
-		{"one that was never acknowledged has no place", func(b *histtest.Builder) {
-			b.Send(1, 0, 11).Of(7, 1).Weak(0)
-			b.Send(1, 1, 12).Of(7, 2).OK(0)
-			b.Poll(2, 1, 0).OK(1, msgs(0, 12)...)
-			b.Poll(2, 0, 0).OK(1, msgs(0, 11)...)
-		}, nil},
-		{"a consumer that reads again what it had", func(b *histtest.Builder) {
-			moved(b)
-			b.Poll(2, 0, 0).OK(1, msgs(0, 11)...)
-			b.Poll(2, 1, 0).OK(1, msgs(0, 12)...)
-			b.Poll(2, 0, 0).OK(1, msgs(0, 11)...)
-		}, nil},
-		{"a consumer that goes back before its start", func(b *histtest.Builder) {
-			b.Send(1, 0, 11).Of(7, 1).OK(0)
-			b.Send(1, 0, 13).OK(1)
-			b.Send(1, 1, 12).Of(7, 2).OK(0)
-			b.Poll(2, 0, 1).OK(2, msgs(1, 13)...)
-			b.Poll(2, 1, 0).OK(1, msgs(0, 12)...)
-			b.Poll(2, 0, 0).OK(2, msgs(0, 11, 13)...)
-		}, nil},
-		{"one partition has the later one first", func(b *histtest.Builder) {
-			b.Send(1, 0, 11).Of(7, 1).OK(1)
-			b.Send(2, 0, 12).Of(7, 2).OK(0)
-			b.Poll(3, 0, 0).OK(2, msgs(0, 12, 11)...)
-			b.Whole(0, 12, 11)
-		}, []checker.Class{checker.NonmonotonicKey}},
-		{"the earlier one is lost", func(b *histtest.Builder) {
-			b.Send(1, 0, 11).Of(7, 1).OK(1)
-			b.Send(2, 0, 12).Of(7, 2).OK(0)
-			b.Poll(3, 0, 0).OK(2, msgs(0, 12, 11)...)
-			b.Whole(0, 12)
-		}, nil},
-		{"a try in doubt is stored late", func(b *histtest.Builder) {
-			b.Send(1, 0, 11).Of(7, 1).Info()
-			b.Send(2, 1, 21).Of(7, 1).OK(0)
-			b.Send(2, 0, 12).Of(7, 2).OK(0)
-			b.Poll(3, 1, 0).OK(1, msgs(0, 21)...)
-			b.Poll(3, 0, 0).OK(2, msgs(0, 12, 11)...)
-			b.Whole(0, 12, 11)
-			b.Whole(1, 21)
-		}, []checker.Class{checker.Duplicate}},
-		{"a try in doubt was not stored", func(b *histtest.Builder) {
-			b.Send(1, 0, 11).Of(7, 1).Info()
-			b.Send(2, 1, 21).Of(7, 1).OK(0)
-			b.Poll(3, 1, 0).OK(1, msgs(0, 21)...)
-			b.Whole(0)
-			b.Whole(1, 21)
-		}, nil},
-		{"a refused try is there", func(b *histtest.Builder) { // which is an aborted-read, and no duplicate
-			b.Send(1, 0, 11).Of(7, 1).Fail()
-			b.Send(2, 1, 21).Of(7, 1).OK(0)
-			b.Poll(3, 1, 0).OK(1, msgs(0, 21)...)
-			b.Whole(0, 11)
-			b.Whole(1, 21)
-		}, nil},
-		{"sent twice on purpose", func(b *histtest.Builder) {
-			b.Send(1, 0, 11).Of(7, 1).OK(0)
-			b.Send(2, 1, 21).Of(7, 1).OK(0)
-			b.Poll(3, 1, 0).OK(1, msgs(0, 21)...)
-			b.Whole(0, 11)
-			b.Whole(1, 21)
-		}, nil},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			b := histtest.New()
-			c.build(b)
-			res := keys.New().Check(t.Context(), b.History())
-			var got []checker.Class
-			for _, a := range res.Anomalies {
-				got = append(got, a.Class)
-				require.True(t, len(a.Witnesses) > 3)
-			}
-			require.Equal(t, c.want, got, "%+v", res)
-			require.NotEqual(t, checker.Unknown, res.Verdict, res.Reason)
-		})
-	}
+	oracle.Cases(t, func(string) checker.Checker { return keys.New() }, func(a *checker.Anomaly) bool { return len(a.Witnesses) > 3 })
 }
 
 func TestExplanations(t *testing.T) {

@@ -2,14 +2,10 @@ package order_test
 
 import (
 	"cmp"
-	"maps"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/oracle"
@@ -226,33 +222,9 @@ func (o *judging) read(r oracle.Read) {
 }
 
 func TestOrderFollowsItsDefinitions(t *testing.T) {
-	runs := 12_000
-	if testing.Short() {
-		runs = 6_000
-	}
-	r := rand.New(rand.NewPCG(9, 10))
-	classes := make(map[checker.Class]int)
-	missed := definitions(0)
-	for i := range runs {
-		h := oracle.Generate(r)
-		require.NoError(t, histories.Validate(h))
-		res := order.New().Check(t.Context(), h)
-		got := oracle.Listed(res)
-		if want := judged(h, 0); !maps.Equal(got, want) {
-			t.Fatalf("history %d: the checker finds %v, the definitions %v\n%s", i, got, want, oracle.Text(h))
-		}
-		for _, a := range res.Anomalies {
-			classes[a.Class]++
-			require.True(t, slices.IsSorted(a.Witnesses))
-		}
-		for d := sendsInOrder; d < noDefinition; d <<= 1 {
-			if missed&d == 0 && !maps.Equal(got, judged(h, d)) {
-				missed |= d
-			}
-		}
-	}
-	require.Equal(t, noDefinition-1, missed, "a definition that makes no difference: %b", noDefinition-1-missed)
-	for _, c := range []checker.Class{checker.NonmonotonicSend, checker.NonmonotonicPoll, checker.PollSkip, checker.UncommittedRead} {
-		require.Greater(t, classes[c], runs/500, "%s is too rare to say anything", c)
-	}
+	oracle.Differential[definitions]{
+		Runs: 12_000, ShortRuns: 6_000, Seed: 9, Judged: judged, All: noDefinition - 1,
+		Check:   func(h histories.History) checker.Result { return order.New().Check(t.Context(), h) },
+		Classes: []checker.Class{checker.NonmonotonicSend, checker.NonmonotonicPoll, checker.PollSkip, checker.UncommittedRead},
+	}.Test(t)
 }

@@ -3,12 +3,9 @@ package replicas_test
 import (
 	"cmp"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/oracle"
@@ -253,31 +250,11 @@ func (o *judging) excused(s *oracle.Sent) bool {
 }
 
 func TestReplicasFollowTheirDefinitions(t *testing.T) {
-	runs := 16_000
-	if testing.Short() {
-		runs = 8_000
-	}
-	r := rand.New(rand.NewPCG(11, 12))
-	classes := make(map[checker.Class]int)
-	missed := definitions(0)
-	for i := range runs {
-		h := oracle.Generate(r)
-		res := replicas.New(replicas.Config{Copies: 2}).Check(t.Context(), h)
-		got := oracle.Listed(res)
-		if want := judged(h, 0); !maps.Equal(got, want) {
-			t.Fatalf("history %d: the checker finds %v, the definitions %v\n%s", i, got, want, oracle.Text(h))
-		}
-		for _, a := range res.Anomalies {
-			classes[a.Class]++
-		}
-		for d := rolledBack; d < noDefinition; d <<= 1 {
-			if missed&d == 0 && !maps.Equal(got, judged(h, d)) {
-				missed |= d
-			}
-		}
-	}
-	require.Equal(t, noDefinition-1, missed, "a definition that makes no difference: %b", noDefinition-1-missed)
-	for _, c := range []checker.Class{checker.RolledBackRead, checker.ReplicaDivergence, checker.WeakAckLie} {
-		require.Greater(t, classes[c], runs/500, "%s is too rare to say anything", c)
-	}
+	oracle.Differential[definitions]{
+		Runs: 16_000, ShortRuns: 8_000, Seed: 11, Judged: judged, All: noDefinition - 1,
+		Check: func(h histories.History) checker.Result {
+			return replicas.New(replicas.Config{Copies: 2}).Check(t.Context(), h)
+		},
+		Classes: []checker.Class{checker.RolledBackRead, checker.ReplicaDivergence, checker.WeakAckLie},
+	}.Test(t)
 }

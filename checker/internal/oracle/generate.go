@@ -1,7 +1,7 @@
-// Package oracle supports the differential tests of the checkers: it makes small histories of the
-// workload log, broken in a few places, and reads from them what the definitions in
-// docs/anomalies.md speak of, in the plainest way and without any code of the checkers or of
-// recorded. It is for tests, slow, and judges nothing.
+// Package oracle supports the tests of the checkers. It runs hand-made cases from text files. For
+// differential tests it generates small broken histories of the workload log, and reads from them
+// what the definitions in docs/anomalies.md speak of. It does that in the plainest way, without any
+// code of the checkers or of package recorded. It is slow, and for tests only.
 package oracle
 
 import (
