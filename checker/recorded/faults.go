@@ -39,9 +39,8 @@ func (v *Run) Hit(p *Part, s *histories.Strike) bool {
 	return len(s.Nodes) == 0 || len(members) == 0 || slices.ContainsFunc(s.Nodes, func(n string) bool { return slices.Contains(members, n) })
 }
 
-// Unreadable returns the leader of p if nobody can read p to its end as a bit flipped in that
-// leader's log, which it then refuses to serve; else nothing. A leader that could not start again
-// is the one that its group had last.
+// Unreadable returns the leader of p if a flipped bit in its log kept everybody from reading p to
+// its end; otherwise "". If no leader could start again, the group's last leader counts.
 func (v *Run) Unreadable(p *Part) (leader string) {
 	lead := p.Leader
 	if lead == "" {
@@ -53,9 +52,8 @@ func (v *Run) Unreadable(p *Part) (leader string) {
 	return lead
 }
 
-// StandIn returns the node whose log tells what p holds where its leader cannot be read (see
-// Unreadable) though the cluster was well again: of the complete scans the one that goes furthest.
-// It returns nothing where there is none, or the leader can be read.
+// StandIn returns the node with the longest complete scan of p, if the cluster has recovered and
+// the leader is Unreadable. Its log then tells what p holds. Otherwise it returns "".
 func (v *Run) StandIn(p *Part) (node string) {
 	if !v.Recovered() || v.Unreadable(p) == "" {
 		return ""

@@ -11,11 +11,11 @@ const noProcess = -1
 // maxLife bounds how many partitions a Create or Delete is believed to have.
 const maxLife = 1 << 20
 
-// Over is when something was first asked to end, and not refused: the index and the time (ns) of
-// the invocation. The zero Over is never.
+// Over is the invocation of a Delete that was not refused: its index, and its time in ns. The zero
+// Over means that there was none.
 type Over struct{ Index, At int64 }
 
-// Is reports whether it ever was.
+// Is reports whether there was such a Delete.
 func (o Over) Is() bool { return o.Index > 0 || o.At > 0 }
 
 // life is a topic from when it was made until it was deleted.
@@ -33,7 +33,7 @@ type deletion struct {
 	at Over
 }
 
-// lives are those that a history tells of: of topics that were made or deleted under load.
+// lives has the life of each partition whose topic was made or deleted under load.
 type lives struct {
 	part map[int32]*life
 }

@@ -111,10 +111,10 @@ type Part struct {
 	// did.
 	Leader string
 	Truth  Truth
-	// Over says when the topic was first to be deleted, and that was not refused: what happened later
-	// says nothing about this partition, and its messages need no end. The zero Over: it never was.
+	// Over is the first request to delete its topic that was not refused; zero if there was none.
+	// Later ops say nothing about this partition, and it needs no final read.
 	Over Over
-	// Brief: its topic was made or deleted under load, so that it was there for a part of that only.
+	// Brief: its topic was made or deleted under load, so it existed for part of the load only.
 	Brief bool
 	// Start is the offset below which nothing is judged. It is 0 unless the run is Retained.
 	Start int64
@@ -130,7 +130,8 @@ type Asked struct {
 	To    int64 // time of Last, ns
 }
 
-// Truth is what a partition holds in the end.
+// Truth is what a partition holds in the end: the complete final reads, or else the complete scan
+// of its leader.
 type Truth struct {
 	Known  bool
 	Source string // how to name it in a sentence, e.g. "the final read"
@@ -148,11 +149,11 @@ type Run struct {
 	Reads []Read
 	Lists []List
 	Parts []*Part // by ID
-	// Events are what the nemesis and the harness did; Strikes are those of them that took place,
-	// in the order of their injections.
+	// Events are what the nemesis and the harness did. Strikes are the faults that took place, in
+	// the order of their injections.
 	Events  *histories.Events
 	Strikes []histories.Strike
-	// Problem says why the history cannot be judged at all; empty mostly.
+	// Problem says why the history cannot be judged at all; empty if it can.
 	Problem string
 	// LoadOver is the index of the op that ended the load; Never if none did. What was sent and
 	// polled after it are probes.
