@@ -22,22 +22,35 @@ const mostUnsynced = 8 << 20
 // durable only after a Flush. Errors match ErrInvalid or ErrRefused (nothing happened), ErrFailed
 // or ErrClosed.
 func (l *Log) Append(epoch uint32, kind Kind, payload []byte) (Frame, error) {
+	frames := []Frame{{Epoch: epoch, Kind: kind, Payload: payload}}
+	if _, err := l.AppendAll(frames); err != nil {
+		return Frame{}, err
+	}
+	return frames[0], nil
+}
+
+// AppendAll is Append for several frames, with as few writes as possible. It takes Epoch, Kind and
+// Payload of each, and fills in the rest. It returns how many of them are in the log: after
+// ErrInvalid none, after another error perhaps some.
+func (l *Log) AppendAll(frames []Frame) (int, error) {
 	l.writer <- struct{}{}
 	defer func() { <-l.writer }()
 	if err := l.writable(); err != nil {
-		return Frame{}, err
-	}
-	tail := l.Tail()
-	if err := l.checkInput(tail, kind, epoch, len(payload)); err != nil {
-		return Frame{}, err
+		return 0, err
 	}
 	w := l.opts.Shared.writer()
 	defer l.opts.Shared.put(w)
-	w.frames = append(w.frames[:0], tail.next(kind, epoch, payload))
-	if _, err := l.write(w); err != nil {
-		return Frame{}, err
+	w.frames = w.frames[:0]
+	tail := l.Tail()
+	for _, f := range frames {
+		if err := l.checkInput(tail, f.Kind, f.Epoch, len(f.Payload)); err != nil {
+			return 0, err
+		}
+		next := tail.next(f.Kind, f.Epoch, f.Payload)
+		w.frames, tail = append(w.frames, next), tail.after(next)
 	}
-	return w.frames[0], nil
+	written, err := l.write(w)
+	return copy(frames, w.frames[:written]), err
 }
 
 func (l *Log) checkInput(tail Boundary, kind Kind, epoch uint32, size int) error {

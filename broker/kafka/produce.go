@@ -79,9 +79,8 @@ func (c *conn) startProduce(h header, req *kmsg.ProduceRequest) (*pending, bool)
 	p := &pending{
 		header: h,
 		complete: func(ctx context.Context) kmsg.Response {
-			ctx, cancel := context.WithDeadline(ctx, deadline)
-			defer cancel()
-			return c.s.produced(ctx, req, results)
+			defer c.deadline.stop()
+			return c.s.produced(c.deadline.start(ctx, deadline), req, results)
 		},
 	}
 	if elements > maxPipelined {
@@ -204,8 +203,8 @@ func (s *Server) produced(ctx context.Context, req *kmsg.ProduceRequest, results
 
 // rejected names the records for which a batch was refused.
 func rejected(err error) []kmsg.ProduceResponseTopicPartitionErrorRecord {
-	var late *records.LateError
-	if !errors.As(err, &late) {
+	late, ok := errors.AsType[*records.LateError](err)
+	if !ok {
 		return nil
 	}
 	out := make([]kmsg.ProduceResponseTopicPartitionErrorRecord, len(late.Records))

@@ -1,6 +1,7 @@
 package isr
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -273,31 +274,12 @@ func (r *replica) take(p *kmsg.FetchResponseTopicPartition, epoch int32) (more b
 		return false, errPartition{p.ErrorCode}
 	}
 	full := r.b.room() // also a full disk has old records removed
-	for b := p.RecordBatches; len(b) > 0 && full == nil; {
-		size := partitions.BatchSize(b)
-		if size == 0 {
-			return more, fmt.Errorf("%w: a record batch of the leader ends too early", peer.ErrProtocol)
-		}
-		head, err := partitions.ParseBatch(b[:size])
-		if err == nil && head.BaseOffset < part.LogEnd() && part.LogStart() == part.LogEnd() {
-			return more, errElsewhere // this log begins in the middle of the batch
-		}
-		if err != nil || head.BaseOffset != part.LogEnd() {
-			return more, fmt.Errorf("%w: the leader sent a batch at offset %d (want %d): %w", peer.ErrProtocol, head.BaseOffset, part.LogEnd(), err)
-		}
-		if head.LeaderEpoch > epoch {
-			return more, fmt.Errorf("%w: the leader of epoch %d sent a batch of epoch %d", peer.ErrProtocol, epoch, head.LeaderEpoch)
-		}
-		err = r.store(b[:size], part, head.BaseOffset, head.LeaderEpoch)
-		if errors.Is(err, commitlog.ErrRefused) {
+	if full == nil {
+		if more, err = r.copy(p.RecordBatches, part, epoch); errors.Is(err, commitlog.ErrRefused) {
 			full = r.b.refused(err)
-			break
-		}
-		if err != nil {
-			r.b.fail("write a partition's log", err)
+		} else if err != nil {
 			return more, err
 		}
-		more, b = true, b[size:]
 	}
 	if p.LogStartOffset > part.LogStart() {
 		if err := r.begin(min(p.LogStartOffset, part.LogEnd())); err != nil {
@@ -317,4 +299,50 @@ func (r *replica) take(p *kmsg.FetchResponseTopicPartition, epoch int32) (more b
 		return more, full
 	}
 	return more, nil
+}
+
+// copy appends the batches that the leader of an epoch has sent, up to the first one that does not
+// continue the log. They go into one write, because a follower spends most of its time in system
+// calls. It reports whether there is more in the log now. The caller has the writer's token.
+func (r *replica) copy(batches []byte, part *partitions.Partition, epoch int32) (more bool, bad error) {
+	buf := r.b.buffer()
+	defer r.b.payloads.Put(buf)
+	payloads := (*buf)[:0]
+	var frames []commitlog.Frame
+	for start, end := part.LogStart(), part.LogEnd(); len(batches) > 0; {
+		batch := batches[:partitions.BatchSize(batches)]
+		var head partitions.BatchHeader
+		if head, bad = continues(batch, start, end, epoch); bad != nil {
+			break
+		}
+		at := len(payloads)
+		payloads = partitions.AppendBatchPayload(payloads, part.Topic, part.Index, end, batch)
+		frames = append(frames, commitlog.Frame{Epoch: uint32(head.LeaderEpoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: payloads[at:]})
+		batches, end = batches[len(batch):], end+int64(head.LastOffsetDelta)+1
+	}
+	*buf = keep(payloads)
+	n, err := r.store(frames)
+	if err != nil && !errors.Is(err, commitlog.ErrRefused) {
+		r.b.fail("write a partition's log", err)
+	}
+	return n > 0, cmp.Or(err, bad)
+}
+
+// continues checks that a batch from the leader of an epoch can follow the offsets from start to
+// end.
+func continues(batch []byte, start, end int64, epoch int32) (partitions.BatchHeader, error) {
+	head, err := partitions.ParseBatch(batch)
+	switch {
+	case len(batch) == 0:
+		return head, fmt.Errorf("%w: a record batch of the leader ends too early", peer.ErrProtocol)
+	case err != nil:
+		return head, fmt.Errorf("%w: the leader sent a bad batch: %w", peer.ErrProtocol, err)
+	case head.BaseOffset < end && start == end:
+		return head, errElsewhere // this log begins in the middle of the batch
+	case head.BaseOffset != end:
+		return head, fmt.Errorf("%w: the leader sent a batch at offset %d (want %d)", peer.ErrProtocol, head.BaseOffset, end)
+	case head.LeaderEpoch > epoch:
+		return head, fmt.Errorf("%w: the leader of epoch %d sent a batch of epoch %d", peer.ErrProtocol, epoch, head.LeaderEpoch)
+	}
+	return head, nil
 }

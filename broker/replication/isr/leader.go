@@ -65,9 +65,10 @@ func (r *replica) counted() []int32 {
 	return r.inSync()
 }
 
-// inSync returns the replicas that the next leader may be chosen from. The caller holds mu.
+// inSync returns the replicas that the next leader may be chosen from. The caller holds mu, and
+// must not change them.
 func (r *replica) inSync() []int32 {
-	all := slices.Clone(r.is.ISR)
+	all := slices.Clip(r.is.ISR)
 	if r.asked != nil {
 		for _, m := range r.asked.ISR {
 			if !in(all, m.Broker) {

@@ -115,7 +115,8 @@ func TestBeginsWithAnOlderEpoch(t *testing.T) {
 		put := func(base int64, epoch int32) {
 			batch := worlds.Batch("x", -1, -1, -1)
 			partitions.StampBatch(batch, base, epoch)
-			require.NoError(t, r.store(batch, r.part, base, epoch))
+			_, err := r.copy(batch, r.part, epoch)
+			require.NoError(t, err)
 		}
 		m, err := r.until(r.log.Tail())
 		require.NoError(t, err)

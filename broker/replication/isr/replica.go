@@ -353,7 +353,11 @@ func (r *replica) write(batch []byte, part *partitions.Partition, base int64, ep
 		return err
 	}
 	partitions.StampBatch(batch, base, epoch)
-	err := r.store(batch, part, base, epoch)
+	buf := r.b.buffer()
+	defer r.b.payloads.Put(buf)
+	payload := partitions.AppendBatchPayload((*buf)[:0], part.Topic, part.Index, base, batch)
+	*buf = keep(payload)
+	_, err := r.store([]commitlog.Frame{{Epoch: uint32(epoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: payload}})
 	switch {
 	case errors.Is(err, commitlog.ErrInvalid):
 		return coded.Errorf(kerr.MessageTooLarge, "%v", err)
@@ -366,20 +370,27 @@ func (r *replica) write(batch []byte, part *partitions.Partition, base int64, ep
 	return nil
 }
 
-// store appends a batch that has its offset and epoch. The caller has the writer's token.
-func (r *replica) store(batch []byte, part *partitions.Partition, base int64, epoch int32) error {
-	buf, _ := r.b.payloads.Get().(*[]byte)
-	if buf == nil {
-		buf = new([]byte)
+// store appends frames, and returns how many are in the log. Their payloads are not kept. The
+// caller has the writer's token.
+func (r *replica) store(frames []commitlog.Frame) (int, error) {
+	if len(frames) == 0 {
+		return 0, nil
 	}
-	defer r.b.payloads.Put(buf)
-	payload := partitions.AppendBatchPayload((*buf)[:0], part.Topic, part.Index, base, batch)
-	*buf = keep(payload)
-	f, err := r.log.Append(uint32(epoch), commitlog.Kind(partitions.KindBatch), payload)
-	if err != nil {
-		return err
+	n, err := r.log.AppendAll(frames)
+	for i, f := range frames[:n] {
+		if err := r.apply(f); err != nil {
+			return i, err
+		}
 	}
-	return r.apply(f) // which keeps nothing of a batch
+	return n, err
+}
+
+// buffer takes a buffer out of payloads.
+func (b *Broker) buffer() *[]byte {
+	if buf, ok := b.payloads.Get().(*[]byte); ok {
+		return buf
+	}
+	return new([]byte)
 }
 
 // wait returns what waits until everything before an offset is committed.
@@ -398,11 +409,9 @@ func (r *replica) wait(base, end int64, again bool) func(context.Context) (int64
 	}
 	r.mu.Unlock()
 	return func(ctx context.Context) (int64, error) {
-		limited, cancel := context.WithTimeout(ctx, r.b.patience())
-		defer cancel()
-		err := w.Wait(limited)
+		err := w.WaitFor(ctx, r.b.patience())
 		switch {
-		case !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil:
+		case !errors.Is(err, waiting.ErrLate):
 		case r.b.opts.Timeout > 0:
 			return base, coded.Errorf(kerr.NotEnoughReplicasAfterAppend, "not every replica in sync has it")
 		default:

@@ -141,7 +141,7 @@ func (b *Broker) serveFetch(c *peer.Conn, s *session, buf *buffers, body []byte)
 		a := answering{b: b, asked: s, epoch: req.ReplicaState.Epoch, from: c.From, first: first, wake: wake, batches: buf.batches[:0]}
 		resp := a.read()
 		buf.batches = keep(a.batches)
-		if over == nil {
+		if over == nil && !a.urgent {
 			timer := time.NewTimer(min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, longest))
 			defer timer.Stop()
 			over = timer.C

@@ -3,7 +3,9 @@
 package waiting
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"time"
 )
 
@@ -25,17 +27,31 @@ func New(now time.Time) *Waiter { return &Waiter{Since: now, done: make(chan err
 // Answer answers a waiter that is in no queue.
 func (w *Waiter) Answer(err error) { w.done <- err }
 
+// ErrLate is returned by WaitFor when there is no answer in time.
+var ErrLate = errors.New("no answer in time")
+
 // Wait returns the answer, or ctx's error if there is none yet. It must not be called again after
 // an answer.
-func (w *Waiter) Wait(ctx context.Context) error {
+func (w *Waiter) Wait(ctx context.Context) error { return w.WaitFor(ctx, 0) }
+
+// WaitFor is Wait with a limit; 0 is none. It costs much less than a context with a timeout.
+func (w *Waiter) WaitFor(ctx context.Context, limit time.Duration) error {
 	select {
 	case err := <-w.done:
 		return err
 	default:
 	}
+	var late <-chan time.Time
+	if limit > 0 {
+		timer := time.NewTimer(limit)
+		defer timer.Stop()
+		late = timer.C
+	}
 	select {
 	case err := <-w.done:
 		return err
+	case <-late:
+		return cmp.Or(ctx.Err(), ErrLate)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
