@@ -178,12 +178,11 @@ type Sized interface {
 
 // Readable is the part of a partition that readers need.
 type Readable interface {
-	// Read returns whole batches, starting with the one that contains offset. They have at most
-	// maxBytes. With atLeastOne, there is at least one batch, if any, whatever its size.
-	// leaderEpoch is the client's, or -1. An older epoch is FENCED_LEADER_EPOCH, and a newer one
-	// UNKNOWN_LEADER_EPOCH. An offset outside of [LogStart, limit] is OFFSET_OUT_OF_RANGE. A leader
-	// that may not serve yet returns OFFSET_NOT_AVAILABLE.
-	Read(as Reader, offset int64, maxBytes int, atLeastOne bool, leaderEpoch int32) (Fetched, error)
+	// Read appends whole batches to dst, starting with the one that contains the query's offset. It
+	// keeps no reference to dst or to the result: the caller uses their memory again. An offset
+	// outside of [LogStart, limit] is OFFSET_OUT_OF_RANGE. A leader that may not serve yet returns
+	// OFFSET_NOT_AVAILABLE.
+	Read(dst []byte, q Query) (Fetched, error)
 	// Offsets answers ListOffsets. timestamp is in ms, or Latest, Earliest or MaxTimestamp. It may
 	// have to read batches, and stops when ctx ends.
 	Offsets(ctx context.Context, as Reader, timestamp int64, leaderEpoch int32) (Listed, error)
@@ -223,9 +222,20 @@ type Appended struct {
 	Note func() string
 }
 
+// Query says what to read.
+type Query struct {
+	As         Reader
+	Offset     int64
+	MaxBytes   int  // of the batches
+	AtLeastOne bool // the first batch is read whatever its size
+	// LeaderEpoch is the client's, or -1. An older one is FENCED_LEADER_EPOCH, and a newer one
+	// UNKNOWN_LEADER_EPOCH.
+	LeaderEpoch int32
+}
+
 // Fetched is the result of a read.
 type Fetched struct {
-	Batches   []byte // concatenated record batches
+	Batches   []byte // dst, followed by the record batches
 	Committed int64  // the high watermark: the first offset that consumers cannot read yet
 	LogStart  int64
 	LogEnd    int64

@@ -68,17 +68,23 @@ func readerOf(replica int32) (Reader, error) {
 	return Consumer, refuse(kerr.InvalidRequest, "unsupported replica id %d: brokers cannot fetch here", replica)
 }
 
+// fetchResponse is a response with the memory of its batches, which is free once it is encoded.
+type fetchResponse struct {
+	*kmsg.FetchResponse
+	batches *[]byte // from Server.buffers; nil if there are no batches
+}
+
 // fetch answers at once when there are MinBytes, an error or a divergence to report, and otherwise
 // when there are or when MaxWait is over. For a Scanner the high watermark in the answer is the
 // replica's log end, which is how far it may read; it does not wait.
-func fetch(ctx context.Context, s *Server, req *kmsg.FetchRequest) *kmsg.FetchResponse {
+func fetch(ctx context.Context, s *Server, req *kmsg.FetchRequest) fetchResponse {
 	// A client that opens a session (epoch 0) is told session 0, that is none, as by a broker with
 	// a full session cache, and goes on with full requests (KIP-227).
 	if req.SessionEpoch > 0 || req.SessionEpoch < -1 {
 		resp := kmsg.NewPtrFetchResponse()
 		resp.Version = req.Version
 		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
-		return resp
+		return fetchResponse{FetchResponse: resp}
 	}
 	wait := min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, s.cfg.IdleTimeout)
 	if req.ReplicaID == replicaScanner {
@@ -117,17 +123,27 @@ type fetching struct {
 	wake       chan struct{} // nil: it does not wait
 	watched    []func()      // each ends a watch
 	left       int           // bytes that the response may still take
-	bytes      int           // bytes found
+	batches    *[]byte       // of all partitions; nil while there are none, so that a fetch that waits holds no memory
 	partitions int           // asked for
 	urgent     bool          // something is to be answered without waiting
 }
 
-// pass reads everything, and says whether that is an answer at once.
-func (f *fetching) pass(ctx context.Context) (resp *kmsg.FetchResponse, done bool) {
+// pass reads everything, and says whether that is an answer at once. The response of the pass
+// before is not valid any more.
+func (f *fetching) pass(ctx context.Context) (_ fetchResponse, done bool) {
 	f.unwatch()
-	f.left, f.bytes, f.partitions, f.urgent = min(max(int(f.req.MaxBytes), 0), f.s.cfg.MaxFetchBytes), 0, 0, false
-	resp = f.read(ctx)
-	return resp, f.urgent || f.partitions == 0 || f.bytes >= int(f.req.MinBytes) || f.left == 0
+	if f.batches == nil {
+		f.batches = f.s.buffers.get()
+	}
+	*f.batches = (*f.batches)[:0]
+	f.left, f.partitions, f.urgent = min(max(int(f.req.MaxBytes), 0), f.s.cfg.MaxFetchBytes), 0, false
+	resp := f.read(ctx)
+	found := len(*f.batches)
+	if found == 0 {
+		f.s.buffers.put(f.batches)
+		f.batches = nil
+	}
+	return fetchResponse{resp, f.batches}, f.urgent || f.partitions == 0 || found >= int(f.req.MinBytes) || f.left == 0
 }
 
 func (f *fetching) unwatch() {
@@ -211,17 +227,17 @@ func (f *fetching) fill(ctx context.Context, out *kmsg.FetchResponseTopicPartiti
 	limit := min(f.left, max(int(p.PartitionMaxBytes), 0))
 	// Only the first batch of a response may be larger than the limits, so that a consumer always
 	// gets on. What does not fit any more comes with the next request.
-	got, err := replica.Read(as, p.FetchOffset, limit, f.bytes == 0, p.CurrentLeaderEpoch)
+	before := len(*f.batches)
+	got, err := replica.Read(*f.batches, Query{As: as, Offset: p.FetchOffset, MaxBytes: limit, AtLeastOne: before == 0, LeaderEpoch: p.CurrentLeaderEpoch})
 	if err != nil {
 		return err
 	}
 	f.ends(out, as, got)
-	if len(got.Batches) > 0 {
-		out.RecordBatches = got.Batches
-		f.bytes += len(got.Batches)
-		f.left = max(f.left-len(got.Batches), 0)
+	if len(got.Batches) > before {
+		*f.batches, out.RecordBatches = got.Batches, got.Batches[before:]
+		f.left = max(f.left-len(out.RecordBatches), 0)
 		if f.s.cfg.Observer != nil && f.req.ReplicaID == replicaConsumer {
-			f.s.cfg.Observer.Served(t.Topic, t.TopicID, p.Partition, got.Batches)
+			f.s.cfg.Observer.Served(t.Topic, t.TopicID, p.Partition, out.RecordBatches)
 		}
 	}
 	return nil
@@ -240,7 +256,7 @@ func (f *fetching) divergence(out *kmsg.FetchResponseTopicPartition, as Reader, 
 	if epoch >= p.LastFetchedEpoch && end >= p.FetchOffset {
 		return false, nil
 	}
-	got, err := replica.Read(as, p.FetchOffset, 0, false, p.CurrentLeaderEpoch)
+	got, err := replica.Read(nil, Query{As: as, Offset: p.FetchOffset, LeaderEpoch: p.CurrentLeaderEpoch})
 	if err != nil && (p.FetchOffset < got.LogStart || !errors.Is(err, kerr.OffsetOutOfRange)) {
 		return false, err
 	}

@@ -367,3 +367,31 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 		require.ErrorIs(t, kerr.ErrorForCode(got.ErrorCode), c.want, c.what)
 	}
 }
+
+// The batches of all partitions share a buffer, which is used again by later passes and requests.
+func TestFetchKeepsPartitionsApart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := simulated(t, defaultConfig())
+		w.createTopic("t", 3)
+		producer, consumer := w.raw(0), w.raw(0)
+		for round := range int64(3) {
+			want := []string{strings.Repeat("a", 100<<round), fmt.Sprint("b", round), strings.Repeat("c", 9000>>round)}
+			req := fetchRequest(12, "t", 0, round)
+			req.MaxWaitMillis, req.MinBytes = 1000, 1<<20
+			for i := range int32(2) {
+				req.Topics[0].Partitions = append(req.Topics[0].Partitions, fetchRequest(12, "t", i+1, round).Topics[0].Partitions...)
+			}
+			consumer.send(req)
+			for i := len(want) - 1; i >= 0; i-- {
+				onePart(producer, produceRequest(9, -1, "t", int32(i), batch(want[i])))
+			}
+			_, resp := consumer.receive(req)
+			parts := resp.(*kmsg.FetchResponse).Topics[0].Partitions
+			require.Len(t, parts, len(want))
+			for i, p := range parts {
+				got, _ := values(t, p.RecordBatches)
+				require.Equal(t, want[i:i+1], got)
+			}
+		}
+	})
+}

@@ -56,7 +56,7 @@ type Observer interface {
 	// acknowledged batch. A request names a topic either by name or by id. alone: the answer says that
 	// the leader did without its followers.
 	Acknowledged(topic string, id uuid.UUID, partition int32, baseOffset int64, alone bool)
-	// Served is called before a consumer gets batches.
+	// Served is called before a consumer gets batches. It must not keep them.
 	Served(topic string, id uuid.UUID, partition int32, batches []byte)
 }
 
@@ -118,7 +118,8 @@ type Server struct {
 	count   counters
 	// complaints are the lines of the log that clients cause.
 	complaints *complaints
-	memory     *memories       // of requests that are being read
+	memory     *memories // of requests that are being read
+	buffers    buffers
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup // every goroutine that serves a connection, and every Serve

@@ -85,7 +85,7 @@ func TestSafetyReads(t *testing.T) {
 			if c.during != nil {
 				m.reading = func() { c.during(m) }
 			}
-			got, err := m.partition().Read(c.as, 0, 1<<20, true, -1)
+			got, err := m.partition().Read(nil, kafka.Query{As: c.as, MaxBytes: 1 << 20, AtLeastOne: true, LeaderEpoch: -1})
 			if c.want == nil {
 				require.NoError(t, err)
 				require.EqualValues(t, 1, got.Committed, "the end that is stated is that of what is shown")
@@ -102,7 +102,7 @@ func TestSafetyReads(t *testing.T) {
 func TestNothingIsReadInVain(t *testing.T) {
 	m, size := oneMessage(t)
 	for _, maxBytes := range []int{0, 1, size - 1} {
-		got, err := m.partition().Read(kafka.Consumer, 0, maxBytes, false, -1)
+		got, err := m.partition().Read(nil, kafka.Query{As: kafka.Consumer, Offset: 0, MaxBytes: maxBytes, LeaderEpoch: -1})
 		require.NoError(t, err)
 		require.Empty(t, got.Batches)
 		require.EqualValues(t, 1, got.Committed)

@@ -474,3 +474,22 @@ func TestNetworkCloseEndsEverything(t *testing.T) {
 		synctest.Wait()
 	})
 }
+
+func TestSpareBuffersAreBounded(t *testing.T) {
+	inBubble(t, Config{}, func(t *testing.T, n *Network) {
+		var servers []net.Conn
+		for i := range 2 * mostSpares {
+			client, server := pair(t, n)
+			_, err := client.Write([]byte{byte(i)})
+			require.NoError(t, err)
+			servers = append(servers, server)
+		}
+		for i, server := range servers {
+			got := make([]byte, 1)
+			_, err := io.ReadFull(server, got)
+			require.NoError(t, err)
+			require.Equal(t, []byte{byte(i)}, got)
+		}
+		require.Len(t, n.spare, mostSpares)
+	})
+}

@@ -214,31 +214,31 @@ func (r *replica) beforeRead(as kafka.Reader) error {
 }
 
 // Read implements kafka.Partition.
-func (r *replica) Read(as kafka.Reader, offset int64, maxBytes int, atLeastOne bool, leaderEpoch int32) (kafka.Fetched, error) {
-	if err := r.beforeRead(as); err != nil {
+func (r *replica) Read(dst []byte, q kafka.Query) (kafka.Fetched, error) {
+	if err := r.beforeRead(q.As); err != nil {
 		return kafka.Fetched{}, err
 	}
 	c := r.n.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := r.may(as, leaderEpoch); err != nil {
+	if err := r.may(q.As, q.LeaderEpoch); err != nil {
 		return kafka.Fetched{}, err
 	}
-	out := kafka.Fetched{Committed: r.p.committed, LogEnd: r.p.end}
+	out := kafka.Fetched{Batches: dst, Committed: r.p.committed, LogEnd: r.p.end}
 	limit := r.p.committed
-	if as == kafka.Scanner {
+	if q.As == kafka.Scanner {
 		limit = r.p.end
 	}
 	out.LogStart = r.p.start
-	if offset < r.p.start || offset > limit {
-		return out, fmt.Errorf("bad offset %d (want %d to %d): %w", offset, r.p.start, limit, kerr.OffsetOutOfRange)
+	if q.Offset < r.p.start || q.Offset > limit {
+		return out, fmt.Errorf("bad offset %d (want %d to %d): %w", q.Offset, r.p.start, limit, kerr.OffsetOutOfRange)
 	}
 	for _, b := range r.p.batches {
 		base := baseOffset(b)
-		if base+records(b) <= offset || base >= limit {
+		if base+records(b) <= q.Offset || base >= limit {
 			continue
 		}
-		if (len(out.Batches) > 0 || !atLeastOne) && len(out.Batches)+len(b) > maxBytes {
+		if size := len(out.Batches) - len(dst); (size > 0 || !q.AtLeastOne) && size+len(b) > q.MaxBytes {
 			break
 		}
 		out.Batches = append(out.Batches, b...)
