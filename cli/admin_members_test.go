@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/assay-project/assay/internal/bench"
+	"github.com/assay-project/assay/broker/bench"
 )
 
 // threeNodes runs a cluster whose leaders are elected. It returns the configuration file of its

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/assay-project/assay/broker/bench"
 	"github.com/assay-project/assay/broker/node"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/internal/bench"
 	"github.com/assay-project/assay/internal/program"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/assay-project/assay/internal/bench"
+	"github.com/assay-project/assay/broker/bench"
 	"github.com/assay-project/assay/internal/program"
 )
 

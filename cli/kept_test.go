@@ -22,11 +22,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/assay-project/assay/broker/bench"
 	"github.com/assay-project/assay/broker/node"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/fixed"
-	"github.com/assay-project/assay/internal/bench"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/report"
 )

@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/broker/bench"
 	"github.com/assay-project/assay/broker/replication/masterslave"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
-	"github.com/assay-project/assay/internal/bench"
 )
 
 // writeConfig writes the configuration of a cluster of one node and returns the file and the node's

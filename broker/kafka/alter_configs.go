@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/replication"
 )
 
 func alterConfigsAPI() api {
@@ -40,7 +42,7 @@ func alterConfigs(ctx context.Context, s *Server, req *kmsg.AlterConfigsRequest)
 	resp.Version = req.Version
 	for i := range req.Resources {
 		asked := &req.Resources[i]
-		change := TopicSettings{Set: make(map[string]*string), Replace: true, ValidateOnly: req.ValidateOnly}
+		change := replication.Settings{Set: make(map[string]*string), Replace: true, Validate: req.ValidateOnly}
 		var err error
 		for _, c := range asked.Configs {
 			if c.Value == nil {
@@ -65,7 +67,7 @@ func incrementalAlterConfigs(ctx context.Context, s *Server, req *kmsg.Increment
 	resp.Version = req.Version
 	for i := range req.Resources {
 		asked := &req.Resources[i]
-		change := TopicSettings{Set: make(map[string]*string), ValidateOnly: req.ValidateOnly}
+		change := replication.Settings{Set: make(map[string]*string), Validate: req.ValidateOnly}
 		err := s.changes(asked.Configs, change.Set)
 		if err == nil {
 			err = s.configure(ctx, asked.ResourceType, asked.ResourceName, change)
@@ -106,7 +108,7 @@ func (s *Server) changes(asked []kmsg.IncrementalAlterConfigsRequestResourceConf
 // configure changes the settings of a topic. Those of a broker cannot be changed while it runs, so
 // only what removes settings succeeds: none is set. kafka-reassign-partitions removes its throttles
 // in that way, whether it had set them or not.
-func (s *Server) configure(ctx context.Context, kind kmsg.ConfigResourceType, name string, change TopicSettings) error {
+func (s *Server) configure(ctx context.Context, kind kmsg.ConfigResourceType, name string, change replication.Settings) error {
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:
 		if name == "" {
@@ -117,7 +119,7 @@ func (s *Server) configure(ctx context.Context, kind kmsg.ConfigResourceType, na
 		}
 		return s.backend.ConfigureTopic(ctx, name, change)
 	case kmsg.ConfigResourceTypeBroker:
-		if err := s.isThis(ctx, name); err != nil {
+		if err := s.isThis(name); err != nil {
 			return err
 		}
 		for _, setting := range slices.Sorted(maps.Keys(change.Set)) {
@@ -131,8 +133,8 @@ func (s *Server) configure(ctx context.Context, kind kmsg.ConfigResourceType, na
 }
 
 // isThis returns an error unless a client means this broker, or all by an empty name.
-func (s *Server) isThis(ctx context.Context, name string) error {
-	if id := s.backend.Cluster(ctx).NodeID; name != "" && name != strconv.Itoa(int(id)) {
+func (s *Server) isThis(name string) error {
+	if id := s.backend.Node().ID; name != "" && name != strconv.Itoa(int(id)) {
 		return refuse(kerr.InvalidRequest, "this is not broker %q (want %d)", name, id)
 	}
 	return nil

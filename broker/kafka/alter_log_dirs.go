@@ -20,10 +20,10 @@ func alterLogDirsAPI() api {
 // alterLogDirs accepts replicas for the directory where they are: a node has only one.
 // kafka-reassign-partitions asks for that when it takes a move back. As with Kafka, a replica that
 // this node does not have yet is REPLICA_NOT_AVAILABLE.
-func alterLogDirs(ctx context.Context, s *Server, req *kmsg.AlterReplicaLogDirsRequest) *kmsg.AlterReplicaLogDirsResponse {
+func alterLogDirs(_ context.Context, s *Server, req *kmsg.AlterReplicaLogDirsRequest) *kmsg.AlterReplicaLogDirsResponse {
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
 	resp.Version = req.Version
-	here := s.backend.Cluster(ctx).Dir
+	here := s.backend.Node().Dir
 	for _, dir := range req.Dirs {
 		for _, t := range dir.Topics {
 			out := kmsg.NewAlterReplicaLogDirsResponseTopic()

@@ -5,6 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/replication"
 )
 
 func createPartitionsAPI() api {
@@ -46,7 +48,7 @@ func createPartitions(ctx context.Context, s *Server, req *kmsg.CreatePartitions
 		case asked.Count < 1 || int(asked.Count) > s.cfg.MaxPartitions:
 			err = refuse(kerr.InvalidPartitions, "topic %q: bad number of partitions %d (want 1 to %d)", asked.Topic, asked.Count, s.cfg.MaxPartitions)
 		default:
-			spec := TopicSpec{Name: asked.Topic, Partitions: asked.Count, ValidateOnly: req.ValidateOnly}
+			spec := replication.TopicSpec{Name: asked.Topic, Partitions: asked.Count, Validate: req.ValidateOnly}
 			for _, a := range asked.Assignment {
 				spec.Replicas = append(spec.Replicas, a.Replicas)
 			}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/replication"
 )
 
 func createTopicsAPI() api {
@@ -48,15 +50,15 @@ func createTopics(ctx context.Context, s *Server, req *kmsg.CreateTopicsRequest)
 		out.Topic = asked.Topic
 		out.NumPartitions, out.ReplicationFactor = -1, -1
 		out.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // null says that the client may not see them
-		var view TopicView
-		spec, err := s.spec(asked, len(cluster.Brokers))
+		var view replication.Topic
+		spec, err := s.spec(asked, len(cluster.Nodes))
 		switch {
 		case times[asked.Topic] > 1:
 			err = refuse(kerr.InvalidRequest, "topic %q is listed %d times (want once)", asked.Topic, times[asked.Topic])
 		case err != nil && index.byName[asked.Topic] != nil:
 			err = exists(asked.Topic) // that comes first with Kafka
 		case err == nil:
-			spec.ValidateOnly = req.ValidateOnly
+			spec.Validate = req.ValidateOnly
 			view, err = s.create(ctx, spec)
 		}
 		times[asked.Topic] = 0
@@ -73,7 +75,7 @@ func createTopics(ctx context.Context, s *Server, req *kmsg.CreateTopicsRequest)
 }
 
 // createdConfigs are all settings of a new topic, as DescribeConfigs has them.
-func (s *Server) createdConfigs(t *TopicView) []kmsg.CreateTopicsResponseTopicConfig {
+func (s *Server) createdConfigs(t *replication.Topic) []kmsg.CreateTopicsResponseTopicConfig {
 	out := []kmsg.CreateTopicsResponseTopicConfig{}
 	for _, v := range s.topicSettings(t) {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
@@ -83,7 +85,7 @@ func (s *Server) createdConfigs(t *TopicView) []kmsg.CreateTopicsResponseTopicCo
 	return out
 }
 
-func (s *Server) create(ctx context.Context, spec TopicSpec) (TopicView, error) {
+func (s *Server) create(ctx context.Context, spec replication.TopicSpec) (replication.Topic, error) {
 	view, created, err := s.backend.CreateTopic(ctx, spec)
 	if err == nil && !created {
 		err = exists(spec.Name)
@@ -96,8 +98,8 @@ func exists(topic string) error {
 }
 
 // spec checks what a client asks for, in Kafka's order: the name, the settings, the partitions.
-func (s *Server) spec(t *kmsg.CreateTopicsRequestTopic, brokers int) (TopicSpec, error) {
-	spec := TopicSpec{Name: t.Topic, Partitions: max(t.NumPartitions, 0), Factor: int(max(t.ReplicationFactor, 0))}
+func (s *Server) spec(t *kmsg.CreateTopicsRequestTopic, brokers int) (replication.TopicSpec, error) {
+	spec := replication.TopicSpec{Name: t.Topic, Partitions: max(t.NumPartitions, 0), Factor: int(max(t.ReplicationFactor, 0))}
 	if err := validTopic(t.Topic); err != nil {
 		return spec, err
 	}

@@ -20,13 +20,13 @@ func describeCluster(ctx context.Context, s *Server, req *kmsg.DescribeClusterRe
 	view := s.backend.Cluster(ctx)
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.Version = req.Version
-	resp.ClusterID, resp.ControllerID = view.ClusterID, view.ControllerID
+	resp.ClusterID, resp.ControllerID = s.backend.Node().Cluster, view.Controller
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = clusterOperations
 	}
-	for _, b := range view.alive() {
+	for _, b := range brokers(&view) {
 		out := kmsg.NewDescribeClusterResponseBroker()
-		out.NodeID, out.Host, out.Port, out.Rack = b.ID, b.Host, b.Port, b.rack()
+		out.NodeID, out.Host, out.Port, out.Rack = b.NodeID, b.Host, b.Port, b.Rack
 		resp.Brokers = append(resp.Brokers, out)
 	}
 	return resp

@@ -44,7 +44,7 @@ func describeConfigs(ctx context.Context, s *Server, req *kmsg.DescribeConfigsRe
 		answered[r] = true
 		out := kmsg.NewDescribeConfigsResponseResource()
 		out.ResourceType, out.ResourceName = asked.ResourceType, asked.ResourceName
-		configs, err := s.configs(ctx, asked, index)
+		configs, err := s.configs(asked, index)
 		if out.ErrorCode, out.ErrorMessage = s.codeOf(err); err == nil {
 			out.ErrorMessage = new(string) // here, Kafka answers no null
 		}
@@ -76,7 +76,7 @@ func describedSetting(req *kmsg.DescribeConfigsRequest, v setting, readOnly bool
 	return c
 }
 
-func (s *Server) configs(ctx context.Context, asked *kmsg.DescribeConfigsRequestResource, topics topicIndex) ([]setting, error) {
+func (s *Server) configs(asked *kmsg.DescribeConfigsRequestResource, topics topicIndex) ([]setting, error) {
 	switch asked.ResourceType {
 	case kmsg.ConfigResourceTypeTopic:
 		if t := topics.byName[asked.ResourceName]; t != nil {
@@ -84,7 +84,7 @@ func (s *Server) configs(ctx context.Context, asked *kmsg.DescribeConfigsRequest
 		}
 		return nil, cmp.Or(validTopic(asked.ResourceName), refuse(kerr.UnknownTopicOrPartition, "unknown topic %q", asked.ResourceName))
 	case kmsg.ConfigResourceTypeBroker:
-		if err := s.isThis(ctx, asked.ResourceName); err != nil || asked.ResourceName == "" {
+		if err := s.isThis(asked.ResourceName); err != nil || asked.ResourceName == "" {
 			return nil, err // nothing is set for all brokers together
 		}
 		return s.brokerSettings(asked.ResourceName), nil

@@ -7,6 +7,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/replication"
 )
 
 func describeLogDirsAPI() api {
@@ -23,10 +25,10 @@ func describeLogDirsAPI() api {
 func describeLogDirs(ctx context.Context, s *Server, req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	resp.Version = req.Version
-	view := s.backend.Cluster(ctx)
+	view, node := s.backend.Cluster(ctx), s.backend.Node()
 	dir := kmsg.NewDescribeLogDirsResponseDir()
-	dir.Dir = view.Dir
-	if view.DirFailed {
+	dir.Dir = node.Dir
+	if node.DirFailed {
 		dir.ErrorCode = kerr.KafkaStorageError.Code
 	}
 	for i := range view.Topics {
@@ -57,7 +59,7 @@ func describeLogDirs(ctx context.Context, s *Server, req *kmsg.DescribeLogDirsRe
 }
 
 // sized describes this node's replica of a partition, if it has one.
-func (s *Server) sized(t *TopicView, index int32) (out kmsg.DescribeLogDirsResponseDirTopicPartition, here bool) {
+func (s *Server) sized(t *replication.Topic, index int32) (out kmsg.DescribeLogDirsResponseDirTopicPartition, here bool) {
 	out.Partition = index
 	name := t.Name
 	if t.ID != uuid.Nil {
@@ -67,8 +69,6 @@ func (s *Server) sized(t *TopicView, index int32) (out kmsg.DescribeLogDirsRespo
 	if err != nil {
 		return out, false
 	}
-	if sized, ok := replica.(Sized); ok {
-		out.Size, out.OffsetLag, err = sized.Size()
-	}
+	out.Size, out.OffsetLag, err = replica.Size()
 	return out, err == nil
 }

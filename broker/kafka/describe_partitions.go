@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/replication"
 )
 
 func describePartitionsAPI() api {
@@ -83,9 +85,9 @@ func describePartitions(ctx context.Context, s *Server, req *kmsg.DescribeTopicP
 	return resp
 }
 
-func describedPartition(index int32, v *PartitionView) kmsg.DescribeTopicPartitionsResponseTopicPartition {
+func describedPartition(index int32, v *replication.Placement) kmsg.DescribeTopicPartitionsResponseTopicPartition {
 	p := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-	p.Partition, p.LeaderID, p.LeaderEpoch = index, v.Leader, v.LeaderEpoch
+	p.Partition, p.LeaderID, p.LeaderEpoch = index, v.Leader, v.Epoch
 	p.Replicas, p.ISR, p.OfflineReplicas = v.Replicas, v.ISR, v.Offline
 	// Both may be null in the protocol. Kafka sends lists, and its Java client reads no null.
 	p.EligibleLeaderReplicas, p.LastKnownELR = append([]int32{}, v.Eligible...), []int32{}

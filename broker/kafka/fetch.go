@@ -8,6 +8,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/replication"
 )
 
 func fetchAPI() api {
@@ -217,7 +219,7 @@ func (f *fetching) fill(ctx context.Context, out *kmsg.FetchResponseTopicPartiti
 			return err
 		}
 	}
-	if s, ok := replica.(Selector); ok && as == Consumer && f.req.Rack != "" {
+	if s, ok := replica.(replication.Selector); ok && as == Consumer && f.req.Rack != "" {
 		if other := s.Closest(f.req.Rack, p.FetchOffset); other != 0 {
 			f.urgent = true
 			out.PreferredReadReplica = other

@@ -63,13 +63,13 @@ func TestRecordsFromTheFutureAreRefused(t *testing.T) {
 
 // settled is a node whose topics have settings.
 type settled struct {
-	*kafkafake.Node
+	kafka.Backend
 	settings map[string]string
 }
 
 // Partition implements kafka.Backend.
 func (s settled) Partition(topic string, id uuid.UUID, index int32) (kafka.Partition, error) {
-	p, err := s.Node.Partition(topic, id, index)
+	p, err := s.Backend.Partition(topic, id, index)
 	if err != nil {
 		return nil, err
 	}
@@ -81,10 +81,10 @@ type settledPartition struct {
 	settings map[string]string
 }
 
-// Topic implements kafka.Configured.
+// Topic implements kafka.Partition.
 func (settledPartition) Topic() string { return "t" }
 
-// Setting implements kafka.Configured.
+// Setting implements kafka.Partition.
 func (p settledPartition) Setting(name string) string { return p.settings[name] }
 
 // What a topic says counts, whether it is more or less than the server's own limit.

@@ -2,10 +2,15 @@ package kafka
 
 import (
 	"context"
+	"net"
+	"slices"
+	"strconv"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/replication"
 )
 
 func metadataAPI() api {
@@ -31,16 +36,12 @@ func metadata(ctx context.Context, s *Server, req *kmsg.MetadataRequest) *kmsg.M
 	view := s.backend.Cluster(ctx)
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.Version = req.Version
-	resp.ControllerID = view.ControllerID
-	resp.ClusterID = kmsg.StringPtr(view.ClusterID)
+	resp.ControllerID = view.Controller
+	resp.ClusterID = kmsg.StringPtr(s.backend.Node().Cluster)
 	if req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = clusterOperations
 	}
-	for _, b := range view.alive() {
-		mb := kmsg.NewMetadataResponseBroker()
-		mb.NodeID, mb.Host, mb.Port, mb.Rack = b.ID, b.Host, b.Port, b.rack()
-		resp.Brokers = append(resp.Brokers, mb)
-	}
+	resp.Brokers = brokers(&view)
 	resp.Topics = s.topicsAsked(ctx, req, view.Topics)
 	for i := range resp.Topics {
 		if req.IncludeTopicAuthorizedOperations {
@@ -50,8 +51,27 @@ func metadata(ctx context.Context, s *Server, req *kmsg.MetadataRequest) *kmsg.M
 	return resp
 }
 
+// brokers returns the nodes that are not fenced, as Kafka's answers do. If all are, this node knows
+// too little, and returns all.
+func brokers(c *replication.Cluster) (out []kmsg.MetadataResponseBroker) {
+	alive := slices.DeleteFunc(slices.Clone(c.Nodes), func(m replication.Member) bool { return slices.Contains(c.Fenced, m.ID) })
+	if len(alive) == 0 {
+		alive = c.Nodes
+	}
+	for _, m := range alive {
+		host, port, _ := net.SplitHostPort(m.Kafka) // the backend has checked it
+		number, _ := strconv.Atoi(port)
+		b := kmsg.MetadataResponseBroker{NodeID: m.ID, Host: host, Port: int32(number)}
+		if m.Rack != "" {
+			b.Rack = &m.Rack
+		}
+		out = append(out, b)
+	}
+	return out
+}
+
 // topicsAsked answers for the topics of the request.
-func (s *Server) topicsAsked(ctx context.Context, req *kmsg.MetadataRequest, topics []TopicView) (out []kmsg.MetadataResponseTopic) {
+func (s *Server) topicsAsked(ctx context.Context, req *kmsg.MetadataRequest, topics []replication.Topic) (out []kmsg.MetadataResponseTopic) {
 	if req.Topics == nil || (req.Version == 0 && len(req.Topics) == 0) {
 		for i := range topics {
 			out = append(out, topicMetadata(&topics[i]))
@@ -98,8 +118,8 @@ func (s *Server) topicAsked(ctx context.Context, version int16, asked *kmsg.Meta
 	}
 	err := validTopic(name)
 	if err == nil && create {
-		var t TopicView
-		if t, _, err = s.backend.CreateTopic(ctx, TopicSpec{Name: name}); err == nil {
+		var t replication.Topic
+		if t, _, err = s.backend.CreateTopic(ctx, replication.TopicSpec{Name: name}); err == nil {
 			return topicMetadata(&t)
 		}
 	} else if err == nil {
@@ -113,12 +133,12 @@ func (s *Server) topicAsked(ctx context.Context, version int16, asked *kmsg.Meta
 
 // topicIndex finds the topics of one snapshot.
 type topicIndex struct {
-	byName map[string]*TopicView
-	byID   map[[16]byte]*TopicView
+	byName map[string]*replication.Topic
+	byID   map[[16]byte]*replication.Topic
 }
 
-func indexTopics(topics []TopicView) topicIndex {
-	x := topicIndex{byName: map[string]*TopicView{}, byID: map[[16]byte]*TopicView{}}
+func indexTopics(topics []replication.Topic) topicIndex {
+	x := topicIndex{byName: map[string]*replication.Topic{}, byID: map[[16]byte]*replication.Topic{}}
 	for i := range topics {
 		t := &topics[i]
 		x.byName[t.Name] = t
@@ -129,14 +149,14 @@ func indexTopics(topics []TopicView) topicIndex {
 	return x
 }
 
-func topicMetadata(t *TopicView) kmsg.MetadataResponseTopic {
+func topicMetadata(t *replication.Topic) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.Topic = kmsg.StringPtr(t.Name)
 	out.TopicID = t.ID
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		mp := kmsg.NewMetadataResponseTopicPartition()
-		mp.Partition, mp.Leader, mp.LeaderEpoch = int32(i), p.Leader, p.LeaderEpoch
+		mp.Partition, mp.Leader, mp.LeaderEpoch = int32(i), p.Leader, p.Epoch
 		mp.Replicas, mp.ISR, mp.OfflineReplicas = p.Replicas, p.ISR, p.Offline
 		if p.Leader < 0 {
 			mp.ErrorCode = kerr.LeaderNotAvailable.Code

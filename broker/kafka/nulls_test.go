@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/broker/kafka"
 	"github.com/assay-project/assay/broker/kafka/kafkafake"
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // nullInKafka are the fields of answers in which Kafka 4.4 sends null, too, and when. Every other
@@ -132,9 +133,9 @@ func nilable(t reflect.Type, path string) []string {
 }
 
 // placer is a fake node that places replicas, and does all that it is told.
-type placer struct{ *kafkafake.Node }
+type placer struct{ kafka.Backend }
 
-var _ kafka.Placer = placer{}
+var _ replication.Placer = placer{}
 
 func (placer) ElectLeader(context.Context, string, int32, bool) error      { return nil }
 func (placer) MovePartition(context.Context, string, int32, []int32) error { return nil }
@@ -148,8 +149,8 @@ func placing(t *testing.T, nodes int) *world {
 }
 
 // Cluster shows a partition that is on its way.
-func (p placer) Cluster(ctx context.Context) kafka.ClusterView {
-	v := p.Node.Cluster(ctx)
+func (p placer) Cluster(ctx context.Context) replication.Cluster {
+	v := p.Backend.Cluster(ctx)
 	for i := range v.Topics {
 		v.Topics[i].Partitions[0].Adding = []int32{2}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/broker/records"
+	"github.com/assay-project/assay/broker/replication"
 )
 
 func produceAPI() api {
@@ -46,7 +47,7 @@ const maxPipelined = 512
 
 // stored is what became of one partition of a Produce request so far.
 type stored struct {
-	appended Appended
+	appended replication.Appended
 	err      error
 }
 
@@ -119,42 +120,28 @@ func (c *conn) append(h header, req *kmsg.ProduceRequest, t *kmsg.ProduceRequest
 	if err := s.cfg.Records.Check(s.ctx, p.Records, s.bounds(replica)); err != nil {
 		var late *records.LateError
 		if errors.As(err, &late) {
-			topic := t.Topic
-			if k, ok := replica.(Configured); ok {
-				topic = k.Topic() // the request may have the id
-			}
 			s.complaints.complain(slog.LevelWarn, c.nc.RemoteAddr(), "records refused: their timestamps are too far ahead",
-				"topic", topic, "partition", p.Partition, "timestamp", late.Records[0].Timestamp, "want at most", late.Latest, "option", maxAhead)
+				"topic", replica.Topic(), "partition", p.Partition, "timestamp", late.Records[0].Timestamp, "want at most", late.Latest, "option", maxAhead)
 		}
 		return stored{err: err}
 	}
-	a, err := replica.Append(s.ctx, p.Records, req.Acks)
+	a, err := replica.Append(s.ctx, p.Records, req.Acks == acksAll)
 	return stored{appended: a, err: err}
 }
 
 // maxAhead is a setting of a topic and of a server.
 const maxAhead = "message.timestamp.after.max.ms"
 
-// Configured is a Partition that knows its topic.
-type Configured interface {
-	// Topic returns the topic's name.
-	Topic() string
-	// Setting returns what was set on the topic, or "".
-	Setting(name string) string
-}
-
 // bounds says what a partition takes: as its topic is set, or as the server is.
 func (s *Server) bounds(p Partition) records.Bounds {
 	ahead := s.cfg.MaxAhead.Milliseconds()
 	var b records.Bounds
-	if c, ok := p.(Configured); ok {
-		if v := c.Setting(maxAhead); v != "" {
-			ahead, _ = strconv.ParseInt(v, 10, 64) // it was checked when it was set
-		}
-		if v := c.Setting(maxMessageBytes); v != "" {
-			most, _ := strconv.Atoi(v)
-			b.BatchBytes = max(most, 1)
-		}
+	if v := p.Setting(maxAhead); v != "" {
+		ahead, _ = strconv.ParseInt(v, 10, 64) // it was checked when it was set
+	}
+	if v := p.Setting(maxMessageBytes); v != "" {
+		most, _ := strconv.Atoi(v)
+		b.BatchBytes = max(most, 1)
 	}
 	if now := time.Now().UnixMilli(); ahead < math.MaxInt64-now {
 		b.Latest = now + ahead

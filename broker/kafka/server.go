@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/assay-project/assay/broker/records"
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // ErrServerClosed is returned by Serve when it is called after Close.
@@ -113,7 +114,7 @@ type counters struct {
 type Server struct {
 	cfg     Config
 	backend Backend
-	placer  Placer // the backend, if it is one; or nil
+	placer  replication.Placer // the backend, if it is one; or nil
 	log     *slog.Logger
 	count   counters
 	// complaints are the lines of the log that clients cause.
@@ -139,7 +140,7 @@ func NewServer(cfg Config, backend Backend, logger *slog.Logger) *Server {
 		panic("kafka: NewServer without Config.Rand")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	placer, _ := backend.(Placer)
+	placer, _ := backend.(replication.Placer)
 	cfg = cfg.withDefaults()
 	return &Server{
 		cfg: cfg, memory: newMemories(cfg.MaxRequestBytes), backend: backend, placer: placer, log: logger, complaints: newComplaints(logger), ctx: ctx, cancel: cancel,

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // setting is a setting of a topic or of a broker, as clients see it.
@@ -105,7 +107,7 @@ func (s *Server) defaults() map[string]string {
 
 // topicSettings are all settings of a topic, in the order of their names. Those that were not set
 // on the topic are defaults.
-func (s *Server) topicSettings(t *TopicView) []setting {
+func (s *Server) topicSettings(t *replication.Topic) []setting {
 	known, defaults := kafkaSettings(), s.defaults()
 	values := maps.Clone(defaults)
 	maps.Copy(values, t.Configs)

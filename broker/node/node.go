@@ -29,7 +29,6 @@ type Node struct {
 	cfg     Config
 	env     Env
 	mode    mode
-	brokers []kafka.BrokerView
 	logger  *slog.Logger
 	metrics *metrics
 	records *records.Inspector
@@ -67,9 +66,6 @@ func New(cfg Config, env Env) (*Node, error) {
 		n.logger = slog.New(slog.DiscardHandler)
 	}
 	n.logger = n.logger.With("node", cfg.ID)
-	if n.brokers, err = brokerViews(cfg.Nodes); err != nil {
-		return nil, fmt.Errorf("configuration: %w", err)
-	}
 	if err := cfg.checkDisk(env.FS); err != nil {
 		return nil, fmt.Errorf("node %d: %w", cfg.ID, err)
 	}

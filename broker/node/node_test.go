@@ -49,7 +49,7 @@ func simulatedIn(t *testing.T, mode string, nodes int, options map[string]string
 	return nw, out, cfgs
 }
 
-func status(n *Node) protocol.Status { return n.broker.(*masterslave.Replica).Status() }
+func status(n *Node) protocol.Status { return n.broker.(*masterslave.Broker).Status() }
 
 func waitWell(t *testing.T, nodes []*Node) {
 	t.Helper()

@@ -11,17 +11,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/kafka"
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // parts returns partition t-0 of a topic that it makes, on each node.
 func parts(t *testing.T, nodes []*Node) []kafka.Partition {
 	t.Helper()
-	_, _, err := (&backend{n: nodes[0]}).CreateTopic(context.Background(), kafka.TopicSpec{Name: "t"})
+	_, _, err := nodes[0].backend().CreateTopic(context.Background(), replication.TopicSpec{Name: "t"})
 	require.NoError(t, err)
 	waitWell(t, nodes)
 	var out []kafka.Partition
 	for _, n := range nodes {
-		p, err := (&backend{n: n}).Partition("t", uuid.Nil, 0)
+		p, err := n.backend().Partition("t", uuid.Nil, 0)
 		require.NoError(t, err)
 		out = append(out, p)
 	}
@@ -30,7 +31,7 @@ func parts(t *testing.T, nodes []*Node) []kafka.Partition {
 
 func appendOne(t *testing.T, p kafka.Partition) int64 {
 	t.Helper()
-	a, err := p.Append(context.Background(), oneRecord(10), -1)
+	a, err := p.Append(context.Background(), oneRecord(10), true)
 	require.NoError(t, err)
 	base, err := a.Wait(context.Background())
 	require.NoError(t, err)
@@ -89,7 +90,7 @@ func TestReads(t *testing.T) {
 			{1, kafka.Consumer, 0, -1, kerr.NotLeaderForPartition, "a follower"},
 			{1, kafka.Scanner, 0, -1, nil, "a scan of a follower"},
 		} {
-			_, err := p[c.node].Read(nil, kafka.Query{As: c.as, Offset: c.offset, MaxBytes: 1<<20, AtLeastOne: true, LeaderEpoch: c.epoch})
+			_, err := p[c.node].Read(nil, kafka.Query{As: c.as, Offset: c.offset, MaxBytes: 1 << 20, AtLeastOne: true, LeaderEpoch: c.epoch})
 			require.ErrorIs(t, err, c.want, c.what)
 		}
 		scan, err := p[1].Read(nil, kafka.Query{As: kafka.Scanner, Offset: 0, MaxBytes: 1 << 20, AtLeastOne: true, LeaderEpoch: -1})
@@ -114,21 +115,21 @@ func TestReads(t *testing.T) {
 		_, _, err = p[0].EpochEnd(2, 3)
 		require.ErrorIs(t, err, kerr.UnknownLeaderEpoch)
 
-		_, err = (&backend{n: nodes[0]}).Partition("t", uuid.Nil, 3)
+		_, err = nodes[0].backend().Partition("t", uuid.Nil, 3)
 		require.ErrorIs(t, err, kerr.UnknownTopicOrPartition)
-		_, err = (&backend{n: nodes[0]}).Partition("u", uuid.Nil, 0)
+		_, err = nodes[0].backend().Partition("u", uuid.Nil, 0)
 		require.ErrorIs(t, err, kerr.UnknownTopicOrPartition)
-		_, err = (&backend{n: nodes[0]}).Partition("", uuid.UUID{1}, 0)
+		_, err = nodes[0].backend().Partition("", uuid.UUID{1}, 0)
 		require.ErrorIs(t, err, kerr.UnknownTopicID)
-		byID, err := (&backend{n: nodes[0]}).Partition("", (&backend{n: nodes[0]}).Cluster(context.Background()).Topics[0].ID, 0)
+		byID, err := nodes[0].backend().Partition("", nodes[0].backend().Cluster(context.Background()).Topics[0].ID, 0)
 		require.NoError(t, err)
 		got, err = byID.Read(nil, kafka.Query{As: kafka.Consumer, Offset: 0, MaxBytes: 1 << 20, AtLeastOne: true, LeaderEpoch: -1})
 		require.NoError(t, err)
 		require.EqualValues(t, 5, got.Committed)
-		require.NoError(t, (&backend{n: nodes[1]}).DeleteTopic(context.Background(), "t", [16]byte{}))
+		require.NoError(t, nodes[1].backend().DeleteTopic(context.Background(), "t", [16]byte{}))
 		_, err = p[0].Read(nil, kafka.Query{As: kafka.Consumer, Offset: 0, MaxBytes: 1 << 20, AtLeastOne: true, LeaderEpoch: -1})
 		require.ErrorIs(t, err, kerr.UnknownTopicOrPartition)
-		_, err = p[0].Append(context.Background(), oneRecord(10), -1)
+		_, err = p[0].Append(context.Background(), oneRecord(10), true)
 		require.ErrorIs(t, err, kerr.UnknownTopicOrPartition)
 	})
 }
@@ -139,7 +140,7 @@ func TestTopicInTooLittleTime(t *testing.T) {
 		require.NoError(t, nodes[1].Stop(context.Background()))
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		_, _, err := (&backend{n: nodes[0]}).CreateTopic(ctx, kafka.TopicSpec{Name: "slow"})
+		_, _, err := nodes[0].backend().CreateTopic(ctx, replication.TopicSpec{Name: "slow"})
 		require.ErrorIs(t, err, kerr.RequestTimedOut)
 		require.ErrorContains(t, err, `topic "slow": too few nodes`)
 	})
@@ -150,7 +151,7 @@ func TestTopicInTooLittleTime(t *testing.T) {
 func TestTopicsAlikeAreRefused(t *testing.T) {
 	inSimulation(t, 2, map[string]string{"replication": "sync"}, func(nodes []*Node) {
 		create := func(node int, name string, validate bool) error {
-			_, _, err := (&backend{n: nodes[node]}).CreateTopic(context.Background(), kafka.TopicSpec{Name: name, ValidateOnly: validate})
+			_, _, err := nodes[node].backend().CreateTopic(context.Background(), replication.TopicSpec{Name: name, Validate: validate})
 			return err
 		}
 		require.NoError(t, create(0, "a.b", false))
@@ -163,7 +164,7 @@ func TestTopicsAlikeAreRefused(t *testing.T) {
 		}
 		require.NoError(t, create(1, "a.b", false), "it is there")
 		require.NoError(t, create(1, "a-b", false))
-		require.NoError(t, (&backend{n: nodes[1]}).DeleteTopic(context.Background(), "a.b", [16]byte{}))
+		require.NoError(t, nodes[1].backend().DeleteTopic(context.Background(), "a.b", [16]byte{}))
 		require.NoError(t, create(1, "a_b", false), "the name is free")
 	})
 }
@@ -175,7 +176,7 @@ func TestHighWatermarkOfWhatIsAppended(t *testing.T) {
 	inSimulation(t, 2, map[string]string{"replication": "sync", "visible": "appended", "replication.timeout.ms": "100"}, func(nodes []*Node) {
 		p := parts(t, nodes)
 		require.NoError(t, nodes[1].Stop(context.Background()))
-		a, err := p[0].Append(context.Background(), oneRecord(10), -1)
+		a, err := p[0].Append(context.Background(), oneRecord(10), true)
 		require.NoError(t, err)
 		_, err = a.Wait(context.Background())
 		require.ErrorIs(t, err, kerr.NotEnoughReplicasAfterAppend)
@@ -208,24 +209,24 @@ func TestMetadata(t *testing.T) {
 	inSimulation(t, 3, map[string]string{"replication": "sync"}, func(nodes []*Node) {
 		parts(t, nodes)
 		for i, n := range nodes {
-			v := (&backend{n: n}).Cluster(context.Background())
-			require.Equal(t, "test", v.ClusterID)
-			require.EqualValues(t, i+1, v.NodeID)
-			require.EqualValues(t, 1, v.ControllerID)
-			require.Len(t, v.Brokers, 3)
-			require.Equal(t, kafka.BrokerView{ID: 2, Host: "n2", Port: 9092, Rack: "r2"}, v.Brokers[1])
+			v := n.backend().Cluster(context.Background())
+			require.Equal(t, "test", n.backend().Node().Cluster)
+			require.EqualValues(t, i+1, n.backend().Node().ID)
+			require.EqualValues(t, 1, v.Controller)
+			require.Len(t, v.Nodes, 3)
+			require.Equal(t, []any{int32(2), "n2:9092", "r2"}, []any{v.Nodes[1].ID, v.Nodes[1].Kafka, v.Nodes[1].Rack})
 			require.Len(t, v.Topics, 1)
 			require.Len(t, v.Topics[0].Partitions, 3)
 			for _, p := range v.Topics[0].Partitions {
 				require.EqualValues(t, 1, p.Leader)
-				require.EqualValues(t, 3, p.LeaderEpoch)
+				require.EqualValues(t, 3, p.Epoch)
 				require.Equal(t, []int32{1, 2, 3}, p.Replicas)
 				require.ElementsMatch(t, []int32{1, 2, 3}, p.ISR)
 			}
 		}
 		require.NoError(t, nodes[2].Stop(context.Background()))
 		time.Sleep(30 * time.Second)
-		p := (&backend{n: nodes[0]}).Cluster(context.Background()).Topics[0].Partitions[0]
+		p := nodes[0].backend().Cluster(context.Background()).Topics[0].Partitions[0]
 		require.Equal(t, []int32{1, 2, 3}, p.Replicas)
 		require.ElementsMatch(t, []int32{1, 2}, p.ISR, "node 3 is down")
 	})

@@ -86,10 +86,10 @@ func (m *Machine) Image() *Image {
 	return i
 }
 
-func (p *Partition) addTo(i *Image) {
+func (p *Index) addTo(i *Image) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	i.uint(uint64(p.Index))
+	i.uint(uint64(p.Number))
 	i.uint(uint64(p.start))
 	i.uint(uint64(p.next))
 	i.uint(uint64(len(p.epochs)))
@@ -250,13 +250,13 @@ func (r *imageReader) topic() *Topic {
 	return t
 }
 
-func (r *imageReader) partition(topic uuid.UUID, name string) *Partition {
-	p := &Partition{Topic: topic, Name: name, Index: r.int32(), start: r.int64(), next: r.int64()}
+func (r *imageReader) partition(topic uuid.UUID, name string) *Index {
+	p := &Index{Topic: topic, Name: name, Number: r.int32(), start: r.int64(), next: r.int64()}
 	r.list(func() { p.epochs = append(p.epochs, epochStart{epoch: r.int32(), start: r.int64()}) })
 	r.list(func() {
 		c := chunk{base: r.int64(), start: r.int64(), next: r.int64(), end: r.int64(), latest: r.signed(), packed: r.bytes(chunkEntries * 4 * binary.MaxVarintLen64)}
 		if r.err == nil && !c.sound() {
-			r.fail(fmt.Errorf("%w: the index of %s-%d is damaged", ErrImage, name, p.Index))
+			r.fail(fmt.Errorf("%w: the index of %s-%d is damaged", ErrImage, name, p.Number))
 		}
 		p.index.closed = append(p.index.closed, c)
 	})

@@ -39,7 +39,7 @@ type Topic struct {
 	End        int64 // log position after the last frame that changed it
 	Configs    map[string]string
 
-	local []*Partition // by partition/groups: those that live in this group
+	local []*Index // by partition/groups: those that live in this group
 }
 
 // Machine holds the state. One goroutine calls Apply. Any number may read, and they wait only for
@@ -67,7 +67,7 @@ const maxHidden = 1 << 16
 // hidden is a batch that readers do not see yet.
 type hidden struct {
 	end  int64
-	part *Partition
+	part *Index
 }
 
 // New returns the empty state of one group's log. Partition p of a topic belongs to group p mod
@@ -124,7 +124,7 @@ func (m *Machine) applyBatch(f Frame) error {
 }
 
 // Show makes the log visible to readers up to a position, and wakes those who wait for it (see
-// Partition.Watch). Only the goroutine that applies frames may call it.
+// Index.Watch). Only the goroutine that applies frames may call it.
 func (m *Machine) Show(position int64) {
 	if m.shown < m.known && m.shown < position { // nobody remembers whose the batches up to known are
 		m.Wake()
@@ -192,7 +192,7 @@ func (m *Machine) applyTopic(f Frame) error {
 // add makes the partitions of this group that the topic lacks, and shows it. The caller holds mu.
 func (m *Machine) add(t *Topic, epoch int32) {
 	for p := m.group + int32(len(t.local))*m.groups; p < t.Partitions; p += m.groups {
-		local := &Partition{Topic: t.ID, Name: t.Name, Index: p}
+		local := &Index{Topic: t.ID, Name: t.Name, Number: p}
 		local.startEpoch(epoch)
 		t.local = append(t.local, local)
 	}
@@ -306,7 +306,7 @@ func (m *Machine) TopicByID(id uuid.UUID) *Topic {
 
 // Partition returns nil if the topic is unknown, has no such partition, or the partition belongs to
 // another group.
-func (m *Machine) Partition(topic uuid.UUID, partition int32) *Partition {
+func (m *Machine) Partition(topic uuid.UUID, partition int32) *Index {
 	t := m.TopicByID(topic)
 	if t == nil {
 		return nil
@@ -316,9 +316,9 @@ func (m *Machine) Partition(topic uuid.UUID, partition int32) *Partition {
 
 // Local returns a partition of the topic, or nil if it does not belong to this group. groups is the
 // number of groups.
-func (t *Topic) Local(partition, groups int32) *Partition {
+func (t *Topic) Local(partition, groups int32) *Index {
 	i := int(partition / groups)
-	if partition < 0 || partition >= t.Partitions || i >= len(t.local) || t.local[i].Index != partition {
+	if partition < 0 || partition >= t.Partitions || i >= len(t.local) || t.local[i].Number != partition {
 		return nil
 	}
 	return t.local[i]

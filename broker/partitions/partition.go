@@ -18,12 +18,12 @@ type epochStart struct {
 	start int64
 }
 
-// Partition is the state of one partition. One goroutine applies frames (through the Machine). Any
-// number may read.
-type Partition struct {
-	Topic uuid.UUID
-	Name  string
-	Index int32
+// Index says what a log has of one partition: where its batches are, its offsets, its epochs and
+// its producers. One goroutine applies frames (through the Machine). Any number may read.
+type Index struct {
+	Topic  uuid.UUID
+	Name   string
+	Number int32 // of the partition
 
 	watchers watch.Group
 
@@ -39,17 +39,17 @@ type Partition struct {
 // Watch sends to wake when readers may see more of the partition, when it is deleted, and when
 // Machine.Wake is called. It never blocks: if wake is full, nothing is sent. It ends when stop is
 // called.
-func (p *Partition) Watch(wake chan<- struct{}) (stop func()) { return p.watchers.Add(wake) }
+func (p *Index) Watch(wake chan<- struct{}) (stop func()) { return p.watchers.Add(wake) }
 
 // LogStart returns the offset of the first record that is not removed, or LogEnd if there is none.
-func (p *Partition) LogStart() int64 {
+func (p *Index) LogStart() int64 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.start
 }
 
 // removeBefore removes the batches before a position of the log.
-func (p *Partition) removeBefore(position int64) {
+func (p *Index) removeBefore(position int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	start := p.next
@@ -62,11 +62,11 @@ func (p *Partition) removeBefore(position int64) {
 }
 
 // removeTo removes the records before an offset.
-func (p *Partition) removeTo(offset int64) error {
+func (p *Index) removeTo(offset int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if offset > p.next {
-		return fmt.Errorf("%w: %s-%d: the log cannot start at offset %d, after its end at %d", ErrPayload, p.Name, p.Index, offset, p.next)
+		return fmt.Errorf("%w: %s-%d: the log cannot start at offset %d, after its end at %d", ErrPayload, p.Name, p.Number, offset, p.next)
 	}
 	p.start = max(p.start, offset)
 	p.index.drop(p.start)
@@ -76,7 +76,7 @@ func (p *Partition) removeTo(offset int64) error {
 // Begin moves the start and the end of the partition forward to an offset, and forgets all batches.
 // It is for a partition that ends before that offset, when all of its records are gone on every
 // replica.
-func (p *Partition) Begin(offset int64) {
+func (p *Index) Begin(offset int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if offset > p.next {
@@ -85,7 +85,7 @@ func (p *Partition) Begin(offset int64) {
 }
 
 // needed is where the first batch lies that has a record left.
-func (p *Partition) needed() int64 {
+func (p *Index) needed() int64 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	for e := range p.index.from(func(next, _ int64) bool { return next > p.start }) {
@@ -97,7 +97,7 @@ func (p *Partition) needed() int64 {
 // Expired returns the offset before which the partition's limits allow removal. A batch expires if
 // all of its records are older than before (ms), or if at least bytes of log follow it. A negative
 // limit does not apply. Nothing at or after the log position committed expires.
-func (p *Partition) Expired(before, bytes, committed int64) int64 {
+func (p *Index) Expired(before, bytes, committed int64) int64 {
 	now := time.Now().UnixMilli()
 	p.mu.Lock()
 	if before >= 0 {
@@ -126,20 +126,20 @@ func (p *Partition) Expired(before, bytes, committed int64) int64 {
 }
 
 // LogEnd returns the offset of the next record.
-func (p *Partition) LogEnd() int64 {
+func (p *Index) LogEnd() int64 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.next
 }
 
 // HighWatermark returns the first offset at or after the log position committed.
-func (p *Partition) HighWatermark(committed int64) int64 {
+func (p *Index) HighWatermark(committed int64) int64 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.highWatermark(committed)
 }
 
-func (p *Partition) highWatermark(committed int64) int64 {
+func (p *Index) highWatermark(committed int64) int64 {
 	if p.index.end() > committed {
 		for e := range p.index.from(func(_, end int64) bool { return end > committed }) {
 			return max(e.BaseOffset, p.start)
@@ -150,7 +150,7 @@ func (p *Partition) highWatermark(committed int64) int64 {
 
 // Batches returns index entries, starting with the batch that contains offset. All are below limit.
 // Their frames have at most maxBytes in total, but there is at least one if there is any.
-func (p *Partition) Batches(offset, limit int64, maxBytes int) []Entry {
+func (p *Index) Batches(offset, limit int64, maxBytes int) []Entry {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	var out []Entry
@@ -167,7 +167,7 @@ func (p *Partition) Batches(offset, limit int64, maxBytes int) []Entry {
 
 // EpochEnd returns the greatest known epoch that is not above epoch, and the offset at which it
 // ended (KIP-101). It returns -1 and -1 if there is none.
-func (p *Partition) EpochEnd(epoch int32) (found int32, end int64) {
+func (p *Index) EpochEnd(epoch int32) (found int32, end int64) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	i := sort.Search(len(p.epochs), func(i int) bool { return p.epochs[i].epoch > epoch })
@@ -184,7 +184,7 @@ func (p *Partition) EpochEnd(epoch int32) (found int32, end int64) {
 // truncation, and an earlier epoch for one if it ended before what they have read. So an epoch from
 // which nothing is known ended where the log begins, and the leader's own is known before its first
 // record. It returns -1 and -1 for an epoch that has not begun.
-func (p *Partition) ClientEpochEnd(epoch, current int32) (found int32, end int64) {
+func (p *Index) ClientEpochEnd(epoch, current int32) (found int32, end int64) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	switch {
@@ -205,7 +205,7 @@ func (p *Partition) ClientEpochEnd(epoch, current int32) (found int32, end int64
 }
 
 // EpochAt returns the epoch in which the batch at offset was written, or -1 if it is unknown.
-func (p *Partition) EpochAt(offset int64) int32 {
+func (p *Index) EpochAt(offset int64) int32 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	i := sort.Search(len(p.epochs), func(i int) bool { return p.epochs[i].start > offset })
@@ -224,7 +224,7 @@ type Duplicate struct {
 // CheckProducer decides whether a batch of an idempotent producer may be appended. Its rules are
 // those of producers.check. Only the goroutine that applies frames may act on the answer, because
 // the next frame changes it.
-func (p *Partition) CheckProducer(h BatchHeader) (Duplicate, bool, error) {
+func (p *Index) CheckProducer(h BatchHeader) (Duplicate, bool, error) {
 	if h.ProducerID < 0 {
 		return Duplicate{}, false, nil
 	}
@@ -235,11 +235,11 @@ func (p *Partition) CheckProducer(h BatchHeader) (Duplicate, bool, error) {
 }
 
 // apply adds a batch that is in the log. latest (ms) is its MaxTimestamp in the index.
-func (p *Partition) apply(f Frame, base int64, h BatchHeader, latest int64) error {
+func (p *Index) apply(f Frame, base int64, h BatchHeader, latest int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if base != p.next {
-		return fmt.Errorf("%w: %s-%d: batch at offset %d (want %d)", ErrPayload, p.Name, p.Index, base, p.next)
+		return fmt.Errorf("%w: %s-%d: batch at offset %d (want %d)", ErrPayload, p.Name, p.Number, base, p.next)
 	}
 	p.index.add(Entry{BaseOffset: base, MaxTimestamp: latest, Start: f.Start, Size: int32(f.End - f.Start), LastDelta: h.LastOffsetDelta})
 	p.enterEpoch(f.Epoch)
@@ -252,7 +252,7 @@ func (p *Partition) apply(f Frame, base int64, h BatchHeader, latest int64) erro
 
 // enterEpoch notes that what follows is written in epoch. An epoch without a batch leaves no line,
 // as in Kafka's LeaderEpochFileCache.
-func (p *Partition) enterEpoch(epoch int32) {
+func (p *Index) enterEpoch(epoch int32) {
 	n := len(p.epochs)
 	if n > 0 && p.epochs[n-1].epoch >= epoch {
 		return
@@ -264,7 +264,7 @@ func (p *Partition) enterEpoch(epoch int32) {
 	p.epochs = append(p.epochs, epochStart{epoch: epoch, start: p.next})
 }
 
-func (p *Partition) startEpoch(epoch int32) {
+func (p *Index) startEpoch(epoch int32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.enterEpoch(epoch)

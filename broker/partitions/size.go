@@ -1,7 +1,7 @@
 package partitions
 
 // Bytes returns the size of the batches that have a record left, as they are in the log.
-func (p *Partition) Bytes() int64 {
+func (p *Index) Bytes() int64 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	bytes := int64(0)

@@ -24,7 +24,7 @@ func TestStart(t *testing.T) {
 	p := f.m.Partition(topicID(1), 0)
 	at := p.Batches(1000, math.MaxInt64, 1)[0]
 	require.NoError(t, f.start(StartPayload{Position: at.Start}))
-	look := func(p *Partition, m *Machine) {
+	look := func(p *Index, m *Machine) {
 		require.EqualValues(t, 1000, p.LogStart())
 		require.EqualValues(t, 2*batches, p.LogEnd())
 		require.Equal(t, at, p.Batches(1000, math.MaxInt64, 1)[0])

@@ -14,7 +14,7 @@ import (
 
 // AtTime returns the first batch below limit that may have a record with this timestamp (ms) or a
 // later one.
-func (p *Partition) AtTime(timestamp, limit int64) (Entry, bool) {
+func (p *Index) AtTime(timestamp, limit int64) (Entry, bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	for e := range p.index.since(&timestamp) {
@@ -26,7 +26,7 @@ func (p *Partition) AtTime(timestamp, limit int64) (Entry, bool) {
 }
 
 // Latest returns the first batch below limit that may have the record with the greatest timestamp.
-func (p *Partition) Latest(limit int64) (Entry, bool) {
+func (p *Index) Latest(limit int64) (Entry, bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	var found Entry
@@ -44,7 +44,7 @@ func (p *Partition) Latest(limit int64) (Entry, bool) {
 
 // Correct stores the greatest timestamp (ms) in the batch at baseOffset. Look-ups by time then read
 // fewer batches. Their results do not change.
-func (p *Partition) Correct(baseOffset, latest int64) {
+func (p *Index) Correct(baseOffset, latest int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.index.correct(baseOffset, latest)

@@ -17,7 +17,7 @@ import (
 // says something else of it.
 type memory struct {
 	machine *partitions.Machine
-	part    *partitions.Partition
+	part    *partitions.Index
 	end     int64
 	frames  map[int64][]byte // payloads by position
 
@@ -46,8 +46,8 @@ func (m *memory) apply(kind uint8, payload []byte) error {
 	return m.machine.Apply(partitions.Frame{Kind: kind, Epoch: 1, Start: start, End: m.end, Payload: payload})
 }
 
-func (m *memory) partition() *Partition {
-	return &Partition{Replica: m, Records: records.NewInspector(records.Limits{}), Counter: nobody{}}
+func (m *memory) partition() *Frontend {
+	return &Frontend{Replica: m, Records: records.NewInspector(records.Limits{}), Counter: nobody{}}
 }
 
 func (m *memory) View() (replication.View, error) {
@@ -97,3 +97,5 @@ type nobody struct{}
 
 func (nobody) Produced(int, error) {}
 func (nobody) Fetched(int)         {}
+
+func (m *memory) Setting(string) string { return "" }

@@ -13,7 +13,7 @@ import (
 )
 
 // Offsets implements kafka.Partition. Only a leader answers consumers, as in EpochEnd.
-func (p *Partition) Offsets(ctx context.Context, as kafka.Reader, timestamp int64, leaderEpoch int32) (kafka.Listed, error) {
+func (p *Frontend) Offsets(ctx context.Context, as kafka.Reader, timestamp int64, leaderEpoch int32) (kafka.Listed, error) {
 	v, limit, err := p.open(as, leaderEpoch)
 	if err == nil && as == kafka.Consumer && !v.Leading {
 		err = kerr.NotLeaderForPartition
@@ -47,7 +47,7 @@ func (p *Partition) Offsets(ctx context.Context, as kafka.Reader, timestamp int6
 // byTime finds the first record below limit of that timestamp (ms) or later, or the first one with
 // the greatest timestamp. The index says where it may be; the records decide. A batch that has no
 // such record is not read for this again.
-func (p *Partition) byTime(ctx context.Context, v replication.View, timestamp, limit int64) (kafka.Listed, error) {
+func (p *Frontend) byTime(ctx context.Context, v replication.View, timestamp, limit int64) (kafka.Listed, error) {
 	for ctx.Err() == nil {
 		var e partitions.Entry
 		var any bool
@@ -76,7 +76,7 @@ func (p *Partition) byTime(ctx context.Context, v replication.View, timestamp, l
 
 // recordSince finds the first record of a batch of that timestamp (ms) or later. Its offset is -1
 // when there is none, and latest then is the batch's greatest timestamp.
-func (p *Partition) recordSince(ctx context.Context, v replication.View, e partitions.Entry, since int64) (at, offset, latest int64, err error) {
+func (p *Frontend) recordSince(ctx context.Context, v replication.View, e partitions.Entry, since int64) (at, offset, latest int64, err error) {
 	b, err := p.batches(nil, v, []partitions.Entry{e})
 	if err != nil {
 		return 0, 0, 0, err

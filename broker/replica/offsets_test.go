@@ -58,7 +58,7 @@ func TestOffsetsByTimeInAnOldLog(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, -1, none.Offset, "an empty log")
 		for _, b := range log {
-			_, err := p.Append(context.Background(), b, -1)
+			_, err := p.Append(context.Background(), b, true)
 			require.NoError(t, err)
 		}
 		for at, want := range asked {

@@ -86,14 +86,14 @@ type Life interface {
 type Topics interface {
 	// Cluster describes the topics as this node knows them. It may wait while a leader is elected.
 	Cluster(ctx context.Context) Cluster
-	// CreateTopic creates a topic, or finds it (created=false). Partitions 0 means the default
-	// number. configs are its settings, as for ConfigureTopic. With validate, nothing is created.
-	// After an error, the topic may exist in part, and a second call completes it.
-	CreateTopic(ctx context.Context, name string, partitions int32, configs map[string]string, validate bool) (t Topic, created bool, err error)
-	// GrowTopic increases the number of a topic's partitions. If it already has as many, the error
-	// is INVALID_PARTITIONS. With validate, nothing changes. After an error, some of the new
-	// partitions may exist, and a second call completes them.
-	GrowTopic(ctx context.Context, name string, partitions int32, validate bool) (Topic, error)
+	// CreateTopic creates a topic, or finds it (created=false). After an error, the topic may exist
+	// in part, and a second call completes it.
+	CreateTopic(ctx context.Context, spec TopicSpec) (t Topic, created bool, err error)
+	// GrowTopic increases the number of a topic's partitions to that of the spec. Existing
+	// partitions keep their records. If the topic already has as many, the error is
+	// INVALID_PARTITIONS. After an error, some of the new partitions may exist, and a second call
+	// completes them.
+	GrowTopic(ctx context.Context, spec TopicSpec) (Topic, error)
 	// ConfigureTopic changes settings of a topic; see Settings. An unknown setting is
 	// INVALID_CONFIG.
 	ConfigureTopic(ctx context.Context, name string, c Settings) error
@@ -102,12 +102,8 @@ type Topics interface {
 }
 
 // Placer is a Broker that places each replica of a partition by itself. Clients may choose the
-// places. Errors are Kafka's.
+// places: it accepts a TopicSpec with Factor or Replicas. Errors are Kafka's.
 type Placer interface {
-	// PlaceTopic is CreateTopic for a topic whose replicas are chosen by the caller.
-	PlaceTopic(ctx context.Context, t NewTopic) (made Topic, created bool, err error)
-	// PlacePartitions increases the number of a topic's partitions. replicas places the new ones.
-	PlacePartitions(ctx context.Context, name string, count int32, replicas [][]int32, validate bool) (Topic, error)
 	// ElectLeader makes the first replica the leader. With unclean, it makes any replica the leader
 	// if there is none, whatever messages it lacks.
 	ElectLeader(ctx context.Context, topic string, partition int32, unclean bool) error
@@ -115,14 +111,15 @@ type Placer interface {
 	MovePartition(ctx context.Context, topic string, partition int32, replicas []int32) error
 }
 
-// NewTopic describes a topic to create.
-type NewTopic struct {
+// TopicSpec describes a topic to create, or to grow.
+type TopicSpec struct {
 	Name       string
-	Partitions int32     // 0: the default
-	Factor     int       // replicas of each partition; 0: the default
-	Replicas   [][]int32 // of each partition, the preferred leader first; nil: the broker chooses
+	Partitions int32 // 0: the default
 	Configs    map[string]string
-	Validate   bool // only check, and create nothing
+	Validate   bool // only check, and change nothing
+	// Only for a Placer:
+	Factor   int       // replicas of each partition; 0: the default
+	Replicas [][]int32 // of each new partition, the preferred leader first; nil: the broker chooses
 }
 
 // Cluster is a snapshot. The caller must not change it.
@@ -154,7 +151,8 @@ type Topic struct {
 	Configs    map[string]string // set on the topic
 }
 
-// Placement says where the replicas of a partition are. Leader is -1 if no leader is known.
+// Placement says where the replicas of a partition are. Leader is -1 if no leader is known. In
+// mode master-slave, it stays the same when the leader is dead.
 type Placement struct {
 	Leader   int32
 	Epoch    int32
@@ -218,15 +216,20 @@ type Replica interface {
 
 // Changeable is the part of a replica that writers need.
 type Changeable interface {
-	// Append stores a record batch (v2), after checking its producer's sequence. Batches of
-	// sequential calls are stored in the order of the calls. With all, the returned Wait returns
-	// when the configuration's promise is kept. The replica owns the batch. Errors are Kafka's, and
-	// mean that nothing was stored.
+	// Append stores one record batch (magic 2, without offsets). It returns when the batch has its
+	// place in the order of the log: batches of sequential calls are stored in the order of the
+	// calls. It does not wait for a flush or for copies: with all, Appended.Wait does, and the next
+	// Append may come before that. The callee owns the batch, and may change and keep it.
+	//
+	// Errors are Kafka's. All but REQUEST_TIMED_OUT mean that nothing was stored. A duplicate of a
+	// known batch is not an error: it gets the original's offset, and waits as long as the original.
 	Append(ctx context.Context, batch []byte, all bool) (Appended, error)
 	// Remove removes the records before an offset, and returns the first remaining offset. Offset
-	// -1 means the end of what consumers see. It waits until the configuration's promise is kept
-	// for the removal. Errors are Kafka's.
+	// -1 means the committed end, and a later one is OFFSET_OUT_OF_RANGE. It waits until the
+	// configuration's promise is kept for the removal. Errors are Kafka's.
 	Remove(ctx context.Context, offset int64) (start int64, err error)
+	// Setting returns what was set on the topic, or "".
+	Setting(name string) string
 }
 
 // Selector is a Replica that may redirect consumers to another one (KIP-392).
@@ -238,11 +241,11 @@ type Selector interface {
 
 // View is a consistent snapshot of a replica.
 type View struct {
-	Part    *partitions.Partition // its offsets, epochs, timestamps and producers
-	Cut     uint64                // grows with every truncation: reads under one Cut see one history
-	Epoch   int32                 // of its leader; 0: there was none yet
-	Leading bool                  // it takes appends
-	Serves  bool                  // consumers may read here once Readable is true
+	Part    *partitions.Index // its offsets, epochs, timestamps and producers
+	Cut     uint64            // grows with every truncation: reads under one Cut see one history
+	Epoch   int32             // of its leader; 0: there was none yet
+	Leading bool              // it takes appends
+	Serves  bool              // consumers may read here once Readable is true
 	// Readable says that consumers may read up to Visible now.
 	Readable   bool
 	Rebuilding bool  // a truncation is not finished: the log has less than Part says
@@ -257,8 +260,9 @@ type Appended struct {
 	BaseOffset int64 // -1: Wait returns it
 	LogStart   int64 // of the partition
 	// Wait waits until the configuration's promise is kept for the batch, and returns its offset.
-	// It is nil if there is nothing to wait for. It is called at most once. Its error is ctx's, or
-	// Kafka's: NOT_ENOUGH_REPLICAS_AFTER_APPEND if the time is over and the batch is stored at
+	// It is nil if there is nothing to wait for. It is called at most once, from any goroutine,
+	// and must not keep ctx. Its error is ctx's, or Kafka's:
+	// NOT_ENOUGH_REPLICAS_AFTER_APPEND if the time is over and the batch is stored at
 	// least on this node, REQUEST_TIMED_OUT if its state is unknown, and any other if the batch was
 	// refused.
 	Wait func(ctx context.Context) (baseOffset int64, err error)

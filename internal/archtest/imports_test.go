@@ -39,6 +39,7 @@ var layers = []layer{
 	{of: "report", may: []string{"checker", "histories"}, why: "a report shows what others decided", libs: true},
 
 	{of: "broker/replication/internal/world", may: []string{"broker", "internal/vfs", "internal/netsim", "internal/trials"}, why: "it is for tests", libs: true},
+	{of: "broker/bench", may: []string{"broker", "internal/exactproc", "internal/osproc"}, why: "it measures the broker, and judges nothing", libs: true},
 	{of: "broker", may: []string{"broker", "internal/vfs"}, why: "a broker that knows that it is judged can cheat", libs: true},
 	{of: "internal/vfs", may: nil, why: "the disk knows nobody", libs: true},
 	{of: "internal/netsim", may: nil, why: "the network knows nobody", libs: true},
@@ -47,7 +48,6 @@ var layers = []layer{
 	{of: "internal/exactproc", may: []string{"internal/osproc"}, why: "it knows processes only", libs: true},
 	{of: "internal/owner", may: []string{"internal/osproc"}, why: "it knows processes only", libs: true},
 	{of: "internal/program", may: nil, why: "it knows executables only", libs: true},
-	{of: "internal/bench", may: []string{"broker", "internal/exactproc", "internal/osproc"}, why: "it measures the broker, and judges nothing", libs: true},
 	{of: "internal/dockertest", may: []string{"internal"}, why: "it helps tests", libs: true},
 	{of: "internal/trials", may: nil, why: "it helps tests", libs: true},
 	{of: "internal/archtest", may: nil, why: "it has tests only", libs: true},

@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"net"
 	"sync"
 
 	"github.com/google/uuid"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/assay-project/assay/broker/internal/watch"
 	"github.com/assay-project/assay/broker/kafka"
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // Cluster is shared by its nodes. Any number of goroutines may call its methods.
@@ -22,7 +24,8 @@ type Cluster struct {
 	watchers watch.Group // of every partition
 
 	mu        sync.Mutex // guards everything below; never held across a wait
-	brokers   []kafka.BrokerView
+	brokers   []replication.Member
+	fenced    []int32
 	topics    map[string]*topic
 	order     []string
 	made      int // topics, deleted ones included
@@ -71,7 +74,7 @@ func (c *Cluster) AddNode(host string, port int32) *Node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	id := int32(len(c.brokers) + 1)
-	c.brokers = append(c.brokers, kafka.BrokerView{ID: id, Host: host, Port: port})
+	c.brokers = append(c.brokers, replication.Member{ID: id, Kafka: net.JoinHostPort(host, fmt.Sprint(port))})
 	return &Node{c: c, id: id}
 }
 
@@ -99,7 +102,7 @@ func (c *Cluster) Release() {
 			p.committed = p.end
 		}
 	}
-	c.changed()
+	c.watchers.Tell()
 }
 
 // ServeFollowers lets followers answer consumers.
@@ -116,14 +119,14 @@ func (c *Cluster) Lead(name string, partition, node int32) {
 	p := c.topics[name].parts[partition]
 	p.leader = node
 	p.epoch++
-	c.changed()
+	c.watchers.Tell()
 }
 
 // Fence has the cluster count a node as down, though it still answers.
 func (c *Cluster) Fence(node int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.brokers[node-1].Fenced = true
+	c.fenced = append(c.fenced, node)
 }
 
 // Appends returns how many batches the nodes were asked to append, including refused ones.
@@ -140,11 +143,7 @@ func (c *Cluster) End(name string, partition int32) int64 {
 	return c.topics[name].parts[partition].end
 }
 
-func (c *Cluster) changed() {
-	c.watchers.Tell()
-}
-
-func (c *Cluster) create(spec kafka.TopicSpec) (kafka.TopicView, bool) {
+func (c *Cluster) create(spec replication.TopicSpec) (replication.Topic, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if t, ok := c.topics[spec.Name]; ok {
@@ -158,7 +157,7 @@ func (c *Cluster) create(spec kafka.TopicSpec) (kafka.TopicView, bool) {
 	for i := range n {
 		t.parts = append(t.parts, &part{leader: i%int32(len(c.brokers)) + 1, epoch: 1})
 	}
-	if !spec.ValidateOnly {
+	if !spec.Validate {
 		c.made++
 		c.topics[spec.Name] = t
 		c.order = append(c.order, spec.Name)
@@ -166,14 +165,14 @@ func (c *Cluster) create(spec kafka.TopicSpec) (kafka.TopicView, bool) {
 	return c.view(spec.Name, t), true
 }
 
-func (c *Cluster) view(name string, t *topic) kafka.TopicView {
-	v := kafka.TopicView{Name: name, ID: t.id, Configs: t.configs}
+func (c *Cluster) view(name string, t *topic) replication.Topic {
+	v := replication.Topic{Name: name, ID: t.id, Configs: t.configs}
 	var all []int32
 	for _, b := range c.brokers {
 		all = append(all, b.ID)
 	}
 	for _, p := range t.parts {
-		v.Partitions = append(v.Partitions, kafka.PartitionView{Leader: p.leader, LeaderEpoch: p.epoch, Replicas: all, ISR: all})
+		v.Partitions = append(v.Partitions, replication.Placement{Leader: p.leader, Epoch: p.epoch, Replicas: all, ISR: all})
 	}
 	return v
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/kafka"
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // Node is one node of a Cluster.
@@ -25,11 +26,14 @@ var _ kafka.Backend = (*Node)(nil)
 // ID is the node's number.
 func (n *Node) ID() int32 { return n.id }
 
+// Node implements kafka.Backend.
+func (n *Node) Node() kafka.Node { return kafka.Node{Cluster: "fake", ID: n.id, Dir: "data"} }
+
 // Cluster implements kafka.Backend.
-func (n *Node) Cluster(context.Context) kafka.ClusterView {
+func (n *Node) Cluster(context.Context) replication.Cluster {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	v := kafka.ClusterView{ClusterID: "fake", NodeID: n.id, ControllerID: 1, Dir: "data", Brokers: slices.Clone(n.c.brokers)}
+	v := replication.Cluster{Controller: 1, Nodes: slices.Clone(n.c.brokers), Fenced: slices.Clone(n.c.fenced)}
 	for _, name := range n.c.order {
 		v.Topics = append(v.Topics, n.c.view(name, n.c.topics[name]))
 	}
@@ -37,23 +41,23 @@ func (n *Node) Cluster(context.Context) kafka.ClusterView {
 }
 
 // CreateTopic implements kafka.Backend.
-func (n *Node) CreateTopic(_ context.Context, spec kafka.TopicSpec) (kafka.TopicView, bool, error) {
+func (n *Node) CreateTopic(_ context.Context, spec replication.TopicSpec) (replication.Topic, bool, error) {
 	v, created := n.c.create(spec)
 	return v, created, nil
 }
 
 // GrowTopic implements kafka.Backend.
-func (n *Node) GrowTopic(_ context.Context, spec kafka.TopicSpec) (kafka.TopicView, error) {
+func (n *Node) GrowTopic(_ context.Context, spec replication.TopicSpec) (replication.Topic, error) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	t, ok := n.c.topics[spec.Name]
 	switch {
 	case !ok:
-		return kafka.TopicView{}, fmt.Errorf("topic %q: %w", spec.Name, kerr.UnknownTopicOrPartition)
+		return replication.Topic{}, fmt.Errorf("topic %q: %w", spec.Name, kerr.UnknownTopicOrPartition)
 	case int(spec.Partitions) <= len(t.parts):
-		return kafka.TopicView{}, fmt.Errorf("topic %q has %d partitions: %w", spec.Name, len(t.parts), kerr.InvalidPartitions)
+		return replication.Topic{}, fmt.Errorf("topic %q has %d partitions: %w", spec.Name, len(t.parts), kerr.InvalidPartitions)
 	}
-	for i := int32(len(t.parts)); i < spec.Partitions && !spec.ValidateOnly; i++ {
+	for i := int32(len(t.parts)); i < spec.Partitions && !spec.Validate; i++ {
 		t.parts = append(t.parts, &part{leader: i%int32(len(n.c.brokers)) + 1, epoch: 1})
 	}
 	return n.c.view(spec.Name, t), nil
@@ -65,7 +69,7 @@ func (n *Node) Settable() []string {
 }
 
 // ConfigureTopic implements kafka.Backend. It takes any value.
-func (n *Node) ConfigureTopic(_ context.Context, name string, c kafka.TopicSettings) error {
+func (n *Node) ConfigureTopic(_ context.Context, name string, c replication.Settings) error {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	t, ok := n.c.topics[name]
@@ -81,7 +85,7 @@ func (n *Node) ConfigureTopic(_ context.Context, name string, c kafka.TopicSetti
 			configs[name] = *value
 		}
 	}
-	if !c.ValidateOnly {
+	if !c.Validate {
 		t.configs = configs
 	}
 	return nil
@@ -95,7 +99,7 @@ func (n *Node) DeleteTopic(_ context.Context, name string, id uuid.UUID) error {
 		if candidate == name || (name == "" && n.c.topics[candidate].id == id) {
 			delete(n.c.topics, candidate)
 			n.c.order = slices.Delete(n.c.order, i, i+1)
-			n.c.changed()
+			n.c.watchers.Tell()
 			return nil
 		}
 	}
@@ -131,7 +135,7 @@ type replica struct {
 var _ kafka.Partition = (*replica)(nil)
 
 // Append implements kafka.Partition.
-func (r *replica) Append(_ context.Context, batch []byte, acks int16) (kafka.Appended, error) {
+func (r *replica) Append(_ context.Context, batch []byte, all bool) (replication.Appended, error) {
 	c := r.n.c
 	c.mu.Lock()
 	c.appends++
@@ -139,13 +143,13 @@ func (r *replica) Append(_ context.Context, batch []byte, acks int16) (kafka.App
 	c.mu.Unlock()
 	if faults.BeforeAppend != nil {
 		if err := faults.BeforeAppend(r.n.id, r.topic, r.number, batch); err != nil {
-			return kafka.Appended{}, err
+			return replication.Appended{}, err
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r.p.leader != r.n.id {
-		return kafka.Appended{}, notLeader(r.n.id, r.p.leader)
+		return replication.Appended{}, notLeader(r.n.id, r.p.leader)
 	}
 	base := r.p.end
 	binary.BigEndian.PutUint64(batch, uint64(base))
@@ -155,14 +159,20 @@ func (r *replica) Append(_ context.Context, batch []byte, acks int16) (kafka.App
 	if !c.hold {
 		r.p.committed = r.p.end
 	}
-	c.changed()
-	a := kafka.Appended{BaseOffset: base}
-	if acks == -1 {
+	c.watchers.Tell()
+	a := replication.Appended{BaseOffset: base}
+	if all {
 		a.Wait = func(ctx context.Context) (int64, error) { return base, r.wait(ctx, base, faults) }
 		a.Note = func() string { return faults.Note }
 	}
 	return a, nil
 }
+
+// Topic implements kafka.Partition.
+func (r *replica) Topic() string { return r.topic }
+
+// Setting implements kafka.Partition. The settings of topics have no effect here.
+func (r *replica) Setting(string) string { return "" }
 
 // Confirm implements kafka.Partition.
 func (r *replica) Confirm(context.Context, time.Time) error { return nil }
@@ -314,7 +324,7 @@ func (r *replica) Remove(_ context.Context, offset int64) (int64, error) {
 	return r.p.start, nil
 }
 
-// Size implements kafka.Sized.
+// Size implements kafka.Partition.
 func (r *replica) Size() (bytes, lag int64, err error) {
 	r.n.c.mu.Lock()
 	defer r.n.c.mu.Unlock()

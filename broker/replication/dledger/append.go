@@ -17,7 +17,7 @@ import (
 
 // batch is a record batch on its way into the log.
 type batch struct {
-	part *partitions.Partition
+	part *partitions.Index
 	data []byte
 	head partitions.BatchHeader
 	w    *waiting.Waiter
@@ -34,15 +34,15 @@ func (p *batch) Refuse(reason error) { p.w.Answer(refusal(reason)) }
 // batch that is sent again meets the first one wherever that was stored, also under another leader.
 func (p *batch) enter(l *leading) {
 	part := p.part
-	if now := l.b.log.machine.Partition(part.Topic, part.Index); now != nil {
+	if now := l.b.log.machine.Partition(part.Topic, part.Number); now != nil {
 		part = now // the log may have been read again since
 	} else {
-		p.w.Answer(coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d was deleted", part.Name, part.Index))
+		p.w.Answer(coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d was deleted", part.Name, part.Number))
 		return
 	}
 	dup, found, err := part.CheckProducer(p.head)
 	if err != nil {
-		p.w.Answer(fmt.Errorf("%s-%d, producer %d: %w", part.Name, part.Index, p.head.ProducerID, err))
+		p.w.Answer(fmt.Errorf("%s-%d, producer %d: %w", part.Name, part.Number, p.head.ProducerID, err))
 		return
 	}
 	if found { // it is acknowledged when the first one is
@@ -60,7 +60,7 @@ func (p *batch) enter(l *leading) {
 	}
 	base := part.LogEnd()
 	partitions.StampBatch(p.data, base, int32(l.e.Term))
-	f, err := l.frame(partitions.KindBatch, partitions.AppendBatchPayload(make([]byte, 0, 32), part.Topic, part.Index, base, nil), p.data)
+	f, err := l.frame(partitions.KindBatch, partitions.AppendBatchPayload(make([]byte, 0, 32), part.Topic, part.Number, base, nil), p.data)
 	if err != nil {
 		p.w.Answer(err)
 		return
@@ -71,7 +71,7 @@ func (p *batch) enter(l *leading) {
 
 // appendTo is Append of a partition's replica. Whatever acks says, a batch is acknowledged
 // when a majority has it.
-func (b *Broker) appendTo(part *partitions.Partition, data []byte) (replication.Appended, error) {
+func (b *Broker) appendTo(part *partitions.Index, data []byte) (replication.Appended, error) {
 	head, err := partitions.ParseBatch(data)
 	if err != nil {
 		return replication.Appended{}, coded.Errorf(kerr.CorruptMessage, "%v", err)

@@ -35,12 +35,13 @@ type Config struct {
 
 // Broker is one node of a group. Open makes it, and Start runs it.
 type Broker struct {
+	*grouped.Topics
+
 	cfg     Config
 	opts    Options
 	self    replication.Member
 	server  *consensus.Server
 	port    *peer.Port
-	topics  *grouped.Topics
 	watched *events.Disk // the disk, where events are wanted
 	logger  *slog.Logger
 
@@ -101,8 +102,9 @@ func Open(cfg Config) (*Broker, error) {
 		return nil, errors.Join(err, b.server.Close())
 	}
 	b.tellOpened()
-	b.topics = &grouped.Topics{
-		Group: b.self.Group, Groups: b.opts.Log.Groups, Usual: b.opts.Log.DefaultPartitions, Cluster: topicLog{b}, Log: topicLog{b}, Rand: cfg.Rand,
+	b.Topics = &grouped.Topics{
+		Node: cfg.Node, Members: cfg.Members, Rand: cfg.Rand,
+		Group: b.self.Group, Groups: b.opts.Log.Groups, Usual: b.opts.Log.DefaultPartitions, Cluster: topicLog{b}, Log: topicLog{b},
 	}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.port = peer.New(peer.Config{

@@ -42,7 +42,7 @@ func TestReplaceNode(t *testing.T) {
 		require.NoError(t, operator(w).Transfer(ctx, four))
 		w.Until("node 4 leads", func() bool { leader, _ := w.Leader(); return leader == four })
 		w.Until("node 1 knows the new leader, and passes a request on", func() bool {
-			_, created, err := w.Broker(1).CreateTopic(ctx, "passed on", 1, nil, false)
+			_, created, err := w.Broker(1).CreateTopic(ctx, replication.TopicSpec{Name: "passed on", Partitions: 1})
 			return created && err == nil
 		})
 		nodes := w.Broker(1).Cluster(ctx).Nodes

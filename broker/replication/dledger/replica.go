@@ -19,7 +19,7 @@ import (
 
 var (
 	_ replication.Broker  = (*Broker)(nil)
-	_ replication.Replica = partition{}
+	_ replication.Replica = replica{}
 )
 
 // Replica implements replication.Broker.
@@ -28,7 +28,7 @@ func (b *Broker) Replica(topic string, id uuid.UUID, index int32) (replication.R
 	if err != nil {
 		return nil, err
 	}
-	return partition{b: b, part: local}, nil
+	return replica{b: b, part: local}, nil
 }
 
 func (b *Broker) machine() *partitions.Machine {
@@ -37,19 +37,19 @@ func (b *Broker) machine() *partitions.Machine {
 	return b.log.machine
 }
 
-// partition is this node's copy of one partition. It is a pair of handles, made for each request.
-type partition struct {
+// replica is this node's copy of one partition. It is a pair of handles, made for each request.
+type replica struct {
 	b    *Broker
-	part *partitions.Partition
+	part *partitions.Index
 }
 
 // View implements replication.Replica.
-func (p partition) View() (replication.View, error) {
+func (p replica) View() (replication.View, error) {
 	b := p.b
 	term := uint32(b.server.Term())
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.log.machine.Partition(p.part.Topic, p.part.Index) != p.part {
+	if b.log.machine.Partition(p.part.Topic, p.part.Number) != p.part {
 		return replication.View{}, kerr.UnknownTopicOrPartition // deleted, or the log was truncated since the handle was made
 	}
 	v := replication.View{
@@ -64,7 +64,7 @@ func (p partition) View() (replication.View, error) {
 }
 
 // Confirm implements replication.Replica.
-func (p partition) Confirm(ctx context.Context, since time.Time) error {
+func (p replica) Confirm(ctx context.Context, since time.Time) error {
 	if p.b.opts.Read == ReadLocal {
 		return nil
 	}
@@ -81,26 +81,26 @@ func (p partition) Confirm(ctx context.Context, since time.Time) error {
 }
 
 // Append implements replication.Replica.
-func (p partition) Append(_ context.Context, batch []byte, _ bool) (replication.Appended, error) {
+func (p replica) Append(_ context.Context, batch []byte, _ bool) (replication.Appended, error) {
 	return p.b.appendTo(p.part, batch)
 }
 
 // AppendBatches implements replication.Replica.
-func (p partition) AppendBatches(dst []byte, entries []partitions.Entry) ([]byte, error) {
+func (p replica) AppendBatches(dst []byte, entries []partitions.Entry) ([]byte, error) {
 	return grouped.ReadBatches(dst, p.b.server.Log(), p.part, entries)
 }
 
 // Watch implements replication.Replica.
-func (p partition) Watch(wake chan<- struct{}) (stop func()) { return p.part.Watch(wake) }
+func (p replica) Watch(wake chan<- struct{}) (stop func()) { return p.part.Watch(wake) }
 
 // Remove implements replication.Replica.
-func (p partition) Remove(ctx context.Context, offset int64) (start int64, err error) {
+func (p replica) Remove(ctx context.Context, offset int64) (start int64, err error) {
 	var w *waiting.Waiter
 	var refused error
 	err = p.b.alter(ctx, func(l *leading) {
-		part := l.b.log.machine.Partition(p.part.Topic, p.part.Index)
+		part := l.b.log.machine.Partition(p.part.Topic, p.part.Number)
 		if part == nil {
-			refused = coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d was deleted", p.part.Name, p.part.Index)
+			refused = coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d was deleted", p.part.Name, p.part.Number)
 			return
 		}
 		end := part.HighWatermark(l.b.committed)
@@ -111,7 +111,7 @@ func (p partition) Remove(ctx context.Context, offset int64) (start int64, err e
 		case !l.b.lead.Ready:
 			refused = coded.TimedOut("the leader does not know yet what is committed")
 		case offset < 0 || offset > end:
-			refused = coded.Errorf(kerr.OffsetOutOfRange, "%s-%d: bad offset %d (want at most %d, the committed end)", part.Name, part.Index, offset, end)
+			refused = coded.Errorf(kerr.OffsetOutOfRange, "%s-%d: bad offset %d (want at most %d, the committed end)", part.Name, part.Number, offset, end)
 		case offset <= part.LogStart(): // what removed them may not be committed yet
 			w = l.await(l.b.log.removal)
 		default:

@@ -1,7 +1,7 @@
 package dledger
 
-// Setting implements replica.Configured.
-func (p partition) Setting(name string) string {
+// Setting implements replication.Changeable.
+func (p replica) Setting(name string) string {
 	if t := p.b.machine().TopicByID(p.part.Topic); t != nil {
 		return t.Configs[name]
 	}

@@ -19,7 +19,7 @@ func TestAssignedReplicasAreWaitedFor(t *testing.T) {
 	m := mode()
 	m.Run(t, worlds.Case{Nodes: 3, Options: m.Options}, 1, func(w *worlds.World) {
 		create := func(name string, replicas ...int32) error {
-			_, _, err := w.Broker(1).(*Broker).PlaceTopic(context.Background(), replication.NewTopic{Name: name, Replicas: [][]int32{replicas}})
+			_, _, err := w.Broker(1).CreateTopic(context.Background(), replication.TopicSpec{Name: name, Replicas: [][]int32{replicas}})
 			return err
 		}
 		w.Start(1, 2)
@@ -34,7 +34,7 @@ func TestAssignedReplicasAreWaitedFor(t *testing.T) {
 	})
 	m.Run(t, worlds.Case{Nodes: 3, Options: m.Options}, 1, func(w *worlds.World) {
 		w.Start(1, 2)
-		_, _, err := w.Broker(1).(*Broker).PlaceTopic(context.Background(), replication.NewTopic{Name: "a", Replicas: [][]int32{{1, 3}}})
+		_, _, err := w.Broker(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "a", Replicas: [][]int32{{1, 3}}})
 		require.ErrorIs(t, err, kerr.RequestTimedOut, "clients may try again")
 		require.ErrorContains(t, err, "broker 3 has not registered yet")
 	})

@@ -101,7 +101,7 @@ func (r *replica) logStart(epoch int32) (logStart, error) {
 
 // first returns the offset of the first batch of which a record is left: a batch of which only a
 // part is removed is copied as a whole.
-func first(part *partitions.Partition) int64 {
+func first(part *partitions.Index) int64 {
 	start := part.LogStart()
 	if e := part.Batches(start, part.LogEnd(), 1); len(e) > 0 {
 		return min(start, e[0].BaseOffset)
@@ -111,7 +111,7 @@ func first(part *partitions.Partition) int64 {
 
 // writeStart returns the partition of a leader whose log says where it begins, as that has to
 // before anything is appended. The caller has the writer's token. The error is Kafka's.
-func (r *replica) writeStart(part *partitions.Partition) (*partitions.Partition, error) {
+func (r *replica) writeStart(part *partitions.Index) (*partitions.Index, error) {
 	if !r.startLost {
 		return part, nil
 	}

@@ -304,7 +304,7 @@ func (r *replica) take(p *kmsg.FetchResponseTopicPartition, epoch int32) (more b
 // copy appends the batches that the leader of an epoch has sent, up to the first one that does not
 // continue the log. They go into one write, because a follower spends most of its time in system
 // calls. It reports whether there is more in the log now. The caller has the writer's token.
-func (r *replica) copy(batches []byte, part *partitions.Partition, epoch int32) (more bool, bad error) {
+func (r *replica) copy(batches []byte, part *partitions.Index, epoch int32) (more bool, bad error) {
 	buf := r.b.buffer()
 	defer r.b.payloads.Put(buf)
 	payloads := (*buf)[:0]
@@ -316,7 +316,7 @@ func (r *replica) copy(batches []byte, part *partitions.Partition, epoch int32) 
 			break
 		}
 		at := len(payloads)
-		payloads = partitions.AppendBatchPayload(payloads, part.Topic, part.Index, end, batch)
+		payloads = partitions.AppendBatchPayload(payloads, part.Topic, part.Number, end, batch)
 		frames = append(frames, commitlog.Frame{Epoch: uint32(head.LeaderEpoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: payloads[at:]})
 		batches, end = batches[len(batch):], end+int64(head.LastOffsetDelta)+1
 	}

@@ -81,7 +81,7 @@ func apart(t *testing.T, s *slowRead, options map[string]string, f func(w *world
 		}
 		w.Start(w.All()...)
 		w.Until("the topic is made", func() bool {
-			_, _, err := w.Broker(2).(*Broker).PlaceTopic(context.Background(), replication.NewTopic{Name: "t", Replicas: [][]int32{{1, 2, 3}, {1, 2, 3}}})
+			_, _, err := w.Broker(2).CreateTopic(context.Background(), replication.TopicSpec{Name: "t", Replicas: [][]int32{{1, 2, 3}, {1, 2, 3}}})
 			return err == nil
 		})
 		w.Until("all are in sync", func() bool { return len(latestISR(w, 0)) == 3 && len(latestISR(w, 1)) == 3 })

@@ -161,7 +161,7 @@ func (r *replica) retain(now time.Time) {
 }
 
 // position returns where in the log an offset is.
-func (r *replica) position(part *partitions.Partition, offset int64) int64 {
+func (r *replica) position(part *partitions.Index, offset int64) int64 {
 	if entries := part.Batches(offset, part.LogEnd(), 1); len(entries) > 0 {
 		return entries[0].Start
 	}

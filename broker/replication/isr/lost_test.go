@@ -368,7 +368,7 @@ func TestMoveKeepsCopies(t *testing.T) {
 	m.Run(t, worlds.Case{Nodes: 4, Options: worlds.With(m.Options, "default.replication.factor", "3", "eligible.leader.replicas.enable", "false")}, 3, func(w *worlds.World) {
 		w.Start(w.All()...)
 		w.Until("the topic is made", func() bool {
-			_, _, err := w.Broker(2).(*Broker).PlaceTopic(context.Background(), replication.NewTopic{Name: "t", Replicas: [][]int32{{1, 2, 3}}})
+			_, _, err := w.Broker(2).CreateTopic(context.Background(), replication.TopicSpec{Name: "t", Replicas: [][]int32{{1, 2, 3}}})
 			return err == nil
 		})
 		part := func() controller.Partition {
@@ -390,7 +390,9 @@ func TestGrowsOnce(t *testing.T) {
 	three(t, mode().Options, func(w *worlds.World) {
 		var wg sync.WaitGroup
 		for _, id := range w.All() {
-			wg.Go(func() { _, _ = w.Broker(id).GrowTopic(context.Background(), "t", 4, false) })
+			wg.Go(func() {
+				_, _ = w.Broker(id).GrowTopic(context.Background(), replication.TopicSpec{Name: "t", Partitions: 4})
+			})
 		}
 		wg.Wait()
 		c, _ := w.Broker(1).(*Broker).known()

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/broker/controller"
+	"github.com/assay-project/assay/broker/replication"
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -168,7 +169,7 @@ func TestControllerThatWasGivenUpMoves(t *testing.T) {
 		w.Start(3)
 		for range 20 {
 			w.Fill(1)
-			_, _, err := w.Broker(1).CreateTopic(context.Background(), "more", 1, nil, false) // the cluster changes
+			_, _, err := w.Broker(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "more", Partitions: 1}) // the cluster changes
 			require.NoError(t, err)
 			c, _ := w.Broker(1).(*Broker).known()
 			require.NoError(t, w.Broker(1).DeleteTopic(context.Background(), "more", c.TopicByName("more").ID))

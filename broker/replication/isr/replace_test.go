@@ -106,7 +106,7 @@ func TestMembersGuards(t *testing.T) {
 		w.Fill(3)
 		ctx := minute(w.T)
 		alone := func(name string) error {
-			_, _, err := w.Broker(1).(*Broker).PlaceTopic(ctx, replication.NewTopic{Name: name, Partitions: 1, Replicas: [][]int32{{3}}})
+			_, _, err := w.Broker(1).CreateTopic(ctx, replication.TopicSpec{Name: name, Partitions: 1, Replicas: [][]int32{{3}}})
 			return err
 		}
 		require.ErrorContains(t, operator(w).Remove(ctx, 9, false), "node 9 is neither a controller nor a broker")
@@ -217,7 +217,7 @@ func TestReplaceApart(t *testing.T) {
 			w.Start(active.Node)
 		}
 		w.Until("brokers find it", func() bool {
-			_, created, err := w.Broker(1).CreateTopic(context.Background(), "new", 1, nil, false)
+			_, created, err := w.Broker(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "new", Partitions: 1})
 			return err == nil && !created
 		})
 		eight := replace(3, false)

@@ -48,7 +48,7 @@ type replica struct {
 
 	mu         sync.Mutex // guards what follows; held for in-memory work only
 	machine    *partitions.Machine
-	part       *partitions.Partition // of the machine; nil until the log has its first frame
+	part       *partitions.Index // of the machine; nil until the log has its first frame
 	cuts       uint64
 	rebuilding bool
 	// startLost: power has taken the end of the log, up to a place before that where the partition
@@ -310,10 +310,10 @@ func (r *replica) Append(_ context.Context, batch []byte, all bool) (replication
 	if err != nil && !r.b.link.Heard() {
 		// The next leader may have what is missing here. A producer that takes it for lost sends it again
 		// with new numbers, and it is stored twice.
-		return out, coded.Errorf(kerr.NotLeaderForPartition, "%s-%d may have another leader: no controller answers node %d", part.Name, part.Index, r.b.cfg.Node)
+		return out, coded.Errorf(kerr.NotLeaderForPartition, "%s-%d may have another leader: no controller answers node %d", part.Name, part.Number, r.b.cfg.Node)
 	}
 	if err != nil {
-		return out, fmt.Errorf("%s-%d, producer %d: %w", part.Name, part.Index, head.ProducerID, err)
+		return out, fmt.Errorf("%s-%d, producer %d: %w", part.Name, part.Number, head.ProducerID, err)
 	}
 	if part, err = r.writeStart(part); err != nil {
 		return out, err
@@ -332,7 +332,7 @@ func (r *replica) Append(_ context.Context, batch []byte, all bool) (replication
 }
 
 // writable says whether this node may append now.
-func (r *replica) writable(all bool) (*partitions.Partition, int32, error) {
+func (r *replica) writable(all bool) (*partitions.Index, int32, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -348,14 +348,14 @@ func (r *replica) writable(all bool) (*partitions.Partition, int32, error) {
 
 // write appends a batch to the log of a leader. The caller has the writer's token. The error is
 // Kafka's.
-func (r *replica) write(batch []byte, part *partitions.Partition, base int64, epoch int32) error {
+func (r *replica) write(batch []byte, part *partitions.Index, base int64, epoch int32) error {
 	if err := r.b.room(); err != nil {
 		return err
 	}
 	partitions.StampBatch(batch, base, epoch)
 	buf := r.b.buffer()
 	defer r.b.payloads.Put(buf)
-	payload := partitions.AppendBatchPayload((*buf)[:0], part.Topic, part.Index, base, batch)
+	payload := partitions.AppendBatchPayload((*buf)[:0], part.Topic, part.Number, base, batch)
 	*buf = keep(payload)
 	_, err := r.store([]commitlog.Frame{{Epoch: uint32(epoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: payload}})
 	switch {

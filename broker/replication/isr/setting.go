@@ -1,6 +1,6 @@
 package isr
 
-// Setting implements replica.Configured.
+// Setting implements replication.Changeable.
 func (r *replica) Setting(name string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

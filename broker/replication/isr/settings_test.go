@@ -52,7 +52,7 @@ func TestTopicIsFlushed(t *testing.T) {
 func TestFlushesBeforeItCounts(t *testing.T) {
 	three(t, worlds.With(mode().Options, "flush.messages", never), func(w *worlds.World) {
 		leader, _ := w.Leader()
-		_, _, err := w.Broker(leader).CreateTopic(context.Background(), "a", 1, nil, false)
+		_, _, err := w.Broker(leader).CreateTopic(context.Background(), replication.TopicSpec{Name: "a", Partitions: 1})
 		require.NoError(t, err)
 		w.Well()
 		late := leader%3 + 1
@@ -98,7 +98,7 @@ func TestSettingsOfANewTopic(t *testing.T) {
 		for _, c := range []string{"n4", "n5", "n6"} {
 			w.Net.Shape([]netsim.Rule{{From: c, To: "n1", DelayMin: 200 * time.Millisecond, DelayMax: 200 * time.Millisecond}})
 		}
-		_, _, err := w.Broker(2).(*Broker).PlaceTopic(context.Background(), replication.NewTopic{Name: "new", Replicas: [][]int32{{2, 3}}})
+		_, _, err := w.Broker(2).CreateTopic(context.Background(), replication.TopicSpec{Name: "new", Replicas: [][]int32{{2, 3}}})
 		require.NoError(t, err)
 		c, _ := w.Broker(1).(*Broker).known()
 		require.Nil(t, c.TopicByName("new"))

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/assay-project/assay/broker/replication"
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -23,7 +24,7 @@ func sized(t *testing.T, brokers, controllers int, minISR string, f func(w *worl
 		}
 		w.Start(w.All()...)
 		w.Until("the topic is made", func() bool {
-			_, _, err := w.Broker(1).CreateTopic(context.Background(), "t", 1, nil, false)
+			_, _, err := w.Broker(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "t", Partitions: 1})
 			return err == nil
 		})
 		w.Until("all are in sync", func() bool { return len(inSyncOf(w)) == brokers })

@@ -125,12 +125,7 @@ func alike(c *controller.Cluster, name string) *controller.Topic {
 }
 
 // CreateTopic implements replication.Topics.
-func (b *Broker) CreateTopic(ctx context.Context, name string, count int32, configs map[string]string, validate bool) (out replication.Topic, created bool, err error) {
-	return b.PlaceTopic(ctx, replication.NewTopic{Name: name, Partitions: count, Configs: configs, Validate: validate})
-}
-
-// PlaceTopic implements replication.Placer.
-func (b *Broker) PlaceTopic(ctx context.Context, asked replication.NewTopic) (out replication.Topic, created bool, err error) {
+func (b *Broker) CreateTopic(ctx context.Context, asked replication.TopicSpec) (out replication.Topic, created bool, err error) {
 	name := asked.Name
 	if name == "" || len(name) > partitions.MaxTopicName {
 		return out, false, coded.Errorf(kerr.InvalidTopicException, "bad topic name (want 1 to %d bytes)", partitions.MaxTopicName)
@@ -222,7 +217,7 @@ func (b *Broker) awaitReplicas(ctx context.Context, replicas ...[]int32) error {
 }
 
 // placed returns the replicas of a new topic's partitions.
-func (b *Broker) placed(c *controller.Cluster, t *replication.NewTopic) ([][]int32, error) {
+func (b *Broker) placed(c *controller.Cluster, t *replication.TopicSpec) ([][]int32, error) {
 	if t.Replicas != nil {
 		return t.Replicas, nil
 	}
@@ -256,36 +251,27 @@ func (b *Broker) topic(ctx context.Context, name string) (*controller.Topic, err
 }
 
 // GrowTopic implements replication.Topics.
-func (b *Broker) GrowTopic(ctx context.Context, name string, count int32, validate bool) (out replication.Topic, err error) {
-	t, err := b.topic(ctx, name)
+func (b *Broker) GrowTopic(ctx context.Context, spec replication.TopicSpec) (out replication.Topic, err error) {
+	t, err := b.topic(ctx, spec.Name)
 	if err != nil {
 		return out, err
 	}
-	more := int(count) - len(t.Partitions)
-	if more < 1 || count > partitions.MaxPartitions {
-		return out, coded.Errorf(kerr.InvalidPartitions, "topic %q already has %d partitions (not %d)", name, len(t.Partitions), count)
+	had, replicas := len(t.Partitions), spec.Replicas
+	switch more := int(spec.Partitions) - had; {
+	case replicas != nil && len(replicas) != more:
+		err = coded.Errorf(kerr.InvalidReplicaAssignment, "topic %q has %d partitions and wants %d, but there are replicas for %d new ones", t.Name, had, spec.Partitions, len(replicas))
+	case replicas != nil:
+		err = b.awaitReplicas(ctx, replicas...)
+	case more < 1 || spec.Partitions > partitions.MaxPartitions:
+		err = coded.Errorf(kerr.InvalidPartitions, "topic %q already has %d partitions (not %d)", t.Name, had, spec.Partitions)
+	default:
+		c, _ := b.known()
+		replicas, err = b.place(c, more, len(t.Partitions[0].Replicas))
 	}
-	c, _ := b.known()
-	placed, err := b.place(c, more, len(t.Partitions[0].Replicas))
 	if err != nil {
 		return out, err
 	}
-	return b.grow(ctx, t, placed, validate)
-}
-
-// PlacePartitions implements replication.Placer.
-func (b *Broker) PlacePartitions(ctx context.Context, name string, count int32, replicas [][]int32, validate bool) (out replication.Topic, err error) {
-	t, err := b.topic(ctx, name)
-	if err != nil {
-		return out, err
-	}
-	if had := len(t.Partitions); had+len(replicas) != int(count) {
-		return out, coded.Errorf(kerr.InvalidReplicaAssignment, "topic %q has %d partitions and wants %d, but there are replicas for %d new ones", name, had, count, len(replicas))
-	}
-	if err := b.awaitReplicas(ctx, replicas...); err != nil {
-		return out, err
-	}
-	return b.grow(ctx, t, replicas, validate)
+	return b.grow(ctx, t, replicas, spec.Validate)
 }
 
 // grow adds partitions to a topic, if that still has those that it had.

@@ -17,27 +17,27 @@ import (
 )
 
 // appendTo is Append of a partition's replica.
-func (r *Replica) appendTo(ctx context.Context, part *partitions.Partition, batch []byte, all bool) (replication.Appended, error) {
+func (b *Broker) appendTo(ctx context.Context, part *partitions.Index, batch []byte, all bool) (replication.Appended, error) {
 	head, err := partitions.ParseBatch(batch)
 	if err != nil {
 		return replication.Appended{}, coded.Errorf(kerr.CorruptMessage, "%v", err)
 	}
-	switch err := r.own(ctx); {
+	switch err := b.own(ctx); {
 	case errors.Is(err, errStopped):
 		return replication.Appended{}, coded.Errorf(kerr.NotLeaderForPartition, "%v", err)
 	case err != nil:
 		return replication.Appended{}, err
 	}
-	defer r.disown()
-	base, w, err := r.appendOne(&appending{part: part, batch: batch, head: head, all: all})
+	defer b.disown()
+	base, w, err := b.appendOne(&appending{part: part, batch: batch, head: head, all: all})
 	if errors.Is(err, kerr.OutOfOrderSequenceNumber) || errors.Is(err, kerr.InvalidProducerEpoch) {
-		return r.doubted(err), nil
+		return b.doubted(err), nil
 	}
 	if err != nil {
 		return replication.Appended{}, err
 	}
-	r.flushSoon()
-	r.state.Advance(time.Now())
+	b.flushSoon()
+	b.state.Advance(time.Now())
 	out := replication.Appended{BaseOffset: base, LogStart: part.LogStart()}
 	if w != nil {
 		out.Wait = func(ctx context.Context) (int64, error) { return base, w.Wait(ctx) }
@@ -48,24 +48,24 @@ func (r *Replica) appendTo(ctx context.Context, part *partitions.Partition, batc
 
 // appending is a batch that is to be appended.
 type appending struct {
-	part  *partitions.Partition
+	part  *partitions.Index
 	batch []byte
 	head  partitions.BatchHeader
 	all   bool
 }
 
 // appendOne returns where a batch is, and who is to be waited for: nil for nobody.
-func (r *Replica) appendOne(c *appending) (base int64, w *waiting.Waiter, err error) {
-	s := &r.state
+func (b *Broker) appendOne(c *appending) (base int64, w *waiting.Waiter, err error) {
+	s := &b.state
 	if err := s.RefuseWrite(); err != nil {
 		return 0, nil, err
 	}
-	if s.machine.Partition(c.part.Topic, c.part.Index) != c.part {
-		return 0, nil, coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d is gone", c.part.Name, c.part.Index)
+	if s.machine.Partition(c.part.Topic, c.part.Number) != c.part {
+		return 0, nil, coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d is gone", c.part.Name, c.part.Number)
 	}
 	dup, found, err := c.part.CheckProducer(c.head)
 	if err != nil {
-		return 0, nil, fmt.Errorf("%s-%d, producer %d: %w", c.part.Name, c.part.Index, c.head.ProducerID, err)
+		return 0, nil, fmt.Errorf("%s-%d, producer %d: %w", c.part.Name, c.part.Number, c.head.ProducerID, err)
 	}
 	if found {
 		// It is acknowledged by the rule of the original, which may not be kept yet.
@@ -79,13 +79,13 @@ func (r *Replica) appendOne(c *appending) (base int64, w *waiting.Waiter, err er
 			return 0, nil, err
 		}
 	}
-	if err := vfs.Room(r.space); err != nil {
+	if err := vfs.Room(b.space); err != nil {
 		return 0, nil, coded.Errorf(kerr.KafkaStorageError, "%v", err)
 	}
 	base = c.part.LogEnd()
 	partitions.StampBatch(c.batch, base, s.Epoch())
-	s.scratch = partitions.AppendBatchPayload(s.scratch[:0], c.part.Topic, c.part.Index, base, c.batch)
-	f, err := r.appendFrame(partitions.KindBatch, s.scratch)
+	s.scratch = partitions.AppendBatchPayload(s.scratch[:0], c.part.Topic, c.part.Number, base, c.batch)
+	f, err := b.appendFrame(partitions.KindBatch, s.scratch)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -96,21 +96,21 @@ func (r *Replica) appendOne(c *appending) (base int64, w *waiting.Waiter, err er
 }
 
 // appendFrame writes a frame of this leader's epoch. The error is a Kafka error.
-func (r *Replica) appendFrame(kind uint8, payload []byte) (commitlog.Frame, error) {
-	f, err := r.log.Append(uint32(r.state.Epoch()), commitlog.Kind(kind), payload)
+func (b *Broker) appendFrame(kind uint8, payload []byte) (commitlog.Frame, error) {
+	f, err := b.log.Append(uint32(b.state.Epoch()), commitlog.Kind(kind), payload)
 	switch {
 	case errors.Is(err, commitlog.ErrInvalid):
 		return f, coded.Errorf(kerr.MessageTooLarge, "%v", err)
 	case errors.Is(err, commitlog.ErrRefused): // nothing was written, and the log goes on
 		return f, coded.Errorf(kerr.KafkaStorageError, "%v", err)
 	case err != nil:
-		r.state.Fail("append", err)
+		b.state.Fail("append", err)
 		return f, coded.TimedOut("the disk failed during the append")
 	}
-	if err := r.state.apply(f); err != nil {
+	if err := b.state.apply(f); err != nil {
 		// The frame was made from the machine's own state, so this cannot happen; what is known to
 		// be wrong must not be acknowledged.
-		r.state.Fail("apply", err)
+		b.state.Fail("apply", err)
 		return f, coded.TimedOut("the log does not follow its own state")
 	}
 	return f, nil

@@ -1,117 +1,241 @@
+// Package masterslave replicates a broker group's commit log from one leader to its followers.
+// There is no failover: an operator promotes. docs/replication.md is the specification, and argues
+// why an acknowledged message survives.
+//
+// Package protocol decides how a node reacts to messages. A Broker gives it a disk, a clock and
+// connections, and stores the messages. Its state has one owner at a time: role, epoch, followers'
+// progress, waiting producers, and every write to log and meta file except flushes. The owners take
+// turns: appends, the flusher, the puller that follows a leader, the watchers of other nodes, and
+// the goroutines of connections. Others may only read the view that the last owner published.
+//
+// The package serves no clients. It knows of Kafka only the error codes, and the record batches in
+// the log.
 package masterslave
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
 	"time"
 
-	"github.com/google/uuid"
-	"github.com/twmb/franz-go/pkg/kerr"
-
+	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/events"
 	"github.com/assay-project/assay/broker/partitions"
+	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/grouped"
+	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
+	"github.com/assay-project/assay/internal/vfs"
 )
 
-var (
-	_ replication.Broker  = (*Replica)(nil)
-	_ replication.Replica = partition{}
-)
-
-// State implements replication.Broker.
-func (r *Replica) State() replication.State {
-	s := r.Status()
-	out := replication.State{
-		Role: string(s.Role), Epoch: s.Epoch, End: s.End, Flushed: s.Flushed, Committed: s.Committed, Refused: s.Refused, Failed: s.Failed,
-		Refusing: s.Refusing, Degraded: s.Degraded,
-	}
-	for _, f := range s.Followers {
-		out.Followers = append(out.Followers, replication.Follower{Node: f.Node, Appended: f.Appended, Flushed: f.Flushed, Refused: f.Refused})
-	}
-	return out
+// Config configures a Broker. The first listed member of a group is its first leader.
+type Config struct {
+	replication.Config
+	Options Options
 }
 
-// Cluster implements replication.Topics. The controller is the leader of the group that decides
-// about topics.
-func (r *Replica) Cluster(context.Context) replication.Cluster {
-	ids := make([]int32, len(r.cfg.Members))
-	for i, m := range r.cfg.Members {
-		ids[i] = m.ID
-	}
-	c := replication.Cluster{Nodes: replication.Locate(r.port, ids)}
-	c.Controller, _ = r.GroupLeader(0)
-	groups := r.placements()
-	for _, t := range r.seen().Machine.Topics() {
-		c.Topics = append(c.Topics, grouped.Placed(grouped.Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: t.Configs}, groups))
-	}
-	return c
+// Broker is one node of a group. Open makes it, and Start runs it.
+type Broker struct {
+	*grouped.Topics
+
+	cfg     Config
+	opts    Options
+	values  map[string]string // opts, spelled; never changes
+	rules   protocol.Config   // what the state goes by; never changes
+	config  uint64            // its fingerprint
+	self    replication.Member
+	log     *commitlog.Log
+	port    *peer.Port
+	watched *events.Disk // the disk, where events are wanted
+	space   vfs.FS       // the disk, to be asked for room
+	logger  *slog.Logger
+
+	ctx    context.Context // ends with Close
+	cancel context.CancelFunc
+	wg     sync.WaitGroup // every goroutine of the broker
+	done   chan struct{}  // closed when nobody owns the state any more
+
+	wanted chan struct{} // has one token when a flush is asked for
+	toSave chan saving   // to the goroutine that writes checkpoints and removes segments; has room for one
+	failed chan struct{} // closed when the disk has failed
+
+	owner   chan struct{} // a lock of capacity 1, held while the disk works: guards state and the changes of sweeper
+	state   state
+	sweeper *time.Timer // for the first deadline of a producer that waits
+
+	mu       sync.Mutex // guards what follows; held for in-memory work only
+	view     view
+	turn     news // of the puller: whom to follow
+	progress news // of those who ship to followers: view.LogView
+	answers  map[int32]heard
+	answered news // of those who wait for answers
 }
 
-// placements says where the partitions of each group are: within a group they are all alike.
-func (r *Replica) placements() []replication.Placement {
-	out := make([]replication.Placement, r.opts.Groups)
-	for g := range out {
-		p := &out[g]
-		p.Leader, p.Epoch = r.GroupLeader(int32(g))
-		for _, m := range r.cfg.Members {
-			if m.Group == int32(g) {
-				p.Replicas = append(p.Replicas, m.ID)
-			}
-		}
-		p.ISR = p.Replicas
-		if int32(g) == r.self.Group {
-			if in := r.inSync(); in != nil {
-				p.ISR = in
-			}
-		}
-	}
-	return out
+// state belongs to whoever holds Broker.owner.
+type state struct {
+	*protocol.State
+	summary
+	saving   bool // a checkpoint or a new start of the log is on its way
+	scratch  []byte
+	follow   following
+	sweeping bool // sweeper is set
 }
 
-// Replica implements replication.Broker.
-func (r *Replica) Replica(topic string, id uuid.UUID, index int32) (replication.Replica, error) {
-	local, err := grouped.FindPartition(r.seen().Machine, r.opts.Groups, topic, id, index)
+// following is what goes on as long as this node follows in one epoch.
+type following struct {
+	epoch  int32
+	ctx    context.Context // ends with the epoch
+	cancel context.CancelFunc
+	notify chan struct{} // to the puller's connection, has one token when something was flushed; nil when there is none
+}
+
+// view is what the owner of the state publishes.
+type view struct {
+	protocol.View
+	// Machine is the state that the log's frames give. It lives on; a truncation replaces it by
+	// another one.
+	Machine *partitions.Machine
+}
+
+// Open recovers the node's log and meta file. After an error, nothing is open.
+func Open(cfg Config) (*Broker, error) {
+	b := &Broker{
+		cfg: cfg, space: cfg.FS, opts: cfg.Options, values: cfg.Options.Values(), logger: cfg.Logger,
+		done: make(chan struct{}), owner: make(chan struct{}, 1), wanted: make(chan struct{}, 1), toSave: make(chan saving, 1),
+		failed: make(chan struct{}), sweeper: time.NewTimer(time.Hour), answers: make(map[int32]heard),
+	}
+	if err := b.place(); err != nil {
+		return nil, err
+	}
+	m, found, err := loadMeta(cfg.FS)
 	if err != nil {
 		return nil, err
 	}
-	return partition{r: r, part: local}, nil
-}
-
-// partition is this node's copy of one partition. It is a pair of handles, made for each request.
-type partition struct {
-	r    *Replica
-	part *partitions.Partition
-}
-
-// View implements replication.Replica.
-func (p partition) View() (replication.View, error) {
-	v := p.r.seen()
-	if v.Machine.Partition(p.part.Topic, p.part.Index) != p.part {
-		return replication.View{}, kerr.UnknownTopicOrPartition // deleted, or the log was truncated since the handle was made
+	if found {
+		if err := b.belongs(m); err != nil {
+			return nil, err
+		}
 	}
-	return replication.View{
-		Part: p.part, Cut: v.Cuts, Epoch: v.Epoch, Leading: v.Leading, Serves: v.Leading || p.r.opts.FollowerRead, Readable: v.Readable,
-		Rebuilding: v.Rebuilding, Visible: p.part.HighWatermark(v.Visible),
-	}, nil
+	s := &b.state
+	s.summary = b.nothing()
+	if err := b.openLog(found); err != nil {
+		return nil, fmt.Errorf("open log: %w", err)
+	}
+	if err := b.takeRole(m, found); err != nil {
+		return nil, errors.Join(err, b.log.Close())
+	}
+	b.Topics = &grouped.Topics{
+		Node: cfg.Node, Members: cfg.Members, Rand: cfg.Rand,
+		Group: b.self.Group, Groups: b.opts.Groups, Usual: b.opts.Log.DefaultPartitions, Cluster: topicLog{b}, Log: topicLog{b}, Leads: b.leads,
+	}
+	b.ctx, b.cancel = context.WithCancel(context.Background())
+	b.port = peer.New(peer.Config{Cluster: cfg.Cluster, Node: cfg.Node, Most: b.maxPeerConns(), Dial: cfg.Dial, Nodes: replication.Contacts(cfg.Members), Logger: cfg.Logger, Serve: b.servePeer})
+	b.publish()
+	return b, nil
 }
 
-// Confirm implements replication.Replica. An old leader may answer readers until it hears of the
-// new one.
-func (p partition) Confirm(context.Context, time.Time) error { return nil }
-
-// Append implements replication.Replica.
-func (p partition) Append(ctx context.Context, batch []byte, all bool) (replication.Appended, error) {
-	return p.r.appendTo(ctx, p.part, batch, all)
+// takeRole takes up the role that the disk gives. found=false: there is no meta file.
+func (b *Broker) takeRole(m protocol.Meta, found bool) error {
+	if found && int64(m.Epoch) < int64(b.log.LastEpoch()) {
+		return fmt.Errorf("%w: it is an old one, which knows epoch %d, and the log has frames of epoch %d: %s", ErrMeta, m.Epoch, b.log.LastEpoch(), withoutMeta)
+	}
+	if rec := b.log.Recovery(); b.alone() && rec.Proof == commitlog.Disproven {
+		return fmt.Errorf("%w: it ends at position %d, and was durable up to %d: the last of the files *.seg was lost, cut or replaced, and no other node has a copy: "+
+			"put it back; or remove the file proof, to go on without what is missing", commitlog.ErrCorrupt, b.log.End(), rec.Durable)
+	}
+	b.rules.Log, b.rules.Disk = b.log, disk{b}
+	s := &b.state
+	s.State = protocol.New(b.rules)
+	s.Restore(m, found)
+	b.tellOpened()
+	if !found && b.log.End() > 0 {
+		b.logger.Error("the file meta is missing: this node keeps its log, and counts again when enough others have told it what they know", "group", b.self.Group,
+			"epoch", s.Epoch(), "end", b.log.End())
+		if err := storeMeta(b.cfg.FS, s.Remembered()); err != nil {
+			return err
+		}
+	}
+	return s.TakeProof(b.log.Recovery())
 }
 
-// AppendBatches implements replication.Replica.
-func (p partition) AppendBatches(dst []byte, entries []partitions.Entry) ([]byte, error) {
-	return grouped.ReadBatches(dst, p.r.log, p.part, entries)
+// place finds this node's group and checks the configuration.
+func (b *Broker) place() error {
+	i := slices.IndexFunc(b.cfg.Members, func(m replication.Member) bool { return m.ID == b.cfg.Node })
+	if i < 0 {
+		return fmt.Errorf("node %d is not in the list of nodes", b.cfg.Node)
+	}
+	b.self = b.cfg.Members[i]
+	b.rules = protocol.Config{
+		Options: b.opts.Options, Cluster: b.cfg.Cluster, Self: b.self, Members: b.cfg.Members, Incarnation: b.cfg.Rand.Uint64()>>1 | 1,
+		Show: b.publish, Logger: b.cfg.Logger, Events: b.cfg.Events,
+	}
+	if o := b.cfg.Observer; o != nil {
+		b.rules.Waited = o.Appended
+	}
+	for _, m := range b.cfg.Members {
+		if m.Group == b.self.Group {
+			b.rules.Group, b.rules.IDs = append(b.rules.Group, m), append(b.rules.IDs, m.ID)
+		}
+	}
+	b.config = b.rules.Fingerprint()
+	return b.opts.Suit(b.cfg.Members)
 }
 
-// Remove implements replication.Replica.
-func (p partition) Remove(ctx context.Context, offset int64) (start int64, err error) {
-	return p.r.removeRecords(ctx, p.part, offset)
+// Start implements replication.Life.
+func (b *Broker) Start(peers net.Listener) {
+	m := b.state.Remembered()
+	b.logger.Info("replica starts", "group", b.self.Group, "epoch", m.Epoch, "leading", m.Leading, "joining", m.Joining,
+		"end", b.log.End(), "last_epoch", b.log.LastEpoch(), "cut_bytes", b.log.Recovery().TruncatedBytes)
+	b.goes(b.run)
+	b.goes(b.flushes)
+	b.goes(b.settles)
+	b.goes(b.saves)
+	b.goes(b.retains)
+	b.goes(b.follows)
+	if b.self.Group != 0 {
+		b.goes(b.agrees)
+	}
+	for _, m := range b.cfg.Members {
+		if m.ID != b.cfg.Node {
+			b.goes(func() { b.watch(m) })
+		}
+	}
+	b.port.Listen(peers)
 }
 
-// Watch implements replication.Replica.
-func (p partition) Watch(wake chan<- struct{}) (stop func()) { return p.part.Watch(wake) }
+func (b *Broker) goes(f func()) {
+	b.wg.Add(1)
+	go func() {
+		defer b.wg.Done()
+		f()
+	}()
+}
+
+// Close implements replication.Life.
+func (b *Broker) Close() error {
+	b.cancel()
+	b.port.Close()
+	b.wg.Wait()
+	b.sweeper.Stop()
+	s := &b.state
+	s.follow.cancel()
+	if b.log.Err() == nil && b.seen().Failed == "" {
+		_ = b.log.Prove(s.Sound()) // nothing is confirmed any more; Close tells the error
+		if b.log.CheckpointDue(true) {
+			b.save(saving{at: b.log.Tail(), state: s.saved()})
+		}
+	}
+	err := b.log.Close()
+	if errors.Is(err, commitlog.ErrFailed) {
+		err = nil // known, and said
+	}
+	b.logger.Info("replica stopped", "group", b.self.Group, "end", b.log.End(), "flushed", b.log.Flushed())
+	return err
+}
+
+// Failed implements replication.Life.
+func (b *Broker) Failed() <-chan struct{} { return b.failed }

@@ -33,8 +33,8 @@ type epochFrame struct {
 }
 
 // nothing is the summary of an empty log.
-func (r *Replica) nothing() summary {
-	return summary{machine: partitions.New(r.self.Group, r.opts.Groups)}
+func (b *Broker) nothing() summary {
+	return summary{machine: partitions.New(b.self.Group, b.opts.Groups)}
 }
 
 // apply takes the next frame.
@@ -91,8 +91,8 @@ func (s *summary) load(group, groups int32) func(from io.Reader) error {
 }
 
 // loads loads what was saved in the place of a summary.
-func (r *Replica) loads(s *summary) func(from io.Reader) error {
-	return s.load(r.self.Group, r.opts.Groups)
+func (b *Broker) loads(s *summary) func(from io.Reader) error {
+	return s.load(b.self.Group, b.opts.Groups)
 }
 
 // saving is work for the goroutine that writes checkpoints: one at a boundary, or, without a state,
@@ -103,25 +103,25 @@ type saving struct {
 }
 
 // saveSoon has a checkpoint written when one is due. Its caller owns the state.
-func (r *Replica) saveSoon() {
-	if s := &r.state; !s.saving && s.Failed() == "" && r.log.CheckpointDue(false) {
+func (b *Broker) saveSoon() {
+	if s := &b.state; !s.saving && s.Failed() == "" && b.log.CheckpointDue(false) {
 		s.saving = true
-		r.toSave <- saving{at: r.log.Tail(), state: s.saved()}
+		b.toSave <- saving{at: b.log.Tail(), state: s.saved()}
 	}
 }
 
 // saves writes checkpoints, and removes segments. First it reads the part of the log that Open did
 // not.
-func (r *Replica) saves() {
-	err := r.log.Scrub(r.ctx, scrubRate)
-	if r.ctx.Err() != nil {
+func (b *Broker) saves() {
+	err := b.log.Scrub(b.ctx, scrubRate)
+	if b.ctx.Err() != nil {
 		return
 	}
-	_ = r.do(r.ctx, func() { // an error means that the replica stops
+	_ = b.do(b.ctx, func() { // an error means that the broker stops
 		if err != nil {
-			r.state.Fail("check the log", err)
+			b.state.Fail("check the log", err)
 		} else {
-			r.state.Checked()
+			b.state.Checked()
 		}
 	})
 	if err != nil {
@@ -129,24 +129,24 @@ func (r *Replica) saves() {
 	}
 	for {
 		select {
-		case <-r.ctx.Done():
+		case <-b.ctx.Done():
 			return
-		case <-r.failed:
+		case <-b.failed:
 			return
-		case s := <-r.toSave:
+		case s := <-b.toSave:
 			if s.state != nil {
-				r.save(s)
+				b.save(s)
 			} else {
-				r.remove(s.at)
+				b.remove(s.at)
 			}
-			_ = r.do(r.ctx, func() { r.state.saving = false }) // an error means that the replica stops
+			_ = b.do(b.ctx, func() { b.state.saving = false }) // an error means that the broker stops
 		}
 	}
 }
 
 // save writes a checkpoint. Without one the next start takes longer, and that is all.
-func (r *Replica) save(s saving) {
-	if err := r.log.Checkpoint(s.at, s.state); err != nil && !errors.Is(err, commitlog.ErrPosition) {
-		r.logger.Warn("no checkpoint was written", "group", r.self.Group, "position", s.at.Position, "err", err)
+func (b *Broker) save(s saving) {
+	if err := b.log.Checkpoint(s.at, s.state); err != nil && !errors.Is(err, commitlog.ErrPosition) {
+		b.logger.Warn("no checkpoint was written", "group", b.self.Group, "position", s.at.Position, "err", err)
 	}
 }

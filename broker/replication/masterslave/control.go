@@ -14,8 +14,8 @@ import (
 const callTimeout = 2 * time.Second
 
 // call asks another node.
-func (r *Replica) call(ctx context.Context, m replication.Member, req protocol.Request) (resp protocol.Response, err error) {
-	err = r.port.Call(ctx, m.ID, m.Peer, req, &resp)
+func (b *Broker) call(ctx context.Context, m replication.Member, req protocol.Request) (resp protocol.Response, err error) {
+	err = b.port.Call(ctx, m.ID, m.Peer, req, &resp)
 	return resp, err
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// disk is the replica as the protocol changes what the node has. Its caller owns the state.
-type disk struct{ r *Replica }
+// disk is the broker as the protocol changes what the node has. Its caller owns the state.
+type disk struct{ b *Broker }
 
 var _ protocol.Disk = disk{}
 
@@ -22,14 +22,14 @@ const roomAgain = time.Second
 // Remember implements protocol.Disk. Nobody may go on who relies on the file, so it waits for room.
 func (d disk) Remember(m protocol.Meta) error {
 	for said := false; ; said = true {
-		err := storeMeta(d.r.cfg.FS, m)
+		err := storeMeta(d.b.cfg.FS, m)
 		if err == nil || vfs.CauseOf(err) == vfs.Medium {
 			return err
 		}
 		if !said {
-			d.r.logger.Error("the file meta cannot be written for now: the node tries again", "group", d.r.self.Group, "err", err)
+			d.b.logger.Error("the file meta cannot be written for now: the node tries again", "group", d.b.self.Group, "err", err)
 		}
-		if sleep(d.r.ctx, roomAgain) != nil {
+		if sleep(d.b.ctx, roomAgain) != nil {
 			return err
 		}
 	}
@@ -37,9 +37,9 @@ func (d disk) Remember(m protocol.Meta) error {
 
 // Begin implements protocol.Disk.
 func (d disk) Begin(epoch int32) (end int64, err error) {
-	s := &d.r.state
+	s := &d.b.state
 	if s.epochAt.epoch != epoch {
-		_, err := d.r.appendFrame(partitions.KindEpoch, partitions.AppendEpochPayload(nil, d.r.cfg.Node))
+		_, err := d.b.appendFrame(partitions.KindEpoch, partitions.AppendEpochPayload(nil, d.b.cfg.Node))
 		if err != nil && s.Failed() == "" {
 			err = fmt.Errorf("%w: %w", commitlog.ErrRefused, err)
 		}
@@ -52,8 +52,8 @@ func (d disk) Begin(epoch int32) (end int64, err error) {
 
 // Copy implements protocol.Disk.
 func (d disk) Copy(frames []byte) error {
-	s := &d.r.state
-	_, err := d.r.log.AppendRaw(frames, func(f commitlog.Frame) error {
+	s := &d.b.state
+	_, err := d.b.log.AppendRaw(frames, func(f commitlog.Frame) error {
 		if err := s.Fits(f.Epoch); err != nil {
 			return err
 		}
@@ -64,21 +64,21 @@ func (d disk) Copy(frames []byte) error {
 
 // Flush implements protocol.Disk.
 func (d disk) Flush() error {
-	_, err := d.r.log.Flush()
+	_, err := d.b.log.Flush()
 	return err
 }
 
 // Prove implements protocol.Disk.
-func (d disk) Prove(sound bool) error { return d.r.log.Prove(sound) }
+func (d disk) Prove(sound bool) error { return d.b.log.Prove(sound) }
 
 // cut cuts the log, and builds the machine anew from what is left.
-func (r *Replica) cut(to int64) error {
-	if err := r.log.Truncate(to); err != nil {
+func (b *Broker) cut(to int64) error {
+	if err := b.log.Truncate(to); err != nil {
 		return err
 	}
-	s := &r.state
-	s.summary = r.nothing()
-	if err := r.log.Replay(r.loads(&s.summary), s.apply); err != nil {
+	s := &b.state
+	s.summary = b.nothing()
+	if err := b.log.Replay(b.loads(&s.summary), s.apply); err != nil {
 		return fmt.Errorf("read the log again: %w", err)
 	}
 	return nil

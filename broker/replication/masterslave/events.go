@@ -11,19 +11,19 @@ import (
 )
 
 // openLog recovers the log. Where events are wanted, the disk is watched from here on.
-func (r *Replica) openLog(existing bool) (err error) {
-	sum := &r.state.summary
+func (b *Broker) openLog(existing bool) (err error) {
+	sum := &b.state.summary
 	visit := sum.apply
-	if r.cfg.Events != nil {
-		r.watched = events.Watch(r.cfg.FS, r.cfg.Events, events.Role{File: metaFile.Name, Draft: metaFile.Draft(), Decode: metaEvent})
-		r.cfg.FS = r.watched
+	if b.cfg.Events != nil {
+		b.watched = events.Watch(b.cfg.FS, b.cfg.Events, events.Role{File: metaFile.Name, Draft: metaFile.Draft(), Decode: metaEvent})
+		b.cfg.FS = b.watched
 		visit = func(f commitlog.Frame) error {
-			r.watched.Recovered(f)
+			b.watched.Recovered(f)
 			return sum.apply(f)
 		}
 	}
-	r.log, err = commitlog.Open(r.cfg.FS, commitlog.Options{
-		SegmentBytes: r.opts.Log.SegmentBytes, CheckedBytes: r.opts.checkedBytes, Restore: r.loads(sum), Logger: r.cfg.Logger, Existing: existing, Whole: r.alone(),
+	b.log, err = commitlog.Open(b.cfg.FS, commitlog.Options{
+		SegmentBytes: b.opts.Log.SegmentBytes, CheckedBytes: b.opts.checkedBytes, Restore: b.loads(sum), Logger: b.cfg.Logger, Existing: existing, Whole: b.alone(),
 	}, visit)
 	if corrupt := new(commitlog.CorruptError); errors.As(err, &corrupt) && corrupt.Recorded {
 		return fmt.Errorf("%w: file %s, offset %d: %s; nothing was changed, and no other node has a copy: restore the file; "+
@@ -33,14 +33,14 @@ func (r *Replica) openLog(existing bool) (err error) {
 }
 
 // alone says that no other node has this log.
-func (r *Replica) alone() bool { return len(r.rules.Group) == 1 }
+func (b *Broker) alone() bool { return len(b.rules.Group) == 1 }
 
 // tellOpened tells what this node has and remembers at its start.
-func (r *Replica) tellOpened() {
-	if r.watched != nil {
-		e := roleEvent(r.state.Remembered())
-		e.Group = r.self.Group
-		r.watched.Opened(e, r.log.Tail())
+func (b *Broker) tellOpened() {
+	if b.watched != nil {
+		e := roleEvent(b.state.Remembered())
+		e.Group = b.self.Group
+		b.watched.Opened(e, b.log.Tail())
 	}
 }
 

@@ -15,32 +15,32 @@ const fetchLimit = 3 * time.Second
 
 // fetch copies what another node's log has beyond this one's. The epoch is recorded on both, and
 // nobody leads it yet.
-func (r *Replica) fetch(ctx context.Context, epoch, node int32) error {
+func (b *Broker) fetch(ctx context.Context, epoch, node int32) error {
 	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
-	for _, m := range r.rules.Group {
+	for _, m := range b.rules.Group {
 		if m.ID != node {
 			continue
 		}
-		conn, err := r.port.Dial(ctx, m.ID, m.Peer)
+		conn, err := b.port.Dial(ctx, m.ID, m.Peer)
 		if err != nil {
 			return err
 		}
-		defer r.port.Drop(conn)
+		defer b.port.Drop(conn)
 		for more := true; more; {
-			if more, err = r.fetchOnce(ctx, conn, epoch); err != nil {
+			if more, err = b.fetchOnce(ctx, conn, epoch); err != nil {
 				return fmt.Errorf("copy the rest of the log from node %d: %w", node, err)
 			}
 		}
 		return nil
 	}
-	return fmt.Errorf("node %d is not in group %d", node, r.self.Group)
+	return fmt.Errorf("node %d is not in group %d", node, b.self.Group)
 }
 
 // fetchOnce copies one answer's worth; more says that there is more.
-func (r *Replica) fetchOnce(ctx context.Context, conn *peer.Conn, epoch int32) (more bool, err error) {
-	tail := r.log.Tail()
-	req := protocol.Request{Op: protocol.OpRest, Group: r.self.Group, Epoch: epoch, Members: r.rules.IDs, Boundaries: []protocol.Boundary{protocol.BoundaryOf(tail)}}
+func (b *Broker) fetchOnce(ctx context.Context, conn *peer.Conn, epoch int32) (more bool, err error) {
+	tail := b.log.Tail()
+	req := protocol.Request{Op: protocol.OpRest, Group: b.self.Group, Epoch: epoch, Members: b.rules.IDs, Boundaries: []protocol.Boundary{protocol.BoundaryOf(tail)}}
 	body, err := conn.Exchange(ctx, req, MsgFrames, maxFramesBytes)
 	if err != nil {
 		return false, err
@@ -59,18 +59,18 @@ func (r *Replica) fetchOnce(ctx context.Context, conn *peer.Conn, epoch int32) (
 	if len(s.Frames) == 0 {
 		return false, nil
 	}
-	e := r.do(ctx, func() { err = r.state.TakeRest(epoch, tail.Position, s.Frames) })
-	return r.log.End() < s.End, errors.Join(e, err)
+	e := b.do(ctx, func() { err = b.state.TakeRest(epoch, tail.Position, s.Frames) })
+	return b.log.End() < s.End, errors.Join(e, err)
 }
 
 // rest answers a candidate that fetches.
-func (r *Replica) rest(req protocol.Request) protocol.Shipment {
-	v := r.seen()
+func (b *Broker) rest(req protocol.Request) protocol.Shipment {
+	v := b.seen()
 	if len(req.Boundaries) != 1 {
 		return protocol.Shipment{Verdict: protocol.VerdictEpoch, Epoch: v.Epoch}
 	}
-	return r.rules.Rest(&v.View, req.Epoch, req.Boundaries[0], func(from, end int64) ([]byte, error) {
-		raw, _, err := r.log.ReadRaw(from, end, maxShipBytes)
+	return b.rules.Rest(&v.View, req.Epoch, req.Boundaries[0], func(from, end int64) ([]byte, error) {
+		raw, _, err := b.log.ReadRaw(from, end, maxShipBytes)
 		return raw, err
 	})
 }

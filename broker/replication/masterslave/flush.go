@@ -11,60 +11,60 @@ const flushInterval = 500 * time.Millisecond
 
 // flushSoon asks for a flush now, where the configuration waits for flushes. One flush serves all
 // appends before it.
-func (r *Replica) flushSoon() {
-	if r.opts.Flush == protocol.FlushSync || r.opts.Flush == protocol.FlushLeader && r.state.Leading() {
+func (b *Broker) flushSoon() {
+	if b.opts.Flush == protocol.FlushSync || b.opts.Flush == protocol.FlushLeader && b.state.Leading() {
 		select {
-		case r.wanted <- struct{}{}:
+		case b.wanted <- struct{}{}:
 		default: // one is asked for already, and will cover this
 		}
 	}
 }
 
 // flushes is the flusher.
-func (r *Replica) flushes() {
+func (b *Broker) flushes() {
 	background := time.NewTicker(flushInterval)
 	defer background.Stop()
 	for {
 		select {
-		case <-r.ctx.Done():
+		case <-b.ctx.Done():
 			return
-		case <-r.failed:
+		case <-b.failed:
 			return
-		case <-r.wanted:
+		case <-b.wanted:
 		case <-background.C:
 		}
-		before := r.log.Flushed()
-		if before == r.log.End() {
+		before := b.log.Flushed()
+		if before == b.log.End() {
 			continue
 		}
 		start := time.Now()
-		_, err := r.log.Flush()
-		if err == nil && r.cfg.Observer != nil {
-			r.cfg.Observer.Flushed(time.Since(start))
+		_, err := b.log.Flush()
+		if err == nil && b.cfg.Observer != nil {
+			b.cfg.Observer.Flushed(time.Since(start))
 		}
-		_ = r.do(r.ctx, func() { r.afterFlush(err) }) // an error means that the replica stops
+		_ = b.do(b.ctx, func() { b.afterFlush(err) }) // an error means that the broker stops
 	}
 }
 
 // settles makes durable what the log has recorded of itself, apart from the flusher, since nobody
 // waits for it.
-func (r *Replica) settles() {
-	r.every(flushInterval, func() {
-		if err := r.log.Settle(); err != nil {
-			_ = r.do(r.ctx, func() { r.state.Fail("flush", err) }) // an error means that the replica stops
+func (b *Broker) settles() {
+	b.every(flushInterval, func() {
+		if err := b.log.Settle(); err != nil {
+			_ = b.do(b.ctx, func() { b.state.Fail("flush", err) }) // an error means that the broker stops
 		}
 	})
 }
 
-// every calls a function again and again, with a gap between, until the replica stops or fails.
-func (r *Replica) every(gap time.Duration, call func()) {
+// every calls a function again and again, with a gap between, until the broker stops or fails.
+func (b *Broker) every(gap time.Duration, call func()) {
 	tick := time.NewTicker(gap)
 	defer tick.Stop()
 	for {
 		select {
-		case <-r.ctx.Done():
+		case <-b.ctx.Done():
 			return
-		case <-r.failed:
+		case <-b.failed:
 			return
 		case <-tick.C:
 			call()
@@ -73,14 +73,14 @@ func (r *Replica) every(gap time.Duration, call func()) {
 }
 
 // afterFlush draws the consequences of a flush.
-func (r *Replica) afterFlush(err error) {
+func (b *Broker) afterFlush(err error) {
 	if err != nil {
-		r.state.Fail("flush", err)
+		b.state.Fail("flush", err)
 		return
 	}
-	r.state.Advance(time.Now())
-	r.saveSoon()
-	if n := r.state.follow.notify; n != nil && r.opts.Flush == protocol.FlushSync {
+	b.state.Advance(time.Now())
+	b.saveSoon()
+	if n := b.state.follow.notify; n != nil && b.opts.Flush == protocol.FlushSync {
 		select {
 		case n <- struct{}{}:
 		default: // it has not told of the last one yet

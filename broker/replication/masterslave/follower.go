@@ -23,27 +23,27 @@ const (
 )
 
 // follows is the puller: it follows the leader that the epoch names, whenever that is another node.
-func (r *Replica) follows() {
+func (b *Broker) follows() {
 	backoff := redialMin
-	for r.ctx.Err() == nil {
-		v, changed := r.atTurn()
-		leader, follow := r.leaderToFollow(v)
+	for b.ctx.Err() == nil {
+		v, changed := b.atTurn()
+		leader, follow := b.leaderToFollow(v)
 		if !follow {
 			backoff = redialMin
 			select {
 			case <-changed:
-			case <-r.ctx.Done():
+			case <-b.ctx.Done():
 			}
 			continue
 		}
-		pulled, err := r.pullFrom(leader, v.Epoch)
+		pulled, err := b.pullFrom(leader, v.Epoch)
 		if pulled {
 			backoff = redialMin
 		}
-		if r.ctx.Err() != nil {
+		if b.ctx.Err() != nil {
 			return
 		}
-		r.logger.Debug("pulling stopped", "group", r.self.Group, "leader", leader.ID, "epoch", v.Epoch, "err", err)
+		b.logger.Debug("pulling stopped", "group", b.self.Group, "leader", leader.ID, "epoch", v.Epoch, "err", err)
 		most := redialMax
 		if errors.Is(err, commitlog.ErrRefused) {
 			backoff = redialMax // until there is room on the disk
@@ -51,7 +51,7 @@ func (r *Replica) follows() {
 		if errors.Is(err, protocol.ErrElsewhere) {
 			most = idleGap
 		}
-		if r.restOrEpoch(min(backoff, most), v.Epoch) {
+		if b.restOrEpoch(min(backoff, most), v.Epoch) {
 			backoff = redialMin
 		} else {
 			backoff = min(2*backoff, most)
@@ -61,11 +61,11 @@ func (r *Replica) follows() {
 
 // restOrEpoch waits until d has passed, or true: until the epoch is another one, which may have a
 // leader that answers.
-func (r *Replica) restOrEpoch(d time.Duration, epoch int32) bool {
+func (b *Broker) restOrEpoch(d time.Duration, epoch int32) bool {
 	rest := time.NewTimer(d)
 	defer rest.Stop()
 	for {
-		v, changed := r.atTurn()
+		v, changed := b.atTurn()
 		if v.Epoch != epoch {
 			return true
 		}
@@ -73,30 +73,30 @@ func (r *Replica) restOrEpoch(d time.Duration, epoch int32) bool {
 		case <-changed:
 		case <-rest.C:
 			return false
-		case <-r.ctx.Done():
+		case <-b.ctx.Done():
 			return false
 		}
 	}
 }
 
-func (r *Replica) leaderToFollow(v view) (replication.Member, bool) {
-	i := slices.IndexFunc(r.rules.Group, func(m replication.Member) bool { return m.ID == v.Leader })
-	if i < 0 || !v.Ready && !v.Joining || v.Failed != "" || v.Leader == r.cfg.Node {
+func (b *Broker) leaderToFollow(v view) (replication.Member, bool) {
+	i := slices.IndexFunc(b.rules.Group, func(m replication.Member) bool { return m.ID == v.Leader })
+	if i < 0 || !v.Ready && !v.Joining || v.Failed != "" || v.Leader == b.cfg.Node {
 		return replication.Member{}, false
 	}
-	return r.rules.Group[i], true
+	return b.rules.Group[i], true
 }
 
 // pullFrom copies a leader's log until the connection breaks or the epoch ends. pulled says that
 // the leader answered.
-func (r *Replica) pullFrom(leader replication.Member, epoch int32) (pulled bool, err error) {
+func (b *Broker) pullFrom(leader replication.Member, epoch int32) (pulled bool, err error) {
 	var follow context.Context
 	notify := make(chan struct{}, 1)
-	if err := r.do(r.ctx, func() { follow, r.state.follow.notify = r.state.follow.ctx, notify }); err != nil {
+	if err := b.do(b.ctx, func() { follow, b.state.follow.notify = b.state.follow.ctx, notify }); err != nil {
 		return false, err
 	}
 	dialCtx, cancel := context.WithTimeout(follow, callTimeout)
-	conn, err := r.port.Dial(dialCtx, leader.ID, leader.Peer)
+	conn, err := b.port.Dial(dialCtx, leader.ID, leader.Peer)
 	cancel()
 	if err != nil {
 		return false, err
@@ -104,14 +104,14 @@ func (r *Replica) pullFrom(leader replication.Member, epoch int32) (pulled bool,
 	conn.Patience(pullWait+peer.SendTimeout, peer.SendTimeout)
 	stop := context.AfterFunc(follow, func() { _ = conn.Close() })
 	p := &puller{
-		r: r, leader: leader, epoch: epoch, follow: follow, conn: conn,
+		b: b, leader: leader, epoch: epoch, follow: follow, conn: conn,
 		turn: make(chan struct{}, 1), quit: make(chan struct{}), ended: make(chan struct{}),
 	}
 	go p.tell(notify)
 	err = p.loop()
 	stop()
 	close(p.quit)
-	r.port.Drop(conn)
+	b.port.Drop(conn)
 	<-p.ended
 	return p.pulled, err
 }
@@ -119,7 +119,7 @@ func (r *Replica) pullFrom(leader replication.Member, epoch int32) (pulled bool,
 // puller is one connection to a leader. Its loop sends a pull and reads the answer; a second
 // goroutine tells flushed positions in between, so that neither waits for the other's news.
 type puller struct {
-	r       *Replica
+	b       *Broker
 	leader  replication.Member
 	epoch   int32
 	follow  context.Context // ends with the epoch
@@ -157,7 +157,7 @@ func (p *puller) sendFlushed() error {
 	if p.told == 0 {
 		return nil // the next pull says it
 	}
-	return p.conn.Send(MsgFlushed, appendFlushed(nil, protocol.Flushed{Session: p.told, Position: p.r.log.Flushed()}))
+	return p.conn.Send(MsgFlushed, appendFlushed(nil, protocol.Flushed{Session: p.told, Position: p.b.log.Flushed()}))
 }
 
 func (p *puller) sendPull(pl protocol.Pull) error {
@@ -192,9 +192,9 @@ func (p *puller) loop() error {
 // next makes the next pull after first, in one turn as the owner of the state.
 func (p *puller) next(first func() error) (pl protocol.Pull, err error) {
 	ok := false
-	if e := p.r.do(p.follow, func() {
+	if e := p.b.do(p.follow, func() {
 		if err = first(); err == nil {
-			pl, ok = p.r.state.NextPull(p.epoch, p.session)
+			pl, ok = p.b.state.NextPull(p.epoch, p.session)
 		}
 	}); e != nil {
 		return protocol.Pull{}, errors.Join(protocol.ErrElsewhere, e)
@@ -209,22 +209,22 @@ func (p *puller) next(first func() error) (pl protocol.Pull, err error) {
 func (p *puller) take(pl protocol.Pull, s protocol.Shipment) (protocol.Pull, error) {
 	switch {
 	case s.Verdict == protocol.VerdictEpoch:
-		_ = p.r.do(p.follow, func() { p.r.state.Hear(s.Epoch) })
+		_ = p.b.do(p.follow, func() { p.b.state.Hear(s.Epoch) })
 		return protocol.Pull{}, fmt.Errorf("%w: node %d says epoch %d", protocol.ErrElsewhere, p.leader.ID, s.Epoch)
 	case s.Verdict == protocol.VerdictBusy || s.Epoch != p.epoch:
 		return protocol.Pull{}, fmt.Errorf("%w: node %d is not ready", protocol.ErrElsewhere, p.leader.ID)
 	case s.Verdict == protocol.VerdictBehind:
 		p.pulled = true
-		if err := p.r.beginAnew(p.follow, p.leader, p.epoch); err != nil {
+		if err := p.b.beginAnew(p.follow, p.leader, p.epoch); err != nil {
 			return protocol.Pull{}, err
 		}
 		return p.next(func() error { return nil })
 	case s.Verdict == protocol.VerdictOK:
-		if err := vfs.Room(p.r.space); err != nil && len(s.Frames) > 0 {
+		if err := vfs.Room(p.b.space); err != nil && len(s.Frames) > 0 {
 			return protocol.Pull{}, fmt.Errorf("%w: %w", commitlog.ErrRefused, err)
 		}
 		p.pulled = true
-		return p.next(func() error { return p.r.takeShipment(p.epoch, s) })
+		return p.next(func() error { return p.b.takeShipment(p.epoch, s) })
 	}
 	p.pulled = true
 	if err := p.refusedBy(pl, s); err != nil {
@@ -237,22 +237,22 @@ func (p *puller) take(pl protocol.Pull, s protocol.Shipment) (protocol.Pull, err
 // asked again.
 func (p *puller) refusedBy(pl protocol.Pull, s protocol.Shipment) error {
 	if pl.LastEpoch < p.epoch {
-		return p.r.rejoin(p.follow, p.leader, p.epoch)
+		return p.b.rejoin(p.follow, p.leader, p.epoch)
 	}
-	if err := p.r.do(p.follow, func() { p.r.state.TakeRefusal(p.epoch, pl, s) }); err != nil {
+	if err := p.b.do(p.follow, func() { p.b.state.TakeRefusal(p.epoch, pl, s) }); err != nil {
 		return err
 	}
 	return sleep(p.follow, refusedGap)
 }
 
 // takeShipment appends what the leader sent.
-func (r *Replica) takeShipment(epoch int32, s protocol.Shipment) error {
-	if err := r.state.TakeShipment(epoch, s); err != nil {
+func (b *Broker) takeShipment(epoch int32, s protocol.Shipment) error {
+	if err := b.state.TakeShipment(epoch, s); err != nil {
 		return err
 	}
 	if len(s.Frames) > 0 {
-		r.flushSoon()
+		b.flushSoon()
 	}
-	r.removeSoon()
+	b.removeSoon()
 	return nil
 }

@@ -17,52 +17,52 @@ type heard struct {
 }
 
 // told notes that another node has answered. What it said was taken before.
-func (r *Replica) told(node int32, h heard) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.answers[node] = h
-	r.answered.tell()
+func (b *Broker) told(node int32, h heard) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.answers[node] = h
+	b.answered.tell()
 }
 
 // doubted is the answer to a batch that its producer must not send here, because others are missing
 // before it. A leader that was passed over lacks what the next one has: a producer that takes that
 // for lost sends it again with new numbers, and it is stored twice. So it is told only once this
 // node is known to lead. The caller owns the state.
-func (r *Replica) doubted(refusal error) replication.Appended {
-	since, epoch, others := time.Now(), r.state.Epoch(), r.state.Witnesses()
+func (b *Broker) doubted(refusal error) replication.Appended {
+	since, epoch, others := time.Now(), b.state.Epoch(), b.state.Witnesses()
 	return replication.Appended{BaseOffset: -1, Wait: func(ctx context.Context) (int64, error) {
-		if !r.leadsStill(ctx, since, epoch, others) {
-			return -1, coded.Errorf(kerr.NotLeaderForPartition, "group %d may have another leader: too few nodes answer node %d", r.self.Group, r.cfg.Node)
+		if !b.leadsStill(ctx, since, epoch, others) {
+			return -1, coded.Errorf(kerr.NotLeaderForPartition, "group %d may have another leader: too few nodes answer node %d", b.self.Group, b.cfg.Node)
 		}
 		return -1, refusal
 	}}
 }
 
 // leads makes sure that this node leads its group now.
-func (r *Replica) leads(ctx context.Context) bool {
+func (b *Broker) leads(ctx context.Context) bool {
 	since, epoch, others := time.Now(), int32(0), 0
-	err := r.do(ctx, func() {
-		if r.state.Leading() {
-			epoch, others = r.state.Epoch(), r.state.Witnesses()
+	err := b.do(ctx, func() {
+		if b.state.Leading() {
+			epoch, others = b.state.Epoch(), b.state.Witnesses()
 		}
 	})
-	return err == nil && epoch != 0 && r.leadsStill(ctx, since, epoch, others)
+	return err == nil && epoch != 0 && b.leadsStill(ctx, since, epoch, others)
 }
 
 // leadsStill waits until so many other nodes have said that they know no newer epoch. They must
 // have been asked after a moment.
-func (r *Replica) leadsStill(ctx context.Context, since time.Time, epoch int32, others int) bool {
+func (b *Broker) leadsStill(ctx context.Context, since time.Time, epoch int32, others int) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for {
-		r.mu.Lock()
-		leads, sure, next := r.view.Leading && r.view.Epoch == epoch, 0, r.answered.wait()
-		for _, h := range r.answers {
+		b.mu.Lock()
+		leads, sure, next := b.view.Leading && b.view.Epoch == epoch, 0, b.answered.wait()
+		for _, h := range b.answers {
 			if !h.joining && h.asked.After(since) {
 				sure++
 			}
 		}
-		r.mu.Unlock()
+		b.mu.Unlock()
 		if !leads || sure >= others {
 			return leads
 		}
@@ -70,7 +70,7 @@ func (r *Replica) leadsStill(ctx context.Context, since time.Time, epoch int32, 
 		case <-next:
 		case <-ctx.Done():
 			return false
-		case <-r.done:
+		case <-b.done:
 			return false
 		}
 	}

@@ -20,15 +20,15 @@ var ErrMeta = errors.New("meta file")
 
 // belongs returns why a disk with this meta file is not this node's, or was written in another
 // group than the configured one; nil if it may be used.
-func (r *Replica) belongs(m protocol.Meta) error {
+func (b *Broker) belongs(m protocol.Meta) error {
 	switch {
-	case m.Cluster != r.cfg.Cluster || m.Group != r.self.Group || m.Node != r.cfg.Node:
+	case m.Cluster != b.cfg.Cluster || m.Group != b.self.Group || m.Node != b.cfg.Node:
 		return fmt.Errorf("%w: this disk belongs to node %d, group %d of cluster %q, and not to node %d, group %d of cluster %q",
-			ErrMeta, m.Node, m.Group, m.Cluster, r.cfg.Node, r.self.Group, r.cfg.Cluster)
-	case m.Groups != r.opts.Groups:
-		return fmt.Errorf("%w: this disk was written with groups=%d, and the configuration says groups=%d: the number of groups says where a partition lives, so it cannot change", ErrMeta, m.Groups, r.opts.Groups)
-	case !slices.Equal(m.Members, r.rules.IDs):
-		return fmt.Errorf("%w: this disk was written in a group of nodes %v, and the configuration lists nodes %v: the list and its order say whom an epoch names, so they cannot change", ErrMeta, m.Members, r.rules.IDs)
+			ErrMeta, m.Node, m.Group, m.Cluster, b.cfg.Node, b.self.Group, b.cfg.Cluster)
+	case m.Groups != b.opts.Groups:
+		return fmt.Errorf("%w: this disk was written with groups=%d, and the configuration says groups=%d: the number of groups says where a partition lives, so it cannot change", ErrMeta, m.Groups, b.opts.Groups)
+	case !slices.Equal(m.Members, b.rules.IDs):
+		return fmt.Errorf("%w: this disk was written in a group of nodes %v, and the configuration lists nodes %v: the list and its order say whom an epoch names, so they cannot change", ErrMeta, m.Members, b.rules.IDs)
 	}
 	return nil
 }

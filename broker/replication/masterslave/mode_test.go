@@ -70,7 +70,7 @@ func mode() worlds.Mode {
 			_, _ = Promote(ctx, protocol.PromoteRequest{Node: node % 3}, w.Members, w.Admin.Dial, WithRequestTimeout(time.Second)) // a refusal is an answer
 		},
 		Whole: func(b replication.Broker) bool {
-			s := b.(*Replica).Status()
+			s := b.(*Broker).Status()
 			return s.Epoch > 0 && !s.Joining
 		},
 		Check: stateIsTheLogs,
@@ -82,7 +82,7 @@ func settle(w *worlds.World) error {
 	well := func() bool {
 		var all []protocol.Status
 		for _, id := range w.All() {
-			s := w.Broker(id).(*Replica).Status()
+			s := w.Broker(id).(*Broker).Status()
 			if s.Unproven {
 				return false
 			}
@@ -103,10 +103,10 @@ func settle(w *worlds.World) error {
 // stateIsTheLogs proves that the state that a node holds in memory is the one that its log gives:
 // the node is killed, and finds the same again.
 func stateIsTheLogs(w *worlds.World, id int32) {
-	before := w.Broker(id).(*Replica)
+	before := w.Broker(id).(*Broker)
 	w.Crash(vfs.KeepCache, id)
 	w.Start(id)
-	after := w.Broker(id).(*Replica)
+	after := w.Broker(id).(*Broker)
 	require.Equal(w.T, before.log.Tail(), after.log.Tail())
 	require.True(w.T, imageOf(before.seen().Machine, before.self.Group, before.opts.Groups) == imageOf(after.seen().Machine, after.self.Group, after.opts.Groups), "node %d: the state in memory is not that of its log", id)
 }

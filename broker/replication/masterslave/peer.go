@@ -21,13 +21,13 @@ const (
 )
 
 // maxPeerConns bounds the connections that peers and administrators may have open.
-func (r *Replica) maxPeerConns() int { return connsPerPeer*len(r.rules.Group) + adminConns }
+func (b *Broker) maxPeerConns() int { return connsPerPeer*len(b.rules.Group) + adminConns }
 
 // peerConn is an accepted connection. One goroutine reads it and answers control requests; the
 // first pull starts a second one, which answers pulls, since those wait while flushed positions go
 // on coming in.
 type peerConn struct {
-	r     *Replica
+	b     *Broker
 	conn  *peer.Conn
 	node  int32              // the reader's: the follower that pulls here, 0 for none yet
 	held  atomic.Uint64      // its session, 0 for none yet; set by the shipper
@@ -37,8 +37,8 @@ type peerConn struct {
 }
 
 // servePeer serves a connection until it ends or breaks the protocol.
-func (r *Replica) servePeer(conn *peer.Conn) error {
-	c := &peerConn{r: r, conn: conn}
+func (b *Broker) servePeer(conn *peer.Conn) error {
+	c := &peerConn{b: b, conn: conn}
 	defer c.leave()
 	for {
 		typ, body, err := conn.Read(func(typ byte) int {
@@ -76,7 +76,7 @@ func (c *peerConn) leave() {
 	close(c.pulls)
 	<-c.ended
 	if held := c.held.Load(); held != 0 {
-		_ = c.r.do(c.r.ctx, func() { c.r.state.TakeLeave(c.node, held) }) // an error means that the replica stops
+		_ = c.b.do(c.b.ctx, func() { c.b.state.TakeLeave(c.node, held) }) // an error means that the broker stops
 	}
 }
 
@@ -85,54 +85,54 @@ func (c *peerConn) control(body []byte) error {
 	if err := peer.DecodeJSON(body, &req); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.r.ctx, c.r.controlLimit())
+	ctx, cancel := context.WithTimeout(c.b.ctx, c.b.controlLimit())
 	defer cancel()
-	if req.Op == protocol.OpRest && c.r.wrongGroup(req) == "" {
-		return c.write(c.r.rest(req))
+	if req.Op == protocol.OpRest && c.b.wrongGroup(req) == "" {
+		return c.write(c.b.rest(req))
 	}
-	resp := c.r.answer(ctx, req)
+	resp := c.b.answer(ctx, req)
 	if len(req.Holds) > 0 && resp.Status != nil {
-		v := c.r.seen()
-		resp.Status.Holds = c.r.topics.Holdings(v.Machine, req.Holds, c.r.log.Flushed(), v.Committed)
+		v := c.b.seen()
+		resp.Status.Holds = c.b.Topics.Holdings(v.Machine, req.Holds, c.b.log.Flushed(), v.Committed)
 	}
 	return c.conn.SendJSON(peer.Response, resp)
 }
 
 // controlLimit is the longest that a control request may take here: a topic operation waits for its
 // commit.
-func (r *Replica) controlLimit() time.Duration { return r.opts.Timeout + peer.CallTimeout }
+func (b *Broker) controlLimit() time.Duration { return b.opts.Timeout + peer.CallTimeout }
 
 // wrongGroup returns why a request is not for this node's group, "" when it is.
-func (r *Replica) wrongGroup(req protocol.Request) string {
-	if req.Op != protocol.OpStatus && req.Group != r.self.Group {
-		return fmt.Sprintf("node %d is in group %d, not in %d", r.cfg.Node, r.self.Group, req.Group)
+func (b *Broker) wrongGroup(req protocol.Request) string {
+	if req.Op != protocol.OpStatus && req.Group != b.self.Group {
+		return fmt.Sprintf("node %d is in group %d, not in %d", b.cfg.Node, b.self.Group, req.Group)
 	}
-	if slices.Contains([]string{protocol.OpRecord, protocol.OpLead, protocol.OpMatch, protocol.OpHolds, protocol.OpFetch, protocol.OpRest}, req.Op) && !slices.Equal(req.Members, r.rules.IDs) {
+	if slices.Contains([]string{protocol.OpRecord, protocol.OpLead, protocol.OpMatch, protocol.OpHolds, protocol.OpFetch, protocol.OpRest}, req.Op) && !slices.Equal(req.Members, b.rules.IDs) {
 		return fmt.Sprintf("node %d lists the nodes of group %d as %v, and the sender as %v: an epoch would name another leader; configure all alike",
-			r.cfg.Node, r.self.Group, r.rules.IDs, req.Members)
+			b.cfg.Node, b.self.Group, b.rules.IDs, req.Members)
 	}
 	return ""
 }
 
 // answer carries out a control request.
-func (r *Replica) answer(ctx context.Context, req protocol.Request) protocol.Response {
-	if why := r.wrongGroup(req); why != "" {
+func (b *Broker) answer(ctx context.Context, req protocol.Request) protocol.Response {
+	if why := b.wrongGroup(req); why != "" {
 		return protocol.Response{Error: why}
 	}
 	switch req.Op {
 	case protocol.OpStatus:
-		st := r.Status()
+		st := b.Status()
 		return protocol.Response{Status: &st}
 	case protocol.OpRecord, protocol.OpLead:
-		return r.change(ctx, func() error { return r.state.Obey(req, time.Now()) })
+		return b.change(ctx, func() error { return b.state.Obey(req, time.Now()) })
 	case protocol.OpFetch:
-		err := r.fetch(ctx, req.Epoch, req.Node)
-		return r.change(ctx, func() error { return err })
+		err := b.fetch(ctx, req.Epoch, req.Node)
+		return b.change(ctx, func() error { return err })
 	case protocol.OpMatch, protocol.OpHolds:
-		v := r.seen()
-		return r.rules.Compare(&v.View, req)
+		v := b.seen()
+		return b.rules.Compare(&v.View, req)
 	case protocol.OpStart:
-		part, err := r.startFrom(req.Offset)
+		part, err := b.startFrom(req.Offset)
 		if err != nil {
 			return protocol.Response{Error: err.Error()}
 		}
@@ -141,7 +141,7 @@ func (r *Replica) answer(ctx context.Context, req protocol.Request) protocol.Res
 		if req.Topic == nil {
 			return protocol.Response{Error: "no topic"}
 		}
-		a := r.topics.Answer(ctx, *req.Topic)
+		a := b.Topics.Answer(ctx, *req.Topic)
 		return protocol.Response{Topic: &a}
 	default:
 		return protocol.Response{Error: fmt.Sprintf("unknown operation %q", req.Op)}
@@ -149,11 +149,11 @@ func (r *Replica) answer(ctx context.Context, req protocol.Request) protocol.Res
 }
 
 // change carries out a change of role, and answers with the status as of after it.
-func (r *Replica) change(ctx context.Context, f func() error) (resp protocol.Response) {
-	err := r.do(ctx, func() {
+func (b *Broker) change(ctx context.Context, f func() error) (resp protocol.Response) {
+	err := b.do(ctx, func() {
 		err := f()
-		r.publish()
-		st := r.Status()
+		b.publish()
+		st := b.Status()
 		resp.Status = &st
 		if err != nil {
 			resp.Error, resp.Refused = err.Error(), errors.Is(err, protocol.ErrRecorded)
@@ -171,11 +171,11 @@ func (c *peerConn) takePull(body []byte) error {
 	if err != nil {
 		return err
 	}
-	known := slices.ContainsFunc(c.r.rules.Group, func(m replication.Member) bool { return m.ID == p.Node })
-	if p.Group != c.r.self.Group || p.Node == c.r.cfg.Node || !known || c.node != 0 && c.node != p.Node {
+	known := slices.ContainsFunc(c.b.rules.Group, func(m replication.Member) bool { return m.ID == p.Node })
+	if p.Group != c.b.self.Group || p.Node == c.b.cfg.Node || !known || c.node != 0 && c.node != p.Node {
 		return fmt.Errorf("%w: pull of node %d, group %d", peer.ErrProtocol, p.Node, p.Group)
 	}
-	if p.Config != c.r.config {
+	if p.Config != c.b.config {
 		return fmt.Errorf("%w: node %d pulls, and has another cluster name, list of nodes, or number of groups or copies: configure all alike", peer.ErrProtocol, p.Node)
 	}
 	if c.pulls == nil {
@@ -198,7 +198,7 @@ func (c *peerConn) shipper() {
 	for p := range c.pulls {
 		if err := c.answer(p); err != nil {
 			_ = c.conn.Close()
-			c.r.logger.Debug("shipping stopped", "to", p.Node, "err", err)
+			c.b.logger.Debug("shipping stopped", "to", p.Node, "err", err)
 			for range c.pulls { // until the reader has seen the end
 			}
 			return
@@ -211,9 +211,9 @@ func (c *peerConn) answer(p protocol.Pull) error {
 	var s protocol.Shipment
 	var stale bool
 	held := c.held.Load()
-	v := c.r.seen()
-	m := c.r.rules.Match(&v.View, p)
-	if err := c.r.do(c.r.ctx, func() { s, stale = c.r.state.TakePull(p, m, held, time.Now()) }); err != nil {
+	v := c.b.seen()
+	m := c.b.rules.Match(&v.View, p)
+	if err := c.b.do(c.b.ctx, func() { s, stale = c.b.state.TakePull(p, m, held, time.Now()) }); err != nil {
 		return err
 	}
 	if stale {
@@ -224,7 +224,7 @@ func (c *peerConn) answer(p protocol.Pull) error {
 	}
 	if s.Verdict == protocol.VerdictOK {
 		if at := c.early.Load(); at > 0 && held != 0 { // it may have come before this pull was counted, and then it did not count
-			if err := c.r.do(c.r.ctx, func() { c.r.state.TakeFlushed(p.Node, protocol.Flushed{Session: held, Position: at}, time.Now()) }); err != nil {
+			if err := c.b.do(c.b.ctx, func() { c.b.state.TakeFlushed(p.Node, protocol.Flushed{Session: held, Position: at}, time.Now()) }); err != nil {
 				return err
 			}
 		}
@@ -245,27 +245,27 @@ func (c *peerConn) ship(p protocol.Pull, s protocol.Shipment, first bool) (proto
 	wait := time.NewTimer(pullWait)
 	defer wait.Stop()
 	for waiting := !first; ; {
-		v, changed := c.r.atProgress()
-		told := !c.r.opts.FollowerRead || v.Committed == s.Committed && v.Readable == s.Serving
+		v, changed := c.b.atProgress()
+		told := !c.b.opts.FollowerRead || v.Committed == s.Committed && v.Readable == s.Serving
 		if v.Shippable <= p.From && v.Epoch == p.Epoch && v.Leading && told && waiting {
 			select {
 			case <-changed:
 			case <-wait.C:
 				waiting = false
-			case <-c.r.ctx.Done():
+			case <-c.b.ctx.Done():
 				return s, errStopped
 			}
 			continue
 		}
 		if v.Shippable > p.From && v.Epoch == p.Epoch && v.Leading {
-			raw, _, err := c.r.log.ReadRaw(p.From, v.Shippable, maxShipBytes)
+			raw, _, err := c.b.log.ReadRaw(p.From, v.Shippable, maxShipBytes)
 			if err != nil {
 				return s, fmt.Errorf("read the log for node %d: %w", p.Node, err)
 			}
 			s.Frames = raw
 		}
 		// A leader does not truncate in its epoch: if that is still the same, what was read is its log.
-		v = c.r.seen()
+		v = c.b.seen()
 		if v.Epoch != p.Epoch || !v.Leading {
 			return protocol.Shipment{Verdict: protocol.VerdictEpoch, Epoch: v.Epoch}, nil
 		}
@@ -285,5 +285,5 @@ func (c *peerConn) takeFlushed(body []byte) error {
 		return fmt.Errorf("%w: a flushed position without a pull before it", peer.ErrProtocol)
 	}
 	c.early.Store(f.Position)
-	return c.r.do(c.r.ctx, func() { c.r.state.TakeFlushed(c.node, f, time.Now()) })
+	return c.b.do(c.b.ctx, func() { c.b.state.TakeFlushed(c.node, f, time.Now()) })
 }

@@ -13,17 +13,17 @@ import (
 )
 
 // rejoin finds what this follower's log and the leader's have in common, and cuts the rest off.
-func (r *Replica) rejoin(ctx context.Context, leader replication.Member, epoch int32) error {
-	common, err := protocol.CommonPrefix(r.log, func(boundaries []protocol.Boundary) (int, protocol.Boundary, error) {
-		return r.askMatch(ctx, leader, epoch, boundaries)
+func (b *Broker) rejoin(ctx context.Context, leader replication.Member, epoch int32) error {
+	common, err := protocol.CommonPrefix(b.log, func(boundaries []protocol.Boundary) (int, protocol.Boundary, error) {
+		return b.askMatch(ctx, leader, epoch, boundaries)
 	})
 	if errors.Is(err, protocol.ErrNothingCommon) {
-		return r.beginAnew(ctx, leader, epoch)
+		return b.beginAnew(ctx, leader, epoch)
 	}
 	if err != nil {
 		return fmt.Errorf("find the common prefix: %w", err)
 	}
-	if e := r.do(ctx, func() { err = r.state.Cut(epoch, common, func() error { return r.cut(common) }) }); e != nil {
+	if e := b.do(ctx, func() { err = b.state.Cut(epoch, common, func() error { return b.cut(common) }) }); e != nil {
 		return e
 	}
 	return err
@@ -31,8 +31,8 @@ func (r *Replica) rejoin(ctx context.Context, leader replication.Member, epoch i
 
 // askMatch asks the leader which of some boundaries, from the last to the first, its log has, too,
 // and where it starts.
-func (r *Replica) askMatch(ctx context.Context, leader replication.Member, epoch int32, boundaries []protocol.Boundary) (int, protocol.Boundary, error) {
-	resp, err := r.call(ctx, leader, protocol.Request{Op: protocol.OpMatch, Group: r.self.Group, Epoch: epoch, Members: r.rules.IDs, Boundaries: boundaries})
+func (b *Broker) askMatch(ctx context.Context, leader replication.Member, epoch int32, boundaries []protocol.Boundary) (int, protocol.Boundary, error) {
+	resp, err := b.call(ctx, leader, protocol.Request{Op: protocol.OpMatch, Group: b.self.Group, Epoch: epoch, Members: b.rules.IDs, Boundaries: boundaries})
 	switch {
 	case err == nil && resp.Error != "":
 		err = errors.New(resp.Error)
@@ -46,34 +46,34 @@ func (r *Replica) askMatch(ctx context.Context, leader replication.Member, epoch
 }
 
 // beginAnew replaces this follower's log by an empty one that begins where its leader's does.
-func (r *Replica) beginAnew(ctx context.Context, leader replication.Member, epoch int32) error {
-	at, state, err := r.copyStart(ctx, leader)
+func (b *Broker) beginAnew(ctx context.Context, leader replication.Member, epoch int32) error {
+	at, state, err := b.copyStart(ctx, leader)
 	if err != nil {
 		return fmt.Errorf("copy the start of the log of node %d: %w", leader.ID, err)
 	}
-	sum := r.nothing()
-	if err := r.loads(&sum)(bytes.NewReader(state)); err != nil {
+	sum := b.nothing()
+	if err := b.loads(&sum)(bytes.NewReader(state)); err != nil {
 		return fmt.Errorf("read the start of the log of node %d: %w", leader.ID, err)
 	}
-	if e := r.do(ctx, func() { err = r.state.Replace(epoch, at, func() error { return r.replace(at, state, sum) }) }); e != nil {
+	if e := b.do(ctx, func() { err = b.state.Replace(epoch, at, func() error { return b.replace(at, state, sum) }) }); e != nil {
 		return e
 	}
 	return err
 }
 
 // replace puts an empty log that begins elsewhere in the place of this one.
-func (r *Replica) replace(at commitlog.Boundary, state []byte, sum summary) error {
-	if err := r.log.Reset(at, bytes.NewBuffer(state)); err != nil {
+func (b *Broker) replace(at commitlog.Boundary, state []byte, sum summary) error {
+	if err := b.log.Reset(at, bytes.NewBuffer(state)); err != nil {
 		return err
 	}
-	r.state.summary = sum
+	b.state.summary = sum
 	return nil
 }
 
 // copyStart copies what a leader's log amounts to at its start.
-func (r *Replica) copyStart(ctx context.Context, leader replication.Member) (at commitlog.Boundary, state []byte, err error) {
+func (b *Broker) copyStart(ctx context.Context, leader replication.Member) (at commitlog.Boundary, state []byte, err error) {
 	for {
-		resp, err := r.call(ctx, leader, protocol.Request{Op: protocol.OpStart, Group: r.self.Group, Offset: int64(len(state))})
+		resp, err := b.call(ctx, leader, protocol.Request{Op: protocol.OpStart, Group: b.self.Group, Offset: int64(len(state))})
 		switch p := resp.Part; {
 		case err != nil:
 			return at, nil, err
@@ -82,10 +82,10 @@ func (r *Replica) copyStart(ctx context.Context, leader replication.Member) (at 
 		case len(state) > 0 && p.At != at: // it begins elsewhere by now
 			at, state = commitlog.Boundary{}, nil
 		case p.At.Position == 0 && p.Size == 0: // its log has everything from position 0 on
-			var b bytes.Buffer
-			sum := r.nothing()
-			_, err := sum.saved().WriteTo(&b)
-			return p.At, b.Bytes(), err
+			var empty bytes.Buffer
+			sum := b.nothing()
+			_, err := sum.saved().WriteTo(&empty)
+			return p.At, empty.Bytes(), err
 		case p.At.Position < 0 || int64(len(state)+len(p.Bytes)) > p.Size || len(p.Bytes) == 0:
 			return at, nil, fmt.Errorf("%w: a start at %d of %d bytes", peer.ErrProtocol, p.At.Position, p.Size)
 		default:

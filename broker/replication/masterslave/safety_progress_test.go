@@ -80,7 +80,7 @@ func TestSafetyFlushedIsToldAsItIs(t *testing.T) {
 		})
 		conn, err := r.port.Dial(context.Background(), fake.ID, fake.Peer)
 		require.NoError(t, err)
-		p := &puller{r: r, conn: conn, turn: make(chan struct{}, 1), told: 7}
+		p := &puller{b: r, conn: conn, turn: make(chan struct{}, 1), told: 7}
 		p.turn <- struct{}{}
 		told := make(chan error, 1)
 		go func() { told <- p.sendFlushed() }()
@@ -119,7 +119,7 @@ func TestSafetyNothingShippedAcrossEpochs(t *testing.T) {
 			raw, _, err = from.log.ReadRaw(at, from.log.End(), 1<<20)
 			require.NoError(t, err)
 		}))
-		s, err := (&peerConn{r: from}).ship(protocol.Pull{Node: 2, Epoch: 2, From: at}, protocol.Shipment{Verdict: protocol.VerdictOK, Epoch: 2}, false)
+		s, err := (&peerConn{b: from}).ship(protocol.Pull{Node: 2, Epoch: 2, From: at}, protocol.Shipment{Verdict: protocol.VerdictOK, Epoch: 2}, false)
 		require.NoError(t, err)
 		require.Equal(t, protocol.VerdictEpoch, s.Verdict)
 		require.Empty(t, s.Frames)

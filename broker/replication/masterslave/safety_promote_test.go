@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 	"github.com/assay-project/assay/internal/netsim"
 	"github.com/assay-project/assay/internal/vfs"
@@ -31,7 +32,7 @@ func TestSafetyPromoteBeatsTheFirstEpoch(t *testing.T) {
 		res, err := w.promote(2, true)
 		require.NoError(t, err)
 		require.True(t, res.Forced)
-		_, _, err = w.replica(2).CreateTopic(context.Background(), "t", 1, nil, false)
+		_, _, err = w.replica(2).CreateTopic(context.Background(), replication.TopicSpec{Name: "t", Partitions: 1})
 		require.Error(t, err, "no copies yet")
 		_, err = w.send(2, "under the promoted leader")
 		require.Error(t, err)
@@ -179,7 +180,7 @@ func TestSafetyOnlyJoiningNodes(t *testing.T) {
 		require.NoError(t, err)
 		require.False(t, res.Safe)
 		require.False(t, w.status(2).Joining, "whatever it lacks, the group has decided to go on without")
-		_, _, err = w.replica(2).CreateTopic(context.Background(), "t", 1, nil, false)
+		_, _, err = w.replica(2).CreateTopic(context.Background(), replication.TopicSpec{Name: "t", Partitions: 1})
 		require.EqualError(t, err, "copies 1 of 2")
 		w.Start(1)
 		w.well(0)

@@ -160,7 +160,7 @@ func TestSafetyAnotherBatchIsNotServed(t *testing.T) {
 		w.Start(1)
 		w.leads(1)
 		r := w.replica(1)
-		_, _, err := r.CreateTopic(context.Background(), "t", 2, nil, false)
+		_, _, err := r.CreateTopic(context.Background(), replication.TopicSpec{Name: "t", Partitions: 2})
 		require.NoError(t, err)
 		var parts [2]replication.Replica
 		var entries [2]partitions.Entry

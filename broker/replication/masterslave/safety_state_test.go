@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/partitions"
+	"github.com/assay-project/assay/broker/replication"
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -78,7 +79,7 @@ func TestSafetyTruncationRebuildsTheState(t *testing.T) {
 		}
 		_, err = w.sendAs(1, worlds.Batch("c", 8, 0, 0))
 		require.Error(t, err)
-		_, _, err = r.CreateTopic(ctx, "gone", 1, nil, false)
+		_, _, err = r.CreateTopic(ctx, replication.TopicSpec{Name: "gone", Partitions: 1})
 		require.Error(t, err)
 		require.Error(t, r.DeleteTopic(ctx, "deleted", uuid.Nil))
 		w.spread(1, 1100) // more than a chunk of the index
@@ -119,7 +120,7 @@ func TestSafetyTruncationRebuildsTheState(t *testing.T) {
 // refusal (the codes up to KAFKA_STORAGE_ERROR) means never, REQUEST_TIMED_OUT says nothing, and
 // NOT_ENOUGH_REPLICAS_AFTER_APPEND means that it is on the leader.
 func TestEveryAnswerToAnAppend(t *testing.T) {
-	refused := func(w *world, r *Replica, p *partitions.Partition, batch []byte, want *kerr.Error) {
+	refused := func(w *world, r *Broker, p *partitions.Index, batch []byte, want *kerr.Error) {
 		w.T.Helper()
 		end := r.log.End()
 		a, err := r.appendTo(context.Background(), p, batch, true)
@@ -137,7 +138,7 @@ func TestEveryAnswerToAnAppend(t *testing.T) {
 		p := w.part(1, "t")
 		refused(w, follower, w.part(2, "t"), worlds.Batch("x", -1, -1, -1), kerr.NotLeaderForPartition)
 		refused(w, leader, p, []byte("no batch"), kerr.CorruptMessage)
-		refused(w, leader, &partitions.Partition{Topic: p.Topic}, worlds.Batch("x", -1, -1, -1), kerr.UnknownTopicOrPartition)
+		refused(w, leader, &partitions.Index{Topic: p.Topic}, worlds.Batch("x", -1, -1, -1), kerr.UnknownTopicOrPartition)
 		refused(w, leader, p, worlds.Batch(string(make([]byte, 9<<20)), -1, -1, -1), kerr.MessageTooLarge)
 		_, err := w.sendAs(1, worlds.Batch("first", 9, 1, 0))
 		require.NoError(t, err)
@@ -185,7 +186,7 @@ func TestEveryAnswerToAnAppend(t *testing.T) {
 		require.EqualError(t, err, "the disk failed before the batch was acknowledged")
 		w.Disk(1).FailSync(false)
 		refused(w, leader, p, worlds.Batch("failed", -1, -1, -1), kerr.KafkaStorageError)
-		_, _, err = leader.CreateTopic(context.Background(), "u", 1, nil, false)
+		_, _, err = leader.CreateTopic(context.Background(), replication.TopicSpec{Name: "u", Partitions: 1})
 		require.Equal(t, kerr.KafkaStorageError, code(err))
 
 		w.Crash(vfs.KeepCache, 1)

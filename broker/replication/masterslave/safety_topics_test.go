@@ -36,11 +36,11 @@ func TestSafetyLateTopicCreate(t *testing.T) {
 			require.NoError(t, err)
 			return resp.Topic
 		}
-		first, _, err := r.CreateTopic(ctx, "t", 2, nil, false)
+		first, _, err := r.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 		require.NoError(t, err)
 		require.Empty(t, late(first).Error, "told twice is told once")
 		require.NoError(t, r.DeleteTopic(ctx, "t", uuid.Nil))
-		second, created, err := r.CreateTopic(ctx, "t", 2, nil, false)
+		second, created, err := r.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 		require.NoError(t, err)
 		require.True(t, created)
 		sent := w.fill(3, 3)
@@ -79,13 +79,13 @@ func topicIsThereWhenItIsCommitted(t *testing.T, onTimeout string) {
 		w.up()
 		heal := w.Cut(2)
 		for range 2 {
-			_, _, err := w.replica(1).CreateTopic(context.Background(), "u", 1, nil, false)
+			_, _, err := w.replica(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "u", Partitions: 1})
 			require.Equal(t, kerr.RequestTimedOut, code(err))
 			require.NotNil(t, w.replica(1).seen().Machine.TopicByName("u"))
 		}
 		heal()
 		w.well(0)
-		_, created, err := w.replica(1).CreateTopic(context.Background(), "u", 1, nil, false)
+		_, created, err := w.replica(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "u", Partitions: 1})
 		require.NoError(t, err)
 		require.False(t, created)
 	})
@@ -121,20 +121,20 @@ func TestSafetyAuthorityForgets(t *testing.T) {
 		w.well(0)
 		w.well(1)
 		w.knowLeaders()
-		first, _, err := w.replica(4).CreateTopic(ctx, "t", 6, nil, false)
+		first, _, err := w.replica(4).CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 6})
 		require.NoError(t, err)
 		sent := w.fill(3, 3)
 		w.Crash(vfs.Empty, 1, 2)
 		w.Start(1, 2)
 		w.well(0)
 		w.Until("the topic is made again", func() bool {
-			got, created, err := w.replica(4).CreateTopic(ctx, "t", 2, nil, true)
+			got, created, err := w.replica(4).CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2, Validate: true})
 			if err != nil {
 				return false
 			}
 			require.True(t, created, "only asked")
 			require.Equal(t, first, got)
-			got, created, err = w.replica(4).CreateTopic(ctx, "t", 2, nil, false)
+			got, created, err = w.replica(4).CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 			require.NoError(t, err)
 			require.True(t, created)
 			require.Equal(t, first, got)
@@ -143,7 +143,7 @@ func TestSafetyAuthorityForgets(t *testing.T) {
 		require.Equal(t, sent, w.messages(3))
 		require.Empty(t, w.messages(1))
 		require.NoError(t, w.replica(4).DeleteTopic(ctx, "t", uuid.Nil))
-		other, created, err := w.replica(4).CreateTopic(ctx, "t", 2, nil, false)
+		other, created, err := w.replica(4).CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 		require.NoError(t, err)
 		require.True(t, created)
 		require.NotEqual(t, first.ID, other.ID, "what was deleted is gone")
@@ -174,12 +174,12 @@ func TestTopicsHaveABound(t *testing.T) {
 		var err error
 		n := 0
 		for ; err == nil; n++ {
-			_, _, err = r.CreateTopic(context.Background(), fmt.Sprint("t", n), partitions.MaxPartitions, nil, false)
+			_, _, err = r.CreateTopic(context.Background(), replication.TopicSpec{Name: fmt.Sprint("t", n), Partitions: partitions.MaxPartitions})
 		}
 		require.Equal(t, kerr.InvalidPartitions, code(err))
 		require.Equal(t, grouped.MaxPartitions/partitions.MaxPartitions+1, n)
 		require.NoError(t, r.DeleteTopic(context.Background(), "t3", uuid.Nil))
-		_, _, err = r.CreateTopic(context.Background(), "again", partitions.MaxPartitions, nil, false)
+		_, _, err = r.CreateTopic(context.Background(), replication.TopicSpec{Name: "again", Partitions: partitions.MaxPartitions})
 		require.NoError(t, err)
 	})
 }
@@ -194,7 +194,7 @@ func TestLeaderThatIsNotInTheList(t *testing.T) {
 		st := w.status(1)
 		st.Leader, st.Epoch = 7, 99
 		require.NoError(t, r.do(context.Background(), func() { r.state.TakeAnswer(w.Members[0], st, time.Now()) }))
-		_, _, err := r.CreateTopic(context.Background(), "q", 1, nil, false)
+		_, _, err := r.CreateTopic(context.Background(), replication.TopicSpec{Name: "q", Partitions: 1})
 		require.ErrorContains(t, err, "node 7 is not in this node's list")
 	})
 }

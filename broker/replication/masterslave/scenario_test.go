@@ -303,7 +303,7 @@ func TestWeakUnflushed(t *testing.T) {
 		w.SetDisk(2, vfs.NewDisk(9, vfs.DiskOptions{SyncLatency: 5 * time.Second}))
 		w.Start(w.All()...)
 		w.well(0)
-		_, _, err := w.replica(1).CreateTopic(context.Background(), "t", 1, nil, false)
+		_, _, err := w.replica(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "t", Partitions: 1})
 		require.Equal(t, kerr.RequestTimedOut, code(err))
 		require.EqualError(t, err, "unflushed")
 		_, err = w.send(1, "a")

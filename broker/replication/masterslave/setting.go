@@ -1,8 +1,8 @@
 package masterslave
 
-// Setting implements replica.Configured.
-func (p partition) Setting(name string) string {
-	if t := p.r.seen().Machine.TopicByID(p.part.Topic); t != nil {
+// Setting implements replication.Changeable.
+func (p replica) Setting(name string) string {
+	if t := p.b.seen().Machine.TopicByID(p.part.Topic); t != nil {
 		return t.Configs[name]
 	}
 	return ""

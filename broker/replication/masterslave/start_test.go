@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/grouped"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 	"github.com/assay-project/assay/internal/netsim"
@@ -310,7 +311,7 @@ func TestGroups(t *testing.T) {
 			return true
 		})
 		w.topic(4, "t")
-		top, created, err := w.replica(2).CreateTopic(context.Background(), "t", 7, nil, false)
+		top, created, err := w.replica(2).CreateTopic(context.Background(), replication.TopicSpec{Name: "t", Partitions: 7})
 		require.NoError(t, err)
 		require.False(t, created)
 		require.Len(t, top.Partitions, 2, "the topic is as it was made")
@@ -328,15 +329,15 @@ func TestGroups(t *testing.T) {
 		require.NoError(t, err)
 		_, err = w.send(4, "group 1 has no leader")
 		require.Equal(t, kerr.NotLeaderForPartition, code(err))
-		_, _, err = w.replica(1).CreateTopic(context.Background(), "u", 0, nil, false)
+		_, _, err = w.replica(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "u", Partitions: 0})
 		require.Equal(t, kerr.RequestTimedOut, code(err))
 		require.Nil(t, w.replica(1).seen().Machine.TopicByName("u"), "nothing is made by halves while a group has no leader")
-		made := w.replica(1).topics.Answer(context.Background(), grouped.Request{Op: grouped.Create, Name: "u"})
+		made := w.replica(1).Topics.Answer(context.Background(), grouped.Request{Op: grouped.Create, Name: "u"})
 		require.Empty(t, made.Error, "as by a node that ended between two groups")
 		w.Start(3)
 		w.leads(3)
 		w.well(1)
-		_, created, err = w.replica(1).CreateTopic(context.Background(), "u", 0, nil, false)
+		_, created, err = w.replica(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "u", Partitions: 0})
 		require.NoError(t, err, "asking again completes it")
 		require.False(t, created)
 		w.well(1)

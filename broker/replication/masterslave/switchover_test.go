@@ -47,7 +47,7 @@ func (w *world) load() *load {
 	return l
 }
 
-func (l *load) send(r *Replica, text string) {
+func (l *load) send(r *Broker, text string) {
 	if _, err := sendTo(r, worlds.Batch(text, -1, -1, -1)); err != nil {
 		return
 	}

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/assay-project/assay/broker/events"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication"
@@ -18,48 +16,20 @@ import (
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
-// CreateTopic implements replication.Topics.
-func (r *Replica) CreateTopic(ctx context.Context, name string, count int32, configs map[string]string, validate bool) (t replication.Topic, created bool, err error) {
-	made, created, err := r.topics.Create(ctx, name, count, configs, validate)
-	if err != nil {
-		return t, created, err
-	}
-	return grouped.Placed(made, r.placements()), created, nil
-}
-
-// ConfigureTopic implements replication.Topics.
-func (r *Replica) ConfigureTopic(ctx context.Context, name string, c replication.Settings) error {
-	return r.topics.Configure(ctx, name, c)
-}
-
-// GrowTopic implements replication.Topics.
-func (r *Replica) GrowTopic(ctx context.Context, name string, count int32, validate bool) (replication.Topic, error) {
-	t, err := r.topics.Grow(ctx, name, count, validate)
-	if err != nil {
-		return replication.Topic{}, err
-	}
-	return grouped.Placed(t, r.placements()), nil
-}
-
-// DeleteTopic implements replication.Topics.
-func (r *Replica) DeleteTopic(ctx context.Context, name string, id uuid.UUID) error {
-	return r.topics.Delete(ctx, name, id)
-}
-
 // agrees keeps this group's topics the same as those of group 0.
-func (r *Replica) agrees() {
-	a := grouped.Agreement{Topics: r.topics, Logger: r.logger}
-	r.every(grouped.AgreeGap, func() {
-		ctx, cancel := context.WithTimeout(r.ctx, r.controlLimit())
+func (b *Broker) agrees() {
+	a := grouped.Agreement{Topics: b.Topics, Logger: b.logger}
+	b.every(grouped.AgreeGap, func() {
+		ctx, cancel := context.WithTimeout(b.ctx, b.controlLimit())
 		defer cancel()
 		if err := a.Look(ctx); err != nil {
-			r.logger.Debug("topics were not compared with those of group 0", "group", r.self.Group, "err", err)
+			b.logger.Debug("topics were not compared with those of group 0", "group", b.self.Group, "err", err)
 		}
 	})
 }
 
-// topicLog is the replica as the keeper of the topics sees it.
-type topicLog struct{ r *Replica }
+// topicLog is the broker as the keeper of the topics sees it.
+type topicLog struct{ b *Broker }
 
 var (
 	_ grouped.Cluster    = topicLog{}
@@ -68,24 +38,33 @@ var (
 )
 
 // Leader implements grouped.Cluster.
-func (l topicLog) Leader(group int32) int32 {
-	leader, _ := l.r.GroupLeader(group)
-	return leader
+func (l topicLog) Leader(group int32) (leader, epoch int32) { return l.b.GroupLeader(group) }
+
+// Copies implements grouped.Cluster. Only a leader knows which followers are copying its log.
+func (l topicLog) Copies() (replicas, in []int32) {
+	v, all := l.b.seen(), l.b.rules.IDs
+	if v.Role != protocol.RoleLeader {
+		return all, all
+	}
+	in = []int32{l.b.cfg.Node}
+	for _, f := range v.Followers {
+		if f.Matched && !f.Joining {
+			in = append(in, f.Node)
+		}
+	}
+	return all, in
 }
 
 // Ask implements grouped.Cluster.
 func (l topicLog) Ask(ctx context.Context, leader, group int32, req grouped.Request) (grouped.Answer, error) {
-	r := l.r
-	if leader == r.cfg.Node {
-		return r.topics.Answer(ctx, req), nil
-	}
-	i := slices.IndexFunc(r.cfg.Members, func(m replication.Member) bool { return m.ID == leader })
+	b := l.b
+	i := slices.IndexFunc(b.cfg.Members, func(m replication.Member) bool { return m.ID == leader })
 	if i < 0 {
 		return grouped.Answer{}, fmt.Errorf("node %d is not in this node's list", leader)
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.controlLimit())
+	ctx, cancel := context.WithTimeout(ctx, b.controlLimit())
 	defer cancel()
-	resp, err := r.call(ctx, r.cfg.Members[i], protocol.Request{Op: protocol.OpTopic, Group: group, Topic: &req})
+	resp, err := b.call(ctx, b.cfg.Members[i], protocol.Request{Op: protocol.OpTopic, Group: group, Topic: &req})
 	if err == nil && resp.Topic == nil {
 		err = errors.New(resp.Error)
 	}
@@ -97,14 +76,14 @@ func (l topicLog) Ask(ctx context.Context, leader, group int32, req grouped.Requ
 
 // Machine implements grouped.Log.
 func (l topicLog) Machine() (*partitions.Machine, bool) {
-	v := l.r.seen()
+	v := l.b.seen()
 	return v.Machine, v.Leading
 }
 
 // Lead implements grouped.Log.
 func (l topicLog) Lead(ctx context.Context, change func(grouped.Leadership) error) (err error) {
-	if e := l.r.do(ctx, func() {
-		if err = l.r.state.RefuseWrite(); err == nil {
+	if e := l.b.do(ctx, func() {
+		if err = l.b.state.RefuseWrite(); err == nil {
 			err = change(leading(l))
 		}
 	}); e != nil {
@@ -115,34 +94,34 @@ func (l topicLog) Lead(ctx context.Context, change func(grouped.Leadership) erro
 
 // Done implements grouped.Log.
 func (l topicLog) Done(w *waiting.Waiter) {
-	if l.r.cfg.Events != nil {
-		l.r.cfg.Events(events.Event{Kind: events.Acknowledged, End: w.Position})
+	if l.b.cfg.Events != nil {
+		l.b.cfg.Events(events.Event{Kind: events.Acknowledged, End: w.Position})
 	}
 }
 
-// leading is the replica while somebody owns its state.
-type leading struct{ r *Replica }
+// leading is the broker while somebody owns its state.
+type leading struct{ b *Broker }
 
 // Machine implements grouped.Leadership.
-func (l leading) Machine() *partitions.Machine { return l.r.state.machine }
+func (l leading) Machine() *partitions.Machine { return l.b.state.machine }
 
 // Append implements grouped.Leadership.
 func (l leading) Append(t partitions.TopicPayload) (*waiting.Waiter, error) {
-	f, err := l.r.appendFrame(partitions.KindTopic, partitions.AppendTopicPayload(nil, t))
+	f, err := l.b.appendFrame(partitions.KindTopic, partitions.AppendTopicPayload(nil, t))
 	if err != nil {
 		return nil, err
 	}
 	now := time.Now()
-	w := l.r.state.AwaitCopies(f.End, now)
-	l.r.flushSoon()
-	l.r.state.Advance(now)
+	w := l.b.state.AwaitCopies(f.End, now)
+	l.b.flushSoon()
+	l.b.state.Advance(now)
 	return w, nil
 }
 
 // Await implements grouped.Leadership.
 func (l leading) Await(position int64) *waiting.Waiter {
 	now := time.Now()
-	w := l.r.state.AwaitCopies(position, now)
-	l.r.state.Advance(now)
+	w := l.b.state.AwaitCopies(position, now)
+	l.b.state.Advance(now)
 	return w
 }

@@ -23,53 +23,53 @@ const (
 )
 
 // sayWaits logs whom this node waits for, if it does.
-func (r *Replica) sayWaits() {
-	if why := r.state.WaitsFor(); why != "" {
-		r.logger.Warn("waiting: "+why, "group", r.self.Group, "epoch", r.state.Epoch(), "end", r.log.End())
+func (b *Broker) sayWaits() {
+	if why := b.state.WaitsFor(); why != "" {
+		b.logger.Warn("waiting: "+why, "group", b.self.Group, "epoch", b.state.Epoch(), "end", b.log.End())
 	}
 }
 
-// watch asks a peer how it is for as long as the replica runs.
-func (r *Replica) watch(m replication.Member) {
+// watch asks a peer how it is for as long as the broker runs.
+func (b *Broker) watch(m replication.Member) {
 	var conn *peer.Conn // nil while there is none
 	defer func() {
 		if conn != nil {
-			r.port.Drop(conn)
+			b.port.Drop(conn)
 		}
 	}()
 	for {
 		asked, taken := time.Now(), false
-		st, err := r.askPeer(m, &conn)
-		if r.ctx.Err() != nil {
+		st, err := b.askPeer(m, &conn)
+		if b.ctx.Err() != nil {
 			return
 		}
-		_ = r.do(r.ctx, func() { // an error means that the replica stops
+		_ = b.do(b.ctx, func() { // an error means that the broker stops
 			switch {
 			case errors.Is(err, peer.ErrRefused):
-				r.state.Ignore(m, err)
+				b.state.Ignore(m, err)
 			case err == nil:
-				taken = r.state.TakeAnswer(m, st, time.Now())
+				taken = b.state.TakeAnswer(m, st, time.Now())
 			}
 		})
-		if taken && m.Group == r.self.Group {
-			r.told(m.ID, heard{asked: asked, joining: st.Joining})
+		if taken && m.Group == b.self.Group {
+			b.told(m.ID, heard{asked: asked, joining: st.Joining})
 		}
 		gap := watchInterval
-		if v := r.seen(); !v.Ready || v.Unproven {
+		if v := b.seen(); !v.Ready || v.Unproven {
 			gap = startGap
 		}
-		if sleep(r.ctx, gap) != nil {
+		if sleep(b.ctx, gap) != nil {
 			return
 		}
 	}
 }
 
 // askPeer asks over the open connection, and opens one when there is none.
-func (r *Replica) askPeer(m replication.Member, conn **peer.Conn) (protocol.Status, error) {
-	ctx, cancel := context.WithTimeout(r.ctx, callTimeout)
+func (b *Broker) askPeer(m replication.Member, conn **peer.Conn) (protocol.Status, error) {
+	ctx, cancel := context.WithTimeout(b.ctx, callTimeout)
 	defer cancel()
 	if *conn == nil {
-		c, err := r.port.Dial(ctx, m.ID, m.Peer)
+		c, err := b.port.Dial(ctx, m.ID, m.Peer)
 		if err != nil {
 			return protocol.Status{}, err
 		}
@@ -81,7 +81,7 @@ func (r *Replica) askPeer(m replication.Member, conn **peer.Conn) (protocol.Stat
 		err = errors.New(resp.Error)
 	}
 	if err != nil {
-		r.port.Drop(*conn)
+		b.port.Drop(*conn)
 		*conn = nil
 		return protocol.Status{}, err
 	}

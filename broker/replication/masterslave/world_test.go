@@ -66,8 +66,8 @@ func (w *world) with(cfg replication.Config) Config {
 }
 
 // replica returns a node's replica, nil while it is down.
-func (w *world) replica(id int32) *Replica {
-	r, _ := w.Broker(id).(*Replica)
+func (w *world) replica(id int32) *Broker {
+	r, _ := w.Broker(id).(*Broker)
 	return r
 }
 
@@ -117,16 +117,16 @@ func (w *world) topic(via int32, name string) {
 			return leader > 0
 		})
 	}
-	_, created, err := w.replica(via).CreateTopic(context.Background(), name, opts.Groups, nil, false)
+	_, created, err := w.replica(via).CreateTopic(context.Background(), replication.TopicSpec{Name: name, Partitions: opts.Groups})
 	require.NoError(w.T, err)
 	require.True(w.T, created)
 }
 
-func (w *world) part(id int32, topic string) *partitions.Partition {
+func (w *world) part(id int32, topic string) *partitions.Index {
 	return partOf(w.replica(id), topic)
 }
 
-func partOf(m *Replica, topic string) *partitions.Partition {
+func partOf(m *Broker, topic string) *partitions.Index {
 	t := m.seen().Machine.TopicByName(topic)
 	if t == nil {
 		return nil
@@ -143,7 +143,7 @@ func (w *world) sendAs(id int32, batch []byte) (offset int64, err error) {
 	return sendTo(w.replica(id), batch)
 }
 
-func sendTo(r *Replica, batch []byte) (offset int64, err error) {
+func sendTo(r *Broker, batch []byte) (offset int64, err error) {
 	p := partOf(r, "t")
 	if p == nil {
 		return -1, kerr.UnknownTopicOrPartition
@@ -179,7 +179,7 @@ func (w *world) messages(id int32) []string {
 	var out []string
 	entries := p.Batches(0, p.LogEnd(), 1<<30)
 	for i := range entries {
-		b, err := partition{r, p}.AppendBatches(nil, entries[i:i+1])
+		b, err := replica{r, p}.AppendBatches(nil, entries[i:i+1])
 		require.NoError(w.T, err)
 		out = append(out, string(b[61:]))
 	}

@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/assay-project/assay/internal/bench"
+	"github.com/assay-project/assay/broker/bench"
 )
 
 // programs are the executables that are measured.

@@ -18,7 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/assay-project/assay/internal/bench"
+	"github.com/assay-project/assay/broker/bench"
 	"github.com/assay-project/assay/internal/exactproc"
 )
 

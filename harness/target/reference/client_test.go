@@ -19,6 +19,7 @@ import (
 
 	"github.com/assay-project/assay/broker/kafka"
 	"github.com/assay-project/assay/broker/kafka/kafkafake"
+	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/netsim"
@@ -54,7 +55,7 @@ func inWorld(t *testing.T, nodes int, test func(t *testing.T, w *world)) {
 			t.Cleanup(func() { require.NoError(t, s.Close()) })
 			w.seeds = append(w.seeds, name+":9092")
 			if i == nodes-1 {
-				_, _, err = node.CreateTopic(t.Context(), kafka.TopicSpec{Name: "t", Partitions: int32(nodes)})
+				_, _, err = node.CreateTopic(t.Context(), replication.TopicSpec{Name: "t", Partitions: int32(nodes)})
 				require.NoError(t, err)
 				require.NoError(t, w.topics.begin(harness.Topic{Name: "t", Partitions: nodes}))
 			}

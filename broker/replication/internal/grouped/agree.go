@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/assay-project/assay/broker/partitions"
+	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
 )
 
@@ -94,7 +95,7 @@ func (a *Agreement) take(ctx context.Context, own *partitions.Machine, t Listed)
 	old := own.TopicByName(t.Name)
 	switch same := old != nil && old.ID.String() == t.ID; {
 	case same && old.Partitions > t.Partitions:
-		_, err := s.Grow(ctx, t.Name, old.Partitions, false)
+		_, err := s.GrowTopic(ctx, replication.TopicSpec{Name: t.Name, Partitions: old.Partitions})
 		return err
 	case old != nil && !same && !s.empty(old):
 		if a.odd[uuid.MustParse(t.ID)]%sayAgain == 2 {
@@ -119,7 +120,7 @@ func (a *Agreement) restore(ctx context.Context, t *partitions.Topic) error {
 	s := a.Topics
 	if !s.empty(t) {
 		a.Logger.Warn("group 0 has lost a topic, and gets it back", "group", s.Group, "topic", t.Name, "id", t.ID)
-		_, _, err := s.Create(ctx, t.Name, t.Partitions, t.Configs, false)
+		_, _, err := s.CreateTopic(ctx, replication.TopicSpec{Name: t.Name, Partitions: t.Partitions, Configs: t.Configs})
 		return err
 	}
 	return s.Log.Lead(ctx, func(l Leadership) error {

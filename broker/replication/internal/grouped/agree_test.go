@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/broker/partitions"
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // write appends a record to a partition of this group.
@@ -38,30 +39,30 @@ func TestGroupsAgreeAgain(t *testing.T) {
 	value := "5"
 	for _, c := range []struct {
 		name string
-		do   func(t *testing.T, all []*node, made Topic)
+		do   func(t *testing.T, all []*node, made replication.Topic)
 		want int32 // partitions of the topic in the end, 0: it is gone
 	}{
-		{"nothing", func(*testing.T, []*node, Topic) {}, 3},
-		{"another group lacks it", func(_ *testing.T, all []*node, _ Topic) { all[2].forget() }, 3},
-		{"the authority lacks it, and there are records", func(t *testing.T, all []*node, made Topic) {
+		{"nothing", func(*testing.T, []*node, replication.Topic) {}, 3},
+		{"another group lacks it", func(_ *testing.T, all []*node, _ replication.Topic) { all[2].forget() }, 3},
+		{"the authority lacks it, and there are records", func(t *testing.T, all []*node, made replication.Topic) {
 			all[1].write(t, made.ID, 1)
 			all[0].forget()
 		}, 3},
-		{"the authority lacks it, and there are none", func(_ *testing.T, all []*node, _ Topic) { all[0].forget() }, 0},
-		{"another group lacks that it has grown, and a setting", func(t *testing.T, all []*node, made Topic) {
-			_, err := all[0].topics.Grow(ctx, "t", 7, false)
+		{"the authority lacks it, and there are none", func(_ *testing.T, all []*node, _ replication.Topic) { all[0].forget() }, 0},
+		{"another group lacks that it has grown, and a setting", func(t *testing.T, all []*node, made replication.Topic) {
+			_, err := all[0].topics.GrowTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 7})
 			require.NoError(t, err)
 			a := all[0].topics.Answer(ctx, Request{Op: Configure, Name: "t", Set: map[string]*string{RetentionMS: &value}})
 			require.Empty(t, a.Error)
 		}, 7},
-		{"the authority lacks that it has grown", func(t *testing.T, all []*node, made Topic) {
+		{"the authority lacks that it has grown", func(t *testing.T, all []*node, made replication.Topic) {
 			a := all[1].topics.Answer(ctx, Request{Op: Grow, Name: "t", ID: made.ID.String(), Partitions: 5})
 			require.Empty(t, a.Error)
 		}, 5},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			all := cluster(3)
-			made, _, err := all[0].topics.Create(ctx, "t", 3, nil, false)
+			made, _, err := all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 3})
 			require.NoError(t, err)
 			c.do(t, all, made)
 			looks := []*Agreement{}
@@ -98,7 +99,7 @@ func (n *node) forget() { n.machine, n.end = partitions.New(n.topics.Group, n.to
 func TestNoRecordIsGivenUpForAName(t *testing.T) {
 	ctx := context.Background()
 	all := cluster(2)
-	_, _, err := all[0].topics.Create(ctx, "t", 2, nil, false)
+	_, _, err := all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 	require.NoError(t, err)
 	old := all[0].machine
 	all[0].forget()
@@ -106,7 +107,7 @@ func TestNoRecordIsGivenUpForAName(t *testing.T) {
 		_, err := l.Append(removal(all[1].machine.TopicByName("t")))
 		return err
 	}))
-	made, _, err := all[0].topics.Create(ctx, "t", 2, nil, false)
+	made, _, err := all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 	require.NoError(t, err)
 	all[1].write(t, made.ID, 1)
 	all[0].machine = old
@@ -135,7 +136,7 @@ func (l late) Ask(ctx context.Context, leader, group int32, r Request) (Answer, 
 func TestNoLateRecordIsGivenUpForAName(t *testing.T) {
 	ctx := context.Background()
 	all := cluster(2)
-	old, _, err := all[0].topics.Create(ctx, "t", 2, nil, false)
+	old, _, err := all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 	require.NoError(t, err)
 	all[0].forget()
 	require.Empty(t, all[0].topics.Answer(ctx, Request{Op: Create, Name: "t", Partitions: 2}).Error)
@@ -157,12 +158,12 @@ func TestNoLateRecordIsGivenUpForAName(t *testing.T) {
 		require.EqualValues(t, 1, all[1].machine.Partition(old.ID, 1).LogEnd())
 	}
 	kept()
-	_, _, err = all[0].topics.Create(ctx, "t", 2, nil, false)
+	_, _, err = all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 	require.ErrorContains(t, err, "delete the topic and create it again", "many programs create their topics whenever they start")
 	kept()
 
-	require.NoError(t, all[0].topics.Delete(ctx, "t", uuid.Nil))
-	made, _, err := all[0].topics.Create(ctx, "t", 2, nil, false)
+	require.NoError(t, all[0].topics.DeleteTopic(ctx, "t", uuid.Nil))
+	made, _, err := all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 	require.NoError(t, err)
 	require.Equal(t, old.ID, made.ID)
 	kept()

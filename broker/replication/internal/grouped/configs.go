@@ -43,9 +43,9 @@ func all(configs map[string]string) map[string]*string {
 	return set
 }
 
-// Configure changes the settings of a topic in every group. After an error, some groups may have
-// the change, and a second call completes it. Errors are Kafka's.
-func (s *Topics) Configure(ctx context.Context, name string, c replication.Settings) error {
+// ConfigureTopic implements replication.Topics. After an error, some groups may have the change,
+// and a second call completes it.
+func (s *Topics) ConfigureTopic(ctx context.Context, name string, c replication.Settings) error {
 	req := Request{Op: Configure, Name: name, Set: c.Set, Replace: c.Replace, Validate: c.Validate}
 	a, err := s.ask(ctx, 0, req)
 	if err != nil || c.Validate {

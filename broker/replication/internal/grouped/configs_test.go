@@ -28,7 +28,7 @@ func TestSettingsThatAnOlderLeaderDoesNotKnow(t *testing.T) {
 	all := cluster(3)
 	all[0].topics.Cluster = older{all[0]}
 	configs := map[string]string{settings.MaxMessageBytes: "5", RetentionMS: "7"}
-	_, created, err := all[0].topics.Create(ctx, "t", 6, configs, false)
+	_, created, err := all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 6, Configs: configs})
 	require.True(t, created)
 	require.ErrorIs(t, err, kerr.InvalidConfig)
 	require.ErrorContains(t, err, "older version")
@@ -36,7 +36,7 @@ func TestSettingsThatAnOlderLeaderDoesNotKnow(t *testing.T) {
 	require.Equal(t, configs, all[2].machine.TopicByName("t").Configs)
 
 	all[0].topics.Cluster = all[0] // it was upgraded
-	require.NoError(t, all[0].topics.Configure(ctx, "t", replication.Settings{}))
+	require.NoError(t, all[0].topics.ConfigureTopic(ctx, "t", replication.Settings{}))
 	require.Equal(t, configs, all[1].machine.TopicByName("t").Configs)
 }
 
@@ -44,7 +44,7 @@ func TestSegmentBytesIsTheSmallest(t *testing.T) {
 	ctx := context.Background()
 	n := cluster(1)[0]
 	for name, size := range map[string]string{"a": "2000000", "b": "3000000", "c": "70000000"} {
-		_, _, err := n.topics.Create(ctx, name, 1, map[string]string{settings.SegmentBytes: size}, false)
+		_, _, err := n.topics.CreateTopic(ctx, replication.TopicSpec{Name: name, Partitions: 1, Configs: map[string]string{settings.SegmentBytes: size}})
 		require.NoError(t, err)
 	}
 	require.EqualValues(t, 2000000, SegmentBytes(n.machine, 64<<20))

@@ -15,25 +15,9 @@ import (
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
+	"github.com/assay-project/assay/broker/replication/internal/settings"
 	"github.com/assay-project/assay/broker/replication/internal/waiting"
 )
-
-// Topic is a topic, as the leader of group 0 knows it.
-type Topic struct {
-	ID         uuid.UUID
-	Name       string
-	Partitions int32
-	Configs    map[string]string
-}
-
-// Placed returns a topic with the placement of its partitions, which is that of their groups.
-func Placed(t Topic, groups []replication.Placement) replication.Topic {
-	out := replication.Topic{ID: t.ID, Name: t.Name, Configs: t.Configs, Partitions: make([]replication.Placement, t.Partitions)}
-	for p := range out.Partitions {
-		out.Partitions[p] = groups[p%len(groups)]
-	}
-	return out
-}
 
 // The operations of a Request.
 const (
@@ -72,9 +56,12 @@ type Answer struct {
 
 // Cluster connects the groups.
 type Cluster interface {
-	// Leader returns the node that leads a group, or -1 if this node does not know it.
-	Leader(group int32) int32
-	// Ask sends a request to the leader of a group. That node calls Topics.Answer.
+	// Leader returns the node that leads a group, and its epoch; -1 and 0 if this node does not know
+	// it.
+	Leader(group int32) (node, epoch int32)
+	// Copies returns the nodes of this node's group, and those that are in sync as far as it knows.
+	Copies() (replicas, inSync []int32)
+	// Ask sends a request to another node, which leads a group. That node calls Topics.Answer.
 	Ask(ctx context.Context, leader, group int32, r Request) (Answer, error)
 }
 
@@ -97,10 +84,12 @@ type Leadership interface {
 	Await(position int64) *waiting.Waiter
 }
 
-// Topics is the part of one node.
+// Topics is the part of one node. It has the methods of replication.Topics that change topics.
 type Topics struct {
-	Group, Groups int32 // this node's group, and the number of groups
-	Usual         int32 // number of partitions of a topic created without one
+	Node          int32
+	Members       []replication.Member // of the whole cluster
+	Group, Groups int32                // this node's group, and the number of groups
+	Usual         int32                // number of partitions of a topic created without one
 	Cluster       Cluster
 	Log           Log
 	Rand          *rand.Rand // draws ids; used only within Log.Lead
@@ -110,12 +99,49 @@ type Topics struct {
 
 func (s *Topics) leads(ctx context.Context) bool { return s.Leads == nil || s.Leads(ctx) }
 
-// Create creates a topic in every group, or finds it (created=false). count 0 means the usual
-// number of partitions. Any node can do it. It returns when every group's leader has recorded the
-// topic. After an error, some groups may have it, and a second call completes it. With validate,
-// nothing is created. Errors are Kafka's.
-func (s *Topics) Create(ctx context.Context, name string, count int32, configs map[string]string, validate bool) (t Topic, created bool, err error) {
-	req := Request{Op: Create, Name: name, Partitions: count, Validate: validate, Set: all(configs)}
+// View returns the topics as this node knows them. The controller is the leader of group 0.
+func (s *Topics) View(nodes []replication.Member) replication.Cluster {
+	groups := s.placements()
+	c := replication.Cluster{Controller: groups[0].Leader, Nodes: nodes}
+	m, _ := s.Log.Machine()
+	for _, t := range m.Topics() {
+		c.Topics = append(c.Topics, placed(t, groups))
+	}
+	return c
+}
+
+// placements says where the partitions of each group are: within a group they are all alike.
+func (s *Topics) placements() []replication.Placement {
+	out := make([]replication.Placement, s.Groups)
+	for _, m := range s.Members {
+		out[m.Group].Replicas = append(out[m.Group].Replicas, m.ID)
+	}
+	for g := range s.Groups {
+		p := &out[g]
+		p.Leader, p.Epoch = s.Cluster.Leader(g)
+		if p.ISR = p.Replicas; g == s.Group {
+			p.Replicas, p.ISR = s.Cluster.Copies()
+		}
+	}
+	return out
+}
+
+// placed returns a topic whose partitions are where their groups are.
+func placed(t *partitions.Topic, groups []replication.Placement) replication.Topic {
+	out := replication.Topic{ID: t.ID, Name: t.Name, Configs: t.Configs, Partitions: make([]replication.Placement, t.Partitions)}
+	for p := range out.Partitions {
+		out.Partitions[p] = groups[p%len(groups)]
+	}
+	return out
+}
+
+// Settable implements replication.Broker.
+func (s *Topics) Settable() []string { return settings.Names() }
+
+// CreateTopic implements replication.Topics. Any node can do it. It returns when the leader of
+// every group has recorded the topic.
+func (s *Topics) CreateTopic(ctx context.Context, spec replication.TopicSpec) (t replication.Topic, created bool, err error) {
+	req := Request{Op: Create, Name: spec.Name, Partitions: spec.Partitions, Validate: spec.Validate, Set: all(spec.Configs)}
 	if err := s.inherit(ctx, &req); err != nil {
 		return t, false, err
 	}
@@ -125,14 +151,15 @@ func (s *Topics) Create(ctx context.Context, name string, count int32, configs m
 	}
 	id, err := uuid.Parse(a.ID)
 	if err != nil {
-		return t, false, fmt.Errorf("bad id of topic %q from the leader of group 0: %w", name, err)
+		return t, false, fmt.Errorf("bad id of topic %q from the leader of group 0: %w", spec.Name, err)
 	}
-	t = Topic{ID: id, Name: name, Partitions: a.Partitions, Configs: a.Configs}
-	if validate {
-		return t, a.Created, nil
+	if !spec.Validate {
+		req.ID, req.Partitions, req.Set = a.ID, a.Partitions, all(a.Configs)
+		if err := s.askOthers(ctx, req); err != nil {
+			return t, a.Created, err
+		}
 	}
-	req.ID, req.Partitions, req.Set = a.ID, a.Partitions, all(a.Configs)
-	return t, a.Created, s.askOthers(ctx, req)
+	return placed(&partitions.Topic{ID: id, Name: spec.Name, Partitions: a.Partitions, Configs: a.Configs}, s.placements()), a.Created, nil
 }
 
 // inherit makes the request one for the topic that another group has and the authority has
@@ -162,38 +189,38 @@ func (s *Topics) inherit(ctx context.Context, req *Request) error {
 	return nil
 }
 
-// Grow increases the number of a topic's partitions, in every group. After an error, some groups
-// may have them, and a second call completes it. With validate, nothing changes. Errors are
-// Kafka's.
-func (s *Topics) Grow(ctx context.Context, name string, count int32, validate bool) (Topic, error) {
-	req := Request{Op: Grow, Name: name, Partitions: count, Validate: validate}
+// GrowTopic implements replication.Topics, in every group.
+func (s *Topics) GrowTopic(ctx context.Context, spec replication.TopicSpec) (replication.Topic, error) {
+	name, count := spec.Name, spec.Partitions
+	req := Request{Op: Grow, Name: name, Partitions: count, Validate: spec.Validate}
 	a, err := s.ask(ctx, 0, req)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return Topic{}, s.forgotten(ctx, name, err)
+		return replication.Topic{}, s.forgotten(ctx, name, err)
 	}
 	if err != nil {
-		return Topic{}, err
+		return replication.Topic{}, err
 	}
 	id, err := uuid.Parse(a.ID)
 	if err != nil {
-		return Topic{}, fmt.Errorf("bad id of topic %q from the leader of group 0: %w", name, err)
+		return replication.Topic{}, fmt.Errorf("bad id of topic %q from the leader of group 0: %w", name, err)
 	}
 	grown, most := a.Created, count
 	req.ID = a.ID
 	for g := int32(1); g < s.Groups; g++ {
 		has, err := s.ask(ctx, g, req)
 		if err != nil {
-			return Topic{}, err
+			return replication.Topic{}, err
 		}
 		grown, most = grown || has.Created, max(most, has.Partitions)
 	}
 	if most > count { // the authority had lost its disks, and with them how many there are
-		return s.Grow(ctx, name, most, validate)
+		spec.Partitions = most
+		return s.GrowTopic(ctx, spec)
 	}
 	if !grown {
-		return Topic{}, coded.Errorf(kerr.InvalidPartitions, "topic %q already has %d partitions", name, a.Partitions)
+		return replication.Topic{}, coded.Errorf(kerr.InvalidPartitions, "topic %q already has %d partitions", name, a.Partitions)
 	}
-	return Topic{ID: id, Name: name, Partitions: count, Configs: a.Configs}, nil
+	return placed(&partitions.Topic{ID: id, Name: name, Partitions: count, Configs: a.Configs}, s.placements()), nil
 }
 
 // forgotten returns why a topic that the authority does not know cannot grow: another group may
@@ -211,9 +238,9 @@ func (s *Topics) forgotten(ctx context.Context, name string, unknown error) erro
 	return unknown
 }
 
-// Delete deletes a topic by name, or by id if the name is empty. It does so in every group, and in
-// group 0 last, so that a second call can complete it after an error. Errors are Kafka's.
-func (s *Topics) Delete(ctx context.Context, name string, id uuid.UUID) error {
+// DeleteTopic implements replication.Topics. Group 0 comes last, so that a second call can complete
+// it after an error.
+func (s *Topics) DeleteTopic(ctx context.Context, name string, id uuid.UUID) error {
 	m, _ := s.Log.Machine()
 	t := m.TopicByID(id)
 	if name != "" {
@@ -235,11 +262,17 @@ func (s *Topics) Delete(ctx context.Context, name string, id uuid.UUID) error {
 
 // ask has a group's leader carry out a request.
 func (s *Topics) ask(ctx context.Context, group int32, r Request) (Answer, error) {
-	leader := s.Cluster.Leader(group)
+	leader, _ := s.Cluster.Leader(group)
 	if leader < 0 {
 		return Answer{}, coded.Errorf(kerr.LeaderNotAvailable, "the leader of group %d is unknown", group)
 	}
-	a, err := s.Cluster.Ask(ctx, leader, group, r)
+	var a Answer
+	var err error
+	if leader == s.Node {
+		a = s.Answer(ctx, r)
+	} else {
+		a, err = s.Cluster.Ask(ctx, leader, group, r)
+	}
 	switch {
 	case err != nil:
 		return Answer{}, coded.Errorf(kerr.RequestTimedOut, "topic %q: node %d, leader of group %d: %v", r.Name, leader, group, err)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/partitions"
+	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/waiting"
 )
 
@@ -27,18 +28,20 @@ func cluster(groups int32) []*node {
 	all := make([]*node, groups)
 	for g := range all {
 		n := &node{machine: partitions.New(int32(g), groups), all: all}
-		n.topics = &Topics{Group: int32(g), Groups: groups, Usual: 3, Cluster: n, Log: n, Rand: rand.New(rand.NewPCG(1, uint64(g)))}
+		n.topics = &Topics{Node: int32(g), Group: int32(g), Groups: groups, Usual: 3, Cluster: n, Log: n, Rand: rand.New(rand.NewPCG(1, uint64(g)))}
 		all[g] = n
 	}
 	return all
 }
 
-func (n *node) Leader(group int32) int32 {
+func (n *node) Leader(group int32) (leader, epoch int32) {
 	if n.all[group].down {
-		return -1
+		return -1, 0
 	}
-	return group
+	return group, 1
 }
+
+func (n *node) Copies() (replicas, inSync []int32) { return nil, nil }
 
 func (n *node) Ask(ctx context.Context, leader, _ int32, r Request) (Answer, error) {
 	return n.all[leader].topics.Answer(ctx, r), nil
@@ -67,53 +70,54 @@ func (leader) Await(int64) *waiting.Waiter { return nil }
 func TestTopics(t *testing.T) {
 	ctx := context.Background()
 	all := cluster(3)
-	made, created, err := all[2].topics.Create(ctx, "t", 0, nil, false)
+	made, created, err := all[2].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 0})
 	require.NoError(t, err)
 	require.True(t, created)
-	require.EqualValues(t, 3, made.Partitions, "the usual number")
+	require.Len(t, made.Partitions, 3, "the usual number")
 	for _, n := range all {
 		require.Equal(t, made.ID, n.machine.TopicByName("t").ID)
 	}
-	again, created, err := all[1].topics.Create(ctx, "t", 7, nil, false)
+	again, created, err := all[1].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 7})
 	require.NoError(t, err)
 	require.False(t, created)
 	require.Equal(t, made, again)
 
 	all[1].down = true
-	_, _, err = all[0].topics.Create(ctx, "u", 0, nil, false)
+	_, _, err = all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 0})
 	require.ErrorIs(t, err, kerr.LeaderNotAvailable)
 	all[1].down = false
-	_, _, err = all[0].topics.Create(ctx, "u", 0, nil, false)
+	_, _, err = all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 0})
 	require.NoError(t, err, "asking again completes it")
 	require.NotNil(t, all[2].machine.TopicByName("u"))
 
 	all[2].down = true
-	_, err = all[0].topics.Grow(ctx, "t", 8, false)
+	_, err = all[0].topics.GrowTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 8})
 	require.ErrorIs(t, err, kerr.LeaderNotAvailable)
 	all[2].down = false
-	grown, err := all[1].topics.Grow(ctx, "t", 8, false)
+	grown, err := all[1].topics.GrowTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 8})
 	require.NoError(t, err, "asking again completes it")
-	require.Equal(t, Topic{ID: made.ID, Name: "t", Partitions: 8}, grown)
+	require.Equal(t, replication.Topic{ID: made.ID, Name: "t", Partitions: grown.Partitions}, grown)
+	require.Len(t, grown.Partitions, 8)
 	for i := range int32(8) {
 		require.NotNil(t, all[i%3].machine.Partition(made.ID, i), "partition %d", i)
 	}
-	_, err = all[1].topics.Grow(ctx, "t", 8, false)
+	_, err = all[1].topics.GrowTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 8})
 	require.ErrorIs(t, err, kerr.InvalidPartitions)
-	_, err = all[1].topics.Grow(ctx, "t", 7, false)
+	_, err = all[1].topics.GrowTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 7})
 	require.ErrorIs(t, err, kerr.InvalidPartitions)
-	_, err = all[1].topics.Grow(ctx, "t", partitions.MaxPartitions+1, false)
+	_, err = all[1].topics.GrowTopic(ctx, replication.TopicSpec{Name: "t", Partitions: partitions.MaxPartitions + 1})
 	require.ErrorIs(t, err, kerr.InvalidPartitions)
-	grown, err = all[1].topics.Grow(ctx, "t", 9, true)
+	grown, err = all[1].topics.GrowTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 9, Validate: true})
 	require.NoError(t, err)
-	require.EqualValues(t, 9, grown.Partitions)
+	require.Len(t, grown.Partitions, 9)
 	require.EqualValues(t, 8, all[0].machine.TopicByName("t").Partitions, "it was only asked about")
 
-	require.NoError(t, all[2].topics.Delete(ctx, "", made.ID))
+	require.NoError(t, all[2].topics.DeleteTopic(ctx, "", made.ID))
 	for _, n := range all {
 		require.Nil(t, n.machine.TopicByName("t"))
 	}
-	require.ErrorIs(t, all[2].topics.Delete(ctx, "t", uuid.Nil), kerr.UnknownTopicOrPartition)
-	require.ErrorIs(t, all[2].topics.Delete(ctx, "", made.ID), kerr.UnknownTopicID)
+	require.ErrorIs(t, all[2].topics.DeleteTopic(ctx, "t", uuid.Nil), kerr.UnknownTopicOrPartition)
+	require.ErrorIs(t, all[2].topics.DeleteTopic(ctx, "", made.ID), kerr.UnknownTopicID)
 	require.Equal(t, kerr.InvalidRequest.Code, all[0].topics.Answer(ctx, Request{Op: "paint", Name: "t"}).Code)
 }
 
@@ -123,7 +127,7 @@ func TestTopics(t *testing.T) {
 func TestSafetyOnlyWhatWasThereIsReplaced(t *testing.T) {
 	ctx := context.Background()
 	all := cluster(2)
-	made, _, err := all[0].topics.Create(ctx, "t", 2, nil, false)
+	made, _, err := all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 	require.NoError(t, err)
 	g := all[1]
 	take := func(id, replaces uuid.UUID) error {
@@ -135,7 +139,7 @@ func TestSafetyOnlyWhatWasThereIsReplaced(t *testing.T) {
 	ghost, other := uuid.UUID{15: 1}, uuid.UUID{15: 2}
 	require.NoError(t, take(ghost, made.ID))
 	require.Equal(t, ghost, g.machine.TopicByName("t").ID)
-	again, created, err := all[0].topics.Create(ctx, "t", 2, nil, false)
+	again, created, err := all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 2})
 	require.NoError(t, err)
 	require.False(t, created)
 	require.Equal(t, made.ID, again.ID)
@@ -162,26 +166,26 @@ func TestSafetyGroupsAgreeOnPartitions(t *testing.T) {
 	all := cluster(3)
 	require.Empty(t, all[0].topics.Answer(ctx, Request{Op: Create, Name: "u", Partitions: 2}).Error, "the others are to be told later")
 	id := all[0].machine.TopicByName("u").ID.String()
-	_, err := all[0].topics.Grow(ctx, "u", 8, false)
+	_, err := all[0].topics.GrowTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 8})
 	require.ErrorIs(t, err, kerr.RequestTimedOut, "group 1 was not told yet that there is such a topic")
 	require.Empty(t, all[1].topics.Answer(ctx, Request{Op: Create, Name: "u", ID: id, Partitions: 2}).Error)
 	require.Equal(t, []int32{8, 8, 0}, counts(all), "the late create knows that it has grown")
-	_, _, err = all[0].topics.Create(ctx, "u", 2, nil, false)
+	_, _, err = all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 2})
 	require.NoError(t, err)
 	require.Equal(t, []int32{8, 8, 8}, counts(all))
 
 	// The authority loses its disks, while another group was not told yet that the topic has grown.
 	all[2].down = true
-	_, err = all[0].topics.Grow(ctx, "u", 9, false)
+	_, err = all[0].topics.GrowTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 9})
 	require.Error(t, err)
 	all[2].down = false
-	_, err = all[0].topics.Grow(ctx, "u", 9, true)
+	_, err = all[0].topics.GrowTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 9, Validate: true})
 	require.NoError(t, err, "there still is something to do")
 	all[0].machine, all[0].end = partitions.New(0, 3), 0
 	require.Equal(t, []int32{0, 9, 8}, counts(all))
-	_, err = all[0].topics.Grow(ctx, "u", 10, false)
+	_, err = all[0].topics.GrowTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 10})
 	require.ErrorContains(t, err, "create it again")
-	made, _, err := all[0].topics.Create(ctx, "u", 1, nil, false)
+	made, _, err := all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 1})
 	require.NoError(t, err)
 	require.Equal(t, id, made.ID.String())
 	require.Equal(t, []int32{9, 9, 9}, counts(all))

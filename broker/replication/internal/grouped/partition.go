@@ -13,7 +13,7 @@ import (
 
 // FindPartition returns a partition of a machine's group. It uses the topic's id, or the name if
 // the id is uuid.Nil. Errors are Kafka's.
-func FindPartition(m *partitions.Machine, groups int32, topic string, id uuid.UUID, index int32) (*partitions.Partition, error) {
+func FindPartition(m *partitions.Machine, groups int32, topic string, id uuid.UUID, index int32) (*partitions.Index, error) {
 	t := m.TopicByName(topic)
 	if id != uuid.Nil {
 		if t = m.TopicByID(id); t == nil {
@@ -32,7 +32,7 @@ func FindPartition(m *partitions.Machine, groups int32, topic string, id uuid.UU
 
 // ReadBatches appends batches of a partition to dst, ready for the wire. It returns an error if the
 // log now has something else at their positions.
-func ReadBatches(dst []byte, log *commitlog.Log, part *partitions.Partition, entries []partitions.Entry) ([]byte, error) {
+func ReadBatches(dst []byte, log *commitlog.Log, part *partitions.Index, entries []partitions.Entry) ([]byte, error) {
 	if len(entries) == 0 {
 		return dst, nil
 	}
@@ -47,7 +47,7 @@ func ReadBatches(dst []byte, log *commitlog.Log, part *partitions.Partition, ent
 		if err != nil {
 			return dst, fmt.Errorf("offset %d: %w", e.BaseOffset, err)
 		}
-		if b.Topic != part.Topic || b.Partition != part.Index || b.BaseOffset != e.BaseOffset {
+		if b.Topic != part.Topic || b.Partition != part.Number || b.BaseOffset != e.BaseOffset {
 			return dst, fmt.Errorf("offset %d: another batch is at position %d", e.BaseOffset, e.Start)
 		}
 		dst = append(dst, b.Batch...)

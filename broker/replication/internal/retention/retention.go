@@ -32,13 +32,13 @@ func Start(log *commitlog.Log, o options.Log, limit, free int64, now time.Time) 
 
 // Removal asks to remove the records of a partition before an offset.
 type Removal struct {
-	Partition *partitions.Partition
+	Partition *partitions.Index
 	Offset    int64
 }
 
 // Payload returns the payload of the start frame that removes them.
 func (r Removal) Payload() []byte {
-	return partitions.AppendStartPayload(nil, partitions.StartPayload{Topic: r.Partition.Topic, Partition: r.Partition.Index, Offset: r.Offset})
+	return partitions.AppendStartPayload(nil, partitions.StartPayload{Topic: r.Partition.Topic, Partition: r.Partition.Number, Offset: r.Offset})
 }
 
 // Expired returns the records of a group's partitions that the settings of their topics no longer

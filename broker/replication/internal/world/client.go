@@ -20,24 +20,21 @@ import (
 )
 
 // served is a node as the server of Kafka's protocol needs it to answer readers.
-type served struct {
-	kafka.Topics // nil
-	b            replication.Broker
-}
+type served struct{ replication.Broker }
 
 var _ kafka.Backend = served{}
 
 // Partition implements kafka.Backend.
 func (s served) Partition(name string, id uuid.UUID, index int32) (kafka.Partition, error) {
-	r, err := s.b.Replica(name, id, index)
+	r, err := s.Replica(name, id, index)
 	if err != nil {
 		return nil, err
 	}
-	return &replica.Partition{Replica: r, Records: records.NewInspector(records.Limits{}), Counter: uncounted{}}, nil
+	return &replica.Frontend{Replica: r, Records: records.NewInspector(records.Limits{}), Counter: uncounted{}}, nil
 }
 
-// Settable implements kafka.Backend.
-func (s served) Settable() []string { return s.b.Settable() }
+// Node implements kafka.Backend.
+func (served) Node() kafka.Node { return kafka.Node{} }
 
 type uncounted struct{}
 
@@ -54,7 +51,7 @@ type client struct {
 func (w *World) serve(f func(c *client)) {
 	w.T.Helper()
 	leader, _ := w.Leader()
-	s := kafka.NewServer(kafka.Config{Rand: rand.New(rand.NewPCG(1, 1))}, served{b: w.Broker(leader)}, slog.New(slog.DiscardHandler))
+	s := kafka.NewServer(kafka.Config{Rand: rand.New(rand.NewPCG(1, 1))}, served{w.Broker(leader)}, slog.New(slog.DiscardHandler))
 	l, err := w.Host(leader).Listen("tcp", ":9092")
 	require.NoError(w.T, err)
 	done := make(chan error, 1)

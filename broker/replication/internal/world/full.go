@@ -86,7 +86,7 @@ func full(w *World) {
 			require.Empty(w.T, w.Broker(leader).State().Failed)
 		}
 		b := w.Broker(leader)
-		made, _, err := b.CreateTopic(context.Background(), "small", 1, nil, false)
+		made, _, err := b.CreateTopic(context.Background(), replication.TopicSpec{Name: "small", Partitions: 1})
 		require.NoError(w.T, err)
 		require.NoError(w.T, b.DeleteTopic(context.Background(), made.Name, made.ID))
 		require.NoError(w.T, w.Disk(leader).Remove(otherFile))
@@ -107,7 +107,7 @@ func (w *World) starved() {
 	w.Disk(leader).SetStarved(true)
 	made := make(chan error, 1)
 	go func() {
-		_, _, err := w.Broker(leader).CreateTopic(context.Background(), "starved", 3, nil, false)
+		_, _, err := w.Broker(leader).CreateTopic(context.Background(), replication.TopicSpec{Name: "starved", Partitions: 3})
 		made <- err
 	}()
 	time.Sleep(time.Minute)

@@ -310,7 +310,7 @@ func topics(w *World) {
 	w.Fill(3)
 	leader, _ := w.Leader()
 	b := w.Broker(leader)
-	first, created, err := b.CreateTopic(context.Background(), topic, 5, nil, false)
+	first, created, err := b.CreateTopic(context.Background(), replication.TopicSpec{Name: topic, Partitions: 5})
 	require.NoError(w.T, err)
 	require.False(w.T, created)
 	require.Len(w.T, first.Partitions, 1, "it is as it was made")
@@ -324,7 +324,7 @@ func topics(w *World) {
 	}
 	unchanged(w, b)
 
-	grown, err := b.GrowTopic(context.Background(), topic, 3, false)
+	grown, err := b.GrowTopic(context.Background(), replication.TopicSpec{Name: topic, Partitions: 3})
 	require.NoError(w.T, err)
 	require.Len(w.T, grown.Partitions, 3)
 	require.Equal(w.T, first.ID, grown.ID)
@@ -352,7 +352,7 @@ func topics(w *World) {
 	_, err = send(old, plain("late"))
 	require.ErrorIs(w.T, err, kerr.UnknownTopicOrPartition)
 
-	second, created, err := b.CreateTopic(context.Background(), topic, 1, nil, false)
+	second, created, err := b.CreateTopic(context.Background(), replication.TopicSpec{Name: topic, Partitions: 1})
 	require.NoError(w.T, err)
 	require.True(w.T, created)
 	require.NotEqual(w.T, first.ID, second.ID)
@@ -369,19 +369,19 @@ func topics(w *World) {
 
 // unchanged: a dry run and an invalid request change no topic.
 func unchanged(w *World, b replication.Broker) {
-	_, created, err := b.CreateTopic(context.Background(), "u", 1, nil, true)
+	_, created, err := b.CreateTopic(context.Background(), replication.TopicSpec{Name: "u", Partitions: 1, Validate: true})
 	require.NoError(w.T, err)
 	require.True(w.T, created)
 	_, err = b.Replica("u", uuid.Nil, 0)
 	require.ErrorIs(w.T, err, kerr.UnknownTopicOrPartition, "it was only asked about")
-	_, _, err = b.CreateTopic(context.Background(), "", 1, nil, false)
+	_, _, err = b.CreateTopic(context.Background(), replication.TopicSpec{Name: "", Partitions: 1})
 	require.ErrorIs(w.T, err, kerr.InvalidTopicException)
-	_, _, err = b.CreateTopic(context.Background(), "u", -1, nil, false)
+	_, _, err = b.CreateTopic(context.Background(), replication.TopicSpec{Name: "u", Partitions: -1})
 	require.ErrorIs(w.T, err, kerr.InvalidPartitions)
 
-	_, err = b.GrowTopic(context.Background(), topic, 1, false)
+	_, err = b.GrowTopic(context.Background(), replication.TopicSpec{Name: topic, Partitions: 1})
 	require.ErrorIs(w.T, err, kerr.InvalidPartitions)
-	_, err = b.GrowTopic(context.Background(), "u", 3, false)
+	_, err = b.GrowTopic(context.Background(), replication.TopicSpec{Name: "u", Partitions: 3})
 	require.ErrorIs(w.T, err, kerr.UnknownTopicOrPartition)
 }
 
@@ -402,7 +402,7 @@ func missed(w *World, leader int32) {
 		return b.DeleteTopic(context.Background(), topic, uuid.Nil) == nil
 	})
 	w.Until("the topic is made", func() bool {
-		_, _, err := b.CreateTopic(context.Background(), topic, 1, nil, false)
+		_, _, err := b.CreateTopic(context.Background(), replication.TopicSpec{Name: topic, Partitions: 1})
 		return err == nil
 	})
 	sent := w.Fill(2)
@@ -470,7 +470,7 @@ func settings(w *World) {
 	b := w.Broker(leader)
 	ctx := context.Background()
 	one, two := "1000", "-1"
-	_, _, err := b.CreateTopic(ctx, "u", 1, map[string]string{"retention.ms": one}, false)
+	_, _, err := b.CreateTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 1, Configs: map[string]string{"retention.ms": one}})
 	require.NoError(w.T, err)
 	of := func(name string) map[string]string {
 		for _, t := range b.Cluster(context.Background()).Topics {
@@ -493,7 +493,7 @@ func settings(w *World) {
 		require.ErrorIs(w.T, b.ConfigureTopic(ctx, "u", replication.Settings{Set: bad}), kerr.InvalidConfig)
 	}
 	require.ErrorIs(w.T, b.ConfigureTopic(ctx, "none", replication.Settings{}), kerr.UnknownTopicOrPartition)
-	_, err = b.GrowTopic(ctx, "u", 2, false)
+	_, err = b.GrowTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 2})
 	require.NoError(w.T, err)
 	w.Crash(vfs.KeepCache, w.All()...)
 	w.Start(w.All()...)

@@ -108,7 +108,8 @@ func (b *toy) Cluster(context.Context) replication.Cluster {
 	return c
 }
 
-func (b *toy) CreateTopic(_ context.Context, name string, count int32, configs map[string]string, validate bool) (replication.Topic, bool, error) {
+func (b *toy) CreateTopic(_ context.Context, spec replication.TopicSpec) (replication.Topic, bool, error) {
+	name, count := spec.Name, spec.Partitions
 	defer b.take()()
 	if old := b.machine.TopicByName(name); old != nil {
 		return b.topic(old), false, nil
@@ -120,13 +121,13 @@ func (b *toy) CreateTopic(_ context.Context, name string, count int32, configs m
 		return replication.Topic{}, false, kerr.InvalidPartitions
 	}
 	t := partitions.TopicPayload{ID: uuid.UUID{0: byte(b.cfg.Rand.Uint32()), 15: 1}, Name: name, Partitions: count}
-	if validate {
+	if spec.Validate {
 		return b.topic(&partitions.Topic{ID: t.ID, Name: name, Partitions: count}), true, nil
 	}
 	if err := b.write(partitions.KindTopic, partitions.AppendTopicPayload(nil, t)); err != nil {
 		return replication.Topic{}, false, err
 	}
-	if t.Configure, t.Configs = len(configs) > 0, configs; t.Configure {
+	if t.Configure, t.Configs = len(spec.Configs) > 0, spec.Configs; t.Configure {
 		if err := b.write(partitions.KindTopic, partitions.AppendTopicPayload(nil, t)); err != nil {
 			return replication.Topic{}, false, err
 		}
@@ -134,7 +135,8 @@ func (b *toy) CreateTopic(_ context.Context, name string, count int32, configs m
 	return b.topic(b.machine.TopicByName(name)), true, nil
 }
 
-func (b *toy) GrowTopic(_ context.Context, name string, count int32, _ bool) (replication.Topic, error) {
+func (b *toy) GrowTopic(_ context.Context, spec replication.TopicSpec) (replication.Topic, error) {
+	name, count := spec.Name, spec.Partitions
 	defer b.take()()
 	t := b.machine.TopicByName(name)
 	if t == nil {

@@ -14,7 +14,7 @@ import (
 // toyReplica is a partition of a toy.
 type toyReplica struct {
 	b *toy
-	p *partitions.Partition
+	p *partitions.Index
 }
 
 var _ replication.Replica = toyReplica{}
@@ -33,7 +33,7 @@ func (b *toy) Replica(name string, id uuid.UUID, index int32) (replication.Repli
 }
 
 func (r toyReplica) View() (replication.View, error) {
-	if r.b.machine.Partition(r.p.Topic, r.p.Index) != r.p {
+	if r.b.machine.Partition(r.p.Topic, r.p.Number) != r.p {
 		return replication.View{}, kerr.UnknownTopicOrPartition
 	}
 	return replication.View{Part: r.p, Epoch: 1, Leading: true, Serves: true, Readable: true, Visible: r.p.LogEnd()}, nil
@@ -58,7 +58,7 @@ func (r toyReplica) Append(_ context.Context, batch []byte, all bool) (a replica
 	}
 	a.BaseOffset = r.p.LogEnd()
 	partitions.StampBatch(batch, a.BaseOffset, 1)
-	return a, r.b.write(partitions.KindBatch, partitions.AppendBatchPayload(nil, r.p.Topic, r.p.Index, a.BaseOffset, batch))
+	return a, r.b.write(partitions.KindBatch, partitions.AppendBatchPayload(nil, r.p.Topic, r.p.Number, a.BaseOffset, batch))
 }
 
 func (r toyReplica) AppendBatches(dst []byte, entries []partitions.Entry) ([]byte, error) {
@@ -86,10 +86,14 @@ func (r toyReplica) Remove(_ context.Context, offset int64) (int64, error) {
 	if offset < 0 || offset > r.p.LogEnd() {
 		return -1, kerr.OffsetOutOfRange
 	}
-	err := r.b.write(partitions.KindStart, partitions.AppendStartPayload(nil, partitions.StartPayload{Topic: r.p.Topic, Partition: r.p.Index, Offset: offset}))
+	err := r.b.write(partitions.KindStart, partitions.AppendStartPayload(nil, partitions.StartPayload{Topic: r.p.Topic, Partition: r.p.Number, Offset: offset}))
 	return r.p.LogStart(), err
 }
 
 func (r toyReplica) Confirm(context.Context, time.Time) error { return nil }
 
 func (r toyReplica) Watch(wake chan<- struct{}) func() { return r.p.Watch(wake) }
+
+func (r toyReplica) Setting(name string) string {
+	return r.b.machine.TopicByID(r.p.Topic).Configs[name]
+}

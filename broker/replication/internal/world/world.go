@@ -294,7 +294,7 @@ func (w *World) Up() {
 	w.T.Helper()
 	w.Start(w.All()...)
 	w.Until("the topic is made", func() bool {
-		_, _, err := w.Broker(1).CreateTopic(context.Background(), topic, 1, nil, false)
+		_, _, err := w.Broker(1).CreateTopic(context.Background(), replication.TopicSpec{Name: topic, Partitions: 1})
 		return err == nil
 	})
 	w.Well()
