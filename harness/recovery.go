@@ -59,7 +59,14 @@ func (r *run) awaitWell(ctx context.Context, w *watch) error {
 		return err
 	}
 	first := !r.ex.Recovered
-	r.ex.Recovered, r.ex.Unwell = len(w.unwell) == 0, strings.Join(w.unwell, "; ")
+	var texts []string
+	for _, u := range w.unwell {
+		texts = append(texts, fmt.Sprintf("group %d: %s", u.group, u.text))
+		if err := r.note(u.op()); err != nil {
+			return err
+		}
+	}
+	r.ex.Recovered, r.ex.Unwell = len(w.unwell) == 0, strings.Join(texts, "; ")
 	switch {
 	case !r.ex.Recovered:
 		op := histories.NewNote(histories.NoteRecovery)
@@ -122,7 +129,29 @@ func (r *run) setUpAgain(ctx context.Context) {
 type watch struct {
 	g      Groups
 	groups []watched
-	unwell []string // why groups are not well, as of the last look; empty when all are
+	unwell []reason // why groups are not well, as of the last look; empty when all are
+}
+
+// reason is one reason why a group is not well.
+type reason struct {
+	group int
+	text  string // for people
+	// note is histories.NoteAway or NoteLags if it is about one node, which gave the detail.
+	note   string
+	node   NodeID
+	detail string
+}
+
+// because returns a reason that is about the group as a whole.
+func because(format string, args ...any) reason { return reason{text: fmt.Sprintf(format, args...)} }
+
+// op returns the reason as a note for the judge.
+func (u *reason) op() histories.Op {
+	op := histories.NewNote(u.note, string(u.node))
+	if op.Part, op.Err = int32(u.group), u.detail; u.note == "" {
+		op.Fault, op.Err = histories.NoteUnwell, u.text
+	}
+	return op
 }
 
 // watched is one group.
@@ -153,9 +182,9 @@ func (w *watch) look(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		reasons := w.groups[i].judge(states)
-		for _, why := range reasons {
-			w.unwell = append(w.unwell, fmt.Sprintf("group %d: %s", i, why))
+		for _, why := range w.groups[i].judge(states) {
+			why.group = i
+			w.unwell = append(w.unwell, why)
 		}
 	}
 	return nil
@@ -166,7 +195,7 @@ func (w *watch) look(ctx context.Context) error {
 // Where the configuration permits divergence, a member that its leader refuses may stay so, and
 // with it a leader that can confirm its log to nobody else. That is well enough only if no operator
 // could change it.
-func (w *watched) judge(states []NodeState) []string {
+func (w *watched) judge(states []NodeState) []reason {
 	w.states = states
 	reasons, stuck := wellness(states, w.diverge)
 	stuck = stuck || w.joins && len(outsiders(states)) > 0
@@ -178,39 +207,41 @@ func (w *watched) judge(states []NodeState) []string {
 		w.stuck = time.Now()
 	}
 	if len(reasons) == 0 && (!w.operated || time.Since(w.stuck) < settle) {
-		reasons = []string{"its leader refuses a member"}
+		reasons = []reason{because("its leader refuses a member")}
 	}
 	return reasons
 }
 
 // wellness returns why a group is not well, and whether it is stuck: nobody leads it, or a member
 // stays refused with permission. Whoever is away then stays away, since every node was started.
-func wellness(states []NodeState, diverge bool) (reasons []string, stuck bool) {
+func wellness(states []NodeState, diverge bool) (reasons []reason, stuck bool) {
 	lead, ok := LeaderOf(states)
 	if !ok {
-		reasons = append(reasons, "nobody leads")
+		reasons = append(reasons, because("nobody leads"))
 	}
 	refused := false
 	for _, s := range states {
 		switch {
 		case !s.Up:
-			reasons = append(reasons, join(string(s.Node)+" does not answer", s.Detail))
+			text := join(string(s.Node)+" does not answer", s.Detail)
+			reasons = append(reasons, reason{text: text, note: histories.NoteAway, node: s.Node, detail: s.Detail})
 		case ok && s.Node == lead.Node:
 		case s.Role == RoleLeader:
-			reasons = append(reasons, fmt.Sprintf("%s leads too, at epoch %d", s.Node, s.Epoch))
+			reasons = append(reasons, because("%s leads too, at epoch %d", s.Node, s.Epoch))
 		case s.Refused != "" && diverge:
 			refused = true
 		case s.Refused != "":
-			reasons = append(reasons, fmt.Sprintf("%s is refused: %s", s.Node, s.Refused))
+			reasons = append(reasons, because("%s is refused: %s", s.Node, s.Refused))
 		case !s.CaughtUp:
-			reasons = append(reasons, join(fmt.Sprintf("%s (%s) has not caught up", s.Node, s.Role), s.Detail))
+			text := join(fmt.Sprintf("%s (%s) has not caught up", s.Node, s.Role), s.Detail)
+			reasons = append(reasons, reason{text: text, note: histories.NoteLags, node: s.Node, detail: s.Detail})
 		}
 	}
 	if ok && !lead.Serving && !refused {
-		reasons = append(reasons, join(fmt.Sprintf("the leader %s does not serve", lead.Node), lead.Detail))
+		reasons = append(reasons, because("the leader %s %s", lead.Node, join("does not serve", lead.Detail)))
 	}
 	if ok && lead.Without != "" && !refused && len(reasons) == 0 {
-		reasons = append(reasons, fmt.Sprintf("every member has caught up, and the leader %s %s", lead.Node, lead.Without))
+		reasons = append(reasons, because("every member has caught up, and the leader %s %s", lead.Node, lead.Without))
 	}
 	return reasons, refused || !ok
 }

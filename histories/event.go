@@ -28,6 +28,13 @@ const (
 	// NoteRecovery states that the cluster has recovered. With Op.Err, it did not within the time
 	// limit.
 	NoteRecovery = "recovery"
+	// NoteAway states, before a NoteRecovery with an error, that Op.Node of group Op.Part does not
+	// answer. Op.Err is the reason that it gave, if any.
+	NoteAway = "away"
+	// NoteLags states the same of a node that answers, and has not caught up.
+	NoteLags = "lags"
+	// NoteUnwell states any other reason why group Op.Part is not well, in Op.Err.
+	NoteUnwell = "unwell"
 	// NoteInterrupted states that the run ended early.
 	NoteInterrupted = "interrupted"
 )

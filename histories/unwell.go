@@ -1,0 +1,49 @@
+package histories
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+)
+
+// Unwell returns why the cluster did not recover: the notes NoteAway, NoteLags and NoteUnwell before
+// the last NoteRecovery. It returns none if the cluster did recover, or if nobody said why not.
+func (e *Events) Unwell() (all []Noted) {
+	recovery := e.Recovery()
+	if recovery == nil || recovery.Err == "" {
+		return nil
+	}
+	for _, n := range e.Notes {
+		if n.Index < recovery.Index && slices.Contains([]string{NoteAway, NoteLags, NoteUnwell}, n.Note) {
+			all = append(all, n)
+		}
+	}
+	if all == nil {
+		return olderUnwell(recovery.Err)
+	}
+	return all
+}
+
+// These read the sentence that was all that version 0.1.0 recorded: "not well after 1m0s: group 0:
+// n1 does not answer (its reason); group 1: nobody leads".
+var (
+	olderGroup = regexp.MustCompile(`(?:^|[;:] )group (\d{1,9}): `)
+	olderNode  = regexp.MustCompile(`^(\S+) (does not answer|\(\S+\) has not caught up)(.*)`)
+)
+
+// olderUnwell translates that sentence into notes.
+func olderUnwell(text string) (all []Noted) {
+	reasons := olderGroup.Split(text, -1)[1:]
+	for i, m := range olderGroup.FindAllStringSubmatch(text, -1) {
+		group, _ := strconv.Atoi(m[1]) // nine digits always fit
+		n := Noted{Note: NoteUnwell, Part: int32(group), Err: reasons[i]}
+		if node := olderNode.FindStringSubmatch(n.Err); node != nil {
+			n.Note, n.Nodes, n.Err = NoteLags, node[1:2], node[3]
+			if node[2] == "does not answer" {
+				n.Note = NoteAway
+			}
+		}
+		all = append(all, n)
+	}
+	return all
+}
