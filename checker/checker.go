@@ -23,8 +23,7 @@ const (
 )
 
 // Fenced is how long, in ns, an old leader may keep answering after a promote, once every fault is
-// healed. It is a generous limit for the time until it learns of the new epoch (docs/guarantees.md,
-// Reads).
+// healed. It is a generous limit for the time until it learns of the new epoch (docs/guarantees.md).
 const Fenced = int64(2e9)
 
 // Class names a kind of anomaly. Each has one definition in docs/anomalies.md.
@@ -104,6 +103,21 @@ type Result struct {
 	// Figures are measurements, e.g. "weak_sends": 12. The figure with the name of a class is the
 	// number of its anomalies, also of those that Anomalies leaves out.
 	Figures map[string]float64 `json:"figures,omitempty"`
+	// Losses is set by a checker that knows what each disk held. Then these losses are permitted and
+	// no others, whatever the promise says. nil: the checker does not decide that.
+	Losses []Loss `json:"-"`
+}
+
+// Loss is a range of messages of one partition that are gone for a reason that the configuration
+// allows.
+type Loss struct {
+	Group       int   // the replication group
+	First, Last int64 // their offsets, both included
+	From, Until int64 // when the first and the last one were stored, ns
+	// Full: it includes messages that were acknowledged as the configuration promises. Otherwise
+	// only those are permitted that were read early, or acknowledged with fewer copies.
+	Full bool
+	Why  string // one sentence for people
 }
 
 // Checker checks one family of properties. It may be called from several goroutines. If ctx ends

@@ -8,18 +8,10 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// A promise permits the loss of what a wiped disk held, and nothing else. What it comes down to
+// A promise permits the loss of what a damaged disk held, and nothing else. What it comes down to
 // depends on what happened.
 func ExamplePromise() {
-	promise := contract.Promise{
-		Permits: func(f contract.Facts) []contract.Permission {
-			var all []contract.Permission
-			for _, span := range f.DamageSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmDisk }) {
-				all = append(all, contract.Permission{Span: span, Class: checker.LostWrite, Rows: "README", Reason: "there is one copy"})
-			}
-			return all
-		},
-	}
+	promise := contract.Promise{Permitted: contract.OneCopy(contract.Flushed)}
 	for _, harm := range []histories.Harm{histories.HarmNone, histories.HarmDisk} {
 		events := histories.EventsOf(histories.History{histories.NewInject("strike", histories.Event{Strike: 1, Harm: harm}, "n1")})
 		k, _ := promise.After(contract.FactsOf(events))
@@ -31,5 +23,5 @@ func ExamplePromise() {
 	}
 	// Output:
 	// harm none: excluded
-	// harm disk: permitted, there is one copy (README)
+	// harm disk: permitted, there is one copy, and its disk lost it
 }

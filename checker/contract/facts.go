@@ -68,11 +68,9 @@ type Promotion struct {
 	Moved  bool  // another node led before
 	From   int64 // ns, not after it was asked for: when the strike began that did
 	Done   int64 // ns, when it was noted
-	// Had is by partition the offset below which the promote could keep everything: the end of the
-	// log of the node that was named or, where none was, of the best that answered. A partition that
-	// is not there is one of which nothing is known.
-	Had map[int32]int64
-	// Older: nobody who answered knew of the newest epoch, so that what its leader wrote is gone.
+
+	// These fields are not set any more.
+	Had   map[int32]int64
 	Older bool
 }
 
@@ -204,9 +202,8 @@ func (f *Facts) empty(group int, at int64) bool {
 func (r *reader) promotion(e *histories.Events, n *histories.Noted) {
 	p := Promotion{
 		Group: int(n.Part), Leader: n.Node(), Epoch: n.Promote.Epoch, Safe: n.Promote.Safe, Forced: n.Promote.Forced,
-		Named: n.Promote.Named, Moved: r.leader[int(n.Part)] != n.Node(), From: asked(e, n), Done: n.Time, Had: r.had(n),
+		Named: n.Promote.Named, Moved: r.leader[int(n.Part)] != n.Node(), From: asked(e, n), Done: n.Time,
 	}
-	r.forget(&p, n.Held)
 	r.facts.Promotions = append(r.facts.Promotions, p)
 	for i := range r.facts.Damages { // who is down by now, and yet leads, was struck when it led already
 		if d := &r.facts.Damages[i]; d.Node == p.Leader && d.Group == p.Group && d.From >= p.Done-handover && d.Over > p.Done {
@@ -214,66 +211,6 @@ func (r *reader) promotion(e *histories.Events, n *histories.Noted) {
 		}
 	}
 	r.leader[p.Group] = p.Leader
-}
-
-// had returns by partition how much a promote could keep. Of logs that differ those of the greatest
-// epoch count: what another one has beyond them was given up before. Two nodes may have written
-// different histories of that epoch. Then no promote is safe, and a forced one keeps the new
-// leader's. One that has lost its disk and has not caught up since does not count, unless it was
-// promoted itself: it may have the end of a log and lack its middle.
-func (r *reader) had(n *histories.Noted) map[int32]int64 {
-	epoch := int64(0)
-	for _, h := range n.Held {
-		epoch = max(epoch, h.Epoch)
-	}
-	var ends map[int32]int64
-	for _, h := range n.Held {
-		if h.Node != n.Node() && (n.Promote.Named || r.joins(h.Node) || n.Promote.Forced && apart(n.Held, n.Node(), h.Node)) {
-			continue
-		}
-		if n.Promote.Named || h.Epoch == epoch {
-			ends = put(ends, h.Part, max(ends[h.Part], h.End))
-		}
-	}
-	return ends
-}
-
-// apart reports whether a leader has something of a partition that another node has not, though
-// both have entries of one epoch. Then what the other one has elsewhere is another history.
-func apart(held []histories.Held, leader, other string) bool {
-	return slices.ContainsFunc(held, func(l histories.Held) bool {
-		return l.Node == leader && slices.ContainsFunc(held, func(o histories.Held) bool {
-			return o.Node == other && o.Part == l.Part && o.Epoch == l.Epoch && o.End < l.End
-		})
-	})
-}
-
-// forget lowers what a promote could keep where nobody who answered knew of the newest epoch: what
-// its leader wrote stood where other messages stand in the older logs.
-func (r *reader) forget(p *Promotion, held []histories.Held) {
-	epoch := int64(0)
-	for _, h := range held {
-		epoch = max(epoch, h.Epoch)
-	}
-	for _, before := range slices.Backward(r.facts.Promotions) {
-		if before.Group != p.Group {
-			continue
-		}
-		if before.Epoch <= epoch || epoch == 0 {
-			return
-		}
-		p.Older = true
-		for part, end := range p.Had {
-			p.Had[part] = min(end, before.Had[part]) // 0 where nothing is known
-		}
-	}
-}
-
-// joins reports whether a node has lost its disk, and was not seen to have caught up.
-func (r *reader) joins(node string) bool {
-	return slices.ContainsFunc(r.facts.Damages, func(d Damage) bool {
-		return d.Node == node && d.Harm == histories.HarmDisk && d.Until == math.MaxInt64
-	})
 }
 
 // put sets a position in a map that is nil as long as it is empty.

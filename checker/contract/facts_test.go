@@ -159,28 +159,6 @@ func TestPromoteBesideOverlappingStrikes(t *testing.T) {
 	}, got.Promotions)
 }
 
-// A promote could keep what the best log had that answered: the longest of the greatest epoch or,
-// where the operator named a node, that node's.
-func TestWhatAPromoteCouldKeep(t *testing.T) {
-	held := []histories.Held{{Node: "n1", Epoch: 1, End: 9}, {Node: "n2", Epoch: 2, End: 7}, {Node: "n3", Epoch: 2, End: 5}, {Node: "n3", Part: 1, Epoch: 2, End: 3}}
-	for named, want := range map[bool]map[int32]int64{false: {0: 7, 1: 3}, true: {0: 5, 1: 3}} {
-		got := contract.FactsOf(told(histories.NewPromoteNote(0, "n3", histories.Promote{Epoch: 3, Named: named}, held...)))
-		require.Equal(t, want, got.Promotions[0].Had, "named: %v", named)
-	}
-}
-
-// What a node holds that lost its disk, and has not caught up, is nothing that a promote could
-// keep.
-func TestJoiningNodeKeepsNothing(t *testing.T) {
-	held := []histories.Held{{Node: "n2", Epoch: 1, End: 9}, {Node: "n3", Epoch: 1, End: 5}}
-	wiped := histories.NewInject("wipe", histories.Event{Strike: 1, Harm: histories.HarmDisk}, "n2")
-	promote := histories.NewPromoteNote(0, "n3", histories.Promote{Epoch: 3, Forced: true}, held...)
-	end := func(ops ...histories.Op) int64 { return contract.FactsOf(told(ops...)).Promotions[0].Had[0] }
-	require.EqualValues(t, 5, end(wiped, promote))
-	require.EqualValues(t, 9, end(wiped, histories.NewNote(histories.NoteCaughtUp, "n2"), promote))
-	require.EqualValues(t, 9, end(wiped, histories.NewPromoteNote(0, "n2", histories.Promote{Epoch: 3, Forced: true}, held...)), "it was promoted itself")
-}
-
 // A node may be in several groups, and lead some of them: its disk is damaged for each.
 func TestDamageInEveryGroup(t *testing.T) {
 	got := contract.FactsOf(told(
@@ -246,21 +224,6 @@ func TestStruckBeforeItsPromoteIsNoted(t *testing.T) {
 	}
 }
 
-// A leader whose epoch nobody else knew of is gone. What it wrote began where its promote found the
-// end, whatever the older log has there.
-func TestPromoteThatFindsOlderLogs(t *testing.T) {
-	first := histories.NewPromoteNote(0, "n2", histories.Promote{Epoch: 7, Safe: true}, histories.Held{Node: "n2", Epoch: 5, End: 10})
-	second := func(epoch int64) histories.Op {
-		return histories.NewPromoteNote(0, "n1", histories.Promote{Epoch: 8, Safe: true}, histories.Held{Node: "n1", Epoch: epoch, End: 30})
-	}
-	older := contract.FactsOf(told(first, second(6))).Promotions[1]
-	require.True(t, older.Older)
-	require.Equal(t, map[int32]int64{0: 10}, older.Had)
-	newest := contract.FactsOf(told(first, second(7))).Promotions[1]
-	require.False(t, newest.Older)
-	require.Equal(t, map[int32]int64{0: 30}, newest.Had)
-}
-
 // Who is struck as the leader led, also when the last answer of its promote was lost, so that no
 // note names it.
 func TestStruckAsTheLeader(t *testing.T) {
@@ -271,22 +234,6 @@ func TestStruckAsTheLeader(t *testing.T) {
 		))
 		require.Equal(t, led, got.Damages[0].Led, fault)
 	}
-}
-
-// Of two histories of one epoch, a forced promote keeps only that of the new leader; of one
-// history, all. A promote that calls itself safe is to keep everything.
-func TestPromoteKeepsOneHistory(t *testing.T) {
-	held := func(node string, part int32, end int64) histories.Held {
-		return histories.Held{Node: node, Part: part, End: end, Epoch: 3}
-	}
-	note := func(forced bool, held ...histories.Held) map[int32]int64 {
-		what := histories.Promote{Epoch: 4, Safe: !forced, Forced: forced}
-		return contract.FactsOf(told(histories.NewPromoteNote(0, "n1", what, held...))).Promotions[0].Had
-	}
-	differ := []histories.Held{held("n1", 0, 9), held("n1", 1, 5), held("n2", 0, 7), held("n2", 1, 8)}
-	require.Equal(t, map[int32]int64{0: 9, 1: 5}, note(true, differ...))
-	require.Equal(t, map[int32]int64{0: 9, 1: 8}, note(false, differ...))
-	require.Equal(t, map[int32]int64{0: 9, 1: 8}, note(true, held("n1", 0, 9), held("n1", 1, 5), held("n2", 0, 9), held("n2", 1, 8)))
 }
 
 // TestRefusedStrikes: a strike harms nobody if the system refused it. An answer that was lost is no

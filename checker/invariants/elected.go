@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -184,102 +183,21 @@ func OneChange(durable bool) Rule {
 	}
 }
 
-// Inherits is the rule that a new leader has every committed entry. lossy says that losses of power
-// may take from disks what was confirmed.
-func Inherits(lossy bool) Rule {
-	return Rule{
-		Number: numberComplete, Name: "a leader has every committed entry",
-		on: []histories.NodeEventKind{histories.NodeLed},
-		broken: func(s *state, n *node, e *histories.NodeEvent) string {
-			top, lacks := n.givesUp(e)
-			if lacks == nil {
-				return ""
-			}
-			if n.parted(top.log) || s.lost(n.group, top.log, lacks, e.Time, lossy) {
-				return ""
-			}
-			return fmt.Sprintf("%s began to lead epoch %d without the entry at position %d, which was committed in epoch %d", n.name, e.Epoch, lacks.From, top.epoch)
-		},
-	}
-}
-
-// givesUp returns what was committed when a node begins to lead, and the first entry of it that the
-// node lacks, nil for none. What it lacks counts as given up from here on.
-func (n *node) givesUp(e *histories.NodeEvent) (top *committedPrefix, lacks *entry) {
-	top = n.group.top
-	if top == nil || e.Epoch < top.epoch || !n.lacks(last(top.log)) {
-		return top, nil
-	}
-	n.group.top = nil
-	return top, top.log[slices.IndexFunc(top.log, func(x *entry) bool { return n.lacks(x) })]
-}
-
-// Stays is the rule that nobody cuts off what was committed.
-func Stays(lossy bool) Rule {
+// Stays is the rule that nobody cuts off a committed entry, unless Kept allows that it is gone.
+func Stays(l Losses) Rule {
 	return Rule{
 		Number: numberStays, Name: "what is committed stays",
 		on: []histories.NodeEventKind{histories.NodeCut},
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
-			i := slices.IndexFunc(n.removed, func(x *entry) bool { return x.committed })
+			i := slices.IndexFunc(n.removed, func(x *entry) bool { return x.copied && x.lostFrom == nil })
 			if i < 0 {
 				return ""
 			}
-			log := slices.Concat(n.log, n.removed)
-			if slices.ContainsFunc(n.group.nodes, func(o *node) bool { return o.parted(log) }) || s.lost(n.group, log, n.removed[i], e.Time, lossy) {
+			x, g := n.removed[i], n.group
+			if slices.ContainsFunc(g.open, func(t *term) bool { return has(t.committed, x) && l.excuse(s, t, g.latest, x, e.Time) != "" }) {
 				return ""
 			}
-			return fmt.Sprintf("%s cut off the entry at position %d, which was committed", n.name, n.removed[i].From)
+			return fmt.Sprintf("%s cut off the entry at position %d, which was committed", n.name, x.From)
 		},
 	}
-}
-
-// parted reports whether an operator had the node go on alone after it had parted from a log. What
-// is missing then the operator has given up; whether that may cost messages is for the contract to
-// say. Who goes on alone begins an epoch with an entry that names nobody else.
-func (n *node) parted(log []*entry) bool {
-	for x := last(n.log).electorate(); x != nil; x = x.members {
-		i := slices.Index(n.log, x)
-		if i > 0 && n.log[i-1].Epoch < x.Epoch && len(x.voters) == 1 && x.voters[0] == n.name && !has(log, x) {
-			return true
-		}
-	}
-	return false
-}
-
-// lost reports whether as many nodes as a majority of the members may have lost an entry of a log
-// that they had confirmed, by a time, and have not got it again.
-func (s *state) lost(g *group, log []*entry, x *entry, now int64, unflushed bool) bool {
-	struck := func(n *node, is func(k *histories.Strike) bool, harms ...histories.Harm) bool {
-		return slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
-			return slices.Contains(harms, k.Harm) && !k.Missed && k.From <= now && is(&k) &&
-				slices.ContainsFunc(k.Nodes, func(o string) bool { return strings.EqualFold(o, n.name) })
-		})
-	}
-	had := func(k *histories.Strike) bool { return k.To >= x.Time || !k.Healed() }
-	excused := false
-	for voters := range electorates(log, x.End) {
-		have, hurt, power := 0, 0, false
-		for _, n := range g.nodes {
-			if !among(voters, n) {
-				continue
-			}
-			// What a node has left shows when it is opened again.
-			unknown := func(k *histories.Strike) bool { return k.From >= n.opened }
-			switch {
-			case struck(n, unknown, histories.HarmDisk, histories.HarmBits), unflushed && struck(n, unknown, histories.HarmUnsynced):
-			case n.had(x):
-				have++
-			}
-			if struck(n, had, histories.HarmDisk, histories.HarmBits) {
-				hurt++
-			}
-			// Nobody can tell a flipped bit from a torn write where nothing was flushed.
-			power = power || struck(n, had, histories.HarmUnsynced, histories.HarmBits)
-		}
-		if have >= majority(voters) {
-			return false
-		}
-		excused = excused || unflushed && power || hurt >= majority(voters)
-	}
-	return excused
 }

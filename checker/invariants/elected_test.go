@@ -175,7 +175,7 @@ func TestInherits(t *testing.T) {
 		f.now += int64(time.Second)
 		row.script(f)
 		f.led("n3", 2)
-		require.Len(t, invariants.New(f.events, invariants.Inherits(false)).Check(t.Context(), f.ops).Anomalies, row.want, name)
+		require.Len(t, invariants.New(f.events, invariants.Kept(raft(false))).Check(t.Context(), f.ops).Anomalies, row.want, name)
 	}
 }
 
@@ -246,6 +246,11 @@ func TestStays(t *testing.T) {
 			}
 		}
 		f.cut("n1", 1)
-		require.Len(t, invariants.New(f.events, invariants.Stays(true)).Check(t.Context(), f.ops).Anomalies, row.want, name)
+		require.Len(t, invariants.New(f.events, invariants.Kept(raft(true)), invariants.Stays(raft(true))).Check(t.Context(), f.ops).Anomalies, row.want, name)
 	}
+}
+
+// raft is how the mode dledger may lose messages.
+func raft(lossy bool) invariants.Losses {
+	return invariants.Losses{Chosen: invariants.GoesOnAlone(), Unaware: invariants.ForgetfulVoter(lossy)}
 }

@@ -174,12 +174,12 @@ func TestExcuses(t *testing.T) {
 			f.add("n3", histories.NodeEvent{Kind: histories.NodeRecorded, Epoch: 4, Joining: excused})
 			f.refuse()
 		}},
-		{"the promote was not safe", invariants.Complete(both, false), func(f *forger, excused bool) {
+		{"the promote was not safe", kept(both, false), func(f *forger, excused bool) {
 			f.promoted(5, !excused, "n3")
 			f.lead(5, "n3")
 			f.serve("n1", 0)
 		}},
-		{"as many nodes as there are copies were damaged", invariants.Complete(both, false), func(f *forger, excused bool) {
+		{"as many nodes as there are copies were damaged", kept(both, false), func(f *forger, excused bool) {
 			if excused {
 				f.strike(histories.HarmBits, "n1", "n2")
 			}
@@ -187,7 +187,8 @@ func TestExcuses(t *testing.T) {
 			f.lead(5, "n3")
 			f.serve("n1", 0)
 		}},
-		{"who had the entry comes back without it", invariants.Complete(both, false), func(f *forger, excused bool) {
+		{"who had the entry comes back without it", kept(both, false), func(f *forger, excused bool) {
+			f.strike(histories.HarmDisk, "n1", "n2")
 			f.promoted(5, true, "n3")
 			f.lead(5, "n3")
 			if excused {
@@ -196,7 +197,7 @@ func TestExcuses(t *testing.T) {
 			}
 			f.serve("n1", 0)
 		}},
-		{"a leader may lead on without what it had not flushed", invariants.Complete(both, true), func(f *forger, excused bool) {
+		{"a leader may lead on without what it had not flushed", kept(both, true), func(f *forger, excused bool) {
 			f.strike(histories.HarmUnsynced, "n1")
 			f.reopen("n1", 3, 1)
 			if excused {
@@ -207,13 +208,14 @@ func TestExcuses(t *testing.T) {
 			}
 			f.serve("n2", 0)
 		}},
-		{"the newer leader was not promoted safely", invariants.Complete(one, false), func(f *forger, excused bool) {
+		{"the newer leader was not promoted safely", kept(one, false), func(f *forger, excused bool) {
 			f.promoted(4, !excused, "n2")
 			f.lead(4, "n2", "n3")
 			f.batch(3, 2, "n1")
 			f.commit("n1", 3)
+			f.commit("n2", 4)
 		}},
-		{"the newer leader had the entry", invariants.Complete(one, false), func(f *forger, excused bool) {
+		{"the newer leader had the entry", kept(one, false), func(f *forger, excused bool) {
 			f.batch(3, 2, "n1")
 			if excused {
 				f.batch(3, 2, "n2")
@@ -221,6 +223,7 @@ func TestExcuses(t *testing.T) {
 			f.promoted(4, true, "n2")
 			f.lead(4, "n2", "n3")
 			f.commit("n1", 3)
+			f.commit("n2", 4)
 		}},
 		{"the leader of the other group has just begun", invariants.Names(), func(f *forger, excused bool) {
 			f.other()

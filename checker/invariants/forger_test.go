@@ -156,9 +156,14 @@ var both = invariants.Copies{Nodes: 2, Durable: true}
 // names is true for the node at index epoch mod 3.
 func names(epoch int64, node string) bool { return node == fmt.Sprintf("n%d", epoch%3+1) }
 
+// kept is the rule about losses in mode master-slave.
+func kept(copies invariants.Copies, lossy bool) invariants.Rule {
+	return invariants.Kept(invariants.Losses{Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(copies, lossy)})
+}
+
 func rules() []invariants.Rule {
 	return []invariants.Rule{
-		invariants.OneLeader(names), invariants.Promise(), invariants.EqualLogs(false), invariants.Committed(both), invariants.Complete(both, false),
+		invariants.OneLeader(names), invariants.Promise(), invariants.EqualLogs(false), invariants.Committed(both), kept(both, false), invariants.Best(),
 		invariants.Failed(), invariants.Visible(), invariants.Producers(), invariants.Ahead(), invariants.Restart(), invariants.Acknowledged(),
 		invariants.Offsets(), invariants.Cut(), invariants.Safe(both), invariants.Begins(), invariants.Joined(), invariants.Follows(), invariants.Refused(both), invariants.Serves(names),
 		invariants.Deleted(), invariants.Left(both), invariants.Names(),

@@ -108,61 +108,6 @@ func AllInSync(least int, durable bool) Rule {
 	}
 }
 
-// Keeps is the rule that a new leader has every committed entry, unless somebody elected it though
-// it may lack some, or everybody who had one has lost its disk. Who alone has lost its disk is in
-// sync only when it has copied everything again, so that is no excuse; a power loss is with lossy,
-// as a flipped bit that looks like a torn write is.
-func Keeps(lossy, unclean bool) Rule {
-	return Rule{
-		Number: numberComplete, Name: "a leader has every committed entry",
-		on: []histories.NodeEventKind{histories.NodeLed},
-		broken: func(s *state, n *node, e *histories.NodeEvent) string {
-			top, lacks := n.givesUp(e)
-			if lacks == nil {
-				return ""
-			}
-			harms := []histories.Harm{histories.HarmBits}
-			if lossy {
-				harms = append(harms, histories.HarmUnsynced, histories.HarmWrites)
-			}
-			if n.assigned == nil || unclean && n.assigned.unclean > top.epoch || s.forced(lacks.Time, e.Time) || s.struck([]string{n.name}, lacks.Time, e.Time, harms...) && !n.group.others(n, lacks) || s.nowhere(n.group, lacks, e.Time) {
-				return ""
-			}
-			return fmt.Sprintf("%s began to lead epoch %d without the entry at position %d, which was committed in epoch %d", n.name, e.Epoch, lacks.From, top.epoch)
-		},
-	}
-}
-
-// others reports whether somebody else who is in sync with a leader has an entry.
-func (g *group) others(leader *node, x *entry) bool {
-	return slices.ContainsFunc(g.nodes, func(o *node) bool {
-		return o != leader && slices.Contains(leader.assigned.isr, o.name) && has(o.log, x)
-	})
-}
-
-// forced reports whether an operator has given something up within a time: by an election, or by a
-// controller that went on alone. He may have noted it a moment after it took effect.
-func (s *state) forced(from, to int64) bool {
-	const late = int64(1e9)
-	return slices.ContainsFunc(s.promotes, func(p histories.Noted) bool {
-		return p.Promote.Forced && p.Time >= from && p.Time <= to+late
-	})
-}
-
-// nowhere reports whether every node that had an entry has lost its disk since, and has not copied
-// it again, or had not flushed it when the power went.
-func (s *state) nowhere(g *group, x *entry, now int64) bool {
-	return !slices.ContainsFunc(g.nodes, func(n *node) bool {
-		since, harms := x.Time, []histories.Harm{histories.HarmDisk}
-		if has(n.log, x) {
-			since = max(since, n.opened)
-		} else {
-			harms = append(harms, histories.HarmUnsynced)
-		}
-		return n.everHad(x) && !s.struck([]string{n.name}, since, now, harms...)
-	})
-}
-
 // Counted is the rule that a leader counts every replica that may be in sync by the word of the
 // controllers: those that it has heard of, and those that it has asked for (KIP-497).
 func Counted() Rule {

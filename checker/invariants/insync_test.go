@@ -183,7 +183,7 @@ func TestInSync(t *testing.T) {
 				other[i].Topic = 8
 			}
 			r := invariants.NewPerPartition(append(f.events, other...), invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(),
-				invariants.Counted(), invariants.AllInSync(2, false), invariants.Keeps(false, true), invariants.Offsets()).Check(t.Context(), f.ops)
+				invariants.Counted(), invariants.AllInSync(2, false), keptInSync(false, true, false), invariants.Offsets()).Check(t.Context(), f.ops)
 			if row.want == "" {
 				require.Equal(t, checker.Valid, r.Verdict, "%v", r.Anomalies)
 				return
@@ -210,7 +210,12 @@ func TestUncleanWithoutLeave(t *testing.T) {
 		for i := range f.events {
 			f.events[i].Topic = 7
 		}
-		r := invariants.NewPerPartition(f.events, invariants.Keeps(false, unclean)).Check(t.Context(), f.ops)
+		r := invariants.NewPerPartition(f.events, keptInSync(false, unclean, false)).Check(t.Context(), f.ops)
 		require.Equal(t, want, r.Verdict, "%v", r.Anomalies)
 	}
+}
+
+// keptInSync is the rule about losses in mode isr.
+func keptInSync(lossy, unclean, eligible bool) invariants.Rule {
+	return invariants.Kept(invariants.Losses{Chosen: invariants.OutOfSync(unclean), Unaware: invariants.LastInSync(lossy, eligible)})
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -33,6 +34,8 @@ type Rule struct {
 	// answered returns what is wrong with an answer to a consumer, "" for nothing, as of when he
 	// had it. nil: the rule is not about that.
 	answered func(s *state, n *node, r *read) string
+	// ended is called for each group after the last event. nil: the rule needs no such call.
+	ended func(s *state, g *group)
 }
 
 // listed is how many violations of one rule are explained. All are counted.
@@ -65,20 +68,18 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 	if len(c.events) == 0 {
 		return finding.Unknown("the nodes' event log is empty")
 	}
-	s := newState(h)
+	run := recorded.Of(h)
+	s := newState(run)
 	if slices.ContainsFunc(c.rules, func(r Rule) bool { return r.answered != nil }) {
-		s.reads = readsOf(h)
+		s.reads = readsOf(run)
 	}
-	counts := make([]int, len(c.rules))
-	if !c.apart {
-		found, err := c.replay(ctx, s, c.events, counts)
-		if err != nil {
-			return finding.Unknown("out of time")
-		}
-		return result(h, found, counts)
+	logs := [][]histories.NodeEvent{c.events}
+	if c.apart {
+		logs = perPartition(c.events)
 	}
 	var found []breach
-	for _, events := range perPartition(c.events) {
+	counts := make([]int, len(c.rules))
+	for _, events := range logs {
 		more, err := c.replay(ctx, s.anew(), events, counts)
 		if err != nil {
 			return finding.Unknown("out of time")
@@ -86,7 +87,11 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 		found = append(found, more...)
 	}
 	slices.SortStableFunc(found, func(a, b breach) int { return cmp.Compare(a.event.Time, b.event.Time) })
-	return result(h, found, counts)
+	res := result(run, found, counts)
+	if slices.ContainsFunc(c.rules, func(r Rule) bool { return r.Number == numberKept }) {
+		res.Losses = s.losses.sorted()
+	}
+	return res
 }
 
 // perPartition divides events by the log that they are about.
@@ -145,6 +150,13 @@ func (c *invariants) replay(ctx context.Context, s *state, events []histories.No
 	for i := range refusals {
 		found = append(found, c.refusal(s, &refusals[i], counts)...)
 	}
+	for i := range c.rules {
+		for _, g := range s.groups {
+			if ended := c.rules[i].ended; ended != nil {
+				ended(s, g)
+			}
+		}
+	}
 	return append(found, c.answers(s, math.MaxInt64, counts)...), nil
 }
 
@@ -192,9 +204,9 @@ type breach struct {
 	op    *int64 // index of the op that it is about; nil: see answeredBy
 }
 
-func result(h histories.Reader, found []breach, counts []int) checker.Result {
+func result(run *recorded.Run, found []breach, counts []int) checker.Result {
 	var set finding.Set
-	witnesses := witnessesOf(h, found)
+	witnesses := witnessesOf(run, found)
 	for i, b := range found {
 		set.Count(checker.Invariant, -1)
 		set.Add(checker.Anomaly{
@@ -211,7 +223,7 @@ func result(h histories.Reader, found []breach, counts []int) checker.Result {
 }
 
 // witnessesOf finds for each breach about an answer to a client the op that got it.
-func witnessesOf(h histories.Reader, found []breach) [][]int64 {
+func witnessesOf(run *recorded.Run, found []breach) [][]int64 {
 	all := make([][]int64, len(found))
 	for i := range all {
 		if all[i] = []int64{}; found[i].op != nil {
@@ -221,8 +233,8 @@ func witnessesOf(h histories.Reader, found []breach) [][]int64 {
 	if len(found) == 0 {
 		return all
 	}
-	for op := range h.Ops() {
-		if op.Type != histories.OK || op.F != histories.Send && op.F != histories.Poll && op.F != histories.Final {
+	for _, op := range run.Pairs() {
+		if op == nil || op.Type != histories.OK || op.F != histories.Send && op.F != histories.Poll && op.F != histories.Final {
 			continue
 		}
 		for i, b := range found {

@@ -521,7 +521,7 @@ func TestGroupBeginsAnew(t *testing.T) {
 	f.flush("n1")
 	f.add("n1", histories.NodeEvent{Kind: histories.NodeLed, Epoch: 3, End: f.end("n1")})
 	f.commit("n1", 3)
-	require.Empty(t, invariants.New(f.events, invariants.Complete(invariants.Copies{Nodes: 1}, false)).Check(context.Background(), f.ops).Anomalies)
+	require.Empty(t, invariants.New(f.events, kept(invariants.Copies{Nodes: 1}, false)).Check(context.Background(), f.ops).Anomalies)
 }
 
 // An epoch may come twice in a group that lost every disk. The note of the second promote says

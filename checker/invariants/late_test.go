@@ -161,7 +161,7 @@ func TestDoingWithoutFollowers(t *testing.T) {
 			c.then(f)
 			copies := both
 			copies.Alone = true
-			r := invariants.New(f.events, invariants.Committed(copies), invariants.Complete(copies, false), invariants.Waits(patience), invariants.Back(copies, patience), invariants.Acknowledged()).
+			r := invariants.New(f.events, invariants.Committed(copies), kept(copies, false), invariants.Waits(patience), invariants.Back(copies, patience), invariants.Acknowledged()).
 				Check(context.Background(), f.ops)
 			if c.broken == "" {
 				require.Empty(t, r.Anomalies)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -29,9 +30,9 @@ type reads struct {
 }
 
 // readsOf collects what consumers asked. Scans ask a replica, and want to know what it has.
-func readsOf(h histories.Reader) *reads {
+func readsOf(run *recorded.Run) *reads {
 	r := &reads{}
-	for asked, done := range histories.Pairs(h) {
+	for asked, done := range run.Pairs() {
 		if done != nil && done.Type == histories.OK && (done.F == histories.Poll || done.F == histories.Final || done.F == histories.List) {
 			r.all = append(r.all, read{node: done.Node, index: done.Index, asked: asked.Time, told: done.Time})
 		}

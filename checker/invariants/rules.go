@@ -16,7 +16,7 @@ const (
 	numberPromise   = 2
 	numberEqual     = 3
 	numberCopies    = 4
-	numberComplete  = 5
+	numberKept      = 5
 	numberInSync    = 6
 	numberCounted   = 7
 	numberFailed    = 8
@@ -46,6 +46,7 @@ const (
 	numberAsks      = 33
 	numberWaits     = 34
 	numberBack      = 35
+	numberBest      = 36
 )
 
 // Copies says what has to have an entry before it is committed.

@@ -15,33 +15,22 @@ const authority int32 = 0
 // deletion is one request of a client to delete a topic, or to make a new one of that name: where
 // an earlier one has come back with an old log, the operator deletes it for that.
 type deletion struct {
-	process int
-	topic   string
-	makes   bool
-	from    int64 // ns
-	until   int64 // ns, when the client was answered or gave up
+	topic string
+	makes bool
+	from  int64 // ns
+	until int64 // ns, when the client was answered or gave up
 }
 
 // asked notes when clients ask for topics to be deleted, and are not refused.
-func (s *state) asked(op *histories.Op) {
-	if op.F != histories.Delete && op.F != histories.Create {
+func (s *state) asked(op, done *histories.Op) {
+	if op.F != histories.Delete && op.F != histories.Create || done != nil && done.Type == histories.Fail {
 		return
 	}
-	if op.Type == histories.Invoke {
-		s.deletes = append(s.deletes, deletion{process: op.Process, topic: op.Topic, makes: op.F == histories.Create, from: op.Time, until: math.MaxInt64})
-		return
+	d := deletion{topic: op.Topic, makes: op.F == histories.Create, from: op.Time, until: math.MaxInt64}
+	if done != nil {
+		d.until = done.Time
 	}
-	for i := range slices.Backward(s.deletes) {
-		switch d := &s.deletes[i]; {
-		case d.process != op.Process:
-			continue
-		case op.Type == histories.Fail:
-			s.deletes = slices.Delete(s.deletes, i, i+1)
-		default:
-			d.until = op.Time
-		}
-		return
-	}
+	s.deletes = append(s.deletes, d)
 }
 
 // Deleted is the rule that a topic is deleted only when somebody has asked for that since it was

@@ -33,8 +33,7 @@ func degraded(acks ...string) *book {
 	return b
 }
 
-// Each message is judged by its own acknowledgement. One that was followed by a message with all
-// its copies had them, too.
+// Each message is judged by its own acknowledgement.
 func TestEachMessageByItsAcknowledgement(t *testing.T) {
 	const alone, full = histories.AcksAlone, ""
 	for _, c := range []struct {
@@ -54,12 +53,6 @@ func TestEachMessageByItsAcknowledgement(t *testing.T) {
 		got := judged(judge.Input{History: b.h, Promise: cfg.Promise()}, delivery.New())
 		require.Equal(t, c.want, got.Exit, "%s: %v", c.what, got.Anomalies)
 	}
-	cfg := promise.Default(promise.MasterSlave, 2)
-	cfg.Replication, cfg.Flush, cfg.OnTimeout = promise.Sync, promise.Sync, promise.Degrade
-	got := judged(judge.Input{History: degraded(alone, full).h, Promise: cfg.Promise()}, delivery.New())
-	require.Len(t, got.Anomalies, 1, "the first one had its copies when the second one had")
-	require.False(t, got.Anomalies[0].Permitted)
-	require.EqualValues(t, 2, got.Anomalies[0].Count)
 }
 
 // A leader that may be degraded may lose the first attempt of a message, so that the next one is

@@ -38,8 +38,8 @@ func everything(t contract.Terms) judge.Rules {
 
 // losing is a promise that permits lost-write always, and nothing else.
 func losing() contract.Promise {
-	return contract.Promise{Groups: 1, Permits: func(contract.Facts) []contract.Permission {
-		return []contract.Permission{{Span: contract.Always()[0], Class: checker.LostWrite, Rows: "X-1", Reason: "it may lose"}}
+	return contract.Promise{Groups: 1, Permitted: func(contract.Facts) []contract.Permit {
+		return contract.Permits(checker.LostWrite, "it may lose", contract.Always())
 	}}
 }
 
@@ -96,18 +96,6 @@ func TestOneEndState(t *testing.T) {
 	require.Equal(t, judge.ExitUnknown, got.Exit)
 	require.Empty(t, got.Anomalies)
 	require.Contains(t, got.Unknown, "no final read of partition 0")
-
-	// And what is there in the end, whichever complete read has it, is not lost and excuses
-	// nothing.
-	b = cutShort()
-	b.chunk(1004, 2, 10, 11)
-	require.False(t, permitted11(b), "11 is there")
-	require.True(t, permitted11(cutShort()))
-}
-
-func permitted11(b *book) bool {
-	a := anomaly(checker.RolledBackRead, []int64{11}, []int64{1})
-	return judged(judge.Input{History: b.h, Promise: losing()}, says{Anomalies: []checker.Anomaly{a}}).Anomalies[0].Permitted
 }
 
 // renumbered is the history after lines were taken out.
@@ -116,59 +104,6 @@ func (b *book) renumbered() histories.History {
 		b.h[i].Index = int64(i)
 	}
 	return b.h
-}
-
-// Whatever a history looks like: of the acknowledged messages whose place is known, those that are
-// reported as lost or unseen are those whose loss excuses.
-func TestLostIsWhatExcuses(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 7))
-	gone, there, after := 0, 0, 0
-	for range 3000 {
-		h := oracle.Generate(r)
-		view := recorded.Of(h)
-		var sends []recorded.Send
-		var asked []checker.Anomaly
-		for i, s := range view.Sends {
-			truth := view.Part(s.Part).Truth
-			if s.Type != histories.OK || s.Offset == histories.Unset || !truth.Known {
-				continue
-			}
-			if !view.InTruth(int32(i)) && s.Done > truth.Began {
-				after++
-			}
-			sends = append(sends, s)
-			asked = append(asked, checker.Anomaly{Class: checker.RolledBackRead, Part: s.Part, Values: []int64{s.Value}, Explanation: "x"})
-		}
-		got := judged(judge.Input{History: h, Promise: losing()}, says{Anomalies: asked}, delivery.New())
-		lost := make(map[int64]bool)
-		for _, a := range got.Report.Results[1].Result.Anomalies {
-			if a.Class == checker.LostWrite || a.Class == checker.Unseen {
-				for _, v := range a.Values { // some are unseen though the end state has them
-					lost[v] = !view.InTruth(view.SendOf(v))
-				}
-			}
-		}
-		for i, s := range sends {
-			ok, _ := got.Permits(&asked[i])
-			require.Equal(t, lost[s.Value], ok, "message %d of\n%s", s.Value, text(h))
-			if ok {
-				gone++
-			} else {
-				there++
-			}
-		}
-	}
-	require.Greater(t, gone, 1000)
-	require.Greater(t, there, 1000)
-	require.Greater(t, after, 100, "acknowledged after the final read began")
-}
-
-func text(h histories.History) string {
-	var b []byte
-	for i := range h {
-		b = append(histories.AppendOp(b, &h[i]), '\n')
-	}
-	return string(b)
 }
 
 // watching is a checker that keeps the view that it judges by.
@@ -216,7 +151,7 @@ func stripped(t *testing.T, j *judge.Judgement) string {
 	j.CheckTime = 0
 	var s judge.Summary
 	j.Fill(&s)
-	all, err := json.MarshalIndent([]any{j, s, j.Contract.Permissions(), permits}, "", " ")
+	all, err := json.MarshalIndent([]any{j, s, j.Contract.List(), permits}, "", " ")
 	require.NoError(t, err)
 	return string(all)
 }

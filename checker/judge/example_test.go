@@ -28,8 +28,8 @@ func ExampleJudge() {
 	}
 	for _, promise := range []contract.Promise{
 		{}, // excludes everything
-		{Permits: func(contract.Facts) []contract.Permission {
-			return []contract.Permission{{Span: contract.Always()[0], Class: checker.LostWrite, Rows: "README", Reason: "nothing is promised"}}
+		{Permitted: func(contract.Facts) []contract.Permit {
+			return contract.Permits(checker.LostWrite, "nothing is promised", contract.Always())
 		}},
 	} {
 		j := judge.Judge(context.Background(), judge.Input{History: h.History(), Rules: rules, Promise: promise})

@@ -146,7 +146,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 		Contract: k, Checkers: rules.Checkers, Report: checker.Run(ctx, view, rules.Checkers...), Faults: ev.faults, Ops: ev.ops, Ladder: ladder(view),
 		Interrupted: in.Interrupted || view.Events.Interrupted(),
 	}
-	permits := newPermits(view, view, &in, &j)
+	permits := newPermits(view, &in.Promise, &j)
 	permits.load = rules.Permits
 	excluded := j.sort(permits)
 	undecided := j.undecided(&ev)

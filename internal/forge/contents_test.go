@@ -108,7 +108,7 @@ func (f *forger) moveAck(by int64) *answer {
 		return nil
 	}
 	f.setOffset(m, m.Offset+by)
-	return broken(checker.InconsistentOffsets, checker.NonmonotonicSend)
+	return broken(checker.InconsistentOffsets, checker.NonmonotonicSend, checker.Duplicate) // the last if nobody read that offset
 }
 
 // shiftContents moves all that follows a message up by one, in all reads after the load.
@@ -147,7 +147,7 @@ func (f *forger) store(part int32, value int64, fs ...string) {
 // messages, or where the first one may have been lost.
 func (f *forger) retried() bool {
 	resent := f.option("resend") == "some" || f.option("resend") == "all"
-	return f.option("retries") != "0" && f.option("idempotence") == "false" || (resent || f.option("retries") != "0") && len(f.cuts()) > 0
+	return f.option("retries") != "0" && f.option("idempotence") == "false" || (resent || f.option("retries") != "0") && len(f.cuts(anyPart)) > 0
 }
 
 // double stores a message a second time, at the end.

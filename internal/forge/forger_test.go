@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -282,67 +283,37 @@ func (f *forger) finish() (*run, error) {
 	return &run{name: f.name, manifest: f.manifest, h: h}, nil
 }
 
-// cut is a moment at which logs may have lost their ends.
-type cut struct {
-	at    int64           // ns
-	nodes []string        // whose logs
-	keeps map[int32]int64 // partition -> the offset below which everything is still there for certain
-	old   int64           // ns: what was acknowledged before that is there for certain; 0: nobody knows
-}
-
-// spares reports whether a message was there and is there still, for certain.
-func (c *cut) spares(m *msg) bool {
-	return m.ret < c.at && (m.Offset < c.keeps[m.part] || m.ret < c.old)
-}
-
-// cutsOf returns the cuts that may have reached a partition.
-func (f *forger) cutsOf(part int32) []cut {
+// cuts returns when logs may have lost their ends, by a strike that destroys or by a promote. With a
+// partition, only those of its group count.
+func (f *forger) cuts(part int32) (all []int64) {
 	groups := f.events.Groups()
-	members := groups[histories.GroupOf(part, len(groups))]
-	return slices.DeleteFunc(f.cuts(), func(c cut) bool {
-		return !slices.ContainsFunc(c.nodes, func(n string) bool { return slices.Contains(members, n) })
-	})
-}
-
-// cuts returns the strikes that destroy and the moves of the leadership. After a flipped bit any
-// later start of a node may cut what was flushed last when it flipped.
-func (f *forger) cuts() (all []cut) {
-	flipped := int64(0)
+	near := func(nodes []string) bool {
+		return part == anyPart || slices.ContainsFunc(nodes, func(n string) bool { return slices.Contains(groups[histories.GroupOf(part, len(groups))], n) })
+	}
 	for i := range f.events.Strikes {
-		s := &f.events.Strikes[i]
-		if s.Harm == histories.HarmBits && flipped == 0 {
-			flipped = s.From
-		}
-		switch {
-		case flipped > 0:
-			all = append(all, cut{at: s.From, nodes: s.Nodes, old: flipped - 2*settled}, cut{at: s.To, nodes: s.Nodes, old: flipped - 2*settled})
-		case s.Harm == histories.HarmWrites:
-			all = append(all, cut{at: s.From, nodes: s.Nodes}, cut{at: s.To, nodes: s.Nodes})
-		case s.Harm == histories.HarmUnsynced || s.Harm == histories.HarmDisk:
-			all = append(all, cut{at: s.From, nodes: s.Nodes, keeps: f.keptBy(s)})
+		if s := &f.events.Strikes[i]; s.Harm != histories.HarmNone && s.Harm != histories.HarmLeadership && near(s.Nodes) {
+			all = append(all, s.To)
 		}
 	}
 	for i := range f.events.Notes {
-		if n := &f.events.Notes[i]; n.Note == histories.NotePromote && n.Promote != nil {
-			all = append(all, cut{at: n.Time, nodes: n.Nodes, keeps: keptByPromote(n)})
+		if n := &f.events.Notes[i]; n.Note == histories.NotePromote && n.Promote != nil && near(n.Nodes) {
+			all = append(all, n.Time)
 		}
 	}
 	return all
 }
 
-// anchored reports whether no event can excuse that a message is gone: a log loses its end, and
-// nothing from its middle. So at each event some message behind this one was there that is not
-// gone, or the replicas had said that this one is safe.
-func (f *forger) anchored(m *msg, gone func(value int64) bool) bool {
-	for _, c := range f.cutsOf(m.part) {
-		if c.at < m.call-settled || c.spares(m) {
-			continue
-		}
-		if !slices.ContainsFunc(f.kept[m.part], func(o *msg) bool { return o.Offset > m.Offset && o.ret < c.at && !gone(o.Value) }) {
-			return false
-		}
-	}
-	return true
+// anchored reports whether nothing can excuse that a message is gone. These runs have no event logs,
+// so a permit for its group covers whatever was sent before the permit ends.
+func (f *forger) anchored(m *msg) bool {
+	return !f.permits(checker.LostWrite, m.part, m.call) && !f.permits(checker.RolledBackRead, m.part, m.call)
+}
+
+// permits reports whether the run's contract permits a class in a partition at a time, or later.
+func (f *forger) permits(class checker.Class, part int32, at int64) bool {
+	k, _ := f.promise.After(contract.FactsOf(f.events))
+	ok, _ := k.Covers(class, contract.Case{Group: histories.GroupOf(part, len(f.events.Groups())), Began: at, Seen: histories.Never})
+	return ok
 }
 
 // healed returns when the last fault was over, ns.

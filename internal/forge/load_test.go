@@ -26,7 +26,7 @@ func loads() []way {
 func (f *forger) list(is func(op *histories.Op) bool) (int, bool) {
 	all := slices.DeleteFunc(f.reads(anyPart, histories.List), func(i int) bool {
 		op := &f.h[i]
-		return len(f.kept[op.Part]) == 0 || len(f.cutsOf(op.Part)) > 0 || !is(op)
+		return len(f.kept[op.Part]) == 0 || len(f.cuts(op.Part)) > 0 || !is(op)
 	})
 	if len(all) == 0 {
 		return 0, false

@@ -24,6 +24,7 @@ func losses() []way {
 		{"unserved-end", unservedEnd},
 		{"final-fails", finalFails},
 		{"lose-what-was-read", loseWhatWasRead},
+		{"promote-unforced", promoteUnforced},
 	}
 }
 
@@ -45,7 +46,7 @@ func (f *forger) lose(n int, closed bool) *answer {
 	}
 	from := f.pick(len(all) - n + 1)
 	lost := all[from : from+n]
-	if !slices.ContainsFunc(lost, func(m *msg) bool { return f.anchored(m, set(lost...)) }) {
+	if !slices.ContainsFunc(lost, f.anchored) {
 		return nil
 	}
 	f.forget(part, set(lost...), closed)
@@ -59,7 +60,7 @@ func loseEarly(f *forger) *answer {
 	certain := false
 	for part, all := range f.kept {
 		for _, m := range all {
-			certain = certain || early(m.Value) && f.anchored(m, early)
+			certain = certain || early(m.Value) && f.anchored(m)
 		}
 		f.forget(part, early, false)
 	}
@@ -229,7 +230,7 @@ func loseWhatWasRead(f *forger) *answer {
 			read[m.Value] = true
 		}
 	}
-	all = slices.DeleteFunc(f.once(all), func(m *msg) bool { return !read[m.Value] || !f.anchored(m, set(m)) || len(f.h[m.done].Msgs) > 0 })
+	all = slices.DeleteFunc(f.once(all), func(m *msg) bool { return !read[m.Value] || !f.anchored(m) || len(f.h[m.done].Msgs) > 0 })
 	if len(all) == 0 {
 		return nil
 	}
@@ -237,4 +238,19 @@ func loseWhatWasRead(f *forger) *answer {
 	f.h[m.done].Type, f.h[m.done].Err = histories.Weak, "copies 1 of 2"
 	f.forget(part, set(m), false)
 	return broken(checker.RolledBackRead)
+}
+
+// promoteUnforced says of the promotes that left messages behind that nobody forced them.
+func promoteUnforced(f *forger) *answer {
+	if f.was.exit != 4 || !f.was.has([]string{string(checker.LostWrite)}) || f.harms(histories.HarmUnsynced, histories.HarmDisk, histories.HarmBits) {
+		return nil
+	}
+	for i := range f.h {
+		if e := f.h[i].Event; e != nil && e.Promote != nil && e.Promote.Forced {
+			changed, p := *e, *e.Promote
+			p.Forced = false
+			changed.Promote, f.h[i].Event = &p, &changed
+		}
+	}
+	return broken(checker.LostWrite)
 }

@@ -43,7 +43,8 @@ func some(op *histories.Op) bool    { return len(op.Msgs) > 0 }
 // pollSkips jumps over a message.
 func pollSkips(f *forger) *answer {
 	i, ok := f.poll(func(op *histories.Op) bool {
-		return len(op.Msgs) > 1 && slices.ContainsFunc(op.Msgs[:len(op.Msgs)-1], f.known)
+		asked := &msg{part: op.Part, call: op.Time - 2*settled}
+		return len(op.Msgs) > 1 && f.anchored(asked) && slices.ContainsFunc(op.Msgs[:len(op.Msgs)-1], f.known)
 	})
 	if !ok {
 		return nil
@@ -57,7 +58,7 @@ func pollSkips(f *forger) *answer {
 // known reports whether a message was strongly acknowledged at its offset.
 func (f *forger) known(m histories.Message) bool {
 	s := f.sent[m.Value]
-	return s != nil && s.strong && s.Offset == m.Offset
+	return s != nil && s.strong && s.Offset == m.Offset && f.anchored(s)
 }
 
 // pollSwaps returns two messages in the wrong order.
@@ -276,7 +277,7 @@ func pollRepeats(f *forger) *answer {
 func pollFromBelow(f *forger) *answer {
 	i, ok := f.poll(func(op *histories.Op) bool {
 		m := f.holder(op.Part, op.From-1)
-		return op.From > 0 && m != nil && len(f.once([]*msg{m})) > 0
+		return op.From > 0 && m != nil && f.anchored(m)
 	})
 	if !ok {
 		return nil

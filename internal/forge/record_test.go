@@ -53,7 +53,7 @@ func makeAnew(t *testing.T, all []row, ways []way) {
 	}
 	runs := bases(t, all)
 	for _, r := range all {
-		if r.recorded() {
+		if r.source[0] != "forge" {
 			continue
 		}
 		g, err := parseForgery(r.source[1:], ways)

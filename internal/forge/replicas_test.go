@@ -45,16 +45,13 @@ func (f *forger) followers(part int32, all bool) (scans []int) {
 	return scans
 }
 
-// solid returns the messages that every replica must have in the end at their offsets: those that
-// were there before the first log may have been cut, and that no cut can have reached.
+// solid returns the messages that every replica must have in the end at their offsets: all, unless
+// the contract lets replicas differ.
 func (f *forger) solid(all []*msg) []*msg {
-	if len(all) == 0 {
+	if len(all) == 0 || !f.anchored(all[0]) || f.permits(checker.ReplicaDivergence, all[0].part, 0) {
 		return nil
 	}
-	cuts := f.cutsOf(all[0].part)
-	return slices.DeleteFunc(slices.Clone(all), func(m *msg) bool {
-		return slices.ContainsFunc(cuts, func(c cut) bool { return !c.spares(m) })
-	})
+	return all
 }
 
 // followerEmpty empties logs.

@@ -14,8 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/reference/promise"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -26,6 +28,7 @@ type run struct {
 	name     string
 	manifest *harness.Manifest
 	h        histories.History
+	promise  contract.Promise
 	was      *verdict // as recorded
 }
 
@@ -34,7 +37,7 @@ type row struct {
 	name    string
 	exit    int
 	classes []string // of the anomalies that decide the exit code; for 0 and 2 there are none
-	source  []string // "run FLAGS", or "forge BASE WAY SEED"
+	source  []string // "run FLAGS", "forge BASE WAY SEED", or "kept"
 	doc     string
 }
 
@@ -72,6 +75,9 @@ func load(t testing.TB, name string) *run {
 	b, err := os.ReadFile(filepath.Join(dir(name), histories.ManifestFile))
 	require.NoError(t, err)
 	require.NoError(t, json.Unmarshal(b, &r.manifest))
+	cfg, err := promise.Parse(r.manifest.Mode, r.manifest.Nodes, r.manifest.Options)
+	require.NoError(t, err)
+	r.promise = cfg.Promise()
 	var w histories.Warnings
 	r.h, w, err = histories.ReadFile(filepath.Join(dir(name), histories.HistoryFile))
 	require.NoError(t, err)

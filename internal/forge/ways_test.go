@@ -11,5 +11,5 @@ type way struct {
 
 // ways are all.
 func ways() []way {
-	return slices.Concat(losses(), events(), contents(), polls(), replicas(), silences(), evidence(), twins(), loads())
+	return slices.Concat(losses(), contents(), polls(), replicas(), silences(), evidence(), twins(), loads())
 }

@@ -3,11 +3,9 @@ package shardlog
 import (
 	"context"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/histories"
 )
 
 const portName = "log"
@@ -46,19 +44,12 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 
 // promise permits the loss of messages by a node whose disk lost them, and nothing else.
 func promise(c target.Config) (contract.Promise, error) {
-	loses := func(d *contract.Damage) bool {
-		return d.Harm == histories.HarmDisk || d.Harm == histories.HarmUnsynced && c.Options["sync"] == "false"
+	disk := contract.Flushed
+	if c.Options["sync"] == "false" {
+		disk = contract.Cached // a power loss destroys it too
 	}
 	return contract.Promise{
 		LinearReads: func(contract.Facts) bool { return true },
-		Permits: func(f contract.Facts) []contract.Permission {
-			var all []contract.Permission
-			for _, span := range f.DamageSpans(loses) {
-				all = append(all, contract.Permission{
-					Span: span, Class: checker.LostWrite, Rows: "docs/new-target.md", Reason: "there is one copy, and its disk lost it",
-				})
-			}
-			return all
-		},
+		Permitted:   contract.OneCopy(disk),
 	}, nil
 }

@@ -3,7 +3,6 @@ package promise
 import (
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"time"
 
@@ -271,7 +270,8 @@ func (c Config) Promise() contract.Promise {
 		},
 		Invariants: c.invariants,
 		Unsafe:     func(f contract.Facts, group int) bool { return c.unsafe(&f, group) },
-		Permits:    func(f contract.Facts) []contract.Permission { return c.permits(f) },
+		Permitted:  c.permits,
+		Resends:    c.repeats(),
 		Silences:   func(o contract.Outage) bool { return c.silences(o) },
 		Replaces:   c.replaces(),
 		Retention:  c.retention(),
@@ -317,31 +317,26 @@ func (c *Config) linearReads() bool {
 }
 
 // permits applies the rules of the mode.
-func (c *Config) permits(f contract.Facts) []contract.Permission {
-	var all []contract.Permission
+func (c *Config) permits(f contract.Facts) (all []contract.Permit) {
 	for _, r := range rulesOf(c.Mode) {
-		for _, s := range r.spans(&conditions{Config: c, Facts: &f}) {
-			for _, class := range r.Permits {
-				all = append(all, contract.Permission{Span: s, Class: class, Rows: r.Rows + " in docs/spec/matrix.md", Reason: r.Reason, UpTo: r.UpTo})
+		spans, reason := r.spans(&conditions{Config: c, Facts: &f}), r.Reason+" ("+r.Rows+")"
+		for _, class := range r.Permits {
+			for _, p := range contract.Permits(class, reason, spans) {
+				p.UpTo = r.UpTo
+				all = append(all, p)
 			}
 		}
 	}
-	if c.Ladder {
-		all = append(all, c.permitsLeaders(f)...)
+	if c.Ladder { // messages of producers with acks=1 may be lost as if all producers asked for that
+		one := *c
+		one.Acks, one.Ladder = "1", false
+		for _, p := range one.permits(f) {
+			if p.UpTo = contract.AckLeader; p.Class == checker.LostWrite {
+				all = append(all, p)
+			}
+		}
 	}
 	return all
-}
-
-// permitsLeaders returns what is permitted of messages that were acknowledged to acks=1, where
-// others ask for more: the losses of a configuration in which all ask for that.
-func (c *Config) permitsLeaders(f contract.Facts) []contract.Permission {
-	one := *c
-	one.Acks, one.Ladder = "1", false
-	losses := slices.DeleteFunc(one.permits(f), func(p contract.Permission) bool { return p.Class != checker.LostWrite })
-	for i := range losses {
-		losses[i].UpTo = contract.AckLeader
-	}
-	return losses
 }
 
 // rulesOf returns the rules of a mode. A mode without rules excludes everything.

@@ -32,7 +32,7 @@ func ElectedRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
 		{
-			Rows: "VRF-03, VRF-04", When: "flush=async, and a node loses power, or a bit flips in its log: what it had not flushed",
+			Rows: "VRF-03, VRF-04", When: "flush=async, and a node loses power, or a bit flips in its log",
 			Reason:  "a node that has lost what it confirmed elects a leader without it, together with nodes that never had it",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(c.forgets)
@@ -77,21 +77,8 @@ func ElectedRules() []Rule {
 // message may have been on those alone. A node that was taken out, or may have been, makes the
 // group smaller, and a majority of it.
 func (c *conditions) majorityLost(d *contract.Damage) bool {
-	if !c.destroysCopy(d) {
-		return false
-	}
-	lost, out := map[string]bool{d.Node: true}, make(map[string]bool)
-	for i := range c.Damages {
-		o := &c.Damages[i]
-		switch {
-		case !sameGroup(o, d) || o.From > d.Until || o.Until < d.From:
-		case c.destroysCopy(o):
-			lost[o.Node] = true
-		case o.Harm == histories.HarmMembers:
-			out[o.Node] = true
-		}
-	}
-	return len(lost) >= (c.Nodes-len(out))/2+1
+	out := c.Beside(d, func(o *contract.Damage) bool { return o.Harm == histories.HarmMembers })
+	return c.destroysCopy(d) && len(c.Beside(d, c.destroysCopy)) >= (c.Nodes-len(out))/2+1
 }
 
 // forgets reports whether a node may have come back without what it had confirmed, and not know it.
@@ -104,7 +91,7 @@ func (c *conditions) forgets(d *contract.Damage) bool {
 // was out of the group by then had no copy that counted.
 func (c *conditions) destroysCopy(d *contract.Damage) bool {
 	return (d.Harm == histories.HarmDisk || d.Harm == histories.HarmBits) && !slices.ContainsFunc(c.Damages, func(o contract.Damage) bool {
-		return o.Harm == histories.HarmMembers && !o.Unclear && o.Node == d.Node && sameGroup(&o, d) && o.From <= d.From && d.From <= o.Over && !c.wentOn(&o, d.From)
+		return o.Harm == histories.HarmMembers && !o.Unclear && o.Node == d.Node && d.SameGroup(&o) && o.From <= d.From && d.From <= o.Over && !c.wentOn(&o, d.From)
 	})
 }
 

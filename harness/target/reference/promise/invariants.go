@@ -20,8 +20,9 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 	copies := invariants.Copies{Nodes: c.storedCopies(), Durable: c.Flush == Sync, Leader: c.Flush == Leader, Alone: c.OnTimeout == Degrade}
 	// Without flush=sync a leader that lost its power leads on without what it had not flushed.
 	lossy := c.Flush != Sync
+	losses := invariants.Losses{Exposure: c.exposure(), Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(copies, lossy)}
 	rules := []invariants.Rule{
-		invariants.OneLeader(c.names), invariants.Promise(), invariants.EqualLogs(lossy), invariants.Committed(copies), invariants.Complete(copies, lossy),
+		invariants.OneLeader(c.names), invariants.Promise(), invariants.EqualLogs(lossy), invariants.Committed(copies), invariants.Kept(losses), invariants.Best(),
 		invariants.Failed(), invariants.Producers(), invariants.Restart(), invariants.Acknowledged(), invariants.Offsets(), invariants.Cut(),
 		invariants.Safe(copies), invariants.Begins(), invariants.Joined(), invariants.Follows(), invariants.Refused(copies), invariants.Serves(c.names),
 		invariants.Deleted(), invariants.Left(copies), invariants.Names(), invariants.Lost(), invariants.Removed(),
@@ -44,8 +45,10 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 // elected returns the judge of the event logs of nodes that elect their leader.
 func (c *Config) elected(events []histories.NodeEvent) checker.Checker {
 	durable := c.Flush == Sync
+	losses := invariants.Losses{Chosen: invariants.GoesOnAlone(), Unaware: invariants.ForgetfulVoter(!durable)}
 	rules := []invariants.Rule{
-		invariants.OneElected(), invariants.OneVote(), invariants.Elected(), invariants.EqualLogs(false), invariants.Agreed(durable), invariants.Inherits(!durable), invariants.Stays(!durable),
+		invariants.OneElected(), invariants.OneVote(), invariants.Elected(), invariants.EqualLogs(false), invariants.Agreed(durable),
+		invariants.Kept(losses), invariants.Best(), invariants.Stays(losses),
 		invariants.Failed(), invariants.Producers(), invariants.Acknowledged(), invariants.Offsets(), invariants.Visible(), invariants.Whole(),
 		invariants.OneChange(durable),
 	}
@@ -62,14 +65,30 @@ func (c *Config) elected(events []histories.NodeEvent) checker.Checker {
 // partitioned returns the judge of the event logs of nodes with replicas in sync.
 func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
 	durable := c.Flush == Sync
+	losses := invariants.Losses{
+		Exposure: c.exposure(), Chosen: invariants.OutOfSync(c.Unclean), Unaware: invariants.LastInSync(!durable, c.Eligible && c.inSync() > 1),
+	}
 	rules := []invariants.Rule{
-		invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(), invariants.EqualLogs(false),
+		invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(), invariants.EqualLogs(false), invariants.Kept(losses), invariants.Best(),
 		invariants.Cut(), invariants.Failed(), invariants.Producers(), invariants.Offsets(), invariants.Acknowledged(), invariants.Visible(), invariants.Removed(), invariants.Restart(),
 	}
 	if c.Visible != Appended { // there the leader counts nobody else
-		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable), invariants.Keeps(!durable, c.Unclean))
+		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable))
 	}
 	return invariants.NewPerPartition(events, rules...)
+}
+
+// exposure says who hears of a message before it has its copies.
+func (c *Config) exposure() invariants.Exposure {
+	switch {
+	case c.Mode == ISR && c.Visible == Appended:
+		return invariants.Uncopied
+	case c.Acks != "all":
+		return invariants.Promised
+	case c.Ladder, c.Visible == Appended, c.degrades():
+		return invariants.Shown
+	}
+	return invariants.Hidden
 }
 
 // names reports whether an epoch names a node as its leader: the node at index epoch mod n of the

@@ -26,24 +26,20 @@ func (c *Config) inSync() int { return min(c.MinISR, c.Nodes) }
 // many disks, or with what they had not flushed; or when the last replica in sync has lost its tail
 // and leads on.
 func InSyncRules() []Rule {
-	loss := []checker.Class{checker.LostWrite, checker.UncommittedRead} // what was called committed is not any more
-	rules := []Rule{
+	loss := []checker.Class{checker.LostWrite}
+	return []Rule{
 		{
-			Rows: "VKF-02, VKF-03, VKF-11, VCT-05", When: "acks=1 or 0, or all-ack=false, and a fault: the end of the leader's log",
+			Rows: "VKF-02, VKF-03, VKF-11, VCT-05", When: "acks=1 or 0, or all-ack=false, and a fault",
 			Reason:  "only the leader has what it acknowledged, and another node is elected that never had it",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				if c.Acks == "all" {
 					return nil
 				}
-				spans := c.StrikeSpans() // what the leader alone has is the end of its log
-				for i := range spans {
-					spans[i].Ends, spans[i].Tail = false, true
-				}
-				return spans
+				return c.StrikeSpans()
 			},
 		},
 		{
-			Rows: "VKF-06, VKF-08", When: "copies are not flushed (flush.messages), a node loses power, or a bit flips, and other faults struck shortly before: what the node had not flushed. Not with eligible.leader.replicas.enable=true and min.insync.replicas=2 or more, if no other node's process ended",
+			Rows: "VKF-06, VKF-08", When: "copies are not flushed (flush.messages), a node loses power, or a bit flips, and other faults struck shortly before. Not with eligible.leader.replicas.enable=true and min.insync.replicas=2 or more, if no other node's process ended",
 			Reason:  "a replica that has lost what it confirmed leads as the last one in sync, and the others give up what it lacks",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(func(d *contract.Damage) bool { return c.forgets(d) && c.mayBeLast(d) && !c.replaced(d) })
@@ -63,8 +59,8 @@ func InSyncRules() []Rule {
 		},
 		{
 			Rows: "VKF-10, VCT-06", When: "unclean.leader.election.enable=true, or unclean=true, and a fault",
-			Reason:  "if no replica in sync is up, one leads that lacks messages, or has the first attempt of a message at another offset",
-			Permits: append([]checker.Class{checker.InconsistentOffsets, checker.Nonlinearizable}, loss...), spans: func(c *conditions) []contract.Span {
+			Reason:  "if no replica in sync is up, one leads that lacks messages",
+			Permits: loss, spans: func(c *conditions) []contract.Span {
 				if !c.Unclean || len(c.Strikes) == 0 {
 					return nil
 				}
@@ -95,7 +91,6 @@ func InSyncRules() []Rule {
 		},
 		resent("VKF-12, VKF-13"),
 	}
-	return append(rules, retryRule("VKF-06, VKF-10", rules))
 }
 
 // rebalance is the time between two looks for leaders that are to have their places back, less what
@@ -232,9 +227,7 @@ func (c *conditions) wordsLost(d *contract.Damage) bool {
 // lostWith returns how many nodes of a kind had lost what they had at the time of a damage; 0 where
 // that destroyed nothing.
 func (c *conditions) lostWith(d *contract.Damage, kind func(node string) bool) int {
-	destroys := func(o *contract.Damage) bool {
-		return o.Harm == histories.HarmDisk || o.Harm == histories.HarmBits
-	}
+	destroys := contract.Flushed.Destroys
 	if !destroys(d) {
 		return 0
 	}

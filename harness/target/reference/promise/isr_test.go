@@ -58,10 +58,9 @@ func TestInSyncExcuses(t *testing.T) {
 		for _, n := range c.wiped {
 			hurt = append(hurt, hit("wipe", n, false, 10, 20))
 		}
-		g := gone(60, 3)
 		f := facts(hurt...)
 		f.Strikes = []contract.Strike{{From: 5 * sec, Until: 8 * sec, Nodes: c.hit}, {From: 10 * sec, Until: 12 * sec, Nodes: c.wiped}}
-		ok, why := after(c.cfg, f).Covers(checker.LostWrite, contract.Case{Seen: 30 * sec, Gone: &g})
+		ok, why := after(c.cfg, f).Covers(checker.LostWrite, sent(3))
 		require.Equal(t, c.want, ok, "%s: %s", c.name, why)
 	}
 }
@@ -84,8 +83,7 @@ func TestEligibleReplicasReplaceTheLast(t *testing.T) {
 		require.NoError(t, err)
 		f := facts(hit("power", "n1", true, 10, 20))
 		f.Strikes = []contract.Strike{{From: 5 * sec, Until: 12 * sec, Nodes: []string{"n2", "n3"}, Spares: c.spares}, {From: 10 * sec, Until: 12 * sec, Nodes: []string{"n1"}}}
-		g := gone(60, 3)
-		ok, why := after(cfg, f).Covers(checker.LostWrite, contract.Case{Seen: 30 * sec, Gone: &g})
+		ok, why := after(cfg, f).Covers(checker.LostWrite, sent(3))
 		require.Equal(t, c.want, ok, "%s: %s", c.name, why)
 	}
 }
@@ -116,9 +114,8 @@ func TestLeaderAlone(t *testing.T) {
 	cfg.Acks = "1"
 	f := facts()
 	f.Strikes = []contract.Strike{{From: 20 * sec, Until: 22 * sec, Nodes: []string{"n1"}}}
-	for at, want := range map[int64]bool{21: true, 60: false} {
-		g := gone(60, at)
-		ok, why := after(cfg, f).Covers(checker.LostWrite, contract.Case{Seen: 90 * sec, Gone: &g})
+	for at, want := range map[int64]bool{21: true, 59: false} {
+		ok, why := after(cfg, f).Covers(checker.LostWrite, sent(at))
 		require.Equal(t, want, ok, "sent at %d s: %s", at, why)
 	}
 }

@@ -60,13 +60,6 @@ func hit(fault, node string, led bool, at, until int64) contract.Damage {
 	return d
 }
 
-// sent is a message that was sent at a second, and of which nothing else is known.
-func sent(at int64) *contract.Gone {
-	g := contract.At(math.MaxInt64)
-	g.Sent = at * sec
-	return g
-}
-
 func facts(damages ...contract.Damage) contract.Facts {
 	return contract.Facts{Damages: damages, Members: map[int][]string{0: {"n1", "n2", "n3"}, 1: {"n4", "n5", "n6"}}}
 }
@@ -201,9 +194,8 @@ func TestCells(t *testing.T) {
 		{"acks=1, the leader's disk lost", acks1(sync(2, "sync")), promoted(facts(hit("wipe", "n1", true, 10, 12)), safe), kinds(loss)},
 		{"retries with idempotence", retries, without("loss"), nil},
 		{"retries without", plain, without("loss"), kinds(checker.Duplicate, checker.NonmonotonicSend)},
-		{"retries with idempotence, the leader's disk lost: a retry may follow a loss", retries, promoted(facts(hit("wipe", "n1", true, 10, 20)), forced), kinds(loss, checker.Duplicate)},
 		{"the same with enough copies", with2Copies(retries), promoted(facts(hit("wipe", "n1", true, 10, 20)), safe), nil},
-		{"the same with visible=appended", appended(with2Copies(retries)), promoted(facts(hit("wipe", "n1", true, 10, 20)), safe), kinds(checker.RolledBackRead, checker.Duplicate)},
+		{"retries with visible=appended", appended(with2Copies(retries)), promoted(facts(hit("wipe", "n1", true, 10, 20)), safe), kinds(checker.RolledBackRead)},
 		{"visible=appended, kill", appended(async("async")), without("kill"), nil},
 		{"visible=appended, the leader's disk lost, and nobody promoted: an empty log is not led on with", appended(sync(2, "sync")), facts(hit("wipe", "n1", true, 10, 12)), nil},
 		{"visible=appended, a safe promote that moved", appended(sync(2, "async")), promoted(facts(), safe), kinds(checker.RolledBackRead)},
@@ -221,9 +213,8 @@ func TestCells(t *testing.T) {
 	} {
 		got := after(c.cfg, c.facts)
 		require.ElementsMatch(t, c.permits, classes(got), c.what)
-		for _, p := range got.Permissions() {
-			require.NotEmpty(t, p.Reason)
-			require.Regexp(t, `^VMS-\d\d(, VMS-\d\d)* in docs/spec/matrix\.md$`, p.Rows)
+		for _, p := range got.List() {
+			require.Regexp(t, `^\w.* \(VMS-\d\d(, VMS-\d\d)*\)$`, p.Reason)
 			ok, why := got.Permits(p.Class)
 			require.True(t, ok)
 			require.Contains(t, why, "VMS-")
@@ -313,13 +304,13 @@ func TestHarmDecides(t *testing.T) {
 			known := map[histories.Harm]string{
 				histories.HarmDisk: "wipe", histories.HarmUnsynced: "power", histories.HarmBits: "corrupt", histories.HarmWrites: "fsync", histories.HarmNone: "kill",
 			}[harm]
-			require.Equal(t, contractOf(c, known, harm).Permissions(), contractOf(c, "acid:leader", harm).Permissions(), "%v %s", c, harm)
+			require.Equal(t, contractOf(c, known, harm).List(), contractOf(c, "acid:leader", harm).List(), "%v %s", c, harm)
 		}
-		require.Empty(t, contractOf(c, "wipe:leader", histories.HarmNone).Permissions(), "the name says nothing")
+		require.Empty(t, contractOf(c, "wipe:leader", histories.HarmNone).List(), "the name says nothing")
 	}
 	wiped := contractOf(async("sync"), "acid", histories.HarmDisk)
 	for at, want := range map[int64]bool{5: true, 19: true, 21: false} { // nothing that was sent when the node was there again, from second 20 on, went with the disk
-		ok, _ := wiped.Covers(checker.LostWrite, contract.Case{Seen: 60 * sec, Gone: sent(at)})
+		ok, _ := wiped.Covers(checker.LostWrite, sent(at))
 		require.Equal(t, want, ok, at)
 	}
 }
@@ -343,36 +334,13 @@ func TestTerms(t *testing.T) {
 		{"reads of followers", followers(sync(3, "async")), facts(), contract.Terms{Groups: 1, Copies: 3}},
 		{"faults that move nobody", sync(2, "async"), without("kill", "partition"), contract.Terms{Groups: 1, Copies: 2, AckersServe: true, LinearReads: true}},
 		{"a promote", sync(2, "async"), promoted(facts(), safe), contract.Terms{
-			Groups: 1, Copies: 2, AckersServe: true, LinearReads: true, TwoLeaders: []contract.Span{{
-				From: 15 * sec, Until: 18 * sec, Tail: true, Replaced: true, Leaders: []contract.Lead{{Node: "n2"}, {Node: "n2", From: 16 * sec}},
-			}},
+			Groups: 1, Copies: 2, AckersServe: true, LinearReads: true, TwoLeaders: []contract.Span{{From: 15 * sec, Until: 18 * sec}},
 		}},
 	} {
 		_, terms := c.cfg.Promise().After(c.facts)
 		require.Equal(t, c.want, terms, c.what)
 	}
 	require.Equal(t, 4, cfg(func(c *promise.Config) { c.Groups = 4 }).Promise().Groups)
-}
-
-// A promote of who led before excuses nothing that this node acknowledged itself, unless something
-// has touched its log since.
-func TestOwnMessages(t *testing.T) {
-	lossOf := func(f contract.Facts, by string, at int64) bool {
-		f.Promotions = append(f.Promotions, contract.Promotion{Leader: "n1", Epoch: 4, Forced: true, Named: true, From: 15 * sec, Done: 16 * sec})
-		k, _ := async("sync").Promise().After(f)
-		g := sent(at)
-		g.By = by
-		ok, _ := k.Covers(checker.LostWrite, contract.Case{Seen: 60 * sec, Gone: g})
-		return ok
-	}
-	require.False(t, lossOf(facts(), "n1", 10))
-	require.True(t, lossOf(facts(), "n2", 10), "another one's")
-	for harm, later := range map[histories.Harm]bool{histories.HarmUnsynced: false, histories.HarmDisk: false, histories.HarmBits: true} {
-		struck := facts(contract.Damage{Harm: harm, Node: "n1", From: 8 * sec, Over: 11 * sec, Until: 12 * sec})
-		require.True(t, lossOf(struck, "n1", 10), harm)
-		require.Equal(t, later, lossOf(struck, "n1", 13), harm)
-	}
-	require.True(t, lossOf(promoted(facts(), contract.Promotion{Leader: "n2", From: 11 * sec, Done: 12 * sec}), "n1", 10), "who followed n2 since")
 }
 
 // After a promote the leader before may go on serving, until it must have heard. Reads of that time
@@ -399,19 +367,13 @@ func TestTwoLeaders(t *testing.T) {
 // A promote that reaches nobody who knows of the one before gives a lower epoch. What such a leader
 // alone acknowledged is gone when the other one is back.
 func TestOvertakenLeader(t *testing.T) {
-	weak := sync(2, "sync")
-	weak.Acks = "1"
-	gone := sent(17)
-	gone.Offset, gone.By = 120, "n2"
 	covered := func(c promise.Config, epoch int64) bool {
 		first := contract.Promotion{Leader: "n1", Epoch: 6, Safe: true, From: 5 * sec, Done: 6 * sec}
-		second := contract.Promotion{Leader: "n2", Epoch: epoch, Safe: true, Moved: true, From: 15 * sec, Done: 16 * sec, Had: map[int32]int64{0: 100}}
-		ok, _ := after(pair(c), promoted(facts(), first, second)).Covers(checker.LostWrite, contract.Case{Seen: 60 * sec, Gone: gone})
+		second := contract.Promotion{Leader: "n2", Epoch: epoch, Safe: true, Moved: true, From: 15 * sec, Done: 16 * sec}
+		ok, _ := after(pair(c), promoted(facts(), first, second)).Covers(checker.LostWrite, sent(17))
 		return ok
 	}
-	require.True(t, covered(weak, 3))
-	require.False(t, covered(weak, 7))
+	require.True(t, covered(async("sync"), 3))
+	require.False(t, covered(async("sync"), 7))
 	require.False(t, covered(sync(2, "sync"), 3), "both nodes have what is acknowledged")
-	gone.Offset = 99
-	require.False(t, covered(weak, 3), "the node had that when it was promoted")
 }

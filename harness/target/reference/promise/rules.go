@@ -21,7 +21,7 @@ type Rule struct {
 	When    string
 	Reason  string
 	Permits []checker.Class
-	UpTo    contract.Ack // see contract.Permission
+	UpTo    contract.Ack // see contract.Permit
 
 	// spans are where and when the conditions held; none: they did not.
 	spans func(c *conditions) []contract.Span
@@ -36,8 +36,7 @@ type Rule struct {
 // so no rule names them.
 func Rules() []Rule {
 	events := slices.Concat(powerRules(), copyRules(), otherRules())
-	events = append(events, aloneRule(events))
-	return append(events, retryRule("VMS-04, VMS-14", events))
+	return append(events, aloneRule(events))
 }
 
 // aloneRule is about what a degraded leader acknowledged. It has the only copy until its followers
@@ -46,7 +45,7 @@ func Rules() []Rule {
 func aloneRule(events []Rule) Rule {
 	return Rule{
 		Rows: "VMS-10, VMS-12", UpTo: contract.AckAlone,
-		When:    "on-timeout=degrade: a promote that moved the leadership, and whatever permits `lost-write` with replication=async. Only for messages that a degraded leader acknowledged, and only until its followers have them",
+		When:    "on-timeout=degrade: a promote that moved the leadership, and whatever permits `lost-write` with replication=async. Only for messages that a degraded leader acknowledged",
 		Reason:  "a degraded leader acknowledges with its own copy alone, and says so",
 		Permits: []checker.Class{checker.LostWrite}, spans: func(c *conditions) []contract.Span {
 			if !c.degrades() {
@@ -65,35 +64,11 @@ func aloneRule(events []Rule) Rule {
 	}
 }
 
-// retryRule is about a retry that follows a loss. It holds wherever one of the rules permits that
-// what was shown is gone. rows are those of docs/spec/matrix.md.
-func retryRule(rows string, events []Rule) Rule {
-	return Rule{
-		Rows: rows, When: "the producer retries, and what a reader had seen is gone (a case of `lost-write` or `rolled-back-read` above)",
-		Reason:  "the retry does not find its first attempt in the log, and stores the message again, at another offset than a reader had seen",
-		Permits: []checker.Class{checker.Duplicate}, spans: func(c *conditions) (all []contract.Span) {
-			if !c.repeats() {
-				return nil
-			}
-			for _, r := range events {
-				if !slices.Contains(r.Permits, checker.LostWrite) && !slices.Contains(r.Permits, checker.RolledBackRead) {
-					continue
-				}
-				for _, s := range r.spans(c) {
-					s.Once = r.UpTo != 0 // or else any promote would excuse a leader that has forgotten its producers
-					all = append(all, s)
-				}
-			}
-			return all
-		},
-	}
-}
-
 // powerRules are about a leader that returns from a power loss with less than it had.
 func powerRules() []Rule {
 	return []Rule{
 		{
-			Rows: "VMS-02, VMS-08, VMS-09", When: "a leader loses power, and a strong acknowledgement does not wait for its flush: what it had not flushed",
+			Rows: "VMS-02, VMS-08, VMS-09", When: "a leader loses power, and a strong acknowledgement does not wait for its flush",
 			Reason:  "the leader returned from a power loss without its unflushed tail and went on as leader",
 			Permits: []checker.Class{checker.LostWrite}, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced && d.Led && c.tears(true) })
@@ -103,15 +78,15 @@ func powerRules() []Rule {
 			return d.Harm == histories.HarmUnsynced && d.Led && c.Flush == Async
 		}),
 		{
-			Rows: "VMS-02, VMS-08, VMS-24", When: "a leader that sends frames before it has flushed them (flush=async or leader) loses power: what it had not flushed, until a promote",
+			Rows: "VMS-02, VMS-08, VMS-24", When: "a leader that sends frames before it has flushed them (flush=async or leader) loses power, and no promote follows",
 			Reason:  "a follower may have more than the leader that returned, and is refused until a promote",
-			Permits: []checker.Class{checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span { return c.TailSpans(c.outrun) },
+			Permits: []checker.Class{checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span { return lasting(c.TailSpans(c.outrun)) },
 		},
 		{
 			Rows: "VMS-24", When: "the same, if too few copies are left without the refused follower",
 			Reason:  "a refused follower copies nothing, so acknowledgements are weak, and a restarted leader whose log too few confirm serves no reads",
 			Permits: []checker.Class{checker.Unseen}, spans: func(c *conditions) []contract.Span {
-				return c.DamageSpans(func(d *contract.Damage) bool { return c.NeededCopies() > 1 && c.outrun(d) })
+				return lasting(c.DamageSpans(func(d *contract.Damage) bool { return c.NeededCopies() > 1 && c.outrun(d) }))
 			},
 		},
 		{
@@ -135,7 +110,7 @@ func powerRules() []Rule {
 // those of docs/spec/matrix.md.
 func unborn(rows string, is func(c *conditions, d *contract.Damage) bool) Rule {
 	return Rule{
-		Rows: rows, When: "the same with flush=async, for a topic of which nothing was flushed yet: until the end of the run",
+		Rows: rows, When: "the same with flush=async, if nothing of a partition was flushed yet: until the end of the run",
 		Reason:  "the topic itself is lost, and nobody creates it again",
 		Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 			return c.UnbornSpans(func(d *contract.Damage) bool { return is(c, d) })
@@ -167,7 +142,7 @@ func copyRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
 		{
-			Rows: "VMS-04, VMS-07, VMS-13", When: "a forced promote: what the named node lacked or, if none was named, what no node had that answered",
+			Rows: "VMS-04, VMS-07, VMS-13", When: "a forced promote",
 			Reason:  "an operator forced a promote that may leave acknowledged messages behind",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.PromoteSpans(func(p *contract.Promotion) bool { return p.Forced })
@@ -179,7 +154,7 @@ func copyRules() []Rule {
 			Permits: loss, spans: (*conditions).emptied,
 		},
 		{
-			Rows: "VMS-04, VMS-08", When: "the leader's disk is lost before the other copies have caught up from a power loss (flush=async or leader): what these had not flushed",
+			Rows: "VMS-04, VMS-08", When: "the leader's disk is lost before the other copies have caught up from a power loss (flush=async or leader)",
 			Reason:  "a power loss took the other copies of the message, and then the leader's disk was lost with the last one",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(func(d *contract.Damage) bool {
@@ -188,7 +163,7 @@ func copyRules() []Rule {
 			},
 		},
 		{
-			Rows: "VMS-13", When: "acks=1, and a promote that moved the leadership: what no node had that answered",
+			Rows: "VMS-13", When: "acks=1, and a promote that moved the leadership",
 			Reason:  "acks=1 waits only for the leader's append, and a promote is safe only for acks=all",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.PromoteSpans(func(p *contract.Promotion) bool { return c.Acks != "all" && p.Moved })
@@ -206,18 +181,14 @@ func copyRules() []Rule {
 func otherRules() []Rule {
 	return []Rule{
 		{
-			Rows: "VMS-02", When: "a bit flips in a leader's log, and no other copy was required, or all of those are damaged too: what was flushed last",
-			Reason:  "a flipped bit in the last flush looks like a torn write, so the restart cuts the log there, and the leader goes on if no other node has more",
-			Permits: []checker.Class{checker.LostWrite, checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span {
-				return c.LastFlushSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits && c.allCopiesDamaged(d) })
-			},
+			Rows: "VMS-02, VMS-08", When: "a bit flips in a leader's log, and no other required copy is sound, or a strong acknowledgement does not wait for its flush",
+			Reason:  "a flipped bit at the end of a log looks like a torn write, so the leader goes on without that end",
+			Permits: []checker.Class{checker.LostWrite}, spans: (*conditions).flipped,
 		},
 		{
-			Rows: "VMS-02, VMS-08", When: "a bit flips in a leader's log, and a strong acknowledgement does not wait for its flush: what it had not flushed",
-			Reason:  "a flipped bit in unflushed messages looks like a torn write, so the leader goes on without them, as after a power loss",
-			Permits: []checker.Class{checker.LostWrite, checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span {
-				return c.TailSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits && d.Led && c.tears(true) })
-			},
+			Rows: "VMS-02, VMS-08", When: "the same",
+			Reason:  "a follower may have more than the leader that cut its log, and is refused until a promote",
+			Permits: []checker.Class{checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span { return lasting(c.flipped()) },
 		},
 		{
 			Rows: "VMS-02", When: "a flipped bit: its node may not start, or not follow its leader. The group may be silent only if it needs that node",
@@ -230,9 +201,9 @@ func otherRules() []Rule {
 			Rows: "VMS-02", When: "the same with acks=1, if too few copies are left without that node",
 			Reason:  "acks=1 waits only for the leader's append, and a restarted leader serves no reads before enough copies have confirmed its log",
 			Permits: []checker.Class{checker.Unseen, checker.Nonlinearizable}, spans: func(c *conditions) []contract.Span {
-				return c.DamageSpans(func(d *contract.Damage) bool {
+				return lasting(c.DamageSpans(func(d *contract.Damage) bool {
 					return d.Harm == histories.HarmBits && c.Acks != "all" && c.Replication == Sync && c.sound(d) < c.Copies
-				})
+				}))
 			},
 		},
 		{
@@ -255,6 +226,21 @@ func otherRules() []Rule {
 		},
 		resent("VMS-01, VMS-15"),
 	}
+}
+
+// flipped returns the spans in which a flipped bit may take the end of a leader's log.
+func (c *conditions) flipped() []contract.Span {
+	return c.TailSpans(func(d *contract.Damage) bool {
+		return d.Harm == histories.HarmBits && (c.allCopiesDamaged(d) || d.Led && c.tears(true))
+	})
+}
+
+// lasting lets spans go on to the end of the run.
+func lasting(spans []contract.Span) []contract.Span {
+	for i := range spans {
+		spans[i].Until = histories.Never
+	}
+	return spans
 }
 
 // resent is the rule on producers that send again what nobody can recognise. rows are
@@ -283,7 +269,7 @@ func (c *conditions) sound(d *contract.Damage) int {
 	broken := map[string]bool{d.Node: true}
 	for i := range c.Damages {
 		o := &c.Damages[i]
-		if sameGroup(o, d) && o.From <= d.Bad() && o.Bad() >= d.From {
+		if d.SameGroup(o) && o.From <= d.Bad() && o.Bad() >= d.From {
 			broken[o.Node] = true
 		}
 	}
@@ -312,7 +298,7 @@ func (c *conditions) unshows(d *contract.Damage) bool {
 // nodes of its group were damaged at overlapping times, each from the strike until it had caught
 // up.
 func (c *conditions) allCopiesDamaged(led *contract.Damage) bool {
-	return led.Led && c.destroys(led) && c.damagedBeside(led)+1 >= c.NeededCopies()
+	return led.Led && c.destroys(led) && len(c.Beside(led, c.destroys)) >= c.NeededCopies()
 }
 
 // emptied returns the spans of groups that lost every disk. Where no note tells who is in a group,
@@ -335,24 +321,6 @@ func (c *conditions) overtaken() []contract.Span {
 // many copies damaged at a time as an acknowledgement waits for.
 func (c *conditions) lastCopyLost(d *contract.Damage) bool {
 	return slices.ContainsFunc(c.Damages, func(led contract.Damage) bool {
-		return led.Harm == histories.HarmDisk && led.Node != d.Node && sameGroup(&led, d) && led.From <= d.Until && led.Until >= d.From && c.allCopiesDamaged(&led)
+		return led.Harm == histories.HarmDisk && led.Node != d.Node && d.SameGroup(&led) && led.From <= d.Until && led.Until >= d.From && c.allCopiesDamaged(&led)
 	})
-}
-
-// damagedBeside counts the other nodes of a leader's group that had not caught up from a damage
-// when the leader was struck, or were damaged before it had caught up.
-func (c *conditions) damagedBeside(led *contract.Damage) int {
-	nodes := make(map[string]bool)
-	for i := range c.Damages {
-		d := &c.Damages[i]
-		if d.Node != led.Node && sameGroup(d, led) && c.destroys(d) && d.From <= led.Until && d.Until >= led.From {
-			nodes[d.Node] = true
-		}
-	}
-	return len(nodes)
-}
-
-// sameGroup reports whether two damages may be of one group.
-func sameGroup(a, b *contract.Damage) bool {
-	return a.Group == b.Group || a.Group == contract.AnyGroup || b.Group == contract.AnyGroup
 }

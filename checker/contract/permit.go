@@ -1,0 +1,133 @@
+package contract
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
+)
+
+// AnyGroup stands for all groups, or for an unknown one.
+const AnyGroup = -1
+
+// Permit is one class of anomalies that a configuration does not prevent, in one group, for a time.
+//
+// It covers an anomaly that was seen at From or later, and that began at Until or earlier. A lost,
+// rolled-back or duplicate message begins when it is sent, any other anomaly when it is seen.
+type Permit struct {
+	Class       checker.Class
+	Group       int    // AnyGroup: every group
+	From, Until int64  // ns since the start of the run; histories.Never: to its end
+	Reason      string // one sentence for people
+
+	// UpTo limits the permit to messages with this acknowledgement or a weaker one. 0: all messages.
+	UpTo Ack
+	// Excuse limits a permitted stall to one damaged node. The zero value: any stall.
+	Excuse Excuse
+}
+
+// Permits returns a permit for a class in each of the spans.
+func Permits(class checker.Class, reason string, spans []Span) []Permit {
+	all := make([]Permit, len(spans))
+	for i, s := range spans {
+		all[i] = Permit{Class: class, Group: s.Group, From: s.From, Until: s.Until, Reason: reason, Excuse: s.Excuse}
+	}
+	return all
+}
+
+// String returns the reason, with group and time: "there is one copy [group 0, 13.0s to 17.2s]".
+func (p *Permit) String() string {
+	where, until := "all groups", "the end"
+	if p.Group != AnyGroup {
+		where = fmt.Sprintf("group %d", p.Group)
+	}
+	if p.Until != histories.Never {
+		until = histories.Seconds(p.Until)
+	}
+	return fmt.Sprintf("%s [%s, %s to %s]", p.Reason, where, histories.Seconds(p.From), until)
+}
+
+// Ack is what the acknowledgement of a message was worth. Each promises more than those before it.
+type Ack uint8
+
+// Acknowledgements.
+const (
+	AckNone   Ack = iota // there was none, or a weak one; or nobody knows
+	AckLeader            // the leader had appended the message
+	AckAlone             // it had stored it as the configuration says, and no other node need have
+	AckFull              // whatever the configuration promises
+)
+
+// AckOf returns what a strong acknowledgement was worth, by histories.Op.Acks.
+func AckOf(acks string) Ack {
+	switch acks {
+	case histories.AcksNone:
+		return AckNone
+	case histories.AcksLeader:
+		return AckLeader
+	case histories.AcksAlone:
+		return AckAlone
+	}
+	return AckFull
+}
+
+// Case has the facts about an anomaly that decide whether it is permitted.
+type Case struct {
+	Group int   // the replication group of its partition; AnyGroup: it is about none in particular
+	Began int64 // ns; see Permit
+	Seen  int64 // when the last op that proves it was over, ns
+	Ack   Ack   // of the message that it is about
+	// Stall: it is about a group that does not work. Down is a member that is away; nil: none is
+	// known to be.
+	Stall bool
+	Down  *Down
+
+	Part int32 // without effect
+	Gone *Gone // its Sent and Ack stand for Began and Ack; the rest is without effect
+}
+
+// covers reports whether the permit is about an anomaly.
+func (p *Permit) covers(c *Case) bool {
+	return (p.Group == c.Group || p.Group == AnyGroup || c.Group == AnyGroup) && c.Seen >= p.From && c.Began <= p.Until &&
+		(p.UpTo == 0 || c.Ack <= p.UpTo) && (!c.Stall || c.Seen <= p.Until && p.Excuse.excuses(c.Down))
+}
+
+// Contract is what a configuration promises after what happened. The zero Contract excludes every
+// anomaly.
+type Contract struct {
+	permits []Permit
+	older   []Permission // the last permits, as a promise with the older type gave them
+}
+
+// List returns all that is permitted: a class once for every event that permits it.
+func (k Contract) List() []Permit { return slices.Clone(k.permits) }
+
+// Permits reports whether a class of anomalies is permitted anywhere in the run, and why.
+func (k Contract) Permits(class checker.Class) (bool, string) {
+	if i := slices.IndexFunc(k.permits, func(p Permit) bool { return p.Class == class }); i >= 0 {
+		return true, k.permits[i].Reason
+	}
+	return false, ""
+}
+
+// Covers reports whether one anomaly is permitted, and why.
+func (k Contract) Covers(class checker.Class, c Case) (bool, string) {
+	if c.Gone != nil {
+		c.Began, c.Ack = c.Gone.Sent, c.Gone.Ack
+	}
+	for i := range k.permits {
+		if p := &k.permits[i]; p.Class == class && p.covers(&c) {
+			return true, p.String()
+		}
+	}
+	return false, ""
+}
+
+// DivergencePermitted reports whether a replica of a group may stay refused by its leader, so that
+// the group counts as recovered without it.
+func (k Contract) DivergencePermitted(group int) bool {
+	ok, _ := k.Covers(checker.ReplicaDivergence, Case{Group: group, Seen: math.MaxInt64})
+	return ok
+}

@@ -1,0 +1,87 @@
+package contract
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
+)
+
+// This file has ready-made rules for the usual ways to keep a message.
+
+// Rule returns what a configuration permits after what happened in a run.
+type Rule func(Facts) []Permit
+
+// All returns the rule that permits what any of the rules does.
+func All(rules ...Rule) Rule {
+	return func(f Facts) (all []Permit) {
+		for _, r := range rules {
+			all = append(all, r(f)...)
+		}
+		return all
+	}
+}
+
+// Storage says where a copy of a message is when it counts for an acknowledgement.
+type Storage uint8
+
+// Storages.
+const (
+	Flushed Storage = iota // on the disk: a wipe or a flipped bit can destroy it
+	Cached                 // in the page cache: a power loss can destroy it too
+)
+
+// Destroys reports whether a damage can destroy such a copy.
+func (s Storage) Destroys(d *Damage) bool {
+	return d.Harm == histories.HarmDisk || d.Harm == histories.HarmBits || s == Cached && d.Harm == histories.HarmUnsynced
+}
+
+// OneCopy is the rule of a system that stores a message on one node of its group. It may be lost
+// when a node of the group is damaged.
+func OneCopy(s Storage) Rule {
+	return lossOf(s, func(int) int { return 1 }, "there is one copy, and its disk lost it")
+}
+
+// Copies is the rule of a system that acknowledges a message when k nodes of its group have it. It
+// may be lost when k nodes are damaged before one of them has caught up.
+func Copies(k int, s Storage) Rule {
+	return lossOf(s, func(int) int { return k }, "as many nodes were damaged as an acknowledgement waits for")
+}
+
+// Majority is Copies for a majority of the group, as in Raft. It trusts that a damaged node does not
+// vote before it has caught up. If it does, add WipedVoters.
+func Majority(s Storage) Rule {
+	return lossOf(s, func(members int) int { return members/2 + 1 }, "a majority of the nodes were damaged")
+}
+
+// WipedVoters is the rule of a system with elections in which a damaged node votes again at once.
+// One such node and a node that lags can elect a leader that lacks an acknowledged message.
+func WipedVoters(s Storage) Rule {
+	return lossOf(s, func(int) int { return 1 }, "a node voted although it had lost what it confirmed")
+}
+
+// lossOf permits lost-write while at least some number of a group's members are damaged.
+func lossOf(s Storage, least func(members int) int, reason string) Rule {
+	return func(f Facts) []Permit {
+		return Permits(checker.LostWrite, reason, f.DamageSpans(func(d *Damage) bool {
+			return s.Destroys(d) && len(f.Beside(d, s.Destroys)) >= least(len(f.Members[d.Group]))
+		}))
+	}
+}
+
+// Beside returns the nodes of a damage's group that had a damage of a kind at the same time, each
+// from its strike until it had caught up. The node of d is among them if d is of that kind.
+func (f *Facts) Beside(d *Damage, is func(*Damage) bool) (nodes []string) {
+	for i := range f.Damages {
+		o := &f.Damages[i]
+		if d.SameGroup(o) && o.From <= d.Until && o.Until >= d.From && is(o) && !slices.Contains(nodes, o.Node) {
+			nodes = append(nodes, o.Node)
+		}
+	}
+	return nodes
+}
+
+// SameGroup reports whether two damages may be of one group.
+func (d *Damage) SameGroup(o *Damage) bool {
+	return d.Group == o.Group || d.Group == AnyGroup || o.Group == AnyGroup
+}

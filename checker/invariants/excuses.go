@@ -1,0 +1,225 @@
+package invariants
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/histories"
+)
+
+// This file has the ways in which each mode may give up a copy that a disk still has. See Kept.
+
+// Chooser returns the choice by which a node begins to lead; nil: it leads by the normal rules.
+type Chooser func(s *state, n *node, e *histories.NodeEvent) *choice
+
+// choice is a decision to go on with a log that may lack committed entries.
+type choice struct {
+	at  int64 // ns
+	why string
+	// offered returns the last entry of a node's log, if the node answered. It is nil unless the
+	// system had to pick the best log. took is the last entry of the one that it picked.
+	offered func(o *node) *entry
+	took    *entry
+	by      any // the note or the entry that made it, which counts only once
+}
+
+// known reports whether an earlier leader of the group began with the same choice.
+func (g *group) known(by any) bool {
+	return slices.ContainsFunc(g.chosen, func(t *term) bool { return t.choice.by == by })
+}
+
+// ForcedPromote recognizes a promote that an operator forced.
+func ForcedPromote() Chooser {
+	return func(s *state, n *node, e *histories.NodeEvent) *choice {
+		p := s.promoted(n.group.id, e.Epoch, e.Time)
+		if p == nil || !p.Promote.Forced || n.group.known(p) {
+			return nil
+		}
+		c := &choice{at: e.Time, by: p, why: fmt.Sprintf("an operator forced the promote of %s at %s", n.name, histories.Seconds(e.Time))}
+		if own := n.stated[e.Epoch]; !p.Promote.Named && own != nil && n.opened <= own.at {
+			c.took, c.offered = n.before(e.Epoch), func(o *node) *entry {
+				if q := o.answer(p); q != nil && (!q.joining || q.idle) {
+					return last(q.log)
+				}
+				return nil
+			}
+		}
+		return c
+	}
+}
+
+// GoesOnAlone recognizes a member of a Raft group that an operator lets go on without the others.
+// It begins an epoch with an entry that names nobody else.
+func GoesOnAlone() Chooser {
+	return func(s *state, n *node, e *histories.NodeEvent) *choice {
+		x := last(n.log).electorate()
+		if x == nil || !slices.Equal(x.voters, []string{n.name}) || n.group.known(x) {
+			return nil
+		}
+		before := n.at(x.From)
+		if before == nil || before.Epoch == x.Epoch {
+			return nil // the others were removed one by one
+		}
+		members := before.electorate()
+		return &choice{
+			at: e.Time, by: x, took: before, why: fmt.Sprintf("an operator let %s go on alone at %s", n.name, histories.Seconds(x.Time)),
+			offered: func(o *node) *entry {
+				if members == nil || !slices.Contains(members.voters, o.name) {
+					return nil
+				}
+				return s.intact(o, e.Time)
+			},
+		}
+	}
+}
+
+// OutOfSync recognizes a leader of a partition that was elected although it may not be in sync:
+// uncleanly, if that is allowed, or after an operator's recovery. Controllers that were recovered
+// may be wrong about who is in sync, until all replicas are in sync again.
+func OutOfSync(unclean bool) Chooser {
+	return func(s *state, n *node, e *histories.NodeEvent) *choice {
+		a, g := n.assigned, n.group
+		if a == nil {
+			return nil
+		}
+		if unclean && a.unclean > 0 && !g.known(a.unclean) {
+			return &choice{at: e.Time, by: a.unclean, why: fmt.Sprintf("%s was elected uncleanly at %s", n.name, histories.Seconds(e.Time))}
+		}
+		p := s.forced(g.inSync, e.Time)
+		if p == nil {
+			return nil
+		}
+		c := &choice{at: e.Time, why: fmt.Sprintf("%s was elected after an operator's recovery at %s", n.name, histories.Seconds(p.Time))}
+		if a.unclean == e.Epoch && p.Promote.Epoch == e.Epoch && p.Node() == n.name && e.Time-p.Time < noted {
+			c.took, c.offered = last(n.log), func(o *node) *entry { return s.intact(o, e.Time) }
+		}
+		return c
+	}
+}
+
+// noted is how long after it took effect an operator may note what he did.
+const noted = int64(time.Second)
+
+// forced returns the last time within a span that an operator forced something; nil for never.
+func (s *state) forced(from, to int64) *histories.Noted {
+	for i := range slices.Backward(s.promotes) {
+		if p := &s.promotes[i]; p.Promote.Forced && p.Time >= from && p.Time-noted <= to {
+			return p
+		}
+	}
+	return nil
+}
+
+// intact returns the last entry of a node's log, if no fault has touched its disk since it started.
+func (s *state) intact(n *node, now int64) *entry {
+	if n.failed || s.damage(n, n.opened+1, now) != nil {
+		return nil
+	}
+	return last(n.log)
+}
+
+// Excuse returns why a node may lead without an entry that t committed, "" if it may not.
+type Excuse func(s *state, t *term, n *node, x *entry, now int64) string
+
+// LeadsOn excuses a leader that returns without its unflushed tail and leads on, if lossy says that
+// a commit does not wait for its flush. It also excuses a flipped bit that looks like a torn write,
+// if as many nodes were damaged as the entry had copies.
+func LeadsOn(copies Copies, lossy bool) Excuse {
+	return func(s *state, t *term, n *node, x *entry, now int64) string {
+		k := s.damage(n, x.Time, now)
+		if lossy && n == t.node && n.epoch == t.epoch && n.reopened.lost == 0 && k != nil && k.Harm != histories.HarmDisk {
+			return fmt.Sprintf("the leader returned from %s without its unflushed tail, and led on", k)
+		}
+		if s.struck(n.group.names(), 0, now, histories.HarmBits) && s.damaged(n.group, x.Time, now, lossy) >= copies.Nodes {
+			return "a flipped bit looked like a torn write, and no other required copy was sound"
+		}
+		return ""
+	}
+}
+
+// damaged returns how many nodes may have lost something that they had confirmed at a time or
+// later. unflushed: a power loss counts.
+func (s *state) damaged(g *group, since, now int64, unflushed bool) (count int) {
+	for _, n := range g.names() {
+		if slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
+			until := k.To
+			if k.Harm == histories.HarmBits {
+				until = s.facts.BitsOf(&k, n)
+			}
+			destroys := ruins(&k) || unflushed && k.Harm == histories.HarmUnsynced
+			return destroys && slices.Contains(k.Nodes, n) && k.From <= now && (until >= since || !k.Healed())
+		}) {
+			count++
+		}
+	}
+	return count
+}
+
+// ForgetfulVoter excuses a Raft leader whose voters have lost what they had confirmed: one by a
+// power loss, if lossy says that copies are not flushed, or a majority with their disks. The excuse
+// ends when a majority has the entry again.
+func ForgetfulVoter(lossy bool) Excuse {
+	return func(s *state, t *term, n *node, x *entry, now int64) (why string) {
+		for voters := range electorates(t.committed, x.End) {
+			have, hurt, forgot := 0, 0, false
+			for _, o := range n.group.nodes {
+				if !among(voters, o) {
+					continue
+				}
+				self := []string{o.name}
+				if k := s.damage(o, o.opened, now); o.had(x) && (k == nil || k.From < o.opened || !lossy && k.Harm == histories.HarmUnsynced) {
+					have++ // what a damaged node has left shows when it is opened again
+				}
+				if s.struck(self, x.Time, now, histories.HarmDisk, histories.HarmBits) {
+					hurt++
+				}
+				forgot = forgot || s.struck(self, x.Time, now, histories.HarmUnsynced, histories.HarmBits)
+			}
+			switch {
+			case have >= majority(voters):
+				return ""
+			case hurt >= majority(voters):
+				why = "a majority of the members lost their disks"
+			case lossy && forgot:
+				why = "a member lost the unflushed copy that it had confirmed, and voted for a leader without it"
+			}
+		}
+		return why
+	}
+}
+
+// returns is how long a follower may need to be in sync again after a fault.
+const returns = int64(10 * time.Second)
+
+// LastInSync excuses the last replica in sync, which leads on without what a flipped bit took from
+// it, or a power loss if lossy says that copies are not flushed. With eligible leader replicas
+// (KIP-966), it may do so after a power loss only if another replica was restarted too.
+func LastInSync(lossy, eligible bool) Excuse {
+	return func(s *state, t *term, n *node, x *entry, now int64) string {
+		g := n.group
+		k := s.damage(n, max(x.Time, g.inSync), now)
+		if k == nil || k.Harm == histories.HarmDisk || k.Harm != histories.HarmBits && !lossy || n.assigned == nil {
+			return ""
+		}
+		alone := !slices.ContainsFunc(s.strikes, func(o histories.Strike) bool {
+			return o.Inject != k.Inject && o.From <= now && (!o.Healed() || o.To >= min(t.last, k.From)-returns)
+		})
+		restarted := false
+		for _, o := range g.nodes {
+			if o == n {
+				continue
+			}
+			undisturbed := alone && slices.Contains(t.counted, o.name) && !slices.Contains(k.Nodes, o.name)
+			if has(o.log, x) && (undisturbed || slices.Contains(n.assigned.isr, o.name)) {
+				return "" // it was not the last one
+			}
+			restarted = restarted || o.opened > x.Time || s.struck([]string{o.name}, x.Time, math.MaxInt64, histories.HarmDisk, histories.HarmBits)
+		}
+		if eligible && k.Harm == histories.HarmUnsynced && !restarted {
+			return ""
+		}
+		return fmt.Sprintf("the last replica in sync returned from %s without its tail, and led on", k)
+	}
+}

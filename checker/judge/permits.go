@@ -1,0 +1,229 @@
+package judge
+
+import (
+	"math"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// permits decides for every anomaly whether it is permitted.
+//
+// Lost messages are judged once. With event logs, the invariants know what each disk held, and list
+// the losses that are allowed (checker.Result.Losses). Without them, the contract permits losses by
+// group and time. A permitted loss also permits what follows from it: other messages take the lost
+// offsets, and readers see two versions of the log. For all other classes the contract decides.
+type permits struct {
+	run      *recorded.Run
+	promise  *contract.Promise
+	contract *contract.Contract
+	load     func(a *checker.Anomaly) string // see Rules.Permits
+	losses   []checker.Loss                  // nil: the contract decides about them
+	follow   []checker.Class                 // may follow from a loss, by the word of a checker
+	ends     map[int32]map[int64][]int64     // see places; filled when first asked for
+	refused  map[int]bool                    // groups with a replica that its leader may refuse
+}
+
+func newPermits(run *recorded.Run, promise *contract.Promise, j *Judgement) *permits {
+	p := &permits{run: run, promise: promise, contract: &j.Contract, ends: make(map[int32]map[int64][]int64)}
+	for i, c := range j.Checkers {
+		if f, ok := c.(checker.Follower); ok {
+			p.follow = append(p.follow, f.FollowsLoss()...)
+		}
+		if losses := j.Report.Results[i].Result.Losses; losses != nil {
+			p.losses = losses
+		}
+	}
+	p.refused = p.refusals(j.Report.Anomalies())
+	return p
+}
+
+// anomaly reports whether a is permitted, and why.
+func (p *permits) anomaly(a *checker.Anomaly) (bool, string) {
+	if p.load != nil {
+		if why := p.load(a); why != "" {
+			return true, why
+		}
+	}
+	c, first := p.caseOf(a)
+	switch {
+	case a.Class == checker.Stall:
+		return p.stall(a, c)
+	case p.impossible(a):
+		return false, ""
+	case a.Class == checker.LostWrite, a.Class == checker.RolledBackRead:
+		return p.lost(a, c)
+	}
+	if ok, why := p.contract.Covers(a.Class, c); ok || !p.follows(a) {
+		return ok, why
+	}
+	c.Began = first
+	if ok, why := p.lost(a, c); ok {
+		return true, "it follows from a permitted loss: " + why
+	}
+	return false, ""
+}
+
+// caseOf returns what the contract has to know of a, and the time of the first op that a names. An
+// anomaly without witnesses may have been seen at any time.
+func (p *permits) caseOf(a *checker.Anomaly) (c contract.Case, first int64) {
+	c, first = contract.Case{Group: p.group(a.Part), Seen: -1}, math.MaxInt64
+	for _, w := range a.Witnesses {
+		if op := p.run.Op(w); op != nil && (op.Process != histories.NemesisProcess || op.F == histories.Note) {
+			c.Seen, first = max(c.Seen, op.Time), min(first, op.Time)
+		}
+	}
+	if c.Began = c.Seen; c.Seen < 0 {
+		c.Began, c.Seen, first = 0, math.MaxInt64, 0
+	}
+	for _, value := range a.Values {
+		first = min(first, p.run.SentAt(value))
+	}
+	switch s := p.send(a); a.Class {
+	case checker.LostWrite, checker.RolledBackRead:
+		if c.Began = first; s != nil && s.Type == histories.OK {
+			c.Ack = contract.AckOf(s.Acks)
+		}
+	case checker.Duplicate:
+		if c.Began = first; s != nil && len(p.places(a.Part, s.Value)) > 1 {
+			c.Ack = contract.AckFull // both copies stayed, so the loss of an early one is no reason
+		}
+	}
+	return c, first
+}
+
+// group returns the replication group of a partition.
+func (p *permits) group(part int32) int {
+	if part < 0 {
+		return contract.AnyGroup
+	}
+	return histories.GroupOf(part, p.promise.Groups)
+}
+
+// send returns the send of the first message that a names; nil for none.
+func (p *permits) send(a *checker.Anomaly) *recorded.Send {
+	if len(a.Values) == 0 || p.run.SendOf(a.Values[0]) < 0 {
+		return nil
+	}
+	return &p.run.Sends[p.run.SendOf(a.Values[0])]
+}
+
+// lost reports whether a permitted loss explains a, and why that loss is permitted.
+func (p *permits) lost(a *checker.Anomaly, c contract.Case) (bool, string) {
+	if p.losses == nil {
+		ok, why := p.contract.Covers(checker.LostWrite, c)
+		if !ok && a.Class != checker.LostWrite && c.Ack == contract.AckNone {
+			return p.contract.Covers(checker.RolledBackRead, c) // of messages that nobody promised to keep
+		}
+		return ok, why
+	}
+	for i := range p.losses {
+		if l := &p.losses[i]; (c.Group == l.Group || c.Group == contract.AnyGroup) && c.Seen >= l.From && p.explains(l, a, c.Ack) {
+			return true, l.Why
+		}
+	}
+	return false, ""
+}
+
+// explains reports whether a is about the messages of a loss, or about their offsets.
+func (p *permits) explains(l *checker.Loss, a *checker.Anomaly, ack contract.Ack) bool {
+	if ack == contract.AckFull && !l.Full {
+		return false
+	}
+	offsets, slack := a.Offsets, int64(1) // the end of a log is the offset after its last message
+	switch s := p.send(a); {
+	case s != nil && (a.Class == checker.LostWrite || a.Class == checker.RolledBackRead):
+		if slack = 0; s.Call > l.Until || s.Type == histories.OK && s.Return < l.From {
+			return false // it was not stored with them
+		}
+	case a.Class == checker.ReplicaDivergence && len(offsets) > 0:
+		offsets = []int64{slices.Min(offsets)} // what comes after the first difference says nothing
+	}
+	return len(offsets) == 0 || slices.Min(offsets) <= l.Last+slack && slices.Max(offsets) >= l.First
+}
+
+// follows reports whether a loss can cause a.
+func (p *permits) follows(a *checker.Anomaly) bool {
+	part := p.run.Part(a.Part)
+	known := part != nil && part.Truth.Known
+	gone := func(value int64) bool { s := p.run.SendOf(value); return s >= 0 && !p.run.InTruth(s) }
+	switch a.Class {
+	case checker.Duplicate: // the retry does not find the first attempt
+		return p.promise.Resends
+	case checker.UncommittedRead: // the committed end falls
+		return true
+	case checker.NonmonotonicSend: // the checker leaves lost messages out, if it can tell which they are
+		return !known
+	case checker.WeakAckLie: // a lost message has no copies
+		return known && slices.ContainsFunc(a.Values, gone)
+	case checker.InconsistentOffsets: // without retries, nothing but a loss frees an offset
+		return !known || p.promise.Resends || slices.ContainsFunc(a.Values, gone)
+	}
+	return slices.Contains(p.follow, a.Class)
+}
+
+// impossible reports whether a is wrong whatever happened to the log.
+func (p *permits) impossible(a *checker.Anomaly) bool {
+	switch a.Class {
+	case checker.UncommittedRead: // one answer contradicts itself, unless two answers state two ends
+		return len(a.Values) > 0 || len(a.Offsets) != 2
+	case checker.NonmonotonicPoll: // one answer shows one log
+		return len(a.Offsets) > 1
+	case checker.ReplicaDivergence: // a loss leaves a replica with other messages or more, never with less
+		return p.short(a) && !p.refused[p.group(a.Part)]
+	}
+	return false
+}
+
+// short reports whether a replica diverges because it lacks a message that the partition has in the
+// end.
+func (p *permits) short(a *checker.Anomaly) bool {
+	if len(a.Values) != len(a.Offsets) || len(a.Values) == 0 {
+		return false
+	}
+	first := slices.Min(a.Offsets)
+	for i, o := range a.Offsets {
+		if o == first && !slices.Contains(p.places(a.Part, a.Values[i]), o) {
+			return false
+		}
+	}
+	return true
+}
+
+// places returns the offsets at which a partition has a message in the end.
+func (p *permits) places(id int32, value int64) []int64 {
+	if part := p.run.Part(id); part != nil && p.ends[id] == nil {
+		end := make(map[int64][]int64)
+		for _, c := range part.Truth.Chains {
+			p.run.Each(c, func(m histories.Message, _ *recorded.Read) {
+				if !slices.Contains(end[m.Value], m.Offset) {
+					end[m.Value] = append(end[m.Value], m.Offset)
+				}
+			})
+		}
+		p.ends[id] = end
+	}
+	return p.ends[id][value]
+}
+
+// refusals finds the groups in which a replica holds other messages than its leader, or may. The
+// leader may refuse it for that, and then it gets nothing more in any partition.
+func (p *permits) refusals(all []checker.Anomaly) map[int]bool {
+	refused := make(map[int]bool)
+	for i := range all {
+		if a := &all[i]; a.Class == checker.ReplicaDivergence && !p.short(a) {
+			refused[p.group(a.Part)] = true
+		}
+	}
+	for _, part := range p.run.Parts {
+		for _, n := range p.run.Members(part) {
+			if c, ok := part.ScanOf(n); (!ok || !c.Complete) && !p.run.Flipped(n) {
+				refused[p.group(part.ID)] = true
+			}
+		}
+	}
+	return refused
+}
