@@ -536,3 +536,17 @@ func TestNoteOfAnotherPromote(t *testing.T) {
 	f.promoted(4, true, "n2")
 	require.Empty(t, invariants.New(f.events, invariants.Safe(both)).Check(context.Background(), f.ops).Anomalies)
 }
+
+// A create that is refused because the old topic is in its way lets the operator delete that. A
+// refused delete asks for nothing.
+func TestDeletedAfterARefusal(t *testing.T) {
+	for do, want := range map[string]int{histories.Create: 0, histories.Delete: 1} {
+		f := run()
+		f.topic(8, 0, "n1")
+		f.now++
+		f.asksTo(do, true)
+		f.ops[len(f.ops)-1].Type = histories.Fail
+		f.topic(0, 8, "n1")
+		require.Len(t, invariants.New(f.events, invariants.Deleted()).Check(t.Context(), f.ops).Anomalies, want, do)
+	}
+}

@@ -21,9 +21,10 @@ type deletion struct {
 	until int64 // ns, when the client was answered or gave up
 }
 
-// asked notes when clients ask for topics to be deleted, and are not refused.
+// asked notes when a client asks for a topic to be deleted. A refused delete does not count. A
+// refused create does: the operator deletes the old topic that was in its way.
 func (s *state) asked(op, done *histories.Op) {
-	if op.F != histories.Delete && op.F != histories.Create || done != nil && done.Type == histories.Fail {
+	if op.F != histories.Create && (op.F != histories.Delete || done != nil && done.Type == histories.Fail) {
 		return
 	}
 	d := deletion{topic: op.Topic, makes: op.F == histories.Create, from: op.Time, until: math.MaxInt64}
