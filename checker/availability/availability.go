@@ -32,6 +32,9 @@ type Config struct {
 	// Budget is the longest time without an acknowledgement from a partition, not counting the
 	// times in Excused.
 	Budget time.Duration
+	// Follower is how long a leader may keep sends waiting while one follower is struck. Leader is
+	// how long new sends may fail while only the leader is stopped. Unless both are set, only Budget applies.
+	Follower, Leader time.Duration
 	// Excused returns when faults excuse that a partition acknowledges nothing. The spans may
 	// overlap. nil: while any fault is on, and for one Budget after it.
 	Excused func(part int32) []Span
@@ -61,7 +64,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 	if ctx.Err() != nil {
 		return checker.Result{Reason: "out of time while reading the history"}
 	}
-	j := &judge{v: v, budget: int64(c.cfg.Budget), excused: c.cfg.Excused}
+	j := &judge{v: v, cfg: &c.cfg, budget: int64(c.cfg.Budget), excused: c.cfg.Excused}
 	if j.excused == nil {
 		j.excused = j.struck
 	}
@@ -98,6 +101,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 // judge is one check.
 type judge struct {
 	v       *recorded.Run
+	cfg     *Config
 	budget  int64
 	excused func(part int32) []Span
 	set     finding.Set

@@ -82,7 +82,7 @@ func (j *judge) silences(p *part, others bool) (tried bool) {
 	}
 	last := first
 	for _, t := range append(p.acks, end) {
-		if w := (Span{last, t}); p.owed(w) > j.budget {
+		if w := (Span{last, t}); !j.waits(p, w) && p.owed(w) > j.budget {
 			j.silence(p, w)
 		}
 		last = t

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/lookups"
 	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/checker/replicas"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -23,21 +24,21 @@ const StallBudget = 10 * time.Second
 // configuration takes to go on without a node. With the usual timeouts, StallBudget is longer.
 const besideReplacing = 7 * time.Second
 
+// What the timeouts of a configuration leave out: elections of controllers, slow disks, and clients
+// that look for the new leader. In simulations, the reference broker used less than a second.
+const followerMargin, leaderMargin = 2 * time.Second, 4 * time.Second
+
 // noStall is a budget that no run exceeds.
 const noStall = 48 * time.Hour
 
 // Judging returns the rules by which a history is judged, given what the configuration promises.
 func Judging(t contract.Terms) judge.Rules {
-	budget := max(StallBudget, t.Replaces+besideReplacing)
-	if t.NoAcks {
-		budget = noStall // no send is ever acknowledged, so that none is acknowledged is no stall
-	}
 	return judge.Rules{
 		Checkers: []checker.Checker{
 			delivery.New(),
 			order.New(),
 			replicas.New(replicas.Config{Copies: t.Copies}),
-			availability.New(availability.Config{Budget: budget, Excused: excused(t), Serves: t.AckersServe}),
+			availability.New(service(t)),
 			lookups.New(lookups.Config{OneLeader: t.OneLeader, Fresh: t.Linear}),
 			// The slowest checker comes last.
 			linear.New(linear.Config{ReadsUnderLoad: t.LinearReads, Counts: t.Linear}),
@@ -46,6 +47,21 @@ func Judging(t contract.Terms) judge.Rules {
 			Load: []string{histories.Send, histories.Poll}, Acknowledged: []string{histories.Send}, Answered: []string{histories.Poll}, Spread: true,
 		},
 	}
+}
+
+// service says for how long a partition may acknowledge nothing.
+func service(t contract.Terms) availability.Config {
+	cfg := availability.Config{Budget: max(StallBudget, t.Replaces+besideReplacing), Excused: excused(t), Serves: t.AckersServe}
+	switch {
+	case t.NoAcks:
+		cfg.Budget = noStall // no send is ever acknowledged, so that none is acknowledged is no stall
+	case t.Replaces > 0:
+		// A leader notices a follower's absence up to half a timeout late, and may then ask a
+		// controller that is gone, too. A single send may hang for as long as an op may take.
+		cfg.Follower = max(2*t.Replaces+followerMargin, harness.DefaultOpTimeout)
+		cfg.Leader = t.Replaces + leaderMargin
+	}
+	return cfg
 }
 
 // excused says when a partition may acknowledge nothing.

@@ -1,0 +1,5 @@
+package histories
+
+// Stops reports whether the strike takes its nodes away as a whole. A node that is only slow, or
+// cut off from some others, may go on answering. It is false for faults that assay does not know.
+func (s *Strike) Stops() bool { return s.Name == "kill" || s.Name == "pause" || s.Name == "power" }
