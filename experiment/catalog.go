@@ -258,8 +258,13 @@ func (c Catalog) target(name string) (*target.Target, error) {
 	return find(c.Targets, "target", name, func(t *target.Target) string { return t.Name })
 }
 
+// workload returns a workload whose rules include those that hold for every workload.
 func (c Catalog) workload(name string) (Workload, error) {
-	return find(c.Workloads, "workload", name, func(w Workload) string { return w.Name })
+	w, err := find(c.Workloads, "workload", name, func(w Workload) string { return w.Name })
+	if w.Judging != nil {
+		w.Judging = withImpossible(w.Judging)
+	}
+	return w, err
 }
 
 func (c Catalog) environment(name string) (Environment, error) {

@@ -25,6 +25,9 @@ import (
 // simHandler is the name of the handler that runs simulations in a child process.
 const simHandler = "run"
 
+// panicFile is the file in a run directory with the stack of a simulated node that panicked.
+const panicFile = "panic.txt"
+
 // SimHandlers returns the handlers for sim.ChildMain. A program that calls Run must call that first
 // in main, because a simulation runs in a child process of the program. Parent and child must have
 // the same catalog.
@@ -97,6 +100,9 @@ func (p *prepared) runChild(ctx context.Context, run *histories.Run, v view, hoo
 		req.Program, req.Env = hooks.Build.Program, hooks.Build.Env
 	}
 	answer, err := sim.Spawn(ctx, req, nil)
+	if node, ok := errors.AsType[*sim.PanicError](err); ok {
+		return notePanic(run, node.Panic, err.Error())
+	}
 	if err != nil {
 		return outcome{err: err}
 	}
@@ -104,6 +110,26 @@ func (p *prepared) runChild(ctx context.Context, run *histories.Run, v view, hoo
 	if err := json.Unmarshal(answer, &out.childAnswer); err != nil {
 		out.err = fmt.Errorf("the simulation's answer: %w", err)
 	}
+	return out
+}
+
+// notePanic ends the history of a simulation with the panic of the node that ended its process.
+// The stack goes to panicFile.
+func notePanic(run *histories.Run, p harness.Panic, stack string) (out outcome) {
+	h, _, err := histories.ReadFile(run.HistoryPath())
+	if err != nil {
+		return outcome{err: err}
+	}
+	note := p.Note()
+	if n := len(h); n > 0 {
+		note.Index, note.Time = int64(n), h[n-1].Time
+	}
+	var file []byte // written anew, because the dead process left its end unfinished
+	for op := range append(h, note).Ops() {
+		file = append(histories.AppendOp(file, op), '\n')
+	}
+	out.Took = time.Duration(note.Time)
+	out.err = errors.Join(run.WriteFile(histories.HistoryFile, file), run.WriteFile(panicFile, []byte(stack+"\n")))
 	return out
 }
 

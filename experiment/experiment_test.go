@@ -36,7 +36,7 @@ func TestCopiesPromised(t *testing.T) {
 }
 
 func TestMain(m *testing.M) {
-	sim.ChildMain(Standard().SimHandlers())
+	sim.ChildMain(buggy(os.Getenv(buggyEnv)).SimHandlers())
 	os.Exit(m.Run())
 }
 

@@ -5,8 +5,24 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/impossible"
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/report"
 )
+
+// withImpossible adds the checker of impossible states to the rules of a workload. It comes first,
+// because a panic explains what else is found. Rules without any checker stay so: they must not
+// lead to a valid run.
+func withImpossible(judging func(contract.Terms) judge.Rules) func(contract.Terms) judge.Rules {
+	return func(t contract.Terms) judge.Rules {
+		r := judging(t)
+		if len(r.Checkers) > 0 {
+			r.Checkers = append([]checker.Checker{impossible.Checker{AcksShown: t.AckersServe || t.LinearReads}}, r.Checkers...)
+		}
+		return r
+	}
+}
 
 // Failure says what went wrong in a run, without the details. Two runs have the same failure if the
 // same class of anomaly breaks the same rule, and the contract gives the same answer.

@@ -18,7 +18,10 @@ type notebook struct {
 // histories.NewInject and its like.
 func (r *run) record(op histories.Op) (histories.Op, error) {
 	op.Process, op.Type = histories.NemesisProcess, histories.Info
-	op, err := r.t.Recorder.Record(op)
+	op, err := r.possible(op)
+	if err == nil {
+		op, err = r.t.Recorder.Record(op)
+	}
 	if err != nil {
 		return op, err
 	}

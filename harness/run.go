@@ -27,7 +27,12 @@ func Run(ctx context.Context, t Test) (ex Execution, err error) {
 	r := &run{t: &t, began: start, ex: &ex}
 	r.functions, _ = functionsOf(t.Workload) // check has looked at the error
 	defer func() {
-		err = errors.Join(err, r.stop(ctx))
+		stopErr := r.stop(ctx)
+		panicked, noteErr := r.notePanics()
+		if panicked && r.unstarted {
+			err = nil // the panic is why the cluster did not come up
+		}
+		err = errors.Join(err, stopErr, noteErr)
 		ex.Took = time.Since(start)
 	}()
 	defer Guard("the harness", &err)
@@ -44,6 +49,7 @@ type run struct {
 	next  int // the first process number that was not used yet
 
 	functions map[string]Function // of the workload, by name
+	unstarted bool                // starting the cluster or setting it up returned an error
 }
 
 func (r *run) phases(ctx context.Context) error {
@@ -61,7 +67,8 @@ func (r *run) phases(ctx context.Context) error {
 }
 
 // start brings the cluster up and prepares it for the load.
-func (r *run) start(ctx context.Context) error {
+func (r *run) start(ctx context.Context) (err error) {
+	defer func() { r.unstarted = err != nil }()
 	sctx, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
 	if err := r.t.Cluster.Start(sctx); err != nil {

@@ -1,6 +1,8 @@
 package docker
 
 import (
+	"path/filepath"
+
 	"fmt"
 
 	"github.com/assay-project/assay/harness"
@@ -27,4 +29,12 @@ func (c *Cluster) down(id harness.NodeID) (harness.NodeState, bool) {
 		s.Role = harness.RoleFailed
 	}
 	return s, true
+}
+
+// Panics implements harness.Panicker. It reads the nodes' logs, so it needs Config.LogDir.
+func (c *Cluster) Panics() []harness.Panic {
+	if c.logDir == "" {
+		return nil
+	}
+	return harness.PanicsIn(c.sys.Nodes, func(n harness.NodeID) string { return filepath.Join(c.logDir, string(n)+".log") })
 }

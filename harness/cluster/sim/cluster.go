@@ -68,6 +68,7 @@ type Cluster struct {
 	mu      sync.Mutex // guards what follows; never held across a wait
 	clients map[*client]struct{}
 	errs    []error // what went wrong in the background
+	panics  []harness.Panic
 }
 
 var (
@@ -80,6 +81,7 @@ var (
 	_ harness.ClientShaper = (*Cluster)(nil)
 	_ harness.Interceptor  = (*Cluster)(nil)
 	_ harness.Disks        = (*Cluster)(nil)
+	_ harness.Panicker     = (*Cluster)(nil)
 	_ harness.Simulator    = (*Cluster)(nil)
 )
 

@@ -97,7 +97,7 @@ func (m *machine) boot(ctx context.Context) error {
 	m.boots++
 	m.host = m.cluster.net.Host(string(m.id))
 	log := newProcessLog(m.log)
-	n, err := m.cluster.system.Sim.Start(ctx, target.World{
+	world := target.World{
 		Node:   m.id,
 		Addr:   m.cluster.addr,
 		FS:     m.drive(),
@@ -106,6 +106,11 @@ func (m *machine) boot(ctx context.Context) error {
 		Rand:   rand.New(rand.NewPCG(m.seed, m.boots)),
 		Logger: slog.New(log),
 		Events: log.events(m.id, m.events),
+	}
+	var n target.Node
+	err := m.asNode(ctx, func() (err error) {
+		n, err = m.cluster.system.Sim.Start(ctx, world)
+		return err
 	})
 	if err != nil {
 		m.host.Kill()
@@ -157,7 +162,7 @@ func (m *machine) crash(mode vfs.ImageMode, why string) vfs.ImageReport {
 	m.cluster.ended.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 		defer cancel()
-		if err := p.node.Stop(ctx); errors.Is(err, context.DeadlineExceeded) {
+		if err := m.asNode(ctx, func() error { return p.node.Stop(ctx) }); errors.Is(err, context.DeadlineExceeded) {
 			m.cluster.later(fmt.Errorf("the dead process of %s could not be cleaned up: %w", m.id, err))
 		}
 	})
@@ -174,7 +179,7 @@ func (m *machine) shutdown(ctx context.Context, why string) (was bool, err error
 	close(p.gone)
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	err = p.node.Stop(ctx)
+	err = m.asNode(ctx, func() error { return p.node.Stop(ctx) })
 	m.host.Kill()
 	disk := m.drive()
 	if err != nil {
@@ -182,6 +187,9 @@ func (m *machine) shutdown(ctx context.Context, why string) (was bool, err error
 		err = fmt.Errorf("shut down %s: %w", m.id, err)
 	}
 	m.replace(disk, why)
+	if panicked(err) {
+		return true, nil // the system's mistake: see Panics
+	}
 	return true, err
 }
 

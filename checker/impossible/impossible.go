@@ -1,0 +1,69 @@
+// Package impossible finds what a correct system never does, whatever its configuration and the
+// faults: a node panics, an answer contradicts itself, or a leader denies what its own log holds.
+// All of these are of the class invariant, which no contract permits. It needs no event logs.
+//
+// The definitions are in docs/anomalies.md.
+package impossible
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/finding"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// Checker finds impossible states. It judges the histories of any workload.
+type Checker struct {
+	// AcksShown: a leader shows readers every message that was acknowledged in full, or that any
+	// node has shown. Otherwise only what it has shown itself binds it.
+	AcksShown bool
+}
+
+var _ checker.Checker = Checker{}
+
+// Name implements checker.Checker.
+func (Checker) Name() string { return "impossible" }
+
+// Check implements checker.Checker.
+func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
+	j := &judge{v: recorded.Of(h)}
+	for i := range j.v.Events.Notes {
+		switch n := &j.v.Events.Notes[i]; n.Note {
+		case histories.NotePanic:
+			j.report(-1, []int64{n.Index}, "no node panics: the last words of %s were: %s", n.Node(), n.Err)
+		case histories.NoteContradiction:
+			j.report(n.Part, []int64{n.Index}, "no answer contradicts itself: at %s, by its own words, %s", histories.Seconds(n.Time), n.Err)
+		}
+	}
+	for inv, done := range j.v.Pairs() {
+		switch {
+		case done == nil || done.Err == "":
+		case strings.Contains(done.Err, histories.Contradiction):
+			j.report(inv.Part, []int64{inv.Index, done.Index}, "no answer contradicts itself: at %s the %s of process %d failed: %s",
+				histories.Seconds(done.Time), inv.F, inv.Process, done.Err)
+		case inv.F == histories.Send && done.Type == histories.Info && strings.Contains(done.Err, outOfOrder):
+			j.refused(j.v.SendOf(inv.Sent()[0]))
+		}
+	}
+	for _, p := range j.v.Parts {
+		j.ends(p, c.AcksShown)
+	}
+	return j.set.Result()
+}
+
+// judge is one check.
+type judge struct {
+	v   *recorded.Run
+	set finding.Set
+}
+
+// report adds an anomaly. Its text is the rule, a colon, and what broke it.
+func (j *judge) report(part int32, witnesses []int64, format string, args ...any) {
+	if j.set.Count(checker.Invariant, part) {
+		j.set.Add(checker.Anomaly{Class: checker.Invariant, Part: part, Witnesses: witnesses, Explanation: fmt.Sprintf(format, args...)})
+	}
+}

@@ -1,0 +1,108 @@
+package impossible_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/impossible"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+// found requires one invariant whose explanation has a text or, without a text, a valid history.
+func found(t *testing.T, c impossible.Checker, h histories.History, text, name string) {
+	t.Helper()
+	res := c.Check(t.Context(), h)
+	if text == "" {
+		require.Equal(t, checker.Valid, res.Verdict, "%s: %v", name, res.Anomalies)
+		return
+	}
+	require.Len(t, res.Anomalies, 1, name)
+	require.Equal(t, checker.Invariant, res.Anomalies[0].Class, name)
+	require.Contains(t, res.Anomalies[0].Explanation, text, name)
+}
+
+func TestRecorded(t *testing.T) {
+	for note, text := range map[string]string{histories.NotePanic: "of n1 were: why", histories.NoteContradiction: "own words, why", histories.NoteRefused: ""} {
+		b, op := histtest.New(), histories.NewNote(note, "n1")
+		op.Err = "why"
+		b.Did(op)
+		found(t, impossible.Checker{}, b.History(), text, note)
+	}
+	for why, text := range map[string]string{histories.Contradiction + ": a short batch": "a short batch", "no answer": ""} {
+		b := histtest.New()
+		b.Poll(1, 0, 0).Fail()
+		h := b.History()
+		h[1].Err = why
+		found(t, impossible.Checker{}, h, text, why)
+	}
+}
+
+// n1 acknowledges message 10 of a producer. Then a node refuses the retry of 11 as out of order.
+func TestRefusedRetry(t *testing.T) {
+	for _, c := range []struct {
+		name, refuser, fault, text string
+		later                      int64 // batches of the producer that are stored meanwhile
+		absent                     bool
+	}{
+		{name: "the log has it", refuser: "n1", later: 4, text: "n1 refused message 11"},
+		{name: "it is not among the last five", refuser: "n1", later: 5},
+		{name: "the log does not have it", refuser: "n1", absent: true},
+		{name: "a replaced leader lacks the batch before", refuser: "n2"},
+		{name: "the leader may have lost the batch before", refuser: "n1", fault: "power"},
+	} {
+		b, log := histtest.New(), []int64{10, 11}
+		b.Send(1, 0, 10).By(1, 1).On("n1").OK(0)
+		if c.fault != "" {
+			b.Did(histories.NewInject(c.fault, histories.Event{Strike: 1, Harm: histories.HarmUnsynced}, "n1"))
+		}
+		retry := b.Send(1, 0, 11).By(1, 2).On(c.refuser)
+		for i := range c.later {
+			b.Send(2, 0, 12+i).By(1, 3+i).On("n1").OK(2 + i)
+			log = append(log, 12+i)
+		}
+		retry.Info()
+		b.History()[len(b.History())-1].Err = "it may have been stored: OUT_OF_ORDER_SEQUENCE_NUMBER"
+		if c.absent {
+			log = log[:1]
+		}
+		b.Whole(0, log...)
+		found(t, impossible.Checker{}, b.History(), c.text, c.name)
+	}
+}
+
+// n1 acknowledges and serves offset 0. Then a node states the end, and n2 acknowledges offset 1.
+func TestLatestOffset(t *testing.T) {
+	for _, c := range []struct {
+		name, node, text, fault string
+		end                     int64
+		acksShown, lost         bool
+		next                    time.Duration
+	}{
+		{name: "the right end", node: "n1", end: 1, acksShown: true},
+		{name: "below what it served itself", node: "n1", text: "n1 stated 0 as the end"},
+		{name: "below what is lost", node: "n1", lost: true},
+		{name: "a new leader, below what the old one showed", node: "n2", acksShown: true, text: "n2 stated 0 as the end"},
+		{name: "the same, where that is not promised", node: "n2"},
+		{name: "a successor that acknowledges only much later", node: "n2", acksShown: true, next: time.Second, text: "n2 stated 0"},
+		{name: "a node that may not know that it was replaced", node: "n2", acksShown: true, next: time.Second, fault: "partition"},
+		{name: "the same, but it leads just then", node: "n2", acksShown: true, fault: "partition", text: "n2 stated 0"},
+	} {
+		b, log := histtest.New(), []int64{10, 11}
+		if c.fault != "" {
+			b.Inject(c.fault, "n1")
+		}
+		b.Send(1, 0, 10).On("n1").OK(0)
+		b.Poll(2, 0, 0).On("n1").OK(1, histtest.Msgs(0, 10)...)
+		b.List(2, 0, histories.Latest).On(c.node).OK(c.end)
+		b.At(c.next).Send(1, 0, 11).On("n2").OK(1)
+		if c.lost {
+			log[0] = 99
+		}
+		b.Whole(0, log...)
+		found(t, impossible.Checker{AcksShown: c.acksShown}, b.History(), c.text, c.name)
+	}
+}

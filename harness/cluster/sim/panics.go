@@ -1,0 +1,78 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"runtime/debug"
+	"runtime/pprof"
+	"slices"
+
+	"github.com/assay-project/assay/harness"
+)
+
+// All nodes share the process with the harness. To tell whose panic ended it, the goroutines of a
+// node carry its name as a label, which the runtime prints with their stacks.
+const (
+	nodeLabel   = "assay-node"
+	printLabels = "tracebacklabels=1" // for GODEBUG
+)
+
+// PanicError is returned (wrapped) by Spawn when a panic of a node ended the child process.
+type PanicError struct{ harness.Panic }
+
+// Error implements error.
+func (e *PanicError) Error() string { return fmt.Sprintf("node %s: %s", e.Node, e.Words) }
+
+// panicIn returns the panic of a node in the output of a child; nil if there is none.
+func panicIn(output string) *PanicError {
+	header := regexp.MustCompile(`(?m)^goroutine \d+ .*\]:$`).FindString(output)
+	node := regexp.MustCompile(`"` + nodeLabel + `": "([^"]+)"`).FindStringSubmatch(header)
+	if words := harness.LastWords(output); node != nil && byNode(words) {
+		return &PanicError{harness.Panic{Node: harness.NodeID(node[1]), Words: words}}
+	}
+	return nil
+}
+
+// byNode reports whether last words on a node's goroutine are its own. That goroutine also runs
+// the code of the simulated network and disk, and of the event log.
+func byNode(words string) bool {
+	ours := regexp.MustCompile(`, in github\.com/assay-project/assay/(internal/|histories\.|experiment\.\(|harness/cluster/sim\.\()`)
+	return words != "" && !ours.MatchString(words)
+}
+
+// asNode calls code of the node, such as its start. The goroutines that it starts inherit the
+// node's label. If the call itself panics, the error is a PanicError, and the cluster keeps it.
+func (m *machine) asNode(ctx context.Context, call func() error) (err error) {
+	defer func() {
+		p := recover()
+		if p == nil {
+			return
+		}
+		words := harness.LastWords(fmt.Sprintf("panic: %v\n\n%s", p, debug.Stack()))
+		if !byNode(words) {
+			panic(p) // a bug of the simulation itself
+		}
+		failed := &PanicError{harness.Panic{Node: m.id, Words: words}}
+		m.cluster.mu.Lock()
+		defer m.cluster.mu.Unlock()
+		m.cluster.panics, err = append(m.cluster.panics, failed.Panic), failed
+	}()
+	pprof.Do(ctx, pprof.Labels(nodeLabel, string(m.id)), func(context.Context) { err = call() })
+	return err
+}
+
+// panicked reports whether an error of asNode is a panic.
+func panicked(err error) bool {
+	_, is := errors.AsType[*PanicError](err)
+	return is
+}
+
+// Panics implements harness.Panicker. It knows the panics at the start and the stop of a node. Any
+// other one ends the process: see PanicError.
+func (c *Cluster) Panics() []harness.Panic {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.panics)
+}
