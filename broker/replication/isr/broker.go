@@ -47,16 +47,15 @@ type Broker struct {
 	decides bool    // this one is a controller. Otherwise control is not started, and only names the disk
 	past    past    // what the processes before have left on the disk
 
-	ctx     context.Context // ends with Close
-	cancel  context.CancelFunc
-	on      context.Context // ends with Close, and when the disk has failed
-	off     context.CancelFunc
-	wg      sync.WaitGroup // every goroutine of this package
-	news    chan struct{}  // has a token when there is a newer cluster to be looked at
-	flushes flushes
-	// payloads are buffers for the frames of batches, of type *[]byte.
-	payloads sync.Pool
-	failed   chan struct{} // closed when the disk has failed
+	ctx       context.Context // ends with Close
+	cancel    context.CancelFunc
+	on        context.Context // ends with Close, and when the disk has failed
+	off       context.CancelFunc
+	wg        sync.WaitGroup // every goroutine of this package
+	news      chan struct{}  // has a token when there is a newer cluster to be looked at
+	flushes   flushes
+	scratches sync.Pool     // of *scratch
+	failed    chan struct{} // closed when the disk has failed
 	// altering has a token for each change of an ISR that the controllers are asked for.
 	altering chan struct{}
 

@@ -305,23 +305,17 @@ func (r *replica) take(p *kmsg.FetchResponseTopicPartition, epoch int32) (more b
 // continue the log. They go into one write, because a follower spends most of its time in system
 // calls. It reports whether there is more in the log now. The caller has the writer's token.
 func (r *replica) copy(batches []byte, part *partitions.Index, epoch int32) (more bool, bad error) {
-	buf := r.b.buffer()
-	defer r.b.payloads.Put(buf)
-	payloads := (*buf)[:0]
-	var frames []commitlog.Frame
+	s := r.b.scratch()
 	for start, end := part.LogStart(), part.LogEnd(); len(batches) > 0; {
 		batch := batches[:partitions.BatchSize(batches)]
 		var head partitions.BatchHeader
 		if head, bad = continues(batch, start, end, epoch); bad != nil {
 			break
 		}
-		at := len(payloads)
-		payloads = partitions.AppendBatchPayload(payloads, part.Topic, part.Number, end, batch)
-		frames = append(frames, commitlog.Frame{Epoch: uint32(head.LeaderEpoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: payloads[at:]})
+		s.add(part, end, head.LeaderEpoch, batch)
 		batches, end = batches[len(batch):], end+int64(head.LastOffsetDelta)+1
 	}
-	*buf = keep(payloads)
-	n, err := r.store(frames)
+	n, err := r.store(s)
 	if err != nil && !errors.Is(err, commitlog.ErrRefused) {
 		r.b.fail("write a partition's log", err)
 	}

@@ -353,11 +353,9 @@ func (r *replica) write(batch []byte, part *partitions.Index, base int64, epoch 
 		return err
 	}
 	partitions.StampBatch(batch, base, epoch)
-	buf := r.b.buffer()
-	defer r.b.payloads.Put(buf)
-	payload := partitions.AppendBatchPayload((*buf)[:0], part.Topic, part.Number, base, batch)
-	*buf = keep(payload)
-	_, err := r.store([]commitlog.Frame{{Epoch: uint32(epoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: payload}})
+	s := r.b.scratch()
+	s.add(part, base, epoch, batch)
+	_, err := r.store(s)
 	switch {
 	case errors.Is(err, commitlog.ErrInvalid):
 		return coded.Errorf(kerr.MessageTooLarge, "%v", err)
@@ -370,14 +368,19 @@ func (r *replica) write(batch []byte, part *partitions.Index, base int64, epoch 
 	return nil
 }
 
-// store appends frames, and returns how many are in the log. Their payloads are not kept. The
-// caller has the writer's token.
-func (r *replica) store(frames []commitlog.Frame) (int, error) {
-	if len(frames) == 0 {
+// store appends frames, and gives their memory back. It returns how many are in the log. The caller
+// has the writer's token.
+func (r *replica) store(s *scratch) (int, error) {
+	defer func() {
+		clear(s.frames)
+		s.payloads, s.frames = keep(s.payloads)[:0], s.frames[:0]
+		r.b.scratches.Put(s)
+	}()
+	if len(s.frames) == 0 {
 		return 0, nil
 	}
-	n, err := r.log.AppendAll(frames)
-	for i, f := range frames[:n] {
+	n, err := r.log.AppendAll(s.frames)
+	for i, f := range s.frames[:n] {
 		if err := r.apply(f); err != nil {
 			return i, err
 		}
@@ -385,12 +388,25 @@ func (r *replica) store(frames []commitlog.Frame) (int, error) {
 	return n, err
 }
 
-// buffer takes a buffer out of payloads.
-func (b *Broker) buffer() *[]byte {
-	if buf, ok := b.payloads.Get().(*[]byte); ok {
-		return buf
+// scratch is memory for frames on their way into a log.
+type scratch struct {
+	payloads []byte
+	frames   []commitlog.Frame
+}
+
+// scratch returns empty memory, for add and then replica.store.
+func (b *Broker) scratch() *scratch {
+	if s, ok := b.scratches.Get().(*scratch); ok {
+		return s
 	}
-	return new([]byte)
+	return new(scratch)
+}
+
+// add adds the frame of a batch that has its offset and epoch.
+func (s *scratch) add(part *partitions.Index, base int64, epoch int32, batch []byte) {
+	at := len(s.payloads)
+	s.payloads = partitions.AppendBatchPayload(s.payloads, part.Topic, part.Number, base, batch)
+	s.frames = append(s.frames, commitlog.Frame{Epoch: uint32(epoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: s.payloads[at:]})
 }
 
 // wait returns what waits until everything before an offset is committed.

@@ -136,21 +136,25 @@ func (b *Broker) serveFetch(c *peer.Conn, s *session, buf *buffers, body []byte)
 		return fmt.Errorf("%w: node %d fetches as node %d", peer.ErrProtocol, c.From, req.ReplicaState.ID)
 	}
 	wake := make(chan struct{}, 1)
-	var over <-chan time.Time
+	patience := min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, longest)
+	var over *time.Timer // made by the first wait
 	for first := true; ; first = false {
 		a := answering{b: b, asked: s, epoch: req.ReplicaState.Epoch, from: c.From, first: first, wake: wake, batches: buf.batches[:0]}
 		resp := a.read()
 		buf.batches = keep(a.batches)
-		if over == nil && !a.urgent {
-			timer := time.NewTimer(min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, longest))
-			defer timer.Stop()
-			over = timer.C
-		}
 		wait := !a.urgent
+		if wait && over == nil {
+			over = time.NewTimer(patience)
+			defer over.Stop()
+		}
+		if wait && a.committed && patience > linger {
+			patience = linger
+			over.Reset(linger)
+		}
 		if wait {
 			select {
 			case <-wake:
-			case <-over:
+			case <-over.C:
 				wait = false
 			case <-b.on.Done():
 				wait = false
@@ -180,20 +184,26 @@ func keep(b []byte) []byte {
 	return b
 }
 
-// longest is how long a fetch waits at most, whatever it says.
-const longest = 5 * time.Second
+const (
+	// longest is how long a fetch waits at most, whatever it says.
+	longest = 5 * time.Second
+	// linger is how long a new high watermark waits for batches to travel with. Producers often
+	// send again as soon as they are acknowledged. Without it, every other answer would be empty.
+	linger = time.Millisecond
+)
 
 // answering is one look at everything that a follower asks for.
 type answering struct {
-	b       *Broker
-	asked   *session
-	from    int32
-	epoch   int64 // of its process
-	first   bool  // of this request: only then does it say anything new of the follower
-	wake    chan<- struct{}
-	watched []func()
-	batches []byte // all that go into the answer
-	urgent  bool   // there is something to be answered
+	b         *Broker
+	asked     *session
+	from      int32
+	epoch     int64 // of its process
+	first     bool  // of this request: only then does it say anything new of the follower
+	wake      chan<- struct{}
+	watched   []func()
+	batches   []byte // all that go into the answer
+	urgent    bool   // there is something to be answered at once
+	committed bool   // the follower lacks a high watermark
 }
 
 func (a *answering) read() *kmsg.FetchResponse {
@@ -212,9 +222,11 @@ func (a *answering) read() *kmsg.FetchResponse {
 			a.watched = append(a.watched, r.copiers.Add(a.wake))
 			a.partition(r, &p.FetchRequestTopicPartition, &out)
 		}
-		urgent := out.ErrorCode != 0 || len(out.RecordBatches) > 0 || out.DivergingEpoch.EndOffset >= 0 || out.HighWatermark > p.HighWatermark || out.LogStartOffset > p.LogStartOffset
+		urgent := out.ErrorCode != 0 || len(out.RecordBatches) > 0 || out.DivergingEpoch.EndOffset >= 0 || out.LogStartOffset > p.LogStartOffset
+		committed := out.HighWatermark > p.HighWatermark
 		a.urgent = a.urgent || urgent
-		if !urgent && !p.news {
+		a.committed = a.committed || committed
+		if !urgent && !committed && !p.news {
 			continue
 		}
 		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != k.topic {
@@ -267,6 +279,9 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 		r.fetched(a.from, a.epoch, p.FetchOffset, p.LogStartOffset)
 	}
 	out.HighWatermark, out.LogStartOffset = r.committed, part.LogStart()
+	// A high watermark must not linger if the follower's consumers wait for it, or if too few would
+	// be in sync without this node for the next leader to commit the same again.
+	a.urgent = a.urgent || r.committed > p.HighWatermark && (r.b.opts.Closest || len(r.is.ISR) <= r.min)
 	epoch := r.is.LeaderEpoch
 	r.mu.Unlock()
 	if len(a.batches) >= mostAtOnce {

@@ -163,3 +163,21 @@ func TestLastBatchBeforeAShrink(t *testing.T) {
 		require.Equal(t, []int32{leader}, inSyncOf(w))
 	})
 }
+
+// Followers hear of a commit at once where nobody could commit it again without the leader.
+// Otherwise it waits a moment for the next batch.
+func TestFollowersHearOfCommits(t *testing.T) {
+	for minISR, within := range map[string]time.Duration{"3": linger / 2, "2": linger * 3 / 2} {
+		sized(t, 3, 0, minISR, func(w *worlds.World) {
+			require.NoError(t, send(w))
+			<-time.After(within)
+			for _, id := range w.All() {
+				r, err := w.Replica(id)
+				require.NoError(t, err)
+				v, err := r.View()
+				require.NoError(t, err)
+				require.EqualValues(t, 11, v.Visible, "node %d, min.insync.replicas=%s", id, minISR)
+			}
+		})
+	}
+}
