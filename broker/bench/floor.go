@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 // The floor is about the least that a replicated log can do on this machine: one leader and two
@@ -107,9 +109,6 @@ func dialSoon(ctx context.Context, addr string) (net.Conn, error) {
 		if err == nil || ctx.Err() != nil {
 			return c, err
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(5 * time.Millisecond):
-		}
+		_ = task.Sleep(ctx, 5*time.Millisecond)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/node"
 	"github.com/assay-project/assay/broker/replication"
 )
@@ -103,10 +104,8 @@ func await(ctx context.Context, nodes []*brokerNode, try func() error) error {
 		if ended := allAlive(nodes); ended != nil {
 			return ended
 		}
-		select {
-		case <-ctx.Done():
+		if task.Sleep(ctx, 5*time.Millisecond) != nil {
 			return errors.Join(ctx.Err(), err)
-		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }

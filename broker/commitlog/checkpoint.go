@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -492,10 +493,8 @@ func (l *Log) Scrub(ctx context.Context, rate int64) error {
 		case errors.Is(err, ErrClosed):
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if task.Sleep(ctx, time.Until(behind)) != nil {
 			return ctx.Err()
-		case <-time.After(time.Until(behind)):
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 // flushInterval is the time between background flushes.
@@ -15,10 +16,7 @@ func (s *Server) flushSoon() {
 	if s.cfg.Unflushed {
 		return
 	}
-	select {
-	case s.wanted <- struct{}{}:
-	default: // one is asked for already, and will cover this
-	}
+	task.Wake(s.wanted)
 }
 
 // flush flushes the log, and lets out what waited for that.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 // A leader keeps its followers by heartbeats, which need no disk. If its disk hangs without an
@@ -42,17 +44,8 @@ const (
 
 // watchDisk hands the leadership over when the disk hangs.
 func (s *Server) watchDisk() {
-	tick := time.NewTicker(hangTick)
-	defer tick.Stop()
 	looks, most := 0, hangTicks
-	for {
-		select {
-		case <-s.ctx.Done():
-			return
-		case <-s.failed:
-			return
-		case <-tick.C:
-		}
+	for range task.Ticks(s.ctx, s.failed, hangTick) {
 		writes, flushes, full := s.writing.hangs(), s.flushing.hangs(), s.noRoom()
 		if !full {
 			most = hangTicks

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/consensus"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 )
 
@@ -189,25 +190,11 @@ func (c *Controller) update(have Place) *Update {
 
 // watch fences brokers that are not heard of, while this controller is active.
 func (c *Controller) watch() {
-	gap := c.cfg.Session / (2 * waits)
-	tick := time.NewTicker(gap)
-	defer tick.Stop()
-	for last := time.Now(); ; {
-		select {
-		case <-c.ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for late := range task.Ticks(c.ctx, nil, c.cfg.Session/(2*waits)) {
 		c.follow()
-		now := time.Now()
-		// A controller that was frozen itself has heard from no broker.
-		late := now.Sub(last) > 2*gap
-		last = now
-		for _, p := range c.silent(now, late) {
+		for _, p := range c.silent(time.Now(), late) {
 			c.cfg.Logger.Warn("a broker sends no heartbeats, and is fenced", "broker", p.Broker, "epoch", p.Epoch)
-			ctx, cancel := context.WithTimeout(c.ctx, c.cfg.Session)
-			_, _ = c.Do(ctx, Command{Fence: &p}) // the next look finds it again
-			cancel()
+			c.doAll([]Command{{Fence: &p}}) // the next check finds it again
 		}
 		c.configure()
 	}
@@ -249,10 +236,7 @@ func (c *Controller) configure() {
 	c.mu.Lock()
 	differs := c.lead.Ready && (c.forgot() || c.log.latest().Defaults != c.cfg.Defaults)
 	c.mu.Unlock()
-	if !differs {
-		return
+	if differs {
+		c.doAll([]Command{{Defaults: &c.cfg.Defaults}}) // the next check tries again
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.Session)
-	defer cancel()
-	_, _ = c.Do(ctx, Command{Defaults: &c.cfg.Defaults}) // the next look tries again
 }

@@ -93,22 +93,14 @@ func (c *Controller) Start() error {
 		return fmt.Errorf("node %d is not in the list of controllers", c.cfg.Node)
 	}
 	err := c.server.Start()
-	c.goes(c.watch)
-	c.goes(c.joins)
-	c.goes(c.trims)
-	c.goes(c.replaces)
+	c.wg.Go(c.watch)
+	c.wg.Go(c.joins)
+	c.wg.Go(c.trims)
+	c.wg.Go(c.replaces)
 	if c.cfg.Balance {
-		c.goes(c.balances)
+		c.wg.Go(c.balances)
 	}
 	return err
-}
-
-func (c *Controller) goes(f func()) {
-	c.wg.Add(1)
-	go func() {
-		defer c.wg.Done()
-		f()
-	}()
 }
 
 // Close stops the controller. If it is active, it hands over to another one first.
@@ -208,6 +200,20 @@ func (c *Controller) Do(ctx context.Context, cmd Command) (end int64, why *Refus
 		return at.end, at.why
 	case <-ctx.Done():
 		return 0, unknown
+	}
+}
+
+// doAll carries out commands of the controller's own, each within a session. It gives up at a
+// refusal that is not one of the harmless ones: another controller may be active, and the caller's
+// next check knows more.
+func (c *Controller) doAll(commands []Command, harmless ...*kerr.Error) {
+	for _, cmd := range commands {
+		ctx, cancel := context.WithTimeout(c.ctx, c.cfg.Session)
+		_, why := c.Do(ctx, cmd)
+		cancel()
+		if why != nil && !slices.ContainsFunc(harmless, func(e *kerr.Error) bool { return e.Code == why.Code }) {
+			return
+		}
 	}
 }
 

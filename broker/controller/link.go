@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 )
 
@@ -81,7 +82,7 @@ func (l *Link) Run(ctx context.Context) {
 					said = why.Text
 					l.cfg.Logger.Warn("the controllers do not take this broker", "why", said)
 				}
-				l.pause(ctx)
+				_ = task.Sleep(ctx, again)
 				continue
 			}
 			epoch = end
@@ -95,11 +96,11 @@ func (l *Link) Run(ctx context.Context) {
 		}
 		switch {
 		case err != nil:
-			l.pause(ctx)
+			_ = task.Sleep(ctx, again)
 		case resp.Refused != nil && resp.Refused.Code == kerr.StaleBrokerEpoch.Code:
 			epoch = 0 // a registration of before has come late
 		case resp.Refused != nil || resp.Update == nil:
-			l.pause(ctx)
+			_ = task.Sleep(ctx, again)
 		case resp.Update.At != have:
 			next, err := resp.Update.apply(known)
 			if err != nil {
@@ -135,13 +136,6 @@ func (u *Update) apply(c *Cluster) (*Cluster, error) {
 	return c, nil
 }
 
-func (l *Link) pause(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(again):
-	}
-}
-
 // searches is how many sessions a command may look for an active controller.
 const searches = 3
 
@@ -158,7 +152,7 @@ func (l *Link) Do(ctx context.Context, cmd Command) (end int64, why *Refusal) {
 		case err == nil && (resp.Refused == nil || resp.Refused.Code != kerr.NotController.Code):
 			return resp.End, resp.Refused
 		}
-		l.pause(ctx)
+		_ = task.Sleep(ctx, again)
 		if ctx.Err() != nil {
 			return 0, refuse(kerr.NotController, "no controller is active")
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/consensus"
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 // This file keeps the quorum of the controllers complete. A controller that has lost its disk is
@@ -37,10 +38,7 @@ func (c *Controller) joins() {
 			}
 			said = why
 		}
-		select {
-		case <-c.ctx.Done():
-		case <-time.After(joinGap):
-		}
+		_ = task.Sleep(c.ctx, joinGap)
 	}
 }
 

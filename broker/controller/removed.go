@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/consensus"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 )
 
@@ -164,32 +165,16 @@ const replaceGap = time.Second
 // replaces gives the replicas of removed nodes to brokers that have none of the partition, as soon
 // as there are such brokers.
 func (c *Controller) replaces() {
-	tick := time.NewTicker(replaceGap)
-	defer tick.Stop()
-	for {
-		select {
-		case <-c.ctx.Done():
-			return
-		case <-tick.C:
-		}
-		cluster, _ := c.Cluster()
-		if len(cluster.Removed) == 0 || !c.Leadership().Ready {
-			continue
-		}
-		for _, r := range cluster.replacements() {
-			ctx, cancel := context.WithTimeout(c.ctx, c.cfg.Session)
-			_, why := c.Do(ctx, Command{Reassign: r})
-			cancel()
-			if why != nil && !errors.Is(why, kerr.UnknownTopicOrPartition) {
-				break // another controller is active, or the next look knows more
-			}
+	for range task.Ticks(c.ctx, nil, replaceGap) {
+		if cluster, _ := c.Cluster(); len(cluster.Removed) > 0 && c.Leadership().Ready {
+			c.doAll(cluster.replacements(), kerr.UnknownTopicOrPartition)
 		}
 	}
 }
 
 // replacements returns the reassignments that take the removed brokers out of partitions that have
 // a leader. Each new replica goes to the broker that has the fewest.
-func (c *Cluster) replacements() (all []*Reassignment) {
+func (c *Cluster) replacements() (all []Command) {
 	load := make(map[int32]int)
 	for _, t := range c.Topics {
 		for _, p := range t.Partitions {
@@ -216,7 +201,7 @@ func (c *Cluster) replacements() (all []*Reassignment) {
 				}
 			}
 			if p.Leader >= 0 && !slices.Equal(to, p.wanted()) {
-				all = append(all, &Reassignment{Topic: t.ID, Partition: int32(i), Replicas: to})
+				all = append(all, Command{Reassign: &Reassignment{Topic: t.ID, Partition: int32(i), Replicas: to}})
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 const (
@@ -18,16 +19,7 @@ const (
 // trims removes old commands. A start reads all that there are, and so does a controller whose last
 // ones were not those of its leader.
 func (c *Controller) trims() {
-	tick := time.NewTicker(trimGap)
-	defer tick.Stop()
-	for {
-		select {
-		case <-c.ctx.Done():
-			return
-		case <-c.server.Failed():
-			return
-		case <-tick.C:
-		}
+	for range task.Ticks(c.ctx, c.server.Failed(), trimGap) {
 		c.trim()
 	}
 }

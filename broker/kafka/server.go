@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/records"
 	"github.com/assay-project/assay/broker/replication"
 )
@@ -185,21 +186,10 @@ func (s *Server) Serve(l net.Listener) error {
 		default: // out of file descriptors, a connection reset before it was accepted: what passes
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			s.log.Warn("accept failed, trying again", "listener", l.Addr().String(), "err", err, "pause", pause)
-			if !s.sleep(pause) {
+			if task.Sleep(s.ctx, pause) != nil {
 				return nil
 			}
 		}
-	}
-}
-
-func (s *Server) sleep(d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-s.ctx.Done():
-		return false
 	}
 }
 

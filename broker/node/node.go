@@ -145,13 +145,11 @@ func (n *Node) Start(ctx context.Context) error {
 }
 
 func (n *Node) goes(what string, serve func() error) {
-	n.wg.Add(1)
-	go func() {
-		defer n.wg.Done()
+	n.wg.Go(func() {
 		if err := serve(); err != nil && !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, kafka.ErrServerClosed) {
 			n.logger.Error("listener failed", "what", what, "err", err)
 		}
-	}()
+	})
 }
 
 // Stop stops serving, waits for every goroutine, and flushes and closes the log. ctx bounds only

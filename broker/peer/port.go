@@ -9,6 +9,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 const (
@@ -63,25 +65,15 @@ var errClosed = errors.New("the node is stopping")
 
 // Listen starts to accept connections. The port owns the listener.
 func (p *Port) Listen(l net.Listener) {
-	p.wg.Add(1)
-	go func() {
-		defer p.wg.Done()
+	p.wg.Go(func() {
 		defer context.AfterFunc(p.ctx, func() { _ = l.Close() })()
 		p.accept(l)
-	}()
+	})
 	for node := range p.cfg.Nodes {
 		if p.cfg.Runs != nil && node != p.cfg.Node {
-			p.goes(func() { p.announce(node) })
+			p.wg.Go(func() { p.announce(node) })
 		}
 	}
-}
-
-func (p *Port) goes(f func()) {
-	p.wg.Add(1)
-	go func() {
-		defer p.wg.Done()
-		f()
-	}()
 }
 
 func (p *Port) accept(l net.Listener) {
@@ -97,10 +89,7 @@ func (p *Port) accept(l net.Listener) {
 			return
 		case err != nil:
 			p.cfg.Logger.Warn("peer listener: accept failed", "err", err)
-			select {
-			case <-time.After(pause):
-			case <-p.ctx.Done():
-			}
+			_ = task.Sleep(p.ctx, pause)
 			pause = min(2*pause, most)
 			continue
 		}
@@ -116,15 +105,13 @@ func (p *Port) accept(l net.Listener) {
 		if !p.keep(c) {
 			return
 		}
-		p.wg.Add(1)
-		go func() {
-			defer p.wg.Done()
+		p.wg.Go(func() {
 			defer func() { <-slots }()
 			defer p.Drop(c)
 			if err := p.serve(c); p.ctx.Err() == nil && errors.Is(err, ErrProtocol) && p.complaints.due(raw.RemoteAddr(), err) {
 				p.cfg.Logger.Warn("peer connection closed", "from", raw.RemoteAddr().String(), "err", err)
 			}
-		}()
+		})
 	}
 }
 
@@ -161,7 +148,7 @@ func (p *Port) refuses(h Hello) string {
 	}
 	why, news := p.cfg.Runs.refuses(h)
 	if news {
-		p.goes(func() {
+		p.wg.Go(func() {
 			if err := p.cfg.Runs.save(); err != nil {
 				p.cfg.Logger.Warn("cannot record the latest run of another node", "node", h.From, "err", err)
 			}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 const (
@@ -22,15 +24,8 @@ const (
 // for and why that failed. It does so while lacks says what this node cannot do without them; "" is
 // nothing. It returns when ctx ends.
 func (p *Port) Report(ctx context.Context, lacks func() string) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	well, said := time.Now(), time.Time{}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range task.Ticks(ctx, nil, time.Second) {
 		what, now := lacks(), time.Now()
 		if what == "" {
 			well = now

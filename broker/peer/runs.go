@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -183,9 +184,7 @@ func (p *Port) announce(node int32) {
 			_ = c.Close() // the greeting was sent
 			return
 		}
-		select {
-		case <-time.After(gap):
-		case <-p.ctx.Done():
+		if task.Sleep(p.ctx, gap) != nil {
 			return
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"container/list"
 	"sync"
 	"sync/atomic"
+
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 // Group is the set of channels that wait for changes of one thing. The zero value is empty. Any
@@ -40,9 +42,6 @@ func (g *Group) Tell() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for e := g.all.Front(); e != nil; e = e.Next() {
-		select {
-		case e.Value.(chan<- struct{}) <- struct{}{}:
-		default: // it has a token already
-		}
+		task.Wake(e.Value.(chan<- struct{}))
 	}
 }

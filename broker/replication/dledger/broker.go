@@ -15,7 +15,6 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/consensus"
@@ -126,40 +125,15 @@ func (b *Broker) Start(peers net.Listener) {
 		b.logger.Error("this node does not take part in its group", "group", b.self.Group, "err", err) // its disk has failed
 	}
 	b.port.Listen(peers)
-	b.goes(b.retains)
-	b.goes(func() { b.port.Report(b.ctx, b.lacks) })
+	b.wg.Go(b.retains)
+	b.wg.Go(func() { b.port.Report(b.ctx, b.lacks) })
 	for _, m := range b.cfg.Members {
 		if m.ID != b.cfg.Node {
-			b.goes(func() { b.watch(m) })
+			b.wg.Go(func() { b.watch(m) })
 		}
 	}
 	if b.lowest() {
-		b.goes(b.begins)
-	}
-}
-
-func (b *Broker) goes(f func()) {
-	b.wg.Add(1)
-	go func() {
-		defer b.wg.Done()
-		f()
-	}()
-}
-
-// every calls a function again and again, with a gap between, until the node stops or its disk
-// fails.
-func (b *Broker) every(gap time.Duration, call func()) {
-	tick := time.NewTicker(gap)
-	defer tick.Stop()
-	for {
-		select {
-		case <-b.ctx.Done():
-			return
-		case <-b.server.Failed():
-			return
-		case <-tick.C:
-			call()
-		}
+		b.wg.Go(b.begins)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 )
@@ -133,10 +134,8 @@ func (o *Operator) lead(ctx context.Context, group int32, req Request) (err erro
 				return errors.New(resp.Error)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if task.Sleep(ctx, beginGap) != nil {
 			return errors.Join(ctx.Err(), err)
-		case <-time.After(beginGap):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/consensus"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/grouped"
@@ -241,10 +242,7 @@ func (b *Broker) watch(m replication.Member) {
 				b.hear(m, *resp.Status)
 			}
 		}
-		select {
-		case <-b.ctx.Done():
-		case <-time.After(gap):
-		}
+		_ = task.Sleep(b.ctx, gap)
 	}
 }
 
@@ -275,10 +273,7 @@ func (b *Broker) begins() {
 				b.logger.Warn("the group did not begin", "group", b.self.Group, "err", err)
 			}
 		}
-		select {
-		case <-b.ctx.Done():
-		case <-time.After(beginGap):
-		}
+		_ = task.Sleep(b.ctx, beginGap)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication/internal/grouped"
 	"github.com/assay-project/assay/broker/replication/internal/retention"
@@ -11,11 +12,11 @@ import (
 
 // retains removes what is too old or too much.
 func (b *Broker) retains() {
-	b.every(retention.Gap, func() {
+	for range task.Ticks(b.ctx, b.server.Failed(), retention.Gap) {
 		b.server.Log().SetSegmentBytes(grouped.SegmentBytes(b.machine(), b.opts.Log.SegmentBytes))
 		b.removeSoon() // first, because what retain says now is not committed yet
 		b.retain(time.Now())
-	})
+	}
 }
 
 // retain has a leader remove what the options do not keep: nothing that is not committed, and

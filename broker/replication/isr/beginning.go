@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
@@ -150,7 +151,7 @@ func (b *Broker) copyStart(ctx context.Context, f *fetcher, r *replica, epoch in
 	if busy {
 		return
 	}
-	b.goes(func() {
+	b.wg.Go(func() {
 		at, err := b.askStart(ctx, f.leader, Beginning{r.topic, r.partition, epoch})
 		if err == nil {
 			err = r.anew(at, epoch)
@@ -161,10 +162,7 @@ func (b *Broker) copyStart(ctx context.Context, f *fetcher, r *replica, epoch in
 			if errors.Is(err, commitlog.ErrRefused) {
 				pause = checkpointGap
 			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(pause):
-			}
+			_ = task.Sleep(ctx, pause)
 		}
 		r.mu.Lock()
 		if r.copying == epoch {

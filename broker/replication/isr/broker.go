@@ -171,52 +171,27 @@ func (b *Broker) Start(peers net.Listener) {
 	}
 	b.port.Listen(peers)
 	if !in(b.brokers, b.cfg.Node) {
-		b.goes(func() { b.control.Watch(b.on, b.changed) })
+		b.wg.Go(func() { b.control.Watch(b.on, b.changed) })
 	} else {
-		b.goes(func() { b.link.Run(b.on) })
-		b.goes(b.lags)
-		b.goes(b.saves)
-		b.goes(b.retains)
-		b.goes(b.checkpoints)
-		b.goes(b.yields)
+		b.wg.Go(func() { b.link.Run(b.on) })
+		b.wg.Go(b.lags)
+		b.wg.Go(b.saves)
+		b.wg.Go(b.retains)
+		b.wg.Go(b.checkpoints)
+		b.wg.Go(b.yields)
 		for range flushers {
-			b.goes(b.flusher)
+			b.wg.Go(b.flusher)
 		}
 	}
-	b.goes(b.follows)
-	b.goes(func() { b.port.Report(b.on, b.lacks) })
-	b.goes(func() {
+	b.wg.Go(b.follows)
+	b.wg.Go(func() { b.port.Report(b.on, b.lacks) })
+	b.wg.Go(func() {
 		select {
 		case <-b.ctx.Done():
 		case <-b.control.Server().Failed():
 			b.fail("the controller's log", b.control.Server().Err())
 		}
 	})
-}
-
-func (b *Broker) goes(f func()) {
-	b.wg.Add(1)
-	go func() {
-		defer b.wg.Done()
-		f()
-	}()
-}
-
-// every calls a function again and again, with a gap between, until the node stops or its disk
-// fails.
-func (b *Broker) every(gap time.Duration, call func(late bool)) {
-	tick := time.NewTicker(gap)
-	defer tick.Stop()
-	for last := time.Now(); ; {
-		select {
-		case <-b.on.Done():
-			return
-		case <-tick.C:
-		}
-		now := time.Now()
-		call(now.Sub(last) > 2*gap)
-		last = now
-	}
 }
 
 // Close implements replication.Life. First it asks the controllers for other leaders, if there can

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 // With a checkpoint, a start does not read a long log as a whole.
@@ -26,12 +27,12 @@ func (b *Broker) checkpoints() {
 			return
 		}
 	}
-	b.every(checkpointGap, func(bool) {
+	for range task.Ticks(b.on, nil, checkpointGap) {
 		b.shared.Rest()
 		for _, r := range b.all() {
 			r.checkpoint(false)
 		}
-	})
+	}
 }
 
 // checkpoint writes one if it is due. Without it the next start takes longer, and that is all. One

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/assay-project/assay/broker/controller"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -21,10 +22,7 @@ func (b *Broker) changed(c *controller.Cluster, end, epoch int64) {
 	b.cluster, b.end, b.epoch = c.Present(), end, epoch
 	b.mu.Unlock()
 	b.meet(c)
-	select {
-	case b.news <- struct{}{}:
-	default: // it is to be looked at already
-	}
+	task.Wake(b.news)
 }
 
 // known returns the cluster as this node knows it.
@@ -171,12 +169,12 @@ func (s *source) number(n int) int {
 
 // lags has leaders look for followers that are behind for too long.
 func (b *Broker) lags() {
-	b.every(b.opts.Lag/2, func(late bool) {
+	for late := range task.Ticks(b.on, nil, b.opts.Lag/2) {
 		if late { // who was frozen himself has heard of nobody
-			return
+			continue
 		}
 		for _, r := range b.all() {
 			r.shrink(time.Now())
 		}
-	})
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/peer"
 )
@@ -53,7 +54,7 @@ func (b *Broker) fetch(leaders map[int32]bool) {
 		ctx, cancel := context.WithCancel(b.on)
 		f := &fetcher{leader: id, cancel: cancel}
 		b.fetchers[id] = f
-		b.goes(func() { b.copies(ctx, f) })
+		b.wg.Go(func() { b.copies(ctx, f) })
 	}
 }
 
@@ -88,10 +89,7 @@ func (b *Broker) copies(ctx context.Context, f *fetcher) {
 				}
 				pause, full = roomAgain, true
 			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(pause):
-			}
+			_ = task.Sleep(ctx, pause)
 		}
 	}
 	f.interrupt()

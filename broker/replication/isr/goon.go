@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 // looksGap is the time between two looks at how a cluster does.
@@ -45,9 +47,7 @@ func (o *Operator) GoOn(ctx context.Context, node int32) error {
 		if errors.Is(err, ErrLed) {
 			return nil
 		}
-		select {
-		case <-time.After(looksGap):
-		case <-ctx.Done():
+		if task.Sleep(ctx, looksGap) != nil {
 			return fmt.Errorf("node %d goes on alone, but not every partition has a leader yet: %w", node, err)
 		}
 	}

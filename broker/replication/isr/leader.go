@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/controller"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/replication/internal/waiting"
 )
 
@@ -170,7 +171,7 @@ func (r *replica) ask(isr []int32) {
 	r.asked = r.alteration(isr, epoch)
 	r.tellAsked(isr)
 	a := r.asked
-	r.b.goes(func() { r.asks(a) })
+	r.b.wg.Go(func() { r.asks(a) })
 }
 
 func (r *replica) alteration(isr []int32, epoch int64) *controller.Alteration {
@@ -216,10 +217,7 @@ func (r *replica) asks(a *controller.Alteration) {
 		case why.Code == kerr.RequestTimedOut.Code:
 			r.doubts()
 		}
-		select {
-		case <-r.b.on.Done():
-		case <-time.After(gap):
-		}
+		_ = task.Sleep(r.b.on, gap)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication/internal/retention"
 	"github.com/assay-project/assay/broker/replication/internal/settings"
@@ -116,11 +117,11 @@ func (r *replica) reread(start int64) error {
 
 // retains removes what is too old or too much.
 func (b *Broker) retains() {
-	b.every(retention.Gap, func(bool) {
+	for range task.Ticks(b.on, nil, retention.Gap) {
 		for _, r := range b.all() {
 			r.retain(time.Now())
 		}
-	})
+	}
 }
 
 // retain has a leader remove the records that the topic's settings do not keep, and every replica
@@ -207,10 +208,7 @@ func (f *flushes) add(r *replica) {
 	if known {
 		return
 	}
-	select {
-	case f.wanted <- struct{}{}:
-	default: // all flushers look
-	}
+	task.Wake(f.wanted)
 }
 
 // next returns a log that is to be flushed, nil when there is none.

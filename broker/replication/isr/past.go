@@ -14,6 +14,7 @@ import (
 
 	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -193,7 +194,9 @@ func (b *Broker) reopen(k key, names []string, m *marks, named bool) error {
 const savesGap = 5 * time.Second
 
 func (b *Broker) saves() {
-	b.every(savesGap, func(bool) { b.save() })
+	for range task.Ticks(b.on, nil, savesGap) {
+		b.save()
+	}
 }
 
 // save writes the marks.

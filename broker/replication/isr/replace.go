@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/controller"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 )
@@ -52,10 +53,8 @@ func (o *Operator) Add(ctx context.Context, node int32) error {
 		if err == nil && in(s.Alive, node) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if task.Sleep(ctx, looksGap) != nil {
 			return fmt.Errorf("node %d was added, but has not registered as a broker yet; see its log: %w", node, errors.Join(ctx.Err(), err))
-		case <-time.After(looksGap):
 		}
 	}
 }
@@ -97,10 +96,8 @@ func (o *Operator) decide(ctx context.Context, req controller.Request) error {
 				err = r.Refused
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if task.Sleep(ctx, looksGap) != nil {
 			return errors.Join(ctx.Err(), err)
-		case <-time.After(looksGap):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/broker/controller"
 	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -51,28 +52,21 @@ func (b *Broker) put(f durable.File, content []byte) error {
 		if !said {
 			b.logger.Error("a file cannot be written for now: the node tries again", "file", f.Name, "err", err)
 		}
-		select {
-		case <-b.on.Done():
+		if task.Sleep(b.on, roomAgain) != nil {
 			return err
-		case <-time.After(roomAgain):
 		}
 	}
 }
 
 // later looks at the cluster again, since a partition could not be made.
 func (b *Broker) later() {
-	time.AfterFunc(roomAgain, func() {
-		select {
-		case b.news <- struct{}{}:
-		default: // it is to be looked at already
-		}
-	})
+	time.AfterFunc(roomAgain, func() { task.Wake(b.news) })
 }
 
 // yields has others lead while this node's disk is full.
 func (b *Broker) yields() {
 	gap, next := yieldGap, time.Time{}
-	b.every(yieldGap, func(bool) {
+	for range task.Ticks(b.on, nil, yieldGap) {
 		now := time.Now()
 		switch full := b.room() != nil || now.UnixNano()-b.noSpace.Load() < int64(2*yieldGap); {
 		case !full:
@@ -84,7 +78,7 @@ func (b *Broker) yields() {
 			gap = min(2*gap, mostYieldGap)
 			next = time.Now().Add(gap)
 		}
-	})
+	}
 }
 
 // yield asks the controllers for another leader, if a replica in sync can be one.

@@ -190,29 +190,21 @@ func (b *Broker) Start(peers net.Listener) {
 	m := b.state.Remembered()
 	b.logger.Info("replica starts", "group", b.self.Group, "epoch", m.Epoch, "leading", m.Leading, "joining", m.Joining,
 		"end", b.log.End(), "last_epoch", b.log.LastEpoch(), "cut_bytes", b.log.Recovery().TruncatedBytes)
-	b.goes(b.run)
-	b.goes(b.flushes)
-	b.goes(b.settles)
-	b.goes(b.saves)
-	b.goes(b.retains)
-	b.goes(b.follows)
+	b.wg.Go(b.run)
+	b.wg.Go(b.flushes)
+	b.wg.Go(b.settles)
+	b.wg.Go(b.saves)
+	b.wg.Go(b.retains)
+	b.wg.Go(b.follows)
 	if b.self.Group != 0 {
-		b.goes(b.agrees)
+		b.wg.Go(b.agrees)
 	}
 	for _, m := range b.cfg.Members {
 		if m.ID != b.cfg.Node {
-			b.goes(func() { b.watch(m) })
+			b.wg.Go(func() { b.watch(m) })
 		}
 	}
 	b.port.Listen(peers)
-}
-
-func (b *Broker) goes(f func()) {
-	b.wg.Add(1)
-	go func() {
-		defer b.wg.Done()
-		f()
-	}()
 }
 
 // Close implements replication.Life.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 	"github.com/assay-project/assay/internal/vfs"
@@ -29,7 +30,7 @@ func (d disk) Remember(m protocol.Meta) error {
 		if !said {
 			d.b.logger.Error("the file meta cannot be written for now: the node tries again", "group", d.b.self.Group, "err", err)
 		}
-		if sleep(d.b.ctx, roomAgain) != nil {
+		if task.Sleep(d.b.ctx, roomAgain) != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package masterslave
 import (
 	"time"
 
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
@@ -13,10 +14,7 @@ const flushInterval = 500 * time.Millisecond
 // appends before it.
 func (b *Broker) flushSoon() {
 	if b.opts.Flush == protocol.FlushSync || b.opts.Flush == protocol.FlushLeader && b.state.Leading() {
-		select {
-		case b.wanted <- struct{}{}:
-		default: // one is asked for already, and will cover this
-		}
+		task.Wake(b.wanted)
 	}
 }
 
@@ -49,25 +47,9 @@ func (b *Broker) flushes() {
 // settles makes durable what the log has recorded of itself, apart from the flusher, since nobody
 // waits for it.
 func (b *Broker) settles() {
-	b.every(flushInterval, func() {
+	for range task.Ticks(b.ctx, b.failed, flushInterval) {
 		if err := b.log.Settle(); err != nil {
 			_ = b.do(b.ctx, func() { b.state.Fail("flush", err) }) // an error means that the broker stops
-		}
-	})
-}
-
-// every calls a function again and again, with a gap between, until the broker stops or fails.
-func (b *Broker) every(gap time.Duration, call func()) {
-	tick := time.NewTicker(gap)
-	defer tick.Stop()
-	for {
-		select {
-		case <-b.ctx.Done():
-			return
-		case <-b.failed:
-			return
-		case <-tick.C:
-			call()
 		}
 	}
 }
@@ -81,9 +63,6 @@ func (b *Broker) afterFlush(err error) {
 	b.state.Advance(time.Now())
 	b.saveSoon()
 	if n := b.state.follow.notify; n != nil && b.opts.Flush == protocol.FlushSync {
-		select {
-		case n <- struct{}{}:
-		default: // it has not told of the last one yet
-		}
+		task.Wake(n)
 	}
 }

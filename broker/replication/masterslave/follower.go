@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
@@ -242,7 +243,7 @@ func (p *puller) refusedBy(pl protocol.Pull, s protocol.Shipment) error {
 	if err := p.b.do(p.follow, func() { p.b.state.TakeRefusal(p.epoch, pl, s) }); err != nil {
 		return err
 	}
-	return sleep(p.follow, refusedGap)
+	return task.Sleep(p.follow, refusedGap)
 }
 
 // takeShipment appends what the leader sent.

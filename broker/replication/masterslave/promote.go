@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
@@ -57,15 +58,4 @@ func (r *remote) Ask(ctx context.Context, members []replication.Member, req prot
 }
 
 // Rest implements protocol.Nodes.
-func (r *remote) Rest(ctx context.Context, d time.Duration) error { return sleep(ctx, d) }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
+func (r *remote) Rest(ctx context.Context, d time.Duration) error { return task.Sleep(ctx, d) }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
 	"github.com/assay-project/assay/broker/replication/internal/grouped"
@@ -21,13 +22,13 @@ import (
 
 // retains removes what is too old or too much.
 func (b *Broker) retains() {
-	b.every(retention.Gap, func() {
+	for range task.Ticks(b.ctx, b.failed, retention.Gap) {
 		_ = b.do(b.ctx, func() { // an error means that the broker stops
 			b.log.SetSegmentBytes(grouped.SegmentBytes(b.state.machine, b.opts.Log.SegmentBytes))
 			b.removeSoon() // first, because what retain says now is not committed yet
 			b.retain(time.Now())
 		})
-	})
+	}
 }
 
 // retain has a leader remove what the options do not keep, in whole segments: nothing that is not

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/events"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
@@ -19,13 +20,13 @@ import (
 // agrees keeps this group's topics the same as those of group 0.
 func (b *Broker) agrees() {
 	a := grouped.Agreement{Topics: b.Topics, Logger: b.logger}
-	b.every(grouped.AgreeGap, func() {
+	for range task.Ticks(b.ctx, b.failed, grouped.AgreeGap) {
 		ctx, cancel := context.WithTimeout(b.ctx, b.controlLimit())
-		defer cancel()
 		if err := a.Look(ctx); err != nil {
 			b.logger.Debug("topics were not compared with those of group 0", "group", b.self.Group, "err", err)
 		}
-	})
+		cancel()
+	}
 }
 
 // topicLog is the broker as the keeper of the topics sees it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
@@ -58,7 +59,7 @@ func (b *Broker) watch(m replication.Member) {
 		if v := b.seen(); !v.Ready || v.Unproven {
 			gap = startGap
 		}
-		if sleep(b.ctx, gap) != nil {
+		if task.Sleep(b.ctx, gap) != nil {
 			return
 		}
 	}

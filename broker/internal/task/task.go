@@ -1,0 +1,52 @@
+// Package task has the waits of a node's background goroutines. Each ends when the node stops. The
+// package starts no goroutines.
+package task
+
+import (
+	"context"
+	"iter"
+	"time"
+)
+
+// Sleep waits for a time. It returns ctx's error if that ends first.
+func Sleep(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Ticks yields once in every gap, until ctx ends or stop is closed. stop may be nil. The value says
+// that the tick is late: the process may have been frozen, and has then heard from nobody.
+func Ticks(ctx context.Context, stop <-chan struct{}, gap time.Duration) iter.Seq[bool] {
+	return func(yield func(late bool) bool) {
+		tick := time.NewTicker(gap)
+		defer tick.Stop()
+		for last := time.Now(); ; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-stop:
+				return
+			case <-tick.C:
+			}
+			now := time.Now()
+			if !yield(now.Sub(last) > 2*gap) {
+				return
+			}
+			last = now
+		}
+	}
+}
+
+// Wake sends to a channel unless it is full. Whoever receives has work to do then in any case.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

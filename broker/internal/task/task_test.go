@@ -1,0 +1,37 @@
+package task
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSleep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begin := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		require.NoError(t, Sleep(ctx, 2*time.Second))
+		require.ErrorIs(t, Sleep(ctx, 2*time.Second), context.DeadlineExceeded)
+		require.Equal(t, 3*time.Second, time.Since(begin))
+	})
+}
+
+func TestTicks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stop := make(chan struct{})
+		var got []bool
+		for late := range Ticks(t.Context(), stop, time.Second) {
+			switch got = append(got, late); len(got) {
+			case 2:
+				require.NoError(t, Sleep(t.Context(), 2500*time.Millisecond))
+			case 4:
+				close(stop)
+			}
+		}
+		require.Equal(t, []bool{false, false, true, false}, got)
+	})
+}
