@@ -14,32 +14,22 @@ import (
 
 func alterConfigsAPI() api {
 	return api{
-		key: keyAlterConfigs, min: 0, max: 2,
-		schema: schema{
-			fields:   []field{list(bytesN(1), str(), list(str(), str())), bytesN(1)},
-			flexible: 2, refused: noTag,
-		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrAlterConfigsRequest() },
-		handle:  handler(alterConfigs),
+		key: kmsg.AlterConfigs, min: 0, max: 2,
+		schema: schema{fields: []field{list(bytesN(1), str(), list(str(), str())), bytesN(1)}, flexible: 2},
+		handle: handler(alterConfigs),
 	}
 }
 
 func incrementalAlterConfigsAPI() api {
 	return api{
-		key: keyIncrementalConfigs, min: 0, max: 1,
-		schema: schema{
-			fields:   []field{list(bytesN(1), str(), list(str(), bytesN(1), str())), bytesN(1)},
-			flexible: 1, refused: noTag,
-		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrIncrementalAlterConfigsRequest() },
-		handle:  handler(incrementalAlterConfigs),
+		key: kmsg.IncrementalAlterConfigs, min: 0, max: 1,
+		schema: schema{fields: []field{list(bytesN(1), str(), list(str(), bytesN(1), str())), bytesN(1)}, flexible: 1},
+		handle: handler(incrementalAlterConfigs),
 	}
 }
 
 // alterConfigs gives topics the settings that are named, and no others.
-func alterConfigs(ctx context.Context, s *Server, req *kmsg.AlterConfigsRequest) *kmsg.AlterConfigsResponse {
-	resp := kmsg.NewPtrAlterConfigsResponse()
-	resp.Version = req.Version
+func alterConfigs(ctx context.Context, s *Server, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {
 	for i := range req.Resources {
 		asked := &req.Resources[i]
 		change := replication.Settings{Set: make(map[string]*string), Replace: true, Validate: req.ValidateOnly}
@@ -58,13 +48,10 @@ func alterConfigs(ctx context.Context, s *Server, req *kmsg.AlterConfigsRequest)
 		out.ErrorCode, out.ErrorMessage = s.codeOf(err)
 		resp.Resources = append(resp.Resources, out)
 	}
-	return resp
 }
 
 // incrementalAlterConfigs changes the settings that are named.
-func incrementalAlterConfigs(ctx context.Context, s *Server, req *kmsg.IncrementalAlterConfigsRequest) *kmsg.IncrementalAlterConfigsResponse {
-	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
-	resp.Version = req.Version
+func incrementalAlterConfigs(ctx context.Context, s *Server, req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse) {
 	for i := range req.Resources {
 		asked := &req.Resources[i]
 		change := replication.Settings{Set: make(map[string]*string), Validate: req.ValidateOnly}
@@ -77,7 +64,6 @@ func incrementalAlterConfigs(ctx context.Context, s *Server, req *kmsg.Increment
 		out.ErrorCode, out.ErrorMessage = s.codeOf(err)
 		resp.Resources = append(resp.Resources, out)
 	}
-	return resp
 }
 
 // changes adds the changes that a client asks for to set.

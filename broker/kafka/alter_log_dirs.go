@@ -10,19 +10,16 @@ import (
 
 func alterLogDirsAPI() api {
 	return api{
-		key: keyAlterLogDirs, min: 0, max: 2,
-		schema:  schema{fields: []field{list(str(), list(str(), plainList(bytesN(4))))}, flexible: 2, refused: noTag},
-		decoded: func() kmsg.Request { return kmsg.NewPtrAlterReplicaLogDirsRequest() },
-		handle:  handler(alterLogDirs),
+		key: kmsg.AlterReplicaLogDirs, min: 0, max: 2,
+		schema: schema{fields: []field{list(str(), list(str(), plainList(bytesN(4))))}, flexible: 2},
+		handle: handler(alterLogDirs),
 	}
 }
 
 // alterLogDirs accepts replicas for the directory where they are: a node has only one.
 // kafka-reassign-partitions asks for that when it takes a move back. As with Kafka, a replica that
 // this node does not have yet is REPLICA_NOT_AVAILABLE.
-func alterLogDirs(_ context.Context, s *Server, req *kmsg.AlterReplicaLogDirsRequest) *kmsg.AlterReplicaLogDirsResponse {
-	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
-	resp.Version = req.Version
+func alterLogDirs(_ context.Context, s *Server, req *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse) {
 	here := s.backend.Node().Dir
 	for _, dir := range req.Dirs {
 		for _, t := range dir.Topics {
@@ -41,5 +38,4 @@ func alterLogDirs(_ context.Context, s *Server, req *kmsg.AlterReplicaLogDirsReq
 			resp.Topics = append(resp.Topics, out)
 		}
 	}
-	return resp
 }

@@ -8,40 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The numbers of the APIs that are served: https://kafka.apache.org/protocol#protocol_api_keys
-const (
-	keyProduce              int16 = 0
-	keyFetch                int16 = 1
-	keyListOffsets          int16 = 2
-	keyMetadata             int16 = 3
-	keyFindCoordinator      int16 = 10
-	keyAPIVersions          int16 = 18
-	keyCreateTopics         int16 = 19
-	keyDeleteTopics         int16 = 20
-	keyDeleteRecords        int16 = 21
-	keyInitProducerID       int16 = 22
-	keyOffsetForLeaderEpoch int16 = 23
-	keyDescribeConfigs      int16 = 32
-	keyAlterConfigs         int16 = 33
-	keyAlterLogDirs         int16 = 34 // AlterReplicaLogDirs
-	keyDescribeLogDirs      int16 = 35
-	keyCreatePartitions     int16 = 37
-	keyElectLeaders         int16 = 43
-	keyIncrementalConfigs   int16 = 44
-	keyMovePartitions       int16 = 45 // AlterPartitionReassignments
-	keyListMoves            int16 = 46 // ListPartitionReassignments
-	keyDescribeCluster      int16 = 60
-	keyDescribePartitions   int16 = 75 // DescribeTopicPartitions
-)
-
 // api is one API: its versions and what a request looks like. Produce has no handler: see start in
 // produce.go.
 type api struct {
-	key      int16
+	key      kmsg.Key
 	min, max int16
 	placer   bool // only a Placer can do it
 	schema   schema
-	decoded  func() kmsg.Request
 	// handle carries out a request. ctx ends with the connection; then the result is not used.
 	handle func(ctx context.Context, s *Server, req kmsg.Request) kmsg.Response
 	// refuse answers UNSUPPORTED_VERSION to the versions below min; nil when there are none. Kafka
@@ -54,10 +27,8 @@ func (a *api) serves(version int16) bool { return version >= a.min && version <=
 // tells says whether a client of a version that is not served can be told so.
 func (a *api) tells(version int16) bool { return a.refuse != nil && version >= 0 && version < a.min }
 
-func (a *api) name() string { return kmsg.NameForKey(a.key) }
-
 func (a *api) unsupported(version int16) *violation {
-	return &violation{reason: "unsupported version of " + a.name(), detail: fmt.Sprintf("version %d (want %d to %d)", version, a.min, a.max)}
+	return &violation{reason: "unsupported version of " + a.key.Name(), detail: fmt.Sprintf("version %d (want %d to %d)", version, a.min, a.max)}
 }
 
 // apis lists everything that is served, in the order of the keys; those of a Placer only with
@@ -94,9 +65,13 @@ func apis(placed bool) []api {
 	return slices.DeleteFunc(all, func(a api) bool { return a.placer && !placed })
 }
 
-// handler adapts a typed handler.
-func handler[Req kmsg.Request, Resp kmsg.Response](f func(context.Context, *Server, Req) Resp) func(context.Context, *Server, kmsg.Request) kmsg.Response {
-	return func(ctx context.Context, s *Server, req kmsg.Request) kmsg.Response { return f(ctx, s, req.(Req)) }
+// handler adapts a function that fills in a response of the request's version.
+func handler[Req kmsg.Request, Resp kmsg.Response](f func(context.Context, *Server, Req, Resp)) func(context.Context, *Server, kmsg.Request) kmsg.Response {
+	return func(ctx context.Context, s *Server, req kmsg.Request) kmsg.Response {
+		resp := req.ResponseKind()
+		f(ctx, s, req.(Req), resp.(Resp))
+		return resp
+	}
 }
 
 // find returns the API of a header. An unknown key and an unsupported version close the connection,
@@ -107,7 +82,7 @@ func find(all []api, h header) (*api, error) {
 		return nil, violates("unknown request", "unsupported API key %d", h.key)
 	}
 	a := &all[i]
-	if !a.serves(h.version) && !a.tells(h.version) && h.key != keyAPIVersions {
+	if !a.serves(h.version) && !a.tells(h.version) && h.key != kmsg.ApiVersions {
 		return nil, a.unsupported(h.version)
 	}
 	return a, nil
@@ -118,23 +93,23 @@ func find(all []api, h header) (*api, error) {
 func (a *api) decode(h header, rest []byte) (req kmsg.Request, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			req, err = nil, violates(malformed, "panic while decoding %s version %d: %v", a.name(), h.version, p)
+			req, err = nil, violates(malformed, "panic while decoding %s version %d: %v", a.key.Name(), h.version, p)
 		}
 	}()
 	if !a.serves(h.version) && !a.tells(h.version) { // only ApiVersions gets here
-		return unsupportedAPIVersions(h), nil
+		return unsupportedAPIVersions(), nil
 	}
 	body, err := skipClientID(rest, h.version >= a.schema.flexible)
 	if err != nil {
 		return nil, err
 	}
 	if err := a.schema.check(body, h.version); err != nil {
-		return nil, violates(malformed, "%s version %d: %v", a.name(), h.version, err)
+		return nil, violates(malformed, "%s version %d: %v", a.key.Name(), h.version, err)
 	}
-	req = a.decoded()
+	req = a.key.Request()
 	req.SetVersion(h.version)
 	if err := req.ReadFrom(body); err != nil {
-		return nil, violates(malformed, "%s version %d: %v", a.name(), h.version, err)
+		return nil, violates(malformed, "%s version %d: %v", a.key.Name(), h.version, err)
 	}
 	return req, nil
 }

@@ -9,10 +9,9 @@ import (
 
 func apiVersionsAPI() api {
 	return api{
-		key: keyAPIVersions, min: 0, max: 4,
-		schema:  schema{fields: []field{str().from(3), str().from(3)}, flexible: 3, refused: noTag},
-		decoded: func() kmsg.Request { return kmsg.NewPtrApiVersionsRequest() },
-		handle:  handler(apiVersions),
+		key: kmsg.ApiVersions, min: 0, max: 4,
+		schema: schema{fields: []field{str().from(3), str().from(3)}, flexible: 3},
+		handle: handler(apiVersions),
 	}
 }
 
@@ -20,7 +19,7 @@ func apiVersionsAPI() api {
 // body was not read.
 const unsupportedVersion = -1
 
-func unsupportedAPIVersions(header) *kmsg.ApiVersionsRequest {
+func unsupportedAPIVersions() *kmsg.ApiVersionsRequest {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.Version = unsupportedVersion
 	return req
@@ -29,19 +28,17 @@ func unsupportedAPIVersions(header) *kmsg.ApiVersionsRequest {
 // apiVersions answers which APIs and versions are served. As KIP-511 has it, a version that is not
 // known is answered in version 0 with UNSUPPORTED_VERSION and the versions of ApiVersions itself,
 // so that the client can ask again.
-func apiVersions(_ context.Context, s *Server, req *kmsg.ApiVersionsRequest) *kmsg.ApiVersionsResponse {
-	resp := kmsg.NewPtrApiVersionsResponse()
+func apiVersions(_ context.Context, s *Server, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
 	resp.Version = max(req.Version, 0)
 	for _, a := range apis(s.placer != nil) {
-		if req.Version == unsupportedVersion && a.key != keyAPIVersions {
+		if req.Version == unsupportedVersion && a.key != kmsg.ApiVersions {
 			continue
 		}
 		k := kmsg.NewApiVersionsResponseApiKey()
-		k.ApiKey, k.MinVersion, k.MaxVersion = a.key, a.min, a.max
+		k.ApiKey, k.MinVersion, k.MaxVersion = a.key.Int16(), a.min, a.max
 		resp.ApiKeys = append(resp.ApiKeys, k)
 	}
 	if req.Version == unsupportedVersion {
 		resp.ErrorCode = kerr.UnsupportedVersion.Code
 	}
-	return resp
 }

@@ -11,23 +11,17 @@ import (
 
 func createPartitionsAPI() api {
 	return api{
-		key: keyCreatePartitions, min: 0, max: 3,
-		schema: schema{
-			fields:   []field{list(str(), bytesN(4), list(plainList(bytesN(4)))), bytesN(4), bytesN(1)},
-			flexible: 2, refused: noTag,
-		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrCreatePartitionsRequest() },
-		handle:  handler(createPartitions),
+		key: kmsg.CreatePartitions, min: 0, max: 3,
+		schema: schema{fields: []field{list(str(), bytesN(4), list(plainList(bytesN(4)))), bytesN(4), bytesN(1)}, flexible: 2},
+		handle: handler(createPartitions),
 	}
 }
 
 // createPartitions gives topics more partitions, one after the other. Keys that are hashed over
 // partitions go elsewhere from then on, as with Kafka.
-func createPartitions(ctx context.Context, s *Server, req *kmsg.CreatePartitionsRequest) *kmsg.CreatePartitionsResponse {
+func createPartitions(ctx context.Context, s *Server, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
 	ctx, cancel := withAdminTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
-	resp := kmsg.NewPtrCreatePartitionsResponse()
-	resp.Version = req.Version
 	times := map[string]int{}
 	for i := range req.Topics {
 		times[req.Topics[i].Topic]++
@@ -58,5 +52,4 @@ func createPartitions(ctx context.Context, s *Server, req *kmsg.CreatePartitions
 		out.ErrorCode, out.ErrorMessage = s.codeOf(err)
 		resp.Topics = append(resp.Topics, out)
 	}
-	return resp
 }

@@ -12,16 +12,15 @@ import (
 
 func createTopicsAPI() api {
 	return api{
-		key: keyCreateTopics, min: 0, max: 7,
+		key: kmsg.CreateTopics, min: 0, max: 7,
 		schema: schema{
 			fields: []field{
 				list(str(), bytesN(4), bytesN(2), list(bytesN(4), plainList(bytesN(4))), list(str(), str())),
 				bytesN(4), bytesN(1).from(1),
 			},
-			flexible: 5, refused: noTag,
+			flexible: 5,
 		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrCreateTopicsRequest() },
-		handle:  handler(createTopics),
+		handle: handler(createTopics),
 	}
 }
 
@@ -30,11 +29,9 @@ const maxAdminTimeout = 5 * time.Minute
 
 // createTopics creates topics one after the other. Where all partitions of a group have the same
 // replicas, the replication factor is checked for sense and otherwise ignored.
-func createTopics(ctx context.Context, s *Server, req *kmsg.CreateTopicsRequest) *kmsg.CreateTopicsResponse {
+func createTopics(ctx context.Context, s *Server, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) {
 	ctx, cancel := withAdminTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
-	resp := kmsg.NewPtrCreateTopicsResponse()
-	resp.Version = req.Version
 	times := map[string]int{}
 	for i := range req.Topics {
 		times[req.Topics[i].Topic]++
@@ -71,7 +68,6 @@ func createTopics(ctx context.Context, s *Server, req *kmsg.CreateTopicsRequest)
 		out.ErrorCode, out.ErrorMessage = s.codeOf(err)
 		resp.Topics = append(resp.Topics, out)
 	}
-	return resp
 }
 
 // createdConfigs are all settings of a new topic, as DescribeConfigs has them.

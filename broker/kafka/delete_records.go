@@ -9,23 +9,17 @@ import (
 
 func deleteRecordsAPI() api {
 	return api{
-		key: keyDeleteRecords, min: 0, max: 2,
-		schema: schema{
-			fields:   []field{list(str(), list(bytesN(4), bytesN(8))), bytesN(4)},
-			flexible: 2, refused: noTag,
-		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrDeleteRecordsRequest() },
-		handle:  handler(deleteRecords),
+		key: kmsg.DeleteRecords, min: 0, max: 2,
+		schema: schema{fields: []field{list(str(), list(bytesN(4), bytesN(8))), bytesN(4)}, flexible: 2},
+		handle: handler(deleteRecords),
 	}
 }
 
 // deleteRecords removes records from the start of partitions, one after the other. It stops when
 // ctx ends: a request may name a hundred thousand partitions.
-func deleteRecords(ctx context.Context, s *Server, req *kmsg.DeleteRecordsRequest) *kmsg.DeleteRecordsResponse {
+func deleteRecords(ctx context.Context, s *Server, req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse) {
 	ctx, cancel := withAdminTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
-	resp := kmsg.NewPtrDeleteRecordsResponse()
-	resp.Version = req.Version
 	for i := range req.Topics {
 		asked := &req.Topics[i]
 		t := kmsg.NewDeleteRecordsResponseTopic()
@@ -42,5 +36,4 @@ func deleteRecords(ctx context.Context, s *Server, req *kmsg.DeleteRecordsReques
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	return resp
 }

@@ -10,22 +10,16 @@ import (
 
 func deleteTopicsAPI() api {
 	return api{
-		key: keyDeleteTopics, min: 0, max: 6,
-		schema: schema{
-			fields:   []field{plainList(str()).upTo(5), list(str(), bytesN(16)).from(6), bytesN(4)},
-			flexible: 4, refused: noTag,
-		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrDeleteTopicsRequest() },
-		handle:  handler(deleteTopics),
+		key: kmsg.DeleteTopics, min: 0, max: 6,
+		schema: schema{fields: []field{plainList(str()).upTo(5), list(str(), bytesN(16)).from(6), bytesN(4)}, flexible: 4},
+		handle: handler(deleteTopics),
 	}
 }
 
 // deleteTopics deletes topics by name or, from version 6 on, by id.
-func deleteTopics(ctx context.Context, s *Server, req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsResponse {
+func deleteTopics(ctx context.Context, s *Server, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
 	ctx, cancel := withAdminTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
-	resp := kmsg.NewPtrDeleteTopicsResponse()
-	resp.Version = req.Version
 	index := indexTopics(s.backend.Cluster(ctx).Topics)
 	for _, name := range req.TopicNames {
 		resp.Topics = append(resp.Topics, s.delete(ctx, index, &name, uuid.Nil))
@@ -33,7 +27,6 @@ func deleteTopics(ctx context.Context, s *Server, req *kmsg.DeleteTopicsRequest)
 	for i := range req.Topics {
 		resp.Topics = append(resp.Topics, s.delete(ctx, index, req.Topics[i].Topic, req.Topics[i].TopicID))
 	}
-	return resp
 }
 
 // delete deletes a topic by its name or its id. The answer has both.

@@ -8,18 +8,15 @@ import (
 
 func describeClusterAPI() api {
 	return api{
-		key: keyDescribeCluster, min: 0, max: 0,
-		schema:  schema{fields: []field{bytesN(1)}, flexible: 0, refused: noTag},
-		decoded: func() kmsg.Request { return kmsg.NewPtrDescribeClusterRequest() },
-		handle:  handler(describeCluster),
+		key: kmsg.DescribeCluster, min: 0, max: 0,
+		schema: schema{fields: []field{bytesN(1)}, flexible: 0},
+		handle: handler(describeCluster),
 	}
 }
 
 // describeCluster names the brokers and the controller.
-func describeCluster(ctx context.Context, s *Server, req *kmsg.DescribeClusterRequest) *kmsg.DescribeClusterResponse {
+func describeCluster(ctx context.Context, s *Server, req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) {
 	view := s.backend.Cluster(ctx)
-	resp := kmsg.NewPtrDescribeClusterResponse()
-	resp.Version = req.Version
 	resp.ClusterID, resp.ControllerID = s.backend.Node().Cluster, view.Controller
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = clusterOperations
@@ -29,5 +26,4 @@ func describeCluster(ctx context.Context, s *Server, req *kmsg.DescribeClusterRe
 		out.NodeID, out.Host, out.Port, out.Rack = b.NodeID, b.Host, b.Port, b.Rack
 		resp.Brokers = append(resp.Brokers, out)
 	}
-	return resp
 }

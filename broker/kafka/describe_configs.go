@@ -13,21 +13,18 @@ import (
 
 func describeConfigsAPI() api {
 	return api{
-		key: keyDescribeConfigs, min: 0, max: 4,
+		key: kmsg.DescribeConfigs, min: 0, max: 4,
 		schema: schema{
 			fields:   []field{list(bytesN(1), str(), plainList(str())), bytesN(1).from(1), bytesN(1).from(3)},
-			flexible: 4, refused: noTag,
+			flexible: 4,
 		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrDescribeConfigsRequest() },
-		handle:  handler(describeConfigs),
+		handle: handler(describeConfigs),
 	}
 }
 
 // describeConfigs answers for topics and for this broker, for each once however often it is named.
 // What a broker says of itself is read-only: a node is configured by its file.
-func describeConfigs(ctx context.Context, s *Server, req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
-	resp := kmsg.NewPtrDescribeConfigsResponse()
-	resp.Version = req.Version
+func describeConfigs(ctx context.Context, s *Server, req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse) {
 	view := s.backend.Cluster(ctx)
 	index := indexTopics(view.Topics)
 	type resource struct {
@@ -55,7 +52,6 @@ func describeConfigs(ctx context.Context, s *Server, req *kmsg.DescribeConfigsRe
 		}
 		resp.Resources = append(resp.Resources, out)
 	}
-	return resp
 }
 
 func describedSetting(req *kmsg.DescribeConfigsRequest, v setting, readOnly bool) kmsg.DescribeConfigsResponseResourceConfig {

@@ -13,18 +13,15 @@ import (
 
 func describeLogDirsAPI() api {
 	return api{
-		key: keyDescribeLogDirs, min: 0, max: 5,
-		schema:  schema{fields: []field{list(str(), plainList(bytesN(4)))}, flexible: 2, refused: noTag},
-		decoded: func() kmsg.Request { return kmsg.NewPtrDescribeLogDirsRequest() },
-		handle:  handler(describeLogDirs),
+		key: kmsg.DescribeLogDirs, min: 0, max: 5,
+		schema: schema{fields: []field{list(str(), plainList(bytesN(4)))}, flexible: 2},
+		handle: handler(describeLogDirs),
 	}
 }
 
 // describeLogDirs tells the sizes of this node's replicas of the partitions asked for, or of all. A
 // node has one directory. How large its disk is, it does not tell: -1 stands for unknown.
-func describeLogDirs(ctx context.Context, s *Server, req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
-	resp := kmsg.NewPtrDescribeLogDirsResponse()
-	resp.Version = req.Version
+func describeLogDirs(ctx context.Context, s *Server, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
 	view, node := s.backend.Cluster(ctx), s.backend.Node()
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir = node.Dir
@@ -41,7 +38,7 @@ func describeLogDirs(ctx context.Context, s *Server, req *kmsg.DescribeLogDirsRe
 		out.Topic = t.Name
 		for index := range int32(len(t.Partitions)) {
 			if ctx.Err() != nil {
-				return resp
+				return
 			}
 			if asked >= 0 && !slices.Contains(req.Topics[asked].Partitions, index) {
 				continue
@@ -55,7 +52,6 @@ func describeLogDirs(ctx context.Context, s *Server, req *kmsg.DescribeLogDirsRe
 		}
 	}
 	resp.Dirs = append(resp.Dirs, dir)
-	return resp
 }
 
 // sized describes this node's replica of a partition, if it has one.

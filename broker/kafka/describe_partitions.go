@@ -13,10 +13,9 @@ import (
 
 func describePartitionsAPI() api {
 	return api{
-		key: keyDescribePartitions, min: 0, max: 0,
-		schema:  schema{fields: []field{list(str()), bytesN(4), nullable(str(), bytesN(4))}, flexible: 0, refused: noTag},
-		decoded: func() kmsg.Request { return kmsg.NewPtrDescribeTopicPartitionsRequest() },
-		handle:  handler(describePartitions),
+		key: kmsg.DescribeTopicPartitions, min: 0, max: 0,
+		schema: schema{fields: []field{list(str()), bytesN(4), nullable(str(), bytesN(4))}, flexible: 0},
+		handle: handler(describePartitions),
 	}
 }
 
@@ -25,9 +24,7 @@ const mostDescribed = 2000
 
 // describePartitions describes the partitions of the topics asked for, or of all, in the order of
 // their names, from the cursor on. Where it stops before the end, it says where to go on (KIP-966).
-func describePartitions(ctx context.Context, s *Server, req *kmsg.DescribeTopicPartitionsRequest) *kmsg.DescribeTopicPartitionsResponse {
-	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
-	resp.Version = req.Version
+func describePartitions(ctx context.Context, s *Server, req *kmsg.DescribeTopicPartitionsRequest, resp *kmsg.DescribeTopicPartitionsResponse) {
 	view := s.backend.Cluster(ctx)
 	index := indexTopics(view.Topics)
 	var names []string
@@ -82,7 +79,6 @@ func describePartitions(ctx context.Context, s *Server, req *kmsg.DescribeTopicP
 			break
 		}
 	}
-	return resp
 }
 
 func describedPartition(index int32, v *replication.Placement) kmsg.DescribeTopicPartitionsResponseTopicPartition {

@@ -10,21 +10,18 @@ import (
 
 func electLeadersAPI() api {
 	return api{
-		key: keyElectLeaders, min: 0, max: 2, placer: true,
-		schema:  schema{fields: []field{bytesN(1).from(1), list(str(), plainList(bytesN(4))), bytesN(4)}, flexible: 2, refused: noTag},
-		decoded: func() kmsg.Request { return kmsg.NewPtrElectLeadersRequest() },
-		handle:  handler(electLeaders),
+		key: kmsg.ElectLeaders, min: 0, max: 2, placer: true,
+		schema: schema{fields: []field{bytesN(1).from(1), list(str(), plainList(bytesN(4))), bytesN(4)}, flexible: 2},
+		handle: handler(electLeaders),
 	}
 }
 
 // electLeaders makes the preferred replicas of partitions their leaders. With type 1, it makes any
 // replica that is up the leader, if there is none. Without a list of partitions, it does so for
 // all, and the answer leaves out those that need no election.
-func electLeaders(ctx context.Context, s *Server, req *kmsg.ElectLeadersRequest) *kmsg.ElectLeadersResponse {
+func electLeaders(ctx context.Context, s *Server, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse) {
 	ctx, cancel := withAdminTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
-	resp := kmsg.NewPtrElectLeadersResponse()
-	resp.Version = req.Version
 	topics, all := req.Topics, req.Topics == nil
 	if all {
 		for _, t := range s.backend.Cluster(ctx).Topics {
@@ -53,5 +50,4 @@ func electLeaders(ctx context.Context, s *Server, req *kmsg.ElectLeadersRequest)
 			resp.Topics = append(resp.Topics, out)
 		}
 	}
-	return resp
 }

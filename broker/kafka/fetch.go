@@ -16,7 +16,7 @@ func fetchAPI() api {
 	topic := []field{str().upTo(12), bytesN(16).from(13)}
 	partition := list(bytesN(4), bytesN(4).from(9), bytesN(8), bytesN(4).from(12), bytesN(8).from(5), bytesN(4))
 	return api{
-		key: keyFetch, min: 4, max: 13,
+		key: kmsg.Fetch, min: 4, max: 13,
 		schema: schema{
 			fields: []field{
 				bytesN(4 + 4 + 4), bytesN(4).from(3), bytesN(1).from(4), bytesN(4 + 4).from(7),
@@ -26,16 +26,14 @@ func fetchAPI() api {
 			},
 			flexible: 12, refused: 1, // the state of a fetching broker
 		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrFetchRequest() },
-		handle:  handler(fetch),
-		refuse:  refuseFetch,
+		handle: fetch,
+		refuse: refuseFetch,
 	}
 }
 
 // refuseFetch answers a client that cannot read record batches of magic 2.
 func refuseFetch(req kmsg.Request) kmsg.Response {
-	resp := kmsg.NewPtrFetchResponse()
-	resp.Version = req.GetVersion()
+	resp := req.ResponseKind().(*kmsg.FetchResponse)
 	for _, asked := range req.(*kmsg.FetchRequest).Topics {
 		t := kmsg.NewFetchResponseTopic()
 		t.Topic = asked.Topic
@@ -79,14 +77,15 @@ type fetchResponse struct {
 // fetch answers at once when there are MinBytes, an error or a divergence to report, and otherwise
 // when there are or when MaxWait is over. For a Scanner the high watermark in the answer is the
 // replica's log end, which is how far it may read; it does not wait.
-func fetch(ctx context.Context, s *Server, req *kmsg.FetchRequest) fetchResponse {
+func fetch(ctx context.Context, s *Server, asked kmsg.Request) kmsg.Response {
+	req := asked.(*kmsg.FetchRequest)
 	// A client that opens a session (epoch 0) is told session 0, that is none, as by a broker with
 	// a full session cache, and goes on with full requests (KIP-227).
 	if req.SessionEpoch > 0 || req.SessionEpoch < -1 {
 		resp := kmsg.NewPtrFetchResponse()
 		resp.Version = req.Version
 		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
-		return fetchResponse{FetchResponse: resp}
+		return resp
 	}
 	wait := min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, s.cfg.IdleTimeout)
 	if req.ReplicaID == replicaScanner {

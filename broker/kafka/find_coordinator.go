@@ -13,18 +13,14 @@ import (
 // version 1 on, clients would also take it for a sign that there are transactions.
 func findCoordinatorAPI() api {
 	return api{
-		key: keyFindCoordinator, min: 0, max: 0,
-		schema:  schema{fields: []field{str()}, flexible: 3, refused: noTag},
-		decoded: func() kmsg.Request { return kmsg.NewPtrFindCoordinatorRequest() },
-		handle:  handler(findCoordinator),
+		key: kmsg.FindCoordinator, min: 0, max: 0,
+		schema: schema{fields: []field{str()}, flexible: 3},
+		handle: handler(findCoordinator),
 	}
 }
 
 // findCoordinator says that nobody coordinates a group.
-func findCoordinator(_ context.Context, s *Server, req *kmsg.FindCoordinatorRequest) *kmsg.FindCoordinatorResponse {
+func findCoordinator(_ context.Context, s *Server, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
 	s.complaints.complain(slog.LevelWarn, nil, "consumer group refused: groups are not supported, assign partitions to the consumer instead", "group.id", req.CoordinatorKey)
-	resp := kmsg.NewPtrFindCoordinatorResponse()
-	resp.Version = req.Version
 	resp.ErrorCode, resp.NodeID, resp.Port = kerr.UnsupportedVersion.Code, -1, -1
-	return resp
 }

@@ -21,9 +21,10 @@ const maxSmallRequest = 1 << 20
 
 // header is what a request begins with.
 type header struct {
-	key, version int16
-	correlation  int32
-	tooLarge     int64 // size of a Produce request whose record batches were left out; 0: it is whole
+	key         kmsg.Key
+	version     int16
+	correlation int32
+	tooLarge    int64 // size of a Produce request whose record batches were left out; 0: it is whole
 }
 
 // pace is asked while a frame is read.
@@ -56,19 +57,19 @@ func readFrame(r io.Reader, maxBytes int, p pace) (header, []byte, error) {
 		return header{}, nil, truncated(err)
 	}
 	h := header{
-		key:         int16(binary.BigEndian.Uint16(prefix[4:])),
+		key:         kmsg.Key(binary.BigEndian.Uint16(prefix[4:])),
 		version:     int16(binary.BigEndian.Uint16(prefix[6:])),
 		correlation: int32(binary.BigEndian.Uint32(prefix[8:])),
 	}
 	limit := int64(maxSmallRequest)
-	if h.key == keyProduce {
+	if h.key == kmsg.Produce {
 		limit = int64(maxBytes)
 	}
 	if size <= limit {
 		body, err := readBody(r, int(size)-headerLen, p)
 		return h, body, err
 	}
-	if api := produceAPI(); h.key == keyProduce && api.serves(h.version) {
+	if api := produceAPI(); h.key == kmsg.Produce && api.serves(h.version) {
 		h.tooLarge = size
 		rest := io.LimitReader(r, size-headerLen)
 		body, err := skim(rest, h.version, p)
@@ -77,7 +78,7 @@ func readFrame(r io.Reader, maxBytes int, p pace) (header, []byte, error) {
 		}
 		return h, body, err
 	}
-	if kmsg.RequestForKey(h.key) == nil {
+	if h.key.Request() == nil {
 		return h, nil, violates(malformed, "bad request size %d", size)
 	}
 	return h, nil, violates("request too large", "request of %d bytes with API key %d (want at most %d)", size, h.key, limit)

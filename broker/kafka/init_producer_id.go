@@ -11,22 +11,16 @@ import (
 
 func initProducerIDAPI() api {
 	return api{
-		key: keyInitProducerID, min: 0, max: 4,
-		schema: schema{
-			fields:   []field{str(), bytesN(4), bytesN(8).from(3), bytesN(2).from(3)},
-			flexible: 2, refused: noTag,
-		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrInitProducerIDRequest() },
-		handle:  handler(initProducerID),
+		key: kmsg.InitProducerID, min: 0, max: 4,
+		schema: schema{fields: []field{str(), bytesN(4), bytesN(8).from(3), bytesN(2).from(3)}, flexible: 2},
+		handle: handler(initProducerID),
 	}
 }
 
 // initProducerID gives a producer a random 63-bit id: unique without any agreement between the
 // brokers. A producer that states the id and epoch that it has keeps the id and gets the next epoch
 // (KIP-360), until the epochs are used up.
-func initProducerID(_ context.Context, s *Server, req *kmsg.InitProducerIDRequest) *kmsg.InitProducerIDResponse {
-	resp := kmsg.NewPtrInitProducerIDResponse()
-	resp.Version = req.Version
+func initProducerID(_ context.Context, s *Server, req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) {
 	resp.ProducerEpoch = -1
 	switch {
 	case req.TransactionalID != nil:
@@ -39,7 +33,6 @@ func initProducerID(_ context.Context, s *Server, req *kmsg.InitProducerIDReques
 	default:
 		resp.ProducerID, resp.ProducerEpoch = s.newProducerID(), 0
 	}
-	return resp
 }
 
 func (s *Server) newProducerID() int64 {

@@ -12,21 +12,19 @@ import (
 
 func listOffsetsAPI() api {
 	return api{
-		key: keyListOffsets, min: 1, max: 11,
+		key: kmsg.ListOffsets, min: 1, max: 11,
 		schema: schema{
 			fields:   []field{bytesN(4), bytesN(1).from(2), list(str(), list(bytesN(4), bytesN(4).from(4), bytesN(8), bytesN(4).upTo(0))), bytesN(4).from(10)},
-			flexible: 6, refused: noTag,
+			flexible: 6,
 		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrListOffsetsRequest() },
-		handle:  handler(listOffsets),
-		refuse:  refuseListOffsets,
+		handle: handler(listOffsets),
+		refuse: refuseListOffsets,
 	}
 }
 
 // refuseListOffsets answers version 0, which asks for the offsets of segment files.
 func refuseListOffsets(req kmsg.Request) kmsg.Response {
-	resp := kmsg.NewPtrListOffsetsResponse()
-	resp.Version = req.GetVersion()
+	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	for _, asked := range req.(*kmsg.ListOffsetsRequest).Topics {
 		t := kmsg.NewListOffsetsResponseTopic()
 		t.Topic = asked.Topic
@@ -43,9 +41,7 @@ func refuseListOffsets(req kmsg.Request) kmsg.Response {
 // listOffsets answers the earliest and latest offsets, the first one at or after a timestamp, and
 // that of the greatest timestamp. It stops when ctx ends: a request may ask for a hundred thousand
 // partitions.
-func listOffsets(ctx context.Context, s *Server, req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {
-	resp := kmsg.NewPtrListOffsetsResponse()
-	resp.Version = req.Version
+func listOffsets(ctx context.Context, s *Server, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
 	since := time.Now()
 	for i := range req.Topics {
 		asked := &req.Topics[i]
@@ -53,7 +49,7 @@ func listOffsets(ctx context.Context, s *Server, req *kmsg.ListOffsetsRequest) *
 		t.Topic = asked.Topic
 		for j := range asked.Partitions {
 			if ctx.Err() != nil {
-				return resp
+				return
 			}
 			p := &asked.Partitions[j]
 			out := kmsg.NewListOffsetsResponseTopicPartition()
@@ -69,7 +65,6 @@ func listOffsets(ctx context.Context, s *Server, req *kmsg.ListOffsetsRequest) *
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	return resp
 }
 
 func (s *Server) listed(ctx context.Context, req *kmsg.ListOffsetsRequest, topic string, p *kmsg.ListOffsetsRequestTopicPartition, since time.Time) (Listed, error) {

@@ -15,16 +15,15 @@ import (
 
 func metadataAPI() api {
 	return api{
-		key: keyMetadata, min: 0, max: 12,
+		key: kmsg.Metadata, min: 0, max: 12,
 		schema: schema{
 			fields: []field{
 				list(bytesN(16).from(10), str()),
 				bytesN(1).from(4), bytesN(1).from(8).upTo(10), bytesN(1).from(8),
 			},
-			flexible: 9, refused: noTag,
+			flexible: 9,
 		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrMetadataRequest() },
-		handle:  handler(metadata),
+		handle: handler(metadata),
 	}
 }
 
@@ -32,10 +31,8 @@ func metadataAPI() api {
 // Kafka does: a topic of thousands of partitions takes half a megabyte. A topic that does not exist
 // is created if both the client and the configuration allow it. Before version
 // 4 every client allows it.
-func metadata(ctx context.Context, s *Server, req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
+func metadata(ctx context.Context, s *Server, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	view := s.backend.Cluster(ctx)
-	resp := kmsg.NewPtrMetadataResponse()
-	resp.Version = req.Version
 	resp.ControllerID = view.Controller
 	resp.ClusterID = kmsg.StringPtr(s.backend.Node().Cluster)
 	if req.IncludeClusterAuthorizedOperations {
@@ -48,7 +45,6 @@ func metadata(ctx context.Context, s *Server, req *kmsg.MetadataRequest) *kmsg.M
 			resp.Topics[i].AuthorizedOperations = topicOperations
 		}
 	}
-	return resp
 }
 
 // brokers returns the nodes that are not fenced, as Kafka's answers do. If all are, this node knows

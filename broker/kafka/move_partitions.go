@@ -12,23 +12,17 @@ import (
 
 func movePartitionsAPI() api {
 	return api{
-		key: keyMovePartitions, min: 0, max: 0, placer: true,
-		schema: schema{
-			fields:   []field{bytesN(4), list(str(), list(bytesN(4), plainList(bytesN(4))))},
-			flexible: 0, refused: noTag,
-		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrAlterPartitionAssignmentsRequest() },
-		handle:  handler(movePartitions),
+		key: kmsg.AlterPartitionAssignments, min: 0, max: 0, placer: true,
+		schema: schema{fields: []field{bytesN(4), list(str(), list(bytesN(4), plainList(bytesN(4))))}, flexible: 0},
+		handle: handler(movePartitions),
 	}
 }
 
 // movePartitions begins to give partitions other replicas, or takes that back where no list is
 // given.
-func movePartitions(ctx context.Context, s *Server, req *kmsg.AlterPartitionAssignmentsRequest) *kmsg.AlterPartitionAssignmentsResponse {
+func movePartitions(ctx context.Context, s *Server, req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartitionAssignmentsResponse) {
 	ctx, cancel := withAdminTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
-	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
-	resp.Version = req.Version
 	for i := range req.Topics {
 		out := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 		out.Topic = req.Topics[i].Topic
@@ -44,23 +38,19 @@ func movePartitions(ctx context.Context, s *Server, req *kmsg.AlterPartitionAssi
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
-	return resp
 }
 
 func listMovesAPI() api {
 	return api{
-		key: keyListMoves, min: 0, max: 0,
-		schema:  schema{fields: []field{bytesN(4), list(str(), plainList(bytesN(4)))}, flexible: 0, refused: noTag},
-		decoded: func() kmsg.Request { return kmsg.NewPtrListPartitionReassignmentsRequest() },
-		handle:  handler(listMoves),
+		key: kmsg.ListPartitionReassignments, min: 0, max: 0,
+		schema: schema{fields: []field{bytesN(4), list(str(), plainList(bytesN(4)))}, flexible: 0},
+		handle: handler(listMoves),
 	}
 }
 
 // listMoves tells which of the partitions asked for, or of all, are on their way to other replicas.
 // Where nobody can move them, none is.
-func listMoves(ctx context.Context, s *Server, req *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
-	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
-	resp.Version = req.Version
+func listMoves(ctx context.Context, s *Server, req *kmsg.ListPartitionReassignmentsRequest, resp *kmsg.ListPartitionReassignmentsResponse) {
 	for _, t := range s.backend.Cluster(ctx).Topics {
 		asked := slices.IndexFunc(req.Topics, func(a kmsg.ListPartitionReassignmentsRequestTopic) bool { return a.Topic == t.Name })
 		if req.Topics != nil && asked < 0 {
@@ -80,5 +70,4 @@ func listMoves(ctx context.Context, s *Server, req *kmsg.ListPartitionReassignme
 			resp.Topics = append(resp.Topics, out)
 		}
 	}
-	return resp
 }

@@ -9,21 +9,18 @@ import (
 
 func offsetForLeaderEpochAPI() api {
 	return api{
-		key: keyOffsetForLeaderEpoch, min: 0, max: 4,
+		key: kmsg.OffsetForLeaderEpoch, min: 0, max: 4,
 		schema: schema{
 			fields:   []field{bytesN(4).from(3), list(str(), list(bytesN(4), bytesN(4).from(2), bytesN(4)))},
-			flexible: 4, refused: noTag,
+			flexible: 4,
 		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrOffsetForLeaderEpochRequest() },
-		handle:  handler(offsetForLeaderEpoch),
+		handle: handler(offsetForLeaderEpoch),
 	}
 }
 
 // offsetForLeaderEpoch tells consumers where an epoch ended, so that they find out that what they
 // read was truncated (KIP-320).
-func offsetForLeaderEpoch(_ context.Context, s *Server, req *kmsg.OffsetForLeaderEpochRequest) *kmsg.OffsetForLeaderEpochResponse {
-	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
-	resp.Version = req.Version
+func offsetForLeaderEpoch(_ context.Context, s *Server, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
 	for i := range req.Topics {
 		asked := &req.Topics[i]
 		t := kmsg.NewOffsetForLeaderEpochResponseTopic()
@@ -43,5 +40,4 @@ func offsetForLeaderEpoch(_ context.Context, s *Server, req *kmsg.OffsetForLeade
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	return resp
 }

@@ -21,12 +21,8 @@ func produceAPI() api {
 	partition := []field{bytesN(4), {kind: blob}}
 	topic := []field{str().upTo(12), bytesN(16).from(13), list(partition...)}
 	return api{
-		key: keyProduce, min: 0, max: 13,
-		schema: schema{
-			fields:   []field{str().from(3), bytesN(2), bytesN(4), list(topic...)},
-			flexible: 9, refused: noTag,
-		},
-		decoded: func() kmsg.Request { return kmsg.NewPtrProduceRequest() },
+		key: kmsg.Produce, min: 0, max: 13,
+		schema: schema{fields: []field{str().from(3), bytesN(2), bytesN(4), list(topic...)}, flexible: 9},
 	}
 }
 

@@ -44,7 +44,8 @@ type schema struct {
 	refused  uint32 // a top-level tagged field that is not accepted; noTag for none
 }
 
-const noTag = math.MaxUint32
+// noTag refuses nothing. No request has a tagged field 0 that is for brokers only.
+const noTag = 0
 
 func bytesN(n int) field                 { return field{kind: fixed, size: n} }
 func str() field                         { return field{kind: text} }

@@ -53,7 +53,7 @@ func TestSchemasAgreeWithKmsg(t *testing.T) {
 		}
 		for version := first; version <= a.max; version++ {
 			for n := range 4 {
-				req := kmsg.RequestForKey(a.key)
+				req := a.key.Request()
 				req.SetVersion(version)
 				if n > 0 {
 					populate(reflect.ValueOf(req).Elem(), n)
@@ -101,8 +101,8 @@ func TestElementsAreBounded(t *testing.T) {
 
 // A decoder that panics is a malformed request.
 func TestDecoderPanicIsAnError(t *testing.T) {
-	a := api{key: keyMetadata, max: 1, schema: schema{flexible: 9, refused: noTag}, decoded: func() kmsg.Request { panic("boom") }}
-	_, err := a.decode(header{key: keyMetadata}, []byte{0xff, 0xff})
+	a := api{key: 9999, max: 1, schema: schema{flexible: 9}} // kmsg has no request for this key
+	_, err := a.decode(header{key: a.key}, []byte{0xff, 0xff})
 	require.ErrorContains(t, err, malformed)
-	require.ErrorContains(t, err, "boom")
+	require.ErrorContains(t, err, "panic while decoding")
 }
