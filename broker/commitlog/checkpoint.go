@@ -455,6 +455,9 @@ func loadFrom(file vfs.File, restore func(state io.Reader) error) error {
 	return restore(state)
 }
 
+// ScrubRate is a rate for Scrub that leaves most of a disk's time to clients.
+const ScrubRate = 64 << 20
+
 // Scrub reads and checks every frame, including those that Open skipped because of a checkpoint. It
 // reads at the given rate, in bytes per second. Damage is a *CorruptError. If something cannot be
 // read, Scrub removes the checkpoint, so that the next Open finds the damage too. After a

@@ -58,9 +58,6 @@ const (
 	maxBody = 1 << 30
 )
 
-// FrameOverhead is the number of bytes that a frame needs in addition to its payload.
-const FrameOverhead = frameOverhead
-
 // castagnoli is never modified.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

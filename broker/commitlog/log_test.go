@@ -26,7 +26,7 @@ func TestAppendReadReopen(t *testing.T) {
 			frames := mustAppend(t, l, 3, want...)
 			for i, f := range frames {
 				require.Equal(t, want[i], string(f.Payload))
-				require.Equal(t, f.Position+FrameOverhead+int64(len(want[i])), f.End)
+				require.Equal(t, f.Position+frameOverhead+int64(len(want[i])), f.End)
 				got, err := readFrame(l, f.Position)
 				require.NoError(t, err)
 				require.Equal(t, f, got)

@@ -57,9 +57,6 @@ func (s *Server) flushes() {
 	}
 }
 
-// scrubRate is how many bytes a second a server checks of what it did not read at its start.
-const scrubRate = 64 << 20
-
 // saving is a checkpoint that is to be written.
 type saving struct {
 	at    commitlog.Boundary
@@ -79,7 +76,7 @@ func (s *Server) saveSoon(atEnd bool) {
 
 // saves writes checkpoints. First it reads the part of the log that Open did not.
 func (s *Server) saves() {
-	err := s.log.Scrub(s.ctx, scrubRate)
+	err := s.log.Scrub(s.ctx, commitlog.ScrubRate)
 	if s.ctx.Err() != nil {
 		return
 	}

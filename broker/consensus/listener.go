@@ -64,7 +64,7 @@ func (s *Server) Serve(c *peer.Conn, typ byte, body []byte) error {
 		if err := r.trans.take(c, call); err != nil {
 			return err
 		}
-		if typ, body, err = c.Read(requestLimit); err != nil {
+		if typ, body, err = c.Read(Limit); err != nil {
 			return err
 		}
 	}

@@ -6,11 +6,9 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/durable"
 	"github.com/assay-project/assay/internal/vfs"
 )
-
-// roomAgain is the time between two tries to write something that has no room.
-const roomAgain = time.Second
 
 // errLeft is returned for something that was not written when the server stopped.
 var errLeft = errors.New("the server stops")
@@ -37,7 +35,7 @@ func (s *Server) patiently(write func() error) error {
 		select {
 		case <-r.left:
 			return fmt.Errorf("%w: %w", errLeft, err)
-		case <-time.After(roomAgain):
+		case <-time.After(durable.RetryGap):
 		}
 	}
 }

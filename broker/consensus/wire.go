@@ -51,8 +51,8 @@ const (
 	maxSnapshot = 1 << 30
 )
 
-// requestLimit is the most that a request of a type may have.
-func requestLimit(typ byte) int {
+// Limit returns the largest size of a request of this type, in bytes.
+func Limit(typ byte) int {
 	switch typ {
 	case MsgAppend:
 		return maxAppendBytes
@@ -63,9 +63,6 @@ func requestLimit(typ byte) int {
 	}
 	return 0
 }
-
-// Limit returns the largest size of a message of this type, in bytes.
-func Limit(typ byte) int { return requestLimit(typ) }
 
 // bits packs flags into a byte, the first one lowest.
 func bits(flags ...bool) byte {

@@ -7,13 +7,17 @@ package durable
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"log/slog"
+	"time"
 
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -160,4 +164,24 @@ func (f File) Store(fsys vfs.FS, content []byte) error {
 		return fmt.Errorf("write %s: %w", f.Name, err)
 	}
 	return nil
+}
+
+// RetryGap is the time between two tries to write something that has no room.
+const RetryGap = time.Second
+
+// Insist is Store for a caller that cannot go on without the file. While the disk is full, or the
+// process has no file descriptor left, it tries again until ctx ends.
+func (f File) Insist(ctx context.Context, fsys vfs.FS, content []byte, log *slog.Logger) error {
+	for first := true; ; first = false {
+		err := f.Store(fsys, content)
+		if err == nil || vfs.CauseOf(err) == vfs.Medium {
+			return err
+		}
+		if first {
+			log.Error("a file cannot be written for now: the node tries again", "file", f.Name, "err", err)
+		}
+		if task.Sleep(ctx, RetryGap) != nil {
+			return err
+		}
+	}
 }

@@ -46,7 +46,7 @@ func newMetrics(node int32, state func() replication.State, stats func() kafka.S
 		appends:      prometheus.NewHistogram(prometheus.HistogramOpts{Name: "assay_append_seconds", Help: "Time from the append of a batch to its acknowledgement, with acks=all.", Buckets: buckets}),
 		flushes:      prometheus.NewHistogram(prometheus.HistogramOpts{Name: "assay_flush_seconds", Help: "Duration of a flush of the log.", Buckets: buckets}),
 	}
-	m.registry.MustRegister(m.produce, m.produceBytes, m.fetch, m.fetchBytes, m.appends, m.flushes, newStatusCollector(node, state))
+	m.registry.MustRegister(m.produce, m.produceBytes, m.fetch, m.fetchBytes, m.appends, m.flushes, &statusCollector{node, state})
 	m.registry.MustRegister(serverCollectors(stats)...)
 	return m
 }
@@ -100,71 +100,43 @@ func (m *metrics) Fetched(bytes int) {
 	m.fetchBytes.Add(float64(bytes))
 }
 
-// statusCollector turns the status into gauges when it is asked.
+// statusCollector turns the node's state into gauges when it is asked.
 type statusCollector struct {
-	node     int32
-	state    func() replication.State
-	epoch    *prometheus.Desc
-	role     *prometheus.Desc
-	position *prometheus.Desc
-	refused  *prometheus.Desc
-	failed   *prometheus.Desc
-	refusing *prometheus.Desc
-	degraded *prometheus.Desc
-	follower *prometheus.Desc
+	node  int32
+	state func() replication.State
 }
 
-func newStatusCollector(node int32, state func() replication.State) *statusCollector {
-	return &statusCollector{
-		node:     node,
-		state:    state,
-		epoch:    prometheus.NewDesc("assay_epoch", "Highest recorded epoch.", nil, nil),
-		role:     prometheus.NewDesc("assay_role", "1 for the node's present role.", []string{"role"}, nil),
-		position: prometheus.NewDesc("assay_log_position_bytes", "Positions in the log: end, flushed, committed.", []string{"position"}, nil),
-		refused:  prometheus.NewDesc("assay_refused", "1 if a leader refuses a follower's log. The follower is this node, or one that this node leads.", []string{"node", "reason"}, nil),
-		failed:   prometheus.NewDesc("assay_disk_failed", "1 if the disk has failed. The node then takes no writes.", nil, nil),
-		refusing: prometheus.NewDesc("assay_refusing_writes", "1 while a leader refuses writes that wait for copies, because followers do not confirm in time (on-timeout=refuse).", nil, nil),
-		degraded: prometheus.NewDesc("assay_degraded", "1 while a leader acknowledges with its own copy alone, because followers do not confirm in time (on-timeout=degrade).", nil, nil),
-		follower: prometheus.NewDesc("assay_follower_position_bytes", "On a leader: the positions up to which a follower has appended and flushed its log.", []string{"node", "position"}, nil),
-	}
-}
-
-// Describe implements prometheus.Collector.
-func (c *statusCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.epoch, c.role, c.position, c.refused, c.failed, c.refusing, c.degraded, c.follower} {
-		ch <- d
-	}
-}
+// Describe implements prometheus.Collector. It describes nothing in advance, because the gauges
+// depend on the state.
+func (*statusCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
-	s := c.state()
-	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
-	}
-	gauge(c.epoch, float64(s.Epoch))
-	gauge(c.role, 1, s.Role)
-	gauge(c.position, float64(s.End), "end")
-	gauge(c.position, float64(s.Flushed), "flushed")
-	gauge(c.position, float64(s.Committed), "committed")
-	flag := func(d *prometheus.Desc, on bool) {
-		v := 0.0
-		if on {
-			v = 1
+	gauge := func(name, help string, labels ...string) func(v int64, values ...string) {
+		return func(v int64, values ...string) {
+			ch <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, labels, nil), prometheus.GaugeValue, float64(v), values...)
 		}
-		gauge(d, v)
 	}
-	flag(c.failed, s.Failed != "")
-	flag(c.refusing, s.Refusing)
-	flag(c.degraded, s.Degraded)
+	s, flag := c.state(), map[bool]int64{true: 1}
+	gauge("assay_epoch", "Highest recorded epoch.")(int64(s.Epoch))
+	gauge("assay_role", "1 for the node's present role.", "role")(1, s.Role)
+	gauge("assay_disk_failed", "1 if the disk has failed. The node then takes no writes.")(flag[s.Failed != ""])
+	gauge("assay_refusing_writes", "1 while a leader refuses writes that wait for copies, because followers do not confirm in time (on-timeout=refuse).")(flag[s.Refusing])
+	gauge("assay_degraded", "1 while a leader acknowledges with its own copy alone, because followers do not confirm in time (on-timeout=degrade).")(flag[s.Degraded])
+	position := gauge("assay_log_position_bytes", "Positions in the log: end, flushed, committed.", "position")
+	position(s.End, "end")
+	position(s.Flushed, "flushed")
+	position(s.Committed, "committed")
+	refused := gauge("assay_refused", "1 if a leader refuses a follower's log. The follower is this node, or one that this node leads.", "node", "reason")
 	if s.Refused != "" {
-		gauge(c.refused, 1, id(c.node), reason(s.Refused))
+		refused(1, id(c.node), reason(s.Refused))
 	}
+	follower := gauge("assay_follower_position_bytes", "On a leader: the positions up to which a follower has appended and flushed its log.", "node", "position")
 	for _, f := range s.Followers {
-		gauge(c.follower, float64(f.Appended), id(f.Node), "appended")
-		gauge(c.follower, float64(f.Flushed), id(f.Node), "flushed")
+		follower(f.Appended, id(f.Node), "appended")
+		follower(f.Flushed, id(f.Node), "flushed")
 		if f.Refused != "" {
-			gauge(c.refused, 1, id(f.Node), reason(f.Refused))
+			refused(1, id(f.Node), reason(f.Refused))
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/broker/replication/isr"
 	"github.com/assay-project/assay/broker/replication/masterslave"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
+	"github.com/assay-project/assay/broker/replication/options"
 )
 
 // Only this file and disk.go know the modes of replication.
@@ -27,7 +28,8 @@ const (
 type mode struct {
 	values     map[string]string // all options in force
 	topic      map[string]string // what follows from them for each topic, by the names of Kafka's configs
-	autoCreate bool              // an unknown topic is created when a client asks for it
+	limits     options.Server
+	autoCreate bool // an unknown topic is created when a client asks for it
 	open       func(cfg replication.Config) (replication.Broker, error)
 }
 
@@ -49,12 +51,7 @@ func (c Config) isr() (mode, error) {
 	if err != nil {
 		return mode{}, err
 	}
-	return mode{
-		values: opts.Values(), topic: opts.OfTopics(), autoCreate: opts.AutoCreate,
-		open: func(cfg replication.Config) (replication.Broker, error) {
-			return isr.Open(isr.Config{Config: cfg, Options: opts})
-		},
-	}, opts.Suit(c.Nodes)
+	return byPartition(opts), opts.Suit(c.Nodes)
 }
 
 // controlled is masterSlave where controllers choose the leader.
@@ -64,28 +61,32 @@ func (c Config) controlled() (mode, error) {
 		return mode{}, err
 	}
 	opts, err := f.For(c.Nodes)
+	return byPartition(opts), err
+}
+
+func byPartition(opts isr.Options) mode {
 	return mode{
-		values: f.Values(), topic: opts.OfTopics(), autoCreate: opts.AutoCreate,
+		values: opts.Values, limits: opts.Server, topic: opts.OfTopics(), autoCreate: opts.AutoCreate,
 		open: func(cfg replication.Config) (replication.Broker, error) {
 			return isr.Open(isr.Config{Config: cfg, Options: opts})
 		},
-	}, err
+	}
 }
 
 func (c Config) masterSlave() (mode, error) {
-	controlled, options, err := isr.Fails(c.Options)
+	controlled, rest, err := isr.Fails(c.Options)
 	if err != nil {
 		return mode{}, err
 	}
 	if controlled {
 		return c.controlled()
 	}
-	opts, err := masterslave.ParseOptions(options)
+	opts, err := masterslave.ParseOptions(rest)
 	if err != nil {
 		return mode{}, err
 	}
 	return mode{
-		values: opts.Values(), topic: map[string]string{"min.insync.replicas": strconv.Itoa(opts.Copies)}, autoCreate: opts.Log.AutoCreate,
+		values: opts.Values, limits: opts.Log.Server, topic: map[string]string{"min.insync.replicas": strconv.Itoa(opts.Copies)}, autoCreate: opts.Log.AutoCreate,
 		open: func(cfg replication.Config) (replication.Broker, error) {
 			return masterslave.Open(masterslave.Config{Config: cfg, Options: opts})
 		},
@@ -104,7 +105,7 @@ func (c Config) dledger() (mode, error) {
 		}
 	}
 	return mode{
-		values: opts.Values(), topic: map[string]string{"min.insync.replicas": strconv.Itoa(size/2 + 1)}, autoCreate: opts.Log.AutoCreate,
+		values: opts.Values, limits: opts.Log.Server, topic: map[string]string{"min.insync.replicas": strconv.Itoa(size/2 + 1)}, autoCreate: opts.Log.AutoCreate,
 		open: func(cfg replication.Config) (replication.Broker, error) {
 			return dledger.Open(dledger.Config{Config: cfg, Options: opts})
 		},

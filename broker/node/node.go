@@ -21,7 +21,6 @@ import (
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/records"
 	"github.com/assay-project/assay/broker/replication"
-	"github.com/assay-project/assay/broker/replication/options"
 )
 
 // Node is one broker. New makes it, and Start runs it.
@@ -57,11 +56,7 @@ func New(cfg Config, env Env) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
-	limits, err := options.ServerOf(m.values)
-	if err != nil {
-		return nil, fmt.Errorf("configuration: %w", err)
-	}
-	n := &Node{cfg: cfg, env: env, mode: m, records: records.NewInspector(records.Limits{BatchBytes: limits.BatchBytes}), stopping: make(chan struct{}, 1)}
+	n := &Node{cfg: cfg, env: env, mode: m, records: records.NewInspector(records.Limits{BatchBytes: m.limits.BatchBytes}), stopping: make(chan struct{}, 1)}
 	if n.logger = env.Logger; n.logger == nil {
 		n.logger = slog.New(slog.DiscardHandler)
 	}
@@ -79,7 +74,7 @@ func New(cfg Config, env Env) (*Node, error) {
 	}
 	server := kafka.Config{
 		MaxConnections: env.Connections, MaxPartitions: partitions.MaxPartitions, AutoCreateTopics: m.autoCreate, Rand: split(env.Rand), Records: n.records,
-		MaxRequestBytes: limits.RequestBytes, MaxAhead: max(limits.Ahead, 1), BrokerConfigs: n.brokerConfigs(), TopicConfigs: m.topic,
+		MaxRequestBytes: m.limits.RequestBytes, MaxAhead: max(m.limits.Ahead, 1), BrokerConfigs: n.brokerConfigs(), TopicConfigs: m.topic,
 	}
 	if env.Events != nil {
 		server.Observer = answers{n}

@@ -13,6 +13,7 @@ package partitions
 import (
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"sort"
 	"strings"
@@ -40,6 +41,15 @@ type Topic struct {
 	Configs    map[string]string
 
 	local []*Index // by partition/groups: those that live in this group
+}
+
+// NewID draws a random (version 4) id.
+func NewID(r *rand.Rand) (id uuid.UUID) {
+	for i := range id {
+		id[i] = byte(r.Uint32())
+	}
+	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
+	return id
 }
 
 // Machine holds the state. One goroutine calls Apply. Any number may read, and they wait only for

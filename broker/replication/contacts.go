@@ -1,6 +1,10 @@
 package replication
 
-import "github.com/assay-project/assay/broker/peer"
+import (
+	"fmt"
+
+	"github.com/assay-project/assay/broker/peer"
+)
 
 // Contact returns where the node is, by the configuration.
 func (m Member) Contact() peer.Contact {
@@ -25,4 +29,14 @@ func Locate(port *peer.Port, ids []int32) (all []Member) {
 		}
 	}
 	return all
+}
+
+// Find returns the member with an id.
+func Find(members []Member, id int32) (Member, error) {
+	for _, m := range members {
+		if m.ID == id {
+			return m, nil
+		}
+	}
+	return Member{}, fmt.Errorf("node %d is not in the list of nodes", id)
 }

@@ -68,11 +68,10 @@ type state struct {
 // Open recovers the node's disk. After an error, nothing is open.
 func Open(cfg Config) (*Broker, error) {
 	b := &Broker{cfg: cfg, opts: cfg.Options, logger: cfg.Logger, peers: make(map[int32]heard)}
-	i := slices.IndexFunc(cfg.Members, func(m replication.Member) bool { return m.ID == cfg.Node })
-	if i < 0 {
-		return nil, fmt.Errorf("node %d is not in the list of nodes", cfg.Node)
+	var err error
+	if b.self, err = replication.Find(cfg.Members, cfg.Node); err != nil {
+		return nil, err
 	}
-	b.self = cfg.Members[i]
 	if err := b.opts.Suit(cfg.Members); err != nil {
 		return nil, err
 	}
@@ -92,7 +91,6 @@ func Open(cfg Config) (*Broker, error) {
 		c.Flushed = cfg.Observer.Flushed
 	}
 	b.watchDisk(&c)
-	var err error
 	if b.server, err = consensus.Open(c); err != nil {
 		return nil, err
 	}

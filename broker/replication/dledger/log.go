@@ -13,7 +13,6 @@ import (
 	"github.com/assay-project/assay/broker/events"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
-	"github.com/assay-project/assay/broker/replication/internal/waiting"
 )
 
 // This file is the node as the owner of its log.
@@ -91,15 +90,7 @@ func (b *Broker) Commit(position int64, term uint32) {
 	if b.lead.Term != term { // who waited under another leadership was answered when that ended
 		return
 	}
-	b.waiting.Finish(func(w *waiting.Waiter) (error, bool) {
-		if w.Position > position {
-			return nil, false
-		}
-		if b.cfg.Observer != nil {
-			b.cfg.Observer.Appended(time.Since(w.Since))
-		}
-		return nil, true
-	})
+	b.waiting.Commit(position, b.cfg.Observer)
 }
 
 // Lead implements consensus.Owner.

@@ -67,7 +67,7 @@ func (o *Operator) leader(ctx context.Context, group int32) (replication.Member,
 	if lead.Node == 0 {
 		return replication.Member{}, lead, fmt.Errorf("%w %d: %s", ErrNobody, group, o.away(group, answers))
 	}
-	m, err := o.member(lead.Node)
+	m, err := replication.Find(o.Members, lead.Node)
 	return m, lead, err
 }
 
@@ -85,17 +85,9 @@ func (o *Operator) away(group int32, answers []Status) string {
 	return strings.Join(away, ", ")
 }
 
-func (o *Operator) member(node int32) (replication.Member, error) {
-	i := slices.IndexFunc(o.Members, func(m replication.Member) bool { return m.ID == node })
-	if i < 0 {
-		return replication.Member{}, fmt.Errorf("node %d is not in the list of nodes", node)
-	}
-	return o.Members[i], nil
-}
-
 // status returns a node, and what it says of itself.
 func (o *Operator) status(ctx context.Context, node int32) (m replication.Member, s Status, err error) {
-	if m, err = o.member(node); err == nil {
+	if m, err = replication.Find(o.Members, node); err == nil {
 		s, err = QueryStatus(ctx, o.Dial, m.Peer)
 	}
 	return m, s, err
@@ -142,7 +134,7 @@ func (o *Operator) lead(ctx context.Context, group int32, req Request) (err erro
 
 // Transfer makes a node the leader of its group.
 func (o *Operator) Transfer(ctx context.Context, to int32) error {
-	m, err := o.member(to)
+	m, err := replication.Find(o.Members, to)
 	if err != nil {
 		return err
 	}
@@ -162,7 +154,7 @@ func (o *Operator) Add(ctx context.Context, node int32) error {
 // Remove ends the membership of a node, whatever disk it has. The list of nodes need not have it
 // any more.
 func (o *Operator) Remove(ctx context.Context, node int32) error {
-	m, err := o.member(node)
+	m, err := replication.Find(o.Members, node)
 	if err == nil {
 		return o.lead(ctx, m.Group, Request{Op: OpRemove, Node: node})
 	}
@@ -268,7 +260,7 @@ func stranded(answers []Status) (Status, error) {
 // Recover lets a node go on alone if the others cannot come back with their disks. What only they
 // had is lost.
 func (o *Operator) Recover(ctx context.Context, node int32) error {
-	m, err := o.member(node)
+	m, err := replication.Find(o.Members, node)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package dledger
 
 import (
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/assay-project/assay/broker/consensus"
@@ -22,6 +21,7 @@ const (
 
 // Options are the parsed options of the mode.
 type Options struct {
+	Values    map[string]string // all options in force, as text for ParseOptions
 	Log       options.Log
 	Unflushed bool // unflushed copies count
 	Read      Read
@@ -47,17 +47,15 @@ func OptionTable() []options.Option {
 // option, and what is allowed.
 func ParseOptions(m map[string]string) (Options, error) {
 	p := options.Read(OptionTable(), m)
-	ms := func(name string, low, high int) time.Duration {
-		return time.Duration(p.Number(name, low, high)) * time.Millisecond
-	}
 	o := Options{
 		Log:       p.Log(),
 		Unflushed: p.OneOf("flush", "sync", "async") == 1,
 		Read:      Read(p.OneOf("read", "quorum", "lease", "local")),
-		Heartbeat: ms("heartbeat.ms", 10, 60000),
-		Election:  ms("election.ms", 10, 60000),
-		Lease:     ms("lease.ms", 10, 60000),
-		Commit:    ms("commit.ms", 1, 10000),
+		Heartbeat: p.Millis("heartbeat.ms", 10, 60000),
+		Election:  p.Millis("election.ms", 10, 60000),
+		Lease:     p.Millis("lease.ms", 10, 60000),
+		Commit:    p.Millis("commit.ms", 1, 10000),
+		Values:    p.Values(),
 	}
 	if o.Election < o.Heartbeat {
 		p.Refuse("bad option election.ms=%d (want at least heartbeat.ms=%d)", o.Election.Milliseconds(), o.Heartbeat.Milliseconds())
@@ -75,18 +73,4 @@ func (o Options) Suit(nodes []replication.Member) error {
 	}
 	_, err := o.Log.Sizes(nodes)
 	return err
-}
-
-// Values returns the options as text, for ParseOptions.
-func (o Options) Values() map[string]string {
-	v := o.Log.Values()
-	v["flush"] = "sync"
-	if o.Unflushed {
-		v["flush"] = "async"
-	}
-	v["read"] = [...]string{ReadQuorum: "quorum", ReadLease: "lease", ReadLocal: "local"}[o.Read]
-	for name, d := range map[string]time.Duration{"heartbeat.ms": o.Heartbeat, "election.ms": o.Election, "lease.ms": o.Lease, "commit.ms": o.Commit} {
-		v[name] = strconv.FormatInt(d.Milliseconds(), 10)
-	}
-	return v
 }

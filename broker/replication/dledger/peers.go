@@ -179,8 +179,8 @@ func (b *Broker) lacks() string {
 // node returns a node of the cluster, which the configuration need not name. Without an address,
 // the port may still find it.
 func (b *Broker) node(id int32) replication.Member {
-	if i := slices.IndexFunc(b.cfg.Members, func(m replication.Member) bool { return m.ID == id }); i >= 0 {
-		return b.cfg.Members[i]
+	if m, err := replication.Find(b.cfg.Members, id); err == nil {
+		return m
 	}
 	m := replication.Member{ID: id, Group: b.self.Group}
 	if in, err := b.member(id); err == nil {

@@ -80,11 +80,6 @@ func (p replica) Confirm(ctx context.Context, since time.Time) error {
 	return nil
 }
 
-// Append implements replication.Replica.
-func (p replica) Append(_ context.Context, batch []byte, _ bool) (replication.Appended, error) {
-	return p.b.appendTo(p.part, batch)
-}
-
 // AppendBatches implements replication.Replica.
 func (p replica) AppendBatches(dst []byte, entries []partitions.Entry) ([]byte, error) {
 	return grouped.ReadBatches(dst, p.b.server.Log(), p.part, entries)
@@ -96,35 +91,24 @@ func (p replica) Watch(wake chan<- struct{}) (stop func()) { return p.part.Watch
 // Remove implements replication.Replica.
 func (p replica) Remove(ctx context.Context, offset int64) (start int64, err error) {
 	var w *waiting.Waiter
-	var refused error
-	err = p.b.alter(ctx, func(l *leading) {
-		part := l.b.log.machine.Partition(p.part.Topic, p.part.Number)
+	err = p.b.alter(ctx, func(l *leading) error {
+		part := l.Machine().Partition(p.part.Topic, p.part.Number)
 		if part == nil {
-			refused = coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d was deleted", p.part.Name, p.part.Number)
-			return
+			return grouped.Deleted(p.part)
 		}
-		end := part.HighWatermark(l.b.committed)
-		if offset == -1 {
-			offset = end
+		if !l.b.lead.Ready {
+			return coded.TimedOut("the leader does not know yet what is committed")
 		}
+		old, err := retention.Asked(part, offset, part.HighWatermark(l.b.committed))
 		switch {
-		case !l.b.lead.Ready:
-			refused = coded.TimedOut("the leader does not know yet what is committed")
-		case offset < 0 || offset > end:
-			refused = coded.Errorf(kerr.OffsetOutOfRange, "%s-%d: bad offset %d (want at most %d, the committed end)", part.Name, part.Number, offset, end)
-		case offset <= part.LogStart(): // what removed them may not be committed yet
-			w = l.await(l.b.log.removal)
+		case err != nil:
+		case old.Offset <= part.LogStart(): // their removal may not be committed yet
+			w = l.Await(l.b.log.removal)
 		default:
-			f, err := l.frame(partitions.KindStart, retention.Removal{Partition: part, Offset: offset}.Payload())
-			if refused = err; err == nil {
-				w = waiting.New(l.now)
-				l.b.waiting.Put(w, f.End)
-			}
+			w, err = l.append(partitions.KindStart, old.Payload())
 		}
+		return err
 	})
-	if err == nil {
-		err = refused
-	}
 	if err == nil {
 		err = w.Wait(ctx)
 	}
@@ -132,4 +116,12 @@ func (p replica) Remove(ctx context.Context, offset int64) (start int64, err err
 		return -1, err
 	}
 	return p.part.LogStart(), nil
+}
+
+// Setting implements replication.Changeable.
+func (p replica) Setting(name string) string {
+	if t := p.b.machine().TopicByID(p.part.Topic); t != nil {
+		return t.Configs[name]
+	}
+	return ""
 }

@@ -26,7 +26,7 @@ func (b *Broker) retain(now time.Time) {
 		return
 	}
 	limit := b.server.Copied()
-	_ = b.alter(b.ctx, func(l *leading) { // who leads no longer removes nothing
+	_ = b.alter(b.ctx, func(l *leading) error { // harmless if this node no longer leads
 		s := b.log
 		for _, old := range retention.Expired(s.machine, b.self.Group, b.opts.Log.Groups, b.committed, now) {
 			_, _ = l.frame(partitions.KindStart, old.Payload()) // it is short
@@ -39,6 +39,7 @@ func (b *Broker) retain(now time.Time) {
 			b.logger.Info("old messages are removed", "group", b.self.Group, "before", to.Position)
 			_, _ = l.frame(partitions.KindStart, partitions.AppendStartPayload(nil, partitions.StartPayload{Position: to.Position}))
 		}
+		return nil
 	})
 }
 

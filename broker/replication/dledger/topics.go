@@ -113,11 +113,7 @@ func (l topicLog) Machine() (*partitions.Machine, bool) { return l.b.machine(), 
 
 // Lead implements grouped.Log.
 func (l topicLog) Lead(ctx context.Context, change func(grouped.Leadership) error) error {
-	var refused error // may still be written when alter has given up
-	if err := l.b.alter(ctx, func(at *leading) { refused = change(at) }); err != nil {
-		return err
-	}
-	return refused
+	return l.b.alter(ctx, func(at *leading) error { return change(at) })
 }
 
 // Done implements grouped.Log.
@@ -130,14 +126,5 @@ func (l *leading) Machine() *partitions.Machine { return l.b.log.machine }
 
 // Append implements grouped.Leadership.
 func (l *leading) Append(t partitions.TopicPayload) (*waiting.Waiter, error) {
-	f, err := l.frame(partitions.KindTopic, partitions.AppendTopicPayload(nil, t))
-	if err != nil {
-		return nil, err
-	}
-	w := waiting.New(l.now)
-	l.b.waiting.Put(w, f.End)
-	return w, nil
+	return l.append(partitions.KindTopic, partitions.AppendTopicPayload(nil, t))
 }
-
-// Await implements grouped.Leadership.
-func (l *leading) Await(position int64) *waiting.Waiter { return l.await(position) }

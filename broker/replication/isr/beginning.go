@@ -55,9 +55,7 @@ func (s *logStart) check(k key) error {
 var errElsewhere = errors.New("the leader's log begins elsewhere")
 
 func (b *Broker) serveBeginning(c *peer.Conn, asked Beginning) error {
-	b.mu.Lock()
-	r := b.replicas[key{asked.Topic, asked.Partition}]
-	b.mu.Unlock()
+	r := b.replica(key{asked.Topic, asked.Partition})
 	var out logStart
 	err := errors.New("this node does not have the partition")
 	if r != nil {

@@ -276,6 +276,13 @@ func (b *Broker) fail(what string, cause error) {
 	}
 }
 
+// replica returns nil if this node does not have the partition.
+func (b *Broker) replica(k key) *replica {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.replicas[k]
+}
+
 // all returns the replicas in the order of their names.
 func (b *Broker) all() []*replica {
 	b.mu.Lock()

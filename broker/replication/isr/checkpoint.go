@@ -10,19 +10,14 @@ import (
 
 // With a checkpoint, a start does not read a long log as a whole.
 
-const (
-	// scrubRate is how many bytes a second a node checks of what it did not read at its start.
-	scrubRate = 64 << 20
-	// checkpointGap is the time between two looks for logs that have grown by so much that a
-	// checkpoint is worth its writing.
-	checkpointGap = 10 * time.Second
-)
+// checkpointGap is the time between two checks for logs that need a checkpoint.
+const checkpointGap = 10 * time.Second
 
 // checkpoints reads the parts of logs that the start has not, and writes checkpoints from then on:
 // none is to vouch for a log that is damaged.
 func (b *Broker) checkpoints() {
 	for _, r := range b.all() {
-		if err := r.log.Scrub(b.on, scrubRate); err != nil && b.on.Err() == nil && !errors.Is(err, commitlog.ErrClosed) {
+		if err := r.log.Scrub(b.on, commitlog.ScrubRate); err != nil && b.on.Err() == nil && !errors.Is(err, commitlog.ErrClosed) {
 			b.fail("check a partition's log", err)
 			return
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/broker/controller"
 	"github.com/assay-project/assay/broker/internal/task"
+	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -67,9 +68,7 @@ func (b *Broker) follow(c *controller.Cluster) {
 			}
 			k := key{t.ID, int32(i)}
 			wanted[k] = true
-			b.mu.Lock()
-			r := b.replicas[k]
-			b.mu.Unlock()
+			r := b.replica(k)
 			if r == nil { // it could not be made yet
 				continue
 			}
@@ -91,9 +90,7 @@ func (b *Broker) make(c *controller.Cluster) error {
 	for _, t := range c.Sorted() {
 		for i := range t.Partitions {
 			k := key{t.ID, int32(i)}
-			b.mu.Lock()
-			known := b.replicas[k]
-			b.mu.Unlock()
+			known := b.replica(k)
 			if known != nil || b.on.Err() != nil || !slices.Contains(t.Partitions[i].Replicas, b.cfg.Node) { // there may be thousands to be made
 				continue
 			}
@@ -152,12 +149,7 @@ type source struct {
 func (s *source) id() uuid.UUID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var id uuid.UUID
-	for i := range id {
-		id[i] = byte(s.rand.Uint32())
-	}
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
-	return id
+	return partitions.NewID(s.rand)
 }
 
 // number draws a number below n.

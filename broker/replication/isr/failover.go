@@ -3,8 +3,6 @@ package isr
 import (
 	"fmt"
 	"maps"
-	"strconv"
-	"time"
 
 	"github.com/assay-project/assay/broker/controller"
 	"github.com/assay-project/assay/broker/replication"
@@ -31,10 +29,7 @@ func FailoverTable() []options.Option {
 }
 
 // Failover has the options of mode master-slave with failover=controller.
-type Failover struct {
-	Options
-	log options.Log
-}
+type Failover struct{ Options }
 
 // Fails says whether the options of mode master-slave have failover=controller. If not, other
 // options of FailoverTable are an error, and rest has the remaining options.
@@ -69,12 +64,13 @@ func ParseFailover(m map[string]string) (Failover, error) {
 	}
 	p := options.Read(ControlledTable(), m)
 	log := p.Log()
-	o.Balance = false
+	o.Server, o.Balance, o.Values = log.Server, false, p.Values()
+	o.Values[failover] = "controller"
 	o.Partitions, o.AutoCreate, o.SegmentBytes = log.DefaultPartitions, log.AutoCreate, log.SegmentBytes
 	o.Kept = map[string]int64{retentionBytes: log.RetentionBytes, retentionMS: log.Retention.Milliseconds()}
 	o.Flush = p.OneOf("flush", "async", "sync") == 1
 	o.Appended = !p.Bool("all-ack")
-	o.Timeout = time.Duration(p.Number("replication.timeout.ms", 1, 3600000)) * time.Millisecond
+	o.Timeout = p.Millis("replication.timeout.ms", 1, 3600000)
 	o.Defaults = controller.Defaults{MinISR: p.Number("min-in-sync", 1, 100), Unclean: p.Bool("unclean"), Alone: true}
 	if log.Groups != 1 {
 		p.Refuse("bad option groups=%d (want 1 with failover=controller)", log.Groups)
@@ -82,7 +78,7 @@ func ParseFailover(m map[string]string) (Failover, error) {
 	if o.Appended && o.Defaults.MinISR > 1 {
 		p.Refuse("option min-in-sync=%d needs all-ack=true; otherwise only the leader's copy counts", o.Defaults.MinISR)
 	}
-	return Failover{Options: o, log: log}, p.Err()
+	return Failover{o}, p.Err()
 }
 
 // For returns the options of mode isr for a cluster. Every node has a copy of every partition.
@@ -101,18 +97,4 @@ func (f Failover) For(nodes []replication.Member) (Options, error) {
 		return Options{}, fmt.Errorf("bad option min-in-sync=%d (want at most %d, the number of nodes)", o.Defaults.MinISR, o.Replicas)
 	}
 	return o, nil
-}
-
-// Values returns the options as text, for ParseFailover.
-func (f Failover) Values() map[string]string {
-	v := f.log.Values()
-	v[failover], v["flush"] = "controller", "async"
-	if f.Flush {
-		v["flush"] = "sync"
-	}
-	v["all-ack"] = strconv.FormatBool(!f.Appended)
-	v["min-in-sync"] = strconv.Itoa(f.Defaults.MinISR)
-	v["unclean"] = strconv.FormatBool(f.Defaults.Unclean)
-	v["replication.timeout.ms"] = strconv.FormatInt(f.Timeout.Milliseconds(), 10)
-	return v
 }

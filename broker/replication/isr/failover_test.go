@@ -87,7 +87,7 @@ func TestFailoverOptions(t *testing.T) {
 			continue
 		}
 		require.NoError(t, err)
-		again, err := ParseFailover(f.Values())
+		again, err := ParseFailover(f.Values)
 		require.NoError(t, err)
 		require.Equal(t, f, again)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/durable"
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/peer"
@@ -87,7 +88,7 @@ func (b *Broker) copies(ctx context.Context, f *fetcher) {
 				if !full {
 					b.logger.Error("this node cannot copy new messages for now", "leader", f.leader, "err", err)
 				}
-				pause, full = roomAgain, true
+				pause, full = durable.RetryGap, true
 			}
 			_ = task.Sleep(ctx, pause)
 		}
@@ -230,9 +231,7 @@ func (b *Broker) take(resp *kmsg.FetchResponse, asked map[key]int32) (elsewhere 
 			p := &t.Partitions[j]
 			k := key{t.TopicID, p.Partition}
 			epoch, ok := asked[k]
-			b.mu.Lock()
-			r := b.replicas[k]
-			b.mu.Unlock()
+			r := b.replica(k)
 			if !ok || r == nil {
 				continue
 			}

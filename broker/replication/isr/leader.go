@@ -101,15 +101,7 @@ func (r *replica) advance() {
 	}
 	r.commit(end)
 	r.tellCommitted()
-	r.waiting.Finish(func(w *waiting.Waiter) (error, bool) {
-		if w.Position > end {
-			return nil, false
-		}
-		if o := r.b.cfg.Observer; o != nil {
-			o.Appended(time.Since(w.Since))
-		}
-		return nil, true
-	})
+	r.waiting.Commit(end, r.b.cfg.Observer)
 	r.readers.Tell()
 	r.copiers.Tell()
 }

@@ -167,44 +167,34 @@ func (q Quorum) compare(other Quorum) int {
 
 // alone has the controller of a node go on alone.
 func (o *Operator) alone(ctx context.Context, node int32) error {
-	for _, m := range o.Members {
-		if m.ID != node {
-			continue
-		}
-		var resp Response
-		if err := (peer.Remote{Addr: m.Peer, Dial: o.Dial, Hello: peer.Hello{To: node}}).Call(ctx, Request{Alone: true}, &resp); err != nil {
-			return err
-		}
-		if resp.Error != "" {
-			return errors.New(resp.Error)
-		}
+	m, err := replication.Find(o.Members, node)
+	var resp Response
+	if err == nil {
+		err = peer.Remote{Addr: m.Peer, Dial: o.Dial, Hello: peer.Hello{To: node}}.Call(ctx, Request{Alone: true}, &resp)
 	}
-	return nil
+	if err == nil && resp.Error != "" {
+		err = errors.New(resp.Error)
+	}
+	return err
 }
 
 // Transfer makes a node the leader of every partition of these topics for which it is in sync. It
 // returns when the controllers have decided this.
 func (o *Operator) Transfer(ctx context.Context, topics []string, to int32) error {
-	var last error
-	for _, m := range o.Members {
-		if m.ID != to {
+	m, err := replication.Find(o.Members, to)
+	if err != nil {
+		return fmt.Errorf("unknown node %d", to)
+	}
+	s, last := QueryStatus(ctx, o.Dial, m.Peer, topics...)
+	for _, p := range s.Parts {
+		if p.Leader == to || !slices.Contains(p.ISR, to) {
 			continue
 		}
-		s, err := QueryStatus(ctx, o.Dial, m.Peer, topics...)
-		if err != nil {
-			return err
+		if err := o.do(ctx, controller.Command{Elect: &controller.Election{Topic: p.Topic, Partition: p.Partition, Broker: to}}); err != nil && !errors.Is(err, kerr.ElectionNotNeeded) {
+			last = err
 		}
-		for _, p := range s.Parts {
-			if p.Leader == to || !slices.Contains(p.ISR, to) {
-				continue
-			}
-			if err := o.do(ctx, controller.Command{Elect: &controller.Election{Topic: p.Topic, Partition: p.Partition, Broker: to}}); err != nil && !errors.Is(err, kerr.ElectionNotNeeded) {
-				last = err
-			}
-		}
-		return last
 	}
-	return fmt.Errorf("unknown node %d", to)
+	return last
 }
 
 // owned is a partition as one node has it.

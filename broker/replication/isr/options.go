@@ -2,7 +2,6 @@ package isr
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 
 // Options are the parsed options of the mode.
 type Options struct {
+	Values       map[string]string // all options in force, as text for ParseOptions
 	Server       options.Server
 	Partitions   int32 // of a topic created without a number
 	Replicas     int   // of each partition
@@ -74,9 +74,6 @@ func OptionTable() []options.Option {
 // option, and what is allowed.
 func ParseOptions(m map[string]string) (Options, error) {
 	p := options.Read(OptionTable(), m)
-	ms := func(name string) time.Duration {
-		return time.Duration(p.Number(name, 100, 3600000)) * time.Millisecond
-	}
 	return Options{
 		Server:       p.Server(),
 		Partitions:   int32(p.Number("partitions", 1, partitions.MaxPartitions)),
@@ -92,8 +89,9 @@ func ParseOptions(m map[string]string) (Options, error) {
 		},
 		Closest: p.OneOf(selector, leaderSelector, rackSelector) == 1,
 		Flush:   p.OneOf("flush.messages", never, "1") == 1,
-		Lag:     ms("replica.lag.time.max.ms"),
-		Session: ms("broker.session.timeout.ms"),
+		Lag:     p.Millis("replica.lag.time.max.ms", 100, 3600000),
+		Session: p.Millis("broker.session.timeout.ms", 100, 3600000),
+		Values:  p.Values(),
 	}, p.Err()
 }
 
@@ -113,39 +111,17 @@ func (o Options) Suit(nodes []replication.Member) error {
 	return nil
 }
 
-// Values returns the options as text, for ParseOptions.
-func (o Options) Values() map[string]string {
-	v := o.Server.Values()
-	maps.Copy(v, map[string]string{
-		"auto.create.topics.enable":       strconv.FormatBool(o.AutoCreate),
-		"auto.leader.rebalance.enable":    strconv.FormatBool(o.Balance),
-		"broker.session.timeout.ms":       strconv.FormatInt(o.Session.Milliseconds(), 10),
-		"default.replication.factor":      strconv.Itoa(o.Replicas),
-		"eligible.leader.replicas.enable": strconv.FormatBool(o.Defaults.Eligible),
-		"flush.messages":                  never,
-		"min.insync.replicas":             strconv.Itoa(o.Defaults.MinISR),
-		"partitions":                      strconv.Itoa(int(o.Partitions)),
-		selector:                          leaderSelector,
-		retentionBytes:                    strconv.FormatInt(o.Kept[retentionBytes], 10),
-		retentionMS:                       strconv.FormatInt(o.Kept[retentionMS], 10),
-		"replica.lag.time.max.ms":         strconv.FormatInt(o.Lag.Milliseconds(), 10),
-		"segment.bytes":                   strconv.FormatInt(o.SegmentBytes, 10),
-		"unclean.leader.election.enable":  strconv.FormatBool(o.Defaults.Unclean),
-	})
-	if o.Flush {
-		v["flush.messages"] = "1"
-	}
-	if o.Closest {
-		v[selector] = rackSelector
-	}
-	return v
-}
-
 // OfTopics returns every setting that a topic can have, with its default.
 func (o Options) OfTopics() map[string]string {
-	all, v := o.Values(), make(map[string]string)
-	for _, name := range []string{controller.ConfigFlush, controller.ConfigMinISR, controller.ConfigUnclean, retentionBytes, retentionMS} {
-		v[name] = all[name]
+	v := map[string]string{
+		controller.ConfigFlush:   never,
+		controller.ConfigMinISR:  strconv.Itoa(o.Defaults.MinISR),
+		controller.ConfigUnclean: strconv.FormatBool(o.Defaults.Unclean),
+		retentionBytes:           strconv.FormatInt(o.Kept[retentionBytes], 10),
+		retentionMS:              strconv.FormatInt(o.Kept[retentionMS], 10),
+	}
+	if o.Flush {
+		v[controller.ConfigFlush] = "1"
 	}
 	return v
 }

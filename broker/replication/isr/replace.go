@@ -29,11 +29,10 @@ func (o *Operator) Remove(ctx context.Context, node int32, force bool) error {
 // others. It returns when the node has a vote, if it is a controller, and may lead, if it is a
 // broker.
 func (o *Operator) Add(ctx context.Context, node int32) error {
-	i := slices.IndexFunc(o.Members, func(m replication.Member) bool { return m.ID == node })
-	if i < 0 {
-		return fmt.Errorf("node %d is not in the list of nodes: give the configuration file of the new node", node)
+	m, err := replication.Find(o.Members, node)
+	if err != nil {
+		return fmt.Errorf("%w: give the configuration file of the new node", err)
 	}
-	m := o.Members[i]
 	s, err := QueryStatus(ctx, o.Dial, m.Peer)
 	if err != nil {
 		return fmt.Errorf("node %d has to run before it is added: %w", node, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
 	"github.com/assay-project/assay/broker/replication/internal/grouped"
+	"github.com/assay-project/assay/broker/replication/internal/produce"
 	"github.com/assay-project/assay/broker/replication/internal/waiting"
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -220,9 +221,7 @@ func (b *Broker) Replica(topic string, id uuid.UUID, index int32) (replication.R
 	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
 		return nil, kerr.UnknownTopicOrPartition
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	r := b.replicas[key{t.ID, index}]
+	r := b.replica(key{t.ID, index})
 	if r == nil { // another node has it, or this one does not yet
 		return nil, kerr.NotLeaderForPartition
 	}
@@ -291,11 +290,10 @@ func (b *Broker) patience() time.Duration {
 }
 
 // Append implements replication.Changeable.
-func (r *replica) Append(_ context.Context, batch []byte, all bool) (replication.Appended, error) {
-	var out replication.Appended
-	head, err := partitions.ParseBatch(batch)
+func (r *replica) Append(_ context.Context, data []byte, all bool) (out replication.Appended, err error) {
+	batch, err := produce.Parse(data)
 	if err != nil {
-		return out, coded.Errorf(kerr.CorruptMessage, "%v", err)
+		return out, err
 	}
 	if err := r.b.Err(); err != nil {
 		return out, coded.Errorf(kerr.KafkaStorageError, "%v", err)
@@ -303,29 +301,21 @@ func (r *replica) Append(_ context.Context, batch []byte, all bool) (replication
 	r.writer <- struct{}{}
 	defer func() { <-r.writer }()
 	part, epoch, err := r.writable(all)
-	if err != nil {
-		return out, err
+	if err == nil {
+		part, err = r.writeStart(part)
 	}
-	dup, found, err := part.CheckProducer(head)
-	if err != nil && !r.b.link.Heard() {
-		// The next leader may have what is missing here. A producer that takes it for lost sends it again
-		// with new numbers, and it is stored twice.
+	if err == nil {
+		err = batch.Store(r, part, epoch)
+	}
+	if produce.OutOfSequence(err) && !r.b.link.Heard() {
 		return out, coded.Errorf(kerr.NotLeaderForPartition, "%s-%d may have another leader: no controller answers node %d", part.Name, part.Number, r.b.cfg.Node)
 	}
 	if err != nil {
-		return out, fmt.Errorf("%s-%d, producer %d: %w", part.Name, part.Number, head.ProducerID, err)
-	}
-	if part, err = r.writeStart(part); err != nil {
 		return out, err
 	}
-	out.BaseOffset, out.LogStart = part.LogEnd(), part.LogStart()
-	if found { // it is acknowledged when the first one is
-		out.BaseOffset = dup.BaseOffset
-	} else if err := r.write(batch, part, out.BaseOffset, epoch); err != nil {
-		return replication.Appended{}, err
-	}
+	out.BaseOffset, out.LogStart = batch.Base, part.LogStart()
 	if all {
-		out.Wait = r.wait(out.BaseOffset, out.BaseOffset+int64(head.LastOffsetDelta)+1, found)
+		out.Wait = r.wait(batch)
 	}
 	r.appended()
 	return out, nil
@@ -346,26 +336,24 @@ func (r *replica) writable(all bool) (*partitions.Index, int32, error) {
 	return r.part, r.is.LeaderEpoch, nil
 }
 
-// write appends a batch to the log of a leader. The caller has the writer's token. The error is
-// Kafka's.
-func (r *replica) write(batch []byte, part *partitions.Index, base int64, epoch int32) error {
-	if err := r.b.room(); err != nil {
-		return err
-	}
-	partitions.StampBatch(batch, base, epoch)
+// Admit implements produce.Log.
+func (r *replica) Admit() error { return r.b.room() }
+
+// Write implements produce.Log. The caller has the writer's token.
+func (r *replica) Write(part *partitions.Index, b *produce.Batch) (end int64, err error) {
 	s := r.b.scratch()
-	s.add(part, base, epoch, batch)
-	_, err := r.store(s)
+	s.add(part, b.Base, b.Head.LeaderEpoch, b.Data)
+	_, err = r.store(s)
 	switch {
 	case errors.Is(err, commitlog.ErrInvalid):
-		return coded.Errorf(kerr.MessageTooLarge, "%v", err)
+		return 0, coded.Errorf(kerr.MessageTooLarge, "%v", err)
 	case errors.Is(err, commitlog.ErrRefused):
-		return r.b.refused(err)
+		return 0, r.b.refused(err)
 	case err != nil:
 		r.b.fail("write a partition's log", err)
-		return coded.TimedOut("the disk failed while writing the batch; it may be stored or not")
+		return 0, coded.TimedOut("the disk failed while writing the batch; it may be stored or not")
 	}
-	return nil
+	return r.log.End(), nil
 }
 
 // store appends frames, and gives their memory back. It returns how many are in the log. The caller
@@ -409,19 +397,17 @@ func (s *scratch) add(part *partitions.Index, base int64, epoch int32, batch []b
 	s.frames = append(s.frames, commitlog.Frame{Epoch: uint32(epoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: s.payloads[at:]})
 }
 
-// wait returns what waits until everything before an offset is committed.
-func (r *replica) wait(base, end int64, again bool) func(context.Context) (int64, error) {
+// wait returns what waits until a stored batch is committed.
+func (r *replica) wait(batch *produce.Batch) func(context.Context) (int64, error) {
 	w := waiting.New(time.Now())
 	r.mu.Lock()
 	switch {
 	case !r.leads: // it has just stopped
 		w.Answer(coded.TimedOut("the node stops; the batch may be stored or not"))
-	case r.committed >= end:
+	case r.committed >= batch.Next():
 		w.Answer(nil)
-	case again:
-		r.waiting.PutAgain(w, end)
 	default:
-		r.waiting.Put(w, end)
+		r.waiting.Put(w, batch.Next(), batch.Duplicate)
 	}
 	r.mu.Unlock()
 	return func(ctx context.Context) (int64, error) {
@@ -429,14 +415,11 @@ func (r *replica) wait(base, end int64, again bool) func(context.Context) (int64
 		switch {
 		case !errors.Is(err, waiting.ErrLate):
 		case r.b.opts.Timeout > 0:
-			return base, coded.Errorf(kerr.NotEnoughReplicasAfterAppend, "not every replica in sync has it")
+			err = coded.Errorf(kerr.NotEnoughReplicasAfterAppend, "not every replica in sync has it")
 		default:
 			err = coded.TimedOut("not enough replicas have the batch; it may be stored or not")
 		}
-		if err != nil {
-			return -1, err
-		}
-		return base, nil
+		return batch.Result(err)
 	}
 }
 
@@ -461,3 +444,13 @@ func (r *replica) has() int64 {
 }
 
 func in(all []int32, one int32) bool { return slices.Contains(all, one) }
+
+// Setting implements replication.Changeable.
+func (r *replica) Setting(name string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if t := r.cluster.Topics[r.topic]; t != nil {
+		return t.Configs[name]
+	}
+	return ""
+}

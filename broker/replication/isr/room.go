@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/broker/durable"
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
+	"github.com/assay-project/assay/broker/replication/internal/produce"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -18,20 +19,13 @@ import (
 // disk has not failed: the node goes on when there is room.
 
 const (
-	// roomAgain is the time after which something is tried again that had no room.
-	roomAgain = time.Second
 	// yieldGap is the least time between two attempts to have others lead, mostYieldGap the greatest.
 	// Where every disk is full, leaders would change all the time.
 	yieldGap, mostYieldGap = 2 * time.Second, 5 * time.Minute
 )
 
 // room returns why this node takes no new messages for now, or nil. The error is Kafka's.
-func (b *Broker) room() error {
-	if err := vfs.Room(b.cfg.FS); err != nil {
-		return coded.Errorf(kerr.KafkaStorageError, "%v", err)
-	}
-	return nil
-}
+func (b *Broker) room() error { return produce.Room(b.cfg.FS) }
 
 // refused is the answer to a producer whose batch the log has refused, with nothing of it stored.
 func (b *Broker) refused(cause error) error {
@@ -44,23 +38,12 @@ func (b *Broker) refused(cause error) error {
 // put stores a small file. While that has no room, it waits: nobody may go on who relies on the
 // file. An error means that the disk has failed, or that the node stops.
 func (b *Broker) put(f durable.File, content []byte) error {
-	for said := false; ; said = true {
-		err := f.Store(b.cfg.FS, content)
-		if err == nil || vfs.CauseOf(err) == vfs.Medium || b.on == nil {
-			return err
-		}
-		if !said {
-			b.logger.Error("a file cannot be written for now: the node tries again", "file", f.Name, "err", err)
-		}
-		if task.Sleep(b.on, roomAgain) != nil {
-			return err
-		}
-	}
+	return f.Insist(b.on, b.cfg.FS, content, b.logger)
 }
 
 // later looks at the cluster again, since a partition could not be made.
 func (b *Broker) later() {
-	time.AfterFunc(roomAgain, func() { task.Wake(b.news) })
+	time.AfterFunc(durable.RetryGap, func() { task.Wake(b.news) })
 }
 
 // yields has others lead while this node's disk is full.

@@ -213,9 +213,7 @@ func (a *answering) read() *kmsg.FetchResponse {
 		p := a.asked.parts[k]
 		out := kmsg.NewFetchResponseTopicPartition()
 		out.Partition, out.RecordBatches = p.Partition, []byte{}
-		a.b.mu.Lock()
-		r := a.b.replicas[k]
-		a.b.mu.Unlock()
+		r := a.b.replica(k)
 		if r == nil {
 			out.ErrorCode = kerr.UnknownTopicOrPartition.Code
 		} else {

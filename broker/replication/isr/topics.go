@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
+	"github.com/assay-project/assay/broker/replication/internal/retention"
 	"github.com/assay-project/assay/broker/replication/internal/settings"
 )
 
@@ -398,25 +399,7 @@ func changed(topic string, old map[string]string, s replication.Settings) (map[s
 // Remove implements replication.Changeable. It returns when every replica in sync has removed the
 // records.
 func (r *replica) Remove(ctx context.Context, offset int64) (start int64, err error) {
-	r.writer <- struct{}{}
-	part, _, err := r.writable(false)
-	if err == nil {
-		r.mu.Lock()
-		committed := r.committed
-		r.mu.Unlock()
-		if offset == -1 {
-			offset = committed
-		}
-		switch {
-		case offset < 0 || offset > committed:
-			err = coded.Errorf(kerr.OffsetOutOfRange, "%s-%d: bad offset %d (want at most %d, the committed end)", part.Name, r.partition, offset, committed)
-		case offset > part.LogStart():
-			if r.begin(offset) != nil {
-				err = coded.TimedOut("the disk failed while removing records")
-			}
-		}
-	}
-	<-r.writer
+	old, err := r.removeAsked(offset)
 	if err != nil {
 		return -1, err
 	}
@@ -425,14 +408,31 @@ func (r *replica) Remove(ctx context.Context, offset int64) (start int64, err er
 	defer cancel()
 	wake := make(chan struct{}, 1)
 	defer r.readers.Add(wake)()
-	for !r.removed(offset) {
+	for !r.removed(old.Offset) {
 		select {
 		case <-wake:
 		case <-ctx.Done():
 			return -1, coded.TimedOut("not every replica in sync has removed the records yet")
 		}
 	}
-	return part.LogStart(), nil
+	return old.Partition.LogStart(), nil
+}
+
+// removeAsked removes records from the log of a leader. The error is Kafka's.
+func (r *replica) removeAsked(offset int64) (old retention.Removal, err error) {
+	r.writer <- struct{}{}
+	defer func() { <-r.writer }()
+	part, _, err := r.writable(false)
+	if err != nil {
+		return old, err
+	}
+	r.mu.Lock()
+	old, err = retention.Asked(part, offset, r.committed)
+	r.mu.Unlock()
+	if err == nil && old.Offset > part.LogStart() && r.begin(old.Offset) != nil {
+		err = coded.TimedOut("the disk failed while removing records")
+	}
+	return old, err
 }
 
 // removed says whether the logs of all replicas in sync begin at an offset or behind it.

@@ -3,7 +3,6 @@ package masterslave
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -12,87 +11,72 @@ import (
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
-	"github.com/assay-project/assay/broker/replication/internal/waiting"
-	"github.com/assay-project/assay/internal/vfs"
+	"github.com/assay-project/assay/broker/replication/internal/grouped"
+	"github.com/assay-project/assay/broker/replication/internal/produce"
 )
 
-// appendTo is Append of a partition's replica.
-func (b *Broker) appendTo(ctx context.Context, part *partitions.Index, batch []byte, all bool) (replication.Appended, error) {
-	head, err := partitions.ParseBatch(batch)
+// Append implements replication.Replica.
+func (p replica) Append(ctx context.Context, data []byte, all bool) (out replication.Appended, err error) {
+	batch, err := produce.Parse(data)
 	if err != nil {
-		return replication.Appended{}, coded.Errorf(kerr.CorruptMessage, "%v", err)
+		return out, err
 	}
+	b, s := p.b, &p.b.state
 	switch err := b.own(ctx); {
 	case errors.Is(err, errStopped):
-		return replication.Appended{}, coded.Errorf(kerr.NotLeaderForPartition, "%v", err)
+		return out, coded.Errorf(kerr.NotLeaderForPartition, "%v", err)
 	case err != nil:
-		return replication.Appended{}, err
+		return out, err
 	}
 	defer b.disown()
-	base, w, err := b.appendOne(&appending{part: part, batch: batch, head: head, all: all})
-	if errors.Is(err, kerr.OutOfOrderSequenceNumber) || errors.Is(err, kerr.InvalidProducerEpoch) {
+	if err := s.RefuseWrite(); err != nil {
+		return out, err
+	}
+	if s.machine.Partition(p.part.Topic, p.part.Number) != p.part {
+		return out, grouped.Deleted(p.part)
+	}
+	if err := batch.Store(appending{b, all}, p.part, s.Epoch()); produce.OutOfSequence(err) {
 		return b.doubted(err), nil
+	} else if err != nil {
+		return out, err
 	}
-	if err != nil {
-		return replication.Appended{}, err
-	}
-	b.flushSoon()
-	b.state.Advance(time.Now())
-	out := replication.Appended{BaseOffset: base, LogStart: part.LogStart()}
-	if w != nil {
-		out.Wait = func(ctx context.Context) (int64, error) { return base, w.Wait(ctx) }
+	out.BaseOffset, out.LogStart = batch.Base, p.part.LogStart()
+	if all {
+		await := s.Await // from now on: followers get their time, however slow this disk was
+		if batch.Duplicate {
+			await = s.AwaitAgain // the original may still lack copies
+		}
+		w := await(batch.End, time.Now())
+		out.Wait = func(ctx context.Context) (int64, error) { return batch.Result(w.Wait(ctx)) }
 		out.Note = func() string { return w.Note }
 	}
+	b.flushSoon()
+	s.Advance(time.Now())
 	return out, nil
 }
 
-// appending is a batch that is to be appended.
+// appending is the log for one batch. Its caller owns the state.
 type appending struct {
-	part  *partitions.Index
-	batch []byte
-	head  partitions.BatchHeader
-	all   bool
+	b   *Broker
+	all bool // the producer waits for copies
 }
 
-// appendOne returns where a batch is, and who is to be waited for: nil for nobody.
-func (b *Broker) appendOne(c *appending) (base int64, w *waiting.Waiter, err error) {
-	s := &b.state
-	if err := s.RefuseWrite(); err != nil {
-		return 0, nil, err
-	}
-	if s.machine.Partition(c.part.Topic, c.part.Number) != c.part {
-		return 0, nil, coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d is gone", c.part.Name, c.part.Number)
-	}
-	dup, found, err := c.part.CheckProducer(c.head)
-	if err != nil {
-		return 0, nil, fmt.Errorf("%s-%d, producer %d: %w", c.part.Name, c.part.Number, c.head.ProducerID, err)
-	}
-	if found {
-		// It is acknowledged by the rule of the original, which may not be kept yet.
-		if c.all {
-			w = s.AwaitAgain(dup.End, time.Now())
-		}
-		return dup.BaseOffset, w, nil
-	}
-	if c.all {
-		if err := s.RefuseCopies(); err != nil {
-			return 0, nil, err
+// Admit implements produce.Log.
+func (a appending) Admit() error {
+	if a.all {
+		if err := a.b.state.RefuseCopies(); err != nil {
+			return err
 		}
 	}
-	if err := vfs.Room(b.space); err != nil {
-		return 0, nil, coded.Errorf(kerr.KafkaStorageError, "%v", err)
-	}
-	base = c.part.LogEnd()
-	partitions.StampBatch(c.batch, base, s.Epoch())
-	s.scratch = partitions.AppendBatchPayload(s.scratch[:0], c.part.Topic, c.part.Number, base, c.batch)
-	f, err := b.appendFrame(partitions.KindBatch, s.scratch)
-	if err != nil {
-		return 0, nil, err
-	}
-	if c.all {
-		w = s.Await(f.End, time.Now()) // followers get their time, however slow this disk was
-	}
-	return base, w, nil
+	return produce.Room(a.b.space)
+}
+
+// Write implements produce.Log.
+func (a appending) Write(part *partitions.Index, batch *produce.Batch) (end int64, err error) {
+	s := &a.b.state
+	s.scratch = partitions.AppendBatchPayload(s.scratch[:0], part.Topic, part.Number, batch.Base, batch.Data)
+	f, err := a.b.appendFrame(partitions.KindBatch, s.scratch)
+	return f.End, err
 }
 
 // appendFrame writes a frame of this leader's epoch. The error is a Kafka error.

@@ -18,7 +18,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -44,9 +43,8 @@ type Broker struct {
 
 	cfg     Config
 	opts    Options
-	values  map[string]string // opts, spelled; never changes
-	rules   protocol.Config   // what the state goes by; never changes
-	config  uint64            // its fingerprint
+	rules   protocol.Config // what the state goes by; never changes
+	config  uint64          // its fingerprint
 	self    replication.Member
 	log     *commitlog.Log
 	port    *peer.Port
@@ -104,7 +102,7 @@ type view struct {
 // Open recovers the node's log and meta file. After an error, nothing is open.
 func Open(cfg Config) (*Broker, error) {
 	b := &Broker{
-		cfg: cfg, space: cfg.FS, opts: cfg.Options, values: cfg.Options.Values(), logger: cfg.Logger,
+		cfg: cfg, space: cfg.FS, opts: cfg.Options, logger: cfg.Logger,
 		done: make(chan struct{}), owner: make(chan struct{}, 1), wanted: make(chan struct{}, 1), toSave: make(chan saving, 1),
 		failed: make(chan struct{}), sweeper: time.NewTimer(time.Hour), answers: make(map[int32]heard),
 	}
@@ -163,12 +161,10 @@ func (b *Broker) takeRole(m protocol.Meta, found bool) error {
 }
 
 // place finds this node's group and checks the configuration.
-func (b *Broker) place() error {
-	i := slices.IndexFunc(b.cfg.Members, func(m replication.Member) bool { return m.ID == b.cfg.Node })
-	if i < 0 {
-		return fmt.Errorf("node %d is not in the list of nodes", b.cfg.Node)
+func (b *Broker) place() (err error) {
+	if b.self, err = replication.Find(b.cfg.Members, b.cfg.Node); err != nil {
+		return err
 	}
-	b.self = b.cfg.Members[i]
 	b.rules = protocol.Config{
 		Options: b.opts.Options, Cluster: b.cfg.Cluster, Self: b.self, Members: b.cfg.Members, Incarnation: b.cfg.Rand.Uint64()>>1 | 1,
 		Show: b.publish, Logger: b.cfg.Logger, Events: b.cfg.Events,

@@ -11,9 +11,6 @@ import (
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
-// scrubRate is how many bytes a second a node checks of what it did not read at its start.
-const scrubRate = 64 << 20
-
 // summary is what the frames of a log amount to.
 type summary struct {
 	machine *partitions.Machine
@@ -113,7 +110,7 @@ func (b *Broker) saveSoon() {
 // saves writes checkpoints, and removes segments. First it reads the part of the log that Open did
 // not.
 func (b *Broker) saves() {
-	err := b.log.Scrub(b.ctx, scrubRate)
+	err := b.log.Scrub(b.ctx, commitlog.ScrubRate)
 	if b.ctx.Err() != nil {
 		return
 	}

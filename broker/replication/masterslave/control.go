@@ -19,13 +19,8 @@ func (b *Broker) call(ctx context.Context, m replication.Member, req protocol.Re
 	return resp, err
 }
 
-// QueryStatus asks the node at a peer address how it is.
-func QueryStatus(ctx context.Context, dial peer.DialFunc, addr string) (protocol.Status, error) {
-	return QueryHoldings(ctx, dial, addr)
-}
-
-// QueryHoldings is QueryStatus, and asks what the node holds of topics, too.
-func QueryHoldings(ctx context.Context, dial peer.DialFunc, addr string, topics ...string) (protocol.Status, error) {
+// QueryStatus asks a node for its status, and for what it has of the given topics.
+func QueryStatus(ctx context.Context, dial peer.DialFunc, addr string, topics ...string) (protocol.Status, error) {
 	var resp protocol.Response
 	err := peer.Remote{Addr: addr, Dial: dial}.Call(ctx, protocol.Request{Op: protocol.OpStatus, Holds: topics}, &resp)
 	if err == nil && resp.Status == nil {

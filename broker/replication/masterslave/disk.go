@@ -1,14 +1,12 @@
 package masterslave
 
 import (
+	"encoding/json"
 	"fmt"
-	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
-	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
-	"github.com/assay-project/assay/internal/vfs"
 )
 
 // disk is the broker as the protocol changes what the node has. Its caller owns the state.
@@ -16,24 +14,13 @@ type disk struct{ b *Broker }
 
 var _ protocol.Disk = disk{}
 
-// roomAgain is the time after which something is tried again that had no room on the disk, or no
-// file descriptor.
-const roomAgain = time.Second
-
-// Remember implements protocol.Disk. Nobody may go on who relies on the file, so it waits for room.
+// Remember implements protocol.Disk.
 func (d disk) Remember(m protocol.Meta) error {
-	for said := false; ; said = true {
-		err := storeMeta(d.b.cfg.FS, m)
-		if err == nil || vfs.CauseOf(err) == vfs.Medium {
-			return err
-		}
-		if !said {
-			d.b.logger.Error("the file meta cannot be written for now: the node tries again", "group", d.b.self.Group, "err", err)
-		}
-		if task.Sleep(d.b.ctx, roomAgain) != nil {
-			return err
-		}
+	content, err := json.Marshal(m)
+	if err != nil {
+		return err
 	}
+	return metaFile.Insist(d.b.ctx, d.b.cfg.FS, content, d.b.logger)
 }
 
 // Begin implements protocol.Disk.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/peer"
+	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
@@ -18,23 +19,21 @@ const fetchLimit = 3 * time.Second
 func (b *Broker) fetch(ctx context.Context, epoch, node int32) error {
 	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
-	for _, m := range b.rules.Group {
-		if m.ID != node {
-			continue
-		}
-		conn, err := b.port.Dial(ctx, m.ID, m.Peer)
-		if err != nil {
-			return err
-		}
-		defer b.port.Drop(conn)
-		for more := true; more; {
-			if more, err = b.fetchOnce(ctx, conn, epoch); err != nil {
-				return fmt.Errorf("copy the rest of the log from node %d: %w", node, err)
-			}
-		}
-		return nil
+	m, err := replication.Find(b.rules.Group, node)
+	if err != nil {
+		return fmt.Errorf("node %d is not in group %d", node, b.self.Group)
 	}
-	return fmt.Errorf("node %d is not in group %d", node, b.self.Group)
+	conn, err := b.port.Dial(ctx, m.ID, m.Peer)
+	if err != nil {
+		return err
+	}
+	defer b.port.Drop(conn)
+	for more := true; more; {
+		if more, err = b.fetchOnce(ctx, conn, epoch); err != nil {
+			return fmt.Errorf("copy the rest of the log from node %d: %w", node, err)
+		}
+	}
+	return nil
 }
 
 // fetchOnce copies one answer's worth; more says that there is more.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
@@ -81,11 +80,8 @@ func (b *Broker) restOrEpoch(d time.Duration, epoch int32) bool {
 }
 
 func (b *Broker) leaderToFollow(v view) (replication.Member, bool) {
-	i := slices.IndexFunc(b.rules.Group, func(m replication.Member) bool { return m.ID == v.Leader })
-	if i < 0 || !v.Ready && !v.Joining || v.Failed != "" || v.Leader == b.cfg.Node {
-		return replication.Member{}, false
-	}
-	return b.rules.Group[i], true
+	m, err := replication.Find(b.rules.Group, v.Leader)
+	return m, err == nil && (v.Ready || v.Joining) && v.Failed == "" && v.Leader != b.cfg.Node
 }
 
 // pullFrom copies a leader's log until the connection breaks or the epoch ends. pulled says that

@@ -24,10 +24,8 @@ func (b *Broker) told(node int32, h heard) {
 	b.answered.tell()
 }
 
-// doubted is the answer to a batch that its producer must not send here, because others are missing
-// before it. A leader that was passed over lacks what the next one has: a producer that takes that
-// for lost sends it again with new numbers, and it is stored twice. So it is told only once this
-// node is known to lead. The caller owns the state.
+// doubted answers a batch that is out of sequence once this node is known to lead; see
+// produce.OutOfSequence. The caller owns the state.
 func (b *Broker) doubted(refusal error) replication.Appended {
 	since, epoch, others := time.Now(), b.state.Epoch(), b.state.Witnesses()
 	return replication.Appended{BaseOffset: -1, Wait: func(ctx context.Context) (int64, error) {

@@ -17,7 +17,7 @@ func TestNodesTellWhatTheyHold(t *testing.T) {
 		w.fill(1, 7)
 		w.well(0)
 		of := func(id int32, topics ...string) []protocol.Holding {
-			s, err := QueryHoldings(context.Background(), w.Admin.Dial, w.Members[id-1].Peer, topics...)
+			s, err := QueryStatus(context.Background(), w.Admin.Dial, w.Members[id-1].Peer, topics...)
 			require.NoError(t, err)
 			return s.Holds
 		}

@@ -30,7 +30,7 @@ func TestRefusalIsBeforeTheAppend(t *testing.T) {
 
 		_, err = w.sendAs(1, worlds.Batch("weak", 7, 0, 0))
 		require.Equal(t, kerr.NotEnoughReplicasAfterAppend, code(err), "it is stored")
-		a, err := w.replica(1).appendTo(context.Background(), w.part(1, "t"), worlds.Batch("one", 8, 0, 0), false)
+		a, err := replica{w.replica(1), w.part(1, "t")}.Append(context.Background(), worlds.Batch("one", 8, 0, 0), false)
 		require.NoError(t, err, "acks=1 waits for nobody")
 		require.Nil(t, a.Wait)
 
@@ -52,7 +52,7 @@ func TestDegradedLeader(t *testing.T) {
 		heal := w.Cut(2)
 		note := func(message string) (string, time.Duration) {
 			start := time.Now()
-			a, err := w.replica(1).appendTo(context.Background(), w.part(1, "t"), worlds.Batch(message, -1, -1, -1), true)
+			a, err := replica{w.replica(1), w.part(1, "t")}.Append(context.Background(), worlds.Batch(message, -1, -1, -1), true)
 			require.NoError(t, err)
 			_, err = a.Wait(context.Background())
 			require.NoError(t, err)

@@ -58,6 +58,18 @@ func (b *Broker) do(ctx context.Context, f func()) error {
 	return nil
 }
 
+// lead is do for a leader that takes appends. The error is Kafka's, as f's must be.
+func (b *Broker) lead(ctx context.Context, f func() error) error {
+	if err := b.own(ctx); err != nil {
+		return coded.TimedOut(err.Error())
+	}
+	defer b.disown()
+	if err := b.state.RefuseWrite(); err != nil {
+		return err
+	}
+	return f()
+}
+
 // own waits until nobody else owns the state. Without an error disown has to follow.
 func (b *Broker) own(ctx context.Context) error {
 	select {
@@ -194,7 +206,7 @@ func (b *Broker) Status() protocol.Status {
 	if err := vfs.Room(b.space); err != nil {
 		s.Full = err.Error()
 	}
-	s.Topics, s.Options = len(v.Machine.Topics()), b.values
+	s.Topics, s.Options = len(v.Machine.Topics()), b.opts.Values
 	return s
 }
 

@@ -2,8 +2,6 @@ package masterslave
 
 import (
 	"fmt"
-	"strconv"
-	"time"
 
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
@@ -14,7 +12,8 @@ import (
 type Options struct {
 	protocol.Options
 	Log          options.Log
-	checkedBytes int64 // see commitlog.Options
+	Values       map[string]string // all options in force, as text for ParseOptions
+	checkedBytes int64             // see commitlog.Options
 }
 
 // OptionTable lists every option of the mode, but for the client's.
@@ -39,7 +38,7 @@ func ParseOptions(m map[string]string) (Options, error) {
 			Copies:          1,
 			FollowerRead:    p.Bool("follower-read"),
 			VisibleAppended: p.OneOf("visible", "replicated", "appended") == 1,
-			Timeout:         time.Duration(p.Number("replication.timeout.ms", 1, 3600000)) * time.Millisecond,
+			Timeout:         p.Millis("replication.timeout.ms", 1, 3600000),
 			Flush:           [...]protocol.Flush{protocol.FlushAsync, protocol.FlushLeader, protocol.FlushSync}[p.OneOf("flush", "async", "leader", "sync")],
 		},
 		Log: p.Log(),
@@ -55,10 +54,11 @@ func ParseOptions(m map[string]string) (Options, error) {
 	if how, _ := p.Given("on-timeout"); o.OnTimeout != protocol.Weak && o.Copies == 1 {
 		p.Refuse("option on-timeout=%s needs replication=sync: with replication=async the leader waits for no followers", how)
 	}
-	if err := p.Err(); err != nil {
-		return Options{}, err
+	if o.Values = p.Values(); o.Copies == 1 {
+		delete(o.Values, "copies")
+		delete(o.Values, "on-timeout")
 	}
-	return o, nil
+	return o, p.Err()
 }
 
 // Suit says why the nodes of a cluster do not suit the options, nil when they do.
@@ -70,22 +70,4 @@ func (o Options) Suit(nodes []replication.Member) error {
 		}
 	}
 	return err
-}
-
-// Values returns the options in the spelling of ParseOptions. With replication=async, copies and
-// on-timeout are left out.
-func (o Options) Values() map[string]string {
-	v := o.Log.Values()
-	v["flush"] = [...]string{protocol.FlushAsync: "async", protocol.FlushLeader: "leader", protocol.FlushSync: "sync"}[o.Flush]
-	v["follower-read"] = strconv.FormatBool(o.FollowerRead)
-	v["replication"], v["visible"] = "async", "replicated"
-	v["replication.timeout.ms"] = strconv.FormatInt(o.Timeout.Milliseconds(), 10)
-	if o.Copies > 1 {
-		v["replication"], v["copies"] = "sync", strconv.Itoa(o.Copies)
-		v["on-timeout"] = [...]string{protocol.Weak: "weak", protocol.Refuse: "refuse", protocol.Degrade: "degrade"}[o.OnTimeout]
-	}
-	if o.VisibleAppended {
-		v["visible"] = "appended"
-	}
-	return v
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/peer"
-	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
@@ -171,7 +170,7 @@ func (c *peerConn) takePull(body []byte) error {
 	if err != nil {
 		return err
 	}
-	known := slices.ContainsFunc(c.b.rules.Group, func(m replication.Member) bool { return m.ID == p.Node })
+	known := slices.Contains(c.b.rules.IDs, p.Node)
 	if p.Group != c.b.self.Group || p.Node == c.b.cfg.Node || !known || c.node != 0 && c.node != p.Node {
 		return fmt.Errorf("%w: pull of node %d, group %d", peer.ErrProtocol, p.Node, p.Group)
 	}

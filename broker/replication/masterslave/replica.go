@@ -70,20 +70,18 @@ func (p replica) View() (replication.View, error) {
 // new one.
 func (p replica) Confirm(context.Context, time.Time) error { return nil }
 
-// Append implements replication.Replica.
-func (p replica) Append(ctx context.Context, batch []byte, all bool) (replication.Appended, error) {
-	return p.b.appendTo(ctx, p.part, batch, all)
-}
-
 // AppendBatches implements replication.Replica.
 func (p replica) AppendBatches(dst []byte, entries []partitions.Entry) ([]byte, error) {
 	return grouped.ReadBatches(dst, p.b.log, p.part, entries)
 }
 
-// Remove implements replication.Replica.
-func (p replica) Remove(ctx context.Context, offset int64) (start int64, err error) {
-	return p.b.removeRecords(ctx, p.part, offset)
-}
-
 // Watch implements replication.Replica.
 func (p replica) Watch(wake chan<- struct{}) (stop func()) { return p.part.Watch(wake) }
+
+// Setting implements replication.Changeable.
+func (p replica) Setting(name string) string {
+	if t := p.b.seen().Machine.TopicByID(p.part.Topic); t != nil {
+		return t.Configs[name]
+	}
+	return ""
+}

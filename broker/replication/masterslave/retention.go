@@ -6,8 +6,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
@@ -79,45 +77,38 @@ func (b *Broker) moveStart(old retention.Removal) (commitlog.Frame, error) {
 	return f, err
 }
 
-// removeRecords is Remove of a partition's replica.
-func (b *Broker) removeRecords(ctx context.Context, p *partitions.Index, offset int64) (start int64, err error) {
+// Remove implements replication.Replica.
+func (p replica) Remove(ctx context.Context, offset int64) (start int64, err error) {
 	var w *waiting.Waiter
-	if e := b.do(ctx, func() {
-		s := &b.state
-		if err = b.state.RefuseWrite(); err != nil {
-			return
-		}
+	b, s := p.b, &p.b.state
+	err = b.lead(ctx, func() error {
 		now := time.Now()
-		end := p.HighWatermark(s.Committed())
-		if offset == -1 {
-			offset = end
-		}
+		defer s.Advance(now)
+		old, err := retention.Asked(p.part, offset, p.part.HighWatermark(s.Committed()))
 		switch {
 		case !s.Serving():
-			err = coded.TimedOut("the leader does not know yet what is committed")
-		case s.machine.Partition(p.Topic, p.Number) != p:
-			err = coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d is gone", p.Name, p.Number)
-		case offset < 0 || offset > end:
-			err = coded.Errorf(kerr.OffsetOutOfRange, "%s-%d: offset %d, and what is committed ends at %d", p.Name, p.Number, offset, end)
-		case offset <= p.LogStart(): // what removed them may not be committed yet
+			return coded.TimedOut("the leader does not know yet what is committed")
+		case s.machine.Partition(p.part.Topic, p.part.Number) != p.part:
+			return grouped.Deleted(p.part)
+		case err != nil:
+			return err
+		case old.Offset <= p.part.LogStart(): // their removal may not be committed yet
 			w = s.AwaitAgain(b.log.End(), now)
-		default:
-			var f commitlog.Frame
-			if f, err = b.moveStart(retention.Removal{Partition: p, Offset: offset}); err == nil {
-				w = s.Await(f.End, now)
-			}
+			return nil
 		}
-		b.state.Advance(now)
-	}); e != nil {
-		return -1, coded.TimedOut(e.Error())
-	}
+		f, err := b.moveStart(old)
+		if err == nil {
+			w = s.Await(f.End, now)
+		}
+		return err
+	})
 	if err == nil {
 		err = w.Wait(ctx)
 	}
 	if err != nil {
 		return -1, err
 	}
-	return p.LogStart(), nil
+	return p.part.LogStart(), nil
 }
 
 // removeSoon has the segments removed that the leader has said are not needed any more, once that

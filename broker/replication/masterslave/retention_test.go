@@ -112,11 +112,11 @@ func TestRetentionKnowsWhatIsCommitted(t *testing.T) {
 		w.well(0)
 		r := w.replica(1)
 		o := partOf(r, "other")
-		a, err := r.appendTo(context.Background(), o, worlds.Batch("x", -1, -1, -1), true)
+		a, err := replica{r, o}.Append(context.Background(), worlds.Batch("x", -1, -1, -1), true)
 		require.NoError(t, err)
 		_, err = a.Wait(context.Background())
 		require.NoError(t, err)
-		_, err = r.removeRecords(context.Background(), o, 1) // of another topic
+		_, err = replica{r, o}.Remove(context.Background(), 1) // of another topic
 		require.NoError(t, err)
 		undo := w.Cut(1)
 		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
@@ -243,7 +243,7 @@ func TestDamageAfterARemoval(t *testing.T) {
 			w.fill(1, 100)
 			r := w.replica(1)
 			if again {
-				_, err := r.removeRecords(context.Background(), partOf(r, "t"), 60)
+				_, err := replica{r, partOf(r, "t")}.Remove(context.Background(), 60)
 				require.NoError(t, err)
 			}
 			w.Stop(1) // before anything is removed
@@ -291,10 +291,10 @@ func TestDeleteRecordsOfANewLeader(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		w.leads(1)
 		r := w.replica(1)
-		_, err := r.removeRecords(context.Background(), partOf(r, "t"), 3)
+		_, err := replica{r, partOf(r, "t")}.Remove(context.Background(), 3)
 		require.Equal(t, kerr.RequestTimedOut, code(err), "the offset is there")
 		time.AfterFunc(time.Second, undo)
-		start, err := r.removeRecords(context.Background(), partOf(r, "t"), -1)
+		start, err := replica{r, partOf(r, "t")}.Remove(context.Background(), -1)
 		require.True(t, err != nil || start == 5, "nothing was removed")
 	})
 }

@@ -19,7 +19,7 @@ func (w *world) spread(id int32, n int) {
 	w.T.Helper()
 	r := w.replica(id)
 	for i := range n {
-		_, err := r.appendTo(context.Background(), partOf(r, "t"), worlds.Batch(fmt.Sprintf("x%d", i), -1, -1, -1), false)
+		_, err := replica{r, partOf(r, "t")}.Append(context.Background(), worlds.Batch(fmt.Sprintf("x%d", i), -1, -1, -1), false)
 		require.NoError(w.T, err)
 	}
 }

@@ -123,7 +123,7 @@ func TestEveryAnswerToAnAppend(t *testing.T) {
 	refused := func(w *world, r *Broker, p *partitions.Index, batch []byte, want *kerr.Error) {
 		w.T.Helper()
 		end := r.log.End()
-		a, err := r.appendTo(context.Background(), p, batch, true)
+		a, err := replica{r, p}.Append(context.Background(), batch, true)
 		if err == nil {
 			_, err = a.Wait(context.Background())
 		}
@@ -152,7 +152,7 @@ func TestEveryAnswerToAnAppend(t *testing.T) {
 		for range 10 {
 			// Taken or not: either way it is not known, and a leader that took it must not be said
 			// to have refused.
-			a, err := leader.appendTo(gone, p, worlds.Batch("left", -1, -1, -1), true)
+			a, err := replica{leader, p}.Append(gone, worlds.Batch("left", -1, -1, -1), true)
 			if err == nil {
 				_, err = a.Wait(gone)
 			}
@@ -169,7 +169,7 @@ func TestEveryAnswerToAnAppend(t *testing.T) {
 
 		answers := make(chan error, 2)
 		wait := func(text string) {
-			a, err := leader.appendTo(context.Background(), p, worlds.Batch(text, -1, -1, -1), true)
+			a, err := replica{leader, p}.Append(context.Background(), worlds.Batch(text, -1, -1, -1), true)
 			require.NoError(t, err)
 			go func() {
 				_, err := a.Wait(context.Background())
@@ -199,7 +199,7 @@ func TestEveryAnswerToAnAppend(t *testing.T) {
 		require.Equal(t, kerr.RequestTimedOut, code(err))
 		require.EqualError(t, err, "the node is stopping")
 		for i := range 10 {
-			_, err := leader.appendTo(context.Background(), p, worlds.Batch(fmt.Sprint("stopped", i), -1, -1, -1), true)
+			_, err := replica{leader, p}.Append(context.Background(), worlds.Batch(fmt.Sprint("stopped", i), -1, -1, -1), true)
 			require.True(t, code(err) == kerr.NotLeaderForPartition || code(err) == kerr.RequestTimedOut, "%v", err)
 		}
 		heal()

@@ -101,7 +101,7 @@ func TestSafetyAppendToADeletedTopic(t *testing.T) {
 		require.NoError(t, r.DeleteTopic(context.Background(), "t", uuid.Nil))
 		w.topic(1, "t")
 		for range 2 {
-			_, err := r.appendTo(context.Background(), old, worlds.Batch("late", -1, -1, -1), true)
+			_, err := replica{r, old}.Append(context.Background(), worlds.Batch("late", -1, -1, -1), true)
 			require.Equal(t, kerr.UnknownTopicOrPartition, code(err))
 		}
 		sent := w.fill(1, 1)

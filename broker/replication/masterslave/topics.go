@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/assay-project/assay/broker/events"
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication"
-	"github.com/assay-project/assay/broker/replication/internal/coded"
 	"github.com/assay-project/assay/broker/replication/internal/grouped"
 	"github.com/assay-project/assay/broker/replication/internal/waiting"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
@@ -59,13 +57,13 @@ func (l topicLog) Copies() (replicas, in []int32) {
 // Ask implements grouped.Cluster.
 func (l topicLog) Ask(ctx context.Context, leader, group int32, req grouped.Request) (grouped.Answer, error) {
 	b := l.b
-	i := slices.IndexFunc(b.cfg.Members, func(m replication.Member) bool { return m.ID == leader })
-	if i < 0 {
+	m, err := replication.Find(b.cfg.Members, leader)
+	if err != nil {
 		return grouped.Answer{}, fmt.Errorf("node %d is not in this node's list", leader)
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.controlLimit())
 	defer cancel()
-	resp, err := b.call(ctx, b.cfg.Members[i], protocol.Request{Op: protocol.OpTopic, Group: group, Topic: &req})
+	resp, err := b.call(ctx, m, protocol.Request{Op: protocol.OpTopic, Group: group, Topic: &req})
 	if err == nil && resp.Topic == nil {
 		err = errors.New(resp.Error)
 	}
@@ -82,15 +80,8 @@ func (l topicLog) Machine() (*partitions.Machine, bool) {
 }
 
 // Lead implements grouped.Log.
-func (l topicLog) Lead(ctx context.Context, change func(grouped.Leadership) error) (err error) {
-	if e := l.b.do(ctx, func() {
-		if err = l.b.state.RefuseWrite(); err == nil {
-			err = change(leading(l))
-		}
-	}); e != nil {
-		return coded.TimedOut(e.Error())
-	}
-	return err
+func (l topicLog) Lead(ctx context.Context, change func(grouped.Leadership) error) error {
+	return l.b.lead(ctx, func() error { return change(leading(l)) })
 }
 
 // Done implements grouped.Log.

@@ -148,7 +148,7 @@ func sendTo(r *Broker, batch []byte) (offset int64, err error) {
 	if p == nil {
 		return -1, kerr.UnknownTopicOrPartition
 	}
-	a, err := r.appendTo(context.Background(), p, batch, true)
+	a, err := replica{r, p}.Append(context.Background(), batch, true)
 	if err != nil {
 		return -1, err
 	}

@@ -49,20 +49,8 @@ func (r *Reader) Log() Log {
 		AutoCreate:        r.Bool("auto.create.topics.enable"),
 		SegmentBytes:      int64(r.Number("segment.bytes", leastSegment, mostSegment)),
 		RetentionBytes:    int64(r.Number("retention.bytes", -1, math.MaxInt64)),
-		Retention:         time.Duration(r.Number("retention.ms", -1, math.MaxInt64/int(time.Millisecond))) * time.Millisecond,
+		Retention:         r.Millis("retention.ms", -1, math.MaxInt64/int(time.Millisecond)),
 	}
-}
-
-// Values returns the options as text, by name.
-func (l Log) Values() map[string]string {
-	v := l.Server.Values()
-	v["auto.create.topics.enable"] = strconv.FormatBool(l.AutoCreate)
-	v["groups"] = strconv.Itoa(int(l.Groups))
-	v["partitions"] = strconv.Itoa(int(l.DefaultPartitions))
-	v["retention.bytes"] = strconv.FormatInt(l.RetentionBytes, 10)
-	v["retention.ms"] = strconv.FormatInt(l.Retention.Milliseconds(), 10)
-	v["segment.bytes"] = strconv.FormatInt(l.SegmentBytes, 10)
-	return v
 }
 
 // Sizes returns the number of nodes in each group. The error says why the nodes do not fit the

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Option describes one option to the user.
@@ -23,13 +24,14 @@ type Option struct {
 type Reader struct {
 	table []Option
 	given map[string]string
+	read  map[string]string
 	err   error
 }
 
 // Read returns a reader of the given values. Other options have their defaults. A name that is not
 // in the table is an error.
 func Read(table []Option, given map[string]string) *Reader {
-	r := &Reader{table: table, given: given}
+	r := &Reader{table: table, given: given, read: make(map[string]string)}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		if _, ok := r.find(name); !ok {
 			names := make([]string, len(table))
@@ -53,6 +55,9 @@ func (r *Reader) find(name string) (Option, bool) {
 // Err returns the first error. It names the option and the allowed values.
 func (r *Reader) Err() error { return r.err }
 
+// Values returns the options that were read, with their defaults, as text for Read.
+func (r *Reader) Values() map[string]string { return r.read }
+
 // Refuse records an error, unless there is one already.
 func (r *Reader) Refuse(format string, args ...any) {
 	if r.err == nil {
@@ -67,7 +72,7 @@ func (r *Reader) Given(name string) (value string, ok bool) {
 }
 
 func (r *Reader) value(name string) (string, Option) {
-	o, _ := r.find(name) // whoever reads a name has it in his table, or reads an empty value
+	o, _ := r.find(name) // a name that is not in the table has an empty value
 	if v, ok := r.given[name]; ok {
 		return v, o
 	}
@@ -82,7 +87,13 @@ func (r *Reader) Number(name string, low, high int) int {
 		r.Refuse("bad option %s=%q (want %s)", name, value, o.Allowed)
 		return low
 	}
+	r.read[name] = strconv.Itoa(n)
 	return n
+}
+
+// Millis reads a time in milliseconds, from low to high.
+func (r *Reader) Millis(name string, low, high int) time.Duration {
+	return time.Duration(r.Number(name, low, high)) * time.Millisecond
 }
 
 // OneOf reads one of several words, and returns its index.
@@ -93,6 +104,7 @@ func (r *Reader) OneOf(name string, words ...string) int {
 		r.Refuse("bad option %s=%q (want %s)", name, value, o.Allowed)
 		return 0
 	}
+	r.read[name] = value
 	return i
 }
 

@@ -2,8 +2,6 @@ package options
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"time"
 
@@ -38,30 +36,11 @@ func ServerTable() []Option {
 	}
 }
 
-// ServerOf returns these options out of the Values of a mode.
-func ServerOf(values map[string]string) (Server, error) {
-	own := maps.Clone(values)
-	maps.DeleteFunc(own, func(name, _ string) bool {
-		return !slices.ContainsFunc(ServerTable(), func(o Option) bool { return o.Name == name })
-	})
-	r := Read(ServerTable(), own)
-	return r.Server(), r.Err()
-}
-
 // Server reads these options.
 func (r *Reader) Server() Server {
 	return Server{
 		RequestBytes: r.Number(requestBytes, leastRequest, mostRequest),
 		BatchBytes:   r.Number(batchBytes, 1, records.MostBatchBytes),
-		Ahead:        time.Duration(r.Number(maxAhead, 0, mostMS)) * time.Millisecond,
-	}
-}
-
-// Values returns the options as text, by name.
-func (s Server) Values() map[string]string {
-	return map[string]string{
-		batchBytes:   strconv.Itoa(s.BatchBytes),
-		maxAhead:     strconv.FormatInt(s.Ahead.Milliseconds(), 10),
-		requestBytes: strconv.Itoa(s.RequestBytes),
+		Ahead:        r.Millis(maxAhead, 0, mostMS),
 	}
 }

@@ -110,7 +110,7 @@ func (a *Admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 	}
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	s, err := masterslave.QueryHoldings(ctx, a.Dial, m.Peer, a.Topics.names()...)
+	s, err := masterslave.QueryStatus(ctx, a.Dial, m.Peer, a.Topics.names()...)
 	if err != nil {
 		return harness.NodeState{Node: n, Group: int(m.Group), Detail: err.Error()}, nil //nolint:nilerr // unreachable is a state
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication"
+	"github.com/assay-project/assay/broker/replication/internal/settings"
 )
 
 // write appends a record to a partition of this group.
@@ -52,7 +53,7 @@ func TestGroupsAgreeAgain(t *testing.T) {
 		{"another group lacks that it has grown, and a setting", func(t *testing.T, all []*node, made replication.Topic) {
 			_, err := all[0].topics.GrowTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 7})
 			require.NoError(t, err)
-			a := all[0].topics.Answer(ctx, Request{Op: Configure, Name: "t", Set: map[string]*string{RetentionMS: &value}})
+			a := all[0].topics.Answer(ctx, Request{Op: Configure, Name: "t", Set: map[string]*string{settings.RetentionMS: &value}})
 			require.Empty(t, a.Error)
 		}, 7},
 		{"the authority lacks that it has grown", func(t *testing.T, all []*node, made replication.Topic) {

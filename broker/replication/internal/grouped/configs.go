@@ -16,12 +16,6 @@ import (
 	"github.com/assay-project/assay/broker/replication/internal/waiting"
 )
 
-// The settings of a topic that say what is kept of it.
-const (
-	RetentionBytes = settings.RetentionBytes
-	RetentionMS    = settings.RetentionMS
-)
-
 // SegmentBytes returns the size of the segments of a group's log, which all topics share: the
 // smallest one that a topic or the node asks for.
 func SegmentBytes(m *partitions.Machine, node int64) int64 {
@@ -66,7 +60,9 @@ func (s *Topics) askOthers(ctx context.Context, req Request) error {
 			lacks = coded.Errorf(kerr.InvalidConfig, "topic %q: group %d does not have all settings, because its leader runs an older version; set them again when every node runs this one (%v)", req.Name, g, err)
 			old := req
 			old.Set = maps.Clone(req.Set)
-			maps.DeleteFunc(old.Set, func(name string, _ *string) bool { return name != RetentionBytes && name != RetentionMS })
+			maps.DeleteFunc(old.Set, func(name string, _ *string) bool {
+				return name != settings.RetentionBytes && name != settings.RetentionMS
+			})
 			_, err = s.ask(ctx, g, old)
 		}
 		if err != nil {

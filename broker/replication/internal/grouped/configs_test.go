@@ -27,12 +27,12 @@ func TestSettingsThatAnOlderLeaderDoesNotKnow(t *testing.T) {
 	ctx := context.Background()
 	all := cluster(3)
 	all[0].topics.Cluster = older{all[0]}
-	configs := map[string]string{settings.MaxMessageBytes: "5", RetentionMS: "7"}
+	configs := map[string]string{settings.MaxMessageBytes: "5", settings.RetentionMS: "7"}
 	_, created, err := all[0].topics.CreateTopic(ctx, replication.TopicSpec{Name: "t", Partitions: 6, Configs: configs})
 	require.True(t, created)
 	require.ErrorIs(t, err, kerr.InvalidConfig)
 	require.ErrorContains(t, err, "older version")
-	require.Equal(t, map[string]string{RetentionMS: "7"}, all[1].machine.TopicByName("t").Configs)
+	require.Equal(t, map[string]string{settings.RetentionMS: "7"}, all[1].machine.TopicByName("t").Configs)
 	require.Equal(t, configs, all[2].machine.TopicByName("t").Configs)
 
 	all[0].topics.Cluster = all[0] // it was upgraded

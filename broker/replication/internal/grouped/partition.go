@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/partitions"
+	"github.com/assay-project/assay/broker/replication/internal/coded"
 )
 
 // FindPartition returns a partition of a machine's group. It uses the topic's id, or the name if
@@ -28,6 +29,11 @@ func FindPartition(m *partitions.Machine, groups int32, topic string, id uuid.UU
 		return nil, kerr.NotLeaderForPartition
 	}
 	return local, nil
+}
+
+// Deleted is Kafka's error for a partition that the log no longer has.
+func Deleted(p *partitions.Index) error {
+	return coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d was deleted", p.Name, p.Number)
 }
 
 // ReadBatches appends batches of a partition to dst, ready for the wire. It returns an error if the

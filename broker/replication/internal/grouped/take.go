@@ -65,7 +65,7 @@ func (s *Topics) takeCreate(l Leadership, old *partitions.Topic, r Request, repl
 		return Answer{}, nil, coded.Errorf(kerr.InvalidPartitions, "bad number of partitions (want 1 to %d)", partitions.MaxPartitions)
 	}
 	if id == uuid.Nil {
-		id = s.newID()
+		id = partitions.NewID(s.Rand)
 	}
 	out := Answer{ID: id.String(), Partitions: count, Created: true, Configs: configs}
 	if r.Validate {
@@ -138,14 +138,4 @@ func (s *Topics) takeDelete(l Leadership, old *partitions.Topic, r Request) (Ans
 	}
 	w, err := l.Append(removal(old))
 	return Answer{ID: old.ID.String(), Partitions: old.Partitions}, w, err
-}
-
-// newID makes a random (version 4) id.
-func (s *Topics) newID() uuid.UUID {
-	var id uuid.UUID
-	for i := range id {
-		id[i] = byte(s.Rand.Uint32())
-	}
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
-	return id
 }

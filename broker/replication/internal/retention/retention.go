@@ -7,12 +7,14 @@
 package retention
 
 import (
-	"strconv"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/partitions"
-	"github.com/assay-project/assay/broker/replication/internal/grouped"
+	"github.com/assay-project/assay/broker/replication/internal/coded"
+	"github.com/assay-project/assay/broker/replication/internal/settings"
 	"github.com/assay-project/assay/broker/replication/options"
 )
 
@@ -36,6 +38,18 @@ type Removal struct {
 	Offset    int64
 }
 
+// Asked checks the offset of a client's request to remove records. committed is the high watermark,
+// for which -1 stands. The error is Kafka's.
+func Asked(p *partitions.Index, offset, committed int64) (Removal, error) {
+	if offset == -1 {
+		offset = committed
+	}
+	if offset < 0 || offset > committed {
+		return Removal{}, coded.Errorf(kerr.OffsetOutOfRange, "%s-%d: bad offset %d (want at most %d, the committed end)", p.Name, p.Number, offset, committed)
+	}
+	return Removal{Partition: p, Offset: offset}, nil
+}
+
 // Payload returns the payload of the start frame that removes them.
 func (r Removal) Payload() []byte {
 	return partitions.AppendStartPayload(nil, partitions.StartPayload{Topic: r.Partition.Topic, Partition: r.Partition.Number, Offset: r.Offset})
@@ -46,14 +60,7 @@ func (r Removal) Payload() []byte {
 func Expired(m *partitions.Machine, group, groups int32, committed int64, now time.Time) []Removal {
 	var all []Removal
 	for _, t := range m.Topics() {
-		limit := func(name string) int64 {
-			n, err := strconv.ParseInt(t.Configs[name], 10, 64)
-			if err != nil {
-				return -1 // it is not set
-			}
-			return n
-		}
-		bytes, before := limit(grouped.RetentionBytes), limit(grouped.RetentionMS)
+		bytes, before := settings.Number(t.Configs, settings.RetentionBytes, -1), settings.Number(t.Configs, settings.RetentionMS, -1)
 		if before >= 0 {
 			before = now.UnixMilli() - before
 		}

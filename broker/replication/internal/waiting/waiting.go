@@ -7,6 +7,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // Waiter waits until the committed position reaches Position.
@@ -23,6 +25,13 @@ type Waiter struct {
 
 // New returns a waiter that is in no queue yet.
 func New(now time.Time) *Waiter { return &Waiter{Since: now, done: make(chan error, 1)} }
+
+// Until returns a waiter with a deadline.
+func Until(now, deadline time.Time) *Waiter {
+	w := New(now)
+	w.Deadline = deadline
+	return w
+}
 
 // Answer answers a waiter that is in no queue.
 func (w *Waiter) Answer(err error) { w.done <- err }
@@ -66,37 +75,20 @@ type Queue struct {
 	again []*Waiter
 }
 
-// Add adds a waiter whose position is above all others, and whose deadline is the latest.
-func (q *Queue) Add(position int64, now, deadline time.Time) *Waiter {
-	w := New(now)
-	w.Deadline = deadline
-	q.Put(w, position)
-	return w
-}
-
-// Put is like Add, for an existing waiter.
-func (q *Queue) Put(w *Waiter, position int64) {
-	w.Position = position
+// Put adds a waiter. Its position must be above all others, and its deadline the latest, unless
+// again says that another one has waited for the position before.
+func (q *Queue) Put(w *Waiter, position int64, again bool) *Waiter {
+	if w.Position = position; again {
+		q.again = append(q.again, w)
+		return w
+	}
 	if q.first > 1024 && q.first > len(q.fresh)/2 {
 		n := copy(q.fresh, q.fresh[q.first:])
 		clear(q.fresh[n:])
 		q.fresh, q.first = q.fresh[:n], 0
 	}
 	q.fresh = append(q.fresh, w)
-}
-
-// AddAgain adds a waiter for a position for which another one has waited before.
-func (q *Queue) AddAgain(position int64, now, deadline time.Time) *Waiter {
-	w := New(now)
-	w.Deadline = deadline
-	q.PutAgain(w, position)
 	return w
-}
-
-// PutAgain is like AddAgain, for an existing waiter.
-func (q *Queue) PutAgain(w *Waiter, position int64) {
-	w.Position = position
-	q.again = append(q.again, w)
 }
 
 // Finish calls stop for waiters in the order of their positions. If stop returns true, the waiter
@@ -124,6 +116,16 @@ func (q *Queue) Finish(stop func(*Waiter) (error, bool)) {
 	}
 	clear(q.again[len(kept):])
 	q.again = kept
+}
+
+// Commit acknowledges the waiters up to a position, and tells an observer, which may be nil.
+func (q *Queue) Commit(position int64, o replication.Observer) {
+	q.Finish(func(w *Waiter) (error, bool) {
+		if w.Position <= position && o != nil {
+			o.Appended(time.Since(w.Since))
+		}
+		return nil, w.Position <= position
+	})
 }
 
 // Fail gives all waiters the same answer.

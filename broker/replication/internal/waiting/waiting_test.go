@@ -18,7 +18,7 @@ func TestQueue(t *testing.T) {
 
 	var all []*Waiter
 	for i := range 3000 { // so many that those that were answered are forgotten on the way
-		all = append(all, q.Add(int64(i), at(i), at(i+10)))
+		all = append(all, q.Put(Until(at(i), at(i+10)), int64(i), false))
 		if i >= 100 {
 			q.Finish(func(w *Waiter) (error, bool) { return nil, w.Position <= int64(i-100) })
 			require.NoError(t, all[i-100].Wait(context.Background()))
@@ -28,7 +28,7 @@ func TestQueue(t *testing.T) {
 	require.True(t, any)
 	require.Equal(t, at(2910), first)
 
-	old := q.AddAgain(5, at(3000), at(2905))
+	old := q.Put(Until(at(3000), at(2905)), 5, true)
 	first, _ = q.Earliest()
 	require.Equal(t, at(2905), first, "one that waits again may be the first whose time is over")
 	late := errors.New("late")

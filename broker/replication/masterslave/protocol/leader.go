@@ -159,12 +159,12 @@ func (s *State) weak(position int64) error {
 
 // Await adds a producer that waits for a position above all others.
 func (s *State) Await(position int64, now time.Time) *waiting.Waiter {
-	return s.waiting.Add(position, now, now.Add(s.cfg.Timeout))
+	return s.waiting.Put(waiting.Until(now, now.Add(s.cfg.Timeout)), position, false)
 }
 
 // AwaitAgain adds a producer that waits for a position that somebody may have waited for before.
 func (s *State) AwaitAgain(position int64, now time.Time) *waiting.Waiter {
-	return s.waiting.AddAgain(position, now, now.Add(s.cfg.Timeout))
+	return s.waiting.Put(waiting.Until(now, now.Add(s.cfg.Timeout)), position, true)
 }
 
 // AwaitCopies adds somebody who waits until a position has all its copies, also while the leader is
