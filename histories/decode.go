@@ -50,6 +50,7 @@ type decoder struct {
 	line    []byte
 	at      int
 	texts   map[string]string
+	recent  [64]string // some of texts, by their length and last byte: faster than the map
 	scratch []Message
 	arena   []Message
 }
@@ -68,6 +69,14 @@ func DecodeOp(line []byte) (Op, error) {
 
 // decode sets *op to what line says. On an error *op is undefined.
 func (d *decoder) decode(line []byte, op *Op) error {
+	if *op = (Op{}); d.plainOp(line, op) {
+		return nil
+	}
+	return d.anyOp(line, op)
+}
+
+// anyOp is decode without the shortcut.
+func (d *decoder) anyOp(line []byte, op *Op) error {
 	d.line, d.at = line, 0
 	*op = Op{Value: Unset, Offset: Unset, From: Unset, HW: Unset}
 	seen := 0

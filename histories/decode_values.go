@@ -8,6 +8,9 @@ import (
 
 // The values of the fields: integers, lists of messages and texts. For events see decode_event.go.
 
+// maxDigits is the length of the longest int64. Any number of that length fits into a uint64.
+const maxDigits = 19
+
 // integer decodes a JSON number without fraction or exponent.
 func (d *decoder) integer() (int64, error) {
 	neg := false
@@ -15,7 +18,6 @@ func (d *decoder) integer() (int64, error) {
 		neg = true
 		d.at++
 	}
-	const maxDigits = 19 // any such number fits into a uint64
 	line, start, end, n := d.line, d.at, d.at, uint64(0)
 	for ; end < len(line) && line[end]-'0' <= 9; end++ {
 		n = n*10 + uint64(line[end]-'0')
@@ -210,7 +212,12 @@ func (d *decoder) intern(b []byte) string {
 	if len(b) == 0 {
 		return ""
 	}
+	recent := &d.recent[(7*len(b)+int(b[len(b)-1]))%len(d.recent)]
+	if *recent == string(b) {
+		return *recent
+	}
 	if s, ok := d.texts[string(b)]; ok {
+		*recent = s
 		return s
 	}
 	s := string(b)

@@ -1,0 +1,156 @@
+package histories
+
+import "math"
+
+// plainLine is a shortcut for nearly all lines of a run: the encoder's own, with its order of keys
+// and texts without escapes. It reports no errors. Any other line is left to the decoder, which
+// defines the format.
+type plainLine struct {
+	d    *decoder
+	rest []byte // of the line; nil: the line is not plain
+}
+
+// plainOp decodes a plain line into op, which is zero. After false, op is undefined.
+func (d *decoder) plainOp(line []byte, op *Op) bool {
+	p := plainLine{d, line}
+	op.Index, op.Time = p.required(`{"i":`), p.required(`,"t":`)
+	op.Type = parseType(p.raw(`,"type":"`))
+	process := p.required(`,"p":`)
+	op.F, op.Node, op.Topic = p.text(`,"f":"`), p.text(`,"node":"`), p.text(`,"topic":"`)
+	part, producer := p.optional(`,"part":`, 0), p.optional(`,"producer":`, 0)
+	op.Seq, op.Acks = p.optional(`,"seq":`, 0), p.text(`,"acks":"`)
+	op.Key, op.Nth = p.optional(`,"key":`, 0), p.optional(`,"nth":`, 0)
+	op.Value, op.Offset = p.optional(`,"value":`, Unset), p.optional(`,"offset":`, Unset)
+	op.From, op.HW = p.optional(`,"from":`, Unset), p.optional(`,"hw":`, Unset)
+	op.Bytes, op.Stamp, op.Start = p.optional(`,"bytes":`, 0), p.optional(`,"stamp":`, 0), p.optional(`,"start":`, 0)
+	if p.skip(`,"msgs":[`) {
+		op.Msgs = p.msgs()
+	}
+	op.Err = p.text(`,"err":"`)
+	op.Process, op.Part, op.Producer = int(process), int32(part), int(producer)
+	inRange := min(process, part, producer) >= 0 && max(process, part, producer) <= math.MaxInt32
+	return string(p.rest) == "}\n" && inRange && op.Type != Invalid && op.F != ""
+}
+
+// plainNodeEvent is plainOp for the frequent kinds of node events. The line has no newline.
+func (d *decoder) plainNodeEvent(line []byte, e *NodeEvent) bool {
+	p := plainLine{d, line}
+	e.Time, e.Node, e.Kind = p.required(`{"t":`), p.text(`,"node":"`), kindOf(p.raw(`,"did":"`))
+	e.Alone, e.Epoch = p.optional(`,"alone":`, 0) != 0, p.optional(`,"epoch":`, 0)
+	e.From, e.End, e.Chain = p.optional(`,"from":`, 0), p.optional(`,"end":`, 0), p.hash(`,"chain":"`)
+	e.Voters, e.Topic, e.Part = p.text(`,"voters":"`), p.hash(`,"topic":"`), int32(p.optional(`,"part":`, 0))
+	e.Offset, e.Last = p.optional(`,"offset":`, 0), p.optional(`,"last":`, 0)
+	e.Producer, e.Generation, e.Sequence = p.optional(`,"producer":`, 0), p.optional(`,"generation":`, 0), p.optional(`,"sequence":`, 0)
+	return string(p.rest) == "}" && e.Kind != 0 && e.Node != ""
+}
+
+// skip skips a key if it comes next. The third byte tells most keys apart.
+func (p *plainLine) skip(key string) bool {
+	if len(p.rest) < len(key) || p.rest[2] != key[2] || string(p.rest[:len(key)]) != key {
+		return false
+	}
+	p.rest = p.rest[len(key):]
+	return true
+}
+
+// mark skips one byte if it comes next.
+func (p *plainLine) mark(c byte) bool {
+	if len(p.rest) == 0 || p.rest[0] != c {
+		return false
+	}
+	p.rest = p.rest[1:]
+	return true
+}
+
+func (p *plainLine) required(key string) int64 {
+	if !p.skip(key) {
+		p.rest = nil
+	}
+	return p.number()
+}
+
+func (p *plainLine) optional(key string, absent int64) int64 {
+	if !p.skip(key) {
+		return absent
+	}
+	return p.number()
+}
+
+func (p *plainLine) number() int64 {
+	negative := p.mark('-')
+	rest, digits, n := p.rest, 0, uint64(0)
+	for ; digits < len(rest) && rest[digits]-'0' <= 9; digits++ {
+		n = n*10 + uint64(rest[digits]-'0')
+	}
+	p.rest = rest[digits:]
+	if digits == 0 || digits > maxDigits || n > math.MaxInt64 || digits > 1 && rest[0] == '0' {
+		p.rest = nil
+	}
+	if negative {
+		return -int64(n)
+	}
+	return int64(n)
+}
+
+// raw returns the text of a key that ends with the opening quote; nil if that does not come next.
+func (p *plainLine) raw(key string) []byte {
+	if !p.skip(key) {
+		return nil
+	}
+	rest := p.rest
+	for i, c := range rest {
+		if c == '"' {
+			p.rest = rest[i+1:]
+			return rest[:i]
+		}
+		if c < ' ' || c > '~' || c == '\\' {
+			break
+		}
+	}
+	p.rest = nil
+	return nil
+}
+
+func (p *plainLine) text(key string) string { return p.d.intern(p.raw(key)) }
+
+func (p *plainLine) hash(key string) (n uint64) {
+	text := p.raw(key)
+	if text != nil && (len(text) == 0 || len(text) > 16) {
+		p.rest = nil
+	}
+	for _, c := range text {
+		// Without a branch, since digits and letters come at random.
+		digit := c&0xf + 9*(c>>6)
+		if digit > 0xf || "0123456789abcdef"[digit] != c {
+			p.rest = nil
+		}
+		n = n<<4 | uint64(digit)
+	}
+	return n
+}
+
+// msgs decodes a list of messages after its opening bracket.
+func (p *plainLine) msgs() []Message {
+	if p.mark(']') {
+		return []Message{}
+	}
+	all := p.d.scratch[:0]
+	for p.mark('[') {
+		offset := p.number()
+		if !p.mark(',') {
+			break
+		}
+		if all = append(all, Message{offset, p.number()}); !p.mark(']') {
+			break
+		}
+		if p.mark(']') {
+			p.d.scratch = all
+			return p.d.keep(all)
+		}
+		if !p.mark(',') {
+			break
+		}
+	}
+	p.rest = nil
+	return nil
+}
