@@ -157,7 +157,7 @@ func (s *scanner) readLong() ([]byte, error) {
 func Read(r io.Reader) (History, Warnings, error) { return read(r, 0) }
 
 // maxGrowth bounds the room for what a file may still hold, as a multiple of what was decoded.
-const maxGrowth = 8
+const maxGrowth = 32
 
 // withRoom returns all with room for one more. all was decoded from the first done bytes of a file
 // of size bytes. Copying costs more than decoding, so it makes room for the estimated rest. It
