@@ -31,7 +31,7 @@ type Broker struct {
 	nodes []*brokerNode
 
 	mu     sync.Mutex // guards what follows; held while somebody looks for a leader
-	leader string     // address of who led the partition last
+	leader string     // address of the partition's last known leader
 }
 
 // StartBroker starts the nodes, with their data in dir. It returns when they acknowledge messages.

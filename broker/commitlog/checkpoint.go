@@ -182,7 +182,7 @@ func (l *Log) Checkpoint(at Boundary, state io.WriterTo) error {
 }
 
 func (l *Log) checkpointAt(at Boundary) (c checkpoint, cuts uint64, err error) {
-	l.writer <- struct{}{} // who reads life
+	l.writer <- struct{}{} // it guards life
 	defer func() { <-l.writer }()
 	if b, err := l.BoundaryAt(at.Position); err != nil {
 		return c, 0, err
@@ -322,8 +322,8 @@ func stateReader(file vfs.File, size int64) *checkpointReader {
 	return &checkpointReader{Reader: bufio.NewReaderSize(io.NewSectionReader(file, int64(checkpointHead), size-int64(checkpointHead)), stateBlock)}
 }
 
-// vouch uses the checkpoint for the segment that was opened last, up to the end of the checkpoint.
-// There it restores the state.
+// vouch takes the index of the segment that was opened last from the checkpoint, without reading
+// the frames. At the end of the checkpoint, it restores the state.
 func (r *recoverer) vouch(size int64) error {
 	l := r.log
 	i := len(l.segments) - 1

@@ -72,9 +72,9 @@ var errNoDescriptor = errors.New("no file descriptor left")
 // retryOpen is the longest time between two tries to open a file that has to be written to.
 const retryOpen = time.Second
 
-// file is a file of a log. It is opened when it is needed, and may be closed when others are. It is
-// synced before that, by the descriptor that it was written through: Linux may report an error of
-// the disk only to those who had the file open when it happened.
+// file is a file of a log. It is opened when it is needed, and may be closed to make room for
+// others. Before that, it is synced through the descriptor that wrote it: Linux may report a disk
+// error only to descriptors that were open when it happened.
 type file struct {
 	shared *Shared
 	fs     vfs.FS
@@ -135,8 +135,8 @@ func (s *Shared) acquire(fsys vfs.FS, name string, create bool) (vfs.File, error
 	}
 }
 
-// patientFS is the directory of a log for who cannot go on before a file was read. A file is opened
-// as soon as there is a descriptor for it.
+// patientFS is the directory of a log, for callers that cannot go on without a file. Open waits
+// until a descriptor is free.
 type patientFS struct {
 	vfs.FS
 	shared *Shared
@@ -153,8 +153,8 @@ func (p patientFS) Open(name string, create bool) (vfs.File, error) {
 	}
 }
 
-// with does something with the file while it is open. Who changes the file is patient: it waits
-// until there is a descriptor, and must not go on after something was lost.
+// with calls do while the file is open. Writers set patient: they wait for a free descriptor, and
+// get an error if an earlier write was lost.
 func (f *file) with(patient bool, do func(vfs.File) error) error {
 	opened, err := f.enter(patient)
 	if err != nil {

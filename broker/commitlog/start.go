@@ -12,17 +12,16 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// A log that does not begin at position 0 any more has a file that says where it begins, in the
-// form of a checkpoint of no segments. Its state is what the frames amount to that are gone. The
-// file is there, durably, before a segment is removed for it. Segments before its boundary are
-// remains, which Open removes.
+// A log that no longer begins at position 0 has a file that says where it begins. It is a
+// checkpoint without segments, and has the state after the removed frames. The file is durable
+// before any segment is removed. Open removes the segments that are left before its boundary.
 //
-// A log that was begun anew elsewhere (Reset) has an older one's segments beside it for a while.
-// Their headers have smaller lives than the file says.
+// After a Reset, segments of the old log may be left for a while. Their headers have a smaller life
+// than the file.
 const (
 	startName  = "start"
 	startDraft = "start.tmp"
-	trimDraft  = "trim.tmp" // TrimHead's, which may be written while the log is begun anew
+	trimDraft  = "trim.tmp" // TrimHead's, which may be written during a Reset
 )
 
 // StartFile is the name of the file that records where a log begins.
@@ -98,7 +97,7 @@ func (l *Log) TrimHead(to Boundary, state io.WriterTo) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	l.writer <- struct{}{} // who reads life
+	l.writer <- struct{}{} // it guards life
 	c := checkpoint{life: l.life, at: to}
 	<-l.writer
 	if err := l.draft(trimDraft, c, state); err != nil {
@@ -236,7 +235,7 @@ func (l *Log) Reset(at Boundary, state io.WriterTo) error {
 	return nil
 }
 
-// settleStart notes that no older log's segments are left beside a log that was begun anew.
+// settleStart records that no segments of the old log are left after a Reset.
 func (l *Log) settleStart() error {
 	c, err := startOf(l.fs, func(at Boundary, state io.Reader) error {
 		return l.draft(startDraft, checkpoint{life: l.life, at: at}, copied{state})

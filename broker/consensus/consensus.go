@@ -163,7 +163,7 @@ type Config struct {
 	Scope string // identifies the log, for example by the group's number; a disk of another log is refused
 	Owner Owner
 	FS    vfs.FS
-	// Yields says that another server had better lead while the disk has no space for new messages.
+	// Yields makes a leader hand over the leadership while its disk has no space for new messages.
 	Yields bool
 	// Alone says that the configuration has no other node that could be a member of the group.
 	Alone bool

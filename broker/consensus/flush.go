@@ -63,7 +63,7 @@ type saving struct {
 	state saved
 }
 
-// saveSoon has a checkpoint written when one is due. It is for who writes the log.
+// saveSoon asks for a checkpoint if one is due. Only the goroutine that writes the log may call it.
 func (s *Server) saveSoon(atEnd bool) {
 	if !s.log.CheckpointDue(atEnd) {
 		return

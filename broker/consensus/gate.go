@@ -64,7 +64,7 @@ func (g *gate) cut(index uint64) {
 	}
 }
 
-// take returns some of those that wait, who wait no longer. The caller holds mu.
+// take removes some of the waiters, and returns them. The caller holds mu.
 func (g *gate) take(which func(atGate) bool) (taken []atGate) {
 	g.waiting = slices.DeleteFunc(g.waiting, func(w atGate) bool {
 		if which(w) {

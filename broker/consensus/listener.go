@@ -159,11 +159,11 @@ func (t *transport) take(c *peer.Conn, call called) error {
 	return t.hand(rpc)
 }
 
-// voter returns the name of some server that has a vote, as far as this one knows. The library
-// refuses a candidate that the voter does not know as one, unless the request does not name it, or
-// names another one. But a server may be the only one that can be elected, and those who know it be
-// gone: who votes must not look at its own list of members (Ongaro, Consensus: Bridging Theory and
-// Practice, 4.1). The candidate's address tells who gets the vote.
+// voter returns the name of any server that has a vote, as far as this one knows. The library
+// refuses a candidate that is not in its list of voters, so the request names this server instead.
+// The candidate may be the only one that can be elected, and the servers that know it may be gone.
+// So a voter must not use its own list of members (Ongaro, Consensus: Bridging Theory and Practice,
+// 4.1). The candidate's address says who gets the vote.
 func (t *transport) voter() []byte {
 	if all := t.s.voting(); len(all) > 0 {
 		return []byte(all[0].ID.String())

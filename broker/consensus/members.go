@@ -254,7 +254,7 @@ func (s *Server) Add(ctx context.Context, m Member) error {
 func votes(in *Member) bool { return in != nil && !in.Learns }
 func gone(in *Member) bool  { return in == nil }
 
-// copiedGap is the time between two looks at how much of the log a server has.
+// copiedGap is the time between two checks at how much of the log a server has.
 const copiedGap = 20 * time.Millisecond
 
 // copied waits until a server has everything that this one had a moment ago.
@@ -305,7 +305,7 @@ func (s *Server) Remove(ctx context.Context, id ID) error {
 		if err := s.handOver(ctx, s.last); err != nil {
 			return err
 		}
-		return ErrNotLeader // whoever leads now can do it
+		return ErrNotLeader // the new leader can do it
 	}
 	return s.change(ctx, func(r *raft.Raft) raft.Future {
 		return r.RemoveServer(raft.ServerID(id.String()), 0, changeTimeout)
@@ -362,8 +362,8 @@ func (s *Server) change(ctx context.Context, ask func(*raft.Raft) raft.Future, s
 	return s.changed(ctx, so, id)
 }
 
-// changed waits until a server's part in the list of members is so and committed, as long as ctx
-// allows. After that it may still happen: the error matches ErrUnclear.
+// changed waits until a committed list of members has an entry for the server that satisfies so. If
+// ctx ends first, the change may still happen, and the error matches ErrUnclear.
 func (s *Server) changed(ctx context.Context, so func(in *Member) bool, id ID) error {
 	err := s.leading(ctx, copiedGap, func(*run, uint64) bool {
 		latest, all := s.store.latest(), s.store.roster()

@@ -18,7 +18,7 @@ type pipeline struct {
 	t    *transport
 	id   raft.ServerID
 	c    *peer.Conn
-	sent chan *appended         // in their order, for who reads the answers
+	sent chan *appended         // in their order, for the goroutine that reads the answers
 	full chan struct{}          // has a token for each request with entries under way
 	done chan raft.AppendFuture // answers, in their order
 	once sync.Once

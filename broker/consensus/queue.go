@@ -17,7 +17,7 @@ type queue struct {
 	waiting []Proposal
 	bytes   int               // of them
 	moving  bool              // somebody gives entries to the library
-	held    bool              // nobody may: the leadership is being handed over
+	held    bool              // no entries may be given: the leadership is being handed over
 	groups  map[uint64]*group // under way, by their numbers
 	last    uint64            // number of the last group
 }
@@ -83,7 +83,8 @@ func (s *Server) move() {
 	}
 }
 
-// hold keeps what waits from the log, or lets it go on. It reports false when that is so already.
+// hold keeps waiting proposals out of the log, or lets them in again. It reports whether that is a
+// change.
 func (q *queue) hold(on bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -92,8 +93,8 @@ func (q *queue) hold(on bool) bool {
 	return changed
 }
 
-// next makes a group of what waits, and returns its number; 0 when there is nothing to do for the
-// caller. mover says that he has had one before.
+// next makes a group of the waiting proposals, and returns its number, or 0 if the caller has
+// nothing to do. mover says that the caller has had a group before.
 func (q *queue) next(mover bool) (number uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -20,7 +20,7 @@ type round struct {
 	err  error
 }
 
-// rounds has one round under way, and one that those wait for who came since it began.
+// rounds has one round under way. Readers that came after it began wait for the next one.
 type rounds struct {
 	mu    sync.Mutex // guards what follows; held for in-memory work only
 	now   *round

@@ -13,10 +13,10 @@ import (
 // errLeft is returned for something that was not written when the server stopped.
 var errLeft = errors.New("the server stops")
 
-// patiently writes something. While the disk is full, or the process has no file descriptor left,
-// it waits and tries again: nobody may go on as if it was written. For others that is a disk that
-// hangs, and a leader hands over; see watchDisk. If the server stops meanwhile, the error is
-// errLeft.
+// patiently calls write. While the disk is full, or the process has no file descriptor left, it
+// waits and tries again: the caller must not go on without the write. To the rest of the server the
+// disk seems to hang, so a leader hands over; see watchDisk. If the server stops meanwhile, the
+// error is errLeft.
 func (s *Server) patiently(write func() error) error {
 	for said := false; ; said = true {
 		err := write()
@@ -40,5 +40,6 @@ func (s *Server) patiently(write func() error) error {
 	}
 }
 
-// noRoom says whether the disk has no space for new messages: then another server had better lead.
+// noRoom reports whether another server should lead, because the disk has no space for new
+// messages.
 func (s *Server) noRoom() bool { return s.cfg.Yields && vfs.Room(s.cfg.FS) != nil }

@@ -185,7 +185,7 @@ func (s *Server) begin() error {
 	r.raft = lib
 	err = s.reason
 	s.mu.Unlock()
-	if err != nil { // whoever has failed could not stop the library
+	if err != nil { // the server failed before there was a library to stop
 		_ = lib.Shutdown().Error() // there is none
 		return fmt.Errorf("start the server: %w", err)
 	}
@@ -195,9 +195,9 @@ func (s *Server) begin() error {
 
 var errForgotten = errors.New("the leader lacks entries that were committed here")
 
-// anew begins another life of the library, which never takes back what was committed. Where copies
-// count that are not on a disk, a loss of power can take it from those who elect the next leader.
-// This server then has to give it up as well. Its caller is the library's main goroutine.
+// anew restarts the library, which never takes back what was committed. If unflushed copies count,
+// a power loss can take committed entries from the servers that elect the next leader. This server
+// then has to give them up too. The library's main goroutine calls it.
 func (s *Server) anew(low uint64) error {
 	r := s.running()
 	s.cfg.Logger.Warn("this node drops committed entries that the leader lacks: other nodes have lost power", "from_entry", low, "end", s.log.Tail().Ordinal)
@@ -313,7 +313,7 @@ func (s *Server) leads(term uint32) {
 	s.cfg.Owner.Lead(Leadership{Term: term})
 	s.telling.Unlock()
 	s.cfg.Logger.Info("this node leads the group", "term", term, "end", s.log.End())
-	s.goes(func() { _ = s.Propose(void{}) }) // who leads no longer needs none
+	s.goes(func() { _ = s.Propose(void{}) }) // harmless if this node no longer leads
 }
 
 // lost notes that this server does not lead a term any more, 0 standing for any.
@@ -408,7 +408,7 @@ func (s *Server) Close() error {
 		}
 	}
 	var err error
-	if s.cfg.Unflushed && s.Err() == nil { // a log that was flushed to its end lacks nothing, whoever reads it next
+	if s.cfg.Unflushed && s.Err() == nil { // after a last flush the log lacks nothing, whatever options the next start has
 		err = s.log.Prove(true)
 	}
 	err = errors.Join(err, s.log.Close())

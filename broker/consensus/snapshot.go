@@ -13,9 +13,9 @@ import (
 	"github.com/assay-project/assay/broker/commitlog"
 )
 
-// snapshots implements raft.SnapshotStore. There is one snapshot: what the log amounts to where it
-// begins, which is kept there since the entries before it were removed. A server that is behind
-// that gets it, begins its log at the same place, and copies the rest as entries.
+// snapshots implements raft.SnapshotStore. There is one snapshot: the state at the start of the
+// log, which was stored when the entries before it were removed. A server that lacks those entries
+// gets it, begins its log at the same position, and copies the rest as entries.
 type snapshots struct{ s *Server }
 
 var _ raft.SnapshotStore = snapshots{}
@@ -137,7 +137,7 @@ func (r *received) ID() string { return gotSnapshot }
 // Cancel implements raft.SnapshotSink.
 func (r *received) Cancel() error { return nil }
 
-// install begins the log anew where a snapshot says. The library's main goroutine waits for that.
+// install resets the log to a snapshot. The library's main goroutine waits for it.
 func (st *store) install(from io.Reader) error {
 	head := make([]byte, boundaryBytes)
 	if _, err := io.ReadFull(from, head); err != nil {

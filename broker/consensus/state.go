@@ -11,8 +11,8 @@ import (
 	"github.com/assay-project/assay/broker/commitlog"
 )
 
-// builder finds out what the frames of a log amount to: the owner's state, and the members. The
-// zero value with a fresh state has seen nothing.
+// builder derives the owner's state and the members from the frames of a log. The zero value with a
+// fresh state has seen nothing.
 type builder struct {
 	state   State
 	entries int64 // seen

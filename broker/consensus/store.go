@@ -22,8 +22,8 @@ import (
 // too. The library never removes entries from the start of the log: Server.Trim does.
 type store struct {
 	s     *Server
-	state State     // what the log amounts to; for who writes
-	got   *received // the snapshot that comes now; for who writes
+	state State     // after the last frame; only for the goroutine that writes the log
+	got   *received // the snapshot that is arriving; only for the goroutine that writes the log
 
 	mu sync.Mutex // guards what follows; held for in-memory work only
 	// starting says that the library looks for the members, and for nothing else.
@@ -418,7 +418,7 @@ func (st *store) has(index, term uint64) bool {
 	return err == nil && uint64(at.Epoch) == term
 }
 
-// save returns what the log amounts to now. It is for who writes the log.
+// save returns the state at the end of the log. Only the goroutine that writes the log may call it.
 func (st *store) save() saved {
 	st.mu.Lock()
 	b := builder{state: st.state, entries: st.s.log.Tail().Ordinal, floor: st.floor, members: slices.Clone(st.members)}
@@ -443,7 +443,7 @@ func (st *store) commit(index uint64) commitlog.Boundary {
 	return at
 }
 
-// rebuild reads the log, and hands over what it amounts to.
+// rebuild reads the log, and hands the resulting state to the owner.
 func (st *store) rebuild(replay func(restore func(io.Reader) error, visit func(commitlog.Frame) error) error) error {
 	b := builder{state: st.s.cfg.Owner.Fresh()}
 	if err := replay(b.load, b.apply); err != nil {

@@ -10,12 +10,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// This file hands the leadership over (Ongaro, Consensus: Bridging Theory and Practice, 3.10): the
-// leader takes no new entries until the other server has everything, and asks it to begin an
-// election at once. The library can do that as well, but whoever asks it to while it ends never
-// gets an answer.
+// This file hands the leadership over (Ongaro, Consensus: Bridging Theory and Practice, 3.10). The
+// leader takes no new entries until the other server has everything, and then asks it to begin an
+// election at once. The library can do this too, but it never answers if it shuts down meanwhile.
 
-// handGap is the time between two looks at the server that is to take over.
+// handGap is the time between two checks at the server that is to take over.
 const handGap = 2 * time.Millisecond
 
 // Transfer hands over the leadership to a member, and returns when this server no longer leads.

@@ -37,7 +37,7 @@ type transport struct {
 	open      map[*peer.Conn]struct{} // every connection that is open
 	heartbeat func(raft.RPC)          // the library's, for what must not wait for its main goroutine
 	asked     uint64                  // the last term in which this server was asked to take over
-	followed  time.Time               // when it last told a leader that it follows him, beside the library
+	followed  time.Time               // when it last answered a leader as its follower, without the library
 	whom      string                  // who that was
 	handed    uint64                  // the last term in which this server has asked another one to take over
 }
@@ -315,10 +315,10 @@ var errRemoved = errors.New("the entry has been removed")
 // heard of that would keep an old entry below a new one, and nobody would notice.
 var errReplaced = errors.New("the next leader has replaced the log")
 
-// trim takes entries from a request: what makes it too long, as the library goes on behind the last
-// one that is left; and the one by which the follower is removed. It is not to have that before the
-// others do: if the leader dies then, those who lack it cannot be elected any more, and it is no
-// member.
+// trim removes entries from the end of a request that is too long. The library continues after the
+// last one that is left. It also holds back the entry that removes the follower, until the others
+// have it. Otherwise, if the leader died, the others could not be elected without the entry, and
+// the follower would be no member.
 func (t *transport) trim(id raft.ServerID, a *raft.AppendEntriesRequest) error {
 	size, term := 0, a.PrevLogTerm
 	for i, e := range a.Entries {

@@ -53,7 +53,7 @@ type vote struct {
 	next uint64 // the term that is voted in, until the candidate is known; 0: none
 
 	mu   sync.Mutex // guards seen; held for in-memory work only
-	seen Vote       // now, for those who read
+	seen Vote       // the latest, for readers
 }
 
 var _ raft.StableStore = (*vote)(nil)

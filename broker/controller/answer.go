@@ -210,7 +210,7 @@ func (c *Controller) follow() {
 	}
 }
 
-// silent returns the brokers whose session is over. With late all sessions begin anew.
+// silent returns the brokers whose session is over. With late, all sessions start again.
 func (c *Controller) silent(now time.Time, late bool) (over []Process) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

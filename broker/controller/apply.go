@@ -63,8 +63,8 @@ func (c *Cluster) Apply(at int64, cmd Command) (*Cluster, *Refusal) {
 	return n, nil
 }
 
-// register takes note of a new process. It is fenced until it knows that, so that whoever it led
-// has a leader of another epoch: its log may be shorter than when it led.
+// register records a new process of a broker. The process is fenced until it knows of this. So its
+// partitions get a new leader epoch, because its logs may be shorter than when it led them.
 func (c *Cluster) register(at int64, r *Registration) {
 	c.ID = cmp.Or(c.ID, r.By)
 	old, known := c.Brokers[r.Broker]

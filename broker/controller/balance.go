@@ -8,7 +8,7 @@ import (
 	"github.com/assay-project/assay/broker/internal/task"
 )
 
-// balanceGap is the time between two looks for partitions that another broker leads than the
+// balanceGap is the time between two checks for partitions that another broker leads than the
 // preferred one: the default of Kafka's leader.imbalance.check.interval.seconds.
 const balanceGap = 5 * time.Minute
 

@@ -239,7 +239,7 @@ func (c *Controller) await(ctx context.Context, end int64) *Refusal {
 	}
 }
 
-// finish answers those who wait for something up to a position. The caller holds mu.
+// finish answers the waiters up to a position. The caller holds mu.
 func (c *Controller) finish(position int64, why *Refusal) {
 	c.waiting = slices.DeleteFunc(c.waiting, func(w waiter) bool {
 		if w.end > position {
@@ -250,7 +250,7 @@ func (c *Controller) finish(position int64, why *Refusal) {
 	})
 }
 
-// tell wakes those who wait for a change. The caller holds mu.
+// tell wakes the goroutines that wait for a change. The caller holds mu.
 func (c *Controller) tell() {
 	close(c.changed)
 	c.changed = make(chan struct{})

@@ -2,8 +2,8 @@ package controller
 
 import "slices"
 
-// sync gives a partition another ISR. Who leaves it while it is smaller than it has to be stays
-// eligible, where that is wanted: nothing is committed from there on.
+// sync gives a partition another ISR. If eligible replicas are enabled, a replica that leaves an
+// ISR below its minimum size stays eligible: nothing is committed from then on.
 func (c *Cluster) sync(t *Topic, p *Partition, isr []int32) {
 	left := slices.Concat(p.ISR, p.ELR)
 	p.ISR, p.ELR = isr, nil

@@ -15,8 +15,8 @@ import (
 // kindCommand is a frame whose payload is a Command in JSON. Other kinds are package consensus's.
 const kindCommand commitlog.Kind = 1
 
-// history is what the log amounts to: the cluster as of what is committed, and every step since,
-// which another leader may take back. It implements consensus.State.
+// history is the state of the log: the committed cluster, and every later step, which another
+// leader may take back. It implements consensus.State.
 type history struct {
 	c     *Controller
 	start step // what is committed, or older

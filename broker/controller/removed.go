@@ -49,7 +49,7 @@ func (c *Cluster) stand(s *Standing) {
 // IsRemoved says whether an operator has removed a node.
 func (c *Cluster) IsRemoved(node int32) bool { return slices.Contains(c.Removed, node) }
 
-// Present returns the cluster without the removed brokers, for whoever places partitions.
+// Present returns the cluster without the removed brokers, for placing partitions.
 func (c *Cluster) Present() *Cluster {
 	if len(c.Removed) == 0 {
 		return c
@@ -159,7 +159,7 @@ func some(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// replaceGap is the time between two looks for replicas on removed nodes.
+// replaceGap is the time between two checks for replicas on removed nodes.
 const replaceGap = time.Second
 
 // replaces gives the replicas of removed nodes to brokers that have none of the partition, as soon

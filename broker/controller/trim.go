@@ -12,7 +12,7 @@ const (
 	// SegmentBytes is the default size of a segment of the log. Commands are small, and a reader
 	// keeps one cluster per command until it is committed.
 	SegmentBytes = 1 << 20
-	// trimGap is the time between two looks for commands that nobody needs.
+	// trimGap is the time between two checks for commands that nobody needs.
 	trimGap = 10 * time.Second
 )
 

@@ -35,7 +35,7 @@ type Disk struct {
 	gone     int        // how many of them are durable
 	doubt    []Event    // frames at the log's end that no later one claims to have been durable
 	start    int64      // position at which the log begins
-	begins   bool       // the log has been begun anew there, and has no segment yet
+	begins   bool       // the log was reset there, and has no segment yet
 }
 
 var _ vfs.FS = (*Disk)(nil)
@@ -196,8 +196,8 @@ func (d *Disk) SyncDir() error {
 	return nil
 }
 
-// records reports whether the role file is durable now, and was not before. Several syncs may be
-// under way, and the first one that ends makes it so: who waits for that one goes on.
+// records reports whether the role file has just become durable. Several syncs may be under way.
+// The first one that ends counts, because its caller goes on.
 func (d *Disk) records(replaced []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -49,8 +49,8 @@ const (
 	// Committed: the node leads Epoch, and says that everything before End has its copies or, with
 	// Alone, that its own copy is enough.
 	Committed
-	// Acknowledged: a producer was told that the batch at Offset is stored as promised, or whoever
-	// made or deleted a topic, whose frame ends at End, that it is done.
+	// Acknowledged: a producer was told that the batch at Offset is stored as promised. Or a client
+	// was told that a topic was created or deleted, by the frame that ends at End.
 	Acknowledged
 	// Served: a consumer was given batches, the last of which is at Offset.
 	Served

@@ -183,7 +183,7 @@ func (s *Server) Serve(l net.Listener) error {
 			return nil
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("the listener at %s was closed: %w", l.Addr(), err)
-		default: // out of file descriptors, a connection reset before it was accepted: what passes
+		default: // temporary: no file descriptor left, or a connection was reset before it was accepted
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			s.log.Warn("accept failed, trying again", "listener", l.Addr().String(), "err", err, "pause", pause)
 			if task.Sleep(s.ctx, pause) != nil {

@@ -133,7 +133,7 @@ func (m *Machine) applyBatch(f Frame) error {
 	return nil
 }
 
-// Show makes the log visible to readers up to a position, and wakes those who wait for it (see
+// Show makes the log visible to readers up to a position, and wakes the waiting ones (see
 // Index.Watch). Only the goroutine that applies frames may call it.
 func (m *Machine) Show(position int64) {
 	if m.shown < m.known && m.shown < position { // nobody remembers whose the batches up to known are

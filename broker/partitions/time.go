@@ -8,9 +8,9 @@ import (
 // index has an upper bound of its own, and each closed part of the index the greatest of its
 // entries, so that a look-up passes over most of them.
 //
-// The bound of a batch that the broker checked before it was stored is exact. Logs of earlier
-// versions have batches whose headers were believed: see records.Latest. Who finds a bound too
-// high, by reading the batch, says so (Correct).
+// The bound of a batch is exact if the broker checked the batch before it was stored. Earlier
+// versions trusted the header: see records.Latest. A reader that finds a bound too high calls
+// Correct.
 
 // AtTime returns the first batch below limit that may have a record with this timestamp (ms) or a
 // later one.

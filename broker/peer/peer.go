@@ -70,7 +70,7 @@ type Conn struct {
 	Hello  // what the dialling end sent
 	net    *patient
 	in     *bufio.Reader
-	out    []byte          // memory for messages, of who sends
+	out    []byte          // memory for messages; only for the goroutine that sends
 	addr   string          // that was dialled
 	result func(err error) // is told what came of the first read; nil from then on
 }

@@ -162,7 +162,7 @@ func (p *Port) isolate(but *Conn) {
 	defer p.mu.Unlock()
 	for c := range p.conns {
 		if c != but {
-			_ = c.Close() // whoever uses it drops it
+			_ = c.Close() // its user drops it
 		}
 	}
 }

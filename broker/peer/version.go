@@ -31,7 +31,8 @@ func understood(of, typ byte) bool {
 	return of == version || of > version && isVersion(of) && typ == typeRefusal
 }
 
-// misfit tells a peer of another version which one this node speaks, and returns err.
+// misfit returns err. If the peer speaks another version of the protocol, it tells the peer this
+// node's version first.
 func (p *Port) misfit(c *Conn, err error) error {
 	var other versionError
 	if errors.As(err, &other) {
@@ -40,8 +41,8 @@ func (p *Port) misfit(c *Conn, err error) error {
 	return err
 }
 
-// complaints bounds how often the log has the same about a host: who breaks the protocol tries
-// again for ever. The zero value is ready.
+// complaints bounds how often the same error of a host is logged: a peer that breaks the protocol
+// tries again for ever. The zero value is ready.
 type complaints struct {
 	mu   sync.Mutex // guards last; held for in-memory work only
 	last map[string]time.Time

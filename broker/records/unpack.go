@@ -75,8 +75,8 @@ func (u *unpacker) unpack(codec Codec, packed []byte) (raw []byte, err error) {
 // gzipRatio is more than the most that gzip can compress.
 const gzipRatio = 1040
 
-// expectGzip refuses what claims in its last four bytes to unpack to too much. Who lies there is
-// found out at the end, or at the limit.
+// expectGzip refuses data whose last four bytes claim too large an unpacked size. A false claim is
+// noticed at the end of the data, or at the limit.
 func (u *unpacker) expectGzip(packed []byte) error {
 	size := int64(binary.LittleEndian.Uint32(packed[len(packed)-4:]))
 	switch {

@@ -85,7 +85,7 @@ func (p *Frontend) recordSince(ctx context.Context, v replication.View, e partit
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return 0, 0, 0, err
-	case errors.Is(err, kerr.MessageTooLarge): // from a log of a version without that bound; who reads from its start misses nothing
+	case errors.Is(err, kerr.MessageTooLarge): // an older version stored it; a reader that starts at its first record misses nothing
 		return e.MaxTimestamp, e.BaseOffset, e.MaxTimestamp, nil
 	case err != nil: // from a version that did not check what it stored; nobody can read it
 		return -1, -1, -1, nil

@@ -16,7 +16,7 @@ type Group struct {
 	some atomic.Bool // all is not empty: telling nobody costs next to nothing
 
 	mu  sync.Mutex // guards all
-	all list.List  // of chan<- struct{}, the first who came in front
+	all list.List  // of chan<- struct{}, oldest first
 }
 
 // Add makes Tell send to wake, without blocking, until remove is called. With a channel of capacity

@@ -53,7 +53,7 @@ type Broker struct {
 	peers map[int32]heard
 }
 
-// state is what the log amounts to, and what this node is in its group.
+// state is what this node knows of the log, and its role in the group.
 type state struct {
 	log        *summary
 	cuts       uint64 // number of truncations
@@ -148,7 +148,7 @@ func (b *Broker) Close() error {
 // Failed implements replication.Life.
 func (b *Broker) Failed() <-chan struct{} { return b.server.Failed() }
 
-// summary is what the frames of a log amount to. It implements consensus.State.
+// summary is the state after the frames of a log. It implements consensus.State.
 type summary struct {
 	b       *Broker
 	machine *partitions.Machine

@@ -156,7 +156,7 @@ func (l *leading) frame(kind uint8, parts ...[]byte) (commitlog.Frame, error) {
 	return f, nil
 }
 
-// refusal is the error for who proposed what cannot enter the log.
+// refusal is Kafka's error for a proposal that cannot enter the log.
 func refusal(err error) error {
 	if errors.Is(err, consensus.ErrBusy) {
 		return coded.Errorf(kerr.NotEnoughReplicas, "%v", err)

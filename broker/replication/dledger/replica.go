@@ -57,7 +57,7 @@ func (p replica) View() (replication.View, error) {
 	}
 	v.Serves = v.Leading
 	v.Readable = b.lead.Ready && !b.rebuilding
-	if b.opts.Read == ReadLocal && b.led > 0 && b.led == term { // nobody else has said that he leads
+	if b.opts.Read == ReadLocal && b.led > 0 && b.led == term { // it has heard of no later term
 		v.Serves, v.Readable = true, !b.rebuilding
 	}
 	return v, nil

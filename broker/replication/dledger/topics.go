@@ -34,7 +34,7 @@ func (b *Broker) awaitLeader(ctx context.Context) {
 	}
 }
 
-// leaderGap is the time between two looks for a leader.
+// leaderGap is the time between two checks for a leader.
 const leaderGap = 10 * time.Millisecond
 
 // waitsForLeader says whether this node knows no leader, and can hope for one.

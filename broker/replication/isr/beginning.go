@@ -51,7 +51,7 @@ func (s *logStart) check(k key) error {
 	return nil
 }
 
-// errElsewhere is returned when a follower has to begin anew, where the leader's log begins.
+// errElsewhere is returned when a follower has to reset its log to the start of the leader's.
 var errElsewhere = errors.New("the leader's log begins elsewhere")
 
 func (b *Broker) serveBeginning(c *peer.Conn, asked Beginning) error {
@@ -125,7 +125,7 @@ func (r *replica) writeStart(part *partitions.Index) (*partitions.Index, error) 
 	return r.part, nil
 }
 
-// until returns what the log amounts to before a boundary, without the batches there.
+// until returns the state of the log at a boundary, without the batches before it.
 func (r *replica) until(at commitlog.Boundary) (*partitions.Machine, error) {
 	old := &replica{b: r.b, key: r.key, machine: partitions.New(r.partition, groups)}
 	if err := r.log.Before(at, old.restore, old.apply); err != nil {
@@ -195,8 +195,7 @@ func (b *Broker) askStart(ctx context.Context, leader int32, asked Beginning) (a
 	return at, at.check(key{asked.Topic, asked.Partition})
 }
 
-// anew has the log begin where the leader's does, if that still leads in the epoch in which it said
-// so.
+// anew resets the log to the start of the leader's, unless the leader's epoch is over.
 func (r *replica) anew(at logStart, epoch int32) error {
 	r.writer <- struct{}{}
 	defer func() { <-r.writer }()

@@ -13,8 +13,8 @@ import (
 // checkpointGap is the time between two checks for logs that need a checkpoint.
 const checkpointGap = 10 * time.Second
 
-// checkpoints reads the parts of logs that the start has not, and writes checkpoints from then on:
-// none is to vouch for a log that is damaged.
+// checkpoints reads the parts of logs that the start has skipped, and only then writes checkpoints.
+// So no checkpoint covers a damaged log.
 func (b *Broker) checkpoints() {
 	for _, r := range b.all() {
 		if err := r.log.Scrub(b.on, commitlog.ScrubRate); err != nil && b.on.Err() == nil && !errors.Is(err, commitlog.ErrClosed) {

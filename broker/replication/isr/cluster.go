@@ -162,7 +162,7 @@ func (s *source) number(n int) int {
 // lags has leaders look for followers that are behind for too long.
 func (b *Broker) lags() {
 	for late := range task.Ticks(b.on, nil, b.opts.Lag/2) {
-		if late { // who was frozen himself has heard of nobody
+		if late { // a leader that was frozen has heard from no follower
 			continue
 		}
 		for _, r := range b.all() {

@@ -36,8 +36,8 @@ const (
 	fetchAgain = 50 * time.Millisecond
 )
 
-// fetch has one fetcher for each leader, and those that are at work begin anew: there may be other
-// partitions.
+// fetch keeps one fetcher for each leader. Running fetchers reconnect, because their partitions may
+// have changed.
 func (b *Broker) fetch(leaders map[int32]bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -221,8 +221,8 @@ type errPartition struct{ code int16 }
 // Error implements error.
 func (e errPartition) Error() string { return fmt.Sprint(kerr.ErrorForCode(e.code)) }
 
-// take stores what came. With flushes, the next fetch says that all of it is on the disk. It
-// returns the replicas that have to begin anew.
+// take stores a leader's answer. With flushes, the next fetch says that all of it is on the disk.
+// It returns the replicas that have to reset their logs.
 func (b *Broker) take(resp *kmsg.FetchResponse, asked map[key]int32) (elsewhere []*replica, failed error) {
 	var stored []*replica
 	for i := range resp.Topics {

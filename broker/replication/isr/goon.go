@@ -9,7 +9,7 @@ import (
 	"github.com/assay-project/assay/broker/internal/task"
 )
 
-// looksGap is the time between two looks at how a cluster does.
+// looksGap is the time between two checks at how a cluster does.
 const looksGap = 200 * time.Millisecond
 
 // GoOn lets the controller of a node go on alone, if too few disks of the controllers are left to

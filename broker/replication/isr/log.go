@@ -84,7 +84,7 @@ func (r *replica) cut(epoch int32, end int64) error {
 	return r.reread(start)
 }
 
-// restore loads what the removed frames of the log amounted to.
+// restore loads the state after the removed frames of the log.
 func (r *replica) restore(state io.Reader) error {
 	m, err := partitions.Load(state, r.partition, groups)
 	if err == nil { // otherwise the log is read as a whole
@@ -93,8 +93,7 @@ func (r *replica) restore(state io.Reader) error {
 	return err
 }
 
-// reread finds out anew what the log says, of which a part is gone. The caller has the writer's
-// token.
+// reread rebuilds the index after a part of the log is gone. The caller has the writer's token.
 func (r *replica) reread(start int64) error {
 	r.machine = partitions.New(r.partition, groups)
 	if err := r.log.Replay(r.restore, r.apply); err != nil {

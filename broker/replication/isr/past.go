@@ -124,7 +124,8 @@ func (b *Broker) recover(names []string, disk, run string) error {
 	}
 	switch {
 	case lost != nil && len(logs) == 0:
-		// Nothing shows that there were no replicas. Who relies on them must not rely on new ones.
+		// The node may have had replicas. With a new name for its disk, the controllers do not take
+		// its new, empty replicas for those.
 		b.past.disk = b.sources.id().String()
 	case lost != nil:
 		b.logger.Warn("a node finds its partitions by their files: what it remembered of them is lost, and is learnt again", "file", marksFile.Name, "why", lost, "partitions", len(logs))
@@ -190,7 +191,7 @@ func (b *Broker) reopen(k key, names []string, m *marks, named bool) error {
 	return nil
 }
 
-// savesGap is the time between two looks at whether the marks have changed.
+// savesGap is the time between two checks at whether the marks have changed.
 const savesGap = 5 * time.Second
 
 func (b *Broker) saves() {

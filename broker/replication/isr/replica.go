@@ -44,7 +44,7 @@ type replica struct {
 	// another role. It guards log itself, and what feeds the machine.
 	writer  chan struct{}
 	log     *commitlog.Log
-	readers watch.Group // who wait for more to be committed, or for another role
+	readers watch.Group // consumers that wait for more to be committed, or for another role
 	copiers watch.Group // followers that wait for more
 
 	mu         sync.Mutex // guards what follows; held for in-memory work only
@@ -58,7 +58,7 @@ type replica struct {
 	copying   int32 // the leader epoch in which it asks where its leader's log begins; 0: it does not
 	gone      bool  // deleted, or the node stops
 	committed int64 // offset: the high watermark, as far as this node knows
-	shown     int64 // it was higher before the log was cut or begun anew: consumers wait until it is again; 0: it was not
+	shown     int64 // the high watermark before a cut or reset; consumers wait until it is reached again; 0: none
 	is        controller.Partition
 	min       int  // replicas that have to be in sync before anything is committed
 	syncs     bool // a copy counts when it is flushed. This changes with the writer's token only

@@ -35,8 +35,8 @@ func (b *Broker) refused(cause error) error {
 	return coded.Errorf(kerr.KafkaStorageError, "%v", cause)
 }
 
-// put stores a small file. While that has no room, it waits: nobody may go on who relies on the
-// file. An error means that the disk has failed, or that the node stops.
+// put stores a small file, and waits while there is no room for it. An error means that the disk
+// has failed, or that the node stops.
 func (b *Broker) put(f durable.File, content []byte) error {
 	return f.Insist(b.on, b.cfg.FS, content, b.logger)
 }

@@ -176,7 +176,7 @@ type buffers struct {
 	batches, body []byte
 }
 
-// keep returns b, unless it is so large that it had better not stay.
+// keep returns b, or nil if it is too large to be kept.
 func keep(b []byte) []byte {
 	if cap(b) > 2*mostAtOnce {
 		return nil
@@ -192,7 +192,7 @@ const (
 	linger = time.Millisecond
 )
 
-// answering is one look at everything that a follower asks for.
+// answering is one pass over all partitions that a follower asks for.
 type answering struct {
 	b         *Broker
 	asked     *session

@@ -232,8 +232,8 @@ func (b *Broker) placed(c *controller.Cluster, t *replication.TopicSpec) ([][]in
 	return b.place(c, int(count), t.Factor)
 }
 
-// topic finds a topic by its name, for whoever is to change it. The controllers may know one that
-// this node has not heard of yet.
+// topic finds a topic that is to be changed. The controllers may know one that this node has not
+// heard of yet.
 func (b *Broker) topic(ctx context.Context, name string) (*controller.Topic, error) {
 	c, _ := b.known()
 	if c.TopicByName(name) == nil {

@@ -68,12 +68,12 @@ type Broker struct {
 	mu       sync.Mutex // guards what follows; held for in-memory work only
 	view     view
 	turn     news // of the puller: whom to follow
-	progress news // of those who ship to followers: view.LogView
+	progress news // of the goroutines that ship to followers: view.LogView
 	answers  map[int32]heard
-	answered news // of those who wait for answers
+	answered news // of the goroutines that wait for answers
 }
 
-// state belongs to whoever holds Broker.owner.
+// state belongs to the goroutine that holds Broker.owner.
 type state struct {
 	*protocol.State
 	summary

@@ -11,7 +11,7 @@ import (
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
-// summary is what the frames of a log amount to.
+// summary is the state after the frames of a log.
 type summary struct {
 	machine *partitions.Machine
 	epochAt epochFrame
@@ -52,8 +52,8 @@ func (s *summary) apply(f commitlog.Frame) error {
 	return err
 }
 
-// saved returns the summary as it is written. It is for who applies; the writing may be done by
-// another one.
+// saved returns a snapshot of the summary. Only the goroutine that applies frames may call it.
+// Another one may write the result.
 func (s *summary) saved() saved { return saved{epoch: s.epochAt, machine: s.machine.Image()} }
 
 // saved is a summary as it is written.
@@ -122,7 +122,7 @@ func (b *Broker) saves() {
 		}
 	})
 	if err != nil {
-		return // no checkpoint is to vouch for that log again
+		return // a checkpoint would hide the damage from the next start
 	}
 	for {
 		select {

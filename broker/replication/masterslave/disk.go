@@ -59,7 +59,7 @@ func (d disk) Flush() error {
 // Prove implements protocol.Disk.
 func (d disk) Prove(sound bool) error { return d.b.log.Prove(sound) }
 
-// cut cuts the log, and builds the machine anew from what is left.
+// cut truncates the log, and rebuilds the machine from what is left.
 func (b *Broker) cut(to int64) error {
 	if err := b.log.Truncate(to); err != nil {
 		return err

@@ -165,8 +165,8 @@ func (n *news) tell() {
 	}
 }
 
-// sameForReaders says that who waits for more to read of a partition need not look again, unless
-// Visible has reached it.
+// sameForReaders reports whether waiting readers of a partition can go on waiting, unless Visible
+// has reached their partition's next batch.
 func (v *view) sameForReaders(w *view) bool {
 	return v.Epoch == w.Epoch && v.Leading == w.Leading && v.Readable == w.Readable && v.Rebuilding == w.Rebuilding && v.Cuts == w.Cuts
 }

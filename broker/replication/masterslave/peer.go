@@ -66,7 +66,8 @@ func (b *Broker) servePeer(conn *peer.Conn) error {
 	}
 }
 
-// leave forgets what the follower that pulled here had: it begins anew on its next connection.
+// leave forgets the progress of the follower that pulled here. Its next connection starts without
+// any.
 func (c *peerConn) leave() {
 	if c.pulls == nil {
 		return

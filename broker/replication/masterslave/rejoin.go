@@ -70,7 +70,7 @@ func (b *Broker) replace(at commitlog.Boundary, state []byte, sum summary) error
 	return nil
 }
 
-// copyStart copies what a leader's log amounts to at its start.
+// copyStart copies the state at the start of a leader's log.
 func (b *Broker) copyStart(ctx context.Context, leader replication.Member) (at commitlog.Boundary, state []byte, err error) {
 	for {
 		resp, err := b.call(ctx, leader, protocol.Request{Op: protocol.OpStart, Group: b.self.Group, Offset: int64(len(state))})

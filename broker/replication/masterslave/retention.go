@@ -29,9 +29,9 @@ func (b *Broker) retains() {
 	}
 }
 
-// retain has a leader remove what the options do not keep, in whole segments: nothing that is not
-// committed, and nothing that a follower which is connected still has to copy. Others can begin
-// anew at the log's start.
+// retain makes a leader remove what the options do not keep, in whole segments. It removes nothing
+// that is uncommitted, or that a connected follower still has to copy. Other followers can reset
+// their logs to the new start.
 func (b *Broker) retain(now time.Time) {
 	s := &b.state
 	if !s.Leading() || s.Failed() != "" {
@@ -127,8 +127,8 @@ func (b *Broker) removeSoon() {
 	}
 }
 
-// remove removes the segments before a boundary. What they amount to is found out by reading them
-// once more: a later start of this node begins with that, and so does a follower that has less.
+// remove removes the segments before a boundary. It reads them once more for the state after them.
+// A later start of this node begins with that state, and so does a follower whose log ends earlier.
 func (b *Broker) remove(to commitlog.Boundary) {
 	sum := b.nothing()
 	err := b.log.Before(to, b.loads(&sum), sum.apply)

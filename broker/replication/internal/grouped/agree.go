@@ -32,22 +32,22 @@ type Listed struct {
 	Configs    map[string]string `json:"configs,omitempty"`
 }
 
-// Agreement makes a group's topics the same as those of the authority again. They differ after one
+// Agreement makes a group's topics the same as those of group 0 again. They differ after one
 // of them has lost the end of its log, or after a request that reached only some groups. Only the
 // leader of a group other than 0 does anything. One goroutine uses it.
 type Agreement struct {
 	Topics *Topics
 	Logger *slog.Logger
-	odd    map[uuid.UUID]int // topics that differed at the last look, and at how many before it
+	odd    map[uuid.UUID]int // topics that differed at the last check, and for how many checks in a row
 }
 
 // sayAgain is after how many looks a conflict that stays is logged again.
 const sayAgain = 60
 
-// Look compares the topics, and mends what differed at the last look already.
+// Look compares the topics, and repairs those that differed at the previous call too.
 //
 //   - A topic that this group lacks is created here.
-//   - A topic that the authority lacks is created there again if this group has records of it.
+//   - A topic that group 0 lacks is created there again if this group has records of it.
 //     Otherwise it is deleted here: then it is gone everywhere, and can be created again.
 //   - Two topics of one name stay if this group has records of its own one. An operator decides.
 func (a *Agreement) Look(ctx context.Context) error {
@@ -62,7 +62,7 @@ func (a *Agreement) Look(ctx context.Context) error {
 	if err != nil || same {
 		return err
 	}
-	// A delete reaches the authority last. So what it lacks was deleted here before, if this node
+	// A delete reaches group 0 last. So what it lacks was deleted here before, if this node
 	// leads still, and if somebody has deleted it.
 	if !s.leads(ctx) {
 		return nil
@@ -89,7 +89,7 @@ func (a *Agreement) Look(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// take makes a topic what the authority says. It may have lost that the topic has grown.
+// take makes a topic what group 0 says. It may have lost that the topic has grown.
 func (a *Agreement) take(ctx context.Context, own *partitions.Machine, t Listed) error {
 	s := a.Topics
 	old := own.TopicByName(t.Name)
@@ -115,7 +115,7 @@ func (a *Agreement) take(ctx context.Context, own *partitions.Machine, t Listed)
 	return nil
 }
 
-// restore is for a topic that the authority does not have.
+// restore is for a topic that group 0 does not have.
 func (a *Agreement) restore(ctx context.Context, t *partitions.Topic) error {
 	s := a.Topics
 	if !s.empty(t) {
@@ -148,7 +148,7 @@ func (l Listed) equals(t *partitions.Topic) bool {
 	return t != nil && t.Name == l.Name && t.Partitions == l.Partitions && maps.Equal(t.Configs, l.Configs)
 }
 
-// list returns the topics of the authority, or same=true if they are those of a machine.
+// list returns the topics of group 0, or same=true if they are those of a machine.
 func (s *Topics) list(ctx context.Context, own *partitions.Machine) (all []Listed, same bool, err error) {
 	req := Request{Op: List, ID: digest(own)}
 	for {

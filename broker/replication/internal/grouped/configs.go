@@ -49,7 +49,7 @@ func (s *Topics) ConfigureTopic(ctx context.Context, name string, c replication.
 	return s.askOthers(ctx, req)
 }
 
-// askOthers has all other groups carry out what the authority has decided. During an upgrade, the
+// askOthers has all other groups carry out what group 0 has decided. During an upgrade, the
 // leader of a group may not know a setting yet. The topic then lacks it there, and the error says
 // what to do.
 func (s *Topics) askOthers(ctx context.Context, req Request) error {

@@ -162,10 +162,9 @@ func (s *Topics) CreateTopic(ctx context.Context, spec replication.TopicSpec) (t
 	return placed(&partitions.Topic{ID: id, Name: spec.Name, Partitions: a.Partitions, Configs: a.Configs}, s.placements()), a.Created, nil
 }
 
-// inherit makes the request one for the topic that another group has and the authority has
-// forgotten, if there is one. A delete reaches the authority last, so it has not deleted such a
-// topic: it has lost its disks. Made anew under another id, the topic would cost the other groups
-// their messages.
+// inherit changes the request to the id of a topic that another group has and group 0 does not, if
+// there is one. A delete reaches group 0 last, so group 0 has not deleted such a topic: it has lost
+// its disks. With a new id, the other groups would lose their messages.
 func (s *Topics) inherit(ctx context.Context, req *Request) error {
 	if s.Groups == 1 {
 		return nil
@@ -213,7 +212,7 @@ func (s *Topics) GrowTopic(ctx context.Context, spec replication.TopicSpec) (rep
 		}
 		grown, most = grown || has.Created, max(most, has.Partitions)
 	}
-	if most > count { // the authority had lost its disks, and with them how many there are
+	if most > count { // group 0 had lost its disks, and with them how many there are
 		spec.Partitions = most
 		return s.GrowTopic(ctx, spec)
 	}
@@ -223,7 +222,7 @@ func (s *Topics) GrowTopic(ctx context.Context, spec replication.TopicSpec) (rep
 	return placed(&partitions.Topic{ID: id, Name: name, Partitions: count, Configs: a.Configs}, s.placements()), nil
 }
 
-// forgotten returns why a topic that the authority does not know cannot grow: another group may
+// forgotten returns why a topic that group 0 does not know cannot grow: another group may
 // have it with its messages.
 func (s *Topics) forgotten(ctx context.Context, name string, unknown error) error {
 	for g := int32(1); g < s.Groups; g++ {

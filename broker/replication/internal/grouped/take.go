@@ -47,7 +47,7 @@ func (s *Topics) takeCreate(l Leadership, old *partitions.Topic, r Request, repl
 	if old != nil && id == old.ID && r.Partitions > old.Partitions && s.Group != 0 { // this group was not told that it has grown
 		return s.takeGrow(l, old, r)
 	}
-	if old != nil && (id == uuid.Nil || id == old.ID || s.Group == 0) { // nobody tells the authority what a topic is
+	if old != nil && (id == uuid.Nil || id == old.ID || s.Group == 0) { // nobody tells group 0 what a topic is
 		return Answer{ID: old.ID.String(), Partitions: old.Partitions, Configs: old.Configs}, l.Await(old.End), nil
 	}
 	configs, err := Changed(r.Name, nil, replication.Settings{Set: r.Set})
@@ -81,7 +81,7 @@ func (s *Topics) takeCreate(l Leadership, old *partitions.Topic, r Request, repl
 		return Answer{}, nil, coded.TimedOut(fmt.Sprintf("group %d has records of another topic %q, which group 0 does not know: delete the topic and create it again", s.Group, r.Name))
 	}
 	if old != nil {
-		// The authority has deleted the topic that had this name, and this group was not told.
+		// Group 0 has deleted the topic that had this name, and this group was not told.
 		if _, err := l.Append(removal(old)); err != nil {
 			return Answer{}, nil, err
 		}

@@ -77,7 +77,7 @@ func (r *rules) broken() error {
 	return errors.Join(r.bad...)
 }
 
-// anew forgets who has led: every disk is one of an earlier time.
+// anew forgets who has led, after every disk was replaced by an older copy.
 func (r *rules) anew() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -49,9 +49,8 @@ func Shortages(w *World, promote func(old int32)) {
 	}
 }
 
-// ShortAtTheStart tests a node that was away for so long that the others have removed what comes
-// next in its log. It has to begin its log anew, during a shortage. The options must have short
-// segments, and keep few.
+// ShortAtTheStart tests a node that was away until the others had removed the next part of its log.
+// It has to reset its log, during a shortage. The options must have short segments, and keep few.
 func ShortAtTheStart(w *World) {
 	w.Up()
 	for name, begin := range shortages {

@@ -96,7 +96,7 @@ func appends(w *World) {
 	refused(leader, Batch("new", 9, 2, 1), kerr.OutOfOrderSequenceNumber)
 	require.Equal(w.T, sent, w.Messages(leader), "nothing that was refused is there")
 
-	// Who goes away before he is answered knows nothing.
+	// A producer that leaves before its answer does not know the result.
 	gone, cancel := context.WithCancel(context.Background())
 	cancel()
 	r, err := w.Replica(leader)
@@ -144,8 +144,8 @@ func appends(w *World) {
 	require.NotContains(w.T, w.Messages(leader), "stopped")
 }
 
-// retries: a batch that is sent again is stored once, and answered with the offset that it has,
-// also by a leader that was started anew.
+// retries: a batch that is sent again is stored once, and answered with its offset, also by a
+// leader that was restarted.
 func retries(w *World) {
 	w.Up()
 	leader, _ := w.Leader()

@@ -118,7 +118,7 @@ func (s *State) Advance(now time.Time) {
 	if c := s.committable(); c > l.committed {
 		l.committed = c
 		s.tell(events.Event{Kind: events.Committed, End: c, Alone: c > l.copied})
-		if _, any := s.waiting.Earliest(); any { // who is answered now may read at once
+		if _, any := s.waiting.Earliest(); any { // a producer that is answered now may read at once
 			s.cfg.Show()
 		}
 	}

@@ -59,7 +59,7 @@ const (
 	OpMatch  = "match"  // which is the last of Boundaries that your log has, too?
 	OpHolds  = "holds"  // the same for a node that Epoch is recorded on, whether it leads or not
 	OpFetch  = "fetch"  // copy what Node has beyond your log: you are to lead Epoch, which both have recorded
-	OpStart  = "start"  // what does your log amount to at its start? From Offset on
+	OpStart  = "start"  // asks for the state at the start of the log, from Offset on
 	OpRest   = "rest"   // ship what you have beyond the one of Boundaries; answered like a pull
 	OpTopic  = "topic"  // do something to a topic, as the group's leader
 )
@@ -103,7 +103,7 @@ type Response struct {
 	Topic   *grouped.Answer `json:"topic,omitempty"`
 }
 
-// StartPart is a part of what a log amounts to at its start, for a node that has less than that.
+// StartPart is a part of the state at the start of a log, for a node whose log ends before that.
 type StartPart struct {
 	At    commitlog.Boundary `json:"at"`
 	Size  int64              `json:"size"` // of the whole

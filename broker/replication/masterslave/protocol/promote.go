@@ -78,7 +78,7 @@ type promoter struct {
 	nodes    Nodes
 	holdings []string // topics: every answer tells what the node holds of them
 
-	former   int32 // who led the group before this promote recorded anything, 0 for nobody that answered
+	former   int32 // the leader before this promote recorded anything; 0: none that answered
 	recorded int32 // the highest epoch that this promote has asked for, 0 for none
 }
 
@@ -294,10 +294,10 @@ func (p *promoter) attempt(ctx context.Context) (res PromoteResult, again bool, 
 	return res, false, nil
 }
 
-// record has every node record the epoch, the candidate first; its answer is the first. Who answers
-// is asked once more, and counts only if it is still the same process: a node that lost its disk
-// between its answer and another node's has forgotten its promise at a time when too few knew of
-// the epoch for it to learn of it again.
+// record makes every node record the epoch. The candidate comes first, and so does its answer. Each
+// node that answers is asked once more, and counts only if it is still the same process. A node may
+// have lost its disk between its answer and another node's. Then it has forgotten its promise, and
+// too few nodes knew of the epoch to remind it.
 func (p *promoter) record(ctx context.Context, candidate replication.Member, epoch int32) []answer {
 	req := Request{Op: OpRecord, Group: p.req.Group, Epoch: epoch, Members: p.ids, Holds: p.holdings}
 	answers := p.ask(ctx, []replication.Member{candidate}, req)

@@ -25,7 +25,7 @@ func (p *promoter) unsafe(answers []answer, cand answer, fetches bool) string {
 			sound++
 		}
 		if a.err == nil {
-			copies = min(copies, a.status.Copies) // whoever led may have asked for fewer than the candidate does
+			copies = min(copies, a.status.Copies) // the old leader may have asked for fewer than the candidate does
 		}
 	}
 	need := len(p.members) - copies + 1
@@ -148,8 +148,8 @@ func (p *promoter) fetch(ctx context.Context, answers []answer) string {
 		if !a.there() || !answers[0].status.point().less(a.status.point()) {
 			continue
 		}
-		// What a damaged log still has may be the last copy; but whoever joins may also have copied
-		// what is over.
+		// A damaged log may have the last copy of a message. But a joining node may also have
+		// copied frames of an epoch that is over.
 		if err := p.fetchFrom(ctx, answers, a.member.ID); err != nil && a.counts() {
 			return err.Error()
 		}

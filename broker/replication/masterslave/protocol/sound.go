@@ -9,11 +9,11 @@ import (
 	"github.com/assay-project/assay/broker/replication/internal/coded"
 )
 
-// A log is sound when it has every message that this node has confirmed, as far as any disk of the
-// group still has it. After a start the log proves that itself, or the node is in doubt until
-// others have shown it. In doubt, it makes no promote safe, nor before a log that a checkpoint
-// vouches for was read. A node whose log is known to lack something joins, as one does that comes
-// with an empty disk.
+// A log is sound if it has every message that this node has confirmed and that any disk of the
+// group still has. After a start, the log proves this itself, or the node is in doubt until others
+// have shown it. A node in doubt makes no promote safe. Neither does one that has not yet read the
+// part of its log before its checkpoint. A node whose log is known to lack something joins, like
+// one with an empty disk.
 //
 // docs/replication.md, "Proof", argues why this is enough.
 
@@ -75,9 +75,9 @@ func (s *State) reachedGoal() bool {
 	return false
 }
 
-// has says whether this log is known to hold as much as the one that a peer stated. Of a log that
-// ends in an older epoch it has everything that was acknowledged, since whoever began the newer
-// epoch had it.
+// has reports whether this log is known to hold as much as a peer's. If the peer's log ends in an
+// older epoch, this one has everything of it that was acknowledged, because the leader that began
+// the newer epoch had it.
 func (s *State) has(st Status) bool {
 	has, err := s.compare(st)
 	return has && err == nil

@@ -135,7 +135,7 @@ type State struct {
 	meta       Meta
 	known      bool        // meta says something: the node has a role
 	doubt      bool        // the log may lack what this node has confirmed: see sound.go
-	unchecked  bool        // a checkpoint vouches for a part of the log that was not read yet
+	unchecked  bool        // the part of the log before the checkpoint was not read yet
 	goal       Status      // in doubt, what a sound leader said of its log: see reachedGoal
 	ready      bool        // the start round is over
 	lead       *leadership // not nil while leading
@@ -192,15 +192,15 @@ func (s *State) Restore(m Meta, found bool) {
 		s.meta = Meta{Cluster: s.cfg.Cluster, Group: s.cfg.Self.Group, Node: s.cfg.Self.ID, Groups: s.cfg.Groups, Members: s.ids}
 		if tail := s.log.Tail(); tail.Position > 0 {
 			// The log outlived the meta file: what this node has promised is not known, so it must
-			// not count before it has caught up. If the epoch of its last frame names it, it was told to
-			// lead that one: see leadOn.
+			// not count before it has caught up. If the epoch of its last frame names it, it was
+			// told to lead that one: see leadOn.
 			s.known, s.meta.Joining, s.meta.Epoch = true, true, int32(tail.Epoch)
 			s.meta.Leading = s.leaderNode() == s.cfg.Self.ID
 		}
 	}
 }
 
-// LogView is what matters to those who read the log. Positions are byte positions.
+// LogView is what readers of the log need. Positions are in bytes.
 type LogView struct {
 	Epoch   int32 // this node's; 0: none yet
 	Leading bool  // it takes appends
@@ -252,8 +252,8 @@ func (s *State) View() View {
 		}
 		v.Followers, v.OutOfStep = l.statuses(), l.late != nil
 	} else {
-		// Who is named as the leader is asked for the newest messages, and does not know them
-		// before it leads.
+		// Clients expect the newest messages from the node that is named as the leader. It does not
+		// know them before it leads.
 		named := s.leaderNode() == s.cfg.Self.ID
 		v.Readable = s.cfg.FollowerRead && s.told && s.refused == "" && !s.meta.Joining && !s.rebuild && !named
 		v.Visible = s.committed
