@@ -225,6 +225,16 @@ func TestExcuses(t *testing.T) {
 			f.commit("n1", 3)
 			f.commit("n2", 4)
 		}},
+		{"the replica was moved away and back", invariants.Restart(), func(f *forger, excused bool) {
+			f.add("n2", histories.NodeEvent{Kind: histories.NodeAssigned, Epoch: 3})
+			f.strike(map[bool]histories.Harm{false: histories.HarmNone, true: histories.HarmMembers}[excused], "n2")
+			f.reopen("n2", 0, 0)
+		}},
+		{"the power went when the log was just begun anew", invariants.Restart(), func(f *forger, excused bool) {
+			f.add("n3", histories.NodeEvent{Kind: histories.NodeBegun, End: f.end("n1"), Chain: f.chain("n1")})
+			f.strike(map[bool]histories.Harm{false: histories.HarmNone, true: histories.HarmUnsynced}[excused], "n3")
+			f.reopen("n3", 3, 0)
+		}},
 		{"the leader of the other group has just begun", invariants.Names(), func(f *forger, excused bool) {
 			f.other()
 			if excused {

@@ -183,7 +183,7 @@ func (s *state) keeper(g *group, x *entry) *node {
 			return e.Node == n.name && e.Kind != histories.NodeFound && e.Kind != histories.NodeFlushed
 		})
 		gone := func(k histories.Strike) bool {
-			return ruins(&k) && k.From >= n.opened && slices.Contains(k.Nodes, n.name)
+			return (ruins(&k) || k.Harm == histories.HarmMembers) && k.From >= n.opened && slices.Contains(k.Nodes, n.name)
 		}
 		if next < 0 && !slices.ContainsFunc(s.strikes, gone) || next >= 0 && (s.rest[next].Kind != histories.NodeOpened || s.rest[next].End >= x.End) {
 			return n
@@ -234,8 +234,11 @@ func (l *Losses) ended(s *state, g *group) {
 // abandoned says why nobody has led the log of a partition since the load ended: its copies or its
 // controllers are gone. "": somebody has, it was deleted, or there is no such reason.
 func (s *state) abandoned(g *group) string {
-	log := g.latest.node.log
-	if len(log) < 2 || log[0].Makes == 0 || g.active > s.loadEnd {
+	if g.active > s.loadEnd {
+		return ""
+	}
+	log := slices.SortedFunc(maps.Values(g.entries), func(a, b *entry) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Time, b.Time)) })
+	if len(log) < 2 || log[0].Makes == 0 {
 		return ""
 	}
 	first := log[0]

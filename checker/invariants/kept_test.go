@@ -198,15 +198,23 @@ func TestKeptInSync(t *testing.T) {
 	}
 }
 
-// A partition that nobody leads after the load is lost as a whole, if its controllers were.
+// A partition that nobody leads after the load is lost as a whole, if its controllers or all its
+// replicas were.
 func TestAbandonedPartition(t *testing.T) {
-	for struck, want := range map[string]verdict{"n4": {allowed: "the controllers that knew the topic"}, "n3": {}} {
+	for _, c := range []struct {
+		script func(f *insync)
+		want   verdict
+	}{
+		{func(f *insync) { f.healed(histories.HarmDisk, "n4") }, verdict{allowed: "the controllers that knew the topic"}},
+		{func(f *insync) { f.emptied("n1", "n2", "n3") }, verdict{allowed: "no disk has"}},
+		{func(f *insync) { f.emptied("n1", "n2") }, verdict{}},
+	} {
 		f := newInSync()
-		f.healed(histories.HarmDisk, struck)
+		c.script(f)
 		f.log(histories.New(histories.Invoke, 1, histories.Send))
 		for i := range f.events {
 			f.events[i].Topic = 7
 		}
-		want.require(t, invariants.NewPerPartition(f.events, keptInSync(false, false, false)).Check(t.Context(), f.ops))
+		c.want.require(t, invariants.NewPerPartition(f.events, keptInSync(false, false, false)).Check(t.Context(), f.ops))
 	}
 }

@@ -17,7 +17,7 @@ const minAcked = 0.01
 
 // evidence is what a history offers to be judged by.
 type evidence struct {
-	view    *recorded.Run
+	run    *recorded.Run
 	ops     histories.OpCounts // of the load
 	invoked int64              // of the load
 	want    Evidence
@@ -32,23 +32,23 @@ type evidence struct {
 }
 
 // collect reads the evidence from a history.
-func collect(view *recorded.Run, h histories.Reader, want Evidence) evidence {
+func collect(run *recorded.Run, want Evidence) evidence {
 	ev := evidence{
-		view: view, want: want, by: make(map[string]*histories.OpCounts), acked: make(map[int32]int64), parts: make(map[int32]*histories.OpCounts), first: histories.Never,
+		run: run, want: want, by: make(map[string]*histories.OpCounts), acked: make(map[int32]int64), parts: make(map[int32]*histories.OpCounts), first: histories.Never,
 	}
 	for _, f := range slices.Concat(want.Acknowledged, want.Answered) {
 		ev.by[f] = &histories.OpCounts{}
 	}
-	if notes := view.Events.Notes; len(notes) > 0 {
+	if notes := run.Events.Notes; len(notes) > 0 {
 		ev.first = notes[0].Time
 	}
 	load := func(f string) bool { return slices.Contains(want.Load, f) }
 	if want.Load == nil {
 		load = func(f string) bool { return f != histories.Final && f != histories.Scan }
 	}
-	over := view.Events.LoadOver()
-	during := newDuring(view.Events.Strikes, over)
-	for inv, done := range histories.Pairs(h) {
+	over := run.Events.LoadOver()
+	during := newDuring(run.Events.Strikes, over)
+	for inv, done := range run.Pairs() {
 		t := histories.Info
 		if done != nil {
 			t = done.Type
@@ -76,16 +76,16 @@ func collect(view *recorded.Run, h histories.Reader, want Evidence) evidence {
 			during.add(inv, done)
 		}
 	}
-	if n := view.Events.Load(); n != nil {
+	if n := run.Events.Load(); n != nil {
 		ev.ops.Starved = n.Load.Starved
 	}
-	ev.faults = faultRecords(view.Events.Strikes, during.figures())
+	ev.faults = faultRecords(run.Events.Strikes, during.figures())
 	return ev
 }
 
 // unwell is why the recovery was not reached; empty if it was, or if nobody noted.
 func (ev *evidence) unwell() string {
-	if n := ev.view.Events.Recovery(); n != nil {
+	if n := ev.run.Events.Recovery(); n != nil {
 		return n.Err
 	}
 	return ""
@@ -95,8 +95,8 @@ func (ev *evidence) unwell() string {
 // read nor the scan of the leader got there. After an interruption there are none by design.
 func (ev *evidence) missing(interrupted bool) []string {
 	var ids []int32
-	for _, p := range ev.view.Parts {
-		if ev.acked[p.ID] > 0 && !p.Truth.Known && !p.Over.Is() && !ev.view.Elsewhere(p) {
+	for _, p := range ev.run.Parts {
+		if ev.acked[p.ID] > 0 && !p.Truth.Known && !p.Over.Is() && !ev.run.Elsewhere(p) {
 			ids = append(ids, p.ID)
 		}
 	}
@@ -110,7 +110,7 @@ func (ev *evidence) missing(interrupted bool) []string {
 func (ev *evidence) emptiness(in *Input, interrupted bool) []string {
 	reasons := ev.idle()
 	var scanned []int32
-	for _, p := range ev.view.Parts {
+	for _, p := range ev.run.Parts {
 		if ev.acked[p.ID] > 0 && p.Truth.Known && !p.Truth.Client {
 			scanned = append(scanned, p.ID)
 		}
@@ -122,9 +122,9 @@ func (ev *evidence) emptiness(in *Input, interrupted bool) []string {
 		reasons = append(reasons, ev.lacking(in)...)
 	}
 	if in.Swarm {
-		reasons = append(reasons, idleSwarm(ev.view.Events.Strikes)...)
+		reasons = append(reasons, idleSwarm(ev.run.Events.Strikes)...)
 	} else {
-		reasons = append(reasons, idleFaults(ev.view.Events.Strikes, in.Faults)...)
+		reasons = append(reasons, idleFaults(ev.run.Events.Strikes, in.Faults)...)
 	}
 	return append(reasons, ev.unmet()...)
 }
@@ -170,7 +170,7 @@ func (ev *evidence) unscanned(groups int) []string {
 	if !ev.sends {
 		return nil // of a workload that sends nothing, nobody asks for scans
 	}
-	noted := ev.view.Events.Groups()
+	noted := ev.run.Events.Groups()
 	var reasons []string
 	for g := range groups {
 		if len(noted[g]) == 0 {
@@ -181,12 +181,12 @@ func (ev *evidence) unscanned(groups int) []string {
 		return reasons
 	}
 	missing := make(map[string][]int32)
-	for _, p := range ev.view.Parts {
+	for _, p := range ev.run.Parts {
 		if ev.acked[p.ID] == 0 || p.Over.Is() {
 			continue
 		}
 		for _, n := range noted[histories.GroupOf(p.ID, len(noted))] {
-			if c, ok := p.ScanOf(n); (!ok || !c.Complete) && !ev.view.Flipped(n) { // which may refuse
+			if c, ok := p.ScanOf(n); (!ok || !c.Complete) && !ev.run.Flipped(n) { // which may refuse
 				missing[n] = append(missing[n], p.ID)
 			}
 		}
@@ -204,7 +204,7 @@ func (ev *evidence) unmet() []string {
 		if ev.faults[i].Tried > 0 {
 			return nil
 		}
-		struck = struck || !ev.view.Events.Strikes[i].Missed
+		struck = struck || !ev.run.Events.Strikes[i].Missed
 	}
 	if !struck {
 		return nil

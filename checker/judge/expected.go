@@ -67,7 +67,7 @@ func (ev *evidence) lacking(in *Input) []string {
 // doubt may be there. Those with one are missing in any case.
 func (ev *evidence) unread(e *Expected) (ids []int32) {
 	for p := range int32(e.Partitions) {
-		if v := ev.view.Part(p); ev.parts[p] != nil && ev.acked[p] == 0 && (v == nil || !v.Truth.Known && !v.Over.Is()) {
+		if v := ev.run.Part(p); ev.parts[p] != nil && ev.acked[p] == 0 && (v == nil || !v.Truth.Known && !v.Over.Is()) {
 			ids = append(ids, p)
 		}
 	}
@@ -82,7 +82,7 @@ func (ev *evidence) weakly() (ids []int32) {
 		all.Add(*c)
 	}
 	for p, c := range ev.parts {
-		if v := ev.view.Part(p); v != nil && v.Brief {
+		if v := ev.run.Part(p); v != nil && v.Brief {
 			continue
 		}
 		if others := all.Total() - c.Total(); c.OK == 0 && others > 0 && c.Total()*all.OK >= manyAcks*others {
@@ -96,14 +96,14 @@ func (ev *evidence) weakly() (ids []int32) {
 // short says that the load was much shorter than it was to be; empty: it was not. A workload may
 // end early, and notes that.
 func (ev *evidence) short(want time.Duration) string {
-	n, end := ev.view.Events.Load(), ev.last
+	n, end := ev.run.Events.Load(), ev.last
 	switch {
 	case n != nil && n.Load.Done:
 		return ""
 	case n != nil:
 		end = n.Time
-	case ev.view.Events.Recovery() != nil:
-		end = ev.view.Events.Recovery().Time
+	case ev.run.Events.Recovery() != nil:
+		end = ev.run.Events.Recovery().Time
 	}
 	if lasted := time.Duration(end - ev.first); float64(lasted) < minLoad*float64(want) {
 		return fmt.Sprintf("the load lasted %s of %s", histories.Seconds(int64(max(0, lasted))), histories.Seconds(int64(want)))
@@ -138,7 +138,7 @@ func (ev *evidence) unused(e *Expected) (ids []int32, should bool) {
 // unknownReplicas says of which nodes or leaders nobody knows whether they hold what they should.
 func (ev *evidence) unknownReplicas(in *Input) []string {
 	var members []string
-	for _, nodes := range ev.view.Events.Groups() {
+	for _, nodes := range ev.run.Events.Groups() {
 		members = append(members, nodes...)
 	}
 	slices.Sort(members)
@@ -148,7 +148,7 @@ func (ev *evidence) unknownReplicas(in *Input) []string {
 		reasons = append(reasons, fmt.Sprintf("only %d of %d nodes are noted as members of a group", n, in.Expected.Nodes))
 	}
 	var few []int32
-	for _, p := range ev.view.Parts {
+	for _, p := range ev.run.Parts {
 		scanned := 0
 		for _, c := range p.Scans {
 			if c.Complete {
@@ -168,12 +168,12 @@ func (ev *evidence) unknownReplicas(in *Input) []string {
 // unnoted says which notes about the end are missing. Without them a loss may be one that nothing
 // permits.
 func (ev *evidence) unnoted(in *Input) []string {
-	n := ev.view.Events.Recovery()
+	n := ev.run.Events.Recovery()
 	if n == nil {
 		return []string{"no note says whether the cluster was well again after the faults"}
 	}
 	var unled []int32
-	for _, p := range ev.view.Parts {
+	for _, p := range ev.run.Parts {
 		if ev.sends && !in.NoScans && in.Promise.Groups > 0 && n.Err == "" && p.Leader == "" && !p.Over.Is() {
 			unled = append(unled, p.ID)
 		}

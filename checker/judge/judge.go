@@ -124,29 +124,29 @@ func Judge(ctx context.Context, in Input) Judgement {
 		ctx, cancel = context.WithTimeout(ctx, in.Timeout)
 		defer cancel()
 	}
-	view := recorded.Of(in.History) // one run, and with it one end state, for everybody
+	run := recorded.Of(in.History) // one run, and with it one end state, for everybody
 	if in.NodeEvents != nil {
-		view = view.WithNodes(in.NodeEvents)
+		run = run.WithNodes(in.NodeEvents)
 	}
-	k, terms := in.Promise.After(contract.FactsOf(view.Events))
-	terms.Silence = in.Promise.Silence(view.Events)
+	k, terms := in.Promise.After(contract.FactsOf(run.Events))
+	terms.Silence = in.Promise.Silence(run.Events)
 	var rules Rules
 	if in.Rules != nil {
 		rules = in.Rules(terms)
 	}
 	if r := in.Promise.Retention; r.Removes {
-		rules.Checkers = append(slices.Clip(rules.Checkers), retention.New(view, r, in.Promise.Groups))
-		view = view.Retained()
+		rules.Checkers = append(slices.Clip(rules.Checkers), retention.New(run, r, in.Promise.Groups))
+		run = run.Retained()
 	}
 	if in.NodeEvents != nil && in.Promise.Invariants != nil {
 		rules.Checkers = append(slices.Clip(rules.Checkers), in.Promise.Invariants(in.NodeEvents))
 	}
-	ev := collect(view, view, rules.Evidence)
+	ev := collect(run, rules.Evidence)
 	j := Judgement{
-		Contract: k, Checkers: rules.Checkers, Report: checker.Run(ctx, view, rules.Checkers...), Faults: ev.faults, Ops: ev.ops, Ladder: ladder(view),
-		Interrupted: in.Interrupted || view.Events.Interrupted(),
+		Contract: k, Checkers: rules.Checkers, Report: checker.Run(ctx, run, rules.Checkers...), Faults: ev.faults, Ops: ev.ops, Ladder: ladder(run),
+		Interrupted: in.Interrupted || run.Events.Interrupted(),
 	}
-	permits := newPermits(view, &in.Promise, &j)
+	permits := newPermits(run, &in.Promise, &j)
 	permits.load = rules.Permits
 	excluded := j.sort(permits)
 	undecided := j.undecided(&ev)

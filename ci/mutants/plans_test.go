@@ -44,7 +44,7 @@ func TestPlansCatchTheirMutants(t *testing.T) {
 	}
 	for _, plan := range []string{
 		"fetches-of-an-old-epoch", "last-fetch-before-a-shrink", "last-in-sync", "last-replica-standing", "lost-alter-partition", "same-node-empty-disk",
-		"shrink-under-way", "truncation-by-high-watermark", "two-fast-failovers", "unclean-election", "zombie-controller", "zombie-leader-isr",
+		"shrink-under-way", "truncation-by-high-watermark", "two-fast-failovers", "unclean-election", "wiped-eligible-replica", "zombie-controller", "zombie-leader-isr",
 	} {
 		require.True(t, caught[plan+".yaml"], "no mutant names the plan %s", plan)
 	}
