@@ -98,7 +98,7 @@ func (b *Broker) answer(ctx context.Context, req Request) Response {
 		}
 		ctx, cancel := context.WithTimeout(ctx, peer.CallTimeout)
 		defer cancel()
-		a := b.Topics.Answer(ctx, *req.Topic)
+		a := b.Answer(ctx, *req.Topic)
 		return Response{Topic: &a}
 	case OpTransfer:
 		err = b.transfer(ctx, req.Node)

@@ -72,7 +72,7 @@ func (b *Broker) status(topics []string) Status {
 	defer b.mu.Unlock()
 	s.Committed, s.Serves = b.committed, b.lead.Ready && !b.rebuilding
 	s.Refused = b.refused()
-	s.Holds = b.Topics.Holdings(b.log.machine, topics, s.Flushed, b.committed)
+	s.Holds = b.Holdings(b.log.machine, topics, s.Flushed, b.committed)
 	return s
 }
 

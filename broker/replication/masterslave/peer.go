@@ -93,7 +93,7 @@ func (c *peerConn) control(body []byte) error {
 	resp := c.b.answer(ctx, req)
 	if len(req.Holds) > 0 && resp.Status != nil {
 		v := c.b.seen()
-		resp.Status.Holds = c.b.Topics.Holdings(v.Machine, req.Holds, c.b.log.Flushed(), v.Committed)
+		resp.Status.Holds = c.b.Holdings(v.Machine, req.Holds, c.b.log.Flushed(), v.Committed)
 	}
 	return c.conn.SendJSON(peer.Response, resp)
 }
@@ -141,7 +141,7 @@ func (b *Broker) answer(ctx context.Context, req protocol.Request) protocol.Resp
 		if req.Topic == nil {
 			return protocol.Response{Error: "no topic"}
 		}
-		a := b.Topics.Answer(ctx, *req.Topic)
+		a := b.Answer(ctx, *req.Topic)
 		return protocol.Response{Topic: &a}
 	default:
 		return protocol.Response{Error: fmt.Sprintf("unknown operation %q", req.Op)}

@@ -332,7 +332,7 @@ func TestGroups(t *testing.T) {
 		_, _, err = w.replica(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "u", Partitions: 0})
 		require.Equal(t, kerr.RequestTimedOut, code(err))
 		require.Nil(t, w.replica(1).seen().Machine.TopicByName("u"), "nothing is made by halves while a group has no leader")
-		made := w.replica(1).Topics.Answer(context.Background(), grouped.Request{Op: grouped.Create, Name: "u"})
+		made := w.replica(1).Answer(context.Background(), grouped.Request{Op: grouped.Create, Name: "u"})
 		require.Empty(t, made.Error, "as by a node that ended between two groups")
 		w.Start(3)
 		w.leads(3)
