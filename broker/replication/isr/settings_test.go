@@ -107,3 +107,22 @@ func TestSettingsOfANewTopic(t *testing.T) {
 		require.ErrorIs(t, w.Broker(1).ConfigureTopic(context.Background(), "other", replication.Settings{}), kerr.UnknownTopicOrPartition)
 	})
 }
+
+// A node that has not heard of a setting yet must not take its removal for done.
+func TestSettingRemovedAtANodeThatIsBehind(t *testing.T) {
+	apart(t, nil, nil, func(w *worlds.World) {
+		for _, c := range []string{"n4", "n5", "n6"} {
+			w.Net.Shape([]netsim.Rule{{From: c, To: "n1", DelayMin: 200 * time.Millisecond, DelayMax: 200 * time.Millisecond}})
+		}
+		configs := func(id int32) map[string]string {
+			c, _ := w.Broker(id).(*Broker).known()
+			return c.TopicByName("t").Configs
+		}
+		hour := "3600000"
+		require.NoError(t, w.Broker(2).ConfigureTopic(context.Background(), "t", replication.Settings{Set: map[string]*string{retentionMS: &hour}}))
+		require.Contains(t, configs(2), retentionMS)
+		require.NotContains(t, configs(1), retentionMS)
+		require.NoError(t, w.Broker(1).ConfigureTopic(context.Background(), "t", replication.Settings{Set: map[string]*string{retentionMS: nil}}))
+		w.Until("the setting is gone", func() bool { return configs(2)[retentionMS] == "" })
+	})
+}

@@ -339,10 +339,10 @@ func (b *Broker) ConfigureTopic(ctx context.Context, name string, s replication.
 	if err != nil {
 		return err
 	}
-	configs, err := changed(name, t.Configs, s)
-	if err != nil || s.Validate || maps.Equal(configs, t.Configs) {
+	if _, err := changed(name, t.Configs, s); err != nil || s.Validate {
 		return err
 	}
+	// Also if nothing seems to change: this node may not have heard of the latest settings.
 	return b.do(ctx, controller.Command{Configure: &controller.Settings{ID: t.ID, Set: s.Set, Replace: s.Replace}})
 }
 
