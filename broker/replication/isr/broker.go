@@ -133,7 +133,7 @@ func Open(cfg Config) (*Broker, error) {
 	b.control, err = controller.Open(controller.Config{
 		Consensus: consensus.Options{
 			Heartbeat: 400 * time.Millisecond, Election: 400 * time.Millisecond, Lease: 300 * time.Millisecond, Commit: 20 * time.Millisecond,
-			SegmentBytes: min(b.opts.SegmentBytes, controller.SegmentBytes),
+			SegmentBytes: min(b.opts.SegmentBytes, controller.SegmentBytes), CheckedBytes: b.opts.CheckpointBytes,
 		},
 		Defaults: b.opts.Defaults, Session: b.opts.Session, Balance: b.opts.Balance, Cluster: cfg.Cluster, Node: cfg.Node, Members: voters, FS: vfs.Sub(cfg.FS, controls), Prefix: controls,
 		Dial: func(ctx context.Context, to consensus.ID, addr string) (*peer.Conn, error) {

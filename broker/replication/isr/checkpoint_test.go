@@ -18,7 +18,7 @@ type text struct{ *strings.Reader }
 func TestCheckpointOfAnotherVersion(t *testing.T) {
 	fsys, err := vfs.OS(t.TempDir())
 	require.NoError(t, err)
-	b := &Broker{opts: Options{checkedBytes: 1}, logger: slog.New(slog.DiscardHandler), shared: commitlog.NewShared(8)}
+	b := &Broker{opts: Options{CheckpointBytes: 1}, logger: slog.New(slog.DiscardHandler), shared: commitlog.NewShared(8)}
 	b.cfg.FS = fsys
 	k := key{uuid.New(), 0}
 	r, err := b.open(k, nil, false)

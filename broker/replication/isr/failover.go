@@ -67,6 +67,7 @@ func ParseFailover(m map[string]string) (Failover, error) {
 	o.Server, o.Balance, o.Values = log.Server, false, p.Values()
 	o.Values[failover] = "controller"
 	o.Partitions, o.AutoCreate, o.SegmentBytes = log.DefaultPartitions, log.AutoCreate, log.SegmentBytes
+	o.CheckpointBytes = log.CheckpointBytes
 	o.Kept = map[string]int64{retentionBytes: log.RetentionBytes, retentionMS: log.Retention.Milliseconds()}
 	o.Flush = p.OneOf("flush", "async", "sync") == 1
 	o.Appended = !p.Bool("all-ack")

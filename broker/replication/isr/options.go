@@ -36,7 +36,7 @@ type Options struct {
 	// acknowledgement. 0: never.
 	Timeout time.Duration
 
-	checkedBytes int64 // see commitlog.Options
+	CheckpointBytes int64 // see commitlog.Options.CheckedBytes
 }
 
 // Names of replica.selector.class, without Kafka's packages.
@@ -56,6 +56,7 @@ func OptionTable() []options.Option {
 		{Name: "auto.create.topics.enable", Default: "true", Allowed: "true or false", Doc: "create a topic when a client asks for an unknown one"},
 		{Name: "auto.leader.rebalance.enable", Default: "true", Allowed: "true or false", Doc: "every five minutes, preferred leaders in sync get their partitions back"},
 		{Name: "broker.session.timeout.ms", Default: "2000", Allowed: ms, Doc: "a broker that sends no heartbeats for this time loses its leaderships"},
+		options.Checkpoint(),
 		{Name: "default.replication.factor", Default: "3", Allowed: "1 to 100", Doc: "replicas of a partition; at most one per node"},
 		{Name: "eligible.leader.replicas.enable", Default: "false", Allowed: "true or false", Doc: "replicas that left the ISR while it was too small to commit anything may still lead (KIP-966)"},
 		{Name: "flush.messages", Default: never, Allowed: "1 or " + never, Doc: "1: only flushed copies count; otherwise, copies in the page cache count, and nothing is flushed (as in Kafka)"},
@@ -92,6 +93,8 @@ func ParseOptions(m map[string]string) (Options, error) {
 		Lag:     p.Millis("replica.lag.time.max.ms", 100, 3600000),
 		Session: p.Millis("broker.session.timeout.ms", 100, 3600000),
 		Values:  p.Values(),
+
+		CheckpointBytes: p.Checkpoint(),
 	}, p.Err()
 }
 

@@ -24,7 +24,7 @@ func mode() worlds.Mode {
 			if err != nil {
 				return nil, err
 			}
-			opts.checkedBytes = int64(cfg.Rand.Uint64() % 2) // 1: with checkpoints
+			opts.CheckpointBytes = int64(cfg.Rand.Uint64() % 2) // 1: with checkpoints
 			b, err := Open(Config{Config: cfg, Options: opts})
 			if err != nil {
 				return nil, err

@@ -23,7 +23,7 @@ func (b *Broker) openLog(existing bool) (err error) {
 		}
 	}
 	b.log, err = commitlog.Open(b.cfg.FS, commitlog.Options{
-		SegmentBytes: b.opts.Log.SegmentBytes, CheckedBytes: b.opts.checkedBytes, Restore: b.loads(sum), Logger: b.cfg.Logger, Existing: existing, Whole: b.alone(),
+		SegmentBytes: b.opts.Log.SegmentBytes, CheckedBytes: b.opts.Log.CheckpointBytes, Restore: b.loads(sum), Logger: b.cfg.Logger, Existing: existing, Whole: b.alone(),
 	}, visit)
 	if corrupt := new(commitlog.CorruptError); errors.As(err, &corrupt) && corrupt.Recorded {
 		return fmt.Errorf("%w: file %s, offset %d: %s; nothing was changed, and no other node has a copy: restore the file; "+

@@ -57,7 +57,7 @@ func mode() worlds.Mode {
 			if err != nil {
 				return nil, err
 			}
-			opts.checkedBytes = int64(cfg.Rand.Uint64() % 2) // 1: with checkpoints
+			opts.Log.CheckpointBytes = int64(cfg.Rand.Uint64() % 2) // 1: with checkpoints
 			r, err := Open(Config{Config: cfg, Options: opts})
 			if err != nil {
 				return nil, err

@@ -11,9 +11,8 @@ import (
 // Options are the mode's options, parsed.
 type Options struct {
 	protocol.Options
-	Log          options.Log
-	Values       map[string]string // all options in force, as text for ParseOptions
-	checkedBytes int64             // see commitlog.Options
+	Log    options.Log
+	Values map[string]string // all options in force, as text for ParseOptions
 }
 
 // OptionTable lists every option of the mode, but for the client's.

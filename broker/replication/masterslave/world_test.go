@@ -58,7 +58,7 @@ func (w *world) config(id int32) Config { return w.with(w.Config(id)) }
 func (w *world) with(cfg replication.Config) Config {
 	opts, err := ParseOptions(w.options)
 	require.NoError(w.T, err)
-	opts.checkedBytes = w.checked
+	opts.Log.CheckpointBytes = w.checked
 	if w.logs != nil {
 		cfg.Logger = slog.New(slog.NewTextHandler(w.logs, nil)).With("node", cfg.Node)
 	}

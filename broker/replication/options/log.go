@@ -17,6 +17,7 @@ type Log struct {
 	DefaultPartitions int32         // of a topic created without a number
 	AutoCreate        bool          // create an unknown topic when a client asks for it
 	SegmentBytes      int64         // size at which a new segment file begins
+	CheckpointBytes   int64         // see commitlog.Options.CheckedBytes
 	Retention         time.Duration // age of a segment's last append at which it is removed; negative: never
 	RetentionBytes    int64         // size of the log that is kept at least; negative: everything
 }
@@ -28,10 +29,22 @@ const (
 	defaultSegment = 64 << 20
 )
 
+// Checkpoint describes the option that says how often a log gets a checkpoint.
+func Checkpoint() Option {
+	return Option{
+		Name: "checkpoint.bytes", Default: "268435456", Allowed: "1 to 9223372036854775807",
+		Doc: "a log that has grown by so much gets a checkpoint; a start reads only what follows it, and checks the rest later",
+	}
+}
+
+// Checkpoint reads that option.
+func (r *Reader) Checkpoint() int64 { return int64(r.Number(Checkpoint().Name, 1, math.MaxInt64)) }
+
 // LogTable describes these options.
 func LogTable() []Option {
 	return append(ServerTable(), []Option{
 		{Name: "auto.create.topics.enable", Default: "true", Allowed: "true or false", Doc: "create a topic when a client asks for an unknown one"},
+		Checkpoint(),
 		{Name: "groups", Default: "1", Allowed: "at least 1", Doc: "replication groups; partition p of a topic belongs to group p mod groups"},
 		{Name: "partitions", Default: "3", Allowed: fmt.Sprintf("1 to %d", partitions.MaxPartitions), Doc: "partitions of a topic that is created without a number"},
 		{Name: "retention.bytes", Default: "-1", Allowed: "-1 to 9223372036854775807", Doc: "bytes of a group's log that are kept at least; older segments are removed, whatever their topic; -1: keep everything"},
@@ -48,6 +61,7 @@ func (r *Reader) Log() Log {
 		DefaultPartitions: int32(r.Number("partitions", 1, partitions.MaxPartitions)),
 		AutoCreate:        r.Bool("auto.create.topics.enable"),
 		SegmentBytes:      int64(r.Number("segment.bytes", leastSegment, mostSegment)),
+		CheckpointBytes:   r.Checkpoint(),
 		RetentionBytes:    int64(r.Number("retention.bytes", -1, math.MaxInt64)),
 		Retention:         r.Millis("retention.ms", -1, math.MaxInt64/int(time.Millisecond)),
 	}
