@@ -67,7 +67,9 @@ func (c Catalog) drawSpec(s Spec) (out Spec, drawn []string, err error) {
 	if d.options == nil {
 		d.options = make(map[string]string)
 	}
-	d.nodes()
+	if !d.setup() {
+		d.nodes()
+	}
 	d.set(w)
 	d.load()
 	d.spec.Options = d.options
@@ -89,16 +91,55 @@ func pick[T any](d *drawing, what string, values ...T) T {
 	return values[int(nemesis.Even(d.spec.Seed, what)*float64(len(values)))]
 }
 
+// modeOf returns what the target says of the mode.
+func (d *drawing) modeOf() target.Mode {
+	if i := slices.IndexFunc(d.target.Modes, func(m target.Mode) bool { return m.Name == d.mode }); i >= 0 {
+		return d.target.Modes[i]
+	}
+	return target.Mode{}
+}
+
+// setup gives the seed one of the mode's setups, and reports whether it has one.
+func (d *drawing) setup() bool {
+	at := nemesis.Even(d.spec.Seed, "setup")
+	for _, s := range d.modeOf().Setups {
+		if at -= s.Share; at < 0 {
+			return d.take(s)
+		}
+	}
+	return false
+}
+
+// take takes a setup if it goes with what was given, and reports whether it does.
+func (d *drawing) take(s target.Setup) bool {
+	with, pinned := *d, d.spec.pins(d.catalog, settingNodes)
+	with.spec.Nodes, with.options = s.Nodes, maps.Clone(d.options)
+	if !pinned {
+		with.drawn = append(with.drawn, settingNodes)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Options)) {
+		if _, given := d.options[name]; !given {
+			with.options[name], with.drawn = s.Options[name], append(with.drawn, name)
+		}
+		if with.options[name] != s.Options[name] {
+			return false
+		}
+	}
+	if pinned && s.Nodes != d.spec.Nodes || with.valid(nil) != nil {
+		return false
+	}
+	*d = with
+	return true
+}
+
 // nodes draws how many there are. Without elections, two nodes find what three hide.
 func (d *drawing) nodes() {
 	if d.spec.pins(d.catalog, settingNodes) {
 		return
 	}
-	given, sizes := d.spec.Nodes, []int{2, 2, 2, 2, 2, 3, 3, 3, 4, 5}
-	for _, m := range d.target.Modes {
-		if m.Name == d.mode && m.Sizes != nil {
-			sizes = m.Sizes
-		}
+	given, sizes := d.spec.Nodes, d.modeOf().Sizes
+	if sizes == nil {
+		sizes = []int{2, 2, 2, 2, 2, 3, 3, 3, 4, 5}
 	}
 	d.spec.Nodes = pick(d, settingNodes, sizes...)
 	if d.valid(nil) != nil && d.spec.Nodes != given {
@@ -108,8 +149,8 @@ func (d *drawing) nodes() {
 	d.drawn = append(d.drawn, settingNodes)
 }
 
-// valid says what is wrong with the options so far and more of them; nil if nothing is.
-func (d *drawing) valid(more map[string]string) error {
+// config returns the target's configuration with the options so far, and more of them.
+func (d *drawing) config(more map[string]string) (config target.Config, err error) {
 	options := make(map[string]string)
 	for _, all := range []map[string]string{d.options, more} {
 		for k, v := range all {
@@ -118,9 +159,15 @@ func (d *drawing) valid(more map[string]string) error {
 			}
 		}
 	}
-	config := target.Config{Mode: d.mode, Nodes: d.spec.Nodes, Options: options}
-	var err error
-	if config.Options, err = d.target.Effective(config); err != nil {
+	config = target.Config{Mode: d.mode, Nodes: d.spec.Nodes, Options: options}
+	config.Options, err = d.target.Effective(config)
+	return config, err
+}
+
+// valid says what is wrong with the options so far and more of them; nil if nothing is.
+func (d *drawing) valid(more map[string]string) error {
+	config, err := d.config(more)
+	if err != nil {
 		return err
 	}
 	p, err := d.target.Promise(config)
@@ -130,10 +177,15 @@ func (d *drawing) valid(more map[string]string) error {
 	return err
 }
 
-// set draws options: those that say what may be drawn.
+// set draws the options that say what may be drawn. Of the target's, it leaves out those that the
+// configuration so far does not have.
 func (d *drawing) set(w Workload) {
+	own := slices.Clone(d.target.Options)
+	if config, err := d.config(nil); err == nil { // otherwise a drawn option may still mend it
+		own = slices.DeleteFunc(own, func(o harness.Option) bool { _, has := config.Options[o.Name]; return !has })
+	}
 	wanted := make(map[string]string)
-	for _, o := range slices.Concat(d.target.Options, w.Options) {
+	for _, o := range slices.Concat(own, w.Options) {
 		_, given := d.options[o.Name]
 		if _, twice := wanted[o.Name]; !given && !twice && o.In(d.mode) && len(o.Swarm) > 0 {
 			wanted[o.Name] = pick(d, "option "+o.Name, o.Swarm...)
@@ -169,7 +221,7 @@ func (d *drawing) fit(wanted map[string]string) {
 // load draws how the cluster is loaded.
 func (d *drawing) load() {
 	if !d.spec.pins(d.catalog, settingRate) {
-		d.spec.Rate = pick(d, settingRate, 50, 75, 100, 100, 150, 200)
+		d.spec.Rate = pick(d, settingRate, 50, 50, 75, 100, 100, 100, 150, 150, 200, 400)
 		d.drawn = append(d.drawn, settingRate)
 	}
 	if !d.spec.pins(d.catalog, settingClients) {
@@ -177,18 +229,19 @@ func (d *drawing) load() {
 		d.drawn = append(d.drawn, settingClients)
 	}
 	if !d.spec.pins(d.catalog, settingInterval) {
-		d.spec.Interval = time.Millisecond * pick[time.Duration](d, settingInterval, 1000, 1500, 2000, 4000, 7000)
+		d.spec.Interval = time.Millisecond * pick[time.Duration](d, settingInterval, 500, 500, 1000, 1000, 1000, 1500, 1500, 2000, 4000, 7000)
 		d.drawn = append(d.drawn, settingInterval)
 	}
 }
 
 // swarmPlan draws the faults, for a cluster of the spec that was drawn.
-func (p *prepared) swarmPlan() (harness.Plan, error) {
+// played is nemesis.SwarmConfig.Played.
+func (p *prepared) swarmPlan(played func(scene string)) (harness.Plan, error) {
 	c, err := p.idleCluster()
 	if err != nil {
 		return harness.Plan{}, fmt.Errorf("--env %s: %w", p.Env, err)
 	}
-	return p.faults.SwarmPlan(nemesis.SwarmConfig{Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Spares: p.spares()})
+	return p.faults.SwarmPlan(nemesis.SwarmConfig{Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Spares: p.spares(), Played: played})
 }
 
 // spares says what the faults of a seed are not to destroy: in three of four seeds that of which
@@ -201,9 +254,10 @@ func (p *prepared) spares() func(harm histories.Harm, leader bool) bool {
 	}
 	permits := func(f contract.Facts) bool {
 		k, _ := p.promise.After(f)
-		lost, _ := k.Permits(checker.LostWrite)
-		gone, _ := k.Permits(checker.RolledBackRead)
-		return lost || gone
+		return slices.ContainsFunc(k.List(), func(p contract.Permit) bool {
+			// If only weaker acknowledgements may be lost, the others are still judged.
+			return (p.Class == checker.LostWrite || p.Class == checker.RolledBackRead) && p.UpTo == 0
+		})
 	}
 	return func(harm histories.Harm, leader bool) bool {
 		switch harm {

@@ -59,11 +59,12 @@ func TestFortySeedsHaveWhatMatters(t *testing.T) {
 		t.Log(seen)
 		for _, want := range []string{
 			"nodes=2", "nodes=3", "replication=async", "flush=async", "flush=leader", "follower-read=true", "read-from=follower", "idempotence=false", "batch=1", "batch=1-20",
-			"segment.bytes=4096",
+			"segment.bytes=4096", "failover=controller", "min-in-sync=2", "on-timeout=degrade", "on-timeout=refuse",
 		} {
 			require.GreaterOrEqual(t, seen[want], 3, want)
 		}
 		require.GreaterOrEqual(t, seen["strong"], 12)
+		require.GreaterOrEqual(t, seen["groups=2"], 2)
 	}
 }
 
@@ -78,6 +79,13 @@ func TestSwarmLeavesAloneWhatIsGiven(t *testing.T) {
 		require.NotContains(t, p.drawn, "flush")
 		require.Equal(t, "assay run --set batch=3 --set flush=leader --nodes 3 --nemesis swarm --time 60s --rate 77 --seed "+strconv.FormatUint(seed, 10),
 			p.asked.command(Standard()))
+	}
+	for seed := range uint64(40) { // setups give way, too
+		s := swarming(seed)
+		s.Options = map[string]string{"failover": "none", "groups": "1"}
+		p, err := Standard().prepare(s)
+		require.NoError(t, err)
+		require.Equal(t, []string{"none", "1"}, []string{p.options["failover"], p.options["groups"]})
 	}
 	s := swarming(1)
 	s.Nemesis = append(s.Nemesis, "kill")
@@ -121,7 +129,7 @@ func TestSwarmRun(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, run.ReadJSON(histories.ManifestFile, &m))
 	require.NotNil(t, m.Plan.Hardware)
-	require.Contains(t, m.Drawn, "replication")
+	require.Contains(t, m.Drawn, "segment.bytes")
 	again, err := Standard().Judge(t.Context(), res.Summary.Run, JudgeOptions{})
 	require.NoError(t, err)
 	require.Equal(t, res.Summary.Exit, again.Summary.Exit)
@@ -129,6 +137,28 @@ func TestSwarmRun(t *testing.T) {
 	plan, err := Standard().ReadPlan(res.Summary.Run)
 	require.NoError(t, err)
 	require.Equal(t, m.Plan, *plan.Plan)
+}
+
+// The faults that change topics have their effect on the reference broker, and are healed.
+func TestTopicsChangeUnderLoad(t *testing.T) {
+	s := Default()
+	s.Mode, s.Options, s.Seed = "isr", map[string]string{"min.insync.replicas": "2", "topics": "1"}, 1
+	s.Store, s.Time, s.Rate = t.TempDir(), 14*time.Second, 50
+	s.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{
+		{ID: 1, Fault: "reassign/swap", Nodes: []harness.NodeID{"n1", "n2"}, At: time.Second, For: 4 * time.Second},
+		{ID: 2, Fault: "configure/quorum", At: 8 * time.Second, For: 3 * time.Second},
+	}}
+	res, err := Standard().Run(t.Context(), s, Hooks{})
+	require.NoError(t, err)
+	require.Len(t, res.Summary.Faults, 2)
+	require.Equal(t, "3 partitions moved off n1; 3 partitions moved off n2", res.Summary.Faults[0].Effect)
+	require.Equal(t, "3 nodes had min.insync.replicas=3", res.Summary.Faults[1].Effect)
+	require.Equal(t, judge.ExitValid, res.Summary.Exit, res.Why())
+
+	s.Options["min.insync.replicas"] = "3"
+	require.ErrorContains(t, Standard().Validate(s), "a partition needs 3 replicas")
+	s.Mode, s.Options = "dledger", nil
+	require.ErrorIs(t, Standard().Validate(s), harness.ErrUnsupported)
 }
 
 // Every fault strikes within the default time, unless an interval was asked for.

@@ -211,7 +211,7 @@ func (s *Spec) checkPlain() error {
 // makePlan draws the plan, or takes the one that was given.
 func (p *prepared) makePlan() (harness.Plan, error) {
 	if p.Plan.Plan == nil && p.swarms() {
-		return p.swarmPlan()
+		return p.swarmPlan(nil)
 	}
 	if p.Plan.Plan == nil {
 		return p.listPlan()

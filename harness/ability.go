@@ -1,5 +1,7 @@
 package harness
 
+import "context"
+
 // Composed is a Cluster whose abilities come from several values, such as its environment and the
 // operator of its target.
 type Composed interface {
@@ -31,4 +33,54 @@ func GroupsOf(c Cluster) [][]NodeID {
 		return g.Groups()
 	}
 	return [][]NodeID{c.Nodes()}
+}
+
+// Reassigner moves partitions between nodes. The cluster must be Partitioned, too.
+type Reassigner interface {
+	// FewestReplicas returns how many replicas a partition needs for the promise to hold.
+	FewestReplicas() int
+	// Reassign asks for every partition to have its replicas on these nodes. It returns when the
+	// system has accepted that, which may be before anything has moved. After an error, some
+	// partitions may move all the same.
+	Reassign(ctx context.Context, to []NodeID) error
+}
+
+// Setting is a value of one setting of a topic.
+type Setting struct {
+	Name  string
+	Value string // empty: the topic has no value of its own
+	// Quorum: with this value writes need more replicas, so they may be refused where the promise
+	// expects service.
+	Quorum bool
+}
+
+// Configurer changes the settings of one topic of the load, which no client deletes.
+type Configurer interface {
+	// Settings returns changes after which the promise about data still holds.
+	Settings() []Setting
+	// Configure changes a setting. nil means that the system has acknowledged the change. After an
+	// error, the change may still happen.
+	Configure(ctx context.Context, s Setting) error
+	// Configured asks a node which value the topic has for a setting.
+	Configured(ctx context.Context, n NodeID, name string) (value string, err error)
+}
+
+// Feature is a part of a configuration that only certain faults put to the test.
+type Feature string
+
+// Features for which --nemesis swarm has scenes.
+const (
+	FeatureCheckpoints   Feature = "checkpoints"    // a node starts from a checkpoint, and not from its whole log
+	FeatureEligible      Feature = "eligible"       // some replicas that are not in sync may lead without a loss
+	FeatureFollowerReads Feature = "follower-reads" // consumers ask followers
+	FeatureLease         Feature = "lease"          // a leader answers consumers without asking the others
+	FeatureRetention     Feature = "retention"      // old messages are removed during the run
+	FeatureTimeout       Feature = "timeout"        // a leader changes its answers when its copies are late
+	FeatureUnclean       Feature = "unclean"        // a replica that lacks messages may lead
+	FeatureUnflushed     Feature = "unflushed"      // a copy counts before it is flushed
+)
+
+// Featured is a cluster that says which features its configuration has.
+type Featured interface {
+	Features() []Feature
 }

@@ -22,24 +22,11 @@ type corrupt struct {
 	Victims
 }
 
-var _ harness.Fault = (*corrupt)(nil)
-
-func newCorrupt(s Spec, n *Nodes) harness.Fault { return &corrupt{Victims{s, n}} }
-
-// Supports implements harness.Fault.
-func (f *corrupt) Supports(c harness.Cluster) error {
-	if _, ok := harness.Can[harness.Disks](c); !ok {
-		return Unsupported(f.Spec, diskAbility)
-	}
-	return f.Victims.Supports(c)
+func newCorrupt(s Spec, n *Nodes) harness.Fault {
+	return using(Victims{s, n}, diskAbility, (&corrupt{Victims{s, n}}).inject)
 }
 
-// Inject implements harness.Fault.
-func (f *corrupt) Inject(ctx context.Context, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
-	d, ok := harness.Can[harness.Disks](s.Cluster)
-	if !ok {
-		return nil, Unsupported(f.Spec, diskAbility)
-	}
+func (f *corrupt) inject(ctx context.Context, d harness.Disks, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 	bits := make(map[harness.NodeID]uint64)
 	rng := Random(at, streamBits)
 	for _, n := range nodes {

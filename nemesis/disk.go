@@ -10,45 +10,47 @@ import (
 	"github.com/assay-project/assay/harness"
 )
 
+// Bounds of how much longer a sync of a slow disk takes. The most is drawn with each strike.
+const (
+	slowSyncLeast    = 5 * time.Millisecond
+	slowSyncMostFrom = 50 * time.Millisecond
+	slowSyncMostTo   = 2 * time.Second
+)
+
+// newSlowDisk makes disks slow: an acknowledgement that does not wait for a flush comes long before
+// it.
+func newSlowDisk(s Spec, n *Nodes) harness.Fault {
+	return using(Victims{s, n}, "make a disk slow", slowDisk)
+}
+
+func slowDisk(ctx context.Context, d harness.SlowDisks, _ harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	most := harness.LogUniform(Random(at, streamSlowDisk), slowSyncMostFrom, slowSyncMostTo)
+	return InjectEach(ctx, nodes, func(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
+		return d.SlowDisk(ctx, n, slowSyncLeast, most)
+	})
+}
+
 // disk is a lasting fault of disks. A node may give up its disk meanwhile, and then writes no more
 // until it is restarted. The heal restarts it, as an operator would.
 type disk struct {
 	Victims
-	do func(harness.Disks) breakDisk
-}
-
-// breakDisk breaks the disk of a node.
-type breakDisk func(ctx context.Context, n harness.NodeID) (harness.Undo, error)
-
-var _ harness.Fault = (*disk)(nil)
-
-// newFsync lets every fsync fail.
-func newFsync(s Spec, n *Nodes) harness.Fault {
-	return &disk{Victims{s, n}, func(d harness.Disks) breakDisk { return d.FailSync }}
-}
-
-// newFull lets the disk run out of space.
-func newFull(s Spec, n *Nodes) harness.Fault {
-	return &disk{Victims{s, n}, func(d harness.Disks) breakDisk { return d.Fill }}
+	breaks func(d harness.Disks, ctx context.Context, n harness.NodeID) (harness.Undo, error)
 }
 
 const diskAbility = "break a disk"
 
-// Supports implements harness.Fault.
-func (f *disk) Supports(c harness.Cluster) error {
-	if _, ok := harness.Can[harness.Disks](c); !ok {
-		return Unsupported(f.Spec, diskAbility)
-	}
-	return f.Victims.Supports(c)
+// newFsync lets every fsync fail.
+func newFsync(s Spec, n *Nodes) harness.Fault {
+	return using(Victims{s, n}, diskAbility, (&disk{Victims{s, n}, harness.Disks.FailSync}).inject)
 }
 
-// Inject implements harness.Fault.
-func (f *disk) Inject(ctx context.Context, s harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
-	d, ok := harness.Can[harness.Disks](s.Cluster)
-	if !ok {
-		return nil, Unsupported(f.Spec, diskAbility)
-	}
-	undo, err := InjectEach(ctx, nodes, f.do(d))
+// newFull lets the disk run out of space.
+func newFull(s Spec, n *Nodes) harness.Fault {
+	return using(Victims{s, n}, diskAbility, (&disk{Victims{s, n}, harness.Disks.Fill}).inject)
+}
+
+func (f *disk) inject(ctx context.Context, d harness.Disks, s harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	undo, err := InjectEach(ctx, nodes, func(ctx context.Context, n harness.NodeID) (harness.Undo, error) { return f.breaks(d, ctx, n) })
 	return func(ctx context.Context) (harness.Effect, error) {
 		effect, err := undo(ctx)
 		restarted, rerr := f.restart(ctx, s, nodes)

@@ -49,6 +49,47 @@ func (v Victims) Draw(ctx context.Context, c harness.Cluster, at harness.Strike)
 	return v.Nodes.Draw(ctx, c, at, v.Spec)
 }
 
+// injection is harness.Fault.Inject with an ability of the cluster.
+type injection[T any] func(ctx context.Context, can T, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error)
+
+// using returns a fault that needs victims, and one ability of the cluster. ability says it in
+// words, for Unsupported.
+func using[T any](v Victims, ability string, inject injection[T]) harness.Fault {
+	return simple{v, ability, func(c harness.Cluster) (injector, bool) {
+		can, ok := harness.Can[T](c)
+		return func(ctx context.Context, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+			return inject(ctx, can, s, at, nodes)
+		}, ok
+	}}
+}
+
+// injector is harness.Fault.Inject.
+type injector func(context.Context, harness.Stage, harness.Strike, []harness.NodeID) (harness.Undo, error)
+
+// simple is the fault that using returns.
+type simple struct {
+	Victims
+	ability string
+	in      func(c harness.Cluster) (inject injector, ok bool)
+}
+
+// Supports implements harness.Fault.
+func (f simple) Supports(c harness.Cluster) error {
+	if _, ok := f.in(c); !ok {
+		return Unsupported(f.Spec, f.ability)
+	}
+	return f.Victims.Supports(c)
+}
+
+// Inject implements harness.Fault.
+func (f simple) Inject(ctx context.Context, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	inject, ok := f.in(s.Cluster)
+	if !ok {
+		return nil, Unsupported(f.Spec, f.ability)
+	}
+	return inject(ctx, s, at, nodes)
+}
+
 // Draw chooses the victims of a strike. They are nodes of c that have the role of spec now, and
 // that no other strike keeps down. at.Pick is the only source of randomness. If there is no such
 // node at the moment, the error wraps harness.ErrNotNow. A fault calls it from its own Draw.
@@ -60,6 +101,9 @@ func (t *Nodes) Draw(ctx context.Context, c harness.Cluster, at harness.Strike, 
 func supportsRole(c harness.Cluster, s Spec) error {
 	if _, ok := harness.Can[harness.Observer](c); !ok && s.Moment != "" {
 		return Unsupported(s, "tell what its nodes do")
+	}
+	if _, ok := harness.Can[harness.Partitioned](c); !ok && (s.Moment == harness.MomentAsked || s.Moment == harness.MomentAlone) {
+		return fmt.Errorf("fault %s: this cluster has no replicas in sync: %w", s, harness.ErrUnsupported)
 	}
 	groups := harness.GroupsOf(c)
 	switch s.Role {

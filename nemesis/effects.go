@@ -54,6 +54,20 @@ func and(said, more string) string {
 	return said + "; " + more
 }
 
+// without returns a copy of all that lacks some.
+func without[T comparable](all []T, some ...T) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return slices.Contains(some, x) })
+}
+
+// retry calls try until it succeeds or ctx ends, and returns its last error.
+func retry(ctx context.Context, try func() error) error {
+	for {
+		if err := try(); err == nil || !harness.Sleep(ctx, drawRetry) {
+			return err
+		}
+	}
+}
+
 // InjectEach injects a lasting fault into all nodes at once, and returns one Undo for all. The Undo
 // is never nil: if one node fails, the others must still be healed.
 func InjectEach(ctx context.Context, nodes []harness.NodeID, inject func(context.Context, harness.NodeID) (harness.Undo, error)) (harness.Undo, error) {

@@ -109,10 +109,31 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 	}
 	strikes.Wait()
 	c.fail(c.lastRepairs(ctx))
+	c.fail(c.finish(ctx))
 	c.awaitCatchUp(ctx)
 	stopWatching()
 	c.watches.Wait()
 	return errors.Join(c.errs...)
+}
+
+// finisher is a fault that the system itself has to heal. Other faults may keep it from that, and a
+// late request may undo the heal. So finish heals once more when all strikes are over.
+type finisher interface {
+	// finish returns why the system did not accept the heal.
+	finish(ctx context.Context, s harness.Stage) error
+}
+
+// finish calls the finishers of the plan. What the system refuses shows in the recovery.
+func (c *crew) finish(ctx context.Context) (err error) {
+	defer harness.Guard("healing once more", &err)
+	for _, text := range FaultsOf(c.n.plan) {
+		if f, ok := c.n.faults[text].Fault.(finisher); ok && ctx.Err() == nil {
+			if err := f.finish(ctx, c.s); err != nil {
+				c.s.Logger.Warn("a fault could not be healed", "fault", text, "err", err)
+			}
+		}
+	}
+	return nil
 }
 
 // signal tells everybody who waits for it, once.

@@ -194,7 +194,8 @@ func TestRefusedBeforeTheRun(t *testing.T) {
 		faults, err := stock(t).Faults(info.Name)
 		require.NoError(t, err)
 		err = errors.Join(faults[0].Supports(three), faults[0].Supports(elects))
-		if where := map[string]harness.Cluster{"promote": three, "remove": elects, "add": elects}[info.Name]; where != nil {
+		topics := &topical{Cluster: three}
+		if where := map[string]harness.Cluster{"promote": three, "remove": elects, "add": elects, "reassign": topics, "configure": topics}[info.Name]; where != nil {
 			require.ErrorIs(t, err, harness.ErrUnsupported, info.Name)
 			err = faults[0].Supports(where)
 		}

@@ -59,7 +59,8 @@ type Kind struct {
 	// treat the strike as over at once, even if no heal was recorded. They do the same for every
 	// instant fault that leaves no node down. A killed node, in contrast, is down until its heal.
 	Restarts bool
-	// ByName says that the fault must be chosen by its name: all and swarm leave it out.
+	// ByName says that the fault must be chosen by its name: all leaves it out, and swarm has it
+	// only in scenes.
 	ByName bool
 	// Build returns the fault for a spec. nodes tracks which nodes are down or damaged. All faults
 	// of one nemesis share it.

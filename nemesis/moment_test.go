@@ -98,7 +98,7 @@ func TestMomentSpelling(t *testing.T) {
 	for text, why := range map[string]string{
 		"wipe@led":        "wipe has no moments",
 		"kill:leader@led": "remove what is between the name and @",
-		"kill@dawn":       `unknown moment "dawn" (want recorded, led or cut`,
+		"kill@dawn":       `unknown moment "dawn" (want recorded, led, cut, begun, asked or alone`,
 		"kill@":           `unknown moment ""`,
 	} {
 		_, err := set.Parse(text)

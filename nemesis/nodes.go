@@ -19,8 +19,11 @@ type Nodes struct {
 	// wipesWait is harness.Plan.WipesWait.
 	wipesWait bool
 
-	mu    sync.Mutex // guards state and its values; held for map accesses only
-	state map[harness.NodeID]*condition
+	mu     sync.Mutex // guards what follows, and the values of state; held for map accesses only
+	state  map[harness.NodeID]*condition
+	on     []string           // the kinds of the strikes that are on
+	harms  int                // how often a strike with a harm has begun or ended
+	doubts map[[2]string]bool // names and values of settings whose requests may still take effect
 }
 
 // condition is what strikes have done to one node.
@@ -38,7 +41,7 @@ type condition struct {
 }
 
 func newNodes() *Nodes {
-	return &Nodes{turn: make(chan struct{}, 1), state: make(map[harness.NodeID]*condition)}
+	return &Nodes{turn: make(chan struct{}, 1), state: make(map[harness.NodeID]*condition), doubts: make(map[[2]string]bool)}
 }
 
 // Down says whether a strike keeps n from running. Kinds with Downs do this.
@@ -144,6 +147,51 @@ func (t *Nodes) of(n harness.NodeID) condition {
 	return condition{}
 }
 
+// active returns how many strikes of a kind are on; without a name, of all kinds.
+func (t *Nodes) active(name string) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if name == "" {
+		return len(t.on)
+	}
+	return len(t.on) - len(without(t.on, name))
+}
+
+// harmed returns a number that changes whenever a strike with a harm begins or ends.
+func (t *Nodes) harmed() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.harms
+}
+
+// count notes that a strike of kind k begins, or ends.
+func (t *Nodes) count(k *Kind, begins bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if k.Harm != histories.HarmNone {
+		t.harms++
+	}
+	if begins {
+		t.on = append(t.on, k.Name)
+	} else if i := slices.Index(t.on, k.Name); i >= 0 {
+		t.on = slices.Delete(t.on, i, i+1)
+	}
+}
+
+// doubt notes that a request for a setting has failed. It may still take effect, at any time.
+func (t *Nodes) doubt(name, value string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.doubts[[2]string{name, value}] = true
+}
+
+// doubted reports whether a failed request may have given a setting this value.
+func (t *Nodes) doubted(name, value string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.doubts[[2]string{name, value}]
+}
+
 // exclusive calls do when nobody else is inside exclusive. While it runs no strike begins.
 func (t *Nodes) exclusive(ctx context.Context, do func() error) error {
 	select {
@@ -158,6 +206,7 @@ func (t *Nodes) exclusive(ctx context.Context, do func() error) error {
 // begin notes that a strike of kind k at nodes begins. It is called inside exclusive. number is
 // that of the strike.
 func (t *Nodes) begin(k *Kind, number int, nodes []harness.NodeID) {
+	t.count(k, true)
 	t.change(nodes, func(c *condition) {
 		if k.Downs {
 			c.down++
@@ -182,6 +231,7 @@ func (t *Nodes) begin(k *Kind, number int, nodes []harness.NodeID) {
 
 // end notes that a strike of kind k at nodes was healed.
 func (t *Nodes) end(k *Kind, number int, nodes []harness.NodeID) {
+	t.count(k, false)
 	t.change(nodes, func(c *condition) {
 		if k.Downs {
 			c.down--

@@ -93,7 +93,7 @@ func half(sets [][]harness.NodeID, victims []harness.NodeID, rng *rand.Rand) []h
 		if len(in) == 0 {
 			continue
 		}
-		out := slices.DeleteFunc(slices.Clone(members), func(n harness.NodeID) bool { return slices.Contains(victims, n) })
+		out := without(members, victims...)
 		rng.Shuffle(len(in), func(i, j int) { in[i], in[j] = in[j], in[i] })
 		rng.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
 		side = append(side, append(in, out...)[:len(members)/2]...)
@@ -114,7 +114,7 @@ func (f *partition) Inject(ctx context.Context, s harness.Stage, at harness.Stri
 		ring(links, nodes, f.clients(s, rng, len(nodes)))
 		return net.Shape(ctx, links.rules)
 	}
-	others := slices.DeleteFunc(s.Cluster.Nodes(), func(n harness.NodeID) bool { return slices.Contains(nodes, n) })
+	others := without(s.Cluster.Nodes(), nodes...)
 	sides := f.clients(s, rng, 2)
 	a, b := ends(nodes, sides[0]), ends(others, sides[1])
 	cut := links.both

@@ -81,11 +81,7 @@ func (s *Set) MakePlan(cfg PlanConfig) (harness.Plan, error) {
 // byKind parses faults and sorts them by kind.
 func (s *Set) byKind(faults []string) (lasting, instants []string, err error) {
 	for _, text := range distinct(faults) {
-		spec, err := s.Parse(text)
-		if err != nil {
-			return nil, nil, err
-		}
-		k, err := s.kind(spec.Name)
+		_, k, err := s.parse(text)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -97,11 +97,7 @@ func (s *Set) Check(p harness.Plan, load time.Duration) error {
 // checkStrike says what is wrong with what a strike says beside its time.
 func (s *Set) checkStrike(all []harness.Strike, i int) error {
 	at := &all[i]
-	spec, err := s.Parse(at.Fault)
-	if err != nil {
-		return err
-	}
-	k, err := s.kind(spec.Name)
+	spec, k, err := s.parse(at.Fault)
 	switch {
 	case err != nil:
 		return err

@@ -81,3 +81,13 @@ func (f *stop) Inject(ctx context.Context, s harness.Stage, _ harness.Strike, no
 		return effect, err
 	}, err
 }
+
+// newPause freezes processes. The rest of the world goes on, and finds them in their old state when
+// they thaw.
+func newPause(s Spec, n *Nodes) harness.Fault {
+	return using(Victims{s, n}, "freeze a process", pause)
+}
+
+func pause(ctx context.Context, p harness.Pauser, _ harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	return InjectEach(ctx, nodes, p.Pause)
+}

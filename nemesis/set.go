@@ -74,11 +74,7 @@ func (s *Set) New(plan harness.Plan) (*Nemesis, error) {
 
 // build makes a fault from its spelling.
 func (s *Set) build(text string, nodes *Nodes) (built, error) {
-	spec, err := s.Parse(text)
-	if err != nil {
-		return built{}, err
-	}
-	k, err := s.kind(spec.Name)
+	spec, k, err := s.parse(text)
 	if err != nil {
 		return built{}, err
 	}
@@ -87,6 +83,16 @@ func (s *Set) build(text string, nodes *Nodes) (built, error) {
 		return built{}, fmt.Errorf("fault %q: its Build returned nothing", text)
 	}
 	return built{fault, k, spec.Moment}, nil
+}
+
+// parse reads one fault, and returns its kind, too.
+func (s *Set) parse(text string) (Spec, *Kind, error) {
+	spec, err := s.Parse(text)
+	if err != nil {
+		return Spec{}, nil, err
+	}
+	k, err := s.kind(spec.Name)
+	return spec, k, err
 }
 
 // kind returns the kind of a name.

@@ -128,13 +128,17 @@ func TestExpand(t *testing.T) {
 	set := stock(t)
 	var every []string
 	for _, i := range set.Infos() {
-		if !slices.Contains([]string{"add", "remove", "drop", "hold"}, i.Name) { // its members do not change; others are meant by name
+		// Its members and topics do not change; the others are meant by name.
+		if !slices.Contains([]string{"add", "remove", "reassign", "configure", "drop", "hold"}, i.Name) {
 			every = append(every, i.Name)
 		}
 	}
 	all, err := set.Expand([]string{nemesis.All}, fakecluster.New(fakecluster.Options{}, 3))
 	require.NoError(t, err)
 	require.Equal(t, every, all)
+	all, err = set.Expand([]string{nemesis.All}, &topical{Cluster: fakecluster.New(fakecluster.Options{}, 3)})
+	require.NoError(t, err)
+	require.Subset(t, all, []string{"reassign", "configure"})
 	all, err = set.Expand([]string{"wipe:leader", nemesis.All, "kill"}, fakecluster.New(fakecluster.Options{}, 1))
 	require.NoError(t, err)
 	require.Equal(t, "wipe:leader", all[0])

@@ -40,6 +40,15 @@ const (
 	shapeConnections = "connections" // some connections lose most of their packets, and the others none
 )
 
+// Shapes of reassign and of configure.
+const (
+	shapeOff  = "off"  // the partitions leave one node
+	shapeSwap = "swap" // then they return to it, and leave another one
+
+	shapeStorage = "storage" // a setting of how messages are stored
+	shapeQuorum  = "quorum"  // writes need one more replica
+)
+
 // Roles returns the roles that Nodes.Draw knows. The first one is the default of most faults. The
 // caller owns the slice.
 func Roles() []string {
@@ -82,7 +91,7 @@ func (s *Set) Parse(text string) (Spec, error) {
 	}
 	if hasRole {
 		if !slices.Contains(k.Roles, role) || role == roleGreatest {
-			return Spec{}, fmt.Errorf("fault %q: unknown role %q of %s (want %s)", text, role, name, harness.OneOf(spellable(k.Roles)))
+			return Spec{}, fmt.Errorf("fault %q: unknown role %q of %s (want %s)", text, role, name, harness.OneOf(without(k.Roles, roleGreatest)))
 		}
 		spec.Role = role
 	}
@@ -118,11 +127,6 @@ func joined[T ~string](words []T) string {
 		texts[i] = string(w)
 	}
 	return harness.OneOf(texts)
-}
-
-// spellable leaves out the role that is a default only.
-func spellable(roles []string) []string {
-	return slices.DeleteFunc(slices.Clone(roles), func(r string) bool { return r == roleGreatest })
 }
 
 // whoHasShapes ends the sentence that a fault has none.

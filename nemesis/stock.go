@@ -12,29 +12,34 @@ func Stock() []Kind {
 	return slices.Concat(processKinds(), diskKinds(), networkKinds(), messageKinds(), operatorKinds())
 }
 
+// moments are those at which a fault can strike a process.
+func moments() []harness.Moment {
+	return append(harness.Moments(), harness.MomentBegun, harness.MomentAsked, harness.MomentAlone)
+}
+
 // processKinds are the faults of processes and of the machines that they run on.
 func processKinds() []Kind {
 	return []Kind{
 		{
-			Info:  Info{Name: "kill", Moments: harness.Moments(), Kind: Instant, Roles: Roles(), Doc: "end the process with SIGKILL; the page cache stays"},
+			Info:  Info{Name: "kill", Moments: moments(), Kind: Instant, Roles: Roles(), Doc: "end the process with SIGKILL; the page cache stays"},
 			Harm:  histories.HarmNone,
 			Downs: true,
 			Build: newKill,
 		},
 		{
-			Info:    Info{Name: "pause", Moments: harness.Moments(), Kind: Lasting, Roles: Roles(), Doc: "freeze the process"},
+			Info:    Info{Name: "pause", Moments: moments(), Kind: Lasting, Roles: Roles(), Doc: "freeze the process"},
 			Harm:    histories.HarmNone,
 			Freezes: true,
 			Build:   newPause,
 		},
 		{
-			Info:  Info{Name: "power", Moments: harness.Moments(), Kind: Instant, Roles: Roles(), Doc: "cut the power: the process ends, and unsynced bytes and directory entries are lost"},
+			Info:  Info{Name: "power", Moments: moments(), Kind: Instant, Roles: Roles(), Doc: "cut the power: the process ends, and unsynced bytes and directory entries are lost"},
 			Harm:  histories.HarmUnsynced,
 			Downs: true,
 			Build: newPower,
 		},
 		{
-			Info:     Info{Name: "restart", Moments: harness.Moments(), Kind: Instant, Roles: Roles(), Doc: "end the process with SIGTERM and start it again"},
+			Info:     Info{Name: "restart", Moments: moments(), Kind: Instant, Roles: Roles(), Doc: "end the process with SIGTERM and start it again"},
 			Harm:     histories.HarmNone,
 			Downs:    true,
 			Restarts: true,
@@ -103,8 +108,8 @@ func networkKinds() []Kind {
 	}
 }
 
-// messageKinds are the faults of single messages. Only plans and names have them: drawn at
-// random they are partitions.
+// messageKinds are the faults of single messages. Only plans, scenes and names have them: drawn
+// at random they are partitions.
 func messageKinds() []Kind {
 	return []Kind{
 		{
@@ -148,6 +153,22 @@ func operatorKinds() []Kind {
 			Harm:  histories.HarmDisk,
 			Downs: true,
 			Build: newReplace,
+		},
+		{
+			Info: Info{
+				Name: "reassign", Kind: Lasting, Roles: []string{RoleOne, RoleLeader, RoleFollower}, Shapes: []string{shapeOff, shapeSwap},
+				Doc: "move all partitions off a node, and back again",
+			},
+			Harm:  histories.HarmMembers,
+			Build: newReassign,
+		},
+		{
+			Info: Info{
+				Name: "configure", Kind: Lasting, Roles: []string{RoleAll}, Shapes: []string{shapeStorage, shapeQuorum},
+				Doc: "change a setting of a topic and put it back; check that the nodes have both changes",
+			},
+			Harm:  histories.HarmNone,
+			Build: newConfigure,
 		},
 	}
 }

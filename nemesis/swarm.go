@@ -33,19 +33,22 @@ type SwarmConfig struct {
 	// leader or at a follower. nil: it may destroy everything.
 	Spares   func(harm histories.Harm, leader bool) bool
 	Interval time.Duration // time between unrelated strikes; 0: drawn from the seed
+	// Played is called with each scene of the plan: see Scenes. It may be nil.
+	Played func(scene string)
 }
 
 // Even draws a number from 0 up to 1. It depends on the seed, and on what it is for. Among ten
-// consecutive seeds that start at a multiple of ten, each tenth of the range occurs once. So a few
-// dozen consecutive seeds cover everything that is not very rare. Numbers for different purposes
-// are independent.
+// consecutive seeds that start at a multiple of ten, each tenth of the range occurs once, and
+// likewise each fortieth among forty seeds. So a few dozen consecutive seeds cover everything that
+// is not very rare. Numbers for different purposes are independent.
 func Even(seed uint64, what string) float64 {
-	const block = 10
+	const block, blocks = 10, 4
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(what)) // never fails
-	tenths := rand.New(rand.NewPCG(seed/block, h.Sum64())).Perm(block)
+	tenth := rand.New(rand.NewPCG(seed/block, h.Sum64())).Perm(block)[seed%block]
+	quarter := rand.New(rand.NewPCG(seed/(block*blocks), h.Sum64()+1+uint64(tenth))).Perm(blocks)[seed/block%blocks]
 	within := rand.New(rand.NewPCG(seed, ^h.Sum64())).Float64()
-	return (float64(tenths[seed%block]) + within) / block
+	return (float64(tenth*blocks+quarter) + within) / (block * blocks)
 }
 
 // SwarmPlan draws a plan from the seed: which supported faults strike, which nodes, when, and for
@@ -56,7 +59,7 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 	if cfg.Time < swarmLeast {
 		return plan, fmt.Errorf("--time %v is too short for --nemesis %s (want at least %v)", cfg.Time, Swarm, swarmLeast)
 	}
-	d := swarmDraw{set: s, cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, 0x737761726d)), plan: &plan}
+	d := swarmDraw{set: s, cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, 0x737761726d)), plan: &plan, able: make(map[string]bool)}
 	if err := d.choose(); err != nil {
 		return plan, err
 	}
@@ -69,9 +72,8 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 	}
 	at := time.Duration(d.rng.Int64N(int64(swarmFirst)))
 	for first := true; first || at < cfg.Time-tail-downMin; first = false {
-		took := d.next(at, first)
 		// Mostly there is some time without faults, so that nodes catch up and clients get answers.
-		at += time.Duration(d.rng.Float64()*1.2*float64(took)) + time.Duration(d.rng.Int64N(int64(interval)+1))
+		at = d.next(at, first) + time.Duration(d.rng.Int64N(int64(interval)+1))
 	}
 	slices.SortStableFunc(plan.Strikes, func(a, b harness.Strike) int { return int(min(max(a.At-b.At, -1), 1)) })
 	plan.Strikes = d.repairable(plan.Strikes)
@@ -84,31 +86,33 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 // copying is how long a damaged node is taken to need until it has copied the log again.
 const copying = 8 * time.Second
 
-// repairable leaves out bit flips that nobody could repair, because other data is destroyed at
-// about the same time or the load is nearly over: the group would stand still from then on, and
-// show nothing.
+// repairable leaves out what would keep a node with flipped bits from its repair: the group would
+// stand still from then on, and show nothing. That is a flip near the end of the load or near
+// another one, and a wipe near a flip. Flips are rarer than wipes, so they stay.
 func (d *swarmDraw) repairable(all []harness.Strike) []harness.Strike {
-	var kept []harness.Strike
-	for i, s := range all {
-		near := func(o harness.Strike) bool { return o.At < s.At+copying && o.At+copying > s.At }
-		wiped := func(o harness.Strike) bool { return near(o) && d.harm(o) == histories.HarmDisk }
-		flipped := func(o harness.Strike) bool { return near(o) && d.harm(o) == histories.HarmBits }
-		if d.harm(s) == histories.HarmBits &&
-			(s.At+copying > d.cfg.Time || slices.ContainsFunc(all, wiped) || slices.ContainsFunc(kept, flipped)) &&
-			(len(kept) > 0 || i < len(all)-1) { // one strike is better than none
-			continue
+	var flips, kept []harness.Strike
+	nearFlip := func(s harness.Strike) bool {
+		return slices.ContainsFunc(flips, func(o harness.Strike) bool { return (o.At - s.At).Abs() < copying })
+	}
+	for _, s := range all {
+		if d.harm(s) == histories.HarmBits {
+			if s.At+copying > d.cfg.Time || nearFlip(s) {
+				continue
+			}
+			flips = append(flips, s)
 		}
 		kept = append(kept, s)
 	}
-	return kept
+	if len(kept) == 0 {
+		return all[:min(1, len(all))] // one strike is better than none
+	}
+	return slices.DeleteFunc(kept, func(s harness.Strike) bool { return d.harm(s) == histories.HarmDisk && nearFlip(s) })
 }
 
 // harm is what a strike can destroy.
 func (d *swarmDraw) harm(s harness.Strike) histories.Harm {
-	if spec, err := d.set.Parse(s.Fault); err == nil {
-		if k, err := d.set.kind(spec.Name); err == nil {
-			return k.Harm
-		}
+	if _, k, err := d.set.parse(s.Fault); err == nil {
+		return k.Harm
 	}
 	return histories.HarmNone
 }
@@ -135,67 +139,107 @@ func drawHardware(cfg SwarmConfig) *harness.Hardware {
 
 // swarmDraw is one draw of a swarm plan.
 type swarmDraw struct {
-	set    *Set
-	cfg    SwarmConfig
-	rng    *rand.Rand
-	plan   *harness.Plan
-	faults []string // the single strikes are drawn from these
-	scenes []scene  // that the chosen kinds make possible
-	played int      // how many of them were
+	set            *Set
+	cfg            SwarmConfig
+	rng            *rand.Rand
+	plan           *harness.Plan
+	able           map[string]bool // whether the cluster supports a fault, of those that it was asked for
+	faults         []string        // the single strikes are drawn from these
+	general, aimed deck
+	healed         time.Duration // when the last strike so far ends
+}
+
+// deck has the scenes of one sort that a seed can play.
+type deck struct {
+	// scenes has nil for those that the seed cannot play, so that the others have the same places in
+	// all seeds.
+	scenes []scene
+	place  float64 // of the next one in the list, 0..1
+}
+
+func (k *deck) empty() bool {
+	return !slices.ContainsFunc(k.scenes, func(sc scene) bool { return sc != nil })
+}
+
+// next returns the next scene. Steps of the golden ratio spread over the list whatever their number
+// is, so a few dozen seeds in a row play every scene.
+func (k *deck) next() (sc scene) {
+	for sc == nil {
+		sc = k.scenes[int(k.place*float64(len(k.scenes)))]
+		_, k.place = math.Modf(k.place + math.Phi)
+	}
+	return sc
 }
 
 // choose finds the faults and the scenes of the seed.
 func (d *swarmDraw) choose() error {
 	chosen := make(map[string]bool)
-	var all []string
-	for i := range d.set.kinds {
-		k := &d.set.kinds[i]
-		if k.ByName {
-			continue
+	kinds := slices.DeleteFunc(slices.Clone(d.set.kinds), func(k Kind) bool { return k.ByName })
+	for i := range kinds {
+		k := &kinds[i]
+		if chosen[k.Name] = Even(d.cfg.Seed, "fault "+k.Name) < share(k); chosen[k.Name] {
+			spellings := d.supported(k)
+			d.rng.Shuffle(len(spellings), func(i, j int) { spellings[i], spellings[j] = spellings[j], spellings[i] })
+			spellings = distinct(spellings)
+			d.faults = append(d.faults, spellings[:min(1+d.rng.IntN(3), len(spellings))]...)
 		}
-		spellings := d.supported(k)
-		if len(spellings) == 0 {
-			continue
-		}
-		all = append(all, spellings...)
-		if chosen[k.Name] = Even(d.cfg.Seed, "fault "+k.Name) < share(k); !chosen[k.Name] {
-			continue
-		}
-		d.rng.Shuffle(len(spellings), func(i, j int) { spellings[i], spellings[j] = spellings[j], spellings[i] })
-		d.faults = append(d.faults, distinct(spellings)[:min(1+d.rng.IntN(3), len(distinct(spellings)))]...)
-	}
-	if len(all) == 0 && d.cfg.Spares != nil {
-		d.cfg.Spares = nil // better what may permit much than nothing
-		return d.choose()
-	}
-	if len(all) == 0 {
-		return errors.New("--nemesis " + Swarm + ": this cluster supports no fault (choose another --env, or --nemesis none)")
 	}
 	if len(d.faults) == 0 {
-		d.faults = []string{all[d.rng.IntN(len(all))]}
-	}
-	plays := scenes()
-	if _, ok := harness.Can[harness.Transferrer](d.cfg.Cluster); ok {
-		plays = append(plays, elections()...)
-	}
-	if _, ok := harness.Can[harness.Partitioned](d.cfg.Cluster); ok {
-		plays = slices.Concat(plays, insync(), insync())
-	}
-	for _, sc := range plays {
-		if d.possible(sc, chosen) {
-			d.scenes = append(d.scenes, sc)
+		var all []string
+		for i := range kinds {
+			all = append(all, d.supported(&kinds[i])...)
+		}
+		switch {
+		case len(all) > 0:
+			d.faults = []string{all[d.rng.IntN(len(all))]}
+		case d.cfg.Spares != nil:
+			d.cfg.Spares = nil // better what may permit much than nothing
+			return d.choose()
+		default:
+			return errors.New("--nemesis " + Swarm + ": this cluster supports no fault (choose another --env, or --nemesis none)")
 		}
 	}
+	d.general = deck{d.playable(generalScenes(), chosen), Even(d.cfg.Seed, "scene")}
+	d.aimed = deck{d.playable(aimedScenes(), chosen), Even(d.cfg.Seed, "aimed scene")}
 	return nil
+}
+
+// playable returns the scenes of a deck. A scene is listed three times if few seeds can play it:
+// it needs a feature of the configuration, or breaks a disk.
+func (d *swarmDraw) playable(all []repertoire, chosen map[string]bool) (scenes []scene) {
+	configured, has := featuresOf(d.cfg.Cluster)
+	for _, r := range all {
+		if len(without(r.needs, has...)) > 0 {
+			continue
+		}
+		may := *d
+		if slices.Contains(r.needs, harness.FeatureUnflushed) {
+			may.cfg.Spares = nil // such a scene is about the loss of unflushed messages
+		}
+		for _, sc := range r.scenes {
+			times, breaks := 1, d.breaks(sc)
+			if len(breaks) > 0 || len(without(r.needs, configured...)) < len(r.needs) {
+				times = 3
+			}
+			lacks := func(b beat) bool { return !may.supports(b.fault) }
+			if slices.ContainsFunc(sc, lacks) || slices.ContainsFunc(breaks, func(name string) bool { return !chosen[name] }) {
+				sc = nil
+			}
+			scenes = append(scenes, slices.Repeat([]scene{sc}, times)...)
+		}
+	}
+	return scenes
 }
 
 // share returns how many of the seeds have a kind of fault among their single strikes. Most seeds
 // should have healthy disks: a broker that has given up its disk does nothing else wrong.
 func share(k *Kind) float64 {
-	switch k.Harm {
-	case histories.HarmWrites, histories.HarmBits:
+	switch {
+	case k.Harm == histories.HarmWrites, k.Harm == histories.HarmBits:
 		return 0.25
-	case histories.HarmDisk:
+	case k.Name == "configure": // it shows little without the other faults of a scene
+		return 0.2
+	case k.Harm == histories.HarmDisk:
 		return 0.4
 	default:
 		return 0.6
@@ -233,7 +277,8 @@ func (d *swarmDraw) supported(k *Kind) []string {
 		}
 	}
 	for _, m := range k.Moments {
-		if text := k.Name + "@" + string(m); d.supports(text) {
+		// The other moments come only when a scene brings them about.
+		if text := k.Name + "@" + string(m); slices.Contains(harness.Moments(), m) && d.supports(text) {
 			all = append(all, text)
 		}
 	}
@@ -254,57 +299,65 @@ func weight(role string) int {
 
 // supports reports whether the cluster supports a fault, and the seed may have it.
 func (d *swarmDraw) supports(text string) bool {
-	spec, err := d.set.Parse(text)
-	if err != nil {
-		return false
-	}
-	k, err := d.set.kind(spec.Name)
+	spec, k, err := d.set.parse(text)
 	if err != nil || d.cfg.Spares != nil && d.cfg.Spares(k.Harm, spec.Role != RoleFollower) {
 		return false
 	}
 	if spec.Name == "promote" && spec.Role == RoleFollower && Even(d.cfg.Seed, "forced") >= forcedShare {
 		return false
 	}
-	faults, err := d.set.Faults(text)
-	return err == nil && faults[0].Supports(d.cfg.Cluster) == nil
-}
-
-// possible reports whether a scene can be had: the cluster supports its faults, and the seed has
-// those that break disks.
-func (d *swarmDraw) possible(sc scene, chosen map[string]bool) bool {
-	return !slices.ContainsFunc(sc, func(b beat) bool {
-		spec, err := d.set.Parse(b.fault)
-		if err != nil || !d.supports(b.fault) {
-			return true
-		}
-		k, err := d.set.kind(spec.Name)
-		return err != nil || (k.Harm == histories.HarmWrites || k.Harm == histories.HarmBits) && !chosen[spec.Name]
-	})
-}
-
-// next adds what begins at a time: a scene first, and then as often single strikes as scenes. It
-// returns how long that lasts.
-func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
-	if len(d.scenes) > 0 && (first || d.rng.IntN(2) == 0) {
-		return d.play(d.nextScene(), at)
+	if _, asked := d.able[text]; !asked {
+		faults, err := d.set.Faults(text)
+		d.able[text] = err == nil && faults[0].Supports(d.cfg.Cluster) == nil
 	}
-	return d.strike(d.faults[d.rng.IntN(len(d.faults))], at, 0)
+	return d.able[text]
 }
 
-// nextScene returns the next scene of the seed. Steps of the golden ratio spread over the list
-// whatever their number is, so a few dozen seeds in a row play every scene.
-func (d *swarmDraw) nextScene() scene {
-	_, place := math.Modf(Even(d.cfg.Seed, "scene") + float64(d.played)*math.Phi)
-	d.played++
-	return d.scenes[int(place*float64(len(d.scenes)))]
+// breaks returns the kinds of a scene's faults that break disks. Only seeds that have chosen them
+// play it.
+func (d *swarmDraw) breaks(sc scene) (names []string) {
+	for _, b := range sc {
+		if _, k, err := d.set.parse(b.fault); err == nil && (k.Harm == histories.HarmWrites || k.Harm == histories.HarmBits) {
+			names = append(names, k.Name)
+		}
+	}
+	return names
 }
 
-// play adds the strikes of a scene, all of them slower or faster than written.
-func (d *swarmDraw) play(sc scene, at time.Duration) time.Duration {
-	pace, took := 0.5+d.rng.Float64(), time.Duration(0)
+// Shares of the steps of a plan. The other steps are single strikes.
+const (
+	aimedShare   = 0.18
+	generalShare = 0.45
+)
+
+// next adds an aimed scene, a general one or a single strike, from a time on. The first step is a
+// scene. It returns when the next step may begin.
+func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
+	switch step := d.rng.Float64(); {
+	case !d.aimed.empty() && (first || step < aimedShare):
+		at, from := max(at, d.healed), len(d.plan.Strikes)
+		took := d.play(d.aimed.next(), at, 0.25)
+		// With one pick, its strikes choose the same partition, and mostly the same follower.
+		for i := from; i < len(d.plan.Strikes); i++ {
+			d.plan.Strikes[i].Pick = d.plan.Strikes[from].Pick
+		}
+		return at + took
+	case !d.general.empty() && (first || step < aimedShare+generalShare):
+		return at + between(d.rng, 0, d.play(d.general.next(), at, 0.5))
+	}
+	return at + between(d.rng, 0, d.strike(d.faults[d.rng.IntN(len(d.faults))], at, 0)/2)
+}
+
+// play adds the strikes of a scene, all of them slower or faster than written by up to a share of
+// their times. It returns how long the scene lasts.
+func (d *swarmDraw) play(sc scene, at time.Duration, spread float64) (took time.Duration) {
+	pace, before := 1+spread*(2*d.rng.Float64()-1), len(d.plan.Strikes)
 	for _, b := range sc {
 		after := time.Duration(pace * float64(b.at))
 		took = max(took, after+d.strike(b.fault, at+after, time.Duration(pace*float64(b.lasts))))
+	}
+	if d.cfg.Played != nil && len(d.plan.Strikes) == before+len(sc) {
+		d.cfg.Played(sc.String())
 	}
 	return took
 }
@@ -317,14 +370,13 @@ func (d *swarmDraw) strike(fault string, at, lasts time.Duration) time.Duration 
 	}
 	if lasts == 0 {
 		from, to := downMin, downMax
-		if spec, err := d.set.Parse(fault); err == nil {
-			if k, err := d.set.kind(spec.Name); err == nil && k.Kind == Lasting {
-				from, to = lastingMin, lastingMax
-			}
+		if _, k, err := d.set.parse(fault); err == nil && k.Kind == Lasting {
+			from, to = lastingMin, lastingMax
 		}
 		lasts = between(d.rng, from, to)
 	}
 	lasts = min(lasts, room).Truncate(time.Millisecond)
 	add(d.plan, d.rng, fault, at, lasts)
+	d.healed = max(d.healed, at+lasts)
 	return lasts
 }

@@ -2,6 +2,7 @@ package nemesis
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +49,11 @@ func TestEvenIsEven(t *testing.T) {
 			require.InDelta(t, 4, n, 1, "%s: tenth %d", what, tenth)
 		}
 	}
+	fortieths := make(map[int]bool)
+	for seed := uint64(80); seed < 120; seed++ {
+		fortieths[int(Even(seed, "a")*40)] = true
+	}
+	require.Len(t, fortieths, 40)
 	both := 0
 	for seed := range uint64(10_000) {
 		if Even(seed, "a") < 0.1 && Even(seed, "b") < 0.1 {
@@ -168,8 +174,8 @@ func TestSwarmNeedsRoomAndFaults(t *testing.T) {
 func TestScenesAreSpelledRight(t *testing.T) {
 	set, err := NewSet(Stock()...)
 	require.NoError(t, err)
-	for _, sc := range append(scenes(), elections()...) {
-		for _, b := range sc {
+	for _, r := range slices.Concat(generalScenes(), aimedScenes()) {
+		for _, b := range slices.Concat(r.scenes...) {
 			_, err := set.Faults(b.fault)
 			require.NoError(t, err)
 		}

@@ -52,6 +52,17 @@ type Mode struct {
 	// Sizes are the cluster sizes from which --nemesis swarm draws. A size that is listed twice is
 	// drawn twice as often. nil: 2 to 5, mostly 2 and 3.
 	Sizes []int
+	// Setups are drawn by --nemesis swarm before anything else. Their shares add up to at most 1.
+	Setups []Setup
+}
+
+// Setup is a size and some options that belong together, and that seeds would rarely have if each
+// were drawn alone. A seed draws its other options as usual. A setup that does not go with the
+// command line is left out.
+type Setup struct {
+	Share   float64 // of the seeds, 0..1
+	Nodes   int
+	Options map[string]string
 }
 
 // Config is a configuration of a target, as on the command line.

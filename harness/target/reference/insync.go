@@ -105,7 +105,7 @@ func (i InSync) look(ctx context.Context) view {
 	return v
 }
 
-// lacks says why a node does not have everything that it should have; "": it has.
+// lacks says why a broker does not have all of every partition; "": it has.
 func (v view) lacks(n harness.NodeID) string {
 	for _, parts := range v.parts {
 		for _, p := range parts {
@@ -114,7 +114,9 @@ func (v view) lacks(n harness.NodeID) string {
 			switch {
 			case p.leader == nil:
 				return "nobody leads " + name
-			case !slices.Contains(p.leader.Replicas, id), p.leader.Leader == id:
+			case p.leader.Leader == id:
+			case !slices.Contains(p.leader.Replicas, id):
+				return "it has no replica of " + name
 			case !slices.Contains(p.leader.ISR, id):
 				return fmt.Sprintf("it is not in sync for %s", name)
 			case p.leader.Has[id] < p.leader.End && !v.has(n, p.leader):
@@ -164,7 +166,8 @@ func (v view) chief() (best harness.NodeID) {
 
 // State implements harness.Groups.
 func (i InSync) State(ctx context.Context, _ int, n harness.NodeID) (harness.NodeState, error) {
-	if _, err := i.admin.member(n); err != nil {
+	m, err := i.admin.member(n)
+	if err != nil {
 		return harness.NodeState{}, err
 	}
 	v := i.look(ctx)
@@ -185,7 +188,9 @@ func (i InSync) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 		state.Role = harness.RoleFailed
 		return state, nil
 	}
-	state.Detail = v.lacks(n)
+	if !m.Controller {
+		state.Detail = v.lacks(n)
+	}
 	if v.chief() == n {
 		state.Role, state.Serving = harness.RoleLeader, state.Detail == ""
 	}

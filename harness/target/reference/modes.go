@@ -25,8 +25,9 @@ type mode struct {
 	sizes     []int // see target.Mode
 	table     func() []options.Option
 	parse     func(set map[string]string) (shape, error)
-	swarm     func(option string) []string // the values that --nemesis swarm draws from; nil: the default stays
-	operator  func(a *Admin) any           // has the abilities of an operator in this mode
+	swarm     func() map[string][]string // by option, the values that --nemesis swarm draws from
+	setups    func() []target.Setup
+	operator  func(c *changer) any // has the abilities of an operator in this mode
 }
 
 // shape is what a mode's options say that concerns others than the broker.
@@ -46,7 +47,7 @@ func modes() []mode {
 			table: func() []options.Option {
 				return slices.Concat(masterslave.OptionTable(), isr.FailoverTable(), []options.Option{controllers()})
 			},
-			swarm: swarmMasterSlave,
+			swarm: swarmMasterSlave, setups: setupsMasterSlave,
 			parse: func(set map[string]string) (shape, error) {
 				_, set, err := isr.Fails(set)
 				if err != nil {
@@ -55,17 +56,17 @@ func modes() []mode {
 				o, err := masterslave.ParseOptions(set)
 				return shape{groups: int(o.Groups), partitions: int(o.Log.DefaultPartitions), copies: o.Copies, followerRead: o.FollowerRead}, err
 			},
-			operator: func(a *Admin) any { return a },
+			operator: promoting,
 		},
 		{
 			name: DLedger, doc: "the commit log is a Raft log: its leader is elected, and a majority has what is acknowledged",
 			sizes: []int{3, 3, 3, 3, 3, 3, 2, 4, 5, 5}, // with two, every fault stops the group
-			table: dledger.OptionTable, swarm: swarmDLedger,
+			table: dledger.OptionTable, swarm: swarmDLedger, setups: setupsDLedger,
 			parse: func(set map[string]string) (shape, error) {
 				o, err := dledger.ParseOptions(set)
 				return shape{groups: int(o.Log.Groups), partitions: int(o.Log.DefaultPartitions)}, err
 			},
-			operator: func(a *Admin) any { return Elected{a} },
+			operator: electing,
 		},
 		{
 			name: ISR, placed: true, doc: "each partition has a leader and replicas in sync, as with Kafka; a controller elects from those", followers: true,
@@ -73,14 +74,39 @@ func modes() []mode {
 			table: func() []options.Option {
 				return append(slices.DeleteFunc(isr.OptionTable(), func(o options.Option) bool { return o.Name == optReplicas }), controllers())
 			},
-			swarm: swarmISR,
+			swarm: swarmISR, setups: setupsISR,
 			parse: func(set map[string]string) (shape, error) {
 				o, err := isr.ParseOptions(set)
 				return shape{groups: 1, partitions: int(o.Partitions), inSync: o.Defaults.MinISR, followerRead: o.Closest}, err
 			},
-			operator: func(a *Admin) any { return InSync{a} },
+			operator: placing,
 		},
 	}
+}
+
+// promoting returns the operator of a cluster whose leaders it has to replace itself.
+func promoting(c *changer) any {
+	return struct {
+		*Admin
+		*changer
+	}{c.admin, c}
+}
+
+// electing returns the operator of a cluster whose groups elect their leaders.
+func electing(c *changer) any {
+	return struct {
+		Elected
+		*changer
+	}{Elected{c.admin}, c}
+}
+
+// placing returns the operator of a cluster whose controllers choose the leaders.
+func placing(c *changer) any {
+	return struct {
+		InSync
+		*changer
+		mover
+	}{InSync{c.admin}, c, mover{c}}
 }
 
 // controllers is the option of modes that have them; the list of nodes says it to the broker.
@@ -97,7 +123,7 @@ func (m mode) failover(controlled bool) mode {
 		m.table = func() []options.Option { return append(masterslave.OptionTable(), isr.FailoverTable()[0]) }
 		return m
 	}
-	m.placed, m.operator = true, func(a *Admin) any { return InSync{a} }
+	m.placed, m.operator = true, placing
 	m.table = func() []options.Option { return append(isr.ControlledTable(), controllers()) }
 	m.parse = func(set map[string]string) (shape, error) {
 		o, err := isr.ParseFailover(set)
@@ -110,7 +136,7 @@ func (m mode) failover(controlled bool) mode {
 func described() []target.Mode {
 	var out []target.Mode
 	for _, m := range modes() {
-		out = append(out, target.Mode{Name: m.name, Doc: m.doc, Sizes: m.sizes})
+		out = append(out, target.Mode{Name: m.name, Doc: m.doc, Sizes: m.sizes, Setups: m.setups()})
 	}
 	return out
 }

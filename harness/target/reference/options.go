@@ -23,11 +23,14 @@ const (
 	optResend      = "resend"
 	optControllers = "controllers"
 	optRetries     = "retries"
+	optCheckpoint  = "checkpoint.bytes"
+	optEligible    = "eligible.leader.replicas.enable"
 )
 
 const (
 	maxRetries = 1000
-	ladder     = "ladder" // of acks
+	ladder     = "ladder"              // of acks
+	neverFlush = "9223372036854775807" // of flush.messages
 )
 
 // clientOptions are the options of every mode that only the client obeys, by name.
@@ -47,13 +50,23 @@ func (m *mode) options() []options.Option {
 	return slices.DeleteFunc(all, func(o options.Option) bool { return o.Name == optReadFrom && !m.followers })
 }
 
+// optionNames are the names of its options, sorted.
+func (m *mode) optionNames() (names []string) {
+	for _, o := range m.options() {
+		names = append(names, o.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
 // Options returns all options, by name, with the modes that have them. An option that differs
 // between modes appears once for each.
 func Options() []harness.Option {
 	var out []harness.Option
 	for _, m := range modes() {
+		swarm := m.swarm()
 		for _, o := range m.options() {
-			option := harness.Option{Name: o.Name, Default: o.Default, Allowed: o.Allowed, Doc: o.Doc, Swarm: m.swarm(o.Name)}
+			option := harness.Option{Name: o.Name, Default: o.Default, Allowed: o.Allowed, Doc: o.Doc, Swarm: swarm[o.Name]}
 			if o.Name != "failover" { // like a mode, it is given, and never one of the values that a judge tries
 				option.Values = valuesIn(o.Allowed)
 			}
@@ -169,11 +182,7 @@ func brokerOptions(set map[string]string) map[string]string {
 // checkControlled refuses options that mode master-slave has only where an operator replaces
 // leaders.
 func (m *mode) checkControlled(set map[string]string) error {
-	var names []string
-	for _, o := range m.options() {
-		names = append(names, o.Name)
-	}
-	slices.Sort(names)
+	names := m.optionNames()
 	for _, k := range slices.Sorted(maps.Keys(set)) {
 		if !slices.Contains(names, k) {
 			return fmt.Errorf("option %s does not go with failover=controller (want %s)", k, harness.OneOf(names))
@@ -183,16 +192,11 @@ func (m *mode) checkControlled(set map[string]string) error {
 }
 
 // checkKnown refuses keys that no option has.
-func checkKnown(mode string, set map[string]string) error {
-	var names []string
-	for _, o := range Options() {
-		if slices.Contains(o.Modes, mode) {
-			names = append(names, o.Name)
-		}
-	}
+func (m *mode) checkKnown(set map[string]string) error {
+	names := m.optionNames()
 	for _, k := range slices.Sorted(maps.Keys(set)) {
 		if !slices.Contains(names, k) {
-			return fmt.Errorf("mode %s has no option %q; it has %s", mode, k, strings.Join(names, ", "))
+			return fmt.Errorf("mode %s has no option %q; it has %s", m.name, k, strings.Join(names, ", "))
 		}
 	}
 	return nil

@@ -49,7 +49,7 @@ func (s Spec) Settings() (Settings, error) {
 	if s.Nodes < 1 || s.Nodes > maxNodes {
 		return Settings{}, fmt.Errorf("bad number of nodes %d (want 1 to %d)", s.Nodes, maxNodes)
 	}
-	if err := checkKnown(s.Mode, s.Options); err != nil {
+	if err := m.checkKnown(s.Options); err != nil {
 		return Settings{}, err
 	}
 	if s.Mode == MasterSlave {

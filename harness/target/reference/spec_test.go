@@ -101,7 +101,7 @@ func TestFailover(t *testing.T) {
 	again := spec(2)
 	again.Options = set.Effective()
 	require.NoError(t, again.Validate())
-	require.IsType(t, InSync{}, set.mode.operator(&Admin{}))
+	require.Implements(t, (*harness.Controlled)(nil), set.mode.operator(&changer{}))
 	require.ErrorContains(t, spec(5, "controllers", "3").Validate(), "needs failover=controller")
 	require.ErrorContains(t, spec(5, "all-ack", "true").Validate(), "needs failover=controller")
 	require.ErrorContains(t, spec(5, "failover", "controller", "copies", "2").Validate(), "option copies does not go with failover=controller (want acks, all-ack")

@@ -3,63 +3,148 @@ package reference
 import (
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 )
 
-// The values of options that --nemesis swarm draws from. Most configurations promise much, because
-// one that promises little permits nearly everything.
+// This file says what --nemesis swarm draws from. Most configurations promise much, because one
+// that promises little permits nearly everything.
 
-// swarmCommon are those that all modes have.
-func swarmCommon() map[string][]string {
-	return map[string][]string{
-		"groups":          {"1", "1", "1", "1", "1", "2"},
-		"partitions":      {"1", "2", "3", "3", "5", "8"},
-		"retention.bytes": slices.Concat(slices.Repeat([]string{"-1"}, 7), []string{"20000", "100000", "1000000"}),
-		"retention.ms":    slices.Concat(slices.Repeat([]string{"-1"}, 8), []string{"5000", "20000"}),
-		"segment.bytes":   {"4096", "10000", "30000", "100000", "1000000", "67108864"},
-		optAcks:           slices.Concat(slices.Repeat([]string{"all"}, 14), []string{"ladder", "1"}),
-		optIdempotence:    {"true", "true", "true", "false"},
-		optRetries:        {"0", "0", "0", "3"},
+// mostly returns one value so many times, and then the others.
+func mostly(value string, times int, others ...string) []string {
+	return append(slices.Repeat([]string{value}, times), others...)
+}
+
+// swarmValues returns the values of a mode's options, with those that all modes have.
+func swarmValues(own map[string][]string) map[string][]string {
+	values := map[string][]string{
+		"auto.create.topics.enable": mostly("true", 3, "false"),
+		optCheckpoint:               {"1", "1", "20000", "268435456", "268435456"},
+		"groups":                    mostly("1", 5, "2"),
+		optPartitions:               {"1", "2", "3", "3", "5", "8"},
+		"retention.bytes":           mostly("-1", 7, "20000", "100000", "1000000"),
+		"retention.ms":              mostly("-1", 8, "5000", "20000"),
+		"segment.bytes":             {"4096", "10000", "30000", "100000", "1000000", "67108864"},
+		optAcks:                     mostly("all", 14, ladder, "1"),
+		optIdempotence:              mostly("true", 3, "false"),
+		optResend:                   slices.Concat(mostly("some", 10, "none", "blind"), mostly("all", 8)),
+		optRetries:                  mostly("0", 3, "3"),
+	}
+	maps.Copy(values, own)
+	return values
+}
+
+// setup returns a setup that so many of 40 seeds have. options are written as name=value.
+func setup(seeds, nodes int, options string) target.Setup {
+	s := target.Setup{Share: float64(seeds) / 40, Nodes: nodes, Options: make(map[string]string)}
+	for option := range strings.FieldsSeq(options) {
+		name, value, _ := strings.Cut(option, "=")
+		s.Options[name] = value
+	}
+	return s
+}
+
+func swarmMasterSlave() map[string][]string {
+	return swarmValues(map[string][]string{
+		optCopies:                mostly("2", 3, "3"),
+		"flush":                  mostly("sync", 4, "leader", "async", "async"),
+		"follower-read":          mostly("true", 2, "false"),
+		optOnTimeout:             mostly("weak", 2, "refuse", "degrade"),
+		"replication":            mostly("sync", 4, "async"),
+		"replication.timeout.ms": mostly("3000", 2, "1500", "500"),
+		"visible":                mostly("replicated", 9, "appended"),
+		optReadFrom:              mostly("leader", 2, "follower"),
+		// With failover=controller:
+		"all-ack":      mostly("true", 5, "false"),
+		"min-in-sync":  mostly("2", 2, "1"),
+		"unclean":      mostly("false", 9, "true"),
+		optControllers: slices.Concat(mostly("0", 13, "5"), mostly("3", 6)),
+	})
+}
+
+func setupsMasterSlave() []target.Setup {
+	const controlled, two = "failover=controller ", "replication=sync copies=2 acks=all "
+	return []target.Setup{
+		setup(2, 3, controlled+"all-ack=true min-in-sync=2 unclean=false acks=all"),
+		setup(2, 3, controlled+"all-ack=true min-in-sync=1 unclean=false acks=all"),
+		setup(1, 3, controlled+"all-ack=true min-in-sync=2 unclean=true"),
+		setup(1, 3, controlled+"all-ack=false min-in-sync=1"),
+		// Only with a third node can a promote go on without a node that has the latest messages.
+		setup(5, 3, two+"flush=sync"),
+		setup(2, 3, two+"flush=async"),
+		setup(3, 4, two+"groups=2"),
+		setup(2, 2, two+"on-timeout=degrade retries=0"),
+		setup(1, 2, two+"on-timeout=refuse"),
 	}
 }
 
-func swarmMasterSlave(option string) []string {
-	values := swarmCommon()
-	maps.Copy(values, map[string][]string{
-		optCopies:                {"2", "2", "2", "3"},
-		"flush":                  {"sync", "sync", "sync", "sync", "leader", "async", "async"},
-		"follower-read":          {"true", "true", "false"},
-		"on-timeout":             {"weak", "weak", "refuse", "degrade"},
-		"replication":            {"sync", "sync", "sync", "sync", "async"},
-		"replication.timeout.ms": {"3000", "3000", "1500", "500"},
-		"visible":                slices.Concat(slices.Repeat([]string{"replicated"}, 9), []string{"appended"}),
-		optReadFrom:              {"leader", "leader", "follower"},
+func swarmDLedger() map[string][]string {
+	return swarmValues(map[string][]string{
+		"commit.ms": mostly("20", 3, "1", "200"),
+		"flush":     mostly("sync", 5, "async"),
+		"read":      {"quorum", "quorum", "lease", "lease", "local"},
 	})
-	return values[option]
 }
 
-func swarmDLedger(option string) []string {
-	values := swarmCommon()
-	maps.Copy(values, map[string][]string{
-		"flush": {"sync", "sync", "sync", "sync", "sync", "async"},
-		"read":  {"quorum", "quorum", "lease", "lease", "local"},
-	})
-	return values[option]
+func setupsDLedger() []target.Setup {
+	return []target.Setup{
+		setup(2, 6, "groups=2"),
+		// A long lease outlasts more faults.
+		setup(3, 3, "read=lease heartbeat.ms=1000 election.ms=1000 lease.ms=1000"),
+		// A leader waits 20 heartbeats for a follower before it removes what that lacks.
+		setup(4, 3, "retention.bytes=20000 segment.bytes=10000 heartbeat.ms=250 election.ms=250 lease.ms=250"),
+	}
 }
 
-func swarmISR(option string) []string {
-	values := swarmCommon()
-	maps.Copy(values, map[string][]string{
-		"eligible.leader.replicas.enable": {"true", "true", "false"},
-		"flush.messages":                  {"1", "1", "9223372036854775807"},
-		"min.insync.replicas":             {"2", "2", "2", "1"},
-		"partitions":                      {"1", "1", "2", "3"}, // much for each
-		optControllers:                    {"0", "0", "0", "3"},
-		"broker.session.timeout.ms":       {"2000", "2000", "1000"},
-		"replica.lag.time.max.ms":         {"1000", "1000", "3000"},
-		"retention.ms":                    {"-1"},
-		"replica.selector.class":          {"RackAwareReplicaSelector", "RackAwareReplicaSelector", "LeaderSelector"},
-		optReadFrom:                       {"leader", "leader", "follower"},
-		"unclean.leader.election.enable":  slices.Concat(slices.Repeat([]string{"false"}, 11), []string{"true"}),
+func swarmISR() map[string][]string {
+	return swarmValues(map[string][]string{
+		"auto.leader.rebalance.enable":   mostly("true", 3, "false"),
+		optEligible:                      mostly("true", 1, "false"),
+		"flush.messages":                 mostly("1", 3, neverFlush),
+		"min.insync.replicas":            mostly("2", 7, "1", "1", "3"),
+		optPartitions:                    {"1", "1", "2", "3"}, // much for each
+		optControllers:                   slices.Concat(mostly("0", 15, "5"), mostly("3", 4)),
+		"broker.session.timeout.ms":      mostly("2000", 2, "1000"),
+		"replica.lag.time.max.ms":        mostly("1000", 2, "3000"),
+		"retention.ms":                   mostly("-1", 7, "25000", "3600000", "3600000"), // timestamps are up to 20 s old
+		"replica.selector.class":         mostly("RackAwareReplicaSelector", 2, "LeaderSelector"),
+		optReadFrom:                      mostly("leader", 2, "follower"),
+		"unclean.leader.election.enable": mostly("false", 19, "true"),
 	})
-	return values[option]
+}
+
+func setupsISR() []target.Setup {
+	const two = "min.insync.replicas=2 acks=all "
+	const eligible = two + optEligible + "=true unclean.leader.election.enable=false "
+	return []target.Setup{
+		setup(4, 3, eligible+"controllers=0 flush.messages="+neverFlush),
+		setup(4, 3, eligible+"controllers=3 flush.messages="+neverFlush),
+		setup(2, 3, eligible+"controllers=3 flush.messages=1"),
+		setup(2, 3, two+"unclean.leader.election.enable=true"),
+	}
+}
+
+// Features implements harness.Featured.
+func (c *changer) Features() []harness.Feature {
+	o := c.settings.Effective()
+	is := func(name string, values ...string) bool { return slices.Contains(values, o[name]) }
+	var all []harness.Feature
+	for feature, has := range map[harness.Feature]bool{
+		harness.FeatureCheckpoints:   !is(optCheckpoint, "", "268435456"),
+		harness.FeatureEligible:      is(optEligible, "true") && c.settings.shape.inSync > 1,
+		harness.FeatureFollowerReads: c.settings.Client.ReadFollower,
+		harness.FeatureLease:         is("read", "lease"),
+		harness.FeatureRetention:     !is("retention.bytes", "-1") || !is("retention.ms", "-1", "3600000"),
+		harness.FeatureTimeout:       is(optOnTimeout, "refuse", "degrade") || is("all-ack", "true"),
+		harness.FeatureUnclean:       is("unclean.leader.election.enable", "true") || is("unclean", "true"),
+		harness.FeatureUnflushed:     is("flush", "async", "leader") || is("flush.messages", neverFlush),
+	} {
+		if has {
+			all = append(all, feature)
+		}
+	}
+	slices.Sort(all)
+	return all
 }

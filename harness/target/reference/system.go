@@ -36,6 +36,7 @@ type system struct {
 	settings Settings
 	at       target.Place
 	admin    *Admin
+	operator any // has the abilities of the mode's operator
 	shared   Producers
 }
 
@@ -48,12 +49,13 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	}
 	s := &system{spec: spec, settings: settings, at: at}
 	s.admin = &Admin{Members: s.members, Dial: at.Dial, Far: at.Far, Topics: &Topics{}, Epochs: &Epochs{}, Recovering: make(chan struct{}, 1)}
+	s.operator = settings.mode.operator(&changer{admin: s.admin, settings: settings})
 	return &target.System{
 		Nodes:    target.NodeNames(c.Nodes + settings.controllers),
 		Ports:    []target.Port{{Name: portKafka, Number: 9092}, {Name: portPeer, Number: 9093}},
 		Open:     s.open,
 		Ready:    s.ready,
-		Operator: settings.mode.operator(s.admin),
+		Operator: s.operator,
 		Sim: &target.SimNode{
 			Start: s.startSim, Log: func(file string) bool { return strings.HasSuffix(file, logSuffix) },
 			Messages: intercepted(&settings.mode), Split: split(settings.mode.placed),
@@ -95,7 +97,7 @@ func (s *system) open(_ context.Context, process int, dial target.DialFunc) (har
 // that serves, and followers that have caught up.
 func (s *system) ready(ctx context.Context) error {
 	var waiting []string
-	groups, ok := s.settings.mode.operator(s.admin).(harness.Groups)
+	groups, ok := s.operator.(harness.Groups)
 	if !ok {
 		return errors.New("the mode does not tell its groups")
 	}

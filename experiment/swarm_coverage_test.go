@@ -1,0 +1,136 @@
+package experiment
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/nemesis"
+)
+
+// leftOut returns what swarm does not draw on purpose: a pattern, and the reason.
+func leftOut() map[string]string {
+	return map[string]string{
+		`option (message\.max\.bytes|message\.timestamp\.after\.max\.ms|socket\.request\.max\.bytes)$`: "they refuse requests before replication sees them",
+		`option acks=0$`:        "alone it acknowledges nothing that could be lost; acks=ladder has such producers",
+		`option controllers=1$`: "each fault at the only controller stops all elections",
+		`fault (corrupt|fsync|full|wipe):(majority|all|isr)$`:   "without a sound copy there is nothing to judge",
+		`fault (hold|drop)[:/]`:                                 "only scenes have them: drawn at random they are partitions",
+		`fault (kill|pause|power|restart)@(begun|asked|alone)$`: "these moments come only when a scene brings them about",
+	}
+}
+
+// coverage has what there is in a mode, and whether a seed has drawn it.
+type coverage map[string]bool
+
+func (c coverage) offer(what string) { c[what] = c[what] || false }
+
+// drew notes the options and the faults of a seed.
+func (c coverage) drew(t *testing.T, p *prepared) {
+	for _, o := range slices.Concat(p.target.Options, p.kind.Options) {
+		value, has := p.options[o.Name]
+		if !has || !o.In(p.config.Mode) {
+			continue
+		}
+		c["option "+o.Name] = c["option "+o.Name] || value != o.Default
+		c["option "+o.Name+"="+value] = true
+		for _, v := range slices.Concat(o.Values, o.Swarm) {
+			c.offer("option " + o.Name + "=" + v)
+		}
+	}
+	for _, text := range nemesis.FaultsOf(p.plan) {
+		spec, err := p.faults.Parse(text)
+		require.NoError(t, err)
+		for _, word := range []string{":" + spec.Role, "/" + spec.Shape, "@" + string(spec.Moment)} {
+			c["fault "+spec.Name+word] = true
+		}
+		if c["fault "+spec.Name] = true; spec.WithClients {
+			c["fault "+spec.Name+"/with-clients"] = true
+		}
+	}
+}
+
+// supports notes the faults, roles, shapes and moments that the cluster of a seed supports.
+func (c coverage) supports(t *testing.T, p *prepared) {
+	cluster, err := p.idleCluster()
+	require.NoError(t, err)
+	for _, info := range p.faults.Infos() {
+		info = spellable(p.faults, info)
+		words := []string{""}
+		for _, role := range info.Roles {
+			words = append(words, ":"+role)
+		}
+		for _, shape := range info.Shapes {
+			words = append(words, "/"+shape)
+		}
+		for _, moment := range info.Moments {
+			words = append(words, "@"+string(moment))
+		}
+		for _, word := range words {
+			faults, err := p.faults.Faults(info.Name + word)
+			require.NoError(t, err)
+			if faults[0].Supports(cluster) == nil {
+				c.offer("fault " + info.Name + word)
+			}
+		}
+	}
+}
+
+// unexplained returns what was not drawn and has no reason. It removes the reasons that it has used.
+func (c coverage) unexplained(unused map[string]string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c)), func(what string) bool {
+		for pattern := range leftOut() {
+			if !c[what] && regexp.MustCompile(pattern).MatchString(what) {
+				delete(unused, pattern)
+				return true
+			}
+		}
+		return c[what]
+	})
+}
+
+// Of 2,000 seeds in each mode, some draw every option, value, fault, role, shape and scene. The
+// first 40 seeds, which planted bugs meet, play nearly every scene. Nothing is run.
+func TestSwarmDrawsEverything(t *testing.T) {
+	const seeds, battery = 2000, 40
+	catalog, unused := Standard(), leftOut()
+	var never []string
+	scenes := make(map[string]bool)
+	for _, mode := range catalog.Targets[0].Modes {
+		c := make(coverage)
+		for seed := uint64(1); seed <= seeds; seed++ {
+			s := swarming(seed)
+			s.Mode = mode.Name
+			s, _, err := catalog.drawSpec(s)
+			require.NoError(t, err)
+			p, err := catalog.choose(s)
+			require.NoError(t, err, "mode %s, seed %d", mode.Name, seed)
+			p.plan, err = p.swarmPlan(func(scene string) { scenes[scene] = scenes[scene] || seed <= battery })
+			require.NoError(t, err)
+			// With failover=controller, the cluster has the faults of mode isr, and is counted there.
+			if c.drew(t, p); seed <= battery && p.options["failover"] != "controller" {
+				c.supports(t, p)
+			}
+		}
+		for _, what := range c.unexplained(unused) {
+			never = append(never, mode.Name+": "+what)
+		}
+	}
+	var late []string
+	for _, scene := range nemesis.Scenes() {
+		switch early, played := scenes[scene]; {
+		case !played:
+			never = append(never, "scene "+scene)
+		case !early:
+			late = append(late, scene)
+		}
+	}
+	t.Logf("scenes that the first %d seeds do not play: %q", battery, late)
+	require.LessOrEqual(t, len(late), len(scenes)/20, "the first seeds play too few scenes")
+	require.Empty(t, strings.Join(never, "\n"), "draw these, or give leftOut a reason")
+	require.Empty(t, unused, "these are drawn after all")
+}

@@ -1,0 +1,156 @@
+package nemesis
+
+import (
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+)
+
+// repertoire has scenes for clusters with some features.
+type repertoire struct {
+	needs  []harness.Feature
+	scenes []scene
+}
+
+// Features that follow from a cluster's size and abilities.
+const (
+	featureThree   harness.Feature = "three"   // a group has at least three nodes
+	featureElects  harness.Feature = "elects"  // nobody promotes
+	featureInSync  harness.Feature = "in-sync" // partitions have replicas in sync
+	featurePromote harness.Feature = "promote" // an operator replaces leaders
+)
+
+// featuresOf returns the features of a cluster's configuration, and all of its features.
+func featuresOf(c harness.Cluster) (configured, all []harness.Feature) {
+	if f, ok := harness.Can[harness.Featured](c); ok {
+		configured = f.Features()
+	}
+	all = slices.Clone(configured)
+	if largest(harness.GroupsOf(c)) >= 3 {
+		all = append(all, featureThree)
+	}
+	if _, ok := harness.Can[harness.Transferrer](c); ok {
+		all = append(all, featureElects)
+	}
+	if _, ok := harness.Can[harness.Partitioned](c); ok {
+		all = append(all, featureInSync)
+	}
+	if promotes(c) {
+		all = append(all, featurePromote)
+	}
+	return configured, all
+}
+
+func needs(all ...harness.Feature) []harness.Feature { return all }
+
+// aimedScenes test one feature each, or two that protect each other. Swarm plays them while no
+// other fault is on, so that nothing else excuses a loss.
+func aimedScenes() []repertoire { return slices.Concat(aimedAtLogs(), aimedAtLeaders(), aimedAtSync()) }
+
+// aimedAtLogs test what a node stores.
+func aimedAtLogs() []repertoire {
+	const s, ms = time.Second, time.Millisecond
+	return []repertoire{
+		{needs(harness.FeatureCheckpoints), []scene{
+			// Batches are stored, their answers are lost, and the retries meet nodes that know their
+			// producers from a checkpoint.
+			{{"hold:all/produced", 0, 1200 * ms}, {"restart:all", 700 * ms, 100 * ms}, {"power:follower", 3 * s, s / 2}},
+			// A checkpoint covers messages that the node has to give up.
+			{{"partition:leader/alone", 0, 4 * s}, {"restart:leader", s / 2, 100 * ms}, {"power@cut", s, s / 2}, {"kill:all", 6 * s, s / 2}},
+		}},
+		{needs(harness.FeatureCheckpoints, featurePromote), []scene{
+			{{"partition:leader/alone", 0, 4 * s}, {"promote", 2500 * ms, s}, {"kill@cut", 3 * s, s / 2}, {"restart:all", 6 * s, s / 2}},
+		}},
+		// A follower is away until its leader has removed what it lacks. It is struck while it starts
+		// its log anew, or it leads soon after and gets retries.
+		{needs(harness.FeatureRetention), []scene{
+			{{"kill:follower", 0, 7 * s}, {"power@begun", 6 * s, s / 2}},
+			{{"kill:follower", 0, 7 * s}, {"hold:all/produced", 7500 * ms, 1500 * ms}, {"transfer", 8 * s, s}},
+		}},
+		// A setting has to survive restarts, and to reach a node that was away.
+		{nil, []scene{
+			{{"kill:follower", 0, 1500 * ms}, {"configure", s / 2, 4 * s}, {"restart:all", 2500 * ms, s / 2}},
+		}},
+		// A damaged log is needed, because the other node that has its end is away.
+		{needs(featureThree), []scene{
+			{{"pause:follower", 0, 3 * s}, {"corrupt:leader", 2 * s, 7 * s}},
+			{{"kill:follower", 0, 3 * s}, {"corrupt:leader", 30 * ms, 7 * s}},
+			{{"pause:follower", 0, 5 * s}, {"corrupt:follower", 2 * s, 6 * s}, {"kill:leader", 2100 * ms, 4 * s}},
+		}},
+	}
+}
+
+// aimedAtLeaders test how leaders wait for followers, and how they are replaced.
+func aimedAtLeaders() []repertoire {
+	const s, ms = time.Second, time.Millisecond
+	alone := scene{{"hold:all/append", 0, 6500 * ms}, {"wipe:leader", 5500 * ms, s}}
+	return []repertoire{
+		// A leader gives up waiting for its copies, and then loses its own.
+		{needs(featurePromote), []scene{alone}},
+		{needs(harness.FeatureTimeout), []scene{alone}},
+		// A leader is cut off while the next one still fetches from it, or while it has a lease.
+		{needs(featureThree, featurePromote), []scene{
+			{{"transfer", 0, 3 * s}, {"partition:leader/alone", 30 * ms, 3 * s}},
+			{{"slow:follower", 0, 4 * s}, {"transfer", s, 3 * s}, {"partition:leader/alone", 1500 * ms, 3 * s}},
+			// A promote loses a node halfway, and starts again.
+			{{"kill@recorded", 0, 1500 * ms}, {"promote", 100 * ms, 4 * s}},
+			{{"kill@recorded", 0, 3 * s}, {"transfer", 100 * ms, 2 * s}},
+			// The old leader is back, with a node that has forgotten the new one, which is away.
+			{{"partition:leader/alone", 0, 3 * s}, {"promote", 700 * ms, 1500 * ms}, {"kill:leader", 2500 * ms, 5 * s}, {"wipe:follower", 2700 * ms, 200 * ms}},
+		}},
+		{needs(harness.FeatureLease), []scene{
+			{{"slow:all", 0, 5 * s}, {"transfer", s / 2, 2 * s}, {"partition:leader/alone", 900 * ms, 2500 * ms}},
+			{{"hold:all/vote", 0, 600 * ms}, {"transfer", 100 * ms, s}, {"partition:leader/alone", 400 * ms, 2 * s}},
+		}},
+		// A leader returns without its unflushed messages, and a follower has them.
+		{needs(harness.FeatureUnflushed, featurePromote), []scene{
+			{{"power:leader", 0, s / 3}, {"promote", 3 * s, 2 * s}},
+		}},
+		// A leader that was cut off answers consumers as a follower before it has cut its log.
+		{needs(harness.FeatureFollowerReads, featureElects), []scene{
+			{{"partition:leader/alone", 0, 4 * s}, {"slowdisk:all", 3 * s, 2 * s}},
+		}},
+		// The next leader gets retries of batches that it has, and does not know to be committed.
+		{needs(featureElects), []scene{
+			{{"slow:all", 0, 4 * s}, {"drop:all/produced", s / 2, s}, {"kill:leader", s, s}},
+			// A leader whose disk has failed has to give way.
+			{{"fsync:leader", 0, 9 * s}},
+		}},
+	}
+}
+
+// aimedAtSync test who is in sync, and who may lead. While the followers' fetches are held back,
+// they leave the ISR, but the controllers still hear them.
+func aimedAtSync() []repertoire {
+	const s, ms = time.Second, time.Millisecond
+	return []repertoire{
+		// The last replica in sync loses what it had not flushed, and the eligible ones have it.
+		{needs(harness.FeatureEligible, harness.FeatureUnflushed), []scene{
+			{{"hold:all/appended", 0, 6500 * ms}, {"power:leader", 5500 * ms, s / 2}},
+			{{"restart:leader", 0, 100 * ms}, {"hold:all/appended", 2 * s, 5500 * ms}, {"power@alone", 2 * s, s / 2}},
+		}},
+		// An eligible replica loses its disk or its tail, and then one of them has to lead.
+		{needs(harness.FeatureEligible, featureThree), []scene{
+			{{"hold:all/appended", 0, 9 * s}, {"wipe:follower", 5 * s, 200 * ms}, {"kill:leader", 7 * s, 3 * s}},
+			{{"hold:all/appended", 0, 8 * s}, {"power:follower", 5 * s, 200 * ms}, {"kill:leader", 6 * s, 3 * s}},
+		}},
+		// The last replica in sync is away. Only an unclean election may replace it.
+		{needs(harness.FeatureUnclean), []scene{{{"hold:all/appended", 0, 7 * s}, {"kill:leader", 5500 * ms, 4 * s}}}},
+		{needs(featureInSync), []scene{
+			{{"hold:all/appended", 0, 5500 * ms}, {"kill@alone", 0, 4 * s}},
+			// Leaders follow each other, and each one writes what nobody else gets (KIP-279).
+			{{"hold:all/append", 0, 900 * ms}, {"transfer", 200 * ms, s / 2}, {"transfer", 500 * ms, s / 2}, {"transfer", 800 * ms, s / 2}, {"transfer", 2 * s, s}},
+			// A new leader loses its disk before anybody has fetched from it.
+			{{"hold:all/appended", 0, s}, {"transfer", 100 * ms, s / 2}, {"wipe:leader", 700 * ms, 2 * s}},
+			// A leader asks for another ISR, and does not get the answer.
+			{{"pause:follower", 0, 3 * s}, {"drop:all/decided", 0, 5 * s}, {"pause@asked", 2500 * ms, 3 * s}},
+			// Partitions move while their leader dies, and while the new replicas cannot fetch.
+			{{"reassign:leader/swap", 0, 5 * s}, {"kill:leader", 2550 * ms, 2 * s}},
+			{{"reassign/swap", 0, 6 * s}, {"hold:all/appended", 2800 * ms, 1500 * ms}, {"wipe:leader", 3600 * ms, s}},
+			{{"pause:follower", 0, 4 * s}, {"reassign:leader", 3 * s, 2 * s}, {"kill:all", 5100 * ms, s / 2}},
+			// The quorum grows and shrinks while a follower is out of sync, and then the leader dies.
+			{{"configure/quorum", 0, 4 * s}, {"pause:follower", s / 2, 5 * s}, {"kill:leader", 5400 * ms, 2 * s}},
+		}},
+	}
+}

@@ -1,0 +1,100 @@
+package nemesis
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+)
+
+// reassign moves all partitions off a node, which deletes its replicas. With the shape swap they
+// return to it after half of the time, and leave a second node in the same move. The heal gives
+// every node a replica of every partition again.
+type reassign struct {
+	Victims
+}
+
+var (
+	_ harness.Fault = (*reassign)(nil)
+	_ finisher      = (*reassign)(nil)
+)
+
+func newReassign(s Spec, n *Nodes) harness.Fault { return &reassign{Victims{s, n}} }
+
+// Supports implements harness.Fault.
+func (f *reassign) Supports(c harness.Cluster) error {
+	r, moves := harness.Can[harness.Reassigner](c)
+	if _, tells := harness.Can[harness.Partitioned](c); !moves || !tells {
+		return Unsupported(f.Spec, "move partitions between nodes")
+	}
+	if least := max(r.FewestReplicas(), 1); len(struck(c)) <= least {
+		return fmt.Errorf("fault %s: a partition needs %d replicas, so no node can give up its own (add nodes)", f.Spec, least)
+	}
+	return f.Victims.Supports(c)
+}
+
+// Draw implements harness.Fault. The victims are the nodes without replicas, in their order.
+func (f *reassign) Draw(ctx context.Context, c harness.Cluster, at harness.Strike) ([]harness.NodeID, error) {
+	if f.Nodes.active(f.Spec.Name) > 0 {
+		return nil, fmt.Errorf("%w: the partitions are being moved already", harness.ErrNotNow)
+	}
+	nodes, err := f.Victims.Draw(ctx, c, at)
+	if err != nil || f.Spec.Shape != shapeSwap {
+		return nodes, err
+	}
+	others := without(struck(c), nodes...)
+	return append(nodes, others[Random(at, streamSides).IntN(len(others))]), nil
+}
+
+// Inject implements harness.Fault. The effect counts the replicas that the victims gave up.
+func (f *reassign) Inject(ctx context.Context, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	var effect harness.Effect
+	for _, n := range nodes {
+		turn, cancel := context.WithTimeout(ctx, at.For/time.Duration(len(nodes)))
+		moved := f.moveOff(turn, s.Cluster, n)
+		<-turn.Done()
+		cancel()
+		effect.Count += moved.Count
+		effect.Text = and(effect.Text, moved.Text)
+	}
+	return func(ctx context.Context) (harness.Effect, error) {
+		if err := f.finish(ctx, s); err != nil {
+			effect.Text = and(effect.Text, "could not be moved back: "+err.Error())
+		}
+		return effect, nil
+	}, nil
+}
+
+// moveOff asks for the partitions to be on all nodes but one, and watches them until they are.
+func (f *reassign) moveOff(ctx context.Context, c harness.Cluster, n harness.NodeID) harness.Effect {
+	r, _ := harness.Can[harness.Reassigner](c) // Supports has checked both
+	p, _ := harness.Can[harness.Partitioned](c)
+	if err := retry(ctx, func() error { return r.Reassign(ctx, without(struck(c), n)) }); err != nil {
+		return harness.Effect{Text: fmt.Sprintf("no move off %s was accepted: %v", n, err)}
+	}
+	moved := make(map[int32]bool)
+	_ = retry(ctx, func() error { // what has not moved in time is not counted
+		ctx, cancel := context.WithTimeout(ctx, askTime)
+		defer cancel()
+		all, err := p.Partitions(ctx)
+		for part, on := range all {
+			if slices.Contains(on.InSync, n) || slices.Contains(on.Behind, n) {
+				err = harness.ErrNotNow
+			} else {
+				moved[part] = true
+			}
+		}
+		return err
+	})
+	return harness.Effect{Count: int64(len(moved)), Text: fmt.Sprintf("%d partitions moved off %s", len(moved), n)}
+}
+
+// finish implements finisher: every node is to have every partition.
+func (f *reassign) finish(ctx context.Context, s harness.Stage) error {
+	r, _ := harness.Can[harness.Reassigner](s.Cluster)
+	ctx, cancel := context.WithTimeout(ctx, admitTime)
+	defer cancel()
+	return retry(ctx, func() error { return r.Reassign(ctx, struck(s.Cluster)) })
+}
