@@ -159,3 +159,17 @@ func TestStateOfANodeThatWasNotStarted(t *testing.T) {
 	_, err := g.State(t.Context(), 0, "n9")
 	require.Error(t, err)
 }
+
+// A panic is known after the node was started again. To exit with an error is none.
+func TestPanicOfANode(t *testing.T) {
+	r := startRig(t, 2)
+	r.exit("n1", 2)
+	r.exit("n2", -1)
+	r.boot("n2")
+	require.NoError(t, r.c.Stop(t.Context()))
+	p, ok := harness.Can[harness.Panicker](r.c)
+	require.True(t, ok)
+	require.Len(t, p.Panics(), 1)
+	require.Equal(t, harness.NodeID("n2"), p.Panics()[0].Node)
+	require.Contains(t, p.Panics()[0].Words, "panic: I cannot go on, in main.")
+}

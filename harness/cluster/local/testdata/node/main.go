@@ -17,7 +17,7 @@ import (
 // request is what a test asks a node; reply the answer. One of each per line.
 type request struct {
 	Op string // ping, write, size, exit, poison, spawn
-	N  int    // write: bytes; exit: the code; spawn: 1 for a child in a session of its own
+	N  int    // write: bytes; exit: the code, or -1 to panic; spawn: 1 for a child in a session of its own
 }
 
 type reply struct {
@@ -147,6 +147,9 @@ func (n *node) do(q request) (reply, error) {
 	case "poison": // the next start fails
 		return reply{}, os.WriteFile("poison", nil, 0o600)
 	case "exit":
+		if q.N < 0 {
+			panic("I cannot go on")
+		}
 		fmt.Println("I have had enough")
 		os.Exit(q.N)
 	case "spawn":
