@@ -114,7 +114,7 @@ func (a *assumption) promise() (contract.Promise, error) {
 	if err != nil {
 		return contract.Promise{}, err
 	}
-	weakest.Permits = nil // there is no contract
+	weakest.Permitted, weakest.Permits = nil, nil //nolint:staticcheck // there is no contract, of either type
 	if a.known["groups"] == "" {
 		weakest.Groups = 0
 	}

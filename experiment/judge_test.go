@@ -213,3 +213,18 @@ func TestPicture(t *testing.T) {
 	require.Equal(t, "page", string(judged(fails, panics, draws).Picture))
 	require.Empty(t, judged(fails, panics).Picture)
 }
+
+// What is assumed about a history without a manifest makes no contract: a loss that the run's own
+// configuration permits is invalid there.
+func TestAssumptionsPermitNothing(t *testing.T) {
+	const run = "../histories/corpus/runs/power-async"
+	history, err := os.ReadFile(filepath.Join(run, histories.HistoryFile))
+	require.NoError(t, err)
+	alone := filepath.Join(t.TempDir(), histories.HistoryFile)
+	require.NoError(t, os.WriteFile(alone, history, 0o644))
+	for path, want := range map[string]int{run: judge.ExitPermitted, alone: judge.ExitInvalid} {
+		res, err := Standard().Judge(t.Context(), path, JudgeOptions{})
+		require.NoError(t, err)
+		require.Equal(t, want, res.Summary.Exit, path)
+	}
+}
