@@ -168,6 +168,8 @@ func (p *permits) follows(a *checker.Anomaly) bool {
 // impossible reports whether a is wrong whatever happened to the log.
 func (p *permits) impossible(a *checker.Anomaly) bool {
 	switch a.Class {
+	case checker.Invariant:
+		return true
 	case checker.UncommittedRead: // one answer contradicts itself, unless two answers state two ends
 		return len(a.Values) > 0 || len(a.Offsets) != 2
 	case checker.NonmonotonicPoll: // one answer shows one log

@@ -137,6 +137,13 @@ func TestWhatFollowsFromALoss(t *testing.T) {
 	}
 }
 
+// No promise can permit a broken invariant.
+func TestInvariantIsNeverPermitted(t *testing.T) {
+	p := contract.Promise{Permitted: func(contract.Facts) []contract.Permit { return contract.Permits(checker.Invariant, "x", contract.Always()) }}
+	got := judged(judge.Input{History: good().h, Promise: p}, says{Anomalies: []checker.Anomaly{anomaly(checker.Invariant, nil, nil)}})
+	require.Equal(t, judge.ExitInvalid, got.Exit)
+}
+
 // follower is a checker whose anomalies follow from a loss.
 type follower struct {
 	says
