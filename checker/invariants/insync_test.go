@@ -219,3 +219,19 @@ func TestUncleanWithoutLeave(t *testing.T) {
 func keptInSync(lossy, unclean, eligible bool) invariants.Rule {
 	return invariants.Kept(invariants.Losses{Chosen: invariants.OutOfSync(unclean), Unaware: invariants.LastInSync(lossy, eligible)})
 }
+
+// A power loss may leave a part of a replica whose topic was being deleted.
+func TestHalfDeletedReplica(t *testing.T) {
+	for asked, want := range map[bool]int{true: 0, false: 1} {
+		f := newInSync()
+		f.flush("n3")
+		if asked {
+			f.asksTo(histories.Delete, true)
+		}
+		f.torn("n3")
+		for i := range f.events {
+			f.events[i].Topic, f.events[i].Name = 7, "t"
+		}
+		require.Len(t, invariants.NewPerPartition(f.events, invariants.Restart()).Check(t.Context(), f.ops).Anomalies, want)
+	}
+}

@@ -238,11 +238,7 @@ func (s *state) abandoned(g *group) string {
 		return ""
 	}
 	log := slices.SortedFunc(maps.Values(g.entries), func(a, b *entry) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Time, b.Time)) })
-	if len(log) < 2 || log[0].Makes == 0 {
-		return ""
-	}
-	first := log[0]
-	if slices.ContainsFunc(s.deletes, func(d deletion) bool { return d.topic == first.Name && !d.makes && d.until >= first.Time }) {
+	if len(log) < 2 || log[0].Makes == 0 || s.deleted(log[0], math.MaxInt64) {
 		return ""
 	}
 	if why := s.destroyed(g, log[1], math.MaxInt64); why != "" {

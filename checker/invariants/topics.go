@@ -34,6 +34,13 @@ func (s *state) asked(op, done *histories.Op) {
 	s.deletes = append(s.deletes, d)
 }
 
+// deleted reports whether a client had asked by a time to delete the topic that an entry makes.
+func (s *state) deleted(makes *entry, now int64) bool {
+	return slices.ContainsFunc(s.deletes, func(d deletion) bool {
+		return d.topic == makes.Name && !d.makes && d.until >= makes.Time && d.from <= now
+	})
+}
+
 // Deleted is the rule that a topic is deleted only when somebody has asked for that since it was
 // made. What is deleted without that has lost its name to another topic, or was taken for an
 // earlier one of that name, and its messages are gone.
