@@ -283,8 +283,8 @@ func (f *forger) finish() (*run, error) {
 	return &run{name: f.name, manifest: f.manifest, h: h}, nil
 }
 
-// cuts returns when logs may have lost their ends, by a strike that destroys or by a promote. With a
-// partition, only those of its group count.
+// cuts returns when logs may have lost their ends, by a strike that destroys or by a promote. With
+// a partition, only those of its group count.
 func (f *forger) cuts(part int32) (all []int64) {
 	groups := f.events.Groups()
 	near := func(nodes []string) bool {
@@ -303,8 +303,8 @@ func (f *forger) cuts(part int32) (all []int64) {
 	return all
 }
 
-// anchored reports whether nothing can excuse that a message is gone. These runs have no event logs,
-// so a permit for its group covers whatever was sent before the permit ends.
+// anchored reports whether nothing can excuse that a message is gone. These runs have no event
+// logs, so a permit for its group covers whatever was sent before the permit ends.
 func (f *forger) anchored(m *msg) bool {
 	return !f.permits(checker.LostWrite, m.part, m.call) && !f.permits(checker.RolledBackRead, m.part, m.call)
 }
