@@ -335,8 +335,11 @@ const (
 func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
 	switch step := d.rng.Float64(); {
 	case !d.aimed.empty() && (first || step < aimedShare):
-		at, from := max(at, d.healed), len(d.plan.Strikes)
-		took := d.play(d.aimed.next(), at, 0.25)
+		sc, at, from := d.aimed.next(), max(at, d.healed), len(d.plan.Strikes)
+		took := d.play(sc, at, 0.25)
+		if slices.ContainsFunc(sc, func(b beat) bool { return b.fault == "configure" }) {
+			took += spread + time.Second // only a quiet cluster shows that it has lost a setting
+		}
 		// With one pick, its strikes choose the same partition, and mostly the same follower.
 		for i := from; i < len(d.plan.Strikes); i++ {
 			d.plan.Strikes[i].Pick = d.plan.Strikes[from].Pick
@@ -350,8 +353,8 @@ func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
 
 // play adds the strikes of a scene, all of them slower or faster than written by up to a share of
 // their times. It returns how long the scene lasts.
-func (d *swarmDraw) play(sc scene, at time.Duration, spread float64) (took time.Duration) {
-	pace, before := 1+spread*(2*d.rng.Float64()-1), len(d.plan.Strikes)
+func (d *swarmDraw) play(sc scene, at time.Duration, vary float64) (took time.Duration) {
+	pace, before := 1+vary*(2*d.rng.Float64()-1), len(d.plan.Strikes)
 	for _, b := range sc {
 		after := time.Duration(pace * float64(b.at))
 		took = max(took, after+d.strike(b.fault, at+after, time.Duration(pace*float64(b.lasts))))
