@@ -59,7 +59,7 @@ type Configurer interface {
 	// Settings returns changes after which the promise about data still holds.
 	Settings() []Setting
 	// Configure changes a setting. nil means that the system has acknowledged the change. After an
-	// error, the change may still happen.
+	// error other than ErrNotApplied, the change may still happen.
 	Configure(ctx context.Context, s Setting) error
 	// Configured asks a node which value the topic has for a setting.
 	Configured(ctx context.Context, n NodeID, name string) (value string, err error)

@@ -109,7 +109,7 @@ func (f *configure) change(ctx context.Context, c harness.Cluster, s harness.Set
 	done := changed{Setting: s, harms: f.Nodes.harmed()}
 	done.err = retry(ctx, func() error {
 		err := can.Configure(ctx, s)
-		if err != nil {
+		if err != nil && !errors.Is(err, harness.ErrNotApplied) {
 			f.Nodes.doubt(s.Name, s.Value)
 		}
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -155,16 +156,27 @@ func (m mover) Reassign(ctx context.Context, to []harness.NodeID) error {
 	return nil
 }
 
-// request sends one request to one broker, over a connection of its own.
+// request sends one request to one broker, over a connection of its own. Without a connection, the
+// error wraps harness.ErrNotApplied.
 func request[R any](ctx context.Context, a *Admin, to replication.Member, send func(context.Context, kmsg.Requestor) (*R, error)) (*R, error) {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(to.Kafka), kgo.Dialer(a.Dial), kgo.RequestRetries(0))
+	var connected atomic.Bool
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := a.Dial(ctx, network, address)
+		connected.CompareAndSwap(false, err == nil)
+		return conn, err
+	}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(to.Kafka), kgo.Dialer(dial), kgo.RequestRetries(0))
 	if err != nil {
 		return nil, err
 	}
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	return send(ctx, cl.SeedBrokers()[0])
+	resp, err := send(ctx, cl.SeedBrokers()[0])
+	if err != nil && !connected.Load() {
+		err = fmt.Errorf("%w: %w", harness.ErrNotApplied, err)
+	}
+	return resp, err
 }
 
 // refusal returns the error of an answer; nil if it has none.
