@@ -111,9 +111,11 @@ type Result struct {
 // Loss is a range of messages of one partition that are gone for a reason that the configuration
 // allows.
 type Loss struct {
-	Group       int   // the replication group
-	First, Last int64 // their offsets, both included
-	From, Until int64 // when the first and the last one were stored, ns
+	Group       int     // the replication group
+	Parts       []int32 // the partition's numbers, one for each time that its topic was made; nil: unknown
+	At          int64   // ns; nobody can have missed them before
+	First, Last int64   // their offsets, both included
+	From, Until int64   // when the first and the last one were stored, ns
 	// Full: it includes messages that were acknowledged as the configuration promises. Otherwise
 	// only those are permitted that were read early, or acknowledged with fewer copies.
 	Full bool

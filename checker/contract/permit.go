@@ -26,6 +26,8 @@ type Permit struct {
 	UpTo Ack
 	// Excuse limits a permitted stall to one damaged node. The zero value: any stall.
 	Excuse Excuse
+
+	ends bool // Until bounds when an anomaly is seen: see Span.Ends
 }
 
 // Permits returns a permit for a class in each of the spans.
@@ -91,7 +93,7 @@ type Case struct {
 // covers reports whether the permit is about an anomaly.
 func (p *Permit) covers(c *Case) bool {
 	return (p.Group == c.Group || p.Group == AnyGroup || c.Group == AnyGroup) && c.Seen >= p.From && c.Began <= p.Until &&
-		(p.UpTo == 0 || c.Ack <= p.UpTo) && (!c.Stall || c.Seen <= p.Until && p.Excuse.excuses(c.Down))
+		(p.UpTo == 0 || c.Ack <= p.UpTo) && (!c.Stall && !p.ends || c.Seen <= p.Until) && (!c.Stall || p.Excuse.excuses(c.Down))
 }
 
 // Contract is what a configuration promises after what happened. The zero Contract excludes every

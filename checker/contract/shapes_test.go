@@ -62,7 +62,7 @@ func TestOlderPermissions(t *testing.T) {
 	ok, _ = k.Covers(checker.LostWrite, contract.Case{Group: 1, Seen: 30, Gone: &contract.Gone{Sent: 21}})
 	require.False(t, ok)
 	for class, want := range map[checker.Class]bool{checker.Unseen: true, checker.StaleRead: false} {
-		ok, _ = k.Covers(class, contract.Case{Group: 1, Began: 30, Seen: 30})
+		ok, _ = k.Covers(class, contract.Case{Group: 1, Seen: 30})
 		require.Equal(t, want, ok, class)
 	}
 }

@@ -2,7 +2,6 @@ package invariants
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -114,7 +113,7 @@ func (s *state) forced(from, to int64) *histories.Noted {
 
 // intact returns the last entry of a node's log, if no fault has touched its disk since it started.
 func (s *state) intact(n *node, now int64) *entry {
-	if n.failed || s.damage(n, n.opened+1, now) != nil {
+	if n.failed || s.moved(n, now) || s.damage(n.name, n.opened+1, now, destructive()...) != nil {
 		return nil
 	}
 	return last(n.log)
@@ -128,29 +127,29 @@ type Excuse func(s *state, t *term, n *node, x *entry, now int64) string
 // if as many nodes were damaged as the entry had copies.
 func LeadsOn(copies Copies, lossy bool) Excuse {
 	return func(s *state, t *term, n *node, x *entry, now int64) string {
-		k := s.damage(n, x.Time, now)
+		k := s.hurt(n, x, now, destructive()...)
 		if lossy && n == t.node && n.epoch == t.epoch && n.reopened.lost == 0 && k != nil && k.Harm != histories.HarmDisk {
 			return fmt.Sprintf("the leader returned from %s without its unflushed tail, and led on", k)
 		}
-		if s.struck(n.group.names(), 0, now, histories.HarmBits) && s.damaged(n.group, x.Time, now, lossy) >= copies.Nodes {
+		if s.countHurt(n.group.nodes, x, now, histories.HarmBits) > 0 && s.countHurt(n.group.nodes, x, now, taking(lossy)...) >= copies.Nodes {
 			return "a flipped bit looked like a torn write, and no other required copy was sound"
 		}
 		return ""
 	}
 }
 
-// damaged returns how many nodes may have lost something that they had confirmed at a time or
-// later. unflushed: a power loss counts.
-func (s *state) damaged(g *group, since, now int64, unflushed bool) (count int) {
-	for _, n := range g.names() {
-		if slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
-			until := k.To
-			if k.Harm == histories.HarmBits {
-				until = s.facts.BitsOf(&k, n)
-			}
-			destroys := ruins(&k) || unflushed && k.Harm == histories.HarmUnsynced
-			return destroys && slices.Contains(k.Nodes, n) && k.From <= now && (until >= since || !k.Healed())
-		}) {
+// taking returns the harms that can take a copy that was confirmed. lossy: it was not flushed.
+func taking(lossy bool) []histories.Harm {
+	if lossy {
+		return []histories.Harm{histories.HarmDisk, histories.HarmBits, histories.HarmUnsynced}
+	}
+	return []histories.Harm{histories.HarmDisk, histories.HarmBits}
+}
+
+// countHurt returns how many of the nodes had an entry, and were struck with one of some harms.
+func (s *state) countHurt(nodes []*node, x *entry, now int64, harms ...histories.Harm) (count int) {
+	for _, n := range nodes {
+		if s.hurt(n, x, now, harms...) != nil {
 			count++
 		}
 	}
@@ -163,26 +162,14 @@ func (s *state) damaged(g *group, since, now int64, unflushed bool) (count int) 
 func ForgetfulVoter(lossy bool) Excuse {
 	return func(s *state, t *term, n *node, x *entry, now int64) (why string) {
 		for voters := range electorates(t.committed, x.End) {
-			have, hurt, forgot := 0, 0, false
-			for _, o := range n.group.nodes {
-				if !among(voters, o) {
-					continue
-				}
-				self := []string{o.name}
-				if k := s.damage(o, o.opened, now); o.had(x) && (k == nil || k.From < o.opened || !lossy && k.Harm == histories.HarmUnsynced) {
-					have++ // what a damaged node has left shows when it is opened again
-				}
-				if s.struck(self, x.Time, now, histories.HarmDisk, histories.HarmBits) {
-					hurt++
-				}
-				forgot = forgot || s.struck(self, x.Time, now, histories.HarmUnsynced, histories.HarmBits)
-			}
+			members := slices.DeleteFunc(slices.Clone(n.group.nodes), func(o *node) bool { return !among(voters, o) })
+			have := slices.DeleteFunc(slices.Clone(members), func(o *node) bool { return !o.had(x) || s.since(o, now, taking(lossy)...) })
 			switch {
-			case have >= majority(voters):
+			case len(have) >= majority(voters):
 				return ""
-			case hurt >= majority(voters):
+			case s.countHurt(members, x, now, taking(false)...) >= majority(voters):
 				why = "a majority of the members lost their disks"
-			case lossy && forgot:
+			case lossy && s.countHurt(members, x, now, histories.HarmUnsynced, histories.HarmBits) > 0:
 				why = "a member lost the unflushed copy that it had confirmed, and voted for a leader without it"
 			}
 		}
@@ -199,7 +186,7 @@ const returns = int64(10 * time.Second)
 func LastInSync(lossy, eligible bool) Excuse {
 	return func(s *state, t *term, n *node, x *entry, now int64) string {
 		g := n.group
-		k := s.damage(n, max(x.Time, g.inSync), now)
+		k := s.damage(n.name, max(x.Time, g.inSync), now, destructive()...)
 		if k == nil || k.Harm == histories.HarmDisk || k.Harm != histories.HarmBits && !lossy || n.assigned == nil {
 			return ""
 		}
@@ -215,7 +202,7 @@ func LastInSync(lossy, eligible bool) Excuse {
 			if has(o.log, x) && (undisturbed || slices.Contains(n.assigned.isr, o.name)) {
 				return "" // it was not the last one
 			}
-			restarted = restarted || o.opened > x.Time || s.struck([]string{o.name}, x.Time, math.MaxInt64, histories.HarmDisk, histories.HarmBits)
+			restarted = restarted || o.opened > x.Time || s.ruined(o, now)
 		}
 		if eligible && k.Harm == histories.HarmUnsynced && !restarted {
 			return ""

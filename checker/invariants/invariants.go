@@ -69,7 +69,7 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 		return finding.Unknown("the nodes' event log is empty")
 	}
 	run := recorded.Of(h)
-	s := newState(run)
+	s := newState(run, c.events)
 	if slices.ContainsFunc(c.rules, func(r Rule) bool { return r.answered != nil }) {
 		s.reads = readsOf(run)
 	}
@@ -89,7 +89,7 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 	slices.SortStableFunc(found, func(a, b breach) int { return cmp.Compare(a.event.Time, b.event.Time) })
 	res := result(run, found, counts)
 	if slices.ContainsFunc(c.rules, func(r Rule) bool { return r.Number == numberKept }) {
-		res.Losses = s.losses.sorted()
+		res.Losses = s.allowed(run)
 	}
 	return res
 }

@@ -3,8 +3,6 @@ package invariants
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
 	"sort"
 
@@ -33,6 +31,8 @@ type Losses struct {
 	Chosen Chooser
 	// Unaware recognizes a leader that cannot know what a fault took from it, or from its voters.
 	Unaware Excuse
+	// Controllers are the nodes that know which topics there are, if each partition has its own log.
+	Controllers []string
 }
 
 // term is one time that a node leads: from its election, or from a restart.
@@ -44,6 +44,7 @@ type term struct {
 	committed []*entry // what it has committed with all copies, and no later leader has given up
 	counted   []string // the replicas that it counted last, if it says so
 	last      int64    // ns, of its last commit
+	next      int64    // ns, when the next term of the group began; 0: none did
 }
 
 // Kept is the rule that a committed entry is gone only if a fault destroyed every copy, or if an
@@ -56,14 +57,11 @@ func Kept(l Losses) Rule {
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			g := n.group
 			if e.Kind == histories.NodeLed || n.term == nil || n.term.epoch != e.Epoch {
-				n.term = &term{node: n, epoch: e.Epoch, choice: l.Chosen(s, n, e)}
-				if n.term.choice != nil {
-					g.chosen = append(g.chosen, n.term)
-				}
+				g.begin(&term{node: n, epoch: e.Epoch, choice: l.Chosen(s, n, e)}, e.Time)
 			}
 			g.latest, g.active = n.term, e.Time
 			if e.Kind != histories.NodeLed && !e.Alone && l.Exposure != Uncopied {
-				n.term.commit(e)
+				n.term.commit(s, e)
 			}
 			return l.succeed(s, n.term, e)
 		},
@@ -71,8 +69,26 @@ func Kept(l Losses) Rule {
 	}
 }
 
+// begin notes a new term.
+func (g *group) begin(t *term, at int64) {
+	if g.newest != nil {
+		g.newest.next = at
+	}
+	for _, n := range g.nodes {
+		for _, x := range slices.Backward(n.log) {
+			if x.copied || t.node.had(x) {
+				break
+			}
+			x.missed = true
+		}
+	}
+	if g.newest, t.node.term = t, t; t.choice != nil {
+		g.chosen = append(g.chosen, t)
+	}
+}
+
 // commit notes that the leader's log has its copies up to the end of an event.
-func (t *term) commit(e *histories.NodeEvent) {
+func (t *term) commit(s *state, e *histories.NodeEvent) {
 	g := t.node.group
 	t.committed, t.counted, t.last = t.node.log[:index(t.node.log, e.End)], voters(e), e.Time
 	for _, x := range slices.Backward(t.committed) {
@@ -81,7 +97,7 @@ func (t *term) commit(e *histories.NodeEvent) {
 		}
 		x.copied, x.lostFrom = true, nil // a forced promote may bring an older log back
 	}
-	if len(t.counted) >= len(g.nodes) {
+	if t.counted != nil && !slices.ContainsFunc(g.nodes, func(n *node) bool { return !slices.Contains(t.counted, n.name) && !s.moved(n, e.Time) }) {
 		g.inSync = e.Time
 	}
 	if !slices.Contains(g.open, t) {
@@ -93,13 +109,15 @@ func (t *term) commit(e *histories.NodeEvent) {
 // wrong, "" for nothing.
 func (l *Losses) succeed(s *state, by *term, e *histories.NodeEvent) (wrong string) {
 	g := by.node.group
-	g.open = slices.DeleteFunc(g.open, func(t *term) bool {
-		if t == by || t.epoch > by.epoch && e.Kind != histories.NodeLed {
-			return false // a leader that was replaced need not have what came after it
+	for _, t := range g.open {
+		// A leader that was replaced, and still commits, need not have what came after it.
+		if t != by && (t.epoch <= by.epoch || e.Kind == histories.NodeLed) {
+			by.overtaken = by.overtaken || t.epoch > by.epoch
+			wrong = cmp.Or(l.giveUp(s, t, by, e), wrong)
 		}
-		by.overtaken = by.overtaken || t.epoch > by.epoch
-		wrong = cmp.Or(l.giveUp(s, t, by, e), wrong)
-		return len(t.committed) == 0 || len(by.committed) > 0 && last(t.committed).End <= last(by.committed).End
+	}
+	g.open = slices.DeleteFunc(g.open, func(t *term) bool {
+		return t != by && (len(t.committed) == 0 || has(by.committed, last(t.committed)) || last(t.committed).End <= by.node.start)
 	})
 	return wrong
 }
@@ -124,7 +142,7 @@ func (l *Losses) giveUp(s *state, t, by *term, e *histories.NodeEvent) (wrong st
 	}
 	for _, x := range gone {
 		x.lostFrom = t
-		s.lose(n.group, x, why, true)
+		s.lose(n.group, x, checker.Loss{Why: why, At: t.lostAt(), Full: true})
 	}
 	if why != "" || !n.lacks(x) {
 		return ""
@@ -138,6 +156,14 @@ func (l *Losses) giveUp(s *state, t, by *term, e *histories.NodeEvent) (wrong st
 		wrong += fmt.Sprintf(" and which %s has", o.name)
 	}
 	return wrong
+}
+
+// lostAt returns the earliest time at which a client can have missed what the term committed.
+func (t *term) lostAt() int64 {
+	if t.overtaken {
+		return 0
+	}
+	return t.next
 }
 
 // excuse returns why the leader by may lack an entry that t committed, "" if it may not.
@@ -162,7 +188,7 @@ func (s *state) destroyed(g *group, x *entry, now int64) string {
 	}
 	var latest *histories.Strike
 	for _, n := range g.nodes {
-		if k := s.damage(n, x.Time, now); k != nil && n.everHad(x) && (latest == nil || k.From > latest.From) {
+		if k := s.hurt(n, x, now, destructive()...); k != nil && (latest == nil || k.From > latest.From) {
 			latest = k
 		}
 	}
@@ -182,113 +208,56 @@ func (s *state) keeper(g *group, x *entry) *node {
 		next := slices.IndexFunc(s.rest, func(e histories.NodeEvent) bool {
 			return e.Node == n.name && e.Kind != histories.NodeFound && e.Kind != histories.NodeFlushed
 		})
-		gone := func(k histories.Strike) bool {
-			return (ruins(&k) || k.Harm == histories.HarmMembers) && k.From >= n.opened && slices.Contains(k.Nodes, n.name)
-		}
-		if next < 0 && !slices.ContainsFunc(s.strikes, gone) || next >= 0 && (s.rest[next].Kind != histories.NodeOpened || s.rest[next].End >= x.End) {
+		if next < 0 && !s.ruined(n, histories.Never) || next >= 0 && (s.rest[next].Kind != histories.NodeOpened || s.rest[next].End >= x.End) {
 			return n
 		}
 	}
 	return nil
 }
 
-// ruins reports whether a strike can destroy what a disk has flushed.
-func ruins(k *histories.Strike) bool {
-	return k.Harm == histories.HarmDisk || k.Harm == histories.HarmBits
+// destructive are the harms that can take something from a log.
+func destructive() []histories.Harm {
+	return []histories.Harm{histories.HarmDisk, histories.HarmBits, histories.HarmUnsynced, histories.HarmWrites}
 }
 
-// damage returns the last strike within a time that can have taken something from the log of a
-// node; nil for none. A flipped bit may be found at any later time.
-func (s *state) damage(n *node, from, to int64) *histories.Strike {
+// damage returns the last strike with one of some harms that was on at a node within a time; nil for
+// none. A flipped bit stays until the node has another disk.
+func (s *state) damage(node string, from, to int64, harms ...histories.Harm) *histories.Strike {
 	for i := range slices.Backward(s.strikes) {
 		k := &s.strikes[i]
-		if k.From > to || !slices.Contains(k.Nodes, n.name) || k.Healed() && k.To < from && k.Harm != histories.HarmBits {
+		if k.From > to || !slices.Contains(harms, k.Harm) || !slices.Contains(k.Nodes, node) {
 			continue
 		}
-		switch k.Harm {
-		case histories.HarmDisk, histories.HarmBits, histories.HarmUnsynced, histories.HarmWrites:
+		if !k.Healed() || k.To >= from || k.Harm == histories.HarmBits && s.facts.BitsOf(k, node) >= from {
 			return k
-		default:
 		}
 	}
 	return nil
 }
 
-// ended notes the losses that show only at the end: a log that nobody serves any more, and entries
-// that never had their copies.
-func (l *Losses) ended(s *state, g *group) {
-	if g.latest == nil {
-		return
+// hurt is damage since an entry was written, for a node that had the entry.
+func (s *state) hurt(n *node, x *entry, now int64, harms ...histories.Harm) *histories.Strike {
+	if !n.everHad(x) {
+		return nil
 	}
-	whole := s.abandoned(g)
-	for _, x := range g.entries {
-		switch {
-		case whole != "":
-			s.lose(g, x, whole, true)
-		case l.Exposure != Hidden && !x.copied && !g.latest.node.had(x) && s.disturbed(x.Time):
-			s.lose(g, x, "the message did not have its copies yet, and a later leader lacked it", l.Exposure != Shown)
-		}
-	}
+	return s.damage(n.name, x.Time, now, harms...)
 }
 
-// abandoned says why nobody has led the log of a partition since the load ended: its copies or its
-// controllers are gone. "": somebody has, it was deleted, or there is no such reason.
-func (s *state) abandoned(g *group) string {
-	if g.active > s.loadEnd {
-		return ""
-	}
-	log := slices.SortedFunc(maps.Values(g.entries), func(a, b *entry) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Time, b.Time)) })
-	if len(log) < 2 || log[0].Makes == 0 || s.deleted(log[0], math.MaxInt64) {
-		return ""
-	}
-	if why := s.destroyed(g, log[1], math.MaxInt64); why != "" {
-		return why
-	}
-	for i := range slices.Backward(s.strikes) {
-		k := &s.strikes[i]
-		controller := slices.ContainsFunc(k.Nodes, func(n string) bool { return s.nodes[n] == nil })
-		if ruins(k) && (controller || s.forced(k.From, math.MaxInt64) != nil) {
-			return fmt.Sprintf("the controllers that knew the topic were lost with %s", k)
-		}
-	}
-	return ""
+// since reports whether a strike with one of some harms has begun at a node since its log was opened.
+// The events tell its effect only when the log is opened again.
+func (s *state) since(n *node, now int64, harms ...histories.Harm) bool {
+	k := s.damage(n.name, n.opened, now, harms...)
+	return k != nil && k.From >= n.opened
 }
 
-// disturbed reports whether a fault or a promote can have changed the leader after a time.
-func (s *state) disturbed(at int64) bool {
-	return s.isOn(at-returns) || slices.ContainsFunc(s.promotes, func(p histories.Noted) bool { return p.Time >= at })
+// moved reports whether a replica was moved to another node, which deletes its log.
+func (s *state) moved(n *node, now int64) bool {
+	return n.assigned != nil && s.since(n, now, histories.HarmMembers)
 }
 
-// losses are the allowed losses: one for each partition, epoch and reason.
-type losses map[lossKey]checker.Loss
-
-type lossKey struct {
-	partition place
-	epoch     int64
-	why       string
-}
-
-// lose adds an entry to the allowed losses. Without a reason, it is none.
-func (s *state) lose(g *group, x *entry, why string, full bool) {
-	if why == "" || !x.isBatch() {
-		return
-	}
-	key := lossKey{partitionPlace(x.NodeEvent), x.Epoch, why}
-	l, ok := s.losses[key]
-	if !ok {
-		l = checker.Loss{Group: int(g.id), First: x.Offset, From: x.Time, Full: full, Why: why}
-	}
-	l.First, l.Last, l.From, l.Until = min(l.First, x.Offset), max(l.Last, x.Last), min(l.From, x.Time), max(l.Until, x.Time)
-	s.losses[key] = l
-}
-
-// sorted returns the losses in the order of their times. It is never nil.
-func (all losses) sorted() []checker.Loss {
-	list := slices.AppendSeq([]checker.Loss{}, maps.Values(all))
-	slices.SortFunc(list, func(a, b checker.Loss) int {
-		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.First, b.First), cmp.Compare(a.Why, b.Why))
-	})
-	return list
+// ruined reports whether a node's log may be gone since it was opened.
+func (s *state) ruined(n *node, now int64) bool {
+	return s.moved(n, now) || s.since(n, now, histories.HarmDisk, histories.HarmBits)
 }
 
 // Best is the rule that a forced promote or a recovery that names nobody takes the best log that

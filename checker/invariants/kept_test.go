@@ -1,6 +1,7 @@
 package invariants_test
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/invariants"
+	"github.com/assay-project/assay/harness/target/reference/promise"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -116,7 +118,7 @@ func TestLossesBeforeTheCopies(t *testing.T) {
 				continue
 			}
 			require.Len(t, got, 1)
-			require.Equal(t, checker.Loss{First: 2, Last: 3, From: from, Until: from + 1e6, Full: full[0], Why: got[0].Why}, got[0])
+			require.Equal(t, checker.Loss{First: 2, Last: 3, At: f.now, From: from, Until: from + 1e6, Full: full[0], Why: got[0].Why}, got[0])
 		}
 	}
 }
@@ -198,23 +200,124 @@ func TestKeptInSync(t *testing.T) {
 	}
 }
 
-// A partition that nobody leads after the load is lost as a whole, if its controllers or all its
-// replicas were.
-func TestAbandonedPartition(t *testing.T) {
-	for _, c := range []struct {
+// judged judges the events by all rules of a mode, with flushed copies.
+func (f *forger) judged(t *testing.T, mode string) checker.Result {
+	c := promise.Default(mode, 3)
+	if c.Flush = promise.Sync; mode == promise.ISR {
+		c.Flush, c.Controllers = promise.Async, 3
+		for i := range f.events {
+			f.events[i].Topic = cmp.Or(f.events[i].Makes, 7)
+		}
+	}
+	return c.Promise().Invariants(f.events).Check(t.Context(), f.ops)
+}
+
+// If the operator had to make a topic again, its old partitions are lost as a whole. That is allowed
+// if most of its controllers were lost just then, or all its replicas.
+func TestTopicMadeAgain(t *testing.T) {
+	for name, c := range map[string]struct {
 		script func(f *insync)
 		want   verdict
 	}{
-		{func(f *insync) { f.healed(histories.HarmDisk, "n4") }, verdict{allowed: "the controllers that knew the topic"}},
-		{func(f *insync) { f.emptied("n1", "n2", "n3") }, verdict{allowed: "no disk has"}},
-		{func(f *insync) { f.emptied("n1", "n2") }, verdict{}},
+		"two controllers": {func(f *insync) { f.healed(histories.HarmDisk, "n4", "n5") }, verdict{allowed: "2 of 3 controllers"}},
+		"one controller":  {func(f *insync) { f.healed(histories.HarmBits, "n4") }, verdict{}},
+		"two controllers long ago": {func(f *insync) {
+			f.healed(histories.HarmDisk, "n4", "n5")
+			f.now += int64(time.Minute)
+			f.commits("n1", 1, "n1,n2,n3")
+		}, verdict{}},
+		"all replicas": {func(f *insync) { f.emptied("n1", "n2", "n3") }, verdict{allowed: "no disk has"}},
+		"two replicas": {func(f *insync) { f.emptied("n1", "n2") }, verdict{}},
 	} {
-		f := newInSync()
-		c.script(f)
-		f.log(histories.New(histories.Invoke, 1, histories.Send))
-		for i := range f.events {
-			f.events[i].Topic = 7
-		}
-		c.want.require(t, invariants.NewPerPartition(f.events, keptInSync(false, false, false)).Check(t.Context(), f.ops))
+		t.Run(name, func(t *testing.T) {
+			f := newInSync()
+			c.script(f)
+			f.add("n1", histories.NodeEvent{Kind: histories.NodeFound, Makes: 8})
+			c.want.require(t, f.judged(t, promise.ISR))
+		})
 	}
+}
+
+// A replica that was moved away need not be in sync for a recovery's excuse to end, and its log is
+// none that a recovery could have chosen.
+func TestMovedReplica(t *testing.T) {
+	moved := func() *insync {
+		f := newInSync()
+		f.healed(histories.HarmMembers, "n3")
+		f.assign(1, 1, "n1,n2", "n1", "n2")
+		f.now += int64(time.Second)
+		return f
+	}
+	f := moved()
+	f.forced(0, "n1", true)
+	f.now += int64(time.Minute)
+	f.commits("n1", 1, "n1,n2")
+	f.emptied("n2")
+	f.leadsAlone("n2", 2)
+	verdict{broken: "rule 5"}.require(t, f.judged(t, promise.ISR))
+
+	f = moved()
+	f.emptied("n1", "n2")
+	f.add("n2", histories.NodeEvent{Kind: histories.NodeAssigned, Epoch: 2, Leader: 2, Voters: "n2", Version: 9, Unclean: 2})
+	f.lead("n2", 2)
+	f.forced(2, "n2", true)
+	verdict{allowed: "no disk has"}.require(t, f.judged(t, promise.ISR))
+}
+
+// With flushed copies, neither a power loss nor an old flipped bit excuses a Raft group.
+func TestFlushedCopiesStay(t *testing.T) {
+	all := []string{"n1", "n2", "n3"}
+	f := elect()
+	f.batch(1, 0, all...)
+	f.flush(all...)
+	f.commit("n1", 1)
+	f.healed(histories.HarmUnsynced, all...)
+	for _, n := range all {
+		f.reopen(n, 1, 1)
+	}
+	verdict{broken: "rule 13"}.require(t, f.judged(t, promise.DLedger))
+
+	f = elect()
+	f.healed(histories.HarmBits, "n3")
+	f.reopen("n3", 1, 1)
+	f.batch(1, 0, "n1", "n2")
+	f.flush("n1", "n2")
+	f.commit("n1", 1)
+	f.healed(histories.HarmDisk, "n2")
+	f.reopen("n2", 0, 0)
+	f.vote("n2", 2, 2, 3)
+	f.vote("n3", 2, 2, 3)
+	f.led("n3", 2)
+	verdict{broken: "rule 5"}.require(t, f.judged(t, promise.DLedger))
+}
+
+// A loss names its partition by the numbers that the history has for it.
+func TestLossesNameTheirPartition(t *testing.T) {
+	f := run()
+	f.topic(7, 0, "n1")
+	f.entry("n1", histories.NodeEvent{Epoch: 3, Topic: 7, Part: 1})
+	f.commit("n1", 3)
+	for part, do := range map[int32]string{0: histories.Final, 3: histories.Final, 4: histories.Final, 6: histories.Create} {
+		op := histories.New(histories.Invoke, int(part), do)
+		op.Part, op.Topic = part, map[bool]string{true: "other", false: "t"}[part == 0]
+		f.log(op)
+	}
+	f.forced(4, "n2", true)
+	f.lead(4, "n2")
+	losses := invariants.New(f.events, kept(both, false)).Check(t.Context(), f.ops).Losses
+	require.Len(t, losses, 1)
+	require.Equal(t, []int32{4, 7}, losses[0].Parts)
+}
+
+// A message without its copies may be missed by one leader, and come back with the next one.
+// Readers have seen two versions of the log then.
+func TestMissedAndBack(t *testing.T) {
+	f := run()
+	f.batch(3, 2, "n1")
+	f.healed(histories.HarmNone, "n1")
+	f.lead(4, "n2")
+	f.lead(6, "n1")
+	f.commit("n1", 6)
+	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Promised, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
+	verdict{allowed: "did not have its copies yet"}.require(t, invariants.New(f.events, rule).Check(t.Context(), f.ops))
 }

@@ -17,7 +17,7 @@ const minAcked = 0.01
 
 // evidence is what a history offers to be judged by.
 type evidence struct {
-	run    *recorded.Run
+	run     *recorded.Run
 	ops     histories.OpCounts // of the load
 	invoked int64              // of the load
 	want    Evidence

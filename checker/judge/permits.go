@@ -121,7 +121,7 @@ func (p *permits) lost(a *checker.Anomaly, c contract.Case) (bool, string) {
 		return ok, why
 	}
 	for i := range p.losses {
-		if l := &p.losses[i]; (c.Group == l.Group || c.Group == contract.AnyGroup) && c.Seen >= l.From && p.explains(l, a, c.Ack) {
+		if l := &p.losses[i]; c.Seen >= max(l.From, l.At) && p.explains(l, a, c.Ack) {
 			return true, l.Why
 		}
 	}
@@ -130,7 +130,8 @@ func (p *permits) lost(a *checker.Anomaly, c contract.Case) (bool, string) {
 
 // explains reports whether a is about the messages of a loss, or about their offsets.
 func (p *permits) explains(l *checker.Loss, a *checker.Anomaly, ack contract.Ack) bool {
-	if ack == contract.AckFull && !l.Full {
+	elsewhere := a.Part >= 0 && (p.group(a.Part) != l.Group || l.Parts != nil && !slices.Contains(l.Parts, a.Part))
+	if elsewhere || ack == contract.AckFull && !l.Full {
 		return false
 	}
 	offsets, slack := a.Offsets, int64(1) // the end of a log is the offset after its last message
@@ -152,7 +153,7 @@ func (p *permits) follows(a *checker.Anomaly) bool {
 	gone := func(value int64) bool { s := p.run.SendOf(value); return s >= 0 && !p.run.InTruth(s) }
 	switch a.Class {
 	case checker.Duplicate: // the retry does not find the first attempt
-		return p.promise.Resends
+		return p.resends()
 	case checker.UncommittedRead: // the committed end falls
 		return true
 	case checker.NonmonotonicSend: // the checker leaves lost messages out, if it can tell which they are
@@ -160,9 +161,15 @@ func (p *permits) follows(a *checker.Anomaly) bool {
 	case checker.WeakAckLie: // a lost message has no copies
 		return known && slices.ContainsFunc(a.Values, gone)
 	case checker.InconsistentOffsets: // without retries, nothing but a loss frees an offset
-		return !known || p.promise.Resends || slices.ContainsFunc(a.Values, gone)
+		return !known || p.resends() || slices.ContainsFunc(a.Values, gone)
 	}
 	return slices.Contains(p.follow, a.Class)
+}
+
+// resends reports whether producers may send a message again. A promise with the older type of
+// permissions cannot say that they do not.
+func (p *permits) resends() bool {
+	return p.promise.Resends || p.promise.Permits != nil //nolint:staticcheck // such promises keep working
 }
 
 // impossible reports whether a is wrong whatever happened to the log.

@@ -72,8 +72,10 @@ func TestShortReplica(t *testing.T) {
 func TestListedLossesDecide(t *testing.T) {
 	const ms = int64(1e6)
 	loss := checker.Loss{First: 3, Last: 5, From: 7 * ms, Until: 12 * ms, Full: true, Why: "no disk has it"}
-	early, elsewhere := loss, loss
-	early.Full, elsewhere.Group = false, 1
+	early, elsewhere, beside, later := loss, loss, loss, loss
+	early.Full, elsewhere.Group, beside.Parts, later.At = false, 1, []int32{1}, 20*ms
+	before := anomaly(checker.StaleRead, nil, []int64{4})
+	before.Witnesses = []int64{14}
 	for _, c := range []struct {
 		what   string
 		losses []checker.Loss
@@ -83,6 +85,9 @@ func TestListedLossesDecide(t *testing.T) {
 		{"a listed message", []checker.Loss{loss}, anomaly(checker.LostWrite, []int64{13}, []int64{3}), true},
 		{"nothing is listed", []checker.Loss{}, anomaly(checker.LostWrite, []int64{13}, []int64{3}), false},
 		{"in another group", []checker.Loss{elsewhere}, anomaly(checker.LostWrite, []int64{13}, []int64{3}), false},
+		{"in another partition", []checker.Loss{beside}, anomaly(checker.LostWrite, []int64{13}, []int64{3}), false},
+		{"seen after they were lost", []checker.Loss{loss}, before, true},
+		{"seen before", []checker.Loss{later}, before, false},
 		{"acknowledged before they were stored", []checker.Loss{loss}, anomaly(checker.LostWrite, []int64{12}, nil), false},
 		{"a later message at a listed offset", []checker.Loss{loss}, anomaly(checker.LostWrite, []int64{23}, []int64{3}), false},
 		{"acknowledged above them", []checker.Loss{loss}, anomaly(checker.LostWrite, []int64{14}, []int64{6}), false},
@@ -137,9 +142,20 @@ func TestWhatFollowsFromALoss(t *testing.T) {
 	}
 }
 
+// A promise with the older type cannot say whether producers send again, so they may.
+func TestOlderPromiseKeepsItsDuplicates(t *testing.T) {
+	p := contract.Promise{Permits: func(contract.Facts) []contract.Permission { //nolint:staticcheck // that is the test
+		return []contract.Permission{{Span: contract.Always()[0], Class: checker.LostWrite}} //nolint:staticcheck // the same
+	}}
+	got := judged(judge.Input{History: torn().h, Promise: p}, says{Anomalies: []checker.Anomaly{anomaly(checker.Duplicate, []int64{23}, []int64{2, 3})}})
+	require.True(t, got.Anomalies[0].Permitted)
+}
+
 // No promise can permit a broken invariant.
 func TestInvariantIsNeverPermitted(t *testing.T) {
-	p := contract.Promise{Permitted: func(contract.Facts) []contract.Permit { return contract.Permits(checker.Invariant, "x", contract.Always()) }}
+	p := contract.Promise{Permitted: func(contract.Facts) []contract.Permit {
+		return contract.Permits(checker.Invariant, "x", contract.Always())
+	}}
 	got := judged(judge.Input{History: good().h, Promise: p}, says{Anomalies: []checker.Anomaly{anomaly(checker.Invariant, nil, nil)}})
 	require.Equal(t, judge.ExitInvalid, got.Exit)
 }

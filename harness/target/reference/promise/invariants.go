@@ -50,7 +50,7 @@ func (c *Config) elected(events []histories.NodeEvent) checker.Checker {
 		invariants.OneElected(), invariants.OneVote(), invariants.Elected(), invariants.EqualLogs(false), invariants.Agreed(durable),
 		invariants.Kept(losses), invariants.Best(), invariants.Stays(losses),
 		invariants.Failed(), invariants.Producers(), invariants.Acknowledged(), invariants.Offsets(), invariants.Visible(), invariants.Whole(),
-		invariants.OneChange(durable),
+		invariants.OneChange(durable), invariants.Restart(),
 	}
 	switch {
 	case c.FollowerReads, c.Read == Local:
@@ -67,6 +67,11 @@ func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
 	durable := c.Flush == Sync
 	losses := invariants.Losses{
 		Exposure: c.exposure(), Chosen: invariants.OutOfSync(c.Unclean), Unaware: invariants.LastInSync(!durable, c.Eligible && c.inSync() > 1),
+	}
+	for id := 1; id <= c.Nodes+c.Controllers; id++ {
+		if name := "n" + strconv.Itoa(id); c.decides(name) {
+			losses.Controllers = append(losses.Controllers, name)
+		}
 	}
 	rules := []invariants.Rule{
 		invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(), invariants.EqualLogs(false), invariants.Kept(losses), invariants.Best(),

@@ -1,0 +1,160 @@
+package invariants
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// This file lists the losses that Kept allows, for the judge.
+
+// ended notes the losses that show only at the end: a topic that was made again, and entries that
+// never had their copies.
+func (l *Losses) ended(s *state, g *group) {
+	if g.latest == nil {
+		return
+	}
+	whole := l.replaced(s, g)
+	for _, x := range g.entries {
+		switch {
+		case whole != "":
+			s.lose(g, x, checker.Loss{Why: whole, At: g.active, Full: true})
+		case l.Exposure != Hidden && (x.missed || !x.copied && !g.latest.node.had(x)) && x.term != nil && s.disturbed(x):
+			why := "the message did not have its copies yet, and a later leader lacked it"
+			s.lose(g, x, checker.Loss{Why: why, At: x.term.next, Full: l.Exposure != Shown})
+		}
+	}
+}
+
+// replaced says why the topic of a partition's own log had to be made again: its copies or its
+// controllers were lost. "": it was not, somebody had deleted it, or there is no such reason.
+func (l *Losses) replaced(s *state, g *group) string {
+	var first, second *entry
+	for _, x := range g.entries {
+		if x.From == 0 {
+			first = x
+		} else if second == nil || x.Time < second.Time || x.Time == second.Time && x.From < second.From {
+			second = x
+		}
+	}
+	if first == nil || second == nil || first.Makes == 0 {
+		return ""
+	}
+	again := slices.IndexFunc(s.topics, func(t *histories.NodeEvent) bool {
+		return t.Name == first.Name && t.Makes != first.Makes && t.Time > first.Time
+	})
+	if again < 0 || s.deleted(first, s.topics[again].Time) {
+		return ""
+	}
+	if why := s.destroyed(g, second, math.MaxInt64); why != "" {
+		return why
+	}
+	since := g.active - returns // the partition went on without controllers, until they were back
+	if s.forced(since, math.MaxInt64) != nil {
+		since = first.Time
+	}
+	lost := 0
+	for _, c := range l.Controllers {
+		if s.damage(c, since, s.topics[again].Time, histories.HarmDisk, histories.HarmBits) != nil {
+			lost++
+		}
+	}
+	if lost < majority(l.Controllers) {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d controllers lost their disks, and with them the topic", lost, len(l.Controllers))
+}
+
+// disturbed reports whether a fault or a promote can have changed the leader that wrote an entry.
+func (s *state) disturbed(x *entry) bool {
+	from, to := min(x.Time, x.term.next), max(x.Time, x.term.next)
+	if x.term.next == 0 {
+		from, to = x.Time, histories.Never
+	}
+	return slices.ContainsFunc(s.strikes, func(k histories.Strike) bool { return k.From <= to && (!k.Healed() || k.To >= from-returns) }) ||
+		slices.ContainsFunc(s.promotes, func(p histories.Noted) bool { return p.Time >= from && p.Time-noted <= to })
+}
+
+// losses are the allowed losses: one for each partition, epoch and reason.
+type losses map[lossKey]checker.Loss
+
+type lossKey struct {
+	partition place
+	epoch     int64
+	why       string
+}
+
+// lose adds an entry to the allowed losses. Without a reason, it is none.
+func (s *state) lose(g *group, x *entry, as checker.Loss) {
+	if as.Why == "" || !x.isBatch() {
+		return
+	}
+	key := lossKey{partitionPlace(x.NodeEvent), x.Epoch, as.Why}
+	l, ok := s.losses[key]
+	if !ok {
+		l = as
+		l.Group, l.First, l.From = int(g.id), x.Offset, x.Time
+	}
+	l.First, l.Last = min(l.First, x.Offset), max(l.Last, x.Last)
+	l.From, l.Until, l.At = min(l.From, x.Time), max(l.Until, x.Time), min(l.At, as.At)
+	s.losses[key] = l
+}
+
+// allowed returns the losses in the order of their times. It is never nil.
+func (s *state) allowed(run *recorded.Run) []checker.Loss {
+	list := []checker.Loss{}
+	if len(s.losses) == 0 {
+		return list
+	}
+	firsts := firstPartitions(run)
+	for key, l := range s.losses {
+		if i := slices.IndexFunc(s.topics, func(t *histories.NodeEvent) bool { return t.Makes == key.partition.topic }); i >= 0 {
+			of := firsts[s.topics[i].Name]
+			if of == nil {
+				of = firsts[""] // the run has one topic
+			}
+			for _, first := range slices.Sorted(maps.Keys(of)) {
+				l.Parts = append(l.Parts, first+key.partition.part)
+			}
+		}
+		list = append(list, l)
+	}
+	slices.SortFunc(list, func(a, b checker.Loss) int {
+		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.First, b.First), cmp.Compare(a.Why, b.Why), slices.Compare(a.Parts, b.Parts))
+	})
+	return list
+}
+
+// firstPartitions returns by topic the number that the history gives to its first partition, one
+// for each time that it was made. The final reads name every partition of the others. Of a run that
+// was interrupted before them, nothing is known.
+func firstPartitions(run *recorded.Run) map[string]map[int32]bool {
+	if run.Events.Interrupted() {
+		return nil
+	}
+	firsts, least := make(map[string]map[int32]bool), make(map[string]int32)
+	add := func(topic string, first int32) {
+		if firsts[topic] == nil {
+			firsts[topic] = make(map[int32]bool)
+		}
+		firsts[topic][first] = true
+	}
+	for op := range run.Pairs() {
+		if op.F == histories.Create || op.F == histories.Delete {
+			add(op.Topic, op.Part)
+		}
+		if part, ok := least[op.Topic]; !ok || op.Part < part {
+			least[op.Topic] = op.Part
+		}
+	}
+	for topic, first := range least {
+		add(topic, first)
+	}
+	return firsts
+}
