@@ -3,7 +3,9 @@ package register
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -23,7 +25,8 @@ func (linearizable) Check(ctx context.Context, h histories.Reader) checker.Resul
 		return checker.Result{Reason: "no read was answered"} // the zero Verdict is Unknown
 	}
 	res := checker.Result{Verdict: checker.Valid}
-	for part, of := range ops {
+	for _, part := range slices.Sorted(maps.Keys(ops)) { // the same history gives the same result
+		of := ops[part]
 		switch porcupine.CheckOperationsTimeout(model(), of, left(ctx)) {
 		case porcupine.Unknown:
 			res.Verdict, res.Reason = checker.Unknown, fmt.Sprintf("out of time at register %d", part)
