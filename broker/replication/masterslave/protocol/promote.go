@@ -279,8 +279,10 @@ func (p *promoter) attempt(ctx context.Context) (res PromoteResult, again bool, 
 		return res, false, fmt.Errorf("%w: %s, and could not fetch it: %s", ErrUnsafe, reason, missing)
 	}
 	res.Safe, res.Alone = reason == "", alone(answers)
-	if !res.Safe && p.req.Node == 0 && p.behind(answers, cand) {
-		return res, true, fmt.Errorf("node %d got ahead of node %d meanwhile", ahead(answers, cand), cand.member.ID)
+	// With force, a joining node counts, too. It may have been silent when the candidate was chosen.
+	best := greatest(answers, cand).member
+	if !res.Safe && p.req.Node == 0 && (p.behind(answers, cand) || p.req.Force && best != cand.member) {
+		return res, true, fmt.Errorf("node %d got ahead of node %d meanwhile", best.ID, cand.member.ID)
 	}
 	if !res.Safe && !p.req.Force {
 		// It was safe a moment ago. What has changed may change back; if not, the next attempt sees
