@@ -47,10 +47,10 @@ lint:
 matrix: build
 	bin/assay matrix --seeds 5 --store bin/matrix
 
-# Every Kafka client in every mode and with Kafka itself: writes the tables of docs/clients.md anew, and prints them.
+# Every Kafka client in every mode and with Kafka itself: writes the tables of ci/e2e/README.md anew, and prints them.
 clients:
 	$(GO) test -count=1 -timeout 40m -run '^TestClients$$' ./ci/e2e -args -kafka -update
-	@sed -n '/^## Topics/,$$p' docs/clients.md
+	@sed -n '/^## Topics/,$$p' ci/e2e/README.md
 
 bench:
 	$(GO) test -run '^$$' -bench . -benchtime $(BENCHTIME) -benchmem ./...

@@ -1,4 +1,4 @@
-# A GitHub Action for the repositories of others; docs/ci.md shows how to use it. It has to stand here for `uses: assay-project/assay@v0.1.0`.
+# A GitHub Action for the repositories of others; docs/ci.md shows how to use it. It has to stand here for `uses: assay-project/assay@main`.
 name: assay
 description: Run assay, or Go tests that use it, and keep the runs that failed
 inputs:

@@ -1,4 +1,4 @@
-# The nightly on several machines: docs/nightly.md. The job `night` says what came of it.
+# The nightly on several machines: docs/ci.md. The job `night` says what came of it.
 name: nightly
 on:
   schedule:

@@ -11,8 +11,8 @@
 // The package interprets only the headers of its frames. It has no index by partition or offset,
 // decides nothing about retention, and does not replicate.
 //
-// One goroutine may append, one may flush, and any number may read. docs/storage.md has the format,
-// the recovery rule and its proof.
+// One goroutine may append, one may flush, and any number may read. format.go has the format, and
+// recover.go the recovery rule and its proof.
 package commitlog
 
 import (

@@ -3,7 +3,7 @@
 //
 // The library decides who leads, what is committed and who is a member. This package provides the
 // log, the vote and the network. They keep promises that the library takes for granted or leaves to
-// its users. docs/consensus.md lists these promises, and what goes wrong without them.
+// its users. doc.go lists these promises, and what goes wrong without them.
 //
 // The package does not interpret entries: the Owner does. The Owner gets an entry when it is
 // written, which is long before it is committed. It learns of a commit as a position of the log.

@@ -1,5 +1,5 @@
 // Command night runs everything that assay can test about its own broker, within a budget of time,
-// and says what came of it. ci/nightly builds and starts it; docs/nightly.md is its manual.
+// and says what came of it. ci/nightly builds and starts it; docs/ci.md is its manual.
 //
 // A night is a list of items, and an item is one command: a part of the matrix, a few seeds, a part
 // of the mutants, another try of what failed. plan.go says which items there are, and follows from

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-const usage = `Run the matrix, the swarm of all modes and the mutants, within a budget of time; docs/nightly.md has more.
+const usage = `Run the matrix, the swarm of all modes and the mutants, within a budget of time; docs/ci.md has more.
 
   ci/nightly [--budget 6h] [--shard i/n]   a night, or one machine's part of it
   ci/nightly --resume [--out DIR]          go on with a night that was cut off

@@ -150,8 +150,8 @@ func TestReferencesAreInTheRepository(t *testing.T) {
 func TestReferenceTestCanFail(t *testing.T) {
 	s := newShelf(t)
 	for _, good := range []string{
-		"VMS-04, MS-01 and MS fact 6", "Raft section 5.4.2", "docs/isr.md", "isr.md", "../replication.md", "+++ b/broker/node/node.go",
-		"docs/isr.md is\n// its specification", "see https://example.com/README.md", "leader.go",
+		"VMS-04, MS-01 and MS fact 6", "Raft section 5.4.2", "docs/broker.md", "broker.md", "../runbook.md", "+++ b/broker/node/node.go",
+		"docs/broker.md is\n// its specification", "see https://example.com/README.md", "leader.go",
 	} {
 		require.Empty(t, s.missing("docs/guide/x.go", good), good)
 	}

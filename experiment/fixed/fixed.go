@@ -3,8 +3,7 @@
 // fixed, with a stated confidence.
 //
 // Rule has the statistics, and Trial the order of the runs. Neither of them runs anything.
-// docs/fixed.md explains both. Do not change a rule after the first run: the stated confidence
-// would be wrong.
+// Do not change a rule after the first run: the stated confidence would be wrong.
 package fixed
 
 import (

@@ -16,7 +16,7 @@ import (
 //	C(M, Failures) / C(M+n, Failures)
 //
 // So n is the smallest number for which this chance is at most Error. The rule holds for every
-// failure rate, and needs no estimate of it: see docs/fixed.md.
+// failure rate, and needs no estimate of it: see doc.go.
 type Rule struct {
 	Error    float64 // the chance to call a failure fixed that is still there
 	Failures int     // that the bad side has to show

@@ -1,6 +1,6 @@
 // Package dledger replicates the commit log of a broker group by consensus. The log is the Raft
 // log, and its leader is elected. A batch is acknowledged when a majority of the group has it.
-// docs/dledger.md is the specification.
+// docs/broker.md describes the mode.
 //
 // Package consensus decides who leads and what is committed. This package gives entries their
 // meaning: it gives batches their offsets in the order of the log, recognises duplicates, and

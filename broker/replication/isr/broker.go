@@ -1,6 +1,6 @@
 // Package isr replicates each partition by itself, as Kafka does. A partition has a leader, and
 // followers that fetch from it. Messages are committed when every replica in sync has them.
-// docs/isr.md is the specification.
+// docs/broker.md describes the mode.
 //
 // The package copies messages, and says what is committed. It does not choose leaders or the
 // replicas in sync: package controller does.

@@ -1,5 +1,5 @@
 // Package masterslave replicates a broker group's commit log from one leader to its followers.
-// There is no failover: an operator promotes. docs/replication.md is the specification, and argues
+// There is no failover: an operator promotes. README.md is the specification, and argues
 // why an acknowledged message survives.
 //
 // Package protocol decides how a node reacts to messages. A Broker gives it a disk, a clock and

@@ -16,7 +16,7 @@ import (
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
-// docs/replication.md, "Retention", argues why nothing is lost that somebody still needs.
+// README.md, "Retention", argues why nothing is lost that somebody still needs.
 
 // retains removes what is too old or too much.
 func (b *Broker) retains() {

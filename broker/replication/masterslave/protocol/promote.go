@@ -82,7 +82,7 @@ type promoter struct {
 	recorded int32 // the highest epoch that this promote has asked for, 0 for none
 }
 
-// Promote gives a group a new epoch and a leader, as described in docs/replication.md. members is
+// Promote gives a group a new epoch and a leader, as described in ../README.md. members is
 // the cluster's list of nodes, in the order of its configuration. Nodes of other groups are
 // ignored. If the promote is visibly unsafe, it changes nothing. If that shows only after an epoch
 // was recorded, it gives the group back to its old leader, if that is safe. Otherwise the group has

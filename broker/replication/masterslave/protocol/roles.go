@@ -183,7 +183,7 @@ func (s *State) noteOther(st Status) {
 	}
 }
 
-// FinishStart ends the start round, when it can: see "Start" in docs/replication.md.
+// FinishStart ends the start round, when it can: see "Start" in ../README.md.
 func (s *State) FinishStart(now time.Time) {
 	if s.ready || s.failure != "" {
 		return

@@ -15,7 +15,7 @@ import (
 // part of its log before its checkpoint. A node whose log is known to lack something joins, like
 // one with an empty disk.
 //
-// docs/replication.md, "Proof", argues why this is enough.
+// ../README.md, "Proof", argues why this is enough.
 
 // TakeProof draws the conclusions from what the log knows of itself. It comes before anything is
 // confirmed.

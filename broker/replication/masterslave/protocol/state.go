@@ -1,5 +1,5 @@
 // Package protocol is master-slave replication as a state machine. It decides how a node of a group
-// reacts to messages, and what it answers. docs/replication.md is the specification, and argues why
+// reacts to messages, and what it answers. ../README.md is the specification, and argues why
 // an acknowledged message survives.
 //
 // It has no goroutines, no clock and no connections. The caller provides the disk as an interface,
