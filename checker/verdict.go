@@ -30,19 +30,8 @@ func (v *Verdict) UnmarshalText(b []byte) error {
 // Worse returns the worse of two verdicts: Invalid is worse than Unknown, and Unknown is worse than
 // Valid. That is the order of Jepsen's merge-valid.
 func Worse(a, b Verdict) Verdict {
-	if a.rank() >= b.rank() {
+	if a == Invalid || b == Valid || a != Valid && b != Invalid {
 		return a
 	}
 	return b
-}
-
-// rank orders verdicts from harmless to bad. An unknown Verdict value ranks as Unknown.
-func (v Verdict) rank() int {
-	switch v {
-	case Valid:
-		return 0
-	case Invalid:
-		return 2
-	}
-	return 1
 }

@@ -25,11 +25,7 @@ func AnomalyText(w io.Writer, d *Document, h histories.Reader, n int, term Termi
 	}
 	f := &d.Findings[n-1]
 	p := newPrinter(term)
-	word := p.style.red("excluded by the contract")
-	if f.Permitted {
-		word = p.style.yellow("permitted")
-	}
-	p.line("%s %d of %d, %s", p.style.bold(string(f.Class)), n, len(d.Findings), word)
+	p.line("%s %d of %d, %s", p.style.bold(string(f.Class)), n, len(d.Findings), p.style.permitted(f.Permitted))
 	p.paragraph(0, f.Explanation)
 	if f.Why != "" {
 		p.paragraph(0, "contract: "+f.Why)
@@ -46,15 +42,14 @@ func AnomalyText(w io.Writer, d *Document, h histories.Reader, n int, term Termi
 		}
 		p.opLine(&l.Op, describe(&l.Op, about), paint)
 	}
-	_, err := io.WriteString(w, p.b.String())
-	return err
+	return p.flush(w)
 }
 
 func listed(name string, ns []int64) string {
 	if len(ns) == 0 {
 		return ""
 	}
-	return ", " + name + " " + joinInts(ns, 12)
+	return ", " + name + " " + joinFirst(ns, 12)
 }
 
 // witnessLines returns the witnesses of a finding with their invocations and the first faults

@@ -169,8 +169,7 @@ func quantileLine(f *FunctionStats, end time.Duration, y func(time.Duration) int
 func throughputChart(st *Stats) chart {
 	top := int64(1)
 	for i := range st.Seconds {
-		o := st.Seconds[i].Ops
-		top = max(top, o.OK+o.Weak+o.Info+o.Fail)
+		top = max(top, st.Seconds[i].Ops.Total())
 	}
 	step := niceStep(top)
 	top = (top + step - 1) / step * step

@@ -79,15 +79,7 @@ func NewColumn(name string, s judge.Summary, st *Stats) Column {
 	if s.Exit == judge.ExitPermitted {
 		c.Why = ordered(s.Anomalies)[0].Why
 	}
-	for i := range s.Anomalies {
-		a := &s.Anomalies[i]
-		switch a.Class {
-		case checker.LostWrite:
-			c.Lost += a.Count
-		case checker.Duplicate:
-			c.Duplicate += a.Count
-		}
-	}
+	c.Lost, c.Duplicate = c.counted(checker.LostWrite), c.counted(checker.Duplicate)
 	for _, p := range st.Parts {
 		c.Gaps = append(c.Gaps, PartitionGap{p.Part, p.Gap.Length().Milliseconds()})
 	}

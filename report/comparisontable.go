@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -90,16 +89,11 @@ func (c *Comparison) rows() []comparisonRow {
 			rows = append(rows, c.ranked("  "+string(class), 0, func(col *Column) int64 { return col.counted(class) }, group))
 		}
 	}
-	rows = append(rows, comparisonRow{label: "Operations"})
-	for _, o := range []struct {
-		label string
-		of    func(o *histories.OpCounts) int64
-	}{
-		{"ok", func(o *histories.OpCounts) int64 { return o.OK }}, {"refused", func(o *histories.OpCounts) int64 { return o.Fail }},
-		{"in doubt", func(o *histories.OpCounts) int64 { return o.Info }}, {"never sent, all clients busy", func(o *histories.OpCounts) int64 { return o.Starved }},
-	} {
-		rows = append(rows, c.row("  "+o.label, func(col *Column) string { return group(o.of(&col.Ops)) }))
-	}
+	rows = append(rows, comparisonRow{label: "Operations"},
+		c.row("  ok", func(col *Column) string { return group(col.Ops.OK) }),
+		c.row("  refused", func(col *Column) string { return group(col.Ops.Fail) }),
+		c.row("  in doubt", func(col *Column) string { return group(col.Ops.Info) }),
+		c.row("  never sent, all clients busy", func(col *Column) string { return group(col.Ops.Starved) }))
 	return append(rows, c.service()...)
 }
 
@@ -122,18 +116,15 @@ func (c *Comparison) service() []comparisonRow {
 
 // partitions are the gaps of the first partitions that all columns have.
 func (c *Comparison) partitions(length func(int64) string) []comparisonRow {
-	has := make(map[int32]int)
-	ran := 0
+	var parts []int32
 	for i := range c.Columns {
-		if c.Columns[i].ran() {
-			ran++
-		}
 		for _, g := range c.Columns[i].Gaps {
-			has[g.Part]++
+			if !slices.ContainsFunc(c.Columns, func(col Column) bool { return col.ran() && col.gap(g.Part) < 0 }) {
+				parts = append(parts, g.Part)
+			}
 		}
 	}
-	maps.DeleteFunc(has, func(_ int32, n int) bool { return n < ran })
-	parts := slices.Sorted(maps.Keys(has))
+	parts = slices.Compact(slices.Sorted(slices.Values(parts)))
 	var rows []comparisonRow
 	for _, part := range parts[:min(len(parts), maxPartitionRows)] {
 		rows = append(rows, c.ranked(fmt.Sprintf("    partition %d", part), muchLonger, func(col *Column) int64 { return col.gap(part) }, length))

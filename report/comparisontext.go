@@ -16,9 +16,7 @@ import (
 func ComparisonText(w io.Writer, c *Comparison, term Terminal) error {
 	p := newPrinter(term)
 	for _, text := range []string{c.losses(), c.copies(), c.stops(), c.conditions()} {
-		if text != "" {
-			p.paragraph(0, text)
-		}
+		p.paragraph(0, text)
 	}
 	p.line("")
 	p.columns(c)
@@ -27,8 +25,7 @@ func ComparisonText(w io.Writer, c *Comparison, term Terminal) error {
 		p.basis(c, &c.Columns[i])
 	}
 	p.again(&judge.Summary{Reproduce: c.Reproduce, Inexact: c.Inexact})
-	_, err := io.WriteString(w, p.b.String())
-	return err
+	return p.flush(w)
 }
 
 // each joins what is said of every column that has anything to say.

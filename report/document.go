@@ -8,6 +8,7 @@ package report
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
@@ -129,17 +130,11 @@ func faultClause(s *judge.Summary) string {
 
 // classList lists the classes with their counts: those that decide the verdict.
 func classList(s *judge.Summary, permitted bool) string {
-	var text string
+	var all []string
 	for _, a := range ordered(s.Anomalies) {
 		if a.Permitted == permitted {
-			if text != "" {
-				text += ", "
-			}
-			text += group(a.Count) + " " + string(a.Class)
+			all = append(all, group(a.Count)+" "+string(a.Class))
 		}
 	}
-	if text == "" {
-		return "anomalies"
-	}
-	return text
+	return cmp.Or(strings.Join(all, ", "), "anomalies")
 }

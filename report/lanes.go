@@ -121,7 +121,7 @@ func marksOf(groups []findingGroup, end time.Duration) []mark {
 func byNode(faults []judge.FaultRecord, events *histories.Events) (rows [][]string) {
 	type hit struct {
 		at   time.Duration
-		text string
+		what string
 	}
 	hits := make(map[string][]hit)
 	for i := range faults {
@@ -142,14 +142,10 @@ func byNode(faults []judge.FaultRecord, events *histories.Events) (rows [][]stri
 	for n, list := range hits {
 		slices.SortStableFunc(list, func(a, b hit) int { return cmp.Compare(a.at, b.at) })
 		var texts []string
-		for _, h := range list[:min(len(list), 12)] {
-			texts = append(texts, h.text+" at "+seconds(h.at))
+		for _, h := range list {
+			texts = append(texts, h.what+" at "+seconds(h.at))
 		}
-		text := strings.Join(texts, ", ")
-		if len(list) > 12 {
-			text += fmt.Sprintf(" and %d more", len(list)-12)
-		}
-		rows = append(rows, []string{n, text})
+		rows = append(rows, []string{n, joinFirst(texts, 12)})
 	}
 	slices.SortFunc(rows, func(a, b []string) int {
 		return cmp.Or(len(a[0])-len(b[0]), strings.Compare(a[0], b[0])) // n2 before n10

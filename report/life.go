@@ -114,7 +114,9 @@ func (l *MessageLife) locate(run *recorded.Run) (first, last int64, err error) {
 				l.key, l.nth = op.Key, op.Nth
 			}
 			last = op.Index
-			l.place(op)
+			if l.Offset == histories.Unset {
+				l.Offset = offsetOf(op, l.Value)
+			}
 		} else if first >= 0 && l.missed(op) {
 			last = op.Index
 		}
@@ -125,21 +127,15 @@ func (l *MessageLife) locate(run *recorded.Run) (first, last int64, err error) {
 	return first, last, nil
 }
 
-// place takes the offset that a completion names; the first one stays.
-func (l *MessageLife) place(op *histories.Op) {
-	if l.Offset != histories.Unset {
-		return
+// offsetOf returns the offset that op names for a message; Unset if it names none.
+func offsetOf(op *histories.Op, value int64) int64 {
+	if op.F == histories.Send && op.Value == value {
+		return op.Offset
 	}
-	if op.F == histories.Send && op.Value == l.Value {
-		l.Offset = op.Offset
-		return
+	if i := slices.IndexFunc(op.Msgs, func(m histories.Message) bool { return m.Value == value }); i >= 0 {
+		return op.Msgs[i].Offset
 	}
-	for _, m := range op.Msgs {
-		if m.Value == l.Value {
-			l.Offset = m.Offset
-			return
-		}
-	}
+	return histories.Unset
 }
 
 // missed reports whether op is a read that passed the message's offset and did not return it.
@@ -287,6 +283,5 @@ func (l *MessageLife) Text(w io.Writer, term Terminal) error {
 	}
 	p.line("")
 	p.paragraph(0, l.Judgement)
-	_, err := io.WriteString(w, p.b.String())
-	return err
+	return p.flush(w)
 }

@@ -114,8 +114,7 @@ func (r *MatrixRow) Text(w io.Writer, term Terminal) error {
 	for _, run := range r.Runs {
 		p.line("%*srun: %s", indent, "", clean(run))
 	}
-	_, err := io.WriteString(w, p.b.String())
-	return err
+	return p.flush(w)
 }
 
 // Text writes how many rows came to what.

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -91,7 +92,8 @@ func asked(op *histories.Op) string {
 		}
 		return text
 	case histories.List:
-		return fmt.Sprintf("list %s, %s", where, map[int64]string{histories.Latest: "the end", histories.Earliest: "the first offset"}[op.Stamp]) + timeOf(op.Stamp)
+		what := map[int64]string{histories.Latest: "the end", histories.Earliest: "the first offset"}[op.Stamp]
+		return fmt.Sprintf("list %s, %s", where, cmp.Or(what, fmt.Sprintf("the time %d", op.Stamp)))
 	case histories.Create, histories.Delete:
 		return fmt.Sprintf("%s topic %s, partitions from %d", op.F, op.Topic, op.Part)
 	}
@@ -105,20 +107,8 @@ func asked(op *histories.Op) string {
 	return text
 }
 
-// timeOf names the time that a look-up asks for, if it is one.
-func timeOf(stamp int64) string {
-	if stamp < 0 {
-		return ""
-	}
-	return fmt.Sprintf("the time %d", stamp)
-}
-
 func describeNemesis(op *histories.Op) string {
-	what := map[string]string{histories.Inject: "fault", histories.Heal: "healed", histories.Note: "note"}[op.F]
-	if what == "" {
-		what = op.F
-	}
-	text := what
+	text := cmp.Or(map[string]string{histories.Inject: "fault", histories.Heal: "healed"}[op.F], op.F)
 	for _, part := range []string{op.Fault, op.Node} {
 		if part != "" {
 			text += " " + part
@@ -174,11 +164,8 @@ func read(op *histories.Op, about subject) string {
 		return "nothing" + highWater(op)
 	}
 	text := fmt.Sprintf("%s, offsets %d to %d", count(int64(n), "message"), op.Msgs[0].Offset, op.Msgs[n-1].Offset)
-	from, to := 0, min(n, maxShownMsgs)
-	if i := whereabouts(op.Msgs, about); i >= 0 {
-		from = max(0, min(i-maxShownMsgs/2, n-maxShownMsgs))
-		to = min(n, from+maxShownMsgs)
-	}
+	from := max(0, min(whereabouts(op.Msgs, about)-maxShownMsgs/2, n-maxShownMsgs))
+	to := min(n, from+maxShownMsgs)
 	shown := make([]string, 0, maxShownMsgs)
 	for _, m := range op.Msgs[from:to] {
 		s := fmt.Sprintf("%d:%d", m.Offset, m.Value)

@@ -1,8 +1,10 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
 )
@@ -19,28 +21,22 @@ func SeedsText(w io.Writer, s *judge.Summary, term Terminal) error {
 		byVerdict[s.Seeds[i].Verdict]++
 	}
 	p.verdict(s)
-	tally := ""
+	var tally []string
 	for _, v := range []string{"valid", "permitted", "unknown", "invalid", "error"} {
 		if n := byVerdict[v]; n > 0 {
-			if tally != "" {
-				tally += ", "
-			}
-			tally += group(n) + " " + v
+			tally = append(tally, group(n)+" "+v)
 		}
 	}
-	p.line("%s: %s", count(int64(len(s.Seeds)), "seed"), tally)
+	p.line("%s: %s", count(int64(len(s.Seeds)), "seed"), strings.Join(tally, ", "))
 	p.unknown(s)
 	p.anomalies(&Document{Summary: *s, Removed: true})
 	p.line("")
 	p.line("%s", Tally(s))
-	if text := dropped(&s.Ops); text != "" {
-		p.paragraph(0, text)
-	}
+	p.paragraph(0, dropped(&s.Ops))
 	p.notValid(s)
 	p.times(s)
 	p.again(s)
-	_, err := io.WriteString(w, p.b.String())
-	return err
+	return p.flush(w)
 }
 
 // notValid lists the seeds that a person may want to look at.
@@ -55,18 +51,11 @@ func (p *printer) notValid(s *judge.Summary) {
 			more++
 			continue
 		}
-		names := "-"
-		for j, c := range seed.Anomalies {
-			if j == 0 {
-				names = string(c)
-				continue
-			}
-			names += "," + string(c)
+		var names []string
+		for _, c := range seed.Anomalies {
+			names = append(names, string(c))
 		}
-		rows = append(rows, []string{fmt.Sprint(seed.Seed), seed.Verdict, names, seed.Run})
-	}
-	if len(rows) == 1 {
-		return
+		rows = append(rows, []string{fmt.Sprint(seed.Seed), seed.Verdict, cmp.Or(strings.Join(names, ","), "-"), seed.Run})
 	}
 	p.indented(rows, len(rows[0]))
 	if more > 0 {

@@ -26,3 +26,11 @@ func (s style) verdict(verdict, word string) string {
 	}
 	return s.sgr("1;31", word)
 }
+
+// permitted writes what the contract says of an anomaly.
+func (s style) permitted(ok bool) string {
+	if ok {
+		return s.yellow("permitted")
+	}
+	return s.red("excluded by the contract")
+}

@@ -48,24 +48,16 @@ func Text(w io.Writer, d *Document, st *Stats, term Terminal) error {
 	s := &d.Summary
 	p.verdict(s)
 	for _, warning := range notes(d) {
-		const word = "note:"
-		for i, l := range Wrap(word+" "+clean(warning), p.textWidth()) {
-			if i == 0 {
-				l = p.style.bold(word) + strings.TrimPrefix(l, word)
-			}
-			p.line("%s", l)
-		}
+		p.lead("note:", p.style.bold("note:"), " "+warning)
 	}
 	p.unknown(s)
 	p.anomalies(d)
-	p.operations(st)
+	p.indented(functionRows("Operations", st), 1)
 	p.gaps(st)
 	p.staleness(d.Checkers)
-	if rows := ladderRows(s); rows != nil {
-		p.indented(rows, 1)
-	}
-	if text := dropped(&s.Ops); text != "" && len(notes(d)) == len(d.Warnings) { // it is not told above
-		p.paragraph(2, text)
+	p.indented(ladderRows(s), 1)
+	if droppedPart(&s.Ops) < muchDropped { // more than that is in the notes above
+		p.paragraph(2, dropped(&s.Ops))
 	}
 	if d.Drawn != "" {
 		p.line("")
@@ -77,8 +69,7 @@ func Text(w io.Writer, d *Document, st *Stats, term Terminal) error {
 	if s.Reproduce != "" {
 		p.again(s)
 	}
-	_, err := io.WriteString(w, p.b.String())
-	return err
+	return p.flush(w)
 }
 
 // again prints the command that runs the same experiment again.
@@ -109,12 +100,18 @@ func (p *printer) textWidth() int {
 	return min(max(p.width, minTextWidth), maxTextWidth)
 }
 
+// flush writes all lines to w.
+func (p *printer) flush(w io.Writer) error {
+	_, err := io.WriteString(w, p.b.String())
+	return err
+}
+
 func (p *printer) line(format string, args ...any) {
 	fmt.Fprintf(&p.b, format, args...)
 	p.b.WriteByte('\n')
 }
 
-// paragraph writes wrapped text, indented.
+// paragraph writes wrapped text, indented. It writes nothing for an empty text.
 func (p *printer) paragraph(indent int, text string) {
 	for _, l := range Wrap(clean(text), p.textWidth()-indent) {
 		p.line("%s%s", strings.Repeat(" ", indent), l)
@@ -127,18 +124,18 @@ func (p *printer) section(title string) {
 }
 
 func (p *printer) verdict(s *judge.Summary) {
-	text := fmt.Sprintf("%s (exit %d): %s", strings.ToUpper(s.Verdict), s.Exit, headline(s))
+	text := fmt.Sprintf(" (exit %d): %s", s.Exit, headline(s))
 	if s.Interrupted && s.Verdict != "unknown" {
 		text += "; the run was interrupted"
 	}
-	lines := Wrap(clean(text), p.textWidth())
 	word := strings.ToUpper(s.Verdict)
-	for i, l := range lines {
-		if i == 0 {
-			l = p.style.verdict(s.Verdict, word) + strings.TrimPrefix(l, word)
-		}
-		p.line("%s", l)
-	}
+	p.lead(word, p.style.verdict(s.Verdict, word), text)
+}
+
+// lead writes a paragraph whose first word is painted.
+func (p *printer) lead(word, painted, rest string) {
+	text := strings.Join(Wrap(clean(word+rest), p.textWidth()), "\n")
+	p.line("%s%s", painted, strings.TrimPrefix(text, word))
 }
 
 // unknown lists what could not be decided; the first reason is in the headline when the verdict is
@@ -165,11 +162,7 @@ func (p *printer) anomalies(d *Document) {
 	p.section("What went wrong")
 	above := make(map[checker.Class]bool) // what is excluded stands before its permitted cause
 	for _, a := range ordered(d.Summary.Anomalies) {
-		word := p.style.red("excluded by the contract")
-		if a.Permitted {
-			word = p.style.yellow("permitted")
-		}
-		p.line("  %s x %s, %s", p.style.bold(string(a.Class)), group(a.Count), word)
+		p.line("  %s x %s, %s", p.style.bold(string(a.Class)), group(a.Count), p.style.permitted(a.Permitted))
 		n, f := d.first(a.Class, a.Permitted)
 		above[a.Class] = true
 		if above[a.Follows] && f != nil && !d.Removed {
@@ -189,29 +182,22 @@ func (p *printer) anomalies(d *Document) {
 			hint = fmt.Sprintf("; in full with --anomaly %d", n)
 		}
 		if len(f.Witnesses) > 0 {
-			p.paragraph(6, "witnesses: op "+joinInts(f.Witnesses, 8)+hint)
+			p.paragraph(6, "witnesses: op "+joinFirst(f.Witnesses, 8)+hint)
 		}
 	}
 }
 
-// joinInts lists at most most numbers and says how many more there are.
-func joinInts(ns []int64, most int) string {
+// joinFirst lists the first items, and says how many more there are.
+func joinFirst[T any](items []T, most int) string {
 	var parts []string
-	for _, n := range ns[:min(len(ns), most)] {
-		parts = append(parts, fmt.Sprint(n))
+	for _, item := range items[:min(len(items), most)] {
+		parts = append(parts, fmt.Sprint(item))
 	}
 	text := strings.Join(parts, ", ")
-	if len(ns) > most {
-		text += fmt.Sprintf(" and %d more", len(ns)-most)
+	if len(items) > most {
+		text += fmt.Sprintf(" and %d more", len(items)-most)
 	}
 	return text
-}
-
-func (p *printer) operations(st *Stats) {
-	if len(st.Functions) == 0 {
-		return
-	}
-	p.indented(functionRows("Operations", st), 1)
 }
 
 // functionRows is a table of the operations by function. title is the first cell of its head.
@@ -228,8 +214,12 @@ func functionRows(title string, st *Stats) [][]string {
 	return rows
 }
 
-// indented writes an empty line, and a table whose rows are indented below its head.
+// indented writes an empty line, and a table whose rows are indented below its head. It writes
+// nothing if there is no row below the head.
 func (p *printer) indented(rows [][]string, rightFrom int) {
+	if len(rows) < 2 {
+		return
+	}
 	for _, row := range rows[1:] {
 		row[0] = "  " + row[0]
 	}
@@ -338,9 +328,7 @@ func (p *printer) opLine(op *histories.Op, text string, paint func(string) strin
 }
 
 func (p *printer) gaps(st *Stats) {
-	if st.Topics != "" {
-		p.paragraph(2, st.Topics)
-	}
+	p.paragraph(2, st.Topics)
 	for i := range st.Functions {
 		if f := &st.Functions[i]; f.Gap.Length() > 0 {
 			p.line("  longest %s", gapText(f))
@@ -390,9 +378,6 @@ func (p *printer) staleness(checkers []CheckerNote) {
 }
 
 func (p *printer) faults(faults []judge.FaultRecord) {
-	if len(faults) == 0 {
-		return
-	}
 	rows := [][]string{{"Faults", "target", "nodes", "at", "lasted", "ok/tried", "effect"}}
 	for i := range faults[:min(len(faults), maxFaultLines)] {
 		rows = append(rows, faultRow(&faults[i]))
@@ -466,27 +451,19 @@ func (p *printer) kept(d *Document) {
 		}
 		p.line("kept in %s (%s)", run, what)
 		if len(d.Findings) > 0 {
-			p.line("look closer: %s show %s --anomaly %d%s", d.program(), run, firstNumber(d), messageHint(d))
+			p.line("look closer: %s show %s %s", d.program(), run, showFlags(d))
 		}
 	}
 }
 
-// firstNumber is the number of the first anomaly of the class that is listed first.
-func firstNumber(d *Document) int {
+// showFlags proposes the anomaly that is listed first, and the first message that one names.
+func showFlags(d *Document) string {
+	first := 0
 	for _, a := range ordered(d.Summary.Anomalies) {
-		if n, _ := d.first(a.Class, a.Permitted); n > 0 {
-			return n
+		n, f := d.first(a.Class, a.Permitted)
+		if first = cmp.Or(first, n); f != nil && len(f.Values) > 0 {
+			return fmt.Sprintf("--anomaly %d   or --message %d", first, f.Values[0])
 		}
 	}
-	return 1
-}
-
-// messageHint proposes the first message that an anomaly names.
-func messageHint(d *Document) string {
-	for _, a := range ordered(d.Summary.Anomalies) {
-		if _, f := d.first(a.Class, a.Permitted); f != nil && len(f.Values) > 0 {
-			return fmt.Sprintf("   or --message %d", f.Values[0])
-		}
-	}
-	return ""
+	return fmt.Sprintf("--anomaly %d", max(first, 1))
 }

@@ -39,8 +39,7 @@ func TopologyText(w io.Writer, t *topology.Topology, term Terminal) error {
 			p.paragraph(0, byAnswers)
 		}
 	}
-	_, err := io.WriteString(w, p.b.String())
-	return err
+	return p.flush(w)
 }
 
 // What the tables need to be understood.
@@ -114,39 +113,21 @@ func replicaCells(p *topology.Partition) []string {
 			most = r.End
 		}
 	}
+	roles := map[topology.Role]string{topology.Leader: "leader ", topology.Follower: "follower ", topology.InSync: "in sync ", topology.NotInSync: "not in sync "}
 	cells := make([]string, len(p.Replicas))
 	for i, r := range p.Replicas {
-		if r.Role == topology.None && r.End == histories.Unset {
+		switch {
+		case r.End == histories.Unset && r.Role == topology.None:
 			cells[i] = "-"
-			continue
-		}
-		cells[i] = strings.TrimSpace(roleName(r.Role) + " " + endText(r.End))
-		if r.End != histories.Unset && r.End < most {
-			cells[i] += fmt.Sprintf(", %s behind", group(most-r.End))
+		case r.End == histories.Unset:
+			cells[i] = roles[r.Role] + "?"
+		case r.End < most:
+			cells[i] = fmt.Sprintf("%s%d, %s behind", roles[r.Role], r.End, group(most-r.End))
+		default:
+			cells[i] = fmt.Sprintf("%s%d", roles[r.Role], r.End)
 		}
 	}
 	return cells
-}
-
-func endText(end int64) string {
-	if end == histories.Unset {
-		return "?"
-	}
-	return fmt.Sprint(end)
-}
-
-func roleName(r topology.Role) string {
-	switch r {
-	case topology.Leader:
-		return "leader"
-	case topology.Follower:
-		return "follower"
-	case topology.InSync:
-		return "in sync"
-	case topology.NotInSync:
-		return "not in sync"
-	}
-	return ""
 }
 
 // changeTable has a row for each change of leader; of many only the first ones and the last ones.

@@ -81,7 +81,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 		j.probes(p, len(all) > 0)
 	}
 	if c.cfg.Serves {
-		j.refusals(h)
+		j.refusals()
 	}
 	slices.Sort(all)
 	longest, longestQuiet := longestGap(all, Span{0, v.LoadEnd}), int64(0)
@@ -117,12 +117,12 @@ func (j *judge) recovery() bool {
 			continue
 		}
 		noted = true
-		if n.Err == "" || !j.set.Count(checker.Stall, noPart) {
+		if n.Err == "" {
 			continue
 		}
 		j.set.Add(checker.Anomaly{
 			Class: checker.Stall, Part: noPart, Witnesses: []int64{n.Index},
-			Explanation: fmt.Sprintf("after all faults were healed the cluster was not well again in time, at %s: %s", recorded.Seconds(n.Time), n.Err),
+			Explanation: fmt.Sprintf("after all faults were healed the cluster was not well again in time, at %s: %s", histories.Seconds(n.Time), n.Err),
 		})
 	}
 	return noted

@@ -23,16 +23,15 @@ type refusal struct {
 // polled is one poll: the indexes of its ops, and when it ended, ns.
 type polled struct{ invoke, done, at int64 }
 
-// refusals judges the polls under load: who acknowledges sends to a partition as promised has
-// committed them, and can serve its readers. A poll counts only if the node that refused it
-// acknowledged a send before and after it. Where no poll of the run was ever answered, that may be
-// the test's mistake.
-func (j *judge) refusals(h histories.Reader) {
+// refusals judges the polls under load: a node that acknowledges sends as promised has committed
+// them, so it can serve readers. A refusal counts only if the same node acknowledged a send before
+// and after it. If no poll of the run was ever answered, the test itself may be wrong.
+func (j *judge) refusals() {
 	if !slices.ContainsFunc(j.v.Reads, func(r recorded.Read) bool { return r.F == histories.Poll && r.Invoke < j.v.LoadOver }) {
 		return
 	}
 	parts := make(map[int32]*refusal)
-	for inv, done := range histories.Pairs(h) {
+	for inv, done := range j.v.Pairs() {
 		if done == nil || inv.Index > j.v.LoadOver || inv.F != histories.Poll && inv.F != histories.Send {
 			continue
 		}
@@ -70,12 +69,12 @@ func (j *judge) refusals(h histories.Reader) {
 
 // refused reports a row that is over, if it was too long.
 func (j *judge) refused(part int32, r *refusal) {
-	if r.turns < minAttempts || r.last.at-r.first.at <= j.budget || !j.set.Count(checker.Stall, part) {
+	if r.turns < minAttempts || r.last.at-r.first.at <= j.budget {
 		return
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.Stall, Part: part, Witnesses: []int64{r.first.invoke, r.first.done, r.last.invoke, r.last.done},
 		Explanation: fmt.Sprintf("%s answered none of %d polls of partition %d from %s to %s, though it acknowledged messages there all the time",
-			r.node, r.polls, part, recorded.Seconds(r.first.at), recorded.Seconds(r.last.at)),
+			r.node, r.polls, part, histories.Seconds(r.first.at), histories.Seconds(r.last.at)),
 	})
 }

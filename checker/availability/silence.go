@@ -112,28 +112,23 @@ func (j *judge) silence(p *part, w Span) {
 			}
 		}
 	}
-	if tries < minAttempts || !j.set.Count(checker.Stall, p.ID) {
+	if tries < minAttempts {
 		return
 	}
 	a, b := vain[0], vain[len(vain)-1]
 	why := "no fault excuses that"
 	if owed := p.owed(w); owed < w.Until-w.From {
-		why = fmt.Sprintf("faults excuse only %s of that", recorded.Seconds(w.Until-w.From-owed))
+		why = fmt.Sprintf("faults excuse only %s of that", histories.Seconds(w.Until-w.From-owed))
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.Stall, Part: p.ID, Witnesses: witnesses(a, b),
 		Explanation: fmt.Sprintf("partition %d acknowledged nothing from %s to %s, though %d sends were tried, and %s",
-			p.ID, recorded.Seconds(w.From), recorded.Seconds(w.Until), tries, why),
+			p.ID, histories.Seconds(w.From), histories.Seconds(w.Until), tries, why),
 	})
 }
 
-// witnesses are the ops of two sends, the first of which was invoked first.
-func witnesses(a, b *recorded.Send) []int64 {
-	all := []int64{a.Invoke, a.Done, b.Invoke, b.Done}
-	all = slices.DeleteFunc(all, func(i int64) bool { return i == histories.Unset })
-	slices.Sort(all)
-	return slices.Compact(all)
-}
+// witnesses are the ops of two sends.
+func witnesses(a, b *recorded.Send) []int64 { return []int64{a.Invoke, a.Done, b.Invoke, b.Done} }
 
 // probes judges what was sent after the recovery: some message must have been acknowledged as
 // promised, and it must have been read. others: something was acknowledged under load.
@@ -159,7 +154,7 @@ func (j *judge) probes(p *part, others bool) {
 		return
 	}
 	// Where nothing ever worked, one try may have met a mistake of the test.
-	if !others && b.Call-a.Call <= j.budget || !j.set.Count(checker.Stall, p.ID) {
+	if !others && b.Call-a.Call <= j.budget {
 		return
 	}
 	what := "acknowledged nothing"
@@ -169,7 +164,7 @@ func (j *judge) probes(p *part, others bool) {
 	j.set.Add(checker.Anomaly{
 		Class: checker.Stall, Part: p.ID, Witnesses: witnesses(a, b),
 		Explanation: fmt.Sprintf("after the faults and the recovery partition %d %s, though %d messages were sent to it from %s to %s",
-			p.ID, what, len(p.probes), recorded.Seconds(a.Call), recorded.Seconds(b.Call)),
+			p.ID, what, len(p.probes), histories.Seconds(a.Call), histories.Seconds(b.Call)),
 	})
 }
 
@@ -196,33 +191,24 @@ func (j *judge) served(p *part, probe *recorded.Send) {
 	if late && j.gone(p, probe) {
 		return // it is lost, which another checker reports
 	}
-	if read && !late || !j.set.Count(checker.Unseen, p.ID) {
+	if read && !late {
 		return
 	}
 	what := "no poll and no final read returned it"
 	if late {
-		what = "no poll returned it until " + recorded.Seconds(until)
+		what = "no poll returned it until " + histories.Seconds(until)
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.Unseen, Part: p.ID, Values: []int64{probe.Value}, Offsets: []int64{probe.Offset}, Witnesses: witnesses(probe, probe),
 		Explanation: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d at %s, after the faults and the recovery, and %s",
-			probe.Value, probe.Offset, p.ID, recorded.Seconds(probe.Return), what),
+			probe.Value, probe.Offset, p.ID, histories.Seconds(probe.Return), what),
 	})
 }
 
 // gone reports whether a probe is neither in the end state nor in the log of the leader.
 func (j *judge) gone(p *part, probe *recorded.Send) bool {
-	for _, i := range p.probes {
-		if &j.v.Sends[i] != probe {
-			continue
-		}
-		held := false
-		for _, c := range p.Scans {
-			if c.Node == p.Leader {
-				j.v.Each(c, func(m histories.Message, _ *recorded.Read) { held = held || m.Value == probe.Value })
-			}
-		}
-		return j.v.Lost(i) && !held
-	}
-	return false
+	held := false
+	log, _ := p.LeaderScan()
+	j.v.Each(log, func(m histories.Message, _ *recorded.Read) { held = held || m.Value == probe.Value })
+	return j.v.Lost(j.v.SendOf(probe.Value)) && !held
 }

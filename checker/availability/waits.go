@@ -76,12 +76,10 @@ func (j *judge) exceeds(p *part, tried []*recorded.Send, waited Span, bound int6
 	if p.owed(waited) <= bound {
 		return false
 	}
-	if j.set.Count(checker.Stall, p.ID) {
-		j.set.Add(checker.Anomaly{
-			Class: checker.Stall, Part: p.ID, Witnesses: witnesses(tried[0], tried[len(tried)-1]),
-			Explanation: fmt.Sprintf("partition %d acknowledged none of %d sends from %s to %s, which is longer than the %s that %s",
-				p.ID, len(tried), recorded.Seconds(waited.From), recorded.Seconds(waited.Until), recorded.Seconds(bound), what),
-		})
-	}
+	j.set.Add(checker.Anomaly{
+		Class: checker.Stall, Part: p.ID, Witnesses: witnesses(tried[0], tried[len(tried)-1]),
+		Explanation: fmt.Sprintf("partition %d acknowledged none of %d sends from %s to %s, which is longer than the %s that %s",
+			p.ID, len(tried), histories.Seconds(waited.From), histories.Seconds(waited.Until), histories.Seconds(bound), what),
+	})
 	return true
 }

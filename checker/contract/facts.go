@@ -91,12 +91,8 @@ func FactsOf(e *histories.Events) Facts {
 	r.facts.Members = e.Groups()
 	for i := range e.Strikes {
 		s := &e.Strikes[i]
-		until := int64(math.MaxInt64)
-		if s.Healed() {
-			until = s.To
-		}
 		r.facts.Strikes = append(r.facts.Strikes, Strike{
-			From: s.From, Until: until, Nodes: s.Nodes, Spares: s.Harm == histories.HarmLeadership || s.Harm == histories.HarmNone && !s.Instant && s.Name != "kill",
+			From: s.From, Until: healed(s), Nodes: s.Nodes, Spares: s.Harm == histories.HarmLeadership || s.Harm == histories.HarmNone && !s.Instant && s.Name != "kill",
 		})
 		r.facts.Operated = r.facts.Operated || s.Harm == histories.HarmLeadership && !s.Missed
 	}
@@ -112,6 +108,14 @@ func FactsOf(e *histories.Events) Facts {
 		r.damage(e, &e.Strikes[next])
 	}
 	return r.facts
+}
+
+// healed returns when a strike was healed, ns; math.MaxInt64 if it was not.
+func healed(s *histories.Strike) int64 {
+	if s.Healed() {
+		return s.To
+	}
+	return math.MaxInt64
 }
 
 // reader collects Facts.
@@ -154,10 +158,6 @@ func (r *reader) damage(e *histories.Events, s *histories.Strike) {
 	if s.Missed || s.Refused() {
 		return
 	}
-	over := int64(math.MaxInt64)
-	if s.Healed() {
-		over = s.To
-	}
 	for _, n := range s.Nodes {
 		var flushed map[int32]int64
 		for _, h := range s.Held {
@@ -176,7 +176,7 @@ func (r *reader) damage(e *histories.Events, s *histories.Strike) {
 		for _, g := range groups {
 			leader, known := r.leader[g]
 			r.facts.Damages = append(r.facts.Damages, Damage{
-				Harm: s.Harm, Node: n, Group: g, Led: !known || leader == n || s.Role == roleLeader || s.Role == roleLed, From: s.From, Over: over, Until: math.MaxInt64, Mended: mended, Flushed: flushed,
+				Harm: s.Harm, Node: n, Group: g, Led: !known || leader == n || s.Role == roleLeader || s.Role == roleLed, From: s.From, Over: healed(s), Until: math.MaxInt64, Mended: mended, Flushed: flushed,
 				Unclear: s.Unclear,
 			})
 		}
@@ -205,7 +205,7 @@ func (r *reader) promotion(e *histories.Events, n *histories.Noted) {
 		Named: n.Promote.Named, Moved: r.leader[int(n.Part)] != n.Node(), From: asked(e, n), Done: n.Time,
 	}
 	r.facts.Promotions = append(r.facts.Promotions, p)
-	for i := range r.facts.Damages { // who is down by now, and yet leads, was struck when it led already
+	for i := range r.facts.Damages { // a promoted node that is down by now was struck as the leader
 		if d := &r.facts.Damages[i]; d.Node == p.Leader && d.Group == p.Group && d.From >= p.Done-handover && d.Over > p.Done {
 			d.Led = true
 		}

@@ -173,16 +173,13 @@ func outage(e *histories.Events, struck []histories.Strike, s *histories.Strike,
 		for _, n := range x.Nodes {
 			if to := lacks(e, x, n); in(n) && x.From <= s.To && to >= since-catchUp {
 				lately[n] = true
-				hit[n] = hit[n] || to >= s.From
+				if to >= s.From {
+					hit[n] = true
+				}
 			}
 		}
 	}
-	for _, now := range hit {
-		if now {
-			o.Struck++
-		}
-	}
-	o.Lately = len(lately)
+	o.Struck, o.Lately = len(hit), len(lately)
 	return o, true
 }
 

@@ -115,14 +115,11 @@ func (f *Facts) PromoteSpans(is func(*Promotion) bool) []Span {
 // reached nobody who knew the greater one. The leader of the greater epoch goes on when both are
 // connected again, and what the other one alone had acknowledged meanwhile is gone.
 func (f *Facts) OvertakenSpans() []Span {
-	var spans []Span
-	for i := range f.Promotions {
-		p := &f.Promotions[i]
-		if slices.ContainsFunc(f.Promotions[:i], func(o Promotion) bool { return o.Group == p.Group && o.Epoch > p.Epoch }) {
-			spans = append(spans, Span{Group: p.Group, From: p.From, Until: f.quiet(p.Done)})
-		}
-	}
-	return spans
+	highest := make(map[int]int64) // by group
+	return f.PromoteSpans(func(p *Promotion) bool {
+		highest[p.Group] = max(highest[p.Group], p.Epoch)
+		return p.Epoch < highest[p.Group]
+	})
 }
 
 // PromotedSince reports whether a node was promoted in a group at a time or later: then followers
@@ -147,16 +144,11 @@ func (f *Facts) UntilPromote(spans []Span) []Span {
 // quiet returns when no fault has been on for long enough after t that every leader knows whether
 // it still leads.
 func (f *Facts) quiet(t int64) int64 {
-	if t > math.MaxInt64-checker.Fenced {
-		return math.MaxInt64
-	}
 	strikes := slices.SortedFunc(slices.Values(f.Strikes), func(a, b Strike) int { return cmp.Compare(a.From, b.From) })
+	t = min(t, math.MaxInt64-checker.Fenced)
 	for _, s := range strikes {
 		if s.Until > t && s.From <= t+checker.Fenced {
-			t = s.Until
-		}
-		if t > math.MaxInt64-checker.Fenced {
-			return math.MaxInt64
+			t = min(s.Until, math.MaxInt64-checker.Fenced)
 		}
 	}
 	return t + checker.Fenced

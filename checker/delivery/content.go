@@ -3,6 +3,7 @@ package delivery
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
@@ -13,11 +14,7 @@ import (
 // phantoms reports values that nobody sent to where they were read, and values whose send was
 // certainly not done.
 func (j *judge) phantoms() {
-	strays := make([]stray, 0, len(j.strays))
-	for k := range j.strays {
-		strays = append(strays, k)
-	}
-	slices.SortFunc(strays, func(a, b stray) int { // one read may have several
+	strays := slices.SortedFunc(maps.Keys(j.strays), func(a, b stray) int { // one read may have several
 		return cmp.Or(cmp.Compare(j.strays[a].read, j.strays[b].read), cmp.Compare(j.strays[a].offset, j.strays[b].offset), cmp.Compare(a.value, b.value))
 	})
 	for _, k := range strays {
@@ -31,7 +28,7 @@ func (j *judge) phantoms() {
 		if at.read == 0 {
 			at = j.refused[int32(s)]
 		}
-		if at.read == 0 || !j.set.Count(checker.AbortedRead, at.part) {
+		if at.read == 0 {
 			continue
 		}
 		r := j.readOf(at)
@@ -39,7 +36,7 @@ func (j *judge) phantoms() {
 			Class: checker.AbortedRead, Part: at.part, Values: []int64{send.Value}, Offsets: []int64{at.offset},
 			Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done},
 			Explanation: fmt.Sprintf("message %d was refused by %s at %s, so it was certainly not stored, and yet %s at offset %d of partition %d",
-				send.Value, recorded.OrSystem(send.Node), recorded.Seconds(send.Return), readBy(r), at.offset, at.part),
+				send.Value, recorded.OrSystem(send.Node), histories.Seconds(send.Return), readBy(r), at.offset, at.part),
 		})
 	}
 }
@@ -50,30 +47,26 @@ func (j *judge) phantom(k stray, at sighting) {
 	if s >= 0 && !early && len(j.moved[s]) > 0 {
 		return // also where it belongs: a duplicate
 	}
-	if !j.set.Count(checker.Phantom, k.part) {
-		return
-	}
 	a := checker.Anomaly{
 		Class: checker.Phantom, Part: k.part, Values: []int64{k.value}, Offsets: []int64{at.offset},
 		Witnesses: []int64{r.Invoke, r.Done},
+	}
+	var send *recorded.Send
+	if s >= 0 && k.value >= 0 {
+		send = &j.v.Sends[s]
+		a.Witnesses = append(a.Witnesses, send.Invoke, send.Done)
 	}
 	switch {
 	case k.value < 0:
 		a.Explanation = fmt.Sprintf("a message that no client can have written (unreadable or damaged) %s at offset %d of partition %d",
 			readBy(r), at.offset, k.part)
 	case early:
-		send := &j.v.Sends[s]
-		a.Witnesses = append(a.Witnesses, send.Invoke, send.Done)
 		a.Explanation = fmt.Sprintf("message %d %s at offset %d of partition %d, before it was sent, at %s",
-			k.value, readBy(r), at.offset, k.part, recorded.Seconds(send.Call))
+			k.value, readBy(r), at.offset, k.part, histories.Seconds(send.Call))
 	case s >= 0 && j.v.Before(j.v.Sends[s].Part, k.part):
-		send := &j.v.Sends[s]
-		a.Witnesses = append(a.Witnesses, send.Invoke, send.Done)
 		a.Explanation = fmt.Sprintf("message %d was sent to partition %d, whose topic was deleted at %s, and came back when the topic was made again: it %s at offset %d of partition %d",
-			k.value, send.Part, recorded.Seconds(j.v.Part(send.Part).Over.At), readBy(r), at.offset, k.part)
+			k.value, send.Part, histories.Seconds(j.v.Part(send.Part).Over.At), readBy(r), at.offset, k.part)
 	case s >= 0:
-		send := &j.v.Sends[s]
-		a.Witnesses = append(a.Witnesses, send.Invoke, send.Done)
 		a.Explanation = fmt.Sprintf("message %d was sent to partition %d, and %s at offset %d of partition %d",
 			k.value, send.Part, readBy(r), at.offset, k.part)
 	default:
@@ -88,7 +81,7 @@ func (j *judge) duplicates() {
 	for s := range j.v.Sends {
 		all := j.moved[int32(s)]
 		send := &j.v.Sends[s]
-		if len(all) < 2 || !j.set.Count(checker.Duplicate, send.Part) {
+		if len(all) < 2 {
 			continue
 		}
 		a := checker.Anomaly{
@@ -112,13 +105,6 @@ func (j *judge) duplicates() {
 		}
 		j.set.Add(a)
 	}
-}
-
-// holder is who says that a value is at an offset: the index of an op, + 1. The zero holder is
-// nobody.
-type holder struct {
-	value int64
-	op    int64
 }
 
 // offsets reports offsets that two messages hold, and messages that are not where their
@@ -148,15 +134,12 @@ func (j *judge) elsewhere(s int32, at sighting) {
 		}
 		class, but = checker.Duplicate, ", and no read has covered the first of these offsets"
 	}
-	if !j.set.Count(class, send.Part) {
-		return
-	}
 	r := j.readOf(at)
 	j.set.Add(checker.Anomaly{
 		Class: class, Part: send.Part, Values: []int64{send.Value}, Offsets: []int64{send.Offset, at.offset},
 		Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done},
 		Explanation: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d by %s at %s, and %s at offset %d of partition %d%s",
-			send.Value, send.Offset, send.Part, recorded.OrSystem(send.Node), recorded.Seconds(send.Return), readBy(r), at.offset, at.part, but),
+			send.Value, send.Offset, send.Part, recorded.OrSystem(send.Node), histories.Seconds(send.Return), readBy(r), at.offset, at.part, but),
 	})
 }
 
@@ -173,49 +156,29 @@ func (j *judge) passed(send *recorded.Send) bool {
 	})
 }
 
-// conflicts reports the offsets of p that two messages hold, by acknowledgements and committed
-// reads. A weak acknowledgement promised nothing, so its offset may be taken by another message.
+// conflicts reports the offsets of p that two messages hold.
 func (j *judge) conflicts(p *recorded.Part) {
-	var held recorded.Grid[holder]
 	known := make(map[histories.Message]bool) // conflicts reported already
-	put := func(m histories.Message, op int64) {
-		h := held.At(m.Offset)
-		switch {
-		case h.op == 0:
-			*h = holder{m.Value, op + 1}
-		case h.value != m.Value && !known[m]:
+	j.v.Claims(p, func(first recorded.Claim, m histories.Message, op int64) {
+		if !known[m] {
 			known[m] = true
-			j.conflict(p, *h, m, op)
+			j.conflict(p, first, m, op)
 		}
-	}
-	for _, s := range p.Sends {
-		if send := &j.v.Sends[s]; send.Type == histories.OK && send.Offset != histories.Unset {
-			put(histories.Message{Offset: send.Offset, Value: send.Value}, send.Done)
-		}
-	}
-	for _, i := range p.Reads {
-		r := &j.v.Reads[i]
-		for _, m := range r.Msgs {
-			put(m, r.Done)
-		}
-	}
+	})
 }
 
 // conflict reports that h and m are at one offset. What is lost comes first, for whoever asks
 // whether the loss explains it.
-func (j *judge) conflict(p *recorded.Part, h holder, m histories.Message, op int64) {
-	if !j.set.Count(checker.InconsistentOffsets, p.ID) {
-		return
-	}
-	values := []int64{h.value, m.Value}
+func (j *judge) conflict(p *recorded.Part, h recorded.Claim, m histories.Message, op int64) {
+	values := []int64{h.Value, m.Value}
 	if s := j.v.SendOf(m.Value); s >= 0 && j.v.Lost(s) {
 		slices.Reverse(values)
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.InconsistentOffsets, Part: p.ID, Values: values, Offsets: []int64{m.Offset},
-		Witnesses: []int64{h.op - 1, op},
+		Witnesses: []int64{h.Op, op},
 		Explanation: fmt.Sprintf("offset %d of partition %d holds message %d according to op %d, and message %d according to op %d",
-			m.Offset, p.ID, h.value, h.op-1, m.Value, op),
+			m.Offset, p.ID, h.Value, h.Op, m.Value, op),
 	})
 }
 
@@ -225,7 +188,7 @@ func readBy(r *recorded.Read) string {
 	case histories.Scan:
 		return fmt.Sprintf("is in the log of %s", recorded.OrSystem(r.Node))
 	case histories.Final:
-		return fmt.Sprintf("was returned by the final read of process %d at %s", r.Proc, recorded.Seconds(r.Return))
+		return fmt.Sprintf("was returned by the final read of process %d at %s", r.Proc, histories.Seconds(r.Return))
 	}
-	return fmt.Sprintf("was read by process %d from %s at %s", r.Proc, recorded.OrSystem(r.Node), recorded.Seconds(r.Return))
+	return fmt.Sprintf("was read by process %d from %s at %s", r.Proc, recorded.OrSystem(r.Node), histories.Seconds(r.Return))
 }

@@ -9,6 +9,7 @@ package delivery
 
 import (
 	"context"
+	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
@@ -47,13 +48,9 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
-	j := &judge{v: v}
+	j := &judge{v: v, holders: make(map[int32][]string)}
 	j.account()
-	for _, step := range []func(){j.reads, j.phantoms, j.offsets, j.duplicates, j.lost, j.unserved} {
-		if ctx.Err() != nil {
-			j.set.Undecided("out of time")
-			break
-		}
+	for step := range finding.InTime(ctx, &j.set, []func(){j.reads, j.phantoms, j.offsets, j.duplicates, j.lost, j.unserved}) {
 		step()
 	}
 	return j.set.Result()
@@ -72,9 +69,8 @@ type judge struct {
 	strays map[stray]sighting
 	// refused are, by index of Send, refused messages in the log of a follower.
 	refused map[int32]sighting
-	// holders are, by partition and index of Send, the replicas that hold what the truth lacks; see
-	// held.
-	holders map[int32]map[int32][]string
+	// holders are, by index of Send, the replicas that hold what the truth lacks.
+	holders map[int32][]string
 }
 
 // sighting is one place where a message was read. The zero sighting is none.
@@ -145,24 +141,15 @@ func (j *judge) reads() {
 
 // sight notes that the s-th send was read.
 func (j *judge) sight(s int32, at sighting) {
-	first := j.seen[s]
-	if first.read == 0 {
+	switch first := j.seen[s]; {
+	case first.read == 0:
 		j.seen[s] = at
-		return
+	case first.same(at):
+	case j.moved[s] == nil:
+		j.moved[s] = []sighting{first, at}
+	case !slices.ContainsFunc(j.moved[s], at.same):
+		j.moved[s] = append(j.moved[s], at)
 	}
-	if first.same(at) {
-		return
-	}
-	all := j.moved[s]
-	if all == nil {
-		all = []sighting{first}
-	}
-	for _, o := range all {
-		if o.same(at) {
-			return
-		}
-	}
-	j.moved[s] = append(all, at)
 }
 
 // readOf returns the read of a sighting.

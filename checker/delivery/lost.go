@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -24,7 +25,7 @@ func (j *judge) lost() {
 			j.undecided(p)
 			continue
 		}
-		held := j.held(p)
+		j.findHolders(p)
 		for _, s := range p.Sends {
 			if !j.v.Lost(s) {
 				continue
@@ -35,7 +36,7 @@ func (j *judge) lost() {
 			case histories.Info:
 				info++
 			case histories.OK:
-				if slices.Contains(held[s], p.Leader) {
+				if slices.Contains(j.holders[s], p.Leader) {
 					j.unseen(p, s)
 				} else {
 					lostSends = append(lostSends, s)
@@ -51,51 +52,28 @@ func (j *judge) lost() {
 // undecided notes that p has no truth, if something of it was to be judged, its topic was not
 // deleted, and other replicas do not have all of it.
 func (j *judge) undecided(p *recorded.Part) {
-	if p.Over.Is() || j.v.Elsewhere(p) {
-		return
-	}
-	for _, s := range p.Sends {
-		if j.v.Sends[s].Type == histories.OK {
-			j.set.Undecided(fmt.Sprintf("partition %d has neither a complete final read nor a complete scan of its leader", p.ID))
-			return
-		}
+	acked := slices.ContainsFunc(p.Sends, func(s int32) bool { return j.v.Sends[s].Type == histories.OK })
+	if acked && !p.Over.Is() && !j.v.Elsewhere(p) {
+		j.set.Undecided(fmt.Sprintf("partition %d has neither a complete final read nor a complete scan of its leader", p.ID))
 	}
 }
 
-// held returns which replicas hold the sends that the truth lacks, by the index of the send.
-func (j *judge) held(p *recorded.Part) map[int32][]string {
-	if held := j.holders[p.ID]; held != nil {
-		return held
-	}
-	held := make(map[int32][]string)
+// findHolders notes which replicas hold the sends that the truth of p lacks.
+func (j *judge) findHolders(p *recorded.Part) {
 	for _, c := range p.Scans {
 		j.v.Each(c, func(m histories.Message, _ *recorded.Read) {
 			s := j.v.SendOf(m.Value)
-			if s >= 0 && j.v.Lost(s) && j.v.Sends[s].Part == p.ID && !slices.Contains(held[s], c.Node) {
-				held[s] = append(held[s], c.Node)
+			if s >= 0 && j.v.Lost(s) && j.v.Sends[s].Part == p.ID && !slices.Contains(j.holders[s], c.Node) {
+				j.holders[s] = append(j.holders[s], c.Node)
 			}
 		})
 	}
-	if j.holders == nil {
-		j.holders = make(map[int32]map[int32][]string)
-	}
-	j.holders[p.ID] = held
-	return held
 }
 
 func (j *judge) unseen(p *recorded.Part, s int32) {
-	if !j.set.Count(checker.Unseen, p.ID) {
-		return
-	}
-	send := &j.v.Sends[s]
-	a := checker.Anomaly{
-		Class: checker.Unseen, Part: p.ID, Values: []int64{send.Value}, Witnesses: []int64{send.Invoke, send.Done, p.Truth.Done},
-		Explanation: fmt.Sprintf("%s and is in the log of the leader %s, and %s, though complete, did not return it",
-			acknowledged(send), p.Leader, p.Truth.Source),
-	}
-	if send.Offset != histories.Unset {
-		a.Offsets = []int64{send.Offset}
-	}
+	a := finding.About(checker.Unseen, &j.v.Sends[s], p.Truth.Done)
+	a.Explanation = fmt.Sprintf("%s and is in the log of the leader %s, and %s, though complete, did not return it",
+		acknowledged(&j.v.Sends[s]), p.Leader, p.Truth.Source)
 	j.set.Add(a)
 }
 
@@ -132,13 +110,7 @@ func (j *judge) report(lost []int32) {
 
 func (j *judge) lostWrite(p *recorded.Part, s, last int32) {
 	send := &j.v.Sends[s]
-	a := checker.Anomaly{
-		Class: checker.LostWrite, Part: p.ID, Values: []int64{send.Value},
-		Witnesses: []int64{send.Invoke, send.Done, p.Truth.Done},
-	}
-	if send.Offset != histories.Unset {
-		a.Offsets = []int64{send.Offset}
-	}
+	a := finding.About(checker.LostWrite, send, p.Truth.Done)
 	var b strings.Builder
 	b.WriteString(acknowledged(send))
 	since := send.Return
@@ -146,40 +118,34 @@ func (j *judge) lostWrite(p *recorded.Part, s, last int32) {
 		r := &j.v.Reads[last-1]
 		a.Witnesses = append(a.Witnesses, r.Invoke, r.Done)
 		since = max(since, r.Return)
-		fmt.Fprintf(&b, ", was last read by process %d from %s at %s,", r.Proc, recorded.OrSystem(r.Node), recorded.Seconds(r.Return))
+		fmt.Fprintf(&b, ", was last read by process %d from %s at %s,", r.Proc, recorded.OrSystem(r.Node), histories.Seconds(r.Return))
 	} else {
 		b.WriteByte(',')
 	}
 	fmt.Fprintf(&b, " and is absent from %s", p.Truth.Source)
-	if held := j.held(p)[s]; len(held) > 0 {
+	if held := j.holders[s]; len(held) > 0 {
 		fmt.Fprintf(&b, ", though it is still in the log of %s", strings.Join(held, " and "))
 	}
 	a.Explanation = b.String() + j.faults(&a, since, p.Truth.At)
-	j.set.Add(a)
+	j.set.List(a)
 }
 
 // faults names the faults that were on within [since, until], and makes their injections witnesses
 // of a.
 func (j *judge) faults(a *checker.Anomaly, since, until int64) string {
-	var b strings.Builder
 	faults := j.v.Between(since, until)
-	for i := range faults {
-		if i == maxFaults {
-			fmt.Fprintf(&b, " and %d more", len(faults)-i)
-			break
-		}
-		if i == 0 {
-			b.WriteString("; faults between: ")
-		} else {
-			b.WriteString(", ")
-		}
-		b.WriteString(faults[i].String())
-		a.Witnesses = append(a.Witnesses, faults[i].Inject)
-	}
 	if len(faults) == 0 {
-		b.WriteString("; no fault between")
+		return "; no fault between"
 	}
-	return b.String()
+	var names []string
+	for _, f := range faults[:min(len(faults), maxFaults)] {
+		names, a.Witnesses = append(names, f.String()), append(a.Witnesses, f.Inject)
+	}
+	text := "; faults between: " + strings.Join(names, ", ")
+	if more := len(faults) - maxFaults; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
 }
 
 // acknowledged says what a client was promised.
@@ -196,5 +162,5 @@ func acknowledged(s *recorded.Send) string {
 	default:
 		by += ", with acks=" + s.Acks + ","
 	}
-	return fmt.Sprintf("message %d was acknowledged %s at %s by %s to process %d", s.Value, where, recorded.Seconds(s.Return), by, s.Proc)
+	return fmt.Sprintf("message %d was acknowledged %s at %s by %s to process %d", s.Value, where, histories.Seconds(s.Return), by, s.Proc)
 }

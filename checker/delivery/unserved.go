@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -56,20 +57,12 @@ func (j *judge) refusesReaders(p *recorded.Part, last *recorded.Read) bool {
 
 // neverServed reports one of them. last is the last final read that was answered, nil for none.
 func (j *judge) neverServed(p *recorded.Part, send *recorded.Send, last *recorded.Read) {
-	if !j.set.Count(checker.Unseen, p.ID) {
-		return
-	}
-	a := checker.Anomaly{
-		Class: checker.Unseen, Part: p.ID, Values: []int64{send.Value}, Witnesses: []int64{send.Invoke, send.Done, p.Asked.First, p.Asked.Last},
-	}
-	if send.Offset != histories.Unset {
-		a.Offsets = []int64{send.Offset}
-	}
+	a := finding.About(checker.Unseen, send, p.Asked.First, p.Asked.Last)
 	got := "no final read was answered"
 	if last != nil {
 		got = fmt.Sprintf("the final read got no further than offset %d, though the committed end was stated as %d", last.Next(), last.HW)
 	}
 	a.Explanation = fmt.Sprintf("%s. The cluster was well again, and from %s to %s %s",
-		acknowledged(send), recorded.Seconds(p.Asked.From), recorded.Seconds(p.Asked.To), got)
+		acknowledged(send), histories.Seconds(p.Asked.From), histories.Seconds(p.Asked.To), got)
 	j.set.Add(a)
 }

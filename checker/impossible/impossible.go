@@ -63,7 +63,5 @@ type judge struct {
 
 // report adds an anomaly. Its text is the rule, a colon, and what broke it.
 func (j *judge) report(part int32, witnesses []int64, format string, args ...any) {
-	if j.set.Count(checker.Invariant, part) {
-		j.set.Add(checker.Anomaly{Class: checker.Invariant, Part: part, Witnesses: witnesses, Explanation: fmt.Sprintf(format, args...)})
-	}
+	j.set.Add(checker.Anomaly{Class: checker.Invariant, Part: part, Witnesses: witnesses, Explanation: fmt.Sprintf(format, args...)})
 }

@@ -14,22 +14,18 @@ import (
 
 // OneElected is the rule that one node at most is elected in an epoch.
 func OneElected() Rule {
-	return Rule{
-		Number: numberLeader, Name: "one node leads an epoch",
-		on: []histories.NodeEventKind{histories.NodeLed, histories.NodeCommitted, histories.NodeAppended},
-		broken: func(_ *state, n *node, e *histories.NodeEvent) string {
-			if e.Kind == histories.NodeAppended {
-				if w := n.group.writers[e.Epoch]; n.wrote(e) && w != n {
-					return fmt.Sprintf("%s wrote an entry of epoch %d at position %d, and %s had written others", n.name, e.Epoch, e.From, w.name)
-				}
-				return ""
-			}
-			if l := n.group.leaders[e.Epoch]; l != nil && l != n {
-				return fmt.Sprintf("%s led epoch %d, which %s had led", n.name, e.Epoch, l.name)
-			}
-			return ""
-		},
+	r := OneLeader(nil)
+	writes := r.broken
+	r.broken = func(s *state, n *node, e *histories.NodeEvent) string {
+		if e.Kind == histories.NodeAppended {
+			return writes(s, n, e)
+		}
+		if l := n.group.leaders[e.Epoch]; l != nil && l != n {
+			return fmt.Sprintf("%s led epoch %d, which %s had led", n.name, e.Epoch, l.name)
+		}
+		return ""
 	}
+	return r
 }
 
 // OneVote is the rule that a node votes for one candidate in an epoch, and never takes that back.

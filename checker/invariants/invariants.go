@@ -11,7 +11,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -31,8 +30,8 @@ type Rule struct {
 	// refused returns what is wrong with the refusal of a promote, "" for nothing. nil: the rule is
 	// not about that.
 	refused func(s *state, g *group, p *histories.Noted) string
-	// answered returns what is wrong with an answer to a consumer, "" for nothing, as of when he
-	// had it. nil: the rule is not about that.
+	// answered returns what is wrong with an answer to a consumer, "" for nothing, as of its
+	// arrival. nil: the rule is not about that.
 	answered func(s *state, n *node, r *read) string
 	// ended is called for each group after the last event. nil: the rule needs no such call.
 	ended func(s *state, g *group)
@@ -77,17 +76,13 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 	if c.apart {
 		logs = perPartition(c.events)
 	}
-	var found []breach
-	counts := make([]int, len(c.rules))
+	j := &judge{rules: c.rules, counts: make([]int, len(c.rules))}
 	for _, events := range logs {
-		more, err := c.replay(ctx, s.anew(), events, counts)
-		if err != nil {
+		if j.replay(ctx, s.anew(), events) != nil {
 			return finding.Unknown("out of time")
 		}
-		found = append(found, more...)
 	}
-	slices.SortStableFunc(found, func(a, b breach) int { return cmp.Compare(a.event.Time, b.event.Time) })
-	res := result(run, found, counts)
+	res := j.result(run)
 	if slices.ContainsFunc(c.rules, func(r Rule) bool { return r.Number == numberKept }) {
 		res.Losses = s.allowed(run)
 	}
@@ -118,132 +113,112 @@ func perPartition(events []histories.NodeEvent) [][]histories.NodeEvent {
 	return all
 }
 
-// replay holds the events of some nodes against the rules. The error is that of the context.
-func (c *invariants) replay(ctx context.Context, s *state, events []histories.NodeEvent, counts []int) (found []breach, err error) {
+// judge is one check.
+type judge struct {
+	rules  []Rule
+	counts []int // of breaches, by rule
+	found  []breach
+	set    finding.Set
+}
+
+// breach is a rule that was broken.
+type breach struct {
+	event *histories.NodeEvent
+	text  string
+	ops   []int64 // the answer to a client that it is about; empty: none is known
+}
+
+// note takes what a rule says of an event. An empty why means that the rule holds.
+func (j *judge) note(rule int, why string, e *histories.NodeEvent, ops ...int64) {
+	if why == "" {
+		return
+	}
+	j.set.Count(checker.Invariant, -1)
+	if j.counts[rule]++; j.counts[rule] <= listed {
+		r := &j.rules[rule]
+		j.found = append(j.found, breach{e, fmt.Sprintf("rule %d, %s: at %s %s", r.Number, r.Name, histories.Seconds(e.Time), why), append([]int64{}, ops...)})
+	}
+}
+
+// replay checks the events of some nodes against the rules. The error is that of the context.
+func (j *judge) replay(ctx context.Context, s *state, events []histories.NodeEvent) error {
 	var by [histories.NodeInStep + 1][]int // rules by the events that they are about
-	for i := range c.rules {
-		for _, k := range c.rules[i].on {
+	for i := range j.rules {
+		for _, k := range j.rules[i].on {
 			by[k] = append(by[k], i)
 		}
 	}
 	refusals := s.refusals
 	for i := range events {
 		if i%checkEvery == 0 && ctx.Err() != nil {
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
 		e := &events[i]
-		for len(refusals) > 0 && refusals[0].Time < e.Time {
-			found = append(found, c.refusal(s, &refusals[0], counts)...)
-			refusals = refusals[1:]
-		}
-		found = append(found, c.answers(s, e.Time, counts)...)
+		refusals = j.refusals(s, refusals, e.Time)
+		j.answers(s, e.Time)
 		s.rest = events[i+1:]
 		n := s.apply(e)
 		for _, r := range by[e.Kind] {
-			if why := c.rules[r].broken(s, n, e); why != "" {
-				if counts[r]++; counts[r] <= listed {
-					found = append(found, breach{rule: &c.rules[r], event: e, why: why})
-				}
-			}
+			j.note(r, j.rules[r].broken(s, n, e), e)
 		}
 	}
-	for i := range refusals {
-		found = append(found, c.refusal(s, &refusals[i], counts)...)
-	}
-	for i := range c.rules {
+	j.refusals(s, refusals, histories.Never)
+	for i := range j.rules {
 		for _, g := range s.groups {
-			if ended := c.rules[i].ended; ended != nil {
+			if ended := j.rules[i].ended; ended != nil {
 				ended(s, g)
 			}
 		}
 	}
-	return append(found, c.answers(s, math.MaxInt64, counts)...), nil
+	j.answers(s, histories.Never)
+	return nil
 }
 
-// refusal judges the refusal of a promote, by what the nodes have at the moment.
-func (c *invariants) refusal(s *state, p *histories.Noted, counts []int) (found []breach) {
-	g := s.groups[p.Part]
-	for i := range c.rules {
-		if r := &c.rules[i]; r.refused != nil && g != nil {
-			if why := r.refused(s, g, p); why != "" {
-				counts[i]++
-				found = append(found, breach{rule: r, event: &histories.NodeEvent{Time: p.Time}, why: why})
+// refusals judges the promotes that were refused before a time, by what the nodes have at the
+// moment. It returns the later ones.
+func (j *judge) refusals(s *state, all []histories.Noted, until int64) []histories.Noted {
+	for ; len(all) > 0 && all[0].Time < until; all = all[1:] {
+		for i := range j.rules {
+			if g, refused := s.groups[all[0].Part], j.rules[i].refused; refused != nil && g != nil {
+				j.note(i, refused(s, g, &all[0]), &histories.NodeEvent{Time: all[0].Time})
 			}
 		}
 	}
-	return found
+	return all
 }
 
 // answers judges what consumers were told before a time, by what the nodes have at the moment.
-func (c *invariants) answers(s *state, until int64, counts []int) (found []breach) {
+func (j *judge) answers(s *state, until int64) {
 	for r := range s.reads.until(s, until) {
-		n := s.nodes[r.node]
-		if n == nil || n.group == nil {
-			continue
-		}
-		for i := range c.rules {
-			rule := &c.rules[i]
-			if rule.answered == nil {
-				continue
-			}
-			if why := rule.answered(s, n, r); why != "" {
-				if counts[i]++; counts[i] <= listed {
-					found = append(found, breach{rule: rule, event: &histories.NodeEvent{Time: r.told}, why: why, op: &r.index})
-				}
+		for i := range j.rules {
+			if n, answered := s.nodes[r.node], j.rules[i].answered; answered != nil && n != nil && n.group != nil {
+				j.note(i, answered(s, n, r), &histories.NodeEvent{Time: r.told}, r.index)
 			}
 		}
 	}
-	return found
 }
 
-// breach is a rule that was broken.
-type breach struct {
-	rule  *Rule
-	event *histories.NodeEvent
-	why   string
-	op    *int64 // index of the op that it is about; nil: see answeredBy
-}
-
-func result(run *recorded.Run, found []breach, counts []int) checker.Result {
-	var set finding.Set
-	witnesses := witnessesOf(run, found)
-	for i, b := range found {
-		set.Count(checker.Invariant, -1)
-		set.Add(checker.Anomaly{
-			Class: checker.Invariant, Part: -1, Witnesses: witnesses[i],
-			Explanation: fmt.Sprintf("rule %d, %s: at %s %s", b.rule.Number, b.rule.Name, histories.Seconds(b.event.Time), b.why),
-		})
-	}
-	for _, n := range counts {
-		for range n - min(n, listed) {
-			set.Count(checker.Invariant, -1)
-		}
-	}
-	return set.Result()
-}
-
-// witnessesOf finds for each breach about an answer to a client the op that got it.
-func witnessesOf(run *recorded.Run, found []breach) [][]int64 {
-	all := make([][]int64, len(found))
-	for i := range all {
-		if all[i] = []int64{}; found[i].op != nil {
-			all[i] = []int64{*found[i].op}
-		}
-	}
-	if len(found) == 0 {
-		return all
+// result lists the breaches in the order of time. If a breach is about an answer to a client, the
+// op that got the answer is its witness.
+func (j *judge) result(run *recorded.Run) checker.Result {
+	if len(j.found) == 0 {
+		return j.set.Result()
 	}
 	for _, op := range run.Pairs() {
 		if op == nil || op.Type != histories.OK || op.F != histories.Send && op.F != histories.Poll && op.F != histories.Final {
 			continue
 		}
-		for i, b := range found {
-			if len(all[i]) == 0 && b.answeredBy(op) {
-				all[i] = []int64{op.Index}
+		for i := range j.found {
+			if b := &j.found[i]; len(b.ops) == 0 && b.answeredBy(op) {
+				b.ops = []int64{op.Index}
 			}
 		}
 	}
-	return all
+	slices.SortStableFunc(j.found, func(a, b breach) int { return cmp.Compare(a.event.Time, b.event.Time) })
+	for _, b := range j.found {
+		j.set.List(checker.Anomaly{Class: checker.Invariant, Part: -1, Witnesses: b.ops, Explanation: b.text})
+	}
+	return j.set.Result()
 }
 
 // answeredBy reports whether op is the client's side of the answer that the breach is about: the
@@ -257,14 +232,7 @@ func (b *breach) answeredBy(op *histories.Op) bool {
 	case histories.NodeAcknowledged:
 		return op.F == histories.Send && (op.Offset == e.Offset || len(op.Msgs) > 0 && op.Msgs[0].Offset == e.Offset)
 	case histories.NodeServed:
-		if op.F == histories.Send {
-			return false
-		}
-		for _, m := range op.Msgs {
-			if m.Offset == e.Offset {
-				return true
-			}
-		}
+		return op.F != histories.Send && slices.ContainsFunc(op.Msgs, func(m histories.Message) bool { return m.Offset == e.Offset })
 	}
 	return false
 }

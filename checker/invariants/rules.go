@@ -67,10 +67,7 @@ func OneLeader(names func(epoch int64, node string) bool) Rule {
 		broken: func(_ *state, n *node, e *histories.NodeEvent) string {
 			g := n.group
 			if e.Kind == histories.NodeAppended {
-				if !n.wrote(e) {
-					return ""
-				}
-				if w := g.writers[e.Epoch]; w != n {
+				if w := g.writers[e.Epoch]; n.wrote(e) && w != n {
 					return fmt.Sprintf("%s wrote an entry of epoch %d at position %d, and %s had written others", n.name, e.Epoch, e.From, w.name)
 				}
 				return ""
@@ -286,10 +283,8 @@ func (n *node) uncommitted(e *histories.NodeEvent, did string) string {
 		return "" // the topic was deleted meanwhile
 	}
 	known := n.group.batches[place{e.Topic, e.Part, e.Offset}]
-	for _, x := range known {
-		if x.committed {
-			return ""
-		}
+	if slices.ContainsFunc(known, func(x *entry) bool { return x.committed }) {
+		return ""
 	}
 	what := fmt.Sprintf("%s %s the batch at offset %d of partition %d", n.name, did, e.Offset, e.Part)
 	if len(known) == 0 {

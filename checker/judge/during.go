@@ -1,68 +1,36 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/assay-project/assay/histories"
 )
 
-// attempts counts ops that were invoked in a span, and those of them that were acknowledged in it.
-type attempts struct{ tried, ok int64 }
-
-// during counts the ops of the load that happened while each strike was on: from its injection to
-// its heal or, without one, to the end of the load. It goes by the order of the history, which is
-// right where two things have the same time.
+// during has the ops of the load, as indexes. It goes by the order of the history, because two ops
+// may have the same time.
 type during struct {
-	strikes []histories.Strike
-	over    int64 // index of the end of the load
-	invoked []int64
-	ok      []int64 // by strike
-	next    int     // the first strike that was not reached yet
-	on      []int   // strikes that are
+	invoked []int64      // in order
+	acked   []completion // ok, in the order of their completions
+	over    int64        // the end of the load
 }
 
-func newDuring(strikes []histories.Strike, over int64) *during {
-	return &during{strikes: strikes, over: over, ok: make([]int64, len(strikes))}
-}
+type completion struct{ invoke, done int64 }
 
-// ends returns the index at which a strike is over.
-func (d *during) ends(strike int) int64 {
-	if s := &d.strikes[strike]; s.Healed() {
-		return min(s.Heal, d.over)
+// count returns how many ops were invoked while a strike was on, and how many of them were
+// acknowledged in that time. A strike is on until its heal, or else to the end of the load.
+func (d *during) count(s *histories.Strike) (tried, ok int64) {
+	end := d.over
+	if s.Healed() {
+		end = min(end, s.Heal)
 	}
-	return d.over
-}
-
-// add takes the next op of the load, in the order of the completions; done is nil where there is
-// none.
-func (d *during) add(inv, done *histories.Op) {
-	d.invoked = append(d.invoked, inv.Index)
-	if done == nil || done.Type != histories.OK {
-		return
-	}
-	for ; d.next < len(d.strikes) && d.strikes[d.next].Inject < done.Index; d.next++ {
-		d.on = append(d.on, d.next)
-	}
-	d.on = slices.DeleteFunc(d.on, func(i int) bool { return d.ends(i) < done.Index })
-	for _, i := range d.on {
-		if d.strikes[i].Inject < inv.Index {
-			d.ok[i]++
+	first, _ := slices.BinarySearch(d.invoked, s.Inject)
+	last, _ := slices.BinarySearch(d.invoked, end)
+	i, _ := slices.BinarySearchFunc(d.acked, s.Inject, func(c completion, at int64) int { return cmp.Compare(c.done, at) })
+	for ; i < len(d.acked) && d.acked[i].done <= end; i++ {
+		if d.acked[i].invoke > s.Inject {
+			ok++
 		}
 	}
-}
-
-// figures returns the counts of each strike. One that did not take place has none.
-func (d *during) figures() []attempts {
-	slices.Sort(d.invoked)
-	before := func(index int64) int64 {
-		n, _ := slices.BinarySearch(d.invoked, index)
-		return int64(n)
-	}
-	all := make([]attempts, len(d.strikes))
-	for i := range d.strikes {
-		if s := &d.strikes[i]; !s.Missed {
-			all[i] = attempts{tried: max(0, before(d.ends(i))-before(s.Inject)), ok: d.ok[i]}
-		}
-	}
-	return all
+	return int64(max(0, last-first)), ok
 }

@@ -47,7 +47,7 @@ func collect(run *recorded.Run, want Evidence) evidence {
 		load = func(f string) bool { return f != histories.Final && f != histories.Scan }
 	}
 	over := run.Events.LoadOver()
-	during := newDuring(run.Events.Strikes, over)
+	during := &during{over: over}
 	for inv, done := range run.Pairs() {
 		t := histories.Info
 		if done != nil {
@@ -73,13 +73,16 @@ func collect(run *recorded.Run, want Evidence) evidence {
 				ev.parts[inv.Part].Count(t)
 			}
 			ev.found = ev.found || inv.F == histories.Poll && done != nil && len(done.Msgs) > 0
-			during.add(inv, done)
+			if during.invoked = append(during.invoked, inv.Index); t == histories.OK {
+				during.acked = append(during.acked, completion{inv.Index, done.Index})
+			}
 		}
 	}
 	if n := run.Events.Load(); n != nil {
 		ev.ops.Starved = n.Load.Starved
 	}
-	ev.faults = faultRecords(run.Events.Strikes, during.figures())
+	slices.Sort(during.invoked)
+	ev.faults = faultRecords(run.Events.Strikes, during)
 	return ev
 }
 
@@ -91,33 +94,34 @@ func (ev *evidence) unwell() string {
 	return ""
 }
 
-// missing returns the partitions with acknowledged messages whose end is not known: neither a final
-// read nor the scan of the leader got there. After an interruption there are none by design.
-func (ev *evidence) missing(interrupted bool) []string {
+// partitions returns a reason that names the partitions of a kind, or none if there are none. The
+// format has a %s for their numbers.
+func (ev *evidence) partitions(format string, is func(p *recorded.Part) bool) []string {
 	var ids []int32
 	for _, p := range ev.run.Parts {
-		if ev.acked[p.ID] > 0 && !p.Truth.Known && !p.Over.Is() && !ev.run.Elsewhere(p) {
+		if is(p) {
 			ids = append(ids, p.ID)
 		}
 	}
-	if len(ids) == 0 || interrupted {
+	if len(ids) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("no final read of partition %s", list(ids))}
+	return []string{fmt.Sprintf(format, list(ids))}
+}
+
+// missing names the partitions with acknowledged messages whose end is not known: neither a final
+// read nor the scan of the leader got there. An interrupted run has no final reads by design.
+func (ev *evidence) missing(interrupted bool) []string {
+	return ev.partitions("no final read of partition %s", func(p *recorded.Part) bool {
+		return !interrupted && ev.acked[p.ID] > 0 && !p.Truth.Known && !p.Over.Is() && !ev.run.Elsewhere(p)
+	})
 }
 
 // emptiness returns why a run without anomalies proves nothing.
 func (ev *evidence) emptiness(in *Input, interrupted bool) []string {
-	reasons := ev.idle()
-	var scanned []int32
-	for _, p := range ev.run.Parts {
-		if ev.acked[p.ID] > 0 && p.Truth.Known && !p.Truth.Client {
-			scanned = append(scanned, p.ID)
-		}
-	}
-	if len(scanned) > 0 {
-		reasons = append(reasons, fmt.Sprintf("no final read by a client of partition %s, only the scan of its leader", list(scanned)))
-	}
+	reasons := append(ev.idle(), ev.partitions("no final read by a client of partition %s, only the scan of its leader", func(p *recorded.Part) bool {
+		return ev.acked[p.ID] > 0 && p.Truth.Known && !p.Truth.Client
+	})...)
 	if !interrupted && in.Expected != nil {
 		reasons = append(reasons, ev.lacking(in)...)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -48,12 +49,7 @@ func (ev *evidence) lacking(in *Input) []string {
 	if ids, should := ev.unused(in.Expected); len(ids) > 0 && should {
 		reasons = append(reasons, fmt.Sprintf("nothing was sent to partition %s", list(ids)))
 	}
-	if ids := ev.unread(in.Expected); len(ids) > 0 {
-		reasons = append(reasons, fmt.Sprintf("nobody read partition %s to its end", list(ids)))
-	}
-	if ids := ev.weakly(); len(ids) > 0 {
-		reasons = append(reasons, fmt.Sprintf("no send to partition %s was acknowledged as promised", list(ids)))
-	}
+	reasons = slices.Concat(reasons, ev.unread(in.Expected), ev.weakly())
 	if polls := ev.by[histories.Poll]; polls != nil && polls.OK > 0 && !ev.found {
 		reasons = append(reasons, fmt.Sprintf("none of %d polls returned a message", polls.OK))
 	}
@@ -63,34 +59,29 @@ func (ev *evidence) lacking(in *Input) []string {
 	return reasons
 }
 
-// unread returns the partitions without an acknowledged message whose end is not known: what was in
-// doubt may be there. Those with one are missing in any case.
-func (ev *evidence) unread(e *Expected) (ids []int32) {
-	for p := range int32(e.Partitions) {
-		if v := ev.run.Part(p); ev.parts[p] != nil && ev.acked[p] == 0 && (v == nil || !v.Truth.Known && !v.Over.Is()) {
-			ids = append(ids, p)
-		}
-	}
-	return ids
+// unread names the partitions without an acknowledged message whose end is not known: messages in
+// doubt may be there. For the other partitions, see missing.
+func (ev *evidence) unread(e *Expected) []string {
+	return ev.partitions("nobody read partition %s to its end", func(p *recorded.Part) bool {
+		return int(p.ID) < e.Partitions && ev.parts[p.ID] != nil && ev.acked[p.ID] == 0 && !p.Truth.Known && !p.Over.Is()
+	})
 }
 
-// weakly returns the partitions of whose sends none was acknowledged as promised, though with the
-// luck of the others many would have been.
-func (ev *evidence) weakly() (ids []int32) {
+// weakly names the partitions that acknowledged no send as promised, though many would be expected
+// at the rate of the others.
+func (ev *evidence) weakly() []string {
 	var all histories.OpCounts
 	for _, c := range ev.parts {
 		all.Add(*c)
 	}
-	for p, c := range ev.parts {
-		if v := ev.run.Part(p); v != nil && v.Brief {
-			continue
+	return ev.partitions("no send to partition %s was acknowledged as promised", func(p *recorded.Part) bool {
+		c := ev.parts[p.ID]
+		if c == nil || p.Brief {
+			return false
 		}
-		if others := all.Total() - c.Total(); c.OK == 0 && others > 0 && c.Total()*all.OK >= manyAcks*others {
-			ids = append(ids, p)
-		}
-	}
-	slices.Sort(ids)
-	return ids
+		others := all.Total() - c.Total()
+		return c.OK == 0 && others > 0 && c.Total()*all.OK >= manyAcks*others
+	})
 }
 
 // short says that the load was much shorter than it was to be; empty: it was not. A workload may
@@ -141,28 +132,13 @@ func (ev *evidence) unknownReplicas(in *Input) []string {
 	for _, nodes := range ev.run.Events.Groups() {
 		members = append(members, nodes...)
 	}
-	slices.Sort(members)
-	members = slices.Compact(members)
-	var reasons []string
-	if n := len(members); n > 0 && n < in.Expected.Nodes {
-		reasons = append(reasons, fmt.Sprintf("only %d of %d nodes are noted as members of a group", n, in.Expected.Nodes))
+	n, want := len(slices.Compact(slices.Sorted(slices.Values(members)))), in.Expected.Nodes
+	if n > 0 && n < want {
+		return []string{fmt.Sprintf("only %d of %d nodes are noted as members of a group", n, want)}
 	}
-	var few []int32
-	for _, p := range ev.run.Parts {
-		scanned := 0
-		for _, c := range p.Scans {
-			if c.Complete {
-				scanned++
-			}
-		}
-		if len(members) == 0 && in.Promise.Groups == 0 && ev.acked[p.ID] > 0 && !p.Over.Is() && scanned < in.Expected.Nodes {
-			few = append(few, p.ID)
-		}
-	}
-	if len(few) > 0 {
-		reasons = append(reasons, fmt.Sprintf("not all %d nodes were scanned for partition %s", in.Expected.Nodes, list(few)))
-	}
-	return reasons
+	return ev.partitions(fmt.Sprintf("not all %d nodes were scanned for partition %%s", want), func(p *recorded.Part) bool {
+		return n == 0 && in.Promise.Groups == 0 && ev.acked[p.ID] > 0 && !p.Over.Is() && p.CompleteScans() < want
+	})
 }
 
 // unnoted says which notes about the end are missing. Without them a loss may be one that nothing
@@ -172,16 +148,9 @@ func (ev *evidence) unnoted(in *Input) []string {
 	if n == nil {
 		return []string{"no note says whether the cluster was well again after the faults"}
 	}
-	var unled []int32
-	for _, p := range ev.run.Parts {
-		if ev.sends && !in.NoScans && in.Promise.Groups > 0 && n.Err == "" && p.Leader == "" && !p.Over.Is() {
-			unled = append(unled, p.ID)
-		}
-	}
-	if len(unled) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("no note says who leads partition %s in the end", list(unled))}
+	return ev.partitions("no note says who leads partition %s in the end", func(p *recorded.Part) bool {
+		return ev.sends && !in.NoScans && in.Promise.Groups > 0 && n.Err == "" && p.Leader == "" && !p.Over.Is()
+	})
 }
 
 // beside returns what could not be judged, whatever the verdict: that the system cannot be asked is

@@ -26,12 +26,15 @@ type FaultRecord struct {
 
 // faultRecords are the strikes of a history for people, each with the ops that were tried
 // meanwhile.
-func faultRecords(strikes []histories.Strike, ops []attempts) []FaultRecord {
+func faultRecords(strikes []histories.Strike, load *during) []FaultRecord {
 	var all []FaultRecord
 	for i := range strikes {
 		s := &strikes[i]
 		rec := FaultRecord{
-			Name: s.Name, Target: s.Role, Nodes: append([]string{}, s.Nodes...), AtMS: ms(s.From), HealedMS: -1, Effect: s.Effect, Tried: ops[i].tried, OK: ops[i].ok, Err: s.Err,
+			Name: s.Name, Target: s.Role, Nodes: append([]string{}, s.Nodes...), AtMS: ms(s.From), HealedMS: -1, Effect: s.Effect, Err: s.Err,
+		}
+		if !s.Missed {
+			rec.Tried, rec.OK = load.count(s)
 		}
 		if !s.Felt() {
 			rec.Effect, rec.Err = "", cmp.Or(s.Err, s.Effect)

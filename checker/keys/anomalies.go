@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -14,24 +13,18 @@ import (
 // acknowledgement.
 func (j *judge) swapped(late, before int32) {
 	a, b := &j.v.Sends[late], &j.v.Sends[before]
-	if !j.set.Count(checker.NonmonotonicKey, a.Part) {
-		return
-	}
 	at, above := j.places[late], j.places[before]
 	j.set.Add(checker.Anomaly{
 		Class: checker.NonmonotonicKey, Part: a.Part, Values: []int64{a.Value, b.Value}, Offsets: []int64{at.offset, above.offset},
 		Witnesses: []int64{a.Invoke, a.Done, b.Invoke, b.Done, at.read.Invoke, at.read.Done, above.read.Invoke, above.read.Done},
 		Explanation: fmt.Sprintf("partition %d has message %d of key %d (%d) at offset %d, and message %d (%d) after it at offset %d, though message %[6]d was acknowledged at %[9]s, before message %[2]d was sent",
-			a.Part, b.Nth, b.Key, b.Value, above.offset, a.Nth, a.Value, at.offset, recorded.Seconds(a.Return)),
+			a.Part, b.Nth, b.Key, b.Value, above.offset, a.Nth, a.Value, at.offset, histories.Seconds(a.Return)),
 	})
 }
 
 // overtaken reports that a consumer got a message after one of the same key that was sent after its
 // acknowledgement, from another partition.
 func (j *judge) overtaken(late, before receipt) {
-	if !j.set.Count(checker.NonmonotonicKey, apart) {
-		return
-	}
 	acked, sent := j.messages[late.message].acked, j.first(&j.messages[before.message])
 	j.set.Add(checker.Anomaly{
 		Class: checker.NonmonotonicKey, Part: apart, Values: []int64{late.send.Value, before.send.Value},
@@ -40,8 +33,8 @@ func (j *judge) overtaken(late, before receipt) {
 			before.read.Invoke, before.read.Done, late.read.Invoke, late.read.Done,
 		},
 		Explanation: fmt.Sprintf("process %d read message %d of key %d (%d) from partition %d at %s, and message %d (%d) from partition %d only at %s, though message %[7]d was acknowledged at %[11]s, before message %[2]d was sent",
-			late.read.Proc, sent.Nth, sent.Key, before.send.Value, before.read.Part, recorded.Seconds(before.read.Return),
-			acked.Nth, late.send.Value, late.read.Part, recorded.Seconds(late.read.Return), recorded.Seconds(acked.Return)),
+			late.read.Proc, sent.Nth, sent.Key, before.send.Value, before.read.Part, histories.Seconds(before.read.Return),
+			acked.Nth, late.send.Value, late.read.Part, histories.Seconds(late.read.Return), histories.Seconds(acked.Return)),
 	})
 }
 
@@ -73,9 +66,6 @@ func (j *judge) duplicate(there []int32) {
 		a.Values, a.Offsets = append(a.Values, s.Value), append(a.Offsets, at.offset)
 		a.Witnesses = append(a.Witnesses, s.Invoke, s.Done, at.read.Invoke, at.read.Done)
 		where = append(where, fmt.Sprintf("as %d at offset %d of partition %d", s.Value, at.offset, s.Part))
-	}
-	if !j.set.Count(a.Class, a.Part) {
-		return
 	}
 	a.Explanation = fmt.Sprintf("message %d of key %d was in doubt and was sent again, and is now stored %d times: %s",
 		first.Nth, first.Key, len(there), strings.Join(where, ", and "))

@@ -50,11 +50,7 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	if !slices.ContainsFunc(v.Reads, func(r recorded.Read) bool { return r.F == histories.Poll }) {
 		j.set.Undecided("no poll was answered")
 	}
-	for _, step := range []func(){j.locate, j.stored, j.read, j.twice, j.waits} {
-		if ctx.Err() != nil {
-			j.set.Undecided("out of time")
-			break
-		}
+	for step := range finding.InTime(ctx, &j.set, []func(){j.locate, j.stored, j.read, j.twice, j.waits}) {
 		step()
 	}
 	return j.set.Result()

@@ -83,11 +83,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 	}
 	j := &judge{v: v, cfg: c.cfg, off: c.off}
 	reads := 0
-	for _, p := range v.Parts {
-		if ctx.Err() != nil {
-			j.set.Undecided("out of time")
-			break
-		}
+	for p := range finding.InTime(ctx, &j.set, v.Parts) {
 		m := c.model(v, p)
 		reads += m.reads
 		j.part(ctx, m)
@@ -154,9 +150,7 @@ func (j *judge) part(ctx context.Context, m *model) {
 	j.ops += len(m.entries)
 	for i := range m.found {
 		f := &m.found[i]
-		if j.set.Count(f.class, m.part.ID) {
-			j.set.Add(m.anomaly(f))
-		}
+		j.set.Add(checker.Anomaly{Class: f.class, Part: m.part.ID, Values: f.values, Offsets: f.offsets, Witnesses: f.ops, Explanation: f.text})
 		if i >= maxConfirmed || j.cfg.PorcupineOps < 0 {
 			continue
 		}

@@ -153,14 +153,14 @@ func (m *model) reportGone(p place, i int32) {
 		class: checker.Nonlinearizable, values: []int64{send.Value}, ops: []int64{send.Invoke, send.Done, t.Done},
 		places: []place{p}, truth: true,
 		text: fmt.Sprintf("message %d was acknowledged at %s, before the final read of partition %d began, which does not return it",
-			send.Value, recorded.Seconds(send.Return), m.part.ID),
+			send.Value, histories.Seconds(send.Return), m.part.ID),
 	}
 	if i >= 0 {
 		r := &m.v.Reads[i]
 		f.ops = append(f.ops, r.Invoke, r.Done)
 		f.reads = []int32{i}
 		f.text = fmt.Sprintf("message %d was read by process %d at %s, before the final read of partition %d began, which does not return it",
-			send.Value, r.Proc, recorded.Seconds(r.Return), m.part.ID)
+			send.Value, r.Proc, histories.Seconds(r.Return), m.part.ID)
 	}
 	if send.Offset != histories.Unset {
 		f.offsets = []int64{send.Offset}
@@ -289,12 +289,7 @@ func (m *model) observe(msg histories.Message) {
 // appends ranks the known offsets and makes the entries of their sends. Where no acknowledgement
 // puts a message it may have been appended at any time since its invocation.
 func (m *model) appends() {
-	m.held.Keys(func(k int64, s *int32) {
-		if *s != 0 {
-			m.offsets = append(m.offsets, k)
-		}
-	})
-	slices.Sort(m.offsets)
+	m.offsets = m.held.Keys()
 	for rank, o := range m.offsets {
 		s := m.held.Get(o) - 1
 		send := &m.v.Sends[s]

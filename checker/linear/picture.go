@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"html"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -120,12 +121,8 @@ func (w *window) operations() []porcupine.Operation {
 		}
 		rows[key], keys[i] = ops[i].Return, key
 	}
-	order := make([][2]int, 0, len(rows))
-	for key := range rows {
-		order = append(order, key)
-	}
 	byProcess := func(a, b [2]int) int { return slices.Compare(a[:], b[:]) }
-	slices.SortFunc(order, byProcess)
+	order := slices.SortedFunc(maps.Keys(rows), byProcess)
 	for i, key := range keys {
 		ops[i].ClientId, _ = slices.BinarySearchFunc(order, key, byProcess)
 	}
@@ -201,11 +198,11 @@ func (w *window) details(a *act) string {
 		first, last := &w.m.v.Reads[a.reads[0]], &w.m.v.Reads[a.reads[len(a.reads)-1]]
 		node, call, ret = last.Node, first.Call, last.Return
 	}
-	text := fmt.Sprintf("Process %d and %s, from %s", w.process(a), recorded.OrSystem(node), recorded.Seconds(call))
+	text := fmt.Sprintf("Process %d and %s, from %s", w.process(a), recorded.OrSystem(node), histories.Seconds(call))
 	if ret == recorded.Never {
 		return text + fmt.Sprintf(", never answered; op %d", from)
 	}
-	return text + fmt.Sprintf(" to %s; op %d and %d", recorded.Seconds(ret), from, to)
+	return text + fmt.Sprintf(" to %s; op %d and %d", histories.Seconds(ret), from, to)
 }
 
 // describe is the text of an act: "p3 send 4711 -> offset 120", "p7 final read 0..1915: without

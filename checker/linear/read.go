@@ -113,10 +113,3 @@ func (m *model) skipped(skip, past int64) *violation {
 		text: fmt.Sprintf("a read of partition %d returned offset %d and not message %d at offset %d below it", m.part.ID, past, send.Value, skip),
 	}
 }
-
-// anomaly makes a violation an anomaly.
-func (m *model) anomaly(f *violation) checker.Anomaly {
-	return checker.Anomaly{
-		Class: f.class, Part: m.part.ID, Values: f.values, Offsets: f.offsets, Witnesses: f.ops, Explanation: f.text,
-	}
-}

@@ -92,18 +92,18 @@ func (m *model) stale(f *violation, before, after *entry) string {
 		f.places = append(f.places, place{at, m.offsets[k]})
 	}
 	r := &m.v.Reads[after.read]
-	missed := fmt.Sprintf("process %d read partition %d from %s at %s up to its end", r.Proc, r.Part, recorded.OrSystem(r.Node), recorded.Seconds(r.Return))
+	missed := fmt.Sprintf("process %d read partition %d from %s at %s up to its end", r.Proc, r.Part, recorded.OrSystem(r.Node), histories.Seconds(r.Return))
 	if r.Next() < r.HW {
-		missed = fmt.Sprintf("%s stated %d as the end of partition %d to process %d at %s", recorded.OrSystem(r.Node), r.HW, r.Part, r.Proc, recorded.Seconds(r.Return))
+		missed = fmt.Sprintf("%s stated %d as the end of partition %d to process %d at %s", recorded.OrSystem(r.Node), r.HW, r.Part, r.Proc, histories.Seconds(r.Return))
 	}
 	if before.send >= 0 {
 		s := &m.v.Sends[before.send]
 		return fmt.Sprintf("%s and missed message %d, which was acknowledged at offset %d at %s, before the read began at %s",
-			missed, s.Value, m.offsets[before.rank], recorded.Seconds(s.Return), recorded.Seconds(r.Call))
+			missed, s.Value, m.offsets[before.rank], histories.Seconds(s.Return), histories.Seconds(r.Call))
 	}
 	o := &m.v.Reads[before.read]
 	return fmt.Sprintf("%s and missed message %d at offset %d, which process %d had seen in the log by %s, before the read began at %s",
-		missed, f.values[0], f.offsets[0], o.Proc, recorded.Seconds(o.Return), recorded.Seconds(r.Call))
+		missed, f.values[0], f.offsets[0], o.Proc, histories.Seconds(o.Return), histories.Seconds(r.Call))
 }
 
 // early completes f and says that the send b is placed before a, which was over when b began.
@@ -114,7 +114,7 @@ func (m *model) early(f *violation, before, after *entry) string {
 		o := &m.v.Sends[before.send]
 		f.values, f.offsets = append(f.values, o.Value), append(f.offsets, m.offsets[before.rank])
 		return fmt.Sprintf("message %d was sent at %s and is at offset %d of partition %d, below message %d at offset %d, which was acknowledged before, at %s",
-			s.Value, recorded.Seconds(s.Call), offset, m.part.ID, o.Value, m.offsets[before.rank], recorded.Seconds(o.Return))
+			s.Value, histories.Seconds(s.Call), offset, m.part.ID, o.Value, m.offsets[before.rank], histories.Seconds(o.Return))
 	}
 	r := &m.v.Reads[before.read]
 	if g := m.goneAt(offset); g >= 0 {
@@ -126,7 +126,7 @@ func (m *model) early(f *violation, before, after *entry) string {
 		end = fmt.Sprint(r.HW)
 	}
 	return fmt.Sprintf("message %d was sent at %s and is at offset %d of partition %d, though a read by process %d had seen the log end at %s before, at %s",
-		s.Value, recorded.Seconds(s.Call), offset, m.part.ID, r.Proc, end, recorded.Seconds(r.Return))
+		s.Value, histories.Seconds(s.Call), offset, m.part.ID, r.Proc, end, histories.Seconds(r.Return))
 }
 
 // goneAt returns the first send without rank that was acknowledged at an offset, -1 for none.

@@ -58,12 +58,9 @@ func (j *judge) contradicted(l *recorded.List, e ends) {
 }
 
 func (j *judge) disagree(l *recorded.List, r *recorded.Read, when string) {
-	if !j.set.Count(checker.WrongListOffset, l.Part) {
-		return
-	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.WrongListOffset, Part: l.Part, Offsets: []int64{max(l.Offset, r.HW) - 1}, Witnesses: []int64{l.Invoke, l.Done, r.Invoke, r.Done},
 		Explanation: fmt.Sprintf("%s stated %d as the end of partition %d at %s, though %s stated %d to process %d, which polled %s, at %s",
-			recorded.OrSystem(l.Node), l.Offset, l.Part, recorded.Seconds(l.Return), recorded.OrSystem(r.Node), r.HW, r.Proc, when, recorded.Seconds(r.Return)),
+			recorded.OrSystem(l.Node), l.Offset, l.Part, histories.Seconds(l.Return), recorded.OrSystem(r.Node), r.HW, r.Proc, when, histories.Seconds(r.Return)),
 	})
 }

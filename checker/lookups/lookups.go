@@ -61,11 +61,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 		return finding.Unknown(err.Error())
 	}
 	j := &judge{v: v, cfg: c.cfg}
-	for _, p := range v.Parts {
-		if ctx.Err() != nil {
-			j.set.Undecided("out of time")
-			break
-		}
+	for p := range finding.InTime(ctx, &j.set, v.Parts) {
 		if len(p.Lists) > 0 {
 			j.part(p)
 		}
@@ -173,7 +169,7 @@ type sent struct {
 // was sent later.
 func (j *judge) beyond(l *recorded.List, later []sent, end int64) {
 	i, _ := slices.BinarySearchFunc(later, l.Done, func(s sent, at int64) int { return cmp.Compare(s.at, at) })
-	if i == len(later) || later[i].offset >= end || !j.set.Count(checker.WrongListOffset, l.Part) {
+	if i == len(later) || later[i].offset >= end {
 		return
 	}
 	s := later[i]
@@ -181,7 +177,7 @@ func (j *judge) beyond(l *recorded.List, later []sent, end int64) {
 	j.set.Add(checker.Anomaly{
 		Class: checker.WrongListOffset, Part: l.Part, Offsets: []int64{end - 1}, Witnesses: []int64{l.Invoke, l.Done, send.Invoke, send.Done},
 		Explanation: fmt.Sprintf("%s answered offset %d of partition %d to process %d, which asked for %s, at %s, though message %d at offset %d was sent only later, at %s",
-			recorded.OrSystem(l.Node), l.Offset, l.Part, l.Proc, asked(l), recorded.Seconds(l.Return), send.Value, s.offset, recorded.Seconds(send.Call)),
+			recorded.OrSystem(l.Node), l.Offset, l.Part, l.Proc, asked(l), histories.Seconds(l.Return), send.Value, s.offset, histories.Seconds(send.Call)),
 	})
 }
 
@@ -217,14 +213,11 @@ func (j *judge) byTime(l *recorded.List, known *times, fresh bool) {
 // wrong reports that an answer contradicts a message. The text has places for the answer, the
 // partition, the time, the message, its offset and when it was acknowledged.
 func (j *judge) wrong(l *recorded.List, s stored, text string) {
-	if !j.set.Count(checker.WrongListOffset, l.Part) {
-		return
-	}
 	send := &j.v.Sends[s.send]
 	j.set.Add(checker.Anomaly{
 		Class: checker.WrongListOffset, Part: l.Part, Values: []int64{send.Value}, Offsets: []int64{s.offset},
 		Witnesses:   []int64{send.Invoke, send.Done, l.Invoke, l.Done},
-		Explanation: recorded.OrSystem(l.Node) + " " + fmt.Sprintf(text, l.Offset, l.Part, recorded.Seconds(l.Return), send.Value, s.offset, recorded.Seconds(send.Return)),
+		Explanation: recorded.OrSystem(l.Node) + " " + fmt.Sprintf(text, l.Offset, l.Part, histories.Seconds(l.Return), send.Value, s.offset, histories.Seconds(send.Return)),
 	})
 }
 

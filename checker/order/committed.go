@@ -25,11 +25,11 @@ func (j *judge) above(r *recorded.Read) {
 			a.Values, a.Offsets = append(a.Values, m.Value), append(a.Offsets, m.Offset)
 		}
 	}
-	if n == 0 || !j.set.Count(checker.UncommittedRead, r.Part) {
+	if n == 0 {
 		return
 	}
 	a.Explanation = fmt.Sprintf("process %d read partition %d from %s at %s and got message %d at offset %d, though the answer states %d as the committed end",
-		r.Proc, r.Part, recorded.OrSystem(r.Node), recorded.Seconds(r.Return), a.Values[0], a.Offsets[0], r.HW)
+		r.Proc, r.Part, recorded.OrSystem(r.Node), histories.Seconds(r.Return), a.Values[0], a.Offsets[0], r.HW)
 	if n > 1 {
 		a.Explanation += fmt.Sprintf(" (%d messages are above it)", n)
 	}
@@ -43,9 +43,6 @@ const maxBarren = 3
 
 // withheld reports polls that returned nothing from below the committed end that they state.
 func (j *judge) withheld(p *recorded.Part, polls []int32) {
-	if !j.set.Count(checker.UncommittedRead, p.ID) {
-		return
-	}
 	a := checker.Anomaly{Class: checker.UncommittedRead, Part: p.ID}
 	for _, i := range polls {
 		a.Witnesses = append(a.Witnesses, j.v.Reads[i].Invoke, j.v.Reads[i].Done)
@@ -53,7 +50,7 @@ func (j *judge) withheld(p *recorded.Part, polls []int32) {
 	r := &j.v.Reads[polls[0]]
 	a.Offsets = []int64{r.From}
 	a.Explanation = fmt.Sprintf("%s stated %d as the committed end of partition %d at %s, but returned no message from offset %d on, in %d polls",
-		recorded.OrSystem(r.Node), r.HW, p.ID, recorded.Seconds(r.Return), r.From, len(polls))
+		recorded.OrSystem(r.Node), r.HW, p.ID, histories.Seconds(r.Return), r.From, len(polls))
 	j.set.Add(a)
 }
 
@@ -105,14 +102,14 @@ func (j *judge) falls(nodes map[string]*tenure, i int32) {
 		return
 	}
 	before, _ := slices.BinarySearchFunc(t.most, r.Invoke, func(s stated, at int64) int { return cmp.Compare(j.v.Reads[s.read].Done, at) })
-	if before == 0 || t.most[before-1].end <= r.HW || !j.set.Count(checker.UncommittedRead, r.Part) {
+	if before == 0 || t.most[before-1].end <= r.HW {
 		return
 	}
 	was := &j.v.Reads[t.most[before-1].read]
 	j.set.Add(checker.Anomaly{
 		Class: checker.UncommittedRead, Part: r.Part, Offsets: []int64{was.HW, r.HW}, Witnesses: []int64{was.Invoke, was.Done, r.Invoke, r.Done},
 		Explanation: fmt.Sprintf("%s stated %d as the committed end of partition %d at %s, and only %d at %s, though no other node became leader in between",
-			r.Node, was.HW, r.Part, recorded.Seconds(was.Return), r.HW, recorded.Seconds(r.Return)),
+			r.Node, was.HW, r.Part, histories.Seconds(was.Return), r.HW, histories.Seconds(r.Return)),
 	})
 }
 

@@ -58,11 +58,7 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	if !slices.ContainsFunc(v.Parts, func(p *recorded.Part) bool { return len(p.Reads) > 0 }) {
 		j.set.Undecided("no read was answered")
 	}
-	for _, p := range v.Parts {
-		if ctx.Err() != nil {
-			j.set.Undecided("out of time")
-			break
-		}
+	for p := range finding.InTime(ctx, &j.set, v.Parts) {
 		j.sends(p)
 		j.reads(p)
 		j.staleness(p)
@@ -138,9 +134,6 @@ func (j *judge) sends(p *recorded.Part) {
 
 // swapped reports that a message is not above the one that was sent before it.
 func (j *judge) swapped(p *recorded.Part, who sender, before, s int32) {
-	if !j.set.Count(checker.NonmonotonicSend, p.ID) {
-		return
-	}
 	prev, send := &j.v.Sends[before], &j.v.Sends[s]
 	then := "then"
 	if prev.Done == send.Done {
@@ -157,7 +150,7 @@ func (j *judge) swapped(p *recorded.Part, who sender, before, s int32) {
 // reads judges each poll and final read of p against itself and against what is known of the
 // partition.
 func (j *judge) reads(p *recorded.Part) {
-	known := j.known(p)
+	known := offsets{held: j.v.Claims(p, func(recorded.Claim, histories.Message, int64) {})}
 	hw := make(map[int]int64)
 	var barren []int32
 	nodes := make(map[string]*tenure)
@@ -196,9 +189,6 @@ func (j *judge) reads(p *recorded.Part) {
 // backwards reports that the k-th message of r is below the one before it, or below what r asked
 // for.
 func (j *judge) backwards(r *recorded.Read, k int) {
-	if !j.set.Count(checker.NonmonotonicPoll, r.Part) {
-		return
-	}
 	m := r.Msgs[k]
 	a := checker.Anomaly{
 		Class: checker.NonmonotonicPoll, Part: r.Part, Values: []int64{m.Value}, Offsets: []int64{m.Offset},
@@ -216,66 +206,33 @@ func (j *judge) backwards(r *recorded.Read, k int) {
 	j.set.Add(a)
 }
 
-// holder is who says that a value is at an offset: the index of an op, + 1. The zero holder is
-// nobody.
-type holder struct {
-	value int64
-	op    int64
-}
-
 // offsets are the offsets of a partition that certainly hold a message.
 type offsets struct {
-	held   recorded.Grid[holder]
+	held   recorded.Grid[recorded.Claim]
 	sorted []int64 // the same offsets, in order; built when first needed
 }
 
-// known collects what acknowledgements and committed reads say of p.
-func (j *judge) known(p *recorded.Part) (o offsets) {
-	for _, s := range p.Sends {
-		if send := &j.v.Sends[s]; send.Type == histories.OK && send.Offset != histories.Unset {
-			if h := o.held.At(send.Offset); h.op == 0 {
-				*h = holder{send.Value, send.Done + 1}
-			}
-		}
-	}
-	for _, i := range p.Reads {
-		r := &j.v.Reads[i]
-		for _, m := range r.Msgs {
-			if h := o.held.At(m.Offset); h.op == 0 {
-				*h = holder{m.Value, r.Done + 1}
-			}
-		}
-	}
-	return o
-}
-
-// gap reports the messages that r jumped over in [from, to). An offset that nobody knows a message
-// at may be empty: Kafka's logs have such gaps.
+// gap reports the messages that r jumped over in [from, to). An offset with no known message
+// may be empty: Kafka's logs have such gaps.
 func (j *judge) gap(r *recorded.Read, known *offsets, from, to int64) {
 	if known.sorted == nil {
-		known.sorted = []int64{}
-		known.held.Keys(func(k int64, h *holder) {
-			if h.op != 0 {
-				known.sorted = append(known.sorted, k)
-			}
-		})
-		slices.Sort(known.sorted)
+		known.sorted = known.held.Keys()
 	}
 	first, _ := slices.BinarySearch(known.sorted, from)
 	end, _ := slices.BinarySearch(known.sorted, to)
-	if first == end || !j.set.Count(checker.PollSkip, r.Part) {
+	if first == end {
 		return
 	}
 	a := checker.Anomaly{Class: checker.PollSkip, Part: r.Part, Witnesses: []int64{r.Invoke, r.Done}}
 	for _, k := range known.sorted[first:min(end, first+maxSkipped)] {
 		h := known.held.Get(k)
-		a.Values, a.Offsets = append(a.Values, h.value), append(a.Offsets, k)
+		a.Values, a.Offsets = append(a.Values, h.Value), append(a.Offsets, k)
 		if len(a.Witnesses) < 8 {
-			a.Witnesses = append(a.Witnesses, h.op-1)
+			a.Witnesses = append(a.Witnesses, h.Op)
 		}
 	}
 	a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d at %s and got offset %d, but not message %d at offset %d (known from op %d)",
-		r.Proc, r.Part, r.From, recorded.Seconds(r.Return), to, a.Values[0], a.Offsets[0], known.held.Get(a.Offsets[0]).op-1)
+		r.Proc, r.Part, r.From, histories.Seconds(r.Return), to, a.Values[0], a.Offsets[0], known.held.Get(a.Offsets[0]).Op)
 	if n := end - first - 1; n > 0 {
 		a.Explanation += fmt.Sprintf(", nor %d more", n)
 	}

@@ -21,9 +21,6 @@ func (v *Run) Recovered() bool {
 	return n != nil && n.Err == ""
 }
 
-// Seconds writes a time in ns as seconds: "13.0s", "12.345s".
-func Seconds(ns int64) string { return histories.Seconds(ns) }
-
 // OrSystem names a node for people; where nobody knows which one it was, it is the system.
 func OrSystem(node string) string { return cmp.Or(node, "the system") }
 

@@ -1,5 +1,7 @@
 package recorded
 
+import "slices"
+
 const (
 	// denseSlack is how far beyond 8 slots per known key a Grid still prefers an array to a map.
 	denseSlack = 1 << 16
@@ -11,7 +13,7 @@ const (
 // are, live in an array that begins a little below the first of them, as the values of a run count
 // from a great number; the others in a map. The zero value is empty, and an absent key is a zero T.
 // It is not for concurrent use.
-type Grid[T any] struct {
+type Grid[T comparable] struct {
 	base   int64 // the key of dense[0]; >= 0
 	dense  []T
 	sparse map[int64]*T
@@ -45,13 +47,7 @@ func (g *Grid[T]) At(k int64) *T {
 
 // grow makes the array at least n long, and moves what the map holds of it.
 func (g *Grid[T]) grow(n int64) {
-	if n <= int64(cap(g.dense)) {
-		g.dense = g.dense[:n]
-	} else {
-		bigger := make([]T, n, max(2*n, 64))
-		copy(bigger, g.dense)
-		g.dense = bigger
-	}
+	g.dense = append(g.dense, make([]T, n-int64(len(g.dense)))...)
 	for k, p := range g.sparse {
 		if k >= g.base && k-g.base < n {
 			g.dense[k-g.base] = *p
@@ -71,12 +67,20 @@ func (g *Grid[T]) Get(k int64) (t T) {
 	return t
 }
 
-// Keys calls do for every key that may hold something, the dense ones in order.
-func (g *Grid[T]) Keys(do func(k int64, t *T)) {
+// Keys returns the keys at which there is something else than a zero T, in order. It is never nil.
+func (g *Grid[T]) Keys() []int64 {
+	var zero T
+	keys := []int64{}
 	for i := range g.dense {
-		do(g.base+int64(i), &g.dense[i])
+		if g.dense[i] != zero {
+			keys = append(keys, g.base+int64(i))
+		}
 	}
 	for k, p := range g.sparse {
-		do(k, p)
+		if *p != zero {
+			keys = append(keys, k)
+		}
 	}
+	slices.Sort(keys)
+	return keys
 }

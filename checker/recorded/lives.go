@@ -34,30 +34,25 @@ type deletion struct {
 }
 
 // lives has the life of each partition whose topic was made or deleted under load.
-type lives struct {
-	part map[int32]*life
-}
+type lives map[int32]*life
 
 // add takes an op that makes or deletes a topic. A Delete that is refused ends nothing: a topic
 // that is not there to be deleted has vanished, with its messages.
-func (l *lives) add(op *histories.Op) {
-	if at := l.part[op.Part]; op.F == histories.Delete && op.Type != histories.Invoke && at != nil {
+func (l lives) add(op *histories.Op) {
+	if at := l[op.Part]; op.F == histories.Delete && op.Type != histories.Invoke && at != nil {
 		at.answered(op)
 	}
 	if op.Type != histories.Invoke || op.Value < 1 || op.Value > maxLife || op.Part < 0 {
 		return
 	}
-	at := l.part[op.Part]
+	at := l[op.Part]
 	if at == nil {
 		at = &life{topic: op.Topic, first: op.Part, next: op.Part + int32(op.Value), born: -1}
 		if op.F == histories.Create {
 			at.born = op.Index
 		}
-		if l.part == nil {
-			l.part = make(map[int32]*life)
-		}
 		for p := at.first; p < at.next; p++ {
-			l.part[p] = at
+			l[p] = at
 		}
 	}
 	if op.F == histories.Delete {
@@ -82,12 +77,9 @@ func (l *life) answered(op *histories.Op) {
 	}
 }
 
-// of returns the life that a partition belongs to; nil if no op tells of it.
-func (l *lives) of(part int32) *life { return l.part[part] }
-
 // over reports whether a partition was to be deleted before an op.
-func (l *lives) over(part int32, index int64) bool {
-	at := l.part[part]
+func (l lives) over(part int32, index int64) bool {
+	at := l[part]
 	return at != nil && at.over.Is() && at.over.Index < index
 }
 
@@ -97,7 +89,7 @@ func (v *Run) Before(old, part int32) bool {
 	if old == part { // nearly always: checkers ask for every message that was read
 		return false
 	}
-	a, b := v.lives.of(old), v.lives.of(part)
+	a, b := v.lives[old], v.lives[part]
 	return a != nil && b != nil && a.topic == b.topic && a.over.Is() && a.over.Index < b.born && old-a.first == part-b.first
 }
 

@@ -2,6 +2,7 @@ package recorded
 
 import (
 	"iter"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -24,13 +25,7 @@ func TestGridIsAMap(t *testing.T) {
 			*g.At(k) = v
 			want[k] = v
 		}
-		got := map[int64]int{}
-		g.Keys(func(k int64, v *int) {
-			if *v != 0 {
-				got[k] = *v
-			}
-		})
-		require.Equal(t, want, got)
+		require.Equal(t, append([]int64{}, slices.Sorted(maps.Keys(want))...), g.Keys())
 		for k, v := range want {
 			require.Equal(t, v, g.Get(k))
 		}
@@ -138,21 +133,19 @@ func TestTruthIsOfCompleteChains(t *testing.T) {
 	require.Len(t, truth.Chains, 1)
 	require.Equal(t, []bool{true, false, false}, []bool{v.InTruth(0), v.InTruth(1), v.InTruth(2)})
 	require.Equal(t, []bool{false, true, true}, []bool{v.Lost(0), v.Lost(1), v.Lost(2)})
-	require.True(t, v.Strong(11))
 	require.EqualValues(t, 1e6, v.SentAt(12))
 	require.Zero(t, v.SentAt(99))
-	require.False(t, v.Strong(99))
 }
 
 func TestSeconds(t *testing.T) {
 	for ns, want := range map[int64]string{0: "0.0s", 13_000_000_000: "13.0s", 12_345_000_000: "12.345s", 12_340_400_000: "12.34s", 999_999: "0.001s"} {
-		require.Equal(t, want, Seconds(ns))
+		require.Equal(t, want, histories.Seconds(ns))
 	}
 }
 
 // Of two deletes that overlap, the first is refused, and the second one deletes the topic.
 func TestOverlappingDeletes(t *testing.T) {
-	var l lives
+	l := lives{}
 	for i, c := range []struct {
 		typ     histories.Type
 		process int
@@ -161,5 +154,5 @@ func TestOverlappingDeletes(t *testing.T) {
 		op.Index, op.Time, op.Topic, op.Value = int64(i+1), int64(i+1), "t", 1
 		l.add(&op)
 	}
-	require.Equal(t, Over{2, 2}, l.of(0).over)
+	require.Equal(t, Over{2, 2}, l[0].over)
 }

@@ -11,6 +11,7 @@
 package recorded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -206,7 +207,7 @@ func Of(h histories.Reader) *Run {
 			ops = append(ops, *op)
 		}
 	}
-	v := &Run{ops: ops, passes: new(atomic.Int64), Topics: make(map[int32]string), parts: make(map[int32]*Part), Scanned: Never}
+	v := &Run{ops: ops, passes: new(atomic.Int64), Topics: make(map[int32]string), parts: make(map[int32]*Part), lives: make(lives), Scanned: Never}
 	v.Events = v.read()
 	v.Strikes = v.Events.Struck()
 	v.LoadOver = v.Events.LoadOver()
@@ -325,9 +326,7 @@ func (v *Run) addSend(inv, done *histories.Op) {
 	}
 	if done != nil {
 		s.Done, s.Return, s.Type, s.Seq, s.Stamp, s.Acks = done.Index, done.Time, done.Type, done.Seq, done.Stamp, done.Acks
-		if done.Node != "" {
-			s.Node = done.Node
-		}
+		s.Node = cmp.Or(done.Node, inv.Node)
 		if s.Type != histories.Fail && v.lives.over(inv.Part, done.Index) {
 			s.Type = histories.Info // nobody knows which life of the topic it went to
 		}
@@ -371,7 +370,9 @@ func (v *Run) addRead(inv, done *histories.Op) {
 	p := v.part(inv.Part)
 	switch inv.F {
 	case histories.Scan:
-		p.tried(inv.Node)
+		if !slices.Contains(p.Tried, inv.Node) {
+			p.Tried = append(p.Tried, inv.Node)
+		}
 		v.Scanned = min(v.Scanned, inv.Index)
 	case histories.Final:
 		p.asked(inv, done)
@@ -379,16 +380,12 @@ func (v *Run) addRead(inv, done *histories.Op) {
 	if done == nil || done.Type != histories.OK || v.lives.over(inv.Part, done.Index) {
 		return
 	}
-	node := done.Node
-	if node == "" {
-		node = inv.Node
-	}
 	from := done.From
 	if from == histories.Unset {
 		from = inv.From
 	}
 	v.Reads = append(v.Reads, Read{
-		F: inv.F, Node: node, Invoke: inv.Index, Done: done.Index, Call: inv.Time, Return: done.Time,
+		F: inv.F, Node: cmp.Or(done.Node, inv.Node), Invoke: inv.Index, Done: done.Index, Call: inv.Time, Return: done.Time,
 		From: from, Start: done.Start, HW: done.HW, Proc: inv.Process, Part: inv.Part, Msgs: done.Msgs,
 	})
 	i := int32(len(v.Reads) - 1)
@@ -425,16 +422,6 @@ func (p *Part) asked(inv, done *histories.Op) {
 	a.Last, a.To = max(a.Last, done.Index), max(a.To, done.Time)
 }
 
-// tried notes that a scan of the node was asked for.
-func (p *Part) tried(node string) {
-	for _, n := range p.Tried {
-		if n == node {
-			return
-		}
-	}
-	p.Tried = append(p.Tried, node)
-}
-
 // SendOf returns the index of the Send of a value, -1 if the value was never sent.
 func (v *Run) SendOf(value int64) int32 { return v.byValue.Get(value) - 1 }
 
@@ -447,12 +434,6 @@ func (s *Send) Full() bool {
 // Visible reports whether a reader who begins after the acknowledgement sees the message. One that
 // only its leader need have (acks=1) may be committed later.
 func (s *Send) Visible() bool { return s.Type == histories.OK && s.Acks != histories.AcksLeader }
-
-// Strong reports whether a message was acknowledged ok.
-func (v *Run) Strong(value int64) bool {
-	s := v.SendOf(value)
-	return s >= 0 && v.Sends[s].Type == histories.OK
-}
 
 // SentAt returns when the send of a message was invoked, ns; 0 if it was never sent.
 func (v *Run) SentAt(value int64) int64 {

@@ -1,6 +1,7 @@
 package recorded
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,7 +12,7 @@ func (v *Run) sortParts() {
 	slices.SortFunc(v.Parts, func(a, b *Part) int { return int(a.ID) - int(b.ID) })
 	for _, p := range v.Parts {
 		p.Leader = v.Events.Leader(p.ID)
-		if l := v.lives.of(p.ID); l != nil {
+		if l := v.lives[p.ID]; l != nil {
 			p.Over, p.Brief = l.over, true
 		}
 	}
@@ -20,63 +21,44 @@ func (v *Run) sortParts() {
 
 // chains puts the chunks of finals and scans together.
 func (v *Run) chains(p *Part) {
-	type owner struct {
-		proc int
-		node string
-	}
-	finals, scans := newChainer[int](v), newChainer[owner](v)
-	for _, i := range p.full {
-		if r := &v.Reads[i]; r.F == histories.Final {
-			finals.add(r.Proc, i)
-		} else {
-			scans.add(owner{r.Proc, r.Node}, i)
-		}
-	}
-	p.Finals = finals.all
+	p.Finals = v.chained(p, histories.Final)
 	best := make(map[string]Chain)
-	for _, c := range scans.all {
+	for _, c := range v.chained(p, histories.Scan) {
 		if old, ok := best[c.Node]; !ok || c.Complete || !old.Complete {
 			best[c.Node] = c
 		}
 	}
-	for _, c := range best {
-		p.Scans = append(p.Scans, c)
+	p.Scans = slices.SortedFunc(maps.Values(best), func(a, b Chain) int { return strings.Compare(a.Node, b.Node) })
+}
+
+// chained returns the chains of one function. A chunk from offset 0 begins a new chain, and a chunk
+// beyond what its chain has reached breaks that chain.
+func (v *Run) chained(p *Part, f string) (all []Chain) {
+	type owner struct {
+		proc int
+		node string // of a scan; a final read may go on at another node
 	}
-	slices.SortFunc(p.Scans, func(a, b Chain) int { return strings.Compare(a.Node, b.Node) })
-}
-
-// chainer collects chains; O says whose chunks belong together.
-type chainer[O comparable] struct {
-	v    *Run
-	all  []Chain
-	last map[O]int // the chain that an owner's next chunk may continue
-}
-
-func newChainer[O comparable](v *Run) *chainer[O] {
-	return &chainer[O]{v: v, last: make(map[O]int)}
-}
-
-// add gives the owner's next chunk to its chain: offset 0 begins a new one, anything beyond what
-// the chain has reached breaks it.
-func (c *chainer[O]) add(o O, i int32) {
-	r := &c.v.Reads[i]
-	at, ok := c.last[o]
-	switch {
-	case r.From == 0:
-		at = len(c.all)
-		c.all = append(c.all, Chain{Node: r.Node, Proc: r.Proc})
-		c.last[o] = at
-	case !ok:
-		return
-	case r.From > c.all[at].next:
-		delete(c.last, o)
-		return
+	last := make(map[owner]int) // the chain that an owner's next chunk may continue
+	for _, i := range p.full {
+		r := &v.Reads[i]
+		o := owner{proc: r.Proc}
+		if f == histories.Scan {
+			o.node = r.Node
+		}
+		switch at, ok := last[o]; {
+		case r.F != f:
+			continue
+		case r.From == 0:
+			last[o], all = len(all), append(all, Chain{Node: r.Node, Proc: r.Proc})
+		case !ok || r.From > all[at].next:
+			delete(last, o)
+			continue
+		}
+		c := &all[last[o]]
+		c.Reads, c.next = append(c.Reads, i), max(c.next, r.Next(), r.Start)
+		c.End, c.Complete = r.HW, r.HW >= 0 && c.next >= r.HW
 	}
-	ch := &c.all[at]
-	ch.Reads = append(ch.Reads, i)
-	ch.next = max(ch.next, r.Next(), r.Start)
-	ch.End = r.HW
-	ch.Complete = r.HW >= 0 && ch.next >= r.HW
+	return all
 }
 
 // truth is whether the final truth holds a message, and where. The greater one counts if it is
@@ -148,4 +130,37 @@ func (v *Run) Each(c Chain, do func(m histories.Message, r *Read)) {
 			do(m, r)
 		}
 	}
+}
+
+// Claim says that an offset holds a message, according to the op with index Op. The zero Claim is
+// none: the first op of a history is no completion.
+type Claim struct{ Value, Op int64 }
+
+// Claims returns the first claim to each offset of p, by acknowledgements and then by clients'
+// reads. A weak acknowledgement promises no offset. conflict gets each later claim of another
+// message to the same offset.
+func (v *Run) Claims(p *Part, conflict func(first Claim, m histories.Message, op int64)) (held Grid[Claim]) {
+	put := func(m histories.Message, op int64) {
+		if first := held.At(m.Offset); first.Op == 0 {
+			*first = Claim{m.Value, op}
+		} else if first.Value != m.Value {
+			conflict(*first, m, op)
+		}
+	}
+	for _, i := range p.Sends {
+		if s := &v.Sends[i]; s.Type == histories.OK && s.Offset != histories.Unset {
+			put(histories.Message{Offset: s.Offset, Value: s.Value}, s.Done)
+		}
+	}
+	for _, i := range p.Reads {
+		for _, m := range v.Reads[i].Msgs {
+			put(m, v.Reads[i].Done)
+		}
+	}
+	return held
+}
+
+// CompleteScans returns how many replicas were scanned to their end.
+func (p *Part) CompleteScans() int {
+	return len(slices.DeleteFunc(slices.Clone(p.Scans), func(c Chain) bool { return !c.Complete }))
 }

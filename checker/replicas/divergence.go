@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -97,7 +98,7 @@ func (j *judge) compare(p *recorded.Part, ref, r *replica, from int64, settled b
 			d.add(&d.behind, m, read)
 		}
 	})
-	if len(d.a.Values) == 0 || !j.set.Count(checker.ReplicaDivergence, p.ID) {
+	if len(d.a.Values) == 0 {
 		return
 	}
 	d.a.Witnesses = append(slices.Compact(d.a.Witnesses), j.v.Reads[ref.chain.Reads[0]].Done, j.v.Reads[r.chain.Reads[0]].Done)
@@ -180,11 +181,7 @@ func (j *judge) copies(p *recorded.Part) {
 	}
 	until, promoted := j.destroyed(p)
 	holders := j.count(p)
-	for _, c := range p.Scans {
-		if c.Complete {
-			doubt--
-		}
-	}
+	doubt -= p.CompleteScans()
 	for _, s := range p.Sends {
 		send := &j.v.Sends[s]
 		if !send.Full() || holders[s]+doubt >= j.cfg.Copies {
@@ -196,7 +193,8 @@ func (j *judge) copies(p *recorded.Part) {
 			j.underCopied++
 			continue
 		}
-		j.lie(p, send, holders[s])
+		j.tooFew(checker.WeakAckLie, p, send,
+			fmt.Sprintf(", but is only on %d of the %d scanned ones, and no fault has destroyed data of a replica since", holders[s], len(p.Scans)))
 	}
 }
 
@@ -239,20 +237,13 @@ func (j *judge) destroyed(p *recorded.Part) (until int64, promoted bool) {
 	return until, promoted
 }
 
-func (j *judge) lie(p *recorded.Part, send *recorded.Send, copies int) {
-	if !j.set.Count(checker.WeakAckLie, p.ID) {
-		return
-	}
-	a := checker.Anomaly{
-		Class: checker.WeakAckLie, Part: p.ID, Values: []int64{send.Value}, Witnesses: []int64{send.Invoke, send.Done},
-		Explanation: fmt.Sprintf("message %d of partition %d was acknowledged as stored on %d replicas by %s at %s, but is only on %d of the %d scanned ones, and no fault has destroyed data of a replica since",
-			send.Value, p.ID, j.cfg.Copies, recorded.OrSystem(send.Node), recorded.Seconds(send.Return), copies, len(p.Scans)),
-	}
-	if send.Offset != histories.Unset {
-		a.Offsets = []int64{send.Offset}
-	}
+// tooFew reports a message that too few replicas of p hold. rest ends the explanation.
+func (j *judge) tooFew(class checker.Class, p *recorded.Part, send *recorded.Send, rest string) {
+	a := finding.About(class, send)
 	for _, c := range p.Scans {
 		a.Witnesses = append(a.Witnesses, j.v.Reads[c.Reads[len(c.Reads)-1]].Done)
 	}
+	a.Explanation = fmt.Sprintf("message %d of partition %d was acknowledged as stored on %d replicas by %s at %s%s",
+		send.Value, p.ID, j.cfg.Copies, recorded.OrSystem(send.Node), histories.Seconds(send.Return), rest)
 	j.set.Add(a)
 }

@@ -62,11 +62,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 	if v.Count(histories.OK) == 0 {
 		j.set.Undecided("no message was acknowledged")
 	}
-	for _, p := range v.Parts {
-		if ctx.Err() != nil {
-			j.set.Undecided("out of time")
-			break
-		}
+	for p := range finding.InTime(ctx, &j.set, v.Parts) {
 		j.part(p)
 	}
 	j.set.Figure("replicas_behind", float64(j.behind))
@@ -85,12 +81,7 @@ type judge struct {
 }
 
 func (j *judge) part(p *recorded.Part) {
-	complete := 0
-	for _, c := range p.Scans {
-		if c.Complete {
-			complete++
-		}
-	}
+	complete := p.CompleteScans()
 	j.scanned += complete
 	if !p.Truth.Known && !p.Over.Is() && complete < 2 && len(p.Sends) > 0 && !j.v.Elsewhere(p) {
 		j.set.Undecided(fmt.Sprintf("partition %d has no final truth and fewer than two complete scans", p.ID))
@@ -116,15 +107,12 @@ func (j *judge) rolledBack(p *recorded.Part) {
 				continue
 			}
 			done[s] = true
-			if !j.set.Count(checker.RolledBackRead, p.ID) {
-				continue
-			}
 			send := &j.v.Sends[s]
 			j.set.Add(checker.Anomaly{
 				Class: checker.RolledBackRead, Part: p.ID, Values: []int64{m.Value}, Offsets: []int64{m.Offset},
 				Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done, p.Truth.Done},
 				Explanation: fmt.Sprintf("message %d (%s) was read by process %d from %s at offset %d of partition %d at %s, and is absent from %s",
-					m.Value, outcome(send), r.Proc, recorded.OrSystem(r.Node), m.Offset, p.ID, recorded.Seconds(r.Return), p.Truth.Source),
+					m.Value, outcome(send), r.Proc, recorded.OrSystem(r.Node), m.Offset, p.ID, histories.Seconds(r.Return), p.Truth.Source),
 			})
 		}
 	}

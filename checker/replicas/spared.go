@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
@@ -20,22 +19,9 @@ func (j *judge) spared(p *recorded.Part) {
 	}
 	holders := j.count(p)
 	for _, s := range p.Sends {
-		send := &j.v.Sends[s]
-		if !send.Full() || holders[s] > 0 || !j.set.Count(checker.LostWrite, p.ID) {
-			continue
+		if send := &j.v.Sends[s]; send.Full() && holders[s] == 0 {
+			j.tooFew(checker.LostWrite, p, send, ". The log of the leader "+lead+" cannot be read because of a flipped bit, and no other replica has the message")
 		}
-		a := checker.Anomaly{
-			Class: checker.LostWrite, Part: p.ID, Values: []int64{send.Value}, Witnesses: []int64{send.Invoke, send.Done},
-			Explanation: fmt.Sprintf("message %d of partition %d was acknowledged as stored on %d replicas by %s at %s. The log of the leader %s cannot be read because of a flipped bit, and no other replica has the message",
-				send.Value, p.ID, j.cfg.Copies, recorded.OrSystem(send.Node), recorded.Seconds(send.Return), lead),
-		}
-		if send.Offset != histories.Unset {
-			a.Offsets = []int64{send.Offset}
-		}
-		for _, c := range p.Scans {
-			a.Witnesses = append(a.Witnesses, j.v.Reads[c.Reads[len(c.Reads)-1]].Done)
-		}
-		j.set.Add(a)
 	}
 }
 

@@ -91,13 +91,11 @@ func (c *retention) start(set *finding.Set, l *log, at stated) {
 			continue
 		}
 		class := classOf(f)
-		if set.Count(class, p.ID) {
-			set.Add(checker.Anomaly{
-				Class: class, Part: p.ID, Values: []int64{s.Value}, Offsets: []int64{s.Offset}, Witnesses: []int64{s.Invoke, s.Done, at.inv.Index, at.done.Index},
-				Explanation: fmt.Sprintf("%s said at %s that partition %d begins at offset %d, but retention must still keep message %d, acknowledged at offset %d at %s",
-					recorded.OrSystem(at.done.Node), histories.Seconds(at.done.Time), p.ID, at.start, s.Value, s.Offset, histories.Seconds(s.Return)),
-			})
-		}
+		set.Add(checker.Anomaly{
+			Class: class, Part: p.ID, Values: []int64{s.Value}, Offsets: []int64{s.Offset}, Witnesses: []int64{s.Invoke, s.Done, at.inv.Index, at.done.Index},
+			Explanation: fmt.Sprintf("%s said at %s that partition %d begins at offset %d, but retention must still keep message %d, acknowledged at offset %d at %s",
+				recorded.OrSystem(at.done.Node), histories.Seconds(at.done.Time), p.ID, at.start, s.Value, s.Offset, histories.Seconds(s.Return)),
+		})
 		if class != checker.LostWrite {
 			return
 		}

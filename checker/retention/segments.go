@@ -59,7 +59,7 @@ func (c *retention) segments(set *finding.Set) {
 			continue
 		}
 		age, behind := e.Time-d.written[x.Chain], d.longest[id]-x.End
-		if !c.allows(age, behind) && set.Count(checker.Invariant, -1) {
+		if !c.allows(age, behind) {
 			set.Add(checker.Anomaly{
 				Class: checker.Invariant, Part: -1, Witnesses: []int64{},
 				Explanation: fmt.Sprintf("retention removes only what is old enough or has enough behind it: at %s %s removed offset %d of partition %d, which was %s old and had %d bytes behind it",

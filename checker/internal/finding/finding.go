@@ -3,9 +3,15 @@
 package finding
 
 import (
+	"cmp"
+	"context"
+	"iter"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
 )
 
 // Limit is how many anomalies of one class a result lists of each partition. The true number is the
@@ -30,8 +36,15 @@ type place struct {
 	part  int32
 }
 
-// Count counts one more anomaly of a class in a partition, and reports whether it is to be listed
-// with Add: beyond Limit the explanation need not be written.
+// Add counts an anomaly, and lists it unless the Limit is reached.
+func (s *Set) Add(a checker.Anomaly) {
+	if s.Count(a.Class, a.Part) {
+		s.List(a)
+	}
+}
+
+// Count is the first half of Add, for anomalies that are expensive to explain. It reports whether
+// the caller has to List this one.
 func (s *Set) Count(c checker.Class, part int32) bool {
 	if s.counts == nil {
 		s.counts = make(map[place]int)
@@ -41,9 +54,9 @@ func (s *Set) Count(c checker.Class, part int32) bool {
 	return s.counts[at] <= Limit
 }
 
-// Add lists an anomaly that was counted. Its witnesses are sorted, and what is negative or double
-// among them is left out.
-func (s *Set) Add(a checker.Anomaly) {
+// List lists an anomaly that was counted. It sorts the witnesses, and drops negative and repeated
+// ones.
+func (s *Set) List(a checker.Anomaly) {
 	slices.Sort(a.Witnesses)
 	a.Witnesses = slices.Compact(a.Witnesses)
 	for len(a.Witnesses) > 0 && a.Witnesses[0] < 0 {
@@ -65,22 +78,15 @@ func (s *Set) Undecided(reason string) { s.reasons = append(s.reasons, reason) }
 
 // Result returns the result: Invalid if there is an anomaly, else Unknown if something is
 // undecided, else Valid. Anomalies are in the order of their partition, class and first witness,
-// whatever order they were found in.
+// whatever order they were found in. Call it once.
 func (s *Set) Result() checker.Result {
-	r := checker.Result{Verdict: checker.Valid, Anomalies: s.anomalies, Figures: s.figures}
-	slices.SortStableFunc(r.Anomalies, compare)
+	slices.SortStableFunc(s.anomalies, func(a, b checker.Anomaly) int {
+		return cmp.Or(cmp.Compare(a.Part, b.Part), cmp.Compare(a.Class, b.Class), slices.Compare(a.Witnesses, b.Witnesses))
+	})
 	for at, n := range s.counts {
-		if r.Figures == nil {
-			r.Figures = make(map[string]float64)
-		}
-		r.Figures[string(at.class)] += float64(n)
+		s.Figure(string(at.class), s.figures[string(at.class)]+float64(n))
 	}
-	for i, reason := range s.reasons {
-		if i > 0 {
-			r.Reason += "; "
-		}
-		r.Reason += reason
-	}
+	r := checker.Result{Verdict: checker.Valid, Anomalies: s.anomalies, Figures: s.figures, Reason: strings.Join(s.reasons, "; ")}
 	switch {
 	case len(s.anomalies) > 0:
 		r.Verdict = checker.Invalid
@@ -90,17 +96,28 @@ func (s *Set) Result() checker.Result {
 	return r
 }
 
-func compare(a, b checker.Anomaly) int {
-	switch {
-	case a.Part != b.Part:
-		return int(a.Part) - int(b.Part)
-	case a.Class != b.Class:
-		if a.Class < b.Class {
-			return -1
+// InTime goes through the steps of a check. If ctx ends first, it notes that in s and stops.
+func InTime[T any](ctx context.Context, s *Set, steps []T) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for _, step := range steps {
+			if ctx.Err() != nil {
+				s.Undecided("out of time")
+				return
+			}
+			if !yield(step) {
+				return
+			}
 		}
-		return 1
 	}
-	return slices.Compare(a.Witnesses, b.Witnesses)
+}
+
+// About returns an anomaly about one message, without an explanation. Its send is a witness too.
+func About(class checker.Class, s *recorded.Send, witnesses ...int64) checker.Anomaly {
+	a := checker.Anomaly{Class: class, Part: s.Part, Values: []int64{s.Value}, Witnesses: append(witnesses, s.Invoke, s.Done)}
+	if s.Offset != histories.Unset {
+		a.Offsets = []int64{s.Offset}
+	}
+	return a
 }
 
 // Unknown returns the result of a checker that could judge nothing.

@@ -1,8 +1,10 @@
 package promise
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -93,36 +95,9 @@ func Parse(mode string, nodes int, options map[string]string) (Config, error) {
 		mode = ISR // the same promises, with other names of options
 	}
 	c := Default(mode, nodes)
-	if err := c.words(options); err != nil {
+	if err := cmp.Or(c.words(options), c.numbers(options)); err != nil {
 		return Config{}, err
 	}
-	from := "leader"
-	if err := oneOf(options, "read-from", &from, []string{"leader", "follower"}); err != nil {
-		return Config{}, err
-	}
-	c.FollowerReads = from == "follower"
-	resend := "none" // runs of before have no such option
-	if err := oneOf(options, "resend", &resend, []string{"some", "all", "none", "blind"}); err != nil {
-		return Config{}, err
-	}
-	c.Resends, c.Blind = resend != "none", resend == "blind"
-	if c.Ladder = c.Acks == ladder; c.Ladder || c.Acks == "-1" {
-		c.Acks = "all"
-	}
-	age, heartbeat, timeout := -1, int(c.Heartbeat/time.Millisecond), int(c.Timeout/time.Millisecond)
-	election, session, lag := int(c.Election/time.Millisecond), int(c.Session/time.Millisecond), int(c.Lag/time.Millisecond)
-	for key, to := range map[string]*int{
-		"election.ms": &election, "broker.session.timeout.ms": &session, "replica.lag.time.max.ms": &lag,
-		"copies": &c.Copies, "retries": &c.Retries, "groups": &c.Groups, "retention.bytes": &c.RetentionBytes, "retention.ms": &age,
-		"heartbeat.ms": &heartbeat, "replication.timeout.ms": &timeout, "min.insync.replicas": &c.MinISR, "min-in-sync": &c.MinISR, "controllers": &c.Controllers,
-	} {
-		if err := number(options, key, to); err != nil {
-			return Config{}, err
-		}
-	}
-	c.Retention, c.Heartbeat = time.Duration(age)*time.Millisecond, time.Duration(heartbeat)*time.Millisecond
-	c.Timeout = time.Duration(timeout) * time.Millisecond
-	c.Election, c.Session, c.Lag = time.Duration(election)*time.Millisecond, time.Duration(session)*time.Millisecond, time.Duration(lag)*time.Millisecond
 	if c.Groups < 1 || c.Copies < 1 || c.Retries < 0 {
 		return Config{}, fmt.Errorf("groups=%d copies=%d retries=%d: groups and copies are at least 1, retries at least 0", c.Groups, c.Copies, c.Retries)
 	}
@@ -155,7 +130,8 @@ func Parse(mode string, nodes int, options map[string]string) (Config, error) {
 
 // words reads the options that are one of some words.
 func (c *Config) words(options map[string]string) error {
-	texts := []struct {
+	from, resend := "leader", "none" // older runs have no option resend
+	for _, o := range []struct {
 		key  string
 		to   *string
 		want []string
@@ -166,39 +142,43 @@ func (c *Config) words(options map[string]string) error {
 		{"read", &c.Read, []string{Quorum, Lease, Local}},
 		{"visible", &c.Visible, []string{Replicated, Appended}},
 		{"acks", &c.Acks, []string{"all", "1", "0", "-1", ladder}},
-	}
-	for _, t := range texts {
-		if err := oneOf(options, t.key, t.to, t.want); err != nil {
-			return err
+		{"read-from", &from, []string{"leader", "follower"}},
+		{"resend", &resend, []string{"some", "all", "none", "blind"}},
+	} {
+		if v, ok := options[o.key]; slices.Contains(o.want, v) {
+			*o.to = v
+		} else if ok {
+			return fmt.Errorf("%s=%q: want one of %q", o.key, v, o.want)
 		}
+	}
+	c.FollowerReads, c.Resends, c.Blind = from == "follower", resend != "none", resend == "blind"
+	if c.Ladder = c.Acks == ladder; c.Ladder || c.Acks == "-1" {
+		c.Acks = "all"
 	}
 	return nil
 }
 
-func oneOf(options map[string]string, key string, to *string, want []string) error {
-	v, ok := options[key]
-	if !ok {
-		return nil
+// numbers reads the options that are counts, or times in milliseconds.
+func (c *Config) numbers(options map[string]string) error {
+	counts := map[string]*int{
+		"copies": &c.Copies, "retries": &c.Retries, "groups": &c.Groups, "retention.bytes": &c.RetentionBytes,
+		"min.insync.replicas": &c.MinISR, "min-in-sync": &c.MinISR, "controllers": &c.Controllers,
 	}
-	for _, w := range want {
-		if v == w {
-			*to = v
-			return nil
+	times := map[string]*time.Duration{
+		"election.ms": &c.Election, "broker.session.timeout.ms": &c.Session, "replica.lag.time.max.ms": &c.Lag,
+		"retention.ms": &c.Retention, "heartbeat.ms": &c.Heartbeat, "replication.timeout.ms": &c.Timeout,
+	}
+	for key, v := range options {
+		switch n, err := strconv.Atoi(v); {
+		case counts[key] == nil && times[key] == nil:
+		case err != nil:
+			return fmt.Errorf("%s=%q is no number", key, v)
+		case counts[key] != nil:
+			*counts[key] = n
+		default:
+			*times[key] = time.Duration(n) * time.Millisecond
 		}
 	}
-	return fmt.Errorf("%s=%q: want one of %q", key, v, want)
-}
-
-func number(options map[string]string, key string, to *int) error {
-	v, ok := options[key]
-	if !ok {
-		return nil
-	}
-	n, err := strconv.Atoi(v)
-	if err != nil {
-		return fmt.Errorf("%s=%q is no number", key, v)
-	}
-	*to = n
 	return nil
 }
 
@@ -208,18 +188,11 @@ func (c *Config) repeats() bool { return c.Retries > 0 || c.Resends && c.Idempot
 // NeededCopies is on how many nodes a message is when its strong acknowledgement is sent: one under
 // asynchronous replication, and when the producer asks for no more than the leader's append.
 func (c *Config) NeededCopies() int {
-	switch {
-	case c.Mode == DLedger:
-		return c.majority()
-	case c.Mode == ISR && c.Unclean: // an unclean election gives up what other nodes have
-		return 1
-	case c.Mode == ISR && c.Acks == "all":
-		return c.inSync()
-	}
-	if c.Replication != Sync || c.Acks != "all" {
+	// An unclean election gives up what other nodes have.
+	if c.Mode != DLedger && c.Acks != "all" || c.Mode == ISR && c.Unclean {
 		return 1
 	}
-	return c.Copies
+	return c.storedCopies()
 }
 
 // degrades reports whether a leader may acknowledge with its own copy alone, and say so.
@@ -280,7 +253,7 @@ func (c Config) Promise() contract.Promise {
 
 // replaces is how long it may take until a leader that is gone has a successor, or until nobody
 // waits for a follower that is. In mode dledger, one election may fail. With an operator, it takes
-// as long as he does.
+// as long as the promote does.
 func (c *Config) replaces() time.Duration {
 	return 2*c.Heartbeat + 4*c.Election + max(c.Session, c.Lag)
 }
