@@ -34,54 +34,24 @@ func (f *forger) led(node string, epoch int64) {
 	f.add(node, histories.NodeEvent{Kind: histories.NodeLed, Epoch: epoch, End: f.end(node)})
 }
 
-func TestVotes(t *testing.T) {
-	for name, row := range map[string]struct {
-		script func(f *forger)
-		want   string // "" for nothing
-	}{
-		"another epoch": {func(f *forger) {
-			f.vote("n3", 2, 2, 3)
-			f.vote("n2", 2, 2, 3)
-			f.led("n3", 2)
-		}, ""},
-		"a newer epoch keeps the vote": {func(f *forger) { f.vote("n2", 2, 1, 1) }, ""},
-		"an empty disk votes anew": {func(f *forger) {
-			f.reopen("n2", 0, 0)
-			f.vote("n2", 1, 1, 3)
-		}, ""},
-		"two votes":        {func(f *forger) { f.vote("n2", 1, 1, 3) }, "n2 voted for node 3 in epoch 1, and had voted for node 1"},
-		"a forgotten vote": {func(f *forger) { f.vote("n2", 2, 0, 0) }, "n2 has forgotten that it voted for node 1 in epoch 1"},
-		"a lower epoch":    {func(f *forger) { f.reopen("n2", 1, 1); f.vote("n2", 2, 2, 2); f.reopen("n2", 1, 1) }, "n2 is in epoch 1, and had recorded epoch 2"},
-		"a vote that is not on its disk yet": {func(f *forger) {
-			f.vote("n3", 2, 2, 3)
-			f.led("n3", 2)
-		}, "n3 began to lead epoch 2 with the recorded votes of 1 members; 2 are wanted"},
-		"no vote of its own": {func(f *forger) { f.led("n3", 2) }, "the recorded votes of 0 members"},
-		"it is about to leave, and the others want it": {func(f *forger) {
-			f.entry("n3", histories.NodeEvent{Epoch: 1, Voters: "n1,n2"})
-			f.vote("n1", 2, 2, 3)
-			f.vote("n2", 2, 2, 3)
-			f.led("n3", 2)
-		}, ""},
-		"votes for others do not add up": {func(f *forger) {
-			f.entry("n3", histories.NodeEvent{Epoch: 1, Voters: "n1,n2"})
-			f.vote("n1", 2, 2, 1)
-			f.vote("n2", 2, 2, 2)
-			f.led("n3", 2)
-		}, "the recorded votes of 1 members; 2 are wanted"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := elect()
-			row.script(f)
-			r := invariants.New(f.events, invariants.OneVote(), invariants.Elected()).Check(t.Context(), f.ops)
-			if row.want == "" {
-				require.Equal(t, checker.Valid, r.Verdict, "%v", r.Anomalies)
-				return
-			}
-			require.Len(t, r.Anomalies, 1)
-			require.Contains(t, r.Anomalies[0].Explanation, row.want)
-		})
+// wipe has nodes lose their disks, and come back while the strike is still on.
+func (f *forger) wipe(nodes ...string) {
+	f.strike(histories.HarmDisk, nodes...)
+	for _, n := range nodes {
+		f.reopen(n, 0, 0)
 	}
+}
+
+// change has nodes store and flush an entry of epoch 2 that names the members.
+func (f *forger) change(voters string, nodes ...string) {
+	for _, n := range nodes {
+		f.entry(n, histories.NodeEvent{Epoch: 2, Voters: voters, Last: int64(len(voters))})
+		f.flush(n)
+	}
+}
+
+func TestVotes(t *testing.T) {
+	stories(t, "votes", elect, judgedBy(t, invariants.OneVote(), invariants.Elected()))
 }
 
 // TestMembersCount: only the members with a vote make a majority, for an entry and for a leader.
@@ -140,81 +110,24 @@ func TestWhole(t *testing.T) {
 // TestInherits: what a majority has that was committed, the next leader has. That disks were lost
 // excuses it only as long as a majority lacks the entry.
 func TestInherits(t *testing.T) {
-	wipe := func(f *forger, nodes ...string) {
-		f.strike(histories.HarmDisk, nodes...)
-		for _, n := range nodes {
-			f.reopen(n, 0, 0)
-		}
-	}
-	for name, row := range map[string]struct {
-		script func(f *forger)
-		want   int
-	}{
-		"nothing was lost":     {func(*forger) {}, 1},
-		"one disk":             {func(f *forger) { wipe(f, "n1") }, 1},
-		"both that had it":     {func(f *forger) { wipe(f, "n1", "n2") }, 0},
-		"before they are back": {func(f *forger) { f.strike(histories.HarmDisk, "n1", "n2") }, 0},
-		"one after the other, and each got it again": {func(f *forger) {
-			for _, n := range []string{"n1", "n2"} {
-				wipe(f, n)
-				f.entry(n, histories.NodeEvent{Epoch: 1, Voters: "n1,n2,n3"})
-				f.batch(1, 0, n)
-				f.flush(n)
-			}
-		}, 1},
-		"an operator had it go on alone": {func(f *forger) {
-			f.append(1, 0, "n3")
-			f.entry("n3", histories.NodeEvent{Epoch: 2, Voters: "n3", Last: 1})
-			f.flush("n3")
-		}, 0},
-	} {
+	committed := func() *forger {
 		f := elect()
 		f.batch(1, 0, "n1", "n2")
 		f.flush("n1", "n2")
 		f.commit("n1", 1)
 		f.now += int64(time.Second)
-		row.script(f)
-		f.led("n3", 2)
-		require.Len(t, invariants.New(f.events, invariants.Kept(raft(false))).Check(t.Context(), f.ops).Anomalies, row.want, name)
+		return f
 	}
+	stories(t, "inherits", committed, func(f *forger, _ string) checker.Result {
+		f.led("n3", 2)
+		return invariants.New(f.events, invariants.Kept(raft(false))).Check(t.Context(), f.ops)
+	})
 }
 
 // TestOneChange: the members change when the change before is on a majority, and something of the
 // leader's own epoch.
 func TestOneChange(t *testing.T) {
-	change := func(f *forger, voters string, nodes ...string) {
-		for _, n := range nodes {
-			f.entry(n, histories.NodeEvent{Epoch: 2, Voters: voters, Last: int64(len(voters))})
-			f.flush(n)
-		}
-	}
-	for name, row := range map[string]struct {
-		script func(f *forger)
-		want   int
-	}{
-		"one after the other": {func(f *forger) {
-			f.append(2, 0, "n3", "n2")
-			f.flush("n3", "n2")
-			change(f, "n2,n3", "n3", "n2")
-			change(f, "n1,n2,n3", "n3")
-		}, 0},
-		"two at once": {func(f *forger) {
-			f.append(2, 0, "n3", "n2")
-			f.flush("n3", "n2")
-			change(f, "n2,n3", "n3")
-			change(f, "n1,n2,n3", "n3")
-		}, 1},
-		"before an entry of its own epoch is there": {func(f *forger) {
-			f.append(2, 0, "n3")
-			f.flush("n3")
-			change(f, "n2,n3", "n3")
-		}, 1},
-		"alone": {func(f *forger) { change(f, "n3", "n3") }, 0},
-	} {
-		f := elect()
-		row.script(f)
-		require.Len(t, invariants.New(f.events, invariants.OneChange(true)).Check(t.Context(), f.ops).Anomalies, row.want, name)
-	}
+	stories(t, "changes", elect, judgedBy(t, invariants.OneChange(true)))
 }
 
 // TestStays: where copies need not be flushed, a loss of power excuses that something goes which

@@ -17,6 +17,7 @@ type forger struct {
 	events []histories.NodeEvent
 	ops    histories.History
 	logs   map[string][]uint64 // chains
+	heal   histories.Op        // of the partition that is on
 }
 
 func newForger() *forger {
@@ -195,9 +196,7 @@ func (f *forger) topic(makes, deletes uint64, nodes ...string) {
 	}
 }
 
-// asks is a client that asks for topic t to be deleted. answered: it also gets an answer.
-func (f *forger) asks(answered bool) { f.asksTo(histories.Delete, answered) }
-
+// asksTo is a client that asks to make or delete topic t. answered: it also gets an answer.
 func (f *forger) asksTo(do string, answered bool) {
 	op := histories.New(histories.Invoke, 1, do)
 	op.Topic, op.Time, op.Index = "t", f.now, int64(len(f.ops))
