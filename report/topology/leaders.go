@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -149,19 +150,25 @@ func (t *told) stopped(node string, seen, again int64) {
 }
 
 // log returns who led a partition: the log of its own, or that of its group. nil: nobody said.
-func (t *told) log(part int32, group int, firsts map[uint64]int32) *leaders {
-	for at, l := range t.logs {
-		if first, ok := firsts[at.topic]; ok && at.topic != 0 && first+at.part == part {
+func (t *told) log(part int32, group int, topics []match) *leaders {
+	for _, m := range topics {
+		if l := t.logs[place{m.topic, part - m.first}]; l != nil && m.topic != 0 {
 			return l
 		}
 	}
 	return t.logs[place{part: int32(group)}]
 }
 
-// topics returns for each topic whose partitions have logs of their own the number that its first
-// partition has in the history. Nodes know topics by other names: the two are told to be the same
-// by the answers to sends.
-func (t *told) topics(r *recorded.Run) map[uint64]int32 {
+// match says which number the first partition of a topic has in the history.
+type match struct {
+	topic uint64
+	first int32
+}
+
+// topics matches the topics whose partitions have logs of their own with the history. Nodes know
+// topics by other names, so each answer to a send is a vote for a match. Each topic gets its best
+// match. Those with most votes come first, because two topics may claim one partition.
+func (t *told) topics(r *recorded.Run) []match {
 	type answer struct {
 		node   string
 		offset int64
@@ -173,28 +180,22 @@ func (t *told) topics(r *recorded.Run) map[uint64]int32 {
 			answers[at] = append(answers[at], e)
 		}
 	}
-	if len(answers) == 0 {
-		return nil
-	}
-	votes := make(map[uint64]map[int32]int)
+	votes := make(map[match]int)
 	for i := range r.Sends {
 		send := &r.Sends[i]
 		if send.Type != histories.OK || i > 0 && r.Sends[i-1].Invoke == send.Invoke { // a batch has one answer
 			continue
 		}
 		for _, e := range answers[answer{send.Node, send.Offset}] {
-			if e.Time < send.Call || e.Time > send.Return {
-				continue
+			if send.Call <= e.Time && e.Time <= send.Return {
+				votes[match{e.Topic, send.Part - e.Part}]++
 			}
-			if votes[e.Topic] == nil {
-				votes[e.Topic] = make(map[int32]int)
-			}
-			votes[e.Topic][send.Part-e.Part]++
 		}
 	}
-	firsts := make(map[uint64]int32)
-	for topic, of := range votes {
-		firsts[topic] = slices.MaxFunc(slices.Sorted(maps.Keys(of)), func(a, b int32) int { return of[a] - of[b] })
-	}
-	return firsts
+	all := slices.SortedFunc(maps.Keys(votes), func(a, b match) int {
+		return cmp.Or(cmp.Compare(a.topic, b.topic), votes[b]-votes[a], cmp.Compare(a.first, b.first))
+	})
+	all = slices.CompactFunc(all, func(a, b match) bool { return a.topic == b.topic })
+	slices.SortStableFunc(all, func(a, b match) int { return votes[b] - votes[a] })
+	return all
 }

@@ -71,13 +71,13 @@ func Of(run *recorded.Run) *Topology {
 	if !t.ByNodes {
 		answers = answered(run, t.Groups)
 	}
-	firsts := told.topics(run)
+	topics := told.topics(run)
 	logs := make(map[int32]*leaders)
 	for _, part := range alive(run) {
 		p := Partition{Number: part, Topic: run.Topics[part], Group: histories.GroupOf(part, t.Groups)}
 		log := answers[part]
 		if t.ByNodes {
-			log = told.log(part, p.Group, firsts)
+			log = told.log(part, p.Group, topics)
 		}
 		if log != nil {
 			p.Leaders = closed(log.led, t.End)

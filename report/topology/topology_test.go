@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -108,6 +109,20 @@ func TestPartitionsOfTheirOwn(t *testing.T) {
 	require.Equal(t, int64(5*s), p.Leaders[0].To, "from then on nobody leads")
 	require.Equal(t, []Replica{{NotInSync, histories.Unset}, {Leader, 3}, {InSync, histories.Unset}}, p.Replicas)
 	require.Len(t, top.Rows(), 2)
+}
+
+// TestTwoTopicsClaimOnePartition: the topic with more matching answers counts, every time.
+func TestTwoTopicsClaimOnePartition(t *testing.T) {
+	h := histtest.New()
+	var events []histories.NodeEvent
+	for i, topic := range []uint64{1, 2, 2} {
+		node, at := fmt.Sprint("n", topic), time.Duration(i+1)*s
+		h.At(at).Send(0, 0, int64(i)).On(node).OK(0)
+		events = append(events, event(at.Seconds(), node, histories.NodeLed, of(topic, 0)), event(at.Seconds(), node, histories.NodeAcknowledged, of(topic, 0)))
+	}
+	for range 20 {
+		require.Equal(t, "n2", Of(recorded.Of(h.History()).WithNodes(events)).Partitions[0].Leaders[0].Node)
+	}
 }
 
 // TestAnswers: without a word of the nodes, who acknowledges leads. A leader that an operator has
