@@ -36,8 +36,8 @@ func (e *Excuse) excuses(down *Down) bool {
 
 // StallSpans returns the spans of the stalls that damages of a kind permit, each tied to its node:
 // word is in the reason that the node gives. A node that the group needs to acknowledge may silence
-// it, until somebody else was promoted. lasts: it may do so to the end of the run, but for flipped
-// bits, of which it is rid with another disk. Else the node is back once the strike was healed.
+// it, until somebody else was promoted. lasts: it may do so to the end of the run, or with flipped
+// bits until it has another disk. Otherwise the node is back once the strike was healed.
 func (f *Facts) StallSpans(is func(*Damage) bool, word string, lasts bool, needed func(*Damage) bool) []Span {
 	return f.damages(is, func(d *Damage) Span {
 		until := int64(math.MaxInt64)

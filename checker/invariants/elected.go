@@ -68,7 +68,7 @@ func Elected() Rule {
 			for voters := range electorates(n.log, e.End) {
 				votes, least = 0, majority(voters)
 				for b, all := range n.group.votes {
-					// Who is about to leave the group has no vote, also not for itself.
+					// A node that is leaving the group has no vote, not even for itself.
 					if b.epoch != e.Epoch || n.vote.epoch == e.Epoch && b != n.vote {
 						continue
 					}
@@ -155,8 +155,8 @@ func Agreed(durable bool) Rule {
 
 // OneChange is the rule that a leader changes the members only when the change before and an entry
 // of its own epoch are on a majority: otherwise two majorities without a common node can come to be
-// (Ongaro, bug in single-server membership changes, raft-dev, 2015). Who goes on alone begins an
-// epoch with the change.
+// (Ongaro, bug in single-server membership changes, raft-dev, 2015). A node that goes on alone
+// begins an epoch with the change.
 func OneChange(durable bool) Rule {
 	return Rule{
 		Number: numberChange, Name: "members change one at a time",

@@ -173,7 +173,7 @@ func Committed(want Copies) Rule {
 	}
 }
 
-// lacks returns what an entry of the leader's log has not that it is to have, "" for nothing.
+// lacks says which copies an entry of the leader's log is missing, "" for none.
 func (want Copies) lacks(leader *node, x *entry, epoch int64) string {
 	if (want.Durable || want.Leader) && leader.durable < x.End {
 		return fmt.Sprintf("and its disk had everything before position %d only", leader.durable)

@@ -25,7 +25,7 @@ const (
 	// minStrong is the least share of the acknowledged ops that must have been acknowledged as
 	// promised, and not weakly.
 	minStrong = 0.05
-	// manyAcks is how many acknowledgements do not fail to come by chance.
+	// manyAcks is so many expected acknowledgements that getting none is not bad luck.
 	manyAcks = 12
 	// busyTime is how long every client can be busy, so that nothing is invoked.
 	busyTime = 7 * time.Second
@@ -44,7 +44,7 @@ func (ev *evidence) lacking(in *Input) []string {
 		}
 	}
 	if !ev.sends {
-		return reasons // who sends nothing needs neither partitions nor replicas
+		return reasons // a workload without sends needs neither partitions nor replicas
 	}
 	if ids, should := ev.unused(in.Expected); len(ids) > 0 && should {
 		reasons = append(reasons, fmt.Sprintf("nothing was sent to partition %s", list(ids)))

@@ -8,7 +8,7 @@ type message struct {
 	value int64
 }
 
-// follow finds which classes only say again what a weightier one says. One message with a wrong
+// follow finds the classes that only repeat what a more serious one says. One message with a wrong
 // offset is lost, stale and out of order as well, and a reader wants to know where to begin.
 func (j *Judgement) follow(all []checker.Anomaly) {
 	if len(j.Anomalies) < 2 {

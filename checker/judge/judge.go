@@ -51,7 +51,7 @@ type Input struct {
 	// Rules are those of the workload, given what the configuration promises after what happened.
 	// nil: nothing judges the history, so that the verdict is unknown.
 	Rules func(contract.Terms) Rules
-	// Promise is that of the configuration under test. Its zero value permits nothing.
+	// Promise is what the configuration under test promises. Its zero value permits nothing.
 	Promise contract.Promise
 	// NoScans: the system cannot be asked what one replica holds, so that missing scans prove
 	// nothing.

@@ -82,7 +82,7 @@ type judge struct {
 
 // stored is a message that was certainly stored, and is not known to be lost.
 type stored struct {
-	send   int32 // index into View.Sends
+	send   int32 // index into Run.Sends
 	offset int64
 }
 

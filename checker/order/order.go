@@ -101,9 +101,9 @@ func (s sender) String() string {
 }
 
 // sends reports acknowledged messages whose offset is not above that of the message that the same
-// process or producer sent before. A producer may have had both on their way at once. A lost
-// message is left out: that is reported, and whatever takes its offset is in order. So is what
-// takes that of one which is at another offset in the end: those are compared with each other only.
+// process or producer sent before. A producer may have had both on their way at once. Lost
+// messages are left out: they are reported elsewhere, and another message may take their offset.
+// Messages that are at another offset in the end are compared only with each other.
 func (j *judge) sends(p *recorded.Part) {
 	by := make(map[sender][]int32)
 	var all []sender // in the order of their first sends

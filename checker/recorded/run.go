@@ -144,7 +144,7 @@ type Truth struct {
 	Chains []Chain
 }
 
-// Run is a history, sorted out. It is read only, so goroutines may share it.
+// Run is a history, indexed for checkers. It is read only, so goroutines may share it.
 type Run struct {
 	Sends []Send
 	Reads []Read

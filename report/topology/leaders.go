@@ -95,7 +95,7 @@ func (t *told) add(e *histories.NodeEvent) {
 		t.of(n.place(e)).begin(e.Node, e.Epoch, e.Time)
 	case histories.NodeAssigned:
 		t.of(n.place(e)).assign(e)
-	case histories.NodeRecorded: // who knows of a newer epoch than the one it leads, leads no more
+	case histories.NodeRecorded: // a leader that knows of a newer epoch no longer leads
 		l := t.of(n.place(e))
 		if now := l.now(); now != nil && now.Node == e.Node && e.Epoch > now.Epoch {
 			l.end(e.Time)

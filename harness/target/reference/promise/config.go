@@ -276,9 +276,9 @@ func (c *Config) retention() contract.Retention {
 	return contract.Retention{Removes: bytes >= 0 || age >= 0, Bytes: bytes, Age: age}
 }
 
-// linearReads reports whether reads under load are linearizable: those of a master-slave leader
-// are, where an acknowledged message is visible at once: with acks=all, or when everything appended
-// is visible, which is so with flush=async only. Otherwise consumers see what was flushed.
+// linearReads reports whether reads under load are linearizable: in mode master-slave they
+// are if an acknowledged message is visible at once. That needs acks=all, or visible=appended with
+// flush=async. With another flush mode, consumers see only what was flushed.
 func (c *Config) linearReads() bool {
 	switch c.Mode {
 	case DLedger:

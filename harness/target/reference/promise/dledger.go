@@ -87,8 +87,8 @@ func (c *conditions) forgets(d *contract.Damage) bool {
 	return c.Flush != Sync && (d.Harm == histories.HarmUnsynced || d.Harm == histories.HarmBits)
 }
 
-// destroysCopy reports whether a damage may have taken what a node had confirmed and flushed. Who
-// was out of the group by then had no copy that counted.
+// destroysCopy reports whether a damage may have taken what a node had confirmed and flushed. A
+// node that was out of the group by then had no copy that counted.
 func (c *conditions) destroysCopy(d *contract.Damage) bool {
 	return (d.Harm == histories.HarmDisk || d.Harm == histories.HarmBits) && !slices.ContainsFunc(c.Damages, func(o contract.Damage) bool {
 		return o.Harm == histories.HarmMembers && !o.Unclear && o.Node == d.Node && d.SameGroup(&o) && o.From <= d.From && d.From <= o.Over && !c.wentOn(&o, d.From)
