@@ -3,6 +3,7 @@ package histories
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 )
 
 // maxInterned bounds how many different texts a decoder remembers to share; beyond it each text is
@@ -12,37 +13,6 @@ const maxInterned = 4096
 // arenaMsgs is how many messages are allocated at once. Polls of a few messages would otherwise be
 // most allocations.
 const arenaMsgs = 1024
-
-// Fields of a line, as bits, to find duplicates and what is missing.
-const (
-	hasIndex = 1 << iota
-	hasTime
-	hasType
-	hasProcess
-	hasF
-	hasNode
-	hasTopic
-	hasPart
-	hasProducer
-	hasSeq
-	hasAcks
-	hasKey
-	hasNth
-	hasValue
-	hasOffset
-	hasFrom
-	hasHW
-	hasBytes
-	hasStamp
-	hasStart
-	hasMsgs
-	hasErr
-	hasFault
-	hasEffect
-	hasEvent
-
-	required = hasIndex | hasTime | hasType | hasProcess | hasF
-)
 
 // decoder decodes lines. It shares equal texts and allocates messages in chunks; what it hands out
 // is never reused, so that a copy of an Op stays valid. It is not for concurrent use.
@@ -77,207 +47,102 @@ func (d *decoder) decode(line []byte, op *Op) error {
 
 // anyOp is decode without the shortcut.
 func (d *decoder) anyOp(line []byte, op *Op) error {
-	d.line, d.at = line, 0
 	*op = Op{Value: Unset, Offset: Unset, From: Unset, HW: Unset}
-	seen := 0
-	d.space()
-	if err := d.expect('{'); err != nil {
-		return err
-	}
-	for first := true; ; first = false {
-		d.space()
-		if first && d.peek() == '}' {
-			d.at++
-			break
-		}
-		if err := d.member(op, &seen); err != nil {
-			return err
-		}
-		d.space()
-		if d.peek() == '}' {
-			d.at++
-			break
-		}
-		if err := d.expect(','); err != nil {
-			return err
-		}
-	}
-	d.space()
-	if d.at < len(d.line) {
-		return d.errorf("text after the object")
-	}
-	if missing := required &^ seen; missing != 0 {
-		return fmt.Errorf("missing key %q", missingName(missing))
-	}
-	return nil
+	return d.whole(line, 5, []field{
+		{"i", &op.Index}, {"t", &op.Time}, {"type", &op.Type},
+		{"p", bounded{"process", NemesisProcess, &op.Process}}, {"f", &op.F},
+		{"node", &op.Node}, {"topic", &op.Topic}, {"part", &op.Part},
+		{"producer", bounded{"producer", 0, &op.Producer}}, {"seq", &op.Seq}, {"acks", &op.Acks},
+		{"key", &op.Key}, {"nth", &op.Nth}, {"value", &op.Value}, {"offset", &op.Offset},
+		{"from", &op.From}, {"hw", &op.HW}, {"bytes", &op.Bytes}, {"stamp", &op.Stamp},
+		{"start", &op.Start}, {"msgs", &op.Msgs}, {"err", &op.Err},
+		{"fault", &op.Fault}, {"effect", &op.Effect}, {"event", &op.Event},
+	})
 }
 
-// member decodes `"key":value` into op.
-func (d *decoder) member(op *Op, seen *int) error {
-	key, err := d.rawString()
+// field is a key of an object, and where its value belongs: see decoder.value.
+type field struct {
+	key string
+	to  any
+}
+
+// whole decodes a line that is one object. The first of the fields, as many as required, must be
+// there.
+func (d *decoder) whole(line []byte, required int, fields []field) error {
+	d.line, d.at = line, 0
+	d.space()
+	seen, err := d.members(fields, false)
 	if err != nil {
 		return err
 	}
-	field := fieldOf(key)
-	if field == 0 {
-		return d.errorf("unknown key %q", key)
+	if d.space(); d.at < len(d.line) {
+		return d.errorf("text after the object")
 	}
-	if *seen&field != 0 {
-		return d.errorf("duplicate key %q", key)
-	}
-	*seen |= field
-	d.space()
-	if err := d.expect(':'); err != nil {
-		return err
-	}
-	d.space()
-	if err := d.value(field, op); err != nil {
-		return fmt.Errorf("key %q: %w", key, err)
+	if i := bits.TrailingZeros64(^seen); i < required {
+		return fmt.Errorf("missing key %q", fields[i].key)
 	}
 	return nil
 }
 
-// value decodes the value of one field.
-func (d *decoder) value(field int, op *Op) (err error) {
-	if n := number(field, op); n != nil {
-		*n, err = d.integer()
-		return err
+// object is whole for an object within a line.
+func (d *decoder) object(required int, fields []field) error {
+	if d.peek() != '{' {
+		return d.errorf("want an object")
 	}
-	if s := text(field, op); s != nil {
-		*s, err = d.text()
-		return err
-	}
-	switch field {
-	case hasType:
-		op.Type, err = d.opType()
-	case hasProcess:
-		op.Process, err = d.process()
-	case hasPart:
-		op.Part, err = d.part()
-	case hasProducer:
-		op.Producer, err = d.producer()
-	case hasMsgs:
-		op.Msgs, err = d.msgs()
-	case hasEvent:
-		op.Event, err = d.event()
+	seen, err := d.members(fields, true)
+	if i := bits.TrailingZeros64(^seen); err == nil && i < required {
+		return d.errorf("missing key %q", fields[i].key)
 	}
 	return err
 }
 
-// number returns where a field of 64 bits belongs; nil for any other.
-func number(field int, op *Op) *int64 {
-	switch field {
-	case hasIndex:
-		return &op.Index
-	case hasTime:
-		return &op.Time
-	case hasSeq:
-		return &op.Seq
-	case hasKey:
-		return &op.Key
-	case hasNth:
-		return &op.Nth
-	case hasValue:
-		return &op.Value
-	case hasOffset:
-		return &op.Offset
-	case hasFrom:
-		return &op.From
-	case hasHW:
-		return &op.HW
-	case hasBytes:
-		return &op.Bytes
-	case hasStamp:
-		return &op.Stamp
-	case hasStart:
-		return &op.Start
-	}
-	return nil
+// members decodes an object in which each key is one of fields, and is there once. It returns a
+// bit for each field that is there. An error within an inner object names the path to it.
+func (d *decoder) members(fields []field, inner bool) (seen uint64, err error) {
+	err = d.list('{', '}', true, func() error {
+		key, err := d.rawString()
+		if err != nil {
+			return err
+		}
+		var to any
+		switch i := slices.IndexFunc(fields, func(f field) bool { return f.key == string(key) }); {
+		case i >= 0 && seen&(1<<i) != 0:
+			return d.errorf("duplicate key %q", key)
+		case i >= 0:
+			to, seen = fields[i].to, seen|1<<i
+		case !inner:
+			return d.errorf("unknown key %q", key)
+		}
+		if err := d.separator(':'); err != nil {
+			return err
+		}
+		if err := d.value(to); err != nil {
+			return fmt.Errorf("key %q: %w", key, err)
+		}
+		return nil
+	})
+	return seen, err
 }
 
-// text returns where a text belongs; nil for any other field.
-func text(field int, op *Op) *string {
-	switch field {
-	case hasF:
-		return &op.F
-	case hasNode:
-		return &op.Node
-	case hasTopic:
-		return &op.Topic
-	case hasAcks:
-		return &op.Acks
-	case hasErr:
-		return &op.Err
-	case hasFault:
-		return &op.Fault
-	case hasEffect:
-		return &op.Effect
+// list decodes items with commas between them and brackets around them.
+func (d *decoder) list(begin, end byte, mayBeEmpty bool, item func() error) error {
+	if err := d.expect(begin); err != nil {
+		return err
 	}
-	return nil
-}
-
-// requiredNames are the keys of the required fields, in the order of their bits.
-var requiredNames = [...]string{"i", "t", "type", "p", "f"}
-
-// missingName returns the key of the first of the missing required fields.
-func missingName(missing int) string { return requiredNames[bits.TrailingZeros(uint(missing))] }
-
-// fieldOf returns the field that key names, 0 for none. A switch, as this is a third of all
-// decoding otherwise.
-func fieldOf(key []byte) int {
-	switch string(key) {
-	case "i":
-		return hasIndex
-	case "t":
-		return hasTime
-	case "type":
-		return hasType
-	case "p":
-		return hasProcess
-	case "f":
-		return hasF
-	case "node":
-		return hasNode
-	case "part":
-		return hasPart
-	case "topic":
-		return hasTopic
-	case "producer":
-		return hasProducer
-	case "seq":
-		return hasSeq
-	case "acks":
-		return hasAcks
-	case "key":
-		return hasKey
-	case "nth":
-		return hasNth
-	case "bytes":
-		return hasBytes
-	case "stamp":
-		return hasStamp
-	case "start":
-		return hasStart
-	case "value":
-		return hasValue
-	case "offset":
-		return hasOffset
-	case "from":
-		return hasFrom
-	case "hw":
-		return hasHW
-	case "msgs":
-		return hasMsgs
-	case "err":
-		return hasErr
-	case "fault":
-		return hasFault
-	case "effect":
-		return hasEffect
-	case "event":
-		return hasEvent
+	if d.space(); mayBeEmpty && d.peek() == end {
+		return d.expect(end)
 	}
-	return 0
+	for {
+		if err := item(); err != nil {
+			return err
+		}
+		if d.space(); d.peek() == end {
+			return d.expect(end)
+		}
+		if err := d.separator(','); err != nil {
+			return err
+		}
+	}
 }
 
 func (d *decoder) errorf(format string, args ...any) error {
@@ -285,16 +150,8 @@ func (d *decoder) errorf(format string, args ...any) error {
 }
 
 func (d *decoder) space() {
-	if d.at < len(d.line) && d.line[d.at] > ' ' {
-		return // nearly always: the encoder writes none
-	}
-	for d.at < len(d.line) {
-		switch d.line[d.at] {
-		case ' ', '\t', '\r', '\n':
-			d.at++
-		default:
-			return
-		}
+	for c := d.peek(); c == ' ' || c == '\t' || c == '\r' || c == '\n'; c = d.peek() {
+		d.at++
 	}
 }
 
@@ -308,16 +165,19 @@ func (d *decoder) peek() byte {
 
 // expect skips the byte c, which has to come next.
 func (d *decoder) expect(c byte) error {
-	if d.peek() != c {
-		return d.unexpected(c)
+	switch {
+	case d.at >= len(d.line):
+		return d.errorf("the line ends where %q is expected", c)
+	case d.line[d.at] != c:
+		return d.errorf("%q where %q is expected", d.line[d.at], c)
 	}
 	d.at++
 	return nil
 }
 
-func (d *decoder) unexpected(want byte) error {
-	if d.at >= len(d.line) {
-		return d.errorf("the line ends where %q is expected", want)
-	}
-	return d.errorf("%q where %q is expected", d.line[d.at], want)
+// separator is expect with white space before and after.
+func (d *decoder) separator(c byte) error {
+	d.space()
+	defer d.space()
+	return d.expect(c)
 }

@@ -38,10 +38,11 @@ func (d *decoder) plainNodeEvent(line []byte, e *NodeEvent) bool {
 	e.Time, e.Node, e.Kind = p.required(`{"t":`), p.text(`,"node":"`), kindOf(p.raw(`,"did":"`))
 	e.Alone, e.Epoch = p.optional(`,"alone":`, 0) != 0, p.optional(`,"epoch":`, 0)
 	e.From, e.End, e.Chain = p.optional(`,"from":`, 0), p.optional(`,"end":`, 0), p.hash(`,"chain":"`)
-	e.Voters, e.Topic, e.Part = p.text(`,"voters":"`), p.hash(`,"topic":"`), int32(p.optional(`,"part":`, 0))
-	e.Offset, e.Last = p.optional(`,"offset":`, 0), p.optional(`,"last":`, 0)
+	e.Voters, e.Topic = p.text(`,"voters":"`), p.hash(`,"topic":"`)
+	part := p.optional(`,"part":`, 0)
+	e.Part, e.Offset, e.Last = int32(part), p.optional(`,"offset":`, 0), p.optional(`,"last":`, 0)
 	e.Producer, e.Generation, e.Sequence = p.optional(`,"producer":`, 0), p.optional(`,"generation":`, 0), p.optional(`,"sequence":`, 0)
-	return string(p.rest) == "}" && e.Kind != 0 && e.Node != ""
+	return string(p.rest) == "}" && e.Kind != 0 && e.Node != "" && int64(e.Part) == part
 }
 
 // skip skips a key if it comes next. The third byte tells most keys apart.

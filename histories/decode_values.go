@@ -1,12 +1,94 @@
 package histories
 
 import (
+	"bytes"
 	"encoding/json"
 	"math"
+	"strconv"
 	"unicode/utf8"
 )
 
-// The values of the fields: integers, lists of messages and texts. For events see decode_event.go.
+// bounded is where a number from least to the greatest int32 belongs.
+type bounded struct {
+	what  string // for errors
+	least int64
+	to    *int
+}
+
+// bit is a truth value that is written as a number.
+type bit bool
+
+// value decodes a value of the type that to points to. nil stands for an unknown key.
+func (d *decoder) value(to any) (err error) {
+	var n int64
+	switch to := to.(type) {
+	case *int64:
+		*to, err = d.integer()
+	case *int32:
+		n, err = d.small("partition", math.MinInt32)
+		*to = int32(n)
+	case bounded:
+		n, err = d.small(to.what, to.least)
+		*to.to = int(n)
+	case *bit:
+		n, err = d.integer()
+		*to = n != 0
+	case *bool:
+		*to, err = d.boolean()
+	case *uint64:
+		*to, err = d.hash()
+	case *string:
+		*to, err = d.text()
+	case *Harm:
+		*to, err = d.harm()
+	case *Type:
+		*to, err = named(d, "op type", parseType)
+	case *NodeEventKind:
+		*to, err = named(d, "event", kindOf)
+	case *[]Message:
+		*to, err = d.msgs()
+	default:
+		return d.eventValue(to)
+	}
+	return err
+}
+
+// eventValue is value for an event and its parts.
+func (d *decoder) eventValue(to any) error {
+	switch to := to.(type) {
+	case **Event:
+		e := fresh(to)
+		return d.object(0, []field{
+			{"strike", bounded{"strike", 0, &e.Strike}}, {"harm", &e.Harm}, {"instant", &e.Instant},
+			{"promote", &e.Promote}, {"held", &e.Held}, {"load", &e.Load}, {"apart", &e.Apart},
+		})
+	case **Promote:
+		p := fresh(to)
+		return d.object(3, []field{{"epoch", &p.Epoch}, {"safe", &p.Safe}, {"forced", &p.Forced}, {"named", &p.Named}})
+	case **Load:
+		l := fresh(to)
+		return d.object(2, []field{{"starved", &l.Starved}, {"done", &l.Done}, {"invoked", &l.Invoked}})
+	case **Apart:
+		a := fresh(to)
+		return d.object(2, []field{{"from", &a.From}, {"to", &a.To}, {"sides", &a.Sides}})
+	case *[]Held:
+		return d.list('[', ']', false, func() error {
+			*to = append(*to, Held{})
+			h := &(*to)[len(*to)-1]
+			return d.object(6, []field{
+				{"node", &h.Node}, {"part", &h.Part}, {"flushed", &h.Flushed},
+				{"committed", &h.Committed}, {"end", &h.End}, {"epoch", &h.Epoch},
+			})
+		})
+	}
+	return d.errorf("unknown key")
+}
+
+// fresh sets *to to a new value, and returns that.
+func fresh[T any](to **T) *T {
+	*to = new(T)
+	return *to
+}
 
 // maxDigits is the length of the longest int64. Any number of that length fits into a uint64.
 const maxDigits = 19
@@ -40,79 +122,71 @@ func (d *decoder) integer() (int64, error) {
 	return int64(n), nil
 }
 
-func (d *decoder) process() (int, error) {
+// small decodes an integer from least to the greatest int32.
+func (d *decoder) small(what string, least int64) (int64, error) {
 	n, err := d.integer()
+	if err == nil && (n < least || n > math.MaxInt32) {
+		err = d.errorf("%s %d out of range", what, n)
+	}
+	return n, err
+}
+
+func (d *decoder) boolean() (bool, error) {
+	for text, v := range map[string]bool{"true": true, "false": false} {
+		if bytes.HasPrefix(d.line[d.at:], []byte(text)) {
+			d.at += len(text)
+			return v, nil
+		}
+	}
+	return false, d.errorf("want true or false")
+}
+
+func (d *decoder) hash() (uint64, error) {
+	text, err := d.rawString()
 	if err != nil {
 		return 0, err
 	}
-	if n < NemesisProcess || n > math.MaxInt32 {
-		return 0, d.errorf("process %d out of range", n)
+	v, err := strconv.ParseUint(string(text), 16, 64)
+	if err != nil {
+		return 0, d.errorf("%q is no hash", text)
 	}
-	return int(n), nil
+	return v, nil
 }
 
-func (d *decoder) producer() (int, error) {
-	n, err := d.integer()
+func (d *decoder) harm() (h Harm, err error) {
+	text, err := d.text()
 	if err != nil {
-		return 0, err
+		return "", err
 	}
-	if n < 0 || n > math.MaxInt32 {
-		return 0, d.errorf("producer %d out of range", n)
+	if err := h.UnmarshalText([]byte(text)); err != nil {
+		return "", d.errorf("%v", err)
 	}
-	return int(n), nil
+	return h, nil
 }
 
-func (d *decoder) part() (int32, error) {
-	n, err := d.integer()
-	if err != nil {
-		return 0, err
+// named decodes one of a few names. parse returns 0 for any other.
+func named[T ~uint8](d *decoder, what string, parse func([]byte) T) (T, error) {
+	name, err := d.rawString()
+	v := parse(name)
+	if err == nil && v == 0 {
+		err = d.errorf("unknown %s %q", what, name)
 	}
-	if n < math.MinInt32 || n > math.MaxInt32 {
-		return 0, d.errorf("partition %d out of range", n)
-	}
-	return int32(n), nil
-}
-
-func (d *decoder) opType() (Type, error) {
-	s, err := d.rawString()
-	if err != nil {
-		return Invalid, err
-	}
-	t := parseType(s)
-	if t == Invalid {
-		return Invalid, d.errorf("unknown op type %q", s)
-	}
-	return t, nil
+	return v, err
 }
 
 // msgs decodes [[offset,value],...]. An empty list is an empty slice, not nil, so that encoding
 // gives the list back.
 func (d *decoder) msgs() ([]Message, error) {
-	if err := d.expect('['); err != nil {
-		return nil, err
-	}
 	d.scratch = d.scratch[:0]
-	d.space()
-	if d.peek() == ']' {
-		d.at++
-		return []Message{}, nil
-	}
-	for {
+	err := d.list('[', ']', true, func() error {
 		m, err := d.message()
-		if err != nil {
-			return nil, err
-		}
 		d.scratch = append(d.scratch, m)
-		d.space()
-		if d.peek() == ']' {
-			d.at++
-			return d.keep(d.scratch), nil
-		}
-		if err := d.expect(','); err != nil {
-			return nil, err
-		}
-		d.space()
+		return err
+	})
+	if len(d.scratch) == 0 {
+		return []Message{}, err
 	}
+	return d.keep(d.scratch), err
 }
 
 func (d *decoder) message() (m Message, err error) {
@@ -123,11 +197,9 @@ func (d *decoder) message() (m Message, err error) {
 	if m.Offset, err = d.integer(); err != nil {
 		return m, err
 	}
-	d.space()
-	if err = d.expect(','); err != nil {
+	if err = d.separator(','); err != nil {
 		return m, err
 	}
-	d.space()
 	if m.Value, err = d.integer(); err != nil {
 		return m, err
 	}
