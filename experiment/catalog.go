@@ -98,16 +98,12 @@ func (c Catalog) IsVirtual(env string) bool {
 
 // EnvironmentNames returns the names of the environments.
 func (c Catalog) EnvironmentNames() []string {
-	return namesOf(c.Environments, func(e Environment) string { return e.Name })
+	return each(c.Environments, func(e Environment) string { return e.Name })
 }
 
 // EnvironmentEntries lists the environments with their descriptions.
 func (c Catalog) EnvironmentEntries() []Entry {
-	var all []Entry
-	for _, e := range c.Environments {
-		all = append(all, Entry{e.Name, e.Doc})
-	}
-	return all
+	return each(c.Environments, func(e Environment) Entry { return Entry{e.Name, e.Doc} })
 }
 
 // Modes lists the modes of all targets. The description names the target, except for the first one.
@@ -127,20 +123,12 @@ func (c Catalog) Modes() []Entry {
 
 // WorkloadEntries lists the workloads.
 func (c Catalog) WorkloadEntries() []Entry {
-	var all []Entry
-	for _, w := range c.Workloads {
-		all = append(all, Entry{w.Name, w.Doc})
-	}
-	return all
+	return each(c.Workloads, func(w Workload) Entry { return Entry{w.Name, w.Doc} })
 }
 
 // TargetEntries lists the targets, which are the systems that can be tested.
 func (c Catalog) TargetEntries() []Entry {
-	var all []Entry
-	for _, t := range c.Targets {
-		all = append(all, Entry{t.Name, t.Doc})
-	}
-	return all
+	return each(c.Targets, func(t *target.Target) Entry { return Entry{t.Name, t.Doc} })
 }
 
 // Options lists the keys of --set, sorted by name: the options of the targets, and the options of
@@ -150,7 +138,7 @@ func (c Catalog) Options() []harness.Option {
 	for _, t := range c.Targets {
 		for _, o := range t.Options {
 			if len(o.Modes) == 0 {
-				o.Modes = namesOf(t.Modes, func(m target.Mode) string { return m.Name })
+				o.Modes = each(t.Modes, func(m target.Mode) string { return m.Name })
 			}
 			all = append(all, o)
 		}
@@ -237,12 +225,13 @@ func spellable(set *nemesis.Set, info nemesis.Info) nemesis.Info {
 	return info
 }
 
-func namesOf[T any](all []T, name func(T) string) []string {
-	names := make([]string, len(all))
-	for i := range all {
-		names[i] = name(all[i])
+// each returns what f makes of each element.
+func each[T, R any](all []T, f func(T) R) []R {
+	var results []R
+	for _, one := range all {
+		results = append(results, f(one))
 	}
-	return names
+	return results
 }
 
 // find returns the entry of a name. what is what is looked for, for the error.
@@ -251,7 +240,7 @@ func find[T any](all []T, what, wanted string, name func(T) string) (T, error) {
 		return all[i], nil
 	}
 	var none T
-	return none, fmt.Errorf("unknown %s %q (want %s)", what, wanted, harness.OneOf(namesOf(all, name)))
+	return none, fmt.Errorf("unknown %s %q (want %s)", what, wanted, harness.OneOf(each(all, name)))
 }
 
 func (c Catalog) target(name string) (*target.Target, error) {

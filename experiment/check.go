@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -11,32 +12,26 @@ import (
 // check says what is wrong with a catalog, whoever put it together: entries that cannot be told
 // apart, or that lack what they need.
 func (c Catalog) check() error {
-	if err := checkAll("target", c.Targets, func(t *target.Target) (string, error) {
+	targets := checkAll("target", c.Targets, func(t *target.Target) (string, error) {
 		if t == nil {
 			return "", errors.New("it is nil")
 		}
 		return t.Name, t.Check()
-	}); err != nil {
-		return err
-	}
-	if err := checkAll("workload", c.Workloads, func(w Workload) (string, error) {
+	})
+	workloads := checkAll("workload", c.Workloads, func(w Workload) (string, error) {
 		if w.New == nil || w.Judging == nil {
 			return w.Name, errors.New("it needs both New and Judging")
 		}
 		return w.Name, nil
-	}); err != nil {
-		return err
-	}
-	if err := checkAll("environment", c.Environments, func(e Environment) (string, error) {
+	})
+	environments := checkAll("environment", c.Environments, func(e Environment) (string, error) {
 		if e.New == nil {
 			return e.Name, errors.New("it needs New")
 		}
 		return e.Name, nil
-	}); err != nil {
-		return err
-	}
-	_, err := nemesis.NewSet(c.Faults...)
-	return err
+	})
+	_, faults := nemesis.NewSet(c.Faults...)
+	return cmp.Or(targets, workloads, environments, faults)
 }
 
 // checkAll checks the entries of one kind.

@@ -32,11 +32,7 @@ const panicFile = "panic.txt"
 // in main, because a simulation runs in a child process of the program. Parent and child must have
 // the same catalog.
 func (c Catalog) SimHandlers() map[string]sim.Handler {
-	return map[string]sim.Handler{
-		simHandler: func(ctx context.Context, body json.RawMessage, _ func(json.RawMessage)) (json.RawMessage, error) {
-			return c.simChild(ctx, body)
-		},
-	}
+	return map[string]sim.Handler{simHandler: c.simChild}
 }
 
 // SimTest is SimHandlers for a test that calls Run. In the child process of a simulation, it runs
@@ -134,7 +130,7 @@ func notePanic(run *histories.Run, p harness.Panic, stack string) (out outcome) 
 }
 
 // simChild is the child's side of runChild, inside the bubble.
-func (c Catalog) simChild(ctx context.Context, body json.RawMessage) (json.RawMessage, error) {
+func (c Catalog) simChild(ctx context.Context, body json.RawMessage, _ func(json.RawMessage)) (json.RawMessage, error) {
 	var req childRequest
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, err
@@ -206,14 +202,6 @@ func (p *prepared) divergence(ops histories.Reader, group int) bool {
 // unsafe reports whether a promote may have to be forced after what happened so far.
 func (p *prepared) unsafe(ops histories.Reader, group int) bool {
 	return p.promise.Unsafe != nil && p.promise.Unsafe(contract.FactsOf(histories.EventsOf(ops)), group)
-}
-
-func environmentLog(run *histories.Run) (*slog.Logger, func() error, error) {
-	f, err := os.Create(run.Path("environment.log"))
-	if err != nil {
-		return nil, nil, fmt.Errorf("the log of the environment: %w", err)
-	}
-	return slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelDebug})), f.Close, nil
 }
 
 // nodeLogs are the log files of simulated nodes.

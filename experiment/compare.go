@@ -9,10 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/assay-project/assay/histories"
@@ -29,63 +28,47 @@ type Difference struct {
 }
 
 // recordedFiles are the files of a run that a replay has to repeat, in a fixed order.
-func recordedFiles(run *histories.Run) ([]string, error) {
+func recordedFiles(run *histories.Run) []string {
 	var files []string
-	for _, pattern := range []string{histories.HistoryFile, histories.EventsFile, filepath.Join(histories.NodesDir, "*")} {
-		found, err := filepath.Glob(run.Path(pattern))
-		if err != nil {
-			return nil, err
-		}
-		for _, path := range found { // sorted
-			name, err := filepath.Rel(run.Dir(), path)
-			if err != nil {
-				return nil, err
-			}
-			files = append(files, name)
-		}
+	for _, pattern := range []string{histories.HistoryFile, histories.EventsFile, histories.NodesDir + "/*"} {
+		found, _ := fs.Glob(os.DirFS(run.Dir()), pattern) // sorted; only a bad pattern is an error
+		files = append(files, found...)
 	}
-	return files, nil
+	return files
 }
 
 // hasBegun says whether a run has recorded an operation.
 func hasBegun(run *histories.Run) (bool, error) {
-	l, err := openLines(run, histories.HistoryFile)
-	if err != nil {
-		return false, err
-	}
-	defer l.close()
-	line, err := l.next()
-	return line != nil, err
+	l := openLines(run, histories.HistoryFile)
+	return l.next() != nil, l.close()
 }
 
 // lines reads the lines of a file that count for a replay: a trace has more.
 type lines struct {
 	file *os.File // nil where there is none, which is like an empty one
 	in   *bufio.Reader
-	n    int // of the last one that was read
+	n    int   // of the last one that was read
+	err  error // that has ended the lines early
 }
 
-func openLines(run *histories.Run, name string) (*lines, error) {
+func openLines(run *histories.Run, name string) *lines {
 	f, err := os.Open(run.Path(name))
 	if errors.Is(err, os.ErrNotExist) {
-		return &lines{in: bufio.NewReader(strings.NewReader(""))}, nil
+		err = nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	return &lines{file: f, in: bufio.NewReaderSize(f, 256<<10)}, nil
+	return &lines{file: f, in: bufio.NewReaderSize(f, 256<<10), err: err}
 }
 
-func (l *lines) close() {
-	if l.file != nil {
-		_ = l.file.Close() // it was only read
-	}
+// close returns the error that has ended the lines, if one has.
+func (l *lines) close() error {
+	_ = l.file.Close() // it was only read, if there is one
+	return l.err
 }
 
 // next returns the next line with its end; nil behind the last one. It is valid until the next
 // call.
-func (l *lines) next() ([]byte, error) {
-	for {
+func (l *lines) next() []byte {
+	for l.file != nil && l.err == nil {
 		line, err := l.in.ReadSlice('\n')
 		if errors.Is(err, bufio.ErrBufferFull) {
 			long := bytes.Clone(line)
@@ -95,42 +78,26 @@ func (l *lines) next() ([]byte, error) {
 		if errors.Is(err, io.EOF) {
 			line, err = bytes.TrimLeft(line, "\x00"), nil // what a killed process leaves behind: see histories.Appender
 		}
-		if err != nil {
-			return nil, err
+		if l.err = err; err != nil || len(line) == 0 {
+			break
 		}
-		if len(line) == 0 {
-			return nil, nil
-		}
-		l.n++
-		if !isDebug(line) {
-			return line, nil
+		if l.n++; !isDebug(line) {
+			return line
 		}
 	}
+	return nil
 }
 
 // hashOf is the hash of what a run recorded.
 func hashOf(run *histories.Run) (string, error) {
-	files, err := recordedFiles(run)
-	if err != nil {
-		return "", err
-	}
 	sum := sha256.New()
-	for _, name := range files {
-		fmt.Fprintf(sum, "%s\n", filepath.ToSlash(name))
-		if err := func() error {
-			l, err := openLines(run, name)
-			if err != nil {
-				return err
-			}
-			defer l.close()
-			for {
-				line, err := l.next()
-				if line == nil || err != nil {
-					return err
-				}
-				_, _ = sum.Write(line) // a hash takes everything
-			}
-		}(); err != nil {
+	for _, name := range recordedFiles(run) {
+		fmt.Fprintf(sum, "%s\n", name)
+		l := openLines(run, name)
+		for line := l.next(); line != nil; line = l.next() {
+			_, _ = sum.Write(line) // a hash takes everything
+		}
+		if err := l.close(); err != nil {
 			return "", err
 		}
 	}
@@ -140,12 +107,8 @@ func hashOf(run *histories.Run) (string, error) {
 // differenceOf returns the earliest difference of two runs before a virtual time; nil where there
 // is none. A run that was killed is compared as far as its files go.
 func differenceOf(run, replay *histories.Run, until time.Duration, killed bool) (*Difference, error) {
-	files, err1 := recordedFiles(run)
-	more, err2 := recordedFiles(replay)
-	if err := errors.Join(err1, err2); err != nil {
-		return nil, err
-	}
-	for _, name := range more {
+	files := recordedFiles(run)
+	for _, name := range recordedFiles(replay) {
 		if !slices.Contains(files, name) {
 			files = append(files, name)
 		}
@@ -163,23 +126,11 @@ func differenceOf(run, replay *histories.Run, until time.Duration, killed bool) 
 	return first, nil
 }
 
-func differenceIn(name string, run, replay *histories.Run, killed bool) (*Difference, error) {
-	a, err := openLines(run, name)
-	if err != nil {
-		return nil, err
-	}
-	defer a.close()
-	b, err := openLines(replay, name)
-	if err != nil {
-		return nil, err
-	}
-	defer b.close()
+func differenceIn(name string, run, replay *histories.Run, killed bool) (_ *Difference, err error) {
+	a, b := openLines(run, name), openLines(replay, name)
+	defer func() { err = errors.Join(a.close(), b.close()) }()
 	for {
-		want, err1 := a.next()
-		got, err2 := b.next()
-		if err := errors.Join(err1, err2); err != nil {
-			return nil, err
-		}
+		want, got := a.next(), b.next()
 		if killed && !bytes.HasSuffix(want, []byte("\n")) {
 			return nil, nil
 		}

@@ -66,10 +66,8 @@ func (c Catalog) compare(spec Spec, all []Configuration) (*comparison, error) {
 		return nil, err
 	}
 	together := &comparison{catalog: c, asked: spec, configs: all}
-	if err := together.name(); err != nil {
-		return nil, err
-	}
-	for _, step := range []func() error{together.common, together.choose, together.agree, together.prepare} {
+
+	for _, step := range []func() error{together.name, together.common, together.choose, together.agree, together.prepare} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -165,10 +163,7 @@ func (c *comparison) common() error {
 // choose gives every side its own options, and finds its parts.
 func (c *comparison) choose() error {
 	err := c.each(func(i int, s *side) (err error) {
-		s.spec.Options = maps.Clone(c.asked.Options)
-		if s.spec.Options == nil {
-			s.spec.Options = make(map[string]string)
-		}
+		s.spec.Options = maps.Collect(maps.All(c.asked.Options)) // a copy that is not nil
 		for _, k := range slices.Sorted(maps.Keys(c.configs[i].Options)) {
 			v := c.configs[i].Options[k]
 			if old, twice := s.spec.Options[k]; twice && old != v {

@@ -232,10 +232,7 @@ func missingPart(err error) error {
 
 // summaryOf is what a manifest says about its run.
 func summaryOf(m *harness.Manifest) judge.Summary {
-	faults := "none"
-	if len(m.Nemesis) > 0 {
-		faults = strings.Join(m.Nemesis, ",")
-	}
+	faults := (&Spec{Nemesis: m.Nemesis}).NemesisText()
 	inexact := m.Recording.Inexact
 	if m.Recording.Spec == nil {
 		inexact = "an older version made it"

@@ -194,7 +194,8 @@ func (p *prepared) conclude(ctx context.Context, run *histories.Run, m *harness.
 	}
 	m.Recording.Stopped = out.Stopped
 	if err := res.keep(run, m); err != nil {
-		return res, errors.Join(failed, res.failed(err))
+		s.Fail(err)
+		return res, errors.Join(failed, err)
 	}
 	return res, failed
 }
@@ -205,12 +206,6 @@ func (r *Result) keep(run *histories.Run, m *harness.Manifest) (err error) {
 		err = run.WriteJSON(histories.ManifestFile, m)
 	}
 	return errors.Join(err, r.write(run))
-}
-
-// failed makes an error of the harness after the judging the verdict, and returns it.
-func (r *Result) failed(err error) error {
-	r.Summary.Fail(err)
-	return err
 }
 
 // write keeps verdict and report in the run directory. A report that cannot be written whole is not
@@ -302,11 +297,12 @@ func (p *prepared) execute(ctx context.Context, run *histories.Run, c harness.Cl
 		return outcome{err: err}
 	}
 	defer func() { out.err = errors.Join(out.err, file.Close()) }()
-	log, closeLog, err := harnessLog(run)
+	logFile, err := os.Create(run.Path(HarnessLog))
 	if err != nil {
-		return outcome{err: err}
+		return outcome{err: fmt.Errorf("the log of the harness: %w", err)}
 	}
-	defer func() { out.err = errors.Join(out.err, closeLog()) }()
+	defer func() { out.err = errors.Join(out.err, logFile.Close()) }()
+	log := slog.New(slog.NewTextHandler(logFile, nil))
 	start := time.Now()
 	rec := histories.NewRecorder(file, func() time.Duration { return time.Since(start) })
 	out.Execution, out.err = p.test(ctx, c, rec, log)
@@ -330,15 +326,6 @@ func (p *prepared) test(ctx context.Context, c harness.Cluster, rec *histories.R
 		sim.Align()
 	}
 	return harness.Run(ctx, t)
-}
-
-// harnessLog opens the log of the harness itself.
-func harnessLog(run *histories.Run) (*slog.Logger, func() error, error) {
-	f, err := os.Create(run.Path(HarnessLog))
-	if err != nil {
-		return nil, nil, fmt.Errorf("the log of the harness: %w", err)
-	}
-	return slog.New(slog.NewTextHandler(io.Writer(f), nil)), f.Close, nil
 }
 
 // RunWithin is Run for a simulation in this process instead of a child process. within must call

@@ -2,7 +2,6 @@ package experiment
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -60,26 +59,18 @@ func (s Seeds) flags() []string {
 // inJobs calls do with 0 to N-1 in this order, for as many at a time as there are jobs. Once ctx is
 // over it begins no more. It returns how many it began, when all of them have ended.
 func inJobs(ctx context.Context, s Seeds, do func(i int)) int {
-	next := make(chan int)
+	jobs := make(chan struct{}, s.Jobs)
 	var wg sync.WaitGroup
-	for range min(s.Jobs, s.N) {
-		wg.Go(func() {
-			for i := range next {
-				do(i)
-			}
-		})
-	}
 	defer wg.Wait()
-	defer close(next)
 	for i := range s.N {
+		jobs <- struct{}{}
 		if ctx.Err() != nil {
 			return i
 		}
-		select {
-		case next <- i:
-		case <-ctx.Done():
-			return i
-		}
+		wg.Go(func() {
+			defer func() { <-jobs }()
+			do(i)
+		})
 	}
 	return s.N
 }
@@ -89,9 +80,6 @@ func (c Catalog) runSeed(ctx context.Context, spec Spec, i int, hooks Hooks) *Re
 	spec.Seed += uint64(i)
 	res, err := c.Run(ctx, spec, Hooks{Version: hooks.Version, Command: hooks.Command, Cluster: hooks.Cluster, Stderr: hooks.Stderr})
 	if res == nil {
-		if err == nil {
-			err = errors.New("no result")
-		}
 		res = &Result{}
 		res.Summary.Seed = spec.Seed
 		res.Summary.Fail(err)

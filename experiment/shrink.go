@@ -167,10 +167,7 @@ func concrete(asked Spec, m *harness.Manifest) Spec {
 	if stopped := m.Recording.Stopped; stopped > 0 {
 		s.Time = min(s.Time, stopped) // what it showed it had shown by then
 	}
-	s.Options = maps.Clone(asked.Options)
-	if s.Options == nil {
-		s.Options = make(map[string]string)
-	}
+	s.Options = maps.Collect(maps.All(asked.Options)) // a copy that is not nil
 	for _, name := range m.Drawn {
 		if value, ok := m.Options[name]; ok {
 			s.Options[name] = value
@@ -210,9 +207,13 @@ func (s *shrinker) search(ctx context.Context) error {
 		return s.err
 	}
 	s.excerpt(ctx)
+	passes := []func(context.Context) bool{
+		s.repeated(s.late), s.repeated(s.early), s.strikes, s.witnesses, s.repeated(s.world), s.repeated(s.denser),
+		s.load, s.repeated(s.redrawn), s.excerpt, s.repeated(s.shorter), s.repeated(s.sooner),
+	}
 	for smaller := true; smaller && s.goesOn(ctx); {
 		smaller = false
-		for _, pass := range []func(context.Context) bool{s.late, s.early, s.strikes, s.witnesses, s.world, s.denser, s.load, s.redrawn, s.excerpt, s.shorter, s.sooner} {
+		for _, pass := range passes {
 			smaller = pass(ctx) || smaller
 		}
 	}
@@ -256,7 +257,9 @@ func (s *shrinker) try(ctx context.Context, variants ...Spec) int {
 			}
 		}
 		if first >= 0 {
-			s.err = errors.Join(s.err, s.forget())
+			if s.best.run != nil {
+				s.err = errors.Join(s.err, os.RemoveAll(s.best.run.Dir()))
+			}
 			s.best = *found[first]
 			if s.opts.Smaller != nil {
 				s.opts.Smaller(s.best.size, int(s.tries.Load()))
@@ -265,14 +268,6 @@ func (s *shrinker) try(ctx context.Context, variants ...Spec) int {
 		}
 	}
 	return -1
-}
-
-// forget removes the best run so far.
-func (s *shrinker) forget() error {
-	if s.best.run == nil {
-		return nil
-	}
-	return os.RemoveAll(s.best.run.Dir())
 }
 
 // attempt makes one run; nil if it does not show the failure, or cannot be run.

@@ -49,24 +49,27 @@ func within(s Spec, end time.Duration) Spec {
 	})
 }
 
+// repeated returns a pass that tries variants of the best run as long as one of them fails, too.
+func (s *shrinker) repeated(variants func() []Spec) func(context.Context) bool {
+	return func(ctx context.Context) (smaller bool) {
+		for s.goesOn(ctx) && s.try(ctx, variants()...) >= 0 {
+			smaller = true
+		}
+		return smaller
+	}
+}
+
 // late begins the load later: a failure near the end of a long run needs little of what was before,
 // and all that follows is then faster.
-func (s *shrinker) late(ctx context.Context) bool {
-	smaller := false
-	for s.goesOn(ctx) {
-		var variants []Spec
-		now := s.best.spec.Time
-		for _, begin := range []time.Duration{now * 7 / 8, now * 3 / 4, now / 2, now / 4, now / 8} {
-			if begin = begin.Truncate(100 * time.Millisecond); begin > 0 && now-begin >= time.Second {
-				variants = append(variants, from(s.best.spec, begin))
-			}
+func (s *shrinker) late() []Spec {
+	var variants []Spec
+	now := s.best.spec.Time
+	for _, begin := range []time.Duration{now * 7 / 8, now * 3 / 4, now / 2, now / 4, now / 8} {
+		if begin = begin.Truncate(100 * time.Millisecond); begin > 0 && now-begin >= time.Second {
+			variants = append(variants, from(s.best.spec, begin))
 		}
-		if s.try(ctx, variants...) < 0 {
-			break
-		}
-		smaller = true
 	}
-	return smaller
+	return variants
 }
 
 // from returns a spec whose load begins at a time of another one: earlier strikes are left out.
@@ -78,22 +81,15 @@ func from(s Spec, begin time.Duration) Spec {
 }
 
 // early ends the load earlier.
-func (s *shrinker) early(ctx context.Context) bool {
-	smaller := false
-	for s.goesOn(ctx) {
-		var variants []Spec
-		now := s.best.spec.Time
-		for _, end := range []time.Duration{now / 8, now / 4, now / 2, now * 3 / 4, now * 7 / 8} {
-			if end = max(end.Truncate(100*time.Millisecond), time.Second); end < now {
-				variants = append(variants, within(s.best.spec, end))
-			}
+func (s *shrinker) early() []Spec {
+	var variants []Spec
+	now := s.best.spec.Time
+	for _, end := range []time.Duration{now / 8, now / 4, now / 2, now * 3 / 4, now * 7 / 8} {
+		if end = max(end.Truncate(100*time.Millisecond), time.Second); end < now {
+			variants = append(variants, within(s.best.spec, end))
 		}
-		if s.try(ctx, variants...) < 0 {
-			break
-		}
-		smaller = true
 	}
-	return smaller
+	return variants
 }
 
 // thin takes parts of a list away as long as the failure stays: halves first, single ones last. It
@@ -257,31 +253,27 @@ func (s *shrinker) excerpt(ctx context.Context) bool {
 
 // redrawn leaves out a part of the operations under other seeds. When none can go any more, another
 // seed draws others, of which fewer may do.
-func (s *shrinker) redrawn(ctx context.Context) bool {
-	smaller := false
-	for s.best.size.Between > readable && s.goesOn(ctx) {
-		now := s.best.spec
-		pieces := cut(windows(now), time.Second/time.Duration(now.Rate))
-		if len(pieces) < 2 {
-			break // what is sent is not load, but the harness's questions whether all is well
-		}
-		var variants []Spec
-		for _, parts := range []int{2, 4, 8} {
-			for i := range parts {
-				rest := slices.Concat(pieces[:i*len(pieces)/parts], pieces[(i+1)*len(pieces)/parts:])
-				for more := range uint64(4) {
-					other := withPlan(now, func(p *harness.Plan) { p.Load = joined(rest, now.Time) })
-					other.Seed += 1 + more
-					variants = append(variants, other)
-				}
+func (s *shrinker) redrawn() []Spec {
+	if s.best.size.Between <= readable {
+		return nil
+	}
+	now := s.best.spec
+	pieces := cut(windows(now), time.Second/time.Duration(now.Rate))
+	if len(pieces) < 2 {
+		return nil // what is sent is not load, but the harness's questions whether all is well
+	}
+	var variants []Spec
+	for _, parts := range []int{2, 4, 8} {
+		for i := range parts {
+			rest := slices.Concat(pieces[:i*len(pieces)/parts], pieces[(i+1)*len(pieces)/parts:])
+			for more := range uint64(4) {
+				other := withPlan(now, func(p *harness.Plan) { p.Load = joined(rest, now.Time) })
+				other.Seed += 1 + more
+				variants = append(variants, other)
 			}
 		}
-		if s.try(ctx, variants...) < 0 {
-			break
-		}
-		smaller = true
 	}
-	return smaller
+	return variants
 }
 
 // cut cuts windows into pieces of a length.
@@ -302,59 +294,43 @@ func cut(all []harness.Window, piece time.Duration) []harness.Window {
 }
 
 // world makes the cluster and its clients simpler: what the seed drew goes back to its default.
-func (s *shrinker) world(ctx context.Context) bool {
-	smaller := false
-	for s.goesOn(ctx) {
-		now := s.best.spec
-		var variants []Spec
-		all := now
-		all.Options = maps.Clone(now.Options)
-		for _, name := range s.drawn {
-			if _, there := now.Options[name]; !there || slices.Contains(amounts, name) || name == log.OptSize && now.Options[name] == large {
-				continue
-			}
-			one := now
-			one.Options = maps.Clone(now.Options)
-			delete(one.Options, name)
-			delete(all.Options, name)
-			variants = append(variants, one)
+func (s *shrinker) world() []Spec {
+	now := s.best.spec
+	var variants []Spec
+	all := now
+	all.Options = maps.Clone(now.Options)
+	for _, name := range s.drawn {
+		if _, there := now.Options[name]; !there || slices.Contains(amounts, name) || name == log.OptSize && now.Options[name] == large {
+			continue
 		}
-		if now.Plan.Plan.Hardware != nil {
-			usual := func(p *harness.Plan) { p.Hardware = nil }
-			variants = append([]Spec{withPlan(now, usual)}, variants...)
-			all = withPlan(all, usual)
-		}
-		if len(variants) > 1 {
-			variants = append([]Spec{all}, variants...)
-		}
-		variants = append(variants, single(now)...)
-		for _, nodes := range distinctly(2, now.Nodes-1) {
-			if nodes > 0 && nodes < now.Nodes {
-				fewer := now
-				fewer.Nodes = nodes
-				variants = append(variants, fewer)
-			}
-		}
-		for _, clients := range distinctly(1, 2, now.Clients/4, now.Clients/2, now.Clients-1) {
-			if clients > 0 && clients < now.Clients {
-				fewer := now
-				fewer.Clients = clients
-				variants = append(variants, fewer)
-			}
-		}
-		for _, rate := range distinctly(now.Rate/16, now.Rate/4, now.Rate/2) {
-			if rate > 0 {
-				fewer := now
-				fewer.Rate = rate
-				variants = append(variants, fewer)
-			}
-		}
-		if s.try(ctx, variants...) < 0 {
-			break
-		}
-		smaller = true
+		one := now
+		one.Options = maps.Clone(now.Options)
+		delete(one.Options, name)
+		delete(all.Options, name)
+		variants = append(variants, one)
 	}
-	return smaller
+	if now.Plan.Plan.Hardware != nil {
+		usual := func(p *harness.Plan) { p.Hardware = nil }
+		variants = append([]Spec{withPlan(now, usual)}, variants...)
+		all = withPlan(all, usual)
+	}
+	if len(variants) > 1 {
+		variants = append([]Spec{all}, variants...)
+	}
+	variants = append(variants, withEach(now, amounts, func(string) string { return "1" })...)
+	fewer := func(of func(s *Spec) *int, numbers ...int) {
+		slices.Sort(numbers)
+		for _, n := range slices.Compact(numbers) {
+			if other := now; n > 0 && n < *of(&other) {
+				*of(&other) = n
+				variants = append(variants, other)
+			}
+		}
+	}
+	fewer(func(s *Spec) *int { return &s.Nodes }, 2, now.Nodes-1)
+	fewer(func(s *Spec) *int { return &s.Clients }, 1, 2, now.Clients/4, now.Clients/2, now.Clients-1)
+	fewer(func(s *Spec) *int { return &s.Rate }, now.Rate/16, now.Rate/4, now.Rate/2)
+	return variants
 }
 
 // amounts are the options that say how many there are of something.
@@ -362,37 +338,21 @@ var amounts = []string{log.OptPartitions, log.OptTopics, log.OptInFlight, log.Op
 
 // denser lets fewer operations do as much: files are as small as the seed might have drawn them,
 // and values so large that a few fill one.
-func (s *shrinker) denser(ctx context.Context) bool {
-	smaller := false
-	for s.best.size.Between > readable && s.goesOn(ctx) {
-		now := s.best.spec
-		changed := make(map[string]string)
-		if now.Options[log.OptSize] != large {
-			changed[log.OptSize] = large
-		}
-		for _, name := range s.drawn {
-			if least, ok := s.least(now, name); ok {
-				changed[name] = least
-			}
-		}
-		var variants []Spec
-		all := now
-		all.Options = maps.Clone(now.Options)
-		for _, name := range slices.Sorted(maps.Keys(changed)) {
-			one := now
-			one.Options = maps.Clone(now.Options)
-			one.Options[name], all.Options[name] = changed[name], changed[name]
-			variants = append(variants, one)
-		}
-		if len(variants) > 1 {
-			variants = append([]Spec{all}, variants...)
-		}
-		if s.try(ctx, variants...) < 0 {
-			break
-		}
-		smaller = true
+func (s *shrinker) denser() []Spec {
+	if s.best.size.Between <= readable {
+		return nil
 	}
-	return smaller
+	now := s.best.spec
+	changed := make(map[string]string)
+	if now.Options[log.OptSize] != large {
+		changed[log.OptSize] = large
+	}
+	for _, name := range s.drawn {
+		if least, ok := s.least(now, name); ok {
+			changed[name] = least
+		}
+	}
+	return withEach(now, slices.Sorted(maps.Keys(changed)), func(name string) string { return changed[name] })
 }
 
 // large is the size of values of which a few fill the smallest files.
@@ -419,18 +379,18 @@ func (s *shrinker) least(now Spec, name string) (string, bool) {
 	return strconv.Itoa(least), least < has
 }
 
-// single returns specs with one thing where there may be several, first with one of each.
-func single(now Spec) []Spec {
+// withEach returns specs in which one of some options has a new value, first one in which all have.
+func withEach(now Spec, names []string, value func(name string) string) []Spec {
 	all := now
 	all.Options = maps.Clone(now.Options)
 	var variants []Spec
-	for _, name := range amounts {
-		if now.Options[name] == "1" {
+	for _, name := range names {
+		if now.Options[name] == value(name) {
 			continue
 		}
 		one := now
 		one.Options = maps.Clone(now.Options)
-		one.Options[name], all.Options[name] = "1", "1"
+		one.Options[name], all.Options[name] = value(name), value(name)
 		variants = append(variants, one)
 	}
 	if len(variants) > 1 {
@@ -439,74 +399,55 @@ func single(now Spec) []Spec {
 	return variants
 }
 
-func distinctly(all ...int) []int {
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
 // leastFor is how short the time of a strike becomes.
 const leastFor = 10 * time.Millisecond
 
 // shorter makes strikes shorter, all at once or one by one.
-func (s *shrinker) shorter(ctx context.Context) bool {
-	smaller := false
-	for s.goesOn(ctx) {
-		strikes := s.best.spec.Plan.Plan.Strikes
-		var variants []Spec
-		add := func(change func(p *harness.Plan)) { variants = append(variants, withPlan(s.best.spec, change)) }
-		half := func(at *harness.Strike) { at.For = max(leastFor, (at.For / 2).Truncate(time.Millisecond)) }
-		long := 0
-		for i := range strikes {
-			if strikes[i].For >= 2*leastFor {
-				long++
-				add(func(p *harness.Plan) { half(&p.Strikes[i]) })
-			}
+func (s *shrinker) shorter() []Spec {
+	strikes := s.best.spec.Plan.Plan.Strikes
+	var variants []Spec
+	add := func(change func(p *harness.Plan)) { variants = append(variants, withPlan(s.best.spec, change)) }
+	half := func(at *harness.Strike) { at.For = max(leastFor, (at.For / 2).Truncate(time.Millisecond)) }
+	long := 0
+	for i := range strikes {
+		if strikes[i].For >= 2*leastFor {
+			long++
+			add(func(p *harness.Plan) { half(&p.Strikes[i]) })
 		}
-		if long > 1 {
-			add(func(p *harness.Plan) {
-				for i := range p.Strikes {
-					half(&p.Strikes[i])
-				}
-			})
-			variants = append(variants[len(variants)-1:], variants[:len(variants)-1]...)
-		}
-		if s.try(ctx, variants...) < 0 {
-			break
-		}
-		smaller = true
 	}
-	return smaller
+	if long > 1 {
+		add(func(p *harness.Plan) {
+			for i := range p.Strikes {
+				half(&p.Strikes[i])
+			}
+		})
+		variants = append(variants[len(variants)-1:], variants[:len(variants)-1]...)
+	}
+	return variants
 }
 
 // sooner takes time away in which nothing begins.
-func (s *shrinker) sooner(ctx context.Context) bool {
+func (s *shrinker) sooner() []Spec {
 	const least = 100 * time.Millisecond
-	smaller := false
-	for s.goesOn(ctx) {
-		p := s.best.spec.Plan.Plan
-		begins := []time.Duration{0}
-		for _, at := range p.Strikes {
-			begins = append(begins, at.At)
-		}
-		for _, w := range p.Load {
-			begins = append(begins, w.At)
-		}
-		slices.Sort(begins)
-		var variants []Spec
-		for i := 1; i < len(begins); i++ {
-			gap := begins[i] - begins[i-1]
-			for _, less := range []time.Duration{gap - least, gap / 2} {
-				if less >= least {
-					variants = append(variants, without(s.best.spec, begins[i], less))
-				}
+	p := s.best.spec.Plan.Plan
+	begins := []time.Duration{0}
+	for _, at := range p.Strikes {
+		begins = append(begins, at.At)
+	}
+	for _, w := range p.Load {
+		begins = append(begins, w.At)
+	}
+	slices.Sort(begins)
+	var variants []Spec
+	for i := 1; i < len(begins); i++ {
+		gap := begins[i] - begins[i-1]
+		for _, less := range []time.Duration{gap - least, gap / 2} {
+			if less >= least {
+				variants = append(variants, without(s.best.spec, begins[i], less))
 			}
 		}
-		if s.try(ctx, variants...) < 0 {
-			break
-		}
-		smaller = true
 	}
-	return smaller
+	return variants
 }
 
 // without returns a spec in which everything from a time on comes earlier, and the operations just

@@ -12,10 +12,10 @@ package experiment
 
 import (
 	"cmp"
-	"crypto/rand"
-	"encoding/binary"
 	"fmt"
 	"maps"
+	"math"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -88,17 +88,7 @@ func (c Catalog) Default() Spec {
 
 // DrawSeed returns a random seed. It has 32 bits, so that people can type it and every JSON reader
 // keeps it exact. It is never 0, which means that there is no seed.
-func DrawSeed() (uint64, error) {
-	var b [4]byte
-	for {
-		if _, err := rand.Read(b[:]); err != nil {
-			return 0, fmt.Errorf("drawing a seed: %w (give one with --seed)", err)
-		}
-		if seed := uint64(binary.BigEndian.Uint32(b[:])); seed != 0 {
-			return seed, nil
-		}
-	}
-}
+func DrawSeed() (uint64, error) { return 1 + rand.Uint64N(math.MaxUint32), nil }
 
 // ModeOf returns the mode of a spec. If the spec names none, it is the first mode of the target, or
 // "" if the catalog lacks the target.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 
 	"github.com/assay-project/assay/harness"
@@ -106,15 +107,9 @@ func simEnvironment() Environment {
 func dockerEnvironment() Environment {
 	return Environment{
 		Name: EnvDocker, Doc: "one container for each node, in real time",
-		New: func(c ClusterConfig) (harness.Cluster, func() error, error) {
-			cfg := docker.Config{Target: c.Target, Config: c.Config, RunID: "idle"}
-			return realCluster(c, func(log *slog.Logger) (harness.Cluster, error) {
-				if c.Run != nil {
-					cfg.RunID, cfg.LogDir, cfg.Logger = runID(c.Run), c.Run.NodesDir(), log
-				}
-				return docker.New(cfg)
-			})
-		},
+		New: realCluster(func(c ClusterConfig, id, logs string, log *slog.Logger) (harness.Cluster, error) {
+			return docker.New(docker.Config{Target: c.Target, Config: c.Config, RunID: id, LogDir: logs, Logger: log})
+		}),
 		Available: func(ctx context.Context) error {
 			if err := docker.Available(ctx); err != nil {
 				return fmt.Errorf("--env docker: %w (--env sim needs none)", err)
@@ -131,33 +126,21 @@ func cleanDocker(ctx context.Context, opts CleanOptions) ([]Leftover, error) {
 		clean = func() (docker.Report, error) { return docker.CleanProcess(ctx, opts.PID) }
 	}
 	r, err := clean()
-	var all []Leftover
-	for _, kind := range []struct {
-		name  string
-		names []string
-	}{{"container", r.Containers}, {"volume", r.Volumes}, {"network", r.Networks}, {"image", r.Images}} {
-		for _, name := range kind.names {
-			all = append(all, Leftover{Kind: kind.name, Name: name})
-		}
-	}
-	for _, name := range r.Kept {
-		all = append(all, Leftover{Name: name, Kept: true})
-	}
-	return all, err
+	return slices.Concat(leftovers("container", r.Containers), leftovers("volume", r.Volumes),
+		leftovers("network", r.Networks), leftovers("image", r.Images), leftovers("", r.Kept)), err
+}
+
+// leftovers are things of a kind that were removed. Without a kind, they were kept.
+func leftovers(kind string, names []string) []Leftover {
+	return each(names, func(name string) Leftover { return Leftover{Kind: kind, Name: name, Kept: kind == ""} })
 }
 
 func localEnvironment() Environment {
 	return Environment{
 		Name: EnvLocal, Doc: "one process for each node on this machine, over loopback, in real time",
-		New: func(c ClusterConfig) (harness.Cluster, func() error, error) {
-			cfg := local.Config{Target: c.Target, Config: c.Config, RunID: "idle"}
-			return realCluster(c, func(log *slog.Logger) (harness.Cluster, error) {
-				if c.Run != nil {
-					cfg.RunID, cfg.LogDir, cfg.Logger = runID(c.Run), c.Run.NodesDir(), log
-				}
-				return local.New(cfg)
-			})
-		},
+		New: realCluster(func(c ClusterConfig, id, logs string, log *slog.Logger) (harness.Cluster, error) {
+			return local.New(local.Config{Target: c.Target, Config: c.Config, RunID: id, LogDir: logs, Logger: log})
+		}),
 		Clean: func(ctx context.Context, opts CleanOptions) ([]Leftover, error) {
 			clean := local.Clean
 			if opts.PID != 0 {
@@ -166,28 +149,25 @@ func localEnvironment() Environment {
 				}
 			}
 			removed, kept, err := clean(ctx)
-			var all []Leftover
-			for _, name := range removed {
-				all = append(all, Leftover{Kind: "directory", Name: name})
-			}
-			for _, name := range kept {
-				all = append(all, Leftover{Name: name, Kept: true})
-			}
-			return all, err
+			return slices.Concat(leftovers("directory", removed), leftovers("", kept)), err
 		},
 	}
 }
 
-// realCluster opens the environment's log for a cluster that will be started.
-func realCluster(c ClusterConfig, build func(log *slog.Logger) (harness.Cluster, error)) (harness.Cluster, func() error, error) {
-	if c.Run == nil {
-		cluster, err := build(nil)
-		return cluster, nil, err
+// realCluster returns the New of an environment in real time. build gets the ID of the run, the
+// directory for the nodes' logs, and the log of the environment.
+func realCluster(build func(c ClusterConfig, id, logs string, log *slog.Logger) (harness.Cluster, error)) func(ClusterConfig) (harness.Cluster, func() error, error) {
+	return func(c ClusterConfig) (harness.Cluster, func() error, error) {
+		if c.Run == nil {
+			cluster, err := build(c, "idle", "", nil)
+			return cluster, nil, err
+		}
+		f, err := os.Create(c.Run.Path("environment.log"))
+		if err != nil {
+			return nil, nil, fmt.Errorf("the log of the environment: %w", err)
+		}
+		log := slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		cluster, err := build(c, runID(c.Run), c.Run.NodesDir(), log)
+		return cluster, f.Close, err
 	}
-	log, closeLog, err := environmentLog(c.Run)
-	if err != nil {
-		return nil, nil, err
-	}
-	cluster, err := build(log)
-	return cluster, closeLog, err
 }

@@ -71,6 +71,11 @@ func Test(ctx context.Context, o Options) (res *Result, err error) {
 		defer o.Removing(b.close)()
 	}
 	defer func() { err = errors.Join(err, b.close(context.WithoutCancel(ctx))) }()
+	for _, tell := range []*func(string){&o.Say, &o.Progress} {
+		if *tell == nil {
+			*tell = func(string) {}
+		}
+	}
 	t := &test{Options: o, trial: trial, result: newResult(&o)}
 	err = t.run(ctx, b)
 	if ctx.Err() != nil {
@@ -97,10 +102,10 @@ func (t *test) run(ctx context.Context, b *builder) error {
 	if err != nil {
 		return err
 	}
-	t.say(fmt.Sprintf("seed %d", t.Seed))
+	t.Say(fmt.Sprintf("seed %d", t.Seed))
 	bad, good := &t.result.Bad, &t.result.Good
 	show := func() {
-		t.progress(fmt.Sprintf("bad side: %d of %d failures in %d runs", len(t.trial.Bad.Failed), t.trial.Failures, t.trial.Bad.Runs))
+		t.Progress(fmt.Sprintf("bad side: %d of %d failures in %d runs", len(t.trial.Bad.Failed), t.trial.Failures, t.trial.Bad.Runs))
 	}
 	show()
 	err = t.runSide(ctx, &sides[0], bad, t.trial.BadSeed, func(o Outcome) bool {
@@ -110,14 +115,14 @@ func (t *test) run(ctx context.Context, b *builder) error {
 	if err != nil {
 		return err
 	}
-	t.say("bad side " + bad.String())
+	t.Say("bad side " + bad.String())
 	if ctx.Err() != nil || t.trial.Needed == 0 {
 		return nil
 	}
 	t.result.Needed = t.trial.Needed
-	t.say(fmt.Sprintf("the good side needs %d clean runs, after the %d seeds that failed", t.trial.Needed, len(t.trial.Bad.Failed)))
+	t.Say(fmt.Sprintf("the good side needs %d clean runs, after the %d seeds that failed", t.trial.Needed, len(t.trial.Bad.Failed)))
 	show = func() {
-		t.progress(fmt.Sprintf("good side: %d of %d runs", t.trial.Good.Runs, t.trial.Needed+len(t.trial.Bad.Failed)))
+		t.Progress(fmt.Sprintf("good side: %d of %d runs", t.trial.Good.Runs, t.trial.Needed+len(t.trial.Bad.Failed)))
 	}
 	show()
 	err = t.runSide(ctx, &sides[1], good, t.trial.GoodSeed, func(o Outcome) bool {
@@ -127,7 +132,7 @@ func (t *test) run(ctx context.Context, b *builder) error {
 	if err != nil {
 		return err
 	}
-	t.say("good side " + good.String())
+	t.Say("good side " + good.String())
 	return nil
 }
 
@@ -142,7 +147,7 @@ func (t *test) sides(ctx context.Context, b *builder) (sides [2]side, err error)
 		sides[i] = side{program: p, flags: t.Flags, failure: &t.Failure}
 	}
 	for i := range sides {
-		t.progress("building " + refs[i].ref)
+		t.Progress("building " + refs[i].ref)
 		if err := b.complete(ctx, &sides[i].program); err != nil {
 			return sides, err
 		}
@@ -162,16 +167,4 @@ func (t *test) runSide(ctx context.Context, s *side, to *Side, seed func(int) (u
 		return add(r.outcome)
 	})
 	return errors.Join(err, left)
-}
-
-func (t *test) say(line string) {
-	if t.Say != nil {
-		t.Say(line)
-	}
-}
-
-func (t *test) progress(text string) {
-	if t.Progress != nil {
-		t.Progress(text)
-	}
 }
