@@ -17,15 +17,7 @@ import (
 const promoteTimeout = time.Minute
 
 func (a *app) adminCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "admin",
-		Short: "Operate a running cluster",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			return errors.New("admin needs a command, such as assay admin promote (see assay admin --help)")
-		},
-	}
-	cmd.AddCommand(a.promoteCommand(), a.statusCommand())
+	cmd := group("admin", "Operate a running cluster", "promote", a.promoteCommand(), a.statusCommand())
 	for _, op := range memberOperations() {
 		cmd.AddCommand(a.memberCommand(op))
 	}

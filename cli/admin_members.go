@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/broker/node"
-	"github.com/assay-project/assay/broker/replication"
 )
 
 // leaderPatience is how long an operation waits for a group to elect a leader.
@@ -62,8 +62,6 @@ node also gets the replicas that removed nodes had.`,
 				return "is a member of its group", o.Add(ctx, f.node)
 			},
 			func(ctx context.Context, o *node.PartitionOperator, f *memberFlags) (string, error) {
-				ctx, cancel := context.WithTimeout(ctx, memberTimeout)
-				defer cancel()
 				return "is a member of the cluster", o.Add(ctx, f.node)
 			},
 		},
@@ -75,8 +73,6 @@ node also gets the replicas that removed nodes had.`,
 				return "is no member of its group any more", o.Remove(ctx, f.node)
 			},
 			func(ctx context.Context, o *node.PartitionOperator, f *memberFlags) (string, error) {
-				ctx, cancel := context.WithTimeout(ctx, memberTimeout)
-				defer cancel()
 				return "is no member of the cluster any more", o.Remove(ctx, f.node, f.force)
 			},
 		},
@@ -94,8 +90,6 @@ mode isr, they join by themselves.`,
 				return goesOn, o.Recover(ctx, f.node)
 			},
 			func(ctx context.Context, o *node.PartitionOperator, f *memberFlags) (string, error) {
-				ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
-				defer cancel()
 				return goesOn, o.GoOn(ctx, f.node)
 			},
 		},
@@ -113,11 +107,9 @@ A removed node that comes back takes no part until it is added again.`
 
 const goesOn = "goes on alone: what only the others had is lost"
 
-// memberTimeout bounds a change of the members of a cluster with controllers.
+// memberTimeout bounds an operation on a cluster with controllers. For a recover, the controller
+// has to miss the others first.
 const memberTimeout = time.Minute
-
-// recoverTimeout bounds a recover in mode isr: the controller has to miss the others first.
-const recoverTimeout = time.Minute
 
 func (a *app) memberCommand(op operation) *cobra.Command {
 	var f memberFlags
@@ -138,7 +130,12 @@ func (a *app) memberCommand(op operation) *cobra.Command {
 				o.Patience = leaderPatience
 				said, err = op.do(cmd.Context(), o, &f)
 			default:
-				said, err = op.parts(cmd.Context(), parts, &f)
+				ctx, cancel := context.WithTimeout(cmd.Context(), memberTimeout)
+				defer cancel()
+				if op.use == "transfer" { // its time grows with the number of partitions
+					ctx = cmd.Context()
+				}
+				said, err = op.parts(ctx, parts, &f)
 			}
 			if err != nil {
 				return err
@@ -207,25 +204,7 @@ func (a *app) statusCommand() *cobra.Command {
 // errNobody is returned if no node of a cluster answers.
 var errNobody = errors.New("no node answers: start them, or correct the addresses in the configuration file")
 
-// groupsStatus is what `assay admin status --json` prints of a cluster with a log for each group.
-type groupsStatus[S any] struct {
-	Nodes []S     `json:"nodes"` // as they report themselves
-	Away  []int32 `json:"away"`  // the nodes that do not answer
-}
-
-func statusOf[S any](nodes []replication.Member, answers map[int32]S) groupsStatus[S] {
-	out := groupsStatus[S]{Nodes: []S{}, Away: []int32{}}
-	for _, m := range nodes {
-		if s, ok := answers[m.ID]; ok {
-			out.Nodes = append(out.Nodes, s)
-		} else {
-			out.Away = append(out.Away, m.ID)
-		}
-	}
-	return out
-}
-
-// status prints a line for each node. That nobody answers at all is an error.
+// status prints the nodes of a cluster whose groups elect their leaders.
 func (a *app) status(ctx context.Context, o *node.Operator, asJSON bool) error {
 	answers := make(map[int32]node.Status)
 	asked := make(map[int32]bool)
@@ -237,34 +216,16 @@ func (a *app) status(ctx context.Context, o *node.Operator, asJSON bool) error {
 			}
 		}
 	}
-	if len(answers) == 0 {
-		return errNobody
-	}
-	if asJSON {
-		return a.printJSON(statusOf(o.Members, answers))
-	}
-	const row = "%-5v  %-4v  %-8v  %-4v  %12v  %12v  %s\n"
-	fmt.Fprintf(a.stdout, row, "group", "node", "role", "term", "log end", "committed", "")
-	for _, m := range o.Members {
-		s, ok := answers[m.ID]
-		if !ok {
-			fmt.Fprintf(a.stdout, row, m.Group, m.ID, "away", "", "", "", "does not answer at "+m.Peer)
-			continue
-		}
-		fmt.Fprintf(a.stdout, row, m.Group, m.ID, s.Role(), s.Term, s.End, s.Committed, remark(&s))
-	}
-	return nil
+	return groupTable[node.Status]{o.Members, answers, "term", func(s *node.Status) []any {
+		return []any{s.Role(), s.Term, s.End, s.Committed, remark(s)}
+	}}.print(a, asJSON)
 }
 
 // remark says what else there is to know about a node.
 func remark(s *node.Status) string {
-	switch {
-	case s.Failed != "":
-		return s.Failed
-	case s.Full != "":
-		return s.Full
-	case s.Refused != "":
-		return s.Refused
+	switch trouble := cmp.Or(s.Failed, s.Full, s.Refused); {
+	case trouble != "":
+		return trouble
 	case !s.Leads && s.Leader == 0:
 		return "it knows no leader"
 	case !s.Leads:

@@ -24,9 +24,7 @@ type clusterStatus struct {
 // most of the controllers' log.
 func clusterStatusOf(o *node.PartitionOperator, all []node.PartitionStatus) clusterStatus {
 	s := clusterStatus{Nodes: []node.PartitionStatus{}, Away: []int32{}, Voters: []int32{}, Removed: []int32{}, Partitions: node.Placed(all)}
-	if s.Partitions == nil {
-		s.Partitions = []node.Partition{}
-	}
+	present(&s.Partitions)
 	var best node.PartitionStatus
 	for _, n := range all {
 		if n.Active {

@@ -52,16 +52,33 @@ type benchFlags struct {
 }
 
 func (a *app) benchCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "bench",
-		Short: "Measure the reference broker",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			return errors.New("bench needs a command, such as assay bench broker (see assay bench --help)")
-		},
+	return group("bench", "Measure the reference broker", "broker",
+		a.benchBrokerCommand(), a.benchRecoveryCommand(), a.benchFailoverCommand(), a.benchFloorCommand())
+}
+
+// measure makes measurements one after the other, each in a new directory below parent, until one
+// fails or a signal comes.
+func (a *app) measure(ctx context.Context, parent string, steps ...func(context.Context, benchPlace) error) error {
+	ctx, stop := a.interruptible(ctx, "stopping")
+	defer stop()
+	own, err := program.Own(ctx)
+	if err != nil {
+		return err
 	}
-	cmd.AddCommand(a.benchBrokerCommand(), a.benchRecoveryCommand(), a.benchFailoverCommand(), a.benchFloorCommand())
-	return cmd
+	for _, step := range steps {
+		dir, err := os.MkdirTemp(parent, "assay-bench-")
+		if err != nil {
+			return fmt.Errorf("a directory for the logs: %w", err)
+		}
+		err = errors.Join(step(ctx, benchPlace{own, dir}), os.RemoveAll(dir))
+		if ctx.Err() != nil {
+			return errors.New("interrupted")
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (a *app) benchBrokerCommand() *cobra.Command {
@@ -155,35 +172,26 @@ func (f *benchFlags) check() error {
 }
 
 func (a *app) benchBroker(ctx context.Context, f *benchFlags) error {
-	ctx, stop := a.interruptible(ctx, "stopping")
-	defer stop()
-	own, err := program.Own(ctx)
-	if err != nil {
-		return err
-	}
 	result := benchResult{Bench: "broker"}
+	var steps []func(context.Context, benchPlace) error
 	for _, records := range f.records {
 		for _, flush := range f.flush {
 			for _, n := range f.inFlight {
-				load := bench.Load{InFlight: n, Time: f.time, Size: f.size, Records: records}
-				err = a.inBenchDir(f.dir, func(dir string) error {
-					rows, err := benchBrokerRows(ctx, benchPlace{own, dir}, f.modes, flush, load)
+				steps = append(steps, func(ctx context.Context, at benchPlace) error {
+					rows, err := benchBrokerRows(ctx, at, f.modes, flush, bench.Load{InFlight: n, Time: f.time, Size: f.size, Records: records})
+					if err != nil {
+						return fmt.Errorf("flush=%s, %d in flight: %w", flush, n, err)
+					}
 					result.Rows = append(result.Rows, rows...)
-					return err
+					return nil
 				})
-				if ctx.Err() != nil {
-					return errors.New("interrupted")
-				}
-				if err != nil {
-					return fmt.Errorf("flush=%s, %d in flight: %w", flush, n, err)
-				}
 			}
 		}
 	}
-	if f.json {
-		return a.printJSON(result)
+	if err := a.measure(ctx, f.dir, steps...); err != nil {
+		return err
 	}
-	return a.benchTable(result)
+	return a.answer(f.json, result, 0, func() error { return a.benchTable(result) })
 }
 
 func (a *app) benchTable(r benchResult) error {

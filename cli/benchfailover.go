@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/assay-project/assay/broker/bench"
 	"github.com/assay-project/assay/broker/node"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/internal/program"
 )
 
 // failoverResult is the object of `assay bench failover --json`.
@@ -61,20 +59,11 @@ isr runs with min.insync.replicas=2.`,
 }
 
 func (a *app) benchFailover(ctx context.Context, f *failoverFlags) error {
-	ctx, stop := a.interruptible(ctx, "stopping")
-	defer stop()
-	own, err := program.Own(ctx)
-	if err != nil {
-		return err
-	}
 	var gaps []time.Duration
-	err = a.inBenchDir(f.dir, func(dir string) (err error) {
-		gaps, err = bench.Failover(ctx, own, dir, f.mode, f.kills)
+	err := a.measure(ctx, f.dir, func(ctx context.Context, at benchPlace) (err error) {
+		gaps, err = bench.Failover(ctx, at.program, at.dir, f.mode, f.kills)
 		return err
 	})
-	if ctx.Err() != nil {
-		return errors.New("interrupted")
-	}
 	if err != nil {
 		return err
 	}
@@ -87,6 +76,5 @@ func (a *app) benchFailover(ctx context.Context, f *failoverFlags) error {
 	if f.json {
 		return a.printJSON(result)
 	}
-	_, err = fmt.Fprintf(a.stdout, "%d leaders were killed: writes stopped for %d ms in the median, and for %d ms at most\n", len(gaps), result.Median, result.Longest)
-	return err
+	return a.printf("%d leaders were killed: writes stopped for %d ms in the median, and for %d ms at most\n", len(gaps), result.Median, result.Longest)
 }

@@ -2,16 +2,13 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/broker/bench"
-	"github.com/assay-project/assay/internal/program"
 )
 
 // recoveryResult is the object of `assay bench recovery --json`.
@@ -70,31 +67,20 @@ it uses while a consumer of each partition waits for messages. Linux only.`,
 	return cmd
 }
 
-func (a *app) benchRecovery(ctx context.Context, f *recoveryFlags) (err error) {
-	ctx, stop := a.interruptible(ctx, "stopping")
-	defer stop()
-	own, err := program.Own(ctx)
-	if err != nil {
-		return err
-	}
+func (a *app) benchRecovery(ctx context.Context, f *recoveryFlags) error {
 	result := recoveryResult{Bench: "recovery", Bytes: int64(f.gigabytes * 1e9), Partitions: f.partitions, WaitingSecs: f.time.Seconds()}
-	err = a.inBenchDir(f.dir, func(dir string) error {
-		starts, err := bench.Recovery(ctx, own, dir, bench.Log{Bytes: result.Bytes, Partitions: f.partitions, Size: 1024})
+	restarts := func(ctx context.Context, at benchPlace) error {
+		starts, err := bench.Recovery(ctx, at.program, at.dir, bench.Log{Bytes: result.Bytes, Partitions: f.partitions, Size: 1024})
 		for _, s := range starts {
 			result.Rows = append(result.Rows, recoveryRow{After: s.After, ReadyMS: s.Ready.Milliseconds(), ResidentBytes: s.Resident})
 		}
 		return err
-	})
-	if err == nil {
-		err = a.inBenchDir(f.dir, func(dir string) (err error) {
-			result.WaitingCPU, err = bench.Waiting(ctx, own, dir, f.partitions, f.time)
-			return err
-		})
 	}
-	if ctx.Err() != nil {
-		return errors.New("interrupted")
+	waiting := func(ctx context.Context, at benchPlace) (err error) {
+		result.WaitingCPU, err = bench.Waiting(ctx, at.program, at.dir, f.partitions, f.time)
+		return err
 	}
-	if err != nil {
+	if err := a.measure(ctx, f.dir, restarts, waiting); err != nil {
 		return err
 	}
 	if f.json {
@@ -108,16 +94,5 @@ func (a *app) benchRecovery(ctx context.Context, f *recoveryFlags) (err error) {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "%d consumers that wait use %.1f %% of a processor\n", f.partitions, 100*result.WaitingCPU)
-	return err
-}
-
-// inBenchDir calls use with a new directory, which is removed after it.
-func (a *app) inBenchDir(parent string, use func(dir string) error) (err error) {
-	dir, err := os.MkdirTemp(parent, "assay-bench-")
-	if err != nil {
-		return fmt.Errorf("a directory for the logs: %w", err)
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	return use(dir)
+	return a.printf("%d consumers that wait use %.1f %% of a processor\n", f.partitions, 100*result.WaitingCPU)
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -127,22 +126,13 @@ func (a *app) compare(ctx context.Context, f *runFlags, all []experiment.Configu
 	if err != nil {
 		return err
 	}
-	if f.json {
-		err = a.printJSON(completeComparison(c))
-	} else {
-		err = report.ComparisonText(a.stdout, &c.Comparison, a.term)
-	}
-	return cmp.Or(err, exitWith(c.Exit))
+	return a.answer(f.json, completeComparison(c), c.Exit, func() error { return report.ComparisonText(a.stdout, &c.Comparison, a.term) })
 }
 
 // completeComparison makes every list of c one that is there.
 func completeComparison(c *experiment.Compared) *experiment.Compared {
-	if c.LeftOut == nil {
-		c.LeftOut = []string{}
-	}
-	if c.Columns == nil {
-		c.Columns = []report.Column{}
-	}
+	present(&c.LeftOut)
+	present(&c.Columns)
 	for i := range c.Columns {
 		c.Columns[i].Summary = complete(c.Columns[i].Summary)
 	}

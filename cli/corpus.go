@@ -19,16 +19,7 @@ const (
 )
 
 func (a *app) corpusCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "corpus",
-		Short: "Keep runs as regression tests",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			return errors.New("corpus needs a command, such as assay corpus add RUN (see assay corpus --help)")
-		},
-	}
-	cmd.AddCommand(a.corpusAddCommand())
-	return cmd
+	return group("corpus", "Keep runs as regression tests", "add RUN", a.corpusAddCommand())
 }
 
 func (a *app) corpusAddCommand() *cobra.Command {
@@ -71,6 +62,5 @@ func (a *app) addToCorpus(ctx context.Context, path, to, note string) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "kept as %s: %v\n", e.Dir, &e.Expected)
-	return err
+	return a.printf("kept as %s: %v\n", e.Dir, &e.Expected)
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -101,27 +100,17 @@ func (a *app) fixed(ctx context.Context, f *fixedFlags) error {
 	defer stop()
 	f.Removing = a.clusters.add
 	progress := a.newProgress(&runFlags{progress: f.progress}, 1, "")
-	f.Progress = func(text string) { progress.say(text) }
-	notes := a.stdout
-	if f.json {
-		notes = a.stderr
-	}
+	f.Progress = progress.say
 	f.Say = func(line string) {
-		progress.stop()
-		fmt.Fprintln(notes, line)
-		progress = a.newProgress(&runFlags{progress: f.progress}, 1, "")
+		progress.say("")
+		progress.beside(func() { fmt.Fprintln(a.notes(f.json), line) })
 	}
 	res, err := fixed.Test(ctx, f.Options)
 	progress.stop()
 	if err != nil {
 		return err
 	}
-	if f.json {
-		err = a.printJSON(res)
-	} else {
-		err = a.printFixed(res)
-	}
-	return cmp.Or(err, exitWith(res.Exit))
+	return a.answer(f.json, res, res.Exit, func() error { return a.printFixed(res) })
 }
 
 // printFixed prints the answer, after what was said on the way to it.
@@ -135,6 +124,5 @@ func (a *app) printFixed(r *fixed.Result) error {
 		first := &r.Good.Failures[0]
 		text += fmt.Sprintf("  run:   %s\n  again: %s\n", first.Run, first.Reproduce)
 	}
-	_, err := fmt.Fprint(a.stdout, text)
-	return err
+	return a.printf("%s", text)
 }

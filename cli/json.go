@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/fixed"
 )
@@ -22,19 +21,26 @@ func (a *app) printJSON(v any) error {
 	if err != nil { // cannot happen: every type that comes here has only encodable fields
 		panic(fmt.Sprintf("encoding a result: %v", err))
 	}
-	_, err = fmt.Fprintf(a.stdout, "%s\n", b)
-	return err
+	return a.printf("%s\n", b)
 }
 
-// printError writes the object of a command that failed before there was a result; commands without
-// one print nothing.
+// answer prints the result of a command, as the object v or as text, and ends with an exit code.
+func (a *app) answer(asJSON bool, v any, exit int, text func() error) error {
+	if asJSON {
+		return cmp.Or(a.printJSON(v), exitWith(exit))
+	}
+	return cmp.Or(text(), exitWith(exit))
+}
+
+// printError writes the object of a command that failed before there was a result, if --json asks
+// for it; commands without one print nothing.
 func (a *app) printError(args []string, message string) error {
 	s := a.asked(args)
 	s.Fail(errors.New(message))
 	s = complete(s)
 	command := slices.IndexFunc(args, func(arg string) bool { return !strings.HasPrefix(arg, "-") })
 	switch {
-	case command < 0:
+	case command < 0 || !wantsJSON(args):
 		return nil
 	case args[command] == "run":
 		return a.printJSON(s)
@@ -92,32 +98,25 @@ func complete(s judge.Summary) judge.Summary {
 	if s.Set == nil {
 		s.Set = map[string]string{}
 	}
-	if s.Unknown == nil {
-		s.Unknown = []string{}
-	}
-	if s.Incomplete == nil {
-		s.Incomplete = []string{}
-	}
-	if s.Anomalies == nil {
-		s.Anomalies = []judge.AnomalySummary{}
-	}
+	present(&s.Unknown)
+	present(&s.Incomplete)
+	present(&s.Anomalies)
+	present(&s.Faults)
 	for i := range s.Anomalies {
-		if s.Anomalies[i].Witnesses == nil {
-			s.Anomalies[i].Witnesses = []int64{}
-		}
-	}
-	if s.Faults == nil {
-		s.Faults = []judge.FaultRecord{}
+		present(&s.Anomalies[i].Witnesses)
 	}
 	for i := range s.Faults {
-		if s.Faults[i].Nodes == nil {
-			s.Faults[i].Nodes = []string{}
-		}
+		present(&s.Faults[i].Nodes)
 	}
 	for i := range s.Seeds {
-		if s.Seeds[i].Anomalies == nil {
-			s.Seeds[i].Anomalies = []checker.Class{}
-		}
+		present(&s.Seeds[i].Anomalies)
 	}
 	return s
+}
+
+// present makes a list that is nil an empty one.
+func present[T any](list *[]T) {
+	if *list == nil {
+		*list = []T{}
+	}
 }

@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/report"
@@ -35,10 +36,7 @@ func (a *app) listCommand() *cobra.Command {
 			return nil
 		},
 		RunE: func(_ *cobra.Command, args []string) error {
-			if err := a.knownEnvironment(env); err != nil {
-				return err
-			}
-			if err := a.knownMode(mode); err != nil {
+			if err := cmp.Or(a.knownEnvironment(env), a.knownMode(mode)); err != nil {
 				return err
 			}
 			return a.list(args[0], env, mode)
@@ -72,30 +70,20 @@ func (a *app) knownMode(mode string) error {
 func (a *app) list(what, env, mode string) error {
 	w := tabwriter.NewWriter(a.stdout, 0, 0, 2, ' ', 0)
 	switch what {
-	case "modes":
-		for _, m := range a.catalog.Modes() {
-			fmt.Fprintf(w, "%s\t%s\n", m.Name, m.Doc)
-		}
-	case "workloads":
-		for _, m := range a.catalog.WorkloadEntries() {
-			fmt.Fprintf(w, "%s\t%s\n", m.Name, m.Doc)
-		}
-	case "targets":
-		for _, m := range a.catalog.TargetEntries() {
-			fmt.Fprintf(w, "%s\t%s\n", m.Name, m.Doc)
-		}
-	case "environments":
-		for _, m := range a.catalog.EnvironmentEntries() {
-			fmt.Fprintf(w, "%s\t%s\n", m.Name, m.Doc)
-		}
 	case "options":
 		a.listOptions(mode)
+		return nil
 	case "plans":
 		return a.listPlans()
 	case "faults":
 		return a.listFaults(w, env)
-	default:
-		return errors.New("nothing to list")
+	}
+	entries := map[string]func() []experiment.Entry{
+		"modes": a.catalog.Modes, "workloads": a.catalog.WorkloadEntries,
+		"targets": a.catalog.TargetEntries, "environments": a.catalog.EnvironmentEntries,
+	}
+	for _, e := range entries[what]() {
+		fmt.Fprintf(w, "%s\t%s\n", e.Name, e.Doc)
 	}
 	return w.Flush()
 }

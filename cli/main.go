@@ -112,11 +112,9 @@ func (a *app) main(ctx context.Context, args []string) int {
 		return int(code)
 	}
 	message := oneLine(err)
-	if wantsJSON(args) {
-		err = a.printError(args, message)
-	}
+	err = a.printError(args, message)
 	a.complain(message)
-	if err != nil && wantsJSON(args) {
+	if err != nil {
 		a.complain(oneLine(err))
 	}
 	return 1
@@ -202,6 +200,12 @@ Exit codes:
 // program is how this program is called.
 func (a *app) program() string { return cmp.Or(a.catalog.Program, "assay") }
 
+// printf prints on standard output.
+func (a *app) printf(format string, args ...any) error {
+	_, err := fmt.Fprintf(a.stdout, format, args...)
+	return err
+}
+
 // complain prints an error on standard error.
 func (a *app) complain(message string) {
 	fmt.Fprintln(a.stderr, a.program()+": "+strings.TrimSuffix(message, "\n"))
@@ -241,4 +245,16 @@ func exactArgs(n int, what string) cobra.PositionalArgs {
 		}
 		return nil
 	}
+}
+
+// group returns a command that only has other commands. example is the command line of one.
+func group(use, short, example string, commands ...*cobra.Command) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: use, Short: short, Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			return fmt.Errorf("%s needs a command, such as assay %[1]s %s (see assay %[1]s --help)", use, example)
+		},
+	}
+	cmd.AddCommand(commands...)
+	return cmd
 }

@@ -129,26 +129,18 @@ func (a *app) matrix(ctx context.Context, f *matrixFlags) error {
 	}
 	if f.junit != "" {
 		if err := writeJUnit(f.junit, sum); err != nil {
-			return err
+			return fmt.Errorf("--junit: %w", err)
 		}
 	}
-	if f.json {
-		err = a.printJSON(sum)
-	} else {
-		err = sum.Text(a.stdout)
-	}
-	return cmp.Or(err, exitWith(sum.Exit()))
+	return a.answer(f.json, sum, sum.Exit(), func() error { return sum.Text(a.stdout) })
 }
 
 func writeJUnit(path string, sum *report.Matrix) error {
 	f, err := os.Create(path)
 	if err != nil {
-		return fmt.Errorf("--junit: %w", err)
+		return err
 	}
-	if err := errors.Join(sum.JUnit(f), f.Close()); err != nil {
-		return fmt.Errorf("--junit: %w", err)
-	}
-	return nil
+	return errors.Join(sum.JUnit(f), f.Close())
 }
 
 // runMatrix runs rows and shows each as soon as those before it are shown.

@@ -19,7 +19,7 @@ import (
 const progressEvery = 200 * time.Millisecond
 
 // progress is the updating line on standard error. It reads the history as it grows, so it needs
-// nothing from whoever runs the test, in this process or another. A nil *progress shows nothing.
+// nothing from whoever runs the test, in this process or another.
 type progress struct {
 	w     io.Writer
 	width int           // columns of the line
@@ -39,13 +39,14 @@ type progress struct {
 	text     string     // shown instead of all that; empty: there is none
 }
 
-// newProgress returns nil where nothing is to be shown.
+// newProgress shows the line on a terminal, and elsewhere if the flags ask for it.
 func (a *app) newProgress(f *runFlags, runs int, what string) *progress {
-	if !f.progress && a.errTerm.Width == 0 {
-		return nil
-	}
 	p := &progress{w: a.stderr, width: lineWidth(a.errTerm.Width), total: f.spec.Time, runs: runs, what: what, end: make(chan struct{}), done: make(chan struct{})}
-	go p.show()
+	if f.progress || a.errTerm.Width > 0 {
+		go p.show()
+	} else {
+		close(p.done)
+	}
 	return p
 }
 
@@ -61,9 +62,6 @@ func lineWidth(columns int) int {
 
 // follow shows the run from now on.
 func (p *progress) follow(run *histories.Run) {
-	if p == nil {
-		return
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.history = run.HistoryPath()
@@ -71,9 +69,6 @@ func (p *progress) follow(run *histories.Run) {
 
 // finished counts a run that is done.
 func (p *progress) finished(s judge.Summary) {
-	if p == nil {
-		return
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.verdicts = append(p.verdicts, s.Verdict)
@@ -81,9 +76,6 @@ func (p *progress) finished(s judge.Summary) {
 
 // say shows a text from now on.
 func (p *progress) say(text string) {
-	if p == nil {
-		return
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.text = text
@@ -91,9 +83,6 @@ func (p *progress) say(text string) {
 
 // stop clears the line.
 func (p *progress) stop() {
-	if p == nil {
-		return
-	}
 	p.once.Do(func() { close(p.end) })
 	<-p.done
 }
@@ -124,10 +113,6 @@ func (p *progress) show() {
 
 // beside lets a function write whole lines to the same terminal, in the place of the line.
 func (p *progress) beside(write func()) {
-	if p == nil {
-		write()
-		return
-	}
 	p.out.Lock()
 	defer p.out.Unlock()
 	if p.shown > 0 {
@@ -154,15 +139,13 @@ func (p *progress) line(t *tail) string {
 }
 
 func verdictsLine(verdicts []string) (line string) {
+	counts := make(map[string]int)
+	for _, v := range verdicts {
+		counts[v]++
+	}
 	for _, v := range []string{"valid", "pass", "permitted", "unsupported", "todo", "unknown", "invalid", "fail", "error"} {
-		n := 0
-		for _, got := range verdicts {
-			if got == v {
-				n++
-			}
-		}
-		if n > 0 {
-			line += fmt.Sprintf("  %s %d", v, n)
+		if counts[v] > 0 {
+			line += fmt.Sprintf("  %s %d", v, counts[v])
 		}
 	}
 	return line

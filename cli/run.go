@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"syscall"
@@ -207,13 +208,17 @@ func (a *app) hooks() experiment.Hooks {
 	return experiment.Hooks{Cluster: a.clusters.add, Stderr: a.stderr, Version: buildVersion(), Command: os.Args}
 }
 
-// printSeed says the seed first, beside the object of --json.
-func (a *app) printSeed(f *runFlags) {
-	to := a.stdout
-	if f.json {
-		to = a.stderr
+// notes is where lines go that are not the result: with --json, standard output has only that.
+func (a *app) notes(asJSON bool) io.Writer {
+	if asJSON {
+		return a.stderr
 	}
-	fmt.Fprintf(to, "seed %d\n", f.spec.Seed)
+	return a.stdout
+}
+
+// printSeed says the seed first.
+func (a *app) printSeed(f *runFlags) {
+	fmt.Fprintf(a.notes(f.json), "seed %d\n", f.spec.Seed)
 }
 
 // result prints what came of a run.
@@ -244,12 +249,7 @@ func (a *app) runSeeds(ctx context.Context, f *runFlags, p *progress) error {
 	if err != nil {
 		return err
 	}
-	if f.json {
-		err = a.printJSON(complete(sum))
-	} else {
-		err = report.SeedsText(a.stdout, &sum, a.term)
-	}
-	return cmp.Or(err, exitWith(sum.Exit))
+	return a.answer(f.json, complete(sum), sum.Exit, func() error { return report.SeedsText(a.stdout, &sum, a.term) })
 }
 
 // pathExists tells a mistyped path from anything else that can be wrong with it.

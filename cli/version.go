@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"runtime"
 	"runtime/debug"
 
@@ -26,8 +25,7 @@ func (a *app) versionCommand() *cobra.Command {
 			if a.program() != name {
 				name = a.program() + " with assay"
 			}
-			_, err := fmt.Fprintf(a.stdout, "%s %s %s %s/%s\n", name, buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
-			return err
+			return a.printf("%s %s %s %s/%s\n", name, buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 		},
 	}
 	cmd.Flags().BoolVar(&replay, "replay", false, "print how exactly this program can repeat a simulation on this machine")
@@ -47,8 +45,7 @@ func (a *app) printRepeatable() error {
 	} else {
 		text += "a simulated run gives the same bytes again: assay replay RUN\n"
 	}
-	_, err := io.WriteString(a.stdout, text)
-	return err
+	return a.printf("%s", text)
 }
 
 // module is the path of assay's module.
