@@ -12,21 +12,16 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 )
 
-const (
-	// stepTime bounds one call to the engine that is not cut short by a stop, so that nothing is
-	// created after Stop has looked.
-	stepTime = 30 * time.Second
-	// holdTime bounds how long Stop waits for operations on nodes.
-	holdTime = 15 * time.Second
-	// readyPoll is how often a cluster that starts is asked whether it is ready.
-	readyPoll = 20 * time.Millisecond
-)
+// stepTime bounds one call to the engine that is not cut short by a stop, so that nothing is
+// created after Stop has looked.
+const stepTime = 30 * time.Second
 
-// ErrStopped is returned when a cluster is used after Stop.
-var ErrStopped = errors.New("the cluster has been stopped")
+// ErrStopped is returned (wrapped) when a cluster is used after Stop.
+var ErrStopped = fleet.ErrStopped
 
 // Config describes a cluster in containers. Target, Config and RunID are required.
 type Config struct {
@@ -55,19 +50,16 @@ type Cluster struct {
 	logger  *slog.Logger
 	links   *links
 	rules   rulebook
+	life    *fleet.Life
 
 	// Both are set once, by New. The functions of target.Place may run before that.
 	sys   *target.System
 	nodes []*node // in order
 
-	mu      sync.Mutex // guards what follows, and the setting of sys and nodes; held for field access only
-	stopped bool
-	starts  int                // starts that are under way
-	idle    chan struct{}      // closed when starts drops to 0
-	abort   context.CancelFunc // ends the start that is under way
-	engine  *engine            // nil before the first contact
-	subnet  netip.Prefix       // of the run's network; invalid before there is one
-	direct  bool               // nodes' addresses lead from here into the containers
+	mu     sync.Mutex   // guards what follows, and the setting of sys and nodes; held for field access only
+	engine *engine      // nil before the first contact
+	subnet netip.Prefix // of the run's network; invalid before there is one
+	direct bool         // nodes' addresses lead from here into the containers
 }
 
 var (
@@ -82,14 +74,14 @@ var (
 // New returns a cluster of a target. Start creates everything: New does not use the engine. If the
 // target's configuration cannot run in containers, the error is harness.ErrUnsupported.
 func New(cfg Config) (*Cluster, error) {
-	if err := checkName("run ID", cfg.RunID); err != nil {
+	if err := fleet.CheckName("run ID", cfg.RunID, "containers"); err != nil {
 		return nil, err
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	c := &Cluster{
-		runID: cfg.RunID, logDir: cfg.LogDir, program: cfg.Program, logger: cfg.Logger, links: newLinks(),
+		runID: cfg.RunID, logDir: cfg.LogDir, program: cfg.Program, logger: cfg.Logger, links: newLinks(), life: fleet.NewLife(),
 	}
 	sys, err := cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial})
 	if err != nil {
@@ -111,35 +103,7 @@ func New(cfg Config) (*Cluster, error) {
 func (c *Cluster) Nodes() []harness.NodeID { return slices.Clone(c.sys.Nodes) }
 
 // Start implements harness.Cluster. It fails at once if Stop is called meanwhile.
-func (c *Cluster) Start(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	if err := c.beginStart(cancel); err != nil {
-		return err
-	}
-	defer c.endStart()
-	return c.start(ctx)
-}
-
-func (c *Cluster) beginStart(abort context.CancelFunc) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.stopped:
-		return ErrStopped
-	case c.starts > 0 || c.engine != nil:
-		return errors.New("the cluster was started before; create a new one")
-	}
-	c.starts, c.idle, c.abort = 1, make(chan struct{}), abort
-	return nil
-}
-
-func (c *Cluster) endStart() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.starts = 0
-	close(c.idle)
-}
+func (c *Cluster) Start(ctx context.Context) error { return c.life.Start(ctx, c.start) }
 
 func (c *Cluster) start(ctx context.Context) error {
 	if c.logDir != "" {
@@ -162,11 +126,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		return err
 	}
 	begin := time.Now()
-	err = c.each(func(n *node) error {
-		if err := n.lock(ctx); err != nil {
-			return err
-		}
-		defer n.unlock()
+	err = c.each(ctx, func(n *node) error {
 		if err := c.create(ctx, e, n); err != nil {
 			return err
 		}
@@ -176,7 +136,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		return err
 	}
 	c.logger.Debug("all containers run", "took", time.Since(begin))
-	if err := c.sys.Await(ctx, readyPoll); err != nil {
+	if err := c.sys.Await(ctx, fleet.ReadyPoll); err != nil {
 		return fmt.Errorf("the containers run, but the cluster does not serve: %w", err)
 	}
 	c.logger.Info("the cluster is ready", "env", "docker", "run", c.runID, "nodes", len(c.nodes), "took", time.Since(begin))
@@ -208,18 +168,18 @@ func (c *Cluster) prepare(ctx context.Context, e *engine) error {
 	}
 	for _, n := range c.nodes { // one after the other: most often all have the same image
 		if err := c.prepareNode(ctx, maker, n); err != nil {
-			return fmt.Errorf("node %s of target %s: %w", n.id, c.target, err)
+			return fmt.Errorf("node %s of target %s: %w", n.ID, c.target, err)
 		}
 	}
 	return nil
 }
 
 func (c *Cluster) prepareNode(ctx context.Context, maker *imageMaker, n *node) error {
-	if err := n.lock(ctx); err != nil {
+	if err := n.Lock(ctx); err != nil {
 		return err
 	}
-	defer n.unlock()
-	wanted, err := c.sys.Container(n.id)
+	defer n.Unlock()
+	wanted, err := c.sys.Container(n.ID)
 	if err != nil {
 		return err
 	}
@@ -237,20 +197,11 @@ func (c *Cluster) network() string { return "assay-" + c.runID }
 // Stop implements harness.Cluster. It removes everything that has the run's label, so it does not
 // matter how far Start came.
 func (c *Cluster) Stop(ctx context.Context) error {
-	c.mu.Lock()
-	c.stopped = true
-	idle, abort := c.idle, c.abort
-	c.mu.Unlock()
-	if abort != nil {
-		abort()
-		select {
-		case <-idle:
-		case <-ctx.Done():
-			return fmt.Errorf("stop the cluster: it is still starting: %w", ctx.Err())
-		}
+	if err := c.life.End(ctx); err != nil {
+		return err
 	}
 	c.links.close()
-	defer c.holdNodes(ctx)()
+	defer fleet.Hold(ctx, c.nodes, fleet.HoldTime)() // such as a wipe, which makes a new container
 	c.mu.Lock()
 	e := c.engine
 	c.mu.Unlock()
@@ -268,31 +219,12 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	return nil
 }
 
-// holdNodes waits for what is being done to nodes, a wipe that makes a new container for one, and
-// keeps anything else from being done until release. It does not wait for ever: sweeping up while
-// an operation hangs is better than not at all.
-func (c *Cluster) holdNodes(ctx context.Context) (release func()) {
-	ctx, cancel := context.WithTimeout(ctx, holdTime)
-	defer cancel()
-	var held []*node
-	for _, n := range c.nodes {
-		if n.lock(ctx) == nil {
-			held = append(held, n)
-		}
-	}
-	return func() {
-		for _, n := range held {
-			n.unlock()
-		}
-	}
-}
-
 // use returns the engine while the cluster is up.
 func (c *Cluster) use() (*engine, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.stopped:
+	case c.life.Over():
 		return nil, ErrStopped
 	case c.engine == nil:
 		return nil, errors.New("the cluster was not started")
@@ -313,24 +245,22 @@ func (c *Cluster) Open(ctx context.Context, process int) (harness.Client, error)
 }
 
 // node finds a node by its name.
-func (c *Cluster) node(id harness.NodeID) (*node, error) {
-	for _, n := range c.nodes {
-		if n.id == id {
-			return n, nil
-		}
-	}
-	return nil, fmt.Errorf("unknown node %q (want one of %v)", id, c.sys.Nodes)
-}
+func (c *Cluster) node(id harness.NodeID) (*node, error) { return fleet.Find(c.nodes, id) }
 
-// each does the same to all nodes side by side.
-func (c *Cluster) each(do func(*node) error) error {
+// each does the same to all nodes side by side, each in its turn.
+func (c *Cluster) each(ctx context.Context, do func(*node) error) error {
 	errs := make([]error, len(c.nodes))
 	var all sync.WaitGroup
 	for i, n := range c.nodes {
 		all.Go(func() {
-			defer harness.Guard("node "+string(n.id), &errs[i])
-			if err := do(n); err != nil {
-				errs[i] = fmt.Errorf("node %s: %w", n.id, err)
+			defer harness.Guard("node "+string(n.ID), &errs[i])
+			err := n.Lock(ctx)
+			if err == nil {
+				defer n.Unlock()
+				err = do(n)
+			}
+			if err != nil {
+				errs[i] = fmt.Errorf("node %s: %w", n.ID, err)
 			}
 		})
 	}

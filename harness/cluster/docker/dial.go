@@ -8,16 +8,13 @@ import (
 	"net/url"
 	"strconv"
 	"syscall"
-	"time"
 
 	"github.com/moby/moby/client"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 )
-
-// dialTime bounds an attempt to connect.
-const dialTime = 5 * time.Second
 
 // address is a node's fixed address, invalid before the network is there.
 func (c *Cluster) address(id harness.NodeID) netip.Addr {
@@ -28,15 +25,11 @@ func (c *Cluster) address(id harness.NodeID) netip.Addr {
 
 // addressLocked is address for those who hold mu.
 func (c *Cluster) addressLocked(id harness.NodeID) netip.Addr {
-	if !c.subnet.IsValid() {
+	n, err := c.node(id)
+	if err != nil || !c.subnet.IsValid() {
 		return netip.Addr{}
 	}
-	for _, n := range c.nodes {
-		if n.id == id {
-			return hostIn(c.subnet, n.host)
-		}
-	}
-	return netip.Addr{}
+	return hostIn(c.subnet, n.host)
 }
 
 // addr is the Addr of target.Place. Before the network is there it names the node, which is enough
@@ -73,7 +66,7 @@ func (c *Cluster) dial(ctx context.Context, network, address string) (net.Conn, 
 		// Its address is gone with its container, and whoever calls it hears nothing at all for
 		// minutes. Nodes are meant to be processes that died on machines that live, and those
 		// refuse.
-		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("node %s is down: %w", n.id, syscall.ECONNREFUSED)}
+		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("node %s is down: %w", n.ID, syscall.ECONNREFUSED)}
 	}
 	c.mu.Lock()
 	direct := c.direct
@@ -83,7 +76,7 @@ func (c *Cluster) dial(ctx context.Context, network, address string) (net.Conn, 
 			return nil, err
 		}
 	}
-	d := net.Dialer{Timeout: dialTime}
+	d := net.Dialer{Timeout: fleet.DialTime}
 	return d.DialContext(ctx, network, address)
 }
 
@@ -94,7 +87,7 @@ func (c *Cluster) dialAs(process int) target.DialFunc {
 		if err != nil {
 			return nil, err
 		}
-		return c.links.dial(ctx, link{process: process, node: n.id}, func(ctx context.Context) (net.Conn, error) {
+		return c.links.dial(ctx, link{process: process, node: n.ID}, func(ctx context.Context) (net.Conn, error) {
 			return c.dial(ctx, network, address)
 		})
 	}
@@ -106,7 +99,7 @@ func (c *Cluster) nodeAt(address string) (*node, error) {
 		return nil, fmt.Errorf("bad address %q: %w", address, err)
 	}
 	for _, n := range c.nodes {
-		if c.address(n.id).String() == host {
+		if c.address(n.ID).String() == host {
 			return n, nil
 		}
 	}
@@ -133,7 +126,7 @@ func (c *Cluster) mapped(ctx context.Context, e *engine, address string) (string
 			}
 		}
 	}
-	return "", fmt.Errorf("%s is not published: is node %s down?", address, n.id)
+	return "", fmt.Errorf("%s is not published: is node %s down?", address, n.ID)
 }
 
 // engineHost is the machine that publishes the ports of containers, given how its engine is

@@ -12,14 +12,12 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/internal/osproc"
 )
 
 // killed is the exit code of a process that SIGKILL ended.
 const killed = 128 + 9
-
-// shutdownTime is how long a node has to end by itself after SIGTERM.
-const shutdownTime = 10 * time.Second
 
 // withNode does something to a node while nobody else does.
 func (c *Cluster) withNode(ctx context.Context, id harness.NodeID, do func(*engine, *node) error) error {
@@ -31,10 +29,10 @@ func (c *Cluster) withNode(ctx context.Context, id harness.NodeID, do func(*engi
 	if err != nil {
 		return err
 	}
-	if err := n.lock(ctx); err != nil {
+	if err := n.Lock(ctx); err != nil {
 		return err
 	}
-	defer n.unlock()
+	defer n.Unlock()
 	if _, err := c.use(); err != nil { // a stop came first
 		return err
 	}
@@ -61,7 +59,7 @@ func (c *Cluster) kill(ctx context.Context, e *engine, n *node) (harness.Effect,
 	}
 	c.collect(ctx, e, n)
 	if _, err := e.api.ContainerKill(ctx, n.name, client.ContainerKillOptions{Signal: "SIGKILL"}); err != nil {
-		return harness.Effect{}, fmt.Errorf("kill node %s: %w", n.id, err)
+		return harness.Effect{}, fmt.Errorf("kill node %s: %w", n.ID, err)
 	}
 	code, err := e.wait(ctx, n.name)
 	if err != nil {
@@ -70,10 +68,10 @@ func (c *Cluster) kill(ctx context.Context, e *engine, n *node) (harness.Effect,
 	n.paused = 0
 	if code != killed {
 		n.endedByItself(container.State{ExitCode: int(code)})
-		return harness.Effect{}, fmt.Errorf("node %s ended with exit code %d before it could be killed; its log tells why", n.id, code)
+		return harness.Effect{}, fmt.Errorf("node %s ended with exit code %d before it could be killed; its log tells why", n.ID, code)
 	}
 	n.ended("it was killed")
-	return harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed (process %d gone)", n.id, before.Pid)}, nil
+	return harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed (process %d gone)", n.ID, before.Pid)}, nil
 }
 
 // Shutdown implements harness.Killer. It kills a node that does not end within 10 s. Then the
@@ -90,9 +88,9 @@ func (c *Cluster) Shutdown(ctx context.Context, id harness.NodeID) (effect harne
 		}
 		c.collect(ctx, e, n)
 		begin := time.Now()
-		seconds := int(shutdownTime.Seconds())
+		seconds := int(fleet.ShutdownTime.Seconds())
 		if _, err := e.api.ContainerStop(ctx, n.name, client.ContainerStopOptions{Signal: "SIGTERM", Timeout: &seconds}); err != nil {
-			return fmt.Errorf("stop node %s: %w", n.id, err)
+			return fmt.Errorf("stop node %s: %w", n.ID, err)
 		}
 		after, err := e.state(ctx, n)
 		if err != nil {
@@ -100,9 +98,9 @@ func (c *Cluster) Shutdown(ctx context.Context, id harness.NodeID) (effect harne
 		}
 		n.ended("it was shut down")
 		n.paused = 0
-		how := fmt.Sprintf("%s ended by SIGTERM after %v, exit code %d", n.id, time.Since(begin).Round(time.Millisecond), after.ExitCode)
+		how := fmt.Sprintf("%s ended by SIGTERM after %v, exit code %d", n.ID, time.Since(begin).Round(time.Millisecond), after.ExitCode)
 		if after.ExitCode == killed {
-			how = fmt.Sprintf("%s did not end by SIGTERM within %v and was killed", n.id, shutdownTime)
+			how = fmt.Sprintf("%s did not end by SIGTERM within %v and was killed", n.ID, fleet.ShutdownTime)
 		}
 		effect = harness.Effect{Count: 1, Text: how}
 		return nil
@@ -114,11 +112,8 @@ func (c *Cluster) Shutdown(ctx context.Context, id harness.NodeID) (effect harne
 func (c *Cluster) Boot(ctx context.Context, id harness.NodeID) error {
 	return c.withNode(ctx, id, func(e *engine, n *node) error {
 		now, err := e.state(ctx, n)
-		if err != nil {
+		if err != nil || now.Running {
 			return err
-		}
-		if now.Running {
-			return nil
 		}
 		return c.boot(ctx, e, n)
 	})
@@ -141,7 +136,7 @@ func (c *Cluster) Wipe(ctx context.Context, id harness.NodeID) (effect harness.E
 		}
 		if n.setup.data != "" {
 			if _, err := e.api.VolumeRemove(ctx, n.volume, client.VolumeRemoveOptions{Force: true}); err != nil {
-				return fmt.Errorf("wipe node %s: %w", n.id, err)
+				return fmt.Errorf("wipe node %s: %w", n.ID, err)
 			}
 		}
 		n.applied = nil
@@ -152,12 +147,7 @@ func (c *Cluster) Wipe(ctx context.Context, id harness.NodeID) (effect harness.E
 		if err != nil {
 			return err
 		}
-		switch {
-		case struck.Count > 0:
-			effect = harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed, its disk with %d bytes deleted", n.id, size-left)}
-		case size > left:
-			effect = harness.Effect{Count: 1, Text: fmt.Sprintf("%s was down, its disk with %d bytes deleted", n.id, size-left)}
-		}
+		effect = fleet.Wiped(n.ID, struck, size-left)
 		return nil
 	})
 	return effect, err
@@ -175,7 +165,7 @@ func (c *Cluster) Pause(ctx context.Context, id harness.NodeID) (harness.Undo, e
 		}
 		if n.paused == 0 {
 			if _, err := e.api.ContainerPause(ctx, n.name, client.ContainerPauseOptions{}); err != nil {
-				return fmt.Errorf("pause node %s: %w", n.id, err)
+				return fmt.Errorf("pause node %s: %w", n.ID, err)
 			}
 			n.frozen = time.Now()
 		}
@@ -210,7 +200,7 @@ func (p pause) undo(ctx context.Context) (effect harness.Effect, err error) {
 	err = p.c.withNode(ctx, p.id, func(e *engine, n *node) error {
 		if n.paused == 0 || !n.frozen.Equal(p.since) {
 			took := time.Since(p.begin)
-			effect = harness.Effect{Count: took.Milliseconds(), Text: fmt.Sprintf("%s frozen until it was killed", n.id)}
+			effect = harness.Effect{Count: took.Milliseconds(), Text: fmt.Sprintf("%s frozen until it was killed", n.ID)}
 			return nil
 		}
 		effect = p.measure(ctx, e, n)
@@ -219,7 +209,7 @@ func (p pause) undo(ctx context.Context) (effect harness.Effect, err error) {
 		}
 		if _, err := e.api.ContainerUnpause(ctx, n.name, client.ContainerUnpauseOptions{}); err != nil {
 			n.paused++
-			return fmt.Errorf("unpause node %s: %w", n.id, err)
+			return fmt.Errorf("unpause node %s: %w", n.ID, err)
 		}
 		return p.c.sync(ctx, e, n)
 	})
@@ -232,12 +222,12 @@ func (p pause) measure(ctx context.Context, e *engine, n *node) harness.Effect {
 	took := time.Since(p.begin)
 	now, err := e.state(ctx, n)
 	if err != nil || !now.Paused {
-		return harness.Effect{Text: fmt.Sprintf("%s was not frozen", n.id)}
+		return harness.Effect{Text: fmt.Sprintf("%s was not frozen", n.ID)}
 	}
 	if ran, ok := switches(p.pid, n.containerID); ok && p.watched && ran != p.switches {
-		return harness.Effect{Text: fmt.Sprintf("%s ran %d times while it should have been frozen", n.id, ran-p.switches)}
+		return harness.Effect{Text: fmt.Sprintf("%s ran %d times while it should have been frozen", n.ID, ran-p.switches)}
 	}
-	return harness.Effect{Count: max(1, took.Milliseconds()), Text: fmt.Sprintf("%s frozen for %v", n.id, took.Round(time.Millisecond))}
+	return harness.Effect{Count: max(1, took.Milliseconds()), Text: fmt.Sprintf("%s frozen for %v", n.ID, took.Round(time.Millisecond))}
 }
 
 // switches counts how often the threads of a container's first process were taken off a processor.

@@ -4,14 +4,14 @@ import (
 	"archive/tar"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
-	"strconv"
 	"sync"
 	"time"
 
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/client"
 )
@@ -31,8 +31,8 @@ func (f *follower) follow(e *engine, n *node, dir string, since time.Time, logge
 		return
 	}
 	f.copies.Go(func() {
-		if err := copyLog(e, n.name, filepath.Join(dir, string(n.id)+".log"), since); err != nil {
-			logger.Warn("a node's log is incomplete", "node", n.id, "err", err)
+		if err := copyLog(e, n.name, fleet.Log(dir, n.ID), since); err != nil {
+			logger.Warn("a node's log is incomplete", "node", n.ID, "err", err)
 		}
 	})
 }
@@ -71,10 +71,7 @@ func copyLog(e *engine, container, path string, since time.Time) error {
 }
 
 // unixNano is a time in the engine's spelling: seconds, a dot, nanoseconds.
-func unixNano(t time.Time) string {
-	nano := strconv.Itoa(t.Nanosecond())
-	return strconv.FormatInt(t.Unix(), 10) + "." + "000000000"[len(nano):] + nano
-}
+func unixNano(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond()) }
 
 // sizeOfTar sums up the regular files of an archive.
 func sizeOfTar(r io.Reader) (int64, error) {

@@ -18,16 +18,13 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/internal/agent"
 )
 
-// listenTime is how long a start waits for a node to listen.
-const listenTime = 30 * time.Second
-
-// node is one container with its volume. Only the holder of turn may use the fields after it. The
+// node is one container with its volume. Only the holder of Turn may use the fields after it. The
 // fields before down never change.
 type node struct {
-	id     harness.NodeID
 	name   string // of the container
 	volume string
 	host   int // the last byte of its address
@@ -35,7 +32,7 @@ type node struct {
 
 	down atomic.Pointer[end] // nil: it is up, as far as is known; read without turn
 
-	turn  chan struct{} // a lock of size 1 that can be waited for with a context: operations on one container are serial
+	fleet.Turn
 	setup setup
 	// containerID is the engine's name of the container, which a wipe replaces.
 	containerID string
@@ -53,7 +50,7 @@ type end struct {
 
 func newNode(runID string, id harness.NodeID, host int) *node {
 	name := "assay-" + runID + "-" + string(id)
-	n := &node{id: id, name: name, volume: name, host: host, turn: make(chan struct{}, 1)}
+	n := &node{Turn: fleet.NewTurn(id), name: name, volume: name, host: host}
 	n.ended("it has not been started")
 	return n
 }
@@ -66,17 +63,6 @@ func (n *node) ended(why string) { n.down.Store(&end{why: why}) }
 func (n *node) endedByItself(s container.State) {
 	n.down.CompareAndSwap(nil, &end{why: fmt.Sprintf("it ended by itself with exit code %d", s.ExitCode), byItself: true})
 }
-
-func (n *node) lock(ctx context.Context) error {
-	select {
-	case n.turn <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("wait for another change of node %s: %w", n.id, ctx.Err())
-	}
-}
-
-func (n *node) unlock() { <-n.turn }
 
 // create makes n's container and volume; nothing runs yet. The creation itself is not cut short by
 // ctx, so that after a stop nobody creates anything that Stop could not see.
@@ -96,7 +82,7 @@ func (c *Cluster) create(ctx context.Context, e *engine, n *node) error {
 
 // request describes n's container to testcontainers.
 func (c *Cluster) request(n *node) testcontainers.ContainerRequest {
-	marks := labels(c.runID, map[string]string{LabelNode: string(n.id)})
+	marks := labels(c.runID, map[string]string{LabelNode: string(n.ID)})
 	c.mu.Lock()
 	direct := c.direct
 	c.mu.Unlock()
@@ -116,7 +102,7 @@ func (c *Cluster) request(n *node) testcontainers.ContainerRequest {
 	return testcontainers.ContainerRequest{
 		Image: n.setup.image, Name: n.name, Labels: marks, ExposedPorts: ports, Cmd: n.setup.args, Env: n.setup.env,
 		Networks:       []string{c.network()},
-		ConfigModifier: func(cfg *container.Config) { cfg.Hostname = string(n.id) },
+		ConfigModifier: func(cfg *container.Config) { cfg.Hostname = string(n.ID) },
 		HostConfigModifier: func(h *container.HostConfig) {
 			h.NetworkMode = container.NetworkMode(c.network())
 			h.CapAdd = []string{"NET_ADMIN"}
@@ -126,7 +112,7 @@ func (c *Cluster) request(n *node) testcontainers.ContainerRequest {
 		},
 		EndpointSettingsModifier: func(nets map[string]*network.EndpointSettings) {
 			for _, s := range nets {
-				s.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: c.address(n.id)}
+				s.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: c.address(n.ID)}
 			}
 		},
 		LifecycleHooks: []testcontainers.ContainerLifecycleHooks{{PreCreates: []testcontainers.ContainerRequestHook{
@@ -145,7 +131,7 @@ func (c *Cluster) boot(ctx context.Context, e *engine, n *node) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	set := c.rules.of(n.id, c.address)
+	set := c.rules.of(n.ID, c.address)
 	rules, err := set.Encode()
 	if err != nil {
 		return fmt.Errorf("encode the active rules: %w", err)
@@ -160,7 +146,7 @@ func (c *Cluster) boot(ctx context.Context, e *engine, n *node) error {
 		}
 		_, err = e.api.CopyToContainer(step, n.name, client.CopyToContainerOptions{DestinationPath: "/", Content: archive})
 		if err != nil {
-			return fmt.Errorf("copy the active rules to node %s: %w", n.id, err)
+			return fmt.Errorf("copy the active rules to node %s: %w", n.ID, err)
 		}
 		n.stored = rules
 	}
@@ -176,11 +162,11 @@ func (c *Cluster) boot(ctx context.Context, e *engine, n *node) error {
 	return c.listens(ctx, e, n, since)
 }
 
-// listens returns when the node accepts connections, or has had listenTime to do so: a long
+// listens returns when the node accepts connections, or has had fleet.ListenTime to do so: a long
 // recovery is no error. A node that ends instead is harness.ErrNodeExited. since is when it was
 // started.
 func (c *Cluster) listens(ctx context.Context, e *engine, n *node, since time.Time) error {
-	limited, cancel := context.WithTimeout(ctx, listenTime)
+	limited, cancel := context.WithTimeout(ctx, fleet.ListenTime)
 	defer cancel()
 	exited := make(chan string, 1) // how it ended; "" when it did not
 	go func() {
@@ -191,7 +177,7 @@ func (c *Cluster) listens(ctx context.Context, e *engine, n *node, since time.Ti
 		}
 		exited <- how
 	}()
-	address := c.addr(n.id, c.sys.Ports[0].Name)
+	address := c.addr(n.ID, c.sys.Ports[0].Name)
 	retry := time.NewTicker(10 * time.Millisecond)
 	defer retry.Stop()
 	for {
@@ -204,7 +190,7 @@ func (c *Cluster) listens(ctx context.Context, e *engine, n *node, since time.Ti
 		case <-limited.Done():
 			if how := <-exited; how != "" {
 				n.down.Store(&end{why: "it ended by itself " + how, byItself: true})
-				return fmt.Errorf("node %s: %w %s", n.id, harness.ErrNodeExited, how)
+				return fmt.Errorf("node %s: %w %s", n.ID, harness.ErrNodeExited, how)
 			}
 			return ctx.Err()
 		}
@@ -268,12 +254,12 @@ func (e *engine) diskSize(ctx context.Context, n *node) (int64, error) {
 	}
 	copied, err := e.api.CopyFromContainer(ctx, n.name, client.CopyFromContainerOptions{SourcePath: n.setup.data})
 	if err != nil {
-		return 0, fmt.Errorf("read the data of node %s: %w", n.id, err)
+		return 0, fmt.Errorf("read the data of node %s: %w", n.ID, err)
 	}
 	defer copied.Content.Close()
 	size, err := sizeOfTar(copied.Content)
 	if err != nil {
-		return 0, fmt.Errorf("read the data of node %s: %w", n.id, err)
+		return 0, fmt.Errorf("read the data of node %s: %w", n.ID, err)
 	}
 	_, _ = io.Copy(io.Discard, copied.Content)
 	return size, nil

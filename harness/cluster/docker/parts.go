@@ -1,11 +1,10 @@
 package docker
 
 import (
-	"path/filepath"
-
 	"fmt"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 )
 
@@ -32,9 +31,4 @@ func (c *Cluster) down(id harness.NodeID) (harness.NodeState, bool) {
 }
 
 // Panics implements harness.Panicker. It reads the nodes' logs, so it needs Config.LogDir.
-func (c *Cluster) Panics() []harness.Panic {
-	if c.logDir == "" {
-		return nil
-	}
-	return harness.PanicsIn(c.sys.Nodes, func(n harness.NodeID) string { return filepath.Join(c.logDir, string(n)+".log") })
-}
+func (c *Cluster) Panics() []harness.Panic { return fleet.Panics(c.logDir, c.sys.Nodes) }

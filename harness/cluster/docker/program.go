@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"debug/elf"
 	"errors"
@@ -59,14 +60,5 @@ func checkStatic(path, arch string) error {
 
 // goArch is Go's name for an architecture in the engine's spelling.
 func goArch(engine string) string {
-	switch engine {
-	case "x86_64", "amd64":
-		return "amd64"
-	case "aarch64", "arm64":
-		return "arm64"
-	case "":
-		return runtime.GOARCH
-	default:
-		return engine
-	}
+	return cmp.Or(map[string]string{"x86_64": "amd64", "aarch64": "arm64"}[engine], engine, runtime.GOARCH)
 }

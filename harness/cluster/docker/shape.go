@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -53,12 +54,7 @@ func (b *rulebook) add(rules []harness.Rule, frozen map[harness.NodeID]bool) *sh
 func (b *rulebook) remove(s *shape) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for i, other := range b.shapes {
-		if other == s {
-			b.shapes = append(b.shapes[:i:i], b.shapes[i+1:]...)
-			return
-		}
-	}
+	b.shapes = slices.DeleteFunc(b.shapes, func(other *shape) bool { return other == s })
 }
 
 // any says whether any shape is active.
@@ -196,11 +192,11 @@ func (c *Cluster) checkRules(rules []harness.Rule) error {
 func (c *Cluster) frozen(ctx context.Context) (map[harness.NodeID]bool, error) {
 	all := make(map[harness.NodeID]bool)
 	for _, n := range c.nodes {
-		if err := n.lock(ctx); err != nil {
+		if err := n.Lock(ctx); err != nil {
 			return nil, err
 		}
-		all[n.id] = n.paused > 0
-		n.unlock()
+		all[n.ID] = n.paused > 0
+		n.Unlock()
 	}
 	return all, nil
 }
@@ -208,11 +204,7 @@ func (c *Cluster) frozen(ctx context.Context) (map[harness.NodeID]bool, error) {
 // syncAll makes the rules in all containers what the rulebook says, and counts what the former ones
 // did.
 func (c *Cluster) syncAll(ctx context.Context, e *engine) error {
-	return c.each(func(n *node) error {
-		if err := n.lock(ctx); err != nil {
-			return err
-		}
-		defer n.unlock()
+	return c.each(ctx, func(n *node) error {
 		if _, err := c.use(); err != nil {
 			return nil // stopped: there is no network any more
 		}
@@ -227,7 +219,7 @@ func (c *Cluster) sync(ctx context.Context, e *engine, n *node) error {
 	if n.down.Load() != nil || n.paused > 0 {
 		return nil
 	}
-	set := c.rules.of(n.id, c.address)
+	set := c.rules.of(n.ID, c.address)
 	rules, err := set.Encode()
 	if err != nil {
 		return err
@@ -261,7 +253,7 @@ func (c *Cluster) collect(ctx context.Context, e *engine, n *node) {
 	}
 	report, err := e.agent(ctx, n.name, agent.CmdCounters, nil)
 	if err != nil {
-		c.logger.Warn("cannot count what the rules in a node did", "node", n.id, "err", err)
+		c.logger.Warn("cannot count what the rules in a node did", "node", n.ID, "err", err)
 		return
 	}
 	c.rules.count(report)

@@ -146,10 +146,5 @@ func localPrefixes() []occupied {
 // network is one where the engine runs on this machine itself, and only then do containers'
 // addresses lead anywhere.
 func isLocal(addr netip.Addr) bool {
-	for _, p := range localPrefixes() {
-		if p.Addr() == addr {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(localPrefixes(), func(o occupied) bool { return o.Addr() == addr })
 }

@@ -7,12 +7,10 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/agent"
 )
-
-// maxName bounds what becomes part of a container's name.
-const maxName = 64
 
 // checkSystem says why a system cannot run in containers.
 func checkSystem(sys *target.System) error {
@@ -23,22 +21,9 @@ func checkSystem(sys *target.System) error {
 		return fmt.Errorf("%d nodes do not fit into a network of containers (want 1 to %d)", len(sys.Nodes), maxNodes)
 	}
 	for _, id := range sys.Nodes {
-		if err := checkName("node", string(id)); err != nil {
+		if err := fleet.CheckName("node", string(id), "containers"); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// checkName says why something's name cannot be part of a container's name.
-func checkName(what, name string) error {
-	for _, r := range name {
-		if (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '-' {
-			return fmt.Errorf("bad %s %q (want only a-z, 0-9 and -, since it names containers)", what, name)
-		}
-	}
-	if name == "" || len(name) > maxName {
-		return fmt.Errorf("bad %s %q (want 1 to %d characters)", what, name, maxName)
 	}
 	return nil
 }

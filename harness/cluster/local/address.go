@@ -12,15 +12,13 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 )
 
 const (
-	// dialTime bounds an attempt to connect.
-	dialTime = 5 * time.Second
 	// Ports are drawn from here where a node cannot have the one that it asks for. They lie below
 	// those that systems give to outgoing connections, one of which might otherwise have a node's
 	// port while the node is down.
@@ -43,7 +41,7 @@ type table struct {
 func newTable(nodes []*node, chosen [][]endpoint) *table {
 	t := &table{of: make(map[harness.NodeID][]endpoint), at: make(map[endpoint]*node)}
 	for i, n := range nodes {
-		t.of[n.id] = chosen[i]
+		t.of[n.ID] = chosen[i]
 		for _, e := range chosen[i] {
 			t.at[e] = n
 		}
@@ -145,7 +143,7 @@ func (c *Cluster) addr(id harness.NodeID, port string) string {
 func (c *Cluster) endpoints(n *node) []endpoint {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.at.of[n.id]
+	return c.at.of[n.ID]
 }
 
 // dial implements target.Place and is what clients connect with. A node that is known to be down
@@ -161,8 +159,8 @@ func (c *Cluster) dial(ctx context.Context, network, address string) (net.Conn, 
 		return nil, fmt.Errorf("no node has the address %q", address)
 	}
 	if s := n.status(); s.down {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("node %s is %s: %w", n.id, s.why, syscall.ECONNREFUSED)}
+		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("node %s is %s: %w", n.ID, s.why, syscall.ECONNREFUSED)}
 	}
-	d := net.Dialer{Timeout: dialTime}
+	d := net.Dialer{Timeout: fleet.DialTime}
 	return d.DialContext(ctx, network, address)
 }

@@ -15,25 +15,17 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/program"
 )
 
-const (
-	// startTries bounds how often a cluster is started over because another process took one of its
-	// ports.
-	startTries = 5
-	// readyPoll is how often a cluster that starts is asked whether it is ready.
-	readyPoll = 20 * time.Millisecond
-	// shutdownTime is how long a node has to end by itself after SIGTERM.
-	shutdownTime = 10 * time.Second
-	// holdTime bounds how long Stop waits for operations on nodes, and then for processes to be
-	// gone.
-	holdTime = 15 * time.Second
-)
+// startTries bounds how often a cluster is started over because another process took one of its
+// ports.
+const startTries = 5
 
 // ErrStopped is returned (wrapped) when a cluster is used after Stop.
-var ErrStopped = errors.New("the cluster has been stopped")
+var ErrStopped = fleet.ErrStopped
 
 // Config describes a cluster of processes. Target and RunID are required.
 type Config struct {
@@ -59,8 +51,7 @@ type Cluster struct {
 	starter  *starter
 	patience time.Duration // how long a node has after SIGTERM
 
-	life     context.Context // ends when Stop is called, with the cause ErrStopped
-	end      context.CancelCauseFunc
+	life     *fleet.Life
 	stopTurn chan struct{} // a lock of size 1: one Stop after the other
 
 	// own finds the executable that runs when a target names none. What it found is in ownPath,
@@ -71,7 +62,6 @@ type Cluster struct {
 
 	mu    sync.Mutex    // guards what follows; held for field access only
 	ports []target.Port // of the system; nil before it is made
-	idle  chan struct{} // closed when Start has returned; nil before Start
 	at    *table        // nil before addresses are chosen
 }
 
@@ -98,10 +88,9 @@ func New(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{
-		cfg: cfg, home: h, starter: newStarter(), patience: shutdownTime,
+		cfg: cfg, home: h, life: fleet.NewLife(), starter: newStarter(), patience: fleet.ShutdownTime,
 		stopTurn: make(chan struct{}, 1), own: program.Own, ownTurn: make(chan struct{}, 1),
 	}
-	c.life, c.end = context.WithCancelCause(context.Background())
 	if c.sys, err = cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial}); err != nil {
 		return nil, err
 	}
@@ -112,25 +101,12 @@ func New(cfg Config) (*Cluster, error) {
 	c.ports = c.sys.Ports
 	c.mu.Unlock()
 	for _, id := range c.sys.Nodes {
-		if err := checkName("node", string(id)); err != nil {
+		if err := fleet.CheckName("node", string(id), "a directory"); err != nil {
 			return nil, err
 		}
-		c.nodes = append(c.nodes, &node{id: id, dir: filepath.Join(h.root, string(id)), turn: make(chan struct{}, 1)})
+		c.nodes = append(c.nodes, &node{Turn: fleet.NewTurn(id), dir: filepath.Join(h.root, string(id))})
 	}
 	return c, nil
-}
-
-// checkName says whether a name can be that of a file.
-func checkName(what, name string) error {
-	for _, r := range name {
-		if (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '-' {
-			return fmt.Errorf("bad %s %q (want only a-z, 0-9 and -, since it names a directory)", what, name)
-		}
-	}
-	if name == "" || len(name) > 64 {
-		return fmt.Errorf("bad %s %q (want 1 to 64 characters)", what, name)
-	}
-	return nil
 }
 
 // Nodes implements harness.Cluster.
@@ -146,7 +122,7 @@ func (c *Cluster) Open(ctx context.Context, process int) (harness.Client, error)
 
 // started says why nodes cannot be reached; nil when they can.
 func (c *Cluster) started() error {
-	if c.life.Err() != nil {
+	if c.life.Over() {
 		return ErrStopped
 	}
 	c.mu.Lock()
@@ -158,52 +134,12 @@ func (c *Cluster) started() error {
 }
 
 // node finds a node by its name.
-func (c *Cluster) node(id harness.NodeID) (*node, error) {
-	for _, n := range c.nodes {
-		if n.id == id {
-			return n, nil
-		}
-	}
-	return nil, fmt.Errorf("unknown node %q (want one of %v)", id, c.sys.Nodes)
-}
-
-// bound returns a context that also ends when Stop is called.
-func (c *Cluster) bound(ctx context.Context) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	release := context.AfterFunc(c.life, func() { cancel(ErrStopped) })
-	return ctx, func() {
-		release()
-		cancel(context.Canceled)
-	}
-}
+func (c *Cluster) node(id harness.NodeID) (*node, error) { return fleet.Find(c.nodes, id) }
 
 // Start implements harness.Cluster. It fails at once if Stop is called meanwhile. If another
 // process has taken a port in the meantime, it starts the whole cluster again, with other ports and
 // empty directories.
-func (c *Cluster) Start(ctx context.Context) error {
-	done, err := c.beginStart()
-	if err != nil {
-		return err
-	}
-	defer done()
-	ctx, release := c.bound(ctx)
-	defer release()
-	return c.start(ctx)
-}
-
-func (c *Cluster) beginStart() (done func(), err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.life.Err() != nil:
-		return nil, ErrStopped
-	case c.idle != nil:
-		return nil, errors.New("the cluster was started before; create a new one")
-	}
-	idle := make(chan struct{})
-	c.idle = idle
-	return func() { close(idle) }, nil
-}
+func (c *Cluster) Start(ctx context.Context) error { return c.life.Start(ctx, c.start) }
 
 func (c *Cluster) start(ctx context.Context) error {
 	begin := time.Now()
@@ -218,7 +154,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		return fmt.Errorf("create the directory of the nodes' logs: %w", err)
 	}
 	for _, n := range c.nodes {
-		n.log = filepath.Join(logs, string(n.id)+".log")
+		n.log = fleet.Log(logs, n.ID)
 	}
 	go c.starter.run()
 	for try := 1; ; try++ {
@@ -271,7 +207,7 @@ func (c *Cluster) await(ctx context.Context) error {
 			}
 		})
 	}
-	err := c.sys.Await(waiting, readyPoll)
+	err := c.sys.Await(waiting, fleet.ReadyPoll)
 	cause := context.Cause(waiting)
 	cancel(nil)
 	watches.Wait()
@@ -293,12 +229,12 @@ func (c *Cluster) each(ctx context.Context, do func(context.Context, *node) erro
 	var all sync.WaitGroup
 	for i, n := range c.nodes {
 		all.Go(func() {
-			defer harness.Guard("node "+string(n.id), &errs[i])
-			if err := n.lock(ctx); err != nil {
+			defer harness.Guard("node "+string(n.ID), &errs[i])
+			if err := n.Lock(ctx); err != nil {
 				errs[i] = err
 				return
 			}
-			defer n.unlock()
+			defer n.Unlock()
 			if errs[i] = do(ctx, n); errs[i] != nil {
 				cancel(errGivenUp)
 			}

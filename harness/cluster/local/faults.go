@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 )
 
 // withNode does something to a node while nobody else does. Stop ends the context.
@@ -19,12 +20,12 @@ func (c *Cluster) withNode(ctx context.Context, id harness.NodeID, do func(conte
 	if err != nil {
 		return err
 	}
-	ctx, release := c.bound(ctx)
+	ctx, release := c.life.Bound(ctx)
 	defer release()
-	if err := n.lock(ctx); err != nil {
+	if err := n.Lock(ctx); err != nil {
 		return err
 	}
-	defer n.unlock()
+	defer n.Unlock()
 	if err := c.started(); err != nil { // a stop came first
 		return err
 	}
@@ -48,12 +49,12 @@ func (c *Cluster) kill(ctx context.Context, n *node) (harness.Effect, error) {
 	}
 	n.endFreeze()
 	if err := p.kill(ctx); err != nil {
-		return harness.Effect{}, fmt.Errorf("node %s: %w", n.id, err)
+		return harness.Effect{}, fmt.Errorf("node %s: %w", n.ID, err)
 	}
 	if !p.exit.killed {
-		return harness.Effect{Text: fmt.Sprintf("%s ended by itself before it could be killed: %s", n.id, p.exit.how)}, nil
+		return harness.Effect{Text: fmt.Sprintf("%s ended by itself before it could be killed: %s", n.ID, p.exit.how)}, nil
 	}
-	return harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed (process %d gone)", n.id, p.pid)}, nil
+	return harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed (process %d gone)", n.ID, p.pid)}, nil
 }
 
 // Shutdown implements harness.Killer. It kills a node that does not end within 10 s, such as a
@@ -67,17 +68,17 @@ func (c *Cluster) Shutdown(ctx context.Context, id harness.NodeID) (effect harne
 		begin := time.Now()
 		ended, err := c.terminate(ctx, p)
 		if err != nil {
-			return fmt.Errorf("stop node %s: %w", n.id, err)
+			return fmt.Errorf("stop node %s: %w", n.ID, err)
 		}
 		how := "ended by SIGTERM after " + time.Since(begin).Round(time.Millisecond).String()
 		n.endFreeze()
 		if !ended {
 			if err := p.kill(ctx); err != nil {
-				return fmt.Errorf("node %s: %w", n.id, err)
+				return fmt.Errorf("node %s: %w", n.ID, err)
 			}
 			how = fmt.Sprintf("did not end by SIGTERM within %v and was killed", c.patience)
 		}
-		effect = harness.Effect{Count: 1, Text: fmt.Sprintf("%s %s, exit code %d", n.id, how, p.exit.code)}
+		effect = harness.Effect{Count: 1, Text: fmt.Sprintf("%s %s, exit code %d", n.ID, how, p.exit.code)}
 		return nil
 	})
 	return effect, err
@@ -131,12 +132,7 @@ func (c *Cluster) Wipe(ctx context.Context, id harness.NodeID) (effect harness.E
 		if p := n.proc.Load(); p != nil {
 			p.asked.Store(true) // whatever it ended of, it is down for want of a disk now
 		}
-		switch {
-		case struck.Count > 0:
-			effect = harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed, its disk with %d bytes deleted", n.id, size)}
-		case size > 0:
-			effect = harness.Effect{Count: 1, Text: fmt.Sprintf("%s was down, its disk with %d bytes deleted", n.id, size)}
-		}
+		effect = fleet.Wiped(n.ID, struck, size)
 		return nil
 	})
 	return effect, err

@@ -3,9 +3,8 @@
 package local
 
 import (
-	"path/filepath"
-
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 )
 
@@ -29,9 +28,4 @@ func (c *Cluster) down(id harness.NodeID) (harness.NodeState, bool) {
 }
 
 // Panics implements harness.Panicker. It reads the nodes' logs, so it needs Config.LogDir.
-func (c *Cluster) Panics() []harness.Panic {
-	if c.cfg.LogDir == "" {
-		return nil
-	}
-	return harness.PanicsIn(c.sys.Nodes, func(n harness.NodeID) string { return filepath.Join(c.cfg.LogDir, string(n)+".log") })
-}
+func (c *Cluster) Panics() []harness.Panic { return fleet.Panics(c.cfg.LogDir, c.sys.Nodes) }

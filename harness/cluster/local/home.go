@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/internal/osproc"
 	"github.com/assay-project/assay/internal/owner"
 )
@@ -43,7 +44,7 @@ type home struct {
 }
 
 func newHome(dir, runID string) (*home, error) {
-	if err := checkName("run ID", runID); err != nil {
+	if err := fleet.CheckName("run ID", runID, "a directory"); err != nil {
 		return nil, err
 	}
 	h := &home{root: filepath.Join(os.TempDir(), prefix+runID), mark: runID + "-" + rand.Text()}

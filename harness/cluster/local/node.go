@@ -14,39 +14,22 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 )
 
-// listenTime is how long a start waits for a node to listen.
-const listenTime = 30 * time.Second
-
-// node is one node, whether it runs or not. id and dir never change, log not after Start has begun;
-// fields after turn belong to whoever holds it.
+// node is one node, whether it runs or not. ID and dir never change, log not after Start has begun;
+// fields after Turn belong to whoever holds it.
 type node struct {
-	id  harness.NodeID
 	dir string // its disk, and its program's working directory
 	log string
 
 	proc atomic.Pointer[process] // the latest; nil: there was none; changed by whoever holds turn
 
-	// turn is a lock of size 1 that can be waited for with a context: operations on one node are
-	// serial.
-	turn   chan struct{}
+	fleet.Turn
 	files  map[string][]byte // written before the latest start
 	freeze *freeze           // of the process that runs; nil: it is not frozen
 }
-
-func (n *node) lock(ctx context.Context) error {
-	select {
-	case n.turn <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("wait for another change of node %s: %w", n.id, context.Cause(ctx))
-	}
-}
-
-func (n *node) unlock() { <-n.turn }
 
 // status is what is known of a node without asking it.
 type status struct {
@@ -81,13 +64,13 @@ func (c *Cluster) boot(ctx context.Context, n *node) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	spec, err := c.sys.Process(n.id)
+	spec, err := c.sys.Process(n.ID)
 	if err != nil {
-		return fmt.Errorf("configure node %s: %w", n.id, err)
+		return fmt.Errorf("configure node %s: %w", n.ID, err)
 	}
 	program, err := c.program(ctx, spec.Program)
 	if err != nil {
-		return fmt.Errorf("node %s: %w", n.id, err)
+		return fmt.Errorf("node %s: %w", n.ID, err)
 	}
 	if err := n.write(spec.Files); err != nil {
 		return err
@@ -95,15 +78,15 @@ func (c *Cluster) boot(ctx context.Context, n *node) error {
 	// The port may have gone to another process since it was chosen, or since the node ended. That
 	// is not the node's doing.
 	if err := taken(c.endpoints(n)); err != nil {
-		return fmt.Errorf("node %s: %w", n.id, err)
+		return fmt.Errorf("node %s: %w", n.ID, err)
 	}
 	p, err := c.spawn(n, program, spec)
 	if err != nil {
-		return fmt.Errorf("start node %s: %w", n.id, err)
+		return fmt.Errorf("start node %s: %w", n.ID, err)
 	}
 	n.freeze = nil
 	n.proc.Store(p)
-	go p.watch(n.id, c.cfg.Logger)
+	go p.watch(n.ID, c.cfg.Logger)
 	return c.listens(ctx, n, p)
 }
 
@@ -136,18 +119,18 @@ func (c *Cluster) ownProgram(ctx context.Context) (_ string, err error) {
 // write makes the node's directory and writes files into it.
 func (n *node) write(files map[string][]byte) error {
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
-		return fmt.Errorf("create the directory of node %s: %w", n.id, err)
+		return fmt.Errorf("create the directory of node %s: %w", n.ID, err)
 	}
 	for name, data := range files {
 		if !filepath.IsLocal(name) {
-			return fmt.Errorf("bad file name %q of node %s (want a path inside of its directory)", name, n.id)
+			return fmt.Errorf("bad file name %q of node %s (want a path inside of its directory)", name, n.ID)
 		}
 		path := filepath.Join(n.dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			return fmt.Errorf("write %s of node %s: %w", name, n.id, err)
+			return fmt.Errorf("write %s of node %s: %w", name, n.ID, err)
 		}
 		if err := os.WriteFile(path, data, 0o600); err != nil {
-			return fmt.Errorf("write %s of node %s: %w", name, n.id, err)
+			return fmt.Errorf("write %s of node %s: %w", name, n.ID, err)
 		}
 	}
 	n.files = files
@@ -175,14 +158,14 @@ func (c *Cluster) spawn(n *node, program string, spec target.Process) (*process,
 	return &process{cmd: cmd, pid: cmd.Process.Pid, log: n.log, logFrom: from, ended: make(chan struct{})}, nil
 }
 
-// listens returns when the node accepts connections on its first port, or has had listenTime to do
+// listens returns when the node accepts connections on its first port, or has had fleet.ListenTime to do
 // so: a long recovery is no error. A node that ends instead is harness.ErrNodeExited.
 func (c *Cluster) listens(ctx context.Context, n *node, p *process) error {
-	limit := time.NewTimer(listenTime)
+	limit := time.NewTimer(fleet.ListenTime)
 	defer limit.Stop()
 	retry := time.NewTicker(5 * time.Millisecond)
 	defer retry.Stop()
-	d := net.Dialer{Timeout: dialTime}
+	d := net.Dialer{Timeout: fleet.DialTime}
 	first := c.endpoints(n)[0]
 	for {
 		conn, err := d.DialContext(ctx, "tcp", first)
@@ -205,14 +188,14 @@ func (c *Cluster) listens(ctx context.Context, n *node, p *process) error {
 func (c *Cluster) erase(ctx context.Context, n *node) error {
 	if p := n.running(); p != nil {
 		if err := p.kill(ctx); err != nil {
-			return fmt.Errorf("node %s: %w", n.id, err)
+			return fmt.Errorf("node %s: %w", n.ID, err)
 		}
 	}
 	if err := os.RemoveAll(n.dir); err != nil {
-		return fmt.Errorf("wipe node %s: %w", n.id, err)
+		return fmt.Errorf("wipe node %s: %w", n.ID, err)
 	}
 	if err := os.Mkdir(n.dir, 0o700); err != nil {
-		return fmt.Errorf("wipe node %s: %w", n.id, err)
+		return fmt.Errorf("wipe node %s: %w", n.ID, err)
 	}
 	return nil
 }

@@ -134,7 +134,7 @@ func (p pause) undo(ctx context.Context) (effect harness.Effect, err error) {
 		}
 		if err := thawGroup(f.proc.pid); err != nil && !f.proc.over() && osproc.Alive(f.proc.pid) {
 			f.holders++
-			return fmt.Errorf("resume node %s: %w", n.id, err)
+			return fmt.Errorf("resume node %s: %w", n.ID, err)
 		}
 		n.freeze = nil
 		return nil

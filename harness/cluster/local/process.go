@@ -201,9 +201,9 @@ func (s *starter) close() { s.once.Do(func() { close(s.closed) }) }
 func (c *Cluster) exited(n *node, p *process) error {
 	words := p.lastWords()
 	if err := taken(c.endpoints(n)); errors.Is(err, errPortTaken) {
-		return fmt.Errorf("node %s: %w, and it ended with %s: %s", n.id, err, p.exit.how, words)
+		return fmt.Errorf("node %s: %w, and it ended with %s: %s", n.ID, err, p.exit.how, words)
 	}
-	err := fmt.Errorf("node %s: %w with %s: %s", n.id, harness.ErrNodeExited, p.exit.how, words)
+	err := fmt.Errorf("node %s: %w with %s: %s", n.ID, harness.ErrNodeExited, p.exit.how, words)
 	if saysTaken(words) { // whoever took it may be gone
 		return fmt.Errorf("%w (%w)", err, errPortTaken)
 	}

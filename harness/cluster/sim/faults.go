@@ -24,14 +24,20 @@ const (
 	noSpace
 )
 
+// take waits for the machine of a node. Without an error, the caller must give it back.
+func (c *Cluster) take(ctx context.Context, n harness.NodeID) (*machine, error) {
+	m, err := c.machine(n)
+	if err != nil {
+		return nil, err
+	}
+	return m, m.take(ctx)
+}
+
 // strike runs f with the node's machine, unless no process runs there: then there is nothing to
 // hurt, and no effect.
 func (c *Cluster) strike(ctx context.Context, n harness.NodeID, f func(m *machine) harness.Effect) (harness.Effect, error) {
-	m, err := c.machine(n)
+	m, err := c.take(ctx, n)
 	if err != nil {
-		return harness.Effect{}, err
-	}
-	if err := m.take(ctx); err != nil {
 		return harness.Effect{}, err
 	}
 	defer m.give()
@@ -89,11 +95,8 @@ func (c *Cluster) CutPower(ctx context.Context, n harness.NodeID) (harness.Effec
 
 // Wipe implements harness.Wiper. It also deletes the disk of a node that is down.
 func (c *Cluster) Wipe(ctx context.Context, n harness.NodeID) (harness.Effect, error) {
-	m, err := c.machine(n)
+	m, err := c.take(ctx, n)
 	if err != nil {
-		return harness.Effect{}, err
-	}
-	if err := m.take(ctx); err != nil {
 		return harness.Effect{}, err
 	}
 	defer m.give()
@@ -229,11 +232,8 @@ type slowness struct{ least, most time.Duration }
 
 // SlowDisk implements harness.SlowDisks. If several are active on one node, the last one applies.
 func (c *Cluster) SlowDisk(ctx context.Context, n harness.NodeID, least, most time.Duration) (harness.Undo, error) {
-	m, err := c.machine(n)
+	m, err := c.take(ctx, n)
 	if err != nil {
-		return nil, err
-	}
-	if err := m.take(ctx); err != nil {
 		return nil, err
 	}
 	defer m.give()
@@ -273,11 +273,8 @@ type hardwareFault struct {
 // breakDisk works on a node that is down, too: the disk stays in the machine, across crashes, until
 // the fault is undone.
 func (c *Cluster) breakDisk(ctx context.Context, n harness.NodeID, f hardwareFault) (harness.Undo, error) {
-	m, err := c.machine(n)
+	m, err := c.take(ctx, n)
 	if err != nil {
-		return nil, err
-	}
-	if err := m.take(ctx); err != nil {
 		return nil, err
 	}
 	defer m.give()
@@ -320,11 +317,8 @@ const (
 // of that was flushed a while ago. Otherwise it flips one bit, or one bit in each of several
 // consecutive pages. Half of the picks hit a closed segment, if there is one.
 func (c *Cluster) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (harness.Effect, error) {
-	m, err := c.machine(n)
+	m, err := c.take(ctx, n)
 	if err != nil {
-		return harness.Effect{}, err
-	}
-	if err := m.take(ctx); err != nil {
 		return harness.Effect{}, err
 	}
 	defer m.give()
