@@ -39,8 +39,6 @@ type load struct {
 	finished bool  // the generator has no more ops
 }
 
-func (l *load) counts() histories.OpCounts { return l.ops }
-
 // loadPhase generates load and lets the nemesis strike for Test.Time, then waits for what is open
 // and for everything to be healed.
 func (r *run) loadPhase(ctx context.Context) error {

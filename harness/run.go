@@ -115,7 +115,7 @@ func (r *run) progress(p Phase, elapsed, total time.Duration) {
 	}
 	pr := Progress{Phase: p, Elapsed: elapsed, Total: total}
 	if r.load != nil {
-		pr.Ops = r.load.counts()
+		pr.Ops = r.load.ops
 	}
 	if r.t.Nemesis != nil && p == Load {
 		pr.Faults = r.t.Nemesis.Now()

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -82,12 +83,7 @@ func (t *Test) check() error {
 	case len(t.Cluster.Nodes()) == 0:
 		return fmt.Errorf("%w: its cluster has no nodes", ErrTest)
 	}
-	if t.Recovery == 0 {
-		t.Recovery = DefaultRecovery
-	}
-	if t.OpTimeout == 0 {
-		t.OpTimeout = DefaultOpTimeout
-	}
+	t.Recovery, t.OpTimeout = cmp.Or(t.Recovery, DefaultRecovery), cmp.Or(t.OpTimeout, DefaultOpTimeout)
 	if t.Logger == nil {
 		t.Logger = slog.New(slog.DiscardHandler)
 	}

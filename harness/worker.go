@@ -36,7 +36,6 @@ type completion struct {
 	slot    int
 	invoked bool
 	op      histories.Op // as recorded
-	process int          // of the slot's next op
 	err     error        // of the harness
 }
 
@@ -56,7 +55,7 @@ func (w *worker) loop(ctx context.Context) {
 	defer close(w.exited)
 	for t := range w.work {
 		c := w.do(ctx, t)
-		c.slot, c.process = w.slot, int(w.process.Load())
+		c.slot = w.slot
 		w.done <- c
 	}
 	w.close()

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/report"
@@ -46,25 +48,20 @@ func Run(ctx context.Context, catalog experiment.Catalog, rows []Row, o Options)
 		return nil, err
 	}
 	all := make([]progress, len(rows))
-	next := make(chan [2]int) // a row and one of its cases
-	var wg sync.WaitGroup
-	for range max(1, o.Jobs) {
-		wg.Go(func() {
-			for at := range next {
-				m.step(ctx, &all[at[0]], at[1])
-			}
-		})
-	}
+	var jobs errgroup.Group
+	jobs.SetLimit(max(1, o.Jobs))
 	for i := range rows {
 		p := &all[i]
 		p.row, p.parts = &rows[i], make([]report.MatrixRow, max(1, len(rows[i].Cases)))
 		p.left = len(p.parts)
 		for j := range p.parts {
-			next <- [2]int{i, j}
+			jobs.Go(func() error {
+				m.step(ctx, p, j)
+				return nil
+			})
 		}
 	}
-	close(next)
-	wg.Wait()
+	_ = jobs.Wait() // no case returns an error
 	results := make([]report.MatrixRow, len(rows))
 	for i := range all {
 		results[i] = all[i].result
@@ -222,13 +219,10 @@ func (m *runner) cannot(c *Case) string {
 
 // bounds returns how many runs have to show what the case says, and how many may be made for that.
 func (m *runner) bounds(c *Case) (want, bound int) {
-	switch {
-	case !c.finds():
-		return m.Seeds, 2*m.Seeds + idleSeeds
-	case c.Seeds == 0:
-		return 1, defaultSeeds
+	if c.finds() {
+		return 1, cmp.Or(c.Seeds, defaultSeeds)
 	}
-	return 1, c.Seeds
+	return m.Seeds, 2*m.Seeds + idleSeeds
 }
 
 // try runs one seed. The run's directory is kept where it is not as expected.
@@ -250,7 +244,7 @@ func (m *runner) try(ctx context.Context, c *Case, seed uint64) (a answer, run, 
 	}
 	res, err := m.catalog.Run(ctx, spec, hooks)
 	if res == nil {
-		return failed, "", errorText(err)
+		return failed, "", err.Error()
 	}
 	if a, why = c.read(res); !c.expects(a) {
 		return a, res.Summary.Run, why
@@ -259,13 +253,6 @@ func (m *runner) try(ctx context.Context, c *Case, seed uint64) (a answer, run, 
 		return failed, res.Summary.Run, err.Error()
 	}
 	return a, "", why
-}
-
-func errorText(err error) string {
-	if err == nil {
-		return "no result"
-	}
-	return err.Error()
 }
 
 // ended is a result that is not as expected.
@@ -281,19 +268,9 @@ func (m *runner) spec(c *Case, seed uint64) (experiment.Spec, error) {
 	if c.Nemesis != "" {
 		s.Nemesis = strings.Split(c.Nemesis, ",")
 	}
-	for _, n := range []struct{ to, from *int }{{&s.Nodes, &c.Nodes}, {&s.Rate, &c.Rate}, {&s.Clients, &c.Clients}} {
-		if *n.from != 0 {
-			*n.to = *n.from
-		}
-	}
-	for _, d := range []struct{ to, from *time.Duration }{{&s.Time, &c.Time}, {&s.Interval, &c.Interval}} {
-		if *d.from != 0 {
-			*d.to = *d.from
-		}
-	}
-	if c.Workload != "" {
-		s.Workload = c.Workload
-	}
+	s.Nodes, s.Rate, s.Clients = cmp.Or(c.Nodes, s.Nodes), cmp.Or(c.Rate, s.Rate), cmp.Or(c.Clients, s.Clients)
+	s.Time, s.Interval = cmp.Or(c.Time, s.Time), cmp.Or(c.Interval, s.Interval)
+	s.Workload = cmp.Or(c.Workload, s.Workload)
 	if c.Plan == "" {
 		return s, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -133,14 +134,10 @@ type delay struct {
 // delays lists the distinct delays of the set in the order of the rules.
 func (s RuleSet) delays() []delay {
 	var all []delay
-	seen := make(map[delay]bool)
 	for _, r := range s.Rules {
-		d := delay{r.ID, r.DelayMin, r.DelayMax}
-		if r.Drop || r.DelayMax == 0 || seen[d] {
-			continue
+		if d := (delay{r.ID, r.DelayMin, r.DelayMax}); !r.Drop && r.DelayMax != 0 && !slices.Contains(all, d) {
+			all = append(all, d)
 		}
-		seen[d] = true
-		all = append(all, d)
 	}
 	return all
 }

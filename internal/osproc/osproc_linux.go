@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,20 +12,14 @@ import (
 
 // BootID identifies this boot of the machine. It is empty if unknown.
 func BootID() string {
-	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return ""
-	}
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(id))
 }
 
 // Space identifies the namespace of process ids, as in "pid:[4026531836]". It is empty if there are
 // none.
 func Space() string {
-	link, err := os.Readlink("/proc/self/ns/pid")
-	if err != nil {
-		return ""
-	}
+	link, _ := os.Readlink("/proc/self/ns/pid")
 	return link
 }
 
@@ -195,28 +190,11 @@ func CPUTime(pid int) (used time.Duration, ok bool) {
 // if the environment cannot be read: the process has ended, or belongs to another user.
 func HasEnv(pid int, setting string) bool {
 	env, err := os.ReadFile(dirOf(pid) + "/environ")
-	if err != nil {
-		return false
-	}
-	for one := range bytes.SplitSeq(env, []byte{0}) {
-		if string(one) == setting {
-			return true
-		}
-	}
-	return false
+	return err == nil && slices.Contains(strings.Split(string(env), "\x00"), setting)
 }
 
 // WithEnv returns all processes for which HasEnv is true, except this one.
 func WithEnv(setting string) ([]int, error) {
 	pids, err := all()
-	if err != nil {
-		return nil, err
-	}
-	var found []int
-	for _, pid := range pids {
-		if pid != os.Getpid() && HasEnv(pid, setting) {
-			found = append(found, pid)
-		}
-	}
-	return found, nil
+	return slices.DeleteFunc(pids, func(pid int) bool { return pid == os.Getpid() || !HasEnv(pid, setting) }), err
 }

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -211,17 +212,8 @@ func (p parser) bad(name string) error {
 
 // complete fills in what 0 stands for, and checks the rest.
 func (cfg *Config) complete() error {
-	for _, n := range []struct {
-		to        *int
-		otherwise int
-	}{{&cfg.Partitions, defaultPartitions}, {&cfg.Topics, 1}, {&cfg.InFlight, 1}} {
-		if *n.to == 0 {
-			*n.to = n.otherwise
-		}
-	}
-	if cfg.Batch == (Range{}) {
-		cfg.Batch = Range{1, 1}
-	}
+	cfg.Partitions, cfg.Topics = cmp.Or(cfg.Partitions, defaultPartitions), cmp.Or(cfg.Topics, 1)
+	cfg.InFlight, cfg.Batch = cmp.Or(cfg.InFlight, 1), cmp.Or(cfg.Batch, Range{1, 1})
 	if cfg.Partitions < 1 || cfg.Partitions > mostPartitions || !cfg.Batch.within(mostBatch) {
 		return fmt.Errorf("bad partitions=%d or batch=%d-%d (want 1 to %d partitions, and a batch of 1 to %d)", cfg.Partitions, cfg.Batch.Min, cfg.Batch.Max, mostPartitions, mostBatch)
 	}
