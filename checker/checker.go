@@ -23,7 +23,8 @@ const (
 )
 
 // Fenced is how long, in ns, an old leader may keep answering after a promote, once every fault is
-// healed. It is a generous limit for the time until it learns of the new epoch (docs/guarantees.md).
+// healed. It is a generous limit for the time until it learns of the new epoch
+// (docs/guarantees.md).
 const Fenced = int64(2e9)
 
 // Class names a kind of anomaly. Each has one definition in docs/anomalies.md.

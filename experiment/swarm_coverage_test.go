@@ -80,7 +80,8 @@ func (c coverage) supports(t *testing.T, p *prepared) {
 	}
 }
 
-// unexplained returns what was not drawn and has no reason. It removes the reasons that it has used.
+// unexplained returns what was not drawn and has no reason. It removes the reasons that it has
+// used.
 func (c coverage) unexplained(unused map[string]string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c)), func(what string) bool {
 		for pattern := range leftOut() {

@@ -6,8 +6,9 @@ import (
 	"strconv"
 )
 
-// Unwell returns why the cluster did not recover: the notes NoteAway, NoteLags and NoteUnwell before
-// the last NoteRecovery. It returns none if the cluster did recover, or if nobody said why not.
+// Unwell returns why the cluster did not recover: the notes NoteAway, NoteLags and NoteUnwell
+// before the last NoteRecovery. It returns none if the cluster did recover, or if nobody said why
+// not.
 func (e *Events) Unwell() (all []Noted) {
 	recovery := e.Recovery()
 	if recovery == nil || recovery.Err == "" {

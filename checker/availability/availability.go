@@ -33,7 +33,8 @@ type Config struct {
 	// times in Excused.
 	Budget time.Duration
 	// Follower is how long a leader may keep sends waiting while one follower is struck. Leader is
-	// how long new sends may fail while only the leader is stopped. Unless both are set, only Budget applies.
+	// how long new sends may fail while only the leader is stopped. Unless both are set, only
+	// Budget applies.
 	Follower, Leader time.Duration
 	// Excused returns when faults excuse that a partition acknowledges nothing. The spans may
 	// overlap. nil: while any fault is on, and for one Budget after it.

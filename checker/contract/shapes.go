@@ -48,8 +48,8 @@ func Copies(k int, s Storage) Rule {
 	return lossOf(s, func(int) int { return k }, "as many nodes were damaged as an acknowledgement waits for")
 }
 
-// Majority is Copies for a majority of the group, as in Raft. It trusts that a damaged node does not
-// vote before it has caught up. If it does, add WipedVoters.
+// Majority is Copies for a majority of the group, as in Raft. It trusts that a damaged node does
+// not vote before it has caught up. If it does, add WipedVoters.
 func Majority(s Storage) Rule {
 	return lossOf(s, func(members int) int { return members/2 + 1 }, "a majority of the nodes were damaged")
 }

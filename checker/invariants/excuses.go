@@ -3,6 +3,7 @@ package invariants
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/assay-project/assay/histories"
@@ -129,13 +130,21 @@ func LeadsOn(copies Copies, lossy bool) Excuse {
 	return func(s *state, t *term, n *node, x *entry, now int64) string {
 		k := s.hurt(n, x, now, destructive()...)
 		if lossy && n == t.node && n.epoch == t.epoch && n.reopened.lost == 0 && k != nil && k.Harm != histories.HarmDisk {
-			return fmt.Sprintf("the leader returned from %s without its unflushed tail, and led on", k)
+			return fmt.Sprintf("the leader returned from %s without its unflushed tail, and led on", mishap(k))
 		}
 		if s.countHurt(n.group.nodes, x, now, histories.HarmBits) > 0 && s.countHurt(n.group.nodes, x, now, taking(lossy)...) >= copies.Nodes {
 			return "a flipped bit looked like a torn write, and no other required copy was sound"
 		}
 		return ""
 	}
+}
+
+// mishap names a destructive strike in a sentence: "the power loss of n1 at 13.0s".
+func mishap(k *histories.Strike) string {
+	what := map[histories.Harm]string{
+		histories.HarmDisk: "disk loss", histories.HarmBits: "flipped bit", histories.HarmUnsynced: "power loss", histories.HarmWrites: "disk failure",
+	}[k.Harm]
+	return fmt.Sprintf("the %s of %s at %s", what, strings.Join(k.Nodes, ","), histories.Seconds(k.From))
 }
 
 // taking returns the harms that can take a copy that was confirmed. lossy: it was not flushed.
@@ -207,6 +216,6 @@ func LastInSync(lossy, eligible bool) Excuse {
 		if eligible && k.Harm == histories.HarmUnsynced && !restarted {
 			return ""
 		}
-		return fmt.Sprintf("the last replica in sync returned from %s without its tail, and led on", k)
+		return fmt.Sprintf("the last replica in sync returned from %s without its tail, and led on", mishap(k))
 	}
 }

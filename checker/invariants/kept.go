@@ -195,7 +195,7 @@ func (s *state) destroyed(g *group, x *entry, now int64) string {
 	if latest == nil {
 		return ""
 	}
-	return fmt.Sprintf("no disk has the message after %s", latest)
+	return fmt.Sprintf("no disk has the message after %s", mishap(latest))
 }
 
 // keeper returns a node whose disk has an entry now; nil for none. What a node has that is down
@@ -220,8 +220,8 @@ func destructive() []histories.Harm {
 	return []histories.Harm{histories.HarmDisk, histories.HarmBits, histories.HarmUnsynced, histories.HarmWrites}
 }
 
-// damage returns the last strike with one of some harms that was on at a node within a time; nil for
-// none. A flipped bit stays until the node has another disk.
+// damage returns the last strike with one of some harms that was on at a node within a time; nil
+// for none. A flipped bit stays until the node has another disk.
 func (s *state) damage(node string, from, to int64, harms ...histories.Harm) *histories.Strike {
 	for i := range slices.Backward(s.strikes) {
 		k := &s.strikes[i]
@@ -243,8 +243,8 @@ func (s *state) hurt(n *node, x *entry, now int64, harms ...histories.Harm) *his
 	return s.damage(n.name, x.Time, now, harms...)
 }
 
-// since reports whether a strike with one of some harms has begun at a node since its log was opened.
-// The events tell its effect only when the log is opened again.
+// since reports whether a strike with one of some harms has begun at a node since its log was
+// opened. The events tell its effect only when the log is opened again.
 func (s *state) since(n *node, now int64, harms ...histories.Harm) bool {
 	k := s.damage(n.name, n.opened, now, harms...)
 	return k != nil && k.From >= n.opened

@@ -212,8 +212,8 @@ func (f *forger) judged(t *testing.T, mode string) checker.Result {
 	return c.Promise().Invariants(f.events).Check(t.Context(), f.ops)
 }
 
-// If the operator had to make a topic again, its old partitions are lost as a whole. That is allowed
-// if most of its controllers were lost just then, or all its replicas.
+// If the operator had to make a topic again, its old partitions are lost as a whole. That is
+// allowed if most of its controllers were lost just then, or all its replicas.
 func TestTopicMadeAgain(t *testing.T) {
 	for name, c := range map[string]struct {
 		script func(f *insync)

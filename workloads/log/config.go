@@ -27,7 +27,7 @@ const (
 	OptDeaths     = "deaths"
 	OptReadFrom   = "read-from" // leader, follower
 	OptAcks       = "acks"      // "0": none; ladder
-	OptRetries    = "retries"   // by the client's own library
+	OptRetries    = "retries"   // how often a producer sends a batch again
 )
 
 // Values of OptLoop and OptAcks, and the one of OptRemake that is no duration.

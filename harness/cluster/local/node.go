@@ -158,8 +158,8 @@ func (c *Cluster) spawn(n *node, program string, spec target.Process) (*process,
 	return &process{cmd: cmd, pid: cmd.Process.Pid, log: n.log, logFrom: from, ended: make(chan struct{})}, nil
 }
 
-// listens returns when the node accepts connections on its first port, or has had fleet.ListenTime to do
-// so: a long recovery is no error. A node that ends instead is harness.ErrNodeExited.
+// listens returns when the node accepts connections on its first port, or has had fleet.ListenTime
+// to do so: a long recovery is no error. A node that ends instead is harness.ErrNodeExited.
 func (c *Cluster) listens(ctx context.Context, n *node, p *process) error {
 	limit := time.NewTimer(fleet.ListenTime)
 	defer limit.Stop()

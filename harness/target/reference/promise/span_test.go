@@ -105,7 +105,8 @@ func TestDamageOfUnknownGroup(t *testing.T) {
 	}
 }
 
-// Replicas may differ after the leader lost its power, in its group alone, and until somebody is promoted.
+// Replicas may differ after the leader lost its power, in its group alone, and until somebody is
+// promoted.
 func TestDivergence(t *testing.T) {
 	power := hit("power", "n1", true, 10, 12)
 	k := after(async("async"), facts(power))
