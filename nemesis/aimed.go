@@ -30,13 +30,13 @@ func featuresOf(c harness.Cluster) (configured, all []harness.Feature) {
 	if largest(harness.GroupsOf(c)) >= 3 {
 		all = append(all, featureThree)
 	}
-	if _, ok := harness.Can[harness.Transferrer](c); ok {
+	if has[harness.Transferrer](c) {
 		all = append(all, featureElects)
 	}
-	if _, ok := harness.Can[harness.Partitioned](c); ok {
+	if has[harness.Partitioned](c) {
 		all = append(all, featureInSync)
 	}
-	if promotes(c) {
+	if has[harness.Promoter](c) {
 		all = append(all, featurePromote)
 	}
 	return configured, all

@@ -151,11 +151,11 @@ func (f *configure) look(ctx context.Context, c harness.Cluster, want harness.Se
 		if f.Nodes.silent(n, false) {
 			return harness.Effect{}, nil
 		}
-		switch has, err := can.Configured(ctx, n, want.Name); {
-		case err == nil && has == want.Value:
+		switch value, err := can.Configured(ctx, n, want.Name); {
+		case err == nil && value == want.Value:
 			return harness.Effect{Count: 1}, nil
-		case err == nil && !f.Nodes.doubted(want.Name, has):
-			return harness.Effect{}, fmt.Errorf("the topic has %s=%q, but the change to %q was acknowledged", want.Name, has, want.Value)
+		case err == nil && !f.Nodes.doubted(want.Name, value):
+			return harness.Effect{}, fmt.Errorf("the topic has %s=%q, but the change to %q was acknowledged", want.Name, value, want.Value)
 		}
 		return harness.Effect{}, nil
 	})

@@ -38,16 +38,14 @@ func (f *corrupt) inject(ctx context.Context, d harness.Disks, s harness.Stage, 
 		return err
 	}
 	undo := func(ctx context.Context) (harness.Effect, error) {
-		said, err := f.handOver(ctx, s, nodes)
-		effect.Text = and(effect.Text, said)
+		handed, err := f.handOver(ctx, s, nodes)
 		if err != nil {
-			return effect, err
+			return saying(effect, handed), err
 		}
-		said, err = f.rejoin(ctx, s, slices.DeleteFunc(slices.Clone(nodes), f.Nodes.Down)) // it may have started them
-		effect.Text = and(effect.Text, said)
-		return effect, err
+		said, err := f.rejoin(ctx, s, slices.DeleteFunc(slices.Clone(nodes), f.Nodes.Down)) // it may have started them
+		return saying(effect, handed, said), err
 	}
-	if _, kills := harness.Can[harness.Killer](s.Cluster); kills && rng.IntN(2) == 0 {
+	if has[harness.Killer](s.Cluster) && rng.IntN(2) == 0 {
 		said, err := f.notice(ctx, s.Cluster, nodes, damage)
 		effect.Text = and(effect.Text, said)
 		return undo, err
@@ -155,11 +153,10 @@ func (f *repair) Draw(ctx context.Context, c harness.Cluster, _ harness.Strike) 
 			return nil, err
 		}
 		lead, led := harness.LeaderOf(states)
-		_, elects := harness.Can[harness.Membership](c)
 		sound := f.Nodes.soundest(states, []harness.NodeID{f.victim}) != ""
 		switch {
 		case f.last && led && lead.Node != f.victim:
-		case f.last && !led && elects && !sound: // a damaged log does not start, and without one the group begins anew
+		case f.last && !led && has[harness.Membership](c) && !sound: // a damaged log does not start, and without one the group begins anew
 		case slices.ContainsFunc(in.members, func(n harness.NodeID) bool { return n != f.victim && f.Nodes.Wiped(n) }):
 			return nil, fmt.Errorf("%w: another node was wiped and has not caught up", harness.ErrNotNow)
 		case !sound:
@@ -174,9 +171,7 @@ func (f *repair) Draw(ctx context.Context, c harness.Cluster, _ harness.Strike) 
 // repairs repairs the victims of a strike that flipped bits, one after the other. What nobody else
 // has is not repaired.
 func (c *crew) repairs(ctx context.Context, after *strike, lasts time.Duration) {
-	_, wipes := harness.Can[harness.Wiper](c.s.Cluster)
-	_, boots := harness.Can[harness.Killer](c.s.Cluster)
-	if !wipes || !boots {
+	if !has[harness.Wiper](c.s.Cluster) || !has[harness.Killer](c.s.Cluster) {
 		return
 	}
 	for _, victim := range after.nodes {
@@ -201,8 +196,7 @@ func (c *crew) repair(ctx context.Context, victim harness.NodeID, at harness.Str
 func (c *crew) lastRepairs(ctx context.Context) (err error) {
 	defer harness.Guard("repairing damaged nodes", &err)
 	g, groups := harness.Can[harness.Groups](c.s.Cluster)
-	_, wipes := harness.Can[harness.Wiper](c.s.Cluster)
-	if !groups || !wipes || !handsOver(c.s.Cluster) {
+	if !groups || !has[harness.Wiper](c.s.Cluster) || !handsOver(c.s.Cluster) {
 		return nil
 	}
 	for number, members := range g.Groups() {

@@ -54,8 +54,7 @@ func (f *disk) inject(ctx context.Context, d harness.Disks, s harness.Stage, _ h
 	return func(ctx context.Context) (harness.Effect, error) {
 		effect, err := undo(ctx)
 		restarted, rerr := f.restart(ctx, s, nodes)
-		effect.Text = and(effect.Text, restarted)
-		return effect, errors.Join(err, rerr)
+		return saying(effect, restarted), errors.Join(err, rerr)
 	}, err
 }
 
@@ -112,8 +111,8 @@ func restartFailed(ctx context.Context, c harness.Cluster, nodes []harness.NodeI
 // groups. It asks all nodes at once.
 func failedStates(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) ([]harness.NodeState, error) {
 	states := make([][]harness.NodeState, len(nodes))
-	_, err := Each(nodes, func(n harness.NodeID) (effect harness.Effect, err error) {
-		states[slices.Index(nodes, n)], err = statesOf(ctx, c, n)
+	_, err := each(nodes, func(i int) (effect harness.Effect, err error) {
+		states[i], err = statesOf(ctx, c, nodes[i])
 		return effect, err
 	})
 	var failed []harness.NodeState

@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -52,42 +53,29 @@ func (v Victims) Draw(ctx context.Context, c harness.Cluster, at harness.Strike)
 // injection is harness.Fault.Inject with an ability of the cluster.
 type injection[T any] func(ctx context.Context, can T, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error)
 
-// using returns a fault that needs victims, and one ability of the cluster. ability says it in
-// words, for Unsupported.
-func using[T any](v Victims, ability string, inject injection[T]) harness.Fault {
-	return simple{v, ability, func(c harness.Cluster) (injector, bool) {
-		can, ok := harness.Can[T](c)
-		return func(ctx context.Context, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
-			return inject(ctx, can, s, at, nodes)
-		}, ok
-	}}
+// simple is a fault that needs victims, and one ability of the cluster.
+type simple[T any] struct {
+	Victims
+	ability string // in words, for Unsupported
+	inject  injection[T]
 }
 
-// injector is harness.Fault.Inject.
-type injector func(context.Context, harness.Stage, harness.Strike, []harness.NodeID) (harness.Undo, error)
-
-// simple is the fault that using returns.
-type simple struct {
-	Victims
-	ability string
-	in      func(c harness.Cluster) (inject injector, ok bool)
+func using[T any](v Victims, ability string, inject injection[T]) simple[T] {
+	return simple[T]{v, ability, inject}
 }
 
 // Supports implements harness.Fault.
-func (f simple) Supports(c harness.Cluster) error {
-	if _, ok := f.in(c); !ok {
-		return Unsupported(f.Spec, f.ability)
-	}
-	return f.Victims.Supports(c)
+func (f simple[T]) Supports(c harness.Cluster) error {
+	return cmp.Or(lacks[T](c, f.Spec, f.ability), f.Victims.Supports(c))
 }
 
 // Inject implements harness.Fault.
-func (f simple) Inject(ctx context.Context, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
-	inject, ok := f.in(s.Cluster)
+func (f simple[T]) Inject(ctx context.Context, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	can, ok := harness.Can[T](s.Cluster)
 	if !ok {
 		return nil, Unsupported(f.Spec, f.ability)
 	}
-	return inject(ctx, s, at, nodes)
+	return f.inject(ctx, can, s, at, nodes)
 }
 
 // Draw chooses the victims of a strike. They are nodes of c that have the role of spec now, and
@@ -99,35 +87,22 @@ func (t *Nodes) Draw(ctx context.Context, c harness.Cluster, at harness.Strike, 
 
 // supportsRole says why nobody of a cluster can have a role.
 func supportsRole(c harness.Cluster, s Spec) error {
-	if _, ok := harness.Can[harness.Observer](c); !ok && s.Moment != "" {
+	size, byLead := largest(harness.GroupsOf(c)), s.Role == RoleLeader || s.Role == RoleFollower
+	bySync := s.Role == RoleInSync || s.Role == RoleBehind || s.Moment == harness.MomentAsked || s.Moment == harness.MomentAlone
+	switch {
+	case s.Moment != "" && !has[harness.Observer](c):
 		return Unsupported(s, "tell what its nodes do")
-	}
-	if _, ok := harness.Can[harness.Partitioned](c); !ok && (s.Moment == harness.MomentAsked || s.Moment == harness.MomentAlone) {
+	case bySync && !has[harness.Partitioned](c):
 		return fmt.Errorf("fault %s: this cluster has no replicas in sync: %w", s, harness.ErrUnsupported)
-	}
-	groups := harness.GroupsOf(c)
-	switch s.Role {
-	case RoleOne, RoleMajority, RoleAll:
-	case RoleLeader, RoleFollower:
-		if _, ok := harness.Can[harness.Groups](c); !ok {
-			return fmt.Errorf("fault %s: this cluster does not say who leads: %w", s, harness.ErrUnsupported)
-		}
-		if s.Role == RoleFollower && largest(groups) < 2 {
-			return fmt.Errorf("fault %s: no group has a follower (add nodes)", s)
-		}
-	case RoleMinority:
-		if n := largest(groups); minority(n) == 0 {
-			return fmt.Errorf("fault %s: a minority of %d nodes is empty (want at least 3 nodes in a group)", s, n)
-		}
-	case RoleInSync, RoleBehind:
-		if _, ok := harness.Can[harness.Partitioned](c); !ok {
-			return fmt.Errorf("fault %s: this cluster has no replicas in sync: %w", s, harness.ErrUnsupported)
-		}
-	case RoleController:
-		if _, ok := harness.Can[harness.Controlled](c); !ok {
-			return fmt.Errorf("fault %s: this cluster has no controller: %w", s, harness.ErrUnsupported)
-		}
-	default:
+	case byLead && !has[harness.Groups](c):
+		return fmt.Errorf("fault %s: this cluster does not say who leads: %w", s, harness.ErrUnsupported)
+	case s.Role == RoleFollower && size < 2:
+		return fmt.Errorf("fault %s: no group has a follower (add nodes)", s)
+	case s.Role == RoleMinority && minority(size) == 0:
+		return fmt.Errorf("fault %s: a minority of %d nodes is empty (want at least 3 nodes in a group)", s, size)
+	case s.Role == RoleController && !has[harness.Controlled](c):
+		return fmt.Errorf("fault %s: this cluster has no controller: %w", s, harness.ErrUnsupported)
+	case !slices.Contains(Roles(), s.Role):
 		return fmt.Errorf("fault %s: no node can be drawn by the role %q; the fault must draw its victims itself", s, s.Role)
 	}
 	return nil

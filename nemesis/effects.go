@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/assay-project/assay/harness"
@@ -14,13 +13,18 @@ import (
 // Each calls do for all nodes at once, and combines their effects. An error names its node. A panic
 // becomes an error.
 func Each(nodes []harness.NodeID, do func(harness.NodeID) (harness.Effect, error)) (harness.Effect, error) {
+	return each(nodes, func(i int) (harness.Effect, error) { return do(nodes[i]) })
+}
+
+// each is Each with the indexes of the nodes.
+func each(nodes []harness.NodeID, do func(i int) (harness.Effect, error)) (harness.Effect, error) {
 	effects := make([]harness.Effect, len(nodes))
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
 			defer harness.Guard(string(n), &errs[i])
-			if effects[i], errs[i] = do(n); errs[i] != nil {
+			if effects[i], errs[i] = do(i); errs[i] != nil {
 				errs[i] = fmt.Errorf("%s: %w", n, errs[i])
 			}
 		})
@@ -35,14 +39,12 @@ func combine(nodes []harness.NodeID, effects []harness.Effect) harness.Effect {
 		return effects[0]
 	}
 	var sum harness.Effect
-	var texts []string
 	for i, e := range effects {
 		sum.Count += e.Count
 		if e.Text != "" {
-			texts = append(texts, fmt.Sprintf("%s: %s", nodes[i], e.Text))
+			sum.Text = and(sum.Text, fmt.Sprintf("%s: %s", nodes[i], e.Text))
 		}
 	}
-	sum.Text = strings.Join(texts, "; ")
 	return sum
 }
 
@@ -71,24 +73,17 @@ func retry(ctx context.Context, try func() error) error {
 // InjectEach injects a lasting fault into all nodes at once, and returns one Undo for all. The Undo
 // is never nil: if one node fails, the others must still be healed.
 func InjectEach(ctx context.Context, nodes []harness.NodeID, inject func(context.Context, harness.NodeID) (harness.Undo, error)) (harness.Undo, error) {
-	var mu sync.Mutex // guards undos; held for map accesses only
-	undos := make(map[harness.NodeID]harness.Undo)
-	_, err := Each(nodes, func(n harness.NodeID) (harness.Effect, error) {
-		undo, err := inject(ctx, n)
-		mu.Lock()
-		defer mu.Unlock()
-		undos[n] = undo
-		return harness.Effect{}, err
+	undos := make([]harness.Undo, len(nodes))
+	_, err := each(nodes, func(i int) (none harness.Effect, err error) {
+		undos[i], err = inject(ctx, nodes[i])
+		return none, err
 	})
 	return func(ctx context.Context) (harness.Effect, error) {
-		return Each(nodes, func(n harness.NodeID) (harness.Effect, error) {
-			mu.Lock()
-			undo := undos[n]
-			mu.Unlock()
-			if undo == nil {
+		return each(nodes, func(i int) (harness.Effect, error) {
+			if undos[i] == nil {
 				return harness.Effect{}, nil
 			}
-			return undo(ctx)
+			return undos[i](ctx)
 		})
 	}, err
 }
@@ -107,25 +102,44 @@ func boot(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (up []
 	if !ok {
 		return nil, "", fmt.Errorf("restart nodes: %w", harness.ErrUnsupported)
 	}
-	runs := make([]bool, len(nodes))
-	e, err := Each(nodes, func(n harness.NodeID) (harness.Effect, error) {
-		err := k.Boot(ctx, n)
+	up = make([]harness.NodeID, len(nodes))
+	e, err := each(nodes, func(i int) (harness.Effect, error) {
+		err := k.Boot(ctx, nodes[i])
 		if errors.Is(err, harness.ErrNodeExited) {
-			return harness.Effect{Text: fmt.Sprintf("%s did not come back: %v", n, err)}, nil
+			return harness.Effect{Text: fmt.Sprintf("%s did not come back: %v", nodes[i], err)}, nil
 		}
-		runs[slices.Index(nodes, n)] = err == nil
+		if err == nil {
+			up[i] = nodes[i]
+		}
 		return harness.Effect{}, err
 	})
-	for i, n := range nodes {
-		if runs[i] {
-			up = append(up, n)
-		}
-	}
-	return up, e.Text, err
+	return without(up, ""), e.Text, err
 }
 
 // Unsupported returns the error of a fault whose ability a cluster lacks. ability says what cannot
 // be done, such as "kill a process". It wraps harness.ErrUnsupported.
 func Unsupported(s Spec, ability string) error {
 	return fmt.Errorf("fault %s: neither this environment nor the mode can %s: %w", s, ability, harness.ErrUnsupported)
+}
+
+// lacks returns the error of Unsupported if a cluster does not have the ability T, and else nil.
+func lacks[T any](c harness.Cluster, s Spec, ability string) error {
+	if !has[T](c) {
+		return Unsupported(s, ability)
+	}
+	return nil
+}
+
+// has reports whether a cluster has the ability T.
+func has[T any](c harness.Cluster) bool {
+	_, ok := harness.Can[T](c)
+	return ok
+}
+
+// saying adds to the text of an effect what a part of a heal has said.
+func saying(effect harness.Effect, said ...string) harness.Effect {
+	for _, more := range said {
+		effect.Text = and(effect.Text, more)
+	}
+	return effect
 }

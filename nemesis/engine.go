@@ -51,9 +51,8 @@ func (n *Nemesis) Supports(c harness.Cluster) error {
 			return err
 		}
 	}
-	_, observes := harness.Can[harness.Observer](c)
 	for _, at := range n.plan.Strikes {
-		if (at.When != nil || at.Until != nil) && !observes {
+		if (at.When != nil || at.Until != nil) && !has[harness.Observer](c) {
 			return fmt.Errorf("strike %d waits for what a node does, which this environment does not report: %w", at.ID, harness.ErrUnsupported)
 		}
 		for _, node := range mentioned(&at) {
@@ -489,10 +488,7 @@ func (r *strike) heal(ctx context.Context, undo harness.Undo) error {
 		herr = fmt.Errorf("fault %s on %s was not healed: %w", r.at.Fault, join(r.nodes), herr)
 	}
 	if effect.Count > 0 {
-		op.Effect = effect.Text
-		if op.Effect == "" {
-			op.Effect = fmt.Sprint(effect.Count)
-		}
+		op.Effect = cmp.Or(effect.Text, fmt.Sprint(effect.Count))
 	} else if op.Err == "" {
 		op.Err = effect.Text
 	}
@@ -515,8 +511,8 @@ func (n *Nemesis) hide(label string) {
 	}
 }
 
-// names returns nodes as texts.
-func names(nodes []harness.NodeID) []string {
+// names returns nodes, or other words, as texts.
+func names[T ~string](nodes []T) []string {
 	texts := make([]string, len(nodes))
 	for i, n := range nodes {
 		texts[i] = string(n)

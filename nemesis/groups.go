@@ -17,23 +17,22 @@ type group struct {
 	members []harness.NodeID
 }
 
-// groupsWith returns the groups that n is in.
-func groupsWith(c harness.Cluster, n harness.NodeID) []group {
-	var all []group
+// groupsOf returns all groups.
+func groupsOf(c harness.Cluster) (all []group) {
 	for i, members := range harness.GroupsOf(c) {
-		if slices.Contains(members, n) {
-			all = append(all, group{i, members})
-		}
+		all = append(all, group{i, members})
 	}
 	return all
 }
 
+// groupsWith returns the groups that n is in.
+func groupsWith(c harness.Cluster, n harness.NodeID) []group {
+	return slices.DeleteFunc(groupsOf(c), func(g group) bool { return !slices.Contains(g.members, n) })
+}
+
 // shuffled returns the groups in random order.
 func shuffled(c harness.Cluster, rng *rand.Rand) []group {
-	var all []group
-	for i, members := range harness.GroupsOf(c) {
-		all = append(all, group{i, members})
-	}
+	all := groupsOf(c)
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }
@@ -56,19 +55,15 @@ func peers(c harness.Cluster, n harness.NodeID) []harness.NodeID {
 	}
 	var all []harness.NodeID
 	for _, g := range groups {
-		for _, m := range g.members {
-			if m != n && !slices.Contains(all, m) {
-				all = append(all, m)
-			}
-		}
+		all = append(all, g.members...)
 	}
-	return all
+	return without(distinct(all), n)
 }
 
 // struck returns the nodes that every role but RoleController may strike: all but controllers on
 // nodes of their own. Those are in no group, and have no messages.
 func struck(c harness.Cluster) []harness.NodeID {
-	if _, ok := harness.Can[harness.Controlled](c); !ok {
+	if !has[harness.Controlled](c) {
 		return c.Nodes()
 	}
 	return slices.DeleteFunc(slices.Clone(c.Nodes()), func(n harness.NodeID) bool { return len(groupsWith(c, n)) == 0 })
@@ -102,12 +97,7 @@ func merge(sets [][]harness.NodeID, members []harness.NodeID) [][]harness.NodeID
 			apart = append(apart, set)
 		}
 	}
-	for _, n := range members {
-		if !slices.Contains(one, n) {
-			one = append(one, n)
-		}
-	}
-	return append(apart, one)
+	return append(apart, distinct(append(one, members...)))
 }
 
 // around returns the one of sets that n is in; nil if it is in none.

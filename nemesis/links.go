@@ -21,64 +21,55 @@ const (
 
 // links makes every link of its victims worse, in both directions: those to other nodes and, where
 // the environment can shape them, those to clients.
-type links struct {
-	Victims
-	rule func(at harness.Strike) harness.Rule // without its ends
-}
+type links struct{ simple[harness.Network] }
 
 var _ harness.Fault = (*links)(nil)
 
 // newSlow delays packets.
 func newSlow(s Spec, n *Nodes) harness.Fault {
-	return &links{Victims{s, n}, func(harness.Strike) harness.Rule { return harness.Rule{DelayMin: slowMin, DelayMax: slowMax} }}
+	return newLinks(Victims{s, n}, func(harness.Strike) harness.Rule { return harness.Rule{DelayMin: slowMin, DelayMax: slowMax} })
 }
 
 // newLoss loses packets; how many is drawn with each strike.
 func newLoss(s Spec, n *Nodes) harness.Fault {
-	return &links{Victims{s, n}, func(at harness.Strike) harness.Rule {
+	return newLinks(Victims{s, n}, func(at harness.Strike) harness.Rule {
 		if s.Shape == shapeConnections {
 			return harness.Rule{Loss: pathLoss, Conns: pathShare}
 		}
 		return harness.Rule{Loss: lossMin + Random(at, streamLoss).Float64()*(lossMax-lossMin)}
-	}}
+	})
 }
-
-const netAbility = "shape the network"
 
 // Supports implements harness.Fault.
 func (f *links) Supports(c harness.Cluster) error {
-	if _, ok := harness.Can[harness.Network](c); !ok {
-		return Unsupported(f.Spec, netAbility)
-	}
-	if len(c.Nodes()) < 2 {
+	switch {
+	case !has[harness.Network](c):
+		return Unsupported(f.Spec, f.ability)
+	case len(c.Nodes()) < 2:
 		return noLinks(f.Spec)
-	}
-	if _, ok := harness.Can[harness.Simulator](c); !ok && f.Spec.Shape == shapeConnections {
+	case f.Spec.Shape == shapeConnections && !has[harness.Simulator](c):
 		return Unsupported(f.Spec, "tell connections apart")
 	}
 	return f.Victims.Supports(c)
 }
 
-// Inject implements harness.Fault.
-func (f *links) Inject(ctx context.Context, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
-	net, ok := harness.Can[harness.Network](s.Cluster)
-	if !ok {
-		return nil, Unsupported(f.Spec, netAbility)
-	}
-	shape := f.rule(at)
-	links := newLinkSet(shape)
-	for _, n := range nodes {
-		for _, other := range s.Cluster.Nodes() {
-			links.both(harness.Endpoint{Node: n}, harness.Endpoint{Node: other})
+// newLinks returns a fault with the rule that each strike draws, without its ends.
+func newLinks(v Victims, rule func(at harness.Strike) harness.Rule) harness.Fault {
+	return &links{using(v, "shape the network", func(ctx context.Context, net harness.Network, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+		links := newLinkSet(rule(at))
+		for _, n := range nodes {
+			for _, other := range s.Cluster.Nodes() {
+				links.both(harness.Endpoint{Node: n}, harness.Endpoint{Node: other})
+			}
+			if v.Spec.Shape == shapeConnections {
+				continue // the bad path is one between nodes
+			}
+			for _, c := range clientEnds(s) {
+				links.both(harness.Endpoint{Node: n}, c)
+			}
 		}
-		if f.Spec.Shape == shapeConnections {
-			continue // the bad path is one between nodes
-		}
-		for _, c := range clientEnds(s) {
-			links.both(harness.Endpoint{Node: n}, c)
-		}
-	}
-	return net.Shape(ctx, links.rules)
+		return net.Shape(ctx, links.rules)
+	})}
 }
 
 // generations is how many processes in a row of one client slot a shape covers. While it lasts,

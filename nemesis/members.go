@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,10 +31,7 @@ func newRemove(s Spec, n *Nodes) harness.Fault { return &remove{Victims{s, n}} }
 
 // Supports implements harness.Fault.
 func (f *remove) Supports(c harness.Cluster) error {
-	if _, ok := harness.Can[harness.Membership](c); !ok {
-		return Unsupported(f.Spec, membersAbility)
-	}
-	return f.Victims.Supports(c)
+	return cmp.Or(lacks[harness.Membership](c, f.Spec, membersAbility), f.Victims.Supports(c))
 }
 
 // Draw implements harness.Fault. It removes only one member of a group at a time. Otherwise the
@@ -66,8 +64,7 @@ func (f *remove) Inject(ctx context.Context, s harness.Stage, _ harness.Strike, 
 	effect, _, err := f.leave(ctx, s, nodes)
 	return func(ctx context.Context) (harness.Effect, error) {
 		said, err := admit(ctx, s, f.Nodes, nodes)
-		effect.Text = and(effect.Text, said)
-		return effect, err
+		return saying(effect, said), err
 	}, err
 }
 
@@ -123,13 +120,7 @@ func (f *replace) splits() (sides, ok bool) { return false, f.down }
 
 // Supports implements harness.Fault.
 func (f *replace) Supports(c harness.Cluster) error {
-	if _, ok := harness.Can[harness.Wiper](c); !ok {
-		return Unsupported(f.Spec, wipeAbility)
-	}
-	if _, ok := harness.Can[harness.Killer](c); !ok {
-		return Unsupported(f.Spec, "start a node again")
-	}
-	return f.remove.Supports(c)
+	return cmp.Or(lacks[harness.Wiper](c, f.Spec, wipeAbility), lacks[harness.Killer](c, f.Spec, bootAbility), f.remove.Supports(c))
 }
 
 // Inject implements harness.Fault.
@@ -146,13 +137,11 @@ func (f *replace) Inject(ctx context.Context, s harness.Stage, _ harness.Strike,
 		return func(ctx context.Context) (harness.Effect, error) {
 			// They counted as down, so that the heal of a broken disk has left them to this one.
 			_, restarted, err := restartFailed(ctx, s.Cluster, nodes)
-			effect.Text = and(effect.Text, restarted)
 			if err != nil {
-				return effect, err
+				return saying(effect, restarted), err
 			}
 			said, err := admit(ctx, s, f.Nodes, nodes)
-			effect.Text = and(effect.Text, said)
-			return effect, err
+			return saying(effect, restarted, said), err
 		}, nil
 	}
 	f.down = true
@@ -160,17 +149,15 @@ func (f *replace) Inject(ctx context.Context, s harness.Stage, _ harness.Strike,
 	effect.Text = and(effect.Text, wiped.Text)
 	return func(ctx context.Context) (harness.Effect, error) {
 		refused, err := Boot(ctx, s.Cluster, nodes)
-		effect.Text = and(effect.Text, refused)
 		if err != nil {
-			return effect, err
+			return saying(effect, refused), err
 		}
 		if refused != "" {
 			f.Nodes.owe(nodes, true)
-			return effect, nil
+			return saying(effect, refused), nil
 		}
 		said, err := admit(ctx, s, f.Nodes, nodes)
-		effect.Text = and(effect.Text, said)
-		return effect, err
+		return saying(effect, said), err
 	}, err
 }
 
@@ -191,7 +178,7 @@ func (v Victims) rejoin(ctx context.Context, s harness.Stage, started []harness.
 // admit has nodes that run take part in their groups again, where leaders are elected;
 // elsewhere it does nothing. On a node in no group, all groups may depend.
 func admit(ctx context.Context, s harness.Stage, all *Nodes, nodes []harness.NodeID) (said string, err error) {
-	if _, ok := harness.Can[harness.Recoverer](s.Cluster); !ok {
+	if !has[harness.Recoverer](s.Cluster) {
 		return "", nil
 	}
 	bare := slices.ContainsFunc(nodes, func(n harness.NodeID) bool { return len(groupsWith(s.Cluster, n)) == 0 })

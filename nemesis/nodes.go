@@ -19,8 +19,8 @@ type Nodes struct {
 	// wipesWait is harness.Plan.WipesWait.
 	wipesWait bool
 
-	mu     sync.Mutex // guards what follows, and the values of state; held for map accesses only
-	state  map[harness.NodeID]*condition
+	mu     sync.Mutex // guards what follows; held for map accesses only
+	state  map[harness.NodeID]condition
 	on     []string           // the kinds of the strikes that are on
 	harms  int                // how often a strike with a harm has begun or ended
 	doubts map[[2]string]bool // names and values of settings whose requests may still take effect
@@ -41,7 +41,7 @@ type condition struct {
 }
 
 func newNodes() *Nodes {
-	return &Nodes{turn: make(chan struct{}, 1), state: make(map[harness.NodeID]*condition), doubts: make(map[[2]string]bool)}
+	return &Nodes{turn: make(chan struct{}, 1), state: make(map[harness.NodeID]condition), doubts: make(map[[2]string]bool)}
 }
 
 // Down says whether a strike keeps n from running. Kinds with Downs do this.
@@ -141,10 +141,7 @@ func (t *Nodes) away(members []harness.NodeID) []harness.NodeID {
 func (t *Nodes) of(n harness.NodeID) condition {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if c := t.state[n]; c != nil {
-		return *c
-	}
-	return condition{}
+	return t.state[n]
 }
 
 // active returns how many strikes of a kind are on; without a name, of all kinds.
@@ -237,9 +234,7 @@ func (t *Nodes) end(k *Kind, number int, nodes []harness.NodeID) {
 			c.down--
 			c.frozen = nil // it died, and is not frozen when it is back
 		}
-		if i := slices.Index(c.frozen, number); i >= 0 {
-			c.frozen = slices.Delete(slices.Clone(c.frozen), i, i+1)
-		}
+		c.frozen = without(c.frozen, number)
 		if k.damages() {
 			c.damaging--
 		}
@@ -258,9 +253,8 @@ func (t *Nodes) change(nodes []harness.NodeID, how func(*condition)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, n := range nodes {
-		if t.state[n] == nil {
-			t.state[n] = &condition{}
-		}
-		how(t.state[n])
+		c := t.state[n]
+		how(&c)
+		t.state[n] = c
 	}
 }

@@ -27,13 +27,11 @@ func noLinks(s Spec) error {
 
 // Supports implements harness.Fault.
 func (f *partition) Supports(c harness.Cluster) error {
-	if _, ok := harness.Can[harness.Network](c); !ok {
+	if !has[harness.Network](c) {
 		return Unsupported(f.Spec, splitAbility)
 	}
-	if f.Spec.WithClients {
-		if s, ok := harness.Can[harness.ClientShaper](c); !ok || !s.ShapesClients() {
-			return Unsupported(f.Spec, "split clients from nodes")
-		}
+	if s, ok := harness.Can[harness.ClientShaper](c); f.Spec.WithClients && (!ok || !s.ShapesClients()) {
+		return Unsupported(f.Spec, "split clients from nodes")
 	}
 	n := largest(f.sets(c))
 	if n < 2 {

@@ -110,7 +110,7 @@ func (s *Set) checkStrike(all []harness.Strike, i int) error {
 	}
 	for _, w := range []*harness.When{at.When, at.Until} {
 		if w != nil && (!slices.Contains(harness.PlanMoments(), w.Moment) || w.Node == "" || w.Behind < 0 || w.Later < 0) {
-			return fmt.Errorf("unknown moment %q (want a moment and a node, as in \"led n1\"; the moments are %s)", w.Moment, joined(harness.PlanMoments()))
+			return fmt.Errorf("unknown moment %q (want a moment and a node, as in \"led n1\"; the moments are %s)", w.Moment, harness.OneOf(names(harness.PlanMoments())))
 		}
 	}
 	return nil

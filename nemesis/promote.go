@@ -11,8 +11,7 @@ import (
 // promote does what `assay admin promote` does. Without a role, and of the present leader, it never
 // forces. A follower that was asked for by role is forced where it has to be.
 type promote struct {
-	spec     Spec
-	nodes    *Nodes
+	Victims
 	forces   bool
 	ability  string
 	possible func(c harness.Cluster) bool
@@ -21,39 +20,29 @@ type promote struct {
 var _ harness.Fault = (*promote)(nil)
 
 func newPromote(s Spec, n *Nodes) harness.Fault {
-	return &promote{s, n, s.Role == RoleFollower, "promote a node (where nodes elect their leader, use transfer)", promotes}
+	return &promote{Victims{s, n}, s.Role == RoleFollower, "promote a node (where nodes elect their leader, use transfer)", has[harness.Promoter]}
 }
 
 // newTransfer returns the fault that hands a group over to a follower, as operators do before they
 // stop a leader. The follower fetches what it lacks, and nothing is lost.
 func newTransfer(s Spec, n *Nodes) harness.Fault {
-	return &promote{s, n, false, "hand a group over", handsOver}
+	return &promote{Victims{s, n}, false, "hand a group over", handsOver}
 }
 
 // handsOver says whether an operator can give a group of c another leader without a loss.
 func handsOver(c harness.Cluster) bool {
-	_, transfers := harness.Can[harness.Transferrer](c)
-	_, promotes := harness.Can[harness.Promoter](c)
-	return transfers || promotes
+	return has[harness.Transferrer](c) || has[harness.Promoter](c)
 }
-
-func promotes(c harness.Cluster) bool {
-	_, ok := harness.Can[harness.Promoter](c)
-	return ok
-}
-
-// Name implements harness.Fault.
-func (f *promote) Name() string { return f.spec.Text }
 
 // Supports implements harness.Fault.
 func (f *promote) Supports(c harness.Cluster) error {
 	if !f.possible(c) {
-		return Unsupported(f.spec, f.ability)
+		return Unsupported(f.Spec, f.ability)
 	}
-	if f.spec.Role == roleGreatest {
+	if f.Spec.Role == roleGreatest {
 		return nil
 	}
-	return supportsRole(c, f.spec)
+	return supportsRole(c, f.Spec)
 }
 
 // Draw implements harness.Fault. Without a role, there are no victims: the promote itself chooses
@@ -62,27 +51,27 @@ func (f *promote) Draw(ctx context.Context, c harness.Cluster, at harness.Strike
 	if len(harness.GroupsOf(c)) == 0 {
 		return nil, fmt.Errorf("%w: there is no group to promote in", harness.ErrNotNow)
 	}
-	if f.spec.Role == roleGreatest {
+	if f.Spec.Role == roleGreatest {
 		return nil, nil
 	}
-	usable := func(n harness.NodeID) bool { return !f.nodes.Frozen(n) }
-	if _, transfers := harness.Can[harness.Transferrer](c); transfers && f.nodes.wipesWait { // the leader has to reach it
-		usable = func(n harness.NodeID) bool { return !f.nodes.absent(n) }
+	usable := func(n harness.NodeID) bool { return !f.Nodes.Frozen(n) }
+	if has[harness.Transferrer](c) && f.Nodes.wipesWait { // the leader has to reach it
+		usable = func(n harness.NodeID) bool { return !f.Nodes.absent(n) }
 	}
-	return f.nodes.draw(ctx, c, at, f.spec.Role, usable)
+	return f.Nodes.draw(ctx, c, at, f.Spec.Role, usable)
 }
 
 // Inject implements harness.Fault. It repeats a refused promote until at.For is over. Then the
 // strike had no effect.
 func (f *promote) Inject(ctx context.Context, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 	if !f.possible(s.Cluster) {
-		return nil, Unsupported(f.spec, f.ability)
+		return nil, Unsupported(f.Spec, f.ability)
 	}
 	who, number, err := f.choose(ctx, s.Cluster, at, nodes)
 	if err != nil {
 		return nil, err
 	}
-	if _, ok := harness.Can[harness.Transferrer](s.Cluster); ok {
+	if has[harness.Transferrer](s.Cluster) {
 		said, err := handTo(ctx, s, number, who, at.For)
 		if err != nil {
 			return f.refused(ctx, s, number, err), nil
@@ -90,8 +79,8 @@ func (f *promote) Inject(ctx context.Context, s harness.Stage, at harness.Strike
 		return func(context.Context) (harness.Effect, error) { return harness.Effect{Count: 1, Text: said}, nil }, nil
 	}
 	members := harness.GroupsOf(s.Cluster)[number]
-	order := harness.Order{Group: number, Node: who, Safe: at.For, Away: func() []harness.NodeID { return f.nodes.away(members) }}
-	if f.spec.Role == RoleLeader { // wherever it is
+	order := harness.Order{Group: number, Node: who, Safe: at.For, Away: func() []harness.NodeID { return f.Nodes.away(members) }}
+	if f.Spec.Role == RoleLeader { // wherever it is
 		order.Away = nil
 	}
 	if f.forces {
@@ -113,12 +102,9 @@ func (f *promote) Inject(ctx context.Context, s harness.Stage, at harness.Strike
 // again.
 func (f *promote) refused(injected context.Context, s harness.Stage, number int, why error) harness.Undo {
 	return func(ctx context.Context) (harness.Effect, error) {
-		effect := harness.Effect{Text: "no new leader: " + why.Error()}
-		x := succession{stage: s, nodes: f.nodes, waits: injected, refused: true}
+		x := succession{stage: s, nodes: f.Nodes, waits: injected, refused: true}
 		err := x.complete(ctx, []int{number})
-		effect.Text = and(effect.Text, x.said)
-		effect.Count = int64(x.promoted)
-		return effect, err
+		return harness.Effect{Count: int64(x.promoted), Text: and("no new leader: "+why.Error(), x.said)}, err
 	}
 }
 
@@ -140,11 +126,11 @@ func (f *promote) choose(ctx context.Context, c harness.Cluster, at harness.Stri
 		return who, of[0].number, nil
 	}
 	for _, in := range of {
-		states, err := f.nodes.ask(ctx, g, in)
+		states, err := f.Nodes.ask(ctx, g, in)
 		if err != nil {
 			return "", 0, err
 		}
-		if slices.Contains(f.nodes.ofRole(states, f.spec.Role), who) {
+		if slices.Contains(f.Nodes.ofRole(states, f.Spec.Role), who) {
 			return who, in.number, nil
 		}
 	}

@@ -26,7 +26,7 @@ func newReassign(s Spec, n *Nodes) harness.Fault { return &reassign{Victims{s, n
 // Supports implements harness.Fault.
 func (f *reassign) Supports(c harness.Cluster) error {
 	r, moves := harness.Can[harness.Reassigner](c)
-	if _, tells := harness.Can[harness.Partitioned](c); !moves || !tells {
+	if !moves || !has[harness.Partitioned](c) {
 		return Unsupported(f.Spec, "move partitions between nodes")
 	}
 	if least := max(r.FewestReplicas(), 1); len(struck(c)) <= least {

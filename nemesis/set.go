@@ -114,10 +114,9 @@ func (s *Set) names(of func(*Kind) bool) []string {
 	return all
 }
 
-// distinct returns specs without repetitions.
-func distinct(specs []string) []string {
-	var all []string
-	for _, s := range specs {
+// distinct returns a list without its repetitions.
+func distinct[T comparable](list []T) (all []T) {
+	for _, s := range list {
 		if !slices.Contains(all, s) {
 			all = append(all, s)
 		}

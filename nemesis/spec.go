@@ -115,18 +115,9 @@ func (s *Spec) checkMoment(k *Kind, more bool) error {
 	case more:
 		return fmt.Errorf("fault %q: remove what is between the name and @ (it strikes the node at that moment)", s.Text)
 	case !slices.Contains(k.Moments, s.Moment):
-		return fmt.Errorf("fault %q: unknown moment %q (want %s)", s.Text, s.Moment, joined(k.Moments))
+		return fmt.Errorf("fault %q: unknown moment %q (want %s)", s.Text, s.Moment, harness.OneOf(names(k.Moments)))
 	}
 	return nil
-}
-
-// joined lists words to choose from.
-func joined[T ~string](words []T) string {
-	texts := make([]string, len(words))
-	for i, w := range words {
-		texts[i] = string(w)
-	}
-	return harness.OneOf(texts)
 }
 
 // whoHasShapes ends the sentence that a fault has none.

@@ -26,7 +26,7 @@ const (
 // come back by itself. If the cluster cannot promote nodes, it returns none.
 func (t *Nodes) leaderless(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (lost, doubtful []int, err error) {
 	g, ok := harness.Can[harness.Groups](c)
-	if _, can := harness.Can[harness.Promoter](c); !ok || !can {
+	if !ok || !has[harness.Promoter](c) {
 		return nil, nil, nil
 	}
 	struck := func(n harness.NodeID) bool { return slices.Contains(nodes, n) }
@@ -91,18 +91,15 @@ func (x *succession) complete(ctx context.Context, groups []int) error {
 // cannot be had, by force. That a group takes no leader is the system's doing and no error.
 func (x *succession) promote(ctx context.Context, groups []int, vacant vacancy) error {
 	g, ok := harness.Can[harness.Groups](x.stage.Cluster)
-	if _, can := harness.Can[harness.Promoter](x.stage.Cluster); !ok || !can {
+	if !ok || !has[harness.Promoter](x.stage.Cluster) {
 		return nil
 	}
 	for _, number := range groups {
 		is, force, err := vacant(ctx, g, number)
+		if err == nil && is {
+			err = x.promoteOne(ctx, number, force && !x.refused)
+		}
 		if err != nil {
-			return err
-		}
-		if !is {
-			continue
-		}
-		if err := x.promoteOne(ctx, number, force && !x.refused); err != nil {
 			return err
 		}
 	}

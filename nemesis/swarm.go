@@ -63,7 +63,7 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 	if err := d.choose(); err != nil {
 		return plan, err
 	}
-	if _, ok := harness.Can[harness.Simulator](cfg.Cluster); ok {
+	if has[harness.Simulator](cfg.Cluster) {
 		plan.Hardware = drawHardware(cfg)
 	}
 	interval := cfg.Interval
@@ -207,9 +207,9 @@ func (d *swarmDraw) choose() error {
 // playable returns the scenes of a deck. A scene is listed three times if few seeds can play it:
 // it needs a feature of the configuration, or breaks a disk.
 func (d *swarmDraw) playable(all []repertoire, chosen map[string]bool) (scenes []scene) {
-	configured, has := featuresOf(d.cfg.Cluster)
+	configured, features := featuresOf(d.cfg.Cluster)
 	for _, r := range all {
-		if len(without(r.needs, has...)) > 0 {
+		if len(without(r.needs, features...)) > 0 {
 			continue
 		}
 		may := *d

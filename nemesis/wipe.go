@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,13 +32,7 @@ const wipeAbility = "delete a node's disk"
 
 // Supports implements harness.Fault.
 func (f *wipe) Supports(c harness.Cluster) error {
-	if _, ok := harness.Can[harness.Wiper](c); !ok {
-		return Unsupported(f.Spec, wipeAbility)
-	}
-	if _, ok := harness.Can[harness.Killer](c); !ok {
-		return Unsupported(f.Spec, "start a node again")
-	}
-	return f.Victims.Supports(c)
+	return cmp.Or(lacks[harness.Wiper](c, f.Spec, wipeAbility), lacks[harness.Killer](c, f.Spec, bootAbility), f.Victims.Supports(c))
 }
 
 // Draw implements harness.Fault.
@@ -73,8 +68,7 @@ func (f *wipe) Inject(ctx context.Context, s harness.Stage, at harness.Strike, n
 	x := succession{stage: s, nodes: f.Nodes, waits: ctx}
 	return func(ctx context.Context) (harness.Effect, error) {
 		said, err := f.bringBack(ctx, &x, nodes, lost, later)
-		effect.Text = and(effect.Text, said)
-		return effect, err
+		return saying(effect, said), err
 	}, err
 }
 
@@ -96,7 +90,6 @@ func (f *wipe) bringBack(ctx context.Context, x *succession, nodes []harness.Nod
 	}
 	err = x.complete(ctx, append(later, left...))
 	if err == nil {
-		var said string
 		said, err = admit(ctx, x.stage, f.Nodes, nodes)
 		x.said = and(x.said, said)
 	}
