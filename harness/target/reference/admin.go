@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,17 +38,22 @@ type Admin struct {
 	Recovering chan struct{}
 }
 
-// recovers waits until nobody else makes a node go on without others, and keeps them from it until
-// done is called.
-func (a *Admin) recovers(ctx context.Context) (done func(), err error) {
+// recovers calls do with the numbers of the nodes that are gone, when nobody else makes a node go
+// on without others.
+func (a *Admin) recovers(ctx context.Context, gone []harness.NodeID, do func(lost []int32) (harness.Promotion, error)) (harness.Promotion, error) {
+	lost, err := a.ids(gone)
+	if err != nil {
+		return harness.Promotion{}, err
+	}
 	if a.Recovering == nil {
-		return func() {}, nil
+		return do(lost)
 	}
 	select {
 	case a.Recovering <- struct{}{}:
-		return func() { <-a.Recovering }, nil
+		defer func() { <-a.Recovering }()
+		return do(lost)
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return harness.Promotion{}, ctx.Err()
 	}
 }
 
@@ -100,6 +106,35 @@ func (a *Admin) member(n harness.NodeID) (replication.Member, error) {
 	return replication.Member{}, fmt.Errorf("there is no node %q; there are n1 to n%d", n, len(a.Members()))
 }
 
+// ids returns the numbers of nodes.
+func (a *Admin) ids(nodes []harness.NodeID) (ids []int32, err error) {
+	for _, n := range nodes {
+		m, err := a.member(n)
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, m.ID)
+	}
+	return ids, nil
+}
+
+// on calls an operation with the number of a node.
+func (a *Admin) on(n harness.NodeID, f func(node int32) error) error {
+	m, err := a.member(n)
+	if err != nil {
+		return err
+	}
+	return f(m.ID)
+}
+
+// far is how the requests reach the nodes that change who leads.
+func (a *Admin) far() peer.DialFunc {
+	if a.Far != nil {
+		return a.Far
+	}
+	return a.Dial
+}
+
 // State implements harness.Groups: a node is in one group only. Whether a follower has caught up is
 // decided by its leader's word, not by its own: a follower that is cut off does not know what it
 // lacks.
@@ -129,7 +164,8 @@ func (a *Admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 		Held:      a.held(n, s.LastEpoch, s.Holds),
 	}
 	if s.Role == protocol.RoleFollower {
-		a.compare(ctx, &state, s)
+		state.Detail = a.compare(ctx, m.Peer, s)
+		state.CaughtUp = state.Detail == ""
 	}
 	return state, nil
 }
@@ -157,20 +193,17 @@ func (a *Admin) held(n harness.NodeID, epoch int32, holds []protocol.Holding) []
 	return all
 }
 
-// compare holds a follower against its leader.
-func (a *Admin) compare(ctx context.Context, state *harness.NodeState, s protocol.Status) {
+// compare holds the follower at an address against its leader: see lacking.
+func (a *Admin) compare(ctx context.Context, addr string, s protocol.Status) string {
 	leader, err := a.member(NodeName(s.Leader))
 	if err != nil {
-		state.Detail = "follows nobody"
-		return
+		return "follows nobody"
 	}
 	l, err := masterslave.QueryStatus(ctx, a.Dial, leader.Peer)
 	if err != nil {
-		state.Detail = fmt.Sprintf("its leader %s does not answer: %v", NodeName(s.Leader), err)
-		return
+		return fmt.Sprintf("its leader %s does not answer: %v", NodeName(s.Leader), err)
 	}
-	state.Detail = lacking(s, l, func() int64 { return a.end(ctx, s) })
-	state.CaughtUp = state.Detail == ""
+	return lacking(s, l, func() int64 { return a.end(ctx, addr, s) })
 }
 
 // lacking says why a follower has not caught up with its leader, which was asked after it; empty
@@ -193,12 +226,8 @@ func lacking(follower, leader protocol.Status, again func() int64) string {
 
 // end returns where the log of a follower ends by now, as long as it follows in the same epoch; 0
 // if it does not or gives no answer.
-func (a *Admin) end(ctx context.Context, before protocol.Status) int64 {
-	m, err := a.member(NodeName(before.Node))
-	if err != nil {
-		return 0
-	}
-	s, err := masterslave.QueryStatus(ctx, a.Dial, m.Peer)
+func (a *Admin) end(ctx context.Context, addr string, before protocol.Status) int64 {
+	s, err := masterslave.QueryStatus(ctx, a.Dial, addr)
 	if err != nil || s.Role != before.Role || s.Epoch != before.Epoch || s.Incarnation != before.Incarnation {
 		return 0
 	}
@@ -207,12 +236,7 @@ func (a *Admin) end(ctx context.Context, before protocol.Status) int64 {
 
 // matched says whether the leader knows that the node's log is a prefix of its own.
 func matched(leader protocol.Status, node int32) bool {
-	for _, f := range leader.Followers {
-		if f.Node == node {
-			return f.Matched
-		}
-	}
-	return false
+	return slices.ContainsFunc(leader.Followers, func(f protocol.FollowerStatus) bool { return f.Node == node && f.Matched })
 }
 
 // Promote implements harness.Promoter. With a single copy an unsafe promote is ErrNeverSafe as
@@ -227,11 +251,7 @@ func (a *Admin) Promote(ctx context.Context, group int, n harness.NodeID, force 
 		}
 		req.Node = m.ID
 	}
-	dial := a.Dial
-	if a.Far != nil {
-		dial = a.Far
-	}
-	res, err := masterslave.Promote(ctx, req, a.Members(), dial, masterslave.WithRequestTimeout(promoteTimeout), masterslave.WithHoldings(a.Topics.names()...))
+	res, err := masterslave.Promote(ctx, req, a.Members(), a.far(), masterslave.WithRequestTimeout(promoteTimeout), masterslave.WithHoldings(a.Topics.names()...))
 	a.Epochs.of(group, res.Asked)
 	p := harness.Promotion{Group: group, Leader: NodeName(res.Leader), Epoch: int64(res.Epoch), Safe: res.Safe, Forced: res.Forced, Named: n != ""}
 	for _, answer := range res.Answers {

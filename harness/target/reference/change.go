@@ -120,13 +120,9 @@ func (m mover) FewestReplicas() int { return m.of.settings.shape.inSync }
 
 // Reassign implements harness.Reassigner.
 func (m mover) Reassign(ctx context.Context, to []harness.NodeID) error {
-	var ids []int32
-	for _, n := range to {
-		member, err := m.of.admin.member(n)
-		if err != nil {
-			return err
-		}
-		ids = append(ids, member.ID)
+	ids, err := m.of.admin.ids(to)
+	if err != nil {
+		return err
 	}
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = int32(stateTimeout.Milliseconds())

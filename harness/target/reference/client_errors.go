@@ -61,17 +61,14 @@ func produceError(code int16, message *string) error {
 
 // codeError is a code with the broker's message, if there is one.
 func codeError(code int16, message *string) error {
-	err := kerr.ErrorForCode(code)
-	var known *kerr.Error
+	known, ok := errors.AsType[*kerr.Error](kerr.ErrorForCode(code))
 	switch {
-	case !errors.As(err, &known):
-		err = fmt.Errorf("error code %d", code)
+	case !ok:
+		return fmt.Errorf("error code %d", code)
 	case message != nil && *message != "":
 		return &answerError{code: known, text: *message}
-	default:
-		return &answerError{code: known, text: known.Description}
 	}
-	return err
+	return &answerError{code: known, text: known.Description}
 }
 
 // answerError is a Kafka error with the words of the broker that sent it.

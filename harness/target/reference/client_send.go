@@ -81,14 +81,10 @@ func valueBytes(op *histories.Op) int {
 
 // produceRequest is a request for one partition.
 func (c *Client) produceRequest(r route, acks int16, batch []byte) *kmsg.ProduceRequest {
-	p := kmsg.NewProduceRequestTopicPartition()
-	p.Partition, p.Records = r.index, batch
-	t := kmsg.NewProduceRequestTopic()
-	t.Topic, t.TopicID, t.Partitions = r.name, r.topic, append(t.Partitions, p)
-	req := kmsg.NewPtrProduceRequest()
-	req.Version = produceVersion
-	req.Acks = acks
-	req.TimeoutMillis = int32(c.cfg.Timeout.Milliseconds())
-	req.Topics = append(req.Topics, t)
-	return req
+	return &kmsg.ProduceRequest{
+		Version: produceVersion, Acks: acks, TimeoutMillis: int32(c.cfg.Timeout.Milliseconds()),
+		Topics: []kmsg.ProduceRequestTopic{{
+			Topic: r.name, TopicID: r.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: r.index, Records: batch}},
+		}},
+	}
 }

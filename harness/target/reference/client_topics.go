@@ -44,10 +44,8 @@ func (c *Client) delete(ctx context.Context, op histories.Op) (histories.Op, err
 
 // deleteTopic deletes a topic by its id.
 func deleteTopic(ctx context.Context, cl *kgo.Client, id uuid.UUID, timeout time.Duration) error {
-	t := kmsg.NewDeleteTopicsRequestTopic()
-	t.TopicID = id
 	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.Topics = append(req.Topics, t)
+	req.Topics = []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}
 	req.TimeoutMillis = int32(timeout / time.Millisecond)
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
@@ -56,8 +54,5 @@ func deleteTopic(ctx context.Context, cl *kgo.Client, id uuid.UUID, timeout time
 	if len(resp.Topics) != 1 {
 		return fmt.Errorf("the answer names %d topics", len(resp.Topics))
 	}
-	if resp.Topics[0].ErrorCode == 0 {
-		return nil
-	}
-	return codeError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	return refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }

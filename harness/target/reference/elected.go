@@ -48,14 +48,14 @@ func (e Elected) State(ctx context.Context, _ int, n harness.NodeID) (harness.No
 	}
 	if state.Role == harness.RoleFollower {
 		state.Epoch = int64(s.LastTerm) // of a term that it has no entry of, it may have none of the leader's log
-		state.Detail = e.lacking(ctx, s)
+		state.Detail = e.lacking(ctx, m.Peer, s)
 		state.CaughtUp = state.Detail == ""
 	}
 	return state, nil
 }
 
-// lacking says why a follower has not caught up; empty when it has.
-func (e Elected) lacking(ctx context.Context, s dledger.Status) string {
+// lacking says why the follower at an address has not caught up; empty when it has.
+func (e Elected) lacking(ctx context.Context, peer string, s dledger.Status) string {
 	leader, err := e.admin.member(NodeName(s.Leader))
 	if err != nil {
 		return "it follows nobody"
@@ -74,47 +74,25 @@ func (e Elected) lacking(ctx context.Context, s dledger.Status) string {
 	if s.End >= l.End {
 		return ""
 	}
-	again, err := dledger.QueryStatus(ctx, e.admin.Dial, e.peer(s.Node)) // under load the leader is ahead by the time that it answers
+	again, err := dledger.QueryStatus(ctx, e.admin.Dial, peer) // under load the leader is ahead by the time that it answers
 	if err != nil || again.End < l.End || again.Term != l.Term {
 		return fmt.Sprintf("it has %d of its leader's %d bytes", s.End, l.End)
 	}
 	return ""
 }
 
-// peer returns where a node is reached, "" when there is none of the number.
-func (e Elected) peer(node int32) string {
-	m, err := e.admin.member(NodeName(node))
-	if err != nil {
-		return ""
-	}
-	return m.Peer
-}
-
 func (e Elected) operator() *dledger.Operator {
-	dial := e.admin.Dial
-	if e.admin.Far != nil {
-		dial = e.admin.Far
-	}
-	return &dledger.Operator{Members: e.admin.Members(), Dial: dial}
-}
-
-// on calls an operation with the number of a node.
-func (e Elected) on(n harness.NodeID, f func(node int32) error) error {
-	m, err := e.admin.member(n)
-	if err != nil {
-		return err
-	}
-	return f(m.ID)
+	return &dledger.Operator{Members: e.admin.Members(), Dial: e.admin.far()}
 }
 
 // Transfer implements harness.Transferrer.
 func (e Elected) Transfer(ctx context.Context, _ int, n harness.NodeID) error {
-	return e.on(n, func(node int32) error { return e.operator().Transfer(ctx, node) })
+	return e.admin.on(n, func(node int32) error { return e.operator().Transfer(ctx, node) })
 }
 
 // Leave implements harness.Membership.
 func (e Elected) Leave(ctx context.Context, _ int, n harness.NodeID) error {
-	err := e.on(n, func(node int32) error { return e.operator().Remove(ctx, node) })
+	err := e.admin.on(n, func(node int32) error { return e.operator().Remove(ctx, node) })
 	if errors.Is(err, dledger.ErrUnclear) {
 		return unclear{err}
 	}
@@ -129,34 +107,23 @@ func (e unclear) Unwrap() error      { return e.error }
 
 // Join implements harness.Membership.
 func (e Elected) Join(ctx context.Context, _ int, n harness.NodeID) error {
-	return e.on(n, func(node int32) error { return e.operator().Rejoin(ctx, node) })
+	return e.admin.on(n, func(node int32) error { return e.operator().Rejoin(ctx, node) })
 }
 
 // Recover implements harness.Recoverer.
 func (e Elected) Recover(ctx context.Context, group int, gone []harness.NodeID) (harness.Promotion, error) {
-	release, err := e.admin.recovers(ctx)
-	if err != nil {
-		return harness.Promotion{}, err
-	}
-	defer release()
-	o := e.operator()
-	var lost []int32
-	for _, n := range gone {
-		m, err := e.admin.member(n)
-		if err != nil {
-			return harness.Promotion{}, err
+	return e.admin.recovers(ctx, gone, func(lost []int32) (harness.Promotion, error) {
+		o := e.operator()
+		best, err := o.Stranded(ctx, int32(group), lost...)
+		if err == nil {
+			err = o.Recover(ctx, best.Node)
 		}
-		lost = append(lost, m.ID)
-	}
-	best, err := o.Stranded(ctx, int32(group), lost...)
-	if err == nil {
-		err = o.Recover(ctx, best.Node)
-	}
-	switch {
-	case errors.Is(err, dledger.ErrNotStranded):
-		err = fmt.Errorf("%w: %w", harness.ErrNotStranded, err)
-	case errors.Is(err, dledger.ErrNothingLeft):
-		err = fmt.Errorf("%w: %w", harness.ErrNothingLeft, err)
-	}
-	return harness.Promotion{Group: group, Leader: NodeName(best.Node), Epoch: int64(best.Term), Forced: true, Named: true}, err
+		switch {
+		case errors.Is(err, dledger.ErrNotStranded):
+			err = fmt.Errorf("%w: %w", harness.ErrNotStranded, err)
+		case errors.Is(err, dledger.ErrNothingLeft):
+			err = fmt.Errorf("%w: %w", harness.ErrNothingLeft, err)
+		}
+		return harness.Promotion{Group: group, Leader: NodeName(best.Node), Epoch: int64(best.Term), Forced: true, Named: true}, err
+	})
 }

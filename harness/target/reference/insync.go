@@ -58,12 +58,18 @@ type partition struct {
 // view is what all nodes that answer say.
 type view struct {
 	nodes map[harness.NodeID]isr.Status
-	parts map[uuid.UUID]map[int32]*partition
+	parts map[partKey]*partition
+}
+
+// partKey is a partition as brokers name it.
+type partKey struct {
+	topic uuid.UUID
+	index int32
 }
 
 // look asks all nodes.
 func (i InSync) look(ctx context.Context) view {
-	v := view{nodes: make(map[harness.NodeID]isr.Status), parts: make(map[uuid.UUID]map[int32]*partition)}
+	v := view{nodes: make(map[harness.NodeID]isr.Status), parts: make(map[partKey]*partition)}
 	var mu sync.Mutex // guards v
 	var wg sync.WaitGroup
 	for _, m := range i.admin.Members() {
@@ -82,22 +88,14 @@ func (i InSync) look(ctx context.Context) view {
 	wg.Wait()
 	for _, s := range v.nodes {
 		for _, p := range s.Parts {
-			if v.parts[p.Topic] == nil {
-				v.parts[p.Topic] = make(map[int32]*partition)
-			}
-			known := v.parts[p.Topic][p.Partition]
-			if known == nil {
-				known = &partition{latest: p}
-				v.parts[p.Topic][p.Partition] = known
-			}
-			if p.Version > known.latest.Version {
-				known.latest = p
+			if key := (partKey{p.Topic, p.Partition}); v.parts[key] == nil || p.Version > v.parts[key].latest.Version {
+				v.parts[key] = &partition{latest: p}
 			}
 		}
 	}
 	for n, s := range v.nodes {
 		for _, p := range s.Parts {
-			if known := v.parts[p.Topic][p.Partition]; NodeName(p.Leader) == n && p.Has != nil && p.Epoch == known.latest.Epoch {
+			if known := v.parts[partKey{p.Topic, p.Partition}]; NodeName(p.Leader) == n && p.Has != nil && p.Epoch == known.latest.Epoch {
 				known.leader = &p
 			}
 		}
@@ -107,21 +105,19 @@ func (i InSync) look(ctx context.Context) view {
 
 // lacks says why a broker does not have all of every partition; "": it has.
 func (v view) lacks(n harness.NodeID) string {
-	for _, parts := range v.parts {
-		for _, p := range parts {
-			name := fmt.Sprintf("%s-%d", p.latest.Name, p.latest.Partition)
-			id := v.nodes[n].Node
-			switch {
-			case p.leader == nil:
-				return "nobody leads " + name
-			case p.leader.Leader == id:
-			case !slices.Contains(p.leader.Replicas, id):
-				return "it has no replica of " + name
-			case !slices.Contains(p.leader.ISR, id):
-				return fmt.Sprintf("it is not in sync for %s", name)
-			case p.leader.Has[id] < p.leader.End && !v.has(n, p.leader):
-				return fmt.Sprintf("it has %d of %d messages of %s", p.leader.Has[id], p.leader.End, name)
-			}
+	for _, p := range v.parts {
+		name := fmt.Sprintf("%s-%d", p.latest.Name, p.latest.Partition)
+		id := v.nodes[n].Node
+		switch {
+		case p.leader == nil:
+			return "nobody leads " + name
+		case p.leader.Leader == id:
+		case !slices.Contains(p.leader.Replicas, id):
+			return "it has no replica of " + name
+		case !slices.Contains(p.leader.ISR, id):
+			return fmt.Sprintf("it is not in sync for %s", name)
+		case p.leader.Has[id] < p.leader.End && !v.has(n, p.leader):
+			return fmt.Sprintf("it has %d of %d messages of %s", p.leader.Has[id], p.leader.End, name)
 		}
 	}
 	for other, s := range v.nodes { // before there is a topic, everybody has to be in the cluster
@@ -146,14 +142,12 @@ func (v view) chief() (best harness.NodeID) {
 		return ""
 	}
 	leads := make(map[harness.NodeID]int)
-	for _, parts := range v.parts {
-		for _, p := range parts {
-			if p.latest.Leader < 0 {
-				return ""
-			}
-			if p.leader != nil {
-				leads[NodeName(p.leader.Leader)]++
-			}
+	for _, p := range v.parts {
+		if p.latest.Leader < 0 {
+			return ""
+		}
+		if p.leader != nil {
+			leads[NodeName(p.leader.Leader)]++
 		}
 	}
 	for n, count := range leads {
@@ -213,26 +207,24 @@ func (i InSync) held(n harness.NodeID, p isr.Part, holds []replication.Holding) 
 func (i InSync) Partitions(ctx context.Context) (map[int32]harness.Partition, error) {
 	all := make(map[int32]harness.Partition)
 	v := i.look(ctx)
-	for topic, parts := range v.parts {
-		for index, p := range parts {
-			part, ok := i.admin.Topics.number(topic, index)
-			if !ok {
-				continue
-			}
-			var known harness.Partition
-			// Who does not answer may be frozen, and leads as long as no other one is elected.
-			if n := NodeName(p.latest.Leader); p.latest.Leader > 0 && (p.leader != nil || v.nodes[n].Node == 0) {
-				known.Leader = n
-			}
-			for _, id := range p.latest.Replicas {
-				if slices.Contains(p.latest.ISR, id) {
-					known.InSync = append(known.InSync, NodeName(id))
-				} else {
-					known.Behind = append(known.Behind, NodeName(id))
-				}
-			}
-			all[part] = known
+	for key, p := range v.parts {
+		part, ok := i.admin.Topics.number(key.topic, key.index)
+		if !ok {
+			continue
 		}
+		var known harness.Partition
+		// Who does not answer may be frozen, and leads as long as no other one is elected.
+		if n := NodeName(p.latest.Leader); p.latest.Leader > 0 && (p.leader != nil || v.nodes[n].Node == 0) {
+			known.Leader = n
+		}
+		for _, id := range p.latest.Replicas {
+			if slices.Contains(p.latest.ISR, id) {
+				known.InSync = append(known.InSync, NodeName(id))
+			} else {
+				known.Behind = append(known.Behind, NodeName(id))
+			}
+		}
+		all[part] = known
 	}
 	return all, nil
 }
@@ -253,20 +245,12 @@ func (v view) controller() harness.NodeID {
 }
 
 func (i InSync) operator() *isr.Operator {
-	dial := i.admin.Dial
-	if i.admin.Far != nil {
-		dial = i.admin.Far
-	}
-	return &isr.Operator{Members: i.admin.Members(), Dial: dial}
+	return &isr.Operator{Members: i.admin.Members(), Dial: i.admin.far()}
 }
 
 // Transfer implements harness.Transferrer.
 func (i InSync) Transfer(ctx context.Context, _ int, n harness.NodeID) error {
-	m, err := i.admin.member(n)
-	if err != nil {
-		return err
-	}
-	return i.operator().Transfer(ctx, i.admin.Topics.names(), m.ID)
+	return i.admin.on(n, func(node int32) error { return i.operator().Transfer(ctx, i.admin.Topics.names(), node) })
 }
 
 // Join implements harness.Joiner. A node joins by itself, as long as there is an active controller,
@@ -282,11 +266,9 @@ func (i InSync) Join(ctx context.Context, _ int, n harness.NodeID) error {
 			return fmt.Errorf("%s does not know %s as a node of the cluster", other, n)
 		}
 	}
-	for _, parts := range v.parts {
-		for _, p := range parts {
-			if p.latest.Leader < 0 {
-				return fmt.Errorf("nobody leads %s-%d", p.latest.Name, p.latest.Partition)
-			}
+	for _, p := range v.parts {
+		if p.latest.Leader < 0 {
+			return fmt.Errorf("nobody leads %s-%d", p.latest.Name, p.latest.Partition)
 		}
 	}
 	return nil
@@ -295,25 +277,14 @@ func (i InSync) Join(ctx context.Context, _ int, n harness.NodeID) error {
 // Recover implements harness.Recoverer: partitions whose last replica in sync has lost what it had
 // are led by the one that has the most.
 func (i InSync) Recover(ctx context.Context, group int, gone []harness.NodeID) (harness.Promotion, error) {
-	release, err := i.admin.recovers(ctx)
-	if err != nil {
-		return harness.Promotion{}, err
-	}
-	defer release()
-	var lost []int32
-	for _, n := range gone {
-		m, err := i.admin.member(n)
-		if err != nil {
+	return i.admin.recovers(ctx, gone, func(lost []int32) (harness.Promotion, error) {
+		done, err := i.operator().Recover(ctx, i.admin.Topics.names(), lost)
+		if errors.Is(err, isr.ErrLed) {
+			err = fmt.Errorf("%w: %w", harness.ErrNotStranded, err)
+		}
+		if done.Node == 0 {
 			return harness.Promotion{}, err
 		}
-		lost = append(lost, m.ID)
-	}
-	done, err := i.operator().Recover(ctx, i.admin.Topics.names(), lost)
-	if errors.Is(err, isr.ErrLed) {
-		err = fmt.Errorf("%w: %w", harness.ErrNotStranded, err)
-	}
-	if done.Node == 0 {
-		return harness.Promotion{}, err
-	}
-	return harness.Promotion{Group: group, Leader: NodeName(done.Node), Epoch: int64(done.Epoch), Forced: true, Named: true}, err
+		return harness.Promotion{Group: group, Leader: NodeName(done.Node), Epoch: int64(done.Epoch), Forced: true, Named: true}, err
+	})
 }

@@ -3,6 +3,8 @@ package reference
 import (
 	"encoding/binary"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/assay-project/assay/broker/consensus"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication/isr"
@@ -29,7 +31,7 @@ func split(placed bool) func(port string) target.Splitter {
 	return func(port string) target.Splitter {
 		switch {
 		case port == portKafka:
-			return &splitter{head: 12, kind: (&answers{}).kind}
+			return &splitter{head: 12, kind: (&answers{asked: make(map[uint32]string)}).kind}
 		case placed:
 			return &splitter{head: 6 + len(alters), kind: (&copies{}).kind}
 		}
@@ -116,22 +118,10 @@ func (a *answers) kind(client bool, _ int, head []byte) string {
 		delete(a.asked, id)
 		return kind
 	}
-	kind := ""
-	switch binary.BigEndian.Uint16(head[4:]) {
-	case 0:
-		kind = harness.KindProduced
-	case 1:
-		kind = harness.KindFetched
-	default:
-		return ""
+	kinds := [...]string{kmsg.Produce: harness.KindProduced, kmsg.Fetch: harness.KindFetched}
+	if key := int(binary.BigEndian.Uint16(head[4:])); key < len(kinds) && len(head) >= 12 {
+		a.asked[binary.BigEndian.Uint32(head[8:])] = kinds[key]
 	}
-	if len(head) < 12 {
-		return ""
-	}
-	if a.asked == nil {
-		a.asked = make(map[uint32]string)
-	}
-	a.asked[binary.BigEndian.Uint32(head[8:])] = kind
 	return ""
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/assay-project/assay/broker/replication/isr"
 	"github.com/assay-project/assay/broker/replication/masterslave"
 	"github.com/assay-project/assay/broker/replication/options"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 )
 
@@ -27,7 +28,7 @@ type mode struct {
 	parse     func(set map[string]string) (shape, error)
 	swarm     func() map[string][]string // by option, the values that --nemesis swarm draws from
 	setups    func() []target.Setup
-	operator  func(c *changer) any // has the abilities of an operator in this mode
+	operator  func(c *changer) harness.Groups // has the abilities of an operator in this mode
 }
 
 // shape is what a mode's options say that concerns others than the broker.
@@ -85,7 +86,7 @@ func modes() []mode {
 }
 
 // promoting returns the operator of a cluster whose leaders it has to replace itself.
-func promoting(c *changer) any {
+func promoting(c *changer) harness.Groups {
 	return struct {
 		*Admin
 		*changer
@@ -93,7 +94,7 @@ func promoting(c *changer) any {
 }
 
 // electing returns the operator of a cluster whose groups elect their leaders.
-func electing(c *changer) any {
+func electing(c *changer) harness.Groups {
 	return struct {
 		Elected
 		*changer
@@ -101,7 +102,7 @@ func electing(c *changer) any {
 }
 
 // placing returns the operator of a cluster whose controllers choose the leaders.
-func placing(c *changer) any {
+func placing(c *changer) harness.Groups {
 	return struct {
 		InSync
 		*changer

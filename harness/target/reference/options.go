@@ -179,25 +179,13 @@ func brokerOptions(set map[string]string) map[string]string {
 	return out
 }
 
-// checkControlled refuses options that mode master-slave has only where an operator replaces
-// leaders.
-func (m *mode) checkControlled(set map[string]string) error {
+// unknown returns the first key that none of the mode's options has.
+func (m *mode) unknown(set map[string]string) (key string, ok bool) {
 	names := m.optionNames()
 	for _, k := range slices.Sorted(maps.Keys(set)) {
 		if !slices.Contains(names, k) {
-			return fmt.Errorf("option %s does not go with failover=controller (want %s)", k, harness.OneOf(names))
+			return k, true
 		}
 	}
-	return nil
-}
-
-// checkKnown refuses keys that no option has.
-func (m *mode) checkKnown(set map[string]string) error {
-	names := m.optionNames()
-	for _, k := range slices.Sorted(maps.Keys(set)) {
-		if !slices.Contains(names, k) {
-			return fmt.Errorf("mode %s has no option %q; it has %s", m.name, k, strings.Join(names, ", "))
-		}
-	}
-	return nil
+	return "", false
 }

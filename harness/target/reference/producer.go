@@ -262,12 +262,11 @@ func (p *producer) identify(ctx context.Context, c *Client, broker int32) error 
 	if !need {
 		return nil
 	}
-	got, err := c.link.Broker(int(broker)).Request(ctx, kmsg.NewPtrInitProducerIDRequest())
-	if err != nil {
-		return notApplied("asking n%d for a producer id: %w", broker, err)
+	resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, c.link.Broker(int(broker)))
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
-	resp := got.(*kmsg.InitProducerIDResponse)
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+	if err != nil {
 		return notApplied("asking n%d for a producer id: %w", broker, err)
 	}
 	p.mu.Lock()

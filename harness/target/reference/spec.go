@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/assay-project/assay/broker/node"
 	"github.com/assay-project/assay/broker/replication"
@@ -49,8 +50,8 @@ func (s Spec) Settings() (Settings, error) {
 	if s.Nodes < 1 || s.Nodes > maxNodes {
 		return Settings{}, fmt.Errorf("bad number of nodes %d (want 1 to %d)", s.Nodes, maxNodes)
 	}
-	if err := m.checkKnown(s.Options); err != nil {
-		return Settings{}, err
+	if k, ok := m.unknown(s.Options); ok {
+		return Settings{}, fmt.Errorf("mode %s has no option %q; it has %s", m.name, k, strings.Join(m.optionNames(), ", "))
 	}
 	if s.Mode == MasterSlave {
 		controlled, _, err := isr.Fails(s.Options)
@@ -58,8 +59,8 @@ func (s Spec) Settings() (Settings, error) {
 			return Settings{}, err
 		}
 		m = m.failover(controlled)
-		if err := m.checkControlled(s.Options); controlled && err != nil {
-			return Settings{}, err
+		if k, ok := m.unknown(s.Options); ok && controlled {
+			return Settings{}, fmt.Errorf("option %s does not go with failover=controller (want %s)", k, harness.OneOf(m.optionNames()))
 		}
 	}
 	shape, err := m.parse(brokerOptions(s.Options))

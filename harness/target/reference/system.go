@@ -36,7 +36,7 @@ type system struct {
 	settings Settings
 	at       target.Place
 	admin    *Admin
-	operator any // has the abilities of the mode's operator
+	operator harness.Groups // has the abilities of the mode's operator
 	shared   Producers
 }
 
@@ -97,12 +97,8 @@ func (s *system) open(_ context.Context, process int, dial target.DialFunc) (har
 // that serves, and followers that have caught up.
 func (s *system) ready(ctx context.Context) error {
 	var waiting []string
-	groups, ok := s.operator.(harness.Groups)
-	if !ok {
-		return errors.New("the mode does not tell its groups")
-	}
-	for group, members := range groups.Groups() {
-		states, err := harness.States(ctx, groups, group, members)
+	for group, members := range s.operator.Groups() {
+		states, err := harness.States(ctx, s.operator, group, members)
 		if err != nil {
 			return err
 		}
@@ -142,20 +138,14 @@ func (s *system) startSim(ctx context.Context, w target.World) (target.Node, err
 func (s *system) process(n harness.NodeID) (target.Process, error) {
 	const file, data = "node.yaml", "data"
 	b, err := s.file(n, data)
-	if err != nil {
-		return target.Process{}, err
-	}
-	return target.Process{Args: []string{"node", "--config", file}, Files: map[string][]byte{file: b}}, nil
+	return target.Process{Args: []string{"node", "--config", file}, Files: map[string][]byte{file: b}}, err
 }
 
 func (s *system) container(n harness.NodeID) (target.Container, error) {
 	b, err := s.file(n, containerData)
-	if err != nil {
-		return target.Container{}, err
-	}
 	return target.Container{
 		Command: []string{containerProgram, "node", "--config", containerConfig}, Files: map[string][]byte{containerConfig: b}, Data: containerData,
-	}, nil
+	}, err
 }
 
 // file is a node's configuration file.

@@ -72,10 +72,8 @@ func (a *Admin) createUntil(ctx context.Context, cl *kgo.Client, topic harness.T
 func createTopic(ctx context.Context, cl *kgo.Client, known *Topics, topic harness.Topic) error {
 	ctx, cancel := context.WithTimeout(ctx, topicAttempt)
 	defer cancel()
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = topic.Name, int32(topic.Partitions), -1
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = append(req.Topics, t)
+	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic.Name, NumPartitions: int32(topic.Partitions), ReplicationFactor: -1}}
 	req.TimeoutMillis = int32(topicAttempt.Milliseconds())
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
@@ -117,9 +115,7 @@ func (e *earlierLife) Error() string {
 // themselves.
 func topicMetadata(ctx context.Context, cl *kgo.Client, name string) (t *kmsg.MetadataResponseTopic, addrs map[int32]string, err error) {
 	req := kmsg.NewPtrMetadataRequest()
-	topic := kmsg.NewMetadataRequestTopic()
-	topic.Topic = &name
-	req.Topics = append(req.Topics, topic)
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
 		return nil, nil, err
