@@ -8,7 +8,6 @@ type listener struct {
 	addr  Addr
 	queue chan *Conn    // established connections; filled under Network.mu, drained by Accept
 	done  chan struct{} // closed by shut
-	shutd bool          // guarded by Network.mu
 }
 
 var _ net.Listener = (*listener)(nil)
@@ -33,7 +32,7 @@ func (l *listener) Close() error {
 	n := l.host.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if l.shutd {
+	if _, open := n.open[l]; !open {
 		return l.closedError()
 	}
 	if l.host.listeners[l.addr.Port] == l {
@@ -54,13 +53,10 @@ func (l *listener) Close() error {
 	}
 }
 
-// shut ends Accept. The caller holds Network.mu.
+// shut ends Accept of a listener that is open. The caller holds Network.mu.
 func (l *listener) shut() {
-	if !l.shutd {
-		l.shutd = true
-		delete(l.host.net.open, l)
-		close(l.done)
-	}
+	delete(l.host.net.open, l)
+	close(l.done)
 }
 
 // Addr implements net.Listener.

@@ -45,7 +45,6 @@ type Disk struct {
 	durable  map[string]*inode // the directory as of the last SyncDir
 	entries  []entryChange     // from durable to names, oldest first; entries[i] has sequence number first+i
 	first    uint64
-	lastID   uint64
 	used     int64 // bytes in files that have a name
 	detached bool
 	failSync bool
@@ -59,47 +58,22 @@ type Disk struct {
 
 // entryChange is a directory operation that is not durable.
 type entryChange struct {
-	kind entryKind
-	name string
-	to   string // of a rename
+	name string // that the file loses; empty: it is created
+	to   string // that it gets; empty: it is removed
 	node *inode
 }
-
-type entryKind uint8
-
-const (
-	entryCreate entryKind = iota + 1
-	entryRename
-	entryRemove
-)
 
 // apply does the operation on dir, and reports whether it could: an operation that builds on a lost
 // one is lost too.
 func (e entryChange) apply(dir map[string]*inode) bool {
-	at := dir[e.name]
-	switch e.kind {
-	case entryCreate:
-		if at != nil {
-			return false
-		}
-		dir[e.name] = e.node
-		return true
-	case entryRename:
-		if at != e.node {
-			return false
-		}
-		delete(dir, e.name)
-		dir[e.to] = e.node
-		return true
-	case entryRemove:
-		if at != e.node {
-			return false
-		}
-		delete(dir, e.name)
-		return true
-	default:
+	if e.name == "" && dir[e.to] != nil || e.name != "" && dir[e.name] != e.node {
 		return false
 	}
+	delete(dir, e.name)
+	if e.to != "" {
+		dir[e.to] = e.node
+	}
+	return true
 }
 
 // NewDisk returns an empty disk. All of its random choices follow from seed.
@@ -153,10 +127,9 @@ func (d *Disk) Open(name string, create bool) (File, error) {
 		if !create {
 			return nil, pathError("open", name, fs.ErrNotExist)
 		}
-		d.lastID++
-		node = &inode{id: d.lastID, linked: true}
+		node = &inode{linked: true}
 		d.names[name] = node
-		d.entries = append(d.entries, entryChange{kind: entryCreate, name: name, node: node})
+		d.entries = append(d.entries, entryChange{to: name, node: node})
 	}
 	return &diskFile{disk: d, node: node, name: name}, nil
 }
@@ -174,7 +147,7 @@ func (d *Disk) Remove(name string) error {
 	}
 	delete(d.names, name)
 	d.unlink(node)
-	d.entries = append(d.entries, entryChange{kind: entryRemove, name: name, node: node})
+	d.entries = append(d.entries, entryChange{name: name, node: node})
 	return nil
 }
 
@@ -199,7 +172,7 @@ func (d *Disk) Rename(oldName, newName string) error {
 	}
 	delete(d.names, oldName)
 	d.names[newName] = node
-	d.entries = append(d.entries, entryChange{kind: entryRename, name: oldName, to: newName, node: node})
+	d.entries = append(d.entries, entryChange{name: oldName, to: newName, node: node})
 	return nil
 }
 
@@ -223,7 +196,7 @@ func (d *Disk) SyncDir() error {
 	d.enter()
 	seq := d.first + uint64(len(d.entries))
 	d.mu.Unlock()
-	sleep(d.syncTime(""))
+	time.Sleep(d.takes(work{'s', ""}))
 	d.enter()
 	defer d.mu.Unlock()
 	if d.failSync {
@@ -240,12 +213,6 @@ func (d *Disk) SyncDir() error {
 	d.entries = append([]entryChange(nil), d.entries[done:]...)
 	d.first = seq
 	return nil
-}
-
-func sleep(latency time.Duration) {
-	if latency > 0 {
-		time.Sleep(latency)
-	}
 }
 
 // diskFile is an open file of a Disk.
@@ -281,7 +248,7 @@ func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.check("write", off); err != nil {
 		return 0, err
 	}
-	sleep(f.disk.writeTime(f.name))
+	time.Sleep(f.disk.takes(work{'w', f.name}))
 	f.disk.enter()
 	defer f.disk.mu.Unlock()
 	if len(p) == 0 {
@@ -349,7 +316,7 @@ func (f *diskFile) Sync() error {
 	d.enter()
 	seq, size, began := f.node.next(), f.node.data.size, time.Now()
 	d.mu.Unlock()
-	sleep(d.syncTime(f.name))
+	time.Sleep(d.takes(work{'s', f.name}))
 	d.enter()
 	defer d.mu.Unlock()
 	if d.failSync {

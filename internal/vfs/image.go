@@ -47,17 +47,19 @@ func (d *Disk) Image(mode ImageMode) (*Disk, ImageReport) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	img := NewDisk(d.rng.Uint64(), d.opts)
-	img.counters, img.failSync, img.full, img.lastID = d.counters, d.failSync, d.full, d.lastID
-	img.pace = d.pace.again(img.pace)
+	img.counters, img.failSync, img.full = d.counters, d.failSync, d.full
+	fresh := img.pace // the image draws its own times
+	img.pace = d.pace
+	img.pace.seed, img.pace.drawn = fresh.seed, fresh.drawn
 	report := ImageReport{}
-	for _, node := range d.named() {
+	for _, node := range d.names {
 		report.UnsyncedBytes += node.unsynced()
 	}
 	switch mode {
 	case PowerLoss:
 		d.powerLoss(img, &report)
 	case Empty:
-		for _, node := range d.named() {
+		for _, node := range d.names {
 			report.LostBytes += node.data.size
 		}
 		report.LostEntries = int64(len(d.names))
@@ -70,16 +72,6 @@ func (d *Disk) Image(mode ImageMode) (*Disk, ImageReport) {
 	}
 	d.detach()
 	return img, report
-}
-
-// named returns the files in the order of their names: the order of random choices must not depend
-// on a map's.
-func (d *Disk) named() []*inode {
-	nodes := make([]*inode, 0, len(d.names))
-	for _, name := range slices.Sorted(maps.Keys(d.names)) {
-		nodes = append(nodes, d.names[name])
-	}
-	return nodes
 }
 
 func (d *Disk) keepCache(img *Disk) {
@@ -108,7 +100,7 @@ func (d *Disk) powerLoss(img *Disk, report *ImageReport) {
 	luck := drawLuck(d.rng)
 	dir := maps.Clone(d.durable)
 	for _, e := range d.entries {
-		if !luck.entry(d.rng) || !e.apply(dir) {
+		if d.rng.Float64() >= luck.directory || !e.apply(dir) {
 			report.LostEntries++
 		}
 	}
@@ -117,13 +109,13 @@ func (d *Disk) powerLoss(img *Disk, report *ImageReport) {
 		node := dir[name]
 		survivors[node] = true
 		data, lost := node.survive(d.rng, luck)
-		img.names[name] = &inode{id: node.id, data: data}
+		img.names[name] = &inode{data: data}
 		img.durable[name] = img.names[name]
 		if node.linked {
 			report.LostBytes += lost
 		}
 	}
-	for _, node := range d.named() {
+	for _, node := range d.names {
 		if !survivors[node] {
 			report.LostBytes += node.unsynced()
 		}
@@ -152,8 +144,6 @@ func drawLuck(rng *rand.Rand) luck {
 	}
 	return luck{write: draw(), directory: draw(), zeros: rng.IntN(4) == 0, sector: rng.IntN(2) == 0}
 }
-
-func (l luck) entry(rng *rand.Rand) bool { return rng.Float64() < l.directory }
 
 // survive returns the content after a power loss and how many unsynced bytes it lacks.
 func (n *inode) survive(rng *rand.Rand, l luck) (content, int64) {

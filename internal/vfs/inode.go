@@ -18,12 +18,6 @@ type content struct {
 }
 
 func (c *content) readAt(p []byte, off int64) (int, error) {
-	if off >= c.size {
-		if len(p) == 0 {
-			return 0, nil
-		}
-		return 0, io.EOF
-	}
 	want := min(int64(len(p)), c.size-off)
 	n := int64(0)
 	for n < want {
@@ -65,9 +59,7 @@ func (c *content) resize(size int64) {
 // slice returns a copy of [off, off+n), which must lie inside.
 func (c *content) slice(off, n int64) []byte {
 	p := make([]byte, n)
-	if n > 0 {
-		_, _ = c.readAt(p, off) // cannot fail: inside by contract
-	}
+	_, _ = c.readAt(p, off) // cannot fail: inside by contract
 	return p
 }
 
@@ -83,7 +75,6 @@ func (c *content) clone() content {
 // list is an undo log: going through it backwards turns data into the durable content. So an append
 // costs one copy and one small record, and only a crash pays for the reconstruction.
 type inode struct {
-	id      uint64
 	linked  bool // has a name in the cached directory, so it counts for the capacity
 	data    content
 	changes []change // oldest first; changes[i] has sequence number first+i
@@ -167,11 +158,7 @@ func (n *inode) synced(seq uint64) {
 		}
 	}
 	n.first += uint64(drop)
-	if drop == len(n.changes) {
-		n.changes = n.changes[:0]
-		return
-	}
-	n.changes = append([]change(nil), n.changes[drop:]...)
+	n.changes = slices.Delete(n.changes, 0, drop)
 }
 
 // syncFailed marks the writes before sequence number seq as dropped from the page cache's dirty

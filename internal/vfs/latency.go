@@ -32,12 +32,6 @@ type pace struct {
 	stalled          time.Time // until when
 }
 
-// again returns the pace for another disk, which draws its own times as fresh does.
-func (p pace) again(fresh pace) pace {
-	p.seed, p.drawn = fresh.seed, fresh.drawn
-	return p
-}
-
 // SetLatency changes the latency of operations that begin from now on.
 func (d *Disk) SetLatency(l Latency) {
 	d.mu.Lock()
@@ -87,21 +81,15 @@ type source struct {
 	at   time.Time // the moment of the latest draw
 }
 
-// syncTime draws how long a sync takes that begins now.
-func (d *Disk) syncTime(file string) time.Duration {
+// takes draws how long a sync or a write takes that begins now.
+func (d *Disk) takes(w work) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
-	rng := d.draws(work{'s', file}, now)
-	return between(rng, d.pace.SyncMin, d.pace.SyncMax) + d.stall(now) + d.slowness(rng, 1)
-}
-
-// writeTime draws how long a write takes that begins now.
-func (d *Disk) writeTime(file string) time.Duration {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	now := time.Now()
-	rng := d.draws(work{'w', file}, now)
+	rng := d.draws(w, now)
+	if w.kind == 's' {
+		return between(rng, d.pace.SyncMin, d.pace.SyncMax) + d.stall(now) + d.slowness(rng, 1)
+	}
 	return between(rng, d.pace.WriteMin, d.pace.WriteMax) + d.stall(now) + d.slowness(rng, slowWrites)
 }
 

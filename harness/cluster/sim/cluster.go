@@ -17,6 +17,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -123,7 +124,7 @@ func New(cfg Config) (*Cluster, error) {
 			turn:     make(chan struct{}, 1),
 			disk:     vfs.NewDisk(seeds.Uint64(), cfg.Disk),
 			whyDown:  "never started",
-			failures: make(map[hardware]int),
+			failures: make(map[string]int),
 		})
 	}
 	if cfg.Disk == (DiskOptions{}) {
@@ -182,31 +183,25 @@ func (c *Cluster) down(n harness.NodeID) (harness.NodeState, bool) {
 }
 
 // Nodes implements harness.Cluster.
-func (c *Cluster) Nodes() []harness.NodeID {
-	out := make([]harness.NodeID, len(c.machines))
-	for i, m := range c.machines {
-		out[i] = m.id
-	}
-	return out
-}
+func (c *Cluster) Nodes() []harness.NodeID { return slices.Clone(c.system.Nodes) }
 
 // Start implements harness.Cluster.
 func (c *Cluster) Start(ctx context.Context) error {
-	errs := make([]error, len(c.machines))
-	c.each(func(i int, m *machine) { errs[i] = m.boot(ctx) })
-	if err := errors.Join(errs...); err != nil {
+	if err := c.each(ctx, (*machine).boot); err != nil {
 		return err
 	}
 	return c.system.Await(ctx, readyPoll)
 }
 
 // each runs f for all machines at once and waits.
-func (c *Cluster) each(f func(i int, m *machine)) {
+func (c *Cluster) each(ctx context.Context, f func(*machine, context.Context) error) error {
+	errs := make([]error, len(c.machines))
 	var wg sync.WaitGroup
 	for i, m := range c.machines {
-		wg.Go(func() { f(i, m) })
+		wg.Go(func() { errs[i] = f(m, ctx) })
 	}
 	wg.Wait()
+	return errors.Join(errs...)
 }
 
 // Stop implements harness.Cluster.
@@ -214,13 +209,12 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	for _, cl := range c.openClients() {
 		_ = cl.Close()
 	}
-	errs := make([]error, len(c.machines))
-	c.each(func(i int, m *machine) { errs[i] = m.retire(ctx) })
+	err := c.each(ctx, (*machine).retire)
 	c.ended.Wait()
 	c.net.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return errors.Join(append(errs, c.errs...)...)
+	return errors.Join(err, errors.Join(c.errs...))
 }
 
 func (c *Cluster) machine(n harness.NodeID) (*machine, error) {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,15 +14,6 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/netsim"
 	"github.com/assay-project/assay/internal/vfs"
-)
-
-// hardware is a lasting fault of a disk.
-type hardware uint8
-
-const (
-	healthy hardware = iota // never a fault
-	syncFails
-	noSpace
 )
 
 // take waits for the machine of a node. Without an error, the caller must give it back.
@@ -59,7 +51,7 @@ func (c *Cluster) Kill(ctx context.Context, n harness.NodeID) (harness.Effect, e
 func (c *Cluster) Shutdown(ctx context.Context, n harness.NodeID) (harness.Effect, error) {
 	var failed error
 	e, err := c.strike(ctx, n, func(m *machine) harness.Effect {
-		_, failed = m.shutdown(ctx, "shut down")
+		failed = m.shutdown(ctx, "shut down")
 		return harness.Effect{Count: 1, Text: fmt.Sprintf("%s shut down", n)}
 	})
 	return e, errors.Join(err, failed)
@@ -145,12 +137,9 @@ func (c *Cluster) ShapesClients() bool { return true }
 func (c *Cluster) Shape(_ context.Context, rules []harness.Rule) (harness.Undo, error) {
 	set := make([]netsim.Rule, len(rules))
 	for i, r := range rules {
-		from, err := c.hostOf(r.From)
-		if err != nil {
-			return nil, err
-		}
-		to, err := c.hostOf(r.To)
-		if err != nil {
+		from, noFrom := c.hostOf(r.From)
+		to, noTo := c.hostOf(r.To)
+		if err := cmp.Or(noFrom, noTo); err != nil {
 			return nil, err
 		}
 		set[i] = netsim.Rule{From: from, To: to, Drop: r.Drop, Loss: r.Loss, Conns: r.Conns, DelayMin: r.DelayMin, DelayMax: r.DelayMax}
@@ -198,17 +187,13 @@ func (c *Cluster) hostOf(e harness.Endpoint) (string, error) {
 	if e.Node == "" {
 		return clientHost(e.Process), nil
 	}
-	m, err := c.machine(e.Node)
-	if err != nil {
-		return "", err
-	}
-	return string(m.id), nil
+	_, err := c.machine(e.Node)
+	return string(e.Node), err
 }
 
 // FailSync implements harness.Disks.
 func (c *Cluster) FailSync(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
 	return c.breakDisk(ctx, n, hardwareFault{
-		kind:   syncFails,
 		turn:   (*vfs.Disk).FailSync,
 		count:  func(k vfs.Counters) int64 { return k.FailedSyncs },
 		what:   "sync",
@@ -219,7 +204,6 @@ func (c *Cluster) FailSync(ctx context.Context, n harness.NodeID) (harness.Undo,
 // Fill implements harness.Disks.
 func (c *Cluster) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
 	return c.breakDisk(ctx, n, hardwareFault{
-		kind:   noSpace,
 		turn:   (*vfs.Disk).SetFull,
 		count:  func(k vfs.Counters) int64 { return k.FailedWrites },
 		what:   "write",
@@ -227,24 +211,38 @@ func (c *Cluster) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, err
 	})
 }
 
-// slowness is how much longer each sync of a disk takes.
-type slowness struct{ least, most time.Duration }
-
-// SlowDisk implements harness.SlowDisks. If several are active on one node, the last one applies.
-func (c *Cluster) SlowDisk(ctx context.Context, n harness.NodeID, least, most time.Duration) (harness.Undo, error) {
+// lasting injects a fault of a disk, and later heals it, each while it has the machine. It works on
+// a node that is down, too: the disk stays in the machine, across crashes.
+func (c *Cluster) lasting(ctx context.Context, n harness.NodeID, inject func(m *machine), heal func(m *machine, before vfs.Counters) harness.Effect) (harness.Undo, error) {
 	m, err := c.take(ctx, n)
 	if err != nil {
 		return nil, err
 	}
 	defer m.give()
-	mine, before := &slowness{least, most}, m.drive().Counters()
-	m.slows = append(m.slows, mine)
-	m.drive().SetSlow(least, most)
+	before := m.drive().Counters()
+	inject(m)
 	return func(ctx context.Context) (harness.Effect, error) {
 		if err := m.take(ctx); err != nil {
 			return harness.Effect{}, err
 		}
 		defer m.give()
+		if e := heal(m, before); e.Count > 0 {
+			return e, nil
+		}
+		return harness.Effect{}, nil
+	}, nil
+}
+
+// slowness is how much longer each sync of a disk takes.
+type slowness struct{ least, most time.Duration }
+
+// SlowDisk implements harness.SlowDisks. If several are active on one node, the last one applies.
+func (c *Cluster) SlowDisk(ctx context.Context, n harness.NodeID, least, most time.Duration) (harness.Undo, error) {
+	mine := &slowness{least, most}
+	return c.lasting(ctx, n, func(m *machine) {
+		m.slows = append(m.slows, mine)
+		m.drive().SetSlow(least, most)
+	}, func(m *machine, before vfs.Counters) harness.Effect {
 		m.slows = slices.DeleteFunc(m.slows, func(s *slowness) bool { return s == mine })
 		left := &slowness{}
 		if len(m.slows) > 0 {
@@ -252,49 +250,30 @@ func (c *Cluster) SlowDisk(ctx context.Context, n harness.NodeID, least, most ti
 		}
 		m.drive().SetSlow(left.least, left.most)
 		now := m.drive().Counters()
-		ops := now.SlowedOps - before.SlowedOps
-		if ops == 0 {
-			return harness.Effect{}, nil
-		}
-		took := (now.SlowedTime - before.SlowedTime).Round(time.Millisecond)
-		return harness.Effect{Count: ops, Text: fmt.Sprintf("%s of %s delayed by %v in all", count(int(ops), "disk operation"), n, took)}, nil
-	}, nil
+		ops, took := now.SlowedOps-before.SlowedOps, (now.SlowedTime - before.SlowedTime).Round(time.Millisecond)
+		return harness.Effect{Count: ops, Text: fmt.Sprintf("%s of %s delayed by %v in all", count(int(ops), "disk operation"), n, took)}
+	})
 }
 
 // hardwareFault is a lasting fault of a disk.
 type hardwareFault struct {
-	kind   hardware
 	turn   func(d *vfs.Disk, on bool)
 	count  func(vfs.Counters) int64
 	what   string // that was counted
 	became string // what became of it
 }
 
-// breakDisk works on a node that is down, too: the disk stays in the machine, across crashes, until
-// the fault is undone.
+// breakDisk has a fault on until every strike of it is healed.
 func (c *Cluster) breakDisk(ctx context.Context, n harness.NodeID, f hardwareFault) (harness.Undo, error) {
-	m, err := c.take(ctx, n)
-	if err != nil {
-		return nil, err
-	}
-	defer m.give()
-	m.failures[f.kind]++
-	before := f.count(m.drive().Counters())
-	f.turn(m.drive(), true)
-	return func(ctx context.Context) (harness.Effect, error) {
-		if err := m.take(ctx); err != nil {
-			return harness.Effect{}, err
-		}
-		defer m.give()
-		if m.failures[f.kind]--; m.failures[f.kind] == 0 {
-			f.turn(m.drive(), false)
-		}
-		failed := f.count(m.drive().Counters()) - before
-		if failed == 0 {
-			return harness.Effect{}, nil
-		}
-		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s %s", count(int(failed), f.what), n, f.became)}, nil
-	}, nil
+	return c.lasting(ctx, n, func(m *machine) {
+		m.failures[f.what]++
+		f.turn(m.drive(), true)
+	}, func(m *machine, before vfs.Counters) harness.Effect {
+		m.failures[f.what]--
+		f.turn(m.drive(), m.failures[f.what] > 0)
+		failed := f.count(m.drive().Counters()) - f.count(before)
+		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s %s", count(int(failed), f.what), n, f.became)}
+	})
 }
 
 // What a disk may lose of the end of a log: what was flushed so long before the last flushes, since

@@ -21,7 +21,7 @@ type machine struct {
 	id      harness.NodeID
 	cluster *Cluster
 	log     slog.Handler              // of all its processes
-	events  func(histories.NodeEvent) // likewise; nil: none are kept
+	events  func(histories.NodeEvent) // likewise
 	seed    uint64
 
 	// turn is a lock of capacity 1: it may be held while a process starts or stops. It guards proc,
@@ -31,8 +31,8 @@ type machine struct {
 	proc     *process
 	host     *netsim.Host // the present incarnation, dead when the node is down; nil before the first boot
 	boots    uint64
-	failures map[hardware]int // how many faults of a kind are on
-	slows    []*slowness      // that are on
+	failures map[string]int // how many faults are on, by what they let fail
+	slows    []*slowness    // that are on
 
 	mu      sync.Mutex // never held across a wait
 	disk    *vfs.Disk
@@ -169,17 +169,17 @@ func (m *machine) crash(mode vfs.ImageMode, why string) vfs.ImageReport {
 	return report
 }
 
-// shutdown ends the process in the ordinary way; without one it does nothing and says so.
-func (m *machine) shutdown(ctx context.Context, why string) (was bool, err error) {
+// shutdown ends the process in the ordinary way; without one it does nothing.
+func (m *machine) shutdown(ctx context.Context, why string) error {
 	p := m.proc
 	if p == nil {
-		return false, nil
+		return nil
 	}
 	m.proc = nil
 	close(p.gone)
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	err = m.asNode(ctx, func() error { return p.node.Stop(ctx) })
+	err := m.asNode(ctx, func() error { return p.node.Stop(ctx) })
 	m.host.Kill()
 	disk := m.drive()
 	if err != nil {
@@ -187,10 +187,10 @@ func (m *machine) shutdown(ctx context.Context, why string) (was bool, err error
 		err = fmt.Errorf("shut down %s: %w", m.id, err)
 	}
 	m.replace(disk, why)
-	if panicked(err) {
-		return true, nil // the system's mistake: see Panics
+	if _, panicked := errors.AsType[*PanicError](err); panicked {
+		return nil // the system's mistake: see Panics
 	}
-	return true, err
+	return err
 }
 
 // retire ends the machine for good.
@@ -198,6 +198,5 @@ func (m *machine) retire(ctx context.Context) error {
 	m.turn <- struct{}{}
 	defer m.give()
 	m.drive().Detach() // whatever was not healed
-	_, err := m.shutdown(context.WithoutCancel(ctx), "stopped")
-	return err
+	return m.shutdown(context.WithoutCancel(ctx), "stopped")
 }

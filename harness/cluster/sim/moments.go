@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,7 +14,6 @@ import (
 // moments lets others wait until a node does something.
 type moments struct {
 	mu       sync.Mutex // guards what follows; held for in-memory work only
-	waiting  []*waiting
 	watching []*watching
 	apart    bool // each partition has a log of its own
 	logs     map[logOf]*observed
@@ -34,16 +34,10 @@ func (m *moments) of(e *histories.NodeEvent) logOf {
 	return logOf{node: e.Node}
 }
 
-// waiting is one call of Await.
-type waiting struct {
-	what harness.Moment
-	node chan harness.NodeID // has room for the one answer
-}
-
-// watching is one call of AwaitOf.
+// watching is one call of AwaitOf or, without a node, of Await.
 type watching struct {
 	harness.When
-	done chan struct{} // closed when the moment has come
+	node chan harness.NodeID // has room for the one answer
 }
 
 // observed is what a node has said of its log.
@@ -57,9 +51,13 @@ var _ harness.Observer = (*moments)(nil)
 
 // Await implements harness.Observer.
 func (m *moments) Await(ctx context.Context, what harness.Moment) (harness.NodeID, error) {
-	w := &waiting{what: what, node: make(chan harness.NodeID, 1)}
+	return m.await(ctx, harness.When{Moment: what})
+}
+
+func (m *moments) await(ctx context.Context, when harness.When) (harness.NodeID, error) {
+	w := &watching{When: when, node: make(chan harness.NodeID, 1)}
 	m.mu.Lock()
-	m.waiting = append(m.waiting, w)
+	m.watching = append(m.watching, w)
 	m.mu.Unlock()
 	select {
 	case n := <-w.node:
@@ -67,7 +65,7 @@ func (m *moments) Await(ctx context.Context, what harness.Moment) (harness.NodeI
 	case <-ctx.Done():
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.waiting = slices.DeleteFunc(m.waiting, func(o *waiting) bool { return o == w })
+		m.watching = slices.DeleteFunc(m.watching, func(o *watching) bool { return o == w })
 		return "", ctx.Err()
 	}
 }
@@ -77,22 +75,9 @@ func (m *moments) AwaitOf(ctx context.Context, when harness.When) error {
 	if !slices.Contains(harness.PlanMoments(), when.Moment) {
 		return fmt.Errorf("unknown moment %q", when.Moment)
 	}
-	if when.Behind == 0 {
-		when.Behind = harness.LagBytes
-	}
-	w := &watching{When: when, done: make(chan struct{})}
-	m.mu.Lock()
-	m.watching = append(m.watching, w)
-	m.mu.Unlock()
-	select {
-	case <-w.done:
-		return nil
-	case <-ctx.Done():
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.watching = slices.DeleteFunc(m.watching, func(o *watching) bool { return o == w })
-		return ctx.Err()
-	}
+	when.Behind = cmp.Or(when.Behind, harness.LagBytes)
+	_, err := m.await(ctx, when)
+	return err
 }
 
 // see wakes those who wait for an event, after it was passed on; to may be nil.
@@ -109,7 +94,7 @@ func (m *moments) see(to func(histories.NodeEvent)) func(histories.NodeEvent) {
 
 // told wakes everybody who waits for a node's moment, and returns the first of those who wait
 // for that of any.
-func (m *moments) told(e *histories.NodeEvent) *waiting {
+func (m *moments) told(e *histories.NodeEvent) *watching {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	what := m.follow(e)
@@ -119,16 +104,16 @@ func (m *moments) told(e *histories.NodeEvent) *waiting {
 	m.watching = slices.DeleteFunc(m.watching, func(w *watching) bool {
 		come := w.Moment == what && w.Node == harness.NodeID(e.Node) || w.Moment == harness.MomentLags && m.lags(w, m.of(e))
 		if come {
-			close(w.done)
+			close(w.node)
 		}
 		return come
 	})
-	i := slices.IndexFunc(m.waiting, func(w *waiting) bool { return w.what == what })
+	i := slices.IndexFunc(m.watching, func(w *watching) bool { return w.Node == "" && w.Moment == what })
 	if i < 0 {
 		return nil
 	}
-	w := m.waiting[i]
-	m.waiting = slices.Delete(m.waiting, i, i+1)
+	w := m.watching[i]
+	m.watching = slices.Delete(m.watching, i, i+1)
 	return w
 }
 

@@ -39,7 +39,7 @@ func TestMoments(t *testing.T) {
 		defer cancel()
 		_, err := m.Await(ctx, harness.MomentRecorded)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.Empty(t, m.waiting)
+		require.Empty(t, m.watching)
 	})
 }
 

@@ -45,9 +45,6 @@ func (l processLog) Handle(ctx context.Context, r slog.Record) error {
 
 // events returns what takes the events of a process, until its log ends.
 func (l processLog) events(node harness.NodeID, to func(histories.NodeEvent)) func(histories.NodeEvent) {
-	if to == nil {
-		return nil
-	}
 	return func(e histories.NodeEvent) {
 		l.end.mu.RLock()
 		defer l.end.mu.RUnlock()

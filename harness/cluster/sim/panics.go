@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"runtime/debug"
@@ -61,12 +60,6 @@ func (m *machine) asNode(ctx context.Context, call func() error) (err error) {
 	}()
 	pprof.Do(ctx, pprof.Labels(nodeLabel, string(m.id)), func(context.Context) { err = call() })
 	return err
-}
-
-// panicked reports whether an error of asNode is a panic.
-func panicked(err error) bool {
-	_, is := errors.AsType[*PanicError](err)
-	return is
 }
 
 // Panics implements harness.Panicker. It knows the panics at the start and the stop of a node. Any
