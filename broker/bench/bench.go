@@ -5,6 +5,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,32 +50,32 @@ const turns = 5
 // Measure puts the same load on each system. The systems take turns, so that other work of the
 // machine affects all of them. A fifth of each turn is a warm-up, which does not count.
 func Measure(ctx context.Context, l Load, systems ...System) (all []Measured, err error) {
-	loads := make([]*load, len(systems))
-	defer func() {
-		for _, d := range loads {
-			if d != nil {
-				d.close()
-			}
-		}
-	}()
+	loads := make([]load, len(systems))
 	for i, s := range systems {
-		if loads[i], err = connect(ctx, s, l); err != nil {
-			return nil, err
+		for range l.InFlight {
+			c, err := s.Connect(ctx, l.Records, l.Size)
+			if err != nil {
+				return nil, fmt.Errorf("connect: %w", err)
+			}
+			defer c.Close() // nothing is under way then
+			loads[i].conns = append(loads[i].conns, c)
 		}
 	}
 	for range turns {
-		for _, d := range loads {
-			if err := d.turn(ctx, l.Time/turns); err != nil {
+		for i := range loads {
+			if err := loads[i].turn(ctx, l.Time/turns); err != nil {
 				return nil, err
 			}
 		}
 	}
 	for _, d := range loads {
-		m, err := d.measured(l)
-		if err != nil {
-			return nil, err
+		slices.Sort(d.took)
+		slices.Sort(d.rates)
+		rate := d.rates[len(d.rates)/2]
+		if rate == 0 {
+			return nil, errors.New("too few requests were acknowledged; use a longer --time")
 		}
-		all = append(all, m)
+		all = append(all, Measured{PerSecond: rate * float64(l.Records), P50: d.took[len(d.took)/2], P99: d.took[len(d.took)*99/100]})
 	}
 	return all, nil
 }
@@ -84,25 +85,6 @@ type load struct {
 	conns []Conn
 	rates []float64       // requests a second, of each turn
 	took  []time.Duration // by each request
-}
-
-// connect returns what it opened, also with an error.
-func connect(ctx context.Context, s System, l Load) (*load, error) {
-	d := &load{}
-	for range l.InFlight {
-		c, err := s.Connect(ctx, l.Records, l.Size)
-		if err != nil {
-			return d, fmt.Errorf("connect: %w", err)
-		}
-		d.conns = append(d.conns, c)
-	}
-	return d, nil
-}
-
-func (d *load) close() {
-	for _, c := range d.conns {
-		_ = c.Close() // nothing is under way
-	}
 }
 
 // turn sends on every connection, one request after the other.
@@ -131,23 +113,11 @@ func (d *load) turn(ctx context.Context, length time.Duration) error {
 		})
 	}
 	wg.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return err // the others say the same
-		}
+	if err := cmp.Or(errs...); err != nil {
+		return err // the others say the same
 	}
 	before := len(d.took)
 	d.took = append(d.took, slices.Concat(took...)...)
 	d.rates = append(d.rates, float64(len(d.took)-before)/length.Seconds())
 	return ctx.Err()
-}
-
-func (d *load) measured(l Load) (Measured, error) {
-	slices.Sort(d.took)
-	slices.Sort(d.rates)
-	rate := d.rates[len(d.rates)/2]
-	if rate == 0 {
-		return Measured{}, errors.New("too few requests were acknowledged; use a longer --time")
-	}
-	return Measured{PerSecond: rate * float64(l.Records), P50: d.took[len(d.took)/2], P99: d.took[len(d.took)*99/100]}, nil
 }

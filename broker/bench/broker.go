@@ -28,7 +28,7 @@ const (
 // Broker is a running cluster of three nodes of the reference broker. It has one topic with one
 // partition.
 type Broker struct {
-	nodes []*brokerNode
+	processes
 
 	mu     sync.Mutex // guards what follows; held while somebody looks for a leader
 	leader string     // address of the partition's last known leader
@@ -43,17 +43,15 @@ func StartBroker(ctx context.Context, program, dir, mode string, options map[str
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{nodes: nodes}
+	if err := nodes.start(); err != nil {
+		return nil, err
+	}
+	b := &Broker{processes: nodes}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, b.Close())
 		}
 	}()
-	for _, n := range nodes {
-		if err := n.start(); err != nil {
-			return nil, err
-		}
-	}
 	cl, err := client(nodes...)
 	if err != nil {
 		return nil, err
@@ -68,9 +66,8 @@ func StartBroker(ctx context.Context, program, dir, mode string, options map[str
 // createTopic creates the topic, if there is none.
 func createTopic(ctx context.Context, cl *kgo.Client, partitions int) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = benchTopic, int32(partitions), -1
-	req.Topics, req.TimeoutMillis = append(req.Topics, topic), 10000
+	req.TimeoutMillis = 10000
+	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: benchTopic, NumPartitions: int32(partitions), ReplicationFactor: -1}}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
 		return err
@@ -84,9 +81,7 @@ func createTopic(ctx context.Context, cl *kgo.Client, partitions int) error {
 // partitionOf asks a client's nodes about the partition.
 func partitionOf(ctx context.Context, cl *kgo.Client) (p kmsg.MetadataResponseTopicPartition, err error) {
 	req := kmsg.NewPtrMetadataRequest()
-	topic := kmsg.NewMetadataRequestTopic()
-	topic.Topic = kmsg.StringPtr(benchTopic)
-	req.Topics = append(req.Topics, topic)
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new(benchTopic)}}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
 		return p, err
@@ -98,12 +93,12 @@ func partitionOf(ctx context.Context, cl *kgo.Client) (p kmsg.MetadataResponseTo
 }
 
 // leads asks a client's nodes who leads the partition.
-func (b *Broker) leads(ctx context.Context, cl *kgo.Client) (*brokerNode, error) {
+func (b *Broker) leads(ctx context.Context, cl *kgo.Client) (*process, error) {
 	p, err := partitionOf(ctx, cl)
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range b.nodes {
+	for _, n := range b.processes {
 		if n.ID == p.Leader {
 			return n, nil
 		}
@@ -131,26 +126,18 @@ func (b *Broker) look(ctx context.Context, known string) error {
 	if b.leader != known {
 		return nil
 	}
-	cl, err := client(b.nodes...)
+	cl, err := client(b.processes...)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	return await(ctx, b.nodes, func() error {
+	return await(ctx, b.processes, func() error {
 		n, err := b.leads(ctx, cl)
 		if err == nil {
 			b.leader = n.Kafka
 		}
 		return err
 	})
-}
-
-// Close implements System.
-func (b *Broker) Close() error {
-	for _, n := range b.nodes {
-		n.kill()
-	}
-	return nil
 }
 
 // produceVersion is a version of Produce, and one whose header has no tags.
@@ -175,18 +162,19 @@ func (b *Broker) Connect(ctx context.Context, records, size int) (Conn, error) {
 func (b *Broker) dial(ctx context.Context, records, size int) (*brokerConn, error) {
 	c := &brokerConn{b: b}
 	if err := c.reach(ctx); err != nil {
-		return nil, errors.Join(err, allAlive(b.nodes))
+		return nil, errors.Join(err, b.alive())
 	}
-	req := kmsg.NewPtrProduceRequest()
-	req.SetVersion(produceVersion)
-	req.Acks, req.TimeoutMillis = -1, int32(benchTimeout.Milliseconds())
-	part := kmsg.NewProduceRequestTopicPartition()
-	part.Records = recordBatch(records, size)
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic, topic.Partitions = benchTopic, append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
-	c.request = kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
+	c.request = kmsg.NewRequestFormatter().AppendRequest(nil, produce(1, recordBatch(records, size)), 1)
 	return c, nil
+}
+
+// produce returns a request with the same batch for each of the first partitions, with acks=all.
+func produce(partitions int, batch []byte) *kmsg.ProduceRequest {
+	topic := kmsg.ProduceRequestTopic{Topic: benchTopic}
+	for i := range int32(partitions) {
+		topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: i, Records: batch})
+	}
+	return &kmsg.ProduceRequest{Version: produceVersion, Acks: -1, TimeoutMillis: int32(benchTimeout.Milliseconds()), Topics: []kmsg.ProduceRequestTopic{topic}}
 }
 
 // reach connects to the leader.
@@ -210,7 +198,7 @@ func (c *brokerConn) Send() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), benchTimeout)
 	defer cancel()
-	return await(ctx, c.b.nodes, func() error {
+	return await(ctx, c.b.processes, func() error {
 		if err := c.b.look(ctx, c.leader); err != nil {
 			return err
 		}

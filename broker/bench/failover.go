@@ -32,11 +32,7 @@ func Failover(ctx context.Context, program, dir, mode string, kills int) (gaps [
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, b.Close()) }()
-	var seeds []string
-	for _, n := range b.nodes {
-		seeds = append(seeds, n.Kafka)
-	}
-	producer, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(metadataAge), kgo.DefaultProduceTopic(benchTopic))
+	producer, err := kgo.NewClient(seeds(b.processes), kgo.MetadataMinAge(metadataAge), kgo.DefaultProduceTopic(benchTopic))
 	if err != nil {
 		return nil, err
 	}
@@ -80,9 +76,9 @@ func (b *Broker) killLeader(ctx context.Context, producer *kgo.Client) (time.Dur
 		return 0, err
 	}
 	defer own.Close()
-	return gap, await(ctx, b.nodes, func() error {
+	return gap, await(ctx, b.processes, func() error {
 		p, err := partitionOf(ctx, own)
-		if err == nil && len(p.ISR) < len(b.nodes) {
+		if err == nil && len(p.ISR) < len(b.processes) {
 			err = fmt.Errorf("only nodes %v are in sync", p.ISR)
 		}
 		return err

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/assay-project/assay/broker/internal/task"
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // The floor is about the least that a replicated log can do on this machine: one leader and two
@@ -24,7 +24,7 @@ import (
 // Floor is a running floor: see the package comment.
 type Floor struct {
 	leader string // its address
-	nodes  []*process
+	processes
 }
 
 // StartFloor starts a floor with its files in dir. It acknowledges a request when this many of its
@@ -41,11 +41,10 @@ func StartFloor(program, dir string, sync bool, copies int) (_ *Floor, err error
 		if i == 0 {
 			n.Followers = addrs[1:]
 		}
-		p, err := startProcess(program, n.Args()...)
-		if err != nil {
-			return nil, errors.Join(err, f.Close())
-		}
-		f.nodes = append(f.nodes, p)
+		f.processes = append(f.processes, &process{Member: replication.Member{ID: int32(i + 1)}, command: append([]string{program}, n.Args()...)})
+	}
+	if err := f.start(); err != nil {
+		return nil, err
 	}
 	return f, nil
 }
@@ -56,14 +55,6 @@ func (n FloorNode) Args() []string {
 		"bench", "floor", "--listen", n.Listen, "--file", n.File, fmt.Sprintf("--sync=%t", n.Sync),
 		"--followers", strings.Join(n.Followers, ","), "--copies", strconv.Itoa(n.Copies),
 	}
-}
-
-// Close implements System.
-func (f *Floor) Close() error {
-	for _, p := range f.nodes {
-		p.kill()
-	}
-	return nil
 }
 
 // floorConn is a client of the floor. A request is 4 bytes of length and the records; the answer is
@@ -77,10 +68,7 @@ type floorConn struct {
 func (f *Floor) Connect(ctx context.Context, records, size int) (Conn, error) {
 	c, err := dialSoon(ctx, f.leader)
 	if err != nil {
-		for _, p := range f.nodes {
-			err = errors.Join(err, p.alive())
-		}
-		return nil, fmt.Errorf("reach the floor: %w", err)
+		return nil, fmt.Errorf("reach the floor: %w", errors.Join(err, f.alive()))
 	}
 	request := binary.BigEndian.AppendUint32(nil, uint32(records*size))
 	return &floorConn{Conn: c, request: append(request, make([]byte, records*size)...)}, nil
@@ -100,15 +88,13 @@ func (c *floorConn) Send() error {
 const dialTime = 10 * time.Second
 
 // dialSoon connects to a process that may not listen yet.
-func dialSoon(ctx context.Context, addr string) (net.Conn, error) {
+func dialSoon(ctx context.Context, addr string) (c net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
 	var d net.Dialer
-	for {
-		c, err := d.DialContext(ctx, "tcp", addr)
-		if err == nil || ctx.Err() != nil {
-			return c, err
-		}
-		_ = task.Sleep(ctx, 5*time.Millisecond)
-	}
+	err = await(ctx, nil, func() (err error) {
+		c, err = d.DialContext(ctx, "tcp", addr)
+		return err
+	})
+	return c, err
 }

@@ -95,10 +95,7 @@ func (l floorLog) follow(c net.Conn) error {
 
 // resize returns a buffer of a length, the same one if it is long enough.
 func resize(b []byte, n uint32) []byte {
-	if uint32(cap(b)) < n {
-		return make([]byte, n)
-	}
-	return b[:n]
+	return slices.Grow(b[:0], int(n))[:n]
 }
 
 // floorRequest is a client's request on its way.

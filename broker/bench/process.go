@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -11,63 +12,93 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/internal/exactproc"
 )
 
-// process is another process of this machine, which ends with this one.
+// process is a node of the reference broker or of the floor. It ends with this process.
 type process struct {
-	cmd   *exec.Cmd
+	replication.Member          // of the floor: only the id
+	command            []string // program and arguments
+
+	cmd   *exec.Cmd     // nil while it is down
 	ended chan struct{} // closed when it has ended
 	err   error         // what Wait said; set before ended is closed
-	said  *bytes.Buffer // on standard error; to be read after its end
+	said  bytes.Buffer  // on standard error; to be read after its end
 }
 
-func startProcess(program string, args ...string) (*process, error) {
-	p := &process{cmd: exec.Command(program, args...), ended: make(chan struct{}), said: new(bytes.Buffer)}
-	p.cmd.Stderr = p.said
-	run, err := exactproc.Start(p.cmd, 0, exactproc.Layers{})
+// start starts the process. The node may not be ready when it returns.
+func (p *process) start() error {
+	cmd := exec.Command(p.command[0], p.command[1:]...)
+	p.said.Reset()
+	cmd.Stderr = &p.said
+	run, err := exactproc.Start(cmd, 0, exactproc.Layers{})
 	if err != nil {
-		return nil, fmt.Errorf("start %s: %w", program, err)
+		return fmt.Errorf("start %s: %w", p.command[0], err)
 	}
+	p.cmd, p.ended = cmd, make(chan struct{})
 	go func() {
 		p.err = run.Wait()
 		close(p.ended)
 	}()
-	return p, nil
+	return nil
 }
 
-// stop ends the process with a signal, if it runs, and waits for that. It is an error when the
+// end ends the process with a signal, if it runs, and waits for that. It is an error when the
 // process was asked to end and did not end well.
-func (p *process) stop(s syscall.Signal) error {
+func (p *process) end(s syscall.Signal) (err error) {
+	if p.cmd == nil {
+		return nil
+	}
 	_ = p.cmd.Process.Signal(s) // it may have ended by itself, which Wait tells
 	<-p.ended
 	if s == syscall.SIGTERM && p.err != nil {
-		return p.broke()
+		err = fmt.Errorf("node %d did not stop cleanly: %v: %s", p.ID, p.cmd.ProcessState, &p.said)
+	}
+	p.cmd = nil
+	return err
+}
+
+func (p *process) kill() { _ = p.end(syscall.SIGKILL) } // which fails for no reason that matters
+
+// processes are the nodes of one system.
+type processes []*process
+
+// start starts all nodes, or none.
+func (all processes) start() error {
+	for _, p := range all {
+		if err := p.start(); err != nil {
+			return errors.Join(err, all.Close())
+		}
 	}
 	return nil
 }
 
-func (p *process) kill() { _ = p.stop(syscall.SIGKILL) } // which fails for no reason that matters
-
-// alive returns nil while the process runs, and then why it has ended.
-func (p *process) alive() error {
-	select {
-	case <-p.ended:
-		return p.broke()
-	default:
-		return nil
+// Close implements System.
+func (all processes) Close() error {
+	for _, p := range all {
+		p.kill()
 	}
+	return nil
 }
 
-func (p *process) broke() error {
-	return fmt.Errorf("%v: %s", p.cmd.ProcessState, p.said)
+// alive returns why nodes have ended by themselves, nil when none has.
+func (all processes) alive() (err error) {
+	for _, p := range all {
+		select {
+		case <-p.ended:
+			if p.cmd != nil {
+				err = errors.Join(err, fmt.Errorf("node %d ended by itself: %v: %s", p.ID, p.cmd.ProcessState, &p.said))
+			}
+		default:
+		}
+	}
+	return err
 }
-
-func (p *process) pid() int { return p.cmd.Process.Pid }
 
 // resident is how much memory the process has, in bytes.
 func (p *process) resident() (int64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid()))
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {
 		return 0, err
 	}

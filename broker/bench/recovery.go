@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,17 +35,11 @@ type Start struct {
 // node after a clean stop and after a kill. program must run a node when called with the argument
 // node. It works only on Linux.
 func Recovery(ctx context.Context, program, dir string, l Log) (starts []Start, err error) {
-	n, err := alone(program, dir)
+	n, err := alone(ctx, program, dir, l)
 	if err != nil {
 		return nil, err
 	}
 	defer n.kill()
-	if _, err := n.restart(ctx); err != nil {
-		return nil, err
-	}
-	if err := n.fill(ctx, l); err != nil {
-		return nil, fmt.Errorf("write the log: %w", err)
-	}
 	for _, how := range []struct {
 		after  string
 		signal syscall.Signal
@@ -56,7 +51,7 @@ func Recovery(ctx context.Context, program, dir string, l Log) (starts []Start, 
 		if err != nil {
 			return starts, fmt.Errorf("start after a %s: %w", how.after, err)
 		}
-		resident, err := n.run.resident()
+		resident, err := n.resident()
 		if err != nil {
 			return starts, err
 		}
@@ -69,17 +64,11 @@ func Recovery(ctx context.Context, program, dir string, l Log) (starts []Start, 
 // do not come. There is one consumer per partition, and each request waits for 5 s. It works only
 // on Linux.
 func Waiting(ctx context.Context, program, dir string, consumers int, d time.Duration) (busy float64, err error) {
-	n, err := alone(program, dir)
+	n, err := alone(ctx, program, dir, Log{Partitions: consumers})
 	if err != nil {
 		return 0, err
 	}
 	defer n.kill()
-	if _, err := n.restart(ctx); err != nil {
-		return 0, err
-	}
-	if err := n.fill(ctx, Log{Partitions: consumers}); err != nil {
-		return 0, err
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	errs := make([]error, consumers)
@@ -87,18 +76,13 @@ func Waiting(ctx context.Context, program, dir string, consumers int, d time.Dur
 		wg.Go(func() { errs[i] = n.wait(ctx, int32(i)) })
 	}
 	time.Sleep(2 * time.Second) // until all have connected
-	before, known := osproc.CPUTime(n.run.pid())
+	before, known := osproc.CPUTime(n.cmd.Process.Pid)
 	time.Sleep(d)
-	after, _ := osproc.CPUTime(n.run.pid())
+	after, _ := osproc.CPUTime(n.cmd.Process.Pid)
 	cancel()
 	wg.Wait()
-	for _, failed := range errs {
-		if failed != nil {
-			return 0, failed // the others say the same
-		}
-	}
-	if err := n.alive(); err != nil {
-		return 0, err
+	if err := cmp.Or(cmp.Or(errs...), processes{n}.alive()); err != nil {
+		return 0, err // the other consumers say the same
 	}
 	if !known {
 		return 0, errors.New("this system does not report the processor time of a process")
@@ -106,36 +90,41 @@ func Waiting(ctx context.Context, program, dir string, consumers int, d time.Dur
 	return (after - before).Seconds() / d.Seconds(), nil
 }
 
-// alone returns a cluster of one node.
-func alone(program, dir string) (*brokerNode, error) {
+// alone starts a cluster of one node, and writes a log.
+func alone(ctx context.Context, program, dir string, l Log) (*process, error) {
 	nodes, err := newNodes(program, dir, 1, node.Config{Mode: node.ModeMasterSlave})
 	if err != nil {
 		return nil, err
+	}
+	if _, err := nodes[0].restart(ctx); err != nil {
+		return nil, errors.Join(err, nodes.Close())
+	}
+	if err := nodes[0].fill(ctx, l); err != nil {
+		return nil, errors.Join(fmt.Errorf("write the log: %w", err), nodes.Close())
 	}
 	return nodes[0], nil
 }
 
 // restart starts the node, and returns how long it took until that led and served.
-func (n *brokerNode) restart(ctx context.Context) (time.Duration, error) {
+func (p *process) restart(ctx context.Context) (time.Duration, error) {
 	begin := time.Now()
-	if err := n.start(); err != nil {
+	if err := p.start(); err != nil {
 		return 0, err
 	}
-	cl, err := client(n)
+	cl, err := client(p)
 	if err != nil {
 		return 0, err
 	}
 	defer cl.Close()
-	err = await(ctx, []*brokerNode{n}, func() error {
-		req := kmsg.NewPtrMetadataRequest()
-		resp, err := cl.Broker(1).Request(ctx, req)
-		if err == nil && resp.(*kmsg.MetadataResponse).ControllerID != 1 {
-			err = errors.New("the node does not lead yet")
+	err = await(ctx, processes{p}, func() error {
+		resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl.Broker(1))
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			err = listed(ctx, cl)
+		if resp.ControllerID != 1 {
+			return errors.New("the node does not lead yet")
 		}
-		return err
+		return listed(ctx, cl)
 	})
 	return time.Since(begin), err
 }
@@ -160,8 +149,8 @@ func listed(ctx context.Context, cl *kgo.Client) error {
 }
 
 // fill makes the topic and writes the log: each request has a batch for every partition.
-func (n *brokerNode) fill(ctx context.Context, l Log) error {
-	cl, err := client(n)
+func (p *process) fill(ctx context.Context, l Log) error {
+	cl, err := client(p)
 	if err != nil {
 		return err
 	}
@@ -169,17 +158,8 @@ func (n *brokerNode) fill(ctx context.Context, l Log) error {
 	if err := createTopic(ctx, cl, l.Partitions); err != nil {
 		return fmt.Errorf("create a topic of %d partitions: %w", l.Partitions, err)
 	}
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, int32(benchTimeout.Milliseconds())
-	batches := kmsg.NewProduceRequestTopic()
-	batches.Topic = benchTopic
 	body := recordBatch(1, l.Size)
-	for i := range l.Partitions {
-		part := kmsg.NewProduceRequestTopicPartition()
-		part.Partition, part.Records = int32(i), body
-		batches.Partitions = append(batches.Partitions, part)
-	}
-	req.Topics = append(req.Topics, batches)
+	req := produce(l.Partitions, body)
 	for written := int64(0); written < l.Bytes; written += int64(l.Partitions) * int64(len(body)) {
 		resp, err := cl.Broker(1).Request(ctx, req)
 		if err != nil {
@@ -195,8 +175,8 @@ func (n *brokerNode) fill(ctx context.Context, l Log) error {
 }
 
 // wait is a consumer that waits for a message of a partition until ctx ends.
-func (n *brokerNode) wait(ctx context.Context, partition int32) error {
-	cl, err := client(n)
+func (p *process) wait(ctx context.Context, partition int32) error {
+	cl, err := client(p)
 	if err != nil {
 		return err
 	}

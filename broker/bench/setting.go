@@ -49,10 +49,8 @@ func SettingOf(mode, flush string) (Setting, error) {
 	if !ok {
 		return Setting{}, fmt.Errorf("unknown flush %q (want %s)", flush, strings.Join(Flushes(), " or "))
 	}
-	options := maps.Clone(own)
-	if options == nil {
-		options = make(map[string]string)
-	}
+	options := make(map[string]string)
+	maps.Copy(options, own)
 	maps.Copy(options, s.options)
 	return Setting{Options: options, Copies: s.copies}, nil
 }
