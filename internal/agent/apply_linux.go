@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -29,15 +30,13 @@ func applyRules(set RuleSet) (Report, error) {
 	if len(delays) == 0 {
 		wait = 0
 	}
-	daemon, err := dialDelays(wait)
-	if errors.Is(err, errNoDaemon) && len(delays) == 0 {
-		daemon = nil
-	} else if err != nil {
+	err := awaitDaemon(wait)
+	if err != nil && (!errors.Is(err, errNoDaemon) || len(delays) > 0) {
 		return Report{}, err
 	}
-	queues := make(map[delay]uint16)
-	if daemon != nil {
-		if queues, err = daemon.prepare(delays); err != nil {
+	daemon, queues := err == nil, make(map[delay]uint16)
+	if daemon {
+		if queues, err = prepareQueues(delays); err != nil {
 			return Report{}, err
 		}
 	}
@@ -48,16 +47,11 @@ func applyRules(set RuleSet) (Report, error) {
 	if err := program(set, queues); err != nil {
 		return Report{}, err
 	}
-	r := Report{Counts: before}
-	if daemon != nil {
-		// Only now does no packet go to the queues that are no longer wanted.
-		delayed, err := daemon.commit(delays)
-		if err != nil {
-			return Report{}, err
-		}
-		r.addDelayed(delayed)
+	if !daemon {
+		return Report{Counts: before}, nil
 	}
-	return r, nil
+	// Only now does no packet go to the queues that are no longer wanted.
+	return withDelayed(before, delayRequest{Op: opCommit, Delays: delays})
 }
 
 // readReport reports what the present rules have done so far.
@@ -66,28 +60,27 @@ func readReport() (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	r := Report{Counts: dropped}
-	daemon, err := dialDelays(0)
-	if errors.Is(err, errNoDaemon) {
-		return r, nil
-	}
-	if err != nil {
+	switch err := awaitDaemon(0); {
+	case errors.Is(err, errNoDaemon):
+		return Report{Counts: dropped}, nil
+	case err != nil:
 		return Report{}, err
 	}
-	delayed, err := daemon.counts()
-	if err != nil {
-		return Report{}, err
-	}
-	r.addDelayed(delayed)
-	return r, nil
+	return withDelayed(dropped, delayRequest{Op: opCounts})
 }
 
-func (r *Report) addDelayed(delayed map[string]int64) {
-	for id, n := range delayed {
-		c := r.Counts[id]
-		c.Delayed += n
-		r.Counts[id] = c
+// withDelayed reports some counts, and those with which the delay process answers a request.
+func withDelayed(counts map[string]Counts, request delayRequest) (Report, error) {
+	reply, err := callDaemon(request)
+	if err != nil {
+		return Report{}, err
 	}
+	for id, n := range reply.Counts {
+		c := counts[id]
+		c.Delayed += n
+		counts[id] = c
+	}
+	return Report{Counts: counts}, nil
 }
 
 // waitForNode returns when the container's first process is no longer run-node: until then that one
@@ -136,10 +129,7 @@ func runNode(command []string, rules string, stderr io.Writer) error {
 	if err := applyFile(self, rules, stderr); err != nil {
 		return err
 	}
-	if err := syscall.Exec(path, command, os.Environ()); err != nil {
-		return fmt.Errorf("start the node %q: %w", command, err)
-	}
-	return nil
+	return fmt.Errorf("start the node %q: %w", command, syscall.Exec(path, command, os.Environ()))
 }
 
 // writeFiles writes the files that came with the environment.
@@ -153,10 +143,7 @@ func writeFiles() error {
 		return err
 	}
 	for path, content := range files {
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			return fmt.Errorf("write the node's file %s: %w", path, err)
-		}
-		if err := os.WriteFile(path, content, 0o644); err != nil {
+		if err := cmp.Or(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, content, 0o644)); err != nil {
 			return fmt.Errorf("write the node's file %s: %w", path, err)
 		}
 	}

@@ -1,11 +1,12 @@
 package agent
 
 import (
-	"container/heap"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"sort"
 	"sync/atomic"
 	"time"
 
@@ -85,20 +86,21 @@ func openQueue(d delay, number uint16) (*delayQueue, error) {
 // loop sends each packet on when it is due, until stop is closed; then everything at once.
 func (q *delayQueue) loop() {
 	defer close(q.ended)
-	var waiting heldHeap
+	var waiting []held // by when they are due, which is nearly the order of their arrival
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		select {
 		case p := <-q.arrived:
-			heap.Push(&waiting, p)
+			waiting = slices.Insert(waiting, dueBy(waiting, p.due), p)
 		case <-timer.C:
 		case <-q.stop:
-			q.release(&waiting, func(held) bool { return true })
+			q.release(waiting)
 			return
 		}
-		now := time.Now()
-		q.release(&waiting, func(p held) bool { return !p.due.After(now) })
+		due := dueBy(waiting, time.Now())
+		q.release(waiting[:due])
+		waiting = waiting[due:]
 		next := time.Hour
 		if len(waiting) > 0 {
 			next = time.Until(waiting[0].due)
@@ -107,10 +109,14 @@ func (q *delayQueue) loop() {
 	}
 }
 
-// release sends packets on, the one due first first, as long as due says so.
-func (q *delayQueue) release(waiting *heldHeap, due func(held) bool) {
-	for len(*waiting) > 0 && due((*waiting)[0]) {
-		p := heap.Pop(waiting).(held)
+// dueBy returns how many of the waiting packets are due at a time.
+func dueBy(waiting []held, at time.Time) int {
+	return sort.Search(len(waiting), func(i int) bool { return waiting[i].due.After(at) })
+}
+
+// release sends packets on.
+func (q *delayQueue) release(packets []held) {
+	for _, p := range packets {
 		if q.nf.SetVerdict(p.id, nfqueue.NfAccept) == nil {
 			q.delayed.Add(1)
 		}
@@ -126,24 +132,4 @@ func (q *delayQueue) close() {
 	}
 	q.cancel()
 	_ = q.nf.Close()
-}
-
-// heldHeap orders packets by when they are due.
-type heldHeap []held
-
-var _ heap.Interface = (*heldHeap)(nil)
-
-func (h heldHeap) Len() int           { return len(h) }
-func (h heldHeap) Less(i, j int) bool { return h[i].due.Before(h[j].due) }
-func (h heldHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-
-// Push implements heap.Interface.
-func (h *heldHeap) Push(x any) { *h = append(*h, x.(held)) }
-
-// Pop implements heap.Interface.
-func (h *heldHeap) Pop() any {
-	last := len(*h) - 1
-	p := (*h)[last]
-	*h = (*h)[:last]
-	return p
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -164,13 +165,9 @@ func (d *delayer) prepare(delays []delay) ([]uint16, error) {
 }
 
 func (d *delayer) commit(delays []delay) map[string]int64 {
-	wanted := make(map[delay]bool)
-	for _, k := range delays {
-		wanted[k] = true
-	}
 	counts := make(map[string]int64)
 	for k, q := range d.queues {
-		if !wanted[k] {
+		if !slices.Contains(delays, k) {
 			q.close()
 			delete(d.queues, k)
 		}
@@ -179,28 +176,26 @@ func (d *delayer) commit(delays []delay) map[string]int64 {
 	return counts
 }
 
-// delayClient talks to the delay process of this container; each call is a connection of its own.
-type delayClient struct{}
-
-// dialDelays returns a client once a delay process listens; errNoDaemon when none does within wait.
-func dialDelays(wait time.Duration) (*delayClient, error) {
+// awaitDaemon returns nil once a delay process listens; errNoDaemon when none does within wait.
+func awaitDaemon(wait time.Duration) error {
 	end := time.Now().Add(wait)
 	for {
 		conn, err := net.DialTimeout("unix", delaySocket, callTime)
 		if err == nil {
-			return &delayClient{}, conn.Close()
+			return conn.Close()
 		}
 		if !errors.Is(err, syscall.ECONNREFUSED) {
-			return nil, fmt.Errorf("reach the delay process: %w", err)
+			return fmt.Errorf("reach the delay process: %w", err)
 		}
 		if time.Now().After(end) {
-			return nil, errNoDaemon
+			return errNoDaemon
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
 }
 
-func (c *delayClient) call(request delayRequest) (delayReply, error) {
+// callDaemon asks the delay process of this container, over a connection of its own.
+func callDaemon(request delayRequest) (delayReply, error) {
 	conn, err := net.DialTimeout("unix", delaySocket, callTime)
 	if err != nil {
 		return delayReply{}, fmt.Errorf("reach the delay process: %w", err)
@@ -222,8 +217,9 @@ func (c *delayClient) call(request delayRequest) (delayReply, error) {
 	return reply, nil
 }
 
-func (c *delayClient) prepare(delays []delay) (map[delay]uint16, error) {
-	reply, err := c.call(delayRequest{Op: opPrepare, Delays: delays})
+// prepareQueues has the delay process open a queue for each delay.
+func prepareQueues(delays []delay) (map[delay]uint16, error) {
+	reply, err := callDaemon(delayRequest{Op: opPrepare, Delays: delays})
 	if err != nil {
 		return nil, err
 	}
@@ -235,14 +231,4 @@ func (c *delayClient) prepare(delays []delay) (map[delay]uint16, error) {
 		queues[d] = reply.Queues[i]
 	}
 	return queues, nil
-}
-
-func (c *delayClient) commit(delays []delay) (map[string]int64, error) {
-	reply, err := c.call(delayRequest{Op: opCommit, Delays: delays})
-	return reply.Counts, err
-}
-
-func (c *delayClient) counts() (map[string]int64, error) {
-	reply, err := c.call(delayRequest{Op: opCounts})
-	return reply.Counts, err
 }

@@ -30,13 +30,9 @@ const (
 // queues names the queue of each delay.
 func program(set RuleSet, queues map[delay]uint16) error {
 	err := programWith(nftQueue, set, queues)
-	if err == nil || len(queues) == 0 {
-		return wrapProgram(err)
+	if err != nil && len(queues) > 0 {
+		err = programWith(xtablesQueue, set, queues)
 	}
-	return wrapProgram(programWith(xtablesQueue, set, queues))
-}
-
-func wrapProgram(err error) error {
 	if err != nil {
 		return fmt.Errorf("program nftables (the container needs CAP_NET_ADMIN, the kernel nf_tables with numgen, and NFQUEUE for delays): %w", err)
 	}
