@@ -6,6 +6,7 @@
 package fakecluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,8 +83,9 @@ var (
 // n2 and n3.
 func New(opt Options, sizes ...int) *Cluster {
 	c := &Cluster{opt: opt, nodes: make(map[harness.NodeID]*node), on: make(map[string]int), times: make(map[int64]int64)}
-	if c.opt.Copies == 0 {
-		c.opt.Copies = 1
+	c.opt.Copies = cmp.Or(opt.Copies, 1)
+	if opt.Unwell == nil {
+		c.opt.Unwell = func(s harness.NodeState) harness.NodeState { return s }
 	}
 	n := 0
 	for g, size := range sizes {
@@ -183,10 +185,8 @@ type client struct {
 
 // Invoke implements harness.Client.
 func (cl *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
-	timer := time.NewTimer(cl.c.opt.Latency)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(cl.c.opt.Latency):
 	case <-ctx.Done():
 		return op, ctx.Err()
 	}
@@ -211,10 +211,7 @@ func (c *Cluster) apply(op histories.Op) (done histories.Op, hang bool, err erro
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := histories.GroupOf(op.Part, len(c.groups))
-	id := harness.NodeID(op.Node)
-	if id == "" {
-		id = c.lead[g]
-	}
+	id := cmp.Or(harness.NodeID(op.Node), c.lead[g])
 	n := c.nodes[id]
 	switch {
 	case n == nil || n.joining:
@@ -307,10 +304,7 @@ func (c *Cluster) State(_ context.Context, _ int, id harness.NodeID) (harness.No
 	n := c.nodes[id]
 	s := harness.NodeState{Node: id, Group: n.group, Up: n.up && !n.paused, Epoch: c.epoch[n.group]}
 	if !s.Up {
-		if c.opt.Unwell != nil {
-			s = c.opt.Unwell(s)
-		}
-		return s, nil
+		return c.opt.Unwell(s), nil
 	}
 	lead := c.nodes[c.lead[n.group]]
 	switch {
@@ -331,10 +325,7 @@ func (c *Cluster) State(_ context.Context, _ int, id harness.NodeID) (harness.No
 		s.End += int64(len(log))
 	}
 	s.Committed, s.Held = s.End, c.held(id)
-	if c.opt.Unwell != nil {
-		s = c.opt.Unwell(s)
-	}
-	return s, nil
+	return c.opt.Unwell(s), nil
 }
 
 // held is what a node holds. The last message of a partition is not flushed: see CutPower.

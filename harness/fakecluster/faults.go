@@ -1,6 +1,7 @@
 package fakecluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -165,9 +166,7 @@ func (c *Cluster) Promote(ctx context.Context, group int, id harness.NodeID, for
 		c.call("promote %d refused", group)
 		return harness.Promotion{}, fmt.Errorf("nobody of group %d answers: %w", group, harness.ErrUnsafePromote)
 	}
-	if id == "" {
-		id = best
-	}
+	id = cmp.Or(id, best)
 	need := len(c.groups[group]) - c.opt.Copies + 1
 	safe := !c.opt.Unsafe && answers >= need && c.size(id) >= c.size(best)
 	if !safe && !force {

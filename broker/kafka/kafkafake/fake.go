@@ -9,6 +9,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 
 	"github.com/google/uuid"
@@ -26,9 +27,8 @@ type Cluster struct {
 	mu        sync.Mutex // guards everything below; never held across a wait
 	brokers   []replication.Member
 	fenced    []int32
-	topics    map[string]*topic
-	order     []string
-	made      int // topics, deleted ones included
+	topics    []*topic // oldest first
+	made      int      // topics, deleted ones included
 	hold      bool
 	followers bool
 	faults    Faults
@@ -49,6 +49,7 @@ type Faults struct {
 }
 
 type topic struct {
+	name    string
 	id      uuid.UUID
 	parts   []*part
 	configs map[string]string
@@ -65,9 +66,7 @@ type part struct {
 }
 
 // New returns a cluster without nodes. It commits appends at once, until Hold is called.
-func New() *Cluster {
-	return &Cluster{topics: map[string]*topic{}}
-}
+func New() *Cluster { return &Cluster{} }
 
 // AddNode adds a node with the next id, starting at 1. Clients reach it at host and port.
 func (c *Cluster) AddNode(host string, port int32) *Node {
@@ -116,7 +115,7 @@ func (c *Cluster) ServeFollowers() {
 func (c *Cluster) Lead(name string, partition, node int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := c.topics[name].parts[partition]
+	p := c.topic(name).parts[partition]
 	p.leader = node
 	p.epoch++
 	c.watchers.Tell()
@@ -140,33 +139,26 @@ func (c *Cluster) Appends() int {
 func (c *Cluster) End(name string, partition int32) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.topics[name].parts[partition].end
+	return c.topic(name).parts[partition].end
 }
 
-func (c *Cluster) create(spec replication.TopicSpec) (replication.Topic, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if t, ok := c.topics[spec.Name]; ok {
-		return c.view(spec.Name, t), false
+// topic returns the topic of a name, or nil. The caller holds the lock.
+func (c *Cluster) topic(name string) *topic {
+	if i := slices.IndexFunc(c.topics, func(t *topic) bool { return t.name == name }); i >= 0 {
+		return c.topics[i]
 	}
-	n := spec.Partitions
-	if n == 0 {
-		n = 1
-	}
-	t := &topic{id: uuid.NewSHA1(uuid.NameSpaceOID, fmt.Append(nil, spec.Name, c.made)), configs: spec.Configs}
-	for i := range n {
+	return nil
+}
+
+// grow gives a topic so many partitions, which the nodes lead in turn.
+func (c *Cluster) grow(t *topic, partitions int32) {
+	for i := int32(len(t.parts)); i < partitions; i++ {
 		t.parts = append(t.parts, &part{leader: i%int32(len(c.brokers)) + 1, epoch: 1})
 	}
-	if !spec.Validate {
-		c.made++
-		c.topics[spec.Name] = t
-		c.order = append(c.order, spec.Name)
-	}
-	return c.view(spec.Name, t), true
 }
 
-func (c *Cluster) view(name string, t *topic) replication.Topic {
-	v := replication.Topic{Name: name, ID: t.id, Configs: t.configs}
+func (c *Cluster) view(t *topic) replication.Topic {
+	v := replication.Topic{Name: t.name, ID: t.id, Configs: t.configs}
 	var all []int32
 	for _, b := range c.brokers {
 		all = append(all, b.ID)

@@ -1,6 +1,7 @@
 package kafkafake
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -34,33 +35,42 @@ func (n *Node) Cluster(context.Context) replication.Cluster {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	v := replication.Cluster{Controller: 1, Nodes: slices.Clone(n.c.brokers), Fenced: slices.Clone(n.c.fenced)}
-	for _, name := range n.c.order {
-		v.Topics = append(v.Topics, n.c.view(name, n.c.topics[name]))
+	for _, t := range n.c.topics {
+		v.Topics = append(v.Topics, n.c.view(t))
 	}
 	return v
 }
 
 // CreateTopic implements kafka.Backend.
 func (n *Node) CreateTopic(_ context.Context, spec replication.TopicSpec) (replication.Topic, bool, error) {
-	v, created := n.c.create(spec)
-	return v, created, nil
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	if t := n.c.topic(spec.Name); t != nil {
+		return n.c.view(t), false, nil
+	}
+	t := &topic{name: spec.Name, id: uuid.NewSHA1(uuid.NameSpaceOID, fmt.Append(nil, spec.Name, n.c.made)), configs: spec.Configs}
+	n.c.grow(t, cmp.Or(spec.Partitions, 1))
+	if !spec.Validate {
+		n.c.made++
+		n.c.topics = append(n.c.topics, t)
+	}
+	return n.c.view(t), true, nil
 }
 
 // GrowTopic implements kafka.Backend.
 func (n *Node) GrowTopic(_ context.Context, spec replication.TopicSpec) (replication.Topic, error) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	t, ok := n.c.topics[spec.Name]
+	t := n.c.topic(spec.Name)
 	switch {
-	case !ok:
+	case t == nil:
 		return replication.Topic{}, fmt.Errorf("topic %q: %w", spec.Name, kerr.UnknownTopicOrPartition)
 	case int(spec.Partitions) <= len(t.parts):
 		return replication.Topic{}, fmt.Errorf("topic %q has %d partitions: %w", spec.Name, len(t.parts), kerr.InvalidPartitions)
+	case !spec.Validate:
+		n.c.grow(t, spec.Partitions)
 	}
-	for i := int32(len(t.parts)); i < spec.Partitions && !spec.Validate; i++ {
-		t.parts = append(t.parts, &part{leader: i%int32(len(n.c.brokers)) + 1, epoch: 1})
-	}
-	return n.c.view(spec.Name, t), nil
+	return n.c.view(t), nil
 }
 
 // Settable implements kafka.Backend.
@@ -72,8 +82,8 @@ func (n *Node) Settable() []string {
 func (n *Node) ConfigureTopic(_ context.Context, name string, c replication.Settings) error {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	t, ok := n.c.topics[name]
-	if !ok {
+	t := n.c.topic(name)
+	if t == nil {
 		return fmt.Errorf("topic %q: %w", name, kerr.UnknownTopicOrPartition)
 	}
 	configs := make(map[string]string)
@@ -95,10 +105,9 @@ func (n *Node) ConfigureTopic(_ context.Context, name string, c replication.Sett
 func (n *Node) DeleteTopic(_ context.Context, name string, id uuid.UUID) error {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	for i, candidate := range n.c.order {
-		if candidate == name || (name == "" && n.c.topics[candidate].id == id) {
-			delete(n.c.topics, candidate)
-			n.c.order = slices.Delete(n.c.order, i, i+1)
+	for i, t := range n.c.topics {
+		if t.name == name || (name == "" && t.id == id) {
+			n.c.topics = slices.Delete(n.c.topics, i, i+1)
 			n.c.watchers.Tell()
 			return nil
 		}
@@ -111,14 +120,14 @@ func (n *Node) Partition(name string, id uuid.UUID, partition int32) (kafka.Part
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	if id != uuid.Nil {
-		i := slices.IndexFunc(n.c.order, func(name string) bool { return n.c.topics[name].id == id })
+		i := slices.IndexFunc(n.c.topics, func(t *topic) bool { return t.id == id })
 		if i < 0 {
 			return nil, fmt.Errorf("topic id %v: %w", id, kerr.UnknownTopicID)
 		}
-		name = n.c.order[i]
+		name = n.c.topics[i].name
 	}
-	t, ok := n.c.topics[name]
-	if !ok || partition < 0 || int(partition) >= len(t.parts) {
+	t := n.c.topic(name)
+	if t == nil || partition < 0 || int(partition) >= len(t.parts) {
 		return nil, fmt.Errorf("partition %q/%d: %w", name, partition, kerr.UnknownTopicOrPartition)
 	}
 	return &replica{n: n, topic: name, number: partition, p: t.parts[partition]}, nil
@@ -234,12 +243,11 @@ func (r *replica) Read(dst []byte, q kafka.Query) (kafka.Fetched, error) {
 	if err := r.may(q.As, q.LeaderEpoch); err != nil {
 		return kafka.Fetched{}, err
 	}
-	out := kafka.Fetched{Batches: dst, Committed: r.p.committed, LogEnd: r.p.end}
+	out := kafka.Fetched{Batches: dst, Committed: r.p.committed, LogStart: r.p.start, LogEnd: r.p.end}
 	limit := r.p.committed
 	if q.As == kafka.Scanner {
 		limit = r.p.end
 	}
-	out.LogStart = r.p.start
 	if q.Offset < r.p.start || q.Offset > limit {
 		return out, fmt.Errorf("bad offset %d (want %d to %d): %w", q.Offset, r.p.start, limit, kerr.OffsetOutOfRange)
 	}

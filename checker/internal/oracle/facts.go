@@ -193,20 +193,16 @@ func (w *Whole) Msgs() (all []histories.Message) {
 
 // Has reports whether a value is in it.
 func (w *Whole) Has(value int64) bool {
-	for _, r := range w.Chunks {
-		for _, m := range r.Msgs {
-			if m.Value == value {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(w.Msgs(), func(m histories.Message) bool { return m.Value == value })
 }
 
-// wholes puts the chunks of one process together.
-func wholes(reads []Read) (all []Whole) {
+// wholes puts some reads together, which are the chunks of one process.
+func (f *Facts) wholes(of func(r Read) bool) (all []Whole) {
 	reached, broken := int64(0), true
-	for _, r := range reads {
+	for _, r := range f.Reads {
+		if !of(r) {
+			continue
+		}
 		if r.From == 0 {
 			all = append(all, Whole{})
 			reached, broken = 0, false
@@ -230,35 +226,15 @@ func wholes(reads []Read) (all []Whole) {
 
 // Finals returns the complete final reads of a partition.
 func (f *Facts) Finals(part int32) (all []Whole) {
-	return f.byProcess(func(r Read) bool { return r.F == histories.Final && r.Part == part })
-}
-
-func (f *Facts) byProcess(is func(r Read) bool) (all []Whole) {
 	for p := range finalist + len(f.Reads) + 1 {
-		var reads []Read
-		for _, r := range f.Reads {
-			if r.Process == p && is(r) {
-				reads = append(reads, r)
-			}
-		}
-		for _, w := range wholes(reads) {
-			if w.Complete {
-				all = append(all, w)
-			}
-		}
+		all = append(all, f.wholes(func(r Read) bool { return r.F == histories.Final && r.Part == part && r.Process == p })...)
 	}
-	return all
+	return slices.DeleteFunc(all, func(w Whole) bool { return !w.Complete })
 }
 
 // Log returns what a scan of a node's replica returned, complete or not; each node is scanned once.
 func (f *Facts) Log(part int32, node string) Whole {
-	var reads []Read
-	for _, r := range f.Reads {
-		if r.F == histories.Scan && r.Part == part && r.Node == node {
-			reads = append(reads, r)
-		}
-	}
-	if all := wholes(reads); len(all) > 0 {
+	if all := f.wholes(func(r Read) bool { return r.F == histories.Scan && r.Part == part && r.Node == node }); len(all) > 0 {
 		return all[0]
 	}
 	return Whole{}
@@ -283,10 +259,8 @@ func (f *Facts) BitsUntil(i int, node string) int64 {
 		if j <= i || wipe.F != histories.Inject || wipe.Fault != "wipe:leader" || !slices.Contains(strings.Split(wipe.Node, ","), node) {
 			continue
 		}
-		for _, heal := range f.Nemesis[j:] {
-			if heal.F == histories.Heal && heal.Fault == wipe.Fault && heal.Node == wipe.Node {
-				return heal.Index
-			}
+		if heal := f.Healed(j); heal != nil {
+			return heal.Index
 		}
 		return histories.Never
 	}

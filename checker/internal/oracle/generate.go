@@ -23,7 +23,7 @@ const (
 // lose their end, polls, mostly final reads in chunks, and scans, with faults between that do
 // nothing. In up to four places it is then no longer what happened.
 func Generate(r *rand.Rand) histories.History {
-	g := &generator{r: r, shared: r.IntN(2) == 0, clock: 100, stamps: make(map[int64]int64)}
+	g := &generator{r: r, shared: r.IntN(2) == 0, clock: 100, on: make(map[string]bool), stamps: make(map[int64]int64)}
 	if r.IntN(2) == 0 {
 		g.add(histories.NewGroupNote(0, []string{"n1", "n2", "n3"}[:2+r.IntN(2)]...))
 	}
@@ -99,9 +99,7 @@ func (g *generator) strike() {
 	op := histories.New(histories.Info, histories.NemesisProcess, histories.Inject)
 	op.Fault = []string{"wipe:leader", "power", "corrupt", "promote", "kill", "full"}[g.r.IntN(6)]
 	op.Node = []string{"n1", "n2", "n3", "n2,n4", ""}[g.r.IntN(5)]
-	if g.on == nil {
-		g.on = make(map[string]bool)
-	}
+
 	if g.on[op.Fault+op.Node] {
 		return
 	}
@@ -145,7 +143,7 @@ func (g *generator) op(p int) (inv, done histories.Op) {
 		inv = histories.New(histories.Invoke, p, histories.Poll)
 		inv.Part, inv.From = part, int64(g.r.IntN(len(g.logs[part])+1))
 		done = inv
-		done.Type, done.Node, done.HW = histories.OK, "n1", g.end(part)
+		done.Type, done.Node, done.HW = histories.OK, "n1", endOf(g.logs[part])
 		for _, m := range g.logs[part] {
 			if m.Offset >= inv.From && g.r.IntN(8) > 0 {
 				done.Msgs = append(done.Msgs, m)
@@ -217,7 +215,7 @@ func (g *generator) list(p int, part int32) (inv, done histories.Op) {
 	case histories.Earliest:
 		done.Offset = 0
 	case histories.Latest:
-		done.Offset = g.end(part)
+		done.Offset = endOf(g.logs[part])
 	default:
 		for _, m := range g.logs[part] {
 			if g.stamps[m.Value] >= inv.Stamp {
@@ -233,7 +231,7 @@ func (g *generator) list(p int, part int32) (inv, done histories.Op) {
 }
 
 func (g *generator) store(part int32, value int64) int64 {
-	at := g.end(part)
+	at := endOf(g.logs[part])
 	if g.r.IntN(10) == 0 {
 		at++ // a gap
 	}
@@ -241,20 +239,17 @@ func (g *generator) store(part int32, value int64) int64 {
 	return at
 }
 
-func (g *generator) end(part int32) int64 {
-	if log := g.logs[part]; len(log) > 0 {
-		return log[len(log)-1].Offset + 1
+func endOf(log []histories.Message) int64 {
+	if len(log) == 0 {
+		return 0
 	}
-	return 0
+	return log[len(log)-1].Offset + 1
 }
 
 // readAll reads the first n messages of a log in chunks.
 func (g *generator) readAll(f, node string, part int32, n int) {
 	log := g.logs[part][:max(n, 0)]
-	end := int64(0)
-	if len(log) > 0 {
-		end = log[len(log)-1].Offset + 1
-	}
+	end := endOf(log)
 	op := histories.New(histories.Invoke, finalist+g.next, f)
 	g.next++
 	op.Part, op.Node, op.From = part, node, 0
@@ -290,21 +285,17 @@ func (g *generator) mutate() {
 		return // was wrong from the start, sometimes
 	}
 	if op.F == histories.Send {
-		switch g.r.IntN(3) {
+		k, offset := g.r.IntN(3), &op.Offset
+		if k > 0 && n > 0 {
+			offset = &op.Msgs[g.r.IntN(n)].Offset
+		}
+		switch k {
 		case 0:
 			op.Type = []histories.Type{histories.OK, histories.Weak, histories.Fail}[g.r.IntN(3)]
 		case 1:
-			if n > 0 {
-				op.Msgs[g.r.IntN(n)].Offset = int64(g.r.IntN(6))
-			} else {
-				op.Offset = int64(g.r.IntN(6))
-			}
+			*offset = int64(g.r.IntN(6))
 		default:
-			if n > 0 {
-				op.Msgs[g.r.IntN(n)].Offset = histories.Unset
-			} else {
-				op.Offset = histories.Unset
-			}
+			*offset = histories.Unset
 		}
 		return
 	}

@@ -57,8 +57,7 @@ func (w *World) cutOff() {
 	}
 	before, _ := w.Leader()
 	heal := w.Cut(before)
-	r, err := w.Replica(before)
-	require.NoError(w.T, err)
+	r := w.replica(before)
 	_, _ = r.Append(context.Background(), plain("nobody else has it"), false)
 	w.Crash(vfs.KeepCache, before)
 	heal()
@@ -100,9 +99,7 @@ func (w *World) epoch() int32 {
 func (w *World) failover() int32 {
 	before := w.epoch()
 	for i := range 20 {
-		w.Crash(vfs.KeepCache, w.All()...)
-		w.Start(w.All()...)
-		w.Well()
+		w.reboot(vfs.KeepCache)
 		if now := w.epoch(); now > before {
 			return now
 		}
@@ -116,8 +113,7 @@ func (w *World) failover() int32 {
 
 func (w *World) remove(before int64) {
 	leader, _ := w.Leader()
-	r, err := w.Replica(leader)
-	require.NoError(w.T, err)
+	r := w.replica(leader)
 	start, err := r.Remove(context.Background(), before)
 	require.NoError(w.T, err)
 	require.Equal(w.T, before, start)

@@ -21,9 +21,7 @@ func Backups(w *World, forget func(d *vfs.Disk) error) {
 		at[id], _ = w.Disk(id).Image(vfs.KeepCache)
 	}
 	restore := func(copies map[int32]*vfs.Disk) {
-		for _, id := range w.All() {
-			w.Stop(id)
-		}
+		w.Stop(w.All()...)
 		time.Sleep(time.Hour)
 		w.rules.anew()
 		for id, d := range copies {

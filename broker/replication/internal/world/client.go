@@ -90,9 +90,7 @@ func (c *client) ended(epoch int32) ended {
 	req.Version = 4
 	p := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
 	p.LeaderEpoch = epoch
-	t := kmsg.NewOffsetForLeaderEpochRequestTopic()
-	t.Topic, t.Partitions = topic, append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
+	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{p}}}
 	got := ask[*kmsg.OffsetForLeaderEpochResponse](c, req).Topics[0].Partitions[0]
 	require.Zero(c.w.T, got.ErrorCode)
 	return ended{epoch: epoch, found: got.LeaderEpoch, end: got.EndOffset}
@@ -105,9 +103,7 @@ func (c *client) listed(timestamp int64, leaderEpoch int32, want *kerr.Error) ka
 	req.Version, req.ReplicaID = 7, -1
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Timestamp, p.CurrentLeaderEpoch = timestamp, leaderEpoch
-	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic, t.Partitions = topic, append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
 	got := ask[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0]
 	require.Equal(c.w.T, want, code(kerr.ErrorForCode(got.ErrorCode)), "timestamp %d, epoch %d", timestamp, leaderEpoch)
 	return kafka.Listed{Timestamp: got.Timestamp, Offset: got.Offset, LeaderEpoch: got.LeaderEpoch}
@@ -119,8 +115,6 @@ func (c *client) fetch(offset int64, last int32) kmsg.FetchResponseTopicPartitio
 	req.Version, req.ReplicaID, req.MaxBytes, req.SessionEpoch = 12, -1, 1<<20, -1
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.FetchOffset, p.LastFetchedEpoch, p.PartitionMaxBytes = offset, last, 1<<20
-	t := kmsg.NewFetchRequestTopic()
-	t.Topic, t.Partitions = topic, append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	return ask[*kmsg.FetchResponse](c, req).Topics[0].Partitions[0]
 }

@@ -23,27 +23,18 @@ type dying struct {
 
 var errDead = errors.New("the node has crashed")
 
-func (d *dying) change() error {
+// change makes a change, if the disk still takes one.
+func (d *dying) change(do func() error) error {
 	if d.left.Add(-1) < 0 {
 		return errDead
 	}
-	return nil
-}
-
-// files returns what the node's next broker has for a disk.
-func (m *machine) files() vfs.FS {
-	if m.dies != nil {
-		return m.dies
-	}
-	return m.disk
+	return do()
 }
 
 // Open implements vfs.FS.
 func (d *dying) Open(name string, create bool) (vfs.File, error) {
-	if create {
-		if err := d.change(); err != nil {
-			return nil, err
-		}
+	if create && d.left.Add(-1) < 0 {
+		return nil, errDead
 	}
 	f, err := d.FS.Open(name, create)
 	if err != nil {
@@ -54,26 +45,17 @@ func (d *dying) Open(name string, create bool) (vfs.File, error) {
 
 // Rename implements vfs.FS.
 func (d *dying) Rename(from, to string) error {
-	if err := d.change(); err != nil {
-		return err
-	}
-	return d.FS.Rename(from, to)
+	return d.change(func() error { return d.FS.Rename(from, to) })
 }
 
 // Remove implements vfs.FS.
 func (d *dying) Remove(name string) error {
-	if err := d.change(); err != nil {
-		return err
-	}
-	return d.FS.Remove(name)
+	return d.change(func() error { return d.FS.Remove(name) })
 }
 
 // SyncDir implements vfs.FS.
 func (d *dying) SyncDir() error {
-	if err := d.change(); err != nil {
-		return err
-	}
-	return d.FS.SyncDir()
+	return d.change(d.FS.SyncDir)
 }
 
 type dyingFile struct {
@@ -83,26 +65,20 @@ type dyingFile struct {
 
 // WriteAt implements vfs.File.
 func (f *dyingFile) WriteAt(b []byte, off int64) (int, error) {
-	if err := f.on.change(); err != nil {
-		return 0, err
+	if f.on.left.Add(-1) < 0 {
+		return 0, errDead
 	}
 	return f.File.WriteAt(b, off)
 }
 
 // Truncate implements vfs.File.
 func (f *dyingFile) Truncate(size int64) error {
-	if err := f.on.change(); err != nil {
-		return err
-	}
-	return f.File.Truncate(size)
+	return f.on.change(func() error { return f.File.Truncate(size) })
 }
 
 // Sync implements vfs.File.
 func (f *dyingFile) Sync() error {
-	if err := f.on.change(); err != nil {
-		return err
-	}
-	return f.File.Sync()
+	return f.on.change(f.File.Sync)
 }
 
 // Crashes lets a node lose power after every change of its disk, during a start and during a clean
@@ -141,8 +117,9 @@ func Crashes(t *testing.T, m Mode) {
 func (p past) duringStart(w *World, left int64) (ended bool) {
 	p.disksTo(w)
 	m := w.nodes[p.victim]
-	m.dies = &dying{FS: m.disk}
-	m.dies.left.Store(left)
+	d := &dying{FS: m.disk}
+	d.left.Store(left)
+	m.dies = d
 	err := w.try(p.victim)
 	m.dies = nil
 	if err != nil {
@@ -166,9 +143,7 @@ func (p past) duringStop(w *World, left int64) (ended bool) {
 	w.Start(w.All()...)
 	m.dies = nil
 	w.Well()
-	for _, id := range others {
-		w.Stop(id)
-	}
+	w.Stop(others...)
 	d.left.Store(left)
 	b := *m.b.Swap(nil)
 	_ = b.Close() // it may say that the disk has failed

@@ -1,7 +1,6 @@
 package world
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -91,13 +90,20 @@ func filesOf(t *testing.T, d *vfs.Disk) files {
 		f, err := d.Open(stat.Name, false)
 		require.NoError(t, err)
 		all[stat.Name] = make([]byte, stat.Size)
-		if stat.Size > 0 {
-			_, err = f.ReadAt(all[stat.Name], 0)
-			require.NoError(t, err)
-		}
+		_, err = f.ReadAt(all[stat.Name], 0)
+		require.NoError(t, err)
 		require.NoError(t, f.Close())
 	}
 	return all
+}
+
+// disk returns a new disk with the files.
+func (all files) disk(t *testing.T, seed uint64) *vfs.Disk {
+	d := vfs.NewDisk(seed, vfs.DiskOptions{})
+	for name, b := range all {
+		put(t, d, name, b)
+	}
+	return d
 }
 
 // put writes a file, durably; nil removes it.
@@ -110,10 +116,8 @@ func put(t *testing.T, d *vfs.Disk, name string, b []byte) {
 	f, err := d.Open(name, true)
 	require.NoError(t, err)
 	require.NoError(t, f.Truncate(0))
-	if len(b) > 0 {
-		_, err = f.WriteAt(b, 0)
-		require.NoError(t, err)
-	}
+	_, err = f.WriteAt(b, 0)
+	require.NoError(t, err)
 	require.NoError(t, f.Sync())
 	require.NoError(t, f.Close())
 	require.NoError(t, d.SyncDir())
@@ -185,9 +189,7 @@ func (s situation) before(w *World) past {
 	}
 	p.acked = w.Fill(10)
 	w.Well()
-	for _, id := range w.All() {
-		w.Stop(id)
-	}
+	w.Stop(w.All()...)
 	p.older = filesOf(w.T, w.Disk(p.victim))
 	w.Start(w.All()...)
 	w.Well()
@@ -211,11 +213,7 @@ func (s situation) before(w *World) past {
 
 // trim removes the first messages, and waits until no node has the segments that had them.
 func (w *World) trim(sent []string) {
-	leader, _ := w.Leader()
-	r, err := w.Replica(leader)
-	require.NoError(w.T, err)
-	_, err = r.Remove(context.Background(), int64(len(sent)))
-	require.NoError(w.T, err)
+	w.remove(int64(len(sent)))
 	w.Until("the log of every node has another start", func() bool {
 		return !slices.ContainsFunc(w.All(), func(id int32) bool {
 			return !slices.ContainsFunc(w.Disk(id).Stat(), func(f vfs.FileStat) bool { return f.Name == "start" || kind(f.Name) == "partition-0.start" })
@@ -290,20 +288,14 @@ func names(t *testing.T, err error, file string) {
 // operator replaces the disk by an empty one.
 func (p past) restored(w *World, s situation) {
 	others := p.disksTo(w)
-	d := vfs.NewDisk(99, vfs.DiskOptions{})
-	for name, b := range p.older {
-		put(w.T, d, name, b)
-	}
-	w.SetDisk(p.victim, d)
+	w.SetDisk(p.victim, p.older.disk(w.T, 99))
+	first, second := others, []int32{p.victim}
 	if s.first {
-		w.Start(p.victim)
-		time.Sleep(5 * time.Second)
-		w.Start(others...)
-	} else {
-		w.Start(others...)
-		time.Sleep(5 * time.Second)
-		w.Start(p.victim)
+		first, second = second, first
 	}
+	w.Start(first...)
+	time.Sleep(5 * time.Second)
+	w.Start(second...)
 	time.Sleep(10 * time.Second)
 	w.Crash(vfs.Empty, p.victim)
 	w.Start(p.victim)
@@ -314,11 +306,7 @@ func (p past) restored(w *World, s situation) {
 func (p past) disksTo(w *World) (others []int32) {
 	time.Sleep(time.Hour)
 	for id, all := range p.disks {
-		d := vfs.NewDisk(uint64(id), vfs.DiskOptions{})
-		for name, b := range all {
-			put(w.T, d, name, b)
-		}
-		w.SetDisk(id, d)
+		w.SetDisk(id, all.disk(w.T, uint64(id)))
 	}
 	return slices.DeleteFunc(w.All(), func(id int32) bool { return id == p.victim })
 }

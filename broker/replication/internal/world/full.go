@@ -93,10 +93,7 @@ func full(w *World) {
 		time.Sleep(time.Minute) // the node looks for room now and then
 		w.Well()
 		sent = append(sent, w.Fill(2)...)
-		w.Well()
-		for _, id := range w.All() {
-			require.Equal(w.T, sent, w.Messages(id))
-		}
+		w.everywhere(sent)
 	}
 	w.starved()
 }

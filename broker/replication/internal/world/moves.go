@@ -1,10 +1,6 @@
 package world
 
-import (
-	"fmt"
-
-	"github.com/stretchr/testify/require"
-)
+import "fmt"
 
 // moves: nodes get other addresses. The cluster goes on with everything that it had.
 func moves(w *World) {
@@ -14,10 +10,7 @@ func moves(w *World) {
 		w.T.Helper()
 		w.Well()
 		sent = append(sent, w.Fill(3)...)
-		w.Well()
-		for _, id := range w.All() {
-			require.Equal(w.T, sent, w.Messages(id), "%s: node %d", what, id)
-		}
+		w.everywhere(sent, what)
 	}
 	machines := 0
 	move := func(id int32) {
@@ -26,9 +19,7 @@ func moves(w *World) {
 	}
 	restart := func(what string, change func()) {
 		w.T.Helper()
-		for _, id := range w.All() {
-			w.Stop(id)
-		}
+		w.Stop(w.All()...)
 		change()
 		w.Start(w.All()...)
 		same(what)
@@ -55,8 +46,7 @@ func moves(w *World) {
 		w.Start(id)
 		same("one has moved, and the others were not told")
 	}
-	w.Stop(1)
-	w.Stop(2)
+	w.Stop(1, 2)
 	w.Members[0].Peer, w.Members[1].Peer = w.Members[1].Peer, w.Members[0].Peer
 	w.Start(1, 2)
 	same("two have each other's address, and the others were not told")

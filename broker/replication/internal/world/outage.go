@@ -34,7 +34,5 @@ func Outage(w *World) {
 	w.Fill(10)
 	w.Start(away)
 	w.Well()
-	w.Crash(vfs.PowerLoss, w.All()...)
-	w.Start(w.All()...)
-	w.Well()
+	w.reboot(vfs.PowerLoss)
 }

@@ -24,13 +24,10 @@ import (
 // read has to be in every log at the end.
 type random struct {
 	*World
-	log
-	power bool
-	wipes bool
+	Case
 	rng   *rand.Rand
 	heal  []func()
 	wiped int32 // has not caught up yet; 0: none
-	keeps int64 // see Case
 
 	over      atomic.Bool
 	operators sync.WaitGroup
@@ -40,21 +37,13 @@ type random struct {
 	read  []string // by offset; "": it was removed before anybody read it
 	epoch int32    // the highest in which a leader was read from, or a follower had news
 	pick  *rand.Rand
-	weak  int
 }
 
 // survives runs one random experiment, and adds up what it has shown.
 func (m *Mode) survives(w *World, c Case, seed uint64) (acked, read int) {
 	x := &random{
-		World: w, power: c.Power, wipes: c.Wipes, keeps: c.Keeps, acked: map[string]int64{}, rng: rand.New(rand.NewPCG(seed, 7)), pick: rand.New(rand.NewPCG(seed, 8)),
+		World: w, Case: c, acked: map[string]int64{}, rng: rand.New(rand.NewPCG(seed, 7)), pick: rand.New(rand.NewPCG(seed, 8)),
 	}
-	defer func() {
-		if w.T.Failed() {
-			for _, e := range x.events {
-				w.T.Log(e)
-			}
-		}
-	}()
 	x.run(30)
 	return len(x.acked), len(x.read)
 }
@@ -90,6 +79,11 @@ func (x *random) run(steps int) {
 	for _, id := range x.All() {
 		x.judge(id)
 	}
+}
+
+// note logs what happens, with its virtual time.
+func (x *random) note(format string, args ...any) {
+	x.T.Log(time.Now().Format("05.000"), fmt.Sprintf(format, args...))
 }
 
 // start starts a node, and an operator sees to it if its disk was damaged too much.
@@ -136,8 +130,6 @@ func (x *random) produce(id int64, idempotent bool) {
 		x.mu.Lock()
 		if err == nil {
 			x.acked[text] = offset
-		} else {
-			x.weak++
 		}
 		x.mu.Unlock()
 		if err == nil && idempotent {
@@ -220,7 +212,7 @@ func (x *random) step() {
 	case 0, 1:
 		if b != nil {
 			mode := vfs.KeepCache
-			if x.power && x.rng.IntN(2) == 0 {
+			if x.Power && x.rng.IntN(2) == 0 {
 				mode = vfs.PowerLoss
 			}
 			x.note("crash %d mode %d", id, mode)
@@ -238,13 +230,13 @@ func (x *random) step() {
 			x.Stop(id)
 		}
 	case 12:
-		if x.wipes && x.wiped == 0 && allUp && !failed {
+		if x.Wipes && x.wiped == 0 && allUp && !failed {
 			x.hurt(id)
 		}
 	case 4, 5:
 		x.cutOrHeal(id)
 	case 6:
-		if x.wipes && x.wiped == 0 && allUp {
+		if x.Wipes && x.wiped == 0 && allUp {
 			x.note("wipe %d", id)
 			x.Crash(vfs.Empty, id)
 			x.wiped = id
@@ -394,18 +386,16 @@ func (x *random) judge(id int32) {
 // started judges where a node's log starts: it keeps as much as the options say, and has removed
 // something if it may.
 func (x *random) started(id int32, start int64) {
-	if x.keeps == 0 {
+	if x.Keeps == 0 {
 		require.Zero(x.T, start)
 		return
 	}
 	if start == 0 {
-		require.Less(x.T, x.Broker(id).State().End, 3*x.keeps, "old messages were not removed")
+		require.Less(x.T, x.Broker(id).State().End, 3*x.Keeps, "old messages were not removed")
 	}
-	r, err := x.Replica(id)
-	require.NoError(x.T, err)
-	v, err := r.View()
+	v, err := x.view(id)
 	require.NoError(x.T, err)
 	if first := v.Part.Batches(start, v.Part.LogEnd(), 1); len(first) > 0 {
-		require.GreaterOrEqual(x.T, x.Broker(id).State().End-first[0].Start, x.keeps)
+		require.GreaterOrEqual(x.T, x.Broker(id).State().End-first[0].Start, x.Keeps)
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // rules are what no run of any mode may break, whatever clients see: they are judged on what the
-// nodes' disks have and on what the nodes decide. The zero value has seen nothing.
+// nodes' disks have and on what the nodes decide. Call anew first.
 type rules struct {
 	mu        sync.Mutex // guards what follows
 	led       map[term]int32
@@ -49,9 +49,6 @@ func (r *rules) of(node, group int32, killed *atomic.Bool) events.Sink {
 		log := copied{node, e.Topic, e.Partition}
 		switch e.Kind {
 		case events.Led:
-			if r.led == nil {
-				r.led = make(map[term]int32)
-			}
 			at := term{group, e.Epoch, e.Topic, e.Partition}
 			if other, ok := r.led[at]; ok && other != node {
 				r.bad = append(r.bad, fmt.Errorf("node %d leads epoch %d, which node %d has led", node, e.Epoch, other))
@@ -59,9 +56,6 @@ func (r *rules) of(node, group int32, killed *atomic.Bool) events.Sink {
 			r.led[at] = node
 			delete(r.committed, log) // a leadership begins with nothing
 		case events.Committed:
-			if r.committed == nil {
-				r.committed = make(map[copied]position)
-			}
 			if before := r.committed[log]; before.epoch == e.Epoch && e.End < before.end {
 				r.bad = append(r.bad, fmt.Errorf("node %d commits up to %d in epoch %d, after %d", node, e.End, e.Epoch, before.end))
 			}
@@ -77,9 +71,9 @@ func (r *rules) broken() error {
 	return errors.Join(r.bad...)
 }
 
-// anew forgets who has led, after every disk was replaced by an older copy.
+// anew forgets who has led: at the start, and after every disk was replaced by an older copy.
 func (r *rules) anew() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.led, r.committed = nil, nil
+	r.led, r.committed = make(map[term]int32), make(map[copied]position)
 }

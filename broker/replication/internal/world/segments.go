@@ -35,9 +35,7 @@ func Segments(w *World) {
 	time.Sleep(3 * time.Second)
 	changed := fill()
 	require.GreaterOrEqual(w.T, changed, before+2)
-	for _, id := range w.All() {
-		w.Stop(id)
-	}
+	w.Stop(w.All()...)
 	w.Start(w.All()...)
 	w.Well()
 	time.Sleep(3 * time.Second)

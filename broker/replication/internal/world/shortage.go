@@ -23,10 +23,9 @@ func Shortages(w *World, promote func(old int32)) {
 		w.Well()
 		old, lead := w.Leader()
 		heal := w.Cut(old)
-		r, err := w.Replica(old)
-		require.NoError(w.T, err)
+		r := w.replica(old)
 		for i := range 5 {
-			_, err = r.Append(context.Background(), plain(fmt.Sprint("nobody else has ", i)), true)
+			_, err := r.Append(context.Background(), plain(fmt.Sprint("nobody else has ", i)), true)
 			require.NoError(w.T, err)
 		}
 		if promote != nil {
@@ -42,10 +41,7 @@ func Shortages(w *World, promote func(old int32)) {
 		time.Sleep(time.Minute)
 		require.Empty(w.T, w.Broker(old).State().Failed, name)
 		begin(w.Disk(old), false)
-		w.Well()
-		for _, id := range w.All() {
-			require.Equal(w.T, sent, w.Messages(id), name)
-		}
+		w.everywhere(sent, name)
 	}
 }
 

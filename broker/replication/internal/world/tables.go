@@ -64,11 +64,8 @@ func Survive(t *testing.T, m Mode) {
 }
 
 func code(err error) *kerr.Error {
-	var ke *kerr.Error
-	if errors.As(err, &ke) {
-		return ke
-	}
-	return nil
+	ke, _ := errors.AsType[*kerr.Error](err)
+	return ke
 }
 
 // appends: every answer to one, and whether the batch is in a log then. A refusal means never.
@@ -99,8 +96,7 @@ func appends(w *World) {
 	// A producer that leaves before its answer does not know the result.
 	gone, cancel := context.WithCancel(context.Background())
 	cancel()
-	r, err := w.Replica(leader)
-	require.NoError(w.T, err)
+	r := w.replica(leader)
 	for range 10 {
 		a, err := r.Append(gone, plain("left"), true)
 		if err == nil {
@@ -121,8 +117,7 @@ func appends(w *World) {
 		heal()
 		w.Well()
 		leader, lead = w.Leader()
-		r, err = w.Replica(leader)
-		require.NoError(w.T, err)
+		r = w.replica(leader)
 	}
 
 	// A producer that asks for nothing is told the offset at once, or waits as all others do.
@@ -167,9 +162,7 @@ func retries(w *World) {
 	}
 	again()
 	w.Well()
-	w.Crash(vfs.KeepCache, w.All()...)
-	w.Start(w.All()...)
-	w.Well()
+	w.reboot(vfs.KeepCache)
 	again()
 }
 
@@ -185,19 +178,14 @@ func restarts(w *World) {
 			w.Well()
 			sent = append(sent, w.Fill(3)...)
 		}
-		w.Crash(mode, w.All()...)
-		w.Start(w.All()...)
-		w.Well()
+		w.reboot(mode)
 		sent = append(sent, w.Fill(3)...)
 	}
 	for _, id := range w.All() {
 		w.Stop(id)
 		w.Start(id)
 	}
-	w.Well()
-	for _, id := range w.All() {
-		require.Equal(w.T, sent, w.Messages(id))
-	}
+	w.everywhere(sent)
 }
 
 // links that are slow, or lose connections, make it slow.
@@ -226,10 +214,7 @@ func links(w *World) {
 		require.Less(w.T, i, 1000)
 	}
 	lossy()
-	w.Well()
-	for _, id := range w.All() {
-		require.Equal(w.T, sent, w.Messages(id))
-	}
+	w.everywhere(sent)
 }
 
 // disks that fail stop the node's writes for good; what was acknowledged is there after a restart.
@@ -265,8 +250,7 @@ func disks(w *World) {
 func reads(w *World) {
 	w.Up()
 	leader, _ := w.Leader()
-	r, err := w.Replica(leader)
-	require.NoError(w.T, err)
+	r := w.replica(leader)
 	wake := make(chan struct{}, 1)
 	defer r.Watch(wake)()
 	for i := range 20 {
@@ -300,7 +284,7 @@ func reads(w *World) {
 		_, err := b.Replica(c.name, c.id, c.index)
 		require.Equal(w.T, c.want, code(err))
 	}
-	_, err = b.Replica("", b.Cluster(context.Background()).Topics[0].ID, 0)
+	_, err := b.Replica("", b.Cluster(context.Background()).Topics[0].ID, 0)
 	require.NoError(w.T, err)
 }
 
@@ -333,15 +317,12 @@ func topics(w *World) {
 	require.NoError(w.T, err)
 	require.Zero(w.T, offset)
 	require.Len(w.T, w.Messages(leader), 3, "the first one has what it had")
-	w.Crash(vfs.KeepCache, w.All()...)
-	w.Start(w.All()...)
-	w.Well()
+	w.reboot(vfs.KeepCache)
 	leader, _ = w.Leader()
 	b = w.Broker(leader)
 	require.Len(w.T, b.Cluster(context.Background()).Topics[0].Partitions, 3)
 
-	old, err := w.Replica(leader)
-	require.NoError(w.T, err)
+	old := w.replica(leader)
 	wake := make(chan struct{}, 1)
 	defer old.Watch(wake)()
 	require.ErrorIs(w.T, b.DeleteTopic(context.Background(), "u", uuid.Nil), kerr.UnknownTopicOrPartition)
@@ -407,10 +388,7 @@ func missed(w *World, leader int32) {
 	})
 	sent := w.Fill(2)
 	w.Start(away)
-	w.Well()
-	for _, id := range w.All() {
-		require.Equal(w.T, sent, w.Messages(id))
-	}
+	w.everywhere(sent)
 }
 
 // leads waits until a node leads a new partition of the topic: it may hear of that a moment later.
@@ -433,8 +411,7 @@ func removals(w *World) {
 	w.Up()
 	sent := w.Fill(10)
 	leader, _ := w.Leader()
-	r, err := w.Replica(leader)
-	require.NoError(w.T, err)
+	r := w.replica(leader)
 	remove := func(offset int64) int64 {
 		start, err := r.Remove(context.Background(), offset)
 		require.NoError(w.T, err)
@@ -443,20 +420,17 @@ func removals(w *World) {
 	require.EqualValues(w.T, 4, remove(4))
 	require.EqualValues(w.T, 4, remove(2), "they are gone")
 	for _, offset := range []int64{-2, 11} {
-		_, err = r.Remove(context.Background(), offset)
+		_, err := r.Remove(context.Background(), offset)
 		require.ErrorIs(w.T, err, kerr.OffsetOutOfRange)
 	}
-	w.Crash(vfs.KeepCache, w.All()...)
-	w.Start(w.All()...)
-	w.Well()
+	w.reboot(vfs.KeepCache)
 	for _, id := range w.All() {
 		start, texts := w.kept(id)
 		require.EqualValues(w.T, 4, start)
 		require.Equal(w.T, sent[4:], texts)
 	}
 	leader, _ = w.Leader()
-	r, err = w.Replica(leader)
-	require.NoError(w.T, err)
+	r = w.replica(leader)
 	require.EqualValues(w.T, 10, remove(-1), "all that consumers see")
 	offset, err := send(r, plain("next"))
 	require.NoError(w.T, err)
@@ -495,9 +469,7 @@ func settings(w *World) {
 	require.ErrorIs(w.T, b.ConfigureTopic(ctx, "none", replication.Settings{}), kerr.UnknownTopicOrPartition)
 	_, err = b.GrowTopic(ctx, replication.TopicSpec{Name: "u", Partitions: 2})
 	require.NoError(w.T, err)
-	w.Crash(vfs.KeepCache, w.All()...)
-	w.Start(w.All()...)
-	w.Well()
+	w.reboot(vfs.KeepCache)
 	for _, id := range w.All() {
 		b = w.Broker(id)
 		require.Equal(w.T, map[string]string{"retention.ms": one}, of("u"))

@@ -4,6 +4,7 @@
 package world
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -13,7 +14,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -95,7 +95,7 @@ type machine struct {
 	disk *vfs.Disk
 	host *netsim.Host
 	b    atomic.Pointer[replication.Broker] // nil while down
-	dies *dying                             // what the next broker has for a disk; nil: the disk
+	dies vfs.FS                             // what the next broker has for a disk; nil: the disk
 	over *atomic.Bool                       // the latest broker was killed
 }
 
@@ -106,6 +106,7 @@ func (m *Mode) Run(t *testing.T, c Case, seed uint64, f func(w *World)) {
 			T: t, Net: netsim.New(seed, netsim.Config{}), mode: m, options: c.Options, nodes: map[int32]*machine{}, rng: rand.New(rand.NewPCG(seed, 1)),
 		}
 		defer w.Net.Close()
+		w.rules.anew()
 		w.Admin = w.Net.Host("admin")
 		for i := range c.Nodes {
 			id := int32(i + 1)
@@ -171,7 +172,7 @@ func (w *World) Config(id int32) replication.Config {
 	host, _ := w.where(id)
 	m.host, m.over = w.Net.Host(host), &atomic.Bool{}
 	return replication.Config{
-		Cluster: "test", Node: id, Members: slices.Clone(w.Members), FS: m.files(), Dial: m.host.Dial, Rand: rand.New(rand.NewPCG(w.rng.Uint64(), w.rng.Uint64())),
+		Cluster: "test", Node: id, Members: slices.Clone(w.Members), FS: cmp.Or[vfs.FS](m.dies, m.disk), Dial: m.host.Dial, Rand: rand.New(rand.NewPCG(w.rng.Uint64(), w.rng.Uint64())),
 		Logger: logger, Events: w.rules.of(id, w.member(id).Group, m.over),
 	}
 }
@@ -241,12 +242,22 @@ func (w *World) Crash(mode vfs.ImageMode, ids ...int32) {
 	}
 }
 
-// Stop stops a node cleanly.
-func (w *World) Stop(id int32) {
-	m := w.nodes[id]
-	require.NoError(w.T, (*m.b.Swap(nil)).Close())
-	m.host.Kill()
-	w.repairDisk(id)
+// Stop stops nodes cleanly, one after the other.
+func (w *World) Stop(ids ...int32) {
+	for _, id := range ids {
+		m := w.nodes[id]
+		require.NoError(w.T, (*m.b.Swap(nil)).Close())
+		m.host.Kill()
+		w.repairDisk(id)
+	}
+}
+
+// reboot crashes all nodes at once, starts them, and waits until the cluster is well.
+func (w *World) reboot(mode vfs.ImageMode) {
+	w.T.Helper()
+	w.Crash(mode, w.All()...)
+	w.Start(w.All()...)
+	w.Well()
 }
 
 func (w *World) repairDisk(id int32) {
@@ -304,11 +315,7 @@ func (w *World) Up() {
 func (w *World) Well() {
 	w.T.Helper()
 	if w.mode.Settle != nil {
-		var err error
-		w.Until("the operator is done", func() bool {
-			err = w.mode.Settle(w)
-			return err == nil
-		})
+		w.Until("the operator is done", func() bool { return w.mode.Settle(w) == nil })
 	}
 	w.Until("all replicas have everything", func() bool {
 		leader, lead := w.Leader()
@@ -332,6 +339,23 @@ func (w *World) Replica(id int32) (replication.Replica, error) {
 		return nil, kerr.BrokerNotAvailable
 	}
 	return b.Replica(topic, uuid.Nil, 0)
+}
+
+// replica is Replica for a node that must have one.
+func (w *World) replica(id int32) replication.Replica {
+	w.T.Helper()
+	r, err := w.Replica(id)
+	require.NoError(w.T, err)
+	return r
+}
+
+// everywhere waits until the cluster is well, and requires that every node has just these messages.
+func (w *World) everywhere(sent []string, what ...string) {
+	w.T.Helper()
+	w.Well()
+	for _, id := range w.All() {
+		require.Equal(w.T, sent, w.Messages(id), "node %d %s", id, what)
+	}
 }
 
 func (w *World) view(id int32) (replication.View, error) {
@@ -417,8 +441,7 @@ func (w *World) Messages(id int32) []string {
 // kept is Messages, and tells the offset of the first one.
 func (w *World) kept(id int32) (start int64, texts []string) {
 	w.T.Helper()
-	r, err := w.Replica(id)
-	require.NoError(w.T, err)
+	r := w.replica(id)
 	v, err := r.View()
 	require.NoError(w.T, err)
 	start = v.Part.LogStart()
@@ -450,16 +473,4 @@ func (w *World) lastSegment(id int32) (last vfs.FileStat, only bool) {
 		}
 	}
 	return last, count == 1
-}
-
-// log is what happened, for people; it is printed when a test fails.
-type log struct {
-	mu     sync.Mutex // guards events
-	events []string
-}
-
-func (l *log) note(format string, args ...any) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.events = append(l.events, time.Now().Format("05.000 ")+fmt.Sprintf(format, args...))
 }
