@@ -21,21 +21,15 @@ func plant(root, dir string, files map[string]string) ([]string, error) {
 			continue
 		}
 		at := filepath.Join(dir, filepath.FromSlash(path))
-		if err := os.MkdirAll(filepath.Dir(at), 0o755); err != nil {
-			return nil, err
-		}
-		if err := os.WriteFile(at, []byte(text), 0o644); err != nil {
+		if err := write(at, []byte(text)); err != nil {
 			return nil, err
 		}
 		replace[filepath.Join(root, filepath.FromSlash(path))] = at
 	}
 	b, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		return nil, err
-	}
 	file := filepath.Join(dir, "overlay.json")
 	flags := []string{"-overlay", file}
-	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(file, b, 0o644)); err != nil {
+	if err := errors.Join(err, write(file, b)); err != nil {
 		return nil, err
 	}
 	mod, err := plantLibraries(root, dir, files)
@@ -43,6 +37,11 @@ func plant(root, dir string, files map[string]string) ([]string, error) {
 		flags = append(flags, "-modfile", mod)
 	}
 	return flags, err
+}
+
+// write writes a file, and makes its folder if need be.
+func write(file string, b []byte) error {
+	return errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, b, 0o644))
 }
 
 // compile builds assay with what was planted.

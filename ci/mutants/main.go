@@ -279,8 +279,7 @@ func (t *tool) tell(s score, stdout io.Writer) error {
 	var bad []error
 	if t.out != "" {
 		b, err := json.MarshalIndent(s, "", " ")
-		bad = append(bad, err, os.MkdirAll(filepath.Dir(t.out), 0o755),
-			os.WriteFile(t.out+".json", append(b, '\n'), 0o644), os.WriteFile(t.out+".md", []byte(page.String()), 0o644))
+		bad = append(bad, err, write(t.out+".json", append(b, '\n')), write(t.out+".md", []byte(page.String())))
 	}
 	for _, r := range s.Results {
 		if r.Unexpected != "" {

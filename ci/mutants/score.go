@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +64,7 @@ func (t *tool) judge(ctx context.Context, b built) (r result) {
 	}
 	r.Battery = b.meets(ctx, t.batteryOf(b.mutant))
 	if c := caughtBy(r.Battery); c != nil {
-		r.caught(byBattery, len(r.Battery), c)
+		r.How, r.Seeds, r.Classes, r.Seed = byBattery, len(r.Battery), c.Classes, c.Seed
 		return r.explain(&b)
 	}
 	if t.replay {
@@ -76,7 +77,7 @@ func (t *tool) judge(ctx context.Context, b built) (r result) {
 			return fail(err)
 		}
 		if c := caughtBy(r.Own); c != nil {
-			r.caught(byPlan, len(r.Own), c)
+			r.How, r.Seeds, r.Classes = byPlan, len(r.Own), c.Classes
 		}
 	}
 	return r.explain(&b)
@@ -130,13 +131,6 @@ func (s *score) note(all []*mutant) (err error) {
 		}
 	}
 	return err
-}
-
-func (r *result) caught(how string, seeds int, by *outcome) {
-	r.How, r.Seeds, r.Classes = how, seeds, by.Classes
-	if how == byBattery {
-		r.Seed = by.Seed
-	}
 }
 
 // explain says why a mutant was missed, and what is wrong with the result.
@@ -250,29 +244,22 @@ type score struct {
 func sum(results []result, took time.Duration) score {
 	s := score{Seconds: took.Seconds(), Results: results}
 	var seeds []int
+	ends := make(map[string]int) // of the mutants of the broker
 	for _, r := range results {
 		if len(r.Expected) == 0 {
 			s.Judge++
-			if r.How == byTest {
-				s.Tested++
-			}
-			continue
+		} else {
+			s.Mutants++
+			ends[r.How]++
 		}
-		s.Mutants++
 		switch r.How {
+		case byTest:
+			s.Tested++
 		case byBattery:
-			s.Battery++
 			seeds = append(seeds, r.Seeds)
-		case byPlan:
-			s.Own++
-		case missed:
-			s.Missed++
-		case equivalent:
-			s.Equivalent++
-		case broken:
-			s.Broken++
 		}
 	}
+	s.Battery, s.Own, s.Missed, s.Equivalent, s.Broken = ends[byBattery], ends[byPlan], ends[missed], ends[equivalent], ends[broken]
 	if n := len(seeds); n > 0 {
 		slices.Sort(seeds)
 		s.Median = float64(seeds[(n-1)/2]+seeds[n/2]) / 2
@@ -299,12 +286,9 @@ func (s *score) write(w io.Writer) {
 	fmt.Fprintf(w, "Time: %v.\n\n", (time.Duration(s.Seconds) * time.Second).String())
 	fmt.Fprintln(w, "| mutant | what it breaks | caught by | seeds | as |\n|---|---|---|---|---|")
 	for _, r := range s.Results {
-		seeds, as := "", strings.Join(r.Classes, ", ")
+		seeds, as := "", cmp.Or(r.Why, strings.Join(r.Classes, ", "))
 		if r.Seeds > 0 {
 			seeds = fmt.Sprint(r.Seeds)
-		}
-		if r.Why != "" {
-			as = r.Why
 		}
 		fmt.Fprintf(w, "| %s | %s | %s | %s | %s |\n", r.ID, cell(r.Breaks), r.How, seeds, cell(as))
 	}

@@ -135,7 +135,7 @@ func runOf(args []string, exit int, anomalies ...object) object {
 	seed, _ := strconv.ParseUint(it.value("--seed"), 10, 64)
 	o := object{
 		"run": filepath.Join(it.value("--store"), "20260301T030000Z-isr-log-7-1"), "seed": seed, "env": "sim", "mode": it.value("--mode"), "set": object{}, "workload": "log",
-		"nemesis": "swarm", "verdict": verdicts()[exit].name, "exit": exit, "interrupted": false, "unknown": []string{}, "incomplete": []string{},
+		"nemesis": "swarm", "verdict": verdicts[exit].name, "exit": exit, "interrupted": false, "unknown": []string{}, "incomplete": []string{},
 		"reproduce": "assay run --seed 7", "anomalies": append([]object{}, anomalies...), "ops": object{"ok": 3729, "fail": 61}, "faults": []object{}, "virtual_ms": 61000, "wall_ms": 1190,
 	}
 	switch exit {
@@ -167,12 +167,12 @@ func seedsOf(args []string, exits ...int) object {
 			a := anomaly("lost-write", exit == 4)
 			anomalies = append(anomalies, a.with("explanation", fmt.Sprintf("seed %d: %s", sum["seed"].(uint64)+uint64(i), a["explanation"])))
 		}
-		if k := verdicts()[exit].kind; k.rank() > worst.rank() {
+		if k := verdicts[exit].kind; k.rank() > worst.rank() {
 			worst = k
 			sum = runOf(args, exit)
 		}
 		seed := sum["seed"].(uint64) + uint64(i)
-		seeds = append(seeds, object{"seed": seed, "run": fmt.Sprintf("%s/%d", it.value("--store"), seed), "verdict": verdicts()[exit].name, "exit": exit, "anomalies": classes})
+		seeds = append(seeds, object{"seed": seed, "run": fmt.Sprintf("%s/%d", it.value("--store"), seed), "verdict": verdicts[exit].name, "exit": exit, "anomalies": classes})
 	}
 	return sum.with("run", "", "seeds", seeds, "anomalies", append([]object{}, anomalies...))
 }

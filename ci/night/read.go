@@ -76,15 +76,10 @@ func lastLine(s string) string {
 }
 
 // verdicts are the exit codes of assay run, and what they mean here.
-func verdicts() []struct {
+var verdicts = [...]struct {
 	name string
 	kind kind
-} {
-	return []struct {
-		name string
-		kind kind
-	}{{"valid", clean}, {"error", failed}, {"unknown", unknown}, {"invalid", broken}, {"permitted", permitted}}
-}
+}{{"valid", clean}, {"error", failed}, {"unknown", unknown}, {"invalid", broken}, {"permitted", permitted}}
 
 // runObject is what is used here of the object of assay run.
 type runObject struct {
@@ -112,14 +107,13 @@ type verdict struct {
 
 // check returns the kind of a verdict that agrees with itself.
 func (v *verdict) check(anomalies int) (kind, error) {
-	all := verdicts()
 	switch {
-	case v.Exit == nil || *v.Exit < 0 || *v.Exit >= len(all) || all[*v.Exit].name != v.Verdict:
+	case v.Exit == nil || *v.Exit < 0 || *v.Exit >= len(verdicts) || verdicts[*v.Exit].name != v.Verdict:
 		return failed, fmt.Errorf("its object has no verdict that goes with its exit code: %q", v.Verdict)
 	case *v.Exit == 0 && anomalies > 0, *v.Exit >= 3 && anomalies == 0:
 		return failed, fmt.Errorf("its object says %s with %d anomalies", v.Verdict, anomalies)
 	}
-	return all[*v.Exit].kind, nil
+	return verdicts[*v.Exit].kind, nil
 }
 
 func (it *item) readRun(e *ending) ([]outcome, error) {
@@ -137,29 +131,26 @@ func (it *item) readRun(e *ending) ([]outcome, error) {
 		return nil, refused{errors.New(cmp.Or(o.Error, "an error without a reason"))}
 	case o.Seed == nil || strconv.FormatUint(*o.Seed, 10) != it.value("--seed"):
 		return nil, errors.New("its object is about another seed")
-	case k != failed && (k == broken) != o.excluded():
+	case k != failed && (k == broken) != (len(o.excluded()) > 0):
 		return nil, fmt.Errorf("its object says %s, and its anomalies say something else", o.Verdict)
 	case it.value("--seeds") != "":
 		return it.readSeeds(&o)
 	}
-	one := outcome{Name: "seed " + it.value("--seed"), Mode: it.mode(), Kind: k, Why: cmp.Or(o.Error, strings.Join(o.Unknown, "; ")), Runs: some(o.Run), Again: it.Args}
+	one := outcome{Name: "seed " + it.value("--seed"), Mode: it.mode(), Kind: k, Why: cmp.Or(o.Error, strings.Join(o.Unknown, "; "), cmp.Or(o.excluded()...)), Runs: some(o.Run), Again: it.Args}
 	for _, a := range o.Anomalies {
 		one.Classes = append(one.Classes, a.Class)
-		if one.Why == "" && !a.Permitted {
-			one.Why = a.Explanation
-		}
 	}
 	return []outcome{one}, nil
 }
 
-// excluded says whether there is an anomaly that the contract excludes.
-func (o *runObject) excluded() bool {
+// excluded returns the explanations of the anomalies that the contract excludes.
+func (o *runObject) excluded() (all []string) {
 	for _, a := range o.Anomalies {
 		if !a.Permitted {
-			return true
+			all = append(all, a.Explanation)
 		}
 	}
-	return false
+	return all
 }
 
 // readSeeds returns an outcome for each seed that was asked for.
@@ -177,14 +168,12 @@ func (it *item) readSeeds(o *runObject) ([]outcome, error) {
 		if err != nil {
 			return nil, err
 		}
-		if k.rank() > worst.rank() {
-			worst = k
-		}
+		worst = worst.or(k)
 		all = append(all, outcome{
 			Name: fmt.Sprintf("seed %d", s.Seed), Mode: it.mode(), Kind: k, Why: o.about(s.Seed), Classes: s.Anomalies, Runs: some(s.Run), Again: it.alone(s.Seed),
 		})
 	}
-	if worst != verdicts()[*o.Exit].kind {
+	if worst != verdicts[*o.Exit].kind {
 		return nil, fmt.Errorf("its object says %s, and one of its seeds is %s", o.Verdict, worst)
 	}
 	return all, nil
@@ -202,13 +191,7 @@ func (it *item) alone(seed uint64) []string {
 // about returns what the object of several seeds says about one. It explains the first of each
 // kind.
 func (o *runObject) about(seed uint64) string {
-	texts := append([]string{o.Error}, o.Unknown...)
-	for _, a := range o.Anomalies {
-		if !a.Permitted {
-			texts = append(texts, a.Explanation)
-		}
-	}
-	for _, text := range texts {
+	for _, text := range slices.Concat([]string{o.Error}, o.Unknown, o.excluded()) {
 		if why, ok := strings.CutPrefix(text, fmt.Sprintf("seed %d: ", seed)); ok {
 			return why
 		}

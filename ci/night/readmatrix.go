@@ -38,9 +38,7 @@ func (it *item) readMatrix(e *ending) ([]outcome, error) {
 			return nil, fmt.Errorf("row %s has the unknown status %q", row.ID, row.Status)
 		}
 		counts[i]++
-		if kinds[i].rank() > worst.rank() {
-			worst = kinds[i]
-		}
+		worst = worst.or(kinds[i])
 		o := outcome{Name: row.ID, Mode: modeOfRow(row.ID), Kind: kinds[i], Why: row.Reason, Runs: row.Runs}
 		if o.Kind.red() {
 			o.Why = strings.Trim(fmt.Sprintf("%s: expected %s, got %s; %s", row.What, row.Expected, row.Got, row.Reason), " ;")

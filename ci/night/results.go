@@ -41,6 +41,14 @@ func (k kind) exit() int {
 	return 1
 }
 
+// or returns the worse one of two kinds.
+func (k kind) or(other kind) kind {
+	if other.rank() > k.rank() {
+		return other
+	}
+	return k
+}
+
 func (k kind) red() bool { return k.rank() >= broken.rank() }
 
 // outcome is what became of one seed, row or mutant; or of a command that said nothing usable.

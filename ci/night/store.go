@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -168,8 +169,7 @@ func (s store) merge(dirs []string) error {
 			return err
 		}
 		if whole == nil {
-			first := *p
-			whole = &first
+			whole = new(*p)
 			whole.Shard, whole.Ended, whole.Absent = 0, true, nil
 			whole.Past.Failed = slices.Clone(p.Past.Failed)
 		}
@@ -188,9 +188,7 @@ func (s store) merge(dirs []string) error {
 		if !p.Ended {
 			whole.Absent = append(whole.Absent, fmt.Sprintf("shard %d/%d was cut off (--resume goes on with it)", p.Shard, p.Shards))
 		}
-		for stage, why := range p.Lacks {
-			whole.Lacks[stage] = why
-		}
+		maps.Copy(whole.Lacks, p.Lacks)
 		if err := s.take(store(dir), done); err != nil {
 			return err
 		}

@@ -54,7 +54,6 @@ type finding struct {
 func sum(p *plan, done results) *summary {
 	s := &summary{Plan: p, Verdict: clean, Took: done.took(""), LeftOut: append(slices.Clone(p.Absent), p.leftOut(done)...)}
 	s.Tonight = trend{Begun: p.Begun, Commit: p.Commit, Minutes: int(s.Took.Minutes()), Counts: make(map[kind]int)}
-	ran := false
 	for _, id := range done.ids() {
 		r := done[id]
 		if r.Item.Stage == stageAgain {
@@ -67,17 +66,14 @@ func sum(p *plan, done results) *summary {
 				s.skip(what+": "+o.Why, o.Name)
 			}
 			s.Tonight.Counts[o.Kind]++
-			ran = ran || o.Kind != skipped
-			if o.Kind.rank() > s.Verdict.rank() {
-				s.Verdict = o.Kind
-			}
+			s.Verdict = s.Verdict.or(o.Kind)
 			if o.Kind.rank() >= unknown.rank() {
 				s.find(&finding{outcome: o, What: what, Rate: done.rate(&o)})
 			}
 		}
 	}
-	if (!ran || !p.Ended) && s.Verdict.rank() < unknown.rank() {
-		s.Verdict = unknown // what was not run may be broken
+	if s.Tonight.ran() == 0 || !p.Ended {
+		s.Verdict = s.Verdict.or(unknown) // what was not run may be broken
 	}
 	slices.SortStableFunc(s.Found, func(a, b *finding) int { return b.Kind.rank() - a.Kind.rank() })
 	slices.SortFunc(s.Tables, func(a, b *table) int { return strings.Compare(a.Mode, b.Mode) })
@@ -89,13 +85,9 @@ func sum(p *plan, done results) *summary {
 
 // find lists a finding, or adds it to the one that it looks like.
 func (s *summary) find(f *finding) {
-	for _, first := range s.Found {
-		if first.What == f.What && first.like(&f.outcome) {
-			first.More = append(first.More, f.outcome)
-			return
-		}
+	if first := entry(&s.Found, func(g *finding) bool { return g.What == f.What && g.like(&f.outcome) }, f); first != f {
+		first.More = append(first.More, f.outcome)
 	}
-	s.Found = append(s.Found, f)
 }
 
 // skip lists a row or a mutant that did not run with the others that have the same reason.
@@ -118,23 +110,20 @@ func (it *item) what() string {
 }
 
 func (s *summary) table(mode string) *table {
-	for _, t := range s.Tables {
-		if t.Mode == mode {
-			return t
-		}
-	}
-	s.Tables = append(s.Tables, &table{Mode: mode})
-	return s.Tables[len(s.Tables)-1]
+	return entry(&s.Tables, func(t *table) bool { return t.Mode == mode }, &table{Mode: mode})
 }
 
 func (t *table) line(what string) *line {
-	for _, l := range t.Lines {
-		if l.What == what {
-			return l
-		}
+	return entry(&t.Lines, func(l *line) bool { return l.What == what }, &line{What: what, Counts: make(map[kind]int)})
+}
+
+// entry returns the first entry of a list that is wanted. If there is none, it adds the fresh one.
+func entry[T any](list *[]*T, wanted func(*T) bool, fresh *T) *T {
+	if i := slices.IndexFunc(*list, wanted); i >= 0 {
+		return (*list)[i]
 	}
-	t.Lines = append(t.Lines, &line{What: what, Counts: make(map[kind]int)})
-	return t.Lines[len(t.Lines)-1]
+	*list = append(*list, fresh)
+	return fresh
 }
 
 func (l *line) add(o outcome) {
@@ -150,12 +139,7 @@ func (r results) rate(o *outcome) string {
 		if !ok {
 			continue
 		}
-		worst := outcome{Kind: clean}
-		for _, a := range again.Outcomes {
-			if a.Kind.rank() > worst.Kind.rank() {
-				worst = a
-			}
-		}
+		worst := slices.MaxFunc(append([]outcome{{Kind: clean}}, again.Outcomes...), func(a, b outcome) int { return a.Kind.rank() - b.Kind.rank() })
 		switch {
 		case worst.Kind == o.Kind && o.shares(&worst):
 			same++

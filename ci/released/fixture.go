@@ -176,7 +176,7 @@ func beginProducer(ctx context.Context, addrs []string, file string) error {
 	}
 	defer cl.Close()
 	var p producer
-	if p.ID, p.Epoch, err = newProducerID(ctx, cl); err != nil {
+	if p.ID, p.Epoch, err = cl.ProducerID(ctx); err != nil {
 		return err
 	}
 	for ; p.Next < 8; p.Next++ {

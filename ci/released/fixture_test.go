@@ -171,7 +171,7 @@ func goesOn(t *testing.T, ctx context.Context, addrs []string, file string) {
 	cl, err := connect(addrs)
 	require.NoError(t, err)
 	defer cl.Close()
-	id, _, err := newProducerID(ctx, cl)
+	id, _, err := cl.ProducerID(ctx)
 	require.NoError(t, err)
 	require.NotEqual(t, p.ID, id, "a new producer gets another id")
 }

@@ -26,17 +26,6 @@ type producer struct {
 	Last  int64 // offset of the last one
 }
 
-// newProducerID asks a broker for the id of a new producer.
-func newProducerID(ctx context.Context, cl *kgo.Client) (int64, int16, error) {
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionTimeoutMillis = 1000
-	r, err := req.RequestWith(ctx, cl)
-	if err != nil {
-		return 0, 0, err
-	}
-	return r.ProducerID, r.ProducerEpoch, kerr.ErrorForCode(r.ErrorCode)
-}
-
 // send writes a batch with one message under a sequence number, and returns its offset.
 func (p *producer) send(ctx context.Context, addrs []string, sequence int32) (int64, error) {
 	versions := kversion.Stable()
@@ -50,14 +39,8 @@ func (p *producer) send(ctx context.Context, addrs []string, sequence int32) (in
 	if err != nil {
 		return -1, err
 	}
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, 5000
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic = producerTopic
-	part := kmsg.NewProduceRequestTopicPartition()
-	part.Records = p.batch(sequence)
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
+	parts := []kmsg.ProduceRequestTopicPartition{{Records: p.batch(sequence)}}
+	req := kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 5000, Topics: []kmsg.ProduceRequestTopic{{Topic: producerTopic, Partitions: parts}}}
 	r, err := req.RequestWith(ctx, cl.Broker(int(topics[producerTopic].Partitions[0].Leader)))
 	if err != nil {
 		return -1, err

@@ -24,13 +24,11 @@ func main() {
 	c := &client{Program: line.New(), brokers: strings.Split(os.Args[1], ",")}
 	c.Serve(map[string]line.Op{
 		"version":  line.Version("github.com/IBM/sarama"),
-		"create":   c.create,
-		"describe": c.describe,
-		"alter":    c.alter,
-		"grow":     c.grow,
-		"delete": func(args []string) (string, error) {
-			return "", c.admin(func(a sarama.ClusterAdmin) error { return a.DeleteTopic(args[0]) })
-		},
+		"create":   c.admin(create),
+		"describe": c.admin(describe),
+		"alter":    c.admin(alter),
+		"grow":     c.admin(grow),
+		"delete":   c.admin(remove),
 		"produce":  c.produce,
 		"read":     c.read,
 		"group":    c.group,
@@ -46,61 +44,60 @@ func config() *sarama.Config {
 	return c
 }
 
-func (c *client) admin(do func(sarama.ClusterAdmin) error) error {
-	admin, err := sarama.NewClusterAdmin(c.brokers, config())
-	if err != nil {
-		return err
+// admin returns an operation that gets an admin client of its own.
+func (c *client) admin(do func(a sarama.ClusterAdmin, args []string) (string, error)) line.Op {
+	return func(args []string) (string, error) {
+		admin, err := sarama.NewClusterAdmin(c.brokers, config())
+		if err != nil {
+			return "", err
+		}
+		defer func() { _ = admin.Close() }()
+		return do(admin, args)
 	}
-	defer func() { _ = admin.Close() }()
-	return do(admin)
 }
 
-func (c *client) create(args []string) (string, error) {
+func create(a sarama.ClusterAdmin, args []string) (string, error) {
 	partitions, _ := strconv.Atoi(args[1])
 	replicas, _ := strconv.Atoi(args[2])
-	return "", c.admin(func(a sarama.ClusterAdmin) error {
-		return a.CreateTopic(args[0], &sarama.TopicDetail{
-			NumPartitions: int32(partitions), ReplicationFactor: int16(replicas),
-			ConfigEntries: map[string]*string{line.Retention: &args[3]},
-		}, false)
-	})
+	return "", a.CreateTopic(args[0], &sarama.TopicDetail{
+		NumPartitions: int32(partitions), ReplicationFactor: int16(replicas),
+		ConfigEntries: map[string]*string{line.Retention: &args[3]},
+	}, false)
 }
 
-func (c *client) describe(args []string) (says string, err error) {
-	return says, c.admin(func(a sarama.ClusterAdmin) error {
-		topics, err := a.DescribeTopics(args[:1])
-		if err != nil {
-			return err
+func describe(a sarama.ClusterAdmin, args []string) (string, error) {
+	topics, err := a.DescribeTopics(args[:1])
+	if err != nil {
+		return "", err
+	}
+	if topics[0].Err != sarama.ErrNoError {
+		return "", topics[0].Err
+	}
+	all, err := a.DescribeConfigs([]*sarama.ConfigResource{{Type: sarama.TopicResource, Name: args[0]}}, sarama.DescribeConfigsOptions{})
+	if err != nil {
+		return "", err
+	}
+	for _, s := range all[0].Configs {
+		if s.Name == line.Retention {
+			return fmt.Sprint(len(topics[0].Partitions), " ", s.Value), nil
 		}
-		if topics[0].Err != sarama.ErrNoError {
-			return topics[0].Err
-		}
-		all, err := a.DescribeConfigs([]*sarama.ConfigResource{{Type: sarama.TopicResource, Name: args[0]}}, sarama.DescribeConfigsOptions{})
-		if err != nil {
-			return err
-		}
-		for _, s := range all[0].Configs {
-			if s.Name == line.Retention {
-				says = fmt.Sprint(len(topics[0].Partitions), " ", s.Value)
-			}
-		}
-		return nil
-	})
+	}
+	return "", nil
 }
 
-func (c *client) alter(args []string) (string, error) {
+func alter(a sarama.ClusterAdmin, args []string) (string, error) {
 	set := map[string]sarama.IncrementalAlterConfigsEntry{
 		line.Retention: {Operation: sarama.IncrementalAlterConfigsOperationSet, Value: &args[1]},
 	}
-	return "", c.admin(func(a sarama.ClusterAdmin) error {
-		return a.IncrementalAlterConfig(sarama.TopicResource, args[0], set, false)
-	})
+	return "", a.IncrementalAlterConfig(sarama.TopicResource, args[0], set, false)
 }
 
-func (c *client) grow(args []string) (string, error) {
+func grow(a sarama.ClusterAdmin, args []string) (string, error) {
 	partitions, _ := strconv.Atoi(args[1])
-	return "", c.admin(func(a sarama.ClusterAdmin) error { return a.CreatePartitions(args[0], int32(partitions), nil, false) })
+	return "", a.CreatePartitions(args[0], int32(partitions), nil, false)
 }
+
+func remove(a sarama.ClusterAdmin, args []string) (string, error) { return "", a.DeleteTopic(args[0]) }
 
 func (c *client) produce(args []string) (string, error) {
 	conf := config()
