@@ -77,7 +77,10 @@ func bare(decl ast.Decl) bool {
 		if p, ok := of.(*ast.StarExpr); ok {
 			of = p.X
 		}
-		name, ok := of.(*ast.Ident) // no generic type has methods here
+		if generic, ok := of.(*ast.IndexExpr); ok {
+			of = generic.X
+		}
+		name, ok := of.(*ast.Ident) // no type with several parameters has methods here
 		return !ok || name.IsExported()
 	case *ast.GenDecl:
 		for _, spec := range d.Specs {
