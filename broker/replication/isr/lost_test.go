@@ -150,7 +150,12 @@ func TestBeginsInABatch(t *testing.T) {
 		w.Start(other)
 		w.Until("it has all", func() bool {
 			all := w.Broker(other).(*Broker).all()
-			return len(all) == 1 && all[0].part != nil && all[0].part.LogEnd() == offset+3
+			if len(all) != 1 {
+				return false
+			}
+			all[0].mu.Lock()
+			defer all[0].mu.Unlock()
+			return all[0].part != nil && all[0].part.LogEnd() == offset+3
 		})
 		w.Well()
 	})
