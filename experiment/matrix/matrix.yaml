@@ -331,6 +331,7 @@ rows:
   plan: new-master-alone
   time: 15s
   must: [lost-write]
+  may: [duplicate] # a message that was read, and whose answer went with the master, is sent again
 
 - id: VCT-04
   # As VCT-03, at least 2. Fault: as VCT-03. Acknowledged messages: kept. Writes are refused until a
