@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -96,6 +97,7 @@ func removeImages(ctx context.Context, e *engine, mine func(image.Summary) bool)
 			switch {
 			case err == nil:
 				removed = append(removed, name)
+			case strings.Contains(err.Error(), "unrecognized image ID"): // it went with its child
 			case !errdefs.IsConflict(err) && gone(err) != nil: // a conflict: some container uses it
 				errs = append(errs, fmt.Errorf("remove image %s: %w", name, err))
 			}
