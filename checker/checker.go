@@ -120,7 +120,9 @@ type Loss struct {
 	// Full: it includes messages that were acknowledged as the configuration promises. Otherwise
 	// only those are permitted that were read early, or acknowledged with fewer copies.
 	Full bool
-	Why  string // one sentence for people
+	// Why is one sentence for people. Nodes and times stand in square brackets at its end, so that the
+	// rest is the same in other runs.
+	Why string
 }
 
 // Checker checks one family of properties. It may be called from several goroutines. If ctx ends

@@ -2,6 +2,7 @@ package experiment
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -58,8 +59,9 @@ func TestCompare(t *testing.T) {
 		for _, seed := range col.Seeds {
 			res, err := Standard().Judge(t.Context(), seed.Run, JudgeOptions{})
 			require.NoError(t, err)
-			acked += int64(res.Checkers[0].Figures["ok_sends"])
-			lost += int64(res.Checkers[0].Figures[string(checker.LostWrite)])
+			delivery := res.Checkers[slices.IndexFunc(res.Checkers, func(n report.CheckerNote) bool { return n.Name == "delivery" })]
+			acked += int64(delivery.Figures["ok_sends"])
+			lost += int64(delivery.Figures[string(checker.LostWrite)])
 			longest = max(longest, res.Stats.Functions[0].Gap.Length().Milliseconds())
 		}
 		require.Equal(t, acked, col.Acked, "the messages of both seeds")

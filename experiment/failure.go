@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -49,7 +50,8 @@ func (f Failure) String() string {
 }
 
 func failureOf(f *report.Finding) Failure {
-	failure := Failure{Class: f.Class, Permitted: f.Permitted, Why: f.Why}
+	failure := Failure{Class: f.Class, Permitted: f.Permitted}
+	failure.Why, _, _ = strings.Cut(f.Why, " [") // the nodes and times of this run
 	if f.Class == checker.Invariant {
 		failure.Rule, _, _ = strings.Cut(f.Explanation, ": ")
 	}
@@ -67,6 +69,20 @@ func failureIn(d *report.Document) (Failure, bool) {
 		return Failure{Class: first.Class, Permitted: first.Permitted}, true
 	}
 	return failureOf(&d.Findings[i]), true
+}
+
+// currentVerdict returns the verdict of a run, for comparing its failure with that of new runs. A
+// permitted one is judged again, because another version may have given the reason in other words.
+func (c Catalog) currentVerdict(ctx context.Context, path string) (*report.Document, error) {
+	d, err := c.ReadVerdict(ctx, path, JudgeOptions{})
+	if err != nil || d.Summary.Exit != judge.ExitPermitted {
+		return d, err
+	}
+	res, err := c.Judge(ctx, path, JudgeOptions{})
+	if err != nil {
+		return nil, err
+	}
+	return &res.Document, nil
 }
 
 // shows says whether a verdict has a failure.

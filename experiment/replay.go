@@ -227,7 +227,7 @@ func (r *replayer) compareVerdicts(ctx context.Context, replay *report.Document)
 		return nil
 	}
 	if r.verdict == nil {
-		if r.verdict, err = r.p.catalog.ReadVerdict(ctx, r.run.Dir(), JudgeOptions{}); err != nil {
+		if r.verdict, err = r.p.catalog.currentVerdict(ctx, r.run.Dir()); err != nil {
 			return err
 		}
 	}

@@ -69,7 +69,7 @@ func (c Catalog) Shrink(ctx context.Context, path string, opts ShrinkOptions) (*
 	if !c.IsVirtual(asked.Env) {
 		return nil, fmt.Errorf("%s ran in environment %s: only simulations can be made smaller", path, asked.Env)
 	}
-	verdict, err := c.ReadVerdict(ctx, path, JudgeOptions{})
+	verdict, err := c.currentVerdict(ctx, path)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package invariants
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/assay-project/assay/histories"
@@ -37,7 +36,7 @@ func ForcedPromote() Chooser {
 		if p == nil || !p.Promote.Forced || n.group.known(p) {
 			return nil
 		}
-		c := &choice{at: e.Time, by: p, why: fmt.Sprintf("an operator forced the promote of %s at %s", n.name, histories.Seconds(e.Time))}
+		c := &choice{at: e.Time, by: p, why: chose("an operator forced a promote", n, e.Time)}
 		if own := n.stated[e.Epoch]; !p.Promote.Named && own != nil && n.opened <= own.at {
 			c.took, c.offered = n.before(e.Epoch), func(o *node) *entry {
 				if q := o.answer(p); q != nil && (!q.joining || q.idle) {
@@ -64,7 +63,7 @@ func GoesOnAlone() Chooser {
 		}
 		members := before.electorate()
 		return &choice{
-			at: e.Time, by: x, took: before, why: fmt.Sprintf("an operator let %s go on alone at %s", n.name, histories.Seconds(x.Time)),
+			at: e.Time, by: x, took: before, why: chose("an operator let a node go on alone", n, x.Time),
 			offered: func(o *node) *entry {
 				if members == nil || !slices.Contains(members.voters, o.name) {
 					return nil
@@ -85,13 +84,13 @@ func OutOfSync(unclean bool) Chooser {
 			return nil
 		}
 		if unclean && a.unclean > 0 && !g.known(a.unclean) {
-			return &choice{at: e.Time, by: a.unclean, why: fmt.Sprintf("%s was elected uncleanly at %s", n.name, histories.Seconds(e.Time))}
+			return &choice{at: e.Time, by: a.unclean, why: chose("a replica that was not in sync was elected", n, e.Time)}
 		}
 		p := s.forced(g.inSync, e.Time)
 		if p == nil {
 			return nil
 		}
-		c := &choice{at: e.Time, why: fmt.Sprintf("%s was elected after an operator's recovery at %s", n.name, histories.Seconds(p.Time))}
+		c := &choice{at: e.Time, why: chose("a replica was elected after an operator's recovery", n, e.Time)}
 		if a.unclean == e.Epoch && p.Promote.Epoch == e.Epoch && p.Node() == n.name && e.Time-p.Time < noted {
 			c.took, c.offered = last(n.log), func(o *node) *entry { return s.intact(o, e.Time) }
 		}
@@ -130,7 +129,7 @@ func LeadsOn(copies Copies, lossy bool) Excuse {
 	return func(s *state, t *term, n *node, x *entry, now int64) string {
 		k := s.hurt(n, x, now, destructive()...)
 		if lossy && n == t.node && n.epoch == t.epoch && n.reopened.lost == 0 && k != nil && k.Harm != histories.HarmDisk {
-			return fmt.Sprintf("the leader returned from %s without its unflushed tail, and led on", mishap(k))
+			return fmt.Sprintf("the leader returned from %s without its unflushed tail, and led on [%s]", mishap(k), k)
 		}
 		if s.countHurt(n.group.nodes, x, now, histories.HarmBits) > 0 && s.countHurt(n.group.nodes, x, now, taking(lossy)...) >= copies.Nodes {
 			return "a flipped bit looked like a torn write, and no other required copy was sound"
@@ -139,12 +138,16 @@ func LeadsOn(copies Copies, lossy bool) Excuse {
 	}
 }
 
-// mishap names a destructive strike in a sentence: "the power loss of n1 at 13.0s".
+// mishap names the kind of a destructive strike in a sentence.
 func mishap(k *histories.Strike) string {
-	what := map[histories.Harm]string{
-		histories.HarmDisk: "disk loss", histories.HarmBits: "flipped bit", histories.HarmUnsynced: "power loss", histories.HarmWrites: "disk failure",
+	return map[histories.Harm]string{
+		histories.HarmDisk: "a wipe", histories.HarmBits: "a flipped bit", histories.HarmUnsynced: "a power loss", histories.HarmWrites: "a disk failure",
 	}[k.Harm]
-	return fmt.Sprintf("the %s of %s at %s", what, strings.Join(k.Nodes, ","), histories.Seconds(k.From))
+}
+
+// chose returns the reason of a choice, with the node and the time as its details.
+func chose(what string, n *node, at int64) string {
+	return fmt.Sprintf("%s [%s at %s]", what, n.name, histories.Seconds(at))
 }
 
 // taking returns the harms that can take a copy that was confirmed. lossy: it was not flushed.
@@ -216,6 +219,6 @@ func LastInSync(lossy, eligible bool) Excuse {
 		if eligible && k.Harm == histories.HarmUnsynced && !restarted {
 			return ""
 		}
-		return fmt.Sprintf("the last replica in sync returned from %s without its tail, and led on", mishap(k))
+		return fmt.Sprintf("the last replica in sync returned from %s without its tail, and led on [%s]", mishap(k), k)
 	}
 }

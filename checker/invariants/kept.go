@@ -195,7 +195,7 @@ func (s *state) destroyed(g *group, x *entry, now int64) string {
 	if latest == nil {
 		return ""
 	}
-	return fmt.Sprintf("no disk has the message after %s", mishap(latest))
+	return fmt.Sprintf("no disk has the message after %s [%s]", mishap(latest), latest)
 }
 
 // keeper returns a node whose disk has an entry now; nil for none. What a node has that is down

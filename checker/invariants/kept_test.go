@@ -87,7 +87,7 @@ func TestKeptWithPromotes(t *testing.T) {
 			f.batch(6, 2, "n1")
 			f.commit("n1", 6)
 			f.commit("n2", 7)
-		}, verdict{allowed: "forced the promote of n1"}},
+		}, verdict{allowed: "forced a promote [n1 at"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := run()

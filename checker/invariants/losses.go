@@ -68,7 +68,7 @@ func (l *Losses) replaced(s *state, g *group) string {
 	if lost < majority(l.Controllers) {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d controllers lost their disks, and with them the topic", lost, len(l.Controllers))
+	return fmt.Sprintf("the controllers lost their disks, and with them the topic [%d of %d controllers]", lost, len(l.Controllers))
 }
 
 // disturbed reports whether a fault or a promote can have changed the leader that wrote an entry.
