@@ -40,7 +40,7 @@ func clientOptions() []options.Option {
 		{Name: optIdempotence, Default: "true", Allowed: "true or false", Doc: "producers number their batches, so that repeats are recognised; needs acks=all or ladder, where those with acks=all do so, and is off by default without it"},
 		{Name: optReadFrom, Default: "leader", Allowed: "leader or follower", Doc: "which replica the reads under load ask"},
 		{Name: optResend, Default: "some", Allowed: "some, all, none or blind", Doc: "which idempotent producers send a batch again, with the same numbers, when its answer is lost: every second one, all, none; blind: those without numbers, too, and what was refused, behind whatever they sent meanwhile; without effect with retries"},
-		{Name: optRetries, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxRetries), Doc: "how often a client repeats a refused send by itself; 0: one send is one request"},
+		{Name: optRetries, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxRetries), Doc: "how often a producer repeats a send that was refused, weak or unanswered"},
 	}
 }
 
@@ -98,7 +98,7 @@ func valuesIn(allowed string) []string {
 type ClientOptions struct {
 	Acks         int16 // -1: all
 	Idempotence  bool
-	Retries      int  // 0: one send is one request
+	Retries      int  // see repeats
 	ReadFollower bool // reads under load ask a follower
 	Resend       Resend
 	Partitions   int // of the topic that the load uses
@@ -154,7 +154,7 @@ func parseClient(set map[string]string, partitions int) (ClientOptions, error) {
 		p.Refuse("option %s=%s needs %s=0: a client that retries by itself sends everything with one level", optAcks, ladder, optRetries)
 	}
 	if o.Retries > 0 && set[optOnTimeout] == "degrade" {
-		p.Refuse("option %s=degrade needs %s=0: a client that retries by itself does not say what its leader acknowledged alone", optOnTimeout, optRetries)
+		p.Refuse("option %s=degrade needs %s=0: the two are not tested together", optOnTimeout, optRetries)
 	}
 	if o.Resend == ResendBlind && o.Idempotence && set[optAcks] == ladder {
 		p.Refuse("option %s=%s with %s=blind needs %s=false: or else some repeats are recognised, and others are not", optAcks, ladder, optResend, optIdempotence)
