@@ -98,6 +98,49 @@ func TestOneEndState(t *testing.T) {
 	require.Contains(t, got.Unknown, "no final read of partition 0")
 }
 
+// A leader without enough followers keeps an old high watermark. What its log still holds is not
+// lost. But its answer is stale, unless the promise allows that during a fault.
+func TestOldWatermarkInTheEnd(t *testing.T) {
+	for name, c := range map[string]struct {
+		well, fresh bool
+		final, log  []int64
+		want        []checker.Class
+	}{
+		"all is kept":         {final: []int64{10}, log: []int64{10, 11, 12}},
+		"fresh reads are due": {fresh: true, final: []int64{10}, log: []int64{10, 11, 12}, want: []checker.Class{checker.Nonlinearizable}},
+		"one is lost":         {final: []int64{10}, log: []int64{10, 11}, want: []checker.Class{checker.RolledBackRead}},
+		"two are lost":        {final: []int64{10}, log: []int64{10, 13}, want: []checker.Class{checker.LostWrite, checker.RolledBackRead}},
+		"the cluster is well": {well: true, final: []int64{10}, log: []int64{10, 11, 12}, want: []checker.Class{checker.Unseen, checker.RolledBackRead, checker.Nonlinearizable}},
+	} {
+		b := &book{}
+		b.nemesis(histories.Note, histories.NoteGroup, "n1,n2", "led by n1 at epoch 1")
+		b.send(histories.OK, 10, 0)
+		b.send(histories.OK, 11, 1)
+		b.send(histories.Info, 12, histories.Unset)
+		b.send(histories.Info, 13, histories.Unset)
+		b.nemesis(histories.Inject, "kill", "n2", "")
+		b.read(histories.Poll, "n1", 500, 10, 11, 12)
+		b.nemesis(histories.Heal, "kill", "n2", "n2 killed")
+		healed := b.h[len(b.h)-1].Time
+		if b.nemesis(histories.Note, histories.NoteRecovery, "", ""); !c.well {
+			b.err("n2 does not answer")
+		}
+		b.nemesis(histories.Note, histories.NoteLeader, "n1", "")
+		b.read(histories.Final, "n1", 1000, c.final...)
+		b.read(histories.Scan, "n1", 1001, c.log...)
+		reads := linear.Config{ReadsUnderLoad: true, Counts: func(_ int32, call, _ int64) bool { return c.fresh || call > healed }}
+		report := checker.Run(t.Context(), b.h, delivery.New(), replicas.New(replicas.Config{}), linear.New(reads))
+		var got []checker.Class
+		for _, a := range report.Anomalies() {
+			if !slices.Contains(got, a.Class) {
+				got = append(got, a.Class)
+			}
+		}
+		require.ElementsMatch(t, c.want, got, name)
+		require.Empty(t, report.Reasons(), name)
+	}
+}
+
 // renumbered is the history after lines were taken out.
 func (b *book) renumbered() histories.History {
 	for i := range b.h {

@@ -106,7 +106,18 @@ func build(v *recorded.Run, p *recorded.Part, cfg Config, off rules, wrong map[i
 
 // counts reports whether a read is judged: final reads are, and polls as the configuration says.
 func (m *model) counts(r *recorded.Read) bool {
-	return r.F == histories.Final || m.cfg.ReadsUnderLoad && (m.cfg.Counts == nil || m.cfg.Counts(r.Part, r.Call, r.Return))
+	return r.F == histories.Final || m.fresh(r)
+}
+
+// fresh reports whether a read has to show all that was committed before it. If the cluster was not
+// well again, its last fault never ended. Then later polls are judged as those during that fault,
+// and so are final reads that are not the truth.
+func (m *model) fresh(r *recorded.Read) bool {
+	final, call := r.F == histories.Final, r.Call
+	if n := len(m.v.Strikes); n > 0 && m.v.Unwell() {
+		final, call = final && m.part.Truth.Client, min(call, m.v.Strikes[n-1].From)
+	}
+	return final || m.cfg.ReadsUnderLoad && (m.cfg.Counts == nil || m.cfg.Counts(r.Part, call, r.Return))
 }
 
 func (m *model) on(r rules) bool { return m.off&r == 0 }

@@ -32,7 +32,7 @@ func (m *model) addRead(i int32) {
 	switch {
 	case tells(r):
 		e.minLen = max(e.minLen, m.rank(r.HW))
-		if m.on(ruleTail) {
+		if m.on(ruleTail) && (r.F == histories.Poll || m.fresh(r)) {
 			e.maxLen = e.minLen
 		}
 	case r.HW == histories.Unset && n == 0:

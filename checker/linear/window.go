@@ -172,7 +172,7 @@ func (w *window) addRead(witness bool, reads ...int32) {
 	}
 	first, last := &w.m.v.Reads[reads[0]], &w.m.v.Reads[reads[len(reads)-1]]
 	w.acts = append(w.acts, act{
-		send: -1, reads: reads, witness: witness, call: first.Invoke, ret: last.Done, loose: first.F == histories.Poll && !w.m.counts(first),
+		send: -1, reads: reads, witness: witness, call: first.Invoke, ret: last.Done, loose: !w.m.fresh(first),
 	})
 }
 

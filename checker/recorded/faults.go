@@ -21,6 +21,9 @@ func (v *Run) Recovered() bool {
 	return n != nil && n.Err == ""
 }
 
+// Unwell reports whether the harness noted last that the cluster was not well again.
+func (v *Run) Unwell() bool { return v.Events.Recovery() != nil && !v.Recovered() }
+
 // OrSystem names a node for people; where nobody knows which one it was, it is the system.
 func OrSystem(node string) string { return cmp.Or(node, "the system") }
 

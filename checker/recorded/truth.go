@@ -73,6 +73,10 @@ const (
 
 // findTruth decides what p holds in the end: the union of the complete final reads, or else the
 // complete scan of its leader.
+//
+// In a cluster that is not well again, final reads that end before the leader's log do not count.
+// A new leader learns from its followers what is committed. With too few of them it keeps an older
+// high watermark (KIP-966), and a fetch cannot say so: only look-ups are refused (KIP-207).
 func (v *Run) findTruth(p *Part) {
 	t := &p.Truth
 	if p.Over.Is() {
@@ -84,15 +88,15 @@ func (v *Run) findTruth(p *Part) {
 		}
 	}
 	t.Source, t.Client = "the final read", true
-	if len(t.Chains) == 0 {
-		c, ok := p.LeaderScan()
-		if !ok || !c.Complete {
-			return
-		}
-		t.Chains = []Chain{c}
-		t.Source, t.Client = "the final scan of the leader "+c.Node, false
+	scan, _ := p.LeaderScan()
+	behind := v.Unwell() && !slices.ContainsFunc(t.Chains, func(c Chain) bool { return c.End >= scan.End })
+	if scan.Complete && (len(t.Chains) == 0 || behind) {
+		t.Chains = []Chain{scan}
+		t.Source, t.Client = "the final scan of the leader "+scan.Node, false
 	}
-	t.Known = true
+	if t.Known = len(t.Chains) > 0; !t.Known {
+		return
+	}
 	t.At = Never
 	for _, c := range t.Chains {
 		t.At = min(t.At, v.Reads[c.Reads[0]].Call)

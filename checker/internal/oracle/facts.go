@@ -36,6 +36,7 @@ type Facts struct {
 	Lists []Read // answered look-ups of offsets
 	// Recovered: the last note about it says that the cluster is well again.
 	Recovered bool
+	unwell    bool // that note says that it is not
 	// Nemesis are its ops.
 	Nemesis []histories.Op
 	all     histories.History
@@ -67,7 +68,7 @@ func Of(h histories.History) *Facts {
 			f.leader[op.Part] = op.Node
 		}
 		if op.F == histories.Note && op.Fault == "recovery" {
-			f.Recovered = op.Err == ""
+			f.Recovered, f.unwell = op.Err == "", op.Err != ""
 		}
 	}
 	return f
@@ -241,15 +242,15 @@ func (f *Facts) Log(part int32, node string) Whole {
 }
 
 // Truth returns what a partition holds in the end, and whether that is known: its complete final
-// reads, or else the complete log of its leader.
+// reads, or else the complete log of its leader. That log also counts if it goes further than they,
+// and the cluster was not well again.
 func (f *Facts) Truth(part int32) ([]Whole, bool) {
-	if all := f.Finals(part); len(all) > 0 {
-		return all, true
-	}
-	if lead := f.Log(part, f.Leader(part)); lead.Complete && f.Leader(part) != "" {
+	all, lead := f.Finals(part), f.Log(part, f.Leader(part))
+	reaches := func(w Whole) bool { return !f.unwell || w.End() >= lead.End() }
+	if lead.Complete && f.Leader(part) != "" && !slices.ContainsFunc(all, reaches) {
 		return []Whole{lead}, true
 	}
-	return nil, false
+	return all, len(all) > 0
 }
 
 // BitsUntil returns the index of the op that healed the first wipe of a node after the i-th op of
