@@ -168,7 +168,7 @@ func rules() []invariants.Rule {
 		invariants.Failed(), invariants.Visible(), invariants.Producers(), invariants.Ahead(), invariants.Restart(), invariants.Acknowledged(),
 		invariants.Offsets(), invariants.Cut(), invariants.Safe(both), invariants.Begins(), invariants.Joined(), invariants.Follows(), invariants.Refused(both), invariants.Serves(names),
 		invariants.Deleted(), invariants.Left(both), invariants.Names(),
-		invariants.Lost(), invariants.Stops(), invariants.Removed(),
+		invariants.Lost(), invariants.Stops(), invariants.Removed(), invariants.Returns(time.Second),
 	}
 }
 

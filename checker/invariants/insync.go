@@ -150,3 +150,63 @@ func CatchesUp() Rule {
 		},
 	}
 }
+
+// Leaves is the rule that a replica leaves those in sync only for a reason: its leader asked for
+// that, a fault struck it, or the election was unclean. A move may take it out too, if least
+// replicas stay. The rule is silent while faults overlap, or may delay heartbeats.
+func Leaves(least int) Rule {
+	decided, unwanted := make(map[*group]*assignment), make(map[*node]bool)
+	return Rule{
+		Number: numberLeaves, Name: "a replica leaves those in sync only for a reason",
+		on: []histories.NodeEventKind{histories.NodeAssigned, histories.NodeAsked},
+		broken: func(s *state, n *node, e *histories.NodeEvent) string {
+			g, was, is := n.group, decided[n.group], n.assigned
+			if e.Kind == histories.NodeAsked {
+				for _, o := range g.nodes {
+					unwanted[o] = unwanted[o] || n.asked != nil && !slices.Contains(n.asked, o.name)
+				}
+				return ""
+			}
+			if was != nil && is.version <= was.version {
+				return ""
+			}
+			if decided[g] = is; was == nil {
+				return ""
+			}
+			k, sure := s.onlyStrike(e.Time)
+			move := k != nil && k.Harm == histories.HarmMembers
+			var dropped []string
+			for _, o := range g.nodes {
+				switch before, now := slices.Contains(was.isr, o.name), slices.Contains(is.isr, o.name); {
+				case now && !before:
+					unwanted[o] = false
+				case before && !now && !unwanted[o] && (k == nil || move || !slices.Contains(k.Nodes, o.name)):
+					dropped = append(dropped, o.name)
+				}
+			}
+			if dropped == nil || !sure || is.unclean != was.unclean || s.forced(0, e.Time) != nil || move && len(is.isr) >= least {
+				return ""
+			}
+			return fmt.Sprintf("%s heard that epoch %d has only %s in sync, and nobody had asked to drop %s", n.name, e.Epoch, strings.Join(is.isr, ", "), strings.Join(dropped, ", "))
+		},
+	}
+}
+
+// onlyStrike returns the strike that is on or was on lately; nil for none. It reports false if
+// there are several, or if the strike may delay what nodes send each other. A strike that ends
+// processes, or moves leaders or replicas, delays nothing.
+func (s *state) onlyStrike(now int64) (only *histories.Strike, sure bool) {
+	for i := range s.strikes {
+		if k := &s.strikes[i]; k.From <= now && k.To >= now-returns {
+			if only != nil {
+				return nil, false
+			}
+			only = k
+		}
+	}
+	return only, only == nil || only.Harm == histories.HarmLeadership || only.Harm == histories.HarmMembers ||
+		only.Nodes != nil && !slices.ContainsFunc(only.Nodes, func(name string) bool {
+			n, next := s.nodes[name], s.next(name)
+			return n == nil || n.opened < only.From && (next == nil || next.Kind != histories.NodeOpened)
+		})
+}

@@ -81,6 +81,15 @@ func TestInSync(t *testing.T) {
 	})
 }
 
+func TestLeaves(t *testing.T) {
+	stories(t, "leaves", newInSync, func(f *insync, _ string) checker.Result {
+		for i := range f.events {
+			f.events[i].Topic = 7
+		}
+		return invariants.NewPerPartition(f.events, invariants.Leaves(2)).Check(t.Context(), f.ops)
+	})
+}
+
 // Where leaders may not be elected uncleanly, the controllers' word that one was excuses nothing.
 func TestUncleanWithoutLeave(t *testing.T) {
 	for unclean, want := range map[bool]checker.Verdict{true: checker.Valid, false: checker.Invalid} {

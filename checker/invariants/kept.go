@@ -205,11 +205,19 @@ func (s *state) keeper(g *group, x *entry) *node {
 		if !has(n.log, x) {
 			continue
 		}
-		next := slices.IndexFunc(s.rest, func(e histories.NodeEvent) bool {
-			return e.Node == n.name && e.Kind != histories.NodeFound && e.Kind != histories.NodeFlushed
-		})
-		if next < 0 && !s.ruined(n, histories.Never) || next >= 0 && (s.rest[next].Kind != histories.NodeOpened || s.rest[next].End >= x.End) {
+		next := s.next(n.name)
+		if next == nil && !s.ruined(n, histories.Never) || next != nil && (next.Kind != histories.NodeOpened || next.End >= x.End) {
 			return n
+		}
+	}
+	return nil
+}
+
+// next returns what a node does next, apart from finding and flushing entries; nil for nothing.
+func (s *state) next(node string) *histories.NodeEvent {
+	for i := range s.rest {
+		if e := &s.rest[i]; e.Node == node && e.Kind != histories.NodeFound && e.Kind != histories.NodeFlushed {
+			return e
 		}
 	}
 	return nil

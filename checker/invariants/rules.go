@@ -47,6 +47,8 @@ const (
 	numberWaits     = 34
 	numberBack      = 35
 	numberBest      = 36
+	numberLeaves    = 37
+	numberReturns   = 38
 )
 
 // Copies says what has to have an entry before it is committed.

@@ -3,11 +3,15 @@ package promise
 import (
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/invariants"
 	"github.com/assay-project/assay/histories"
 )
+
+// startRound is how long a restarted leader of mode master-slave waits for its peers, at least.
+const startRound = time.Second
 
 // invariants returns the judge of the nodes' event logs. docs/anomalies.md lists the rules.
 func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
@@ -25,7 +29,7 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 		invariants.OneLeader(c.names), invariants.Promise(), invariants.EqualLogs(lossy), invariants.Committed(copies), invariants.Kept(losses), invariants.Best(),
 		invariants.Failed(), invariants.Producers(), invariants.Restart(), invariants.Acknowledged(), invariants.Offsets(), invariants.Cut(),
 		invariants.Safe(copies), invariants.Begins(), invariants.Joined(), invariants.Follows(), invariants.Refused(copies), invariants.Serves(c.names),
-		invariants.Deleted(), invariants.Left(copies), invariants.Names(), invariants.Lost(), invariants.Removed(),
+		invariants.Deleted(), invariants.Left(copies), invariants.Names(), invariants.Lost(), invariants.Removed(), invariants.Returns(startRound),
 	}
 	if c.Flush == Sync {
 		rules = append(rules, invariants.Ahead(), invariants.Stops())
@@ -79,6 +83,9 @@ func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
 	}
 	if c.Visible != Appended { // there the leader counts nobody else
 		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable))
+	}
+	if !c.Alone {
+		rules = append(rules, invariants.Leaves(c.inSync()))
 	}
 	return invariants.NewPerPartition(events, rules...)
 }
