@@ -266,6 +266,16 @@ func Settle() error {
 	return nil
 }
 
+// Crowded reports whether this process, whose threads still take turns, has more than the three of
+// an undisturbed start: the first one, the monitor, and a spare one. If the kernel makes the spare
+// one wait just before it is idle, as for a page, the runtime starts another. That moves addresses
+// and random draws, so start such a process again. Some programs always have more threads.
+func Crowded() bool {
+	own, err := unix.SchedGetAttr(0, 0)
+	threads, _ := ownThreads() // Settle reports errors
+	return err == nil && own.Policy == unix.SCHED_FIFO && len(threads) > 3
+}
+
 // ownThreads lists the threads of this process. It makes no strings of their numbers: see
 // auxiliary.
 func ownThreads() (ids []int, err error) {

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"runtime"
 	"sync"
 	"syscall"
 	"testing"
@@ -19,7 +21,11 @@ import (
 
 // TestMain makes the test binary a program that Spawn can start again.
 func TestMain(m *testing.M) {
+	crowded := crowd(os.Getenv(crowdEnv))
 	ChildMain(map[string]Handler{
+		"crowded": func(context.Context, json.RawMessage, func(json.RawMessage)) (json.RawMessage, error) {
+			return json.Marshal(crowded)
+		},
 		"echo": func(_ context.Context, req json.RawMessage, progress func(json.RawMessage)) (json.RawMessage, error) {
 			for i := range 3 {
 				time.Sleep(time.Hour)
@@ -86,6 +92,35 @@ func TestMain(m *testing.M) {
 		"cluster": clusterInAChild,
 	})
 	os.Exit(m.Run())
+}
+
+// crowdEnv names a file. A child that can remove it starts additional threads.
+const crowdEnv = "ASSAY_TEST_CROWD"
+
+func crowd(file string) bool {
+	if file == "" || os.Remove(file) != nil {
+		return false
+	}
+	for range 3 {
+		locked := make(chan struct{})
+		go func() {
+			runtime.LockOSThread()
+			close(locked)
+			select {}
+		}()
+		<-locked
+	}
+	return true
+}
+
+// A child with more threads than usual would not repeat, so another one does the work.
+func TestCrowdedChild(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "once")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	result, err := Spawn(t.Context(), Request{Handler: "crowded", Env: []string{crowdEnv + "=" + file}}, nil)
+	require.NoError(t, err)
+	require.NoFileExists(t, file)
+	require.Equal(t, fmt.Sprint(!Repeatable().Ordered), string(result))
 }
 
 // clusterInAChild sends ten values through a cluster whose leader dies, and leaves everything open.
