@@ -257,6 +257,8 @@ type NodeState struct {
 	Refused   string // why its leader refuses it; empty: it does not
 	Without   string // how a leader goes on without its followers; empty: it does not
 	Detail    string // for people
+	// Cause is why it is down or has not caught up; empty: unknown. The judge goes by this field.
+	Cause histories.Cause
 	// Held is what the node has of each partition of the group; nil: unknown. Checkers excuse
 	// losses by it, so it must never claim more than the node had. It may claim less.
 	Held []histories.Held

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -139,6 +140,7 @@ type reason struct {
 	// note is histories.NoteAway or NoteLags if it is about one node, which gave the detail.
 	note   string
 	node   NodeID
+	cause  histories.Cause
 	detail string
 }
 
@@ -148,8 +150,9 @@ func because(format string, args ...any) reason { return reason{text: fmt.Sprint
 // op returns the reason as a note for the judge.
 func (u *reason) op() histories.Op {
 	op := histories.NewNote(u.note, string(u.node))
-	if op.Part, op.Err = int32(u.group), u.detail; u.note == "" {
-		op.Fault, op.Err = histories.NoteUnwell, u.text
+	op.Part, op.Err, op.Event = int32(u.group), u.detail, &histories.Event{Cause: u.cause}
+	if u.note == "" {
+		op.Fault, op.Err, op.Event = histories.NoteUnwell, u.text, nil
 	}
 	return op
 }
@@ -224,7 +227,7 @@ func wellness(states []NodeState, diverge bool) (reasons []reason, stuck bool) {
 		switch {
 		case !s.Up:
 			text := join(string(s.Node)+" does not answer", s.Detail)
-			reasons = append(reasons, reason{text: text, note: histories.NoteAway, node: s.Node, detail: s.Detail})
+			reasons = append(reasons, reason{text: text, note: histories.NoteAway, node: s.Node, cause: cmp.Or(s.Cause, histories.CauseOther), detail: s.Detail})
 		case ok && s.Node == lead.Node:
 		case s.Role == RoleLeader:
 			reasons = append(reasons, because("%s leads too, at epoch %d", s.Node, s.Epoch))
@@ -234,7 +237,7 @@ func wellness(states []NodeState, diverge bool) (reasons []reason, stuck bool) {
 			reasons = append(reasons, because("%s is refused: %s", s.Node, s.Refused))
 		case !s.CaughtUp:
 			text := join(fmt.Sprintf("%s (%s) has not caught up", s.Node, s.Role), s.Detail)
-			reasons = append(reasons, reason{text: text, note: histories.NoteLags, node: s.Node, detail: s.Detail})
+			reasons = append(reasons, reason{text: text, note: histories.NoteLags, node: s.Node, cause: cmp.Or(s.Cause, histories.CauseLagging), detail: s.Detail})
 		}
 	}
 	if ok && !lead.Serving && !refused {

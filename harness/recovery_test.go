@@ -191,3 +191,23 @@ func TestFinalReadsInChunks(t *testing.T) {
 		require.EqualValues(t, 1002, got[0]+got[1], "with a probe of each partition")
 	})
 }
+
+// The notes of a failed recovery have each node's cause as a field.
+func TestCausesAreNoted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fakecluster.New(fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
+			s.Up, s.CaughtUp = s.Node == "n1" || s.Node == "n4", false
+			if s.Node == "n2" {
+				s.Cause = histories.CauseCorrupt
+			}
+			return s
+		}}, 4)
+		r := run(t.Context(), t, c, "none", func(x *harness.Test) { x.Recovery = 7 * time.Second })
+		require.NoError(t, r.err)
+		got := make(map[string]histories.Cause)
+		for _, n := range histories.EventsOf(r.h).Unwell() {
+			got[n.Node()] = n.Cause
+		}
+		require.Equal(t, map[string]histories.Cause{"n2": histories.CauseCorrupt, "n3": histories.CauseOther, "n4": histories.CauseLagging}, got)
+	})
+}

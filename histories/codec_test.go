@@ -96,7 +96,8 @@ func genEvent() *rapid.Generator[*Event] {
 	return rapid.Custom(func(t *rapid.T) *Event {
 		e := &Event{
 			Strike: rapid.IntRange(0, 1<<31-1).Draw(t, "strike"), Instant: rapid.Bool().Draw(t, "instant"),
-			Harm: rapid.SampledFrom(append([]Harm{""}, harms[:]...)).Draw(t, "harm"),
+			Harm:  rapid.SampledFrom(append([]Harm{""}, harms[:]...)).Draw(t, "harm"),
+			Cause: rapid.SampledFrom([]Cause{"", CauseCorrupt, CauseOther}).Draw(t, "cause"),
 		}
 		if rapid.Bool().Draw(t, "load") {
 			e.Load = &Load{Invoked: rapid.Int64().Draw(t, "invoked"), Starved: rapid.Int64().Draw(t, "starved"), Done: rapid.Bool().Draw(t, "done")}

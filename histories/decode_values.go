@@ -60,7 +60,7 @@ func (d *decoder) eventValue(to any) error {
 		e := fresh(to)
 		return d.object(0, []field{
 			{"strike", bounded{"strike", 0, &e.Strike}}, {"harm", &e.Harm}, {"instant", &e.Instant},
-			{"promote", &e.Promote}, {"held", &e.Held}, {"load", &e.Load}, {"apart", &e.Apart},
+			{"promote", &e.Promote}, {"held", &e.Held}, {"load", &e.Load}, {"apart", &e.Apart}, {"cause", (*string)(&e.Cause)},
 		})
 	case **Promote:
 		p := fresh(to)

@@ -29,7 +29,7 @@ const (
 	// limit.
 	NoteRecovery = "recovery"
 	// NoteAway states, before a NoteRecovery with an error, that Op.Node of group Op.Part does not
-	// answer. Op.Err is the reason that it gave, if any.
+	// answer. Op.Event has the cause, and Op.Err the reason that the node gave, if any.
 	NoteAway = "away"
 	// NoteLags states the same of a node that answers, and has not caught up.
 	NoteLags = "lags"
@@ -92,6 +92,8 @@ type Event struct {
 	Load *Load `json:"load,omitempty"`
 	// Apart, with a heal, says which nodes its strike had separated. nil: unknown.
 	Apart *Apart `json:"apart,omitempty"`
+	// Cause is why the node of a NoteAway or NoteLags is not well.
+	Cause Cause `json:"cause,omitempty"`
 }
 
 // Apart is a time in which the nodes of a strike were certainly cut off from the others: no message

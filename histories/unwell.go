@@ -6,6 +6,17 @@ import (
 	"strconv"
 )
 
+// Cause says why a node is down or behind.
+type Cause string
+
+// The zero Cause means: not recorded. Older runs have only the node's own words.
+const (
+	CauseCorrupt Cause = "corrupt" // data that was durable is damaged or missing
+	CauseDisk    Cause = "disk"    // its disk refuses writes or syncs
+	CauseLagging Cause = "lagging" // it runs, and has not caught up
+	CauseOther   Cause = "other"   // it is down for another reason, or nobody knows why
+)
+
 // Unwell returns why the cluster did not recover: the notes NoteAway, NoteLags and NoteUnwell
 // before the last NoteRecovery. It returns none if the cluster did recover, or if nobody said why
 // not.
@@ -25,7 +36,7 @@ func (e *Events) Unwell() (all []Noted) {
 	return all
 }
 
-// These read the sentence that was all that version 0.1.0 recorded: "not well after 1m0s: group 0:
+// Older runs have only one sentence, which these patterns read: "not well after 1m0s: group 0:
 // n1 does not answer (its reason); group 1: nobody leads".
 var (
 	olderGroup = regexp.MustCompile(`(?:^|[;:] )group (\d{1,9}): `)

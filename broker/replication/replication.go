@@ -176,6 +176,7 @@ type State struct {
 	Refusing  bool   // as a leader: it refuses writes that wait for copies, since followers do not confirm in time
 	Degraded  bool   // as a leader: it acknowledges alone, since followers do not confirm in time
 	Failed    string // why the disk takes no more writes
+	Err       error  // the error behind Failed
 	Followers []Follower
 }
 

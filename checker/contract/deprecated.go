@@ -1,7 +1,9 @@
 package contract
 
 import (
+	"cmp"
 	"math"
+	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
@@ -74,4 +76,17 @@ func At(offset int64) *Gone {
 type Lead struct {
 	Node string
 	From int64
+}
+
+// StallSpans is Stalls with a word that must be in the reason that the node gives.
+//
+// Deprecated: use Stalls.
+func (f *Facts) StallSpans(is func(*Damage) bool, word string, lasts bool, needed func(*Damage) bool) []Span {
+	return f.Stalls(is, Excuse{Word: word, Lasts: lasts}, needed)
+}
+
+// explainsByWord serves older promises, which have a Word, and older runs, which have no causes.
+// The words "corrupt" and "disk" stood for the causes of the same names.
+func (e *Excuse) explainsByWord(down *Down) bool {
+	return strings.Contains(down.Reason, cmp.Or(e.Word, string(e.Cause)))
 }

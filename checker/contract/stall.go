@@ -3,48 +3,61 @@ package contract
 import (
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/histories"
 )
 
-// Down is a node that did not come back, with the reason that it gave.
+// Down is a node that did not come back.
 type Down struct {
 	Node   string
-	Reason string
-	Lags   bool // it answers, and does not catch up
+	Cause  histories.Cause
+	Reason string // in the node's own words
+	Lags   bool   // it answers, and does not catch up
 }
 
-// Excuse is what ties a permitted stall to a damaged node. The zero Excuse ties it to none.
+// Excuse ties a permitted stall to a damaged node. The zero Excuse ties it to none.
 type Excuse struct {
-	Node string // that was damaged; it may stay away
-	Word string // in the reason that it gives then
-	// Lasts: its disk stays damaged, so that it may be up and unable to follow, whatever its reason.
+	Node  string          // the damaged node; it may stay away
+	Cause histories.Cause // why it may stay away; empty: for any cause
+	// Word must be in the reason that the node gives.
+	//
+	// Deprecated: use Cause.
+	Word string
+	// Lasts: its disk stays damaged, so it may be up and unable to follow, for any cause.
 	Lasts bool
-	// Needed: the group cannot acknowledge without it, so that it may be silent as well.
+	// Needed: the group cannot acknowledge without it, so the group may be silent too.
 	Needed bool
 }
 
-// excuses reports whether a stall is of the kind that e permits: that its own node is away for its
-// own reason or, if no node is away, that the group is silent without it.
+// excuses reports whether e permits a stall. If a node is away, it must be e's node, for e's cause.
+// If none is, the group must need e's node.
 func (e *Excuse) excuses(down *Down) bool {
 	if down == nil {
 		return e.Node == "" || e.Needed
 	}
-	return e.Node == down.Node && (strings.Contains(down.Reason, e.Word) || down.Lags && e.Lasts)
+	return e.Node == down.Node && (e.explains(down) || down.Lags && e.Lasts)
 }
 
-// StallSpans returns the spans of the stalls that damages of a kind permit, each tied to its node:
-// word is in the reason that the node gives. A node that the group needs to acknowledge may silence
-// it, until somebody else was promoted. lasts: it may do so to the end of the run, or with flipped
-// bits until it has another disk. Otherwise the node is back once the strike was healed.
-func (f *Facts) StallSpans(is func(*Damage) bool, word string, lasts bool, needed func(*Damage) bool) []Span {
+// explains reports whether a node is down for the cause that e permits.
+func (e *Excuse) explains(down *Down) bool {
+	if e.Cause == "" || down.Cause == "" {
+		return e.explainsByWord(down)
+	}
+	return e.Cause == down.Cause
+}
+
+// Stalls returns a span for the stall that each damage of a kind permits. Its excuse is like, with
+// the damaged node filled in. If the group needs that node to acknowledge, the group may be silent
+// until another node is promoted. The span ends when the node is back after the heal. With
+// like.Lasts it ends with the run, or for flipped bits when the node has another disk.
+func (f *Facts) Stalls(is func(*Damage) bool, like Excuse, needed func(*Damage) bool) []Span {
 	return f.damages(is, func(d *Damage) Span {
-		until := int64(math.MaxInt64)
-		if !lasts || d.Harm == histories.HarmBits {
-			until = f.quiet(d.Bad())
+		span := Span{Until: math.MaxInt64, Excuse: like}
+		if !like.Lasts || d.Harm == histories.HarmBits {
+			span.Until = f.quiet(d.Bad())
 		}
-		return Span{Until: until, Excuse: Excuse{Node: d.Node, Word: word, Lasts: lasts, Needed: needed(d)}}
+		span.Excuse.Node, span.Excuse.Needed = d.Node, needed(d)
+		return span
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // stall decides whether a stall is permitted. A cluster that was not well in the end is excused
-// only if each of its groups is, and a member that did not answer only for the reason that it gave.
+// only if each of its groups is, and a member that did not answer only for its recorded cause.
 func (p *permits) stall(a *checker.Anomaly, c contract.Case) (ok bool, why string) {
 	c.Stall = true
 	unwell := p.run.Events.Unwell()
@@ -34,7 +34,7 @@ func (p *permits) stall(a *checker.Anomaly, c contract.Case) (ok bool, why strin
 func downs(notes []histories.Noted, group int, kind string) (all []contract.Down) {
 	for i := range notes {
 		if n := &notes[i]; n.Note == kind && int(n.Part) == group {
-			all = append(all, contract.Down{Node: n.Node(), Reason: n.Err, Lags: kind == histories.NoteLags})
+			all = append(all, contract.Down{Node: n.Node(), Cause: n.Cause, Reason: n.Err, Lags: kind == histories.NoteLags})
 		}
 	}
 	return all

@@ -59,3 +59,32 @@ func TestDamagedFollowerMayLag(t *testing.T) {
 		require.Equal(t, c.want, permitted(b.h, &cfg, a), c.struck)
 	}
 }
+
+// The recorded cause decides. A node's words count only in a run without causes.
+func TestCauseDecidesAndNotWords(t *testing.T) {
+	for _, c := range []struct {
+		cause histories.Cause
+		words string
+		want  bool
+	}{
+		{histories.CauseCorrupt, "bad checksum", true},
+		{histories.CauseOther, "cannot open the directory corrupt-1", false},
+		{histories.CauseDisk, "the log is corrupt", false},
+		{"", "the log is corrupt", true},
+		{"", "bad checksum", false},
+	} {
+		b := &book{}
+		b.nemesis(histories.Note, histories.NoteGroup, "n1,n2,n3", "led by n1 at epoch 1")
+		b.nemesis(histories.Inject, "corrupt:follower", "n2", "")
+		b.nemesis(histories.Heal, "corrupt:follower", "n2", "a bit flipped")
+		away := histories.NewNote(histories.NoteAway, "n2")
+		away.Err, away.Event = c.words, &histories.Event{Cause: c.cause}
+		b.add(away)
+		b.nemesis(histories.Note, histories.NoteRecovery, "", "")
+		last := len(b.h) - 1
+		b.h[last].Err = "not well"
+		cfg := promise.Default(promise.MasterSlave, 3)
+		a := checker.Anomaly{Class: checker.Stall, Part: -1, Witnesses: []int64{int64(last)}, Explanation: "x"}
+		require.Equal(t, c.want, permitted(b.h, &cfg, a), "%+v", c)
+	}
+}

@@ -73,6 +73,12 @@ type Node interface {
 	Failure() string
 }
 
+// Causer says why a node has ended or cannot start. A Node may implement it, and so may an error of
+// Sim.Start. Without it, the cause is histories.CauseOther.
+type Causer interface {
+	Cause() histories.Cause
+}
+
 // Process says how a node runs as a process on this machine.
 type Process struct {
 	Program string   // path; empty: the running executable

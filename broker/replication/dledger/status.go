@@ -105,7 +105,7 @@ func (b *Broker) refused() string {
 // State implements replication.Broker.
 func (b *Broker) State() replication.State {
 	s := b.Status()
-	out := replication.State{Role: s.Role(), Epoch: s.Term, End: s.End, Flushed: s.Flushed, Committed: s.Committed, Refused: s.Refused, Failed: s.Failed}
+	out := replication.State{Role: s.Role(), Epoch: s.Term, End: s.End, Flushed: s.Flushed, Committed: s.Committed, Refused: s.Refused, Failed: s.Failed, Err: b.server.Err()}
 	for _, m := range s.Members {
 		if s.Leads && m.Node != s.Node {
 			out.Followers = append(out.Followers, replication.Follower{Node: m.Node, Appended: m.Matched, Flushed: m.Matched})

@@ -415,7 +415,7 @@ func (r *replica) described() Part {
 func (b *Broker) State() replication.State {
 	out := replication.State{Role: "follower"}
 	if err := b.Err(); err != nil {
-		out.Failed, out.Role = err.Error(), "failed"
+		out.Failed, out.Err, out.Role = err.Error(), err, "failed"
 	}
 	for _, r := range b.all() {
 		r.mu.Lock()

@@ -22,7 +22,7 @@ func (b *Broker) State() replication.State {
 	s := b.Status()
 	out := replication.State{
 		Role: string(s.Role), Epoch: s.Epoch, End: s.End, Flushed: s.Flushed, Committed: s.Committed, Refused: s.Refused, Failed: s.Failed,
-		Refusing: s.Refusing, Degraded: s.Degraded,
+		Refusing: s.Refusing, Degraded: s.Degraded, Err: b.seen().Err,
 	}
 	for _, f := range s.Followers {
 		out.Followers = append(out.Followers, replication.Follower{Node: f.Node, Appended: f.Appended, Flushed: f.Flushed, Refused: f.Refused})

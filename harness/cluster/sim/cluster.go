@@ -123,7 +123,7 @@ func New(cfg Config) (*Cluster, error) {
 			seed:     seeds.Uint64(),
 			turn:     make(chan struct{}, 1),
 			disk:     vfs.NewDisk(seeds.Uint64(), cfg.Disk),
-			whyDown:  "never started",
+			end:      harness.NodeState{Detail: "never started"},
 			failures: make(map[string]int),
 		})
 	}
@@ -174,12 +174,7 @@ func (c *Cluster) down(n harness.NodeID) (harness.NodeState, bool) {
 	if err != nil {
 		return harness.NodeState{}, false
 	}
-	why, exited := m.down()
-	s := harness.NodeState{Detail: why}
-	if exited {
-		s.Role = harness.RoleFailed
-	}
-	return s, why != ""
+	return m.down()
 }
 
 // Nodes implements harness.Cluster.

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 )
 
 func TestFailingSyncEndsTheNode(t *testing.T) {
@@ -21,7 +22,9 @@ func TestFailingSyncEndsTheNode(t *testing.T) {
 		require.Contains(w, s.Detail, "ended by itself, its disk has failed: ")
 		require.Contains(w, s.Detail, "input/output error")
 		require.Equal(w, harness.RoleFailed, s.Role)
+		require.Equal(w, histories.CauseDisk, s.Cause)
 		require.ErrorIs(w, w.Boot(w.Context(), "n1"), harness.ErrNodeExited, "the disk is still broken")
+		require.Equal(w, histories.CauseDisk, w.await("n1", "down", down).Cause)
 		e, err := undo(w.Context())
 		require.NoError(w, err)
 		require.Regexp(w, `^[1-9][0-9]* syncs? of n1 failed$`, e.Text)

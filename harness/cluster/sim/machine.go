@@ -34,10 +34,9 @@ type machine struct {
 	failures map[string]int // how many faults are on, by what they let fail
 	slows    []*slowness    // that are on
 
-	mu      sync.Mutex // never held across a wait
-	disk    *vfs.Disk
-	whyDown string // "" while a process runs
-	exited  bool   // it is down because it ended by itself
+	mu   sync.Mutex // never held across a wait
+	disk *vfs.Disk
+	end  harness.NodeState // why it is down; Detail is empty while a process runs
 }
 
 // process is one run of a node.
@@ -59,24 +58,33 @@ func (m *machine) take(ctx context.Context) error {
 
 func (m *machine) give() { <-m.turn }
 
-// down says why no process runs, "" when one does, and whether the last one ended by itself.
-func (m *machine) down() (why string, exited bool) {
+// down returns the state of a node without a process, and false if one runs.
+func (m *machine) down() (harness.NodeState, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.whyDown, m.exited
+	return m.end, m.end.Detail != ""
 }
 
-func (m *machine) setDown(why string, exited bool) {
+func (m *machine) setDown(end harness.NodeState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.whyDown, m.exited = why, exited
+	m.end = end
+}
+
+// exited returns the state of a node that ended by itself. by may be nil.
+func exited(why string, by target.Causer) harness.NodeState {
+	end := harness.NodeState{Role: harness.RoleFailed, Detail: why}
+	if by != nil {
+		end.Cause = by.Cause()
+	}
+	return end
 }
 
 // replace puts a disk into the machine, which is down.
 func (m *machine) replace(disk *vfs.Disk, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.disk, m.whyDown, m.exited = disk, why, false
+	m.disk, m.end = disk, harness.NodeState{Detail: why}
 }
 
 // drive is the disk as it is now.
@@ -114,14 +122,18 @@ func (m *machine) boot(ctx context.Context) error {
 	})
 	if err != nil {
 		m.host.Kill()
-		m.setDown(fmt.Sprintf("could not start: %v", err), ctx.Err() == nil)
+		why := fmt.Sprintf("could not start: %v", err)
 		if ctx.Err() != nil {
+			m.setDown(harness.NodeState{Detail: why})
 			return fmt.Errorf("%s did not start in time: %w", m.id, err)
 		}
+		var by target.Causer
+		errors.As(err, &by)
+		m.setDown(exited(why, by))
 		return fmt.Errorf("%s: %w: %w", m.id, harness.ErrNodeExited, err)
 	}
 	m.proc = &process{node: n, log: log, gone: make(chan struct{})}
-	m.setDown("", false)
+	m.setDown(harness.NodeState{})
 	m.watch(m.proc)
 	return nil
 }
@@ -137,9 +149,10 @@ func (m *machine) watch(p *process) {
 		m.turn <- struct{}{}
 		defer m.give()
 		if m.proc == p {
-			why := "ended by itself, " + p.node.Failure()
-			m.crash(vfs.KeepCache, why)
-			m.setDown(why, true)
+			by, _ := p.node.(target.Causer)
+			end := exited("ended by itself, "+p.node.Failure(), by)
+			m.crash(vfs.KeepCache, end.Detail)
+			m.setDown(end)
 		}
 	})
 }

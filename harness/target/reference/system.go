@@ -8,10 +8,13 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/node"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/vfs"
 )
 
 // Ports of a node.
@@ -120,17 +123,41 @@ type simNode struct{ *node.Node }
 // Failure implements target.Node.
 func (n simNode) Failure() string { return "its disk has failed: " + n.State().Failed }
 
+// Cause implements target.Causer. A running node ends only when it gives up its disk.
+func (n simNode) Cause() histories.Cause {
+	if errors.Is(n.State().Err, commitlog.ErrCorrupt) {
+		return histories.CauseCorrupt
+	}
+	return histories.CauseDisk
+}
+
+// startError is why a node did not start.
+type startError struct{ error }
+
+func (e startError) Unwrap() error { return e.error }
+
+// Cause implements target.Causer.
+func (e startError) Cause() histories.Cause {
+	switch {
+	case errors.Is(e, commitlog.ErrCorrupt):
+		return histories.CauseCorrupt
+	case errors.Is(e, vfs.ErrSync), errors.Is(e, vfs.ErrNoSpace):
+		return histories.CauseDisk
+	}
+	return histories.CauseOther
+}
+
 func (s *system) startSim(ctx context.Context, w target.World) (target.Node, error) {
 	cfg, err := s.config(w.Node)
 	if err != nil {
 		return nil, err
 	}
 	n, err := node.New(cfg, node.Env{FS: w.FS, Listen: w.Listen, Dial: w.Dial, Rand: w.Rand, Logger: w.Logger, Events: sink(w.Events)})
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = n.Start(ctx)
 	}
-	if err := n.Start(ctx); err != nil {
-		return nil, err
+	if err != nil {
+		return nil, startError{err}
 	}
 	return simNode{n}, nil
 }

@@ -144,6 +144,7 @@ type State struct {
 	told       bool  // a leader has told one since the start
 	refused    string
 	failure    string
+	cause      error            // the error behind failure
 	joinEnd    int64            // while joining: what to reach, -1 not known yet
 	heard      map[int32]Status // the latest answers of this group's other nodes to this process
 	repeats    []Heard          // the same, as others are told
@@ -226,6 +227,7 @@ type View struct {
 	OutOfStep bool // it leads, and followers do not confirm in time: see outOfStep
 	Refused   string
 	Failed    string
+	Err       error // the error behind Failed
 	Followers []FollowerStatus
 	Others    []Leader // by group
 	Heard     []Heard  // a change of it does not matter to Same
@@ -237,7 +239,7 @@ func (s *State) View() View {
 	v := View{
 		LogView: LogView{Epoch: s.meta.Epoch, Leading: s.lead != nil && s.failure == "", Committed: s.committed, Rebuilding: s.rebuild, End: end},
 		Cuts:    s.cuts, Role: s.role(), Leader: s.leaderNode(), Joining: s.meta.Joining || !s.known, Unproven: s.doubt || s.unchecked, Ready: s.ready,
-		Refused: s.refused, Failed: s.failure, Others: s.others, Heard: s.repeats,
+		Refused: s.refused, Failed: s.failure, Err: s.cause, Others: s.others, Heard: s.repeats,
 	}
 	if l := s.lead; l != nil {
 		v.Committed = l.committed
@@ -344,7 +346,7 @@ func (s *State) Fail(what string, err error) {
 	if s.failure != "" {
 		return
 	}
-	s.failure = what + ": " + err.Error()
+	s.failure, s.cause = what+": "+err.Error(), err
 	s.waiting.Fail(coded.TimedOut("the disk failed before the batch was acknowledged"))
 	s.cfg.Logger.Error("the disk has failed: this node takes no more writes until it is restarted", "group", s.cfg.Self.Group, "operation", what, "err", err)
 }

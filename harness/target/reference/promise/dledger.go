@@ -48,7 +48,7 @@ func ElectedRules() []Rule {
 			Rows: "VRF-14, VRF-18", When: "the same, until the node is a member again",
 			Reason:  "too few nodes are left that know the log, so nobody is elected until an operator lets one go on alone",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
-				return c.StallSpans(c.majorityLost, "", false, c.majorityLost)
+				return c.Stalls(c.majorityLost, contract.Excuse{}, c.majorityLost)
 			},
 		},
 		{
@@ -56,7 +56,7 @@ func ElectedRules() []Rule {
 			Reason:  "a node whose disk has failed or is full leads nothing",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				needed := func(d *contract.Damage) bool { return c.sound(d) < c.majority() }
-				return c.StallSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && needed(d) }, "disk", false, needed)
+				return c.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && needed(d) }, contract.Excuse{Cause: histories.CauseDisk}, needed)
 			},
 		},
 		{

@@ -54,7 +54,7 @@ func InSyncRules() []Rule {
 			Rows: "VKF-05, VKF-07", When: "the same, until an operator elects one of the others",
 			Reason:  "no replica in sync is left, and no other may lead by itself",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
-				return c.StallSpans(c.copiesLost, "", false, c.copiesLost)
+				return c.Stalls(c.copiesLost, contract.Excuse{}, c.copiesLost)
 			},
 		},
 		{
@@ -76,7 +76,7 @@ func InSyncRules() []Rule {
 			Rows: "VKF-05, VKF-14", When: "a failed fsync or a full disk of a node that may be the last one in sync, or without which too few are left, until its disk is good again",
 			Reason:  "a node whose disk has failed or is full leads nothing",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
-				return c.StallSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && c.lastInSync(d) }, "disk", false, c.lastInSync)
+				return c.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && c.lastInSync(d) }, contract.Excuse{Cause: histories.CauseDisk}, c.lastInSync)
 			},
 		},
 		{

@@ -134,7 +134,7 @@ func (c *conditions) shipped(d *contract.Damage) bool {
 // followers have more than the leader that returned from a power loss.
 func (c *conditions) stalled(may bool) []contract.Span {
 	needed := func(*contract.Damage) bool { return true }
-	return c.UntilPromote(c.StallSpans(func(d *contract.Damage) bool { return may && c.shipped(d) }, "histories", true, needed))
+	return c.UntilPromote(c.Stalls(func(d *contract.Damage) bool { return may && c.shipped(d) }, contract.Excuse{Cause: histories.CauseLagging, Lasts: true}, needed))
 }
 
 // copyRules are about messages that no node has that is left.
@@ -194,7 +194,7 @@ func otherRules() []Rule {
 			Rows: "VMS-02", When: "a flipped bit: its node may not start, or not follow its leader. The group may be silent only if it needs that node",
 			Reason:  "a node does not serve a log that is damaged elsewhere than at its end",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
-				return c.StallSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits }, "corrupt", true, c.needed)
+				return c.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits }, contract.Excuse{Cause: histories.CauseCorrupt, Lasts: true}, c.needed)
 			},
 		},
 		{
@@ -210,7 +210,7 @@ func otherRules() []Rule {
 			Rows: "VMS-23", When: "a failed fsync or a full disk of a node that the group needs, until its disk is good again",
 			Reason:  "a node writes nothing to a disk that has failed or is full",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
-				return c.StallSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && c.needed(d) }, "disk", false, c.needed)
+				return c.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && c.needed(d) }, contract.Excuse{Cause: histories.CauseDisk}, c.needed)
 			},
 		},
 		{
