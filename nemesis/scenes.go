@@ -45,8 +45,11 @@ func generalScenes() []repertoire {
 	return []repertoire{{nil, scenes()}, {needs(featureElects), elections()}, {needs(featureInSync), slices.Concat(insync(), insync())}}
 }
 
-// scenes need nothing but their faults.
-func scenes() []scene {
+// scenes need nothing but their faults. Seeds draw from them by position, so the order matters.
+func scenes() []scene { return slices.Concat(replacements(), interruptions(), badDisks()) }
+
+// replacements are the scenes in which a leader is replaced, or copies are lost one by one.
+func replacements() []scene {
 	const s, ms = time.Second, time.Millisecond
 	return []scene{
 		// A leader falls behind, freezes, and is replaced. It wakes up and believes that it leads.
@@ -92,6 +95,13 @@ func scenes() []scene {
 		{{"pause:follower", 0, 3 * s}, {"kill:leader", 2800 * ms, 7 * s}, {"wipe:follower", 3 * s, s / 2}, {"promote", 4500 * ms, 3 * s}},
 		// A leader comes back without its tail and goes on beside one who has it.
 		{{"slowdisk:all", 0, 7 * s}, {"pause:follower", s / 2, 3 * s}, {"power:leader", 2 * s, s / 3}, {"promote", 4 * s, 3 * s}},
+	}
+}
+
+// interruptions are the scenes in which nodes go away in the middle of a step, or all at once.
+func interruptions() []scene {
+	const s, ms = time.Second, time.Millisecond
+	return []scene{
 		// A promote, and somebody goes away in the middle of it.
 		{{"kill@recorded", 0, s}, {"promote", s / 10, 3 * s}},
 		{{"power@recorded", 0, s}, {"promote", s / 10, 3 * s}},
@@ -114,6 +124,13 @@ func scenes() []scene {
 		{{"power:all", 0, 2 * s}},
 		{{"restart:all", 0, s}, {"promote", 3 * s, 3 * s}},
 		{{"kill:all", 0, 2 * s}},
+	}
+}
+
+// badDisks are the scenes with slow or broken disks.
+func badDisks() []scene {
+	const s, ms = time.Second, time.Millisecond
+	return []scene{
 		// Disks are slow, so that much is on its way to them, and lose it.
 		{{"slowdisk:all", 0, 6 * s}, {"power:all", 3 * s, 2 * s}},
 		{{"slowdisk:follower", 0, 7 * s}, {"power:follower", 2 * s, s}, {"wipe:leader", 3500 * ms, 2 * s}},
