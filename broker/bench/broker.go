@@ -118,8 +118,7 @@ func (b *Broker) ready(ctx context.Context) error {
 	return errors.Join(c.send(), c.Close())
 }
 
-// look asks who leads the partition, unless somebody has found another one than was known to the
-// caller.
+// look asks who leads the partition, unless another goroutine has already found a new leader.
 func (b *Broker) look(ctx context.Context, known string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -202,7 +201,7 @@ func (c *brokerConn) Send() error {
 		if err := c.b.look(ctx, c.leader); err != nil {
 			return err
 		}
-		_ = c.Close() // nobody waits for what it was to say
+		_ = c.Close() // nobody waits for its answer
 		if err := c.reach(ctx); err != nil {
 			return err
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// metadataAge is how often the client may ask who leads. Its default of 5 s would be measured
-	// instead of the broker.
+	// metadataAge is how often the client may ask who leads. With the default of 5 s, we would
+	// measure the client.
 	metadataAge = 100 * time.Millisecond
 	// steadyTime is how long the client writes undisturbed before a kill, and after it has come
 	// back.

@@ -15,11 +15,10 @@ import (
 	"github.com/assay-project/assay/broker/replication"
 )
 
-// The floor is about the least that a replicated log can do on this machine: one leader and two
-// followers, each a process with a plain file. Records are written and synced in groups while they
-// travel, and acknowledged when two of three have them, or all. No protocol, index, checksum or
-// recovery. A broker's throughput divided by the floor's of the same minute says more than either
-// number.
+// The floor is about the least that a replicated log must do: one leader and two followers, each a
+// process with a plain file. Records are written and synced in groups while they travel. Two or
+// three copies acknowledge them. There is no protocol, index, checksum or recovery. The ratio of a
+// broker's throughput to the floor's, in the same minute, says more than either number.
 
 // Floor is a running floor: see the package comment.
 type Floor struct {

@@ -44,8 +44,8 @@ func (p *process) start() error {
 	return nil
 }
 
-// end ends the process with a signal, if it runs, and waits for that. It is an error when the
-// process was asked to end and did not end well.
+// end signals the process, if it runs, and waits for it. An unclean exit after a request to stop is
+// an error.
 func (p *process) end(s syscall.Signal) (err error) {
 	if p.cmd == nil {
 		return nil
@@ -59,7 +59,7 @@ func (p *process) end(s syscall.Signal) (err error) {
 	return err
 }
 
-func (p *process) kill() { _ = p.end(syscall.SIGKILL) } // which fails for no reason that matters
+func (p *process) kill() { _ = p.end(syscall.SIGKILL) } // its errors do not matter
 
 // processes are the nodes of one system.
 type processes []*process

@@ -12,9 +12,8 @@ import (
 // writeBatch is how many bytes AppendRaw writes at once, at least, if there are so many.
 const writeBatch = 1 << 20
 
-// mostUnsynced is how many bytes may wait for a Flush until the log begins one by itself. A new
-// segment has to wait until the whole of the last one is durable: with 64 MiB, appends stood still
-// for 0.3 s.
+// mostUnsynced is how many bytes may wait before the log starts a flush by itself. A new segment
+// waits until the last one is durable: with 64 MiB unsynced, appends stalled for 0.3 s.
 const mostUnsynced = 8 << 20
 
 // Append adds one frame, for the leader. Epochs never decrease. The Payload of the returned Frame
@@ -163,8 +162,7 @@ func (l *Log) write(w *writer) (int, error) {
 	return written, nil
 }
 
-// ready opens the files that an append and the flush after it write to. It refuses the append where
-// that cannot be.
+// ready opens the files that an append and its flush need. If it cannot, it refuses the append.
 func (l *Log) ready() error {
 	l.mu.Lock()
 	seg := l.segments[len(l.segments)-1]
@@ -179,8 +177,8 @@ func (l *Log) ready() error {
 	return nil
 }
 
-// refuse returns the error for something that was not done at all: ErrRefused, or if that may be
-// the medium's fault, ErrFailed.
+// refuse returns the error for an operation that did nothing: ErrRefused, or ErrFailed if the
+// medium may be at fault.
 func (l *Log) refuse(what string, cause error) error {
 	if vfs.CauseOf(cause) == vfs.Medium {
 		return l.fail(what, cause)
@@ -188,9 +186,8 @@ func (l *Log) refuse(what string, cause error) error {
 	return fmt.Errorf("%w: %s: %w", ErrRefused, what, cause)
 }
 
-// unwritten deals with a write at the end of the log of which only n bytes were stored. It cuts
-// those off, durably: after a loss of power they could be frames of the log, whose sender was told
-// that they are not. The caller holds writer.
+// unwritten handles a write that stored only n bytes. It cuts them off durably. Otherwise a power
+// loss could turn them into frames whose sender was refused. The caller holds writer.
 func (l *Log) unwritten(seg *segment, position int64, n int, cause error) error {
 	if vfs.CauseOf(cause) == vfs.Medium {
 		return l.fail("write "+seg.name, cause)
@@ -230,8 +227,8 @@ func (l *Log) room(position, end int64) (*segment, error) {
 	return l.roll()
 }
 
-// roll starts a new segment: the old one is durable first, so that the existence of a segment
-// proves all before it durable.
+// roll starts a new segment. It syncs the old one first, so a segment proves that all earlier ones
+// are durable.
 func (l *Log) roll() (*segment, error) {
 	l.syncer <- struct{}{}
 	defer func() { <-l.syncer }()
@@ -301,8 +298,8 @@ func (l *Log) createSegment(at Boundary) (*segment, error) {
 	return seg, nil
 }
 
-// absent removes a segment that could not be created because of the process or for lack of space.
-// If it was left, and the log was truncated, it would seem to prove that something is missing.
+// absent removes a segment whose creation failed for lack of space or descriptors. After a
+// truncation, a leftover would look like proof of missing data.
 func (l *Log) absent(name string, cause error) error {
 	if vfs.CauseOf(cause) == vfs.Medium {
 		return cause

@@ -38,7 +38,7 @@ const (
 // checkpoint is the log's part of one.
 type checkpoint struct {
 	life     uint32
-	anew     bool // of a start: the log was begun there, and segments of smaller lives are not part of it
+	anew     bool // of a start: the log was reset there, and segments of smaller lives are stale
 	at       Boundary
 	segments []vouched
 }
@@ -112,7 +112,7 @@ func (r *checkpointReader) checkpoint() checkpoint {
 	return c
 }
 
-// streamed writes a file from a place on, and sums up what it writes.
+// streamed writes a file from an offset on, and computes the checksum.
 type streamed struct {
 	file vfs.File
 	off  int64
@@ -233,8 +233,7 @@ func (l *Log) draft(name string, c checkpoint, state io.WriterTo) error {
 	return errors.Join(err, file.Close())
 }
 
-// withdraw removes the checkpoint, durably, if it is of more of the log than up to a position. The
-// caller holds syncer.
+// withdraw durably removes the checkpoint if it reaches beyond a position. The caller holds syncer.
 func (l *Log) withdraw(position int64) error {
 	l.mu.Lock()
 	vouched := l.vouched
@@ -254,10 +253,10 @@ func (l *Log) withdraw(position int64) error {
 	return nil
 }
 
-// errNoCheckpoint is the reason why there is none, or none that can be used.
+// errNoCheckpoint means that there is no usable checkpoint.
 var errNoCheckpoint = errors.New("no usable checkpoint")
 
-// readCheckpoint finds the checkpoint, if it is useful: of a log that is too long to be read.
+// readCheckpoint finds the checkpoint, if the log is too long to be read whole.
 func (r *recoverer) readCheckpoint(useful bool) error {
 	l := r.log
 	file, err := l.fs.Open(checkpointName, false)
@@ -417,8 +416,7 @@ func (l *Log) replay(s span, at Boundary, visit func(Frame) error) (Boundary, er
 	return at, nil
 }
 
-// restored loads the state of the checkpoint, or that at the log's start when there is none, and
-// returns the boundary that it is of.
+// restored loads the state of the checkpoint, or else of the log's start, and returns its boundary.
 func (l *Log) restored(fsys vfs.FS, restore func(state io.Reader) error) (Boundary, error) {
 	l.mu.Lock()
 	vouched := l.vouched

@@ -132,8 +132,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// recentBoundaries is how many of the newest frame boundaries are found without reading the disk,
-// at least.
+// recentBoundaries is the least number of recent frame boundaries that are kept in memory.
 const recentBoundaries = 512
 
 // Log is an open commit log. Only one goroutine at a time may call Append, AppendRaw and Truncate.
@@ -179,11 +178,11 @@ type segment struct {
 	index []Boundary
 }
 
-// closedInterval is the distance between the entries of a closed segment's index, in
-// IndexIntervals. Few ask for a place there, and logs are long.
+// closedInterval is the distance between a closed segment's index entries, in IndexIntervals. Logs
+// are long, and old parts are rarely read.
 const closedInterval = 16
 
-// close thins the index of a segment behind which another one begins.
+// close thins the index of a segment that is no longer the last.
 func (s *segment) close(interval int) {
 	var kept []Boundary
 	for _, b := range s.index {

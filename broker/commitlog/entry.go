@@ -196,7 +196,7 @@ func (l *Log) entrySpan(ordinal int64) (s span, found bool, err error) {
 	return s, s.from.Ordinal == ordinal, nil
 }
 
-// reaching returns the first boundary behind so many entries, or how many there are.
+// reaching returns the index of the first boundary with at least this ordinal, or len(bs).
 func reaching(bs []Boundary, ordinal int64) int {
 	return sort.Search(len(bs), func(i int) bool { return bs[i].Ordinal >= ordinal })
 }

@@ -61,7 +61,7 @@ const (
 // castagnoli is never modified.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errBadFrame is the reason why bytes are not the frame that was expected at their position.
+// errBadFrame says why bytes are not the frame expected at their position.
 var errBadFrame = errors.New("not a valid frame")
 
 // later is the error for a file of a later format, which this version cannot read and must not
@@ -123,8 +123,8 @@ func decodeHeader(b []byte) (h header, version uint32, ok bool) {
 	}, binary.BigEndian.Uint32(b[8:]), true
 }
 
-// chainOf returns the chain value of a frame from that of the frame before it: xxhash64 over both,
-// and so over the whole log.
+// chainOf returns a frame's chain value: xxhash64 over the previous value and the frame, and so
+// over the whole log.
 func chainOf(previous uint64, f *Frame) uint64 {
 	var fixed [bodyHeader]byte
 	binary.BigEndian.PutUint64(fixed[:], previous)
@@ -184,8 +184,8 @@ func appendFrame(dst []byte, f Frame, life, seed uint32) []byte {
 	return dst
 }
 
-// frameLength returns the length of the whole frame whose first frameHeader bytes are b, when they
-// look like the header of the frame at position.
+// frameLength returns a frame's length from its first frameHeader bytes, if they are a header for
+// that position.
 func frameLength(b []byte, position int64) (int, error) {
 	if len(b) < frameHeader || string(b[4:8]) != frameMagic {
 		return 0, fmt.Errorf("%w: no frame starts here", errBadFrame)

@@ -147,7 +147,7 @@ func (r *recoverer) judgeProof() error {
 	}
 	l.recovery.Durable, l.recovery.Loose = p.at.Position, !p.complete
 	chain, err := l.ChainAt(p.at.Position)
-	if p.at.Position < l.start.Position { // what it speaks of was removed since
+	if p.at.Position < l.start.Position { // the part that it describes was removed since
 		chain, err = p.at.Chain, nil
 	}
 	switch {
@@ -167,7 +167,7 @@ type proof struct {
 	file     atomic.Pointer[file] // nil until Prove; may be read by anyone
 	number   uint64               // of the last record
 	complete bool
-	dirty    bool // the last record is not synced, nor is anybody about to
+	dirty    bool // the last record is not synced, and no sync is pending
 }
 
 // Prove flushes the log. From then on, the log records up to where it is durable. The next Open

@@ -45,7 +45,7 @@ type recoverer struct {
 	entry      []Frame     // the frames of an entry that is not whole yet
 	state      vfs.File    // the checkpoint's, if there is one
 	checkpoint *checkpoint // of the segments that are still to be opened; nil: of none
-	stale      bool        // the checkpoint's file is of no use
+	stale      bool        // the checkpoint's file is unusable
 }
 
 // Open recovers the log in fsys, or creates one. It calls visit, if not nil, for every frame in
@@ -315,14 +315,13 @@ func (r *recoverer) judgeClosed(next int64) error {
 	return nil
 }
 
-// judgeTail tells a torn tail from corruption: it looks behind the damage for a valid frame whose
+// judgeTail tells a torn tail from corruption. It looks after the damage for a valid frame whose
 // header says that the damaged place was durable.
 //
-// Why such a claim can be trusted, and none is missed: a frame at p claims a flushed position c <=
-// p that was true when it was written. So c > damage only if the frame lies behind the damage.
-// Truncation leaves no frame behind its end, thus no claim above it. Should the file system show
-// stale bytes nevertheless, they carry a smaller life than the frames written after the truncation,
-// since the life grows with every truncation and restart.
+// Such a claim can be trusted, and none is missed. A frame at p claims a flushed position c <= p
+// that was true when it was written. So only a frame after the damage has c > damage. A truncation
+// leaves no frame, and so no claim, after its end. If the file system still shows stale bytes, they
+// have a smaller life than later frames: the life grows with every truncation and restart.
 func (r *recoverer) judgeTail(size int64) error {
 	if r.damage == nil {
 		return nil
@@ -380,7 +379,7 @@ func (r *recoverer) repair() error {
 		r.leftover = append(r.leftover, checkpointName)
 	}
 	if len(r.leftover) > 0 {
-		// What says that they are not needed may be a rename that a killed process did not sync.
+		// They may be unneeded only because of a rename that a killed process did not sync.
 		if err := l.fs.SyncDir(); err != nil {
 			return fmt.Errorf("commit log: sync directory: %w", err)
 		}

@@ -28,8 +28,8 @@ type Shared struct {
 // defaultFiles is how many files a log that shares nothing keeps open.
 const defaultFiles = 64
 
-// NewShared returns a Shared that keeps this many files open. There are more only while more are in
-// use or written to, and never more than half of what the process may open, beside those in use.
+// NewShared returns a Shared that keeps this many files open. It opens more only while they are in
+// use or dirty. Unused files never take more than half of the process's limit.
 func NewShared(files int) *Shared {
 	limit := max(1, vfs.MostFiles()/2)
 	return &Shared{most: min(max(1, files), limit), limit: limit}
@@ -85,8 +85,8 @@ type file struct {
 	users   int
 	used    uint64        // by Shared.clock
 	writes  uint64        // grows when a write begins, and when it ends
-	synced  uint64        // what writes was when the latest successful Sync began; the same: nothing is unsynced
-	leaving chan struct{} // not nil while it is synced to be closed for others; closed then
+	synced  uint64        // writes at the start of the last successful Sync; equal: nothing is unsynced
+	leaving chan struct{} // set while it is synced before an eviction; closed afterwards
 	lost    error         // why that has failed
 	closed  bool
 }
@@ -104,7 +104,7 @@ func (s *Shared) file(fsys vfs.FS, name string, create bool) (*file, error) {
 	return f, f.ready()
 }
 
-// keep notes that a file is open, unless it is by now, or was closed.
+// keep notes that a file is open, unless it already is, or was closed.
 func (s *Shared) keep(f *file, opened vfs.File) {
 	s.mu.Lock()
 	needed := f.f == nil && f.leaving == nil && !f.closed
@@ -217,9 +217,9 @@ func (f *file) gone() error {
 // dirty says whether something was written that is not synced. The caller holds Shared.mu.
 func (f *file) dirty() bool { return f.writes != f.synced }
 
-// idle takes a file out of the open ones that nobody uses: the one that was used longest ago, of
-// those with nothing unsynced if there are more than most open ones, or else of all if there are
-// more than limit. Its caller holds mu, and calls what is returned, if not nil, to close the file.
+// idle evicts the least recently used file that nobody uses. Above most open files it takes only
+// clean ones, and above limit any. The caller holds mu, and calls the result, if not nil, to close
+// the file.
 func (s *Shared) idle(most, limit int) (leave func()) {
 	if len(s.open) <= most {
 		return nil
@@ -288,7 +288,7 @@ func (s *Shared) Rest() {
 	}
 }
 
-// ready opens the file, so that a write most likely need not.
+// ready opens the file ahead of a write.
 func (f *file) ready() error { return f.with(false, func(vfs.File) error { return nil }) }
 
 // change does something that has to be synced later.

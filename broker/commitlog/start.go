@@ -264,8 +264,8 @@ func (r *recoverer) readStart() error {
 	return nil
 }
 
-// remains says whether a segment is one that the log does not need any more. Nothing is removed
-// unless the log begins with a segment where it should: see scan.
+// remains reports whether the log no longer needs a segment. Nothing is removed unless the log's
+// first segment is in place: see scan.
 func (r *recoverer) remains(base int64) (bool, error) {
 	if !r.start.anew {
 		return base < r.start.at.Position, nil

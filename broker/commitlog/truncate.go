@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// exclusive waits until nothing is written or flushed, and keeps it so until release is called.
-// Errors match ErrFailed or ErrClosed.
+// exclusive blocks writes and flushes until release is called. Errors match ErrFailed or ErrClosed.
 func (l *Log) exclusive() (release func(), err error) {
 	l.writer <- struct{}{}
 	l.syncer <- struct{}{}

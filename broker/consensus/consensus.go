@@ -167,8 +167,8 @@ type Config struct {
 	Yields bool
 	// Alone says that the configuration has no other node that could be a member of the group.
 	Alone bool
-	// Prefix is what the names of FS begin with on the node's disk, and Remedy says what an operator
-	// does if the disk lacks something that other members have. Both are for errors.
+	// Prefix starts the names of FS on the node's disk. Remedy says what an operator does if the
+	// disk lacks data that other members have. Both are for errors.
 	Prefix, Remedy string
 	// Dial opens a connection to a server.
 	Dial   func(ctx context.Context, to ID, addr string) (*peer.Conn, error)
@@ -228,8 +228,8 @@ func (s *Server) Err() error {
 	return s.reason
 }
 
-// fail stops the server after a disk error, and returns the first one. From then on, no answer of
-// the server may leave it, because the state of the disk is unknown.
+// fail stops the server after a disk error, and returns the first one. The server then sends no
+// answers, because the state of the disk is unknown.
 func (s *Server) fail(what string, cause error) error {
 	s.mu.Lock()
 	first := s.reason == nil

@@ -19,7 +19,7 @@ func (s *Server) flushSoon() {
 	task.Wake(s.wanted)
 }
 
-// flush flushes the log, and lets out what waited for that.
+// flush flushes the log, and releases the waiters.
 func (s *Server) flush() error {
 	_, cuts := s.gate.state()
 	end, start := s.log.Tail(), time.Now()
@@ -96,7 +96,7 @@ func (s *Server) saves() {
 	}
 }
 
-// save writes a checkpoint. Without one the next start takes longer, and that is all.
+// save writes a checkpoint. A failure only slows the next start.
 func (s *Server) save(c saving) {
 	if err := s.log.Checkpoint(c.at, c.state); err != nil && !errors.Is(err, commitlog.ErrPosition) {
 		s.cfg.Logger.Warn("no checkpoint was written", "position", c.at.Position, "err", err)

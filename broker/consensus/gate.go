@@ -21,7 +21,7 @@ type atGate struct {
 	done  chan error // has room for the one answer
 }
 
-// errCut is returned to who waited for an entry that was taken away.
+// errCut is returned to a waiter whose entry was truncated.
 var errCut = errors.New("a newer leader has replaced the entry")
 
 // open lets everybody through from now on.
@@ -34,8 +34,8 @@ func (g *gate) state() (flushed, cuts uint64) {
 	return g.flushed, g.cuts
 }
 
-// advance notes that everything up to an index is flushed. cuts is what state returned before the
-// log's end was looked at: after a truncation since then, other entries have those indexes.
+// advance notes that everything up to an index is flushed. cuts is from a call of state before the
+// log's end was read: after a truncation, other entries have those indexes.
 func (g *gate) advance(index, cuts uint64) {
 	g.mu.Lock()
 	var through []atGate
@@ -76,8 +76,7 @@ func (g *gate) take(which func(atGate) bool) (taken []atGate) {
 	return taken
 }
 
-// await returns a channel that tells, once, when everything up to an index is flushed, or that it
-// never will be.
+// await returns a channel that says once whether everything up to an index got flushed.
 func (g *gate) await(index uint64) <-chan error {
 	w := atGate{index: index, done: make(chan error, 1)}
 	g.mu.Lock()

@@ -12,8 +12,8 @@ import (
 // error, nothing is acknowledged, and no other leader is elected. So the leader has to step down by
 // itself.
 
-// diskWork counts what one goroutine asks the disk for. Others may go on while that hangs: what is
-// in the page cache already needs no disk.
+// diskWork counts one goroutine's disk operations. Others may go on while it hangs, because the
+// page cache needs no disk.
 type diskWork struct {
 	begun, ended atomic.Uint64
 	was          uint64 // ended, when watchDisk looked last
@@ -35,10 +35,10 @@ func (d *diskWork) hangs() bool {
 
 const (
 	hangTick = time.Second
-	// hangTicks is how often a leader looks at a disk that does not end anything, before it hands
-	// the leadership over. It counts looks and not time, which goes on while the process is frozen.
+	// hangTicks is how many checks a hanging disk may fail before the leader hands over. It counts
+	// checks and not time, which also passes while the process is frozen.
 	hangTicks = 5
-	// mostTicks is the same for a full disk, after several times.
+	// mostTicks is the limit for a full disk, after several handovers.
 	mostTicks = 300
 )
 
@@ -61,7 +61,7 @@ func (s *Server) watchDisk() {
 			most = min(2*most, mostTicks)
 		}
 		ctx, cancel := context.WithTimeout(s.ctx, transferTimeout)
-		err := s.handOver(ctx, s.store.committed) // the rest counts for nothing before it is on this disk
+		err := s.handOver(ctx, s.store.committed) // the rest does not count before it is on this disk
 		cancel()
 		s.cfg.Logger.Warn("the disk is full, or has completed nothing for seconds: this node tried to hand over the leadership", "full", full, "err", err)
 	}

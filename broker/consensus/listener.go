@@ -11,7 +11,7 @@ import (
 	"github.com/assay-project/assay/broker/peer"
 )
 
-// called is a request of another server on its way to an answer.
+// called is another server's request that waits for its answer.
 type called struct {
 	command any                   // for the library
 	typ     byte                  // of the answer
@@ -128,8 +128,8 @@ func (t *transport) take(c *peer.Conn, call called) error {
 		if t.beats(a, rpc) {
 			return nil
 		}
-		// Another one was elected. The library's main goroutine, which is to learn of it, may wait
-		// for a disk that hangs.
+		// Another server was elected. The library's main goroutine may be stuck on the disk, and
+		// not learn of it.
 		if lead := t.s.leadership(); lead.Term > 0 && a.Term > uint64(lead.Term) {
 			t.s.lost(lead.Term)
 		}
@@ -145,7 +145,7 @@ func (t *transport) take(c *peer.Conn, call called) error {
 			call.answer <- raft.RPCResponse{Response: &raft.RequestVoteResponse{Term: a.Term}}
 			return nil
 		}
-	case *raft.TimeoutNowRequest: // of another term, it is late: somebody else leads, or may
+	case *raft.TimeoutNowRequest: // a late request of another term: somebody else may lead
 		if call.term != t.s.vote.get().Term {
 			call.answer <- raft.RPCResponse{Response: &raft.TimeoutNowResponse{}}
 			return nil
@@ -185,8 +185,8 @@ func (t *transport) hand(call raft.RPC) error {
 // one. A lease relies on that promise.
 func (t *transport) bound() bool { return time.Since(t.opened) < t.s.cfg.Heartbeat }
 
-// beats has a heartbeat answered beside the library's main goroutine, which may be busy with a
-// disk. Only where that changes no term and no role: the library would do it without any lock.
+// beats answers a heartbeat outside the library's main goroutine, which may wait for the disk. The
+// heartbeat must change no term or role, because the library would do that without a lock.
 func (t *transport) beats(a *raft.AppendEntriesRequest, call raft.RPC) bool {
 	r := t.s.running()
 	if a.PrevLogEntry > 0 || len(a.Entries) > 0 || a.LeaderCommitIndex > 0 || r == nil || r.trans != t {
@@ -206,8 +206,7 @@ func (t *transport) beats(a *raft.AppendEntriesRequest, call raft.RPC) bool {
 	return true
 }
 
-// answers answers requests in their order. While one takes long, it says so, and the other end
-// stays patient.
+// answers answers requests in order. During a slow one, it tells the other end to keep waiting.
 func (t *transport) answers(c *peer.Conn, calls <-chan called) error {
 	busy := time.NewTicker(t.s.cfg.Heartbeat / 2)
 	defer busy.Stop()
@@ -273,9 +272,8 @@ func encodeAnswer(response any) []byte {
 	return nil // of MsgDone
 }
 
-// install hands a snapshot to the library, unless the log has everything that it replaces. The
-// request may be an old one: entries behind it may have been confirmed since, and must not go with
-// the log.
+// install hands a snapshot to the library, unless the log already has all of it. The request may be
+// old, and entries confirmed since must not be dropped.
 func (t *transport) install(c *peer.Conn, a *raft.InstallSnapshotRequest, rpc raft.RPC) error {
 	data := &parts{c: c, left: a.Size}
 	c.ReadPatience(t.patience())

@@ -30,7 +30,7 @@ func decodeMembers(b []byte) (c raft.Configuration, err error) {
 // MostMembers is the largest number of members in a group. The log counts them in a byte.
 const MostMembers = 255
 
-// voters returns the members that have a vote, as a frame of KindMembers begins with them.
+// voters returns the voting members, encoded as at the start of a KindMembers frame.
 func voters(servers []byte) []byte {
 	c, err := decodeMembers(servers)
 	if err != nil {
@@ -92,11 +92,11 @@ func (s *Server) Followers() []Follower {
 	return out
 }
 
-// away is after how many heartbeats without an answer nobody waits for a member.
+// away is the number of unanswered heartbeats after which nobody waits for a member.
 const away = 20
 
-// stuck is after how long without a copied entry nobody waits for a member that lacks some. If its
-// disk is full, the others would keep old messages until theirs are full, too.
+// stuck is how long a lagging member may copy nothing before nobody waits for it. If its disk is
+// full, the others would keep old messages until theirs are full, too.
 const stuck = 30 * time.Second
 
 // Copied returns the position up to which every reachable member has the leader's log. Members that
@@ -152,7 +152,7 @@ func (s *Server) Leader() (ID, uint64) {
 	}
 	_, leader := r.raft.LeaderWithID()
 	id, err := ParseID(string(leader))
-	if err != nil || id == s.id { // this one has not begun to, or does not any more
+	if err != nil || id == s.id { // this server does not lead yet, or any more
 		return ID{}, 0
 	}
 	return id, s.Term()
@@ -206,8 +206,8 @@ func (s *Server) Begin(members []Member) error {
 	return s.found(s.vote.get().Term+1, members)
 }
 
-// found has this server write who the members are in a term that nobody else has written in, and
-// take part. Its caller has the token of life.
+// found writes the list of members in an unused term, and starts this server. Its caller has the
+// token of life.
 func (s *Server) found(term uint64, members []Member) error {
 	if s.ctx.Err() != nil {
 		return errClosed
@@ -250,11 +250,11 @@ func (s *Server) Add(ctx context.Context, m Member) error {
 	return s.change(ctx, func(r *raft.Raft) raft.Future { return r.AddVoter(id, addr, 0, changeTimeout) }, votes, m.ID)
 }
 
-// What a change of the members makes of a server; nil: it is none of them.
+// The state of a server after a change of the members; nil: it is no member.
 func votes(in *Member) bool { return in != nil && !in.Learns }
 func gone(in *Member) bool  { return in == nil }
 
-// copiedGap is the time between two checks at how much of the log a server has.
+// copiedGap is the time between two checks of how much a server has copied.
 const copiedGap = 20 * time.Millisecond
 
 // copied waits until a server has everything that this one had a moment ago.
@@ -267,7 +267,7 @@ func (s *Server) copied(ctx context.Context, id ID) error {
 	return fmt.Errorf("server %s %w: %w", id, ErrCopying, err)
 }
 
-// leading waits until something is so, as long as this server leads in one term.
+// leading waits for a condition, as long as this server leads in one term.
 func (s *Server) leading(ctx context.Context, gap time.Duration, so func(r *run, term uint64) bool) error {
 	term := s.leadership().Term
 	for {
@@ -301,7 +301,7 @@ func (s *Server) Remove(ctx context.Context, id ID) error {
 	if err := s.Spare(ctx, id); err != nil {
 		return err
 	}
-	if id == s.id { // if it alone had the entry, it could not be elected, and nobody else without its vote
+	if id == s.id { // if only it had the entry, it could not be elected, and others would need its vote
 		if err := s.handOver(ctx, s.last); err != nil {
 			return err
 		}
@@ -324,7 +324,7 @@ func (s *Server) Spare(ctx context.Context, id ID) error {
 	return why
 }
 
-// Answers says whether a member has answered this server, which leads, a moment ago.
+// Answers reports whether a member has recently answered this leader.
 func (s *Server) Answers(id ID) bool {
 	r, term := s.running(), uint64(s.leadership().Term)
 	return r != nil && term > 0 && (id == s.id || time.Since(r.trans.peer(id).heardIn(term)) < s.cfg.Election)
@@ -362,8 +362,8 @@ func (s *Server) change(ctx context.Context, ask func(*raft.Raft) raft.Future, s
 	return s.changed(ctx, so, id)
 }
 
-// changed waits until a committed list of members has an entry for the server that satisfies so. If
-// ctx ends first, the change may still happen, and the error matches ErrUnclear.
+// changed waits until the server's entry in a committed list of members satisfies so. If ctx ends
+// first, the change may still happen, and the error matches ErrUnclear.
 func (s *Server) changed(ctx context.Context, so func(in *Member) bool, id ID) error {
 	err := s.leading(ctx, copiedGap, func(*run, uint64) bool {
 		latest, all := s.store.latest(), s.store.roster()

@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// queue holds proposals on their way into the log. Everything that waits becomes one entry when the
-// one before is committed, or at once if it fills one: so entries grow with the load, and a copy of
-// the log costs as much for many proposals as for one.
+// queue holds proposals on their way into the log. All waiting ones become one entry when the
+// previous entry is committed, or when they fill one. So entries grow with the load, and many
+// proposals cost as little to copy as one.
 type queue struct {
 	mu      sync.Mutex // guards what follows; held for in-memory work only
 	term    uint32     // that this server leads; 0: none
@@ -57,8 +57,7 @@ func (s *Server) Propose(p Proposal) error {
 	return nil
 }
 
-// void is the proposal of an entry that says nothing. With its first one in a term, a leader learns
-// what is committed.
+// void proposes an empty entry. A leader learns what is committed from its first one in a term.
 type void struct{}
 
 // Size implements Proposal.
@@ -74,9 +73,9 @@ func (s *Server) move() {
 		if number == 0 {
 			return
 		}
-		// The library's channel has room for many more entries than are ever under way. Nobody
-		// waits for its answer: an entry that it refuses is refused because this server does not
-		// lead any more, and then lead ends the group.
+		// The library's channel has room for far more entries than are ever under way. Nobody waits
+		// for its answer: it refuses an entry only if this server no longer leads, and then lead
+		// ends the group.
 		if r := s.running(); r != nil {
 			r.raft.ApplyLog(raft.Log{Data: binary.BigEndian.AppendUint64(nil, number)}, 0)
 		}
@@ -120,8 +119,8 @@ func (q *queue) next(mover bool) (number uint64) {
 	return q.last
 }
 
-// enter has the owner make the entry of a group that the library writes now. A group of another
-// leadership has no part in it.
+// enter asks the owner for the entry of the group that the library writes now. It skips a group of
+// another leadership.
 func (q *queue) enter(l *raft.Log, e *Entry, owner Owner) {
 	var g group
 	if len(l.Data) == 8 {
@@ -161,8 +160,8 @@ func (q *queue) committed(index uint64) (any bool) {
 	return any
 }
 
-// lead notes which term this server leads, 0 for none. What was proposed under another one is
-// refused, unless it has an entry: that one may be committed yet.
+// lead notes which term this server leads, 0 for none. Proposals of other terms are refused, unless
+// they have an entry, which may still be committed.
 func (q *queue) lead(term uint32) {
 	q.mu.Lock()
 	old := q.waiting

@@ -9,10 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader may have been replaced without knowing it. Before it answers a reader it makes sure that
-// nobody was elected by the time the question came: a majority has to follow it in its term, by
-// answers to requests that were sent after that. The library's VerifyLeader counts earlier ones,
-// too: a leader that was frozen finds them in its sockets.
+// A leader may have been replaced without knowing it. So before it answers a reader, a majority
+// must confirm its term, in answers to requests sent after the read arrived. The library's
+// VerifyLeader also counts older answers, which a frozen leader finds in its sockets.
 
 // round asks every member once whether it follows this leader.
 type round struct {
@@ -136,10 +135,9 @@ func (s *Server) voting() []Member {
 	return slices.DeleteFunc(s.Members(), func(m Member) bool { return m.Learns })
 }
 
-// leased says whether a majority has promised not to elect anybody else yet. Each follower does so
-// for the time of a heartbeat from when it has heard of this leader, which was after the request
-// was sent; the clocks of two nodes may differ by a tenth. See transport.TimeoutNow and
-// transport.bound, too.
+// leased reports whether a majority's promise not to elect another leader still holds. Each
+// follower promises one heartbeat's time from receiving a request, which is after it was sent.
+// Clocks may differ by a tenth. See also transport.TimeoutNow and transport.bound.
 func (s *Server) leased() bool {
 	r, lead := s.running(), s.leadership()
 	if r == nil || r.trans.handedOver(uint64(lead.Term)) {

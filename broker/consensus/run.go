@@ -28,7 +28,7 @@ type run struct {
 	ended raft.Future   // of the library's goroutines; set before left is closed, nil when there are none
 }
 
-// leave ends what the server says, and tells the library to stop. lib is run.raft.
+// leave stops the server's messages, and tells the library to stop. lib is run.raft.
 func (r *run) leave(lib *raft.Raft) {
 	r.trans.close()
 	r.once.Do(func() {
@@ -39,7 +39,7 @@ func (r *run) leave(lib *raft.Raft) {
 	})
 }
 
-// running returns the library's present life, nil when there is none.
+// running returns the library's present instance, or nil.
 func (s *Server) running() *run {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,8 +49,8 @@ func (s *Server) running() *run {
 	return s.run
 }
 
-// halt keeps a goroutine of the library after the disk has failed, until the library was told to
-// stop: it must not go on with what it believes, and would panic at an error.
+// halt blocks a goroutine of the library after a disk failure, until the library is told to stop.
+// It must not go on with a wrong state, and an error would make it panic.
 func (s *Server) halt() {
 	s.mu.Lock()
 	r := s.run
@@ -169,7 +169,7 @@ func (s *Server) Start() error {
 	return s.begin()
 }
 
-// begin begins a life of the library. Its caller is Start, or has the token of life.
+// begin starts an instance of the library. Its caller is Start, or has the token of life.
 func (s *Server) begin() error {
 	r := &run{trans: newTransport(s), left: make(chan struct{})}
 	s.mu.Lock()
@@ -221,7 +221,7 @@ func (s *Server) anew(low uint64) error {
 	return errForgotten
 }
 
-// goes calls a function on a goroutine that Close waits for; after Close it is called here.
+// goes runs a function on a goroutine that Close waits for. After Close, it calls it directly.
 func (s *Server) goes(f func()) {
 	if !s.tryGo(f) {
 		f()
@@ -260,8 +260,8 @@ func (s *Server) settings() *raft.Config {
 	return c
 }
 
-// logger has the library write its messages where debugging is asked for. What it calls errors are
-// mostly other nodes that do not answer.
+// logger sends the library's messages to the debug level. Its errors are mostly about nodes that do
+// not answer.
 func logger(to *slog.Logger) hclog.Logger {
 	if !to.Enabled(context.Background(), slog.LevelDebug) {
 		return hclog.NewNullLogger()
@@ -316,7 +316,7 @@ func (s *Server) leads(term uint32) {
 	s.goes(func() { _ = s.Propose(void{}) }) // harmless if this node no longer leads
 }
 
-// lost notes that this server does not lead a term any more, 0 standing for any.
+// lost notes that this server no longer leads a term; 0: any term.
 func (s *Server) lost(term uint32) {
 	s.telling.Lock()
 	s.mu.Lock()
@@ -418,7 +418,7 @@ func (s *Server) Close() error {
 	return err
 }
 
-// end ends the library's present life. Its caller has the token of life.
+// end stops the library's present instance. Its caller has the token of life.
 func (s *Server) end() {
 	s.mu.Lock()
 	r := s.run

@@ -100,7 +100,7 @@ func (n snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}, io.NopCloser(&data), nil
 }
 
-// received is a snapshot of another server while it comes. It implements raft.SnapshotSink.
+// received is a snapshot that is arriving from another server. It implements raft.SnapshotSink.
 type received struct {
 	meta *raft.SnapshotMeta
 	data bytes.Buffer
@@ -112,8 +112,7 @@ var _ raft.SnapshotSink = (*received)(nil)
 // to the log until the snapshot is installed.
 func (n snapshots) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if n.s.store.has(index, term) {
-		// It was on its way for so long that the log has caught up, and may have confirmed
-		// what comes behind it.
+		// It arrived so late that the log has caught up, and may have confirmed later entries.
 		return nil, fmt.Errorf("no snapshot is needed: the log has everything up to entry %d", index)
 	}
 	n.s.store.got = &received{meta: &raft.SnapshotMeta{ID: gotSnapshot, Version: version, Index: index, Term: term, Configuration: c, ConfigurationIndex: at}}
@@ -179,7 +178,7 @@ func (st *store) install(from io.Reader) error {
 	return nil
 }
 
-// membersAt returns the members that what is saved names last.
+// membersAt returns the last list of members in a saved state.
 func membersAt(saved []byte) (membership, raft.Configuration, error) {
 	var b builder
 	if err := b.readHead(newReader(saved)); err != nil {

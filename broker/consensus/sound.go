@@ -66,8 +66,8 @@ func (s *Server) sound(disk *string, noName, noVote error) error {
 	return nil
 }
 
-// only returns the name of this server's disk, if nobody else has a vote, or can have one. disk is
-// the name that it has, or empty.
+// only returns the name of this server's disk, if it is the only possible voter. disk is the stored
+// name, or empty.
 func (s *Server) only(disk string) (name string, alone bool) {
 	all := s.store.roster()
 	if !s.cfg.Alone || len(all) != 1 || all[0].ID.Node != s.cfg.Node {

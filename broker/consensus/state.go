@@ -109,7 +109,7 @@ func (b *builder) readHead(from *bufio.Reader) error {
 	return first
 }
 
-// load takes what was saved, in the place of everything that it has seen.
+// load replaces everything that the builder has seen with a saved state.
 func (b *builder) load(from io.Reader) error {
 	r := bufio.NewReader(from)
 	if err := b.readHead(r); err != nil {

@@ -50,8 +50,8 @@ type membership struct {
 	servers     []byte // as raft.EncodeConfiguration writes them
 }
 
-// mostTries is how often an entry is read again after an error that may pass, such as a want of
-// file descriptors. There is retryGap between two tries.
+// mostTries limits the reads of an entry after a temporary error, such as a lack of file
+// descriptors. They are retryGap apart.
 const (
 	mostTries = 50
 	retryGap  = 100 * time.Millisecond
@@ -122,9 +122,9 @@ func (st *store) known(index uint64) (entry, bool) {
 		none.Term = uint64(start.Epoch)
 		return entry{log: none, end: start.Position}, true
 	case index > uint64(tail.Ordinal) && index <= st.believe:
-		// The library does not notice that a snapshot has replaced a longer log. It asks for what
-		// it believes to have, and has to find that it differs from what the leader sends: term 0
-		// always does.
+		// The library does not notice that a snapshot has replaced a longer log. It asks for
+		// entries that are gone, and must find that they differ from the leader's. Term 0 always
+		// does.
 		return entry{log: none, end: tail.Position}, true
 	case st.starting && index < uint64(tail.Ordinal):
 		if i := slices.IndexFunc(st.members, func(m membership) bool { return m.index == index }); i >= 0 {
@@ -153,8 +153,8 @@ func (st *store) keepAhead(read []commitlog.Entry, cuts uint64) raft.Log {
 	return list[0].log
 }
 
-// entryOf returns an entry as the library has it. Of those that it understands, Data is what it
-// expects and Extensions the hash of the log; of all others, Data is the entry in wire form.
+// entryOf returns an entry in the library's form. For the library's own types, Data is what it
+// expects and Extensions is the log's hash. For others, Data is the entry in wire form.
 func entryOf(e commitlog.Entry) entry {
 	l := raft.Log{Index: uint64(e.Ordinal) + 1, Term: uint64(e.Epoch), Type: raft.LogCommand, Data: e.Run}
 	switch e.Kind {
@@ -381,7 +381,7 @@ func (st *store) latest() membership {
 }
 
 // DeleteRange implements raft.LogStore. It removes the entries from low on, which differ from the
-// leader's. The library never asks it to remove old ones: see newRaft.
+// leader's. The library never removes old ones: see settings.
 func (st *store) DeleteRange(low, _ uint64) error {
 	if low > uint64(st.s.log.Tail().Ordinal) {
 		return nil // the library believes in more than there is
@@ -408,8 +408,8 @@ func (st *store) DeleteRange(low, _ uint64) error {
 	return nil
 }
 
-// has says whether the log has an entry of a term at an index, and with it everything that the
-// leader of that term had before it.
+// has reports whether the log has an entry of a term at an index, and so all before it from that
+// term's leader.
 func (st *store) has(index, term uint64) bool {
 	if index <= st.committed() { // the beginning of the log may have been removed since
 		return true
@@ -426,8 +426,8 @@ func (st *store) save() saved {
 	return b.save(0)
 }
 
-// commit notes that everything up to an index is committed, and returns the boundary behind that;
-// position 0 when that was known.
+// commit notes that everything up to an index is committed, and returns the boundary after it;
+// position 0 if that is no news.
 func (st *store) commit(index uint64) commitlog.Boundary {
 	index = min(index, uint64(st.s.log.Tail().Ordinal))
 	at, err := st.s.log.EntryAt(int64(index))

@@ -14,7 +14,7 @@ import (
 // leader takes no new entries until the other server has everything, and then asks it to begin an
 // election at once. The library can do this too, but it never answers if it shuts down meanwhile.
 
-// handGap is the time between two checks at the server that is to take over.
+// handGap is the time between two checks of the server that takes over.
 const handGap = 2 * time.Millisecond
 
 // Transfer hands over the leadership to a member, and returns when this server no longer leads.
@@ -79,7 +79,7 @@ func (s *Server) addressOf(id ID) string {
 	return ""
 }
 
-// handOver hands the leadership to the member that has the most, where there is one that answers.
+// handOver hands the leadership to the answering member with the longest log, if any.
 func (s *Server) handOver(ctx context.Context, enough func() uint64) error {
 	r, lead := s.running(), s.leadership()
 	if r == nil || lead.Term == 0 {

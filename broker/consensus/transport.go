@@ -47,7 +47,7 @@ var (
 	_ raft.WithPreVote = (*transport)(nil)
 )
 
-// errClosed is returned for what was asked of a server that does not take part any more.
+// errClosed is returned for requests to a server that no longer takes part.
 var errClosed = errors.New("this node no longer takes part in the group")
 
 func newTransport(s *Server) *transport {
@@ -65,7 +65,7 @@ type link struct {
 	answered time.Time // when the latest request was sent that it answered as a follower
 	advanced time.Time // when it last copied an entry, or lacked none
 
-	asking chan struct{} // has a token for each question of readers that is on its way
+	asking chan struct{} // has a token for each pending confirmation of reads
 }
 
 // mostIdle is how many unused connections are kept: for a heartbeat, and for entries.
@@ -225,8 +225,8 @@ func (t *transport) dial(to ID, addr raft.ServerAddress) (*peer.Conn, error) {
 	return c, nil
 }
 
-// call carries out an exchange on a connection to a server. One that was left over from before may
-// be dead without anybody's fault: then another one is opened, and the exchange begins again.
+// call runs an exchange on a connection to a server. An idle connection may have died meanwhile.
+// Then call opens another, and starts again.
 func (t *transport) call(id raft.ServerID, addr raft.ServerAddress, exchange func(c *peer.Conn) error) error {
 	to, err := ParseID(string(id))
 	if err != nil {
@@ -252,7 +252,7 @@ func (t *transport) exchange(l *link, c *peer.Conn, exchange func(c *peer.Conn) 
 	if err != nil || !l.put(c) {
 		t.drop(c)
 	}
-	if t.ctx.Err() != nil { // an answer that came with the failure of this disk counts for nothing
+	if t.ctx.Err() != nil { // ignore an answer that came as this disk failed
 		return errClosed
 	}
 	return err
@@ -278,10 +278,10 @@ func answer(c *peer.Conn, typ byte) ([]byte, error) {
 
 // AppendEntries implements raft.Transport.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
-	if t.ctx.Err() != nil { // the log has failed, perhaps, and says nothing true any more
+	if t.ctx.Err() != nil { // the log may have failed, so it cannot be trusted
 		return errClosed
 	}
-	if err := t.trim(id, a); err != nil { // as by a follower without the entry before: the library looks for that one, and sends a snapshot
+	if err := t.trim(id, a); err != nil { // like a follower that lacks the previous entry: the library then sends a snapshot
 		out.Term, out.LastLog, out.NoRetryBackoff = a.Term, a.PrevLogEntry, true
 		return nil
 	}
@@ -310,9 +310,9 @@ const mostAppendBytes = 512 << 10
 // will look again, and send a snapshot.
 var errRemoved = errors.New("the entry has been removed")
 
-// errReplaced ends a request for which the library has read entries of different logs: meanwhile
-// this node has lost the lead, and its log has become the next leader's. A follower that had not
-// heard of that would keep an old entry below a new one, and nobody would notice.
+// errReplaced ends a request with entries of two logs: this node lost the lead while the library
+// read them, and now has the next leader's log. A follower that missed the change would keep an old
+// entry below a new one, unnoticed.
 var errReplaced = errors.New("the next leader has replaced the log")
 
 // trim removes entries from the end of a request that is too long. The library continues after the
@@ -326,7 +326,7 @@ func (t *transport) trim(id raft.ServerID, a *raft.AppendEntriesRequest) error {
 			return errReplaced
 		}
 		term = e.Term
-		if len(e.Data) == 0 { // store.known makes such ones up, to be followed by others
+		if len(e.Data) == 0 { // store.known invents such entries
 			return errRemoved
 		}
 		removed := e.Type == raft.LogConfiguration && !lists(e.Data, id) && !lists(t.s.store.latest().servers, id)
@@ -344,13 +344,12 @@ func lists(servers []byte, id raft.ServerID) bool {
 	return err == nil && slices.ContainsFunc(c.Servers, func(s raft.Server) bool { return s.ID == id })
 }
 
-// lastOf returns the index up to which a follower has the log that accepts the request.
+// lastOf returns a follower's last index after it accepts the request.
 func lastOf(a *raft.AppendEntriesRequest) uint64 { return a.PrevLogEntry + uint64(len(a.Entries)) }
 
-// learn has this server take on a newer term that a follower has answered with. The library only
-// gives up the lead for it, and counts on the other one to be a candidate: one that has no vote
-// never is, and then leader after leader would lead for a moment. A request for a vote that nobody
-// can give does it.
+// learn adopts a newer term from a follower's answer. The library only steps down, and expects that
+// follower to become a candidate. One without a vote never does, so leader after leader would step
+// down. learn sends the library a vote request that nobody can grant.
 func (t *transport) learn(term uint64) {
 	req := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term, LeadershipTransfer: true}
 	t.s.goes(func() { _ = t.hand(raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}) })
@@ -375,8 +374,8 @@ func (t *transport) took(id raft.ServerID, a *raft.AppendEntriesRequest, out *ra
 	return nil
 }
 
-// ballot asks for a vote, or for the promise of one. The library may believe in entries that a
-// snapshot has replaced: nobody is to vote for a log that there is not.
+// ballot asks for a vote or a pre-vote. The library may believe in entries that a snapshot has
+// replaced, and nobody may vote for a log that does not exist.
 func (t *transport) ballot(typ byte, id raft.ServerID, target raft.ServerAddress, v ballot) (term uint64, granted bool, err error) {
 	if tail := t.s.log.Tail(); uint64(tail.Ordinal) != v.lastIndex || uint64(tail.Epoch) != v.lastTerm {
 		return 0, false, fmt.Errorf("the log ends at entry %d (want %d)", tail.Ordinal, v.lastIndex)

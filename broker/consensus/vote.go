@@ -68,7 +68,7 @@ const (
 // errNotFound has the text by which the library knows that a key was never set.
 var errNotFound = errors.New("not found")
 
-// openVote returns what is known of the vote, and why that is nothing.
+// openVote returns the stored vote, or why there is none.
 func openVote(fsys vfs.FS) (v *vote, lost, err error) {
 	v = &vote{fs: fsys, turn: make(chan struct{}, 1)}
 	b, found, err := VoteFile.Load(fsys)
@@ -134,8 +134,8 @@ func (v *vote) SetUint64(key []byte, value uint64) error {
 	return fmt.Errorf("unknown key %q", key)
 }
 
-// setTerm never returns an error, at which the library would panic, with every other node of a
-// simulation.
+// setTerm never returns an error: the library would panic, and take all nodes of a simulation with
+// it.
 func (v *vote) setTerm(term uint64) error {
 	next := v.now
 	next.Term = term
@@ -144,7 +144,7 @@ func (v *vote) setTerm(term uint64) error {
 	case term == v.now.Term:
 		return nil
 	case term < v.now.Term:
-		// An answer to a heartbeat has raised it meanwhile. Whoever goes on in the lower term could
+		// An answer to a heartbeat has raised the term meanwhile. Going on in the lower one could
 		// break a promise.
 		err = v.s.fail("keep the term", fmt.Errorf("it went back from %d to %d", v.now.Term, term))
 	default:

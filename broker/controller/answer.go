@@ -53,8 +53,7 @@ type Joining struct {
 type Response struct {
 	Refused *Refusal `json:"refused,omitempty"`
 	Active  int32    `json:"active,omitempty"` // the node of the active controller; 0: unknown
-	// ActiveAddr is where that was when it joined. Whoever does not have it in its configuration
-	// finds it there.
+	// ActiveAddr is its address when it joined, for nodes whose configuration lacks it.
 	ActiveAddr string `json:"active_addr,omitempty"`
 	// Done says that a Join of an operator, or a Remove, was carried out. Older versions ignore a
 	// Remove, and say nothing.
@@ -103,9 +102,8 @@ func (c *Controller) Answer(ctx context.Context, req Request) Response {
 	return resp
 }
 
-// unregistrable returns why a broker cannot register now. Another one may have its id, and was
-// heard of a moment ago: two nodes with one id would take the partitions from each other, again and
-// again.
+// unregistrable returns why a broker cannot register now: another one with its id was heard a
+// moment ago. Two nodes with one id would keep taking the partitions from each other.
 func (c *Controller) unregistrable(r *Registration) *Refusal {
 	if r == nil {
 		return nil
@@ -123,7 +121,7 @@ func (c *Controller) unregistrable(r *Registration) *Refusal {
 	return refuse(kerr.DuplicateBrokerRegistration, "node %d runs with another disk already, or did a moment ago: two nodes must not have the same id", r.Broker)
 }
 
-// waits is which part of the session a heartbeat waits for news at most.
+// A heartbeat waits for news for at most Session/waits.
 const waits = 4
 
 // beat answers a heartbeat.
@@ -149,7 +147,7 @@ func (c *Controller) beat(ctx context.Context, h *Heartbeat) Response {
 			_, _ = c.Do(ctx, Command{Defaults: &c.cfg.Defaults, Standing: &Standing{Node: h.Broker, At: h.At}})
 			continue
 		case b.Fenced && h.Have.End >= h.Epoch && first && !cluster.IsRemoved(h.Broker):
-			// It knows that whatever it led is over. What becomes of this shows in the update.
+			// It knows that it no longer leads anything. The update shows the result.
 			_, _ = c.Do(ctx, Command{Unfence: &h.Process})
 			continue
 		case at != h.Have:
@@ -231,7 +229,7 @@ func (c *Controller) silent(now time.Time, late bool) (over []Process) {
 	return over
 }
 
-// configure has the cluster take this controller's settings, if it is active, or leap.
+// configure gives the cluster this controller's settings, or the leap, if it is active.
 func (c *Controller) configure() {
 	c.mu.Lock()
 	differs := c.lead.Ready && (c.forgot() || c.log.latest().Defaults != c.cfg.Defaults)

@@ -79,7 +79,7 @@ func (c *Cluster) register(at int64, r *Registration) {
 	}
 }
 
-// process changes a broker, if that is the process that is meant.
+// process changes a broker, if the request is about its present process.
 func (c *Cluster) process(p *Process, change func(b *Broker)) *Refusal {
 	b, ok := c.Brokers[p.Broker]
 	if !ok {
@@ -103,9 +103,8 @@ func (c *Cluster) partition(topic uuid.UUID, index int32) (*Topic, *Partition, *
 	return t, t.edit(int(index)), nil
 }
 
-// alter changes the ISR as a leader wishes. Every epoch has to be the present one: a leader whose
-// place was taken, whose last change it does not know of, or who counts a process that has ended,
-// is refused.
+// alter changes the ISR for a leader. All epochs must be current. So it refuses a leader that was
+// replaced, missed the last change, or counts a process that has ended.
 func (c *Cluster) alter(a *Alteration) *Refusal {
 	t, p, why := c.partition(a.Topic, a.Partition)
 	if why == nil {
@@ -212,8 +211,8 @@ func (c *Cluster) configure(s *Settings) *Refusal {
 	return nil
 }
 
-// renew gives the leaders of a topic new epochs. In those a copy counts only from when its replica
-// knows of them, and so of the settings that came with them.
+// renew gives a topic's leaders new epochs. A copy then counts only once its replica knows the new
+// epoch, and so the new settings.
 func (t *Topic) renew() {
 	for i, p := range t.Partitions {
 		if p.Leader >= 0 {

@@ -8,8 +8,8 @@ import (
 	"github.com/assay-project/assay/broker/internal/task"
 )
 
-// balanceGap is the time between two checks for partitions that another broker leads than the
-// preferred one: the default of Kafka's leader.imbalance.check.interval.seconds.
+// balanceGap is the time between two checks for partitions without their preferred leader: the
+// default of Kafka's leader.imbalance.check.interval.seconds.
 const balanceGap = 5 * time.Minute
 
 // balances gives preferred leaders their partitions back. After a restart of all nodes the first

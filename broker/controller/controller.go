@@ -156,8 +156,8 @@ type proposal struct {
 	done chan placed // has room for the one answer
 }
 
-// placed is what became of a proposal: it ends at a position of the log, or was refused by what the
-// log has up to there.
+// placed is the result of a proposal: it ends at a position of the log, or the log up to there
+// refused it.
 type placed struct {
 	end int64
 	why *Refusal
@@ -203,9 +203,8 @@ func (c *Controller) Do(ctx context.Context, cmd Command) (end int64, why *Refus
 	}
 }
 
-// doAll carries out commands of the controller's own, each within a session. It gives up at a
-// refusal that is not one of the harmless ones: another controller may be active, and the caller's
-// next check knows more.
+// doAll carries out the controller's own commands, each within a session. It stops at a refusal
+// that is not harmless: another controller may be active, and the caller's next check will know.
 func (c *Controller) doAll(commands []Command, harmless ...*kerr.Error) {
 	for _, cmd := range commands {
 		ctx, cancel := context.WithTimeout(c.ctx, c.cfg.Session)

@@ -16,9 +16,8 @@ func (c *Cluster) delete(topic uuid.UUID) {
 	c.Deleted = append(slices.Clone(c.Deleted[max(0, len(c.Deleted)-mostDeleted+1):]), topic)
 }
 
-// Knows says whether the controllers know what is to become of a partition's replicas: it exists,
-// or its topic was deleted. Otherwise they may have lost it, and a replica may have the only copy
-// of its messages.
+// Knows reports whether a partition exists, or its topic was deleted. Otherwise the controllers may
+// have lost it, and a replica may have the only copy of its messages.
 func (c *Cluster) Knows(topic uuid.UUID, partition int32) bool {
 	if t := c.Topics[topic]; t != nil {
 		return int(partition) < len(t.Partitions)

@@ -26,8 +26,8 @@ const (
 	emptied
 )
 
-// gone takes a broker out of every ISR, and has others lead what it led. The last member of an ISR
-// stays: it alone may have everything. One that may have lost something is not relied on even then.
+// gone takes a broker out of every ISR, and elects other leaders. The last member of an ISR stays,
+// because only it may have everything. It leaves too if it may have lost data.
 func (c *Cluster) gone(broker int32, has left) {
 	lost := has != whole
 	for _, old := range c.Sorted() {
@@ -65,8 +65,7 @@ func without(all []int32, broker int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(all), func(r int32) bool { return r == broker })
 }
 
-// resettle gives leaders to partitions that have none, after more brokers may lead or other
-// settings count.
+// resettle elects leaders for partitions without one, after brokers or settings have changed.
 func (c *Cluster) resettle() {
 	for _, old := range c.Sorted() {
 		var t *Topic
@@ -121,15 +120,15 @@ func (c *Cluster) settle(t *Topic, p *Partition) {
 
 // follow has a replica in sync lead.
 func (c *Cluster) follow(p *Partition, broker int32) {
-	if c.Defaults.Alone && p.LeaderEpoch > 0 { // of a partition that is new, all have everything
+	if c.Defaults.Alone && p.LeaderEpoch > 0 { // in a new partition, all replicas have everything
 		p.ISR = []int32{broker}
 	}
 	p.lead(broker)
 	p.Epoch++
 }
 
-// unclean elects a replica that is alive, whatever it lacks: a broker, or with 0 any. The others
-// copy from it.
+// unclean elects a live replica, whatever it lacks: the given broker, or any for 0. The others copy
+// from it.
 func (c *Cluster) unclean(p *Partition, broker int32) bool {
 	for _, r := range p.Replicas {
 		if c.Alive(r) && (broker == 0 || broker == r) {
@@ -173,7 +172,7 @@ func (c *Cluster) finishReassignment(t *Topic, p *Partition) {
 		return slices.DeleteFunc(slices.Clone(all), func(r int32) bool { return !slices.Contains(p.Target, r) })
 	}
 	isr := stays(p.ISR)
-	// Those that stay may be down, and those that would go the only others that have everything.
+	// The replicas that stay may be down, and those that leave may be the only other complete ones.
 	if len(isr) == 0 || len(isr) < len(p.ISR) && len(isr) < min(c.settings(t).MinISR, len(p.Target)) {
 		return
 	}

@@ -21,7 +21,7 @@ type history struct {
 	c     *Controller
 	start step // what is committed, or older
 	steps []step
-	kept  []step // the latest ones that are committed, without their clusters, for brokers that have nearly everything
+	kept  []step // the latest committed ones, without their clusters, for brokers that are nearly up to date
 }
 
 // step is a command and the cluster after it.
@@ -48,7 +48,7 @@ func (h *history) latest() *Cluster {
 	return h.start.cluster
 }
 
-// committed returns the cluster as of what is committed; none before the log was read.
+// committed returns the committed cluster; none before the log was read.
 func (h *history) committed() (*Cluster, int64) {
 	if h == nil {
 		return New(), 0
@@ -194,18 +194,17 @@ func (c *Controller) Enter(e *consensus.Entry, proposals []consensus.Proposal) {
 	}
 }
 
-// leapBy is more than the number of epochs that the controllers can have forgotten of any
-// partition.
+// leapBy exceeds the number of epochs that the controllers can have forgotten for any partition.
 const leapBy = 1 << 20
 
-// forgot says whether this controller has gone on alone, and epochs are still to leap: nobody is
-// told of the cluster before. It may say so without a need after a thousand elections, which does
-// no harm. The caller holds mu.
+// forgot reports whether this controller has gone on alone and has not raised the epochs yet. Until
+// then, nobody gets the cluster. A false yes after a thousand elections does no harm. The caller
+// holds mu.
 func (c *Controller) forgot() bool { return c.lead.Term >= c.log.start.term+consensus.Unheard }
 
-// leap returns the command that comes first when a controller has gone on alone. Each disk leaps by
-// another number: when the first one is lost, too, the next may begin where that began, and must
-// not give the same epochs.
+// leap returns the first command of a controller that has gone on alone. Each disk leaps by another
+// number: if this one is lost too, the next may start from the same state, and must not repeat
+// epochs.
 func leap(by consensus.ID) *proposal {
 	cmd := Command{Leap: leapBy + int32(crc32.ChecksumIEEE([]byte(by.String()))%leapBy)}
 	data, err := json.Marshal(cmd)

@@ -45,7 +45,7 @@ type Link struct {
 	mu     sync.Mutex // guards what follows; held for in-memory work only
 	known  []Member   // controllers
 	active int        // index of the one that is asked first
-	sent   time.Time  // when the last heartbeat left that was answered
+	sent   time.Time  // when the last answered heartbeat was sent
 }
 
 // NewLink returns a link. It does nothing before Run.
@@ -98,7 +98,7 @@ func (l *Link) Run(ctx context.Context) {
 		case err != nil:
 			_ = task.Sleep(ctx, again)
 		case resp.Refused != nil && resp.Refused.Code == kerr.StaleBrokerEpoch.Code:
-			epoch = 0 // a registration of before has come late
+			epoch = 0 // an earlier registration has arrived late
 		case resp.Refused != nil || resp.Update == nil:
 			_ = task.Sleep(ctx, again)
 		case resp.Update.At != have:
@@ -175,9 +175,8 @@ func (l *Link) find(named Member, otherwise int) int {
 	return i
 }
 
-// ask asks the controller that was active last. If that one is not, the next question goes to the
-// one that it names, which may have been added since this node was configured, or to the next in
-// the list.
+// ask asks the controller that was last active. If it no longer is, the next request goes to the
+// one that it names, even an unconfigured one, or to the next in the list.
 func (l *Link) ask(ctx context.Context, req Request) (Response, error) {
 	l.mu.Lock()
 	at, asked := l.active, l.known[l.active]

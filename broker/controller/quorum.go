@@ -27,8 +27,8 @@ const (
 	joinTimeout = 10 * time.Second
 )
 
-// joins has this controller become a member, as long as it is none, or hears of no leader: an
-// operator may have had others go on without it.
+// joins keeps trying to join while this controller is no member, or hears of no leader. An operator
+// may have let others go on without it.
 func (c *Controller) joins() {
 	for said := ""; c.ctx.Err() == nil; {
 		if leader, _ := c.server.Leader(); leader.Node == 0 || !c.server.IsMember() {
@@ -42,8 +42,8 @@ func (c *Controller) joins() {
 	}
 }
 
-// join begins the quorum, if nobody has anything yet and this is the first in the list; else it
-// asks the active controller to be taken in. It returns why that refuses.
+// join starts the quorum if all are empty and this controller is first in the list. Otherwise it
+// asks the active controller to admit it, and returns the refusal.
 func (c *Controller) join() (refused string) {
 	self := c.self()
 	all := []consensus.Member{{ID: c.server.ID(), Addr: self.Addr}}
@@ -106,8 +106,8 @@ func (c *Controller) ask(m Member, req Request, within time.Duration) (Response,
 	return c.cfg.Ask(ctx, m, req)
 }
 
-// admit takes a controller in. One of the same node with another disk is gone: its disk was
-// replaced. An operator may also add a node that is in nobody's configuration, or was removed.
+// admit adds a controller. It removes a member of the same node with another disk. An operator may
+// also add an unconfigured or removed node.
 func (c *Controller) admit(ctx context.Context, j *Joining) *Refusal {
 	id := consensus.ID{Node: j.Node, Disk: j.Disk}
 	cluster, _ := c.Cluster()

@@ -16,12 +16,12 @@ import (
 	"github.com/assay-project/assay/broker/peer"
 )
 
-// This file has what an operator does with nodes that are gone for good. Such a node no longer
-// counts as a controller, and its replicas go to other brokers.
+// This file lets an operator remove nodes that are gone for good. Such a node no longer counts as a
+// controller, and its replicas go to other brokers.
 //
-// A removed broker stays registered and fenced. So it still hears that others lead what it led, and
-// may come back. Which commands are refused never depends on who is removed: controllers of older
-// versions do not know it, and must have the same log.
+// A removed broker stays registered and fenced. So it still learns that it no longer leads, and may
+// come back. No refusal of a command depends on who is removed: older controllers do not know that,
+// and must have the same log.
 
 // Standing says where a broker is, or else that an operator has removed a node or added it again.
 // It travels with Command.Defaults, which older versions carry out.
@@ -131,7 +131,7 @@ func (c *Controller) member(node int32) consensus.ID {
 	return consensus.ID{}
 }
 
-// onlyOn returns the partitions of which nobody but a broker is known to have everything.
+// onlyOn returns the partitions for which only this broker is known to have everything.
 func (c *Cluster) onlyOn(broker int32) (names []string) {
 	for _, t := range c.Sorted() {
 		for i, p := range t.Partitions {
@@ -208,7 +208,7 @@ func (c *Cluster) replacements() (all []Command) {
 	return all
 }
 
-// wanted returns the replicas that the partition has when no move is under way any more.
+// wanted returns the partition's replicas after the present move.
 func (p *Partition) wanted() []int32 {
 	if p.Target != nil {
 		return p.Target
@@ -216,9 +216,9 @@ func (p *Partition) wanted() []int32 {
 	return p.Replicas
 }
 
-// unfindable refuses a node that is new to a cluster with topics, as long as a broker of an older
-// version runs. That one finds only the nodes of its own configuration, and would be cut off from
-// what the new one leads. It does not say where it is.
+// unfindable refuses a new node in a cluster with topics while a broker of an older version runs.
+// Such a broker finds only configured nodes, so it could not follow the new one. It is recognised
+// by not stating its address.
 func (c *Controller) unfindable(node int32) *Refusal {
 	cluster, _ := c.Cluster()
 	if _, known := cluster.Brokers[node]; known || len(cluster.Topics) == 0 {

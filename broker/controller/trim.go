@@ -16,16 +16,16 @@ const (
 	trimGap = 10 * time.Second
 )
 
-// trims removes old commands. A start reads all that there are, and so does a controller whose last
-// ones were not those of its leader.
+// trims removes old commands. A start reads them all, and so does a controller whose log was
+// truncated.
 func (c *Controller) trims() {
 	for range task.Ticks(c.ctx, c.server.Failed(), trimGap) {
 		c.trim()
 	}
 }
 
-// trim removes whole files, but for the last that is not needed: what is committed and on this disk
-// and, where this one is active, on those of all others that it reaches. Others get a snapshot.
+// trim removes unneeded files except the last one. They must be committed and flushed here. The
+// active controller also waits for all that it reaches. Others get a snapshot.
 func (c *Controller) trim() {
 	log := c.server.Log()
 	c.mu.Lock()

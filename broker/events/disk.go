@@ -13,12 +13,12 @@ import (
 // Role is the file in which a node remembers its role.
 type Role struct {
 	File  string
-	Draft string // its next version, which then replaces it
-	// Decode returns the event that tells its content; false for a file that is damaged.
+	Draft string // its next version, which replaces it
+	// Decode returns the event for its content; false if the file is damaged.
 	Decode func(content []byte) (Event, bool)
 }
 
-// Disk is a file system that reports what the log and the role on it really are. Watch makes it.
+// Disk is a file system that reports the real state of the log and the role. Watch makes it.
 type Disk struct {
 	vfs.FS
 	sink Sink
@@ -30,7 +30,7 @@ type Disk struct {
 	unnamed  []*segment // files whose names are not durable
 	draft    []byte     // the role file's next version, as it was synced
 	replaced []byte     // the same, renamed, while the directory is not synced
-	waiting  []*segment // synced too early to tell: see waits
+	waiting  []*segment // synced too early to report: see waits
 	removals int        // of segments, since the disk is watched
 	gone     int        // how many of them are durable
 	doubt    []Event    // frames at the log's end that no later one claims to have been durable
@@ -71,9 +71,9 @@ func (d *Disk) Opened(e Event, tail commitlog.Boundary) {
 	}
 }
 
-// waits reports whether it is too early to tell of a segment, which is remembered then. What
-// recovery syncs says nothing before people know what the log has. And while a power loss could
-// bring back a segment that was removed, the log would not continue with what was written since.
+// waits reports whether it is too early to report a segment, and remembers it if so. Syncs during
+// recovery mean nothing before the log's content was reported. And while a power loss could bring
+// back a removed segment, newer writes would not continue the log.
 func (d *Disk) waits(s *segment) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -125,8 +125,8 @@ func (d *Disk) Remove(name string) error {
 	return err
 }
 
-// cuts reports whether the removal of a segment ends the log where the segment began, and counts it
-// then.
+// cuts reports whether removing a segment truncates the log to the segment's start, and counts
+// that.
 func (d *Disk) cuts(base int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -208,7 +208,7 @@ func (d *Disk) records(replaced []byte) bool {
 	return true
 }
 
-// removed notes that so many removals are durable, and returns the segments that waited for that.
+// removed notes that this many removals are durable, and returns the segments that waited for that.
 func (d *Disk) removed(removals int) (waited []*segment) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -269,8 +269,8 @@ func (s *segment) WriteAt(b []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// Sync implements vfs.File. It covers what was there when it was called. After one that failed,
-// another one that succeeds proves nothing.
+// Sync implements vfs.File. It covers what was written before the call. After a failed sync, a
+// successful one proves nothing.
 func (s *segment) Sync() error {
 	began := time.Now()
 	size, err := s.Size()
@@ -299,7 +299,7 @@ func (s *segment) isNamed() {
 	s.tell()
 }
 
-// tell tells how much of the segment is durable, if that is more than before.
+// tell reports how much of the segment is durable, if that has grown.
 func (s *segment) tell() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -70,8 +70,8 @@ const (
 	InStep
 )
 
-// Event is one thing that happened. Which fields mean something depends on its kind. Where each
-// partition has a log of its own, Topic and Partition say which log every event is about.
+// Event is one thing that happened. Its kind decides which fields are used. If each partition has
+// its own log, Topic and Partition name that log.
 type Event struct {
 	Kind    Kind
 	Epoch   int32
@@ -86,14 +86,12 @@ type Event struct {
 	Chain uint64 // hash of the log up to End
 	// Type is that of a frame; see package partitions.
 	Type uint8
-	// Leader is the node that an epoch's first frame names, or that Named does, or that has got the
-	// vote of Recorded.
+	// Leader is the node named by an epoch's first frame, by Named, or by the vote of Recorded.
 	Leader int32
 	// Vote, of Recorded, is the latest epoch in which the node has voted; 0: it never has.
 	Vote int32
-	// Voters, of Appended, are the nodes that have a vote from that entry on; none: it does not
-	// change them. Of Assigned: the replicas in sync; of Committed, where there are such: those
-	// that the leader has counted.
+	// Voters depends on the kind. Appended: the voters from that entry on; none if unchanged.
+	// Assigned: the replicas in sync. Committed: the replicas that the leader counted, in mode isr.
 	Voters  []int32
 	Version int32
 	Unclean int32 // of Assigned: the latest epoch whose leader was elected though it may have lacked what was committed; 0: none

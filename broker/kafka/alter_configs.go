@@ -91,9 +91,9 @@ func (s *Server) changes(asked []kmsg.IncrementalAlterConfigsRequestResourceConf
 	return nil
 }
 
-// configure changes the settings of a topic. Those of a broker cannot be changed while it runs, so
-// only what removes settings succeeds: none is set. kafka-reassign-partitions removes its throttles
-// in that way, whether it had set them or not.
+// configure changes a topic's settings. A running broker's settings cannot change, so only removals
+// succeed there, and do nothing. kafka-reassign-partitions removes its throttles that way, even if
+// it set none.
 func (s *Server) configure(ctx context.Context, kind kmsg.ConfigResourceType, name string, change replication.Settings) error {
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:

@@ -17,26 +17,26 @@ type api struct {
 	schema   schema
 	// handle carries out a request. ctx ends with the connection; then the result is not used.
 	handle func(ctx context.Context, s *Server, req kmsg.Request) kmsg.Response
-	// refuse answers UNSUPPORTED_VERSION to the versions below min; nil when there are none. Kafka
-	// closes the connection, on which such clients connect again for ever, and nobody learns why.
+	// refuse answers UNSUPPORTED_VERSION to versions below min; nil if there are none. Kafka closes
+	// the connection instead, so such clients reconnect for ever, and nobody learns why.
 	refuse func(req kmsg.Request) kmsg.Response
 }
 
 func (a *api) serves(version int16) bool { return version >= a.min && version <= a.max }
 
-// tells says whether a client of a version that is not served can be told so.
+// tells reports whether a client of an unsupported version can get an answer.
 func (a *api) tells(version int16) bool { return a.refuse != nil && version >= 0 && version < a.min }
 
 func (a *api) unsupported(version int16) *violation {
 	return &violation{reason: "unsupported version of " + a.key.Name(), detail: fmt.Sprintf("version %d (want %d to %d)", version, a.min, a.max)}
 }
 
-// apis lists everything that is served, in the order of the keys; those of a Placer only with
-// placed. It is a function because the package has no state.
+// apis lists the served APIs by key. placed adds the APIs of a Placer. It is a function because the
+// package has no state.
 //
-// The minima keep old clients. librdkafka uses record batches v2 only when the advertised ranges
-// contain Produce 3 and Fetch 4, and compresses only when they contain Produce 0 (KAFKA-18659);
-// what Produce 0 to 2 carry is refused by its message format.
+// The minima support old clients. librdkafka uses record batches v2 only if the ranges contain
+// Produce 3 and Fetch 4, and compresses only if they contain Produce 0 (KAFKA-18659). Produce 0 to
+// 2 are then refused for their message format.
 func apis(placed bool) []api {
 	all := []api{
 		produceAPI(),

@@ -15,8 +15,7 @@ func apiVersionsAPI() api {
 	}
 }
 
-// unsupportedVersion marks the request of a client that asked with a version from the future. Its
-// body was not read.
+// unsupportedVersion marks a request with a version that is too new. Its body was not read.
 const unsupportedVersion = -1
 
 func unsupportedAPIVersions() *kmsg.ApiVersionsRequest {

@@ -9,16 +9,15 @@ import (
 )
 
 const (
-	// complaintEvery is how often one client is complained about for one reason.
+	// complaintEvery is the time between two log lines for one client and reason.
 	complaintEvery = time.Minute
-	// maxComplaints bounds the memory that complaints take. What is over it is counted together.
+	// maxComplaints bounds the memory of complaints. Further ones are counted together.
 	maxComplaints = 1000
 )
 
-// complaints are log lines that clients cause. A client that does something wrong mostly does it
-// again at once, ten times a second: there is one line per client and reason a minute, which says
-// how many were left out since the one before. Its methods may be called from any number of
-// goroutines.
+// complaints limits log lines that clients cause. A faulty client often repeats itself ten times a
+// second. So each client and reason gets one line a minute, with the number left out. Any number of
+// goroutines may call its methods.
 type complaints struct {
 	log *slog.Logger
 
@@ -33,7 +32,7 @@ type complaint struct {
 	reason string
 }
 
-// repeated is what became of a complaint since its last line.
+// repeated counts the repeats of a complaint since its last line.
 type repeated struct {
 	level   slog.Level
 	since   time.Time
@@ -44,8 +43,7 @@ func newComplaints(log *slog.Logger) *complaints {
 	return &complaints{log: log, made: map[complaint]*repeated{}}
 }
 
-// complain logs a line, or counts it. reason says what kind of thing happened, and has nothing in
-// it that differs from one time to the next; details do.
+// complain logs a line, or counts it. reason must be the same for each repeat; details may differ.
 func (c *complaints) complain(level slog.Level, client net.Addr, reason string, details ...any) {
 	what := complaint{reason: reason}
 	if client != nil {
@@ -76,8 +74,8 @@ func (c *complaints) complain(level slog.Level, client net.Addr, reason string, 
 	}
 }
 
-// expired removes what was not repeated for a minute, once a minute, apart from the one that is
-// about to be. The caller holds the lock.
+// expired removes, once a minute, complaints that were not repeated for a minute, except the
+// present one. The caller holds the lock.
 func (c *complaints) expired(now time.Time, but complaint) map[complaint]*repeated {
 	if now.Before(c.sweep) {
 		return nil
@@ -110,7 +108,7 @@ func (c *complaints) summarize(over map[complaint]*repeated) {
 	}
 }
 
-// hostOf is the address without the port, which is another for each connection.
+// hostOf returns the address without the port, which differs for each connection.
 func hostOf(addr net.Addr) string {
 	host, _, err := net.SplitHostPort(addr.String())
 	if err != nil {

@@ -22,8 +22,8 @@ func describeConfigsAPI() api {
 	}
 }
 
-// describeConfigs answers for topics and for this broker, for each once however often it is named.
-// What a broker says of itself is read-only: a node is configured by its file.
+// describeConfigs answers once for each named topic, and for this broker. A broker's settings are
+// read-only: a node is configured by its file.
 func describeConfigs(ctx context.Context, s *Server, req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse) {
 	view := s.backend.Cluster(ctx)
 	index := indexTopics(view.Topics)

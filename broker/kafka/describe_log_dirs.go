@@ -19,8 +19,8 @@ func describeLogDirsAPI() api {
 	}
 }
 
-// describeLogDirs tells the sizes of this node's replicas of the partitions asked for, or of all. A
-// node has one directory. How large its disk is, it does not tell: -1 stands for unknown.
+// describeLogDirs returns the sizes of this node's replicas of the requested partitions, or of all.
+// A node has one directory. Its size is reported as -1, unknown.
 func describeLogDirs(ctx context.Context, s *Server, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
 	view, node := s.backend.Cluster(ctx), s.backend.Node()
 	dir := kmsg.NewDescribeLogDirsResponseDir()

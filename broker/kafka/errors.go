@@ -40,9 +40,9 @@ func refuse(e *kerr.Error, format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), e)
 }
 
-// violation is what a client sent that cannot be answered: the connection is closed.
+// violation is a request that cannot be answered. The connection is closed.
 type violation struct {
-	reason string // the same whenever a client does the same
+	reason string // the same for each repeat
 	detail string
 }
 
@@ -52,5 +52,5 @@ func violates(reason, format string, args ...any) error {
 	return &violation{reason: reason, detail: fmt.Sprintf(format, args...)}
 }
 
-// malformed is the reason of a violation by bytes that are no request of Kafka's protocol.
+// malformed is the reason for bytes that are not a Kafka request.
 const malformed = "malformed request"

@@ -74,13 +74,12 @@ type fetchResponse struct {
 	batches *[]byte // from Server.buffers; nil if there are no batches
 }
 
-// fetch answers at once when there are MinBytes, an error or a divergence to report, and otherwise
-// when there are or when MaxWait is over. For a Scanner the high watermark in the answer is the
-// replica's log end, which is how far it may read; it does not wait.
+// fetch answers as soon as it has MinBytes, an error or a divergence, or when MaxWait is over. A
+// Scanner does not wait. Its high watermark is the replica's log end, up to which it may read.
 func fetch(ctx context.Context, s *Server, asked kmsg.Request) kmsg.Response {
 	req := asked.(*kmsg.FetchRequest)
-	// A client that opens a session (epoch 0) is told session 0, that is none, as by a broker with
-	// a full session cache, and goes on with full requests (KIP-227).
+	// A client that opens a session (epoch 0) gets session 0, which means none. It then sends full
+	// requests, as with a broker whose session cache is full (KIP-227).
 	if req.SessionEpoch > 0 || req.SessionEpoch < -1 {
 		resp := kmsg.NewPtrFetchResponse()
 		resp.Version = req.Version
@@ -129,8 +128,8 @@ type fetching struct {
 	urgent     bool          // something is to be answered without waiting
 }
 
-// pass reads everything, and says whether that is an answer at once. The response of the pass
-// before is not valid any more.
+// pass reads everything, and reports whether to answer at once. It invalidates the previous
+// response.
 func (f *fetching) pass(ctx context.Context) (_ fetchResponse, done bool) {
 	f.unwatch()
 	if f.batches == nil {
@@ -244,8 +243,8 @@ func (f *fetching) fill(ctx context.Context, out *kmsg.FetchResponseTopicPartiti
 	return nil
 }
 
-// divergence tells a reader that stated the epoch of its last record where its log and this one
-// part (KIP-595), if they do. One that reads before the start of the log learns that first.
+// divergence tells a reader that sent the epoch of its last record where the logs diverge
+// (KIP-595). A read before the log's start gets that error first.
 func (f *fetching) divergence(out *kmsg.FetchResponseTopicPartition, as Reader, replica Partition, p *kmsg.FetchRequestTopicPartition) (bool, error) {
 	epoch, end, err := replica.EpochEnd(p.LastFetchedEpoch, p.CurrentLeaderEpoch)
 	if err != nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// findCoordinatorAPI is there to be refused. Without it, librdkafka's consumers wait for the
-// coordinator of their group without a word, and its producers do not compress with lz4. From
-// version 1 on, clients would also take it for a sign that there are transactions.
+// findCoordinatorAPI exists only to refuse. Without it, librdkafka's consumers wait silently for
+// their coordinator, and its producers do not use lz4. Clients would take version 1 or later to
+// mean that there are transactions.
 func findCoordinatorAPI() api {
 	return api{
 		key: kmsg.FindCoordinator, min: 0, max: 0,

@@ -84,8 +84,7 @@ func readFrame(r io.Reader, maxBytes int, p pace) (header, []byte, error) {
 	return h, nil, violates("request too large", "request of %d bytes with API key %d (want at most %d)", size, h.key, limit)
 }
 
-// foreign names another protocol that a connection begins with, when the length of its first
-// request is impossible.
+// foreign names the protocol that a connection seems to speak, if its first length is impossible.
 func foreign(begin []byte) error {
 	const tlsHandshake, tlsMajor = 0x16, 3
 	if begin[0] == tlsHandshake && begin[1] == tlsMajor {

@@ -6,12 +6,12 @@ import (
 	"sync"
 )
 
-// memory bounds what requests take while they are read and begun, over all connections. The first
-// firstRead bytes of a request are free, so small requests never wait.
+// memory bounds the memory of requests that are being read and started, over all connections. The
+// first firstRead bytes of a request are free, so small requests never wait.
 //
-// A request takes memory as its bytes come: a length that is only announced takes nothing. The
-// oldest request may always take what it needs, and the others share as much again. So the oldest
-// never waits, and each request becomes the oldest one day.
+// A request takes memory as its bytes arrive, not for an announced length. The oldest request
+// always gets what it needs, and the others share the same amount. So every request ends up oldest,
+// and goes on.
 type memory struct {
 	shared int // bytes for all but the oldest
 
@@ -19,17 +19,17 @@ type memory struct {
 	taken []*share   // those that have or want some, in the order of their arrival
 }
 
-// share is what one request has. A connection has one, for one request after the other.
+// share is the memory of one request. Each connection reuses one.
 type share struct {
 	from  *memories
 	of    *memory // the one for requests of its size
 	has   int
 	wants int           // at least has
-	grant chan struct{} // is sent to when it has what it wants and waits for that
+	grant chan struct{} // signals that a waiting request has got its memory
 }
 
-// memories are two: a request of ordinary size does not wait for larger ones, which may have to
-// wait until senders that have stopped in the middle are given up.
+// memories are two pools. So ordinary requests do not wait for large ones, which may be stuck until
+// a stalled sender times out.
 type memories struct{ ordinary, large memory }
 
 // ordinaryBytes is the size of a request with a batch or two.
@@ -77,7 +77,7 @@ func (s *share) release() {
 	m.taken = slices.DeleteFunc(m.taken, func(t *share) bool { return t == s })
 	s.has, s.wants = 0, 0
 	select {
-	case <-s.grant: // it had come when nobody waited any more
+	case <-s.grant: // it arrived after the wait had ended
 	default:
 	}
 	m.give()
@@ -98,6 +98,6 @@ func (m *memory) give() {
 			others += more
 		}
 		s.has = s.wants
-		s.grant <- struct{}{} // there is room: it is taken before the next wish
+		s.grant <- struct{}{} // there is room: it is received before the next request
 	}
 }

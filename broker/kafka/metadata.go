@@ -27,10 +27,9 @@ func metadataAPI() api {
 	}
 }
 
-// metadata describes the brokers and the topics asked for, each once however often it is named, as
-// Kafka does: a topic of thousands of partitions takes half a megabyte. A topic that does not exist
-// is created if both the client and the configuration allow it. Before version
-// 4 every client allows it.
+// metadata describes the brokers and each requested topic once, as Kafka does: a topic of thousands
+// of partitions takes half a megabyte. An unknown topic is created if client and configuration
+// allow it. Before version 4 every client allows it.
 func metadata(ctx context.Context, s *Server, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	view := s.backend.Cluster(ctx)
 	resp.ControllerID = view.Controller
@@ -102,7 +101,7 @@ func (s *Server) topicAsked(ctx context.Context, version int16, asked *kmsg.Meta
 		out := kmsg.NewMetadataResponseTopic()
 		out.TopicID = asked.TopicID
 		out.ErrorCode = kerr.UnknownTopicID.Code
-		if version < 12 { // the name may not be null, in the answer neither
+		if version < 12 { // the name must not be null, in the answer either
 			out.Topic = new(string)
 			out.ErrorCode = kerr.InvalidRequest.Code
 		}

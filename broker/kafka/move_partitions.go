@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Kafka calls a partition's way to other replicas a reassignment (KIP-455).
+// Kafka calls the move of a partition to other replicas a reassignment (KIP-455).
 
 func movePartitionsAPI() api {
 	return api{
@@ -48,8 +48,8 @@ func listMovesAPI() api {
 	}
 }
 
-// listMoves tells which of the partitions asked for, or of all, are on their way to other replicas.
-// Where nobody can move them, none is.
+// listMoves returns the moves of the requested partitions, or of all. Modes without moves have
+// none.
 func listMoves(ctx context.Context, s *Server, req *kmsg.ListPartitionReassignmentsRequest, resp *kmsg.ListPartitionReassignmentsResponse) {
 	for _, t := range s.backend.Cluster(ctx).Topics {
 		asked := slices.IndexFunc(req.Topics, func(a kmsg.ListPartitionReassignmentsRequestTopic) bool { return a.Topic == t.Name })

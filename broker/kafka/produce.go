@@ -36,12 +36,11 @@ const (
 // maxProduceTimeout bounds what a client may ask for.
 const maxProduceTimeout = 5 * time.Minute
 
-// maxPipelined is how many topics and partitions a Produce may have for others to be started before
-// it is answered: what is known of a partition that waits takes some 250 bytes, an error's text
-// included.
+// maxPipelined is the most topics and partitions of a Produce that lets later requests start before
+// its answer. Each waiting partition takes about 250 bytes, with an error's text.
 const maxPipelined = 512
 
-// stored is what became of one partition of a Produce request so far.
+// stored is the result so far for one partition of a Produce request.
 type stored struct {
 	appended replication.Appended
 	err      error
@@ -86,8 +85,8 @@ func (c *conn) startProduce(h header, req *kmsg.ProduceRequest) (*pending, bool)
 	return p, true
 }
 
-// append validates and stores one batch. From version 13 on the topic is given by its id: what
-// comes late is not stored in another topic that has got the name meanwhile.
+// append validates and stores one batch. From version 13 on, the topic is given by id, so a late
+// batch cannot land in a new topic of the same name.
 func (c *conn) append(h header, req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic, p *kmsg.ProduceRequestTopicPartition) stored {
 	s := c.s
 	if h.tooLarge > 0 {
@@ -128,7 +127,7 @@ func (c *conn) append(h header, req *kmsg.ProduceRequest, t *kmsg.ProduceRequest
 // maxAhead is a setting of a topic and of a server.
 const maxAhead = "message.timestamp.after.max.ms"
 
-// bounds says what a partition takes: as its topic is set, or as the server is.
+// bounds returns a partition's limits: the topic's settings, or else the server's.
 func (s *Server) bounds(p Partition) records.Bounds {
 	ahead := s.cfg.MaxAhead.Milliseconds()
 	var b records.Bounds

@@ -7,10 +7,9 @@ import (
 	"math"
 )
 
-// kmsg trusts counts: it allocates an array before it has seen the elements (100 bytes for each one
-// byte of input), and goes through four thousand million tagged fields when a request says that it
-// has so many. So every request is walked along its schema before kmsg decodes it: every count must
-// be honest, and their sum within maxElements.
+// kmsg trusts counts. It allocates an array before it sees the elements (100 bytes per byte of
+// input), and loops over four billion tagged fields if a request claims them. So each request is
+// first checked against its schema: every count must be true, and their sum at most maxElements.
 
 // maxElements is how many array elements and tagged fields one request may have.
 const maxElements = 1 << 17

@@ -19,7 +19,7 @@ type setting struct {
 	name, value string
 	source      kmsg.ConfigSource
 	kind        kmsg.ConfigType
-	synonyms    []setting // what holds if this one is not set, and so on; itself first
+	synonyms    []setting // this setting, and then its fallbacks in order
 }
 
 // kafkaSetting is a setting that topics have in Kafka.
@@ -131,8 +131,8 @@ func sortSettings(all []setting) {
 	slices.SortFunc(all, func(a, b setting) int { return cmp.Compare(a.name, b.name) })
 }
 
-// admit checks what is to be set on a topic, before the Backend does. Of the settings that topics
-// do not have here, it removes those whose value is in force anyway, and refuses the others.
+// admit checks a topic's new settings before the Backend does. It drops unsupported settings that
+// have their default value, and refuses the other unsupported ones.
 func (s *Server) admit(topic string, set map[string]*string) error {
 	known, settable, inForce := kafkaSettings(), s.backend.Settable(), s.defaults()
 	for _, name := range slices.Sorted(maps.Keys(set)) {

@@ -19,7 +19,7 @@ type backend struct {
 	n *Node
 }
 
-// backend returns the node as the protocol server sees it.
+// backend adapts the node to the protocol server.
 func (n *Node) backend() kafka.Backend {
 	b := backend{n.broker, n}
 	if p, ok := n.broker.(replication.Placer); ok {

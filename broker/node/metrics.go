@@ -33,8 +33,8 @@ type metrics struct {
 	flushes      prometheus.Histogram
 }
 
-// newMetrics makes the metrics. state tells what a node says of itself when they are collected,
-// stats what its server has done.
+// newMetrics makes the metrics. state and stats are called at each collection, for the node and its
+// server.
 func newMetrics(node int32, state func() replication.State, stats func() kafka.Stats) *metrics {
 	buckets := prometheus.ExponentialBuckets(50e-6, 2, 18) // 50 us to 6.5 s
 	m := &metrics{
@@ -143,8 +143,7 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 
 func id(node int32) string { return strconv.Itoa(int(node)) }
 
-// reason is the kind of a refusal, the word before its colon: a label must not have a value per
-// position.
+// reason returns the kind of a refusal, the word before its colon. A label must have few values.
 func reason(refused string) string {
 	kind, _, _ := strings.Cut(refused, ":")
 	return kind

@@ -9,8 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// plainYAML says what the YAML decoder found in the words of the configuration: the decoder names
-// types of this program, which its users do not know.
+// plainYAML rewords the YAML decoder's errors. They name Go types, which users do not know.
 func plainYAML(err error) error {
 	if errors.Is(err, io.EOF) {
 		return errors.New("it is empty")
@@ -36,7 +35,7 @@ func plainYAML(err error) error {
 	return errors.New(strings.Join(said, "; "))
 }
 
-// wanted names what the configuration has where the decoder wants a value of that type.
+// wanted describes a Go type in the words of the configuration.
 func wanted(goType string) string {
 	switch {
 	case strings.HasPrefix(goType, "int"):

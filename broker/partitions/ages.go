@@ -2,10 +2,10 @@ package partitions
 
 import "time"
 
-// ages tells how old batches are whose timestamps cannot be right, so that retention gets past
-// them. New ones are refused (message.timestamp.after.max.ms), but logs of earlier versions have
-// them. It remembers where the log ended at two moments: what is before that end is at least as old
-// as the moment. A restart forgets them, so such batches may stay for twice as long, from then on.
+// ages dates batches with impossible timestamps, so that retention can remove them. New ones are
+// refused (message.timestamp.after.max.ms), but older logs have them. It remembers the log's end at
+// two moments: all before that end is at least that old. A restart forgets both, so such batches
+// may then stay twice as long.
 type ages struct{ first, second moment }
 
 // moment is where the log ended at some time.

@@ -273,7 +273,7 @@ func (r *imageReader) partition(topic uuid.UUID, name string) *Index {
 	return p
 }
 
-// sound says whether the packed entries are those that the chunk says it has.
+// sound reports whether the packed entries match the chunk's summary.
 func (c *chunk) sound() bool {
 	n, last := 0, Entry{}
 	for e := range c.entries() {

@@ -40,9 +40,8 @@ type chunk struct {
 	next   int64 // offset after its last record
 	end    int64 // log position after its last frame
 	latest int64 // ms; the greatest MaxTimestamp of its entries
-	// packed has, for each entry, what it adds to the one before: bytes of other frames between the
-	// two, and the differences in size and time; and LastDelta. The first follows an entry of zeros
-	// that ends where the chunk starts.
+	// packed has each entry as differences from the previous one: the gap in bytes, size and time.
+	// Then comes LastDelta. The first entry follows one of zeros that ends where the chunk starts.
 	packed []byte
 }
 
@@ -112,8 +111,8 @@ func (x *index) end() int64 {
 	return 0
 }
 
-// from returns the batches from the first one that reached says yes to, by the offset and the log
-// position after it. It says yes to all that follow.
+// from returns the batches from the first one that reached accepts. reached gets the offset and the
+// position after a batch, and must accept all later ones too.
 func (x *index) from(reached func(next, end int64) bool) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		first := sort.Search(len(x.closed), func(i int) bool { return reached(x.closed[i].next, x.closed[i].end) })
@@ -132,8 +131,8 @@ func (x *index) from(reached func(next, end int64) bool) iter.Seq[Entry] {
 	}
 }
 
-// since returns all batches, without most of those that have no record of that time (ms) or later.
-// Whoever reads them may raise it on the way.
+// since returns the batches, but skips most that have no record at or after that time (ms). The
+// caller may raise the time while it reads.
 func (x *index) since(timestamp *int64) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for i := range x.closed {

@@ -59,7 +59,7 @@ type Machine struct {
 
 	// What Show needs; for the goroutine that applies.
 	shown  int64    // position up to which readers may see the log; -1: nobody reads yet
-	known  int64    // end of what was applied before anybody read, or when hidden was full
+	known  int64    // end of the frames that hidden does not track: before the first read, or when it was full
 	hidden []hidden // frames behind shown, in their order; hidden[first:] are left
 	first  int
 
@@ -136,7 +136,7 @@ func (m *Machine) applyBatch(f Frame) error {
 // Show makes the log visible to readers up to a position, and wakes the waiting ones (see
 // Index.Watch). Only the goroutine that applies frames may call it.
 func (m *Machine) Show(position int64) {
-	if m.shown < m.known && m.shown < position { // nobody remembers whose the batches up to known are
+	if m.shown < m.known && m.shown < position { // the partitions of the batches up to known are not tracked
 		m.Wake()
 	}
 	m.shown = max(m.shown, position)

@@ -84,7 +84,7 @@ func (p *Index) Begin(offset int64) {
 	}
 }
 
-// needed is where the first batch lies that has a record left.
+// needed returns the position of the first batch that still has a record.
 func (p *Index) needed() int64 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -180,10 +180,10 @@ func (p *Index) EpochEnd(epoch int32) (found int32, end int64) {
 	return p.epochs[i-1].epoch, p.epochs[i].start
 }
 
-// ClientEpochEnd is EpochEnd as a leader in the epoch current answers clients. They take -1 for a
-// truncation, and an earlier epoch for one if it ended before what they have read. So an epoch from
-// which nothing is known ended where the log begins, and the leader's own is known before its first
-// record. It returns -1 and -1 for an epoch that has not begun.
+// ClientEpochEnd is EpochEnd for clients of a leader in the epoch current. Clients see a truncation
+// in -1, or in an earlier epoch that ended before their position. So an unknown old epoch ends at
+// the log's start, and the leader's own epoch is known before its first record. An epoch that has
+// not begun gives -1 and -1.
 func (p *Index) ClientEpochEnd(epoch, current int32) (found int32, end int64) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -270,7 +270,7 @@ func (p *Index) startEpoch(epoch int32) {
 	p.enterEpoch(epoch)
 }
 
-// Bytes returns the size of the batches that have a record left, as they are in the log.
+// Bytes returns the size in the log of the batches that still have a record.
 func (p *Index) Bytes() int64 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()

@@ -73,7 +73,7 @@ func (ps *producers) restore(p *producer) {
 	ps.byID[p.id] = ps.byAge.PushBack(p)
 }
 
-// record notes an appended batch. It does not judge it: what is in the log is in the log.
+// record notes an appended batch. It checks nothing, because the batch is already in the log.
 func (ps *producers) record(h BatchHeader, baseOffset, end int64) {
 	b := producedBatch{baseSeq: h.BaseSequence, lastSeq: h.LastSequence(), baseOffset: baseOffset, end: end}
 	el := ps.byID[h.ProducerID]

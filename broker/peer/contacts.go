@@ -16,14 +16,13 @@ type Contact struct {
 	Rack  string `json:"rack,omitempty"`  // its location; empty: unknown
 }
 
-// contacts translates nodes to addresses. It is the only place that does so: a log or a disk only
-// says which nodes there are. What it says of their addresses may be out of date, because nodes
-// move.
+// contacts is the only place that translates nodes to addresses. A log or a disk says which nodes
+// exist, but its addresses may be stale, because nodes move.
 //
-// The configuration of this node comes first. If the configured address fails, or another node
-// answers there, the address is used that the node itself has given. So a node that has moved comes
-// back before the configurations of the others are corrected. A wrong address can do no harm,
-// because a connection names the node, and also the disk where that matters.
+// This node's configuration comes first. If that address fails, or another node answers there, the
+// node's own announced address is used. So a moved node comes back before the other configurations
+// are corrected. A wrong address does no harm: a connection names the node, and the disk where that
+// matters.
 type contacts struct {
 	configured map[int32]Contact
 	logger     *slog.Logger
@@ -93,7 +92,7 @@ func (c *contacts) result(node int32, addr string, err error) {
 	c.failed[node], c.errs[node] = addr, err
 }
 
-// moved writes to the log that a node is reached at another address than the configured one.
+// moved logs that a node was reached at an address other than the configured one.
 func (c *contacts) moved(node int32, addr string) {
 	was := c.configured[node].Peer
 	if was == "" || was == addr {

@@ -56,7 +56,7 @@ func readMessage(r *bufio.Reader, limit func(typ byte) int) (typ byte, body []by
 	return typ, body, err
 }
 
-// readBody reads n bytes, and allocates as they come: a length alone costs a peer nothing.
+// readBody reads n bytes. It allocates as they arrive, so a mere length claims no memory.
 func readBody(r io.Reader, n int) ([]byte, error) {
 	const step = 1<<20 + 1<<16
 	if n <= step {

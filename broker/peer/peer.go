@@ -72,7 +72,7 @@ type Conn struct {
 	in     *bufio.Reader
 	out    []byte          // memory for messages; only for the goroutine that sends
 	addr   string          // that was dialled
-	result func(err error) // is told what came of the first read; nil from then on
+	result func(err error) // gets the result of the first read; nil after that
 }
 
 func newConn(c net.Conn) *Conn {
@@ -87,8 +87,8 @@ type Remote struct {
 	Hello Hello
 }
 
-// Open opens a connection. If another node answers than Hello names, reads fail with an error that
-// matches ErrRefused.
+// Open opens a connection. If the wrong node answers, reads fail with an error that matches
+// ErrRefused.
 func (r Remote) Open(ctx context.Context) (*Conn, error) {
 	raw, err := r.Dial(ctx, "tcp", r.Addr)
 	if err != nil {
@@ -114,8 +114,8 @@ func (c *Conn) ReadPatience(read time.Duration) { c.net.read = read }
 // Close ends the connection, and the reads and sends on it.
 func (c *Conn) Close() error { return c.net.Close() }
 
-// keepBuffer is the longest message whose memory is kept for the next one: what a leader sends at
-// once under load fits.
+// keepBuffer is the largest message whose memory is reused. It fits a leader's usual message under
+// load.
 const keepBuffer = 1<<20 + 1<<16
 
 // Send sends a message. Its body is the concatenation of parts.

@@ -60,7 +60,7 @@ func New(cfg Config) *Port {
 	return p
 }
 
-// errClosed is returned for what was asked of a port that is closed.
+// errClosed is returned for requests to a closed port.
 var errClosed = errors.New("the node is stopping")
 
 // Listen starts to accept connections. The port owns the listener.
@@ -157,8 +157,8 @@ func (p *Port) refuses(h Hello) string {
 	return why
 }
 
-// refuse says why, and lets the other end read that: closing at once could drop it, since a request
-// may be on its way.
+// refuse sends the reason, and waits until it is read. Closing at once could drop it, since a
+// request may be on its way.
 func (p *Port) refuse(c *Conn, why string) error {
 	p.cfg.Logger.Debug("peer refused", "from", c.From, "why", why)
 	if err := c.Send(typeRefusal, []byte(why)); err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// reportAfter is how long a node may lack others before it says so: an election takes as long.
+	// reportAfter is how long a node waits to report missing nodes: the time of an election.
 	reportAfter = 3 * time.Second
 	// reportGap is the time between two reports.
 	reportGap = 5 * time.Second
@@ -20,9 +20,8 @@ const (
 	mostReported = 10
 )
 
-// Report writes to the log, every few seconds, which nodes do not answer, where they were looked
-// for and why that failed. It does so while lacks says what this node cannot do without them; "" is
-// nothing. It returns when ctx ends.
+// Report logs every few seconds which nodes do not answer, at which addresses, and why. It does so
+// while lacks returns what this node cannot do without them. It returns when ctx ends.
 func (p *Port) Report(ctx context.Context, lacks func() string) {
 	well, said := time.Now(), time.Time{}
 	for range task.Ticks(ctx, nil, time.Second) {

@@ -15,18 +15,17 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// A disk may come back as it was before: somebody has restored a copy. It lacks what its node has
-// confirmed since, and whom it has voted for, and nothing on it shows that. But others remember.
-// Each process of a node is a run. A disk has its latest runs, and the latest one that it knows of
-// each other disk. A disk that lacks the run that another node knows of it is an older copy. Nobody
-// talks to it.
+// Somebody may restore an older copy of a disk. It lacks later confirmations and votes, and nothing
+// on it shows that. But other nodes remember. Each process of a node is a run. A disk stores its
+// own latest runs, and the latest known run of each other disk. If it lacks a run that another node
+// knows, it is an older copy, and nobody talks to it.
 //
-// A copy that was made during the latest run has that run, and is not noticed.
+// A copy made during the latest run has that run, and is not noticed.
 
 // runsFile has them, in JSON.
 var runsFile = durable.File{Name: "runs", Magic: "ASSAYRU1", Most: 1 << 20}
 
-// mostRuns is how many runs a disk remembers. Whoever knows only older ones cannot tell.
+// mostRuns is how many runs a disk remembers. Older ones cannot be checked.
 const mostRuns = 32
 
 // Runs remembers the runs of a disk, and of others. Open it before the first connection.
@@ -99,10 +98,9 @@ func (r *Runs) save() error {
 	return runsFile.Store(r.fsys, b)
 }
 
-// has says whether a disk with these runs is not older than a run that others know of it. The
-// latest run of an older copy began after every run that the copy lacks. So a known run that is
-// later still is one of a wrong clock, on a disk that has lost the file: nobody could ever tell it
-// from then on.
+// has reports whether a disk with these runs is as new as a run that others know. An older copy's
+// latest run began after every run that it lacks. So a known run that is even later comes from a
+// wrong clock, on a disk that lost the file. It could never be checked, and is accepted.
 func has(runs []int64, known int64) bool {
 	return len(runs) == 0 || known < runs[0] || known > runs[len(runs)-1] || slices.Contains(runs, known)
 }
@@ -156,7 +154,7 @@ func (r *Runs) older() bool {
 	return r.now.Older
 }
 
-// isolate ends every connection but one, on which the other node still hears why.
+// isolate ends all connections except the one that still carries the reason.
 func (p *Port) isolate(but *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -174,7 +172,7 @@ const (
 	announceMost = time.Minute
 )
 
-// announce tells a node of this run: it may be the one that has to know when the others are gone.
+// announce tells a node about this run. It may be the only witness when the others are gone.
 func (p *Port) announce(node int32) {
 	for gap := announceGap; ; gap = min(2*gap, announceMost) {
 		ctx, cancel := context.WithTimeout(p.ctx, CallTimeout)

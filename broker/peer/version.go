@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// versionError is the version of this protocol that a peer speaks, if it is another one.
+// versionError is a peer's protocol version, if it differs from this node's.
 type versionError byte
 
 func (v versionError) Error() string {
@@ -25,8 +25,8 @@ func (versionError) Unwrap() error { return ErrProtocol }
 // else.
 func isVersion(b byte) bool { return 0 < b && b < ' ' }
 
-// understood reports whether this version understands a message of another one. A refusal has the
-// same form in every version from 2 on, so that each can read why another one refuses it.
+// understood reports whether this version can read a message of another version. Refusals have one
+// form from version 2 on, so all can read why they are refused.
 func understood(of, typ byte) bool {
 	return of == version || of > version && isVersion(of) && typ == typeRefusal
 }

@@ -150,7 +150,7 @@ func checkHeader(b []byte) error {
 		return refuse(kerr.InvalidRecord, "the base offset is %d (want 0 from a producer)", int64(be.Uint64(b)))
 	case count(b) <= 0 || delta != count(b)-1:
 		return refuse(kerr.InvalidRecord, "the batch has %d records and last offset delta %d", count(b), delta)
-	case pid < -1 || (pid >= 0 && (epoch < 0 || seq < 0)): // without a producer id the others mean nothing; kgo counts on
+	case pid < -1 || (pid >= 0 && (epoch < 0 || seq < 0)): // meaningless without a producer id; kgo still increments them
 		return refuse(kerr.InvalidRecord, "producer id %d does not fit epoch %d and sequence %d", pid, epoch, seq)
 	}
 	return nil

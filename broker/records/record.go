@@ -53,8 +53,8 @@ func scan(batch, raw []byte, since int64) (Found, error) {
 	return found, nil
 }
 
-// record returns the timestamp delta of a record without its length, and whether it is one whole
-// record with that offset delta.
+// record parses a record without its length. It returns the timestamp delta, and whether the record
+// is whole and has that offset delta.
 func record(b []byte, delta int64) (timestamp int64, ok bool) {
 	if len(b) == 0 {
 		return 0, false
@@ -82,8 +82,7 @@ func record(b []byte, delta int64) (timestamp int64, ok bool) {
 	return timestamp, len(b) == 0
 }
 
-// skip returns what follows bytes that have their length before them; nil when they are not all
-// there.
+// skip skips a length and that many bytes; nil if some are missing.
 func skip(b []byte, mayBeNull bool) []byte {
 	size, n := varint32(b)
 	switch {
@@ -103,8 +102,8 @@ func varint64(b []byte) (v int64, n int) {
 	return binary.Varint(b)
 }
 
-// varint32 is varint64 for a 32-bit number: n is 0 for one of more than five bytes, too, which
-// clients do not read.
+// varint32 is varint64 for 32 bits. n is also 0 for more than five bytes, which clients cannot
+// read.
 func varint32(b []byte) (v int64, n int) {
 	u := uint64(0)
 	for i, c := range b[:min(len(b), binary.MaxVarintLen32)] {

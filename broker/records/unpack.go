@@ -31,8 +31,7 @@ type unpacker struct {
 	out  []byte
 }
 
-// unpack returns errTooLarge, or what the decompressor says of bytes that are not what the codec
-// makes.
+// unpack returns errTooLarge, or the decompressor's error for invalid input.
 func (u *unpacker) unpack(codec Codec, packed []byte) (raw []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil { // a mistake in a decompressor must not end the node
@@ -122,9 +121,8 @@ func (u *unpacker) unzstd(packed []byte) (err error) {
 	return err
 }
 
-// xerial begins what the Java client's snappy library writes: this, two versions of 4 bytes, and
-// then blocks, each behind its length of 4 bytes. Other clients send one block and nothing else.
-// Kafka reads both.
+// xerial is the magic of the Java client's snappy library. Two versions of 4 bytes follow, and then
+// blocks, each after its length of 4 bytes. Other clients send one bare block. Kafka reads both.
 var xerial = [8]byte{0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0}
 
 const xerialHeaderLen = 16

@@ -39,7 +39,7 @@ func (p *Frontend) Offsets(ctx context.Context, as kafka.Reader, timestamp int64
 		return kafka.Listed{}, changed
 	}
 	if err == nil && v.Behind && as == kafka.Consumer && (listed.Offset < 0 || timestamp == kafka.MaxTimestamp) {
-		return kafka.Listed{}, kerr.OffsetNotAvailable // it may be one that is committed, and not known to be yet
+		return kafka.Listed{}, kerr.OffsetNotAvailable // it may be committed without this node knowing yet
 	}
 	return listed, err
 }

@@ -125,9 +125,9 @@ type TopicSpec struct {
 // Cluster is a snapshot. The caller must not change it.
 type Cluster struct {
 	Controller int32 // the node that decides about topics; -1: not known
-	// Fenced are the nodes that the controllers count as down, or that have never been up. Only mode
-	// isr has them. In the other modes, a node knows whom it hears, but not whom clients reach. There,
-	// they are sent to a leader until another one leads, whether it is up or not.
+	// Fenced are the nodes that the controllers count as down, or that were never up. Only mode isr
+	// has them. In other modes a node cannot know whom clients reach, so it names a leader, up or
+	// not, until another one leads.
 	Fenced []int32
 	Topics []Topic
 	// Nodes are the nodes for clients, with those that the configuration does not name. nil: the
@@ -267,7 +267,7 @@ type Appended struct {
 	// least on this node, REQUEST_TIMED_OUT if its state is unknown, and any other if the batch was
 	// refused.
 	Wait func(ctx context.Context) (baseOffset int64, err error)
-	// Note says, after Wait has returned without an error, what the acknowledgement lacks that the
-	// configuration lets pass; empty: nothing. It is nil when there is never anything to say.
+	// Note says how a successful acknowledgement was weaker than usual; empty: it was not. Call it
+	// after Wait. It is nil if that cannot happen.
 	Note func() string
 }

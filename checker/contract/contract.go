@@ -15,8 +15,7 @@ import (
 // Promise is what one configuration of a system promises. The zero Promise excludes every anomaly,
 // and promises neither copies nor linearizable reads.
 type Promise struct {
-	// Groups is the number of replication groups: partition p is in group p mod Groups. 0: not
-	// known.
+	// Groups is the number of replication groups: partition p is in group p mod Groups. 0: unknown.
 	Groups int
 	// Copies is the number of replicas, with the leader, that have a message when it is
 	// acknowledged with ok. 0 and 1 promise only the leader's copy.
@@ -26,13 +25,13 @@ type Promise struct {
 	// AckersServe: a node that acknowledges sends as promised must also answer polls of the
 	// partition.
 	AckersServe bool
-	// LinearReads reports whether reads under load are linearizable after what happened, wherever
-	// one leader serves them; nil: they never are.
+	// LinearReads reports whether reads under load stay linearizable after the faults, while one
+	// leader serves them; nil: never.
 	LinearReads func(Facts) bool
 	// TwoLeaders returns where and when two leaders may have served reads at a time; nil: never.
 	TwoLeaders func(Facts) []Span
-	// Permitted returns the anomalies that the configuration permits after what happened; nil: none.
-	// Where Invariants decide about lost messages, its permits for those do not count.
+	// Permitted returns the anomalies that are permitted after the faults; nil: none. If Invariants
+	// decide about lost messages, permits for those do not count.
 	Permitted Rule
 	// Resends: a producer sends a message again if the answer is lost. So a permitted loss may store
 	// it twice.
@@ -41,16 +40,16 @@ type Promise struct {
 	//
 	// Deprecated: use Permitted.
 	Permits func(Facts) []Permission
-	// Invariants returns what judges the event logs of the nodes, by the rules that the configuration
-	// keeps whatever happens; nil: nobody knows any.
+	// Invariants returns the judge of the nodes' event logs. Its rules hold under all faults. nil:
+	// there are none.
 	Invariants func(events []histories.NodeEvent) checker.Checker
-	// Unsafe reports whether a group may have lost so much that no promote in it can be safe any more,
-	// so that an operator has to force one; nil: never.
+	// Unsafe reports whether a group may have lost so much that a promote must be forced; nil:
+	// never.
 	Unsafe func(f Facts, group int) bool
 	// Silences reports whether a group may acknowledge nothing while a fault is on; nil: always.
 	Silences func(Outage) bool
-	// Replaces is how long the configured timeouts may let it take to go on without a node that is
-	// gone: to replace a leader, or not to wait for a follower any more.
+	// Replaces is the longest time that the configured timeouts allow to replace a dead leader, or
+	// to stop waiting for a dead follower.
 	Replaces time.Duration
 	// Retention says which old messages may be removed.
 	Retention Retention
@@ -60,8 +59,8 @@ type Promise struct {
 // removes nothing.
 type Retention struct {
 	Removes bool
-	Bytes   int64         // of log that are kept behind what is removed, at least; negative: nothing is removed for that
-	Age     time.Duration // that what is removed has at least; negative: nothing is removed for that
+	Bytes   int64         // the least amount of log that is kept; negative: size removes nothing
+	Age     time.Duration // the least age of what is removed; negative: age removes nothing
 }
 
 // Terms is the part of a promise that checkers need, after what happened.
@@ -71,20 +70,19 @@ type Terms struct {
 	NoAcks      bool          // see Promise
 	AckersServe bool          // see Promise
 	Replaces    time.Duration // see Promise
-	LinearReads bool          // reads under load are linearizable, but for those of TwoLeaders
+	LinearReads bool          // reads under load are linearizable, except during TwoLeaders
 	// TwoLeaders is where and when two leaders may have served reads at a time.
 	TwoLeaders []Span
 	// Silence returns when a partition may acknowledge nothing. nil: whenever a fault is on.
 	Silence func(part int32) []Span
 }
 
-// Linear reports whether a read under load has to be linearizable: one of a partition, invoked and
-// completed at times in ns.
+// Linear reports whether a read of a partition between two times (ns) must be linearizable.
 func (t *Terms) Linear(part int32, call, done int64) bool {
 	return t.LinearReads && t.OneLeader(part, call, done)
 }
 
-// OneLeader reports whether one leader of a partition at most served reads between two times in ns.
+// OneLeader reports whether at most one leader served a partition between two times (ns).
 func (t *Terms) OneLeader(part int32, call, done int64) bool {
 	return !slices.ContainsFunc(t.TwoLeaders, func(s Span) bool {
 		return (s.Group == AnyGroup || s.Group == histories.GroupOf(part, t.Groups)) && call <= s.Until && done >= s.From

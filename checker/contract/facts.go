@@ -12,18 +12,16 @@ type Facts struct {
 	Damages    []Damage
 	Promotions []Promotion
 	Strikes    []Strike
-	// Members are the nodes of each group; a group that no note tells is not there.
+	// Members are the nodes of each group. Groups without a note are missing.
 	Members map[int][]string
-	// Operated: a strike tried to move the leadership, as an operator does, with success or
-	// without.
+	// Operated: a strike tried to move the leadership like an operator, successfully or not.
 	Operated bool
 }
 
-// Damage is one fault that may have destroyed what a node's disk held, that makes the node stop for
-// good, or that takes it out of its group.
+// Damage is a fault that may have destroyed a node's data, stopped it for good, or removed it.
 type Damage struct {
 	Harm histories.Harm // disk, unsynced, bits, writes, members
-	// Unclear: the node was taken out of its group, or it was not.
+	// Unclear: it is unknown whether the node was removed.
 	Unclear bool
 	Node    string
 	Group   int   // AnyGroup: no note says which
@@ -31,15 +29,15 @@ type Damage struct {
 	From    int64 // ns, when it was struck
 	Over    int64 // ns, when the strike was healed: the node was started again; math.MaxInt64 if it was not
 	Until   int64 // ns, when it had caught up again; math.MaxInt64 if it was not seen to
-	// Mended is when, ns, a node with flipped bits was started with another disk. 0: it never was.
+	// Mended is when (ns) a node with flipped bits got another disk. 0: never.
 	Mended int64
-	// Flushed is by partition the offset below which everything was on the node's disk just before
-	// the strike. A partition that is not there is one of which nothing is known.
+	// Flushed has, for each partition, the offset up to which the node had flushed just before the
+	// strike. Unknown partitions are missing.
 	Flushed map[int32]int64
 }
 
-// Bad returns until when, ns, the node had a bad disk: until the strike was healed or, with flipped
-// bits, until the node had another one; math.MaxInt64 if it never had.
+// Bad returns when (ns) the node's disk was good again: at the heal or, for flipped bits, when it
+// was replaced. math.MaxInt64: never.
 func (d *Damage) Bad() int64 {
 	switch {
 	case d.Harm != histories.HarmBits:
@@ -66,7 +64,7 @@ type Promotion struct {
 	Forced bool
 	Named  bool  // the operator said who is to lead
 	Moved  bool  // another node led before
-	From   int64 // ns, not after it was asked for: when the strike began that did
+	From   int64 // ns, at or before the request: the start of the strike that made it
 	Done   int64 // ns, when it was noted
 
 	// These fields are not set any more.
@@ -74,14 +72,14 @@ type Promotion struct {
 	Older bool
 }
 
-// Roles of strikes that hit a leader, whoever that was by the notes: a promote whose last answer
-// was lost has no note. Behind an @ it is the moment that the strike waited for.
+// Strikes with these roles hit a leader, whatever the notes say: a promote whose last answer was
+// lost has no note. A name after @ is the moment that the strike waited for.
 const (
 	roleLeader = "leader"
 	roleLed    = "@led"
 )
 
-// promoteTime is how long a promote takes at most, with its tries, after the load.
+// promoteTime bounds a promote after the load, with all its tries.
 const promoteTime = int64(30e9)
 
 // FactsOf returns the facts of a history's events. If no note tells the group of a node, the node
@@ -183,12 +181,12 @@ func (r *reader) damage(e *histories.Events, s *histories.Strike) {
 	}
 	for g := range r.leader {
 		if r.facts.empty(g, s.From) {
-			delete(r.leader, g) // the group begins anew, with whom its configuration names
+			delete(r.leader, g) // the group starts again with its configured leader
 		}
 	}
 }
 
-// empty reports whether every disk of a group was lost at a time, so that nobody had anything left.
+// empty reports whether all disks of a group were lost at the same time.
 func (f *Facts) empty(group int, at int64) bool {
 	members := f.Members[group]
 	lost := func(node string) bool {
@@ -213,7 +211,7 @@ func (r *reader) promotion(e *histories.Events, n *histories.Noted) {
 	r.leader[p.Group] = p.Leader
 }
 
-// put sets a position in a map that is nil as long as it is empty.
+// put sets a position in a map, and makes the map if it is nil.
 func put(m map[int32]int64, part int32, at int64) map[int32]int64 {
 	if m == nil {
 		m = make(map[int32]int64)
@@ -222,8 +220,8 @@ func put(m map[int32]int64, part int32, at int64) map[int32]int64 {
 	return m
 }
 
-// asked returns a time before a promote was asked for: when the earliest of the strikes began that
-// were on, one of which asked for it. If none was, the operator did after the load.
+// asked returns a time before a promote was requested: the start of the earliest strike that was
+// on. If none was on, the operator requested it after the load.
 func asked(e *histories.Events, n *histories.Noted) int64 {
 	for i := range e.Strikes {
 		s := &e.Strikes[i]

@@ -51,18 +51,18 @@ func (p *Permit) String() string {
 	return fmt.Sprintf("%s [%s, %s to %s]", p.Reason, where, histories.Seconds(p.From), until)
 }
 
-// Ack is what the acknowledgement of a message was worth. Each promises more than those before it.
+// Ack is the strength of a message's acknowledgement, from weakest to strongest.
 type Ack uint8
 
 // Acknowledgements.
 const (
-	AckNone   Ack = iota // there was none, or a weak one; or nobody knows
+	AckNone   Ack = iota // none, a weak one, or unknown
 	AckLeader            // the leader had appended the message
-	AckAlone             // it had stored it as the configuration says, and no other node need have
+	AckAlone             // the leader had stored it as configured, perhaps alone
 	AckFull              // whatever the configuration promises
 )
 
-// AckOf returns what a strong acknowledgement was worth, by histories.Op.Acks.
+// AckOf returns the Ack of a strong acknowledgement with this histories.Op.Acks.
 func AckOf(acks string) Ack {
 	switch acks {
 	case histories.AcksNone:
@@ -77,12 +77,11 @@ func AckOf(acks string) Ack {
 
 // Case has the facts about an anomaly that decide whether it is permitted.
 type Case struct {
-	Group int   // the replication group of its partition; AnyGroup: it is about none in particular
+	Group int   // the group of its partition; AnyGroup: none in particular
 	Began int64 // ns; see Permit
-	Seen  int64 // when the last op that proves it was over, ns
+	Seen  int64 // when the last op that proves it ended, ns
 	Ack   Ack   // of the message that it is about
-	// Stall: it is about a group that does not work. Down is a member that is away; nil: none is
-	// known to be.
+	// Stall: the anomaly is a stalled group. Down is a member that is away; nil: none is known.
 	Stall bool
 	Down  *Down
 
@@ -103,7 +102,7 @@ type Contract struct {
 	older   []Permission // the last permits, as a promise with the older type gave them
 }
 
-// List returns all that is permitted: a class once for every event that permits it.
+// List returns all permits. A class appears once for each event that permits it.
 func (k Contract) List() []Permit { return slices.Clone(k.permits) }
 
 // Permits reports whether a class of anomalies is permitted anywhere in the run, and why.

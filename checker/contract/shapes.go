@@ -69,8 +69,8 @@ func lossOf(s Storage, least func(members int) int, reason string) Rule {
 	}
 }
 
-// Beside returns the nodes of a damage's group that had a damage of a kind at the same time, each
-// from its strike until it had caught up. The node of d is among them if d is of that kind.
+// Beside returns the nodes of d's group that had a matching damage at the same time as d. A damage
+// lasts until its node has caught up. d's own node counts if d matches.
 func (f *Facts) Beside(d *Damage, is func(*Damage) bool) (nodes []string) {
 	for i := range f.Damages {
 		o := &f.Damages[i]

@@ -8,14 +8,14 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// aftermath is how long a group may acknowledge nothing after a fault that silences it was healed:
-// a node starts and reads its log, and clients that waited for it give up and ask again.
+// aftermath is how long a group may stay silent after a fault is healed: a node starts and reads
+// its log, and waiting clients time out and retry.
 const aftermath = int64(2e9)
 
-// handover is how long before it is noted a promote may have taken effect.
+// handover is the longest time between a promote's effect and its note.
 const handover = int64(5e9)
 
-// catchUp is how long a node may need after a fault until it has what the others have.
+// catchUp is how long a node may need to catch up after a fault.
 const catchUp = int64(10e9)
 
 // Outage is what a strike did to one replication group.
@@ -23,17 +23,17 @@ type Outage struct {
 	Strike *histories.Strike
 	// Led: it may have struck the leader of the group.
 	Led bool
-	// Struck is how many members of the group were struck, by it or by strikes that were on at the
-	// same time; Members is how many there are. Both are 0 where no note tells who is in the group.
+	// Struck counts the members hit by this strike or by concurrent ones. Members counts all. Both
+	// are 0 if no note lists the group.
 	Struck, Members int
-	// Lately is Struck with the members that were struck in the ten seconds before, too: they may
-	// still be catching up. Where those that are struck now had not been left alone for as long, it is
-	// the ten seconds before that began.
+	// Lately is Struck plus the members hit in the ten seconds before, which may still be catching
+	// up. If the present victims had no ten quiet seconds, it looks back from their earlier
+	// strikes.
 	Lately int
 }
 
-// Silence returns when a partition may have acknowledged nothing, because of what was done to its
-// group. The spans are in no order and may overlap.
+// Silence returns when faults may have kept a partition from acknowledging. The spans are unordered
+// and may overlap.
 func (p Promise) Silence(e *histories.Events) func(part int32) []Span {
 	spans, groups := p.silences(e), len(e.Groups())
 	return func(part int32) []Span {
@@ -43,9 +43,9 @@ func (p Promise) Silence(e *histories.Events) func(part int32) []Span {
 	}
 }
 
-// silences returns when groups may have acknowledged nothing: while a strike is on that silences
-// them, and for a moment after that. A flipped bit silences them until its node has another disk,
-// and a refused promote until another one succeeds: nobody may lead.
+// silences returns when groups may have acknowledged nothing: during a strike that silences them,
+// and shortly after. After a flipped bit it lasts until the disk is replaced. After a refused
+// promote it lasts until one succeeds, since nobody may lead.
 func (p Promise) silences(e *histories.Events) []Span {
 	silences := p.Silences
 	if silences == nil {
@@ -70,7 +70,7 @@ func (p Promise) silences(e *histories.Events) []Span {
 			add(AnyGroup, s.From, until)
 		}
 		for _, g := range slices.Sorted(maps.Keys(groups)) {
-			from, last := int64(-1), int64(0) // of the pieces that silence the group one after the other
+			from, last := int64(-1), int64(0) // of the consecutive pieces that silence the group
 			for _, piece := range pieces(e, struck, s) {
 				o, hit := outage(e, struck, &piece, g)
 				quiet := hit && silences(o)
@@ -95,8 +95,8 @@ func (p Promise) silences(e *histories.Events) []Span {
 	return spans
 }
 
-// lacks returns until when a node that was struck may lack what others have: until the strike was
-// over or, where its disk was hurt, until it was seen to have caught up.
+// lacks returns until when a struck node may be behind: the end of the strike or, after disk
+// damage, the time when it was seen to have caught up.
 func lacks(e *histories.Events, s *histories.Strike, node string) int64 {
 	if s.Harm != histories.HarmDisk && s.Harm != histories.HarmUnsynced && s.Harm != histories.HarmBits {
 		return s.To
@@ -109,8 +109,8 @@ func lacks(e *histories.Events, s *histories.Strike, node string) int64 {
 	return s.To
 }
 
-// pieces divides the time of a strike where others begin and end, and where what those struck has
-// caught up: what silences a group together does so while it is together.
+// pieces splits a strike's time where other strikes begin or end, and where their victims catch up.
+// Strikes that silence a group only together do so only while they overlap.
 func pieces(e *histories.Events, struck []histories.Strike, s *histories.Strike) []histories.Strike {
 	cuts := []int64{s.From, s.To}
 	for i := range struck {
@@ -139,9 +139,8 @@ func pieces(e *histories.Events, struck []histories.Strike, s *histories.Strike)
 	return all
 }
 
-// untilPromote returns until when nobody may have led a group because of a strike: a leader that
-// lost its disk comes back empty, and leads no more. Where operators promote, the group waits for
-// the next promote. 0: the strike is no reason.
+// untilPromote returns until when a strike may have left a group without a leader; 0: it did not. A
+// leader that lost its disk no longer leads, so the group waits for the operator's next promote.
 func untilPromote(e *histories.Events, s *histories.Strike, o Outage, group int) int64 {
 	if s.Harm != histories.HarmDisk || !o.Led {
 		return 0
@@ -183,8 +182,8 @@ func outage(e *histories.Events, struck []histories.Strike, s *histories.Strike,
 	return o, true
 }
 
-// unquiet returns since when the nodes of a strike have not been left alone for long enough that
-// others may have caught up from them.
+// unquiet returns since when a strike's nodes have been struck with no pause of catchUp, which
+// others would need to catch up from them.
 func unquiet(struck []histories.Strike, s *histories.Strike) int64 {
 	since := s.From
 	for i := len(struck) - 1; i >= 0; i-- {

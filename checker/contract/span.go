@@ -10,11 +10,11 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// LastFlush is how long, in ns, a message may be among the last that were flushed while others are
-// sent: twice the longest time between two flushes.
+// LastFlush is how long (ns) a message may belong to the last flush under load: twice the longest
+// time between two flushes.
 const LastFlush = int64(1e9)
 
-// Span is a time in one replication group. The methods of Facts return those of events.
+// Span is a time in one replication group. The methods of Facts return the spans of events.
 type Span struct {
 	Group int   // AnyGroup: every group
 	From  int64 // ns
@@ -37,8 +37,8 @@ type Span struct {
 // Always returns the span of an anomaly that is permitted without any event.
 func Always() []Span { return []Span{{Group: AnyGroup, Until: math.MaxInt64}} }
 
-// DamageSpans returns the spans of the damages of a kind: from the strike until the node had caught
-// up and everybody knew who leads.
+// DamageSpans returns a span for each matching damage: from the strike until the node had caught up
+// and all nodes knew the leader.
 func (f *Facts) DamageSpans(is func(*Damage) bool) []Span {
 	return f.damages(is, func(d *Damage) Span { return Span{Until: f.quiet(d.Until)} })
 }
@@ -52,24 +52,24 @@ func (f *Facts) StrikeSpans() []Span {
 	return spans
 }
 
-// TailSpans returns the spans of the damages of a kind that took what a node had not flushed: until
-// the node was started again.
+// TailSpans returns a span for each matching damage that took unflushed data. It ends when the node
+// was started again.
 func (f *Facts) TailSpans(is func(*Damage) bool) []Span {
 	return f.damages(is, func(d *Damage) Span {
-		// What was on the way to the disk may be sent a little later than the strike itself.
+		// Data on its way to the disk may have been sent a little after the strike began.
 		return Span{Until: max(d.Over, d.From+LastFlush)}
 	})
 }
 
-// UnbornSpans returns the spans of the damages of a kind that took what a node had not flushed, the
-// making of topics included: to the end, if there is a partition of which it had flushed nothing.
+// UnbornSpans is for damages that took unflushed data, which may include the creation of a topic.
+// It returns a span to the end of the run if the node had flushed nothing of some partition.
 func (f *Facts) UnbornSpans(is func(*Damage) bool) []Span {
 	unborn := func(d *Damage) bool { return slices.Contains(slices.Collect(maps.Values(d.Flushed)), 0) && is(d) }
 	return f.damages(unborn, func(*Damage) Span { return Span{Until: math.MaxInt64} })
 }
 
-// LastFlushSpans returns the spans of the damages of a kind after which a node cannot tell what it
-// had flushed last from a torn write.
+// LastFlushSpans returns a span for each matching damage that makes a node's last flush look like a
+// torn write.
 func (f *Facts) LastFlushSpans(is func(*Damage) bool) []Span {
 	return f.damages(is, func(d *Damage) Span { return Span{Until: d.From + LastFlush} })
 }
@@ -86,8 +86,8 @@ func (f *Facts) damages(is func(*Damage) bool, span func(*Damage) Span) []Span {
 	return spans
 }
 
-// EmptySpans returns the spans of groups that lost every disk before any of their nodes had caught
-// up, so that they began anew.
+// EmptySpans returns the spans of groups that lost all disks before any node caught up, and so
+// started empty.
 func (f *Facts) EmptySpans() []Span {
 	return f.damages(func(d *Damage) bool { return d.Harm == histories.HarmDisk && f.empty(d.Group, d.From) }, func(d *Damage) Span {
 		over := d.Over
@@ -100,7 +100,7 @@ func (f *Facts) EmptySpans() []Span {
 	})
 }
 
-// PromoteSpans returns the spans of the promotes of a kind: until the old leader has heard of it.
+// PromoteSpans returns a span for each matching promote, until the old leader has heard of it.
 func (f *Facts) PromoteSpans(is func(*Promotion) bool) []Span {
 	var spans []Span
 	for i := range f.Promotions {
@@ -111,9 +111,9 @@ func (f *Facts) PromoteSpans(is func(*Promotion) bool) []Span {
 	return spans
 }
 
-// OvertakenSpans returns the spans of promotes that gave a lower epoch than one before: they
-// reached nobody who knew the greater one. The leader of the greater epoch goes on when both are
-// connected again, and what the other one alone had acknowledged meanwhile is gone.
+// OvertakenSpans returns the spans of promotes that gave a lower epoch than an earlier one, because
+// they reached no node that knew it. When the nodes meet again the higher epoch wins, and what only
+// the other leader acknowledged is lost.
 func (f *Facts) OvertakenSpans() []Span {
 	highest := make(map[int]int64) // by group
 	return f.PromoteSpans(func(p *Promotion) bool {
@@ -122,13 +122,13 @@ func (f *Facts) OvertakenSpans() []Span {
 	})
 }
 
-// PromotedSince reports whether a node was promoted in a group at a time or later: then followers
-// that had more than their leader have given it up.
+// PromotedSince reports whether a group had a promote at or after a time. After a promote,
+// followers drop what their leader lacks.
 func (f *Facts) PromotedSince(group int, at int64) bool {
 	return slices.ContainsFunc(f.Promotions, func(p Promotion) bool { return (p.Group == group || group == AnyGroup) && p.Done >= at })
 }
 
-// UntilPromote ends each of some spans when the next node was promoted in its group.
+// UntilPromote ends each span at the next promote in its group.
 func (f *Facts) UntilPromote(spans []Span) []Span {
 	for i := range spans {
 		s := &spans[i]
@@ -141,8 +141,8 @@ func (f *Facts) UntilPromote(spans []Span) []Span {
 	return spans
 }
 
-// quiet returns when no fault has been on for long enough after t that every leader knows whether
-// it still leads.
+// quiet returns the first time after t when faults have paused long enough for every leader to know
+// whether it still leads.
 func (f *Facts) quiet(t int64) int64 {
 	strikes := slices.SortedFunc(slices.Values(f.Strikes), func(a, b Strike) int { return cmp.Compare(a.From, b.From) })
 	t = min(t, math.MaxInt64-checker.Fenced)

@@ -11,8 +11,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// minAcked is the least share of the ops that must have been acknowledged, ok or weak, for a run to
-// say something.
+// minAcked is the least share of ops that must be acknowledged, ok or weak, for a run to count.
 const minAcked = 0.01
 
 // evidence is what a history offers to be judged by.
@@ -24,8 +23,8 @@ type evidence struct {
 	by      map[string]*histories.OpCounts // of the load, by function
 	parts   map[int32]*histories.OpCounts  // sends of the load, by partition
 	found   bool                           // a poll of the load returned messages
-	first   int64                          // ns: when anything was recorded first
-	last    int64                          // ns: when an op of the load was invoked last
+	first   int64                          // ns: time of the first op
+	last    int64                          // ns: the last invocation of the load
 	acked   map[int32]int64                // partition -> sends that were acknowledged, where the ends matter
 	sends   bool                           // there were any sends, and the ends matter
 	faults  []FaultRecord
@@ -53,7 +52,7 @@ func collect(run *recorded.Run, want Evidence) evidence {
 		if done != nil {
 			t = done.Type
 		}
-		if c := ev.by[inv.F]; c != nil && inv.Index < over { // a probe is not what the run was about
+		if c := ev.by[inv.F]; c != nil && inv.Index < over { // probes are not part of the load
 			c.Count(t)
 		}
 		if inv.F == histories.Send && !want.NoEnds {
@@ -86,7 +85,7 @@ func collect(run *recorded.Run, want Evidence) evidence {
 	return ev
 }
 
-// unwell is why the recovery was not reached; empty if it was, or if nobody noted.
+// unwell returns why the cluster did not recover; empty if it did, or if there is no note.
 func (ev *evidence) unwell() string {
 	if n := ev.run.Events.Recovery(); n != nil {
 		return n.Err
@@ -94,8 +93,8 @@ func (ev *evidence) unwell() string {
 	return ""
 }
 
-// partitions returns a reason that names the partitions of a kind, or none if there are none. The
-// format has a %s for their numbers.
+// partitions returns a reason that lists the matching partitions, if any. The format has a %s for
+// their numbers.
 func (ev *evidence) partitions(format string, is func(p *recorded.Part) bool) []string {
 	var ids []int32
 	for _, p := range ev.run.Parts {
@@ -109,8 +108,8 @@ func (ev *evidence) partitions(format string, is func(p *recorded.Part) bool) []
 	return []string{fmt.Sprintf(format, list(ids))}
 }
 
-// missing names the partitions with acknowledged messages whose end is not known: neither a final
-// read nor the scan of the leader got there. An interrupted run has no final reads by design.
+// missing names the partitions with acknowledged messages and an unknown end: no final read and no
+// scan of the leader reached it. An interrupted run has no final reads by design.
 func (ev *evidence) missing(interrupted bool) []string {
 	return ev.partitions("no final read of partition %s", func(p *recorded.Part) bool {
 		return !interrupted && ev.acked[p.ID] > 0 && !p.Truth.Known && !p.Over.Is() && !ev.run.Elsewhere(p)
@@ -167,12 +166,11 @@ func tooFew(kind string, c *histories.OpCounts) []string {
 	return nil
 }
 
-// unscanned says which replicas of partitions with acknowledged messages were not scanned to their
-// end: whether those hold what they should is not known. Where the configuration has more groups
-// than were noted, it is not even known who has a replica.
+// unscanned names the replicas with acknowledged messages that were not scanned to their end, so
+// their content is unknown. If groups have no note, even their replicas are unknown.
 func (ev *evidence) unscanned(groups int) []string {
 	if !ev.sends {
-		return nil // of a workload that sends nothing, nobody asks for scans
+		return nil // a workload without sends needs no scans
 	}
 	noted := ev.run.Events.Groups()
 	var reasons []string
@@ -216,7 +214,7 @@ func (ev *evidence) unmet() []string {
 	return []string{"nothing was tried while a fault was on"}
 }
 
-// idleFaults returns the faults none of whose strikes had an effect.
+// idleFaults returns the faults that never had an effect.
 func idleFaults(strikes []histories.Strike, planned []string) []string {
 	names := slices.Clone(planned)
 	effect, why := make(map[string]bool), make(map[string]string)

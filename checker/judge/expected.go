@@ -20,18 +20,17 @@ type Expected struct {
 }
 
 const (
-	// minLoad is the least share of a load that its history must have.
+	// minLoad is the least share of the planned load that a history must have.
 	minLoad = 0.75
-	// minStrong is the least share of the acknowledged ops that must have been acknowledged as
-	// promised, and not weakly.
+	// minStrong is the least share of acknowledgements that must be strong.
 	minStrong = 0.05
-	// manyAcks is so many expected acknowledgements that getting none is not bad luck.
+	// manyAcks is the number of expected acknowledgements from which getting none is no bad luck.
 	manyAcks = 12
 	// busyTime is how long every client can be busy, so that nothing is invoked.
 	busyTime = 7 * time.Second
 )
 
-// lacking returns what the run was to have and its history does not show.
+// lacking returns what the run should have had and its history lacks.
 func (ev *evidence) lacking(in *Input) []string {
 	var reasons []string
 	if why := ev.short(in.Expected.Time); why != "" {
@@ -84,8 +83,8 @@ func (ev *evidence) weakly() []string {
 	})
 }
 
-// short says that the load was much shorter than it was to be; empty: it was not. A workload may
-// end early, and notes that.
+// short returns a reason if the load was much shorter than planned. A workload may end early, and
+// notes that.
 func (ev *evidence) short(want time.Duration) string {
 	n, end := ev.run.Events.Load(), ev.last
 	switch {
@@ -126,7 +125,7 @@ func (ev *evidence) unused(e *Expected) (ids []int32, should bool) {
 	return ids, sends >= int64(e.Partitions)
 }
 
-// unknownReplicas says of which nodes or leaders nobody knows whether they hold what they should.
+// unknownReplicas names the nodes or leaders whose content is unknown.
 func (ev *evidence) unknownReplicas(in *Input) []string {
 	var members []string
 	for _, nodes := range ev.run.Events.Groups() {
@@ -141,8 +140,7 @@ func (ev *evidence) unknownReplicas(in *Input) []string {
 	})
 }
 
-// unnoted says which notes about the end are missing. Without them a loss may be one that nothing
-// permits.
+// unnoted names the missing notes about the end. Without them, a forbidden loss may go unseen.
 func (ev *evidence) unnoted(in *Input) []string {
 	n := ev.run.Events.Recovery()
 	if n == nil {
@@ -153,8 +151,8 @@ func (ev *evidence) unnoted(in *Input) []string {
 	})
 }
 
-// beside returns what could not be judged, whatever the verdict: that the system cannot be asked is
-// nothing that another run would change.
+// beside returns what could not be judged, whatever the verdict. Another run would not help: the
+// system cannot be asked.
 func (ev *evidence) beside(in *Input, checkers []checker.Checker) []string {
 	var reasons, classes []string
 	for _, c := range checkers {

@@ -39,7 +39,7 @@ func (j *Judgement) follow(all []checker.Anomaly) {
 	}
 	for i := range j.Anomalies {
 		s := &j.Anomalies[i]
-		for k := range j.Anomalies { // the weightiest that names all
+		for k := range j.Anomalies { // the most serious one that names all
 			if c := j.Anomalies[k].Class; shared[[2]checker.Class{s.Class, c}] == total[s.Class] && (s.Follows == "" || c.Weight() < s.Follows.Weight()) {
 				s.Follows = c
 			}

@@ -28,48 +28,46 @@ type Rules struct {
 	Permits func(a *checker.Anomaly) string
 }
 
-// Evidence says what must be in a history for it to count.
+// Evidence says what a history must have to count.
 type Evidence struct {
 	// Load are the functions of the load, whose ops are counted in the summary. nil: all but the
 	// final reads and scans.
 	Load []string
-	// Acknowledged are the functions of which some op must have succeeded. nil: some op of the load
-	// must have, whatever its function. Empty but not nil: none need have.
+	// Acknowledged are the functions that must succeed at least once. nil: any op of the load must.
+	// Empty but not nil: none must.
 	Acknowledged []string
-	// Answered are the functions of which some op must have succeeded where any was tried.
+	// Answered are the functions that must succeed at least once if they were tried.
 	Answered []string
 	// Spread: the load uses every partition that the run has.
 	Spread bool
-	// NoEnds: what is judged does not depend on where the partitions end, so that none to which was
-	// sent needs final reads and scans.
+	// NoEnds: the verdict does not depend on where partitions end, so final reads and scans are not
+	// required.
 	NoEnds bool
 }
 
 // Input is a recorded run, with everything that is needed to judge it.
 type Input struct {
 	History histories.Reader
-	// Rules are those of the workload, given what the configuration promises after what happened.
-	// nil: nothing judges the history, so that the verdict is unknown.
+	// Rules returns the workload's rules for the terms of the promise. nil: nothing judges the
+	// history, and the verdict is unknown.
 	Rules func(contract.Terms) Rules
 	// Promise is what the configuration under test promises. Its zero value permits nothing.
 	Promise contract.Promise
-	// NoScans: the system cannot be asked what one replica holds, so that missing scans prove
-	// nothing.
+	// NoScans: the system cannot be asked what one replica holds, so scans are not required.
 	NoScans bool
-	// NodeEvents are what the nodes say that they did; nil: nobody kept it, and it is not judged.
+	// NodeEvents are the nodes' event logs; nil: none were kept.
 	NodeEvents []histories.NodeEvent
 	// Expected is what the run should have had; nil: unknown.
 	Expected *Expected
-	// Faults are the faults that the run was to have, as on the command line. nil: those that the
-	// history names.
+	// Faults are the planned faults, as on the command line. nil: those in the history.
 	Faults []string
-	// Swarm: the faults were drawn at random, so that some of them may well have had no effect.
+	// Swarm: the faults were drawn at random, so some may have had no effect.
 	Swarm bool
 	// Timeout bounds the checkers together; 0: only ctx does.
 	Timeout time.Duration
 	// Err is the error of the run, or why the history cannot be trusted; nil: none.
 	Err error
-	// Interrupted: the run ended early. A history that says so itself is believed too.
+	// Interrupted: the run ended early. A note in the history has the same effect.
 	Interrupted bool
 }
 
@@ -92,7 +90,7 @@ type Judgement struct {
 	permits *permits
 }
 
-// Permits says of one anomaly of the Report whether it is permitted, and why. The Judgement comes
+// Permits reports whether one anomaly of the Report is permitted, and why. The Judgement must come
 // from Judge.
 func (j *Judgement) Permits(a *checker.Anomaly) (bool, string) { return j.permits.anomaly(a) }
 
@@ -124,7 +122,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 		ctx, cancel = context.WithTimeout(ctx, in.Timeout)
 		defer cancel()
 	}
-	run := recorded.Of(in.History) // one run, and with it one end state, for everybody
+	run := recorded.Of(in.History) // all checkers share one run, and so one end state
 	if in.NodeEvents != nil {
 		run = run.WithNodes(in.NodeEvents)
 	}
@@ -168,7 +166,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 	case in.Err != nil:
 		j.Exit, j.Error = ExitError, OneLine(in.Err)
 		if ev.invoked == 0 {
-			reasons = nil // nothing was tried, so what could not be judged of it says nothing
+			reasons = nil // nothing was tried, so other reasons add nothing
 		}
 	case excluded:
 		j.Exit = ExitInvalid
@@ -216,7 +214,7 @@ func (j *Judgement) sort(permits *permits) (excluded bool) {
 		listed[a.Class]++
 		excluded = excluded || !ok
 	}
-	// The list of a checker is bounded. What it counts beyond is of the worse kind that it lists.
+	// A checker lists only some anomalies. The rest count as the worst kind listed.
 	for class, n := range listed {
 		i, ok := at[key{class, false}]
 		if !ok {

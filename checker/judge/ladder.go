@@ -8,7 +8,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Rung is what became of the messages of the load whose producers asked for one acknowledgement.
+// Rung has the results of the load's messages for one level of acknowledgement.
 type Rung struct {
 	Acks         string `json:"acks"` // histories.AcksAll, ...
 	Sent         int64  `json:"sent"`
@@ -20,9 +20,8 @@ type Rung struct {
 	P99US        int64  `json:"p99_us"` // from the invocation to the acknowledgement
 }
 
-// ladder returns a Rung for each acknowledgement of a history in which producers ask for different
-// ones, or leaders gave less than was asked for; nil for another history. The strongest comes
-// first.
+// ladder returns a Rung for each level of acknowledgement, strongest first. It is nil unless
+// producers asked for different levels, or leaders gave less than was asked for.
 func ladder(v *recorded.Run) []Rung {
 	all := []Rung{{Acks: histories.AcksAll}, {Acks: histories.AcksAlone}, {Acks: histories.AcksLeader}, {Acks: histories.AcksNone}}
 	took, differ := make([][]int64, len(all)), false

@@ -8,8 +8,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// stall decides whether a stall is permitted. A cluster that was not well in the end is excused
-// only if each of its groups is, and a member that did not answer only for its recorded cause.
+// stall decides whether a stall is permitted. If the cluster did not recover, each group needs an
+// excuse, and a member that is away is excused only for its recorded cause.
 func (p *permits) stall(a *checker.Anomaly, c contract.Case) (ok bool, why string) {
 	c.Stall = true
 	unwell := p.run.Events.Unwell()
@@ -19,7 +19,7 @@ func (p *permits) stall(a *checker.Anomaly, c contract.Case) (ok bool, why strin
 	for i := range unwell {
 		c.Group = int(unwell[i].Part)
 		if away := downs(unwell, c.Group, histories.NoteAway); len(away) > 0 {
-			ok, why = p.excused(c, away) // who lags behind a node that is away needs no reason of its own
+			ok, why = p.excused(c, away) // nodes that lag behind it need no excuse of their own
 		} else if ok, why = p.contract.Covers(checker.Stall, c); !ok {
 			ok, why = p.excused(c, downs(unwell, c.Group, histories.NoteLags))
 		}
@@ -30,7 +30,7 @@ func (p *permits) stall(a *checker.Anomaly, c contract.Case) (ok bool, why strin
 	return ok, why
 }
 
-// downs returns the members of a group that notes of one kind are about.
+// downs returns the members of a group that have a note of this kind.
 func downs(notes []histories.Noted, group int, kind string) (all []contract.Down) {
 	for i := range notes {
 		if n := &notes[i]; n.Note == kind && int(n.Part) == group {

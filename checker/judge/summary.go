@@ -17,15 +17,14 @@ type FaultRecord struct {
 	AtMS     int64    `json:"at_ms"`     // in the history's time, since the start of the run
 	HealedMS int64    `json:"healed_ms"` // -1: it was not healed
 	Effect   string   `json:"effect"`    // empty: none
-	// Tried counts the ops of the load that were invoked while the fault was on, OK those of them
-	// that were acknowledged before it was over. An instant is on until what it did is healed.
+	// Tried counts the load's ops invoked during the fault, and OK those acknowledged before its
+	// end. An instant fault lasts until its effect is healed.
 	Tried int64  `json:"tried"`
 	OK    int64  `json:"ok"`
 	Err   string `json:"error,omitempty"`
 }
 
-// faultRecords are the strikes of a history for people, each with the ops that were tried
-// meanwhile.
+// faultRecords returns the strikes of a history for reports, each with the ops tried during it.
 func faultRecords(strikes []histories.Strike, load *during) []FaultRecord {
 	var all []FaultRecord
 	for i := range strikes {
@@ -92,7 +91,7 @@ type Summary struct {
 	Unknown     []string           `json:"unknown"`         // empty unless the verdict is unknown
 	Incomplete  []string           `json:"incomplete"`      // what could not be judged beside another verdict
 	Reproduce   string             `json:"reproduce"`
-	Inexact     string             `json:"inexact,omitempty"` // why Reproduce takes another course each time; empty: it does the same again
+	Inexact     string             `json:"inexact,omitempty"` // why Reproduce gives another run each time; empty: it is exact
 	Anomalies   []AnomalySummary   `json:"anomalies"`
 	Ops         histories.OpCounts `json:"ops"`
 	Ladder      []Rung             `json:"ladder,omitempty"` // of messages, by what their producers asked for; only where that differs

@@ -43,7 +43,7 @@ func Ticks(ctx context.Context, stop <-chan struct{}, gap time.Duration) iter.Se
 	}
 }
 
-// Wake sends to a channel unless it is full. Whoever receives has work to do then in any case.
+// Wake sends to a channel unless it is full. The receiver has work to do in both cases.
 func Wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -121,9 +121,8 @@ func (b *Broker) alter(ctx context.Context, do func(l *leading) error) error {
 	}
 }
 
-// settled says whether what has a position in the log is committed. A new leader says so once
-// something of its own term is committed: until then every waiter is answered by that. The caller
-// holds Broker.mu.
+// settled reports whether a position is committed. A new leader says yes only after it has
+// committed in its own term, which also answers all earlier waiters. The caller holds Broker.mu.
 func (l *leading) settled(position int64) bool {
 	return position <= l.b.committed && l.b.settled == l.e.Term
 }

@@ -152,8 +152,8 @@ func (b *Broker) Failed() <-chan struct{} { return b.server.Failed() }
 type summary struct {
 	b       *Broker
 	machine *partitions.Machine
-	removal int64 // the end of the latest frame that removes a part of the log, until segments were removed; 0: there is nothing to do
-	freed   int64 // the end of the latest frame that may have left segments without a record, until the leader has looked; 0: there is none
+	removal int64 // end of the latest frame that removes a part of the log; 0 once the segments are gone
+	freed   int64 // end of the latest frame that may have emptied segments; 0 once the leader has checked
 }
 
 var _ consensus.State = (*summary)(nil)

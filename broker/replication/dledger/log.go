@@ -19,8 +19,7 @@ import (
 
 var _ consensus.Owner = (*Broker)(nil)
 
-// Kinds of frames have the same numbers in both packages, or else this index is not 0 and does not
-// compile.
+// Both packages must number the kinds of frames alike. Otherwise this index does not compile.
 var _ = [1]struct{}{}[uint8(consensus.KindEpoch)^partitions.KindEpoch|
 	uint8(consensus.KindMembers)^partitions.KindMembers|
 	uint8(consensus.KindVoid)^partitions.KindVoid]
@@ -81,13 +80,13 @@ func (b *Broker) Commit(position int64, term uint32) {
 	b.committed, b.settled = position, term
 	b.log.machine.Show(position)
 	if b.lead.Term > 0 && b.lead.Term != term {
-		return // the leader's own first entry follows, and tells that those before it are committed
+		return // the leader's own first entry follows, and commits those before it
 	}
-	// A leader may learn it when it does not lead any more, as long as nobody else does.
+	// A former leader may still learn of a commit, as long as nobody else leads.
 	if b.lead.Term == term || b.led == term && b.server.Term() == uint64(term) {
 		b.tell(events.Event{Kind: events.Committed, Epoch: int32(term), End: position})
 	}
-	if b.lead.Term != term { // who waited under another leadership was answered when that ended
+	if b.lead.Term != term { // waiters of an earlier leadership were answered when it ended
 		return
 	}
 	b.waiting.Commit(position, b.cfg.Observer)
@@ -98,7 +97,7 @@ func (b *Broker) Lead(l consensus.Leadership) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if l.Term != b.lead.Term {
-		// What was not committed may be all the same, by the next leader.
+		// The next leader may still commit what was not committed.
 		b.waiting.Fail(coded.TimedOut("the leader changed before enough nodes had the batch; it may be stored or not"))
 	}
 	if l.Term > 0 && l.Term != b.lead.Term {
@@ -148,8 +147,8 @@ func (l *leading) frame(kind uint8, parts ...[]byte) (commitlog.Frame, error) {
 		return f, coded.Errorf(kerr.MessageTooLarge, "%v", err)
 	}
 	if err := l.b.log.apply(f); err != nil {
-		// It was made from the state itself, so this cannot happen; every other node will say the
-		// same.
+		// This cannot happen: the frame came from the state itself. Every other node would refuse
+		// it too.
 		l.b.logger.Error("the log does not fit its own state", "position", f.Position, "err", err)
 		return f, coded.TimedOut("the log does not fit its own state")
 	}

@@ -55,7 +55,7 @@ func (o *Operator) Statuses(ctx context.Context, group int32) []Status {
 	return all
 }
 
-// leader returns the node that leads a group, in the greatest term of those that say so.
+// leader returns the node that claims to lead a group in the greatest term.
 func (o *Operator) leader(ctx context.Context, group int32) (replication.Member, Status, error) {
 	var lead Status
 	answers := o.Statuses(ctx, group)
@@ -93,7 +93,7 @@ func (o *Operator) status(ctx context.Context, node int32) (m replication.Member
 	return m, s, err
 }
 
-// ask is Ask, for this node only: another one may have its address now.
+// ask is Ask, but checks who answers: another node may have the address now.
 func (o *Operator) ask(ctx context.Context, m replication.Member, req Request) (Response, error) {
 	return askRemote(ctx, peer.Remote{Addr: m.Peer, Dial: o.Dial, Hello: peer.Hello{To: m.ID}}, req)
 }
@@ -222,7 +222,7 @@ func (o *Operator) Stranded(ctx context.Context, group int32, gone ...int32) (St
 	return stranded(answers)
 }
 
-// longest returns the node that has the most, as an election would see it; none: the zero Status.
+// longest returns the node with the best log, as an election sees it; none: the zero Status.
 func longest(answers []Status) (best Status) {
 	for _, s := range answers {
 		if s.Failed == "" && s.End > 0 && (s.LastTerm > best.LastTerm || s.LastTerm == best.LastTerm && s.End > best.End) {
@@ -232,7 +232,7 @@ func longest(answers []Status) (best Status) {
 	return best
 }
 
-// stranded is Stranded for what those nodes say that are left.
+// stranded is Stranded for the answers of the remaining nodes.
 func stranded(answers []Status) (Status, error) {
 	if i := slices.IndexFunc(answers, func(s Status) bool { return s.Leads && s.Serves }); i >= 0 {
 		return answers[i], fmt.Errorf("%w: node %d leads it", ErrNotStranded, answers[i].Node)

@@ -45,7 +45,7 @@ type Response struct {
 	Topic   *grouped.Answer `json:"topic,omitempty"`
 }
 
-// Bounds of the connections that a node takes: so many of each node, and so many of administrators.
+// Limits of accepted connections: for each node, and for administrators.
 const (
 	connsPerPeer = 12
 	adminConns   = 64
@@ -146,13 +146,13 @@ func (b *Broker) remove(ctx context.Context, node int32, disk string) error {
 	}
 	m, err := b.member(node)
 	if err != nil || disk != "" && m.ID.Disk != disk {
-		m.ID = consensus.ID{Node: node, Disk: disk} // it is none, by a list that may not be committed yet
+		m.ID = consensus.ID{Node: node, Disk: disk} // not a member, by a list that may not be committed yet
 	}
 	return b.server.Remove(ctx, m.ID)
 }
 
-// recover has this node go on alone. It refuses while it hears from a leader, whom the operator may
-// not reach.
+// recover lets this node go on alone. It refuses while it hears from a leader, which the operator
+// may be unable to reach.
 func (b *Broker) recover() error {
 	if leader, _ := b.server.Leader(); leader.Node != 0 {
 		return fmt.Errorf("%w: node %d leads it", ErrNotStranded, leader.Node)
@@ -209,7 +209,7 @@ func (b *Broker) ask(ctx context.Context, m replication.Member, req Request) (re
 	return resp, err
 }
 
-// heard is what a node of another group, or one that this one waits for, has said of itself.
+// heard is the last status of a node of another group, or of one that this node waits for.
 type heard struct {
 	Status
 	at  time.Time
@@ -221,12 +221,12 @@ const (
 	// begun.
 	watchGap = 500 * time.Millisecond
 	beginGap = 100 * time.Millisecond
-	// askTimeout is how long a node gets for an answer that writes nothing, over slow links, too.
+	// askTimeout bounds a request that writes nothing, also over slow links.
 	askTimeout = 2 * time.Second
 )
 
-// watch asks a peer how it is, as long as that matters: who leads another group, whether this group
-// can begin, and whether it knows this node with another disk, or not any more.
+// watch polls a peer's status while it matters: to learn who leads another group, whether this
+// group can begin, and whether the group still knows this node and its disk.
 func (b *Broker) watch(m replication.Member) {
 	for b.ctx.Err() == nil {
 		gap := watchGap
@@ -264,8 +264,8 @@ func (b *Broker) lowest() bool {
 	return !slices.ContainsFunc(b.cfg.Members, func(m replication.Member) bool { return m.Group == b.self.Group && m.ID < b.cfg.Node })
 }
 
-// begins begins the group when it is new: once every node of it has answered, lately, that it has
-// nothing. One that was emptied finds others that have something, and begins nothing.
+// begins starts a new group once all its nodes have recently said that they are empty. An emptied
+// node finds others with data, and starts nothing.
 func (b *Broker) begins() {
 	for b.ctx.Err() == nil && !b.server.Begun() {
 		if members := b.first(); members != nil {

@@ -19,8 +19,8 @@ func (b *Broker) retains() {
 	}
 }
 
-// retain has a leader remove what the options do not keep: nothing that is not committed, and
-// nothing that a member which can be reached still has to copy. Others get a snapshot.
+// retain makes a leader remove what the options do not keep. It keeps uncommitted entries, and
+// those that a reachable member still has to copy. Other members get a snapshot.
 func (b *Broker) retain(now time.Time) {
 	if !b.server.Leading() {
 		return
@@ -43,8 +43,8 @@ func (b *Broker) retain(now time.Time) {
 	})
 }
 
-// removeSoon removes the segments that the leader has said are not needed any more, once that is
-// committed and on this disk.
+// removeSoon removes the segments that the leader has released, once that decision is committed and
+// flushed.
 func (b *Broker) removeSoon() {
 	log := b.server.Log()
 	b.mu.Lock()

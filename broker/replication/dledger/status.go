@@ -76,7 +76,7 @@ func (b *Broker) status(topics []string) Status {
 	return s
 }
 
-// refused returns why the group does not take this node, "" if it does. The caller holds mu.
+// refused returns why the group does not accept this node, or "". The caller holds mu.
 func (b *Broker) refused() string {
 	leader, term := b.server.Leader()
 	if leader.Node != 0 {
@@ -168,7 +168,7 @@ func (b *Broker) watchDisk(c *consensus.Config) {
 	c.FS, c.Watch = b.watched, func(f commitlog.Frame) { b.watched.Recovered(f) }
 }
 
-// tellOpened tells what this node has and remembers at its start.
+// tellOpened reports the node's log and role at its start.
 func (b *Broker) tellOpened() {
 	if b.watched != nil {
 		b.watched.Opened(events.Event{Epoch: int32(b.server.Term()), Group: b.self.Group}, b.server.Log().Tail())
@@ -192,7 +192,7 @@ func voteEvent(file []byte) (events.Event, bool) {
 	return e, true
 }
 
-// namedEvent tells that this node names the leader of another group from now on.
+// namedEvent reports that this node names a new leader of another group.
 func namedEvent(m replication.Member, s Status) events.Event {
 	return events.Event{Kind: events.Named, Group: m.Group, Epoch: s.Term, Leader: m.ID}
 }

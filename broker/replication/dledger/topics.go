@@ -37,7 +37,7 @@ func (b *Broker) awaitLeader(ctx context.Context) {
 // leaderGap is the time between two checks for a leader.
 const leaderGap = 10 * time.Millisecond
 
-// waitsForLeader says whether this node knows no leader, and can hope for one.
+// waitsForLeader reports whether this node knows no leader, but can expect one.
 func (b *Broker) waitsForLeader() bool {
 	if leader, _ := b.server.Leader(); leader.Node != 0 {
 		return false
@@ -47,7 +47,7 @@ func (b *Broker) waitsForLeader() bool {
 	return b.server.Err() == nil && b.refused() == ""
 }
 
-// topicLog is the node as the keeper of the topics sees it.
+// topicLog adapts the node to package grouped.
 type topicLog struct{ b *Broker }
 
 var (

@@ -8,24 +8,23 @@ import (
 	"github.com/assay-project/assay/broker/controller"
 )
 
-// Only the controllers say that a replica is to go. If they know its partition, they have deleted
-// it or placed it elsewhere. If they do not, they have lost it themselves, and the replica's files
-// may be the only copies of its messages: they stay where they are, closed, and the node says so.
-// It opens them again when the controllers want the replica.
+// Only the controllers decide to delete a replica. If they know its partition, they have deleted or
+// moved it. If not, they have lost it, and these files may be the only copy. The files then stay in
+// place, closed, and the node reports them. It opens them when the controllers want the replica.
 
 // aside is a replica whose files are on the disk, but not open.
 type aside struct {
 	told bool // the log names it
-	// remains says that the files are no whole log, and that the marks did not name them: they were
-	// about to be deleted, or to be made.
+	// remains says that the files are an incomplete log that the marks did not name. They were
+	// being deleted or created.
 	remains bool
 }
 
 // oldFiles is put before the names of such files when a new replica takes their place.
 const oldFiles = "old."
 
-// dismiss closes the replicas that this node is not to have, and deletes those that the controllers
-// know of.
+// dismiss closes the replicas that this node should not have, and deletes those that the
+// controllers know.
 func (b *Broker) dismiss(c *controller.Cluster, wanted map[key]bool) {
 	closed := false
 	for _, r := range b.all() {

@@ -39,7 +39,7 @@ type logStart struct {
 	Error  string             `json:"error,omitempty"`
 }
 
-// check says whether a partition's log can begin like this. What it replaces is lost by then.
+// check validates a new start before the old log is replaced, which cannot be undone.
 func (s *logStart) check(k key) error {
 	m, err := partitions.Load(bytes.NewReader(s.State), k.partition, groups)
 	if err != nil {
@@ -71,7 +71,7 @@ func (b *Broker) serveBeginning(c *peer.Conn, asked Beginning) error {
 	return c.Send(MsgBeginning, body)
 }
 
-// logStart says where the log of a leader begins: with the first batch of which a record is left.
+// logStart says where a leader's log begins: at the first batch that still has a record.
 func (r *replica) logStart(epoch int32) (logStart, error) {
 	r.mu.Lock()
 	part, leads := r.part, r.leads && r.is.LeaderEpoch == epoch
@@ -98,8 +98,8 @@ func (r *replica) logStart(epoch int32) (logStart, error) {
 	return logStart{At: at, Offset: start, State: state.Bytes()}, err
 }
 
-// first returns the offset of the first batch of which a record is left: a batch of which only a
-// part is removed is copied as a whole.
+// first returns the offset of the first batch that still has a record. A partly removed batch is
+// copied whole.
 func first(part *partitions.Index) int64 {
 	start := part.LogStart()
 	if e := part.Batches(start, part.LogEnd(), 1); len(e) > 0 {
@@ -108,8 +108,8 @@ func first(part *partitions.Index) int64 {
 	return start
 }
 
-// writeStart returns the partition of a leader whose log says where it begins, as that has to
-// before anything is appended. The caller has the writer's token. The error is Kafka's.
+// writeStart returns a leader's partition, after its log has recorded where it begins. That must
+// precede any append. The caller has the writer's token. The error is Kafka's.
 func (r *replica) writeStart(part *partitions.Index) (*partitions.Index, error) {
 	if !r.startLost {
 		return part, nil
@@ -139,8 +139,8 @@ func (r *replica) until(at commitlog.Boundary) (*partitions.Machine, error) {
 // segment.
 const startTime = 10 * time.Second
 
-// copyStart has a replica begin where its leader does, which leads in an epoch. It does not wait
-// for that: the fetcher has other partitions.
+// copyStart resets a replica to the start of its leader's log. It does not wait, because the
+// fetcher has other partitions.
 func (b *Broker) copyStart(ctx context.Context, f *fetcher, r *replica, epoch int32) {
 	r.mu.Lock()
 	busy := r.copying == epoch
@@ -208,7 +208,7 @@ func (r *replica) anew(at logStart, epoch int32) error {
 	return r.replace(at)
 }
 
-// replace has the log begin somewhere else. The caller has the writer's token.
+// replace resets the log to another start. The caller has the writer's token.
 func (r *replica) replace(at logStart) error {
 	r.mu.Lock()
 	r.rebuilding = true

@@ -44,24 +44,24 @@ type Broker struct {
 	port    *peer.Port
 	shared  *commitlog.Shared
 	brokers []int32 // the nodes that may have replicas
-	decides bool    // this one is a controller. Otherwise control is not started, and only names the disk
-	past    past    // what the processes before have left on the disk
+	decides bool    // this node is a controller; otherwise control only names the disk
+	past    past    // what earlier processes left on the disk
 
 	ctx       context.Context // ends with Close
 	cancel    context.CancelFunc
 	on        context.Context // ends with Close, and when the disk has failed
 	off       context.CancelFunc
 	wg        sync.WaitGroup // every goroutine of this package
-	news      chan struct{}  // has a token when there is a newer cluster to be looked at
+	news      chan struct{}  // has a token when there is a newer cluster
 	flushes   flushes
 	scratches sync.Pool     // of *scratch
 	failed    chan struct{} // closed when the disk has failed
-	// altering has a token for each change of an ISR that the controllers are asked for.
+	// altering has a token for each pending request to change an ISR.
 	altering chan struct{}
 
 	mu       sync.Mutex // guards what follows; held for in-memory work only
 	cluster  *controller.Cluster
-	end      int64         // position of the controllers' log of which it is
+	end      int64         // its position in the controllers' log
 	epoch    int64         // of this broker's registration; 0: none yet
 	followed int64         // the position of the cluster that the replicas follow
 	seen     chan struct{} // closed when that changes
@@ -224,7 +224,7 @@ func (b *Broker) Close() error {
 	return err
 }
 
-// leave asks the controllers to have others lead, and waits for that for a moment.
+// leave asks the controllers for other leaders, and waits for a moment.
 func (b *Broker) leave() {
 	if len(b.cfg.Members) < 2 || b.on.Err() != nil {
 		return

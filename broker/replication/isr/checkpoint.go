@@ -30,8 +30,8 @@ func (b *Broker) checkpoints() {
 	}
 }
 
-// checkpoint writes one if it is due. Without it the next start takes longer, and that is all. One
-// goroutine calls it at a time.
+// checkpoint writes one if it is due. A failure only slows the next start. One goroutine calls it
+// at a time.
 func (r *replica) checkpoint(atEnd bool) {
 	r.writer <- struct{}{}
 	r.mu.Lock()

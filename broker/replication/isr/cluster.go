@@ -17,7 +17,7 @@ import (
 
 // This file does what the controllers decide.
 
-// changed is told of every newer cluster. It only notes it, since logs have to be opened for it.
+// changed is called for every newer cluster. It only notes it, because opening logs takes time.
 func (b *Broker) changed(c *controller.Cluster, end, epoch int64) {
 	b.mu.Lock()
 	b.cluster, b.end, b.epoch = c.Present(), end, epoch
@@ -82,8 +82,8 @@ func (b *Broker) follow(c *controller.Cluster) {
 	b.fetch(leaders)
 }
 
-// make makes the replicas that this node is to have and lacks. The marks name them before they have
-// anything: without its files, such a replica was lost.
+// make creates the replicas that this node lacks. The marks name each before it has data, so
+// missing files mean a loss.
 func (b *Broker) make(c *controller.Cluster) error {
 	made := false
 	var names []string
@@ -121,8 +121,7 @@ func (b *Broker) make(c *controller.Cluster) error {
 	return nil
 }
 
-// await waits until this node follows the cluster as of a place in the controllers' log, or until
-// ctx ends.
+// await waits until this node has applied the controllers' log up to a place, or ctx ends.
 func (b *Broker) await(ctx context.Context, end int64) {
 	for {
 		b.mu.Lock()

@@ -6,7 +6,7 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// This file tells what the replicas of a node do, where somebody wants to know.
+// This file reports the events of a node's replicas, if there is a sink.
 
 // tell tells something of this replica.
 func (r *replica) tell(e events.Event) {
@@ -16,7 +16,7 @@ func (r *replica) tell(e events.Event) {
 	}
 }
 
-// watch returns the files for the replica's log, and what takes the frames that are found in it.
+// watch returns the files for the replica's log, and a function for the frames found in it.
 func (r *replica) watch() (fs vfs.FS, found func(commitlog.Frame) error) {
 	if r.b.cfg.Events == nil {
 		return r.fs, r.apply
@@ -52,13 +52,13 @@ func (r *replica) tellCommitted() {
 	}
 }
 
-// tellAsked tells which replicas the leader wants to be in sync; none: it wants no change any more.
-// The caller holds mu.
+// tellAsked reports the ISR that the leader wants; none: it gave up the change. The caller holds
+// mu.
 func (r *replica) tellAsked(isr []int32) {
 	r.tell(events.Event{Kind: events.Asked, Epoch: r.is.LeaderEpoch, Voters: isr})
 }
 
-// endAt returns where in the log the batch before an offset ends.
+// endAt returns the log position after the batch before an offset.
 func (r *replica) endAt(offset int64) int64 {
 	if e := r.part.Batches(offset-1, offset, 1); len(e) > 0 {
 		return e[0].End()

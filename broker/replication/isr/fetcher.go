@@ -117,7 +117,7 @@ func (b *Broker) connection(ctx context.Context, f *fetcher) (*peer.Conn, error)
 	return c, nil
 }
 
-// copyOnce fetches what the leader has more than this node, and stores it.
+// copyOnce fetches and stores what this node lacks.
 func (b *Broker) copyOnce(ctx context.Context, f *fetcher) error {
 	c, err := b.connection(ctx, f)
 	if err != nil {
@@ -136,7 +136,7 @@ func (b *Broker) copyOnce(ctx context.Context, f *fetcher) error {
 		if !ok {
 			continue
 		}
-		if r.onlyFlushed() && r.log.Flushed() < r.log.End() { // what another leader sent, or it had when it led
+		if r.onlyFlushed() && r.log.Flushed() < r.log.End() { // from another leader, or from its own time as leader
 			if r.flush(); r.log.Flushed() < r.log.End() {
 				continue
 			}
@@ -183,8 +183,7 @@ func decodeFetched(body []byte) (resp *kmsg.FetchResponse, err error) {
 	return resp, nil
 }
 
-// lostStart says whether the replica has to begin where a leader does that leads it, and in which
-// epoch.
+// lostStart reports whether the replica must reset to this leader's start, and in which epoch.
 func (r *replica) lostStart(leader int32) (epoch int32, lost bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -198,7 +197,7 @@ func (r *replica) onlyFlushed() bool {
 	return r.syncs
 }
 
-// wanted returns what the replica asks a leader for, if that leads it.
+// wanted returns the replica's fetch request, if this node is its leader.
 func (r *replica) wanted(leader int32) (kmsg.FetchRequestTopicPartition, bool) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	r.mu.Lock()
@@ -251,8 +250,8 @@ func (b *Broker) take(resp *kmsg.FetchResponse, asked map[key]int32) (elsewhere 
 	return elsewhere, failed
 }
 
-// take stores what a leader has answered for this partition, if that still leads in the epoch in
-// which it was asked. It reports whether there is more in the log now.
+// take stores a leader's answer for this partition, if its epoch is still current. It reports
+// whether the log has grown.
 func (r *replica) take(p *kmsg.FetchResponseTopicPartition, epoch int32) (more bool, err error) {
 	r.writer <- struct{}{}
 	defer func() { <-r.writer }()
@@ -270,7 +269,7 @@ func (r *replica) take(p *kmsg.FetchResponseTopicPartition, epoch int32) (more b
 	case p.ErrorCode != 0:
 		return false, errPartition{p.ErrorCode}
 	}
-	full := r.b.room() // also a full disk has old records removed
+	full := r.b.room() // old records are removed on a full disk, too
 	if full == nil {
 		if more, err = r.copy(p.RecordBatches, part, epoch); errors.Is(err, commitlog.ErrRefused) {
 			full = r.b.refused(err)
@@ -289,7 +288,7 @@ func (r *replica) take(p *kmsg.FetchResponseTopicPartition, epoch int32) (more b
 		r.commit(to)
 		r.readers.Tell()
 	}
-	if r.committed >= p.HighWatermark { // which is what there is, whatever a leader before has shown
+	if r.committed >= p.HighWatermark { // only this exists, whatever an earlier leader showed
 		r.shown = 0
 	}
 	if full != nil && len(p.RecordBatches) > 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/assay-project/assay/broker/internal/task"
 )
 
-// looksGap is the time between two checks at how a cluster does.
+// looksGap is the time between two checks of a cluster's state.
 const looksGap = 200 * time.Millisecond
 
 // GoOn lets the controller of a node go on alone, if too few disks of the controllers are left to
@@ -53,11 +53,11 @@ func (o *Operator) GoOn(ctx context.Context, node int32) error {
 	}
 }
 
-// errUnsettled is returned while the controllers do not know yet who is there.
+// errUnsettled is returned while the controllers do not know yet which brokers are up.
 var errUnsettled = errors.New("the controllers do not know yet which brokers are left")
 
-// lead has partitions led whose replicas in sync are gone. It waits for those that are still there:
-// they may be in sync. The error is ErrLed when all have a leader.
+// lead elects leaders for partitions whose replicas in sync are gone. It waits for the remaining
+// replicas, which may be in sync. The error is ErrLed if all have a leader.
 func (o *Operator) lead(ctx context.Context) error {
 	known, alive, active := make(map[int32]Status), []int32(nil), false
 	for _, s := range o.Statuses(ctx) {

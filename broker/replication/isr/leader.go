@@ -16,14 +16,14 @@ type leading struct {
 	leads     bool
 	began     int64 // offset where its log ended when it began to lead
 	followers map[int32]*follower
-	// asked is the change of the ISR under way. Until the controllers have settled it, the members
-	// of both sets count: either may be what the next leader is chosen from (KIP-497).
+	// asked is the pending change of the ISR. Until the controllers decide, both sets count: the
+	// next leader may come from either (KIP-497).
 	asked   *controller.Alteration
-	doubt   bool // it may have been carried out, or may be yet, whatever is answered later
+	doubt   bool // it may take effect, whatever a later answer says
 	waiting waiting.Queue
 }
 
-// follower is a follower as its leader knows it, by its latest fetch.
+// follower is a leader's record of a follower's latest fetch.
 type follower struct {
 	epoch    int64     // of its process
 	end      int64     // offset up to which it has the leader's log; -1: it has not fetched in this epoch
@@ -48,8 +48,8 @@ func (r *replica) leadsIn(epoch int32) bool {
 	return r.leads && r.is.LeaderEpoch == epoch
 }
 
-// follow has the leader expect fetches of every replica that there is to be: a move brings new
-// ones. The caller holds mu.
+// follow makes the leader expect fetches from all replicas, including those that a move adds. The
+// caller holds mu.
 func (r *replica) follow() {
 	for _, id := range r.is.Replicas {
 		if r.followers[id] == nil {
@@ -58,7 +58,7 @@ func (r *replica) follow() {
 	}
 }
 
-// counted returns the replicas without which nothing is committed. The caller holds mu.
+// counted returns the replicas that every commit needs. The caller holds mu.
 func (r *replica) counted() []int32 {
 	if r.b.opts.Appended {
 		return nil
@@ -80,8 +80,7 @@ func (r *replica) inSync() []int32 {
 	return all
 }
 
-// advance moves the high watermark of a leader to where everybody is who counts. The caller holds
-// mu.
+// advance moves a leader's high watermark to what all counted replicas have. The caller holds mu.
 func (r *replica) advance() {
 	if !r.leads || len(r.is.ISR) < r.min {
 		return
@@ -106,9 +105,8 @@ func (r *replica) advance() {
 	r.copiers.Tell()
 }
 
-// fetched notes what a fetch says of a follower: it has everything before the offset. What a
-// process said that has ended since counts for nothing: the next one may have another disk. The
-// caller holds mu.
+// fetched notes that a follower has everything before the offset. Fetches of a process that has
+// ended do not count: the next one may have another disk. The caller holds mu.
 func (r *replica) fetched(from int32, epoch, offset, start int64) {
 	f := r.followers[from]
 	if f == nil || epoch < max(f.epoch, r.cluster.Brokers[from].Epoch) {
@@ -131,8 +129,7 @@ func (r *replica) fetched(from int32, epoch, offset, start int64) {
 	r.advance()
 }
 
-// eligible says whether a follower may be in sync: as the process that fetches, and not as one
-// before it.
+// eligible reports whether a follower's present process may join the ISR.
 func (r *replica) eligible(id int32, epoch int64) bool {
 	return r.cluster.Alive(id) && r.cluster.Brokers[id].Epoch == epoch && in(r.is.Replicas, id)
 }
@@ -180,14 +177,14 @@ func (r *replica) alteration(isr []int32, epoch int64) *controller.Alteration {
 	return a
 }
 
-// mostAltering is how many changes of ISRs a node asks for at a time. When it comes to lead a
-// thousand partitions, that many followers join at once, and each request has a connection.
+// mostAltering limits concurrent ISR changes of a node. A new leader of a thousand partitions sees
+// that many followers join at once, and each request needs a connection.
 const mostAltering = 16
 
 // askAgain is the time between two tries to change an ISR.
 const askAgain = 100 * time.Millisecond
 
-// asks has a change of the ISR decided, and goes on until it is.
+// asks repeats a request to change the ISR until it is decided.
 func (r *replica) asks(a *controller.Alteration) {
 	for next := a; r.wants(a); {
 		select {
@@ -245,6 +242,6 @@ func (r *replica) withdraw(a *controller.Alteration) *controller.Alteration {
 	return r.alteration(r.is.ISR, a.By.Epoch)
 }
 
-// settled notes that the partition has another epoch: what was asked for in the one before is
-// decided, one way or the other. The caller holds mu.
+// settled notes that the partition has a new epoch, which decides any request of the old one. The
+// caller holds mu.
 func (r *replica) settled() { r.asked, r.doubt = nil, false }

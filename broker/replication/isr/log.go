@@ -20,7 +20,7 @@ import (
 
 // This file keeps the logs, and what a node remembers beside them.
 
-// prefix is that of the names of a partition's files: <topic id>-<partition>.
+// prefix starts the names of a partition's files: <topic id>-<partition>.
 func (k key) prefix() string { return fmt.Sprintf("%v-%d.", k.topic, k.partition) }
 
 // parsePrefix is the inverse of prefix, for the name of any file.
@@ -59,14 +59,14 @@ func (r *replica) begin(offset int64) error {
 	return r.b.Err()
 }
 
-// cut removes what differs from the leader's log (KIP-101, KIP-279): everything behind the end of
-// the latest epoch, not above the one that the leader names, in both logs. The caller has the
+// cut removes what differs from the leader's log (KIP-101, KIP-279). It finds the latest epoch up
+// to the one that the leader names, and cuts at its earlier end in the two logs. The caller has the
 // writer's token.
 func (r *replica) cut(epoch int32, end int64) error {
 	_, own := r.part.EpochEnd(epoch)
 	to := min(end, own)
 	switch {
-	case to < r.part.LogStart(): // what is removed here was never the leader's, nor the producers that it tells of
+	case to < r.part.LogStart(): // the leader never had these batches, or their producers
 		return errElsewhere
 	case to >= r.part.LogEnd():
 		return nil
@@ -123,8 +123,8 @@ func (b *Broker) retains() {
 	}
 }
 
-// retain has a leader remove the records that the topic's settings do not keep, and every replica
-// the segments in which no record is left. Nothing goes that is not committed.
+// retain makes a leader remove the records that the topic's settings do not keep. Every replica
+// removes segments without records. Uncommitted records stay.
 func (r *replica) retain(now time.Time) {
 	r.writer <- struct{}{}
 	defer func() { <-r.writer }()
@@ -248,7 +248,7 @@ func (b *Broker) flusher() {
 	}
 }
 
-// flush makes the log durable, and draws the consequences.
+// flush makes the log durable, and acts on the new flushed position.
 func (r *replica) flush() {
 	start := time.Now()
 	if _, err := r.log.Flush(); err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/assay-project/assay/broker/controller"
 )
 
-// This file knows which nodes the cluster has. The configuration lists them, but nodes are added
-// and removed while others run.
+// This file tracks the cluster's nodes. The configuration lists them, but nodes are added and
+// removed while others run.
 
 // meet notes where the brokers are that are registered.
 func (b *Broker) meet(c *controller.Cluster) {

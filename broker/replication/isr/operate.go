@@ -105,7 +105,7 @@ func (o *Operator) Recover(ctx context.Context, topics []string, gone []int32) (
 	return o.elect(ctx, known)
 }
 
-// elect has every partition without a leader led by the one that has the most of it.
+// elect gives every partition without a leader to the replica with the most messages.
 func (o *Operator) elect(ctx context.Context, known map[int32]Status) (done Recovered, err error) {
 	for k, copies := range copiesOf(known) {
 		latest := slices.MaxFunc(copies, func(a, b owned) int { return cmp.Compare(a.Version, b.Version) })
@@ -127,8 +127,8 @@ func (o *Operator) elect(ctx context.Context, known map[int32]Status) (done Reco
 	return done, nil
 }
 
-// quorum has a controller go on alone, if too few of the disks are left that the others know. It is
-// the one with the longest log. 0: there is no need to.
+// quorum lets the controller with the longest log go on alone, if too few known disks are left. It
+// returns 0 if that is not needed.
 func (o *Operator) quorum(ctx context.Context, known map[int32]Status) (alone int32, err error) {
 	for _, s := range known {
 		if s.Active {

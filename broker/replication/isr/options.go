@@ -32,8 +32,8 @@ type Options struct {
 	// Appended counts the leader's copy alone: what it has appended is acknowledged, and consumers
 	// see it.
 	Appended bool
-	// Timeout is the time after which a batch that not every replica in sync has gets a weak
-	// acknowledgement. 0: never.
+	// Timeout is how long a batch waits for all replicas in sync before it is acknowledged weakly.
+	// 0: for ever.
 	Timeout time.Duration
 
 	CheckpointBytes int64 // see commitlog.Options.CheckedBytes
@@ -46,7 +46,7 @@ const (
 	rackSelector   = "RackAwareReplicaSelector"
 )
 
-// never is how many messages Kafka flushes after by default.
+// never is Kafka's default number of messages between flushes.
 const never = "9223372036854775807"
 
 // OptionTable lists every option of the mode, except the client's. Names are Kafka's.

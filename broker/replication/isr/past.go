@@ -18,17 +18,16 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// This file finds out at the start what the processes before have left on the disk. A log is there
-// because its files are, and not because a list names it. Whatever is missing beside the logs is
-// learnt again, or makes the node doubt that it has everything.
+// This file reads, at the start, what earlier processes left on the disk. A log exists if its files
+// do, whether a list names it or not. Other missing files are rebuilt, or put the node in doubt.
 
-// past is what the processes before have left on the disk.
+// past is what earlier processes left on the disk.
 type past struct {
 	disk string // the name of the disk that has the replicas
-	run  string // of this process: what a clean stop says counts with the marks of the same process
+	run  string // of this process: a clean stop counts only with marks of the same run
 	// clean says that the process before has stopped cleanly, or that there was none.
 	clean bool
-	// doubt says that something is missing which would show whether the replicas are whole.
+	// doubt says that a file is missing that would show whether the replicas are whole.
 	doubt bool
 }
 
@@ -51,8 +50,7 @@ var shutdown = durable.File{Name: "shutdown", Magic: "ASSAYEND", Most: 64}
 
 const running = "running"
 
-// stopped is what the file says after a clean stop. Before there were runs, it had the first word
-// only.
+// stopped is the file's content after a clean stop. Older versions wrote only the first word.
 func stopped(run string) string { return strings.TrimSpace("clean " + run) }
 
 // marks are what a node remembers of its partitions beside their logs, by their files' prefixes.
@@ -63,8 +61,8 @@ type marks struct {
 	Committed map[string]int64 `json:"committed"`
 	// Starts are where partitions begin.
 	Starts map[string]int64 `json:"starts"`
-	// Disk is the name under which the controllers know that this disk has the replicas. The first
-	// one is that of its controller's log. That log can be given up, and the replicas stay.
+	// Disk is the name under which the controllers know this disk's replicas. At first it is the
+	// name of its controller's log. It stays if that log is given up.
 	Disk string `json:"disk,omitempty"`
 	// Run is the process that has written this.
 	Run string `json:"run,omitempty"`
@@ -156,7 +154,7 @@ func (b *Broker) recover(names []string, disk, run string) error {
 	if err := open.Wait(); err != nil {
 		return err
 	}
-	b.save() // a mark above what the log has left would call committed what comes there next
+	b.save() // a mark above the log's end would commit the next append
 	return b.Err()
 }
 

@@ -16,11 +16,11 @@ import (
 	"github.com/assay-project/assay/broker/replication"
 )
 
-// This file has how an operator replaces a node that is gone for good: remove it, and add another.
+// This file lets an operator replace a node that is gone for good: remove it, and add another.
 
-// Remove ends the part of a node in the cluster, whether it is up or not. The node has no vote
-// among the controllers any more, and its replicas go to brokers that have none of the partition.
-// It is refused if the node has the only replica in sync of a partition, unless force is set.
+// Remove takes a node out of the cluster, whether it is up or not. It loses its vote among the
+// controllers, and its replicas move to other brokers. Without force, Remove refuses a node that
+// has the only replica in sync of a partition.
 func (o *Operator) Remove(ctx context.Context, node int32, force bool) error {
 	return o.decide(ctx, controller.Request{Remove: &controller.Removal{Node: node, Force: force}})
 }
@@ -63,11 +63,11 @@ const (
 	activeTime = 2 * time.Second
 	// activePatience is how long an operator's request waits for an active controller.
 	activePatience = 10 * time.Second
-	// decideTime is how long the active controller has at a time. A new one copies the log.
+	// decideTime bounds one request to the active controller. A new member copies the log in it.
 	decideTime = 15 * time.Second
 )
 
-// decide has the active controller carry out a request, and looks for it as long as ctx and
+// decide sends a request to the active controller. It searches for one as long as ctx and
 // activePatience allow.
 func (o *Operator) decide(ctx context.Context, req controller.Request) error {
 	for found := time.Now(); ; {

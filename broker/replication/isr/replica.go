@@ -31,9 +31,8 @@ var (
 	_ replication.Selector = (*replica)(nil)
 )
 
-// replica is this node's copy of one partition, with a log of its own. The log begins with a frame
-// that names the topic, and has one frame for each batch: so the logs of all replicas are the same,
-// byte by byte, as far as they have the same batches.
+// replica is this node's copy of one partition, with its own log. The first frame names the topic,
+// and each batch is one more frame. So replicas with the same batches have the same bytes.
 type replica struct {
 	b  *Broker
 	fs vfs.FS
@@ -52,8 +51,8 @@ type replica struct {
 	part       *partitions.Index // of the machine; nil until the log has its first frame
 	cuts       uint64
 	rebuilding bool
-	// startLost: power has taken the end of the log, up to a place before that where the partition
-	// begins by now. As a follower it begins where its leader does, and as a leader there.
+	// startLost: after a power loss, the log ends before the partition's start. A follower then
+	// resets to its leader's start, and a leader to the partition's.
 	startLost bool
 	copying   int32 // the leader epoch in which it asks where its leader's log begins; 0: it does not
 	gone      bool  // deleted, or the node stops
@@ -66,7 +65,7 @@ type replica struct {
 	leading   // while it leads
 }
 
-// groups makes a machine have one partition: partition p of a topic lives in group p.
+// groups gives a machine exactly one partition: partition p of a topic lives in group p.
 const groups = partitions.MaxPartitions
 
 // open recovers a partition's log. The names are those of all files of this node. named says that
@@ -104,15 +103,15 @@ func (b *Broker) open(k key, names []string, named bool) (*replica, error) {
 	return r, nil
 }
 
-// lacks is the error for a log without something that this node has confirmed. Others count on it.
+// lacks is the error for a log that has lost confirmed data. Other nodes rely on that data.
 func (k key) lacks(what string, args ...any) error {
 	return fmt.Errorf("partition %d of topic %v: %w: %s; nothing was changed; restore it; only if other nodes have everything that this one has, empty its disk",
 		k.partition, k.topic, commitlog.ErrCorrupt, fmt.Sprintf(what, args...))
 }
 
-// commit sets the high watermark. It never lies above the end of the log: what came there next
-// would count as committed. Only a recovery and a truncation shorten a log below it, and lower it
-// first. The caller holds mu, or nobody else knows the replica.
+// commit sets the high watermark. It is never above the log's end, or the next append would count
+// as committed. Recovery and truncation lower it before they shorten the log. The caller holds mu,
+// or nobody else knows the replica.
 func (r *replica) commit(offset int64) {
 	if end := r.part.LogEnd(); offset > end {
 		panic(fmt.Sprintf("partition %d of topic %v: the high watermark %d is above the log's end %d", r.partition, r.topic, offset, end))
@@ -151,7 +150,7 @@ func (r *replica) name(topic string) error {
 
 // decide has the replica be what the controllers say.
 func (r *replica) decide(c *controller.Cluster, t *controller.Topic) {
-	r.writer <- struct{}{} // nothing that was appended in another role comes after this
+	r.writer <- struct{}{} // no append of another role comes after this
 	defer func() { <-r.writer }()
 	syncs := r.b.syncs(t)
 	if syncs != r.syncs { // before anything counts by the other rule
@@ -206,7 +205,7 @@ func (r *replica) close() {
 	r.stop()
 	r.writer <- struct{}{}
 	defer func() { <-r.writer }()
-	_ = r.log.Close() // where something could not be written, the log has said so
+	_ = r.log.Close() // the log has already reported a failed write
 }
 
 // Replica implements replication.Broker.
@@ -280,8 +279,8 @@ func (r *replica) AppendBatches(dst []byte, entries []partitions.Entry) ([]byte,
 // Watch implements replication.Replica.
 func (r *replica) Watch(wake chan<- struct{}) (stop func()) { return r.readers.Add(wake) }
 
-// patience is how long a producer waits at most: by then a follower that is missing has left the
-// ISR, and a leader that is missing has lost its place.
+// patience bounds a producer's wait. By then a missing follower has left the ISR, and a missing
+// leader has been replaced.
 func (b *Broker) patience() time.Duration {
 	if b.opts.Timeout > 0 {
 		return b.opts.Timeout
@@ -397,7 +396,7 @@ func (s *scratch) add(part *partitions.Index, base int64, epoch int32, batch []b
 	s.frames = append(s.frames, commitlog.Frame{Epoch: uint32(epoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: s.payloads[at:]})
 }
 
-// wait returns what waits until a stored batch is committed.
+// wait returns a function that waits until a stored batch is committed.
 func (r *replica) wait(batch *produce.Batch) func(context.Context) (int64, error) {
 	w := waiting.New(time.Now())
 	r.mu.Lock()

@@ -19,15 +19,15 @@ import (
 // disk has not failed: the node goes on when there is room.
 
 const (
-	// yieldGap is the least time between two attempts to have others lead, mostYieldGap the greatest.
-	// Where every disk is full, leaders would change all the time.
+	// yieldGap and mostYieldGap bound the time between two attempts to hand over leaderships. If
+	// every disk is full, leaders would otherwise change all the time.
 	yieldGap, mostYieldGap = 2 * time.Second, 5 * time.Minute
 )
 
 // room returns why this node takes no new messages for now, or nil. The error is Kafka's.
 func (b *Broker) room() error { return produce.Room(b.cfg.FS) }
 
-// refused is the answer to a producer whose batch the log has refused, with nothing of it stored.
+// refused is the answer to a producer whose batch the log has refused. Nothing was stored.
 func (b *Broker) refused(cause error) error {
 	if vfs.CauseOf(cause) == vfs.Space {
 		b.noSpace.Store(time.Now().UnixNano())
@@ -41,7 +41,7 @@ func (b *Broker) put(f durable.File, content []byte) error {
 	return f.Insist(b.on, b.cfg.FS, content, b.logger)
 }
 
-// later looks at the cluster again, since a partition could not be made.
+// later retries the cluster's state, because a partition could not be created.
 func (b *Broker) later() {
 	time.AfterFunc(durable.RetryGap, func() { task.Wake(b.news) })
 }

@@ -24,8 +24,7 @@ const (
 	MsgFetched
 	// MsgBeginning answers a Request with a Beginning. It has the start of the log, in JSON.
 	MsgBeginning
-	// fetchVersion is the first one in which a follower says what it knows to be committed
-	// (KIP-1166).
+	// fetchVersion is the first version in which a follower sends its high watermark (KIP-1166).
 	fetchVersion = 18
 )
 
@@ -122,8 +121,7 @@ func decodeFetch(body []byte) (req *kmsg.FetchRequest, err error) {
 	return req, nil
 }
 
-// serveFetch answers a follower, at once when there is something that it lacks, or else when there
-// is or when it has waited for long enough.
+// serveFetch answers a follower as soon as it lacks something, or when its wait is over.
 func (b *Broker) serveFetch(c *peer.Conn, s *session, buf *buffers, body []byte) error {
 	req, err := decodeFetch(body)
 	if err == nil {
@@ -198,7 +196,7 @@ type answering struct {
 	asked     *session
 	from      int32
 	epoch     int64 // of its process
-	first     bool  // of this request: only then does it say anything new of the follower
+	first     bool  // first pass: only then does the request have news of the follower
 	wake      chan<- struct{}
 	watched   []func()
 	batches   []byte // all that go into the answer
@@ -238,9 +236,8 @@ func (a *answering) read() *kmsg.FetchResponse {
 	return resp
 }
 
-// partition answers for one partition. A fetch counts as progress of the follower only if its log
-// is a prefix of this one, and if both know the same leader: what it says else is about another
-// log.
+// partition answers for one partition. A fetch counts as progress only if the follower's log is a
+// prefix of this one, and both know the same leader. Otherwise it describes another log.
 func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, out *kmsg.FetchResponseTopicPartition) {
 	r.mu.Lock()
 	switch {
@@ -265,8 +262,7 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 		}
 	}
 	start := first(part)
-	// Also where no record is left to compare, its history has to be this one: it knows producers
-	// by it.
+	// The histories must match even if no record is left: they tell the follower its producers.
 	other := p.FetchOffset > 0 && part.EpochAt(p.FetchOffset-1) != p.LastFetchedEpoch
 	if p.FetchOffset < start || p.FetchOffset > part.LogEnd() || other {
 		out.ErrorCode, out.LogStartOffset = kerr.OffsetOutOfRange.Code, start
@@ -277,8 +273,8 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 		r.fetched(a.from, a.epoch, p.FetchOffset, p.LogStartOffset)
 	}
 	out.HighWatermark, out.LogStartOffset = r.committed, part.LogStart()
-	// A high watermark must not linger if the follower's consumers wait for it, or if too few would
-	// be in sync without this node for the next leader to commit the same again.
+	// Send the high watermark at once if the follower's consumers wait for it. Do so too if the
+	// next leader would have too few replicas in sync to commit it again.
 	a.urgent = a.urgent || r.committed > p.HighWatermark && (r.b.opts.Closest || len(r.is.ISR) <= r.min)
 	epoch := r.is.LeaderEpoch
 	r.mu.Unlock()
@@ -293,7 +289,7 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 		out.ErrorCode = kerr.KafkaStorageError.Code
 		return
 	}
-	if !r.leadsIn(epoch) { // what was read may be the next leader's, behind what the follower lacks of it
+	if !r.leadsIn(epoch) { // the bytes may be the next leader's, and leave a gap at the follower
 		a.batches, out.ErrorCode = a.batches[:begin], kerr.NotLeaderForPartition.Code
 		return
 	}
@@ -344,9 +340,8 @@ type Part struct {
 	Has map[int32]int64 `json:"has,omitempty"`
 }
 
-// flushedTo returns the offset up to which the replica has everything on its disk. Where it has
-// nothing that is not removed already, that is 0: after a loss of power its log may begin earlier
-// again. The caller holds mu.
+// flushedTo returns the offset up to which the replica has flushed. It is 0 if all flushed records
+// are removed: after a power loss, the log may begin earlier again. The caller holds mu.
 func (r *replica) flushedTo() int64 {
 	if offset := r.part.HighWatermark(r.log.Flushed()); offset > r.part.LogStart() {
 		return offset

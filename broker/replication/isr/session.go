@@ -10,11 +10,9 @@ import (
 	"github.com/assay-project/assay/broker/peer"
 )
 
-// A follower with a thousand partitions says in each request only what has changed since the one
-// before, and is told only of partitions of which there is something to tell: Kafka's incremental
-// fetch sessions (KIP-227). A session is as old as its connection, so that neither side can
-// remember another one than the other does. Its requests have the numbers 0, 1, 2, ... as Kafka's
-// session epochs; 0 has everything.
+// These are Kafka's incremental fetch sessions (KIP-227): requests and answers name only partitions
+// that have changed. A session lives as long as its connection, so both sides always remember the
+// same one. Requests are numbered from 0, like Kafka's session epochs. Request 0 names everything.
 
 // told is what a follower has said on its connection.
 type told struct {
@@ -22,8 +20,7 @@ type told struct {
 	parts  map[key]kmsg.FetchRequestTopicPartition
 }
 
-// reduce leaves of a request, which names everything that is wanted, what its leader does not know
-// yet.
+// reduce cuts a full request down to what the leader does not know yet.
 func (s *told) reduce(req *kmsg.FetchRequest) {
 	now := make(map[key]kmsg.FetchRequestTopicPartition)
 	for i := range req.Topics {
@@ -62,7 +59,7 @@ func samePlace(a, b *kmsg.FetchRequestTopicPartition) bool {
 // session is what a leader has heard on a connection of a follower.
 type session struct {
 	number int32 // of the next request
-	order  []key // as they came: what is done for each does not depend on chance
+	order  []key // in the order of arrival, to be deterministic
 	parts  map[key]*wanted
 }
 

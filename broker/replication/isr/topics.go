@@ -39,7 +39,7 @@ func (b *Broker) Cluster(context.Context) replication.Cluster {
 	if len(alive) == 0 {
 		alive = b.brokers
 	}
-	if !in(alive, c.Controller) { // clients ask brokers only, and each of those passes on what it is asked, once there is a controller
+	if !in(alive, c.Controller) { // clients ask only brokers, which forward requests once there is a controller
 		c.Controller = alive[int(c.Controller)%len(alive)]
 	}
 	c.Nodes = replication.Locate(b.port, all)
@@ -70,8 +70,8 @@ func view(c *controller.Cluster, t *controller.Topic) replication.Topic {
 	return out
 }
 
-// do has the controllers carry out a command, and waits until this node knows what became of it.
-// The error is Kafka's.
+// do sends a command to the controllers, and waits until this node knows the result. The error is
+// Kafka's.
 func (b *Broker) do(ctx context.Context, cmd controller.Command) error {
 	end, why := b.link.Do(ctx, cmd)
 	if why != nil {
@@ -179,8 +179,8 @@ func (b *Broker) CreateTopic(ctx context.Context, asked replication.TopicSpec) (
 	return out, false, err
 }
 
-// awaitBrokers waits, for two sessions at most, until enough brokers have registered: clients are
-// there before a cluster has begun.
+// awaitBrokers waits up to two sessions until enough brokers have registered. Clients may come
+// before the cluster has formed.
 func (b *Broker) awaitBrokers(ctx context.Context, enough func(c *controller.Cluster) bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*b.opts.Session)
 	defer cancel()
@@ -198,8 +198,8 @@ func (b *Broker) awaitBrokers(ctx context.Context, enough func(c *controller.Clu
 	}
 }
 
-// awaitReplicas waits until the brokers that a client has chosen have registered. Of a broker that
-// is no node of this cluster, the controllers say that it is unknown.
+// awaitReplicas waits until the brokers that a client chose have registered. The controllers refuse
+// brokers that are not in this cluster.
 func (b *Broker) awaitReplicas(ctx context.Context, replicas ...[]int32) error {
 	missing := int32(0)
 	b.awaitBrokers(ctx, func(c *controller.Cluster) bool {
@@ -275,7 +275,7 @@ func (b *Broker) GrowTopic(ctx context.Context, spec replication.TopicSpec) (out
 	return b.grow(ctx, t, replicas, spec.Validate)
 }
 
-// grow adds partitions to a topic, if that still has those that it had.
+// grow adds partitions to a topic, if their number has not changed meanwhile.
 func (b *Broker) grow(ctx context.Context, t *controller.Topic, replicas [][]int32, validate bool) (out replication.Topic, err error) {
 	cmd := controller.Command{Grow: &controller.Creation{ID: t.ID, Before: len(t.Partitions), Partitions: replicas}}
 	c, _ := b.known()

@@ -92,8 +92,8 @@ func (b *Broker) appendFrame(kind uint8, payload []byte) (commitlog.Frame, error
 		return f, coded.TimedOut("the disk failed during the append")
 	}
 	if err := b.state.apply(f); err != nil {
-		// The frame was made from the machine's own state, so this cannot happen; what is known to
-		// be wrong must not be acknowledged.
+		// This cannot happen: the frame came from the machine's own state. But never acknowledge a
+		// frame that is known to be wrong.
 		b.state.Fail("apply", err)
 		return f, coded.TimedOut("the log does not follow its own state")
 	}

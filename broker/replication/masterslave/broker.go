@@ -43,7 +43,7 @@ type Broker struct {
 
 	cfg     Config
 	opts    Options
-	rules   protocol.Config // what the state goes by; never changes
+	rules   protocol.Config // the state's configuration; never changes
 	config  uint64          // its fingerprint
 	self    replication.Member
 	log     *commitlog.Log
@@ -83,7 +83,7 @@ type state struct {
 	sweeping bool // sweeper is set
 }
 
-// following is what goes on as long as this node follows in one epoch.
+// following is the work of this node while it follows in one epoch.
 type following struct {
 	epoch  int32
 	ctx    context.Context // ends with the epoch
@@ -94,8 +94,7 @@ type following struct {
 // view is what the owner of the state publishes.
 type view struct {
 	protocol.View
-	// Machine is the state that the log's frames give. It lives on; a truncation replaces it by
-	// another one.
+	// Machine is the state built from the log's frames. Only a truncation replaces it.
 	Machine *partitions.Machine
 }
 
@@ -136,7 +135,7 @@ func Open(cfg Config) (*Broker, error) {
 	return b, nil
 }
 
-// takeRole takes up the role that the disk gives. found=false: there is no meta file.
+// takeRole resumes the role stored on the disk. found=false: there is no meta file.
 func (b *Broker) takeRole(m protocol.Meta, found bool) error {
 	if found && int64(m.Epoch) < int64(b.log.LastEpoch()) {
 		return fmt.Errorf("%w: it is an old one, which knows epoch %d, and the log has frames of epoch %d: %s", ErrMeta, m.Epoch, b.log.LastEpoch(), withoutMeta)

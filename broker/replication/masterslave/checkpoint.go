@@ -15,11 +15,11 @@ import (
 type summary struct {
 	machine *partitions.Machine
 	epochAt epochFrame
-	// removal is the end of the latest frame that removes a part of the log, until the segments are
-	// gone, too; 0: there is nothing to do.
+	// removal is the end of the latest frame that removes a part of the log. It is 0 once the
+	// segments are gone.
 	removal int64
-	// freed is the end of the latest frame that may have left segments without a record that somebody
-	// needs, until the leader has looked; 0: there is none.
+	// freed is the end of the latest frame that may have made segments unneeded. It is 0 once the
+	// leader has checked.
 	freed int64
 }
 
@@ -92,8 +92,8 @@ func (b *Broker) loads(s *summary) func(from io.Reader) error {
 	return s.load(b.self.Group, b.opts.Groups)
 }
 
-// saving is work for the goroutine that writes checkpoints: one at a boundary, or, without a state,
-// the removal of what is before it.
+// saving is a task for the checkpoint goroutine: write a checkpoint at a boundary or, without a
+// state, remove what is before it.
 type saving struct {
 	at    commitlog.Boundary
 	state io.WriterTo
@@ -141,7 +141,7 @@ func (b *Broker) saves() {
 	}
 }
 
-// save writes a checkpoint. Without one the next start takes longer, and that is all.
+// save writes a checkpoint. A failure only slows the next start.
 func (b *Broker) save(s saving) {
 	if err := b.log.Checkpoint(s.at, s.state); err != nil && !errors.Is(err, commitlog.ErrPosition) {
 		b.logger.Warn("no checkpoint was written", "group", b.self.Group, "position", s.at.Position, "err", err)

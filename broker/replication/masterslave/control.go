@@ -10,7 +10,7 @@ import (
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
-// callTimeout is how long a node gets for an operation that writes nothing, over slow links, too.
+// callTimeout bounds a request that writes nothing, also over slow links.
 const callTimeout = 2 * time.Second
 
 // call asks another node.

@@ -9,7 +9,7 @@ import (
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
-// disk is the broker as the protocol changes what the node has. Its caller owns the state.
+// disk is the broker as a protocol.Disk. Its caller owns the state.
 type disk struct{ b *Broker }
 
 var _ protocol.Disk = disk{}

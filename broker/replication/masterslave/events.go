@@ -35,7 +35,7 @@ func (b *Broker) openLog(existing bool) (err error) {
 // alone says that no other node has this log.
 func (b *Broker) alone() bool { return len(b.rules.Group) == 1 }
 
-// tellOpened tells what this node has and remembers at its start.
+// tellOpened reports the node's log and role at its start.
 func (b *Broker) tellOpened() {
 	if b.watched != nil {
 		e := roleEvent(b.state.Remembered())

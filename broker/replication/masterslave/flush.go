@@ -44,8 +44,7 @@ func (b *Broker) flushes() {
 	}
 }
 
-// settles makes durable what the log has recorded of itself, apart from the flusher, since nobody
-// waits for it.
+// settles syncs the log's own record. It runs apart from the flusher, since nobody waits for it.
 func (b *Broker) settles() {
 	for range task.Ticks(b.ctx, b.failed, flushInterval) {
 		if err := b.log.Settle(); err != nil {

@@ -18,7 +18,7 @@ import (
 const (
 	redialMin  = 50 * time.Millisecond
 	redialMax  = time.Second
-	idleGap    = 100 * time.Millisecond // the most, while the leader answers that it does not lead yet: a promote is under way
+	idleGap    = 100 * time.Millisecond // the limit while the leader does not lead yet: a promote is under way
 	refusedGap = 500 * time.Millisecond // a refused follower asks again: a promote may have changed the answer
 )
 
@@ -59,8 +59,7 @@ func (b *Broker) follows() {
 	}
 }
 
-// restOrEpoch waits until d has passed, or true: until the epoch is another one, which may have a
-// leader that answers.
+// restOrEpoch waits for d. It returns true early if the epoch changes: its leader may answer.
 func (b *Broker) restOrEpoch(d time.Duration, epoch int32) bool {
 	rest := time.NewTimer(d)
 	defer rest.Stop()
@@ -113,8 +112,8 @@ func (b *Broker) pullFrom(leader replication.Member, epoch int32) (pulled bool, 
 	return p.pulled, err
 }
 
-// puller is one connection to a leader. Its loop sends a pull and reads the answer; a second
-// goroutine tells flushed positions in between, so that neither waits for the other's news.
+// puller is one connection to a leader. Its loop sends pulls and reads answers. A second goroutine
+// sends flushed positions, so that neither waits for the other.
 type puller struct {
 	b       *Broker
 	leader  replication.Member
@@ -145,9 +144,8 @@ func (p *puller) tell(notify <-chan struct{}) {
 	}
 }
 
-// sendFlushed tells what is flushed at the moment at which it speaks: this log may have been
-// truncated since it was told to speak, and what was flushed before says nothing of the bytes that
-// were copied to the same place since.
+// sendFlushed reads the flushed position just before it sends it. The log may have been truncated
+// since the wake-up, and an older position says nothing about bytes copied there since.
 func (p *puller) sendFlushed() error {
 	p.turn <- struct{}{}
 	defer func() { <-p.turn }()

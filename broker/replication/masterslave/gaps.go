@@ -16,7 +16,7 @@ type heard struct {
 	joining bool      // it may have forgotten a newer epoch
 }
 
-// told notes that another node has answered. What it said was taken before.
+// told notes that another node has answered. The answer was already applied.
 func (b *Broker) told(node int32, h heard) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -47,8 +47,8 @@ func (b *Broker) leads(ctx context.Context) bool {
 	return err == nil && epoch != 0 && b.leadsStill(ctx, since, epoch, others)
 }
 
-// leadsStill waits until so many other nodes have said that they know no newer epoch. They must
-// have been asked after a moment.
+// leadsStill waits until enough other nodes, asked after a moment, say that they know no newer
+// epoch.
 func (b *Broker) leadsStill(ctx context.Context, since time.Time, epoch int32, others int) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// errStopped is returned for what was asked of a broker that is closing.
+// errStopped is returned for requests to a broker that is closing.
 var errStopped = errors.New("the node is stopping")
 
 // run does what comes with time, and stops the broker.
@@ -73,7 +73,7 @@ func (b *Broker) lead(ctx context.Context, f func() error) error {
 // own waits until nobody else owns the state. Without an error disown has to follow.
 func (b *Broker) own(ctx context.Context) error {
 	select {
-	case b.owner <- struct{}{}: // mostly nobody else owns it: no need to be told of the end of anything
+	case b.owner <- struct{}{}: // usually it is free, and there is no need to watch for an end
 		return nil
 	default:
 	}
@@ -112,7 +112,7 @@ func (b *Broker) publish() {
 	}
 }
 
-// endFollowing ends what follows in an epoch that is over, or into a log that takes nothing more.
+// endFollowing stops following when the epoch is over, or the log takes no more writes.
 func (b *Broker) endFollowing(v *view) {
 	f := &b.state.follow
 	switch {
@@ -171,7 +171,7 @@ func (v *view) sameForReaders(w *view) bool {
 	return v.Epoch == w.Epoch && v.Leading == w.Leading && v.Readable == w.Readable && v.Rebuilding == w.Rebuilding && v.Cuts == w.Cuts
 }
 
-// sameTurn says that it is the same node's turn to lead, and this node's to follow it or not.
+// sameTurn reports whether two views have the same leader, and the same role for this node.
 func (v *view) sameTurn(w *view) bool {
 	return v.Epoch == w.Epoch && v.Leader == w.Leader && v.Joining == w.Joining && v.Ready == w.Ready && v.Failed == w.Failed
 }

@@ -18,8 +18,7 @@ var metaFile = durable.File{Name: "meta", Magic: "ASSAYMS1", Most: 4080}
 // error says what to do. A node that does not know its epoch must join its group again.
 var ErrMeta = errors.New("meta file")
 
-// belongs returns why a disk with this meta file is not this node's, or was written in another
-// group than the configured one; nil if it may be used.
+// belongs returns an error if this meta file is another node's, or was written in another group.
 func (b *Broker) belongs(m protocol.Meta) error {
 	switch {
 	case m.Cluster != b.cfg.Cluster || m.Group != b.self.Group || m.Node != b.cfg.Node:
@@ -33,7 +32,7 @@ func (b *Broker) belongs(m protocol.Meta) error {
 	return nil
 }
 
-// withoutMeta says what an operator can do about a meta file that is of no use.
+// withoutMeta says what an operator can do about an unusable meta file.
 const withoutMeta = "put the latest one back; or remove it: then this node keeps its log, and counts again when enough others have told it what they know"
 
 // loadMeta returns found=false when there is no meta file.

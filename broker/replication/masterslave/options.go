@@ -15,7 +15,7 @@ type Options struct {
 	Values map[string]string // all options in force, as text for ParseOptions
 }
 
-// OptionTable lists every option of the mode, but for the client's.
+// OptionTable lists every option of the mode, except the client's.
 func OptionTable() []options.Option {
 	return append(options.LogTable(), []options.Option{
 		{Name: "copies", Default: "2", Allowed: "2 to the size of the group", Doc: "copies that an acknowledged batch has, the leader's included; only with replication=sync"},

@@ -12,8 +12,8 @@ import (
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
-// Bounds of the connections that a node takes: so many of each node of its group (one to pull, some
-// to ask, those that are closing), and so many of administrators.
+// Limits of accepted connections: for each node of the group (one to pull, some to ask, some
+// closing), and for administrators.
 const (
 	connsPerPeer = 8
 	adminConns   = 64
@@ -22,15 +22,14 @@ const (
 // maxPeerConns bounds the connections that peers and administrators may have open.
 func (b *Broker) maxPeerConns() int { return connsPerPeer*len(b.rules.Group) + adminConns }
 
-// peerConn is an accepted connection. One goroutine reads it and answers control requests; the
-// first pull starts a second one, which answers pulls, since those wait while flushed positions go
-// on coming in.
+// peerConn is an accepted connection. One goroutine reads it and answers control requests. The
+// first pull starts a second one for pulls, because they wait while flushed positions keep coming.
 type peerConn struct {
 	b     *Broker
 	conn  *peer.Conn
 	node  int32              // the reader's: the follower that pulls here, 0 for none yet
 	held  atomic.Uint64      // its session, 0 for none yet; set by the shipper
-	early atomic.Int64       // what it has told to be flushed since its last pull; set by the reader, which may be faster than the shipper
+	early atomic.Int64       // its flushed position since its last pull; set by the reader, which may be ahead of the shipper
 	pulls chan protocol.Pull // to the shipper, has room for one; nil before the first pull; closed by the reader
 	ended chan struct{}      // closed when the shipper has ended
 }
@@ -223,7 +222,7 @@ func (c *peerConn) answer(p protocol.Pull) error {
 		c.held.Store(s.Session)
 	}
 	if s.Verdict == protocol.VerdictOK {
-		if at := c.early.Load(); at > 0 && held != 0 { // it may have come before this pull was counted, and then it did not count
+		if at := c.early.Load(); at > 0 && held != 0 { // it did not count if it came before this pull was counted
 			if err := c.b.do(c.b.ctx, func() { c.b.state.TakeFlushed(p.Node, protocol.Flushed{Session: held, Position: at}, time.Now()) }); err != nil {
 				return err
 			}
@@ -264,7 +263,7 @@ func (c *peerConn) ship(p protocol.Pull, s protocol.Shipment, first bool) (proto
 			}
 			s.Frames = raw
 		}
-		// A leader does not truncate in its epoch: if that is still the same, what was read is its log.
+		// A leader never truncates in its epoch. So in the same epoch, the bytes are valid.
 		v = c.b.seen()
 		if v.Epoch != p.Epoch || !v.Leading {
 			return protocol.Shipment{Verdict: protocol.VerdictEpoch, Epoch: v.Epoch}, nil

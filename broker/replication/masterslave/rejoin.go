@@ -29,8 +29,7 @@ func (b *Broker) rejoin(ctx context.Context, leader replication.Member, epoch in
 	return err
 }
 
-// askMatch asks the leader which of some boundaries, from the last to the first, its log has, too,
-// and where it starts.
+// askMatch is the protocol.Matcher for a leader.
 func (b *Broker) askMatch(ctx context.Context, leader replication.Member, epoch int32, boundaries []protocol.Boundary) (int, protocol.Boundary, error) {
 	resp, err := b.call(ctx, leader, protocol.Request{Op: protocol.OpMatch, Group: b.self.Group, Epoch: epoch, Members: b.rules.IDs, Boundaries: boundaries})
 	switch {
@@ -61,7 +60,7 @@ func (b *Broker) beginAnew(ctx context.Context, leader replication.Member, epoch
 	return err
 }
 
-// replace puts an empty log that begins elsewhere in the place of this one.
+// replace resets the log to an empty one with another start.
 func (b *Broker) replace(at commitlog.Boundary, state []byte, sum summary) error {
 	if err := b.log.Reset(at, bytes.NewBuffer(state)); err != nil {
 		return err

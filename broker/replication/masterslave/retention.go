@@ -16,14 +16,14 @@ import (
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
-// README.md, "Retention", argues why nothing is lost that somebody still needs.
+// README.md, "Retention", explains why nothing that is still needed is lost.
 
 // retains removes what is too old or too much.
 func (b *Broker) retains() {
 	for range task.Ticks(b.ctx, b.failed, retention.Gap) {
 		_ = b.do(b.ctx, func() { // an error means that the broker stops
 			b.log.SetSegmentBytes(grouped.SegmentBytes(b.state.machine, b.opts.Log.SegmentBytes))
-			b.removeSoon() // first, because what retain says now is not committed yet
+			b.removeSoon() // first, because retain's new decision is not committed yet
 			b.retain(time.Now())
 		})
 	}
@@ -57,9 +57,9 @@ func (b *Broker) retain(now time.Time) {
 	b.flushSoon()
 }
 
-// unneeded returns the position before which no partition has a record any more, once everybody has
-// copied what says so. Only where every node has that much may it go: a log that ends before
-// another one's start cannot be compared with it, and may have what the other has lost.
+// unneeded returns the position before which no partition has a record left. Every node must have
+// copied that far first: a log that ends before another one's start cannot be compared with it, and
+// may have what the other has lost.
 func (b *Broker) unneeded(copied int64) int64 {
 	s := &b.state
 	if s.freed == 0 || s.freed > copied {
@@ -111,8 +111,8 @@ func (p replica) Remove(ctx context.Context, offset int64) (start int64, err err
 	return p.part.LogStart(), nil
 }
 
-// removeSoon has the segments removed that the leader has said are not needed any more, once that
-// is committed and on this disk. Its caller owns the state.
+// removeSoon schedules the removal of the segments that the leader has released, once that decision
+// is committed and flushed. Its caller owns the state.
 func (b *Broker) removeSoon() {
 	s := &b.state
 	committed := s.Committed()

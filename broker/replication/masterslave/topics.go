@@ -27,7 +27,7 @@ func (b *Broker) agrees() {
 	}
 }
 
-// topicLog is the broker as the keeper of the topics sees it.
+// topicLog adapts the broker to package grouped.
 type topicLog struct{ b *Broker }
 
 var (

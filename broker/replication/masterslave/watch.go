@@ -12,12 +12,11 @@ import (
 )
 
 const (
-	// watchInterval is the time between two questions to a peer, and startGap the one during the start
-	// round and in doubt.
+	// watchInterval is the time between two status requests to a peer. startGap replaces it during
+	// the start round and in doubt.
 	watchInterval = 500 * time.Millisecond
 	startGap      = 100 * time.Millisecond
-	// startRound bounds how long a node that has a role waits for its peers' answers before it takes
-	// the role up.
+	// startRound bounds how long a node waits for its peers before it resumes its role.
 	startRound = 1500 * time.Millisecond
 	// waitsInterval is how often a node that cannot take part yet says whom it waits for.
 	waitsInterval = 5 * time.Second
@@ -30,7 +29,7 @@ func (b *Broker) sayWaits() {
 	}
 }
 
-// watch asks a peer how it is for as long as the broker runs.
+// watch polls a peer's status while the broker runs.
 func (b *Broker) watch(m replication.Member) {
 	var conn *peer.Conn // nil while there is none
 	defer func() {

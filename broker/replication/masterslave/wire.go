@@ -18,13 +18,13 @@ const (
 	MsgFlushed = peer.Protocol + 2 // a follower's log is flushed up to a position; no answer
 
 	maxPullBytes = 256
-	// maxShipBytes is what a leader puts into one answer, if the first frame is not longer;
-	// maxFramesBytes is what a follower takes.
+	// maxShipBytes limits a leader's answer, unless its first frame is longer. maxFramesBytes is
+	// the most that a follower accepts.
 	maxShipBytes   = 1 << 20
 	maxFramesBytes = 64 << 20
 
-	// pullWait is how long a leader waits for something to answer a pull with. So pulls are a
-	// connection's heartbeat.
+	// pullWait is how long a leader holds a pull while it has no news. So pulls are also
+	// heartbeats.
 	pullWait = 500 * time.Millisecond
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// failure is an error with a Kafka code whose text is for the client as it is.
+// failure is an error with a Kafka code. The client gets its text unchanged.
 type failure struct {
 	code *kerr.Error
 	text string

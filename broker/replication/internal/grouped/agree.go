@@ -21,7 +21,7 @@ import (
 // reaches all groups within it.
 const AgreeGap = 5e9
 
-// maxListed bounds what one answer to List tells, so that it fits into a message.
+// maxListed bounds one answer to List, so that it fits into a message.
 const maxListed = 1000
 
 // Listed is a topic in the answer to List.
@@ -41,7 +41,7 @@ type Agreement struct {
 	odd    map[uuid.UUID]int // topics that differed at the last check, and for how many checks in a row
 }
 
-// sayAgain is after how many looks a conflict that stays is logged again.
+// sayAgain is the number of checks after which a lasting conflict is logged again.
 const sayAgain = 60
 
 // Look compares the topics, and repairs those that differed at the previous call too.
@@ -62,8 +62,8 @@ func (a *Agreement) Look(ctx context.Context) error {
 	if err != nil || same {
 		return err
 	}
-	// A delete reaches group 0 last. So what it lacks was deleted here before, if this node
-	// leads still, and if somebody has deleted it.
+	// A delete reaches group 0 last. So if this node still leads, a topic that somebody deleted
+	// there was deleted here first.
 	if !s.leads(ctx) {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (a *Agreement) Look(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// take makes a topic what group 0 says. It may have lost that the topic has grown.
+// take makes a topic match group 0, which may have forgotten that the topic has grown.
 func (a *Agreement) take(ctx context.Context, own *partitions.Machine, t Listed) error {
 	s := a.Topics
 	old := own.TopicByName(t.Name)
@@ -148,7 +148,7 @@ func (l Listed) equals(t *partitions.Topic) bool {
 	return t != nil && t.Name == l.Name && t.Partitions == l.Partitions && maps.Equal(t.Configs, l.Configs)
 }
 
-// list returns the topics of group 0, or same=true if they are those of a machine.
+// list returns the topics of group 0, or same=true if they equal the machine's.
 func (s *Topics) list(ctx context.Context, own *partitions.Machine) (all []Listed, same bool, err error) {
 	req := Request{Op: List, ID: digest(own)}
 	for {
@@ -164,8 +164,8 @@ func (s *Topics) list(ctx context.Context, own *partitions.Machine) (all []Liste
 	}
 }
 
-// listed answers List: with the digest of all topics, and with those after a name if the digest is
-// not the one that was asked about.
+// listed answers List with the digest of all topics. If the request has another digest, it adds the
+// topics after a name.
 func (s *Topics) listed(ctx context.Context, r Request) Answer {
 	m, leading := s.Log.Machine()
 	out := Answer{ID: digest(m)}
@@ -193,7 +193,7 @@ func digest(m *partitions.Machine) string {
 	sum := uint64(0)
 	for _, t := range m.Topics() {
 		h := fnv.New64a()
-		_, _ = fmt.Fprint(h, t.ID, t.Partitions, t.Configs) // a hash takes everything; maps are printed in the order of their keys
+		_, _ = fmt.Fprint(h, t.ID, t.Partitions, t.Configs) // a hash never fails; maps are printed in key order
 		sum = sum*31 + h.Sum64()
 	}
 	return fmt.Sprintf("%x", binary.BigEndian.AppendUint64(nil, sum))

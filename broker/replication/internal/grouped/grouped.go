@@ -110,7 +110,7 @@ func (s *Topics) View(nodes []replication.Member) replication.Cluster {
 	return c
 }
 
-// placements says where the partitions of each group are: within a group they are all alike.
+// placements returns where each group's partitions are. Within a group they are all alike.
 func (s *Topics) placements() []replication.Placement {
 	out := make([]replication.Placement, s.Groups)
 	for _, m := range s.Members {
@@ -126,7 +126,7 @@ func (s *Topics) placements() []replication.Placement {
 	return out
 }
 
-// placed returns a topic whose partitions are where their groups are.
+// placed returns a topic with each partition placed on its group.
 func placed(t *partitions.Topic, groups []replication.Placement) replication.Topic {
 	out := replication.Topic{ID: t.ID, Name: t.Name, Configs: t.Configs, Partitions: make([]replication.Placement, t.Partitions)}
 	for p := range out.Partitions {
@@ -212,7 +212,7 @@ func (s *Topics) GrowTopic(ctx context.Context, spec replication.TopicSpec) (rep
 		}
 		grown, most = grown || has.Created, max(most, has.Partitions)
 	}
-	if most > count { // group 0 had lost its disks, and with them how many there are
+	if most > count { // group 0 lost its disks, and with them the number of partitions
 		spec.Partitions = most
 		return s.GrowTopic(ctx, spec)
 	}
@@ -326,7 +326,7 @@ func answerTo(err error) Answer {
 	return a
 }
 
-// find answers which topic of a name this leader has; one without id is none.
+// find returns this leader's topic of a name. An empty id means none.
 func (s *Topics) find(name string) Answer {
 	m, leading := s.Log.Machine()
 	if !leading {

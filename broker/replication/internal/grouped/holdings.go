@@ -5,7 +5,7 @@ import (
 	"github.com/assay-project/assay/broker/replication"
 )
 
-// maxHoldings bounds what one answer tells of topics, so that it fits into a message.
+// maxHoldings bounds the holdings in one answer, so that it fits into a message.
 const maxHoldings = 4096
 
 // Holdings returns what a node has of the partitions of these topics, in its own group. flushed and

@@ -16,8 +16,8 @@ import (
 // on every node, and time at every start.
 const MaxPartitions = 1 << 16
 
-// take appends what a request needs. A topic of another id may lose its name to the new one only if
-// it is the one that replaces names. The waiter is nil when there is nothing to wait for.
+// take appends what a request needs. A new topic takes the name of an existing one only if replaces
+// names that one. The waiter is nil if there is nothing to wait for.
 func (s *Topics) take(l Leadership, r Request, replaces uuid.UUID) (Answer, *waiting.Waiter, error) {
 	if r.Name == "" || len(r.Name) > partitions.MaxTopicName {
 		return Answer{}, nil, coded.Errorf(kerr.InvalidTopicException, "bad topic name (want 1 to %d bytes)", partitions.MaxTopicName)
@@ -47,7 +47,7 @@ func (s *Topics) takeCreate(l Leadership, old *partitions.Topic, r Request, repl
 	if old != nil && id == old.ID && r.Partitions > old.Partitions && s.Group != 0 { // this group was not told that it has grown
 		return s.takeGrow(l, old, r)
 	}
-	if old != nil && (id == uuid.Nil || id == old.ID || s.Group == 0) { // nobody tells group 0 what a topic is
+	if old != nil && (id == uuid.Nil || id == old.ID || s.Group == 0) { // group 0 decides, so nobody may tell it
 		return Answer{ID: old.ID.String(), Partitions: old.Partitions, Configs: old.Configs}, l.Await(old.End), nil
 	}
 	configs, err := Changed(r.Name, nil, replication.Settings{Set: r.Set})

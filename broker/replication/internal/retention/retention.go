@@ -38,8 +38,8 @@ type Removal struct {
 	Offset    int64
 }
 
-// Asked checks the offset of a client's request to remove records. committed is the high watermark,
-// for which -1 stands. The error is Kafka's.
+// Asked checks the offset of a client's request to remove records. Offset -1 means committed, the
+// high watermark. The error is Kafka's.
 func Asked(p *partitions.Index, offset, committed int64) (Removal, error) {
 	if offset == -1 {
 		offset = committed

@@ -17,8 +17,8 @@ type Waiter struct {
 	Since    time.Time
 	Deadline time.Time
 	Whole    bool // it wants all copies, also where a leader may do without them
-	// Note is what the answer lacks though it is no error; empty: nothing. It is set before the
-	// answer, and read after it.
+	// Note says how a successful answer is weaker than usual; empty: it is not. It is set before
+	// the answer, and read after it.
 	Note string
 	done chan error // has room for the one answer
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// answers holds what a leader tells clients of epochs and offsets against what Apache Kafka 4.4.0
-// says of the same log. Clients take some answers for a truncation, and then skip messages.
+// answers compares a leader's answers about epochs and offsets with Apache Kafka 4.4.0's for the
+// same log. Clients take some answers for a truncation, and then skip messages.
 func answers(w *World) {
 	w.Up()
 	first := w.epoch()
@@ -49,8 +49,8 @@ func answers(w *World) {
 	w.cutOff()
 }
 
-// cutOff cuts a record from the log of a leader that had not passed it on. Every replica then tells
-// the same of each epoch.
+// cutOff truncates a record that only the old leader had. All replicas must then agree on each
+// epoch.
 func (w *World) cutOff() {
 	if len(w.All()) < 3 {
 		return
@@ -81,7 +81,7 @@ func (w *World) cutOff() {
 // state is what a log has.
 type state struct {
 	start, end int64
-	oldest     int32 // the epoch of the first record; that of the leader if there is none
+	oldest     int32 // the epoch of the first record, or else the leader's
 }
 
 // ended is what OffsetForLeaderEpoch answers of an epoch.
@@ -169,7 +169,7 @@ func (c *client) reads(what string, log state, e ended, at int64) {
 	require.Equal(t, diverges || at == log.end, len(got.RecordBatches) == 0, explain)
 }
 
-// largest batches that a producer may ever send are replicated like all others.
+// largest: the largest batches that a producer may send are replicated like all others.
 func largest(w *World) {
 	w.Up()
 	want := string(make([]byte, records.MostBatchBytes-textAt))

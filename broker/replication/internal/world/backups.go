@@ -8,10 +8,10 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// Backups tests that a cluster that has lost every disk goes on with copies of them. If these are
-// of one moment, that is all. If each node was stopped and copied in its turn, later copies know of
-// later runs of the nodes before. Then an operator has to say that there is nothing newer: forget
-// removes the file that says what a node knows of the others.
+// Backups tests that a cluster goes on from copies of all its disks. Copies of one moment just
+// work. If the nodes were copied in turn, later copies know later runs of the earlier nodes. An
+// operator must then confirm that nothing is newer: forget removes the file in which a node
+// remembers the others.
 func Backups(w *World, forget func(d *vfs.Disk) error) {
 	w.Up()
 	sent := w.Fill(10)

@@ -19,7 +19,7 @@ import (
 	"github.com/assay-project/assay/broker/replication"
 )
 
-// served is a node as the server of Kafka's protocol needs it to answer readers.
+// served adapts a node to the Kafka server, for readers.
 type served struct{ replication.Broker }
 
 var _ kafka.Backend = served{}

@@ -14,8 +14,8 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// dying is a disk that takes some more changes, and then none. What it has then is what a crash
-// leaves at that moment.
+// dying is a disk that accepts a number of changes, and then none. It keeps what a crash would
+// leave at that moment.
 type dying struct {
 	vfs.FS
 	left atomic.Int64

@@ -180,7 +180,7 @@ type past struct {
 	acked  []string
 }
 
-// before is what happens before the damage: messages, a clean stop, more messages, and another one.
+// before runs before the damage: messages, a clean stop, more messages, and another stop.
 func (s situation) before(w *World) past {
 	p := past{victim: w.All()[len(w.All())-1], disks: make(map[int32]files)}
 	w.Up()
@@ -266,9 +266,8 @@ func (p past) again(w *World, s situation, file string, damaged []byte) (refused
 	return refused
 }
 
-// names judges whether an error names a file. Some errors name the partition once, and then all
-// segments of its log, the position at which one is missing, or the other file that may be the
-// reason.
+// names checks that an error names a file. It also accepts the partition with all its segments, the
+// position of a missing segment, or another file that may be the cause.
 func names(t *testing.T, err error, file string) {
 	text := err.Error()
 	i := strings.LastIndex(file, ".") + 1

@@ -18,10 +18,9 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// random is an experiment: producers send and readers read, nodes crash at random moments, are
-// stopped, are paused, and come back, the network is cut, disks fail or lose a part of the log, and
-// operators do what they may, several at once, and are interrupted. Whatever was acknowledged or
-// read has to be in every log at the end.
+// random is an experiment under load. Nodes crash, stop, pause and return. The network is cut, and
+// disks fail or lose data. Several operators act at once, and are interrupted. In the end, every
+// log must have all that was acknowledged or read.
 type random struct {
 	*World
 	Case
@@ -86,7 +85,7 @@ func (x *random) note(format string, args ...any) {
 	x.T.Log(time.Now().Format("05.000"), fmt.Sprintf(format, args...))
 }
 
-// start starts a node, and an operator sees to it if its disk was damaged too much.
+// start starts a node. If its disk is too damaged, an operator repairs it.
 func (x *random) start(id int32) {
 	x.note("start %d", id)
 	x.Start(id)
@@ -150,7 +149,7 @@ func (x *random) someLeader() (leader int32, b replication.Broker) {
 	return leader, b
 }
 
-// consume reads what any node shows to consumers, from where the reading has got to.
+// consume reads on from any node that serves consumers.
 func (x *random) consume() {
 	for !x.over.Load() && !x.T.Failed() { // one wrong reading says enough
 		time.Sleep(5 * trials.Fewer * time.Millisecond)
@@ -197,7 +196,7 @@ func (x *random) readFrom(id int32, b replication.Broker) {
 			}
 		} else {
 			x.read = append(x.read[:at], text)
-			x.epoch = max(x.epoch, v.Epoch) // a follower may be the first to show it; a leader that is over does not have it
+			x.epoch = max(x.epoch, v.Epoch) // a follower may show it first; a replaced leader lacks it
 		}
 	}
 }
@@ -285,7 +284,7 @@ func (x *random) short(id int32) {
 	x.heal = append(x.heal, func() { set(disk, false) })
 }
 
-// move is an operator's, who is interrupted after a while.
+// move runs an operator's action, and interrupts it after a while.
 func (x *random) move(id int32, limit time.Duration) {
 	if x.mode.Move != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
@@ -295,8 +294,8 @@ func (x *random) move(id int32, limit time.Duration) {
 	}
 }
 
-// hurt takes something from the log of a node after a clean stop. That is one disk less, as with a
-// wipe. Where the node does not start with what is left, its disk is replaced.
+// hurt removes a part of a node's log after a clean stop. That counts as a lost disk. If the node
+// does not start, its disk is replaced.
 func (x *random) hurt(id int32) {
 	x.Stop(id)
 	x.wiped = id
@@ -332,7 +331,7 @@ func (x *random) hurt(id int32) {
 	x.nodes[id].disk, _ = disk.Image(vfs.Empty)
 }
 
-// cutOrHeal does something to the network, or ends what was done to it longest ago.
+// cutOrHeal starts a network fault, or heals the oldest one.
 func (x *random) cutOrHeal(id int32) {
 	name := fmt.Sprintf("n%d", id)
 	rule, what := netsim.Rule{From: name, DelayMin: 20 * time.Millisecond, DelayMax: 100 * time.Millisecond}, "slow"

@@ -9,8 +9,8 @@ import (
 	"github.com/assay-project/assay/broker/events"
 )
 
-// rules are what no run of any mode may break, whatever clients see: they are judged on what the
-// nodes' disks have and on what the nodes decide. Call anew first.
+// rules hold in every run of every mode, whatever clients see. They are checked on the nodes' disks
+// and decisions. Call anew first.
 type rules struct {
 	mu        sync.Mutex // guards what follows
 	led       map[term]int32
@@ -18,7 +18,7 @@ type rules struct {
 	bad       []error
 }
 
-// term is an epoch of a group or, where each has a log of its own, of a partition.
+// term is an epoch of a group, or of a partition that has its own log.
 type term struct {
 	group, epoch int32
 	topic        uint64
@@ -38,7 +38,7 @@ type position struct {
 	end   int64
 }
 
-// of returns the sink of one process of a node. What it does after it was killed is not looked at.
+// of returns the sink of one process of a node. Events after its kill are ignored.
 func (r *rules) of(node, group int32, killed *atomic.Bool) events.Sink {
 	return func(e events.Event) {
 		if killed.Load() {

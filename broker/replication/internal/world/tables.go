@@ -68,7 +68,7 @@ func code(err error) *kerr.Error {
 	return ke
 }
 
-// appends: every answer to one, and whether the batch is in a log then. A refusal means never.
+// appends checks each answer to an append against the log. A refused batch is never stored.
 func appends(w *World) {
 	w.Up()
 	sent := w.Fill(3)
@@ -120,7 +120,7 @@ func appends(w *World) {
 		r = w.replica(leader)
 	}
 
-	// A producer that asks for nothing is told the offset at once, or waits as all others do.
+	// A producer with weaker acks gets the offset at once, or waits like all others.
 	a, err := r.Append(context.Background(), plain("no promise"), false)
 	require.NoError(w.T, err)
 	if a.BaseOffset < 0 {
@@ -217,7 +217,7 @@ func links(w *World) {
 	w.everywhere(sent)
 }
 
-// disks that fail stop the node's writes for good; what was acknowledged is there after a restart.
+// disks: a failed disk stops the node's writes for good. Acknowledged data survives a restart.
 func disks(w *World) {
 	w.Up()
 	faults := []func(d *vfs.Disk){func(d *vfs.Disk) { d.FailSync(true) }}
@@ -288,7 +288,7 @@ func reads(w *World) {
 	require.NoError(w.T, err)
 }
 
-// topics are made once, and one that is made again is another one.
+// topics: a topic is created once, and gets a new identity if it is created again.
 func topics(w *World) {
 	w.Up()
 	w.Fill(3)

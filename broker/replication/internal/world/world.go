@@ -85,7 +85,7 @@ type World struct {
 	options map[string]string
 	nodes   map[int32]*machine
 	rng     *rand.Rand
-	killed  []replication.Broker // they still run, against nothing
+	killed  []replication.Broker // they still run, but reach nothing
 	rules   rules
 	sent    int
 }
@@ -95,7 +95,7 @@ type machine struct {
 	disk *vfs.Disk
 	host *netsim.Host
 	b    atomic.Pointer[replication.Broker] // nil while down
-	dies vfs.FS                             // what the next broker has for a disk; nil: the disk
+	dies vfs.FS                             // the next broker's file system; nil: the disk
 	over *atomic.Bool                       // the latest broker was killed
 }
 
@@ -210,7 +210,7 @@ func (w *World) Start(ids ...int32) {
 	}
 }
 
-// try starts a node that is down, unless its disk keeps it from that.
+// try starts a node that is down, unless its disk prevents that.
 func (w *World) try(id int32) error {
 	w.T.Helper()
 	b, err := w.open(id)

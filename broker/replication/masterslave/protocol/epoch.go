@@ -13,6 +13,6 @@ func nextEpoch(above int32, index, n int) int32 {
 // first node.
 func firstEpoch(n int) int32 { return nextEpoch(0, 0, n) }
 
-// MaxEpoch bounds what a peer or a disk may make a node record: far above any real one, and far
-// below an overflow.
+// MaxEpoch bounds the epochs from peers and disks: far above any real one, and far below an
+// overflow.
 const MaxEpoch = 1 << 30

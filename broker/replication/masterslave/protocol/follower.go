@@ -7,7 +7,7 @@ import (
 	"github.com/assay-project/assay/broker/commitlog"
 )
 
-// ErrElsewhere says that a leader is not the one to follow any more, or that it does not lead.
+// ErrElsewhere says that this node should no longer follow a leader, or that it does not lead.
 var ErrElsewhere = errors.New("not the leader to follow")
 
 // NextPull says what this follower has; false when it does not follow in that epoch any more.
@@ -49,7 +49,7 @@ func (s *State) TakeShipment(epoch int32, sh Shipment) error {
 	return nil
 }
 
-// Fits returns why a frame of an epoch is not what this node may copy, nil when it may.
+// Fits returns an error if this node may not copy a frame of an epoch.
 func (s *State) Fits(epoch uint32) error {
 	if int64(epoch) > int64(s.meta.Epoch) {
 		return fmt.Errorf("the leader of epoch %d shipped a frame of epoch %d", s.meta.Epoch, epoch)
@@ -57,8 +57,8 @@ func (s *State) Fits(epoch uint32) error {
 	return nil
 }
 
-// copyError tells frames that do not fit, which were not appended, from a disk that failed and from
-// frames that are in the log now and mean nothing, which this node must not build on.
+// copyError separates three cases: frames that do not fit and were not appended, a failed disk, and
+// invalid frames that are now in the log. This node must not build on the last.
 func (s *State) copyError(err error) error {
 	if errors.Is(err, commitlog.ErrRefused) {
 		return err
@@ -92,8 +92,8 @@ func (s *State) TakeRefusal(epoch int32, p Pull, sh Shipment) {
 	}
 }
 
-// Rest answers a candidate that copies what this log has beyond its own, which ends with a
-// boundary. read reads the frames behind a position. v is this node's latest view.
+// Rest sends a candidate what this log has after the candidate's end. read reads the frames after a
+// position. v is this node's latest view.
 func (c *Config) Rest(v *View, epoch int32, from Boundary, read func(from, end int64) ([]byte, error)) Shipment {
 	if v.Epoch != epoch || v.Leading {
 		return Shipment{Verdict: VerdictEpoch, Epoch: v.Epoch}
@@ -114,13 +114,13 @@ func (c *Config) Rest(v *View, epoch int32, from Boundary, read func(from, end i
 	return s
 }
 
-// TakeRest appends what another node's log has beyond this one's, which ended at from when it was
-// asked. The epoch is recorded on both, and nobody leads it yet.
+// TakeRest appends what another node has after from, this log's end at the time of the request.
+// Both have recorded the epoch, and nobody leads it yet.
 func (s *State) TakeRest(epoch int32, from int64, frames []byte) error {
 	switch {
 	case s.meta.Epoch != epoch || s.lead != nil || s.failure != "":
 		return ErrElsewhere
-	case s.log.End() != from: // another promoter has it fetched, too
+	case s.log.End() != from: // another promoter has asked for the same fetch
 		return nil
 	}
 	if err := s.disk.Copy(frames); err != nil {

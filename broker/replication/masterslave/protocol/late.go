@@ -9,21 +9,20 @@ import (
 	"github.com/assay-project/assay/broker/replication/internal/coded"
 )
 
-// This file is about a leader whose followers did not confirm an append in time, where
-// on-timeout=refuse or degrade says that this changes more than the answer.
+// This file handles followers that do not confirm an append in time, with on-timeout=refuse or
+// degrade.
 
-// outOfStep is what such a leader waits for. Its followers keep up when enough of them have all
-// that the log had at a moment that is no longer ago than an append waits for its copies: then they
-// will confirm the next one in time, too. They are in step again when they have, besides,
-// everything that the leader has acknowledged alone.
+// outOfStep is what such a leader waits for. Followers keep up if enough of them reach a recent end
+// of the log within an append's timeout. Then they will confirm the next append in time, too. They
+// are in step again when they also have all that the leader acknowledged alone.
 type outOfStep struct {
 	goal   int64     // where the log ended when asked was set
-	asked  time.Time // since when followers are to reach it
+	asked  time.Time // when the leader set this goal
 	keepUp bool      // they did, in time. Nothing more is committed alone
 }
 
-// miss notes that an append up to a position has waited in vain. It is the followers' fault only
-// where the leader has done its own part.
+// miss notes that an append up to a position has timed out. The followers are to blame only if the
+// leader has done its part.
 func (s *State) miss(position int64, now time.Time) {
 	l := s.lead
 	if l == nil || s.failure != "" || s.cfg.OnTimeout == Weak {
@@ -47,7 +46,7 @@ func (s *State) miss(position int64, now time.Time) {
 func (s *State) watchLate(now time.Time) {
 	l, late := s.lead, s.lead.late
 	if l.copied >= late.goal && now.Sub(late.asked) > s.cfg.Timeout {
-		late.goal, late.asked = s.log.End(), now // they have caught up; whether they keep up shows now
+		late.goal, late.asked = s.log.End(), now // they have caught up; now see whether they keep up
 	}
 	late.keepUp = late.keepUp || l.copied >= late.goal
 	if !late.keepUp || l.copied < l.committed {
@@ -58,8 +57,8 @@ func (s *State) watchLate(now time.Time) {
 	s.cfg.Logger.Info("followers are back in step", "group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "copied", l.copied, "end", s.log.End())
 }
 
-// committable is the position up to which everything counts as committed: what has its copies or,
-// in a degraded leader, what its own copy has.
+// committable returns the position up to which everything has its copies. A degraded leader counts
+// only its own.
 func (s *State) committable() int64 {
 	l := s.lead
 	if own := s.ownCopy(); s.cfg.OnTimeout == Degrade && l.late != nil && !l.late.keepUp && own >= l.epochEnd {

@@ -28,7 +28,7 @@ type leadership struct {
 	late      *outOfStep  // nil: followers are in step, or it makes no difference
 	followers []*progress // of all other nodes of the group, in its order
 	stated    []FollowerStatus
-	dirty     bool // followers have changed since stated was made
+	dirty     bool // followers have changed since stated was built
 }
 
 // progress is what a follower has, as it says on its latest connection.
@@ -86,9 +86,9 @@ func (s *State) copyOf(p *progress) int64 {
 	}
 }
 
-// counted is the position that as many copies as the configuration asks for have reached. One of
-// them is always the leader's: with flush=leader, followers may be ahead of what it has flushed,
-// and however many they are, the leader could come back without it.
+// counted returns the position that the configured number of copies have reached. The leader's must
+// be one of them: with flush=leader, followers may be ahead of its flush, and it could restart
+// without that data.
 func (s *State) counted() int64 {
 	if s.cfg.Copies == 1 {
 		return s.ownCopy()
@@ -137,8 +137,7 @@ func (s *State) Advance(now time.Time) {
 	})
 }
 
-// weak is the answer to a producer whose batch is stored here and has not what the configuration
-// promises.
+// weak is the answer for a batch that is stored here, but lacks its promised copies.
 func (s *State) weak(position int64) error {
 	l := s.lead
 	if l == nil || s.failure != "" {
@@ -167,8 +166,8 @@ func (s *State) AwaitAgain(position int64, now time.Time) *waiting.Waiter {
 	return s.waiting.Put(waiting.Until(now, now.Add(s.cfg.Timeout)), position, true)
 }
 
-// AwaitCopies adds somebody who waits until a position has all its copies, also while the leader is
-// degraded: their answer cannot say that it did without. They do not hold up those behind them.
+// AwaitCopies adds a waiter that needs all copies, even while the leader is degraded, because its
+// answer cannot be marked as weaker. It does not hold up later waiters.
 func (s *State) AwaitCopies(position int64, now time.Time) *waiting.Waiter {
 	w := s.AwaitAgain(position, now)
 	w.Whole = true
@@ -192,8 +191,8 @@ func (s *State) RefuseWrite() error {
 	return nil
 }
 
-// Sweep gives those that have waited long enough a weak answer, which says what is missing, unless
-// the leader's copy alone counts from now on.
+// Sweep gives overdue waiters a weak answer that says what is missing, unless the leader now
+// degrades.
 func (s *State) Sweep(now time.Time) {
 	if position, any := s.waiting.Overdue(now); any {
 		s.miss(position, now)
@@ -206,7 +205,7 @@ func (s *State) Sweep(now time.Time) {
 	})
 }
 
-// Matching is what was found out about a pull before it is counted.
+// Matching is the result of comparing a pull with the log, before it is counted.
 type Matching struct {
 	epoch   int32 // in which this node led when it looked
 	verdict Verdict
@@ -258,7 +257,7 @@ func (s *State) TakePull(p Pull, m Matching, held uint64, now time.Time) (answer
 		return answer, false
 	}
 	if s.failure != "" || m.epoch != p.Epoch || m.verdict == VerdictEpoch || m.verdict == VerdictBusy {
-		answer.Verdict = VerdictBusy // the second and third: this node began to lead while it looked; the follower asks again
+		answer.Verdict = VerdictBusy // cases two and three: this node began to lead meanwhile; the follower asks again
 		return answer, false
 	}
 	f := l.follower(p.Node)
@@ -312,8 +311,8 @@ func (s *State) TakeFlushed(node int32, f Flushed, now time.Time) {
 	if p.session != f.Session || !p.matched {
 		return
 	}
-	// A follower whose log was refused truncates before it matches again, and what it had flushed
-	// until then says nothing any more: so a claim is kept only while the log matches.
+	// A refused follower truncates before it matches again, which voids its flushed position. So
+	// keep that position only while the log matches.
 	p.claimed = max(p.claimed, f.Position)
 	if at := min(p.claimed, p.appended); at > p.flushed {
 		p.flushed, l.dirty = at, true
@@ -321,12 +320,12 @@ func (s *State) TakeFlushed(node int32, f Flushed, now time.Time) {
 	}
 }
 
-// Serving says that this leader knows what is committed of what others have written before it.
+// Serving reports whether this leader knows how much of earlier epochs is committed.
 func (s *State) Serving() bool { return s.lead != nil && s.lead.committed >= s.lead.startEnd }
 
-// Witnesses returns how many other nodes must know no newer epoch, so that this leader can be sure
-// that no safe promote has passed it over: as many as hold a message with it. A leader that needs
-// no copies asks one node, if any has followed it. The node must lead.
+// Witnesses returns how many other nodes must know no newer epoch to prove that no safe promote has
+// replaced this leader: as many as share a message with it. A leader that needs no copies asks one
+// node, if any has followed it. The node must lead.
 func (s *State) Witnesses() int {
 	followed := slices.ContainsFunc(s.lead.followers, func(p *progress) bool { return p.session != 0 })
 	if s.cfg.Copies == 1 && followed {

@@ -25,7 +25,7 @@ type Pull struct {
 	Group     int32
 	Node      int32
 	Config    uint64 // see Config.Fingerprint
-	Session   uint64 // given by the leader's last answer on this connection, 0 before; positions count only under the current one
+	Session   uint64 // from the leader's last answer on this connection, or 0; positions count only in the current session
 	Epoch     int32  // the follower's
 	From      int64  // the follower's log end
 	Chain     uint64 // its chain there
@@ -41,7 +41,7 @@ type Shipment struct {
 	Session   uint64
 	End       int64 // the leader's log end, shipped or not
 	Committed int64
-	Serving   bool   // the leader serves reads: Committed covers all that it ever told a consumer
+	Serving   bool   // the leader serves reads: Committed covers all that it has shown to consumers
 	Frames    []byte // as the log stores them
 }
 
@@ -69,13 +69,13 @@ type Request struct {
 	Op          string           `json:"op"`
 	Group       int32            `json:"group"`
 	Epoch       int32            `json:"epoch,omitempty"`
-	Members     []int32          `json:"members,omitempty"`     // with Epoch: the group's nodes as the sender lists them, which says whom the epoch names
+	Members     []int32          `json:"members,omitempty"`     // with Epoch: the sender's list of the group, in which the epoch names a node
 	Incarnation uint64           `json:"incarnation,omitempty"` // OpLead: of the process that answered OpRecord
 	Node        int32            `json:"node,omitempty"`        // OpFetch
 	Boundaries  []Boundary       `json:"boundaries,omitempty"`  // OpMatch, OpHolds: from the last to the first; OpRest: the end of the log
 	Offset      int64            `json:"offset,omitempty"`      // OpStart: in bytes
 	Topic       *grouped.Request `json:"topic,omitempty"`
-	Holds       []string         `json:"holdings,omitempty"` // OpStatus, OpRecord, OpFetch: the topics of which the answer is to tell what the node holds
+	Holds       []string         `json:"holdings,omitempty"` // OpStatus, OpRecord, OpFetch: the topics whose holdings are wanted
 }
 
 // Boundary is the end of a frame, and the chain there.

@@ -14,8 +14,8 @@ import (
 // log, and Force was not given.
 var ErrUnsafe = errors.New("the promote is not safe")
 
-// ErrContended is returned by Promote when other promoters, or a leader that is still written to,
-// came between every attempt.
+// ErrContended is returned by Promote if other promoters, or writes to the old leader, disturbed
+// every attempt.
 var ErrContended = errors.New("the promote gave up, because the group kept changing")
 
 // PromoteRequest says who is to lead a group.
@@ -33,13 +33,13 @@ type PromoteResult struct {
 	Epoch  int32
 	Leader int32
 	Safe   bool // every message that was acknowledged with its copies is in the leader's log, if no disk lost what it had confirmed
-	// Alone are the nodes that may have acknowledged messages which nobody else has: with
-	// on-timeout=degrade, those that did not answer with all that they ever had.
+	// Alone are the nodes that may have acknowledged messages that nobody else has. With
+	// on-timeout=degrade, these are the nodes that did not answer with a sound log.
 	Alone   []int32
 	Forced  bool // it went on only because of Force
 	Answers []PromoteAnswer
-	// Asked is the highest epoch that it asked any node to record, also when it failed; 0: none. A
-	// node that went away over that may have recorded it.
+	// Asked is the highest epoch that the promote asked any node to record, even if it failed; 0:
+	// none. A node that stopped answering may have recorded it.
 	Asked int32
 }
 
@@ -134,9 +134,8 @@ func (p *promoter) attempts(ctx context.Context) (PromoteResult, error) {
 	return PromoteResult{}, fmt.Errorf("%w after %d attempts; the last one: %w", ErrContended, maxAttempts, last)
 }
 
-// giveBack makes the former leader lead again after a promote that failed halfway, under a newer
-// epoch and by the same rules, unless somebody leads by now. It returns the promote's error with
-// what became of the group.
+// giveBack restores the former leader after a promote failed halfway, unless somebody leads by now.
+// It uses a newer epoch and the same rules. It returns the promote's error, with the group's state.
 func (p *promoter) giveBack(ctx context.Context, failed error) error {
 	seen := p.ask(ctx, p.members, Request{Op: OpStatus, Group: p.req.Group})
 	if l := leaderAmong(seen); l.Node != 0 {
@@ -249,9 +248,9 @@ func (p *promoter) attempt(ctx context.Context) (res PromoteResult, again bool, 
 		}
 		return PromoteResult{Leader: cand.member.ID, Answers: report(seen)}, again, fmt.Errorf("%w: %s", ErrUnsafe, reason)
 	}
-	// Above the first epoch, too: an empty group may begin with it at any moment, and must not undo
-	// a forced promote by that. And above what this promote has asked for before: a node that went
-	// away over that may have recorded it, and would depose the new leader when it is back.
+	// Go above the first epoch: an empty group may adopt it at any moment, which must not undo a
+	// forced promote. Go above this promote's earlier requests, too: a silent node may have
+	// recorded one, and would depose the new leader on its return.
 	epoch := nextEpoch(max(highest(seen), firstEpoch(len(p.members)), p.recorded, p.req.Above), p.index(cand.member.ID), len(p.members))
 	res = PromoteResult{Epoch: epoch, Leader: cand.member.ID}
 
@@ -274,8 +273,7 @@ func (p *promoter) attempt(ctx context.Context) (res PromoteResult, again bool, 
 	cand = answers[0]
 	reason, _ = p.risk(ctx, answers, cand, false)
 	if reason != "" && missing != "" && p.req.Node != 0 {
-		// Nobody leads until somebody does: the group is not to wait for a candidate that cannot be
-		// reached.
+		// The group has no leader now, so it must not wait for an unreachable candidate.
 		return res, false, fmt.Errorf("%w: %s, and could not fetch it: %s", ErrUnsafe, reason, missing)
 	}
 	res.Safe, res.Alone = reason == "", alone(answers)
@@ -285,8 +283,8 @@ func (p *promoter) attempt(ctx context.Context) (res PromoteResult, again bool, 
 		return res, true, fmt.Errorf("node %d got ahead of node %d meanwhile", best.ID, cand.member.ID)
 	}
 	if !res.Safe && !p.req.Force {
-		// It was safe a moment ago. What has changed may change back; if not, the next attempt sees
-		// it before it records anything.
+		// It was safe a moment ago, and may be again. If not, the next attempt sees that before it
+		// records anything.
 		return res, true, fmt.Errorf("%w: %s", ErrUnsafe, reason)
 	}
 	res.Forced = !res.Safe
@@ -333,8 +331,7 @@ func (p *promoter) record(ctx context.Context, candidate replication.Member, epo
 	return answers
 }
 
-// tell tells the candidate to lead, more than once when no answer comes: being told again changes
-// nothing.
+// tell tells the candidate to lead, and retries without an answer. A repeat does no harm.
 func (p *promoter) tell(ctx context.Context, cand answer, epoch int32) (lead answer) {
 	for range 3 {
 		lead = p.ask(ctx, []replication.Member{cand.member}, Request{Op: OpLead, Group: p.req.Group, Epoch: epoch, Members: p.ids, Incarnation: cand.status.Incarnation})[0]
@@ -376,8 +373,8 @@ func (p *promoter) candidate(answers []answer) (answer, error) {
 	return answers[best], nil
 }
 
-// greatest returns the node with the most history, joining or not: where no promote is safe, the
-// log of a node that counts for nothing may be the last one with some messages.
+// greatest returns the node with the most history, even a joining one. If no promote is safe, its
+// log may have the last copy of some messages.
 func greatest(answers []answer, cand answer) answer {
 	for _, a := range answers {
 		if a.there() && cand.status.point().less(a.status.point()) {

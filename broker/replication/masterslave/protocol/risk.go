@@ -29,8 +29,7 @@ func (p *promoter) unsafe(answers []answer, cand answer, fetches bool) string {
 		}
 	}
 	need := len(p.members) - copies + 1
-	// When all are there, and as many as are needed have not lost their disks, the greatest log has
-	// whatever any disk still has.
+	// If all nodes answer and enough have kept their disks, the longest log has all that is left.
 	everything := there == len(p.members) && counted >= need
 	switch {
 	case cand.status.Joining:
@@ -49,11 +48,10 @@ func (p *promoter) unsafe(answers []answer, cand answer, fetches bool) string {
 	return ""
 }
 
-// risk returns why promoting cand on these answers could lose acknowledged messages, "" when it
-// cannot. With fetches it leaves out what the candidate can still fetch. It asks the candidate
-// whether its log really holds those that end in the same epoch and are shorter: not so when that
-// epoch's leader lost a part of its log and went on. again says that there was no answer, and that
-// another attempt may get one.
+// risk returns why promoting cand could lose acknowledged messages, or "". With fetches, it ignores
+// what the candidate can still fetch. It asks the candidate whether its log contains the shorter
+// logs of the same epoch. It may not, if that epoch's leader lost data and went on. again says that
+// the candidate did not answer, so another attempt may help.
 func (p *promoter) risk(ctx context.Context, answers []answer, cand answer, fetches bool) (reason string, again bool) {
 	if reason := p.unsafe(answers, cand, fetches); reason != "" {
 		return reason, false
@@ -83,8 +81,7 @@ func (p *promoter) holds(ctx context.Context, cand, a answer) (bool, error) {
 	return resp.Match == 0, resp.Err
 }
 
-// alone returns the nodes of which nobody knows what they have acknowledged with their own copy
-// alone, where leaders do that.
+// alone returns the nodes that may have acknowledged unknown messages with only their own copy.
 func alone(answers []answer) (nodes []int32) {
 	degrades := false
 	for _, a := range answers {
@@ -141,8 +138,8 @@ func report(answers []answer) []PromoteAnswer {
 	return out
 }
 
-// fetch has the candidate, whose answer is the first, copy what others have beyond it. It returns
-// why it still lacks something, "" when it does not or when nothing is known against it.
+// fetch makes the candidate, whose answer comes first, copy what others have beyond its log. It
+// returns why the candidate is known to lack something still, or "".
 func (p *promoter) fetch(ctx context.Context, answers []answer) string {
 	for _, a := range answers[1:] {
 		if !a.there() || !answers[0].status.point().less(a.status.point()) {
@@ -171,9 +168,8 @@ func (p *promoter) fetchFrom(ctx context.Context, answers []answer, node int32) 
 	return nil
 }
 
-// inTouch says whether the candidate can fetch what it lacks once nobody writes any more: what
-// leads now is in touch with it, and not far ahead. Where nobody leads, there is nothing to
-// interrupt.
+// inTouch reports whether the candidate can fetch the rest once writes stop: the leader reaches it,
+// and is not far ahead. Without a leader, no writes are interrupted.
 func (p *promoter) inTouch(seen []answer, cand answer) bool {
 	l := leaderAmong(seen)
 	if l.Node == 0 {

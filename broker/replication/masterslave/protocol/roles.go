@@ -15,8 +15,8 @@ import (
 // ErrRecorded is returned when a higher epoch is recorded already.
 var ErrRecorded = errors.New("a higher epoch is recorded")
 
-// Adopt records a higher epoch; the present one is recorded already. From its first line on this
-// node acknowledges nothing older.
+// Adopt records a higher epoch, and does nothing for the present one. From the start of the call,
+// this node acknowledges nothing older.
 func (s *State) Adopt(epoch int32) error {
 	switch {
 	case epoch < s.meta.Epoch:
@@ -30,7 +30,7 @@ func (s *State) Adopt(epoch int32) error {
 	}
 	if s.lead != nil {
 		s.cfg.Logger.Warn("role change: stopped leading", "group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "new_epoch", epoch)
-		s.committed = max(s.committed, s.lead.committed) // consumers who stay with this node are not to see less than before
+		s.committed = max(s.committed, s.lead.committed) // consumers that stay here must not see less than before
 	}
 	s.lead = nil
 	s.waiting.Fail(coded.TimedOut("leadership moved"))
@@ -56,8 +56,8 @@ func (s *State) Hear(epoch int32) {
 	}
 }
 
-// TakeLead makes this node lead its epoch, as a promoter asks for once enough nodes have recorded
-// it.
+// TakeLead makes this node lead its epoch. A promoter calls it once enough nodes have recorded
+// that.
 func (s *State) TakeLead(epoch int32, incarnation uint64, now time.Time) error {
 	switch {
 	case epoch < s.meta.Epoch:
@@ -71,7 +71,7 @@ func (s *State) TakeLead(epoch int32, incarnation uint64, now time.Time) error {
 	case s.lead != nil:
 		return nil
 	}
-	// What this node said that its log holds is what the promote was decided on.
+	// The promote was decided on what this node said about its log.
 	if err := s.flush(); err != nil {
 		return fmt.Errorf("flush before leading: %w", err)
 	}
@@ -79,7 +79,7 @@ func (s *State) TakeLead(epoch int32, incarnation uint64, now time.Time) error {
 	if err := s.remember("record the leadership"); err != nil {
 		return fmt.Errorf("record the leadership: %w", err)
 	}
-	if s.doubt { // from here on the group's truth is this log
+	if s.doubt { // from here on this log is authoritative
 		s.doubt = false
 		if err := s.prove(); err != nil {
 			return err
@@ -119,7 +119,7 @@ func (s *State) Obey(req Request, now time.Time) error {
 	return s.TakeLead(req.Epoch, req.Incarnation, now)
 }
 
-// Ignore says why a peer has nothing to do with this node.
+// Ignore logs, once, why this node ignores a peer.
 func (s *State) Ignore(m replication.Member, why error) {
 	if s.ignored[m.ID] != why.Error() {
 		s.ignored[m.ID] = why.Error()
@@ -155,8 +155,7 @@ func (s *State) TakeAnswer(m replication.Member, st Status, now time.Time) bool 
 	return true
 }
 
-// Resume has a node lead that was told to, and could not begin: it waited for other nodes, or for
-// room on its disk.
+// Resume starts a leadership that had to wait for other nodes, or for room on the disk.
 func (s *State) Resume(now time.Time) {
 	if s.ready && s.meta.Leading && s.lead == nil && s.failure == "" {
 		s.leadOn(now)
@@ -211,9 +210,9 @@ func (s *State) FinishStart(now time.Time) {
 	}
 }
 
-// informed says that this node knows every epoch that it may have recorded before it lost its disk,
-// or the file that says so. An epoch binds at least n-copies other nodes, so copies answers contain
-// one of them. All others is the most that can be asked.
+// informed reports whether this node knows every epoch that it may have recorded before it lost its
+// disk or meta file. At least n-copies other nodes record an epoch, so copies answers include one
+// of them. We can never require more than all other nodes.
 func (s *State) informed() bool {
 	counted := 0
 	for _, st := range s.heard {
@@ -240,8 +239,8 @@ func (s *State) endJoining() {
 	s.cfg.Logger.Info("role change: joined", "group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "end", s.log.End())
 }
 
-// differs returns what a peer's answer says that cannot be if its configuration is like this
-// node's, nil for nothing.
+// differs returns an error if a peer's answer shows that its configuration differs from this
+// node's.
 func (s *State) differs(m replication.Member, st Status) error {
 	switch {
 	case st.Group != m.Group || st.Groups != s.cfg.Groups:

@@ -17,8 +17,7 @@ import (
 //
 // ../README.md, "Proof", argues why this is enough.
 
-// TakeProof draws the conclusions from what the log knows of itself. It comes before anything is
-// confirmed.
+// TakeProof reads the log's own record of what was durable. Call it before anything is confirmed.
 func (s *State) TakeProof(rec commitlog.Recovery) error {
 	s.unchecked = rec.Unchecked > 0
 	s.doubt = s.known && (s.meta.Joining || rec.Proof != commitlog.Proven)
@@ -44,8 +43,8 @@ func (s *State) prove() error {
 	return err
 }
 
-// endDoubt ends the doubt when this log has what a sound leader had, or as the leader, when others
-// have nothing that it lacks.
+// endDoubt ends the doubt. A follower needs what a sound leader had. A leader needs to know that no
+// other node has more.
 func (s *State) endDoubt() {
 	if !s.doubt || s.meta.Joining || s.failure != "" {
 		return
@@ -60,8 +59,8 @@ func (s *State) endDoubt() {
 	s.cfg.Logger.Info("the log has everything that this node may have confirmed", "group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "end", s.log.End())
 }
 
-// reachedGoal says whether this log begins with one that a sound leader of the present epoch
-// stated. What this node confirmed before it started is in that one.
+// reachedGoal reports whether this log contains the log that a sound leader of this epoch reported.
+// That log has all that this node confirmed before its start.
 func (s *State) reachedGoal() bool {
 	reached := func() bool { return s.goal.Epoch == s.meta.Epoch && s.has(s.goal) }
 	if reached() {
@@ -83,14 +82,14 @@ func (s *State) has(st Status) bool {
 	return has && err == nil
 }
 
-// compare is has, and tells a difference from what this disk cannot read.
+// compare is like has, but tells a real difference from a read error.
 func (s *State) compare(st Status) (has bool, err error) {
 	tail := s.log.Tail()
 	own := point{LastEpoch: int32(tail.Epoch), End: tail.Position}
 	if own.less(st.point()) {
 		return false, nil
 	}
-	if st.End == 0 || st.LastEpoch != own.LastEpoch || st.End < s.log.Start().Position { // what it may have more is removed as too old
+	if st.End == 0 || st.LastEpoch != own.LastEpoch || st.End < s.log.Start().Position { // anything more that it has was removed as too old
 		return true, nil
 	}
 	chain, err := s.log.ChainAt(st.End)
@@ -100,9 +99,8 @@ func (s *State) compare(st Status) (has bool, err error) {
 	return err == nil && chain == st.Chain, err
 }
 
-// lacks returns why this log may lack messages that others have, "" when it does not. A message is
-// on copies nodes, so so many sound ones have one that has it among them. When all have answered,
-// no more can be asked.
+// lacks returns why this log may lack messages that others have, or "". A message is on copies
+// nodes, so enough sound answers include one of them. All nodes are always enough.
 func (s *State) lacks() string {
 	sound := 0
 	for _, id := range s.ids {
@@ -123,8 +121,7 @@ func (s *State) lacks() string {
 	return ""
 }
 
-// leadOn goes on leading after a restart, unless that would bury what this log has lost and another
-// one has.
+// leadOn goes on leading after a restart, unless another node has something that this log has lost.
 func (s *State) leadOn(now time.Time) {
 	more := s.moreOfThisEpoch()
 	switch {
@@ -150,20 +147,19 @@ func (s *State) leadOn(now time.Time) {
 	_ = s.beginLead(now) // a failure is noted
 }
 
-// stopLeading is for flush=sync, when another node has frames of the epoch that this node leads, or
-// is about to, and this log does not: only flushed frames were shipped, so this disk has lost some.
-// What this node would go on to write is another history of that epoch, and would make every
-// promote unsafe.
+// stopLeading handles data loss with flush=sync: another node has frames of this leader's epoch
+// that this log lacks. Only flushed frames are shipped, so this disk has lost them. Writing on
+// would start a second history of the epoch, and make every promote unsafe.
 func (s *State) stopLeading(more int32) {
 	s.cfg.Logger.Error("not leading: another node has more of this node's own epoch", "group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "node", more, "end", s.log.End())
 	s.lead = nil
 	s.waiting.Fail(coded.TimedOut("the leader has lost a part of its log"))
-	// The whole disk may be an older copy, whose log proves itself: so an epoch may be forgotten, too.
+	// The whole disk may be an older copy with a valid proof. Then an epoch may be forgotten, too.
 	s.doubt, s.meta.Joining, s.meta.Kept = true, true, false
 	_ = s.remember("record that the log lacks something") // a failure is noted
 }
 
-// repeat makes what others are told of this group's nodes.
+// repeat builds the list of what this group's nodes last said, for others.
 func (s *State) repeat() {
 	all := make([]Heard, 0, len(s.heard)) // the old one is published
 	for _, id := range s.ids {
@@ -174,10 +170,9 @@ func (s *State) repeat() {
 	s.repeats = all
 }
 
-// checkAge finds out that this node's disk was replaced by an older copy of itself, whose log is
-// intact and has a proof as old as itself: a peer remembers that this node had flushed more. A log
-// is truncated only under an epoch that it has no frames of. So what was said in an earlier epoch,
-// or before the log had frames of the present one, proves nothing.
+// checkAge detects that this node's disk was replaced by an older copy, with an intact log and
+// proof: a peer remembers that this node had flushed more. A log is truncated only in an epoch of
+// which it has no frames. So only reports count that came after the log had frames of this epoch.
 func (s *State) checkAge(peer Status) {
 	if !s.known || s.lead != nil || s.meta.Joining || s.failure != "" {
 		return
@@ -194,8 +189,7 @@ func (s *State) checkAge(peer Status) {
 	}
 }
 
-// moreOfThisEpoch returns a node that has frames of the present epoch, which this node leads, that
-// this log lacks; 0 for none.
+// moreOfThisEpoch returns a node that has more frames of this leader's epoch; 0 for none.
 func (s *State) moreOfThisEpoch() int32 {
 	for _, id := range s.ids {
 		if st, heard := s.heard[id]; heard && s.lostTo(st) {
@@ -205,8 +199,7 @@ func (s *State) moreOfThisEpoch() int32 {
 	return 0
 }
 
-// lostTo says whether a peer has frames of the present epoch, which this node leads, that this log
-// lacks.
+// lostTo reports whether a peer has more frames of this leader's epoch.
 func (s *State) lostTo(st Status) bool {
 	if st.LastEpoch != s.meta.Epoch {
 		return false

@@ -68,16 +68,15 @@ type Config struct {
 	Incarnation uint64               // a random number of this process
 	Log         Log
 	Disk        Disk
-	// Show is called when others must know at once that something has changed: before a slow change of
-	// the disk, and before producers are answered.
+	// Show publishes a change at once: before a slow disk operation, and before producers are
+	// answered.
 	Show   func()
 	Logger *slog.Logger
 	Events events.Sink           // nil: nobody is told
-	Waited func(d time.Duration) // is told how long a producer waited for its acknowledgement; nil: nobody is
+	Waited func(d time.Duration) // gets each producer's wait for its acknowledgement; may be nil
 }
 
-// Log is the node's log, as far as it is read here. Positions are those of package commitlog, whose
-// errors it returns.
+// Log is the read side of the node's log. Positions and errors come from package commitlog.
 type Log interface {
 	Start() commitlog.Boundary
 	Tail() commitlog.Boundary
@@ -118,8 +117,7 @@ type Meta struct {
 	Epoch   int32   `json:"epoch"`   // the highest recorded; 0: none yet
 	Leading bool    `json:"leading"` // this node was told to lead Epoch
 	Joining bool    `json:"joining"` // this disk came empty and has not caught up yet
-	// Kept says, with Joining, that only the log is damaged: this node knows what epochs it has
-	// recorded.
+	// Kept, with Joining, says that only the log is damaged. The node still knows its epochs.
 	Kept bool `json:"kept,omitempty"`
 }
 
@@ -133,15 +131,15 @@ type State struct {
 	config uint64               // see Config.Fingerprint
 
 	meta       Meta
-	known      bool        // meta says something: the node has a role
+	known      bool        // meta is valid: the node has a role
 	doubt      bool        // the log may lack what this node has confirmed: see sound.go
 	unchecked  bool        // the part of the log before the checkpoint was not read yet
 	goal       Status      // in doubt, what a sound leader said of its log: see reachedGoal
 	ready      bool        // the start round is over
 	lead       *leadership // not nil while leading
 	waiting    waiting.Queue
-	committed  int64 // as a follower: the greatest committed position that a leader told, not above the log's end
-	told       bool  // a leader has told one since the start
+	committed  int64 // as a follower: the greatest committed position from a leader, at most the log's end
+	told       bool  // a leader has sent one since the start
 	refused    string
 	failure    string
 	cause      error            // the error behind failure
@@ -174,27 +172,25 @@ func New(cfg Config) *State {
 	return s
 }
 
-// Fingerprint is a hash of everything that must be the same on both ends of a pull. The list of the
-// group's nodes: an epoch names its leader by an index into it, so two nodes could otherwise lead
-// one epoch. The number of groups: it decides where a partition lives. The number of copies: it
-// decides how many nodes make a promote safe. And the cluster. Nodes with different values ignore
-// each other.
+// Fingerprint is a hash of what must be equal on both ends of a pull. Nodes with different values
+// ignore each other. It covers the cluster, and: the group's node list, because an epoch names its
+// leader by an index into it; the number of groups, which places partitions; the number of copies,
+// which decides when a promote is safe.
 func (c *Config) Fingerprint() uint64 {
 	h := fnv.New64a()
 	_, _ = fmt.Fprintf(h, "%q %d %d %d %v", c.Cluster, c.Self.Group, c.Groups, c.Copies, c.IDs) // a hash takes everything
 	return h.Sum64()
 }
 
-// Restore takes up the role that the disk gives; found=false: it remembers none. TakeProof comes
-// next.
+// Restore resumes the role stored on the disk; found=false: there is none. TakeProof comes next.
 func (s *State) Restore(m Meta, found bool) {
 	s.meta, s.known = m, found
 	if !found {
 		s.meta = Meta{Cluster: s.cfg.Cluster, Group: s.cfg.Self.Group, Node: s.cfg.Self.ID, Groups: s.cfg.Groups, Members: s.ids}
 		if tail := s.log.Tail(); tail.Position > 0 {
-			// The log outlived the meta file: what this node has promised is not known, so it must
-			// not count before it has caught up. If the epoch of its last frame names it, it was
-			// told to lead that one: see leadOn.
+			// The log is there, and the meta file is lost. The node's promises are unknown, so it
+			// counts only after it has caught up. If the last frame's epoch names it, it led that
+			// epoch: see leadOn.
 			s.known, s.meta.Joining, s.meta.Epoch = true, true, int32(tail.Epoch)
 			s.meta.Leading = s.leaderNode() == s.cfg.Self.ID
 		}
@@ -208,7 +204,7 @@ type LogView struct {
 	// Readable says that consumers may be served, up to Visible. A leader that is not readable yet
 	// will be.
 	Readable   bool
-	Rebuilding bool  // a truncation is under way: the log holds less than the state that was made of it
+	Rebuilding bool  // a truncation is under way: the state is ahead of the log
 	Committed  int64 // frames that end at or below it have all the copies that the configuration asks for
 	Visible    int64 // frames that end at or below it may be shown to consumers
 	Shippable  int64 // frames that end at or below it go to followers
@@ -254,8 +250,8 @@ func (s *State) View() View {
 		}
 		v.Followers, v.OutOfStep = l.statuses(), l.late != nil
 	} else {
-		// Clients expect the newest messages from the node that is named as the leader. It does not
-		// know them before it leads.
+		// Clients expect the newest messages from the named leader. This node knows them only once
+		// it leads.
 		named := s.leaderNode() == s.cfg.Self.ID
 		v.Readable = s.cfg.FollowerRead && s.told && s.refused == "" && !s.meta.Joining && !s.rebuild && !named
 		v.Visible = s.committed
@@ -269,7 +265,7 @@ func (v *View) Same(w *View) bool {
 		v.Ready == w.Ready && v.OutOfStep == w.OutOfStep && v.Refused == w.Refused && v.Failed == w.Failed && slices.Equal(v.Followers, w.Followers) && slices.Equal(v.Others, w.Others)
 }
 
-// Status is what a node says of itself at the moment of a view, as far as that is known here.
+// Status returns the part of the node's status that a view has.
 func (c *Config) Status(v *View) Status {
 	tail := c.Log.Tail()
 	return Status{
@@ -319,7 +315,7 @@ func (s *State) Failed() string { return s.failure }
 // Remembered returns what the node remembers of its role.
 func (s *State) Remembered() Meta { return s.meta }
 
-// Committed returns the position up to which the node knows that everything has its copies.
+// Committed returns the committed position, as far as this node knows.
 func (s *State) Committed() int64 {
 	if s.lead != nil {
 		return s.lead.committed
@@ -330,7 +326,7 @@ func (s *State) Committed() int64 {
 // Sound says that the log is known to have everything that the node has confirmed.
 func (s *State) Sound() bool { return !s.doubt }
 
-// Checked says that the part of the log that only a checkpoint covered was now read.
+// Checked notes that the part of the log before the checkpoint has been read.
 func (s *State) Checked() { s.unchecked = false }
 
 // tell tells of a decision of the present epoch.
@@ -360,7 +356,7 @@ func (s *State) flush() error {
 	return err
 }
 
-// remember makes a change of the role durable; why says what for.
+// remember makes a change of the role durable. why is for errors.
 func (s *State) remember(why string) error {
 	err := s.disk.Remember(s.meta)
 	if err != nil {

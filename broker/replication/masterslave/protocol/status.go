@@ -9,9 +9,9 @@ import (
 // Role is what a node does in its group, as it says itself.
 type Role string
 
-// Roles. The empty string is none that a node ever states.
+// Roles. A node never reports the empty string.
 const (
-	RoleIdle     Role = "idle"     // it has no part yet: starting, or its epoch names it without its having been told to lead
+	RoleIdle     Role = "idle"     // no role yet: it is starting, or its epoch names it and it was not told to lead
 	RoleJoining  Role = "joining"  // it came with an empty disk and has not caught up
 	RoleFollower Role = "follower" // it copies its leader's log
 	RoleRefused  Role = "refused"  // its leader refuses it; Refused says why
@@ -42,7 +42,7 @@ type Status struct {
 	Flushed     int64            `json:"flushed"`
 	Committed   int64            `json:"committed"`
 	Copies      int              `json:"copies"`
-	Members     []int32          `json:"members"` // the nodes of its group, in the order of its configuration, which says whom an epoch names
+	Members     []int32          `json:"members"` // its group in the order of its configuration; an epoch names one by index
 	Groups      int32            `json:"groups"`
 	Topics      int              `json:"topics"`
 	Incarnation uint64           `json:"incarnation"` // a random number of this process
@@ -87,7 +87,7 @@ func (a point) less(b point) bool {
 
 func (s Status) point() point { return point{LastEpoch: s.LastEpoch, End: s.End} }
 
-// Health is what the statuses of one group's nodes say together.
+// Health sums up the statuses of one group's nodes.
 type Health struct {
 	Leader  int32    // -1: none leads
 	Refused []int32  // nodes whose leader refuses them

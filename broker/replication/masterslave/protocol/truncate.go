@@ -10,10 +10,10 @@ import (
 // boundariesPerRound is how many frame boundaries a follower asks about at once.
 const boundariesPerRound = 128
 
-// ErrNothingCommon says that two logs differ wherever both have something.
+// ErrNothingCommon says that two logs differ wherever they overlap.
 var ErrNothingCommon = errors.New("nothing is left that both logs have")
 
-// Compare answers a request with OpMatch or OpHolds, v being the node's latest view.
+// Compare answers OpMatch or OpHolds. v is the node's latest view.
 func (c *Config) Compare(v *View, req Request) Response {
 	if !v.Leading && req.Op == OpMatch || v.Epoch != req.Epoch || len(req.Boundaries) > MaxBoundaries {
 		return Response{Error: fmt.Sprintf("node %d does not lead epoch %d", c.Self.ID, req.Epoch)}
@@ -27,10 +27,9 @@ func (c *Config) Compare(v *View, req Request) Response {
 	return Response{Match: i, Start: &start}
 }
 
-// lastCommon answers which of the boundaries, from the last to the first, this log has, too; -1 for
-// none. gone says that those count that are before the log's start. The error is about what it
-// cannot read: a follower cuts off what does not match, so an unreadable place must not pass for a
-// different one.
+// lastCommon returns the index of the newest boundary that this log has too, or -1. With gone,
+// boundaries before the log's start count. A read error is returned as an error: a follower cuts
+// off what does not match, so an unreadable place must not look like a difference.
 func (c *Config) lastCommon(boundaries []Boundary, gone bool) (int, error) {
 	for i, b := range boundaries {
 		if gone && b.Position < c.Log.Start().Position {
@@ -46,8 +45,8 @@ func (c *Config) lastCommon(boundaries []Boundary, gone bool) (int, error) {
 	return -1, nil
 }
 
-// Matcher asks a leader which of some boundaries, from the last to the first, its log has, too: the
-// index of the first one, or -1; and where its log starts.
+// Matcher sends boundaries to a leader, newest first. It returns the index of the first one that
+// the leader's log has, or -1, and where that log starts.
 type Matcher func(boundaries []Boundary) (match int, start Boundary, err error)
 
 // bounded is a log whose frames can be counted off.
@@ -139,7 +138,7 @@ func (s *State) Replace(epoch int32, at commitlog.Boundary, replace func() error
 	return s.change("begin the log anew", at.Position, replace)
 }
 
-// change has the log lose something. Readers know before anything is gone.
+// change removes a part of the log. Readers are told first.
 func (s *State) change(what string, committed int64, change func() error) error {
 	s.rebuild = true
 	s.cuts++

@@ -48,21 +48,20 @@ type Config struct {
 	Retries     int  // by the producer
 	Resends     bool // some producers send a batch again, with its numbers, when its answer is lost
 	Blind       bool // those without numbers do so, too
-	// Heartbeat is, in mode dledger, for how long nodes that have heard of their leader elect
-	// nobody else.
+	// Heartbeat is, in mode dledger, how long nodes refuse to vote after hearing from their leader.
 	Heartbeat time.Duration
 	Election  time.Duration // in mode dledger, how long a candidate waits for votes, or twice as long
 	Session   time.Duration // in mode isr, how long the controllers wait for a silent broker
-	Lag       time.Duration // and leaders for a follower that is behind
+	Lag       time.Duration // how long leaders wait for a follower that is behind
 	// In mode isr, min.insync.replicas, and unclean.leader.election.enable.
 	MinISR      int
-	Controllers int // more nodes, behind the others, that are nothing else
+	Controllers int // dedicated controllers, listed after the other nodes
 	Unclean     bool
 	Eligible    bool // eligible.leader.replicas.enable
 	Alone       bool // a new leader is in sync alone until others have caught up (failover=controller)
 	Balance     bool // auto.leader.rebalance.enable
-	// Answers: in mode isr, followers answer consumers, also one that takes a follower for the leader
-	// that it was (replica.selector.class).
+	// Answers: in mode isr, followers answer consumers, even one that still takes them for the
+	// leader (replica.selector.class).
 	Answers bool
 	// FollowerReads: reads under load ask followers.
 	FollowerReads bool
@@ -86,9 +85,9 @@ func Default(mode string, nodes int) Config {
 	return c
 }
 
-// Parse returns the configuration of a mode with options as `--set` spells them. Nodes are those of
-// the whole cluster, without controllers on nodes of their own. Options that no promise depends on
-// are not looked at; whether they exist is not its business.
+// Parse returns the configuration of a mode from options as in `--set`. nodes counts the whole
+// cluster, without dedicated controllers. Parse ignores options that no promise depends on, even
+// unknown ones.
 func Parse(mode string, nodes int, options map[string]string) (Config, error) {
 	controlled := mode == MasterSlave && options["failover"] == "controller"
 	if controlled {
@@ -182,11 +181,11 @@ func (c *Config) numbers(options map[string]string) error {
 	return nil
 }
 
-// repeats reports whether a message may be sent again whose first attempt was stored.
+// repeats reports whether a message may be sent again although it was stored.
 func (c *Config) repeats() bool { return c.Retries > 0 || c.Resends && c.Idempotence || c.Blind }
 
-// NeededCopies is on how many nodes a message is when its strong acknowledgement is sent: one under
-// asynchronous replication, and when the producer asks for no more than the leader's append.
+// NeededCopies is how many nodes have a message at its strong acknowledgement. It is 1 with
+// asynchronous replication, or if the producer asks only for the leader's append.
 func (c *Config) NeededCopies() int {
 	// An unclean election gives up what other nodes have.
 	if c.Mode != DLedger && c.Acks != "all" || c.Mode == ISR && c.Unclean {
@@ -200,7 +199,7 @@ func (c *Config) degrades() bool {
 	return c.Mode == MasterSlave && c.NeededCopies() > 1 && c.OnTimeout == Degrade
 }
 
-// storedCopies is on how many nodes a message is when the broker counts it as committed.
+// storedCopies is how many nodes have a message when the broker counts it as committed.
 func (c *Config) storedCopies() int {
 	switch c.Mode {
 	case DLedger:
@@ -214,8 +213,8 @@ func (c *Config) storedCopies() int {
 	return c.Copies
 }
 
-// unsafe reports whether as many nodes of a group have lost something, and were not seen to have
-// caught up, as may have been the only ones with a committed message.
+// unsafe reports whether enough nodes of a group are damaged, and not caught up, to have held all
+// copies of a committed message.
 func (c *Config) unsafe(f *contract.Facts, group int) bool {
 	lacking := make(map[string]bool)
 	for i := range f.Damages {
@@ -251,19 +250,18 @@ func (c Config) Promise() contract.Promise {
 	}
 }
 
-// replaces is how long it may take until a leader that is gone has a successor, or until nobody
-// waits for a follower that is. In mode dledger, one election may fail. With an operator, it takes
-// as long as the promote does.
+// replaces is how long it may take to replace a dead leader, or to stop waiting for a dead
+// follower. In mode dledger, one election may fail. With an operator, it is the time of the
+// promote.
 func (c *Config) replaces() time.Duration {
 	return 2*c.Heartbeat + 4*c.Election + max(c.Session, c.Lag)
 }
 
-// oldest is how old the timestamps are, at most, that the load gives its messages: see
-// workloads/log.
+// oldest is the greatest age of the timestamps that the load gives its messages: see workloads/log.
 const oldest = 20 * time.Second
 
-// retention is what may be removed. A message that a producer without idempotence sent several
-// times is in the log as often.
+// retention returns what may be removed. Without idempotence, a message is in the log once for each
+// time it was sent.
 func (c *Config) retention() contract.Retention {
 	bytes := int64(c.RetentionBytes)
 	if bytes > 0 && c.Retries > 0 && !c.Idempotence {
@@ -325,8 +323,7 @@ func rulesOf(mode string) []Rule {
 	return nil
 }
 
-// tears reports whether a power loss of a node may take what that node had confirmed by the time of
-// a strong acknowledgement.
+// tears reports whether a power loss may take data that a strong acknowledgement counted.
 func (c *Config) tears(led bool) bool {
 	switch {
 	case c.Acks != "all": // the leader's append alone, before any flush

@@ -18,16 +18,15 @@ const (
 	Local  = "local"
 )
 
-// majority is on how many nodes a message is before it is acknowledged in mode dledger.
+// majority is how many nodes have a message when mode dledger acknowledges it.
 func (c *Config) majority() int { return c.Nodes/2 + 1 }
 
 // ElectedRules returns the rules of the mode dledger.
 //
-// The model behind them: a majority has what is acknowledged, on its disks unless flush=async says
-// otherwise, and whoever is elected has what a majority has. So it is lost only with the disks, or
-// the unflushed bytes, of as many nodes as may have been the only ones that had it. Kill, restart,
-// pause, partition, slow, loss and changes of leaders and members destroy nothing, so no rule names
-// them.
+// A majority has each acknowledged message, on disk unless flush=async. An elected leader has all
+// that a majority has. So a message is lost only if all nodes that had it lose their disks or
+// unflushed bytes. Kill, restart, pause, partition, slow, loss and changes of leaders and members
+// destroy nothing, so no rule names them.
 func ElectedRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
@@ -73,9 +72,8 @@ func ElectedRules() []Rule {
 	}
 }
 
-// majorityLost reports whether a node was damaged while so many others of its group were that a
-// message may have been on those alone. A node that was taken out, or may have been, makes the
-// group smaller, and a majority of it.
+// majorityLost reports whether d and concurrent damages may have hit all copies of a message. A
+// node that may have been removed makes the group, and so its majority, smaller.
 func (c *conditions) majorityLost(d *contract.Damage) bool {
 	out := c.Beside(d, func(o *contract.Damage) bool { return o.Harm == histories.HarmMembers })
 	return c.destroysCopy(d) && len(c.Beside(d, c.destroysCopy)) >= (c.Nodes-len(out))/2+1
@@ -87,8 +85,8 @@ func (c *conditions) forgets(d *contract.Damage) bool {
 	return c.Flush != Sync && (d.Harm == histories.HarmUnsynced || d.Harm == histories.HarmBits)
 }
 
-// destroysCopy reports whether a damage may have taken what a node had confirmed and flushed. A
-// node that was out of the group by then had no copy that counted.
+// destroysCopy reports whether a damage may have taken confirmed, flushed data. The copy of a
+// removed node does not count.
 func (c *conditions) destroysCopy(d *contract.Damage) bool {
 	return (d.Harm == histories.HarmDisk || d.Harm == histories.HarmBits) && !slices.ContainsFunc(c.Damages, func(o contract.Damage) bool {
 		return o.Harm == histories.HarmMembers && !o.Unclear && o.Node == d.Node && d.SameGroup(&o) && o.From <= d.From && d.From <= o.Over && !c.wentOn(&o, d.From)
@@ -103,9 +101,8 @@ func (c *conditions) wentOn(out *contract.Damage, by int64) bool {
 	})
 }
 
-// silencesElected reports whether a group may acknowledge nothing while a fault is on: without a
-// majority, or when clients may not reach the leader. The leader itself is replaced within the
-// time that any system has.
+// silencesElected reports whether a group may acknowledge nothing during a fault: it has no
+// majority, or clients may not reach the leader. A failover must fit into the usual time limit.
 func (c *Config) silencesElected(o contract.Outage) bool {
 	return clientsCut(o.Strike) || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < c.majority()
 }

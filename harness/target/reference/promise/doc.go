@@ -1,6 +1,6 @@
 // Package promise holds what each configuration of the reference broker promises: which anomalies
-// it does not promise to prevent, and after which events. It is made of options alone and imports
-// no code of the broker, so that a broker's mistake cannot excuse itself.
+// it permits, and after which events. It reads only options and imports no code of the broker, so a
+// broker's bug cannot excuse itself.
 //
-// The rules are those of docs/guarantees.md, which a test keeps equal to them.
+// A test keeps docs/guarantees.md equal to these rules.
 package promise

@@ -22,7 +22,7 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 		return c.partitioned(events)
 	}
 	copies := invariants.Copies{Nodes: c.storedCopies(), Durable: c.Flush == Sync, Leader: c.Flush == Leader, Alone: c.OnTimeout == Degrade}
-	// Without flush=sync a leader that lost its power leads on without what it had not flushed.
+	// Without flush=sync, a leader goes on after a power loss without its unflushed data.
 	lossy := c.Flush != Sync
 	losses := invariants.Losses{Exposure: c.exposure(), Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(copies, lossy)}
 	rules := []invariants.Rule{

@@ -16,15 +16,14 @@ import (
 // ISR is the mode in which each partition has replicas in sync.
 const ISR = "isr"
 
-// inSync is how many replicas have a message that was acknowledged to acks=all, at least.
+// inSync is the least number of replicas that have a message acknowledged to acks=all.
 func (c *Config) inSync() int { return min(c.MinISR, c.Nodes) }
 
 // InSyncRules returns the rules of the mode isr.
 //
-// The model behind them: what is acknowledged to acks=all is on every replica in sync, of which
-// there are at least min.insync.replicas, and only one of them is elected. So it is lost with as
-// many disks, or with what they had not flushed; or when the last replica in sync has lost its tail
-// and leads on.
+// A message acknowledged to acks=all is on every replica in sync. There are at least
+// min.insync.replicas of them, and only they are elected. So it is lost if that many lose their
+// disks or unflushed bytes, or if the last one loses its tail and still leads.
 func InSyncRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
@@ -93,12 +92,12 @@ func InSyncRules() []Rule {
 	}
 }
 
-// rebalance is the time between two looks for leaders that are to have their places back, less what
-// a cluster may take from its start to that of the load.
+// rebalance is the time between two rebalancings of leaders, minus the longest time from a
+// cluster's start to the start of the load.
 const rebalance = int64(4 * time.Minute)
 
-// leadersChange returns when two nodes may answer readers as leaders, or one that does not know yet
-// what is committed.
+// leadersChange returns when two leaders may answer readers, or one that does not know yet what is
+// committed.
 func (c *Config) leadersChange(f *contract.Facts) []contract.Span {
 	spans := f.StrikeSpans()
 	if c.Balance {
@@ -107,8 +106,8 @@ func (c *Config) leadersChange(f *contract.Facts) []contract.Span {
 	return spans
 }
 
-// nobodyHas reports whether a node was damaged while others were, so that nobody may have some
-// message, or nobody may know who has it.
+// nobodyHas reports whether d and concurrent damages may have destroyed all copies of a message, or
+// the record of who has it.
 func (c *conditions) nobodyHas(d *contract.Damage) bool {
 	return c.copiesLost(d) && c.mayBeLast(d) || c.wordsLost(d) && c.misjudged(d)
 }
@@ -121,8 +120,8 @@ func (c *conditions) mayBeLast(d *contract.Damage) bool {
 	return away[d.Node] || len(away) >= c.Nodes-1 || c.Alone && len(away) > 0
 }
 
-// misjudged reports whether controllers that have lost their latest word may take a broker for one
-// in sync that was not: one that was hit, and has its disk.
+// misjudged reports whether controllers that lost their latest decisions may wrongly count a broker
+// as in sync. That broker was struck, and kept its disk.
 func (c *conditions) misjudged(d *contract.Damage) bool {
 	for n := range c.away(d) {
 		if !slices.ContainsFunc(c.Damages, func(o contract.Damage) bool { return o.Node == n && o.From <= d.Until && o.Until >= d.From }) {
@@ -132,17 +131,16 @@ func (c *conditions) misjudged(d *contract.Damage) bool {
 	return false
 }
 
-// replaced reports whether another replica surely leads in place of one that has lost its tail:
-// those that have left an ISR that was too small to commit anything stay eligible until their
-// process ends (KIP-966).
+// replaced reports whether another replica surely takes over from one that lost its tail. Replicas
+// that left an ISR too small to commit stay eligible until their process ends (KIP-966).
 func (c *conditions) replaced(d *contract.Damage) bool {
 	return c.Eligible && !c.Unclean && c.inSync() > 1 && d.Harm == histories.HarmUnsynced && !slices.ContainsFunc(c.Strikes, func(s contract.Strike) bool {
 		return !s.Spares && s.From <= d.Bad() && s.Until >= d.From-int64(returns) && slices.ContainsFunc(s.Nodes, func(n string) bool { return n != d.Node })
 	})
 }
 
-// away returns the brokers that faults may have put out of the ISR when a node was damaged; the
-// damaged one only for another fault than that.
+// away returns the brokers that faults may have put out of the ISR at the time of a damage. The
+// damaged node counts only for another fault.
 func (c *conditions) away(d *contract.Damage) map[string]bool {
 	away := make(map[string]bool)
 	for i := range c.Damages {
@@ -164,13 +162,13 @@ func (c *conditions) away(d *contract.Damage) map[string]bool {
 	return away
 }
 
-// back reports whether a node was damaged by the strike that began at a time, and was seen to have
-// caught up from it before another one.
+// back reports whether a node damaged by the strike at one time was seen to catch up before another
+// time.
 func (c *conditions) back(node string, struck, by int64) bool {
 	return slices.ContainsFunc(c.Damages, func(d contract.Damage) bool { return d.Node == node && d.From == struck && d.Until < by })
 }
 
-// forgotten is everything after a majority of the controllers have lost their disks.
+// forgotten is the time after a majority of the controllers have lost their disks.
 func (c *conditions) forgotten() (spans []contract.Span) {
 	for i := range c.Damages {
 		if d := &c.Damages[i]; c.wordsLost(d) {
@@ -180,7 +178,7 @@ func (c *conditions) forgotten() (spans []contract.Span) {
 	return spans
 }
 
-// deciders are how many of the brokers have to be there for an election: none where others decide.
+// deciders is how many brokers an election needs; 0 with dedicated controllers.
 func (c *Config) deciders() int {
 	if c.Controllers > 0 {
 		return 0
@@ -188,7 +186,7 @@ func (c *Config) deciders() int {
 	return c.majority()
 }
 
-// undecided is when a majority of the controllers, on nodes of their own, was struck.
+// undecided returns when a majority of the dedicated controllers was struck.
 func (c *conditions) undecided() (spans []contract.Span) {
 	if c.Controllers == 0 {
 		return nil
@@ -209,8 +207,8 @@ func (c *conditions) undecided() (spans []contract.Span) {
 	return spans
 }
 
-// copiesLost reports whether a node was damaged while so many others were that a message may have
-// been on those alone, or the word of who is in sync.
+// copiesLost reports whether d and concurrent damages may have hit all copies of a message, or of
+// the ISR's record.
 func (c *conditions) copiesLost(d *contract.Damage) bool {
 	return c.lostWith(d, func(node string) bool { return c.Controllers == 0 || !c.decides(node) }) >= c.inSync() || c.wordsLost(d)
 }
@@ -224,8 +222,8 @@ func (c *conditions) wordsLost(d *contract.Damage) bool {
 	return c.lostWith(d, c.decides) > deciding/2
 }
 
-// lostWith returns how many nodes of a kind had lost what they had at the time of a damage; 0 where
-// that destroyed nothing.
+// lostWith counts the matching nodes that had lost data at the time of a damage; 0 if that damage
+// destroyed nothing.
 func (c *conditions) lostWith(d *contract.Damage, kind func(node string) bool) int {
 	destroys := contract.Flushed.Destroys
 	if !destroys(d) {
@@ -255,11 +253,11 @@ func (c *conditions) lastInSync(d *contract.Damage) bool {
 // returns is how long a follower may need to be in sync again after a fault, at most.
 const returns = 10 * time.Second
 
-// silencesInSync reports whether nothing may be acknowledged while a fault is on: without a
-// majority of the controllers or enough replicas in sync, or when clients may not reach the leader.
-// A leader is replaced, and a follower leaves the ISR, within the time that any system has. But
-// where all others were struck shortly before, a node may be the last one in sync, and nobody else
-// may lead. A new leader that is in sync alone is the last one for a moment, too (VCT-02).
+// silencesInSync reports whether a fault may stop all acknowledgements: too few controllers or
+// replicas in sync are left, or clients may not reach the leader. A failover, or shrinking the ISR,
+// must fit into the usual time limit. But nobody can replace the last replica in sync. A node may
+// be the last if all others were struck shortly before, or as a new leader that is in sync alone
+// (VCT-02).
 func (c *Config) silencesInSync(o contract.Outage) bool {
 	last := !c.Unclean && (o.Lately >= o.Members || c.Alone && o.Lately > 1)
 	return last || clientsCut(o.Strike) || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < max(c.inSync(), c.deciders())

@@ -14,8 +14,8 @@ type conditions struct {
 	*contract.Facts
 }
 
-// Rule says that some classes of anomalies are not promised to be prevented under some conditions.
-// The conditions are code, so that they can look at events; When says them in words.
+// Rule permits some classes of anomalies under some conditions. The conditions are code, so they
+// can look at events. When describes them in words.
 type Rule struct {
 	Rows    string // rows of the verification matrix
 	When    string
@@ -29,19 +29,17 @@ type Rule struct {
 
 // Rules returns the rules of the mode master-slave.
 //
-// The model behind them: a strongly acknowledged message is on NeededCopies nodes, the leader among
-// them. It is lost only if the log that is served in the end comes from a node that never had it,
-// or no longer has it: the leader itself went on with a damaged log, a promote was not safe, or no
-// disk is left. Kill, restart, pause, partition, slow and loss destroy nothing and promote nobody,
-// so no rule names them.
+// A strongly acknowledged message is on NeededCopies nodes, including the leader. It is lost only
+// if the final leader never had it or has lost it: a leader went on with a damaged log, a promote
+// was unsafe, or no disk is left. Kill, restart, pause, partition, slow and loss destroy nothing
+// and promote nobody, so no rule names them.
 func Rules() []Rule {
 	events := slices.Concat(powerRules(), copyRules(), otherRules())
 	return append(events, aloneRule(events))
 }
 
-// aloneRule is about what a degraded leader acknowledged. It has the only copy until its followers
-// are back, so that whatever loses messages with replication=async loses these. events are the
-// other rules.
+// aloneRule covers what a degraded leader acknowledged. That leader has the only copy until its
+// followers are back, so the losses of replication=async apply. events are the other rules.
 func aloneRule(events []Rule) Rule {
 	return Rule{
 		Rows: "VMS-10, VMS-12", UpTo: contract.AckAlone,
@@ -106,8 +104,8 @@ func powerRules() []Rule {
 	}
 }
 
-// unborn is the rule on topics that were made just before damages of a kind. rows are
-// those of docs/spec/matrix.md.
+// unborn is the rule for topics created just before a matching damage. rows are ids in the
+// verification matrix.
 func unborn(rows string, is func(c *conditions, d *contract.Damage) bool) Rule {
 	return Rule{
 		Rows: rows, When: "the same with flush=async, if nothing of a partition was flushed yet: until the end of the run",
@@ -130,14 +128,14 @@ func (c *conditions) shipped(d *contract.Damage) bool {
 	return c.Flush != Sync && d.Harm == histories.HarmUnsynced && d.Led
 }
 
-// stalled returns from when to when a group may stand still, if it may at all, because its
-// followers have more than the leader that returned from a power loss.
+// stalled returns when a group may stall because its followers have more than a leader that
+// returned from a power loss.
 func (c *conditions) stalled(may bool) []contract.Span {
 	needed := func(*contract.Damage) bool { return true }
 	return c.UntilPromote(c.Stalls(func(d *contract.Damage) bool { return may && c.shipped(d) }, contract.Excuse{Cause: histories.CauseLagging, Lasts: true}, needed))
 }
 
-// copyRules are about messages that no node has that is left.
+// copyRules are about messages that no remaining node has.
 func copyRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
@@ -243,8 +241,8 @@ func lasting(spans []contract.Span) []contract.Span {
 	return spans
 }
 
-// resent is the rule on producers that send again what nobody can recognise. rows are
-// those of docs/spec/matrix.md.
+// resent is the rule for retries that the broker cannot recognise. rows are ids in the verification
+// matrix.
 func resent(rows string) Rule {
 	return Rule{
 		Rows: rows, When: "the producer retries without idempotence",
@@ -258,8 +256,8 @@ func resent(rows string) Rule {
 	}
 }
 
-// needed reports whether the group of a damaged node may be unable to acknowledge without it: it
-// led, then or later, or too few others are left whose disks are sound.
+// needed reports whether a group may need a damaged node to acknowledge: it led, then or later, or
+// too few others have sound disks.
 func (c *conditions) needed(d *contract.Damage) bool {
 	return d.Led || c.LedLater(d) || c.sound(d) < c.NeededCopies()
 }
@@ -276,8 +274,7 @@ func (c *conditions) sound(d *contract.Damage) int {
 	return c.Nodes - len(broken)
 }
 
-// destroys reports whether d may have taken what the node had confirmed by the time of a strong
-// acknowledgement.
+// destroys reports whether d may have taken data that a strong acknowledgement counted.
 func (c *Config) destroys(d *contract.Damage) bool {
 	switch d.Harm {
 	case histories.HarmDisk, histories.HarmBits:
@@ -301,8 +298,8 @@ func (c *conditions) allCopiesDamaged(led *contract.Damage) bool {
 	return led.Led && c.destroys(led) && len(c.Beside(led, c.destroys)) >= c.NeededCopies()
 }
 
-// emptied returns the spans of groups that lost every disk. Where no note tells who is in a group,
-// the disks of all copies may have been all that there were.
+// emptied returns the spans of groups that lost every disk. Without a note of the members, losing
+// all copies may mean losing every disk.
 func (c *conditions) emptied() []contract.Span {
 	return append(c.EmptySpans(), c.DamageSpans(func(d *contract.Damage) bool {
 		return d.Harm == histories.HarmDisk && len(c.Members[d.Group]) == 0 && c.allCopiesDamaged(d)
@@ -317,8 +314,8 @@ func (c *conditions) overtaken() []contract.Span {
 	return c.OvertakenSpans()
 }
 
-// lastCopyLost reports whether a leader lost its disk before the node of d had caught up, with as
-// many copies damaged at a time as an acknowledgement waits for.
+// lastCopyLost reports whether a leader lost its disk before d's node had caught up, while all
+// needed copies were damaged.
 func (c *conditions) lastCopyLost(d *contract.Damage) bool {
 	return slices.ContainsFunc(c.Damages, func(led contract.Damage) bool {
 		return led.Harm == histories.HarmDisk && led.Node != d.Node && d.SameGroup(&led) && led.From <= d.Until && led.Until >= d.From && c.allCopiesDamaged(&led)

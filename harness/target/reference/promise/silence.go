@@ -7,10 +7,10 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// silences reports whether a group may acknowledge nothing while a fault is on. A producer needs
-// the group's leader, and the leader needs enough other members for its copies. So a fault of
-// followers silences nobody as long as enough members are left. What lacks copies is weak after a
-// while, and no silence; but a group that has too few members left gets the benefit of the doubt.
+// silences reports whether a group may acknowledge nothing during a fault. A producer needs the
+// leader, and the leader needs enough members for its copies. So faults of followers cause no
+// silence while enough members are left. With too few, answers become weak after a while, but we
+// permit silence too.
 func (c *Config) silences(o contract.Outage) bool {
 	switch {
 	case c.Mode == DLedger:
