@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,3 +52,6 @@ func (c Config) checkDisk(disk vfs.FS) error {
 	}
 	return nil
 }
+
+// IsDiskError reports whether a disk was full, or a simulated one refused a sync.
+func IsDiskError(err error) bool { return vfs.CauseOf(err) == vfs.Space || errors.Is(err, vfs.ErrSync) }

@@ -74,7 +74,7 @@ type Node interface {
 }
 
 // Causer says why a node has ended or cannot start. A Node may implement it, and so may an error of
-// Sim.Start. Without it, the cause is histories.CauseOther.
+// SimNode.Start. Without it, the cause is histories.CauseOther.
 type Causer interface {
 	Cause() histories.Cause
 }

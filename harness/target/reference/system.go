@@ -14,7 +14,6 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/vfs"
 )
 
 // Ports of a node.
@@ -141,7 +140,7 @@ func (e startError) Cause() histories.Cause {
 	switch {
 	case errors.Is(e, commitlog.ErrCorrupt):
 		return histories.CauseCorrupt
-	case errors.Is(e, vfs.ErrSync), errors.Is(e, vfs.ErrNoSpace):
+	case node.IsDiskError(e):
 		return histories.CauseDisk
 	}
 	return histories.CauseOther
