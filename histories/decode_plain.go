@@ -54,15 +54,6 @@ func (p *plainLine) skip(key string) bool {
 	return true
 }
 
-// mark skips one byte if it comes next.
-func (p *plainLine) mark(c byte) bool {
-	if len(p.rest) == 0 || p.rest[0] != c {
-		return false
-	}
-	p.rest = p.rest[1:]
-	return true
-}
-
 func (p *plainLine) required(key string) int64 {
 	if !p.skip(key) {
 		p.rest = nil
@@ -77,20 +68,24 @@ func (p *plainLine) optional(key string, absent int64) int64 {
 	return p.number()
 }
 
-func (p *plainLine) number() int64 {
-	negative := p.mark('-')
-	rest, digits, n := p.rest, 0, uint64(0)
-	for ; digits < len(rest) && rest[digits]-'0' <= 9; digits++ {
-		n = n*10 + uint64(rest[digits]-'0')
+func (p *plainLine) number() (n int64) {
+	n, p.rest = cutNumber(p.rest)
+	return n
+}
+
+// cutNumber returns the number that b begins with, and the rest of b; nil if there is no number.
+func cutNumber(b []byte) (int64, []byte) {
+	sign, digits, n := int64(1), 0, uint64(0)
+	if len(b) > 0 && b[0] == '-' {
+		sign, b = -1, b[1:]
 	}
-	p.rest = rest[digits:]
-	if digits == 0 || digits > maxDigits || n > math.MaxInt64 || digits > 1 && rest[0] == '0' {
-		p.rest = nil
+	for ; digits < len(b) && b[digits]-'0' <= 9; digits++ {
+		n = n*10 + uint64(b[digits]-'0')
 	}
-	if negative {
-		return -int64(n)
+	if digits == 0 || digits > maxDigits || n > math.MaxInt64 || digits > 1 && b[0] == '0' {
+		return 0, nil
 	}
-	return int64(n)
+	return sign * int64(n), b[digits:]
 }
 
 // raw returns the text of a key that ends with the opening quote; nil if that does not come next.
@@ -132,25 +127,27 @@ func (p *plainLine) hash(key string) (n uint64) {
 
 // msgs decodes a list of messages after its opening bracket.
 func (p *plainLine) msgs() []Message {
-	if p.mark(']') {
+	rest, all := p.rest, p.d.scratch[:0]
+	if len(rest) > 0 && rest[0] == ']' {
+		p.rest = rest[1:]
 		return []Message{}
 	}
-	all := p.d.scratch[:0]
-	for p.mark('[') {
-		offset := p.number()
-		if !p.mark(',') {
+	for len(rest) > 0 && rest[0] == '[' {
+		var m Message
+		if m.Offset, rest = cutNumber(rest[1:]); len(rest) == 0 || rest[0] != ',' {
 			break
 		}
-		if all = append(all, Message{offset, p.number()}); !p.mark(']') {
+		if m.Value, rest = cutNumber(rest[1:]); len(rest) < 2 || rest[0] != ']' {
 			break
 		}
-		if p.mark(']') {
-			p.d.scratch = all
+		if all = append(all, m); rest[1] == ']' {
+			p.rest, p.d.scratch = rest[2:], all
 			return p.d.keep(all)
 		}
-		if !p.mark(',') {
+		if rest[1] != ',' {
 			break
 		}
+		rest = rest[2:]
 	}
 	p.rest = nil
 	return nil

@@ -141,7 +141,7 @@ func (j *judge) ends(p *recorded.Part, acksShown bool) {
 // shown returns the last message of each read of a partition and, if acks, the acknowledged ones,
 // in the order in which they were known.
 func (j *judge) shown(p *recorded.Part, acks bool) []shown {
-	var all []shown
+	all := make([]shown, 0, len(p.Sends)+len(p.Reads))
 	for _, i := range p.Sends {
 		if s := &j.v.Sends[i]; acks && s.Full() && j.kept(i) {
 			all = append(all, shown{s, s.Node, s.Done})

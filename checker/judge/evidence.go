@@ -46,7 +46,7 @@ func collect(run *recorded.Run, want Evidence) evidence {
 		load = func(f string) bool { return f != histories.Final && f != histories.Scan }
 	}
 	over := run.Events.LoadOver()
-	during := &during{over: over}
+	during := &during{over: over, invoked: make([]int64, 0, run.Len()/2), acked: make([]completion, 0, run.Len()/2)}
 	for inv, done := range run.Pairs() {
 		t := histories.Info
 		if done != nil {

@@ -36,7 +36,7 @@ type Config struct {
 	Counts func(part int32, call, done int64) bool
 	// PorcupineOps is the greatest number of operations of a partition that Porcupine checks as a
 	// whole. If there are more, it checks only windows around violations. 0: DefaultPorcupineOps;
-	// negative: always windows.
+	// negative: always windows. After three times as many in a run, it checks only windows too.
 	PorcupineOps int
 }
 
@@ -146,6 +146,10 @@ type judge struct {
 // on the kind, not on each.
 const maxConfirmed = 3
 
+// maxWholes bounds the second opinions of one run, as a multiple of Config.PorcupineOps. A search
+// costs more than the sweep, and a long run that makes topics again has a hundred short partitions.
+const maxWholes = 3
+
 func (j *judge) part(ctx context.Context, m *model) {
 	j.ops += len(m.entries)
 	for i := range m.found {
@@ -158,7 +162,7 @@ func (j *judge) part(ctx context.Context, m *model) {
 			j.confirmed++
 		}
 	}
-	if len(m.found) > 0 || len(m.entries) > j.cfg.PorcupineOps {
+	if len(m.found) > 0 || len(m.entries) > j.cfg.PorcupineOps || j.searched/maxWholes >= j.cfg.PorcupineOps {
 		return
 	}
 	switch search(ctx, m.entries) {

@@ -1,7 +1,6 @@
 package linear
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -87,7 +86,7 @@ type model struct {
 // order.
 func build(v *recorded.Run, p *recorded.Part, cfg Config, off rules, wrong map[int32]int64) *model {
 	m := &model{v: v, part: p, off: off, cfg: cfg, gone: make(map[int32]bool), wrong: wrong}
-	var reads []int32
+	reads := make([]int32, 0, len(p.Reads))
 	for _, i := range p.Reads {
 		if m.counts(&v.Reads[i]) {
 			reads = append(reads, i)
@@ -301,6 +300,7 @@ func (m *model) observe(msg histories.Message) {
 // puts a message it may have been appended at any time since its invocation.
 func (m *model) appends() {
 	m.offsets = m.held.Keys()
+	m.byRank = make([]int, 0, len(m.offsets))
 	for rank, o := range m.offsets {
 		s := m.held.Get(o) - 1
 		send := &m.v.Sends[s]
@@ -315,6 +315,6 @@ func (m *model) appends() {
 
 // rank returns how many known offsets are below o.
 func (m *model) rank(o int64) int64 {
-	n, _ := slices.BinarySearchFunc(m.offsets, o, cmp.Compare[int64])
+	n, _ := slices.BinarySearch(m.offsets, o)
 	return int64(n)
 }

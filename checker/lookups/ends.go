@@ -23,7 +23,7 @@ type stated struct {
 }
 
 func newEnds(j *judge, p *recorded.Part) ends {
-	var e ends
+	e := ends{before: make([]stated, 0, len(p.Reads)), after: make([]stated, 0, len(p.Reads))}
 	for _, i := range p.Reads {
 		if r := &j.v.Reads[i]; r.F == histories.Poll && r.HW != histories.Unset && j.cfg.Fresh(r.Part, r.Call, r.Return) {
 			e.before, e.after = append(e.before, stated{r.Done, r}), append(e.after, stated{r.Invoke, r})

@@ -134,7 +134,7 @@ func (j *judge) part(p *recorded.Part) {
 // stored returns the acknowledged messages of p that are not lost, in the order of their
 // acknowledgements.
 func (j *judge) stored(p *recorded.Part) []stored {
-	var all []stored
+	all := make([]stored, 0, len(p.Sends))
 	for _, s := range p.Sends {
 		if send := &j.v.Sends[s]; send.Type == histories.OK && send.Offset != histories.Unset && !j.v.Lost(s) {
 			all = append(all, stored{s, send.Offset})

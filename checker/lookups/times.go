@@ -18,7 +18,7 @@ type times struct {
 }
 
 func newTimes(v *recorded.Run, all []stored) *times {
-	t := &times{v: v, width: 1}
+	t := &times{v: v, all: make([]stored, 0, len(all)), width: 1}
 	for _, s := range all {
 		if v.Sends[s.send].Stamp > 0 {
 			t.all = append(t.all, s)

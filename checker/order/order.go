@@ -150,7 +150,7 @@ func (j *judge) swapped(p *recorded.Part, who sender, before, s int32) {
 // reads judges each poll and final read of p against itself and against what is known of the
 // partition.
 func (j *judge) reads(p *recorded.Part) {
-	known := offsets{held: j.v.Claims(p, func(recorded.Claim, histories.Message, int64) {})}
+	var known offsets
 	hw := make(map[int]int64)
 	var barren []int32
 	nodes := make(map[string]*tenure)
@@ -206,16 +206,18 @@ func (j *judge) backwards(r *recorded.Read, k int) {
 	j.set.Add(a)
 }
 
-// offsets are the offsets of a partition that certainly hold a message.
+// offsets are the offsets of a partition that certainly hold a message. They are found at the
+// first gap, as most logs have none.
 type offsets struct {
 	held   recorded.Grid[recorded.Claim]
-	sorted []int64 // the same offsets, in order; built when first needed
+	sorted []int64 // the same offsets, in order
 }
 
 // gap reports the messages that r jumped over in [from, to). An offset with no known message
 // may be empty: Kafka's logs have such gaps.
 func (j *judge) gap(r *recorded.Read, known *offsets, from, to int64) {
 	if known.sorted == nil {
+		known.held = j.v.Claims(j.v.Part(r.Part), func(recorded.Claim, histories.Message, int64) {})
 		known.sorted = known.held.Keys()
 	}
 	first, _ := slices.BinarySearch(known.sorted, from)

@@ -18,7 +18,7 @@ type acked struct {
 // staleness finds the poll of p that was furthest behind what had been acknowledged before it
 // began.
 func (j *judge) staleness(p *recorded.Part) {
-	var all []acked
+	all := make([]acked, 0, len(p.Sends))
 	for _, s := range p.Sends {
 		if send := &j.v.Sends[s]; send.Type == histories.OK && send.Offset != histories.Unset && j.v.InTruth(s) && !j.v.Moved(s) {
 			all = append(all, acked{offset: send.Offset, at: send.Return})

@@ -47,7 +47,12 @@ func (g *Grid[T]) At(k int64) *T {
 
 // grow makes the array at least n long, and moves what the map holds of it.
 func (g *Grid[T]) grow(n int64) {
-	g.dense = append(g.dense, make([]T, n-int64(len(g.dense)))...)
+	if n > int64(cap(g.dense)) { // append grows a long array by a quarter, and copies it too often
+		g.dense = append(make([]T, 0, max(n, 2*int64(cap(g.dense)))), g.dense...)
+	}
+	if g.dense = g.dense[:n]; len(g.sparse) == 0 {
+		return
+	}
 	for k, p := range g.sparse {
 		if k >= g.base && k-g.base < n {
 			g.dense[k-g.base] = *p
@@ -70,7 +75,7 @@ func (g *Grid[T]) Get(k int64) (t T) {
 // Keys returns the keys at which there is something else than a zero T, in order. It is never nil.
 func (g *Grid[T]) Keys() []int64 {
 	var zero T
-	keys := []int64{}
+	keys := make([]int64, 0, g.used)
 	for i := range g.dense {
 		if g.dense[i] != zero {
 			keys = append(keys, g.base+int64(i))

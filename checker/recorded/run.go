@@ -451,8 +451,11 @@ func (v *Run) InTruth(i int32) bool { return v.inTruth[i] != absent }
 // (open sends count as over), and does not hold it.
 func (v *Run) Lost(i int32) bool {
 	s := &v.Sends[i]
+	if v.InTruth(i) {
+		return false
+	}
 	t := &v.parts[s.Part].Truth
-	return t.Known && !v.InTruth(i) && s.Done < t.Began
+	return t.Known && s.Done < t.Began
 }
 
 // Moved reports whether the final truth of its partition holds the i-th Send, and not at the
