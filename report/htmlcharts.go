@@ -128,7 +128,8 @@ func (p *page) leaderRows(shades g.Node) (rows, key g.Node) {
 			led[l.Node] = true
 			return leaderBar(&l, hue(l.Node), p.Stats.End)
 		})
-		return h.Div(h.Class("row led"), h.Div(h.Class("ylabel"), g.Text(partsText(r.Parts))), h.Div(h.Class("plot"), shades, bars, cursor()))
+		label := strings.ReplaceAll(partsText(r.Parts), " to ", "\u00a0to\u00a0") // wraps only between ranges
+		return h.Div(h.Class("row led"), h.Div(h.Class("ylabel"), g.Text(label)), h.Div(h.Class("plot"), shades, bars, cursor()))
 	})
 	names := g.Map(t.Nodes, func(n string) g.Node { return g.If(led[n], keyEntry(hue(n), n+" leads")) })
 	return g.Group{h.P(h.Class("ylabel leds"), g.Text("who leads partition")), drawn},
