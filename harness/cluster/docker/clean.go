@@ -28,11 +28,6 @@ type Report struct {
 	Kept []string `json:"kept"`
 }
 
-// Empty says that nothing was removed.
-func (r Report) Empty() bool {
-	return len(r.Containers)+len(r.Volumes)+len(r.Networks)+len(r.Images) == 0
-}
-
 // Clean removes the containers, volumes and networks of runs whose process is certainly dead. It
 // finds them by the label "assay". With force, it also removes those of living processes. Firewall
 // rules disappear with their containers. If nothing was kept, no run is active. Then Clean also

@@ -34,12 +34,6 @@ type Settings struct {
 	controllers int
 }
 
-// Validate returns an error if the spec is not valid.
-func (s Spec) Validate() error {
-	_, err := s.Settings()
-	return err
-}
-
 // Settings parses and checks the spec.
 func (s Spec) Settings() (Settings, error) {
 	i := slices.Index(modeNames(), s.Mode)

@@ -53,7 +53,7 @@ func TestBadSpecsAreRefused(t *testing.T) {
 		"no followers":        {spec(2, "read-from", "follower", "follower-read", "true", "groups", "2"), []string{"no follower to ask"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := c.spec.Validate()
+			err := refusalOf(c.spec)
 			require.Error(t, err)
 			for _, w := range c.want {
 				require.ErrorContains(t, err, w)
@@ -100,11 +100,11 @@ func TestFailover(t *testing.T) {
 	}, set.Effective())
 	again := spec(2)
 	again.Options = set.Effective()
-	require.NoError(t, again.Validate())
+	require.NoError(t, refusalOf(again))
 	require.Implements(t, (*harness.Controlled)(nil), set.mode.operator(&changer{}))
-	require.ErrorContains(t, spec(5, "controllers", "3").Validate(), "needs failover=controller")
-	require.ErrorContains(t, spec(5, "all-ack", "true").Validate(), "needs failover=controller")
-	require.ErrorContains(t, spec(5, "failover", "controller", "copies", "2").Validate(), "option copies does not go with failover=controller (want acks, all-ack")
+	require.ErrorContains(t, refusalOf(spec(5, "controllers", "3")), "needs failover=controller")
+	require.ErrorContains(t, refusalOf(spec(5, "all-ack", "true")), "needs failover=controller")
+	require.ErrorContains(t, refusalOf(spec(5, "failover", "controller", "copies", "2")), "option copies does not go with failover=controller (want acks, all-ack")
 }
 
 func TestNodeConfigs(t *testing.T) {
@@ -169,7 +169,7 @@ func TestControllersApart(t *testing.T) {
 	require.Contains(t, file, `default.replication.factor: "2"`)
 
 	c.Nodes = maxNodes - 2
-	require.ErrorContains(t, c.Validate(), "that makes 65 nodes")
+	require.ErrorContains(t, refusalOf(c), "that makes 65 nodes")
 }
 
 func TestOptionsAreComplete(t *testing.T) {
@@ -183,7 +183,7 @@ func TestOptionsAreComplete(t *testing.T) {
 			seen[mode+" "+o.Name] = true
 			s := withDefault(o)
 			s.Mode = mode
-			require.NoError(t, s.Validate(), "the default of %s can be given in mode %s", o.Name, mode)
+			require.NoError(t, refusalOf(s), "the default of %s can be given in mode %s", o.Name, mode)
 		}
 	}
 }
@@ -195,4 +195,10 @@ func withDefault(o harness.Option) Spec {
 		s.Options["replication"] = "sync"
 	}
 	return s
+}
+
+// refusalOf returns why a spec is not valid, or nil.
+func refusalOf(s Spec) error {
+	_, err := s.Settings()
+	return err
 }
