@@ -134,3 +134,20 @@ func TestCorruptTakesTheEndOfALog(t *testing.T) {
 		require.Equal(w, harness.RoleJoining, s.Role)
 	})
 }
+
+// A node that does not start with a damaged log gives that as its cause.
+func TestCorruptLogIsTheCause(t *testing.T) {
+	inBubble(t, 1, []string{"flush", "sync"}, func(w world) {
+		cl, _ := w.kafka("c1")
+		defer cl.Close()
+		for range 30 {
+			require.Len(w, w.send(cl, 0, 1, time.Minute), 1)
+		}
+		_, err := w.Corrupt(w.Context(), "n1", 7)
+		require.NoError(w, err)
+		_, err = w.Kill(w.Context(), "n1")
+		require.NoError(w, err)
+		require.ErrorIs(w, w.Boot(w.Context(), "n1"), harness.ErrNodeExited)
+		require.Equal(w, histories.CauseCorrupt, w.await("n1", "down", down).Cause)
+	})
+}
