@@ -113,7 +113,7 @@ func (s *state) forced(from, to int64) *histories.Noted {
 
 // intact returns the last entry of a node's log, if no fault has touched its disk since it started.
 func (s *state) intact(n *node, now int64) *entry {
-	if n.failed || s.moved(n, now) || s.damage(n.name, n.opened+1, now, destructive()...) != nil {
+	if n.failed || n.hollow() || s.moved(n, now) || s.damage(n.name, n.opened+1, now, destructive()...) != nil {
 		return nil
 	}
 	return last(n.log)

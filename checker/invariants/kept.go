@@ -116,8 +116,11 @@ func (l *Losses) succeed(s *state, by *term, e *histories.NodeEvent) (wrong stri
 			wrong = cmp.Or(l.giveUp(s, t, by, e), wrong)
 		}
 	}
+	// Only a leader with commits takes over those of another, even if retention has removed them: a
+	// later loss may free their offsets again.
 	g.open = slices.DeleteFunc(g.open, func(t *term) bool {
-		return t != by && (len(t.committed) == 0 || has(by.committed, last(t.committed)) || last(t.committed).End <= by.node.start)
+		x := last(t.committed)
+		return t != by && (x == nil || has(by.committed, x) || x.End <= by.node.start && len(by.committed) > 0)
 	})
 	return wrong
 }
@@ -202,7 +205,7 @@ func (s *state) destroyed(g *group, x *entry, now int64) string {
 // shows when it is started again.
 func (s *state) keeper(g *group, x *entry) *node {
 	for _, n := range g.nodes {
-		if !has(n.log, x) {
+		if !has(n.log, x) || n.hollow() {
 			continue
 		}
 		next := s.next(n.name)
@@ -222,6 +225,9 @@ func (s *state) next(node string) *histories.NodeEvent {
 	}
 	return nil
 }
+
+// hollow reports whether retention has left nothing of the node's log.
+func (n *node) hollow() bool { return n.end() <= n.start }
 
 // destructive are the harms that can take something from a log.
 func destructive() []histories.Harm {

@@ -61,6 +61,23 @@ func TestKeptWithPromotes(t *testing.T) {
 		}, verdict{broken: "and which n2 has"}},
 		"both are":                             {func(f *forger) { f.healed(histories.HarmDisk, "n1", "n2"); f.lead(5, "n3") }, verdict{allowed: "no disk has the message"}},
 		"both copies are gone without a fault": {func(f *forger) { f.cut("n1", 0); f.cut("n2", 0); f.lead(5, "n3") }, verdict{broken: lacks}},
+		"retention has emptied the other one": {func(f *forger) {
+			f.add("n2", histories.NodeEvent{Kind: histories.NodeBegun, End: f.end("n1"), Chain: f.chain("n1")})
+			f.healed(histories.HarmDisk, "n1")
+			f.lead(5, "n3")
+		}, verdict{allowed: "no disk has the message"}},
+		"retention has left the other one a batch": {func(f *forger) {
+			f.add("n2", histories.NodeEvent{Kind: histories.NodeRemoved, End: f.end("n2") - entrySize})
+			f.healed(histories.HarmDisk, "n1")
+			f.lead(5, "n3")
+		}, verdict{broken: "and which n2 has"}},
+		"the log begins again below what retention removed": {func(f *forger) {
+			f.lead(4, "n2")
+			f.add("n2", histories.NodeEvent{Kind: histories.NodeRemoved, End: f.end("n1")})
+			f.add("n2", histories.NodeEvent{Kind: histories.NodeCommitted, Epoch: 4, End: f.end("n2"), Alone: true})
+			f.healed(histories.HarmDisk, "n1", "n2")
+			f.lead(5, "n3")
+		}, verdict{allowed: "no disk has the message"}},
 		"the choice counts once": {func(f *forger) {
 			f.forced(4, "n2", true)
 			f.lead(4, "n2")
