@@ -110,19 +110,23 @@ func (p *plainLine) raw(key string) []byte {
 func (p *plainLine) text(key string) string { return p.d.intern(p.raw(key)) }
 
 func (p *plainLine) hash(key string) (n uint64) {
-	text := p.raw(key)
-	if text != nil && (len(text) == 0 || len(text) > 16) {
-		p.rest = nil
+	if !p.skip(key) {
+		return 0
 	}
-	for _, c := range text {
+	rest := p.rest
+	for i, c := range rest[:min(len(rest), 17)] {
 		// Without a branch, since digits and letters come at random.
-		digit := c&0xf + 9*(c>>6)
-		if digit > 0xf || "0123456789abcdef"[digit] != c {
-			p.rest = nil
+		digit := (c + 9*(c>>6)) & 0xf
+		if "0123456789abcdef"[digit] != c {
+			if p.rest = rest[i+1:]; c != '"' || i == 0 {
+				p.rest = nil
+			}
+			return n
 		}
 		n = n<<4 | uint64(digit)
 	}
-	return n
+	p.rest = nil
+	return 0
 }
 
 // msgs decodes a list of messages after its opening bracket.

@@ -194,7 +194,7 @@ func read(r io.Reader, size int64) (History, Warnings, error) {
 		return nil, Warnings{}, err
 	}
 	for {
-		h = append(withRoom(h, s.bytes, size), Op{})
+		h = withRoom(h, s.bytes, size)[:len(h)+1]
 		op := &h[len(h)-1]
 		err := s.next(op)
 		if errors.Is(err, io.EOF) {

@@ -23,14 +23,16 @@ type Rung struct {
 // ladder returns a Rung for each level of acknowledgement, strongest first. It is nil unless
 // producers asked for different levels, or leaders gave less than was asked for.
 func ladder(v *recorded.Run) []Rung {
+	if !slices.ContainsFunc(v.Sends, func(s recorded.Send) bool { return s.Acks != "" && s.Invoke <= v.LoadOver }) {
+		return nil
+	}
 	all := []Rung{{Acks: histories.AcksAll}, {Acks: histories.AcksAlone}, {Acks: histories.AcksLeader}, {Acks: histories.AcksNone}}
-	took, differ := make([][]int64, len(all)), false
+	took := make([][]int64, len(all))
 	for i := range v.Sends {
 		s := &v.Sends[i]
 		if s.Invoke > v.LoadOver {
 			continue
 		}
-		differ = differ || s.Acks != ""
 		at := max(0, slices.IndexFunc(all, func(r Rung) bool { return r.Acks == s.Acks }))
 		r := &all[at]
 		r.Sent++
@@ -47,9 +49,6 @@ func ladder(v *recorded.Run) []Rung {
 		case gone:
 			r.Gone++
 		}
-	}
-	if !differ {
-		return nil
 	}
 	for i := range all {
 		if n := len(took[i]); n > 0 {

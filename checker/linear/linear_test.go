@@ -129,6 +129,16 @@ func run(n, parts, clients int) histories.History {
 	return h
 }
 
+// However many short partitions a run has, Porcupine's share of the work is bounded.
+func TestSecondOpinionsEnd(t *testing.T) {
+	const most = 200
+	res := linear.New(linear.Config{ReadsUnderLoad: true, PorcupineOps: most}).Check(t.Context(), run(4000, 40, 5))
+	require.Equal(t, checker.Valid, res.Verdict)
+	require.Greater(t, res.Figures["linear_ops"], 10.0*most)
+	require.GreaterOrEqual(t, res.Figures["porcupine_ops"], 3.0*most)
+	require.Less(t, res.Figures["porcupine_ops"], 4.0*most)
+}
+
 func BenchmarkLinear(b *testing.B) {
 	for _, n := range []int{12_000, 1_000_000} {
 		h := run(n, 3, 5)
