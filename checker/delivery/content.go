@@ -135,9 +135,13 @@ func (j *judge) elsewhere(s int32, at sighting) {
 		class, but = checker.Duplicate, ", and no read has covered the first of these offsets"
 	}
 	r := j.readOf(at)
+	witnesses := []int64{send.Invoke, send.Done, r.Invoke, r.Done}
+	if t := &j.v.Part(send.Part).Truth; t.Known {
+		// A retry may have stored it at both offsets. Only the truth shows that one copy is gone.
+		witnesses = append(witnesses, t.Done)
+	}
 	j.set.Add(checker.Anomaly{
-		Class: class, Part: send.Part, Values: []int64{send.Value}, Offsets: []int64{send.Offset, at.offset},
-		Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done},
+		Class: class, Part: send.Part, Values: []int64{send.Value}, Offsets: []int64{send.Offset, at.offset}, Witnesses: witnesses,
 		Explanation: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d by %s at %s, and %s at offset %d of partition %d%s",
 			send.Value, send.Offset, send.Part, recorded.OrSystem(send.Node), histories.Seconds(send.Return), readBy(r), at.offset, at.part, but),
 	})

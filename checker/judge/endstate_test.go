@@ -141,6 +141,24 @@ func TestOldWatermarkInTheEnd(t *testing.T) {
 	}
 }
 
+// A retry stores a message twice, and a later loss takes the copy that was acknowledged. The other
+// copy was read before that loss, when nothing was wrong yet.
+func TestAcknowledgedCopyIsLostLater(t *testing.T) {
+	for resends, want := range map[bool]int{true: judge.ExitPermitted, false: judge.ExitInvalid} {
+		b := &book{}
+		b.send(histories.OK, 10, 1)
+		b.read(histories.Poll, "n1", 500, 10)
+		b.nemesis(histories.Inject, "wipe", "n1", "")
+		lost := contract.Permit{Class: checker.LostWrite, From: b.h[len(b.h)-1].Time, Until: histories.Never}
+		b.nemesis(histories.Heal, "wipe", "n1", "wiped")
+		b.read(histories.Final, "n2", 1000, 10)
+		p := contract.Promise{Groups: 1, Resends: resends, Permitted: func(contract.Facts) []contract.Permit { return []contract.Permit{lost} }}
+		got := judge.Judge(t.Context(), judge.Input{History: b.h, Promise: p, Rules: rules(delivery.New()), NoScans: true})
+		require.Equal(t, want, got.Exit, "%+v", got.Anomalies)
+		require.Equal(t, checker.InconsistentOffsets, got.Anomalies[0].Class)
+	}
+}
+
 // renumbered is the history after lines were taken out.
 func (b *book) renumbered() histories.History {
 	for i := range b.h {
