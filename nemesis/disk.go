@@ -63,9 +63,14 @@ func (f *disk) inject(ctx context.Context, d harness.Disks, s harness.Stage, _ h
 // waits for that, because one that was started before its disk was healed may have ended by itself
 // again: also while the other strike has it take part again.
 func (f *disk) restart(ctx context.Context, s harness.Stage, nodes []harness.NodeID) (string, error) {
+	// It has its own time: the disk's heal may have waited long for a node that was being stopped.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healTime)
+	defer cancel()
 	busy := func(n harness.NodeID) bool { return f.Nodes.Frozen(n) || f.Nodes.Down(n) }
 	for start := time.Now(); slices.ContainsFunc(nodes, busy) && time.Since(start) < admitTime+patience; {
-		harness.Sleep(ctx, drawRetry)
+		if !harness.Sleep(ctx, drawRetry) {
+			return "", ctx.Err()
+		}
 	}
 	text := ""
 	var started []harness.NodeID

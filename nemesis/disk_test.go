@@ -1,6 +1,7 @@
 package nemesis_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -105,4 +106,25 @@ func boots(c *fakecluster.Cluster) int {
 		}
 	}
 	return n
+}
+
+// lateDisks takes long to heal a full disk, as while its node is being stopped.
+type lateDisks struct{ *fakecluster.Cluster }
+
+func (c lateDisks) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
+	undo, err := c.Cluster.Fill(ctx, n)
+	return func(ctx context.Context) (harness.Effect, error) {
+		harness.Sleep(ctx, 30*time.Second)
+		return undo(ctx)
+	}, err
+}
+
+// The wait for a frozen node ends without an error, also if the heal has used much of its time.
+func TestLateHealOfAFrozenNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := lateDisks{started(t, fakecluster.Options{}, 1)}
+		h, err := stage(t.Context(), t, c, strike("full", time.Second, 2*time.Second), strike("pause", 2*time.Second, 90*time.Second))
+		require.NoError(t, err)
+		require.NotEmpty(t, strikesOf(h)[0].Effect)
+	})
 }
