@@ -60,6 +60,21 @@ func (s *Server) halt() {
 	}
 }
 
+// hasLeft reports whether the library was told to stop.
+func (s *Server) hasLeft() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.run == nil {
+		return true
+	}
+	select {
+	case <-s.run.left:
+		return true
+	default:
+		return false
+	}
+}
+
 // identity is a file that says whose disk it is: scope and name, with a line end between.
 var identity = durable.File{Name: "identity", Magic: "ASSAYID1", Most: 1024}
 

@@ -165,6 +165,9 @@ func (v *vote) Set(key, value []byte) error {
 	}
 	votedIn := v.next
 	v.next = 0
+	if votedIn > v.now.Term && v.s.hasLeft() { // it stopped before the term was written
+		return errLeft
+	}
 	if votedIn < v.now.VotedIn || votedIn == v.now.VotedIn && string(value) != v.now.Candidate || votedIn > v.now.Term {
 		return v.s.fail("keep a vote", fmt.Errorf("second vote: for %q in term %d, after %q in term %d", value, votedIn, v.now.Candidate, v.now.VotedIn))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -181,4 +182,21 @@ func TestNoVoteAfterAStart(t *testing.T) {
 			return g.members[waits].leading().Ready || g.members[returns].leading().Ready
 		})
 	})
+}
+
+// A server that stops while its disk is full has not stored the new term. It gives no vote in that
+// term, and its disk has not failed.
+func TestNoVoteAfterLeaving(t *testing.T) {
+	disk := vfs.NewDisk(1, vfs.DiskOptions{})
+	v, _, err := openVote(disk)
+	require.NoError(t, err)
+	left := make(chan struct{})
+	close(left)
+	v.s = &Server{cfg: Config{Logger: slog.New(slog.DiscardHandler)}, run: &run{left: left}, failed: make(chan struct{})}
+	disk.SetFull(true)
+	require.NoError(t, v.SetUint64([]byte(keyTerm), 1))
+	require.NoError(t, v.SetUint64([]byte(keyVotedIn), 1))
+	require.ErrorIs(t, v.Set([]byte(keyCandidate), []byte("n2")), errLeft)
+	require.NoError(t, v.s.Err())
+	require.Zero(t, v.get())
 }
