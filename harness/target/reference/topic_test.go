@@ -1,10 +1,14 @@
 package reference
 
 import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/broker/kafka"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/harness"
 )
@@ -30,5 +34,35 @@ func TestDeletedTopicThatCameBackIsReplaced(t *testing.T) {
 		got, err := c.testSend(t, 2, 2)
 		require.NoError(t, err)
 		require.Zero(t, got.Offset)
+	})
+}
+
+// movesOf is a node that tells which topics it was asked to move.
+type movesOf struct {
+	kafka.Backend
+	replication.Placer
+	asked chan string
+}
+
+func (m movesOf) MovePartition(_ context.Context, topic string, _ int32, _ []int32) error {
+	m.asked <- topic
+	return nil
+}
+
+// A topic whose deletion failed would stay without the replica that a move has taken from it.
+func TestTopicIsMovedAlthoughItsDeletionWasAskedFor(t *testing.T) {
+	inWorld(t, 1, func(t *testing.T, w *world) {
+		node := movesOf{Backend: w.cluster.AddNode("n2", 9092), asked: make(chan string, 1)}
+		l, err := w.net.Host("n2").Listen("tcp", ":9092")
+		require.NoError(t, err)
+		s := kafka.NewServer(kafka.Config{Rand: rand.New(rand.NewPCG(1, 2))}, node, slog.New(slog.DiscardHandler))
+		go func() { _ = s.Serve(l) }()
+		defer func() { require.NoError(t, s.Close()) }()
+		members := func() []replication.Member { return []replication.Member{{ID: 2, Kafka: "n2:9092"}} }
+		c := &changer{admin: &Admin{Members: members, Dial: w.plain, Topics: w.topics}}
+		c.settings.Nodes = 1
+		w.topics.end(harness.Topic{Name: "t", Partitions: 1})
+		require.NoError(t, mover{c}.Reassign(t.Context(), []harness.NodeID{"n2"}))
+		require.Len(t, node.asked, 1)
 	})
 }

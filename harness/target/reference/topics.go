@@ -134,6 +134,18 @@ func (t *Topics) living() []harness.Topic {
 	return all
 }
 
+// newest returns the latest life of each name, also if it has ended: its deletion may have failed.
+func (t *Topics) newest() (all []harness.Topic) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, l := range t.lives {
+		if t.present(l.Name) == l {
+			all = append(all, l.Topic)
+		}
+	}
+	return all
+}
+
 // names returns the names of all topics.
 func (t *Topics) names() []string {
 	t.mu.Lock()
