@@ -61,6 +61,7 @@ func (d *decoder) eventValue(to any) error {
 		return d.object(0, []field{
 			{"strike", bounded{"strike", 0, &e.Strike}}, {"harm", &e.Harm}, {"instant", &e.Instant},
 			{"promote", &e.Promote}, {"held", &e.Held}, {"load", &e.Load}, {"apart", &e.Apart}, {"cause", (*string)(&e.Cause)},
+			{"setting", &e.Setting},
 		})
 	case **Promote:
 		p := fresh(to)

@@ -23,6 +23,9 @@ const (
 	// NoteCaughtUp states that a node with a damaged disk has caught up: it has everything that its
 	// leader had when the node came back.
 	NoteCaughtUp = "caught-up"
+	// NoteSetting states that the system has acknowledged a setting for the topic of partition 0:
+	// Op.Event has it. Without a value, the harness is about to ask for its removal.
+	NoteSetting = "setting"
 	// NoteLoad states that the load is over; Op.Event has its figures.
 	NoteLoad = "load"
 	// NoteRecovery states that the cluster has recovered. With Op.Err, it did not within the time
@@ -94,6 +97,8 @@ type Event struct {
 	Apart *Apart `json:"apart,omitempty"`
 	// Cause is why the node of a NoteAway or NoteLags is not well.
 	Cause Cause `json:"cause,omitempty"`
+	// Setting is what a NoteSetting states, as name=value.
+	Setting string `json:"setting,omitempty"`
 }
 
 // Apart is a time in which the nodes of a strike were certainly cut off from the others: no message

@@ -118,6 +118,7 @@ type Noted struct {
 	Held    []Held   // of a NotePromote: what the nodes that answered had; nil: not recorded
 	Load    *Load    // of a NoteLoad
 	Cause   Cause    // of a NoteAway or NoteLags
+	Setting string   // of a NoteSetting
 	Err     string
 }
 
@@ -163,7 +164,7 @@ func (r *EventReader) Add(op *Op) {
 	case Note:
 		r.events.Notes = append(r.events.Notes, Noted{
 			Note: op.Fault, Index: op.Index, Time: op.Time, Part: op.Part, Nodes: nodesOf(op), Promote: e.Promote, Held: e.Held, Load: e.Load,
-			Err: op.Err, Cause: e.Cause,
+			Err: op.Err, Cause: e.Cause, Setting: e.Setting,
 		})
 	}
 }

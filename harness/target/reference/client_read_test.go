@@ -131,6 +131,7 @@ func TestReadsGoOnAtTheStart(t *testing.T) {
 		}
 		_, err = c.testRead(t, histories.Poll, "", 0, 10)
 		require.ErrorIs(t, err, kerr.OffsetOutOfRange, "nothing is there yet")
+		require.ErrorContains(t, err, histories.PastEnd)
 	})
 }
 
