@@ -30,7 +30,7 @@ func (Checker) Name() string { return "impossible" }
 
 // Check implements checker.Checker.
 func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
-	j := &judge{v: recorded.Of(h)}
+	j := &judge{v: recorded.Of(h), starts: make(map[replica][]start), leads: make(map[string]int64)}
 	for i := range j.v.Events.Notes {
 		switch n := &j.v.Events.Notes[i]; n.Note {
 		case histories.NotePanic:
@@ -41,10 +41,14 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 	}
 	for inv, done := range j.v.Pairs() {
 		switch {
-		case done == nil || done.Err == "":
+		case done == nil:
+		case done.Type == histories.OK:
+			j.begins(inv, done)
 		case strings.Contains(done.Err, histories.Contradiction):
 			j.report(inv.Part, []int64{inv.Index, done.Index}, "no answer contradicts itself: at %s the %s of process %d failed: %s",
 				histories.Seconds(done.Time), inv.F, inv.Process, done.Err)
+		case inv.F == histories.Poll && strings.Contains(done.Err, histories.PastEnd):
+			j.pastEnd(inv, done)
 		case inv.F == histories.Send && done.Type == histories.Info && strings.Contains(done.Err, outOfOrder):
 			j.refused(j.v.SendOf(inv.Sent()[0]))
 		}
@@ -57,8 +61,10 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 
 // judge is one check.
 type judge struct {
-	v   *recorded.Run
-	set finding.Set
+	v      *recorded.Run
+	set    finding.Set
+	starts map[replica][]start
+	leads  map[string]int64 // node -> ns, when it first led; 0: not looked up yet
 }
 
 // report adds an anomaly. Its text is the rule, a colon, and what broke it.

@@ -8,12 +8,13 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/impossible"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 )
 
 // found requires one invariant whose explanation has a text or, without a text, a valid history.
-func found(t *testing.T, c impossible.Checker, h histories.History, text, name string) {
+func found(t *testing.T, c impossible.Checker, h histories.Reader, text, name string) {
 	t.Helper()
 	res := c.Check(t.Context(), h)
 	if text == "" {
@@ -104,5 +105,53 @@ func TestLatestOffset(t *testing.T) {
 		}
 		b.Whole(0, log...)
 		found(t, impossible.Checker{AcksShown: c.acksShown}, b.History(), c.text, c.name)
+	}
+}
+
+// n1 leads, and acknowledges offset 0. Then a node refuses an offset as past the end.
+func TestPastEnd(t *testing.T) {
+	for _, c := range []struct {
+		name, node, fault, text string
+		from                    int64
+	}{
+		{name: "it is past the end", node: "n1", from: 2},
+		{name: "it is the end", node: "n1", from: 1, text: "n1 refused offset 1"},
+		{name: "the leader may have been replaced", node: "n1", from: 1, fault: "partition"},
+		{name: "a follower cannot know", node: "n2", from: 2, fault: "partition", text: "n2, which had never led"},
+	} {
+		b := histtest.New()
+		if c.fault != "" {
+			b.Inject(c.fault, "n1")
+		}
+		b.Send(1, 0, 10).On("n1").OK(0)
+		b.Poll(2, 0, c.from).On(c.node).Fail()
+		b.History()[len(b.History())-1].Err = histories.PastEnd
+		b.Whole(0, 10)
+		found(t, impossible.Checker{}, recorded.Of(b.History()).WithNodes([]histories.NodeEvent{{Time: 1, Node: "n1", Kind: histories.NodeLed}}), c.text, c.name)
+	}
+}
+
+// n1 states 5 as its start at 0 s. It does something at 5 s, and a node has offset 4 at 10 s.
+func TestStartFalls(t *testing.T) {
+	for _, c := range []struct {
+		name, node, text string
+		did              histories.NodeEventKind
+		harm             histories.Harm // of a strike on n1
+		at               time.Duration
+		log              uint64 // 0: all partitions share it
+	}{
+		{"a cut", "n1", "n1 had offset 4", histories.NodeCut, histories.HarmNone, 0, 7},
+		{"a cut of a shared log", "n1", "", histories.NodeCut, histories.HarmNone, 0, 0},
+		{"another node", "n2", "", histories.NodeCut, histories.HarmNone, 0, 7},
+		{"a new log", "n1", "", histories.NodeBegun, histories.HarmNone, 4 * time.Second, 7},
+		{"a restart", "n1", "n1 had offset 4", histories.NodeOpened, histories.HarmNone, 4 * time.Second, 7},
+		{"a kill before the start was saved", "n1", "", histories.NodeOpened, histories.HarmNone, time.Second, 7},
+		{"a power loss", "n1", "", histories.NodeOpened, histories.HarmUnsynced, 4 * time.Second, 7},
+	} {
+		b := histtest.New()
+		b.List(1, 0, histories.Earliest).On("n1").OK(5)
+		b.At(c.at).Did(histories.NewInject("strike", histories.Event{Strike: 1, Harm: c.harm}, "n1"))
+		b.At(10*time.Second).Poll(1, 0, 4).On(c.node).OK(9, histtest.Msgs(4, 10)...)
+		found(t, impossible.Checker{}, recorded.Of(b.History()).WithNodes([]histories.NodeEvent{{Time: 5e9, Node: "n1", Kind: c.did, Topic: c.log}}), c.text, c.name)
 	}
 }

@@ -1,0 +1,116 @@
+// A consumer that is told that its offset is out of range resets its position, and so skips or
+// repeats messages. The rules here are about the range of offsets that a node claims to have.
+
+package impossible
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
+)
+
+// pastEnd judges a poll that a node refused as past the end of the partition. Only a leader may say
+// that, and it has every message that was acknowledged and is still there in the end. A replaced
+// leader may lack one, so a message counts only if no fault was on since some time before its send.
+func (j *judge) pastEnd(inv, done *histories.Op) {
+	if j.over(done) {
+		return
+	}
+	if j.v.Nodes != nil && !j.led(done.Node, done.Time) {
+		j.report(inv.Part, []int64{inv.Index, done.Index}, "only a leader knows where a partition ends: at %s %s, which had never led, refused offset %d of partition %d as past the end",
+			histories.Seconds(done.Time), done.Node, inv.From, inv.Part)
+		return
+	}
+	p, quiet := j.v.Part(inv.Part), int64(0)
+	for _, k := range j.v.Between(0, done.Time) {
+		quiet = max(quiet, min(k.To, done.Time)+checker.Fenced)
+	}
+	at := slices.IndexFunc(p.Sends, func(i int32) bool {
+		s := &j.v.Sends[i]
+		return s.Offset >= inv.From-1 && s.Call >= quiet && s.Done < inv.Index && s.Full() && j.kept(i)
+	})
+	if at >= 0 {
+		s := &j.v.Sends[p.Sends[at]]
+		j.report(p.ID, []int64{s.Invoke, s.Done, inv.Index, done.Index},
+			"an offset that exists is not out of range: at %s %s refused offset %d of partition %d as past the end, though message %d had been acknowledged at offset %d",
+			histories.Seconds(done.Time), done.Node, inv.From, p.ID, s.Value, s.Offset)
+	}
+}
+
+// led reports whether the event logs show that a node had begun to lead by a time.
+func (j *judge) led(node string, by int64) bool {
+	if j.leads[node] == 0 {
+		j.leads[node] = histories.Never
+		if i := slices.IndexFunc(j.v.Nodes, func(e histories.NodeEvent) bool { return e.Kind == histories.NodeLed && e.Node == node }); i >= 0 {
+			j.leads[node] = j.v.Nodes[i].Time
+		}
+	}
+	return j.leads[node] <= by
+}
+
+// replica is a node's copy of a partition.
+type replica struct {
+	node string
+	part int32
+}
+
+// start is an answer that says where a replica begins.
+type start struct {
+	done   *histories.Op
+	offset int64
+}
+
+// begins judges an answer by the starts that its node had stated before the request: what was
+// removed does not come back. It needs event logs, which tell when a log was replaced.
+func (j *judge) begins(inv, done *histories.Op) {
+	offset, stated := done.Start, done.Start > 0
+	switch {
+	case inv.F == histories.List && inv.Stamp == histories.Earliest:
+		offset, stated = done.Offset, true
+	case !stated && (inv.F == histories.Send || len(done.Msgs) == 0):
+		return
+	case !stated:
+		offset = done.Msgs[0].Offset
+	}
+	at := replica{done.Node, inv.Part}
+	all := j.starts[at] // they rise
+	i := sort.Search(len(all), func(i int) bool { return all[i].done.Index > inv.Index }) - 1
+	if i >= 0 && offset < all[i].offset && !j.over(done) {
+		if was := all[i]; !j.forgets(done.Node, was.done.Time, done.Time) {
+			j.report(inv.Part, []int64{was.done.Index, inv.Index, done.Index},
+				"the start of a log never falls: at %s %s had offset %d of partition %d, which began at offset %d by its answer at %s",
+				histories.Seconds(done.Time), done.Node, offset, inv.Part, was.offset, histories.Seconds(was.done.Time))
+		}
+		all = nil
+	}
+	if stated && (len(all) == 0 || offset > all[len(all)-1].offset) {
+		all = append(all, start{done, offset})
+	}
+	j.starts[at] = all
+}
+
+// forgets reports whether a node may have lost, by one time, the start that it stated at another:
+// its log was replaced, or opened again after a fault that destroys data or came before the start
+// was saved.
+func (j *judge) forgets(node string, stated, now int64) bool {
+	harmed := slices.ContainsFunc(j.v.Between(0, now), func(k histories.Strike) bool {
+		if k.Harm == histories.HarmNone || k.Harm == histories.HarmLeadership {
+			return k.From <= stated+checker.Fenced && k.To >= stated-checker.Fenced && slices.Contains(k.Nodes, node)
+		}
+		return k.Harm != histories.HarmUnsynced || k.To >= stated && slices.Contains(k.Nodes, node)
+	})
+	return j.v.Nodes == nil || slices.ContainsFunc(j.v.Nodes, func(e histories.NodeEvent) bool {
+		// In a log that partitions share, a start is an entry: a cut or a replay may take it back.
+		shared := e.Topic == 0
+		lost := e.Kind == histories.NodeBegun || e.Kind == histories.NodeOpened && (harmed || shared) || e.Kind == histories.NodeCut && shared
+		return lost && e.Node == node && e.Time >= stated-checker.Fenced && e.Time <= now
+	})
+}
+
+// over reports whether the topic of an op was to be deleted before it: a new one may have answered.
+func (j *judge) over(op *histories.Op) bool {
+	p := j.v.Part(op.Part)
+	return p == nil || p.Over.Is() && p.Over.Index < op.Index
+}
