@@ -193,9 +193,10 @@ func ForgetfulVoter(lossy bool) Excuse {
 const returns = int64(10 * time.Second)
 
 // LastInSync excuses the last replica in sync, which leads on without what a flipped bit took from
-// it, or a power loss if lossy says that copies are not flushed. With eligible leader replicas
-// (KIP-966), it may do so after a power loss only if another replica was restarted too.
-func LastInSync(lossy, eligible bool) Excuse {
+// it, or a power loss if lossy says that copies are not flushed. eligible is how many replicas stay
+// in sync or eligible as leaders (KIP-966), 0 without that feature. A power loss is an excuse only
+// if so many of those that may be among them were restarted.
+func LastInSync(lossy bool, eligible int) Excuse {
 	return func(s *state, t *term, n *node, x *entry, now int64) string {
 		g := n.group
 		k := s.damage(n.name, max(x.Time, g.inSync), now, destructive()...)
@@ -205,7 +206,7 @@ func LastInSync(lossy, eligible bool) Excuse {
 		alone := !slices.ContainsFunc(s.strikes, func(o histories.Strike) bool {
 			return o.Inject != k.Inject && o.From <= now && (!o.Healed() || o.To >= min(t.last, k.From)-returns)
 		})
-		restarted := false
+		restarted := 1
 		for _, o := range g.nodes {
 			if o == n {
 				continue
@@ -214,9 +215,11 @@ func LastInSync(lossy, eligible bool) Excuse {
 			if has(o.log, x) && (undisturbed || slices.Contains(n.assigned.isr, o.name)) {
 				return "" // it was not the last one
 			}
-			restarted = restarted || o.opened > x.Time || s.ruined(o, now)
+			if (slices.Contains(t.counted, o.name) || o.wanted >= x.Time) && (o.opened > x.Time || s.ruined(o, now)) {
+				restarted++
+			}
 		}
-		if eligible && k.Harm == histories.HarmUnsynced && !restarted {
+		if k.Harm == histories.HarmUnsynced && restarted < eligible {
 			return ""
 		}
 		return fmt.Sprintf("the last replica in sync returned from %s without its tail, and led on [%s]", mishap(k), k)

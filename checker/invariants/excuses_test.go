@@ -60,7 +60,8 @@ func TestExcuses(t *testing.T) {
 	named := map[string]invariants.Rule{
 		"safe": invariants.Safe(both), "joined": invariants.Joined(), "follows": invariants.Follows(), "refused": invariants.Refused(both),
 		"kept": kept(both, false), "kept-lossy": kept(both, true), "kept-one": kept(invariants.Copies{Nodes: 1}, false),
-		"restart": invariants.Restart(), "names": invariants.Names(), "stops": invariants.Stops(),
+		"restart": invariants.Restart(), "names": invariants.Names(), "stops": invariants.Stops(), "deleted": invariants.Deleted(),
+		"visible": invariants.Visible(),
 	}
 	stories(t, "excuses", run, func(f *forger, with string) checker.Result {
 		require.Contains(t, named, with)

@@ -3,7 +3,10 @@ package invariants
 import (
 	"fmt"
 	"slices"
+	"sort"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -18,6 +21,7 @@ type assignment struct {
 	leader  int64 // number of the node; -1: nobody
 	isr     []string
 	unclean int64 // the latest epoch whose leader may have lacked what was committed; 0: none
+	heard   int64 // ns, when a node heard of it
 }
 
 func (a *assignment) equal(b *assignment) bool {
@@ -34,14 +38,28 @@ func voters(e *histories.NodeEvent) []string {
 
 // assign notes what a node has heard of the controllers.
 func (n *node) assign(e *histories.NodeEvent) {
-	a := &assignment{version: e.Version, epoch: e.Epoch, leader: e.Leader, isr: voters(e), unclean: e.Unclean}
+	a := &assignment{version: e.Version, epoch: e.Epoch, leader: e.Leader, isr: voters(e), unclean: e.Unclean, heard: e.Time}
 	if e.Epoch != n.epoch {
 		n.remember()
 		n.epoch, n.since = e.Epoch, e.Time
 	}
-	n.assigned, n.asked = a, nil
-	if old := n.group.synced[e.Epoch]; old == nil || a.version > old.version {
-		n.group.synced[e.Epoch] = a
+	n.assigned, n.asked, n.replaced = a, nil, nil
+	g := n.group
+	if old := g.synced[e.Epoch]; old == nil || a.version > old.version {
+		g.synced[e.Epoch] = a
+	}
+	if g.decided == nil || a.version > g.decided.version {
+		n.replaced, g.decided = g.decided, a
+	}
+}
+
+// ask notes whom a leader wants in sync.
+func (n *node) ask(e *histories.NodeEvent) {
+	n.asked = voters(e)
+	for _, o := range n.group.nodes {
+		if slices.Contains(n.asked, o.name) {
+			o.wanted = e.Time
+		}
 	}
 }
 
@@ -87,25 +105,80 @@ func AllInSync(least int, durable bool) Rule {
 		Number: numberCopies, Name: "what is committed has its copies",
 		on: []histories.NodeEventKind{histories.NodeCommitted},
 		broken: func(_ *state, n *node, e *histories.NodeEvent) string {
-			x, said := n.at(e.End), n.group.synced[e.Epoch]
-			switch {
-			case n.advanced < 0:
-				return fmt.Sprintf("%s committed position %d in epoch %d, after position %d", n.name, e.End, e.Epoch, e.End-n.advanced)
-			case n.assigned == nil || said == nil || e.End <= n.start:
-				return ""
-			case x == nil:
-				return fmt.Sprintf("%s committed position %d in epoch %d, and its log has no entry that ends there", n.name, e.End, e.Epoch)
-			case n.assigned.epoch == e.Epoch && len(n.assigned.isr) < least:
-				return fmt.Sprintf("%s committed position %d in epoch %d with %s in sync; %d replicas are wanted", n.name, e.End, e.Epoch, strings.Join(n.assigned.isr, ", "), least)
-			}
-			for _, o := range n.group.nodes {
-				if slices.Contains(said.isr, o.name) && !o.held(anyEpoch, x, durable) && x.End > o.start {
-					return fmt.Sprintf("%s committed position %d in epoch %d, and %s, which is in sync, does not have it", n.name, e.End, e.Epoch, o.name)
-				}
-			}
-			return ""
+			return n.undercommitted(e, least, durable)
 		},
 	}
+}
+
+// undercommitted returns which copies a commit lacks, "" for none.
+func (n *node) undercommitted(e *histories.NodeEvent, least int, durable bool) string {
+	x, said := n.at(e.End), n.group.synced[e.Epoch]
+	switch {
+	case n.advanced < 0:
+		return fmt.Sprintf("%s committed position %d in epoch %d, after position %d", n.name, e.End, e.Epoch, e.End-n.advanced)
+	case n.assigned == nil || said == nil || e.End <= n.start:
+		return ""
+	case x == nil:
+		return fmt.Sprintf("%s committed position %d in epoch %d, and its log has no entry that ends there", n.name, e.End, e.Epoch)
+	case n.assigned.epoch == e.Epoch && len(n.assigned.isr) < least:
+		return fmt.Sprintf("%s committed position %d in epoch %d with %s in sync; %d replicas are wanted", n.name, e.End, e.Epoch, strings.Join(n.assigned.isr, ", "), least)
+	}
+	for _, o := range n.group.nodes {
+		if slices.Contains(said.isr, o.name) && !o.held(anyEpoch, x, durable) && x.End > o.start {
+			return fmt.Sprintf("%s committed position %d in epoch %d, and %s, which is in sync, does not have it", n.name, e.End, e.Epoch, o.name)
+		}
+	}
+	return ""
+}
+
+// Configured is the rule that commits keep to the min.insync.replicas and the flush.messages that
+// were acknowledged for their topic. It goes by the notes of the harness, and not by what the
+// nodes say of their settings.
+func Configured() Rule {
+	return Rule{
+		Number: numberSettings, Name: "a commit keeps to the settings of its topic",
+		on: []histories.NodeEventKind{histories.NodeCommitted},
+		broken: func(s *state, n *node, e *histories.NodeEvent) (wrong string) {
+			x := n.at(e.End)
+			if x == nil {
+				return ""
+			}
+			setting := s.setting(x, e.Time)
+			if value, ok := strings.CutPrefix(setting, "min.insync.replicas="); ok {
+				least, _ := strconv.Atoi(value) // 0 after its removal
+				wrong = n.undercommitted(e, min(least, len(n.group.nodes)), false)
+			} else if setting == "flush.messages=1" {
+				wrong = n.undercommitted(e, 0, true)
+			}
+			if wrong != "" {
+				wrong += ", with " + setting
+			}
+			return wrong
+		},
+	}
+}
+
+// spreads is how long an acknowledged setting may take to reach the nodes of a quiet cluster.
+const spreads = int64(300 * time.Millisecond)
+
+// setting returns the setting, as name=value, that has certainly been in force for the topic of an
+// entry since that was written; "" for none. A fault may keep a setting from a node, take it from
+// the controllers, or leave a partition with fewer replicas than it asks for.
+func (s *state) setting(x *entry, now int64) string {
+	i := sort.Search(len(s.settings), func(i int) bool { return s.settings[i].Time > now }) - 1
+	if i < 0 || x.Topic != s.configured {
+		return ""
+	}
+	at := s.settings[i].Time
+	if x.Time < at+spreads || s.forced(0, now) != nil || slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
+		if k.Harm == histories.HarmMembers {
+			return k.From <= now && (k.To >= at-returns || k.Err != "")
+		}
+		return k.Name != "configure" && k.From <= at+spreads && k.To >= at-hearsay
+	}) {
+		return ""
+	}
+	return s.settings[i].Setting
 }
 
 // Counted is the rule that a leader counts every replica that may be in sync by the word of the
@@ -151,40 +224,64 @@ func CatchesUp() Rule {
 	}
 }
 
+// Joins is the rule that a replica joins those in sync only if a leader asked for that, or by its
+// election. After an unclean election all others have to join anew.
+func Joins() Rule {
+	return Rule{
+		Number: numberJoins, Name: "a replica joins those in sync only if its leader asks",
+		on: []histories.NodeEventKind{histories.NodeAssigned},
+		broken: func(s *state, n *node, e *histories.NodeEvent) string {
+			was, is := n.replaced, n.assigned
+			// A leader hears of its election before it asks for anybody.
+			if was == nil || len(is.isr) < 2 || s.forced(0, e.Time) != nil {
+				return ""
+			}
+			for _, o := range n.group.nodes {
+				if slices.Contains(is.isr, o.name) && (is.unclean > was.unclean || !slices.Contains(was.isr, o.name) && o.wanted < was.heard) {
+					return fmt.Sprintf("%s heard that epoch %d has %s in sync, and its leader had not asked for that", n.name, e.Epoch, strings.Join(is.isr, ", "))
+				}
+			}
+			return ""
+		},
+	}
+}
+
 // Leaves is the rule that a replica leaves those in sync only for a reason: its leader asked for
 // that, a fault struck it, or the election was unclean. A move may take it out too, if least
-// replicas stay. The rule is silent while faults overlap, or may delay heartbeats.
+// replicas stay. The rule is silent while faults may delay heartbeats.
 func Leaves(least int) Rule {
-	decided, unwanted := make(map[*group]*assignment), make(map[*node]bool)
+	unwanted := make(map[*node]bool)
 	return Rule{
 		Number: numberLeaves, Name: "a replica leaves those in sync only for a reason",
 		on: []histories.NodeEventKind{histories.NodeAssigned, histories.NodeAsked},
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
-			g, was, is := n.group, decided[n.group], n.assigned
+			g, was, is := n.group, n.replaced, n.assigned
 			if e.Kind == histories.NodeAsked {
 				for _, o := range g.nodes {
 					unwanted[o] = unwanted[o] || n.asked != nil && !slices.Contains(n.asked, o.name)
 				}
 				return ""
 			}
-			if was != nil && is.version <= was.version {
+			if was == nil || e.Time >= s.over {
 				return ""
 			}
-			if decided[g] = is; was == nil {
-				return ""
-			}
-			k, sure := s.onlyStrike(e.Time)
-			move := k != nil && k.Harm == histories.HarmMembers
+			recent := slices.DeleteFunc(slices.Clone(s.strikes), func(k histories.Strike) bool {
+				return k.From > e.Time || k.To < e.Time-returns || delays(k) && k.To < e.Time-hearsay
+			})
+			moves := func(k histories.Strike) bool { return k.Harm == histories.HarmMembers }
 			var dropped []string
 			for _, o := range g.nodes {
+				struck := func(k histories.Strike) bool { // since it last joined
+					return !moves(k) && slices.Contains(k.Nodes, o.name) && (k.To >= o.wanted || k.Harm != histories.HarmNone)
+				}
 				switch before, now := slices.Contains(was.isr, o.name), slices.Contains(is.isr, o.name); {
 				case now && !before:
 					unwanted[o] = false
-				case before && !now && !unwanted[o] && (k == nil || move || !slices.Contains(k.Nodes, o.name)):
+				case before && !now && !unwanted[o] && !slices.ContainsFunc(recent, struck):
 					dropped = append(dropped, o.name)
 				}
 			}
-			if dropped == nil || !sure || is.unclean != was.unclean || s.forced(0, e.Time) != nil || move && len(is.isr) >= least {
+			if dropped == nil || slices.ContainsFunc(recent, delays) || is.unclean != was.unclean || s.forced(0, e.Time) != nil || slices.ContainsFunc(recent, moves) && len(is.isr) >= least {
 				return ""
 			}
 			return fmt.Sprintf("%s heard that epoch %d has only %s in sync, and nobody had asked to drop %s", n.name, e.Epoch, strings.Join(is.isr, ", "), strings.Join(dropped, ", "))
@@ -192,21 +289,8 @@ func Leaves(least int) Rule {
 	}
 }
 
-// onlyStrike returns the strike that is on or was on lately; nil for none. It reports false if
-// there are several, or if the strike may delay what nodes send each other. A strike that ends
-// processes, or moves leaders or replicas, delays nothing.
-func (s *state) onlyStrike(now int64) (only *histories.Strike, sure bool) {
-	for i := range s.strikes {
-		if k := &s.strikes[i]; k.From <= now && k.To >= now-returns {
-			if only != nil {
-				return nil, false
-			}
-			only = k
-		}
-	}
-	return only, only == nil || only.Harm == histories.HarmLeadership || only.Harm == histories.HarmMembers ||
-		only.Nodes != nil && !slices.ContainsFunc(only.Nodes, func(name string) bool {
-			n, next := s.nodes[name], s.next(name)
-			return n == nil || n.opened < only.From && (next == nil || next.Kind != histories.NodeOpened)
-		})
+// delays reports whether a strike may hold up what nodes send each other. One that ends processes,
+// or moves leaders or replicas, does not.
+func delays(k histories.Strike) bool {
+	return k.Harm == histories.HarmWrites || k.Harm == histories.HarmNone && k.Name != "kill" && k.Name != "restart"
 }

@@ -1,6 +1,7 @@
 package invariants_test
 
 import (
+	"cmp"
 	"maps"
 	"testing"
 
@@ -61,55 +62,56 @@ func (f *insync) emptied(nodes ...string) {
 	}
 }
 
+func (f *insync) setting(nameAndValue string) {
+	note := histories.NewNote(histories.NoteSetting)
+	note.Event = &histories.Event{Setting: nameAndValue}
+	f.log(note)
+}
+
+// partitioned makes the events those of one partition's log.
+func (f *forger) partitioned() {
+	for i := range f.events {
+		f.events[i].Topic = cmp.Or(f.events[i].Makes, 7)
+	}
+}
+
 func (f *insync) verbs() map[string]any {
 	all := f.forger.verbs()
-	maps.Copy(all, map[string]any{"assign": f.assign, "lead": f.lead, "commits": f.commits, "asks": f.asks, "emptied": f.emptied})
+	maps.Copy(all, map[string]any{
+		"assign": f.assign, "lead": f.lead, "commits": f.commits, "asks": f.asks, "emptied": f.emptied,
+		"torn": f.torn, "leads-alone": f.leadsAlone, "setting": f.setting,
+	})
 	return all
 }
 
 func TestInSync(t *testing.T) {
 	stories(t, "insync", newInSync, func(f *insync, _ string) checker.Result {
 		other := newInSync().events // another partition, where nothing is wrong
-		for i := range f.events {
-			f.events[i].Topic = 7
-		}
+		f.partitioned()
 		for i := range other {
 			other[i].Topic = 8
 		}
 		return invariants.NewPerPartition(append(f.events, other...), invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(),
-			invariants.Counted(), invariants.AllInSync(2, false), keptInSync(false, true, false), invariants.Offsets()).Check(t.Context(), f.ops)
+			invariants.Counted(), invariants.AllInSync(2, false), keptInSync(false, true, 0), invariants.Offsets()).Check(t.Context(), f.ops)
 	})
 }
 
-func TestLeaves(t *testing.T) {
-	stories(t, "leaves", newInSync, func(f *insync, _ string) checker.Result {
-		for i := range f.events {
-			f.events[i].Topic = 7
-		}
-		return invariants.NewPerPartition(f.events, invariants.Leaves(2)).Check(t.Context(), f.ops)
-	})
-}
-
-// Where leaders may not be elected uncleanly, the controllers' word that one was excuses nothing.
-func TestUncleanWithoutLeave(t *testing.T) {
-	for unclean, want := range map[bool]checker.Verdict{true: checker.Valid, false: checker.Invalid} {
-		f := newInSync()
-		f.assign(1, 1, "n1,n2", "n1", "n2", "n3")
-		f.batch(1, 2, "n1", "n2")
-		f.commits("n1", 1, "n1,n2")
-		f.version++
-		f.add("n3", histories.NodeEvent{Kind: histories.NodeAssigned, Epoch: 3, Leader: 3, Voters: "n3", Version: f.version, Unclean: 2})
-		f.lead("n3", 3)
-		for i := range f.events {
-			f.events[i].Topic = 7
-		}
-		r := invariants.NewPerPartition(f.events, keptInSync(false, unclean, false)).Check(t.Context(), f.ops)
-		require.Equal(t, want, r.Verdict, "%v", r.Anomalies)
+func TestSingleRulesInSync(t *testing.T) {
+	for _, file := range []string{"leaves", "joins", "settings", "last"} {
+		stories(t, file, newInSync, func(f *insync, with string) checker.Result {
+			rule, ok := map[string]invariants.Rule{
+				"leaves": invariants.Leaves(2), "joins": invariants.Joins(), "settings": invariants.Configured(),
+				"last": keptInSync(true, false, 0), "eligible": keptInSync(true, false, 2), "unclean": keptInSync(false, true, 0),
+			}[cmp.Or(with, file)]
+			require.True(t, ok, with)
+			f.partitioned()
+			return invariants.NewPerPartition(f.events, rule).Check(t.Context(), f.ops)
+		})
 	}
 }
 
 // keptInSync is the rule about losses in mode isr.
-func keptInSync(lossy, unclean, eligible bool) invariants.Rule {
+func keptInSync(lossy, unclean bool, eligible int) invariants.Rule {
 	return invariants.Kept(invariants.Losses{Chosen: invariants.OutOfSync(unclean), Unaware: invariants.LastInSync(lossy, eligible)})
 }
 

@@ -49,6 +49,8 @@ const (
 	numberBest      = 36
 	numberLeaves    = 37
 	numberReturns   = 38
+	numberJoins     = 39
+	numberSettings  = 40
 )
 
 // Copies says what has to have an entry before it is committed.
@@ -285,6 +287,9 @@ func (n *node) uncommitted(e *histories.NodeEvent, did string) string {
 		return "" // the topic was deleted meanwhile
 	}
 	known := n.group.batches[place{e.Topic, e.Part, e.Offset}]
+	if own := slices.IndexFunc(known, func(x *entry) bool { return has(n.log, x) }); own >= 0 {
+		known = known[own : own+1] // another log may have committed another batch there
+	}
 	if slices.ContainsFunc(known, func(x *entry) bool { return x.committed }) {
 		return ""
 	}

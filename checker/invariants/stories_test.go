@@ -26,6 +26,7 @@ import (
 //	n2 recorded epoch=4 joining    an event with its fields; end=n1 and chain=n1 are of n1's log
 //	want TEXT                      the next anomaly has this text, and there are no others
 //	among TEXT                     some anomaly has this text
+//	allows TEXT                    the first allowed loss has this reason; "nothing": there is none
 //
 // Without want and among, the verdict is valid. A story with lines that begin with - or + runs
 // twice: once without the + lines, and once without the - lines.
@@ -44,7 +45,11 @@ func stories[F teller](t *testing.T, name string, begin func() F, check func(f F
 			for _, sign := range signs {
 				f := begin()
 				said := tell(t, f, lines, sign)
-				compare(t, said["want"], said["among"], check(f, strings.Join(said["with"], "")))
+				res := check(f, strings.Join(said["with"], ""))
+				compare(t, said["want"], said["among"], res)
+				for _, why := range said["allows"] {
+					verdict{allowed: strings.TrimPrefix(why, "nothing")}.require(t, res)
+				}
 			}
 		})
 	}
@@ -64,7 +69,7 @@ func tell(t *testing.T, f teller, lines, sign string) map[string][]string {
 		verb, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
 		switch words := strings.Fields(rest); verb {
 		case "", "-", "+":
-		case "with", "want", "among":
+		case "with", "want", "among", "allows":
 			said[verb] = append(said[verb], rest)
 		case "n1", "n2", "n3", "n4":
 			f.event(t, verb, words[0], words[1:])
@@ -148,9 +153,13 @@ func (f *forger) verbs() map[string]any {
 		"copy": func(to, from string, entries int) { f.logs[to] = slices.Clone(f.logs[from][:entries]) },
 		// Leaders.
 		"lead": f.lead, "led": f.led, "vote": f.vote, "change": f.change, "record": f.record, "refuse": f.refuse, "halfway": f.halfway,
-		"promoted": func(epoch int64, node string) { f.promoted(epoch, true, node) },
-		"forced":   func(epoch int64, node string) { f.promoted(epoch, false, node) },
+		"promoted":    func(epoch int64, node string) { f.promoted(epoch, true, node) },
+		"forced":      func(epoch int64, node string) { f.promoted(epoch, false, node) },
+		"forced-to":   func(epoch int64, node string, answered ...string) { f.forced(epoch, node, true, answered...) },
+		"forced-best": func(epoch int64, node string, answered ...string) { f.forced(epoch, node, false, answered...) },
 		// Faults.
+		"kill":   func(nodes ...string) { f.healed(histories.HarmNone, nodes...); f.ops[len(f.ops)-2].Fault = "kill" },
+		"note":   func(note string) { f.log(histories.NewNote(note)) },
 		"strike": f.strike, "healed": f.healed, "wipe": f.wipe, "rejoin": f.rejoin,
 		"isolate": func(nodes ...string) { f.part(false, nodes) },
 		"split":   func(nodes ...string) { f.part(true, nodes) },

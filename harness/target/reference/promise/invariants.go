@@ -68,21 +68,22 @@ func (c *Config) elected(events []histories.NodeEvent) checker.Checker {
 
 // partitioned returns the judge of the event logs of nodes with replicas in sync.
 func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
-	durable := c.Flush == Sync
-	losses := invariants.Losses{
-		Exposure: c.exposure(), Chosen: invariants.OutOfSync(c.Unclean), Unaware: invariants.LastInSync(!durable, c.Eligible && c.inSync() > 1),
+	durable, eligible := c.Flush == Sync, 0
+	if c.Eligible {
+		eligible = c.inSync()
 	}
+	losses := invariants.Losses{Exposure: c.exposure(), Chosen: invariants.OutOfSync(c.Unclean), Unaware: invariants.LastInSync(!durable, eligible)}
 	for id := 1; id <= c.Nodes+c.Controllers; id++ {
 		if name := "n" + strconv.Itoa(id); c.decides(name) {
 			losses.Controllers = append(losses.Controllers, name)
 		}
 	}
 	rules := []invariants.Rule{
-		invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(), invariants.EqualLogs(false), invariants.Kept(losses), invariants.Best(),
+		invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(), invariants.Joins(), invariants.EqualLogs(false), invariants.Kept(losses), invariants.Best(),
 		invariants.Cut(), invariants.Failed(), invariants.Producers(), invariants.Offsets(), invariants.Acknowledged(), invariants.Visible(), invariants.Removed(), invariants.Restart(),
 	}
 	if c.Visible != Appended { // there the leader counts nobody else
-		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable))
+		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable), invariants.Configured())
 	}
 	if !c.Alone {
 		rules = append(rules, invariants.Leaves(c.inSync()))
