@@ -87,6 +87,9 @@ func OutOfSync(unclean bool) Chooser {
 			return &choice{at: e.Time, by: a.unclean, why: chose("a replica that was not in sync was elected", n, e.Time)}
 		}
 		p := s.forced(g.inSync, e.Time)
+		if p == nil && a.unclean > 0 { // an operator notes his elections after the last partition's
+			p = s.forced(g.inSync, e.Time+returns)
+		}
 		if p == nil {
 			return nil
 		}
