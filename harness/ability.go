@@ -52,6 +52,15 @@ type Setting struct {
 	// Quorum: with this value writes need more replicas, so they may be refused where the promise
 	// expects service.
 	Quorum bool
+	// Flush: the value flushes more. Election: it says who may lead, and forbids nothing new.
+	Flush, Election bool
+}
+
+// Balancer asks for preferred leaders, as Kafka's tool for leader elections does.
+type Balancer interface {
+	// Balance asks once for every partition that another replica leads, also if the preferred one
+	// lags. It returns how many elections the system has accepted and refused.
+	Balance(ctx context.Context) (elected, refused int, err error)
 }
 
 // Configurer changes the settings of one topic of the load, which no client deletes.

@@ -27,6 +27,7 @@ const (
 	Final = "final" // consume after the faults, from offset 0, until the committed end
 	Scan  = "scan"  // after the faults, read all that one replica (Op.Node) has, committed or not
 	List  = "list"  // ask for the offset of a time (Op.Stamp): ListOffsets of the Kafka protocol
+	Trim  = "trim"  // delete the messages before Op.From; the answer is Op.Start: DeleteRecords
 
 	// Functions that make and delete a topic (Op.Topic). Part is the number of its first partition,
 	// and Value how many it has.

@@ -154,3 +154,23 @@ func aimedAtSync() []repertoire {
 		}},
 	}
 }
+
+// closingScenes are aimed scenes that some seeds play last. They have random numbers of their own,
+// so a new one changes only the end of what a seed draws.
+func closingScenes() []repertoire {
+	const s, ms = time.Second, time.Millisecond
+	return []repertoire{
+		{needs(featureInSync), []scene{
+			// The topic forbids unclean elections itself. A follower lacks committed messages, and the
+			// last replicas in sync are away.
+			{{"configure/election", 0, 9 * s}, {"restart:follower", 200 * ms, 1500 * ms}, {"hold:all/appended", 1400 * ms, 7 * s}, {"kill:leader", 6200 * ms, 3 * s}},
+			{{"configure/election", 0, 7 * s}, {"restart:follower", 200 * ms, 1500 * ms}, {"hold:all/appended", 1400 * ms, 5 * s}, {"kill:isr", 2500 * ms, 4 * s}},
+			// An operator asks for the preferred leader while it lags.
+			{{"transfer", 0, s / 2}, {"hold:all/appended", s / 2, 6500 * ms}, {"elect", 3500 * ms, s / 2}, {"elect", 6 * s, s / 2}},
+		}},
+		// A topic begins to flush, and its disks are slow.
+		{needs(featureInSync, harness.FeatureUnflushed), []scene{
+			{{"configure/flush", 0, 8 * s}, {"slowdisk:all", s, 4 * s}, {"transfer", 6 * s, s}},
+		}},
+	}
+}

@@ -35,7 +35,9 @@ func (f *configure) settings(c harness.Cluster) []harness.Setting {
 	if !ok {
 		return nil
 	}
-	return slices.DeleteFunc(can.Settings(), func(s harness.Setting) bool { return s.Quorum != (f.Spec.Shape == shapeQuorum) })
+	return slices.DeleteFunc(can.Settings(), func(s harness.Setting) bool {
+		return !map[string]bool{shapeStorage: !s.Quorum && !s.Election, shapeQuorum: s.Quorum, shapeFlush: s.Flush, shapeElection: s.Election}[f.Spec.Shape]
+	})
 }
 
 // Supports implements harness.Fault.

@@ -195,7 +195,7 @@ func TestRefusedBeforeTheRun(t *testing.T) {
 		require.NoError(t, err)
 		err = errors.Join(faults[0].Supports(three), faults[0].Supports(elects))
 		topics := &topical{Cluster: three}
-		if where := map[string]harness.Cluster{"promote": three, "remove": elects, "add": elects, "reassign": topics, "configure": topics}[info.Name]; where != nil {
+		if where := map[string]harness.Cluster{"promote": three, "remove": elects, "add": elects, "reassign": topics, "configure": topics, "elect": topics}[info.Name]; where != nil {
 			require.ErrorIs(t, err, harness.ErrUnsupported, info.Name)
 			err = faults[0].Supports(where)
 		}

@@ -29,6 +29,19 @@ func newTransfer(s Spec, n *Nodes) harness.Fault {
 	return &promote{Victims{s, n}, false, "hand a group over", handsOver}
 }
 
+// newElect returns the fault that asks for preferred leaders. A refusal is an effect, too: it is
+// the right answer while the preferred replica lags.
+func newElect(s Spec, n *Nodes) harness.Fault {
+	return using(Victims{s, n}, "elect preferred leaders", func(ctx context.Context, b harness.Balancer, _ harness.Stage, _ harness.Strike, _ []harness.NodeID) (harness.Undo, error) {
+		elected, refused, err := b.Balance(ctx)
+		effect := harness.Effect{Count: int64(elected + refused), Text: fmt.Sprintf("%d elected, %d refused", elected, refused)}
+		if err != nil {
+			effect = harness.Effect{Text: "no answer: " + err.Error()}
+		}
+		return func(context.Context) (harness.Effect, error) { return effect, nil }, nil
+	})
+}
+
 // handsOver says whether an operator can give a group of c another leader without a loss.
 func handsOver(c harness.Cluster) bool {
 	return has[harness.Transferrer](c) || has[harness.Promoter](c)

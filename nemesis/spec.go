@@ -47,6 +47,10 @@ const (
 
 	shapeStorage = "storage" // a setting of how messages are stored
 	shapeQuorum  = "quorum"  // writes need one more replica
+
+	// Swarm has these only in scenes: alone they show nothing.
+	shapeFlush    = "flush"    // every message is flushed
+	shapeElection = "election" // the topic repeats the cluster's rule of who may lead
 )
 
 // Roles returns the roles that Nodes.Draw knows. The first one is the default of most faults. The

@@ -32,7 +32,7 @@ func TestParse(t *testing.T) {
 // A fault that does not exist is refused with what there is.
 func TestParseRefuses(t *testing.T) {
 	for text, says := range map[string]string{
-		"":                               "unknown fault \"\" (want add, configure, corrupt, drop, fsync, full, hold, ",
+		"":                               "unknown fault \"\" (want add, configure, corrupt, drop, elect, fsync, full, hold, ",
 		"explode":                        `unknown fault "explode"`,
 		"transfer:leader":                "unknown role",
 		"Kill":                           "unknown fault",

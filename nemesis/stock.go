@@ -164,11 +164,17 @@ func operatorKinds() []Kind {
 		},
 		{
 			Info: Info{
-				Name: "configure", Kind: Lasting, Roles: []string{RoleAll}, Shapes: []string{shapeStorage, shapeQuorum},
+				Name: "configure", Kind: Lasting, Roles: []string{RoleAll}, Shapes: []string{shapeStorage, shapeQuorum, shapeFlush, shapeElection},
 				Doc: "change a setting of a topic and put it back; check that the nodes have both changes",
 			},
 			Harm:  histories.HarmNone,
 			Build: newConfigure,
+		},
+		{
+			Info:   Info{Name: "elect", Kind: Instant, Roles: []string{RoleAll}, Doc: "ask for the preferred leader of each partition, also if it lags"},
+			Harm:   histories.HarmLeadership,
+			ByName: true,
+			Build:  newElect,
 		},
 	}
 }

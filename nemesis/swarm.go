@@ -21,7 +21,8 @@ const (
 	swarmFirst    = 2 * time.Second // of load before the first strike, at most
 	swarmClosest  = 2500 * time.Millisecond
 	swarmFarthest = 9 * time.Second
-	swarmLeast    = 3 * time.Second // a load that is shorter has no room for a strike
+	swarmLeast    = 3 * time.Second  // a load that is shorter has no room for a strike
+	closingTime   = 13 * time.Second // at the end of the load, for a closing scene
 )
 
 // SwarmConfig says what a swarm plan is drawn from.
@@ -70,10 +71,18 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 	if interval == 0 {
 		interval = harness.LogUniform(d.rng, swarmClosest, swarmFarthest)
 	}
+	closes := !d.closing.empty() && cfg.Time >= 3*closingTime && Even(cfg.Seed, "closes") < closingShare
+	if closes {
+		d.cfg.Time -= closingTime
+	}
 	at := time.Duration(d.rng.Int64N(int64(swarmFirst)))
-	for first := true; first || at < cfg.Time-tail-downMin; first = false {
+	for first := true; first || at < d.cfg.Time-tail-downMin; first = false {
 		// Mostly there is some time without faults, so that nodes catch up and clients get answers.
 		at = d.next(at, first) + time.Duration(d.rng.Int64N(int64(interval)+1))
+	}
+	if closes {
+		d.cfg.Time, d.rng = cfg.Time, rand.New(rand.NewPCG(cfg.Seed, 0x636c6f7365))
+		d.aim(d.closing.next(), cfg.Time-closingTime+time.Second)
 	}
 	slices.SortStableFunc(plan.Strikes, func(a, b harness.Strike) int { return int(min(max(a.At-b.At, -1), 1)) })
 	plan.Strikes = d.repairable(plan.Strikes)
@@ -146,6 +155,7 @@ type swarmDraw struct {
 	able           map[string]bool // whether the cluster supports a fault, of those that it was asked for
 	faults         []string        // the single strikes are drawn from these
 	general, aimed deck
+	closing        deck
 	healed         time.Duration // when the last strike so far ends
 }
 
@@ -201,6 +211,7 @@ func (d *swarmDraw) choose() error {
 	}
 	d.general = deck{d.playable(generalScenes(), chosen), Even(d.cfg.Seed, "scene")}
 	d.aimed = deck{d.playable(aimedScenes(), chosen), Even(d.cfg.Seed, "aimed scene")}
+	d.closing = deck{d.playable(closingScenes(), chosen), Even(d.cfg.Seed, "closing scene")}
 	return nil
 }
 
@@ -255,7 +266,7 @@ const forcedShare = 0.1
 func (d *swarmDraw) supported(k *Kind) []string {
 	breaks := k.Harm == histories.HarmDisk || k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites
 	shapes := []string{""}
-	for _, s := range k.Shapes {
+	for _, s := range without(k.Shapes, shapeFlush, shapeElection) {
 		shapes = append(shapes, "/"+s)
 		if k.Clients {
 			shapes = append(shapes, "/"+s+"/"+withClients)
@@ -330,25 +341,33 @@ const (
 	generalShare = 0.45
 )
 
+// closingShare is how many of the seeds end with a closing scene, if they can play one.
+const closingShare = 0.5
+
 // next adds an aimed scene, a general one or a single strike, from a time on. The first step is a
 // scene. It returns when the next step may begin.
 func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
 	switch step := d.rng.Float64(); {
 	case !d.aimed.empty() && (first || step < aimedShare):
-		sc, at, from := d.aimed.next(), max(at, d.healed), len(d.plan.Strikes)
-		took := d.play(sc, at, 0.25)
-		if slices.ContainsFunc(sc, func(b beat) bool { return b.fault == "configure" }) {
-			took += spread + time.Second // only a quiet cluster shows that it has lost a setting
-		}
-		// With one pick, its strikes choose the same partition, and mostly the same follower.
-		for i := from; i < len(d.plan.Strikes); i++ {
-			d.plan.Strikes[i].Pick = d.plan.Strikes[from].Pick
-		}
-		return at + took
+		return d.aim(d.aimed.next(), at)
 	case !d.general.empty() && (first || step < aimedShare+generalShare):
 		return at + between(d.rng, 0, d.play(d.general.next(), at, 0.5))
 	}
 	return at + between(d.rng, 0, d.strike(d.faults[d.rng.IntN(len(d.faults))], at, 0)/2)
+}
+
+// aim plays a scene from a time on, when no other fault is on. It returns when the scene ends.
+func (d *swarmDraw) aim(sc scene, at time.Duration) time.Duration {
+	at, from := max(at, d.healed), len(d.plan.Strikes)
+	took := d.play(sc, at, 0.25)
+	if slices.ContainsFunc(sc, func(b beat) bool { return b.fault == "configure" }) {
+		took += spread + time.Second // only a quiet cluster shows that it has lost a setting
+	}
+	// With one pick, its strikes choose the same partition, and mostly the same follower.
+	for i := from; i < len(d.plan.Strikes); i++ {
+		d.plan.Strikes[i].Pick = d.plan.Strikes[from].Pick
+	}
+	return at + took
 }
 
 // play adds the strikes of a scene, all of them slower or faster than written by up to a share of

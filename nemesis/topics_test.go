@@ -57,6 +57,10 @@ func (c *topical) Partitions(context.Context) (map[int32]harness.Partition, erro
 	return map[int32]harness.Partition{0: {Leader: c.replicas[0], InSync: slices.Clone(c.replicas)}}, nil
 }
 
+func (c *topical) Balance(context.Context) (int, int, error) {
+	return 0, 1, c.accept("elect", func() {})
+}
+
 func (c *topical) Settings() []harness.Setting { return []harness.Setting{{Name: "size", Value: "7"}} }
 
 func (c *topical) Configure(_ context.Context, s harness.Setting) error {
@@ -164,4 +168,12 @@ func TestTopicFaultsNeedAbilities(t *testing.T) {
 	require.ErrorIs(t, faults[1].Supports(plain), harness.ErrUnsupported)
 	require.ErrorContains(t, faults[2].Supports(&topical{Cluster: plain}), "can change a topic's quorum settings")
 	require.ErrorContains(t, faults[0].Supports(&topical{Cluster: fakecluster.New(fakecluster.Options{}, 2)}), "needs 2 replicas")
+}
+
+// A refused election is an effect. A request without an answer is none.
+func TestElect(t *testing.T) {
+	c := &topical{}
+	all := strikesOf(c.run(t, [2]time.Duration{0, 2 * time.Second}, strike("elect", time.Second, time.Second), strike("elect", 3*time.Second, time.Second)))
+	require.Empty(t, all[0].Effect)
+	require.Equal(t, "0 elected, 1 refused", all[1].Effect)
 }

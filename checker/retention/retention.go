@@ -1,6 +1,6 @@
 // Package retention checks that a system removes only messages that are old enough, or have enough
-// bytes behind them. The other checkers see nothing below the start of a partition
-// (recorded.Run.Retained), so this one alone decides whether that start is right.
+// bytes behind them, or that a client has trimmed. The other checkers see nothing below the start
+// of a partition (recorded.Run.Retained), so this one alone decides whether that start is right.
 //
 // It does not check that anything is removed at all. The definitions are in docs/anomalies.md.
 package retention
@@ -35,7 +35,7 @@ func (*retention) Name() string { return "retention" }
 // Check implements checker.Checker. It judges the run that New was given.
 func (c *retention) Check(context.Context, histories.Reader) checker.Result {
 	var set finding.Set
-	logs := c.logs()
+	logs, asked := c.logs(), c.trims(&set)
 	type key struct {
 		part    int32
 		offset  int64
@@ -52,10 +52,10 @@ func (c *retention) Check(context.Context, histories.Reader) checker.Result {
 		}
 		if k.offset > 0 && !seen[k] {
 			seen[k] = true
-			c.start(&set, logs[histories.GroupOf(inv.Part, c.groups)], stated{inv, done, k.offset})
+			c.start(&set, logs[histories.GroupOf(inv.Part, c.groups)], stated{inv, done, k.offset}, asked.by(inv.Part, done.Time))
 		}
 	}
-	c.segments(&set)
+	c.segments(&set, asked)
 	return set.Result()
 }
 
@@ -73,7 +73,7 @@ type stated struct {
 // start reports the messages below a stated start that cannot have been removed yet. Each of them
 // is lost if the final read lacks it. Any other answer is one anomaly. Under load, a node answers
 // only for what it acknowledged itself: a replaced leader may have another log.
-func (c *retention) start(set *finding.Set, l *log, at stated) {
+func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 	p, f := c.v.Part(at.inv.Part), at.inv.F
 	if p == nil || p.Over.Is() && p.Over.Index < at.done.Index {
 		return
@@ -83,9 +83,9 @@ func (c *retention) start(set *finding.Set, l *log, at stated) {
 		switch {
 		case s.Type != histories.OK || s.Offset == histories.Unset || s.Offset >= at.start || s.Done > at.inv.Index:
 			continue
-		case f == histories.Poll && s.Offset < at.inv.From, f == histories.Scan && !c.v.InTruth(i):
+		case s.Offset < trimmed, f == histories.Poll && s.Offset < at.inv.From, f == histories.Scan && !c.v.InTruth(i):
 			continue
-		case (f == histories.Poll || f == histories.List) && s.Node != "" && s.Node != at.done.Node:
+		case (f == histories.Poll || f == histories.List || f == histories.Trim) && s.Node != "" && s.Node != at.done.Node:
 			continue
 		case c.allows(at.done.Time-s.Call, l.between(s.Call, at.done.Time)):
 			continue

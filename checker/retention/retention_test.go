@@ -25,6 +25,15 @@ func from(p *histtest.Pending, start int64, values ...int64) {
 	p.From(start).OK(start+int64(len(values)), histtest.Msgs(start, values...)...)
 }
 
+// trim deletes the messages of partition 0 before an offset, and is told a start.
+func trim(b *histtest.Builder, before, start int64) {
+	op := histories.New(histories.Invoke, 5, histories.Trim)
+	op.Node, op.From = "n1", before
+	b.Did(op)
+	op.Type, op.Start = histories.OK, start
+	b.Did(op)
+}
+
 // aged sends a message a second, offset i with value 10+i.
 func aged(b *histtest.Builder, n int64) {
 	for i := range n {
@@ -100,6 +109,16 @@ func TestStarts(t *testing.T) {
 			b.At(11*time.Second).Send(1, 0, 20).OK(3)
 			from(b.At(12*time.Second).Final(2, 0, 0), 3, 20)
 		}, []checker.Class{checker.LostWrite}},
+		{"trimmed as asked", five, func(b *histtest.Builder) { aged(b, 3); trim(b, 2, 2) }, nil},
+		{"trimmed one more", five, func(b *histtest.Builder) { aged(b, 3); trim(b, 1, 2) }, []checker.Class{checker.LostWrite}},
+		{"trimmed less", five, func(b *histtest.Builder) { aged(b, 3); trim(b, 2, 1) }, []checker.Class{checker.Invariant}},
+		{"a replaced leader lacks a trim", five, func(b *histtest.Builder) { aged(b, 3); trim(b, 2, 2); trim(b, 0, 0) }, nil},
+		{"the leader lacks a trim", five, func(b *histtest.Builder) {
+			aged(b, 3)
+			trim(b, 2, 2)
+			b.Send(1, 0, 13).On("n1").OK(3)
+			trim(b, 0, 0)
+		}, []checker.Class{checker.Invariant}},
 		{"everything is old", five, func(b *histtest.Builder) {
 			aged(b, 3)
 			from(b.At(time.Minute).Final(2, 0, 0), 3)

@@ -32,7 +32,7 @@ type disks struct {
 
 // segments judges each removal in the nodes' event logs by the real sizes and times of the entries.
 // What clients sent gives only a generous bound of those.
-func (c *retention) segments(set *finding.Set) {
+func (c *retention) segments(set *finding.Set, asked trims) {
 	d := disks{
 		shared: make(map[string]logID), entries: make(map[replica][]*histories.NodeEvent),
 		written: make(map[uint64]int64), longest: make(map[logID]int64), deleted: make(map[uint64]bool),
@@ -59,7 +59,7 @@ func (c *retention) segments(set *finding.Set) {
 			continue
 		}
 		age, behind := e.Time-d.written[x.Chain], d.longest[id]-x.End
-		if !c.allows(age, behind) {
+		if !c.allows(age, behind) && x.Last >= asked.by(x.Part, e.Time) {
 			set.Add(checker.Anomaly{
 				Class: checker.Invariant, Part: -1, Witnesses: []int64{},
 				Explanation: fmt.Sprintf("retention removes only what is old enough or has enough behind it: at %s %s removed offset %d of partition %d, which was %s old and had %d bytes behind it",

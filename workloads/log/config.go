@@ -75,6 +75,8 @@ type Config struct {
 	NoAcks bool
 	// Ladder makes producers ask for different acknowledgements: all, 1 and 0 in turn.
 	Ladder bool
+	// Trims deletes the oldest messages of the first topic now and then: see histories.Trim.
+	Trims bool
 	// Lacks lists functions that the system's clients do not have. Without histories.Scan, there
 	// are no scans at the end. Without histories.List, no offsets are looked up. Without
 	// histories.Create and histories.Delete, no topic is deleted and created again.
@@ -108,7 +110,7 @@ func (r Range) draw(rng *rand.Rand) int {
 }
 
 // Options describes the options to the user. If a target has an option of the same name, the
-// target's allowed values apply. Only targets have read-from.
+// target's allowed values apply. Only targets have read-from and trims.
 func Options() []harness.Option {
 	return []harness.Option{
 		{Name: OptBatch, Default: "1-3", Allowed: rangeUpTo(mostBatch), Swarm: []string{"1", "1-3", "1-3", "1-3", "1-20"}, Doc: "values that one send writes"},
@@ -132,6 +134,7 @@ func rangeUpTo(most int) string { return fmt.Sprintf("1 to %d, or a range such a
 func ParseConfig(options map[string]string) (Config, error) {
 	p := parser{options}
 	cfg := Config{Seek: true, FromFollower: options[OptReadFrom] == "follower", NoAcks: options[OptAcks] == "0", Ladder: options[OptAcks] == ladder, Closed: p.text(OptLoop) == loopClosed}
+	cfg.Trims = options["trims"] == "true"
 	err := errors.Join(
 		p.number(OptPartitions, mostPartitions, &cfg.Partitions), p.number(OptTopics, mostTopics, &cfg.Topics), p.number(OptInFlight, mostInFlight, &cfg.InFlight),
 		p.span(OptBatch, mostBatch, &cfg.Batch), p.span(OptSize, mostSize, &cfg.Size), p.remake(&cfg.Remake), p.share(OptDeaths, &cfg.Deaths),

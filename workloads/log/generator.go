@@ -20,6 +20,9 @@ const (
 	valueStep  = 10_000_000
 	// listShare is the share of look-ups of offsets in all operations.
 	listShare = 0.04
+	// trimShare is the share of trims in the first topic's ops. They delete up to one trimPart-th of
+	// a partition: checkers judge only what is left.
+	trimShare, trimPart = 0.1, 8
 	// budget bounds the bytes that a run writes: each node of a group stores everything, each
 	// client reads it, and moving bytes is most of what a simulation of large messages does. Beyond
 	// it values are as small as they may be.
@@ -146,6 +149,8 @@ func (g *generator) draw(process int, number int64) histories.Op {
 	switch {
 	case !first && !g.cfg.lacks(histories.List) && g.cfg.Seek && g.rng.Float64() < listShare:
 		return g.list(part)
+	case !first && g.cfg.Trims && int(part) < g.cfg.Partitions && g.rng.Float64() < trimShare:
+		return g.trim(part)
 	case !isSend:
 		return g.poll(process, part)
 	case first:
@@ -153,6 +158,15 @@ func (g *generator) draw(process int, number int64) histories.Op {
 	}
 	op := g.send(part)
 	g.producers.sends(&op, process)
+	return op
+}
+
+// trim deletes the oldest messages. Two of three delete nothing, and only learn the start.
+func (g *generator) trim(part int32) histories.Op {
+	op := g.ask(histories.Trim, part)
+	if op.From = 0; g.rng.IntN(3) == 0 {
+		op.From = g.parts[part].end / trimPart
+	}
 	return op
 }
 

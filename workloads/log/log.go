@@ -57,6 +57,9 @@ func (w *Workload) Functions() []harness.Function {
 	if w.cfg.Seek && !w.cfg.lacks(histories.List) {
 		all = append(all, harness.Function{Name: histories.List, ReadOnly: true, Answer: harness.FieldOffset | harness.FieldValue})
 	}
+	if w.cfg.Trims {
+		all = append(all, harness.Function{Name: histories.Trim, Answer: harness.FieldStart})
+	}
 	if w.cfg.remakes() {
 		all = append(all, harness.Function{Name: histories.Create, Patience: patience}, harness.Function{Name: histories.Delete, Patience: patience})
 	}

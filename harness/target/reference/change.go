@@ -30,6 +30,7 @@ var (
 	_ harness.Configurer = (*changer)(nil)
 	_ harness.Featured   = (*changer)(nil)
 	_ harness.Reassigner = mover{}
+	_ harness.Balancer   = mover{}
 )
 
 // Settings implements harness.Configurer. Each value keeps, accepts or flushes at least as much as
@@ -44,7 +45,10 @@ func (c *changer) Settings() []harness.Setting {
 	if !c.settings.mode.placed {
 		return all
 	}
-	all = append(all, harness.Setting{Name: "flush.messages", Value: "1"})
+	all = append(all, harness.Setting{Name: "flush.messages", Value: "1", Flush: true})
+	if !slices.Contains(c.Features(), harness.FeatureUnclean) {
+		all = append(all, harness.Setting{Name: optUnclean, Value: "false", Election: true})
+	}
 	if more := c.settings.shape.inSync + 1; more <= c.settings.Nodes {
 		all = append(all, harness.Setting{Name: "min.insync.replicas", Value: strconv.Itoa(more), Quorum: true})
 	}
@@ -150,6 +154,25 @@ func (m mover) Reassign(ctx context.Context, to []harness.NodeID) error {
 		}
 	}
 	return nil
+}
+
+// Balance implements harness.Balancer.
+func (m mover) Balance(ctx context.Context) (elected, refused int, err error) {
+	resp, err := request(ctx, m.of.admin, m.of.next(), kmsg.NewPtrElectLeadersRequest().RequestWith)
+	if err != nil {
+		return 0, 0, err
+	}
+	for _, topic := range resp.Topics {
+		for _, p := range topic.Partitions {
+			switch p.ErrorCode {
+			case 0:
+				elected++
+			case kerr.PreferredLeaderNotAvailable.Code:
+				refused++
+			}
+		}
+	}
+	return elected, refused, nil
 }
 
 // request sends one request to one broker, over a connection of its own. Without a connection, the

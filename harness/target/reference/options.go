@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/broker/replication/options"
 	"github.com/assay-project/assay/harness"
@@ -16,6 +17,9 @@ const (
 	optAcks        = "acks"
 	optCopies      = "copies" // only the broker's
 	optIdempotence = "idempotence"
+	optLinger      = "linger.ms"
+	optTrims       = "trims" // the workload's
+	optUnclean     = "unclean.leader.election.enable"
 	optOnTimeout   = "on-timeout" // only the broker's
 	optPartitions  = "partitions"
 	optReadFrom    = "read-from"
@@ -29,6 +33,7 @@ const (
 
 const (
 	maxRetries = 1000
+	maxLinger  = 200                   // ms; well below the time of a send
 	ladder     = "ladder"              // of acks
 	neverFlush = "9223372036854775807" // of flush.messages
 )
@@ -38,9 +43,11 @@ func clientOptions() []options.Option {
 	return []options.Option{
 		{Name: optAcks, Default: "all", Allowed: "all, 1, 0 or ladder", Doc: "who has stored a message before it is acknowledged: as the mode promises, the leader, nobody; ladder: with the workload log, each producer has a level of its own, these three in turn"},
 		{Name: optIdempotence, Default: "true", Allowed: "true or false", Doc: "producers number their batches, so that repeats are recognised; needs acks=all or ladder, where those with acks=all do so, and is off by default without it"},
+		{Name: optLinger, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxLinger), Doc: "how long a shared producer waits for batches of other partitions, to send them in one request"},
 		{Name: optReadFrom, Default: "leader", Allowed: "leader or follower", Doc: "which replica the reads under load ask"},
 		{Name: optResend, Default: "some", Allowed: "some, all, none or blind", Doc: "which idempotent producers send a batch again, with the same numbers, when its answer is lost: every second one, all, none; blind: those without numbers, too, and what was refused, behind whatever they sent meanwhile; without effect with retries"},
 		{Name: optRetries, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxRetries), Doc: "how often a producer repeats a send that was refused, weak or unanswered"},
+		{Name: optTrims, Default: "false", Allowed: "true or false", Doc: "with the workload log: clients delete the oldest records of the first topic; needs retention, and no unclean or eligible leaders"},
 	}
 }
 
@@ -101,7 +108,8 @@ type ClientOptions struct {
 	Retries      int  // see repeats
 	ReadFollower bool // reads under load ask a follower
 	Resend       Resend
-	Partitions   int // of the topic that the load uses
+	Linger       time.Duration // see producer.post
+	Partitions   int           // of the topic that the load uses
 }
 
 // by returns the options of a producer whose sends ask for an acknowledgement; empty: as they say
@@ -148,8 +156,10 @@ func parseClient(set map[string]string, partitions int) (ClientOptions, error) {
 		ReadFollower: p.OneOf(optReadFrom, "leader", "follower") == 1,
 		Idempotence:  p.Bool(optIdempotence),
 		Resend:       [...]Resend{ResendSome, ResendAll, ResendNone, ResendBlind}[p.OneOf(optResend, "some", "all", "none", "blind")],
+		Linger:       time.Duration(p.Number(optLinger, 0, maxLinger)) * time.Millisecond,
 		Partitions:   partitions,
 	}
+	p.Bool(optTrims)
 	if o.Retries > 0 && set[optAcks] == ladder {
 		p.Refuse("option %s=%s needs %s=0: a client that retries by itself sends everything with one level", optAcks, ladder, optRetries)
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,6 +30,7 @@ type producer struct {
 	idempotent bool
 	acks       int16
 	again      repeats
+	linger     time.Duration
 
 	// turn is a lock of size 1. Who has it decides what is sent next, and writes it; meanwhile it may
 	// wait for the network.
@@ -76,7 +78,7 @@ type sending struct {
 // newProducer returns the producer of a number.
 func newProducer(o ClientOptions, number int) *producer {
 	return &producer{
-		idempotent: o.Idempotence, acks: o.Acks, again: repeatsOf(o, number),
+		idempotent: o.Idempotence, acks: o.Acks, again: repeatsOf(o, number), linger: o.Linger,
 		turn: make(chan struct{}, 1), lanes: make(map[int32]*lane), pipes: make(map[string]*pipe),
 	}
 }
@@ -142,11 +144,10 @@ func (p *producer) try(ctx context.Context, c *Client, s *sending) (err error) {
 	if err != nil {
 		return err
 	}
-	t := resp.(*kmsg.ProduceResponse).Topics
-	if len(t) != 1 || len(t[0].Partitions) != 1 {
+	part := answerFor(resp.(*kmsg.ProduceResponse), r)
+	if part == nil {
 		return errNotAsked
 	}
-	part := &t[0].Partitions[0]
 	got.base = part.BaseOffset
 	got.alone = part.ErrorCode == 0 && part.ErrorMessage != nil // see replication.Appended.Note
 	return produceError(part.ErrorCode, part.ErrorMessage)
@@ -168,7 +169,7 @@ func (p *producer) write(ctx context.Context, c *Client, r route, s *sending) (*
 			return nil, err
 		}
 		undo := p.number(s, pipe)
-		f, err := pipe.write(ctx, c.produceRequest(r, p.acks, s.encode(s.sequence())))
+		f, err := p.post(ctx, c, pipe, c.produceRequest(r, p.acks, s.encode(s.sequence())))
 		if !errors.Is(err, errNotWritten) {
 			return f, err
 		}

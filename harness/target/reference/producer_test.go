@@ -406,3 +406,22 @@ func TestList(t *testing.T) {
 		}
 	})
 }
+
+// Batches of several partitions share a request, and each gets its own answer. A second batch of a
+// partition begins the next request.
+func TestLinger(t *testing.T) {
+	inWorld(t, 2, func(t *testing.T, w *world) {
+		w.cluster.Lead("t", 1, 1)
+		o := idempotent()
+		o.Linger = 200 * time.Millisecond
+		first, other := w.begin(o, 0, 1), w.begin(o, 1, 2)
+		require.Zero(t, w.cluster.Appends())
+		second := w.begin(o, 0, 3)
+		require.Equal(t, 2, w.cluster.Appends())
+		for done, offset := range map[<-chan ended]int64{first: 0, other: 0, second: 1} {
+			got := <-done
+			require.NoError(t, got.err)
+			require.Equal(t, offset, got.op.Offset)
+		}
+	})
+}

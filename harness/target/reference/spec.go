@@ -106,6 +106,18 @@ func (s Settings) check() error {
 	if s.Client.ReadFollower && size < 2 {
 		return errors.New("option read-from=follower needs groups of at least 2 nodes: there is no follower to ask")
 	}
+	return checkTrims(s.Effective())
+}
+
+// checkTrims refuses trims where they cannot be judged.
+func checkTrims(o map[string]string) error {
+	switch {
+	case o[optTrims] != "true":
+	case o["retention.bytes"] == "-1" && o["retention.ms"] == "-1":
+		return errors.New("option trims=true needs retention.bytes or retention.ms: without them, every missing message counts as lost")
+	case o[optUnclean] == "true" || o["unclean"] == "true" || o[optEligible] == "true":
+		return errors.New("option trims=true does not go with unclean or eligible leaders: they may bring deleted records back")
+	}
 	return nil
 }
 

@@ -74,7 +74,7 @@ func TestSettings(t *testing.T) {
 	require.Equal(t, ClientOptions{Acks: -1, Idempotence: true, Resend: ResendSome, Partitions: 3}, set.Client)
 	require.Equal(t, map[string]string{
 		"acks": "all", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "copies": "1", "failover": "none", "flush": "async", "follower-read": "false", "groups": "1",
-		"idempotence": "true", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "on-timeout": "weak", "partitions": "3", "read-from": "leader", "replication": "async", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
+		"idempotence": "true", "linger.ms": "0", "trims": "false", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "on-timeout": "weak", "partitions": "3", "read-from": "leader", "replication": "async", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
 		"resend": "some", "retries": "0", "segment.bytes": "67108864", "socket.request.max.bytes": "104857600", "visible": "replicated",
 	}, set.Effective())
 
@@ -95,7 +95,7 @@ func TestFailover(t *testing.T) {
 	require.Equal(t, 3, set.controllers)
 	require.Equal(t, map[string]string{
 		"acks": "all", "all-ack": "true", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "controllers": "3", "failover": "controller", "flush": "async", "groups": "1",
-		"idempotence": "true", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "min-in-sync": "2", "partitions": "3", "read-from": "leader", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
+		"idempotence": "true", "linger.ms": "0", "trims": "false", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "min-in-sync": "2", "partitions": "3", "read-from": "leader", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
 		"resend": "some", "retries": "0", "segment.bytes": "67108864", "socket.request.max.bytes": "104857600", "unclean": "false",
 	}, set.Effective())
 	again := spec(2)

@@ -46,6 +46,13 @@ func setup(seeds, nodes int, options string) target.Setup {
 	return s
 }
 
+// Clients that do more than send one batch to its leader. Requests have several partitions only if
+// processes share a producer.
+const (
+	lingering   = "linger.ms=50 in-flight=5 partitions=3 retries=0 "
+	realClients = lingering + "trims=true retention.ms=3600000"
+)
+
 func swarmMasterSlave() map[string][]string {
 	return swarmValues(map[string][]string{
 		optCopies:                mostly("2", 3, "3"),
@@ -77,6 +84,8 @@ func setupsMasterSlave() []target.Setup {
 		setup(3, 4, two+"groups=2"),
 		setup(2, 2, two+"on-timeout=degrade retries=0"),
 		setup(1, 2, two+"on-timeout=refuse"),
+		setup(2, 3, two+"flush=sync "+lingering),
+		setup(1, 3, controlled+"all-ack=true min-in-sync=2 unclean=false acks=all "+realClients),
 	}
 }
 
@@ -95,6 +104,7 @@ func setupsDLedger() []target.Setup {
 		setup(3, 3, "read=lease heartbeat.ms=1000 election.ms=1000 lease.ms=1000"),
 		// A leader waits 20 heartbeats for a follower before it removes what that lacks.
 		setup(4, 3, "retention.bytes=20000 segment.bytes=10000 heartbeat.ms=250 election.ms=250 lease.ms=250"),
+		setup(5, 3, "acks=all flush=sync topics=1 "+realClients),
 	}
 }
 
@@ -123,6 +133,7 @@ func setupsISR() []target.Setup {
 		setup(4, 3, eligible+"controllers=3 flush.messages="+neverFlush),
 		setup(2, 3, eligible+"controllers=3 flush.messages=1"),
 		setup(2, 3, two+"unclean.leader.election.enable=true"),
+		setup(3, 3, two+realClients),
 	}
 }
 
@@ -138,7 +149,7 @@ func (c *changer) Features() []harness.Feature {
 		harness.FeatureLease:         is("read", "lease"),
 		harness.FeatureRetention:     !is("retention.bytes", "-1") || !is("retention.ms", "-1", "3600000"),
 		harness.FeatureTimeout:       is(optOnTimeout, "refuse", "degrade") || is("all-ack", "true"),
-		harness.FeatureUnclean:       is("unclean.leader.election.enable", "true") || is("unclean", "true"),
+		harness.FeatureUnclean:       is(optUnclean, "true") || is("unclean", "true"),
 		harness.FeatureUnflushed:     is("flush", "async", "leader") || is("flush.messages", neverFlush),
 	} {
 		if has {

@@ -31,6 +31,7 @@ func Target() *target.Target {
 		New: newSystem,
 		Functions: []string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
+			histories.Trim,
 		},
 		Promise: func(c target.Config) (contract.Promise, error) {
 			cfg, err := promise.Parse(c.Mode, c.Nodes, c.Options)

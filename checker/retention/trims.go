@@ -1,0 +1,59 @@
+package retention
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/finding"
+	"github.com/assay-project/assay/histories"
+)
+
+// trims are the invocations of all trims, by partition.
+type trims map[int32][]*histories.Op
+
+// by returns the highest start that was asked for up to a time, ns.
+func (t trims) by(part int32, at int64) (start int64) {
+	for _, inv := range t[part] {
+		if inv.Time <= at {
+			start = max(start, inv.From)
+		}
+	}
+	return start
+}
+
+// trims reports starts below one that a trim has acknowledged. A replaced leader may state an old
+// start, so a node has to know the new one only after it has acknowledged a later send.
+func (c *retention) trims(set *finding.Set) trims {
+	asked, acked := make(trims), make(map[int32]stated)
+	led := make(map[int32]*histories.Op) // the first such acknowledgement of the latest leader
+	for inv, done := range c.v.Pairs() {
+		if inv.F == histories.Trim {
+			asked[inv.Part] = append(asked[inv.Part], inv)
+		}
+		if done == nil || done.Type != histories.OK {
+			continue
+		}
+		if inv.F == histories.Trim && inv.From > acked[inv.Part].start {
+			acked[inv.Part], led[inv.Part] = stated{inv, done, inv.From}, nil
+		}
+		last, by := acked[inv.Part], led[inv.Part]
+		knows := last.done == done || by != nil && by.Node == done.Node && by.Index < inv.Index
+		switch {
+		case last.done == nil:
+		case inv.F == histories.Send && !knows && inv.Index > last.done.Index && (done.Acks == "" || done.Acks == histories.AcksAll):
+			if by == nil || by.Node != done.Node {
+				led[inv.Part] = done
+			}
+		case inv.F == histories.Trim && knows && done.Start < last.start && !slices.ContainsFunc(c.v.Between(last.inv.Time, done.Time), harms):
+			set.Add(checker.Anomaly{
+				Class: checker.Invariant, Part: inv.Part, Witnesses: slices.Compact([]int64{last.done.Index, done.Index}),
+				Explanation: fmt.Sprintf("an acknowledged start stays: at %s %s said that partition %d begins at offset %d, but a trim to offset %d was acknowledged at %s",
+					histories.Seconds(done.Time), done.Node, inv.Part, done.Start, last.start, histories.Seconds(last.done.Time)),
+			})
+		}
+	}
+	return asked
+}
+
+func harms(s histories.Strike) bool { return s.Harm != histories.HarmNone }
