@@ -64,9 +64,14 @@ func (f *configure) Draw(_ context.Context, c harness.Cluster, _ harness.Strike)
 func (f *configure) Inject(ctx context.Context, s harness.Stage, at harness.Strike, _ []harness.NodeID) (harness.Undo, error) {
 	all := f.settings(s.Cluster)
 	set := f.change(ctx, s.Cluster, all[Random(at, streamVictims).IntN(len(all))], at.For)
+	var noted error
+	if set.err == nil && !f.Nodes.doubted(set.Name, "") { // an earlier removal may still arrive
+		noted = noteSetting(s, set.Name, set.Value)
+	}
 	injected := ctx
 	return func(ctx context.Context) (harness.Effect, error) {
 		shown, lost := f.verify(injected, s.Cluster, set)
+		noted = errors.Join(noted, noteSetting(s, set.Name, ""))
 		effect := harness.Effect{Count: int64(shown), Text: fmt.Sprintf("%d nodes had %s=%s", shown, set.Name, set.Value)}
 		if set.err != nil {
 			effect.Text = fmt.Sprintf("%s=%s was not acknowledged: %v", set.Name, set.Value, set.err)
@@ -77,13 +82,21 @@ func (f *configure) Inject(ctx context.Context, s harness.Stage, at harness.Stri
 		}
 		_, kept := f.verify(injected, s.Cluster, removed)
 		if lost = errors.Join(lost, kept); lost == nil {
-			return effect, nil
+			return effect, noted
 		}
 		note := histories.NewNote(histories.NoteContradiction)
 		note.Err = strings.ReplaceAll(lost.Error(), "\n", "; ")
 		_, err := s.Record(note)
-		return effect, err
+		return effect, errors.Join(noted, err)
 	}, nil
+}
+
+// noteSetting tells the judge from when a setting binds the system. An empty value ends that.
+func noteSetting(s harness.Stage, name, value string) error {
+	note := histories.NewNote(histories.NoteSetting)
+	note.Event = &histories.Event{Setting: name + "=" + value}
+	_, err := s.Record(note)
+	return err
 }
 
 // finish implements finisher. Only a larger quorum must not stay.
