@@ -98,7 +98,7 @@ func (p replica) Remove(ctx context.Context, offset int64) (start int64, err err
 		}
 		f, err := b.moveStart(old)
 		if err == nil {
-			w = s.Await(f.End, now)
+			w = s.Await(f.End, time.Now()) // the write may have taken long
 		}
 		return err
 	})
