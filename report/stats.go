@@ -246,7 +246,7 @@ func newLatencies() *hdrhistogram.Histogram {
 // occasional reports whether ops of a function come so rarely that a long time without one says
 // nothing.
 func occasional(f string) bool {
-	return f == histories.List || f == histories.Create || f == histories.Delete
+	return f == histories.List || f == histories.Create || f == histories.Delete || f == histories.Trim
 }
 
 func functionRank(f string) int {
