@@ -29,6 +29,7 @@ import (
 	"github.com/assay-project/assay/experiment/fixed"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/report"
+	"github.com/assay-project/assay/userlog"
 )
 
 // keptFile lists what scripts and clients of released versions rely on, as api.txt does for Go
@@ -115,7 +116,7 @@ func TestCommandLineIsKept(t *testing.T) {
 // jsonResults are the objects of --json, by command.
 func jsonResults() map[string]any {
 	return map[string]any{
-		"run": judge.Summary{}, "check": checkResult{}, "compare": experiment.Compared{}, "fixed": fixed.Result{}, "shrink": shrinkResult{},
+		"run": judge.Summary{}, "check": checkResult{}, "check --sent": userlog.Result{}, "compare": experiment.Compared{}, "fixed": fixed.Result{}, "shrink": shrinkResult{},
 		"matrix": report.Matrix{}, "bench broker": benchResult{}, "bench failover": failoverResult{}, "bench recovery": recoveryResult{},
 		"admin status dledger": groupsStatus[node.Status]{}, "admin status isr": clusterStatus{}, "admin status master-slave": groupsStatus[node.GroupStatus]{},
 	}

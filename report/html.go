@@ -92,33 +92,38 @@ func (p *page) whole(told []byte) g.Node {
 	if s.Interrupted {
 		exit += ", interrupted"
 	}
+	return frame(fmt.Sprintf("assay: %s, %s %s, seed %d", s.Verdict, s.Mode, s.Workload, s.Seed),
+		h.Header(h.Class(s.Verdict),
+			h.P(h.Class("verdict"), h.B(g.Text(s.Verdict)), g.Text(" "), h.Span(g.Text(exit))),
+			h.H1(g.Text(headline(s))),
+			definitions("facts", facts(s))),
+		h.Main(
+			p.noteSection(),
+			g.Iff(p.hasCharts(), p.chartSection),
+			g.If(len(p.groups) > 0, section("Anomalies", g.Map(p.groups, p.article))),
+			g.If(picture, section("Linearizability, as Porcupine draws it", h.IFrame(
+				h.Title("Porcupine's picture of the partition that is not linearizable"),
+				g.Attr("sandbox", "allow-scripts"), h.Data("page", string(p.Picture))))),
+			g.Iff(len(p.Topology.Partitions) > 0, p.replicaSection),
+			g.Iff(len(p.Stats.Functions) > 0, p.operationSection),
+			g.Iff(len(s.Faults) > 0, p.faultSection),
+			g.Iff(len(p.Checkers) > 0, p.checkerSection),
+			g.If(len(p.Settings) > 0, section("Configuration", definitions("settings", p.Settings))),
+			g.If(s.Reproduce != "", section("Run it again", h.Pre(h.Class("cmd"), g.Text(s.Reproduce))))),
+		h.Script(g.Raw(revealScript)),
+		g.If(p.hasCharts(), g.Group{h.Script(g.Rawf("const run = %s;", told)), h.Script(g.Raw(chartScript))}),
+		g.If(picture, h.Script(g.Raw(pictureScript))))
+}
+
+// frame is a page with its head.
+func frame(title string, body ...g.Node) g.Node {
 	return h.Doctype(h.HTML(h.Lang("en"),
 		h.Head(
 			h.Meta(h.Charset("utf-8")),
 			h.Meta(h.Name("viewport"), h.Content("width=device-width, initial-scale=1")),
-			h.TitleEl(g.Textf("assay: %s, %s %s, seed %d", s.Verdict, s.Mode, s.Workload, s.Seed)),
+			h.TitleEl(g.Text(title)),
 			h.StyleEl(g.Raw(pageStyle))),
-		h.Body(
-			h.Header(h.Class(s.Verdict),
-				h.P(h.Class("verdict"), h.B(g.Text(s.Verdict)), g.Text(" "), h.Span(g.Text(exit))),
-				h.H1(g.Text(headline(s))),
-				definitions("facts", facts(s))),
-			h.Main(
-				p.noteSection(),
-				g.Iff(p.hasCharts(), p.chartSection),
-				g.If(len(p.groups) > 0, section("Anomalies", g.Map(p.groups, p.article))),
-				g.If(picture, section("Linearizability, as Porcupine draws it", h.IFrame(
-					h.Title("Porcupine's picture of the partition that is not linearizable"),
-					g.Attr("sandbox", "allow-scripts"), h.Data("page", string(p.Picture))))),
-				g.Iff(len(p.Topology.Partitions) > 0, p.replicaSection),
-				g.Iff(len(p.Stats.Functions) > 0, p.operationSection),
-				g.Iff(len(s.Faults) > 0, p.faultSection),
-				g.Iff(len(p.Checkers) > 0, p.checkerSection),
-				g.If(len(p.Settings) > 0, section("Configuration", definitions("settings", p.Settings))),
-				g.If(s.Reproduce != "", section("Run it again", h.Pre(h.Class("cmd"), g.Text(s.Reproduce))))),
-			h.Script(g.Raw(revealScript)),
-			g.If(p.hasCharts(), g.Group{h.Script(g.Rawf("const run = %s;", told)), h.Script(g.Raw(chartScript))}),
-			g.If(picture, h.Script(g.Raw(pictureScript))))))
+		h.Body(body...)))
 }
 
 func section(title string, content ...g.Node) g.Node {

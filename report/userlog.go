@@ -1,0 +1,221 @@
+package report
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/userlog"
+)
+
+// This file says what was found in a user's logs. userlog_html.go draws it.
+
+// maxRangeLines is how many ranges of a kind a terminal shows.
+const maxRangeLines = 6
+
+// kindWords are the short name of each kind, and what it means.
+func kindWords(k userlog.Kind) (name, meaning string) {
+	words := map[userlog.Kind][2]string{
+		userlog.Lost:       {"lost", "acknowledged, and never read"},
+		userlog.Unexpected: {"unexpected", "read, and never sent"},
+		userlog.Duplicate:  {"doubled", "read more than once"},
+		userlog.Reordered:  {"out of order", "read in another order than they were sent or stored"},
+		userlog.NotReadYet: {"not read yet", "acknowledged, and behind the last message that was read"},
+		userlog.InDoubt:    {"in doubt", "not acknowledged and not read, which is no loss"},
+		userlog.Recovered:  {"recovered", "not acknowledged, and read all the same"},
+	}[k]
+	return words[0], words[1]
+}
+
+// logsHeadline sums the result up in a sentence.
+func logsHeadline(r *userlog.Result) string {
+	var parts []string
+	for _, k := range userlog.Kinds() {
+		if name, _ := kindWords(k); r.List(k).Count > 0 && k != userlog.Recovered {
+			parts = append(parts, group(r.List(k).Count)+" "+name)
+		}
+	}
+	switch {
+	case r.Read == 0:
+		parts = []string{"nothing was read"}
+	case r.Acknowledged == 0:
+		parts = append([]string{"nothing was acknowledged"}, parts...)
+	case r.Lost.Count == 0 && r.NotReadYet.Count == 0:
+		parts = append([]string{"nothing lost"}, parts...)
+	}
+	return fmt.Sprintf("%s; %s sent, %s acknowledged, %s read", strings.Join(parts, ", "), count(r.Sent, "message"), group(r.Acknowledged), group(r.Read))
+}
+
+// Logs writes what was found in a user's logs, for a terminal. Its first line says how the files
+// were understood.
+func Logs(w io.Writer, r *userlog.Result, term Terminal) error {
+	p := newPrinter(term)
+	p.line("%s", p.style.dim(clean(r.Understood)))
+	word := strings.ToUpper(r.Verdict)
+	p.lead(word, p.style.verdict(r.Verdict, word), fmt.Sprintf(" (exit %d): %s", r.Exit, logsHeadline(r)))
+	clock := clockOf(r)
+	for _, k := range userlog.Kinds() {
+		list := r.List(k)
+		if list.Count == 0 {
+			continue
+		}
+		name, meaning := kindWords(k)
+		p.section(fmt.Sprintf("%s %s: %s", group(list.Count), name, meaning))
+		shown := largest(rangesOf(r, k), maxRangeLines)
+		for i := range shown {
+			for j, line := range Wrap(clean(rangeSentence(&shown[i], clock)), p.textWidth()-4) {
+				p.line("%s%s", []string{"  ", "    "}[min(j, 1)], line)
+			}
+		}
+		if more := list.Ranges - int64(len(shown)); more > 0 {
+			p.paragraph(2, fmt.Sprintf("and %s more; --json lists the ids, and --html FILE draws them", count(more, "range")))
+		}
+	}
+	if len(r.Groups) > 1 {
+		p.indented(groupRows(r), 1)
+	}
+	if len(r.Notes) > 0 {
+		p.line("")
+	}
+	for _, note := range r.Notes {
+		p.lead("note:", p.style.bold("note:"), " "+note)
+	}
+	return p.flush(w)
+}
+
+func rangesOf(r *userlog.Result, k userlog.Kind) []userlog.Range {
+	return slices.DeleteFunc(slices.Clone(r.Ranges), func(x userlog.Range) bool { return x.Kind != k })
+}
+
+// largest returns the n ranges with the most messages, in their order.
+func largest(all []userlog.Range, n int) []userlog.Range {
+	for len(all) > n {
+		least := 0
+		for i := range all {
+			if all[i].Count <= all[least].Count {
+				least = i
+			}
+		}
+		all = slices.Delete(all, least, least+1)
+	}
+	return all
+}
+
+// groupRows is a table of what each consumer group has to complain of.
+func groupRows(r *userlog.Result) [][]string {
+	kinds := slices.DeleteFunc(userlog.Kinds(), func(k userlog.Kind) bool { return k == userlog.InDoubt || k == userlog.Recovered })
+	rows := [][]string{{"Groups", "read"}}
+	for _, k := range kinds {
+		name, _ := kindWords(k)
+		rows[0] = append(rows[0], name)
+	}
+	for _, g := range r.Groups {
+		row := []string{clean(g.Name), group(g.Read)}
+		for _, k := range kinds {
+			row = append(row, group(g.Counts[k]))
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// clockOf returns the layout of times: with the date only if the logs have several.
+func clockOf(r *userlog.Result) string {
+	if t := r.Timeline; t.From.YearDay() != t.To.YearDay() || t.From.Year() != t.To.Year() {
+		return time.DateTime
+	}
+	return time.TimeOnly
+}
+
+// rangeSentence is like "15 messages, order-4711 to order-4725, sent between 14:03:07 and 14:03:09
+// to partition 2".
+func rangeSentence(x *userlog.Range, clock string) string {
+	text := x.First
+	if x.Count > 1 {
+		text = fmt.Sprintf("%s, %s to %s", count(x.Count, "message"), x.First, x.Last)
+	}
+	read := x.Kind == userlog.Unexpected || x.Kind == userlog.Duplicate || x.Kind == userlog.Reordered
+	verb, direction := map[bool]string{false: "sent", true: "read"}, map[bool]string{false: " to ", true: " from "}
+	var when string
+	switch from, to := x.From.Format(clock), x.To.Format(clock); {
+	case x.From.IsZero():
+	case from == to:
+		when = ", " + verb[x.WhenRead] + " at " + from
+	default:
+		when = fmt.Sprintf(", %s between %s and %s", verb[x.WhenRead], from, to)
+	}
+	if where := whereOf(x); where != "" && (when == "" || read != x.WhenRead) {
+		when += ", " + verb[read] + direction[read] + where
+	} else if where != "" {
+		when += direction[read] + where
+	}
+	text += when + detailsOf(x)
+	if x.Group != "" {
+		text = "group " + x.Group + ": " + text
+	}
+	for _, more := range []string{nearness(x), causeSentence(x)} {
+		if more != "" {
+			text += "; " + more
+		}
+	}
+	return text
+}
+
+func whereOf(x *userlog.Range) string {
+	switch {
+	case x.Partition == "":
+		return x.Topic
+	case x.Topic == "":
+		return "partition " + x.Partition
+	}
+	return "partition " + x.Partition + " of " + x.Topic
+}
+
+// detailsOf has what finds the messages again: " (offsets 5 to 9, sent.csv:12)".
+func detailsOf(x *userlog.Range) string {
+	var parts []string
+	if x.Key != "" {
+		parts = append(parts, "key "+x.Key)
+	}
+	if o := x.Offsets; o != nil && o[0] == o[1] {
+		parts = append(parts, fmt.Sprint("offset ", o[0]))
+	} else if o != nil {
+		parts = append(parts, fmt.Sprintf("offsets %d to %d", o[0], o[1]))
+	}
+	return " (" + strings.Join(append(parts, fmt.Sprintf("%s:%d", x.File, x.Line)), ", ") + ")"
+}
+
+// nearness is like "all within 2 s after `restart broker-2`"; empty without an event.
+func nearness(x *userlog.Range) string {
+	if x.Near == nil {
+		return ""
+	}
+	whole := func(d time.Duration) string { return group(max(int64(math.Ceil(d.Seconds())), 1)) + " s" }
+	all, before, after := "", x.Near.Time.Sub(x.From), x.To.Sub(x.Near.Time)
+	if x.Count > 1 {
+		all = "all "
+	}
+	switch {
+	case before <= 0:
+		return fmt.Sprintf("%swithin %s after `%s`", all, whole(after), x.Near.What)
+	case after <= 0:
+		return fmt.Sprintf("%swithin %s before `%s`", all, whole(before), x.Near.What)
+	}
+	return fmt.Sprintf("from %s before to %s after `%s`", whole(before), whole(after), x.Near.What)
+}
+
+func causeSentence(x *userlog.Range) string {
+	if x.Kind == userlog.Duplicate && x.Cause == "" {
+		return "without offsets it is unknown who doubled it"
+	}
+	return map[userlog.Cause]string{
+		userlog.ByConsumer: "the same offset again: redelivered to the consumer",
+		userlog.ByProducer: "at another offset: the producer sent it again",
+		userlog.Skipped:    "another group has read it, so the broker had it",
+		userlog.Earlier:    "before the first message that was read: did the consumer begin late?",
+		userlog.TooSoon:    "it overtook others",
+	}[x.Cause]
+}

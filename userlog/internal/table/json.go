@@ -1,0 +1,295 @@
+package table
+
+import (
+	"bytes"
+	"encoding/json"
+	"regexp"
+)
+
+// This file reads JSON values one after the other, or in an array. It also takes what people's
+// programs print instead: single quotes, bare names, and a comma too many. encoding/json takes none
+// of that, and is ten times slower.
+
+const maxDepth = 64 // of objects and arrays
+
+// values reads such a file.
+type values struct {
+	*Table
+	inArray bool
+	wrapped bool // the array is a part of an object, whose rest is no row
+}
+
+// asJSON takes the file for JSON, if its first lines look so.
+func (t *Table) asJSON(lines [][]byte) bool {
+	var first []byte
+	objects, count := 0, 0
+	for _, line := range lines {
+		if line = trim(line); isRemark(line) {
+			continue
+		}
+		if count++; first == nil {
+			first = line
+		}
+		if line[0] == '{' && (line[len(line)-1] == '}' || count == 1 && !bytes.ContainsAny(line, "}\t")) {
+			objects++
+		}
+	}
+	array := regexp.MustCompile(`^\[\s*($|[]{["']|-?\d+\s*(,|]$|$))`).Match(first)
+	if !array && (objects == 0 || objects*2 < count && first[0] != '{') && !bytes.HasPrefix(first, []byte(`{"`)) {
+		return false
+	}
+	v := &values{Table: t}
+	if at := bytes.Index(t.in.rest, first); !array && first[0] == '{' {
+		if start := wrappedArray(t.in.rest[at:]); start > 0 {
+			t.in.lines = int64(bytes.Count(t.in.rest[:at+start], []byte("\n")))
+			t.in.rest, v.inArray, v.wrapped = t.in.rest[at+start:], true, true
+		}
+	}
+	t.Format, t.parse = "JSON", v.row
+	return true
+}
+
+// wrappedArray returns where the rows begin in a file like {"messages": [...]}; 0 for other files.
+func wrappedArray(head []byte) int {
+	dec := json.NewDecoder(bytes.NewReader(head))
+	if dec.Decode(new(json.RawMessage)) == nil && dec.More() {
+		return 0
+	}
+	dec = json.NewDecoder(bytes.NewReader(head))
+	var key json.Token
+	for n := 0; ; n++ {
+		token, err := dec.Token()
+		if err != nil {
+			return 0
+		}
+		if token == json.Delim('[') && key != "headers" && dec.More() {
+			if at := int(dec.InputOffset()); n == 2 || bytes.HasPrefix(bytes.TrimSpace(head[at:]), []byte("{")) {
+				return at
+			}
+		}
+		key = token
+	}
+}
+
+// row reads the next value.
+func (v *values) row() (bool, error) {
+	for in := &v.in; len(in.rest) > 0 || in.more(); {
+		v.Line = in.lines + 1
+		switch c := in.rest[0]; {
+		case c == '\n':
+			in.lines++
+		case c <= ' ' || c == ',':
+		case c == '[' && !v.inArray && len(v.Sample) == 0 && v.startsArray(), c == '[' && v.Format == "JSON array" && !v.inArray:
+			v.inArray, v.Format = true, "JSON array"
+		case c == ']' && v.inArray:
+			if v.inArray = false; v.wrapped {
+				return false, v.afterArray()
+			}
+		case c == '{', c == '[' && v.startsArray(), v.inArray && c != '/' && c != '#':
+			return v.value()
+		default:
+			if line, _, _ := in.line(); !isRemark(line) {
+				v.skip()
+			}
+			continue
+		}
+		in.rest = in.rest[1:]
+	}
+	return false, nil
+}
+
+// startsArray tells an array from a line like "[main] WARN".
+func (v *values) startsArray() bool {
+	rest := bytes.TrimLeft(v.in.rest[1:], " \t\r\n")
+	return len(rest) == 0 || bytes.IndexByte([]byte(`{["']-0123456789`), rest[0]) >= 0 && len(v.Sample) == 0
+}
+
+// afterArray refuses a second array of rows.
+func (v *values) afterArray() error {
+	if v.in.more(); regexp.MustCompile(`"\s*:\s*\[\s*[^\s\]]`).Match(v.in.rest) {
+		return v.errorf("ends one array, and another one follows (extract the one with the messages, for example with jq)")
+	}
+	v.in.rest, v.in.ended = nil, true
+	return nil
+}
+
+// value parses a row.
+func (v *values) value() (bool, error) {
+	for {
+		s := scanner{t: v.Table, b: v.in.rest}
+		var ok bool
+		switch s.b[0] {
+		case '{':
+			ok = s.object(&v.root, 0)
+		case '[':
+			ok = s.array(true, 0)
+		default:
+			ok = s.value(v.child(&v.root, []byte("value")), 0) && (s.at < len(s.b) || v.in.ended)
+		}
+		switch {
+		case ok:
+			v.in.rest, v.in.lines = s.b[s.at:], v.in.lines+s.lines
+			return true, nil
+		case s.at < len(s.b):
+			v.Line += s.lines
+			return false, v.errorf("is not JSON, near %q", s.b[max(0, s.at-20):min(len(s.b), s.at+10)])
+		}
+		clear(v.Row)
+		if !v.in.more() {
+			v.in.rest = nil
+			v.skip() // whoever wrote it was stopped
+			return false, nil
+		}
+	}
+}
+
+// scanner parses one value into the cells of a row. A method that reports false has stopped at what
+// is wrong, or at the end of b.
+type scanner struct {
+	t     *Table
+	b     []byte
+	at    int
+	lines int64
+}
+
+// next skips white space, and returns the next byte; 0 at the end.
+func (s *scanner) next() byte {
+	for ; s.at < len(s.b); s.at++ {
+		c := s.b[s.at]
+		if c > ' ' {
+			return c
+		}
+		if c == '\n' {
+			s.lines++
+		}
+	}
+	return 0
+}
+
+// object parses an object into the children of a column; nil: into none.
+func (s *scanner) object(parent *Column, depth int) bool {
+	var none *Column
+	expected := &none
+	if parent != nil {
+		expected = &parent.first
+	}
+	for s.at++; s.next() != '}'; {
+		label, ok := s.scalar()
+		if !ok || s.next() != ':' {
+			return false
+		}
+		s.at++
+		c := *expected
+		if parent != nil && (c == nil || c.Label != string(label)) {
+			c = s.t.child(parent, label)
+			*expected = c
+		}
+		if c != nil {
+			expected = &c.next
+		}
+		if !s.value(c, depth) || !s.comma('}') {
+			return false
+		}
+	}
+	s.at++
+	return true
+}
+
+// comma skips the comma after a value, and reports whether there is one, or the end.
+func (s *scanner) comma(end byte) bool {
+	c := s.next()
+	if c == ',' {
+		s.at++
+	}
+	return c == ',' || c == end
+}
+
+// array parses an array. Its items are cells only if it is a row.
+func (s *scanner) array(row bool, depth int) bool {
+	s.at++
+	for n := 1; s.next() != ']'; n++ {
+		var c *Column
+		if row {
+			c = s.t.numbered(n)
+		}
+		if !s.value(c, depth) || !s.comma(']') {
+			return false
+		}
+	}
+	s.at++
+	return true
+}
+
+// value parses a value into a column; nil: into none.
+func (s *scanner) value(c *Column, depth int) (ok bool) {
+	first, from := s.next(), s.at
+	var cell []byte
+	switch first {
+	case '{':
+		ok = depth < maxDepth && s.object(c, depth+1)
+		cell = s.b[from:s.at]
+	case '[':
+		ok = depth < maxDepth && s.array(false, depth+1)
+		cell = s.b[from:s.at]
+	default:
+		if cell, ok = s.scalar(); first == 'n' || first == 'N' && string(cell) == "None" {
+			cell = nil
+		}
+	}
+	s.t.set(c, cell)
+	return ok
+}
+
+// scalar parses a string, a number or a bare word.
+func (s *scanner) scalar() (text []byte, ok bool) {
+	b, from := s.b, s.at
+	if from == len(b) {
+		return nil, false
+	}
+	quote, i := b[from], from
+	if quote != '"' && quote != '\'' {
+		for i < len(b) && (b[i]-'0' < 10 || b[i]|' '-'a' < 26 || b[i] == '.' || b[i] == '-' || b[i] == '+' || b[i] == '_') {
+			i++
+		}
+		s.at = i
+		return b[from:i], i > from
+	}
+	escaped := false
+	for i++; i < len(b); i++ {
+		switch c := b[i]; {
+		case c == quote:
+			if s.at, text = i+1, b[from+1:i]; escaped {
+				return s.unescape(text), true
+			}
+			return trim(text), true
+		case c == '\\':
+			escaped = true
+			i++
+		case c == '\n':
+			s.at = i
+			return nil, false
+		}
+	}
+	s.at = len(b)
+	return nil, false
+}
+
+// unescape resolves the backslashes of a string.
+func (s *scanner) unescape(text []byte) []byte {
+	from := len(s.t.scratch)
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		if c == '\\' {
+			i++
+			if c = text[i]; c-'a' < 26 { // \n, \u00e4
+				var whole string
+				if json.Unmarshal(append(append([]byte{'"'}, text...), '"'), &whole) != nil {
+					return text
+				}
+				return trim([]byte(whole))
+			}
+		}
+		s.t.scratch = append(s.t.scratch, c)
+	}
+	return trim(s.t.scratch[from:])
+}

@@ -1,0 +1,212 @@
+// Package table reads a file of unknown format as rows with named columns: CSV and its relatives,
+// JSON, and lines of text. It streams, and knows nothing of what the columns mean.
+package table
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+)
+
+// Bounds of the sample, and of the columns. Later columns are ignored.
+const (
+	sampleRows  = 2000
+	sampleBytes = 8 << 20
+	maxColumns  = 500
+)
+
+// Layout is what the caller knows of a file.
+type Layout struct {
+	// Known reports whether a name is that of a column with a meaning. Such names tell a header from
+	// data, and labels from other words.
+	Known func(name string) bool
+	// Format is the format of `kcat -f` that wrote the lines. Empty: the content decides.
+	Format string
+	// Prose says that the lines are sentences, unless a header or JSON names their parts.
+	Prose bool
+}
+
+// Column is a column. In JSON and text, a row may have columns that no earlier row had.
+type Column struct {
+	Index  int
+	Name   string  // as the file has it, with its parents: "payload.id"; without one, its number
+	Label  string  // the last part of Name; empty: the file names none
+	Parent *Column // the JSON object that it is in; nil: none
+
+	children map[string]*Column
+	first    *Column // the child that came first last time, which saves most look-ups
+	next     *Column // likewise, after this one
+	objects  bool    // its text may be a JSON object
+}
+
+// Table is a file that is being read.
+type Table struct {
+	Format  string // for people: "CSV", "JSON"
+	Columns []*Column
+	Sample  [][]string // the first rows; see Cell
+	// Row has the cells of the row that Next has found, by the index of their columns. They are
+	// valid until the next call. A cell that is missing or null is empty.
+	Row  [][]byte
+	Line int64 // where Row begins, from 1
+	// Skipped counts the lines that are neither rows nor comments, and FirstSkipped is the first.
+	Skipped, FirstSkipped int64
+
+	in      input
+	layout  Layout
+	root    Column
+	parse   func() (bool, error)
+	lines   []int64 // of Sample
+	replays int     // how many rows of Sample Next has returned; -1: Sample is being read
+	scratch []byte  // for cells that differ from their text in the file
+	nested  []*Column
+	err     error
+}
+
+// Open finds out the format of a file, and reads the sample. Errors speak of the file as "it".
+func Open(r io.Reader, layout Layout) (*Table, error) {
+	r, err := decode(r)
+	if err != nil {
+		return nil, err
+	}
+	t := &Table{in: input{from: r}, layout: layout, replays: -1}
+	if t.in.more(); t.in.err != nil {
+		return nil, t.in.err
+	}
+	head := t.in.rest
+	if bytes.Count(head, []byte{0}) > 2+len(head)/50 {
+		return nil, errors.New("it is not text (want CSV, JSON or lines of text, packed with gzip or not)")
+	}
+	t.in.macs = bytes.Count(head, []byte("\r")) > bytes.Count(head, []byte("\r\n"))+1 || !bytes.Contains(head, []byte("\n"))
+	t.in.endLines(0)
+	if err := t.choose(); err != nil {
+		return nil, err
+	}
+	for size := 0; len(t.Sample) < sampleRows && size < sampleBytes && t.read(); {
+		row := make([]string, len(t.Row))
+		for i, cell := range t.Row {
+			row[i] = string(cell)
+			size += len(cell)
+		}
+		t.Sample, t.lines = append(t.Sample, row), append(t.lines, t.Line)
+	}
+	t.replays = 0
+	return t, t.err
+}
+
+// choose sets the format, by the first lines.
+func (t *Table) choose() error {
+	if t.layout.Format != "" {
+		return t.asKcat(t.layout.Format)
+	}
+	var lines [][]byte
+	for line := range bytes.Lines(t.in.rest) {
+		if len(lines) < 200 && (t.in.ended || len(lines) == 0 || line[len(line)-1] == '\n') {
+			lines = append(lines, bytes.TrimRight(line, "\r\n"))
+		}
+	}
+	if !t.asJSON(lines) && !t.asDelimited(lines) {
+		t.asText()
+	}
+	return nil
+}
+
+// Cell returns a cell of a row of the sample.
+func Cell(row []string, c *Column) string {
+	if c == nil || c.Index >= len(row) {
+		return ""
+	}
+	return row[c.Index]
+}
+
+// Next finds the next row, beginning with those of the sample. After false, see Err.
+func (t *Table) Next() bool {
+	if t.replays == len(t.Sample) {
+		return t.read()
+	}
+	clear(t.Row)
+	for i, cell := range t.Sample[t.replays] {
+		t.Row[i] = []byte(cell)
+	}
+	t.Line = t.lines[t.replays]
+	t.replays++
+	return true
+}
+
+// Err returns why Next returned false; nil at the end of the file.
+func (t *Table) Err() error { return t.err }
+
+// read parses the next row.
+func (t *Table) read() bool {
+	if t.err != nil {
+		return false
+	}
+	clear(t.Row)
+	t.scratch = t.scratch[:0]
+	ok, err := t.parse()
+	if t.err = cmp.Or(t.in.err, err); !ok || t.err != nil {
+		return false
+	}
+	for i := 0; t.replays < 0 && i < len(t.Row); i++ {
+		if c := t.Columns[i]; !c.objects && c.children == nil && bytes.HasPrefix(t.Row[i], []byte("{")) {
+			c.objects, t.nested = true, append(t.nested, c)
+		}
+	}
+	for _, c := range t.nested {
+		if cell := t.Row[c.Index]; len(cell) > 0 && cell[0] == '{' {
+			(&scanner{t: t, b: cell}).object(c, 1) // if it is no JSON after all, it is still a text
+		}
+	}
+	return true
+}
+
+// skip counts the present line as one that is no row.
+func (t *Table) skip() {
+	t.Skipped++
+	t.FirstSkipped = cmp.Or(t.FirstSkipped, t.Line)
+}
+
+func (t *Table) errorf(format string, args ...any) error {
+	return fmt.Errorf("line %d %s", t.Line, fmt.Sprintf(format, args...))
+}
+
+// add adds a column. An empty label gives it a number.
+func (t *Table) add(parent *Column, label string) *Column {
+	c := &Column{Index: len(t.Columns), Name: cmp.Or(label, strconv.Itoa(len(t.Columns)+1)), Label: label}
+	if parent != &t.root {
+		c.Parent, c.Name = parent, parent.Name+"."+label
+	}
+	t.Columns, t.Row = append(t.Columns, c), append(t.Row, nil)
+	return c
+}
+
+// child returns the column with a label, and adds it if it is new; nil if there are too many.
+func (t *Table) child(parent *Column, label []byte) *Column {
+	c := parent.children[string(label)]
+	if c == nil && len(t.Columns) < maxColumns {
+		if parent.children == nil {
+			parent.children = make(map[string]*Column)
+		}
+		c = t.add(parent, string(label))
+		parent.children[string(label)] = c
+	}
+	return c
+}
+
+// numbered returns the column of the nth cell or word that has no label, from 1.
+func (t *Table) numbered(n int) *Column {
+	c := t.child(&t.root, strconv.AppendInt(make([]byte, 0, 8), int64(n), 10))
+	if c != nil {
+		c.Label = ""
+	}
+	return c
+}
+
+// set fills a cell, unless it is filled already.
+func (t *Table) set(c *Column, cell []byte) {
+	if c != nil && t.Row[c.Index] == nil {
+		t.Row[c.Index] = cell
+	}
+}

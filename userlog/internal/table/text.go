@@ -1,0 +1,269 @@
+package table
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/assay-project/assay/userlog/internal/stamp"
+)
+
+// Labels of the columns that lines of text have beside their own.
+const (
+	Line     = "line"      // the line after its time
+	Rest     = "rest"      // what follows the last labelled value, or the words that look like fields
+	Words    = "words"     // the words before Rest that belong to no label
+	LastWord = "last word" // of the line
+)
+
+// maxWords is how many words of a line have columns of their own.
+const maxWords = 8
+
+// lines reads lines of text: "14:03:07 sent id=5 to partition 2", or what kcat prints. A line has
+// columns for its time, for each labelled value, and for its first words.
+type lines struct {
+	*Table
+	colours *regexp.Regexp
+	place   *regexp.Regexp
+	known   map[string]bool
+	words   []byte
+	numbers [maxWords + 1]*Column
+
+	time, whole, rest, free, last *Column
+}
+
+func newLines(t *Table) *lines {
+	l := &lines{
+		Table: t, known: make(map[string]bool),
+		colours: regexp.MustCompile("\x1b\\[[0-9;]*m"), place: regexp.MustCompile(`^(?:([\w.-]+?)[-/:\[])?\[?(\d+)]?@(\d+)$`),
+	}
+	l.whole, l.rest, l.free, l.last = l.column(Line), l.column(Rest), l.column(Words), l.column(LastWord)
+	return l
+}
+
+func (t *Table) column(label string) *Column { return t.child(&t.root, []byte(label)) }
+
+func (t *Table) asText() { t.Format, t.parse = "text", newLines(t).row }
+
+// labelled reports whether most lines have a value with a known label outside of JSON.
+func (t *Table) labelled(all [][]byte) bool {
+	l, count := newLines(&Table{layout: t.layout}), 0
+	for _, line := range all {
+		line, _, _ = bytes.Cut(line, []byte("{"))
+		clear(l.Row)
+		l.split(line)
+		for _, c := range l.Columns[l.last.Index+1:] {
+			if c != l.time && l.Row[c.Index] != nil && l.isKnown([]byte(c.Label)) && !isProse(c.Label) {
+				count++
+				break
+			}
+		}
+	}
+	return 2*count > len(all)
+}
+
+func (l *lines) isKnown(word []byte) bool {
+	if len(word) == 0 || len(word) > 24 || word[0]|' '-'a' >= 26 || word[len(word)-1]-'0' < 10 {
+		return false
+	}
+	known, ok := l.known[string(word)]
+	if !ok {
+		if known = l.layout.Known(string(word)); len(l.known) < 10_000 {
+			l.known[string(word)] = known
+		}
+	}
+	return known
+}
+
+// row reads the next line.
+func (l *lines) row() (bool, error) {
+	for {
+		line, _, ok := l.in.line()
+		if !ok {
+			return false, nil
+		}
+		if bytes.IndexByte(line, 0x1b) >= 0 {
+			line = l.colours.ReplaceAll(line, nil)
+		}
+		switch l.Line = l.in.lines; {
+		case isRemark(line):
+		case bytes.HasPrefix(line, []byte("Processed a total of ")): // Kafka's console consumer
+			l.skip()
+		default:
+			l.split(trim(line))
+			return true, nil
+		}
+	}
+}
+
+// split fills the cells from a line.
+func (l *lines) split(line []byte) {
+	if n := stamp.Prefix(line); n > 0 {
+		if l.time == nil {
+			l.time = l.column("time")
+		}
+		l.set(l.time, line[:n])
+		line = trim(line[n:])
+	}
+	l.set(l.whole, line)
+	l.words = l.words[:0]
+	rest, before, n := []byte(nil), 0, 0
+	for len(line) > 0 {
+		if line[0] == '{' {
+			rest, before = line, len(l.words)
+			break
+		}
+		if after, ok := l.label(line); ok {
+			line = trim(after)
+			rest, before = line, len(l.words)
+			continue
+		}
+		word, after := cutWord(line)
+		l.words = append(append(l.words, word...), ' ')
+		if n++; n <= maxWords {
+			if l.numbers[n] == nil {
+				l.numbers[n] = l.numbered(n)
+			}
+			l.set(l.numbers[n], word)
+		}
+		l.Row[l.last.Index], line = word, trim(after)
+	}
+	if rest == nil {
+		before = len(l.words)
+	}
+	if i := bytes.LastIndexByte(rest, '\t'); i >= 0 { // Kafka's console consumer: the key, then the value
+		l.set(l.column("key"), trim(rest[:i]))
+		rest = rest[i+1:]
+	}
+	l.set(l.rest, trim(bytes.TrimLeft(rest, ":")))
+	l.set(l.free, trim(l.words[:before]))
+}
+
+// cutWord splits off the first word, without its punctuation, or a text in quotes.
+func cutWord(line []byte) (word, rest []byte) {
+	if len(line) > 1 && (line[0] == '"' || line[0] == '\'') {
+		if end := bytes.IndexByte(line[1:], line[0]); end >= 0 {
+			return line[1 : 1+end], bytes.TrimLeft(line[2+end:], ",;:)")
+		}
+	}
+	end := 0
+	for end < len(line) && line[end] != ' ' && line[end] != '\t' {
+		end++
+	}
+	for word = line[:end]; len(word) > 1 && strings.IndexByte(",;:)", word[len(word)-1]) >= 0; {
+		word = word[:len(word)-1]
+	}
+	return word, line[end:]
+}
+
+// label reads a labelled value at the beginning of a line: any=1, offset:5, offset: 5, offset 5,
+// [2] for a partition, or topic-2@5. It returns what follows.
+func (l *lines) label(line []byte) (rest []byte, ok bool) {
+	line = bytes.TrimPrefix(line, []byte("("))
+	end := 0
+	for end < len(line) && (line[end]|' '-'a' < 26 || line[end]-'0' < 10 || line[end] == '_' || line[end] == '.' || line[end] == '-') {
+		end++
+	}
+	name, after := line[:end], line[end:]
+	spaced := bytes.TrimLeft(after, " ")
+	switch {
+	case len(spaced) == 0:
+		return nil, false
+	case end > 0 && after[0] == '=' && name[0]-'0' >= 10:
+		after = after[1:]
+	case (spaced[0] == ':' || spaced[0] == '=') && l.isKnown(name):
+		after = bytes.TrimLeft(spaced[1:], " ")
+	case after[0] == ' ' && l.isKnown(name) && l.isValue(name, spaced):
+		after = bytes.TrimPrefix(spaced, []byte("#"))
+	default:
+		return l.position(line)
+	}
+	value, rest := cutWord(after)
+	if bytes.HasPrefix(after, []byte("{")) {
+		s := scanner{t: l.Table, b: after}
+		if s.object(nil, 0) {
+			value, rest = after[:s.at], after[s.at:]
+		}
+	}
+	if end := bytes.IndexAny(value, ",;|"); end > 0 && value[0] != '{' && after[0] == value[0] && bytes.ContainsAny(value[end:], "=:") {
+		value, rest = value[:end], after[end+1:] // id=5,offset=7
+	}
+	l.set(l.child(&l.root, name), value)
+	return rest, true
+}
+
+// isValue reports whether the word after a known name and a space is its value. After most names it
+// must have a digit: "message sent" names no message.
+func (l *lines) isValue(name, line []byte) bool {
+	word, _ := cutWord(line)
+	if bytes.ContainsAny(word, "={") {
+		return false
+	}
+	return bytes.ContainsAny(word, "0123456789") || bytes.EqualFold(name, []byte("topic")) || bytes.EqualFold(name, []byte("key")) || bytes.EqualFold(name, []byte("group"))
+}
+
+// position reads where a message is, as Kafka's tools print it.
+func (l *lines) position(line []byte) (rest []byte, ok bool) {
+	word, rest := cutWord(line)
+	if n := len(word); n > 2 && word[0] == '[' && word[n-1] == ']' && len(bytes.Trim(word, "[]0123456789")) == 0 {
+		next, _ := cutWord(trim(rest))
+		if at := string(next); at == "at" || at == "offset" || strings.HasPrefix(at, "@") { // else it may be a process id
+			l.set(l.column("partition"), word[1:n-1])
+			return rest, true
+		}
+	}
+	if bytes.IndexByte(word, '@') < 0 {
+		return nil, false
+	}
+	if len(word) > 1 && word[0] == '@' && word[1]-'0' < 10 {
+		l.set(l.column("offset"), word[1:])
+		return rest, true
+	}
+	m := l.place.FindSubmatch(word)
+	for i, label := range []string{"topic", "partition", "offset"} {
+		if m != nil && len(m[i+1]) > 0 {
+			l.set(l.column(label), m[i+1])
+		}
+	}
+	return rest, m != nil
+}
+
+// asKcat reads the lines that `kcat -f format` printed.
+func (t *Table) asKcat(format string) error {
+	format = strings.TrimSuffix(strings.NewReplacer(`\t`, "\t", `\n`, "\n", `\r`, "").Replace(format), "\n")
+	labels := map[byte]string{'t': "topic", 'p': "partition", 'o': "offset", 'k': "key", 's': "payload", 'T': "timestamp", 'h': "headers", 'K': "key size", 'S': "size"}
+	parts := strings.Split(format, "%")
+	var columns []*Column
+	for i, part := range parts[1:] {
+		if part == "" || labels[part[0]] == "" || len(part) == 1 && i+2 < len(parts) || strings.Contains(format, "\n") {
+			return fmt.Errorf("format %q (want one line of %%t, %%p, %%o, %%k, %%s, %%T, %%h, %%K and %%S, with text between them)", format)
+		}
+		columns = append(columns, t.column(labels[part[0]]))
+	}
+	t.Format, t.parse = "kcat", func() (bool, error) {
+		for {
+			whole, _, ok := t.in.line()
+			if t.Line = t.in.lines; !ok {
+				return false, nil
+			}
+			line, ok := bytes.CutPrefix(whole, []byte(parts[0]))
+			for i := 0; ok && i < len(columns); i++ {
+				cell, after := line, []byte(parts[i+1][1:])
+				if i+1 < len(columns) {
+					cell, line, ok = bytes.Cut(line, after)
+				} else {
+					cell, ok = bytes.CutSuffix(line, after)
+				}
+				t.Row[columns[i].Index] = trim(cell)
+			}
+			if !isRemark(whole) {
+				if ok {
+					return true, nil
+				}
+				t.skip()
+			}
+		}
+	}
+	return nil
+}

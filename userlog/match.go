@@ -1,0 +1,358 @@
+package userlog
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+)
+
+// This file brings the sends and the reads of each message together.
+
+// maxRepeats bounds the lines of one side that have the same id.
+const maxRepeats = 1_000_000
+
+// cursor goes through the sorted records of a side, by the hash of their id.
+type cursor struct {
+	*side
+	more    bool
+	raw     []byte
+	records []record
+}
+
+// take decodes the records with a hash.
+func (c *cursor) take(hash uint64) error {
+	c.raw, c.records = c.raw[:0], c.records[:0]
+	for ; c.more && c.lines.Key.Hi == hash; c.more = c.lines.Next() {
+		from := len(c.raw)
+		c.raw, c.records = append(c.raw, c.lines.Data...), append(c.records, record{})
+		d := decoder(c.raw[from:])
+		if d.record(c.side, &c.records[len(c.records)-1]); len(c.records) > maxRepeats {
+			return fmt.Errorf("--%s: more than %d lines have the id %q (name a column that tells messages apart with --columns id=NAME)", c.name, maxRepeats, c.records[0].id)
+		}
+	}
+	return nil
+}
+
+// message is what the sent side says of a message.
+type message struct {
+	*record // its acknowledgement, or else its last attempt
+	acked   bool
+	// It reached the broker between these positions of its writer.
+	first, last int64
+}
+
+// matcher judges one id at a time.
+type matcher struct {
+	*check
+	messages []message
+	copies   []*record
+	missing  [][]int // by message: the groups that have not read it
+	// The kinds and causes that were found for this id already, as bits: at all, and for one group.
+	told, toldGroup uint16
+	lastGroup       *group
+	matches         int64
+	repeats         int64 // ids that are the same for several messages
+}
+
+// match goes through all ids.
+func (c *check) match() error {
+	m := &matcher{check: c}
+	sent, read := &cursor{side: c.sent, more: c.sent.lines.Next()}, &cursor{side: c.read, more: c.read.lines.Next()}
+	for n, done := int64(1), 0; (sent.more || read.more) && !c.stopped(n); n++ {
+		hash := sent.lines.Key.Hi
+		if !sent.more || read.more && read.lines.Key.Hi < hash {
+			hash = read.lines.Key.Hi
+		}
+		if err := cmp.Or(sent.take(hash), read.take(hash)); err != nil {
+			return err
+		}
+		m.divide(sent.records, read.records)
+		if done += len(sent.records) + len(read.records); done >= checkEvery {
+			c.Progress.Judged.Add(int64(done))
+			done = 0
+		}
+	}
+	c.sent.lines.Close()
+	c.read.lines.Close()
+	if m.matches == 0 && c.read.rows > 0 && c.ctx.Err() == nil {
+		return fmt.Errorf("no message that was read has an id that was sent: the sent ones are like %s, the read ones like %s (name the columns with --sent-columns id=NAME and --read-columns id=NAME)",
+			c.sent.first.example(), c.read.first.example())
+	}
+	if m.repeats > 0 {
+		c.note("%d values were acknowledged more than once, and count as several messages. Without offsets only their counts are compared, so it is unknown which of them is missing, or out of order.", m.repeats)
+	}
+	return nil
+}
+
+// example shows the first id of a file.
+func (b *binding) example() string {
+	for _, row := range b.t.Sample {
+		if i := b.id[0].Index; i < len(row) && row[i] != "" {
+			return fmt.Sprintf("%.60q (column %s)", row[i], b.id[0].Name)
+		}
+	}
+	return "nothing"
+}
+
+// divide judges the records of one hash. They may be of several ids, and of several topics.
+func (m *matcher) divide(sent, read []record) {
+	if len(sent) == 1 && len(read) == 1 && bytes.Equal(sent[0].id, read[0].id) && (!m.byTopic || sent[0].origin.topic == read[0].origin.topic) {
+		m.judge(sent, read) // nearly always
+		return
+	}
+	noTopic := func(r record) bool { return r.origin.topic == "" }
+	byTopic := m.byTopic && !slices.ContainsFunc(sent, noTopic) && !slices.ContainsFunc(read, noTopic)
+	compare := func(a, b record) int {
+		if d := bytes.Compare(a.id, b.id); d != 0 || !byTopic {
+			return d
+		}
+		return strings.Compare(a.origin.topic, b.origin.topic)
+	}
+	slices.SortStableFunc(sent, compare)
+	slices.SortStableFunc(read, func(a, b record) int { return cmp.Or(compare(a, b), a.origin.group.index-b.origin.group.index) })
+	for len(sent)+len(read) > 0 {
+		var next record
+		if len(read) == 0 || len(sent) > 0 && compare(sent[0], read[0]) < 0 {
+			next = sent[0]
+		} else {
+			next = read[0]
+		}
+		other := func(r record) bool { return compare(r, next) != 0 }
+		s, r := span(sent, other), span(read, other)
+		m.judge(sent[:s], read[:r])
+		sent, read = sent[s:], read[r:]
+	}
+}
+
+// span returns how many records come before the first other one.
+func span(all []record, other func(record) bool) int {
+	if i := slices.IndexFunc(all, other); i >= 0 {
+		return i
+	}
+	return len(all)
+}
+
+// judge judges the records of one id. Those that were read are sorted by group.
+func (m *matcher) judge(sent, read []record) {
+	m.told, m.missing = 0, m.missing[:0]
+	spare := m.merge(sent)
+	if len(sent) > 0 && len(read) > 0 {
+		m.matches++
+	}
+	anyRead := len(read) > 0
+	for _, g := range m.groups {
+		n := span(read, func(r record) bool { return r.origin.group != g })
+		if n > 0 || len(sent) > 0 && m.subscribes(g, sent[0].origin.topic) {
+			m.judgeGroup(g, read[:n], spare)
+		}
+		read = read[n:]
+	}
+	for i := range m.messages {
+		switch msg := &m.messages[i]; {
+		case !msg.acked && anyRead:
+			m.found(finding{kind: Recovered, primary: true}, msg.record, nil)
+		case !msg.acked:
+			m.found(finding{kind: InDoubt, primary: true}, msg.record, nil)
+		case i < len(m.missing) && len(m.missing[i]) > 0:
+			m.keepUnread(msg, m.missing[i], anyRead && len(m.messages) == 1)
+		}
+	}
+}
+
+// subscribes reports whether a group has to read a topic. If no group reads it, all have to.
+func (c *check) subscribes(g *group, topic string) bool {
+	return len(c.groups) == 1 || !c.byTopic || topic == "" || g.topics[topic] || g.topics[""] ||
+		!slices.ContainsFunc(c.groups, func(o *group) bool { return o.topics[topic] })
+}
+
+// merge makes messages of the sends of an id. All attempts are one message, unless the id is a
+// value that several messages may have. It returns how many more of those may have been stored.
+func (m *matcher) merge(sent []record) (spare int) {
+	m.messages = m.messages[:0]
+	if len(sent) == 0 {
+		return 0
+	}
+	whole := message{record: &sent[len(sent)-1], first: math.MaxInt64, last: noPosition}
+	for i := range sent {
+		if r := &sent[i]; r.isAcked() {
+			m.messages = append(m.messages, message{r, true, r.position(), r.position()})
+			whole.record, whole.acked = r, true
+		} else if r.status == failed {
+			spare++
+		}
+	}
+	if len(m.messages) > 1 && whole.origin.file.counted {
+		// A line that was logged twice has the same offset.
+		slices.SortStableFunc(m.messages, func(a, b message) int { return comparePlaces(a.record, b.record) })
+		m.messages = slices.CompactFunc(m.messages, func(a, b message) bool { return samePlace(a.record, b.record) })
+	}
+	if len(m.messages) > 1 && whole.origin.file.counted {
+		m.repeats++
+	} else {
+		whole.spread(sent, spare > 0 || len(m.messages) > 1)
+		m.messages, spare = append(m.messages[:0], whole), 0
+	}
+	for i := range m.messages {
+		if m.result.Sent++; m.messages[i].acked {
+			m.result.Acknowledged++
+		}
+		if bin := m.bin(m.messages[i].record); bin >= 0 {
+			m.result.Timeline.Sent[bin]++
+		}
+	}
+	return spare
+}
+
+// spread finds the positions of a message from its attempts.
+func (msg *message) spread(attempts []record, repeated bool) {
+	for i := range attempts {
+		if attempts[i].origin.writer != msg.origin.writer {
+			msg.first, msg.last = noPosition, math.MaxInt64
+			return
+		}
+		p := attempts[i].position()
+		msg.first, msg.last = min(msg.first, p), max(msg.last, p)
+	}
+	switch {
+	case !msg.acked || msg.first == noPosition:
+		msg.last = math.MaxInt64 // it may arrive at any later time
+	case !repeated:
+		msg.last = msg.first
+	}
+}
+
+// comparePlaces orders rows by partition and offset, and those without an offset as they are.
+func comparePlaces(a, b *record) int {
+	if a.offset == noOffset && b.offset == noOffset {
+		return 0
+	}
+	return cmp.Or(cmp.Compare(a.offset, b.offset), strings.Compare(a.origin.partition, b.origin.partition))
+}
+
+func samePlace(a, b *record) bool {
+	return a.offset != noOffset && a.offset == b.offset && (a.origin.stream == b.origin.stream ||
+		a.origin.file.side != b.origin.file.side && (a.origin.partition == b.origin.partition || a.origin.partition == "" || b.origin.partition == ""))
+}
+
+// judgeGroup judges what one group has read of an id.
+func (m *matcher) judgeGroup(g *group, read []record, spare int) {
+	if len(m.messages) == 0 {
+		m.find(g, Unexpected, "", &read[0])
+		return
+	}
+	// copies are the different messages that the group got.
+	m.copies = m.copies[:0]
+	for i := range read {
+		m.copies = append(m.copies, &read[i])
+	}
+	if len(read) > 1 {
+		m.duplicates(g, spare)
+	}
+	if len(m.messages) > 1 {
+		m.matchMany(g)
+		return
+	}
+	msg := &m.messages[0]
+	if len(read) == 0 {
+		m.miss(0, g)
+		return
+	}
+	first, shared := &read[0], false
+	for i := range read[1:] {
+		r := &read[i+1]
+		shared = shared || r.origin.file != first.origin.file || r.origin.client != first.origin.client
+		if r.position() < first.position() {
+			first = r
+		}
+	}
+	m.pass(g, msg, first)
+	if !shared { // else it is unknown which consumer had it first
+		m.keepInLane(msg, first)
+	}
+}
+
+// duplicates finds the copies that a group got too many. It leaves one for each offset.
+func (m *matcher) duplicates(g *group, spare int) {
+	slices.SortStableFunc(m.copies, comparePlaces)
+	kept := m.copies[:1]
+	for _, r := range m.copies[1:] {
+		if samePlace(r, kept[len(kept)-1]) {
+			m.find(g, Duplicate, ByConsumer, r)
+		} else {
+			kept = append(kept, r)
+		}
+	}
+	if m.copies = kept; len(kept) > len(m.messages)+spare {
+		var cause Cause
+		if kept[0].offset != noOffset {
+			cause = ByProducer
+		}
+		m.find(g, Duplicate, cause, kept[len(kept)-1])
+	}
+}
+
+// matchMany matches the copies of a value with the messages that have it: by their offsets, or else
+// by their number. Then the earliest messages count as read, so that no loss is claimed that may
+// be the end of the log.
+func (m *matcher) matchMany(g *group) {
+	var open []int
+	copies, placed := m.copies, 0
+	for i := range m.messages {
+		msg := &m.messages[i]
+		for len(copies) > 0 && copies[0].offset < msg.offset {
+			copies = copies[1:]
+		}
+		at := copies[:len(copies)-len(skipOffset(copies, msg.offset))]
+		if j := slices.IndexFunc(at, func(r *record) bool { return samePlace(r, msg.record) }); j >= 0 {
+			m.pass(g, msg, at[j])
+			placed++
+		} else {
+			open = append(open, i)
+		}
+	}
+	for n, i := range open {
+		if msg := &m.messages[i]; n < len(m.copies)-placed && (placed == 0 || msg.offset == noOffset) {
+			m.pass(g, msg, m.copies[n])
+		} else {
+			m.miss(i, g)
+		}
+	}
+}
+
+// skipOffset returns the rows after those at the beginning that have an offset.
+func skipOffset(rows []*record, offset int64) []*record {
+	for len(rows) > 0 && rows[0].offset == offset && offset != noOffset {
+		rows = rows[1:]
+	}
+	return rows
+}
+
+// miss notes that a group has not read a message.
+func (m *matcher) miss(i int, g *group) {
+	for len(m.missing) <= i {
+		m.missing = append(m.missing, nil)
+	}
+	m.missing[i] = append(m.missing[i], g.index)
+}
+
+// find notes what a row that a group has read shows, once for each cause.
+func (m *matcher) find(g *group, kind Kind, cause Cause, r *record) {
+	f := finding{kind: kind, cause: cause, group: g}
+	byKind, byCause := uint16(1)<<slices.Index(kinds[:], kind), uint16(1)<<(8+slices.Index(causes[:], cause))
+	if m.lastGroup != g || m.told == 0 {
+		m.lastGroup, m.toldGroup = g, 0
+	}
+	if m.toldGroup&byCause != 0 {
+		return
+	}
+	f.primary, f.primaryOfCause, f.again = m.told&byKind == 0, m.told&byCause == 0, m.toldGroup&byKind != 0
+	m.told, m.toldGroup = m.told|byKind|byCause, m.toldGroup|byKind|byCause
+	var sent *record
+	if len(m.messages) > 0 {
+		sent = m.messages[0].record
+	}
+	m.found(f, r, sent)
+}

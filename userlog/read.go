@@ -1,0 +1,261 @@
+package userlog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/assay-project/assay/internal/extsort"
+	"github.com/assay-project/assay/userlog/internal/stamp"
+	"github.com/assay-project/assay/userlog/internal/table"
+)
+
+// This file turns the rows of a file into records.
+
+// maxOrigins bounds the combinations of file, topic, partition, group and client on one side.
+const maxOrigins = 200_000
+
+// stats is what the rows of a file have shown.
+type stats struct {
+	times        stamp.Parser
+	from, to     int64 // ns, of its earliest and latest time; 0: it has none
+	before       int64 // rows of the side's earlier files
+	rows         int64
+	statuses     [statuses]int64
+	later        trend // of the times
+	higher       trend // of the offsets
+	noID, noTime miss
+	origins      map[string]*origin
+	buffer       []byte
+}
+
+// trend counts how often a value rose and fell from one row of an origin to the next.
+type trend struct{ up, down int64 }
+
+func (t *trend) add(before, now int64) {
+	if now > before {
+		t.up++
+	} else if now < before {
+		t.down++
+	}
+}
+
+// miss counts rows that lack something.
+type miss struct{ count, line int64 }
+
+func (m *miss) add(line int64) { m.count, m.line = m.count+1, cmp.Or(m.line, line) }
+
+// readRows reads a file of sent messages with its twin, or a file of read ones.
+func (f *file) readRows() error {
+	c, t := f.side.c, f.t
+	sides := []*file{f}
+	if f.twin != nil {
+		sides = append(sides, f.twin)
+		if i := slices.IndexFunc(t.Columns, func(c *table.Column) bool { return among(readFlags+readTimes, c.Label) }); i >= 0 && f.of[roleEvent] == nil {
+			f.wasRead = t.Columns[i]
+		}
+	}
+	for _, g := range sides {
+		g.times, g.before, g.origins = c.times, g.side.rows, make(map[string]*origin)
+		g.times.Dated = false
+		for _, row := range t.Sample { // a later date may show which number is the day
+			p := g.times
+			_, _ = p.Parse([]byte(table.Cell(row, g.of[roleTime])))
+			g.times.Order = p.Order
+		}
+	}
+	var n int64
+	for ; t.Next() && !c.stopped(n); n++ {
+		if n%checkEvery == checkEvery-1 {
+			c.Progress.Read.Add(checkEvery)
+		}
+		for _, g := range sides {
+			if g.bound < len(t.Columns) {
+				g.bindNew()
+			}
+		}
+		if err := f.readRow(); err != nil {
+			return fmt.Errorf("line %d: %w", t.Line, err)
+		}
+	}
+	c.Progress.Read.Add(n % checkEvery)
+	if f.twin != nil && f.twin.rows == 0 && n > 0 && t.Err() == nil {
+		return errors.New("it is named as sent and as read, and no line says that it tells of a read (want a column like event, with values like sent and read)")
+	}
+	t.Sample = nil
+	return t.Err()
+}
+
+// readRow gives the present row to the side or the sides that it belongs to.
+func (f *file) readRow() error {
+	s, row, silent := listed, f.t.Row, false
+	if !f.side.isSent() {
+		s = received
+	}
+	if len(f.idOf(row)) == 0 && f.twin == nil {
+		return f.add(s)
+	}
+	said := false
+	for _, t := range f.tellers {
+		told, err := t.tell(row[t.Index], f.side.c.Acked)
+		switch {
+		case told == received && f.twin != nil:
+			return f.twin.add(received)
+		case err != nil && !f.isRead():
+			return err
+		case told == unknown:
+			silent = silent || t.filters || f.twin != nil && !t.prose // a commit, for example
+		case told < received:
+			s, said = max(s, told), said || told != listed
+		}
+	}
+	if silent && !said {
+		f.noID.add(f.t.Line)
+		return nil
+	}
+	if f.wasRead != nil && !isNull(row[f.wasRead.Index]) && !among(" 0 false no n f ", string(row[f.wasRead.Index])) {
+		if err := f.twin.add(received); err != nil {
+			return err
+		}
+	}
+	return f.add(s)
+}
+
+// isRead reports whether the present row of a file with both sides tells of a read.
+func (f *file) isRead() bool {
+	return f.twin != nil && statusOf(string(f.cell(roleEvent)), false) == received
+}
+
+// cell returns the cell with a role in the present row; nil for none.
+func (f *file) cell(r role) []byte {
+	if c := f.of[r]; c != nil {
+		return f.t.Row[c.Index]
+	}
+	return nil
+}
+
+// add makes a record of the present row.
+func (f *file) add(s status) (err error) {
+	r := record{status: s, line: f.t.Line, row: f.rows}
+	if r.id, err = canonical(f.idOf(f.t.Row)); err != nil {
+		return fmt.Errorf("the id %s %w", f.idOf(f.t.Row), err)
+	}
+	if len(r.id) == 0 || f.needsDigit && !hasDigit(string(r.id)) {
+		f.noID.add(r.line)
+		return nil
+	}
+	var ok bool
+	if r.offset, ok = parseOffset(f.cell(roleOffset)); !ok {
+		return fmt.Errorf("%s %q is no offset (if the column means something else, say --columns offset=)", f.of[roleOffset].Name, f.cell(roleOffset))
+	}
+	if s == listed && r.offset != noOffset && f.of[roleStatus] == nil {
+		r.status = acked // only the broker knows an offset
+	}
+	if key := f.cell(roleKey); !isNull(key) {
+		r.key, _ = canonical(key) // without a key, less is judged
+	}
+	if r.time, err = f.time(); err != nil {
+		return err
+	}
+	o, err := f.origin()
+	if err != nil {
+		return err
+	}
+	f.count(o, &r)
+	f.buffer = r.append(f.buffer[:0])
+	f.side.lines.Add(extsort.Key{Hi: xxhash.Sum64(r.id), Lo: uint64(f.side.rows)}, f.buffer)
+	f.rows++
+	f.side.rows++
+	return nil
+}
+
+// time returns the time of the present row in ns; 0 for none.
+func (f *file) time() (int64, error) {
+	cell := f.cell(roleTime)
+	if isNull(cell) {
+		return 0, nil
+	}
+	if f.clock != nil {
+		cell = slices.Concat(cell, []byte(" "), f.t.Row[f.clock.Index])
+	}
+	t, err := f.times.Parse(cell)
+	if err == nil {
+		f.from, f.to = min(cmp.Or(f.from, t), t), max(f.to, t)
+	} else if errors.Is(err, stamp.ErrNoTime) {
+		f.noTime.add(f.t.Line)
+		return 0, nil
+	}
+	return t, askAbout(cell, err)
+}
+
+// askAbout turns the error about an unclear time into a question.
+func askAbout(cell []byte, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, stamp.ErrOrder):
+		return fmt.Errorf("does %q begin with the day or with the month? Say --dates dmy or --dates mdy", cell)
+	case errors.Is(err, stamp.ErrZone):
+		return fmt.Errorf("which zone is meant in %q? Say it like --zone Asia/Shanghai or --zone +08:00", cell)
+	}
+	return fmt.Errorf("%q is %w", cell, err)
+}
+
+// origin returns the origin of the present row.
+func (f *file) origin() (*origin, error) {
+	client := roleConsumer
+	if f.side.isSent() {
+		client = roleProducer
+	}
+	parts := [...]role{roleTopic, rolePartition, roleGroup, client}
+	key := f.buffer[:0]
+	for _, r := range parts {
+		key = append(append(key, f.cell(r)...), 0)
+	}
+	if o := f.origins[string(key)]; o != nil {
+		return o, nil
+	}
+	var names [len(parts)]string
+	for i, r := range parts {
+		if name, _ := canonical(f.cell(r)); f.byFile[r] {
+			names[i] = f.name()
+		} else if !isNull(name) {
+			names[i] = string(name)
+		}
+	}
+	// Two spellings of one partition are one origin.
+	spelled := fmt.Sprintf("\x00%q", names)
+	o := f.origins[spelled]
+	if o == nil {
+		o = &origin{file: f, index: len(f.side.origins), stream: stream{names[0], names[1]}, groupName: names[2], client: names[3], least: noOffset, most: noOffset}
+		f.side.origins = append(f.side.origins, o)
+	}
+	if f.origins[spelled], f.origins[string(key)] = o, o; len(f.side.origins) > maxOrigins {
+		return nil, fmt.Errorf("more than %d combinations of topic, partition, group and client (leave out a column, as with --columns %s=)", maxOrigins, roleNames[client])
+	}
+	return o, nil
+}
+
+// count adds a record to the figures of its origin and its file.
+func (f *file) count(o *origin, r *record) {
+	r.origin, r.nth = o, o.rows[r.status]
+	if r.status == attempt || r.status == failed { // those follow each other only if nothing was acknowledged between
+		r.nth = o.rows[attempt] + o.rows[failed] + o.rows[acked] + o.rows[listed]
+	}
+	o.rows[r.status]++
+	f.statuses[r.status]++
+	if r.time != 0 {
+		f.later.add(cmp.Or(o.time, r.time), r.time)
+		o.time = r.time
+	}
+	if r.offset != noOffset {
+		if o.offsets++; o.offsets == 1 {
+			o.offset, o.least = r.offset, r.offset
+		}
+		f.higher.add(o.offset, r.offset)
+		o.offset, o.least, o.most = r.offset, min(o.least, r.offset), max(o.most, r.offset)
+	}
+}

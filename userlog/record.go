@@ -1,0 +1,111 @@
+package userlog
+
+import (
+	"encoding/binary"
+	"math"
+)
+
+// stream is a partition. A name that the file lacks is empty.
+type stream struct{ topic, partition string }
+
+// origin is the rows of a file that have the same topic, partition, group and client.
+type origin struct {
+	file  *file
+	index int // among those of its side
+	stream
+	groupName, client string
+
+	rows         [statuses]int64
+	offsets      int64 // how many rows have one
+	least, most  int64 // of their offsets
+	time, offset int64 // of the last row that had one
+
+	// Known after all files were read:
+	order   order
+	ordered bool   // its offsets are those of one partition
+	writer  int    // of sent rows: the same number for the same file and client
+	group   *group // of read rows
+	fronts  map[*origin]*front
+}
+
+// order is what tells the order of rows in a file.
+type order uint8
+
+const (
+	byLine order = iota
+	byLineUpwards
+	byTime
+	byOffset
+)
+
+// record is a row.
+type record struct {
+	origin *origin
+	status status
+	line   int64
+	row    int64 // among those of its file, from 0
+	nth    int64 // one more for a row that follows it in a range
+	time   int64 // ns; 0: none
+	offset int64
+	key    []byte
+	id     []byte
+}
+
+// noPosition is the position of a row whose place in the order is unknown.
+const noPosition = math.MinInt64
+
+// position orders the rows of one writer, or of one reader. Rows with the same one are concurrent.
+func (r *record) position() int64 {
+	switch o := r.origin.order; {
+	case o == byLine:
+		return r.row
+	case o == byLineUpwards:
+		return -r.row
+	case o == byTime && r.time != 0:
+		return r.time
+	case o == byOffset && r.offset != noOffset:
+		return r.offset
+	}
+	return noPosition
+}
+
+// A record is encoded as:
+//
+//	time (8) | origin, line, row, nth, offset+1 (varints) | status (1) | key and id, each after its length (1)
+
+func (r *record) append(b []byte) []byte {
+	b = binary.LittleEndian.AppendUint64(b, uint64(r.time))
+	for _, n := range [...]int64{int64(r.origin.index), r.line, r.row, r.nth, r.offset + 1} {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	b = append(append(b, byte(r.status), byte(len(r.key))), r.key...)
+	return append(append(b, byte(len(r.id))), r.id...)
+}
+
+// decoder reads what this package has encoded.
+type decoder []byte
+
+func (d *decoder) number() int64 {
+	n, size := binary.Uvarint(*d)
+	*d = (*d)[size:]
+	return int64(n)
+}
+
+func (d *decoder) word() int64 {
+	n := binary.LittleEndian.Uint64(*d)
+	*d = (*d)[8:]
+	return int64(n)
+}
+
+func (d *decoder) text() []byte {
+	text := (*d)[1 : 1+int((*d)[0])]
+	*d = (*d)[1+len(text):]
+	return text
+}
+
+// record reads a record of a side. Its key and id stay a part of the decoder's bytes.
+func (d *decoder) record(s *side, r *record) {
+	r.time, r.origin = d.word(), s.origins[d.number()]
+	r.line, r.row, r.nth, r.offset, r.status = d.number(), d.number(), d.number(), d.number()-1, status(d.number())
+	r.key, r.id = d.text(), d.text()
+}

@@ -1,0 +1,183 @@
+package userlog
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// This file draws the conclusions that need all rows of a file, or of both sides.
+
+// group is a consumer group. Files that name none have one.
+type group struct {
+	Group
+	index  int
+	topics map[string]bool // that it has read from
+	fronts []*front
+}
+
+// survey runs after all files were read.
+func (c *check) survey() error {
+	if c.sent.rows == 0 {
+		return fmt.Errorf("--sent %s: no line has an id", strings.Join(c.Sent, " "))
+	}
+	type writer struct {
+		file   *file
+		client string
+	}
+	writers, topics := make(map[writer]int), make(map[string]bool)
+	for _, o := range c.sent.origins {
+		w := writer{o.file, o.client}
+		writers[w] = cmp.Or(writers[w], len(writers)+1)
+		o.writer, topics[o.topic] = writers[w], true
+	}
+	groups, named := make(map[string]*group), false
+	for _, o := range c.read.origins {
+		g := groups[o.groupName]
+		if g == nil {
+			g = c.addGroup(o.groupName)
+			groups[o.groupName] = g
+		}
+		o.group, g.topics[o.topic] = g, true
+		g.Read += o.rows[received]
+		c.byTopic, named = c.byTopic || o.topic != "" && topics[o.topic], named || o.topic != ""
+	}
+	if len(groups) == 0 {
+		c.addGroup("")
+	}
+	if len(groups) > maxGroups {
+		return fmt.Errorf("more than %d consumer groups (if the column means something else, say --columns group=)", maxGroups)
+	}
+	if delete(topics, ""); named && len(topics) > 0 && !c.byTopic {
+		c.note("The messages were sent to other topics than they were read from. They are compared by their ids alone.")
+	}
+	for _, o := range slices.Concat(c.sent.origins, c.read.origins) {
+		// Without partitions, the offsets of several may be mixed.
+		span := o.most - o.least + 1
+		o.order, o.ordered = o.file.order(), o.partition != "" || 4*span >= 3*o.offsets && span <= 2*o.offsets && 5*o.file.higher.down <= o.file.higher.up
+	}
+	c.result.Read, c.result.Understood = c.read.rows, c.sent.understood()+"; "+c.read.understood()
+	c.surveyTimes()
+	return nil
+}
+
+const maxGroups = 1000
+
+func (c *check) addGroup(name string) *group {
+	g := &group{Group: Group{Name: name, Counts: make(map[Kind]int64)}, index: len(c.groups), topics: make(map[string]bool)}
+	for _, k := range kinds {
+		g.Counts[k] = 0
+	}
+	c.groups = append(c.groups, g)
+	return g
+}
+
+// order decides what tells the order of the rows. Mostly it is the lines, but an export may begin
+// with the newest row, or have no order at all.
+func (f *file) order() order {
+	const few = 5 // so few steps prove nothing
+	times, offsets := f.later, f.higher
+	switch {
+	case times.down > 9*times.up && times.down > 1, times == trend{} && offsets.down > 9*offsets.up && offsets.down >= few:
+		return byLineUpwards
+	case times.down > 0 && (f.side.isSent() || among(readTimes, f.of[roleTime].Label)):
+		return byTime
+	case times.down >= few && 2*times.down > times.up && (2*offsets.down > offsets.up || offsets == trend{}) && f.rows > 50:
+		return byTime // a consumer mostly logs the producer's time, so only a shuffled file is sorted by it
+	case f.side.isSent() && times == trend{} && offsets.down >= few && 9*offsets.down > offsets.up:
+		return byOffset
+	}
+	return byLine
+}
+
+// isAcked reports whether a row tells of an acknowledgement.
+func (r *record) isAcked() bool {
+	return r.status == acked || r.status == listed && r.origin.file.statuses[acked] == 0
+}
+
+// understood says how a side was read, and notes what was left out.
+func (s *side) understood() string {
+	var texts []string
+	names := make(map[string][]string)
+	for _, f := range s.files {
+		text := "empty"
+		if f.rows > 0 {
+			text = f.binding.String()
+		}
+		if s.isSent() && f.rows > 0 {
+			text += f.meanings(f.statuses[acked] == 0)
+		}
+		text += map[order]string{byLineUpwards: "; newest line first", byTime: "; sorted by time", byOffset: "; sorted by offset"}[f.order()]
+		if names[text] = append(names[text], f.name()); len(names[text]) == 1 {
+			texts = append(texts, text)
+		}
+		if f.twin == nil || s.isSent() {
+			f.noteMissing(miss{f.t.Skipped, f.t.FirstSkipped}, "left out as incomplete or no row")
+		}
+		f.noteMissing(f.noID, "left out as not telling of a message")
+		f.noteMissing(f.noTime, "with a time that cannot be read")
+	}
+	for i, text := range texts {
+		name := names[text][0]
+		if n := len(names[text]); n > 1 {
+			name += fmt.Sprintf(" and %d more", n-1)
+		}
+		texts[i] = fmt.Sprintf("%s (%s)", name, text)
+	}
+	return s.name + ": " + strings.Join(texts, ", ")
+}
+
+func (f *file) noteMissing(m miss, what string) {
+	if m.count == 1 {
+		f.side.c.note("%s: line %d is %s.", f.name(), m.line, strings.Replace(what, "with a", "one with a", 1))
+	} else if m.count > 1 {
+		f.side.c.note("%s: %d lines %s, the first at line %d.", f.name(), m.count, what, m.line)
+	}
+}
+
+// surveyTimes finds the span of the timeline, and the zone in which times are shown: the one in
+// which they were written.
+func (c *check) surveyTimes() {
+	var from, to int64
+	for _, f := range c.sent.files {
+		if f.from != 0 {
+			from, to = min(cmp.Or(from, f.from), f.from), max(to, f.to)
+		}
+	}
+	zoned := false
+	for _, f := range slices.Backward(slices.Concat(c.sent.files, c.read.files)) {
+		if f.from != 0 {
+			c.times.Zoneless, zoned = c.times.Zoneless || f.times.Zoneless, zoned || !f.times.Zoneless
+			c.times.Written, c.times.Day = f.times.Written, time.Unix(0, f.from)
+		}
+	}
+	c.times.Written, c.zoned = cmp.Or(c.times.Zone, c.times.Written, time.Local), zoned
+	if line := &c.result.Timeline; from < to {
+		line.From, line.To = c.show(from), c.show(to)
+		c.from, c.span = from, float64(to-from+1)
+	} else {
+		line.Lines, c.span = c.sent.rows, float64(c.sent.rows)
+	}
+}
+
+// show returns a time in ns as it is shown; the zero time for 0.
+func (c *check) show(ns int64) time.Time {
+	if ns == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, ns).In(c.times.Written)
+}
+
+// bin returns the part of the timeline that a row is in; -1 for none.
+func (c *check) bin(r *record) int {
+	at := r.time - c.from
+	switch {
+	case c.from == 0 && r.status != received:
+		at = r.origin.file.before + r.row
+	case c.from == 0 || r.time == 0:
+		return -1
+	}
+	return int(min(max(float64(at)/c.span*bins, 0), bins-1))
+}
