@@ -177,6 +177,7 @@ Exit codes:
 		Example: `  assay run                                  three nodes, a minute of load, no faults
   assay run --nemesis kill,partition,pause   the same with faults
   assay run --env docker --nemesis kill      in containers
+  assay check --sent FILE --read FILE        compare your producer's log with your consumer's
   assay show runs/NAME --message 4711        what happened to one message
   assay list faults                          the faults, and where they are possible`,
 		SilenceErrors:     true,

@@ -13,6 +13,8 @@ import (
 
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/assay-project/assay/userlog/internal/table"
 )
 
 // This file gives a cell one spelling, whichever program wrote or saved it.
@@ -27,15 +29,16 @@ var errRounded = errors.New("was rounded, as spreadsheets do with long numbers (
 
 // canonical returns the spelling of an id or a name by which it is compared.
 func canonical(b []byte) ([]byte, error) {
-	var high byte
+	odd := false
 	for _, c := range b {
-		high |= c
+		odd = odd || c-' ' >= utf8.RuneSelf-' '
 	}
-	if high >= utf8.RuneSelf {
+	if odd {
+		b = table.Uncoloured(b)
 		if !utf8.Valid(b) {
 			b, _ = charmap.Windows1252.NewDecoder().Bytes(b) // every byte has a meaning there
 		}
-		b = bytes.TrimFunc(norm.NFC.Bytes(b), func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) })
+		b = bytes.TrimFunc(norm.NFC.Bytes(b), func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Cf, unicode.Cc) })
 	}
 	switch n := len(b); {
 	case n > maxText:

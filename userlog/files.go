@@ -236,6 +236,11 @@ func (c *check) openFirst() error {
 			return fmt.Errorf("--columns: no file has a column %q (the sent messages have %s)", name, c.sent.first.columnNames())
 		}
 	}
+	for _, s := range []*side{c.sent, c.read} {
+		if s.first != nil && s.first.candidates() == nil {
+			return fmt.Errorf("--%s: %w", s.name, s.first.errNoID())
+		}
+	}
 	if c.read.first == nil {
 		return chooseID(c.sent.first, c.sent.first)
 	}
@@ -297,9 +302,13 @@ func (s *side) prepare(f *file, other *side) error {
 		}
 	}
 	if f.id == nil {
-		return f.wrap(fmt.Errorf("no column identifies a message (it has %s; name one with --columns id=NAME)", f.columnNames()))
+		return f.wrap(f.errNoID())
 	}
 	f.bindProse()
 	f.bindFilter()
 	return nil
+}
+
+func (b *binding) errNoID() error {
+	return fmt.Errorf("no column has ids or values (there are %s; name one with --columns id=NAME)", b.columnNames())
 }

@@ -127,7 +127,7 @@ func (t *teller) tell(cell []byte, ackedAs []string) (status, error) {
 }
 
 func (t *teller) understand(cell []byte, ackedAs []string) status {
-	text := strings.TrimSuffix(string(cell), ".0")
+	text := strings.TrimSuffix(string(table.Uncoloured(cell)), ".0")
 	switch {
 	case t.reads:
 		if slices.ContainsFunc(wordsOf(text), func(word string) bool {

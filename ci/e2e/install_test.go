@@ -46,21 +46,30 @@ func installPrograms(t *testing.T) []program {
 	if needs(t, "kcat (apt-get install kcat)", "kcat", "-V") {
 		all = append(all, program{name: "kcat", args: []string{debianPython, script("kcat")}})
 	}
-	if needs(t, "kafkajs (Node.js with npm)", "npm", "--version") {
-		path := cached(t, "javascript", []string{"javascript/package.json", "javascript/package-lock.json"}, func(dir string) {
-			for _, name := range []string{"package.json", "package-lock.json"} {
-				text, err := os.ReadFile(filepath.Join(sources, "javascript", name))
-				require.NoError(t, err)
-				require.NoError(t, os.WriteFile(filepath.Join(dir, name), text, 0o644))
-			}
-			run(t, "npm", "ci", "--prefix", dir, "--ignore-scripts", "--no-audit", "--no-fund")
-		})
-		all = append(all, program{name: "kafkajs", args: []string{"node", filepath.Join(sources, "javascript/kafkajs.js")}, env: []string{"NODE_PATH=" + filepath.Join(path, "node_modules")}})
+	if modules := installKafkaJS(t); modules != "" {
+		all = append(all, program{name: "kafkajs", args: []string{"node", filepath.Join(sources, "javascript/kafkajs.js")}, env: []string{modules}})
 	}
 	all = append(all, buildGo(t)...)
 	all = slices.DeleteFunc(all, func(p program) bool { return !regexp.MustCompile(*only).MatchString(p.name) })
 	slices.SortFunc(all, func(a, b program) int { return strings.Compare(strings.ToLower(a.name), strings.ToLower(b.name)) })
 	return all
+}
+
+// installKafkaJS returns the variable by which Node.js finds kafkajs; "" without Node.js.
+func installKafkaJS(t *testing.T) string {
+	t.Helper()
+	if !needs(t, "kafkajs (Node.js with npm)", "npm", "--version") {
+		return ""
+	}
+	path := cached(t, "javascript", []string{"javascript/package.json", "javascript/package-lock.json"}, func(dir string) {
+		for _, name := range []string{"package.json", "package-lock.json"} {
+			text, err := os.ReadFile(filepath.Join(sources, "javascript", name))
+			require.NoError(t, err)
+			require.NoError(t, os.WriteFile(filepath.Join(dir, name), text, 0o644))
+		}
+		run(t, "npm", "ci", "--prefix", dir, "--ignore-scripts", "--no-audit", "--no-fund")
+	})
+	return "NODE_PATH=" + filepath.Join(path, "node_modules")
 }
 
 // debianPython is the interpreter that has Debian's packages, where another one may be the first in

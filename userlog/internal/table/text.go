@@ -24,7 +24,6 @@ const maxWords = 8
 // columns for its time, for each labelled value, and for its first words.
 type lines struct {
 	*Table
-	colours *regexp.Regexp
 	place   *regexp.Regexp
 	known   map[string]bool
 	words   []byte
@@ -36,7 +35,7 @@ type lines struct {
 func newLines(t *Table) *lines {
 	l := &lines{
 		Table: t, known: make(map[string]bool),
-		colours: regexp.MustCompile("\x1b\\[[0-9;]*m"), place: regexp.MustCompile(`^(?:([\w.-]+?)[-/:\[])?\[?(\d+)]?@(\d+)$`),
+		place: regexp.MustCompile(`^(?:([\w.-]+?)[-/:\[])?\[?(\d+)]?@(\d+)$`),
 	}
 	l.whole, l.rest, l.free, l.last = l.column(Line), l.column(Rest), l.column(Words), l.column(LastWord)
 	return l
@@ -83,9 +82,7 @@ func (l *lines) row() (bool, error) {
 		if !ok {
 			return false, nil
 		}
-		if bytes.IndexByte(line, 0x1b) >= 0 {
-			line = l.colours.ReplaceAll(line, nil)
-		}
+		line = Uncoloured(line)
 		switch l.Line = l.in.lines; {
 		case isRemark(line):
 		case bytes.HasPrefix(line, []byte("Processed a total of ")): // Kafka's console consumer
@@ -95,6 +92,18 @@ func (l *lines) row() (bool, error) {
 			return true, nil
 		}
 	}
+}
+
+// Uncoloured returns a text without the colour codes of a terminal.
+func Uncoloured(text []byte) []byte {
+	if bytes.IndexByte(text, 0x1b) < 0 {
+		return text
+	}
+	parts := bytes.Split(text, []byte("\x1b["))
+	for i := 1; i < len(parts); i++ {
+		parts[i] = bytes.TrimPrefix(bytes.TrimLeft(parts[i], "0123456789;"), []byte("m"))
+	}
+	return bytes.Join(parts, nil)
 }
 
 // split fills the cells from a line.

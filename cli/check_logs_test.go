@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"encoding/json"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/userlog"
+)
+
+func writeFiles(t *testing.T, files map[string]string) {
+	t.Chdir(t.TempDir())
+	for name, text := range files {
+		require.NoError(t, os.WriteFile(name, []byte(text), 0o600))
+	}
+}
+
+func TestCheckLogsTakesManyFiles(t *testing.T) {
+	writeFiles(t, map[string]string{"s1": "1\n2\n3\n", "s2": "4\n5\n", "r1": "1\n3\n", "r2": "4\n5\n"})
+	for _, line := range []string{"--sent s1 s2 --read r1 r2", "--read r? --sent s*", "--sent s1 --read r1 r2 --json --sent s2 ./s1"} {
+		got := runCLI(t, append([]string{"check", "--json"}, strings.Fields(line)...)...)
+		var r userlog.Result
+		require.NoError(t, json.Unmarshal([]byte(got.stdout), &r), got.stderr)
+		require.Equal(t, []any{3, int64(5), []string{"2"}}, []any{got.code, r.Sent, r.Lost.IDs}, line)
+		require.Contains(t, got.stdout, `"unexpected":{"count":0,"ids":[]}`)
+	}
+	for line, want := range map[string]string{
+		"--sent s1":                          "--sent and --read go together",
+		"s2 --sent s1 --read r1":             "is s2 what was sent or what was read?",
+		"--sent s9 --read r1":                "--sent s9: no such file",
+		"--sent . --read r1":                 "it is a directory",
+		"--sent s1 --read r1 --html s1":      "the file exists, and is no report",
+		"--sent s1 --read r1 --assume a=b":   "--assume is for histories",
+		"--sent s1 --read r1 --allow dups":   `--allow "dups" (want lost,`,
+		"--sent s1 --read r1 --zone Moon":    `unknown zone "Moon"`,
+		"--sent s1 --read r1 --columns x=1":  `unknown role "x"`,
+		"--sent s1 --read r1 --events r2":    "--events r2: it has no times",
+		"--sent s1 --read r1 --columns %p%o": "with text between them",
+	} {
+		got := runCLI(t, append([]string{"check"}, strings.Fields(line)...)...)
+		require.Equal(t, 1, got.code, line)
+		require.Contains(t, got.stderr, want)
+	}
+}
+
+func TestCheckLogsKeepsTextText(t *testing.T) {
+	const evil = "<script>\x07alert(1)</script>"
+	writeFiles(t, map[string]string{
+		"sent": "id,ts,topic\n" + evil + ",14:00:00," + evil + "\nb,14:00:09," + evil + "\n", "read": "b\n", "events": "14:00:01 " + evil + "\n",
+	})
+	for range 2 { // a report may replace a report
+		got := runCLI(t, "check", "--sent", "sent", "--read", "read", "--events", "events", "--html", "report.html")
+		require.Equal(t, 3, got.code, got.stderr)
+		require.Contains(t, strings.Join(strings.Fields(got.stdout), " "), "within 1 s before `<script> alert(1)</script>`")
+		require.NotContains(t, got.stdout, "\x07")
+	}
+	page, err := os.ReadFile("report.html")
+	require.NoError(t, err)
+	require.NotContains(t, string(page), "<script")
+	require.Contains(t, string(page), "&lt;script&gt;")
+}
+
+func TestPageOfLogsIsTrue(t *testing.T) {
+	all := shownIn(readPage(t, "../docs/logs.md"))
+	require.Len(t, all, 1)
+	t.Chdir("..")
+	_, err := all[0].compare(execute(t, all[0].command, ""), false)
+	require.NoError(t, err)
+}
