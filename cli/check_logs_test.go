@@ -67,6 +67,6 @@ func TestPageOfLogsIsTrue(t *testing.T) {
 	all := shownIn(readPage(t, "../docs/logs.md"))
 	require.Len(t, all, 1)
 	t.Chdir("..")
-	_, err := all[0].compare(execute(t, all[0].command, ""), false)
+	_, err := all[0].compare(runCLI(t, strings.Fields(all[0].command)[1:]...).stdout, false)
 	require.NoError(t, err)
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	g "maragu.dev/gomponents"
@@ -89,11 +88,14 @@ func logsTimeline(r *userlog.Result) g.Node {
 	row := func(name string, content ...g.Node) g.Node {
 		return h.Div(h.Class("row"), h.Div(h.Class("ylabel"), g.Text(name)), h.Div(content...))
 	}
-	rows := g.Group{g.If(marks != nil, row("events", h.Class("marks"), marks)), row("sent", h.Class("plot bins ok"), binBars(t.Sent, label), lines)}
+	bars := func(name, colour string, counts []int64) g.Node {
+		return row(fmt.Sprintf("%s (%s)", name, group(slices.Max(counts))), h.Class("plot bins "+colour), binBars(counts, label), lines)
+	}
+	rows := g.Group{g.If(marks != nil, row("events", h.Class("marks"), marks)), bars("sent", "ok", t.Sent)}
 	colours := []string{"fail", "f1", "weak", "info", "f3", "f2", "f0"}
 	for i, k := range userlog.Kinds() {
 		if name, _ := kindWords(k); slices.Max(t.Found[k]) > 0 || k == userlog.Lost {
-			rows = append(rows, row(name, h.Class("plot bins "+colours[i]), binBars(t.Found[k], label), lines))
+			rows = append(rows, bars(name, colours[i], t.Found[k]))
 		}
 	}
 	const parts = 4
@@ -104,7 +106,7 @@ func logsTimeline(r *userlog.Result) g.Node {
 	if t.From.IsZero() {
 		about = "The sent messages have no times, so they are counted by their lines."
 	}
-	return g.Group{remark(g.Text(about + " Each row has its own scale.")), rows, row("", h.Class("xaxis ends"), ticks), g.If(legend != nil, h.Ol(h.Class("notes"), legend))}
+	return g.Group{remark(g.Text(about + " Each row has its own scale: the number is its highest bar.")), rows, row("", h.Class("xaxis ends"), ticks), g.If(legend != nil, h.Ol(h.Class("notes"), legend))}
 }
 
 // binBars draws counts. A count of 1 stays visible beside any other.
@@ -113,8 +115,8 @@ func binBars(counts []int64, label func(part float64) string) (bars g.Group) {
 	for i, c := range counts {
 		if c > 0 {
 			style := fmt.Sprintf("left:%.3f%%;width:%.3f%%;height:%.1f%%", 100*float64(i)/n, 100/n, max(100*float64(c)/float64(most), 6))
-			bars = append(bars, h.I(h.Style(style), h.Title(strings.Join([]string{count(c, "message"), label(float64(i) / n)}, " from "))))
+			bars = append(bars, h.I(h.Style(style), h.Title(count(c, "message")+" from "+label(float64(i)/n))))
 		}
 	}
-	return append(bars, h.Span(h.Class("ytick"), h.Style("bottom:100%"), g.Text(group(most))))
+	return bars
 }

@@ -116,6 +116,8 @@ func (k *collector) add(kind Kind, key uint64, d decoder) {
 	if step := r.nth - k.nth; k.open.Count == 0 || key != k.openKey || f.cause != k.open.Cause || step > 1 || step < -1 {
 		k.endRange()
 		k.beginRange(f, &r)
+		// A consumer's "time" is often the producer's.
+		k.open.WhenRead = r.status == received && r.time != 0 && (sentAt == 0 || f.kind == Unexpected || among(readTimes, r.origin.file.of[roleTime].Label))
 	}
 	k.openKey, k.nth = key, r.nth
 	k.extend(&r, sentAt)
@@ -138,7 +140,6 @@ func (k *collector) beginRange(f finding, r *record) {
 	if r.offset != noOffset {
 		k.open.Offsets = []int64{r.offset, r.offset}
 	}
-	k.open.WhenRead = r.status == received && r.time != 0
 	k.result.Exit = judge.WorseExit(k.result.Exit, k.exit(f.kind, f.cause))
 }
 
