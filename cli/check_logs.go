@@ -56,7 +56,7 @@ func (v filesValue) Set(path string) error {
 func (f *logFlags) bind(cmd *cobra.Command) {
 	s := pflag.NewFlagSet("", pflag.ContinueOnError)
 	s.SortFlags = false
-	s.Var(filesValue{f, cmd, &f.Sent}, "sent", "`FILE`s of what a producer sent: CSV, JSON or text, packed or not; - is standard input")
+	s.Var(filesValue{f, cmd, &f.Sent}, "sent", "`FILE`s of what a producer sent: CSV, JSON or text, compressed or not; - is standard input")
 	s.Var(filesValue{f, cmd, &f.Read}, "read", "`FILE`s of what consumers read; may be the same as --sent")
 	s.StringVar(&f.Events, "events", "", "`FILE` with your own incidents: a time, and what happened")
 	s.StringVar(&f.columns, "columns", "", "columns that are not found by their names, as `ROLE=COLUMN`,...; or the roles in their order; or the format of kcat -f.\nRoles: id, value, status, error, time, topic, partition, offset, key, producer, consumer, group, event")

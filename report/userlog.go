@@ -23,7 +23,7 @@ func kindWords(k userlog.Kind) (name, meaning string) {
 		userlog.Unexpected: {"unexpected", "read, and never sent"},
 		userlog.Duplicate:  {"doubled", "read more than once"},
 		userlog.Reordered:  {"out of order", "read in another order than they were sent or stored"},
-		userlog.NotReadYet: {"not read yet", "acknowledged, and behind the last message that was read"},
+		userlog.NotReadYet: {"not read yet", "acknowledged, and no later message of their partition was read"},
 		userlog.InDoubt:    {"in doubt", "not acknowledged and not read, which is no loss"},
 		userlog.Recovered:  {"recovered", "not acknowledged, and read all the same"},
 	}[k]
@@ -40,7 +40,7 @@ func logsHeadline(r *userlog.Result) string {
 	}
 	switch {
 	case r.Read == 0:
-		parts = []string{"nothing was read"}
+		parts = append([]string{"nothing was read"}, parts...)
 	case r.Acknowledged == 0:
 		parts = append([]string{"nothing was acknowledged"}, parts...)
 	case r.Lost.Count == 0 && r.NotReadYet.Count == 0:

@@ -24,6 +24,7 @@ type binding struct {
 	tellers    []*teller
 	wasRead    *table.Column // in a file with one line for both sides of a message
 	needsDigit bool          // a word without a digit is no id
+	oneWord    bool          // a line with spaces is no id
 	bound      int           // how many columns were looked at
 }
 
@@ -84,7 +85,9 @@ func (b *binding) give(r role, c *table.Column) {
 	case roleID, roleValue:
 		b.id, b.counted = append(b.id, c), r == roleValue
 	case roleStatus, roleError, roleEvent:
-		b.tellers = append(b.tellers, &teller{Column: c, role: r, seen: make(map[string]status)})
+		t := &teller{Column: c, role: r, seen: make(map[string]status)}
+		t.acks = b.share(c, func(cell string) bool { return t.understand([]byte(cell), nil) == acked }) > 0.5
+		b.tellers = append(b.tellers, t)
 	}
 	b.of[r] = c
 }
@@ -117,8 +120,8 @@ func (b *binding) bindNew() {
 	}
 	for _, c := range columns {
 		switch {
-		case b.side.isSent() && among(ackTimes, c.Label):
-			b.tellers = append(b.tellers, &teller{Column: c, role: roleTime})
+		case b.side.isSent() && among(ackTimes+" publishedat ", c.Label):
+			b.tellers = append(b.tellers, &teller{Column: c, role: roleTime, acks: among(ackTimes, c.Label)})
 		case plain(c.Label) == "date" && c != b.of[roleTime] && b.of[roleTime] != nil && b.all(b.of[roleTime], func(cell string) bool { return strings.Index(cell, ":") < 3 && strings.Contains(cell, ":") }):
 			b.of[roleTime], b.clock = c, b.of[roleTime]
 		}
@@ -131,7 +134,7 @@ func (b *binding) suits(r role, c *table.Column) bool {
 	case roleStatus, roleError:
 		return !inPayload(c) && (r == roleError || len(b.distinct(c)) == 0 || !b.all(c, func(cell string) bool { return cell[0] == '{' }))
 	case roleEvent:
-		return !inPayload(c) && b.share(c, isEvent) > 0.3
+		return !inPayload(c) && b.share(c, isEvent) > 0.3 && len(b.distinct(c)) < 50 && b.share(c, hasDigit) < 0.5
 	case roleTime:
 		return len(b.distinct(c)) == 0 || b.share(c, b.side.isTime) > 0.5 || b.all(c, func(cell string) bool { return strings.Count(cell, "-") == 2 })
 	case roleProducer, roleConsumer, roleGroup, roleTopic, rolePartition:
@@ -191,14 +194,23 @@ func (b *binding) idOf(row [][]byte) []byte {
 
 // bindProse lets the words of a line of text tell what it is about, unless they are the message.
 func (b *binding) bindProse() {
-	if b.t.Format != "text" || b.id[0].Label == table.Line {
+	if b.t.Sentence == nil || b.id[0].Label == table.Line || b.id[0] == b.t.Sentence {
 		return
 	}
 	for _, label := range []string{table.Words, table.Rest} {
 		if c := b.find(label); c != b.id[0] && c != b.id[0].Parent && c != b.of[roleKey] && (label == table.Words || b.side.isSent() && !b.all(c, func(cell string) bool { return cell[0] == '{' })) {
-			b.tellers = append(b.tellers, &teller{Column: c, role: roleEvent, prose: true, seen: make(map[string]status)})
+			b.tellers = append(b.tellers, &teller{Column: c, role: roleEvent, prose: true, always: b.usualFailures(c), seen: make(map[string]status)})
 		}
 	}
+}
+
+// usualFailures returns the words of failure that nearly all lines have beside a word of success.
+func (b *binding) usualFailures(c *table.Column) []string {
+	words := strings.Fields(table.Cell(b.t.Sample[len(b.t.Sample)/2], c))
+	return slices.DeleteFunc(words, func(word string) bool {
+		return len(b.t.Sample) < 10 || statusOf(word, true) != failed || b.share(c, func(cell string) bool { return strings.Contains(cell, word) }) < 0.9 ||
+			b.share(c, func(cell string) bool { return isSentence(strings.ReplaceAll(cell, word, "") + " 0") }) < 0.5
+	})
 }
 
 // bindFilter decides which lines tell of messages, since a program logs other things too. If many
@@ -214,7 +226,10 @@ func (b *binding) bindFilter() {
 	}
 	const mostly = 0.8
 	id := b.id[0]
-	b.needsDigit = b.t.Format == "text" && (id.Label == "" || id.Label == table.LastWord) && b.share(id, hasDigit) > mostly
+	b.needsDigit = b.t.Sentence != nil && id.Label == "" && b.share(id, hasDigit) > mostly
+	// Beside the messages, a program may print banners.
+	sent := b.side.c.sent.first
+	b.oneWord = id.Label == table.Line && sent.share(sent.id[0], func(cell string) bool { return strings.Contains(cell, " ") }) == 0
 }
 
 func hasDigit(s string) bool { return strings.ContainsAny(s, "0123456789") }
@@ -222,11 +237,12 @@ func hasDigit(s string) bool { return strings.ContainsAny(s, "0123456789") }
 // keepSide reduces the sample of a file with both sides to this side's rows, if it has some.
 func (b *binding) keepSide() {
 	c := b.of[roleEvent]
-	if b.t.Format == "text" && c == nil {
+	prose := b.t.Sentence != nil && c == nil
+	if prose {
 		c = b.find(table.Words)
 	}
 	own := slices.DeleteFunc(slices.Clone(b.t.Sample), func(row []string) bool {
-		return (statusOf(table.Cell(row, c), b.t.Format == "text") == received) == b.side.isSent()
+		return (statusOf(table.Cell(row, c), prose) == received) == b.side.isSent()
 	})
 	if len(own) > 0 {
 		b.t.Sample = own
@@ -266,8 +282,10 @@ func (b *binding) meanings(listedIsAcked bool) string {
 	for _, t := range b.tellers {
 		for _, text := range slices.Sorted(maps.Keys(t.seen)) {
 			switch s := t.seen[text]; {
-			case t.role == roleError || t.prose || s == received || s == unknown || t.role == roleEvent && s == listed && b.of[roleStatus] != nil:
-			case s == acked || s == listed && (listedIsAcked || b.of[roleStatus] == nil && b.of[roleOffset] != nil):
+			case t.prose && s == failed:
+				no = append(no, fmt.Sprintf("%.30q", text))
+			case t.role == roleError || t.prose || s == received || s == unknown || t.role == roleEvent && s == listed && !listedIsAcked:
+			case s == acked || s == listed && listedIsAcked:
 				yes = append(yes, strconv.Quote(text))
 			default:
 				no = append(no, strconv.Quote(text))
@@ -282,7 +300,7 @@ func (b *binding) meanings(listedIsAcked bool) string {
 	case yes == nil && no == nil:
 		return ""
 	}
-	text := "; acknowledged: " + cmp.Or(strings.Join(yes[:min(most, len(yes))], " "), "none")
+	text := "; acknowledged: " + cmp.Or(strings.Join(yes[:min(most, len(yes))], " "), "the others")
 	if no != nil {
 		text += "; not: " + strings.Join(no[:min(most, len(no))], " ")
 	}

@@ -28,6 +28,7 @@ type side struct {
 	found   [roles]bool // some file has the column that spec names
 	files   []*file
 	first   *binding // of the first file with rows
+	payload []string // names of columns that look like statuses, and are a part of the message
 	origins []*origin
 	lines   *extsort.Sorter // records by the hash of their id
 	rows    int64
@@ -150,7 +151,7 @@ func (s *side) open(f *file) (err error) {
 	if f.twin != nil && f.twin.binding != nil {
 		f.t = f.twin.t
 	} else {
-		f.t, f.closer, err = s.c.openTable(f.path, table.Layout{Known: s.knows, Format: s.spec.format})
+		f.t, f.closer, err = s.c.openTable(f.path, table.Layout{Known: s.knows, Format: s.spec.format, IsSentence: isSentence})
 	}
 	if err == nil {
 		err = f.bind()
@@ -218,7 +219,7 @@ func (c *check) openFirst() error {
 			}
 			if len(f.t.Sample) > 0 {
 				first := *f.binding // the file's own changes while it is read
-				first.t = &table.Table{Format: f.t.Format, Columns: slices.Clone(f.t.Columns), Sample: f.t.Sample}
+				first.t = &table.Table{Format: f.t.Format, Sentence: f.t.Sentence, Columns: slices.Clone(f.t.Columns), Sample: f.t.Sample}
 				first.tellers, s.first = slices.Clip(first.tellers), &first
 				if f.twin != nil {
 					first.keepSide()
@@ -244,7 +245,15 @@ func (c *check) openFirst() error {
 	if c.read.first == nil {
 		return chooseID(c.sent.first, c.sent.first)
 	}
-	return chooseID(c.sent.first, c.read.first)
+	if err := chooseID(c.sent.first, c.read.first); err != nil {
+		return err
+	}
+	numberPerProducer(c.sent.first, c.read.first)
+	c.sent.first.findRepeats()
+	if c.sent.files[0].twin == nil {
+		findPayload(c.sent.first, c.read.first)
+	}
+	return nil
 }
 
 // learnDate takes from a file's sample the order of day and month, and a date for files without.
@@ -274,6 +283,8 @@ func (s *side) readFiles(other *side) error {
 		if f.close(); err != nil {
 			return err
 		}
+		f.t.Close()
+		f.origins = nil
 	}
 	s.lines.Sort()
 	return nil
@@ -303,6 +314,14 @@ func (s *side) prepare(f *file, other *side) error {
 	}
 	if f.id == nil {
 		return f.wrap(f.errNoID())
+	}
+	for _, name := range s.payload {
+		f.tellers = slices.DeleteFunc(f.tellers, func(t *teller) bool { return t.Name == name })
+		for r, c := range f.of {
+			if c != nil && c.Name == name {
+				f.of[r] = nil
+			}
+		}
 	}
 	f.bindProse()
 	f.bindFilter()

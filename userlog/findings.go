@@ -19,7 +19,7 @@ type finding struct {
 	// A message may have a finding for each group and cause. These say which of them count.
 	primary        bool // for its kind
 	primaryOfCause bool
-	again          bool // not for its group
+	again          bool // its group has another finding of the kind for this message
 }
 
 // found keeps a finding with the row that shows it. If that is a read, sent may be its send.
@@ -193,6 +193,13 @@ func (c *check) advise() {
 	}
 	if r.Unexpected.Count > 0 && r.Sent == r.Acknowledged {
 		c.note("The sent messages are all acknowledged ones. If the log leaves out sends that timed out, those may be the unexpected ones.")
+	}
+	if r.Lost.Count > 0 && !slices.ContainsFunc(slices.Concat(c.sent.origins, c.read.origins), func(o *origin) bool { return o.partition != "" || o.offsets > 0 || o.file.keyed }) {
+		c.note("The files name no partitions. If the topic has several, and the consumer had not finished one, its last messages look lost.")
+	}
+	if r.Acknowledged == 0 || r.InDoubt.Count > 0 && r.Recovered.Count >= 20 && 5*r.Recovered.Count > r.Sent {
+		c.note("Many sends count as not acknowledged. If the first line has their status wrong, say --acked VALUE or --columns status=.")
+		r.Exit = judge.WorseExit(r.Exit, judge.ExitUnknown)
 	}
 	if r.NotReadYet.Count > 0 {
 		c.note("If the consumers had read to the end, what is not read yet is lost: then say --read-to-end.")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/assay-project/assay/userlog/internal/table"
 )
@@ -25,10 +24,14 @@ func (b *binding) candidates() (all []candidate) {
 		return []candidate{{b.id, rankMessageID, b.distinct(b.id...)}}
 	}
 	for _, c := range b.t.Columns {
-		numbersLines := c.Index == 0 && c.Label == "" && len(b.t.Columns) > 1 && b.t.Columns[1].Label != "" && b.t.Format != "text"
+		numbersLines := c.Index == 0 && c.Label == "" && len(b.t.Columns) > 1 && b.t.Columns[1].Label != "" && b.t.Sentence == nil
 		if values := b.distinct(c); len(values) > 0 && !b.taken(c) && c.Label != table.Words && !numbersLines {
 			all = append(all, candidate{[]*table.Column{c}, rank(c), values})
 		}
+	}
+	if all == nil && b.of[roleOffset] != nil { // then a message is its place
+		place := slices.DeleteFunc([]*table.Column{b.of[rolePartition], b.of[roleOffset]}, func(c *table.Column) bool { return c == nil })
+		all = append(all, candidate{place, rankOtherID, b.distinct(place...)})
 	}
 	return all
 }
@@ -42,7 +45,7 @@ type pair struct {
 // rank is lower for better names.
 func (p pair) rank() int {
 	r := 2 * (p.a.rank + p.b.rank)
-	if x, y := p.a.columns[0].Label, p.b.columns[0].Label; plain(x) != plain(y) || x == "" || x == table.LastWord {
+	if x, y := p.a.columns[0].Label, p.b.columns[0].Label; plain(x) != plain(y) || x == "" {
 		r++
 	}
 	return r
@@ -76,17 +79,94 @@ func chooseID(a, b *binding) error {
 	slices.SortStableFunc(pairs, func(p, q pair) int {
 		return cmp.Or(p.rank()-q.rank(), q.common-p.common, len(q.a.values)+len(q.b.values)-len(p.a.values)-len(p.b.values))
 	})
+	if p := pairs[0]; a.countsLines(p.a) && b.countsLines(p.b) {
+		if i := slices.IndexFunc(pairs, func(q pair) bool { return q.a.rank <= rankKey && disagree(a, b, p, q) }); i > 0 {
+			pairs = pairs[i : i+1]
+		}
+	}
 	best = pairs[0]
 	for _, p := range pairs[1:] {
-		if p.rank() == best.rank() && 10*p.common > 9*best.common && len(p.a.values) > 1 && !a.alike(p.a, best.a) && !(p.common == best.common && b.alike(p.b, best.b)) &&
-			a.t.Format != "text" && (p.common != best.common || p.a.rank == rankAny && a.numeric(p.a.columns[0]) && a.numeric(best.a.columns[0])) {
+		asGood := p.rank() == best.rank() && 10*p.common > 9*best.common && p.common > 1 && a.t.Sentence == nil
+		numbers := p.a.rank == rankAny && a.numeric(p.a.columns[0]) && a.numeric(best.a.columns[0]) && !b.alike(p.b, best.b)
+		if asGood && !a.alike(p.a, best.a) && (p.common != best.common || numbers) {
 			return fmt.Errorf("which column identifies a message, %q or %q? Say it with --columns id=%s", best.a.columns[0].Name, p.a.columns[0].Name, best.a.columns[0].Name)
 		}
 	}
 	a.take(best.a)
 	b.take(best.b)
-	numberPerProducer(a, b)
 	return nil
+}
+
+// countsLines reports whether a column grows by one from each row to the next.
+func (b *binding) countsLines(c candidate) bool {
+	first, err := strconv.Atoi(table.Cell(b.t.Sample[0], c.columns[0]))
+	for i, row := range b.t.Sample {
+		if err != nil || table.Cell(row, c.columns[0]) != strconv.Itoa(first+i) {
+			return false
+		}
+	}
+	return true
+}
+
+// joined calls see with the rows of two samples that have the same value in a pair of columns.
+func joined(a, b *binding, x, y *table.Column, see func(p, q []string)) {
+	rows := make(map[string][]string)
+	for _, row := range a.t.Sample {
+		rows[table.Cell(row, x)] = row
+	}
+	for _, row := range b.t.Sample {
+		if cell := table.Cell(row, y); rows[cell] != nil && cell != "" {
+			see(rows[cell], row)
+		}
+	}
+}
+
+// disagree reports whether rows that are one message by q, which is unique, are two by p.
+func disagree(a, b *binding, p, q pair) (do bool) {
+	joined(a, b, q.a.columns[0], q.b.columns[0], func(x, y []string) {
+		do = do || table.Cell(x, p.a.columns[0]) != table.Cell(y, p.b.columns[0])
+	})
+	return do && 10*len(q.a.values) > 9*len(a.t.Sample)
+}
+
+// findPayload notes the columns that seem to tell of a send, and are a part of the message: the
+// consumer has read their values too, even the failures.
+func findPayload(sent, read *binding) {
+	for _, t := range sent.tellers {
+		other := read.find(t.Name)
+		if _, said := sent.side.spec.names[t.role]; other == nil || t.Label == "" || t.role == roleTime || said {
+			continue
+		}
+		same, failures := true, 0
+		joined(sent, read, sent.id[0], read.id[0], func(x, y []string) {
+			cell := table.Cell(x, t.Column)
+			if s := t.understand([]byte(cell), nil); s != acked && s != listed {
+				failures++
+			}
+			same = same && cell == table.Cell(y, other)
+		})
+		if same && failures > 0 {
+			sent.side.payload = append(sent.side.payload, t.Name)
+		}
+	}
+}
+
+// findRepeats notes that an id is the same for several messages, as an order's is for its events.
+// It is so if rows with the same id and different offsets have different values, or are many.
+func (b *binding) findRepeats() {
+	i := slices.IndexFunc(b.t.Columns, func(c *table.Column) bool { return rank(c) == rankValue && !b.taken(c) })
+	rows, repeats := make(map[string][]string), 0
+	for _, row := range b.t.Sample {
+		if offset := table.Cell(row, b.of[roleOffset]); !isNull([]byte(offset)) && len(b.id) == 1 {
+			id := table.Cell(row, b.id[0])
+			if before := rows[id]; before != nil && table.Cell(before, b.of[roleOffset]) != offset {
+				repeats++
+				b.counted = b.counted || i >= 0 && b.t.Sentence == nil && table.Cell(before, b.t.Columns[i]) != table.Cell(row, b.t.Columns[i])
+			}
+			rows[id] = row
+		}
+	}
+	b.counted = b.counted || repeats >= 10 && 4*repeats > len(rows)
 }
 
 // alike reports whether two candidates are the same in each row of the sample.
@@ -108,13 +188,14 @@ func (b *binding) take(c candidate) {
 
 // numberPerProducer adds the producer to the id, if each producer counts from the same number.
 func numberPerProducer(a, b *binding) {
-	if a.of[roleProducer] == nil || len(a.id) > 1 || len(b.id) > 1 || a.side == b.side {
+	producer := a.of[roleProducer]
+	if producer == nil || len(a.id) > 1 || len(b.id) > 1 || !among(" producer producerid publisher sender writer ", producer.Label) || b.find(producer.Label) == nil {
 		return
 	}
-	other := b.find(a.of[roleProducer].Label)
-	id := []*table.Column{a.of[roleProducer], a.id[0]}
-	if other != nil && 4*len(a.distinct(id...)) > 5*len(a.distinct(a.id...)) && place(strings.Split(usualNames[roleProducer], "thread")[0], other.Label) >= 0 {
-		a.id, b.id = id, []*table.Column{other, b.id[0]}
+	x, y := []*table.Column{producer, a.id[0]}, []*table.Column{b.find(producer.Label), b.id[0]}
+	if 4*len(a.distinct(x...)) > 5*len(a.distinct(a.id...)) || 4*len(b.distinct(y...)) > 5*len(b.distinct(b.id...)) ||
+		len(a.side.files) > 1 && a.numeric(a.id[0]) {
+		a.id, b.id = x, y
 	}
 }
 
@@ -127,12 +208,12 @@ func (b *binding) numeric(c *table.Column) bool {
 func (b *binding) guessUnnamed() {
 	var free []*table.Column
 	for _, c := range b.t.Columns {
-		if !b.taken(c) && !slices.Contains(b.id, c) && c.Parent == nil && !isKnown(c.Label) && (c.Label == "" || b.t.Format != "text") && len(b.distinct(c)) > 0 {
+		if !b.taken(c) && !slices.Contains(b.id, c) && c.Parent == nil && !isKnown(c.Label) && (c.Label == "" || b.t.Sentence == nil) && len(b.distinct(c)) > 0 {
 			free = append(free, c)
 		}
 	}
 	// In text, words are columns only if each line has as many.
-	ragged := b.t.Format == "text" && slices.ContainsFunc(free, func(c *table.Column) bool {
+	ragged := b.t.Sentence != nil && slices.ContainsFunc(free, func(c *table.Column) bool {
 		return slices.ContainsFunc(b.t.Sample, func(row []string) bool { return table.Cell(row, c) == "" })
 	})
 	if len(free) < 2 && b.id == nil || ragged || b.id != nil && b.id[0].Label == table.Line {
@@ -148,23 +229,34 @@ func (b *binding) guessUnnamed() {
 	guess(roleTime, func(c *table.Column) bool {
 		return b.all(c, b.side.isTime) && (b.id != nil || !b.numeric(c))
 	})
-	if b.t.Format != "text" { // there all words tell
-		guess(roleStatus, func(c *table.Column) bool {
-			return b.side.isSent() && (c.Label == "" || b.id != nil) && b.all(c, func(cell string) bool { return len(cell) > 1 && statusOf(cell, false) < received }) && len(b.distinct(c)) < 20
-		})
+	if b.t.Sentence == nil { // there all words tell
+		guess(roleStatus, b.isStatus)
 		guess(roleEvent, func(c *table.Column) bool {
-			return b.all(c, func(cell string) bool { return len(cell) > 2 && isEvent(cell) }) && (c.Label == "" || b.share(c, func(cell string) bool { return statusOf(cell, false) == received }) > 0)
+			return b.all(c, func(cell string) bool { return len(cell) > 2 && isEvent(cell) && !among(levelWords, cell) }) && (c.Label == "" || b.share(c, func(cell string) bool { return statusOf(cell, false) == received }) > 0)
 		})
 	}
 	free = slices.DeleteFunc(free, func(c *table.Column) bool { return c.Label != "" })
 	for i, c := range free { // kcat's users write the partition before the offset
-		if i+1 < len(free) && b.of[rolePartition] == nil && b.isOffset(c, free[i+1]) && (b.id != nil || len(free) > i+2 || i > 0 && len(b.distinct(free[0])) > len(b.t.Sample)/2) {
+		idIsElsewhere := b.id != nil || len(free) > i+2 || i > 0 && len(b.distinct(free[0])) > len(b.t.Sample)/2
+		if i+1 < len(free) && b.of[rolePartition] == nil && idIsElsewhere && b.isOffset(c, free[i+1]) {
 			offset := free[i+1]
 			guess(rolePartition, func(o *table.Column) bool { return o == c })
 			guess(roleOffset, func(o *table.Column) bool { return o == offset })
 			break
 		}
 	}
+}
+
+// isStatus reports whether a column has statuses, mostly of success. With a name, it must have more
+// than true and false, which may mean anything.
+func (b *binding) isStatus(c *table.Column) bool {
+	if !b.side.isSent() || c.Label != "" && b.id == nil || len(b.distinct(c)) > 20 {
+		return false
+	}
+	success := func(cell string) bool {
+		return statusOf(cell, false) == acked && (c.Label == "" || !among(" true yes y t ", cell))
+	}
+	return b.share(c, success) > 0 && b.all(c, func(cell string) bool { return len(cell) > 1 && statusOf(cell, false) < received })
 }
 
 // isOffset reports whether two columns are a partition and an offset: few small numbers, and

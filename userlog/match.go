@@ -42,6 +42,8 @@ type message struct {
 	acked   bool
 	// It reached the broker between these positions of its writer.
 	first, last int64
+	repeated    bool  // an earlier attempt may be the one that was stored
+	sentAt      int64 // ns, of its earliest attempt; 0: unknown
 }
 
 // matcher judges one id at a time.
@@ -54,6 +56,7 @@ type matcher struct {
 	told, toldGroup uint16
 	lastGroup       *group
 	matches         int64
+	twice           int64 // ids that were acknowledged several times, and are one message
 	repeats         int64 // ids that are the same for several messages
 }
 
@@ -78,18 +81,21 @@ func (c *check) match() error {
 	c.sent.lines.Close()
 	c.read.lines.Close()
 	if m.matches == 0 && c.read.rows > 0 && c.ctx.Err() == nil {
-		return fmt.Errorf("no message that was read has an id that was sent: the sent ones are like %s, the read ones like %s (name the columns with --sent-columns id=NAME and --read-columns id=NAME)",
-			c.sent.first.example(), c.read.first.example())
+		return fmt.Errorf("no message that was read has an id that was sent: the sent ones are like %s, the read ones like %s (name the columns with --sent-columns id=NAME and --read-columns id=NAME; the read ones have %s)",
+			c.sent.first.example(), c.read.first.example(), c.read.first.columnNames())
 	}
 	if m.repeats > 0 {
-		c.note("%d values were acknowledged more than once, and count as several messages. Without offsets only their counts are compared, so it is unknown which of them is missing, or out of order.", m.repeats)
+		c.note("Values that were acknowledged more than once (%d) count as several messages. Without offsets only their counts are compared, so it is unknown which of them is missing, or out of order.", m.repeats)
+	}
+	if m.twice > 0 {
+		c.note("Ids that were acknowledged more than once (%d) count as one message. If they are several, say --columns value=%s.", m.twice, c.sent.first.id[0].Name)
 	}
 	return nil
 }
 
-// example shows the first id of a file.
+// example shows an id from the middle of a file's sample.
 func (b *binding) example() string {
-	for _, row := range b.t.Sample {
+	for _, row := range b.t.Sample[len(b.t.Sample)/2:] {
 		if i := b.id[0].Index; i < len(row) && row[i] != "" {
 			return fmt.Sprintf("%.60q (column %s)", row[i], b.id[0].Name)
 		}
@@ -164,8 +170,7 @@ func (m *matcher) judge(sent, read []record) {
 
 // subscribes reports whether a group has to read a topic. If no group reads it, all have to.
 func (c *check) subscribes(g *group, topic string) bool {
-	return len(c.groups) == 1 || !c.byTopic || topic == "" || g.topics[topic] || g.topics[""] ||
-		!slices.ContainsFunc(c.groups, func(o *group) bool { return o.topics[topic] })
+	return len(c.groups) == 1 || !c.byTopic || topic == "" || g.topics[topic] || g.topics[""] || !c.consumed[topic]
 }
 
 // merge makes messages of the sends of an id. All attempts are one message, unless the id is a
@@ -178,26 +183,31 @@ func (m *matcher) merge(sent []record) (spare int) {
 	whole := message{record: &sent[len(sent)-1], first: math.MaxInt64, last: noPosition}
 	for i := range sent {
 		if r := &sent[i]; r.isAcked() {
-			m.messages = append(m.messages, message{r, true, r.position(), r.position()})
+			m.messages = append(m.messages, message{record: r, acked: true, first: r.position(), last: r.position(), sentAt: r.time})
 			whole.record, whole.acked = r, true
 		} else if r.status == failed {
 			spare++
 		}
 	}
-	if len(m.messages) > 1 && whole.origin.file.counted {
+	several := len(m.messages) > 1 && (whole.origin.file.counted || slices.ContainsFunc(m.messages, func(msg message) bool {
+		return msg.origin.file != whole.origin.file && msg.offset != whole.offset && min(msg.offset, whole.offset) != noOffset
+	}))
+	if len(m.messages) > 1 {
 		// A line that was logged twice has the same offset.
 		slices.SortStableFunc(m.messages, func(a, b message) int { return comparePlaces(a.record, b.record) })
 		m.messages = slices.CompactFunc(m.messages, func(a, b message) bool { return samePlace(a.record, b.record) })
 	}
-	if len(m.messages) > 1 && whole.origin.file.counted {
+	if len(m.messages) > 1 && several {
 		m.repeats++
 	} else {
+		m.twice += int64(bit(len(m.messages) > 1))
 		whole.spread(sent, spare > 0 || len(m.messages) > 1)
 		m.messages, spare = append(m.messages[:0], whole), 0
 	}
 	for i := range m.messages {
 		if m.result.Sent++; m.messages[i].acked {
 			m.result.Acknowledged++
+			m.messages[i].origin.stored += int64(bit(m.messages[i].offset != noOffset))
 		}
 		if bin := m.bin(m.messages[i].record); bin >= 0 {
 			m.result.Timeline.Sent[bin]++
@@ -208,6 +218,10 @@ func (m *matcher) merge(sent []record) (spare int) {
 
 // spread finds the positions of a message from its attempts.
 func (msg *message) spread(attempts []record, repeated bool) {
+	msg.repeated, msg.sentAt = repeated, msg.time
+	for i := range attempts {
+		msg.sentAt = min(msg.sentAt, attempts[i].time)
+	}
 	for i := range attempts {
 		if attempts[i].origin.writer != msg.origin.writer {
 			msg.first, msg.last = noPosition, math.MaxInt64
@@ -299,35 +313,45 @@ func (m *matcher) duplicates(g *group, spare int) {
 // be the end of the log.
 func (m *matcher) matchMany(g *group) {
 	var open []int
-	copies, placed := m.copies, 0
+	copies, placed := m.copies, false
+	// Copies are counted for each partition, if both sides name it.
+	named := m.messages[0].origin.partition != "" && len(copies) > 0 && copies[0].origin.partition != ""
+	pool := func(r *record) string {
+		if named {
+			return r.origin.partition
+		}
+		return ""
+	}
+	left := make(map[string][]*record)
+	for _, r := range copies {
+		left[pool(r)] = append(left[pool(r)], r)
+	}
 	for i := range m.messages {
 		msg := &m.messages[i]
 		for len(copies) > 0 && copies[0].offset < msg.offset {
 			copies = copies[1:]
 		}
-		at := copies[:len(copies)-len(skipOffset(copies, msg.offset))]
-		if j := slices.IndexFunc(at, func(r *record) bool { return samePlace(r, msg.record) }); j >= 0 {
-			m.pass(g, msg, at[j])
-			placed++
+		j := 0
+		for msg.offset != noOffset && j < len(copies) && copies[j].offset == msg.offset && !samePlace(copies[j], msg.record) {
+			j++
+		}
+		if j < len(copies) && samePlace(copies[j], msg.record) {
+			m.pass(g, msg, copies[j])
+			placed, left[pool(copies[j])] = true, left[pool(copies[j])][1:]
 		} else {
 			open = append(open, i)
 		}
 	}
-	for n, i := range open {
-		if msg := &m.messages[i]; n < len(m.copies)-placed && (placed == 0 || msg.offset == noOffset) {
-			m.pass(g, msg, m.copies[n])
+	slices.SortStableFunc(open, func(a, b int) int { return cmp.Compare(m.messages[a].first, m.messages[b].first) })
+	for _, i := range open {
+		msg := &m.messages[i]
+		if rest := left[pool(msg.record)]; len(rest) > 0 && (!placed || msg.offset == noOffset) {
+			m.pass(g, msg, rest[0])
+			left[pool(msg.record)] = rest[1:]
 		} else {
 			m.miss(i, g)
 		}
 	}
-}
-
-// skipOffset returns the rows after those at the beginning that have an offset.
-func skipOffset(rows []*record, offset int64) []*record {
-	for len(rows) > 0 && rows[0].offset == offset && offset != noOffset {
-		rows = rows[1:]
-	}
-	return rows
 }
 
 // miss notes that a group has not read a message.

@@ -39,7 +39,7 @@ var roleNames = [roles]string{"id", "value", "status", "error", "time", "topic",
 var usualNames = [roles]string{
 	roleID:        " id seq seqno seqnum sequence sequenceno sequencenumber n no nr num number counter i ",
 	roleValue:     " value payload body message msg data content text val v record ",
-	roleStatus:    " ack acked acknowledged confirmed sendstatus ackstatus deliverystatus status result sendresult outcome success ok delivered state statuscode rc code ",
+	roleStatus:    " ack acked acknowledged confirmed sendstatus ackstatus deliverystatus status result sendresult outcome success ok delivered state statuscode httpstatus httpcode responsecode returncode rc code ",
 	roleError:     " error err errorcode errormessage errormsg exception failure failed timedout ",
 	roleTime:      " ts timestamp time datetime createtime logappendtime tsms timems timestampms epochms epoch millis t at when createdat created date ",
 	roleTopic:     " topic topicname stream subject queue queuename channel destination ",
@@ -49,7 +49,7 @@ var usualNames = [roles]string{
 	roleProducer:  " producer producerid publisher sender writer thread threadid threadname worker workerid clientid client pid process ",
 	roleConsumer:  " consumer consumerid member memberid reader subscriber receiver thread threadid threadname worker workerid clientid client pid process ",
 	roleGroup:     " group groupid consumergroup consumergroupid groupname subscription subscriptionname durable ",
-	roleEvent:     " event direction dir side op operation action type kind eventtype role f name ",
+	roleEvent:     " event direction dir side op operation action type kind eventtype role f name msg message ",
 }
 
 // More names, in the same form.
@@ -61,7 +61,9 @@ const (
 	readTimes  = " readat receivedat consumedat recvat readtime receivetime receivedtime consumetime readts recvts receivedts "
 	// readFlags say, in a file with one line for each message, whether it was read.
 	readFlags = " read received consumed wasread "
-	// flags are statuses in which 1 means yes. Elsewhere 0 may mean success.
+	// codes are statuses in which 0 means success.
+	codes = " rc returncode "
+	// flags are statuses in which 1 means yes.
 	flags = " ack acked acknowledged confirmed success ok delivered "
 )
 
@@ -131,7 +133,7 @@ func rank(c *table.Column) int {
 		return rankKey
 	case among(usualNames[roleID], label), endsWithID(label):
 		return rankOtherID
-	case among(usualNames[roleValue], label), label == table.Rest:
+	case among(usualNames[roleValue], label), label == table.Rest, label == table.Line:
 		return rankValue
 	}
 	return rankAny

@@ -13,8 +13,8 @@ import (
 // or of one key if no file names partitions. In a lane, the messages of one writer must keep their
 // order, and offsets must grow.
 
-// Without partitions and keys, so many reordered messages are taken as a sign that the topic has
-// several partitions: at least so many, and one of so many.
+// If the files name neither partitions nor keys, much disorder is taken as a sign of several
+// partitions: at least mixedLeast messages, and more than one in mixedShare.
 const (
 	mixedLeast = 20
 	mixedShare = 10
@@ -26,18 +26,24 @@ func (c *check) keepInLane(msg *message, r *record) {
 	if at == noPosition {
 		return
 	}
-	lane := uint64(r.origin.index)
-	switch key := r.key; {
-	case r.origin.partition != "":
-	case msg.origin.partition != "":
-		lane |= uint64(msg.origin.index+1) << 24
-	case len(key) > 0 || len(msg.key) > 0:
-		if len(key) == 0 {
-			key = msg.key
-		}
+	lane, key := uint64(r.origin.index), r.key
+	if r.origin.partition == "" || r.origin.topic == "" {
+		lane |= uint64(msg.origin.streamID) << 24
+	}
+	if len(key) == 0 {
+		key = msg.key
+	}
+	switch {
+	case r.origin.partition != "" || msg.origin.partition != "":
+	case len(key) > 0:
 		lane = (xxhash.Sum64(key) + lane) | 1<<63
+	case r.origin.file.keyed || msg.origin.file.keyed:
+		return // a message without a key has no order among those with one
 	default:
 		c.unlaned++
+	}
+	if r.origin.order == byTime { // lines of the same µs keep their order
+		at = (at-r.origin.file.from)/1000<<17 | r.row&(1<<17-1)
 	}
 	b := c.scratch[:0]
 	for _, n := range [...]int64{msg.first, msg.last, msg.time} {
@@ -51,7 +57,6 @@ func (c *check) keepInLane(msg *message, r *record) {
 // entry is a first read, with what it must be ordered by.
 type entry struct {
 	first, last int64
-	at          uint64 // its position in the lane
 	writer      int
 	data        []byte // as keepInLane encoded it
 }
@@ -76,7 +81,7 @@ func (s *sequence) add(e *entry, blame func(e *entry, cause Cause)) {
 	case !s.begun:
 		s.begun, s.second = true, math.MinInt64
 		s.top.set(e)
-	case e.last >= s.top.first || e.at == s.top.at:
+	case e.last >= s.top.first:
 		if s.end(blame); e.first > s.top.first {
 			s.second = s.top.first
 			s.top.set(e)
@@ -126,13 +131,16 @@ func (c *check) checkOrder() error {
 			endLane()
 			lane = c.lanes.Key.Hi
 		}
-		e = entry{at: c.lanes.Key.Lo, data: c.lanes.Data}
+		e = entry{data: c.lanes.Data}
 		c.decodeEntry(&e, &sent, &r)
 		if previous == nil || previous.top.writer != e.writer {
 			if previous = writers[e.writer]; previous == nil {
 				previous = new(sequence)
 				writers[e.writer] = previous
 			}
+		}
+		if previous.begun && isUnlaned(&sent, &r) && e.last < previous.top.first {
+			c.lag = max(c.lag, previous.top.first-e.last)
 		}
 		previous.add(&e, blame)
 		// Within one writer its own order decides: after a cut of the log, offsets are given again.
@@ -163,9 +171,14 @@ func (c *check) blame(e *entry, cause Cause) {
 	var sent, r record
 	c.decodeEntry(&entry{data: e.data}, &sent, &r)
 	c.found(finding{kind: Reordered, cause: cause, group: r.origin.group}, &r, &sent)
-	if r.origin.partition+sent.origin.partition == "" {
+	if isUnlaned(&sent, &r) {
 		c.mixed++
 	}
+}
+
+// isUnlaned reports whether the files of two rows name neither their partition nor keys.
+func isUnlaned(sent, read *record) bool {
+	return read.origin.partition == "" && sent.origin.partition == "" && !read.origin.file.keyed && !sent.origin.file.keyed
 }
 
 // ordersMixed reports whether the files seem to mix partitions that they do not name.

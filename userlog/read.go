@@ -27,6 +27,9 @@ type stats struct {
 	statuses     [statuses]int64
 	later        trend // of the times
 	higher       trend // of the offsets
+	leaps        int64 // steps in which the offset fell by much
+	keyed        bool  // some row has a key
+	explicit     bool  // its kind of file says of each acknowledgement so
 	noID, noTime miss
 	origins      map[string]*origin
 	buffer       []byte
@@ -85,43 +88,63 @@ func (f *file) readRows() error {
 	if f.twin != nil && f.twin.rows == 0 && n > 0 && t.Err() == nil {
 		return errors.New("it is named as sent and as read, and no line says that it tells of a read (want a column like event, with values like sent and read)")
 	}
-	t.Sample = nil
 	return t.Err()
 }
 
 // readRow gives the present row to the side or the sides that it belongs to.
 func (f *file) readRow() error {
-	s, row, silent := listed, f.t.Row, false
+	s, err := f.status()
+	switch {
+	case err != nil:
+		return err
+	case s == unknown:
+		f.noID.add(f.t.Line)
+		return nil
+	case s == received && f.twin != nil:
+		return f.twin.add(s)
+	case f.wasRead != nil:
+		switch cell := string(f.t.Row[f.wasRead.Index]); {
+		case isNull([]byte(cell)), among(" 0 false no n f ", cell):
+		case among(" 1 true yes y t x ok ", cell), f.side.isTime(cell):
+			err = f.twin.add(received)
+		default:
+			return fmt.Errorf("does %s %q say that the message was read? (want true, false, a time or nothing)", f.wasRead.Name, cell)
+		}
+	}
+	return cmp.Or(err, f.add(s))
+}
+
+// status returns what the present row tells of; unknown: of no message.
+func (f *file) status() (status, error) {
+	s, row := listed, f.t.Row
 	if !f.side.isSent() {
 		s = received
 	}
-	if len(f.idOf(row)) == 0 && f.twin == nil {
-		return f.add(s)
+	if len(f.tellers) == 0 || len(f.idOf(row)) == 0 && f.twin == nil {
+		return s, nil
 	}
-	said := false
-	for _, t := range f.tellers {
+	var said, silent, confirmed bool
+	for _, t := range f.tellers { // words come last
 		told, err := t.tell(row[t.Index], f.side.c.Acked)
 		switch {
 		case told == received && f.twin != nil:
-			return f.twin.add(received)
+			return received, nil
 		case err != nil && !f.isRead():
-			return err
+			return 0, err
 		case told == unknown:
 			silent = silent || t.filters || f.twin != nil && !t.prose // a commit, for example
-		case told < received:
+		case told < received && !(t.prose && confirmed):
 			s, said = max(s, told), said || told != listed
+			confirmed = confirmed || told == acked && t.role == roleStatus
 		}
 	}
-	if silent && !said {
-		f.noID.add(f.t.Line)
-		return nil
+	switch {
+	case silent && !said:
+		return unknown, nil
+	case confirmed && s == failed && !isNull(f.cell(roleOffset)):
+		return acked, nil // the error is of an earlier attempt
 	}
-	if f.wasRead != nil && !isNull(row[f.wasRead.Index]) && !among(" 0 false no n f ", string(row[f.wasRead.Index])) {
-		if err := f.twin.add(received); err != nil {
-			return err
-		}
-	}
-	return f.add(s)
+	return s, nil
 }
 
 // isRead reports whether the present row of a file with both sides tells of a read.
@@ -143,7 +166,7 @@ func (f *file) add(s status) (err error) {
 	if r.id, err = canonical(f.idOf(f.t.Row)); err != nil {
 		return fmt.Errorf("the id %s %w", f.idOf(f.t.Row), err)
 	}
-	if len(r.id) == 0 || f.needsDigit && !hasDigit(string(r.id)) {
+	if len(r.id) == 0 || f.needsDigit && !hasDigit(string(r.id)) || f.oneWord && slices.Contains(r.id, ' ') {
 		f.noID.add(r.line)
 		return nil
 	}
@@ -153,9 +176,12 @@ func (f *file) add(s status) (err error) {
 	}
 	if s == listed && r.offset != noOffset && f.of[roleStatus] == nil {
 		r.status = acked // only the broker knows an offset
+	} else if s == listed && string(f.cell(roleOffset)) == "-1" {
+		r.status = attempt
 	}
 	if key := f.cell(roleKey); !isNull(key) {
-		r.key, _ = canonical(key) // without a key, less is judged
+		r.key, _ = canonical(key) // a rounded key still tells most keys apart
+		f.keyed = true
 	}
 	if r.time, err = f.time(); err != nil {
 		return err
@@ -242,7 +268,7 @@ func (f *file) origin() (*origin, error) {
 // count adds a record to the figures of its origin and its file.
 func (f *file) count(o *origin, r *record) {
 	r.origin, r.nth = o, o.rows[r.status]
-	if r.status == attempt || r.status == failed { // those follow each other only if nothing was acknowledged between
+	if r.status == attempt || r.status == failed { // an acknowledged send between two of them ends their range
 		r.nth = o.rows[attempt] + o.rows[failed] + o.rows[acked] + o.rows[listed]
 	}
 	o.rows[r.status]++
@@ -255,7 +281,10 @@ func (f *file) count(o *origin, r *record) {
 		if o.offsets++; o.offsets == 1 {
 			o.offset, o.least = r.offset, r.offset
 		}
-		f.higher.add(o.offset, r.offset)
+		const much = 20
+		if f.higher.add(o.offset, r.offset); r.offset < o.offset-much {
+			f.leaps++
+		}
 		o.offset, o.least, o.most = r.offset, min(o.least, r.offset), max(o.most, r.offset)
 	}
 }

@@ -21,11 +21,13 @@ type origin struct {
 	time, offset int64 // of the last row that had one
 
 	// Known after all files were read:
-	order   order
-	ordered bool   // its offsets are those of one partition
-	writer  int    // of sent rows: the same number for the same file and client
-	group   *group // of read rows
-	fronts  map[*origin]*front
+	order    order
+	ordered  bool           // its offsets are those of one partition
+	writer   int            // of sent rows: the same number for the same file and client
+	group    *group         // of read rows
+	stored   int64          // of sent rows: how many messages they acknowledge with an offset
+	streamID int            // of sent rows: the same number for the same stream
+	fronts   map[int]*front // of read rows, by the streamID of their sends
 }
 
 // order is what tells the order of rows in a file.
@@ -36,6 +38,7 @@ const (
 	byLineUpwards
 	byTime
 	byOffset
+	shuffled
 )
 
 // record is a row.
@@ -44,7 +47,7 @@ type record struct {
 	status status
 	line   int64
 	row    int64 // among those of its file, from 0
-	nth    int64 // one more for a row that follows it in a range
+	nth    int64 // among the rows of its origin that can be in one range with it
 	time   int64 // ns; 0: none
 	offset int64
 	key    []byte

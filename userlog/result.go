@@ -16,7 +16,7 @@ const (
 	Unexpected Kind = "unexpected"   // read, and never sent
 	Duplicate  Kind = "duplicate"    // read more often than it was sent
 	Reordered  Kind = "reordered"    // read out of the order of its producer, or of its offset
-	NotReadYet Kind = "not_read_yet" // acknowledged, and behind the last message that was read
+	NotReadYet Kind = "not_read_yet" // acknowledged, and no later message of its partition was read
 	InDoubt    Kind = "in_doubt"     // neither acknowledged nor read
 	Recovered  Kind = "recovered"    // not acknowledged, and read all the same
 )
@@ -45,7 +45,7 @@ const (
 	ByProducer Cause = "stored_twice"      // a duplicate with another offset
 	Skipped    Cause = "read_by_others"    // a loss of one group: another group has read it
 	Earlier    Cause = "before_first_read" // a loss before the first message that was read
-	TooSoon    Cause = "too_soon"          // reordered: it overtook others, and not they it
+	TooSoon    Cause = "too_soon"          // reordered: it was read before several earlier messages
 )
 
 var causes = [...]Cause{"", ByConsumer, ByProducer, Skipped, Earlier, TooSoon}
@@ -170,7 +170,7 @@ func (c *check) exit(k Kind, cause Cause) int {
 // conclude gives the verdict.
 func (c *check) conclude() {
 	r := c.result
-	if r.Acknowledged == 0 || r.Read == 0 {
+	if r.Read == 0 {
 		r.Exit = judge.WorseExit(r.Exit, judge.ExitUnknown)
 	}
 	r.Verdict = judge.VerdictName(r.Exit)

@@ -33,8 +33,9 @@ const (
 	attemptWords  = " sending invoke invoked pending attempt attempted queued inflight start started try trying producing publishing "
 	ackedWords    = " ok okay ack acks acked acknowledged success successful successfully succeeded true yes y t confirm confirmed delivered persisted committed stored done accepted complete completed "
 	failedWords   = " false no not n f nok ko err nack nacked unacked unconfirmed unacknowledged timed unknown info weak lost dropped aborted cancelled canceled expired retry retrying retried possibly maybe doubt indeterminate ambiguous returned disconnected cannot unable "
-	failures      = "error fail timeout exception refus reject unavailable deadline notleader notenough"
+	failures      = "error fail timeout exception refus reject unavailable deadline"
 	receivedWords = " read reads recv rcv receive received consume consumed consumer poll polled get got fetch fetched dequeue dequeued in rx r c "
+	summaryWords  = " total progress far "
 	levelWords    = " info debug trace warn warning notice "
 )
 
@@ -48,11 +49,15 @@ func statusOf(text string, prose bool) status {
 	} else if whole == "no error" || whole == "err ok" {
 		return acked
 	}
-	for _, word := range words {
+	for i, word := range words {
 		is := func(list string) bool { return strings.Contains(list, " "+word+" ") }
 		var s status
 		switch {
-		case prose && (len(word) < 2 || is(levelWords+"in out no producer consumer publisher acks start started ")):
+		case prose && is(summaryWords):
+			return unknown
+		case prose && word == "no" && i+1 < len(words) && statusOf(words[i+1], false) == acked:
+			return failed
+		case prose && (len(word) < 2 || is(levelWords+"in out no producer consumer publisher acks start started retried ")):
 			continue
 		case is(failedWords), slices.ContainsFunc(strings.Fields(failures), func(part string) bool { return strings.Contains(word, part) }):
 			return failed
@@ -76,22 +81,53 @@ func statusOf(text string, prose bool) status {
 // and not "payment_failed".
 func isEvent(cell string) bool {
 	return statusOf(cell, false) != unknown && !slices.ContainsFunc(wordsOf(cell), func(word string) bool {
-		return statusOf(word, false) == unknown && !strings.Contains(" message msg record records data delivery kafka to ", " "+word+" ")
+		return statusOf(word, false) == unknown && !strings.Contains(" message msg record records data delivery kafka to was event ", " "+word+" ")
 	})
 }
 
-// wordsOf returns the words of a text in lower case.
+// wordsOf returns the words of a text in lower case. NotPersisted has two.
 func wordsOf(text string) []string {
-	return strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) })
+	var spaced []rune
+	for _, r := range text {
+		if n := len(spaced); n > 0 && unicode.IsUpper(r) && unicode.IsLower(spaced[n-1]) {
+			spaced = append(spaced, ' ')
+		}
+		spaced = append(spaced, r)
+	}
+	return strings.FieldsFunc(strings.ToLower(string(spaced)), func(r rune) bool { return !unicode.IsLetter(r) })
+}
+
+// saysRead reports whether a text in a consumer's log tells of a message that it got.
+func saysRead(text string, prose bool) (says bool) {
+	for _, word := range wordsOf(text) {
+		if strings.Contains(summaryWords+"not never ", " "+word+" ") {
+			return false
+		}
+		says = says || (len(word) > 2 || !prose) && word != "consumer" && strings.Contains(receivedWords+"data ", " "+word+" ")
+	}
+	return says
+}
+
+// isSentence reports whether a cell is like "Sent order-4711".
+func isSentence(cell string) bool {
+	const longest = 1000
+	if len(cell) > longest || !strings.Contains(cell, " ") || !hasDigit(cell) || cell[0] == '{' {
+		return false
+	}
+	return slices.ContainsFunc(wordsOf(cell), func(word string) bool {
+		return strings.Contains(" sent sending produced published acked received consumed read got polled ", " "+word+" ")
+	})
 }
 
 // teller is a column that says what a line is about.
 type teller struct {
 	*table.Column
-	role    role // roleStatus, roleError or roleEvent; roleTime: a time of the acknowledgement
+	role    role // roleStatus, roleError or roleEvent; roleTime: a time that only a finished send has
 	prose   bool
-	reads   bool // it only tells whether a line is about a read
-	filters bool // a line of which it says nothing is about no message
+	reads   bool     // it only tells whether a line is about a read
+	filters bool     // a line of which it says nothing is about no message
+	acks    bool     // it has a known word for an acknowledgement, so unknown words are none
+	always  []string // words of failure that nearly each line has, as in the name of a topic
 	seen    map[string]status
 }
 
@@ -103,6 +139,8 @@ func (t *teller) tell(cell []byte, ackedAs []string) (status, error) {
 	if t.role == roleTime {
 		if isNull(cell) {
 			return attempt, nil
+		} else if !t.acks {
+			return listed, nil
 		}
 		return acked, nil
 	}
@@ -116,7 +154,9 @@ func (t *teller) tell(cell []byte, ackedAs []string) (status, error) {
 	}
 	s, ok := t.seen[string(cell)]
 	if !ok {
-		if s = t.understand(cell, ackedAs); s == unknown && t.role == roleStatus {
+		if s = t.understand(cell, ackedAs); s == unknown && t.role == roleStatus && t.acks {
+			s = failed
+		} else if s == unknown && t.role == roleStatus {
 			return 0, fmt.Errorf("is %s %q an acknowledgement? Name the values that are with --acked, or say --columns status= if the column means something else", t.Name, cell)
 		}
 		if len(t.seen) < maxStatuses {
@@ -130,9 +170,7 @@ func (t *teller) understand(cell []byte, ackedAs []string) status {
 	text := strings.TrimSuffix(string(table.Uncoloured(cell)), ".0")
 	switch {
 	case t.reads:
-		if slices.ContainsFunc(wordsOf(text), func(word string) bool {
-			return (len(word) > 2 || !t.prose) && word != "consumer" && strings.Contains(receivedWords+"data ", " "+word+" ")
-		}) {
+		if saysRead(text, t.prose) {
 			return received
 		}
 		return unknown
@@ -148,11 +186,16 @@ func (t *teller) understand(cell []byte, ackedAs []string) status {
 	case isNull(cell) && !strings.HasPrefix(text, "-1"):
 		return listed
 	case t.prose:
+		for _, word := range t.always {
+			text = strings.ReplaceAll(text, word, "")
+		}
 		if slices.ContainsFunc(ackedAs, func(word string) bool { return strings.Contains(text, word) }) {
 			return acked
 		}
 	case t.role == roleEvent:
-	case among(flags, t.Label) && text == "1", len(text) == 3 && text[0] == '2' && isNumber(cell), text == "✓":
+	case among(codes, t.Label) && text != "0" && isNumber(bytes.TrimPrefix(cell, []byte("-"))):
+		return failed
+	case among(flags, t.Label) && text == "1", among(codes, t.Label) && text == "0", len(text) == 3 && text[0] == '2' && isNumber(cell), text == "✓":
 		return acked
 	case among(flags, t.Label) && (text == "0" || text == "-1"), len(text) == 3 && text[0] > '2' && isNumber(cell), text == "✗":
 		return failed

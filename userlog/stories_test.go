@@ -30,15 +30,16 @@ func TestStories(t *testing.T) {
 		require.NoError(t, err)
 		for _, story := range strings.Split(string(text), "\n== ")[1:] {
 			title, story, _ := strings.Cut(story, "\n")
-			t.Run(title, func(t *testing.T) { tell(t, story) })
+			t.Run(title, func(t *testing.T) { tell(t, story, 0) })
+			t.Run(title+", on disk", func(t *testing.T) { tell(t, story, 1) })
 		}
 	}
 }
 
-func tell(t *testing.T, story string) {
+func tell(t *testing.T, story string, memory int) {
 	t.Chdir(t.TempDir())
 	parts := strings.Split("\n"+story, "\n-- ")
-	opts := Options{Zone: "UTC"}
+	opts := Options{Zone: "UTC", memory: memory}
 	for _, file := range parts[1:] {
 		name, content, _ := strings.Cut(file, "\n")
 		content = strings.TrimSuffix(strings.TrimRight(content, "\n")+"\n", "<cut>\n")

@@ -27,11 +27,13 @@ func (c *check) survey() error {
 		file   *file
 		client string
 	}
+	streams := make(map[stream]int)
 	writers, topics := make(map[writer]int), make(map[string]bool)
 	for _, o := range c.sent.origins {
 		w := writer{o.file, o.client}
 		writers[w] = cmp.Or(writers[w], len(writers)+1)
-		o.writer, topics[o.topic] = writers[w], true
+		streams[o.stream] = cmp.Or(streams[o.stream], len(streams)+1)
+		o.writer, o.streamID, topics[o.topic] = writers[w], streams[o.stream], true
 	}
 	groups, named := make(map[string]*group), false
 	for _, o := range c.read.origins {
@@ -41,6 +43,7 @@ func (c *check) survey() error {
 			groups[o.groupName] = g
 		}
 		o.group, g.topics[o.topic] = g, true
+		c.consumed[o.topic] = true
 		g.Read += o.rows[received]
 		c.byTopic, named = c.byTopic || o.topic != "" && topics[o.topic], named || o.topic != ""
 	}
@@ -54,13 +57,25 @@ func (c *check) survey() error {
 		c.note("The messages were sent to other topics than they were read from. They are compared by their ids alone.")
 	}
 	for _, o := range slices.Concat(c.sent.origins, c.read.origins) {
-		// Without partitions, the offsets of several may be mixed.
-		span := o.most - o.least + 1
-		o.order, o.ordered = o.file.order(), o.partition != "" || 4*span >= 3*o.offsets && span <= 2*o.offsets && 5*o.file.higher.down <= o.file.higher.up
+		o.order, o.ordered = o.file.order(), o.partition != "" || o.isOnePartition()
+	}
+	// A rotated file may have only attempts.
+	explicit := make(map[string]bool)
+	for _, f := range c.sent.files {
+		explicit[f.t.Format] = explicit[f.t.Format] || f.statuses[acked] > 0
+	}
+	for _, f := range c.sent.files {
+		f.explicit = explicit[f.t.Format] && (len(f.tellers) > 0 || f.of[roleOffset] != nil)
 	}
 	c.result.Read, c.result.Understood = c.read.rows, c.sent.understood()+"; "+c.read.understood()
 	c.surveyTimes()
 	return nil
+}
+
+// isOnePartition reports whether the offsets are dense and growing enough to be of one partition.
+func (o *origin) isOnePartition() bool {
+	span := o.most - o.least + 1
+	return 4*span >= 3*o.offsets && span <= 2*o.offsets && 5*o.file.higher.down <= o.file.higher.up
 }
 
 const maxGroups = 1000
@@ -82,19 +97,20 @@ func (f *file) order() order {
 	switch {
 	case times.down > 9*times.up && times.down > 1, times == trend{} && offsets.down > 9*offsets.up && offsets.down >= few:
 		return byLineUpwards
-	case times.down > 0 && (f.side.isSent() || among(readTimes, f.of[roleTime].Label)):
+	case offsets.up > 0 && offsets.down == 0:
+	case times.down > 0 && (f.side.isSent() || among(readTimes, f.of[roleTime].Label)): // else it may be the producer's
 		return byTime
-	case times.down >= few && 2*times.down > times.up && (2*offsets.down > offsets.up || offsets == trend{}) && f.rows > 50:
-		return byTime // a consumer mostly logs the producer's time, so only a shuffled file is sorted by it
 	case f.side.isSent() && times == trend{} && offsets.down >= few && 9*offsets.down > offsets.up:
 		return byOffset
+	case !f.side.isSent() && f.leaps >= few && 4*f.leaps > offsets.up && f.of[rolePartition] != nil:
+		return shuffled
 	}
 	return byLine
 }
 
 // isAcked reports whether a row tells of an acknowledgement.
 func (r *record) isAcked() bool {
-	return r.status == acked || r.status == listed && r.origin.file.statuses[acked] == 0
+	return r.status == acked || r.status == listed && !r.origin.file.explicit
 }
 
 // understood says how a side was read, and notes what was left out.
@@ -107,9 +123,9 @@ func (s *side) understood() string {
 			text = f.binding.String()
 		}
 		if s.isSent() && f.rows > 0 {
-			text += f.meanings(f.statuses[acked] == 0)
+			text += f.meanings(!f.explicit)
 		}
-		text += map[order]string{byLineUpwards: "; newest line first", byTime: "; sorted by time", byOffset: "; sorted by offset"}[f.order()]
+		text += map[order]string{byLineUpwards: "; newest line first", byTime: "; sorted by time", byOffset: "; sorted by offset", shuffled: "; in no order, so none is judged"}[f.order()]
 		if names[text] = append(names[text], f.name()); len(names[text]) == 1 {
 			texts = append(texts, text)
 		}

@@ -3,7 +3,10 @@ package userlog
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/assay-project/assay/internal/extsort"
 )
@@ -16,12 +19,9 @@ const skew = int64(5 * time.Second)
 // front is how far a group has read a partition, in the terms of the sent side.
 type front struct {
 	stream
-	guessed bool // the sent side names no partition, so stream is the read side's
-	// The read messages with the least and the highest offset:
-	least, most int64
-	mostAt      int64 // its position with its writer
-	mostBy      int
-	reused      bool // a lost message had the highest offset too, so the log was cut there
+	guessed     bool  // the sent side names no partition, so stream is the read side's
+	least, most int64 // offsets of the messages that were read
+	reused      bool  // some offset was acknowledged for two messages, so the log was once cut back
 	writers     map[int]*reach
 	latest      int64 // ns, when the latest one was sent
 
@@ -29,8 +29,29 @@ type front struct {
 	lastReach  *reach
 }
 
-// reach is the first and the last position of a writer that were read.
-type reach struct{ first, last int64 }
+// reach is the first and the last position of a writer that were read, and how many were.
+type reach struct{ first, last, reads int64 }
+
+// keyFront is how far a group has read the messages of one writer with one key. It stands in for
+// the partition, where the sent side names none.
+type keyFront struct {
+	last  int64 // position
+	reads int64
+	front *front
+}
+
+// maxKeys bounds the keyFronts. Beyond it, keys are taken to be as many as messages.
+const maxKeys = 200_000
+
+func hashOfKey(g *group, msg *message) uint64 {
+	return xxhash.Sum64(msg.key) + uint64(g.index)<<40 + uint64(msg.origin.writer)<<20 + uint64(msg.origin.streamID)
+}
+
+type slowestKey struct {
+	group  *group
+	topic  string
+	writer int
+}
 
 type frontKey struct {
 	group *group
@@ -40,7 +61,7 @@ type frontKey struct {
 
 // frontOf returns the front that a match of two origins moves.
 func (c *check) frontOf(g *group, sent, read *origin) *front {
-	if f := read.fronts[sent]; f != nil {
+	if f := read.fronts[sent.streamID]; f != nil {
 		return f
 	}
 	key := frontKey{g, sent.stream, false}
@@ -55,35 +76,48 @@ func (c *check) frontOf(g *group, sent, read *origin) *front {
 		}
 	}
 	if read.fronts == nil {
-		read.fronts = make(map[*origin]*front)
+		read.fronts = make(map[int]*front)
 	}
-	read.fronts[sent] = f
+	read.fronts[sent.streamID] = f
 	return f
 }
 
 // pass notes that a group has read a message.
 func (c *check) pass(g *group, msg *message, r *record) {
 	f, w := c.frontOf(g, msg.origin, r.origin), msg.origin.writer
-	if msg.offset != noOffset {
-		if f.least = min(f.least, msg.offset); msg.offset > f.most {
-			f.most, f.mostAt, f.mostBy = msg.offset, msg.first, w
-		}
-		if r.offset == msg.offset {
-			c.agree++
-		} else {
-			c.agree--
-		}
+	offset := msg.offset
+	switch {
+	case offset == noOffset:
+	case msg.repeated:
+		offset = min(offset, r.offset)
+	case r.offset == offset:
+		c.agree++
+	default:
+		c.agree--
 	}
-	if f.latest = max(f.latest, msg.time); msg.first == noPosition {
+	if offset != noOffset {
+		f.reused = f.reused || offset == f.most && !msg.repeated
+		f.least, f.most = min(f.least, offset), max(f.most, offset)
+	}
+	if f.latest = max(f.latest, msg.sentAt); msg.first == noPosition {
 		return
+	}
+	if msg.origin.partition == "" && len(msg.key) > 0 {
+		hash := hashOfKey(g, msg)
+		if k := c.keys[hash]; k != nil {
+			k.last, k.reads = max(k.last, msg.first), k.reads+1
+		} else if len(c.keys) < maxKeys {
+			c.keys[hash] = &keyFront{msg.first, 1, f}
+		}
 	}
 	if f.lastWriter != w {
 		if f.lastWriter, f.lastReach = w, f.writers[w]; f.lastReach == nil {
-			f.lastReach = &reach{msg.first, msg.first}
+			f.lastReach = &reach{first: msg.first, last: msg.first}
 			f.writers[w] = f.lastReach
 		}
 	}
 	f.lastReach.first, f.lastReach.last = min(f.lastReach.first, msg.first), max(f.lastReach.last, msg.first)
+	f.lastReach.reads++
 }
 
 // keepUnread keeps a message until the fronts are known.
@@ -104,17 +138,31 @@ func bit(b bool) byte {
 	return 0
 }
 
-// judgeUnread judges the messages that some group lacks, in the order of their offsets.
-func (c *check) judgeUnread() error {
-	if c.agree > 0 { // then a read counts also if its message is not among the acknowledged ones
-		for _, o := range c.read.origins {
-			for sent, f := range o.fronts {
-				if sent.partition == o.partition && o.ordered && o.most > f.most {
-					f.most, f.mostBy = o.most, 0
-				}
+// finishFronts adds to the fronts what shows only when all messages are matched.
+func (c *check) finishFronts() {
+	reused := make(map[stream]bool)
+	for _, o := range c.sent.origins {
+		reused[o.stream] = reused[o.stream] || o.stored > o.most-o.least+1
+	}
+	for _, o := range c.read.origins {
+		for _, f := range o.fronts {
+			f.reused = f.reused || reused[f.stream]
+			// If the sides agree on offsets, a read counts also if its message was not acknowledged.
+			if c.agree > 0 && len(o.fronts) == 1 && f.partition == o.partition && o.ordered {
+				f.most = max(f.most, o.most)
 			}
 		}
 	}
+	reads := int64(0)
+	for _, k := range c.keys {
+		reads += k.reads
+	}
+	c.fewKeys = len(c.keys) < maxKeys && reads >= 2*int64(len(c.keys))
+}
+
+// judgeUnread judges the messages that some group lacks, in the order of their offsets.
+func (c *check) judgeUnread() error {
+	c.finishFronts()
 	var r record
 	var n int64
 	for c.unread.Sort(); c.unread.Next() && !c.stopped(n); n++ {
@@ -129,7 +177,7 @@ func (c *check) judgeUnread() error {
 				f.kind, f.primary, lost = Lost, !lost, true
 				if readByOthers {
 					f.cause = Skipped
-				} else if early {
+				} else if passed && early {
 					f.cause = Earlier
 				}
 			}
@@ -144,42 +192,61 @@ func (c *check) judgeUnread() error {
 	return nil
 }
 
-// passed reports whether a group has read beyond a message, and whether it began only after it. If
-// the message's partition is unknown, the group must be beyond it in each that its writer used.
+// passed reports whether a group has read beyond a message, and whether it began only after it.
 func (c *check) passed(g *group, msg *message) (passed, early bool) {
-	if f := c.fronts[frontKey{g, msg.origin.stream, false}]; f != nil {
-		return f.passed(msg)
-	}
-	var used, others []*front
-	for _, f := range g.fronts {
-		if f.topic != msg.origin.topic || msg.origin.partition != "" {
-			continue
-		}
-		if others = append(others, f); f.writers[msg.origin.writer] != nil {
-			used = append(used, f)
+	f := c.fronts[frontKey{g, msg.origin.stream, false}]
+	if k := c.keys[hashOfKey(g, msg)]; k != nil && len(msg.key) > 0 && msg.origin.partition == "" {
+		if k.front.guessed {
+			f = k.front
+		} else if c.fewKeys && (msg.offset == noOffset || !msg.origin.ordered) {
+			return k.last > msg.last, false // another key may be in another partition
 		}
 	}
-	if used == nil {
-		used = others
+	if f == nil && msg.origin.partition == "" {
+		f = c.slowestFront(g, msg.origin)
 	}
-	early = true
-	for _, f := range used {
-		p, e := f.passed(msg)
-		if early = early && e; !p {
-			return false, false
-		}
+	if f == nil {
+		return false, false
 	}
-	return used != nil, early
+	w, last := f.writers[msg.origin.writer], msg.last
+	if c.ordersMixed() && last != math.MaxInt64 {
+		last += c.lag // its partition may lag as much as one did before
+	}
+	later := w != nil && w.last > last || msg.time != 0 && f.latest > msg.time+skew && !c.ordersMixed()
+	if msg.offset != noOffset && msg.origin.ordered && f.most != noOffset && !f.guessed {
+		// After a cut, new messages get the offsets of the lost ones, and may not have reached the last.
+		f.reused = f.reused || msg.offset == f.most
+		return msg.offset <= f.most || f.reused && later, msg.offset < f.least
+	}
+	return later, w != nil && w.first > msg.last
 }
 
-// passed is as check.passed, for one partition.
-func (f *front) passed(msg *message) (passed, early bool) {
-	w := f.writers[msg.origin.writer]
-	if msg.offset != noOffset && msg.origin.ordered && f.most != noOffset && !f.guessed {
-		f.reused = f.reused || msg.offset == f.most
-		// After a cut, new messages get the offsets of the lost ones, and may not have reached the last.
-		cutOff := f.reused && (f.mostBy == msg.origin.writer && msg.last < f.mostAt || msg.time != 0 && f.latest > msg.time+skew)
-		return msg.offset <= f.most || cutOff, msg.offset < f.least
+// slowestFront returns how far a group has read in every partition that a writer has used. It
+// serves if a message's partition is unknown. nil: the group has read none.
+func (c *check) slowestFront(g *group, o *origin) *front {
+	key := slowestKey{g, o.topic, o.writer}
+	if f, ok := c.slowest[key]; ok {
+		return f
 	}
-	return w != nil && w.last > msg.last || msg.time != 0 && f.latest > msg.time+skew, w != nil && w.first > msg.last
+	all := slices.DeleteFunc(slices.Clone(g.fronts), func(f *front) bool { return f.topic != o.topic })
+	used := slices.DeleteFunc(slices.Clone(all), func(f *front) bool { return f.writers[o.writer] == nil })
+	var slowest *front
+	if len(all) > 0 {
+		slowest = &front{guessed: true, latest: math.MaxInt64}
+	}
+	r := &reach{first: math.MaxInt64, last: math.MaxInt64}
+	for _, f := range used {
+		w := f.writers[o.writer]
+		r.first, r.last, r.reads = min(r.first, w.first), min(r.last, w.last), r.reads+w.reads
+	}
+	// A partition without any of so many messages is taken to be one that the writer does not use.
+	const many = 100
+	if r.reads >= many || len(used) == len(all) && len(all) > 0 {
+		all, slowest.writers = used, map[int]*reach{o.writer: r}
+	}
+	for _, f := range all {
+		slowest.latest = min(slowest.latest, f.latest)
+	}
+	c.slowest[key] = slowest
+	return slowest
 }

@@ -2,7 +2,7 @@
 // what consumers read. It finds the messages that are lost, doubled, out of order or never sent.
 //
 // It knows nothing but the files, and accuses only with a proof. A send without an acknowledgement
-// is in doubt, and a message behind the last one that was read is not read yet. docs/logs.md has the
+// is in doubt, and a message after the last one that was read is not read yet. docs/logs.md has the
 // rules.
 //
 // The work has three steps, each over sorted records, so memory is bounded. Lines are sorted by id,
@@ -70,10 +70,15 @@ type check struct {
 	read   *side
 	result *Result
 
-	byTopic bool // the sides have topics in common, so a topic is a part of a message's identity
-	groups  []*group
-	fronts  map[frontKey]*front
-	agree   int64 // messages that have the same offset on both sides, less those that have not
+	byTopic  bool // the sides have topics in common, so a topic is a part of a message's identity
+	groups   []*group
+	fronts   map[frontKey]*front
+	consumed map[string]bool      // topics that some group has read
+	keys     map[uint64]*keyFront // by a hash of group, writer and key
+	fewKeys  bool                 // a key has several messages on average
+	slowest  map[slowestKey]*front
+	lag      int64 // by how many positions a read without partition and key came late, at most
+	agree    int64 // messages that have the same offset on both sides, less those that have not
 
 	zoned   bool    // the times of some log name their zone
 	from    int64   // ns, where the timeline begins; 0: it counts lines
@@ -90,6 +95,7 @@ type check struct {
 func Check(ctx context.Context, opts Options) (*Result, error) {
 	opts.memory, opts.Progress = cmp.Or(opts.memory, defaultMemory), cmp.Or(opts.Progress, new(Progress))
 	c := &check{Options: opts, ctx: ctx, result: newResult(), fronts: make(map[frontKey]*front)}
+	c.consumed, c.keys, c.slowest = make(map[string]bool), make(map[uint64]*keyFront), make(map[slowestKey]*front)
 	if err := c.configure(); err != nil {
 		return nil, err
 	}

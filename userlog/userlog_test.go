@@ -111,6 +111,68 @@ func play(r *rand.Rand, offsets, asJSON bool) *played {
 	return b
 }
 
+// A broker without a fault is never accused, wherever its consumers are and whatever the files have.
+// Producers repeat sends that timed out, and some of those were stored all the same.
+func TestPrefixesAreInnocent(t *testing.T) {
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		var logs [3][]string
+		var sent, read strings.Builder
+		some := func(cells ...any) string { // the same columns in each line of a file
+			return fmt.Sprintln([][]any{cells, cells[:4], {cells[0], cells[1], cells[2], cells[3], cells[5]}}[seed%3]...)
+		}
+		sent.WriteString(some("id", "status", "producer", "key", "time", "partition", "offset"))
+		var again []func()
+		for i := range 60 {
+			key, producer := r.IntN(6), fmt.Sprint("p", r.IntN(2))
+			p := key % 3
+			offset := len(logs[p])
+			logs[p] = append(logs[p], fmt.Sprintf("m%d %d %d", i, p, offset))
+			answer := func(status string, offset int) {
+				sent.WriteString(some(fmt.Sprint("m", i), status, producer, key, 1773496800+sent.Len(), p, offset))
+			}
+			if r.IntN(8) > 0 {
+				answer("ok", offset)
+			} else {
+				answer("timeout", -1)
+				again = append(again, func() { answer("ok", offset) }) // the broker knows the repeat
+			}
+			if len(again) > 0 && r.IntN(4) == 0 {
+				again[0]()
+				again = again[1:]
+			}
+		}
+		read.WriteString("id partition offset group\n")
+		for _, group := range []string{"a", "b"} {
+			for _, log := range logs {
+				for _, line := range log[:1+r.IntN(len(log))] {
+					fmt.Fprintln(&read, line, group)
+				}
+			}
+		}
+		res, err := checkTexts(t, Options{}, sent.String(), read.String())
+		require.NoError(t, err)
+		require.NotEqual(t, "invalid", res.Verdict, "%v\n%s\n%s\n%s", found(res), res.Understood, &sent, &read)
+		require.Equal(t, int64(60), res.Sent)
+	}
+}
+
+// The end of the buffer may fall on any byte of a row.
+func TestEveryBoundary(t *testing.T) {
+	const buffer = 256 << 10
+	for _, c := range []struct{ head, rows string }{
+		{`{"id":"a","note":"%s"}` + "\n", `{"id":"b","note":"x\"y", "n":12}` + "\r\n[12:00] WARN\n" + `{"id":"c"}` + "\n"},
+		{"id,note\na,%s\n", "b,\"x\ny\"\r\nc,z"},
+	} {
+		for shift := range len(c.rows) {
+			sent := fmt.Sprintf(c.head, strings.Repeat("x", buffer-len(c.head)+2-shift)) + c.rows
+			r, err := checkTexts(t, Options{}, sent, "a\nc\n")
+			require.NoError(t, err, shift)
+			require.Equal(t, []string{"lost b"}, found(r), shift)
+		}
+	}
+}
+
 func TestEncodings(t *testing.T) {
 	const sent, read = "id,status\nä-1,ok\nä-2,ok\nä-3,ok\n", "id\nä-1\nä-3\n"
 	must := func(s string, err error) string { require.NoError(t, err); return s }

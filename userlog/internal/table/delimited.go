@@ -45,7 +45,10 @@ func (t *Table) asDelimited(lines [][]byte) bool {
 			t.add(&t.root, best.header[i])
 		}
 	}
-	t.parse = best.row
+	if t.parse = best.row; best.width == 1 {
+		t.Format = "list"
+		return true
+	}
 	t.Format = map[byte]string{'\t': "TSV", ',': "CSV", ';': "CSV with semicolons", '|': "table", ' ': "table"}[best.sep]
 	return true
 }
@@ -96,7 +99,7 @@ func (d *delimited) fit(lines [][]byte) (at, score int) {
 		d.width = len(d.header)
 		return at, 1000 * score
 	}
-	if d.sep == ' ' || d.width < 2 || widths[d.width]*10 < count*8 && d.sep != '\t' || slices.ContainsFunc(rows, isClock(d.sep)) {
+	if d.sep == ' ' || d.width < 2 || widths[d.width]*10 < count*8 && d.sep != '\t' || slices.ContainsFunc(rows, d.splitsText) {
 		return -1, 0
 	}
 	if d.sep == '\t' {
@@ -105,11 +108,14 @@ func (d *delimited) fit(lines [][]byte) (at, score int) {
 	return -1, min(d.width, 998)
 }
 
-// isClock reports whether a row was split at the comma in a time like 14:03:07,250.
-func isClock(sep byte) func(row []string) bool {
-	return func(row []string) bool {
-		return sep == ',' && len(row) > 1 && strings.Count(row[0], ":") == 2 && len(row[1]) > 4 && strings.IndexAny(row[1], " ]") == 3 && hasDigit(row[1][:1])
+// splitsText reports whether a row was split within a time like 14:03:07,250, or within JSON that
+// follows words.
+func (d *delimited) splitsText(row []string) bool {
+	if d.sep != ',' || len(row) < 2 {
+		return false
 	}
+	return strings.Count(row[0], "{") > strings.Count(row[0], "}") ||
+		strings.Count(row[0], ":") == 2 && len(row[1]) > 4 && strings.IndexAny(row[1], " ]") == 3 && hasDigit(row[1][:1])
 }
 
 // known scores a row as the header of the rows below it; 0: it is none. A header names a known
@@ -117,7 +123,8 @@ func isClock(sep byte) func(row []string) bool {
 func (d *delimited) known(row []string, below [][]string) (score int) {
 	below = slices.DeleteFunc(slices.Clone(below), func(r []string) bool { return strings.Join(r, "") == "" })
 	for i, cell := range row {
-		if cell != "" && (cell[0]-'0' < 10 || strings.ContainsAny(cell, "={")) || len(below) > 0 && i < len(below[0]) && cell != "" && below[0][i] == cell && !slices.Equal(row, below[0]) {
+		repeated := len(below) > 0 && i < len(below[0]) && below[0][i] == cell && !slices.Equal(row, below[0])
+		if cell != "" && (cell[0]-'0' < 10 || strings.ContainsAny(cell, "={") || repeated) || len(row) == 1 && strings.ContainsAny(cell, ",;:") {
 			return 0
 		}
 		if d.layout.Known(cell) {
@@ -125,20 +132,22 @@ func (d *delimited) known(row []string, below [][]string) (score int) {
 		}
 	}
 	all := strings.Join(row, "")
-	if d.sep == ' ' {
-		if score < len(row) || hasDigit(all) {
-			return 0 // words of a sentence
-		}
+	switch {
+	case d.sep == ' ' && (score < len(row) || hasDigit(all)):
+		return 0 // words of a sentence
+	case d.sep == ' ':
 		return score - 1 // "message id" may be one name
+	case score > 0:
+		return 2 * score
 	}
-	if score == 0 && all != "" && !hasDigit(all) && len(below) > 2 && len(row) > 1 && !slices.Contains(row[1:], "") &&
-		!slices.ContainsFunc(below, func(r []string) bool { return !hasDigit(strings.Join(r, "")) }) {
-		return 1
+	named := all != "" && !hasDigit(all) && !slices.Contains(row[1:], "") && len(below) > 2
+	if len(row) == 1 { // a list of single words
+		named = named && len(below) > 4 && !strings.Contains(all+below[0][0], " ")
 	}
-	if len(row) == 1 && score > 0 {
-		return 4
+	if named && !slices.ContainsFunc(below, func(r []string) bool { return !hasDigit(strings.Join(r, "")) }) {
+		return 1 + min(len(row)-1, 1)
 	}
-	return 2 * score
+	return 0
 }
 
 func hasDigit(s string) bool { return strings.ContainsAny(s, "0123456789") }
@@ -217,7 +226,7 @@ func (d *delimited) row() (bool, error) {
 		switch {
 		case filled == 0, d.isHeader():
 			continue
-		case short && (open || len(d.cells) == 1), isTotal(d.cells[0]):
+		case short && (open || len(d.cells) == 1), d.width > 1 && isTotal(d.cells[0]):
 			d.skip()
 			continue
 		case filled > d.width:

@@ -3,7 +3,6 @@ package table
 import (
 	"bufio"
 	"bytes"
-	"compress/bzip2"
 	"errors"
 	"fmt"
 	"io"
@@ -23,7 +22,7 @@ const (
 // decode unpacks r, and turns UTF-16 into UTF-8.
 func decode(r io.Reader) (io.Reader, error) {
 	in := bufio.NewReader(r)
-	head, _ := in.Peek(10) // the next read reports the error
+	head, _ := in.Peek(4) // the next read reports the error
 	is := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
 	var err error
 	switch {
@@ -31,8 +30,6 @@ func decode(r io.Reader) (io.Reader, error) {
 		r, err = gzip.NewReader(in)
 	case is("\x28\xb5\x2f\xfd"):
 		r, err = zstd.NewReader(in, zstd.WithDecoderConcurrency(1)) // so it needs no Close
-	case is("BZh") && bytes.HasSuffix(head, []byte("1AY&SY")):
-		r = bzip2.NewReader(in)
 	case is("PK\x03\x04"), is("\xd0\xcf\x11\xe0"):
 		return nil, errors.New("it is a spreadsheet or a ZIP archive: save it as CSV, or unpack it")
 	default:

@@ -16,7 +16,7 @@ const maxDepth = 64 // of objects and arrays
 type values struct {
 	*Table
 	inArray bool
-	wrapped bool // the array is a part of an object, whose rest is no row
+	wrapper *regexp.Regexp // finds the array within an object, whose rest is no row; nil: there is none
 }
 
 // asJSON takes the file for JSON, if its first lines look so.
@@ -40,35 +40,34 @@ func (t *Table) asJSON(lines [][]byte) bool {
 	}
 	v := &values{Table: t}
 	if at := bytes.Index(t.in.rest, first); !array && first[0] == '{' {
-		if start := wrappedArray(t.in.rest[at:]); start > 0 {
+		if start, key := wrappedArray(t.in.rest[at:]); start > 0 {
 			t.in.lines = int64(bytes.Count(t.in.rest[:at+start], []byte("\n")))
-			t.in.rest, v.inArray, v.wrapped = t.in.rest[at+start:], true, true
+			t.in.rest, v.inArray, v.wrapper = t.in.rest[at+start:], true, regexp.MustCompile(`"`+regexp.QuoteMeta(key)+`"\s*:\s*\[`)
 		}
 	}
 	t.Format, t.parse = "JSON", v.row
 	return true
 }
 
-// wrappedArray returns where the rows begin in a file like {"messages": [...]}; 0 for other files.
-func wrappedArray(head []byte) int {
+// wrappedArray returns where the rows begin in a file like {"messages": [...]}, and the name of
+// their array; 0 for other files. If more objects follow, the array must be the first field.
+func wrappedArray(head []byte) (at int, name string) {
 	dec := json.NewDecoder(bytes.NewReader(head))
-	if dec.Decode(new(json.RawMessage)) == nil && dec.More() {
-		return 0
-	}
+	many := dec.Decode(new(json.RawMessage)) == nil && dec.More()
 	dec = json.NewDecoder(bytes.NewReader(head))
-	var key json.Token
-	for n := 0; ; n++ {
+	for n := 0; !many || n <= 2; n++ {
 		token, err := dec.Token()
 		if err != nil {
-			return 0
+			break
 		}
-		if token == json.Delim('[') && key != "headers" && dec.More() {
-			if at := int(dec.InputOffset()); n == 2 || bytes.HasPrefix(bytes.TrimSpace(head[at:]), []byte("{")) {
-				return at
+		if token == json.Delim('[') && name != "headers" && dec.More() {
+			if at = int(dec.InputOffset()); n == 2 && !many || bytes.HasPrefix(bytes.TrimSpace(head[at:]), []byte("{")) {
+				return at, name
 			}
 		}
-		key = token
+		name, _ = token.(string)
 	}
+	return 0, ""
 }
 
 // row reads the next value.
@@ -79,14 +78,20 @@ func (v *values) row() (bool, error) {
 		case c == '\n':
 			in.lines++
 		case c <= ' ' || c == ',':
-		case c == '[' && !v.inArray && len(v.Sample) == 0 && v.startsArray(), c == '[' && v.Format == "JSON array" && !v.inArray:
+		case c == '[' && !v.inArray && (v.Format == "JSON array" || v.startsArray()):
 			v.inArray, v.Format = true, "JSON array"
-		case c == ']' && v.inArray:
-			if v.inArray = false; v.wrapped {
-				return false, v.afterArray()
+		case c == ']' && v.inArray && v.wrapper != nil:
+			if err := v.nextArray(); err != nil {
+				return false, err
 			}
-		case c == '{', c == '[' && v.startsArray(), v.inArray && c != '/' && c != '#':
-			return v.value()
+			continue
+		case c == ']' && v.inArray:
+			v.inArray = false
+		case c == '{', v.inArray && c != '/' && c != '#':
+			if ok, err := v.value(); ok || err != nil {
+				return ok, err
+			}
+			continue
 		default:
 			if line, _, _ := in.line(); !isRemark(line) {
 				v.skip()
@@ -101,19 +106,27 @@ func (v *values) row() (bool, error) {
 // startsArray tells an array from a line like "[main] WARN".
 func (v *values) startsArray() bool {
 	rest := bytes.TrimLeft(v.in.rest[1:], " \t\r\n")
-	return len(rest) == 0 || bytes.IndexByte([]byte(`{["']-0123456789`), rest[0]) >= 0 && len(v.Sample) == 0
+	return len(v.Sample) == 0 && v.replays < 0 && (len(rest) == 0 || bytes.IndexByte([]byte(`{["']-0123456789`), rest[0]) >= 0)
 }
 
-// afterArray refuses a second array of rows.
-func (v *values) afterArray() error {
-	if v.in.more(); regexp.MustCompile(`"\s*:\s*\[\s*[^\s\]]`).Match(v.in.rest) {
-		return v.errorf("ends one array, and another one follows (extract the one with the messages, for example with jq)")
+// nextArray goes on in the array of the next object. It refuses an array with another name.
+func (v *values) nextArray() error {
+	in := &v.in
+	at := v.wrapper.FindIndex(in.rest)
+	for at == nil && len(in.rest) < MaxRecord/2 && in.more() {
+		at = v.wrapper.FindIndex(in.rest)
 	}
-	v.in.rest, v.in.ended = nil, true
+	if at == nil {
+		if at = []int{0, len(in.rest)}; !in.ended || regexp.MustCompile(`"\s*:\s*\[\s*[^\s\]]`).Match(in.rest) {
+			return v.errorf("ends one array, and more follows (extract the one with the messages, for example with jq)")
+		}
+	}
+	in.lines += int64(bytes.Count(in.rest[:at[1]], []byte("\n")))
+	in.rest = in.rest[at[1]:]
 	return nil
 }
 
-// value parses a row.
+// value parses a row. It reports false for one that it skips.
 func (v *values) value() (bool, error) {
 	for {
 		s := scanner{t: v.Table, b: v.in.rest}
@@ -122,7 +135,7 @@ func (v *values) value() (bool, error) {
 		case '{':
 			ok = s.object(&v.root, 0)
 		case '[':
-			ok = s.array(true, 0)
+			ok = s.array(&v.root, 0)
 		default:
 			ok = s.value(v.child(&v.root, []byte("value")), 0) && (s.at < len(s.b) || v.in.ended)
 		}
@@ -130,6 +143,9 @@ func (v *values) value() (bool, error) {
 		case ok:
 			v.in.rest, v.in.lines = s.b[s.at:], v.in.lines+s.lines
 			return true, nil
+		case s.at < len(s.b) && s.lines == 0 && !v.inArray && len(v.Sample) > 0:
+			v.torn()
+			return false, nil
 		case s.at < len(s.b):
 			v.Line += s.lines
 			return false, v.errorf("is not JSON, near %q", s.b[max(0, s.at-20):min(len(s.b), s.at+10)])
@@ -141,6 +157,23 @@ func (v *values) value() (bool, error) {
 			return false, nil
 		}
 	}
+}
+
+// torn skips a line that its writer did not finish. After a restart, the next row may follow on the
+// same line, and is kept.
+func (v *values) torn() {
+	in := &v.in
+	for bytes.IndexByte(in.rest, '\n') < 0 && in.more() {
+		continue
+	}
+	line, _, _ := bytes.Cut(in.rest, []byte("\n"))
+	start, _, _ := bytes.Cut(line, []byte(":"))
+	if next := bytes.Index(line[1:], start); next >= 0 && len(start) > 1 {
+		line = line[:1+next]
+	}
+	in.rest = in.rest[len(line):]
+	clear(v.Row)
+	v.skip()
 }
 
 // scanner parses one value into the cells of a row. A method that reports false has stopped at what
@@ -204,13 +237,22 @@ func (s *scanner) comma(end byte) bool {
 	return c == ',' || c == end
 }
 
-// array parses an array. Its items are cells only if it is a row.
-func (s *scanner) array(row bool, depth int) bool {
+// array parses the array of a column. Its items are cells if it is a row, or kcat's headers: names
+// and values in turns.
+func (s *scanner) array(of *Column, depth int) bool {
 	s.at++
 	for n := 1; s.next() != ']'; n++ {
 		var c *Column
-		if row {
+		if of == &s.t.root {
 			c = s.t.numbered(n)
+		} else if of != nil && of.Label == "headers" && s.next() == '"' {
+			name, ok := s.scalar()
+			if !ok || !s.comma(']') {
+				return false
+			} else if s.next() == ']' {
+				break
+			}
+			c = s.t.child(of, name)
 		}
 		if !s.value(c, depth) || !s.comma(']') {
 			return false
@@ -229,7 +271,7 @@ func (s *scanner) value(c *Column, depth int) (ok bool) {
 		ok = depth < maxDepth && s.object(c, depth+1)
 		cell = s.b[from:s.at]
 	case '[':
-		ok = depth < maxDepth && s.array(false, depth+1)
+		ok = depth < maxDepth && s.array(c, depth+1)
 		cell = s.b[from:s.at]
 	default:
 		if cell, ok = s.scalar(); first == 'n' || first == 'N' && string(cell) == "None" {

@@ -8,10 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
+	"strings"
 )
 
-// Bounds of the sample, and of the columns. Later columns are ignored.
+// Bounds of the sample, and of the columns. Later columns are ignored, unless their names are known.
 const (
 	sampleRows  = 2000
 	sampleBytes = 8 << 20
@@ -25,6 +27,9 @@ type Layout struct {
 	Known func(name string) bool
 	// Format is the format of `kcat -f` that wrote the lines. Empty: the content decides.
 	Format string
+	// IsSentence reports whether a cell is a line of a program's log, as "message" may be. Such a
+	// column is read as lines of text are. nil: none is.
+	IsSentence func(cell string) bool
 	// Prose says that the lines are sentences, unless a header or JSON names their parts.
 	Prose bool
 }
@@ -44,9 +49,11 @@ type Column struct {
 
 // Table is a file that is being read.
 type Table struct {
-	Format  string // for people: "CSV", "JSON"
-	Columns []*Column
-	Sample  [][]string // the first rows; see Cell
+	Format string // for people: "CSV", "JSON"
+	// Sentence is the column whose words have columns of their own; nil: there is none.
+	Sentence *Column
+	Columns  []*Column
+	Sample   [][]string // the first rows; see Cell
 	// Row has the cells of the row that Next has found, by the index of their columns. They are
 	// valid until the next call. A cell that is missing or null is empty.
 	Row  [][]byte
@@ -62,6 +69,7 @@ type Table struct {
 	replays int     // how many rows of Sample Next has returned; -1: Sample is being read
 	scratch []byte  // for cells that differ from their text in the file
 	nested  []*Column
+	words   *lines // splits Sentence, if that is a cell
 	err     error
 }
 
@@ -85,15 +93,54 @@ func Open(r io.Reader, layout Layout) (*Table, error) {
 		return nil, err
 	}
 	for size := 0; len(t.Sample) < sampleRows && size < sampleBytes && t.read(); {
-		row := make([]string, len(t.Row))
-		for i, cell := range t.Row {
-			row[i] = string(cell)
-			size += len(cell)
-		}
-		t.Sample, t.lines = append(t.Sample, row), append(t.lines, t.Line)
+		row := t.copyRow()
+		t.Sample, t.lines, size = append(t.Sample, row), append(t.lines, t.Line), size+len(strings.Join(row, ""))
 	}
+	t.findSentence()
 	t.replays = 0
 	return t, t.err
+}
+
+func (t *Table) copyRow() []string {
+	row := make([]string, len(t.Row))
+	for i, cell := range t.Row {
+		row[i] = string(cell)
+	}
+	return row
+}
+
+func (t *Table) loadRow(row []string) {
+	clear(t.Row)
+	for i, cell := range row {
+		if cell != "" {
+			t.Row[i] = []byte(cell)
+		}
+	}
+}
+
+// findSentence looks for a column of log lines, and splits those of the sample.
+func (t *Table) findSentence() {
+	if t.Sentence != nil || t.layout.IsSentence == nil {
+		return
+	}
+	head := t.Sample[:min(len(t.Sample), 100)]
+	for _, c := range t.Columns {
+		others := slices.DeleteFunc(slices.Clone(head), func(row []string) bool { return c.children == nil && t.layout.IsSentence(Cell(row, c)) })
+		if 4*len(others) < len(head) {
+			t.Sentence, t.words = c, newLines(t)
+			for i, row := range t.Sample {
+				t.loadRow(row)
+				t.expand()
+				t.Sample[i] = t.copyRow()
+			}
+			return
+		}
+	}
+}
+
+// Close frees the buffers. Columns and the counts stay.
+func (t *Table) Close() {
+	t.in, t.parse, t.words, t.scratch, t.Row, t.Sample, t.lines = input{}, nil, nil, nil, nil, nil, nil
 }
 
 // choose sets the format, by the first lines.
@@ -126,10 +173,7 @@ func (t *Table) Next() bool {
 	if t.replays == len(t.Sample) {
 		return t.read()
 	}
-	clear(t.Row)
-	for i, cell := range t.Sample[t.replays] {
-		t.Row[i] = []byte(cell)
-	}
+	t.loadRow(t.Sample[t.replays])
 	t.Line = t.lines[t.replays]
 	t.replays++
 	return true
@@ -149,6 +193,15 @@ func (t *Table) read() bool {
 	if t.err = cmp.Or(t.in.err, err); !ok || t.err != nil {
 		return false
 	}
+	t.expand()
+	return true
+}
+
+// expand fills the columns that are parts of a cell.
+func (t *Table) expand() {
+	if t.words != nil {
+		t.words.split(Uncoloured(t.Row[t.Sentence.Index]))
+	}
 	for i := 0; t.replays < 0 && i < len(t.Row); i++ {
 		if c := t.Columns[i]; !c.objects && c.children == nil && bytes.HasPrefix(t.Row[i], []byte("{")) {
 			c.objects, t.nested = true, append(t.nested, c)
@@ -159,7 +212,6 @@ func (t *Table) read() bool {
 			(&scanner{t: t, b: cell}).object(c, 1) // if it is no JSON after all, it is still a text
 		}
 	}
-	return true
 }
 
 // skip counts the present line as one that is no row.
@@ -185,7 +237,7 @@ func (t *Table) add(parent *Column, label string) *Column {
 // child returns the column with a label, and adds it if it is new; nil if there are too many.
 func (t *Table) child(parent *Column, label []byte) *Column {
 	c := parent.children[string(label)]
-	if c == nil && len(t.Columns) < maxColumns {
+	if c == nil && (len(t.Columns) < maxColumns || parent == &t.root && len(t.Columns) < 2*maxColumns && t.layout.Known(string(label))) {
 		if parent.children == nil {
 			parent.children = make(map[string]*Column)
 		}

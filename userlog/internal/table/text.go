@@ -11,10 +11,14 @@ import (
 
 // Labels of the columns that lines of text have beside their own.
 const (
-	Line     = "line"      // the line after its time
-	Rest     = "rest"      // what follows the last labelled value, or the words that look like fields
-	Words    = "words"     // the words before Rest that belong to no label
-	LastWord = "last word" // of the line
+	Line   = "line"   // the line after its time
+	Rest   = "rest"   // what follows the last labelled value, or the words that look like fields
+	Words  = "words"  // the words before Rest that belong to no label
+	Quoted = "quoted" // the first text in quotes
+	// Of the words that belong to no label, the first and the last one with a digit. Their place may
+	// differ from line to line.
+	FirstNumber = "first number"
+	LastNumber  = "last number"
 )
 
 // maxWords is how many words of a line have columns of their own.
@@ -29,21 +33,32 @@ type lines struct {
 	words   []byte
 	numbers [maxWords + 1]*Column
 
-	time, whole, rest, free, last *Column
+	time, whole, rest, free, quoted, first, last *Column
 }
 
 func newLines(t *Table) *lines {
 	l := &lines{
 		Table: t, known: make(map[string]bool),
-		place: regexp.MustCompile(`^(?:([\w.-]+?)[-/:\[])?\[?(\d+)]?@(\d+)$`),
+		place: regexp.MustCompile(`^(?:(?:([\w.-]+?)[-/:\[])?\[?(\d+)]?@(\d+)|([a-zA-Z][\w.-]*)[/:](\d+)[/:](\d+))$`),
 	}
-	l.whole, l.rest, l.free, l.last = l.column(Line), l.column(Rest), l.column(Words), l.column(LastWord)
+	l.whole, l.rest, l.free = l.column(Line), l.column(Rest), l.column(Words)
+	l.quoted, l.first, l.last = l.column(Quoted), l.column(FirstNumber), l.column(LastNumber)
 	return l
 }
 
-func (t *Table) column(label string) *Column { return t.child(&t.root, []byte(label)) }
+// column returns a column of the table's own, also beyond the limit.
+func (t *Table) column(label string) *Column {
+	if c := t.child(&t.root, []byte(label)); c != nil {
+		return c
+	}
+	t.root.children[label] = t.add(&t.root, label)
+	return t.root.children[label]
+}
 
-func (t *Table) asText() { t.Format, t.parse = "text", newLines(t).row }
+func (t *Table) asText() {
+	l := newLines(t)
+	t.Format, t.parse, t.Sentence = "text", l.row, l.whole
+}
 
 // labelled reports whether most lines have a value with a known label outside of JSON.
 func (t *Table) labelled(all [][]byte) bool {
@@ -129,14 +144,24 @@ func (l *lines) split(line []byte) {
 			continue
 		}
 		word, after := cutWord(line)
-		l.words = append(append(l.words, word...), ' ')
-		if n++; n <= maxWords {
-			if l.numbers[n] == nil {
-				l.numbers[n] = l.numbered(n)
-			}
-			l.set(l.numbers[n], word)
+		if isQuoted(line) && l.Row[l.quoted.Index] != nil { // a later one may have labels
+			line = line[1:]
+			continue
+		} else if isQuoted(line) {
+			l.set(l.quoted, word)
+		} else if i := bytes.IndexAny(word, "([/"); i >= 0 && l.startsLabel(line[bytes.IndexAny(line, "([/")+1:]) { // meta(partition=0
+			word, after = word[:i], line[bytes.IndexAny(line, "([/")+1:]
+		} else if key, value, ok := bytes.Cut(word, []byte(":")); ok && n == 0 && len(after) == 0 { // kcat -K:
+			n++
+			l.word(n, key)
+			word = value
 		}
-		l.Row[l.last.Index], line = word, trim(after)
+		if !isQuoted(line) && line[0] != '[' { // a thread's name, for example
+			l.words = append(append(l.words, word...), ' ')
+		}
+		n++
+		l.word(n, word)
+		line = trim(after)
 	}
 	if rest == nil {
 		before = len(l.words)
@@ -149,27 +174,60 @@ func (l *lines) split(line []byte) {
 	l.set(l.free, trim(l.words[:before]))
 }
 
+// word fills the cells of the nth word that belongs to no label.
+func (l *lines) word(n int, word []byte) {
+	if n <= maxWords {
+		if l.numbers[n] == nil {
+			l.numbers[n] = l.numbered(n)
+		}
+		l.set(l.numbers[n], word)
+	}
+	if bytes.ContainsAny(word, "0123456789") {
+		l.set(l.first, word)
+		l.Row[l.last.Index] = word
+	}
+}
+
+// startsLabel reports whether a text begins like name= or like offset(.
+func (l *lines) startsLabel(text []byte) bool {
+	end := bytes.IndexAny(text, "=( ")
+	return end > 0 && (text[end] == '=' && text[0]|' '-'a' < 26 || text[end] == '(' && l.isKnown(text[:end]))
+}
+
+// isQuoted reports whether a line begins with a text in quotes, as Python's bytes do too.
+func isQuoted(line []byte) bool {
+	if len(line) > 2 && line[0] == 'b' {
+		line = line[1:]
+	}
+	return len(line) > 1 && (line[0] == '"' || line[0] == '\'') && bytes.IndexByte(line[1:], line[0]) >= 0
+}
+
 // cutWord splits off the first word, without its punctuation, or a text in quotes.
 func cutWord(line []byte) (word, rest []byte) {
-	if len(line) > 1 && (line[0] == '"' || line[0] == '\'') {
-		if end := bytes.IndexByte(line[1:], line[0]); end >= 0 {
-			return line[1 : 1+end], bytes.TrimLeft(line[2+end:], ",;:)")
-		}
+	if isQuoted(line) {
+		line = bytes.TrimPrefix(line, []byte("b"))
+		word, rest, _ = bytes.Cut(line[1:], line[:1])
+		return word, bytes.TrimLeft(rest, ",;:).")
 	}
 	end := 0
 	for end < len(line) && line[end] != ' ' && line[end] != '\t' {
 		end++
 	}
-	for word = line[:end]; len(word) > 1 && strings.IndexByte(",;:)", word[len(word)-1]) >= 0; {
+	for word = line[:end]; len(word) > 1 && strings.IndexByte(",;:.)]'\"", word[len(word)-1]) >= 0; {
 		word = word[:len(word)-1]
+	}
+	for len(word) > 1 && word[0] == '[' {
+		word = word[1:]
 	}
 	return word, line[end:]
 }
 
 // label reads a labelled value at the beginning of a line: any=1, offset:5, offset: 5, offset 5,
-// [2] for a partition, or topic-2@5. It returns what follows.
+// offset(5), [2] for a partition, topic-2@5 or topic/2/5. It returns what follows.
 func (l *lines) label(line []byte) (rest []byte, ok bool) {
-	line = bytes.TrimPrefix(line, []byte("("))
+	if line[0] == '(' || line[0] == '[' && l.startsLabel(line[1:]) {
+		line = line[1:]
+	}
 	end := 0
 	for end < len(line) && (line[end]|' '-'a' < 26 || line[end]-'0' < 10 || line[end] == '_' || line[end] == '.' || line[end] == '-') {
 		end++
@@ -183,6 +241,10 @@ func (l *lines) label(line []byte) (rest []byte, ok bool) {
 		after = after[1:]
 	case (spaced[0] == ':' || spaced[0] == '=') && l.isKnown(name):
 		after = bytes.TrimLeft(spaced[1:], " ")
+	case after[0] == '(' && l.isKnown(name) && !l.startsLabel(after[1:]) && bytes.IndexByte(after, ')') > 0:
+		value, rest, _ := bytes.Cut(after[1:], []byte(")"))
+		l.set(l.child(&l.root, name), value)
+		return bytes.TrimLeft(rest, "/,"), true
 	case after[0] == ' ' && l.isKnown(name) && l.isValue(name, spaced):
 		after = bytes.TrimPrefix(spaced, []byte("#"))
 	default:
@@ -206,7 +268,7 @@ func (l *lines) label(line []byte) (rest []byte, ok bool) {
 // must have a digit: "message sent" names no message.
 func (l *lines) isValue(name, line []byte) bool {
 	word, _ := cutWord(line)
-	if bytes.ContainsAny(word, "={") {
+	if bytes.ContainsAny(word, "={") || isQuoted(line) && isProse(string(name)) && l.Row[l.quoted.Index] == nil {
 		return false
 	}
 	return bytes.ContainsAny(word, "0123456789") || bytes.EqualFold(name, []byte("topic")) || bytes.EqualFold(name, []byte("key")) || bytes.EqualFold(name, []byte("group"))
@@ -215,14 +277,14 @@ func (l *lines) isValue(name, line []byte) bool {
 // position reads where a message is, as Kafka's tools print it.
 func (l *lines) position(line []byte) (rest []byte, ok bool) {
 	word, rest := cutWord(line)
-	if n := len(word); n > 2 && word[0] == '[' && word[n-1] == ']' && len(bytes.Trim(word, "[]0123456789")) == 0 {
+	if len(line) > 0 && line[0] == '[' && len(word) > 0 && len(bytes.Trim(word, "0123456789")) == 0 {
 		next, _ := cutWord(trim(rest))
 		if at := string(next); at == "at" || at == "offset" || strings.HasPrefix(at, "@") { // else it may be a process id
-			l.set(l.column("partition"), word[1:n-1])
+			l.set(l.column("partition"), word)
 			return rest, true
 		}
 	}
-	if bytes.IndexByte(word, '@') < 0 {
+	if bytes.IndexByte(word, '@') < 0 && (len(rest) == 0 || bytes.Count(word, []byte(":"))+bytes.Count(word, []byte("/")) != 2) || isQuoted(line) {
 		return nil, false
 	}
 	if len(word) > 1 && word[0] == '@' && word[1]-'0' < 10 {
@@ -230,9 +292,9 @@ func (l *lines) position(line []byte) (rest []byte, ok bool) {
 		return rest, true
 	}
 	m := l.place.FindSubmatch(word)
-	for i, label := range []string{"topic", "partition", "offset"} {
-		if m != nil && len(m[i+1]) > 0 {
-			l.set(l.column(label), m[i+1])
+	for i := 1; i < len(m); i++ {
+		if len(m[i]) > 0 {
+			l.set(l.column([]string{"topic", "partition", "offset"}[(i-1)%3]), m[i])
 		}
 	}
 	return rest, m != nil
