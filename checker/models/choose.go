@@ -1,0 +1,243 @@
+package models
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/histories/jepsen"
+)
+
+// harmless reports whether a function changes no data in any workload.
+func harmless(f string) bool {
+	return slices.Contains([]string{"crash", "debug-topic-partitions", "sleep", "log"}, f)
+}
+
+// choose returns the model that the options name, or else the only one that fits.
+func choose(h *jepsen.History, opts Options) (model, error) {
+	name := opts.Model
+	if name != "" && !slices.Contains(Names(), name) {
+		return model{}, unknownModel(name)
+	}
+	if o, what := transaction(h); o != nil && (name != "multi-register" || what != registers) {
+		return model{}, misfit(o, "the history has %s, and assay judges no transactions: use Elle", what)
+	}
+	if name == "" {
+		switch fit := fitting(h); len(fit) {
+		case 0:
+			return model{}, fmt.Errorf("no model fits ops with the functions %.200s (want --as %s)", strings.Join(functionsOf(h), ", "), oneOf(Names()))
+		case 1:
+			name = fit[0]
+		default:
+			return model{}, fmt.Errorf("several models fit: choose one with --as %s", oneOf(fit))
+		}
+	}
+	if opts.Initial != "" && !strings.HasSuffix(name, "register") && name != "counter" && name != "bank" {
+		return model{}, fmt.Errorf("the model %s begins empty: leave --initial out", name)
+	}
+	return all()[slices.Index(Names(), name)], nil
+}
+
+func unknownModel(name string) error {
+	if slices.Contains([]string{"list-append", "rw-register", "long-fork", "txn", "comments"}, name) {
+		return errors.New(name + " is a test of transactions, and assay judges none: use Elle or Jepsen")
+	}
+	return fmt.Errorf("unknown model %q (want %s)", name, oneOf(Names()))
+}
+
+func oneOf(names []string) string {
+	last := len(names) - 1
+	if last == 0 {
+		return names[0]
+	}
+	return strings.Join(names[:last], ", ") + " or " + names[last]
+}
+
+// instead ends an error with the models that fit, if any do.
+func instead(h *jepsen.History) string {
+	if fit := fitting(h); len(fit) > 0 {
+		return " (want --as " + oneOf(fit) + ")"
+	}
+	return ""
+}
+
+const registers = "transactions over registers (rw-register or long-fork)"
+
+// transaction returns the first op that is a transaction, and says of which kind.
+func transaction(h *jepsen.History) (first *op, what string) {
+	for i := range h.Ops {
+		o := &h.Ops[i]
+		if o.F != "txn" && o.F != "read" && o.F != "write" {
+			continue
+		}
+		steps := 0
+		for step := range o.In.Items() {
+			switch steps++; head(step) {
+			case "append":
+				return o, "transactions over lists (list-append)"
+			case "r", "w":
+				first, what = cmp.Or(first, o), registers
+			case "send", "poll":
+				if steps > 1 {
+					return o, "transactions that send and poll (:f :txn)"
+				}
+			}
+		}
+	}
+	return first, what
+}
+
+// head returns the function of a micro-op such as [:send 0 1].
+func head(step jepsen.Value) string {
+	for f := range step.Items() {
+		return f.Text()
+	}
+	return ""
+}
+
+func functionsOf(h *jepsen.History) []string {
+	seen := make(map[string]bool)
+	var fs []string
+	for i := range h.Ops {
+		if f := h.Ops[i].F; !seen[f] && !harmless(f) {
+			seen[f], fs = true, append(fs, f)
+		}
+	}
+	return fs
+}
+
+// fitting returns the models that have every function of a history, and fit its values.
+func fitting(h *jepsen.History) (names []string) {
+	fs, s := functionsOf(h), shapeOf(h)
+	for _, m := range all() {
+		known := m.functions()
+		if slices.ContainsFunc(fs, func(f string) bool { return known[f] == "" }) {
+			continue
+		}
+		fits := true
+		switch m.name {
+		case "register":
+			fits = !s.microOps && (!s.lists || s.listsWritten) // else a table whose rows are written one by one
+		case "cas-register":
+			fits = slices.Contains(fs, "cas")
+		case "multi-register":
+			fits = s.microOps && !s.messages
+		case "log":
+			fits = s.messages || !s.microOps
+		case "set":
+			fits = !s.numbers && !s.maps
+		case "set-full", "linearizable-set":
+			fits = !s.numbers && !s.maps && !s.readOnce // then set says all
+		case "counter":
+			fits = !s.lists && !s.maps
+		case "bank":
+			fits = !s.lists && !s.numbers
+		}
+		if fits {
+			names = append(names, m.name)
+		}
+	}
+	return names
+}
+
+// shape is what the values of a history look like.
+type shape struct {
+	numbers, lists, maps bool // what reads return
+	listsWritten         bool
+	readOnce             bool // no key has a read but its last op
+	microOps, messages   bool // values are lists of steps; those send or poll
+}
+
+func shapeOf(h *jepsen.History) shape {
+	copies := slices.Clone(h.Ops)
+	ops := make([]*op, len(copies))
+	s := shape{readOnce: true}
+	for i := range copies {
+		ops[i] = &copies[i]
+	}
+	groups, _ := byKey(ops, false) // fails only if keys are demanded
+	for _, group := range groups {
+		for i, o := range group {
+			for step := range o.In.Items() {
+				f := head(step)
+				s.messages = s.messages || f == "send" || f == "poll"
+				s.microOps = s.microOps || s.messages || f == "read" || f == "write"
+			}
+			s.listsWritten = s.listsWritten || o.F == "write" && o.In.IsList()
+			if strings.HasSuffix(o.F, "read") && isOK(o) {
+				_, number := o.Out.Int()
+				s.numbers, s.lists, s.maps = s.numbers || number, s.lists || o.Out.IsList(), s.maps || o.Out.IsMap()
+				s.readOnce = s.readOnce && i == len(group)-1
+			}
+		}
+	}
+	return s
+}
+
+// byKey groups ops by their keys: those of a field :key, or of jepsen.independent, which makes
+// [key value] of each value. It takes the key out of the values.
+func byKey(ops []*op, independent bool) ([][]*op, error) {
+	switch {
+	case independent || hasTuples(ops):
+		for _, o := range ops {
+			if err := untuple(o); err != nil {
+				return nil, err
+			}
+		}
+	case !slices.ContainsFunc(ops, func(o *op) bool { return o.Key != "" }):
+		return [][]*op{ops}, nil
+	}
+	var groups [][]*op
+	index := make(map[jepsen.Value]int)
+	for _, o := range ops {
+		o.Key = cmp.Or(o.Key, jepsen.Nil)
+		i, ok := index[o.Key]
+		if !ok {
+			i, index[o.Key], groups = len(groups), len(groups), append(groups, nil)
+		}
+		groups[i] = append(groups[i], o)
+	}
+	return groups, nil
+}
+
+// stores reports whether a function takes a value, and returns nothing.
+func stores(f string) bool {
+	return slices.Contains([]string{"write", "cas", "add", "broadcast", "enqueue", "put", "append", "transfer"}, f)
+}
+
+// hasTuples reports whether all values are [key value]. A register or a set may hold pairs too, so
+// some op has to show that the first item is a key.
+func hasTuples(ops []*op) bool {
+	shown := false
+	for _, o := range ops {
+		key, value, ok := o.In.Pair()
+		if !ok || key.IsList() && o.F == "txn" {
+			return false
+		}
+		if _, _, ok := value.Pair(); o.F == "cas" && !ok {
+			return false
+		}
+		if again, _, _ := o.Out.Pair(); isOK(o) && !stores(o.F) && o.Out != jepsen.Nil && again != key {
+			return false
+		}
+		shown = shown || o.F == "cas" || !stores(o.F)
+	}
+	return shown
+}
+
+func untuple(o *op) error {
+	key, in, hasIn := o.In.Pair()
+	again, out, hasOut := o.Out.Pair()
+	if o.Key = cmp.Or(key, again); !hasIn && !hasOut && isOK(o) {
+		return misfit(o, "the value %s has no key (want [key value] with --independent)", o.In.Short())
+	}
+	if hasIn {
+		o.In = in
+	}
+	if hasOut {
+		o.Out = out
+	}
+	return nil
+}

@@ -1,0 +1,197 @@
+package models
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/jepsen"
+)
+
+// consumer is what the history says about the consumer of one process.
+type consumer struct {
+	// keys are those that it asked for; nil: the history does not say.
+	keys []*partition
+	// subscribed: the system chooses its partitions, and may move it between any two polls.
+	subscribed bool
+	last       map[*partition]record // where it stands, if that is known
+	finals     map[*partition]*finalRead
+	idle       *op // its last poll of nothing, while keys is nil
+}
+
+// finalRead is a read from the start of a partition, in chunks.
+type finalRead struct {
+	first   *op
+	next    int64
+	records []record
+}
+
+// consumers follows each consumer through its polls.
+func (l *logs) consumers(ops []*op) {
+	for _, p := range l.partitions {
+		p.offsets = slices.Sorted(maps.Keys(p.claims))
+	}
+	all := make(map[jepsen.Value]*consumer)
+	var idle *op
+	for _, o := range ops {
+		c := all[o.Process]
+		if c == nil || o.F == "crash" {
+			c = &consumer{last: make(map[*partition]record), finals: make(map[*partition]*finalRead)}
+			all[o.Process] = c
+		}
+		switch {
+		case o.F == "assign" || o.F == "subscribe":
+			l.assign(c, o)
+		case o.F != "poll" && (o.F != "txn" || head(lastOf(slices.Collect(o.In.Items()))) != "poll"):
+			if moved(o.More.Get("rebalance-log")) {
+				clear(c.last)
+			}
+		case !isOK(o):
+			clear(c.last) // the client may have got further than the history shows
+		default:
+			l.poll(c, o)
+			if c.idle == o {
+				idle = o
+			}
+		}
+	}
+	for _, p := range l.partitions {
+		if idle != nil && !p.exact && (p.idle == nil || p.idle.Call < idle.Call) {
+			p.idle = idle
+		}
+	}
+}
+
+// assign changes the partitions of a consumer. It keeps its position in those that it had.
+func (l *logs) assign(c *consumer, o *op) {
+	if o.Type == histories.Fail {
+		return
+	}
+	c.keys = []*partition{}
+	for key := range o.In.Items() {
+		c.keys = append(c.keys, l.partition(key))
+	}
+	anew := c.subscribed || o.F == "subscribe" || !isOK(o) || o.More.Get("seek-to-beginning?") == "true"
+	maps.DeleteFunc(c.last, func(p *partition, _ record) bool { return anew || !slices.Contains(c.keys, p) })
+	c.subscribed = o.F == "subscribe"
+}
+
+// moved reports whether a :rebalance-log has an event. Clients write it in several shapes.
+func moved(log jepsen.Value) bool {
+	for item := range log.Items() {
+		if log.IsList() || moved(item) {
+			return true
+		}
+	}
+	return false
+}
+
+// poll judges the order of what a poll returned.
+func (l *logs) poll(c *consumer, o *op) {
+	batches, rebalanced := l.polled[o], moved(o.More.Get("rebalance-log"))
+	from, exact := o.More.Get("from").Int()
+	if c.subscribed || rebalanced {
+		clear(c.last)
+	}
+	for _, b := range batches {
+		if l.key = b.key; exact {
+			start, _ := o.More.Get("start").Int()
+			b.exact, c.last[b.partition] = true, record{offset: max(from, start) - 1}
+			l.finalChunk(c, o, b)
+		}
+		for _, r := range b.records {
+			if before, ok := c.last[b.partition]; ok && !rebalanced && !b.resent && r.offset != histories.Unset {
+				l.follows(b.partition, before, r)
+			}
+			if c.last[b.partition] = r; r.offset == histories.Unset {
+				delete(c.last, b.partition)
+			}
+		}
+	}
+	// A poll may return only some of its partitions, so only a poll of nothing shows their ends.
+	if exact || slices.ContainsFunc(batches, func(b batch) bool { return len(b.records) > 0 }) {
+		return
+	}
+	if c.keys == nil {
+		c.idle = o
+	}
+	for _, p := range c.keys {
+		p.idle = o
+	}
+}
+
+// follows checks that r is the next message after another one. An offset with no known message may
+// be a gap, as in Kafka's logs.
+func (l *logs) follows(p *partition, before, r record) {
+	if r.offset == before.offset+1 {
+		return
+	}
+	next, _ := slices.BinarySearch(p.offsets, before.offset+1)
+	switch {
+	case r.offset <= before.offset:
+		l.found(checker.NonmonotonicPoll, r.value, []*op{before.by, r.by}, "process %s was past offset %d, and then read offset %d (%s)",
+			r.by.Process, before.offset, r.offset, r.by)
+	case p.offsets[next] < r.offset:
+		skipped := p.claims[p.offsets[next]]
+		l.found(checker.PollSkip, skipped.value, []*op{before.by, r.by, skipped.by}, "process %s went from offset %d to %d (%s), over %s at offset %d (%s)",
+			r.by.Process, before.offset, r.offset, r.by, skipped.value, skipped.offset, skipped.by)
+	}
+}
+
+// finalChunk adds a poll to the final read of its consumer, if it is a part of one.
+func (l *logs) finalChunk(c *consumer, o *op, b batch) {
+	from, _ := o.More.Get("from").Int()
+	start, _ := o.More.Get("start").Int()
+	end, ok := o.More.Get("end").Int()
+	if !ok || o.More.Get("final?") != "true" {
+		return
+	}
+	if from == 0 {
+		c.finals[b.partition] = &finalRead{first: o}
+	}
+	f := c.finals[b.partition]
+	if f == nil || from > f.next {
+		return
+	}
+	b.start, f.next, f.records = max(b.start, start), max(f.next, start), append(f.records, b.records...)
+	for _, r := range b.records {
+		f.next = max(f.next, r.offset+1)
+	}
+	if f.next < end {
+		if len(b.records) == 0 {
+			b.idle = o
+		}
+		return
+	}
+	for _, r := range f.records {
+		r.inFinal = true
+	}
+	if f.records = nil; b.final == nil || b.final.Call < f.first.Call {
+		b.final = f.first
+	}
+}
+
+// producers checks that the messages of each process have growing offsets. With a final read, so
+// must any two of which one was acknowledged before the other was sent.
+func (l *logs) producers(p *partition) {
+	sent := slices.DeleteFunc(slices.Clone(p.messages), func(m *message) bool {
+		return m.offset == histories.Unset || m.lost || m.offset < p.start || len(m.places) == 1 && m.places[0].offset != m.offset
+	})
+	slices.SortStableFunc(sent, func(a, b *message) int { return cmp.Compare(a.send.Call, b.send.Call) })
+	last := make(map[jepsen.Value]*message)
+	var spans []span
+	for _, m := range sent {
+		if before := last[m.send.Process]; before != nil && m.offset <= before.offset {
+			l.found(checker.NonmonotonicSend, m.value, []*op{before.send, m.send}, "process %s sent %s to offset %d (%s), and then %s to offset %d (%s)",
+				m.send.Process, before.value, before.offset, before.send, m.value, m.offset, m.send)
+		}
+		if last[m.send.Process] = m; p.final != nil {
+			spans = append(spans, span{m.send.Call, m.send.Return, int(m.offset), int(m.offset), m.send})
+		}
+	}
+	if first, second := inversion(spans); first != nil {
+		l.found(checker.Nonlinearizable, "", []*op{first, second}, "%s was acknowledged before %s began, but has a higher offset", first, second)
+	}
+}
