@@ -117,7 +117,7 @@ func TestCommandLineIsKept(t *testing.T) {
 func jsonResults() map[string]any {
 	return map[string]any{
 		"run": judge.Summary{}, "check": checkResult{}, "check --sent": userlog.Result{}, "compare": experiment.Compared{}, "fixed": fixed.Result{}, "shrink": shrinkResult{},
-		"matrix": report.Matrix{}, "bench broker": benchResult{}, "bench failover": failoverResult{}, "bench recovery": recoveryResult{},
+		"check --as": asResult{}, "matrix": report.Matrix{}, "bench broker": benchResult{}, "bench failover": failoverResult{}, "bench recovery": recoveryResult{},
 		"admin status dledger": groupsStatus[node.Status]{}, "admin status isr": clusterStatus{}, "admin status master-slave": groupsStatus[node.GroupStatus]{},
 	}
 }

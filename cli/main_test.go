@@ -144,7 +144,7 @@ var badInputs = []struct{ args, want string }{
 	{"check .", "not a run directory"},
 	{"check bad.jsonl --assume frob", "--assume \"frob\" (want key=value"},
 	{"check bad.jsonl --assume frob=1 --assume frob=2", "--assume frob is given twice"},
-	{"check jepsen.edn", "it looks like a Jepsen history in EDN"},
+	{"check jepsen.edn", "jepsen.edn: line 1: an op without a function"},
 	{"show jepsen.edn --message 1", "it looks like a Jepsen history in EDN"},
 	{"show nowhere --message 1", "does not exist"},
 	{"show bad.jsonl", "show needs one of --message VALUE, --anomaly N or --topology"},

@@ -51,6 +51,24 @@ type Op struct {
 // Last returns where the file says the most about op: its completion, or else its invocation.
 func (op *Op) Last() Place { return cmp.Or(op.Done, op.Invoke) }
 
+// String returns op in one line: its process, function, value and result.
+func (op *Op) String() string {
+	text := op.F
+	if op.Process != "" {
+		text = "process " + op.Process.Short() + " " + text
+	}
+	if op.In != Nil {
+		text += " " + op.In.Short()
+	}
+	if op.Done.Line == 0 {
+		return text + ": never completed"
+	}
+	if text += ": " + op.Type.String(); op.Out != op.In {
+		text += " " + op.Out.Short()
+	}
+	return text
+}
+
 // History is what a file holds.
 type History struct {
 	Format  string   // for people
@@ -60,7 +78,10 @@ type History struct {
 }
 
 // event is an invocation or a completion.
-type event struct{ typ, f, process, value, key, index, more Value }
+type event struct {
+	typ, f, process, value, key, index, more Value
+	own                                      bool // it has the field p of assay's own format
+}
 
 // reader puts events together.
 type reader struct {
@@ -184,7 +205,7 @@ func (r *reader) op(inside bool) error {
 	case errors.Is(err, errCutShort) && !inside && r.events > 0 && !bytes.Contains(bytes.TrimSpace(r.data[start:]), []byte("\n")):
 		r.note("line %d is cut short, and is left out", r.lineAt(start))
 		return nil
-	case err == nil && r.events == 0 && e.typ == "" && e.f == "":
+	case err == nil && r.events == 0 && (e.typ == "" && e.f == "" || e.own && e.process == ""):
 		return ErrNoHistory
 	case err == nil:
 		err = r.add(&e, r.lineAt(start))
@@ -256,6 +277,8 @@ func (r *reader) set(e *event, name, value []byte) bool {
 		e.value = Value(value)
 	case "index":
 		e.index = Value(value)
+	case "p":
+		e.own = r.json
 	default:
 		return false
 	}

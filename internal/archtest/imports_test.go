@@ -29,6 +29,7 @@ type layer struct {
 // error. Arrows go down only.
 var layers = []layer{
 	{of: "histories/histtest", may: []string{"histories"}, why: "it makes histories for tests"},
+	{of: "histories/jepsen", may: []string{"=histories"}, why: "it reads and writes a format, and judges nothing"},
 	{of: "histories", may: nil, why: "histories import the standard library only"},
 
 	{of: "checker/recorded", may: []string{"histories"}, why: "a run is what was recorded, and judges nothing", libs: true},

@@ -1,0 +1,150 @@
+package models_test
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/models"
+	"github.com/assay-project/assay/histories/jepsen"
+)
+
+// groundtruth returns the folder with the test data of Knossos, Elle, elle-cli and Jepsen. Their
+// licence is not ours, so it lies beside the checkout.
+func groundtruth(t *testing.T) string {
+	t.Helper()
+	dir := cmp.Or(os.Getenv("ASSAY_GROUNDTRUTH"), filepath.Join("..", "..", "..", "shared", "groundtruth"))
+	if _, err := os.Stat(dir); err != nil {
+		require.Empty(t, os.Getenv("ASSAY_GROUNDTRUTH"), "it names no folder")
+		t.Skipf("NOT TESTED: the known verdicts of other tools' histories: there is no %s, and no ASSAY_GROUNDTRUTH", dir)
+	}
+	return dir
+}
+
+func judgeFile(t *testing.T, path, model string) (*models.Result, error) {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	require.NoError(t, err)
+	h, err := jepsen.Read(data)
+	require.NoError(t, err, path)
+	return models.Check(t.Context(), h, models.Options{Model: model})
+}
+
+func verdictOf(good bool) checker.Verdict {
+	if good {
+		return checker.Valid
+	}
+	return checker.Invalid
+}
+
+// expect judges the n files of a pattern.
+func expect(t *testing.T, pattern string, n int, model string, good bool) {
+	t.Helper()
+	files, err := filepath.Glob(pattern)
+	require.NoError(t, err)
+	require.Len(t, files, n, pattern)
+	for _, file := range files {
+		res, err := judgeFile(t, file, model)
+		require.NoError(t, err, file)
+		assert.Equal(t, verdictOf(good), res.Verdict(), "%s: %+v", file, res)
+	}
+}
+
+func TestKnownVerdicts(t *testing.T) {
+	dir := groundtruth(t)
+	for _, c := range []struct {
+		pattern string
+		n       int
+		model   string // empty: it is inferred
+		good    bool
+	}{
+		{"knossos/cas-register/good/*", 113, "cas-register", true},
+		{"knossos/cas-register/bad/*", 7, "", false},
+		{"knossos/mutex/bad/*", 1, "", false},
+		{"knossos/multi-register/good/*", 1, "", true},
+		{"elle-cli/knossos/cas-register/good/*", 1, "", true},
+		{"elle-cli/knossos/mutex/bad/*", 1, "", false},
+		{"elle-cli/jepsen/counter.*", 2, "", true},
+		{"elle-cli/jepsen/set.edn", 1, "", true},
+		{"elle-cli/jepsen/set_full.*", 2, "set-full", false},
+		{"elle-cli/jepsen/bank.*", 2, "", true},
+		{"elle-cli/jepsen/bank-neg.edn", 1, "", true},
+		{"elle-cli/jepsen/bank-negative-balances.json", 1, "", false},
+		{"elle-cli/jepsen/bank-tidb.edn", 1, "", false},
+		{"elle-cli/test-data/sequential-invalid.edn", 1, "", false},
+	} {
+		expect(t, filepath.Join(dir, c.pattern), c.n, c.model, c.good)
+	}
+	for _, pattern := range []string{"elle/*", "elle-cli/elle/*", "elle-cli/test-data/list-append*", "elle-cli/jepsen/long-fork.edn"} {
+		files, _ := filepath.Glob(filepath.Join(dir, pattern))
+		require.NotEmpty(t, files)
+		for _, file := range files {
+			_, err := judgeFile(t, file, "")
+			require.ErrorContains(t, err, "assay judges no transactions", file)
+		}
+	}
+}
+
+func TestCasesOfJepsensCheckers(t *testing.T) {
+	data, err := os.ReadFile(filepath.Join(groundtruth(t), "jepsen", "checker_cases.jsonl"))
+	require.NoError(t, err)
+	n := 0
+	for line := range strings.Lines(string(data)) {
+		var c struct {
+			Query   string
+			Expect  any
+			History json.RawMessage
+		}
+		require.NoError(t, json.Unmarshal([]byte(line), &c))
+		model := strings.FieldsFunc(c.Query, func(r rune) bool { return strings.ContainsRune(": .", r) })[1]
+		h, err := jepsen.Read(c.History)
+		require.NoError(t, err, line)
+		res, err := models.Check(t.Context(), h, models.Options{Model: model})
+		require.NoError(t, err, line)
+		if figures, ok := c.Expect.(map[string]any); ok {
+			c.Expect = figures["valid?"]
+			for name, class := range map[string]checker.Class{"lost-count": checker.LostWrite, "unexpected-count": checker.Phantom} {
+				if want, ok := figures[name]; ok {
+					assert.EqualValues(t, want, countOf(res, class), "%s of %s", name, line)
+				}
+			}
+		}
+		assert.Equal(t, map[any]checker.Verdict{true: checker.Valid, false: checker.Invalid, "unknown": checker.Unknown}[c.Expect], res.Verdict(), line)
+		n++
+	}
+	require.Equal(t, 32, n)
+}
+
+func countOf(res *models.Result, class checker.Class) (n int) {
+	for _, a := range res.Anomalies {
+		if a.Class == class {
+			n += a.Count
+		}
+	}
+	return n
+}
+
+// The verdicts are those of Porcupine's own tests. Its module has the files.
+func TestVerdictsOfPorcupine(t *testing.T) {
+	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/anishathalye/porcupine").Output()
+	require.NoError(t, err)
+	dir := filepath.Join(strings.TrimSpace(string(out)), "test_data")
+	good := []int{2, 5, 7, 18, 25, 31, 38, 45, 48, 49, 51, 53, 56, 67, 75, 76, 80, 87, 92, 98, 100, 101, 102}
+	for i := range 103 {
+		if i != 95 { // empty: the cluster did not start
+			expect(t, filepath.Join(dir, "jepsen", fmt.Sprintf("etcd_%03d.log", i)), 1, "", slices.Contains(good, i))
+		}
+	}
+	expect(t, filepath.Join(dir, "kv", "*-ok.txt"), 3, "", true)
+	expect(t, filepath.Join(dir, "kv", "*-bad.txt"), 3, "", false)
+}

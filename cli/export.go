@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/csv"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/jepsen"
+)
+
+func (a *app) exportCommand() *cobra.Command {
+	var format string
+	cmd := &cobra.Command{
+		Use:   "export RUN|FILE",
+		Short: "Write the history of a run for other tools",
+		Long: `Write the sends and reads of a run on standard output.
+
+edn is the history of jepsen.tests.kafka. csv has a row for each message that was sent or read. Its
+final reads have a group, because they read everything; polls under load have none, because they
+jump. Neither format has the scans of replicas or the logs of nodes.`,
+		Example: `  assay export runs/NAME > history.edn
+  assay export runs/NAME --format csv > messages.csv`,
+		Args: exactArgs(1, "one run directory or history file"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if format != "edn" && format != "csv" {
+				return fmt.Errorf("unknown format %q (want edn or csv)", format)
+			}
+			if err := pathExists(args[0]); err != nil {
+				return err
+			}
+			h, err := experiment.ReadHistory(args[0])
+			if err != nil {
+				return err
+			}
+			run := recorded.Of(h)
+			switch {
+			case run.Problem != "":
+				return fmt.Errorf("%s cannot be exported: %s", args[0], run.Problem)
+			case len(run.Sends) == 0:
+				return fmt.Errorf("%s has no sends (want a run of a workload that sends messages)", args[0])
+			case format == "edn":
+				return jepsen.Write(a.stdout, h)
+			}
+			return writeCSV(a.stdout, run, startOf(args[0]))
+		},
+	}
+	cmd.Flags().StringVar(&format, "format", "edn", "edn or csv")
+	return cmd
+}
+
+// startOf returns when a run began. Without a manifest, its times count from 1970.
+func startOf(path string) time.Time {
+	for _, dir := range []string{path, filepath.Dir(path)} {
+		var m harness.Manifest
+		if run, err := histories.OpenRun(dir); err == nil && run.ReadJSON(histories.ManifestFile, &m) == nil && !m.Start.IsZero() {
+			return m.Start.UTC()
+		}
+	}
+	return time.Unix(0, 0).UTC()
+}
+
+// writeCSV writes a row for each message that was sent or read, in the order of the completions.
+func writeCSV(w io.Writer, run *recorded.Run, start time.Time) error {
+	out := csv.NewWriter(w)
+	_ = out.Write([]string{"time", "event", "id", "status", "topic", "partition", "offset", "key", "producer", "consumer", "group"}) // see Error
+	groups := finalGroups(run)
+	for invoke, done := range run.Pairs() {
+		op := cmp.Or(done, invoke)
+		row := func(event string, m histories.Message, status string, who [3]string) {
+			offset, key := "", ""
+			if m.Offset != histories.Unset {
+				offset = strconv.FormatInt(m.Offset, 10)
+			}
+			if s := run.SendOf(m.Value); s >= 0 && run.Sends[s].Key != 0 {
+				key = strconv.FormatInt(run.Sends[s].Key, 10)
+			}
+			_ = out.Write([]string{
+				start.Add(time.Duration(op.Time)).Format("2006-01-02T15:04:05.000000000Z07:00"), event, strconv.FormatInt(m.Value, 10), status,
+				invoke.Topic, strconv.Itoa(int(invoke.Part)), offset, key, who[0], who[1], who[2],
+			})
+		}
+		process := "process-" + strconv.Itoa(op.Process)
+		switch {
+		case op.F == histories.Send:
+			for _, value := range invoke.Sent() {
+				s := &run.Sends[run.SendOf(value)]
+				row("sent", histories.Message{Offset: s.Offset, Value: value}, s.Type.String(), [3]string{process, "", ""})
+			}
+		case op.Type == histories.OK && (op.F == histories.Poll || op.F == histories.Final):
+			for _, m := range op.Msgs {
+				row("read", m, "", [3]string{"", process, groups[op.Index]})
+			}
+		}
+	}
+	out.Flush()
+	return out.Error()
+}
+
+// finalGroups returns the group of each chunk of a final read, by the index of its completion. A
+// partition that was read several times has a group for each, and its last read is the group final.
+func finalGroups(run *recorded.Run) map[int64]string {
+	groups := make(map[int64]string)
+	for _, p := range run.Parts {
+		for i, chain := range slices.Backward(p.Finals) {
+			name := "final"
+			if earlier := len(p.Finals) - 1 - i; earlier > 0 {
+				name = fmt.Sprintf("final-%d", earlier+1)
+			}
+			for _, r := range chain.Reads {
+				groups[run.Reads[r].Done] = name
+			}
+		}
+	}
+	return groups
+}
