@@ -197,8 +197,8 @@ func (a *app) asText(h *jepsen.History, res *models.Result, out *asResult, infer
 	}
 	nothing := map[int]string{judge.ExitValid: "no anomaly", judge.ExitUnknown: "nothing can be concluded"}[out.Exit]
 	paragraph(0, "%s (exit %d) as %s: %s", strings.ToUpper(out.Verdict), out.Exit, model, cmp.Or(strings.Join(found, ", "), nothing))
-	paragraph(0, "read as %s: %d ops%s (%d ok, %d info, %d fail), and %d of the nemesis",
-		h.Format, len(h.Ops), keys, out.Ops.OK, out.Ops.Info, out.Ops.Fail, h.Nemesis)
+	paragraph(0, "read as %s; ops%s: %d ok, %d info, %d fail, %d of the nemesis",
+		h.Format, keys, out.Ops.OK, out.Ops.Info, out.Ops.Fail, h.Nemesis)
 	for _, note := range out.Notes {
 		paragraph(0, "note: %s", note)
 	}

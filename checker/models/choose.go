@@ -24,10 +24,13 @@ func choose(h *jepsen.History, opts Options) (model, error) {
 	if o, what := transaction(h); o != nil && (name != "multi-register" || what != registers) {
 		return model{}, misfit(o, "the history has %s, and assay judges no transactions: use Elle", what)
 	}
+	if name == "" && len(h.Ops) == 0 {
+		return model{}, errors.New("the history has no op of a client")
+	}
 	if name == "" {
 		switch fit := fitting(h); len(fit) {
 		case 0:
-			return model{}, fmt.Errorf("no model fits ops with the functions %.200s (want --as %s)", strings.Join(functionsOf(h), ", "), oneOf(Names()))
+			return model{}, fmt.Errorf("no model fits the functions %.200s with such values: name one with --as %s", strings.Join(functionsOf(h), ", "), oneOf(Names()))
 		case 1:
 			name = fit[0]
 		default:
@@ -111,6 +114,7 @@ func functionsOf(h *jepsen.History) []string {
 // fitting returns the models that have every function of a history, and fit its values.
 func fitting(h *jepsen.History) (names []string) {
 	fs, s := functionsOf(h), shapeOf(h)
+	adds := slices.Contains(fs, "add") || slices.Contains(fs, "broadcast")
 	for _, m := range all() {
 		known := m.functions()
 		if slices.ContainsFunc(fs, func(f string) bool { return known[f] == "" }) {
@@ -119,7 +123,7 @@ func fitting(h *jepsen.History) (names []string) {
 		fits := true
 		switch m.name {
 		case "register":
-			fits = !s.microOps && (!s.lists || s.listsWritten) // else a table whose rows are written one by one
+			fits = !s.microOps && (!s.lists && !s.maps || s.listsWritten) // else it reads what it never wrote
 		case "cas-register":
 			fits = slices.Contains(fs, "cas")
 		case "multi-register":
@@ -127,13 +131,13 @@ func fitting(h *jepsen.History) (names []string) {
 		case "log":
 			fits = s.messages || !s.microOps
 		case "set":
-			fits = !s.numbers && !s.maps
+			fits = !s.numbers && !s.maps && (adds || s.lists)
 		case "set-full", "linearizable-set":
-			fits = !s.numbers && !s.maps && !s.readOnce // then set says all
+			fits = !s.numbers && !s.maps && (adds || s.lists) && !s.readOnce // then set says all
 		case "counter":
-			fits = !s.lists && !s.maps
+			fits = !s.lists && !s.maps && adds
 		case "bank":
-			fits = !s.lists && !s.numbers
+			fits = !s.lists && !s.numbers && (s.maps || slices.Contains(fs, "transfer"))
 		}
 		if fits {
 			names = append(names, m.name)
@@ -165,7 +169,7 @@ func shapeOf(h *jepsen.History) shape {
 				s.messages = s.messages || f == "send" || f == "poll"
 				s.microOps = s.microOps || s.messages || f == "read" || f == "write"
 			}
-			s.listsWritten = s.listsWritten || o.F == "write" && o.In.IsList()
+			s.listsWritten = s.listsWritten || o.F == "write" && (o.In.IsList() || o.In.IsMap())
 			if strings.HasSuffix(o.F, "read") && isOK(o) {
 				_, number := o.Out.Int()
 				s.numbers, s.lists, s.maps = s.numbers || number, s.lists || o.Out.IsList(), s.maps || o.Out.IsMap()
@@ -186,7 +190,10 @@ func byKey(ops []*op, independent bool) ([][]*op, error) {
 				return nil, err
 			}
 		}
-	case !slices.ContainsFunc(ops, func(o *op) bool { return o.Key != "" }):
+	case slices.ContainsFunc(ops, func(o *op) bool { return o.Key == "" }):
+		for _, o := range ops {
+			o.Key = "" // what only some ops have does not divide the history
+		}
 		return [][]*op{ops}, nil
 	}
 	var groups [][]*op

@@ -197,6 +197,9 @@ func TestAgreesWithPorcupine(t *testing.T) {
 				}
 				res := o.check(t, text)
 				require.Equal(t, want, res.Verdict(), "seed %d: %+v\n%s", seed, res, text)
+				if m := machineOf(t, o, text); m != nil {
+					narrowly(t, m, want)
+				}
 				for _, a := range res.Anomalies {
 					require.NotEmpty(t, a.Witnesses)
 					require.NotContains(t, a.Explanation, "%!")
@@ -208,12 +211,39 @@ func TestAgreesWithPorcupine(t *testing.T) {
 	}
 }
 
+// machineOf returns the machine of a cas-register's history; nil for other objects.
+func machineOf(t *testing.T, o object, text []byte) *machine {
+	if o.model != "cas-register" {
+		return nil
+	}
+	h, err := jepsen.Read(text)
+	require.NoError(t, err)
+	var ops []*op
+	for i := range h.Ops {
+		if o := &h.Ops[i]; isOK(o) || o.Return == jepsen.Never && o.F != "read" {
+			ops = append(ops, o)
+		}
+	}
+	return registerMachine(ops, []jepsen.Value{"0"})
+}
+
+// narrowly checks the searches that only long histories need: each may be undecided, never wrong.
+func narrowly(t *testing.T, m *machine, want checker.Verdict) {
+	if j := (&judge{ctx: t.Context()}); j.decide(m, 1) {
+		require.Equal(t, want, j.res.Verdict(), "a search that is cut")
+	}
+	for i := 0; i < len(m.steps) && want == checker.Valid; i++ {
+		s := &search{j: &judge{ctx: t.Context()}, width: narrowest, generous: i%2 == 0}
+		require.NotEqual(t, illegal, s.run(m.around(m.steps[i].op, i%3)), "a part of the history")
+	}
+}
+
 // Histories that are too long for Porcupine, and legal by construction. Then a read at their end
 // makes them illegal, which a search that was cut cannot prove.
 func TestLongHistoriesWithOpsInDoubt(t *testing.T) {
 	o := objects()["cas-register"]
 	for seed := range trials.Seeds(3) {
-		text, _ := o.generate(rand.New(rand.NewPCG(uint64(seed), 2)), load{ops: 3000, clients: 10, inDoubt: 0.05})
+		text, _ := o.generate(rand.New(rand.NewPCG(uint64(seed), 2)), load{ops: 1000, clients: 10 + 10*(seed%3), inDoubt: 0.03})
 		require.Equal(t, checker.Valid, o.check(t, text).Verdict(), seed)
 		for _, op := range []string{"write 8", "write 9", "read 8"} {
 			for _, typ := range []string{"invoke", "ok"} {

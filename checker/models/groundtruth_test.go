@@ -74,7 +74,7 @@ func TestKnownVerdicts(t *testing.T) {
 		{"knossos/multi-register/good/*", 1, "", true},
 		{"elle-cli/knossos/cas-register/good/*", 1, "", true},
 		{"elle-cli/knossos/mutex/bad/*", 1, "", false},
-		{"elle-cli/jepsen/counter.*", 2, "", true},
+		{"elle-cli/jepsen/counter.*", 2, "counter", true},
 		{"elle-cli/jepsen/set.edn", 1, "", true},
 		{"elle-cli/jepsen/set_full.*", 2, "set-full", false},
 		{"elle-cli/jepsen/bank.*", 2, "", true},

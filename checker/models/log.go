@@ -267,6 +267,7 @@ func (l *logs) late(v jepsen.Value) bool {
 // losses judges the messages that should be there in the end.
 func (l *logs) losses(p *partition) {
 	var unread []*message
+	unsure := false // polls that jump do not show that a message stayed
 	for _, m := range p.messages {
 		if m.send == nil || p.deleted != nil || m.inFinal || m.removed(p.start) {
 			continue
@@ -274,7 +275,9 @@ func (l *logs) losses(p *partition) {
 		switch acked := isOK(m.send); {
 		case p.final != nil && (m.send.Return < p.final.Call || !acked):
 			l.absent(p, m)
-		case !acked || len(m.places) > 0:
+		case !acked:
+		case len(m.places) > 0:
+			unsure = unsure || p.exact && p.final == nil
 		case !p.exact && m.offset != histories.Unset && m.offset <= p.highest.offset:
 			m.lost = true
 			l.found(checker.LostWrite, m.value, []*op{m.send, p.highest.by}, "%s was acknowledged at offset %d (%s), and nobody read it, though %s read offset %d",
@@ -288,6 +291,8 @@ func (l *logs) losses(p *partition) {
 	}
 	if len(unread) > 0 {
 		l.undecided("the polls end before %d of the acknowledged messages, the first of which is %s (%s)", len(unread), unread[0].value, unread[0].send)
+	} else if unsure {
+		l.undecided("no final read is complete")
 	}
 }
 

@@ -92,6 +92,7 @@ func moved(log jepsen.Value) bool {
 func (l *logs) poll(c *consumer, o *op) {
 	batches, rebalanced := l.polled[o], moved(o.More.Get("rebalance-log"))
 	from, exact := o.More.Get("from").Int()
+	end, stated := o.More.Get("end").Int()
 	if c.subscribed || rebalanced {
 		clear(c.last)
 	}
@@ -102,6 +103,9 @@ func (l *logs) poll(c *consumer, o *op) {
 			l.finalChunk(c, o, b)
 		}
 		for _, r := range b.records {
+			if stated && r.offset >= end {
+				l.found(checker.UncommittedRead, r.value, []*op{o}, "%s read offset %d, but states %d as the committed end", o, r.offset, end)
+			}
 			if before, ok := c.last[b.partition]; ok && !rebalanced && !b.resent && r.offset != histories.Unset {
 				l.follows(b.partition, before, r)
 			}

@@ -67,6 +67,9 @@ func (j *judge) counter(ops []*op) error {
 		return &bounds[sort.Search(len(bounds)-1, func(i int) bool { return bounds[i+1].at > at })]
 	}
 	isFinal := func(o *op) bool { return o.F == "read" && isOK(o) && o.More.Get("final?") == "true" }
+	if !slices.ContainsFunc(ops, func(o *op) bool { return o.F == "read" && isOK(o) }) {
+		j.count(1, "counters that were never read, which pass as in Jepsen: %d")
+	}
 	converges := slices.ContainsFunc(ops, isFinal)
 	for _, o := range ops {
 		if o.F != "read" || !isOK(o) {

@@ -3,6 +3,7 @@ package models
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"sort"
@@ -108,6 +109,12 @@ func registerMachine(ops []*op, starts []jepsen.Value) *machine {
 			m.steps = append(m.steps, transition(o, string(from), string(to)))
 		}
 	}
+	if delete(asked, ""); len(asked) < narrowest {
+		m.states = []string{unread}
+		for _, v := range slices.Sorted(maps.Keys(asked)) {
+			m.states = append(m.states, string(v))
+		}
+	}
 	return m
 }
 
@@ -196,7 +203,7 @@ func (j *judge) clash(a, b *zone) {
 // mutex judges a lock that is free at the start. As in Knossos, anybody may release it.
 func (j *judge) mutex(ops []*op) error {
 	const free, held = "the lock free", "the lock held"
-	m := &machine{starts: []string{free}, show: showValue}
+	m := &machine{starts: []string{free}, states: []string{free, held}, show: showValue}
 	for _, o := range ops {
 		switch {
 		case o.Type == histories.Fail:

@@ -14,7 +14,8 @@ package models
 //
 // A frontier that is still too wide is cut. Such a search can prove a history legal, but not
 // illegal. A generous search, in which an op in doubt may happen any number of times, can prove the
-// opposite. If neither does, both are repeated with more room.
+// opposite. So can a search of only the ops around the place where the first one got stuck. If none
+// decides, all are repeated with more room.
 
 import (
 	"cmp"
@@ -42,12 +43,18 @@ type step struct {
 	op    *op
 	does  string // steps that do the same have the same text
 	reads bool   // it changes no state
-	apply func(state string) (next string, legal bool)
+	// cutOff: it reaches out of the part of the history that is searched.
+	cutOff bool
+	apply  func(state string) (next string, legal bool)
 }
+
+// inDoubt reports whether a step need not take effect.
+func (s *step) inDoubt() bool { return s.cutOff || !isOK(s.op) }
 
 // machine is a history of one key, for the search.
 type machine struct {
 	starts []string // the states in which it may begin
+	states []string // all that it can be in; nil: they are too many
 	steps  []step   // in the order of their calls; none that failed
 	show   func(state string) string
 }
@@ -88,13 +95,14 @@ type doubt struct {
 type search struct {
 	j        *judge
 	width    int
+	refutes  bool // it can only prove the history illegal, so it ends when it is cut
 	generous bool
 
 	frontier []config
 	open     []pending // in the order of their returns
 	taken    slots
 	doubts   []doubt
-	changed  *op // the last op that returned and changed the state
+	changed  [3]*op // the last ops that returned and changed the state
 
 	seen  map[point][][]int32 // for one return: what was used on the ways to each point
 	queue []config
@@ -134,11 +142,35 @@ func (j *judge) linearize(m *machine) {
 
 // decide reports whether searches of one width decide a history.
 func (j *judge) decide(m *machine, width int) bool {
-	if (&search{j: j, width: width}).run(m) != inconclusive {
+	whole := &search{j: j, width: width}
+	if whole.run(m) != inconclusive {
 		return true
 	}
-	inDoubt := slices.ContainsFunc(m.steps, func(s step) bool { return !isOK(s.op) })
-	return inDoubt && (&search{j: j, width: width, generous: true}).run(m) == illegal
+	if m.states != nil && len(whole.open) > 0 {
+		for calls := 1; calls <= min(width, len(m.steps)) && j.ctx.Err() == nil; calls *= 4 {
+			if (&search{j: j, width: width, refutes: true}).run(m.around(whole.open[0].op, calls)) == illegal {
+				return true
+			}
+		}
+	}
+	inDoubt := slices.ContainsFunc(m.steps, func(s step) bool { return s.inDoubt() })
+	return inDoubt && (&search{j: j, width: width, refutes: true, generous: true}).run(m) == illegal
+}
+
+// around returns the history from some calls before an op to its return. It may begin in any state,
+// and what is open at either end is in doubt. So it is legal if the whole is.
+func (m *machine) around(o *op, calls int) *machine {
+	first := max(0, slices.IndexFunc(m.steps, func(s step) bool { return s.op == o })-calls)
+	part := &machine{starts: m.states, show: m.show}
+	for i, st := range m.steps {
+		if st.op.Call > o.Return {
+			break
+		}
+		if st.cutOff = i < first || st.op.Return > o.Return; st.op.Return > m.steps[first].op.Call && (!st.cutOff || !st.reads) {
+			part.steps = append(part.steps, st)
+		}
+	}
+	return part
 }
 
 func (s *search) run(m *machine) outcome {
@@ -160,7 +192,7 @@ func (s *search) run(m *machine) outcome {
 		}
 		next := s.explain(s.open[0])
 		switch {
-		case s.cut && (len(next) == 0 || s.generous), s.j.ctx.Err() != nil:
+		case s.cut && (len(next) == 0 || s.refutes), s.j.ctx.Err() != nil:
 			return inconclusive
 		case len(next) == 0:
 			s.report(m)
@@ -173,7 +205,7 @@ func (s *search) run(m *machine) outcome {
 
 // call opens a step. It fails if too many are open.
 func (s *search) call(st *step, kind int32) bool {
-	if !isOK(st.op) {
+	if st.inDoubt() {
 		if i := slices.IndexFunc(s.doubts, func(d doubt) bool { return d.kind == kind }); i >= 0 {
 			s.doubts[i].left++
 		} else {
@@ -289,7 +321,7 @@ func (s *search) advance(next []config) {
 	p := s.open[0]
 	s.open = slices.Delete(s.open, 0, 1)
 	if s.taken.flip(p.slot); !p.reads {
-		s.changed = p.op
+		s.changed = [...]*op{s.changed[1], s.changed[2], p.op}
 	}
 	slices.SortStableFunc(next, func(a, b config) int { return len(a.used) - len(b.used) })
 	if len(next) > s.width {
@@ -328,9 +360,9 @@ func (s *search) report(m *machine) {
 		states[most] = "others"
 	}
 	stuck := s.open[0].op
-	witnesses := []*op{stuck, s.changed}
+	witnesses := append(s.changed[:], stuck)
 	for _, p := range s.open {
-		if !p.reads && len(witnesses) < most {
+		if !p.reads && len(witnesses) < len(s.changed)+most {
 			witnesses = append(witnesses, p.op)
 		}
 	}

@@ -120,7 +120,7 @@ func Read(file []byte) (*History, error) {
 		return nil, &histories.LineError{Line: int64(r.lineAt(r.at)), Err: err}
 	}
 	if r.orphans > 0 {
-		r.note("%d ops complete without an invocation: they count as begun before the history", r.orphans)
+		r.note("completions without an invocation, which count as begun before the history: %d", r.orphans)
 		r.orphansFirst()
 	}
 	if r.unordered > 0 {
@@ -255,7 +255,9 @@ func (r *reader) fields() (e event, err error) {
 			return e, err
 		}
 		name := bytes.Trim(r.out[:n], `:"`)
-		name = name[bytes.LastIndexByte(name, '/')+1:]
+		if slash := bytes.IndexByte(name, '/'); slash >= 0 && bytes.HasPrefix(name, []byte("jepsen")) {
+			name = name[slash+1:] // in other namespaces, such as :error/type, a name means something else
+		}
 		if ignored = !r.set(&e, name, r.out[n:]); ignored && kept(name) {
 			more = fmt.Appendf(more, " :%s %s", name, r.out[n:])
 		}
@@ -300,20 +302,19 @@ func (r *reader) word(spelling []byte) Value {
 func (r *reader) lines() error {
 	r.h.Format = "Jepsen's log"
 	prefix := regexp.MustCompile(`jepsen\.(util|print|generator\.interpreter)(:| -)? `)
-	all, at := r.data, 0
-	for line := range bytes.Lines(all) {
+	at, logged, over := 0, false, false
+	for line := range bytes.Lines(r.data) {
 		start, rest := at, line
 		at += len(line)
-		if bytes.Contains(line, []byte("jepsen.core")) && bytes.Contains(line, []byte("Analyzing")) {
-			break // the results quote ops
-		}
-		if end := prefix.FindIndex(line); end != nil && !isOp(line) {
-			rest = line[end[1]:]
-		}
-		if !isOp(rest) {
+		over = over || logged && bytes.Contains(line, []byte("jepsen.core")) && bytes.Contains(line, []byte("Analyzing"))
+		if end := prefix.FindIndex(line); end != nil && isOp(line[end[1]:]) {
+			rest, logged = line[end[1]:], true
+		} else if logged || !isOp(line) { // the results at the end of a log quote ops
 			continue
 		}
-		r.at = start
+		if r.at = start; over {
+			return errors.New("a second test begins: give each in a file of its own")
+		}
 		d := decoder{data: rest}
 		var parts [4]Value
 		var err error
@@ -323,7 +324,10 @@ func (r *reader) lines() error {
 				parts[i] = Value(d.out)
 			}
 		}
-		if err != nil && !isNemesis(parts[0]) {
+		if err != nil && !bytes.HasSuffix(line, []byte("\n")) && r.events > 0 {
+			r.note("line %d is cut short, and is left out", r.lineAt(start))
+			break
+		} else if err != nil && !isNemesis(parts[0]) {
 			return fmt.Errorf("the op cannot be read: %w", err)
 		}
 		if err := r.add(&event{process: parts[0], typ: parts[1], f: parts[2], value: parts[3]}, r.lineAt(start)); err != nil {
@@ -360,7 +364,9 @@ func (r *reader) add(e *event, line int) error {
 		at.Index, r.last = n, n
 	}
 	r.events++
-	if isNemesis(e.process) {
+	who, value := cmp.Or(e.process, e.f, Nil), cmp.Or(e.value, Nil) // without processes, functions pair the ops
+	i, open := r.open[who]
+	if isNemesis(e.process) || !open && strings.HasPrefix(string(e.process), ":") && e.typ == ":info" {
 		r.h.Nemesis++
 		return nil
 	}
@@ -368,11 +374,11 @@ func (r *reader) add(e *event, line int) error {
 	if err != nil || typ == histories.Weak {
 		return fmt.Errorf("an op of the type %q (want invoke, ok, fail or info)", e.typ.Text())
 	}
-	if e.f == "" {
+	if e.f == "" && strings.HasPrefix(string(e.value), "[[") {
+		e.f = ":txn" // Elle needs no function
+	} else if e.f == "" {
 		return errors.New("an op without a function (want :f)")
 	}
-	who, value := cmp.Or(e.process, e.f), cmp.Or(e.value, Nil) // without processes, functions pair the ops
-	i, open := r.open[who]
 	if typ == histories.Invoke || !open {
 		i = len(r.h.Ops)
 		r.h.Ops = append(r.h.Ops, Op{

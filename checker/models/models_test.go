@@ -1,0 +1,234 @@
+package models_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/models"
+	"github.com/assay-project/assay/histories/jepsen"
+)
+
+// history reads ops that are separated by "|". Each is "PROCESS F VALUE", and is invoked and ok at
+// once, or "PROCESS TYPE F VALUE" for one line. "IN -> OUT" gives the completion another value. More
+// fields may follow a value.
+func history(t *testing.T, ops string) *jepsen.History {
+	t.Helper()
+	var b strings.Builder
+	for op := range strings.SplitSeq(ops, "|") {
+		process, rest, _ := strings.Cut(strings.TrimSpace(op), " ")
+		f, values, _ := strings.Cut(rest, " ")
+		const line = "{:process %s :type :%s :f :%s :value %s}\n"
+		if strings.Contains(" invoke ok info fail ", " "+f+" ") {
+			name, value, _ := strings.Cut(values, " ")
+			fmt.Fprintf(&b, line, process, f, name, value)
+			continue
+		}
+		in, out, differs := strings.Cut(values, "->")
+		if !differs {
+			out = in
+		}
+		fmt.Fprintf(&b, line+line, process, "invoke", f, in, process, "ok", f, out)
+	}
+	h, err := jepsen.Read([]byte(b.String()))
+	require.NoError(t, err, b.String())
+	return h
+}
+
+// found sums up a result: its classes with their counts, or else its verdict.
+func found(res *models.Result) string {
+	var all []string
+	for _, a := range res.Anomalies {
+		all = append(all, fmt.Sprintf("%d %s", a.Count, a.Class))
+	}
+	if len(all) > 0 {
+		return strings.Join(all, ", ")
+	}
+	return map[checker.Verdict]string{checker.Valid: "valid", checker.Unknown: "unknown"}[res.Verdict()]
+}
+
+func send(process, value, offset int) string {
+	return fmt.Sprintf("%d send [[:send 7 %d]] -> [[:send 7 [%d %d]]] |", process, value, offset, value)
+}
+
+func poll(pairs string) string { return "9 poll [[:poll]] -> [[:poll {7 [" + pairs + "]}]]" }
+
+func TestModels(t *testing.T) {
+	three := send(0, 1, 0) + send(0, 2, 1) + send(0, 3, 2)
+	all := "|8 poll [[:poll]] -> [[:poll {7 [[0 1] [1 2] [2 3]]}]]"
+	for _, c := range []struct{ model, name, ops, want string }{
+		{"register", "begins as 0", "0 read nil -> 0", "valid"},
+		{"cas-register", "or as nil", "0 cas [nil 1] | 0 read nil -> 1", "valid"},
+		{"cas-register", "but not as both", "0 read nil -> 0 | 0 cas [nil 1]", "1 nonlinearizable"},
+		{"register", "nil is no answer", "0 write 1 | 0 read nil", "valid"},
+		{"register nil", "unless it is the initial value", "0 write 1 | 0 read nil", "1 nonlinearizable"},
+		{"register nil", "0 was never written", "0 read nil -> 0", "1 phantom"},
+		{"register 5", "another start", "0 read nil -> 5", "valid"},
+		{"register", "a failed write", "0 invoke write 1 | 0 fail write 1 | 1 read nil -> 1", "1 aborted-read"},
+		{"register", "a write in doubt, late", "0 invoke write 1 | 0 info write :timeout | 1 write 2 | 1 read nil -> 1", "valid"},
+		{"register", "keys", "0 write [:a 1] | 0 write [:b 2] | 0 read [:a nil] -> [:a 1]", "valid"},
+		{"cas-register", "keys, stale", "0 write [:a 1] | 0 cas [:a [1 2]] | 0 read [:a nil] -> [:a 1]", "1 nonlinearizable"},
+		{"register", "pairs are no keys", "0 write [:a 1] | 0 write [:b 2] | 0 read nil -> [:a 1]", "1 nonlinearizable"},
+		{"register", "equal maps", "0 write {:a 1 :b (2)} | 0 read nil -> {:b [2N], :a 1}", "valid"},
+		{"kv", "keys in a field", `0 put "a" :key 1 | 0 put "b" :key 2 | 0 get nil :key 1 -> "a"`, "valid"},
+		{"multi-register {:x 3}", "a start for each", "0 txn [[:read :x nil]] -> [[:read :x 3]]", "valid"},
+		{"multi-register", "half of a write", "0 txn [[:write :x 1] [:write :y 1]] | 0 txn [[:read :x 1] [:read :y 0]]", "1 nonlinearizable"},
+		{"mutex", "a lock for each key", "0 acquire [1 nil] | 1 acquire [2 nil]", "valid"},
+		{"mutex", "held twice", "0 acquire nil | 1 acquire nil", "1 nonlinearizable"},
+
+		{"queue", "drained", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [1 2]", "valid"},
+		{"queue", "drained backwards", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [2 1]", "1 nonlinearizable"},
+		{"queue", "the first is gone", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [2]", "1 lost-write"},
+		{"queue", "the last is gone", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [1]", "1 nonlinearizable"},
+		{"queue", "a drain in doubt", "0 enqueue 1 | 0 enqueue 2 | 2 invoke drain nil | 1 drain nil -> []", "valid"},
+		{"unordered-queue", "any order", "0 enqueue 1 | 0 enqueue 2 | 1 dequeue nil -> 2", "valid"},
+		{"unordered-queue", "twice", "0 enqueue 1 | 1 dequeue nil -> 1 | 1 dequeue nil -> 1 | 0 enqueue 1", "1 duplicate"},
+		{"total-queue", "at least once", "0 enqueue 1 | 0 enqueue 2 | 1 dequeue nil -> 2 | 1 drain nil -> [2 1]", "valid"},
+		{"total-queue", "lost and made up", "0 enqueue 1 | 0 enqueue 1 | 1 drain nil -> [1 5]", "1 lost-write, 1 phantom"},
+		{"total-queue", "a drain in doubt", "0 enqueue 1 | 1 invoke drain nil | 1 info drain nil", "unknown"},
+
+		{"set", "an add in doubt", "0 add 1 | 1 invoke add 2 | 2 invoke add 3 | 0 read nil -> #{1 2}", "valid"},
+		{"set", "lost and made up", "0 add 1 | 0 add 2 | 0 final-read nil -> [2 5]", "1 lost-write, 1 phantom"},
+		{"set", "never read", "0 add 1", "unknown"},
+		{"set", "read too early", "0 read nil -> [] | 0 add 1", "unknown"},
+		{"set-full", "stale", "0 add 1 | 0 read nil -> [] | 0 read nil -> [1]", "valid"},
+		{"linearizable-set", "stale", "0 add 1 | 0 read nil -> [] | 0 read nil -> [1]", "1 stale-read"},
+		{"set-full", "seen, then gone", "0 invoke add 1 | 1 read nil -> [1] | 1 read nil -> []", "1 lost-write"},
+		{"set-full", "a concurrent read", "0 add 1 | 1 invoke read nil | 0 add 2 | 1 ok read [1]", "valid"},
+		{"set-full", "nothing seen", "1 invoke read nil | 0 add 2 | 1 ok read []", "unknown"},
+		{"set-full", "twice", "0 add 1 | 1 read nil -> [1 1]", "1 duplicate"},
+		{"unique-ids", "distinct", `0 generate nil -> 1 | 0 generate nil -> "1" | 1 invoke generate nil | 2 invoke generate nil`, "valid"},
+		{"unique-ids", "three times", "0 generate nil -> 1 | 0 generate nil -> 1 | 0 generate nil -> 1", "1 duplicate"},
+		{"counter", "adds in doubt", "0 add 2 | 1 invoke add 3 | 2 invoke add -1 | 0 read nil -> 1 | 0 read nil -> 5", "valid"},
+		{"counter", "beyond them", "0 add 2 | 1 invoke add 3 | 2 invoke add -1 | 0 read nil -> 0 | 0 read nil -> 6", "2 out-of-bounds"},
+		{"counter", "an add during a read", "0 invoke read nil | 1 add 1 | 1 add -2 | 0 ok read 1 | 0 read nil -> -1", "valid"},
+		{"counter", "a failed add", "0 invoke add 1 | 0 fail add 1 | 0 read nil -> 1", "1 out-of-bounds"},
+		{"counter 10", "converges", "0 add 1 | 0 read nil -> 10 | 0 read nil -> 11 :final? true", "valid"},
+		{"counter", "does not converge", "0 add 1 | 0 read nil -> 0 :final? true", "1 out-of-bounds"},
+		{"bank", "kept", "0 read nil -> {0 3 1 0} | 0 transfer {} | 0 read nil -> {0 1 1 2}", "valid"},
+		{"bank 4", "broken", "0 read nil -> {0 4 1 -1}", "1 negative-balance, 1 wrong-total"},
+
+		{"log", "all read", three + poll("[0 1]") + "|" + poll("[1 2] [2 3]"), "valid"},
+		{"log", "a gap in the offsets", send(0, 1, 0) + send(0, 2, 5) + poll("[0 1] [5 2]"), "valid"},
+		{"log", "values are unique by key", send(0, 1, 0) + `0 send [[:send 8 1]] -> [[:send 8 [0 1]]] | 9 poll [[:poll]] -> [[:poll {7 [[0 1]] "8" [[0 1]]}]]`, "valid"},
+		{"log", "sent twice", send(0, 1, 0) + send(0, 1, 1) + poll("[0 1] [1 1]"), "unknown"},
+		{"log", "lost", three + poll("[0 1] [2 3]"), "1 lost-write, 1 poll-skip"},
+		{"log", "not read yet", three + poll("[0 1]"), "unknown"},
+		{"log", "unseen", three + "9 assign [7] |" + poll("[0 1]") + "|" + poll(""), "2 unseen"},
+		{"log", "nobody asked for it", three + poll("[0 1]") + "| 9 assign [8] |" + poll(""), "unknown"},
+		{"log", "twice in the log", send(0, 1, 0) + poll("[0 1] [1 1]"), "1 duplicate"},
+		{"log", "one offset for two", send(0, 1, 0) + send(1, 2, 0) + poll("[0 2]"), "1 lost-write, 1 inconsistent-offsets"},
+		{"log", "never sent", poll("[0 1]"), "1 phantom"},
+		{"log", "refused", "0 invoke send [[:send 7 1]] | 0 fail send [[:send 7 1]] |" + poll("[0 1]"), "1 aborted-read"},
+		{"log", "in doubt", "0 invoke send [[:send 7 1]] | 1 invoke send [[:send 7 2]] |" + poll("[0 2]"), "valid"},
+		{"log", "sent backwards", send(0, 1, 1) + send(0, 2, 0) + poll("[0 2] [1 1]"), "1 nonmonotonic-send"},
+		{"log", "by two processes", send(0, 1, 1) + send(1, 2, 0) + poll("[0 2] [1 1]"), "valid"},
+		{"log", "skips", three + poll("[0 1]") + "|" + poll("[2 3]") + all, "1 poll-skip"},
+		{"log", "goes back", three + poll("[0 1]") + "| 9 assign [7 8] |" + poll("[0 1]") + all, "1 nonmonotonic-poll"},
+		{"log", "assigned anew", three + poll("[0 1]") + "| 9 assign [8] | 9 assign [7] |" + poll("[0 1]") + all, "valid"},
+		{"log", "seeks", three + poll("[0 1]") + "| 9 assign [7] :seek-to-beginning? true |" + poll("[0 1]") + all, "valid"},
+		{"log", "crashed", three + poll("[0 1]") + "| 9 invoke crash nil | 9 info crash nil |" + poll("[0 1]") + all, "valid"},
+		{"log", "subscribed", three + "9 subscribe [7] |" + poll("[0 1]") + "|" + poll("[2 3]") + "|" + poll("[0 1]") + all, "valid"},
+		{"log", "subscribed, in one poll", three + "9 subscribe [7] |" + poll("[1 2] [0 1]") + all, "1 nonmonotonic-poll"},
+		{"log", "rebalanced in it", three + poll("[1 2] [0 1]") + " :rebalance-log [{:type :revoked :keys [7]}]" + all, "valid"},
+		{"log", "no rebalance", three + poll("[1 2] [0 1]") + " :rebalance-log {:before [] :during []}" + all, "1 nonmonotonic-poll"},
+		{"log", "gone from the final read", send(0, 1, 0) + poll("[0 1]") + "|" + poll("") + " :from 0 :end 0 :final? true",
+			"1 lost-write, 1 rolled-back-read, 1 nonlinearizable"},
+		{"log", "removed by retention", send(0, 1, 0) + poll("") + " :from 0 :start 1 :end 1 :final? true", "valid"},
+		{"log", "beyond the end", send(0, 1, 0) + poll("[0 1]") + " :from 0 :end 0 :final? true", "1 uncommitted-read"},
+	} {
+		t.Run(c.model+": "+c.name, func(t *testing.T) {
+			model, initial, _ := strings.Cut(c.model, " ")
+			res, err := models.Check(t.Context(), history(t, c.ops), models.Options{Model: model, Initial: jepsen.Value(initial)})
+			require.NoError(t, err)
+			require.Equal(t, c.want, found(res), "%+v", res)
+			require.NotContains(t, fmt.Sprint(res), "%!")
+		})
+	}
+}
+
+func TestModelIsInferredOrRefused(t *testing.T) {
+	for ops, want := range map[string]string{
+		"0 read nil":                                "register",
+		"0 write 1 | 0 cas [1 2]":                   "cas-register",
+		"0 txn [[:read :x nil]]":                    "multi-register",
+		"0 add [1 1] | 0 read [1 nil] -> [1 1]":     "counter",
+		"0 add [1 1] | 0 read [1 nil] -> [1 #{1}]":  "set",
+		"0 assign [1] | 0 crash nil | " + poll(""):  "log",
+		"0 read nil -> [] | 0 broadcast 1":          "--as set, set-full or linearizable-set",
+		"0 add 1":                                   "--as set or counter",
+		"0 enqueue 1":                               "--as queue, unordered-queue or total-queue",
+		"0 write 1 | 0 read nil -> #{1}":            "no model fits",
+		"0 frob 1":                                  "no model fits the functions frob",
+		"0 cas 1":                                   "line 2: a cas of 1 (want [old new])",
+		"0 send 1":                                  "a send of 1 (want [[:send key value]",
+		"0 txn [[:append 1 1]]":                     "list-append",
+		"0 read [[:r 1 nil]]":                       "long-fork",
+		"0 txn [[:send 1 1] [:poll]]":               "transactions that send and poll",
+		"0 send [[:send 1 1]] -> [[:send 1 [0 2]]]": "the send of 1 completes as",
+	} {
+		res, err := models.Check(t.Context(), history(t, ops), models.Options{})
+		if err != nil {
+			require.ErrorContains(t, err, want)
+			require.NotContains(t, models.Names(), want)
+		} else {
+			require.Equal(t, want, res.Model, ops)
+		}
+	}
+}
+
+func TestWrongModelIsRefused(t *testing.T) {
+	h := history(t, "0 write 1 | 0 cas [1 2] | 0 read nil -> 2")
+	for _, model := range models.Names() {
+		if _, err := models.Check(t.Context(), h, models.Options{Model: model}); model != "cas-register" {
+			require.ErrorContains(t, err, "(want --as cas-register)", model)
+		}
+	}
+}
+
+func TestIndependentIsForced(t *testing.T) {
+	res, err := models.Check(t.Context(), history(t, "0 write [:a 1] | 0 write [:b 2] | 0 read nil -> [:a 1]"), models.Options{Model: "register", Independent: true})
+	require.NoError(t, err)
+	require.Equal(t, "valid", found(res))
+	require.Equal(t, 2, res.Keys)
+}
+
+func TestSearchOutOfTimeIsUnknown(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	res, err := models.Check(ctx, history(t, "0 acquire nil | 1 acquire nil"), models.Options{})
+	require.NoError(t, err)
+	require.Equal(t, "unknown", found(res))
+	require.Contains(t, res.Undecided[0], "out of time")
+}
+
+// FuzzCheck: no history makes a model panic, and every anomaly has a witness.
+func FuzzCheck(f *testing.F) {
+	for _, ops := range [][2]string{
+		{"send [[:send 1 2]]", "poll [[:poll {1 [[0 2] [nil 3]]}]]"}, {"cas [1 [0 2]]", "read [1 2]"}, {"enqueue 1", "drain [1 2]"},
+		{"add 1", "read #{1}"}, {"txn [[:write :x 1]]", "txn [[:read :x 1]]"}, {"transfer {}", "read {1 2}"}, {`append "a"`, `get "ab"`},
+	} {
+		var text string
+		for i, op := range ops {
+			text += fmt.Sprintf("%d :invoke :%s\n%[1]d :ok :%s\n", i, op)
+		}
+		f.Add([]byte(text))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		h, err := jepsen.Read(text)
+		if err != nil || len(h.Ops) > 12 {
+			return
+		}
+		for _, model := range append(models.Names(), "") {
+			if res, err := models.Check(t.Context(), h, models.Options{Model: model}); err == nil {
+				for _, a := range res.Anomalies {
+					require.NotEmpty(t, a.Witnesses)
+				}
+			}
+		}
+	})
+}

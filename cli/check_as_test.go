@@ -1,0 +1,138 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/csv"
+	"encoding/json"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/histories"
+)
+
+const staleRegister = `; a stale read
+{:process 0, :type :invoke, :f :write, :value 1}
+{:process 0, :type :ok, :f :write, :value 1}
+{:process 0, :type :invoke, :f :write, :value 2}
+{:process 0, :type :ok, :f :write, :value 2}
+{:process 1, :type :invoke, :f :read, :value nil}
+{:process 1, :type :ok, :f :read, :value 1}
+`
+
+// checkPiped judges a text on standard input.
+func checkPiped(t *testing.T, text string, flags ...string) (res asResult) {
+	t.Helper()
+	var out, errOut bytes.Buffer
+	a := &app{catalog: experiment.Standard(), stdin: strings.NewReader(text), stdout: &out, stderr: &errOut}
+	code := a.guarded(t.Context(), append([]string{"check", "-", "--json"}, flags...))
+	require.NoError(t, json.Unmarshal(out.Bytes(), &res), errOut.String())
+	require.Equal(t, code, res.Exit)
+	return res
+}
+
+func TestCheckAs(t *testing.T) {
+	store := t.TempDir()
+	file := filepath.Join(store, "history.edn")
+	require.NoError(t, os.WriteFile(file, []byte(staleRegister), 0o644))
+	for _, path := range []string{file, store} {
+		r := runCLI(t, "check", path)
+		require.Equal(t, 3, r.code, r.stderr)
+		require.True(t, strings.HasPrefix(r.stdout, "INVALID (exit 3) as register (inferred from the ops): 1 nonlinearizable\n"), r.stdout)
+		require.Contains(t, r.stdout, "op 4 (line 6) to op 5 (line 7): process 1 read: ok 1\n")
+	}
+	res := checkPiped(t, staleRegister, "--as", "cas-register")
+	require.Equal(t, "cas-register", res.Model)
+	require.Equal(t, histories.OpCounts{OK: 3}, res.Ops)
+	require.Equal(t, []int64{0, 1, 2, 3, 4, 5}, res.Anomalies[0].Witnesses)
+	require.Equal(t, []int{2, 3, 4, 5, 6, 7}, res.Anomalies[0].Lines)
+
+	const readOnly = "0 :invoke :read nil\n0 :ok :read 7\n"
+	require.Equal(t, "invalid", checkPiped(t, readOnly).Verdict)
+	require.Equal(t, "valid", checkPiped(t, readOnly, "--initial", "7").Verdict)
+	require.Equal(t, "unknown", checkPiped(t, "0 :invoke :add 1\n", "--as", "set").Verdict)
+}
+
+func TestCheckAsRefuses(t *testing.T) {
+	own, err := os.ReadFile("../histories/corpus/good/phantom.jsonl")
+	require.NoError(t, err)
+	for _, c := range []struct{ text, flags, want string }{
+		{staleRegister, "--as regster", `unknown model "regster" (want log, register,`},
+		{staleRegister, "--as long-fork", "a test of transactions"},
+		{staleRegister, "--as mutex", "line 3: the model mutex has no function write (want --as register)"},
+		{staleRegister, "--as set --initial 1", "leave --initial out"},
+		{staleRegister, "--initial [", "want a value in EDN"},
+		{staleRegister, "--assume acks=all", "--assume is for assay's own"},
+		{string(own), "--as log", "a history of assay's own"},
+		{"BZh91AY", "--as log", "packed with bzip2"},
+		{"", "--as log", "no history of Jepsen's"},
+	} {
+		res := checkPiped(t, c.text, strings.Fields(c.flags)...)
+		require.Equal(t, 1, res.Exit)
+		require.Contains(t, res.Error, c.want)
+	}
+}
+
+// An export has the anomalies of its run, but for those that need the scans of replicas.
+func TestExportIsJudgedLikeItsRun(t *testing.T) {
+	for _, name := range []string{
+		"quiet", "kill", "batch", "retries", "remade", "closed", "followers",
+		"power-async", "promote-async", "appended", "power-groups", "swapped-offsets", "power-loses-middle",
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := filepath.Join("..", "histories", "corpus", "runs", name)
+			var run checkResult
+			require.NoError(t, json.Unmarshal([]byte(runCLI(t, "check", dir, "--json").stdout), &run))
+			want, got := map[checker.Class]int64{}, map[checker.Class]int64{}
+			for _, a := range run.Anomalies {
+				want[a.Class] += a.Count
+			}
+			delete(want, checker.ReplicaDivergence)
+			res := checkPiped(t, runCLI(t, "export", dir).stdout, "--as", "log")
+			for _, a := range res.Anomalies {
+				got[a.Class] = a.Count
+			}
+			require.ElementsMatch(t, slices.Collect(maps.Keys(want)), slices.Collect(maps.Keys(got)))
+			require.Equal(t, want[checker.LostWrite], got[checker.LostWrite])
+			require.Equal(t, run.Exit == 0, res.Exit == 0)
+		})
+	}
+}
+
+func TestExportCSV(t *testing.T) {
+	dir := filepath.Join("..", "histories", "corpus", "runs", "power-async")
+	rows, err := csv.NewReader(strings.NewReader(runCLI(t, "export", dir, "--format", "csv").stdout)).ReadAll()
+	require.NoError(t, err)
+	require.Equal(t, "time,event,id,status,topic,partition,offset,key,producer,consumer,group", strings.Join(rows[0], ","))
+	events, missing := map[string]int{}, map[string]bool{}
+	for _, row := range rows[1:] {
+		at, err := time.Parse(time.RFC3339Nano, row[0])
+		require.NoError(t, err)
+		require.WithinDuration(t, startOf(dir), at, time.Hour)
+		if events[row[1]]++; row[3] == "ok" {
+			missing[row[2]] = true
+		} else if row[10] == "final" {
+			delete(missing, row[2])
+		}
+	}
+	h, err := experiment.ReadHistory(dir)
+	require.NoError(t, err)
+	run, read := recorded.Of(h), 0
+	for _, r := range run.Reads {
+		if r.F != histories.Scan {
+			read += len(r.Msgs)
+		}
+	}
+	require.Equal(t, map[string]int{"sent": len(run.Sends), "read": read}, events)
+	require.Len(t, missing, 9, "the lost writes of the run")
+	require.Contains(t, runCLI(t, "export", dir, "--format", "xml").stderr, "want edn or csv")
+}
