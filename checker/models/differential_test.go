@@ -132,8 +132,8 @@ func (o object) generate(r *rand.Rand, l load) ([]byte, []porcupine.Operation) {
 		switch c := busy[i]; {
 		case c == nil && n < l.ops:
 			n++
-			busy[i] = &client{call: o.draw(r, n), process: n, began: now}
-			text = fmt.Appendf(text, "{:type :invoke, :f :%s, :value %s, :process %d, :time %d}\n", busy[i].f, busy[i].in, n, now)
+			busy[i] = &client{call: o.draw(r, n), process: i, began: now}
+			text = fmt.Appendf(text, "{:type :invoke, :f :%s, :value %s, :process %d, :time %d}\n", busy[i].f, busy[i].in, i, now)
 		case c == nil:
 		case r.Float64() < l.inDoubt/2: // before or after it took effect
 			text = fmt.Appendf(text, "{:type :info, :f :%s, :value :timeout, :process %d, :time %d}\n", c.f, c.process, now)
@@ -247,7 +247,7 @@ func TestLongHistoriesWithOpsInDoubt(t *testing.T) {
 		require.Equal(t, checker.Valid, o.check(t, text).Verdict(), seed)
 		for _, op := range []string{"write 8", "write 9", "read 8"} {
 			for _, typ := range []string{"invoke", "ok"} {
-				text = fmt.Appendf(text, "{:type :%s :process 0 :f :%s}\n", typ, strings.Replace(op, " ", " :value ", 1))
+				text = fmt.Appendf(text, "{:type :%s :process 99 :f :%s}\n", typ, strings.Replace(op, " ", " :value ", 1))
 			}
 		}
 		require.Equal(t, checker.Invalid, o.check(t, text).Verdict(), seed)

@@ -103,7 +103,7 @@ func (l *logs) poll(c *consumer, o *op) {
 			l.finalChunk(c, o, b)
 		}
 		for _, r := range b.records {
-			if stated && r.offset >= end {
+			if exact && stated && r.offset >= end {
 				l.found(checker.UncommittedRead, r.value, []*op{o}, "%s read offset %d, but states %d as the committed end", o, r.offset, end)
 			}
 			if before, ok := c.last[b.partition]; ok && !rebalanced && !b.resent && r.offset != histories.Unset {

@@ -298,7 +298,15 @@ func (s *search) visit(c config) {
 	if slices.ContainsFunc(ways, func(used []int32) bool { return within(used, c.used) }) {
 		return
 	}
-	s.seen[c.point] = append(slices.DeleteFunc(ways, func(used []int32) bool { return within(c.used, used) }), c.used)
+	ways = slices.DeleteFunc(ways, func(used []int32) bool { return within(c.used, used) })
+	if last := len(ways) - 1; !s.refutes && last >= 0 && len(ways) >= s.width/narrowest {
+		// Ways that differ only in what they have used multiply, and nearly any of them will do.
+		if s.cut = true; len(c.used) >= len(ways[last]) {
+			return
+		}
+		ways = ways[:last]
+	}
+	s.seen[c.point] = append(ways, c.used)
 	s.queue = append(s.queue, c)
 	s.room -= configBytes + len(c.state) + 4*len(c.used)
 }

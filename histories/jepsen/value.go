@@ -124,6 +124,9 @@ func (v Value) Text() string {
 
 // Int returns the whole number that v is.
 func (v Value) Int() (int64, bool) {
+	if v == "" { // often, and an error takes long to make
+		return 0, false
+	}
 	n, err := strconv.ParseInt(strings.TrimSuffix(string(v), ".0"), 10, 64)
 	return n, err == nil
 }
