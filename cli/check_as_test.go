@@ -110,7 +110,7 @@ func TestExportIsJudgedLikeItsRun(t *testing.T) {
 
 func TestExportCSV(t *testing.T) {
 	dir := filepath.Join("..", "histories", "corpus", "runs", "power-async")
-	rows, err := csv.NewReader(strings.NewReader(runCLI(t, "export", dir, "--format", "csv").stdout)).ReadAll()
+	rows, err := csv.NewReader(strings.NewReader(runCLI(t, "export", dir, "--format", "csv", "--polls").stdout)).ReadAll()
 	require.NoError(t, err)
 	require.Equal(t, "time,event,id,status,topic,partition,offset,key,producer,consumer,group", strings.Join(rows[0], ","))
 	events, missing := map[string]int{}, map[string]bool{}
@@ -134,5 +134,7 @@ func TestExportCSV(t *testing.T) {
 	}
 	require.Equal(t, map[string]int{"sent": len(run.Sends), "read": read}, events)
 	require.Len(t, missing, 9, "the lost writes of the run")
+	finals := runCLI(t, "export", dir, "--format", "csv").stdout
+	require.Equal(t, strings.Count(finals, ",read,"), strings.Count(finals, ",final\n"), "without --polls, every reader reads everything")
 	require.Contains(t, runCLI(t, "export", dir, "--format", "xml").stderr, "want edn or csv")
 }

@@ -20,15 +20,18 @@ import (
 )
 
 func (a *app) exportCommand() *cobra.Command {
-	var format string
+	var (
+		format string
+		polls  bool
+	)
 	cmd := &cobra.Command{
 		Use:   "export RUN|FILE",
 		Short: "Write the history of a run for other tools",
 		Long: `Write the sends and reads of a run on standard output.
 
-edn is the history of jepsen.tests.kafka. csv has a row for each message that was sent or read. Its
-final reads have a group, because they read everything; polls under load have none, because they
-jump. Neither format has the scans of replicas or the logs of nodes.`,
+edn is the history of jepsen.tests.kafka. csv has a row for each message that was sent, and for each
+that a final read returned. Polls under load jump back and forth, so in a table they would look like
+duplicates and losses. --polls adds them, without a group. Neither format has the scans of replicas.`,
 		Example: `  assay export runs/NAME > history.edn
   assay export runs/NAME --format csv > messages.csv`,
 		Args: exactArgs(1, "one run directory or history file"),
@@ -52,10 +55,11 @@ jump. Neither format has the scans of replicas or the logs of nodes.`,
 			case format == "edn":
 				return jepsen.Write(a.stdout, h)
 			}
-			return writeCSV(a.stdout, run, startOf(args[0]))
+			return writeCSV(a.stdout, run, startOf(args[0]), polls)
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "edn", "edn or csv")
+	cmd.Flags().BoolVar(&polls, "polls", false, "csv: also write what the polls under load returned")
 	return cmd
 }
 
@@ -71,7 +75,7 @@ func startOf(path string) time.Time {
 }
 
 // writeCSV writes a row for each message that was sent or read, in the order of the completions.
-func writeCSV(w io.Writer, run *recorded.Run, start time.Time) error {
+func writeCSV(w io.Writer, run *recorded.Run, start time.Time, polls bool) error {
 	out := csv.NewWriter(w)
 	_ = out.Write([]string{"time", "event", "id", "status", "topic", "partition", "offset", "key", "producer", "consumer", "group"}) // see Error
 	groups := finalGroups(run)
@@ -97,7 +101,7 @@ func writeCSV(w io.Writer, run *recorded.Run, start time.Time) error {
 				s := &run.Sends[run.SendOf(value)]
 				row("sent", histories.Message{Offset: s.Offset, Value: value}, s.Type.String(), [3]string{process, "", ""})
 			}
-		case op.Type == histories.OK && (op.F == histories.Poll || op.F == histories.Final):
+		case op.Type == histories.OK && (op.F == histories.Poll && polls || op.F == histories.Final):
 			for _, m := range op.Msgs {
 				row("read", m, "", [3]string{"", process, groups[op.Index]})
 			}

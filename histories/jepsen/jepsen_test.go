@@ -69,7 +69,7 @@ func forms(t testing.TB) map[string]string {
 		"a JSON array":    "[\n  " + strings.ReplaceAll(twin, "\n", ",") + "\n]",
 		"history.txt":     text,
 		"the old log":     logged("INFO  jepsen.util - "),
-		"the console":     logged("INFO [2024-01-01 12:00:00,001] jepsen worker 0 - jepsen.util "),
+		"the console":     logged("\x1b[34mINFO\x1b[0m [2024-01-01 12:00:00,001] jepsen worker 0 - jepsen.util "),
 		"jepsen.log":      logged("2024-01-01 12:00:00,001{GMT}\tINFO\t[jepsen worker 0] jepsen.print: "),
 		"a last op, torn": stored + "{:index 5, :type :inv",
 	}
@@ -105,7 +105,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 	for text, want := range map[string]string{
 		first + "{:type :okay :process 0 :f :read}":      `line 2: an op of the type "okay"`,
 		first + "{:type :ok :process 0}":                 "line 2: an op without a function",
-		first + "{:type :ok :process 0 :f :write}":       "line 2: process 0 completes a write, but it invoked a read in line 1",
+		first + "{:type :ok :process 0 :f :write}":       `line 2: process 0 completes "write", but it invoked "read" in line 1`,
 		first + "{:type :ok :f :read :value 1 234}":      "line 2: 234 where the name of a field is expected",
 		first + "{:type :ok :value [1\n" + first + first: "line 2: the text ends inside a value",
 		first + "done":                       `line 2: "done" where an op is expected`,

@@ -302,6 +302,10 @@ func (r *reader) word(spelling []byte) Value {
 func (r *reader) lines() error {
 	r.h.Format = "Jepsen's log"
 	prefix := regexp.MustCompile(`jepsen\.(util|print|generator\.interpreter)(:| -)? `)
+	if bytes.Contains(r.data, []byte("\x1b[")) { // the colours of a terminal
+		r.data = regexp.MustCompile("\x1b\\[[0-9;]*m").ReplaceAll(r.data, nil)
+	}
+	r.at = 0
 	at, logged, over := 0, false, false
 	for line := range bytes.Lines(r.data) {
 		start, rest := at, line
@@ -393,7 +397,7 @@ func (r *reader) add(e *event, line int) error {
 	case !open:
 		r.orphans++
 	case op.F != e.f.Text():
-		return fmt.Errorf("process %s completes a %s, but it invoked a %s in line %d", who, e.f.Text(), op.F, op.Invoke.Line)
+		return fmt.Errorf("process %s completes %q, but it invoked %q in line %d", who, e.f.Text(), op.F, op.Invoke.Line)
 	}
 	delete(r.open, who)
 	op.Type, op.Out, op.Done, op.More = typ, value, at, cmp.Or(e.more, op.More)
