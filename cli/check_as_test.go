@@ -136,5 +136,8 @@ func TestExportCSV(t *testing.T) {
 	require.Len(t, missing, 9, "the lost writes of the run")
 	finals := runCLI(t, "export", dir, "--format", "csv").stdout
 	require.Equal(t, strings.Count(finals, ",read,"), strings.Count(finals, ",final\n"), "without --polls, every reader reads everything")
+	remade := runCLI(t, "export", filepath.Join(dir, "..", "remade"), "--format", "csv")
+	require.Contains(t, remade.stderr, "left out")
+	require.LessOrEqual(t, strings.Count(remade.stdout, ",ok,"), strings.Count(remade.stdout, ",read,"), "what was deleted does not look lost")
 	require.Contains(t, runCLI(t, "export", dir, "--format", "xml").stderr, "want edn or csv")
 }

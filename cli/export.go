@@ -55,6 +55,10 @@ duplicates and losses. --polls adds them, without a group. Neither format has th
 			case format == "edn":
 				return jepsen.Write(a.stdout, h)
 			}
+			run = run.Retained()
+			if slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return p.Start > 0 || p.Over.Is() }) {
+				fmt.Fprintln(a.stderr, "note: messages that were removed, by retention or with their topic, are left out: they would look lost")
+			}
 			return writeCSV(a.stdout, run, startOf(args[0]), polls)
 		},
 	}
@@ -82,6 +86,9 @@ func writeCSV(w io.Writer, run *recorded.Run, start time.Time, polls bool) error
 	for invoke, done := range run.Pairs() {
 		op := cmp.Or(done, invoke)
 		row := func(event string, m histories.Message, status string, who [3]string) {
+			if removed(run, invoke.Part, m) {
+				return
+			}
 			offset, key := "", ""
 			if m.Offset != histories.Unset {
 				offset = strconv.FormatInt(m.Offset, 10)
@@ -109,6 +116,13 @@ func writeCSV(w io.Writer, run *recorded.Run, start time.Time, polls bool) error
 	}
 	out.Flush()
 	return out.Error()
+}
+
+// removed reports whether a message of a partition is gone for a reason: it is below the start of
+// its log, or its topic was deleted.
+func removed(run *recorded.Run, part int32, m histories.Message) bool {
+	p, s := run.Part(part), run.SendOf(m.Value)
+	return p.Over.Is() || m.Offset != histories.Unset && m.Offset < p.Start || s >= 0 && (run.Sends[s].Removed || run.Late(s, part))
 }
 
 // finalGroups returns the group of each chunk of a final read, by the index of its completion. A
