@@ -10,7 +10,7 @@ command -v mvn >/dev/null || untested "Apache's Java client, Kafka's tools and K
 command -v npm >/dev/null || untested "kafkajs as a client (ci/e2e): Node.js or npm is not installed"
 python3 -m pip --version >/dev/null 2>&1 || untested "clients from PyPI (ci/e2e): Python or pip is not installed"
 /usr/bin/python3 -c 'import confluent_kafka' 2>/dev/null || untested "Debian's confluent-kafka as a client (ci/e2e): it is not installed"
-[ -d "${ASSAY_GROUNDTRUTH:-../shared/groundtruth}" ] || untested "the known verdicts of Jepsen's, Knossos's and Elle's histories (checker/models): ASSAY_GROUNDTRUTH names no folder"
+go test ./checker/models -run '^TestKnownVerdicts$' -v | grep -q -e '--- SKIP' && untested "the known verdicts of Jepsen's, Knossos's and Elle's histories (checker/models): ASSAY_GROUNDTRUTH names no folder"
 missing=$(bin/assay version --replay | sed -n 's/^missing: //p')
 [ -z "$missing" ] || untested "that simulations are replayed byte for byte: $missing"
 [ -n "$missing" ] || [ -w /proc/sys/kernel/ns_last_pid ] || untested "that a replay does not depend on the number of its process: /proc/sys/kernel/ns_last_pid cannot be written"

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/anishathalye/porcupine"
 	"github.com/stretchr/testify/require"
@@ -19,7 +20,7 @@ import (
 // call is an op of a generated history. Its texts are EDN.
 type call struct{ f, in, out string }
 
-// object is a sequential specification, written without the code under test.
+// object is how ops behave one at a time, written without the code under test.
 type object struct {
 	model, initial string // the options
 	start          string
@@ -162,8 +163,9 @@ func (o object) generate(r *rand.Rand, l load) ([]byte, []porcupine.Operation) {
 }
 
 // linearizable asks Porcupine. An op in doubt returns last, so it may come after all others.
-func (o object) linearizable(ops []porcupine.Operation) bool {
-	return porcupine.CheckOperations(porcupine.Model{
+// Porcupine tries every order of enqueues in doubt, which takes hours for ten of them.
+func (o object) linearizable(ops []porcupine.Operation) porcupine.CheckResult {
+	return porcupine.CheckOperationsTimeout(porcupine.Model{
 		Init: func() any { return o.start },
 		Step: func(state, in, out any) (bool, any) {
 			next, got, ok := o.run(state.(string), in.(call))
@@ -172,7 +174,7 @@ func (o object) linearizable(ops []porcupine.Operation) bool {
 			}
 			return ok && (out == nil || out == got), next
 		},
-	}, ops)
+	}, ops, time.Second)
 }
 
 func (o object) check(t testing.TB, text []byte) *Result {
@@ -187,13 +189,17 @@ func TestAgreesWithPorcupine(t *testing.T) {
 	all := objects()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		t.Run(name, func(t *testing.T) {
-			o, seeds, bad := all[name], trials.Seeds(4000), 0
+			o, seeds, bad, open := all[name], trials.Seeds(4000), 0, 0
 			for seed := range seeds {
 				r := rand.New(rand.NewPCG(uint64(seed), 1))
 				text, ops := o.generate(r, load{ops: 2 + r.IntN(12), clients: 1 + r.IntN(5), inDoubt: 0.15 * float64(r.IntN(3)), wrong: 0.3})
 				want := checker.Valid
-				if !o.linearizable(ops) {
+				switch o.linearizable(ops) {
+				case porcupine.Illegal:
 					want, bad = checker.Invalid, bad+1
+				case porcupine.Unknown:
+					open++
+					continue
 				}
 				res := o.check(t, text)
 				require.Equal(t, want, res.Verdict(), "seed %d: %+v\n%s", seed, res, text)
@@ -205,6 +211,7 @@ func TestAgreesWithPorcupine(t *testing.T) {
 					require.NotContains(t, a.Explanation, "%!")
 				}
 			}
+			require.LessOrEqual(t, open, seeds/100, "Porcupine decided too few")
 			require.Greater(t, bad, seeds/20, "too few bad histories to mean anything")
 			require.Less(t, bad, seeds*19/20)
 		})

@@ -14,8 +14,8 @@ import (
 )
 
 // history reads ops that are separated by "|". Each is "PROCESS F VALUE", and is invoked and ok at
-// once, or "PROCESS TYPE F VALUE" for one line. "IN -> OUT" gives the completion another value. More
-// fields may follow a value.
+// once, or "PROCESS TYPE F VALUE" for one line. "IN -> OUT" gives the completion another value.
+// More fields may follow a value.
 func history(t *testing.T, ops string) *jepsen.History {
 	t.Helper()
 	var b strings.Builder
@@ -81,6 +81,7 @@ func TestModels(t *testing.T) {
 		{"mutex", "held twice", "0 acquire nil | 1 acquire nil", "1 nonlinearizable"},
 
 		{"queue", "drained", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [1 2]", "valid"},
+		{"queue", "empty", "1 dequeue nil -> :empty | 1 dequeue nil", "valid"},
 		{"queue", "drained backwards", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [2 1]", "1 nonlinearizable"},
 		{"queue", "the first is gone", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [2]", "1 lost-write"},
 		{"queue", "the last is gone", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [1]", "1 nonlinearizable"},

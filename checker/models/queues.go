@@ -22,6 +22,8 @@ type taking struct {
 func takings(ops []*op) (all []taking, err error) {
 	for _, o := range ops {
 		switch {
+		case o.F == "dequeue" && isOK(o) && o.Out == ":empty":
+			all = append(all, taking{o, jepsen.Nil})
 		case o.F == "dequeue" && isOK(o):
 			all = append(all, taking{o, o.Out})
 		case o.F != "drain" || !isOK(o):

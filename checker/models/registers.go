@@ -321,7 +321,7 @@ func (j *judge) multiRegister(ops []*op) error {
 	return nil
 }
 
-// accesses reads micro-ops, and adds their registers to names. It leaves out reads that say nothing.
+// accesses reads micro-ops, and adds their registers to names. It drops reads that say nothing.
 func (j *judge) accesses(steps jepsen.Value, answered bool, names *[]string) (all []access, err error) {
 	errShape := errors.New("want [[:read key value] [:write key value] ...]")
 	if !steps.IsList() {

@@ -103,7 +103,7 @@ func (j *judge) set(ops []*op) error {
 }
 
 // setFull is Jepsen's checker set-full: no element that is known to be there is missing from the
-// read that begins last. Unlike Jepsen, it also reports phantoms, and elements that a read has twice.
+// read that begins last. Unlike Jepsen, it reports phantoms, and elements that a read has twice.
 func (j *judge) setFull(ops []*op) error {
 	g, err := j.growing(ops)
 	if err != nil {

@@ -80,7 +80,7 @@ type History struct {
 // event is an invocation or a completion.
 type event struct {
 	typ, f, process, value, key, index, more Value
-	own                                      bool // it has the field p of assay's own format
+	own                                      bool // it has a field of assay's own format
 }
 
 // reader puts events together.
@@ -279,7 +279,7 @@ func (r *reader) set(e *event, name, value []byte) bool {
 		e.value = Value(value)
 	case "index":
 		e.index = Value(value)
-	case "p":
+	case "i", "p":
 		e.own = r.json
 	default:
 		return false
