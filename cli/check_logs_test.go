@@ -70,3 +70,18 @@ func TestPageOfLogsIsTrue(t *testing.T) {
 	_, err := all[0].compare(runCLI(t, strings.Fields(all[0].command)[1:]...).stdout, false)
 	require.NoError(t, err)
 }
+
+func TestCheckOneFileWithBothSides(t *testing.T) {
+	writeFiles(t, map[string]string{
+		"both.csv":   "event,id\nsent,1\nsent,2\nread,2\n",
+		"both.jsonl": `{"op":"send","id":1}` + "\n" + `{"op":"send","id":2}` + "\n" + `{"op":"recv","id":2}` + "\n",
+		"one.csv":    "id\n1\n",
+	})
+	for _, file := range []string{"both.csv", "both.jsonl"} {
+		got := runCLI(t, "check", file)
+		require.Contains(t, got.stdout, "INVALID (exit 3): 1 lost", got.stderr)
+	}
+	got := runCLI(t, "check", "one.csv")
+	require.Equal(t, 1, got.code)
+	require.Contains(t, got.stderr, "--sent FILE --read FILE")
+}
