@@ -335,7 +335,7 @@ func (m *matcher) matchMany(g *group) {
 		for msg.offset != noOffset && j < len(copies) && copies[j].offset == msg.offset && !samePlace(copies[j], msg.record) {
 			j++
 		}
-		if j < len(copies) && samePlace(copies[j], msg.record) {
+		if j < len(copies) && samePlace(copies[j], msg.record) && len(left[pool(copies[j])]) > 0 {
 			m.pass(g, msg, copies[j])
 			placed, left[pool(copies[j])] = true, left[pool(copies[j])][1:]
 		} else {

@@ -133,7 +133,7 @@ func (f *file) status() (status, error) {
 			return 0, err
 		case told == unknown:
 			silent = silent || t.filters || f.twin != nil && !t.prose // a commit, for example
-		case told < received && !(t.prose && confirmed):
+		case told < received && (!t.prose || !confirmed):
 			s, said = max(s, told), said || told != listed
 			confirmed = confirmed || told == acked && t.role == roleStatus
 		}

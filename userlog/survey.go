@@ -120,7 +120,7 @@ func (s *side) understood() string {
 	for _, f := range s.files {
 		text := "empty"
 		if f.rows > 0 {
-			text = f.binding.String()
+			text = f.String()
 		}
 		if s.isSent() && f.rows > 0 {
 			text += f.meanings(!f.explicit)

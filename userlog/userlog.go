@@ -7,7 +7,8 @@
 //
 // The work has three steps, each over sorted records, so memory is bounded. Lines are sorted by id,
 // which brings the sends and reads of a message together (match.go). Reads are sorted by their
-// place in the file, to check their order (order.go). Findings are sorted into ranges (findings.go).
+// place in the file, to check their order (order.go). Findings are sorted into ranges
+// (findings.go).
 package userlog
 
 import (

@@ -23,7 +23,8 @@ type fields struct {
 // scan reads all of b, and reports whether it can be a time.
 func (f *fields) scan(b []byte) bool {
 	b, _, _ = bytes.Cut(b, []byte(" m=")) // Go's monotonic clock
-	for ok := true; len(b) > 0; {
+	for len(b) > 0 {
+		var ok bool
 		switch c := b[0]; {
 		case isDigit(c):
 			b, ok = f.number(b)

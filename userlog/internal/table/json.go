@@ -298,16 +298,16 @@ func (s *scanner) scalar() (text []byte, ok bool) {
 	}
 	escaped := false
 	for i++; i < len(b); i++ {
-		switch c := b[i]; {
-		case c == quote:
+		switch b[i] {
+		case quote:
 			if s.at, text = i+1, b[from+1:i]; escaped {
 				return s.unescape(text), true
 			}
 			return trim(text), true
-		case c == '\\':
+		case '\\':
 			escaped = true
 			i++
-		case c == '\n':
+		case '\n':
 			s.at = i
 			return nil, false
 		}

@@ -320,7 +320,8 @@ func (t *Table) asKcat(format string) error {
 			}
 			line, ok := bytes.CutPrefix(whole, []byte(parts[0]))
 			for i := 0; ok && i < len(columns); i++ {
-				cell, after := line, []byte(parts[i+1][1:])
+				var cell []byte
+				after := []byte(parts[i+1][1:])
 				if i+1 < len(columns) {
 					cell, line, ok = bytes.Cut(line, after)
 				} else {
