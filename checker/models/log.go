@@ -14,6 +14,9 @@ import (
 	"github.com/assay-project/assay/histories/jepsen"
 )
 
+// maxPlaces keeps the check linear if one value fills a log. Two places prove a duplicate.
+const maxPlaces = 16
+
 // record is a message at an offset, according to an op. The offset may be histories.Unset.
 type record struct {
 	*message
@@ -26,7 +29,7 @@ type message struct {
 	value   jepsen.Value
 	send    *op      // nil: nobody sent it
 	offset  int64    // of its acknowledgement
-	places  []record // the first read of each offset at which it was read
+	places  []record // the first read of each offset at which it was read; at most maxPlaces
 	inFinal bool     // a complete final read has it
 	lost    bool
 }
@@ -39,7 +42,8 @@ type partition struct {
 	claims   map[int64]record // the first to each offset
 	offsets  []int64          // of the claims, sorted
 	highest  record           // that was polled
-	// idle is the last poll that could have returned messages of it, and did not.
+	// idle is the last poll that could have returned messages of it, and did not. It shows the end
+	// unless a later poll got further.
 	idle *op
 	// final began the last complete final read, and start is the first offset that was not removed.
 	final   *op
@@ -205,7 +209,9 @@ func (l *logs) readPolls(o *op) error {
 
 func (l *logs) read(p *partition, r record) record {
 	if !slices.ContainsFunc(r.places, func(o record) bool { return o.offset == r.offset || r.offset == histories.Unset }) {
-		r.places = append(slices.DeleteFunc(r.places, func(o record) bool { return o.offset == histories.Unset }), r)
+		if len(r.places) < maxPlaces {
+			r.places = append(slices.DeleteFunc(r.places, func(o record) bool { return o.offset == histories.Unset }), r)
+		}
 		l.claim(p, r)
 	}
 	if r.offset > p.highest.offset {
@@ -282,7 +288,10 @@ func (l *logs) losses(p *partition) {
 			m.lost = true
 			l.found(checker.LostWrite, m.value, []*op{m.send, p.highest.by}, "%s was acknowledged at offset %d (%s), and nobody read it, though %s read offset %d",
 				m.value, m.offset, m.send, p.highest.by, p.highest.offset)
-		case p.idle != nil && m.send.Return < p.idle.Call:
+		case !p.exact && m.offset == histories.Unset && p.passed(m):
+			l.found(checker.LostWrite, m.value, []*op{m.send, p.highest.send, p.highest.by}, "%s was acknowledged (%s), and nobody read it, though %s read %s, which was sent later",
+				m.value, m.send, p.highest.by, p.highest.value)
+		case p.idle != nil && m.send.Return < p.idle.Call && (p.highest.by == nil || p.highest.by.Call <= p.idle.Call):
 			l.found(checker.Unseen, m.value, []*op{m.send, p.idle}, "%s was acknowledged (%s), and nobody read it, though a later poll found nothing more (%s)",
 				m.value, m.send, p.idle)
 		default:
@@ -294,6 +303,20 @@ func (l *logs) losses(p *partition) {
 	} else if unsure {
 		l.undecided("no final read is complete")
 	}
+}
+
+// passed reports whether the last message that was polled was sent after m was acknowledged.
+func (p *partition) passed(m *message) bool {
+	return p.highest.by != nil && p.highest.send != nil && m.send.Return < p.highest.send.Call
+}
+
+// at returns the offset of a message: that of its acknowledgement, or else the only one at which it
+// was read.
+func (m *message) at() int64 {
+	if m.offset == histories.Unset && len(m.places) == 1 {
+		return m.places[0].offset
+	}
+	return m.offset
 }
 
 // removed reports whether a message was below the start of its log.

@@ -12,13 +12,11 @@ import (
 
 // consumer is what the history says about the consumer of one process.
 type consumer struct {
-	// keys are those that it asked for; nil: the history does not say.
-	keys []*partition
+	keys []*partition // that it asked for
 	// subscribed: the system chooses its partitions, and may move it between any two polls.
 	subscribed bool
 	last       map[*partition]record // where it stands, if that is known
 	finals     map[*partition]*finalRead
-	idle       *op // its last poll of nothing, while keys is nil
 }
 
 // finalRead is a read from the start of a partition, in chunks.
@@ -34,7 +32,7 @@ func (l *logs) consumers(ops []*op) {
 		p.offsets = slices.Sorted(maps.Keys(p.claims))
 	}
 	all := make(map[jepsen.Value]*consumer)
-	var idle *op
+	var idle *op // the last poll of nothing
 	for _, o := range ops {
 		c := all[o.Process]
 		if c == nil || o.F == "crash" {
@@ -42,34 +40,37 @@ func (l *logs) consumers(ops []*op) {
 			all[o.Process] = c
 		}
 		switch {
-		case o.F == "assign" || o.F == "subscribe":
+		case assigns(o):
 			l.assign(c, o)
-		case o.F != "poll" && (o.F != "txn" || head(lastOf(slices.Collect(o.In.Items()))) != "poll"):
+		case o.F != "poll" && (o.F != "txn" || head(lastOf(slices.Collect(o.In.Items()))) != "poll"),
+			o.Type == histories.Fail && len(l.polled[o]) == 0:
 			if moved(o.More.Get("rebalance-log")) {
 				clear(c.last)
 			}
 		case !isOK(o):
 			clear(c.last) // the client may have got further than the history shows
-		default:
-			l.poll(c, o)
-			if c.idle == o {
-				idle = o
+		case l.poll(c, o):
+			idle = o
+		}
+	}
+	// If nobody ever asks for partitions, every consumer has them all.
+	if idle != nil && !slices.ContainsFunc(ops, assigns) {
+		for _, p := range l.partitions {
+			if p.idle == nil || p.idle.Call < idle.Call {
+				p.idle = idle
 			}
 		}
 	}
-	for _, p := range l.partitions {
-		if idle != nil && !p.exact && (p.idle == nil || p.idle.Call < idle.Call) {
-			p.idle = idle
-		}
-	}
 }
+
+func assigns(o *op) bool { return o.F == "assign" || o.F == "subscribe" }
 
 // assign changes the partitions of a consumer. It keeps its position in those that it had.
 func (l *logs) assign(c *consumer, o *op) {
 	if o.Type == histories.Fail {
 		return
 	}
-	c.keys = []*partition{}
+	c.keys = nil
 	for key := range o.In.Items() {
 		c.keys = append(c.keys, l.partition(key))
 	}
@@ -88,8 +89,8 @@ func moved(log jepsen.Value) bool {
 	return false
 }
 
-// poll judges the order of what a poll returned.
-func (l *logs) poll(c *consumer, o *op) {
+// poll judges the order of what a poll returned. It reports whether the poll found nothing.
+func (l *logs) poll(c *consumer, o *op) bool {
 	batches, rebalanced := l.polled[o], moved(o.More.Get("rebalance-log"))
 	from, exact := o.More.Get("from").Int()
 	end, stated := o.More.Get("end").Int()
@@ -101,6 +102,8 @@ func (l *logs) poll(c *consumer, o *op) {
 			start, _ := o.More.Get("start").Int()
 			b.exact, c.last[b.partition] = true, record{offset: max(from, start) - 1}
 			l.finalChunk(c, o, b)
+		} else if len(b.records) == 0 && (c.keys == nil || slices.Contains(c.keys, b.partition)) {
+			b.idle = o
 		}
 		for _, r := range b.records {
 			if exact && stated && r.offset >= end {
@@ -114,16 +117,14 @@ func (l *logs) poll(c *consumer, o *op) {
 			}
 		}
 	}
-	// A poll may return only some of its partitions, so only a poll of nothing shows their ends.
+	// A poll may leave out some of its partitions, so only a poll of nothing shows all their ends.
 	if exact || slices.ContainsFunc(batches, func(b batch) bool { return len(b.records) > 0 }) {
-		return
-	}
-	if c.keys == nil {
-		c.idle = o
+		return false
 	}
 	for _, p := range c.keys {
 		p.idle = o
 	}
+	return true
 }
 
 // follows checks that r is the next message after another one. An offset with no known message may
@@ -177,25 +178,28 @@ func (l *logs) finalChunk(c *consumer, o *op, b batch) {
 	}
 }
 
-// producers checks that the messages of each process have growing offsets. With a final read, so
-// must any two of which one was acknowledged before the other was sent.
+// producers checks that the messages of each process have growing offsets. So must any two of which
+// one was acknowledged before the other was sent. Jepsen allows that inversion for the sake of
+// transactions, but no log without them has it.
 func (l *logs) producers(p *partition) {
 	sent := slices.DeleteFunc(slices.Clone(p.messages), func(m *message) bool {
-		return m.offset == histories.Unset || m.lost || m.offset < p.start || len(m.places) == 1 && m.places[0].offset != m.offset
+		return m.send == nil || m.send.Type == histories.Fail || m.lost || m.at() < p.start || len(m.places) == 1 && m.places[0].offset != m.at()
 	})
 	slices.SortStableFunc(sent, func(a, b *message) int { return cmp.Compare(a.send.Call, b.send.Call) })
-	last := make(map[jepsen.Value]*message)
+	last := make(map[jepsen.Value]*message) // acknowledged: a send in doubt may arrive after the next
 	var spans []span
 	for _, m := range sent {
-		if before := last[m.send.Process]; before != nil && m.offset <= before.offset {
+		if before := last[m.send.Process]; before != nil && m.at() <= before.at() {
 			l.found(checker.NonmonotonicSend, m.value, []*op{before.send, m.send}, "process %s sent %s to offset %d (%s), and then %s to offset %d (%s)",
-				m.send.Process, before.value, before.offset, before.send, m.value, m.offset, m.send)
+				m.send.Process, before.value, before.at(), before.send, m.value, m.at(), m.send)
 		}
-		if last[m.send.Process] = m; p.final != nil {
-			spans = append(spans, span{m.send.Call, m.send.Return, int(m.offset), int(m.offset), m.send})
+		if isOK(m.send) {
+			last[m.send.Process] = m
 		}
+		spans = append(spans, span{m.send.Call, m.send.Return, int(m.at()), int(m.at()), m.send})
 	}
-	if first, second := inversion(spans); first != nil {
+	first, second := inversion(spans)
+	if first != nil && (p.final != nil || !p.exact && first.Process != second.Process) {
 		l.found(checker.Nonlinearizable, "", []*op{first, second}, "%s was acknowledged before %s began, but has a higher offset", first, second)
 	}
 }

@@ -127,7 +127,18 @@ func TestModels(t *testing.T) {
 		{"log", "refused", "0 invoke send [[:send 7 1]] | 0 fail send [[:send 7 1]] |" + poll("[0 1]"), "1 aborted-read"},
 		{"log", "in doubt", "0 invoke send [[:send 7 1]] | 1 invoke send [[:send 7 2]] |" + poll("[0 2]"), "valid"},
 		{"log", "sent backwards", send(0, 1, 1) + send(0, 2, 0) + poll("[0 2] [1 1]"), "1 nonmonotonic-send"},
-		{"log", "by two processes", send(0, 1, 1) + send(1, 2, 0) + poll("[0 2] [1 1]"), "valid"},
+		{"log", "by two processes", send(0, 1, 1) + send(1, 2, 0) + poll("[0 2] [1 1]"), "1 nonlinearizable"},
+		{"log", "at the same time", "0 invoke send [[:send 7 1]] |" + send(1, 2, 1) + "0 ok send [[:send 7 [0 1]]] |" + poll("[0 1] [1 2]"), "valid"},
+		{"log", "backwards, without offsets", "0 send [[:send 7 1]] | 0 send [[:send 7 2]] |" + poll("[0 2] [1 1]"), "1 nonmonotonic-send"},
+		{"log", "lost, without offsets", "0 send [[:send 7 1]] | 0 send [[:send 7 2]] |" + poll("[1 2]"), "1 lost-write"},
+		{"log", "in doubt, too early", send(0, 1, 1) + "0 invoke send [[:send 7 2]] |" + poll("[0 2] [1 1]"), "1 nonmonotonic-send"},
+		{"log", "in doubt, late", "0 invoke send [[:send 7 1]] | 0 info send nil |" + send(0, 2, 0) + poll("[0 2] [1 1]"), "valid"},
+		{"log", "still catching up", three + "9 assign [7] |" + poll("") + "|" + poll("[0 1]"), "unknown"},
+		{"log", "a new consumer has no keys", three + "8 assign [7] |" + "9 poll [[:poll]] -> [[:poll {}]]", "unknown"},
+		{"log", "unless none has any", three + "9 poll [[:poll]] -> [[:poll {}]]", "3 unseen"},
+		{"log", "one key is at its end", send(0, 1, 0) + "0 send [[:send 8 1]] | 9 poll [[:poll]] -> [[:poll {7 [] 8 [[0 1]]}]]", "1 unseen"},
+		{"log", "skips after a failed poll", three + poll("[0 1]") + "| 9 invoke poll nil | 9 fail poll nil |" + poll("[2 3]") + all, "1 poll-skip"},
+		{"log", "after a poll in doubt", three + poll("[0 1]") + "| 9 invoke poll nil | 9 info poll nil |" + poll("[2 3]") + all, "valid"},
 		{"log", "skips", three + poll("[0 1]") + "|" + poll("[2 3]") + all, "1 poll-skip"},
 		{"log", "goes back", three + poll("[0 1]") + "| 9 assign [7 8] |" + poll("[0 1]") + all, "1 nonmonotonic-poll"},
 		{"log", "assigned anew", three + poll("[0 1]") + "| 9 assign [8] | 9 assign [7] |" + poll("[0 1]") + all, "valid"},
@@ -150,6 +161,16 @@ func TestModels(t *testing.T) {
 			require.NotContains(t, fmt.Sprint(res), "%!")
 		})
 	}
+}
+
+func TestOneValueFillsALog(t *testing.T) {
+	var pairs strings.Builder
+	for offset := range 300_000 { // minutes, if each were compared with each
+		fmt.Fprintf(&pairs, "[%d 1]", offset)
+	}
+	res, err := models.Check(t.Context(), history(t, send(0, 1, 0)+poll(pairs.String())), models.Options{})
+	require.NoError(t, err)
+	require.Equal(t, "1 duplicate", found(res))
 }
 
 func TestModelIsInferredOrRefused(t *testing.T) {
