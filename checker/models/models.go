@@ -167,6 +167,12 @@ func Check(ctx context.Context, h *jepsen.History, opts Options) (*Result, error
 	if !slices.ContainsFunc(ops, isOK) {
 		j.res.Notes = append(j.res.Notes, "no op of the model is ok, so the history says nothing about the system")
 	}
+	if m.name == "queue" && len(j.res.Anomalies) > 0 {
+		opts.Model = "unordered-queue"
+		if res, err := Check(ctx, h, opts); err == nil && len(res.Anomalies) == 0 {
+			j.res.Notes = append(j.res.Notes, "queue is first in, first out; Jepsen's checker queue is --as unordered-queue, which finds no anomaly")
+		}
+	}
 	slices.SortStableFunc(j.res.Anomalies, func(a, b Anomaly) int { return a.Class.Weight() - b.Class.Weight() })
 	return &j.res, nil
 }

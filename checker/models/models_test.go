@@ -85,6 +85,14 @@ func TestModels(t *testing.T) {
 		{"queue", "drained backwards", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [2 1]", "1 nonlinearizable"},
 		{"queue", "the first is gone", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [2]", "1 lost-write"},
 		{"queue", "the last is gone", "0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [1]", "1 nonlinearizable"},
+		{"queue", "drained, with repeats", "0 enqueue 1 | 0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [1 1 2]", "valid"},
+		{"queue", "backwards, with repeats", "0 enqueue 1 | 0 enqueue 1 | 0 enqueue 2 | 1 drain nil -> [1 2 1]", "1 nonlinearizable"},
+		{"queue", "two drains, with repeats", "0 enqueue 1 | 0 enqueue 2 | 0 enqueue 1 | 2 invoke drain nil | 1 drain nil -> [1 1] | 2 ok drain [2]", "valid"},
+		{"queue", "empty, in JSON", `1 dequeue nil -> "empty"`, "valid"},
+		{"total-queue", "empty is a word too", `0 enqueue "empty" | 1 dequeue nil -> "empty"`, "valid"},
+		{"total-queue", "batches", "0 enqueue 1 | 0 enqueue 2 | 1 dequeue nil -> [] | 1 dequeue nil -> [1 2]", "valid"},
+		{"total-queue", "lists are no batches", "0 enqueue [1 2] | 1 dequeue nil -> [1 2]", "valid"},
+		{"queue", "a batch, backwards", "0 enqueue 1 | 0 enqueue 2 | 1 dequeue nil -> [2 1]", "1 nonlinearizable"},
 		{"queue", "a drain in doubt", "0 enqueue 1 | 0 enqueue 2 | 2 invoke drain nil | 1 drain nil -> []", "valid"},
 		{"unordered-queue", "any order", "0 enqueue 1 | 0 enqueue 2 | 1 dequeue nil -> 2", "valid"},
 		{"unordered-queue", "twice", "0 enqueue 1 | 1 dequeue nil -> 1 | 1 dequeue nil -> 1 | 0 enqueue 1", "1 duplicate"},
@@ -171,6 +179,21 @@ func TestOneValueFillsALog(t *testing.T) {
 	res, err := models.Check(t.Context(), history(t, send(0, 1, 0)+poll(pairs.String())), models.Options{})
 	require.NoError(t, err)
 	require.Equal(t, "1 duplicate", found(res))
+}
+
+func TestNotesNameWhatAnotherModelSays(t *testing.T) {
+	for _, c := range []struct{ model, ops, want string }{
+		{"queue", "0 enqueue 1 | 0 enqueue 2 | 1 dequeue nil -> 2", "--as unordered-queue, which finds no anomaly"},
+		{"queue", "0 enqueue 1 | 1 dequeue nil -> 2", ""},
+		{"total-queue", "0 invoke enqueue 1 | 0 fail enqueue 1 | 1 dequeue nil -> 1", "whose enqueue failed"},
+		{"set", "0 invoke add 1 | 0 fail add 1 | 1 read nil -> [1]", "their add failed"},
+		{"set-full", "0 invoke add 1 | 0 fail add 1 | 1 read nil -> [1]", "their add failed"},
+	} {
+		res, err := models.Check(t.Context(), history(t, c.ops), models.Options{Model: c.model})
+		require.NoError(t, err)
+		require.Contains(t, strings.Join(res.Notes, "\n"), c.want, c.ops)
+		require.Equal(t, c.want == "", len(res.Notes) == 0, c.ops)
+	}
 }
 
 func TestModelIsInferredOrRefused(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+	"strconv"
 	"strings"
 
 	"github.com/assay-project/assay/checker"
@@ -18,12 +19,18 @@ type taking struct {
 }
 
 // takings returns what the ops took from a queue, in the order of their calls. A drain is a series
-// of dequeues of which the last finds the queue empty.
+// of dequeues of which the last finds the queue empty. A dequeue may return a batch.
 func takings(ops []*op) (all []taking, err error) {
+	batches := !slices.ContainsFunc(ops, func(o *op) bool { return o.F == "enqueue" && o.In.IsList() })
+	word := slices.ContainsFunc(ops, func(o *op) bool { return o.F == "enqueue" && o.In.Text() == "empty" })
 	for _, o := range ops {
 		switch {
-		case o.F == "dequeue" && isOK(o) && o.Out == ":empty":
+		case o.F == "dequeue" && isOK(o) && o.Out.Text() == "empty" && !word:
 			all = append(all, taking{o, jepsen.Nil})
+		case o.F == "dequeue" && isOK(o) && batches && o.Out.IsList():
+			for v := range o.Out.Items() {
+				all = append(all, taking{o, v})
+			}
 		case o.F == "dequeue" && isOK(o):
 			all = append(all, taking{o, o.Out})
 		case o.F != "drain" || !isOK(o):
@@ -116,7 +123,7 @@ func (q *fifo) inOrder() bool {
 	if first != nil {
 		a, b := q.taken[first.In], q.taken[second.In]
 		q.found(checker.Nonlinearizable, first.In, []*op{first, second, a, b},
-			"%s was enqueued before %s (%s, %s), but dequeued after it (%s, %s); unordered-queue and total-queue allow that",
+			"%s was enqueued before %s (%s, %s), but dequeued after it (%s, %s)",
 			first.In, second.In, first, second, a, b)
 	}
 	return first == nil
@@ -198,25 +205,41 @@ func (q *fifo) rightlyEmpty() {
 	}
 }
 
-// machine is for values that repeat. A state has a line for each value, the oldest first.
+// machine is for values that repeat. A state has a mark for each drain that is under way, a tab,
+// and a line for each value, the oldest first.
 func (q *fifo) machine() *machine {
-	m := &machine{starts: []string{""}, show: func(state string) string { return "[" + strings.Join(strings.Fields(state), " ") + "]" }}
+	m := &machine{starts: []string{"\t"}, show: func(state string) string {
+		_, held, _ := strings.Cut(state, "\t")
+		return "[" + strings.Join(strings.Fields(held), " ") + "]"
+	}}
 	for _, e := range q.enqueues {
 		line := string(e.In) + "\n"
 		m.steps = append(m.steps, step{op: e, does: "+" + line, apply: func(state string) (string, bool) { return state + line, true }})
 	}
-	for _, t := range q.takings {
-		line := string(t.value) + "\n"
-		st := step{op: t.op, does: "-" + line, apply: func(state string) (string, bool) { return strings.CutPrefix(state, line) }}
-		if st.reads = t.value == jepsen.Nil; st.reads {
-			st.apply = func(state string) (string, bool) { return state, state == "" }
+	// The steps of a drain are all open at once. Each leaves a mark that only the next one takes.
+	mark := func(i int) string {
+		if i == 0 || i == len(q.takings) || q.takings[i-1].op != q.takings[i].op {
+			return ""
 		}
-		m.steps = append(m.steps, st)
+		return "<" + strconv.Itoa(i) + ">"
+	}
+	for i, t := range q.takings {
+		line, takes, leaves := string(t.value)+"\n", mark(i), mark(i+1)
+		m.steps = append(m.steps, step{op: t.op, does: "-" + line + takes + leaves, reads: t.value == jepsen.Nil && takes+leaves == "",
+			apply: func(state string) (string, bool) {
+				marks, held, _ := strings.Cut(state, "\t")
+				rest, ok := strings.CutPrefix(held, line)
+				if t.value == jepsen.Nil {
+					ok = held == ""
+				}
+				return strings.Replace(marks, takes, leaves, 1) + "\t" + rest, ok && strings.Contains(marks, takes)
+			}})
 	}
 	for _, o := range q.open {
 		m.steps = append(m.steps, step{op: o, does: "?", apply: func(state string) (string, bool) {
-			_, rest, ok := strings.Cut(state, "\n")
-			return rest, ok
+			marks, held, _ := strings.Cut(state, "\t")
+			_, rest, ok := strings.Cut(held, "\n")
+			return marks + "\t" + rest, ok
 		}})
 	}
 	slices.SortStableFunc(m.steps, func(a, b step) int { return cmp.Compare(a.op.Call, b.op.Call) })
@@ -251,12 +274,14 @@ func (j *judge) unorderedQueue(ops []*op) error {
 // totalQueue is Jepsen's checker total-queue: what goes in comes out, at least once, in any order.
 func (j *judge) totalQueue(ops []*op) error {
 	all, err := takings(ops)
-	tried, taken := make(map[jepsen.Value]int), make(map[jepsen.Value]int)
+	tried, failed, taken := make(map[jepsen.Value]int), make(map[jepsen.Value]int), make(map[jepsen.Value]int)
 	var crashed, last *op // drains or dequeues
 	for _, o := range ops {
 		switch {
 		case o.F == "enqueue":
-			tried[o.In]++
+			if tried[o.In]++; o.Type == histories.Fail {
+				failed[o.In]++
+			}
 		case o.F == "drain" && o.Type == histories.Info:
 			crashed = o
 			for v := range o.Out.Items() {
@@ -273,6 +298,8 @@ func (j *judge) totalQueue(ops []*op) error {
 		case t.value == jepsen.Nil:
 		case tried[t.value] == 0:
 			j.fromNowhere(t.value, t.op, nil)
+		case failed[t.value] == tried[t.value]:
+			j.count(1, "deliveries of values whose enqueue failed, which total-queue allows and unordered-queue does not: %d")
 		case taken[t.value] > tried[t.value]:
 			j.count(1, "duplicate deliveries, which total-queue allows and unordered-queue does not: %d")
 		}

@@ -5,8 +5,11 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
 )
+
+const failedAdds = "elements that were read though their add failed, which only linearizable-set forbids: %d"
 
 // element is a value that somebody tried to add to a set.
 type element struct {
@@ -87,8 +90,8 @@ func (j *judge) set(ops []*op) error {
 	late := 0
 	for _, e := range g.elements {
 		switch {
-		case e.in == final && e.add.Return != jepsen.Never && e.acked == nil:
-			j.count(1, "elements that were read though their add failed, which only linearizable-set forbids: %d")
+		case e.in == final && e.add.Type == histories.Fail:
+			j.count(1, failedAdds)
 		case e.in == final || e.acked == nil:
 		case e.acked.Return < final.Call:
 			j.found(checker.LostWrite, e.value, []*op{e.acked, final}, "%s was added (%s), and the last read lacks it (%s)", e.value, e.acked, final)
@@ -129,6 +132,9 @@ func (j *judge) setFull(ops []*op) error {
 	}
 	stable := 0
 	for _, e := range g.elements {
+		if e.present != nil && e.add.Type == histories.Fail {
+			j.count(1, failedAdds)
+		}
 		missed := e.known != nil && e.absent != nil && e.known.Return < e.absent.Call
 		switch {
 		case e.present != nil && (e.absent == nil || e.absent.Call < e.present.Call):
