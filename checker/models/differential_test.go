@@ -202,6 +202,10 @@ func TestAgreesWithPorcupine(t *testing.T) {
 					continue
 				}
 				res := o.check(t, text)
+				if want == checker.Valid && !strings.Contains(string(text), ":ok") && len(res.Notes) == 0 {
+					require.Equal(t, checker.Unknown, res.Verdict(), "seed %d exercised nothing", seed)
+					continue
+				}
 				require.Equal(t, want, res.Verdict(), "seed %d: %+v\n%s", seed, res, text)
 				if m := machineOf(t, o, text); m != nil {
 					narrowly(t, m, want)

@@ -95,6 +95,9 @@ func (j *judge) log(ops []*op) error {
 			l.producers(p)
 		}
 	}
+	if j.key = ""; !slices.ContainsFunc(l.partitions, (*partition).used) {
+		j.undecided("no message was acknowledged or read, so the history says nothing about the system")
+	}
 	j.res.Keys = len(l.partitions)
 	return nil
 }
@@ -115,6 +118,11 @@ func (p *partition) message(v jepsen.Value) *message {
 		p.byValue[v], p.messages = m, append(p.messages, m)
 	}
 	return m
+}
+
+// used reports whether a message was acknowledged or read.
+func (p *partition) used() bool {
+	return slices.ContainsFunc(p.messages, func(m *message) bool { return len(m.places) > 0 || m.send != nil && isOK(m.send) })
 }
 
 // over reports whether an op may have met the partition after its topic was deleted.

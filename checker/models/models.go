@@ -164,9 +164,7 @@ func Check(ctx context.Context, h *jepsen.History, opts Options) (*Result, error
 	for _, t := range j.tallies {
 		j.res.Notes = append(j.res.Notes, fmt.Sprintf(t.format, t.n))
 	}
-	if !slices.ContainsFunc(ops, isOK) {
-		j.res.Notes = append(j.res.Notes, "no op of the model is ok, so the history says nothing about the system")
-	}
+	j.exercised(ops)
 	if m.name == "queue" && len(j.res.Anomalies) > 0 {
 		opts.Model = "unordered-queue"
 		if res, err := Check(ctx, h, opts); err == nil && len(res.Anomalies) == 0 {
@@ -175,6 +173,20 @@ func Check(ctx context.Context, h *jepsen.History, opts Options) (*Result, error
 	}
 	slices.SortStableFunc(j.res.Anomalies, func(a, b Anomaly) int { return a.Class.Weight() - b.Class.Weight() })
 	return &j.res, nil
+}
+
+// exercised makes a history unknown if no op is ok. The exceptions are what the tests of Knossos
+// and Jepsen call valid: any register, and a history in which no op has completed.
+func (j *judge) exercised(ops []*op) {
+	if len(j.res.Undecided) > 0 || slices.ContainsFunc(ops, isOK) {
+		return
+	}
+	const text = "no op of the model is ok, so the history says nothing about the system"
+	if strings.HasSuffix(j.res.Model, "register") || !slices.ContainsFunc(ops, func(o *op) bool { return o.Done.Line != 0 }) {
+		j.res.Notes = append(j.res.Notes, text)
+	} else {
+		j.res.Undecided = append(j.res.Undecided, text)
+	}
 }
 
 // opsOf returns copies of the ops that a model knows.

@@ -118,6 +118,12 @@ func TestModels(t *testing.T) {
 		{"counter", "a failed add", "0 invoke add 1 | 0 fail add 1 | 0 read nil -> 1", "1 out-of-bounds"},
 		{"counter 10", "converges", "0 add 1 | 0 read nil -> 10 | 0 read nil -> 11 :final? true", "valid"},
 		{"counter", "does not converge", "0 add 1 | 0 read nil -> 0 :final? true", "1 out-of-bounds"},
+		{"counter", "nothing is ok", "0 invoke read nil | 0 fail read nil", "unknown"},
+		{"mutex", "nothing is ok", "0 invoke acquire nil | 0 fail acquire nil", "unknown"},
+		{"total-queue", "nothing is ok", "0 invoke enqueue 1 | 0 info enqueue 1", "unknown"},
+		{"log", "nothing is ok", "0 invoke send [[:send 7 1]]", "unknown"},
+		{"log", "nothing was sent", "0 assign [7] |" + poll(""), "unknown"},
+		{"cas-register", "nothing is ok, as in Knossos", "0 invoke write 1 | 0 fail write 1", "valid"},
 		{"bank", "kept", "0 read nil -> {0 3 1 0} | 0 transfer {} | 0 read nil -> {0 1 1 2}", "valid"},
 		{"bank 4", "broken", "0 read nil -> {0 4 1 -1}", "1 negative-balance, 1 wrong-total"},
 
