@@ -215,10 +215,15 @@ func stores(f string) bool {
 }
 
 // hasTuples reports whether all values are [key value]. A register or a set may hold pairs too, so
-// some op has to show that the first item is a key.
+// some op has to show that the first item is a key. If reads are invoked without a key, only a cas
+// shows it, by an old value that is no pair like the new one.
 func hasTuples(ops []*op) bool {
-	shown := false
+	shown, bare, byCAS := false, false, false
 	for _, o := range ops {
+		if o.F == "read" && o.In == jepsen.Nil {
+			bare = true
+			continue
+		}
 		key, value, ok := o.In.Pair()
 		if !ok || key.IsList() && o.F == "txn" {
 			return false
@@ -230,8 +235,9 @@ func hasTuples(ops []*op) bool {
 			return false
 		}
 		shown = shown || o.F == "cas" || !stores(o.F)
+		byCAS = byCAS || o.F == "cas" && !key.IsList() && key != jepsen.Nil
 	}
-	return shown
+	return shown && !bare || byCAS
 }
 
 func untuple(o *op) error {

@@ -212,7 +212,30 @@ func (j *judge) opsOf(h *jepsen.History, m *model) ([]*op, error) {
 	if other != nil && (len(ops) == 0 || !slices.Contains(fitting(h), m.name) && len(fitting(h)) > 0) {
 		return nil, misfit(other, "the model %s has no function %s%s", m.name, other.F, instead(h))
 	}
+	respell(ops)
 	return ops, nil
+}
+
+// respell gives the usual value to a store that only its completion has the value of, and to a cas
+// of [key old new].
+func respell(ops []*op) {
+	keyed := true
+	for _, o := range ops {
+		if o.In == jepsen.Nil && stores(o.F) && (o.F != "write" || isOK(o)) {
+			o.In = o.Out
+		}
+		if _, _, pair := o.In.Pair(); o.F == "write" && !pair {
+			keyed = false
+		}
+	}
+	for _, o := range ops {
+		if !keyed || o.F != "cas" {
+			continue
+		}
+		if v := slices.Collect(o.In.Items()); len(v) == 3 {
+			o.In = "[" + v[0] + " [" + v[1] + " " + v[2] + "]]"
+		}
+	}
 }
 
 // misfit is the error for an op that a model cannot judge.

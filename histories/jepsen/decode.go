@@ -40,6 +40,9 @@ func ends(c byte) bool {
 	return c <= ' '
 }
 
+// isKeyword reports whether a text that begins with a colon is one keyword.
+func isKeyword(text []byte) bool { return len(text) > 1 && !slices.ContainsFunc(text, ends) }
+
 func (d *decoder) has(prefix string) bool { return bytes.HasPrefix(d.data[d.at:], []byte(prefix)) }
 
 // space passes over white space, comments, metadata and discarded values.
@@ -199,6 +202,9 @@ func (d *decoder) text() error {
 	}
 	d.at++
 	quoted := d.data[from:d.at]
+	if plain && d.json && quoted[1] == ':' && isKeyword(quoted[1:len(quoted)-1]) {
+		quoted = quoted[1 : len(quoted)-1] // some converters keep the colon of a keyword
+	}
 	if plain {
 		d.out = append(d.out, quoted...)
 		return nil

@@ -66,6 +66,7 @@ func forms(t testing.TB) map[string]string {
 		"UTF-16":          "\xff\xfe" + strings.Join(strings.Split(stored, ""), "\x00") + "\x00",
 		"gzip":            packed.String(),
 		"JSON Lines":      twin,
+		"JSON, colons":    strings.NewReplacer(`"invoke"`, `":invoke"`, `"cas"`, `":cas"`, `"nemesis"`, `":nemesis"`, `"f"`, `":f"`).Replace(twin),
 		"a JSON array":    "[\n  " + strings.ReplaceAll(twin, "\n", ",") + "\n]",
 		"history.txt":     text,
 		"the old log":     logged("INFO  jepsen.util - "),

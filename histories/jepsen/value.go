@@ -127,7 +127,7 @@ func (v Value) Int() (int64, bool) {
 	if v == "" { // often, and an error takes long to make
 		return 0, false
 	}
-	n, err := strconv.ParseInt(strings.TrimSuffix(string(v), ".0"), 10, 64)
+	n, err := strconv.ParseInt(strings.TrimSuffix(strings.TrimSuffix(string(v), "M"), ".0"), 10, 64)
 	return n, err == nil
 }
 
