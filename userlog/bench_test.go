@@ -14,8 +14,8 @@ import (
 
 var benchLines = flag.Int("lines", 1_000_000, "lines on each side of BenchmarkCheck; it also takes a tenth")
 
-// BenchmarkCheck judges logs of three partitions in which one message of a thousand is lost. ns/line
-// must not grow with the number of lines.
+// BenchmarkCheck judges logs of three partitions in which one message of a thousand is lost.
+// ns/line must not grow with the number of lines.
 func BenchmarkCheck(b *testing.B) {
 	for _, format := range [][3]string{
 		{"csv", "%s,order-%d,ok,%d,%d\n", "ts,id,status,partition,offset\n"},
