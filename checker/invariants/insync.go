@@ -281,7 +281,9 @@ func Leaves(least int) Rule {
 					dropped = append(dropped, o.name)
 				}
 			}
-			if dropped == nil || slices.ContainsFunc(recent, delays) || is.unclean != was.unclean || s.forced(0, e.Time) != nil || slices.ContainsFunc(recent, moves) && len(is.isr) >= least {
+			// Nodes may hear of several decisions at once: others may have left after the move.
+			moved := slices.ContainsFunc(recent, moves) && max(len(is.isr), len(was.isr)-len(dropped)) >= least
+			if dropped == nil || moved || slices.ContainsFunc(recent, delays) || is.unclean != was.unclean || s.forced(0, e.Time) != nil {
 				return ""
 			}
 			return fmt.Sprintf("%s heard that epoch %d has only %s in sync, and nobody had asked to drop %s", n.name, e.Epoch, strings.Join(is.isr, ", "), strings.Join(dropped, ", "))
