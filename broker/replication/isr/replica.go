@@ -289,7 +289,7 @@ func (b *Broker) patience() time.Duration {
 }
 
 // Append implements replication.Changeable.
-func (r *replica) Append(_ context.Context, data []byte, all bool) (out replication.Appended, err error) {
+func (r *replica) Append(ctx context.Context, data []byte, all bool) (out replication.Appended, err error) {
 	batch, err := produce.Parse(data)
 	if err != nil {
 		return out, err
@@ -297,7 +297,11 @@ func (r *replica) Append(_ context.Context, data []byte, all bool) (out replicat
 	if err := r.b.Err(); err != nil {
 		return out, coded.Errorf(kerr.KafkaStorageError, "%v", err)
 	}
-	r.writer <- struct{}{}
+	select {
+	case r.writer <- struct{}{}:
+	case <-ctx.Done(): // its holder may wait for room on the disk, and the node has to be able to stop
+		return out, coded.TimedOut("the log is busy")
+	}
 	defer func() { <-r.writer }()
 	part, epoch, err := r.writable(all)
 	if err == nil {

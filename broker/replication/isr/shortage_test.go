@@ -1,7 +1,12 @@
 package isr
 
 import (
+	"context"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
 )
@@ -11,4 +16,21 @@ func TestShortages(t *testing.T) {
 	m := mode()
 	m.Run(t, worlds.Case{Nodes: 3, Options: m.Options}, 1, func(w *worlds.World) { worlds.Shortages(w, nil) })
 	m.Run(t, worlds.Case{Nodes: 3, Options: worlds.With(m.Options, "segment.bytes", "4096", "retention.bytes", "8192")}, 1, worlds.ShortAtTheStart)
+}
+
+// A node stops only after its requests have ended, so none may wait for room on the disk for ever.
+func TestRequestsEndOnAFullDisk(t *testing.T) {
+	three(t, mode().Options, func(w *worlds.World) {
+		leader, _ := w.Leader()
+		r, err := w.Replica(leader)
+		require.NoError(t, err)
+		w.Disk(leader).SetFull(true)
+		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+		defer cancel()
+		_, err = r.(*replica).Remove(ctx, 5)
+		require.ErrorIs(t, err, kerr.RequestTimedOut)
+		_, err = r.Append(ctx, worlds.Batch("late", -1, -1, -1), true)
+		require.ErrorIs(t, err, kerr.RequestTimedOut)
+		w.Stop(leader)
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -399,7 +400,19 @@ func changed(topic string, old map[string]string, s replication.Settings) (map[s
 // Remove implements replication.Changeable. It returns when every replica in sync has removed the
 // records.
 func (r *replica) Remove(ctx context.Context, offset int64) (start int64, err error) {
-	old, err := r.removeAsked(offset)
+	// On a full disk the removal waits until the broker is closed, which comes after all requests.
+	var old retention.Removal
+	done := make(chan error, 1)
+	r.b.wg.Go(func() {
+		var err error
+		old, err = r.removeAsked(offset)
+		done <- err
+	})
+	select {
+	case err = <-done:
+	case <-time.After(r.b.opts.Session): // not ctx: a request without any time still gets its result
+		err = coded.TimedOut("the records are not removed yet")
+	}
 	if err != nil {
 		return -1, err
 	}
