@@ -147,9 +147,6 @@ func (n *Node) goes(what string, serve func() error) {
 	})
 }
 
-// stopGrace is how long Stop waits for requests before it closes the broker under them.
-const stopGrace = 5 * time.Second
-
 // Stop stops serving, waits for every goroutine, and flushes and closes the log. ctx bounds only
 // the wait for metrics requests. If the disk hangs, Stop hangs. A second call does nothing.
 func (n *Node) Stop(ctx context.Context) error {
@@ -160,23 +157,16 @@ func (n *Node) Stop(ctx context.Context) error {
 	}
 	n.stopped = true
 	var errs []error
-	closed, early := make(chan error, 1), false
 	if n.started {
 		n.logger.Info("node stops")
-		// A request may wait for room on a full disk, and only closing the broker ends that.
-		late := time.AfterFunc(stopGrace, func() { closed <- n.broker.Close() })
 		errs = append(errs, n.server.Close())
-		early = !late.Stop()
 		if n.http != nil {
 			if err := n.http.Shutdown(ctx); err != nil {
 				errs = append(errs, err, n.http.Close())
 			}
 		}
 	}
-	if !early {
-		closed <- n.broker.Close()
-	}
-	errs = append(errs, <-closed)
+	errs = append(errs, n.broker.Close())
 	n.wg.Wait()
 	return errors.Join(errs...)
 }
