@@ -13,7 +13,8 @@ import (
 	"strings"
 )
 
-// Bounds of the sample, and of the columns. Later columns are ignored, unless their names are known.
+// Bounds of the sample, and of the columns. Later columns are ignored, unless their names are
+// known.
 const (
 	sampleRows  = 2000
 	sampleBytes = 8 << 20
