@@ -111,8 +111,8 @@ func play(r *rand.Rand, offsets, asJSON bool) *played {
 	return b
 }
 
-// A broker without a fault is never accused, wherever its consumers are and whatever the files have.
-// Producers repeat sends that timed out, and some of those were stored all the same.
+// A broker without a fault is never accused, wherever its consumers are and whatever the files
+// have. Producers repeat sends that timed out, and some of those were stored all the same.
 func TestPrefixesAreInnocent(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
