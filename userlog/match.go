@@ -223,9 +223,12 @@ func (msg *message) spread(attempts []record, repeated bool) {
 		msg.sentAt = min(msg.sentAt, attempts[i].time)
 	}
 	for i := range attempts {
-		if attempts[i].origin.writer != msg.origin.writer {
+		switch other := attempts[i].origin.writer != msg.origin.writer; {
+		case other && repeated:
 			msg.first, msg.last = noPosition, math.MaxInt64
 			return
+		case other: // one send, announced in another file than its answer
+			continue
 		}
 		p := attempts[i].position()
 		msg.first, msg.last = min(msg.first, p), max(msg.last, p)

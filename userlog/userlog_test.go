@@ -250,6 +250,11 @@ func TestHiddenPartitions(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, found(r))
 	require.True(t, slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, "order is not judged") }))
+
+	// The consumer has not got to the last batch of one partition, and an early message is gone.
+	r, err = checkTexts(t, Options{}, strings.Join(sent, "\n"), strings.Join(read[1:len(read)-10], "\n"))
+	require.NoError(t, err)
+	require.Equal(t, []any{[]string{"0"}, int64(10)}, []any{r.Lost.IDs, r.NotReadYet.Count})
 }
 
 func TestInterrupted(t *testing.T) {
