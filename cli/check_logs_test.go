@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -61,6 +63,23 @@ func TestCheckLogsKeepsTextText(t *testing.T) {
 	require.NoError(t, err)
 	require.NotContains(t, string(page), "<script")
 	require.Contains(t, string(page), "&lt;script&gt;")
+}
+
+// A long check tells how far it is, and a short one says nothing.
+func TestLogsShowProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var told strings.Builder
+		f := &logFlags{Options: userlog.Options{Progress: new(userlog.Progress)}}
+		f.Progress.Read.Store(4_000_000)
+		f.Progress.Judged.Store(1_000_000)
+		for took, want := range map[time.Duration]string{time.Second: "", 11 * time.Second: "4.0 million lines read, 25 % matched\n"} {
+			told.Reset()
+			stop := (&app{stderr: &told}).showLines(t.Context(), f)
+			time.Sleep(took) // virtual
+			stop()
+			require.Equal(t, want, told.String())
+		}
+	})
 }
 
 func TestPageOfLogsIsTrue(t *testing.T) {

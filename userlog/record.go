@@ -74,7 +74,8 @@ func (r *record) position() int64 {
 
 // A record is encoded as:
 //
-//	time (8) | origin, line, row, nth, offset+1 (varints) | status (1) | key and id, each after its length (1)
+//	time (8) | origin, line, row, nth, offset+1 (varints) | status (1)
+//	key's length (1) | key | id's length (1) | id
 
 func (r *record) append(b []byte) []byte {
 	b = binary.LittleEndian.AppendUint64(b, uint64(r.time))
