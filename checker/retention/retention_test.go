@@ -118,7 +118,22 @@ func TestStarts(t *testing.T) {
 			trim(b, 2, 2)
 			b.Send(1, 0, 13).On("n1").OK(3)
 			trim(b, 0, 0)
+			from(b.Final(2, 0, 0), 2, 12, 13)
 		}, []checker.Class{checker.Invariant}},
+		{"the leader lacks a trim, and its message is removed later", five, func(b *histtest.Builder) {
+			aged(b, 3)
+			trim(b, 2, 2)
+			b.Send(1, 0, 13).On("n1").OK(3)
+			trim(b, 0, 0)
+			from(b.At(time.Minute).Final(2, 0, 0), 4)
+		}, []checker.Class{checker.Invariant}},
+		{"a replaced leader acknowledges what is lost", five, func(b *histtest.Builder) {
+			aged(b, 3)
+			trim(b, 2, 2)
+			b.Send(1, 0, 13).On("n1").OK(3)
+			trim(b, 0, 0)
+			from(b.Final(2, 0, 0), 2, 12)
+		}, []checker.Class{checker.LostWrite}},
 		{"everything is old", five, func(b *histtest.Builder) {
 			aged(b, 3)
 			from(b.At(time.Minute).Final(2, 0, 0), 3)

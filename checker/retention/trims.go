@@ -6,6 +6,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -23,10 +24,12 @@ func (t trims) by(part int32, at int64) (start int64) {
 }
 
 // trims reports starts below one that a trim has acknowledged. A replaced leader may state an old
-// start, so a node has to know the new one only after it has acknowledged a later send.
+// start, so a node has to know the new one only after it has acknowledged a later send that
+// survived. With acks=1 or asynchronous copies, a replaced leader acknowledges too.
 func (c *retention) trims(set *finding.Set) trims {
 	asked, acked := make(trims), make(map[int32]stated)
 	led := make(map[int32]*histories.Op) // the first such acknowledgement of the latest leader
+	survived := c.survivors()
 	for inv, done := range c.v.Pairs() {
 		if inv.F == histories.Trim {
 			asked[inv.Part] = append(asked[inv.Part], inv)
@@ -41,7 +44,7 @@ func (c *retention) trims(set *finding.Set) trims {
 		knows := last.done == done || by != nil && by.Node == done.Node && by.Index < inv.Index
 		switch {
 		case last.done == nil:
-		case inv.F == histories.Send && !knows && inv.Index > last.done.Index && (done.Acks == "" || done.Acks == histories.AcksAll):
+		case inv.F == histories.Send && !knows && inv.Index > last.done.Index && survived(done):
 			if by == nil || by.Node != done.Node {
 				led[inv.Part] = done
 			}
@@ -54,6 +57,27 @@ func (c *retention) trims(set *finding.Set) trims {
 		}
 	}
 	return asked
+}
+
+// survivors returns whether the first message of a send stayed in the log: it is there in the end,
+// or it was removed since, and no other message was stored at its offset.
+func (c *retention) survivors() func(send *histories.Op) bool {
+	var kept *recorded.Run           // nil until it is needed, and stored is filled
+	stored := make(map[[2]int64]int) // by partition and offset
+	return func(send *histories.Op) bool {
+		i := c.v.SendOf(send.Sent()[0])
+		if i < 0 || c.v.InTruth(i) {
+			return i >= 0
+		}
+		if kept == nil {
+			kept = c.v.Retained()
+			for _, s := range c.v.Sends {
+				stored[[2]int64{int64(s.Part), s.Offset}]++
+			}
+		}
+		s := &c.v.Sends[i]
+		return s.Offset < kept.Part(s.Part).Start && stored[[2]int64{int64(s.Part), s.Offset}] == 1
+	}
 }
 
 func harms(s histories.Strike) bool { return s.Harm != histories.HarmNone }
