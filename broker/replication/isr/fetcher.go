@@ -197,7 +197,7 @@ func (r *replica) onlyFlushed() bool {
 	return r.syncs
 }
 
-// wanted returns the replica's fetch request, if this node is its leader.
+// wanted returns the replica's fetch request, if the given node is its leader.
 func (r *replica) wanted(leader int32) (kmsg.FetchRequestTopicPartition, bool) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	r.mu.Lock()

@@ -233,6 +233,7 @@ func disks(w *World) {
 		require.Equal(w.T, kerr.RequestTimedOut, code(err), "%v", err)
 		<-b.Failed()
 		w.Until("the node says so", func() bool { return b.State().Failed != "" })
+		require.Error(w.T, b.State().Err, "the harness finds the cause in it")
 		w.repairDisk(leader)
 		_, err = w.Send(leader, plain("refused"))
 		require.True(w.T, code(err) == kerr.KafkaStorageError || code(err) == kerr.NotLeaderForPartition, "%v", err)

@@ -22,7 +22,7 @@ type toy struct {
 
 	turn    chan struct{} // a lock of capacity 1: guards appends, also while the disk works
 	machine *partitions.Machine
-	failure string
+	failure error
 	closed  bool
 }
 
@@ -53,7 +53,7 @@ func (b *toy) write(kind uint8, payload []byte) error {
 	switch {
 	case b.closed:
 		return kerr.NotLeaderForPartition
-	case b.failure != "":
+	case b.failure != nil:
 		return kerr.KafkaStorageError
 	case len(payload) > 8<<20+1<<10:
 		return kerr.MessageTooLarge
@@ -63,7 +63,7 @@ func (b *toy) write(kind uint8, payload []byte) error {
 		_, err = b.log.Flush()
 	}
 	if err != nil {
-		b.failure = err.Error()
+		b.failure = err
 		close(b.failed)
 		return kerr.RequestTimedOut
 	}
@@ -79,7 +79,7 @@ func (b *toy) Start(peers net.Listener) { _ = peers.Close() } // there are none
 func (b *toy) Close() error {
 	defer b.take()()
 	b.closed = true
-	if b.failure != "" {
+	if b.failure != nil {
 		return nil
 	}
 	return b.log.Close()
@@ -89,7 +89,11 @@ func (b *toy) Failed() <-chan struct{} { return b.failed }
 
 func (b *toy) State() replication.State {
 	defer b.take()()
-	return replication.State{Role: "leader", Epoch: 1, End: b.log.End(), Failed: b.failure}
+	s := replication.State{Role: "leader", Epoch: 1, End: b.log.End(), Err: b.failure}
+	if s.Err != nil {
+		s.Failed = s.Err.Error()
+	}
+	return s
 }
 
 func (b *toy) topic(t *partitions.Topic) replication.Topic {
