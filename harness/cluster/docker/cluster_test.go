@@ -208,7 +208,6 @@ func TestCleanAfterKill(t *testing.T) {
 	require.ElementsMatch(t, report.Containers, []string{"assay-" + run + "-n1", "assay-" + run + "-n2"})
 	require.ElementsMatch(t, report.Volumes, []string{"assay-" + run + "-n1", "assay-" + run + "-n2"})
 	require.Equal(t, []string{"assay-" + run}, report.Networks)
-	require.Positive(t, len(report.Containers)+len(report.Volumes)+len(report.Networks)+len(report.Images))
 	require.Empty(t, leftovers(t, run))
 	require.Len(t, leftovers(t, other.c.runID), 3, "what a living process needs is kept")
 	report, err = clean(t.Context(), e, true, ours)

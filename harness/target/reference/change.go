@@ -130,7 +130,7 @@ func (m mover) Reassign(ctx context.Context, to []harness.NodeID) error {
 	}
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = int32(stateTimeout.Milliseconds())
-	for _, t := range m.of.admin.Topics.newest() {
+	for _, t := range m.of.admin.Topics.newest(true) {
 		topic := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: t.Name}
 		for i := range t.Partitions {
 			first := i % len(ids) // the preferred leaders stay spread over the nodes

@@ -27,6 +27,8 @@ func TestBadSpecsAreRefused(t *testing.T) {
 		want []string
 	}{
 		"mode":                {Spec{Mode: "paxos", Nodes: 3}, []string{`unknown mode "paxos"`, "master-slave"}},
+		"trims":               {spec(3, "trims", "true"), []string{"needs retention.bytes"}},
+		"unclean trims":       {spec(3, "failover", "controller", "unclean", "true", "retention.ms", "3600000", "trims", "true"), []string{"unclean or eligible"}},
 		"no mode":             {Spec{Nodes: 3}, []string{`unknown mode ""`}},
 		"no nodes":            {spec(0), []string{"bad number of nodes 0 (want 1 to 64)"}},
 		"nodes":               {spec(1000), []string{"bad number of nodes 1000"}},

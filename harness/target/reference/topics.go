@@ -122,24 +122,15 @@ func (t *Topics) number(id uuid.UUID, partition int32) (int32, bool) {
 
 // living returns the topics that should be there: the latest life of each name, unless somebody has
 // asked for it to be deleted.
-func (t *Topics) living() []harness.Topic {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var all []harness.Topic
-	for _, l := range t.lives {
-		if !l.ended && t.present(l.Name) == l {
-			all = append(all, l.Topic)
-		}
-	}
-	return all
-}
+func (t *Topics) living() []harness.Topic { return t.newest(false) }
 
-// newest returns the latest life of each name, also if it has ended: its deletion may have failed.
-func (t *Topics) newest() (all []harness.Topic) {
+// newest returns the latest life of each name. With ended, it also returns one whose deletion was
+// asked for: that may have failed.
+func (t *Topics) newest(ended bool) (all []harness.Topic) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, l := range t.lives {
-		if t.present(l.Name) == l {
+		if (ended || !l.ended) && t.present(l.Name) == l {
 			all = append(all, l.Topic)
 		}
 	}

@@ -128,7 +128,7 @@ func shout(addr string, count int) error {
 	defer conn.Close()
 	for i := range count {
 		_, _ = conn.Write([]byte("hello")) // a drop on the way out is an error, which is what is counted elsewhere
-		if i%100 == 99 { // the other node has to keep up
+		if i%100 == 99 {                   // the other node has to keep up
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
