@@ -38,7 +38,7 @@ type asFlags struct {
 func (f *asFlags) bind(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.model, "as", "", "judge the history of another tool by a `MODEL`: "+strings.Join(models.Names(), ", "))
 	cmd.Flags().StringVar(&f.initial, "initial", "",
-		"with --as: the `VALUE`, in EDN, of a register or a counter at the start, or a bank's total (default: nil or 0); nil also judges reads of nil")
+		"with --as: the `VALUE`, in EDN, of a register or a counter at the start, or a bank's total (default: nil or 0; for a bank, the first total read); nil also judges reads of nil")
 	cmd.Flags().BoolVar(&f.independent, "independent", false, "with --as: every value is [key value], also where the ops do not show it")
 }
 
@@ -203,7 +203,8 @@ func (a *app) asText(h *jepsen.History, res *models.Result, out *asResult, infer
 		paragraph(0, "note: %s", note)
 	}
 	for _, an := range res.Anomalies {
-		fmt.Fprintf(&b, "\n%s x %d%s\n", an.Class, an.Count, someOf(an.Values))
+		b.WriteString("\n")
+		paragraph(0, "%s x %d%s", an.Class, an.Count, someOf(an.Values))
 		paragraph(2, "%s", an.Explanation)
 		for _, op := range an.Witnesses {
 			var at []string

@@ -117,7 +117,7 @@ func TestExportCSV(t *testing.T) {
 	for _, row := range rows[1:] {
 		at, err := time.Parse(time.RFC3339Nano, row[0])
 		require.NoError(t, err)
-		require.WithinDuration(t, startOf(dir), at, time.Hour)
+		require.WithinDuration(t, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), at, time.Hour)
 		if events[row[1]]++; row[3] == "ok" {
 			missing[row[2]] = true
 		} else if row[10] == "final" {
@@ -140,4 +140,31 @@ func TestExportCSV(t *testing.T) {
 	require.Contains(t, remade.stderr, "left out")
 	require.LessOrEqual(t, strings.Count(remade.stdout, ",ok,"), strings.Count(remade.stdout, ",read,"), "what was deleted does not look lost")
 	require.Contains(t, runCLI(t, "export", dir, "--format", "xml").stderr, "want edn or csv")
+}
+
+// What retention has removed looks lost in neither export.
+func TestExportAfterRetention(t *testing.T) {
+	store := t.TempDir()
+	made := runCLI(t, "run", "--set", "retention.bytes=8192", "--set", "segment.bytes=4096", "--time", "10s", "--seed", "1", "--keep", "always", "--store", store)
+	require.Zero(t, made.code, made.stderr)
+	runs, err := filepath.Glob(filepath.Join(store, "*"))
+	require.NoError(t, err)
+	table := runCLI(t, "export", runs[0], "--format", "csv")
+	require.Contains(t, table.stderr, "left out")
+	file := filepath.Join(store, "both.csv")
+	require.NoError(t, os.WriteFile(file, []byte(table.stdout), 0o600))
+	judged := runCLI(t, "check", file)
+	require.Zero(t, judged.code, judged.stdout)
+	edn := runCLI(t, "export", runs[0]).stdout
+	require.Contains(t, edn, ":start ")
+	require.Zero(t, checkPiped(t, edn, "--as", "log").Exit)
+}
+
+func TestCheckAsKeepsTextText(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "history.edn")
+	require.NoError(t, os.WriteFile(file, []byte("{:process 0 :type :invoke :f :add :value 1}\n{:process 0 :type :ok :f :add :value 1}\n"+
+		"{:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value [1 a\u009bb c\u009bd]}\n"), 0o600))
+	got := runCLI(t, "check", file, "--as", "set")
+	require.Contains(t, got.stdout, "phantom x 2", got.stderr)
+	require.NotContains(t, got.stdout, "\u009b")
 }
