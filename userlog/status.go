@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/assay-project/assay/userlog/internal/table"
 )
 
@@ -127,6 +129,7 @@ type teller struct {
 	reads   bool     // it only tells whether a line is about a read
 	filters bool     // a line of which it says nothing is about no message
 	acks    bool     // it has a known word for an acknowledgement, so unknown words are none
+	strange string   // the last such word
 	always  []string // words of failure that nearly each line has, as in the name of a topic
 	seen    map[string]status
 }
@@ -155,7 +158,7 @@ func (t *teller) tell(cell []byte, ackedAs []string) (status, error) {
 	s, ok := t.seen[string(cell)]
 	if !ok {
 		if s = t.understand(cell, ackedAs); s == unknown && t.role == roleStatus && t.acks {
-			s = failed
+			s, t.strange = failed, string(cell)
 		} else if s == unknown && t.role == roleStatus {
 			return 0, fmt.Errorf("is %s %q an acknowledgement? Name the values that are with --acked, or say --columns status= if the column means something else", t.Name, cell)
 		}
@@ -167,7 +170,7 @@ func (t *teller) tell(cell []byte, ackedAs []string) (status, error) {
 }
 
 func (t *teller) understand(cell []byte, ackedAs []string) status {
-	text := strings.TrimSuffix(string(table.Uncoloured(cell)), ".0")
+	text := strings.TrimSuffix(string(norm.NFKC.Bytes(table.Uncoloured(cell))), ".0")
 	switch {
 	case t.reads:
 		if saysRead(text, t.prose) {

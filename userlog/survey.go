@@ -132,6 +132,11 @@ func (s *side) understood() string {
 		if f.twin == nil || s.isSent() {
 			f.noteMissing(miss{f.t.Skipped, f.t.FirstSkipped}, "left out as incomplete or no row")
 		}
+		for _, t := range f.tellers {
+			if t.strange != "" {
+				s.c.note("%s: the unknown %s %q counts as not acknowledged. If it is an acknowledgement, name all that are with --acked.", f.name(), t.Name, t.strange)
+			}
+		}
 		f.noteMissing(f.noID, "left out as not telling of a message")
 		f.noteMissing(f.noTime, "with a time that cannot be read")
 	}
