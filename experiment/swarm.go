@@ -67,7 +67,7 @@ func (c Catalog) drawSpec(s Spec) (out Spec, drawn []string, err error) {
 	if d.options == nil {
 		d.options = make(map[string]string)
 	}
-	if !d.setup() {
+	if !d.setup(w) {
 		d.nodes()
 	}
 	d.set(w)
@@ -100,18 +100,19 @@ func (d *drawing) modeOf() target.Mode {
 }
 
 // setup gives the seed one of the mode's setups, and reports whether it has one.
-func (d *drawing) setup() bool {
+func (d *drawing) setup(w Workload) bool {
 	at := nemesis.Even(d.spec.Seed, "setup")
 	for _, s := range d.modeOf().Setups {
 		if at -= s.Share; at < 0 {
-			return d.take(s)
+			return d.take(s, w)
 		}
 	}
 	return false
 }
 
-// take takes a setup if it goes with what was given, and reports whether it does.
-func (d *drawing) take(s target.Setup) bool {
+// take takes a setup if it goes with the workload and with what was given, and reports whether it
+// does.
+func (d *drawing) take(s target.Setup, w Workload) bool {
 	with, pinned := *d, d.spec.pins(d.catalog, settingNodes)
 	with.spec.Nodes, with.options = s.Nodes, maps.Clone(d.options)
 	if !pinned {
@@ -121,7 +122,7 @@ func (d *drawing) take(s target.Setup) bool {
 		if _, given := d.options[name]; !given {
 			with.options[name], with.drawn = s.Options[name], append(with.drawn, name)
 		}
-		if with.options[name] != s.Options[name] {
+		if with.options[name] != s.Options[name] || !hasOption(slices.Concat(d.target.Options, w.Options), d.mode, name) {
 			return false
 		}
 	}

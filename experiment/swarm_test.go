@@ -39,6 +39,20 @@ func TestParentAndChildDrawTheSame(t *testing.T) {
 	}
 }
 
+// A setup may have options that only some workloads know.
+func TestSwarmDrawsForEveryWorkload(t *testing.T) {
+	for _, workload := range Standard().WorkloadEntries() {
+		for _, mode := range Standard().Modes() {
+			for seed := range uint64(80) {
+				s := swarming(seed)
+				s.Workload, s.Mode = workload.Name, mode.Name
+				_, err := Standard().prepare(s)
+				require.NoError(t, err, "%s in %s, seed %d", s.Workload, s.Mode, seed)
+			}
+		}
+	}
+}
+
 // Any 40 seeds in a row have the configurations that matter most, and what a seed draws goes with
 // each other.
 func TestFortySeedsHaveWhatMatters(t *testing.T) {
