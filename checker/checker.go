@@ -54,12 +54,22 @@ const (
 	Invariant           Class = "invariant" // the nodes' event logs break a rule of replication
 )
 
+// Classes of consumer groups, beside OffsetRegress.
+const (
+	SkippedMessage Class = "skipped-message" // the group committed past a message that it never processed
+	PhantomOffset  Class = "phantom-offset"  // it has an offset that nobody committed
+	TwoOwners      Class = "two-owners"      // of one partition
+	StaleCommit    Class = "stale-commit"    // of a member that was fenced, and accepted
+	Reprocessed    Class = "reprocessed"     // messages were processed again after their commit
+	StuckGroup     Class = "stuck-group"     // it was not served for too long, or never caught up
+)
+
 // byWeight are the classes in the order in which people read them: what is gone, what came twice,
 // from nowhere or to the wrong place, and then what mostly follows from that.
 var byWeight = [...]Class{
-	LostWrite, Unseen, WeakAckLie, Stall, Duplicate, Phantom, AbortedRead, UncommittedRead, InconsistentOffsets, NonmonotonicSend,
-	NonmonotonicKey, StaleRead, NonmonotonicPoll, PollSkip, WrongListOffset, OffsetRegress, RolledBackRead, ReplicaDivergence,
-	Nonlinearizable, Invariant,
+	LostWrite, SkippedMessage, Unseen, WeakAckLie, Stall, StuckGroup, Duplicate, Phantom, AbortedRead, UncommittedRead,
+	InconsistentOffsets, NonmonotonicSend, NonmonotonicKey, StaleRead, NonmonotonicPoll, PollSkip, WrongListOffset, TwoOwners,
+	StaleCommit, PhantomOffset, OffsetRegress, Reprocessed, RolledBackRead, ReplicaDivergence, Nonlinearizable, Invariant,
 }
 
 // Classes returns the names of all classes that assay's own checkers find, in the order of reports.

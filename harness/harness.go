@@ -332,6 +332,13 @@ type Controlled interface {
 	Controller(ctx context.Context) (NodeID, error)
 }
 
+// Coordinated is a cluster with consumer groups.
+type Coordinated interface {
+	// Coordinator returns the node that serves the group histories.ConsumerGroup; empty if none is
+	// known at the moment.
+	Coordinator(ctx context.Context) (NodeID, error)
+}
+
 // Transferrer moves the leadership of a group without loss, as operators do before they shut a node
 // down.
 type Transferrer interface {
@@ -411,9 +418,9 @@ type Function struct {
 	// ReadOnly: the op changes nothing, so without an answer it is fail. Any other op without an
 	// answer is info.
 	ReadOnly bool
-	// Answer has the fields of the client's answer that are recorded with ok and weak. The node is
-	// always recorded. A client must not change any other field, nor the partition or the position
-	// of the op: that ends the run with an error.
+	// Answer has the fields of the client's answer that are recorded with ok and weak. The node and
+	// the member are always recorded. A client must not change any other field, nor the partition or
+	// the position of the op: that ends the run with an error.
 	Answer Fields
 	// Dies is the share, 0..1, of these ops whose process dies during the op, under load: its
 	// client is closed some milliseconds after the op started.

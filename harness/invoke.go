@@ -40,6 +40,7 @@ func invoke(ctx context.Context, c Client, f Function, op histories.Op) (done hi
 	}()
 	asked := op
 	asked.Msgs = slices.Clone(op.Msgs) // those of op belong to the history
+	asked.Member = op.Member.Clone()
 	got, err := c.Invoke(ctx, asked)
 	done, crash = f.complete(op, got, f.classify(err))
 	if err != nil {
@@ -62,8 +63,8 @@ func (f Function) classify(err error) histories.Type {
 	return histories.Info
 }
 
-// complete puts results into the completion of op. Only ok and weak have any, but for the timestamp
-// and the acknowledgement that was asked for.
+// complete puts results into the completion of op. Only ok and weak have any, but for the
+// timestamp, the acknowledgement that was asked for, and what a member was told.
 func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op, error) {
 	done := op
 	done.Type = t
@@ -75,6 +76,9 @@ func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op
 	}
 	if f.Answer&FieldAcks != 0 {
 		done.Acks = got.Acks
+	}
+	if op.Member != nil && got.Member != nil {
+		done.Member = got.Member
 	}
 	if t != histories.OK && t != histories.Weak {
 		return done, nil

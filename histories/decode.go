@@ -55,7 +55,7 @@ func (d *decoder) anyOp(line []byte, op *Op) error {
 		{"producer", bounded{"producer", 0, &op.Producer}}, {"seq", &op.Seq}, {"acks", &op.Acks},
 		{"key", &op.Key}, {"nth", &op.Nth}, {"value", &op.Value}, {"offset", &op.Offset},
 		{"from", &op.From}, {"hw", &op.HW}, {"bytes", &op.Bytes}, {"stamp", &op.Stamp},
-		{"start", &op.Start}, {"msgs", &op.Msgs}, {"err", &op.Err},
+		{"start", &op.Start}, {"msgs", &op.Msgs}, {"member", &op.Member}, {"err", &op.Err},
 		{"fault", &op.Fault}, {"effect", &op.Effect}, {"event", &op.Event},
 	})
 }

@@ -47,10 +47,24 @@ func (d *decoder) value(to any) (err error) {
 		*to, err = named(d, "event", kindOf)
 	case *[]Message:
 		*to, err = d.msgs()
+	case *[]int32:
+		return d.list('[', ']', false, func() error {
+			*to = append(*to, 0)
+			return d.value(&(*to)[len(*to)-1])
+		})
+	case **Member:
+		return d.member(fresh(to))
 	default:
 		return d.eventValue(to)
 	}
 	return err
+}
+
+func (d *decoder) member(m *Member) error {
+	return d.object(1, []field{
+		{"name", &m.Name}, {"instance", &m.Instance}, {"protocol", &m.Protocol}, {"session", &m.Session},
+		{"id", &m.ID}, {"generation", &m.Generation}, {"parts", &m.Parts}, {"told", &m.Told},
+	})
 }
 
 // eventValue is value for an event and its parts.

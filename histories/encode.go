@@ -16,10 +16,10 @@ import (
 //	{"i":9,"t":134,"type":"ok","p":4,"f":"poll","node":"n1","part":1,"from":7,"hw":9,"msgs":[[7,47]]}
 //
 // After node there may be a topic, after part a producer, a seq, acks, a key and an nth, after hw
-// bytes, a stamp and a start.
+// bytes, a stamp and a start, after msgs a member.
 //
 // i, t, type, p and f are always there. An absent value, offset, from or hw is Unset, any other
-// absent number is 0, an absent text is empty, absent msgs and an absent event are nil. part is
+// absent number is 0, an absent text is empty, absent msgs, member and event are nil. part is
 // left out only of a nemesis op that has partition 0, which mostly means none.
 
 // AppendOp appends op in the JSON Lines format to b, without a newline, and returns the extended
@@ -50,6 +50,9 @@ func AppendOp(b []byte, op *Op) []byte {
 	if op.Msgs != nil {
 		b = appendMsgs(append(b, `,"msgs":`...), op.Msgs)
 	}
+	if op.Member != nil {
+		b = appendMember(b, op.Member)
+	}
 	b = appendText(b, `,"err":`, op.Err)
 	b = appendText(b, `,"fault":`, op.Fault)
 	b = appendText(b, `,"effect":`, op.Effect)
@@ -67,6 +70,23 @@ func appendEvent(b []byte, e *Event) []byte {
 		panic(fmt.Sprintf("encoding an event: %v", err))
 	}
 	return append(b, text...)
+}
+
+func appendMember(b []byte, m *Member) []byte {
+	b = appendString(append(b, `,"member":{"name":`...), m.Name)
+	b = appendText(b, `,"instance":`, m.Instance)
+	b = appendText(b, `,"protocol":`, m.Protocol)
+	b = appendCount(b, `,"session":`, m.Session)
+	b = appendText(b, `,"id":`, m.ID)
+	b = appendCount(b, `,"generation":`, m.Generation)
+	before := `,"parts":[`
+	for _, p := range m.Parts {
+		b, before = strconv.AppendInt(append(b, before...), int64(p), 10), ","
+	}
+	if len(m.Parts) > 0 {
+		b = append(b, ']')
+	}
+	return append(appendText(b, `,"told":`, m.Told), '}')
 }
 
 func appendSet(b []byte, key string, v int64) []byte {

@@ -130,6 +130,7 @@ type Op struct {
 	// not.
 	Start  int64
 	Msgs   []Message // poll, final, scan: what was read; send of a batch: its values and offsets
+	Member *Member   // who does it, in a consumer group; nil: nobody
 	Err    string    // why it is not OK
 	Fault  string    // nemesis: the fault, in the spelling of the command line
 	Effect string    // nemesis: the measured effect of the fault; empty: none

@@ -62,6 +62,19 @@ type Promise struct {
 	Replaces time.Duration
 	// Retention says which old messages may be removed.
 	Retention Retention
+	// Offsets says how the offsets of consumer groups are kept.
+	Offsets Offsets
+}
+
+// Offsets is what a configuration promises of consumer groups. The zero value excludes all their
+// anomalies. Whatever permits offset-regress also permits reprocessed, and whatever permits a stall
+// also permits stuck-group.
+type Offsets struct {
+	// InLog: offsets and members are messages with acks=all in a topic of the system. Where those may
+	// be lost, offset-regress, two-owners and stale-commit are permitted.
+	InLog bool
+	// Retention is how long the offsets of a group without members are kept. 0: longer than any run.
+	Retention time.Duration
 }
 
 // Retention is what a configuration may remove from the start of a group's log. The zero value
@@ -79,6 +92,7 @@ type Terms struct {
 	NoAcks      bool          // see Promise
 	AckersServe bool          // see Promise
 	Replaces    time.Duration // see Promise
+	Offsets     Offsets       // see Promise
 	LinearReads bool          // reads under load are linearizable, except during TwoLeaders
 	// TwoLeaders is where and when two leaders may have served reads at a time.
 	TwoLeaders []Span
@@ -101,7 +115,7 @@ func (t *Terms) OneLeader(part int32, call, done int64) bool {
 // After returns the terms of the promise after what happened.
 func (p Promise) After(f Facts) (Contract, Terms) {
 	t := Terms{Groups: p.Groups, Copies: p.Copies, NoAcks: p.NoAcks, AckersServe: p.AckersServe, Replaces: p.Replaces, LinearReads: p.LinearReads != nil && p.LinearReads(f)}
-	if p.TwoLeaders != nil {
+	if t.Offsets = p.Offsets; p.TwoLeaders != nil {
 		t.TwoLeaders = p.TwoLeaders(f)
 	}
 	var k Contract
