@@ -275,6 +275,19 @@ func (m *Machine) Needed() int64 {
 	return needed
 }
 
+// Pinned returns the log position of the first record that retention may not remove.
+func (m *Machine) Pinned() int64 {
+	pinned := int64(math.MaxInt64)
+	for _, t := range m.Topics() {
+		for _, p := range t.local {
+			if !Deletes(t.Configs[Policy]) {
+				pinned = min(pinned, p.needed())
+			}
+		}
+	}
+	return pinned
+}
+
 // Topics returns all topics, sorted by name.
 func (m *Machine) Topics() []*Topic {
 	m.mu.RLock()

@@ -24,6 +24,8 @@ func TestSaramaAdmin(t *testing.T) {
 	}, false))
 	require.ErrorIs(t, admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1}, false), sarama.ErrTopicAlreadyExists)
 	compacted := &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1, ConfigEntries: map[string]*string{"cleanup.policy": text("compact")}}
+	require.NoError(t, admin.CreateTopic("compacted", compacted, true))
+	compacted.ConfigEntries["cleanup.policy"] = text("squeeze")
 	require.ErrorIs(t, admin.CreateTopic("compacted", compacted, false), sarama.ErrInvalidConfig)
 
 	first := func() *sarama.PartitionMetadata { return firstOf(admin, topic) }

@@ -35,7 +35,7 @@ func (b *Broker) retain(now time.Time) {
 		if s.freed > 0 && s.freed <= limit {
 			s.freed, free = 0, s.machine.Needed()
 		}
-		if to := retention.Start(b.server.Log(), b.opts.Log, min(limit, b.committed), free, now); to.Position > s.machine.Removed() {
+		if to := retention.Start(b.server.Log(), b.opts.Log, min(limit, b.committed, s.machine.Pinned()), free, now); to.Position > s.machine.Removed() {
 			b.logger.Info("old messages are removed", "group", b.self.Group, "before", to.Position)
 			_, _ = l.frame(partitions.KindStart, partitions.AppendStartPayload(nil, partitions.StartPayload{Position: to.Position}))
 		}

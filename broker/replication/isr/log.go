@@ -141,6 +141,9 @@ func (r *replica) retain(now time.Time) {
 	r.log.SetSegmentBytes(settings.Number(configs, settings.SegmentBytes, r.b.opts.SegmentBytes))
 	limit := func(name string) int64 { return settings.Number(configs, name, r.b.opts.Kept[name]) }
 	bytes, before := limit(retentionBytes), limit(retentionMS)
+	if !partitions.Deletes(configs[partitions.Policy]) {
+		bytes, before = -1, -1
+	}
 	if before >= 0 {
 		before = now.UnixMilli() - before
 	}

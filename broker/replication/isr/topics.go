@@ -372,9 +372,9 @@ func changed(topic string, old map[string]string, s replication.Settings) (map[s
 		if value == nil {
 			continue
 		}
-		if known, err := settings.Check(topic, name, *value); err != nil {
+		if short, err := settings.Check(topic, name, *value); err != nil {
 			return nil, err
-		} else if known {
+		} else if short != "" {
 			continue
 		}
 		n, err := strconv.ParseInt(*value, 10, 64)

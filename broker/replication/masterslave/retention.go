@@ -45,7 +45,7 @@ func (b *Broker) retain(now time.Time) {
 	if everybody {
 		free = b.unneeded(limit)
 	}
-	to := retention.Start(b.log, b.opts.Log, limit, free, now)
+	to := retention.Start(b.log, b.opts.Log, min(limit, s.machine.Pinned()), free, now)
 	if to.Position <= s.machine.Removed() {
 		return
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -83,13 +82,13 @@ func Changed(topic string, old map[string]string, c replication.Settings) (map[s
 			delete(configs, name)
 			continue
 		}
-		if known, err := settings.Check(topic, name, *value); !known {
-			return nil, coded.Errorf(kerr.InvalidConfig, "topic %q: unknown setting %s (want %s)", topic, name, strings.Join(settings.Names(), ", "))
-		} else if err != nil {
+		short, err := settings.Check(topic, name, *value)
+		if err != nil {
 			return nil, err
+		} else if short == "" {
+			return nil, coded.Errorf(kerr.InvalidConfig, "topic %q: unknown setting %s (want %s)", topic, name, strings.Join(settings.Names(), ", "))
 		}
-		n := settings.Number(map[string]string{name: *value}, name, -1)
-		configs[name] = strconv.FormatInt(n, 10) // a long text does not fit into a frame
+		configs[name] = short
 	}
 	if len(configs) == 0 {
 		return nil, nil

@@ -60,6 +60,9 @@ func (r Removal) Payload() []byte {
 func Expired(m *partitions.Machine, group, groups int32, committed int64, now time.Time) []Removal {
 	var all []Removal
 	for _, t := range m.Topics() {
+		if !partitions.Deletes(t.Configs[partitions.Policy]) {
+			continue
+		}
 		bytes, before := settings.Number(t.Configs, settings.RetentionBytes, -1), settings.Number(t.Configs, settings.RetentionMS, -1)
 		if before >= 0 {
 			before = now.UnixMilli() - before
