@@ -84,10 +84,7 @@ func (c *client) do(ctx context.Context, op *histories.Op) (err error) {
 			op.StoredAt(r.number - int64(len(op.Sent())))
 		}
 	case histories.Dequeue:
-		r, err = c.conn.do(ctx, "LPOP", list)
-		if op.Value = valueOf(r); err == nil && r.text == nil {
-			return nil
-		}
+		return c.dequeue(ctx, op, list)
 	case histories.Put:
 		_, err = c.conn.do(ctx, "SET", register, wire.Payload(op.Value, 0))
 	case histories.CAS:
@@ -102,6 +99,26 @@ func (c *client) do(ctx context.Context, op *histories.Op) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	return c.await(ctx)
+}
+
+// dequeue moves the first message to the end of the list, and then removes it. An LPOP without an
+// answer may have taken any message, and would excuse its loss. Here none leaves unseen.
+func (c *client) dequeue(ctx context.Context, op *histories.Op, list string) error {
+	got, err := c.conn.do(ctx, "LMOVE", list, list, "LEFT", "RIGHT")
+	if err != nil {
+		return wire.NotApplied(err)
+	}
+	if op.Value = valueOf(got); got.text == nil {
+		return nil
+	}
+	removed, err := c.conn.do(ctx, "LREM", list, -1, got.text)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: LREM: %w", harness.ErrWeak, err)
+	case removed.number == 0:
+		return wire.NotApplied(errors.New("another client has taken the message"))
 	}
 	return c.await(ctx)
 }

@@ -24,7 +24,7 @@ func promise(c target.Config) (contract.Promise, error) {
 	}
 	return contract.Promise{
 		Groups: 1, Copies: int(max(wait+1, synced)), Permitted: contract.All(rules...),
-		Resends:     true, // when an LPOP is lost, its message comes out again
+		Resends:     true, // when an LREM is lost, its message comes out again
 		LinearReads: func(contract.Facts) bool { return true },
 		TwoLeaders:  func(f contract.Facts) []contract.Span { return f.PromoteSpans(unsafe) },
 		Unsafe:      func(contract.Facts, int) bool { return true }, // only a master that runs can be fenced

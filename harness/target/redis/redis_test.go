@@ -72,6 +72,22 @@ func TestRepliesToASend(t *testing.T) {
 	}
 }
 
+// A dequeue in doubt would excuse the loss of any message.
+func TestNoDequeueIsInDoubt(t *testing.T) {
+	for answers, want := range map[[2]string]histories.Type{
+		{bulk("9"), ":1"}: histories.OK,
+		{bulk("9"), ":0"}: histories.Fail,
+		{bulk("9"), ""}:   histories.Weak,
+		{""}:              histories.Fail,
+	} {
+		_, c := fake(t, nil, func(_ harness.NodeID, command string) string {
+			return map[string]string{"LMOVE list:0 list:0 LEFT RIGHT": answers[0], "LREM list:0 -1 9": answers[1]}[command]
+		})
+		_, err := c.Invoke(t.Context(), targettest.Op(histories.Dequeue))
+		require.Equal(t, want, targettest.Type(err), "%q: %v", answers, err)
+	}
+}
+
 // replicated answers like a master n1 at the offset 100, and replicas with some lines of INFO.
 func replicated(replica string, masterAnswers bool) func(harness.NodeID, string) string {
 	fence := "0"
