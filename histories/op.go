@@ -53,7 +53,9 @@ const (
 
 // Functions of the workload register. Op.Key, from 1, is the register. It starts without a value.
 const (
-	Get = "get" // the answer is Op.Value, or Unset if the register has none
+	// Get answers with Op.Value, or Unset if the register has none. After the load, Op.From is 0:
+	// such a read must see every completed write, whatever the options say.
+	Get = "get"
 	Put = "put" // store Op.Value
 	// CAS stores Op.Value if the register holds Op.From, which is never Unset. If it holds anything
 	// else, the op is fail.

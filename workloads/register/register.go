@@ -88,12 +88,19 @@ func (w *Workload) op(f string, key int64) histories.Op {
 	return op
 }
 
+// final returns a get after the load. It is judged even where other reads may be stale.
+func (w *Workload) final(key int64) histories.Op {
+	op := w.op(histories.Get, key)
+	op.From = 0
+	return op
+}
+
 // Finals implements harness.Workload. It reads every register of the load.
 func (w *Workload) Finals(harness.Cluster) [][]harness.FinalRead {
 	var all []harness.FinalRead
 	for first := int64(1); first <= min(readers, w.keys); first++ {
-		all = append(all, harness.FinalRead{Op: w.op(histories.Get, first), Next: func(asked, _ histories.Op) (histories.Op, bool) {
-			return w.op(histories.Get, asked.Key+readers), asked.Key+readers > w.keys
+		all = append(all, harness.FinalRead{Op: w.final(first), Next: func(asked, _ histories.Op) (histories.Op, bool) {
+			return w.final(asked.Key + readers), asked.Key+readers > w.keys
 		}})
 	}
 	return [][]harness.FinalRead{all}
@@ -167,6 +174,6 @@ func (g *generator) Probe(part int32) harness.FinalRead {
 	g.probes++
 	put := g.put((g.w.keys+g.probes)*max(1, g.w.groups) + int64(part))
 	return harness.FinalRead{Op: put, Next: func(asked, answer histories.Op) (histories.Op, bool) {
-		return g.w.op(histories.Get, put.Key), asked.F == histories.Get && answer.Value == put.Value
+		return g.w.final(put.Key), asked.F == histories.Get && answer.Value == put.Value
 	}}
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -102,6 +104,33 @@ func TestOnlyScansAndChosenReadsAskOneMemberAlone(t *testing.T) {
 		require.Equal(t, []histories.Message{{Offset: 10, Value: 7}}, got.Msgs)
 		require.EqualValues(t, 11, got.HW)
 	}
+}
+
+func TestGetsAfterTheLoadAreLinearizable(t *testing.T) {
+	const stale, fresh = 1, 2
+	_, c := fake(t, map[string]string{"consistency": "serializable"}, func(_, body string) string {
+		value := map[bool]int64{true: stale, false: fresh}[strings.Contains(body, `"serializable":true`)]
+		return `{"succeeded":true,"responses":[` + found("register/1", value) + `]}`
+	})
+	for from, want := range map[int64]int64{histories.Unset: stale, 0: fresh} {
+		op := targettest.Op(histories.Get)
+		op.From = from
+		got, err := c.Invoke(t.Context(), op)
+		require.NoError(t, err)
+		require.Equal(t, want, got.Value)
+	}
+}
+
+func TestABadFlagIsNamed(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "etcd")
+	const script = "#!/bin/sh\n[ $1 = --snapshot-count=1 ] && exit\nprintf 'flag provided but not defined: %s\\nUsage:\\n' $1 >&2\nexit 2\n"
+	require.NoError(t, os.WriteFile(program, []byte(script), 0o700))
+	system := func(flag string) error {
+		_, err := etcd.Target().New(target.Config{Nodes: 1, Program: program, Options: map[string]string{flag: "1"}}, target.Place{})
+		return err
+	}
+	require.NoError(t, system("snapshot-count"))
+	require.EqualError(t, system("snapshot-cont"), "bad option for etcd: flag provided but not defined: --snapshot-cont=1 (etcd --help lists its flags)")
 }
 
 func TestWipedMemberIsReplaced(t *testing.T) {

@@ -3,11 +3,15 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
@@ -65,6 +69,9 @@ var (
 func passes(_, key string) bool { return flagName.MatchString(key) && !ownFlag.MatchString(key) }
 
 func newSystem(c target.Config, at target.Place) (*target.System, error) {
+	if err := checkFlags(c); err != nil {
+		return nil, err
+	}
 	s := &system{nodes: target.NodeNames(c.Nodes), at: at, serializable: c.Options[optConsistency] == serializable, entries: make(map[harness.NodeID]entry)}
 	return &target.System{
 		Nodes: s.nodes,
@@ -105,11 +112,33 @@ func (s *system) flags(n harness.NodeID, dir string, values map[string]string) (
 	if values[optNoFsync] == "true" {
 		all = append(all, "--"+optNoFsync)
 	}
+	entry, err := s.enter(n)
+	return slices.Concat(all, passedFlags(values), entry), err
+}
+
+func passedFlags(values map[string]string) (all []string) {
 	for _, key := range passed.Of(options(), values) {
 		all = append(all, "--"+key+"="+values[key])
 	}
-	entry, err := s.enter(n)
-	return append(all, entry...), err
+	return all
+}
+
+// checkFlags has etcd parse the user's flags, without starting it. It says what is wrong in its
+// first line. A run would show only the last lines, which are those of the usage.
+func checkFlags(c target.Config) error {
+	flags := passedFlags(c.Options)
+	if len(flags) == 0 || c.Program == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, c.Program, append(flags, "--version")...)
+	cmd.Env = append(os.Environ(), unset(os.Environ())...)
+	out, err := cmd.CombinedOutput()
+	if first, _, _ := strings.Cut(string(out), "\n"); err != nil {
+		return fmt.Errorf("bad option for etcd: %s (etcd --help lists its flags)", cmp.Or(first, err.Error()))
+	}
+	return nil
 }
 
 // unset empties etcd's own variables in an environment, which etcd then ignores. One in the user's
