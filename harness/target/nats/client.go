@@ -86,7 +86,7 @@ func (c *client) do(ctx context.Context, op *histories.Op) error {
 		defer cancel()
 		return c.read(ctx, op, pollMessages)
 	case histories.Final:
-		return c.read(ctx, op, finalMessages)
+		return c.final(ctx, op)
 	case histories.Scan:
 		return c.scan(ctx, op)
 	case histories.Dequeue:

@@ -121,6 +121,24 @@ func TestReadShowsOnlyGapsThatALeaderStates(t *testing.T) {
 	}
 }
 
+func TestMissingTailCountsIfOneLeaderStatesItTwice(t *testing.T) {
+	for second, ends := range map[string]bool{"n3": true, "n2": false} {
+		t.Run(second, func(t *testing.T) {
+			t.Parallel()
+			leader, op := "n3", targettest.Op(histories.Final)
+			op.From = 2
+			got, err := client(t, func(subject, reply, _ string) string {
+				if strings.Contains(subject, "STREAM.INFO") {
+					return msg(reply, `{"state":{"last_seq":3},"cluster":{"leader":"`+leader+`"}}`)
+				}
+				leader = second
+				return msg(reply, refusal(10037))
+			}).Invoke(t.Context(), op)
+			require.Equal(t, ends, err == nil && got.HW == 2, err)
+		})
+	}
+}
+
 func TestStreamThatStaysUnknownIsEmpty(t *testing.T) {
 	for _, refusals := range []int{1, 2} {
 		t.Run(strconv.Itoa(refusals), func(t *testing.T) {

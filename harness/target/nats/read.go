@@ -67,6 +67,20 @@ func (c *client) read(ctx context.Context, op *histories.Op, most int64) error {
 	return err
 }
 
+// final is read, and ends early where a stream counts messages that it does not have. "No message"
+// may come from a former leader, so the same leader must say it twice.
+func (c *client) final(ctx context.Context, op *histories.Op) error {
+	err := c.read(ctx, op, finalMessages)
+	leader := op.Node
+	if codeOf(err) != codeNoMessage || !harness.Sleep(ctx, goneTime) {
+		return err
+	}
+	if err = c.read(ctx, op, finalMessages); codeOf(err) == codeNoMessage && op.Node == leader {
+		op.HW, err = op.From, nil
+	}
+	return err
+}
+
 // scan reads the replica of one node, through a consumer that runs there. A direct get would not
 // do: any replica may answer it, and the answer does not say which.
 func (c *client) scan(ctx context.Context, op *histories.Op) error {
