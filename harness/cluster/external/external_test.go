@@ -80,6 +80,20 @@ func TestALossThatNeedsNoDamageIsPermitted(t *testing.T) {
 	require.Equal(t, judge.ExitPermitted, res.Summary.Exit, res.Why())
 }
 
+func TestALossAfterAForcedElectionAccusesNobody(t *testing.T) {
+	f := newFake(t, 3)
+	res := f.drill(f.spec(), func() {
+		f.set("behind.n2", true, "n2 is out of sync")
+		f.set("forced", true, "the lead goes from n1 to n2")
+		f.lose()
+		f.set("forced", false, "n1 is in sync")
+		f.set("behind.n2", false, "n2 is in sync")
+		f.sends(30)
+	})
+	require.Equal(t, judge.ExitUnknown, res.Summary.Exit, res.Why())
+	require.Contains(t, res.Why(), "n2 began to lead partition 0 though it was out of sync")
+}
+
 func TestADrillNotesChangesAndAccusesNobody(t *testing.T) {
 	f := newFake(t, 3)
 	began := time.Now()

@@ -170,6 +170,9 @@ func (f *fake) survey(context.Context) target.View {
 	if f.has("moved") {
 		p.Leader = p.InSync[len(p.InSync)-1]
 	}
+	if f.has("forced") {
+		p.Leader, p.InSync, p.Behind = p.Behind[0], p.Behind, p.InSync
+	}
 	view.Partitions = map[int32]harness.Partition{0: p, 1: p}
 	return view
 }

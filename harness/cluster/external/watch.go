@@ -184,6 +184,7 @@ func (w *watch) take(view target.View, asked time.Time) {
 	for _, text := range w.changes(old) {
 		w.note(text, true)
 	}
+	w.doubtElections(old)
 	hooked, explained := false, false
 	for _, s := range w.state {
 		hooked = hooked || s.hooked > 0 || s.mends
@@ -197,6 +198,19 @@ func (w *watch) take(view target.View, asked time.Time) {
 		op.Effect = "seen: " + w.since(before)
 		w.write(op)
 		w.write(histories.NewHeal(seenMove, w.number))
+	}
+}
+
+// doubtElections notes a leader that was not in sync before. Somebody may have forced its election,
+// and the settings do not say so. It may also have caught up between two surveys.
+func (w *watch) doubtElections(old target.View) {
+	for _, part := range slices.Sorted(maps.Keys(old.Partitions)) {
+		if n := w.view.Partitions[part].Leader; n != old.Partitions[part].Leader && slices.Contains(old.Partitions[part].Behind, n) {
+			op := histories.NewNote(histories.NoteDoubt)
+			op.Err = fmt.Sprintf("%s began to lead partition %d though it was out of sync, so somebody may have forced its election", n, part)
+			w.write(op)
+			return
+		}
 	}
 }
 
