@@ -22,8 +22,9 @@ type Dialect struct {
 	// EarlyWatermark: a broker notes the high watermark before it reads its log, so committed
 	// records in an answer may lie above it.
 	EarlyWatermark bool
-	// CommittedScans: a replica shows only what it knows to be committed. A scan asks for the log's
-	// end first, and is not complete before it gets there.
+	// CommittedScans: a replica shows a scanner only what it knows to be committed, and a follower of
+	// an idle partition may never learn that. So a scan asks for the log's end first, and fetches as
+	// Kafka's mover of logs between directories does, which gets all (FetchRequest.isConsumer).
 	CommittedScans bool
 }
 

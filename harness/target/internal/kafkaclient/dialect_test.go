@@ -26,6 +26,7 @@ type scripted struct {
 	newest    int16 // of Produce
 	produced  kmsg.ProduceResponseTopicPartition
 	log       []byte
+	tail      []byte // behind the watermark
 	watermark int64
 	end       int64
 	greeting  bool // a connection must begin with a SaslHandshake
@@ -87,6 +88,9 @@ func (b *scripted) answer(req kmsg.Request) kmsg.Response {
 	case *kmsg.FetchResponse:
 		p := kmsg.NewFetchResponseTopicPartition()
 		p.HighWatermark, p.RecordBatches = b.watermark, b.log
+		if req.(*kmsg.FetchRequest).ReplicaID == replicaMover && b.tail != nil {
+			p.RecordBatches = b.tail
+		}
 		resp.Topics = []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{p}}}
 	case *kmsg.ListOffsetsResponse:
 		resp.Topics = []kmsg.ListOffsetsResponseTopic{{Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: b.end}}}}
@@ -172,6 +176,16 @@ func TestEndsOfApache(t *testing.T) {
 			require.Equal(t, c.want, op.HW, c.name)
 		})
 	}
+}
+
+func TestAScanOfApacheDoesNotWaitForTheWatermark(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &scripted{end: 2, tail: encodeBatch([]int64{5, 6}, 8, sequence{-1, -1, -1}, 1)}
+		op, err := b.client(t, Config{Dialect: Apache()}).testRead(t, histories.Scan, "n0", 0, 0)
+		require.NoError(t, err)
+		require.Len(t, op.Msgs, 2)
+		require.EqualValues(t, 2, op.HW)
+	})
 }
 
 // The handshake comes first on every connection: those for metadata, sends and reads.

@@ -22,6 +22,7 @@ const (
 
 	replicaConsumer = -1
 	replicaScanner  = -2 // reads a replica, whatever its role, to its log end: see broker/kafka.Scanner
+	replicaMover    = -3 // see Dialect.CommittedScans
 )
 
 // fetch is one Fetch of one partition from one broker.
@@ -77,6 +78,9 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 	}
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID = fetchVersion, f.replica
+	if f.replica == replicaScanner && c.cfg.Dialect.CommittedScans {
+		req.ReplicaID = replicaMover
+	}
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(f.wait.Milliseconds()), 1, f.bytes
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.name, TopicID: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	got, err := c.ask(ctx, f.addr, req, f.wait)
