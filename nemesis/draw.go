@@ -138,7 +138,7 @@ func (t *Nodes) draw(ctx context.Context, c harness.Cluster, at harness.Strike, 
 	case RoleOne, RoleAll, RoleHelper, RoleEverything:
 		all := d.among(candidates(c, role))
 		if len(all) == 0 {
-			return nil, fmt.Errorf("%w: every node is down already", harness.ErrNotNow)
+			return nil, fmt.Errorf("%w: every node is down already, or still starting (a longer --interval leaves time for that)", harness.ErrNotNow)
 		}
 		if everybody(role) {
 			return all, nil

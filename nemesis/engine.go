@@ -263,6 +263,9 @@ func (r *strike) run(ctx context.Context) (err error) {
 		}
 		return fmt.Errorf("fault %s: choose its victims: %w", r.at.Fault, err)
 	}
+	if r.kind.Downs && !r.kind.Freezes && !has[harness.Simulator](r.s.Cluster) { // there, freezing takes no time
+		r.n.nodes.awaitFreezes(ctx, r.nodes)
+	}
 	if r.kind.Harm != histories.HarmNone && r.caught == "" { // to ask takes longer than a moment
 		r.held = r.n.nodes.heldAround(ctx, r.s.Cluster, r.nodes)
 	}
@@ -287,6 +290,9 @@ func (r *strike) run(ctx context.Context) (err error) {
 		r.n.hide(label)
 	}()
 	undo, err = r.Inject(ctx, r.s, r.at, r.nodes)
+	if r.kind.Freezes {
+		r.n.nodes.change(r.nodes, func(c *condition) { c.freezing-- })
+	}
 	if r.struck != nil {
 		r.struck()
 	}

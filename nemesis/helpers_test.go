@@ -100,6 +100,24 @@ func TestANodeThatStartsIsNotStruck(t *testing.T) {
 	}
 }
 
+// busy is a cluster that takes a second to freeze a node.
+type busy struct{ *fakecluster.Cluster }
+
+func (b busy) Pause(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
+	harness.Sleep(ctx, time.Second)
+	return b.Cluster.Pause(ctx, n)
+}
+
+func TestAKillDoesNotOvertakeAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := busy{started(t, fakecluster.Options{}, 1)}
+		h, err := stage(t.Context(), t, c, strike("pause", 0, 5*time.Second), strike("kill", time.Millisecond, 2*time.Second))
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, strikesOf(h)[1].From, int64(time.Second))
+		require.True(t, strikesOf(h)[1].Felt())
+	})
+}
+
 // deaf is a cluster that accepts a promote and does nothing.
 type deaf struct{ *fakecluster.Cluster }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
@@ -30,6 +31,7 @@ type Nodes struct {
 type condition struct {
 	down     int   // strikes that are on and keep it from running
 	frozen   []int // strikes that are on and let its process stand still, by number
+	freezing int   // those of them that have yet to stop it
 	apart    int   // splits that are on and have it on the smaller side
 	damaging int   // strikes that are on and may destroy what it stores
 	damages  int   // strikes so far that may have destroyed what it stored
@@ -65,6 +67,14 @@ func (t *Nodes) keepsFrozen(number int, nodes []harness.NodeID) bool {
 		c := t.of(n)
 		return c.down > 0 || !slices.Contains(c.frozen, number)
 	})
+}
+
+// awaitFreezes waits until the strikes that were drawn to freeze some nodes have done it. A kill
+// that overtook one would leave it without an effect.
+func (t *Nodes) awaitFreezes(ctx context.Context, nodes []harness.NodeID) {
+	freezing := func(n harness.NodeID) bool { return t.of(n).freezing > 0 }
+	for slices.ContainsFunc(nodes, freezing) && harness.Sleep(ctx, time.Millisecond) {
+	}
 }
 
 // owe notes whether nodes have to join their groups when whoever was emptied with them runs.
@@ -210,6 +220,7 @@ func (t *Nodes) begin(k *Kind, number int, nodes []harness.NodeID) {
 		}
 		if k.Freezes {
 			c.frozen = append(slices.Clone(c.frozen), number)
+			c.freezing++
 		}
 		if k.damages() {
 			c.damaging++
