@@ -65,6 +65,7 @@ var layers = []layer{
 	{of: "harness/fakecluster", may: []string{"=harness", "histories"}, why: "it fakes a cluster", libs: true},
 	{of: "=harness/target", may: []string{"=harness", "checker/contract", "histories", "internal/vfs"}, why: "what a target is depends on no target", libs: true},
 	{of: "harness/target/reference/promise", may: []string{"=checker", "checker/contract", "checker/invariants", "checker/recorded", "histories"}, why: "a promise imports no code of the system that gave it", libs: true},
+	{of: "harness/target/internal/realtest", may: []string{"=assaytest", "=experiment", "checker", "=harness/target", "harness/cluster/linux"}, why: "it is for tests", libs: true},
 	{of: "harness/target", may: []string{"=harness", "=harness/target", "=checker", "checker/contract", "histories", "broker"}, why: "a target knows no environment", libs: true},
 	{of: "harness/cluster", may: []string{"=harness", "=harness/target", "histories", "internal"}, why: "an environment knows no target", libs: true},
 	{of: "workloads/internal", may: []string{"=harness", "checker", "histories"}, why: "what workloads share knows none of them", libs: true},

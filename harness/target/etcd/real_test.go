@@ -1,49 +1,25 @@
 package etcd_test
 
 import (
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/linux"
-	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/etcd"
+	"github.com/assay-project/assay/harness/target/internal/realtest"
 )
 
 // The files of the start are written back, and the database stays as it is. So only the end of the
 // log is at stake.
 func TestRealEtcdLosesOnlyWithoutSyncs(t *testing.T) {
-	system := etcd.Target()
-	err := linux.Available(t.Context())
-	if err == nil {
-		_, err = system.Server.Fetch(t.Context(), target.Wanted{}, t.Output())
-	}
-	if err != nil {
-		t.Skipf("NOBODY TESTED A REAL ETCD: %v", err)
-	}
-
-	catalog := experiment.Standard()
-	catalog.Targets = append(catalog.Targets, system)
-	run := func(nodes int, fault string, options map[string]string) judge.Summary {
-		spec := experiment.Default()
-		spec.Env, spec.Target, spec.Nodes, spec.Options = experiment.EnvLinux, system.Name, nodes, options
-		spec.Time, spec.Rate, spec.Nemesis = 4*time.Second, 200, nil
-		spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: fault, At: 3 * time.Second, For: 500 * time.Millisecond}}}
-		return assaytest.Run(t, spec, assaytest.With(catalog), assaytest.AllowPermitted()).Summary
-	}
-	// A power loss draws how much survives, and that may be everything.
-	weak := judge.Summary{Exit: judge.ExitValid}
-	for try := 0; try < 6 && weak.Exit == judge.ExitValid; try++ {
-		weak = run(1, "power:all", map[string]string{"unsafe-no-fsync": "true", "disk.writeback": "2s", "backend-batch-interval": "1h"})
-	}
-	require.Equal(t, judge.ExitPermitted, weak.Exit)
-	require.True(t, slices.ContainsFunc(weak.Anomalies, func(a judge.AnomalySummary) bool { return a.Class == checker.LostWrite }))
-	require.Equal(t, judge.ExitValid, run(3, "power:all", map[string]string{}).Exit)
+	sys := realtest.Want(t, etcd.Target())
+	sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = 4*time.Second, 200, 1
+	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "power:all", At: 3 * time.Second, For: 500 * time.Millisecond}}}
+	sys.Loses(checker.LostWrite, 6, map[string]string{"unsafe-no-fsync": "true", "disk.writeback": "2s", "backend-batch-interval": "1h"})
+	sys.Spec.Nodes = 3
+	require.Equal(t, judge.ExitValid, sys.Run(nil).Exit)
 }

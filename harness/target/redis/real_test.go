@@ -1,48 +1,25 @@
 package redis_test
 
 import (
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/linux"
-	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/realtest"
 	"github.com/assay-project/assay/harness/target/redis"
 )
 
 // WAIT does not help: replicas copy what their master returns with.
 func TestRealRedisLosesOnlyWithoutSyncs(t *testing.T) {
-	system := redis.Target()
-	err := linux.Available(t.Context())
-	if err == nil {
-		_, err = system.Server.Fetch(t.Context(), target.Wanted{}, t.Output())
+	sys := realtest.Want(t, redis.Target())
+	sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = 3*time.Second, 200, 3
+	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "power:all", At: 2 * time.Second, For: 500 * time.Millisecond}}}
+	sys.Loses(checker.LostWrite, 6, map[string]string{"appendfsync": "no", "wait": "2"})
+	for _, sys.Spec.Workload = range []string{"log", "queue"} {
+		require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"appendfsync": "always"}).Exit)
 	}
-	if err != nil {
-		t.Skipf("NOBODY TESTED A REAL REDIS: %v", err)
-	}
-
-	catalog := experiment.Standard()
-	catalog.Targets = append(catalog.Targets, system)
-	run := func(nodes int, fault string, options map[string]string) judge.Summary {
-		spec := experiment.Default()
-		spec.Env, spec.Target, spec.Nodes, spec.Options = experiment.EnvLinux, system.Name, nodes, options
-		spec.Time, spec.Rate, spec.Nemesis = 3*time.Second, 200, nil
-		spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: fault, At: 2 * time.Second, For: 500 * time.Millisecond}}}
-		return assaytest.Run(t, spec, assaytest.With(catalog), assaytest.AllowPermitted()).Summary
-	}
-	// A power loss draws how much survives, and that may be everything.
-	weak := judge.Summary{Exit: judge.ExitValid}
-	for try := 0; try < 6 && weak.Exit == judge.ExitValid; try++ {
-		weak = run(3, "power:all", map[string]string{"appendfsync": "no", "wait": "2"})
-	}
-	require.Equal(t, judge.ExitPermitted, weak.Exit)
-	require.True(t, slices.ContainsFunc(weak.Anomalies, func(a judge.AnomalySummary) bool { return a.Class == checker.LostWrite }))
-	require.Equal(t, judge.ExitValid, run(3, "power:all", map[string]string{"appendfsync": "always"}).Exit)
 }
