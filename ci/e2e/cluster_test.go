@@ -17,14 +17,14 @@ import (
 
 	"github.com/assay-project/assay/broker/replication/masterslave"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
+	executable "github.com/assay-project/assay/internal/program"
 )
 
-// binary builds the assay binary once per test.
+// binary returns assay, which the tests of all packages share.
 func binary(t *testing.T) string {
 	t.Helper()
-	bin := filepath.Join(t.TempDir(), "assay")
-	out, err := exec.Command("go", "build", "-o", bin, "github.com/assay-project/assay/cmd/assay").CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	bin, err := executable.Own(t.Context())
+	require.NoError(t, err)
 	return bin
 }
 

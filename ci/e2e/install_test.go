@@ -97,7 +97,7 @@ func installJava(t *testing.T) (jars, classes string) {
 }
 
 // buildGo builds the clients in Go. Those that are not of the versions in go.mod have module files
-// of their own.
+// of their own. Optimising them would take much longer than they compute.
 func buildGo(t *testing.T) []program {
 	t.Helper()
 	dir := t.TempDir()
@@ -106,7 +106,8 @@ func buildGo(t *testing.T) []program {
 		{"franz-go", "franz", "newest"}, {"franz-go 1.18", "franz", "franz-1.18"}, {"sarama", "sarama", "newest"}, {"kafka-go", "kafkago", "newest"},
 	} {
 		file := filepath.Join(dir, p.source+p.versions)
-		run(t, "go", "build", "-modfile="+filepath.Join(sources, p.versions+".mod"), "-o", file, "./"+filepath.Join(sources, p.source))
+		run(t, "go", "build", "-modfile="+filepath.Join(sources, p.versions+".mod"), "-gcflags=github.com/...=-N -l -dwarf=false", "-ldflags=-s -w",
+			"-o", file, "./"+filepath.Join(sources, p.source))
 		all = append(all, program{name: p.name, args: []string{file}})
 	}
 	return all

@@ -13,7 +13,7 @@ import (
 // keeps every exported method, and the binary grows by a sixth. html/template and text/template do
 // so.
 func TestUnusedMethodsAreRemoved(t *testing.T) {
-	out, err := exec.Command("go", "build", "-ldflags=-dumpdep", "-o", os.DevNull, "github.com/assay-project/assay/cmd/assay").CombinedOutput()
+	out, err := exec.Command("go", "build", "-ldflags=-dumpdep -s -w", "-o", os.DevNull, "github.com/assay-project/assay/cmd/assay").CombinedOutput()
 	require.NoError(t, err)
 	edges, by := 0, []string(nil)
 	for line := range strings.Lines(string(out)) {
