@@ -14,6 +14,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/program"
 )
 
 const modulePath = "github.com/assay-project/assay"
@@ -25,7 +26,7 @@ type binary string
 func build(t *testing.T, dir, pkg string) binary {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), filepath.Base(pkg))
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-o", path, pkg)
+	cmd := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", path, pkg)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(out))
@@ -71,7 +72,8 @@ func foreignModule(t *testing.T) string {
 	for _, f := range files {
 		rewrite(f, filepath.Join(dir, strings.TrimPrefix(f, guide)), strings.NewReplacer(modulePath+"/docs/guide", "example.com/mine"))
 	}
-	head := fmt.Sprintf("module example.com/mine\n\nrequire %s v0.0.0\n\nreplace %[1]s => %q", modulePath, root)
+	// Each version is compiled anew, so it is that of TestInstallsFromATag.
+	head := fmt.Sprintf("module example.com/mine\n\nrequire %s %s\n\nreplace %[1]s => %[3]q", modulePath, tag, root)
 	rewrite(filepath.Join(root, "go.mod"), filepath.Join(dir, "go.mod"), strings.NewReplacer("module "+modulePath, head))
 	rewrite(filepath.Join(root, "go.sum"), filepath.Join(dir, "go.sum"), strings.NewReplacer())
 	return dir
@@ -89,7 +91,9 @@ func TestForeignTests(t *testing.T) {
 
 // The binary of a foreign module has the whole command line, with the parts of that module.
 func TestForeignBinary(t *testing.T) {
-	own, stock := build(t, foreignModule(t), "./myassay"), build(t, "../..", "./cmd/assay")
+	assay, err := program.Own(t.Context())
+	require.NoError(t, err)
+	own, stock := build(t, foreignModule(t), "./myassay"), binary(assay)
 	t.Run("run and check", func(t *testing.T) { runAndCheck(t, own, stock) })
 	t.Run("foreign fault", func(t *testing.T) { foreignFault(t, own, stock) })
 	t.Run("text", func(t *testing.T) { text(t, own) })

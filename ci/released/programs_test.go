@@ -18,10 +18,15 @@ const outsider = "52452cd"
 func TestProgramsCompile(t *testing.T) {
 	root, err := moduleRoot()
 	require.NoError(t, err)
-	program := filepath.Join(checkout(t, outsider), "ci", "outside")
-	for _, args := range [][]string{{"mod", "edit", "-replace", "github.com/assay-project/assay=" + root}, {"vet", "-mod=mod", "./..."}} {
+	outside := filepath.Join(checkout(t, outsider), "ci", "outside")
+	// In a workspace this tree has no version, so what is compiled of it already will do.
+	for _, args := range [][]string{
+		{"mod", "edit", "-dropreplace", "github.com/assay-project/assay", "-droprequire", "github.com/assay-project/assay"},
+		{"work", "init", ".", root},
+		{"list", "-export", "-test", "./..."}, // compiles the packages and their tests
+	} {
 		cmd := exec.CommandContext(t.Context(), "go", args...)
-		cmd.Dir, cmd.Env = program, append(os.Environ(), "GOFLAGS=-trimpath")
+		cmd.Dir, cmd.Env = outside, append(os.Environ(), "GOFLAGS=-trimpath")
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	}

@@ -61,6 +61,7 @@ func TestMain(m *testing.M) {
 	dir := programDir()
 	path := filepath.Join(dir, "node")
 	build := exec.Command("go", "build", "-o", path, "./testdata/node")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "%v: %s\n", err, out)
 		os.Exit(1)
