@@ -12,9 +12,12 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
@@ -61,6 +64,14 @@ func numberFrom(t *testing.T, last string) {
 func TestReplayedExactly(t *testing.T) {
 	needExact(t)
 	async := map[string]string{"replication": "async"}
+	fiveOfFive := func(name, run string) {
+		const runs = 5
+		r, err := Standard().Replay(t.Context(), run, ReplayOptions{Runs: runs})
+		if assert.NoError(t, err, name) {
+			assert.Equal(t, runs, r.Identical, "%s: %+v", name, r.First)
+		}
+	}
+	var again []func()
 	for name, change := range map[string]func(s *Spec){
 		"no faults": func(s *Spec) { s.Seed, s.Nodes, s.Options = 7, 2, async },
 		"processes": func(s *Spec) { s.Seed, s.Nemesis = 11, []string{"kill", "partition", "pause"} },
@@ -72,32 +83,42 @@ func TestReplayedExactly(t *testing.T) {
 			s.Seed, s.Nodes, s.Options, s.Nemesis = 3, 2, async, []string{"slow:follower", "wipe:leader", "promote"}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			s := Default()
-			s.Store, s.Keep = t.TempDir(), KeepAlways
-			change(&s)
-			res, err := Standard().Run(t.Context(), s, Hooks{})
-			require.NoError(t, err)
-			const runs = 5
-			fiveOfFive := func() {
-				t.Helper()
-				r, err := Standard().Replay(t.Context(), res.Summary.Run, ReplayOptions{Runs: runs})
-				require.NoError(t, err)
-				require.Equal(t, runs, r.Identical, "%+v", r.First)
-			}
-			fiveOfFive()
+		s := Default()
+		s.Store, s.Keep = t.TempDir(), KeepAlways
+		change(&s)
+		res, err := Standard().Run(t.Context(), s, Hooks{})
+		require.NoError(t, err, name)
+		fiveOfFive(name, res.Summary.Run)
+		again = append(again, func() { fiveOfFive(name+", busy", res.Summary.Run) })
+	}
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("PADDING", strings.Repeat("x", 3<<10))
+	crowd(again)
+}
 
-			t.Setenv("HOME", t.TempDir())
-			t.Setenv("PADDING", strings.Repeat("x", 3<<10))
-			for range runtime.NumCPU() {
-				go func() {
-					for t.Context().Err() == nil { // works until the test is over
-					}
-				}()
+// crowd does jobs side by side, so that each competes with at least one other for every processor.
+// Loops stand in where the jobs are too few for that.
+func crowd(jobs []func()) {
+	var all sync.WaitGroup
+	var left atomic.Int64
+	left.Store(int64(len(jobs)))
+	loop := func() {
+		for left.Load() > 0 { // works until the last job is done
+		}
+	}
+	wanted := runtime.NumCPU() + 1
+	for range wanted - len(jobs) {
+		all.Go(loop)
+	}
+	for _, job := range jobs {
+		all.Go(func() {
+			job()
+			if left.Add(-1) < int64(wanted) {
+				loop()
 			}
-			fiveOfFive()
 		})
 	}
+	all.Wait()
 }
 
 // Whoever wants to see more of a run sees the same run: the nodes' logs at level debug change
