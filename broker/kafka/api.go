@@ -14,6 +14,7 @@ type api struct {
 	key      kmsg.Key
 	min, max int16
 	placer   bool // only a Placer can do it
+	group    bool // the Coordinator serves it
 	schema   schema
 	// handle carries out a request. ctx ends with the connection; then the result is not used.
 	handle func(ctx context.Context, s *Server, req kmsg.Request) kmsg.Response
@@ -31,13 +32,13 @@ func (a *api) unsupported(version int16) *violation {
 	return &violation{reason: "unsupported version of " + a.key.Name(), detail: fmt.Sprintf("version %d (want %d to %d)", version, a.min, a.max)}
 }
 
-// apis lists the served APIs by key. placed adds the APIs of a Placer. It is a function because the
-// package has no state.
+// apis lists the served APIs by key. placed adds the APIs of a Placer, and groups those of a
+// Coordinator. It is a function because the package has no state.
 //
 // The minima support old clients. librdkafka uses record batches v2 only if the ranges contain
 // Produce 3 and Fetch 4, and compresses only if they contain Produce 0 (KAFKA-18659). Produce 0 to
 // 2 are then refused for their message format.
-func apis(placed bool) []api {
+func apis(placed, groups bool) []api {
 	all := []api{
 		produceAPI(),
 		fetchAPI(),
@@ -62,7 +63,9 @@ func apis(placed bool) []api {
 		describeClusterAPI(),
 		describePartitionsAPI(),
 	}
-	return slices.DeleteFunc(all, func(a api) bool { return a.placer && !placed })
+	all = append(all, groupAPIs()...)
+	slices.SortFunc(all, func(a, b api) int { return int(a.key - b.key) })
+	return slices.DeleteFunc(all, func(a api) bool { return a.placer && !placed || a.group && !groups })
 }
 
 // handler adapts a function that fills in a response of the request's version.

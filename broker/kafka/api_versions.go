@@ -29,7 +29,7 @@ func unsupportedAPIVersions() *kmsg.ApiVersionsRequest {
 // so that the client can ask again.
 func apiVersions(_ context.Context, s *Server, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
 	resp.Version = max(req.Version, 0)
-	for _, a := range apis(s.placer != nil) {
+	for _, a := range s.apis {
 		if req.Version == unsupportedVersion && a.key != kmsg.ApiVersions {
 			continue
 		}

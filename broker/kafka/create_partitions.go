@@ -37,6 +37,8 @@ func createPartitions(ctx context.Context, s *Server, req *kmsg.CreatePartitions
 		switch {
 		case times[asked.Topic] > 1:
 			err = refuse(kerr.InvalidRequest, "topic %q is listed %d times (want once)", asked.Topic, times[asked.Topic])
+		case notInternal(asked.Topic) != nil:
+			err = notInternal(asked.Topic)
 		case len(asked.Assignment) > 0 && s.placer == nil:
 			err = refuse(kerr.InvalidReplicaAssignment, "topic %q: clients cannot assign replicas in this mode", asked.Topic)
 		case asked.Count < 1 || int(asked.Count) > s.cfg.MaxPartitions:

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -96,7 +97,7 @@ func exists(topic string) error {
 // spec checks what a client asks for, in Kafka's order: the name, the settings, the partitions.
 func (s *Server) spec(t *kmsg.CreateTopicsRequestTopic, brokers int) (replication.TopicSpec, error) {
 	spec := replication.TopicSpec{Name: t.Topic, Partitions: max(t.NumPartitions, 0), Factor: int(max(t.ReplicationFactor, 0))}
-	if err := validTopic(t.Topic); err != nil {
+	if err := cmp.Or(validTopic(t.Topic), notInternal(t.Topic)); err != nil {
 		return spec, err
 	}
 	set := make(map[string]*string)

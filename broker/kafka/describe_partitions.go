@@ -57,7 +57,7 @@ func describePartitions(ctx context.Context, s *Server, req *kmsg.DescribeTopicP
 			resp.Topics = append(resp.Topics, out)
 			continue
 		}
-		out.TopicID = t.ID
+		out.TopicID, out.IsInternal = t.ID, notInternal(t.Name) != nil
 		first := 0
 		if name == from.Topic {
 			first = int(max(from.Partition, 0))

@@ -1,7 +1,8 @@
 // Package kafka serves the Kafka wire protocol over a Backend: framing, versions, validation, long
-// polling and pipelining. It decides nothing about replication, storage or leadership. It has no
-// authentication, transactions or consumer groups. It keeps no fetch sessions: every answer has
-// session 0, like that of a Kafka broker whose session cache is full.
+// polling and pipelining. It decides nothing about replication, storage or leadership. It passes
+// requests about consumer groups to a Coordinator. It has no authentication or transactions. It
+// keeps no fetch sessions: every answer has session 0, like that of a Kafka broker whose session
+// cache is full.
 //
 // Each connection has two goroutines. One reads requests, and starts them in the order of arrival.
 // The other completes them in that order, and writes the responses. A Produce request starts with

@@ -3,24 +3,63 @@ package kafka
 import (
 	"context"
 	"log/slog"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// findCoordinatorAPI exists only to refuse. Without it, librdkafka's consumers wait silently for
-// their coordinator, and its producers do not use lz4. Clients would take version 1 or later to
-// mean that there are transactions.
+// What a coordinator is asked for.
+const (
+	forGroup       = 0
+	forTransaction = 1
+)
+
 func findCoordinatorAPI() api {
 	return api{
-		key: kmsg.FindCoordinator, min: 0, max: 0,
-		schema: schema{fields: []field{str()}, flexible: 3},
+		key: kmsg.FindCoordinator, min: 0, max: 6,
+		schema: schema{fields: []field{str().upTo(3), bytesN(1).from(1), plainList(str()).from(4)}, flexible: 3},
 		handle: handler(findCoordinator),
 	}
 }
 
-// findCoordinator says that nobody coordinates a group.
-func findCoordinator(_ context.Context, s *Server, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
-	s.complaints.complain(slog.LevelWarn, nil, "consumer group refused: groups are not supported, assign partitions to the consumer instead", "group.id", req.CoordinatorKey)
-	resp.ErrorCode, resp.NodeID, resp.Port = kerr.UnsupportedVersion.Code, -1, -1
+// findCoordinator names the coordinator of each group. Before version 4, a request has one.
+func findCoordinator(ctx context.Context, s *Server, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
+	keys := req.CoordinatorKeys
+	if req.Version < 4 {
+		keys = []string{req.CoordinatorKey}
+	}
+	view := s.backend.Cluster(ctx)
+	alive := brokers(&view)
+	for _, key := range keys {
+		out := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1}
+		node, err := s.coordinator(ctx, req.CoordinatorType, key)
+		if i := slices.IndexFunc(alive, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == node }); i >= 0 {
+			out.NodeID, out.Host, out.Port = node, alive[i].Host, alive[i].Port
+		} else if err == nil {
+			err = refuse(kerr.CoordinatorNotAvailable, "the coordinator, node %d, is down", node)
+		}
+		out.ErrorCode, out.ErrorMessage = s.codeOf(err)
+		resp.Coordinators = append(resp.Coordinators, out)
+	}
+	if req.Version < 4 {
+		one := resp.Coordinators[0]
+		resp.ErrorCode, resp.ErrorMessage, resp.NodeID, resp.Host, resp.Port = one.ErrorCode, one.ErrorMessage, one.NodeID, one.Host, one.Port
+	}
+}
+
+// coordinator returns the node that coordinates a key, or -1. A transactional producer gets the one
+// error after which no client tries again.
+func (s *Server) coordinator(ctx context.Context, kind int8, key string) (int32, error) {
+	switch {
+	case kind == forTransaction:
+		s.complaints.complain(slog.LevelWarn, nil, "transactional producer refused: transactions are not supported", "transactional.id", key)
+		return -1, refuse(kerr.TransactionalIDAuthorizationFailed, "transactions are not supported")
+	case kind != forGroup:
+		return -1, refuse(kerr.InvalidRequest, "coordinators of type %d are not supported", kind)
+	case s.cfg.Groups == nil:
+		s.complaints.complain(slog.LevelWarn, nil, "consumer group refused: groups are not supported, assign partitions to the consumer instead", "group.id", key)
+		return -1, refuse(kerr.UnsupportedVersion, "consumer groups are not supported")
+	}
+	return s.cfg.Groups.Find(ctx, key)
 }

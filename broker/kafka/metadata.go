@@ -112,7 +112,7 @@ func (s *Server) topicAsked(ctx context.Context, version int16, asked *kmsg.Meta
 		return topicMetadata(t)
 	}
 	err := validTopic(name)
-	if err == nil && create {
+	if err == nil && create && notInternal(name) == nil {
 		var t replication.Topic
 		if t, _, err = s.backend.CreateTopic(ctx, replication.TopicSpec{Name: name}); err == nil {
 			return topicMetadata(&t)
@@ -147,7 +147,7 @@ func indexTopics(topics []replication.Topic) topicIndex {
 func topicMetadata(t *replication.Topic) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.Topic = kmsg.StringPtr(t.Name)
-	out.TopicID = t.ID
+	out.TopicID, out.IsInternal = t.ID, notInternal(t.Name) != nil
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		mp := kmsg.NewMetadataResponseTopicPartition()

@@ -44,7 +44,7 @@ var unsent = map[string]string{
 	"Produce.Brokers.Rack":                                "brokers are in Metadata only",
 	"Produce.Topics.Partitions.ErrorRecords.ErrorMessage": "a batch is refused as a whole",
 	"Fetch.Brokers.Rack":                                  "brokers are in Metadata only",
-	"FindCoordinator.Coordinators.ErrorMessage":           "it is from version 4 on, and 0 is served",
+	"FindCoordinator.Coordinators.ErrorMessage":           "only an error has one",
 }
 
 // spoil makes a good request ask for what does not exist.

@@ -109,6 +109,9 @@ func (c *conn) append(h header, req *kmsg.ProduceRequest, t *kmsg.ProduceRequest
 		return stored{err: refuse(kerr.UnknownTopicID, "a topic has no id (Produce version %d needs one)", req.Version)}
 	}
 	replica, err := s.backend.Partition(t.Topic, t.TopicID, p.Partition)
+	if err == nil {
+		err = notInternal(replica.Topic())
+	}
 	if err != nil {
 		return stored{err: err}
 	}

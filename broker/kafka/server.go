@@ -23,7 +23,7 @@ var ErrServerClosed = errors.New("the server is closed")
 
 // Config sets the limits of a Server. All fields except Rand have usable defaults.
 type Config struct {
-	MaxConnections int // connections at a time, more are closed at once; default 1000
+	MaxConnections int // connections at a time, more are closed at once; default 10,000
 	// MaxRequestBytes is the size of the largest Produce request; default 100 MiB, as in Kafka.
 	// Others have at most 1 MiB. All requests that are being read take at most twice as much
 	// memory, besides 64 KiB for each connection.
@@ -49,6 +49,8 @@ type Config struct {
 	TopicConfigs  map[string]string
 	// Observer is told what the server answers to clients. It may be nil.
 	Observer Observer
+	// Groups keeps consumer groups. nil: they are refused.
+	Groups Coordinator
 }
 
 // Observer is told what a Server answers. Its methods must not block. They are called from several
@@ -64,7 +66,7 @@ type Observer interface {
 
 // The default values of Config.
 const (
-	DefaultMaxConnections  = 1000
+	DefaultMaxConnections  = 10000
 	DefaultMaxRequestBytes = 100 << 20
 	DefaultMaxFetchBytes   = 16 << 20
 	DefaultMaxPartitions   = 4096
@@ -116,6 +118,7 @@ type Server struct {
 	cfg     Config
 	backend Backend
 	placer  replication.Placer // the backend, if it is one; or nil
+	apis    []api
 	log     *slog.Logger
 	count   counters
 	// complaints are the lines of the log that clients cause.
@@ -145,7 +148,7 @@ func NewServer(cfg Config, backend Backend, logger *slog.Logger) *Server {
 	cfg = cfg.withDefaults()
 	return &Server{
 		cfg: cfg, memory: newMemories(cfg.MaxRequestBytes), backend: backend, placer: placer, log: logger, complaints: newComplaints(logger), ctx: ctx, cancel: cancel,
-		listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{},
+		listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{}, apis: apis(placer != nil, cfg.Groups != nil),
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // served are the ranges of versions that the server promises. The minima are what librdkafka 2.0
 // and sarama need.
 var served = map[int16][2]int16{
-	0: {0, 13}, 1: {4, 13}, 2: {1, 11}, 3: {0, 12}, 10: {0, 0}, 18: {0, 4}, 19: {0, 7}, 20: {0, 6}, 21: {0, 2}, 22: {0, 4}, 23: {0, 4}, 32: {0, 4}, 33: {0, 2}, 34: {0, 2}, 35: {0, 5},
+	0: {0, 13}, 1: {4, 13}, 2: {1, 11}, 3: {0, 12}, 10: {0, 6}, 18: {0, 4}, 19: {0, 7}, 20: {0, 6}, 21: {0, 2}, 22: {0, 4}, 23: {0, 4}, 32: {0, 4}, 33: {0, 2}, 34: {0, 2}, 35: {0, 5},
 	37: {0, 3}, 44: {0, 1}, 46: {0, 0}, 60: {0, 0}, 75: {0, 0},
 }
 
@@ -228,9 +228,13 @@ func filledAdmin(req kmsg.Request, version int16) (kmsg.Request, func(*testing.T
 		p := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Replicas: []int32{1}}
 		req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "t", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{p}}}
 	case *kmsg.FindCoordinatorRequest:
-		req.CoordinatorKey = "group"
+		req.CoordinatorKey, req.CoordinatorKeys = "group", []string{"group"}
 		check = func(t *testing.T, r kmsg.Response) { // so every client says that it cannot
-			require.Equal(t, kerr.UnsupportedVersion.Code, r.(*kmsg.FindCoordinatorResponse).ErrorCode)
+			found := r.(*kmsg.FindCoordinatorResponse)
+			if req.Version >= 4 {
+				found.ErrorCode = found.Coordinators[0].ErrorCode
+			}
+			require.Equal(t, kerr.UnsupportedVersion.Code, found.ErrorCode, "this server has no Coordinator")
 		}
 	case *kmsg.DescribeClusterRequest:
 		check = func(t *testing.T, r kmsg.Response) {

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/assay-project/assay/broker/coordinator"
 	"github.com/assay-project/assay/broker/kafka"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/records"
@@ -33,6 +34,7 @@ type Node struct {
 	records *records.Inspector
 
 	broker replication.Broker
+	groups *coordinator.Coordinator
 	server *kafka.Server
 	http   *http.Server // nil without metrics
 	wg     sync.WaitGroup
@@ -76,6 +78,8 @@ func New(cfg Config, env Env) (*Node, error) {
 		MaxConnections: env.Connections, MaxPartitions: partitions.MaxPartitions, AutoCreateTopics: m.autoCreate, Rand: split(env.Rand), Records: n.records,
 		MaxRequestBytes: m.limits.RequestBytes, MaxAhead: max(m.limits.Ahead, 1), BrokerConfigs: n.brokerConfigs(), TopicConfigs: m.topic,
 	}
+	n.groups = n.coordinator()
+	server.Groups = n.groups
 	if env.Events != nil {
 		server.Observer = answers{n}
 	}
@@ -160,6 +164,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	if n.started {
 		n.logger.Info("node stops")
 		errs = append(errs, n.server.Close())
+		n.groups.Close()
 		if n.http != nil {
 			if err := n.http.Shutdown(ctx); err != nil {
 				errs = append(errs, err, n.http.Close())

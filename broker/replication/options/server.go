@@ -2,7 +2,9 @@ package options
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/assay-project/assay/broker/records"
@@ -14,6 +16,7 @@ type Server struct {
 	RequestBytes int           // the largest request
 	BatchBytes   int           // the largest record batch
 	Ahead        time.Duration // how far ahead of the node's clock a record's timestamp may be
+	Consumers    Consumers
 }
 
 // Names, bounds and defaults of these options.
@@ -29,11 +32,13 @@ const (
 
 // ServerTable describes these options, sorted by name.
 func ServerTable() []Option {
-	return []Option{
+	all := append(consumersTable(), []Option{
 		{Name: batchBytes, Default: strconv.Itoa(records.DefaultBatchBytes), Allowed: fmt.Sprintf("1 to %d", records.MostBatchBytes), Doc: "size of the largest record batch that a producer may send, unless its topic has max.message.bytes"},
 		{Name: maxAhead, Default: "3600000", Allowed: fmt.Sprintf("0 to %d", mostMS), Doc: "how far ahead of the node's clock the timestamp of a record may be, unless its topic has a setting"},
 		{Name: requestBytes, Default: strconv.Itoa(defaultRequest), Allowed: fmt.Sprintf("%d to %d", leastRequest, mostRequest), Doc: "size of the largest Produce request; all requests that a node is reading take at most twice as much memory"},
-	}
+	}...)
+	slices.SortFunc(all, func(a, b Option) int { return strings.Compare(a.Name, b.Name) })
+	return all
 }
 
 // Server reads these options.
@@ -42,5 +47,6 @@ func (r *Reader) Server() Server {
 		RequestBytes: r.Number(requestBytes, leastRequest, mostRequest),
 		BatchBytes:   r.Number(batchBytes, 1, records.MostBatchBytes),
 		Ahead:        r.Millis(maxAhead, 0, mostMS),
+		Consumers:    r.consumers(),
 	}
 }

@@ -1,0 +1,18 @@
+// Package coordinator keeps consumer groups: who their members are, which partitions each of them
+// reads, and how far the group has come. It serves both of Kafka's protocols: the classic one, in
+// which a member computes the assignment, and that of KIP-848, in which the coordinator does.
+//
+// It does not replicate. Groups are spread over shards, and a Store says which node has each shard
+// and keeps its records. A node loads a shard when it is first asked about one of its groups, so a
+// cluster without groups has no goroutine, topic or file for them.
+//
+// A change takes effect in memory when its records are appended. No answer shows it before they are
+// durable. If that is in doubt, the shard is dropped, and loaded again from what the Store has.
+//
+// A group has members of one protocol at a time, as in Kafka with
+// group.consumer.migration.policy=disabled. There are no transactions, share groups or streams
+// groups.
+//
+// Sources: https://kafka.apache.org/protocol; KIP-211 (expiry), KIP-345 (static members), KIP-394
+// (member ids), KIP-814 (static leaders) and KIP-848; Apache Kafka 4 where those say nothing.
+package coordinator

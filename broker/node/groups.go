@@ -1,0 +1,37 @@
+package node
+
+import (
+	"context"
+
+	"github.com/assay-project/assay/broker/coordinator"
+	"github.com/assay-project/assay/broker/kafka"
+	"github.com/assay-project/assay/broker/replica"
+	"github.com/assay-project/assay/broker/replication"
+)
+
+// loadBytes is how much of its log a coordinator reads at a time.
+const loadBytes = 1 << 20
+
+// coordinator returns the node's part in coordinating consumer groups.
+func (n *Node) coordinator() *coordinator.Coordinator {
+	opts := n.mode.limits.Consumers
+	read := func(r replication.Replica, offset int64) ([]byte, error) {
+		f := replica.Frontend{Replica: r, Records: n.records, Counter: uncounted{}}
+		got, err := f.Read(nil, kafka.Query{As: kafka.Scanner, Offset: offset, MaxBytes: loadBytes, AtLeastOne: true, LeaderEpoch: -1})
+		return got.Batches, err
+	}
+	return coordinator.New(coordinator.Config{
+		Node: n.cfg.ID, Options: opts, Rand: split(n.env.Rand), Logger: n.logger,
+		Store:  coordinator.TopicStore{Node: n.broker, Shards: opts.Shards, Read: read},
+		Topics: func(ctx context.Context) []replication.Topic { return n.broker.Cluster(ctx).Topics },
+	})
+}
+
+// uncounted keeps the node's own reads out of the metrics of clients.
+type uncounted struct{}
+
+// Produced implements replica.Counter.
+func (uncounted) Produced(int, error) {}
+
+// Fetched implements replica.Counter.
+func (uncounted) Fetched(int) {}
