@@ -38,6 +38,7 @@ type client struct {
 	conn    *amqp.Connection
 	ch      *amqp.Channel
 	returns chan amqp.Return
+	reached int64 // the node has delivered the offset before this one on this connection
 }
 
 // Close implements harness.Client. The node requeues what the client has not acknowledged.
@@ -90,7 +91,7 @@ func (c *client) handshake() (err error) {
 	if c.ch, err = c.conn.Channel(); err != nil {
 		return err
 	}
-	c.returns = c.ch.NotifyReturn(make(chan amqp.Return, 1))
+	c.returns, c.reached = c.ch.NotifyReturn(make(chan amqp.Return, 1)), 0
 	return c.ch.Confirm(false)
 }
 
@@ -191,6 +192,9 @@ func (c *client) consume(ctx context.Context, op *histories.Op) error {
 			if op.F != histories.Poll && offset >= op.HW {
 				return nil
 			}
+			if err := c.delivered(op, offset); err != nil {
+				return err
+			}
 			if op.Msgs = append(op.Msgs, histories.Message{Offset: offset, Value: wire.Value(m.Body)}); offset+1 == op.HW {
 				return nil
 			}
@@ -199,6 +203,17 @@ func (c *client) consume(ctx context.Context, op *histories.Op) error {
 			}
 		}
 	}
+	return nil
+}
+
+// delivered notes the offset of a read's next message. A consumer that asks for an offset beyond
+// the end starts at the end (https://www.rabbitmq.com/docs/streams#consuming), which may have
+// passed that offset by then. So such a poll fails, and is no skip.
+func (c *client) delivered(op *histories.Op, offset int64) error {
+	if op.F == histories.Poll && len(op.Msgs) == 0 && offset > op.From && op.From > c.reached {
+		return fmt.Errorf("the consumer began at offset %d: offset %d may not have existed yet", offset, op.From)
+	}
+	c.reached = max(c.reached, offset+1)
 	return nil
 }
 

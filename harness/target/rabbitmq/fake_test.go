@@ -86,13 +86,15 @@ func (p *peer) serve(answer func(p *peer)) {
 }
 
 // stream returns an answer to consume that delivers bodies from offset 0.
-func stream(bodies ...string) func(p *peer) {
+func stream(bodies ...string) func(p *peer) { return streamFrom(0, bodies...) }
+
+func streamFrom(first int, bodies ...string) func(p *peer) {
 	return func(p *peer) {
 		rest := p.request[2+1+len("assay"):]
 		tag := rest[:1+rest[0]]
 		p.method(consumeOK + tag)
 		for offset, body := range bodies {
-			p.content(deliver+tag+number(offset+1)+"\x00\x00\x00", offset, body)
+			p.content(deliver+tag+number(offset+1)+"\x00\x00\x00", first+offset, body)
 		}
 	}
 }

@@ -63,6 +63,29 @@ func TestRepliesToAPublish(t *testing.T) {
 	require.Equal(t, histories.Fail, invoke(t.Context(), t, op, []string{""}, nil).Type)
 }
 
+// The node starts every consumer at offset 5. That is a skip only if it had the offset asked for.
+func TestAPollBeyondTheEndSkipsNothing(t *testing.T) {
+	s, dial := fake(t, []string{"0 leader 1 6"}, streamFrom(5, body(7)))
+	c, err := s.Open(t.Context(), 0, dial)
+	require.NoError(t, err)
+	defer c.Close()
+	poll := func(from int64) (op histories.Op, err error) {
+		for err == nil && len(op.Msgs) == 0 { // a poll waits only briefly
+			op = histories.New(histories.Invoke, 0, histories.Poll)
+			op.From = from
+			op, err = c.Invoke(t.Context(), op)
+		}
+		return op, err
+	}
+	_, err = poll(4)
+	require.ErrorContains(t, err, "offset 4 may not have existed yet")
+	for _, from := range []int64{5, 4} {
+		got, err := poll(from)
+		require.NoError(t, err)
+		require.Equal(t, []histories.Message{{Offset: 5, Value: 7}}, got.Msgs)
+	}
+}
+
 func TestRepliesToAGet(t *testing.T) {
 	message := func(redelivered, body string) func(p *peer) {
 		return func(p *peer) { p.content(getOK+one+redelivered+"\x00\x00"+long(""), -1, body) }
