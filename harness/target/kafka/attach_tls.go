@@ -19,6 +19,8 @@ import (
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
+
+	"github.com/assay-project/assay/harness/target/internal/wire"
 )
 
 // This file makes the TLS configuration of a client.properties. The format of a store follows from
@@ -76,21 +78,9 @@ func (p *properties) tlsConfig() (*tls.Config, error) {
 	case strings.EqualFold(p.plain("enable.ssl.certificate.verification"), "false"):
 		config.InsecureSkipVerify = true
 	case set && (names == "" || names == "none"):
-		config.InsecureSkipVerify, config.VerifyConnection = true, anyName(config.RootCAs)
+		config.InsecureSkipVerify, config.VerifyConnection = true, wire.AnyName(config.RootCAs)
 	}
 	return config, nil
-}
-
-// anyName checks that a server's certificate is trusted, whatever its names are.
-func anyName(roots *x509.CertPool) func(tls.ConnectionState) error {
-	return func(s tls.ConnectionState) error {
-		opts := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
-		for _, cert := range s.PeerCertificates[1:] {
-			opts.Intermediates.AddCert(cert)
-		}
-		_, err := s.PeerCertificates[0].Verify(opts)
-		return err
-	}
 }
 
 // load reads those of some settings that are there.

@@ -1,14 +1,13 @@
 package nats
 
 import (
+	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -19,10 +18,9 @@ import (
 // login says how to get into a cluster. The zero login has no credentials.
 type login struct {
 	user, password, token string
-	roots                 *x509.CertPool // nil: those of the system
-	own                   []tls.Certificate
-	secure                bool     // TLS is used even if the server does not ask for it
-	bootstrap             []string // the addresses that the user gave
+	files                 *tls.Config // nil: there is no context
+	secure                bool        // TLS is used even if the server does not ask for it
+	bootstrap             []string    // the addresses that the user gave
 }
 
 // readLogin reads a context of the command nats, as `nats context save` writes it:
@@ -55,41 +53,8 @@ func parseLogin(text []byte, dir string) (l login, err error) {
 		}
 	}
 	l = login{user: is.User, password: is.Password, token: is.Token, secure: is.CA != "" || is.Cert != "" || strings.HasPrefix(is.URL, "tls://")}
-	if is.CA != "" {
-		pem, err := readFile(dir, "ca", is.CA)
-		if err != nil {
-			return l, err
-		}
-		if l.roots = x509.NewCertPool(); !l.roots.AppendCertsFromPEM(pem) {
-			return l, errors.New(`the file of "ca" has no certificate (want PEM)`)
-		}
-	}
-	if is.Cert == "" && is.Key == "" {
-		return l, nil
-	}
-	cert, certErr := readFile(dir, "cert", is.Cert)
-	key, keyErr := readFile(dir, "key", is.Key)
-	if certErr != nil || keyErr != nil {
-		return l, errors.Join(certErr, keyErr)
-	}
-	own, err := tls.X509KeyPair(cert, key)
-	l.own = []tls.Certificate{own}
+	l.files, err = saved.TLS(dir, saved.Path{Setting: "ca", Name: is.CA}, saved.Path{Setting: "cert", Name: is.Cert}, saved.Path{Setting: "key", Name: is.Key})
 	return l, err
-}
-
-// readFile reads the file that a setting names. Its error leaves the path out: it may be a key.
-func readFile(dir, setting, path string) ([]byte, error) {
-	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(path, "~/") {
-		path = home + path[1:]
-	}
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(dir, path)
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("the file of %q: %w", setting, errors.Unwrap(err))
-	}
-	return text, nil
 }
 
 // tls returns the configuration for a server. Servers advertise each other by IP address, which
@@ -101,5 +66,7 @@ func (l *login) tls(address string) *tls.Config {
 			host = named
 		}
 	}
-	return &tls.Config{ServerName: host, RootCAs: l.roots, Certificates: l.own, MinVersion: tls.VersionTLS12}
+	config := cmp.Or(l.files.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
+	config.ServerName = host
+	return config
 }

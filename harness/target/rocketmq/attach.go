@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/harness/target/internal/saved"
 )
 
 // This file uses a cluster that runs already. It changes nothing there but the run's topic.
@@ -87,28 +85,6 @@ func (a *attached) messagesAt(ctx context.Context, open *conn, n harness.NodeID)
 	return sum, nil
 }
 
-var credential = regexp.MustCompile(`(?m)^\s*(accessKey|secretKey)\s*[:=][ \t]*["']?(.*?)["']?\s*$`)
-
-// login reads the user's keys from a file like RocketMQ's tools.yml.
-func login(r target.Remote) (dialer, error) {
-	d := dialer{dial: r.Dial}
-	if r.ClientConfig == "" {
-		return d, nil
-	}
-	text, err := os.ReadFile(r.ClientConfig)
-	if err != nil {
-		return d, fmt.Errorf("--client-config: %w", err)
-	}
-	keys := make(fields)
-	for _, m := range credential.FindAllStringSubmatch(saved.Text(text), -1) {
-		keys[m[1]] = m[2]
-	}
-	if d.accessKey, d.secretKey = keys["accessKey"], keys["secretKey"]; d.accessKey == "" || d.secretKey == "" {
-		return d, fmt.Errorf("--client-config %s has no keys (want the lines accessKey: ... and secretKey: ..., as in tools.yml)", r.ClientConfig)
-	}
-	return d, nil
-}
-
 // RocketMQ writes numbers as keys without quotes.
 var bareKey = regexp.MustCompile(`([{,])(-?[0-9]+):`)
 
@@ -135,7 +111,7 @@ func (a *attached) discover(ctx context.Context, only []string) (clusters []stri
 		}
 	}
 	if err := a.lookUp(ctx, command{Code: reqClusterInfo}, &info); err != nil {
-		return nil, fmt.Errorf("--bootstrap takes name servers, usually at port 9876: %w", err)
+		return nil, fmt.Errorf("--bootstrap takes name servers, usually at port 9876, and --client-config says whether they have TLS: %w", err)
 	}
 	a.groups, a.names, a.addrs = nil, nil, make(map[harness.NodeID]string)
 	for _, name := range slices.Sorted(maps.Keys(info.BrokerAddrTable)) {

@@ -1,6 +1,11 @@
 package rocketmq
 
 import (
+	"bufio"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
 	"path/filepath"
 	"testing"
 
@@ -8,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/targettest"
 )
 
 // running returns a name server s1, and two brokers of RocketMQ 5 with its defaults.
@@ -92,4 +98,34 @@ func TestAttachSaysWhatIsWrong(t *testing.T) {
 		// printf alice | openssl dgst -sha1 -hmac sesame -binary | base64
 		require.Equal(t, fields{"AccessKey": "alice", "Signature": "RJ/RwmWsS4xyrDTI3NiVNzlkSe4="}, s.got[len(s.got)-1].Fields)
 	})
+}
+
+func TestAttachWithTLS(t *testing.T) {
+	const dir = "../kafka/testdata/tls"
+	own, err := tls.LoadX509KeyPair(dir+"/broker.pem", dir+"/broker.key")
+	require.NoError(t, err)
+	for file, want := range map[string]string{
+		"tls.client.trustCertPath=ca.pem":                "",
+		"tls.enable=true\ntls.client.authServer=false":   "",
+		"tls.enable=true":                                "failed to verify certificate",
+		"tls.client.trustCertPath=client.pem":            "unknown authority",
+		"tls.client.trustCertPath=missing.pem":           `the file of "tls.client.trustCertPath"`,
+		"tls.enable=false\naccessKey: a\nsecretKey: b":   "whether they have TLS",
+		"tls.client.trustCertPath=ca.pem\naccessKey: me": "it has no keys",
+	} {
+		t.Run(want, func(t *testing.T) {
+			f, r := running()
+			r.Bootstrap, r.Dial = r.Bootstrap[1:], targettest.Dial(t, func(n harness.NodeID, _ *bufio.Reader, out io.Writer) {
+				f.serve(f.servers[string(n)], tls.Server(out.(net.Conn), &tls.Config{Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS12}))
+			})
+			r.Dir, r.ClientConfig = dir, filepath.Join(t.TempDir(), "tls.properties")
+			require.NoError(t, writeFile(r.ClientConfig, file))
+			a, err := attach(t.Context(), target.Config{Mode: modeMasterSlave}, r)
+			if err == nil {
+				_, err = a.Inspect(t.Context())
+			}
+			require.Equal(t, want == "", err == nil, "%s: %v", file, err)
+			require.Contains(t, fmt.Sprint(err), want)
+		})
+	}
 }

@@ -71,6 +71,8 @@ func (c *client) do(ctx context.Context, q queue, op *histories.Op) (err error) 
 		err = c.send(ctx, q, op)
 	case histories.Poll, histories.Final, histories.Scan:
 		err = c.read(ctx, q, op)
+	case histories.Join, histories.Heartbeat, histories.Leave, histories.Commit, histories.Committed:
+		err = c.member(ctx, q, op)
 	default:
 		return fmt.Errorf("%w: this client has no %s", harness.ErrNotApplied, op.F)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"maps"
 	"net"
 	"os"
@@ -66,24 +67,28 @@ func (f *fakeNet) dial(_ context.Context, _, address string) (net.Conn, error) {
 	near, far := net.Pipe()
 	go func() {
 		defer far.Close()
-		for {
-			q, err := readFrame(far)
-			if err != nil {
-				return
-			}
-			a, frozen := f.answer(s, q)
-			if frozen {
-				continue
-			}
-			if a == nil {
-				return
-			}
-			reply := *a
-			reply.Flag, reply.Opaque = flagResponse, q.Opaque
-			_ = writeFrame(far, &reply) // the next read fails too
-		}
+		f.serve(s, far)
 	}()
 	return near, nil
+}
+
+func (f *fakeNet) serve(s *fakeServer, far io.ReadWriter) {
+	for {
+		q, err := readFrame(far)
+		if err != nil {
+			return
+		}
+		a, frozen := f.answer(s, q)
+		if frozen {
+			continue
+		}
+		if a == nil {
+			return
+		}
+		reply := *a
+		reply.Flag, reply.Opaque = flagResponse, q.Opaque
+		_ = writeFrame(far, &reply) // the next read fails too
+	}
 }
 
 func (f *fakeNet) answer(s *fakeServer, q *command) (a *command, frozen bool) {

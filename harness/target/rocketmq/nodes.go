@@ -127,6 +127,7 @@ func smallBroker() fields {
 		"cleanFileForciblyEnable": "false", "diskMaxUsedSpaceRatio": "95", // other files on the disk must not cost messages
 		"registerNameServerPeriod": "10000",
 		"haSendHeartbeatInterval":  "1000", // tells a slave which messages it may show
+		"channelExpiredTimeout":    "6000", // until a silent consumer is dropped; it is checked every 10 s
 		// After a power loss a queue may begin with an empty entry. With true, a pull of it is never
 		// answered, and nobody could tell what else is lost.
 		"transferMsgByHeap": "false",

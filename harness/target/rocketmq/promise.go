@@ -58,7 +58,15 @@ func promise(c target.Config) (contract.Promise, error) {
 			rule = anyMayLead(rule)
 		}
 	}
-	return contract.Promise{Copies: t.copies, Replaces: replaces, Permitted: contract.All(rule, contract.Doubtful(badDisks))}, nil
+	return contract.Promise{Copies: t.copies, Replaces: replaces, Permitted: contract.All(rule, offsets, contract.Doubtful(badDisks))}, nil
+}
+
+// offsets is the rule for consumer groups, which get each message at least once and no more is said:
+// https://github.com/apache/rocketmq/blob/develop/docs/en/Operations_Consumer.md. Even without a
+// fault, two members own a queue until both have rebalanced, and the last commit wins.
+func offsets(f contract.Facts) []contract.Permit {
+	const reason = "a master accepts a former owner's commit, saves offsets only every 5 s, and slaves copy them only every 10 s"
+	return contract.Anytime(reason, checker.OffsetRegress)(f)
 }
 
 // lasting returns the permits of some classes from the start of each span to the end of the run.
@@ -159,7 +167,7 @@ func badDisks(f contract.Facts) []contract.Permit {
 	bad := func(d *contract.Damage) bool { return d.Harm == histories.HarmBits || d.Harm == histories.HarmWrites }
 	return append(stalls(&f, bad, reason), lasting(f.DamageSpans(bad), reason,
 		checker.LostWrite, checker.Unseen, checker.Phantom, checker.Duplicate, checker.InconsistentOffsets, checker.PollSkip,
-		checker.ReplicaDivergence, checker.WeakAckLie)...)
+		checker.ReplicaDivergence, checker.WeakAckLie, checker.SkippedMessage, checker.PhantomOffset)...)
 }
 
 // stalls permits that any member of a damaged node's group stays away or behind.

@@ -65,6 +65,8 @@ func TestPromise(t *testing.T) {
 		"controller, unclean":              {modeController, 2, fields{optUnclean: "true"}, kill, lost, permitted},
 		"controller, the only one in sync": {modeController, 2, nil, power("n1"), lost, permitted},
 		"controller, one of two in sync":   {modeController, 2, fields{optMinInSync: "2"}, power("n1"), lost, doubted},
+		"an offset may go back":            {modeDLedger, 3, nil, contract.Facts{}, checker.OffsetRegress, permitted},
+		"but not past a message":           {modeDLedger, 3, nil, kill, checker.SkippedMessage, excluded},
 		"a flipped bit":                    {ms, 2, nil, contract.Facts{Damages: damage(histories.HarmBits, "n2")}, checker.Phantom, doubted},
 	} {
 		config := target.Config{Mode: c.mode, Nodes: c.nodes, Options: c.options}

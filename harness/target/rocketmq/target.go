@@ -2,7 +2,7 @@
 // each of RocketMQ's three ways to replicate. docs/targets/rocketmq.md says what its replies mean.
 //
 // It speaks the remoting protocol itself, and sends each message once. It does not test the proxy,
-// consumer groups or transactions. RocketMQ must never start beside the machine's own network: its
+// pop consumers or transactions. RocketMQ must never start beside the machine's own network: its
 // name server connects to an address that nobody gave it.
 package rocketmq
 
@@ -37,10 +37,13 @@ func Target() *target.Target {
 		Options:   options(),
 		Configure: configure,
 		Passes:    passes,
-		Functions: []string{histories.Send, histories.Poll, histories.Final, histories.Scan},
-		New:       newSystem,
-		Promise:   promise,
-		Attach:    attach,
+		Functions: []string{
+			histories.Send, histories.Poll, histories.Final, histories.Scan,
+			histories.Join, histories.Heartbeat, histories.Leave, histories.Commit, histories.Committed,
+		},
+		New:     newSystem,
+		Promise: promise,
+		Attach:  attach,
 		Server: server.Maven{
 			Name: Name, Default: defaultVersion, Artifacts: artifacts, Jar: "rocketmq-broker",
 			Home: "ROCKETMQ_HOME", Bytes: 94 << 20, Rehearse: rehearse,

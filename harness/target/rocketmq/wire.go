@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha1" //nolint:gosec // RocketMQ signs requests with it
+	"crypto/tls"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
@@ -27,12 +28,16 @@ import (
 // Request codes, from RequestCode.java.
 const (
 	reqPull         = 11
+	reqCommitted    = 14
 	reqCommit       = 15
 	reqCreateTopic  = 17
 	reqUpdateConfig = 25
 	reqConfig       = 26
 	reqRuntimeInfo  = 28
 	reqMaxOffset    = 30
+	reqHeartbeat    = 34
+	reqUnregister   = 35
+	reqConsumers    = 38
 	reqRoute        = 105
 	reqClusterInfo  = 106
 	reqDeleteTopic  = 215
@@ -59,6 +64,8 @@ const (
 	codePullNotFound = 19
 	codePullRetry    = 20
 	codePullMoved    = 21
+	codeNoOffset     = 22
+	codeNoGroup      = 26
 )
 
 const (
@@ -104,6 +111,7 @@ type dialer struct {
 	dial target.DialFunc
 	// accessKey and secretKey sign requests for a cluster with access control. Empty: it has none.
 	accessKey, secretKey string
+	tls                  *tls.Config // nil: none
 }
 
 // conn is a connection that does one request at a time.
@@ -115,10 +123,25 @@ type conn struct {
 
 func (d dialer) open(ctx context.Context, address string) (*conn, error) {
 	c, err := d.dial(ctx, "tcp", address)
+	if err == nil && d.tls != nil {
+		c, err = d.secure(ctx, c, address)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnreachable, err)
 	}
 	return &conn{Conn: c, from: d}, nil
+}
+
+// secure does the handshake of TLS. If that fails, it closes the connection.
+func (d dialer) secure(ctx context.Context, plain net.Conn, address string) (net.Conn, error) {
+	config := d.tls.Clone()
+	config.ServerName, _, _ = net.SplitHostPort(address) // it has been dialled
+	c := tls.Client(plain, config)
+	if err := c.HandshakeContext(ctx); err != nil {
+		_ = plain.Close() // nothing was sent
+		return nil, fmt.Errorf("TLS: %w", err)
+	}
+	return c, nil
 }
 
 // call does one request on a connection of its own.

@@ -1,4 +1,5 @@
-// Package saved reads text as users' editors save it. It knows no format of a file.
+// Package saved reads users' files: text as their editors save it, and PEM for TLS. It knows no
+// system's format.
 package saved
 
 import (
