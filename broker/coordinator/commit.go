@@ -25,7 +25,7 @@ type committing struct {
 // lower one: that is how a group is reset.
 func (c *Coordinator) commit(ctx context.Context, req *kmsg.OffsetCommitRequest) kmsg.Response {
 	resp := &kmsg.OffsetCommitResponse{Version: req.Version}
-	commits := commitsOf(req, c.cfg.Topics(ctx), resp)
+	commits := commitsOf(req, c.topicsOf(ctx, req), resp)
 	if len(commits) == 0 {
 		return resp
 	}
@@ -53,6 +53,26 @@ func (c *Coordinator) commit(ctx context.Context, req *kmsg.OffsetCommitRequest)
 		*o.answer = code(err)
 	}
 	return resp
+}
+
+// topicsOf returns a catalog that is right about the partitions of a request. Making one costs more
+// than a commit, so the last one is used while it has them: a topic never loses a partition.
+func (c *Coordinator) topicsOf(ctx context.Context, req *kmsg.OffsetCommitRequest) catalog {
+	c.mu.Lock()
+	topics := c.topics
+	c.mu.Unlock()
+	stale := slices.ContainsFunc(req.Topics, func(asked kmsg.OffsetCommitRequestTopic) bool {
+		t, _ := topics.asked(asked.Topic, asked.TopicID, req.Version >= 10)
+		return t == nil || !c.cfg.Exists(t.ID) ||
+			slices.ContainsFunc(asked.Partitions, func(p kmsg.OffsetCommitRequestTopicPartition) bool { return int(p.Partition) >= len(t.Partitions) })
+	})
+	if stale {
+		topics = c.cfg.Topics(ctx)
+		c.mu.Lock()
+		c.topics = topics
+		c.mu.Unlock()
+	}
+	return topics
 }
 
 // commitsOf lays out the response, answers the partitions that are wrong in themselves, and returns

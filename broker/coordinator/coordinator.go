@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf16"
 
+	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -25,6 +26,8 @@ type Config struct {
 	Store   Store
 	// Topics returns the topics as this node knows them.
 	Topics func(ctx context.Context) []replication.Topic
+	// Exists reports whether Topics would have a topic. It is much cheaper.
+	Exists func(id uuid.UUID) bool
 	Rand   *rand.Rand // draws the ids of members; owned by the coordinator
 	Logger *slog.Logger
 }
@@ -46,6 +49,7 @@ type Coordinator struct {
 	mu     sync.Mutex // guards what follows, and cfg.Rand; never held across a wait
 	count  int        // of shards, when the Store was last asked
 	shards map[int32]*shard
+	topics catalog // as of some earlier commit
 }
 
 // loadPatience is how long a request waits for its shard to be loaded.

@@ -81,6 +81,9 @@ func TestOffsetsEndWithTheirTopic(t *testing.T) {
 		require.EqualValues(t, -1, w.offset("a"))
 		require.Empty(t, ask[*kmsg.OffsetFetchResponse](w, &kmsg.OffsetFetchRequest{Version: 7, Group: "g"}).Topics)
 		w.is(kerr.UnknownTopicOrPartition, w.commit("", -1, "b", 1))
+		w.set(func() { w.topics = []replication.Topic{topic("a", 3, 4)} })
+		w.is(nil, w.commit("", -1, "a", 1))
+		require.EqualValues(t, 1, w.offset("a"))
 	})
 }
 

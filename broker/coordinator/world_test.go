@@ -133,6 +133,7 @@ func inWorld(t *testing.T, f func(w *world)) {
 				w.set(func() { topics = w.topics })
 				return topics
 			},
+			Exists: func(id uuid.UUID) bool { return catalog(w.c.cfg.Topics(t.Context())).withID(id) != nil },
 		})
 		defer w.c.Close()
 		f(w)

@@ -2,6 +2,10 @@ package node
 
 import (
 	"context"
+	"errors"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/coordinator"
 	"github.com/assay-project/assay/broker/kafka"
@@ -24,6 +28,10 @@ func (n *Node) coordinator() *coordinator.Coordinator {
 		Node: n.cfg.ID, Options: opts, Rand: split(n.env.Rand), Logger: n.logger,
 		Store:  coordinator.TopicStore{Node: n.broker, Shards: opts.Shards, Read: read},
 		Topics: func(ctx context.Context) []replication.Topic { return n.broker.Cluster(ctx).Topics },
+		Exists: func(id uuid.UUID) bool {
+			_, err := n.broker.Replica("", id, 0)
+			return err == nil || errors.Is(err, kerr.NotLeaderForPartition)
+		},
 	})
 }
 
