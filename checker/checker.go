@@ -130,6 +130,8 @@ type Loss struct {
 	// Full: it includes messages that were acknowledged as the configuration promises. Otherwise
 	// only those are permitted that were read early, or acknowledged with fewer copies.
 	Full bool
+	// Offsets: the partition is the system's own, with the offsets and members of consumer groups.
+	Offsets bool
 	// Why is one sentence for people. Nodes and times stand in square brackets at its end, so that the
 	// rest is the same in other runs.
 	Why string

@@ -50,6 +50,7 @@ func (p *prepared) setOptions() error {
 			p.options[k] = only
 		}
 	}
+	maps.Copy(p.config.Options, p.target.Defaults[p.kind.Name])
 	for _, k := range slices.Sorted(maps.Keys(p.Options)) {
 		if err := p.setOption(k, p.Options[k]); err != nil {
 			return err

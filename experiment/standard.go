@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/nemesis"
+	"github.com/assay-project/assay/workloads/group"
 	"github.com/assay-project/assay/workloads/keyed"
 	"github.com/assay-project/assay/workloads/log"
 )
@@ -31,7 +32,7 @@ const (
 func Standard() Catalog {
 	return Catalog{
 		Targets:      []*target.Target{reference.Target()},
-		Workloads:    []Workload{logWorkload(), keyedWorkload()},
+		Workloads:    []Workload{logWorkload(), keyedWorkload(), groupWorkload()},
 		Faults:       nemesis.Stock(),
 		Environments: []Environment{simEnvironment(), dockerEnvironment(), localEnvironment(), linuxEnvironment(), externalEnvironment()},
 	}
@@ -65,6 +66,22 @@ func keyedWorkload() Workload {
 			}
 			cfg.NoScans = c.NoScans
 			return keyed.New(cfg)
+		},
+	}
+}
+
+// groupWorkload is the workload group.
+func groupWorkload() Workload {
+	return Workload{
+		Name: group.Name, Options: group.Options(), Judging: group.Judging,
+		Doc: "a consumer group whose members join, leave, freeze and die; checks that it processes every message and keeps its offsets",
+		New: func(c WorkloadConfig) (harness.Workload, error) {
+			cfg, err := group.ParseConfig(c.Options)
+			if err != nil {
+				return nil, err
+			}
+			cfg.NoScans = c.NoScans
+			return group.New(cfg)
 		},
 	}
 }

@@ -251,7 +251,9 @@ func (p *prepared) swarmPlan(played func(scene string)) (harness.Plan, error) {
 	if err != nil {
 		return harness.Plan{}, fmt.Errorf("--env %s: %w", p.Env, err)
 	}
-	return p.faults.SwarmPlan(nemesis.SwarmConfig{Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Spares: p.spares(), Played: played})
+	return p.faults.SwarmPlan(nemesis.SwarmConfig{
+		Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Spares: p.spares(), Played: played, Consumers: p.Workload == histories.ConsumerGroup,
+	})
 }
 
 // spares says what the faults of a seed are not to destroy: in three of four seeds that of which

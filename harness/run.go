@@ -59,7 +59,7 @@ func (r *run) phases(ctx context.Context) error {
 		return err
 	}
 	return r.watched(ctx, func(ctx context.Context) error {
-		return r.inTurn(ctx, r.setUp, r.loadPhase, r.recovery, r.finals)
+		return r.inTurn(ctx, r.setUp, r.act)
 	})
 }
 
@@ -68,6 +68,9 @@ func (r *run) inTurn(ctx context.Context, phases ...func(context.Context) error)
 	for _, phase := range phases {
 		if err := phase(ctx); err != nil {
 			return err
+		}
+		if r.ex.Interrupted { // a phase that has phases has noted it
+			return nil
 		}
 		if r.interrupted(ctx) {
 			r.ex.Interrupted = true

@@ -109,6 +109,8 @@ func supportsRole(c harness.Cluster, s Spec) error {
 		return fmt.Errorf("fault %s: a minority of %d nodes is empty (want at least 3 nodes in a group)", s, size)
 	case s.Role == RoleController && !has[harness.Controlled](c):
 		return fmt.Errorf("fault %s: this cluster has no controller: %w", s, harness.ErrUnsupported)
+	case s.Role == RoleCoordinator && !has[harness.Coordinated](c):
+		return fmt.Errorf("fault %s: this cluster has no coordinator of consumer groups: %w", s, harness.ErrUnsupported)
 	case s.Role == RoleHelper && len(struck(c)) == len(c.Nodes()):
 		return fmt.Errorf("fault %s: this cluster has no helpers: %w", s, harness.ErrUnsupported)
 	case !slices.Contains(Roles(), s.Role):
@@ -151,6 +153,8 @@ func (t *Nodes) draw(ctx context.Context, c harness.Cluster, at harness.Strike, 
 		return d.byLead(ctx, role)
 	case RoleController:
 		return d.controller(ctx)
+	case RoleCoordinator:
+		return d.coordinator(ctx)
 	case RoleMinority:
 		return d.part(role, minority)
 	case RoleMajority:
@@ -241,6 +245,24 @@ func (d *drawing) controller(ctx context.Context) ([]harness.NodeID, error) {
 	}
 	if n == "" || !d.usable(n) {
 		return nil, fmt.Errorf("%w: no controller is up", harness.ErrNotNow)
+	}
+	return []harness.NodeID{n}, nil
+}
+
+// coordinator picks the node that serves the consumer group.
+func (d *drawing) coordinator(ctx context.Context) ([]harness.NodeID, error) {
+	c, ok := harness.Can[harness.Coordinated](d.c)
+	if !ok {
+		return nil, fmt.Errorf("this cluster has no coordinator: %w", harness.ErrUnsupported)
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	n, err := c.Coordinator(ctx)
+	if err != nil { // the node that was asked may be struck
+		return nil, fmt.Errorf("%w: asking for the coordinator: %w", harness.ErrNotNow, err)
+	}
+	if n == "" || !d.usable(n) {
+		return nil, fmt.Errorf("%w: no coordinator is up (only --workload group has one)", harness.ErrNotNow)
 	}
 	return []harness.NodeID{n}, nil
 }

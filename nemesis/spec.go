@@ -23,6 +23,8 @@ const (
 	RoleHelper     = "helper"     // one of the nodes that hold no messages, such as a name server
 	RoleEverything = "everything" // every node, with helpers and dedicated controllers
 
+	RoleCoordinator = "coordinator" // the node that serves the consumer group of the workload group
+
 	roleGreatest = "greatest" // promote without a role: the promote itself chooses the node
 )
 
@@ -58,7 +60,7 @@ const (
 // Roles returns the roles that Nodes.Draw knows. The first one is the default of most faults. The
 // caller owns the slice.
 func Roles() []string {
-	return []string{RoleOne, RoleLeader, RoleFollower, RoleMinority, RoleMajority, RoleAll, RoleInSync, RoleBehind, RoleController, RoleHelper, RoleEverything}
+	return []string{RoleOne, RoleLeader, RoleFollower, RoleMinority, RoleMajority, RoleAll, RoleInSync, RoleBehind, RoleController, RoleHelper, RoleEverything, RoleCoordinator}
 }
 
 // Spec is a fault, as written on the command line.

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/assay-project/assay/harness"
@@ -36,6 +37,9 @@ type SwarmConfig struct {
 	Interval time.Duration // time between unrelated strikes; 0: drawn from the seed
 	// Played is called with each scene of the plan: see Scenes. It may be nil.
 	Played func(scene string)
+	// Consumers: the load has a consumer group. Then in some seeds, what would strike a leader
+	// strikes the group's coordinator.
+	Consumers bool
 }
 
 // Even draws a number from 0 up to 1. It depends on the seed, and on what it is for. Among ten
@@ -277,6 +281,9 @@ func (d *swarmDraw) supported(k *Kind) []string {
 		if breaks && (role == RoleMajority || role == RoleAll || role == RoleInSync) {
 			continue // without any copy there is nothing to judge
 		}
+		if role == RoleCoordinator {
+			continue // see redirect
+		}
 		for _, shape := range shapes {
 			text := k.Name + ":" + role + shape
 			if role == k.Roles[0] {
@@ -401,7 +408,21 @@ func (d *swarmDraw) strike(fault string, at, lasts time.Duration) time.Duration 
 		lasts = between(d.rng, from, to)
 	}
 	lasts = min(lasts, room).Truncate(time.Millisecond)
-	add(d.plan, d.rng, fault, at, lasts)
+	add(d.plan, d.rng, d.redirect(fault), at, lasts)
 	d.healed = max(d.healed, at+lasts)
 	return lasts
+}
+
+// coordinatorShare is how many of the seeds with a consumer group strike its coordinator.
+const coordinatorShare = 0.6
+
+// redirect returns a fault of a leader as one of the coordinator, in the seeds that have those.
+func (d *swarmDraw) redirect(fault string) string {
+	if !d.cfg.Consumers || Even(d.cfg.Seed, "coordinator") >= coordinatorShare {
+		return fault
+	}
+	if other := strings.Replace(fault, ":"+RoleLeader, ":"+RoleCoordinator, 1); d.supports(other) {
+		return other
+	}
+	return fault
 }

@@ -36,15 +36,15 @@ func describe(op *histories.Op, about subject) string {
 		return describeNemesis(op)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "p%d %s", op.Process, asked(op))
+	b.WriteString(doer(op) + " " + asked(op))
 	if op.Node != "" {
 		b.WriteString(" at " + op.Node)
 	}
 	if op.Type == histories.Invoke {
-		b.WriteString(": invoked")
+		b.WriteString(": invoked" + toldOfGroup(op))
 		return clean(b.String())
 	}
-	b.WriteString(": " + op.Type.String())
+	b.WriteString(": " + op.Type.String() + toldOfGroup(op))
 	if op.F == histories.Send || op.F == histories.List {
 		b.WriteString(stored(op))
 		if op.Acks == histories.AcksAlone {
@@ -65,6 +65,9 @@ func describe(op *histories.Op, about subject) string {
 
 // asked says what a client asked for, without whom.
 func asked(op *histories.Op) string {
+	if ofGroup(op) {
+		return askedOfGroup(op)
+	}
 	where := fmt.Sprintf("partition %d", op.Part)
 	if op.Topic != "" {
 		where += " of topic " + op.Topic

@@ -246,7 +246,7 @@ func newLatencies() *hdrhistogram.Histogram {
 // occasional reports whether ops of a function come so rarely that a long time without one says
 // nothing.
 func occasional(f string) bool {
-	return f == histories.List || f == histories.Create || f == histories.Delete || f == histories.Trim
+	return slices.Contains([]string{histories.List, histories.Create, histories.Delete, histories.Trim, histories.Join, histories.Leave}, f)
 }
 
 func functionRank(f string) int {

@@ -75,6 +75,8 @@ type Offsets struct {
 	InLog bool
 	// Retention is how long the offsets of a group without members are kept. 0: longer than any run.
 	Retention time.Duration
+	// Silences reports whether the group may go unserved while a fault is on; nil: always.
+	Silences func(Outage) bool
 }
 
 // Retention is what a configuration may remove from the start of a group's log. The zero value
@@ -98,6 +100,8 @@ type Terms struct {
 	TwoLeaders []Span
 	// Silence returns when a partition may acknowledge nothing. nil: whenever a fault is on.
 	Silence func(part int32) []Span
+	// Unserved is when faults excuse that a consumer group is not served.
+	Unserved []Span
 }
 
 // Linear reports whether a read of a partition between two times (ns) must be linearizable.

@@ -43,6 +43,13 @@ func (p Promise) Silence(e *histories.Events) func(part int32) []Span {
 	}
 }
 
+// Unserved returns when faults may have kept a consumer group from being served. Its offsets may be
+// in any replication group. The spans are unordered and may overlap.
+func (p Promise) Unserved(e *histories.Events) []Span {
+	p.Silences = p.Offsets.Silences
+	return p.silences(e)
+}
+
 // silences returns when groups may have acknowledged nothing: during a strike that silences them,
 // and shortly after. After a flipped bit it lasts until the disk is replaced. After a refused
 // promote it lasts until one succeeds, since nobody may lead.

@@ -14,6 +14,9 @@ import (
 
 // This file lists the losses that Kept allows, for the judge.
 
+// offsetsTopic has the offsets and members of consumer groups. No op of a history names it.
+const offsetsTopic = "__consumer_offsets"
+
 // ended notes the losses that show only at the end: a topic that was made again, and entries that
 // never had their copies.
 func (l *Losses) ended(s *state, g *group) {
@@ -116,7 +119,7 @@ func (s *state) allowed(run *recorded.Run) []checker.Loss {
 	for key, l := range s.losses {
 		if i := slices.IndexFunc(s.topics, func(t *histories.NodeEvent) bool { return t.Makes == key.partition.topic }); i >= 0 {
 			of := firsts[s.topics[i].Name]
-			if of == nil {
+			if l.Offsets = s.topics[i].Name == offsetsTopic; of == nil && !l.Offsets {
 				of = firsts[""] // the run has one topic
 			}
 			for _, first := range slices.Sorted(maps.Keys(of)) {

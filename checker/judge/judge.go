@@ -140,7 +140,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 		run = run.WithNodes(in.NodeEvents)
 	}
 	k, terms := in.Promise.After(contract.FactsOf(run.Events))
-	terms.Silence = in.Promise.Silence(run.Events)
+	terms.Silence, terms.Unserved = in.Promise.Silence(run.Events), in.Promise.Unserved(run.Events)
 	var rules Rules
 	if in.Rules != nil {
 		rules = in.Rules(terms)

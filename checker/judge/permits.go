@@ -81,6 +81,8 @@ func (p *permits) anomaly(a *checker.Anomaly) (bool, string) {
 	switch {
 	case a.Class == checker.Stall:
 		return p.stall(a, c)
+	case slices.Contains([]checker.Class{checker.OffsetRegress, checker.Reprocessed, checker.TwoOwners, checker.StaleCommit, checker.StuckGroup}, a.Class):
+		return p.ofGroup(a, c, first)
 	case p.impossible(a):
 		return false, ""
 	case a.Class == checker.LostWrite, a.Class == checker.RolledBackRead:
@@ -185,7 +187,7 @@ func (p *permits) lost(a *checker.Anomaly, c contract.Case) (bool, string) {
 
 // explains reports whether a is about the messages of a loss, or about their offsets.
 func (p *permits) explains(l *checker.Loss, a *checker.Anomaly, ack contract.Ack) bool {
-	elsewhere := a.Part >= 0 && (p.group(a.Part) != l.Group || l.Parts != nil && !slices.Contains(l.Parts, a.Part))
+	elsewhere := l.Offsets || a.Part >= 0 && (p.group(a.Part) != l.Group || l.Parts != nil && !slices.Contains(l.Parts, a.Part))
 	if elsewhere || ack == contract.AckFull && !l.Full {
 		return false
 	}
@@ -215,6 +217,8 @@ func (p *permits) follows(a *checker.Anomaly) bool {
 		return !known
 	case checker.WeakAckLie: // a lost message has no copies
 		return known && slices.ContainsFunc(a.Values, gone)
+	case checker.SkippedMessage: // the group had processed a lost message at its offset
+		return slices.ContainsFunc(a.Values, gone)
 	case checker.InconsistentOffsets: // without retries, nothing but a loss frees an offset
 		return !known || p.resends() || slices.ContainsFunc(a.Values, gone)
 	}

@@ -50,6 +50,9 @@ type Target struct {
 	// Only has the options of workloads for which its clients can do only one value, such as batch=1.
 	// That value is their default, and others are refused.
 	Only map[string]string
+	// Defaults has, by the name of a workload, other defaults for some of the target's options. With
+	// the workload group, short timeouts let a short run see many rebalances.
+	Defaults map[string]map[string]string
 	// Passes reports whether a key of --set that is not in Options goes to the system as it is, such
 	// as any property of a broker. Such a target needs Configure. nil: no key does.
 	Passes func(mode, key string) bool

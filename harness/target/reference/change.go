@@ -27,11 +27,12 @@ type changer struct {
 }
 
 var (
-	_ harness.TopicMaker = (*Admin)(nil)
-	_ harness.Configurer = (*changer)(nil)
-	_ harness.Featured   = (*changer)(nil)
-	_ harness.Reassigner = mover{}
-	_ harness.Balancer   = mover{}
+	_ harness.TopicMaker  = (*Admin)(nil)
+	_ harness.Configurer  = (*changer)(nil)
+	_ harness.Coordinated = (*changer)(nil)
+	_ harness.Featured    = (*changer)(nil)
+	_ harness.Reassigner  = mover{}
+	_ harness.Balancer    = mover{}
 )
 
 // Settings implements harness.Configurer. Each value keeps, accepts or flushes at least as much as
@@ -68,6 +69,11 @@ func (c *changer) Configured(ctx context.Context, n harness.NodeID, name string)
 		return "", err
 	}
 	return c.admin.Topics.Configured(ctx, broker{c.admin, m}, name)
+}
+
+// Coordinator implements harness.Coordinated.
+func (c *changer) Coordinator(ctx context.Context) (harness.NodeID, error) {
+	return c.admin.Topics.Coordinator(ctx, c.next())
 }
 
 // next returns the broker that gets the next request.

@@ -7,6 +7,7 @@ package reference
 import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
 	"github.com/assay-project/assay/harness/target/reference/promise"
 	"github.com/assay-project/assay/histories"
 )
@@ -29,10 +30,14 @@ func Target() *target.Target {
 			return s.Effective(), nil
 		},
 		New: newSystem,
-		Functions: []string{
+		Functions: append([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
 			histories.Trim,
-		},
+		}, kafkaclient.GroupFunctions()...),
+		Defaults: map[string]map[string]string{histories.ConsumerGroup: {
+			"group.consumer.heartbeat.interval.ms": "99", "group.consumer.session.timeout.ms": "2000", "group.min.session.timeout.ms": "100",
+			"group.initial.rebalance.delay.ms": "100", "offsets.retention.check.interval.ms": "2000",
+		}},
 		Promise: func(c target.Config) (contract.Promise, error) {
 			cfg, err := promise.Parse(c.Mode, c.Nodes, c.Options)
 			if err != nil {

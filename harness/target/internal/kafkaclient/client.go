@@ -67,7 +67,9 @@ type Client struct {
 	own     *producer           // who sends, where no shared one does; nil before the first send
 	turn    int                 // picks the follower to read from
 	stands  map[stand]int32     // where it may read on, with the epoch of the message before
-	readers map[string]*pipe    // for reads, by address
+	readers map[string]*pipe    // for reads and groups, by address
+
+	coordinator coordinator
 
 	mu      sync.Mutex         // guards the rest; held for its access only
 	retired error              // why it takes no more ops; nil: it does
@@ -183,7 +185,7 @@ func (c *Client) begin(abort context.CancelFunc) error {
 // Invoke implements harness.Client.
 func (c *Client) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
 	var cancel context.CancelFunc
-	if op.F == histories.Final || op.F == histories.Scan { // they take as long as the caller allows
+	if op.F == histories.Final || op.F == histories.Scan || op.F == histories.Join { // they take as long as the caller allows
 		ctx, cancel = context.WithCancel(ctx)
 	} else {
 		ctx, cancel = context.WithTimeout(ctx, c.cfg.Timeout)
@@ -199,6 +201,8 @@ func (c *Client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 		return c.poll(ctx, op)
 	case histories.List:
 		return c.list(ctx, op)
+	case histories.Committed:
+		return c.groupOp(ctx, op)
 	}
 	op, err := c.change(ctx, op)
 	if err != nil && !errors.Is(err, harness.ErrNotApplied) && !errors.Is(err, harness.ErrWeak) {
@@ -218,6 +222,8 @@ func (c *Client) change(ctx context.Context, op histories.Op) (histories.Op, err
 		return c.create(ctx, op)
 	case histories.Delete:
 		return c.delete(ctx, op)
+	case histories.Join, histories.Heartbeat, histories.Leave, histories.Commit:
+		return c.groupOp(ctx, op)
 	}
 	return op, notApplied("this client cannot do %q", op.F)
 }

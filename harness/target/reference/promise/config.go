@@ -68,6 +68,9 @@ type Config struct {
 	// RetentionBytes and Retention are what is kept of a group's log, at least; negative: everything.
 	RetentionBytes int
 	Retention      time.Duration
+	// OffsetMinutes is how long the offsets of a consumer group without members are kept. 0: longer
+	// than any run.
+	OffsetMinutes int
 }
 
 // Default returns the configuration of a mode without options.
@@ -162,6 +165,7 @@ func (c *Config) numbers(options map[string]string) error {
 	counts := map[string]*int{
 		"copies": &c.Copies, "retries": &c.Retries, "groups": &c.Groups, "retention.bytes": &c.RetentionBytes,
 		"min.insync.replicas": &c.MinISR, "min-in-sync": &c.MinISR, "controllers": &c.Controllers,
+		"offsets.retention.minutes": &c.OffsetMinutes,
 	}
 	times := map[string]*time.Duration{
 		"election.ms": &c.Election, "broker.session.timeout.ms": &c.Session, "replica.lag.time.max.ms": &c.Lag,
@@ -247,7 +251,15 @@ func (c Config) Promise() contract.Promise {
 		Silences:   func(o contract.Outage) bool { return c.silences(o) },
 		Replaces:   c.replaces(),
 		Retention:  c.retention(),
+		Offsets:    c.offsets(),
 	}
+}
+
+// offsets returns what is promised of consumer groups. Their coordinator writes with acks=all,
+// whatever producers ask for.
+func (c Config) offsets() contract.Offsets {
+	c.Acks = "all"
+	return contract.Offsets{InLog: true, Retention: time.Duration(c.OffsetMinutes) * time.Minute, Silences: c.silences}
 }
 
 // replaces is how long it may take to replace a dead leader, or to stop waiting for a dead

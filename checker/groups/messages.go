@@ -1,0 +1,149 @@
+package groups
+
+import (
+	"fmt"
+	"sort"
+	"time"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/finding"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// CatchUpTime is how long a group may take to catch up after the final reads, given the session of
+// its members: frozen ones wake up, and the sessions of dead ones end.
+func CatchUpTime(session time.Duration) time.Duration { return 20*time.Second + 5*session }
+
+// messages judges what the group has processed of a partition.
+func (k *check) messages(p *partition) {
+	times := make(map[int64]int)         // by value
+	first := make(map[int64]int64)       // by offset, the value that was first processed there
+	again := make(map[*act]*reprocessed) // by the fetch that had gone back
+	began, fetches := make(map[string]*act), p.fetches
+	for _, a := range p.processed {
+		for ; len(fetches) > 0 && fetches[0].done.Index < a.inv.Index; fetches = fetches[1:] {
+			began[fetches[0].who()] = fetches[0]
+		}
+		f := began[a.who()]
+		for _, m := range a.done.Msgs {
+			k.figures["processed"]++
+			if _, taken := first[m.Offset]; !taken {
+				first[m.Offset] = m.Value
+			}
+			switch times[m.Value]++; {
+			case times[m.Value] == 1:
+			case p.regressed[f] == nil || m.Offset >= p.regressed[f].offset():
+				k.figures["redelivered"]++
+			case again[f] == nil:
+				again[f] = &reprocessed{first: m, in: a, count: 1}
+			default:
+				again[f].count++
+			}
+		}
+	}
+	for f, r := range again {
+		k.reprocessed(r, f, p.regressed[f])
+	}
+	k.unprocessed(p, times, first)
+}
+
+// reprocessed are the committed messages that one member processed again.
+type reprocessed struct {
+	first histories.Message
+	in    *act
+	count int
+}
+
+func (k *check) reprocessed(r *reprocessed, f *act, lacks *commit) {
+	k.set.Add(checker.Anomaly{
+		Class: checker.Reprocessed, Part: f.inv.Part, Values: []int64{r.first.Value}, Offsets: []int64{r.first.Offset}, Witnesses: witnesses(lacks.act, f, r.in),
+		Explanation: fmt.Sprintf("%s processed %d committed messages of partition %d again, from message %d on at %s: %s, but %s told it to start at %d",
+			f.who(), r.count, f.inv.Part, r.first.Value, r.in.at(), lacks.story(), f.node(), offsetOf(f)),
+	})
+}
+
+// unprocessed judges the acknowledged messages that the partition has in the end, and that nobody
+// processed.
+func (k *check) unprocessed(p *partition, times map[int64]int, first map[int64]int64) {
+	part := k.run.Part(p.id)
+	if part == nil {
+		return
+	}
+	passed := p.passed()
+	var behind []*recorded.Send
+	for _, chain := range part.Truth.Chains {
+		k.run.Each(chain, func(m histories.Message, _ *recorded.Read) {
+			i := k.run.SendOf(m.Value)
+			if i < 0 || times[m.Value] > 0 || m.Offset < part.Start || k.run.Sends[i].Type != histories.OK {
+				return
+			}
+			times[m.Value] = 1 // so that it is judged once
+			if n := sort.Search(len(passed), func(i int) bool { return passed[i].done.Offset > m.Offset }); n < len(passed) {
+				k.skipped(&k.run.Sends[i], m.Offset, passed[n], first)
+			} else {
+				behind = append(behind, &k.run.Sends[i])
+			}
+		})
+	}
+	if len(behind) > 0 && !k.run.Unwell() && !k.run.Events.Interrupted() { // or else a stall says why
+		k.behind(part, behind)
+	}
+}
+
+// passed returns the ops that first showed each greater offset of the group.
+func (p *partition) passed() (rising []*act) {
+	all := append([]*act{}, p.fetches...)
+	for _, c := range p.commits {
+		if c.ok() {
+			all = append(all, c.act)
+		}
+	}
+	sort.Slice(all, func(i, j int) bool { return all[i].done.Index < all[j].done.Index })
+	for _, a := range all {
+		if len(rising) == 0 || a.done.Offset > rising[len(rising)-1].done.Offset {
+			rising = append(rising, a)
+		}
+	}
+	return rising
+}
+
+// skipped reports a message that the group's offset has passed. If another message had its offset
+// before, the anomaly names that too: the skip follows from its loss.
+func (k *check) skipped(s *recorded.Send, offset int64, by *act, first map[int64]int64) {
+	a := finding.About(checker.SkippedMessage, s, witnesses(by)...)
+	a.Offsets = []int64{offset}
+	how := fmt.Sprintf("%s committed %d for %s at %s", by.node(), by.done.Offset, by.who(), by.at())
+	if by.inv.F == histories.Committed {
+		how = fmt.Sprintf("%s had the offset %d at %s", by.node(), by.done.Offset, by.at())
+	}
+	a.Explanation = fmt.Sprintf("message %d at offset %d of partition %d was skipped: %s before it was processed, and nobody processed it later", s.Value, offset, s.Part, how)
+	if other, ok := first[offset]; ok {
+		a.Values = append(a.Values, other)
+		a.Explanation += fmt.Sprintf("; the group had processed message %d at that offset", other)
+	}
+	k.set.Add(a)
+}
+
+// behind reports messages that the group has not come to, if it has had the time.
+func (k *check) behind(part *recorded.Part, left []*recorded.Send) {
+	var last *act
+	session := int64(0)
+	for _, a := range k.acts {
+		if a.inv.Member != nil {
+			session = max(session, a.inv.Member.Session)
+		}
+		if last == nil || a.done.Index > last.done.Index {
+			last = a
+		}
+	}
+	if last == nil || last.done.Time-part.Truth.At < int64(CatchUpTime(time.Duration(session)*time.Millisecond)) {
+		k.set.Undecided(fmt.Sprintf("the group had no time to process %d messages of partition %d", len(left), part.ID))
+		return
+	}
+	k.set.Add(checker.Anomaly{
+		Class: checker.StuckGroup, Part: part.ID, Values: []int64{left[0].Value}, Witnesses: append(witnesses(last), part.Truth.Done),
+		Explanation: fmt.Sprintf("the group did not catch up in partition %d: %d messages from message %d on were not processed by %s, though a client read them at %s, after the faults",
+			part.ID, len(left), left[0].Value, last.at(), histories.Seconds(part.Truth.At)),
+	})
+}

@@ -1,0 +1,59 @@
+package judge
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+)
+
+// ofGroup decides about an anomaly of a consumer group's coordinator. first is the time of the
+// first op that it names. See contract.Offsets.
+func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (bool, string) {
+	class := a.Class
+	if ok, why := p.covers(class, c); ok {
+		return true, why
+	}
+	// The group's state need not be where the partition is.
+	anywhere := contract.Case{Group: contract.AnyGroup, Began: first, Seen: c.Seen}
+	if class == checker.StuckGroup {
+		if ok, why := p.covers(checker.Stall, anywhere); ok {
+			return true, why
+		}
+		return p.covers(checker.Unseen, anywhere) // no acknowledgement is as promised
+	}
+	if class == checker.Reprocessed {
+		c.Began = first
+		if ok, why := p.covers(checker.OffsetRegress, c); ok {
+			return true, why
+		}
+	}
+	if !p.promise.Offsets.InLog {
+		return false, ""
+	}
+	anywhere.Ack = contract.AckFull
+	ok, why := p.lostOffsets(a, anywhere)
+	if ok {
+		why = p.following() + why
+	}
+	return ok, why
+}
+
+// lostOffsets reports whether the topic of offsets may have lost what it stored during a case. A
+// partition that has lost its whole log may be a new one, for which the group has no offset.
+func (p *permits) lostOffsets(a *checker.Anomaly, c contract.Case) (bool, string) {
+	if p.losses == nil {
+		return p.covers(checker.LostWrite, c)
+	}
+	for i := range p.losses {
+		l := &p.losses[i]
+		anew := a.Class == checker.OffsetRegress && slices.Contains(a.Offsets, 0) && l.First == 0 && slices.Contains(l.Parts, a.Part)
+		if c.Seen >= max(l.From, l.At) && (anew || l.Offsets && c.Began <= l.Until) {
+			return true, l.Why
+		}
+	}
+	if p.doubts != nil {
+		return p.doubts.Covers(checker.LostWrite, c)
+	}
+	return false, ""
+}

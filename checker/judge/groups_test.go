@@ -1,0 +1,53 @@
+package judge_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+)
+
+// ruled reports whether an anomaly of a group is permitted. Its witnesses are at 3 and 10 ms.
+func ruled(p contract.Promise, losses []checker.Loss, a checker.Anomaly) bool {
+	a.Witnesses = []int64{3, 10}
+	got := judged(judge.Input{History: torn().h, Promise: p}, says{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{a}, Losses: losses})
+	return got.Anomalies[0].Permitted
+}
+
+func TestGroupFollowsTheLossOfItsOffsets(t *testing.T) {
+	inLog := contract.Promise{Offsets: contract.Offsets{InLog: true}}
+	loses := inLog
+	loses.Permitted = contract.Anytime("why", checker.LostWrite)
+	for _, class := range []checker.Class{checker.OffsetRegress, checker.Reprocessed, checker.TwoOwners, checker.StaleCommit} {
+		a := anomaly(class, nil, []int64{2, 4})
+		require.True(t, ruled(loses, nil, a), class)
+		require.False(t, ruled(inLog, nil, a), "nothing may be lost")
+		require.False(t, ruled(contract.Promise{Permitted: loses.Permitted}, nil, a), "the offsets are not in the log")
+		require.True(t, ruled(inLog, []checker.Loss{{Offsets: true, From: 4e6, Until: 5e6}}, a), class)
+		require.False(t, ruled(loses, []checker.Loss{{From: 4e6, Until: 5e6, Last: 9}}, a), "only messages were lost")
+		require.False(t, ruled(loses, []checker.Loss{{Offsets: true, From: 1e6, Until: 2e6}}, a), "what was lost is older")
+	}
+	require.False(t, ruled(loses, nil, anomaly(checker.PhantomOffset, nil, []int64{2})))
+	lost := anomaly(checker.LostWrite, []int64{12}, []int64{2})
+	require.False(t, ruled(inLog, []checker.Loss{{Offsets: true, Full: true, Until: 1e9, Last: 9}}, lost), "lost offsets excuse no message")
+}
+
+func TestSkipFollowsOnlyTheLossAtItsOffset(t *testing.T) {
+	loses := contract.Promise{Permitted: contract.Anytime("why", checker.LostWrite)}
+	require.True(t, ruled(loses, nil, anomaly(checker.SkippedMessage, []int64{22, 12}, []int64{2})))
+	require.False(t, ruled(loses, nil, anomaly(checker.SkippedMessage, []int64{22}, []int64{2})))
+	require.False(t, ruled(contract.Promise{}, nil, anomaly(checker.SkippedMessage, []int64{22, 12}, []int64{2})))
+}
+
+func TestPermitsOfGroups(t *testing.T) {
+	for class, by := range map[checker.Class]checker.Class{
+		checker.Reprocessed: checker.OffsetRegress, checker.StuckGroup: checker.Stall, checker.TwoOwners: checker.TwoOwners,
+	} {
+		a := anomaly(class, nil, nil)
+		require.True(t, ruled(contract.Promise{Permitted: contract.Anytime("why", by)}, nil, a), class)
+		require.False(t, ruled(contract.Promise{Permitted: contract.Anytime("why", checker.Duplicate)}, nil, a), class)
+	}
+}

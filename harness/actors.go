@@ -1,0 +1,183 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/assay-project/assay/histories"
+)
+
+// firstActor is the number of the first process of an Actor. Those of the load stay far below it.
+const firstActor = 1_000_000_000
+
+// actTimeout bounds the time that actors go on after the final reads.
+const actTimeout = 5 * time.Minute
+
+// Acting is a Workload with clients that decide by themselves what to do and when, such as the
+// members of a consumer group. They run beside the load, and go on during the recovery and the
+// final reads. Test.Rate, Test.Clients and Test.Windows do not apply to them.
+type Acting interface {
+	// Act is called when the load starts. It returns soon after the final reads, or when ctx ends.
+	// It closes its actors, and leaves no goroutine behind.
+	Act(ctx context.Context, s Scene)
+}
+
+// Scene is what Acting.Act knows of the run.
+type Scene struct {
+	Seed uint64
+	// LoadOver is closed when load and faults are over, and ReadOver after the final reads.
+	LoadOver, ReadOver <-chan struct{}
+	// NewActor returns another client. It may be called from any goroutine.
+	NewActor func() *Actor
+}
+
+// acting is a call of Acting.Act.
+type acting struct {
+	r                  *run
+	loadOver, readOver chan struct{}
+	ended              chan struct{} // closed when Act has returned
+	stop               context.CancelFunc
+
+	mu   sync.Mutex // guards the rest; held for its access only
+	next int        // process
+	err  error      // the first error of the harness
+}
+
+// act runs the phases from the load on, with the workload's actors beside them if it has any.
+func (r *run) act(ctx context.Context) (err error) {
+	w, ok := r.t.Workload.(Acting)
+	if !ok {
+		return r.inTurn(ctx, r.loadPhase, r.recovery, r.finals)
+	}
+	actx, stop := context.WithCancel(ctx)
+	a := &acting{r: r, loadOver: make(chan struct{}), readOver: make(chan struct{}), ended: make(chan struct{}), stop: stop, next: firstActor}
+	go func() {
+		var crash error
+		defer close(a.ended)
+		defer func() { a.fail(crash) }()
+		defer Guard("the actors of the workload", &crash)
+		w.Act(actx, Scene{Seed: r.t.Seed, LoadOver: a.loadOver, ReadOver: a.readOver, NewActor: func() *Actor { return &Actor{of: a} }})
+	}()
+	defer func() { err = errors.Join(err, a.end()) }()
+	calm := func(context.Context) error { close(a.loadOver); return nil }
+	return r.inTurn(ctx, r.loadPhase, calm, r.recovery, r.finals, a.await)
+}
+
+// await lets the actors finish.
+func (a *acting) await(ctx context.Context) error {
+	close(a.readOver)
+	for began := time.Now(); time.Since(began) < actTimeout; {
+		select {
+		case <-a.ended:
+			return nil
+		default:
+		}
+		if !a.r.pause(ctx, stopPoll) {
+			return nil
+		}
+	}
+	return fmt.Errorf("the actors of the workload were not done %v after the final reads", actTimeout)
+}
+
+// end stops the actors, and returns their first error.
+func (a *acting) end() error {
+	a.stop()
+	timer := time.NewTimer(attemptTimeout)
+	defer timer.Stop()
+	select {
+	case <-a.ended:
+	case <-timer.C:
+		return fmt.Errorf("the actors of the workload have not returned %v after their context ended", attemptTimeout)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.err
+}
+
+// fail notes an error of the harness, if there is one, and stops the actors.
+func (a *acting) fail(err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err != nil && a.err == nil {
+		a.err = err
+		a.stop()
+	}
+}
+
+// Actor does ops for one goroutine of an Acting workload, and records them. After an info it goes
+// on as a new process, with a new client.
+type Actor struct {
+	of      *acting
+	process int // 0: it needs a new one
+	client  Client
+}
+
+// Do invokes an op of one of the workload's Functions, and returns its completion. The op may take
+// as long as limit. If nothing could be invoked, the result is a fail that is not in the history.
+func (a *Actor) Do(ctx context.Context, op histories.Op, limit time.Duration) histories.Op {
+	r := a.of.r
+	f, ok := r.functions[op.F]
+	if !ok {
+		a.of.fail(undeclared(r.t.Workload, op.F))
+	}
+	if ok && a.client == nil && ctx.Err() == nil {
+		var err error
+		if a.client, err = openClient(ctx, r.t.Cluster, a.number()); err != nil {
+			r.t.Logger.Debug("no client", "process", a.process, "err", err)
+			a.client = nil
+		}
+	}
+	if !ok || a.client == nil || ctx.Err() != nil || !a.record(&op, histories.Invoke) {
+		op.Type = histories.Fail
+		return op
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	op, crash := invoke(ctx, a.client, f, op)
+	a.of.fail(crash)
+	if a.record(&op, op.Type); op.Type == histories.Info {
+		a.Close()
+	}
+	return op
+}
+
+// Did records an op that needs no client, as invoked and ok.
+func (a *Actor) Did(op histories.Op) {
+	invoked := op
+	if invoked.Msgs = nil; a.record(&invoked, histories.Invoke) {
+		a.record(&op, histories.OK)
+	}
+}
+
+// Close drops the client. The actor may be used again.
+func (a *Actor) Close() {
+	if a.client != nil {
+		if err := closeClient(a.client); err != nil {
+			a.of.r.t.Logger.Debug("closing a client", "process", a.process, "err", err)
+		}
+	}
+	a.client, a.process = nil, 0
+}
+
+// number returns the actor's process.
+func (a *Actor) number() int {
+	if a.process == 0 {
+		a.of.mu.Lock()
+		defer a.of.mu.Unlock()
+		a.process = a.of.next
+		a.of.next++
+	}
+	return a.process
+}
+
+// record writes op with a type into the history, and reports whether it could.
+func (a *Actor) record(op *histories.Op, t histories.Type) bool {
+	op.Type, op.Process = t, a.number()
+	var err error
+	*op, err = a.of.r.t.Recorder.Record(*op)
+	a.of.fail(err)
+	return err == nil
+}
