@@ -266,11 +266,11 @@ func (c *classic) tick(now time.Time) {
 	c.tryGeneration(now)
 }
 
-// topics returns what the members subscribe to. That is not known during a rebalance, or of members
-// that are not consumers.
+// topics returns what the members subscribe to. That is not known before a protocol is chosen, or
+// of members that are not consumers.
 func (c *classic) topics() (topics map[string]bool, known bool) {
 	topics = make(map[string]bool)
-	if c.state != stateEmpty && (c.state != stateStable || c.protocolType != consumerProtocol) {
+	if c.state != stateEmpty && c.protocolType != consumerProtocol {
 		return nil, false
 	}
 	for _, m := range c.members {

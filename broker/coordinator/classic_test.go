@@ -60,7 +60,7 @@ func (p *player) joined(answer chan *kmsg.JoinGroupResponse) *kmsg.JoinGroupResp
 
 // sync gives each of the members its own id as its assignment.
 func (p *player) sync(members ...*player) chan *kmsg.SyncGroupResponse {
-	req := &kmsg.SyncGroupRequest{Version: 5, Group: "g", MemberID: p.id, InstanceID: p.instance, Generation: p.generation}
+	req := &kmsg.SyncGroupRequest{Version: 4, Group: "g", MemberID: p.id, InstanceID: p.instance, Generation: p.generation}
 	for _, m := range members {
 		req.GroupAssignment = append(req.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: m.id, MemberAssignment: []byte(m.id)})
 	}

@@ -30,8 +30,17 @@ func (c *Coordinator) commit(ctx context.Context, req *kmsg.OffsetCommitRequest)
 		return resp
 	}
 	err := c.do(ctx, req.Group, func(s *shard) error {
-		if err := s.mayCommit(req); err != nil {
+		if err := s.mayCommit(req, commits); err != nil {
 			return err
+		}
+		commits = slices.DeleteFunc(commits, func(o committing) bool {
+			if len(o.offset.metadata) > mostMetadata {
+				*o.answer = kerr.OffsetMetadataTooLarge.Code
+			}
+			return *o.answer != 0
+		})
+		if len(commits) == 0 {
+			return nil
 		}
 		records, bytes := make([]Record, len(commits)), 0
 		for i, o := range commits {
@@ -75,8 +84,8 @@ func (c *Coordinator) topicsOf(ctx context.Context, req *kmsg.OffsetCommitReques
 	return topics
 }
 
-// commitsOf lays out the response, answers the partitions that are wrong in themselves, and returns
-// the others.
+// commitsOf lays out the response, answers the partitions that do not exist, and returns the
+// others.
 func commitsOf(req *kmsg.OffsetCommitRequest, topics catalog, resp *kmsg.OffsetCommitResponse) (commits []committing) {
 	now := time.Now()
 	for _, asked := range req.Topics {
@@ -89,8 +98,6 @@ func commitsOf(req *kmsg.OffsetCommitRequest, topics catalog, resp *kmsg.OffsetC
 				answers[i].ErrorCode = unknown.Code
 			case p.Partition < 0 || int(p.Partition) >= len(t.Partitions):
 				answers[i].ErrorCode = kerr.UnknownTopicOrPartition.Code
-			case len(deref(p.Metadata)) > mostMetadata:
-				answers[i].ErrorCode = kerr.OffsetMetadataTooLarge.Code
 			default:
 				o := offset{p.Offset, p.LeaderEpoch, deref(p.Metadata), t.ID, now}
 				commits = append(commits, committing{position{t.Name, p.Partition}, o, &answers[i].ErrorCode})
@@ -111,7 +118,7 @@ func (c catalog) asked(name string, id [16]byte, byID bool) (*replication.Topic,
 
 // mayCommit fences members that have lost their partitions. Those who assign partitions by hand,
 // and operators, commit without a generation. They may while the group has no members.
-func (s *shard) mayCommit(req *kmsg.OffsetCommitRequest) error {
+func (s *shard) mayCommit(req *kmsg.OffsetCommitRequest, commits []committing) error {
 	g := s.groups[req.Group]
 	switch {
 	case req.Generation < 0 && (g == nil || g.empty()):
@@ -124,6 +131,9 @@ func (s *shard) mayCommit(req *kmsg.OffsetCommitRequest) error {
 		if g.consumers.members[req.MemberID] != nil && req.Version < 9 {
 			return kerr.UnsupportedVersion
 		}
+		if g.consumers.heldSince(req.MemberID, req.Generation, commits) {
+			return nil
+		}
 		return g.consumers.inEpoch(req.MemberID, req.Generation)
 	}
 	m, err := g.classic.current(req.MemberID, req.InstanceID, req.Generation)
@@ -135,6 +145,16 @@ func (s *shard) mayCommit(req *kmsg.OffsetCommitRequest) error {
 	}
 	m.heard = time.Now()
 	return nil
+}
+
+// heldSince reports whether a member has had all those partitions ever since an epoch. Then nobody
+// else has committed for them, and a commit that a new epoch has overtaken is safe (KIP-1251).
+func (c *consumers) heldSince(id string, epoch int32, commits []committing) bool {
+	m := c.members[id]
+	return m != nil && epoch > 0 && epoch < m.Epoch && !slices.ContainsFunc(commits, func(o committing) bool {
+		p := partition{o.offset.topic, o.partition}
+		return c.owners[p] != m || c.since[p] > epoch
+	})
 }
 
 // inEpoch returns an error unless a member is in that epoch.

@@ -1,10 +1,12 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,6 +20,8 @@ type beat struct {
 	pattern *regexp.Regexp
 	owned   share // nil: as in its last request
 	topics  catalog
+	// badPattern is the error of the regular expression. Kafka reports it after those of the member.
+	badPattern error
 }
 
 // consumerHeartbeat answers ConsumerGroupHeartbeat, by which a member of KIP-848 joins, stays,
@@ -46,14 +50,14 @@ func (c *Coordinator) consumerHeartbeat(ctx context.Context, from Client, req *k
 
 // checkBeat makes the checks that need no group, in Kafka's order.
 func checkBeat(req *kmsg.ConsumerGroupHeartbeatRequest) (b beat, err error) {
-	empty := func(s *string) bool { return s != nil && *s == "" }
+	empty := func(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
 	joins, why := req.MemberEpoch == epochJoin, ""
 	switch {
-	case req.MemberID == "" && (req.Version >= 1 || !joins):
+	case empty(&req.MemberID) && (req.Version >= 1 || !joins):
 		why = "empty member id"
 	case len(req.MemberID) > math.MaxInt16:
 		why = "the member id is too long"
-	case req.Group == "" || empty(req.InstanceID) || empty(req.RackID):
+	case empty(&req.Group) || empty(req.InstanceID) || empty(req.RackID):
 		why = "empty group id, instance id or rack id"
 	case joins && req.RebalanceTimeoutMillis < 0:
 		why = "a member that joins needs a rebalance timeout"
@@ -71,7 +75,7 @@ func checkBeat(req *kmsg.ConsumerGroupHeartbeatRequest) (b beat, err error) {
 	}
 	b.ConsumerGroupHeartbeatRequest = req
 	if b.pattern, err = compile(deref(req.SubscribedTopicRegex)); err != nil {
-		return b, refuse(kerr.InvalidRegularExpression, "%v", err)
+		b.badPattern = refuse(kerr.InvalidRegularExpression, "%v", err)
 	}
 	if req.Topics != nil {
 		b.owned = share{}
@@ -90,6 +94,8 @@ func checkBeat(req *kmsg.ConsumerGroupHeartbeatRequest) (b beat, err error) {
 func (s *shard) consumers(b beat) (*consumers, error) {
 	g := s.groups[b.Group]
 	switch {
+	case b.MemberEpoch == epochJoin && b.badPattern != nil: // before anything is made for it
+		return nil, b.badPattern
 	case g != nil && g.consumers != nil:
 		return g.consumers, nil
 	case g != nil && !g.empty():
@@ -109,7 +115,7 @@ func (s *shard) consumers(b beat) (*consumers, error) {
 func (c *consumers) heartbeat(b beat, resp *kmsg.ConsumerGroupHeartbeatResponse) error {
 	now := time.Now()
 	m, fresh, err := c.sender(b)
-	if err != nil {
+	if err = cmp.Or(err, b.badPattern); err != nil {
 		return err
 	}
 	m.heard, c.dirty[m.id] = now, true

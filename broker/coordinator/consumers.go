@@ -28,6 +28,7 @@ type consumers struct {
 	members map[string]*consumer
 	static  map[string]*consumer    // by instance id
 	owners  map[partition]*consumer // has what each member is assigned, or has yet to give up
+	since   map[partition]int32     // the owner's epoch when it got each, or when it was loaded
 	looked  time.Time               // when the subscriptions were last compared with the topics
 	dirty   map[string]bool         // ids of the members whose records may have to change
 	saved   consumersState
@@ -93,6 +94,7 @@ func (g *group) becomeConsumers() {
 	g.consumers = &consumers{
 		group: g, consumersState: consumersState{Epoch: g.classic.generation}, members: make(map[string]*consumer),
 		static: make(map[string]*consumer), owners: make(map[partition]*consumer), dirty: make(map[string]bool),
+		since: make(map[partition]int32),
 	}
 	g.classic = nil
 }
@@ -153,7 +155,7 @@ func (c *consumers) add(m *consumer) {
 		c.static[*m.Instance] = m
 	}
 	for _, p := range slices.Concat(m.Assigned, m.Revoking) {
-		c.owners[p] = m
+		c.owners[p], c.since[p] = m, m.Epoch
 	}
 }
 
@@ -170,6 +172,7 @@ func (c *consumers) remove(m *consumer) {
 func (c *consumers) release(s share) {
 	for _, p := range s {
 		delete(c.owners, p)
+		delete(c.since, p)
 	}
 }
 
@@ -283,6 +286,9 @@ func (c *consumers) reconcile(m *consumer, owned share, now time.Time) {
 	}
 	m.Assigned = nil
 	for _, p := range m.Target {
+		if c.owners[p] == nil {
+			c.since[p] = m.Epoch
+		}
 		if owner := c.owners[p]; owner == nil || owner == m {
 			c.owners[p], m.Assigned = m, append(m.Assigned, p)
 		}

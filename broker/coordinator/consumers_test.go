@@ -85,7 +85,7 @@ func TestPartitionMovesOnlyAfterItsOwnerGaveItUp(t *testing.T) {
 		require.Equal(t, 2, a.beat())
 		require.Equal(t, 2, b.beat())
 		require.Equal(t, "consumer Stable", w.listed())
-		w.is(kerr.StaleMemberEpoch, w.commit("a", 1, "a", 2))
+		w.is(kerr.StaleMemberEpoch, w.commit("a", 3, "a", 2))
 		w.is(nil, w.commit("a", 2, "a", 3))
 		w.is(kerr.UnknownMemberID, w.commit("", -1, "a", 4))
 	})

@@ -58,7 +58,7 @@ func (c *Coordinator) fetchGroup(ctx context.Context, asked kmsg.OffsetFetchRequ
 			if g == nil {
 				g = &group{}
 			}
-			if g.consumers != nil && asked.MemberID != nil && asked.MemberEpoch >= 0 {
+			if g.consumers != nil && asked.MemberID != nil {
 				if err := g.consumers.inEpoch(*asked.MemberID, asked.MemberEpoch); err != nil {
 					return err
 				}

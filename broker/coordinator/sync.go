@@ -41,6 +41,9 @@ func (c *Coordinator) withClassic(ctx context.Context, group string, f func(*cla
 
 // sync answers SyncGroup when the leader's assignment is durable.
 func (c *Coordinator) sync(ctx context.Context, req *kmsg.SyncGroupRequest) kmsg.Response {
+	if req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil) {
+		return &kmsg.SyncGroupResponse{Version: req.Version, ErrorCode: kerr.InconsistentGroupProtocol.Code}
+	}
 	answer := make(chan *kmsg.SyncGroupResponse, 1)
 	s, err := c.withClassic(ctx, req.Group, func(g *classic) error { return g.sync(req, answer) })
 	var resp *kmsg.SyncGroupResponse

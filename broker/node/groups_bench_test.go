@@ -132,7 +132,7 @@ func joinClassic(w wire, group, _ string, settled *atomic.Int64) error {
 	if err != nil {
 		return err
 	}
-	sync := &kmsg.SyncGroupRequest{Version: 5, Group: group, MemberID: joined.MemberID, Generation: joined.Generation}
+	sync := &kmsg.SyncGroupRequest{Version: 4, Group: group, MemberID: joined.MemberID, Generation: joined.Generation}
 	for i, m := range joined.Members {
 		a := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "t", Partitions: []int32{int32(i)}}}}
 		sync.GroupAssignment = append(sync.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: m.MemberID, MemberAssignment: a.AppendTo(nil)})
