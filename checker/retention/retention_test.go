@@ -190,7 +190,7 @@ func TestSegments(t *testing.T) {
 	age := contract.Retention{Removes: true, Bytes: -1, Age: 5 * time.Second}
 	size := contract.Retention{Removes: true, Bytes: 700, Age: -1}
 	for _, c := range []struct {
-		name    string
+		name    string // of the topic, too
 		rule    contract.Retention
 		removed int64  // entries
 		deletes uint64 // the topic that the last entry deletes
@@ -201,13 +201,14 @@ func TestSegments(t *testing.T) {
 		{"enough behind it", size, 3, 0, checker.Valid},
 		{"one entry too many", size, 4, 0, checker.Invalid},
 		{"its topic is deleted", size, 9, 7, checker.Valid},
+		{"__consumer_offsets", size, 9, 0, checker.Valid},
 	} {
 		for _, own := range []uint64{0, 7} { // the topic that has a log of its own
 			events := []histories.NodeEvent{{Node: "n1", Kind: histories.NodeOpened, Topic: own}}
 			for i := int64(1); i <= 10; i++ {
 				events = append(events, histories.NodeEvent{Time: i * 1e9, Node: "n1", Kind: histories.NodeAppended, From: 100*i - 100, End: 100 * i, Chain: uint64(i), Topic: 7, Last: i})
 			}
-			events[10].Deletes = c.deletes
+			events[1].Makes, events[1].Name, events[10].Deletes = 7, c.name, c.deletes
 			events = append(events, histories.NodeEvent{Time: 10e9, Node: "n1", Kind: histories.NodeRemoved, End: 100 * c.removed, Chain: uint64(c.removed), Topic: own})
 			run := recorded.Of(histories.History{}).WithNodes(events)
 			require.Equal(t, c.want, retention.New(run, c.rule, 1).Check(t.Context(), run).Verdict, c.name)

@@ -9,6 +9,10 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
+// offsetsTopic is the only compacted topic of a run. Its segments go whatever their age, and the last
+// record of each key stays.
+const offsetsTopic = "__consumer_offsets"
+
 // logID names a replicated log: that of a group or, where each partition has its own, that one.
 type logID struct {
 	topic uint64
@@ -27,7 +31,7 @@ type disks struct {
 	entries map[replica][]*histories.NodeEvent // since the last removal, without gaps
 	written map[uint64]int64                   // by chain: when the first node appended the entry, ns
 	longest map[logID]int64                    // the highest end that any replica has had
-	deleted map[uint64]bool                    // topics
+	exempt  map[uint64]bool                    // topics that are deleted, or compacted
 }
 
 // segments judges each removal in the nodes' event logs by the real sizes and times of the entries.
@@ -35,7 +39,7 @@ type disks struct {
 func (c *retention) segments(set *finding.Set, asked trims) {
 	d := disks{
 		shared: make(map[string]logID), entries: make(map[replica][]*histories.NodeEvent),
-		written: make(map[uint64]int64), longest: make(map[logID]int64), deleted: make(map[uint64]bool),
+		written: make(map[uint64]int64), longest: make(map[logID]int64), exempt: make(map[uint64]bool),
 	}
 	for i := range c.v.Nodes {
 		e := &c.v.Nodes[i]
@@ -79,18 +83,21 @@ func (d *disks) append(r replica, e *histories.NodeEvent) {
 		d.written[e.Chain] = e.Time
 	}
 	if e.Deletes != 0 {
-		d.deleted[e.Deletes] = true
+		d.exempt[e.Deletes] = true
+	}
+	if e.Makes != 0 && e.Name == offsetsTopic {
+		d.exempt[e.Makes] = true
 	}
 }
 
-// remove returns the last batch that a removal takes from a topic that still exists; nil if there
+// remove returns the last batch that a removal takes from a topic that is not exempt; nil if there
 // is none, or the entries are not known.
 func (d *disks) remove(r replica, e *histories.NodeEvent) *histories.NodeEvent {
 	log := d.entries[r]
 	n := 1 + slices.IndexFunc(log, func(x *histories.NodeEvent) bool { return x.End == e.End && x.Chain == e.Chain })
 	d.entries[r] = log[n:]
 	for _, x := range slices.Backward(log[:n]) {
-		if x.Last > 0 && !d.deleted[x.Topic] {
+		if x.Last > 0 && !d.exempt[x.Topic] {
 			return x
 		}
 	}
