@@ -416,17 +416,19 @@ func (l *Log) replay(s span, at Boundary, visit func(Frame) error) (Boundary, er
 	return at, nil
 }
 
-// restored loads the state of the checkpoint, or else of the log's start, and returns its boundary.
+// restored loads the state of the log's start and then of the checkpoint, and returns the boundary of
+// the last one that there is.
 func (l *Log) restored(fsys vfs.FS, restore func(state io.Reader) error) (Boundary, error) {
 	l.mu.Lock()
 	vouched := l.vouched
 	l.mu.Unlock()
-	if restore == nil || vouched == 0 {
-		return restoredStart(fsys, restore)
+	start, err := restoredStart(fsys, restore)
+	if err != nil || restore == nil || vouched == 0 {
+		return start, err
 	}
 	file, err := fsys.Open(checkpointName, false)
 	if errors.Is(err, fs.ErrNotExist) { // its name was in doubt
-		return restoredStart(fsys, restore)
+		return start, nil
 	}
 	if err != nil {
 		return Boundary{}, err
@@ -434,7 +436,7 @@ func (l *Log) restored(fsys vfs.FS, restore func(state io.Reader) error) (Bounda
 	defer file.Close()
 	c, err := checkFile(file)
 	if errors.Is(err, errNoCheckpoint) || err == nil && c.at.Position < l.Start().Position {
-		return restoredStart(fsys, restore)
+		return start, nil
 	}
 	if err != nil {
 		return Boundary{}, err

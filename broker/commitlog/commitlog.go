@@ -93,7 +93,8 @@ type Options struct {
 	// CheckedBytes is the size of a log that Open always checks as a whole. Of a longer log, it
 	// checks only what follows the last checkpoint; see Scrub. Default 256 MiB.
 	CheckedBytes int64
-	// Restore loads the state that was passed to Checkpoint or TrimHead. The frames after it
+	// Restore loads the state that was passed to Checkpoint or TrimHead. With both, it gets the
+	// start first, so a checkpoint need not repeat all of that. The frames after the last one
 	// follow. If it fails, it must have loaded nothing. nil: Open reads all frames.
 	Restore func(state io.Reader) error
 	// Existing says that there must be a log already. Then a missing or empty first segment is

@@ -88,7 +88,7 @@ func open(fsys vfs.FS, o Options, visit func(Frame) error, helped bool) (*Log, e
 	if err == nil {
 		err = r.readCheckpoint(helped)
 	}
-	if err == nil && r.checkpoint == nil {
+	if err == nil {
 		_, err = restoredStart(fsys, l.opts.Restore)
 	}
 	if err == nil {

@@ -70,7 +70,7 @@ type Member struct {
 
 // State is the state that follows from the frames of a log.
 type State interface {
-	// Load reads what Save has written. The log must be empty.
+	// Load reads what Save has written, before any Apply. A checkpoint is loaded after the start.
 	Load(from io.Reader) error
 	// Apply takes the next frame.
 	Apply(f commitlog.Frame) error

@@ -196,11 +196,19 @@ func membersAt(saved []byte) (membership, raft.Configuration, error) {
 // committed and flushed. It takes as long as reading them. The error is commitlog.ErrPosition if
 // the log has changed meanwhile.
 func (s *Server) Trim(to commitlog.Boundary) error {
+	return s.TrimWith(to, func(State) error { return nil })
+}
+
+// TrimWith is Trim, but lets prepare change the state after those entries before it is saved.
+func (s *Server) TrimWith(to commitlog.Boundary, prepare func(State) error) error {
 	if floor := s.store.committed(); uint64(to.Ordinal) > floor || to.Position > s.log.Flushed() {
 		return fmt.Errorf("%w: cannot remove entries up to %d: only %d are committed", commitlog.ErrPosition, to.Ordinal, floor)
 	}
 	b := builder{state: s.cfg.Owner.Fresh()}
 	err := s.log.Before(to, b.load, b.apply)
+	if err == nil {
+		err = prepare(b.state)
+	}
 	if err == nil {
 		b.floor = uint64(to.Ordinal)
 		b.members = b.members[max(0, len(b.members)-1):]

@@ -112,6 +112,7 @@ func (b *builder) readHead(from *bufio.Reader) error {
 // load replaces everything that the builder has seen with a saved state.
 func (b *builder) load(from io.Reader) error {
 	r := bufio.NewReader(from)
+	b.members = nil
 	if err := b.readHead(r); err != nil {
 		return err
 	}

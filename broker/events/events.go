@@ -35,7 +35,8 @@ const (
 	Failed
 	// Recorded: the node's role is durable: Epoch, Leading and Joining.
 	Recorded
-	// Removed: what the log has before End is removed, as too old.
+	// Removed: what the log has before End is removed: as too old, or by compaction. Then the start
+	// of the log has the records that are left.
 	Removed
 	// Begun: the log is an empty one now that begins at End, where Chain is the hash of another
 	// node's log.

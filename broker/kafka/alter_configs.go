@@ -55,7 +55,7 @@ func incrementalAlterConfigs(ctx context.Context, s *Server, req *kmsg.Increment
 	for i := range req.Resources {
 		asked := &req.Resources[i]
 		change := replication.Settings{Set: make(map[string]*string), Validate: req.ValidateOnly}
-		err := s.changes(asked.Configs, change.Set)
+		err := s.changes(ctx, asked, change.Set)
 		if err == nil {
 			err = s.configure(ctx, asked.ResourceType, asked.ResourceName, change)
 		}
@@ -67,8 +67,8 @@ func incrementalAlterConfigs(ctx context.Context, s *Server, req *kmsg.Increment
 }
 
 // changes adds the changes that a client asks for to set.
-func (s *Server) changes(asked []kmsg.IncrementalAlterConfigsRequestResourceConfig, set map[string]*string) error {
-	for _, c := range asked {
+func (s *Server) changes(ctx context.Context, asked *kmsg.IncrementalAlterConfigsRequestResource, set map[string]*string) error {
+	for _, c := range asked.Configs {
 		if _, twice := set[c.Name]; twice {
 			return refuse(kerr.InvalidRequest, "duplicate setting %s", c.Name)
 		}
@@ -81,7 +81,13 @@ func (s *Server) changes(asked []kmsg.IncrementalAlterConfigsRequestResourceConf
 		}
 		set[c.Name] = c.Value
 		if c.Op != kmsg.IncrementalAlterConfigOpSet {
-			value, err := s.amended(c.Name, c.Op, *c.Value)
+			var own map[string]string
+			for _, t := range s.backend.Cluster(ctx).Topics {
+				if t.Name == asked.ResourceName {
+					own = t.Configs
+				}
+			}
+			value, err := s.amended(own, c.Name, c.Op, *c.Value)
 			if err != nil {
 				return err
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/records"
 	"github.com/assay-project/assay/broker/replication"
 )
@@ -133,7 +134,7 @@ const maxAhead = "message.timestamp.after.max.ms"
 // bounds returns a partition's limits: the topic's settings, or else the server's.
 func (s *Server) bounds(p Partition) records.Bounds {
 	ahead := s.cfg.MaxAhead.Milliseconds()
-	var b records.Bounds
+	b := records.Bounds{Keyed: partitions.Compacts(p.Setting(partitions.Policy))}
 	if v := p.Setting(maxAhead); v != "" {
 		ahead, _ = strconv.ParseInt(v, 10, 64) // it was checked when it was set
 	}

@@ -87,7 +87,12 @@ func (s *Server) defaults() map[string]string {
 	values := map[string]string{
 		"cleanup.policy":                          "delete",
 		"compression.type":                        "producer",
+		"delete.retention.ms":                     "86400000",
 		"follower.replication.throttled.replicas": "",
+		"max.compaction.lag.ms":                   strconv.FormatInt(math.MaxInt64, 10),
+		"min.cleanable.dirty.ratio":               "0.5",
+		"min.compaction.lag.ms":                   "0",
+		"segment.ms":                              "604800000",
 		"leader.replication.throttled.replicas":   "",
 		maxMessageBytes:                           strconv.Itoa(s.cfg.Records.MaxBatchBytes()),
 		"message.timestamp.before.max.ms":         strconv.FormatInt(math.MaxInt64, 10),
@@ -185,15 +190,16 @@ func (k kafkaSetting) normal(value string) (string, bool) {
 	return value, true
 }
 
-// amended returns the value of a list after an APPEND or a SUBTRACT of IncrementalAlterConfigs.
-func (s *Server) amended(name string, op kmsg.IncrementalAlterConfigOp, value string) (string, error) {
+// amended returns the value of a list after an APPEND or a SUBTRACT of IncrementalAlterConfigs. own
+// is what was set on the topic.
+func (s *Server) amended(own map[string]string, name string, op kmsg.IncrementalAlterConfigOp, value string) (string, error) {
 	if kafkaSettings()[name].kind != kmsg.ConfigTypeList {
 		return "", refuse(kerr.InvalidConfig, "cannot append to %s or subtract from it: it is not a list", name)
 	}
 	split := func(list string) []string {
-		return slices.DeleteFunc(strings.Split(list, ","), func(one string) bool { return one == "" })
+		return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 	}
-	list := split(s.defaults()[name]) // no topic has a list of its own
+	list := split(cmp.Or(own[name], s.defaults()[name]))
 	for _, one := range split(value) {
 		at := slices.Index(list, one)
 		switch {

@@ -30,7 +30,7 @@ func TestCreateTopicsNamesTheFirstMistake(t *testing.T) {
 		{"new", 0, 77, "retention.ms", nil, kerr.InvalidConfig, "has no value"},
 		{"new", 0, 77, "retention.ms", text("long"), kerr.InvalidConfig, `retention.ms="long" (want a value of type LONG)`},
 		{"new", 0, 77, "cleanup.policy", text("compact"), kerr.InvalidConfig, `cleanup.policy=compact is not supported here (want "delete")`},
-		{"new", 0, 77, "segment.ms", text("1000"), kerr.InvalidConfig, "the setting segment.ms is not supported here"},
+		{"new", 0, 77, "flush.ms", text("1000"), kerr.InvalidConfig, "the setting flush.ms is not supported here"},
 		{"new", 0, 77, "retention.ms", text("1"), kerr.InvalidPartitions, "bad number of partitions"},
 		{"new", 1, 77, "retention.ms", text("1"), kerr.InvalidReplicationFactor, "bad replication factor"},
 	} {

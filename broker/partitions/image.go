@@ -13,8 +13,12 @@ import (
 	"github.com/google/uuid"
 )
 
-// imageVersion is the first number of an image.
-const imageVersion = 2
+// The first number of an image is its version. Only one that carries records has the later one, so
+// that earlier releases can read all others.
+const (
+	imageVersion = 2
+	carryVersion = 3
+)
 
 // Image is the state of a machine at one moment. It is written to a checkpoint or sent to another
 // node. It is a list of numbers (varints) and bytes:
@@ -25,6 +29,8 @@ const imageVersion = 2
 //	        closed parts of the index: base, start, next, end, latest, packed
 //	        batches behind those: base offset, time, start, size, last delta
 //	        producers, by age: id, epoch, batches: first and last sequence number, base offset, end
+//	        in version 3: offset before which it is compacted | time of the oldest tombstone |
+//	            kept batches: time of the first pass, greatest timestamp, record batch
 //
 // Lists and bytes begin with their lengths. An image has no checksum of its own.
 type Image struct {
@@ -61,7 +67,11 @@ func (i *Image) WriteTo(w io.Writer) (written int64, err error) {
 // goroutine may write the image while the machine goes on.
 func (m *Machine) Image() *Image {
 	i := &Image{}
-	i.uint(imageVersion)
+	if m.carries {
+		i.uint(carryVersion)
+	} else {
+		i.uint(imageVersion)
+	}
 	i.uint(uint64(m.group))
 	i.uint(uint64(m.groups))
 	i.uint(uint64(m.epoch))
@@ -81,6 +91,9 @@ func (m *Machine) Image() *Image {
 		i.uint(uint64(len(t.local)))
 		for _, p := range t.local {
 			p.addTo(i)
+			if m.carries {
+				p.kept.addTo(i)
+			}
 		}
 	}
 	return i
@@ -134,8 +147,9 @@ var ErrImage = errors.New("bad image of the log's state")
 
 // imageReader keeps the first error, after which everything is zero.
 type imageReader struct {
-	r   *bufio.Reader
-	err error
+	r       *bufio.Reader
+	version uint64
+	err     error
 }
 
 func (r *imageReader) fail(err error) {
@@ -201,8 +215,8 @@ func (r *imageReader) list(read func()) {
 func Load(from io.Reader, group, groups int32) (*Machine, error) {
 	r := &imageReader{r: bufio.NewReaderSize(from, 64<<10)}
 	m := New(group, groups)
-	if v := r.uint(most32); r.err == nil && v != imageVersion {
-		return nil, fmt.Errorf("%w: it has version %d (want %d)", ErrImage, v, imageVersion)
+	if r.version = r.uint(most32); r.err == nil && r.version != imageVersion && r.version != carryVersion {
+		return nil, fmt.Errorf("%w: it has version %d (want %d or %d)", ErrImage, r.version, imageVersion, carryVersion)
 	}
 	if g, all := r.int32(), r.int32(); r.err == nil && (g != group || all != groups) {
 		return nil, fmt.Errorf("%w: it belongs to group %d of %d (want group %d of %d)", ErrImage, g, all, group, groups)
@@ -270,6 +284,9 @@ func (r *imageReader) partition(topic uuid.UUID, name string) *Index {
 		})
 		p.producers.restore(w)
 	})
+	if r.version == carryVersion {
+		r.kept(p)
+	}
 	return p
 }
 

@@ -12,6 +12,7 @@ package partitions
 
 import (
 	"fmt"
+	"iter"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -63,7 +64,8 @@ type Machine struct {
 	hidden []hidden // frames behind shown, in their order; hidden[first:] are left
 	first  int
 
-	removed int64 // position before which all batches are removed
+	removed int64 // position before which the log need not keep its frames
+	carries bool  // its image is the start of a log, and has records: see Carry
 
 	mu     sync.RWMutex // guards the maps
 	byName map[string]*Topic
@@ -239,6 +241,11 @@ func (m *Machine) applyStart(f Frame) error {
 		return err
 	case s.Position > f.Start:
 		return fmt.Errorf("%w: the log cannot start at position %d, which is after this frame", ErrPayload, s.Position)
+	case s.Topic == uuid.Nil && (s.Release || s.Position <= m.removed):
+		// A log may begin behind the position of a frame that it still has. Its start knows what that
+		// frame has removed, and may carry later records, which must stay.
+		m.removed = max(m.removed, s.Position)
+		return nil
 	case s.Topic == uuid.Nil:
 		m.RemoveBefore(s.Position)
 		return nil
@@ -250,42 +257,43 @@ func (m *Machine) applyStart(f Frame) error {
 	return p.removeTo(s.Offset)
 }
 
-// RemoveBefore removes every batch before a position of the log, in all partitions.
+// RemoveBefore removes every batch before a position of the log, in all topics whose Policy allows
+// that.
 func (m *Machine) RemoveBefore(position int64) {
 	m.removed = max(m.removed, position)
 	for _, t := range m.Topics() {
 		for _, p := range t.local {
-			p.removeBefore(position)
+			if Deletes(t.Configs[Policy]) {
+				p.removeBefore(position)
+			}
 		}
 	}
 }
 
-// Removed returns the log position before which every batch of every partition is removed. Only the
-// goroutine that applies frames may call it.
+// Removed returns the log position before which segments may go: their batches are removed, or are
+// to be carried. Only the goroutine that applies frames may call it.
 func (m *Machine) Removed() int64 { return m.removed }
 
 // Needed returns the log position before which no partition has a record any more.
 func (m *Machine) Needed() int64 {
 	needed := int64(math.MaxInt64)
-	for _, t := range m.Topics() {
-		for _, p := range t.local {
-			needed = min(needed, p.needed())
-		}
+	for p := range m.all() {
+		needed = min(needed, p.Needed())
 	}
 	return needed
 }
 
-// Pinned returns the log position of the first record that retention may not remove.
-func (m *Machine) Pinned() int64 {
-	pinned := int64(math.MaxInt64)
-	for _, t := range m.Topics() {
-		for _, p := range t.local {
-			if !Deletes(t.Configs[Policy]) {
-				pinned = min(pinned, p.needed())
+// all returns the partitions of all topics.
+func (m *Machine) all() iter.Seq[*Index] {
+	return func(yield func(*Index) bool) {
+		for _, t := range m.Topics() {
+			for _, p := range t.local {
+				if !yield(p) {
+					return
+				}
 			}
 		}
 	}
-	return pinned
 }
 
 // Topics returns all topics, sorted by name.
@@ -336,6 +344,9 @@ func (m *Machine) Partition(topic uuid.UUID, partition int32) *Index {
 	}
 	return t.Local(partition, m.groups)
 }
+
+// All returns the partitions of the topic that belong to this group.
+func (t *Topic) All() iter.Seq[*Index] { return slices.Values(t.local) }
 
 // Local returns a partition of the topic, or nil if it does not belong to this group. groups is the
 // number of groups.

@@ -26,6 +26,7 @@ type Index struct {
 	Number int32 // of the partition
 
 	watchers watch.Group
+	backlog  backlog // for the goroutine that compacts
 
 	mu        sync.RWMutex // guards what follows; held for in-memory work only
 	index     index
@@ -34,6 +35,8 @@ type Index struct {
 	epochs    []epochStart
 	producers producers
 	ages      ages
+	kept      kept  // what consumers get instead of the oldest batches
+	carried   int64 // offset before which the log has no batch, but its start has the records; carried <= kept.end
 }
 
 // Watch sends to wake when readers may see more of the partition, when it is deleted, and when
@@ -59,6 +62,7 @@ func (p *Index) removeBefore(position int64) {
 	}
 	p.start = max(p.start, start)
 	p.index.drop(p.start)
+	p.kept.drop(p.start)
 }
 
 // removeTo removes the records before an offset.
@@ -70,6 +74,7 @@ func (p *Index) removeTo(offset int64) error {
 	}
 	p.start = max(p.start, offset)
 	p.index.drop(p.start)
+	p.kept.drop(p.start)
 	return nil
 }
 
@@ -81,13 +86,18 @@ func (p *Index) Begin(offset int64) {
 	defer p.mu.Unlock()
 	if offset > p.next {
 		p.index, p.start, p.next, p.epochs = index{}, offset, offset, nil
+		p.kept, p.carried = kept{}, 0
 	}
 }
 
-// needed returns the position of the first batch that still has a record.
-func (p *Index) needed() int64 {
+// Needed returns the position of the first batch that still has a record. It is 0 if the start of
+// the log carries one.
+func (p *Index) Needed() int64 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
+	if p.carried > p.start {
+		return 0
+	}
 	for e := range p.index.from(func(next, _ int64) bool { return next > p.start }) {
 		return e.Start
 	}
@@ -109,12 +119,12 @@ func (p *Index) Expired(before, bytes, committed int64) int64 {
 	defer p.mu.RUnlock()
 	left := int64(0)
 	if bytes >= 0 {
-		for e := range p.index.from(func(next, _ int64) bool { return next > p.start }) {
+		for e := range p.from(p.start) {
 			left += int64(e.Size)
 		}
 	}
 	start := p.start
-	for e := range p.index.from(func(next, _ int64) bool { return next > p.start }) {
+	for e := range p.from(p.start) {
 		left -= int64(e.Size)
 		old := before >= 0 && ages.old(e, before, now)
 		if e.End() > committed || !old && (bytes < 0 || left < bytes) {
@@ -136,7 +146,7 @@ func (p *Index) LogEnd() int64 {
 func (p *Index) HighWatermark(committed int64) int64 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	return p.highWatermark(committed)
+	return max(p.highWatermark(committed), p.carried)
 }
 
 func (p *Index) highWatermark(committed int64) int64 {
@@ -149,7 +159,8 @@ func (p *Index) highWatermark(committed int64) int64 {
 }
 
 // Batches returns index entries, starting with the batch that contains offset. All are below limit.
-// Their frames have at most maxBytes in total, but there is at least one if there is any.
+// Their frames have at most maxBytes in total, but there is at least one if there is any. These are
+// the batches as they were written, from Logged on. Consumers get AppendKept first.
 func (p *Index) Batches(offset, limit int64, maxBytes int) []Entry {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -275,7 +286,7 @@ func (p *Index) Bytes() int64 {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	bytes := int64(0)
-	for e := range p.index.from(func(next, _ int64) bool { return next > p.start }) {
+	for e := range p.from(p.start) {
 		bytes += int64(e.Size)
 	}
 	return bytes

@@ -189,8 +189,10 @@ func DecodeEpochPayload(p []byte) (leader int32, err error) {
 //
 //	1 u8 | position u64
 //	2 u8 | topic id [16] | partition u32 | offset u64
+//	3 u8 | position u64 (Release)
 type StartPayload struct {
 	Position  int64
+	Release   bool      // no record is removed, but the segments before Position may go: see Machine.Carry
 	Topic     uuid.UUID // uuid.Nil: Position applies
 	Partition int32
 	Offset    int64
@@ -198,6 +200,9 @@ type StartPayload struct {
 
 // AppendStartPayload appends the payload of a start frame to dst.
 func AppendStartPayload(dst []byte, s StartPayload) []byte {
+	if s.Release {
+		return binary.BigEndian.AppendUint64(append(dst, 3), uint64(s.Position))
+	}
 	if s.Topic == uuid.Nil {
 		return binary.BigEndian.AppendUint64(append(dst, 1), uint64(s.Position))
 	}
@@ -210,8 +215,8 @@ func AppendStartPayload(dst []byte, s StartPayload) []byte {
 func DecodeStartPayload(p []byte) (StartPayload, error) {
 	var s StartPayload
 	switch {
-	case len(p) == agePayloadBytes && p[0] == 1:
-		s.Position = int64(binary.BigEndian.Uint64(p[1:]))
+	case len(p) == agePayloadBytes && (p[0] == 1 || p[0] == 3):
+		s.Position, s.Release = int64(binary.BigEndian.Uint64(p[1:])), p[0] == 3
 	case len(p) == cutPayloadBytes && p[0] == 2:
 		copy(s.Topic[:], p[1:])
 		s.Partition, s.Offset = int32(binary.BigEndian.Uint32(p[17:])), int64(binary.BigEndian.Uint64(p[21:]))

@@ -62,7 +62,7 @@ func TestStart(t *testing.T) {
 		require.ErrorIs(t, f.start(bad), ErrPayload)
 	}
 	require.NoError(t, f.start(StartPayload{Topic: uuid.Max, Offset: 1}), "a topic that is gone")
-	for _, bad := range [][]byte{nil, {1}, {3, 0, 0, 0, 0, 0, 0, 0, 0}, append([]byte{1}, bytes.Repeat([]byte{255}, 8)...)} {
+	for _, bad := range [][]byte{nil, {1}, {4, 0, 0, 0, 0, 0, 0, 0, 0}, append([]byte{1}, bytes.Repeat([]byte{255}, 8)...)} {
 		require.ErrorIs(t, f.put(KindStart, bad), ErrPayload)
 	}
 }

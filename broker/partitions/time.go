@@ -17,7 +17,7 @@ import (
 func (p *Index) AtTime(timestamp, limit int64) (Entry, bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	for e := range p.index.since(&timestamp) {
+	for e := range p.keptThen(p.start, p.index.since(&timestamp)) {
 		if e.MaxTimestamp >= timestamp && e.Next() > p.start {
 			return e, e.Next() <= limit
 		}
@@ -31,7 +31,7 @@ func (p *Index) Latest(limit int64) (Entry, bool) {
 	defer p.mu.RUnlock()
 	var found Entry
 	any, least := false, int64(math.MinInt64)
-	for e := range p.index.since(&least) {
+	for e := range p.keptThen(p.start, p.index.since(&least)) {
 		if e.Next() > limit {
 			break
 		}
@@ -47,5 +47,7 @@ func (p *Index) Latest(limit int64) (Entry, bool) {
 func (p *Index) Correct(baseOffset, latest int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.index.correct(baseOffset, latest)
+	if baseOffset >= p.kept.end { // the bounds of kept batches are exact
+		p.index.correct(baseOffset, latest)
+	}
 }

@@ -60,6 +60,7 @@ func (in *Inspector) MaxBatchBytes() int { return in.limits.BatchBytes }
 type Bounds struct {
 	BatchBytes int   // instead of Limits.BatchBytes, at most MostBatchBytes
 	Latest     int64 // greatest timestamp of a record (ms)
+	Keyed      bool  // every record needs a key
 }
 
 // Check returns nil if b is exactly one record batch that a client may append. It must have magic
@@ -80,6 +81,9 @@ func (in *Inspector) Check(ctx context.Context, b []byte, bounds Bounds) error {
 	}
 	return in.open(ctx, b, func(raw []byte) error {
 		found, err := scan(b, raw, math.MaxInt64)
+		if err == nil && bounds.Keyed {
+			err = keyed(raw)
+		}
 		if err != nil {
 			return err
 		}

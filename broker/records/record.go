@@ -30,21 +30,23 @@ type Found struct {
 func scan(batch, raw []byte, since int64) (Found, error) {
 	found := Found{OffsetDelta: -1, Timestamp: noTimestamp, Latest: noTimestamp}
 	first, n := firstTimestamp(batch), count(batch)
+	delta, lastDelta := int64(-1), int64(int32(binary.BigEndian.Uint32(batch[deltaAt:])))
 	for i := range n {
 		size, used := varint32(raw)
 		if used <= 0 || size < 0 || size > int64(len(raw)-used) {
 			return found, refuse(kerr.InvalidRecord, "record %d of %d is longer than the batch", i+1, n)
 		}
 		raw = raw[used:]
-		at, ok := record(raw[:size], int64(i))
-		if !ok {
+		at, next, ok := record(raw[:size])
+		// Offsets have gaps only after compaction, and then leave room for the records to come.
+		if !ok || next <= delta || next+int64(n-1-i) > lastDelta {
 			return found, refuse(kerr.InvalidRecord, "record %d of %d is malformed", i+1, n)
 		}
-		raw = raw[size:]
+		raw, delta = raw[size:], next
 		at += first
 		found.Latest = max(found.Latest, at)
 		if at >= since && found.OffsetDelta < 0 {
-			found.OffsetDelta, found.Timestamp = i, at
+			found.OffsetDelta, found.Timestamp = int32(delta), at
 		}
 	}
 	if len(raw) > 0 {
@@ -53,33 +55,33 @@ func scan(batch, raw []byte, since int64) (Found, error) {
 	return found, nil
 }
 
-// record parses a record without its length. It returns the timestamp delta, and whether the record
-// is whole and has that offset delta.
-func record(b []byte, delta int64) (timestamp int64, ok bool) {
+// record parses a record without its length. It returns the deltas of its timestamp and its offset,
+// and whether it is whole.
+func record(b []byte) (timestamp, delta int64, ok bool) {
 	if len(b) == 0 {
-		return 0, false
+		return 0, 0, false
 	}
 	b = b[1:] // attributes: unused
 	timestamp, n := varint64(b)
 	if n <= 0 {
-		return 0, false
+		return 0, 0, false
 	}
 	b = b[n:]
-	got, n := varint32(b)
-	if n <= 0 || got != delta {
-		return 0, false
+	delta, n = varint32(b)
+	if n <= 0 {
+		return 0, 0, false
 	}
 	b = skip(skip(b[n:], true), true) // key and value
 	headers, n := varint32(b)
 	if n <= 0 || headers < 0 {
-		return 0, false
+		return 0, 0, false
 	}
 	for b = b[n:]; headers > 0; headers-- {
 		if b = skip(skip(b, false), true); b == nil {
-			return 0, false
+			return 0, 0, false
 		}
 	}
-	return timestamp, len(b) == 0
+	return timestamp, delta, len(b) == 0
 }
 
 // skip skips a length and that many bytes; nil if some are missing.

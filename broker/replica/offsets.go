@@ -77,8 +77,13 @@ func (p *Frontend) byTime(ctx context.Context, v replication.View, timestamp, li
 // recordSince finds the first record of a batch of that timestamp (ms) or later. Its offset is -1
 // when there is none, and latest then is the batch's greatest timestamp.
 func (p *Frontend) recordSince(ctx context.Context, v replication.View, e partitions.Entry, since int64) (at, offset, latest int64, err error) {
-	b, err := p.batches(nil, v, []partitions.Entry{e})
-	if err != nil {
+	var b []byte
+	if e.Kept() {
+		b, _ = v.Part.AppendKept(nil, e.BaseOffset, e.Next(), 0)
+		if base, ok := partitions.LastBatch(b); !ok || base != e.BaseOffset { // it is gone meanwhile
+			return -1, -1, -1, nil
+		}
+	} else if b, err = p.batches(nil, v, []partitions.Entry{e}); err != nil {
 		return 0, 0, 0, err
 	}
 	found, err := p.Records.Since(ctx, b, since)

@@ -23,6 +23,7 @@ import (
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/grouped"
+	"github.com/assay-project/assay/broker/replication/internal/retention"
 	"github.com/assay-project/assay/broker/replication/internal/waiting"
 )
 
@@ -63,6 +64,14 @@ type state struct {
 	lead       consensus.Leadership
 	led        uint32 // the last term that it led and knew everything committed
 	waiting    waiting.Queue
+	releaser   retention.Releaser
+	start      begun
+}
+
+// begun is the state at which this node has last begun its log by removing segments.
+type begun struct {
+	at      commitlog.Boundary
+	machine *partitions.Machine // nil: it carries nothing
 }
 
 // Open recovers the node's disk. After an error, nothing is open.
@@ -170,6 +179,9 @@ func (s *summary) apply(f commitlog.Frame) error {
 	case err != nil:
 	case uint8(f.Kind) == partitions.KindTopic:
 		s.freed = f.End
+		if s.removal > 0 { // it decides what is carried
+			s.removal = f.End
+		}
 	case uint8(f.Kind) == partitions.KindStart:
 		s.removal, s.freed = f.End, f.End
 	}

@@ -35,16 +35,16 @@ func (s *summary) Apply(f commitlog.Frame) error {
 func (s *summary) Load(from io.Reader) error {
 	m, err := partitions.Load(from, s.b.self.Group, s.b.opts.Log.Groups)
 	if err == nil {
+		m.Adopt(s.machine)
 		s.machine = m
 	}
 	return err
 }
 
-// Save implements consensus.State.
-func (s *summary) Save(from int64) io.WriterTo {
+// Save implements consensus.State. Before a removal, trim has prepared the machine.
+func (s *summary) Save(int64) io.WriterTo {
 	s.b.mu.Lock()
 	defer s.b.mu.Unlock()
-	s.machine.RemoveBefore(from)
 	return s.machine.Image()
 }
 
@@ -60,6 +60,7 @@ func (b *Broker) Replace(s consensus.State) {
 		if b.committed > 0 {
 			b.committed = min(b.committed, b.server.Log().End()) // less only after a loss of power, with flush=async
 		}
+		b.adopt()
 		b.log.machine.Show(b.committed)
 	}
 	if old != nil {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/consensus"
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication/internal/grouped"
@@ -14,8 +15,19 @@ import (
 func (b *Broker) retains() {
 	for range task.Ticks(b.ctx, b.server.Failed(), retention.Gap) {
 		b.server.Log().SetSegmentBytes(grouped.SegmentBytes(b.machine(), b.opts.Log.SegmentBytes))
+		b.compact()
 		b.removeSoon() // first, because what retain says now is not committed yet
 		b.retain(time.Now())
+	}
+}
+
+// compact compacts the partitions for which that is due. Appends go on meanwhile.
+func (b *Broker) compact() {
+	b.mu.Lock()
+	m, committed := b.log.machine, b.committed
+	b.mu.Unlock()
+	if err := retention.Compact(m, b.server.Log(), committed); err != nil {
+		b.logger.Warn("a partition is not compacted for now", "group", b.self.Group, "err", err)
 	}
 }
 
@@ -35,9 +47,11 @@ func (b *Broker) retain(now time.Time) {
 		if s.freed > 0 && s.freed <= limit {
 			s.freed, free = 0, s.machine.Needed()
 		}
-		if to := retention.Start(b.server.Log(), b.opts.Log, min(limit, b.committed, s.machine.Pinned()), free, now); to.Position > s.machine.Removed() {
+		if to := retention.Start(b.server.Log(), b.opts.Log, min(limit, b.committed), free, now); to.Position > s.machine.Removed() {
 			b.logger.Info("old messages are removed", "group", b.self.Group, "before", to.Position)
 			_, _ = l.frame(partitions.KindStart, partitions.AppendStartPayload(nil, partitions.StartPayload{Position: to.Position}))
+		} else if payload := b.releaser.Release(s.machine, b.server.Log(), b.opts.Log, min(limit, b.committed)); payload != nil {
+			_, _ = l.frame(partitions.KindStart, payload)
 		}
 		return nil
 	})
@@ -51,16 +65,44 @@ func (b *Broker) removeSoon() {
 	s := b.log
 	needed := min(s.machine.Removed(), b.committed)
 	due := s.removal > 0 && s.removal <= min(b.committed, log.Flushed())
+	var cargo []partitions.Cargo
 	if due {
-		s.removal = 0
+		s.removal, cargo = 0, retention.Cargo(s.machine, needed)
 	}
 	b.mu.Unlock()
 	if !due {
 		return
 	}
 	if to := log.Trimmable(func(c commitlog.Closed) bool { return c.End > needed }); to != log.Start() {
-		if err := b.server.Trim(to); err != nil {
+		if err := b.trim(to, cargo); err != nil {
 			b.logger.Warn("cannot remove old segments", "group", b.self.Group, "before", to.Position, "err", err)
 		}
+	}
+}
+
+// trim removes the segments before a boundary, and keeps the cargo.
+func (b *Broker) trim(to commitlog.Boundary, cargo []partitions.Cargo) error {
+	start := begun{at: to}
+	err := b.server.TrimWith(to, func(s consensus.State) error {
+		m := s.(*summary).machine
+		if len(cargo) > 0 {
+			start.machine = m
+		}
+		return m.Carry(to.Position, cargo, retention.Source(b.server.Log(), to.Position))
+	})
+	if err == nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.start = start
+		b.adopt()
+	}
+	return err
+}
+
+// adopt gives the machine what the start of the log carries. A truncation may have read the log just
+// before its segments went, and hand over its machine only after that. The caller holds mu.
+func (b *Broker) adopt() {
+	if b.start.machine != nil && b.start.at == b.server.Log().Start() {
+		b.log.machine.Adopt(b.start.machine)
 	}
 }

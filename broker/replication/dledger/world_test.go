@@ -85,3 +85,5 @@ func TestLeaderRemovesUnderLoad(t *testing.T) {
 		require.Less(t, segments, 8, "400 messages are in 10 or more")
 	})
 }
+
+func TestCompaction(t *testing.T) { worlds.Compaction(t, mode()) }

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
+	"github.com/assay-project/assay/broker/replication/internal/retention"
 )
 
 // A leader removes old messages. If a follower lacks some of them, its log starts again where the
@@ -98,10 +99,10 @@ func (r *replica) logStart(epoch int32) (logStart, error) {
 	return logStart{At: at, Offset: start, State: state.Bytes()}, err
 }
 
-// first returns the offset of the first batch that still has a record. A partly removed batch is
-// copied whole.
+// first returns the offset of the first batch in the log that still has a record. A partly removed
+// batch is copied whole.
 func first(part *partitions.Index) int64 {
-	start := part.LogStart()
+	start := part.Logged()
 	if e := part.Batches(start, part.LogEnd(), 1); len(e) > 0 {
 		return min(start, e[0].BaseOffset)
 	}
@@ -125,18 +126,21 @@ func (r *replica) writeStart(part *partitions.Index) (*partitions.Index, error) 
 	return r.part, nil
 }
 
-// until returns the state of the log at a boundary, without the batches before it.
+// until returns the state of the log at a boundary. Of the batches before it, it has only the
+// records that the partition still has.
 func (r *replica) until(at commitlog.Boundary) (*partitions.Machine, error) {
 	old := &replica{b: r.b, key: r.key, machine: partitions.New(r.partition, groups)}
 	if err := r.log.Before(at, old.restore, old.apply); err != nil {
 		return nil, err
 	}
-	old.machine.RemoveBefore(at.Position)
-	return old.machine, nil
+	r.mu.Lock()
+	cargo := []partitions.Cargo{{Part: r.part, Start: r.part.LogStart(), Compaction: retention.Compaction(r.configs())}}
+	r.mu.Unlock()
+	return old.machine, old.machine.Carry(at.Position, cargo, retention.Source(r.log, at.Position))
 }
 
 // startTime is how long it may take to learn where a leader's log begins: it may have to read a
-// segment.
+// segment, and to send what is left of a compacted partition.
 const startTime = 10 * time.Second
 
 // copyStart resets a replica to the start of its leader's log. It does not wait, because the
@@ -182,7 +186,7 @@ func (b *Broker) askStart(ctx context.Context, leader int32, asked Beginning) (a
 		return at, err
 	}
 	defer b.port.Drop(c)
-	body, err := c.Exchange(ctx, Request{Beginning: &asked}, MsgBeginning, maxFetched)
+	body, err := c.Exchange(ctx, Request{Beginning: &asked}, MsgBeginning, maxFetched+2*partitions.MaxKept)
 	if err != nil {
 		return at, err
 	}
@@ -230,7 +234,7 @@ func (r *replica) replace(at logStart) error {
 		r.b.fail("reset a partition's log", err)
 		return err
 	}
-	if err := r.reread(at.Offset); err != nil {
+	if err := r.reread(0); err != nil { // the state says where the partition starts
 		return err
 	}
 	r.mu.Lock()

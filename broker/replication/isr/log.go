@@ -66,7 +66,7 @@ func (r *replica) cut(epoch int32, end int64) error {
 	_, own := r.part.EpochEnd(epoch)
 	to := min(end, own)
 	switch {
-	case to < r.part.LogStart(): // the leader never had these batches, or their producers
+	case to < r.part.Logged(): // the leader never had these batches, or their producers
 		return errElsewhere
 	case to >= r.part.LogEnd():
 		return nil
@@ -88,6 +88,7 @@ func (r *replica) cut(epoch int32, end int64) error {
 func (r *replica) restore(state io.Reader) error {
 	m, err := partitions.Load(state, r.partition, groups)
 	if err == nil { // otherwise the log is read as a whole
+		m.Adopt(r.machine)
 		r.machine = m
 	}
 	return err
@@ -118,22 +119,44 @@ func (r *replica) reread(start int64) error {
 func (b *Broker) retains() {
 	for range task.Ticks(b.on, nil, retention.Gap) {
 		for _, r := range b.all() {
+			r.compact()
 			r.retain(time.Now())
 		}
 	}
 }
 
+// compact compacts the partition, if its topic wants that and it is due. Appends go on meanwhile.
+func (r *replica) compact() {
+	r.mu.Lock()
+	part, committed, c := r.part, r.committed, retention.Compaction(r.configs())
+	r.mu.Unlock()
+	if part == nil || c == nil {
+		return
+	}
+	end := int64(0) // the position after the committed batches
+	if e := part.Batches(committed-1, committed, 1); len(e) > 0 {
+		end = e[0].End()
+	}
+	if err := part.Compact(c, retention.Source(r.log, end)); err != nil {
+		r.b.logger.Warn("a partition is not compacted for now", "err", err)
+	}
+}
+
+// configs returns the settings of the topic, if this node knows it. The caller holds mu.
+func (r *replica) configs() map[string]string {
+	if t := r.cluster.Topics[r.topic]; t != nil {
+		return t.Configs
+	}
+	return nil
+}
+
 // retain makes a leader remove the records that the topic's settings do not keep. Every replica
-// removes segments without records. Uncommitted records stay.
+// removes segments without records, and compacted ones. Uncommitted records stay.
 func (r *replica) retain(now time.Time) {
 	r.writer <- struct{}{}
 	defer func() { <-r.writer }()
 	r.mu.Lock()
-	part, leads, committed, gone := r.part, r.leads, r.committed, r.gone
-	var configs map[string]string
-	if t := r.cluster.Topics[r.topic]; t != nil {
-		configs = t.Configs
-	}
+	part, leads, committed, gone, configs := r.part, r.leads, r.committed, r.gone, r.configs()
 	r.mu.Unlock()
 	if gone || part == nil || r.b.Err() != nil {
 		return
@@ -152,8 +175,10 @@ func (r *replica) retain(now time.Time) {
 			return
 		}
 	}
-	needed := min(r.machine.Needed(), r.log.End())
-	if needed == r.log.End() && r.b.room() != nil { // nothing in the last segment is needed, and it never gets full
+	dirty := part.Dirty()
+	needed := r.position(part, dirty)
+	// Nothing in the last segment is needed, and it may never get full.
+	if needed == r.log.End() && (r.b.room() != nil || dirty > part.Logged()) {
 		if err := r.log.Roll(); err != nil {
 			r.b.logger.Warn("cannot begin a new segment", "partition", r.partition, "err", err)
 		}
@@ -178,9 +203,11 @@ func (r *replica) trim(to commitlog.Boundary) {
 		err = r.log.TrimHead(to, old.Image())
 	}
 	switch {
+	case err == nil:
+		r.machine.Adopt(old)
 	case errors.Is(err, commitlog.ErrCorrupt), errors.Is(err, commitlog.ErrFailed):
 		r.b.fail("remove old segments", err)
-	case err != nil:
+	default:
 		r.b.logger.Warn("cannot remove old segments", "partition", r.partition, "before", to.Position, "err", err)
 	}
 }

@@ -185,7 +185,7 @@ func (b *Broker) reopen(k key, names []string, m *marks, named bool) error {
 		r.removeTo(min(start, r.part.LogEnd()))
 	}
 	// The mark may be above the end of a log that has lost its unflushed end with the power.
-	r.commit(min(max(m.Committed[k.prefix()], r.part.LogStart()), r.part.LogEnd()))
+	r.commit(min(max(m.Committed[k.prefix()], r.part.Logged()), r.part.LogEnd()))
 	return nil
 }
 

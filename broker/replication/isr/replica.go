@@ -452,8 +452,5 @@ func in(all []int32, one int32) bool { return slices.Contains(all, one) }
 func (r *replica) Setting(name string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if t := r.cluster.Topics[r.topic]; t != nil {
-		return t.Configs[name]
-	}
-	return ""
+	return r.configs()[name]
 }

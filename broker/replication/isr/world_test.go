@@ -145,3 +145,5 @@ func TestMembersChangeAtAnyMoment(t *testing.T) {
 	}
 	worlds.Survive(t, m)
 }
+
+func TestCompaction(t *testing.T) { worlds.Compaction(t, mode()) }

@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
@@ -27,6 +28,7 @@ import (
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/grouped"
+	"github.com/assay-project/assay/broker/replication/internal/retention"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -65,6 +67,8 @@ type Broker struct {
 	state   state
 	sweeper *time.Timer // for the first deadline of a producer that waits
 
+	start atomic.Pointer[protocol.StartPart] // all of it, while a follower copies it in parts
+
 	mu       sync.Mutex // guards what follows; held for in-memory work only
 	view     view
 	turn     news // of the puller: whom to follow
@@ -78,6 +82,7 @@ type state struct {
 	*protocol.State
 	summary
 	saving   bool // a checkpoint or a new start of the log is on its way
+	releaser retention.Releaser
 	scratch  []byte
 	follow   following
 	sweeping bool // sweeper is set

@@ -46,6 +46,9 @@ func (s *summary) apply(f commitlog.Frame) error {
 		s.epochAt = epochFrame{epoch: int32(f.Epoch), end: f.End}
 	case uint8(f.Kind) == partitions.KindTopic:
 		s.freed = f.End
+		if s.removal > 0 { // it decides what is carried
+			s.removal = f.End
+		}
 	case uint8(f.Kind) == partitions.KindStart:
 		s.removal, s.freed = f.End, f.End
 	}
@@ -82,6 +85,9 @@ func (s *summary) load(group, groups int32) func(from io.Reader) error {
 		if err != nil {
 			return err
 		}
+		if s.machine != nil {
+			m.Adopt(s.machine)
+		}
 		*s = summary{machine: m, epochAt: epochFrame{epoch: int32(epoch[0]), end: epoch[1]}}
 		return nil
 	}
@@ -97,6 +103,7 @@ func (b *Broker) loads(s *summary) func(from io.Reader) error {
 type saving struct {
 	at    commitlog.Boundary
 	state io.WriterTo
+	cargo []partitions.Cargo // of a removal
 }
 
 // saveSoon has a checkpoint written when one is due. Its caller owns the state.
@@ -134,7 +141,7 @@ func (b *Broker) saves() {
 			if s.state != nil {
 				b.save(s)
 			} else {
-				b.remove(s.at)
+				b.remove(s.at, s.cargo)
 			}
 			_ = b.do(b.ctx, func() { b.state.saving = false }) // an error means that the broker stops
 		}

@@ -110,3 +110,5 @@ func stateIsTheLogs(w *worlds.World, id int32) {
 	require.Equal(w.T, before.log.Tail(), after.log.Tail())
 	require.True(w.T, imageOf(before.seen().Machine, before.self.Group, before.opts.Groups) == imageOf(after.seen().Machine, after.self.Group, after.opts.Groups), "node %d: the state in memory is not that of its log", id)
 }
+
+func TestCompaction(t *testing.T) { worlds.Compaction(t, mode()) }

@@ -3,6 +3,7 @@ package masterslave
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -21,6 +22,11 @@ import (
 // retains removes what is too old or too much.
 func (b *Broker) retains() {
 	for range task.Ticks(b.ctx, b.failed, retention.Gap) {
+		if v := b.seen(); v.Failed == "" && !v.Rebuilding {
+			if err := retention.Compact(v.Machine, b.log, min(v.Committed, v.Visible)); err != nil {
+				b.logger.Warn("a partition is not compacted for now", "group", b.self.Group, "err", err)
+			}
+		}
 		_ = b.do(b.ctx, func() { // an error means that the broker stops
 			b.log.SetSegmentBytes(grouped.SegmentBytes(b.state.machine, b.opts.Log.SegmentBytes))
 			b.removeSoon() // first, because retain's new decision is not committed yet
@@ -45,15 +51,19 @@ func (b *Broker) retain(now time.Time) {
 	if everybody {
 		free = b.unneeded(limit)
 	}
-	to := retention.Start(b.log, b.opts.Log, min(limit, s.machine.Pinned()), free, now)
-	if to.Position <= s.machine.Removed() {
+	var payload []byte
+	if to := retention.Start(b.log, b.opts.Log, limit, free, now); to.Position > s.machine.Removed() {
+		payload = partitions.AppendStartPayload(nil, partitions.StartPayload{Position: to.Position})
+	} else if everybody { // see unneeded
+		payload = s.releaser.Release(s.machine, b.log, b.opts.Log, limit)
+	}
+	if payload == nil {
 		return
 	}
-	payload := partitions.AppendStartPayload(nil, partitions.StartPayload{Position: to.Position})
 	if _, err := b.appendFrame(partitions.KindStart, payload); err != nil {
 		return // it is noted
 	}
-	b.logger.Info("old messages are removed", "group", b.self.Group, "before", to.Position, "end", b.log.End())
+	b.logger.Info("old messages are removed", "group", b.self.Group, "before", s.machine.Removed(), "end", b.log.End())
 	b.flushSoon()
 }
 
@@ -123,23 +133,31 @@ func (b *Broker) removeSoon() {
 	to := b.log.Trimmable(func(c commitlog.Closed) bool { return c.End > min(s.machine.Removed(), committed) })
 	if to != b.log.Start() {
 		s.saving = true
-		b.toSave <- saving{at: to}
+		b.toSave <- saving{at: to, cargo: retention.Cargo(s.machine, to.Position)}
 	}
 }
 
 // remove removes the segments before a boundary. It reads them once more for the state after them.
 // A later start of this node begins with that state, and so does a follower whose log ends earlier.
-func (b *Broker) remove(to commitlog.Boundary) {
+func (b *Broker) remove(to commitlog.Boundary, cargo []partitions.Cargo) {
 	sum := b.nothing()
 	err := b.log.Before(to, b.loads(&sum), sum.apply)
 	if err == nil {
-		sum.machine.RemoveBefore(to.Position)
+		err = sum.machine.Carry(to.Position, cargo, retention.Source(b.log, to.Position))
+	}
+	if err == nil {
 		err = b.log.TrimHead(to, sum.saved())
 	}
 	switch {
+	case err == nil:
+		_ = b.do(b.ctx, func() { // an error means that the broker stops
+			if b.log.Start() == to { // or the log has begun anew meanwhile
+				b.state.machine.Adopt(sum.machine)
+			}
+		})
 	case errors.Is(err, commitlog.ErrCorrupt):
 		_ = b.do(b.ctx, func() { b.state.Fail("check the log", err) }) // an error means that the broker stops
-	case err != nil:
+	default:
 		b.logger.Warn("old segments were not removed", "group", b.self.Group, "before", to.Position, "err", err)
 	}
 }
@@ -149,19 +167,27 @@ const maxStartPart = 512 << 10
 
 // startFrom returns the part of the state at the log's start from an offset on.
 func (b *Broker) startFrom(offset int64) (*protocol.StartPart, error) {
-	part := &protocol.StartPart{}
-	err := b.log.ReadStart(func(at commitlog.Boundary, state io.Reader) error {
-		part.At = at
-		if _, err := io.CopyN(io.Discard, state, offset); err != nil {
+	whole := b.start.Load()
+	if whole == nil || whole.At != b.log.Start() {
+		whole = &protocol.StartPart{}
+		err := b.log.ReadStart(func(at commitlog.Boundary, state io.Reader) (err error) {
+			whole.At = at
+			whole.Bytes, err = io.ReadAll(state)
 			return err
-		}
-		data, err := io.ReadAll(io.LimitReader(state, maxStartPart))
+		})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		rest, err := io.Copy(io.Discard, state)
-		part.Bytes, part.Size = data, offset+int64(len(data))+rest
-		return err
-	})
-	return part, err
+	}
+	size := int64(len(whole.Bytes))
+	if offset < 0 || offset > size {
+		return nil, fmt.Errorf("bad offset %d in a start of %d bytes", offset, size)
+	}
+	end := min(offset+maxStartPart, size)
+	if end < size {
+		b.start.Store(whole)
+	} else {
+		b.start.Store(nil)
+	}
+	return &protocol.StartPart{At: whole.At, Bytes: whole.Bytes[offset:end], Size: size}, nil
 }

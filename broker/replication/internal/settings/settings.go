@@ -47,6 +47,14 @@ func Number(configs map[string]string, name string, otherwise int64) int64 {
 	return otherwise
 }
 
+// Ratio is Number for a fraction.
+func Ratio(configs map[string]string, name string, otherwise float64) float64 {
+	if x, err := strconv.ParseFloat(configs[name], 64); err == nil {
+		return x
+	}
+	return otherwise
+}
+
 // Check returns a value in its shortest spelling, which fits into a frame. That is empty if name is
 // none of the settings. The error and the bounds are Kafka's.
 func Check(topic, name, value string) (short string, err error) {
