@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/google/uuid"
@@ -28,7 +29,7 @@ func deleteRecords(ctx context.Context, s *Server, req *kmsg.DeleteRecordsReques
 			out := kmsg.NewDeleteRecordsResponseTopicPartition()
 			out.Partition, out.LowWatermark = p.Partition, -1
 			part, err := s.backend.Partition(asked.Topic, uuid.Nil, p.Partition)
-			if err == nil {
+			if err = cmp.Or(err, notInternal(asked.Topic)); err == nil {
 				out.LowWatermark, err = part.Remove(ctx, p.Offset)
 			}
 			out.ErrorCode = s.code(err)
