@@ -3,7 +3,9 @@ package coordinator
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/google/uuid"
@@ -20,8 +22,8 @@ const (
 
 // partition names a partition as KIP-848 does.
 type partition struct {
-	Topic  uuid.UUID `json:"t"`
-	Number int32     `json:"p"`
+	Topic  uuid.UUID
+	Number int32
 }
 
 func (p partition) compare(q partition) int {
@@ -54,6 +56,23 @@ func (s share) byTopic() iter.Seq2[uuid.UUID, []int32] {
 			numbers = nil
 		}
 	}
+}
+
+// MarshalJSON names each topic once, so that a member with all partitions of a cluster fits into a
+// record.
+func (s share) MarshalJSON() ([]byte, error) { return json.Marshal(maps.Collect(s.byTopic())) }
+
+// UnmarshalJSON reads what MarshalJSON writes.
+func (s *share) UnmarshalJSON(b []byte) error {
+	var topics map[uuid.UUID][]int32
+	err := json.Unmarshal(b, &topics)
+	for id, numbers := range topics {
+		for _, n := range numbers {
+			*s = append(*s, partition{id, n})
+		}
+	}
+	slices.SortFunc(*s, partition.compare)
+	return err
 }
 
 // subscribed is a topic with the members that read it, as ascending indexes. There is at least one.

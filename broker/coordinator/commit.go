@@ -131,10 +131,7 @@ func (s *shard) mayCommit(req *kmsg.OffsetCommitRequest, commits []committing) e
 		if g.consumers.members[req.MemberID] != nil && req.Version < 9 {
 			return kerr.UnsupportedVersion
 		}
-		if g.consumers.heldSince(req.MemberID, req.Generation, commits) {
-			return nil
-		}
-		return g.consumers.inEpoch(req.MemberID, req.Generation)
+		return g.consumers.mayCommit(req.MemberID, req.Generation, commits)
 	}
 	m, err := g.classic.current(req.MemberID, req.InstanceID, req.Generation)
 	if err != nil {
@@ -147,14 +144,22 @@ func (s *shard) mayCommit(req *kmsg.OffsetCommitRequest, commits []committing) e
 	return nil
 }
 
-// heldSince reports whether a member has had all those partitions ever since an epoch. Then nobody
-// else has committed for them, and a commit that a new epoch has overtaken is safe (KIP-1251).
-func (c *consumers) heldSince(id string, epoch int32, commits []committing) bool {
-	m := c.members[id]
-	return m != nil && epoch > 0 && epoch < m.Epoch && !slices.ContainsFunc(commits, func(o committing) bool {
+// mayCommit fences by the member's epoch. An earlier one will do for partitions that the member has
+// had ever since, because nobody else has committed for them (KIP-1251). Its present one does not
+// suffice while it gives up partitions: others may have some of that epoch already.
+func (c *consumers) mayCommit(id string, epoch int32, commits []committing) error {
+	m, err := c.find(id, nil)
+	if err != nil {
+		return err
+	}
+	held := epoch > 0 && epoch <= m.Epoch && !slices.ContainsFunc(commits, func(o committing) bool {
 		p := partition{o.offset.topic, o.partition}
 		return c.owners[p] != m || c.since[p] > epoch
 	})
+	if !held && (epoch != m.Epoch || epoch < 0 || len(m.Revoking) > 0) {
+		return kerr.StaleMemberEpoch
+	}
+	return nil
 }
 
 // inEpoch returns an error unless a member is in that epoch.

@@ -13,6 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// mostSubscription bounds what a member says of itself, in bytes. Its record must fit into a write,
+// or it would end the term for all groups of its shard.
+const mostSubscription = 512 << 10
+
 // beat is a ConsumerGroupHeartbeat request that was checked.
 type beat struct {
 	*kmsg.ConsumerGroupHeartbeatRequest
@@ -29,9 +33,13 @@ type beat struct {
 func (c *Coordinator) consumerHeartbeat(ctx context.Context, from Client, req *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {
 	resp := &kmsg.ConsumerGroupHeartbeatResponse{}
 	b, err := checkBeat(req)
+	var s *shard
 	if err == nil {
+		s, err = c.shardOf(ctx, req.Group)
+	}
+	if err == nil { // before its term, the node may have known few topics, or none
 		b.from, b.topics = from, c.cfg.Topics(ctx)
-		err = c.do(ctx, req.Group, func(s *shard) error {
+		err = s.do(ctx, func() error {
 			g, err := s.consumers(b)
 			if err != nil {
 				return err
@@ -65,6 +73,8 @@ func checkBeat(req *kmsg.ConsumerGroupHeartbeatRequest) (b beat, err error) {
 		why = "a member that joins must say that it has no partitions"
 	case joins && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
 		why = "a member that joins needs topics or a regular expression"
+	case len(deref(req.InstanceID))+len(deref(req.RackID))+len(deref(req.SubscribedTopicRegex))+len(asJSON(req.SubscribedTopicNames)) > mostSubscription:
+		why = "the subscription is too large"
 	case req.MemberEpoch < epochAway || req.MemberEpoch == epochAway && req.InstanceID == nil:
 		why = "bad member epoch"
 	case req.ServerAssignor != nil && *req.ServerAssignor != assignorUniform && *req.ServerAssignor != assignorRange:

@@ -112,10 +112,6 @@ func (c *consumers) resume(now time.Time) {
 // save records what has changed.
 func (c *consumers) save() {
 	var records []Record
-	if c.saved != c.consumersState {
-		c.saved = c.consumersState
-		records = append(records, Record{consumersKey(c.name), asJSON(c.consumersState)})
-	}
 	for _, id := range sortedKeys(c.dirty) {
 		r := Record{Key: consumerKey(c.name, id)}
 		if m := c.members[id]; m != nil {
@@ -127,6 +123,16 @@ func (c *consumers) save() {
 		records = append(records, r)
 	}
 	clear(c.dirty)
+	if size(records) > mostWriteBytes/2 {
+		// They may take several writes. If some are lost, the next coordinator makes new targets.
+		c.saved = c.consumersState
+		c.saved.Topics = 0
+		c.s.record(Record{consumersKey(c.name), asJSON(c.saved)})
+	}
+	if c.saved != c.consumersState {
+		c.saved = c.consumersState
+		records = append(records, Record{consumersKey(c.name), asJSON(c.consumersState)})
+	}
 	c.s.record(records...)
 }
 

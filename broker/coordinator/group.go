@@ -89,6 +89,23 @@ func (g *group) resume(now time.Time) {
 	}
 }
 
+// postpone gives the members back the time before now in which nobody listened to them.
+func (g *group) postpone(gap time.Duration, now time.Time) {
+	later := func(t time.Time) time.Time { return t.Add(min(gap, now.Sub(t))) }
+	if g.consumers != nil {
+		for _, m := range g.consumers.members {
+			m.heard, m.revoking = later(m.heard), later(m.revoking)
+		}
+		return
+	}
+	for _, m := range g.classic.members {
+		m.heard = later(m.heard)
+	}
+	if c := g.classic; !c.deadline.IsZero() {
+		c.deadline = c.deadline.Add(gap)
+	}
+}
+
 // subscriptions returns a function that says whether members may be reading a topic.
 func (g *group) subscriptions() func(topic string) bool {
 	if g.consumers != nil {

@@ -92,7 +92,8 @@ func (c *classic) join(m *member, req *kmsg.JoinGroupRequest) error {
 	_, pending := c.pending[m.id]
 	switch {
 	case m.id == "" && m.instance != nil:
-		if m.id = c.s.c.memberID(*m.instance); old != nil {
+		m.id = c.s.c.memberID(*m.instance)
+		if c.storeID(m); old != nil {
 			c.replace(old, m, req.Version)
 			return nil
 		}
@@ -158,15 +159,13 @@ func (c *classic) rejoin(m *member) error {
 	return nil
 }
 
-// replace puts a new process of a static member in the place of the old one, which is fenced. The
-// next coordinator must know the new id, or it would fence the new process instead.
+// replace puts a new process of a static member in the place of the old one, which is fenced.
 func (c *classic) replace(old, m *member, version int16) {
 	c.remove(old, kerr.FencedInstanceID)
 	led := c.leader == old.id
 	if led {
 		c.leader = m.id
 	}
-	c.storeID(m)
 	if c.state != stateStable || !c.keepsAssignment(old, m) {
 		c.enter(m)
 		return
@@ -192,7 +191,8 @@ func (c *classic) keepsAssignment(old, m *member) bool {
 	return c.protocolType != consumerProtocol || slices.Equal(before, after)
 }
 
-// storeID changes the id of a static member in the stored generation.
+// storeID changes the id of a static member in the stored generation, or the next coordinator would
+// fence the new process. That generation may have members that were removed since.
 func (c *classic) storeID(m *member) {
 	if c.stored == nil {
 		return

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -17,6 +18,8 @@ const (
 	writeTimeout = 5 * time.Second
 	// tick is how exact the timeouts of members are.
 	tick = 100 * time.Millisecond
+	// standstill is a gap between two ticks in which members cannot have been heard.
+	standstill = time.Second
 	// mostWriteBytes bounds the records of one write. A log takes twice as much in one batch.
 	mostWriteBytes = 4 << 20
 	// mostWrites is how many writes may wait to be durable. Further ones wait to be appended.
@@ -38,6 +41,7 @@ type shard struct {
 	turn   chan struct{}
 	groups map[string]*group
 	last   *write // nil: none in this term
+	ticked time.Time
 }
 
 // write is one append on its way to being durable.
@@ -65,7 +69,11 @@ func (s *shard) run(before *shard) {
 	var err error
 	if s.log, err = s.c.cfg.Store.Open(s.ctx, s.number, s.apply); err != nil {
 		s.end(err)
-		s.c.cfg.Logger.Debug("groups not loaded", "shard", s.number, "why", err)
+		level := slog.LevelWarn // an operator has to see it, but not for each request
+		if errors.Is(err, kerr.NotCoordinator) || before != nil && context.Cause(before.ctx).Error() == err.Error() {
+			level = slog.LevelDebug
+		}
+		s.c.cfg.Logger.Log(s.ctx, level, "groups not loaded", "shard", s.number, "why", err)
 		return
 	}
 	for _, g := range s.groups {
@@ -76,6 +84,7 @@ func (s *shard) run(before *shard) {
 	s.c.wg.Go(s.acknowledge)
 	close(s.loaded)
 	swept := time.Now()
+	s.ticked = swept
 	for range task.Ticks(s.ctx, nil, tick) {
 		var topics catalog
 		sweep := time.Since(swept) >= s.c.cfg.Options.RetentionCheck
@@ -95,9 +104,15 @@ func (s *shard) run(before *shard) {
 	s.c.cfg.Logger.Info("this node no longer coordinates groups", "shard", s.number, "why", context.Cause(s.ctx))
 }
 
-// tick lets the timeouts of all groups run out.
+// tick lets the timeouts of all groups run out. The time for which this node was frozen, or its
+// disk hung, does not count against members.
 func (s *shard) tick(now time.Time) {
+	gap := now.Sub(s.ticked)
+	s.ticked = now
 	for _, g := range s.groups {
+		if gap >= standstill {
+			g.postpone(gap, now)
+		}
 		if g.consumers != nil {
 			g.consumers.tick(now)
 		} else {
