@@ -33,6 +33,7 @@ import (
 //	m1 fails join 30               so many times, one a second
 //	send 0:10 1:11                 acknowledged
 //	final 10 11                    the final read
+//	start 2                        a poll learns that the log starts there
 //	at 10s, unwell
 //	want CLASS: EXPLANATION        the next anomaly; also: figure NAME=N, unknown REASON
 func TestCases(t *testing.T) {
@@ -106,6 +107,8 @@ func (s *script) line(verb string, words []string) {
 		for _, m := range s.messages(words) {
 			s.b.Send(8000, 0, m.Value).OK(m.Offset)
 		}
+	case "start":
+		s.b.Poll(8001, 0, 0).From(s.number(rest)).OK(s.number(rest))
 	case "final":
 		var values []int64
 		for _, word := range words {

@@ -70,12 +70,16 @@ func (k *check) unprocessed(p *partition, times map[int64]int, first map[int64]i
 	if part == nil {
 		return
 	}
-	passed := p.passed()
+	// Retention goes on after the final read. Another checker says whether it may remove so much.
+	start, passed := part.Start, p.passed()
+	for _, i := range part.Reads {
+		start = max(start, k.run.Reads[i].Start)
+	}
 	var behind []*recorded.Send
 	for _, chain := range part.Truth.Chains {
 		k.run.Each(chain, func(m histories.Message, _ *recorded.Read) {
 			i := k.run.SendOf(m.Value)
-			if i < 0 || times[m.Value] > 0 || m.Offset < part.Start || k.run.Sends[i].Type != histories.OK {
+			if i < 0 || times[m.Value] > 0 || m.Offset < start || k.run.Sends[i].Type != histories.OK {
 				return
 			}
 			times[m.Value] = 1 // so that it is judged once
