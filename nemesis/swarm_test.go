@@ -181,3 +181,32 @@ func TestScenesAreSpelledRight(t *testing.T) {
 		}
 	}
 }
+
+// coordinated is a cluster whose consumer group n2 serves.
+type coordinated struct{ *fakecluster.Cluster }
+
+func (coordinated) Coordinator(context.Context) (harness.NodeID, error) { return "n2", nil }
+
+func TestOnlyConsumersBringStrikesAtTheCoordinator(t *testing.T) {
+	set, err := NewSet(Stock()...)
+	require.NoError(t, err)
+	c := coordinated{fakecluster.New(fakecluster.Options{}, 3)}
+	seeds := make(map[bool]int)
+	for seed := range uint64(10) {
+		for _, consumers := range []bool{false, true} {
+			p, err := set.SwarmPlan(SwarmConfig{Seed: seed, Cluster: c, Time: time.Minute, Consumers: consumers})
+			require.NoError(t, err)
+			if strings.Contains(strings.Join(FaultsOf(p), " "), RoleCoordinator) {
+				seeds[consumers]++
+			}
+		}
+	}
+	require.Equal(t, map[bool]int{true: 6}, seeds)
+
+	faults, err := set.Faults("kill:coordinator")
+	require.NoError(t, err)
+	require.ErrorIs(t, faults[0].Supports(c.Cluster), harness.ErrUnsupported)
+	victims, err := faults[0].Draw(t.Context(), c, harness.Strike{})
+	require.NoError(t, err)
+	require.Equal(t, []harness.NodeID{"n2"}, victims)
+}

@@ -63,7 +63,7 @@ func (m *member) live(ctx context.Context, d doom) bool {
 		case due && m.consume(ctx, d.fate):
 			return true
 		case !due:
-			m.consume(ctx, fates)
+			m.consume(ctx, spared)
 		}
 	}
 	return false
@@ -140,8 +140,7 @@ func (m *member) assigned(ctx context.Context, answer *histories.Member) {
 	}
 }
 
-// consume takes one step in the next partition. It reports whether the member has met a fate; with
-// fates it meets none.
+// consume takes one step in the next partition. It reports whether the member has met the fate f.
 func (m *member) consume(ctx context.Context, f fate) (met bool) {
 	if !harness.Sleep(ctx, min(pace/time.Duration(max(1, len(m.is.Parts))), m.cfg.Session/beats)) || len(m.is.Parts) == 0 {
 		return false
@@ -156,7 +155,7 @@ func (m *member) consume(ctx context.Context, f fate) (met bool) {
 		if m.cfg.CommitsFirst {
 			m.commit(ctx, part, harness.DefaultOpTimeout)
 		}
-		if f == dies {
+		if f == dies || m.cfg.CommitsFirst && (f == diesLate || f == diesUnsure) {
 			return true
 		}
 		op := m.op(histories.Process, part)
@@ -168,7 +167,7 @@ func (m *member) consume(ctx context.Context, f fate) (met bool) {
 	case f == diesUnsure:
 		m.commit(ctx, part, lastBreath)
 		return true
-	case f != fates && f != dies:
+	case f != spared && f != dies:
 		return true
 	case time.Since(p.at) >= commitGap:
 		m.commit(ctx, part, harness.DefaultOpTimeout)

@@ -104,11 +104,11 @@ type fate uint8
 const (
 	leaves     fate = iota // it commits, and says that it goes
 	dies                   // between a poll and the processing
-	diesLate               // between the processing and the commit
+	diesLate               // between the processing and the commit, in either order
 	diesUnsure             // during a commit
 	freezes                // before a commit, for longer than its session; then it commits, and goes on
 	isReplaced             // the same, but another member takes its seat, and it ends after the commit
-	fates                  // how many there are
+	spared                 // nothing; it is never drawn
 )
 
 // doom is a fate with its times.
@@ -123,7 +123,7 @@ type doom struct {
 func (s *scene) draw(rng *rand.Rand) doom {
 	session := float64(s.cfg.Session)
 	// Most static members are back before their session ends.
-	d := doom{fate: fate(rng.IntN(int(fates))), frozen: time.Duration(session * (1.2 + rng.Float64())), away: time.Duration(session * 1.5 * rng.Float64())}
+	d := doom{fate: fate(rng.IntN(int(spared))), frozen: time.Duration(session * (1.2 + rng.Float64())), away: time.Duration(session * 1.5 * rng.Float64())}
 	if s.cfg.Churn > 0 {
 		d.at = time.Now().Add(time.Duration(float64(s.cfg.Churn) * (0.25 + 1.5*rng.Float64())))
 	}

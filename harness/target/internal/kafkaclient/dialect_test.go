@@ -29,7 +29,8 @@ type scripted struct {
 	tail      []byte // behind the watermark
 	watermark int64
 	end       int64
-	greeting  bool // a connection must begin with a SaslHandshake
+	committed int16 // the error code of every commit
+	greeting  bool  // a connection must begin with a SaslHandshake
 
 	topic atomic.Pointer[string] // as the last Produce named it
 }
@@ -92,6 +93,11 @@ func (b *scripted) answer(req kmsg.Request) kmsg.Response {
 			p.RecordBatches = b.tail
 		}
 		resp.Topics = []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{p}}}
+	case *kmsg.FindCoordinatorResponse:
+		resp.Host, resp.Port = "b", 9092
+	case *kmsg.OffsetCommitResponse:
+		b.topic.Store(&req.(*kmsg.OffsetCommitRequest).Topics[0].Topic)
+		resp.Topics = []kmsg.OffsetCommitResponseTopic{{Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: b.committed}}}}
 	case *kmsg.ListOffsetsResponse:
 		resp.Topics = []kmsg.ListOffsetsResponseTopic{{Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: b.end}}}}
 	}

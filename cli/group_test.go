@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/harness/cluster/sim"
+)
+
+// Each mode has another protocol. The group must outlast its coordinator.
+func TestGroupOutlastsItsCoordinator(t *testing.T) {
+	for _, flags := range []string{
+		"--mode master-slave --set replication=sync --set protocol=cooperative --set static=some --nemesis pause:coordinator",
+		"--mode dledger --set protocol=eager --nemesis power:coordinator",
+		"--mode isr --set min.insync.replicas=2 --set protocol=consumer --set static=some --nemesis kill:coordinator",
+	} {
+		t.Run(flags, func(t *testing.T) {
+			t.Parallel()
+			r := runCLI(t, strings.Fields("run --workload group --set churn=3s --time 12s --interval 5s --rate 20 --seed 1 --store "+t.TempDir()+" "+flags)...)
+			require.Zero(t, r.code, r.stdout+r.stderr)
+			require.Contains(t, r.stdout, "coordinator")
+		})
+	}
+}
+
+// A client that commits before it processes skips messages. That run is told, made again, and made
+// smaller.
+func TestGroupSkipsWithEarlyCommits(t *testing.T) {
+	t.Chdir(t.TempDir())
+	flags := strings.Fields("--workload group --nodes 2 --set churn=2s --nemesis kill:follower --time 8s --interval 3s --rate 40 --seed 1")
+	require.Zero(t, runJSON(t, flags...).Exit, "the good twin")
+	s := runJSON(t, append(flags, "--set", "commit=before")...)
+	require.Equal(t, 3, s.Exit, "%+v", s)
+	require.Equal(t, checker.SkippedMessage, s.Anomalies[0].Class)
+
+	r := runCLI(t, "show", s.Run, "--anomaly", "1")
+	require.Regexp(t, `was skipped: n1 committed \d+ for m\d+ at`, strings.Join(strings.Fields(r.stdout), " "), r.stderr)
+	require.Regexp(t, `m\d+ commit offset \d+ of partition \d, generation \d+ at n1: ok`, r.stdout)
+
+	if why := sim.Repeatable().Why; why != "" {
+		t.Skipf("NOBODY TESTED WHETHER A RUN IS MADE AGAIN, AS THEY ARE NOT BYTE-IDENTICAL HERE: %s", why)
+	}
+	r = runCLI(t, "replay", s.Run)
+	require.Zero(t, r.code, r.stdout+r.stderr)
+	require.Contains(t, r.stdout, "byte-identical")
+
+	r = runCLI(t, "shrink", s.Run, "--json", "--within", "8s")
+	require.Equal(t, 3, r.code, r.stderr)
+	var small shrinkResult
+	require.NoError(t, json.Unmarshal([]byte(r.stdout), &small))
+	require.Equal(t, checker.SkippedMessage, small.Anomalies[0].Class)
+	require.Less(t, small.After.Sends, small.Before.Sends)
+}
