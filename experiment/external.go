@@ -110,6 +110,8 @@ func (p *prepared) checkRemote() error {
 		return errors.New("--env external needs --bootstrap HOST:PORT; a stored run does not bring it along, so use the command in its manifest")
 	case p.target.Attach == nil && len(able) > 0:
 		return fmt.Errorf("--bootstrap: target %s cannot use a cluster that runs already (want --target %s)", p.target.Name, harness.OneOf(able))
+	case p.Workload == histories.ConsumerGroup:
+		return errors.New("--bootstrap: the workload group would leave a consumer group in that cluster, and a run may touch only its topic (want log or keyed)")
 	case p.swarms():
 		return errors.New("--bootstrap: --nemesis swarm draws a configuration, and that cluster has one (want a list of faults, or all)")
 	case versioned || p.Nodes != p.catalog.Default().Nodes:

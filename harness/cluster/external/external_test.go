@@ -289,6 +289,7 @@ func TestRefusals(t *testing.T) {
 		"swarm draws a configuration":  faults("swarm"),
 		"no program that can be run":   func(s *experiment.Spec) { s.Remote.Operator = f.hook("") + " kill" },
 		"want --target fake":           func(s *experiment.Spec) { s.Target = "reference" },
+		"would leave a consumer group": func(s *experiment.Spec) { s.Workload = "group" },
 		"leave out --nodes":            func(s *experiment.Spec) { s.Nodes = 5 },
 		"one topic":                    func(s *experiment.Spec) { s.Options = map[string]string{"topics": "2"} },
 		"want host:port":               func(s *experiment.Spec) { s.Remote.Bootstrap = []string{"127.0.0.1"} },
