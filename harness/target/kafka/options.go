@@ -19,19 +19,20 @@ import (
 
 // Names of the options. Those with a dot are Kafka's own.
 const (
-	optAcks        = "acks"
-	optControllers = "controllers"
-	optEligible    = "eligible.leader.replicas.version"
-	optFetch       = "replica.fetch.min.bytes"
-	optFlush       = "flush.messages"
-	optIdempotence = "enable.idempotence"
-	optInSync      = "min.insync.replicas"
-	optLag         = "replica.lag.time.max.ms"
-	optLinger      = "linger.ms"
-	optReplicas    = "replication.factor"
-	optRetries     = "retries"
-	optSession     = "broker.session.timeout.ms"
-	optUnclean     = "unclean.leader.election.enable"
+	optAcks         = "acks"
+	optControllers  = "controllers"
+	optEligible     = "eligible.leader.replicas.version"
+	optFetch        = "replica.fetch.min.bytes"
+	optFlush        = "flush.messages"
+	optGroupSession = "group.consumer.session.timeout.ms"
+	optIdempotence  = "enable.idempotence"
+	optInSync       = "min.insync.replicas"
+	optLag          = "replica.lag.time.max.ms"
+	optLinger       = "linger.ms"
+	optReplicas     = "replication.factor"
+	optRetries      = "retries"
+	optSession      = "broker.session.timeout.ms"
+	optUnclean      = "unclean.leader.election.enable"
 )
 
 const (
@@ -63,6 +64,7 @@ func options() []harness.Option {
 			Doc: "producers number their batches, and every second one sends again what got no answer; needs acks=all, and is off without it",
 		},
 		{Name: optFlush, Default: neverFlush, Allowed: "1 or more", Swarm: []string{neverFlush, neverFlush, "1"}, Doc: "a replica syncs its log after this many messages"},
+		{Name: optGroupSession, Default: "6000", Allowed: "100 to 60000", Doc: "until a silent member leaves its group, with any protocol; Kafka's default is 45000"},
 		{Name: optLinger, Default: "0", Allowed: "0 to 200", Doc: "how long a producer waits for batches of other partitions"},
 		{Name: optInSync, Default: "1", Allowed: "1 to " + optReplicas, Swarm: []string{"1", "2", "2"}, Doc: "with fewer replicas in sync, acks=all is refused"},
 		{
@@ -84,7 +86,9 @@ func reserved(key, value string) string {
 		return "assay sets it for each node"
 	case "flush.interval.messages":
 		return "set " + optFlush
-	case "default.replication.factor":
+	case "offsets.topic.num.partitions":
+		return "a run has one group, so one partition serves"
+	case "default.replication.factor", "offsets.topic.replication.factor":
 		return "set " + optReplicas
 	case "cleanup.policy", "compression.type", "message.timestamp.type":
 		if !slices.Contains([]string{"delete", "producer", "uncompressed", "CreateTime"}, value) {
@@ -135,6 +139,7 @@ type settings struct {
 	flushed              bool // a replica syncs each message before it confirms it
 	lagging              bool // followers fetch only now and then
 	session, lag         time.Duration
+	groupSession         time.Duration
 }
 
 // parse reads the options. It skips those of a workload.
@@ -172,6 +177,7 @@ func parse(c target.Config) (settings, error) {
 	s.lagging = number(optFetch, 1, math.MaxInt32) > 1
 	s.flushed = number(optFlush, 1, math.MaxInt64) == 1
 	s.session, s.lag = millis(optSession, 100, math.MaxInt32), millis(optLag, 500, math.MaxInt32)
+	s.groupSession = millis(optGroupSession, 100, 60_000)
 	s.client = kafkaclient.Options{
 		Acks: map[string]int16{"all": -1, ladder: -1, "1": 1}[s.all[optAcks]], Resend: kafkaclient.ResendSome,
 		Retries: int(number(optRetries, 0, 1000)), Linger: millis(optLinger, 0, 200),

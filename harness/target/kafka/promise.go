@@ -37,7 +37,8 @@ const (
 func (s *settings) promise() contract.Promise {
 	p := contract.Promise{
 		Groups: 1, Copies: 1, NoAcks: s.client.Acks == 0, Resends: s.client.Idempotence || s.client.Retries > 0,
-		Permitted: contract.All(s.failovers, s.lastCopies, s.controllersLost, s.badDisks, s.repeats),
+		Permitted: contract.All(s.failovers, s.lastCopies, s.controllersLost, s.badDisks, s.repeats, s.offsets),
+		Offsets:   contract.Offsets{InLog: s.client.Acks == -1, Silences: s.silences},
 		TwoLeaders: func(f contract.Facts) []contract.Span {
 			f = lingering(f)
 			return append(f.StrikeSpans(), contract.Span{Group: contract.AnyGroup, From: int64(rebalances), Until: histories.Never})
@@ -46,6 +47,9 @@ func (s *settings) promise() contract.Promise {
 	}
 	if s.client.Acks == -1 {
 		p.Copies = s.inSync
+	}
+	if minutes, err := strconv.Atoi(s.passed["offsets.retention.minutes"]); err == nil {
+		p.Offsets.Retention = time.Duration(minutes) * time.Minute
 	}
 	for key := range s.passed {
 		p.Retention.Removes = p.Retention.Removes || strings.HasPrefix(strings.TrimPrefix(key, "log."), "retention.")
@@ -156,6 +160,7 @@ func (s *settings) badDisks(f contract.Facts) []contract.Permit {
 	for _, class := range []checker.Class{
 		checker.LostWrite, checker.Unseen, checker.Duplicate, checker.Phantom, checker.InconsistentOffsets, checker.NonmonotonicPoll,
 		checker.PollSkip, checker.RolledBackRead, checker.WrongListOffset, checker.ReplicaDivergence, checker.WeakAckLie, checker.Stall,
+		checker.SkippedMessage, checker.PhantomOffset,
 	} {
 		all = append(all, doubtful(f, contract.Permits(class, "a broker does not check or repair its log while it runs", flipped))...)
 	}

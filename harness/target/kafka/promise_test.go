@@ -140,3 +140,17 @@ func TestSilences(t *testing.T) {
 		require.Equal(t, c.want, promiseOf(t, c.set).Silences(o), "%+v", c)
 	}
 }
+
+// A commit waits for the replicas in sync, whatever the producers wait for.
+func TestOffsetsDoNotDependOnAcks(t *testing.T) {
+	require.True(t, promiseOf(t, "").Offsets.InLog)
+	p := promiseOf(t, "acks=1")
+	require.False(t, p.Offsets.InLog)
+	for faults, want := range map[string]bool{"kill:n1": false, "pause:n2,n3 power:n1": true} {
+		f, last := factsOf(faults)
+		k, _ := p.After(f)
+		late := last + int64(time.Hour)
+		got, _ := k.Covers(checker.OffsetRegress, contract.Case{Began: late, Seen: late})
+		require.Equal(t, want, got, faults)
+	}
+}

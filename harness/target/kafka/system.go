@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
 	"github.com/assay-project/assay/harness/target/internal/server"
+	"github.com/assay-project/assay/histories"
 )
 
 // This file describes a cluster that assay starts.
@@ -120,6 +121,7 @@ func (s *system) properties(n harness.NodeID, data string) []byte {
 		// Several nodes share this machine.
 		"num.network.threads": "1", "num.io.threads": "4", "log.cleaner.dedupe.buffer.size": "4194304",
 	}
+	maps.Copy(all, s.settings.groupProperties())
 	maps.Copy(all, s.settings.passed)
 	var b []byte
 	for _, key := range slices.Sorted(maps.Keys(all)) {
@@ -191,6 +193,9 @@ func (s *system) CreateTopic(ctx context.Context, topic harness.Topic) error {
 	err := s.operator.CreateTopic(ctx, topic)
 	if errors.Is(err, kerr.InvalidConfig) {
 		return fmt.Errorf("%w (--set takes the properties of brokers and topics)", err)
+	}
+	if err == nil && topic.Name == histories.ConsumerGroup {
+		return s.awaitCoordinator(ctx)
 	}
 	return err
 }

@@ -55,6 +55,16 @@ func TestNodes(t *testing.T) {
 	require.Contains(t, string(s.properties("n3", "data")), "controller.quorum.voters=4@n4:controller\n")
 }
 
+// The promise for offsets is that for messages, so their topic needs the same settings.
+func TestOffsetsAreKeptAsMessagesAre(t *testing.T) {
+	_, s := systemWith(t, "min.insync.replicas=2 flush.messages=1 replication.factor=2")
+	for _, line := range []string{"\nmin.insync.replicas=2", "log.flush.interval.messages=1", "offsets.topic.replication.factor=2"} {
+		require.Contains(t, string(s.properties("n1", "data")), line+"\n")
+	}
+	_, err := Target().Promise(threeWith("version=3.9.1 protocol=consumer"))
+	require.ErrorContains(t, err, "needs kafka 4.0")
+}
+
 // Followers lag only where no acknowledgement waits for them, and unless the user says otherwise.
 func TestFollowersLag(t *testing.T) {
 	for set, want := range map[string]string{"": "1", "acks=ladder": "1", "acks=1": "1048576", "acks=1 " + optFetch + "=1": "1"} {
@@ -81,6 +91,7 @@ func TestCaughtUp(t *testing.T) {
 		"not in sync for t":       func(v *view) { v.everywhere, v.parts[0].Replicas, v.parts[0].ISR = true, []int32{1}, []int32{1} },
 		"it has 4 of 5 messages":  func(v *view) { v.after["n2"][at] = 4 },
 		"it has 0 of 0 messages":  func(v *view) { v.before["n1"][at], v.after["n2"] = 0, nil },
+		"nobody leads offsets-0":  func(v *view) { v.offsets = &partition{place: place{"offsets", 0}, living: true}; v.everywhere = true },
 		"nobody leads t-0":        func(v *view) { delete(v.before, "n1") },
 		"n1 does not know n2 as ": func(v *view) { v.brokers["n1"] = &kmsg.MetadataResponse{} },
 	} {

@@ -4,8 +4,11 @@
 package kafka
 
 import (
+	"fmt"
+
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -24,15 +27,18 @@ func Target() *target.Target {
 		Server:    jars(),
 		New:       newSystem,
 		Attach:    attach,
-		Functions: []string{
+		Functions: append([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
-		},
+		}, kafkaclient.GroupFunctions()...),
 		Partial: func(c target.Config) bool {
 			s, _ := parse(c) // Configure reports the error
 			return s.replicas < s.brokers
 		},
 		Promise: func(c target.Config) (contract.Promise, error) {
 			s, err := parse(c)
+			if c.Options["protocol"] == histories.ProtocolConsumer && !s.since(4, 0) { // the workload's option
+				err = fmt.Errorf("option protocol=%s needs kafka 4.0 or newer", histories.ProtocolConsumer)
+			}
 			s.inSync = min(s.inSync, s.replicas) // as Partition.effectiveMinIsr does; a running cluster may have more
 			return s.promise(), err
 		},

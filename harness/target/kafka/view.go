@@ -51,10 +51,22 @@ func (p *partition) leader() harness.NodeID {
 type view struct {
 	brokers    map[harness.NodeID]*kmsg.MetadataResponse
 	parts      []*partition // by number
+	offsets    *partition   // of consumer groups; nil: the run has none
 	everywhere bool         // see operator
 	// before and after are the ends of each broker's logs, asked for twice. Under load, a follower
 	// that keeps up has later what its leader had before.
 	before, after map[harness.NodeID]map[place]int64
+}
+
+// ofOffsets stands for the number of view.offsets.
+const ofOffsets = -1
+
+// logs returns all partitions that a broker has to keep up with.
+func (v *view) logs() []*partition {
+	if v.offsets == nil {
+		return v.parts
+	}
+	return append(slices.Clip(v.parts), v.offsets)
 }
 
 // look asks every broker for its metadata.
@@ -64,7 +76,7 @@ func (o *operator) look(ctx context.Context) *view {
 	}
 	topics := o.config.Topics
 	v := &view{everywhere: o.everywhere, brokers: askEach(o, o.brokers, func(b broker) (*kmsg.MetadataResponse, error) {
-		return metadata(ctx, b, topics.Names())
+		return metadata(ctx, b, topics.WithOffsets())
 	})}
 	living := topics.Living()
 	latest := make(map[int32]*partition)
@@ -73,17 +85,22 @@ func (o *operator) look(ctx context.Context) *view {
 		for _, t := range v.brokers[n].Topics {
 			for _, said := range t.Partitions {
 				number, ok := topics.Number(t.TopicID, said.Partition)
+				if t.IsInternal {
+					number, ok = ofOffsets, true
+				}
 				if !ok || t.Topic == nil {
 					continue
 				}
 				p := &partition{MetadataResponseTopicPartition: said, place: place{*t.Topic, said.Partition}, number: number}
-				p.living = slices.ContainsFunc(living, func(l harness.Topic) bool { return l.First == number-said.Partition })
+				p.living = t.IsInternal || slices.ContainsFunc(living, func(l harness.Topic) bool { return l.First == number-said.Partition })
 				if old := latest[number]; old == nil || p.LeaderEpoch > old.LeaderEpoch || p.LeaderEpoch == old.LeaderEpoch && p.leader() == n {
 					latest[number] = p
 				}
 			}
 		}
 	}
+	v.offsets = latest[ofOffsets]
+	delete(latest, ofOffsets)
 	v.parts = slices.SortedFunc(maps.Values(latest), func(a, b *partition) int { return cmp.Compare(a.number, b.number) })
 	return v
 }
@@ -128,7 +145,7 @@ func (o *operator) measure(ctx context.Context) (*view, error) {
 func (v *view) ends(ctx context.Context, b broker) (map[place]int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -2 // Kafka's id for debugging: followers answer too, with the end of the log
-	for _, p := range v.parts {
+	for _, p := range v.logs() {
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.topic {
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.topic})
 		}
@@ -167,7 +184,7 @@ func (v *view) fenced(n harness.NodeID) string {
 
 // lacks says why a broker does not have all of its partitions; "": it has.
 func (v *view) lacks(n harness.NodeID) string {
-	for _, p := range v.parts {
+	for _, p := range v.logs() {
 		goal, led := v.before[p.leader()][p.place]
 		end, has := v.after[n][p.place]
 		switch {

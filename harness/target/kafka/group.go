@@ -1,0 +1,72 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+)
+
+// This file has what the workload group needs of a cluster that assay starts.
+
+var _ harness.Coordinated = (*system)(nil)
+
+// groupProperties returns the brokers' properties for consumer groups. The topic of offsets takes
+// the brokers' defaults, so these make it as durable as the run's own topic.
+func (s *settings) groupProperties() map[string]string {
+	session, beat := s.all[optGroupSession], strconv.FormatInt(s.groupSession.Milliseconds()/6, 10)
+	return map[string]string{
+		"offsets.topic.replication.factor": strconv.Itoa(s.replicas), "offsets.topic.num.partitions": "1",
+		optInSync: s.all[optInSync], optUnclean: s.all[optUnclean], "log.flush.interval.messages": s.all[optFlush],
+		optGroupSession: session, "group.consumer.min.session.timeout.ms": session, "group.min.session.timeout.ms": session,
+		"group.consumer.heartbeat.interval.ms": beat, "group.consumer.min.heartbeat.interval.ms": beat,
+		"group.initial.rebalance.delay.ms": "100",
+	}
+}
+
+// Coordinator implements harness.Coordinated. It is the leader of the one partition of offsets.
+func (s *system) Coordinator(ctx context.Context) (harness.NodeID, error) {
+	if p := s.look(ctx).offsets; p != nil {
+		return p.leader(), nil
+	}
+	return "", nil
+}
+
+// awaitCoordinator has the topic of offsets created. Kafka does that when it is first asked for a
+// coordinator, and refuses while too few brokers run: an early fault would stop the group.
+func (s *system) awaitCoordinator(ctx context.Context) error {
+	return until(ctx, func() error {
+		for _, n := range askEach(s.operator, s.brokers, func(b broker) (harness.NodeID, error) { return s.config.Topics.Coordinator(ctx, b) }) {
+			if n != "" {
+				return nil
+			}
+		}
+		return errors.New("no broker names a coordinator of the group")
+	})
+}
+
+// offsets permits what follows when the topic of offsets loses messages. A coordinator answers when
+// "all the replicas of the offsets topic receive the offsets", whatever acks the producers have:
+// https://kafka.apache.org/documentation/#impl_offsettracking. With acks=all, contract.Offsets says
+// the same more exactly.
+func (s *settings) offsets(f contract.Facts) (all []contract.Permit) {
+	if s.client.Acks == -1 {
+		return nil
+	}
+	strong := *s
+	strong.client.Acks = -1
+	for _, p := range strong.promise().Permitted(f) {
+		if p.Class != checker.LostWrite {
+			continue
+		}
+		p.Until = histories.Never // a member may ask for the offset much later
+		for _, p.Class = range []checker.Class{checker.OffsetRegress, checker.TwoOwners, checker.StaleCommit} {
+			all = append(all, p)
+		}
+	}
+	return all
+}
