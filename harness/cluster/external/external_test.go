@@ -94,6 +94,16 @@ func TestALossAfterAForcedElectionAccusesNobody(t *testing.T) {
 	require.Contains(t, res.Why(), "n2 began to lead partition 0 though it was out of sync")
 }
 
+func TestALeaderThatReturnsIsNotForced(t *testing.T) {
+	f := newFake(t, 1)
+	res := f.drill(f.spec(), func() {
+		f.set("down.n1", true, "the lead goes from n1 to nobody")
+		f.set("down.n1", false, "the lead goes from nobody to n1")
+		f.sends(10)
+	})
+	require.NotContains(t, contentOf(t, res.Summary.Run), "may have forced")
+}
+
 func TestADrillNotesChangesAndAccusesNobody(t *testing.T) {
 	f := newFake(t, 3)
 	began := time.Now()

@@ -43,10 +43,11 @@ type watch struct {
 	next    chan struct{} // closed after the next survey
 	record  func(histories.Op) (histories.Op, error)
 	state   map[harness.NodeID]*nodeState
-	moves   int // changes of leaders so far, by partition
-	shrinks int // replicas that have left the in-sync ones so far
-	strays  int // of those changes, the ones at the cost of a node that answers
-	number  int // of the last seen strike
+	lagged  map[int32][]harness.NodeID // by partition: who was out of sync when it last had a leader
+	moves   int                        // changes of leaders so far, by partition
+	shrinks int                        // replicas that have left the in-sync ones so far
+	strays  int                        // of those changes, the ones at the cost of a node that answers
+	number  int                        // of the last seen strike
 }
 
 // nodeState is what the watch remembers of one node.
@@ -71,6 +72,7 @@ var (
 
 func newWatch(nodes []harness.NodeID, say func(string)) *watch {
 	w := &watch{nodes: nodes, say: say, next: make(chan struct{}), state: make(map[harness.NodeID]*nodeState), number: firstSeen}
+	w.lagged = make(map[int32][]harness.NodeID)
 	for _, n := range nodes {
 		w.state[n] = &nodeState{}
 	}
@@ -201,15 +203,18 @@ func (w *watch) take(view target.View, asked time.Time) {
 	}
 }
 
-// doubtElections notes a leader that was not in sync before. Somebody may have forced its election,
-// and the settings do not say so. It may also have caught up between two surveys.
+// doubtElections notes a leader that was out of sync when the partition was last led. Somebody may
+// have forced its election, and the settings do not say so. It may also have caught up between two
+// surveys.
 func (w *watch) doubtElections(old target.View) {
 	for _, part := range slices.Sorted(maps.Keys(old.Partitions)) {
-		if n := w.view.Partitions[part].Leader; n != old.Partitions[part].Leader && slices.Contains(old.Partitions[part].Behind, n) {
+		if was := old.Partitions[part]; was.Leader != "" {
+			w.lagged[part] = without(was.Behind, []harness.NodeID{was.Leader})
+		}
+		if n := w.view.Partitions[part].Leader; slices.Contains(w.lagged[part], n) {
 			op := histories.NewNote(histories.NoteDoubt)
 			op.Err = fmt.Sprintf("%s began to lead partition %d though it was out of sync, so somebody may have forced its election", n, part)
 			w.write(op)
-			return
 		}
 	}
 }
