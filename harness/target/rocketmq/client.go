@@ -169,6 +169,12 @@ func (c *client) read(ctx context.Context, q queue, op *histories.Op) error {
 			at = got.messages[n-1].Offset + 1
 		case got.next > at && got.next < got.end: // entries without a message
 			at = got.next
+		case got.next > at && op.F == histories.Scan && got.status == "MESSAGE_WAS_REMOVING":
+			// The rest of the queue points behind the end of the log: the replica has no more.
+			if op.HW = op.From; len(op.Msgs) > 0 {
+				op.HW = op.Msgs[len(op.Msgs)-1].Offset + 1
+			}
+			return nil
 		default:
 			return fmt.Errorf("no message at offset %d, though the queue ends at %d: %s", at, got.end, got.status)
 		}

@@ -138,3 +138,14 @@ func TestClientsFindTheNewestMaster(t *testing.T) {
 		require.EqualValues(t, "n2", n)
 	})
 }
+
+// A final read waits for more: a cluster that others run says the same while it removes old files.
+func TestAScanEndsWhereItsQueuePointsAtNothing(t *testing.T) {
+	answer := &command{Code: codePullRetry, Remark: "MESSAGE_WAS_REMOVING", Fields: fields{"minOffset": "0", "maxOffset": "58", "nextBeginOffset": "58"}}
+	for f, ends := range map[string]bool{histories.Scan: true, histories.Final: false} {
+		op := histories.New(histories.Invoke, 0, f)
+		op.Node, op.From = "n1", 50
+		got, err := invoke(t, modeDLedger, op, reqPull, answer)
+		require.Equal(t, ends, err == nil && got.HW == 50, "%s: %v", f, err)
+	}
+}

@@ -56,9 +56,11 @@ func login(r target.Remote) (dialer, error) {
 func tlsConfig(keys fields, dir string) (*tls.Config, error) {
 	config, err := saved.TLS(dir, saved.Path{Setting: tlsTrust, Name: keys[tlsTrust]},
 		saved.Path{Setting: tlsCert, Name: keys[tlsCert]}, saved.Path{Setting: tlsKey, Name: keys[tlsKey]})
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
+	config.ClientSessionCache = tls.NewLRUClientSessionCache(0) // each survey connects anew
+	switch {
 	case keys[tlsVerify] == "false":
 		config.InsecureSkipVerify = true
 	case config.RootCAs != nil:
