@@ -33,7 +33,7 @@ func findCoordinator(ctx context.Context, s *Server, req *kmsg.FindCoordinatorRe
 	alive := brokers(&view)
 	for _, key := range keys {
 		out := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1}
-		node, err := s.coordinator(ctx, req.CoordinatorType, key)
+		node, err := s.coordinator(ctx, req, key)
 		if i := slices.IndexFunc(alive, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == node }); i >= 0 {
 			out.NodeID, out.Host, out.Port = node, alive[i].Host, alive[i].Port
 		} else if err == nil {
@@ -48,18 +48,30 @@ func findCoordinator(ctx context.Context, s *Server, req *kmsg.FindCoordinatorRe
 	}
 }
 
-// coordinator returns the node that coordinates a key, or -1. A transactional producer gets the one
-// error after which no client tries again.
-func (s *Server) coordinator(ctx context.Context, kind int8, key string) (int32, error) {
+// coordinator returns the node that coordinates a key, or -1.
+func (s *Server) coordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest, key string) (int32, error) {
 	switch {
-	case kind == forTransaction:
-		s.complaints.complain(slog.LevelWarn, nil, "transactional producer refused: transactions are not supported", "transactional.id", key)
-		return -1, refuse(kerr.TransactionalIDAuthorizationFailed, "transactions are not supported")
-	case kind != forGroup:
-		return -1, refuse(kerr.InvalidRequest, "coordinators of type %d are not supported", kind)
+	case req.CoordinatorType == forTransaction:
+		return s.refuseTransaction(req.Version, key)
+	case req.CoordinatorType != forGroup:
+		return -1, refuse(kerr.InvalidRequest, "coordinators of type %d are not supported", req.CoordinatorType)
 	case s.cfg.Groups == nil:
 		s.complaints.complain(slog.LevelWarn, nil, "consumer group refused: groups are not supported, assign partitions to the consumer instead", "group.id", key)
 		return -1, refuse(kerr.UnsupportedVersion, "consumer groups are not supported")
 	}
 	return s.cfg.Groups.Find(ctx, key)
+}
+
+// refuseTransaction returns the answer at which a transactional producer stops at once, and says
+// most. No answer does that for all clients, and the version is what tells them apart.
+func (s *Server) refuseTransaction(version int16, id string) (int32, error) {
+	const why = "transactions are not supported"
+	if version == 3 { // sarama repeats this request after any error, but not InitProducerId
+		return s.backend.Node().ID, nil
+	}
+	s.complaints.complain(slog.LevelWarn, nil, "transactional producer refused: "+why, "transactional.id", id)
+	if version < 3 { // librdkafka tries again after other errors
+		return -1, refuse(kerr.TransactionalIDAuthorizationFailed, why)
+	}
+	return -1, refuse(kerr.UnsupportedVersion, why) // Java shows no message with the error above
 }

@@ -25,7 +25,7 @@ func initProducerID(_ context.Context, s *Server, req *kmsg.InitProducerIDReques
 	switch {
 	case req.TransactionalID != nil:
 		s.complaints.complain(slog.LevelWarn, nil, "transactional producer refused: transactions are not supported", "transactional.id", *req.TransactionalID)
-		resp.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code
+		resp.ErrorCode = kerr.UnsupportedVersion.Code
 	case req.ProducerID < -1 || req.ProducerEpoch < -1 || (req.ProducerID == -1) != (req.ProducerEpoch == -1):
 		resp.ErrorCode = kerr.InvalidRequest.Code
 	case req.ProducerID >= 0 && req.ProducerEpoch < math.MaxInt16:

@@ -285,7 +285,7 @@ func TestInitProducerID(t *testing.T) {
 	require.NotEqualValues(t, 77, fresh.ProducerID, "the epochs are used up")
 	require.Zero(t, fresh.ProducerEpoch)
 	require.Equal(t, kerr.InvalidRequest.Code, ask(77, -1, nil).ErrorCode)
-	require.Equal(t, kerr.TransactionalIDAuthorizationFailed.Code, ask(-1, -1, kmsg.StringPtr("tx")).ErrorCode)
+	require.Equal(t, kerr.UnsupportedVersion.Code, ask(-1, -1, kmsg.StringPtr("tx")).ErrorCode)
 }
 
 // The leader epoch and base offset of a stored batch are the backend's; its CRC covers neither.
