@@ -177,7 +177,8 @@ func (c *client) consume(ctx context.Context, op *histories.Op) error {
 		return err
 	}
 	defer func() { go ch.Close() }() // a node that is gone would hold the answer back
-	if op.F == histories.Poll {
+	// The poll of a probe knows that there is a message. An empty answer would accuse a slow node.
+	if op.F == histories.Poll && op.From != histories.Unset {
 		wait = time.After(firstWait)
 	}
 	for len(op.Msgs) < most {

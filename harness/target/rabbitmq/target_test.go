@@ -86,6 +86,15 @@ func TestAPollBeyondTheEndSkipsNothing(t *testing.T) {
 	}
 }
 
+func TestThePollOfAProbeNeverEndsEmpty(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	op := histories.New(histories.Invoke, 0, histories.Poll)
+	require.NotEqual(t, histories.OK, invoke(ctx, t, op, []string{"0 leader 1 1"}, stream()).Type)
+	op.From = 0
+	require.Equal(t, histories.OK, invoke(t.Context(), t, op, []string{"0 leader 1 1"}, stream()).Type)
+}
+
 func TestRepliesToAGet(t *testing.T) {
 	message := func(redelivered, body string) func(p *peer) {
 		return func(p *peer) { p.content(getOK+one+redelivered+"\x00\x00"+long(""), -1, body) }
