@@ -42,23 +42,27 @@ var _ Store = TopicStore{}
 
 // Coordinators implements Store.
 func (s TopicStore) Coordinators(ctx context.Context, create bool) ([]int32, error) {
-	t := catalog(s.Node.Cluster(ctx).Topics).named(Topic)
-	if t == nil && !create {
-		return nil, nil
-	}
+	t, err := s.topic(ctx, create)
 	if t == nil {
-		spec := replication.TopicSpec{Name: Topic, Partitions: s.Shards, Configs: map[string]string{"cleanup.policy": "compact"}}
-		made, _, err := s.Node.CreateTopic(ctx, spec)
-		if err != nil {
-			return nil, refuse(kerr.CoordinatorNotAvailable, "create topic %s: %v", Topic, err)
-		}
-		t = &made
+		return nil, err
 	}
 	leaders := make([]int32, len(t.Partitions))
 	for i := range leaders {
 		leaders[i] = t.Partitions[i].Leader
 	}
 	return leaders, nil
+}
+
+// topic returns Topic; nil if there is none.
+func (s TopicStore) topic(ctx context.Context, create bool) (*replication.Topic, error) {
+	if t := catalog(s.Node.Cluster(ctx).Topics).named(Topic); t != nil || !create {
+		return t, nil
+	}
+	made, _, err := s.Node.CreateTopic(ctx, replication.TopicSpec{Name: Topic, Partitions: s.Shards, Configs: map[string]string{"cleanup.policy": "compact"}})
+	if err != nil {
+		return nil, refuse(kerr.CoordinatorNotAvailable, "create topic %s: %v", Topic, err)
+	}
+	return &made, nil
 }
 
 // Open implements Store. A new leader cannot tell which of its records are committed, so it appends

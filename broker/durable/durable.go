@@ -118,10 +118,10 @@ func (f File) Load(fsys vfs.FS) (content []byte, found bool, err error) {
 	if err != nil {
 		return nil, false, fmt.Errorf("open %s: %w", f.Name, err)
 	}
-	b := make([]byte, headBytes+f.Most+1)
+	var b []byte
 	size, err := file.Size()
 	if err == nil {
-		b = b[:min(size, int64(len(b)))]
+		b = make([]byte, min(size, int64(headBytes+f.Most+1)))
 		_, err = file.ReadAt(b, 0)
 	}
 	if err = errors.Join(err, file.Close()); err == nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/assay-project/assay/broker/coordinator"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -34,21 +35,24 @@ func writer(name string) string {
 }
 
 // checkDisk refuses a disk with the data of another mode. That mode's log looks like a log without
-// its small files, or like no log at all: the node would write into it, or begin beside it.
-func (c Config) checkDisk(disk vfs.FS) error {
+// its small files, or like no log at all: the node would write into it, or begin beside it. It
+// also refuses offsets that the node would not read: groups would start anew, and may skip messages.
+func (c Config) checkDisk(disk vfs.FS, m mode) error {
 	names, err := disk.List()
 	if err != nil {
 		return fmt.Errorf("read the names of the files: %w", err)
 	}
 	mode := c.files()
-	if slices.ContainsFunc(names, func(name string) bool { return writer(name) == mode }) {
-		return nil
-	}
+	own := slices.ContainsFunc(names, func(name string) bool { return writer(name) == mode })
 	for _, name := range names {
-		if other := writer(name); other != "" {
+		if other := writer(name); other != "" && !own {
 			return fmt.Errorf("the data directory has the data of mode %s (file %s), and the configuration says mode %s: "+
 				"correct the mode, or use another directory; nothing was changed", other, name, mode)
 		}
+	}
+	if slices.Contains(names, coordinator.SideFile) && !m.limits.Consumers.Side.On {
+		return fmt.Errorf("the data directory has the offsets of consumer groups beside the log (file %s), and the configuration lacks offsets=side: "+
+			"set that, or remove the file, and the groups lose their offsets; nothing was changed", coordinator.SideFile)
 	}
 	return nil
 }

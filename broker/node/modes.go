@@ -30,6 +30,7 @@ type mode struct {
 	topic      map[string]string // what follows from them for each topic, by the names of Kafka's configs
 	limits     options.Server
 	autoCreate bool // an unknown topic is created when a client asks for it
+	acts       bool // followers serve consumers while their leader is down
 	open       func(cfg replication.Config) (replication.Broker, error)
 }
 
@@ -87,6 +88,7 @@ func (c Config) masterSlave() (mode, error) {
 	}
 	return mode{
 		values: opts.Values, limits: opts.Log.Server, topic: map[string]string{"min.insync.replicas": strconv.Itoa(opts.Copies)}, autoCreate: opts.Log.AutoCreate,
+		acts: opts.FollowerRead,
 		open: func(cfg replication.Config) (replication.Broker, error) {
 			return masterslave.Open(masterslave.Config{Config: cfg, Options: opts})
 		},

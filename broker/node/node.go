@@ -35,6 +35,7 @@ type Node struct {
 
 	broker replication.Broker
 	groups *coordinator.Coordinator
+	side   *coordinator.SideStore // nil unless offsets=side
 	server *kafka.Server
 	http   *http.Server // nil without metrics
 	wg     sync.WaitGroup
@@ -63,16 +64,20 @@ func New(cfg Config, env Env) (*Node, error) {
 		n.logger = slog.New(slog.DiscardHandler)
 	}
 	n.logger = n.logger.With("node", cfg.ID)
-	if err := cfg.checkDisk(env.FS); err != nil {
+	if err := cfg.checkDisk(env.FS, m); err != nil {
 		return nil, fmt.Errorf("node %d: %w", cfg.ID, err)
 	}
 	n.metrics = newMetrics(cfg.ID, n.State, func() kafka.Stats { return n.server.Stats() })
+	guest := n.guest()
 	n.broker, err = m.open(replication.Config{
 		Cluster: cfg.Cluster, Node: cfg.ID, Members: cfg.Nodes, FS: env.FS, Dial: env.Dial,
-		Rand: split(env.Rand), Logger: n.logger, Observer: n.metrics, Events: env.Events,
+		Rand: split(env.Rand), Logger: n.logger, Observer: n.metrics, Events: env.Events, Guest: guest,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("node %d: %w", cfg.ID, err)
+	}
+	if err := n.openSide(guest); err != nil {
+		return nil, fmt.Errorf("node %d: %w", cfg.ID, errors.Join(err, n.broker.Close()))
 	}
 	server := kafka.Config{
 		MaxConnections: env.Connections, MaxPartitions: partitions.MaxPartitions, AutoCreateTopics: m.autoCreate, Rand: split(env.Rand), Records: n.records,
@@ -165,6 +170,9 @@ func (n *Node) Stop(ctx context.Context) error {
 		n.logger.Info("node stops")
 		errs = append(errs, n.server.Close())
 		n.groups.Close()
+		if n.side != nil {
+			errs = append(errs, n.side.Close())
+		}
 		if n.http != nil {
 			if err := n.http.Shutdown(ctx); err != nil {
 				errs = append(errs, err, n.http.Close())

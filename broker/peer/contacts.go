@@ -126,16 +126,16 @@ func (p *Port) Note(node int32, at Contact) { p.contacts.note(node, "", at) }
 // errUnknown is returned for a node without any address.
 var errUnknown = errors.New("no address is known: it is not in this node's list of nodes")
 
-// open opens a connection to a node, wherever it is.
-func (p *Port) open(ctx context.Context, node int32, disk, logged string) (*Conn, error) {
+// open opens a connection to the node that h names, wherever it is. It fills in the rest of h.
+func (p *Port) open(ctx context.Context, h Hello, logged string) (*Conn, error) {
 	if p.cfg.Runs.older() {
 		return nil, ErrOlder
 	}
+	node := h.To
+	h.Cluster, h.From, h.FromDisk, h.At = p.cfg.Cluster, p.cfg.Node, p.cfg.Disk, p.cfg.Nodes[p.cfg.Node]
 	err := fmt.Errorf("node %d: %w", node, errUnknown)
-	for _, addr := range p.contacts.find(node, disk, logged) {
-		r := Remote{Addr: addr, Dial: p.cfg.Dial, Hello: Hello{
-			Cluster: p.cfg.Cluster, From: p.cfg.Node, To: node, FromDisk: p.cfg.Disk, ToDisk: disk, At: p.cfg.Nodes[p.cfg.Node],
-		}}
+	for _, addr := range p.contacts.find(node, h.ToDisk, logged) {
+		r := Remote{Addr: addr, Dial: p.cfg.Dial, Hello: h}
 		p.cfg.Runs.greet(&r.Hello)
 		var c *Conn
 		if c, err = r.Open(ctx); err == nil {

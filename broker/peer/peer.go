@@ -43,6 +43,7 @@ type Hello struct {
 	// the disk that should answer; see Runs.
 	Runs  []int64 `json:"runs,omitempty"`
 	Knows int64   `json:"knows,omitempty"`
+	Guest bool    `json:"guest,omitempty"` // the connection is for the port's Guest
 }
 
 // Types of messages. Protocols on top use Protocol and above.

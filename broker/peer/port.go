@@ -36,6 +36,7 @@ type Config struct {
 	// Serve serves an accepted connection until it ends or breaks the protocol. Each connection has
 	// a goroutine of its own for it.
 	Serve func(c *Conn) error
+	Guest *Guest // may be nil
 }
 
 // Port manages all of a node's connections with others, in both directions. New makes it.
@@ -57,6 +58,9 @@ type Port struct {
 func New(cfg Config) *Port {
 	p := &Port{cfg: cfg, contacts: newContacts(&cfg), conns: make(map[*Conn]struct{})}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
+	if cfg.Guest != nil {
+		cfg.Guest.port = p
+	}
 	return p
 }
 
@@ -133,6 +137,9 @@ func (p *Port) serve(c *Conn) error {
 	if c.Cluster != "" {
 		p.contacts.note(c.From, c.FromDisk, c.At)
 	}
+	if c.Guest {
+		return p.serveGuest(c)
+	}
 	return p.cfg.Serve(c)
 }
 
@@ -179,7 +186,7 @@ func (p *Port) Dial(ctx context.Context, node int32, addr string) (*Conn, error)
 
 // DialDisk is like Dial, but fails if the node has another disk.
 func (p *Port) DialDisk(ctx context.Context, node int32, disk, addr string) (*Conn, error) {
-	c, err := p.open(ctx, node, disk, addr)
+	c, err := p.open(ctx, Hello{To: node, ToDisk: disk}, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +199,7 @@ func (p *Port) DialDisk(ctx context.Context, node int32, disk, addr string) (*Co
 // Call sends a request to another node, like Remote.Call. It finds the node like Dial. If another
 // node has answered, and refused, the error matches ErrUnsent, too.
 func (p *Port) Call(ctx context.Context, node int32, addr string, request, response any) error {
-	err := call(ctx, func(ctx context.Context) (*Conn, error) { return p.open(ctx, node, "", addr) }, request, response)
+	err := call(ctx, func(ctx context.Context) (*Conn, error) { return p.open(ctx, Hello{To: node}, addr) }, request, response)
 	if errors.Is(err, ErrRefused) {
 		return fmt.Errorf("%w: %w", ErrUnsent, err)
 	}

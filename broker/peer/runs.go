@@ -176,7 +176,7 @@ const (
 func (p *Port) announce(node int32) {
 	for gap := announceGap; ; gap = min(2*gap, announceMost) {
 		ctx, cancel := context.WithTimeout(p.ctx, CallTimeout)
-		c, err := p.open(ctx, node, "", "")
+		c, err := p.open(ctx, Hello{To: node}, "")
 		cancel()
 		if err == nil {
 			_ = c.Close() // the greeting was sent

@@ -21,7 +21,7 @@ import (
 )
 
 // Config configures a node's part in replication, except for the options of its mode. Everything
-// but Observer and Events must be set.
+// but Observer, Events and Guest must be set.
 type Config struct {
 	Cluster  string
 	Node     int32
@@ -32,6 +32,7 @@ type Config struct {
 	Logger   *slog.Logger
 	Observer Observer    // may be nil
 	Events   events.Sink // is told what the node does; may be nil
+	Guest    *peer.Guest // shares the node's port for peers; may be nil
 }
 
 // Member is a node of the cluster, as the others see it.

@@ -157,7 +157,7 @@ func Open(cfg Config) (*Broker, error) {
 	})
 	b.port = peer.New(peer.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, Disk: disk, Most: connsPerPeer*len(cfg.Members) + adminConns, Dial: cfg.Dial, Nodes: replication.Contacts(cfg.Members), Runs: runs,
-		Logger: cfg.Logger, Serve: b.serve,
+		Logger: cfg.Logger, Serve: b.serve, Guest: cfg.Guest,
 	})
 	return b, nil
 }

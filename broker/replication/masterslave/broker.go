@@ -135,7 +135,10 @@ func Open(cfg Config) (*Broker, error) {
 		Group: b.self.Group, Groups: b.opts.Groups, Usual: b.opts.Log.DefaultPartitions, Cluster: topicLog{b}, Log: topicLog{b}, Leads: b.leads,
 	}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
-	b.port = peer.New(peer.Config{Cluster: cfg.Cluster, Node: cfg.Node, Most: b.maxPeerConns(), Dial: cfg.Dial, Nodes: replication.Contacts(cfg.Members), Logger: cfg.Logger, Serve: b.servePeer})
+	b.port = peer.New(peer.Config{
+		Cluster: cfg.Cluster, Node: cfg.Node, Most: b.maxPeerConns(), Dial: cfg.Dial, Nodes: replication.Contacts(cfg.Members),
+		Logger: cfg.Logger, Serve: b.servePeer, Guest: cfg.Guest,
+	})
 	b.publish()
 	return b, nil
 }

@@ -17,6 +17,7 @@ type Consumers struct {
 	Retention                 time.Duration // of offsets that nobody uses
 	RetentionCheck            time.Duration // between two searches for such offsets
 	Shards                    int32         // partitions of the internal topic
+	Side                      Side          // only Reader.Log reads it
 }
 
 // Names of these options.

@@ -3,6 +3,7 @@ package options
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -42,7 +43,7 @@ func (r *Reader) Checkpoint() int64 { return int64(r.Number(Checkpoint().Name, 1
 
 // LogTable describes these options.
 func LogTable() []Option {
-	return append(ServerTable(), []Option{
+	return slices.Concat(ServerTable(), sideTable(), []Option{
 		{Name: "auto.create.topics.enable", Default: "true", Allowed: "true or false", Doc: "create a topic when a client asks for an unknown one"},
 		Checkpoint(),
 		{Name: "groups", Default: "1", Allowed: "at least 1", Doc: "replication groups; partition p of a topic belongs to group p mod groups"},
@@ -50,13 +51,15 @@ func LogTable() []Option {
 		{Name: "retention.bytes", Default: "-1", Allowed: "-1 to 9223372036854775807", Doc: "bytes of a group's log that are kept at least; older segments are removed, whatever their topic; -1: keep everything"},
 		{Name: "retention.ms", Default: "-1", Allowed: "-1 to 9223372036854", Doc: "age after which a segment of a group's log is removed, whatever its topic, since its last append; -1: never"},
 		{Name: "segment.bytes", Default: strconv.Itoa(defaultSegment), Allowed: fmt.Sprintf("%d to %d", leastSegment, mostSegment), Doc: "size of a log file in bytes, after which a new one begins; a batch is never split"},
-	}...)
+	})
 }
 
 // Log reads these options.
 func (r *Reader) Log() Log {
+	server := r.Server()
+	server.Consumers.Side = r.side()
 	return Log{
-		Server:            r.Server(),
+		Server:            server,
 		Groups:            int32(r.Number("groups", 1, 1<<15)),
 		DefaultPartitions: int32(r.Number("partitions", 1, partitions.MaxPartitions)),
 		AutoCreate:        r.Bool("auto.create.topics.enable"),

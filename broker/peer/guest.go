@@ -1,0 +1,37 @@
+package peer
+
+import (
+	"context"
+	"fmt"
+)
+
+// Guest is a protocol that shares a port with that of its owner. Its connections say so in their
+// Hello, so the owner never sees them.
+type Guest struct {
+	// Serve is Config.Serve for the guest's connections.
+	Serve func(c *Conn) error
+
+	port *Port // set by New
+}
+
+// Talk opens a connection to another node's guest, calls f with it, and closes it. ctx bounds only
+// the dial. The guest must have been given to New.
+func (g *Guest) Talk(ctx context.Context, node int32, f func(c *Conn) error) error {
+	c, err := g.port.open(ctx, Hello{To: node, Guest: true}, "")
+	if err != nil {
+		return err
+	}
+	if !g.port.keep(c) {
+		return errClosed
+	}
+	defer g.port.Drop(c)
+	return f(c)
+}
+
+// serveGuest serves a connection that is meant for a guest.
+func (p *Port) serveGuest(c *Conn) error {
+	if p.cfg.Guest == nil {
+		return p.refuse(c, fmt.Sprintf("node %d has other options than node %d; configure all alike", p.cfg.Node, c.From))
+	}
+	return p.cfg.Guest.Serve(c)
+}
