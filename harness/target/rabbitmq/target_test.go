@@ -132,7 +132,7 @@ func TestAPollWithoutAnOffsetStartsAtTheBeginning(t *testing.T) {
 	asked := make(chan string, 1)
 	got := invoke(t.Context(), t, histories.New(histories.Invoke, 0, histories.Poll), []string{"0 leader 1 1"}, func(p *peer) {
 		asked <- p.request
-		stream()(p)
+		stream(body(7))(p)
 	})
 	require.Equal(t, histories.OK, got.Type)
 	require.Contains(t, <-asked, "x-stream-offsetl"+number(0))
