@@ -29,10 +29,11 @@ test: build
 	$(RACE) -p 4 -skip '^TestReal' $$($(GO) list ./... | grep -vE '/($(PLAIN))(/|$$)')
 	$(GO) test -p 3 -timeout 20m $(LONG) $$($(GO) list ./... | grep -E '/(broker|$(PLAIN))(/|$$)')
 	cd ci/kubernetes && $(GO) test ./...
-	$(GO) test -p 2 -run '^TestReal' ./harness/target/kafka ./harness/target/rocketmq
+	$(GO) test -p 2 -run '^TestReal' -skip '^TestRealGroup' ./harness/target/kafka ./harness/target/rocketmq
 	@ci/untested.sh
 
-# Every real system, once with a setting that loses messages. Redis and RabbitMQ have to be installed.
+# Every real system, once with a setting that loses messages, and consumer groups.
+# Redis and RabbitMQ have to be installed.
 systems:
 	$(GO) test -count=1 -p 2 -v -run '^TestReal' ./harness/target/...
 

@@ -4,7 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/internal/realtest"
 	"github.com/assay-project/assay/harness/target/kafka"
 )
@@ -17,4 +21,13 @@ func TestRealKafkaLosesWithOneAck(t *testing.T) {
 	sys.Spec.Time, sys.Spec.Clients = 12*time.Second, 60
 	sys.Plan("testdata/leader-alone.yaml")
 	sys.Loses(checker.LostWrite, 1, map[string]string{"acks": "ladder", "min.insync.replicas": "2", "topics": "1", "segment.ms": "600000"})
+}
+
+func TestRealGroupOutlivesItsCoordinator(t *testing.T) {
+	sys := realtest.Need(t, kafka.Target())
+	sys.Spec.Workload, sys.Spec.Time, sys.Spec.Rate = "group", 30*time.Second, 40
+	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "kill:coordinator", At: 12 * time.Second, For: time.Second}}}
+	for _, protocol := range []string{"eager", "consumer"} {
+		require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"min.insync.replicas": "2", "protocol": protocol}).Exit, protocol)
+	}
 }
