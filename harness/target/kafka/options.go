@@ -64,7 +64,7 @@ func options() []harness.Option {
 			Doc: "producers number their batches, and every second one sends again what got no answer; needs acks=all, and is off without it",
 		},
 		{Name: optFlush, Default: neverFlush, Allowed: "1 or more", Swarm: []string{neverFlush, neverFlush, "1"}, Doc: "a replica syncs its log after this many messages"},
-		{Name: optGroupSession, Default: "6000", Allowed: "100 to 60000", Doc: "until a silent member leaves its group, with any protocol; Kafka's default is 45000"},
+		{Name: optGroupSession, Default: "3000", Allowed: "100 to 60000", Doc: "until a silent member leaves its group, with any protocol; Kafka's default is 45000"},
 		{Name: optLinger, Default: "0", Allowed: "0 to 200", Doc: "how long a producer waits for batches of other partitions"},
 		{Name: optInSync, Default: "1", Allowed: "1 to " + optReplicas, Swarm: []string{"1", "2", "2"}, Doc: "with fewer replicas in sync, acks=all is refused"},
 		{
