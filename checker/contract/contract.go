@@ -73,6 +73,8 @@ type Offsets struct {
 	// InLog: offsets and members are messages with acks=all in a topic of the system. Where those may
 	// be lost, offset-regress, two-owners and stale-commit are permitted.
 	InLog bool
+	// Log is Promise.Permitted for those messages, if producers may ask for less. nil: the same.
+	Log Rule
 	// Retention is how long the offsets of a group without members are kept. 0: longer than any run.
 	Retention time.Duration
 	// Silences reports whether the group may go unserved while a fault is on; nil: always.
@@ -89,13 +91,13 @@ type Retention struct {
 
 // Terms is the part of a promise that checkers need, after what happened.
 type Terms struct {
-	Groups      int           // see Promise
-	Copies      int           // see Promise
-	NoAcks      bool          // see Promise
-	AckersServe bool          // see Promise
-	Replaces    time.Duration // see Promise
-	Offsets     Offsets       // see Promise
-	LinearReads bool          // reads under load are linearizable, except during TwoLeaders
+	Groups       int           // see Promise
+	Copies       int           // see Promise
+	NoAcks       bool          // see Promise
+	AckersServe  bool          // see Promise
+	Replaces     time.Duration // see Promise
+	KeepsOffsets time.Duration // see Offsets.Retention
+	LinearReads  bool          // reads under load are linearizable, except during TwoLeaders
 	// TwoLeaders is where and when two leaders may have served reads at a time.
 	TwoLeaders []Span
 	// Silence returns when a partition may acknowledge nothing. nil: whenever a fault is on.
@@ -119,7 +121,7 @@ func (t *Terms) OneLeader(part int32, call, done int64) bool {
 // After returns the terms of the promise after what happened.
 func (p Promise) After(f Facts) (Contract, Terms) {
 	t := Terms{Groups: p.Groups, Copies: p.Copies, NoAcks: p.NoAcks, AckersServe: p.AckersServe, Replaces: p.Replaces, LinearReads: p.LinearReads != nil && p.LinearReads(f)}
-	if t.Offsets = p.Offsets; p.TwoLeaders != nil {
+	if t.KeepsOffsets = p.Offsets.Retention; p.TwoLeaders != nil {
 		t.TwoLeaders = p.TwoLeaders(f)
 	}
 	var k Contract

@@ -125,7 +125,7 @@ func (s *script) with(words []string) {
 	case "two-leaders":
 		s.terms.TwoLeaders = contract.Always()
 	case "retention":
-		s.terms.Offsets.Retention = time.Minute
+		s.terms.KeepsOffsets = time.Minute
 	case "fault":
 		s.terms.Unserved = append(s.terms.Unserved, contract.Span{From: int64(s.duration(words[1])), Until: int64(s.duration(words[2]))})
 	default:

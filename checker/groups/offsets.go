@@ -105,7 +105,7 @@ func overwrites(c, newer *commit) bool {
 // excused reports whether a fetch may lack a commit: the offset has expired, or a coordinator
 // answered that did not know of its successor.
 func (k *check) excused(f *act, lacks *commit) bool {
-	if keep := int64(k.terms.Offsets.Retention); keep > 0 && offsetOf(f) == 0 && f.done.Time > lacks.inv.Time+keep && !k.peopled(lacks.inv.Time+keep, f.done.Time) {
+	if keep := int64(k.terms.KeepsOffsets); keep > 0 && offsetOf(f) == 0 && f.done.Time > lacks.inv.Time+keep && !k.peopled(lacks.inv.Time+keep, f.done.Time) {
 		return true
 	}
 	two := false

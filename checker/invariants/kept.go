@@ -27,6 +27,8 @@ const (
 // Losses says how a configuration may lose a message while a disk still has it.
 type Losses struct {
 	Exposure Exposure
+	// Commits is Exposure for the offsets of consumer groups, which no producer's acks decide.
+	Commits Exposure
 	// Chosen recognizes a leader that an operator forced, or that was elected uncleanly.
 	Chosen Chooser
 	// Unaware recognizes a leader that cannot know what a fault took from it, or from its voters.

@@ -143,3 +143,23 @@ func TestMissedAndBack(t *testing.T) {
 	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Promised, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
 	verdict{allowed: "did not have its copies yet"}.require(t, invariants.New(f.events, rule).Check(t.Context(), f.ops))
 }
+
+// The offsets of groups are no partition of the history, and what producers ask for does not expose
+// them.
+func TestLossesOfOffsets(t *testing.T) {
+	f := run()
+	f.entry("n1", histories.NodeEvent{Epoch: 3, Makes: 8, Name: "__consumer_offsets"})
+	f.entry("n1", histories.NodeEvent{Epoch: 3, Topic: 8})
+	f.log(histories.New(histories.Invoke, 0, histories.Final))
+	f.healed(histories.HarmNone, "n1")
+	f.lead(4, "n2")
+	allowed := func(l invariants.Losses) []checker.Loss {
+		l.Chosen, l.Unaware = invariants.ForcedPromote(), invariants.LeadsOn(both, false)
+		return invariants.New(f.events, invariants.Kept(l)).Check(t.Context(), f.ops).Losses
+	}
+	require.Empty(t, allowed(invariants.Losses{Exposure: invariants.Promised}))
+	got := allowed(invariants.Losses{Commits: invariants.Shown})
+	require.Len(t, got, 1)
+	require.True(t, got[0].Offsets)
+	require.Nil(t, got[0].Parts)
+}

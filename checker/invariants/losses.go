@@ -14,8 +14,11 @@ import (
 
 // This file lists the losses that Kept allows, for the judge.
 
-// offsetsTopic has the offsets and members of consumer groups. No op of a history names it.
-const offsetsTopic = "__consumer_offsets"
+// hasOffsets reports whether a topic has the offsets and members of consumer groups. No op of a
+// history names it.
+func (s *state) hasOffsets(topic uint64) bool {
+	return slices.ContainsFunc(s.topics, func(t *histories.NodeEvent) bool { return t.Makes == topic && t.Name == "__consumer_offsets" })
+}
 
 // ended notes the losses that show only at the end: a topic that was made again, and entries that
 // never had their copies.
@@ -25,12 +28,16 @@ func (l *Losses) ended(s *state, g *group) {
 	}
 	whole := l.replaced(s, g)
 	for _, x := range g.entries {
+		exposure := l.Exposure
+		if s.hasOffsets(x.Topic) {
+			exposure = l.Commits
+		}
 		switch {
 		case whole != "":
 			s.lose(g, x, checker.Loss{Why: whole, At: g.active, Full: true})
-		case l.Exposure != Hidden && (x.missed || !x.copied && !g.latest.node.had(x)) && x.term != nil && s.disturbed(x):
+		case exposure != Hidden && (x.missed || !x.copied && !g.latest.node.had(x)) && x.term != nil && s.disturbed(x):
 			why := "the message did not have its copies yet, and a later leader lacked it"
-			s.lose(g, x, checker.Loss{Why: why, At: x.term.next, Full: l.Exposure != Shown})
+			s.lose(g, x, checker.Loss{Why: why, At: x.term.next, Full: exposure != Shown})
 		}
 	}
 }
@@ -119,7 +126,7 @@ func (s *state) allowed(run *recorded.Run) []checker.Loss {
 	for key, l := range s.losses {
 		if i := slices.IndexFunc(s.topics, func(t *histories.NodeEvent) bool { return t.Makes == key.partition.topic }); i >= 0 {
 			of := firsts[s.topics[i].Name]
-			if l.Offsets = s.topics[i].Name == offsetsTopic; of == nil && !l.Offsets {
+			if l.Offsets = s.hasOffsets(key.partition.topic); of == nil && !l.Offsets {
 				of = firsts[""] // the run has one topic
 			}
 			for _, first := range slices.Sorted(maps.Keys(of)) {

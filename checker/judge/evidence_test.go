@@ -216,10 +216,10 @@ func TestRulesGetTheTerms(t *testing.T) {
 		}})
 		require.NotNil(t, got.Silence)
 		require.NotEmpty(t, got.Unserved, "the leader was struck")
-		got.Silence, got.Offsets.Silences, got.Unserved = nil, nil, nil // functions cannot be compared
+		got.Silence, got.Unserved = nil, nil // functions cannot be compared
 		return got
 	}
-	require.Equal(t, contract.Terms{Groups: 1, Copies: 2, AckersServe: true, LinearReads: true, Offsets: contract.Offsets{InLog: true}}, terms(good().h))
+	require.Equal(t, contract.Terms{Groups: 1, Copies: 2, AckersServe: true, LinearReads: true}, terms(good().h))
 	require.Len(t, terms(torn().h).TwoLeaders, 1, "after a promote")
 }
 

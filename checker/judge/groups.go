@@ -16,11 +16,17 @@ func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (boo
 	}
 	// The group's state need not be where the partition is.
 	anywhere := contract.Case{Group: contract.AnyGroup, Began: first, Seen: c.Seen}
+	log := *p
+	log.contract = &p.offsets
 	if class == checker.StuckGroup {
-		if ok, why := p.covers(checker.Stall, anywhere); ok {
-			return true, why
+		for _, of := range []*permits{p, &log} {
+			for _, silent := range []checker.Class{checker.Stall, checker.Unseen} { // or no acknowledgement is as promised
+				if ok, why := of.covers(silent, anywhere); ok {
+					return true, why
+				}
+			}
 		}
-		return p.covers(checker.Unseen, anywhere) // no acknowledgement is as promised
+		return false, ""
 	}
 	if class == checker.Reprocessed {
 		c.Began = first
@@ -32,7 +38,7 @@ func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (boo
 		return false, ""
 	}
 	anywhere.Ack = contract.AckFull
-	ok, why := p.lostOffsets(a, anywhere)
+	ok, why := log.lostOffsets(a, anywhere)
 	if ok {
 		why = p.following() + why
 	}

@@ -30,6 +30,9 @@ func TestGroupFollowsTheLossOfItsOffsets(t *testing.T) {
 		require.False(t, ruled(loses, []checker.Loss{{From: 4e6, Until: 5e6, Last: 9}}, a), "only messages were lost")
 		require.False(t, ruled(loses, []checker.Loss{{Offsets: true, From: 1e6, Until: 2e6}}, a), "what was lost is older")
 	}
+	stronger := loses
+	stronger.Offsets.Log = contract.All()
+	require.False(t, ruled(stronger, nil, anomaly(checker.OffsetRegress, nil, []int64{2, 4})), "only what producers ask for may be lost")
 	require.False(t, ruled(loses, nil, anomaly(checker.PhantomOffset, nil, []int64{2})))
 	lost := anomaly(checker.LostWrite, []int64{12}, []int64{2})
 	require.False(t, ruled(inLog, []checker.Loss{{Offsets: true, Full: true, Until: 1e9, Last: 9}}, lost), "lost offsets excuse no message")

@@ -20,6 +20,7 @@ type permits struct {
 	run      *recorded.Run
 	promise  *contract.Promise
 	contract *contract.Contract
+	offsets  contract.Contract               // of the log that has the offsets of consumer groups
 	doubts   *contract.Contract              // permits too; nil unless the question is what is in doubt
 	load     func(a *checker.Anomaly) string // see Rules.Permits
 	losses   []checker.Loss                  // nil: the contract decides about them
@@ -37,6 +38,9 @@ func newPermits(run *recorded.Run, promise *contract.Promise, j *Judgement) *per
 		if losses := j.Report.Results[i].Result.Losses; losses != nil {
 			p.losses = losses
 		}
+	}
+	if p.offsets = j.Contract; promise.Offsets.Log != nil {
+		p.offsets, _ = contract.Promise{Permitted: promise.Offsets.Log}.After(contract.FactsOf(run.Events))
 	}
 	p.refused = p.refusals(j.Report.Anomalies())
 	return p

@@ -255,11 +255,20 @@ func (c Config) Promise() contract.Promise {
 	}
 }
 
-// offsets returns what is promised of consumer groups. Their coordinator writes with acks=all,
-// whatever producers ask for.
-func (c Config) offsets() contract.Offsets {
-	c.Acks = "all"
-	return contract.Offsets{InLog: true, Retention: time.Duration(c.OffsetMinutes) * time.Minute, Silences: c.silences}
+// committing returns the configuration as the coordinator of a consumer group sees it. That writes
+// with acks=all, whatever producers ask for, and shows nothing before it is acknowledged.
+func (c Config) committing() *Config {
+	if c.Alone && c.Visible == Appended { // the leader waits for nobody
+		return &c
+	}
+	c.Acks, c.Ladder, c.Visible = "all", false, Replicated
+	return &c
+}
+
+// offsets returns what is promised of consumer groups.
+func (c *Config) offsets() contract.Offsets {
+	log := c.committing()
+	return contract.Offsets{InLog: true, Log: log.permits, Silences: log.silences, Retention: time.Duration(c.OffsetMinutes) * time.Minute}
 }
 
 // replaces is how long it may take to replace a dead leader, or to stop waiting for a dead

@@ -24,7 +24,7 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 	copies := invariants.Copies{Nodes: c.storedCopies(), Durable: c.Flush == Sync, Leader: c.Flush == Leader, Alone: c.OnTimeout == Degrade}
 	// Without flush=sync, a leader goes on after a power loss without its unflushed data.
 	lossy := c.Flush != Sync
-	losses := invariants.Losses{Exposure: c.exposure(), Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(copies, lossy)}
+	losses := invariants.Losses{Exposure: c.exposure(), Commits: c.committing().exposure(), Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(copies, lossy)}
 	rules := []invariants.Rule{
 		invariants.OneLeader(c.names), invariants.Promise(), invariants.EqualLogs(lossy), invariants.Committed(copies), invariants.Kept(losses), invariants.Best(),
 		invariants.Failed(), invariants.Producers(), invariants.Restart(), invariants.Acknowledged(), invariants.Offsets(), invariants.Cut(),
@@ -72,7 +72,7 @@ func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
 	if c.Eligible {
 		eligible = c.inSync()
 	}
-	losses := invariants.Losses{Exposure: c.exposure(), Chosen: invariants.OutOfSync(c.Unclean), Unaware: invariants.LastInSync(!durable, eligible)}
+	losses := invariants.Losses{Exposure: c.exposure(), Commits: c.committing().exposure(), Chosen: invariants.OutOfSync(c.Unclean), Unaware: invariants.LastInSync(!durable, eligible)}
 	for id := 1; id <= c.Nodes+c.Controllers; id++ {
 		if name := "n" + strconv.Itoa(id); c.decides(name) {
 			losses.Controllers = append(losses.Controllers, name)
