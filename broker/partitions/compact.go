@@ -43,7 +43,8 @@ const (
 	retryMS = 60_000
 )
 
-var errTooMuch = fmt.Errorf("the records that must stay have more than %d bytes", MaxKept)
+// ErrTooMuch is returned when the records to keep do not fit MaxKept.
+var ErrTooMuch = fmt.Errorf("the records that must stay have more than %d bytes", MaxKept)
 
 // Compaction has a topic's settings, as Kafka's cleaner uses them. Times are in ms.
 type Compaction struct {
@@ -167,7 +168,7 @@ func (k kept) extended(p *Index, entries []Entry, c *Compaction, s Source) (kept
 			b.data = bytes.Clone(b.data) // or it would hold all that was read
 		}
 		if k.batches, k.bytes = append(k.batches, b), k.bytes+int64(len(b.data)); k.bytes > MaxKept {
-			return k, errTooMuch
+			return k, ErrTooMuch
 		}
 	}
 	slices.Reverse(k.batches)
@@ -219,7 +220,7 @@ type Cargo struct {
 
 // Carry prepares the image with which a log begins at a position. m has seen the frames before
 // that. It forgets their batches, except for the cargo, which Image then includes. The readers of
-// the cargo no longer need those frames either.
+// the cargo no longer need those frames either. After an error, m is of no use.
 func (m *Machine) Carry(position int64, cargo []Cargo, s Source) error {
 	carried, total := make(map[*Index]bool), int64(0)
 	for _, c := range cargo {
@@ -227,18 +228,14 @@ func (m *Machine) Carry(position int64, cargo []Cargo, s Source) error {
 		if p == nil || p.removeTo(c.Start) != nil || p.start == p.next {
 			continue // its records begin later
 		}
-		for p.kept.end < p.next {
-			k, err := p.kept.extended(p, p.Batches(max(p.start, p.kept.end), p.next, stepBytes), c.Compaction, s)
-			if err == nil && total+k.bytes > MaxKept {
-				err = errTooMuch
-			}
-			if err != nil {
-				return fmt.Errorf("keep the records of %s-%d: %w", p.Name, p.Number, err)
-			}
-			p.kept = k
+		err := p.carry(c, s)
+		if total += p.kept.bytes; err == nil && total > MaxKept {
+			err = ErrTooMuch
 		}
-		p.index, p.carried = index{}, p.next
-		carried[p], total = true, total+p.kept.bytes
+		if err != nil {
+			return fmt.Errorf("keep the records of %s-%d: %w", p.Name, p.Number, err)
+		}
+		carried[p] = true
 		c.Part.keep(p.kept, false)
 	}
 	m.removed, m.carries = max(m.removed, position), len(carried) > 0
@@ -249,6 +246,20 @@ func (m *Machine) Carry(position int64, cargo []Cargo, s Source) error {
 		}
 	}
 	return nil
+}
+
+// carry replaces all batches by kept ones. Nobody else knows p.
+func (p *Index) carry(c Cargo, s Source) (err error) {
+	c.Part.mu.RLock()
+	if c.Compaction != nil && c.Part.start == c.Start && c.Part.kept.end == p.next {
+		p.kept = c.Part.kept // Compact has seen just these batches
+	}
+	c.Part.mu.RUnlock()
+	for p.kept.end < p.next && err == nil {
+		p.kept, err = p.kept.extended(p, p.Batches(max(p.start, p.kept.end), p.next, stepBytes), c.Compaction, s)
+	}
+	p.index, p.carried = index{}, p.next
+	return err
 }
 
 // Adopt takes the records that the start of m's log carries. Call it once that start is durable, and

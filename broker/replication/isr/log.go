@@ -183,7 +183,7 @@ func (r *replica) retain(now time.Time) {
 			r.b.logger.Warn("cannot begin a new segment", "partition", r.partition, "err", err)
 		}
 	}
-	if to := r.log.Trimmable(func(c commitlog.Closed) bool { return c.End > needed }); to != r.log.Start() {
+	if to := r.log.Trimmable(func(c commitlog.Closed) bool { return c.End > needed }); to != r.log.Start() && to != r.tooMuch {
 		r.trim(to)
 	}
 }
@@ -208,6 +208,9 @@ func (r *replica) trim(to commitlog.Boundary) {
 	case errors.Is(err, commitlog.ErrCorrupt), errors.Is(err, commitlog.ErrFailed):
 		r.b.fail("remove old segments", err)
 	default:
+		if errors.Is(err, partitions.ErrTooMuch) {
+			r.tooMuch = to
+		}
 		r.b.logger.Warn("cannot remove old segments", "partition", r.partition, "before", to.Position, "err", err)
 	}
 }

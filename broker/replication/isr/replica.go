@@ -43,8 +43,9 @@ type replica struct {
 	// another role. It guards log itself, and what feeds the machine.
 	writer  chan struct{}
 	log     *commitlog.Log
-	readers watch.Group // consumers that wait for more to be committed, or for another role
-	copiers watch.Group // followers that wait for more
+	tooMuch commitlog.Boundary // the log cannot begin there: it would carry too much
+	readers watch.Group        // consumers that wait for more to be committed, or for another role
+	copiers watch.Group        // followers that wait for more
 
 	mu         sync.Mutex // guards what follows; held for in-memory work only
 	machine    *partitions.Machine

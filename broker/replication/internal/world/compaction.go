@@ -26,11 +26,15 @@ func Compaction(t *testing.T, m Mode) {
 		t.Run(name, func(t *testing.T) { m.Run(t, c, uint64(seed), func(w *World) { f(w.ledger()) }) })
 	}
 	run("uncommitted", c, 1, (*ledger).uncommitted)
-	run("policies", c, 1, (*ledger).policies)
-	run("retention", Case{Nodes: c.Nodes, Options: With(c.Options, "retention.bytes", "8192")}, 1, (*ledger).retained)
 	for seed := range trials.Seeds(2) {
 		run("random/"+strconv.Itoa(seed), c, seed, (*ledger).random)
 	}
+	if trials.Fewer > 1 {
+		t.Log("with the race detector, only uncommitted and random run: they take the same steps as the others")
+		return
+	}
+	run("policies", c, 1, (*ledger).policies)
+	run("retention", Case{Nodes: c.Nodes, Options: With(c.Options, "retention.bytes", "8192")}, 1, (*ledger).retained)
 	for name, behind := range map[string]bool{"crash while it removes segments": false, "crash while it copies the start": true} {
 		for seed := range trials.Seeds(4) {
 			left := (seed + 1) * 7 % mostChanges
@@ -122,7 +126,7 @@ func (l *ledger) policies() {
 
 // random writes between crashes, splits and lost disks. A node may be away for several compactions.
 func (l *ledger) random() {
-	for range 10 {
+	for range 12 / trials.Fewer {
 		id, away := l.All()[l.rng.IntN(len(l.Members))], func() {
 			for range l.rng.IntN(4) {
 				l.write(1 + l.rng.IntN(20))
