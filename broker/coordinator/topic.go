@@ -17,7 +17,7 @@ import (
 )
 
 // Topic is the internal topic that has the records of groups. Clients may only read it.
-const Topic = "__consumer_offsets"
+const Topic = replication.GroupsTopic
 
 // ErrRefused is returned (wrapped) by Log.Append when nothing was stored.
 var ErrRefused = errors.New("nothing was stored")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"syscall"
 )
 
 // Contact says where a node is reached.
@@ -118,6 +119,14 @@ func (p *Port) Contact(node int32) (Contact, bool) {
 	}
 	c, ok := p.contacts.configured[node]
 	return c, ok
+}
+
+// Down reports whether a node refused the last connection to it: its machine runs, and its process
+// does not. A node that is silent may be cut off from this one alone, so it does not count.
+func (p *Port) Down(node int32) bool {
+	p.contacts.mu.Lock()
+	defer p.contacts.mu.Unlock()
+	return errors.Is(p.contacts.errs[node], syscall.ECONNREFUSED)
 }
 
 // Note remembers where a node is, as the node has told others.

@@ -123,12 +123,15 @@ type TopicSpec struct {
 	Replicas [][]int32 // of each new partition, the preferred leader first; nil: the broker chooses
 }
 
+// GroupsTopic is the internal topic of consumer groups. It exists once a cluster has had one.
+const GroupsTopic = "__consumer_offsets"
+
 // Cluster is a snapshot. The caller must not change it.
 type Cluster struct {
 	Controller int32 // the node that decides about topics; -1: not known
-	// Fenced are the nodes that the controllers count as down, or that were never up. Only mode isr
-	// has them. In other modes a node cannot know whom clients reach, so it names a leader, up or
-	// not, until another one leads.
+	// Fenced are the nodes that the controllers count as down, or that were never up. Other modes
+	// have no controllers, and name only nodes that refuse connections and lead nothing, once there
+	// are consumer groups. They name a leader, up or not, until another one leads.
 	Fenced []int32
 	Topics []Topic
 	// Nodes are the nodes for clients, with those that the configuration does not name. nil: the

@@ -109,7 +109,7 @@ func Open(cfg Config) (*Broker, error) {
 	}
 	b.tellOpened()
 	b.Topics = &grouped.Topics{
-		Node: cfg.Node, Members: cfg.Members, Rand: cfg.Rand,
+		Node: cfg.Node, Members: cfg.Members, Rand: cfg.Rand, Down: func(node int32) bool { return b.port.Down(node) },
 		Group: b.self.Group, Groups: b.opts.Log.Groups, Usual: b.opts.Log.DefaultPartitions, Cluster: topicLog{b}, Log: topicLog{b},
 	}
 	b.ctx, b.cancel = context.WithCancel(context.Background())

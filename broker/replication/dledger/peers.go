@@ -226,19 +226,21 @@ const (
 )
 
 // watch polls a peer's status while it matters: to learn who leads another group, whether this
-// group can begin, and whether the group still knows this node and its disk.
+// group can begin, and whether the group still knows this node and its disk. Consumer groups need
+// only the attempt, by which the port learns who is down.
 func (b *Broker) watch(m replication.Member) {
 	for b.ctx.Err() == nil {
 		gap := watchGap
 		in := b.server.IsMember()
-		if leader, _ := b.server.Leader(); m.Group != b.self.Group || !in || leader.Node == 0 {
+		leader, _ := b.server.Leader()
+		if matters := m.Group != b.self.Group || !in || leader.Node == 0; matters || b.HasConsumers() {
 			if !in {
 				gap = beginGap
 			}
 			ctx, cancel := context.WithTimeout(b.ctx, askTimeout)
 			resp, err := b.ask(ctx, m, Request{Op: OpStatus})
 			cancel()
-			if err == nil && resp.Status != nil {
+			if matters && err == nil && resp.Status != nil {
 				b.hear(m, *resp.Status)
 			}
 		}

@@ -131,7 +131,7 @@ func Open(cfg Config) (*Broker, error) {
 		return nil, errors.Join(err, b.log.Close())
 	}
 	b.Topics = &grouped.Topics{
-		Node: cfg.Node, Members: cfg.Members, Rand: cfg.Rand,
+		Node: cfg.Node, Members: cfg.Members, Rand: cfg.Rand, Down: func(node int32) bool { return b.port.Down(node) },
 		Group: b.self.Group, Groups: b.opts.Groups, Usual: b.opts.Log.DefaultPartitions, Cluster: topicLog{b}, Log: topicLog{b}, Leads: b.leads,
 	}
 	b.ctx, b.cancel = context.WithCancel(context.Background())

@@ -95,6 +95,8 @@ type Topics struct {
 	Rand          *rand.Rand // draws ids; used only within Log.Lead
 	// Leads makes sure that this node still leads its group. nil: it does whenever Log says so.
 	Leads func(ctx context.Context) bool
+	// Down reports whether a node's process is known not to run. nil: that is never known.
+	Down func(node int32) bool
 }
 
 func (s *Topics) leads(ctx context.Context) bool { return s.Leads == nil || s.Leads(ctx) }
@@ -107,7 +109,22 @@ func (s *Topics) View(nodes []replication.Member) replication.Cluster {
 	for _, t := range m.Topics() {
 		c.Topics = append(c.Topics, placed(t, groups))
 	}
+	if s.Down == nil || !s.HasConsumers() {
+		return c
+	}
+	for _, member := range s.Members {
+		if s.Down(member.ID) && groups[member.Group].Leader != member.ID {
+			c.Fenced = append(c.Fenced, member.ID)
+		}
+	}
 	return c
+}
+
+// HasConsumers reports whether the cluster has had a consumer group. From then on View must name
+// the nodes that are down: sarama and franz-go keep a dead coordinator while Metadata lists it.
+func (s *Topics) HasConsumers() bool {
+	m, _ := s.Log.Machine()
+	return m.TopicByName(replication.GroupsTopic) != nil
 }
 
 // placements returns where each group's partitions are. Within a group they are all alike.
