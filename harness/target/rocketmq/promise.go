@@ -65,7 +65,7 @@ func promise(c target.Config) (contract.Promise, error) {
 // https://github.com/apache/rocketmq/blob/develop/docs/en/Operations_Consumer.md. Even without a
 // fault, two members own a queue until both have rebalanced, and the last commit wins.
 func offsets(f contract.Facts) []contract.Permit {
-	const reason = "a master accepts a former owner's commit, saves offsets only every 5 s, and slaves copy them only every 10 s"
+	const reason = "a master accepts a former owner's commit, and offsets reach its disk and its slaves only later"
 	return contract.Anytime(reason, checker.OffsetRegress)(f)
 }
 
