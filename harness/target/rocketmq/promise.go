@@ -61,7 +61,7 @@ func promise(c target.Config) (contract.Promise, error) {
 	return contract.Promise{Copies: t.copies, Replaces: replaces, Permitted: contract.All(rule, offsets, contract.Doubtful(badDisks))}, nil
 }
 
-// offsets is the rule for consumer groups, which get each message at least once and no more is said:
+// offsets is the rule for consumer groups, which are promised each message at least once:
 // https://github.com/apache/rocketmq/blob/develop/docs/en/Operations_Consumer.md. Even without a
 // fault, two members own a queue until both have rebalanced, and the last commit wins.
 func offsets(f contract.Facts) []contract.Permit {
