@@ -416,8 +416,8 @@ func (l *Log) replay(s span, at Boundary, visit func(Frame) error) (Boundary, er
 	return at, nil
 }
 
-// restored loads the state of the log's start and then of the checkpoint, and returns the boundary of
-// the last one that there is.
+// restored loads the state of the log's start and then of the checkpoint, and returns the boundary
+// of the last one that there is.
 func (l *Log) restored(fsys vfs.FS, restore func(state io.Reader) error) (Boundary, error) {
 	l.mu.Lock()
 	vouched := l.vouched

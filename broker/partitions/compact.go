@@ -262,8 +262,8 @@ func (p *Index) carry(c Cargo, s Source) (err error) {
 	return err
 }
 
-// Adopt takes the records that the start of m's log carries. Call it once that start is durable, and
-// after the load of a checkpoint: these do not have the records.
+// Adopt takes the records that the start of m's log carries. Call it once that start is durable,
+// and after the load of a checkpoint: these do not have the records.
 func (m *Machine) Adopt(start *Machine) {
 	for from := range start.all() {
 		from.mu.RLock()

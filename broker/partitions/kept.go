@@ -114,8 +114,8 @@ func (p *Index) Dirty() int64 {
 	return max(p.start, p.carried, p.kept.clean)
 }
 
-// Weigh adds the bytes that Carry would keep of the partition to weights: at i those between the log
-// positions ends[i-1] and ends[i]. It returns how many of the ends leave them within MaxKept.
+// Weigh adds the bytes that Carry would keep of the partition to weights: at i those between the
+// log positions ends[i-1] and ends[i]. It returns how many of the ends leave them within MaxKept.
 func (p *Index) Weigh(ends, weights []int64) int {
 	p.mu.RLock()
 	defer p.mu.RUnlock()

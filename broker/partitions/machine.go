@@ -242,8 +242,8 @@ func (m *Machine) applyStart(f Frame) error {
 	case s.Position > f.Start:
 		return fmt.Errorf("%w: the log cannot start at position %d, which is after this frame", ErrPayload, s.Position)
 	case s.Topic == uuid.Nil && (s.Release || s.Position <= m.removed):
-		// A log may begin behind the position of a frame that it still has. Its start knows what that
-		// frame has removed, and may carry later records, which must stay.
+		// A log may begin behind the position of a frame that it still has. Its start knows what
+		// that frame has removed, and may carry later records, which must stay.
 		m.removed = max(m.removed, s.Position)
 		return nil
 	case s.Topic == uuid.Nil:

@@ -47,8 +47,8 @@ func keyed(raw []byte) error {
 	return nil
 }
 
-// Filter returns a stored batch with only the records that keep accepts, at their offsets, and their
-// greatest timestamp (ms). keep sees the last record first, and must not retain a key. If it
+// Filter returns a stored batch with only the records that keep accepts, at their offsets, and
+// their greatest timestamp (ms). keep sees the last record first, and must not retain a key. If it
 // accepts all, Filter returns the batch itself; if none, nil; otherwise a new batch without
 // compression. Errors are those of Check, and keep has then seen nothing.
 func (in *Inspector) Filter(ctx context.Context, batch []byte, keep func(Record) bool) (left []byte, latest int64, err error) {

@@ -9,8 +9,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// offsetsTopic is the only compacted topic of a run. Its segments go whatever their age, and the last
-// record of each key stays.
+// offsetsTopic is the only compacted topic of a run. Its segments go whatever their age, and the
+// last record of each key stays.
 const offsetsTopic = "__consumer_offsets"
 
 // logID names a replicated log: that of a group or, where each partition has its own, that one.

@@ -99,8 +99,8 @@ func (b *Broker) trim(to commitlog.Boundary, cargo []partitions.Cargo) error {
 	return err
 }
 
-// adopt gives the machine what the start of the log carries. A truncation may have read the log just
-// before its segments went, and hand over its machine only after that. The caller holds mu.
+// adopt gives the machine what the start of the log carries. A truncation may have read the log
+// just before its segments went, and hand over its machine only after that. The caller holds mu.
 func (b *Broker) adopt() {
 	if b.start.machine != nil && b.start.at == b.server.Log().Start() {
 		b.log.machine.Adopt(b.start.machine)

@@ -113,8 +113,8 @@ func (r *Releaser) Release(m *partitions.Machine, log *commitlog.Log, o options.
 	return nil
 }
 
-// worthwhile returns the best of some ends to begin a log at, or 0. What is carried is written again
-// each time, so it must be less than half of what goes.
+// worthwhile returns the best of some ends to begin a log at, or 0. What is carried is written
+// again each time, so it must be less than half of what goes.
 func worthwhile(parts []*partitions.Index, start int64, ends []int64) (best int64) {
 	weights := make([]int64, len(ends))
 	for _, p := range parts {

@@ -51,7 +51,8 @@ func (w *World) ledger() *ledger {
 	return l
 }
 
-// set changes settings of the topic, given as names and values, and waits until all nodes have them.
+// set changes settings of the topic, given as names and values, and waits until all nodes have
+// them.
 func (l *ledger) set(pairs ...string) {
 	l.T.Helper()
 	change := replication.Settings{Set: map[string]*string{}}
@@ -84,8 +85,8 @@ func keyedBatch(producer int64, seq int, all ...keyed) []byte {
 	return b.AppendTo(nil)
 }
 
-// write sends n batches, each until it is acknowledged. Most keys come again soon, some never do, and
-// some records are tombstones.
+// write sends n batches, each until it is acknowledged. Most keys come again soon, some never do,
+// and some records are tombstones.
 func (l *ledger) write(n int) {
 	l.T.Helper()
 	for range n {
@@ -164,8 +165,8 @@ func table(all []keyed) map[string]keyed {
 	return last
 }
 
-// holds requires that a node has records only as they were written, and that they amount to the same
-// as all records up to its end.
+// holds requires that a node has records only as they were written, and that they amount to the
+// same as all records up to its end.
 func (l *ledger) holds(id int32) {
 	l.T.Helper()
 	got, end := l.records(id, topic), int64(0)
