@@ -17,6 +17,9 @@ func TestGroupOutlastsItsCoordinator(t *testing.T) {
 		"--mode master-slave --set replication=sync --set protocol=cooperative --set static=some --nemesis pause:coordinator",
 		"--mode dledger --set protocol=eager --nemesis power:coordinator",
 		"--mode isr --set min.insync.replicas=2 --set protocol=consumer --set static=some --nemesis kill:coordinator",
+		// Members come to offsets that followers have removed.
+		"--mode isr --set read-from=follower --set replica.selector.class=RackAwareReplicaSelector --set retention.bytes=4096 --set segment.bytes=4096 " +
+			"--set partitions=1 --rate 100 --nemesis kill:coordinator",
 	} {
 		t.Run(flags, func(t *testing.T) {
 			t.Parallel()

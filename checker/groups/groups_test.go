@@ -46,6 +46,7 @@ func TestCases(t *testing.T) {
 			var got []string
 			for _, a := range res.Anomalies {
 				require.NotEmpty(t, a.Witnesses)
+				require.True(t, a.Class != checker.StuckGroup || a.Values == nil, "an earlier stall would permit it")
 				got = append(got, fmt.Sprintf("%s: %s", a.Class, a.Explanation))
 			}
 			require.Equal(t, s.want, got)

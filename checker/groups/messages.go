@@ -145,8 +145,9 @@ func (k *check) behind(part *recorded.Part, left []*recorded.Send) {
 		k.set.Undecided(fmt.Sprintf("the group had no time to process %d messages of partition %d", len(left), part.ID))
 		return
 	}
+	// It has no Values: a permit would cover it from the time of their sends.
 	k.set.Add(checker.Anomaly{
-		Class: checker.StuckGroup, Part: part.ID, Values: []int64{left[0].Value}, Witnesses: append(witnesses(last), part.Truth.Done),
+		Class: checker.StuckGroup, Part: part.ID, Witnesses: append(witnesses(last), part.Truth.Done),
 		Explanation: fmt.Sprintf("the group did not catch up in partition %d: %d messages from message %d on were not processed by %s, though a client read them at %s, after the faults",
 			part.ID, len(left), left[0].Value, last.at(), histories.Seconds(part.Truth.At)),
 	})

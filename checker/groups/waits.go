@@ -24,32 +24,41 @@ const (
 	leastTries = 3
 )
 
-// wait is a row of tries of one function by one member, of which none was answered with ok.
+// wait is a row of tries of one function, of which none was answered with ok.
 type wait struct {
 	first, last *act
 	tries       int
 }
 
+// vain returns the waits of each member, and those of all members together: few live as long as a
+// wait must last to count.
+func (k *check) vain() (all []*wait) {
+	type trier struct{ name, f string }
+	open := make(map[trier]*wait)
+	for _, a := range k.acts {
+		if a.inv.Member == nil {
+			continue
+		}
+		for _, who := range []trier{{"", a.inv.F}, {a.who(), a.inv.F}} {
+			switch w := open[who]; {
+			case a.ok() || a.inv.Index > k.run.LoadOver && k.run.Unwell():
+				delete(open, who)
+			case w == nil || a.inv.Time-w.last.done.Time > pause:
+				open[who] = &wait{a, a, 1}
+				all = append(all, open[who])
+			default:
+				w.last, w.tries = a, w.tries+1
+			}
+		}
+	}
+	return all
+}
+
 // waits judges how long members tried in vain.
 func (k *check) waits() {
 	excused := slices.SortedFunc(slices.Values(k.terms.Unserved), func(a, b contract.Span) int { return cmp.Compare(a.From, b.From) })
-	type trier struct{ name, f string }
-	open := make(map[trier]*wait)
-	var all []*wait
-	for _, a := range k.acts {
-		who := trier{a.who(), a.inv.F}
-		switch w := open[who]; {
-		case a.ok() || a.inv.Member == nil || a.inv.Index > k.run.LoadOver && k.run.Unwell():
-			delete(open, who)
-		case w == nil || a.inv.Time-w.last.done.Time > pause:
-			open[who] = &wait{a, a, 1}
-			all = append(all, open[who])
-		default:
-			w.last, w.tries = a, w.tries+1
-		}
-	}
 	until := int64(-1) // of the last one that was reported: members wait together
-	for _, w := range all {
+	for _, w := range k.vain() {
 		from, to := w.first.inv.Time, w.last.done.Time
 		k.figures["longest_wait_ms"] = max(k.figures["longest_wait_ms"], float64(to-from)/1e6)
 		budget := k.terms.Replaces + patience + sessions*time.Duration(w.first.inv.Member.Session)*time.Millisecond
@@ -60,8 +69,8 @@ func (k *check) waits() {
 		until = to
 		k.set.Add(checker.Anomaly{
 			Class: checker.StuckGroup, Part: -1, Witnesses: witnesses(w.first, w.last),
-			Explanation: fmt.Sprintf("the group was not served from %s to %s, and faults excuse only %s of that: %s tried %d times to %s, last with %q",
-				histories.Seconds(from), histories.Seconds(to), histories.Seconds(to-from-left), w.first.who(), w.tries, verb(w.first.inv.F), w.last.done.Err),
+			Explanation: fmt.Sprintf("the group was not served from %s to %s, and faults excuse only %s of that: %d tries to %s were in vain, the last by %s with %q",
+				histories.Seconds(from), histories.Seconds(to), histories.Seconds(to-from-left), w.tries, verb(w.first.inv.F), w.last.who(), w.last.done.Err),
 		})
 	}
 }

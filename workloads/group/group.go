@@ -40,7 +40,12 @@ const (
 	// OptSession has Kafka's name, because with histories.ProtocolConsumer the brokers decide: a
 	// target that has this option tells both them and the members.
 	OptSession = "group.consumer.session.timeout.ms"
-	optAcks    = "acks" // a target's; "0": none
+)
+
+// Options of targets.
+const (
+	optAcks         = "acks" // "0": none
+	optLeastSession = "group.min.session.timeout.ms"
 )
 
 const (
@@ -117,6 +122,9 @@ func ParseConfig(options map[string]string) (Config, error) {
 		CommitsFirst: read(OptCommit, nil) == "before", NoAcks: options[optAcks] == "0",
 	}
 	cfg.Static = map[string]int{"some": (cfg.Members + 1) / 2, "all": cfg.Members}[read(OptStatic, nil)]
+	if least, _ := strconv.Atoi(options[optLeastSession]); cfg.Protocol != histories.ProtocolConsumer && cfg.Session > 0 && cfg.Session < time.Duration(least)*time.Millisecond {
+		errs = append(errs, fmt.Errorf("bad option %s=%d (want at most %s=%d: no member could join)", optLeastSession, least, OptSession, cfg.Session.Milliseconds()))
+	}
 	return cfg, errors.Join(errs...)
 }
 

@@ -97,7 +97,7 @@ func TestMembersProvokeBugs(t *testing.T) {
 func TestBadOptions(t *testing.T) {
 	for name, value := range map[string]string{
 		group.OptMembers: "0", group.OptPartitions: "x", group.OptProtocol: "classic", group.OptStatic: "1", group.OptChurn: "0s",
-		group.OptIdle: "-1s", group.OptCommit: "never", group.OptSession: "99",
+		group.OptIdle: "-1s", group.OptCommit: "never", group.OptSession: "99", "group.min.session.timeout.ms": "6001",
 	} {
 		_, err := group.ParseConfig(map[string]string{name: value})
 		require.ErrorContains(t, err, "bad option "+name)

@@ -149,8 +149,14 @@ func (c *Client) poll(ctx context.Context, op histories.Op) (histories.Op, error
 	if op.Bytes > 0 {
 		f.bytes = int32(min(op.Bytes, readBytes))
 	}
-	op.Node = string(NodeName(f.broker))
 	op.Msgs, op.HW, err = c.doFromStart(ctx, &f, &op)
+	// A member must get on. As Kafka's consumer does, it turns to the leader if a follower has no
+	// such offset.
+	if r := f.at[0]; op.Member != nil && errors.Is(err, kerr.OffsetOutOfRange) && r.leader >= 0 && r.leader != f.broker {
+		f.broker, f.addr, f.epoch = r.leader, r.addr, r.epoch
+		op.Msgs, op.HW, err = c.doFromStart(ctx, &f, &op)
+	}
+	op.Node = string(NodeName(f.broker))
 	return op, err
 }
 

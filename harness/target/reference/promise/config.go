@@ -262,6 +262,9 @@ func (c Config) committing() *Config {
 		return &c
 	}
 	c.Acks, c.Ladder, c.Visible = "all", false, Replicated
+	if c.OnTimeout == Weak { // a commit has no weak acknowledgement
+		c.OnTimeout = Refuse
+	}
 	return &c
 }
 
