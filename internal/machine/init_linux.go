@@ -175,7 +175,7 @@ func reap(pid int) (Exit, error) {
 		var status syscall.WaitStatus
 		switch ended, err := syscall.Wait4(-1, &status, 0, nil); {
 		case ended == pid:
-			return exitOf(status), nil
+			return ExitOf(status), nil
 		case err != nil && !errors.Is(err, syscall.EINTR):
 			return 1, fmt.Errorf("wait for the program: %w", err)
 		}

@@ -83,6 +83,14 @@ const Killed = signalled + 9
 
 const signalled Exit = 128
 
+// ExitOf says how a process has ended.
+func ExitOf(status syscall.WaitStatus) Exit {
+	if status.Signaled() {
+		return signalled + Exit(status.Signal())
+	}
+	return Exit(status.ExitStatus())
+}
+
 // String returns "exit code 3" or "signal: killed".
 func (e Exit) String() string {
 	if e > signalled && e <= signalled+31 {

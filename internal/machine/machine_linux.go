@@ -261,16 +261,9 @@ func (l *life) expect() (blind string, err error) {
 func (l *life) watch(cmd *exec.Cmd, served func()) {
 	_ = cmd.Wait() // the status says more
 	if l.exit = Killed; cmd.ProcessState != nil {
-		l.exit = exitOf(cmd.ProcessState.Sys().(syscall.WaitStatus))
+		l.exit = ExitOf(cmd.ProcessState.Sys().(syscall.WaitStatus))
 	}
 	served()
 	_ = l.control.Close()
 	close(l.ended)
-}
-
-func exitOf(status syscall.WaitStatus) Exit {
-	if status.Signaled() {
-		return signalled + Exit(status.Signal())
-	}
-	return Exit(status.ExitStatus())
 }

@@ -55,13 +55,13 @@ type Cluster struct {
 	rules   fleet.Rulebook
 	life    *fleet.Life
 	drives  *drives // nil without Config.Disk
+	engine  *engine // set by Start, before the life is up
 
 	// Both are set once, by New. The functions of target.Place may run before that.
 	sys   *target.System
 	nodes []*node // in order
 
 	mu     sync.Mutex   // guards what follows, and the setting of sys and nodes; held for field access only
-	engine *engine      // nil before the first contact
 	subnet netip.Prefix // of the run's network; invalid before there is one
 	direct bool         // nodes' addresses lead from here into the containers
 }
@@ -120,9 +120,8 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.mu.Lock()
 	c.engine = e
-	c.mu.Unlock()
+	c.life.Up()
 	// The network comes before the images: it is what tells Clean that a run is about to use them.
 	if err := c.createNetwork(ctx, e); err != nil {
 		return err
@@ -210,9 +209,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	closed := c.sys.Close()
 	c.links.close()
 	defer fleet.Hold(ctx, c.nodes, fleet.HoldTime)() // such as a wipe, which makes a new container
-	c.mu.Lock()
 	e := c.engine
-	c.mu.Unlock()
 	if e == nil {
 		return closed // nothing was ever created
 	}
@@ -232,13 +229,8 @@ func (c *Cluster) Stop(ctx context.Context) error {
 
 // use returns the engine while the cluster is up.
 func (c *Cluster) use() (*engine, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.life.Over():
-		return nil, ErrStopped
-	case c.engine == nil:
-		return nil, errors.New("the cluster was not started")
+	if err := c.life.Usable(); err != nil {
+		return nil, err
 	}
 	return c.engine, nil
 }

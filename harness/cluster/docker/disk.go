@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -49,23 +48,20 @@ type drives struct {
 
 var _ harness.PowerCutter = (*drives)(nil)
 
-// drive is what is known of one node's disk. The fields after doubt belong to the holder of its
+// drive is what is known of one node's disk. The fields after cause belong to the holder of its
 // turn.
 type drive struct {
-	cause atomic.Value           // the histories.Cause, if the node has ended by itself
-	doubt atomic.Pointer[string] // why a loss may be the disk's fault; nil: none
+	cause atomic.Value // the histories.Cause, if the node has ended by itself
 
-	isLog  func(file string) bool
-	life   *life            // nil: the container has ended, and settle has seen that
-	past   powerfs.Counters // of all lives before it
-	losses uint64           // of power, so far
+	isLog func(file string) bool
+	life  *life            // nil: the container has ended, and settle has seen that
+	past  powerfs.Counters // of all lives before it
 }
 
 // life is one run of a container.
 type life struct {
+	*fleet.Process
 	counters powerfs.Counters // the latest that are known
-	pauses   int              // that are on
-	end      time.Time
 }
 
 func newDrives(c *Cluster, cfg *Disk) *drives {
@@ -140,7 +136,7 @@ func (d *drives) start(ctx context.Context, e *engine, n *node, only *machine.Re
 		return err
 	}
 	if only == nil {
-		n.drive.life = &life{}
+		n.drive.life = &life{Process: fleet.NewProcess()}
 		n.drive.cause.Store(histories.Cause(""))
 		go d.watch(e, n, n.drive.life)
 	}
@@ -175,11 +171,12 @@ func (d *drives) settle(ctx context.Context, e *engine, n *node) error {
 	case err == nil:
 		l.counters = last.Counters
 	case errdefs.IsNotFound(err) && !d.c.life.Over():
-		n.drive.doubt.Store(new(fmt.Sprintf("the agent that served the disk of %s died with exit code %d", n.ID, state.ExitCode)))
+		d.Doubt(n.ID, fmt.Sprintf("the agent that served the disk of %s died with exit code %d", n.ID, state.ExitCode))
 	}
 	n.drive.cause.Store(d.Cause(n.ID, powerfs.Counters{}, l.counters))
 	n.endedByItself(state)
-	n.drive.life, n.drive.past, l.end = nil, sum(n.drive.past, l.counters), time.Now()
+	n.drive.life, n.drive.past = nil, sum(n.drive.past, l.counters)
+	l.End()
 	return nil
 }
 
@@ -272,68 +269,20 @@ func (d *drives) kill(ctx context.Context, e *engine, n *node) (harness.Effect, 
 	if !r.Hit {
 		return harness.Effect{}, err
 	}
-	return harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed", n.ID)}, err
+	return fleet.Killed(n.ID, 0), err
 }
 
 // CutPower implements harness.PowerCutter. For a node that is down, there is no effect.
-func (d *drives) CutPower(ctx context.Context, id harness.NodeID) (effect harness.Effect, err error) {
-	err = d.c.withNode(ctx, id, func(e *engine, n *node) error {
-		n.drive.losses++
-		seed := rand.New(rand.NewPCG(d.cfg.Seed, n.drive.losses<<8|uint64(n.host))).Uint64()
-		r, err := d.end(ctx, e, n, machine.Request{Op: machine.OpPower, Seed: seed}, "it lost power")
-		if r.Hit && r.Blind != "" {
-			n.drive.doubt.Store(new(fleet.Blind(id, r.Blind)))
-		}
-		effect = fleet.PowerLost(id, r)
-		return err
+func (d *drives) CutPower(ctx context.Context, id harness.NodeID) (harness.Effect, error) {
+	return d.c.strike(ctx, id, func(ctx context.Context, e *engine, n *node) (harness.Effect, error) {
+		r, err := d.end(ctx, e, n, d.Power(id, d.cfg.Seed, n.host), "it lost power")
+		return d.PowerLost(id, r), err
 	})
-	return effect, err
-}
-
-// Doubts implements harness.Doubter. It names the nodes that lost power while their disks could not
-// see all syncs, and those whose disk died before them.
-func (d *drives) Doubts() (all []string) {
-	for _, n := range d.c.nodes {
-		if doubt := n.drive.doubt.Load(); doubt != nil {
-			all = append(all, *doubt)
-		}
-	}
-	return all
 }
 
 // pause stops the node's processes with SIGSTOP. The engine's freezer would stop the agent too, and
 // no fault could reach the disk meanwhile.
 func (d *drives) pause(ctx context.Context, id harness.NodeID) (harness.Undo, error) {
-	var frozen *life // nil: there was nothing to pause
-	err := d.c.withNode(ctx, id, func(e *engine, n *node) error {
-		r, err := d.do(ctx, e, n, machine.Request{Op: machine.OpFreeze})
-		if r.Hit {
-			frozen = n.drive.life
-			frozen.pauses++
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	begin := time.Now()
-	return func(ctx context.Context) (effect harness.Effect, err error) {
-		if frozen == nil {
-			return effect, nil
-		}
-		err = d.c.withNode(ctx, id, func(e *engine, n *node) error {
-			took, how := cmp.Or(frozen.end, time.Now()).Sub(begin), ""
-			if frozen.pauses--; frozen != n.drive.life {
-				how = " until it was killed"
-			} else if frozen.pauses == 0 {
-				if r, err := d.do(ctx, e, n, machine.Request{Op: machine.OpThaw}); !r.Hit {
-					effect.Text = fmt.Sprintf("%s was not frozen", id)
-					return err
-				}
-			}
-			effect = harness.Effect{Count: max(1, took.Milliseconds()), Text: fmt.Sprintf("%s frozen for %v%s", id, took.Round(time.Millisecond), how)}
-			return nil
-		})
-		return effect, err
-	}, nil
+	n, _ := d.c.node(id) // Hold refuses an unknown one
+	return fleet.Freeze(ctx, id, d.Hold, d.Do, func() *fleet.Process { return n.drive.life.Process })
 }

@@ -19,33 +19,20 @@ import (
 // killed is the exit code of a process that SIGKILL ended.
 const killed = 128 + 9
 
-// withNode does something to a node while nobody else does.
+// strike does something to a node while nobody else does. A stop does not break it off, but waits.
+func (c *Cluster) strike(ctx context.Context, id harness.NodeID, do func(context.Context, *engine, *node) (harness.Effect, error)) (harness.Effect, error) {
+	return fleet.With(ctx, c.life, c.nodes, id, func(_ context.Context, n *node) (harness.Effect, error) { return do(ctx, c.engine, n) })
+}
+
+// withNode is strike for what has no effect.
 func (c *Cluster) withNode(ctx context.Context, id harness.NodeID, do func(*engine, *node) error) error {
-	e, err := c.use()
-	if err != nil {
-		return err
-	}
-	n, err := c.node(id)
-	if err != nil {
-		return err
-	}
-	if err := n.Lock(ctx); err != nil {
-		return err
-	}
-	defer n.Unlock()
-	if _, err := c.use(); err != nil { // a stop came first
-		return err
-	}
-	return do(e, n)
+	_, err := c.strike(ctx, id, func(_ context.Context, e *engine, n *node) (harness.Effect, error) { return harness.Effect{}, do(e, n) })
+	return err
 }
 
 // Kill implements harness.Killer. It also kills a paused node.
-func (c *Cluster) Kill(ctx context.Context, id harness.NodeID) (effect harness.Effect, err error) {
-	err = c.withNode(ctx, id, func(e *engine, n *node) error {
-		effect, err = c.kill(ctx, e, n)
-		return err
-	})
-	return effect, err
+func (c *Cluster) Kill(ctx context.Context, id harness.NodeID) (harness.Effect, error) {
+	return c.strike(ctx, id, c.kill)
 }
 
 func (c *Cluster) kill(ctx context.Context, e *engine, n *node) (harness.Effect, error) {
@@ -74,17 +61,13 @@ func (c *Cluster) kill(ctx context.Context, e *engine, n *node) (harness.Effect,
 		return harness.Effect{}, fmt.Errorf("node %s ended with exit code %d before it could be killed; its log tells why", n.ID, code)
 	}
 	n.ended("it was killed")
-	return harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed (process %d gone)", n.ID, before.Pid)}, nil
+	return fleet.Killed(n.ID, before.Pid), nil
 }
 
 // Shutdown implements harness.Killer. It kills a node that does not end within 10 s, or a third of
 // its StartTime. Then the effect says so.
-func (c *Cluster) Shutdown(ctx context.Context, id harness.NodeID) (effect harness.Effect, err error) {
-	err = c.withNode(ctx, id, func(e *engine, n *node) error {
-		effect, err = c.shutdown(ctx, e, n)
-		return err
-	})
-	return effect, err
+func (c *Cluster) Shutdown(ctx context.Context, id harness.NodeID) (harness.Effect, error) {
+	return c.strike(ctx, id, c.shutdown)
 }
 
 func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Effect, error) {
@@ -159,7 +142,7 @@ func (c *Cluster) Wipe(ctx context.Context, id harness.NodeID) (effect harness.E
 		if err != nil {
 			return err
 		}
-		effect = fleet.Wiped(n.ID, struck, size-left)
+		effect = fleet.Wiped(n.ID, struck.Count > 0, size-left)
 		return nil
 	})
 	return effect, err

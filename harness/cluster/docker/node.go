@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -186,36 +187,27 @@ func (c *Cluster) boot(ctx context.Context, e *engine, n *node) error {
 // recovery is no error. A node that ends instead is harness.ErrNodeExited. since is when it was
 // started.
 func (c *Cluster) listens(ctx context.Context, e *engine, n *node, since time.Time) error {
-	limited, cancel := context.WithTimeout(ctx, fleet.ListenTimeOf(c.sys))
-	defer cancel()
-	exited := make(chan string, 1) // how it ended; "" when it did not
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	go func() {
-		how := ""
-		if code, err := e.wait(limited, n.name); err == nil {
-			how = fmt.Sprintf("with exit code %d: %s", code, e.lastWords(ctx, n, since))
-			cancel() // nobody answers any more
+		if code, err := e.wait(ctx, n.name); err == nil {
+			how := fmt.Sprintf("with exit code %d: %s", code, e.lastWords(ctx, n, since))
+			cancel(exited(how))
 		}
-		exited <- how
 	}()
 	address := c.addr(n.ID, c.sys.PortsOf(n.ID)[0].Name)
-	retry := time.NewTicker(10 * time.Millisecond)
-	defer retry.Stop()
-	for {
-		conn, err := c.dial(limited, "tcp", address)
-		if err == nil {
-			return conn.Close()
-		}
-		select {
-		case <-retry.C:
-		case <-limited.Done():
-			if how := <-exited; how != "" {
-				n.down.Store(&end{why: "it ended by itself " + how, byItself: true})
-				return fmt.Errorf("node %s: %w %s", n.ID, harness.ErrNodeExited, how)
-			}
-			return ctx.Err()
-		}
+	err := fleet.Listens(ctx, c.sys, func(ctx context.Context) (net.Conn, error) { return c.dial(ctx, "tcp", address) })
+	if how, ok := err.(exited); ok {
+		n.down.Store(&end{why: "it ended by itself " + string(how), byItself: true})
+		return fmt.Errorf("node %s: %w %s", n.ID, harness.ErrNodeExited, how)
 	}
+	return err
 }
+
+// exited says how a container has ended that should have listened.
+type exited string
+
+func (e exited) Error() string { return string(e) }
 
 // lastWords are the last lines that a node printed from since on.
 func (e *engine) lastWords(ctx context.Context, n *node, since time.Time) string {

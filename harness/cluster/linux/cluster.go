@@ -10,8 +10,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,15 +43,11 @@ type Config struct {
 // Cluster implements harness.Cluster, and all abilities of processes, networks and disks. Parts
 // adds those of the target's operator. Its methods may be called concurrently.
 type Cluster struct {
+	fleet.Processes
 	cfg   Config
-	life  *fleet.Life
 	rules fleet.Rulebook
 	disks fleet.Disks
-	close func() error // of the system, once
-
-	// Both are set once, by New. The functions of target.Place may run before that.
-	sys   *target.System
-	nodes []*node
+	sys   *target.System // set once, by New; the functions of target.Place may run before that
 
 	own     string                    // assay's executable; set by Start, before room
 	room    atomic.Pointer[room.Room] // nil before the start
@@ -69,7 +63,6 @@ var (
 	_ harness.Pauser       = (*Cluster)(nil)
 	_ harness.ClientShaper = (*Cluster)(nil)
 	_ harness.ConnShaper   = (*Cluster)(nil)
-	_ harness.Doubter      = (*Cluster)(nil)
 	_ harness.Watcher      = (*Cluster)(nil)
 	_ harness.Panicker     = (*Cluster)(nil)
 )
@@ -99,100 +92,50 @@ func probe(ctx context.Context, all bool) ([]string, error) {
 // New returns a cluster. It starts nothing and writes nothing. If the target cannot run as a
 // process, the error is harness.ErrUnsupported.
 func New(cfg Config) (*Cluster, error) {
-	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	c := &Cluster{cfg: cfg, life: fleet.NewLife(), shaping: make(chan struct{}, 1)}
-	c.disks.Do, c.disks.Hold, c.disks.Log = c.do, c.hold, c.isLog
-	sys, err := cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial, Restart: c.restart})
+	c := &Cluster{cfg: cfg, shaping: make(chan struct{}, 1)}
+	c.Life, c.LogDir, c.Logger = fleet.NewLife(), cfg.LogDir, cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	c.Spawn, c.Do, c.Dial, c.Addr = c.spawn, c.do, c.dialAny, c.addr
+	c.disks.Do, c.disks.Hold, c.disks.Log = c.do, c.Hold, c.IsLog
+	sys, err := cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial, Restart: c.Renew})
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case sys.Process == nil:
-		return nil, fmt.Errorf("target %s cannot run as a process of this machine: %w", cfg.Target.Name, harness.ErrUnsupported)
-	case len(sys.Nodes) > room.MaxNodes:
+	c.sys = sys
+	if err := c.Admit(cfg.Target.Name, sys, "a host"); err != nil {
+		return nil, err
+	}
+	if len(sys.Nodes) > room.MaxNodes {
 		return nil, fmt.Errorf("%d nodes are too many (want at most %d)", len(sys.Nodes), room.MaxNodes)
-	}
-	for i, id := range sys.Nodes {
-		if err := fleet.CheckName("node", string(id), "a host"); err != nil {
-			return nil, err
-		}
-		c.nodes = append(c.nodes, &node{Turn: fleet.NewTurn(id), number: i, empty: true})
-	}
-	if c.sys, c.close = sys, func() error { return nil }; sys.Close != nil {
-		c.close = sync.OnceValue(sys.Close)
 	}
 	return c, nil
 }
 
-// Nodes implements harness.Cluster.
-func (c *Cluster) Nodes() []harness.NodeID { return slices.Clone(c.sys.Nodes) }
-
 // Parts implements harness.Composed.
-func (c *Cluster) Parts() []any { return append(target.Parts(c, c.sys, c.down), &c.disks) }
+func (c *Cluster) Parts() []any { return append(target.Parts(c, c.sys, c.Down), &c.disks) }
 
 // Panics implements harness.Panicker. It reads the nodes' logs.
 func (c *Cluster) Panics() []harness.Panic { return fleet.Panics(c.cfg.LogDir, c.sys.Nodes) }
 
 // Open implements harness.Cluster.
 func (c *Cluster) Open(ctx context.Context, process int) (harness.Client, error) {
-	if _, err := c.use(); err != nil {
+	if err := c.Life.Usable(); err != nil {
 		return nil, err
 	}
 	return c.sys.Open(ctx, process, c.dialAs(process))
 }
 
-// use returns the room while the cluster is up.
-func (c *Cluster) use() (*room.Room, error) {
-	r := c.room.Load()
-	switch {
-	case c.life.Over():
-		return nil, ErrStopped
-	case r == nil:
-		return nil, errors.New("the cluster was not started")
-	}
-	return r, nil
-}
-
 // Start implements harness.Cluster. It fails at once if Stop is called meanwhile.
-func (c *Cluster) Start(ctx context.Context) error { return c.life.Start(ctx, c.start) }
+func (c *Cluster) Start(ctx context.Context) error { return c.Life.Start(ctx, c.start) }
 
 func (c *Cluster) start(ctx context.Context) error {
 	begin := time.Now()
 	if err := c.open(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var booting sync.WaitGroup
-	for _, n := range c.nodes {
-		booting.Go(func() {
-			if err := c.Boot(ctx, n.ID); err != nil {
-				cancel(err)
-			}
-		})
-	}
-	if booting.Wait(); ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	c.cfg.Logger.Info("the nodes listen", "took", time.Since(begin))
-	for _, n := range c.nodes {
-		go func(p *process) {
-			select {
-			case <-p.ended:
-				if !p.asked.Load() { // or else the target has restarted it
-					cancel(p.exited(n.ID))
-				}
-			case <-ctx.Done():
-			}
-		}(n.proc.Load())
-	}
-	if err := c.sys.Await(ctx, fleet.ReadyPoll); err != nil {
-		if cause := context.Cause(ctx); errors.Is(cause, harness.ErrNodeExited) || errors.Is(cause, room.ErrGone) {
-			return cause
-		}
+	if err := c.Launch(ctx); err != nil {
 		return err
 	}
-	c.cfg.Logger.Info("the cluster is ready", "env", "linux", "nodes", len(c.nodes), "took", time.Since(begin))
+	c.Logger.Info("the cluster is ready", "env", "linux", "nodes", len(c.Members), "took", time.Since(begin))
 	return nil
 }
 
@@ -202,7 +145,7 @@ func (c *Cluster) open(ctx context.Context) (err error) {
 		return errors.New("the cluster needs directories for its disks and its logs")
 	}
 	cfg := room.Config{Disk: powerfs.Options{POSIX: c.cfg.POSIX, Writeback: c.cfg.Writeback}}
-	for _, n := range c.nodes {
+	for _, n := range c.Members {
 		cfg.Nodes = append(cfg.Nodes, string(n.ID))
 	}
 	if cfg.Dir, err = filepath.Abs(c.cfg.Dir); err != nil {
@@ -219,6 +162,7 @@ func (c *Cluster) open(ctx context.Context) (err error) {
 		return fmt.Errorf("make the nodes' namespaces: %w", err)
 	}
 	c.room.Store(r)
+	c.Life.Up()
 	return nil
 }
 
@@ -230,7 +174,7 @@ func (c *Cluster) Watch(ctx context.Context) error {
 	}
 	select {
 	case <-r.Gone():
-		if !c.life.Over() {
+		if !c.Life.Over() {
 			return room.ErrGone
 		}
 	case <-ctx.Done():
@@ -241,10 +185,10 @@ func (c *Cluster) Watch(ctx context.Context) error {
 // Stop implements harness.Cluster. It kills everything that runs, however far Start came, and
 // removes the disks.
 func (c *Cluster) Stop(ctx context.Context) error {
-	if err := c.life.End(ctx); err != nil {
+	if err := c.Life.End(ctx); err != nil {
 		return err
 	}
-	err := c.close()
+	err := c.sys.Close()
 	if r := c.room.Load(); r != nil {
 		err = errors.Join(err, r.Close(ctx))
 	}

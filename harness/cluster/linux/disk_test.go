@@ -39,18 +39,18 @@ func TestPowerTakesWhatWasNotSynced(t *testing.T) {
 			require.Equal(t, keeps, lost == 0, "%d of 3 were lost: %s", lost, text)
 			named := how == "sync" || how == "syncfs" || how == "mapped"
 			require.Equal(t, named, strings.Contains(text, "it relies on sync or syncfs"), text)
-			require.Empty(t, r.Doubts())
+			require.Empty(t, r.disks.Doubts())
 		})
 	}
 }
 
 func TestADiskThatMayMissSyncsIsDoubted(t *testing.T) {
 	r := startRig(t, 2)
-	r.nodes[1].proc.Load().blind = "no listener"
+	r.Members[1].Running().Blind = "no listener"
 	r.cycle("n1")
-	require.Empty(t, r.Doubts())
+	require.Empty(t, r.disks.Doubts())
 	r.cycle("n2")
-	require.Equal(t, []string{"n2 lost power, and its disk cannot see calls of sync and syncfs here (no listener)"}, r.Doubts())
+	require.Equal(t, []string{"n2 lost power, and its disk cannot see calls of sync and syncfs here (no listener)"}, r.disks.Doubts())
 }
 
 func TestFaultsOfDisks(t *testing.T) {
@@ -89,7 +89,7 @@ func TestFaultsOfDisks(t *testing.T) {
 func (r *rig) exit(n harness.NodeID) (state harness.NodeState) {
 	_, err := say(r.connect(0, n), patient, "exit")
 	require.Error(r.t, err)
-	require.Eventually(r.t, func() (down bool) { state, down = r.down(n); return down }, patient, time.Millisecond)
+	require.Eventually(r.t, func() (down bool) { state, down = r.Down(n); return down }, patient, time.Millisecond)
 	require.Equal(r.t, harness.RoleFailed, state.Role)
 	return state
 }

@@ -3,6 +3,7 @@
 package linux
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,11 +22,11 @@ import (
 
 // address is a node's address; invalid for an unknown one.
 func (c *Cluster) address(id harness.NodeID) netip.Addr {
-	n, err := fleet.Find(c.nodes, id)
+	n, err := fleet.Find(c.Members, id)
 	if err != nil {
 		return netip.Addr{}
 	}
-	return room.NodeAddr(n.number)
+	return room.NodeAddr(n.Number)
 }
 
 // addr is the Addr of target.Place. Until the target has named its nodes and ports, it has only
@@ -44,24 +45,24 @@ func (c *Cluster) addr(id harness.NodeID, port string) string {
 }
 
 // resolve finds the node of an address, whose host may be the node's name, and any port.
-func (c *Cluster) resolve(address string) (*node, string, error) {
+func (c *Cluster) resolve(address string) (*fleet.Member, string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, "", fmt.Errorf("bad address %q: %w", address, err)
 	}
-	i := slices.IndexFunc(c.nodes, func(n *node) bool { return host == string(n.ID) || host == room.NodeAddr(n.number).String() })
+	i := slices.IndexFunc(c.Members, func(n *fleet.Member) bool { return host == string(n.ID) || host == room.NodeAddr(n.Number).String() })
 	if i < 0 {
 		return nil, "", fmt.Errorf("no node has the address %q", address)
 	}
-	return c.nodes[i], net.JoinHostPort(room.NodeAddr(i).String(), port), nil
+	return c.Members[i], net.JoinHostPort(room.NodeAddr(i).String(), port), nil
 }
 
 // dial is the Dial of target.Place. A node that is down refuses at once, also without power.
 func (c *Cluster) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if _, err := c.use(); err != nil {
+	if err := c.Life.Usable(); err != nil {
 		return nil, err
 	}
-	if n, _, err := c.resolve(address); err == nil && n.running() == nil {
+	if n, _, err := c.resolve(address); err == nil && n.Running() == nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("node %s is down: %w", n.ID, syscall.ECONNREFUSED)}
 	}
 	return c.dialFrom(ctx, room.OperatorAddr(), network, address)
@@ -75,14 +76,16 @@ func (c *Cluster) dialAs(process int) target.DialFunc {
 }
 
 func (c *Cluster) dialFrom(ctx context.Context, from netip.Addr, network, address string) (net.Conn, error) {
-	r, err := c.use()
-	if err != nil {
+	_, address, err := c.resolve(address)
+	if err = cmp.Or(c.Life.Usable(), err); err != nil {
 		return nil, err
 	}
-	if _, address, err = c.resolve(address); err != nil {
-		return nil, err
-	}
-	return r.Dial(ctx, from, network, address)
+	return c.room.Load().Dial(ctx, from, network, address)
+}
+
+// dialAny is dial for a node that may be down.
+func (c *Cluster) dialAny(ctx context.Context, address string) (net.Conn, error) {
+	return c.dialFrom(ctx, room.OperatorAddr(), "tcp", address)
 }
 
 // ShapesClients implements harness.ClientShaper.
@@ -115,17 +118,16 @@ func (c *Cluster) Shape(ctx context.Context, rules []harness.Rule) (harness.Undo
 // applyRules gives all nodes what the rulebook says, and counts what their former rules did. It is
 // not broken off: an older set of rules must never overtake a newer one.
 func (c *Cluster) applyRules(ctx context.Context) error {
-	r, err := c.use()
-	if err != nil {
+	if err := c.Life.Usable(); err != nil {
 		return err
 	}
 	c.shaping <- struct{}{}
 	defer func() { <-c.shaping }()
-	errs := make([]error, len(c.nodes))
+	errs := make([]error, len(c.Members))
 	var all sync.WaitGroup
-	for i, n := range c.nodes {
+	for i, n := range c.Members {
 		all.Go(func() {
-			report, err := r.Apply(context.WithoutCancel(ctx), i, c.rules.Of(n.ID, c.address, room.ClientAddr))
+			report, err := c.room.Load().Apply(context.WithoutCancel(ctx), i, c.rules.Of(n.ID, c.address, room.ClientAddr))
 			c.rules.Count(report)
 			errs[i] = err
 		})

@@ -91,7 +91,7 @@ func TestAKilledInit(t *testing.T) {
 	first := agentOf(r.cfg.Dir, "init")
 	require.NotZero(t, first)
 	require.NoError(t, syscall.Kill(first, syscall.SIGKILL))
-	require.Eventually(t, func() bool { _, down := r.down("n1"); return down }, patient, time.Millisecond)
+	require.Eventually(t, func() bool { _, down := r.Down("n1"); return down }, patient, time.Millisecond)
 	require.Contains(t, heal(), "until it was killed")
 	require.NoError(t, r.Boot(t.Context(), "n1"))
 	require.Equal(t, "cached", r.ask("n1", "read f"))

@@ -176,7 +176,7 @@ func (c *Cluster) endpoints(n *node) []endpoint {
 // dial implements target.Place and is what clients connect with. A node that is known to be down
 // refuses at once: its port may be somebody else's by now.
 func (c *Cluster) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if err := c.started(); err != nil {
+	if err := c.Life.Usable(); err != nil {
 		return nil, err
 	}
 	c.mu.Lock()
@@ -185,9 +185,13 @@ func (c *Cluster) dial(ctx context.Context, network, address string) (net.Conn, 
 	if n == nil {
 		return nil, fmt.Errorf("no node has the address %q", address)
 	}
-	if s := n.status(); s.down {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("node %s is %s: %w", n.ID, s.why, syscall.ECONNREFUSED)}
+	if s, down := c.Down(n.ID); down {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("node %s is %s: %w", n.ID, s.Detail, syscall.ECONNREFUSED)}
 	}
-	d := net.Dialer{Timeout: fleet.DialTime}
-	return d.DialContext(ctx, network, address)
+	return (&net.Dialer{Timeout: fleet.DialTime}).DialContext(ctx, network, address)
+}
+
+// dialAny connects to whoever has an address.
+func dialAny(ctx context.Context, address string) (net.Conn, error) {
+	return (&net.Dialer{Timeout: fleet.DialTime}).DialContext(ctx, "tcp", address)
 }

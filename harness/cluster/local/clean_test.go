@@ -42,7 +42,7 @@ func childMain() {
 	if err == nil {
 		report.Root, report.Mark = c.home.root, c.home.mark
 		for _, n := range c.nodes {
-			report.PIDs = append(report.PIDs, n.proc.Load().pid)
+			report.PIDs = append(report.PIDs, n.proc.Load().PID)
 		}
 		var left reply
 		left, err = ask(context.Background(), c.dial, p.addr("n1"), request{Op: "spawn", N: 1})

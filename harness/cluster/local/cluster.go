@@ -1,16 +1,15 @@
-// The life of a cluster until it is ready. stop.go ends it. faults.go and pause.go change single
-// nodes.
+// The life of a cluster until it is ready. stop.go ends it.
 
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -44,14 +43,13 @@ type Config struct {
 // Cluster implements harness.Cluster, and the abilities of processes. Parts adds those of the
 // target's operator. Its methods may be called concurrently.
 type Cluster struct {
-	cfg      Config
-	sys      *target.System
-	home     *home
-	nodes    []*node // in order; the slice does not change
-	starter  *starter
-	patience time.Duration // how long a node has after SIGTERM
+	fleet.Processes
+	cfg     Config
+	sys     *target.System
+	home    *home
+	nodes   []*node // in order; the slice does not change
+	starter *starter
 
-	life     *fleet.Life
 	stopTurn chan struct{} // a lock of size 1: one Stop after the other
 
 	// own finds the executable that runs when a target names none. What it found is in ownPath,
@@ -80,62 +78,46 @@ func New(cfg Config) (*Cluster, error) {
 	if !supported {
 		return nil, fmt.Errorf("the environment local needs Unix signals, which this system lacks (use sim or docker): %w", harness.ErrUnsupported)
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
 	h, err := newHome(cfg.Dir, cfg.RunID)
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{
-		cfg: cfg, home: h, life: fleet.NewLife(), starter: newStarter(),
-		stopTurn: make(chan struct{}, 1), own: program.Own, ownTurn: make(chan struct{}, 1),
-	}
-	if c.sys, err = cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial, Restart: c.restart}); err != nil {
+	c := &Cluster{cfg: cfg, home: h, starter: newStarter(), stopTurn: make(chan struct{}, 1), own: program.Own, ownTurn: make(chan struct{}, 1)}
+	c.Life, c.Logger = fleet.NewLife(), cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	c.LogDir = cmp.Or(cfg.LogDir, h.logs()) // the last lines are needed when a node ends by itself
+	c.Spawn, c.Do, c.Dial, c.Addr = c.spawn, c.do, dialAny, c.addr
+	if c.sys, err = cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial, Restart: c.Renew}); err != nil {
 		return nil, err
 	}
-	if c.sys.Process == nil {
-		return nil, fmt.Errorf("target %s cannot run as a process of this machine: %w", cfg.Target.Name, harness.ErrUnsupported)
+	if err := c.Admit(cfg.Target.Name, c.sys, "a directory"); err != nil {
+		return nil, err
 	}
 	if c.sys.Isolated {
 		return nil, fmt.Errorf("target %s connects to addresses that nobody gave it, so it needs a network of its own (use linux or docker): %w",
 			cfg.Target.Name, harness.ErrUnsupported)
 	}
-	c.patience = fleet.ShutdownTimeOf(c.sys)
 	c.mu.Lock()
 	c.portsOf = c.sys.PortsOf
 	c.mu.Unlock()
-	for _, id := range c.sys.Nodes {
-		if err := fleet.CheckName("node", string(id), "a directory"); err != nil {
-			return nil, err
-		}
-		c.nodes = append(c.nodes, &node{Turn: fleet.NewTurn(id), dir: filepath.Join(h.root, string(id))})
+	for _, m := range c.Members {
+		c.nodes = append(c.nodes, &node{Member: m, dir: filepath.Join(h.root, string(m.ID))})
 	}
 	return c, nil
 }
 
-// Nodes implements harness.Cluster.
-func (c *Cluster) Nodes() []harness.NodeID { return slices.Clone(c.sys.Nodes) }
+// Parts implements harness.Composed. It returns the abilities of processes, and those of the
+// target's operator.
+func (c *Cluster) Parts() []any { return target.Parts(c, c.sys, c.Down) }
+
+// Panics implements harness.Panicker. It reads the nodes' logs, so it needs Config.LogDir.
+func (c *Cluster) Panics() []harness.Panic { return fleet.Panics(c.cfg.LogDir, c.sys.Nodes) }
 
 // Open implements harness.Cluster.
 func (c *Cluster) Open(ctx context.Context, process int) (harness.Client, error) {
-	if err := c.started(); err != nil {
+	if err := c.Life.Usable(); err != nil {
 		return nil, err
 	}
 	return c.sys.Open(ctx, process, c.dial)
-}
-
-// started says why nodes cannot be reached; nil when they can.
-func (c *Cluster) started() error {
-	if c.life.Over() {
-		return ErrStopped
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.at == nil {
-		return errors.New("the cluster was not started")
-	}
-	return nil
 }
 
 // node finds a node by its name.
@@ -144,28 +126,21 @@ func (c *Cluster) node(id harness.NodeID) (*node, error) { return fleet.Find(c.n
 // Start implements harness.Cluster. It fails at once if Stop is called meanwhile. If another
 // process has taken a port in the meantime, it starts the whole cluster again, with other ports and
 // empty directories.
-func (c *Cluster) Start(ctx context.Context) error { return c.life.Start(ctx, c.start) }
+func (c *Cluster) Start(ctx context.Context) error { return c.Life.Start(ctx, c.start) }
 
 func (c *Cluster) start(ctx context.Context) error {
 	begin := time.Now()
 	if err := c.home.make(); err != nil {
 		return err
 	}
-	logs := c.cfg.LogDir
-	if logs == "" {
-		logs = c.home.logs() // the last lines are needed when a node ends by itself
-	}
-	if err := os.MkdirAll(logs, 0o755); err != nil {
+	if err := os.MkdirAll(c.LogDir, 0o755); err != nil {
 		return fmt.Errorf("create the directory of the nodes' logs: %w", err)
-	}
-	for _, n := range c.nodes {
-		n.log = fleet.Log(logs, n.ID)
 	}
 	go c.starter.run()
 	for try := 1; ; try++ {
 		err := c.attempt(ctx)
 		if err == nil {
-			c.cfg.Logger.Info("the cluster is ready",
+			c.Logger.Info("the cluster is ready",
 				"env", "local", "run", c.cfg.RunID, "nodes", len(c.nodes), "took", time.Since(begin))
 			return nil
 		}
@@ -175,9 +150,11 @@ func (c *Cluster) start(ctx context.Context) error {
 		if !errors.Is(err, errPortTaken) || try == startTries || ctx.Err() != nil {
 			return err
 		}
-		c.cfg.Logger.Warn("the cluster starts again with other ports", "try", try, "err", err)
-		if err := c.each(ctx, c.erase); err != nil {
-			return err
+		c.Logger.Warn("the cluster starts again with other ports", "try", try, "err", err)
+		for _, n := range c.nodes {
+			if _, err := c.Wipe(ctx, n.ID); err != nil {
+				return err
+			}
 		}
 	}
 }
@@ -196,61 +173,6 @@ func (c *Cluster) attempt(ctx context.Context) error {
 	c.mu.Lock()
 	c.at = at
 	c.mu.Unlock()
-	if err := c.each(ctx, c.boot); err != nil {
-		return err
-	}
-	return c.await(ctx)
-}
-
-// await returns when the system is ready, or as soon as a node ends by itself.
-func (c *Cluster) await(ctx context.Context) error {
-	waiting, cancel := context.WithCancelCause(ctx)
-	var watches sync.WaitGroup
-	for _, n := range c.nodes {
-		watches.Go(func() {
-			p := n.proc.Load()
-			select {
-			case <-p.ended:
-				cancel(c.exited(n, p))
-			case <-waiting.Done():
-			}
-		})
-	}
-	err := c.sys.Await(waiting, fleet.ReadyPoll)
-	cause := context.Cause(waiting)
-	cancel(nil)
-	watches.Wait()
-	if err != nil && cause != nil && ctx.Err() == nil {
-		return cause
-	}
-	return err
-}
-
-// errGivenUp is why something is given up when it failed for another node.
-var errGivenUp = errors.New("stopped because another node failed")
-
-// each does the same to all nodes side by side. The first error ends the others. What is the same
-// for several nodes, as that a stop came, is told once.
-func (c *Cluster) each(ctx context.Context, do func(context.Context, *node) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	errs := make([]error, len(c.nodes))
-	var all sync.WaitGroup
-	for i, n := range c.nodes {
-		all.Go(func() {
-			defer harness.Guard("node "+string(n.ID), &errs[i])
-			if err := n.Lock(ctx); err != nil {
-				errs[i] = err
-				return
-			}
-			defer n.Unlock()
-			if errs[i] = do(ctx, n); errs[i] != nil {
-				cancel(errGivenUp)
-			}
-		})
-	}
-	all.Wait()
-	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil || errors.Is(err, errGivenUp) })
-	same := func(a, b error) bool { return a.Error() == b.Error() }
-	return errors.Join(slices.CompactFunc(errs, same)...)
+	c.Life.Up()
+	return c.Launch(ctx)
 }

@@ -226,7 +226,7 @@ func TestStartFails(t *testing.T) {
 			err := r.c.Start(t.Context())
 			require.ErrorIs(t, err, c.is)
 			require.ErrorContains(t, err, c.want)
-			require.NotContains(t, err.Error(), errGivenUp.Error(), "only what went wrong is told")
+			require.NotRegexp(t, "node n[13]", err.Error(), "only what went wrong is told")
 			require.NoError(t, r.c.Stop(context.Background()))
 			r.nothingLeft()
 		})
@@ -283,13 +283,13 @@ func TestStopEndsWhatIsUnderWay(t *testing.T) {
 	p.change = func(_ harness.NodeID, _ *target.Process, cfg *config) { cfg.Deaf = true }
 	r := newRig(t, p)
 	require.NoError(t, r.c.Start(t.Context()))
-	r.c.patience = time.Hour
+	r.c.Patience = time.Hour
 	stopping := make(chan error, 1)
 	go func() {
 		_, err := r.c.Shutdown(t.Context(), "n1")
 		stopping <- err
 	}()
-	require.Eventually(t, func() bool { return r.process("n1").asked.Load() }, patient, time.Millisecond)
+	require.Eventually(t, func() bool { return r.process("n1").Asked.Load() }, patient, time.Millisecond)
 	require.NoError(t, r.c.Stop(context.Background()))
 	require.ErrorIs(t, <-stopping, ErrStopped)
 }

@@ -65,7 +65,7 @@ func TestShutdownOfANodeThatDoesNotEnd(t *testing.T) {
 	p.change = func(_ harness.NodeID, _ *target.Process, c *config) { c.Deaf = true }
 	r := newRig(t, p)
 	require.NoError(t, r.c.Start(t.Context()))
-	r.c.patience = 50 * time.Millisecond
+	r.c.Patience = 50 * time.Millisecond
 	effect, err := r.c.Shutdown(t.Context(), "n1")
 	require.NoError(t, err)
 	require.Equal(t, harness.Effect{Count: 1, Text: "n1 did not end by SIGTERM within 50ms and was killed, exit code 137"}, effect)
@@ -124,8 +124,8 @@ func TestANodeThatEndsByItself(t *testing.T) {
 
 	// A signal from elsewhere is not on request either.
 	p := r.process("n1")
-	require.NoError(t, syscall.Kill(p.pid, syscall.SIGKILL))
-	require.NoError(t, p.await(t.Context()))
+	require.NoError(t, syscall.Kill(p.PID, syscall.SIGKILL))
+	require.NoError(t, p.Await(t.Context()))
 	require.Equal(t, "down, ended by itself: signal: killed", r.state("n1").Detail)
 	_, err = r.c.Wipe(t.Context(), "n1")
 	require.NoError(t, err)
@@ -148,7 +148,7 @@ func TestLastWordsWithoutLogs(t *testing.T) {
 	r := newRig(t, newProbes(1), func(c *Config) { c.LogDir = "" })
 	require.NoError(t, r.c.Start(t.Context()))
 	r.exit("n1", 3)
-	require.Contains(t, r.process("n1").log.LastWords(), "I have had enough")
+	require.Contains(t, r.process("n1").Log.LastWords(), "I have had enough")
 }
 
 func TestStateOfANodeThatWasNotStarted(t *testing.T) {

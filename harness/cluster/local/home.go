@@ -178,36 +178,3 @@ func sweep(ctx context.Context, mark string) error {
 		}
 	}
 }
-
-// sizeOf sums up the files below a directory, those left out whose path in it is a key of except.
-func sizeOf(dir string, except map[string][]byte) (int64, error) {
-	var size int64
-	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil || !d.Type().IsRegular() {
-			return err
-		}
-		name, err := filepath.Rel(dir, path)
-		if err != nil {
-			return err
-		}
-		if _, ok := except[filepath.ToSlash(name)]; ok {
-			return nil
-		}
-		info, err := d.Info()
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		size += info.Size()
-		return nil
-	})
-	if err != nil {
-		return 0, fmt.Errorf("measure %s: %w", dir, err)
-	}
-	return size, nil
-}

@@ -263,7 +263,7 @@ func (r *rig) exit(n harness.NodeID, code int) {
 	defer cancel()
 	_, err := ask(ctx, r.c.dial, r.p.addr(n), request{Op: "exit", N: code})
 	require.Error(r.t, err, "it has no time to answer")
-	require.NoError(r.t, p.await(ctx))
+	require.NoError(r.t, p.Await(ctx))
 }
 
 func (r *rig) kill(n harness.NodeID) harness.Effect {

@@ -1,4 +1,4 @@
-// One node: its state, and how its process is prepared, started and awaited.
+// What fleet.Processes need of this machine: a node's directory, and the start of its program.
 
 package local
 
@@ -7,158 +7,55 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"net"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
-	"time"
 
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/internal/fleet"
-	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/machine"
+	"github.com/assay-project/assay/internal/powerfs"
 )
 
-// node is one node, whether it runs or not. ID and dir never change, log not after Start has begun;
-// fields after Turn belong to whoever holds it.
+// node is one node, whether it runs or not.
 type node struct {
-	dir string // its disk, and its program's working directory
-	log string
-
-	proc atomic.Pointer[process] // the latest; nil: there was none; changed by whoever holds turn
-
-	fleet.Turn
-	files  map[string][]byte // that it got from its target
-	used   bool              // its disk is not empty
-	freeze *freeze           // of the process that runs; nil: it is not frozen
+	*fleet.Member
+	dir  string                  // its disk, and its program's working directory
+	proc atomic.Pointer[process] // the latest; nil: there was none; changed by whoever holds Turn
 }
 
-// status is what is known of a node without asking it.
-type status struct {
-	down   bool
-	failed bool   // it ended by itself
-	why    string // it is down
-}
-
-func (n *node) status() status {
-	p := n.proc.Load()
-	switch {
-	case p == nil:
-		return status{down: true, why: "down, not started"}
-	case !p.over():
-		return status{}
-	case p.asked.Load():
-		return status{down: true, why: "down, ended on request: " + p.exit.how}
-	}
-	return status{down: true, failed: true, why: "down, ended by itself: " + p.exit.how}
-}
-
-// running returns the process that runs; nil when the node is down.
-func (n *node) running() *process {
-	if p := n.proc.Load(); p != nil && !p.over() {
-		return p
-	}
-	return nil
-}
-
-// boot starts a node that is down, and returns when it listens.
-func (c *Cluster) boot(ctx context.Context, n *node) error {
-	if err := context.Cause(ctx); err != nil {
-		return err
-	}
-	spec, err := c.sys.Process(n.ID)
-	if err != nil {
-		return fmt.Errorf("configure node %s: %w", n.ID, err)
-	}
-	program, err := c.program(ctx, spec.Program)
-	if err != nil {
-		return fmt.Errorf("node %s: %w", n.ID, err)
-	}
-	if err := c.prepare(ctx, n, program, spec); err != nil {
-		return err
-	}
-	// The port may have gone to another process since it was chosen, or since the node ended. That
-	// is not the node's doing.
-	if err := taken(c.endpoints(n)); err != nil {
-		return fmt.Errorf("node %s: %w", n.ID, err)
-	}
-	p, err := c.spawn(n, program, spec)
-	if err != nil {
-		return fmt.Errorf("start node %s: %w", n.ID, err)
-	}
-	n.freeze = nil
-	n.proc.Store(p)
-	go p.watch(n.ID, c.cfg.Logger)
-	return c.listens(ctx, n, p)
-}
-
-// prepare puts on a node's disk what it needs before a start.
-func (c *Cluster) prepare(ctx context.Context, n *node, program string, spec target.Process) error {
-	if !n.used {
-		if err := n.write(spec.Initial); err != nil {
+// spawn starts a program in the directory of a node.
+func (c *Cluster) spawn(ctx context.Context, m *fleet.Member, spec machine.Spec, run *fleet.Process) (err error) {
+	n := c.nodes[m.Number]
+	if spec.Program == "" {
+		if spec.Program, err = c.ownProgram(ctx); err != nil {
 			return err
 		}
 	}
-	if err := cmp.Or(n.write(spec.Files), n.linkLogs(spec.Logs)); err != nil {
+	// The port may have gone to another process since it was chosen, or since the node ended. That
+	// is not the node's doing.
+	if err := cmp.Or(n.write(spec), taken(c.endpoints(n))); err != nil {
 		return err
 	}
-	if !n.used && spec.Format != nil {
-		if err := c.format(ctx, n, program, spec); err != nil {
-			return errors.Join(fmt.Errorf("prepare an empty disk: %w", err), c.erase(context.WithoutCancel(ctx), n))
-		}
-	}
-	n.used = true
-	return nil
-}
-
-// format runs the step that prepares an empty disk, to its end.
-func (c *Cluster) format(ctx context.Context, n *node, program string, spec target.Process) error {
-	spec.Args = spec.Format
-	p, err := c.spawn(n, program, spec)
+	log, err := os.OpenFile(spec.Output, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
-		return fmt.Errorf("node %s: %w", n.ID, err)
+		return fmt.Errorf("open its log: %w", err)
 	}
-	p.asked.Store(true) // its end is no surprise
-	go p.watch(n.ID, c.cfg.Logger)
-	if err := p.await(ctx); err != nil {
-		return errors.Join(err, p.kill(context.WithoutCancel(ctx)))
+	defer log.Close() // the process has its own
+	cmd := exec.Command(spec.Program, spec.Args...)
+	cmd.Dir, cmd.Env = n.dir, append(c.home.environment(), spec.Env...)
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.SysProcAttr = attributes()
+	if err := c.starter.start(cmd); err != nil {
+		return err
 	}
-	if p.exit.code != 0 {
-		return c.exited(n, p)
-	}
+	p := &process{Process: run, cmd: cmd}
+	p.PID, p.Moved, p.Explain = cmd.Process.Pid, p.motion, func(err error) error { return c.explain(n, p, err) }
+	n.proc.Store(p)
+	go p.watch(n.ID, c.Logger)
 	return nil
-}
-
-// linkLogs makes a name in the node's directory lead to a directory beside the node's log. So a
-// wipe spares what the program logs there.
-func (n *node) linkLogs(name string) error {
-	if name == "" {
-		return nil
-	}
-	if !filepath.IsLocal(name) {
-		return fmt.Errorf("bad directory %q for the logs of node %s (want a path inside of its directory)", name, n.ID)
-	}
-	kept, err := filepath.Abs(filepath.Join(filepath.Dir(n.log), string(n.ID)))
-	link := filepath.Join(n.dir, name)
-	if err == nil && !pointsTo(link, kept) {
-		err = cmp.Or(os.MkdirAll(kept, 0o755), os.MkdirAll(filepath.Dir(link), 0o700), os.Symlink(kept, link))
-	}
-	if err != nil {
-		return fmt.Errorf("create the directory for the logs of node %s: %w", n.ID, err)
-	}
-	return nil
-}
-
-// program is the path of what runs.
-func (c *Cluster) program(ctx context.Context, path string) (string, error) {
-	switch {
-	case path == "":
-		return c.ownProgram(ctx)
-	case strings.ContainsRune(path, filepath.Separator):
-		return filepath.Abs(path) // from this process's working directory, not from the node's
-	}
-	return path, nil
 }
 
 // ownProgram is the executable of assay. It is looked for once, so that all nodes run the same for
@@ -176,86 +73,49 @@ func (c *Cluster) ownProgram(ctx context.Context) (_ string, err error) {
 	return c.ownPath, err
 }
 
-// write makes the node's directory and writes files into it.
-func (n *node) write(files map[string][]byte) error {
-	if err := os.MkdirAll(n.dir, 0o700); err != nil {
-		return fmt.Errorf("create the directory of node %s: %w", n.ID, err)
-	}
-	for name, data := range files {
-		if !filepath.IsLocal(name) {
-			return fmt.Errorf("bad file name %q of node %s (want a path inside of its directory)", name, n.ID)
-		}
+// write makes the node's directory, with the files and links of a start.
+func (n *node) write(spec machine.Spec) error {
+	err := os.MkdirAll(n.dir, 0o700)
+	for name, data := range spec.Files {
 		path := filepath.Join(n.dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			return fmt.Errorf("write %s of node %s: %w", name, n.ID, err)
-		}
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			return fmt.Errorf("write %s of node %s: %w", name, n.ID, err)
+		err = cmp.Or(err, os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, data, 0o600))
+	}
+	for name, to := range spec.Links {
+		if link := filepath.Join(n.dir, name); !pointsTo(link, to) {
+			err = cmp.Or(err, os.MkdirAll(filepath.Dir(link), 0o700), os.Symlink(to, link))
 		}
 	}
-	if n.files == nil {
-		n.files = make(map[string][]byte)
-	}
-	maps.Copy(n.files, files)
-	return nil
+	return err
 }
 
-// spawn starts the process of a node.
-func (c *Cluster) spawn(n *node, program string, spec target.Process) (*process, error) {
-	log, err := os.OpenFile(n.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+// do carries out a request as a machine would, but that a disk is only a directory.
+func (c *Cluster) do(ctx context.Context, id harness.NodeID, q machine.Request) (r machine.Reply, err error) {
+	n, err := c.node(id)
 	if err != nil {
-		return nil, fmt.Errorf("open its log: %w", err)
+		return r, err
 	}
-	defer log.Close() // the process has its own
-	output := fleet.OutputFromNow(n.log)
-	cmd := exec.Command(program, spec.Args...)
-	cmd.Dir, cmd.Env = n.dir, append(c.home.environment(), spec.Env...)
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = attributes()
-	if err := c.starter.start(cmd); err != nil {
-		return nil, err
+	if p := n.proc.Load(); p != nil && !p.Over() {
+		r.Hit, err = p.strike(ctx, q.Op)
 	}
-	return &process{cmd: cmd, pid: cmd.Process.Pid, log: output, ended: make(chan struct{})}, nil
+	if err == nil && q.Op == machine.OpWipe {
+		r.Files, err = n.erase()
+	}
+	return r, err
 }
 
-// listens returns when the node accepts connections on its first port, or has had its time to do
-// so: a long recovery is no error. A node that ends instead is harness.ErrNodeExited.
-func (c *Cluster) listens(ctx context.Context, n *node, p *process) error {
-	limit := time.NewTimer(fleet.ListenTimeOf(c.sys))
-	defer limit.Stop()
-	begin := time.Now()
-	d := net.Dialer{Timeout: fleet.DialTime}
-	first := c.endpoints(n)[0]
-	for {
-		conn, err := d.DialContext(ctx, "tcp", first)
-		if err == nil {
-			return conn.Close()
+// erase empties the node's directory, and returns the files that it had.
+func (n *node) erase() (files []powerfs.File, err error) {
+	err = fs.WalkDir(os.DirFS(n.dir), ".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type().IsRegular() {
+			var info fs.FileInfo
+			if info, err = d.Info(); err == nil {
+				files = append(files, powerfs.File{Path: path, Size: info.Size()})
+			}
 		}
-		select {
-		case <-time.After(5*time.Millisecond + time.Since(begin)/50): // a slow starter needs the processor
-		case <-limit.C:
+		if errors.Is(err, fs.ErrNotExist) { // what left the node's group may still run
 			return nil
-		case <-p.ended:
-			return c.exited(n, p)
-		case <-ctx.Done():
-			return context.Cause(ctx)
 		}
-	}
-}
-
-// erase kills a node and deletes its disk.
-func (c *Cluster) erase(ctx context.Context, n *node) error {
-	if p := n.running(); p != nil {
-		if err := p.kill(ctx); err != nil {
-			return fmt.Errorf("node %s: %w", n.ID, err)
-		}
-	}
-	n.used, n.files = false, nil
-	if err := os.RemoveAll(n.dir); err != nil {
-		return fmt.Errorf("wipe node %s: %w", n.ID, err)
-	}
-	if err := os.Mkdir(n.dir, 0o700); err != nil {
-		return fmt.Errorf("wipe node %s: %w", n.ID, err)
-	}
-	return nil
+		return err
+	})
+	return files, cmp.Or(err, os.RemoveAll(n.dir), os.Mkdir(n.dir, 0o700))
 }

@@ -47,14 +47,14 @@ func TestPausesOverlap(t *testing.T) {
 func TestPauseThatDoesNotHold(t *testing.T) {
 	r := startRig(t, 1)
 	thaw := r.pause("n1")
-	require.NoError(t, syscall.Kill(r.process("n1").pid, syscall.SIGCONT))
+	require.NoError(t, syscall.Kill(r.process("n1").PID, syscall.SIGCONT))
 	r.ask("n1", request{Op: "ping"})
 	require.Equal(t, harness.Effect{Text: "n1 was not frozen"}, r.undo(thaw))
 }
 
 func TestPauseThatDidNotHoldAllTheTime(t *testing.T) {
 	r := startRig(t, 1)
-	pid := r.process("n1").pid
+	pid := r.process("n1").PID
 	if _, ok := osproc.Switches(pid); !ok {
 		require.NotEqual(t, "linux", runtime.GOOS, "it tells how often a process ran")
 		t.Skip("SKIPPED, NOT TESTED: this system does not tell how often a process ran")
@@ -86,7 +86,7 @@ func TestKillOfAPausedNode(t *testing.T) {
 
 func TestShutdownOfAPausedNode(t *testing.T) {
 	r := startRig(t, 1)
-	r.c.patience = 50 * time.Millisecond
+	r.c.Patience = 50 * time.Millisecond
 	thaw := r.pause("n1")
 	effect, err := r.c.Shutdown(t.Context(), "n1")
 	require.NoError(t, err)
@@ -107,8 +107,8 @@ func TestEndOfAPausedNode(t *testing.T) {
 	r := startRig(t, 1)
 	thaw := r.pause("n1")
 	p := r.process("n1")
-	require.NoError(t, syscall.Kill(p.pid, syscall.SIGKILL)) // not by this package
-	require.NoError(t, p.await(t.Context()))
+	require.NoError(t, syscall.Kill(p.PID, syscall.SIGKILL)) // not by this package
+	require.NoError(t, p.Await(t.Context()))
 	require.Equal(t, harness.Effect{Text: "n1 ended by itself while it should have been frozen: signal: killed"}, r.undo(thaw))
 	r.boot("n1")
 	again := r.pause("n1")

@@ -10,11 +10,12 @@ import (
 	"os/exec"
 	"runtime"
 	"sync"
-	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/internal/fleet"
+	"github.com/assay-project/assay/internal/machine"
 	"github.com/assay-project/assay/internal/osproc"
 )
 
@@ -28,40 +29,23 @@ const (
 
 // process is one run of a node's program.
 type process struct {
-	cmd *exec.Cmd
-	pid int          // and the number of its group
-	log fleet.Output // what it prints
-
-	// asked is set before this package ends it. A process that ends unasked ended by itself.
-	asked atomic.Bool
-
-	ended chan struct{} // closed when the process and its group are gone
-	exit  exit          // belongs to watch until ended is closed; does not change afterwards
-}
-
-// exit is how a process ended.
-type exit struct {
-	code   int    // 128 and the signal's number when a signal ended it
-	how    string // "exit code 3", "signal: killed"
-	killed bool   // by SIGKILL
+	*fleet.Process // its PID is also the number of its group
+	cmd            *exec.Cmd
+	freeze         *freeze // nil: it is not frozen; belongs to whoever holds the node's Turn
 }
 
 // watch waits for the end of a process. What the process started and left behind in its group ends
 // with it, as it would with a container.
 func (p *process) watch(id harness.NodeID, logger *slog.Logger) {
-	err := p.cmd.Wait()
-	if state := p.cmd.ProcessState; state != nil {
-		p.exit = exitOf(state)
+	if err := p.cmd.Wait(); p.cmd.ProcessState == nil {
+		p.Lost = fmt.Errorf("wait for process %d: %w", p.PID, err)
 	} else {
-		p.exit = exit{code: -1, how: fmt.Sprintf("its exit code is unknown: %v", err)}
+		p.Exit = machine.ExitOf(p.cmd.ProcessState.Sys().(syscall.WaitStatus))
 	}
-	if !endGroup(p.pid) {
-		logger.Warn("processes of a node's group do not end", "node", id, "group", p.pid)
+	if !endGroup(p.PID) {
+		logger.Warn("processes of a node's group do not end", "node", id, "group", p.PID)
 	}
-	if !p.asked.Load() {
-		logger.Warn("a node ended by itself", "node", id, "how", p.exit.how, "words", p.log.LastWords())
-	}
-	close(p.ended)
+	p.End()
 }
 
 // endGroup kills what is left of a process group, and reports whether it is gone. The group's
@@ -76,40 +60,44 @@ func endGroup(group int) bool {
 	return false
 }
 
-// over reports whether the process has ended.
-func (p *process) over() bool {
-	select {
-	case <-p.ended:
-		return true
-	default:
-		return false
+// strike does what a request to a machine does to a process that runs, and reports a hit.
+func (p *process) strike(ctx context.Context, op machine.Op) (hit bool, err error) {
+	switch op {
+	case machine.OpTerm:
+		return true, p.unlessGone(terminate(p.cmd.Process))
+	case machine.OpFreeze:
+		return p.stop(ctx)
+	case machine.OpThaw:
+		if err = p.unlessGone(thawGroup(p.PID)); err == nil {
+			p.freeze = nil
+		}
+		return true, err // motion has told whether it stood still
 	}
+	if p.freeze != nil {
+		p.freeze.last = new(p.motion())
+	}
+	err = p.kill(ctx)
+	return err == nil && p.Exit == machine.Killed, err
 }
 
-// await waits for the end of the process.
-func (p *process) await(ctx context.Context) error {
-	select {
-	case <-p.ended:
+// unlessGone drops the error of a signal that came too late.
+func (p *process) unlessGone(err error) error {
+	if err == nil || p.Over() || !osproc.Alive(p.PID) {
 		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("wait for the end of process %d: %w", p.pid, context.Cause(ctx))
 	}
+	return fmt.Errorf("signal process %d: %w", p.PID, err)
 }
 
 // kill kills the process with its group, and returns when they are gone.
 func (p *process) kill(ctx context.Context) error {
-	if p.over() {
+	if p.Over() {
 		return nil
 	}
-	before := p.asked.Swap(true)
-	if err := killGroup(p.pid); err != nil && !p.over() && osproc.Alive(p.pid) {
-		return fmt.Errorf("kill process %d: %w", p.pid, err)
-	}
-	if err := p.await(ctx); err != nil {
+	if err := p.unlessGone(killGroup(p.PID)); err != nil {
 		return err
 	}
-	if !p.exit.killed {
-		p.asked.Store(before) // it was faster
+	if err := p.Await(ctx); err != nil {
+		return fmt.Errorf("wait for the end of process %d: %w", p.PID, err)
 	}
 	return nil
 }
@@ -166,15 +154,14 @@ func (s *starter) start(cmd *exec.Cmd) error {
 // close ends the thread. It may be called again.
 func (s *starter) close() { s.once.Do(func() { close(s.closed) }) }
 
-// exited is the error of a node whose process ended by itself while it was needed.
-func (c *Cluster) exited(n *node, p *process) error {
-	words := p.log.LastWords()
+// explain adds to the error of a process that ended by itself whether its port was taken.
+func (c *Cluster) explain(n *node, p *process, exited error) error {
+	words := p.Log.LastWords()
 	if err := taken(c.endpoints(n)); errors.Is(err, errPortTaken) {
-		return fmt.Errorf("node %s: %w, and it ended with %s: %s", n.ID, err, p.exit.how, words)
+		return fmt.Errorf("node %s: %w, and it ended with %s: %s", n.ID, err, p.Exit, words)
 	}
-	err := fmt.Errorf("node %s: %w with %s: %s", n.ID, harness.ErrNodeExited, p.exit.how, words)
 	if saysTaken(words) { // whoever took it may be gone
-		return fmt.Errorf("%w (%w)", err, errPortTaken)
+		return fmt.Errorf("%w (%w)", exited, errPortTaken)
 	}
-	return err
+	return exited
 }

@@ -19,6 +19,5 @@ func killGroup(int) error              { return errors.ErrUnsupported }
 func freezeGroup(int) error            { return errors.ErrUnsupported }
 func thawGroup(int) error              { return errors.ErrUnsupported }
 func terminate(*os.Process) error      { return errors.ErrUnsupported }
-func exitOf(*os.ProcessState) exit     { return exit{} }
 func ownedByMe(fs.FileInfo) bool       { return false }
 func attributes() *syscall.SysProcAttr { return nil }

@@ -5,7 +5,6 @@
 package local
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"syscall"
@@ -20,17 +19,6 @@ func thawGroup(group int) error   { return syscall.Kill(-group, syscall.SIGCONT)
 
 // terminate asks a process to end.
 func terminate(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
-
-// exitOf says how a process ended.
-func exitOf(state *os.ProcessState) exit {
-	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-		return exit{
-			code: 128 + int(status.Signal()), killed: status.Signal() == syscall.SIGKILL,
-			how: fmt.Sprintf("signal: %v", status.Signal()),
-		}
-	}
-	return exit{code: state.ExitCode(), how: fmt.Sprintf("exit code %d", state.ExitCode())}
-}
 
 // ownedByMe says whether a file belongs to the user of this process: directories of temporary files
 // are everybody's.

@@ -14,7 +14,7 @@ import (
 // removes the directories. It waits for a running operation. That ends at once, because Stop ends
 // its context.
 func (c *Cluster) Stop(ctx context.Context) error {
-	if err := c.life.End(ctx); err != nil {
+	if err := c.Life.End(ctx); err != nil {
 		return err
 	}
 	select {
@@ -30,6 +30,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	errs := []error{c.sys.Close()}
 	for _, n := range c.nodes {
 		if p := n.proc.Load(); p != nil {
+			p.Asked.CompareAndSwap(false, !p.Over())
 			errs = append(errs, p.kill(ctx))
 		}
 	}

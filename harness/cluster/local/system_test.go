@@ -55,7 +55,7 @@ func TestRestartGivesAnotherRole(t *testing.T) {
 	first := r.process("n1")
 	role = "ROLE=leader"
 	require.NoError(t, p.at.Restart(t.Context(), "n1"))
-	require.Zero(t, first.exit.code, "it was asked to end")
+	require.Zero(t, first.Exit, "it was asked to end")
 	require.Contains(t, r.ask("n1", request{Op: "ping"}).Env, role)
 
 	r.kill("n1")

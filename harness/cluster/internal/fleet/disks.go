@@ -3,8 +3,10 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -16,30 +18,46 @@ import (
 	"github.com/assay-project/assay/internal/powerfs"
 )
 
-// Disks implements harness.Disks and harness.SlowDisks. Its methods may be called concurrently.
+// Disks implements harness.Disks, harness.SlowDisks and harness.Doubter. Its methods may be called
+// concurrently.
 type Disks struct {
-	// Do sends a request to the machine of a node.
-	Do func(ctx context.Context, n harness.NodeID, q machine.Request) (machine.Reply, error)
-	// Hold calls do while nothing else is done to a node.
-	Hold func(ctx context.Context, n harness.NodeID, do func(context.Context) error) error
+	Do   DoFunc
+	Hold HoldFunc
 	// Log reports whether a file of a node has messages. It is called inside Hold.
 	Log func(n harness.NodeID, file string) bool
 
-	mu      sync.Mutex // guards what follows; held for field access only
-	on      map[harness.NodeID][]*powerfs.Faults
-	flipped map[harness.NodeID]bool
+	mu    sync.Mutex // guards disks; held for field access only
+	disks map[harness.NodeID]*disk
+}
+
+// disk is what was done to the disk of one node.
+type disk struct {
+	on      []*powerfs.Faults
+	flipped bool
+	losses  uint64 // of power
+	doubt   string // why a loss may be the disk's fault; "": it is not
+}
+
+// of returns the disk of a node. The caller holds mu.
+func (d *Disks) of(n harness.NodeID) *disk {
+	if d.disks == nil {
+		d.disks = make(map[harness.NodeID]*disk)
+	}
+	d.disks[n] = cmp.Or(d.disks[n], &disk{})
+	return d.disks[n]
 }
 
 var (
 	_ harness.Disks     = (*Disks)(nil)
 	_ harness.SlowDisks = (*Disks)(nil)
+	_ harness.Doubter   = (*Disks)(nil)
 )
 
 // Faults returns the lasting faults of a node's disk. Of several slow ones, the last applies.
 func (d *Disks) Faults(n harness.NodeID) (all powerfs.Faults) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, f := range d.on[n] {
+	for _, f := range d.of(n).on {
 		all.FailSync, all.Full = all.FailSync || f.FailSync, all.Full || f.Full
 		if f.SlowMax > 0 {
 			all.SlowMin, all.SlowMax = f.SlowMin, f.SlowMax
@@ -52,11 +70,9 @@ func (d *Disks) Faults(n harness.NodeID) (all powerfs.Faults) {
 func (d *Disks) turn(ctx context.Context, n harness.NodeID, f *powerfs.Faults, on bool) (now powerfs.Counters, err error) {
 	err = d.Hold(ctx, n, func(ctx context.Context) error {
 		d.mu.Lock()
-		if d.on == nil {
-			d.on = make(map[harness.NodeID][]*powerfs.Faults)
-		}
-		if d.on[n] = slices.DeleteFunc(d.on[n], func(other *powerfs.Faults) bool { return other == f }); on {
-			d.on[n] = append(d.on[n], f)
+		of := d.of(n)
+		if of.on = slices.DeleteFunc(of.on, func(other *powerfs.Faults) bool { return other == f }); on {
+			of.on = append(of.on, f)
 		}
 		d.mu.Unlock()
 		r, err := d.Do(ctx, n, machine.Request{Op: machine.OpFaults, Faults: d.Faults(n)})
@@ -140,10 +156,7 @@ func flipped(n harness.NodeID, file string, f powerfs.Flip) harness.Effect {
 func (d *Disks) Flipped(n harness.NodeID, is bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.flipped == nil {
-		d.flipped = make(map[harness.NodeID]bool)
-	}
-	d.flipped[n] = is
+	d.of(n).flipped = is
 }
 
 // Cause says what the disk did to a node that has ended by itself, by the disk's counters at its
@@ -152,7 +165,7 @@ func (d *Disks) Cause(n harness.NodeID, start, end powerfs.Counters) histories.C
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
-	case d.flipped[n]:
+	case d.of(n).flipped:
 		return histories.CauseCorrupt
 	case end.FailedSyncs > start.FailedSyncs || end.FailedWrites > start.FailedWrites:
 		return histories.CauseDisk
@@ -160,11 +173,22 @@ func (d *Disks) Cause(n harness.NodeID, start, end powerfs.Counters) histories.C
 	return ""
 }
 
-// PowerLost returns the effect of machine.OpPower. A power loss is an effect even if everything was
-// on the disk.
-func PowerLost(n harness.NodeID, r machine.Reply) harness.Effect {
+// Power returns the request for the next power loss of a node. number tells it from the others.
+func (d *Disks) Power(n harness.NodeID, seed uint64, number int) machine.Request {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.of(n).losses++
+	return machine.Request{Op: machine.OpPower, Seed: rand.New(rand.NewPCG(seed, d.of(n).losses<<8|uint64(number))).Uint64()}
+}
+
+// PowerLost returns the effect of such a request. A power loss is an effect even if everything was
+// on the disk. It is in doubt if the disk could not hear of all syncs.
+func (d *Disks) PowerLost(n harness.NodeID, r machine.Reply) harness.Effect {
 	if !r.Hit {
 		return harness.Effect{}
+	}
+	if r.Blind != "" {
+		d.Doubt(n, fmt.Sprintf("%s lost power, and its disk cannot see calls of sync and syncfs here (%s)", n, r.Blind))
 	}
 	text := fmt.Sprintf("%s lost power and %d of %d unsynced bytes in %s", n, r.Loss.LostBytes, r.Loss.UnsyncedBytes, count(r.Loss.Files, "file"))
 	if r.Loss.LostEntries > 0 {
@@ -176,9 +200,23 @@ func PowerLost(n harness.NodeID, r machine.Reply) harness.Effect {
 	return harness.Effect{Count: 1, Text: text}
 }
 
-// Blind returns the doubt about a node that lost power while its disk could not hear of all syncs.
-func Blind(n harness.NodeID, why string) string {
-	return fmt.Sprintf("%s lost power, and its disk cannot see calls of sync and syncfs here (%s)", n, why)
+// Doubt notes why a loss may be the fault of a node's disk.
+func (d *Disks) Doubt(n harness.NodeID, why string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.of(n).doubt = why
+}
+
+// Doubts implements harness.Doubter, with the latest doubt about each disk.
+func (d *Disks) Doubts() (all []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range slices.Sorted(maps.Keys(d.disks)) {
+		if doubt := d.disks[n].doubt; doubt != "" {
+			all = append(all, doubt)
+		}
+	}
+	return all
 }
 
 // count writes "1 file", "3 files".

@@ -1,5 +1,6 @@
 // Package fleet is shared by the environments that run in real time. It orders the start of a
-// cluster, the operations on its nodes, and its stop. It starts and stops nothing itself.
+// cluster, the operations on its nodes, and its stop. The environment says how a program is started
+// and signalled.
 package fleet
 
 import (
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/harness"
@@ -24,9 +26,6 @@ const (
 	HoldTime     = 15 * time.Second      // of a stop, for operations on nodes
 )
 
-// ListenTimeOf is ListenTime for a system.
-func ListenTimeOf(s *target.System) time.Duration { return cmp.Or(s.StartTime, ListenTime) }
-
 // ShutdownTimeOf is ShutdownTime for a system. One that starts slowly also ends slowly.
 func ShutdownTimeOf(s *target.System) time.Duration {
 	return max(ShutdownTime, (s.StartTime / 3).Truncate(time.Second))
@@ -40,6 +39,7 @@ var ErrStopped = errors.New("the cluster has been stopped")
 type Life struct {
 	ctx context.Context // ends with End
 	end context.CancelFunc
+	up  atomic.Bool
 
 	mu   sync.Mutex    // guards idle
 	idle chan struct{} // closed when Start has returned; nil before Start
@@ -53,6 +53,20 @@ func NewLife() *Life {
 
 // Over reports whether End was called.
 func (l *Life) Over() bool { return l.ctx.Err() != nil }
+
+// Up notes that the start has come so far that nodes can be used.
+func (l *Life) Up() { l.up.Store(true) }
+
+// Usable says why nodes cannot be used; nil between Up and End.
+func (l *Life) Usable() error {
+	switch {
+	case l.Over():
+		return ErrStopped
+	case !l.up.Load():
+		return errors.New("the cluster was not started")
+	}
+	return nil
+}
 
 // Bound returns a context that also ends with End, with the cause ErrStopped.
 func (l *Life) Bound(ctx context.Context) (_ context.Context, release func()) {
@@ -144,6 +158,24 @@ func Find[N Node](nodes []N, id harness.NodeID) (none N, err error) {
 	return none, fmt.Errorf("unknown node %q (want one of %v)", id, known)
 }
 
+// With does something to a node while nobody else does. It gives do a Bound context.
+func With[N Node](ctx context.Context, l *Life, nodes []N, id harness.NodeID, do func(context.Context, N) (harness.Effect, error)) (harness.Effect, error) {
+	n, err := Find(nodes, id)
+	if err = cmp.Or(l.Usable(), err); err != nil {
+		return harness.Effect{}, err
+	}
+	ctx, release := l.Bound(ctx)
+	defer release()
+	if err := n.turn().Lock(ctx); err != nil {
+		return harness.Effect{}, err
+	}
+	defer n.turn().Unlock()
+	if err := l.Usable(); err != nil { // a stop came first
+		return harness.Effect{}, err
+	}
+	return do(ctx, n)
+}
+
 // Hold waits for what is being done to nodes, and keeps anything else from being done until
 // release. It does not wait for ever: cleaning up while an operation hangs is better than not at
 // all.
@@ -189,10 +221,18 @@ func Panics(dir string, nodes []harness.NodeID) []harness.Panic {
 	return harness.PanicsIn(nodes, func(n harness.NodeID) string { return Log(dir, n) })
 }
 
-// Wiped returns the effect of a wipe that has deleted size bytes, after a kill with its own effect.
-func Wiped(id harness.NodeID, kill harness.Effect, size int64) harness.Effect {
+// Killed returns the effect of a kill. pid is 0 where the number of the process means nothing.
+func Killed(id harness.NodeID, pid int) harness.Effect {
+	if pid == 0 {
+		return harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed", id)}
+	}
+	return harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed (process %d gone)", id, pid)}
+}
+
+// Wiped returns the effect of a wipe that has deleted size bytes, and may have killed the node.
+func Wiped(id harness.NodeID, killed bool, size int64) harness.Effect {
 	switch {
-	case kill.Count > 0:
+	case killed:
 		return harness.Effect{Count: 1, Text: fmt.Sprintf("%s killed, its disk with %d bytes deleted", id, size)}
 	case size > 0:
 		return harness.Effect{Count: 1, Text: fmt.Sprintf("%s was down, its disk with %d bytes deleted", id, size)}
