@@ -38,7 +38,6 @@ const (
 const (
 	CmdApply    = "apply"    // replaces all rules with those from stdin; prints a Report of the old ones
 	CmdCounters = "counters" // prints a Report of the present rules
-	CmdClear    = "clear"    // removes all rules; prints a Report of the removed ones
 	CmdDelay    = "delay"    // holds back delayed packets while any rule delays; meant to run detached
 	CmdRunNode  = "run-node" // writes FilesEnv's files, applies RulesPath, becomes the command after "--"
 	CmdRunDisk  = "run-disk" // runs the command after "--" on the disk of DiskPath, and ends with its exit code
@@ -46,7 +45,7 @@ const (
 )
 
 // errUsage is returned when the agent was called wrongly.
-var errUsage = errors.New("usage: assay agent apply|counters|clear|delay|disk, or assay agent run-node|run-disk [--rules FILE] -- COMMAND ARGUMENTS")
+var errUsage = errors.New("usage: assay agent apply|counters|delay|disk, or assay agent run-node|run-disk [--rules FILE] -- COMMAND ARGUMENTS")
 
 // exit is the exit code of a node that ran on a disk.
 type exit int
@@ -94,9 +93,7 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 		}
 		return report(stdout)(applyRules(set))
 	case CmdCounters:
-		return report(stdout)(readReport())
-	case CmdClear:
-		return report(stdout)(applyRules(RuleSet{}))
+		return report(stdout)(shape(nil))
 	case CmdDelay:
 		return serveDelays(stderr)
 	case CmdRunNode:

@@ -11,7 +11,7 @@ import (
 var errNotLinux = errors.New("the fault agent needs Linux, and runs inside the nodes' containers")
 
 func applyRules(RuleSet) (Report, error)        { return Report{}, errNotLinux }
-func readReport() (Report, error)               { return Report{}, errNotLinux }
+func shape(*RuleSet) (Report, error)            { return Report{}, errNotLinux }
 func runDisk([]string) (int, error)             { return 0, errNotLinux }
 func askDisk(io.Reader, io.Writer) error        { return errNotLinux }
 func serveDelays(io.Writer) error               { return errNotLinux }

@@ -19,7 +19,7 @@ func TestMainOutsideAContainer(t *testing.T) {
 		{[]string{CmdApply, "surplus"}, 2, "usage"},
 		{[]string{CmdApply, "--nonsense"}, 2, "usage"},
 		{[]string{CmdApply}, 1, "refusing"},
-		{[]string{CmdClear}, 1, "refusing"},
+		{[]string{CmdCounters}, 1, "refusing"},
 		{[]string{CmdRunNode}, 2, "usage"},
 		{[]string{CmdRunNode, "--"}, 2, "usage"},
 		{[]string{CmdRunNode, "--config", "x", "--", "true"}, 2, "usage"},

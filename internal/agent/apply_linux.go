@@ -14,79 +14,15 @@ import (
 	"time"
 )
 
-// daemonWait bounds how long applyRules waits for a delay process that was just started.
-const daemonWait = 3 * time.Second
-
-// startWait bounds how long it waits for a container that is just starting.
+// startWait bounds how long applyRules waits for a container that is just starting.
 const startWait = 5 * time.Second
 
 // applyRules replaces all rules of this container at once and reports what the replaced ones did.
-// When rules delay packets, the delay process must run or be about to.
 func applyRules(set RuleSet) (Report, error) {
 	if err := waitForNode(); err != nil {
 		return Report{}, err
 	}
-	delays := set.delays()
-	wait := daemonWait
-	if len(delays) == 0 {
-		wait = 0
-	}
-	err := awaitDaemon(wait)
-	if err != nil && (!errors.Is(err, errNoDaemon) || len(delays) > 0) {
-		return Report{}, err
-	}
-	daemon, queues := err == nil, make(map[delay]uint16)
-	if daemon {
-		if queues, err = prepareQueues(delays); err != nil {
-			return Report{}, err
-		}
-	}
-	before, err := readDropped(0)
-	if err != nil {
-		return Report{}, err
-	}
-	if err := program(0, set, queues); err != nil {
-		return Report{}, err
-	}
-	if !daemon {
-		return Report{Counts: before}, nil
-	}
-	// Only now does no packet go to the queues that are no longer wanted.
-	return withDelayed(before, delayRequest{Op: opCommit, Delays: delays})
-}
-
-// readReport reports what the present rules have done so far.
-func readReport() (Report, error) {
-	dropped, err := readDropped(0)
-	if err != nil {
-		return Report{}, err
-	}
-	switch err := awaitDaemon(0); {
-	case errors.Is(err, errNoDaemon):
-		return Report{Counts: dropped}, nil
-	case err != nil:
-		return Report{}, err
-	}
-	return withDelayed(dropped, delayRequest{Op: opCounts})
-}
-
-// withDelayed reports some counts, and those with which the delay process answers a request.
-func withDelayed(counts map[string]Counts, request delayRequest) (Report, error) {
-	reply, err := callDaemon(request)
-	if err != nil {
-		return Report{}, err
-	}
-	return reportOf(counts, reply.Counts), nil
-}
-
-// reportOf adds the numbers of delayed packets to counts.
-func reportOf(counts map[string]Counts, delayed map[string]int64) Report {
-	for id, n := range delayed {
-		c := counts[id]
-		c.Delayed += n
-		counts[id] = c
-	}
-	return Report{Counts: counts}
+	return shape(&set)
 }
 
 // waitForNode returns when the container's first process is no longer run-node: until then that one

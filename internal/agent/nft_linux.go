@@ -31,9 +31,9 @@ const (
 const peersAtOnce = 1000
 
 // program replaces the agent's table in one transaction: at no time do only some of the rules hold.
-// ns is the descriptor of a network namespace; 0: that of this process. queues names the queue of
+// ns is the descriptor of a network namespace; 0: that of this process. queues has the queue of
 // each delay.
-func program(ns int, set RuleSet, queues map[delay]uint16) error {
+func program(ns int, set RuleSet, queues map[delay]*delayQueue) error {
 	err := programWith(ns, nftQueue, set, queues)
 	if err != nil && len(queues) > 0 {
 		err = programWith(ns, xtablesQueue, set, queues)
@@ -44,7 +44,7 @@ func program(ns int, set RuleSet, queues map[delay]uint16) error {
 	return nil
 }
 
-func programWith(ns int, kind queueKind, set RuleSet, queues map[delay]uint16) error {
+func programWith(ns int, kind queueKind, set RuleSet, queues map[delay]*delayQueue) error {
 	conn, err := nftables.New(nftables.WithNetNSFd(ns))
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func (p *programmer) chain(dir Direction, delays string) *nftables.Chain {
 }
 
 // add adds a rule for some peers. It carries r's ID, under which readDropped finds its counter.
-func (p *programmer) add(r Rule, peers []nftables.SetElement, queues map[delay]uint16) error {
+func (p *programmer) add(r Rule, peers []nftables.SetElement, queues map[delay]*delayQueue) error {
 	p.sets++
 	set := &nftables.Set{Table: p.table, Name: fmt.Sprint("peers", p.sets), KeyType: nftables.TypeIPAddr}
 	if err := p.conn.AddSet(set, peers); err != nil {
@@ -136,7 +136,7 @@ func (p *programmer) add(r Rule, peers []nftables.SetElement, queues map[delay]u
 		rule(p.chain(r.Dir, ""), lose, drop)
 	}
 	if r.DelayMax > 0 {
-		rule(p.chain(r.Dir, r.ID), []expr.Any{p.queue(queues[delay{r.ID, r.DelayMin, r.DelayMax}])})
+		rule(p.chain(r.Dir, r.ID), []expr.Any{p.queue(queues[delay{r.ID, r.DelayMin, r.DelayMax}].number)})
 	}
 	return nil
 }

@@ -127,9 +127,8 @@ func (r Rule) validate() error {
 
 // delay is one way of holding packets back. Packets of different IDs are counted apart.
 type delay struct {
-	ID  string        `json:"id"`
-	Min time.Duration `json:"min_ns"`
-	Max time.Duration `json:"max_ns"`
+	ID       string
+	Min, Max time.Duration
 }
 
 // delays lists the distinct delays of the set in the order of the rules.
