@@ -8,6 +8,7 @@ package checker
 import (
 	"context"
 	"io"
+	"slices"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -83,10 +84,8 @@ func Classes() []string {
 
 // Weight returns the rank of a class in reports, from 0. Unknown classes come last.
 func (c Class) Weight() int {
-	for i, known := range byWeight {
-		if c == known {
-			return i
-		}
+	if i := slices.Index(byWeight[:], c); i >= 0 {
+		return i
 	}
 	return len(byWeight)
 }

@@ -73,8 +73,8 @@ func latencyChart(run *recorded.Run, st *Stats) chart {
 	c := chart{}
 	points := scatter(run, st.End, y)
 	for _, t := range classes {
-		if points[t] != nil && points[t].Len() > 0 {
-			c.Layers = append(c.Layers, layer{Class: "dot " + t.String(), Path: points[t].String()})
+		if points[t] != nil {
+			c.Layers = append(c.Layers, layer{Class: "dot " + t.String(), Path: string(points[t])})
 		}
 	}
 	for i, f := range st.load() {
@@ -110,28 +110,22 @@ func decades(st *Stats) (lo, hi time.Duration) {
 
 // scatter writes a dot for each completion of the load. Two completions of one class at one place
 // are one dot, which bounds the drawing whatever the length of the history.
-func scatter(run *recorded.Run, end time.Duration, y func(time.Duration) int) map[histories.Type]*strings.Builder {
+func scatter(run *recorded.Run, end time.Duration, y func(time.Duration) int) map[histories.Type][]byte {
 	type place struct {
 		x, y int
 		t    histories.Type
 	}
-	seen := make(map[place]bool)
-	out := make(map[histories.Type]*strings.Builder)
+	seen, paths := make(map[place]bool), make(map[histories.Type][]byte)
 	for inv, done := range run.Pairs() {
 		if done == nil || !run.OfLoad(inv) || end <= 0 {
 			continue
 		}
 		at := place{x: int(chartW * done.Time / int64(end)), y: y(time.Duration(done.Time - inv.Time)), t: done.Type}
-		if seen[at] {
-			continue
+		if !seen[at] {
+			seen[at], paths[at.t] = true, fmt.Appendf(paths[at.t], "M%d %dh0", at.x, at.y)
 		}
-		seen[at] = true
-		if out[at.t] == nil {
-			out[at.t] = &strings.Builder{}
-		}
-		fmt.Fprintf(out[at.t], "M%d %dh0", at.x, at.y)
 	}
-	return out
+	return paths
 }
 
 // functionClass is the style of the i-th function of the load; there are four.
@@ -175,10 +169,10 @@ func throughputChart(st *Stats) chart {
 	top = (top + step - 1) / step * step
 	c := chart{}
 	base := make([]int64, len(st.Seconds))
-	for _, t := range classes {
+	for k, t := range classes {
 		var b strings.Builder
 		for i := range st.Seconds {
-			n := classCount(&st.Seconds[i].Ops, t)
+			n := byClass(&st.Seconds[i].Ops)[k]
 			if n == 0 {
 				continue
 			}
@@ -200,16 +194,9 @@ func throughputChart(st *Stats) chart {
 
 func barHeight(n, top int64) float64 { return chartH * (1 - float64(n)/float64(top)) }
 
-func classCount(o *histories.OpCounts, t histories.Type) int64 {
-	switch t {
-	case histories.OK:
-		return o.OK
-	case histories.Weak:
-		return o.Weak
-	case histories.Fail:
-		return o.Fail
-	}
-	return o.Info
+// byClass returns counts in the order of classes.
+func byClass(o *histories.OpCounts) [len(classes)]int64 {
+	return [...]int64{o.OK, o.Weak, o.Info, o.Fail}
 }
 
 // niceStep returns 1, 2 or 5 times a power of ten, so that top has at most five steps.

@@ -73,15 +73,20 @@ func HTML(w io.Writer, d *Document, history histories.Reader, f Figures) error {
 		p.notes = append(p.notes, fmt.Sprintf("Porcupine's picture has %d MB and is left out.", len(p.Picture)>>20))
 		p.Picture = nil
 	}
-	var b bytes.Buffer                   // a page is written as a whole or not at all
 	told, err := json.Marshal(p.hover()) // escapes <, > and &, so no text can end the script
-	if err == nil {
-		err = p.whole(told).Render(&b)
-	}
 	if err != nil {
 		return fmt.Errorf("writing the report: %w", err)
 	}
-	_, err = w.Write(b.Bytes())
+	return write(w, p.whole(told))
+}
+
+// write writes a page as a whole or not at all.
+func write(w io.Writer, page g.Node) error {
+	var b bytes.Buffer
+	if err := page.Render(&b); err != nil {
+		return fmt.Errorf("writing the report: %w", err)
+	}
+	_, err := w.Write(b.Bytes())
 	return err
 }
 
@@ -93,10 +98,7 @@ func (p *page) whole(told []byte) g.Node {
 		exit += ", interrupted"
 	}
 	return frame(fmt.Sprintf("assay: %s, %s %s, seed %d", s.Verdict, strings.TrimSpace(system(s)+" "+s.Mode), s.Workload, s.Seed),
-		h.Header(h.Class(s.Verdict),
-			h.P(h.Class("verdict"), h.B(g.Text(s.Verdict)), g.Text(" "), h.Span(g.Text(exit))),
-			h.H1(g.Text(headline(s))),
-			definitions("facts", facts(s))),
+		header(s.Verdict, exit, headline(s), definitions("facts", facts(s))),
 		h.Main(
 			p.noteSection(),
 			g.Iff(p.hasCharts(), p.chartSection),
@@ -125,6 +127,14 @@ func frame(title string, body ...g.Node) g.Node {
 			h.StyleEl(g.Raw(pageStyle))),
 		h.Body(body...)))
 }
+
+// header is the top of a page: the verdict, its exit code, and what it means.
+func header(verdict, exit, headline string, more g.Node) g.Node {
+	return h.Header(h.Class(verdict),
+		h.P(h.Class("verdict"), h.B(g.Text(verdict)), g.Text(" "), h.Span(g.Text(exit))), h.H1(g.Text(headline)), more)
+}
+
+func noteList(notes []string) g.Node { return h.Ul(h.Class("notes"), g.Map(notes, listItem)) }
 
 func section(title string, content ...g.Node) g.Node {
 	return h.Section(h.H2(g.Text(title)), g.Group(content))
@@ -158,8 +168,7 @@ func (p *page) noteSection() g.Node {
 	if len(p.Summary.Unknown) > 0 {
 		title = "Not decided, and notes"
 	}
-	items := g.Map(p.notes, func(note string) g.Node { return h.Li(g.Text(note)) })
-	return g.If(len(items) > 0, section(title, h.Ul(h.Class("notes"), items)))
+	return g.If(len(p.notes) > 0, section(title, noteList(p.notes)))
 }
 
 // columns lays out a table, with a letter for each column: l is aligned left, r is aligned right,

@@ -176,21 +176,12 @@ func (l *MessageLife) inItsPlace(op *histories.Op) string {
 
 // judge says in one sentence what became of the message.
 func (l *MessageLife) judge(end judge.Fate) string {
-	var sent, acked, weak, refused, read, late, finals int
+	var read, late, finals int
 	var on, off []string
 	for i := range l.Lines {
 		line, op := &l.Lines[i], &l.Lines[i].Op
 		switch {
-		case line.Fault || line.Again:
-		case line.Sent && op.Type == histories.Invoke:
-			sent++
-		case line.Sent && op.Type == histories.OK:
-			acked++
-		case line.Sent && op.Type == histories.Weak:
-			weak++
-		case line.Sent && op.Type == histories.Fail:
-			refused++
-		case op.Type != histories.OK:
+		case line.Fault || line.Again || line.Sent || op.Type != histories.OK:
 		case op.F == histories.Final:
 			finals++
 		case op.F == histories.Scan && line.Missed:
@@ -204,7 +195,7 @@ func (l *MessageLife) judge(end judge.Fate) string {
 			read++
 		}
 	}
-	fate := sendFate(sent, acked, weak, refused) + l.others()
+	fate := l.sendFate() + l.others()
 	switch {
 	case end.ByClient && end.Held:
 		fate += "; the final read has it"
@@ -230,7 +221,7 @@ func (l *MessageLife) judge(end judge.Fate) string {
 		fate += "; not on the disk of " + strings.Join(off, ", ")
 	}
 	switch {
-	case acked == 0 || end.Held || !end.Known:
+	case !l.sent(histories.OK) || end.Held || !end.Known:
 		return fate + "."
 	case slices.Contains(on, end.Leader):
 		return "unseen: " + fate + "."
@@ -241,15 +232,12 @@ func (l *MessageLife) judge(end judge.Fate) string {
 // judgeStored says what became of a value of a register, or of a message that never left its queue.
 // For all others it is empty.
 func (l *MessageLife) judgeStored(run *recorded.Run) string {
-	sent, read := make(map[histories.Type]int), int64(0)
+	fate, read := l.sendFate(), int64(0)
 	for i := range l.Lines {
-		if line := &l.Lines[i]; line.Sent {
-			sent[line.Op.Type]++
-		} else if !line.Fault {
+		if !l.Lines[i].Sent && !l.Lines[i].Fault {
 			read++
 		}
 	}
-	fate := sendFate(sent[histories.Invoke], sent[histories.OK], sent[histories.Weak], sent[histories.Fail])
 	switch {
 	case l.stored == nil || l.stored.Key == 0 && read > 0:
 		return ""
@@ -279,16 +267,21 @@ func (l *MessageLife) others() string {
 	return "; the same message was also sent " + strings.Join(all, ", ")
 }
 
+// sent reports whether a send of the message has an op of a type.
+func (l *MessageLife) sent(t histories.Type) bool {
+	return slices.ContainsFunc(l.Lines, func(line LifeLine) bool { return line.Sent && line.Op.Type == t })
+}
+
 // sendFate says how the send ended.
-func sendFate(sent, acked, weak, refused int) string {
+func (l *MessageLife) sendFate() string {
 	switch {
-	case sent == 0:
+	case !l.sent(histories.Invoke):
 		return "never sent by this run"
-	case acked > 0:
+	case l.sent(histories.OK):
 		return "acknowledged"
-	case weak > 0:
+	case l.sent(histories.Weak):
 		return "stored, but not acknowledged as promised (weak)"
-	case refused > 0:
+	case l.sent(histories.Fail):
 		return "refused"
 	}
 	return "sent, its fate unknown to the sender"

@@ -61,27 +61,13 @@ type Matrix struct {
 
 // NewMatrix counts the results of an environment.
 func NewMatrix(env string, rows []MatrixRow) *Matrix {
-	s := &Matrix{Env: env, Rows: rows}
+	n := make(map[RowStatus]int)
 	for i := range rows {
-		*s.counter(rows[i].Status)++
+		n[rows[i].Status]++
 	}
+	s := &Matrix{Env: env, Rows: rows, Pass: n[RowPass], Fail: n[RowFail], Unknown: n[RowUnknown], Unsupported: n[RowUnsupported], Todo: n[RowTodo]}
+	s.Error = len(rows) - s.Pass - s.Fail - s.Unknown - s.Unsupported - s.Todo // also a status that nobody knows
 	return s
-}
-
-func (s *Matrix) counter(status RowStatus) *int {
-	switch status {
-	case RowPass:
-		return &s.Pass
-	case RowFail:
-		return &s.Fail
-	case RowUnknown:
-		return &s.Unknown
-	case RowUnsupported:
-		return &s.Unsupported
-	case RowTodo:
-		return &s.Todo
-	}
-	return &s.Error
 }
 
 // Exit returns the exit code: 1 with an error, else 3 with a row that fails, else 2 with an unknown

@@ -104,12 +104,10 @@ func (s *silence) end(at time.Duration) Gap {
 }
 
 type functionAcc struct {
-	ops      histories.OpCounts
+	FunctionStats
 	load     bool // some op was of the load
-	latency  *hdrhistogram.Histogram
 	silence  silence
 	answered []time.Duration // latencies of the second that is being filled
-	seconds  []SecondLatency
 }
 
 type measure struct {
@@ -127,7 +125,7 @@ func (m *measure) add(inv, done *histories.Op) {
 	}
 	f := m.functions[inv.F]
 	if f == nil {
-		f = &functionAcc{latency: newLatencies(), silence: silence{lastOK: m.stats.LoadFrom}}
+		f = &functionAcc{FunctionStats: FunctionStats{F: inv.F, latencies: newLatencies()}, silence: silence{lastOK: m.stats.LoadFrom}}
 		m.functions[inv.F] = f
 	}
 	load := m.run.OfLoad(inv)
@@ -136,15 +134,15 @@ func (m *measure) add(inv, done *histories.Op) {
 		m.sent(inv, done, load)
 	}
 	if done == nil {
-		f.ops.Info++
+		f.Ops.Info++
 		return
 	}
-	f.ops.Count(done.Type)
+	f.Ops.Count(done.Type)
 	took := time.Duration(done.Time - inv.Time)
 	answered := done.Type == histories.OK || done.Type == histories.Weak
 	if answered {
 		// The value is within the histogram's range, the only thing that RecordValue can refuse.
-		_ = f.latency.RecordValue(min(max(took.Microseconds(), 1), maxLatency.Microseconds()))
+		_ = f.latencies.RecordValue(min(max(took.Microseconds(), 1), maxLatency.Microseconds()))
 	}
 	if !load {
 		return
@@ -197,8 +195,8 @@ func (m *measure) closeSecond() {
 			continue
 		}
 		slices.Sort(f.answered)
-		f.seconds = append(f.seconds, make([]SecondLatency, m.second+1-len(f.seconds))...)
-		f.seconds[m.second] = SecondLatency{P50: f.answered[n/2], P99: f.answered[n*99/100]}
+		f.Seconds = append(f.Seconds, make([]SecondLatency, m.second+1-len(f.Seconds))...)
+		f.Seconds[m.second] = SecondLatency{P50: f.answered[n/2], P99: f.answered[n*99/100]}
 		f.answered = f.answered[:0]
 	}
 }
@@ -207,12 +205,13 @@ func (m *measure) finish() Stats {
 	m.closeSecond()
 	m.stats.Topics = m.topics.text(m.run.Topics)
 	for name, f := range m.functions {
-		fs := FunctionStats{F: name, Ops: f.ops, Latency: quantiles(f.latency), latencies: f.latency}
-		if f.load && !occasional(name) {
-			fs.Gap = f.silence.end(m.stats.LoadTo)
-			fs.Seconds = append(f.seconds, make([]SecondLatency, len(m.stats.Seconds)-len(f.seconds))...)
+		if f.Latency = quantiles(f.latencies); f.load && !occasional(name) {
+			f.Gap = f.silence.end(m.stats.LoadTo)
+			f.Seconds = append(f.Seconds, make([]SecondLatency, len(m.stats.Seconds)-len(f.Seconds))...)
+		} else {
+			f.Seconds = nil
 		}
-		m.stats.Functions = append(m.stats.Functions, fs)
+		m.stats.Functions = append(m.stats.Functions, f.FunctionStats)
 	}
 	for id, p := range m.parts {
 		if !m.topics.remade(id) {
@@ -249,18 +248,9 @@ func occasional(f string) bool {
 	return slices.Contains([]string{histories.List, histories.Create, histories.Delete, histories.Trim, histories.Join, histories.Leave}, f)
 }
 
+// functionRank orders functions: sends and polls, then all others, then the reads at the end.
 func functionRank(f string) int {
-	switch f {
-	case histories.Send:
-		return 0
-	case histories.Poll:
-		return 1
-	case histories.Final:
-		return 3
-	case histories.Scan:
-		return 4
-	}
-	return 2
+	return map[string]int{histories.Send: -2, histories.Poll: -1, histories.Final: 1, histories.Scan: 2}[f]
 }
 
 func longer(a, b Gap) Gap {

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"slices"
@@ -22,23 +21,13 @@ const (
 // LogsHTML writes what was found in a user's logs as one page, without scripts or external
 // resources. The user's text is escaped.
 func LogsHTML(w io.Writer, r *userlog.Result) error {
-	var b bytes.Buffer // a page is written as a whole or not at all
-	err := frame("assay: "+r.Verdict+", sent and read", g.Group{
-		h.Header(h.Class(r.Verdict),
-			h.P(h.Class("verdict"), h.B(g.Text(r.Verdict)), g.Text(" "), h.Span(g.Textf("exit %d", r.Exit))),
-			h.H1(g.Text(logsHeadline(r))),
-			remark(g.Text(r.Understood))),
+	return write(w, frame("assay: "+r.Verdict+", sent and read",
+		header(r.Verdict, fmt.Sprint("exit ", r.Exit), logsHeadline(r), remark(g.Text(r.Understood))),
 		h.Main(
 			section("Timeline", logsTimeline(r)),
 			g.Map(userlog.Kinds(), func(k userlog.Kind) g.Node { return kindSection(r, k) }),
 			g.If(len(r.Groups) > 1, section("Consumer groups", columns("hr").plain(groupRows(r)))),
-			g.If(len(r.Notes) > 0, section("Notes", h.Ul(h.Class("notes"), g.Map(r.Notes, listItem))))),
-	}).Render(&b)
-	if err != nil {
-		return fmt.Errorf("writing the report: %w", err)
-	}
-	_, err = w.Write(b.Bytes())
-	return err
+			g.If(len(r.Notes) > 0, section("Notes", noteList(r.Notes))))))
 }
 
 func listItem(text string) g.Node { return h.Li(g.Text(text)) }
@@ -55,8 +44,8 @@ func kindSection(r *userlog.Result, k userlog.Kind) g.Node {
 	open, rest := all[:min(len(all), maxOpenRanges)], all[min(len(all), maxOpenRanges):]
 	name, meaning := kindWords(k)
 	return section(fmt.Sprintf("%s %s: %s", group(list.Count), name, meaning),
-		h.Ul(h.Class("notes"), g.Map(open, listItem)),
-		g.If(len(rest) > 0, h.Details(h.Summary(g.Text(count(int64(len(rest)), "more range"))), h.Ul(h.Class("notes"), g.Map(rest, listItem)))),
+		noteList(open),
+		g.If(len(rest) > 0, h.Details(h.Summary(g.Text(count(int64(len(rest)), "more range"))), noteList(rest))),
 		g.If(list.Ranges > int64(len(all)), remark(g.Textf("%s are left out.", count(list.Ranges-int64(len(all)), "range")))))
 }
 
@@ -85,13 +74,10 @@ func logsTimeline(r *userlog.Result) g.Node {
 		}
 		legend = append(legend, listItem(text))
 	}
-	row := func(name string, content ...g.Node) g.Node {
-		return h.Div(h.Class("row"), h.Div(h.Class("ylabel"), g.Text(name)), h.Div(content...))
-	}
 	bars := func(name, colour string, counts []int64) g.Node {
-		return row(fmt.Sprintf("%s (%s)", name, group(slices.Max(counts))), h.Class("plot bins "+colour), binBars(counts, label), lines)
+		return chartRow(fmt.Sprintf("%s (%s)", name, group(slices.Max(counts))), "plot bins "+colour, binBars(counts, label), lines)
 	}
-	rows := g.Group{g.If(marks != nil, row("events", h.Class("marks"), marks)), bars("sent", "ok", t.Sent)}
+	rows := g.Group{g.If(marks != nil, chartRow("events", "marks", marks)), bars("sent", "ok", t.Sent)}
 	colours := []string{"fail", "f1", "weak", "info", "f3", "f2", "f0"}
 	for i, k := range userlog.Kinds() {
 		if name, _ := kindWords(k); slices.Max(t.Found[k]) > 0 || k == userlog.Lost {
@@ -106,7 +92,7 @@ func logsTimeline(r *userlog.Result) g.Node {
 	if t.From.IsZero() {
 		about = "The sent messages have no times, so they are counted by their lines."
 	}
-	return g.Group{remark(g.Text(about + " Each row has its own scale: the number is its highest bar.")), rows, row("", h.Class("xaxis ends"), ticks), g.If(legend != nil, h.Ol(h.Class("notes"), legend))}
+	return g.Group{remark(g.Text(about + " Each row has its own scale: the number is its highest bar.")), rows, chartRow("", "xaxis ends", ticks), g.If(legend != nil, h.Ol(h.Class("notes"), legend))}
 }
 
 // binBars draws counts. A count of 1 stays visible beside any other.

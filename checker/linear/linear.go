@@ -17,6 +17,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/anishathalye/porcupine"
+
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
@@ -158,7 +160,7 @@ func (j *judge) part(ctx context.Context, m *model) {
 		if i >= maxConfirmed || j.cfg.PorcupineOps < 0 {
 			continue
 		}
-		if m.proof(f).search(ctx) == searchIllegal {
+		if m.proof(f).search(ctx) == porcupine.Illegal {
 			j.confirmed++
 		}
 	}
@@ -166,11 +168,11 @@ func (j *judge) part(ctx context.Context, m *model) {
 		return
 	}
 	switch search(ctx, m.entries) {
-	case searchLegal:
+	case porcupine.Ok:
 		j.searched += len(m.entries)
-	case searchIllegal:
+	case porcupine.Illegal:
 		j.set.Undecided(fmt.Sprintf("partition %d: the sweep finds a linearization and Porcupine finds none, which is a bug in assay", m.part.ID))
-	case searchUnknown: // the sweep has decided
+	case porcupine.Unknown: // the sweep has decided
 	}
 }
 

@@ -130,7 +130,7 @@ func (w *window) operations() []porcupine.Operation {
 }
 
 // search lets Porcupine judge the window.
-func (w *window) search(ctx context.Context) outcome {
+func (w *window) search(ctx context.Context) porcupine.CheckResult {
 	return decide(ctx, w.model, w.operations(), windowSteps)
 }
 

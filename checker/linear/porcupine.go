@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
-
-	"github.com/assay-project/assay/checker/recorded"
 )
 
 // windowTime bounds the search that draws one window.
@@ -18,15 +16,6 @@ const windowTime = 500 * time.Millisecond
 const (
 	windowSteps = 100_000 // of one window
 	wholeSteps  = 50      // of a whole partition, per operation; 10 busy clients need about 10
-)
-
-// outcome is what a search found.
-type outcome uint8
-
-const (
-	searchUnknown outcome = iota // it gave up
-	searchLegal                  // a linearization was found
-	searchIllegal                // there is none
 )
 
 // compact is a model of a log with little to copy: the state is the length of the log, in
@@ -48,14 +37,20 @@ func compact(ctx context.Context) porcupine.Model {
 	}
 }
 
-// search lets Porcupine judge entries.
-func search(ctx context.Context, entries []entry) outcome {
-	return decide(ctx, compact, operations(entries), wholeSteps*len(entries))
+// search lets Porcupine judge entries. Its time is the index of the op, which orders what the clock
+// cannot.
+func search(ctx context.Context, entries []entry) porcupine.CheckResult {
+	ops := make([]porcupine.Operation, len(entries))
+	for i := range entries {
+		e := &entries[i]
+		ops[i] = porcupine.Operation{ClientId: i, Input: e, Call: e.call, Return: e.ret}
+	}
+	return decide(ctx, compact, ops, wholeSteps*len(entries))
 }
 
 // decide runs a search of a number of steps. The model refuses everything once its context is done,
 // so that the search ends.
-func decide(ctx context.Context, makeModel func(context.Context) porcupine.Model, ops []porcupine.Operation, steps int) outcome {
+func decide(ctx context.Context, makeModel func(context.Context) porcupine.Model, ops []porcupine.Operation, steps int) porcupine.CheckResult {
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	model := makeModel(ctx)
@@ -67,30 +62,8 @@ func decide(ctx context.Context, makeModel func(context.Context) porcupine.Model
 		}
 		return step(state, input, output)
 	}
-	res := porcupine.CheckOperationsTimeout(model, ops, 0)
-	switch {
-	case ctx.Err() != nil:
-		return searchUnknown
-	case res == porcupine.Ok:
-		return searchLegal
+	if res := porcupine.CheckOperationsTimeout(model, ops, 0); ctx.Err() == nil {
+		return res
 	}
-	return searchIllegal
-}
-
-// operations puts entries into Porcupine's form. Its time is the index of the op, which orders what
-// the clock cannot.
-func operations(entries []entry) []porcupine.Operation {
-	last := int64(0)
-	for i := range entries {
-		last = max(last, entries[i].call)
-		if entries[i].ret != recorded.Never {
-			last = max(last, entries[i].ret)
-		}
-	}
-	ops := make([]porcupine.Operation, len(entries))
-	for i := range entries {
-		e := &entries[i]
-		ops[i] = porcupine.Operation{ClientId: i, Input: e, Call: e.call, Return: min(e.ret, last+1)}
-	}
-	return ops
+	return porcupine.Unknown
 }

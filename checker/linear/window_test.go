@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/anishathalye/porcupine"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker/recorded"
@@ -25,17 +26,17 @@ func models(t testing.TB, h histories.History) []*model {
 
 // requirePictures draws every violation of h, or every partition without one. Porcupine must judge
 // each picture as want, and what witnesses a violation must be in its picture.
-func requirePictures(t testing.TB, h histories.History, want outcome) {
+func requirePictures(t testing.TB, h histories.History, want porcupine.CheckResult) {
 	drawn := 0
 	for _, m := range models(t, h) {
-		if len(m.found) == 0 && want == searchLegal {
-			require.Equal(t, searchLegal, m.whole().search(t.Context()), "partition %d of\n%s", m.part.ID, text(h))
+		if len(m.found) == 0 && want == porcupine.Ok {
+			require.Equal(t, porcupine.Ok, m.whole().search(t.Context()), "partition %d of\n%s", m.part.ID, text(h))
 			drawn++
 		}
 		for i := range m.found {
 			f := &m.found[i]
 			w := m.picture(f)
-			require.Equal(t, searchIllegal, w.search(t.Context()), "the picture of %q of\n%s", f.text, text(h))
+			require.Equal(t, porcupine.Illegal, w.search(t.Context()), "the picture of %q of\n%s", f.text, text(h))
 			require.LessOrEqual(t, len(w.acts), maxWhole)
 			shown := make(map[int64]bool)
 			for i := range w.acts {
@@ -57,7 +58,7 @@ func requirePictures(t testing.TB, h histories.History, want outcome) {
 
 func TestPicturesOfTheCorpus(t *testing.T) {
 	for _, class := range []string{"nonlinearizable", "stale-read", "lost-write", "rolled-back-read", "inconsistent-offsets"} {
-		for dir, want := range map[string]outcome{"bad": searchIllegal, "good": searchLegal} {
+		for dir, want := range map[string]porcupine.CheckResult{"bad": porcupine.Illegal, "good": porcupine.Ok} {
 			t.Run(dir+" "+class, func(t *testing.T) {
 				h, _, err := histories.ReadFile(filepath.Join("../../histories/corpus", dir, class+".jsonl"))
 				require.NoError(t, err)
@@ -91,7 +92,7 @@ func lossy() *histtest.Builder {
 
 func TestPictureOfALostMessage(t *testing.T) {
 	h := lossy().History()
-	requirePictures(t, h, searchIllegal)
+	requirePictures(t, h, porcupine.Illegal)
 	for _, underLoad := range []bool{true, false} { // whether polls are judged or not, one that returned the message is shown
 		v := recorded.Of(h)
 		m := New(Config{ReadsUnderLoad: underLoad}).model(v, v.Part(0))
@@ -124,6 +125,6 @@ func TestPictureOfALostEnd(t *testing.T) {
 		b.Send(1, 0, 10).OK(0)
 		b.Send(1, 0, 11).OK(offset)
 		b.Whole(0, 10)
-		requirePictures(t, b.History(), searchIllegal)
+		requirePictures(t, b.History(), porcupine.Illegal)
 	}
 }
