@@ -33,6 +33,22 @@ func golden(t *testing.T, name, got string) {
 	require.Equal(t, string(want), got)
 }
 
+// summaryOf returns the text of a run with a history.
+func summaryOf(t *testing.T, d *Document, h histories.History, term Terminal) string {
+	var b strings.Builder
+	require.NoError(t, Text(&b, d, new(Measure(h)), term))
+	return b.String()
+}
+
+// lifeOf returns the life of a value, and its text.
+func lifeOf(t *testing.T, h histories.History, value int64, term Terminal) (*MessageLife, string) {
+	life, err := Life(h, value)
+	require.NoError(t, err)
+	var b strings.Builder
+	require.NoError(t, life.Text(&b, term))
+	return life, b.String()
+}
+
 func TestTextGolden(t *testing.T) {
 	valid := func() *Document {
 		d := permitted()
@@ -84,14 +100,15 @@ func TestTextFitsTheTerminal(t *testing.T) {
 		Name: "promote", Target: "one", AtMS: 57032, HealedMS: 59107, Effect: "epoch 13, leader n2, safe", Tried: 1415, OK: 1410,
 	})
 	d.Warnings = []string{strings.Repeat("word ", 60)}
-	st := Measure(small())
 	fits := func(d *Document, width int) string {
-		var b strings.Builder
-		require.NoError(t, Text(&b, d, &st, Terminal{Width: width}))
-		for line := range strings.Lines(b.String()) {
+		var anomaly strings.Builder
+		require.NoError(t, AnomalyText(&anomaly, d, small(), 1, Terminal{Width: width}))
+		_, life := lifeOf(t, small(), 4, Terminal{Width: width})
+		summary := summaryOf(t, d, small(), Terminal{Width: width})
+		for line := range strings.Lines(summary + anomaly.String() + life) {
 			require.LessOrEqual(t, len(strings.TrimRight(line, "\n")), width, line)
 		}
-		return b.String()
+		return summary
 	}
 	require.Contains(t, fits(d, 80), "1,410/1,415  epoch 13,", "beside the figures, closer than usual")
 	wide := *d
@@ -99,16 +116,7 @@ func TestTextFitsTheTerminal(t *testing.T) {
 	wide.Summary.Faults[0].Target, wide.Summary.Faults[0].Nodes = "minority/alone", []string{"n1", "n2", "n3"}
 	require.Contains(t, fits(&wide, 80), "\n      epoch 13, leader n2, safe\n", "below them")
 	for _, width := range []int{80, 100, 120} {
-		var b strings.Builder
-		require.NoError(t, Text(&b, d, &st, Terminal{Width: width}))
-		require.NoError(t, AnomalyText(&b, d, small(), 1, Terminal{Width: width}))
-		life, err := Life(small(), 4)
-		require.NoError(t, err)
-		require.NoError(t, life.Text(&b, Terminal{Width: width}))
-		for line := range strings.Lines(b.String()) {
-			require.LessOrEqual(t, len(strings.TrimRight(line, "\n")), width, line)
-		}
-		require.Contains(t, b.String(), "forced", "nothing is cut")
+		require.Contains(t, fits(d, width), "forced", "nothing is cut")
 	}
 	var b strings.Builder
 	require.NoError(t, AnomalyText(&b, permitted(), small(), 1, Terminal{}))
@@ -155,21 +163,15 @@ func TestTextPointsUpwards(t *testing.T) {
 		after := judge.AnomalySummary{Class: checker.Nonlinearizable, Count: 1, Permitted: !excluded, Follows: cause.Class}
 		d.Summary.Anomalies = []judge.AnomalySummary{cause, after}
 		d.Findings = append(d.Findings, Finding{Permitted: !excluded, Anomaly: checker.Anomaly{Class: after.Class, Explanation: "told in full"}})
-		st := Measure(small())
-		var b strings.Builder
-		require.NoError(t, Text(&b, d, &st, Terminal{}))
-		require.Equal(t, excluded, strings.Contains(b.String(), "told in full"))
-		require.Equal(t, !excluded, strings.Contains(b.String(), "above; in full"))
+		text := summaryOf(t, d, small(), Terminal{})
+		require.Equal(t, excluded, strings.Contains(text, "told in full"))
+		require.Equal(t, !excluded, strings.Contains(text, "above; in full"))
 	}
 }
 
 func TestTextColours(t *testing.T) {
-	var plain, colour strings.Builder
-	st := Measure(small())
-	require.NoError(t, Text(&plain, permitted(), &st, Terminal{}))
-	require.NoError(t, Text(&colour, permitted(), &st, Terminal{Color: true}))
-	require.NotContains(t, plain.String(), "\x1b")
-	require.Contains(t, colour.String(), "\x1b[1;33mPERMITTED\x1b[0m")
+	require.NotContains(t, summaryOf(t, permitted(), small(), Terminal{}), "\x1b")
+	require.Contains(t, summaryOf(t, permitted(), small(), Terminal{Color: true}), "\x1b[1;33mPERMITTED\x1b[0m")
 }
 
 // TestTextCannotSteerTheTerminal: what a broker answers is shown, but its control characters are
@@ -182,13 +184,10 @@ func TestTextCannotSteerTheTerminal(t *testing.T) {
 	h[6].Err = "evil \x1b[2J"
 	d.Findings[0].Witnesses = []int64{6}
 	d.Findings[0].Explanation = d.Summary.Anomalies[0].Explanation
-	st := Measure(h)
 	var b strings.Builder
-	require.NoError(t, Text(&b, d, &st, Terminal{}))
 	require.NoError(t, AnomalyText(&b, d, h, 1, Terminal{}))
-	life, err := Life(h, 6)
-	require.NoError(t, err)
-	require.NoError(t, life.Text(&b, Terminal{}))
+	_, life := lifeOf(t, h, 6, Terminal{})
+	b.WriteString(summaryOf(t, d, h, Terminal{}) + life)
 	require.NotContains(t, b.String(), "\x1b")
 	require.NotContains(t, b.String(), "\u009b")
 	require.Contains(t, b.String(), "evil")
@@ -220,11 +219,8 @@ func TestAnomalyTextGolden(t *testing.T) {
 
 func TestLifeGolden(t *testing.T) {
 	for value, name := range map[int64]string{4: "life-lost", 5: "life-kept", 6: "life-open"} {
-		life, err := Life(small(), value)
-		require.NoError(t, err)
-		var b strings.Builder
-		require.NoError(t, life.Text(&b, Terminal{}))
-		golden(t, name, b.String())
+		_, text := lifeOf(t, small(), value, Terminal{})
+		golden(t, name, text)
 	}
 	for _, value := range []int64{99, histories.Unset} {
 		_, err := Life(small(), value)
@@ -234,26 +230,20 @@ func TestLifeGolden(t *testing.T) {
 
 func TestLifeJudgement(t *testing.T) {
 	for value, want := range map[int64]string{4: "lost: acknowledged", 5: "acknowledged; the final read has it", 6: "its fate unknown"} {
-		life, err := Life(small(), value)
-		require.NoError(t, err)
+		life, _ := lifeOf(t, small(), value, Terminal{})
 		require.Contains(t, life.Judgement, want)
 	}
 }
 
 // TestLifeFindsBatches: a value inside a batch has a life too.
 func TestLifeFindsBatches(t *testing.T) {
-	h := histories.History{histories.New(histories.Invoke, 0, histories.Send), histories.New(histories.OK, 0, histories.Send)}
-	h[0].Msgs = []histories.Message{{Offset: -1, Value: 1}, {Offset: -1, Value: 2}}
-	h[1].Msgs = []histories.Message{{Offset: 7, Value: 1}, {Offset: 8, Value: 2}}
-	h[1].Index, h[1].Time = 1, 1000
-	life, err := Life(h, 2)
-	require.NoError(t, err)
+	b := histtest.New()
+	b.Batch(0, 0, 1, 2).OK(7)
+	life, text := lifeOf(t, b.History(), 2, Terminal{})
 	require.Equal(t, int64(8), life.Offset)
 	require.Len(t, life.Lines, 2)
-	var b strings.Builder
-	require.NoError(t, life.Text(&b, Terminal{}))
-	require.Contains(t, b.String(), "send 1,2 to partition 0: ok at offsets 7 to 8")
-	_, err = Life(h, histories.Unset)
+	require.Contains(t, text, "send 1,2 to partition 0: ok at offsets 7 to 8")
+	_, err := Life(b.History(), histories.Unset)
 	require.ErrorIs(t, err, ErrNoMessage, "a batch has no single value")
 }
 
@@ -268,12 +258,9 @@ func TestLifeTellsOfOtherTries(t *testing.T) {
 		20: "acknowledged; the same message was also sent as 10 to partition 0 (fail); no final read tells of it.",
 		21: "acknowledged; no final read tells of it.",
 	} {
-		life, err := Life(b.History(), value)
-		require.NoError(t, err)
+		life, text := lifeOf(t, b.History(), value, Terminal{})
 		require.Equal(t, want, life.Judgement)
-		var text strings.Builder
-		require.NoError(t, life.Text(&text, Terminal{}))
-		require.Equal(t, value != 21, strings.Contains(text.String(), "p1 send 20 to partition 1, message 3 of key 7: ok at offset 5"))
+		require.Equal(t, value != 21, strings.Contains(text, "p1 send 20 to partition 1, message 3 of key 7: ok at offset 5"))
 	}
 }
 
@@ -288,10 +275,7 @@ func TestGapsByPartition(t *testing.T) {
 				b.Send(1, 1, 2*i+1).OK(i)
 			}
 		}
-		st := Measure(b.History())
-		var text strings.Builder
-		require.NoError(t, Text(&text, &Document{}, &st, Terminal{}))
-		return text.String()
+		return summaryOf(t, &Document{}, b.History(), Terminal{})
 	}
 	require.Contains(t, text(true), "longest time without an ok send by partition: 0: 100 ms, 1: 2.20 s\n")
 	require.NotContains(t, text(false), "by partition")
@@ -310,8 +294,7 @@ func TestLifeTellsUnseenFromLost(t *testing.T) {
 		b.Whole(0, 10)
 		b.Replica("n1", 0, 10, 11)
 		b.Replica("n2", 0, 10)
-		life, err := Life(b.History(), 11)
-		require.NoError(t, err)
+		life, _ := lifeOf(t, b.History(), 11, Terminal{})
 		require.Equal(t, want, life.Judgement)
 	}
 }
@@ -326,15 +309,13 @@ func TestLifeKnowsOneEndState(t *testing.T) {
 	}
 	b := histtest.New()
 	short(b)
-	life, err := Life(b.History(), 11)
-	require.NoError(t, err)
+	life, _ := lifeOf(t, b.History(), 11, Terminal{})
 	require.Equal(t, "acknowledged; no final read came to its end.", life.Judgement)
 
 	b = histtest.New()
 	short(b)
 	b.Whole(0, 10)
-	life, err = Life(b.History(), 11)
-	require.NoError(t, err)
+	life, _ = lifeOf(t, b.History(), 11, Terminal{})
 	require.Equal(t, "lost: acknowledged; the final read does not have it.", life.Judgement)
 }
 
@@ -365,12 +346,11 @@ func TestMeasureGapAtTheEnd(t *testing.T) {
 // The life of a value of another workload: who wrote it, who read it, and whether it is there in
 // the end.
 func TestLifeOfAnyWorkload(t *testing.T) {
-	var h histories.History
+	b := histtest.New()
 	add := func(f string, typ histories.Type, process int, set func(*histories.Op)) {
 		op := histories.New(typ, process, f)
 		set(&op)
-		op.Index, op.Time = int64(len(h)), int64(len(h))*int64(time.Second)
-		h = append(h, op)
+		b.Did(op)
 	}
 	seven := func(op *histories.Op) { op.Value = 7 }
 	swap := func(op *histories.Op) { op.From, op.Value = 3, 7 }
@@ -379,34 +359,28 @@ func TestLifeOfAnyWorkload(t *testing.T) {
 	add("cas", histories.OK, 0, swap)
 	add("read", histories.Invoke, 1, unset)
 	add("read", histories.OK, 1, seven)
-	h = append(h, histories.NewNote(histories.NoteRecovery))
-	h[4].Index = 4
+	b.Recovered("")
 	add("read", histories.Invoke, 2, unset)
 	add("read", histories.OK, 2, seven)
-	l, err := Life(h, 7)
-	require.NoError(t, err)
+	l, _ := lifeOf(t, b.History(), 7, Terminal{})
 	require.Len(t, l.Lines, 5)
 	require.Equal(t, "acknowledged; the final read has it; 1 read under load saw it.", l.Judgement)
-	require.Equal(t, "p0 cas partition 0, from 3, value 7: ok", describe(&h[1], subject{7, histories.Unset}))
+	require.Equal(t, "p0 cas partition 0, from 3, value 7: ok", describe(&b.History()[1], subject{7, histories.Unset}))
 }
 
 // What was read after the recovery is none of the load, whatever the workload calls it.
 func TestMeasureLoadOfAnyWorkload(t *testing.T) {
-	var h histories.History
-	add := func(at time.Duration, op histories.Op) {
-		op.Index, op.Time = int64(len(h)), int64(at)
-		h = append(h, op)
-	}
+	b := histtest.New()
 	read := func(f string, at time.Duration) {
-		add(at, histories.New(histories.Invoke, 0, f))
-		add(at+time.Millisecond, histories.New(histories.OK, 0, f))
+		b.At(at).Did(histories.New(histories.Invoke, 0, f))
+		b.Did(histories.New(histories.OK, 0, f))
 	}
 	read("read", time.Second)
 	read("read", 2*time.Second)
-	add(20*time.Second, histories.NewNote(histories.NoteRecovery))
+	b.At(20 * time.Second).Recovered("")
 	read("last-read", 21*time.Second)
 	read("read", 22*time.Second)
-	st := Measure(h)
+	st := Measure(b.History())
 	require.Equal(t, 2*time.Second+time.Millisecond, st.LoadTo)
 	require.Len(t, st.Seconds, 3)
 	require.Equal(t, "last-read", st.Functions[0].F)
@@ -448,37 +422,18 @@ func TestCharts(t *testing.T) {
 
 // TestLifeReadsInChunks: a chunk of a final read that ends before the message has not missed it.
 func TestLifeReadsInChunks(t *testing.T) {
-	h := histories.History{histories.New(histories.Invoke, 0, histories.Send), histories.New(histories.OK, 0, histories.Send)}
-	h[0].Value, h[1].Value, h[1].Offset = 9, 9, 7
-	final := func(from, to, hw int64) {
-		inv := histories.New(histories.Invoke, 1, histories.Final)
-		done := histories.New(histories.OK, 1, histories.Final)
-		inv.From, done.From, done.HW = from, from, hw
-		for o := from; o < to; o++ {
-			done.Msgs = append(done.Msgs, histories.Message{Offset: o, Value: 100 + o})
-		}
-		h = append(h, inv, done)
-	}
-	final(0, 5, 10)
-	final(5, 7, 10)
-	for i := range h {
-		h[i].Index = int64(i)
-	}
-	life, err := Life(h, 9)
-	require.NoError(t, err)
+	b := histtest.New()
+	b.Send(0, 0, 9).OK(7)
+	b.Final(1, 0, 0).OK(10, histtest.Msgs(0, 100, 101, 102, 103, 104)...)
+	b.Final(1, 0, 5).OK(10, histtest.Msgs(5, 105, 106)...)
+	life, _ := lifeOf(t, b.History(), 9, Terminal{})
 	require.Len(t, life.Lines, 2)
-	final(5, 8, 10) // another message at offset 7
-	final(8, 10, 10)
-	for i := range h {
-		h[i].Index = int64(i)
-	}
-	life, err = Life(h, 9)
-	require.NoError(t, err)
+	b.Final(1, 0, 5).OK(10, histtest.Msgs(5, 105, 106, 107)...) // another message at offset 7
+	b.Final(1, 0, 8).OK(10, histtest.Msgs(8, 108, 109)...)
+	life, text := lifeOf(t, b.History(), 9, Terminal{})
 	require.Contains(t, life.Judgement, "lost: acknowledged")
 	require.True(t, life.Lines[2].Missed)
-	var b strings.Builder
-	require.NoError(t, life.Text(&b, Terminal{}))
-	require.Contains(t, b.String(), " - without it, message 107 is at its offset\n")
+	require.Contains(t, text, " - without it, message 107 is at its offset\n")
 }
 
 // TestEventsAreToldInWords: what a history says in fields is for judges; people read the same words
@@ -498,13 +453,11 @@ func TestEventsAreToldInWords(t *testing.T) {
 			b.Did(op)
 		}
 		b.Whole(0, 10)
-		life, err := Life(b.History(), 10)
-		require.NoError(t, err)
+		_, life := lifeOf(t, b.History(), 10, Terminal{})
 		var text strings.Builder
-		require.NoError(t, life.Text(&text, Terminal{}))
 		d := &Document{Findings: []Finding{{Anomaly: checker.Anomaly{Witnesses: []int64{0, 6}}}}, Summary: judge.Summary{Anomalies: []judge.AnomalySummary{{}}}}
 		require.NoError(t, AnomalyText(&text, d, b.History(), 1, Terminal{}))
-		return text.String()
+		return life + text.String()
 	}
 	require.Equal(t, told(false), told(true))
 	for _, line := range []string{"fault wipe:leader n1", "note promote n2: epoch 2, leader n2, safe", "healed wipe:leader n1"} {

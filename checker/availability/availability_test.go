@@ -30,62 +30,61 @@ func sends(b *histtest.Builder, from, to time.Duration, t histories.Type) {
 }
 
 func TestStall(t *testing.T) {
+	oneOfTwo := func(b *histtest.Builder) {
+		for at := time.Duration(0); at < 3*s; at += 100 * time.Millisecond {
+			b.At(at).Send(1, 0, int64(at)).OK(int64(at))
+			b.Send(2, 1, int64(at)+1).Fail()
+		}
+	}
 	tests := []struct {
 		name  string
+		well  time.Duration // how long every send is acknowledged before build
 		build func(b *histtest.Builder)
 		want  int
 	}{
-		{"always there", func(b *histtest.Builder) { sends(b, 0, 30*s, histories.OK) }, 0},
-		{"weak is there too", func(b *histtest.Builder) {
+		{"always there", 0, func(b *histtest.Builder) { sends(b, 0, 30*s, histories.OK) }, 0},
+		{"weak is there too", 0, func(b *histtest.Builder) {
 			b.Send(2, 0, 1).OK(0)
 			sends(b, s, 30*s, histories.Weak)
 		}, 0},
-		{"away without any fault", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"away without any fault", 10 * s, func(b *histtest.Builder) {
 			sends(b, 10*s, 16*s, histories.Fail)
 			sends(b, 16*s, 20*s, histories.OK)
 		}, 1},
-		{"its topic is deleted", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"its topic is deleted", 10 * s, func(b *histtest.Builder) {
 			b.Delete(3, "t", 0, 1).Done()
 			b.At(10*s).Send(2, 1, 1).OK(0)
 			sends(b, 11*s, 13*s, histories.Fail)
 			b.At(40*s).Send(2, 1, 2).OK(1)
 		}, 0},
-		{"away for less than the budget", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"away for less than the budget", 10 * s, func(b *histtest.Builder) {
 			sends(b, 10*s, 14*s, histories.Fail)
 			sends(b, 14*s, 20*s, histories.OK)
 		}, 0},
-		{"away while a fault is on", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"away while a fault is on", 10 * s, func(b *histtest.Builder) {
 			b.Inject("partition:leader", "n1")
 			sends(b, 10*s, 20*s, histories.Fail)
 			b.Heal("partition:leader", "n1")
 			sends(b, 24*s, 30*s, histories.OK)
 		}, 0},
-		{"not back within the budget after the heal", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"not back within the budget after the heal", 10 * s, func(b *histtest.Builder) {
 			b.Inject("kill", "n1")
 			sends(b, 10*s, 12*s, histories.Fail)
 			b.Heal("kill", "n1")
 			sends(b, 12*s, 23*s, histories.Fail)
 		}, 1},
-		{"never healed", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"never healed", 10 * s, func(b *histtest.Builder) {
 			b.Inject("kill", "n1")
 			sends(b, 10*s, 30*s, histories.Fail)
 		}, 0},
-		{"faults excuse some of a long silence only", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"faults excuse some of a long silence only", 10 * s, func(b *histtest.Builder) {
 			for at := 10 * s; at < 40*s; at += 10 * s { // on for a second, and never 10 s without any
 				b.At(at).Inject("kill", "n1")
 				b.At(at+s).Heal("kill", "n1")
 				sends(b, at+s+s/10, at+10*s, histories.Fail)
 			}
 		}, 1},
-		{"back for a moment between faults", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"back for a moment between faults", 10 * s, func(b *histtest.Builder) {
 			for at := 10 * s; at < 40*s; at += 10 * s {
 				b.At(at).Inject("kill", "n1")
 				b.At(at+s).Heal("kill", "n1")
@@ -93,66 +92,51 @@ func TestStall(t *testing.T) {
 				sends(b, at+9*s, at+10*s, histories.OK)
 			}
 		}, 0},
-		{"a partition that never works, beside one that does", func(b *histtest.Builder) {
-			for at := time.Duration(0); at < 3*s; at += 100 * time.Millisecond {
-				b.At(at).Send(1, 0, int64(at)).OK(int64(at))
-				b.Send(2, 1, int64(at)+1).Fail()
-			}
-		}, 1},
-		{"its topic is deleted before the budget is over", func(b *histtest.Builder) {
-			for at := time.Duration(0); at < 3*s; at += 100 * time.Millisecond {
-				b.At(at).Send(1, 0, int64(at)).OK(int64(at))
-				b.Send(2, 1, int64(at)+1).Fail()
-			}
+		{"a partition that never works, beside one that does", 0, oneOfTwo, 1},
+		{"its topic is deleted before the budget is over", 0, func(b *histtest.Builder) {
+			oneOfTwo(b)
 			b.Delete(3, "t", 1, 2).Done()
 		}, 0},
-		{"nothing works, and for less than the budget", func(b *histtest.Builder) { sends(b, 0, 3*s, histories.Fail) }, 0},
-		{"another fault is still on", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"nothing works, and for less than the budget", 0, func(b *histtest.Builder) { sends(b, 0, 3*s, histories.Fail) }, 0},
+		{"another fault is still on", 10 * s, func(b *histtest.Builder) {
 			b.Inject("slow:follower", "n2")
 			b.Inject("kill", "n1")
 			b.Heal("kill", "n1")
 			sends(b, 10*s, 30*s, histories.Fail)
 			b.Heal("slow:follower", "n2")
 		}, 0},
-		{"a fault that needs no heal", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"a fault that needs no heal", 10 * s, func(b *histtest.Builder) {
 			b.Inject("promote", "n2")
 			sends(b, 10*s, 21*s, histories.Fail)
 		}, 1},
-		{"everything is healed at once", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"everything is healed at once", 10 * s, func(b *histtest.Builder) {
 			b.Inject("kill", "n1")
 			b.Inject("kill", "n2")
 			b.Heal("", "")
 			sends(b, 10*s, 21*s, histories.Fail)
 		}, 1},
-		{"too few tries to tell", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"too few tries to tell", 10 * s, func(b *histtest.Builder) {
 			sends(b, 15*s, 15*s+900*time.Millisecond, histories.Fail)
 			sends(b, 20*s, 21*s, histories.OK)
 		}, 0},
-		{"too few tries to tell, of several messages each", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"too few tries to tell, of several messages each", 10 * s, func(b *histtest.Builder) {
 			for i := range int64(6) {
 				b.At(15*s+time.Duration(i)*s/2).Batch(2, 0, 3*i+1, 3*i+2, 3*i+3).Fail()
 			}
 			sends(b, 20*s, 21*s, histories.OK)
 		}, 0},
-		{"just enough tries to tell", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"just enough tries to tell", 10 * s, func(b *histtest.Builder) {
 			sends(b, 15*s, 16*s, histories.Fail)
 			sends(b, 20*s, 21*s, histories.OK)
 		}, 1},
-		{"too few tries in vain, and the one that ends it", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
+		{"too few tries in vain, and the one that ends it", 10 * s, func(b *histtest.Builder) {
 			last := b.At(15*s).Send(2, 0, 1)
 			sends(b, 15*s+100*time.Millisecond, 16*s, histories.Fail)
 			b.At(20 * s)
 			last.Weak(1)
 			sends(b, 20*s, 21*s, histories.OK)
 		}, 0},
-		{"one partition away, another one there", func(b *histtest.Builder) {
+		{"one partition away, another one there", 0, func(b *histtest.Builder) {
 			for i := range int64(300) {
 				b.At(time.Duration(i)*100*time.Millisecond).Send(1, 0, i).OK(i)
 				if p := b.Send(2, 1, 1000+i); i < 100 {
@@ -162,24 +146,19 @@ func TestStall(t *testing.T) {
 				}
 			}
 		}, 1},
-		{"tried under a fault only, but recovered", func(b *histtest.Builder) {
+		{"tried under a fault only, but recovered", 0, func(b *histtest.Builder) {
 			b.Inject("kill", "n1")
 			sends(b, s, 3*s, histories.OK)
 			b.Heal("kill", "n1")
 			b.Recovered("")
 		}, 0},
-		{"not recovered", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
-			b.Recovered("n1 is not caught up")
-		}, 1},
-		{"recovered", func(b *histtest.Builder) {
-			sends(b, 0, 10*s, histories.OK)
-			b.Recovered("")
-		}, 0},
+		{"not recovered", 10 * s, func(b *histtest.Builder) { b.Recovered("n1 is not caught up") }, 1},
+		{"recovered", 10 * s, func(b *histtest.Builder) { b.Recovered("") }, 0},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			b := histtest.New()
+			sends(b, 0, tt.well, histories.OK)
 			tt.build(b)
 			res := availability.New(availability.Config{Budget: 5 * s}).Check(t.Context(), b.History())
 			require.Len(t, res.Anomalies, tt.want, "%+v", res)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/oracle"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/trials"
 )
@@ -30,8 +31,8 @@ type oracleInput struct {
 	below  []int64 // read that states the end: every offset below it that anything is known at
 }
 
-// oracle judges one partition's history by search over whole logs.
-func oracle(h histories.History) porcupine.CheckResult {
+// porcupineSays judges one partition's history by search over whole logs.
+func porcupineSays(h histories.History) porcupine.CheckResult {
 	model := porcupine.Model{
 		Init: func() any { return "" },
 		Step: func(state, input, _ any) (bool, any) {
@@ -371,7 +372,7 @@ func TestSweepAgreesWithPorcupine(t *testing.T) {
 		h := generate(r)
 		require.NoError(t, histories.Validate(h))
 		want := checker.Valid
-		if oracle(h) == porcupine.Illegal {
+		if porcupineSays(h) == porcupine.Illegal {
 			want = checker.Invalid
 			illegal++
 		} else {
@@ -379,7 +380,7 @@ func TestSweepAgreesWithPorcupine(t *testing.T) {
 		}
 		res := verdict(t, h, 0)
 		if got := res.Verdict; got != want && (got != checker.Unknown || want == checker.Invalid) {
-			t.Fatalf("history %d: sweep says %v, Porcupine says %v\n%+v\n%s", i, got, want, res, text(h))
+			t.Fatalf("history %d: sweep says %v, Porcupine says %v\n%+v\n%s", i, got, want, res, oracle.Text(h))
 		}
 	}
 	require.Greater(t, legal, differentialRuns()/5, "the generator makes too few legal histories")
@@ -401,7 +402,7 @@ func TestEveryRuleMatters(t *testing.T) {
 			for range differentialRuns() {
 				h := generate(r)
 				if verdict(t, h, 0).Verdict == checker.Invalid && verdict(t, h, rule.rule).Verdict != checker.Invalid {
-					require.Equal(t, porcupine.Illegal, oracle(h))
+					require.Equal(t, porcupine.Illegal, porcupineSays(h))
 					return
 				}
 			}
@@ -425,18 +426,9 @@ func TestWindowIsIllegal(t *testing.T) {
 		for _, class := range []checker.Class{checker.Nonlinearizable, checker.StaleRead} {
 			n += int(res.Figures[string(class)])
 		}
-		require.InDelta(t, min(n, maxConfirmed), res.Figures["porcupine_confirmed"], 0, "%+v\n%s", res, text(h))
+		require.InDelta(t, min(n, maxConfirmed), res.Figures["porcupine_confirmed"], 0, "%+v\n%s", res, oracle.Text(h))
 		requirePictures(t, h, porcupine.Illegal)
 		windows++
 	}
 	require.Greater(t, windows, 1_000)
-}
-
-// text writes h as one line per op, for a failing test.
-func text(h histories.History) string {
-	var b []byte
-	for i := range h {
-		b = append(histories.AppendOp(b, &h[i]), '\n')
-	}
-	return string(b)
 }

@@ -350,9 +350,6 @@ func Listed(r checker.Result) Found {
 // Text writes a history as one line per op, for a test that fails.
 func Text(h histories.History) string {
 	var b strings.Builder
-	for i := range h {
-		b.Write(histories.AppendOp(nil, &h[i]))
-		b.WriteByte('\n')
-	}
+	_ = histories.Write(&b, h) // a builder takes everything
 	return b.String()
 }

@@ -85,8 +85,7 @@ func (g *generator) note(part int32) {
 
 // recovery notes that the cluster is well again, or, sometimes, that it is not.
 func (g *generator) recovery() {
-	op := histories.New(histories.Info, histories.NemesisProcess, histories.Note)
-	op.Fault = "recovery"
+	op := histories.NewNote(histories.NoteRecovery)
 	if g.r.IntN(4) == 0 {
 		op.Err = "not well"
 	}
