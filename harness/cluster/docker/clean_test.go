@@ -82,7 +82,7 @@ func TestOldDerivedImages(t *testing.T) {
 	require.NoError(t, err)
 	tag, err := maker.image(t.Context(), target.Container{Build: files})
 	require.NoError(t, err)
-	content, err := readContext(files)
+	content, err := readAll("the build context", files)
 	require.NoError(t, err)
 	base := baseName + ":" + digest(content)
 	info, err := e.api.ImageInspect(t.Context(), tag)

@@ -153,7 +153,7 @@ func (c *Cluster) createNetwork(ctx context.Context, e *engine) error {
 	}
 	step, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTime)
 	defer cancel()
-	_, p, err := createNetwork(step, e, c.network(), labels(c.runID, nil))
+	p, err := createNetwork(step, e, c.network(), labels(c.runID, nil))
 	if err != nil {
 		return err
 	}

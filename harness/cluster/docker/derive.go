@@ -32,7 +32,7 @@ CMD %s
 
 // fromContext returns the image derived from one that is built from a context.
 func (m *imageMaker) fromContext(ctx context.Context, c target.Container) (string, error) {
-	content, err := readContext(c.Build)
+	content, err := readAll("the build context", c.Build)
 	if err != nil {
 		return "", err
 	}
@@ -91,21 +91,21 @@ func checkCommand(c target.Container, info client.ImageInspectResult, image stri
 	return nil
 }
 
-// readContext returns a build context.
-func readContext(open func() (io.Reader, error)) ([]byte, error) {
+// readAll returns something that goes into an image.
+func readAll(what string, open func() (io.Reader, error)) ([]byte, error) {
 	from, err := open()
 	if err != nil {
-		return nil, fmt.Errorf("create the build context: %w", err)
+		return nil, fmt.Errorf("open %s: %w", what, err)
 	}
 	content, err := io.ReadAll(io.LimitReader(from, maxProgram+1))
 	if c, ok := from.(io.Closer); ok {
 		err = errors.Join(err, c.Close())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the build context: %w", err)
+		return nil, fmt.Errorf("read %s: %w", what, err)
 	}
 	if len(content) > maxProgram {
-		return nil, fmt.Errorf("the build context is too large (want at most %d bytes)", maxProgram)
+		return nil, fmt.Errorf("%s is too large (want at most %d bytes)", what, maxProgram)
 	}
 	return content, nil
 }

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"strconv"
 	"syscall"
 
 	"github.com/moby/moby/client"
@@ -20,11 +19,6 @@ import (
 func (c *Cluster) address(id harness.NodeID) netip.Addr {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.addressLocked(id)
-}
-
-// addressLocked is address for those who hold mu.
-func (c *Cluster) addressLocked(id harness.NodeID) netip.Addr {
 	n, err := c.node(id)
 	if err != nil || !c.subnet.IsValid() {
 		return netip.Addr{}
@@ -36,19 +30,9 @@ func (c *Cluster) addressLocked(id harness.NodeID) netip.Addr {
 // to tell roles and groups; before even the system is there, the port has a name only.
 func (c *Cluster) addr(id harness.NodeID, port string) string {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	host := string(id)
-	if a := c.addressLocked(id); a.IsValid() {
-		host = a.String()
-	}
-	if c.sys != nil {
-		for _, p := range c.sys.PortsOf(id) {
-			if p.Name == port {
-				return net.JoinHostPort(host, strconv.Itoa(p.Number))
-			}
-		}
-	}
-	return net.JoinHostPort(host, port)
+	sys := c.sys
+	c.mu.Unlock()
+	return fleet.Addr(sys, id, c.address(id), port)
 }
 
 // dial is the Dial of target.Place: it opens a connection that no rule shapes. address is one that

@@ -69,9 +69,7 @@ func newDrives(c *Cluster, cfg *Disk) *drives {
 		return nil
 	}
 	d := &drives{c: c, cfg: *cfg}
-	d.Hold = func(ctx context.Context, id harness.NodeID, do func(context.Context) error) error {
-		return c.withNode(ctx, id, func(*engine, *node) error { return do(ctx) })
-	}
+	d.Hold = c.hold
 	d.Do = func(ctx context.Context, id harness.NodeID, q machine.Request) (machine.Reply, error) {
 		e, stopped := c.use()
 		n, unknown := c.node(id)
@@ -122,11 +120,7 @@ func (d *drives) start(ctx context.Context, e *engine, n *node, only *machine.Re
 	if err != nil {
 		return err
 	}
-	archive, err := tarOf(tarFile{agent.DiskPath[1:], 0o644, text})
-	if err != nil {
-		return err
-	}
-	if _, err := e.api.CopyToContainer(ctx, n.name, client.CopyToContainerOptions{DestinationPath: "/", Content: archive}); err != nil {
+	if err := e.put(ctx, n.name, agent.DiskPath, text); err != nil {
 		return fmt.Errorf("describe its disk: %w", err)
 	}
 	if _, err := e.api.ContainerStart(ctx, n.name, client.ContainerStartOptions{}); err != nil {
@@ -278,11 +272,4 @@ func (d *drives) CutPower(ctx context.Context, id harness.NodeID) (harness.Effec
 		r, err := d.end(ctx, e, n, d.Power(id, d.cfg.Seed, n.host), "it lost power")
 		return d.PowerLost(id, r), err
 	})
-}
-
-// pause stops the node's processes with SIGSTOP. The engine's freezer would stop the agent too, and
-// no fault could reach the disk meanwhile.
-func (d *drives) pause(ctx context.Context, id harness.NodeID) (harness.Undo, error) {
-	n, _ := d.c.node(id) // Hold refuses an unknown one
-	return fleet.Freeze(ctx, id, d.Hold, d.Do, func() *fleet.Process { return n.drive.life.Process })
 }

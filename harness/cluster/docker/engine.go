@@ -16,8 +16,6 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 	tclog "github.com/testcontainers/testcontainers-go/log"
-
-	"github.com/assay-project/assay/internal/agent"
 )
 
 // pingTime bounds the first contact with the engine.
@@ -42,9 +40,9 @@ func connect(ctx context.Context, logger *slog.Logger) (*engine, error) {
 	if err := followContext(); err != nil {
 		return nil, err
 	}
-	if err := ping(ctx); err != nil && os.Getenv(client.EnvOverrideHost) != "" {
+	if reaper, err := ping(ctx); err != nil && os.Getenv(client.EnvOverrideHost) != "" {
 		return nil, unreachable(os.Getenv(client.EnvOverrideHost), err)
-	} else if err == nil && os.Getenv(reaperSwitch) == "" && !hasReaper(ctx) {
+	} else if err == nil && os.Getenv(reaperSwitch) == "" && !reaper {
 		if err := os.Setenv(reaperSwitch, "true"); err != nil {
 			return nil, fmt.Errorf("switch off testcontainers' reaper: %w", err)
 		}
@@ -82,27 +80,20 @@ func unreachable(host string, err error) error {
 }
 
 // ping tries the engine that the environment names, before testcontainers looks for one: that has
-// no time limit.
-func ping(ctx context.Context) error {
+// no time limit. It also reports whether the engine has the reaper's image.
+func ping(ctx context.Context) (reaper bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pingTime)
 	defer cancel()
 	api, err := client.New(client.FromEnv)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer api.Close()
-	_, err = api.Ping(ctx, client.PingOptions{})
-	return err
-}
-
-func hasReaper(ctx context.Context) bool {
-	api, err := client.New(client.FromEnv)
-	if err != nil {
-		return false
+	if _, err = api.Ping(ctx, client.PingOptions{}); err != nil {
+		return false, err
 	}
-	defer api.Close()
-	_, err = api.ImageInspect(ctx, testcontainers.ReaperDefaultImage) //nolint:staticcheck // deprecated, but its only public name
-	return err == nil
+	_, missing := api.ImageInspect(ctx, testcontainers.ReaperDefaultImage) //nolint:staticcheck // deprecated, but its only public name
+	return missing == nil, nil
 }
 
 // printer hands testcontainers' messages on as debug logs.
@@ -113,12 +104,6 @@ var _ tclog.Logger = printer{}
 // Printf implements the logger of testcontainers.
 func (p printer) Printf(format string, args ...any) {
 	p.logger.Debug("testcontainers: " + strings.TrimSpace(fmt.Sprintf(format, args...)))
-}
-
-// agent runs an agent command in a running container and returns its report.
-func (e *engine) agent(ctx context.Context, container, command string, stdin []byte) (report agent.Report, err error) {
-	err = e.exec(ctx, container, command, stdin, &report)
-	return report, err
 }
 
 // exec runs an agent command in a running container, and decodes what it prints.

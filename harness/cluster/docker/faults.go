@@ -13,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/internal/fleet"
+	"github.com/assay-project/assay/internal/machine"
 	"github.com/assay-project/assay/internal/osproc"
 )
 
@@ -30,6 +31,11 @@ func (c *Cluster) withNode(ctx context.Context, id harness.NodeID, do func(*engi
 	return err
 }
 
+// hold is a fleet.HoldFunc.
+func (c *Cluster) hold(ctx context.Context, id harness.NodeID, do func(context.Context) error) error {
+	return c.withNode(ctx, id, func(*engine, *node) error { return do(ctx) })
+}
+
 // Kill implements harness.Killer. It also kills a paused node.
 func (c *Cluster) Kill(ctx context.Context, id harness.NodeID) (harness.Effect, error) {
 	return c.strike(ctx, id, c.kill)
@@ -39,15 +45,10 @@ func (c *Cluster) kill(ctx context.Context, e *engine, n *node) (harness.Effect,
 	if c.drives != nil {
 		return c.drives.kill(ctx, e, n)
 	}
-	before, err := e.state(ctx, n)
-	if err != nil {
+	before, err := c.beforeEnd(ctx, e, n)
+	if err != nil || !before.Running {
 		return harness.Effect{}, err
 	}
-	if !before.Running {
-		n.endedByItself(before)
-		return harness.Effect{}, nil
-	}
-	c.collect(ctx, e, n)
 	if _, err := e.api.ContainerKill(ctx, n.name, client.ContainerKillOptions{Signal: "SIGKILL"}); err != nil {
 		return harness.Effect{}, fmt.Errorf("kill node %s: %w", n.ID, err)
 	}
@@ -55,13 +56,24 @@ func (c *Cluster) kill(ctx context.Context, e *engine, n *node) (harness.Effect,
 	if err != nil {
 		return harness.Effect{}, err
 	}
-	n.paused = 0
+	n.endFreeze()
 	if code != killed {
 		n.endedByItself(container.State{ExitCode: int(code)})
 		return harness.Effect{}, fmt.Errorf("node %s ended with exit code %d before it could be killed; its log tells why", n.ID, code)
 	}
 	n.ended("it was killed")
 	return fleet.Killed(n.ID, before.Pid), nil
+}
+
+// beforeEnd returns the state of a node that is to be ended, and counts what its rules did.
+func (c *Cluster) beforeEnd(ctx context.Context, e *engine, n *node) (container.State, error) {
+	state, err := e.state(ctx, n)
+	if err == nil && !state.Running {
+		n.endedByItself(state)
+	} else if err == nil {
+		c.collect(ctx, e, n)
+	}
+	return state, err
 }
 
 // Shutdown implements harness.Killer. It kills a node that does not end within 10 s, or a third of
@@ -71,15 +83,10 @@ func (c *Cluster) Shutdown(ctx context.Context, id harness.NodeID) (harness.Effe
 }
 
 func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Effect, error) {
-	before, err := e.state(ctx, n)
-	if err != nil {
+	before, err := c.beforeEnd(ctx, e, n)
+	if err != nil || !before.Running {
 		return harness.Effect{}, err
 	}
-	if !before.Running {
-		n.endedByItself(before)
-		return harness.Effect{}, nil
-	}
-	c.collect(ctx, e, n)
 	begin := time.Now()
 	seconds := int(fleet.ShutdownTimeOf(c.sys).Seconds())
 	if c.drives != nil { // the agent kills the node before the engine does
@@ -93,7 +100,7 @@ func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Eff
 		return harness.Effect{}, err
 	}
 	n.ended("it was shut down")
-	n.paused = 0
+	n.endFreeze()
 	how := fmt.Sprintf("%s ended by SIGTERM after %v, exit code %d", n.ID, time.Since(begin).Round(time.Millisecond), after.ExitCode)
 	if after.ExitCode == killed {
 		how = fmt.Sprintf("%s did not end by SIGTERM within %v and was killed", n.ID, fleet.ShutdownTimeOf(c.sys))
@@ -152,80 +159,56 @@ func (c *Cluster) Wipe(ctx context.Context, id harness.NodeID) (effect harness.E
 // Config.Disk. The node's threads stop, but the kernel still handles its connections. The effect
 // counts the milliseconds for which it was frozen. For a node that is down, there is no effect.
 func (c *Cluster) Pause(ctx context.Context, id harness.NodeID) (harness.Undo, error) {
-	if c.drives != nil {
-		return c.drives.pause(ctx, id)
+	n, _ := c.node(id)   // hold refuses an unknown one
+	if c.drives != nil { // the freezer would stop the agent too, and no fault could reach the disk
+		return fleet.Freeze(ctx, id, c.hold, c.drives.Do, func() *fleet.Process { return n.drive.life.Process })
 	}
-	p := pause{c: c, id: id}
-	err := c.withNode(ctx, id, func(e *engine, n *node) error {
-		before, err := e.state(ctx, n)
-		if err != nil || !before.Running {
-			return err
-		}
-		if n.paused == 0 {
-			if _, err := e.api.ContainerPause(ctx, n.name, client.ContainerPauseOptions{}); err != nil {
-				return fmt.Errorf("pause node %s: %w", n.ID, err)
-			}
-			n.frozen = time.Now()
-		}
-		n.paused++
-		p.since, p.begin, p.pid = n.frozen, time.Now(), before.Pid
-		p.switches, p.watched = switches(before.Pid, n.containerID)
-		return nil
-	})
-	if err != nil {
-		return nil, err
+	freezer := func(ctx context.Context, _ harness.NodeID, q machine.Request) (r machine.Reply, err error) {
+		r.Hit, err = c.freeze(ctx, c.engine, n, q.Op)
+		return r, err
 	}
-	return p.undo, nil
+	return fleet.Freeze(ctx, id, c.hold, freezer, func() *fleet.Process { return n.frozen })
 }
 
-// pause is one pause of one node; its zero since means that there was nothing to pause.
-type pause struct {
-	c        *Cluster
-	id       harness.NodeID
-	since    time.Time // when the node was frozen: tells this freeze from one after a restart
-	begin    time.Time // when this pause held
-	pid      int
-	switches int64 // how often its threads had been taken off a processor by then
-	watched  bool  // switches could be counted
-}
-
-// undo thaws the node, unless another pause still holds it or it was killed meanwhile, and brings
-// its rules up to date, which could not be changed while it was frozen.
-func (p pause) undo(ctx context.Context) (effect harness.Effect, err error) {
-	if p.since.IsZero() {
-		return harness.Effect{}, nil
-	}
-	err = p.c.withNode(ctx, p.id, func(e *engine, n *node) error {
-		if n.paused == 0 || !n.frozen.Equal(p.since) {
-			took := time.Since(p.begin)
-			effect = harness.Effect{Count: took.Milliseconds(), Text: fmt.Sprintf("%s frozen until it was killed", n.ID)}
-			return nil
-		}
-		effect = p.measure(ctx, e, n)
-		if n.paused--; n.paused > 0 {
-			return nil
-		}
+// freeze has the engine freeze or thaw a container. After a thaw it brings the rules up to date,
+// which could not be changed meanwhile.
+func (c *Cluster) freeze(ctx context.Context, e *engine, n *node, op machine.Op) (hit bool, err error) {
+	state, err := e.state(ctx, n)
+	switch {
+	case err != nil || !state.Running:
+		return false, err
+	case op == machine.OpThaw:
 		if _, err := e.api.ContainerUnpause(ctx, n.name, client.ContainerUnpauseOptions{}); err != nil {
-			n.paused++
-			return fmt.Errorf("unpause node %s: %w", n.ID, err)
+			return false, err
 		}
-		return p.c.sync(ctx, e, n)
-	})
-	return effect, err
+		n.endFreeze()
+		return state.Paused, c.sync(ctx, e, n)
+	case n.frozen != nil:
+		return true, nil
+	}
+	if _, err := e.api.ContainerPause(ctx, n.name, client.ContainerPauseOptions{}); err != nil {
+		return false, err
+	}
+	before, watched := switches(state.Pid, n.containerID)
+	p := fleet.NewProcess()
+	n.frozen, p.Moved = p, func() string {
+		if now, err := e.state(context.WithoutCancel(ctx), n); !p.Over() && (err != nil || !now.Paused) {
+			return "was not frozen"
+		}
+		if ran, ok := switches(state.Pid, n.containerID); ok && watched && ran != before {
+			return fmt.Sprintf("ran %d times while it should have been frozen", ran-before)
+		}
+		return ""
+	}
+	return true, nil
 }
 
-// measure says what the freeze did so far: the engine must call the container paused, and, where
-// that can be seen, none of its threads may have run.
-func (p pause) measure(ctx context.Context, e *engine, n *node) harness.Effect {
-	took := time.Since(p.begin)
-	now, err := e.state(ctx, n)
-	if err != nil || !now.Paused {
-		return harness.Effect{Text: fmt.Sprintf("%s was not frozen", n.ID)}
+// endFreeze notes that the container was thawed or has ended.
+func (n *node) endFreeze() {
+	if n.frozen != nil {
+		n.frozen.End()
+		n.frozen = nil
 	}
-	if ran, ok := switches(p.pid, n.containerID); ok && p.watched && ran != p.switches {
-		return harness.Effect{Text: fmt.Sprintf("%s ran %d times while it should have been frozen", n.ID, ran-p.switches)}
-	}
-	return harness.Effect{Count: max(1, took.Milliseconds()), Text: fmt.Sprintf("%s frozen for %v", n.ID, took.Round(time.Millisecond))}
 }
 
 // switches counts how often the threads of a container's first process were taken off a processor.

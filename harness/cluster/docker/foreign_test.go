@@ -39,7 +39,7 @@ CMD ["/etc/probe/config.json"]
 // foreignContext is a build context with testdata/foreign in it.
 func foreignContext(t testing.TB, dockerfile string) func() (io.Reader, error) {
 	t.Helper()
-	program, err := os.ReadFile(built(t, "foreign"))
+	program, err := os.ReadFile(built(t, "../testdata/foreign"))
 	require.NoError(t, err)
 	return func() (io.Reader, error) {
 		return tarOf(tarFile{"Dockerfile", 0o644, []byte(dockerfile)}, tarFile{"foreign", 0o755, program})
@@ -172,7 +172,7 @@ func TestImagesThatCannotBeUsed(t *testing.T) {
 		"build fails": {func(c *target.Container) { c.Build = failing }, "COPY foreign /first"},
 		"no context": {func(c *target.Container) {
 			c.Build = func() (io.Reader, error) { return nil, errors.New("no such folder") }
-		}, "create the build context: no such folder"},
+		}, "open the build context: no such folder"},
 		"no archive": {func(c *target.Container) {
 			c.Build = func() (io.Reader, error) { return bytes.NewReader([]byte("not a tar")), nil }
 		}, "build image assay-base:"},

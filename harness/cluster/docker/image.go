@@ -54,7 +54,8 @@ func newImageMaker(ctx context.Context, e *engine, program string, logger *slog.
 	if err != nil {
 		return nil, err
 	}
-	content, err := readProgram(path) // once: what is named is what is packed, even when somebody builds meanwhile
+	// It is read once: what is named is what is packed, even when somebody builds meanwhile.
+	content, err := readAll("the program", func() (io.Reader, error) { return os.Open(path) })
 	if err != nil {
 		return nil, err
 	}
@@ -121,21 +122,6 @@ func digest(content ...[]byte) string {
 	return hex.EncodeToString(hash.Sum(nil))[:12]
 }
 
-func readProgram(path string) ([]byte, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, fmt.Errorf("read the program: %w", err)
-	}
-	if info.Size() > maxProgram {
-		return nil, fmt.Errorf("the program %s has %d bytes (want at most %d)", path, info.Size(), maxProgram)
-	}
-	program, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("read the program: %w", err)
-	}
-	return program, nil
-}
-
 // buildImage builds with the classic builder, which every engine has and which needs no session.
 func buildImage(ctx context.Context, e *engine, archive io.Reader, tag string) error {
 	result, err := e.api.ImageBuild(ctx, archive, client.ImageBuildOptions{
@@ -170,6 +156,15 @@ func followBuild(body io.ReadCloser) error {
 			said = append(said[max(0, len(said)-saidLines+1):], text)
 		}
 	}
+}
+
+// put writes a file into a container.
+func (e *engine) put(ctx context.Context, container, path string, data []byte) error {
+	archive, err := tarOf(tarFile{path[1:], 0o644, data})
+	if err == nil {
+		_, err = e.api.CopyToContainer(ctx, container, client.CopyToContainerOptions{DestinationPath: "/", Content: archive})
+	}
+	return err
 }
 
 // tarFile is one file of an archive.

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/docker/testdata/probe"
+	"github.com/assay-project/assay/harness/cluster/testdata/probe"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/dockertest"
@@ -39,16 +39,16 @@ func tempDir() string {
 }
 
 // nodeProgram builds testdata/node, which stands in for assay, once per test binary run.
-func nodeProgram(t testing.TB) string { return built(t, "node") }
+func nodeProgram(t testing.TB) string { return built(t, "./testdata/node") }
 
 // built builds a command of testdata once per test binary run.
-func built(t testing.TB, name string) string {
+func built(t testing.TB, dir string) string {
 	t.Helper()
-	path := filepath.Join(tempDir(), name)
+	path := filepath.Join(tempDir(), filepath.Base(dir))
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
-	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", path, "./testdata/"+name)
+	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", path, dir)
 	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
@@ -99,7 +99,7 @@ func (p probes) system(nodes int, at target.Place) *target.System {
 		return nil
 	}
 	sys.Container = func(n harness.NodeID) (target.Container, error) {
-		cfg := probe.Config{Listen: at.Addr(n, probePort), Data: cmp.Or(p.data, probeData)}
+		cfg := probe.Config{Listen: []string{at.Addr(n, probePort)}, Data: cmp.Or(p.data, probeData)}
 		for _, n := range sys.Nodes {
 			cfg.Peers = append(cfg.Peers, at.Addr(n, probePort))
 		}

@@ -39,11 +39,10 @@ type node struct {
 	drive drive // unused without Config.Disk
 	// containerID is the engine's name of the container, which a wipe replaces.
 	containerID string
-	used        bool      // it has run on its present disk
-	paused      int       // how many pauses hold it
-	frozen      time.Time // since when, when paused
-	applied     []byte    // the rules in force inside, encoded; nil: none
-	stored      []byte    // the file of rules in the container, which are in force from its next start on; nil: none
+	used        bool           // it has run on its present disk
+	frozen      *fleet.Process // nil: the engine has not frozen it
+	applied     []byte         // the rules in force inside, encoded; nil: none
+	stored      []byte         // the file of rules in the container, which are in force from its next start on; nil: none
 }
 
 // end is how a node came to be down.
@@ -156,12 +155,7 @@ func (c *Cluster) boot(ctx context.Context, e *engine, n *node) error {
 	defer cancel()
 	// What the agent was told in the meantime died with the process: only the file counts.
 	if !bytes.Equal(rules, n.stored) && (n.stored != nil || len(set.Rules) > 0) {
-		archive, err := tarOf(tarFile{agent.RulesPath[1:], 0o644, rules})
-		if err != nil {
-			return err
-		}
-		_, err = e.api.CopyToContainer(step, n.name, client.CopyToContainerOptions{DestinationPath: "/", Content: archive})
-		if err != nil {
+		if err := e.put(step, n.name, agent.RulesPath, rules); err != nil {
 			return fmt.Errorf("copy the active rules to node %s: %w", n.ID, err)
 		}
 		n.stored = rules
@@ -176,7 +170,8 @@ func (c *Cluster) boot(ctx context.Context, e *engine, n *node) error {
 		return fmt.Errorf("start container %s: %w", n.name, err)
 	}
 	n.down.Store(nil)
-	n.paused, n.applied, n.used = 0, rules, true
+	n.endFreeze()
+	n.applied, n.used = rules, true
 	if c.logDir != "" {
 		n.logs.follow(e, n, c.logDir, since, c.logger)
 	}

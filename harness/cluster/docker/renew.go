@@ -24,7 +24,7 @@ import (
 func (c *Cluster) restart(ctx context.Context, id harness.NodeID) error {
 	return c.withNode(ctx, id, func(e *engine, n *node) error {
 		end := c.shutdown
-		if n.paused > 0 { // the engine would thaw it for the SIGTERM
+		if n.frozen != nil { // the engine would thaw it for the SIGTERM
 			end = c.kill
 		}
 		if _, err := end(ctx, e, n); err != nil {

@@ -57,7 +57,7 @@ func (c *Cluster) frozen(ctx context.Context) (map[harness.NodeID]bool, error) {
 		if err := n.Lock(ctx); err != nil {
 			return nil, err
 		}
-		all[n.ID] = n.paused > 0
+		all[n.ID] = n.frozen != nil
 		n.Unlock()
 	}
 	return all, nil
@@ -78,7 +78,7 @@ func (c *Cluster) syncAll(ctx context.Context, e *engine) error {
 // that is down gets its rules when it starts, a paused one when it goes on; nothing can be run in
 // it before.
 func (c *Cluster) sync(ctx context.Context, e *engine, n *node) error {
-	if n.down.Load() != nil || n.paused > 0 {
+	if n.down.Load() != nil || n.frozen != nil {
 		return nil
 	}
 	set := c.rules.Of(n.ID, c.address, nil)
@@ -94,8 +94,8 @@ func (c *Cluster) sync(ctx context.Context, e *engine, n *node) error {
 			return err
 		}
 	}
-	report, err := e.agent(ctx, n.name, agent.CmdApply, rules)
-	if err != nil {
+	var report agent.Report
+	if err := e.exec(ctx, n.name, agent.CmdApply, rules, &report); err != nil {
 		if now, gone := e.state(ctx, n); gone == nil && !now.Running {
 			n.endedByItself(now) // and its rules with it
 			return nil
@@ -110,11 +110,11 @@ func (c *Cluster) sync(ctx context.Context, e *engine, n *node) error {
 // collect counts what n's rules did before they are lost with its process. What cannot be read is
 // not counted.
 func (c *Cluster) collect(ctx context.Context, e *engine, n *node) {
-	if n.down.Load() != nil || n.paused > 0 || !c.rules.Any() {
+	if n.down.Load() != nil || n.frozen != nil || !c.rules.Any() {
 		return
 	}
-	report, err := e.agent(ctx, n.name, agent.CmdCounters, nil)
-	if err != nil {
+	var report agent.Report
+	if err := e.exec(ctx, n.name, agent.CmdCounters, nil, &report); err != nil {
 		c.logger.Warn("cannot count what the rules in a node did", "node", n.ID, "err", err)
 		return
 	}

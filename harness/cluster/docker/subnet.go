@@ -43,24 +43,24 @@ func hostIn(p netip.Prefix, host int) netip.Addr {
 }
 
 // createNetwork makes a network in a subnet that nothing on the machine uses.
-func createNetwork(ctx context.Context, e *engine, name string, marks map[string]string) (id string, p netip.Prefix, err error) {
+func createNetwork(ctx context.Context, e *engine, name string, marks map[string]string) (p netip.Prefix, err error) {
 	for range subnetTries {
 		p, err = freeSubnet(ctx, e)
 		if err != nil {
-			return "", p, err
+			return p, err
 		}
-		created, err := e.api.NetworkCreate(ctx, name, client.NetworkCreateOptions{
+		_, err = e.api.NetworkCreate(ctx, name, client.NetworkCreateOptions{
 			Driver: "bridge", Labels: marks,
 			IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: p, Gateway: hostIn(p, 1)}}},
 		})
 		if err == nil {
-			return created.ID, p, nil
+			return p, nil
 		}
 		if !strings.Contains(err.Error(), "overlaps") {
-			return "", p, fmt.Errorf("create network %s: %w", name, err)
+			return p, fmt.Errorf("create network %s: %w", name, err)
 		}
 	}
-	return "", p, fmt.Errorf("create network %s: all of %d subnets were taken by others", name, subnetTries)
+	return p, fmt.Errorf("create network %s: all of %d subnets were taken by others", name, subnetTries)
 }
 
 // occupied is a range of addresses that something on the machine uses.

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -151,11 +150,10 @@ func (c *Cluster) open(ctx context.Context) (err error) {
 	if cfg.Dir, err = filepath.Abs(c.cfg.Dir); err != nil {
 		return fmt.Errorf("find the directory of the disks: %w", err)
 	}
-	if err := os.MkdirAll(c.cfg.LogDir, 0o755); err != nil {
-		return fmt.Errorf("create the directory of the nodes' logs: %w", err)
-	}
-	if c.own, err = program.Own(ctx); err != nil {
-		return err
+	if c.own == "" {
+		if c.own, err = program.Own(ctx); err != nil {
+			return err
+		}
 	}
 	r, err := room.Open(ctx, c.own, cfg)
 	if err != nil {

@@ -85,6 +85,7 @@ func newRig(t *testing.T, nodes int, change func(*target.Process)) *rig {
 	var err error
 	r.Cluster, err = New(Config{Target: probes, Dir: filepath.Join(r.dir, "disks"), LogDir: filepath.Join(r.dir, "nodes"), Seed: 1})
 	require.NoError(t, err)
+	r.own = os.Getenv(assayVar) // or each start asks the toolchain whether it is up to date
 	t.Cleanup(func() {
 		if err := r.Stop(context.Background()); r.stops == "" {
 			require.NoError(t, err)

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"sync"
 	"syscall"
 
@@ -32,16 +31,7 @@ func (c *Cluster) address(id harness.NodeID) netip.Addr {
 // addr is the Addr of target.Place. Until the target has named its nodes and ports, it has only
 // their names.
 func (c *Cluster) addr(id harness.NodeID, port string) string {
-	host := c.address(id)
-	if !host.IsValid() {
-		return net.JoinHostPort(string(id), port)
-	}
-	for _, p := range c.sys.PortsOf(id) {
-		if p.Name == port {
-			port = strconv.Itoa(p.Number)
-		}
-	}
-	return net.JoinHostPort(host.String(), port)
+	return fleet.Addr(c.sys, id, c.address(id), port)
 }
 
 // resolve finds the node of an address, whose host may be the node's name, and any port.

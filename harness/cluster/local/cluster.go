@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -132,9 +131,6 @@ func (c *Cluster) start(ctx context.Context) error {
 	begin := time.Now()
 	if err := c.home.make(); err != nil {
 		return err
-	}
-	if err := os.MkdirAll(c.LogDir, 0o755); err != nil {
-		return fmt.Errorf("create the directory of the nodes' logs: %w", err)
 	}
 	go c.starter.run()
 	for try := 1; ; try++ {

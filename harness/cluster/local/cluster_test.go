@@ -68,7 +68,7 @@ func TestWhatANodeFinds(t *testing.T) {
 	t.Setenv("ASSAY_SUPERVISED", "1")
 	t.Setenv("SOMETHING", "else")
 	r := startRig(t, 1)
-	got := r.ask("n1", request{Op: "ping"})
+	got := r.ask("n1", request{Op: "self"}).Self
 	require.Equal(t, filepath.Join(r.c.home.root, "n1"), got.Dir)
 	require.Contains(t, got.Env, "PROBE=n1")
 	require.Contains(t, got.Env, "SOMETHING=else")

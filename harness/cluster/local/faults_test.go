@@ -171,5 +171,5 @@ func TestPanicOfANode(t *testing.T) {
 	require.True(t, ok)
 	require.Len(t, p.Panics(), 1)
 	require.Equal(t, harness.NodeID("n2"), p.Panics()[0].Node)
-	require.Contains(t, p.Panics()[0].Words, "panic: I cannot go on, in main.")
+	require.Contains(t, p.Panics()[0].Words, "panic: I cannot go on, in github.com/assay-project/assay/harness/cluster/testdata/probe.")
 }

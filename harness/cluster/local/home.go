@@ -133,15 +133,6 @@ func pointsTo(link, path string) bool {
 	return err == nil && to == path
 }
 
-// sweep kills whatever else runs from the home: processes that a node started and that left its
-// group.
-func (h *home) sweep(ctx context.Context) error {
-	if !h.made {
-		return nil
-	}
-	return sweep(ctx, h.mark)
-}
-
 // environment is what a node finds in its environment, beside what its target adds.
 func (h *home) environment() []string {
 	var env []string
@@ -153,11 +144,11 @@ func (h *home) environment() []string {
 	return append(env, markVar+"="+h.mark)
 }
 
-// sweep kills every process with the mark in its environment, and returns when all are gone. Where
-// environments cannot be read it does nothing.
-func sweep(ctx context.Context, mark string) error {
-	setting := markVar + "=" + mark
-	for {
+// sweep kills whatever else runs from the home: processes that a node started and that left its
+// group. It returns when all are gone. Where environments cannot be read it does nothing.
+func (h *home) sweep(ctx context.Context) error {
+	setting := markVar + "=" + h.mark
+	for h.made {
 		pids, err := osproc.WithEnv(setting)
 		if errors.Is(err, errors.ErrUnsupported) || err == nil && len(pids) == 0 {
 			return nil
@@ -177,4 +168,5 @@ func sweep(ctx context.Context, mark string) error {
 			return fmt.Errorf("processes %v of the nodes do not end: %w", pids, ctx.Err())
 		}
 	}
+	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/testdata/probe"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/osproc"
@@ -25,30 +26,13 @@ import (
 // patient bounds whatever a test waits for.
 const patient = 20 * time.Second
 
-// request and reply are those of testdata/node, config its file.
-type request struct {
-	Op string
-	N  int
-}
+type (
+	request = probe.Request
+	reply   = probe.Reply
+	config  = probe.Config
+)
 
-type reply struct {
-	Err  string
-	Node string
-	PID  int
-	Size int64
-	Boot string
-	Env  []string
-	Dir  string
-}
-
-type config struct {
-	Node   string
-	Listen []string
-	Deaf   bool
-	Once   string
-}
-
-// programDir is where testdata/node is built, once per test binary run.
+// programDir is where ../testdata/foreign is built, once per test binary run.
 func programDir() string {
 	return filepath.Join(os.TempDir(), fmt.Sprintf("assay-test-local-%d", os.Getpid()))
 }
@@ -60,7 +44,7 @@ func TestMain(m *testing.M) {
 	}
 	dir := programDir()
 	path := filepath.Join(dir, "node")
-	build := exec.Command("go", "build", "-o", path, "./testdata/node")
+	build := exec.Command("go", "build", "-o", path, "../testdata/foreign")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "%v: %s\n", err, out)
@@ -72,10 +56,10 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// programVar holds the path of testdata/node, also for children of the test.
+// programVar holds the path of ../testdata/foreign, also for children of the test.
 const programVar = "TEST_LOCAL_PROGRAM"
 
-// probes are a system of testdata/node.
+// probes are a system of ../testdata/foreign.
 type probes struct {
 	count  int
 	ports  []target.Port
@@ -106,7 +90,7 @@ func (p *probes) target() *target.Target {
 }
 
 func (p *probes) process(n harness.NodeID) (target.Process, error) {
-	cfg := config{Node: string(n)}
+	cfg := config{Node: string(n), Data: "data"}
 	for _, port := range p.ports {
 		cfg.Listen = append(cfg.Listen, p.at.Addr(n, port.Name))
 	}

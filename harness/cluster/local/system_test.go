@@ -17,7 +17,7 @@ import (
 func TestAnEmptyDiskIsPreparedOnce(t *testing.T) {
 	p := newProbes(1)
 	p.change = func(_ harness.NodeID, proc *target.Process, _ *config) {
-		proc.Initial, proc.Format, proc.Logs = map[string][]byte{"seed": []byte("id")}, []string{"format", "seed"}, "var/logs"
+		proc.Initial, proc.Format, proc.Logs = map[string][]byte{"seed": []byte("id")}, []string{"format", "seed", "formatted"}, "var/logs"
 	}
 	r := newRig(t, p)
 	require.NoError(t, r.c.Start(t.Context()))
@@ -41,7 +41,9 @@ func TestAnEmptyDiskIsPreparedOnce(t *testing.T) {
 
 func TestAFormatThatFailsSaysWhy(t *testing.T) {
 	p := newProbes(1)
-	p.change = func(_ harness.NodeID, proc *target.Process, _ *config) { proc.Format = []string{"format", "missing"} }
+	p.change = func(_ harness.NodeID, proc *target.Process, _ *config) {
+		proc.Format = []string{"format", "missing", "formatted"}
+	}
 	err := newRig(t, p).c.Start(t.Context())
 	require.ErrorContains(t, err, "prepare an empty disk")
 	require.ErrorContains(t, err, "exit code 3: rename missing")
@@ -56,7 +58,7 @@ func TestRestartGivesAnotherRole(t *testing.T) {
 	role = "ROLE=leader"
 	require.NoError(t, p.at.Restart(t.Context(), "n1"))
 	require.Zero(t, first.Exit, "it was asked to end")
-	require.Contains(t, r.ask("n1", request{Op: "ping"}).Env, role)
+	require.Contains(t, r.ask("n1", request{Op: "self"}).Self.Env, role)
 
 	r.kill("n1")
 	require.NoError(t, p.at.Restart(t.Context(), "n1"))

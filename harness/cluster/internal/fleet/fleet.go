@@ -8,7 +8,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/netip"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -208,6 +211,22 @@ func CheckName(what, name, names string) error {
 		return fmt.Errorf("bad %s %q (want 1 to %d characters)", what, name, longest)
 	}
 	return nil
+}
+
+// Addr returns the address of a port of a node. While s is nil, the port has only its name, and so
+// has the node while host is invalid.
+func Addr(s *target.System, id harness.NodeID, host netip.Addr, port string) string {
+	if s != nil {
+		for _, p := range s.PortsOf(id) {
+			if p.Name == port {
+				port = strconv.Itoa(p.Number)
+			}
+		}
+	}
+	if !host.IsValid() {
+		return net.JoinHostPort(string(id), port)
+	}
+	return net.JoinHostPort(host.String(), port)
 }
 
 // Log returns the path of a node's log in a directory.

@@ -117,6 +117,9 @@ func (f *Processes) IsLog(id harness.NodeID, file string) bool {
 // Launch boots all nodes side by side, and returns when the system is ready. The first node that
 // fails, or ends by itself, ends that.
 func (f *Processes) Launch(ctx context.Context) error {
+	if err := os.MkdirAll(f.LogDir, 0o755); err != nil {
+		return fmt.Errorf("create the directory of the nodes' logs: %w", err)
+	}
 	begin := time.Now()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

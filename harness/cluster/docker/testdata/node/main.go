@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/assay-project/assay/harness/cluster/docker/testdata/probe"
+	"github.com/assay-project/assay/harness/cluster/testdata/probe"
 	"github.com/assay-project/assay/internal/agent"
 	"github.com/assay-project/assay/internal/machine"
 )
@@ -23,17 +23,5 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == "agent" {
 		os.Exit(agent.Main(os.Args[2:], os.Stdin, os.Stdout, os.Stderr))
 	}
-	if len(os.Args) == 4 && os.Args[1] == "format" { // moves a file, as a format uses up what it finds
-		if err := os.Rename(os.Args[2], os.Args[3]); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(3)
-		}
-		return
-	}
-	if len(os.Args) != 4 || os.Args[1] != "node" || os.Args[2] != "--config" {
-		fmt.Fprintln(os.Stderr, "usage: node --config FILE", os.Args)
-		os.Exit(2)
-	}
-	fmt.Fprintln(os.Stderr, probe.Run(os.Args[3]))
-	os.Exit(1)
+	probe.Main()
 }

@@ -1,6 +1,6 @@
-// Package probe is the system under test in the tests of the environment docker. Its nodes do what
-// a test asks. So the tests can measure what faults do to traffic and files. It knows nothing of
-// the environment.
+// Package probe is the system under test in the tests of the environments local and docker. Its
+// nodes do what a test asks. So the tests can measure what faults do to processes, traffic and
+// files. It knows nothing of the environment.
 package probe
 
 import (
@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"sync"
@@ -20,9 +21,9 @@ import (
 
 // Request is a test's request to a node, and Reply the answer. Each is one line.
 type Request struct {
-	Op      string        // ping, rtt, udp, heard, write, append, sync, map, read, poison, size, processes, self, exit
+	Op      string        // ping, rtt, udp, heard, write, append, sync, map, read, poison, size, processes, self, spawn, exit
 	Addr    string        // of another node, host:port
-	N       int           // number of things, or of bytes
+	N       int           // of things or bytes; exit: the code, or -1 to panic; spawn: 1 for a session of its own
 	Timeout time.Duration // of each
 }
 
@@ -33,6 +34,8 @@ type Reply struct {
 	Count map[string]int // heard: datagrams by the sender's IP
 	Size  int64
 	N     int
+	Node  string
+	PID   int    // of the node, or of the child that was spawned
 	Boot  string // identifies this start of the node
 	Self  Self
 	Text  string // read: the content of the file "log"
@@ -48,9 +51,12 @@ type Self struct {
 
 // Config is a node's configuration file.
 type Config struct {
-	Listen string   // host:port
-	Peers  []string // host:port of all nodes
+	Node   string
+	Listen []string // host:port; it answers on the first
+	Peers  []string // host:port of all nodes; without any, it neither sends nor hears datagrams
 	Data   string   // directory of its files
+	Deaf   bool     // ignores SIGTERM
+	Once   string   // a file: as long as it is not there, the node makes it, and ends as if its address were in use
 }
 
 type node struct {
@@ -60,9 +66,29 @@ type node struct {
 	boot  string
 }
 
-// Run runs a node with the configuration in a file. It returns only errors. SIGTERM ends the
-// process.
-func Run(path string) error {
+// Main is the program. Its last argument is its configuration file, unless it has another job.
+func Main() {
+	switch last := os.Args[len(os.Args)-1]; {
+	case last == "child":
+		time.Sleep(time.Hour) // an empty select would end as a deadlock
+	case len(os.Args) == 4 && os.Args[1] == "format": // moves a file, as a format uses up what it finds
+		if err := os.Rename(os.Args[2], last); err != nil {
+			exit(3, err)
+		}
+	case filepath.Ext(last) == ".json":
+		exit(1, run(last))
+	default:
+		exit(2, "usage: node FILE", os.Args)
+	}
+}
+
+func exit(code int, words ...any) {
+	fmt.Fprintln(os.Stderr, words...)
+	os.Exit(code)
+}
+
+// run returns only errors. SIGTERM ends the process.
+func run(path string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -74,33 +100,44 @@ func Run(path string) error {
 	if _, err := os.Stat(filepath.Join(n.cfg.Data, "poison")); err == nil {
 		return errors.New("the disk is damaged")
 	}
+	if n.cfg.Once != "" {
+		if f, err := os.OpenFile(n.cfg.Once, os.O_CREATE|os.O_EXCL, 0o600); err == nil {
+			_ = f.Close()
+			return fmt.Errorf("listen tcp %s: bind: %w", n.cfg.Listen[0], syscall.EADDRINUSE)
+		}
+	}
 	// Whatever rule is not in force yet at the start lets these through.
 	for _, p := range n.cfg.Peers {
 		_ = shout(p, 3)
 	}
-	packets, err := net.ListenPacket("udp", n.cfg.Listen)
-	if err != nil {
-		return err
-	}
-	// Whoever gets no processor time for a moment loses what has no room.
-	if err := packets.(*net.UDPConn).SetReadBuffer(1 << 20); err != nil {
-		return err
-	}
-	go n.listen(packets)
-	listener, err := net.Listen("tcp", n.cfg.Listen)
-	if err != nil {
-		return err
+	if len(n.cfg.Peers) > 0 {
+		packets, err := net.ListenPacket("udp", n.cfg.Listen[0])
+		if err != nil {
+			return err
+		}
+		// Whoever gets no processor time for a moment loses what has no room.
+		if err := packets.(*net.UDPConn).SetReadBuffer(1 << 20); err != nil {
+			return err
+		}
+		go n.listen(packets)
 	}
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	go func() {
-		<-stop
-		fmt.Println("ended by SIGTERM")
-		os.Exit(0)
+		if <-stop; !n.cfg.Deaf {
+			fmt.Println("ended by SIGTERM")
+			os.Exit(0)
+		}
 	}()
+	listeners := make([]net.Listener, len(n.cfg.Listen))
+	for i, address := range n.cfg.Listen {
+		if listeners[i], err = net.Listen("tcp", address); err != nil {
+			return err
+		}
+	}
 	fmt.Println("listening on", n.cfg.Listen)
 	for {
-		conn, err := listener.Accept()
+		conn, err := listeners[0].Accept()
 		if err != nil {
 			return err
 		}
@@ -149,7 +186,7 @@ func (n *node) serve(conn net.Conn) {
 		if err != nil {
 			r.Err = err.Error()
 		}
-		r.Boot = n.boot
+		r.Boot, r.Node = n.boot, n.cfg.Node
 		if err := out.Encode(r); err != nil {
 			return
 		}
@@ -159,7 +196,7 @@ func (n *node) serve(conn net.Conn) {
 func (n *node) do(q Request) (Reply, error) {
 	switch q.Op {
 	case "ping":
-		return Reply{}, nil
+		return Reply{PID: os.Getpid()}, nil
 	case "rtt":
 		return rtt(q)
 	case "udp":
@@ -172,11 +209,11 @@ func (n *node) do(q Request) (Reply, error) {
 		return r, nil
 	case "write":
 		fmt.Println("wrote", q.N)
-		return Reply{}, os.WriteFile(filepath.Join(n.cfg.Data, "file"), make([]byte, q.N), 0o600)
+		return Reply{}, n.write("file", q.N)
 	case "append", "sync", "map", "read":
 		return n.useLog(q)
 	case "poison": // the next start fails
-		return Reply{}, os.WriteFile(filepath.Join(n.cfg.Data, "poison"), nil, 0o600)
+		return Reply{}, n.write("poison", 0)
 	case "size":
 		info, err := os.Stat(filepath.Join(n.cfg.Data, "file"))
 		if os.IsNotExist(err) {
@@ -187,7 +224,17 @@ func (n *node) do(q Request) (Reply, error) {
 		}
 		return Reply{Size: info.Size()}, nil
 	case "exit":
-		os.Exit(q.N)
+		if q.N < 0 {
+			panic("I cannot go on")
+		}
+		exit(q.N, "I have had enough")
+	case "spawn":
+		child := exec.Command(os.Args[0], "child")
+		child.SysProcAttr = &syscall.SysProcAttr{Setsid: q.N == 1}
+		if err := child.Start(); err != nil {
+			return Reply{}, err
+		}
+		return Reply{PID: child.Process.Pid}, nil
 	case "self":
 		dir, err := os.Getwd()
 		return Reply{Self: Self{os.Args, dir, os.Getuid(), os.Environ()}}, err
@@ -196,6 +243,10 @@ func (n *node) do(q Request) (Reply, error) {
 		return Reply{N: len(dirs)}, err
 	}
 	return Reply{}, fmt.Errorf("unknown request %q", q.Op)
+}
+
+func (n *node) write(name string, size int) error {
+	return errors.Join(os.MkdirAll(n.cfg.Data, 0o700), os.WriteFile(filepath.Join(n.cfg.Data, name), make([]byte, size), 0o600))
 }
 
 // useLog works on the file "log". append and map add N bytes. sync with N ends the node if it
