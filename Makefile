@@ -61,7 +61,7 @@ matrix: build
 
 # Every Kafka client in every mode and with Kafka itself: writes the tables of ci/e2e/README.md anew, and prints them.
 clients:
-	$(GO) test -count=1 -timeout 40m -run '^TestClients$$' ./ci/e2e -args -kafka -update
+	$(GO) test -count=1 -timeout 40m -run '^Test(Clients|GroupFeatures|Answers)$$' ./ci/e2e -args -kafka -update
 	@sed -n '/^## Topics/,$$p' ci/e2e/README.md
 
 bench:

@@ -33,9 +33,9 @@ func TestClients(t *testing.T) {
 			}
 			var c *processes
 			if mode == kafka {
-				c = startKafka(t, jars)
+				c = startKafka(t, jars, 3)
 			} else {
-				c = startProcesses(t, 3, mode, options[mode])
+				c = startProcesses(t, 3, mode, options[mode]+", "+groupOptions)
 			}
 			results.begin(mode)
 			s := &suite{processes: c, results: results, topics: newAdmin(t, c)}
@@ -82,20 +82,23 @@ func (s *suite) run() {
 	s.checkCodecs()
 	s.t.Log("changing leaders")
 	s.changeLeaders()
-	s.t.Log("groups and transactions")
-	s.together(s.coordinate)
+	s.t.Log("transactions")
+	s.together(s.transact)
+	if tries(classic, s.mode) {
+		s.loseCoordinator()
+	}
 }
 
-// coordinate has a client write in a transaction and read in a group, each of its own.
-func (s *suite) coordinate(c *client) {
+// transact has a client write in a transaction.
+func (s *suite) transact(c *client) {
 	topic := c.topic("own")
 	_, err := s.topics.CreateTopic(within(s.t, time.Minute), 1, 1, nil, topic)
 	require.NoError(s.t, err)
 	s.mark(topic)
+	began := time.Now()
 	_, how := c.do(soon, "transact", topic)
+	s.t.Logf("%s, %s: %v", c.name, transactions, time.Since(began).Round(time.Millisecond))
 	s.note(c, transactions, how)
-	_, how = c.do(soon, "group", topic)
-	s.note(c, groups, how)
 }
 
 // topic names a topic of a client.
@@ -113,7 +116,7 @@ func (s *suite) together(do func(*client)) {
 }
 
 func (s *suite) note(c *client, op string, how cell) {
-	if how.verdict != ok {
+	if how.verdict != ok && how.verdict != cannot {
 		s.t.Logf("%s, %s: %s: %s", c.name, op, how.verdict, how.why)
 	}
 	s.results.note(c.name, op, s.mode, how)
@@ -131,11 +134,11 @@ func (s *suite) create(topic string) {
 	s.inSync(topic)
 }
 
-// partition returns where a topic's only partition is.
+// partition returns where a topic's first partition is.
 func (s *suite) partition(topic string) kadm.PartitionDetail {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Second)
 	defer cancel()
-	topics, err := s.topics.ListTopics(ctx, topic)
+	topics, err := s.topics.ListTopicsWithInternal(ctx, topic)
 	if err != nil || topics.Error() != nil || topics[topic].Partitions[0].Err != nil {
 		return kadm.PartitionDetail{Leader: -1}
 	}

@@ -26,10 +26,7 @@ func installPrograms(t *testing.T) []program {
 	t.Helper()
 	var all []program
 	if jars, classes := installJava(t); classes != "" {
-		path := classes + ":" + filepath.Join(jars, "*")
-		all = append(all,
-			program{name: "Apache's Java client", args: append(slices.Clone(jvm), path, "Client")},
-			program{name: "Kafka's command line tools", args: append(slices.Clone(jvm), path, "Tools")})
+		all = javaPrograms(jars, classes)
 	}
 	script := func(name string) string { return filepath.Join(sources, "python", name+".py") }
 	if needs(t, "clients from PyPI", "python3", "-m", "pip", "--version") {
@@ -53,6 +50,14 @@ func installPrograms(t *testing.T) []program {
 	all = slices.DeleteFunc(all, func(p program) bool { return !regexp.MustCompile(*only).MatchString(p.name) })
 	slices.SortFunc(all, func(a, b program) int { return strings.Compare(strings.ToLower(a.name), strings.ToLower(b.name)) })
 	return all
+}
+
+func javaPrograms(jars, classes string) []program {
+	path := classes + ":" + filepath.Join(jars, "*")
+	return []program{
+		{name: javaName, args: append(slices.Clone(jvm), path, "Client")},
+		{name: toolsName, args: append(slices.Clone(jvm), path, "Tools")},
+	}
 }
 
 // installKafkaJS returns the variable by which Node.js finds kafkajs; "" without Node.js.
@@ -106,8 +111,8 @@ func buildGo(t *testing.T) []program {
 		{"franz-go", "franz", "newest"}, {"franz-go 1.18", "franz", "franz-1.18"}, {"sarama", "sarama", "newest"}, {"kafka-go", "kafkago", "newest"},
 	} {
 		file := filepath.Join(dir, p.source+p.versions)
-		run(t, "go", "build", "-modfile="+filepath.Join(sources, p.versions+".mod"), "-gcflags=github.com/...=-N -l -dwarf=false", "-ldflags=-s -w",
-			"-o", file, "./"+filepath.Join(sources, p.source))
+		run(t, "go", "build", "-modfile="+filepath.Join(sources, p.versions+".mod"), "-tags="+strings.ReplaceAll(p.versions, "-", ""),
+			"-gcflags=github.com/...=-N -l -dwarf=false", "-ldflags=-s -w", "-o", file, "./"+filepath.Join(sources, p.source))
 		all = append(all, program{name: p.name, args: []string{file}})
 	}
 	return all

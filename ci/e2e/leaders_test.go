@@ -26,7 +26,7 @@ func (s *suite) changeLeaders() {
 	s.each(waits, func(c *client) cell { return c.has("waiting", "marker", marker) })
 
 	s.t.Log("killing the leader of an empty partition")
-	dead := s.depose(s.kill)
+	dead := s.depose("leaders", s.kill)
 	s.together(func(c *client) {
 		for i := range 20 {
 			c.send(fmt.Sprintf("%s/%d", c.id(), i))
@@ -80,21 +80,21 @@ func (s *suite) writeThrough() int {
 			}
 		}
 	}()
-	s.more()
-	dead := s.depose(s.kill)
-	s.more()
+	s.more("leaders", 200)
+	dead := s.depose("leaders", s.kill)
+	s.more("leaders", 200)
 	if s.mode != kafka { // it needs minutes to start under load; one change shows what clients do
 		s.start(dead)
 		s.inSync("leaders")
-		dead = s.depose(s.terminate)
-		s.more()
+		dead = s.depose("leaders", s.terminate)
+		s.more("leaders", 200)
 		s.start(dead)
 		s.inSync("leaders")
 	}
 	if s.mode == "dledger" || s.mode == "isr" {
 		s.handOver()
 	}
-	s.more()
+	s.more("leaders", 200)
 	close(over)
 	n := <-sent
 	s.together(func(c *client) {
@@ -116,12 +116,12 @@ func (s *suite) handOver() {
 	}
 }
 
-// more waits until there are 200 more messages.
-func (s *suite) more() {
+// more waits until there are n more messages in a topic's first partition.
+func (s *suite) more(topic string, n int64) {
 	s.t.Helper()
 	end := func() int64 {
-		ends, err := s.topics.ListCommittedOffsets(within(s.t, 10*time.Second), "leaders")
-		if o, found := ends.Lookup("leaders", 0); err == nil && found && o.Err == nil {
+		ends, err := s.topics.ListCommittedOffsets(within(s.t, 10*time.Second), topic)
+		if o, found := ends.Lookup(topic, 0); err == nil && found && o.Err == nil {
 			return o.Offset
 		}
 		return -1
@@ -132,14 +132,14 @@ func (s *suite) more() {
 		if first < 0 {
 			first = now
 		}
-		return first >= 0 && now >= first+200
+		return first >= 0 && now >= first+n
 	}), "nothing is written")
 }
 
-// depose ends the leader, and returns it when another one leads.
-func (s *suite) depose(end func(int)) int {
+// depose ends the leader of a topic's first partition, and returns it when another one leads.
+func (s *suite) depose(topic string, end func(int)) int {
 	s.t.Helper()
-	leader := s.partition("leaders").Leader
+	leader := s.partition(topic).Leader
 	require.Positive(s.t, leader)
 	dead := int(leader) - 1
 	end(dead)
@@ -151,7 +151,7 @@ func (s *suite) depose(end func(int)) int {
 		}), "no promote")
 	}
 	require.True(s.t, until(time.Minute, func() bool {
-		now := s.partition("leaders").Leader
+		now := s.partition(topic).Leader
 		return now > 0 && now != leader
 	}), "nobody leads after node %d", leader)
 	return dead

@@ -60,7 +60,9 @@ func (c *client) run() {
 	c.t.Helper()
 	c.process = exec.Command(c.args[0], append(c.args[1:len(c.args):len(c.args)], c.brokers)...)
 	c.process.Env = append(c.process.Environ(), c.env...)
-	c.process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // kcat's program has children
+	// kcat's program has children. And where Linux shares the processors between sessions, a JVM
+	// that starts must not take all time from the nodes.
+	c.process.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	c.errors = new(bytes.Buffer)
 	c.process.Stderr = c.errors
 	var err error
@@ -84,13 +86,14 @@ func (c *client) end() {
 	c.kill()
 	if c.t.Failed() {
 		said := c.errors.Bytes()
-		c.t.Logf("%s:\n%s", c.name, said[:min(len(said), 4000)])
+		c.t.Logf("%s:\n%s", c.name, said[max(0, len(said)-4000):])
 	}
 }
 
 func (c *client) listen(out io.Reader, done chan line.Answer) {
 	defer close(done)
 	lines := bufio.NewScanner(out)
+	lines.Buffer(nil, 16<<20) // what a tool prints is one line
 	for lines.Scan() {
 		var a line.Answer
 		if json.Unmarshal(lines.Bytes(), &a) != nil {
@@ -177,8 +180,12 @@ func compare(got, log []message) cell {
 
 // until waits for a condition, and says whether it came true.
 func until(limit time.Duration, condition func() bool) bool {
+	return untilEvery(limit, 20*time.Millisecond, condition)
+}
+
+func untilEvery(limit, gap time.Duration, condition func() bool) bool {
 	over := time.After(limit)
-	again := time.NewTicker(20 * time.Millisecond)
+	again := time.NewTicker(gap)
 	defer again.Stop()
 	for !condition() {
 		select {

@@ -47,7 +47,8 @@ const (
 	reads        = "reads"
 	again        = "reads all afterwards"
 	readsCodecs  = "reads all codecs"
-	groups       = "group"
+	classic      = "classic protocol"
+	kip848       = "protocol of KIP-848"
 	transactions = "transaction"
 )
 
@@ -59,7 +60,14 @@ var subjects = []struct {
 	{"Topics", []string{"create", "describe", "alter", "add partitions", "delete"}},
 	{"Codecs", append(slices.Clone(codecs), readsCodecs)},
 	{"While leaders are killed and stopped", []string{waits, writes, reads, again}},
-	{"Groups and transactions", []string{groups, transactions}},
+	{"Groups, while the coordinator is killed", []string{classic, kip848}},
+	{"Transactions", []string{transactions}},
+}
+
+// tries reports whether this run does an operation in a mode. To save time, only `make clients` has
+// groups in all modes.
+func tries(operation, mode string) bool {
+	return *withKafka || mode == modes[0] || operation != classic && operation != kip848
 }
 
 // table has the results of all clients.
@@ -114,7 +122,7 @@ func (t *table) text(client, operation string) string {
 	same := true
 	for _, mode := range modes[:3] {
 		v := t.get(client, operation, mode).verdict
-		same = same && v == own
+		same = same && (v == own || !tries(operation, mode))
 		parts = append(parts, fmt.Sprintf("%s: %s", mode, v))
 	}
 	if same {
@@ -234,9 +242,12 @@ func (t *table) check(test *testing.T) {
 		for _, s := range subjects {
 			for _, operation := range s.operations {
 				for _, mode := range t.ran {
+					if !tries(operation, mode) {
+						continue
+					}
 					c := t.get(client, operation, mode)
-					missing := mode != kafka && (operation == groups || operation == transactions)
-					if c.verdict == wrong || c.verdict == untested || !missing && (c.verdict == refused || c.verdict == hangs) {
+					missing := mode != kafka && operation == transactions
+					if c.verdict == wrong || c.verdict == untested || c.verdict == hangs || !missing && c.verdict == refused {
 						test.Errorf("%s, %s, %s: %s: %s", client, operation, mode, c.verdict, c.why)
 					}
 				}

@@ -41,7 +41,7 @@ func main() {
 		"delete":   c.remove,
 		"produce":  c.produce,
 		"read":     c.read,
-		"group":    c.group,
+		"member":   c.member,
 		"transact": c.transact,
 	}, c.send)
 }
@@ -129,34 +129,42 @@ func (c *client) read(args []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	go func() {
-		for {
-			fetches := reader.PollFetches(context.Background())
-			fetches.EachError(func(_ string, _ int32, err error) { fmt.Fprintln(os.Stderr, err) })
-			fetches.EachRecord(func(r *kgo.Record) {
-				c.Say(line.Answer{Read: args[0], Topic: r.Topic, At: r.Offset, Value: string(r.Value)})
-			})
-		}
-	}()
+	go c.follow(args[0], reader)
 	return "", nil
 }
 
-func (c *client) group(args []string) (string, error) {
-	member, err := kgo.NewClient(c.brokers, kgo.ConsumerGroup("group-"+args[0]), kgo.ConsumeTopics(args[0]),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+// follow says what a reader gets, until it is closed.
+func (c *client) follow(name string, reader *kgo.Client) {
+	for {
+		fetches := reader.PollFetches(context.Background())
+		if fetches.IsClientClosed() {
+			return
+		}
+		fetches.EachError(func(_ string, _ int32, err error) { fmt.Fprintln(os.Stderr, err) })
+		fetches.EachRecord(func(r *kgo.Record) {
+			c.Say(line.Answer{Read: name, Topic: r.Topic, At: r.Offset, Value: string(r.Value)})
+		})
+	}
+}
+
+func (c *client) member(args []string) (string, error) {
+	options := []kgo.Opt{
+		c.brokers, kgo.ConsumerGroup(args[1]), kgo.ConsumeTopics(args[2]),
+		kgo.SessionTimeout(line.Session), kgo.HeartbeatInterval(line.Often), kgo.AutoCommitInterval(line.Often),
+	}
+	if args[3] == "consumer" {
+		if kip848() == nil {
+			return "", line.OnlyClassic
+		}
+		options = append(options, kip848())
+	}
+	member, err := kgo.NewClient(options...)
 	if err != nil {
 		return "", err
 	}
-	defer member.Close()
-	for {
-		fetches := member.PollFetches(within(30 * time.Second))
-		if err := fetches.Err(); err != nil {
-			return "", err
-		}
-		if !fetches.Empty() {
-			return "", member.CommitUncommittedOffsets(within(30 * time.Second))
-		}
-	}
+	go c.follow(args[0], member)
+	c.Leave[args[0]] = func() error { member.Close(); return nil }
+	return "", nil
 }
 
 func (c *client) transact(args []string) (string, error) {

@@ -1,5 +1,7 @@
 import java.time.Duration;
 import java.util.*;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.regex.Pattern;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
@@ -52,7 +54,7 @@ class Client extends Line {
                 return null;
             case "produce": return produce(name, args.get(1));
             case "read": return read(name, args.subList(1, args.size()));
-            case "group": return group(name);
+            case "member": return member(name, args);
             case "transact": return transact(name);
             default: throw new Cannot("has no such operation: " + op);
         }
@@ -84,14 +86,36 @@ class Client extends Line {
         return null;
     }
 
-    private String group(String topic) {
-        var props = with("group.id", "group-" + topic, "auto.offset.reset", "earliest");
-        try (var c = new KafkaConsumer<>(props, new StringDeserializer(), new StringDeserializer())) {
-            c.subscribe(List.of(topic));
-            while (c.poll(Duration.ofSeconds(1)).isEmpty());
-            c.commitSync();
-            return null;
-        }
+    /**
+     * A topic with a star is a regular expression. Each partition that the member gives up is said
+     * like a message of the topic "revoked".
+     */
+    private String member(String name, List<String> args) {
+        var props = with();
+        settings(args).forEach(s -> props.put(s.split("=")[0], s.split("=")[1]));
+        var c = new KafkaConsumer<>(props, new StringDeserializer(), new StringDeserializer());
+        var listener = new ConsumerRebalanceListener() {
+            @Override public void onPartitionsAssigned(Collection<TopicPartition> assigned) {}
+            @Override public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
+                revoked.forEach(p -> say("read", name, "topic", "revoked", "value", p));
+            }
+        };
+        String topic = args.get(2);
+        if (!topic.contains("*")) c.subscribe(List.of(topic), listener);
+        else if (args.get(3).equals("classic")) c.subscribe(Pattern.compile(topic), listener);
+        else c.subscribe(new SubscriptionPattern(topic), listener);
+        var leaving = new AtomicBoolean();
+        var reader = new Thread(() -> {
+            while (!leaving.get())
+                for (var m : c.poll(Duration.ofMillis(100))) say("read", name, "topic", m.topic(), "at", m.offset(), "value", m.value());
+        });
+        reader.start();
+        members.put(name, () -> {
+            leaving.set(true);
+            reader.join();
+            c.close();
+        });
+        return null;
     }
 
     private String transact(String topic) throws Exception {

@@ -13,6 +13,17 @@ abstract class Line {
     private final PrintStream out = System.out; // the tools get another one
     private final Phaser sent = new Phaser(1);
 
+    /** What ends each member, by name. */
+    final Map<String, AutoCloseable> members = new HashMap<>();
+
+    /** The settings of a member. More may follow the arguments of the operation, as NAME=VALUE. */
+    static List<String> settings(List<String> args) {
+        var all = new ArrayList<>(List.of("group.id=" + args.get(1), "group.protocol=" + args.get(3), "auto.offset.reset=earliest", "auto.commit.interval.ms=500"));
+        if (args.get(3).equals("classic")) all.addAll(List.of("session.timeout.ms=10000", "heartbeat.interval.ms=500"));
+        all.addAll(args.subList(4, args.size()));
+        return all;
+    }
+
     /** Does an operation and returns what it says, or null. */
     abstract String run(String op, List<String> args) throws Exception;
 
@@ -72,6 +83,9 @@ abstract class Line {
                 } else if (op.equals("flush")) {
                     hurry();
                     sent.arriveAndAwaitAdvance();
+                    say("done", op);
+                } else if (op.equals("leave")) {
+                    members.remove(args.get(0)).close();
                     say("done", op);
                 } else {
                     String says = run(op, args);

@@ -1,14 +1,18 @@
 import java.io.*;
 import java.nio.charset.StandardCharsets;
 import java.util.*;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.apache.kafka.common.utils.internals.Exit;
 import org.apache.kafka.tools.*;
 import org.apache.kafka.tools.consumer.ConsoleConsumer;
+import org.apache.kafka.tools.consumer.group.ConsumerGroupCommand;
 
 /**
  * The client program of Kafka's command line tools. Each operation is the main method of a tool, with
  * the arguments of a shell, all in this JVM: one of its own for each would take seconds to start.
+ * Two tools are operations themselves, which say what the tool printed.
  */
 class Tools extends Line {
     private interface Main { void main(String[] args) throws Exception; }
@@ -113,12 +117,13 @@ class Tools extends Line {
                 codec = args.get(1);
                 return null;
             case "read":
-                for (String topic : args.subList(1, args.size())) read(name, topic);
+                for (String topic : args.subList(1, args.size())) consume(name, topic, List.of("--partition", "0", "--offset", "earliest"));
                 return null;
-            case "group":
-                String read = tool(ConsoleConsumer::main, "--topic", name, "--from-beginning", "--max-messages", "1"); // ends with 0 anyway
-                if (!read.contains("Processed a total of 1 messages")) throw new IOException(reason(read));
+            case "member":
+                members.put(name, consume(name, args.get(2), settings(args).stream().flatMap(s -> Stream.of("--command-property", s)).toList()));
                 return null;
+            case "kafka-consumer-groups": return tool(ConsumerGroupCommand::main, args.toArray(new String[0]));
+            case "kafka-console-consumer": return tool(ConsoleConsumer::main, args.toArray(new String[0]));
             case "transact":
                 tool(ProducerPerformance::main, "--topic", name, "--num-records", "1", "--record-size", "9", "--throughput", "-1", "--transactional-id", "transaction-" + name);
                 return null;
@@ -160,7 +165,8 @@ class Tools extends Line {
         unsaid.clear();
     }
 
-    private void read(String name, String topic) {
+    /** Starts a console consumer, and returns what ends it as SIGTERM does. */
+    private AutoCloseable consume(String name, String topic, List<String> more) {
         var lines = new OutputStream() {
             final ByteArrayOutputStream line = new ByteArrayOutputStream();
             @Override public void write(int b) {
@@ -173,16 +179,23 @@ class Tools extends Line {
                 say("read", name, "topic", topic, "at", Long.parseLong(words[0].substring("Offset:".length())), "value", words[1]);
             }
         };
+        var args = new ArrayList<>(List.of("--bootstrap-server", brokers, "--topic", topic, "--formatter-property", "print.offset=true"));
+        args.addAll(more);
+        var last = new CopyOnWriteArrayList<Runnable>();
         var reader = new Thread(() -> {
             out.of.set(lines);
+            LAST.set(last);
             try {
-                ConsoleConsumer.main(new String[] {"--bootstrap-server", brokers, "--topic", topic, "--partition", "0", "--offset", "earliest",
-                    "--formatter-property", "print.offset=true"});
+                ConsoleConsumer.main(args.toArray(new String[0]));
             } catch (Throwable e) {
                 e.printStackTrace();
             }
         });
         reader.setDaemon(true);
         reader.start();
+        return () -> {
+            last.forEach(Runnable::run);
+            reader.join();
+        };
     }
 }

@@ -13,6 +13,7 @@ const kafka = new Kafka({
   logCreator: () => ({ log }) => { logged.push(`${log.message} ${log.error ?? ''}`); console.error(log) }
 })
 const admin = kafka.admin()
+const members = {}
 let connected, producer, topic, compression, waiting = [], sending = Promise.resolve()
 
 const asAdmin = async () => { connected ??= admin.connect(); await connected; return admin }
@@ -48,16 +49,14 @@ const ops = {
   },
   flush: () => sending.then(() => ''),
   read: () => cannot('reads only as a member of a group'),
-  group: async topic => {
-    const consumer = kafka.consumer({ groupId: 'group-' + topic })
+  member: async (name, groupId, topic, protocol) => {
+    if (protocol !== 'classic') cannot('has only the classic protocol')
+    const consumer = members[name] = kafka.consumer({ groupId, sessionTimeout: 10000, heartbeatInterval: 500, maxWaitTimeInMs: 500 })
     await consumer.connect()
     await consumer.subscribe({ topics: [topic], fromBeginning: true })
-    await new Promise((resolve, reject) => {
-      consumer.on(consumer.events.CRASH, e => reject(e.payload.error))
-      consumer.run({ eachMessage: async () => resolve() }).catch(reject)
-    })
-    await consumer.disconnect()
+    consumer.run({ eachMessage: async ({ message }) => say({ read: name, topic, at: +message.offset, value: String(message.value) }) })
   },
+  leave: name => members[name].disconnect(),
   transact: async topic => {
     const p = kafka.producer({ transactionalId: 'transaction-' + topic, idempotent: true, maxInFlightRequests: 1 })
     await p.connect()

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -35,7 +35,7 @@ func main() {
 		"delete":   c.remove,
 		"produce":  c.produce,
 		"read":     c.read,
-		"group":    c.group,
+		"member":   c.member,
 		"transact": func([]string) (string, error) { return "", line.CannotError("has no transactions") },
 	}, c.send)
 }
@@ -140,39 +140,35 @@ func (c *client) send(value string) {
 func (c *client) read(args []string) (string, error) {
 	for _, topic := range args[1:] {
 		reader := kafka.NewReader(kafka.ReaderConfig{Brokers: c.brokers, Topic: topic, MaxWait: 500 * time.Millisecond})
-		go func() {
-			for {
-				m, err := reader.ReadMessage(context.Background())
-				if err != nil { // a leader that is down; the next call tries again
-					fmt.Fprintln(os.Stderr, err)
-					time.Sleep(100 * time.Millisecond)
-					continue
-				}
-				c.Say(line.Answer{Read: args[0], Topic: m.Topic, At: m.Offset, Value: string(m.Value)})
-			}
-		}()
+		go c.follow(context.Background(), args[0], reader)
 	}
 	return "", nil
 }
 
-// group reports what only the log says: the call itself ends with EOF, or does not end.
-func (c *client) group(args []string) (string, error) {
-	said := make(chan string, 1)
-	var once sync.Once
-	reader := kafka.NewReader(kafka.ReaderConfig{
-		Brokers: c.brokers, Topic: args[0], GroupID: "group-" + args[0], StartOffset: kafka.FirstOffset,
-		ErrorLogger: kafka.LoggerFunc(func(format string, values ...any) {
-			once.Do(func() { said <- fmt.Sprintf(format, values...) })
-		}),
-	})
-	defer func() { go func() { _ = reader.Close() }() }()
-	_, err := reader.ReadMessage(context.Background())
-	if err != nil {
-		select {
-		case why := <-said:
-			err = fmt.Errorf("%w; its log says %q", err, why)
-		default:
+// follow says what a reader gets.
+func (c *client) follow(ctx context.Context, name string, reader *kafka.Reader) {
+	for ctx.Err() == nil {
+		m, err := reader.ReadMessage(ctx)
+		if err != nil { // a leader that is down; the next call tries again
+			fmt.Fprintln(os.Stderr, err)
+			time.Sleep(100 * time.Millisecond)
+			continue
 		}
+		c.Say(line.Answer{Read: name, Topic: m.Topic, At: m.Offset, Value: string(m.Value)})
 	}
-	return "", err
+}
+
+func (c *client) member(args []string) (string, error) {
+	if args[3] != "classic" {
+		return "", line.OnlyClassic
+	}
+	reader := kafka.NewReader(kafka.ReaderConfig{
+		Brokers: c.brokers, GroupID: args[1], Topic: args[2], MaxWait: line.Often, JoinGroupBackoff: line.Often,
+		SessionTimeout: line.Session, HeartbeatInterval: line.Often, CommitInterval: line.Often,
+		ErrorLogger: log.Default(),
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	go c.follow(ctx, args[0], reader)
+	c.Leave[args[0]] = func() error { cancel(); return reader.Close() }
+	return "", nil
 }

@@ -11,12 +11,14 @@
 //	send VALUE                        has no answer of its own: "acked" or "failed" comes later
 //	flush                             done when every message was acked or failed
 //	read NAME TOPIC...                done when it has begun; "read" comes for each message
-//	group TOPIC                       reads a message as a member of a group
+//	member NAME GROUP TOPIC PROTOCOL  reads like "read", and commits; "classic" or "consumer" (KIP-848)
+//	leave NAME                        done when that member has left its group
 //	transact TOPIC                    writes a message in a transaction
 //
 // An operation is answered with "done", and with "error" or "cannot" if it did not work. "cannot"
-// means that the client itself lacks it, whatever the broker does. Topics that are written and read
-// have one partition. The program ends with its input.
+// means that the client itself lacks it, whatever the broker does. Only the topics of groups have
+// more than one partition. Members have the settings Session and Often. The program ends with its
+// input.
 package line
 
 import (
@@ -27,6 +29,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"time"
 )
 
 // Answer is one line that a program writes.
@@ -54,6 +57,16 @@ type Op func(args []string) (string, error)
 // Retention is the setting of topics that the operations give and ask for.
 const Retention = "retention.ms"
 
+// Session is the session timeout of a classic member. Often is the time between its heartbeats, and
+// between the commits of any member.
+const (
+	Session = 10 * time.Second
+	Often   = 500 * time.Millisecond
+)
+
+// OnlyClassic is the answer to the protocol "consumer" of a client that lacks it.
+const OnlyClassic = CannotError("has only the classic protocol")
+
 // Version returns the operation that says with which version of a module the program was built.
 func Version(module string) Op {
 	return func([]string) (string, error) {
@@ -73,10 +86,15 @@ type Program struct {
 	mu   sync.Mutex // guards out
 	out  *json.Encoder
 	sent sync.WaitGroup // messages that were neither acked nor failed
+
+	// Leave has what ends each member, by name. Only operations may use it.
+	Leave map[string]func() error
 }
 
 // New returns a program that writes to standard output.
-func New() *Program { return &Program{out: json.NewEncoder(os.Stdout)} }
+func New() *Program {
+	return &Program{out: json.NewEncoder(os.Stdout), Leave: map[string]func() error{}}
+}
 
 // Say writes a line.
 func (p *Program) Say(a Answer) {
@@ -111,6 +129,8 @@ func (p *Program) Serve(ops map[string]Op, send func(value string)) {
 		case "flush":
 			p.sent.Wait()
 			p.Say(Answer{Done: op})
+		case "leave":
+			p.Say(done(op, "", p.Leave[args[0]]()))
 		default:
 			do, ok := ops[op]
 			if !ok {

@@ -10,7 +10,7 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 
-from line import Client
+from line import OFTEN, SESSION, Client
 
 SETTING = "retention.ms"
 logging.basicConfig(level=logging.WARNING)
@@ -94,11 +94,16 @@ class Aio(Client):
                 for message in messages:
                     yield message.topic, message.offset, message.value
 
-    def group(self, topic):
-        consumer = self.do(self.started(AIOKafkaConsumer, topic, group_id="group-" + topic, auto_offset_reset="earliest"))
-        self.do(consumer.getone())
-        self.do(consumer.commit())
-        self.do(consumer.stop())
+    def subscribe(self, group, topic, _):
+        consumer = self.do(self.started(
+            AIOKafkaConsumer, topic, group_id=group, auto_offset_reset="earliest",
+            session_timeout_ms=SESSION, heartbeat_interval_ms=OFTEN, auto_commit_interval_ms=OFTEN,
+        ))
+
+        def poll():
+            return [(m.offset, m.value) for some in self.do(consumer.getmany(timeout_ms=OFTEN)).values() for m in some]
+
+        return poll, lambda: self.do(consumer.stop())
 
     def transact(self, topic):
         async def run():

@@ -6,7 +6,7 @@ import threading
 import confluent_kafka
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition, admin
 
-from line import Client
+from line import OFTEN, SESSION, Client
 
 SETTING = "retention.ms"
 INCREMENTAL = hasattr(admin.AdminClient, "incremental_alter_configs")
@@ -78,17 +78,22 @@ class Confluent(Client):
             elif message is not None:
                 yield message.topic(), message.offset(), message.value()
 
-    def group(self, topic):
-        consumer = Consumer({**self.conf, "group.id": "group-" + topic, "auto.offset.reset": "earliest"})
+    def protocols(self):
+        return ["classic", "consumer"] if confluent_kafka.libversion()[1] >= 0x020C0000 else ["classic"]
+
+    def subscribe(self, group, topic, protocol):
+        own = {"session.timeout.ms": SESSION, "heartbeat.interval.ms": OFTEN} if protocol == "classic" else {"group.protocol": protocol}
+        consumer = Consumer({**self.conf, **own, "group.id": group, "auto.offset.reset": "earliest", "auto.commit.interval.ms": OFTEN})
         consumer.subscribe([topic])
-        while True:
-            message = consumer.poll(1)
+
+        def poll():
+            message = consumer.poll(OFTEN / 1000)
             if message is not None and message.error():
-                raise confluent_kafka.KafkaException(message.error())
-            if message is not None:
-                consumer.commit(asynchronous=False)
-                consumer.close()
-                return
+                print(message.error(), file=sys.stderr)
+            elif message is not None:
+                yield message.offset(), message.value()
+
+        return poll, consumer.close
 
     def transact(self, topic):
         producer = Producer({**self.conf, "transactional.id": "transaction-" + topic})

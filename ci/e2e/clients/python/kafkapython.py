@@ -6,7 +6,7 @@ import sys
 import kafka
 from kafka.admin import ConfigResource, ConfigResourceType, KafkaAdminClient, NewPartitions, NewTopic
 
-from line import Client
+from line import OFTEN, SESSION, Client
 
 SETTING = "retention.ms"
 logging.basicConfig(level=logging.WARNING)
@@ -66,11 +66,12 @@ class KafkaPython(Client):
         for message in consumer:
             yield message.topic, message.offset, message.value
 
-    def group(self, topic):
-        consumer = kafka.KafkaConsumer(topic, bootstrap_servers=self.brokers, group_id="group-" + topic, auto_offset_reset="earliest")
-        next(consumer)
-        consumer.commit()
-        consumer.close()
+    def subscribe(self, group, topic, _):
+        consumer = kafka.KafkaConsumer(
+            topic, bootstrap_servers=self.brokers, group_id=group, auto_offset_reset="earliest",
+            session_timeout_ms=SESSION, heartbeat_interval_ms=OFTEN, auto_commit_interval_ms=OFTEN,
+        )
+        return lambda: [(m.offset, m.value) for some in consumer.poll(OFTEN).values() for m in some], consumer.close
 
     def transact(self, topic):
         producer = kafka.KafkaProducer(bootstrap_servers=self.brokers, transactional_id="transaction-" + topic)

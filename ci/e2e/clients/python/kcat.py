@@ -5,7 +5,7 @@ import subprocess
 import sys
 import threading
 
-from line import Cannot, Client
+from line import OFTEN, SESSION, Cannot, Client
 
 
 class Kcat(Client):
@@ -57,8 +57,14 @@ class Kcat(Client):
             topic, offset, value = line.split()
             self.say(read=name, topic=topic, at=int(offset), value=value)
 
-    def group(self, topic):
-        self.run("-G", "group-" + topic, "-X", "auto.offset.reset=earliest", "-c", "1", topic)
+    def member(self, name, group, topic, protocol):
+        if protocol != "classic":
+            raise Cannot("has only the classic protocol")
+        settings = ["auto.offset.reset=earliest", f"session.timeout.ms={SESSION}", f"heartbeat.interval.ms={OFTEN}", f"auto.commit.interval.ms={OFTEN}"]
+        args = [*self.kcat, "-G", group, *(f"-X{s}" for s in settings), "-E", "-u", "-q", "-f", "%t %o %s\n", topic]
+        member = subprocess.Popen(args, stdout=subprocess.PIPE, text=True)
+        threading.Thread(target=self.follow, args=(name, member.stdout), daemon=True).start()
+        self.members[name] = lambda: (member.terminate(), member.wait())
 
     def transact(self, topic):
         self.run("-P", "-t", topic, "-X", "transactional.id=transaction-" + topic, input="transaction\n")

@@ -4,6 +4,9 @@ import json
 import sys
 import threading
 
+# The settings of members, in ms.
+SESSION, OFTEN = 10000, 500
+
 
 class Cannot(Exception):
     """What the client itself cannot do, whatever the broker does."""
@@ -15,6 +18,7 @@ class Client:
     def __init__(self):
         self.lock = threading.Condition()
         self.sent = 0
+        self.members = {}  # what ends each
 
     def say(self, **fields):
         with self.lock:
@@ -41,6 +45,33 @@ class Client:
                 self.say(read=name, topic=topic, at=offset, value=value.decode())
 
         threading.Thread(target=follow, daemon=True).start()
+
+    def protocols(self):
+        return ["classic"]
+
+    def member(self, name, group, topic, protocol):
+        """Calls poll, which returns (offset, value) of some messages, until the member leaves."""
+        if protocol not in self.protocols():
+            raise Cannot("has only the classic protocol")
+        poll, close = self.subscribe(group, topic, protocol)
+        leaving = threading.Event()
+
+        def follow():
+            while not leaving.is_set():
+                for offset, value in poll():
+                    self.say(read=name, topic=topic, at=offset, value=value.decode())
+
+        def leave():
+            leaving.set()
+            thread.join()
+            close()
+
+        thread = threading.Thread(target=follow, daemon=True)
+        thread.start()
+        self.members[name] = leave
+
+    def leave(self, name):
+        self.members.pop(name)()
 
     def serve(self):
         for line in sys.stdin:

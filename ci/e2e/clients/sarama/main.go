@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/IBM/sarama"
 
@@ -31,7 +32,7 @@ func main() {
 		"delete":   c.admin(remove),
 		"produce":  c.produce,
 		"read":     c.read,
-		"group":    c.group,
+		"member":   c.member,
 		"transact": c.transact,
 	}, c.send)
 }
@@ -150,48 +151,50 @@ func (c *client) read(args []string) (string, error) {
 	return "", nil
 }
 
-// member tells first of a message, or of the end of its membership.
-type member struct{ first chan error }
+// handler says what a member gets, and marks it for the next commit.
+type handler struct {
+	*line.Program
+	name string
+}
 
-func (member) Setup(sarama.ConsumerGroupSession) error   { return nil }
-func (member) Cleanup(sarama.ConsumerGroupSession) error { return nil }
+func (handler) Setup(sarama.ConsumerGroupSession) error   { return nil }
+func (handler) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
-func (m member) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
-	for message := range claim.Messages() {
-		s.MarkMessage(message, "")
-		s.Commit()
-		select {
-		case m.first <- nil:
-		default:
-		}
+func (h handler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	for m := range claim.Messages() {
+		h.Say(line.Answer{Read: h.name, Topic: m.Topic, At: m.Offset, Value: string(m.Value)})
+		s.MarkMessage(m, "")
 	}
 	return nil
 }
 
-func (c *client) group(args []string) (string, error) {
+func (c *client) member(args []string) (string, error) {
+	if args[3] != "classic" {
+		return "", line.OnlyClassic
+	}
 	conf := config()
-	conf.Consumer.Offsets.Initial = sarama.OffsetOldest
-	group, err := sarama.NewConsumerGroup(c.brokers, "group-"+args[0], conf)
+	conf.Consumer.Offsets.Initial, conf.Consumer.Offsets.AutoCommit.Interval = sarama.OffsetOldest, line.Often
+	conf.Consumer.Group.Session.Timeout, conf.Consumer.Group.Heartbeat.Interval = line.Session, line.Often
+	group, err := sarama.NewConsumerGroup(c.brokers, args[1], conf)
 	if err != nil {
 		return "", err
 	}
-	m := member{first: make(chan error, 1)}
 	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
 	go func() {
-		err := group.Consume(ctx, args[:1], m)
-		select {
-		case m.first <- err:
-		default:
+		for ctx.Err() == nil { // each call lasts for one generation
+			if err := group.Consume(ctx, args[2:3], handler{c.Program, args[0]}); err != nil {
+				fmt.Fprintln(os.Stderr, err)
+				time.Sleep(100 * time.Millisecond)
+			}
 		}
 	}()
-	return "", <-m.first
+	c.Leave[args[0]] = func() error { cancel(); return group.Close() }
+	return "", nil
 }
 
 func (c *client) transact(args []string) (string, error) {
 	conf := config()
 	conf.Producer.Transaction.ID = "transaction-" + args[0]
-	conf.Producer.Transaction.Retry.Max = 3
 	producer, err := sarama.NewSyncProducer(c.brokers, conf)
 	if err != nil {
 		return "", err
