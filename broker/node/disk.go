@@ -36,7 +36,7 @@ func writer(name string) string {
 
 // checkDisk refuses a disk with the data of another mode. That mode's log looks like a log without
 // its small files, or like no log at all: the node would write into it, or begin beside it. It
-// also refuses offsets that the node would not read: groups would start anew, and may skip messages.
+// also refuses offsets that the node would not read: groups would start anew, and skip messages.
 func (c Config) checkDisk(disk vfs.FS, m mode) error {
 	names, err := disk.List()
 	if err != nil {

@@ -2,6 +2,7 @@ package reference
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -75,11 +76,11 @@ func TestSettings(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, shape{groups: 1, partitions: 3, copies: 1}, set.shape)
 	require.Equal(t, kafkaclient.Options{Acks: -1, Idempotence: true, Resend: kafkaclient.ResendSome, Partitions: 3}, set.Client)
-	require.Equal(t, map[string]string{
+	require.Equal(t, withGroups(map[string]string{
 		"acks": "all", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "copies": "1", "failover": "none", "flush": "async", "follower-read": "false", "groups": "1",
 		"idempotence": "true", "linger.ms": "0", "trims": "false", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "on-timeout": "weak", "partitions": "3", "read-from": "leader", "replication": "async", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
 		"resend": "some", "retries": "0", "segment.bytes": "67108864", "socket.request.max.bytes": "104857600", "visible": "replicated",
-	}, set.Effective())
+	}), set.Effective())
 
 	set, err = spec(3, "replication", "sync", "acks", "1", "retries", "5", "partitions", "7", "follower-read", "true", "read-from", "follower",
 		"replication.timeout.ms", "500").Settings()
@@ -96,11 +97,11 @@ func TestFailover(t *testing.T) {
 	set, err := spec(2, "failover", "controller", "all-ack", "true", "min-in-sync", "2", "controllers", "3").Settings()
 	require.NoError(t, err)
 	require.Equal(t, 3, set.controllers)
-	require.Equal(t, map[string]string{
+	require.Equal(t, withGroups(map[string]string{
 		"acks": "all", "all-ack": "true", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "controllers": "3", "failover": "controller", "flush": "async", "groups": "1",
 		"idempotence": "true", "linger.ms": "0", "trims": "false", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "min-in-sync": "2", "partitions": "3", "read-from": "leader", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
 		"resend": "some", "retries": "0", "segment.bytes": "67108864", "socket.request.max.bytes": "104857600", "unclean": "false",
-	}, set.Effective())
+	}), set.Effective())
 	again := spec(2)
 	again.Options = set.Effective()
 	require.NoError(t, refusalOf(again))
@@ -204,4 +205,15 @@ func withDefault(o harness.Option) Spec {
 func refusalOf(s Spec) error {
 	_, err := s.Settings()
 	return err
+}
+
+// withGroups adds the defaults of the options of consumer groups.
+func withGroups(options map[string]string) map[string]string {
+	maps.Copy(options, map[string]string{
+		"group.consumer.heartbeat.interval.ms": "5000", "group.consumer.session.timeout.ms": "45000", "group.initial.rebalance.delay.ms": "3000",
+		"group.max.session.timeout.ms": "1800000", "group.min.session.timeout.ms": "6000", "offsets": "log", "offsets.copy.interval.ms": "3000",
+		"offsets.flush.interval.ms": "5000", "offsets.retention.check.interval.ms": "600000", "offsets.retention.minutes": "10080",
+		"offsets.topic.num.partitions": "4", "reverse-sync": "false",
+	})
+	return options
 }
