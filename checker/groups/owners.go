@@ -92,7 +92,7 @@ func (o *owners) deal(a *act, part int32) {
 }
 
 // kept judges a heartbeat of KIP-848 whose member still had a partition. The answer shows that the
-// member was alive all the time, unless it comes from another coordinator: that may be a former one.
+// member was alive all the time, unless another coordinator gave it: that may be a former one.
 func (o *owners) kept(a *act, part int32) {
 	since := o.since[tenant{a.who(), part}]
 	for _, other := range slices.Backward(o.given[part]) {
