@@ -20,7 +20,7 @@ const (
 	// heartbeat lets a node notice a client that is cut off, and requeue what it holds.
 	heartbeat = 2 * time.Second
 	// A stream does not say when a consumer has all. A poll waits this long for its first message,
-	// and for each further one.
+	// and for each further one, and longer if the node was slow to start the consumer.
 	firstWait, nextWait = 50 * time.Millisecond, 2 * time.Millisecond
 	// How many messages a poll returns at most, and one step of a final read or a scan.
 	pollMost, finalMost = 50, 2000
@@ -172,14 +172,16 @@ func (c *client) consume(ctx context.Context, op *histories.Op) error {
 			return nil
 		}
 	}
+	began := time.Now()
 	ch, deliveries, err := c.attach(op.From, most)
 	if err != nil {
 		return err
 	}
+	pace := time.Since(began)        // a slow node must not look like one without messages
 	defer func() { go ch.Close() }() // a node that is gone would hold the answer back
 	// The poll of a probe knows that there is a message. An empty answer would accuse a slow node.
 	if op.F == histories.Poll && op.From != histories.Unset {
-		wait = time.After(firstWait)
+		wait = time.After(firstWait + 2*pace)
 	}
 	for len(op.Msgs) < most {
 		select {
@@ -200,7 +202,7 @@ func (c *client) consume(ctx context.Context, op *histories.Op) error {
 				return nil
 			}
 			if op.F == histories.Poll {
-				wait = time.After(nextWait)
+				wait = time.After(nextWait + pace/2)
 			}
 		}
 	}

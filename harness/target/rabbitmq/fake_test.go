@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -29,8 +30,9 @@ const (
 // peer is the server's side of one connection.
 type peer struct {
 	net.Conn
-	channel uint16 // of the last request
-	request string // its arguments
+	channel uint16        // of the last request
+	request string        // its arguments
+	lag     time.Duration // before each method that it sends
 }
 
 func long(s string) string { return string(binary.BigEndian.AppendUint32(nil, uint32(len(s)))) + s }
@@ -41,7 +43,10 @@ func (p *peer) frame(kind byte, payload string) {
 	_, _ = io.WriteString(p, string(binary.BigEndian.AppendUint16([]byte{kind}, p.channel))+long(payload)+"\xce") // the next read fails too
 }
 
-func (p *peer) method(payload string) { p.frame(1, payload) }
+func (p *peer) method(payload string) {
+	<-time.After(p.lag)
+	p.frame(1, payload)
+}
 
 // content sends a method with a message. A negative offset is none.
 func (p *peer) content(method string, offset int, body string) {

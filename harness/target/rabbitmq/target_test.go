@@ -227,3 +227,14 @@ func TestPromise(t *testing.T) {
 		require.Equal(t, excluded, verdict(time.Minute), "%+v", c)
 	}
 }
+
+func TestAPollWaitsLongerForASlowNode(t *testing.T) {
+	op := histories.New(histories.Invoke, 0, histories.Poll)
+	op.From = 0
+	got := invoke(t.Context(), t, op, []string{"0 leader 1 1"}, func(p *peer) {
+		p.lag = 200 * time.Millisecond
+		stream(body(7))(p)
+		p.lag = 0
+	})
+	require.Len(t, got.Msgs, 1)
+}
