@@ -2,6 +2,8 @@ package experiment
 
 import (
 	"context"
+	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 )
 
 // buggyEnv names the bug of a simulation's child process.
@@ -25,9 +28,31 @@ func bugs() map[string]func() {
 				panic("too far")
 			}()
 		},
+		"stop":    func() {}, // see stuck
+		"blame":   func() {}, // see blaming
 		"harness": func() { time.AfterFunc(2*time.Second, func() { panic("on no goroutine of a node") }) },
 	}
 }
+
+// stuck is a node whose stop never ends.
+type stuck struct{ target.Node }
+
+func (n stuck) Stop(ctx context.Context) error {
+	var never sync.WaitGroup
+	never.Add(1)
+	defer never.Wait()
+	return n.Node.Stop(ctx)
+}
+
+// blaming is a node that gives up a disk that is sound.
+type blaming struct {
+	target.Node
+	failed chan struct{}
+}
+
+func (n blaming) Failed() <-chan struct{} { return n.failed }
+func (blaming) Failure() string           { return "too far" }
+func (blaming) Cause() histories.Cause    { return histories.CauseDisk }
 
 // buggy is the standard catalog with one of the bugs in node n2, or with none.
 func buggy(name string) Catalog {
@@ -44,10 +69,20 @@ func buggy(name string) Catalog {
 		}
 		start := s.Sim.Start
 		s.Sim.Start = func(ctx context.Context, w target.World) (target.Node, error) {
-			if w.Node == "n2" {
-				bug()
+			if w.Node != "n2" {
+				return start(ctx, w)
 			}
-			return start(ctx, w)
+			bug()
+			n, err := start(ctx, w)
+			switch name {
+			case "stop":
+				n = stuck{n}
+			case "blame":
+				failed := make(chan struct{})
+				time.AfterFunc(4*time.Second, func() { close(failed) })
+				n = blaming{n, failed}
+			}
+			return n, err
 		}
 		return s, nil
 	}
@@ -55,7 +90,8 @@ func buggy(name string) Catalog {
 	return c
 }
 
-// The panic of a node is the system's mistake, also when the stored run is judged again.
+// The panic of a node, or a stop that hangs, is the system's mistake, also when the stored run is
+// judged again.
 func TestPanicOfANode(t *testing.T) {
 	for name := range bugs() {
 		t.Run(name, func(t *testing.T) {
@@ -74,9 +110,13 @@ func TestPanicOfANode(t *testing.T) {
 			require.NoError(t, err)
 			for _, r := range []*Result{res, again} {
 				require.Equal(t, judge.ExitInvalid, r.Summary.Exit)
+				if name == "blame" { // it is missed in the end, too
+					require.Contains(t, fmt.Sprint(r.Summary.Anomalies), "last words of n2 were: ended by itself, too far; but no fault had hurt that disk")
+					continue
+				}
 				require.Len(t, r.Summary.Anomalies, 1)
 				require.Equal(t, checker.Invariant, r.Summary.Anomalies[0].Class)
-				require.Regexp(t, `last words of n2 were: panic: too far, in .*panic_test.go:\d+`, r.Summary.Anomalies[0].Explanation)
+				require.Regexp(t, `last words of n2 were: (panic: too far|fatal error: the node did not stop within 30s), in .*panic_test.go:\d+`, r.Summary.Anomalies[0].Explanation)
 			}
 		})
 	}

@@ -68,7 +68,6 @@ type Cluster struct {
 
 	mu      sync.Mutex // guards what follows; never held across a wait
 	clients map[*client]struct{}
-	errs    []error // what went wrong in the background
 	panics  []harness.Panic
 }
 
@@ -207,9 +206,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	err := errors.Join(c.system.Close(), c.each(ctx, (*machine).retire))
 	c.ended.Wait()
 	c.net.Close()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return errors.Join(err, errors.Join(c.errs...))
+	return err
 }
 
 func (c *Cluster) machine(n harness.NodeID) (*machine, error) {
@@ -219,11 +216,4 @@ func (c *Cluster) machine(n harness.NodeID) (*machine, error) {
 		}
 	}
 	return nil, fmt.Errorf("unknown node %q (want n1 to n%d)", n, len(c.machines))
-}
-
-// later keeps an error of the background for Stop.
-func (c *Cluster) later(err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.errs = append(c.errs, err)
 }

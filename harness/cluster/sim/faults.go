@@ -92,6 +92,7 @@ func (c *Cluster) Wipe(ctx context.Context, n harness.NodeID) (harness.Effect, e
 		return harness.Effect{}, err
 	}
 	defer m.give()
+	m.wiped.Store(true)
 	how := "killed"
 	var r vfs.ImageReport
 	if m.proc != nil {

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
@@ -23,6 +26,7 @@ type machine struct {
 	log     slog.Handler              // of all its processes
 	events  func(histories.NodeEvent) // likewise
 	seed    uint64
+	wiped   atomic.Bool // it has lost a disk
 
 	// turn is a lock of capacity 1: it may be held while a process starts or stops. It guards proc,
 	// host, boots, failures and slows; disk and the reasons are changed by its holder and under mu,
@@ -138,7 +142,18 @@ func (m *machine) boot(ctx context.Context) error {
 	return nil
 }
 
-// watch makes a node that ends by itself one that is down: its process exits.
+// hurt reports whether the node has a reason to give up its disk: that has refused something, or
+// some node has lost durable data, after which logs may contradict each other.
+func (m *machine) hurt() bool {
+	own := m.drive().Counters()
+	return own.FailedSyncs+own.FailedWrites > 0 || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
+		k := o.drive().Counters()
+		return k.FlippedBits+k.LostBytes > 0 || o.wiped.Load()
+	})
+}
+
+// watch makes a node that ends by itself one that is down: its process exits. If it blames a sound
+// disk, it has met its own bug. That counts as a panic, because the next restart would hide it.
 func (m *machine) watch(p *process) {
 	m.cluster.ended.Go(func() {
 		select {
@@ -151,6 +166,9 @@ func (m *machine) watch(p *process) {
 		if m.proc == p {
 			by, _ := p.node.(target.Causer)
 			end := exited("ended by itself, "+p.node.Failure(), by)
+			if (end.Cause == histories.CauseDisk || end.Cause == histories.CauseCorrupt) && !m.hurt() {
+				m.panicked(end.Detail + "; but no fault had hurt that disk")
+			}
 			m.crash(vfs.KeepCache, end.Detail)
 			m.setDown(end)
 		}
@@ -164,6 +182,13 @@ func (m *machine) crash(mode vfs.ImageMode, why string) vfs.ImageReport {
 	p := m.proc
 	m.proc = nil
 	close(p.gone)
+	report := m.detach(p, mode, why)
+	m.bury(m.stop(context.Background(), p))
+	return report
+}
+
+// detach takes the disk, the network and the log from a process.
+func (m *machine) detach(p *process, mode vfs.ImageMode, why string) vfs.ImageReport {
 	p.log.cut()
 	if mode == vfs.PowerLoss {
 		m.host.PowerOff()
@@ -172,17 +197,44 @@ func (m *machine) crash(mode vfs.ImageMode, why string) vfs.ImageReport {
 	}
 	image, report := m.drive().Image(mode)
 	m.replace(image, why)
-	m.cluster.ended.Go(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
-		defer cancel()
-		if err := m.asNode(ctx, func() error { return p.node.Stop(ctx) }); errors.Is(err, context.DeadlineExceeded) {
-			m.cluster.later(fmt.Errorf("the dead process of %s could not be cleaned up: %w", m.id, err))
-		}
-	})
 	return report
 }
 
-// shutdown ends the process in the ordinary way; without one it does nothing.
+// stopping is a call of a node's Stop, which may never return.
+type stopping struct {
+	done      chan error  // has room for the result
+	goroutine chan string // has room for how its stack begins: "goroutine 17 "
+}
+
+// stop tells a process to stop, and does not wait for it.
+func (m *machine) stop(ctx context.Context, p *process) stopping {
+	s := stopping{make(chan error, 1), make(chan string, 1)}
+	go func() {
+		s.goroutine <- goroutine()
+		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+		defer cancel()
+		s.done <- m.asNode(ctx, func() error { return p.node.Stop(ctx) })
+	}()
+	return s
+}
+
+// bury waits in the background for a detached process. No fault holds that up any more, so it is
+// the system's mistake if it does not end.
+func (m *machine) bury(s stopping) {
+	m.cluster.ended.Go(func() {
+		select {
+		case err := <-s.done:
+			if !errors.Is(err, context.DeadlineExceeded) {
+				return
+			}
+		case <-time.After(stopTimeout):
+		}
+		m.panicked(hangs(<-s.goroutine))
+	})
+}
+
+// shutdown ends the process in the ordinary way; without one it does nothing. A process that takes
+// too long is killed.
 func (m *machine) shutdown(ctx context.Context, why string) error {
 	p := m.proc
 	if p == nil {
@@ -190,9 +242,15 @@ func (m *machine) shutdown(ctx context.Context, why string) error {
 	}
 	m.proc = nil
 	close(p.gone)
-	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
-	defer cancel()
-	err := m.asNode(ctx, func() error { return p.node.Stop(ctx) })
+	s := m.stop(ctx, p)
+	var err error
+	select {
+	case err = <-s.done:
+	case <-time.After(stopTimeout + time.Second): // a Stop that keeps to its context comes first
+		m.detach(p, vfs.KeepCache, why)
+		m.bury(s)
+		return nil
+	}
 	m.host.Kill()
 	disk := m.drive()
 	if err != nil {

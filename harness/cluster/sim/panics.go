@@ -1,12 +1,15 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
+	"runtime"
 	"runtime/debug"
 	"runtime/pprof"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/harness"
 )
@@ -53,17 +56,40 @@ func (m *machine) asNode(ctx context.Context, call func() error) (err error) {
 		if !byNode(words) {
 			panic(p) // a bug of the simulation itself
 		}
-		failed := &PanicError{harness.Panic{Node: m.id, Words: words}}
-		m.cluster.mu.Lock()
-		defer m.cluster.mu.Unlock()
-		m.cluster.panics, err = append(m.cluster.panics, failed.Panic), failed
+		err = &PanicError{m.panicked(words)}
 	}()
 	pprof.Do(ctx, pprof.Labels(nodeLabel, string(m.id)), func(context.Context) { err = call() })
 	return err
 }
 
-// Panics implements harness.Panicker. It knows the panics at the start and the stop of a node. Any
-// other one ends the process: see PanicError.
+// panicked keeps the last words of the node.
+func (m *machine) panicked(words string) harness.Panic {
+	p := harness.Panic{Node: m.id, Words: words}
+	m.cluster.mu.Lock()
+	defer m.cluster.mu.Unlock()
+	m.cluster.panics = append(m.cluster.panics, p)
+	return p
+}
+
+// goroutine returns how the stack of the calling goroutine begins: "goroutine 17 ".
+func goroutine() string {
+	b := make([]byte, 40)
+	name, _, _ := strings.Cut(string(b[:runtime.Stack(b, false)]), "[")
+	return name
+}
+
+// hangs returns the last words of a node whose stop hangs on a goroutine. They say where it waits.
+func hangs(goroutine string) string {
+	words := fmt.Sprintf("fatal error: the node did not stop within %v", stopTimeout)
+	var all strings.Builder
+	_ = pprof.Lookup("goroutine").WriteTo(&all, 2) // a Builder takes everything
+	stack := regexp.MustCompile(`(?m)^` + goroutine + `\[.*\n(.+\n)*`).FindString(all.String())
+	stack = regexp.MustCompile(`(?m)^sync\..*\n.*\n`).ReplaceAllString(stack, "")
+	return cmp.Or(harness.LastWords(words+"\n"+stack), words)
+}
+
+// Panics implements harness.Panicker. It knows the panics at the start and the stop of a node, and
+// the stops that hang. Any other panic ends the process: see PanicError.
 func (c *Cluster) Panics() []harness.Panic {
 	c.mu.Lock()
 	defer c.mu.Unlock()
