@@ -271,7 +271,7 @@ func (p *prepared) spares() func(harm histories.Harm, leader bool) bool {
 			return (p.Class == checker.LostWrite || p.Class == checker.RolledBackRead) && p.UpTo == 0
 		})
 	}
-	return func(harm histories.Harm, leader bool) bool {
+	spares := func(harm histories.Harm, leader bool) bool {
 		switch harm {
 		case histories.HarmUnsynced, histories.HarmBits:
 			return permits(contract.Facts{Damages: []contract.Damage{{Harm: harm, Node: "n1", Led: leader, From: 1, Over: 2, Until: 3}}})
@@ -281,6 +281,13 @@ func (p *prepared) spares() func(harm histories.Harm, leader bool) bool {
 			return leader && p.promise.Copies <= 1
 		}
 		return false
+	}
+	known := map[bool]map[histories.Harm]bool{false: {}, true: {}} // it is asked for each strike of each scene
+	return func(harm histories.Harm, leader bool) bool {
+		if _, asked := known[leader][harm]; !asked {
+			known[leader][harm] = spares(harm, leader)
+		}
+		return known[leader][harm]
 	}
 }
 
