@@ -48,10 +48,7 @@ func setup(seeds, nodes int, options string) target.Setup {
 
 // Clients that do more than send one batch to its leader. Requests have several partitions only if
 // processes share a producer.
-const (
-	lingering   = "linger.ms=50 in-flight=5 partitions=3 retries=0 "
-	realClients = lingering + "trims=true retention.ms=3600000"
-)
+const realClients = "linger.ms=50 in-flight=5 partitions=3 retries=0 trims=true retention.ms=3600000"
 
 func swarmMasterSlave() map[string][]string {
 	return swarmValues(map[string][]string{
@@ -84,7 +81,7 @@ func setupsMasterSlave() []target.Setup {
 		setup(3, 4, two+"groups=2"),
 		setup(2, 2, two+"on-timeout=degrade retries=0"),
 		setup(1, 2, two+"on-timeout=refuse"),
-		setup(2, 3, two+"flush=sync "+lingering),
+		setup(2, 3, two+"flush=sync "+realClients),
 		setup(1, 3, controlled+"all-ack=true min-in-sync=2 unclean=false acks=all "+realClients),
 	}
 }
