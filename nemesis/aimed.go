@@ -174,3 +174,44 @@ func closingScenes() []repertoire {
 		}},
 	}
 }
+
+// endings are played last, too. They look for state that a node should have reset. Such a node
+// hangs or lags, which other faults excuse and its next restart mends. After an ending neither
+// comes, and the recovery finds the node as it was left.
+func endings() []repertoire {
+	const s, ms = time.Second, time.Millisecond
+	return []repertoire{
+		{needs(featureElects), []scene{
+			// A leader loses its term with writes under way, cuts them, and soon leads again.
+			{{"partition:leader/alone", 0, 1500 * ms}, {"transfer", 2 * s, s}, {"transfer", 2500 * ms, s}, {"partition:leader/alone", 4 * s, 1500 * ms}, {"transfer", 6 * s, s}},
+			// Every leader loses its term, and one of them wins the next.
+			{{"hold:all/appended", 0, 1500 * ms}, {"hold:all/append", 3 * s, 1500 * ms}, {"hold:all/append", 6 * s, 1500 * ms}},
+			// A transfer fails, and the leader stays.
+			{{"hold:all/vote", 0, 3 * s}, {"transfer", 100 * ms, s / 2}, {"slowdisk:follower", 4 * s, 4 * s}, {"transfer", 5 * s, s / 2}, {"pause:follower", 5 * s, 2 * s}},
+		}},
+		// A leader with a long tail of its own returns just when its successor is gone.
+		{needs(featureThree, featureElects), []scene{
+			{{"partition:leader/alone", 0, 2500 * ms}, {"kill:leader", 2400 * ms, 6 * s}},
+		}},
+		{needs(featureThree, featurePromote), []scene{
+			{{"partition:leader/alone", 0, 4 * s}, {"promote", 3200 * ms, s / 2}, {"kill:leader", 3900 * ms, 4 * s}, {"pause:follower", 3900 * ms, 100 * ms}, {"promote", 4200 * ms, 3 * s}},
+		}},
+		{needs(featurePromote), []scene{
+			{{"partition:leader/alone", 0, 4 * s}, {"promote", 2500 * ms, s}, {"transfer", 5 * s, 2 * s}},
+		}},
+		{needs(featureInSync), []scene{
+			// One node is away for so long that the others must do without it.
+			{{"kill:controller", 0, 12 * s}},
+			// Leaders take turns, and each one writes what the other does not get (KIP-279).
+			{{"hold:all/append", 0, 3 * s}, {"transfer", 600 * ms, s / 4}, {"transfer", 1200 * ms, s / 4}, {"transfer", 1800 * ms, s / 4}, {"transfer", 2400 * ms, s / 4}},
+		}},
+		// An eligible replica stays away while the others commit again, and then they are gone.
+		{needs(harness.FeatureEligible, featureThree), []scene{
+			{{"hold:all/appended", 0, 4 * s}, {"pause:follower", 3500 * ms, 4 * s}, {"kill:isr", 5 * s, 6 * s}},
+		}},
+		// Most nodes lose what they had not flushed, and go on without the one that has it.
+		{needs(harness.FeatureUnflushed, featureElects), []scene{
+			{{"pause:leader", 0, 4 * s}, {"power:follower", 10 * ms, s / 4}, {"power:follower", 20 * ms, s / 4}},
+		}},
+	}
+}

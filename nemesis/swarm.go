@@ -75,7 +75,7 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 	if interval == 0 {
 		interval = harness.LogUniform(d.rng, swarmClosest, swarmFarthest)
 	}
-	closes := !d.closing.empty() && cfg.Time >= 3*closingTime && Even(cfg.Seed, "closes") < closingShare
+	closes := !d.closing.empty() && cfg.Time >= 3*closingTime
 	if closes {
 		d.cfg.Time -= closingTime
 	}
@@ -215,7 +215,11 @@ func (d *swarmDraw) choose() error {
 	}
 	d.general = deck{d.playable(generalScenes(), chosen), Even(d.cfg.Seed, "scene")}
 	d.aimed = deck{d.playable(aimedScenes(), chosen), Even(d.cfg.Seed, "aimed scene")}
-	d.closing = deck{d.playable(closingScenes(), chosen), Even(d.cfg.Seed, "closing scene")}
+	if Even(d.cfg.Seed, "closes") < closingShare {
+		d.closing = deck{d.playable(closingScenes(), chosen), Even(d.cfg.Seed, "closing scene")}
+	} else {
+		d.closing = deck{d.playable(endings(), chosen), Even(d.cfg.Seed, "ending")}
+	}
 	return nil
 }
 
@@ -351,7 +355,8 @@ const (
 	generalShare = 0.45
 )
 
-// closingShare is how many of the seeds end with a closing scene, if they can play one.
+// closingShare is how many of the seeds end with a closing scene, if they can play one. The others
+// play one of the endings.
 const closingShare = 0.5
 
 // next adds an aimed scene, a general one or a single strike, from a time on. The first step is a
