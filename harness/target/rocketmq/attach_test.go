@@ -106,7 +106,8 @@ func TestAttachWithTLS(t *testing.T) {
 	require.NoError(t, err)
 	for file, want := range map[string]string{
 		"tls.client.trustCertPath=ca.pem":                "",
-		"tls.enable=true\ntls.client.authServer=false":   "",
+		"tls.enable=True\ntls.client.authServer=false":   "",
+		"tls.enable=yes\naccessKey: a\nsecretKey: b":     "want true or false",
 		"tls.enable=true":                                "failed to verify certificate",
 		"tls.client.trustCertPath=client.pem":            "unknown authority",
 		"tls.client.trustCertPath=missing.pem":           `the file of "tls.client.trustCertPath"`,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/saved"
@@ -38,8 +39,11 @@ func login(r target.Remote) (dialer, error) {
 	}
 	d.accessKey, d.secretKey = keys["accessKey"], keys["secretKey"]
 	// Java's clients get tls.enable on their command line, so their files may lack it.
-	if on := keys[tlsEnable]; on == "true" || on == "" && keys[tlsTrust]+keys[tlsCert]+keys[tlsVerify] != "" {
+	switch on := strings.ToLower(keys[tlsEnable]); {
+	case on == "true", on == "" && keys[tlsTrust]+keys[tlsCert]+keys[tlsVerify] != "":
 		d.tls, err = tlsConfig(keys, r.Dir)
+	case on != "" && on != "false": // servers take plain text too by default, so nobody would notice
+		err = fmt.Errorf("bad value of %s (want true or false)", tlsEnable)
 	}
 	if err == nil && ((d.accessKey == "") != (d.secretKey == "") || d.accessKey == "" && d.tls == nil) {
 		err = errors.New("it has no keys (want the lines accessKey: ... and secretKey: ..., as in tools.yml, or tls.enable=true)")
