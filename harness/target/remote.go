@@ -61,6 +61,9 @@ type Found struct {
 	Ends []int64
 	// Notes are for whoever reads the verdict, one sentence each.
 	Notes []string
+	// Unforced: no operator can make a replica lead that lacks acknowledged messages, as with Raft.
+	// Otherwise a loss is in doubt once a replica has led that was out of sync.
+	Unforced bool
 }
 
 // View is what the nodes of a cluster say at one moment.

@@ -70,6 +70,7 @@ func New(cfg Config) *Cluster {
 	}
 	cfg.name()
 	w := newWatch(cfg.Found.Nodes, cfg.Seen)
+	w.unforced = cfg.Found.Unforced
 	return &Cluster{cfg: cfg, watch: w, faults: newFaults(cfg.Hook, w, cfg.Logger)}
 }
 

@@ -36,6 +36,8 @@ type watch struct {
 	intro string           // the first note; set before start
 	say   func(line string)
 
+	unforced bool // see target.Found; set before start
+
 	mu      sync.Mutex // guards the rest; held for no wait but the writing of an op
 	cancel  func()     // ends the surveys and waits for that; nil: there are none
 	view    target.View
@@ -186,7 +188,9 @@ func (w *watch) take(view target.View, asked time.Time) {
 	for _, text := range w.changes(old) {
 		w.note(text, true)
 	}
-	w.doubtElections(old)
+	if !w.unforced { // or else a leader that is cut off sees all others lag, and they elect the next
+		w.doubtElections(old)
+	}
 	hooked, explained := false, false
 	for _, s := range w.state {
 		hooked = hooked || s.hooked > 0 || s.mends

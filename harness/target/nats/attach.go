@@ -107,7 +107,7 @@ func (a *attached) inspect(ctx context.Context) (found target.Found, err error) 
 		return found, fmt.Errorf("bad option %s=%q (want 1 to %d: %d servers answer)", optReplicas, replicas, min(mostReplicas, len(a.nodes)), len(a.nodes))
 	}
 	found = target.Found{
-		Nodes: slices.Clone(a.nodes), Partitions: cmp.Or(a.remote.Partitions, usualPartitions),
+		Nodes: slices.Clone(a.nodes), Partitions: cmp.Or(a.remote.Partitions, usualPartitions), Unforced: true,
 		Options: map[string]string{target.OptVersion: first.Version, optReplicas: replicas, optSync: cmp.Or(a.given[optSync], usualSync)},
 	}
 	a.partitions = int32(found.Partitions)

@@ -316,6 +316,7 @@ func TestAttachTouchesOnlyItsOwnStreams(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []harness.NodeID{"a", "b"}, found.Nodes)
 	require.Equal(t, "2", found.Options["num_replicas"])
+	require.True(t, found.Unforced)
 	require.Equal(t, 2, count())
 
 	require.NoError(t, a.Prepare(t.Context()))

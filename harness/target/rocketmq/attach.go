@@ -172,6 +172,7 @@ func (a *attached) inspect(ctx context.Context) (found target.Found, err error) 
 		return found, fmt.Errorf("topic %s has fewer than %d queues", a.remote.Topic, a.remote.Partitions)
 	}
 	found.Partitions = cmp.Or(a.remote.Partitions, queues*len(a.groups), max(fewestPartitions, len(a.groups)))
+	found.Unforced = a.mode == modeDLedger
 	a.groups = a.groups[:min(len(a.groups), found.Partitions)]
 	a.topic = harness.Topic{Name: a.remote.Topic, Partitions: found.Partitions}
 	if err := a.describeGroups(ctx, &found); err != nil || !a.remote.Existing {

@@ -51,6 +51,7 @@ func TestAttachTouchesOnlyItsTopic(t *testing.T) {
 	found, err := a.Inspect(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, fields{optRole: syncMaster, optInSync: "1", optFlush: asyncFlush, optReadFrom: "leader"}, found.Options)
+	require.False(t, found.Unforced, "anybody can promote a slave")
 	require.Empty(t, changes(t, f, "n1"))
 	require.NoError(t, a.Prepare(t.Context()))
 	require.Equal(t, harness.Partition{Leader: "n1", InSync: found.Nodes}, a.Survey(t.Context()).Partitions[2])
