@@ -32,6 +32,7 @@ import (
 //	m1 static                      it is the instance i1
 //	m1 fails join 30               so many times, one a second
 //	send 0:10 1:11                 acknowledged
+//	unanswered 10                  a send in doubt
 //	final 10 11                    the final read
 //	start 2                        a poll learns that the log starts there
 //	at 10s, unwell
@@ -108,6 +109,8 @@ func (s *script) line(verb string, words []string) {
 		for _, m := range s.messages(words) {
 			s.b.Send(8000, 0, m.Value).OK(m.Offset)
 		}
+	case "unanswered":
+		s.b.Send(8002, 0, s.number(rest)).Info()
 	case "start":
 		s.b.Poll(8001, 0, 0).From(s.number(rest)).OK(s.number(rest))
 	case "final":

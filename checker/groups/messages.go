@@ -63,8 +63,8 @@ func (k *check) reprocessed(r *reprocessed, f *act, lacks *commit) {
 	})
 }
 
-// unprocessed judges the acknowledged messages that the partition has in the end, and that nobody
-// processed.
+// unprocessed judges the messages that the partition has in the end, and that nobody processed. The
+// group must not pass any of them, whatever its producer was told: with acks=0 none is acknowledged.
 func (k *check) unprocessed(p *partition, times map[int64]int, first map[int64]int64) {
 	part := k.run.Part(p.id)
 	if part == nil {
@@ -79,13 +79,13 @@ func (k *check) unprocessed(p *partition, times map[int64]int, first map[int64]i
 	for _, chain := range part.Truth.Chains {
 		k.run.Each(chain, func(m histories.Message, _ *recorded.Read) {
 			i := k.run.SendOf(m.Value)
-			if i < 0 || times[m.Value] > 0 || m.Offset < start || k.run.Sends[i].Type != histories.OK {
+			if i < 0 || times[m.Value] > 0 || m.Offset < start {
 				return
 			}
 			times[m.Value] = 1 // so that it is judged once
 			if n := sort.Search(len(passed), func(i int) bool { return passed[i].done.Offset > m.Offset }); n < len(passed) {
 				k.skipped(&k.run.Sends[i], m.Offset, passed[n], first)
-			} else {
+			} else if k.run.Sends[i].Type == histories.OK {
 				behind = append(behind, &k.run.Sends[i])
 			}
 		})
@@ -116,7 +116,9 @@ func (p *partition) passed() (rising []*act) {
 // before, the anomaly names that too: the skip follows from its loss.
 func (k *check) skipped(s *recorded.Send, offset int64, by *act, first map[int64]int64) {
 	a := finding.About(checker.SkippedMessage, s, witnesses(by)...)
-	a.Offsets = []int64{offset}
+	if a.Offsets = []int64{offset}; s.Type != histories.OK { // it may have been stored long after its send
+		a.Witnesses = append(a.Witnesses, k.run.Part(by.inv.Part).Truth.Done)
+	}
 	how := fmt.Sprintf("%s committed %d for %s at %s", by.node(), by.done.Offset, by.who(), by.at())
 	if by.inv.F == histories.Committed {
 		how = fmt.Sprintf("%s had the offset %d at %s", by.node(), by.done.Offset, by.at())
