@@ -17,7 +17,9 @@ func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (boo
 	// The group's state need not be where the partition is.
 	anywhere := contract.Case{Group: contract.AnyGroup, Began: first, Seen: c.Seen}
 	log := *p
-	log.contract = &p.offsets
+	if log.contract = &p.offsets; p.doubts != nil {
+		log.doubts = new(p.offsets.Doubts())
+	}
 	if class == checker.StuckGroup {
 		for _, of := range []*permits{p, &log} {
 			for _, silent := range []checker.Class{checker.Stall, checker.Unseen} { // or no acknowledgement is as promised

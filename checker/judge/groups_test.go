@@ -43,6 +43,24 @@ func TestSkipFollowsOnlyTheLossAtItsOffset(t *testing.T) {
 	require.True(t, ruled(loses, nil, anomaly(checker.SkippedMessage, []int64{22, 12}, []int64{2})))
 	require.False(t, ruled(loses, nil, anomaly(checker.SkippedMessage, []int64{22}, []int64{2})))
 	require.False(t, ruled(contract.Promise{}, nil, anomaly(checker.SkippedMessage, []int64{22, 12}, []int64{2})))
+
+	moved := anomaly(checker.SkippedMessage, []int64{22, 25}, []int64{2}) // 25 is at offset 5 in the end
+	require.False(t, ruled(loses, nil, moved), "only a retry stores a lost message again")
+	loses.Resends = true
+	require.True(t, ruled(loses, nil, moved))
+	require.False(t, ruled(loses, nil, anomaly(checker.SkippedMessage, []int64{22}, []int64{2})))
+	require.False(t, ruled(contract.Promise{Resends: true}, nil, moved))
+}
+
+func TestDoubtsOfProducersExcuseNoLostCommit(t *testing.T) {
+	doubt := contract.Doubtful(contract.Anytime("why", checker.LostWrite))
+	exit := func(log contract.Rule) int {
+		p := contract.Promise{Permitted: doubt, Offsets: contract.Offsets{InLog: true, Log: log}}
+		lost := says{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{anomaly(checker.OffsetRegress, nil, []int64{2, 4})}}
+		return judged(judge.Input{History: torn().h, Promise: p}, lost).Exit
+	}
+	require.Equal(t, judge.ExitInvalid, exit(contract.All()))
+	require.Equal(t, judge.ExitUnknown, exit(doubt))
 }
 
 func TestPermitsOfGroups(t *testing.T) {

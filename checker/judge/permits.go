@@ -222,6 +222,9 @@ func (p *permits) follows(a *checker.Anomaly) bool {
 	case checker.WeakAckLie: // a lost message has no copies
 		return known && slices.ContainsFunc(a.Values, gone)
 	case checker.SkippedMessage: // the group had processed a lost message at its offset
+		if len(a.Values) > 1 && p.resends() { // a retry may have stored that one again
+			return true
+		}
 		return slices.ContainsFunc(a.Values, gone)
 	case checker.InconsistentOffsets: // without retries, nothing but a loss frees an offset
 		return !known || p.resends() || slices.ContainsFunc(a.Values, gone)
