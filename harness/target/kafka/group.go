@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"time"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/histories"
 )
 
 // This file has what the workload group needs of a cluster that assay starts.
@@ -49,24 +48,12 @@ func (s *system) awaitCoordinator(ctx context.Context) error {
 	})
 }
 
-// offsets permits what follows when the topic of offsets loses messages. A coordinator answers when
-// "all the replicas of the offsets topic receive the offsets", whatever acks the producers have:
-// https://kafka.apache.org/documentation/#impl_offsettracking. With acks=all, contract.Offsets says
-// the same more exactly.
-func (s *settings) offsets(f contract.Facts) (all []contract.Permit) {
-	if s.client.Acks == -1 {
-		return nil
-	}
-	strong := *s
-	strong.client.Acks = -1
-	for _, p := range strong.promise().Permitted(f) {
-		if p.Class != checker.LostWrite {
-			continue
-		}
-		p.Until = histories.Never // a member may ask for the offset much later
-		for _, p.Class = range []checker.Class{checker.OffsetRegress, checker.TwoOwners, checker.StaleCommit} {
-			all = append(all, p)
-		}
-	}
-	return all
+// offsets returns what is promised of consumer groups. A coordinator answers when "all the replicas
+// of the offsets topic receive the offsets", whatever acks the producers have:
+// https://kafka.apache.org/documentation/#impl_offsettracking.
+func (s *settings) offsets() contract.Offsets {
+	log := *s
+	log.client.Acks = -1
+	minutes, _ := strconv.Atoi(s.passed["offsets.retention.minutes"]) // 0 if it is not set
+	return contract.Offsets{InLog: true, Log: log.permits, Silences: s.silences, Retention: time.Duration(minutes) * time.Minute}
 }

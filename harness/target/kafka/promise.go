@@ -37,8 +37,7 @@ const (
 func (s *settings) promise() contract.Promise {
 	p := contract.Promise{
 		Groups: 1, Copies: 1, NoAcks: s.client.Acks == 0, Resends: s.client.Idempotence || s.client.Retries > 0,
-		Permitted: contract.All(s.failovers, s.lastCopies, s.controllersLost, s.badDisks, s.repeats, s.offsets),
-		Offsets:   contract.Offsets{InLog: s.client.Acks == -1, Silences: s.silences},
+		Permitted: s.permits, Offsets: s.offsets(),
 		TwoLeaders: func(f contract.Facts) []contract.Span {
 			f = lingering(f)
 			return append(f.StrikeSpans(), contract.Span{Group: contract.AnyGroup, From: int64(rebalances), Until: histories.Never})
@@ -48,13 +47,15 @@ func (s *settings) promise() contract.Promise {
 	if s.client.Acks == -1 {
 		p.Copies = s.inSync
 	}
-	if minutes, err := strconv.Atoi(s.passed["offsets.retention.minutes"]); err == nil {
-		p.Offsets.Retention = time.Duration(minutes) * time.Minute
-	}
 	for key := range s.passed {
 		p.Retention.Removes = p.Retention.Removes || strings.HasPrefix(strings.TrimPrefix(key, "log."), "retention.")
 	}
 	return p
+}
+
+// permits returns what the settings do not exclude after what happened.
+func (s *settings) permits(f contract.Facts) []contract.Permit {
+	return contract.All(s.failovers, s.lastCopies, s.controllersLost, s.badDisks, s.repeats)(f)
 }
 
 // lingering returns the facts with each strike lasting until its nodes may be in sync again.

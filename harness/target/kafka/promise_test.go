@@ -143,14 +143,19 @@ func TestSilences(t *testing.T) {
 
 // A commit waits for the replicas in sync, whatever the producers wait for.
 func TestOffsetsDoNotDependOnAcks(t *testing.T) {
-	require.True(t, promiseOf(t, "").Offsets.InLog)
-	p := promiseOf(t, "acks=1")
-	require.False(t, p.Offsets.InLog)
-	for faults, want := range map[string]bool{"kill:n1": false, "pause:n2,n3 power:n1": true} {
-		f, last := factsOf(faults)
-		k, _ := p.After(f)
-		late := last + int64(time.Hour)
-		got, _ := k.Covers(checker.OffsetRegress, contract.Case{Began: late, Seen: late})
-		require.Equal(t, want, got, faults)
+	for _, set := range []string{"", "acks=1"} {
+		offsets := promiseOf(t, set).Offsets
+		require.True(t, offsets.InLog)
+		for faults, want := range map[string]bool{"kill:n1": false, "pause:n2,n3 power:n1": true} {
+			f, last := factsOf(faults)
+			k, _ := contract.Promise{Permitted: offsets.Log}.After(f)
+			late := last + int64(time.Hour)
+			lost := func(committed int64) bool {
+				ok, _ := k.Covers(checker.LostWrite, contract.Case{Began: committed, Seen: late, Ack: contract.AckFull})
+				return ok
+			}
+			require.Equal(t, want, lost(last), "%s %s", set, faults)
+			require.False(t, lost(late), "the commit came long after %s", faults)
+		}
 	}
 }
