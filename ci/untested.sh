@@ -7,6 +7,7 @@ bin/assay version --env | grep -qx "linux: yes" || untested "everything in --env
 command -v iptables-save >/dev/null || untested "that the host's firewall stays as it was: iptables-save is not installed"
 [ "$(id -u)" = 0 ] || untested "that nodes are built from a checkout of another user (internal/program): it needs root"
 untested "a real NATS, etcd, Redis and RabbitMQ: make systems does that"
+untested "real clients in groups in dledger and isr, and the features of groups in Java (ci/e2e): make clients does that"
 command -v kcat >/dev/null || untested "kcat as a client (ci/e2e): it is not installed"
 command -v mvn >/dev/null || untested "Kafka, RocketMQ, and Kafka's Java client and tools (ci/e2e): Java or Maven is not installed"
 command -v npm >/dev/null || untested "kafkajs as a client (ci/e2e): Node.js or npm is not installed"

@@ -8,16 +8,16 @@ import (
 )
 
 // TestGroupFeatures: what Apache's Java client and Kafka's tools do with groups beyond reading.
-// With -kafka, Kafka itself has to pass the same test.
+// Kafka itself has to pass the same test.
 func TestGroupFeatures(t *testing.T) {
+	if !*withKafka {
+		t.Skip("NOT TESTED: it takes too long for every run; make clients runs it")
+	}
 	jars, classes := installJava(t)
 	if classes == "" {
 		return // installJava has said so
 	}
 	for _, mode := range []string{kafka, "isr"} {
-		if mode == kafka && !*withKafka {
-			continue
-		}
 		t.Run(mode, func(t *testing.T) {
 			var c *processes
 			if mode == kafka {
