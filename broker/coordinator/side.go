@@ -91,13 +91,16 @@ func OpenSide(cfg SideConfig) (*SideStore, error) {
 }
 
 // Close copies the table a last time if this node coordinates, and writes it. The Coordinator must
-// be closed, and the node's port still open.
-func (s *SideStore) Close() error {
+// be closed, and the node's port still open. A full disk does not fail the stop: it loses no more
+// than a kill.
+func (s *SideStore) Close() {
 	s.mu.Lock()
 	s.stop()
 	s.mu.Unlock()
 	s.wg.Wait()
-	return s.save()
+	if err := s.save(); err != nil {
+		s.cfg.Logger.Error("the latest offsets of groups were not written", "err", err)
+	}
 }
 
 // Coordinators implements Store.

@@ -171,7 +171,7 @@ func (n *Node) Stop(ctx context.Context) error {
 		errs = append(errs, n.server.Close())
 		n.groups.Close()
 		if n.side != nil {
-			errs = append(errs, n.side.Close())
+			n.side.Close()
 		}
 		if n.http != nil {
 			if err := n.http.Shutdown(ctx); err != nil {

@@ -249,6 +249,13 @@ func TestSideFileIsWrittenEveryFewSeconds(t *testing.T) {
 		c.kill(1)
 		c.start(1)
 		require.Equal(c, 30, c.offset(), "a write that failed is repeated")
+
+		c.commit(40)
+		c.disks[1].SetFull(true)
+		c.stop(1) // without an error
+		c.disks[1].SetFull(false)
+		c.start(1)
+		require.Equal(c, 30, c.offset())
 	})
 }
 
