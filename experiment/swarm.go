@@ -202,6 +202,14 @@ func (d *drawing) set(env Environment) {
 		}
 	}
 	d.fit(wanted)
+	clear(wanted)
+	for _, o := range own {
+		values := d.target.Draws[d.workload.Name][o.Name]
+		if _, given := d.options[o.Name]; !given && len(values) > 0 {
+			wanted[o.Name] = pick(d, "option "+o.Name, values...)
+		}
+	}
+	d.fit(wanted)
 }
 
 // fit adds those of the wanted options that go with each other and with what was given. Which ones

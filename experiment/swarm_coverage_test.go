@@ -96,6 +96,21 @@ func (c coverage) unexplained(unused map[string]string) []string {
 	})
 }
 
+func TestSwarmDrawsWhereOffsetsAre(t *testing.T) {
+	catalog := Standard()
+	for workload, want := range map[string][]string{"log": {" "}, "group": {"log ", "log false", "side false", "side true"}} {
+		drawn := make(map[string]bool)
+		for seed := range uint64(40) {
+			s := swarming(seed + 1)
+			s.Workload = workload
+			s, _, err := catalog.drawSpec(s)
+			require.NoError(t, err)
+			drawn[s.Options["offsets"]+" "+s.Options["reverse-sync"]] = true
+		}
+		require.Equal(t, want, slices.Sorted(maps.Keys(drawn)), workload)
+	}
+}
+
 // Of 2,000 seeds in each mode, some draw every option, value, fault, role, shape and scene. The
 // first 40 seeds, which planted bugs meet, play nearly every scene. Nothing is run.
 func TestSwarmDrawsEverything(t *testing.T) {

@@ -75,6 +75,12 @@ type Offsets struct {
 	InLog bool
 	// Log is Promise.Permitted for those messages, if producers may ask for less. nil: the same.
 	Log Rule
+	// Beside: offsets are kept beside the log. A permit then covers what was committed before its end,
+	// whenever the group misses it. An offset may go back to where the log lost its tail.
+	Beside bool
+	// Moves: with Beside, leaders are elected, also without a fault. Offsets may go back whenever
+	// another node begins to coordinate.
+	Moves bool
 	// Retention is how long the offsets of a group without members are kept. 0: longer than any run.
 	Retention time.Duration
 	// Silences reports whether the group may go unserved while a fault is on; nil: always.

@@ -55,6 +55,8 @@ type Strike struct {
 	From, Until int64 // ns; math.MaxInt64: it was not healed
 	Nodes       []string
 	Spares      bool // it ended no process
+	Clean       bool // it let its processes stop by themselves
+	Led         bool // one of its nodes led a group, or may have
 }
 
 // Promotion is one promote that happened.
@@ -92,7 +94,8 @@ func FactsOf(e *histories.Events) Facts {
 	for i := range e.Strikes {
 		s := &e.Strikes[i]
 		r.facts.Strikes = append(r.facts.Strikes, Strike{
-			From: s.From, Until: healed(s), Nodes: s.Nodes, Spares: s.Harm == histories.HarmLeadership || s.Harm == histories.HarmNone && !s.Instant && s.Name != "kill",
+			From: s.From, Until: healed(s), Nodes: s.Nodes, Clean: s.Name == "restart",
+			Spares: s.Harm == histories.HarmLeadership || s.Harm == histories.HarmNone && !s.Instant && s.Name != "kill",
 		})
 		r.facts.Operated = r.facts.Operated || s.Harm == histories.HarmLeadership && !s.Missed
 	}
@@ -100,12 +103,12 @@ func FactsOf(e *histories.Events) Facts {
 	for i := range e.Notes {
 		n := &e.Notes[i]
 		for ; next < len(e.Strikes) && e.Strikes[next].Inject < n.Index; next++ {
-			r.damage(e, &e.Strikes[next])
+			r.strike(e, next)
 		}
 		r.note(e, n)
 	}
 	for ; next < len(e.Strikes); next++ {
-		r.damage(e, &e.Strikes[next])
+		r.strike(e, next)
 	}
 	return r.facts
 }
@@ -150,6 +153,21 @@ func (r *reader) note(e *histories.Events, n *histories.Noted) {
 	}
 }
 
+// strike takes a strike, after the notes before it.
+func (r *reader) strike(e *histories.Events, i int) {
+	s := &e.Strikes[i]
+	r.facts.Strikes[i].Led = slices.ContainsFunc(s.Nodes, func(n string) bool {
+		return len(r.group[n]) == 0 || slices.ContainsFunc(r.group[n], func(g int) bool { return r.led(s, n, g) })
+	})
+	r.damage(e, s)
+}
+
+// led reports whether a node of a strike may have led a group.
+func (r *reader) led(s *histories.Strike, node string, group int) bool {
+	leader, known := r.leader[group]
+	return !known || leader == node || s.Role == roleLeader || s.Role == roleLed
+}
+
 // damage notes what a strike did to each node, in each of its groups.
 func (r *reader) damage(e *histories.Events, s *histories.Strike) {
 	switch s.Harm {
@@ -176,9 +194,8 @@ func (r *reader) damage(e *histories.Events, s *histories.Strike) {
 			groups = []int{AnyGroup}
 		}
 		for _, g := range groups {
-			leader, known := r.leader[g]
 			r.facts.Damages = append(r.facts.Damages, Damage{
-				Harm: s.Harm, Node: n, Group: g, Led: !known || leader == n || s.Role == roleLeader || s.Role == roleLed, From: s.From, Over: healed(s), Until: math.MaxInt64, Mended: mended, Flushed: flushed,
+				Harm: s.Harm, Node: n, Group: g, Led: r.led(s, n, g), From: s.From, Over: healed(s), Until: math.MaxInt64, Mended: mended, Flushed: flushed,
 				Unclear: s.Unclear,
 			})
 		}

@@ -65,9 +65,9 @@ func TestFactsOf(t *testing.T) {
 		{Leader: "n2", Epoch: 5, Forced: true, From: 1 * sec, Done: 7 * sec},
 	}, got.Promotions)
 	require.Equal(t, []contract.Strike{
-		{From: 1 * sec, Until: math.MaxInt64, Nodes: []string{"n2"}, Spares: true}, {From: 2 * sec, Until: 4 * sec, Nodes: []string{"n1"}},
-		{From: 6 * sec, Until: math.MaxInt64, Nodes: []string{"n1", "n2", "n3", "n4"}}, {From: 8 * sec, Until: math.MaxInt64},
-		{From: 10 * sec, Until: math.MaxInt64, Nodes: []string{"n2"}},
+		{From: 1 * sec, Until: math.MaxInt64, Nodes: []string{"n2"}, Spares: true}, {From: 2 * sec, Until: 4 * sec, Nodes: []string{"n1"}, Led: true},
+		{From: 6 * sec, Until: math.MaxInt64, Nodes: []string{"n1", "n2", "n3", "n4"}, Led: true}, {From: 8 * sec, Until: math.MaxInt64},
+		{From: 10 * sec, Until: math.MaxInt64, Nodes: []string{"n2"}, Led: true},
 	}, got.Strikes)
 }
 
@@ -115,8 +115,8 @@ func TestFactsOfSeveral(t *testing.T) {
 	}, got.Damages)
 	require.Empty(t, got.Promotions)
 	require.Equal(t, []contract.Strike{
-		{From: 1 * sec, Until: 3 * sec, Nodes: []string{"n1"}}, {From: 2 * sec, Until: 4 * sec, Nodes: []string{"n1"}},
-		{From: 5 * sec, Until: 5 * sec, Nodes: []string{"n2"}}, {From: 8 * sec, Until: math.MaxInt64, Nodes: []string{"n1"}},
+		{From: 1 * sec, Until: 3 * sec, Nodes: []string{"n1"}, Led: true}, {From: 2 * sec, Until: 4 * sec, Nodes: []string{"n1"}, Led: true},
+		{From: 5 * sec, Until: 5 * sec, Nodes: []string{"n2"}}, {From: 8 * sec, Until: math.MaxInt64, Nodes: []string{"n1"}, Led: true},
 	}, got.Strikes)
 }
 
@@ -152,7 +152,9 @@ func TestPromoteBesideOverlappingStrikes(t *testing.T) {
 		histories.NewHeal("slow", 2, "n1"),
 		histories.NewPromoteNote(0, "n2", histories.Promote{Epoch: 3, Forced: true}),
 	))
-	require.Equal(t, []contract.Strike{{From: 0, Until: 2 * sec, Nodes: []string{"n1"}, Spares: true}, {From: 1 * sec, Until: 4 * sec, Nodes: []string{"n1"}, Spares: true}}, got.Strikes)
+	require.Equal(t, []contract.Strike{
+		{From: 0, Until: 2 * sec, Nodes: []string{"n1"}, Spares: true, Led: true}, {From: 1 * sec, Until: 4 * sec, Nodes: []string{"n1"}, Spares: true, Led: true},
+	}, got.Strikes)
 	require.Equal(t, []contract.Promotion{
 		{Leader: "n2", Epoch: 2, Safe: true, Moved: true, From: 1 * sec, Done: 3 * sec},
 		{Leader: "n2", Epoch: 3, Forced: true, From: 0, Done: 5 * sec},

@@ -23,7 +23,8 @@ import (
 // Figures: processed: messages, with repeats; redelivered: repeats of messages whose commit was not
 // certain; handovers: times that a partition went to another member; commits: those that were
 // acknowledged; fenced_commits: those of former members that were refused; stale_offsets: older
-// offsets that a replaced coordinator may have answered; longest_wait_ms: of a member.
+// offsets that a replaced coordinator may have answered; longest_wait_ms: of a member;
+// coordinators: nodes that acknowledged commits.
 type Checker struct{ terms contract.Terms }
 
 var _ checker.Checker = (*Checker)(nil)

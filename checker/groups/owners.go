@@ -30,10 +30,13 @@ type dealt struct {
 
 func (k *check) owners() {
 	o := &owners{check: k, told: make(map[string]*act), since: make(map[tenant]*act), given: make(map[int32][]*act), dealt: make(map[dealt]*act), committed: histories.Never}
+	coordinators := make(map[string]bool)
 	for _, a := range k.acts {
 		switch f := a.inv.F; {
 		case f == histories.Commit && a.ok():
 			o.committed = min(o.committed, a.done.Index)
+			coordinators[a.done.Node] = true
+			k.figures["coordinators"] = float64(len(coordinators))
 			o.accepted(a)
 		case f == histories.Commit && a.done.Member.Told == histories.ToldFenced:
 			k.figures["fenced_commits"]++

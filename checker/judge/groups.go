@@ -1,10 +1,12 @@
 package judge
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/histories"
 )
 
 // ofGroup decides about an anomaly of a consumer group's coordinator. first is the time of the
@@ -36,6 +38,9 @@ func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (boo
 			return true, why
 		}
 	}
+	if p.promise.Offsets.Beside {
+		return p.beside(class, anywhere)
+	}
 	if !p.promise.Offsets.InLog {
 		return false, ""
 	}
@@ -45,6 +50,28 @@ func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (boo
 		why = p.following() + why
 	}
 	return ok, why
+}
+
+// beside decides about offsets that are beside the log.
+func (p *permits) beside(class checker.Class, c contract.Case) (bool, string) {
+	if class == checker.Reprocessed {
+		class = checker.OffsetRegress
+	}
+	if ok, why := p.covers(class, c); ok || !p.promise.Offsets.Moves {
+		return ok, why
+	}
+	var before string
+	for _, done := range p.run.Pairs() {
+		if done == nil || done.Type != histories.OK || done.Time < c.Began || done.Time > c.Seen ||
+			!slices.Contains([]string{histories.Join, histories.Heartbeat, histories.Commit, histories.Committed}, done.F) {
+			continue
+		}
+		if before != "" && done.Node != before {
+			return true, fmt.Sprintf("offsets beside the log are copied only every few seconds, and %s took the group over from %s", done.Node, before)
+		}
+		before = done.Node
+	}
+	return false, ""
 }
 
 // lostOffsets reports whether the topic of offsets may have lost what it stored during a case. A

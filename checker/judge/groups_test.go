@@ -8,6 +8,8 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
 )
 
 // ruled reports whether an anomaly of a group is permitted. Its witnesses are at 3 and 10 ms.
@@ -71,4 +73,40 @@ func TestPermitsOfGroups(t *testing.T) {
 		require.True(t, ruled(contract.Promise{Permitted: contract.Anytime("why", by)}, nil, a), class)
 		require.False(t, ruled(contract.Promise{Permitted: contract.Anytime("why", checker.Duplicate)}, nil, a), class)
 	}
+}
+
+func TestOffsetsBesideTheLog(t *testing.T) {
+	regress := anomaly(checker.OffsetRegress, nil, []int64{2, 4})
+	during := func(from, until int64) contract.Promise {
+		return contract.Promise{Offsets: contract.Offsets{Beside: true}, Permitted: func(contract.Facts) []contract.Permit {
+			return contract.Permits(checker.OffsetRegress, "why", []contract.Span{{Group: 7, From: from, Until: until}})
+		}}
+	}
+	require.True(t, ruled(during(4e6, 5e6), nil, regress), "a fault came between the commit and the question")
+	require.False(t, ruled(during(1e6, 2e6), nil, regress), "the commit came after the fault")
+
+	phantom, cut := anomaly(checker.PhantomOffset, nil, []int64{2}), []checker.Loss{{First: 2, Last: 5}}
+	require.True(t, ruled(during(0, 0), cut, phantom), "the offset went back with the log")
+	require.False(t, ruled(during(0, 0), []checker.Loss{{First: 3, Last: 5}}, phantom))
+	require.False(t, ruled(contract.Promise{Offsets: contract.Offsets{InLog: true}}, cut, phantom))
+}
+
+func TestCoordinatorMovesWithoutAFault(t *testing.T) {
+	permitted := func(moves bool, second string) bool {
+		b := histtest.New()
+		for _, node := range []string{"n1", second} {
+			op := histories.New(histories.Invoke, 1, histories.Committed)
+			op.Node = node
+			b.Did(op)
+			op.Type = histories.OK
+			b.Did(op)
+		}
+		a := anomaly(checker.OffsetRegress, nil, []int64{2, 4})
+		a.Witnesses = []int64{0, 3}
+		in := judge.Input{History: b.History(), Promise: contract.Promise{Offsets: contract.Offsets{Beside: true, Moves: moves}}}
+		return judged(in, says{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{a}}).Anomalies[0].Permitted
+	}
+	require.True(t, permitted(true, "n2"))
+	require.False(t, permitted(true, "n1"))
+	require.False(t, permitted(false, "n2"))
 }

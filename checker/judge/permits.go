@@ -226,6 +226,8 @@ func (p *permits) follows(a *checker.Anomaly) bool {
 			return true
 		}
 		return slices.ContainsFunc(a.Values, gone)
+	case checker.PhantomOffset: // the offset was set back to the end of what is left
+		return p.promise.Offsets.Beside
 	case checker.InconsistentOffsets: // without retries, nothing but a loss frees an offset
 		return !known || p.resends() || slices.ContainsFunc(a.Values, gone)
 	}

@@ -53,6 +53,8 @@ type Target struct {
 	// Defaults has, by the name of a workload, other defaults for some of the target's options. With
 	// the workload group, short timeouts let a short run see many rebalances.
 	Defaults map[string]map[string]string
+	// Draws is Option.Swarm for options that concern only one workload, by the name of that.
+	Draws map[string]map[string][]string
 	// Passes reports whether a key of --set that is not in Options goes to the system as it is, such
 	// as any property of a broker. Such a target needs Configure. nil: no key does.
 	Passes func(mode, key string) bool

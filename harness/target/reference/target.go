@@ -38,6 +38,7 @@ func Target() *target.Target {
 			"group.consumer.heartbeat.interval.ms": "99", "group.consumer.session.timeout.ms": "2000", "group.min.session.timeout.ms": "100",
 			"group.initial.rebalance.delay.ms": "100", "offsets.retention.check.interval.ms": "2000",
 		}},
+		Draws: map[string]map[string][]string{histories.ConsumerGroup: {"offsets": mostly("log", 3, "side"), "reverse-sync": {"false", "true"}}},
 		Promise: func(c target.Config) (contract.Promise, error) {
 			cfg, err := promise.Parse(c.Mode, c.Nodes, c.Options)
 			if err != nil {

@@ -71,6 +71,7 @@ type Config struct {
 	// OffsetMinutes is how long the offsets of a consumer group without members are kept. 0: longer
 	// than any run.
 	OffsetMinutes int
+	Side          Side
 }
 
 // Default returns the configuration of a mode without options.
@@ -113,6 +114,7 @@ func Parse(mode string, nodes int, options map[string]string) (Config, error) {
 	c.Balance = c.Balance && !controlled && options["auto.leader.rebalance.enable"] != "false"
 	c.Answers = options["replica.selector.class"] == "RackAwareReplicaSelector"
 	c.Unclean = options["unclean.leader.election.enable"] == "true" || options["unclean"] == "true"
+	c.Side = Side{On: options["offsets"] == "side", ReverseSync: options["reverse-sync"] == "true", Acts: options["follower-read"] == "true"}
 	c.Eligible = options["eligible.leader.replicas.enable"] == "true"
 	if c.Alone = controlled; controlled && options["all-ack"] != "true" {
 		c.Visible = Appended
@@ -271,7 +273,10 @@ func (c Config) committing() *Config {
 // offsets returns what is promised of consumer groups.
 func (c *Config) offsets() contract.Offsets {
 	log := c.committing()
-	return contract.Offsets{InLog: true, Log: log.permits, Silences: log.silences, Retention: time.Duration(c.OffsetMinutes) * time.Minute}
+	return contract.Offsets{
+		InLog: !c.Side.On, Beside: c.Side.On, Moves: c.Side.On && c.Mode != MasterSlave,
+		Log: log.permits, Silences: log.silences, Retention: time.Duration(c.OffsetMinutes) * time.Minute,
+	}
 }
 
 // replaces is how long it may take to replace a dead leader, or to stop waiting for a dead
@@ -331,7 +336,7 @@ func (c *Config) permits(f contract.Facts) (all []contract.Permit) {
 			}
 		}
 	}
-	return all
+	return append(all, c.sidePermits(&f)...)
 }
 
 // rulesOf returns the rules of a mode. A mode without rules excludes everything.

@@ -1,0 +1,56 @@
+package promise
+
+import (
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+)
+
+// Side is how a configuration keeps the offsets of consumer groups beside the log.
+type Side struct {
+	On          bool // offsets=side
+	ReverseSync bool
+	Acts        bool // a follower coordinates while it does not reach the leader (follower-read=true)
+}
+
+// sidePermits returns when offsets beside the log may go back. The group's generation goes back with
+// them, and may then be used twice.
+func (c *Config) sidePermits(f *contract.Facts) (all []contract.Permit) {
+	if !c.Side.On {
+		return nil
+	}
+	spans := f.PromoteSpans(func(p *contract.Promotion) bool { return p.Group == 0 })
+	spans = append(spans, f.DamageSpans(func(d *contract.Damage) bool { return d.Led && d.Group <= 0 })...)
+	for i, s := range f.StrikeSpans() {
+		if c.setsBack(f, &f.Strikes[i]) {
+			spans = append(spans, s)
+		}
+	}
+	const reason = "offsets beside the log are written and copied only every few seconds, and the coordinator has failed or changed (VMS-17, VRF-20)"
+	for _, class := range []checker.Class{checker.OffsetRegress, checker.TwoOwners, checker.StaleCommit} {
+		all = append(all, contract.Permits(class, reason, spans)...)
+	}
+	return all
+}
+
+// setsBack reports whether a group may get an older table of offsets because of one of the
+// strikes of f.
+func (c *Config) setsBack(f *contract.Facts, s *contract.Strike) bool {
+	switch {
+	case c.Mode != MasterSlave, f.Operated: // no note says for sure who led
+		return true
+	case s.Spares: // a follower may take the leader for dead
+		return c.Side.Acts
+	case !s.Led:
+		return false
+	case !s.Clean:
+		return true
+	}
+	// A leader that stops writes its table, and copies it to the followers, unless another fault
+	// keeps it from that. Only reverse sync brings back what a follower acknowledges meanwhile.
+	for i := range f.Strikes {
+		if o := &f.Strikes[i]; o != s && o.From-checker.Fenced <= s.Until && o.Until >= s.From-checker.Fenced {
+			return true
+		}
+	}
+	return c.Side.Acts && (!c.Side.ReverseSync || len(s.Nodes) > 1)
+}
