@@ -77,6 +77,8 @@ func cameOf(r *report.MatrixRow) string {
 		return "found, seed " + fmt.Sprint(r.FoundAfter)
 	case r.Status == report.RowPass:
 		return "as said"
+	case r.Status == report.RowUnknown && r.Seeds == 0:
+		return "not run"
 	case r.Status == report.RowTodo:
 		return "todo: " + r.Reason
 	}

@@ -206,15 +206,28 @@ rows:
 - id: VMS-17
   # Classic: offsets are not copied back. Fault: the master is down for two minutes, a group
   # consumes from the slave, the master returns. Acknowledged messages: kept. The group's offsets go
-  # back, and it gets messages again. Source: MS fact 18 (docs, issue).
+  # back, and it gets messages again. Source: MS fact 18 (docs, issue). The leader stops cleanly:
+  # after a kill, offsets would go back already when the follower takes over, also in VMS-18.
   what: without a way back for the offsets of consumer groups, a leader that returns sets them back
-  todo: the broker has no consumer groups
+  workload: group
+  set: {offsets: side, follower-read: "true", read-from: follower}
+  plan: leader-stops-and-returns
+  time: 15s
+  rate: 60
+  must: [offset-regress, reprocessed]
+  may: [two-owners, stale-commit]
 
 - id: VMS-18
   # Slaves act for the master, and copy offsets back. Fault: as VMS-17. Acknowledged messages: kept.
   # The group's offsets do not go back. Source: MS fact 18 (docs).
   what: with a way back for the offsets of consumer groups, a leader that returns does not set them back
-  todo: the broker has no consumer groups
+  workload: group
+  set: {offsets: side, reverse-sync: "true", follower-read: "true", read-from: follower}
+  plan: leader-stops-and-returns
+  time: 15s
+  rate: 60
+  must-not: [offset-regress, reprocessed]
+  needs: [coordinators > 1]
 
 - id: VMS-19
   # An empty slave joins, then the master is gone. Fault: a consumer with an old offset.
@@ -595,7 +608,14 @@ rows:
   # Offsets go back, as with DLedger. With offsets in the log they do not. Source: RF fact 10
   # (issue).
   what: offsets of consumer groups that are not in the log go back after a failover
-  todo: the broker has no consumer groups
+  mode: dledger
+  workload: group
+  nemesis: kill:leader
+  time: 15s
+  rate: 60
+  cases:
+  - {case: beside the log, set: {offsets: side}, must: [offset-regress, reprocessed], may: [two-owners, stale-commit]}
+  - {case: in the log, must-not: [offset-regress, reprocessed], needs: [coordinators > 1]}
 
 # Replicas in sync: Kafka's way.
 
@@ -855,7 +875,17 @@ rows:
   # Offsets that were committed do not go back. With at least 1 in sync and wipe they do. Source:
   # IS fact 13 (code, issue).
   what: offsets of consumer groups are as durable as messages
-  todo: the broker has no consumer groups
+  mode: isr
+  workload: group
+  time: 15s
+  rate: 60
+  cases:
+  - {case: the coordinator is killed, set: {min.insync.replicas: "2"}, nemesis: kill:coordinator, must-not: [offset-regress, reprocessed], needs: [coordinators > 1]}
+  - case: the only replica in sync loses its disk
+    plan: last-in-sync
+    must: [offset-regress, lost-write]
+    may: [reprocessed, two-owners, stale-commit, skipped-message]
+    in: {linux: {plan: left-alone-and-wiped, set: {controllers: "3"}}}
 
 - id: VKF-22
   # A consumer is beyond the end of a log that was cut. Fault: as VKF-10. It must be told, by the
