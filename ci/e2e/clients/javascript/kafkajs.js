@@ -51,7 +51,8 @@ const ops = {
   read: () => cannot('reads only as a member of a group'),
   member: async (name, groupId, topic, protocol) => {
     if (protocol !== 'classic') cannot('has only the classic protocol')
-    const consumer = members[name] = kafka.consumer({ groupId, sessionTimeout: 10000, heartbeatInterval: 500, maxWaitTimeInMs: 500 })
+    const retry = { maxRetryTime: 500 } // by default it asks a dead coordinator for 10 s, and waits as long again
+    const consumer = members[name] = kafka.consumer({ groupId, retry, sessionTimeout: 10000, heartbeatInterval: 500, maxWaitTimeInMs: 500 })
     await consumer.connect()
     await consumer.subscribe({ topics: [topic], fromBeginning: true })
     consumer.run({ eachMessage: async ({ message }) => say({ read: name, topic, at: +message.offset, value: String(message.value) }) })
