@@ -97,10 +97,14 @@ type battery struct {
 	jobs  int // at a time
 }
 
-// in returns the battery with runs of a mode, "" for the first one.
-func (b battery) in(mode string) battery {
+// in returns the battery with runs of a kind; see mutant.kind.
+func (b battery) in(kind string) battery {
+	mode, workload, _ := strings.Cut(kind, "/")
 	if mode != "" {
 		b.flags = slices.Concat(b.flags, []string{"--mode", mode})
+	}
+	if workload != "" {
+		b.flags = slices.Concat(b.flags, []string{"--workload", workload})
 	}
 	return b
 }

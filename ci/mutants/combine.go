@@ -68,12 +68,16 @@ func changedFuncs(old, new *source) (keys []string, ok bool) {
 	}
 	for key, was := range old.funcs {
 		is := new.funcs[key]
-		if is == nil || is.Body == nil || old.of(was.Type) != new.of(is.Type) || was.Type.TypeParams != nil {
+		if is == nil || is.Body == nil || old.of(was.Type) != new.of(is.Type) {
 			return nil, false
 		}
-		if old.of(was) != new.of(is) {
-			keys = append(keys, key)
+		if old.of(was) == new.of(is) {
+			continue
 		}
+		if was.Type.TypeParams != nil {
+			return nil, false
+		}
+		keys = append(keys, key)
 	}
 	return keys, true
 }

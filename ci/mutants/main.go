@@ -23,7 +23,7 @@ type tool struct {
 	root    string    // of the module
 	every   []*mutant // those that are not meant included
 	battery battery
-	clean   map[string][]uint64 // seeds of the battery that find nothing on the broker as it is, by mode
+	clean   map[string][]uint64 // seeds of the battery that find nothing on the broker as it is, by kind
 	within  time.Duration       // no mutant is begun later; 0: no limit
 	keep    string              // folder for binaries and runs; "": they are removed
 	out     string              // the results go to out.json and out.md; "": nowhere

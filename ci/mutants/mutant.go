@@ -19,6 +19,7 @@ type mutant struct {
 	Source     string
 	Class      []string // of the anomalies that it should cause; empty for mutants of the judge
 	Mode       string   // in which the battery tries it; "": the first one
+	Workload   string   // of the battery's runs; "": the first one
 	Run        []string // flags of assay run for its own run; nil: it has none
 	Test       []string // packages whose tests must fail, for mutants of the judge
 	Missed     string   // why neither the battery nor its own run catches it
@@ -33,6 +34,9 @@ type mutant struct {
 
 // ofJudge says that tests have to catch it, and no run.
 func (m *mutant) ofJudge() bool { return len(m.Test) > 0 }
+
+// kind names the battery that it meets: its mode, and its workload after a slash.
+func (m *mutant) kind() string { return strings.TrimSuffix(m.Mode+"/"+m.Workload, "/") }
 
 // load reads all mutants in the folders below dir, in the order of their ids.
 func load(dir string) ([]*mutant, error) {
@@ -92,7 +96,7 @@ func (m *mutant) parse(text string) error {
 	if err != nil {
 		return err
 	}
-	m.Breaks, m.Source, m.Mode = values["breaks"], values["source"], values["mode"]
+	m.Breaks, m.Source, m.Mode, m.Workload = values["breaks"], values["source"], values["mode"], values["workload"]
 	m.Missed, m.Equivalent = values["missed"], values["equivalent"]
 	m.Run, m.Test = strings.Fields(values["run"]), strings.Fields(values["test"])
 	m.Class = strings.FieldsFunc(values["class"], func(r rune) bool { return r == ',' || r == ' ' })
@@ -129,7 +133,7 @@ func (m *mutant) note(seed uint64) error {
 }
 
 func parseHead(head string) (map[string]string, error) {
-	known := []string{"breaks", "source", "class", "mode", "run", "test", "missed", "equivalent", "seed"}
+	known := []string{"breaks", "source", "class", "mode", "workload", "run", "test", "missed", "equivalent", "seed"}
 	values := make(map[string]string)
 	last := ""
 	for line := range strings.Lines(head) {

@@ -340,6 +340,7 @@ func TestEachModeHasItsBattery(t *testing.T) {
 	b := battery{flags: []string{"--nemesis", "swarm"}}
 	require.Equal(t, []string{"--nemesis", "swarm", "--mode", "dledger"}, b.in("dledger").flags)
 	require.Equal(t, b.flags, b.in("").flags)
+	require.Equal(t, []string{"--nemesis", "swarm", "--workload", "group"}, b.in((&mutant{Workload: "group"}).kind()).flags)
 }
 
 func TestNoteKeepsTheRest(t *testing.T) {

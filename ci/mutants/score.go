@@ -89,10 +89,10 @@ const replayTries = 4
 
 // batteryOf returns the battery that a mutant meets.
 func (t *tool) batteryOf(m *mutant) battery {
-	bat := t.battery.in(m.Mode)
-	bat.seeds = t.clean[m.Mode]
+	bat := t.battery.in(m.kind())
+	bat.seeds = t.clean[m.kind()]
 	if t.replay {
-		bat.seeds = slices.DeleteFunc(from(m.Seed, replayTries), func(seed uint64) bool { return !slices.Contains(t.clean[m.Mode], seed) })
+		bat.seeds = slices.DeleteFunc(from(m.Seed, replayTries), func(seed uint64) bool { return !slices.Contains(t.clean[m.kind()], seed) })
 	}
 	return bat
 }
@@ -192,18 +192,18 @@ func endings(all []outcome) string {
 // control runs the batteries of some mutants on the broker as it is. A seed that ends in a
 // violation there says nothing about mutants, so it is taken out of the battery.
 func (t *tool) control(ctx context.Context, plain *built, all []*mutant) (said string, alarms error) {
-	modes := make(map[string][]*mutant)
+	kinds := make(map[string][]*mutant)
 	for _, m := range all {
 		if !m.ofJudge() {
-			modes[m.Mode] = append(modes[m.Mode], m)
+			kinds[m.kind()] = append(kinds[m.kind()], m)
 		}
 	}
 	t.clean = make(map[string][]uint64)
 	var ends []string
-	for _, mode := range slices.Sorted(maps.Keys(modes)) {
-		bat := t.battery.in(mode)
+	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+		bat := t.battery.in(kind)
 		if t.replay {
-			bat.seeds = noted(modes[mode])
+			bat.seeds = noted(kinds[kind])
 		}
 		outcomes := plain.runs(ctx, bat, func(outcome) bool { return false })
 		var bad []uint64
@@ -212,13 +212,13 @@ func (t *tool) control(ctx context.Context, plain *built, all []*mutant) (said s
 				bad = append(bad, o.Seed)
 				t.broke = append(t.broke, strings.Join(append([]string{"run"}, bat.flags...), " ")+" --seed "+fmt.Sprint(o.Seed))
 			} else {
-				t.clean[mode] = append(t.clean[mode], o.Seed)
+				t.clean[kind] = append(t.clean[kind], o.Seed)
 			}
 		}
 		if len(bad) > 0 {
 			alarms = errors.Join(alarms, fmt.Errorf("the broker without a bug ends in a violation with %s and seeds %v", strings.Join(bat.flags, " "), bad))
 		}
-		ends = append(ends, strings.TrimSpace(mode+" "+endings(outcomes)))
+		ends = append(ends, strings.TrimSpace(kind+" "+endings(outcomes)))
 	}
 	return strings.Join(ends, "; "), alarms
 }
