@@ -34,6 +34,8 @@ type member struct {
 	beat   time.Time        // of its last heartbeat
 	places map[int32]*place // in those of its partitions whose committed offset it knows
 	turn   int
+	slow   time.Duration // for so long it will hold up its next rebalance
+	busy   time.Time     // until then it does
 }
 
 // place is where a member stands in a partition.
@@ -47,7 +49,7 @@ type place struct {
 // live consumes until the member meets its doom, and reports false if ctx ends first. No member
 // meets it after the load.
 func (m *member) live(ctx context.Context, d doom) bool {
-	for ctx.Err() == nil {
+	for m.slow = d.slow; ctx.Err() == nil; {
 		due := !d.at.IsZero() && time.Now().After(d.at) && !closed(m.LoadOver)
 		switch {
 		case due && d.fate == leaves:
@@ -56,7 +58,7 @@ func (m *member) live(ctx context.Context, d doom) bool {
 			return true
 		case due && time.Since(d.at) > overdue:
 			return true
-		case m.joins:
+		case m.joins && !m.lingers():
 			m.join(ctx)
 		case time.Since(m.beat) >= m.cfg.Session/beats:
 			m.heartbeat(ctx)
@@ -67,6 +69,18 @@ func (m *member) live(ctx context.Context, d doom) bool {
 		}
 	}
 	return false
+}
+
+// lingers reports whether the member holds up a rebalance, as one does that is busy with a message.
+// It keeps its partitions meanwhile, and sends heartbeats.
+func (m *member) lingers() bool {
+	if m.is.Generation == 0 || closed(m.LoadOver) {
+		return false
+	}
+	if m.slow > 0 {
+		m.busy, m.slow = time.Now().Add(m.slow), 0
+	}
+	return time.Now().Before(m.busy)
 }
 
 // freeze does nothing for a time. Then the member commits where it stood, as if nothing had
@@ -135,6 +149,9 @@ func (m *member) heartbeat(ctx context.Context) {
 func (m *member) assigned(ctx context.Context, answer *histories.Member) {
 	m.is.Generation = answer.Generation
 	lost := slices.DeleteFunc(slices.Clone(m.is.Parts), answer.Owns)
+	if len(lost) > 0 && m.is.Protocol == histories.ProtocolConsumer && m.lingers() {
+		return
+	}
 	if m.commitAll(ctx, lost); m.is.Generation == answer.Generation { // or else it was fenced meanwhile
 		m.own(answer.Parts)
 	}

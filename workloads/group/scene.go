@@ -107,7 +107,7 @@ const (
 	diesLate               // between the processing and the commit, in either order
 	diesUnsure             // during a commit
 	freezes                // before a commit, for longer than its session; then it commits, and goes on
-	isReplaced             // the same, but another member takes its seat, and it ends after the commit
+	isReplaced             // it freezes while another member takes its seat, and ends after the commit
 	spared                 // nothing; it is never drawn
 )
 
@@ -116,6 +116,7 @@ type doom struct {
 	fate
 	at     time.Time     // zero: never
 	frozen time.Duration // if it freezes
+	slow   time.Duration // how long it holds up its next rebalance before that
 	away   time.Duration // if it ends, until the next member takes its seat
 }
 
@@ -124,8 +125,15 @@ func (s *scene) draw(rng *rand.Rand) doom {
 	session := float64(s.cfg.Session)
 	// Most static members are back before their session ends.
 	d := doom{fate: fate(rng.IntN(int(spared))), frozen: time.Duration(session * (1.2 + rng.Float64())), away: time.Duration(session * 1.5 * rng.Float64())}
-	if s.cfg.Churn > 0 {
-		d.at = time.Now().Add(time.Duration(float64(s.cfg.Churn) * (0.25 + 1.5*rng.Float64())))
+	if s.cfg.Churn == 0 {
+		return d
+	}
+	d.at = time.Now().Add(time.Duration(float64(s.cfg.Churn) * (0.25 + 1.5*rng.Float64())))
+	if rng.IntN(2) == 0 { // in half of these, for longer than the group waits
+		d.slow = time.Duration(session * (0.25 + 1.5*rng.Float64()))
+	}
+	if d.fate == isReplaced && rng.IntN(3) > 0 { // as in a deployment, both run within one session
+		d.frozen, d.away = d.frozen/4, d.away/8
 	}
 	return d
 }
