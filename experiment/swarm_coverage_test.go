@@ -16,8 +16,8 @@ import (
 func leftOut() map[string]string {
 	return map[string]string{
 		`option (message\.max\.bytes|message\.timestamp\.after\.max\.ms|socket\.request\.max\.bytes)$`: "they refuse requests before replication sees them",
-		`option acks=0$`:                                        "alone it acknowledges nothing that could be lost; acks=ladder has such producers",
-		`option (offsets|reverse-sync)\b`:                       "they concern only the workload group",
+		`option acks=0$`: "alone it acknowledges nothing that could be lost; acks=ladder has such producers",
+		`option (offsets|reverse-sync|group)\b|:coordinator$`:   "they concern only the workload group",
 		`option controllers=1$`:                                 "each fault at the only controller stops all elections",
 		`fault (corrupt|fsync|full|wipe):(majority|all|isr)$`:   "without a sound copy there is nothing to judge",
 		`fault \w+:(helper|everything)$`:                        "helpers are struck only by name; a separate controller is drawn as the controller",
