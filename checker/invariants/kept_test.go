@@ -144,6 +144,24 @@ func TestMissedAndBack(t *testing.T) {
 	verdict{allowed: "did not have its copies yet"}.require(t, invariants.New(f.events, rule).Check(t.Context(), f.ops))
 }
 
+// An old leader that goes on alone may outlive the new one. Readers see two versions of the log
+// while both lead.
+func TestLossBesideAnOlderLeader(t *testing.T) {
+	f := run()
+	f.healed(histories.HarmNone, "n1")
+	f.lead(4, "n2")
+	f.batch(3, 2, "n1")
+	f.batch(3, 3, "n1")
+	f.batch(4, 2, "n2")
+	both := f.events[len(f.events)-1].Time
+	f.healed(histories.HarmNone, "n2")
+	f.lead(6, "n1")
+	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Promised, Chosen: invariants.ForcedPromote()})
+	losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+	require.Len(t, losses, 1)
+	require.LessOrEqual(t, losses[0].At, both)
+}
+
 // The offsets of groups are no partition of the history, and what producers ask for does not expose
 // them.
 func TestLossesOfOffsets(t *testing.T) {

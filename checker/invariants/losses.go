@@ -37,9 +37,18 @@ func (l *Losses) ended(s *state, g *group) {
 			s.lose(g, x, checker.Loss{Why: whole, At: g.active, Full: true})
 		case exposure != Hidden && (x.missed || !x.copied && !g.latest.node.had(x)) && x.term != nil && s.disturbed(x):
 			why := "the message did not have its copies yet, and a later leader lacked it"
-			s.lose(g, x, checker.Loss{Why: why, At: x.term.next, Full: exposure != Shown})
+			s.lose(g, x, checker.Loss{Why: why, At: givenUp(x, g.latest.node.log), Full: exposure != Shown})
 		}
 	}
+}
+
+// givenUp returns from when on readers can tell that an entry is missing from the last leader's
+// log. That is when the next term began, unless an older leader had written its place before.
+func givenUp(x *entry, log []*entry) int64 {
+	if i := index(log, x.From); i < len(log) && log[i].Epoch < x.Epoch {
+		return min(x.term.next, log[i].Time)
+	}
+	return x.term.next
 }
 
 // replaced says why the topic of a partition's own log had to be made again: its copies or its
