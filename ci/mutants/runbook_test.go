@@ -75,9 +75,7 @@ func runbook(t *testing.T, root, dir string, common shared) {
 	require.NoError(t, err)
 	var defined, shown []string
 	for _, m := range regexp.MustCompile(` Class = "([a-z-]+)"`).FindAllStringSubmatch(string(api), -1) {
-		if m[1] != "offset-regress" { // it needs consumer groups
-			defined = append(defined, m[1])
-		}
+		defined = append(defined, m[1])
 	}
 	for class, e := range examples {
 		shown = append(shown, e.classes...)
