@@ -64,7 +64,7 @@ func (k *check) reprocessed(r *reprocessed, f *act, lacks *commit) {
 }
 
 // unprocessed judges the messages that the partition has in the end, and that nobody processed. The
-// group must not pass any of them, whatever its producer was told: with acks=0 none is acknowledged.
+// group must not pass any, whatever its producer was told: with acks=0 none is acknowledged.
 func (k *check) unprocessed(p *partition, times map[int64]int, first map[int64]int64) {
 	part := k.run.Part(p.id)
 	if part == nil {

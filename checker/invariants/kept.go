@@ -266,9 +266,10 @@ func (s *state) since(n *node, now int64, harms ...histories.Harm) bool {
 	return k != nil && k.From >= n.opened
 }
 
-// moved reports whether a replica was moved to another node, which deletes its log.
+// moved reports whether a replica was moved to another node, which deletes its log. A move that
+// began before the node's start may do that after it.
 func (s *state) moved(n *node, now int64) bool {
-	return n.assigned != nil && s.since(n, now, histories.HarmMembers)
+	return n.assigned != nil && s.damage(n.name, n.opened, now, histories.HarmMembers) != nil
 }
 
 // ruined reports whether a node's log may be gone since it was opened.
