@@ -8,11 +8,14 @@ Queue = fun(Name) ->
     {ok, {{Index, Term}, _}, Leader} = ra:local_query({Name, node()}, fun(_) -> ok end, 1000),
     {case Leader of {_, Node} when Node == node() -> leader; _ -> follower end, Term, Index}
 end.
+%% A replica that crashes as it starts leaves its counters, beside those of a later writer.
+Runs = fun(Kind) -> lists:keymember([Kind], 4, supervisor:which_children(osiris_server_sup)) end.
 Stream = fun() ->
+    All = [{Kind, Counters} || {{Kind, _}, Counters} <- maps:to_list(osiris_counters:overview()),
+           Kind == osiris_writer orelse Kind == osiris_replica],
     [State] = [{case Kind of osiris_writer -> leader; osiris_replica -> follower end,
                 maps:get(epoch, Counters, 0), Last + 1} % 3.10 does not tell the epoch
-        || {{Kind, _}, #{offset := Last} = Counters} <- maps:to_list(osiris_counters:overview()),
-           Kind == osiris_writer orelse Kind == osiris_replica],
+        || {Kind, #{offset := Last} = Counters} <- All, length(All) == 1 orelse Runs(Kind)],
     State
 end.
 %% RabbitMQ does not sync all that it writes at its first start, and cannot boot without some of it.
