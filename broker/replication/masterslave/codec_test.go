@@ -16,7 +16,7 @@ import (
 )
 
 func TestOptions(t *testing.T) {
-	server := options.Read(options.ServerTable(), nil).Server()
+	server := options.Read(options.LogTable(), nil).Log().Server
 	o, err := ParseOptions(nil)
 	require.NoError(t, err)
 	require.Equal(t, Options{Values: o.Values, Options: protocol.Options{Copies: 1, Groups: 1, Timeout: 3 * time.Second}, Log: options.Log{Server: server, DefaultPartitions: 3, AutoCreate: true, SegmentBytes: 64 << 20, CheckpointBytes: 256 << 20, RetentionBytes: -1, Retention: -time.Millisecond, Groups: 1}}, o)

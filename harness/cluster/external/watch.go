@@ -209,13 +209,14 @@ func (w *watch) take(view target.View, asked time.Time) {
 
 // doubtElections notes a leader that was out of sync when the partition was last led. Somebody may
 // have forced its election, and the settings do not say so. It may also have caught up between two
-// surveys.
+// surveys: it has, if the last leader is still in sync.
 func (w *watch) doubtElections(old target.View) {
 	for _, part := range slices.Sorted(maps.Keys(old.Partitions)) {
-		if was := old.Partitions[part]; was.Leader != "" {
+		was, now := old.Partitions[part], w.view.Partitions[part]
+		if was.Leader != "" {
 			w.lagged[part] = without(was.Behind, []harness.NodeID{was.Leader})
 		}
-		if n := w.view.Partitions[part].Leader; slices.Contains(w.lagged[part], n) {
+		if n := now.Leader; slices.Contains(w.lagged[part], n) && !slices.Contains(now.InSync, was.Leader) {
 			op := histories.NewNote(histories.NoteDoubt)
 			op.Err = fmt.Sprintf("%s began to lead partition %d though it was out of sync, so somebody may have forced its election", n, part)
 			w.write(op)
