@@ -18,7 +18,7 @@ import (
 const kafka = "kafka"
 
 // kafkaSettings make a small Kafka that notices a dead node after six seconds. Three JVMs on a busy
-// machine need that long to be heard. The arguments are the numbers of replicas, and of those in sync.
+// machine need that long to be heard. The arguments are how many replicas there are, and in sync.
 const kafkaSettings = `process.roles=broker,controller
 controller.listener.names=CONTROLLER
 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT

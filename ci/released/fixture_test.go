@@ -19,14 +19,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	_ "github.com/assay-project/assay/cli" // go test would not see a change of what today builds
-	"github.com/assay-project/assay/internal/program"
 )
 
 // today builds this tree.
 func today(t *testing.T) string {
 	t.Helper()
-	binary, err := program.Own(t.Context())
+	root, err := moduleRoot()
 	require.NoError(t, err)
+	binary := filepath.Join(t.TempDir(), "assay")
+	require.NoError(t, build(t.Context(), root, binary))
 	return binary
 }
 
