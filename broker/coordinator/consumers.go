@@ -69,7 +69,8 @@ type consumerState struct {
 	Target    share    `json:"target,omitempty"`
 }
 
-// compile returns a pattern for whole names of topics; nil for none. Its syntax is RE2, as in Kafka.
+// compile returns a pattern for whole names of topics; nil for none. Its syntax is RE2, as in
+// Kafka.
 func compile(regex string) (*regexp.Regexp, error) {
 	if regex == "" {
 		return nil, nil

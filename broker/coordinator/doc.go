@@ -14,6 +14,6 @@
 // groups.
 //
 // Sources: https://kafka.apache.org/protocol; KIP-211 (expiry), KIP-345 (static members), KIP-394
-// (member ids), KIP-814 (static leaders), KIP-848 and KIP-1251 (commits of an earlier epoch); Apache
-// Kafka 4 where those say nothing.
+// (member ids), KIP-814 (static leaders), KIP-848 and KIP-1251 (commits of an earlier epoch);
+// Apache Kafka 4 where those say nothing.
 package coordinator

@@ -19,8 +19,8 @@ import (
 )
 
 // TestCases runs testdata/cases.txt. A case is a small history of partition 0, and what the checker
-// says of it. A line that starts with "bad:" is only in the case itself. One with "good:" is only in
-// its twin, which must have no anomaly.
+// says of it. A line that starts with "bad:" is only in the case itself. One with "good:" is only
+// in its twin, which must have no anomaly.
 //
 //	with consumer                  the protocol; also: two-leaders, retention, fault FROM UNTIL
 //	m1 join -> ok gen=1 owns       also: heartbeat. Without "owns", it gets no partition.

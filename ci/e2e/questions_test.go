@@ -258,7 +258,7 @@ func (a *asker) badBeats() {
 	a.note("bad regex, unknown assignor", with(w.beat(), func(r *beatRequest) { r.SubscribedTopicRegex, r.ServerAssignor = new("("), new("best") }), 1)
 }
 
-// settle has the only member of a group beat until the group is stable, and returns it in its epoch.
+// settle has the only member of a group beat until it is stable, and returns it in its epoch.
 func (a *asker) settle(w who) who {
 	require.True(a.t, until(soon, func() bool {
 		w.generation = a.ask(1, w.beat()).(*kmsg.ConsumerGroupHeartbeatResponse).MemberEpoch

@@ -12,8 +12,8 @@ type Side struct {
 	Acts        bool // a follower coordinates while it does not reach the leader (follower-read=true)
 }
 
-// sidePermits returns when offsets beside the log may go back. The group's generation goes back with
-// them, and may then be used twice.
+// sidePermits returns when offsets beside the log may go back. The group's generation goes back
+// with them, and may then be used twice.
 func (c *Config) sidePermits(f *contract.Facts) (all []contract.Permit) {
 	if !c.Side.On {
 		return nil
