@@ -99,7 +99,9 @@ func (t *term) commit(s *state, e *histories.NodeEvent) {
 		}
 		x.copied, x.lostFrom = true, nil // a forced promote may bring an older log back
 	}
-	if t.counted != nil && !slices.ContainsFunc(g.nodes, func(n *node) bool { return !slices.Contains(t.counted, n.name) && !s.moved(n, e.Time) }) {
+	// A replaced leader that wakes up counts answers from before its pause.
+	replaced := g.newest != nil && g.newest.epoch > t.epoch
+	if t.counted != nil && !replaced && !slices.ContainsFunc(g.nodes, func(n *node) bool { return !slices.Contains(t.counted, n.name) && !s.moved(n, e.Time) }) {
 		g.inSync = e.Time
 	}
 	if !slices.Contains(g.open, t) {
