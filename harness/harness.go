@@ -268,6 +268,9 @@ type NodeState struct {
 	// Held is what the node has of each partition of the group; nil: unknown. Checkers excuse
 	// losses by it, so it must never claim more than the node had. It may claim less.
 	Held []histories.Held
+	// Stuck: it has not caught up, and the system's own state proves that it never will. The
+	// recovery does not wait for such a follower, and fails.
+	Stuck bool
 }
 
 // NoGroup is the group number for nodes without a group, such as dedicated controllers.

@@ -79,8 +79,8 @@ func (r *run) awaitWell(ctx context.Context, w *watch) error {
 	return nil
 }
 
-// await looks at the groups until they are well, the bound of the recovery is over, or the run is
-// interrupted. It returns how long that took.
+// await looks at the groups until they are well, only stuck followers are left, the bound of the
+// recovery is over, or the run is interrupted. It returns how long that took.
 func (r *run) await(ctx context.Context, w *watch) (time.Duration, error) {
 	start := time.Now()
 	for {
@@ -91,7 +91,8 @@ func (r *run) await(ctx context.Context, w *watch) (time.Duration, error) {
 			return 0, err
 		}
 		took := time.Since(start)
-		if len(w.unwell) == 0 || took >= r.t.Recovery {
+		mayMend := slices.ContainsFunc(w.unwell, func(u reason) bool { return !u.final })
+		if !mayMend || took >= r.t.Recovery {
 			return took, nil
 		}
 		r.progress(Recovering, took, r.t.Recovery)
@@ -142,6 +143,7 @@ type reason struct {
 	node   NodeID
 	cause  histories.Cause
 	detail string
+	final  bool // waiting does not mend it
 }
 
 // because returns a reason that is about the group as a whole.
@@ -237,7 +239,8 @@ func wellness(states []NodeState, diverge bool) (reasons []reason, stuck bool) {
 			reasons = append(reasons, because("%s is refused: %s", s.Node, s.Refused))
 		case !s.CaughtUp:
 			text := join(fmt.Sprintf("%s (%s) has not caught up", s.Node, s.Role), s.Detail)
-			reasons = append(reasons, reason{text: text, note: histories.NoteLags, node: s.Node, cause: cmp.Or(s.Cause, histories.CauseLagging), detail: s.Detail})
+			cause := cmp.Or(s.Cause, histories.CauseLagging)
+			reasons = append(reasons, reason{text: text, note: histories.NoteLags, node: s.Node, cause: cause, detail: s.Detail, final: s.Stuck})
 		}
 	}
 	if ok && !lead.Serving && !refused {

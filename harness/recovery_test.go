@@ -211,3 +211,21 @@ func TestCausesAreNoted(t *testing.T) {
 		require.Equal(t, map[string]histories.Cause{"n2": histories.CauseCorrupt, "n3": histories.CauseOther, "n4": histories.CauseLagging}, got)
 	})
 }
+
+// The recovery fails at once for a stuck follower, but still waits for one that only lags.
+func TestRecoveryDoesNotWaitForStuckFollowers(t *testing.T) {
+	for otherLags, took := range map[bool]time.Duration{false: 20 * time.Second, true: 27 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			c := fakecluster.New(fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
+				s.Stuck = s.Node == "n3"
+				s.CaughtUp = !s.Stuck && !otherLags
+				return s
+			}}, 3)
+			r := run(t.Context(), t, c, "none", func(x *harness.Test) { x.Recovery = 7 * time.Second })
+			require.NoError(t, r.err)
+			require.False(t, r.ex.Recovered)
+			require.Contains(t, r.ex.Unwell, "n3 (follower) has not caught up")
+			require.InDelta(t, took, r.took, float64(time.Second))
+		})
+	}
+}

@@ -24,7 +24,8 @@ const (
 	// lookAgain is the least time between two searches for a master. It is also how long a search
 	// waits for a second master, after one has answered.
 	lookAgain = 250 * time.Millisecond
-	// showTime is how long a slave may take to show the messages that it has stored.
+	// showTime is how long a slave may take to show the messages that it has stored. It is also
+	// enough for three handshakes with a master.
 	showTime = 20 * time.Second
 	// roleFenced is the role of a master that an operator has told to refuse sends.
 	roleFenced = "fenced"
@@ -51,7 +52,8 @@ type cluster struct {
 	unshown  map[harness.NodeID]stuck
 }
 
-// stuck says since when a slave has had its master's log, of some length, and other queues.
+// stuck says since when a slave has had a log of some length, and other queues or epochs than its
+// master.
 type stuck struct {
 	end   int64
 	since time.Time
@@ -91,10 +93,20 @@ func (c *cluster) newClient(dial target.DialFunc) *client {
 type broker struct {
 	node   harness.NodeID
 	role   string
-	epoch  int64 // only controllers count them
-	end    int64 // see cluster.length
+	epoch  int64   // only controllers count them
+	epochs []epoch // all that its log has
+	end    int64   // see cluster.length
 	config fields
 	err    error // why it said nothing
+}
+
+// epoch is an entry of a broker's epoch file.
+type epoch struct{ Epoch, StartOffset int64 }
+
+// cannotFollow reports whether a slave has epochs, and none that its master has with the same start.
+// Its handshake then finds no point from which to copy, and it drops nothing by itself.
+func (b broker) cannotFollow(master broker) bool {
+	return len(b.epochs) > 0 && !slices.ContainsFunc(b.epochs, func(e epoch) bool { return slices.Contains(master.epochs, e) })
 }
 
 func (b broker) leads() bool { return b.role == harness.RoleLeader }
@@ -139,9 +151,10 @@ func describe(ctx context.Context, c *conn) (b broker, err error) {
 	if b.config[keyControllerMode] != "true" {
 		return b, nil
 	}
-	var epochs struct{ EpochList []struct{ Epoch int64 } }
+	var epochs struct{ EpochList []epoch }
 	err = c.get(ctx, command{Code: reqEpochs}, &epochs)
-	for _, e := range epochs.EpochList {
+	b.epochs = epochs.EpochList
+	for _, e := range b.epochs {
 		b.epoch = max(b.epoch, e.Epoch)
 	}
 	return b, err
@@ -278,6 +291,7 @@ func (c *cluster) State(ctx context.Context, group int, n harness.NodeID) (harne
 	if s.CaughtUp = err == nil; err != nil {
 		s.Detail = err.Error()
 	}
+	s.Stuck = errors.Is(err, errNoCommonEpoch) && c.stuckFor(own) > showTime
 	// Nothing makes a slave cut its log in this mode.
 	if c.mode == modeMasterSlave && errors.Is(err, errDiverged) {
 		s.Refused = s.Detail
@@ -287,6 +301,9 @@ func (c *cluster) State(ctx context.Context, group int, n harness.NodeID) (harne
 
 // errDiverged is returned (wrapped) for a slave that has what its master has not, or seems to.
 var errDiverged = errors.New("its log is not its master's")
+
+// errNoCommonEpoch is returned (wrapped) for a slave that is behind, and cannot copy its master.
+var errNoCommonEpoch = errors.New("no epoch begins at the same offset in both")
 
 // follows returns why a slave does not show all that its master shows.
 func (c *cluster) follows(ctx context.Context, group int, slave broker) error {
@@ -300,6 +317,8 @@ func (c *cluster) follows(ctx context.Context, group int, slave broker) error {
 		return fmt.Errorf("%s is not the master any more, or does not answer", n)
 	case slave.end > master.end:
 		return fmt.Errorf("%w: it ends at %d, %s at %d", errDiverged, slave.end, n, master.end)
+	case slave.end < master.end && slave.cannotFollow(master):
+		return fmt.Errorf("its log ends at %d, that of %s at %d, and %w", slave.end, n, master.end, errNoCommonEpoch)
 	case slave.end < master.end:
 		return fmt.Errorf("its log ends at %d, that of %s at %d", slave.end, n, master.end)
 	}

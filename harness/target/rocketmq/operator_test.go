@@ -51,6 +51,36 @@ func TestQueuesThatNeverMendAreLeftToScans(t *testing.T) {
 	})
 }
 
+// A master that restarts within its epoch moves that epoch's start.
+func TestASlaveWithoutACommonEpochIsStuck(t *testing.T) {
+	const moved = `{"epoch":1,"startOffset":0},{"epoch":2,"startOffset":90}`
+	for name, c := range map[string]struct {
+		master, slave string
+		stuck         bool
+	}{
+		"the only epoch has moved": {`{"epoch":1,"startOffset":90}`, `{"epoch":1,"startOffset":0}`, true},
+		"an older one is common":   {moved, `{"epoch":1,"startOffset":0},{"epoch":2,"startOffset":50}`, false},
+		"an empty slave":           {moved, ``, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeNet(100, 90)
+			for n, list := range map[string]string{"n1": c.master, "n2": c.slave} {
+				f.servers[n].config[keyControllerMode] = "true"
+				f.servers[n].answers[reqEpochs] = &command{body: []byte(`{"epochList":[` + list + `]}`)}
+			}
+			s, err := f.system(modeController)
+			require.NoError(t, err)
+			for _, want := range []bool{false, false, c.stuck} {
+				state, err := s.Operator.(controlled).State(t.Context(), 0, "n2")
+				require.NoError(t, err)
+				require.True(t, state.Up && !state.CaughtUp, name)
+				require.Equal(t, want, state.Stuck, name)
+				harness.Sleep(t.Context(), showTime*2/3)
+			}
+		})
+	}
+}
+
 func TestPromote(t *testing.T) {
 	const n2Leads = "n2 SYNC_MASTER /data/store-0"
 	for name, c := range map[string]struct {
