@@ -45,3 +45,9 @@ type Location struct {
 	From    string // for people: where it was found, or would be fetched from
 	Bytes   int64  // about how much would be fetched; 0: unknown, or nothing
 }
+
+// Published is an optional ability of a Server: it can list the versions of its system.
+type Published interface {
+	// Versions returns the versions that could be fetched, in any order. It uses the network.
+	Versions(ctx context.Context) ([]string, error)
+}

@@ -1,0 +1,115 @@
+package experiment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/assay-project/assay/harness/target"
+)
+
+// mostVersions is how many versions a range may have.
+const mostVersions = 1000
+
+// Fetch makes the program of a target, NAME or NAME@VERSION, ready to run. It writes what takes
+// long to progress. A target without a program needs nothing.
+func (c Catalog) Fetch(ctx context.Context, name string, progress io.Writer) error {
+	name, version, _ := strings.Cut(name, "@")
+	t, err := c.target(name)
+	if err != nil || t.Server == nil {
+		return err
+	}
+	_, err = t.Server.Fetch(ctx, target.Wanted{Version: version}, progress)
+	return err
+}
+
+// Versions returns the versions of a target's system that a text names, the oldest first and
+// without a v. The text is a range with both its ends, such as v2.10.18..v2.10.25, or a list with
+// commas. A range has no pre-releases. It is counted if its ends differ in the last number only,
+// and else asked of the system's publisher.
+func (c Catalog) Versions(ctx context.Context, name, text string) ([]string, error) {
+	t, err := c.target(name)
+	if err != nil {
+		return nil, err
+	}
+	if t.Server == nil {
+		return nil, fmt.Errorf("target %s has no versions: compare two builds with the command fixed", name)
+	}
+	first, last, isRange := strings.Cut(text, "..")
+	if !isRange {
+		return versionList(text)
+	}
+	from, to := release(first), release(last)
+	switch {
+	case from == nil || to == nil:
+		return nil, fmt.Errorf("invalid range %q (want two versions of three numbers, such as 2.10.18..2.10.25)", text)
+	case slices.Compare(from, to) >= 0:
+		return nil, fmt.Errorf("range %q: name the older version first", text)
+	}
+	all := [][]int{from, to}
+	if slices.Equal(from[:2], to[:2]) {
+		if to[2]-from[2] >= mostVersions {
+			return nil, fmt.Errorf("range %q has more than %d versions", text, mostVersions)
+		}
+		for patch := from[2] + 1; patch < to[2]; patch++ {
+			all = append(all, []int{from[0], from[1], patch})
+		}
+		return between(all, from, to), nil
+	}
+	published, err := []string(nil), errors.ErrUnsupported
+	if p, ok := t.Server.(target.Published); ok {
+		published, err = p.Versions(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot list the versions of %s: name them with commas, such as %s,...,%s (%w)", name, first, last, err)
+	}
+	for _, version := range published {
+		all = append(all, release(version))
+	}
+	return between(all, from, to), nil
+}
+
+func versionList(text string) (list []string, err error) {
+	for version := range strings.SplitSeq(text, ",") {
+		version = strings.TrimPrefix(strings.TrimSpace(version), "v")
+		if err := target.CheckVersion(version); err != nil {
+			return nil, err
+		}
+		if slices.Contains(list, version) {
+			return nil, fmt.Errorf("version %s is named twice", version)
+		}
+		list = append(list, version)
+	}
+	if len(list) < 2 {
+		return nil, fmt.Errorf("%q is one version (want a range such as 2.10.18..2.10.25, or a list with commas)", text)
+	}
+	return list, nil
+}
+
+// release returns the three numbers of a version; nil: it is something else.
+func release(version string) (numbers []int) {
+	parts := strings.Split(strings.TrimPrefix(version, "v"), ".")
+	for _, part := range parts {
+		n, err := strconv.ParseUint(part, 10, 31)
+		if err != nil || len(parts) != 3 {
+			return nil
+		}
+		numbers = append(numbers, int(n))
+	}
+	return numbers
+}
+
+// between returns the releases from one to another, in order and each once.
+func between(all [][]int, from, to []int) (versions []string) {
+	slices.SortFunc(all, slices.Compare)
+	for _, v := range all {
+		if slices.Compare(v, from) >= 0 && slices.Compare(v, to) <= 0 {
+			versions = append(versions, fmt.Sprintf("%d.%d.%d", v[0], v[1], v[2]))
+		}
+	}
+	return slices.Compact(versions)
+}

@@ -1,0 +1,66 @@
+package server
+
+import (
+	"context"
+	"encoding/xml"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/assay-project/assay/harness/target"
+)
+
+var (
+	_ target.Published = Module{}
+	_ target.Published = Maven{}
+)
+
+// Versions implements target.Published. Package has to be the root of its module.
+func (m Module) Versions(ctx context.Context) ([]string, error) {
+	cmd := tool(ctx, os.TempDir(), "go", "list", "-m", "-versions", m.Package)
+	cmd.Env = append(os.Environ(), "GOFLAGS=", "GOWORK=off")
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list -m -versions %s: %w", m.Package, err)
+	}
+	return strings.Fields(strings.TrimPrefix(string(out), m.Package)), nil
+}
+
+// Versions implements target.Published. mvn has no command that lists versions. But to find the
+// newest one, it saves the list of each repository in its local one.
+func (m Maven) Versions(ctx context.Context) ([]string, error) {
+	group, rest, _ := strings.Cut(m.Artifacts(m.Default)[0], ":")
+	name, _, _ := strings.Cut(rest, ":")
+	newest := "-Dartifact=" + group + ":" + name + ":RELEASE:pom"
+	// With -X, mvn says where its local repository is. The newest version itself is not needed.
+	out, err := tool(ctx, os.TempDir(), "mvn", "-X", "-B", "-U", "dependency:get", "-Dtransitive=false", newest).Output()
+	local := regexp.MustCompile(`Using local repository at ([^\r\n]+)`).FindSubmatch(out)
+	if local == nil {
+		return nil, fmt.Errorf("mvn does not name its local repository (%w)", err)
+	}
+	return listed(filepath.Join(string(local[1]), strings.ReplaceAll(group, ".", "/"), name))
+}
+
+// listed reads the versions of an artifact from its directory in Maven's local repository.
+func listed(dir string) (versions []string, err error) {
+	files, _ := filepath.Glob(filepath.Join(dir, "maven-metadata-*.xml")) // the pattern is valid
+	for _, file := range files {
+		var list struct {
+			Versions []string `xml:"versioning>versions>version"`
+		}
+		text, err := os.ReadFile(file)
+		if err == nil {
+			err = xml.Unmarshal(text, &list)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+		versions = append(versions, list.Versions...)
+	}
+	if len(versions) == 0 {
+		return nil, fmt.Errorf("mvn left no list of versions in %s", dir)
+	}
+	return versions, nil
+}
