@@ -108,9 +108,9 @@ func (t *test) run(ctx context.Context, b *builder) error {
 		t.Progress(fmt.Sprintf("bad side: %d of %d failures in %d runs", len(t.trial.Bad.Failed), t.trial.Failures, t.trial.Bad.Runs))
 	}
 	show()
-	err = t.runSide(ctx, &sides[0], bad, t.trial.BadSeed, func(o Outcome) bool {
+	err = runSide(ctx, queue{t.Jobs, sides[0].run}, bad, t.trial.BadSeed, func(r *ran) bool {
 		defer show()
-		return t.trial.AddBad(o)
+		return t.trial.AddBad(r.outcome)
 	})
 	if err != nil {
 		return err
@@ -125,9 +125,9 @@ func (t *test) run(ctx context.Context, b *builder) error {
 		t.Progress(fmt.Sprintf("good side: %d of %d runs", t.trial.Good.Runs, t.trial.Needed+len(t.trial.Bad.Failed)))
 	}
 	show()
-	err = t.runSide(ctx, &sides[1], good, t.trial.GoodSeed, func(o Outcome) bool {
+	err = runSide(ctx, queue{t.Jobs, sides[1].run}, good, t.trial.GoodSeed, func(r *ran) bool {
 		defer show()
-		return t.trial.AddGood(o)
+		return t.trial.AddGood(r.outcome)
 	})
 	if err != nil {
 		return err
@@ -154,17 +154,4 @@ func (t *test) sides(ctx context.Context, b *builder) (sides [2]side, err error)
 	}
 	t.result.Bad.Commit, t.result.Good.Commit = sides[0].commit, sides[1].commit
 	return sides, nil
-}
-
-// runSide makes the runs of one side. Those are kept in which a contract was broken or the failure
-// showed.
-func (t *test) runSide(ctx context.Context, s *side, to *Side, seed func(int) (uint64, bool), add func(Outcome) bool) error {
-	var left error
-	err := queue{t.Jobs, s.run}.all(ctx, seed, func(r *ran) bool {
-		if !to.add(r) {
-			left = errors.Join(left, r.remove())
-		}
-		return add(r.outcome)
-	})
-	return errors.Join(err, left)
 }

@@ -65,9 +65,13 @@ type Shown struct {
 	Runs      int           `json:"runs"`
 }
 
+func newSide(ref string) Side { return Side{Ref: ref, Failures: []Failing{}, Anomalies: []Shown{}} }
+
+// Telling returns how many runs say something.
+func (s *Side) Telling() int { return s.Runs - s.Silent }
+
 func newResult(o *Options) *Result {
-	side := func(ref string) Side { return Side{Ref: ref, Failures: []Failing{}, Anomalies: []Shown{}} }
-	return &Result{Confidence: o.Confidence, Failure: o.Failure.String(), Seed: o.Seed, Bad: side(o.Bad), Good: side(o.Good)}
+	return &Result{Confidence: o.Confidence, Failure: o.Failure.String(), Seed: o.Seed, Bad: newSide(o.Bad), Good: newSide(o.Good)}
 }
 
 // FailedResult returns the result of a test that could not be made.
@@ -111,7 +115,7 @@ func (s *Side) String() string {
 	if s.Commit != "" && s.Commit != s.Ref {
 		name += " (" + s.Commit + ")"
 	}
-	text := fmt.Sprintf("%s: failed in %s", name, experiment.Share(s.Failed, s.Runs-s.Silent))
+	text := fmt.Sprintf("%s: failed in %s", name, experiment.Share(s.Failed, s.Telling()))
 	if s.Silent > 0 {
 		text += fmt.Sprintf("; %d more say nothing, such as %s", s.Silent, s.SilentWhy)
 	}

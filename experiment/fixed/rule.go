@@ -33,10 +33,14 @@ func RuleFor(confidence float64) (Rule, error) {
 	if !(confidence >= LeastConfidence && confidence <= MostConfidence) { // NaN is neither
 		return Rule{}, fmt.Errorf("--confidence %v (want %v to %v, such as 0.99)", confidence, LeastConfidence, MostConfidence)
 	}
-	e := 1 - confidence
+	return ruleWith(1 - confidence), nil
+}
+
+// ruleWith returns the rule that takes the fewest runs, and errs with the chance e.
+func ruleWith(e float64) Rule {
 	// With r failures, both sides together take r * e^(-1/r) / rate runs, which is least at r =
 	// ln(1/e).
-	return Rule{Error: e, Failures: max(1, int(math.Round(math.Log(1/e))))}, nil
+	return Rule{Error: e, Failures: max(1, int(math.Round(math.Log(1/e))))}
 }
 
 // CleanRuns returns how many runs without a failure the good side needs, if the bad side took bad

@@ -26,15 +26,17 @@ type Failure struct {
 	Permitted bool // anomalies of Classes count even if the contract permits them
 }
 
+// Counts reports whether anomalies are of the classes that count.
+func (f *Failure) Counts(a judge.AnomalySummary) bool {
+	return slices.Contains(f.Classes, a.Class) && (f.Permitted || !a.Permitted)
+}
+
 // of says what a run says about the failure.
 func (f *Failure) of(s *judge.Summary) Outcome {
-	counts := func(a judge.AnomalySummary) bool {
-		return slices.Contains(f.Classes, a.Class) && (f.Permitted || !a.Permitted)
-	}
 	switch {
 	case s.Exit == judge.ExitError:
 		return Nothing // what was found before can no longer be relied on
-	case len(f.Classes) == 0 && s.Exit == judge.ExitInvalid, slices.ContainsFunc(s.Anomalies, counts):
+	case len(f.Classes) == 0 && s.Exit == judge.ExitInvalid, slices.ContainsFunc(s.Anomalies, f.Counts):
 		return Failed
 	case s.Exit == judge.ExitUnknown, s.Ops.OK == 0, slices.ContainsFunc(s.Anomalies, stalls):
 		return Nothing // a cluster that does not work cannot show the failure
