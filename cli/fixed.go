@@ -72,21 +72,37 @@ fixed.`,
 	return cmd
 }
 
-// finish completes what the flags say.
-func (f *fixedFlags) finish(cmd *cobra.Command, args []string) (err error) {
+// refuseAfterDash refuses flags of `assay run` that a command sets for each of its runs.
+func refuseAfterDash(cmd *cobra.Command, args []string, more ...string) error {
 	for _, arg := range args {
 		name, _, _ := strings.Cut(strings.TrimPrefix(arg, "--"), "=")
-		if strings.HasPrefix(arg, "--") && slices.Contains([]string{"seed", "seeds", "jobs", "json", "keep", "progress"}, name) {
+		if strings.HasPrefix(arg, "--") && slices.Contains(append(more, "seed", "seeds", "jobs", "json", "keep", "progress"), name) {
 			return fmt.Errorf("--%s after --: %s sets it for each run, so leave it out or put it before --", name, cmd.CommandPath())
 		}
 	}
-	f.Flags, f.Package = args, program.Source()
-	for _, class := range f.classes {
+	return nil
+}
+
+// parseClasses reads --class.
+func parseClasses(words []string) (classes []checker.Class, err error) {
+	for _, class := range words {
 		class = strings.TrimSpace(class)
-		if f.Package == program.Assay && !slices.Contains(checker.Classes(), class) { // other programs may have their own
-			return fmt.Errorf("--class: unknown class %q (want %s)", class, harness.OneOf(checker.Classes()))
+		if program.Source() == program.Assay && !slices.Contains(checker.Classes(), class) { // other programs may have their own
+			return nil, fmt.Errorf("--class: unknown class %q (want %s)", class, harness.OneOf(checker.Classes()))
 		}
-		f.Failure.Classes = append(f.Failure.Classes, checker.Class(class))
+		classes = append(classes, checker.Class(class))
+	}
+	return classes, nil
+}
+
+// finish completes what the flags say.
+func (f *fixedFlags) finish(cmd *cobra.Command, args []string) (err error) {
+	if err := refuseAfterDash(cmd, args); err != nil {
+		return err
+	}
+	f.Flags, f.Package = args, program.Source()
+	if f.Failure.Classes, err = parseClasses(f.classes); err != nil {
+		return err
 	}
 	if !cmd.Flags().Changed("seed") {
 		f.Seed, err = experiment.DrawSeed()

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/experiment/fixed"
 	"github.com/assay-project/assay/harness/target"
 )
@@ -49,6 +50,10 @@ func (a *app) printError(args []string, message string) error {
 		return a.printJSON(failedComparison(&s))
 	case args[command] == "fixed":
 		return a.printJSON(fixed.FailedResult(&fixed.Options{Seed: s.Seed}, message))
+	case args[command] == "bisect":
+		return a.printJSON(fixed.Found{Exit: judge.ExitError, Error: message, Versions: []fixed.Side{}, Skipped: []string{}})
+	case args[command] == "findings":
+		return a.printJSON(findingsResult{Exit: judge.ExitError, Error: message, Findings: []*findings.Result{}})
 	case args[command] == "shrink":
 		return a.printJSON(shrinkResult{Summary: s})
 	case args[command] == "check":

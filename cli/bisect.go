@@ -1,0 +1,145 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/findings"
+	"github.com/assay-project/assay/experiment/fixed"
+)
+
+// bisectFlags are the flags of `assay bisect`.
+type bisectFlags struct {
+	findings.Options
+	search          fixed.Search
+	target, finding string
+	classes         []string
+	permitted       bool
+	json, progress  bool
+}
+
+func (f *bisectFlags) bind(cmd *cobra.Command, store string) {
+	fl := cmd.Flags()
+	fl.SortFlags = false
+	fl.StringVar(&f.target, "target", "", "system whose versions are tried; see assay list targets")
+	fl.StringVar(&f.finding, "finding", "", "take the system, the experiment and the classes from the bad side of this finding")
+	fl.Float64Var(&f.search.Confidence, "confidence", 0.99, "confidence that the answer needs, below 1")
+	fl.StringSliceVar(&f.classes, "class", nil, "classes of anomalies that count as the failure (default: all that a contract excludes)")
+	fl.BoolVar(&f.permitted, "permitted", false, "with --class: count anomalies that the contract permits, too")
+	fl.Uint64Var(&f.Seed, "seed", 0, "first seed (default: a random one, printed first)")
+	fl.IntVar(&f.Jobs, "jobs", 1, "runs at the same time")
+	fl.IntVar(&f.search.MaxRuns, "max-runs", 200, "limit of runs for telling one version from a bad one")
+	fl.StringVar(&f.Store, "store", store, "directory for runs")
+	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
+	fl.BoolVar(&f.progress, "progress", false, "show progress on standard error even if it is not a terminal")
+}
+
+func (a *app) bisectCommand() *cobra.Command {
+	var f bisectFlags
+	cmd := &cobra.Command{
+		Use:   "bisect --target NAME OLD..NEW [flags] -- FLAGS OF RUN",
+		Short: "Find the version of a system that mends a failure, or brings it",
+		Long: `Find which end of a range of versions fails, and how often. Then halve the range. One failure makes a
+version bad. A good one needs as many clean runs as for the command fixed.
+
+The versions are a range with both its ends, or a list with commas, the oldest first. One that cannot be
+fetched or run is left out. The answer assumes one change, and equal rates of all bad versions.
+
+Exit codes: 0 found; 1 error; 2 unknown, for example because neither end failed; 3 both ends fail.`,
+		Example: `  assay bisect --target nats v2.10.18..v2.10.25 -- --nemesis kill:all --time 5s --interval 4s
+  assay bisect --finding nats-6888 --jobs 3 2.10.20..2.11.0`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if dash := cmd.ArgsLenAtDash(); dash >= 0 {
+				args = args[:dash]
+			}
+			return exactArgs(1, "one range of versions, such as 2.10.18..2.10.25, and the flags of the experiment after --")(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			series, err := f.experiment(cmd, args[1:])
+			if err != nil {
+				return err
+			}
+			if f.search.Versions, err = a.catalog.Versions(cmd.Context(), f.target, args[0]); err != nil {
+				return err
+			}
+			return a.bisect(cmd.Context(), &f, series)
+		},
+	}
+	f.bind(cmd, a.catalog.Default().Store)
+	return cmd
+}
+
+// experiment returns what runs with each version.
+func (f *bisectFlags) experiment(cmd *cobra.Command, flags []string) (s fixed.Series, err error) {
+	switch {
+	case (f.target == "") == (f.finding == ""):
+		return s, errors.New("give either --target NAME or --finding NAME")
+	case strings.Contains(f.target, "@"):
+		return s, fmt.Errorf("--target %s: leave out the version, which the range gives", f.target)
+	case f.permitted && len(f.classes) == 0:
+		return s, errors.New("--permitted needs --class, the classes that count although they are permitted")
+	}
+	if err := errors.Join(refuseAfterDash(cmd, flags, "target", "program"), completeSeries(cmd, &f.Options)); err != nil {
+		return s, err
+	}
+	s = fixed.Series{Program: f.Program, Flags: []string{"--store", f.Store}, Jobs: f.Jobs}
+	if f.finding != "" {
+		picked, err := reproduced([]string{f.finding})
+		if err != nil {
+			return s, err
+		}
+		if len(picked) > 1 {
+			return s, fmt.Errorf("--finding %s names %d findings (want one)", f.finding, len(picked))
+		}
+		if s, err = picked[0].Series(findings.SideBad, &f.Options); err != nil {
+			return s, err
+		}
+		f.target = picked[0].System()
+	}
+	s.Flags = append(s.Flags, flags...)
+	if len(f.classes) > 0 {
+		s.Failure.Permitted = f.permitted
+		s.Failure.Classes, err = parseClasses(f.classes)
+	}
+	return s, err
+}
+
+func (a *app) bisect(ctx context.Context, f *bisectFlags, series fixed.Series) error {
+	goOnUnread()
+	ctx, stop := a.interruptible(ctx, "stopping; the result so far will be printed")
+	defer stop()
+	progress := a.newProgress(&runFlags{progress: f.progress}, 1, "")
+	defer progress.stop()
+	f.search.Seed = f.Seed
+	f.search.Say = func(line string) {
+		progress.say("")
+		progress.beside(func() { fmt.Fprint(a.notes(f.json), indented(0, line)) })
+	}
+	f.search.Series = func(ctx context.Context, version string) (fixed.Series, error) {
+		s, target := series, f.target+"@"+version
+		s.Ref, s.Flags = version, slices.Concat(s.Flags, []string{"--target", target}) // the last --target counts
+		s.Ended = func(side *fixed.Side) {
+			progress.say(fmt.Sprintf("%s: %d failures in %d runs", version, side.Failed, side.Runs))
+		}
+		defer s.Ended(&fixed.Side{})
+		return s, a.fetcher(progress)(ctx, target)
+	}
+	f.search.Say(fmt.Sprintf("seed %d", f.Seed))
+	found, err := fixed.Bisect(ctx, f.search)
+	progress.stop()
+	if err != nil {
+		return err
+	}
+	return a.answer(f.json, found, found.Exit, func() error {
+		if found.Exit == judge.ExitValid {
+			return a.printf("%s (confidence %v, %d runs)\n", found.Why, found.Confidence, found.Runs)
+		}
+		return a.printf("%s", indented(0, fmt.Sprintf("not found in %d runs: %s", found.Runs, found.Why)))
+	})
+}

@@ -1,0 +1,289 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/findings"
+	"github.com/assay-project/assay/experiment/fixed"
+	"github.com/assay-project/assay/report"
+)
+
+// mostFindingSeeds keeps the statistics of two sides within what a float64 holds.
+const mostFindingSeeds = 500
+
+// findingsResult is the JSON object of `assay findings run`.
+type findingsResult struct {
+	Exit     int                `json:"exit"` // the worst of all
+	Error    string             `json:"error,omitempty"`
+	Seed     uint64             `json:"seed"`
+	Findings []*findings.Result `json:"findings"`
+}
+
+func (a *app) findingsCommand() *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "findings",
+		Short: "List bugs of real systems that assay shows, and run them again",
+		Long: `List bugs and risky settings of real systems. Each finding is an experiment that fails on a bad
+side, and does not on a mended one.`,
+		Example: `  assay findings
+  assay findings show nats-6888
+  assay findings run nats-6888`,
+		Args: exactArgs(0, "the command show or run, or nothing"),
+		RunE: func(*cobra.Command, []string) error {
+			all, err := findings.All()
+			if err != nil {
+				return err
+			}
+			return a.answer(asJSON, map[string]any{"findings": all}, 0, func() error { return a.printf("%s", a.findingsList(all)) })
+		},
+	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object on standard output")
+	cmd.AddCommand(a.findingsShowCommand(), a.findingsRunCommand())
+	return cmd
+}
+
+func (a *app) findingsList(all []findings.Finding) string {
+	var b strings.Builder
+	part := func(heading string, belongs func(f *findings.Finding) bool) {
+		for i := range all {
+			f := &all[i]
+			if !belongs(f) {
+				continue
+			}
+			b.WriteString(heading)
+			heading = ""
+			fmt.Fprintf(&b, "  %s\n", f.Name)
+			if f.Tried == "" {
+				b.WriteString(indented(6, fmt.Sprintf("%s (%s; not with %s)", f.Title, &f.Bad, &f.Fixed)))
+			} else {
+				b.WriteString(indented(6, f.Title))
+			}
+		}
+	}
+	part("Bugs\n", func(f *findings.Finding) bool { return f.Tried == "" && f.Kind == findings.KindBug })
+	part("\nSettings that lose\n", func(f *findings.Finding) bool { return f.Tried == "" && f.Kind == findings.KindSetting })
+	part("\nTried, and not reproduced\n", func(f *findings.Finding) bool { return f.Tried != "" })
+	fmt.Fprintf(&b, "\nRead one: %[1]s findings show NAME\nRun one:  %[1]s findings run NAME\n", a.program())
+	return b.String()
+}
+
+// indented wraps a text into lines of 80 columns that start with some spaces.
+func indented(spaces int, text string) string {
+	var b strings.Builder
+	for _, line := range report.Wrap(strings.TrimSpace(text), 80-spaces) {
+		b.WriteString(strings.Repeat(" ", spaces) + line + "\n")
+	}
+	return b.String()
+}
+
+// labelled is indented for a text with a label at its left. It is empty if the text is.
+func labelled(label, text string) string {
+	const width = 10
+	if strings.TrimSpace(text) == "" {
+		return ""
+	}
+	return fmt.Sprintf("  %-*s", width-2, label) + indented(width, text)[width:]
+}
+
+func (a *app) findingsShowCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:     "show NAME",
+		Short:   "Explain a finding; one that is new comes with a report for its maintainers",
+		Example: "  assay findings show nats-6888",
+		Args:    exactArgs(1, "the name of a finding"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			picked, err := findings.Pick(args)
+			for i := range picked {
+				err = cmp.Or(err, a.printf("%s", findingText(&picked[i])))
+			}
+			return err
+		},
+	}
+}
+
+func findingText(f *findings.Finding) string {
+	side := func(s *findings.Side) string {
+		text := strings.TrimSpace(s.Target + " " + s.Run)
+		if s.Label != "" && !strings.Contains(text, s.Label) {
+			text += " (" + s.Label + ")"
+		}
+		if shown, runs, ok := strings.Cut(s.Seen, "/"); ok {
+			text += fmt.Sprintf(": shown in %s of %s runs", shown, runs)
+		}
+		return text
+	}
+	text := indented(0, f.Name+": "+f.Title) + labelled("kind", f.Kind) + labelled("source", cmp.Or(f.Source, "found with assay")) +
+		labelled("bad", side(&f.Bad)) + labelled("fixed", side(&f.Fixed)) + labelled("flags", f.Run) +
+		labelled("shows", f.Classes()) + labelled("why", f.Why) + labelled("taught", f.Taught) + labelled("tried", f.Tried)
+	if f.Page != "" {
+		text += "\n" + f.Page
+	}
+	return text
+}
+
+// findingsFlags are the flags of `assay findings run`.
+type findingsFlags struct {
+	findings.Options
+	all, json, progress bool
+}
+
+func (a *app) findingsRunCommand() *cobra.Command {
+	var f findingsFlags
+	cmd := &cobra.Command{
+		Use:   "run NAME...",
+		Short: "Run both sides of findings",
+		Long: `Run the bad and the fixed side of each finding. NAME may be a pattern, or a .yaml file of your own.
+The systems are fetched once. Runs that show something are kept.
+
+A finding is as stated if its bad side shows it in at least 8 of 10 runs, and its fixed side in none.
+A run that proves nothing is replaced. A bad side gets three runs to show anything at all.
+
+Exit codes: 0 all are as stated; 1 error; 2 too few runs proved anything; 3 one is not as stated.`,
+		Example: `  assay findings run nats-6888
+  assay findings run 'etcd-*' --side bad --seeds 3
+  assay findings run --all --seeds 1 --json`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			picked, err := f.finish(cmd, args)
+			if err != nil {
+				return err
+			}
+			return a.runFindings(cmd.Context(), &f, picked)
+		},
+	}
+	fl := cmd.Flags()
+	fl.SortFlags = false
+	fl.BoolVar(&f.all, "all", false, "run every finding that was reproduced")
+	fl.StringVar(&f.Side, "side", "", "run only one side: bad or fixed")
+	fl.IntVar(&f.Seeds, "seeds", 10, "runs of each side")
+	fl.Uint64Var(&f.Seed, "seed", 0, "first seed (default: a random one, printed first)")
+	fl.IntVar(&f.Jobs, "jobs", 1, "runs at the same time")
+	fl.StringVar(&f.Store, "store", a.catalog.Default().Store, "directory for runs")
+	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
+	fl.BoolVar(&f.progress, "progress", false, "show progress on standard error even if it is not a terminal")
+	return cmd
+}
+
+func (f *findingsFlags) finish(cmd *cobra.Command, args []string) (picked []findings.Finding, err error) {
+	switch {
+	case f.all == (len(args) > 0):
+		return nil, fmt.Errorf("name findings, such as nats-6888, or else give --all (see %s)", cmd.Parent().CommandPath())
+	case !slices.Contains([]string{"", findings.SideBad, findings.SideFixed}, f.Side):
+		return nil, fmt.Errorf("unknown side %q (want bad or fixed)", f.Side)
+	case f.Seeds < 1 || f.Seeds > mostFindingSeeds:
+		return nil, fmt.Errorf("--seeds %d (want 1 to %d)", f.Seeds, mostFindingSeeds)
+	case f.all:
+		args = []string{"*"}
+	}
+	if err := completeSeries(cmd, &f.Options); err != nil {
+		return nil, err
+	}
+	return reproduced(args)
+}
+
+// completeSeries checks and completes what `findings run` and `bisect` have in common.
+func completeSeries(cmd *cobra.Command, o *findings.Options) (err error) {
+	switch {
+	case o.Jobs < 1:
+		return fmt.Errorf("--jobs %d (want at least 1)", o.Jobs)
+	case o.Store == "":
+		return errors.New("--store is empty: give a directory, such as runs")
+	case !cmd.Flags().Changed("seed"):
+		if o.Seed, err = experiment.DrawSeed(); err != nil {
+			return err
+		}
+	}
+	o.Program, err = os.Executable()
+	return err
+}
+
+// reproduced is findings.Pick for findings that can run.
+func reproduced(words []string) ([]findings.Finding, error) {
+	picked, err := findings.Pick(words)
+	for i := range picked {
+		if f := &picked[i]; f.Tried != "" {
+			return nil, fmt.Errorf("%s was not reproduced, so there is nothing to run: %s", f.Name, f.Tried)
+		}
+	}
+	return picked, err
+}
+
+// fetcher returns a function that makes a target ready, and shows beside a progress what it does.
+func (a *app) fetcher(p *progress) func(context.Context, string) error {
+	return func(ctx context.Context, target string) error {
+		p.say("")
+		p.beside(func() {})
+		return a.catalog.Fetch(ctx, target, a.stderr)
+	}
+}
+
+func (a *app) runFindings(ctx context.Context, f *findingsFlags, picked []findings.Finding) error {
+	goOnUnread()
+	ctx, stop := a.interruptible(ctx, "stopping; the result so far will be printed")
+	defer stop()
+	fmt.Fprintf(a.notes(f.json), "seed %d\n", f.Seed)
+	progress := a.newProgress(&runFlags{progress: f.progress}, 1, "")
+	defer progress.stop()
+	f.Progress, f.Fetch = progress.say, a.fetcher(progress)
+	res := findingsResult{Seed: f.Seed}
+	var unread error
+	stated := 0
+	for i := range picked {
+		r := picked[i].Measure(ctx, &f.Options)
+		res.Findings, res.Exit = append(res.Findings, r), judge.WorseExit(res.Exit, r.Exit)
+		if r.Exit == judge.ExitValid {
+			stated++
+		}
+		progress.say("")
+		if !f.json {
+			progress.beside(func() { unread = cmp.Or(unread, a.printf("\n%s", a.measuredText(&picked[i], r))) })
+		} else if r.Exit == judge.ExitError {
+			progress.beside(func() { a.complain(r.Name + ": " + r.Why) })
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	progress.stop()
+	return a.answer(f.json, res, res.Exit, func() error {
+		if len(picked) == 1 || unread != nil {
+			return unread
+		}
+		return a.printf("\n%d of %d findings are as stated (exit %d)\n", stated, len(picked), res.Exit)
+	})
+}
+
+// measuredText tells what the runs of a finding showed. The rates come last.
+func (a *app) measuredText(f *findings.Finding, r *findings.Result) string {
+	text := indented(0, f.Name+": "+f.Title) + labelled("source", f.Source)
+	label := "one run"
+	for _, line := range r.Story {
+		text, label = text+labelled(label, line), ""
+	}
+	if r.Bad != nil && r.Bad.Failed > 0 {
+		text += fmt.Sprintf("          %s show %s\n", a.program(), r.Bad.Failures[0].Run) + labelled("why", f.Why)
+	}
+	if r.Fixed != nil {
+		other := slices.DeleteFunc(slices.Clone(r.Fixed.Anomalies), func(s fixed.Shown) bool { return s.Permitted || slices.Contains(f.Shows, s.Class) })
+		for _, s := range other {
+			text += labelled("note", fmt.Sprintf("%s had another anomaly, %s, in %d of its runs", r.Fixed.Ref, s.Class, s.Runs))
+		}
+	}
+	for _, s := range []*fixed.Side{r.Bad, r.Fixed} {
+		if s != nil && s.Silent > 0 && r.Exit != judge.ExitUnknown {
+			text += labelled("note", fmt.Sprintf("%d more runs of %s proved nothing, such as %s", s.Silent, s.Ref, s.SilentWhy))
+		}
+	}
+	verdict := map[int]string{judge.ExitValid: "AS STATED", judge.ExitInvalid: "NOT AS STATED: ", judge.ExitUnknown: "UNKNOWN: ", judge.ExitError: "ERROR: "}
+	return text + indented(0, r.Rates(f.Symptom)) + indented(0, verdict[r.Exit]+r.Why)
+}

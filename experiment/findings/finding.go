@@ -1,0 +1,221 @@
+// Package findings has bugs and risky settings of real systems, each as an experiment that shows it
+// on a bad side and does not on a mended one. The files are in known/.
+//
+// The package decides nothing about a single run. It counts runs, with package fixed.
+package findings
+
+import (
+	"bytes"
+	"cmp"
+	"embed"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/harness"
+)
+
+//go:embed known
+var known embed.FS
+
+// The kinds of findings.
+const (
+	KindBug     = "bug"     // the system breaks its promise
+	KindSetting = "setting" // it loses what its documentation says that it may
+)
+
+// mostBytes is the limit of a finding's file.
+const mostBytes = 64 << 10
+
+// Finding is one file. Its name is that of the file.
+type Finding struct {
+	Name   string `json:"name" yaml:"-"`
+	Title  string `json:"title"`
+	Kind   string `json:"kind"`
+	Source string `json:"source,omitempty"` // where it is published; "": it was found with assay
+	// Run has flags of `assay run` for both sides, split at spaces. Plan is their --plan.
+	Run  string    `json:"run,omitempty"`
+	Plan yaml.Node `json:"-"`
+	// A run shows the finding if it has an anomaly of a class in Shows. For a bug, the contract has to
+	// exclude that anomaly, unless Permitted is set: the promise may be weaker than the makers' intent.
+	Shows     []checker.Class `json:"shows,omitempty"`
+	Permitted bool            `json:"permitted,omitempty"`
+	Symptom   string          `json:"symptom,omitempty"` // in a few words, such as "stream gone"
+	Bad       Side            `json:"bad"`
+	// Fixed is the mended version. Where there is none, it is the nearest experiment that avoids the
+	// finding.
+	Fixed  Side   `json:"fixed,omitzero"`
+	Why    string `json:"why,omitempty"`
+	Taught string `json:"taught,omitempty"`
+	// Tried is set if the finding could not be reproduced, and says what was tried.
+	Tried string `json:"tried,omitempty"`
+	// Page is a report for the system's maintainers, in Markdown: the file NAME.md. "": none.
+	Page string `json:"page,omitempty" yaml:"-"`
+}
+
+// Side is what one side of a finding adds to the experiment.
+type Side struct {
+	Target string    `json:"target"`          // NAME or NAME@VERSION
+	Label  string    `json:"label,omitempty"` // what people read instead of the version
+	Run    string    `json:"run,omitempty"`   // more flags
+	Plan   yaml.Node `json:"-"`               // instead of the finding's
+	Seen   string    `json:"seen,omitempty"`  // by whoever wrote the file: shown/runs
+}
+
+// String returns the label, or else the version, or else the system.
+func (s *Side) String() string {
+	name, version, _ := strings.Cut(s.Target, "@")
+	return cmp.Or(s.Label, version, name)
+}
+
+// System returns the name of the target that has the finding.
+func (f *Finding) System() string {
+	name, _, _ := strings.Cut(f.Bad.Target, "@")
+	return name
+}
+
+// Classes returns Shows as a list with commas.
+func (f *Finding) Classes() string {
+	names := make([]string, len(f.Shows))
+	for i, class := range f.Shows {
+		names[i] = string(class)
+	}
+	return strings.Join(names, ", ")
+}
+
+// All returns the findings that come with assay, by their names. It includes those that could not
+// be reproduced.
+func All() ([]Finding, error) {
+	entries, err := known.ReadDir("known")
+	if err != nil {
+		return nil, err
+	}
+	var all []Finding
+	for _, e := range entries {
+		name, ok := strings.CutSuffix(e.Name(), ".yaml")
+		if !ok {
+			continue
+		}
+		text, err := known.ReadFile("known/" + e.Name())
+		if err != nil {
+			return nil, err
+		}
+		f, err := parse(name, text)
+		if err != nil {
+			return nil, fmt.Errorf("finding %s: %w", name, err)
+		}
+		page, _ := known.ReadFile("known/" + name + ".md") // most have none
+		f.Page = string(page)
+		all = append(all, f)
+	}
+	return all, nil
+}
+
+// Pick returns the findings that words name, each once. A word is a name, a pattern such as nats-*,
+// or the path of a YAML file. A pattern leaves out what could not be reproduced.
+func Pick(words []string) (picked []Finding, err error) {
+	all, err := All()
+	if err != nil {
+		return nil, err
+	}
+	for _, word := range words {
+		found, err := named(all, word)
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range found {
+			if !slices.ContainsFunc(picked, func(p Finding) bool { return p.Name == f.Name }) {
+				picked = append(picked, f)
+			}
+		}
+	}
+	return picked, nil
+}
+
+func named(all []Finding, word string) (found []Finding, err error) {
+	if ext := filepath.Ext(word); ext == ".yaml" || ext == ".yml" {
+		f, err := read(word)
+		return []Finding{f}, err
+	}
+	word = strings.ToLower(word) // trackers write KAFKA-19012
+	var near []string
+	for _, f := range all {
+		if matches, _ := path.Match(word, f.Name); f.Name == word || matches && f.Tried == "" {
+			found = append(found, f)
+		}
+		if strings.HasPrefix(word, f.System()) && f.Tried == "" {
+			near = append(near, f.Name)
+		}
+	}
+	switch {
+	case len(found) > 0:
+		return found, nil
+	case len(near) > 0:
+		return nil, fmt.Errorf("unknown finding %q (want %s)", word, harness.OneOf(near))
+	}
+	return nil, fmt.Errorf("unknown finding %q (want a name that assay findings lists, a pattern such as 'nats-*', or a .yaml file)", word)
+}
+
+func read(file string) (Finding, error) {
+	in, err := os.Open(file)
+	if err != nil {
+		return Finding{}, err
+	}
+	defer in.Close()
+	text, err := io.ReadAll(io.LimitReader(in, mostBytes+1))
+	if err != nil {
+		return Finding{}, err
+	}
+	if len(text) > mostBytes {
+		return Finding{}, fmt.Errorf("%s has more than %d KiB, so it is no finding", file, mostBytes>>10)
+	}
+	f, err := parse(strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)), text)
+	if err != nil {
+		return f, fmt.Errorf("%s: %w", file, err)
+	}
+	return f, nil
+}
+
+func parse(name string, text []byte) (f Finding, err error) {
+	in := yaml.NewDecoder(bytes.NewReader(text))
+	in.KnownFields(true)
+	if err := in.Decode(&f); err != nil && !errors.Is(err, io.EOF) {
+		unknown := regexp.MustCompile(`field (\S+) not found in type \S+`)
+		return f, errors.New(unknown.ReplaceAllString(err.Error(), `unknown key "$1"`))
+	}
+	f.Name = name
+	return f, f.check()
+}
+
+func (f *Finding) check() error {
+	needed := [][2]string{{"title", f.Title}, {"kind", f.Kind}, {"bad.target", f.Bad.Target}}
+	if f.Tried == "" {
+		needed = append(needed, [][2]string{{"fixed.target", f.Fixed.Target}, {"shows", f.Classes()}, {"symptom", f.Symptom}}...)
+	}
+	for _, key := range needed {
+		if key[1] == "" {
+			return fmt.Errorf("%s is missing", key[0])
+		}
+	}
+	if f.Kind != KindBug && f.Kind != KindSetting {
+		return fmt.Errorf("unknown kind %q (want %s or %s)", f.Kind, KindBug, KindSetting)
+	}
+	for _, class := range f.Shows {
+		if !slices.Contains(checker.Classes(), string(class)) {
+			return fmt.Errorf("shows: unknown class %q (want %s)", class, harness.OneOf(checker.Classes()))
+		}
+	}
+	if f.Tried == "" && f.Bad.String() == f.Fixed.String() {
+		return fmt.Errorf("both sides are called %s: give each a label", &f.Bad)
+	}
+	return nil
+}

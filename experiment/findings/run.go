@@ -1,0 +1,214 @@
+package findings
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/fixed"
+)
+
+// The sides of a finding.
+const (
+	SideBad   = "bad"
+	SideFixed = "fixed"
+)
+
+// patience is how many runs a bad side gets to show the finding at all. It shows in 8 of 10, so
+// one run would often miss it.
+const patience = 3
+
+// Options say how findings are run.
+type Options struct {
+	Program string // the executable of assay
+	Side    string // SideBad or SideFixed; "": both
+	Seed    uint64 // the first one
+	Seeds   int    // runs of each side
+	Jobs    int    // runs at a time
+	Store   string // directory for the plans, and for the runs that show something
+	// Fetch makes the program of a target ready, so that the user sees what takes so long.
+	Fetch func(ctx context.Context, target string) error
+	// Progress gets the progress as a text.
+	Progress func(text string)
+}
+
+// Result is what the runs of a finding showed.
+type Result struct {
+	Name string `json:"name"`
+	// Exit is judge.ExitValid if the sides that ran are as stated: the bad one shows the finding in
+	// at least 8 of 10 runs, and the fixed one in none. Otherwise it is ExitInvalid, ExitUnknown or
+	// ExitError, and Why says why.
+	Exit  int         `json:"exit"`
+	Why   string      `json:"why,omitempty"`
+	Bad   *fixed.Side `json:"bad,omitempty"`
+	Fixed *fixed.Side `json:"fixed,omitempty"`
+	// Chance is that of such a difference between two sides that fail equally often; 0: one side ran.
+	Chance float64 `json:"chance,omitempty"`
+	// Story tells of the first run that showed the finding, a line for each step.
+	Story  []string `json:"story"`
+	WallMS int64    `json:"wall_ms"`
+}
+
+// Series returns the experiment of a side. It writes the plan into the store, where the command that
+// repeats a run finds it later.
+func (f *Finding) Series(side string, o *Options) (fixed.Series, error) {
+	s := &f.Bad
+	if side == SideFixed {
+		s = &f.Fixed
+	}
+	flags := slices.Concat([]string{"--target", s.Target, "--store", o.Store}, strings.Fields(f.Run), strings.Fields(s.Run))
+	plan := &s.Plan
+	if plan.IsZero() {
+		plan = &f.Plan
+	}
+	if !plan.IsZero() {
+		file := filepath.Join(o.Store, "plans", f.Name+"-"+side+".yaml")
+		if err := writePlan(file, plan); err != nil {
+			return fixed.Series{}, fmt.Errorf("the plan of %s: %w", f.Name, err)
+		}
+		flags = append(flags, "--plan", file)
+	}
+	failure := fixed.Failure{Classes: f.Shows, Permitted: f.Permitted || f.Kind == KindSetting}
+	return fixed.Series{Ref: s.String(), Program: o.Program, Flags: flags, Failure: failure, Jobs: o.Jobs}, nil
+}
+
+func writePlan(file string, plan *yaml.Node) error {
+	text, err := yaml.Marshal(plan)
+	if err != nil {
+		return err
+	}
+	if old, err := os.ReadFile(file); err == nil && slices.Equal(old, text) {
+		return nil // another process may be reading it
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(file, text, 0o644)
+}
+
+// Measure runs the sides of a finding. When ctx ends, the result is what was found by then.
+func (f *Finding) Measure(ctx context.Context, o *Options) *Result {
+	start := time.Now()
+	r := &Result{Name: f.Name, Story: []string{}}
+	var err error
+	if o.Side != SideFixed {
+		r.Bad, err = f.measure(ctx, SideBad, o, r)
+	}
+	if o.Side != SideBad && err == nil {
+		r.Fixed, err = f.measure(ctx, SideFixed, o, r)
+	}
+	if r.Bad != nil && r.Fixed != nil {
+		r.Chance = fixed.Chance(r.Bad, r.Fixed)
+	}
+	switch {
+	case ctx.Err() != nil:
+		r.Exit, r.Why = judge.ExitUnknown, "interrupted"
+	case err != nil:
+		r.Exit, r.Why = judge.ExitError, judge.OneLine(err)
+	default:
+		r.Exit, r.Why = r.verdict(o.Seeds)
+	}
+	r.WallMS = time.Since(start).Milliseconds()
+	return r
+}
+
+func (f *Finding) measure(ctx context.Context, side string, o *Options, r *Result) (*fixed.Side, error) {
+	series, err := f.Series(side, o)
+	if err != nil {
+		return nil, err
+	}
+	target, tries := f.Fixed.Target, 0
+	if side == SideBad {
+		target, tries = f.Bad.Target, patience
+	}
+	if err := o.Fetch(ctx, target); err != nil {
+		return nil, err
+	}
+	series.Ended = func(s *fixed.Side) {
+		o.Progress(fmt.Sprintf("%s, %s: %d of %d runs, %d show it", f.Name, series.Ref, s.Telling(), o.Seeds, s.Failed))
+	}
+	series.Ended(&fixed.Side{})
+	runs, first, err := series.Measure(ctx, o.Seed, o.Seeds, tries)
+	if err != nil {
+		return nil, err
+	}
+	if first != nil && len(r.Story) == 0 {
+		r.Story = story(first, &series.Failure)
+	}
+	return &runs, nil
+}
+
+// verdict says whether the sides are as stated.
+func (r *Result) verdict(seeds int) (exit int, why string) {
+	if r.Fixed != nil && r.Fixed.Failed > 0 {
+		return judge.ExitInvalid, fmt.Sprintf("%s shows it too, in %s", r.Fixed.Ref, r.Fixed.Failures[0].Run)
+	}
+	for _, s := range []*fixed.Side{r.Bad, r.Fixed} {
+		if s != nil && s.Telling() < seeds {
+			return judge.ExitUnknown, fmt.Sprintf("%d runs of %s say nothing, such as %s", s.Silent, s.Ref, s.SilentWhy)
+		}
+	}
+	if least := max(1, seeds*8/10); r.Bad != nil && r.Bad.Failed < least {
+		return judge.ExitInvalid, fmt.Sprintf("%s should show it in at least %d of %d runs", r.Bad.Ref, least, r.Bad.Telling())
+	}
+	return judge.ExitValid, ""
+}
+
+// story tells what struck in a run, and what its first anomaly of the finding was.
+func story(s *judge.Summary, of *fixed.Failure) (lines []string) {
+	const mostFaults = 6
+	for i, fault := range s.Faults {
+		if i == mostFaults {
+			lines = append(lines, fmt.Sprintf("and %d more faults", len(s.Faults)-i))
+			break
+		}
+		lines = append(lines, strings.TrimSpace(fmt.Sprintf("at %.1f s: %s %s", float64(fault.AtMS)/1000, fault.Name, strings.Join(fault.Nodes, ", "))))
+	}
+	if i := slices.IndexFunc(s.Anomalies, of.Counts); i >= 0 {
+		a := &s.Anomalies[i]
+		lines = append(lines, fmt.Sprintf("%d %s: %s", a.Count, a.Class, a.Explanation))
+	}
+	return lines
+}
+
+// Rates returns how often each side showed the finding, such as "2.10.20: stream gone in 9 of 10;
+// 2.10.23: 0 of 10 (1 in 17,000 by chance)".
+func (r *Result) Rates(symptom string) string {
+	var sides []string
+	for _, s := range []*fixed.Side{r.Bad, r.Fixed} {
+		if s == nil {
+			continue
+		}
+		what := ""
+		if len(sides) == 0 {
+			what = symptom + " in "
+		}
+		sides = append(sides, fmt.Sprintf("%s: %s%d of %d", s.Ref, what, s.Failed, s.Telling()))
+	}
+	text := strings.Join(sides, "; ")
+	if r.Chance > 0 && r.Chance <= 0.5 {
+		text += " (1 in " + rounded(1/r.Chance) + " by chance)"
+	}
+	return text
+}
+
+// rounded writes a number from 1 upwards with two digits that count, and with commas.
+func rounded(x float64) string {
+	unit := math.Pow(10, max(0, math.Floor(math.Log10(x))-1))
+	if x >= 1e12 {
+		return fmt.Sprintf("%.1e", x)
+	}
+	digits := fmt.Sprintf("%.0f", math.Round(x/unit)*unit)
+	for i := len(digits) - 3; i > 0; i -= 3 {
+		digits = digits[:i] + "," + digits[i:]
+	}
+	return digits
+}
