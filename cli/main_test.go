@@ -184,6 +184,17 @@ var badInputs = []struct{ args, want string }{
 	{"bench failover --mode master-slave", "want dledger or isr"},
 	{"bench broker --records 0", "--records 0"},
 	{"version extra", "no arguments"},
+	{"findings nats-6888", "takes the command show or run"},
+	{"findings run", "name findings"},
+	{"findings run kafka", "unknown finding"},
+	{"findings run nats-6888 --side good", "want bad or fixed"},
+	{"findings run nats-6888 --seeds 0", "want 1 to 500"},
+	{"findings run bad.yaml", `unknown key "nope"`},
+	{"bisect 1.0.0..1.0.1", "either --target NAME or --finding NAME"},
+	{"bisect --target reference", "one range of versions"},
+	{"bisect --target reference 1.0.0..1.0.1", "has no versions"},
+	{"bisect --target nats@1.0.0 1.0.0..1.0.1", "leave out the version"},
+	{"bisect --target nats 1.0.0..1.0.1 -- --seed 1", "--seed after --"},
 }
 
 // inBadPlace makes a working directory with the files that badInputs name.
@@ -292,7 +303,7 @@ func TestOneLine(t *testing.T) {
 }
 
 func TestHelpTeaches(t *testing.T) {
-	for _, args := range []string{"", "run", "compare", "fixed", "check", "show", "corpus add", "node", "admin promote", "list", "clean", "bench broker"} {
+	for _, args := range []string{"", "run", "compare", "fixed", "findings", "findings run", "bisect", "check", "show", "corpus add", "node", "admin promote", "list", "clean", "bench broker"} {
 		r := runCLI(t, append(strings.Fields(args), "--help")...)
 		require.Zero(t, r.code)
 		require.Empty(t, r.stderr)

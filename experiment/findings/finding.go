@@ -46,7 +46,7 @@ type Finding struct {
 	Run  string    `json:"run,omitempty"`
 	Plan yaml.Node `json:"-"`
 	// A run shows the finding if it has an anomaly of a class in Shows. For a bug, the contract has to
-	// exclude that anomaly, unless Permitted is set: the promise may be weaker than the makers' intent.
+	// exclude that anomaly, unless Permitted is set: a promise may say less than its makers intend.
 	Shows     []checker.Class `json:"shows,omitempty"`
 	Permitted bool            `json:"permitted,omitempty"`
 	Symptom   string          `json:"symptom,omitempty"` // in a few words, such as "stream gone"

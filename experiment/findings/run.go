@@ -81,6 +81,7 @@ func (f *Finding) Series(side string, o *Options) (fixed.Series, error) {
 }
 
 func writePlan(file string, plan *yaml.Node) error {
+	plan.Style = 0 // a file that starts with a brace is read as JSON
 	text, err := yaml.Marshal(plan)
 	if err != nil {
 		return err

@@ -148,9 +148,10 @@ func (s *search) side(of Series) *Side {
 	return &s.Found.Versions[at]
 }
 
-// runs makes runs of a series with seeds that are new. more says whether run i is needed.
-func (s *search) runs(ctx context.Context, of Series, more func(i int) bool, add func(Outcome) bool) error {
-	first := s.Search.Seed + uint64(s.Runs)
+// runs makes runs of a series, with the seeds after the first skip. more says whether run i is
+// needed.
+func (s *search) runs(ctx context.Context, of Series, skip int, more func(i int) bool, add func(Outcome) bool) error {
+	first := s.Search.Seed + uint64(skip)
 	seed := func(i int) (uint64, bool) { return first + uint64(i), more(i) }
 	err := of.run(ctx, s.side(of), seed, func(r *ran) bool {
 		s.Runs++
@@ -169,7 +170,7 @@ func (s *search) silent(of Series) error {
 func (s *search) badEnd(ctx context.Context, ends [2]Series) (int, error) {
 	var tallies [2]Tally
 	for end := 0; s.Runs < s.rule.BadRuns(s.MaxRuns); end = 1 - end {
-		err := s.runs(ctx, ends[end], func(i int) bool { return i == 0 }, func(o Outcome) bool {
+		err := s.runs(ctx, ends[end], tallies[end].Runs, func(i int) bool { return i == 0 }, func(o Outcome) bool {
 			tallies[end].add(0, o)
 			return false
 		})
@@ -189,7 +190,7 @@ func (s *search) measure(ctx context.Context, bad Series) error {
 	if err != nil {
 		return err
 	}
-	if err := s.runs(ctx, bad, func(i int) bool { _, ok := t.BadSeed(i); return ok }, t.AddBad); err != nil {
+	if err := s.runs(ctx, bad, s.Runs, func(i int) bool { _, ok := t.BadSeed(i); return ok }, t.AddBad); err != nil {
 		return err
 	}
 	s.needed = t.Needed
@@ -206,7 +207,7 @@ func (s *search) measure(ctx context.Context, bad Series) error {
 // probe runs a version until it fails, or has enough clean runs.
 func (s *search) probe(ctx context.Context, of Series) (Outcome, error) {
 	t := &Trial{Rule: s.rule, Needed: s.needed, most: s.MaxRuns}
-	err := s.runs(ctx, of, func(i int) bool { _, ok := t.GoodSeed(i); return ok }, t.AddGood)
+	err := s.runs(ctx, of, s.Runs, func(i int) bool { _, ok := t.GoodSeed(i); return ok }, t.AddGood)
 	switch {
 	case err != nil:
 		return Nothing, err

@@ -1,0 +1,131 @@
+//go:build unix
+
+package findings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+)
+
+// Each file says all that a reader needs, and was measured.
+func TestKnown(t *testing.T) {
+	all, err := All()
+	require.NoError(t, err)
+	for _, f := range all {
+		require.True(t, strings.HasPrefix(f.Name, f.System()+"-"), f.Name)
+		require.LessOrEqual(t, len(f.Title), 74, f.Name)
+		require.True(t, strings.HasPrefix(f.Source, "https://") || f.Page != "", "%s needs a source or a page", f.Name)
+		if f.Tried != "" {
+			continue
+		}
+		require.NotEmpty(t, f.Why, f.Name)
+		require.NotEmpty(t, f.Taught, f.Name)
+		var shown, runs int
+		_, err := fmt.Sscanf(f.Bad.Seen, "%d/%d", &shown, &runs)
+		require.NoError(t, err, f.Name)
+		require.GreaterOrEqual(t, 10*shown, 8*runs, f.Name)
+		require.Regexp(t, `^0/[1-9]`, f.Fixed.Seen, f.Name)
+	}
+}
+
+const mine = `title: Mine
+kind: bug
+run: --time 5s
+plan: {strikes: [{fault: kill, at: 1s}]}
+shows: [lost-write]
+symptom: loss
+bad: {target: sys@1.0.0}
+fixed: {target: sys@1.0.1, run: --set a=b}
+`
+
+func save(t *testing.T, text string) string {
+	file := filepath.Join(t.TempDir(), "mine.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o644))
+	return file
+}
+
+func TestPick(t *testing.T) {
+	picked, err := Pick([]string{"NATS-6888", "nats-68*", save(t, "\ufeff"+strings.ReplaceAll(mine, "\n", "\r\n"))})
+	require.NoError(t, err)
+	require.Len(t, picked, 2)
+	require.Equal(t, "mine", picked[1].Name)
+	for word, want := range map[string]string{
+		"nats-1":                `unknown finding "nats-1" (want nats-`,
+		"[":                     `unknown finding "["`,
+		"absent.yaml":           "no such file",
+		save(t, ""):             "title is missing",
+		save(t, mine+"show: a"): `line 9: unknown key "show"`,
+		save(t, mine+"\tx"):     "line 9",
+		save(t, strings.Repeat("#", mostBytes+1)):               "more than 64 KiB",
+		save(t, strings.Replace(mine, "bug", "flaw", 1)):        `unknown kind "flaw"`,
+		save(t, strings.Replace(mine, "lost-write", "lost", 1)): `unknown class "lost"`,
+		save(t, strings.Replace(mine, "1.0.1", "1.0.0", 1)):     "give each a label",
+	} {
+		_, err := Pick([]string{word})
+		require.ErrorContains(t, err, want)
+	}
+}
+
+// program answers as assay does. The version of the target says what its runs show.
+const program = `#!/bin/sh
+lost() { echo '{"run":"r","exit":'$1',"ops":{"ok":1},"faults":[{"name":"kill","nodes":["n1"],"at_ms":1200}],
+	"anomalies":[{"class":"lost-write","count":8,"permitted":'$2',"explanation":"gone"}]}'; exit; }
+case ${6#*@} in
+always) lost 3 false ;;
+most) [ $4 = 4 ] || lost 3 false ;;
+half) [ $(($4 % 2)) = 1 ] || lost 3 false ;;
+permitted) lost 4 true ;;
+idle) echo '{"exit":2,"unknown":["idle"]}'; exit ;;
+esac
+echo '{"ops":{"ok":1}}'
+`
+
+func TestMeasure(t *testing.T) {
+	dir := t.TempDir()
+	o := &Options{Program: filepath.Join(dir, "assay"), Seed: 1, Seeds: 10, Jobs: 2, Store: dir, Progress: func(string) {}}
+	require.NoError(t, os.WriteFile(o.Program, []byte(program), 0o755))
+	o.Fetch = func(_ context.Context, target string) error {
+		if target == "sys@absent" {
+			return errors.New("cannot fetch it")
+		}
+		return nil
+	}
+	f, err := parse("mine", []byte(mine))
+	require.NoError(t, err)
+	measure := func(bad, fixed string) *Result {
+		f.Bad.Target, f.Fixed.Target = "sys@"+bad, "sys@"+fixed
+		return f.Measure(t.Context(), o)
+	}
+	r := measure("most", "never")
+	require.Equal(t, judge.ExitValid, r.Exit, r.Why)
+	require.Equal(t, "most: loss in 9 of 10; never: 0 of 10 (1 in 17,000 by chance)", r.Rates(f.Symptom))
+	require.Equal(t, []string{"at 1.2 s: kill n1", "8 lost-write: gone"}, r.Story)
+	require.Equal(t, judge.ExitInvalid, measure("half", "never").Exit)
+	require.Equal(t, judge.ExitInvalid, measure("always", "half").Exit)
+	require.Equal(t, judge.ExitInvalid, measure("permitted", "never").Exit, "that is no bug")
+	require.Equal(t, judge.ExitUnknown, measure("always", "idle").Exit)
+	require.Equal(t, judge.ExitError, measure("always", "absent").Exit)
+	f.Kind = KindSetting
+	require.Equal(t, judge.ExitValid, measure("permitted", "never").Exit)
+	o.Side = SideFixed
+	require.Equal(t, "never: loss in 0 of 10", measure("absent", "never").Rates(f.Symptom))
+	o.Side, o.Seeds, o.Jobs = SideBad, 1, 1
+	require.Equal(t, "half: loss in 1 of 2", measure("half", "absent").Rates(f.Symptom))
+
+	series, err := f.Series(SideFixed, o)
+	require.NoError(t, err)
+	plan := filepath.Join(dir, "plans", "mine-fixed.yaml")
+	require.Equal(t, []string{"--target", "sys@absent", "--store", dir, "--time", "5s", "--set", "a=b", "--plan", plan}, series.Flags)
+	text, err := os.ReadFile(plan)
+	require.NoError(t, err)
+	require.Equal(t, "strikes: [{fault: kill, at: 1s}]\n", string(text))
+}

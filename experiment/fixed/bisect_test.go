@@ -1,0 +1,138 @@
+//go:build unix
+
+package fixed
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+)
+
+// script answers `run --json --seed N KIND` as assay does. The kind says which seeds fail.
+const script = `#!/bin/sh
+case $5$(($4 % 2)) in
+b?|h0) echo '{"seed":'$4',"exit":3,"ops":{"ok":1},"anomalies":[{"class":"lost-write"}]}' ;;
+u?|s0) echo '{"seed":'$4',"exit":2,"unknown":["idle"]}' ;;
+*) echo '{"seed":'$4',"ops":{"ok":1}}' ;;
+esac
+`
+
+// fake returns series by their kind: b is bad, h fails in half of its runs, g is good, u says
+// nothing, and s says nothing in half of its runs.
+func fake(t *testing.T) func(ref, kind string) Series {
+	program := filepath.Join(t.TempDir(), "assay")
+	require.NoError(t, os.WriteFile(program, []byte(script), 0o755))
+	return func(ref, kind string) Series {
+		return Series{Ref: ref, Program: program, Flags: []string{kind}, Jobs: 2}
+	}
+}
+
+// searchOf has a version for each letter of kinds, named by its place. x cannot be fetched.
+func searchOf(series func(ref, kind string) Series, kinds string) Search {
+	s := Search{Confidence: 0.9, Seed: 1, MaxRuns: 40, Say: func(string) {}}
+	for i := range kinds {
+		s.Versions = append(s.Versions, strconv.Itoa(i))
+	}
+	s.Series = func(_ context.Context, version string) (Series, error) {
+		i, err := strconv.Atoi(version)
+		if kinds[i] == 'x' {
+			err = errors.New("no such version")
+		}
+		return series(version, kinds[i:i+1]), err
+	}
+	return s
+}
+
+func TestBisect(t *testing.T) {
+	series := fake(t)
+	for kinds, want := range map[string]string{
+		"bg":       "0 1 is the first good version",
+		"bggggggg": "0 1 is the first good version",
+		"bbbbbggg": "0 5 is the first good version",
+		"hhhhhhhg": "0 7 is the first good version",
+		"gggbbbbb": "0 3 is the first bad version",
+		"sssshh":   "0 4 is the first bad version",
+		"bbbxubgg": "0 6 is the first good version",
+		"bbxugg":   "2 the first good version is 4, or one that could not be tried: 2, 3",
+		"bgb":      "3 both 0 and 2 fail",
+		"gbg":      "2 neither 0 nor 2 failed in ",
+		"bgu":      "2 10 of 10 runs of 2 say nothing, such as seed ",
+	} {
+		found, err := Bisect(t.Context(), searchOf(series, kinds))
+		require.NoError(t, err, kinds)
+		got := strconv.Itoa(found.Exit) + " " + found.Why
+		require.True(t, strings.HasPrefix(got, want), "%s: %s", kinds, got)
+		runs := 0
+		for _, v := range found.Versions {
+			runs += v.Runs
+		}
+		require.Equal(t, runs, found.Runs, kinds)
+	}
+	_, err := Bisect(t.Context(), searchOf(series, "bgx"))
+	require.ErrorContains(t, err, "no such version", "an end cannot be left out")
+}
+
+// The more versions can be called good by mistake, the more runs each takes.
+func TestBisectSharesItsError(t *testing.T) {
+	series := fake(t)
+	clean := func(kinds string) int {
+		found, err := Bisect(t.Context(), searchOf(series, kinds))
+		require.NoError(t, err)
+		return found.Versions[1].Runs + found.Versions[0].Runs - 1 // the first run finds the bad end
+	}
+	e := 1 - searchOf(series, "").Confidence
+	require.Equal(t, 2+ruleWith(e).CleanRuns(2), clean("bg"))
+	require.Equal(t, 4+ruleWith(e/8).CleanRuns(4), clean(strings.Repeat("b", 99)+"g"))
+}
+
+func TestBisectInterrupted(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	s := searchOf(fake(t), "bbbggg")
+	s.Say = func(line string) {
+		if strings.HasPrefix(line, "5 is good") {
+			cancel()
+		}
+	}
+	found, err := Bisect(ctx, s)
+	require.NoError(t, err)
+	require.Equal(t, judge.ExitUnknown, found.Exit)
+	require.Empty(t, found.First)
+}
+
+func TestMeasure(t *testing.T) {
+	series := fake(t)
+	for _, c := range []struct {
+		kind                 string
+		n, patience          int
+		runs, silent, failed int
+	}{
+		{"b", 4, 3, 4, 0, 4},
+		{"h", 4, 3, 4, 0, 2},
+		{"g", 1, 0, 1, 0, 0},
+		{"g", 1, 3, 3, 0, 0},
+		{"s", 3, 0, 5, 2, 0},
+		{"u", 3, 0, 5, 5, 0},
+	} {
+		got, story, err := series("", c.kind).Measure(t.Context(), 1, c.n, c.patience)
+		require.NoError(t, err)
+		require.Equal(t, []int{c.runs, c.silent, c.failed}, []int{got.Runs, got.Silent, got.Failed}, "%+v", c)
+		require.Equal(t, c.failed > 0, story != nil)
+	}
+}
+
+func TestChance(t *testing.T) {
+	of := func(failed, runs int) *Side { return &Side{Runs: runs + 1, Silent: 1, Failed: failed} }
+	require.InEpsilon(t, 10.0/167960, Chance(of(9, 10), of(0, 10)), 1e-9)
+	require.InEpsilon(t, 17.0/70, Chance(of(3, 4), of(1, 4)), 1e-9, "Fisher's cups of tea")
+	require.InEpsilon(t, 1.0, Chance(of(0, 10), of(0, 10)), 1e-9)
+	require.Positive(t, Chance(of(500, 500), of(0, 500)))
+}
