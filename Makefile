@@ -12,7 +12,7 @@ SEEDS      ?= 5
 export CGO_ENABLED ?= 0
 export GOFLAGS     := $(GOFLAGS) -trimpath -vet=off
 
-.PHONY: all build test systems race linter lint matrix clients bench peers fuzz mutants mutants-sample clean
+.PHONY: all build test systems race linter lint matrix table clients bench peers fuzz mutants mutants-sample clean
 
 all: build test lint
 
@@ -58,6 +58,13 @@ lint: linter
 # Every row of the verification matrix, simulated. Rows that must lose nothing have SEEDS seeds.
 matrix: build
 	bin/assay matrix --seeds $(SEEDS) --store bin/matrix
+
+# Kafka and RocketMQ beside the reference broker: writes docs/table.md and docs/table.zh.md anew, also if a pair differs.
+# It needs Java, Maven and --env linux.
+table: build
+	rm -rf bin/table
+	bin/assay matrix --target kafka,rocketmq,reference --store bin/table; status=$$?; \
+		cp bin/table/table-1of1.json ci/results && $(GO) test ./experiment/table -run Pages -update && exit $$status
 
 # Every Kafka client in every mode and with Kafka itself: writes the tables of ci/e2e/README.md anew, and prints them.
 clients:

@@ -153,6 +153,8 @@ var badInputs = []struct{ args, want string }{
 	{"run --time 2s --set size=400000 --set batch=3", "size=400000 with batch=3: even the smallest send has 1200192 bytes"},
 	{"run --time 2s --set min.insync.replicas=2", `mode master-slave has no option "min.insync.replicas": it is one of mode isr`},
 	{"run --time 2s --plan figure8", "assay list plans"},
+	{"matrix --target=", "--target is empty"},
+	{"matrix --target nats", "the table has no target"},
 	{"matrix runs", "assay matrix takes directories with --merge only"},
 	{"show bad.jsonl --message 1 --anomaly 1", "show needs one of --message VALUE, --anomaly N or --topology"},
 	{"corpus", "assay corpus add RUN"},

@@ -21,6 +21,7 @@ import (
 
 // matrixFlags are the flags of `assay matrix`.
 type matrixFlags struct {
+	targets  []string
 	env      string
 	rows     string
 	seed     uint64
@@ -43,13 +44,18 @@ func (a *app) matrixCommand() *cobra.Command {
 configuration does not promise to prevent an anomaly, the row must show it: it tries seeds until one
 does. In all other rows, the configuration must keep its promise.
 
+With --target, measure another table instead: what each level of acknowledgement loses under each
+fault, and how long service stops. Kafka and RocketMQ run in linux, the reference broker in --env.
+A row fails if a real system and the reference broker differ, and no stated limit says why.
+
 Exit codes: 0 every row that can run here passed; 1 the harness failed; 2 a row is unknown; 3 a row
 failed.`,
 		Example: `  assay matrix                            all rows, simulated
   assay matrix --rows 'VKF-*' --seeds 5   the rows of mode isr, each with five seeds
   assay matrix --env docker --jobs 2      the rows that can run in containers
   assay matrix --env linux --jobs 4       with real processes, power losses and bad disks
-  assay matrix --merge a b                one table from the stores a and b of two shards`,
+  assay matrix --merge a b                one table from the stores a and b of two shards
+  assay matrix --target kafka,reference   Kafka beside mode isr, in 18 rows`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(f.merge) == 0 {
 				return exactArgs(0, "directories with --merge only")(cmd, args)
@@ -58,11 +64,18 @@ failed.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.merge = append(f.merge, args...)
+			if cmd.Flags().Changed("target") && len(f.targets) == 0 {
+				return errors.New("--target is empty: give systems, such as kafka,reference")
+			}
+			if len(f.targets) > 0 && !cmd.Flags().Changed("jobs") {
+				f.jobs = 1 // clusters would slow each other down
+			}
 			return a.matrix(cmd.Context(), &f)
 		},
 	}
 	fl := cmd.Flags()
 	fl.SortFlags = false
+	fl.StringSliceVar(&f.targets, "target", nil, "compare these `SYSTEMS`, separated by commas: kafka, rocketmq or reference, as NAME or NAME@VERSION; --jobs is then 1")
 	fl.StringVar(&f.env, "env", f.env, "environment of the clusters: "+harness.OneOf(a.catalog.EnvironmentNames()))
 	fl.StringVar(&f.rows, "rows", "", "run only the rows whose id matches this `PATTERN`, such as VMS-*")
 	fl.IntVar(&f.seeds, "seeds", f.seeds, "number of seeds for each row that has no anomaly to find")
@@ -106,6 +119,9 @@ func (a *app) matrix(ctx context.Context, f *matrixFlags) error {
 	i, n, err := f.part()
 	if err = cmp.Or(err, f.check(a.catalog.EnvironmentNames())); err != nil {
 		return err
+	}
+	if len(f.targets) > 0 {
+		return a.table(ctx, f, i, n)
 	}
 	rows, err := matrix.Rows(f.env)
 	if err != nil {

@@ -57,6 +57,28 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run race fuzz clients # it installs packages
 
+  table: # Kafka and RocketMQ beside the reference broker; the runner has Java and Maven
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
+      - run: make table
+      - name: Summary, if the page is new
+        if: always()
+        run: git diff --quiet docs/table.md || cat docs/table.md >> "$GITHUB_STEP_SUMMARY"
+      - uses: actions/upload-artifact@v7
+        if: always()
+        with:
+          name: table
+          path: |
+            docs/table*.md
+            ci/results/table-1of1.json
+            bin/table
+
   night:
     needs: shard
     if: always()

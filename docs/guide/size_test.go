@@ -33,7 +33,7 @@ func TestManualIsShort(t *testing.T) {
 	pages, sum := 0, 0
 	texts(t, func(file, text string) {
 		inManual := file == "README.md" || strings.HasPrefix(file, "docs/") && path.Ext(file) == ".md"
-		if !inManual || file == "docs/questions.zh.md" { // a translation is no more to read
+		if !inManual || strings.Contains(file, ".zh.") { // a translation is no more to read
 			return
 		}
 		n := words(text)

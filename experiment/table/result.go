@@ -1,0 +1,175 @@
+package table
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness/target/reference"
+	"github.com/assay-project/assay/report"
+)
+
+// Status says whether the cells of a row agree.
+type Status string
+
+// The statuses of a row.
+const (
+	Agree   Status = "agree"   // in loss and in service
+	Limit   Status = "limit"   // they differ as a stated limit says
+	Alone   Status = "alone"   // only one system was asked for
+	Differ  Status = "differ"  // in a way that no limit states, or a system broke its promise
+	Unknown Status = "unknown" // a cell is not measured
+	Failed  Status = "error"   // the harness failed
+)
+
+// Table is the object of `assay matrix --target ... --json`.
+type Table struct {
+	Rows []Row `json:"rows"`
+}
+
+// Row is one level of acknowledgement under one fault.
+type Row struct {
+	ID     string `json:"id"`
+	Status Status `json:"status"`
+	Reason string `json:"reason,omitempty"` // of any status but agree and alone
+	Cells  []Cell `json:"cells"`            // that of the real system first
+}
+
+// compare returns a row with its cells.
+func (r *row) compare(cells []Cell) Row {
+	out := Row{ID: r.id, Cells: cells}
+	limits, unstated := r.differences(cells)
+	for i := range cells {
+		if c := &cells[i]; c.Service == NotMeasured && out.Status != Failed {
+			out.Status, out.Reason = Unknown, c.Target+": "+c.Reason
+			if c.Verdict == judge.VerdictName(judge.ExitError) {
+				out.Status = Failed
+			}
+		}
+	}
+	switch {
+	case len(unstated) > 0 && out.Status != Failed:
+		out.Status, out.Reason = Differ, strings.Join(unstated, "; ")
+	case out.Status != "":
+	case len(limits) > 0:
+		var why []string
+		for _, l := range limits {
+			why = append(why, l.Why[0])
+		}
+		out.Status, out.Reason = Limit, strings.Join(why, " ")
+	case len(cells) == 1:
+		out.Status = Alone
+	default:
+		out.Status = Agree
+	}
+	return out
+}
+
+// differences returns the limits that the cells of a row need, and what no limit states.
+func (r *row) differences(cells []Cell) (limits []*limit, unstated []string) {
+	differs := func(c *Cell, word, how string) {
+		i := slices.IndexFunc(r.file.Limits, func(l limit) bool {
+			return slices.Contains(l.Rows, r.id) && slices.Contains(l.Real, word)
+		})
+		if i < 0 || c.Target == reference.Name {
+			unstated = append(unstated, how)
+		} else if l := &r.file.Limits[i]; !slices.Contains(limits, l) {
+			limits = append(limits, l)
+		}
+	}
+	for i := range cells {
+		if c := &cells[i]; c.broken() {
+			differs(c, invalid, fmt.Sprintf("%s broke its promise: %v", c.Target, c.Anomalies))
+		}
+	}
+	if len(cells) < 2 || cells[0].Service == NotMeasured || cells[1].Service == NotMeasured {
+		return limits, unstated
+	}
+	theirs, ours := cells[0].words(), cells[1].words()
+	for i := range theirs {
+		if theirs[i] != ours[i] {
+			differs(&cells[0], theirs[i], fmt.Sprintf("%s %s, and the reference broker %s", cells[0].Target, theirs[i], ours[i]))
+		}
+	}
+	return limits, unstated
+}
+
+// Matrix returns the rows as those of a matrix, which has the exit code and writes JUnit XML.
+func (t *Table) Matrix() *report.Matrix {
+	worse := map[Status]report.RowStatus{Differ: report.RowFail, Unknown: report.RowUnknown, Failed: report.RowError}
+	var rows []report.MatrixRow
+	for _, r := range t.Rows {
+		rows = append(rows, report.MatrixRow{
+			ID: r.ID, Expected: string(Agree), Got: string(r.Status), Status: cmp.Or(worse[r.Status], report.RowPass), Reason: r.Reason,
+		})
+	}
+	return report.NewMatrix("table", rows)
+}
+
+// filePattern matches the names of Keep.
+const filePattern = "table-*.json"
+
+// Keep writes a result into a directory, where Merge finds it.
+func (s *Sheet) Keep(t *Table, dir string) error {
+	b, err := json.MarshalIndent(t, "", " ")
+	if err = cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
+		return err
+	}
+	name := fmt.Sprintf("table-%dof%d.json", max(1, s.choice.Shard), max(1, s.choice.Shards))
+	return os.WriteFile(filepath.Join(dir, name), append(b, '\n'), 0o644)
+}
+
+// Merge fills the rows from the results that Keep wrote, cell by cell, and compares them anew. Of
+// several results for a cell, the worst one counts. Those of other options or plans do not count.
+func (s *Sheet) Merge(dirs []string) (*Table, error) {
+	stored, err := storedCells(dirs)
+	if err != nil {
+		return nil, err
+	}
+	t := new(Table)
+	for i := range s.rows {
+		r := &s.rows[i]
+		var cells []Cell
+		for _, spec := range s.choice.specs(r) {
+			want := blank(&spec, "no part has run it")
+			worst := want
+			for _, c := range stored[r.id] {
+				same := c.Target == want.Target && c.Env == want.Env && c.Setup == want.Setup && c.Version == cmp.Or(want.Version, c.Version)
+				if same && (worst.Seeds == 0 || c.worse(&worst)) {
+					worst = c
+				}
+			}
+			cells = append(cells, worst)
+		}
+		t.Rows = append(t.Rows, r.compare(cells))
+	}
+	return t, nil
+}
+
+// storedCells reads the cells in some directories, by the id of their row.
+func storedCells(dirs []string) (map[string][]Cell, error) {
+	cells := make(map[string][]Cell)
+	for _, dir := range dirs {
+		files, err := filepath.Glob(filepath.Join(dir, filePattern))
+		if len(files) == 0 {
+			return nil, errors.Join(fmt.Errorf("%s has no %s (want the --store of assay matrix --target)", dir, filePattern), err)
+		}
+		for _, file := range files {
+			var t Table
+			b, err := os.ReadFile(file)
+			if err = cmp.Or(err, json.Unmarshal(b, &t)); err != nil {
+				return nil, fmt.Errorf("%s: %w", file, err)
+			}
+			for _, r := range t.Rows {
+				cells[r.ID] = append(cells[r.ID], r.Cells...)
+			}
+		}
+	}
+	return cells, nil
+}

@@ -1,0 +1,101 @@
+# The rows of docs/table.md: every level of every pair, under every fault. rows.go has the keys.
+# A text is [English, Chinese].
+
+# One partition and one message for each send, so that a run has one leader and one log.
+set: {topics: 1, partitions: 1, batch: 1, size: 1000, deaths: 0}
+rate: 20
+clients: 12
+
+# Each strike's time counts from the strike before it. The last one is the fault that is measured.
+# The first one waits until a new JVM has loaded its classes.
+faults:
+  - id: leader
+    what: [leader dies, 主节点宕机]
+    strikes: # the cut makes the followers lag, however fast the machine is
+      - {fault: "partition:leader/alone", at: 10s, for: 2s}
+      - {fault: "kill:leader", at: 1s}
+  - id: all
+    what: [all die, 全部宕机]
+    strikes:
+      - {fault: "kill:all", at: 10s, for: 5s}
+  - id: power
+    what: [all lose power, 全部断电]
+    tries: 3 # one disk in six keeps what it has not synced
+    strikes: # this pick makes a flush take up to 1.2 s, so one is always due
+      - {fault: "slowdisk:all", at: 10s, for: 3s, pick: 3}
+      - {fault: "power:all", at: 2s, for: 5s}
+  - id: last
+    what: [last in sync loses its disk, 最后的同步副本丢盘]
+    strikes: # the followers drop out of sync, and are back when the leader has gone
+      - {fault: transfer, nodes: [n1], at: 10s, for: 1s}
+      - {fault: pause, nodes: [n2, n3], at: 2s, for: 10s}
+      - {fault: wipe, nodes: [n1], at: 7s}
+  - id: split
+    what: [leader is cut off, 主节点被隔离]
+    strikes:
+      - {fault: "partition:leader/alone/with-clients", at: 10s}
+  - id: slow
+    what: [slow follower, 从节点变慢]
+    strikes:
+      - {fault: "slow:follower", at: 10s, for: 5s}
+
+pairs:
+  - id: isr
+    what: [Kafka, Kafka]
+    nodes: 3
+    hold: 14s
+    real:
+      target: kafka
+      mode: kraft
+      set: {controllers: 1, broker.session.timeout.ms: 3000, replica.lag.time.max.ms: 4000, replica.fetch.min.bytes: 1}
+    reference:
+      mode: isr
+      set: {controllers: 1, broker.session.timeout.ms: 3000, replica.lag.time.max.ms: 4000, eligible.leader.replicas.enable: true}
+    levels:
+      - id: alone
+        real: {acks: 1}
+        reference: {acks: 1}
+      - id: copied
+        real: {acks: all, min.insync.replicas: 2}
+        reference: {acks: all, min.insync.replicas: 2}
+      - id: flushed
+        real: {acks: all, min.insync.replicas: 2, flush.messages: 1}
+        reference: {acks: all, min.insync.replicas: 2, flush.messages: 1}
+
+  - id: ms
+    what: [RocketMQ master-slave, RocketMQ 主从]
+    nodes: 2
+    hold: 8s
+    real: {target: rocketmq, mode: master-slave, set: {slaveTimeout: 3000}}
+    reference: {mode: master-slave, set: {replication.timeout.ms: 3000, visible: appended}}
+    levels:
+      - id: alone
+        real: {inSyncReplicas: 1}
+        reference: {replication: async}
+      - id: copied
+        real: {inSyncReplicas: 2}
+        reference: {replication: sync, copies: 2}
+      - id: flushed
+        real: {inSyncReplicas: 2, flushDiskType: SYNC_FLUSH}
+        reference: {replication: sync, copies: 2, flush: leader}
+    strikes:
+      last: # a frozen slave would find the messages in its socket. The heal promotes the slave
+        - {fault: "kill:follower", at: 10s, for: 4s}
+        - {fault: "wipe:leader", at: 3s}
+
+  - id: dledger
+    what: [RocketMQ DLedger, RocketMQ DLedger]
+    nodes: 3
+    hold: 18s
+    # DLedger misses its leader after 6 s, and has no property for that. Ours does after 3 to 9 s.
+    real: {target: rocketmq, mode: dledger}
+    reference: {mode: dledger, set: {heartbeat.ms: 3000, election.ms: 3000, lease.ms: 3000}}
+    levels: # DLedger always waits for a majority, and never for a disk
+      - id: copied
+        reference: {flush: async}
+    strikes:
+      last: # Raft has no list of replicas in sync: the leader is just ahead of the others
+        - {fault: "partition:leader/alone", at: 10s, for: 3s}
+        - {fault: "wipe:leader", at: 1s}
+
+limits: []
