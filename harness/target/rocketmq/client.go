@@ -114,6 +114,8 @@ func (c *client) send(ctx context.Context, q queue, op *histories.Op) error {
 		"g": strconv.FormatInt(time.Now().UnixMilli(), 10), // time
 		"h": "0",                                           // flag
 		"i": "WAIT\x01true\x02",                            // properties: wait for flush and slaves
+		"j": "0",                                           // times consumed before
+		"k": "false",                                       // unit mode: optional, but 5.2.0 fails without it
 		"m": strconv.FormatBool(len(op.Msgs) > 0),          // batch
 	}
 	a, err := c.call(ctx, op.Node, request)

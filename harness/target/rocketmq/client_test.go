@@ -149,3 +149,17 @@ func TestAScanEndsWhereItsQueuePointsAtNothing(t *testing.T) {
 		require.Equal(t, ends, err == nil && got.HW == 50, "%s: %v", f, err)
 	}
 }
+
+// RocketMQ 5.2.0 answers a send without this optional field with a NullPointerException.
+func TestASendNamesItsUnitMode(t *testing.T) {
+	f := newFakeNet(0)
+	f.servers["n1"].answers[reqSendBatch] = &command{Fields: fields{"queueOffset": "0"}}
+	s, err := f.system(modeMasterSlave)
+	require.NoError(t, err)
+	require.NoError(t, s.Ready(t.Context()))
+	f.with("n1", func(n1 *fakeServer) {
+		i := slices.IndexFunc(n1.got, func(q command) bool { return q.Code == reqSendBatch })
+		require.GreaterOrEqual(t, i, 0)
+		require.Equal(t, "false", n1.got[i].Fields["k"])
+	})
+}
