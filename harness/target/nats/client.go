@@ -96,8 +96,7 @@ func (c *client) do(ctx context.Context, op *histories.Op) error {
 		op.Value = m.value()
 		return err
 	case histories.Put:
-		_, err := c.store(ctx, request{subject: c.register(op), data: wire.Payload(op.Value, op.Bytes)})
-		return err
+		return c.put(ctx, op)
 	case histories.CAS:
 		return c.swap(ctx, op)
 	}
@@ -181,6 +180,24 @@ func (c *client) last(ctx context.Context, op *histories.Op) (stored, error) {
 	return answer.Message, err
 }
 
+// put writes a register. With the option put=create, it first asks for one that does not exist.
+func (c *client) put(ctx context.Context, op *histories.Op) error {
+	if c.creates {
+		if err := c.update(ctx, op, 0); codeOf(err) != codeWrongLast {
+			return err
+		}
+	}
+	_, err := c.store(ctx, request{subject: c.register(op), data: wire.Payload(op.Value, op.Bytes)})
+	return err
+}
+
+// update writes a register if its last message has the sequence number last. 0: if it has none.
+func (c *client) update(ctx context.Context, op *histories.Op, last int64) error {
+	expected := "Nats-Expected-Last-Subject-Sequence: " + strconv.FormatInt(last, 10)
+	_, err := c.store(ctx, request{subject: c.register(op), header: expected, data: wire.Payload(op.Value, op.Bytes)})
+	return err
+}
+
 var errOtherValue = errors.New("the register has another value")
 
 // swap reads a register, and writes it unless it has changed since, as Update of a KV bucket does.
@@ -192,7 +209,5 @@ func (c *client) swap(ctx context.Context, op *histories.Op) error {
 	if err != nil {
 		return wire.NotApplied(err)
 	}
-	expected := "Nats-Expected-Last-Subject-Sequence: " + strconv.FormatInt(m.Seq, 10)
-	_, err = c.store(ctx, request{subject: c.register(op), header: expected, data: wire.Payload(op.Value, op.Bytes)})
-	return err
+	return c.update(ctx, op, m.Seq)
 }

@@ -215,6 +215,33 @@ func TestCASNamesWhatItHasRead(t *testing.T) {
 	}
 }
 
+// A create with an unknown result may still happen, so only a refused one is followed by a write.
+func TestPutFollowsOnlyARefusedCreate(t *testing.T) {
+	for _, c := range []struct {
+		put, answer string
+		sent        []string
+		want        histories.Type
+	}{
+		{"plain", "", []string{"write"}, histories.OK},
+		{"create", `{"seq":1}`, []string{"create"}, histories.OK},
+		{"create", refusal(10071), []string{"create", "write"}, histories.OK},
+		{"create", refusal(10077), []string{"create"}, histories.Info},
+	} {
+		var sent []string
+		_, client := targettest.Fake(t, nats.Target(), map[string]string{"put": c.put}, serving(func(_, reply, body string) string {
+			if strings.Contains(body, "Nats-Expected-Last-Subject-Sequence: 0\r\n") {
+				sent = append(sent, "create")
+				return msg(reply, c.answer)
+			}
+			sent = append(sent, "write")
+			return msg(reply, `{"seq":2}`)
+		}))
+		_, err := client.Invoke(t.Context(), targettest.Op(histories.Put))
+		require.Equal(t, c.want, targettest.Type(err), c.answer)
+		require.Equal(t, c.sent, sent)
+	}
+}
+
 func TestNodeHasCaughtUpOnlyWithEverything(t *testing.T) {
 	for _, c := range []struct {
 		current  bool
@@ -265,6 +292,14 @@ func TestOptions(t *testing.T) {
 	p, err := s.Process("n1")
 	require.NoError(t, err)
 	require.Contains(t, string(p.Files["nats.conf"]), "debug: true\njetstream {\n  store_dir: \"data\"\n  sync_interval: \"always\"\n  max_file: 1G\n}")
+}
+
+// Servers before 2.10 do not start with a sync_interval.
+func TestUsualSyncIntervalIsNotWritten(t *testing.T) {
+	s, _ := targettest.Fake(t, nats.Target(), nil, nil)
+	p, err := s.Process("n1")
+	require.NoError(t, err)
+	require.NotContains(t, string(p.Files["nats.conf"]), "sync_interval")
 }
 
 func TestClientConfigIsNeverQuoted(t *testing.T) {

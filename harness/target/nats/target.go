@@ -25,6 +25,7 @@ const (
 
 	optSync, always, usualSync = "sync_interval", "always", "2m"
 	optReplicas, everyNode     = "num_replicas", "all"
+	optPut, plain, create      = "put", "plain", "create"
 	// inJetStream starts the options that go into the block jetstream of the configuration.
 	inJetStream = "jetstream."
 
@@ -61,6 +62,7 @@ func options() []harness.Option {
 			Doc: "how often a server syncs its files; always: before it confirms a message",
 		},
 		{Name: optReplicas, Default: everyNode, Values: []string{everyNode}, Allowed: "all; with --bootstrap, 1 to 5", Doc: "servers that have a replica of each stream"},
+		{Name: optPut, Default: plain, Values: []string{plain, create}, Doc: "how a put writes a register; create: it first tries Create of a KV bucket"},
 	}
 }
 
@@ -99,6 +101,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		return nil, fmt.Errorf("--nodes %d (want 1 to %d: every node has a replica of every stream)", c.Nodes, mostReplicas)
 	}
 	s := &system{nodes: target.NodeNames(c.Nodes), addr: at.Addr, dial: at.Dial, prefix: "assay-", replicas: c.Nodes}
+	s.creates = c.Options[optPut] == create
 	return &target.System{
 		Nodes:    s.nodes,
 		Ports:    []target.Port{{Name: portClient, Number: 4222}, {Name: portRoutes, Number: 6222}, {Name: portMonitor, Number: 8222}},
@@ -132,7 +135,10 @@ func isLog(file string) bool {
 // config returns the configuration file of a node.
 func (s *system) config(n harness.NodeID, dir string, values map[string]string) []byte {
 	top := fmt.Sprintf("server_name: %s\nlisten: %q\nhttp: %q\n", n, s.addr(n, portClient), s.addr(n, portMonitor))
-	jetstream := fmt.Sprintf("  store_dir: %q\n  %s: %q\n", dir, optSync, values[optSync])
+	jetstream := fmt.Sprintf("  store_dir: %q\n", dir)
+	if values[optSync] != usualSync { // servers before 2.10 refuse the setting
+		jetstream += fmt.Sprintf("  %s: %q\n", optSync, values[optSync])
+	}
 	for _, key := range passed.Of(options(), values) {
 		if name, ok := strings.CutPrefix(key, inJetStream); ok {
 			jetstream += fmt.Sprintf("  %s: %s\n", name, values[key])
