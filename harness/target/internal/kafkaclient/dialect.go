@@ -26,6 +26,9 @@ type Dialect struct {
 	// an idle partition may never learn that. So a scan asks for the log's end first, and fetches as
 	// Kafka's mover of logs between directories does, which gets all (FetchRequest.isConsumer).
 	CommittedScans bool
+	// SlowCommits: a coordinator may wait 5 s for the copies of an offset (offsets.commit.timeout.ms).
+	// So a commit waits for the whole of Config.Timeout, and sees a late acknowledgement.
+	SlowCommits bool
 }
 
 // Reference is the dialect of the reference broker: see broker/kafka.Partition.
@@ -37,7 +40,7 @@ func Reference() Dialect {
 // UnifiedLog.append in its source. KAFKA_STORAGE_ERROR is no refusal: a flush fails after the
 // append.
 func Apache() Dialect {
-	return Dialect{Refusals: append(refusals(), kerr.TopicAuthorizationFailed), EarlyWatermark: true, CommittedScans: true}
+	return Dialect{Refusals: append(refusals(), kerr.TopicAuthorizationFailed), EarlyWatermark: true, CommittedScans: true, SlowCommits: true}
 }
 
 // refusals are those that both systems have.

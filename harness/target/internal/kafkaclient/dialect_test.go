@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -29,8 +30,9 @@ type scripted struct {
 	tail      []byte // behind the watermark
 	watermark int64
 	end       int64
-	committed int16 // the error code of every commit
-	greeting  bool  // a connection must begin with a SaslHandshake
+	committed int16         // the error code of every commit
+	holds     time.Duration // for so long a commit waits
+	greeting  bool          // a connection must begin with a SaslHandshake
 
 	topic atomic.Pointer[string] // as the last Produce named it
 }
@@ -96,6 +98,7 @@ func (b *scripted) answer(req kmsg.Request) kmsg.Response {
 	case *kmsg.FindCoordinatorResponse:
 		resp.Host, resp.Port = "b", 9092
 	case *kmsg.OffsetCommitResponse:
+		harness.Sleep(context.Background(), b.holds)
 		b.topic.Store(&req.(*kmsg.OffsetCommitRequest).Topics[0].Topic)
 		resp.Topics = []kmsg.OffsetCommitResponseTopic{{Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: b.committed}}}}
 	case *kmsg.ListOffsetsResponse:

@@ -205,10 +205,14 @@ func (x *call) stores() time.Duration { return x.cfg.Timeout / 2 }
 
 func (x *call) commit(ctx context.Context) error {
 	p := kmsg.OffsetCommitRequestTopicPartition{Partition: x.op.Part - x.topic.First, Offset: x.op.Offset, LeaderEpoch: -1, Metadata: new(string)}
+	wait := x.stores()
+	if x.cfg.Dialect.SlowCommits {
+		wait = x.cfg.Timeout
+	}
 	got, err := x.request(ctx, &kmsg.OffsetCommitRequest{
 		Version: commitVersion, Group: x.name, Generation: int32(x.member.Generation), MemberID: x.member.ID, InstanceID: x.instance(),
 		Topics: []kmsg.OffsetCommitRequestTopic{{Topic: x.name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}},
-	}, x.stores())
+	}, wait)
 	if err != nil {
 		return err
 	}

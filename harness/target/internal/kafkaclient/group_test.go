@@ -3,6 +3,7 @@ package kafkaclient
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -42,6 +43,17 @@ func TestClassesOfCommits(t *testing.T) {
 			require.Equal(t, "run-group", *b.topic.Load())
 		})
 	}
+}
+
+func TestCommitWaitsAsLongAsKafkaMay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := (&scripted{holds: 4500 * time.Millisecond}).client(t, Config{Dialect: Dialect{Current: true, SlowCommits: Apache().SlowCommits}})
+		require.NoError(t, client.cfg.Topics.begin(harness.Topic{Name: histories.ConsumerGroup, First: 1, Partitions: 1}))
+		op := histories.New(histories.Invoke, 0, histories.Commit)
+		op.Part, op.Offset, op.Member = 1, 7, &histories.Member{Name: "m1"}
+		_, err := client.Invoke(t.Context(), op)
+		require.NoError(t, err)
+	})
 }
 
 // A cooperative leader gives nobody a partition that another member still owns.
