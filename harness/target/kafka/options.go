@@ -29,6 +29,7 @@ const (
 	optInSync       = "min.insync.replicas"
 	optLag          = "replica.lag.time.max.ms"
 	optLinger       = "linger.ms"
+	optProducer     = "producer"
 	optReplicas     = "replication.factor"
 	optRetries      = "retries"
 	optSession      = "broker.session.timeout.ms"
@@ -72,6 +73,10 @@ func options() []harness.Option {
 			Doc: "a follower's fetch waits half a second for this much; auto: Kafka's 1, but 1048576 with acks=1 or 0, so that followers lag on a fast machine too",
 		},
 		{Name: optLag, Default: "4000", Allowed: "500 or more", Doc: "until a slow follower is not in sync any more; Kafka's default is 30000"},
+		{
+			Name: optProducer, Default: ownProducer, Allowed: ownProducer + ", or " + javaAt + "VERSION",
+			Doc: "who sends: assay's own client, or Apache's Java producer, which needs batch=1",
+		},
 		{Name: optReplicas, Default: auto, Allowed: "1 to the number of brokers, or auto", Doc: "replicas of each partition; auto: one on each broker"},
 		{Name: optRetries, Default: "0", Allowed: "0 to 1000", Swarm: []string{"0", "0", "0", "5"}, Doc: "how often a producer repeats a send that was refused or not answered"},
 		{Name: optUnclean, Default: "false", Values: yesNo, Swarm: []string{"false", "false", "false", "true"}, Doc: "a replica that is not in sync may lead, if no other can"},
@@ -112,6 +117,9 @@ func configure(c target.Config) (map[string]string, error) {
 			return nil, fmt.Errorf("cannot set %s=%q: %s", key, s.passed[key], why)
 		}
 	}
+	if err := s.checkJava(); err != nil {
+		return nil, err
+	}
 	switch {
 	case !s.since(3, 9):
 		return nil, fmt.Errorf("kafka %s is too old (want 3.9 or newer)", s.all[target.OptVersion])
@@ -132,6 +140,7 @@ func configure(c target.Config) (map[string]string, error) {
 type settings struct {
 	all    map[string]string // with the defaults
 	passed map[string]string // properties that are no options
+	java   map[string]string // properties of the Java producer, without javaPrefix
 	client kafkaclient.Options
 
 	brokers, controllers int // controllers: those that are nothing else
@@ -144,14 +153,16 @@ type settings struct {
 
 // parse reads the options. It skips those of a workload.
 func parse(c target.Config) (settings, error) {
-	s := settings{all: make(map[string]string), passed: make(map[string]string), brokers: c.Nodes}
+	s := settings{all: make(map[string]string), passed: make(map[string]string), java: make(map[string]string), brokers: c.Nodes}
 	var errs []error
 	for _, o := range options() {
 		s.all[o.Name] = cmp.Or(c.Options[o.Name], o.Default)
 		errs = append(errs, o.Check(s.all[o.Name]))
 	}
 	for key, value := range c.Options {
-		if s.all[key] == "" && property.MatchString(key) {
+		if name, ok := strings.CutPrefix(key, javaPrefix); ok {
+			s.all[key], s.java[name] = value, value
+		} else if s.all[key] == "" && property.MatchString(key) {
 			s.all[key], s.passed[key] = value, value
 		}
 	}
@@ -206,7 +217,9 @@ func (s *settings) topics() *kafkaclient.Topics {
 	if s.all[optFlush] != neverFlush {
 		t.Configs[optFlush] = s.all[optFlush]
 	}
-	if !s.since(4, 1) { // a Produce names its topic, and a late one must not reach the next of that name
+	// An older Produce names its topic, as a Java program does. A late one must not reach the next
+	// topic of that name.
+	if !s.since(4, 1) || s.javaVersion() != "" {
 		t.Rename = func(topic harness.Topic) string { return fmt.Sprintf("%s.%d", topic.Name, topic.First) }
 	}
 	return t

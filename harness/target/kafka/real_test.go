@@ -23,6 +23,13 @@ func TestRealKafkaLosesWithOneAck(t *testing.T) {
 	sys.Loses(checker.LostWrite, 1, map[string]string{"acks": "ladder", "min.insync.replicas": "2", "topics": "1", "segment.ms": "600000"})
 }
 
+// What the Java producer has sent is read back byte for byte, in each life of a topic.
+func TestRealJavaProducer(t *testing.T) {
+	sys := realtest.Need(t, kafka.Target())
+	sys.Spec.Nodes, sys.Spec.Time, sys.Spec.Rate = 1, 4*time.Second, 50
+	require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"producer": "java@4.1.2", "batch": "1", "remake": "1s"}).Exit)
+}
+
 func TestRealGroupOutlivesItsCoordinator(t *testing.T) {
 	sys := realtest.Need(t, kafka.Target())
 	sys.Spec.Workload, sys.Spec.Time, sys.Spec.Rate = "group", 30*time.Second, 40

@@ -24,6 +24,7 @@ import (
 
 const (
 	portKafka, portController = "kafka", "controller"
+	portJava                  = "java"                   // see relays
 	clusterID                 = "YXNzYXktYXNzYXktYXNzYQ" // 16 bytes in base64
 	configFile, dataDir       = "server.properties", "data"
 	heapMB                    = 384
@@ -39,6 +40,9 @@ type system struct {
 	place    target.Place
 	helpers  []harness.NodeID
 	dealt    bool // the passed properties of topics are in config.Topics; only CreateTopic uses it
+	// Both are nil unless the Java producer sends. It starts with the first topic, before the load.
+	relays   *relays
+	producer *javaProducer
 }
 
 var _ harness.Featured = (*system)(nil)
@@ -58,6 +62,13 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	}
 	// A controller listens at once, and a broker only when the controllers have let it in.
 	ports := []target.Port{{Name: portController, Number: 9093}, {Name: portKafka, Number: 9092}}
+	if set.javaVersion() != "" {
+		ports = append(ports, target.Port{Name: portJava, Number: 9094})
+		buffer, _ := strconv.Atoi(set.javaProperties()[sendBuffer]) // Configure has checked it
+		if s.relays, err = newRelays(s.brokers, at, buffer); err != nil {
+			return nil, err
+		}
+	}
 	sys := &target.System{
 		Nodes: nodes, Ports: ports, Open: s.open, Ready: s.ready, Operator: s, Close: s.close, StartTime: startTime,
 		Process: s.process, Container: s.container,
@@ -66,6 +77,43 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		sys.Ports, sys.Helpers = ports[1:], append(sys.Helpers, target.Helper{Node: n, Ports: ports[:1]})
 	}
 	return sys, nil
+}
+
+// open is target.System.Open.
+func (s *system) open(ctx context.Context, process int, dial target.DialFunc) (harness.Client, error) {
+	if s.relays != nil {
+		s.relays.use(dial)
+	}
+	return s.operator.open(ctx, process, dial)
+}
+
+// close is target.System.Close.
+func (s *system) close() error {
+	if s.producer != nil {
+		s.producer.stop()
+	}
+	if s.relays != nil {
+		s.relays.close()
+	}
+	return s.operator.close()
+}
+
+// startProducer starts the Java producer, if the run has one that does not run yet.
+func (s *system) startProducer(ctx context.Context) (err error) {
+	if s.relays == nil || s.producer != nil {
+		return nil
+	}
+	var seeds []string
+	for _, n := range s.brokers {
+		seeds = append(seeds, s.relays.of[n].Addr().String())
+	}
+	properties := s.settings.javaProperties()
+	properties["bootstrap.servers"] = strings.Join(seeds, ",")
+	if s.producer, err = startJava(ctx, s.settings.javaVersion(), properties); err != nil {
+		return fmt.Errorf("%s=%s: %w", optProducer, s.settings.all[optProducer], err)
+	}
+	s.config.Send = s.producer.send
+	return nil
 }
 
 // addresses returns those of the brokers.
@@ -120,6 +168,11 @@ func (s *system) properties(n harness.NodeID, data string) []byte {
 		"initial.broker.registration.timeout.ms": "86400000",
 		// Several nodes share this machine.
 		"num.network.threads": "1", "num.io.threads": "4", "log.cleaner.dedupe.buffer.size": "4194304",
+	}
+	if s.relays != nil && slices.Contains(s.brokers, n) {
+		all["listeners"] += ",JAVA://" + s.place.Addr(n, portJava)
+		all["advertised.listeners"] = listeners[0] + ",JAVA://" + s.relays.of[n].Addr().String()
+		all["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,JAVA:PLAINTEXT"
 	}
 	maps.Copy(all, s.settings.groupProperties())
 	maps.Copy(all, s.settings.passed)
@@ -184,6 +237,9 @@ func (s *system) State(ctx context.Context, group int, n harness.NodeID) (harnes
 // CreateTopic implements harness.TopicMaker. A broker ignores properties that it does not know, and
 // a topic refuses them. So those go to the topics, and a misspelt one is an error.
 func (s *system) CreateTopic(ctx context.Context, topic harness.Topic) error {
+	if err := s.startProducer(ctx); err != nil {
+		return err
+	}
 	if !s.dealt && len(s.settings.passed) > 0 {
 		if err := until(ctx, func() error { return s.deal(ctx) }); err != nil {
 			return fmt.Errorf("asking %s which properties it knows: %w", s.brokers[0], err)
@@ -193,6 +249,9 @@ func (s *system) CreateTopic(ctx context.Context, topic harness.Topic) error {
 	err := s.operator.CreateTopic(ctx, topic)
 	if errors.Is(err, kerr.InvalidConfig) {
 		return fmt.Errorf("%w (--set takes the properties of brokers and topics)", err)
+	}
+	if err == nil && s.producer != nil {
+		return s.producer.learn(ctx, s.config.Topics.Name(topic))
 	}
 	if err == nil && topic.Name == histories.ConsumerGroup {
 		return s.awaitCoordinator(ctx)

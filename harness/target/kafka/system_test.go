@@ -12,19 +12,25 @@ import (
 
 func TestBadOptions(t *testing.T) {
 	for set, want := range map[string]string{
-		"acks=2":                              `bad option acks="2"`,
-		"flush.messages=0":                    `bad option flush.messages="0"`,
-		"min.insync.replicas=4":               "do not fit 3 brokers",
-		"replication.factor=4":                "do not fit 3 brokers",
-		"acks=1 enable.idempotence=true":      "needs acks=all",
-		"acks=ladder retries=1":               "needs retries=0",
-		"version=3.8.0":                       "too old",
-		"version=3.9.1 " + optEligible + "=1": "needs kafka 4.0",
-		"log.dirs=/var":                       "assay sets it",
-		"log.flush.interval.messages=1":       "set flush.messages",
-		"compression.type=gzip":               "as it has sent it",
-		"log.cleanup.policy=compact":          "as it has sent it",
-		"broker.rack=a\x00b":                  "printable",
+		"acks=2":                                `bad option acks="2"`,
+		"flush.messages=0":                      `bad option flush.messages="0"`,
+		"min.insync.replicas=4":                 "do not fit 3 brokers",
+		"replication.factor=4":                  "do not fit 3 brokers",
+		"acks=1 enable.idempotence=true":        "needs acks=all",
+		"acks=ladder retries=1":                 "needs retries=0",
+		"version=3.8.0":                         "too old",
+		"version=3.9.1 " + optEligible + "=1":   "needs kafka 4.0",
+		"log.dirs=/var":                         "assay sets it",
+		"log.flush.interval.messages=1":         "set flush.messages",
+		"compression.type=gzip":                 "as it has sent it",
+		"log.cleanup.policy=compact":            "as it has sent it",
+		"producer=java":                         "a version such as java@",
+		"producer=java@4.1":                     "a version such as java@",
+		"producer=java@4.1.1 acks=0":            "needs acks=all or 1",
+		"java.batch.size=1":                     "needs producer=java@",
+		"producer=java@4.1.1 java.acks=1":       "cannot set java.acks",
+		"producer=java@4.1.1 java.batch.size=x": "want a number",
+		"broker.rack=a\x00b":                    "printable",
 	} {
 		_, err := Target().Effective(threeWith(set))
 		require.ErrorContains(t, err, want, set)

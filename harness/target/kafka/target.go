@@ -39,6 +39,9 @@ func Target() *target.Target {
 			if c.Options["protocol"] == histories.ProtocolConsumer && !s.since(4, 0) { // the workload's option
 				err = fmt.Errorf("option protocol=%s needs kafka 4.0 or newer", histories.ProtocolConsumer)
 			}
+			if s.javaVersion() != "" && c.Options["batch"] != "1" { // the library would store some values of a send without the others
+				err = fmt.Errorf("option %s=%s needs the workload log with batch=1", optProducer, s.all[optProducer])
+			}
 			s.inSync = min(s.inSync, s.replicas) // as Partition.effectiveMinIsr does; a running cluster may have more
 			return s.promise(), err
 		},

@@ -46,6 +46,9 @@ type Config struct {
 	// belong here. It returns the connection to use. The caller closes conn after an error, and
 	// when ctx ends. nil: there is nothing to do.
 	Handshake func(ctx context.Context, conn net.Conn, address string) (net.Conn, error)
+	// Send stores a record through another producer than the client's own, and returns its offset.
+	// Then a send has only one value. nil: the client sends by itself.
+	Send func(ctx context.Context, r Record) (offset int64, err error)
 	// Kgo are further options of kgo, which asks for metadata and producer ids.
 	Kgo []kgo.Opt
 }

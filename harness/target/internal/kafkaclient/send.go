@@ -50,6 +50,9 @@ func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	if op.Stamp <= 0 {
 		op.Stamp = time.Now().UnixMilli()
 	}
+	if c.cfg.Send != nil {
+		return c.sendThrough(ctx, op)
+	}
 	values, size, stamp := op.Sent(), valueBytes(&op), op.Stamp
 	p := c.producer(&op)
 	got, err := p.send(ctx, c, outgoing{
@@ -67,6 +70,31 @@ func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	}
 	if got.base >= 0 { // a weak answer may not say
 		op.StoredAt(got.base)
+	}
+	return op, err
+}
+
+// Record is a message as Config.Send must store it.
+type Record struct {
+	Topic      string
+	Partition  int32
+	Stamp      int64 // ms since 1970
+	Key, Value []byte
+}
+
+// sendThrough is send with Config.Send.
+func (c *Client) sendThrough(ctx context.Context, op histories.Op) (histories.Op, error) {
+	topic, _, ok := c.cfg.Topics.of(op.Part)
+	values := op.Sent()
+	if !ok || len(values) != 1 {
+		return op, notApplied("a send of %d values to partition %d (want one, to a partition of a topic)", len(values), op.Part)
+	}
+	m := identity{value: values[0], size: valueBytes(&op), stamp: op.Stamp}
+	offset, err := c.cfg.Send(ctx, Record{
+		Topic: c.cfg.Topics.Name(topic), Partition: op.Part - topic.First, Stamp: m.stamp, Key: m.appendKey(nil), Value: m.appendValue(nil),
+	})
+	if err == nil {
+		op.StoredAt(offset)
 	}
 	return op, err
 }
