@@ -1,7 +1,7 @@
 // Package server finds the program of a system on this machine, or fetches it once into the user's
-// cache. Maven, Module and Installed implement target.Server.
+// cache. Maven, Module, Conda and Installed implement target.Server.
 //
-// It fetches only through mvn and go, so their mirrors, proxies and checksums apply.
+// It fetches only through mvn, go and micromamba, so their mirrors, proxies and checksums apply.
 package server
 
 import (

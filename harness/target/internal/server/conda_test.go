@@ -1,0 +1,43 @@
+//go:build unix
+
+package server
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/harness/target"
+)
+
+func TestCondaFetchesOnlyAVersionThatIsNotInstalled(t *testing.T) {
+	m, s := newMachine(t), Conda{Installed: Installed{Name: "cached", Install: "apt-get install cached"}}
+	fetch := func(w target.Wanted) string {
+		at, err := s.Fetch(t.Context(), w, io.Discard)
+		if err != nil {
+			return err.Error()
+		}
+		return at.Path
+	}
+	require.Contains(t, fetch(target.Wanted{}), "install it (apt-get install cached)")
+	require.Contains(t, fetch(target.Wanted{Version: "7.4.0"}), "fetching it needs micromamba")
+
+	installed := m.tool("cached", "echo v=7.0.15")
+	m.tool("micromamba", `for a; do :; done; [ $a = cached==7.4.0 ] || { echo "$a does not exist"; exit 1; }
+mkdir -p "$5/bin"; touch "$5/bin/cached"`)
+	require.Equal(t, installed, fetch(target.Wanted{}))
+	require.Equal(t, installed, fetch(target.Wanted{Version: "7.0"}))
+	require.Contains(t, fetch(target.Wanted{Version: "7.4.0", Program: installed}), "has version 7.0.15, not 7.4.0")
+	require.Contains(t, fetch(target.Wanted{Version: "7.4"}), "name the whole version")
+	require.Contains(t, fetch(target.Wanted{Version: "7.4.*"}), "7.4.*")
+	require.Zero(t, m.calls("micromamba"))
+
+	require.Contains(t, fetch(target.Wanted{Version: "7.9.9"}), "micromamba says: cached==7.9.9 does not exist")
+	fetched := fetch(target.Wanted{Version: "7.4.0"})
+	require.FileExists(t, fetched)
+	require.NoError(t, os.Remove(filepath.Join(m.bin, "micromamba")))
+	require.Equal(t, fetched, fetch(target.Wanted{Version: "7.4.0"}))
+}
