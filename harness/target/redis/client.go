@@ -77,6 +77,9 @@ func (c *client) do(ctx context.Context, op *histories.Op) (err error) {
 		return err
 	case histories.Send, histories.Enqueue:
 		words := []any{"RPUSH", list}
+		if c.stream {
+			words = []any{"EVAL", addScript, 1, list}
+		}
 		for _, value := range op.Sent() {
 			words = append(words, wire.Payload(value, op.Bytes))
 		}
@@ -156,6 +159,9 @@ func (c *client) await(ctx context.Context) error {
 
 // read reads the length of a list and some of its messages, at one moment.
 func (c *client) read(ctx context.Context, op *histories.Op, list string, most int64) error {
+	if c.stream {
+		return c.readStream(ctx, op, list, most)
+	}
 	r, err := c.conn.do(ctx, "EVAL", readScript, 1, list, op.From, op.From+most-1)
 	if err != nil {
 		return err

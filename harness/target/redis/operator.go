@@ -35,6 +35,7 @@ type system struct {
 	wait   int64  // replicas that WAIT waits for
 	synced int64  // nodes that WAITAOF waits for, with the master
 	open   string // the value of fence for a master that is not fenced
+	stream bool   // partitions are streams
 
 	promotes chan struct{} // holds a token during a promote, and while roles are corrected
 

@@ -21,8 +21,13 @@ import (
 // fake returns a system whose nodes answer commands in RESP, without the last line break. "": they
 // hang up.
 func fake(t *testing.T, options map[string]string, answer func(n harness.NodeID, command string) string) (*target.System, harness.Client) {
+	return fakeOf(t, redis.Target(), options, answer)
+}
+
+// fakeOf is fake in the first mode of a target.
+func fakeOf(t *testing.T, system *target.Target, options map[string]string, answer func(n harness.NodeID, command string) string) (*target.System, harness.Client) {
 	var mu sync.Mutex
-	return targettest.Fake(t, redis.Target(), options, func(n harness.NodeID, in *bufio.Reader, out io.Writer) {
+	return targettest.Fake(t, system, options, func(n harness.NodeID, in *bufio.Reader, out io.Writer) {
 		for {
 			var count int
 			if _, err := fmt.Fscanf(in, "*%d\r\n", &count); err != nil {

@@ -37,6 +37,7 @@ type reply struct {
 	text   []byte // nil: there is none
 	number int64
 	list   []reply
+	null   bool
 }
 
 // refusal is an error that the server has answered with.
@@ -86,7 +87,7 @@ func (c *conn) read(depth int) (r reply, err error) {
 	case kind == ':':
 		return reply{number: n}, nil
 	case n == -1 && (kind == '$' || kind == '*'):
-		return r, nil
+		return reply{null: true}, nil
 	case kind == '$' && n >= 0 && n <= mostBytes:
 		text := make([]byte, n+2)
 		_, err = io.ReadFull(c.In, text)

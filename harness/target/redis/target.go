@@ -1,6 +1,6 @@
 // Package redis makes Redis a target: one master, its replicas, and an operator who promotes. Each
-// partition is a list. docs/targets/redis.md says what its acknowledgement means, and what is
-// judged. It tests neither Sentinel nor Redis Cluster.
+// partition is a list or a stream. docs/targets/redis.md says what its acknowledgement means, and
+// what is judged. It tests neither Sentinel nor Redis Cluster.
 package redis
 
 import (
@@ -21,28 +21,35 @@ import (
 )
 
 const (
-	// version is the one of the image in docker. Elsewhere the installed one runs.
+	// version is the one of the image in docker. Elsewhere the installed one runs, by default.
 	version = "7.0.15"
 
 	optAppendOnly, optFsync, optWait, optWaitAOF = "appendonly", "appendfsync", "wait", "waitaof"
 	always, everySecond                          = "always", "everysec"
 
-	portName = "redis"
+	portName   = "redis"
+	modeStream = "stream"
 )
 
 // Target returns Redis as a target.
 func Target() *target.Target {
 	t := &target.Target{
-		Name:    "redis",
-		Doc:     "Redis: a list for each partition, one master and its replicas",
-		Modes:   []target.Mode{{Name: "replication", Doc: "replicas follow asynchronously; an operator promotes", Sizes: []int{2, 3, 3}}},
+		Name: "redis",
+		Doc:  "Redis: a list for each partition, one master and its replicas",
+		Modes: []target.Mode{
+			{Name: "replication", Doc: "replicas follow asynchronously; an operator promotes", Sizes: []int{2, 3, 3}},
+			{
+				Name: modeStream, Doc: "the same, with a stream and a consumer group for each partition; from Redis 7.0 on", Sizes: []int{2, 3, 3},
+				Functions: []string{histories.Send, histories.Poll, histories.Final, histories.Scan},
+			},
+		},
 		Options: options(),
 		Functions: []string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan,
 			histories.Enqueue, histories.Dequeue, histories.Get, histories.Put, histories.CAS,
 		},
 		Passes:  passes,
-		Server:  server.Installed{Name: "redis-server", Install: "apt-get install redis-server, or brew install redis"},
+		Server:  server.Conda{Installed: server.Installed{Name: "redis-server", Install: "apt-get install redis-server, or brew install redis"}, Bytes: 15 << 20},
 		New:     newSystem,
 		Promise: promise,
 	}
@@ -100,6 +107,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	s := &system{
 		nodes: target.NodeNames(c.Nodes), at: at, wait: number(c.Options, optWait), synced: number(c.Options, optWaitAOF),
 		open: cmp.Or(c.Options[fenceAlias], c.Options[fence], "0"), promotes: make(chan struct{}, 1), leader: target.NodeName(1), epoch: 1,
+		stream: c.Mode == modeStream,
 	}
 	return &target.System{
 		Nodes: s.nodes,
@@ -131,7 +139,11 @@ func isLog(file string) bool {
 // directives returns the command line of a node, with the role that it has now.
 func (s *system) directives(n harness.NodeID, dir string, values map[string]string) ([]string, error) {
 	var major, minor int
-	if n, _ := fmt.Sscanf(values[target.OptVersion], "%d.%d", &major, &minor); n == 2 && s.synced > 0 && (major < 7 || major == 7 && minor < 2) {
+	known, _ := fmt.Sscanf(values[target.OptVersion], "%d.%d", &major, &minor)
+	if known == 2 && s.stream && major < 7 {
+		return nil, fmt.Errorf("mode %s needs Redis 7.0 or newer, and this is %s: name another with --program", modeStream, values[target.OptVersion])
+	}
+	if known == 2 && s.synced > 0 && (major < 7 || major == 7 && minor < 2) {
 		return nil, fmt.Errorf("%s needs Redis 7.2 or newer, and this is %s: name another with --program", optWaitAOF, values[target.OptVersion])
 	}
 	host, port, err := net.SplitHostPort(s.at.Addr(n, portName))

@@ -1,0 +1,49 @@
+package redis_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/internal/targettest"
+	"github.com/assay-project/assay/harness/target/internal/wire"
+	"github.com/assay-project/assay/harness/target/redis"
+	"github.com/assay-project/assay/histories"
+)
+
+// The stream has 5 messages, and its group has read 3.
+func TestAPollChecksTheLagOfTheGroup(t *testing.T) {
+	streams := redis.Target()
+	streams.Modes = streams.Modes[1:]
+	for _, c := range []struct {
+		f, lag           string
+		wrong, delivered bool
+	}{
+		{histories.Poll, ":2", false, true}, {histories.Poll, "$-1", false, true},
+		{histories.Poll, ":5", true, false}, {histories.Poll, ":0", true, false},
+		{histories.Final, ":5", false, false},
+	} {
+		delivers := make(chan string, 1)
+		_, client := fakeOf(t, streams, nil, func(_ harness.NodeID, command string) string {
+			if strings.HasPrefix(command, "XREADGROUP") {
+				delivers <- command
+				return "*-1"
+			}
+			return strings.Join([]string{
+				"*3", ":5", "*1", "*2", "+0-1", "*2", "+v", bulk(string(wire.Payload(7, 0))),
+				"*4", "+last-delivered-id", "+0-3", "+lag", c.lag,
+			}, "\r\n")
+		})
+		got, err := client.Invoke(t.Context(), targettest.Op(c.f))
+		require.Equal(t, c.delivered, len(delivers) == 1, c)
+		if c.wrong {
+			require.ErrorContains(t, err, histories.Contradiction)
+			continue
+		}
+		require.NoError(t, err)
+		require.Equal(t, []histories.Message{{Offset: 0, Value: 7}}, got.Msgs)
+		require.EqualValues(t, 5, got.HW)
+	}
+}
