@@ -43,13 +43,14 @@ func (c *client) Close() error {
 
 // Invoke implements harness.Client. After an error, the next op goes to another member.
 func (c *client) Invoke(ctx context.Context, op histories.Op) (_ histories.Op, err error) {
+	if c.watches && op.F == histories.Poll {
+		err = c.watch(ctx, &op)
+		return op, err
+	}
 	n := harness.NodeID(op.Node)
 	if c.conn == nil || n != "" && n != c.conn.node {
 		_ = c.Close()
-		if n == "" {
-			n = c.nodes[c.turn.Add(1)%int64(len(c.nodes))]
-		}
-		if c.conn, err = c.connect(ctx, c.dial, n); err != nil {
+		if c.conn, err = c.connect(ctx, c.dial, c.orNext(n)); err != nil {
 			return op, wire.NotApplied(err)
 		}
 	}
@@ -63,6 +64,14 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (_ histories.Op, e
 	return op, err
 }
 
+// orNext returns n or, if that is empty, the member whose turn it is.
+func (s *system) orNext(n harness.NodeID) harness.NodeID {
+	if n == "" {
+		return s.nodes[s.turn.Add(1)%int64(len(s.nodes))]
+	}
+	return n
+}
+
 var errOtherValue = errors.New("the register has another value")
 
 func (c *client) do(ctx context.Context, op *histories.Op) error {
@@ -70,10 +79,16 @@ func (c *client) do(ctx context.Context, op *histories.Op) error {
 	write := transaction{then: []object{put(register, wire.Payload(op.Value, 0))}}
 	switch op.F {
 	case histories.Send:
+		if c.watches {
+			return c.sendRevisions(ctx, op)
+		}
 		return c.send(ctx, op)
 	case histories.Poll:
 		return c.read(ctx, op, pollMessages, c.serializable)
 	case histories.Final, histories.Scan:
+		if c.watches {
+			return c.readRevisions(ctx, op, op.F == histories.Scan)
+		}
 		return c.read(ctx, op, finalMessages, op.F == histories.Scan)
 	case histories.Get:
 		alone := c.serializable && op.From == histories.Unset // a member that lags has lost nothing

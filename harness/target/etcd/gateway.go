@@ -35,9 +35,21 @@ func (s *system) connect(ctx context.Context, dial target.DialFunc, n harness.No
 	return &conn{Conn: wire.New(raw), node: n, url: s.url(n, portClient)}, nil
 }
 
-// call sends one request, and decodes its answer into to. With led, a member without a leader
-// refuses it at once, as it does for etcd's own client with WithRequireLeader.
+// call sends one request, and decodes its answer into to.
 func (c *conn) call(ctx context.Context, path string, body object, to any, led bool) error {
+	return c.post(ctx, path, body, led, func(answer io.Reader) error {
+		text, err := io.ReadAll(answer)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(text, to)
+	})
+}
+
+// post sends one request, and hands its answer to read. Unless that reads all of it, the connection
+// must not be used again. With led, a member without a leader refuses the request at once, as it
+// does for etcd's own client with WithRequireLeader.
+func (c *conn) post(ctx context.Context, path string, body object, led bool, read func(io.Reader) error) error {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return err
@@ -53,16 +65,15 @@ func (c *conn) call(ctx context.Context, path string, body object, to any, led b
 		if err := ask.Write(c); err != nil {
 			return err
 		}
-		answer, err := http.ReadResponse(c.In, ask)
+		answer, err := http.ReadResponse(c.In, ask) //nolint:bodyclose // Close would wait for the end of a watch
 		if err != nil {
 			return err
 		}
-		defer answer.Body.Close()
+		if answer.StatusCode == http.StatusOK {
+			return read(answer.Body)
+		}
 		if text, err = io.ReadAll(answer.Body); err != nil {
 			return err
-		}
-		if answer.StatusCode == http.StatusOK {
-			return json.Unmarshal(text, to)
 		}
 		r := &refusal{}
 		if json.Unmarshal(text, r) != nil || r.Message == "" {
@@ -93,10 +104,14 @@ func (r *refusal) early() bool {
 // pair is a key with its value.
 type pair struct {
 	Key, Value []byte
+	Revision   int64 `json:"mod_revision,string"`
 }
 
 // outcome is the answer to a transaction.
 type outcome struct {
+	Header struct {
+		Revision int64 `json:",string"`
+	}
 	Succeeded bool
 	Responses []struct {
 		Range struct{ Kvs []pair } `json:"response_range"`

@@ -21,6 +21,7 @@ type system struct {
 	nodes        []harness.NodeID
 	at           target.Place
 	serializable bool // reads under load ask one member alone
+	watches      bool // polls are watches, and offsets are revisions
 
 	turn atomic.Int64 // connections go to the nodes in turn
 	ends sync.Map     // see end

@@ -16,7 +16,7 @@ import (
 const requestTime = 5 * time.Second
 
 // promise follows https://etcd.io/docs/v3.6/learning/api_guarantees/: "etcd ensures durability and
-// strict serializability for all KV api calls". Serializable reads may be stale.
+// strict serializability for all KV api calls". Serializable reads and watches may be stale.
 func promise(c target.Config) (contract.Promise, error) {
 	election := time.Second
 	if ms, err := strconv.Atoi(c.Options[optElection]); err == nil {
@@ -30,7 +30,7 @@ func promise(c target.Config) (contract.Promise, error) {
 		Groups: 1, Copies: c.Nodes/2 + 1, Holes: true, Permitted: contract.All(rules...),
 		// A follower waits up to two timeouts, and a vote may be split.
 		Replaces:    4*election + requestTime,
-		LinearReads: func(contract.Facts) bool { return c.Options[optConsistency] != serializable },
+		LinearReads: func(contract.Facts) bool { return !readsAlone(c) },
 		Silences:    func(o contract.Outage) bool { return !o.Strike.Stops() || 2*o.Lately >= o.Members },
 	}, nil
 }

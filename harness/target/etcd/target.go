@@ -1,5 +1,5 @@
 // Package etcd makes etcd a target, through its JSON gateway. docs/targets/etcd.md says what its
-// acknowledgement means, and what is judged. It tests neither watches nor leases.
+// acknowledgement means, and what is judged. It tests neither leases nor compaction.
 package etcd
 
 import (
@@ -25,7 +25,7 @@ const (
 	version = "3.7.5"
 
 	optNoFsync, optConsistency, optElection = "unsafe-no-fsync", "consistency", "election-timeout"
-	linearizable, serializable              = "linearizable", "serializable"
+	linearizable, serializable, byWatch     = "linearizable", "serializable", "watch"
 
 	portClient, portPeers = "client", "peers"
 )
@@ -52,8 +52,8 @@ func options() []harness.Option {
 		server.Option(version),
 		{Name: optNoFsync, Default: "false", Values: []string{"false", "true"}, Doc: "members never sync their files"},
 		{
-			Name: optConsistency, Default: linearizable, Values: []string{linearizable, serializable},
-			Doc: "how clients read under load; a serializable read asks one member alone",
+			Name: optConsistency, Default: linearizable, Values: []string{linearizable, serializable, byWatch},
+			Doc: "how clients read under load; a serializable read asks one member alone, and so does a watch",
 		},
 	}
 }
@@ -68,11 +68,19 @@ var (
 // passes reports whether a key is a flag of etcd that assay leaves to the user.
 func passes(_, key string) bool { return flagName.MatchString(key) && !ownFlag.MatchString(key) }
 
+// readsAlone reports whether reads under load ask one member alone.
+func readsAlone(c target.Config) bool {
+	return c.Options[optConsistency] == serializable || c.Options[optConsistency] == byWatch
+}
+
 func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	if err := checkFlags(c); err != nil {
 		return nil, err
 	}
-	s := &system{nodes: target.NodeNames(c.Nodes), at: at, serializable: c.Options[optConsistency] == serializable, entries: make(map[harness.NodeID]entry)}
+	s := &system{
+		nodes: target.NodeNames(c.Nodes), at: at, entries: make(map[harness.NodeID]entry),
+		serializable: readsAlone(c), watches: c.Options[optConsistency] == byWatch,
+	}
 	return &target.System{
 		Nodes: s.nodes,
 		Ports: []target.Port{{Name: portClient, Number: 2379}, {Name: portPeers, Number: 2380}},

@@ -1,0 +1,87 @@
+package etcd_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/etcd"
+	"github.com/assay-project/assay/harness/target/internal/targettest"
+	"github.com/assay-project/assay/harness/target/internal/wire"
+	"github.com/assay-project/assay/histories"
+)
+
+func watching() map[string]string { return map[string]string{"consistency": "watch"} }
+
+func revised(revision, value int64) string {
+	return fmt.Sprintf(`{"mod_revision":"%d","value":%q}`, revision, base(string(wire.Payload(value, 0))))
+}
+
+func TestAWatchReturnsWhatTheMemberSends(t *testing.T) {
+	const created = `{"result":{"created":true}}` + "\n"
+	for answer, want := range map[string]string{
+		created + `{"result":{"events":[{"kv":` + revised(8, 7) + `}]}}`: "",
+		created + `{"result":{"canceled":true,"cancel_reason":"why"}}`:   "the watch was canceled: why",
+		created + `{"error":{"Message":"closing"}}`:                      "closing",
+		created: "EOF",
+	} {
+		_, c := fake(t, watching(), func(path, body string) string {
+			var ask struct {
+				Create struct {
+					From int64 `json:"start_revision"`
+				} `json:"create_request"`
+			}
+			if json.Unmarshal([]byte(body), &ask) != nil || path != "/v3/watch" || ask.Create.From != 10 {
+				return ""
+			}
+			return answer
+		})
+		op := targettest.Op(histories.Poll)
+		op.From = 10
+		got, err := c.Invoke(t.Context(), op)
+		if want != "" {
+			require.EqualError(t, err, want)
+			continue
+		}
+		require.NoError(t, err)
+		require.Equal(t, []histories.Message{{Offset: 8, Value: 7}}, got.Msgs, "an old event is for the checkers to find")
+		require.EqualValues(t, histories.Unset, got.HW)
+	}
+}
+
+func TestRevisionsAreOffsets(t *testing.T) {
+	const stored, refused = `{"header":{"revision":"%d"},"succeeded":true,"responses":[{},{}]}`, `{"message":"etcdserver: no leader"}`
+	for answers, want := range map[[2]string]histories.Type{
+		{fmt.Sprintf(stored, 5), fmt.Sprintf(stored, 9)}: histories.OK,
+		{fmt.Sprintf(stored, 5), refused}:                histories.Info,
+		{refused}:                                        histories.Fail,
+	} {
+		asked := -1
+		_, c := fake(t, watching(), func(_, _ string) string { asked++; return answers[asked] })
+		op := targettest.Op(histories.Send)
+		op.Msgs = []histories.Message{{Value: 1}, {Value: 2}}
+		got, err := c.Invoke(t.Context(), op)
+		if require.Equal(t, want, targettest.Type(err)); want == histories.OK {
+			require.Equal(t, []histories.Message{{Offset: 5, Value: 1}, {Offset: 9, Value: 2}}, got.Msgs)
+		}
+	}
+	_, c := fake(t, watching(), func(_, _ string) string {
+		return `{"succeeded":true,"responses":[{"response_range":{"kvs":[{"mod_revision":"9"}]}},{"response_range":{"kvs":[` + revised(5, 1) + `]}}]}`
+	})
+	got, err := c.Invoke(t.Context(), targettest.Op(histories.Final))
+	require.NoError(t, err)
+	require.Equal(t, []histories.Message{{Offset: 5, Value: 1}}, got.Msgs)
+	require.EqualValues(t, 10, got.HW)
+}
+
+func TestOnlyLinearizableReadsMustBeFresh(t *testing.T) {
+	for consistency, want := range map[string]bool{"linearizable": true, "serializable": false, "watch": false} {
+		promise, err := etcd.Target().Promise(target.Config{Nodes: 3, Options: map[string]string{"consistency": consistency}})
+		require.NoError(t, err)
+		require.Equal(t, want, promise.LinearReads(contract.Facts{}), consistency)
+	}
+}
