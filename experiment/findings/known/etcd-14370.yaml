@@ -1,0 +1,26 @@
+title: A single member answers before it has synced
+kind: bug
+source: https://github.com/etcd-io/etcd/issues/14370
+# Rare commits of the database keep the log busy instead. Short timeouts make restarts quick.
+run: >-
+  --nodes 1 --time 11s --rate 100 --clients 30 --set partitions=10 --set size=1
+  --set backend-batch-interval=1m --set election-timeout=200 --set heartbeat-interval=20
+plan:
+  strikes: # pick 2 draws syncs of up to 330 ms
+    - {fault: slowdisk, pick: 2, at: 300ms, for: 1800ms}
+    - {fault: power, after: 1, at: 400ms, for: 10ms}
+    - {fault: slowdisk, pick: 2, after: 2, at: 2500ms, for: 1800ms}
+    - {fault: power, after: 3, at: 400ms, for: 10ms}
+    - {fault: slowdisk, pick: 2, after: 4, at: 2500ms, for: 1800ms}
+    - {fault: power, after: 5, at: 400ms, for: 10ms}
+    - {fault: slowdisk, pick: 2, after: 6, at: 2500ms, for: 1800ms}
+    - {fault: power, after: 7, at: 400ms, for: 10ms}
+shows: [lost-write]
+symptom: writes lost
+bad: {target: etcd@3.5.4, seen: 9/10}
+fixed: {target: etcd@3.5.5, seen: 0/10}
+why: >-
+  With one member, Raft calls an entry committed before it is saved. etcd applied it and answered
+  while it was still writing its log.
+taught: >-
+  A cluster of one takes a path of its own, and a slow disk widens a gap of a millisecond.
