@@ -244,24 +244,17 @@ func TestPutFollowsOnlyARefusedCreate(t *testing.T) {
 
 func TestNodeHasCaughtUpOnlyWithEverything(t *testing.T) {
 	for _, c := range []struct {
-		replica  string // as the leader sees it
+		current  bool
 		last     int
 		caughtUp bool
 		end      int64
-	}{
-		{`"current":true`, 9, true, 9},
-		{`"current":true`, 8, false, 8},
-		{`"current":false`, 9, false, 0},
-		{`"active":1000000000,"lag":1`, 9, true, 9}, // it lacks only an entry without a message
-		{`"active":1000000000,"lag":1`, 8, false, 8},
-		{`"active":9000000000,"lag":1`, 9, false, 0},
-	} {
+	}{{true, 9, true, 9}, {true, 8, false, 8}, {false, 9, false, 0}} {
 		s, _ := targettest.Fake(t, nats.Target(), nil, func(n harness.NodeID, in *bufio.Reader, out io.Writer) {
 			for line := "?"; len(line) > 0; line = strings.TrimSpace(line) {
 				line, _ = in.ReadString('\n')
 			}
 			fmt.Fprintf(out, "HTTP/1.0 200 OK\r\n\r\n"+`{"meta_cluster":{"leader":"n1"},"account_details":[{"stream_detail":[{"name":"assay-0",
-				"state":{"last_seq":%d},"cluster":{"leader":"n1","replicas":[{"name":"n2",%s}]}}]}]}`, map[harness.NodeID]int{"n1": 9, "n2": c.last}[n], c.replica)
+				"state":{"last_seq":%d},"cluster":{"leader":"n1","replicas":[{"name":"n2","current":%t}]}}]}]}`, map[harness.NodeID]int{"n1": 9, "n2": c.last}[n], c.current)
 		})
 		state, err := s.Operator.(harness.Groups).State(t.Context(), 0, "n2")
 		require.NoError(t, err)

@@ -99,7 +99,7 @@ type replica struct {
 }
 
 // follows reports whether a replica keeps up. Under load it is often not current, because an entry
-// is on its way. In an idle stream it may stay so, though it has every message.
+// is on its way.
 func (r *replica) follows() bool {
 	const heard, onTheWay = 3 * time.Second, 100
 	return !r.Offline && (r.Current || r.Active > 0 && r.Active < heard && r.Lag < onTheWay)
@@ -248,7 +248,7 @@ func (s *system) State(ctx context.Context, _ int, n harness.NodeID) (harness.No
 		case lead.Cluster.Leader == "":
 			state.Detail = "the stream " + name + " has no leader"
 			return state, nil
-		case slices.ContainsFunc(lead.Cluster.Replicas, func(r replica) bool { return s.nodeOf(r.Name) == n && !r.follows() }):
+		case slices.ContainsFunc(lead.Cluster.Replicas, func(r replica) bool { return s.nodeOf(r.Name) == n && (!r.Current || r.Offline) }):
 			state.Detail = "it is not current in the stream " + name
 			return state, nil
 		case last < lead.State.Last:
