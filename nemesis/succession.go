@@ -125,7 +125,7 @@ func (x *succession) needed(ctx context.Context, g harness.Groups, number int) (
 		if !harness.Sleep(x.waits, drawRetry) {
 			return false, nil
 		}
-		if time.Since(start) >= patience {
+		if time.Since(start) >= patience+harness.StartTimeOf(x.stage.Cluster) {
 			up := slices.ContainsFunc(states, func(s harness.NodeState) bool { return s.Up })
 			x.empty = x.empty || up
 			return up, nil

@@ -55,6 +55,16 @@ func TestWipedLeaderWaitsForAnother(t *testing.T) {
 	})
 }
 
+// A follower that is still starting has the messages. An empty leader must not return before it.
+func TestWipedLeaderWaitsForASlowStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &slow{Cluster: started(t, fakecluster.Options{Copies: 2}, 2), limit: time.Minute}
+		_, err := stage(t.Context(), t, c, strike("wipe:leader", time.Second, 2*time.Second), strike("kill", 1500*time.Millisecond, time.Second))
+		require.NoError(t, err)
+		require.Equal(t, []string{"start", "wipe n1", "kill n2", "boot n2", "promote 0 n2 safe=true", "boot n1"}, c.Calls())
+	})
+}
+
 // When all that is left of a group is empty, somebody leads all the same, and the topics are made
 // again.
 func TestNothingIsLeft(t *testing.T) {
