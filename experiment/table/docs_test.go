@@ -138,23 +138,16 @@ func (p *page) cell(c *Cell) string {
 }
 
 func (p *page) status(r *row, got *Row) string {
-	switch got.Status {
-	case Agree:
-		return p.say("yes", "是")
-	case Differ:
-		return p.say("**no, unexplained**", "**否，原因不明**")
-	case Limit:
-		var all []string
-		limits, _ := r.differences(got.Cells)
-		for _, l := range limits {
-			if !slices.Contains(p.notes, l) {
-				p.notes = append(p.notes, l)
-			}
-			all = append(all, p.say("no: note %d", "否：见注 %d", slices.Index(p.notes, l)+1))
+	words := map[Status]text{Agree: {"yes", "是"}, Limit: {"no", "否"}, Differ: {"**no, unexplained**", "**否，原因不明**"}}
+	out := cmp.Or(words[got.Status][p.language], "-")
+	limits, _ := r.differences(got.Cells)
+	for _, l := range limits {
+		if !slices.Contains(p.notes, l) {
+			p.notes = append(p.notes, l)
 		}
-		return strings.Join(all, ", ")
+		out += p.say("; note %d", "；见注 %d", slices.Index(p.notes, l)+1)
 	}
-	return "-"
+	return out
 }
 
 // costs has the latencies of each level: without a fault over all its rows, and with a slow

@@ -37,7 +37,7 @@ type Table struct {
 type Row struct {
 	ID     string `json:"id"`
 	Status Status `json:"status"`
-	Reason string `json:"reason,omitempty"` // of any status but agree and alone
+	Reason string `json:"reason,omitempty"` // of the status, or a remark
 	Cells  []Cell `json:"cells"`            // that of the real system first
 }
 
@@ -57,21 +57,20 @@ func (r *row) compare(cells []Cell) Row {
 	case len(unstated) > 0 && out.Status != Failed:
 		out.Status, out.Reason = Differ, strings.Join(unstated, "; ")
 	case out.Status != "":
-	case len(limits) > 0:
-		var why []string
-		for _, l := range limits {
-			why = append(why, l.Why[0])
-		}
-		out.Status, out.Reason = Limit, strings.Join(why, " ")
-	case len(cells) == 1:
+	case len(cells) == 1 && len(limits) == 0:
 		out.Status = Alone
 	default:
 		out.Status = Agree
+		for _, l := range limits {
+			if out.Reason = strings.TrimSpace(out.Reason + " " + l.Why[0]); len(l.Real) > 0 {
+				out.Status = Limit
+			}
+		}
 	}
 	return out
 }
 
-// differences returns the limits that the cells of a row need, and what no limit states.
+// differences returns the limits that apply to the cells of a row, and what no limit states.
 func (r *row) differences(cells []Cell) (limits []*limit, unstated []string) {
 	differs := func(c *Cell, word, how string) {
 		i := slices.IndexFunc(r.file.Limits, func(l limit) bool {
@@ -90,6 +89,11 @@ func (r *row) differences(cells []Cell) (limits []*limit, unstated []string) {
 	}
 	if len(cells) < 2 || cells[0].Service == NotMeasured || cells[1].Service == NotMeasured {
 		return limits, unstated
+	}
+	for i, l := range r.file.Limits {
+		if len(l.Real) == 0 && slices.Contains(l.Rows, r.id) {
+			limits = append(limits, &r.file.Limits[i])
+		}
 	}
 	theirs, ours := cells[0].words(), cells[1].words()
 	for i := range theirs {

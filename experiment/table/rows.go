@@ -78,7 +78,8 @@ type level struct {
 	Real, Reference map[string]string
 }
 
-// limit is a known difference. It excuses only the words that it names.
+// limit is a known difference. It excuses only the words that it names. Without any, it is a remark
+// on cells that agree.
 type limit struct {
 	Rows []string
 	Real []string // what the real system does there, unlike ours: Cell.words, or invalid

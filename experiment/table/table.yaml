@@ -98,4 +98,10 @@ pairs:
         - {fault: "partition:leader/alone", at: 10s, for: 3s}
         - {fault: "wipe:leader", at: 1s}
 
-limits: []
+limits:
+  - rows: [isr-alone-last]
+    why:
+      - >-
+        Both lose, but Kafka loses more. Its last replica in sync returns empty and leads, so the whole log is gone. Ours
+        cannot return empty: an operator lets the longest log go on, and only what that lacks is gone.
+      - 两边都丢，但 Kafka 丢得更多：最后的同步副本空盘回来后继续当主，整个日志都没了。参考 Broker 的节点不能空盘回来，由运维让最长的日志接着写，只丢它缺少的部分。

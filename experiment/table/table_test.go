@@ -31,6 +31,7 @@ pairs:
   - {id: p, nodes: 1, hold: 20s, real: {target: kafka}, levels: [{id: l}]}
 limits:
   - {rows: [p-l-a], real: [fails over], why: [It is quicker., 更快。]}
+  - {rows: [p-l-a], why: [A remark., 备注。]}
 `
 
 func smallSheet(t *testing.T, pattern string, targets ...string) *Sheet {
@@ -48,7 +49,7 @@ func TestCompare(t *testing.T) {
 		reason     string
 		exit       int
 	}{
-		{Cell{Service: Stops, Figures: Figures{Lost: 9}}, Cell{Service: Stops, Figures: Figures{Lost: 1}}, Agree, "", 0},
+		{Cell{Service: Stops, Figures: Figures{Lost: 9}}, Cell{Service: Stops, Figures: Figures{Lost: 1}}, Agree, "A remark.", 0},
 		{Cell{Service: FailsOver}, Cell{Service: Stops}, Limit, "It is quicker.", 0},
 		{Cell{Service: Stops}, Cell{Service: FailsOver}, Differ, "kafka stops, and the reference broker fails over", 3},
 		{Cell{Service: FailsOver, Figures: Figures{Lost: 1}}, Cell{Service: Stops}, Differ, "kafka loses, and the reference broker keeps", 3},
