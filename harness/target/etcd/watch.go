@@ -71,8 +71,8 @@ type watched struct {
 }
 
 // watch returns the first events of a watch, whatever their revisions: the checkers judge them. It
-// states no end. Only closing its connection ends a watch, so each has one of its own. A reader thus
-// continues on another member, which may not have reached its revision.
+// states no end. Only closing its connection ends a watch, so each has one of its own. A reader
+// thus continues on another member, which may not have reached its revision.
 func (c *client) watch(ctx context.Context, op *histories.Op) error {
 	ctx, cancel := context.WithTimeout(ctx, watchTime)
 	defer cancel()

@@ -1,0 +1,20 @@
+title: A member crashes while it logs a canceled read
+kind: bug
+source: https://github.com/etcd-io/etcd/issues/14891
+# Only slow reads are logged. The last option makes every read count as slow.
+run: >-
+  --nodes 1 --time 9s --clients 250 --set consistency=serializable --set size=1
+  --set experimental-warning-apply-duration=1us
+plan:
+  strikes:
+    - {fault: pause, at: 500ms, for: 6300ms} # clients give up after 5 s
+    - {fault: kill, after: 1, at: 7300ms, for: 100ms} # starts a member that has panicked again
+shows: [invariant]
+symptom: nil pointer
+bad: {target: etcd@3.5.5, seen: 8/10}
+fixed: {target: etcd@3.5.7, seen: 0/10}
+why: >-
+  The mend of etcd-14110 lets a canceled transaction return with its ranges missing. The warning
+  about slow reads then counted the keys of a range that was nil.
+taught: >-
+  Run the same plan again after a mend: the crash may only have moved.
