@@ -1,0 +1,15 @@
+title: acks=all does not survive a power loss of all
+kind: setting
+source: https://kafka.apache.org/documentation/#appvsosflush
+run: --nodes 2 --set min.insync.replicas=2 --set topics=1 --set partitions=6 --time 4s --rate 60 --clients 10
+plan:
+  strikes: [{fault: "power:all", at: 3s, for: 500ms}]
+shows: [lost-write]
+symptom: messages lost
+bad: {target: kafka@4.4.0, label: default flush, seen: 3/3}
+fixed: {target: kafka@4.4.0, run: --set flush.messages=1, label: flush.messages=1, seen: 0/2}
+why: >-
+  With acks=all, every replica in sync has the message in its page cache. By default Kafka leaves
+  it to the operating system when that reaches a disk.
+taught: >-
+  Replicas stand in for fsync only while they do not lose power together.
