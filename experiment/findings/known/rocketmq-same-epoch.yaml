@@ -1,0 +1,28 @@
+title: A slave never follows a master that restarted
+kind: bug
+run: --mode controller --nodes 2 --rate 20
+shows: [stall]
+symptom: slave stuck
+bad:
+  target: rocketmq@5.5.0
+  label: master dies with controller
+  seen: 1/1
+  run: --time 19s
+  plan:
+    strikes:
+      # This only keeps the slave from being elected if the master starts slowly.
+      - {fault: "pause:follower", at: 1s, for: 18s}
+      - {fault: "kill:controller", after: 1, at: 0s, for: 1s}
+      - {fault: "kill:leader", after: 2, at: 0s, for: 1s}
+fixed:
+  target: rocketmq@5.5.0
+  label: master dies alone
+  seen: 0/1
+  run: --time 5s
+  plan:
+    strikes: [{fault: "kill:leader", at: 1s, for: 1s}]
+why: >-
+  A master that returns within its epoch moves that epoch's start to the end of its log. If the
+  slave knows no older epoch, it finds no common point, and never copies again. No version mends it.
+taught: >-
+  Check that every replica catches up in the end: clients see nothing wrong with one copy.
