@@ -25,20 +25,19 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/again"
 )
 
 // SeedEnv is the environment variable with the seed of every experiment whose Spec has none. Set it
 // to run a failed test again.
-const SeedEnv = "ASSAY_SEED"
+const SeedEnv = again.SeedEnv
 
 // StoreEnv is the environment variable with the directory for failed runs. Without it, they are
 // kept in a temporary directory of the user, which outlives the test.
@@ -79,7 +78,7 @@ func ExpectInvalid() Option {
 
 // Run runs an experiment and returns its judged result. The test fails if the harness fails, if the
 // verdict is unknown, and if there are anomalies, unless an option accepts them. The error has the
-// verdict, the path of the report, and the commands that repeat the run.
+// verdict, the path of the report, and the command that runs the test again.
 //
 // If spec.Seed is 0, the seed comes from SeedEnv, or is random. `go test -v` prints it first.
 // Failed runs are kept, and all runs with spec.Keep = experiment.KeepAlways. They are kept in
@@ -126,7 +125,7 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 func replay(t *testing.T, o *options, path string) *experiment.Result {
 	t.Helper()
 	const tries = 20
-	this := "-test.run=" + pattern(t)
+	this := "-test.run=" + again.Pattern(t)
 	r, err := o.catalog.Replay(t.Context(), path, experiment.ReplayOptions{
 		Tries: tries, Store: os.Getenv(StoreEnv), Hooks: experiment.Hooks{Child: []string{this, "-test.timeout=0"}},
 	})
@@ -148,20 +147,15 @@ func replay(t *testing.T, o *options, path string) *experiment.Result {
 	return res
 }
 
-// pattern is what -run takes for a test alone.
-func pattern(t *testing.T) string {
-	return "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-}
-
 // failure says why the test fails, and what to do next.
 func failure(t *testing.T, catalog experiment.Catalog, res *experiment.Result) string {
 	s := &res.Summary
 	why := strings.ReplaceAll(res.Why(), "\n", "\n    ")
-	text := fmt.Sprintf("%s (exit %d)\n    %s\n  report: %s\n  again:  %s=%d go test -run '%s'\n  or:     %s",
-		s.Verdict, s.Exit, why, filepath.Join(s.Run, "report.html"), SeedEnv, s.Seed, pattern(t), s.Reproduce)
+	text := fmt.Sprintf("%s (exit %d)\n    %s\n  report: %s\n  again:  %s",
+		s.Verdict, s.Exit, why, filepath.Join(s.Run, "report.html"), again.Command(t, s.Seed))
 	if catalog.IsVirtual(s.Env) {
-		text += fmt.Sprintf("\n  This repeats the experiment, but its course may differ. To replay it byte for byte from now on:\n          %s=%s go test -v -run '%s'",
-			ReplayEnv, s.Run, pattern(t))
+		text += fmt.Sprintf("\n  This repeats the experiment, but its course may differ. To replay it byte for byte from now on:\n          %s=%s go test -v %s",
+			ReplayEnv, s.Run, again.Flags(t))
 	}
 	if s.Exit == judge.ExitPermitted {
 		text += "\n  The configuration does not promise to prevent this: the option assaytest.AllowPermitted() accepts it."
@@ -175,14 +169,7 @@ func seed(t *testing.T, given uint64) uint64 {
 	if given != 0 {
 		return given
 	}
-	if text := os.Getenv(SeedEnv); text != "" {
-		n, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatalf("assay: %s=%q (want a whole number from 0 to 2^64-1)", SeedEnv, text)
-		}
-		return n
-	}
-	drawn, err := experiment.DrawSeed()
+	drawn, err := again.Seed()
 	if err != nil {
 		t.Fatalf("assay: %v", err)
 	}

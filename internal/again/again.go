@@ -1,0 +1,64 @@
+// Package again says how to run a failed test again.
+package again
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// SeedEnv is the environment variable with the seed of a test.
+const SeedEnv = "ASSAY_SEED"
+
+// Seed returns the seed of the environment, or else a new one that people can type.
+func Seed() (uint64, error) {
+	text := os.Getenv(SeedEnv)
+	if text == "" {
+		return 1 + rand.Uint64N(math.MaxUint32), nil
+	}
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("%s=%q (want a whole number from 0 to 2^64-1)", SeedEnv, text)
+	}
+	return n, nil
+}
+
+// Pattern returns what -run takes for this test alone.
+func Pattern(t testing.TB) string {
+	return "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
+}
+
+// Command returns the shell command that runs this test alone, with a seed.
+func Command(t testing.TB, seed uint64) string {
+	return fmt.Sprintf("%s=%d go test %s", SeedEnv, seed, Flags(t))
+}
+
+// Flags returns what `go test` needs to run this test alone, from anywhere in its module.
+func Flags(t testing.TB) string {
+	flags, pkg := "-run "+quote(Pattern(t)), "."
+	if _, ok := t.(*testing.B); ok {
+		flags = "-run '^$' -bench " + quote(Pattern(t))
+	}
+	if build, ok := debug.ReadBuildInfo(); ok {
+		if path, ok := strings.CutSuffix(build.Path, ".test"); ok && path != "command-line-arguments" {
+			pkg = path
+		}
+		for _, s := range build.Settings {
+			switch s.Key {
+			case "-race":
+				flags += " -race"
+			case "-tags":
+				flags += " -tags " + quote(s.Value)
+			}
+		}
+	}
+	return flags + " -count=1 " + pkg
+}
+
+func quote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
