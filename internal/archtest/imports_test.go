@@ -54,6 +54,9 @@ var layers = []layer{
 	{of: "internal/exactproc", may: []string{"internal/osproc"}, why: "it knows processes only", libs: true},
 	{of: "internal/owner", may: []string{"internal/osproc"}, why: "it knows processes only", libs: true},
 	{of: "internal/program", may: nil, why: "it knows executables only", libs: true},
+	{of: "internal/again", may: nil, why: "it knows go test only"},
+	{of: "internal/testcluster", may: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/cluster/sim", "internal/netsim"}, why: "it must stay light: users' tests import it", libs: true},
+	{of: "cluster", may: []string{"internal/testcluster", "internal/again"}, why: "it must stay light: users' tests import it", libs: true},
 	{of: "internal/dockertest", may: []string{"internal"}, why: "it helps tests", libs: true},
 	{of: "internal/trials", may: nil, why: "it helps tests", libs: true},
 	{of: "internal/archtest", may: nil, why: "it has tests only", libs: true},
@@ -73,12 +76,12 @@ var layers = []layer{
 	{of: "nemesis", may: []string{"=harness", "histories"}, why: "a fault sees the system through harness interfaces", libs: true},
 
 	{of: "experiment", may: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/program"}, why: "it joins the parts, and no code of a system", libs: true},
-	{of: "assaytest", may: []string{"experiment", "checker/judge", "histories"}, why: "it stands on experiment", libs: true},
+	{of: "assaytest", may: []string{"experiment", "checker/judge", "histories", "internal/again"}, why: "it stands on experiment", libs: true},
 	{of: "cli", may: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "userlog", "internal"}, why: "the command line stands on experiment", libs: true},
 	{of: "systems", may: []string{"=experiment", "harness/target", "workloads"}, why: "it only lists the targets", libs: true},
 	{of: "cmd", may: []string{"cli", "systems"}, why: "a binary is one call of cli", libs: true},
 	{of: "ci", may: nil, why: "it tests from outside", libs: true},
-	{of: "docs", may: []string{"assaytest", "experiment", "harness", "histories", "checker", "nemesis", "workloads", "cli"}, why: "examples use what users may", libs: true},
+	{of: "docs", may: []string{"assaytest", "experiment", "harness", "histories", "checker", "nemesis", "workloads", "cli", "cluster"}, why: "examples use what users may", libs: true},
 }
 
 // siblings are folders whose direct subfolders must not import each other.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync/atomic"
 
@@ -34,6 +35,11 @@ func (c *Cluster) Open(ctx context.Context, process int) (harness.Client, error)
 	defer c.mu.Unlock()
 	c.clients[cl] = struct{}{}
 	return cl, nil
+}
+
+// Dial connects to the first port of a node, from the host of a process that has no client.
+func (c *Cluster) Dial(ctx context.Context, process int, n harness.NodeID) (net.Conn, error) {
+	return c.net.Host(clientHost(process)).Dial(ctx, "tcp", c.addr(n, c.system.PortsOf(n)[0].Name))
 }
 
 // Close implements harness.Client. It also removes the host of the process.

@@ -149,6 +149,11 @@ func brokerOptions(set map[string]string) map[string]string {
 	return out
 }
 
+// IsClientOption reports whether an option concerns only assay's own clients, and no broker.
+func IsClientOption(name string) bool {
+	return slices.ContainsFunc(clientOptions(), func(o options.Option) bool { return o.Name == name })
+}
+
 // unknown returns the first key that none of the mode's options has.
 func (m *mode) unknown(set map[string]string) (key string, ok bool) {
 	names := m.optionNames()

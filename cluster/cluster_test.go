@@ -1,0 +1,234 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/rcrowley/go-metrics"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/cluster"
+)
+
+// In real time, a client needs nothing but the addresses.
+func TestOnLoopback(t *testing.T) {
+	c := cluster.Start(t, cluster.Nodes(3), cluster.Mode("isr"), cluster.Set("partitions", "1"))
+	cl := member(t, c, "billing", kgo.Dialer((&net.Dialer{}).DialContext), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
+	require.NoError(t, send(cl, 0, 50))
+	leader := c.Leader("orders", 0)
+	c.Kill(leader)
+	address := c.Brokers()[leader[1]-'1']
+	_, err := net.Dial("tcp", address)
+	require.ErrorIs(t, err, syscall.ECONNREFUSED)
+	require.NoError(t, send(cl, 50, 60))
+	require.NotEqual(t, leader, c.Leader("orders", 0))
+	commit(t, cl, read(t, cl, 60))
+	c.Restart(leader)
+	again := client(t, c, kgo.SeedBrokers(address))
+	require.NoError(t, again.Ping(t.Context()), "it has its old address")
+	c.Ledger().MustBeProcessed(t)
+	c.Ledger().MustBeStored(t)
+}
+
+// Each fault of the leader makes another node lead, and a careful client loses nothing.
+func TestFaults(t *testing.T) {
+	modes := map[string][]cluster.Option{
+		"isr":          {cluster.Set("min.insync.replicas", "2")},
+		"dledger":      {cluster.Mode("dledger")},
+		"master-slave": {cluster.Mode("master-slave"), cluster.Set("failover", "controller"), cluster.Set("all-ack", "true")},
+	}
+	faults := map[string]func(*cluster.Cluster, ...string){
+		"kill": (*cluster.Cluster).Kill, "power": (*cluster.Cluster).PowerLoss, "pause": (*cluster.Cluster).Pause, "split": (*cluster.Cluster).Split,
+	}
+	for mode, options := range modes {
+		for name, fault := range faults {
+			virtual(t, mode+" "+name, func(t *testing.T) {
+				c := orders(t, options...)
+				cl := client(t, c)
+				require.NoError(t, send(cl, 0, 5))
+				leader := c.Leader("orders", 0)
+				require.NotEqual(t, leader, c.Follower("orders", 0))
+				fault(c, leader)
+				require.NoError(t, send(cl, 5, 10))
+				require.NotEqual(t, leader, c.Leader("orders", 0))
+				c.Heal()
+				billing := member(t, c, "billing")
+				commit(t, billing, read(t, billing, 10))
+				c.Restart(c.Coordinator("billing"))
+				c.Ledger().MustBeProcessed(t)
+				c.Ledger().MustBeStored(t)
+			})
+		}
+	}
+}
+
+func TestSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := orders(t, cluster.Nodes(1))
+		cl := client(t, c)
+		takes := func(order int) time.Duration {
+			start := time.Now()
+			require.NoError(t, send(cl, order, order+1))
+			return time.Since(start)
+		}
+		takes(0)
+		c.Slow("n1", 300*time.Millisecond)
+		require.GreaterOrEqual(t, takes(1), 300*time.Millisecond)
+		c.Heal()
+		c.Delay("Produce", 2*time.Second, 1)
+		require.InDelta(t, 2, takes(2).Seconds(), 0.1)
+		require.Less(t, takes(3), 100*time.Millisecond)
+	})
+}
+
+// outage lets a producer wait for a minute without any broker.
+func outage(t testing.TB, c *cluster.Cluster, send func() error) {
+	c.Kill(cluster.All)
+	sent := make(chan error, 1)
+	go func() { sent <- send() }()
+	select {
+	case err := <-sent:
+		t.Fatalf("it has ended without a broker: %v", err)
+	case <-time.After(time.Minute):
+	}
+	c.Heal()
+	require.NoError(t, <-sent)
+	c.Ledger().MustBeStored(t)
+}
+
+func TestAMinuteOfOutage(t *testing.T) {
+	virtual(t, "franz-go", func(t *testing.T) {
+		c := orders(t)
+		cl := client(t, c)
+		outage(t, c, func() error { return send(cl, 0, 3) })
+	})
+	metrics.UseNilMetrics = true // their goroutine never ends
+	virtual(t, "sarama", func(t *testing.T) {
+		c := orders(t)
+		cfg := sarama.NewConfig()
+		cfg.Net.Proxy.Enable, cfg.Net.Proxy.Dialer = true, c.Dialer()
+		cfg.Producer.Return.Successes, cfg.Producer.RequiredAcks = true, sarama.WaitForAll
+		cfg.Consumer.Offsets.Initial = sarama.OffsetOldest
+		cfg.Metadata.Retry.Max, cfg.Metadata.Retry.Backoff = 100, time.Second
+		cfg.Producer.Retry.Max, cfg.Producer.Retry.Backoff = 100, time.Second
+		producer, err := sarama.NewSyncProducer(c.Brokers(), cfg)
+		require.NoError(t, err)
+		defer producer.Close()
+		outage(t, c, func() error {
+			_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: "orders", Value: sarama.StringEncoder("order-1")})
+			return err
+		})
+		group, err := sarama.NewConsumerGroup(c.Brokers(), "billing", cfg)
+		require.NoError(t, err)
+		defer group.Close()
+		go func() {
+			for t.Context().Err() == nil && !errors.Is(group.Consume(t.Context(), []string{"orders"}, marker{}), sarama.ErrClosedConsumerGroup) {
+				select {
+				case <-time.After(time.Second):
+				case <-t.Context().Done():
+				}
+			}
+		}()
+		c.Kill(c.Leader("orders", 0))
+		c.Ledger().MustBeProcessed(t)
+	})
+}
+
+// marker is a member of sarama that marks each message as done.
+type marker struct{}
+
+func (marker) Setup(sarama.ConsumerGroupSession) error   { return nil }
+func (marker) Cleanup(sarama.ConsumerGroupSession) error { return nil }
+func (marker) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	for m := range claim.Messages() {
+		s.MarkMessage(m, "")
+	}
+	return nil
+}
+
+func TestChosenAnswers(t *testing.T) {
+	virtual(t, "a refused request has no effect", func(t *testing.T) {
+		c := orders(t)
+		cl := member(t, c, "billing")
+		c.Fail("Produce", kerr.NotLeaderForPartition, 3)
+		c.Fail("Produce", kerr.TopicAuthorizationFailed, 1)
+		require.ErrorIs(t, send(cl, 0, 1), kerr.TopicAuthorizationFailed)
+		require.NoError(t, send(cl, 1, 2))
+		got := read(t, cl, 1)
+		require.Equal(t, "order-1", string(got[0].Value))
+		c.Fail("offsetcommit", kerr.GroupAuthorizationFailed, cluster.Always)
+		for range 3 {
+			require.ErrorIs(t, cl.CommitRecords(t.Context(), got...), kerr.GroupAuthorizationFailed)
+		}
+		c.Heal()
+		commit(t, cl, got)
+	})
+	virtual(t, "a dropped answer makes a duplicate", func(t *testing.T) {
+		c := orders(t)
+		cl := client(t, c, kgo.DisableIdempotentWrite(), kgo.ConsumeTopics("orders"))
+		require.NoError(t, send(cl, 0, 1))
+		c.Drop("Produce", 1)
+		require.NoError(t, send(cl, 1, 2))
+		got := read(t, cl, 3)
+		require.Equal(t, got[1].Value, got[2].Value)
+	})
+	virtual(t, "a group gets over errors of all its requests", func(t *testing.T) {
+		c := orders(t)
+		for api, with := range map[string]*kerr.Error{
+			"Metadata": kerr.LeaderNotAvailable, "FindCoordinator": kerr.CoordinatorNotAvailable, "InitProducerID": kerr.CoordinatorLoadInProgress,
+			"JoinGroup": kerr.NotCoordinator, "SyncGroup": kerr.RebalanceInProgress, "OffsetFetch": kerr.CoordinatorLoadInProgress,
+			"ListOffsets": kerr.NotLeaderForPartition, "Fetch": kerr.NotLeaderForPartition, "OffsetCommit": kerr.NotCoordinator,
+		} {
+			c.Fail(api, with, 2)
+		}
+		cl := member(t, c, "billing")
+		require.NoError(t, send(cl, 0, 3))
+		commit(t, cl, read(t, cl, 3))
+		c.Ledger().MustBeProcessed(t)
+	})
+	virtual(t, "an answer repeats what was asked", func(t *testing.T) {
+		c := orders(t)
+		cl := client(t, c)
+		c.Fail("CreateTopics", kerr.PolicyViolation, 1)
+		req := kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "a"}, {Topic: "b"}}}
+		resp, err := req.RequestWith(context.Background(), cl)
+		require.NoError(t, err)
+		require.Equal(t, "b", resp.Topics[1].Topic)
+		require.Equal(t, kerr.PolicyViolation.Code, resp.Topics[1].ErrorCode)
+	})
+}
+
+// What a test gets wrong is said.
+func TestMistakes(t *testing.T) {
+	for want, test := range map[string]func(testing.TB){
+		`unknown mode "kafak"`:             func(t testing.TB) { cluster.Start(t, cluster.Mode("kafak")) },
+		"bad number of nodes 0":            func(t testing.TB) { cluster.Start(t, cluster.Nodes(0)) },
+		"set it in your client":            func(t testing.TB) { cluster.Start(t, cluster.Set("acks", "1")) },
+		`create topic "a b"`:               func(t testing.TB) { cluster.Start(t, cluster.Topic("a b", 1)) },
+		`unknown node "n4"`:                func(t testing.TB) { orders(t).Kill("n4") },
+		"kill: n1 is down":                 func(t testing.TB) { c := orders(t); c.Kill("n1"); c.Kill("n1") },
+		"all nodes would be on one side":   func(t testing.TB) { orders(t).Split(cluster.All) },
+		`there is no topic "order"`:        func(t testing.TB) { orders(t).Leader("order", 0) },
+		"has no partition 1 (want 0 to 0)": func(t testing.TB) { orders(t).Leader("orders", 1) },
+		`unknown API "Send"`:               func(t testing.TB) { orders(t).Drop("Send", 1) },
+		"an answer that changes nothing":   func(t testing.TB) { orders(t).Fail("Produce", nil, 1) },
+		"no request came for the dropped":  func(t testing.TB) { orders(t).Drop("Fetch", 1) },
+		"no message to check":              func(t testing.TB) { orders(t).Ledger().MustBeProcessed(t) },
+		"only with failover=controller": func(t testing.TB) {
+			c := orders(t, cluster.Mode("master-slave"))
+			c.Kill(c.Leader("orders", 0))
+			c.Leader("orders", 0)
+		},
+	} {
+		virtual(t, want, func(t *testing.T) { require.Contains(t, failure(t, test), want) })
+	}
+}

@@ -1,0 +1,221 @@
+package testcluster
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Always is the number of times of an answer that is given until Heal.
+const Always = -1
+
+// Answer is a chosen answer. It has one of Code, Delay and Drop.
+type Answer struct {
+	API   string        // such as Produce or OffsetCommit
+	Times int           // requests that get it, to any broker; or Always
+	Code  int16         // the request is refused with this error, and has no effect
+	Delay time.Duration // the request is done, and its answer waits
+	Drop  bool          // the request is done, and the connection ends instead of its answer
+
+	key  int16
+	used int
+	over bool // by Heal
+}
+
+// String says what the answer does.
+func (a *Answer) String() string {
+	switch {
+	case a.Code != 0:
+		return fmt.Sprintf("refusal of %s with %s", a.API, errorName(a.Code))
+	case a.Drop:
+		return "dropped answer to " + a.API
+	}
+	return fmt.Sprintf("delay of %s by %v", a.API, a.Delay)
+}
+
+func errorName(code int16) string {
+	if known := kerr.TypedErrorForCode(code); known != nil && known.Code == code {
+		return known.Message
+	}
+	return "error " + strconv.Itoa(int(code))
+}
+
+// ErrorCode returns the code of one of Kafka's errors, by its number or its name.
+func ErrorCode(word string) (int16, error) {
+	if n, err := strconv.ParseInt(word, 10, 16); err == nil && n != 0 {
+		return int16(n), nil
+	}
+	plain := strings.NewReplacer("_", "", "-", "")
+	if strings.EqualFold(plain.Replace(word), "NotLeaderOrFollower") { // Kafka has renamed it
+		return kerr.NotLeaderForPartition.Code, nil
+	}
+	for code := int16(-1); code < 256; code++ {
+		if code != 0 && strings.EqualFold(plain.Replace(errorName(code)), plain.Replace(word)) {
+			return code, nil
+		}
+	}
+	return 0, fmt.Errorf("unknown error %q (want Kafka's name or number, such as NOT_LEADER_OR_FOLLOWER or 6)", word)
+}
+
+// answers are the chosen answers of a cluster, in the order in which they are given.
+type answers struct {
+	mu  sync.Mutex
+	all []*Answer
+}
+
+// Choose gives an answer to the next requests of an API, after those that were chosen before.
+func (c *Cluster) Choose(a Answer) error {
+	a.key = -1
+	for key := range int16(kmsg.MaxKey + 1) {
+		if name := kmsg.NameForKey(key); strings.EqualFold(name, a.API) && kmsg.RequestForKey(key) != nil {
+			a.key, a.API = key, name
+		}
+	}
+	switch {
+	case a.key < 0:
+		return fmt.Errorf("unknown API %q (want Kafka's name, such as Produce, Fetch, Metadata or OffsetCommit)", a.API)
+	case a.Times < 1 && a.Times != Always:
+		return fmt.Errorf("an answer for %d times (want at least 1)", a.Times)
+	case a.Code == 0 && !a.Drop && a.Delay <= 0:
+		return errors.New("an answer that changes nothing (want an error, or a delay above 0)")
+	}
+	c.answers.mu.Lock()
+	defer c.answers.mu.Unlock()
+	c.answers.all = append(c.answers.all, &a)
+	return nil
+}
+
+// AllUsed returns an error if there is a chosen answer that no request has got.
+func (c *Cluster) AllUsed() error {
+	var unused []string
+	c.answers.mu.Lock()
+	defer c.answers.mu.Unlock()
+	for _, a := range c.answers.all {
+		if a.used == 0 {
+			unused = append(unused, a.String())
+		}
+	}
+	if len(unused) > 0 {
+		return fmt.Errorf("no request came for the %s, so it has tested nothing", strings.Join(unused, ", nor for the "))
+	}
+	return nil
+}
+
+// take returns the answer for a request, or nil. An answer's first use is a fault of the ledger.
+func (s *answers) take(req kmsg.Request, l *ledger) *Answer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.all {
+		if req == nil || a.key != req.Key() || a.over || a.used == a.Times {
+			continue
+		}
+		if a.used++; a.used == 1 {
+			l.fault(a.String())
+		}
+		return a
+	}
+	return nil
+}
+
+func (s *answers) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.all {
+		a.over = true
+	}
+}
+
+// needsBroker reports whether a refusal is made from the broker's answer. A client that gets
+// Metadata without brokers has nobody left to ask.
+func needsBroker(req kmsg.Request) bool { return req.Key() == kmsg.Metadata.Int16() }
+
+// spoil turns Metadata into a refusal of each of its topics.
+func spoil(resp kmsg.Response, code int16) bool {
+	metadata, ok := resp.(*kmsg.MetadataResponse)
+	for i := 0; ok && i < len(metadata.Topics); i++ {
+		metadata.Topics[i].ErrorCode, metadata.Topics[i].Partitions = code, nil
+	}
+	return ok
+}
+
+// refusal returns an answer with an error for the request and for each of its parts.
+func refusal(req kmsg.Request, code int16) kmsg.Response {
+	resp := req.ResponseKind()
+	mirror(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem(), code)
+	switch r := resp.(type) {
+	case *kmsg.FetchResponse: // its own error is for the session
+		r.ErrorCode = 0
+		if code == kerr.FetchSessionIDNotFound.Code || code == kerr.InvalidFetchSessionEpoch.Code {
+			r.ErrorCode, r.Topics = code, nil
+		}
+	case *kmsg.ProduceResponse:
+		for i := range r.Topics {
+			for j := range r.Topics[i].Partitions {
+				r.Topics[i].Partitions[j].BaseOffset = -1
+			}
+		}
+	}
+	return resp
+}
+
+// mirror fills a part of an answer from that of its request. Kafka's answers repeat the lists of
+// their requests, with the same names for what identifies an element.
+func mirror(from, to reflect.Value, code int16) {
+	if from.Kind() != reflect.Struct { // a list of names or numbers: each is an element's first such field
+		for i := range to.NumField() {
+			if field := to.Field(i); field.Type() == from.Type() {
+				field.Set(from)
+				break
+			} else if field.Type() == reflect.PointerTo(from.Type()) {
+				field.Set(from.Addr())
+				break
+			}
+		}
+	}
+	for i := range to.NumField() {
+		name, field := to.Type().Field(i).Name, to.Field(i)
+		if name == "ErrorCode" {
+			field.SetInt(int64(code))
+		}
+		if from.Kind() != reflect.Struct {
+			continue
+		}
+		switch asked := counterpart(from, name); {
+		case !asked.IsValid():
+		case asked.Kind() == reflect.Slice && field.Kind() == reflect.Slice && field.Type().Elem().Kind() == reflect.Struct:
+			field.Set(reflect.MakeSlice(field.Type(), asked.Len(), asked.Len()))
+			for j := range asked.Len() {
+				if element, ok := field.Index(j).Addr().Interface().(interface{ Default() }); ok {
+					element.Default()
+				}
+				mirror(asked.Index(j), field.Index(j), code)
+			}
+		case asked.Type() == field.Type() && identifies(name):
+			field.Set(asked)
+		}
+	}
+}
+
+// counterpart returns the field of a request that a field of its answer repeats.
+func counterpart(from reflect.Value, name string) reflect.Value {
+	other := map[string]string{"Coordinators": "CoordinatorKeys", "Topics": "TopicNames"}[name]
+	if field := from.FieldByName(other); field.IsValid() && field.Len() > 0 {
+		return field
+	}
+	return from.FieldByName(name)
+}
+
+func identifies(name string) bool {
+	switch name {
+	case "Topic", "TopicID", "Partition", "Group", "MemberID", "InstanceID", "ResourceType", "ResourceName":
+		return true
+	}
+	return false
+}

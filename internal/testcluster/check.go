@@ -1,0 +1,379 @@
+package testcluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+)
+
+const (
+	// checkEvery is the least time between two looks at the ledger. A look holds up the clients.
+	checkEvery = 50 * time.Millisecond
+	// mostNamed is how many messages the text of a verdict names. Missing has all.
+	mostNamed = 20
+)
+
+// Verdict is what a check of the ledger found.
+type Verdict struct {
+	OK       bool      `json:"ok"`
+	Messages int       `json:"messages"` // that were checked
+	Missing  []Missing `json:"missing"`
+	Text     string    `json:"text"` // for people, in several lines
+}
+
+// Missing is a message that fails a check.
+type Missing struct {
+	Message   string `json:"message"`         // the start of its id, or of its value and key; quoted
+	Topic     string `json:"topic,omitempty"` // "": no broker has seen it
+	Partition int    `json:"partition"`       // -1: it was not acknowledged
+	Offset    int64  `json:"offset"`          // likewise
+	Why       string `json:"why"`             // with times since the start, and the faults near them
+}
+
+// shortened quotes the start of a user's text, so that it cannot steer a terminal.
+func shortened(text string) string {
+	const most = 48
+	if len(text) > most {
+		return strconv.Quote(strings.ToValidUTF8(text[:most], "")) + "..."
+	}
+	return strconv.Quote(text)
+}
+
+// check is one look at the ledger. It has the ledger's lock.
+type check struct {
+	*ledger
+	topics []string // none: all
+	logs   logs     // may lack partitions
+	Verdict
+	hints  []string
+	byID   map[uint64][]*message
+	passed map[passedKey][]commit
+}
+
+type passedKey struct {
+	group string
+	partition
+}
+
+// Processed waits until every acknowledged message of some topics, or of all, is processed. That is
+// so if the test has reported it as handled. If the test reports none, it is so if a client has
+// read it, and each group of its topic has then committed an offset beyond it.
+func (c *Cluster) Processed(ctx context.Context, topics ...string) Verdict {
+	return c.await(ctx, topics, false, "never processed", (*check).processed)
+}
+
+// Stored waits until the brokers hold every message that a producer tried to send to some topics,
+// or to any.
+func (c *Cluster) Stored(ctx context.Context, topics ...string) Verdict {
+	return c.await(ctx, topics, true, "not stored", (*check).stored)
+}
+
+// await looks at the ledger until nothing is missing, or nothing was ticked off for the time of the
+// patience. Without needsLogs, the logs are read only to explain what is missing.
+func (c *Cluster) await(ctx context.Context, topics []string, needsLogs bool, what string, judge func(*check, *message)) Verdict {
+	look := func(withLogs bool) *check {
+		k := &check{ledger: c.ledger, topics: topics}
+		if withLogs {
+			k.logs = c.readLogs(ctx, topics)
+		}
+		k.run(judge)
+		return k
+	}
+	// A producer that never stops must not keep the check going.
+	done, limit := -1, time.Now().Add(30*c.cfg.Patience)
+	for end := limit; ; {
+		began := time.Now()
+		k := look(needsLogs)
+		if ticked := k.Messages - len(k.Missing); ticked > done {
+			done, end = ticked, time.Now().Add(c.cfg.Patience)
+		}
+		if k.Messages > 0 && len(k.Missing) == 0 {
+			return k.verdict(what)
+		}
+		if now := time.Now(); now.After(end) || now.After(limit) || ctx.Err() != nil {
+			return look(true).verdict(what)
+		}
+		select {
+		case <-time.After(max(checkEvery, 3*time.Since(began))):
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (k *check) run(judge func(*check, *message)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.Missing, k.byID, k.passed = []Missing{}, map[uint64][]*message{}, map[passedKey][]commit{}
+	var mine []*message
+	for _, m := range k.messages {
+		if len(k.topics) == 0 || slices.Contains(k.topics, m.topic) {
+			mine = append(mine, m)
+			for _, id := range m.ids {
+				k.byID[id] = append(k.byID[id], m)
+			}
+		}
+	}
+	for _, m := range mine {
+		judge(k, m)
+	}
+	for _, e := range k.meant {
+		if len(k.byID[e.id]) == 0 {
+			k.Messages++
+			why := fmt.Sprintf("the test expected it at %s, and it never reached a broker", k.when(e.moment))
+			k.Missing = append(k.Missing, Missing{Message: e.name, Partition: -1, Offset: -1, Why: why})
+		}
+	}
+}
+
+func (k *check) miss(m *message, s *stored, why string) {
+	found := Missing{Message: m.name, Topic: m.topic, Partition: -1, Offset: -1, Why: why}
+	if s != nil {
+		found.Partition, found.Offset = int(s.number), s.offset
+		acks := map[int16]string{1: " with acks=1"}[s.acks]
+		found.Why = fmt.Sprintf("%s acknowledged it%s at %s; %s", s.node, acks, k.when(s.acked), why)
+	}
+	k.Missing = append(k.Missing, found)
+}
+
+func (k *check) hint(text string) {
+	if !slices.Contains(k.hints, text) {
+		k.hints = append(k.hints, text)
+	}
+}
+
+// when writes a moment with the last fault before it.
+func (k *check) when(m moment) string {
+	text := seconds(m.at)
+	if i := sort.Search(len(k.faults), func(i int) bool { return k.faults[i].n > m.n }); i > 0 {
+		text += ", after " + k.faults[i-1].String()
+	}
+	return text
+}
+
+// since names the first fault after a moment, as the end of a sentence.
+func (k *check) since(m moment) string {
+	for _, f := range k.faults {
+		if f.n > m.n && f.what != "heal" {
+			return "; then came " + f.String()
+		}
+	}
+	return ""
+}
+
+func (f fault) String() string { return f.what + " (" + seconds(f.at) + ")" }
+
+func seconds(d time.Duration) string { return fmt.Sprintf("%.3f s", d.Seconds()) }
+
+func (k *check) givenUp(m *message) {
+	if m.ended.n == 0 {
+		k.miss(m, nil, "it was sent at "+k.when(m.sent)+", and has no answer yet")
+		return
+	}
+	tries := strconv.Itoa(m.tries) + " tries"
+	if m.tries == 1 {
+		tries = "1 try"
+	}
+	k.miss(m, nil, fmt.Sprintf("its producer gave up after %s; the last %s at %s", tries, m.last, k.when(m.ended)))
+}
+
+// stored judges a message for Stored.
+func (k *check) stored(m *message) {
+	k.Messages++
+	if k.logs.holds(m) {
+		return
+	}
+	for _, s := range m.acks {
+		if k.logs.unread[s.partition] == nil && !k.logs.lost(s) {
+			return // retention or compaction has removed it, or it is newer than the look at its log
+		}
+	}
+	switch {
+	case len(m.acks) == 0:
+		k.givenUp(m)
+	case k.logs.unread[m.acks[0].partition] != nil:
+		k.miss(m, m.acks[0], "its partition cannot be read: "+k.logs.unread[m.acks[0].partition].Error())
+	default:
+		k.miss(m, m.acks[0], "the brokers have lost it"+k.since(m.acks[0].acked))
+	}
+}
+
+// processed judges a message for Processed.
+func (k *check) processed(m *message) {
+	if len(m.acks) == 0 {
+		// Its producer was told so. That is a failure only if the test expects the message.
+		if slices.ContainsFunc(m.ids, func(id uint64) bool { return k.expected[id] }) {
+			if k.Messages++; !k.processedAnyway(m) {
+				k.givenUp(m)
+			}
+		}
+		return
+	}
+	if len(k.handled) > 0 {
+		if k.Messages++; !k.reported(m) {
+			k.miss(m, m.acks[0], k.unhandled(m))
+		}
+		return
+	}
+	// Equal messages cannot be told from repeats, so each copy counts.
+	for _, s := range m.acks {
+		k.Messages++
+		if why := k.uncommitted(m, s); why != "" {
+			k.miss(m, s, why)
+		}
+	}
+}
+
+// processedAnyway reports whether a message without an acknowledgement was stored and processed.
+func (k *check) processedAnyway(m *message) bool {
+	if len(k.handled) > 0 {
+		return k.reported(m)
+	}
+	return slices.ContainsFunc(k.copies[m.content], func(s *stored) bool { return k.uncommitted(m, s) == "" })
+}
+
+// reported reports whether the test has named this message, and no other with it.
+func (k *check) reported(m *message) bool {
+	for _, id := range m.ids {
+		name, ok := k.handled[id]
+		if !ok {
+			continue
+		}
+		// With an id of the user's own, tries may differ in anything else, such as a time.
+		if k.id != nil || len(k.byID[id]) == 1 {
+			return true
+		}
+		k.hint(fmt.Sprintf("The reported id %s fits %d messages, so it counts for none. Report what only one has, or name the topic to check.", name, len(k.byID[id])))
+	}
+	return false
+}
+
+// groupsOf returns the groups that read a topic.
+func (k *check) groupsOf(topic string) (groups []string) {
+	for group, topics := range k.groups {
+		if topics[topic] != nil {
+			groups = append(groups, group)
+		}
+	}
+	slices.Sort(groups)
+	return groups
+}
+
+// unread says why no client got a message.
+func (k *check) unread(m *message, s *stored) string {
+	if k.logs.lost(s) && !k.logs.holds(m) {
+		return "the brokers lost it before any client read it" + k.since(s.acked)
+	}
+	for _, group := range k.groupsOf(m.topic) {
+		if c, ok := k.firstBeyond(group, s, s.acked); ok {
+			return fmt.Sprintf("no client read it, but group %q skipped to offset %d at %s", group, c.offset, k.when(c.moment))
+		}
+	}
+	if len(k.groupsOf(m.topic)) == 0 {
+		k.hint(fmt.Sprintf("No group reads topic %q. Name the topics to check, or report the handled messages.", m.topic))
+	}
+	return "no client read it" + k.since(s.acked)
+}
+
+// uncommitted says why a copy is not processed by the commits of the groups; "": it is.
+func (k *check) uncommitted(m *message, s *stored) string {
+	groups := k.groupsOf(m.topic)
+	switch {
+	case s.read.n == 0:
+		return k.unread(m, s)
+	case len(groups) == 0:
+		k.hint(fmt.Sprintf("No group reads topic %q. Name the topics to check, or report the handled messages.", m.topic))
+		return "a client read it at " + seconds(s.read.at) + ", and nothing says that it was handled"
+	}
+	for _, group := range groups {
+		if !k.passedSince(group, s) {
+			return fmt.Sprintf("a client read it at %s, and group %q never committed beyond it%s", seconds(s.read.at), group, k.since(s.read))
+		}
+	}
+	return ""
+}
+
+// unhandled says what became of a message that the test has not reported.
+func (k *check) unhandled(m *message) string {
+	i := slices.IndexFunc(m.acks, func(s *stored) bool { return s.read.n > 0 })
+	if i < 0 {
+		return k.unread(m, m.acks[0])
+	}
+	if len(k.hints) == 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(k.handled)), func(id uint64) bool { return k.byID[id] != nil }) {
+		k.hint("No reported id fits a message. An id is a message's whole value, or its key.")
+	}
+	s := m.acks[i]
+	for _, group := range k.groupsOf(m.topic) {
+		if c, ok := k.firstBeyond(group, s, s.read); ok {
+			return fmt.Sprintf("group %q committed offset %d at %s, but never handled it: the commit came before the work%s", group, c.offset, seconds(c.at), k.since(c.moment))
+		}
+	}
+	return "a client read it at " + seconds(s.read.at) + ", and never handled it" + k.since(s.read)
+}
+
+// firstBeyond returns the first commit of a group beyond a copy, after a moment.
+func (k *check) firstBeyond(group string, s *stored, after moment) (commit, bool) {
+	commits := k.groups[group][s.topic][s.number]
+	if i := slices.IndexFunc(commits, func(c commit) bool { return c.n > after.n && c.offset > s.offset }); i >= 0 {
+		return commits[i], true
+	}
+	return commit{}, false
+}
+
+// passedSince reports whether a group has committed beyond a copy since that was read. An earlier
+// commit was for another message, which the brokers have lost.
+func (k *check) passedSince(group string, s *stored) bool {
+	key := passedKey{group, s.partition}
+	highest, ok := k.passed[key] // for each commit, the highest offset from then on
+	if !ok {
+		highest = slices.Clone(k.groups[group][s.topic][s.number])
+		slices.SortFunc(highest, func(a, b commit) int { return a.n - b.n })
+		for i := len(highest) - 2; i >= 0; i-- {
+			highest[i].offset = max(highest[i].offset, highest[i+1].offset)
+		}
+		k.passed[key] = highest
+	}
+	i := sort.Search(len(highest), func(i int) bool { return highest[i].n > s.read.n })
+	return i < len(highest) && highest[i].offset > s.offset
+}
+
+// verdict sums a check up. what says what is wrong with a missing message.
+func (k *check) verdict(what string) Verdict {
+	var b strings.Builder
+	switch {
+	case k.Messages == 0:
+		b.WriteString("no message to check: none was acknowledged")
+		if len(k.topics) > 0 {
+			b.WriteString(" in " + harness.OneOf(k.topics))
+		}
+	case len(k.Missing) == 0:
+		k.OK, k.hints = true, nil
+		fmt.Fprintf(&b, "none of %d messages is missing", k.Messages)
+	default:
+		fmt.Fprintf(&b, "%s: %d of %d messages", what, len(k.Missing), k.Messages)
+	}
+	for i, m := range k.Missing {
+		if i == mostNamed {
+			fmt.Fprintf(&b, "\n  and %d more", len(k.Missing)-i)
+			break
+		}
+		where := ""
+		if m.Offset >= 0 {
+			where = fmt.Sprintf(" at %s/%d offset %d", m.Topic, m.Partition, m.Offset)
+		} else if m.Topic != "" {
+			where = " for " + m.Topic
+		}
+		fmt.Fprintf(&b, "\n  %s%s: %s", m.Message, where, m.Why)
+	}
+	for _, hint := range k.hints[:min(len(k.hints), 3)] {
+		b.WriteString("\n" + hint)
+	}
+	k.Text = b.String()
+	return k.Verdict
+}

@@ -1,0 +1,340 @@
+package testcluster
+
+import (
+	"bytes"
+	"hash/maphash"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/harness"
+)
+
+// partition is one of a topic.
+type partition struct {
+	topic  string
+	number int32
+}
+
+// place is where a message is stored.
+type place struct {
+	partition
+	offset int64
+}
+
+// content is what makes a message: sends with equal content are tries of one message. The texts are
+// hashed, so the ledger does not grow with them.
+type content struct {
+	topic      string
+	key, value uint64
+}
+
+// message is what the fronts saw of one message.
+type message struct {
+	content
+	name  string   // for people: the start of its id, value and key
+	ids   []uint64 // by which a test may report it
+	sent  moment   // the first try
+	tries int
+	last  string    // how the last try without an acknowledgement ended
+	ended moment    // and when
+	acks  []*stored // that its producers got
+}
+
+// stored is a copy of a message at one place.
+type stored struct {
+	place
+	node  harness.NodeID // that acknowledged it
+	acks  int16
+	acked moment
+	read  moment // when a client first got it; zero: never
+}
+
+// moment is a time since the start. n orders moments, also at the same time; 0: none.
+type moment struct {
+	n  int
+	at time.Duration
+}
+
+// commit is an offset that a group has committed, or may have: it got no answer.
+type commit struct {
+	offset int64
+	moment
+}
+
+// fault is something that the test did to the cluster.
+type fault struct {
+	what string
+	moment
+}
+
+// copyAt names a copy of a message.
+type copyAt struct {
+	place
+	content
+}
+
+// ledger has what clients sent, read and committed, as the fronts saw it.
+type ledger struct {
+	unpacker
+	start time.Time
+	seed  maphash.Seed
+	id    func(key, value []byte) string
+
+	mu       sync.Mutex // guards what follows; never held across a wait
+	moments  int
+	topics   map[[16]byte]string // by their ids
+	messages []*message          // in the order of their first tries
+	byText   map[content]*message
+	copies   map[content][]*stored // that were acknowledged or read
+	at       map[copyAt]*stored    // the same
+	// groups has the commits of each group, by topic and partition. A topic is there once the group
+	// has subscribed to it.
+	groups   map[string]map[string]map[int32][]commit
+	faults   []fault
+	handled  map[uint64]string // the ids that the test reported, by their hashes
+	meant    []meant
+	expected map[uint64]bool // the ids of meant
+}
+
+// meant is an id that the test expects to be sent.
+type meant struct {
+	id   uint64
+	name string
+	moment
+}
+
+func newLedger(id func(key, value []byte) string) *ledger {
+	return &ledger{
+		unpacker: newUnpacker(), start: time.Now(), seed: maphash.MakeSeed(), id: id, topics: map[[16]byte]string{}, byText: map[content]*message{},
+		copies: map[content][]*stored{}, at: map[copyAt]*stored{}, expected: map[uint64]bool{},
+		groups: map[string]map[string]map[int32][]commit{}, handled: map[uint64]string{},
+	}
+}
+
+// now needs the lock, as all methods do that do not take it.
+func (l *ledger) now() moment {
+	l.moments++
+	return moment{l.moments, time.Since(l.start)}
+}
+
+func (l *ledger) fault(what string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.faults = append(l.faults, fault{what, l.now()})
+}
+
+// Handled records that the program under test has done its work for messages.
+func (c *Cluster) Handled(ids ...string) {
+	l := c.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, id := range ids {
+		l.handled[maphash.String(l.seed, id)] = shortened(id)
+	}
+}
+
+// Expect records that the program under test has taken on messages, and so has to send them.
+func (c *Cluster) Expect(ids ...string) {
+	l := c.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, id := range ids {
+		if hash := maphash.String(l.seed, id); !l.expected[hash] {
+			l.expected[hash], l.meant = true, append(l.meant, meant{hash, shortened(id), l.now()})
+		}
+	}
+}
+
+func (l *ledger) topic(name string, id [16]byte) string {
+	if name == "" {
+		return l.topics[id]
+	}
+	return name
+}
+
+func (l *ledger) contentOf(topic string, r *kgo.Record) content {
+	return content{topic, maphash.Bytes(l.seed, r.Key), maphash.Bytes(l.seed, r.Value)}
+}
+
+// copyOf returns the copy of a message at a place, which it adds if it is new.
+func (l *ledger) copyOf(what content, at place) *stored {
+	if l.at[copyAt{at, what}] == nil {
+		s := &stored{place: at}
+		l.at[copyAt{at, what}], l.copies[what] = s, append(l.copies[what], s)
+	}
+	return l.at[copyAt{at, what}]
+}
+
+// asked records a request to a node. It returns the function that records its end.
+func (l *ledger) asked(node harness.NodeID, req kmsg.Request) func(resp kmsg.Response, reached bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ended := func(kmsg.Response, bool) {}
+	switch req := req.(type) {
+	case *kmsg.MetadataRequest:
+		ended = l.described
+	case *kmsg.ProduceRequest:
+		ended = l.produce(node, req)
+	case *kmsg.FetchRequest:
+		ended = func(resp kmsg.Response, reached bool) {
+			if answer, ok := resp.(*kmsg.FetchResponse); ok && reached {
+				l.fetched(req, answer)
+			}
+		}
+	case *kmsg.OffsetCommitRequest:
+		asked := l.now() // it cannot be for what the client reads meanwhile
+		ended = func(resp kmsg.Response, _ bool) { l.committed(req, resp, asked) }
+	case *kmsg.JoinGroupRequest:
+		var member kmsg.ConsumerMemberMetadata
+		if req.ProtocolType == "consumer" && len(req.Protocols) > 0 && member.ReadFrom(req.Protocols[0].Metadata) == nil {
+			l.subscribe(req.Group, member.Topics...)
+		}
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		l.subscribe(req.Group, req.SubscribedTopicNames...)
+	}
+	return func(resp kmsg.Response, reached bool) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		ended(resp, reached)
+	}
+}
+
+func (l *ledger) described(resp kmsg.Response, _ bool) {
+	metadata, ok := resp.(*kmsg.MetadataResponse)
+	for i := 0; ok && i < len(metadata.Topics); i++ {
+		if t := &metadata.Topics[i]; t.Topic != nil {
+			l.topics[t.TopicID] = *t.Topic
+		}
+	}
+}
+
+func (l *ledger) subscribe(group string, topics ...string) {
+	if l.groups[group] == nil {
+		l.groups[group] = map[string]map[int32][]commit{}
+	}
+	for _, topic := range topics {
+		if l.groups[group][topic] == nil {
+			l.groups[group][topic] = map[int32][]commit{}
+		}
+	}
+}
+
+// produce records the tries in a request, and returns what records their ends.
+func (l *ledger) produce(node harness.NodeID, req *kmsg.ProduceRequest) func(kmsg.Response, bool) {
+	batches := map[partition][]*message{}
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			to := partition{l.topic(t.Topic, t.TopicID), p.Partition}
+			all, _ := l.records(p.Records, 0)
+			for _, r := range all {
+				batches[to] = append(batches[to], l.try(to.topic, r))
+			}
+		}
+	}
+	return func(resp kmsg.Response, reached bool) {
+		now, how := l.now(), "got no answer"
+		if req.Acks == 0 {
+			how = "asked for no answer (acks=0)"
+		}
+		for _, batch := range batches {
+			for _, m := range batch {
+				m.last, m.ended = how+" from "+string(node), now
+			}
+		}
+		answer, ok := resp.(*kmsg.ProduceResponse)
+		for i := 0; ok && reached && i < len(answer.Topics); i++ {
+			t := &answer.Topics[i]
+			for j := range t.Partitions {
+				p := &t.Partitions[j]
+				to := partition{l.topic(t.Topic, t.TopicID), p.Partition}
+				for k, m := range batches[to] {
+					if p.ErrorCode != 0 {
+						m.last = "got " + errorName(p.ErrorCode) + " from " + string(node)
+					} else if s := l.copyOf(m.content, place{to, p.BaseOffset + int64(k)}); s.acked.n == 0 {
+						s.node, s.acks, s.acked, m.acks = node, req.Acks, now, append(m.acks, s)
+					}
+				}
+			}
+		}
+	}
+}
+
+func (l *ledger) try(topic string, r *kgo.Record) *message {
+	what := l.contentOf(topic, r)
+	m := l.byText[what]
+	if m == nil {
+		m = &message{content: what, name: shortened(string(r.Value)), ids: []uint64{what.value}, sent: l.now()}
+		switch {
+		case l.id != nil:
+			id := l.id(bytes.Clone(r.Key), bytes.Clone(r.Value))
+			m.name, m.ids = shortened(id), []uint64{maphash.String(l.seed, id)}
+		case len(r.Key) > 0 && what.key != what.value:
+			m.name, m.ids = m.name+" (key "+shortened(string(r.Key))+")", append(m.ids, what.key)
+		}
+		l.byText[what], l.messages = m, append(l.messages, m)
+	}
+	m.tries++
+	return m
+}
+
+func (l *ledger) fetched(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
+	from := map[partition]int64{} // a batch may begin before it, and clients skip that part
+	for _, t := range req.Topics {
+		for i := range t.Partitions {
+			from[partition{l.topic(t.Topic, t.TopicID), t.Partitions[i].Partition}] = t.Partitions[i].FetchOffset
+		}
+	}
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			of := partition{l.topic(t.Topic, t.TopicID), t.Partitions[i].Partition}
+			all, _ := l.records(t.Partitions[i].RecordBatches, from[of])
+			for _, r := range all {
+				if s := l.copyOf(l.contentOf(of.topic, r), place{of, r.Offset}); s.read.n == 0 {
+					s.read = l.now()
+				}
+			}
+		}
+	}
+}
+
+// committed records the offsets of a request that were not refused.
+func (l *ledger) committed(req *kmsg.OffsetCommitRequest, resp kmsg.Response, asked moment) {
+	var refused []partition
+	answer, ok := resp.(*kmsg.OffsetCommitResponse)
+	for i := 0; ok && i < len(answer.Topics); i++ {
+		for _, p := range answer.Topics[i].Partitions {
+			if p.ErrorCode != 0 {
+				refused = append(refused, partition{l.topic(answer.Topics[i].Topic, answer.Topics[i].TopicID), p.Partition})
+			}
+		}
+	}
+	for _, t := range req.Topics {
+		topic := l.topic(t.Topic, t.TopicID)
+		l.subscribe(req.Group, topic)
+		for _, p := range t.Partitions {
+			if commits := l.groups[req.Group][topic]; !slices.Contains(refused, partition{topic, p.Partition}) {
+				commits[p.Partition] = append(commits[p.Partition], commit{p.Offset, asked})
+			}
+		}
+	}
+}
+
+// Faults returns the faults so far in one line, with their times since the start.
+func (c *Cluster) Faults() string {
+	l := c.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.faults) == 0 {
+		return "no faults"
+	}
+	all := make([]string, len(l.faults))
+	for i, f := range l.faults {
+		all[i] = f.String()
+	}
+	return "faults: " + strings.Join(all, "; ")
+}
