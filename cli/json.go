@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/experiment/fixed"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/testcluster"
 )
 
 // printJSON writes one object on standard output.
@@ -54,6 +55,8 @@ func (a *app) printError(args []string, message string) error {
 		return a.printJSON(fixed.Found{Exit: judge.ExitError, Error: message, Versions: []fixed.Side{}, Skipped: []string{}})
 	case args[command] == "findings":
 		return a.printJSON(findingsResult{Exit: judge.ExitError, Error: message, Findings: []*findings.Result{}})
+	case args[command] == "cluster":
+		return a.printJSON(testcluster.Reply{Error: message})
 	case args[command] == "shrink":
 		return a.printJSON(shrinkResult{Summary: s})
 	case args[command] == "check":

@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/testcluster"
+)
+
+// socketEnv names the control socket of a cluster, unless --socket does.
+const socketEnv = "ASSAY_CLUSTER"
+
+// clusterFlags are the flags of `assay cluster`. Its commands have socket and json too.
+type clusterFlags struct {
+	testcluster.Config
+	set, topics    []string
+	socket         string
+	json, untilEOF bool
+}
+
+func (a *app) clusterCommand() *cobra.Command {
+	f := clusterFlags{Config: testcluster.Default()}
+	cmd := &cobra.Command{
+		Use:   "cluster",
+		Short: "Start Kafka brokers for the tests of your own program, and let them fail",
+		Long: `Start reference brokers on loopback, print their addresses, and run until Ctrl-C
+or the command stop. Their disks are in memory.
+
+The commands below control them through a Unix socket. Tests can use that
+directly: it takes a line of JSON and answers with one, as --json prints it.
+Each command's help shows its line.
+
+A NODE is n1, n2 and so on, all, leader:TOPIC/PARTITION,
+follower:TOPIC/PARTITION or coordinator:GROUP.
+
+Exit codes of the commands: 0 done; 1 error; 3 a check has failed.`,
+		Example: `  assay cluster --nodes 3 --topic orders:3
+  assay cluster kill leader:orders/0
+  assay cluster fail Produce NOT_LEADER_OR_FOLLOWER 3
+  assay cluster processed`,
+		Args: exactArgs(0, "flags or one of its commands"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := f.finish(cmd); err != nil {
+				return err
+			}
+			return a.cluster(cmd.Context(), &f)
+		},
+	}
+	fl := cmd.Flags()
+	fl.SortFlags = false
+	fl.IntVar(&f.Nodes, "nodes", f.Nodes, "number of brokers")
+	fl.StringVar(&f.Mode, "mode", f.Mode, "how they replicate: isr, master-slave or dledger")
+	fl.StringArrayVar(&f.set, "set", nil, "option of the brokers, as `KEY=VALUE`; may be repeated; see assay list options")
+	fl.StringArrayVar(&f.topics, "topic", nil, "topic to create, as `NAME[:PARTITIONS]`; may be repeated (default: each that a client asks for)")
+	fl.DurationVar(&f.Patience, "patience", f.Patience, "how long a check waits after the last message that it could tick off")
+	fl.Uint64Var(&f.Seed, "seed", 0, "seed of what a power loss takes (default: a random one)")
+	fl.BoolVar(&f.untilEOF, "until-eof", false, "also stop when standard input ends, as it does when the test that holds it dies")
+	cmd.PersistentFlags().StringVar(&f.socket, "socket", "", "`PATH` of the control socket (default: $"+socketEnv+", or one in your cache directory)")
+	cmd.PersistentFlags().BoolVar(&f.json, "json", false, "print one JSON object on standard output")
+	for _, r := range clusterRequests() {
+		cmd.AddCommand(a.clusterRequestCommand(&f, r))
+	}
+	return cmd
+}
+
+func (f *clusterFlags) finish(cmd *cobra.Command) (err error) {
+	if f.Options, err = parseSet("set", f.set); err != nil {
+		return err
+	}
+	for _, topic := range f.topics {
+		name, number, given := strings.Cut(topic, ":")
+		if f.Topics[name] = 1; given {
+			if f.Topics[name], err = strconv.Atoi(number); err != nil {
+				return fmt.Errorf("--topic %q (want NAME or NAME:PARTITIONS, such as orders:3)", topic)
+			}
+		}
+	}
+	if !cmd.Flags().Changed("seed") {
+		f.Seed, err = experiment.DrawSeed()
+	}
+	return err
+}
+
+// socketPath returns the path of the control socket.
+func (f *clusterFlags) socketPath() (string, error) {
+	const most = 100 // bytes that every Unix takes
+	path := cmp.Or(f.socket, os.Getenv(socketEnv))
+	if path == "" {
+		dir, err := os.UserCacheDir()
+		if err != nil {
+			return "", fmt.Errorf("no place for the control socket: give --socket (%w)", err)
+		}
+		path = filepath.Join(dir, "assay", "cluster.sock")
+	}
+	if len(path) > most {
+		return "", fmt.Errorf("the path of the control socket has more than %d bytes: give a shorter --socket than %s", most, path)
+	}
+	return path, nil
+}
+
+// listenForControl makes the control socket. It replaces one that a dead cluster has left.
+func listenForControl(path string) (net.Listener, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return nil, fmt.Errorf("the control socket: %w", err)
+	}
+	if info, err := os.Lstat(path); err == nil {
+		if info.Mode().Type() != os.ModeSocket {
+			return nil, fmt.Errorf("%s exists and is no socket: give another --socket", path)
+		}
+		conn, err := net.Dial("unix", path)
+		if !errors.Is(err, syscall.ECONNREFUSED) {
+			if err == nil {
+				_ = conn.Close() // nothing was sent
+			}
+			return nil, fmt.Errorf("a cluster runs already at %s: stop it, or give another --socket", path)
+		}
+		_ = os.Remove(path) // Listen says if it is still there
+	}
+	l, err := net.Listen("unix", path)
+	if err != nil {
+		return nil, fmt.Errorf("the control socket: %w", err)
+	}
+	if err := os.Chmod(path, 0o600); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
+}
+
+func (a *app) cluster(ctx context.Context, f *clusterFlags) (err error) {
+	path, err := f.socketPath()
+	if err != nil {
+		return err
+	}
+	goOnUnread()
+	ctx, stop := a.interruptible(ctx, "stopping")
+	defer stop()
+	l, err := listenForControl(path)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	c, err := testcluster.Start(ctx, f.Config)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, c.Stop()) }()
+	brokers := strings.Join(c.Brokers(), ",")
+	if f.json {
+		err = a.printJSON(map[string]any{"ok": true, "brokers": brokers, "socket": path, "seed": f.Seed})
+	} else {
+		fmt.Fprintf(a.stderr, "seed %d; control socket %s; Ctrl-C stops the brokers\n", f.Seed, path)
+		err = a.printf("%s\n", brokers)
+	}
+	if err != nil {
+		return err
+	}
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	if f.untilEOF {
+		go func() {
+			defer end()
+			_, _ = io.Copy(io.Discard, a.stdin) // an error is an end too
+		}()
+	}
+	c.Serve(ctx, l)
+	return nil
+}

@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/testcluster"
+)
+
+// clusterRequest is a command of `assay cluster`. The words of use say what its arguments are.
+type clusterRequest struct{ use, example, short string }
+
+func clusterRequests() []clusterRequest {
+	return []clusterRequest{
+		{"kill NODE...", "leader:orders/0", "End nodes as kill -9 does"},
+		{"power NODE...", "all", "Cut the power of nodes: what they have not synced may be lost"},
+		{"restart NODE...", "n1", "Start nodes that are down, and stop and start others"},
+		{"pause NODE...", "coordinator:billing", "Make nodes silent, with their connections open"},
+		{"split NODE...", "leader:orders/0", "Cut nodes off from the other nodes, but not from clients"},
+		{"slow DURATION NODE...", "200ms n2", "Delay all that nodes send"},
+		{"heal", "", "End all faults and chosen answers, and start what is down"},
+		{"fail API ERROR [TIMES]", "Produce NOT_LEADER_OR_FOLLOWER 3", "Refuse the next requests; TIMES may be always"},
+		{"delay API DURATION [TIMES]", "OffsetCommit 5s always", "Do the next requests, and answer late"},
+		{"drop API [TIMES]", "Produce 2", "Do the next requests, and close the connection"},
+		{"create TOPIC [PARTITIONS]", "orders 3", "Create a topic"},
+		{"find NODE...", "leader:orders/0", "Print the names of nodes"},
+		{"status", "", "Print the nodes and the partitions"},
+		{"expect ID...", "order-1", "Report messages, by value or key, that have to be sent"},
+		{"handled ID...", "order-1", "Report messages whose work is done"},
+		{"processed [TOPIC...]", "orders", "Check that all acknowledged messages are processed"},
+		{"stored [TOPIC...]", "orders", "Check that the brokers hold all that was sent"},
+		{"stop", "", "Stop the brokers; fails if a chosen answer was never given"},
+	}
+}
+
+// parse makes the request from the command's arguments.
+func (c clusterRequest) parse(args []string) (r *testcluster.Request, err error) {
+	words := strings.Fields(c.use)
+	r = &testcluster.Request{Do: words[0]}
+	for _, word := range words[1:] {
+		if len(args) == 0 {
+			if word[0] == '[' {
+				break
+			}
+			return nil, fmt.Errorf("%s is missing (want cluster %s)", strings.TrimSuffix(word, "..."), c.use)
+		}
+		taken := args[:1]
+		if strings.Contains(word, "...") {
+			taken = args
+		}
+		args = args[len(taken):]
+		switch strings.Trim(word, "[].") {
+		case "NODE":
+			r.Nodes = taken
+		case "ID":
+			r.IDs = taken
+		case "TOPIC":
+			r.Topics = taken
+		case "DURATION":
+			r.By = taken[0]
+		case "API":
+			r.API = taken[0]
+		case "ERROR":
+			r.Error = taken[0]
+		case "PARTITIONS":
+			r.Partitions, err = positive("PARTITIONS", taken[0])
+		case "TIMES":
+			if r.Times = testcluster.Always; taken[0] != "always" {
+				r.Times, err = positive("TIMES", taken[0])
+			}
+		}
+	}
+	if len(args) > 0 {
+		return nil, fmt.Errorf("too many arguments: %q (want cluster %s)", args, c.use)
+	}
+	return r, err
+}
+
+func positive(what, word string) (int, error) {
+	n, err := strconv.Atoi(word)
+	if err != nil || n < 1 {
+		return 0, fmt.Errorf("%s is %q (want a number from 1)", what, word)
+	}
+	return n, nil
+}
+
+func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Command {
+	example, _ := c.parse(strings.Fields(c.example)) // a test parses each
+	line, _ := json.Marshal(example)                 // it has only strings and numbers
+	return &cobra.Command{
+		Use: c.use, Short: c.short, Long: c.short + ".\n\nOn the socket: " + string(line),
+		Example: strings.TrimRight("  assay cluster "+example.Do+" "+c.example, " "),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r, err := c.parse(args)
+			if err != nil {
+				return err
+			}
+			path, err := f.socketPath()
+			if err != nil {
+				return err
+			}
+			reply, err := testcluster.Ask(cmd.Context(), path, r)
+			switch {
+			case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
+				return fmt.Errorf("no cluster runs at %s: start one with %s, or give its --socket", path, cmd.Parent().CommandPath())
+			case err != nil:
+				return fmt.Errorf("the cluster at %s does not answer: %w", path, err)
+			case !reply.OK && reply.Check == nil:
+				return errors.New(reply.Error)
+			case !reply.OK:
+				return a.answer(f.json, reply, judge.ExitInvalid, func() error { return a.printf("%s\n", reply.Error) })
+			}
+			return a.answer(f.json, reply, 0, func() error { return a.printf("%s", replyText(&reply)) })
+		},
+	}
+}
+
+func replyText(r *testcluster.Reply) string {
+	switch {
+	case r.Check != nil:
+		return r.Check.Text + "\n"
+	case len(r.Nodes) > 0:
+		return strings.Join(r.Nodes, " ") + "\n"
+	case r.Status == nil:
+		return ""
+	}
+	var b strings.Builder
+	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	for _, n := range r.Status.Nodes {
+		fmt.Fprintf(table, "%s\t%s\t%s\n", n.Name, cmp.Or(n.Address, "controller"), n.State)
+	}
+	if len(r.Status.Partitions) > 0 {
+		fmt.Fprint(table, "\npartition\tleader\treplicas\tin sync\n")
+	}
+	for _, p := range r.Status.Partitions {
+		fmt.Fprintf(table, "%s/%d\t%s\t%s\t%s\n", p.Topic, p.Partition, cmp.Or(p.Leader, "none"), strings.Join(p.Replicas, ","), strings.Join(p.InSync, ","))
+	}
+	_ = table.Flush() // into memory
+	return b.String()
+}

@@ -1,0 +1,96 @@
+//go:build unix
+
+package cli
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/assay-project/assay/experiment"
+)
+
+func TestClusterExamplesParse(t *testing.T) {
+	for _, c := range clusterRequests() {
+		_, err := c.parse(strings.Fields(c.example))
+		require.NoError(t, err, c.use)
+	}
+}
+
+// startCluster runs `assay cluster` until its input is closed. ended has its exit code.
+func startCluster(t *testing.T, flags ...string) (brokers string, _ io.Closer, ended <-chan int) {
+	stdin, input := io.Pipe()
+	output, stdout := io.Pipe()
+	code := make(chan int, 1)
+	go func() {
+		defer stdout.Close()
+		a := &app{catalog: experiment.Standard(), stdin: stdin, stdout: stdout, stderr: t.Output()}
+		code <- a.guarded(t.Context(), append([]string{"cluster", "--json", "--until-eof"}, flags...))
+	}()
+	var started struct{ Brokers string }
+	require.NoError(t, json.NewDecoder(output).Decode(&started))
+	t.Cleanup(func() { _ = input.Close() })
+	return started.Brokers, input, code
+}
+
+func TestCluster(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv(socketEnv, "control")
+	dead, err := net.ListenUnix("unix", &net.UnixAddr{Name: "control"})
+	require.NoError(t, err)
+	dead.SetUnlinkOnClose(false) // as after kill -9
+	require.NoError(t, dead.Close())
+	brokers, _, ended := startCluster(t, "--topic", "orders", "--patience", "100ms")
+	do := func(args string, code int, want string) string {
+		t.Helper()
+		r := runCLI(t, strings.Fields("cluster "+args)...)
+		require.Equal(t, code, r.code, r.stdout+r.stderr)
+		require.Regexp(t, want, r.stdout+r.stderr)
+		return strings.TrimSpace(r.stdout)
+	}
+	do("", 1, "a cluster runs already")
+	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(brokers, ",")...), kgo.DefaultProduceTopic("orders"))
+	require.NoError(t, err)
+	defer cl.Close()
+	do("fail produce topic-authorization-failed", 0, "^$")
+	require.Error(t, cl.ProduceSync(t.Context(), kgo.StringRecord("a")).FirstErr())
+	require.NoError(t, cl.ProduceSync(t.Context(), kgo.StringRecord("b")).FirstErr())
+	do("stored", 3, `"a" for orders: its producer gave up after 1 try`)
+	do("processed --json", 3, `"missing":\[{"message":"\\"b\\"","topic":"orders","partition":0,"offset":0,`)
+	do("handled b", 0, "^$")
+	do("processed", 0, "none of 1 messages is missing")
+	leader := do("kill leader:orders/0", 0, `^n\d\n$`)
+	do("status", 0, `(?s)`+leader+` +127.0.0.1:\d+ +down\n.*orders/0 `)
+	do("kill "+leader+" --json", 1, `^{"ok":false,"error":"kill: n\d is down"}`)
+	do("heal", 0, "^$")
+	do("split n1", 0, "n1")
+	do("pause n1", 0, "n1")
+	do("slow 1ms n2", 0, "n2")
+	do("status", 0, `(?s)paused,split\n.*slow\n.*up\n`)
+	do("slow 5 n2", 1, "want a duration with its unit")
+
+	conn, err := net.Dial("unix", "control")
+	require.NoError(t, err)
+	defer conn.Close()
+	replies := bufio.NewScanner(conn)
+	for line, want := range map[string]string{"kill n1": "want one object on a line", `{"do":"kil"}`: "unknown request", `{"do":"kill","node":"n1"}`: "unknown field"} {
+		fmt.Fprintf(conn, "%s\r\n", line)
+		require.True(t, replies.Scan())
+		require.Contains(t, replies.Text(), want)
+	}
+	do("drop DeleteTopics always", 0, "^$")
+	do("stop", 1, "no request came for the dropped answer to DeleteTopics")
+	require.NoFileExists(t, "control")
+	require.Zero(t, <-ended)
+
+	_, input, ended := startCluster(t, "--nodes", "1")
+	require.NoError(t, input.Close())
+	require.Zero(t, <-ended)
+}
