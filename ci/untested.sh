@@ -9,9 +9,9 @@ command -v iptables-save >/dev/null || untested "that the host's firewall stays 
 untested "a real NATS, etcd, Redis and RabbitMQ: make systems does that"
 untested "real clients in groups in dledger and isr, and the features of groups in Java (ci/e2e): make clients does that"
 command -v kcat >/dev/null || untested "kcat as a client (ci/e2e): it is not installed"
-command -v mvn >/dev/null || untested "Kafka, RocketMQ, and Kafka's Java client and tools (ci/e2e): Java or Maven is not installed"
-command -v npm >/dev/null || untested "kafkajs as a client (ci/e2e): Node.js or npm is not installed"
-python3 -m pip --version >/dev/null 2>&1 || untested "clients from PyPI (ci/e2e): Python or pip is not installed"
+command -v mvn >/dev/null || untested "Kafka, RocketMQ, and Kafka's Java client and tools (ci/e2e, ci/outside): Java or Maven is not installed"
+command -v npm >/dev/null || untested "kafkajs as a client (ci/e2e, ci/outside): Node.js or npm is not installed"
+python3 -m pip --version >/dev/null 2>&1 || untested "clients from PyPI (ci/e2e, ci/outside): Python or pip is not installed"
 /usr/bin/python3 -c 'import confluent_kafka' 2>/dev/null || untested "Debian's confluent-kafka as a client (ci/e2e): it is not installed"
 go test ./checker/models -run '^TestKnownVerdicts$' -v | grep -q -e '--- SKIP' && untested "the known verdicts of Jepsen's, Knossos's and Elle's histories (checker/models): ASSAY_GROUNDTRUTH names no folder"
 missing=$(bin/assay version --replay | sed -n 's/^missing: //p')

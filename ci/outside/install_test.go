@@ -21,20 +21,11 @@ const tag = "v0.1.0"
 // without sources, and the binary can do its main job there. A tag is what the module proxy makes
 // of it: no nested modules, no replace directives, no file names that a zip refuses.
 func TestInstallsFromATag(t *testing.T) {
-	const configured = "GOPROXY,GOMODCACHE"
-	out, err := exec.CommandContext(t.Context(), "go", append([]string{"env"}, strings.Split(configured, ",")...)...).Output()
-	require.NoError(t, err)
-	settings := strings.Split(strings.TrimSpace(string(out)), "\n")
-	require.Len(t, settings, 2, configured)
-	// The dependencies come from this machine's module cache, where go.sum has checked them.
-	proxies := []string{"file://" + release(t), "file://" + filepath.Join(settings[1], "cache", "download"), settings[0]}
-
 	bin := t.TempDir()
 	install := exec.CommandContext(t.Context(), "go", "install", modulePath+"/cmd/assay@"+tag)
 	install.Dir = t.TempDir()
-	install.Env = append(os.Environ(), "GOBIN="+bin, "GOPROXY="+strings.Join(proxies, ","), "GOSUMDB=off", "GOWORK=off",
-		"GOMODCACHE="+t.TempDir(), "GOFLAGS=-modcacherw -trimpath", "CGO_ENABLED=0") // as `make build`, whose packages are built already
-	out, err = install.CombinedOutput()
+	install.Env = append(append(os.Environ(), "GOBIN="+bin), released(t)...)
+	out, err := install.CombinedOutput()
 	require.NoError(t, err, string(out))
 
 	installed := binary(filepath.Join(bin, "assay"))
@@ -44,6 +35,22 @@ func TestInstallsFromATag(t *testing.T) {
 	exit, got := installed.json(t, "run", "--nemesis", "kill", "--time", "10s", "--interval", "4s", "--seed", "1", "--store", t.TempDir())
 	require.Zero(t, exit)
 	require.Positive(t, got.Ops.OK)
+}
+
+// released returns the environment in which go finds the commit that is checked out, as a release.
+func released(t *testing.T) []string {
+	t.Helper()
+	const configured = "GOPROXY,GOMODCACHE"
+	out, err := exec.CommandContext(t.Context(), "go", append([]string{"env"}, strings.Split(configured, ",")...)...).Output()
+	require.NoError(t, err)
+	settings := strings.Split(strings.TrimSpace(string(out)), "\n")
+	require.Len(t, settings, 2, configured)
+	// The dependencies come from this machine's module cache, where go.sum has checked them.
+	proxies := []string{"file://" + release(t), "file://" + filepath.Join(settings[1], "cache", "download"), settings[0]}
+	return []string{
+		"GOPROXY=" + strings.Join(proxies, ","), "GOSUMDB=off", "GOWORK=off", "GOMODCACHE=" + t.TempDir(),
+		"GOFLAGS=-modcacherw -trimpath -vet=off", "CGO_ENABLED=0", // as `make build`, whose packages are built already
+	}
 }
 
 // release makes a module proxy in a directory, with one version of assay: the commit that is

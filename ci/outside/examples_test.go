@@ -1,0 +1,79 @@
+package outside_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// example copies a folder of docs/examples, and returns a function that runs a shell command there.
+func example(t *testing.T, name string, env ...string) (dir string, run func(command string) (string, error)) {
+	t.Helper()
+	dir = t.TempDir()
+	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join("..", "..", "docs", "examples", name))))
+	return dir, func(command string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", command)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+}
+
+// TestClusterInANewModule goes a user's way from go get to tests that pass, and that name a planted
+// mistake. The command in a failure runs that test again.
+func TestClusterInANewModule(t *testing.T) {
+	t.Parallel()
+	dir, run := example(t, "orders", released(t)...)
+	out, err := run("go mod init example.com/orders && go get " + modulePath + "/cluster@" + tag + " && go mod tidy && go test")
+	require.NoError(t, err, out)
+	mod, err := os.ReadFile(filepath.Join(dir, "go.mod"))
+	require.NoError(t, err)
+	// franz-go is direct here, and indirect for users of another client.
+	require.LessOrEqual(t, strings.Count(string(mod), "// indirect")+1, 25, "%s", mod)
+
+	for bug, want := range map[string]string{
+		"commit-first": `"order-\d" at orders/\d offset 0: n\d acknowledged it at .* the commit came before the work`,
+		"one-retry":    `"order-1" for orders: its producer gave up after 2 tries`,
+	} {
+		t.Run(bug, func(t *testing.T) {
+			t.Parallel()
+			out, err := run("BUG=" + bug + " go test")
+			require.Error(t, err, out)
+			require.Regexp(t, want, out)
+			again := regexp.MustCompile(`run this test again: (.*)`).FindStringSubmatch(out)
+			require.NotNil(t, again, out)
+			out, err = run("BUG=" + bug + " " + again[1] + " -v")
+			require.Error(t, err, out)
+			require.Regexp(t, want, out)
+			require.Equal(t, 1, strings.Count(out, "=== RUN"), out)
+		})
+	}
+}
+
+// TestClusterInOtherLanguages runs each example as its first line says.
+func TestClusterInOtherLanguages(t *testing.T) {
+	t.Parallel()
+	bin := filepath.Dir(string(build(t, ".", modulePath+"/cmd/assay")))
+	for _, c := range []struct{ name, needs, command, want string }{
+		{"pytest", "python3 -m pip --version", "python3 -m pip install -q --target lib -r requirements.txt && PYTHONPATH=lib python3 -m pytest test_orders.py", "2 passed"},
+		{"junit", "command -v mvn", "mvn -B test", "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0"},
+		{"node", "command -v npm", "npm install --ignore-scripts --no-audit --no-fund && npm test", "pass 2"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			quick := "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+			_, run := example(t, c.name, "PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"), quick)
+			if _, err := run(c.needs); err != nil && os.Getenv("CI") == "" {
+				t.Skipf("NOBODY TESTED THE EXAMPLE FOR %s: %s fails", c.name, c.needs)
+			}
+			out, err := run(c.command)
+			require.NoError(t, err, out)
+			require.Contains(t, out, c.want)
+		})
+	}
+}
