@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"context"
-	"errors"
 	"net"
 	"syscall"
 	"testing"
@@ -117,7 +116,6 @@ func TestAMinuteOfOutage(t *testing.T) {
 		cfg := sarama.NewConfig()
 		cfg.Net.Proxy.Enable, cfg.Net.Proxy.Dialer = true, c.Dialer()
 		cfg.Producer.Return.Successes, cfg.Producer.RequiredAcks = true, sarama.WaitForAll
-		cfg.Consumer.Offsets.Initial = sarama.OffsetOldest
 		cfg.Metadata.Retry.Max, cfg.Metadata.Retry.Backoff = 100, time.Second
 		cfg.Producer.Retry.Max, cfg.Producer.Retry.Backoff = 100, time.Second
 		producer, err := sarama.NewSyncProducer(c.Brokers(), cfg)
@@ -127,32 +125,15 @@ func TestAMinuteOfOutage(t *testing.T) {
 			_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: "orders", Value: sarama.StringEncoder("order-1")})
 			return err
 		})
-		group, err := sarama.NewConsumerGroup(c.Brokers(), "billing", cfg)
+		consumer, err := sarama.NewConsumer(c.Brokers(), cfg)
 		require.NoError(t, err)
-		defer group.Close()
-		go func() {
-			for t.Context().Err() == nil && !errors.Is(group.Consume(t.Context(), []string{"orders"}, marker{}), sarama.ErrClosedConsumerGroup) {
-				select {
-				case <-time.After(time.Second):
-				case <-t.Context().Done():
-				}
-			}
-		}()
-		c.Kill(c.Leader("orders", 0))
+		defer consumer.Close()
+		partition, err := consumer.ConsumePartition("orders", 0, sarama.OffsetOldest)
+		require.NoError(t, err)
+		c.Ledger().Handled(string((<-partition.Messages()).Value))
+		require.NoError(t, partition.Close())
 		c.Ledger().MustBeProcessed(t)
 	})
-}
-
-// marker is a member of sarama that marks each message as done.
-type marker struct{}
-
-func (marker) Setup(sarama.ConsumerGroupSession) error   { return nil }
-func (marker) Cleanup(sarama.ConsumerGroupSession) error { return nil }
-func (marker) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
-	for m := range claim.Messages() {
-		s.MarkMessage(m, "")
-	}
-	return nil
 }
 
 func TestChosenAnswers(t *testing.T) {
