@@ -89,13 +89,13 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	t.Cleanup(func() {
 		t.Helper()
 		if err := c.inner.Stop(); err != nil {
-			t.Errorf("cluster: %v", err)
+			t.Errorf("assay: %v", err)
 		}
 		if err := c.inner.AllUsed(); err != nil && !t.Failed() && !t.Skipped() {
-			t.Errorf("cluster: %v", err)
+			t.Errorf("assay: %v", err)
 		}
 		if t.Failed() {
-			t.Logf("cluster: %s\nrun this test again: %s", c.inner.Faults(), again.Command(t, cfg.Seed))
+			t.Logf("%s\nrun this test again: %s", c.inner.Faults(), again.Command(t, cfg.Seed))
 		}
 	})
 	return c
@@ -104,7 +104,7 @@ func Start(t testing.TB, options ...Option) *Cluster {
 func (c *Cluster) must(err error) {
 	c.t.Helper()
 	if err != nil {
-		c.t.Fatalf("cluster: %v", err)
+		c.t.Fatalf("assay: %v", err)
 	}
 }
 
