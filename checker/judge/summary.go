@@ -66,6 +66,21 @@ type AnomalySummary struct {
 	Doubtful bool `json:"doubtful,omitempty"`
 }
 
+// Cause says why some anomalies happened, as far as the records of the run prove it.
+type Cause struct {
+	Name string `json:"name"` // such as never-copied; not-known if the records do not say
+	Text string `json:"text"` // one sentence, which begins with what happened
+	// The rest is what the sentence names, for a picture.
+	Class  checker.Class `json:"class"`
+	Count  int64         `json:"count"`
+	Part   int32         `json:"partition"`
+	Values []int64       `json:"messages"` // the first few
+	Nodes  []string      `json:"nodes"`
+	Faults []int         `json:"faults"` // places in Summary.Faults, from 0
+	FromMS int64         `json:"from_ms"`
+	ToMS   int64         `json:"to_ms"`
+}
+
 // CompareAnomalies orders anomalies for reports: excluded ones first, then doubtful ones, and each
 // of these by checker.Class.Weight.
 func CompareAnomalies(a, b AnomalySummary) int {
@@ -98,6 +113,7 @@ type Summary struct {
 	Reproduce   string             `json:"reproduce"`
 	Inexact     string             `json:"inexact,omitempty"` // why Reproduce gives another run each time; empty: it is exact
 	Anomalies   []AnomalySummary   `json:"anomalies"`
+	Causes      []Cause            `json:"causes,omitempty"` // of the anomalies; the one that decides the verdict first
 	Ops         histories.OpCounts `json:"ops"`
 	Ladder      []Rung             `json:"ladder,omitempty"` // of messages, by what their producers asked for; only where that differs
 	Faults      []FaultRecord      `json:"faults"`
