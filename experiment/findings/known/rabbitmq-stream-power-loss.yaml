@@ -1,0 +1,15 @@
+title: A stream loses confirmed messages with its power
+kind: setting
+source: https://www.rabbitmq.com/docs/streams#data-safety
+run: --nodes 1 --time 5s --rate 60
+plan:
+  strikes: [{fault: "power:all", at: 3s, for: 100ms}]
+shows: [lost-write]
+symptom: messages lost
+bad: {target: rabbitmq, run: --mode stream, label: stream, seen: 3/3}
+fixed: {target: rabbitmq, run: --mode quorum, label: quorum queue, seen: 0/3}
+why: >-
+  A stream confirms what is in the page cache, and leaves flushing to the kernel. A quorum queue
+  flushes first.
+taught: >-
+  One confirm can mean two things in one broker.
