@@ -180,9 +180,17 @@ func (c *client) last(ctx context.Context, op *histories.Op) (stored, error) {
 	return answer.Message, err
 }
 
-// put writes a register. With the option put=create, it first asks for one that does not exist.
+// put writes a register. With put=create it first asks for one that does not exist. With put=update
+// it is refused if the register has changed since it was read.
 func (c *client) put(ctx context.Context, op *histories.Op) error {
-	if c.creates {
+	switch c.puts {
+	case update:
+		m, err := c.last(ctx, op)
+		if err != nil {
+			return wire.NotApplied(err)
+		}
+		return c.update(ctx, op, m.Seq)
+	case create:
 		if err := c.update(ctx, op, 0); codeOf(err) != codeWrongLast {
 			return err
 		}

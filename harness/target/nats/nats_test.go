@@ -198,11 +198,15 @@ func TestDequeueIsOKOnlyIfItsAckIsConfirmed(t *testing.T) {
 	}
 }
 
-func TestCASNamesWhatItHasRead(t *testing.T) {
-	for from, want := range map[int64]histories.Type{5: histories.OK, 6: histories.Fail} {
-		op := targettest.Op(histories.CAS)
-		op.From = from
-		_, err := client(t, func(subject, reply, body string) string {
+func TestCASAndUpdateNameWhatTheyHaveRead(t *testing.T) {
+	for _, c := range []struct {
+		f    string
+		from int64
+		want histories.Type
+	}{{histories.CAS, 5, histories.OK}, {histories.CAS, 6, histories.Fail}, {histories.Put, 0, histories.OK}} {
+		op := targettest.Op(c.f)
+		op.From = c.from
+		_, client := targettest.Fake(t, nats.Target(), map[string]string{"put": "update"}, serving(func(subject, reply, body string) string {
 			switch {
 			case strings.Contains(subject, "MSG.GET"):
 				return msg(reply, fmt.Sprintf(`{"message":{"seq":42,"data":%s}}`, quoted(wire.Payload(5, 0))))
@@ -210,8 +214,9 @@ func TestCASNamesWhatItHasRead(t *testing.T) {
 				return msg(reply, `{"seq":43}`)
 			}
 			return ""
-		}).Invoke(t.Context(), op)
-		require.Equal(t, want, targettest.Type(err))
+		}))
+		_, err := client.Invoke(t.Context(), op)
+		require.Equal(t, c.want, targettest.Type(err))
 	}
 }
 

@@ -37,7 +37,7 @@ type system struct {
 	login    login
 	prefix   string // of the names of streams
 	replicas int    // of each stream
-	creates  bool   // a put first tries to create its register
+	puts     string // the option put
 
 	turn    atomic.Int64       // connections go to the nodes in turn
 	surveys singleflight.Group // the states of all nodes come from one survey

@@ -25,7 +25,8 @@ const (
 
 	optSync, always, usualSync = "sync_interval", "always", "2m"
 	optReplicas, everyNode     = "num_replicas", "all"
-	optPut, plain, create      = "put", "plain", "create"
+	optPut, plain              = "put", "plain"
+	create, update             = "create", "update"
 	// inJetStream starts the options that go into the block jetstream of the configuration.
 	inJetStream = "jetstream."
 
@@ -62,7 +63,7 @@ func options() []harness.Option {
 			Doc: "how often a server syncs its files; always: before it confirms a message",
 		},
 		{Name: optReplicas, Default: everyNode, Values: []string{everyNode}, Allowed: "all; with --bootstrap, 1 to 5", Doc: "servers that have a replica of each stream"},
-		{Name: optPut, Default: plain, Values: []string{plain, create}, Doc: "how a put writes a register; create: it first tries Create of a KV bucket"},
+		{Name: optPut, Default: plain, Values: []string{plain, create, update}, Doc: "how a put writes a register: at once, after trying Create of a KV bucket, or by its Update"},
 	}
 }
 
@@ -101,7 +102,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		return nil, fmt.Errorf("--nodes %d (want 1 to %d: every node has a replica of every stream)", c.Nodes, mostReplicas)
 	}
 	s := &system{nodes: target.NodeNames(c.Nodes), addr: at.Addr, dial: at.Dial, prefix: "assay-", replicas: c.Nodes}
-	s.creates = c.Options[optPut] == create
+	s.puts = c.Options[optPut]
 	return &target.System{
 		Nodes:    s.nodes,
 		Ports:    []target.Port{{Name: portClient, Number: 4222}, {Name: portRoutes, Number: 6222}, {Name: portMonitor, Number: 8222}},
