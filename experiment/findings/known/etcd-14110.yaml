@@ -1,14 +1,16 @@
 title: A member panics when a reader has given up
 kind: bug
 source: https://github.com/etcd-io/etcd/issues/14110
-run: --nodes 1 --time 9s --clients 250 --set consistency=serializable --set size=1
+run: --nodes 1 --time 20s --clients 100 --set consistency=serializable --set size=1
 plan:
   strikes:
-    - {fault: pause, at: 500ms, for: 6300ms} # clients give up after 5 s
-    - {fault: kill, after: 1, at: 7300ms, for: 100ms} # starts a member that has panicked again
+    - {fault: pause, at: 1s, for: 6s} # clients give up after 5 s
+    - {fault: kill, after: 1, at: 8s, for: 100ms} # starts a member that has panicked again
+    - {fault: pause, after: 2, at: 2s, for: 6s}
+    - {fault: kill, after: 3, at: 8s, for: 100ms}
 shows: [invariant]
-symptom: panic
-bad: {target: etcd@3.5.4, seen: 8/10}
+symptom: member panics
+bad: {target: etcd@3.5.4, seen: 10/10}
 fixed: {target: etcd@3.5.7, seen: 0/10}
 why: >-
   A read-only transaction runs with the context of its client. When that was canceled, the range

@@ -3,15 +3,17 @@ kind: bug
 source: https://github.com/etcd-io/etcd/issues/14891
 # Only slow reads are logged. The last option makes every read count as slow.
 run: >-
-  --nodes 1 --time 9s --clients 250 --set consistency=serializable --set size=1
+  --nodes 1 --time 20s --clients 100 --set consistency=serializable --set size=1
   --set experimental-warning-apply-duration=1us
 plan:
   strikes:
-    - {fault: pause, at: 500ms, for: 6300ms} # clients give up after 5 s
-    - {fault: kill, after: 1, at: 7300ms, for: 100ms} # starts a member that has panicked again
+    - {fault: pause, at: 1s, for: 6s} # clients give up after 5 s
+    - {fault: kill, after: 1, at: 8s, for: 100ms} # starts a member that has panicked again
+    - {fault: pause, after: 2, at: 2s, for: 6s}
+    - {fault: kill, after: 3, at: 8s, for: 100ms}
 shows: [invariant]
-symptom: nil pointer
-bad: {target: etcd@3.5.5, seen: 8/10}
+symptom: nil pointer panic
+bad: {target: etcd@3.5.5, seen: 10/10}
 fixed: {target: etcd@3.5.7, seen: 0/10}
 why: >-
   The mend of etcd-14110 lets a canceled transaction return with its ranges missing. The warning
