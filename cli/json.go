@@ -57,6 +57,8 @@ func (a *app) printError(args []string, message string) error {
 		return a.printJSON(findingsResult{Exit: judge.ExitError, Error: message, Findings: []*findings.Result{}})
 	case args[command] == "cluster":
 		return a.printJSON(testcluster.Reply{Error: message})
+	case args[command] == "contract":
+		return a.printJSON(map[string]string{"error": message})
 	case args[command] == "shrink":
 		return a.printJSON(shrinkResult{Summary: s})
 	case args[command] == "check":

@@ -192,7 +192,7 @@ Exit codes:
 	root.SetErr(a.stderr)
 	root.SetIn(a.stdin)
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(a.runCommand(), a.matrixCommand(), a.compareCommand(), a.fixedCommand(), a.findingsCommand(), a.bisectCommand(), a.replayCommand(), a.shrinkCommand(), a.checkCommand(), a.showCommand(), a.exportCommand(), a.corpusCommand(), a.clusterCommand(), a.nodeCommand(), a.adminCommand(), a.listCommand(),
+	root.AddCommand(a.runCommand(), a.matrixCommand(), a.contractCommand(), a.compareCommand(), a.fixedCommand(), a.findingsCommand(), a.bisectCommand(), a.replayCommand(), a.shrinkCommand(), a.checkCommand(), a.showCommand(), a.exportCommand(), a.corpusCommand(), a.clusterCommand(), a.nodeCommand(), a.adminCommand(), a.listCommand(),
 		a.cleanCommand(), a.benchCommand(), a.versionCommand(), a.agentCommand())
 	a.rename(root)
 	return root

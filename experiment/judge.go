@@ -168,6 +168,9 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	}
 	j := judge.Judge(ctx, ji)
 	j.Fill(&res.Summary)
+	if m := in.manifest; m != nil && m.Nodes > 0 && res.Summary.Exit == judge.ExitValid {
+		res.Summary.NotPromised = notPromised(&ji.Promise, m.Nodes)
+	}
 	res.Program = c.Program
 	res.Findings = findings(&j)
 	res.Checkers = checkerNotes(&j.Report)

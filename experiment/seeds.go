@@ -98,6 +98,9 @@ func (p *prepared) sum(all []judge.Summary, asked Seeds) judge.Summary {
 		sum.Unknown = append(sum.Unknown, fmt.Sprintf("interrupted: %d of %d seeds were run", len(all), asked.N))
 		settle(&sum, judge.ExitUnknown)
 	}
+	if sum.Exit == judge.ExitValid && !p.asked.swarms() { // there each seed has its own configuration
+		sum.NotPromised = all[0].NotPromised
+	}
 	return sum
 }
 

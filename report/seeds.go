@@ -20,6 +20,7 @@ func SeedsText(w io.Writer, s *judge.Summary, term Terminal) error {
 	for i := range s.Seeds {
 		byVerdict[s.Seeds[i].Verdict]++
 	}
+	p.paragraph(0, notPromised(s))
 	p.verdict(s)
 	var tally []string
 	for _, v := range []string{"valid", "permitted", "unknown", "invalid", "error"} {

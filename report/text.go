@@ -46,6 +46,7 @@ const maxFaultLines = 24
 func Text(w io.Writer, d *Document, st *Stats, term Terminal) error {
 	p := newPrinter(term)
 	s := &d.Summary
+	p.paragraph(0, notPromised(s))
 	p.verdict(s)
 	for _, warning := range notes(d) {
 		p.lead("note:", p.style.bold("note:"), " "+warning)

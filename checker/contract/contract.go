@@ -64,6 +64,10 @@ type Promise struct {
 	Retention Retention
 	// Offsets says how the offsets of consumer groups are kept.
 	Offsets Offsets
+	// Promoted: an operator names the next leader. Unflushed is about how long an acknowledged message
+	// may stay off the disks; 0: unknown. Only Risks uses them.
+	Promoted  bool
+	Unflushed time.Duration
 }
 
 // Offsets is what a configuration promises of consumer groups. The zero value excludes all their

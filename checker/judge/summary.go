@@ -81,6 +81,13 @@ type Cause struct {
 	ToMS   int64         `json:"to_ms"`
 }
 
+// NotPromised is a common accident in which the configuration may lose acknowledged messages.
+type NotPromised struct {
+	Accident string `json:"accident"` // see contract.Risk
+	When     string `json:"when"`
+	Try      string `json:"try"` // the flag of `assay run` that lets it happen
+}
+
 // CompareAnomalies orders anomalies for reports: excluded ones first, then doubtful ones, and each
 // of these by checker.Class.Weight.
 func CompareAnomalies(a, b AnomalySummary) int {
@@ -113,7 +120,8 @@ type Summary struct {
 	Reproduce   string             `json:"reproduce"`
 	Inexact     string             `json:"inexact,omitempty"` // why Reproduce gives another run each time; empty: it is exact
 	Anomalies   []AnomalySummary   `json:"anomalies"`
-	Causes      []Cause            `json:"causes,omitempty"` // of the anomalies; the one that decides the verdict first
+	Causes      []Cause            `json:"causes,omitempty"`      // of the anomalies; the one that decides the verdict first
+	NotPromised []NotPromised      `json:"not_promised,omitzero"` // only of a valid run
 	Ops         histories.OpCounts `json:"ops"`
 	Ladder      []Rung             `json:"ladder,omitempty"` // of messages, by what their producers asked for; only where that differs
 	Faults      []FaultRecord      `json:"faults"`

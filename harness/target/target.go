@@ -63,6 +63,9 @@ type Target struct {
 	// Attach returns the access to a cluster that runs already. c has only the options that the user
 	// gave, and no Nodes. nil: the target cannot use one.
 	Attach func(ctx context.Context, c Config, r Remote) (*Attached, error)
+	// ReadSettings reads the system's own configuration files, for `assay contract`. version is that
+	// which the user names, or empty. nil: it cannot.
+	ReadSettings func(files []UserFile, version string) (*Settings, error)
 }
 
 // Mode is one way in which a system replicates.

@@ -49,7 +49,7 @@ func (p *properties) parse(b []byte) error {
 		if line == "" || strings.ContainsRune("#![", rune(line[0])) { // [default] heads some files
 			continue
 		}
-		for continues(line) && !isPlain(line) {
+		for saved.Continues(line) && !isPlain(line) {
 			if line = line[:len(line)-1]; i+1 < len(lines) {
 				i++
 				line += strings.TrimSpace(lines[i])
@@ -79,9 +79,6 @@ func (p *properties) unquote() {
 		}
 	}
 }
-
-// continues reports whether a line ends with an odd number of backslashes.
-func continues(line string) bool { return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1 }
 
 // isPlain reports whether a line has librdkafka's password, which may end with a backslash.
 func isPlain(line string) bool { return strings.HasPrefix(line, "sasl.password") }

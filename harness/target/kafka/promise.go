@@ -43,6 +43,7 @@ func (s *settings) promise() contract.Promise {
 			return append(f.StrikeSpans(), contract.Span{Group: contract.AnyGroup, From: int64(rebalances), Until: histories.Never})
 		},
 		Silences: s.silences, NeedsHelpers: true, Replaces: max(s.session, s.lag) + electsController, Restarts: returns,
+		Unflushed: 30 * time.Second, // Linux's vm.dirty_expire_centisecs
 	}
 	if s.client.Acks == -1 {
 		p.Copies = s.inSync

@@ -18,15 +18,16 @@ const Name = "kafka"
 // Target returns Apache Kafka as a target.
 func Target() *target.Target {
 	return &target.Target{
-		Name:      Name,
-		Doc:       "Apache Kafka, 3.9 and newer",
-		Modes:     []target.Mode{{Name: "kraft", Doc: "replicas in sync, and a quorum of controllers", Sizes: []int{3}}},
-		Options:   options(),
-		Passes:    func(_, key string) bool { return property.MatchString(key) },
-		Configure: configure,
-		Server:    jars(),
-		New:       newSystem,
-		Attach:    attach,
+		Name:         Name,
+		Doc:          "Apache Kafka, 3.9 and newer",
+		Modes:        []target.Mode{{Name: "kraft", Doc: "replicas in sync, and a quorum of controllers", Sizes: []int{3}}},
+		Options:      options(),
+		Passes:       func(_, key string) bool { return property.MatchString(key) },
+		Configure:    configure,
+		Server:       jars(),
+		New:          newSystem,
+		Attach:       attach,
+		ReadSettings: readSettings,
 		Functions: append([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
 		}, kafkaclient.GroupFunctions()...),

@@ -24,6 +24,7 @@ func promise(c target.Config) (contract.Promise, error) {
 	}
 	return contract.Promise{
 		Groups: 1, Copies: int(max(wait+1, synced)), Permitted: contract.All(rules...),
+		Promoted:    true,
 		Resends:     true, // when an LREM is lost, its message comes out again
 		LinearReads: func(contract.Facts) bool { return true },
 		TwoLeaders:  func(f contract.Facts) []contract.Span { return f.PromoteSpans(unsafe) },

@@ -58,7 +58,11 @@ func promise(c target.Config) (contract.Promise, error) {
 			rule = anyMayLead(rule)
 		}
 	}
-	return contract.Promise{Copies: t.copies, Replaces: replaces, Permitted: contract.All(rule, offsets, contract.Doubtful(badDisks))}, nil
+	p := contract.Promise{Copies: t.copies, Replaces: replaces, Permitted: contract.All(rule, offsets, contract.Doubtful(badDisks))}
+	if p.Promoted = c.Mode == modeMasterSlave; c.Mode != modeDLedger {
+		p.Unflushed = 10 * time.Second // flushCommitLogThoroughInterval; a busy master flushes twice a second
+	}
+	return p, nil
 }
 
 // offsets is the rule for consumer groups, which are promised each message at least once:

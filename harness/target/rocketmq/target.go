@@ -41,9 +41,10 @@ func Target() *target.Target {
 			histories.Send, histories.Poll, histories.Final, histories.Scan,
 			histories.Join, histories.Heartbeat, histories.Leave, histories.Commit, histories.Committed,
 		},
-		New:     newSystem,
-		Promise: promise,
-		Attach:  attach,
+		New:          newSystem,
+		Promise:      promise,
+		Attach:       attach,
+		ReadSettings: readSettings,
 		Server: server.Maven{
 			Name: Name, Default: defaultVersion, Artifacts: artifacts, Jar: "rocketmq-broker",
 			Home: "ROCKETMQ_HOME", Bytes: 94 << 20, Rehearse: rehearse,

@@ -254,7 +254,17 @@ func (c Config) Promise() contract.Promise {
 		Replaces:   c.replaces(),
 		Retention:  c.retention(),
 		Offsets:    c.offsets(),
+		Promoted:   c.Mode == MasterSlave,
+		Unflushed:  c.unflushed(),
 	}
+}
+
+// unflushed returns how long a message may stay in the page cache.
+func (c *Config) unflushed() time.Duration {
+	if c.Mode == ISR { // it leaves that to the kernel, as Kafka does
+		return 30 * time.Second
+	}
+	return time.Duration(contract.LastFlush / 2)
 }
 
 // committing returns the configuration as the coordinator of a consumer group sees it. That writes

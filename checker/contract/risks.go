@@ -1,0 +1,100 @@
+package contract
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
+)
+
+// The accidents about which Risks asks a promise.
+const (
+	LeaderDies       = "leader-dies"
+	LeaderLosesDisk  = "leader-loses-disk"
+	LeaderAlone      = "leader-alone"
+	LeaderLosesPower = "leader-loses-power"
+	AllLosePower     = "all-lose-power"
+)
+
+// Risk says whether a configuration may lose acknowledged messages in an accident.
+type Risk struct {
+	Accident string `json:"accident"` // such as AllLosePower
+	When     string `json:"when"`     // the accident in words
+	// Loses says what may be lost; "": nothing. Why is the promise's reason.
+	Loses string `json:"loses"`
+	Why   string `json:"why,omitempty"`
+	// Doubtful: the system neither permits nor excludes that loss.
+	Doubtful bool `json:"doubtful,omitempty"`
+}
+
+// Risks asks the promise about some common accidents of a cluster with so many brokers. It makes up
+// their facts, so the answers are those that would judge a run without event logs.
+func (p Promise) Risks(brokers int) []Risk {
+	var group []string
+	for i := range brokers / max(p.Groups, 1) {
+		group = append(group, fmt.Sprintf("n%d", i+1))
+	}
+	leader, others := group[:1], group[1:]
+	alone, unflushed := "what it acknowledged alone", "what was not flushed"
+	if len(others) == 0 {
+		alone = "everything"
+	} else if p.Copies > 1 {
+		alone = "what the others lack, or give up to follow it"
+	}
+	if p.Unflushed > 0 {
+		unflushed += fmt.Sprintf(", about the last %g s", p.Unflushed.Seconds())
+	}
+	var all []Risk
+	ask := func(id, when, loses string, a *accident) {
+		r := Risk{Accident: id, When: when}
+		contract, _ := p.After(a.Facts)
+		permitted, why := contract.Permits(checker.LostWrite)
+		if !permitted {
+			r.Doubtful, why = contract.Doubts().Permits(checker.LostWrite)
+		}
+		if permitted || r.Doubtful {
+			r.Loses, r.Why = loses, why
+		}
+		all = append(all, r)
+	}
+	ask(LeaderDies, "one broker dies", alone, in(group).strike(histories.HarmNone, 10, 16, leader))
+	ask(LeaderLosesDisk, "the leader loses its disk", alone, in(group).strike(histories.HarmDisk, 10, 16, leader).promote(&p))
+	if len(others) > 0 {
+		left := in(group).strike(histories.HarmNone, 2, 12, others).strike(histories.HarmDisk, 10, 16, leader)
+		ask(LeaderAlone, "the leader is alone in sync, then loses its disk", alone, left.promote(&p))
+		ask(LeaderLosesPower, "power loss of the leader", unflushed, in(group).strike(histories.HarmUnsynced, 10, 12, leader))
+	}
+	ask(AllLosePower, "power loss of all", unflushed, in(group).strike(histories.HarmUnsynced, 10, 12, group))
+	return all
+}
+
+// accident makes up facts. The first member of its group leads.
+type accident struct{ Facts }
+
+func in(group []string) *accident { return &accident{Facts{Members: map[int][]string{0: group}}} }
+
+// strike ends the processes of nodes from one second to another. They need a second to catch up.
+func (a *accident) strike(harm histories.Harm, from, to time.Duration, nodes []string) *accident {
+	from, to = from*time.Second, to*time.Second
+	leader := a.Members[0][0]
+	a.Strikes = append(a.Strikes, Strike{From: int64(from), Until: int64(to), Nodes: nodes, Led: slices.Contains(nodes, leader)})
+	for _, n := range nodes {
+		if harm != histories.HarmNone {
+			a.Damages = append(a.Damages, Damage{Harm: harm, Node: n, Led: n == leader, From: int64(from), Over: int64(to), Until: int64(to + time.Second)})
+		}
+	}
+	return a
+}
+
+// promote lets an operator replace the leader before it is back, where that is his task. He takes
+// the longest log, which is safe if each acknowledgement waited for a follower.
+func (a *accident) promote(p *Promise) *accident {
+	if last := a.Strikes[len(a.Strikes)-1]; p.Promoted && len(a.Members[0]) > 1 {
+		safe := p.Copies > 1
+		a.Operated = true
+		a.Promotions = []Promotion{{Leader: a.Members[0][1], Epoch: 2, Safe: safe, Forced: !safe, Moved: true, From: last.From, Done: last.Until - 1}}
+	}
+	return a
+}

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
+)
+
+// loses runs a command of `assay contract` with a seed, and reports whether it lost messages.
+func loses(t *testing.T, command string, seed int) bool {
+	if !strings.Contains(command, "--time") {
+		command += " --time 9s --interval 3s"
+	}
+	r := runCLI(t, append(strings.Fields(command)[1:], "--json", "--rate", "100", "--seed", fmt.Sprint(seed), "--store", t.TempDir())...)
+	require.Contains(t, []int{judge.ExitValid, judge.ExitPermitted}, r.code, "%s: %s", command, r.stdout)
+	var s judge.Summary
+	require.NoError(t, json.Unmarshal([]byte(r.stdout), &s))
+	return slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool { return a.Class == checker.LostWrite })
+}
+
+// Each answer of `assay contract` is what its command shows. The letters are the accidents in their
+// order: L loses, - loses nothing, and ? may lose, but only together with something that the
+// command does not do.
+func TestContractIsWhatRunsShow(t *testing.T) {
+	for flags, want := range map[string]string{
+		"--mode isr --set min.insync.replicas=1":                        "--L-L",
+		"--mode isr --set min.insync.replicas=2 --set flush.messages=1": "-----",
+		"--mode isr --set acks=1":                                       "LLL?L",
+		"--nodes 2 --set replication=async":                             "-LLLL",
+		"--set replication=sync --set flush=sync":                       "-----",
+		"--mode dledger --set flush=async":                              "---?L",
+		"--nodes 1 --set flush=sync":                                    "-L-",
+	} {
+		t.Run(flags, func(t *testing.T) {
+			t.Parallel()
+			var got experiment.Risks
+			require.NoError(t, json.Unmarshal([]byte(runCLI(t, strings.Fields("contract --json "+flags)...).stdout), &got))
+			require.Len(t, got.Risks, len(want))
+			for i, risk := range got.Risks {
+				require.Equal(t, want[i] != '-', risk.Loses != "", "%+v", risk)
+				switch want[i] {
+				case '-':
+					require.False(t, loses(t, risk.Command, 1), risk.Command)
+				case 'L':
+					require.True(t, slices.ContainsFunc([]int{1, 2, 3, 4}, func(seed int) bool { return loses(t, risk.Command, seed) }), risk.Command)
+				}
+			}
+		})
+	}
+}
+
+func TestCheapValidSaysSo(t *testing.T) {
+	t.Chdir(t.TempDir())
+	run := func(flags string) string {
+		r := runCLI(t, strings.Fields("run --mode isr --time 1s --set min.insync.replicas=2 "+flags)...)
+		require.Zero(t, r.code, r.stdout)
+		return strings.Join(strings.Fields(r.stdout), " ")
+	}
+	const cheap = "not promised here: power loss of all (try --nemesis power:all)"
+	require.Contains(t, run(""), cheap)
+	require.Contains(t, run("--seeds 2"), cheap)
+	require.Contains(t, run("--json"), `"not_promised":[{"accident":"all-lose-power","when":"power loss of all","try":"--nemesis power:all"}]`)
+	require.NotContains(t, run("--set flush.messages=1"), "not promised")
+	require.Contains(t, run("--set flush.messages=1 --json"), `"not_promised":[]`)
+}

@@ -1,0 +1,179 @@
+package experiment
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/workloads/log"
+)
+
+// mostSettings is the limit of a broker's configuration file.
+const mostSettings = 1 << 20
+
+// Risks says what a configuration can lose. `assay contract --json` prints it.
+type Risks struct {
+	Target  string            `json:"target"`
+	Version string            `json:"version,omitempty"`
+	Mode    string            `json:"mode"`
+	Nodes   int               `json:"nodes"`
+	Set     map[string]string `json:"set"`   // the options that were given, or read from files
+	Notes   []string          `json:"notes"` // what the files do not say, and what was assumed
+	Risks   []Risk            `json:"risks"`
+}
+
+// Risk is the answer for one accident, with the command that lets it happen.
+type Risk struct {
+	contract.Risk
+	Command string `json:"command"`
+}
+
+// Risks asks the promise of a spec's configuration about common accidents. It runs nothing.
+func (c Catalog) Risks(s Spec) (*Risks, error) {
+	fitted, err := c.Fit(s)
+	if err != nil {
+		return nil, err
+	}
+	p, err := c.choose(fitted)
+	if err != nil {
+		return nil, err
+	}
+	r := &Risks{
+		Target: p.target.Name, Version: p.options[target.OptVersion], Mode: p.config.Mode, Nodes: p.Nodes,
+		Set: maps.Collect(maps.All(s.Options)), Notes: []string{},
+	}
+	for _, risk := range p.promise.Risks(p.Nodes) {
+		r.Risks = append(r.Risks, Risk{risk, p.showing(risk.Accident, s.Env)})
+	}
+	return r, nil
+}
+
+// accidentFlags returns what lets an accident happen to a group of so many nodes: a fault, or else
+// the name of a plan.
+func accidentFlags(accident string, nodes int) (fault, plan string) {
+	switch {
+	case accident == contract.AllLosePower:
+		return "power:all", ""
+	case accident == contract.LeaderLosesPower:
+		return "power:leader", ""
+	case accident == contract.LeaderAlone:
+		return "", fmt.Sprintf("%s-of-%d", accident, min(nodes, 3))
+	case nodes == 1 && accident == contract.LeaderDies:
+		return "kill", ""
+	case nodes == 1:
+		return "wipe", ""
+	}
+	return "", accident
+}
+
+// showing returns the command that lets an accident happen to the configuration, in an environment.
+func (p *prepared) showing(accident, env string) string {
+	s := p.Spec
+	s.Env, s.Options = env, maps.Clone(s.Options)
+	groups := max(p.promise.Groups, 1)
+	fault, plan := accidentFlags(accident, s.Nodes/groups)
+	if s.Plan.File, s.Clients = plan, 40; fault != "" { // many clients keep something in flight
+		s.Nemesis = []string{fault}
+	} else if s.Time = 25 * time.Second; s.Workload == log.Name { // a plan's roles need one leader
+		s.Options = with(with(s.Options, log.OptPartitions, "1"), "topics", "1")
+	}
+	if accident == contract.LeaderAlone {
+		// Replicas leave the set in sync only while the controllers have a majority without them.
+		apart := s
+		apart.Options = with(s.Options, "controllers", "1")
+		if _, err := p.catalog.choose(withEnv(apart, p.Env)); err == nil && p.options["controllers"] == "0" {
+			s = apart
+		}
+		s.Nodes = min(s.Nodes, 3*groups)
+	}
+	return strings.TrimSuffix(s.command(p.catalog), " --seed 0")
+}
+
+func withEnv(s Spec, env string) Spec {
+	s.Env = env
+	return s
+}
+
+// notPromised returns the accidents that a promise does not cover, for a run that was valid.
+func notPromised(p *contract.Promise, nodes int) []judge.NotPromised {
+	all := []judge.NotPromised{}
+	for _, r := range p.Risks(nodes) {
+		if r.Loses == "" {
+			continue
+		}
+		try := "--nemesis "
+		fault, plan := accidentFlags(r.Accident, nodes/max(p.Groups, 1))
+		if fault == "" {
+			try = "--plan "
+		}
+		all = append(all, judge.NotPromised{Accident: r.Accident, When: r.When, Try: try + fault + plan})
+	}
+	return all
+}
+
+// ReadSettings completes a spec from the configuration files of a real system, such as Kafka's
+// server.properties. What the spec says wins: its options, and the settings in Pinned. notes say
+// what the files leave open.
+func (c Catalog) ReadSettings(s Spec, paths []string) (_ Spec, notes []string, err error) {
+	defer harness.Guard("a part of the catalog", &err)
+	var files []target.UserFile
+	for _, path := range paths {
+		text, err := readSmall(path)
+		if err != nil {
+			return s, nil, err
+		}
+		files = append(files, target.UserFile{Path: path, Text: text})
+	}
+	name, version, _ := strings.Cut(s.Target, "@")
+	given := slices.Contains(s.Pinned, "target")
+	var readers []string
+	for _, t := range c.Targets {
+		if t.ReadSettings == nil || given && t.Name != name {
+			continue
+		}
+		readers = append(readers, t.Name)
+		found, err := t.ReadSettings(files, cmp.Or(version, s.Options[target.OptVersion]))
+		if errors.Is(err, target.ErrOtherSystem) {
+			continue
+		}
+		if err != nil {
+			return s, nil, err
+		}
+		if !given {
+			s.Target = t.Name
+		}
+		if !slices.Contains(s.Pinned, settingNodes) {
+			s.Nodes, s.Pinned = found.Nodes, append(slices.Clip(s.Pinned), settingNodes)
+		}
+		maps.Copy(found.Options, s.Options)
+		s.Mode, s.Options = cmp.Or(s.Mode, found.Mode), found.Options
+		return s, found.Notes, nil
+	}
+	if len(readers) == 0 {
+		return s, nil, fmt.Errorf("target %s cannot read configuration files: give its options with --set", name)
+	}
+	return s, nil, fmt.Errorf("%s has no setting of a broker of %s (want a file such as server.properties or broker.conf)", strings.Join(paths, ", "), harness.OneOf(readers))
+}
+
+func readSmall(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, mostSettings+1))
+	if len(text) > mostSettings {
+		return nil, fmt.Errorf("%s has more than %d MiB, so it is no configuration file", path, mostSettings>>20)
+	}
+	return text, err
+}

@@ -1,0 +1,89 @@
+package systems_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/systems"
+)
+
+// risksOf returns what a file's configuration can lose.
+func risksOf(t *testing.T, text string) (*experiment.Risks, error) {
+	c, file := systems.Catalog(), filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o644))
+	spec, notes, err := c.ReadSettings(c.Default(), []string{file})
+	if err != nil {
+		return nil, err
+	}
+	r, err := c.Risks(spec)
+	if err == nil {
+		r.Notes = notes
+	}
+	return r, err
+}
+
+// The letters are the accidents in their order: L loses, ? perhaps, - nothing.
+func TestUsersFiles(t *testing.T) {
+	const three = "default.replication.factor=3\nmin.insync.replicas=2\n"
+	for _, c := range []struct{ text, want, note string }{
+		{"node.id=1\n", "kafka kraft -LL", "have one replica"},
+		{three, "kafka kraft --L-L", "acks=all"},
+		{"\ufeff# é\r\ndefault.replication.factor : 3 \r\nmin.insync.replicas \\\r\n 2\r\nlog.flush.interval.messages=1", "kafka kraft --L--", ""},
+		{three + "acks=1\n", "kafka kraft LLLLL", ""},
+		{three + "zookeeper.connect=z:2181\n", "kafka kraft -?L?L", "older than 4.0"},
+		{"default.replication.factor=2\nmin.insync.replicas=3\n", "kafka kraft --L-L", "counts as 2"},
+		{"brokerName=a\nflushDiskType = SYNC_FLUSH\n", "rocketmq master-slave -LL--", "--nodes"},
+		{"brokerRole=SYNC_MASTER\nflushdisktype=SYNC_FLUSH\n", "rocketmq master-slave -LLLL", "ignores flushdisktype"},
+		{"brokerRole=SYNC_MASTER\ninSyncReplicas=2\nflushDiskType=SYNC_FLUSH\n", "rocketmq master-slave -----", ""},
+		{"brokerRole=SYNC_MASTER\ninSyncReplicas=2\nenableAutoInSyncReplicas=true\n", "rocketmq master-slave -LLLL", "waits for only"},
+		{"enableDLegerCommitLog=true\ndLegerPeers=n0-a:1;n1-b:1;n2-c:1\nflushDiskType=SYNC_FLUSH\n", "rocketmq dledger -???L", "DLedger ignores"},
+		{"enableControllerMode=true\n", "rocketmq controller LLLLL", "controller's file"},
+	} {
+		r, err := risksOf(t, c.text)
+		require.NoError(t, err, c.text)
+		got := r.Target + " " + r.Mode + " "
+		for _, risk := range r.Risks {
+			got += map[[2]bool]string{{}: "-", {true, false}: "L", {true, true}: "?"}[[2]bool{risk.Loses != "", risk.Doubtful}]
+			require.Contains(t, risk.Command, "--target "+r.Target)
+		}
+		require.Equal(t, c.want, got, c.text)
+		require.Contains(t, strings.Join(r.Notes, "\n"), c.note, c.text)
+	}
+	for text, want := range map[string]string{
+		"":                             "has no setting of a broker of rocketmq or kafka",
+		"#min.insync.replicas=2":       "has no setting",
+		"\nmin.insync.replicas=2 # !":  `line 2: min.insync.replicas="2 # !" (want a number from 1; a comment needs a line of its own)`,
+		"brokerRole=MASTER":            "want ASYNC_MASTER, SYNC_MASTER or SLAVE",
+		"brokerRole=SLAVE":             "give its master's",
+		strings.Repeat("#\n", 1<<19+1): "more than 1 MiB",
+	} {
+		_, err := risksOf(t, text)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+// Every target answers, with plans that exist.
+func TestRisksOfEveryTarget(t *testing.T) {
+	c := systems.Catalog()
+	for _, target := range c.Targets {
+		for _, mode := range target.Modes {
+			s := c.Default()
+			s.Target, s.Mode = target.Name, mode.Name
+			r, err := c.Risks(s)
+			require.NoError(t, err, "%s, %s", target.Name, mode.Name)
+			require.Len(t, r.Risks, 5)
+			for _, risk := range r.Risks {
+				_, plan, has := strings.Cut(risk.Command, "--plan ")
+				if has {
+					_, err := c.ReadPlan(strings.Fields(plan)[0])
+					require.NoError(t, err)
+				}
+			}
+		}
+	}
+}
