@@ -6,13 +6,14 @@ VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo u
 FUZZTIME   ?= 20000x
 BENCHTIME  ?= 1s
 SEEDS      ?= 5
+FINDINGS   ?= *
 
 # Everything is built in one way, static and without paths, as are the programs that tests and runs build. So each package
 # is compiled once. `lint` has the checks of vet, for which go test would read every dependency once more.
 export CGO_ENABLED ?= 0
 export GOFLAGS     := $(GOFLAGS) -trimpath -vet=off
 
-.PHONY: all build test systems race linter lint matrix table clients bench peers fuzz mutants mutants-sample clean
+.PHONY: all build test systems race linter lint matrix table findings findings-sample clients bench peers fuzz mutants mutants-sample clean
 
 all: build test lint
 
@@ -65,6 +66,14 @@ table: build
 	rm -rf bin/table
 	bin/assay matrix --target kafka,rocketmq,reference --store bin/table; status=$$?; \
 		cp bin/table/table-1of1.json ci/results && $(GO) test ./experiment/table -run Pages -update && exit $$status
+
+# Ten runs of each side of every finding. It needs --env linux, Java, Maven, micromamba, Redis and RabbitMQ.
+findings: build
+	bin/assay findings run '$(FINDINGS)' --store bin/findings
+
+# One run of each side of three findings, which need only two builds of NATS, and Redis.
+findings-sample: build
+	bin/assay findings run nats-5644 nats-5729 redis-everysec --seeds 1 --store bin/findings
 
 # Every Kafka client in every mode and with Kafka itself: writes the tables of ci/e2e/README.md anew, and prints them.
 clients:

@@ -57,6 +57,30 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run race fuzz clients # it installs packages
 
+  findings: # ten runs of each side; the runner has Java and Maven
+    runs-on: ubuntu-latest
+    timeout-minutes: 355
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [etcd, kafka, nats, rabbitmq, redis, rocketmq]
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
+      - if: matrix.system == 'rabbitmq' || matrix.system == 'redis'
+        run: sudo apt-get update && sudo apt-get install -y ${{ matrix.system }}-server
+      - if: matrix.system == 'redis' # other versions come from conda-forge
+        uses: mamba-org/setup-micromamba@v2
+      - run: make findings FINDINGS='${{ matrix.system }}-*'
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: findings-${{ matrix.system }}
+          path: bin/findings
+
   table: # Kafka and RocketMQ beside the reference broker; the runner has Java and Maven
     runs-on: ubuntu-latest
     timeout-minutes: 120
