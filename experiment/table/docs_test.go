@@ -100,9 +100,13 @@ func (p *page) method() string {
 	list := func(all []string) string {
 		return strings.Join(slices.Compact(slices.Sorted(slices.Values(all))), ", ")
 	}
-	return p.say("Measured on %s, with %s. The machine's load average was %.1f to %.1f for each core; above 1, processes wait.\n",
-		"测量日期：%s。版本：%s。机器每个核心的平均负载为 %.1f 到 %.1f；超过 1 表示进程在排队。\n",
-		list(dates), list(versions), slices.Min(loads), slices.Max(loads))
+	out := p.say("Measured on %s, with %s. The machine's load average was %.1f to %.1f for each core.\n",
+		"测量日期：%s。版本：%s。机器每个核心的平均负载为 %.1f 到 %.1f。\n", list(dates), list(versions), slices.Min(loads), slices.Max(loads))
+	if slices.Max(loads) > 2 {
+		out += p.say("**It was overloaded: real failovers took longer than they need to, and real latencies cannot be compared.**\n",
+			"**机器当时过载：真实系统的切换时间偏长，延迟之间不能比较。**\n")
+	}
+	return out
 }
 
 // level names a level by the options of the real system.
