@@ -36,7 +36,7 @@ func clusterRequests() []clusterRequest {
 		{"find NODE...", "leader:orders/0", "Print the names of nodes"},
 		{"status", "", "Print the nodes and the partitions"},
 		{"expect ID...", "order-1", "Report messages, by value or key, that have to be sent"},
-		{"handled ID...", "order-1", "Report messages whose work is done"},
+		{"handled [ID...]", "order-1", "Report messages whose work is done; from then on only these count"},
 		{"processed [TOPIC...]", "orders", "Check that all acknowledged messages are processed"},
 		{"stored [TOPIC...]", "orders", "Check that the brokers hold all that was sent"},
 		{"stop", "", "Stop the brokers; fails if a chosen answer was never given"},

@@ -64,6 +64,7 @@ func TestCluster(t *testing.T) {
 	require.NoError(t, cl.ProduceSync(t.Context(), kgo.StringRecord("b")).FirstErr())
 	do("stored", 3, `"a" for orders: its producer gave up after 1 try`)
 	do("processed --json", 3, `"missing":\[{"message":"\\"b\\"","topic":"orders","partition":0,"offset":0,`)
+	do("handled", 0, "^$")
 	do("handled b", 0, "^$")
 	do("processed", 0, "none of 1 messages is missing")
 	leader := do("kill leader:orders/0", 0, `^n\d\n$`)

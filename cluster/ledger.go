@@ -8,7 +8,7 @@ import (
 )
 
 // Ledger knows what clients have sent, read and committed, from their traffic. Sends with the same
-// topic, key and value are tries of one message.
+// topic, key and value are tries of one message, but each acknowledgement of them counts.
 //
 // Its checks wait while your program makes progress (see Patience). They name each message that is
 // missing, with times and faults. They also fail if there was no message at all.
@@ -24,15 +24,16 @@ func (c *Cluster) Ledger(topics ...string) Ledger { return Ledger{c.inner, topic
 // its key if no other message has that, or what the option ID says.
 //
 // Programs without a consumer group need it. With one, only this shows a commit that came before
-// the work.
+// the work. Call it without ids before the program starts: else a check that comes before the first
+// report goes by the commits.
 func (l Ledger) Handled(ids ...string) { l.inner.Handled(ids...) }
 
 // Expect reports that your program has taken on messages, and so has to send them. Only this shows
 // a producer that gave up before it reached any broker.
 func (l Ledger) Expect(ids ...string) { l.inner.Expect(ids...) }
 
-// MustBeProcessed fails the test, as t.Fatal does, if a message was acknowledged or expected, and
-// never processed.
+// MustBeProcessed fails the test, as t.Fatal does, if a message was acknowledged, expected or sent
+// with acks=0, and never processed.
 //
 // A message is processed if a client has read it, and each group of its topic has then committed an
 // offset beyond it. But once the test calls Handled, only what it reports is processed.

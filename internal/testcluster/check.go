@@ -51,10 +51,14 @@ type check struct {
 	*ledger
 	topics []string // none: all
 	logs   logs     // may lack partitions
+	// before leaves out what was sent or acknowledged later, as a time since the start; 0: nothing.
+	before   time.Duration
+	patience time.Duration
 	Verdict
-	hints  []string
-	byID   map[uint64][]*message
-	passed map[passedKey][]commit
+	inFlight bool // a message may still be acknowledged
+	hints    []string
+	byID     map[uint64][]*message
+	passed   map[passedKey][]commit
 }
 
 type passedKey struct {
@@ -63,8 +67,8 @@ type passedKey struct {
 }
 
 // Processed waits until every acknowledged message of some topics, or of all, is processed. That is
-// so if the test has reported it as handled. If the test reports none, it is so if a client has
-// read it, and each group of its topic has then committed an offset beyond it.
+// so if the test has reported it as handled. If the test does not report, it is so if a client has
+// read it for each group of its topic, and each has then committed an offset beyond it.
 func (c *Cluster) Processed(ctx context.Context, topics ...string) Verdict {
 	return c.await(ctx, topics, false, "never processed", (*check).processed)
 }
@@ -78,15 +82,16 @@ func (c *Cluster) Stored(ctx context.Context, topics ...string) Verdict {
 // await looks at the ledger until nothing is missing, or nothing was ticked off for the time of the
 // patience. Without needsLogs, the logs are read only to explain what is missing.
 func (c *Cluster) await(ctx context.Context, topics []string, needsLogs bool, what string, judge func(*check, *message)) Verdict {
+	var before time.Duration
 	look := func(withLogs bool) *check {
-		k := &check{ledger: c.ledger, topics: topics}
+		k := &check{ledger: c.ledger, topics: topics, before: before, patience: c.cfg.Patience}
 		if withLogs {
 			k.logs = c.readLogs(ctx, topics)
 		}
 		k.run(judge)
 		return k
 	}
-	// A producer that never stops must not keep the check going.
+	// A producer that never stops must not keep the check going. Its newest messages have had no time.
 	done, limit := -1, time.Now().Add(30*c.cfg.Patience)
 	for end := limit; ; {
 		began := time.Now()
@@ -94,10 +99,13 @@ func (c *Cluster) await(ctx context.Context, topics []string, needsLogs bool, wh
 		if ticked := k.Messages - len(k.Missing); ticked > done {
 			done, end = ticked, time.Now().Add(c.cfg.Patience)
 		}
-		if k.Messages > 0 && len(k.Missing) == 0 {
+		if k.Messages > 0 && len(k.Missing) == 0 && !k.inFlight {
 			return k.verdict(what)
 		}
 		if now := time.Now(); now.After(end) || now.After(limit) || ctx.Err() != nil {
+			if now.After(limit) && now.Before(end) {
+				before = now.Sub(c.ledger.start) - c.cfg.Patience
+			}
 			return look(true).verdict(what)
 		}
 		select {
@@ -127,12 +135,19 @@ func (k *check) run(judge func(*check, *message)) {
 		if len(k.byID[e.id]) == 0 {
 			k.Messages++
 			why := fmt.Sprintf("the test expected it at %s, and it never reached a broker", k.when(e.moment))
+			if len(k.topics) > 0 {
+				why += " for " + harness.OneOf(k.topics)
+			}
 			k.Missing = append(k.Missing, Missing{Message: e.name, Partition: -1, Offset: -1, Why: why})
 		}
 	}
 }
 
 func (k *check) miss(m *message, s *stored, why string) {
+	if k.before > 0 && (m.sent.at > k.before || s != nil && s.acked.at > k.before) {
+		k.Messages--
+		return
+	}
 	found := Missing{Message: m.name, Topic: m.topic, Partition: -1, Offset: -1, Why: why}
 	if s != nil {
 		found.Partition, found.Offset = int(s.number), s.offset
@@ -171,51 +186,79 @@ func (f fault) String() string { return f.what + " (" + seconds(f.at) + ")" }
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.3f s", d.Seconds()) }
 
+// givenUp names a message that has no acknowledgement, and is not stored.
 func (k *check) givenUp(m *message) {
 	if m.ended.n == 0 {
 		k.miss(m, nil, "it was sent at "+k.when(m.sent)+", and has no answer yet")
 		return
 	}
-	tries := strconv.Itoa(m.tries) + " tries"
-	if m.tries == 1 {
+	how, tries := "gave up after", strconv.Itoa(m.tries-m.open)+" tries"
+	if m.tries-m.open == 1 {
 		tries = "1 try"
 	}
-	k.miss(m, nil, fmt.Sprintf("its producer gave up after %s; the last %s at %s", tries, m.last, k.when(m.ended)))
+	if m.open > 0 || time.Since(k.start)-m.ended.at < k.patience/2 { // it may still be trying
+		how = "has not got through in"
+	}
+	k.miss(m, nil, fmt.Sprintf("its producer %s %s; the last %s at %s", how, tries, m.last, k.when(m.ended)))
 }
+
+// anyTry reports whether something holds for a message, or for another try of it. With an id of the
+// user's own, tries may differ in anything else, such as a time.
+func (k *check) anyTry(m *message, holds func(*message) bool) bool {
+	return holds(m) || k.id != nil && slices.ContainsFunc(k.byID[m.ids[0]], func(o *message) bool { return o.topic == m.topic && holds(o) })
+}
+
+func acked(m *message) bool { return len(m.acks) > 0 }
 
 // stored judges a message for Stored.
 func (k *check) stored(m *message) {
-	k.Messages++
-	if k.logs.holds(m) {
+	if !acked(m) {
+		if k.anyTry(m, acked) {
+			return // that try is judged
+		}
+		if k.Messages++; !k.anyTry(m, k.logs.holds) {
+			k.givenUp(m)
+		}
 		return
 	}
+	// Equal messages cannot be told from repeats, so each copy counts, unless they have an id.
 	for _, s := range m.acks {
-		if k.logs.unread[s.partition] == nil && !k.logs.lost(s) {
-			return // retention or compaction has removed it, or it is newer than the look at its log
+		k.Messages++
+		why := k.logs.lacks(m, s)
+		if why == "" || k.id != nil && k.anyTry(m, k.logs.holds) {
+			continue
+		}
+		if k.miss(m, s, why+k.since(s.acked)); k.logs.holds(m) {
+			k.hint("An equal message is stored, but each acknowledgement counts.")
 		}
 	}
-	switch {
-	case len(m.acks) == 0:
+}
+
+// unacknowledged judges a message without an acknowledgement for Processed. That fails only if the
+// test expects the message, or its producer was not told.
+func (k *check) unacknowledged(m *message) {
+	k.inFlight = k.inFlight || m.open > 0
+	if !m.blind && !slices.ContainsFunc(m.ids, func(id uint64) bool { return k.expected[id] }) || k.anyTry(m, acked) {
+		return
+	}
+	switch k.Messages++; {
+	case k.anyTry(m, k.processedAnyway):
+	case !k.logs.holds(m) || m.ended.n == 0:
 		k.givenUp(m)
-	case k.logs.unread[m.acks[0].partition] != nil:
-		k.miss(m, m.acks[0], "its partition cannot be read: "+k.logs.unread[m.acks[0].partition].Error())
+	case m.blind:
+		k.miss(m, nil, "it was sent with acks=0 at "+k.when(m.sent)+", and is stored, but was not processed")
 	default:
-		k.miss(m, m.acks[0], "the brokers have lost it"+k.since(m.acks[0].acked))
+		k.miss(m, nil, "it "+m.last+" at "+k.when(m.ended)+", and is stored, but was not processed")
 	}
 }
 
 // processed judges a message for Processed.
 func (k *check) processed(m *message) {
-	if len(m.acks) == 0 {
-		// Its producer was told so. That is a failure only if the test expects the message.
-		if slices.ContainsFunc(m.ids, func(id uint64) bool { return k.expected[id] }) {
-			if k.Messages++; !k.processedAnyway(m) {
-				k.givenUp(m)
-			}
-		}
+	if !acked(m) {
+		k.unacknowledged(m)
 		return
 	}
-	if len(k.handled) > 0 {
+	if k.reports {
 		if k.Messages++; !k.reported(m) {
 			k.miss(m, m.acks[0], k.unhandled(m))
 		}
@@ -232,7 +275,7 @@ func (k *check) processed(m *message) {
 
 // processedAnyway reports whether a message without an acknowledgement was stored and processed.
 func (k *check) processedAnyway(m *message) bool {
-	if len(k.handled) > 0 {
+	if k.reports {
 		return k.reported(m)
 	}
 	return slices.ContainsFunc(k.copies[m.content], func(s *stored) bool { return k.uncommitted(m, s) == "" })
@@ -245,7 +288,6 @@ func (k *check) reported(m *message) bool {
 		if !ok {
 			continue
 		}
-		// With an id of the user's own, tries may differ in anything else, such as a time.
 		if k.id != nil || len(k.byID[id]) == 1 {
 			return true
 		}
@@ -267,7 +309,7 @@ func (k *check) groupsOf(topic string) (groups []string) {
 
 // unread says why no client got a message.
 func (k *check) unread(m *message, s *stored) string {
-	if k.logs.lost(s) && !k.logs.holds(m) {
+	if k.logs.lost(m, s) {
 		return "the brokers lost it before any client read it" + k.since(s.acked)
 	}
 	for _, group := range k.groupsOf(m.topic) {
@@ -296,6 +338,9 @@ func (k *check) uncommitted(m *message, s *stored) string {
 			return fmt.Sprintf("a client read it at %s, and group %q never committed beyond it%s", seconds(s.read.at), group, k.since(s.read))
 		}
 	}
+	if s.reads < len(groups) { // a fetch does not name its group
+		return fmt.Sprintf("too few clients read it: one of the groups %q has skipped it", groups)
+	}
 	return ""
 }
 
@@ -303,9 +348,10 @@ func (k *check) uncommitted(m *message, s *stored) string {
 func (k *check) unhandled(m *message) string {
 	i := slices.IndexFunc(m.acks, func(s *stored) bool { return s.read.n > 0 })
 	if i < 0 {
-		return k.unread(m, m.acks[0])
+		i = slices.IndexFunc(m.acks, func(s *stored) bool { return !k.logs.lost(m, s) })
+		return k.unread(m, m.acks[max(i, 0)])
 	}
-	if len(k.hints) == 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(k.handled)), func(id uint64) bool { return k.byID[id] != nil }) {
+	if len(k.hints) == 0 && len(k.handled) > 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(k.handled)), func(id uint64) bool { return k.byID[id] != nil }) {
 		k.hint("No reported id fits a message. An id is a message's whole value, or its key.")
 	}
 	s := m.acks[i]

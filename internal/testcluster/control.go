@@ -62,7 +62,7 @@ func (c *Cluster) actions() map[string]action {
 	}
 	onIDs := func(f func(...string)) action {
 		return func(_ context.Context, r *Request, _ *Reply) error {
-			if len(r.IDs) == 0 {
+			if len(r.IDs) == 0 && r.Do != "handled" { // see Cluster.Handled
 				return fmt.Errorf("%s needs ids", r.Do)
 			}
 			f(r.IDs...)

@@ -26,8 +26,8 @@ type place struct {
 	offset int64
 }
 
-// content is what makes a message: sends with equal content are tries of one message. The texts are
-// hashed, so the ledger does not grow with them.
+// content is what makes a message: sends with equal content are tries of one message, which may be
+// acknowledged at several places. The texts are hashed, so the ledger does not grow with them.
 type content struct {
 	topic      string
 	key, value uint64
@@ -40,6 +40,8 @@ type message struct {
 	ids   []uint64 // by which a test may report it
 	sent  moment   // the first try
 	tries int
+	open  int       // tries that await their answers
+	blind bool      // a try had acks=0, so its producer takes it for delivered
 	last  string    // how the last try without an acknowledgement ended
 	ended moment    // and when
 	acks  []*stored // that its producers got
@@ -51,7 +53,27 @@ type stored struct {
 	node  harness.NodeID // that acknowledged it
 	acks  int16
 	acked moment
-	read  moment // when a client first got it; zero: never
+	batch sequence // that was acknowledged
+	read  moment   // when a client first got it; zero: never
+	reads int
+	// replaced: its place was acknowledged again, for an equal message that is no repeat of it.
+	replaced bool
+}
+
+// sequence names a batch of an idempotent producer. It is zero for other producers.
+type sequence struct {
+	idempotent bool
+	producer   int64
+	epoch      int16
+	first      int32
+}
+
+func sequenceOf(batch []byte) sequence {
+	var b kmsg.RecordBatch
+	if b.ReadFrom(batch) != nil || b.ProducerID < 0 {
+		return sequence{}
+	}
+	return sequence{true, b.ProducerID, b.ProducerEpoch, b.FirstSequence}
 }
 
 // moment is a time since the start. n orders moments, also at the same time; 0: none.
@@ -96,6 +118,7 @@ type ledger struct {
 	// has subscribed to it.
 	groups   map[string]map[string]map[int32][]commit
 	faults   []fault
+	reports  bool              // the test reports what is handled, even if that is nothing so far
 	handled  map[uint64]string // the ids that the test reported, by their hashes
 	meant    []meant
 	expected map[uint64]bool // the ids of meant
@@ -128,11 +151,13 @@ func (l *ledger) fault(what string) {
 	l.faults = append(l.faults, fault{what, l.now()})
 }
 
-// Handled records that the program under test has done its work for messages.
+// Handled records that the program under test has done its work for messages. From the first
+// call on, also one without ids, only what is reported is processed.
 func (c *Cluster) Handled(ids ...string) {
 	l := c.ledger
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.reports = true
 	for _, id := range ids {
 		l.handled[maphash.String(l.seed, id)] = shortened(id)
 	}
@@ -168,6 +193,22 @@ func (l *ledger) copyOf(what content, at place) *stored {
 		l.at[copyAt{at, what}], l.copies[what] = s, append(l.copies[what], s)
 	}
 	return l.at[copyAt{at, what}]
+}
+
+// acknowledged records an acknowledgement. Only an idempotent repeat gets the same place twice
+// without a loss.
+func (l *ledger) acknowledged(m *message, ack stored) {
+	s := l.copyOf(m.content, ack.place)
+	if s.acked.n > 0 {
+		if ack.batch.idempotent && ack.batch == s.batch {
+			return
+		}
+		s.replaced = true
+		delete(l.at, copyAt{ack.place, m.content})
+		s = l.copyOf(m.content, ack.place)
+	}
+	s.node, s.acks, s.acked, s.batch = ack.node, ack.acks, ack.acked, ack.batch
+	m.acks = append(m.acks, s)
 }
 
 // asked records a request to a node. It returns the function that records its end.
@@ -226,10 +267,11 @@ func (l *ledger) subscribe(group string, topics ...string) {
 
 // produce records the tries in a request, and returns what records their ends.
 func (l *ledger) produce(node harness.NodeID, req *kmsg.ProduceRequest) func(kmsg.Response, bool) {
-	batches := map[partition][]*message{}
+	batches, sequences := map[partition][]*message{}, map[partition]sequence{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			to := partition{l.topic(t.Topic, t.TopicID), p.Partition}
+			sequences[to] = sequenceOf(p.Records)
 			all, _ := l.records(p.Records, 0)
 			for _, r := range all {
 				batches[to] = append(batches[to], l.try(to.topic, r))
@@ -244,6 +286,7 @@ func (l *ledger) produce(node harness.NodeID, req *kmsg.ProduceRequest) func(kms
 		for _, batch := range batches {
 			for _, m := range batch {
 				m.last, m.ended = how+" from "+string(node), now
+				m.open, m.blind = m.open-1, m.blind || req.Acks == 0
 			}
 		}
 		answer, ok := resp.(*kmsg.ProduceResponse)
@@ -255,8 +298,9 @@ func (l *ledger) produce(node harness.NodeID, req *kmsg.ProduceRequest) func(kms
 				for k, m := range batches[to] {
 					if p.ErrorCode != 0 {
 						m.last = "got " + errorName(p.ErrorCode) + " from " + string(node)
-					} else if s := l.copyOf(m.content, place{to, p.BaseOffset + int64(k)}); s.acked.n == 0 {
-						s.node, s.acks, s.acked, m.acks = node, req.Acks, now, append(m.acks, s)
+					} else {
+						at := place{to, p.BaseOffset + int64(k)}
+						l.acknowledged(m, stored{place: at, node: node, acks: req.Acks, acked: now, batch: sequences[to]})
 					}
 				}
 			}
@@ -279,6 +323,7 @@ func (l *ledger) try(topic string, r *kgo.Record) *message {
 		l.byText[what], l.messages = m, append(l.messages, m)
 	}
 	m.tries++
+	m.open++
 	return m
 }
 
@@ -294,7 +339,8 @@ func (l *ledger) fetched(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 			of := partition{l.topic(t.Topic, t.TopicID), t.Partitions[i].Partition}
 			all, _ := l.records(t.Partitions[i].RecordBatches, from[of])
 			for _, r := range all {
-				if s := l.copyOf(l.contentOf(of.topic, r), place{of, r.Offset}); s.read.n == 0 {
+				s := l.copyOf(l.contentOf(of.topic, r), place{of, r.Offset})
+				if s.reads++; s.reads == 1 {
 					s.read = l.now()
 				}
 			}
