@@ -18,7 +18,7 @@ function replies(input) {
 
 export async function startCluster(t) {
   const tmp = mkdtempSync(join(tmpdir(), "assay-"));
-  const assay = spawn("assay", ["cluster", "--json", "--until-eof", "--socket", join(tmp, "control"), "--patience", "3s"]);
+  const assay = spawn("assay", ["cluster", "--json", "--until-eof", "--socket", join(tmp, "control")]);
   const started = await replies(assay.stdout)();
   const control = connect(started.socket);
   const reply = replies(control);

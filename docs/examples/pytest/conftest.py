@@ -25,7 +25,7 @@ class Cluster:
 @pytest.fixture
 def cluster():
     with tempfile.TemporaryDirectory() as tmp:
-        command = ["assay", "cluster", "--json", "--until-eof", "--socket", tmp + "/control", "--patience", "3s"]
+        command = ["assay", "cluster", "--json", "--until-eof", "--socket", tmp + "/control"]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as assay:
             started = json.loads(assay.stdout.readline())
             assert started["ok"], started["error"]

@@ -15,7 +15,7 @@ final class Cluster implements AutoCloseable {
 
     Cluster(Path directory) throws IOException {
         Path socket = directory.resolve("control");
-        assay = new ProcessBuilder("assay", "cluster", "--until-eof", "--socket", socket.toString(), "--patience", "3s").start();
+        assay = new ProcessBuilder("assay", "cluster", "--until-eof", "--socket", socket.toString()).start();
         brokers = assay.inputReader().readLine();
         if (brokers == null) throw new IOException(assay.errorReader().readLine());
         control = SocketChannel.open(UnixDomainSocketAddress.of(socket));
