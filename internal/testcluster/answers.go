@@ -155,6 +155,11 @@ func refusal(req kmsg.Request, code int16) kmsg.Response {
 		if code == kerr.FetchSessionIDNotFound.Code || code == kerr.InvalidFetchSessionEpoch.Code {
 			r.ErrorCode, r.Topics = code, nil
 		}
+		for i := range r.Topics {
+			for j := range r.Topics[i].Partitions {
+				r.Topics[i].Partitions[j].RecordBatches = []byte{} // librdkafka cannot read null
+			}
+		}
 	case *kmsg.ProduceResponse:
 		for i := range r.Topics {
 			for j := range r.Topics[i].Partitions {

@@ -153,12 +153,12 @@ func (c *Cluster) start(ctx context.Context) error {
 // Stop ends the brokers and all connections. Its error names the brokers that have panicked.
 func (c *Cluster) Stop() error {
 	c.cancel()
+	c.turn <- struct{}{} // first, because a restart would listen again
+	defer c.give()
 	for _, f := range c.fronts {
 		f.close()
 	}
 	c.relays.Wait()
-	c.turn <- struct{}{}
-	defer c.give()
 	err := c.undo(context.Background())
 	for _, n := range c.sim.Nodes() { // nobody needs an orderly end, which may wait for others
 		_, killed := c.sim.Kill(context.Background(), n)

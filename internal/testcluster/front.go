@@ -202,7 +202,7 @@ func (f *front) reply(ctx context.Context, client net.Conn, e exchange, frame []
 	switch {
 	case e.own:
 		resp = refusal(e.req, e.chosen.Code)
-	case frame == nil:
+	case frame == nil, ctx.Err() != nil: // after a hang-up, the frame may be that of a later call
 		e.settle(nil, false)
 		return false
 	default:
