@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness"
@@ -151,7 +152,9 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 		return nil, err
 	}
 	ji.History, ji.NodeEvents, ji.Err, ji.Interrupted = run, run.Nodes, in.err, in.interrupted
+	options := in.assume
 	if m := in.manifest; m != nil {
+		options = m.Options
 		ji.Faults, ji.Timeout, ji.Expected = m.Nemesis, m.Load.CheckTimeout, expected(m)
 		ji.Swarm = slices.Contains(m.Nemesis, nemesis.Swarm)
 		res.Summary = summaryOf(m)
@@ -171,6 +174,7 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	if m := in.manifest; m != nil && m.Nodes > 0 && res.Summary.Exit == judge.ExitValid {
 		res.Summary.NotPromised = notPromised(&ji.Promise, m.Nodes)
 	}
+	res.Summary.Causes = cause.Of(run, &j, options)
 	res.Program = c.Program
 	res.Findings = findings(&j)
 	res.Checkers = checkerNotes(&j.Report)

@@ -35,6 +35,7 @@ var layers = []layer{
 	{of: "checker/recorded", may: []string{"histories"}, why: "a run is what was recorded, and judges nothing", libs: true},
 	{of: "checker/contract", may: []string{"=checker", "checker/recorded", "histories"}, why: "a promise is data about anomalies and events", libs: true},
 	{of: "checker/judge", may: []string{"checker", "histories"}, why: "the judge is pure: it knows histories, checkers and contracts", libs: true},
+	{of: "checker/cause", may: []string{"=checker", "checker/judge", "checker/recorded", "histories"}, why: "a cause is derived from records, after the verdict", libs: true},
 	{of: "checker/internal", may: []string{"=checker", "checker/internal", "checker/recorded", "histories"}, why: "judges are pure and know only histories", libs: true},
 	{of: "checker", may: []string{"=checker", "checker/internal", "checker/recorded", "histories"}, why: "judges are pure and know only histories", libs: true},
 	{of: "userlog", may: []string{"checker/judge", "internal/extsort"}, why: "it knows only files, and the exit codes", libs: true},

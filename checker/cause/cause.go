@@ -1,0 +1,219 @@
+// Package cause says in one sentence why the anomalies of a judged run happened.
+//
+// It goes by what was recorded: the nodes' event logs, the faults, and what clients saw. It never
+// takes the contract's excuse for a cause, and never guesses: where the records prove none, the name
+// is NotKnown. It has no say in the verdict.
+package cause
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+)
+
+// Limits of what is told.
+const (
+	mostCauses = 4
+	mostValues = 5 // of one cause
+)
+
+// Of returns the causes of a run's anomalies, the one that decides the verdict first. There is at
+// least one if there is an anomaly. j must come from judge.Judge, and run must have its node events.
+// options are the settings in force, which only add to a sentence; nil: unknown.
+func Of(run *recorded.Run, j *judge.Judgement, options map[string]string) (causes []judge.Cause) {
+	if len(j.Anomalies) == 0 {
+		return nil
+	}
+	defer func() {
+		if p := recover(); p != nil { // the verdict stands without a cause
+			a := &j.Anomalies[0]
+			causes = []judge.Cause{{
+				Name: NotKnown, Class: a.Class, Count: a.Count, Part: -1, Values: []int64{}, Nodes: []string{}, Faults: []int{},
+				Text: fmt.Sprintf("The run has %d %s, and the search for the cause crashed: %v.", a.Count, a.Class, p),
+			}}
+		}
+	}()
+	q := &inquiry{
+		run: run, j: j, options: options, listed: make(map[kind][]*checker.Anomaly),
+		retained: make(map[*checker.Anomaly]bool), scanned: make(map[int32]map[int64][]string),
+	}
+	q.sort()
+	var all []judge.Cause
+	for r := excluded; r <= permitted; r++ {
+		all = append(all, q.causes(r)...)
+	}
+	return all[:min(len(all), mostCauses)]
+}
+
+// rank is the contract's word on an anomaly.
+type rank int
+
+const (
+	excluded rank = iota
+	doubtful
+	permitted
+)
+
+func rankOf(isPermitted, isDoubtful bool) rank {
+	switch {
+	case isDoubtful:
+		return doubtful
+	case isPermitted:
+		return permitted
+	}
+	return excluded
+}
+
+// kind is what one judge.AnomalySummary sums up.
+type kind struct {
+	class checker.Class
+	rank  rank
+}
+
+// inquiry is the search for the causes of one run.
+type inquiry struct {
+	run      *recorded.Run
+	j        *judge.Judgement
+	options  map[string]string
+	listed   map[kind][]*checker.Anomaly
+	retained map[*checker.Anomaly]bool    // found by the checker of retention
+	logs     *logs                        // nil without event logs
+	firsts   map[string][]int32           // see place
+	scanned  map[int32]map[int64][]string // by partition and value: who has a lost message in the end
+	lost     bool                         // a loss has been told, so what can follow from one is not
+}
+
+// sort lists the anomalies by their kind, and reads the event logs.
+func (q *inquiry) sort() {
+	ranks := make(map[checker.Class][]rank)
+	for i := range q.j.Anomalies {
+		s := &q.j.Anomalies[i]
+		ranks[s.Class] = append(ranks[s.Class], rankOf(s.Permitted, s.Doubtful))
+	}
+	for i := range q.j.Report.Results {
+		res := &q.j.Report.Results[i]
+		for n := range res.Result.Anomalies {
+			a := &res.Result.Anomalies[n]
+			k := kind{a.Class, ranks[a.Class][0]}
+			if len(ranks[a.Class]) > 1 {
+				ok, _ := q.j.Permits(a)
+				doubt, _ := q.j.Doubts(a)
+				k.rank = rankOf(ok, doubt)
+			}
+			q.listed[k] = append(q.listed[k], a)
+			if res.Name == "retention" {
+				q.retained[a] = true
+			}
+		}
+	}
+	if len(q.run.Nodes) > 0 {
+		q.logs = replay(q.run.Nodes)
+	}
+}
+
+// causes returns the causes of the anomalies of one rank. What the records do not explain is told
+// only if it is a loss, or if nothing else is.
+func (q *inquiry) causes(r rank) (all []judge.Cause) {
+	var open *judge.AnomalySummary
+	for i := range q.j.Anomalies {
+		s := &q.j.Anomalies[i]
+		if rankOf(s.Permitted, s.Doubtful) != r || s.Class == checker.Invariant || q.follows(s) {
+			continue
+		}
+		found := q.explain(s, q.listed[kind{s.Class, r}])
+		if all = append(all, found...); len(found) == 0 && open == nil && !(q.lost && s.Follows != "") {
+			open = s
+		}
+	}
+	if broken := q.listed[kind{checker.Invariant, r}]; len(broken) > 0 {
+		return q.withRule(all, broken)
+	}
+	if len(all) == 0 && open != nil {
+		return []judge.Cause{q.unexplained(open, q.listed[kind{open.Class, r}][0])}
+	}
+	return all
+}
+
+// follows reports whether anomalies can be a mere consequence of a loss that was told.
+func (q *inquiry) follows(s *judge.AnomalySummary) bool {
+	return q.lost && consequence(s.Class) != "" && s.Class != checker.LostWrite && s.Class != checker.Duplicate
+}
+
+// consequence begins the sentence about anomalies that a loss can cause; "": it cannot.
+func consequence(c checker.Class) string {
+	switch c {
+	case checker.LostWrite, checker.RolledBackRead:
+		return "Messages are gone"
+	case checker.InconsistentOffsets, checker.Duplicate:
+		return "Messages lost their offsets"
+	case checker.ReplicaDivergence:
+		return "Replicas differ over messages that the leader lacks"
+	case checker.StaleRead, checker.Nonlinearizable, checker.UncommittedRead, checker.PollSkip, checker.NonmonotonicPoll,
+		checker.WrongListOffset, checker.WeakAckLie:
+		return "Clients saw a log that lost messages"
+	}
+	return ""
+}
+
+// explain returns the causes of the anomalies of one kind: one for each name, the commonest first.
+func (q *inquiry) explain(s *judge.AnomalySummary, list []*checker.Anomaly) []judge.Cause {
+	var cases []*group
+	byKey := make(map[string]*group)
+	total := make(map[string]int64) // by name
+	for _, a := range list {
+		t := q.tell(a)
+		if t == nil {
+			continue
+		}
+		key := t.name + t.head + t.rest
+		if byKey[key] == nil {
+			byKey[key] = &group{story: *t, part: a.Part}
+			cases = append(cases, byKey[key])
+		}
+		byKey[key].add(t, a)
+		total[t.name]++
+	}
+	slices.SortStableFunc(cases, func(a, b *group) int {
+		return cmp.Or(cmp.Compare(total[b.name], total[a.name]), cmp.Compare(b.count, a.count))
+	})
+	var all []judge.Cause
+	for _, g := range cases {
+		if slices.ContainsFunc(all, func(c judge.Cause) bool { return c.Name == g.name }) {
+			continue
+		}
+		q.lost = q.lost || g.loss
+		all = append(all, g.cause(s.Class, total[g.name], s.Count > int64(len(list))))
+	}
+	return all
+}
+
+// tell returns the story of one anomaly; nil if the records have none.
+func (q *inquiry) tell(a *checker.Anomaly) *story {
+	var t *story
+	switch a.Class {
+	case checker.Duplicate:
+		t = q.repeated(a)
+	case checker.StaleRead, checker.WrongListOffset:
+		t = q.outdated(a)
+	}
+	if t == nil && q.logs != nil && (consequence(a.Class) != "" || a.Class == checker.SkippedMessage) {
+		t = q.traced(a)
+	}
+	switch {
+	case t != nil && t.loss && q.lost && a.Class != checker.LostWrite:
+		return nil
+	case t != nil:
+		return t
+	case q.retained[a]:
+		return q.removed(a)
+	case a.Class == checker.LostWrite:
+		return q.known(a)
+	case a.Class == checker.SkippedMessage, a.Class == checker.PollSkip:
+		return q.skipped(a)
+	}
+	return nil
+}

@@ -1,0 +1,184 @@
+package cause_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/delivery"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+// scene is a run of n1 and n2 in which n1 acknowledges message 7 at offset 0, at 1 s.
+type scene struct {
+	*histtest.Builder
+	events []histories.NodeEvent
+	found  []checker.Anomaly // by other checkers
+}
+
+func newScene() *scene {
+	s := &scene{Builder: histtest.New()}
+	s.Did(histories.NewGroupNote(0, "n1", "n2"))
+	s.did(0, "n1", histories.NodeEvent{Kind: histories.NodeOpened})
+	s.did(0, "n2", histories.NodeEvent{Kind: histories.NodeOpened})
+	s.did(0, "n1", histories.NodeEvent{Kind: histories.NodeLed, Epoch: 1})
+	p := s.At(900*time.Millisecond).Send(0, 0, 7).On("n1")
+	s.At(1010 * time.Millisecond)
+	p.OK(0)
+	return s
+}
+
+func (s *scene) did(seconds float64, node string, e histories.NodeEvent) {
+	e.Time, e.Node = int64(seconds*1e9), node
+	s.events = append(s.events, e)
+}
+
+// stores lets nodes append the message.
+func (s *scene) stores(seconds float64, nodes ...string) {
+	for _, n := range nodes {
+		s.did(seconds, n, histories.NodeEvent{Kind: histories.NodeAppended, Epoch: 1, End: 100, Chain: 1, Topic: 5})
+	}
+}
+
+func (s *scene) acks() {
+	s.did(1, "n1", histories.NodeEvent{Kind: histories.NodeAcknowledged, Topic: 5})
+}
+
+// strikes strikes a node, which starts without the message half a second later.
+func (s *scene) strikes(at time.Duration, fault string, harm histories.Harm, node string, held ...histories.Held) {
+	number := int(at / time.Second)
+	s.At(at).Did(histories.NewInject(fault, histories.Event{Strike: number, Harm: harm, Held: held}, node))
+	s.At(at + time.Second/2).Did(histories.NewHeal(fault, number, node))
+	s.did(at.Seconds()+0.5, node, histories.NodeEvent{Kind: histories.NodeOpened})
+}
+
+func (s *scene) leads(seconds float64, node string) {
+	s.did(seconds, node, histories.NodeEvent{Kind: histories.NodeLed, Epoch: 2})
+}
+
+func (*scene) Name() string { return "scene" }
+
+func (s *scene) Check(context.Context, histories.Reader) checker.Result {
+	return checker.Result{Verdict: checker.Valid, Anomalies: s.found}
+}
+
+// judged ends the run with a log that has some values.
+func (s *scene) judged(t *testing.T, values ...int64) (*recorded.Run, *judge.Judgement) {
+	s.At(9*time.Second).Whole(0, values...)
+	run := recorded.Of(s.History()).WithNodes(s.events)
+	return run, new(judge.Judge(t.Context(), judge.Input{History: run, Rules: func(contract.Terms) judge.Rules {
+		return judge.Rules{Checkers: []checker.Checker{delivery.New(), s}}
+	}}))
+}
+
+func TestSentences(t *testing.T) {
+	const gone = "1 message is gone: n1 acknowledged it"
+	for name, c := range map[string]struct {
+		play       func(s *scene)
+		name, text string
+	}{
+		"the only copy is wiped": {func(s *scene) {
+			s.stores(1, "n1")
+			s.acks()
+			s.strikes(2*time.Second, "wipe", histories.HarmDisk, "n1")
+			s.leads(3, "n2")
+		}, cause.NeverCopied, gone + " alone (replication=async) at 1.0 s, its disk was wiped at 2.0 s, and n2, made leader at 3.0 s, never had it."},
+		"a power loss takes what was not flushed": {func(s *scene) {
+			s.stores(1, "n1", "n2")
+			s.acks()
+			s.strikes(2*time.Second, "power", histories.HarmUnsynced, "n1")
+			s.leads(3, "n1")
+		}, cause.NeverFlushed, gone + " at 1.0 s, lost power at 2.0 s before it was flushed (flush=async), and led again without it at 3.0 s, although n2 still had it."},
+		"a power loss does not explain what was flushed": {func(s *scene) {
+			s.stores(1, "n1")
+			s.acks()
+			s.did(1.5, "n1", histories.NodeEvent{Kind: histories.NodeFlushed, End: 100})
+			s.strikes(2*time.Second, "power", histories.HarmUnsynced, "n1")
+			s.leads(3, "n1")
+		}, cause.NotKnown, "had flushed it but started without it at 2.5 s"},
+		"a wipe after the election is not the cause": {func(s *scene) {
+			s.stores(1, "n1")
+			s.acks()
+			s.leads(2, "n2")
+			s.did(2.5, "n1", histories.NodeEvent{Kind: histories.NodeCut})
+			s.strikes(3*time.Second, "wipe", histories.HarmDisk, "n1")
+		}, cause.CutOff, gone + " alone (replication=async) at 1.0 s, n2, made leader at 2.0 s, never had it, and n1 cut it off at 2.5 s."},
+		"both copies are wiped": {func(s *scene) {
+			s.stores(1, "n1", "n2")
+			s.acks()
+			s.strikes(2*time.Second, "wipe", histories.HarmDisk, "n2")
+			s.strikes(3*time.Second, "wipe", histories.HarmDisk, "n1")
+			s.leads(4, "n2")
+		}, cause.AllCopiesDestroyed, "n2's disk was wiped at 2.0 s, n1's disk was wiped at 3.0 s, and n2 was made leader at 4.0 s without it."},
+		"nothing was written": {func(s *scene) { s.acks() }, cause.AnsweredBeforeStored, gone + " at 1.0 s, when its log had nothing at that place."},
+		"an older message has the offset": {func(s *scene) {
+			s.stores(0.5, "n1")
+			s.acks()
+		}, cause.AnsweredBeforeStored, "without writing it"},
+		"the leader writes over it": {func(s *scene) {
+			s.stores(1, "n1")
+			s.acks()
+			s.did(2, "n1", histories.NodeEvent{Kind: histories.NodeAppended, Epoch: 1, End: 90, Chain: 2, Topic: 5})
+		}, cause.Overwritten, "and wrote other messages in its place at 2.0 s"},
+		"the event logs show no loss": {func(s *scene) {
+			s.stores(1, "n1", "n2")
+			s.acks()
+		}, cause.NotKnown, gone + " at 1.0 s, no fault was on; the rest is not known."},
+		"no event logs": {func(s *scene) {
+			s.Poll(1, 0, 0).OK(1, histtest.Msgs(0, 7)...)
+			s.strikes(2*time.Second, "power", histories.HarmUnsynced, "n1", histories.Held{Node: "n1", End: 1}, histories.Held{Node: "n2", End: 1})
+			s.Replica("n1", 0)
+			s.Replica("n2", 0, 7)
+			s.events = nil
+		}, cause.NotKnown, gone + " at 1.0 s, readers saw it, n1 lost power at 2.0 s, and in the end it is still in the log of n2; " +
+			"just before 2.0 s n1 had not flushed it; the rest is not known without event logs of the nodes."},
+		"the earliest broken rule is named": {func(s *scene) {
+			s.acks()
+			s.found = []checker.Anomaly{
+				{Class: checker.Invariant, Explanation: "rule 5, a leader has every committed entry: at 3.0s n2 began to lead"},
+				{Class: checker.Invariant, Explanation: "rule 4, what is committed has its copies: at 1.02s n1 committed position 100"},
+			}
+		}, cause.AnsweredBeforeStored, "at 1.0 s n1 committed position 100 (the rule: what is committed has its copies)."},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene()
+			c.play(s)
+			run, j := s.judged(t)
+			causes := cause.Of(run, j, map[string]string{"replication": "async", "flush": "async"})
+			require.Len(t, causes, 1)
+			require.Contains(t, causes[0].Text, c.text)
+			require.Equal(t, c.name, causes[0].Name)
+			require.Equal(t, []int64{7}, causes[0].Values)
+		})
+	}
+}
+
+func TestNoAnomalyHasNoCause(t *testing.T) {
+	_, j := newScene().judged(t, 7)
+	require.Nil(t, cause.Of(nil, j, nil), "it does not even look at the run")
+}
+
+func TestAnyAnomalyHasASentence(t *testing.T) {
+	s := newScene()
+	s.found = []checker.Anomaly{{Class: "gap", Explanation: "a user's checker found 100% of something"}}
+	run, j := s.judged(t, 7)
+	causes := cause.Of(run, j, nil)
+	require.Len(t, causes, 1)
+	require.Equal(t, "A user's checker found 100% of something; the rest is not known.", causes[0].Text)
+}
+
+func TestACrashCostsOnlyTheCause(t *testing.T) {
+	_, j := newScene().judged(t)
+	causes := cause.Of(nil, j, nil)
+	require.Len(t, causes, 1)
+	require.Equal(t, cause.NotKnown, causes[0].Name)
+	require.Contains(t, causes[0].Text, "1 lost-write, and the search for the cause crashed")
+}

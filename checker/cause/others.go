@@ -1,0 +1,175 @@
+package cause
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// This file has the causes that are not the loss of an entry.
+
+// lastAnswer returns the last answer among the witnesses of an anomaly that has one of some
+// functions; nil for none.
+func (q *inquiry) lastAnswer(a *checker.Anomaly, fs ...string) (last *histories.Op) {
+	for _, w := range a.Witnesses {
+		if op := q.run.Op(w); op != nil && op.Type == histories.OK && slices.Contains(fs, op.F) && (last == nil || op.Index > last.Index) {
+			last = op
+		}
+	}
+	return last
+}
+
+// sendOf returns the send of the first message of an anomaly; nil for none.
+func (q *inquiry) sendOf(a *checker.Anomaly) *recorded.Send {
+	if len(a.Values) == 0 || q.run.SendOf(a.Values[0]) < 0 {
+		return nil
+	}
+	return &q.run.Sends[q.run.SendOf(a.Values[0])]
+}
+
+// removed tells of a message below the start that a node stated.
+func (q *inquiry) removed(a *checker.Anomaly) *story {
+	s, op := q.sendOf(a), q.lastAnswer(a, histories.Final, histories.Poll, histories.Scan, histories.List, histories.Trim)
+	if s == nil || op == nil {
+		return nil
+	}
+	t := &story{name: RemovedByRetention, head: recorded.OrSystem(s.Node) + " acknowledged them", at: s.Return}
+	t.names(s.Node, op.Node)
+	var limits []string
+	for _, name := range []string{"retention.ms", "retention.bytes"} {
+		if value := q.options[name]; value != "" && value != "-1" {
+			limits = append(limits, name+"="+value)
+		}
+	}
+	t.timeline([]clause{{op.Time, fmt.Sprintf("by %s %s had moved the start of the log past them, which neither retention%s nor a trim allowed",
+		seconds(op.Time), recorded.OrSystem(op.Node), brackets(list(limits)))}})
+	return t
+}
+
+// skipped tells of a message that a group or a read passed over.
+func (q *inquiry) skipped(a *checker.Anomaly) *story {
+	s := q.sendOf(a)
+	if s == nil || !q.run.InTruth(q.run.SendOf(s.Value)) {
+		return nil
+	}
+	if a.Class == checker.PollSkip {
+		op := q.lastAnswer(a, histories.Poll, histories.Final)
+		if op == nil || slices.ContainsFunc(op.Msgs, func(m histories.Message) bool { return m.Value == s.Value }) {
+			return nil // the read that skipped is another witness
+		}
+		t := &story{name: SkippedByReader, head: recorded.OrSystem(op.Node) + " left them out of answers that had later offsets", at: op.Time, rest: ", and the log has them in the end"}
+		t.names(op.Node)
+		return t
+	}
+	op := q.lastAnswer(a, histories.Commit, histories.Committed)
+	if op == nil || len(a.Values) > 1 { // the group had processed another message there
+		return nil
+	}
+	t := &story{name: SkippedByReader, at: op.Time, rest: ", although the log has them and nobody had processed them"}
+	if t.head = "members of the group committed offsets past them" + brackets(q.inForce(a.Part, op.Time, "commit=before")); op.F == histories.Committed {
+		t.head = recorded.OrSystem(op.Node) + " gave the group an offset past them"
+		t.names(op.Node)
+	}
+	return t
+}
+
+// repeated tells of a message that the log has twice.
+func (q *inquiry) repeated(a *checker.Anomaly) *story {
+	s := q.sendOf(a)
+	if s == nil {
+		return nil
+	}
+	t := &story{name: SentAgain, head: "they were first sent", at: s.Call}
+	if len(a.Values) > 1 { // the workload itself sent it again, under a new value
+		t.rest = ", the answer left that in doubt, and the next try was stored as well"
+		return t
+	}
+	if q.logs == nil {
+		return nil
+	}
+	var tries []*entry
+	for _, offset := range a.Offsets {
+		for _, x := range q.entriesAt(s.Part, offset) {
+			if x.Time >= s.Call && x.successor() == nil && !slices.Contains(tries, x) {
+				tries = append(tries, x)
+			}
+		}
+	}
+	if len(tries) < 2 {
+		return nil
+	}
+	slices.SortFunc(tries, func(x, y *entry) int { return int(x.Offset - y.Offset) })
+	x, y := tries[0], tries[1]
+	var why string
+	switch {
+	case x.Producer <= 0 && y.Producer <= 0:
+		why = ", with no sequence number to know it by" + brackets(q.inForce(s.Part, s.Call, "idempotence=false"))
+	case x.Producer == y.Producer && x.Generation == y.Generation && x.Sequence == y.Sequence:
+		why = ", although it had the same sequence number"
+	default:
+		return nil
+	}
+	t.head, t.at, t.until = x.Node+" stored them", x.Time, y.Time
+	t.rest = fmt.Sprintf(", and %s stored the producer's next try as well%s", y.Node, why)
+	t.names(x.Node, y.Node)
+	return t
+}
+
+// outdated tells of an answer of a node that another one had replaced as the leader.
+func (q *inquiry) outdated(a *checker.Anomaly) *story {
+	op := q.lastAnswer(a, histories.Poll, histories.List)
+	if op == nil || q.logs == nil {
+		return nil
+	}
+	g := q.logOf(op)
+	if g == nil {
+		return nil
+	}
+	var own, newest *term
+	for i := range g.terms {
+		if t := &g.terms[i]; t.Time <= op.Time && t.Node == op.Node {
+			own, newest = t, nil
+		} else if own != nil && t.Time <= q.run.Invocation(op.Index).Time && t.Epoch > own.Epoch && newest == nil {
+			newest = t
+		}
+	}
+	if newest == nil || g.follows(op.Node, own.Epoch, q.run.Invocation(op.Index).Time) {
+		return nil
+	}
+	t := &story{name: FormerLeader, head: op.Node + " still answered readers" + brackets(q.inForce(a.Part, op.Time, "read=local", "read=lease")), at: op.Time}
+	t.names(op.Node, newest.Node)
+	t.rest = fmt.Sprintf(", although %s had taken over at %s", newest.Node, seconds(newest.Time))
+	for i, k := range slices.Backward(q.run.Events.Strikes) {
+		if !k.Missed && k.From <= newest.Time && k.To >= newest.Time && k.Harm != histories.HarmLeadership && slices.Contains(k.Nodes, op.Node) {
+			t.rest += fmt.Sprintf(", after %s at %s", struck(&k, []string{op.Node}), seconds(k.From))
+			t.blames(i, &k)
+			break
+		}
+	}
+	return t
+}
+
+// logOf returns the log that an answer is from; nil if that is not known.
+func (q *inquiry) logOf(op *histories.Op) *replicated {
+	if id, ok := q.logs.groups[op.Node]; ok {
+		return q.logs.byID[id]
+	}
+	var found *replicated
+	for _, x := range q.entriesAt(op.Part, 0) {
+		if x.copyOf(op.Node, op.Time) != nil {
+			found = x.log
+		}
+	}
+	return found
+}
+
+// follows reports whether a node had copied an entry of a later epoch by a time. Then it knew of
+// the new leader, and answered as a follower.
+func (g *replicated) follows(node string, epoch, now int64) bool {
+	log := g.replicas[node].log
+	i, _ := slices.BinarySearchFunc(log, epoch+1, func(c *held, epoch int64) int { return int(c.Epoch - epoch) })
+	return i < len(log) && log[i].from <= now
+}

@@ -1,0 +1,209 @@
+package cause
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
+)
+
+// story is what happened to the message of one anomaly. Its sentence is head, the time at, and
+// rest. Stories with equal words are told as one, so the words speak of several messages.
+type story struct {
+	name       string
+	head, rest string
+	aside      string // follows rest if all stories that are told as one have it
+	close      string // ends the sentence
+	at         int64  // ns
+	until      int64  // ns, of the last thing that it names
+	loss       bool   // a log has lost the message
+	seen       bool   // a reader had seen it, which the sentence is to say
+	nodes      []string
+	faults     []int
+}
+
+// names notes nodes that the story names.
+func (t *story) names(nodes ...string) {
+	for _, n := range nodes {
+		if n != "" && !slices.Contains(t.nodes, n) {
+			t.nodes = append(t.nodes, n)
+		}
+	}
+}
+
+// blames notes a strike that the story names, by its place among all strikes.
+func (t *story) blames(i int, k *histories.Strike) {
+	if !slices.Contains(t.faults, i) {
+		t.faults = append(t.faults, i)
+	}
+	t.until = max(t.until, k.From)
+	t.names(k.Nodes...)
+}
+
+// group is the stories that are told as one.
+type group struct {
+	story
+	last        int64 // ns, the latest of their times
+	count, read int64
+	part        int32
+	values      []int64
+}
+
+func (g *group) add(t *story, a *checker.Anomaly) {
+	g.count++
+	g.at, g.last, g.until = min(g.at, t.at), max(g.last, t.at), max(g.until, t.until)
+	if t.aside != g.aside {
+		g.aside = ""
+	}
+	if t.seen {
+		g.read++
+	}
+	if a.Part == g.part && len(a.Values) > 0 && len(g.values) < mostValues {
+		g.values = append(g.values, a.Values[0])
+	}
+}
+
+// cause tells the group as an example of total anomalies. more: others were only counted.
+func (g *group) cause(class checker.Class, total int64, more bool) judge.Cause {
+	subject, counts := g.subject(class, total)
+	if more && counts {
+		subject = "At least " + subject
+	}
+	if counts && g.count < total {
+		subject += ", for example " + plural(g.count, "this one", "these %d")
+	}
+	words := g.head + " " + when(g.at, g.last) + g.rest + g.aside + g.close
+	if g.read > 0 {
+		words = strings.Replace(words, ", ", fmt.Sprintf(", readers saw %s, ", share(g.read, g.count)), 1)
+	}
+	if counts && g.count == 1 {
+		words = strings.NewReplacer(" them", " it", "their ", "its ", "they were", "it was", "they are", "it is").Replace(words)
+	}
+	slices.Sort(g.faults)
+	return judge.Cause{
+		Name: g.name, Text: subject + ": " + words + ".", Class: class, Count: total, Part: g.part,
+		Values: append([]int64{}, g.values...), Nodes: append([]string{}, g.nodes...), Faults: append([]int{}, g.faults...),
+		FromMS: g.at / 1e6, ToMS: max(g.last, g.until) / 1e6,
+	}
+}
+
+// subject says what happened, and whether that counts the anomalies.
+func (g *group) subject(class checker.Class, n int64) (text string, counts bool) {
+	switch {
+	case class == checker.LostWrite:
+		return plural(n, "1 message is gone", "%d messages are gone"), true
+	case class == checker.RolledBackRead:
+		return plural(n, "1 message that was read is gone", "%d messages that were read are gone"), true
+	case class == checker.SkippedMessage && g.loss:
+		return "The group skipped messages that took the offsets of lost ones", false
+	case class == checker.SkippedMessage:
+		return plural(n, "1 message was never processed", "%d messages were never processed"), true
+	case g.loss:
+		return consequence(class), false
+	case g.name == SentAgain:
+		return plural(n, "1 message is stored twice", "%d messages are stored twice"), true
+	case g.name == FormerLeader:
+		return plural(n, "1 answer was out of date", "%d answers were out of date"), true
+	}
+	return "Readers missed messages", false
+}
+
+func plural(n int64, one, many string) string {
+	if n == 1 {
+		return one
+	}
+	return fmt.Sprintf(many, n)
+}
+
+func share(n, of int64) string {
+	if n == of {
+		return "them"
+	}
+	return fmt.Sprintf("%d of them", n)
+}
+
+// seconds writes a time in ns.
+func seconds(ns int64) string { return fmt.Sprintf("%.1f s", float64(ns)/1e9) }
+
+// when writes a span of time in ns.
+func when(from, to int64) string {
+	if seconds(from) == seconds(to) {
+		return "at " + seconds(from)
+	}
+	return "from " + seconds(from) + " to " + seconds(to)
+}
+
+// list joins names: "n1, n2 and n3".
+func list(names []string) string {
+	if len(names) < 2 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
+}
+
+// clause is one thing that happened, at a time in ns.
+type clause struct {
+	at   int64
+	text string
+}
+
+// timeline continues a sentence with clauses, in the order of their times.
+func (t *story) timeline(all []clause) {
+	slices.SortStableFunc(all, func(a, b clause) int { return cmp.Compare(a.at, b.at) })
+	subject, _, _ := strings.Cut(t.head, " ") // is not repeated, as long as no other comes between
+	for i, c := range all {
+		if t.rest += ", "; i == len(all)-1 {
+			t.rest += "and "
+		}
+		if rest, ok := strings.CutPrefix(c.text, subject+"'s "); ok {
+			c.text, subject = "its "+rest, ""
+		} else if rest, ok := strings.CutPrefix(c.text, subject+" "); ok && !strings.HasPrefix(rest, "and ") {
+			c.text = rest
+		} else {
+			subject = ""
+		}
+		if t.rest += c.text; c.at != histories.Never {
+			t.until = max(t.until, c.at)
+		}
+	}
+}
+
+// brackets returns a setting as it follows a word.
+func brackets(setting string) string {
+	if setting == "" {
+		return ""
+	}
+	return " (" + setting + ")"
+}
+
+// sentence makes a sentence of a checker's words. The name of a node keeps its case.
+func sentence(words string) string {
+	first, _, _ := strings.Cut(words, " ")
+	if first == "" || strings.ContainsFunc(first, func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) }) {
+		return words + "."
+	}
+	return strings.ToUpper(words[:1]) + words[1:] + "."
+}
+
+// struck says what a strike did to some nodes: "n2 was slowed".
+func struck(k *histories.Strike, nodes []string) string {
+	verb := " was "
+	if len(nodes) > 1 {
+		verb = " were "
+	}
+	who := cmp.Or(list(nodes), "the cluster")
+	switch k.Name {
+	case "power":
+		return who + " lost power"
+	case "kill", "restart", "partition", "slow", "corrupt":
+		return who + verb + k.Name + "ed"
+	case "pause", "wipe", "remove":
+		return who + verb + k.Name + "d"
+	}
+	return "the fault " + k.Name + " struck " + who
+}

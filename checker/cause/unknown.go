@@ -1,0 +1,245 @@
+package cause
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// This file says what is known where the records prove no cause, and which rule was broken.
+
+// mostFaults is how many faults a sentence without a cause names.
+const mostFaults = 3
+
+// known says what clients and the nemesis know of a lost message.
+func (q *inquiry) known(a *checker.Anomaly) *story {
+	var ack *histories.Op
+	t, missed := &story{name: NotKnown, loss: true}, int64(0)
+	for _, w := range a.Witnesses {
+		op := q.run.Op(w)
+		if op == nil || op.Type != histories.OK || len(a.Values) == 0 {
+			continue
+		}
+		missed = max(missed, op.Time)
+		switch op.F {
+		case histories.Send, histories.Enqueue, histories.Put, histories.CAS:
+			if slices.Contains(op.Sent(), a.Values[0]) {
+				ack = op
+			}
+		case histories.Poll:
+			t.seen = true
+		}
+	}
+	if ack == nil {
+		return nil
+	}
+	t.head, t.at = recorded.OrSystem(ack.Node)+" acknowledged them"+brackets(q.asked(ack.Acks)), ack.Time
+	t.names(ack.Node)
+	t.rest = ", " + q.faults(t, ack.Time, missed)
+	if s := q.sendOf(a); s != nil {
+		t.rest += q.inTheEnd(t, s)
+		t.aside = q.sampled(s)
+	}
+	t.close = q.noMore()
+	return t
+}
+
+// noMore ends a sentence without a cause.
+func (q *inquiry) noMore() string {
+	if q.logs == nil {
+		return "; the rest is not known without event logs of the nodes"
+	}
+	return "; the rest is not known"
+}
+
+// faults names the faults that were on within a time, ns.
+func (q *inquiry) faults(t *story, from, to int64) string {
+	var all []string
+	more := int64(0)
+	for i := range q.run.Events.Strikes {
+		switch k := &q.run.Events.Strikes[i]; {
+		case k.Missed || k.From > to || k.To < from:
+		case len(all) == mostFaults:
+			more++
+		default:
+			all = append(all, struck(k, k.Nodes)+" at "+seconds(k.From))
+			t.blames(i, k)
+		}
+	}
+	if len(all) == 0 {
+		return "no fault was on"
+	}
+	if more > 0 {
+		all = append(all, plural(more, "1 more fault followed", "%d more faults followed"))
+	}
+	return strings.Join(all, ", ")
+}
+
+// inTheEnd says which of the scanned replicas have a message; "" if none was scanned.
+func (q *inquiry) inTheEnd(t *story, s *recorded.Send) string {
+	p := q.run.Part(s.Part)
+	if q.scanned[s.Part] == nil {
+		q.scanned[s.Part] = make(map[int64][]string)
+		for _, c := range p.Scans {
+			q.run.Each(c, func(m histories.Message, _ *recorded.Read) {
+				if i := q.run.SendOf(m.Value); i >= 0 && !q.run.InTruth(i) && !slices.Contains(q.scanned[s.Part][m.Value], c.Node) {
+					q.scanned[s.Part][m.Value] = append(q.scanned[s.Part][m.Value], c.Node)
+				}
+			})
+		}
+	}
+	switch nodes := q.scanned[s.Part][s.Value]; {
+	case len(nodes) > 0:
+		t.names(nodes...)
+		return ", and in the end they are still in the log of " + list(nodes)
+	case p.CompleteScans() == 0:
+		return ""
+	case p.CompleteScans() < len(q.run.Members(p)):
+		return ", and in the end no replica that answered has them"
+	}
+	return ", and in the end no replica has them"
+}
+
+// sampled says what the replicas lacked just before the first fault after an acknowledgement that
+// can destroy something. They may have got it in the moment between, so it proves no cause.
+func (q *inquiry) sampled(s *recorded.Send) string {
+	i := slices.IndexFunc(q.run.Strikes, func(k histories.Strike) bool { return k.From >= s.Return && k.Harm != histories.HarmNone })
+	if i < 0 || s.Offset == histories.Unset {
+		return ""
+	}
+	var facts, without []string
+	stored := false
+	for _, h := range q.run.Strikes[i].Held {
+		switch {
+		case h.Part != s.Part:
+		case h.End <= s.Offset:
+			without = append(without, h.Node)
+		case h.Node == s.Node:
+			if stored = true; h.Flushed <= s.Offset {
+				facts = append(facts, h.Node+" had not flushed them")
+			}
+		}
+	}
+	if len(without) > 0 {
+		facts = append(facts, list(without)+" lacked them")
+	}
+	if !stored || len(facts) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; just before %s %s", seconds(q.run.Strikes[i].From), list(facts))
+}
+
+// span returns the times of the first and the last witness of an anomaly, ns, and their nodes.
+func (q *inquiry) span(a *checker.Anomaly) *story {
+	t := &story{at: histories.Never}
+	for _, w := range a.Witnesses {
+		if op := q.run.Op(w); op != nil && op.Process != histories.NemesisProcess {
+			t.at, t.until = min(t.at, op.Time), max(t.until, op.Time)
+			t.names(op.Node)
+		} else if op != nil {
+			t.at, t.until = min(t.at, op.Time), max(t.until, op.Time)
+		}
+	}
+	t.at = min(t.at, t.until)
+	return t
+}
+
+// unexplained says what the first anomaly of a kind shows, and which faults were on.
+func (q *inquiry) unexplained(s *judge.AnomalySummary, a *checker.Anomaly) judge.Cause {
+	t := q.span(a)
+	t.name = NotKnown
+	words, from := a.Explanation, t.at
+	if s.Class == checker.Stall || s.Class == checker.ReplicaDivergence {
+		from = 0 // what a fault did may outlast it
+	}
+	if t.until > 0 && len(q.run.Strikes) > 0 {
+		words += "; " + q.latestFaults(t, from)
+	}
+	return t.whole(s.Class, s.Count, a, sentence(words+q.noMore()))
+}
+
+// latestFaults is faults up to the end of a story, but the last ones if there are too many.
+func (q *inquiry) latestFaults(t *story, from int64) string {
+	var all []string
+	until := t.until
+	for i := range slices.Backward(q.run.Events.Strikes) {
+		if k := &q.run.Events.Strikes[i]; !k.Missed && k.From <= until && k.To >= from && len(all) < mostFaults {
+			all = append(all, struck(k, k.Nodes)+" at "+seconds(k.From))
+			t.blames(i, k)
+		}
+	}
+	if len(all) == 0 {
+		return "no fault was on then"
+	}
+	slices.Reverse(all)
+	return list(all)
+}
+
+// whole returns a cause whose sentence is about one anomaly.
+func (t *story) whole(class checker.Class, count int64, a *checker.Anomaly, text string) judge.Cause {
+	slices.Sort(t.faults)
+	return judge.Cause{
+		Name: t.name, Text: text, Class: class, Count: count, Part: a.Part, Values: append([]int64{}, a.Values[:min(len(a.Values), mostValues)]...),
+		Nodes: append([]string{}, t.nodes...), Faults: append([]int{}, t.faults...), FromMS: t.at / 1e6, ToMS: t.until / 1e6,
+	}
+}
+
+// breachWords takes apart what checkers say of an invariant: the rule, perhaps a time, and the act.
+var breachWords = regexp.MustCompile(`(?s)^(?:rule \d+, )?(.*?): (?:at ([\d.]+)s,? )?(.*)$`)
+
+// breach is a broken invariant.
+type breach struct {
+	*checker.Anomaly
+	at    int64 // ns
+	words string
+}
+
+func (q *inquiry) breachOf(a *checker.Anomaly) breach {
+	b := breach{a, q.span(a).until, a.Explanation}
+	m := breachWords.FindStringSubmatch(a.Explanation)
+	if m == nil {
+		return b
+	}
+	b.words = fmt.Sprintf("%s (the rule: %s)", m[3], m[1])
+	if s, err := strconv.ParseFloat(m[2], 64); err == nil {
+		b.at = int64(s * 1e9)
+		b.words = "at " + seconds(b.at) + " " + b.words
+	}
+	return b
+}
+
+// withRule adds the first broken rule to the sentence of the first cause, or makes it a cause.
+func (q *inquiry) withRule(all []judge.Cause, broken []*checker.Anomaly) []judge.Cause {
+	first := q.breachOf(broken[0])
+	for _, a := range broken[1:] {
+		if b := q.breachOf(a); b.at < first.at {
+			first = b
+		}
+	}
+	t := q.span(first.Anomaly)
+	for _, members := range q.run.Events.Groups() {
+		for word := range strings.FieldsFuncSeq(first.words, func(r rune) bool { return strings.ContainsRune(" ,;:'", r) }) {
+			if slices.Contains(members, word) {
+				t.names(word)
+			}
+		}
+	}
+	slices.Sort(t.nodes)
+	if len(all) > 0 && all[0].Name != NotKnown {
+		all[0].Text = strings.TrimSuffix(all[0].Text, ".") + "; the first broken rule: " + first.words + "."
+		return all
+	}
+	t.name, t.at, t.until = BrokenRule, first.at, first.at
+	text := "A rule was broken: " + first.words + "."
+	if n := int64(q.j.Report.Count(checker.Invariant)); n > 1 {
+		text = fmt.Sprintf("Rules were broken %d times, first: %s.", n, first.words)
+	}
+	return append([]judge.Cause{t.whole(checker.Invariant, int64(len(broken)), first.Anomaly, text)}, all...)
+}
