@@ -14,6 +14,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -133,8 +134,10 @@ func Pick(words []string) (picked []Finding, err error) {
 			return nil, err
 		}
 		for _, f := range found {
-			if !slices.ContainsFunc(picked, func(p Finding) bool { return p.Name == f.Name }) {
+			if i := slices.IndexFunc(picked, func(p Finding) bool { return p.Name == f.Name }); i < 0 {
 				picked = append(picked, f)
+			} else if !reflect.DeepEqual(picked[i], f) {
+				return nil, fmt.Errorf("two different findings are called %s: rename a file", f.Name)
 			}
 		}
 	}

@@ -129,3 +129,17 @@ func TestMeasure(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "strikes: [{fault: kill, at: 1s}]\n", string(text))
 }
+
+// Neither of two files with one name is left out in silence.
+func TestEqualNames(t *testing.T) {
+	var files []string
+	for _, title := range []string{"one", "two"} {
+		files = append(files, filepath.Join(t.TempDir(), "mine.yaml"))
+		require.NoError(t, os.WriteFile(files[len(files)-1], []byte("{title: "+title+", kind: bug, bad: {target: nats}, tried: all}"), 0o644))
+	}
+	picked, err := Pick([]string{files[0], files[0]})
+	require.NoError(t, err)
+	require.Len(t, picked, 1)
+	_, err = Pick(files)
+	require.ErrorContains(t, err, "two different findings are called mine")
+}
