@@ -30,7 +30,7 @@ func (c Catalog) Fetch(ctx context.Context, name string, progress io.Writer) err
 // Versions returns the versions of a target's system that a text names, the oldest first and
 // without a v. The text is a range with both its ends, such as v2.10.18..v2.10.25, or a list with
 // commas. A range has no pre-releases. It is counted if its ends differ in the last number only,
-// and else asked of the system's publisher.
+// and else asked of the system's publisher, with the gaps in the last number filled.
 func (c Catalog) Versions(ctx context.Context, name, text string) ([]string, error) {
 	t, err := c.target(name)
 	if err != nil {
@@ -67,8 +67,12 @@ func (c Catalog) Versions(ctx context.Context, name, text string) ([]string, err
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the versions of %s: name them with commas, such as %s,...,%s (%w)", name, first, last, err)
 	}
-	for _, version := range published {
-		all = append(all, release(version))
+	for _, version := range append(published, last) {
+		// A module proxy lists only what somebody has asked for. To pass over a version in silence
+		// could name the wrong one.
+		for v := release(version); v != nil && v[2] >= 0 && v[2] < mostVersions; v = []int{v[0], v[1], v[2] - 1} {
+			all = append(all, v)
+		}
 	}
 	return between(all, from, to), nil
 }
@@ -81,6 +85,9 @@ func versionList(text string) (list []string, err error) {
 		}
 		if slices.Contains(list, version) {
 			return nil, fmt.Errorf("version %s is named twice", version)
+		}
+		if v := release(version); v != nil && len(list) > 0 && slices.Compare(release(list[len(list)-1]), v) > 0 {
+			return nil, fmt.Errorf("%s comes after %s: name the older version first", version, list[len(list)-1])
 		}
 		list = append(list, version)
 	}

@@ -21,7 +21,7 @@ func TestVersions(t *testing.T) {
 	c := Catalog{Targets: []*target.Target{{Name: "a", Server: publisher{}}, {Name: "b", Server: struct{ target.Server }{}}, {Name: "c"}}}
 	for ask, want := range map[string]string{
 		"b v2.10.9..v2.10.11": "2.10.9 2.10.10 2.10.11",
-		"a 2.9.2..2.10.1":     "2.9.2 2.9.9 2.9.10 2.10.0 2.10.1",
+		"a 2.9.7..2.10.3":     "2.9.7 2.9.8 2.9.9 2.9.10 2.10.0 2.10.1 2.10.2 2.10.3",
 		"b 2.1,v3.0.0-rc1":    "2.1 3.0.0-rc1",
 	} {
 		got, err := c.Versions(t.Context(), ask[:1], ask[2:])
@@ -35,6 +35,7 @@ func TestVersions(t *testing.T) {
 		"a 1.0..1.1":        "three numbers",
 		"a 1.0.2..1.0.1":    "older version first",
 		"a 1.0.0..1.0.5000": "more than 1000",
+		"a 1.0.2,1.0.1":     "older version first",
 		"a 1.0.0":           "is one version",
 		"a 1.0.0,v1.0.0":    "twice",
 		"a 1.0.0,--help":    "invalid version",
