@@ -7,7 +7,9 @@ import (
 	"io"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -94,9 +96,26 @@ func (p *prepared) showing(accident, env string) string {
 		if _, err := p.catalog.choose(withEnv(apart, p.Env)); err == nil && p.options["controllers"] == "0" {
 			s = apart
 		}
-		s.Nodes = min(s.Nodes, 3*groups)
+		s = shrunk(s, 3*groups)
 	}
 	return strings.TrimSuffix(s.command(p.catalog), " --seed 0")
+}
+
+// shrunk returns a spec with at most so many nodes. Options that count more replicas than a group
+// has then are lowered.
+func shrunk(s Spec, nodes int) Spec {
+	had := s.Nodes
+	if had <= nodes {
+		return s
+	}
+	s.Nodes = nodes
+	counts := regexp.MustCompile(`(?i)replicas$|replication.factor$|copies$|in-sync$`)
+	for key, value := range s.Options {
+		if n, _ := strconv.Atoi(value); n > 3 && n <= had && counts.MatchString(key) {
+			s.Options = with(s.Options, key, "3")
+		}
+	}
+	return s
 }
 
 func withEnv(s Spec, env string) Spec {

@@ -12,11 +12,18 @@ import (
 	"github.com/assay-project/assay/systems"
 )
 
-// risksOf returns what a file's configuration can lose.
-func risksOf(t *testing.T, text string) (*experiment.Risks, error) {
-	c, file := systems.Catalog(), filepath.Join(t.TempDir(), "file")
-	require.NoError(t, os.WriteFile(file, []byte(text), 0o644))
-	spec, notes, err := c.ReadSettings(c.Default(), []string{file})
+// nextFile separates the texts of files.
+const nextFile = "\f"
+
+// risksOf returns what the configuration in some files can lose.
+func risksOf(t *testing.T, texts string) (*experiment.Risks, error) {
+	c := systems.Catalog()
+	var files []string
+	for text := range strings.SplitSeq(texts, nextFile) {
+		files = append(files, filepath.Join(t.TempDir(), "file"))
+		require.NoError(t, os.WriteFile(files[len(files)-1], []byte(text), 0o644))
+	}
+	spec, notes, err := c.ReadSettings(c.Default(), files)
 	if err != nil {
 		return nil, err
 	}
@@ -32,6 +39,9 @@ func TestUsersFiles(t *testing.T) {
 	const three = "default.replication.factor=3\nmin.insync.replicas=2\n"
 	for _, c := range []struct{ text, want, note string }{
 		{"node.id=1\n", "kafka kraft -LL", "have one replica"},
+		{"node.id=1\noffsets.topic.replication.factor=3\n", "kafka kraft -LL", "have one replica"},
+		{three + nextFile + "min.insync.replicas=1\nmin.insync.replicas=2\nnode.id=2", "kafka kraft --L-L", ""},
+		{"brokerRole=SYNC_MASTER\nflushDiskType=SYNC_FLUSH\ntransientStorePoolEnable=true", "rocketmq master-slave -LL--", ""},
 		{three, "kafka kraft --L-L", "acks=all"},
 		{"\ufeff# é\r\ndefault.replication.factor : 3 \r\nmin.insync.replicas \\\r\n 2\r\nlog.flush.interval.messages=1", "kafka kraft --L--", ""},
 		{three + "acks=1\n", "kafka kraft LLLLL", ""},
@@ -55,10 +65,15 @@ func TestUsersFiles(t *testing.T) {
 		require.Contains(t, strings.Join(r.Notes, "\n"), c.note, c.text)
 	}
 	for text, want := range map[string]string{
-		"":                             "has no setting of a broker of rocketmq or kafka",
-		"#min.insync.replicas=2":       "has no setting",
-		"\nmin.insync.replicas=2 # !":  `line 2: min.insync.replicas="2 # !" (want a number from 1; a comment needs a line of its own)`,
-		"brokerRole=MASTER":            "want ASYNC_MASTER, SYNC_MASTER or SLAVE",
+		"":                                "has no setting of a broker of rocketmq or kafka",
+		"#min.insync.replicas=2":          "has no setting",
+		"\nmin.insync.replicas=2 # !":     `line 2: min.insync.replicas="2 # !" (want a number from 1; a comment needs a line of its own)`,
+		"brokerRole=MASTER":               "want ASYNC_MASTER, SYNC_MASTER or SLAVE",
+		"flushDiskType=sync_flush":        "want ASYNC_FLUSH or SYNC_FLUSH; the broker ignores it otherwise",
+		"brokerName=a\ninSyncReplicas=2 ": `inSyncReplicas="2 " (want no space at its end`,
+		"brokerName=a\ntransientStorePoolEnable=true":                                      "a broker that dies loses",
+		"min.insync.replicas=1" + nextFile + three:                                         "the files differ in min.insync.replicas",
+		"brokerRole=SLAVE\nflushDiskType=SYNC_FLUSH" + nextFile + "brokerRole=SYNC_MASTER": "the files differ in brokerRole",
 		"brokerRole=SLAVE":             "give its master's",
 		strings.Repeat("#\n", 1<<19+1): "more than 1 MiB",
 	} {
@@ -86,4 +101,12 @@ func TestRisksOfEveryTarget(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The plan for a leader alone has three nodes, so no option may ask for more.
+func TestCommandOfAWideCluster(t *testing.T) {
+	r, err := risksOf(t, "default.replication.factor=5\nmin.insync.replicas=4\n")
+	require.NoError(t, err)
+	require.Contains(t, r.Risks[2].Command, "min.insync.replicas=3")
+	require.Contains(t, r.Risks[1].Command, "min.insync.replicas=4")
 }

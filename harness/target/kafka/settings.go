@@ -18,13 +18,14 @@ func readSettings(files []target.UserFile, version string) (*target.Settings, er
 	if !file.Has(append(decisive, "broker.id", "node.id", "process.roles", "log.dirs", "log.dir", "listeners", "zookeeper.connect", "num.partitions")...) {
 		return nil, target.ErrOtherSystem
 	}
+	file.Agree(decisive...)
 	replicas, inSync := file.Number(replicasKey, 1), file.Number(optInSync, 1)
 	s := &target.Settings{Notes: file.Misspelt(decisive...), Config: target.Config{Nodes: int(min(replicas, 1<<15)), Options: map[string]string{}}}
 	note := func(format string, args ...any) { s.Notes = append(s.Notes, fmt.Sprintf(format, args...)) }
 	if !file.Has(replicasKey) {
 		// Whoever asks for two replicas in sync creates topics with more than Kafka's default of one.
-		if s.Nodes = int(min(max(inSync, file.Number("offsets.topic.replication.factor", 1)), 1<<15)); inSync > 1 {
-			s.Nodes = max(s.Nodes, 3)
+		if inSync > 1 {
+			s.Nodes = int(min(max(inSync, file.Number("offsets.topic.replication.factor", 1), 3), 1<<15))
 		}
 		note("%s is not set, so topics that name none have one replica; assumed here: %d (--nodes)", replicasKey, s.Nodes)
 	}

@@ -14,11 +14,14 @@ import (
 // may come with it. Defaults are those of the classes MessageStoreConfig and ControllerConfig.
 func readSettings(files []target.UserFile, version string) (*target.Settings, error) {
 	const keyReplicas, keyDegrades, keyPeers = "totalReplicas", "enableAutoInSyncReplicas", "dLegerPeers"
-	decisive := []string{optRole, optFlush, optInSync, optMinInSync, optAllAck, optUnclean, keyControllerMode, keyDLedger, keyDegrades}
+	const keyPool = "transientStorePoolEnable"
+	decisive := []string{optRole, optFlush, optInSync, optMinInSync, optAllAck, optUnclean, keyControllerMode, keyDLedger, keyDegrades, keyPool}
 	file := saved.ReadSettings(files)
 	if !file.Has(append(decisive, "brokerName", "brokerId", "brokerClusterName", "namesrvAddr")...) {
 		return nil, target.ErrOtherSystem
 	}
+	file.Agree(decisive...)
+	file.Unpadded(decisive...)
 	s := &target.Settings{Notes: file.Misspelt(decisive...), Config: target.Config{Mode: modeMasterSlave, Options: fields{}}}
 	note := func(format string, args ...any) { s.Notes = append(s.Notes, fmt.Sprintf(format, args...)) }
 	is := func(key string) bool { return file.Word(key, "false", "true") == "true" }
@@ -41,7 +44,10 @@ func readSettings(files []target.UserFile, version string) (*target.Settings, er
 	if s.Nodes = int(min(file.Number(keyReplicas, max(2, inSync, least)), 1<<15)); !file.Has(keyReplicas) {
 		note("%s is not set; assumed here: a master and its slaves are %d (--nodes)", keyReplicas, s.Nodes)
 	}
-	s.Options[optFlush], s.Options[optInSync] = file.Word(optFlush, asyncFlush, syncFlush), strconv.FormatInt(inSync, 10)
+	s.Options[optFlush], s.Options[optInSync] = file.Name(optFlush, asyncFlush, syncFlush), strconv.FormatInt(inSync, 10)
+	if is(keyPool) && s.Options[optFlush] == asyncFlush && file.Err() == nil { // no promise covers that
+		return nil, fmt.Errorf("with %s and %s, a broker that dies loses what it has acknowledged from its own memory: leave the setting out to see the other answers", keyPool, asyncFlush)
+	}
 	if is(keyControllerMode) {
 		s.Mode = modeController
 		s.Options[optAllAck], s.Options[optMinInSync] = strconv.FormatBool(is(optAllAck)), strconv.FormatInt(least, 10)
@@ -50,7 +56,7 @@ func readSettings(files []target.UserFile, version string) (*target.Settings, er
 		}
 		return s, file.Err()
 	}
-	switch s.Options[optRole] = file.Word(optRole, asyncMaster, syncMaster, "SLAVE"); {
+	switch s.Options[optRole] = file.Name(optRole, asyncMaster, syncMaster, "SLAVE"); {
 	case s.Options[optRole] == "SLAVE":
 		return nil, errors.New("this is the file of a slave: give its master's, which decides what is acknowledged")
 	case before5(fields{target.OptVersion: version}):

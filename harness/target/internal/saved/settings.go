@@ -2,6 +2,7 @@ package saved
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -18,14 +19,19 @@ type Settings struct {
 	err    error
 }
 
-type setting struct{ value, where string }
+type setting struct {
+	value, where string
+	padded       bool   // spaces follow the value
+	differs      string // where an earlier file has another value
+}
 
-// ReadSettings reads files. Of equal keys the last one counts, as in Java. It leaves out lines that
-// are no setting, as Java in effect does.
+// ReadSettings reads files. Of equal keys in a file the last one counts, as in Java. It leaves out
+// lines that are no setting, as Java in effect does.
 func ReadSettings(files []target.UserFile) *Settings {
 	s := &Settings{values: map[string]setting{}}
 	form := regexp.MustCompile(`^([A-Za-z][\w.-]*)(?:\s*[=:]\s*|\s+)(.*)$`)
 	for _, f := range files {
+		earlier := maps.Clone(s.values)
 		lines := regexp.MustCompile(`\r\n|\r|\n`).Split(Text(f.Text), -1)
 		for i := 0; i < len(lines); i++ {
 			where, line := fmt.Sprintf("%s, line %d", f.Path, i+1), strings.TrimSpace(lines[i])
@@ -36,7 +42,11 @@ func ReadSettings(files []target.UserFile) *Settings {
 				line = line[:len(line)-1] + strings.TrimSpace(lines[i+1])
 			}
 			if m := form.FindStringSubmatch(line); m != nil {
-				s.values[m[1]] = setting{m[2], where}
+				old := earlier[m[1]]
+				if !strings.EqualFold(old.value, m[2]) {
+					old.differs = old.where
+				}
+				s.values[m[1]] = setting{m[2], where, strings.TrimRight(lines[i], " \t") != lines[i], old.differs}
 			}
 		}
 	}
@@ -84,7 +94,35 @@ func (s *Settings) refuse(key, want string) {
 	s.err = fmt.Errorf("%s: %s=%.60q (want %s)", is.where, key, is.value, want)
 }
 
-// Err returns the first value that Word or Number could not take.
+// Agree makes it an error if the files differ in one of some keys. The weakest broker decides what
+// is lost, and not the last file.
+func (s *Settings) Agree(keys ...string) {
+	for _, key := range keys {
+		if is := s.values[key]; is.differs != "" && s.err == nil {
+			s.err = fmt.Errorf("the files differ in %s (%s; %s): give one broker's at a time", key, is.differs, is.where)
+		}
+	}
+}
+
+// Unpadded makes it an error if spaces follow the value of one of some keys. Java keeps them.
+func (s *Settings) Unpadded(keys ...string) {
+	for _, key := range keys {
+		if is := s.values[key]; is.padded && s.err == nil {
+			s.err = fmt.Errorf("%s: %s=%.60q (want no space at its end; the broker may ignore it otherwise)", is.where, key, is.value+" ")
+		}
+	}
+}
+
+// Name is Word for a server that ignores a word in another case.
+func (s *Settings) Name(key string, words ...string) string {
+	word := s.Word(key, words...)
+	if word != s.Text(key) {
+		s.refuse(key, harness.OneOf(words)+"; the broker ignores it otherwise")
+	}
+	return word
+}
+
+// Err returns the first error about a value.
 func (s *Settings) Err() error { return s.err }
 
 // Misspelt returns a note for each key that differs from a known one only in its case. A server
