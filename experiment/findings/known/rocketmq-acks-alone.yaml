@@ -10,7 +10,7 @@ plan:
 shows: [lost-write]
 symptom: messages lost
 bad: {target: rocketmq@5.5.0, seen: 5/5}
-fixed: {target: rocketmq@5.3.3, seen: 0/2}
+fixed: {target: rocketmq@5.3.3, seen: 0/5}
 why: >-
   When a slave's connection closes, the master drops it from the SyncStateSet before the controller
   agrees, and acknowledges alone. The controller still has the old set, and elects that slave. The
