@@ -177,10 +177,9 @@ func places(op *jepsen.Op) (all []jepsen.Place) {
 func (a *app) asText(h *jepsen.History, res *models.Result, out *asResult, inferred bool) string {
 	var b strings.Builder
 	paragraph := func(indent int, format string, args ...any) {
-		const least, most = 60, 110 // columns
 		// What a file holds must not steer a terminal.
 		text := strings.Join(strings.FieldsFunc(fmt.Sprintf(format, args...), unicode.IsControl), " ")
-		for _, line := range report.Wrap(text, max(least, min(cmp.Or(a.term.Width, most), most))-indent) {
+		for _, line := range report.Wrap(text, report.Width-indent) {
 			fmt.Fprintf(&b, "%*s%s\n", indent, "", line)
 		}
 	}

@@ -134,17 +134,17 @@ func TestSeeds(t *testing.T) {
 	r := runCLI(t, append([]string{"run"}, args...)...)
 	require.Zero(t, r.code)
 	require.Contains(t, r.stdout, "3 seeds: 3 valid")
-	require.True(t, strings.HasSuffix(r.stdout, "--seed 5 --seeds 3 --jobs 2\n"), r.stdout)
+	require.Regexp(t, `--seed 5 --seeds 3 --jobs 2\n(?s:.*)\nVALID \(exit 0\): .*\n$`, r.stdout)
 }
 
-// TestRunText: the seed comes first, the verdict next, the command that runs it again last.
+// TestRunText: the seed comes first, and the verdict last.
 func TestRunText(t *testing.T) {
 	t.Chdir(t.TempDir())
 	r := runCLI(t, "run", "--time", "3s", "--seed", "11", "--progress")
 	require.Zero(t, r.code, r.stdout+r.stderr)
 	lines := strings.Split(strings.TrimSpace(r.stdout), "\n")
 	require.Equal(t, "seed 11", lines[0])
-	require.True(t, strings.HasPrefix(lines[1], "VALID (exit 0): "), lines[1])
-	require.Equal(t, "assay run --time 3s --seed 11", lines[len(lines)-1])
+	require.True(t, strings.HasPrefix(lines[len(lines)-1], "VALID (exit 0): "), r.stdout)
+	require.Contains(t, lines, "assay run --time 3s --seed 11")
 	require.NotContains(t, r.stdout, "\x1b")
 }

@@ -28,10 +28,10 @@ func AnomalyText(w io.Writer, d *Document, h histories.Reader, n int, term Termi
 	p.line("%s %d of %d, %s", p.style.bold(string(f.Class)), n, len(d.Findings), p.style.permitted(f.Permitted, f.Doubtful))
 	p.paragraph(0, f.Explanation)
 	if f.Why != "" {
-		p.paragraph(0, "contract: "+f.Why)
+		p.paragraph(0, "contract: "+WithoutRows(f.Why))
 	}
 	if f.Part >= 0 {
-		p.line("partition %d%s%s", f.Part, listed("values", f.Values), listed("offsets", f.Offsets))
+		p.item(0, fmt.Sprintf("partition %d%s%s", f.Part, listed("values", f.Values), listed("offsets", f.Offsets)))
 	}
 	p.line("")
 	about := subjectOf(f)

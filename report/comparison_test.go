@@ -100,31 +100,31 @@ func TestComparisonText(t *testing.T) {
 	c := &Comparison{Nemesis: "kill,power", LeftOut: []string{"promote"}, Reproduce: "assay compare --seed 1", Columns: []Column{lossy("a"), whole("b")}}
 	require.Equal(t, `a lost 3 of 1,234 acknowledged messages; b lost none of 1,200
 longest time without an ok send: a 4.00 s; b 1.00 s
-the same load and faults for each: kill, power; left out, because not every configuration can have them:
-promote
+the same load and faults for each: kill, power; left out, because not every
+configuration can have them: promote
 
-                                 a                   b
-                                 replication=async   replication=sync
-Verdict                          PERMITTED           VALID
+                        a                   b
+                        replication=async   replication=sync
+Verdict                 PERMITTED           VALID
 Messages
-  acknowledged                   1,234               1,200
-  lost                           3 *                 0
-  stored twice                   0                   0
-  acknowledged weakly            0                   0
+  acknowledged          1,234               1,200
+  lost                  3 *                 0
+  stored twice          0                   0
+  acknowledged weakly   0                   0
 Operations
-  ok                             90                  100
-  refused                        10                  0
-  in doubt                       0                   0
-  never sent, all clients busy   0                   0
+  ok                    90                  100
+  refused               10                  0
+  in doubt              0                   0
+  never sent            0                   0
 Longest time without an ok
-  send                           4.00 s *            1.00 s
-    partition 0                  5.00 s *            1.00 s
+  send                  4.00 s *            1.00 s
+    partition 0         5.00 s *            1.00 s
 Latency, p50 / p99
-  send                           1.00 ms / 1.00 s    2.00 ms / 3.00 ms
+  send                  1.00 ms / 1.00 s    2.00 ms / 3.00 ms
 * clearly worse than another configuration
 
 Why
-  a: permitted, lost-write x 3: nobody else had it (VMS-04)
+  a: permitted, lost-write x 3: nobody else had it
     assay show runs/r1 --anomaly 1
   b: valid, no anomaly
 
@@ -133,22 +133,22 @@ assay compare --seed 1
 `, comparisonText(t, c, Terminal{}))
 	c.Columns[1].Weak, c.Columns[1].WeakLost = 9, 8
 	weakly := comparisonText(t, c, Terminal{})
-	require.Contains(t, weakly, "; b lost none of 1,200, and 8 of 9 that were acknowledged weakly\n")
+	require.Contains(t, weakly, "; b lost none of 1,200, and 8 of 9 that\nwere acknowledged weakly\n")
 	require.Regexp(t, `    lost of these +0 +8\n`, weakly)
 	coloured := comparisonText(t, c, Terminal{Color: true, Width: 100})
 	require.Contains(t, coloured, "\x1b[1;31m3 *\x1b[0m", "what is lost is red")
 }
 
-// TestComparisonOfFour fits into 100 columns, and says of a run that failed only that.
+// TestComparisonOfFour fits into 80 columns, and says of a run that failed only that.
 func TestComparisonOfFour(t *testing.T) {
 	failed := judge.Summary{Set: map[string]string{"replication.timeout.ms": "10000"}}
 	failed.Fail(errors.New("no disk"))
 	c := &Comparison{Nemesis: "none", Columns: []Column{lossy("a"), whole("b"), whole("c"), NewColumn("d", failed, &Stats{})}}
 	text := comparisonText(t, c, Terminal{Width: 100})
 	for line := range strings.Lines(text) {
-		require.LessOrEqual(t, len(strings.TrimSpace(line)), 100, line)
+		require.LessOrEqual(t, len(strings.TrimRight(line, "\n")), 80, line)
 	}
-	require.Contains(t, text, "replication.timeout.ms=\n")
+	require.Regexp(t, ` replication.\n.* timeout.ms=\n.* 10000\n`, text)
 	require.Contains(t, text, "d: error, the harness failed: no disk")
 	require.NotContains(t, text, "d lost")
 	require.Regexp(t, `  lost +3 \* +0 +0 +-\n`, text)

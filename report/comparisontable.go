@@ -11,6 +11,9 @@ import (
 // maxPartitionRows bounds how many partitions have a row of their own.
 const maxPartitionRows = 6
 
+// minCellWidth is the least room of a column, in which a verdict still fits.
+const minCellWidth = 9
+
 // muchLonger is by how many ms a gap has to be longer than the shortest one to be marked as worse.
 const muchLonger = 1000
 
@@ -93,7 +96,7 @@ func (c *Comparison) rows() []comparisonRow {
 		c.row("  ok", func(col *Column) string { return group(col.Ops.OK) }),
 		c.row("  refused", func(col *Column) string { return group(col.Ops.Fail) }),
 		c.row("  in doubt", func(col *Column) string { return group(col.Ops.Info) }),
-		c.row("  never sent, all clients busy", func(col *Column) string { return group(col.Ops.Starved) }))
+		c.row("  never sent", func(col *Column) string { return group(col.Ops.Starved) }))
 	return append(rows, c.service()...)
 }
 
@@ -144,21 +147,26 @@ func (p *printer) columns(c *Comparison) {
 	rows := append([]comparisonRow{verdict}, c.rows()...)
 	labels := 0
 	for _, r := range rows {
-		labels = max(labels, len(r.label))
-	}
-	room := (p.textWidth()-labels)/max(len(c.Columns), 1) - len(columnGap)
-	rows = append(c.headings(room), rows...)
-	widths, marked := make([]int, len(c.Columns)), false
-	for _, r := range rows {
-		for i, one := range r.cells {
-			widths[i] = max(widths[i], len([]rune(one.String())))
-			marked = marked || one.worse
+		if len(r.cells) > 0 {
+			labels = max(labels, len(r.label))
 		}
 	}
+	body := rows
+	rows = append(c.headings(Width), body...)
+	room, gap := p.textWidth()-labels, columnGap
+	if lead(cellWidths(rows), gap) > room {
+		gap = narrowGap
+	}
+	if lead(cellWidths(rows), gap) > room {
+		room = max(room/len(c.Columns)-len(gap), minCellWidth)
+		rows = append(c.headings(room), folded(body, room)...)
+	}
+	widths, marked := cellWidths(rows), false
 	for _, r := range rows {
-		line := r.label + strings.Repeat(" ", labels-len(r.label))
+		line := fmt.Sprintf("%-*s", labels, r.label)
 		for i, one := range r.cells {
-			line += columnGap + p.style.cell(one) + strings.Repeat(" ", widths[i]-len([]rune(one.String())))
+			line += gap + p.style.cell(one) + strings.Repeat(" ", widths[i]-len([]rune(one.String())))
+			marked = marked || one.worse
 		}
 		p.line("%s", strings.TrimRight(line, " "))
 	}
@@ -167,18 +175,54 @@ func (p *printer) columns(c *Comparison) {
 	}
 }
 
-// headings are the names of the columns, and below them their own options. One that is too long for
-// the room is divided behind its key.
+// cellWidths returns how wide each column is. The first row has all cells.
+func cellWidths(rows []comparisonRow) []int {
+	widths := make([]int, len(rows[0].cells))
+	for _, r := range rows {
+		for i, one := range r.cells {
+			widths[i] = max(widths[i], len([]rune(one.String())))
+		}
+	}
+	return widths
+}
+
+// folded returns the rows with their latencies in two lines, where one has too little room.
+func folded(rows []comparisonRow, room int) (out []comparisonRow) {
+	for _, r := range rows {
+		if !slices.ContainsFunc(r.cells, func(c cell) bool { return len(c.text) > room && strings.Contains(c.text, " / ") }) {
+			out = append(out, r)
+			continue
+		}
+		first, second := slices.Clone(r.cells), make([]cell, len(r.cells))
+		for i := range first {
+			if p50, p99, ok := strings.Cut(first[i].text, " / "); ok {
+				first[i].text, second[i].text = p50+" /", p99
+			}
+		}
+		out = append(out, comparisonRow{r.label, first}, comparisonRow{cells: second})
+	}
+	return out
+}
+
+// divided returns a word in parts that fit the room, if possible behind its signs.
+func divided(word string, room int) (parts []string) {
+	for len([]rune(word)) > room {
+		part := string([]rune(word)[:room])
+		if at := strings.LastIndexAny(part, "=.-,"); at > 0 {
+			part = part[:at+1]
+		}
+		parts, word = append(parts, part), word[len(part):]
+	}
+	return append(parts, word)
+}
+
+// headings are the names of the columns, and below them their own options.
 func (c *Comparison) headings(room int) []comparisonRow {
 	var rows []comparisonRow
 	for i := range c.Columns {
-		lines := []string{c.Columns[i].Name}
+		lines := divided(c.Columns[i].Name, room)
 		for _, o := range c.own(&c.Columns[i]) {
-			if key, value, _ := strings.Cut(o, "="); len([]rune(o)) > room {
-				lines = append(lines, key+"=", "  "+value)
-				continue
-			}
-			lines = append(lines, o)
+			lines = append(lines, divided(strings.ToValidUTF8(o, "?"), room)...)
 		}
 		for n, text := range lines {
 			if n == len(rows) {

@@ -24,6 +24,7 @@ func ComparisonText(w io.Writer, c *Comparison, term Terminal) error {
 	for i := range c.Columns {
 		p.basis(c, &c.Columns[i])
 	}
+	p.gap()
 	p.again(&judge.Summary{Reproduce: c.Reproduce, Inexact: c.Inexact})
 	return p.flush(w)
 }
@@ -105,9 +106,9 @@ func (p *printer) basis(c *Comparison, col *Column) {
 		text = "no anomaly"
 	case col.Verdict == "permitted" && col.Why != "":
 		first := ordered(col.Anomalies)[0]
-		text = fmt.Sprintf("%s x %s: %s", first.Class, group(first.Count), col.Why)
+		text = fmt.Sprintf("%s x %s: %s", first.Class, group(first.Count), WithoutRows(col.Why))
 	}
-	p.paragraph(2, fmt.Sprintf("%s: %s, %s", col.Name, col.Verdict, text))
+	p.item(2, fmt.Sprintf("%s: %s, %s", col.Name, col.Verdict, text))
 	if run := col.toSee(); run != "" {
 		p.line("    %s show %s --anomaly 1", cmp.Or(c.Program, "assay"), run)
 	}

@@ -91,8 +91,8 @@ func headline(s *judge.Summary) string {
 	switch s.Verdict {
 	case "valid":
 		text := "no anomaly in " + count(s.Ops.OK, "acknowledged operation") + faultClause(s)
-		if part := droppedPart(&s.Ops); part >= muchDropped {
-			text += ", but " + percentage(part) + " of the load was never sent"
+		if overloaded(s, nil) {
+			text += ", but " + percentage(droppedPart(&s.Ops)) + " of the load was never sent"
 		}
 		return text
 	case "permitted":

@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
@@ -23,6 +24,16 @@ func ladderRows(s *judge.Summary) [][]string {
 			row[6], row[7] = latency(time.Duration(r.P50US)*time.Microsecond), latency(time.Duration(r.P99US)*time.Microsecond)
 		}
 		rows = append(rows, row)
+	}
+	return rows
+}
+
+// shortLadder is ladderRows for the columns of a terminal.
+func shortLadder(s *judge.Summary) [][]string {
+	rows := ladderRows(s)
+	short := strings.NewReplacer("acks=all, by its leader alone", "all, alone", "not acked, gone", "unacked, gone")
+	for _, row := range rows {
+		row[0], row[5] = short.Replace(row[0]), short.Replace(row[5])
 	}
 	return rows
 }

@@ -300,7 +300,7 @@ func (l *MessageLife) Text(w io.Writer, term Terminal) error {
 	} else if l.stored != nil {
 		title = fmt.Sprintf("message %d of the queue", l.Value)
 	}
-	p.line("%s", p.style.bold(title))
+	p.line("%s", p.style.bold(strings.Join(Wrap(title, p.textWidth()), "\n")))
 	about := subject{l.Value, l.Offset}
 	for i := range l.Lines {
 		line := &l.Lines[i]

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
 )
@@ -84,28 +85,34 @@ func (s *Matrix) Exit() int {
 	return judge.ExitValid
 }
 
-// Text writes the row for a terminal: what it says, how long it took, what is expected, what came.
+// Text writes the row for a terminal: what it claims, what is expected, what came. Its id is only
+// in the flag that runs a bad row again.
 func (r *MatrixRow) Text(w io.Writer, term Terminal) error {
-	const indent = 9
+	const indent = 6
 	p := newPrinter(term)
 	verdict := map[RowStatus]string{RowPass: "valid", RowFail: "invalid", RowError: "error"}[r.Status]
-	p.line("%-*s%s  %s", indent, r.ID, p.style.verdict(cmp.Or(verdict, "unknown"), string(r.Status)), r.What)
+	status := fmt.Sprintf("%-*s", indent-1, r.Status)
+	claim := Wrap(clean(cmp.Or(r.What, r.ID)), p.textWidth()-len(status)-1)
+	p.line("%s %s", p.style.verdict(cmp.Or(verdict, "unknown"), status), strings.Join(claim, "\n"+strings.Repeat(" ", indent)))
 	if r.Status != RowUnsupported && r.Status != RowTodo {
-		p.paragraph(indent, "expected: "+r.Expected)
-		p.paragraph(indent, fmt.Sprintf("got: %s (%s, %.1f s)", r.Got, count(int64(r.Seeds), "seed"), float64(r.WallMS)/1000))
+		p.item(indent, "expected: "+r.Expected)
+		p.item(indent, fmt.Sprintf("got: %s (%s, %.1f s)", r.Got, count(int64(r.Seeds), "seed"), float64(r.WallMS)/1000))
 	}
-	if r.Reason != "" {
-		p.paragraph(indent, r.Reason)
-	}
+	p.item(indent, WithoutRows(r.Reason))
 	for _, run := range r.Runs {
 		p.line("%*srun: %s", indent, "", clean(run))
+	}
+	if verdict != "valid" && r.Status != RowUnsupported && r.Status != RowTodo {
+		p.line("%*sthis row alone: --rows %s", indent, "", r.ID)
 	}
 	return p.flush(w)
 }
 
 // Text writes how many rows came to what.
 func (s *Matrix) Text(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "\n%s: %d pass, %d fail, %d unknown, %d error; %d unsupported in %s, %d todo\n",
-		count(int64(len(s.Rows)), "row"), s.Pass, s.Fail, s.Unknown, s.Error, s.Unsupported, s.Env, s.Todo)
-	return err
+	p := newPrinter(Terminal{})
+	p.line("")
+	p.paragraph(0, fmt.Sprintf("%s: %d pass, %d fail, %d unknown, %d error; %d unsupported in %s, %d todo",
+		count(int64(len(s.Rows)), "row"), s.Pass, s.Fail, s.Unknown, s.Error, s.Unsupported, s.Env, s.Todo))
+	return p.flush(w)
 }

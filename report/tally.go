@@ -47,9 +47,33 @@ func neverSent(o *histories.OpCounts) string {
 	return fmt.Sprintf("%s (%s)", group(o.Starved), percentage(droppedPart(o)))
 }
 
+// overloaded reports whether much of the load was never sent for want of clients. Under faults,
+// clients wait because the system does not answer. Then it counts only if they were behind even in
+// their best second. st may be nil.
+func overloaded(s *judge.Summary, st *Stats) bool {
+	if droppedPart(&s.Ops) < muchDropped {
+		return false
+	}
+	if len(s.Faults) == 0 && (s.Nemesis == "" || s.Nemesis == "none") {
+		return true
+	}
+	if st == nil || st.LoadTo <= st.LoadFrom {
+		return false
+	}
+	var best int64
+	for i := range st.Seconds {
+		best = max(best, st.Seconds[i].Ops.Total())
+	}
+	const behind = 0.7 // of the operations that are due in a second
+	return float64(best) < behind*float64(s.Ops.Starved+s.Ops.Total())/(st.LoadTo-st.LoadFrom).Seconds()
+}
+
 // notes are what the reader should know beside the verdict.
-func notes(d *Document) []string {
-	if droppedPart(&d.Summary.Ops) < muchDropped {
+func notes(d *Document) []string { return notesWith(d, nil) }
+
+// notesWith is notes for a run whose figures are known.
+func notesWith(d *Document, st *Stats) []string {
+	if !overloaded(&d.Summary, st) {
 		return d.Warnings
 	}
 	return append([]string{dropped(&d.Summary.Ops) + "; give it more clients or a lower rate"}, d.Warnings...)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -13,179 +14,211 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Bounds of the width of wrapped lines, in columns. Longer lines are hard to read, and in shorter
-// ones a table has no room.
+// How much a terminal shows. The rest is in the report and in --json.
 const (
-	minTextWidth = 60
-	maxTextWidth = 110
+	maxFaultLines = 6
+	maxCauses     = 3
+	maxExplained  = 2 // classes of anomalies
 )
 
-// minLastColumn is what the last column of a table needs at least beside the others.
-const minLastColumn = 24
-
-// Terminal describes where a text is written to. The zero value is a file or a pipe.
-type Terminal struct {
-	Color bool // whether it shows colours
-	Width int  // in columns; 0: not a terminal
-}
-
-// What is between the columns of a table, and where room is short.
-const (
-	columnGap = "   "
-	narrowGap = "  "
-)
-
-// underIndent is where a last column begins that has lines of its own.
-const underIndent = 6
-
-// maxFaultLines bounds the list of faults on a terminal; the rest is in the HTML report.
-const maxFaultLines = 24
-
-// Text writes the summary of one run, for a terminal. Its last line is the command that runs the
-// experiment again. st may be the zero Stats when there is no history to measure.
+// Text writes the summary of one run, for a terminal. People read it from its end: the last line is
+// the verdict, and above it stand how to see more, the anomalies, their causes, and a few figures.
+// st may be the zero Stats when there is no history to measure.
 func Text(w io.Writer, d *Document, st *Stats, term Terminal) error {
 	p := newPrinter(term)
 	s := &d.Summary
-	p.paragraph(0, notPromised(s))
-	p.verdict(s)
-	for _, warning := range notes(d) {
+	p.operations(d, st)
+	p.indented(shortLadder(s), 1)
+	p.faults(s)
+	p.gap()
+	p.paragraph(0, d.Drawn)
+	p.times(s)
+	for _, warning := range notesWith(d, st) {
 		p.lead("note:", p.style.bold("note:"), " "+warning)
 	}
 	p.unknown(s)
+	p.causes(s)
 	p.anomalies(d)
-	p.indented(functionRows("Operations", st), 1)
-	p.gaps(st)
-	p.staleness(d.Checkers)
-	p.indented(ladderRows(s), 1)
-	if droppedPart(&s.Ops) < muchDropped { // more than that is in the notes above
-		p.paragraph(2, dropped(&s.Ops))
-	}
-	if d.Drawn != "" {
-		p.line("")
-		p.paragraph(0, d.Drawn)
-	}
-	p.faults(s.Faults)
-	p.times(s)
+	p.gap()
 	p.kept(d)
-	if s.Reproduce != "" {
-		p.again(s)
-	}
+	p.again(s)
+	p.gap()
+	p.paragraph(0, notPromised(s))
+	p.verdict(s, st)
 	return p.flush(w)
 }
 
-// again prints the command that runs the same experiment again.
+// again prints the command that runs the same experiment again, if there is one.
 func (p *printer) again(s *judge.Summary) {
+	if s.Reproduce == "" {
+		return
+	}
 	how := "run it again, and it does the same:"
 	if s.Inexact != "" {
 		how = fmt.Sprintf("run it again; its course may differ in detail (%s):", s.Inexact)
 	}
-	p.line("")
-	p.line("%s", p.style.dim(how))
+	for _, l := range Wrap(how, p.textWidth()) {
+		p.line("%s", p.style.dim(l))
+	}
 	p.line("%s", s.Reproduce)
 }
 
-// printer collects lines.
-type printer struct {
-	b     strings.Builder
-	style style
-	width int // 0: no terminal
-}
-
-func newPrinter(term Terminal) *printer { return &printer{style: style(term.Color), width: term.Width} }
-
-// textWidth is the width of wrapped text.
-func (p *printer) textWidth() int {
-	if p.width == 0 {
-		return maxTextWidth
+// verdict writes the last line. It says as much as fits into one.
+func (p *printer) verdict(s *judge.Summary, st *Stats) {
+	word, exit := strings.ToUpper(s.Verdict), fmt.Sprintf(" (exit %d): ", s.Exit)
+	text := ""
+	for _, text = range verdictTexts(s, st) {
+		if len([]rune(word+exit+text)) <= Width {
+			break
+		}
 	}
-	return min(max(p.width, minTextWidth), maxTextWidth)
+	p.line("%s%s%s", p.style.verdict(s.Verdict, word), exit, clean(text))
 }
 
-// flush writes all lines to w.
-func (p *printer) flush(w io.Writer) error {
-	_, err := io.WriteString(w, p.b.String())
-	return err
-}
-
-func (p *printer) line(format string, args ...any) {
-	fmt.Fprintf(&p.b, format, args...)
-	p.b.WriteByte('\n')
-}
-
-// paragraph writes wrapped text, indented. It writes nothing for an empty text.
-func (p *printer) paragraph(indent int, text string) {
-	for _, l := range Wrap(clean(text), p.textWidth()-indent) {
-		p.line("%s%s", strings.Repeat(" ", indent), l)
+// verdictTexts returns what the last line may say, from the longest to the shortest.
+func verdictTexts(s *judge.Summary, st *Stats) []string {
+	if s.Interrupted && s.Verdict == "unknown" {
+		return []string{headline(s)}
 	}
-}
-
-func (p *printer) section(title string) {
-	p.line("")
-	p.line("%s", p.style.bold(title))
-}
-
-func (p *printer) verdict(s *judge.Summary) {
-	text := fmt.Sprintf(" (exit %d): %s", s.Exit, headline(s))
-	if s.Interrupted && s.Verdict != "unknown" {
-		text += "; the run was interrupted"
+	var texts []string
+	switch acked := "no anomaly in " + count(s.Ops.OK, "acknowledged operation"); s.Verdict {
+	case "valid":
+		texts = []string{acked + faultClause(s), "no anomaly in " + count(s.Ops.OK, "operation") + faultClause(s), "no anomaly" + faultClause(s)}
+		if overloaded(s, st) {
+			but := ", but " + percentage(droppedPart(&s.Ops)) + " of the load was never sent"
+			texts = []string{acked + but, "no anomaly" + but}
+		}
+	case "permitted", "invalid":
+		texts = classTexts(s)
+	case "unknown":
+		texts = []string{headline(s), "nothing can be concluded, for the reason above"}
+	default:
+		texts = []string{headline(s), "the harness failed, for the reason above"}
 	}
-	word := strings.ToUpper(s.Verdict)
-	p.lead(word, p.style.verdict(s.Verdict, word), text)
+	return texts
 }
 
-// lead writes a paragraph whose first word is painted.
-func (p *printer) lead(word, painted, rest string) {
-	text := strings.Join(Wrap(clean(word+rest), p.textWidth()), "\n")
-	p.line("%s%s", painted, strings.TrimPrefix(text, word))
+// classTexts returns lists of the classes that decide the verdict, with fewer and fewer of them.
+func classTexts(s *judge.Summary) []string {
+	permitted, tail := s.Verdict == "permitted", "; this configuration excludes that"
+	switch {
+	case permitted:
+		tail = "; this configuration allows that"
+	case s.Mode == "": // it has no manifest
+		tail = "; no contract permits that"
+	}
+	all := strings.Split(classList(s, permitted), ", ")
+	texts := []string{strings.Join(all, ", ") + tail}
+	for n := len(all) - 1; n > 0; n-- {
+		texts = append(texts, strings.Join(all[:n], ", ")+" and more"+tail)
+	}
+	return append(texts, all[0])
 }
 
-// unknown lists what could not be decided; the first reason is in the headline when the verdict is
-// Unknown.
+// unknown lists what failed, and what could not be decided.
 func (p *printer) unknown(s *judge.Summary) {
-	rest := s.Unknown
-	if !s.Interrupted {
-		rest = rest[min(1, len(rest)):]
+	if s.Error != "" {
+		p.section("The harness failed")
+		p.paragraph(2, s.Error)
 	}
-	rest = append(slices.Clone(rest), s.Incomplete...)
-	if len(rest) == 0 {
+	reasons := slices.Concat(s.Unknown, s.Incomplete)
+	if s.Interrupted && s.Verdict != "unknown" {
+		reasons = append(reasons, "the run was interrupted")
+	}
+	if len(reasons) > 0 {
+		p.section("Not decided")
+	}
+	for _, reason := range reasons {
+		p.item(2, WithoutRows(reason))
+	}
+}
+
+// causes says why it happened, as far as the records of the run prove it.
+func (p *printer) causes(s *judge.Summary) {
+	all := slices.DeleteFunc(slices.Clone(s.Causes), func(c judge.Cause) bool { return c.Text == "" })
+	if len(all) == 0 {
 		return
 	}
-	p.section("Not decided")
-	for _, reason := range rest {
-		p.paragraph(2, reason)
+	p.section("Cause")
+	for i := range all[:min(len(all), maxCauses)] {
+		if i > 0 {
+			p.gap()
+		}
+		p.paragraph(2, all[i].Text)
+	}
+	if len(all) > maxCauses {
+		p.line("  and %d more, in the report", len(all)-maxCauses)
 	}
 }
 
+// anomalies has a line for each class, and explains the first ones that follow from no other.
 func (p *printer) anomalies(d *Document) {
 	if len(d.Summary.Anomalies) == 0 {
 		return
 	}
 	p.section("What went wrong")
-	above := make(map[checker.Class]bool) // what is excluded stands before its permitted cause
+	above, explained := make(map[checker.Class]bool), 0 // what is excluded stands before its permitted cause
 	for _, a := range ordered(d.Summary.Anomalies) {
-		p.line("  %s x %s, %s", p.style.bold(string(a.Class)), group(a.Count), p.style.permitted(a.Permitted, a.Doubtful))
-		n, f := d.first(&a)
+		follows := above[a.Follows]
 		above[a.Class] = true
-		if above[a.Follows] && f != nil && !d.Removed {
-			p.paragraph(6, fmt.Sprintf("about the same messages as the %s above; in full with --anomaly %d", a.Follows, n))
+		line := fmt.Sprintf("  %s x %s, %s", p.style.bold(string(a.Class)), group(a.Count), p.style.permitted(a.Permitted, a.Doubtful))
+		if follows {
+			p.line("%s; follows from above", line)
 			continue
 		}
+		p.line("%s", line)
+		if explained++; explained > maxExplained {
+			continue
+		}
+		_, f := d.first(&a)
 		if f == nil {
-			p.paragraph(6, a.Explanation)
+			p.paragraph(4, WithoutRows(a.Explanation))
 			continue
 		}
-		p.paragraph(6, f.Explanation)
+		if !caused(&d.Summary, a.Class) {
+			p.paragraph(4, f.Explanation)
+		}
 		if f.Why != "" {
-			p.paragraph(6, "contract: "+f.Why)
-		}
-		hint := ""
-		if !d.Removed {
-			hint = fmt.Sprintf("; in full with --anomaly %d", n)
-		}
-		if len(f.Witnesses) > 0 {
-			p.paragraph(6, "witnesses: op "+joinFirst(f.Witnesses, 8)+hint)
+			p.paragraph(4, "contract: "+WithoutRows(f.Why))
 		}
 	}
+}
+
+// caused reports whether the first cause says all that an explanation of the class would.
+func caused(s *judge.Summary, class checker.Class) bool {
+	return len(s.Causes) > 0 && s.Causes[0].Class == class && class == checker.LostWrite && s.Causes[0].Text != "" && s.Causes[0].Name != "not-known"
+}
+
+// operations has the figures of the load. What assay asks beside it has a row only if something is
+// wrong there.
+func (p *printer) operations(d *Document, st *Stats) {
+	shown := Stats{Functions: slices.DeleteFunc(slices.Clone(st.Functions), func(f FunctionStats) bool { return !worthARow(d, &f) })}
+	rows := functionRows("Operations", &shown)
+	for i := range rows {
+		rows[i] = slices.Delete(rows[i], 6, 7) // p90
+	}
+	p.indented(rows, 1)
+	p.gaps(st)
+	p.staleness(d.Checkers)
+}
+
+// worthARow reports whether a function is the load, or never succeeded, or has an anomaly. Some
+// failures are no news: faults cause them.
+func worthARow(d *Document, f *FunctionStats) bool {
+	var class checker.Class
+	switch f.F {
+	case histories.List:
+		class = checker.WrongListOffset
+	case histories.Scan:
+		class = checker.ReplicaDivergence
+	case histories.Final:
+		class = checker.Unseen
+	default:
+		if !occasional(f.F) {
+			return true
+		}
+	}
+	return f.Ops.OK == 0 || slices.ContainsFunc(d.Summary.Anomalies, func(a judge.AnomalySummary) bool { return a.Class == class })
 }
 
 // joinFirst lists the first items, and says how many more there are.
@@ -215,124 +248,10 @@ func functionRows(title string, st *Stats) [][]string {
 	return rows
 }
 
-// indented writes an empty line, and a table whose rows are indented below its head. It writes
-// nothing if there is no row below the head.
-func (p *printer) indented(rows [][]string, rightFrom int) {
-	if len(rows) < 2 {
-		return
-	}
-	for _, row := range rows[1:] {
-		row[0] = "  " + row[0]
-	}
-	p.line("")
-	p.table(rows, rightFrom)
-}
-
-// table writes rows aligned, the first one bold; columns from rightFrom on are right-aligned. A
-// left-aligned last column is wrapped; where the others leave it no room, it has lines of its own.
-func (p *printer) table(rows [][]string, rightFrom int) {
-	widths := columnWidths(rows)
-	last := len(widths) - 1
-	if last >= rightFrom {
-		p.grid(rows, rightFrom)
-		return
-	}
-	gap := columnGap
-	if p.textWidth()-lead(widths[:last], gap) < minLastColumn {
-		gap = narrowGap
-	}
-	start := lead(widths[:last], gap)
-	under := p.textWidth()-start < minLastColumn
-	if under {
-		start = underIndent
-	}
-	for r, row := range rows {
-		text, more := aligned(row[:last], widths, rightFrom, gap), Wrap(row[last], p.textWidth()-start)
-		if len(more) > 0 && (!under || r == 0) { // the head of the column stays where there is none
-			text += strings.Repeat(" ", lead(widths[:last], gap)-len([]rune(text))) + more[0]
-			more = more[1:]
-		}
-		p.row(r == 0, text)
-		for _, l := range more {
-			p.line("%s%s", strings.Repeat(" ", start), l)
-		}
-	}
-}
-
-// grid writes rows aligned, as table does, and wraps nothing.
-func (p *printer) grid(rows [][]string, rightFrom int) {
-	widths := columnWidths(rows)
-	for r, row := range rows {
-		p.row(r == 0, aligned(row, widths, rightFrom, columnGap))
-	}
-}
-
-func columnWidths(rows [][]string) []int {
-	widths := make([]int, len(rows[0]))
-	for _, row := range rows {
-		for i, cell := range row {
-			widths[i] = max(widths[i], len([]rune(cell)))
-		}
-	}
-	return widths
-}
-
-func (p *printer) row(head bool, text string) {
-	text = strings.TrimRight(text, " ")
-	if head {
-		text = p.style.bold(text)
-	}
-	p.line("%s", text)
-}
-
-// lead is how wide columns are, with the gaps after them.
-func lead(widths []int, gap string) int {
-	n := 0
-	for _, w := range widths {
-		n += w + len(gap)
-	}
-	return n
-}
-
-// aligned joins the cells of a row.
-func aligned(row []string, widths []int, rightFrom int, gap string) string {
-	var b strings.Builder
-	for i, cell := range row {
-		pad := strings.Repeat(" ", widths[i]-len([]rune(cell)))
-		if i >= rightFrom {
-			cell = pad + cell
-		} else {
-			cell += pad
-		}
-		b.WriteString(cell + gap)
-	}
-	return b.String()
-}
-
-// opLine writes an op, and wraps it where there is a terminal; elsewhere an op is one line, for
-// grep. paint may be nil.
-func (p *printer) opLine(op *histories.Op, text string, paint func(string) string) {
-	if paint == nil {
-		paint = func(s string) string { return s }
-	}
-	lead := fmt.Sprintf("%s  op %-7d ", stamp(op), op.Index)
-	lines := []string{text}
-	if p.width > 0 {
-		lines = Wrap(text, max(p.width-len(lead), minLastColumn))
-	}
-	for i, l := range lines {
-		if i > 0 {
-			lead = strings.Repeat(" ", len(lead))
-		}
-		p.line("%s", paint(lead+l))
-	}
-}
-
 func (p *printer) gaps(st *Stats) {
-	p.paragraph(2, st.Topics)
 	for i := range st.Functions {
 		if f := &st.Functions[i]; f.Gap.Length() > 0 {
-			p.line("  longest %s", gapText(f))
+			p.item(2, "longest "+gapText(f))
 			if f.F == histories.Send {
 				p.partitions(st.Parts, f.Gap.Length())
 			}
@@ -361,7 +280,7 @@ func (p *printer) partitions(all []PartGap, together time.Duration) {
 		parts = append(parts[:most], fmt.Sprintf("and %d more", n))
 	}
 	if stopped {
-		p.paragraph(2, "longest time without an ok send by partition: "+strings.Join(parts, ", "))
+		p.item(2, "longest time without an ok send by partition: "+strings.Join(parts, ", "))
 	}
 }
 
@@ -370,23 +289,53 @@ func (p *printer) partitions(all []PartGap, together time.Duration) {
 func (p *printer) staleness(checkers []CheckerNote) {
 	for i := range checkers {
 		if behind, missed := checkers[i].Figures["stalest_poll_ms"], checkers[i].Figures["stalest_poll_messages"]; behind > 0 {
-			p.line("  the stalest poll missed %s acknowledged up to %s before it", count(int64(missed), "message"), latency(time.Duration(behind*1e6)))
+			p.item(2, fmt.Sprintf("the stalest poll missed %s acknowledged up to %s before it", count(int64(missed), "message"), latency(time.Duration(behind*1e6))))
 		}
 		if wait := checkers[i].Figures["longest_key_wait_ms"]; wait > 0 {
-			p.line("  longest time until a message with a key was acknowledged, with all its tries: %s", latency(time.Duration(wait*1e6)))
+			p.item(2, "longest time until a message with a key was acknowledged, with all its tries: "+latency(time.Duration(wait*1e6)))
 		}
 	}
 }
 
-func (p *printer) faults(faults []judge.FaultRecord) {
-	rows := [][]string{{"Faults", "target", "nodes", "at", "lasted", "ok/tried", "effect"}}
-	for i := range faults[:min(len(faults), maxFaultLines)] {
-		rows = append(rows, faultRow(&faults[i]))
+// faults lists all faults if they are few. Many are counted, and only those are listed that a cause
+// names or that went wrong.
+func (p *printer) faults(s *judge.Summary) {
+	rows, many := [][]string{{"Faults", ""}}, len(s.Faults) > maxFaultLines
+	var names []string
+	counts := make(map[string]int)
+	for i := range s.Faults {
+		f := &s.Faults[i]
+		if counts[f.Name]++; counts[f.Name] == 1 {
+			names = append(names, f.Name)
+		}
+		named := slices.ContainsFunc(s.Causes, func(c judge.Cause) bool { return slices.Contains(c.Faults, i) })
+		if (!many || named || f.Err != "" || f.Effect == "") && len(rows) <= maxFaultLines {
+			rows = append(rows, []string{seconds(ms(f.AtMS)), faultText(f)})
+		}
 	}
-	p.indented(rows, len(rows[0]))
-	if len(faults) > maxFaultLines {
-		p.line("  and %d more, in the report", len(faults)-maxFaultLines)
+	if many {
+		for i, name := range names {
+			names[i] = fmt.Sprint(counts[name], " ", name)
+		}
+		rows = append(rows, []string{"in all", clean(strings.Join(names, ", ")) + "; --json lists them"})
 	}
+	p.indented(rows, 2)
+}
+
+// faultText is like "wipe:leader n1 for 1.50 s: 420 bytes deleted".
+func faultText(f *judge.FaultRecord) string {
+	text := f.Name
+	if f.Target != "" && f.Target != "one" {
+		text += ":" + f.Target
+	}
+	text = strings.TrimSpace(text + " " + nodeList(f.Nodes))
+	switch {
+	case f.HealedMS < 0:
+		text += " " + lasted(f)
+	case f.HealedMS > f.AtMS:
+		text += " for " + lasted(f)
+	}
+	return clean(text + ": " + effectText(f))
 }
 
 // faultRow has a fault's name, target, nodes, time, length, ok of tried ops, and effect.
@@ -430,7 +379,6 @@ func (p *printer) times(s *judge.Summary) {
 	if s.VirtualMS == 0 && s.WallMS == 0 {
 		return
 	}
-	p.line("")
 	text := fmt.Sprintf("took %s", seconds(ms(s.WallMS)))
 	if s.Env == "sim" && s.VirtualMS > 0 {
 		text = fmt.Sprintf("%s of virtual time in %s", seconds(ms(s.VirtualMS)), seconds(ms(s.WallMS)))
@@ -438,7 +386,7 @@ func (p *printer) times(s *judge.Summary) {
 	if name := system(s); name != "" {
 		text = fmt.Sprintf("%s, mode %s, in %s: %s", clean(name), clean(s.Mode), clean(s.Env), text)
 	}
-	p.line("%s, judged in %s", text, seconds(ms(s.CheckMS)))
+	p.paragraph(0, text+", judged in "+seconds(ms(s.CheckMS)))
 }
 
 // kept says where the run is and what to do with it.
@@ -449,25 +397,26 @@ func (p *printer) kept(d *Document) {
 	case d.Removed:
 		p.line("nothing to look at, so the run was not kept (--keep always keeps it)")
 	default:
-		what := "report.html, history.jsonl"
-		if d.NoReport {
-			what = "history.jsonl"
+		p.line("kept in %s", run)
+		if !d.NoReport {
+			p.line("report: %s", filepath.Join(run, histories.ReportFile))
 		}
-		p.line("kept in %s (%s)", run, what)
 		if len(d.Findings) > 0 {
-			p.line("look closer: %s show %s %s", d.program(), run, showFlags(d))
+			anomaly, more := showFlags(d)
+			p.line("look closer: %s show %s --anomaly %d", d.program(), run, anomaly)
+			p.line("%s", p.style.dim("  or with "+more))
 		}
 	}
 }
 
-// showFlags proposes the anomaly that is listed first, and the first message that one names.
-func showFlags(d *Document) string {
-	first := 0
+// showFlags proposes the anomaly that is listed first, and other flags of show: the first message
+// that an anomaly names.
+func showFlags(d *Document) (anomaly int, more string) {
 	for _, a := range ordered(d.Summary.Anomalies) {
 		n, f := d.first(&a)
-		if first = cmp.Or(first, n); f != nil && len(f.Values) > 0 {
-			return fmt.Sprintf("--anomaly %d   or --message %d", first, f.Values[0])
+		if anomaly = cmp.Or(anomaly, n); f != nil && len(f.Values) > 0 {
+			return anomaly, fmt.Sprintf("--message %d, or --topology", f.Values[0])
 		}
 	}
-	return fmt.Sprintf("--anomaly %d", max(first, 1))
+	return max(anomaly, 1), "--topology"
 }

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,6 +38,9 @@ func summaryOf(t *testing.T, d *Document, h histories.History, term Terminal) st
 	require.NoError(t, Text(&b, d, new(Measure(h)), term))
 	return b.String()
 }
+
+// unwrapped returns a text as one line.
+func unwrapped(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // lifeOf returns the life of a value, and its text.
 func lifeOf(t *testing.T, h histories.History, value int64, term Terminal) (*MessageLife, string) {
@@ -78,49 +80,83 @@ func TestTextGolden(t *testing.T) {
 		d  *Document
 		st *Stats
 	}{
-		"permitted": {permitted(), &st}, "valid": {valid(), &st}, "unknown": {unknown(), &st}, "invalid": {invalid(), &st}, "error": {failed, &Stats{}},
+		"permitted": {permitted(), &st}, "valid": {valid(), &st}, "unknown": {unknown(), &st}, "invalid": {invalid(), &st},
+		"cause": {withCause(), &st}, "error": {failed, &Stats{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var b strings.Builder
 			require.NoError(t, Text(&b, c.d, c.st, Terminal{}))
 			golden(t, name, b.String())
 			lines := strings.Split(strings.TrimRight(b.String(), "\n"), "\n")
-			require.Equal(t, c.d.Summary.Reproduce, lines[len(lines)-1], "the last line runs the experiment again")
-			require.True(t, strings.HasPrefix(lines[0], strings.ToUpper(c.d.Summary.Verdict)), "the verdict comes first")
+			require.Contains(t, lines, c.d.Summary.Reproduce, "the command is a line of its own")
+			require.True(t, strings.HasPrefix(lines[len(lines)-1], strings.ToUpper(c.d.Summary.Verdict)+" (exit "), "the verdict comes last")
 		})
 	}
 }
 
-// TestTextFitsTheTerminal: no line of a summary is longer than the terminal is wide, but the
-// command, which is copied as it is.
+// withCause is a run of many faults, of which the cause names one.
+func withCause() *Document {
+	d := permitted()
+	s := &d.Summary
+	for i := range int64(maxFaultLines) {
+		s.Faults = append(s.Faults, judge.FaultRecord{Name: "slow", Target: "follower", Nodes: []string{"n2"}, AtMS: 3000 + i, HealedMS: 3500, Effect: "9 packets delayed"})
+	}
+	s.Causes = []judge.Cause{{
+		Name: "never-copied", Class: checker.LostWrite, Faults: []int{0},
+		Text: "1 message is gone: n1 acknowledged it alone (replication=async) at 0.1 s, its disk was wiped at 1.0 s, and n2 never had it.",
+	}}
+	return d
+}
+
+// TestTextFitsTheTerminal: no line is longer than 80 columns, however long the texts are, and
+// nothing is cut.
 func TestTextFitsTheTerminal(t *testing.T) {
 	d := permitted()
-	d.Summary.Faults[0].Effect = "n1 killed, its disk with 813,502 bytes in 2 files deleted; then group 0 promoted: epoch 11, leader n2, forced"
-	d.Summary.Faults = append(d.Summary.Faults, judge.FaultRecord{
-		Name: "promote", Target: "one", AtMS: 57032, HealedMS: 59107, Effect: "epoch 13, leader n2, safe", Tried: 1415, OK: 1410,
-	})
-	d.Warnings = []string{strings.Repeat("word ", 60)}
-	fits := func(d *Document, width int) string {
-		var anomaly strings.Builder
-		require.NoError(t, AnomalyText(&anomaly, d, small(), 1, Terminal{Width: width}))
-		_, life := lifeOf(t, small(), 4, Terminal{Width: width})
-		summary := summaryOf(t, d, small(), Terminal{Width: width})
-		for line := range strings.Lines(summary + anomaly.String() + life) {
-			require.LessOrEqual(t, len(strings.TrimRight(line, "\n")), width, line)
+	long := strings.Repeat("word ", 60)
+	d.Summary.Faults[0].Effect, d.Summary.Faults[0].Target = long+"forced", "minority/alone/with-clients"
+	d.Summary.Inexact, d.Drawn, d.Warnings = long, long, []string{long}
+	d.Summary.Ladder = []judge.Rung{{Acks: "alone", Sent: 1e9, Acknowledged: 1e9, Lost: 1e9, Refused: 1e9}}
+	for _, class := range []checker.Class{checker.InconsistentOffsets, checker.NonmonotonicSend, checker.ReplicaDivergence} {
+		d.Summary.Anomalies = append(d.Summary.Anomalies, judge.AnomalySummary{Class: class, Count: 1e6, Explanation: long, Follows: checker.InconsistentOffsets})
+	}
+	d.Summary.Unknown, d.Summary.Ops.OK = []string{long}, 1e12
+	for _, verdict := range []string{"valid", "permitted", "invalid", "unknown", "error"} {
+		if d.Summary.Verdict = verdict; verdict == "error" {
+			d.Summary.Error = long
 		}
-		return summary
+		for _, term := range []Terminal{{}, {Width: 80}, {Width: 200}} {
+			var anomaly strings.Builder
+			require.NoError(t, AnomalyText(&anomaly, d, small(), 1, term))
+			_, life := lifeOf(t, small(), 4, term)
+			summary := summaryOf(t, d, small(), term)
+			for line := range strings.Lines(summary + anomaly.String() + life) {
+				require.LessOrEqual(t, len(strings.TrimRight(line, "\n")), 80, line)
+			}
+			require.Contains(t, summary, "forced")
+			require.Regexp(t, `\n`+strings.ToUpper(verdict)+` \(exit \d\): .+\n$`, summary)
+		}
 	}
-	require.Contains(t, fits(d, 80), "1,410/1,415  epoch 13,", "beside the figures, closer than usual")
-	wide := *d
-	wide.Summary.Faults = slices.Clone(d.Summary.Faults)
-	wide.Summary.Faults[0].Target, wide.Summary.Faults[0].Nodes = "minority/alone", []string{"n1", "n2", "n3"}
-	require.Contains(t, fits(&wide, 80), "\n      epoch 13, leader n2, safe\n", "below them")
-	for _, width := range []int{80, 100, 120} {
-		require.Contains(t, fits(d, width), "forced", "nothing is cut")
-	}
-	var b strings.Builder
-	require.NoError(t, AnomalyText(&b, permitted(), small(), 1, Terminal{}))
-	require.Contains(t, b.String(), "p1 final partition 0 from offset 0 at n2: ok, 1 message, offsets 0 to 0 [0:5], committed 1\n", "an op is one line in a pipe")
+}
+
+// What assay asks beside the load has a row only if something is wrong there.
+func TestRowsThatNobodyAskedFor(t *testing.T) {
+	d, h := permitted(), small()
+	require.NotContains(t, summaryOf(t, d, h, Terminal{}), "  scan ")
+	h[len(h)-1].Type = histories.Fail
+	require.Contains(t, summaryOf(t, d, h, Terminal{}), "  scan ", "none succeeded")
+	d.Summary.Anomalies[0].Class = checker.ReplicaDivergence
+	require.Contains(t, summaryOf(t, d, small(), Terminal{}), "  scan ")
+}
+
+// Clients that wait for a system under faults are not too few.
+func TestOverloaded(t *testing.T) {
+	s := &judge.Summary{Ops: histories.OpCounts{OK: 200, Starved: 800}}
+	st := &Stats{LoadTo: 10 * time.Second, Seconds: []Second{{histories.OpCounts{OK: 95}}}}
+	require.True(t, overloaded(s, st), "without faults")
+	s.Faults = []judge.FaultRecord{{Name: "power"}}
+	require.False(t, overloaded(s, st), "they kept up while the system answered")
+	st.Seconds[0].Ops.OK = 20
+	require.True(t, overloaded(s, st))
 }
 
 // TestUnhealedFaults: a fault that the end of the run caught lasts to the end, and its effect is
@@ -165,7 +201,7 @@ func TestTextPointsUpwards(t *testing.T) {
 		d.Findings = append(d.Findings, Finding{Permitted: !excluded, Anomaly: checker.Anomaly{Class: after.Class, Explanation: "told in full"}})
 		text := summaryOf(t, d, small(), Terminal{})
 		require.Equal(t, excluded, strings.Contains(text, "told in full"))
-		require.Equal(t, !excluded, strings.Contains(text, "above; in full"))
+		require.Equal(t, !excluded, strings.Contains(text, "; follows from above"))
 	}
 }
 
@@ -260,7 +296,7 @@ func TestLifeTellsOfOtherTries(t *testing.T) {
 	} {
 		life, text := lifeOf(t, b.History(), value, Terminal{})
 		require.Equal(t, want, life.Judgement)
-		require.Equal(t, value != 21, strings.Contains(text, "p1 send 20 to partition 1, message 3 of key 7: ok at offset 5"))
+		require.Equal(t, value != 21, strings.Contains(unwrapped(text), "p1 send 20 to partition 1, message 3 of key 7: ok at offset 5"))
 	}
 }
 
@@ -433,7 +469,7 @@ func TestLifeReadsInChunks(t *testing.T) {
 	life, text := lifeOf(t, b.History(), 9, Terminal{})
 	require.Contains(t, life.Judgement, "lost: acknowledged")
 	require.True(t, life.Lines[2].Missed)
-	require.Contains(t, text, " - without it, message 107 is at its offset\n")
+	require.Contains(t, unwrapped(text), " - without it, message 107 is at its offset ")
 }
 
 // TestEventsAreToldInWords: what a history says in fields is for judges; people read the same words

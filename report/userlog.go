@@ -49,11 +49,13 @@ func logsHeadline(r *userlog.Result) string {
 	return fmt.Sprintf("%s; %s sent, %s acknowledged, %s read", strings.Join(parts, ", "), count(r.Sent, "message"), group(r.Acknowledged), group(r.Read))
 }
 
-// Logs writes what was found in a user's logs, for a terminal. Its first line says how the files
+// Logs writes what was found in a user's logs, for a terminal. It begins with how the files
 // were understood.
 func Logs(w io.Writer, r *userlog.Result, term Terminal) error {
 	p := newPrinter(term)
-	p.line("%s", p.style.dim(clean(r.Understood)))
+	for _, l := range Wrap(clean(r.Understood), p.textWidth()) {
+		p.line("%s", p.style.dim(l))
+	}
 	word := strings.ToUpper(r.Verdict)
 	p.lead(word, p.style.verdict(r.Verdict, word), fmt.Sprintf(" (exit %d): %s", r.Exit, logsHeadline(r)))
 	clock := clockOf(r)
@@ -63,7 +65,7 @@ func Logs(w io.Writer, r *userlog.Result, term Terminal) error {
 			continue
 		}
 		name, meaning := kindWords(k)
-		p.section(fmt.Sprintf("%s %s: %s", group(list.Count), name, meaning))
+		p.section(strings.Join(Wrap(fmt.Sprintf("%s %s: %s", group(list.Count), name, meaning), p.textWidth()), "\n"))
 		shown := largest(rangesOf(r, k), maxRangeLines)
 		for i := range shown {
 			for j, line := range Wrap(clean(rangeSentence(&shown[i], clock)), p.textWidth()-4) {
