@@ -72,6 +72,8 @@ type Environment struct {
 	Lacks func(ctx context.Context) ([]string, error)
 	// Clean removes what runs left behind when their process ended early. nil: they leave nothing.
 	Clean func(ctx context.Context, opts CleanOptions) ([]Leftover, error)
+	// Left returns what Clean would, and changes nothing. opts.PID is 0. nil: that cannot be told.
+	Left func(ctx context.Context, opts CleanOptions) ([]Leftover, error)
 }
 
 // ClusterConfig is the input of Environment.New.

@@ -3,6 +3,7 @@ package experiment
 import (
 	"bufio"
 	"bytes"
+	"compress/gzip"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -30,14 +31,16 @@ type Difference struct {
 // recordedFiles are the files of a run that a replay has to repeat, in a fixed order.
 func recordedFiles(run *histories.Run) []string {
 	var files []string
-	for _, pattern := range []string{histories.HistoryFile, histories.EventsFile, histories.NodesDir + "/*"} {
-		found, _ := fs.Glob(os.DirFS(run.Dir()), pattern) // sorted; only a bad pattern is an error
-		files = append(files, slices.DeleteFunc(found, func(name string) bool {
-			info, err := os.Stat(run.Path(name))
-			return err == nil && info.IsDir() // a server's own logs
-		})...)
+	for _, name := range []string{histories.HistoryFile, histories.EventsFile} {
+		if _, err := os.Stat(run.Recorded(name)); err == nil {
+			files = append(files, name)
+		}
 	}
-	return files
+	logs, _ := fs.Glob(os.DirFS(run.Dir()), histories.NodesDir+"/*") // sorted; only a bad pattern is an error
+	return append(files, slices.DeleteFunc(logs, func(name string) bool {
+		info, err := os.Stat(run.Path(name))
+		return err == nil && info.IsDir() // a server's own logs
+	})...)
 }
 
 // hasBegun says whether a run has recorded an operation.
@@ -55,11 +58,15 @@ type lines struct {
 }
 
 func openLines(run *histories.Run, name string) *lines {
-	f, err := os.Open(run.Path(name))
+	path := run.Recorded(name)
+	f, err := os.Open(path)
+	var in io.Reader = f
 	if errors.Is(err, os.ErrNotExist) {
 		err = nil
+	} else if err == nil && path != run.Path(name) {
+		in, err = gzip.NewReader(f)
 	}
-	return &lines{file: f, in: bufio.NewReaderSize(f, 256<<10), err: err}
+	return &lines{file: f, in: bufio.NewReaderSize(in, 256<<10), err: err}
 }
 
 // close returns the error that has ended the lines, if one has.

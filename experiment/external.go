@@ -93,6 +93,10 @@ func externalEnvironment() Environment {
 			healed := each(r.Healed, func(call string) string { return "by " + call })
 			return slices.Concat(leftovers("a fault,", healed), leftovers("topic", r.Removed), leftovers("", r.Kept)), err
 		},
+		Left: func(_ context.Context, opts CleanOptions) ([]Leftover, error) {
+			r, err := external.Left(opts.Force)
+			return slices.Concat(leftovers("the faults of", r.Healed), leftovers("topic", r.Removed), leftovers("", r.Kept)), err
+		},
 	}
 }
 

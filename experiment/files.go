@@ -21,7 +21,7 @@ import (
 )
 
 // ReadPlan reads a schedule of faults from a plan file, a manifest or a run directory. If the path
-// does not exist, it may be the name of a built-in plan, such as figure-8.
+// does not exist, it may name a built-in plan: see plans.Read.
 func (c Catalog) ReadPlan(path string) (PlanFile, error) {
 	set, err := nemesis.NewSet(c.Faults...)
 	if err != nil {
@@ -37,12 +37,12 @@ func (c Catalog) ReadPlan(path string) (PlanFile, error) {
 	}
 	b, err := os.ReadFile(file)
 	if errors.Is(err, os.ErrNotExist) {
-		if stock, serr := plans.Files.ReadFile(path + ".yaml"); serr == nil {
+		if stock, serr := plans.Read(path); serr == nil {
 			b, err = stock, nil
 		}
 	}
 	if err != nil {
-		return PlanFile{}, fmt.Errorf("--plan: %w (want a file, a run directory, or a built-in plan; assay list plans has these)", err)
+		return PlanFile{}, fmt.Errorf("--plan: %w (want a file, a run directory, or a built-in plan; assay list plans --all has these)", err)
 	}
 	var manifest struct {
 		Plan json.RawMessage `json:"plan"`

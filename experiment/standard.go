@@ -143,6 +143,9 @@ func dockerEnvironment() Environment {
 			return nil
 		},
 		Clean: cleanDocker,
+		Left: func(ctx context.Context, opts CleanOptions) ([]Leftover, error) {
+			return dockerLeftovers(docker.Left(ctx, opts.Force))
+		},
 	}
 }
 
@@ -151,7 +154,10 @@ func cleanDocker(ctx context.Context, opts CleanOptions) ([]Leftover, error) {
 	if opts.PID != 0 {
 		clean = func() (docker.Report, error) { return docker.CleanProcess(ctx, opts.PID) }
 	}
-	r, err := clean()
+	return dockerLeftovers(clean())
+}
+
+func dockerLeftovers(r docker.Report, err error) ([]Leftover, error) {
 	return slices.Concat(leftovers("container", r.Containers), leftovers("volume", r.Volumes),
 		leftovers("network", r.Networks), leftovers("image", r.Images), leftovers("", r.Kept)), err
 }
@@ -176,6 +182,10 @@ func localEnvironment() Environment {
 			}
 			removed, kept, err := clean(ctx)
 			return slices.Concat(leftovers("directory", removed), leftovers("", kept)), err
+		},
+		Left: func(ctx context.Context, _ CleanOptions) ([]Leftover, error) {
+			dead, kept, err := local.Left(ctx)
+			return slices.Concat(leftovers("directory", dead), leftovers("", kept)), err
 		},
 	}
 }

@@ -5,6 +5,9 @@ package plans
 
 import (
 	"embed"
+	"io/fs"
+	"path"
+	"path/filepath"
 	"strings"
 )
 
@@ -12,6 +15,25 @@ import (
 //
 //go:embed *.yaml
 var Files embed.FS
+
+// Read returns a plan by its name, the name of its file, or its path in the repository. A file in
+// any other directory is somebody's own, and no plan of these.
+func Read(name string) ([]byte, error) {
+	dir, file := path.Split(path.Clean(filepath.ToSlash(name)))
+	if dir != "" && strings.TrimLeft(dir, "./") != "nemesis/plans/" {
+		return nil, fs.ErrNotExist
+	}
+	return Files.ReadFile(strings.TrimSuffix(file, ".yaml") + ".yaml")
+}
+
+// Names returns the names of all plans.
+func Names() []string {
+	names, _ := fs.Glob(Files, "*.yaml") // only a bad pattern is an error
+	for i := range names {
+		names[i] = strings.TrimSuffix(names[i], ".yaml")
+	}
+	return names
+}
 
 // Plan is what the head of a file says.
 type Plan struct {

@@ -32,12 +32,18 @@ type Report struct {
 // finds them by the label "assay". With force, it also removes those of living processes. Firewall
 // rules disappear with their containers. If nothing was kept, no run is active. Then Clean also
 // removes the nodes' images, except the newest, which makes the next start fast.
-func Clean(ctx context.Context, force bool) (Report, error) {
+func Clean(ctx context.Context, force bool) (Report, error) { return cleanAll(ctx, force, false) }
+
+// Left returns what Clean would, and removes nothing.
+func Left(ctx context.Context, force bool) (Report, error) { return cleanAll(ctx, force, true) }
+
+func cleanAll(ctx context.Context, force, dry bool) (Report, error) {
 	e, err := connect(ctx, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return Report{}, err
 	}
 	defer e.close()
+	e.dry = dry
 	report, err := clean(ctx, e, force, func(map[string]string) bool { return true })
 	if err == nil && len(report.Kept) == 0 {
 		report.Images, err = removeImages(ctx, e, func(image.Summary) bool { return true })
@@ -87,6 +93,10 @@ func removeImages(ctx context.Context, e *engine, mine func(image.Summary) bool)
 		if len(names) == 0 {
 			names = []string{i.ID}
 		}
+		if e.dry {
+			removed = append(removed, names...)
+			continue
+		}
 		for _, name := range names {
 			_, err := e.api.ImageRemove(ctx, name, client.ImageRemoveOptions{PruneChildren: true})
 			switch {
@@ -104,7 +114,7 @@ func removeImages(ctx context.Context, e *engine, mine func(image.Summary) bool)
 // sweep removes everything with assay's label that unwanted says yes to. It goes on after errors,
 // and returns them.
 func sweep(ctx context.Context, e *engine, unwanted func(labels map[string]string) bool) (Report, error) {
-	s := sweeper{unwanted: unwanted}
+	s := sweeper{unwanted: unwanted, dry: e.dry}
 	ours := make(client.Filters).Add("label", Label)
 
 	containers, err := e.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: ours})
@@ -175,6 +185,7 @@ func patiently(ctx context.Context, remove func() error) error {
 // sweeper removes several things side by side.
 type sweeper struct {
 	unwanted func(map[string]string) bool
+	dry      bool
 	all      sync.WaitGroup
 	mu       sync.Mutex // guards what follows
 	report   Report
@@ -196,6 +207,9 @@ func (s *sweeper) remove(list *[]string, name string, marks map[string]string, d
 		defer s.mu.Unlock()
 		s.report.Kept = append(s.report.Kept, name)
 		return
+	}
+	if s.dry {
+		do = func() error { return nil }
 	}
 	s.all.Go(func() {
 		if err := gone(do()); err != nil {

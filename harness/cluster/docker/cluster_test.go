@@ -202,6 +202,11 @@ func TestCleanAfterKill(t *testing.T) {
 
 	require.NoError(t, child.Process.Kill())
 	require.Error(t, child.Wait())
+	dry := *e
+	dry.dry = true
+	report, err = clean(t.Context(), &dry, false, ours)
+	require.NoError(t, err)
+	require.Len(t, report.Containers, 2, "they are only listed")
 	require.Len(t, leftovers(t, run), 5, "two containers, two volumes, a network")
 	report, err = clean(t.Context(), e, false, ours)
 	require.NoError(t, err)

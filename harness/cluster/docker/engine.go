@@ -29,6 +29,7 @@ const reaperSwitch = "TESTCONTAINERS_RYUK_DISABLED"
 type engine struct {
 	provider *testcontainers.DockerProvider
 	api      client.APIClient
+	dry      bool // cleaning only lists
 }
 
 // connect reaches the engine, or says what to do.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -261,6 +262,11 @@ func TestWhatCannotBeUndoneWaitsForClean(t *testing.T) {
 
 	f.stuck = false
 	require.NoError(t, os.WriteFile(filepath.Join(f.dir, "mended"), nil, 0o600))
+	c := f.catalog()
+	left, err := c.Environments[slices.Index(c.EnvironmentNames(), experiment.EnvExternal)].Left(t.Context(), experiment.CleanOptions{})
+	require.NoError(t, err)
+	require.Len(t, left, 2)
+	require.True(t, f.has("down.n2"), "it is only listed")
 	done, err := f.clean()
 	require.NoError(t, err)
 	require.Len(t, done, 2)

@@ -176,7 +176,25 @@ func Release(ctx context.Context, t *target.Target, runID string, keep bool) (re
 
 // Clean heals the faults and removes the topics of runs that are over. With a pid, it looks only at
 // the runs of that process. force includes runs that may be going on.
-func Clean(ctx context.Context, targets []*target.Target, pid int, force bool) (report Report, err error) {
+func Clean(ctx context.Context, targets []*target.Target, pid int, force bool) (Report, error) {
+	return eachOver(pid, force, func(r *record, report *Report) error { return r.undo(ctx, targets, false, report) })
+}
+
+// Left returns what Clean would do, and does nothing. Healed has the runs that have faults left.
+func Left(force bool) (Report, error) {
+	return eachOver(0, force, func(r *record, report *Report) error {
+		if len(r.Heals) > 0 {
+			report.Healed = append(report.Healed, "run "+r.ID)
+		}
+		if r.Topic != "" {
+			report.Removed = append(report.Removed, strings.TrimPrefix(r.String(), "topic "))
+		}
+		return nil
+	})
+}
+
+// eachOver calls do with the record of each run that is over, and reports the others as kept.
+func eachOver(pid int, force bool, do func(*record, *Report) error) (report Report, err error) {
 	dir, err := recordsDir()
 	if err != nil {
 		return report, nil // so no run has written a record
@@ -200,7 +218,7 @@ func Clean(ctx context.Context, targets []*target.Target, pid int, force bool) (
 		case !force && !r.Over && o.Fate(owner.Self()) != owner.Dead:
 			report.Kept = append(report.Kept, r.String())
 		default:
-			if failed := r.undo(ctx, targets, false, &report); failed != nil {
+			if failed := do(r, &report); failed != nil {
 				err = errors.Join(err, fmt.Errorf("%w (if that cluster is gone, remove %s)", failed, path))
 			}
 		}

@@ -20,17 +20,22 @@ import (
 // that still run from them. It keeps directories of processes that may be alive, and those without
 // an owner.
 func Clean(ctx context.Context) (removed, kept []string, err error) {
-	return clean(ctx, func(owner.Owner) bool { return true })
+	return clean(ctx, func(owner.Owner) bool { return true }, false)
+}
+
+// Left returns what Clean would, and removes nothing.
+func Left(ctx context.Context) (dead, kept []string, err error) {
+	return clean(ctx, func(owner.Owner) bool { return true }, true)
 }
 
 // CleanProcess is like Clean, but only for what one process of this machine has left behind. If
 // that process is alive, it removes nothing.
 func CleanProcess(ctx context.Context, pid int) (removed, kept []string, err error) {
-	return clean(ctx, func(o owner.Owner) bool { return o.PID == pid })
+	return clean(ctx, func(o owner.Owner) bool { return o.PID == pid }, false)
 }
 
-// clean goes on after errors, and returns them.
-func clean(ctx context.Context, mine func(owner.Owner) bool) (removed, kept []string, err error) {
+// clean goes on after errors, and returns them. If dry, it only looks.
+func clean(ctx context.Context, mine func(owner.Owner) bool, dry bool) (removed, kept []string, err error) {
 	entries, err := os.ReadDir(os.TempDir())
 	if err != nil {
 		return nil, nil, fmt.Errorf("find what runs left behind: %w", err)
@@ -45,12 +50,16 @@ func clean(ctx context.Context, mine func(owner.Owner) bool) (removed, kept []st
 		h, o, ok := readHome(path)
 		switch {
 		case !ok && h.link != "" && isGone(h.root): // somebody removed the directory himself
-			errs = append(errs, os.Remove(h.link))
+			if !dry {
+				errs = append(errs, os.Remove(h.link))
+			}
 		case !ok && mine(owner.Owner{}):
 			kept = append(kept, path)
 		case !ok || !mine(o):
 		case o.Fate(me) != owner.Dead:
 			kept = append(kept, h.root)
+		case dry:
+			removed = append(removed, h.root)
 		default:
 			if err := errors.Join(h.sweep(ctx), h.remove()); err != nil {
 				errs = append(errs, err)

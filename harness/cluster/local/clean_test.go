@@ -144,6 +144,10 @@ func TestCleanLeavesAloneWhatItDoesNotKnow(t *testing.T) {
 	file := filepath.Join(os.TempDir(), prefix+"file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 
+	left, _, err := Left(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []string{over}, left)
+	require.DirExists(t, over)
 	removed, kept, err := Clean(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []string{over}, removed)

@@ -1,0 +1,112 @@
+package keep
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/histories"
+)
+
+const (
+	lost    = `{"summary":{"exit":4,"anomalies":[{"class":"lost-write"}]}}`
+	unknown = `{"summary":{"exit":2}}`
+)
+
+// made writes a run of about 1 MB that ended some time ago. Without a verdict, it began then.
+func made(t *testing.T, store string, ago time.Duration, keep, verdict string) string {
+	t.Helper()
+	run, err := histories.NewStore(store).Create(histories.RunName{Time: time.Now(), Mode: "m", Workload: "w"})
+	require.NoError(t, err)
+	for name, text := range map[string]string{
+		histories.ManifestFile: fmt.Sprintf(`{"recording":{"spec":{"keep":%q}}}`, keep), histories.VerdictFile: verdict,
+		histories.HistoryFile: strings.Repeat("\n", 1e6),
+	} {
+		if text != "" {
+			require.NoError(t, run.WriteFile(name, []byte(text)))
+			require.NoError(t, os.Chtimes(run.Path(name), time.Time{}, time.Now().Add(-ago)))
+		}
+	}
+	return run.Dir()
+}
+
+func TestTidy(t *testing.T) {
+	const usual, year = experiment.KeepOnFailure, 365 * day
+	for _, c := range []struct {
+		name          string
+		ago           time.Duration
+		keep, verdict string
+		stays         string // under these of: no rule, an age of 1d, a size of 1MB
+	}{
+		{"found something", year, usual, lost, "rule"},
+		{"found something today", time.Hour, usual, lost, "rule age"},
+		{"in doubt", year, usual, `{"summary":{"exit":2,"anomalies":[{"class":"stall"}]}}`, "rule"},
+		{"damaged verdict", year, usual, `{"summary":{"exit":2`, "rule"},
+		{"killed", year, usual, "", "rule"},
+		{"going on", time.Hour, usual, "", "rule age size"},
+		{"found nothing", 8 * day, usual, unknown, ""},
+		{"found nothing lately", 6 * day, usual, unknown, "rule"},
+		{"asked for", year, experiment.KeepAlways, unknown, "rule age size"},
+	} {
+		for name, rule := range map[string]Rule{"rule": {}, "age": {Age: day}, "size": {Bytes: 1e6}} {
+			store := t.TempDir()
+			dir := made(t, store, c.ago, c.keep, c.verdict)
+			removed, err := Tidy(store, rule, time.Now())
+			require.NoError(t, err)
+			_, err = os.Stat(dir)
+			require.Equal(t, strings.Contains(c.stays, name), err == nil, "%s, %s", c.name, name)
+			require.Equal(t, err == nil, removed == 0)
+		}
+	}
+}
+
+func TestNamed(t *testing.T) {
+	store := t.TempDir()
+	var dirs []string
+	for i := range 4 {
+		dirs = append(dirs, made(t, store, time.Duration(i)*day, experiment.KeepOnFailure, lost))
+	}
+	require.NoError(t, os.Rename(dirs[3], filepath.Join(store, "mine")))
+	require.NoError(t, os.Symlink("mine", dirs[3]))
+	require.NoError(t, os.Mkdir(dirs[3]+"1", 0o755))
+	for text, want := range map[string][]string{"3MB": dirs[2:3], "12h": dirs[1:3], "2GB": nil, "9d": nil} {
+		rule, ok := Parse(text)
+		require.True(t, ok)
+		named, err := rule.Named(store, time.Now())
+		require.NoError(t, err)
+		var got []string
+		for _, r := range named {
+			got = append(got, r.Dir())
+		}
+		require.Equal(t, want, got, text)
+	}
+	for _, text := range []string{"", "0d", "7", "-1h", "5m", "1.5GB", "999999d"} {
+		_, ok := Parse(text)
+		require.False(t, ok, text)
+	}
+}
+
+func TestPackOlder(t *testing.T) {
+	store, want := t.TempDir(), make(map[string]bool)
+	want[made(t, store, 0, experiment.KeepOnFailure, lost)] = false
+	want[made(t, store, time.Minute, experiment.KeepOnFailure, lost)] = false // fresh
+	want[made(t, store, time.Hour, experiment.KeepOnFailure, lost)] = true
+	want[made(t, store, 2*time.Hour, experiment.KeepOnFailure, "")] = false
+	want[made(t, store, 3*time.Hour, experiment.KeepAlways, lost)] = false
+	all, err := list(store)
+	require.NoError(t, err)
+	require.NoError(t, packOlder(all, time.Now(), 1e6))
+	for _, r := range all {
+		path := r.Recorded(histories.HistoryFile)
+		require.Equal(t, want[r.Dir()], strings.HasSuffix(path, histories.PackedSuffix))
+		_, warnings, err := histories.ReadFile(path)
+		require.NoError(t, err)
+		require.Equal(t, int(1e6), warnings.EmptyLines, "nothing is lost")
+	}
+}
