@@ -78,7 +78,7 @@ func (a *app) promote(ctx context.Context, f *promoteFlags) error {
 		case n.Counted:
 			fmt.Fprintf(a.stdout, "node %d: log end %d, epoch of the last frame %d\n", n.Node, n.Position, n.Epoch)
 		default:
-			fmt.Fprintf(a.stdout, "node %d: log end %d, epoch of the last frame %d, does not count (joining, unproven or failed)\n", n.Node, n.Position, n.Epoch)
+			fmt.Fprintf(a.stdout, "node %d: log end %d, epoch of the last frame %d, does not count\n  (joining, unproven or failed)\n", n.Node, n.Position, n.Epoch)
 		}
 	}
 	if errors.Is(err, node.ErrUnsafe) {
@@ -93,7 +93,7 @@ func (a *app) promote(ctx context.Context, f *promoteFlags) error {
 	}
 	fmt.Fprintf(a.stdout, "node %d leads group %d in epoch %d (%s)\n", res.Leader, f.group, res.Epoch, word)
 	for _, n := range res.Alone {
-		fmt.Fprintf(a.stdout, "node %d may have been degraded (on-timeout=degrade): what it acknowledged alone is not known to be in this log\n", n)
+		fmt.Fprintf(a.stdout, "node %d may have been degraded (on-timeout=degrade): what it acknowledged\n  alone is not known to be in this log\n", n)
 	}
 	return nil
 }

@@ -195,8 +195,8 @@ func (a *app) benchBroker(ctx context.Context, f *benchFlags) error {
 }
 
 func (a *app) benchTable(r benchResult) error {
-	w := tabwriter.NewWriter(a.stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "mode\tflush\tin flight\trecords a request\tmsgs/s\tp50\tp99\tfloor msgs/s\tratio\t")
+	w := tabwriter.NewWriter(a.stdout, 0, 0, 1, ' ', tabwriter.AlignRight)
+	fmt.Fprintln(w, "mode\tflush\tin-flight\trecords\tmsgs/s\tp50\tp99\tfloor\tratio\t")
 	for _, row := range r.Rows {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%.0f\t%d us\t%d us\t%.0f\t%.2f\t\n", row.Mode, row.Flush, row.InFlight, row.RecordsPerReq, row.MsgsPerSecond,
 			row.P50Micros, row.P99Micros, row.FloorMsgsPerSec, row.RatioToTheFloor)

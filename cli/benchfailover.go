@@ -76,5 +76,5 @@ func (a *app) benchFailover(ctx context.Context, f *failoverFlags) error {
 	if f.json {
 		return a.printJSON(result)
 	}
-	return a.printf("%d leaders were killed: writes stopped for %d ms in the median, and for %d ms at most\n", len(gaps), result.Median, result.Longest)
+	return a.say("%d leaders were killed: writes stopped for %d ms in the median, and for %d ms at most\n", len(gaps), result.Median, result.Longest)
 }

@@ -115,6 +115,7 @@ func (f *compareFlags) configurations() ([]experiment.Configuration, error) {
 func (a *app) compare(ctx context.Context, f *runFlags, all []experiment.Configuration) error {
 	goOnUnread()
 	a.printSeed(f)
+	a.tidy(f)
 	ctx, stop := a.interruptible(ctx, "healing and stopping; the runs so far will be compared")
 	defer stop()
 	progress := a.newProgress(f, f.seeds*len(all), "runs")

@@ -119,7 +119,7 @@ func (a *app) fixed(ctx context.Context, f *fixedFlags) error {
 	f.Progress = progress.say
 	f.Say = func(line string) {
 		progress.say("")
-		progress.beside(func() { fmt.Fprintln(a.notes(f.json), line) })
+		progress.beside(func() { fmt.Fprint(a.notes(f.json), fitted(line+"\n")) })
 	}
 	res, err := fixed.Test(ctx, f.Options)
 	progress.stop()
@@ -140,5 +140,5 @@ func (a *app) printFixed(r *fixed.Result) error {
 		first := &r.Good.Failures[0]
 		text += fmt.Sprintf("  run:   %s\n  again: %s\n", first.Run, first.Reproduce)
 	}
-	return a.printf("%s", text)
+	return a.say("%s", text)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -21,23 +20,27 @@ import (
 var listNames = [...]string{"modes", "faults", "workloads", "options", "plans", "targets", "environments"}
 
 // listFlags are the flags of `assay list`.
-type listFlags struct{ env, target, mode string }
+type listFlags struct {
+	env, target, mode string
+	all               bool
+	hidden            int // names that were left out
+}
 
 func (a *app) listCommand() *cobra.Command {
 	var f listFlags
 	cmd := &cobra.Command{
-		Use:       "list modes|faults|workloads|options|plans|targets|environments",
+		Use:       "list [modes|faults|workloads|options|plans|targets|environments]",
 		Short:     "List modes, faults, workloads, options, plans, targets or environments",
 		ValidArgs: listNames[:],
-		Example: `  assay list faults                the faults, and the environments in which they are possible
+		Example: `  assay list                       the names that a first run needs
+  assay list faults --all          all faults, with their roles and shapes
   assay list faults --env docker   the faults that are possible in containers
-  assay list options               the keys of --set
-  assay list options --mode isr    the keys of one mode
-  assay list targets               the systems, and whether their programs are here
-  assay list plans                 scripted faults for --plan, and how to run them`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 || !slices.Contains(listNames[:], args[0]) {
-				return fmt.Errorf("list needs one of %s (see assay list --help)", harness.OneOf(listNames[:]))
+  assay list options --mode isr    the keys of --set in one mode
+  assay list targets               the systems, and whether they are here
+  assay list plans                 scripted faults, and how to run them`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 1 || len(args) == 1 && !slices.Contains(listNames[:], args[0]) {
+				return misspelt{fmt.Errorf("list needs one of %s (see assay list --help)", harness.OneOf(listNames[:])), args[0], listNames[:]}
 			}
 			return nil
 		},
@@ -46,9 +49,13 @@ func (a *app) listCommand() *cobra.Command {
 				return err
 			}
 			f.target, _, _ = strings.Cut(f.target, "@") // the lists are the same for all versions
-			return a.list(cmd.Context(), args[0], &f)
+			if err := a.list(cmd.Context(), strings.Join(args, ""), &f); err != nil || f.hidden == 0 {
+				return err
+			}
+			return a.printf("--all shows %d more.\n", f.hidden)
 		},
 	}
+	cmd.Flags().BoolVar(&f.all, "all", false, "also list what a newcomer does not need")
 	cmd.Flags().StringVar(&f.env, "env", "", "list only the faults and options of this environment")
 	cmd.Flags().StringVar(&f.target, "target", "", "list the modes, options, faults or workloads of this target")
 	cmd.Flags().StringVar(&f.mode, "mode", "", "list only the options of this mode and those of the workloads")
@@ -96,8 +103,10 @@ func (a *app) list(ctx context.Context, what string, f *listFlags) error {
 		c.Targets = slices.DeleteFunc(slices.Clone(c.Targets), func(t *target.Target) bool { return t != first && t.Server != nil })
 	}
 	switch what {
+	case "":
+		return a.overview(c, f)
 	case "plans":
-		return a.listPlans()
+		return a.listPlans(f)
 	case "environments":
 		return a.listEntries(c.EnvironmentEntries())
 	case "workloads":
@@ -120,15 +129,18 @@ func (a *app) list(ctx context.Context, what string, f *listFlags) error {
 			others = append(others, t.Name)
 		}
 	}
-	return a.printf("\nFor the %s of others, add --target %s.\n", what, harness.OneOf(others))
+	return a.printf("\n%s", hanging("", fmt.Sprintf("For the %s of others, add --target %s.", what, harness.OneOf(others))))
 }
 
 func (a *app) listEntries(all []experiment.Entry) error {
-	w := tabwriter.NewWriter(a.stdout, 0, 0, 2, ' ', 0)
+	width, text := 0, ""
 	for _, e := range all {
-		fmt.Fprintf(w, "%s\t%s\n", e.Name, e.Doc)
+		width = max(width, len(e.Name))
 	}
-	return w.Flush()
+	for _, e := range all {
+		text += hanging(fmt.Sprintf("%-*s  ", width, e.Name), e.Doc)
+	}
+	return a.printf("%s", text)
 }
 
 // listTargets describes the targets, and says where the program of each is, or would come from.
@@ -156,80 +168,96 @@ func whereIs(at target.Location, err error) string {
 	return fmt.Sprintf("%s would be fetched from %s, about %d MB", at.Version, at.From, max(1, at.Bytes>>20))
 }
 
-// listWidth is how wide a list's texts are.
-const listWidth = 100
-
 // explain prints a text below what it explains.
-func (a *app) explain(text string) {
-	for _, line := range report.Wrap(text, listWidth-4) {
-		fmt.Fprintln(a.stdout, "    "+line)
-	}
-}
+func (a *app) explain(text string) { fmt.Fprint(a.stdout, hanging("    ", text)) }
 
-func (a *app) listOptions(c experiment.Catalog, f *listFlags) {
+// listedOptions returns the options that the flags ask for.
+func listedOptions(c experiment.Catalog, f *listFlags) (all []harness.Option) {
 	if f.env != "" {
 		c.Environments = slices.DeleteFunc(slices.Clone(c.Environments), func(e experiment.Environment) bool { return e.Name != f.env })
 	}
+	standard := experiment.Standard().Options()
 	for _, o := range c.Options() {
 		if ofAll := strings.HasPrefix(o.Modes[0], "workload ") || strings.HasPrefix(o.Modes[0], "environment "); f.mode != "" && !ofAll && !o.In(f.mode) {
 			continue
 		}
+		ours := slices.ContainsFunc(standard, func(s harness.Option) bool { return s.Name == o.Name && s.Doc == o.Doc })
+		if f.hides("options", o.Name, ours) {
+			continue
+		}
+		if ours && !f.all {
+			o = plainer(o)
+		}
+		all = append(all, o)
+	}
+	return all
+}
+
+func (a *app) listOptions(c experiment.Catalog, f *listFlags) {
+	for _, o := range listedOptions(c, f) {
 		fmt.Fprintf(a.stdout, "%s=%s\n", o.Name, o.Default)
 		a.explain(fmt.Sprintf("%s (%s; %s)", o.Doc, o.What(), strings.Join(o.Modes, ", ")))
 	}
-	fmt.Fprintln(a.stdout, "\nEach option has its default. In brackets: what it may be, and the modes that have it.")
+	fmt.Fprintln(a.stdout, "\nEach has its default. In brackets: what it may be, and the modes that have it.")
 	if c.Targets[0].Passes != nil {
 		fmt.Fprintf(a.stdout, "Other settings of %s can be given by their own names.\n", c.Targets[0].Name)
 	}
 }
 
-// listPlans describes the built-in plans, with the commands that run them.
-func (a *app) listPlans() error {
+// listedPlans returns the built-in plans that the flags ask for.
+func listedPlans(f *listFlags) ([]plans.Plan, error) {
 	all, err := plans.All()
-	if err != nil {
-		return err
-	}
+	return slices.DeleteFunc(all, func(p plans.Plan) bool { return f.hides("plans", p.Name, true) }), err
+}
+
+// listPlans describes the built-in plans, with the commands that run them.
+func (a *app) listPlans(f *listFlags) error {
+	all, err := listedPlans(f)
 	for _, p := range all {
 		fmt.Fprintln(a.stdout, p.Name)
-		a.explain(p.Doc)
+		a.explain(report.WithoutRows(p.Doc))
 		for _, command := range p.Commands {
 			fmt.Fprintln(a.stdout, "    $ "+command)
 		}
 	}
-	return nil
+	return err
 }
 
-// listFaults describes the faults with their roles and shapes.
+// listFaults describes the faults: their kind, their environments, what they do, and what may
+// follow their name.
 func (a *app) listFaults(c experiment.Catalog, flags *listFlags) error {
 	faults, err := c.FaultEntries()
 	if err != nil {
 		return err
 	}
-	w := tabwriter.NewWriter(a.stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "fault\tkind\tenvironments\twhat it does")
 	for _, f := range faults {
-		if flags.env != "" && !slices.Contains(f.Envs, flags.env) || flags.target != "" && len(f.Envs) == 0 {
+		if flags.env != "" && !slices.Contains(f.Envs, flags.env) || flags.target != "" && len(f.Envs) == 0 || flags.hides("faults", f.Name, isOurFault(f.Name)) {
 			continue
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", f.Name, f.Kind, strings.Join(f.Envs, ","), f.Doc)
-		roles := make([]string, len(f.Roles))
-		for i, r := range f.Roles {
-			roles[i] = ":" + r
+		var more []string
+		for _, r := range f.Roles {
+			if flags.all || !isOurFault(f.Name) || slices.Contains(firstNames("roles"), r) {
+				more = append(more, ":"+r)
+			}
+		}
+		for _, s := range f.Shapes {
+			more = append(more, "/"+s)
 		}
 		for _, m := range f.Moments {
-			roles = append(roles, "@"+string(m))
+			if flags.all {
+				more = append(more, "@"+string(m))
+			}
 		}
-		fmt.Fprintf(w, "\t\t\t%s\n", strings.Join(roles, " "))
-		if len(f.Shapes) > 0 {
-			fmt.Fprintf(w, "\t\t\t/%s\n", strings.Join(f.Shapes, " /"))
+		fmt.Fprintf(a.stdout, "%-9s  %-7s  %s\n", f.Name, f.Kind, strings.Join(f.Envs, ","))
+		a.explain(f.Doc)
+		if len(more) > 0 {
+			a.explain(strings.Join(more, " "))
 		}
 	}
-	if err := w.Flush(); err != nil {
-		return err
+	how := "A fault is written name[:role][/shape], as in kill, wipe:leader or partition:leader/alone. " +
+		"Without a role or a shape, the first one of the list counts (promote: the node with the longest log)."
+	if flags.all {
+		how += " As name@moment, such as kill@led, it strikes the next node that reaches the moment; this is possible in simulations only."
 	}
-	fmt.Fprintln(a.stdout, "\nA fault is written name[:role][/shape] or name@moment. Examples: kill, wipe:leader,\n"+
-		"partition:leader/alone/with-clients, kill@led. Without a role or a shape, the first one of the list\n"+
-		"counts (promote: the node with the longest log). With a moment, the fault strikes the next node that\n"+
-		"reaches it; this is possible in simulations only.")
-	return nil
+	return a.printf("\n%s", hanging("", how))
 }

@@ -103,7 +103,10 @@ func exitWith(code int) error {
 func (a *app) main(ctx context.Context, args []string) int {
 	root := a.root()
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	stop := func() {}
+	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) { stop = a.waiting(cmd) }
+	cmd, err := root.ExecuteContextC(ctx)
+	stop()
 	var code exitError
 	switch {
 	case err == nil:
@@ -111,7 +114,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 	case errors.As(err, &code):
 		return int(code)
 	}
-	message := oneLine(err)
+	message := hinted(cmd, err)
 	err = a.printError(args, message)
 	a.complain(message)
 	if err != nil {
@@ -173,13 +176,13 @@ Exit codes:
   1  error: wrong usage, or the harness failed
   2  unknown: the run proves nothing
   3  invalid: an anomaly that the contract of the configuration excludes
-  4  permitted: only anomalies that the configuration does not promise to prevent`,
-		Example: `  assay run                                  three nodes, a minute of load, no faults
-  assay run --nemesis kill,partition,pause   the same with faults
-  assay run --env docker --nemesis kill      in containers
-  assay check --sent FILE --read FILE        compare your producer's log with your consumer's
-  assay show runs/NAME --message 4711        what happened to one message
-  assay list faults                          the faults, and where they are possible`,
+  4  permitted: only anomalies that the configuration never promised to prevent`,
+		Example: `  assay run                             three nodes, a minute of load, no faults
+  assay run --nemesis kill,power        the same with faults
+  assay run --env docker                in containers
+  assay check --sent FILE --read FILE   your producer's and consumer's logs
+  assay show runs/NAME --message 4711   what happened to one message
+  assay list                            systems, modes, faults and options`,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
@@ -192,7 +195,8 @@ Exit codes:
 	root.SetErr(a.stderr)
 	root.SetIn(a.stdin)
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(a.runCommand(), a.matrixCommand(), a.contractCommand(), a.compareCommand(), a.fixedCommand(), a.findingsCommand(), a.bisectCommand(), a.replayCommand(), a.shrinkCommand(), a.checkCommand(), a.showCommand(), a.exportCommand(), a.corpusCommand(), a.clusterCommand(), a.nodeCommand(), a.adminCommand(), a.listCommand(),
+	root.SetHelpFunc(help)
+	root.AddCommand(a.runCommand(), a.matrixCommand(), a.contractCommand(), a.compareCommand(), a.fixedCommand(), a.findingsCommand(), a.bisectCommand(), a.replayCommand(), a.shrinkCommand(), a.checkCommand(), a.showCommand(), a.exportCommand(), a.corpusCommand(), a.clusterCommand(), a.nodeCommand(), a.adminCommand(), a.listCommand(), a.explainCommand(),
 		a.cleanCommand(), a.benchCommand(), a.versionCommand(), a.agentCommand())
 	a.rename(root)
 	return root
@@ -207,9 +211,14 @@ func (a *app) printf(format string, args ...any) error {
 	return err
 }
 
-// complain prints an error on standard error.
+// complain prints an error on standard error. Only a terminal gets it wrapped: for scripts and
+// logs, an error is one line.
 func (a *app) complain(message string) {
-	fmt.Fprintln(a.stderr, a.program()+": "+strings.TrimSuffix(message, "\n"))
+	text := a.program() + ": " + strings.TrimSuffix(message, "\n") + "\n"
+	if a.errTerm.Width > 0 {
+		text = fitted(text)
+	}
+	fmt.Fprint(a.stderr, text)
 }
 
 // rename puts the name of this program into the commands of the help texts.
@@ -225,6 +234,9 @@ func (a *app) rename(cmd *cobra.Command) {
 
 // flagError says what is wrong with a flag in the form of every other bad value.
 func flagError(cmd *cobra.Command, err error) error {
+	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 { // the flag may be fine for what was meant
+		return fmt.Errorf("unknown command %q for %q", args[0], cmd.CommandPath())
+	}
 	var bad *pflag.InvalidValueError
 	if errors.As(err, &bad) {
 		wants := map[string]string{

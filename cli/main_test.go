@@ -169,7 +169,6 @@ var badInputs = []struct{ args, want string }{
 	{"admin promote", "--config FILE"},
 	{"admin promote --config nowhere.yaml", "no such file"},
 	{"admin promote --config bad.yaml --group -1", "want a group from 0"},
-	{"list", "list needs one of"},
 	{"list frob", "list needs one of"},
 	{"list faults --env moon", "unknown environment \"moon\" (want sim, docker, local, linux or external)"},
 	{"list options --mode paxos", "unknown mode \"paxos\" (want master-slave, dledger or isr)"},
@@ -185,6 +184,32 @@ var badInputs = []struct{ args, want string }{
 	{"bench broker --mode dledger --flush leader", "mode dledger has no flush=leader (want async or sync)"},
 	{"bench failover --mode master-slave", "want dledger or isr"},
 	{"bench broker --records 0", "--records 0"},
+	{"rnu --nodes 2", `unknown command "rnu" for "assay"; did you mean run?`},
+	{"corpus ad", "did you mean add?"},
+	{"run --nemsis kill", "did you mean --nemesis?"},
+	{"run -nodes 2", "did you mean --nodes?"},
+	{"run --mode kafka", "Kafka's way is `isr`"},
+	{"run --mode RocketMQ", "RocketMQ's way is `master-slave`"},
+	{"list options --mode raft", "Raft's way is `dledger`"},
+	{"cluster --socket s --mode kafka", "Kafka's way is `isr`"},
+	{"run --mode master", "did you mean master-slave?"},
+	{"list modes --target referense", "did you mean reference?"},
+	{"run --env dokcer", "did you mean docker?"},
+	{"run --workload keyd", "did you mean keyed?"},
+	{"run --nemesis kill,partiton", "did you mean partition?"},
+	{"run --nemesis kill:laeder", "did you mean leader?"},
+	{"run --nemesis partition/alon", "did you mean alone?"},
+	{"run --set replicaton=sync", "did you mean replication?"},
+	{"run --set flush=synk", "did you mean sync?"},
+	{"run --plan figure8.yaml", "did you mean figure-8?"},
+	{"run --plan mine/figure-8.yaml", "no such file"},
+	{"list fault", "did you mean faults?"},
+	{"explain lost-writes", "did you mean lost-write?"},
+	{"explain 10", `unknown id "10"`},
+	{"run --keep 0d", "an age such as 7d"},
+	{"clean --runs=", `--runs "" (want all`},
+	{"clean --runs all --env local", "do not go together"},
+	{"clean --store runs", "needs --runs"},
 	{"version extra", "no arguments"},
 	{"findings nats-6888", "takes the command show or run"},
 	{"cluster start", "takes flags or one of its commands"},
@@ -329,7 +354,7 @@ func TestHelpTeaches(t *testing.T) {
 func TestExamplesAreValid(t *testing.T) {
 	found := 0
 	for _, help := range []string{runCLI(t, "--help").stdout, runCLI(t, "run", "--help").stdout} {
-		for _, line := range regexp.MustCompile(`(?m)^  assay run( .*)?$`).FindAllString(help, -1) {
+		for _, line := range regexp.MustCompile(`(?m)^  assay run( .*)?$`).FindAllString(strings.ReplaceAll(help, "\\\n      ", ""), -1) {
 			args := strings.Fields(regexp.MustCompile(`  +`).Split(strings.TrimSpace(line), 2)[0])[2:]
 			a := &app{catalog: experiment.Standard()}
 			cmd := a.runCommand()
@@ -353,7 +378,7 @@ func TestList(t *testing.T) {
 		"options": {"replication.timeout.ms=3000\n", "read-from"},
 		"plans":   {"figure-8\n    Figure 8 of the Raft paper", "    $ assay run --mode dledger --nodes 5 --time 14s", "--plan figure-8\n"},
 	} {
-		r := runCLI(t, "list", what)
+		r := runCLI(t, "list", what, "--all")
 		require.Zero(t, r.code)
 		for _, w := range want {
 			require.Contains(t, r.stdout, w)
@@ -363,7 +388,7 @@ func TestList(t *testing.T) {
 	require.Contains(t, r.stdout, "kill")
 	require.NotContains(t, r.stdout, "power")
 	require.NotContains(t, r.stdout, "greatest", "what cannot be written is not listed")
-	r = runCLI(t, "list", "options", "--mode", "isr")
+	r = runCLI(t, "list", "options", "--mode", "isr", "--all")
 	require.Zero(t, r.code, r.stderr)
 	require.Contains(t, r.stdout, "min.insync.replicas")
 	require.Contains(t, r.stdout, "in-flight", "an option of the workload")
@@ -428,7 +453,7 @@ func TestAlarm(t *testing.T) {
 
 	r = runCLI(t, "check", path)
 	require.Equal(t, 3, r.code)
-	require.True(t, strings.HasPrefix(r.stdout, "INVALID (exit 3): "), r.stdout)
+	require.Regexp(t, `\nINVALID \(exit 3\): .*\n$`, r.stdout)
 	require.Contains(t, r.stdout, "there is no contract")
 
 	r = runCLI(t, "show", path, "--message", "7")

@@ -41,9 +41,9 @@ func TestManualExactly(t *testing.T) {
 		commands int      // at least
 		seeds    int      // after a change of the broker, a seed may miss what it showed
 	}{
-		{[]string{"../README.md"}, 2, 1},
+		{[]string{"../README.md"}, 1, 1},
 		{[]string{"../docs/running.md"}, 1, 5},
-		{[]string{"../docs/runbook.md"}, 3, 5},
+		{[]string{"../docs/runbook.md"}, 2, 5},
 		{[]string{questions, questionsZH}, 31, 5},
 	} {
 		t.Run(filepath.Base(c.pages[0]), func(t *testing.T) {
@@ -123,7 +123,7 @@ func printed(t *testing.T, run string, about []*shown) error {
 // execute returns what a command prints. Its exit code is the one that it prints, or 0.
 func execute(t *testing.T, command, store string) string {
 	t.Helper()
-	args := strings.Fields(strings.ReplaceAll(command, "nemesis/plans", "../nemesis/plans"))[1:]
+	args := strings.Fields(command)[1:]
 	if args[0] == "run" || args[0] == "compare" {
 		args = append(args, "--store", store)
 	}

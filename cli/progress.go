@@ -30,13 +30,16 @@ type progress struct {
 	done  chan struct{} // closed when the last line is cleared
 	once  sync.Once
 
-	out   sync.Mutex // guards what is written, and shown
-	shown int        // columns that the line has taken
+	out     sync.Mutex // guards what is written, and what follows
+	shown   int        // columns that the line has taken
+	midLine bool       // something else has begun a line
 
 	mu       sync.Mutex // guards what follows
 	history  string     // path; empty until a run has begun
 	verdicts []string   // of the seeds that are done
 	text     string     // shown instead of all that; empty: there is none
+	doing    string     // see working
+	began    time.Time
 }
 
 // newProgress shows the line on a terminal, and elsewhere if the flags ask for it.
@@ -104,9 +107,14 @@ func (p *progress) show() {
 		if line == "" {
 			continue
 		}
+		if r := []rune(line); len(r) > p.width {
+			line = string(r[:p.width])
+		}
 		p.out.Lock()
-		fmt.Fprintf(p.w, "\r%s%s", line, strings.Repeat(" ", max(0, p.shown-len(line))))
-		p.shown = max(p.shown, len(line))
+		if !p.midLine {
+			fmt.Fprintf(p.w, "\r%s%s", line, strings.Repeat(" ", max(0, p.shown-len(line))))
+			p.shown = max(p.shown, len(line))
+		}
 		p.out.Unlock()
 	}
 }
@@ -125,6 +133,7 @@ func (p *progress) beside(write func()) {
 func (p *progress) line(t *tail) string {
 	p.mu.Lock()
 	history, verdicts, text := p.history, slices.Clone(p.verdicts), p.text
+	doing, took := p.doing, time.Since(p.began)
 	p.mu.Unlock()
 	if text != "" {
 		return text
@@ -132,10 +141,13 @@ func (p *progress) line(t *tail) string {
 	if p.runs > 1 {
 		return fmt.Sprintf("%d of %d %s", len(verdicts), p.runs, p.what) + verdictsLine(verdicts)
 	}
-	if history == "" || !t.read(history) {
+	if history != "" && t.read(history) {
+		return t.line(p.total, p.width)
+	}
+	if doing == "" || took < quietTime {
 		return ""
 	}
-	return t.line(p.total, p.width)
+	return fmt.Sprintf("%s: %.0f s", doing, took.Seconds())
 }
 
 func verdictsLine(verdicts []string) (line string) {

@@ -61,8 +61,7 @@ func (a *app) replay(ctx context.Context, path string, opts experiment.ReplayOpt
 	opts.Hooks = a.hooks()
 	r, err := a.catalog.Replay(ctx, path, opts)
 	if r != nil && (err == nil || r.Runs > 0) {
-		_, printErr := fmt.Fprint(a.stdout, r)
-		err = errors.Join(err, printErr)
+		err = errors.Join(err, a.say("%s", r))
 	}
 	if err != nil {
 		return err

@@ -15,7 +15,10 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/keep"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/report"
 )
 
@@ -24,6 +27,7 @@ type runFlags struct {
 	spec     experiment.Spec
 	set      []string
 	nemesis  []string
+	limit    keep.Rule // of the store
 	seeds    int
 	jobs     int
 	json     bool
@@ -122,7 +126,8 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.DurationVar(&s.Interval, "interval", s.Interval, "time from one fault to the next")
 	fl.DurationVar(&s.CheckTimeout, "check-timeout", s.CheckTimeout, "time limit for judging; what is not decided by then is unknown")
 	fl.StringVar(&s.Store, "store", s.Store, "directory for runs")
-	fl.StringVar(&s.Keep, "keep", s.Keep, "when to keep the run's directory: always, or on-failure (unless the verdict is valid)")
+	fl.StringVar(&s.Keep, "keep", s.Keep, "which runs stay in the store. on-failure: those with an anomaly, and for a week other ones that are not valid; "+
+		"always: all; "+wantLimit+": as on-failure, but older runs beyond that go, whatever they found")
 	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	fl.BoolVar(&f.progress, "progress", false, "show progress on standard error even if it is not a terminal")
 }
@@ -144,11 +149,12 @@ func (f *runFlags) finish(catalog experiment.Catalog) error {
 		return err
 	}
 	if f.spec.Plan.File != "" {
-		if f.spec.Plan, err = catalog.ReadPlan(f.spec.Plan.File); err != nil {
-			return err
+		path := f.spec.Plan.File
+		if f.spec.Plan, err = catalog.ReadPlan(path); errors.Is(err, os.ErrNotExist) {
+			return misspelt{err, strings.TrimSuffix(filepath.Base(path), ".yaml"), plans.Names()}
 		}
 	}
-	return nil
+	return cmp.Or(err, f.readKeep())
 }
 
 // chooseSeed draws a seed where none was given, before anything can go wrong: an error names it.
@@ -197,6 +203,7 @@ func parseNemesis(faults []string) ([]string, error) {
 func (a *app) run(ctx context.Context, f *runFlags) error {
 	goOnUnread()
 	a.printSeed(f)
+	a.tidy(f)
 	ctx, stop := a.interruptible(ctx, f.onInterrupt())
 	defer stop()
 	progress := a.newProgress(f, f.seeds, "seeds")
@@ -213,7 +220,8 @@ func (a *app) run(ctx context.Context, f *runFlags) error {
 	}
 	var unread error
 	hooks := a.hooks()
-	hooks.Started = progress.follow
+	progress.working("starting")
+	hooks.Started, hooks.Stderr = progress.follow, progress.writer(a.stderr)
 	hooks.Removing = func(res *experiment.Result) error { unread = show(res); return unread }
 	res, err := a.catalog.Run(ctx, f.spec, hooks)
 	progress.stop()
@@ -261,10 +269,10 @@ func (a *app) failed(f *runFlags, res *experiment.Result, err error) error {
 	if res == nil || res.Summary.Run == "" {
 		return err
 	}
-	if perr := a.result(f, res); perr != nil {
-		err = errors.Join(err, perr)
+	a.complain(oneLine(err)) // first, so that the verdict stays last
+	if err := a.result(f, res); err != nil {
+		a.complain(oneLine(err))
 	}
-	a.complain(oneLine(err))
 	return exitError(judge.ExitError)
 }
 
@@ -282,6 +290,9 @@ func (a *app) runSeeds(ctx context.Context, f *runFlags, p *progress) error {
 // pathExists tells a mistyped path from anything else that can be wrong with it.
 func pathExists(path string) error {
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(path + histories.PackedSuffix); err == nil {
+			return fmt.Errorf("%s is packed: give %[1]s%s", path, histories.PackedSuffix)
+		}
 		return fmt.Errorf("%s does not exist (want a run directory, by default in runs/, or a history file)", path)
 	}
 	return nil

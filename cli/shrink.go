@@ -98,7 +98,7 @@ func (a *app) shrink(ctx context.Context, path string, opts experiment.ShrinkOpt
 	opts.Smaller = func(s experiment.Size, tries int) {
 		if text := s.String(); text != last {
 			last = text
-			fmt.Fprintf(a.stderr, "%3.0f s, %3d runs: %s\n", time.Since(start).Seconds(), tries, text)
+			fmt.Fprint(a.stderr, hanging(fmt.Sprintf("%3.0f s, %3d runs: ", time.Since(start).Seconds(), tries), text))
 		}
 	}
 	s, err := a.catalog.Shrink(ctx, path, opts)
@@ -123,9 +123,10 @@ func (a *app) shrink(ctx context.Context, path string, opts experiment.ShrinkOpt
 	return exitWith(s.Summary.Exit)
 }
 
-// printShrunk prints what was found before the run itself, which ends with its command.
+// printShrunk prints what was found before the run itself, which ends with its verdict.
 func (a *app) printShrunk(s *experiment.Shrunk) error {
-	fmt.Fprintf(a.stdout, "the smallest of %d runs with this failure: %v\n  before  %v\n  after   %v\n", s.Tries, s.Failure, s.Before, s.After)
+	fmt.Fprint(a.stdout, hanging("", fmt.Sprintf("the smallest of %d runs with this failure: %v", s.Tries, s.Failure)),
+		hanging("  before  ", s.Before.String()), hanging("  after   ", s.After.String()))
 	if s.Runs > 1 {
 		fmt.Fprintf(a.stdout, "  each step had to show it in %d of %d runs\n", s.Need, s.Runs)
 	}
@@ -143,7 +144,7 @@ func (a *app) printShrunk(s *experiment.Shrunk) error {
 	case s.Elsewhere != "":
 		fmt.Fprintf(a.stdout, "  simulated: %s\n", s.Elsewhere)
 	case virtual && s.Bound != "": // that a real system cannot be simulated is no news
-		fmt.Fprintf(a.stdout, "  not in real time: %s\n", s.Bound)
+		fmt.Fprint(a.stdout, hanging("  ", "not in real time: "+s.Bound))
 	}
 	fmt.Fprintln(a.stdout)
 	return report.Text(a.stdout, &s.Document, &s.Stats, a.term)

@@ -86,7 +86,7 @@ func (a *app) printRepeatable() error {
 	} else {
 		text += "a simulated run gives the same bytes again: assay replay RUN\n"
 	}
-	return a.printf("%s", text)
+	return a.say("%s", text)
 }
 
 // module is the path of assay's module.

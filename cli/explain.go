@@ -1,0 +1,122 @@
+package cli
+
+import (
+	_ "embed" // for explain.yaml
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/matrix"
+)
+
+//go:embed explain.yaml
+var explainYAML string
+
+// explained is something that assay prints by its name or id.
+type explained struct {
+	id, kind, text string
+	more           []string // paragraphs
+	command        string   // that shows it, without the program
+}
+
+func (a *app) explainCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "explain [ID]",
+		Short: "Say what an anomaly, a cause, a rule or a row of the matrix means",
+		Example: `  assay explain lost-write     a class of anomalies
+  assay explain never-copied   a cause
+  assay explain rule 5         a rule of replication
+  assay explain VMS-04         a row of the matrix, as --json names it
+  assay explain                all ids`,
+		RunE: func(_ *cobra.Command, args []string) error {
+			all, err := terms()
+			if err != nil {
+				return err
+			}
+			if len(args) == 0 {
+				return a.printf("%s", termsText(all))
+			}
+			return a.explainTerm(all, strings.Join(args, " "))
+		},
+	}
+}
+
+// terms returns all that can be explained, kind by kind.
+func terms() ([]explained, error) {
+	var table struct {
+		Classes map[string]string
+		Rules   []struct {
+			Numbers []int
+			Holds   string
+		}
+	}
+	if err := yaml.Unmarshal([]byte(explainYAML), &table); err != nil {
+		return nil, fmt.Errorf("the table of explain: %w", err)
+	}
+	var all []explained
+	for _, class := range slices.Sorted(maps.Keys(table.Classes)) {
+		all = append(all, explained{id: class, kind: "a class of anomalies", text: table.Classes[class]})
+	}
+	rules := make(map[int]string)
+	for _, r := range table.Rules {
+		for _, n := range r.Numbers {
+			rules[n] = r.Holds
+		}
+	}
+	for _, n := range slices.Sorted(maps.Keys(rules)) {
+		all = append(all, explained{id: fmt.Sprint("rule-", n), kind: "a rule of replication", text: rules[n], more: []string{
+			"assay checks it against the nodes' event logs. A breach is an anomaly of the class invariant, even if no client lost anything.",
+		}})
+	}
+	rows, err := matrix.Rows(experiment.EnvSim)
+	for i := range rows {
+		r := &rows[i]
+		one := explained{id: r.ID, kind: "a row of the matrix", text: r.What, more: []string{matrix.Notes(r.ID)}}
+		if r.Todo == "" {
+			one.more, one.command = append(one.more, "Its runs must show: "+r.Expected()), "matrix --rows "+r.ID
+		}
+		all = append(all, one)
+	}
+	return all, err
+}
+
+// termsText lists the ids by their kind.
+func termsText(all []explained) string {
+	var b strings.Builder
+	for len(all) > 0 {
+		kind, ids := all[0].kind, ""
+		for ; len(all) > 0 && all[0].kind == kind; all = all[1:] {
+			ids += " " + all[0].id
+		}
+		b.WriteString(kind + ":\n" + hanging("  ", ids))
+	}
+	return b.String()
+}
+
+func (a *app) explainTerm(all []explained, word string) error {
+	id := strings.ReplaceAll(strings.Trim(word, "(),. "), " ", "-")
+	i := slices.IndexFunc(all, func(e explained) bool { return strings.EqualFold(e.id, id) || e.id == "rule-"+id })
+	if i < 0 {
+		var ids []string
+		for i := range all {
+			ids = append(ids, all[i].id)
+		}
+		return misspelt{fmt.Errorf("unknown id %q (want one that %s explain lists)", word, a.program()), id, ids}
+	}
+	e := &all[i]
+	text := fmt.Sprintf("%s, %s:\n%s", e.id, e.kind, hanging("  ", e.text))
+	for _, more := range e.more {
+		if more != "" {
+			text += "\n" + hanging("  ", more)
+		}
+	}
+	if e.command != "" {
+		text += fmt.Sprintf("\nto see it: %s %s\n", a.program(), e.command)
+	}
+	return a.printf("%s", text)
+}

@@ -1,0 +1,133 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/assay-project/assay/harness"
+)
+
+// This file adds to an error what its user probably meant. Errors about names have one form in all
+// packages, `unknown mode "isrr" (want dledger or isr)`, so the names are taken from there. That
+// serves the parts of other programs, too.
+
+// choice matches a bad name, and the names that were wanted.
+var choice = regexp.MustCompile(`"([^"]+)"[^"]*\(want (?:one of )?([\w.:/@-]+(?:(?:, | or )[\w.:/@-]+)*)[),;]`)
+
+// misspelt is an error about a name, whose alternatives are too many for its text.
+type misspelt struct {
+	error
+	name  string
+	among []string
+}
+
+func (m misspelt) Unwrap() error { return m.error }
+
+// hinted returns an error of a command as one line, with what was probably meant.
+func hinted(cmd *cobra.Command, err error) string {
+	message := oneLine(err)
+	name, among := badName(cmd, err, message)
+	if way := wayOf(name, among); way != "" {
+		return message + "; " + way
+	}
+	if near := nearest(name, among); len(near) > 0 {
+		return fmt.Sprintf("%s; did you mean %s?", message, harness.OneOf(near))
+	}
+	return message
+}
+
+// badName returns the name that an error is about, and the names that there are.
+func badName(cmd *cobra.Command, err error, message string) (name string, among []string) {
+	if m, ok := errors.AsType[misspelt](err); ok {
+		return m.name, m.among
+	}
+	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
+		for _, c := range cmd.Commands() {
+			if !c.Hidden {
+				among = append(among, c.Name())
+			}
+		}
+		return args[0], among
+	}
+	if flag, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				among = append(among, "--"+f.Name)
+			}
+		})
+		if short := flag.GetSpecifiedShortnames(); short != "" { // one dash for two
+			return "-" + short, among
+		}
+		return "--" + flag.GetSpecifiedName(), among
+	}
+	if m := choice.FindStringSubmatch(message); m != nil {
+		return m[1], strings.Split(strings.ReplaceAll(m[2], " or ", ", "), ", ")
+	}
+	return "", nil
+}
+
+// wayOf says which mode of the reference broker stands for a real system or a protocol.
+func wayOf(name string, among []string) string {
+	if !slices.Contains(among, "isr") || !slices.Contains(among, "dledger") {
+		return ""
+	}
+	return map[string]string{
+		"kafka":    "Kafka's way is `isr`, and Kafka itself is --target kafka",
+		"rocketmq": "RocketMQ's way is `master-slave` or `dledger`, and RocketMQ itself is --target rocketmq",
+		"raft":     "Raft's way is `dledger`",
+	}[strings.ToLower(name)]
+}
+
+// nearest returns up to three names that differ least from a word, if they differ little. A name of
+// which the word is a part counts as two slips away.
+func nearest(word string, among []string) (near []string) {
+	const most, longest = 3, 80
+	if word == "" || len(word) > longest || slices.Contains(among, word) {
+		return nil
+	}
+	word = strings.ToLower(word)
+	letters := len(strings.TrimLeft(word, "-"))
+	least := min((letters+1)/3, 3)
+	for _, name := range among {
+		d := slips(word, strings.ToLower(name))
+		if letters >= 3 && strings.Contains(name, strings.TrimLeft(word, "-")) {
+			d = min(d, 2, letters/3)
+		}
+		if d < least {
+			least, near = d, nil
+		}
+		if d == least && len(near) < most && !slices.Contains(near, name) {
+			near = append(near, name)
+		}
+	}
+	return near
+}
+
+// slips counts the letters to add, drop, change or swap with a neighbour so that a becomes b: the
+// optimal string alignment distance.
+func slips(a, b string) int {
+	d := make([][]int, len(a)+1)
+	for i := range d {
+		d[i] = make([]int, len(b)+1)
+		for j := range d[i] {
+			switch {
+			case i == 0 || j == 0:
+				d[i][j] = i + j
+			case a[i-1] == b[j-1]:
+				d[i][j] = d[i-1][j-1]
+			default:
+				d[i][j] = 1 + min(d[i-1][j], d[i][j-1], d[i-1][j-1])
+			}
+			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+				d[i][j] = min(d[i][j], d[i-2][j-2]+1)
+			}
+		}
+	}
+	return d[len(a)][len(b)]
+}
