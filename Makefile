@@ -13,12 +13,21 @@ FINDINGS   ?= *
 export CGO_ENABLED ?= 0
 export GOFLAGS     := $(GOFLAGS) -trimpath -vet=off
 
-.PHONY: all build test systems race linter lint matrix table findings findings-sample clients bench peers fuzz mutants mutants-sample clean
+.PHONY: all build check test systems race linter lint matrix table findings findings-sample clients bench peers fuzz mutants mutants-sample clean
 
 all: build test lint
 
 build:
 	$(GO) build -v -ldflags "-s -w -X github.com/assay-project/assay/cli.version=$(VERSION)" -o bin/assay ./cmd/assay
+
+# A first look. These packages need little beyond what the build has compiled. The run is the README's first, which has
+# to lose messages (exit code 4), and its twin, which must not.
+FIRST = bin/assay run --nodes 2 --clients 40 --nemesis slow:follower,wipe:leader,promote --seed 7 --store bin/check
+check: build
+	$(GO) test -short ./histories ./checker/delivery ./checker/order ./checker/judge ./report ./nemesis
+	rm -rf bin/check
+	$(FIRST) --set replication=async; test $$? = 4
+	$(FIRST) --set replication=sync
 
 # The race detector makes a test eight times as slow. So only packages whose goroutines share memory are tested with it, and
 # their longest tests are shorter then. The second line tests these in full, with all judges and whole runs.

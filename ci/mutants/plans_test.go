@@ -11,7 +11,7 @@ import (
 
 // TestPlansCatchTheirMutants runs each plan of the mode isr in nemesis/plans against the mutants
 // that name it as their own run. That the broker without a bug passes them is for
-// TestClassicsExactly of package cli. It also runs the examples of docs/runbook.md, with the same
+// TestClassicsExactly of package cli. It also runs the examples of examples.md, with the same
 // binary.
 func TestPlansCatchTheirMutants(t *testing.T) {
 	if testing.Short() {

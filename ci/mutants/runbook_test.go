@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// example is a run in docs/runbook.md, and the classes of anomalies that it stands for.
+// example is a run in examples.md, and the classes of anomalies that it stands for.
 type example struct {
 	mutant  string // "" for the broker as it is
 	flags   []string
@@ -65,9 +65,9 @@ func (e *example) shows(ctx context.Context, dir, binary string) (bool, []outcom
 	return false, all
 }
 
-// runbook runs the examples of docs/runbook.md. Each class of package checker has one.
+// runbook runs the examples of examples.md. Each class of package checker has one.
 func runbook(t *testing.T, root, dir string, common shared) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "runbook.md"))
+	page, err := os.ReadFile(filepath.Join(root, "ci", "mutants", "examples.md"))
 	require.NoError(t, err)
 	examples, err := examplesOf(string(page))
 	require.NoError(t, err)
