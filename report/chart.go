@@ -59,19 +59,34 @@ func percent(t, end time.Duration) float64 {
 	if end <= 0 {
 		return 0
 	}
-	return math.Round(100*100*float64(t)/float64(end)) / 100
+	return math.Round(100*1e6*float64(t)/float64(end)) / 1e6
+}
+
+// latencyScale places ops on the latency chart.
+type latencyScale struct{ lo, hi, end time.Duration }
+
+func scaleOf(st *Stats) latencyScale {
+	lo, hi := decades(st)
+	return latencyScale{lo, hi, max(st.End, 1)}
+}
+
+func (s latencyScale) y(d time.Duration) int {
+	at := math.Log(float64(max(d, s.lo))/float64(s.lo)) / math.Log(float64(s.hi/s.lo))
+	return int(math.Round(chartH * (1 - min(at, 1))))
+}
+
+// dot is the place of an op that has completed.
+func (s latencyScale) dot(op exchange) (x, y int) {
+	return int(chartW * min(max(float64(op.done.Time)/float64(s.end), 0), 1)), s.y(time.Duration(op.done.Time - op.inv.Time))
 }
 
 // latencyChart draws every op of the load as a point, by class, and the 99th percentile of each
 // second as a line for each function; the scale is logarithmic.
-func latencyChart(run *recorded.Run, st *Stats) chart {
-	lo, hi := decades(st)
-	y := func(d time.Duration) int {
-		at := (math.Log10(float64(max(d, lo))) - math.Log10(float64(lo))) / (math.Log10(float64(hi)) - math.Log10(float64(lo)))
-		return int(math.Round(chartH * (1 - min(at, 1))))
-	}
+func latencyChart(run *recorded.Run, ops []exchange, st *Stats) chart {
+	scale := scaleOf(st)
+	lo, hi, y := scale.lo, scale.hi, scale.y
 	c := chart{}
-	points := scatter(run, st.End, y)
+	points := scatter(run, ops, scale)
 	for _, t := range classes {
 		if points[t] != nil {
 			c.Layers = append(c.Layers, layer{Class: "dot " + t.String(), Path: string(points[t])})
@@ -109,20 +124,33 @@ func decades(st *Stats) (lo, hi time.Duration) {
 }
 
 // scatter writes a dot for each completion of the load. Two completions of one class at one place
-// are one dot, which bounds the drawing whatever the length of the history.
-func scatter(run *recorded.Run, end time.Duration, y func(time.Duration) int) map[histories.Type][]byte {
-	type place struct {
-		x, y int
-		t    histories.Type
-	}
-	seen, paths := make(map[place]bool), make(map[histories.Type][]byte)
-	for inv, done := range run.Pairs() {
-		if done == nil || !run.OfLoad(inv) || end <= 0 {
+// are one dot, and dots above each other are one stroke. That bounds the drawing whatever the
+// length of the history.
+func scatter(run *recorded.Run, ops []exchange, scale latencyScale) map[histories.Type][]byte {
+	type drawing [chartW + 1][chartH + 1]bool
+	drawings, paths := make(map[histories.Type]*drawing), make(map[histories.Type][]byte)
+	for _, op := range ops {
+		if op.done == nil || !run.OfLoad(op.inv) {
 			continue
 		}
-		at := place{x: int(chartW * done.Time / int64(end)), y: y(time.Duration(done.Time - inv.Time)), t: done.Type}
-		if !seen[at] {
-			seen[at], paths[at.t] = true, fmt.Appendf(paths[at.t], "M%d %dh0", at.x, at.y)
+		if drawings[op.done.Type] == nil {
+			drawings[op.done.Type] = new(drawing)
+		}
+		x, y := scale.dot(op)
+		drawings[op.done.Type][x][y] = true
+	}
+	for t, d := range drawings {
+		for x := range d {
+			for y := 0; y <= chartH; y++ {
+				if !d[x][y] {
+					continue
+				}
+				from := y
+				for y < chartH && d[x][y+1] {
+					y++
+				}
+				paths[t] = fmt.Appendf(paths[t], "M%d %dv%d", x, from, y-from)
+			}
 		}
 	}
 	return paths
@@ -153,7 +181,7 @@ func quantileLine(f *FunctionStats, end time.Duration, y func(time.Duration) int
 			continue
 		}
 		mid := time.Duration(i)*time.Second + time.Second/2
-		fmt.Fprintf(&b, "%s%.1f %d", draw, chartW*min(float64(mid)/float64(end), 1), y(d))
+		fmt.Fprintf(&b, "%s%.3f %d", draw, chartW*min(float64(mid)/float64(end), 1), y(d))
 		draw = "L"
 	}
 	return b.String()
@@ -179,7 +207,7 @@ func throughputChart(st *Stats) chart {
 			x0 := chartW * float64(time.Duration(i)*time.Second) / float64(st.End)
 			x1 := chartW * min(float64(time.Duration(i+1)*time.Second)/float64(st.End), 1)
 			y0, y1 := barHeight(base[i], top), barHeight(base[i]+n, top)
-			fmt.Fprintf(&b, "M%.1f %.1fH%.1fV%.1fH%.1fz", x0, y0, x1, y1, x0)
+			fmt.Fprintf(&b, "M%.3f %.1fH%.3fV%.1fH%.3fz", x0, y0, x1, y1, x0)
 			base[i] += n
 		}
 		if b.Len() > 0 {

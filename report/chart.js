@@ -1,25 +1,226 @@
-(() => {
-  const box = document.getElementById("charts"), tip = document.getElementById("tip");
-  const plots = [...box.querySelectorAll(".plot")];
-  const text = (sec, t) => {
-    const s = run.seconds[sec] || [0, 0, 0, 0, ""];
-    const lines = [`${t.toFixed(1)} s`, `ok ${s[0]}  weak ${s[1]}  info ${s[2]}  fail ${s[3]} in this second`];
-    if (s[4]) lines.push(s[4]);
-    for (const f of run.faults) if (f[0] <= t * 1000 + 100 && t * 1000 - 100 <= f[1]) lines.push(f[2]);
-    return lines.join("\n");
-  };
-  const hide = () => { tip.hidden = true; for (const p of plots) p.querySelector(".cursor").hidden = true; };
-  for (const plot of plots) {
-    plot.addEventListener("pointerleave", hide);
-    plot.addEventListener("pointermove", (e) => {
-      const r = plot.getBoundingClientRect(), b = box.getBoundingClientRect();
-      const at = Math.min(Math.max((e.clientX - r.left) / r.width, 0), 1), t = at * run.end / 1000;
-      for (const p of plots) { const c = p.querySelector(".cursor"); c.hidden = false; c.style.left = `${at * 100}%`; }
-      tip.textContent = text(Math.floor(t), t);
-      tip.hidden = false;
-      const x = e.clientX - b.left, right = x + 24 + tip.offsetWidth > b.width;
-      tip.style.left = `${right ? x - 14 - tip.offsetWidth : x + 14}px`;
-      tip.style.top = `${e.clientY - b.top + 14}px`;
-    });
-  }
+// Zooms and pans the charts, and picks operations. Times are in microseconds. Text from the run only
+// ever becomes a text node.
+document.documentElement.classList.add("scripted");
+const byId = (id) => document.getElementById(id);
+const make = (tag, className, ...content) => {
+  const e = document.createElement(tag);
+  e.className = className;
+  e.append(...content);
+  return e;
+};
+const link = (text, act) => {
+  const b = make("button", "link", text);
+  b.addEventListener("click", act);
+  return b;
+};
+const number = (n) => n.toLocaleString("en-US");
+const seconds = (t, digits = 3) => `${(t / 1e6).toFixed(digits)} s`;
+const opOf = ([first, lines, call, took, kind, dot, text]) => ({ first, last: first + lines, call, done: call + took, kind, dot, text });
+
+const axis = byId("axis"), plots = [...axis.querySelectorAll(".plot")], latency = plots[0];
+const view = { from: 0, width: run.span };
+const narrowest = Math.min(run.span, Math.max(5000, run.span / 50000));
+let carried = { ops: [], total: 0, messages: {} }, picked = null;
+const byIndex = new Map();
+
+// The operations are packed, so the page is seen before they are there.
+const loaded = (async () => {
+  const bytes = Uint8Array.from(atob(run.ops), (c) => c.charCodeAt(0));
+  carried = await new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"))).json();
+  carried.ops = carried.ops.map(opOf);
+  for (const op of carried.ops) byIndex.set(op.first, op).set(op.last, op);
+  pick(null);
+  axis.dataset.ready = "";
 })();
+loaded.catch((err) => byId("picked").replaceChildren(`This browser cannot unpack the operations: ${err.message}`));
+
+// The place of an operation on the latency chart, from 0 to 1, from the left and from the bottom.
+const xOf = (op) => (op.done - view.from) / view.width;
+const yOf = (op) => Math.min(Math.log(Math.max((op.done - op.call) / run.scale[0], 1)) / Math.log(run.scale[1] / run.scale[0]), 1);
+const inView = (op) => xOf(op) >= 0 && xOf(op) <= 1;
+
+// The whole run has the dots of all its operations. A zoomed chart has those that the file carries.
+const dots = [...latency.querySelectorAll(".dot")].map((path) => ({ path, whole: path.getAttribute("d") }));
+const drawDots = (zoomed) => {
+  for (const { path, whole } of dots) {
+    const places = new Set(), kind = path.classList[1];
+    for (const op of zoomed ? carried.ops : []) {
+      if (!op.dot || op.kind !== kind || !inView(op)) continue;
+      places.add(`M${((view.from + view.width * Math.round(xOf(op) * 1000) / 1000) * 1000 / run.span).toFixed(6)} ${Math.round(200 - 200 * yOf(op))}v0`);
+    }
+    const d = zoomed ? [...places].join("") : whole;
+    if (d !== path.getAttribute("d")) path.setAttribute("d", d);
+  }
+};
+
+const drawTicks = () => {
+  const row = axis.querySelector(".xaxis"), least = view.width / Math.max(row.clientWidth / 90, 2);
+  const power = 10 ** Math.floor(Math.log10(least)), step = [1, 2, 5, 10].map((f) => f * power).find((s) => s >= least);
+  const ticks = [];
+  for (let t = Math.ceil(view.from / step) * step; t <= view.from + view.width; t += step) {
+    const at = 100 * (t - view.from) / view.width, tick = make("span", "", seconds(t, Math.max(0, 6 - Math.floor(Math.log10(step)))));
+    tick.style.left = `${at}%`;
+    tick.style.transform = `translateX(${at > 97 ? -100 : -50}%)`;
+    ticks.push(tick);
+  }
+  row.replaceChildren(...ticks);
+};
+
+const ring = make("i", "pick ring"), lines = plots.map((p) => p.appendChild(make("i", "pick")));
+latency.append(ring);
+const draw = () => {
+  const zoomed = view.width < run.span;
+  axis.classList.toggle("zoomed", zoomed);
+  axis.style.setProperty("--from", 100 * view.from / run.span);
+  axis.style.setProperty("--zoom", run.span / view.width);
+  for (const svg of axis.querySelectorAll("svg")) svg.setAttribute("viewBox", `${1000 * view.from / run.span} 0 ${1000 * view.width / run.span} 200`);
+  drawDots(zoomed);
+  drawTicks();
+  for (const mark of [ring, ...lines]) {
+    mark.hidden = !picked || !inView(picked) || (mark === ring && picked.kind === "fault");
+    if (picked) mark.style.left = `${100 * xOf(picked)}%`;
+  }
+  if (picked) ring.style.bottom = `${100 * yOf(picked)}%`;
+  const sampled = zoomed && carried.ops.length < carried.total;
+  byId("range").textContent = `${seconds(view.from)} to ${seconds(view.from + view.width)}${sampled ? "; the dots are a sample" : ""}`;
+};
+
+const show = (from, width) => {
+  view.width = Math.min(Math.max(width, narrowest), run.span);
+  view.from = Math.min(Math.max(from, 0), run.span - view.width);
+  draw();
+};
+// zoom keeps the time in place that is at a part of the width.
+const zoom = (factor, at) => {
+  const width = Math.min(Math.max(view.width / factor, narrowest), run.span);
+  show(view.from + (view.width - width) * at, width);
+};
+
+const pick = (op) => {
+  picked = op;
+  const box = byId("picked");
+  if (!op) {
+    const part = `This file has ${number(carried.ops.length)} of the run's ${number(carried.total)} operations: the witnesses, those around the cause, and a sample. `;
+    box.replaceChildren(make("span", "more", `${carried.ops.length < carried.total ? part : ""}Click on the chart to see an operation.`));
+    return draw();
+  }
+  const took = op.last === op.first ? "" : `, took ${((op.done - op.call) / 1000).toFixed(2)} ms`;
+  box.replaceChildren(make("b", op.kind, `op ${op.last} at ${seconds(op.done)}${took}`), " ", make("span", "", op.text), " ", ...linksOf(op));
+  if (inView(op)) draw(); else show(op.done - view.width / 2, view.width);
+};
+// bring shows an operation that was clicked elsewhere on the page.
+const bring = (op) => {
+  const width = Math.min(view.width, 4e6);
+  show(op.done - width / 2, width);
+  pick(op);
+};
+const attend = () => {
+  byId("charts").scrollIntoView();
+  axis.focus({ preventScroll: true });
+};
+const step = (by) => {
+  const ops = carried.ops, at = ops.indexOf(picked), now = picked ? picked.done : view.from + view.width / 2;
+  const next = at >= 0 ? ops[at + by] : by > 0 ? ops.find((op) => op.done >= now) : ops.findLast((op) => op.done <= now);
+  if (next) pick(next);
+};
+
+const centre = () => (picked && inView(picked) ? xOf(picked) : 0.5);
+const keys = new Map(Object.entries({
+  "+": () => zoom(2, centre()), "=": () => zoom(2, centre()), "-": () => zoom(0.5, centre()), 0: () => show(0, run.span),
+  ArrowLeft: () => show(view.from - view.width / 4, view.width), ArrowRight: () => show(view.from + view.width / 4, view.width),
+  n: () => step(1), p: () => step(-1), Escape: () => pick(null),
+}));
+byId("charts").addEventListener("keydown", (e) => {
+  if (!keys.has(e.key) || e.ctrlKey || e.metaKey || e.altKey || e.target.closest("input, #found .scroll")) return;
+  e.preventDefault();
+  keys.get(e.key)();
+});
+addEventListener("click", async (e) => {
+  const data = e.target.closest("button")?.dataset ?? {};
+  if (data.key) keys.get(data.key)();
+  if (data.from) {
+    const margin = Math.max((data.to - data.from) / 4, 2e5);
+    show(data.from - margin, data.to - data.from + 2 * margin);
+    attend();
+  }
+  if (data.op) {
+    await loaded;
+    bring(byIndex.get(Number(data.op)));
+    attend();
+  }
+});
+// Tab may lead to a fault or an anomaly that is out of sight.
+axis.addEventListener("focusin", (e) => {
+  if (!e.target.matches("a:focus-visible")) return;
+  const at = e.target.style.getPropertyValue("--a") * run.span / 100;
+  if (at < view.from || at > view.from + view.width) show(at - view.width / 4, view.width);
+});
+
+const partAt = (e) => {
+  const r = latency.getBoundingClientRect();
+  return Math.min(Math.max((e.clientX - r.left) / r.width, 0), 1);
+};
+// Whoever is scrolling the page past the charts goes on scrolling.
+let wheeled = -Infinity;
+addEventListener("wheel", (e) => { if (!e.defaultPrevented) wheeled = e.timeStamp; }, { passive: true });
+axis.addEventListener("wheel", (e) => {
+  const unit = e.deltaMode ? 30 : 1, sideways = Math.abs(e.deltaX) > Math.abs(e.deltaY);
+  if (!e.ctrlKey && (e.timeStamp - wheeled < 400 || (view.width === run.span && (e.deltaY > 0 || sideways)))) return;
+  e.preventDefault();
+  if (sideways) show(view.from + view.width * e.deltaX * unit / latency.clientWidth, view.width);
+  else zoom(2 ** (-e.deltaY * unit / 200), partAt(e));
+}, { passive: false });
+
+// nearest is the operation at the pointer. Only the latency chart has a height that counts.
+const nearest = (e) => {
+  const r = latency.getBoundingClientRect(), high = latency.contains(e.target);
+  let best = null, least = Infinity;
+  for (const op of carried.ops) {
+    const far = Math.hypot(r.left + xOf(op) * r.width - e.clientX, high ? r.bottom - yOf(op) * r.height - e.clientY : 0);
+    if (op.dot && inView(op) && far < least) [best, least] = [op, far];
+  }
+  return best;
+};
+let drag = null;
+axis.addEventListener("pointerdown", (e) => {
+  if (e.button === 0 && !e.target.closest("a")) drag = { x: e.clientX, from: view.from, moved: false };
+});
+addEventListener("pointermove", (e) => {
+  if (!drag || !(drag.moved ||= Math.abs(e.clientX - drag.x) > 4)) return;
+  axis.classList.add("dragged");
+  show(drag.from - (e.clientX - drag.x) / latency.clientWidth * view.width, view.width);
+});
+for (const event of ["pointerup", "pointercancel"]) addEventListener(event, (e) => {
+  if (drag && !drag.moved && event === "pointerup" && e.target.closest(".plot")) pick(nearest(e));
+  drag = null;
+  axis.classList.remove("dragged");
+});
+addEventListener("resize", drawTicks);
+
+const tip = byId("tip");
+const tipText = (t) => {
+  const s = run.seconds[Math.floor(t / 1e6)] || [0, 0, 0, 0, ""], slack = view.width / 600;
+  const texts = [seconds(t), `ok ${s[0]}  weak ${s[1]}  info ${s[2]}  fail ${s[3]} in this second`];
+  if (s[4]) texts.push(s[4]);
+  for (const f of run.faults) if (f[0] * 1000 <= t + slack && t - slack <= f[1] * 1000) texts.push(f[2]);
+  return texts.join("\n");
+};
+for (const plot of plots) {
+  plot.addEventListener("pointerleave", () => {
+    tip.hidden = true;
+    for (const p of plots) p.querySelector(".cursor").hidden = true;
+  });
+  plot.addEventListener("pointermove", (e) => {
+    const at = partAt(e), box = byId("charts").getBoundingClientRect(), x = e.clientX - box.left;
+    for (const p of plots) {
+      const c = p.querySelector(".cursor");
+      c.hidden = false;
+      c.style.left = `${at * 100}%`;
+    }
+    tip.textContent = tipText(view.from + at * view.width);
+    tip.hidden = false;
+    tip.style.left = `${Math.max(x + 24 + tip.offsetWidth > box.width ? x - 14 - tip.offsetWidth : x + 14, 0)}px`;
+    tip.style.top = `${e.clientY - box.top + 14}px`;
+  });
+}
+draw();

@@ -35,6 +35,8 @@ var (
 	pageStyle string
 	//go:embed chart.js
 	chartScript string
+	//go:embed search.js
+	searchScript string
 	//go:embed reveal.js
 	revealScript string
 	//go:embed picture.js
@@ -52,9 +54,11 @@ type Figures struct {
 type page struct {
 	*Document
 	Figures
-	run    *recorded.Run
-	groups []findingGroup
-	notes  []string
+	run     *recorded.Run
+	ops     []exchange
+	groups  []findingGroup
+	stories []*story // of the first causes
+	notes   []string
 }
 
 // HTML writes the run as one page without external resources. Text from the system under test is
@@ -67,13 +71,21 @@ func HTML(w io.Writer, d *Document, history histories.Reader, f Figures) error {
 	if p.Topology == nil {
 		p.Topology = &topology.Topology{}
 	}
-	p.groups = findingGroups(d, p.run)
+	p.ops, p.groups = exchangesOf(p.run), findingGroups(d, p.run)
+	for i := range d.Summary.Causes[:min(len(d.Summary.Causes), maxStories)] {
+		p.stories = append(p.stories, p.storyOf(&d.Summary.Causes[i]))
+	}
 	p.notes = slices.Concat(d.Summary.Unknown, d.Summary.Incomplete, notes(d))
 	if len(p.Picture) > maxPicture {
 		p.notes = append(p.notes, fmt.Sprintf("Porcupine's picture has %d MB and is left out.", len(p.Picture)>>20))
 		p.Picture = nil
 	}
-	told, err := json.Marshal(p.hover()) // escapes <, > and &, so no text can end the script
+	data := p.hover()
+	var told []byte
+	var err error
+	if data.Ops, err = packed(p.carry()); err == nil {
+		told, err = json.Marshal(data) // escapes <, > and &, so no text can end the script
+	}
 	if err != nil {
 		return fmt.Errorf("writing the report: %w", err)
 	}
@@ -90,16 +102,22 @@ func write(w io.Writer, page g.Node) error {
 	return err
 }
 
-// whole is the page. told is the data of the charts' tooltip, in JSON.
+// whole is the page. told is the data of its scripts, in JSON.
 func (p *page) whole(told []byte) g.Node {
 	s, picture := &p.Summary, len(p.Picture) > 0
 	exit := fmt.Sprintf("exit %d", s.Exit)
 	if s.Interrupted {
 		exit += ", interrupted"
 	}
+	top, about := header(s.Verdict, exit, headline(s), definitions("facts", facts(s))), g.Node(nil)
+	if len(s.Causes) > 0 {
+		top = header(s.Verdict, exit, s.Causes[0].Text, remark(g.Text(headline(s))))
+		about = g.Group{p.causeSections(), section("The run", definitions("facts", facts(s)))}
+	}
 	return frame(fmt.Sprintf("assay: %s, %s %s, seed %d", s.Verdict, strings.TrimSpace(system(s)+" "+s.Mode), s.Workload, s.Seed),
-		header(s.Verdict, exit, headline(s), definitions("facts", facts(s))),
+		top,
 		h.Main(
+			about,
 			p.noteSection(),
 			g.Iff(p.hasCharts(), p.chartSection),
 			g.If(len(p.groups) > 0, section("Anomalies", g.Map(p.groups, p.article))),
@@ -113,7 +131,7 @@ func (p *page) whole(told []byte) g.Node {
 			g.If(len(p.Settings) > 0, section("Configuration", definitions("settings", p.Settings))),
 			g.If(s.Reproduce != "", section("Run it again", h.Pre(h.Class("cmd"), g.Text(s.Reproduce))))),
 		h.Script(g.Raw(revealScript)),
-		g.If(p.hasCharts(), g.Group{h.Script(g.Rawf("const run = %s;", told)), h.Script(g.Raw(chartScript))}),
+		g.If(p.hasCharts(), g.Group{h.Script(g.Rawf("const run = %s;", told)), h.Script(g.Raw(chartScript + searchScript))}),
 		g.If(picture, h.Script(g.Raw(pictureScript))))
 }
 

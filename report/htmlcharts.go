@@ -17,6 +17,7 @@ const (
 	laneHeight  = 26 // pixels from one lane of faults to the next
 	maxLeadRows = 40 // rows of leaders on the page
 	hues        = 6  // colours of the style sheet, for faults and for nodes
+	maxShades   = 60 // of faults behind each row of leaders; zooming moves them all
 )
 
 func (p *page) hasCharts() bool { return len(p.Stats.Seconds) > 0 && p.Stats.End > 0 }
@@ -34,20 +35,38 @@ func (p *page) chartSection() g.Node {
 	lanes, marks := faultLanes(p.Summary.Faults, st.End), marksOf(p.groups, st.End)
 	bands := slices.Concat(lanes...)
 	shades := g.Map(bands, func(b band) g.Node {
-		return h.I(h.Class("shade "+numbered("h", b.Hue)), h.Style(spanning(b.From, b.Width)))
+		return h.I(h.Class("shade "+numbered("h", b.Hue)), h.Style(spanning(b.Began, b.Ended)))
 	})
-	leaders, nodeKey := p.leaderRows(shades)
+	leaders, nodeKey := p.leaderRows(g.If(len(bands) <= maxShades, shades))
 	return section("Over time", h.ID("charts"),
+		p.tools(),
 		h.P(h.Class("key"), key),
-		plotRow("latency", latencyChart(p.run, st), shades),
-		plotRow("ops per second", throughputChart(st), shades),
-		g.If(len(lanes) > 0, chartRow("faults", "lanes", h.Style(fmt.Sprintf("height:%dpx;", len(lanes)*laneHeight)), g.Map(bands, faultBand))),
-		leaders,
-		g.If(len(marks) > 0, chartRow("anomalies", "marks", g.Map(marks, anomalyMark))),
-		chartRow("", "xaxis", g.Map(timeTicks(st.End), func(t tick) g.Node { return h.Span(h.Style(placed("left", t.At)), g.Text(t.Label)) })),
+		h.Div(h.ID("axis"), h.TabIndex("0"), h.Role("group"), h.Aria("label", "Charts over time"), h.Aria("describedby", "keys"),
+			plotRow("latency", latencyChart(p.run, p.ops, st), shades),
+			plotRow("ops per second", throughputChart(st), shades),
+			g.If(len(lanes) > 0, chartRow("faults", "lanes", h.Style(fmt.Sprintf("height:%dpx;", len(lanes)*laneHeight)), g.Map(bands, faultBand))),
+			leaders,
+			g.If(len(marks) > 0, chartRow("anomalies", "marks", g.Map(marks, anomalyMark))),
+			chartRow("", "xaxis", g.Map(timeTicks(st.End), func(t tick) g.Node { return h.Span(h.Style(placed("left", t.At)), g.Text(t.Label)) }))),
 		g.If(len(bands) > 0, faultKey(bands)),
 		nodeKey,
+		h.P(h.ID("keys"), h.Class("key js"), g.Text("Wheel, + and - zoom. Drag, ← and → pan. 0 shows all. A click, n and p pick an operation. / searches.")),
 		h.Div(h.ID("tip"), g.Attr("hidden")))
+}
+
+// tools are what the scripts work with. They are hidden where no script runs.
+func (p *page) tools() g.Node {
+	button := func(key, label, text string) g.Node {
+		return h.Button(h.Data("key", key), h.Title(label), h.Aria("label", label), g.Text(text))
+	}
+	return h.Div(h.Class("js"),
+		h.Div(h.Class("tools"),
+			h.Div(button("+", "Zoom in", "+"), button("-", "Zoom out", "−"), button("ArrowLeft", "Earlier", "←"), button("ArrowRight", "Later", "→"), button("0", "Show all", "All")),
+			h.Span(h.ID("range")),
+			h.Form(h.ID("search"), h.Role("search"),
+				h.Input(h.Type("search"), h.Placeholder("a message's value"), h.Aria("label", "Value of a message"), h.AutoComplete("off")), h.Button(g.Text("Find")))),
+		h.Div(h.ID("found"), h.Aria("live", "polite")),
+		h.Div(h.ID("picked"), h.Aria("live", "polite")))
 }
 
 // placed is a style with a length in percent of the drawing.
@@ -55,7 +74,11 @@ func placed(property string, percent float64) string {
 	return property + ":" + strconv.FormatFloat(percent, 'f', -1, 64) + "%;"
 }
 
-func spanning(from, width float64) string { return placed("left", from) + placed("width", width) }
+// spanning is the style of something on the time axis, in percent of the run. The style sheet finds
+// its place from that and from the zoom.
+func spanning(from, to float64) string {
+	return "--a:" + strconv.FormatFloat(from, 'f', -1, 64) + ";--b:" + strconv.FormatFloat(to, 'f', -1, 64) + ";"
+}
 
 func keyEntry(class, text string) g.Node { return h.Span(h.Class(class), g.Text(text)) }
 
@@ -90,7 +113,7 @@ func faultBand(b band) g.Node {
 		class += " instant"
 	}
 	return h.A(h.Class(class), h.Href(numbered("#fault", b.Number)), h.Title(b.Title),
-		h.Style(spanning(b.From, b.Width)+fmt.Sprintf("top:%dpx;", b.Lane*laneHeight+3)),
+		h.Style(spanning(b.Began, b.Ended)+fmt.Sprintf("top:%dpx;", b.Lane*laneHeight+3)),
 		h.B(g.Textf("%d", b.Number)), h.Span(g.Text(b.Name)),
 		g.If(b.Nodes != "", g.Group{g.Text(" "), h.Span(g.Text(b.Nodes))}))
 }
@@ -110,8 +133,8 @@ func faultKey(bands []band) g.Node {
 func anomalyMark(m mark) g.Node {
 	class := g.If(m.Invalid, h.Class("invalid"))
 	return g.Group{
-		g.Map(m.Ticks, func(at float64) g.Node { return h.I(class, h.Style(placed("left", at))) }),
-		h.A(class, h.Href(numbered("#anomaly", m.Number)), h.Style(placed("left", m.At)), h.Title(m.Title), g.Textf("%d", m.Count)),
+		g.Map(m.Ticks, func(at float64) g.Node { return h.I(class, h.Style(spanning(at, at))) }),
+		h.A(class, h.Href(numbered("#anomaly", m.Number)), h.Style(spanning(m.Ticks[0], m.At)), h.Title(m.Title), g.Textf("%d", m.Count)),
 	}
 }
 
@@ -145,20 +168,25 @@ func leaderBar(l *topology.Leadership, class string, end time.Duration) g.Node {
 	if l.After != "" {
 		title += ", after " + l.After
 	}
-	left := percent(from, end)
-	return h.B(h.Class(class), h.Style(spanning(left, min(percent(to, end), 100)-left)), h.Title(title), g.Text(l.Node))
+	return h.B(h.Class(class), h.Style(spanning(percent(from, end), min(percent(to, end), 100))), h.Title(title), g.Text(l.Node))
 }
 
-// hover is the data of the tooltip.
+// hover is the data of the scripts.
 type hover struct {
 	End     int64    `json:"end"`     // ms
 	Seconds [][5]any `json:"seconds"` // ok, weak, info, fail, latencies
 	Faults  [][3]any `json:"faults"`  // from ms, to ms, text
+	Span    int64    `json:"span"`    // us: the length of the time axis
+	Scale   [2]int64 `json:"scale"`   // us: the ends of the latency axis
+	Program string   `json:"program"`
+	Ops     string   `json:"ops"` // a carried, packed
 }
 
 func (p *page) hover() hover {
 	st := p.Stats
 	told := hover{End: st.End.Milliseconds(), Seconds: [][5]any{}, Faults: [][3]any{}}
+	lo, hi := decades(st)
+	told.Span, told.Scale, told.Program = st.End.Microseconds(), [2]int64{lo.Microseconds(), hi.Microseconds()}, p.program()
 	for i, s := range st.Seconds {
 		var latencies []string
 		for _, f := range st.load() {

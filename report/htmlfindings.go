@@ -82,13 +82,15 @@ func (p *page) finding(f shownFinding) g.Node {
 	first := len(p.groups[0].Findings) > 0 && p.groups[0].Findings[0].Number == f.Number
 	more := max(0, len(f.Lines)-maxPageWitnesses)
 	rows := g.Map(f.Lines[:len(f.Lines)-more], func(l LifeLine) g.Node {
-		class := l.Op.Type.String()
+		class, name := l.Op.Type.String(), g.Textf("op %d", l.Op.Index)
 		if l.Fault {
 			class = "fault"
+		} else if p.hasCharts() {
+			name = opButton(&l.Op, numbered("op ", int(l.Op.Index)))
 		}
 		return h.Tr(h.Class(class),
 			h.Td(h.Class("r"), g.Text(strings.TrimSpace(stamp(&l.Op)))),
-			h.Td(h.Class("r"), g.Textf("op %d", l.Op.Index)),
+			h.Td(h.Class("r"), name),
 			h.Td(g.Text(describe(&l.Op, subjectOf(f.Finding)))))
 	})
 	return h.Details(h.Class("finding"), h.ID(numbered("anomaly", f.Number)), g.If(first, g.Attr("open")),

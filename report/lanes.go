@@ -18,13 +18,14 @@ const minBand = 6
 // band is a fault on the time axis. Its number is always shown, its name and nodes where the band
 // is wide enough for them.
 type band struct {
-	From, Width float64 // percent
-	Number      int     // from 1, in the table of faults
-	Name, Nodes string
-	Title       string
-	Hue         int // by the fault's name
-	Lane        int // from 0
-	Instant     bool
+	From, Width  float64 // percent: the room that it takes in its lane
+	Began, Ended float64 // percent
+	Number       int     // from 1, in the table of faults
+	Name, Nodes  string
+	Title        string
+	Hue          int // by the fault's name
+	Lane         int // from 0
+	Instant      bool
 }
 
 // healedAt is when a fault was over, in ms: one that never was lasts to the end, and an instant
@@ -53,7 +54,8 @@ func faultLanes(faults []judge.FaultRecord, end time.Duration) [][]band {
 		}
 		healed := healedAt(f, end)
 		b := band{Number: i + 1, From: percent(ms(f.AtMS), end), Name: f.Name, Nodes: nodeList(f.Nodes), Hue: hueOf[f.Name], Instant: healed == f.AtMS}
-		b.Width = max(percent(ms(healed), end)-b.From, 0.15)
+		b.Began, b.Ended = b.From, percent(ms(healed), end)
+		b.Width = b.Ended - b.Began
 		b.Title = fmt.Sprintf("%d: %s %s on %s, %s to %s: %s", b.Number, f.Name, f.Target, cmp.Or(b.Nodes, "-"), seconds(ms(f.AtMS)), seconds(ms(healed)), effectText(f))
 		lanes = place(lanes, b)
 	}

@@ -1,0 +1,119 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"github.com/assay-project/assay/checker/judge"
+)
+
+// runsPerPage keeps the list quick in a browser, however many runs there are.
+const runsPerPage = 200
+
+// unfinished stands for the verdict of a run that has none.
+const unfinished = "unfinished"
+
+// listedVerdicts are in the order in which the list counts them.
+var listedVerdicts = [...]string{"invalid", "permitted", "unknown", "error", "valid", unfinished}
+
+// RunLine is a run in a list of runs.
+type RunLine struct {
+	Name    string // of its directory
+	Verdict string
+	Text    string // its cause, or else what the verdict means
+	About   string // what was tested
+	Report  string // the address of its report; empty: it has none
+}
+
+// NewRunLine returns the line of a run. Without a summary (nil), why says what is wrong.
+func NewRunLine(name string, s *judge.Summary, why string) RunLine {
+	if s == nil {
+		return RunLine{Name: name, Verdict: unfinished, Text: why}
+	}
+	line := RunLine{Name: name, Verdict: s.Verdict, Text: headline(s)}
+	about := []string{system(s), s.Mode, s.Workload, s.Env, s.Nemesis}
+	var set []string
+	for key, value := range s.Set {
+		set = append(set, key+"="+value)
+	}
+	slices.Sort(set)
+	about = append(append(about, set...), fmt.Sprint("seed ", s.Seed))
+	if len(s.Causes) > 0 {
+		line.Text, about = s.Causes[0].Text, append([]string{s.Causes[0].Name, string(s.Causes[0].Class)}, about...)
+	}
+	line.About = strings.Join(slices.DeleteFunc(about, func(s string) bool { return s == "" }), " · ")
+	return line
+}
+
+// matches reports whether the line has all words, which are in lower case. The name of a verdict
+// means that verdict, so that "valid" does not find "invalid".
+func (l *RunLine) matches(words []string) bool {
+	text := ""
+	for _, word := range words {
+		if slices.Contains(listedVerdicts[:], word) {
+			if l.Verdict != word {
+				return false
+			}
+			continue
+		}
+		if text == "" {
+			text = strings.ToLower(l.Name + " " + l.Text + " " + l.About)
+		}
+		if !strings.Contains(text, word) {
+			return false
+		}
+	}
+	return true
+}
+
+// RunsHTML writes one page of the runs in dir, in their order. query is that of the page's address:
+// its form and its links set the filter and the page there.
+func RunsHTML(w io.Writer, dir string, runs []RunLine, query url.Values) error {
+	filter, counts := query.Get("q"), make(map[string]int64)
+	words := strings.Fields(strings.ToLower(filter))
+	var shown []*RunLine
+	for i := range runs {
+		if counts[runs[i].Verdict]++; runs[i].matches(words) {
+			shown = append(shown, &runs[i])
+		}
+	}
+	to := func(text, filter string, page int) g.Node {
+		return h.A(h.Href("?"+url.Values{"q": {filter}, "page": {strconv.Itoa(page)}}.Encode()), g.Text(text))
+	}
+	pages := max((len(shown)+runsPerPage-1)/runsPerPage, 1)
+	page, _ := strconv.Atoi(query.Get("page")) // anything else is the first one
+	page = min(max(page, 1), pages)
+	paging := h.P(h.Class("key"),
+		g.Textf("%s of %s, page %d of %d", group(int64(len(shown))), count(int64(len(runs)), "run"), page, pages),
+		g.If(page > 1, to("Newer", filter, page-1)), g.If(page < pages, to("Older", filter, page+1)))
+	return write(w, frame("assay: runs in "+dir,
+		h.Header(h.H1(g.Text("Runs in "+dir)), h.P(h.Class("key"), to("all", "", 1), g.Map(listedVerdicts[:], func(v string) g.Node {
+			return g.If(counts[v] > 0, to(group(counts[v])+" "+v, v, 1))
+		}))),
+		h.Main(h.Section(
+			h.Form(h.Class("filter"), h.Role("search"),
+				h.Input(h.Type("search"), h.Name("q"), h.Value(filter), h.Placeholder("verdict, cause, fault, seed ..."), h.Aria("label", "Filter")),
+				h.Button(g.Text("Filter"))),
+			paging,
+			h.Ul(h.Class("runs"), g.Map(shown[(page-1)*runsPerPage:min(page*runsPerPage, len(shown))], runItem)),
+			g.If(pages > 1, paging)))))
+}
+
+func runItem(l *RunLine) g.Node {
+	text, class := h.A(h.Href(l.Report), g.Text(l.Text)), "error"
+	if l.Report == "" {
+		text = h.Span(g.Text(l.Text + " (no report)"))
+	}
+	if slices.Contains(listedVerdicts[:], l.Verdict) {
+		class = l.Verdict
+	}
+	return h.Li(h.Class(class), h.P(h.Class("verdict"), h.B(g.Text(cmp.Or(l.Verdict, class)))), text, h.Small(g.Text(l.About)), h.Small(g.Text(l.Name)))
+}

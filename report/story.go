@@ -1,0 +1,180 @@
+package report
+
+// This file gathers the moments that a cause names. It decides nothing: the cause is the judge's.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/report/topology"
+)
+
+// What the pictures of causes show at most.
+const (
+	maxStories      = 3
+	maxStoryValues  = 4
+	maxStoryFaults  = 4
+	maxStoryChanges = 2 // of leaders, and of logs that lose a named message
+	maxStoryNodes   = 7
+)
+
+// story is a cause with the moments and the nodes that it names.
+type story struct {
+	*judge.Cause
+	values  []int64
+	sends   []exchange // in the order of the values; a batch is there once
+	slots   []slot     // of the values whose offsets are known
+	faults  []struck
+	leaders []topology.Leadership
+	nodes   []string
+	moments []moment
+	byNodes bool // the nodes' own events say who had what
+}
+
+// struck is a fault that a cause names.
+type struck struct {
+	*judge.FaultRecord
+	number   int   // from 1, in the table of faults
+	from, to int64 // ns
+	held     []histories.Held
+}
+
+// moment is one step of a story.
+type moment struct {
+	at    int64 // ns
+	title string
+	text  string
+	node  string // whose step it is; empty: nobody's, or that of the fault's nodes
+	send  *exchange
+	fault *struck
+	held  []histories.Held // what the history says that replicas had then
+	end   bool
+	has   []holding // for each node of the story
+}
+
+func (p *page) storyOf(c *judge.Cause) *story {
+	s := &story{Cause: c, values: c.Values[:min(len(c.Values), maxStoryValues)]}
+	for i := range p.Topology.Partitions {
+		if part := &p.Topology.Partitions[i]; part.Number == c.Part {
+			s.leaders = part.Leaders
+		}
+	}
+	p.addSends(s)
+	p.addFaults(s)
+	p.addLeaders(s)
+	s.chooseNodes()
+	if len(s.moments) == 0 || len(s.nodes) == 0 {
+		s.moments = nil
+		return s
+	}
+	logs := logEvents(p.run, c.Part)
+	s.byNodes = len(logs) > 0
+	s.moments = append(s.moments, moment{at: p.run.End(), title: "in the end", end: true})
+	if s.byNodes {
+		s.replay(logs, p.run.Strikes)
+	} else {
+		s.recall(p.run)
+	}
+	return s
+}
+
+func (p *page) addSends(s *story) {
+	for _, v := range s.values {
+		at := slices.IndexFunc(p.ops, func(x exchange) bool { return holds(x.inv, v) })
+		if at >= 0 && !slices.Contains(s.sends, p.ops[at]) {
+			s.sends = append(s.sends, p.ops[at])
+		}
+		if where, ok := slotOf(p.run, s.Part, v); ok {
+			s.slots = append(s.slots, where)
+		}
+	}
+	slices.SortStableFunc(s.slots, func(a, b slot) int { return cmp.Compare(a.offset, b.offset) })
+	outcome := map[histories.Type]string{histories.OK: "acknowledged", histories.Weak: "acknowledged weakly", histories.Fail: "refused"}
+	for i, x := range s.sends {
+		last := x.last()
+		m := moment{at: last.Time, send: &s.sends[i], node: cmp.Or(last.Node, x.inv.Node), text: "in doubt"}
+		if m.title = x.inv.F + " " + joinFirst(x.inv.Sent(), 2); outcome[last.Type] != "" {
+			m.text = outcome[last.Type]
+			if m.node != "" {
+				m.text += " by " + m.node
+			}
+		}
+		m.text += stored(last)
+		s.moments = append(s.moments, m)
+	}
+}
+
+func (p *page) addFaults(s *story) {
+	records, strikes := p.Summary.Faults, p.run.Events.Strikes
+	for _, i := range s.Faults {
+		if i < 0 || i >= len(records) || len(s.faults) == maxStoryFaults {
+			continue
+		}
+		f := struck{FaultRecord: &records[i], number: i + 1, from: int64(ms(records[i].AtMS)), to: int64(ms(healedAt(&records[i], p.Stats.End)))}
+		if len(strikes) == len(records) { // more exact: a send may be in the same millisecond
+			f.from, f.held = strikes[i].From, strikes[i].Held
+		}
+		s.faults = append(s.faults, f)
+	}
+	for i := range s.faults {
+		f := &s.faults[i]
+		text, _, _ := strings.Cut(effectText(f.FaultRecord), "; ") // the table of faults has the rest
+		s.moments = append(s.moments, moment{at: f.from, fault: f, held: f.held, title: strings.TrimSpace(f.Name + " " + nodeList(f.Nodes)), text: text})
+	}
+}
+
+// addLeaders adds the first times at which another node began to lead, within the cause's time.
+func (p *page) addLeaders(s *story) {
+	const slack = int64(1e9) // a node leads a little after the promote that a cause names
+	added := 0
+	for i := 1; i < len(s.leaders) && added < maxStoryChanges; i++ {
+		l := &s.leaders[i]
+		if l.Node == s.leaders[i-1].Node || l.From < int64(ms(s.FromMS)) || l.From > int64(ms(s.ToMS))+slack {
+			continue
+		}
+		m := moment{at: l.From, node: l.Node, title: l.Node + " leads", text: "in place of " + s.leaders[i-1].Node}
+		for j := range p.run.Events.Notes {
+			if n := &p.run.Events.Notes[j]; n.Note == histories.NotePromote && n.Time == l.From {
+				m.held = n.Held
+			}
+		}
+		s.moments, added = append(s.moments, m), added+1
+	}
+}
+
+// chooseNodes takes the nodes that the cause names, or else those of its moments.
+func (s *story) chooseNodes() {
+	all := slices.Clone(s.Nodes)
+	for i := range s.moments {
+		if m := &s.moments[i]; len(s.Nodes) == 0 && m.fault != nil {
+			all = append(all, m.fault.Nodes...)
+		} else if len(s.Nodes) == 0 && m.node != "" {
+			all = append(all, m.node)
+		}
+	}
+	slices.SortFunc(all, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
+	all = slices.Compact(all)
+	s.nodes = all[:min(len(all), maxStoryNodes)]
+}
+
+func (s *story) sortMoments() {
+	slices.SortStableFunc(s.moments, func(a, b moment) int { return cmp.Compare(a.at, b.at) })
+}
+
+// role says that a node led at a time; empty: it did not, or nobody knows.
+func (s *story) role(node string, at int64) string {
+	for _, l := range slices.Backward(s.leaders) {
+		if l.Node != node || at < l.From || at > l.To {
+			continue
+		}
+		if l.Epoch > 0 {
+			return fmt.Sprintf("leads, epoch %d", l.Epoch)
+		}
+		return "leads"
+	}
+	return ""
+}
