@@ -42,10 +42,13 @@ type Risk struct {
 
 // Risks asks the promise of a spec's configuration about common accidents. It runs nothing.
 func (c Catalog) Risks(s Spec) (*Risks, error) {
-	fitted, err := c.Fit(s)
+	here := s // to find an environment, Fit would start and probe each
+	here.Pinned = append(slices.Clip(s.Pinned), settingEnv)
+	fitted, err := c.Fit(here)
 	if err != nil {
 		return nil, err
 	}
+	fitted.Pinned = s.Pinned
 	p, err := c.choose(fitted)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package systems_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -85,6 +86,12 @@ func TestUsersFiles(t *testing.T) {
 // Every target answers, with plans that exist.
 func TestRisksOfEveryTarget(t *testing.T) {
 	c := systems.Catalog()
+	for i := range c.Environments {
+		c.Environments[i].Available = func(context.Context) error {
+			t.Error("an environment was probed")
+			return nil
+		}
+	}
 	for _, target := range c.Targets {
 		for _, mode := range target.Modes {
 			s := c.Default()
@@ -93,6 +100,7 @@ func TestRisksOfEveryTarget(t *testing.T) {
 			require.NoError(t, err, "%s, %s", target.Name, mode.Name)
 			require.Len(t, r.Risks, 5)
 			for _, risk := range r.Risks {
+				require.NotContains(t, risk.Command, "--env")
 				_, plan, has := strings.Cut(risk.Command, "--plan ")
 				if has {
 					_, err := c.ReadPlan(strings.Fields(plan)[0])
