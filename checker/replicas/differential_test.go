@@ -26,6 +26,7 @@ const (
 	tails                                  // a log that goes on beyond its leader's
 	shortOnes                              // a log that ends before its leader's
 	onceSettled                            // neither of which counts without recovery
+	lateOnes                               // nor for a send in doubt that has arrived after a newer one
 	theLeader                              // the leader is what the others are compared with ...
 	standIns                               // ... or who stands in for one that cannot be read ...
 	eachOther                              // and beyond its end they are compared with each other
@@ -144,6 +145,17 @@ func (o *judging) divergence(part int32) {
 }
 
 // compare returns the messages that r and the reference do not agree on, from an offset on.
+func (o *judging) late(a, b *replica, value int64) bool {
+	of := func(value int64) int {
+		return slices.IndexFunc(o.f.Sends, func(s oracle.Sent) bool { return s.Value == value })
+	}
+	i := of(value)
+	return o.on(lateOnes) && i >= 0 && o.f.Sends[i].Type == histories.Info && slices.ContainsFunc(a.Msgs(), func(m histories.Message) bool {
+		v, held := b.at[m.Offset]
+		return held && v == m.Value && of(v) >= 0 && o.f.Sends[i].Done >= 0 && o.f.Sends[i].Done < o.f.Sends[of(v)].Call
+	})
+}
+
 func (o *judging) compare(ref, r *replica, from int64, settled bool) (values []int64) {
 	for _, m := range r.Msgs() {
 		if m.Offset < from {
@@ -152,7 +164,7 @@ func (o *judging) compare(ref, r *replica, from int64, settled bool) (values []i
 		v, held := ref.at[m.Offset]
 		differs := held && v != m.Value && o.on(differing)
 		hole := !held && m.Offset <= ref.last && o.on(holes) && o.on(leadersHoles)
-		tail := !held && m.Offset > ref.last && settled && m.Offset >= ref.End() && o.on(tails)
+		tail := !held && m.Offset > ref.last && settled && m.Offset >= ref.End() && o.on(tails) && !o.late(ref, r, m.Value)
 		if differs || hole || tail {
 			values = append(values, m.Value)
 		}
@@ -163,7 +175,7 @@ func (o *judging) compare(ref, r *replica, from int64, settled bool) (values []i
 		}
 		_, held := r.at[m.Offset]
 		hole := !held && m.Offset <= r.last && o.on(holes)
-		short := !held && m.Offset > r.last && settled && r.Complete && m.Offset >= r.End() && o.on(shortOnes)
+		short := !held && m.Offset > r.last && settled && r.Complete && m.Offset >= r.End() && o.on(shortOnes) && !o.late(ref, r, m.Value)
 		if hole || short {
 			values = append(values, m.Value)
 		}

@@ -3,6 +3,7 @@ package replicas
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
@@ -76,7 +77,7 @@ func (j *judge) load(c recorded.Chain) *replica {
 // of them has a hole below its end, and, when ref is the leader and the cluster had recovered
 // (settled), those beyond the end of one that the other holds: then nothing is on its way any more.
 func (j *judge) compare(p *recorded.Part, ref, r *replica, from int64, settled bool) {
-	d := &difference{a: checker.Anomaly{Class: checker.ReplicaDivergence, Part: p.ID}}
+	d := &difference{a: checker.Anomaly{Class: checker.ReplicaDivergence, Part: p.ID}, late: j.late(ref, r)}
 	j.v.Each(r.chain, func(m histories.Message, read *recorded.Read) {
 		at := ref.log.Get(m.Offset)
 		switch {
@@ -106,6 +107,24 @@ func (j *judge) compare(p *recorded.Part, ref, r *replica, from int64, settled b
 	j.set.Add(d.a)
 }
 
+// late returns whether a message arrived late: its send had ended in doubt before a message was
+// sent that both replicas hold. A network may deliver such a send at any time, also between two
+// scans. A tail that a replica has failed to cut is different: nothing newer precedes it.
+func (j *judge) late(a, b *replica) func(histories.Message) bool {
+	newest := sync.OnceValue(func() (invoke int64) {
+		j.v.Each(a.chain, func(m histories.Message, _ *recorded.Read) {
+			if s := j.v.SendOf(m.Value); s >= 0 && b.log.Get(m.Offset) == (slot{m.Value, true}) {
+				invoke = max(invoke, j.v.Sends[s].Invoke)
+			}
+		})
+		return invoke
+	})
+	return func(m histories.Message) bool {
+		s := j.v.SendOf(m.Value)
+		return s >= 0 && j.v.Sends[s].Type == histories.Info && j.v.Sends[s].Done >= 0 && j.v.Sends[s].Done < newest()
+	}
+}
+
 // passed reports whether a replica was scanned beyond an offset, so that nothing there is a hole.
 func (r *replica) passed(offset int64) bool { return offset < r.next }
 
@@ -113,6 +132,7 @@ func (r *replica) passed(offset int64) bool { return offset < r.next }
 type difference struct {
 	a                            checker.Anomaly
 	differs, holes, tail, behind kindOfDifference
+	late                         func(histories.Message) bool
 }
 
 // kindOfDifference counts the messages of one kind.
@@ -122,6 +142,9 @@ type kindOfDifference struct {
 }
 
 func (d *difference) add(k *kindOfDifference, m histories.Message, read *recorded.Read) {
+	if (k == &d.tail || k == &d.behind) && d.late(m) {
+		return
+	}
 	if k.count++; k.count == 1 {
 		k.first = m
 	}
