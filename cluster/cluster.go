@@ -47,7 +47,8 @@ func Nodes(n int) Option { return func(c *testcluster.Config) { c.Nodes = n } }
 // "dledger" as RocketMQ.
 func Mode(name string) Option { return func(c *testcluster.Config) { c.Mode = name } }
 
-// Set sets an option of the brokers, such as min.insync.replicas. `assay list options --all` has them.
+// Set sets an option of the brokers, such as min.insync.replicas. `assay list options --all` has
+// them.
 func Set(key, value string) Option { return func(c *testcluster.Config) { c.Options[key] = value } }
 
 // Topic creates a topic at the start. Without any such option, each topic is created when a client

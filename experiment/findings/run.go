@@ -57,8 +57,8 @@ type Result struct {
 	WallMS int64    `json:"wall_ms"`
 }
 
-// Series returns the experiment of a side. It writes the plan into the store, where the command that
-// repeats a run finds it later.
+// Series returns the experiment of a side. It writes the plan into the store, where the command
+// that repeats a run finds it later.
 func (f *Finding) Series(side string, o *Options) (fixed.Series, error) {
 	s := &f.Bad
 	if side == SideFixed {

@@ -103,8 +103,8 @@ type broker struct {
 // epoch is an entry of a broker's epoch file.
 type epoch struct{ Epoch, StartOffset int64 }
 
-// cannotFollow reports whether a slave has epochs, and none that its master has with the same start.
-// Its handshake then finds no point from which to copy, and it drops nothing by itself.
+// cannotFollow reports whether a slave has epochs, and none that its master has with the same
+// start. Its handshake then finds no point from which to copy, and it drops nothing by itself.
 func (b broker) cannotFollow(master broker) bool {
 	return len(b.epochs) > 0 && !slices.ContainsFunc(b.epochs, func(e epoch) bool { return slices.Contains(master.epochs, e) })
 }
