@@ -109,7 +109,9 @@ func (p *page) whole(told []byte) g.Node {
 	if s.Interrupted {
 		exit += ", interrupted"
 	}
-	top, about := header(s.Verdict, exit, headline(s), definitions("facts", facts(s))), g.Node(nil)
+	top, about := header(s.Verdict, exit, headline(s), g.Group{
+		g.If(len(s.NotPromised) > 0, h.P(g.Text(notPromised(s)))), definitions("facts", facts(s)),
+	}), g.Node(nil)
 	if len(s.Causes) > 0 {
 		top = header(s.Verdict, exit, s.Causes[0].Text, remark(g.Text(headline(s))))
 		about = g.Group{p.causeSections(), section("The run", definitions("facts", facts(s)))}

@@ -96,6 +96,13 @@ func TestWithoutEventsNothingIsGuessed(t *testing.T) {
 	require.Equal(t, "102 send 4 | unrecorded | unrecorded\n1000 wipe n1 | wipe unrecorded | unrecorded\n4030 in the end | replaced | unrecorded", lines)
 }
 
+func TestAValidPageSaysWhatIsNotPromised(t *testing.T) {
+	d := &Document{Summary: judge.Summary{Verdict: "valid", NotPromised: []judge.NotPromised{{When: "power loss", Try: "x"}}}}
+	var b strings.Builder
+	require.NoError(t, HTML(&b, d, small(), Figures{}))
+	require.Regexp(t, `<header.*not promised here: power loss.*</header>`, b.String())
+}
+
 func TestThePageOpensWithTheCause(t *testing.T) {
 	page := func(causes ...judge.Cause) string {
 		d := permitted()
