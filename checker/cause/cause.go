@@ -39,12 +39,16 @@ func Of(run *recorded.Run, j *judge.Judgement, options map[string]string) (cause
 	}()
 	q := &inquiry{
 		run: run, j: j, options: options, listed: make(map[kind][]*checker.Anomaly),
-		retained: make(map[*checker.Anomaly]bool), scanned: make(map[int32]map[int64][]string),
+		retained: make(map[*checker.Anomaly]bool), excused: make(map[int64]bool), scanned: make(map[int32]map[int64][]string),
 	}
 	q.sort()
 	var all []judge.Cause
 	for r := excluded; r <= permitted; r++ {
-		all = append(all, q.causes(r)...)
+		for _, c := range q.causes(r) {
+			if c.Class == checker.LostWrite || !slices.ContainsFunc(all, func(o judge.Cause) bool { return o.Name == c.Name }) {
+				all = append(all, c)
+			}
+		}
 	}
 	return all[:min(len(all), mostCauses)]
 }
@@ -81,6 +85,7 @@ type inquiry struct {
 	options  map[string]string
 	listed   map[kind][]*checker.Anomaly
 	retained map[*checker.Anomaly]bool    // found by the checker of retention
+	excused  map[int64]bool               // messages whose loss the contract does not exclude
 	logs     *logs                        // nil without event logs
 	firsts   map[string][]int32           // see place
 	scanned  map[int32]map[int64][]string // by partition and value: who has a lost message in the end
@@ -105,6 +110,9 @@ func (q *inquiry) sort() {
 				k.rank = rankOf(ok, doubt)
 			}
 			q.listed[k] = append(q.listed[k], a)
+			if k.rank != excluded && (a.Class == checker.LostWrite || a.Class == checker.RolledBackRead) && len(a.Values) > 0 {
+				q.excused[a.Values[0]] = true
+			}
 			if res.Name == "retention" {
 				q.retained[a] = true
 			}
@@ -165,11 +173,11 @@ func (q *inquiry) explain(s *judge.AnomalySummary, list []*checker.Anomaly) []ju
 	byKey := make(map[string]*group)
 	total := make(map[string]int64) // by name
 	for _, a := range list {
-		t := q.tell(a)
+		t := q.tell(a, !s.Permitted)
 		if t == nil {
 			continue
 		}
-		key := t.name + t.head + t.rest
+		key := t.key()
 		if byKey[key] == nil {
 			byKey[key] = &group{story: *t, part: a.Part}
 			cases = append(cases, byKey[key])
@@ -191,8 +199,21 @@ func (q *inquiry) explain(s *judge.AnomalySummary, list []*checker.Anomaly) []ju
 	return all
 }
 
+// mayFollow reports whether the loss of one of its messages may be the cause of an anomaly. One that
+// the contract excludes cannot follow from a loss that it permits.
+func (q *inquiry) mayFollow(a *checker.Anomaly, isExcluded bool) bool {
+	switch {
+	case a.Class == checker.LostWrite, a.Class == checker.RolledBackRead, q.retained[a]:
+		return true
+	case consequence(a.Class) == "" && a.Class != checker.SkippedMessage:
+		return false
+	}
+	broken := len(q.listed[kind{checker.Invariant, excluded}]) > 0
+	return !isExcluded || broken && !slices.ContainsFunc(a.Values, func(v int64) bool { return q.excused[v] })
+}
+
 // tell returns the story of one anomaly; nil if the records have none.
-func (q *inquiry) tell(a *checker.Anomaly) *story {
+func (q *inquiry) tell(a *checker.Anomaly, isExcluded bool) *story {
 	var t *story
 	switch a.Class {
 	case checker.Duplicate:
@@ -200,7 +221,7 @@ func (q *inquiry) tell(a *checker.Anomaly) *story {
 	case checker.StaleRead, checker.WrongListOffset:
 		t = q.outdated(a)
 	}
-	if t == nil && q.logs != nil && (consequence(a.Class) != "" || a.Class == checker.SkippedMessage) {
+	if t == nil && q.logs != nil && q.mayFollow(a, isExcluded) {
 		t = q.traced(a)
 	}
 	switch {
@@ -208,7 +229,7 @@ func (q *inquiry) tell(a *checker.Anomaly) *story {
 		return nil
 	case t != nil:
 		return t
-	case q.retained[a]:
+	case q.retained[a] && q.removed(a) != nil:
 		return q.removed(a)
 	case a.Class == checker.LostWrite:
 		return q.known(a)

@@ -146,7 +146,7 @@ func TestSentences(t *testing.T) {
 				{Class: checker.Invariant, Explanation: "rule 5, a leader has every committed entry: at 3.0s n2 began to lead"},
 				{Class: checker.Invariant, Explanation: "rule 4, what is committed has its copies: at 1.02s n1 committed position 100"},
 			}
-		}, cause.AnsweredBeforeStored, "at 1.0 s n1 committed position 100 (the rule: what is committed has its copies)."},
+		}, cause.AnsweredBeforeStored, "at 1.0 s n1 committed position 100 (against the rule that what is committed has its copies)."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScene()

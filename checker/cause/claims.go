@@ -103,17 +103,22 @@ func (q *inquiry) entryOf(c claim) (found *entry) {
 	return found
 }
 
-// toldAt returns when the node made its claim about an entry, ns. The client heard of it later.
-func (q *inquiry) toldAt(c claim, x *entry) int64 {
-	if c.f != histories.Send {
-		return max(c.from, x.copyOf(c.node, c.to).from)
+// toldAt returns when the node made its claim about an entry, ns, and whether its event log says
+// so. The client heard of it later. Of a scan, it returns when the node got the entry.
+func (q *inquiry) toldAt(c claim, x *entry) (at int64, logged bool) {
+	own := q.fateOf(x.copyOf(c.node, c.to))
+	switch c.f {
+	case histories.Scan:
+		return own.from, false
+	case histories.Poll, histories.Final:
+		return max(c.from, own.from), false
 	}
 	for _, e := range slices.Backward(q.logs.acks[slot{x.Part, x.Offset}]) {
 		if e.Node == c.node && e.Topic == x.Topic && e.Time >= c.from && e.Time <= c.to {
-			return e.Time
+			return e.Time, true
 		}
 	}
-	return c.to
+	return min(c.to, own.gone()), false
 }
 
 // traced returns the story of the first message of an anomaly that a log has lost; nil for none.
@@ -125,13 +130,14 @@ func (q *inquiry) traced(a *checker.Anomaly) *story {
 		}
 		x := q.entryOf(c)
 		if x == nil {
-			if a.Class == checker.LostWrite && !q.retained[a] {
+			if c.f == histories.Send && (a.Class == checker.LostWrite || q.retained[a]) {
 				return q.unwritten(c)
 			}
 			continue
 		}
-		l := &loss{inquiry: q, claim: c, x: x, story: &story{at: q.toldAt(c, x), loss: true}}
-		if l.explain(a.Class == checker.LostWrite) {
+		l := &loss{inquiry: q, claim: c, x: x, story: &story{loss: true}}
+		l.at, l.logged = q.toldAt(c, x)
+		if l.explain(a.Class == checker.LostWrite && !q.retained[a]) {
 			return l.story
 		}
 	}
@@ -139,11 +145,11 @@ func (q *inquiry) traced(a *checker.Anomaly) *story {
 }
 
 // unwritten tells of a message that was acknowledged at an offset where its node never wrote it.
-// The event log has to confirm that answer, or else it may be about something else.
+// It returns nil if the event log knows neither that offset nor that answer.
 func (q *inquiry) unwritten(c claim) *story {
 	t := &story{name: AnsweredBeforeStored, head: c.node + " acknowledged them", at: c.to, loss: true, nodes: []string{c.node}}
 	for _, x := range q.entriesAt(c.send.Part, c.offset) {
-		if own := x.copyOf(c.node, c.to); own != nil && own.during(c.from, c.to) {
+		if own := x.copyOf(c.node, c.to); own != nil && (own.during(c.from, c.to) || own.ending == removed) {
 			t.rest = " without writing them, and named a place that older messages had"
 			return t
 		}

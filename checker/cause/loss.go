@@ -13,10 +13,11 @@ import (
 type loss struct {
 	*inquiry
 	*story
-	claim claim
-	x     *entry
-	fates []fate
-	next  *term // the first leader without it; nil: there is none
+	claim  claim
+	x      *entry
+	logged bool // the event log has the time of the acknowledgement
+	fates  []fate
+	next   *term // the first leader without it; nil: there is none
 }
 
 // fate is what became of the last copy of one node.
@@ -87,7 +88,7 @@ func (l *loss) explain(gone bool) bool {
 	l.names(l.claim.node)
 	own := l.x.copyOf(l.claim.node, l.at)
 	switch {
-	case l.claim.f == histories.Send && own != nil && own.ending == cut && own.until < l.at && (gone || l.next != nil) && l.waited():
+	case own != nil && own.ending == cut && own.until < l.at && (gone || l.next != nil) && l.logged:
 		l.name, l.head = AnsweredBeforeStored, l.claim.node+" acknowledged them"
 		l.rest = fmt.Sprintf(", although it had cut them off its log at %s", seconds(own.until))
 	case l.next != nil:
@@ -99,9 +100,6 @@ func (l *loss) explain(gone bool) bool {
 	}
 	return true
 }
-
-// waited reports whether the event log has the time of the acknowledgement.
-func (l *loss) waited() bool { return l.at != l.claim.to }
 
 // succeeded tells of an entry that a later leader lacked.
 func (l *loss) succeeded() {
@@ -139,13 +137,12 @@ func (l *loss) succeeded() {
 		l.name = AllCopiesDestroyed
 	}
 	l.opening()
-	all := append(l.meanwhile(own == nil), l.endings()...)
+	l.context, l.clauses = l.meanwhile(own == nil), l.endings(l.fates)
 	if own == nil {
-		all = append(all, clause{l.next.Time, fmt.Sprintf("%s, %s at %s, never had them", l.next.Node, how, seconds(l.next.Time))})
+		l.clauses = append(l.clauses, clause{l.next.Time, fmt.Sprintf("%s, %s at %s, never had them", l.next.Node, how, seconds(l.next.Time))})
 	} else {
-		all = append(all, l.without(how))
+		l.clauses = append(l.clauses, l.without(how))
 	}
-	l.timeline(all)
 }
 
 // givenUp names the loss of copies that were gone before the next leader began, not all by faults.
@@ -162,7 +159,12 @@ func (l *loss) givenUp() string {
 // ledOn tells of a leader that lost its own unflushed copy. What the others had did not matter.
 func (l *loss) ledOn(own *fate, how string, left []string) {
 	l.name, l.head = NeverFlushed, l.claim.node+" "+l.verb()
-	l.timeline([]clause{l.ending([]fate{*own}, true), l.without(how)})
+	told := []fate{*own}
+	if first := l.fates[0]; first.node != own.node && first.strike != nil && !slices.Contains(left, first.node) {
+		told = append(told, first) // why its writer does not lead on
+	}
+	l.clauses = append(l.endings(told), l.without(how))
+	slices.Sort(left)
 	if len(left) > 0 {
 		l.aside = ", although " + list(left) + " still had them"
 	}
@@ -198,9 +200,14 @@ func (l *loss) rise() (how string, chosen bool) {
 			return "promoted", false
 		}
 	}
+	allowed := l.setting(t.Time, "unclean.leader.election.enable=true", "unclean=true")
 	switch {
+	case t.unclean && allowed == "" && slices.ContainsFunc(l.run.Events.Notes, func(n histories.Noted) bool {
+		return n.Promote != nil && n.Promote.Forced && n.Time >= t.Time-noted && n.Time <= t.Time+noted // one note for all partitions
+	}):
+		return "promoted by force", true
 	case t.unclean:
-		return "elected uncleanly" + brackets(l.setting(t.Time, "unclean.leader.election.enable=true", "unclean=true")), true
+		return "elected uncleanly" + brackets(allowed), true
 	case l.x.log.elects:
 		return elected, false
 	}
@@ -222,7 +229,6 @@ func (l *loss) verb() string {
 	case histories.Send:
 		return "acknowledged them"
 	case histories.Scan:
-		l.at = l.x.copyOf(l.claim.node, l.claim.to).from
 		return "stored them"
 	}
 	return "showed them to a reader"
@@ -233,8 +239,7 @@ func (l *loss) opening() {
 	l.head = l.claim.node + " " + l.verb()
 	alone := len(l.holders()) == 1
 	switch {
-	case l.claim.f == histories.Scan:
-		return
+	case l.claim.f == histories.Scan, l.name == AllCopiesDestroyed: // to wait for copies would not have helped
 	case l.claim.f != histories.Send && alone:
 		l.head += " before any copy" + brackets(l.setting(l.at, "visible=appended", "replication=async"))
 	case l.claim.f != histories.Send:
@@ -246,8 +251,8 @@ func (l *loss) opening() {
 }
 
 // meanwhile names the faults that destroyed nothing, and were on between the entry and the next
-// leader: the first one at that leader, if it never got the entry, and the last one at the writer,
-// if that had not lost it.
+// leader: the first one at a node that did not get the entry, and the last one at the writer, if
+// that had not lost it. never: the next leader did not get it.
 func (l *loss) meanwhile(never bool) (all []clause) {
 	from, to := min(l.x.Time, l.next.Time), max(l.at, l.next.Time)
 	var behind, deposed []int
@@ -257,9 +262,10 @@ func (l *loss) meanwhile(never bool) (all []clause) {
 			slices.ContainsFunc(l.fates, func(f fate) bool { return f.strike == k }) {
 			continue
 		}
-		if never && len(behind) == 0 && slices.Contains(k.Nodes, l.next.Node) {
+		other := func(n string) bool { return n != l.x.Node && l.x.log.replicas[n] != nil }
+		if len(behind) == 0 && (never && slices.Contains(k.Nodes, l.next.Node) || len(l.fates) == 1 && !never && slices.ContainsFunc(k.Nodes, other)) {
 			behind = []int{i}
-		} else if slices.Contains(k.Nodes, l.x.Node) && l.fates[0].gone() > k.From {
+		} else if slices.Contains(k.Nodes, l.x.Node) && l.fates[0].gone() > to {
 			deposed = []int{i}
 		}
 	}
@@ -272,8 +278,8 @@ func (l *loss) meanwhile(never bool) (all []clause) {
 }
 
 // endings says what became of the copies. Those that ended alike share a clause.
-func (l *loss) endings() (all []clause) {
-	left := slices.Clone(l.fates)
+func (l *loss) endings(fates []fate) (all []clause) {
+	left := slices.Clone(fates)
 	slices.SortFunc(left, func(a, b fate) int { return strings.Compare(a.node, b.node) })
 	for len(left) > 0 {
 		first := left[0]
@@ -325,7 +331,7 @@ func (l *loss) ending(same []fate, decisive bool) clause {
 
 // destroyed says how a strike took the copies of some nodes.
 func destroyed(k *histories.Strike, nodes []string) string {
-	thing, done := "replica", "moved away"
+	thing, done := "replica", "told to move"
 	switch k.Harm {
 	case histories.HarmDisk:
 		thing, done = "disk", "wiped"
@@ -350,7 +356,7 @@ func (l *loss) displaced() bool {
 		if y.Time > l.x.Time && y.Topic == l.x.Topic && y.successor() == nil {
 			l.name, l.head = Overwritten, l.claim.node+" "+l.verb()
 			l.names(y.Node)
-			l.timeline([]clause{{y.Time, y.Node + " wrote other messages in their place at " + seconds(y.Time) + ", without an election"}})
+			l.clauses = []clause{{y.Time, y.Node + " wrote other messages in their place at " + seconds(y.Time) + ", without an election"}}
 			return true
 		}
 	}
@@ -370,7 +376,7 @@ func (l *loss) remade(e *histories.NodeEvent) {
 		default:
 			l.name = AllCopiesDestroyed
 		}
-		all = l.endings()
+		all = l.endings(l.fates)
 	} else if i := l.lastWipe(e.Time); i >= 0 {
 		k := &l.run.Events.Strikes[i]
 		l.blames(i, k)
@@ -381,7 +387,7 @@ func (l *loss) remade(e *histories.NodeEvent) {
 	if e.Makes == 0 {
 		did = e.Node + " deleted the topic"
 	}
-	l.timeline(append(all, clause{e.Time, did + " at " + seconds(e.Time)}))
+	l.clauses = append(all, clause{e.Time, did + " at " + seconds(e.Time)})
 }
 
 // lastWipe returns the place of the last strike that wiped a disk between the claim and a time; -1

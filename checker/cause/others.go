@@ -36,6 +36,9 @@ func (q *inquiry) removed(a *checker.Anomaly) *story {
 	if s == nil || op == nil {
 		return nil
 	}
+	if q.logs != nil && q.entryOf(claim{s, histories.Send, s.Node, s.Offset, s.Call, s.Return}) == nil {
+		return nil // nothing shows that it was ever there
+	}
 	t := &story{name: RemovedByRetention, head: recorded.OrSystem(s.Node) + " acknowledged them", at: s.Return}
 	t.names(s.Node, op.Node)
 	var limits []string
@@ -44,8 +47,8 @@ func (q *inquiry) removed(a *checker.Anomaly) *story {
 			limits = append(limits, name+"="+value)
 		}
 	}
-	t.timeline([]clause{{op.Time, fmt.Sprintf("by %s %s had moved the start of the log past them, which neither retention%s nor a trim allowed",
-		seconds(op.Time), recorded.OrSystem(op.Node), brackets(list(limits)))}})
+	t.clauses = []clause{{op.Time, fmt.Sprintf("by %s %s had moved the start of the log past them, which neither retention%s nor a trim allowed",
+		seconds(op.Time), recorded.OrSystem(op.Node), brackets(list(limits)))}}
 	return t
 }
 

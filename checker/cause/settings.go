@@ -74,7 +74,10 @@ func (l *loss) weakAck() string {
 // alone returns the setting that let a leader acknowledge without a copy, or else the one that
 // forbade it.
 func (l *loss) alone() string {
-	if s := l.weakAck(); s != "" || len(l.x.log.replicas) == 1 {
+	if len(l.x.log.replicas) == 1 {
+		return "there was no other replica"
+	}
+	if s := l.weakAck(); s != "" {
 		return s
 	}
 	for _, e := range slices.Backward(l.x.log.assigned) {

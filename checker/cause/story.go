@@ -12,17 +12,19 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// story is what happened to the message of one anomaly. Its sentence is head, the time at, and
-// rest. Stories with equal words are told as one, so the words speak of several messages.
+// story is what happened to the message of one anomaly. Its sentence is head, the time at, the
+// clauses, and rest. Stories with equal words are told as one, so the words speak of several messages.
 type story struct {
 	name       string
 	head, rest string
-	aside      string // follows rest if all stories that are told as one have it
-	close      string // ends the sentence
-	at         int64  // ns
-	until      int64  // ns, of the last thing that it names
-	loss       bool   // a log has lost the message
-	seen       bool   // a reader had seen it, which the sentence is to say
+	clauses    []clause
+	context    []clause // faults that destroyed nothing
+	aside      string   // follows rest if all stories that are told as one have it
+	close      string   // ends the sentence
+	at         int64    // ns
+	until      int64    // ns, of the last thing that it names
+	loss       bool     // a log has lost the message
+	seen       bool     // a reader had seen it, which the sentence is to say
 	nodes      []string
 	faults     []int
 }
@@ -77,7 +79,7 @@ func (g *group) cause(class checker.Class, total int64, more bool) judge.Cause {
 	if counts && g.count < total {
 		subject += ", for example " + plural(g.count, "this one", "these %d")
 	}
-	words := g.head + " " + when(g.at, g.last) + g.rest + g.aside + g.close
+	words := g.head + " " + when(g.at, g.last) + g.timeline() + g.rest + g.aside + g.close
 	if g.read > 0 {
 		words = strings.Replace(words, ", ", fmt.Sprintf(", readers saw %s, ", share(g.read, g.count)), 1)
 	}
@@ -152,13 +154,30 @@ type clause struct {
 	text string
 }
 
-// timeline continues a sentence with clauses, in the order of their times.
-func (t *story) timeline(all []clause) {
-	slices.SortStableFunc(all, func(a, b clause) int { return cmp.Compare(a.at, b.at) })
+// key is equal for stories that are told as one.
+func (t *story) key() string {
+	key := t.name + t.head + t.rest
+	for _, c := range slices.Concat(t.context, t.clauses) {
+		key += c.text
+	}
+	return key
+}
+
+// timeline continues a sentence with its clauses, in the order of their times.
+func (t *story) timeline() (text string) {
+	all := slices.Clone(t.clauses)
 	subject, _, _ := strings.Cut(t.head, " ") // is not repeated, as long as no other comes between
+	for _, c := range t.context {
+		if c.at > t.at || text != "" {
+			all = append(all, c)
+		} else {
+			text, subject = ", after "+c.text, ""
+		}
+	}
+	slices.SortStableFunc(all, func(a, b clause) int { return cmp.Compare(a.at, b.at) })
 	for i, c := range all {
-		if t.rest += ", "; i == len(all)-1 {
-			t.rest += "and "
+		if text += ", "; i == len(all)-1 {
+			text += "and "
 		}
 		if rest, ok := strings.CutPrefix(c.text, subject+"'s "); ok {
 			c.text, subject = "its "+rest, ""
@@ -167,10 +186,11 @@ func (t *story) timeline(all []clause) {
 		} else {
 			subject = ""
 		}
-		if t.rest += c.text; c.at != histories.Never {
+		if text += c.text; c.at != histories.Never {
 			t.until = max(t.until, c.at)
 		}
 	}
+	return text
 }
 
 // brackets returns a setting as it follows a word.
@@ -200,9 +220,23 @@ func struck(k *histories.Strike, nodes []string) string {
 	switch k.Name {
 	case "power":
 		return who + " lost power"
-	case "kill", "restart", "partition", "slow", "corrupt":
+	case "promote", "transfer", "elect":
+		return "an operator asked for another leader"
+	case "corrupt", "wipe", "repair":
+		if len(nodes) > 0 {
+			return destroyed(k, nodes)
+		}
+	case "loss":
+		return who + " began to lose packets"
+	case "hold":
+		return "packets of " + who + " were held back"
+	case "slowdisk":
+		return "the disk of " + who + " was slowed"
+	case "fsync", "full":
+		return "the disk of " + who + " failed"
+	case "kill", "restart", "partition", "slow":
 		return who + verb + k.Name + "ed"
-	case "pause", "wipe", "remove":
+	case "pause", "remove":
 		return who + verb + k.Name + "d"
 	}
 	return "the fault " + k.Name + " struck " + who

@@ -140,11 +140,12 @@ func (q *inquiry) sampled(s *recorded.Send) string {
 func (q *inquiry) span(a *checker.Anomaly) *story {
 	t := &story{at: histories.Never}
 	for _, w := range a.Witnesses {
-		if op := q.run.Op(w); op != nil && op.Process != histories.NemesisProcess {
-			t.at, t.until = min(t.at, op.Time), max(t.until, op.Time)
+		op := q.run.Op(w)
+		if op == nil {
+			continue
+		}
+		if t.at, t.until = min(t.at, op.Time), max(t.until, op.Time); op.Process != histories.NemesisProcess {
 			t.names(op.Node)
-		} else if op != nil {
-			t.at, t.until = min(t.at, op.Time), max(t.until, op.Time)
 		}
 	}
 	t.at = min(t.at, t.until)
@@ -155,22 +156,22 @@ func (q *inquiry) span(a *checker.Anomaly) *story {
 func (q *inquiry) unexplained(s *judge.AnomalySummary, a *checker.Anomaly) judge.Cause {
 	t := q.span(a)
 	t.name = NotKnown
-	words, from := a.Explanation, t.at
-	if s.Class == checker.Stall || s.Class == checker.ReplicaDivergence {
-		from = 0 // what a fault did may outlast it
-	}
+	words := a.Explanation
 	if t.until > 0 && len(q.run.Strikes) > 0 {
-		words += "; " + q.latestFaults(t, from)
+		words += "; " + q.latestFaults(t, s.Class == checker.Stall || s.Class == checker.ReplicaDivergence)
 	}
 	return t.whole(s.Class, s.Count, a, sentence(words+q.noMore()))
 }
 
-// latestFaults is faults up to the end of a story, but the last ones if there are too many.
-func (q *inquiry) latestFaults(t *story, from int64) string {
+// latestFaults names the last faults that were on during a story. With damage, earlier ones that
+// harm a disk count too.
+func (q *inquiry) latestFaults(t *story, damage bool) string {
 	var all []string
 	until := t.until
 	for i := range slices.Backward(q.run.Events.Strikes) {
-		if k := &q.run.Events.Strikes[i]; !k.Missed && k.From <= until && k.To >= from && len(all) < mostFaults {
+		k := &q.run.Events.Strikes[i]
+		lasts := damage && k.Harm != histories.HarmNone && k.Harm != histories.HarmLeadership
+		if !k.Missed && k.From <= until && (k.To >= t.at || lasts) && len(all) < mostFaults {
 			all = append(all, struck(k, k.Nodes)+" at "+seconds(k.From))
 			t.blames(i, k)
 		}
@@ -207,7 +208,7 @@ func (q *inquiry) breachOf(a *checker.Anomaly) breach {
 	if m == nil {
 		return b
 	}
-	b.words = fmt.Sprintf("%s (the rule: %s)", m[3], m[1])
+	b.words = fmt.Sprintf("%s (against the rule that %s)", m[3], m[1])
 	if s, err := strconv.ParseFloat(m[2], 64); err == nil {
 		b.at = int64(s * 1e9)
 		b.words = "at " + seconds(b.at) + " " + b.words
@@ -238,8 +239,8 @@ func (q *inquiry) withRule(all []judge.Cause, broken []*checker.Anomaly) []judge
 	}
 	t.name, t.at, t.until = BrokenRule, first.at, first.at
 	text := "A rule was broken: " + first.words + "."
-	if n := int64(q.j.Report.Count(checker.Invariant)); n > 1 {
-		text = fmt.Sprintf("Rules were broken %d times, first: %s.", n, first.words)
+	if n := q.j.Report.Count(checker.Invariant); n > 1 {
+		text = fmt.Sprintf("Rules were broken %d times, and this was the first: %s.", n, first.words)
 	}
 	return append([]judge.Cause{t.whole(checker.Invariant, int64(len(broken)), first.Anomaly, text)}, all...)
 }
