@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/matrix"
 )
@@ -61,6 +62,9 @@ func terms() ([]explained, error) {
 	var all []explained
 	for _, class := range slices.Sorted(maps.Keys(table.Classes)) {
 		all = append(all, explained{id: class, kind: "a class of anomalies", text: table.Classes[class]})
+	}
+	for _, m := range cause.Meanings() {
+		all = append(all, explained{id: m.Name, kind: "a cause", text: m.Text})
 	}
 	rules := make(map[int]string)
 	for _, r := range table.Rules {

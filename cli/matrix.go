@@ -77,7 +77,7 @@ failed.`,
 	fl.SortFlags = false
 	fl.StringSliceVar(&f.targets, "target", nil, "compare these `SYSTEMS`, separated by commas: kafka, rocketmq or reference, as NAME or NAME@VERSION; --jobs is then 1")
 	fl.StringVar(&f.env, "env", f.env, "environment of the clusters: "+harness.OneOf(a.catalog.EnvironmentNames()))
-	fl.StringVar(&f.rows, "rows", "", "run only the rows whose id matches this `PATTERN`, such as VMS-*")
+	fl.StringVar(&f.rows, "rows", "", "run only the rows whose id matches this `PATTERN`, such as VMS-*; see assay explain")
 	fl.IntVar(&f.seeds, "seeds", f.seeds, "number of seeds for each row that has no anomaly to find")
 	fl.Uint64Var(&f.seed, "seed", f.seed, "first seed of each row that must not lose anything")
 	fl.IntVar(&f.jobs, "jobs", f.jobs, "runs at the same time")

@@ -109,6 +109,8 @@ func TestPowerLoss(t *testing.T) {
 		}
 	}
 	require.Equal(t, 4, s.Exit, "%+v", s)
+	r := runCLI(t, "run", "--nemesis", "power:all", "--time", "6s", "--interval", "5s", "--seed", "1", "--seeds", "2")
+	require.Contains(t, r.stdout, "\nCause: never-flushed\n  seed 1: ", "several seeds have a cause, too")
 }
 
 // TestSeeds: several seeds are summed up.

@@ -86,6 +86,7 @@ func TestExplain(t *testing.T) {
 	requireNarrow(t, out.String()+runCLI(t, "explain").stdout)
 	t.Chdir(t.TempDir()) // no repository is near
 	require.Contains(t, runCLI(t, "explain", "vms-04").stdout, "takes with it what nobody had copied\n\n  Async copies")
+	require.Contains(t, runCLI(t, "explain", "never", "copied").stdout, "never-copied, a cause:\n  Only one node")
 	require.Contains(t, runCLI(t, "explain", "rule", "8").stdout, "Nothing is written after the disk refused")
 }
 

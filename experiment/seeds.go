@@ -147,7 +147,19 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 	}
 	slices.SortStableFunc(sum.Anomalies, judge.CompareAnomalies)
 	settle(&sum, sum.Exit)
+	sum.Causes = firstCause(all, sum.Exit)
 	return sum
+}
+
+// firstCause returns the first cause of the first seed with the verdict of all, if there is one.
+func firstCause(all []judge.Summary, exit int) []judge.Cause {
+	i := slices.IndexFunc(all, func(s judge.Summary) bool { return s.Exit == exit && len(s.Causes) > 0 })
+	if i < 0 {
+		return nil
+	}
+	c := all[i].Causes[0]
+	c.Text, c.Faults = fmt.Sprintf("seed %d: %s", all[i].Seed, c.Text), []int{} // a sum lists no faults
+	return []judge.Cause{c}
 }
 
 // settle adds an exit code to a sum. Why seeds are unknown is only beside the point where the

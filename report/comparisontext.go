@@ -109,6 +109,9 @@ func (p *printer) basis(c *Comparison, col *Column) {
 		text = fmt.Sprintf("%s x %s: %s", first.Class, group(first.Count), WithoutRows(col.Why))
 	}
 	p.item(2, fmt.Sprintf("%s: %s, %s", col.Name, col.Verdict, text))
+	if len(col.Causes) > 0 {
+		p.paragraph(4, col.Causes[0].Text)
+	}
 	if run := col.toSee(); run != "" {
 		p.line("    %s show %s --anomaly 1", cmp.Or(c.Program, "assay"), run)
 	}

@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,11 +47,11 @@ func latency(d time.Duration) string {
 }
 
 // Wrap breaks text into lines of at most width runes at spaces; a longer word has a line of its
-// own.
+// own. A number keeps its unit.
 func Wrap(text string, width int) []string {
 	var lines []string
 	line, n := "", 0
-	for word := range strings.FieldsSeq(text) {
+	for _, word := range words(text) {
 		w := len([]rune(word))
 		if n > 0 && n+1+w > width {
 			lines = append(lines, line)
@@ -65,6 +66,21 @@ func Wrap(text string, width int) []string {
 		lines = append(lines, line)
 	}
 	return lines
+}
+
+// words splits a text at spaces, but not between a number and its unit.
+func words(text string) (all []string) {
+	afterNumber := false
+	for word := range strings.FieldsSeq(text) {
+		if afterNumber && slices.Contains([]string{"s", "ms", "us", "%"}, strings.TrimRight(word, ".,;:)")) {
+			all[len(all)-1] += " " + word
+		} else {
+			all = append(all, word)
+		}
+		last := word[len(word)-1]
+		afterNumber = last >= '0' && last <= '9'
+	}
+	return all
 }
 
 // clean replaces control characters, so that what a broker answered cannot steer a terminal.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 )
@@ -136,14 +137,8 @@ func (p *printer) unknown(s *judge.Summary) {
 // causes says why it happened, as far as the records of the run prove it.
 func (p *printer) causes(s *judge.Summary) {
 	all := slices.DeleteFunc(slices.Clone(s.Causes), func(c judge.Cause) bool { return c.Text == "" })
-	if len(all) == 0 {
-		return
-	}
-	p.section("Cause")
 	for i := range all[:min(len(all), maxCauses)] {
-		if i > 0 {
-			p.gap()
-		}
+		p.section("Cause: " + clean(all[i].Name))
 		p.paragraph(2, all[i].Text)
 	}
 	if len(all) > maxCauses {
@@ -186,7 +181,7 @@ func (p *printer) anomalies(d *Document) {
 
 // caused reports whether the first cause says all that an explanation of the class would.
 func caused(s *judge.Summary, class checker.Class) bool {
-	return len(s.Causes) > 0 && s.Causes[0].Class == class && class == checker.LostWrite && s.Causes[0].Text != "" && s.Causes[0].Name != "not-known"
+	return len(s.Causes) > 0 && s.Causes[0].Class == class && class == checker.LostWrite && s.Causes[0].Text != "" && s.Causes[0].Name != cause.NotKnown
 }
 
 // operations has the figures of the load. What assay asks beside it has a row only if something is

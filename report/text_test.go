@@ -437,6 +437,7 @@ func TestFormats(t *testing.T) {
 		require.Equal(t, want, latency(d))
 	}
 	require.Equal(t, []string{"ab cd", "efghijkl"}, Wrap("ab  cd efghijkl", 6))
+	require.Equal(t, []string{"at", "4.2 s,"}, Wrap("at 4.2 s,", 6))
 	require.Empty(t, Wrap("", 6))
 }
 
