@@ -62,5 +62,5 @@ func (a *app) addToCorpus(ctx context.Context, path, to, note string) error {
 	if err != nil {
 		return err
 	}
-	return a.say("kept as %s: %v\n", e.Dir, &e.Expected)
+	return a.printf("kept as %s:\n%s", e.Dir, hanging("  ", e.Expected.String()))
 }

@@ -14,7 +14,7 @@ func TestCorpusAdd(t *testing.T) {
 	t.Chdir(t.TempDir())
 	r := runCLI(t, "corpus", "add", run)
 	require.Zero(t, r.code, r.stderr)
-	require.Contains(t, r.stdout, "kept as testdata/corpus/master-slave-permitted-lost-write-1: permitted (exit 4): ")
+	require.Contains(t, r.stdout, "kept as testdata/corpus/master-slave-permitted-lost-write-1:\n  permitted (exit 4): ")
 	r = runCLI(t, "corpus", "add", run)
 	require.Equal(t, 1, r.code)
 	require.Contains(t, r.stderr, "the corpus has the run already")

@@ -57,7 +57,7 @@ duplicates and losses. --polls adds them, without a group. Neither format has th
 			}
 			run = run.Retained()
 			if slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return p.Start > 0 || p.Over.Is() }) {
-				fmt.Fprint(a.stderr, fitted("note: messages that were removed, by retention or with their topic, are left out: they would look lost\n"))
+				fmt.Fprintln(a.stderr, "note: what retention or a topic's deletion removed is left out, not lost")
 			}
 			return writeCSV(a.stdout, run, startOf(args[0]), polls)
 		},

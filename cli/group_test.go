@@ -42,7 +42,7 @@ func TestGroupSkipsWithEarlyCommits(t *testing.T) {
 
 	r := runCLI(t, "show", s.Run, "--anomaly", "1")
 	require.Regexp(t, `was skipped: n1 committed \d+ for m\d+ at`, strings.Join(strings.Fields(r.stdout), " "), r.stderr)
-	require.Regexp(t, `m\d+ commit offset \d+ of partition \d, generation \d+ at n1: ok`, r.stdout)
+	require.Regexp(t, `m\d+ commit offset \d+ of partition \d, generation \d+ at n1:\s+ok`, r.stdout)
 
 	if why := sim.Repeatable().Why; why != "" {
 		t.Skipf("NOBODY TESTED WHETHER A RUN IS MADE AGAIN, AS THEY ARE NOT BYTE-IDENTICAL HERE: %s", why)

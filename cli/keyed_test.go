@@ -13,15 +13,15 @@ import (
 func TestKeyedRows(t *testing.T) {
 	b, err := os.ReadFile("../docs/running.md")
 	require.NoError(t, err)
-	rows := regexp.MustCompile("(?m)^\\| (VMS-\\d+) .*\\| `(--[^`]*)` \\| (valid|permitted)(?:: `([a-z-]+)`)? \\|$").FindAllStringSubmatch(string(b), -1)
+	rows := regexp.MustCompile("(?m)^\\| `(--[^`]*)` \\| (valid|permitted)(?:: `([a-z-]+)`)? \\|$").FindAllStringSubmatch(string(b), -1)
 	require.Len(t, rows, 4)
 	for _, m := range rows {
-		t.Run(m[1]+" "+m[2], func(t *testing.T) {
+		t.Run(m[1], func(t *testing.T) {
 			t.Parallel()
-			flags := strings.Fields("run --nodes 4 --set groups=2 --workload keyed --time 20s --interval 5s --seed 1 --store " + t.TempDir() + " " + m[2])
+			flags := strings.Fields("run --nodes 4 --set groups=2 --workload keyed --time 20s --interval 5s --seed 1 --store " + t.TempDir() + " " + m[1])
 			r := runCLI(t, flags...)
-			require.Equal(t, map[string]int{"valid": 0, "permitted": 4}[m[3]], r.code, "%s", r.stdout+r.stderr)
-			require.Contains(t, r.stdout, m[4])
+			require.Equal(t, map[string]int{"valid": 0, "permitted": 4}[m[2]], r.code, "%s", r.stdout+r.stderr)
+			require.Contains(t, r.stdout, m[3])
 		})
 	}
 }

@@ -186,7 +186,7 @@ func text(t *testing.T, own binary) {
 	require.Contains(t, out, "longest time without an ok write: ")
 	exit, out, _ = own.run(t, "show", got.Run, "--anomaly", "1")
 	require.Zero(t, exit)
-	require.Contains(t, out, "operations explains what was read from register")
+	require.Contains(t, strings.Join(strings.Fields(out), " "), "operations explains what was read from register")
 	exit, out, _ = own.run(t, "show", got.Run, "--message", "1")
 	require.Zero(t, exit)
 	require.Regexp(t, `p\d+ write partition \d.*, value 1`, out)
