@@ -53,7 +53,7 @@ func (p *printer) notValid(s *judge.Summary) {
 	for _, seed := range all[:min(len(all), maxSeedLines)] {
 		text := fmt.Sprintf("seed %d, %s", seed.Seed, seed.Verdict)
 		if len(seed.Anomalies) > 0 {
-			text += ": " + joinFirst(seed.Anomalies, 3)
+			text += ": " + joinFirst(seed.Anomalies, 2)
 		}
 		p.item(0, text)
 		if seed.Run != "" {

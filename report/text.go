@@ -165,16 +165,16 @@ func (p *printer) anomalies(d *Document) {
 		if explained++; explained > maxExplained {
 			continue
 		}
-		_, f := d.first(&a)
-		if f == nil {
-			p.paragraph(4, WithoutRows(a.Explanation))
-			continue
+		explanation, why := WithoutRows(a.Explanation), ""
+		if _, f := d.first(&a); f != nil {
+			explanation, why = f.Explanation, f.Why
 		}
-		if !caused(&d.Summary, a.Class) {
-			p.paragraph(4, f.Explanation)
+		if caused(&d.Summary, a.Class) {
+			explanation, why = "", cmp.Or(why, a.Why)
 		}
-		if f.Why != "" {
-			p.paragraph(4, "contract: "+WithoutRows(f.Why))
+		p.paragraph(4, explanation)
+		if why != "" {
+			p.paragraph(4, "contract: "+WithoutRows(why))
 		}
 	}
 }
