@@ -96,5 +96,5 @@ func clean(s string) string {
 // rowIDs matches the ids of rows of the matrix that a sentence ends with, or that stand before one.
 var rowIDs = regexp.MustCompile(` \(V[A-Z]{2}-\d+(, V[A-Z]{2}-\d+)*\)|\bV[A-Z]{2}-\d+[.,] `)
 
-// WithoutRows leaves the ids of rows out of a text: people read the sentence, and --json keeps them.
+// WithoutRows leaves the ids of rows out of a text: they are for --json.
 func WithoutRows(text string) string { return rowIDs.ReplaceAllString(text, "") }
