@@ -69,7 +69,8 @@ const drawTicks = () => {
 const ring = make("i", "pick ring"), lines = plots.map((p) => p.appendChild(make("i", "pick")));
 latency.append(ring);
 const draw = () => {
-  const zoomed = view.width < run.span;
+  const zoomed = view.width < run.span, long = view.width > 600e6; // lines by the second would hide the dots
+  axis.classList.toggle("long", long);
   axis.classList.toggle("zoomed", zoomed);
   axis.style.setProperty("--from", 100 * view.from / run.span);
   axis.style.setProperty("--zoom", run.span / view.width);
@@ -82,7 +83,7 @@ const draw = () => {
   }
   if (picked) ring.style.bottom = `${100 * yOf(picked)}%`;
   const sampled = zoomed && carried.ops.length < carried.total;
-  byId("range").textContent = `${seconds(view.from)} to ${seconds(view.from + view.width)}${sampled ? "; the dots are a sample" : ""}`;
+  byId("range").textContent = `${seconds(view.from)} to ${seconds(view.from + view.width)}${sampled ? "; the dots are a sample" : ""}${long ? "; zoom in for the p99" : ""}`;
 };
 
 const show = (from, width) => {

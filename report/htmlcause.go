@@ -124,18 +124,21 @@ func (s *story) cell(i, n int) g.Node {
 	}
 	var boxes g.Group
 	for j, state := range has.slots {
-		if m.at < s.slots[j].sent {
+		if m.at < s.slots[j].sent || state == unrecorded {
 			continue
 		}
 		words := presenceWords[state]
 		label := fmt.Sprintf("%s, message %d at offset %d: %s", node, s.slots[j].value, s.slots[j].offset, words.text)
 		boxes = append(boxes, h.B(h.Class("box "+words.class), h.Role("img"), h.Aria("label", label), h.Title(label), g.Textf("%d", s.slots[j].offset)))
 	}
-	class := "cell"
+	class, text := "cell", has.text
+	if text == "" && len(s.slots) > 0 {
+		text = presenceWords[unrecorded].text
+	}
 	if m.node == node || m.fault != nil && slices.Contains(m.fault.Nodes, node) {
 		class += " acts"
 	}
-	return h.Div(h.Class(class), bar("leads", role, oldRole), bar("hit", faults, oldFaults), h.Div(h.Class("boxes"), boxes), h.Small(g.Text(has.text)))
+	return h.Div(h.Class(class), bar("leads", role, oldRole), bar("hit", faults, oldFaults), h.Div(h.Class("boxes"), boxes), h.Small(g.Text(text)))
 }
 
 // bars says whether the n-th node leads at the i-th moment, and which named faults it is under.
@@ -168,7 +171,7 @@ func (s *story) key() g.Node {
 		if s.byNodes && presence(state) == present {
 			words.text += ", flushed"
 		}
-		key = append(key, g.If(used[state], h.Div(h.B(h.Class("box "+words.class)), g.Text(words.text))))
+		key = append(key, g.If(used[state] && presence(state) != unrecorded, h.Div(h.B(h.Class("box "+words.class)), g.Text(words.text))))
 	}
 	return h.Div(h.Class("key boxkey"), key)
 }

@@ -17,7 +17,6 @@ const (
 	laneHeight  = 26 // pixels from one lane of faults to the next
 	maxLeadRows = 40 // rows of leaders on the page
 	hues        = 6  // colours of the style sheet, for faults and for nodes
-	maxShades   = 60 // of faults behind each row of leaders; zooming moves them all
 )
 
 func (p *page) hasCharts() bool { return len(p.Stats.Seconds) > 0 && p.Stats.End > 0 }
@@ -37,14 +36,18 @@ func (p *page) chartSection() g.Node {
 	shades := g.Map(bands, func(b band) g.Node {
 		return h.I(h.Class("shade "+numbered("h", b.Hue)), h.Style(spanning(b.Began, b.Ended)))
 	})
-	leaders, nodeKey := p.leaderRows(g.If(len(bands) <= maxShades, shades))
+	laneClass := "lanes"
+	if len(bands) > manyFaults {
+		laneClass += " crowded"
+	}
+	leaders, nodeKey := p.leaderRows(g.If(len(bands) <= manyFaults, shades)) // a zoom moves them all
 	return section("Over time", h.ID("charts"),
 		p.tools(),
 		h.P(h.Class("key"), key),
 		h.Div(h.ID("axis"), h.TabIndex("0"), h.Role("group"), h.Aria("label", "Charts over time"), h.Aria("describedby", "keys"),
 			plotRow("latency", latencyChart(p.run, p.ops, st), shades),
 			plotRow("ops per second", throughputChart(st), shades),
-			g.If(len(lanes) > 0, chartRow("faults", "lanes", h.Style(fmt.Sprintf("height:%dpx;", len(lanes)*laneHeight)), g.Map(bands, faultBand))),
+			g.If(len(lanes) > 0, chartRow("faults", laneClass, h.Style(fmt.Sprintf("height:%dpx;", len(lanes)*laneHeight)), g.Map(bands, faultBand))),
 			leaders,
 			g.If(len(marks) > 0, chartRow("anomalies", "marks", g.Map(marks, anomalyMark))),
 			chartRow("", "xaxis", g.Map(timeTicks(st.End), func(t tick) g.Node { return h.Span(h.Style(placed("left", t.At)), g.Text(t.Label)) }))),

@@ -15,6 +15,10 @@ import (
 // page of 500 pixels.
 const minBand = 6
 
+// manyFaults is the number of faults above which bands get no such room: their lanes would fill the
+// screen. They show their numbers when the chart is zoomed.
+const manyFaults = 60
+
 // band is a fault on the time axis. Its number is always shown, its name and nodes where the band
 // is wide enough for them.
 type band struct {
@@ -47,6 +51,10 @@ func faultLanes(faults []judge.FaultRecord, end time.Duration) [][]band {
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(faults[a].AtMS, faults[b].AtMS) })
 	hueOf := map[string]int{}
 	var lanes [][]band
+	room := float64(minBand)
+	if len(faults) > manyFaults {
+		room = 0
+	}
 	for _, i := range order {
 		f := &faults[i]
 		if _, ok := hueOf[f.Name]; !ok {
@@ -57,18 +65,18 @@ func faultLanes(faults []judge.FaultRecord, end time.Duration) [][]band {
 		b.Began, b.Ended = b.From, percent(ms(healed), end)
 		b.Width = b.Ended - b.Began
 		b.Title = fmt.Sprintf("%d: %s %s on %s, %s to %s: %s", b.Number, f.Name, f.Target, cmp.Or(b.Nodes, "-"), seconds(ms(f.AtMS)), seconds(ms(healed)), effectText(f))
-		lanes = place(lanes, b)
+		lanes = place(lanes, b, room)
 	}
 	return lanes
 }
 
 // place puts b into the first lane that is free where it begins. At the end of the axis it moves to
 // the left, so that its number has room.
-func place(lanes [][]band, b band) [][]band {
-	b.From = min(b.From, 100-minBand)
+func place(lanes [][]band, b band, room float64) [][]band {
+	b.From = min(b.From, 100-room)
 	for ; b.Lane < len(lanes); b.Lane++ {
 		lane := lanes[b.Lane]
-		if last := lane[len(lane)-1]; last.From+max(last.Width, minBand) <= b.From {
+		if last := lane[len(lane)-1]; last.From+max(last.Width, room) <= b.From {
 			lanes[b.Lane] = append(lane, b)
 			return lanes
 		}

@@ -38,6 +38,14 @@ func TestBandsHaveRoom(t *testing.T) {
 	})
 }
 
+func TestManyFaultsShareALane(t *testing.T) {
+	var faults []judge.FaultRecord
+	for i := range int64(300) {
+		faults = append(faults, judge.FaultRecord{Name: "kill", AtMS: 1000 * i, HealedMS: 1000*i + 500})
+	}
+	require.Len(t, faultLanes(faults, 300*time.Second), 1)
+}
+
 // TestMarks: an anomaly is marked where it began, and the mark leads to the first one of the
 // weightiest class near it.
 func TestMarks(t *testing.T) {

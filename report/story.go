@@ -122,21 +122,31 @@ func (p *page) addFaults(s *story) {
 	}
 	for i := range s.faults {
 		f := &s.faults[i]
-		text, _, _ := strings.Cut(effectText(f.FaultRecord), "; ") // the table of faults has the rest
+		text, _, more := strings.Cut(effectText(f.FaultRecord), "; ")
+		if more { // in the table of faults
+			text += "; ..."
+		}
 		s.moments = append(s.moments, moment{at: f.from, fault: f, held: f.held, title: strings.TrimSpace(f.Name + " " + nodeList(f.Nodes)), text: text})
 	}
 }
 
-// addLeaders adds the first times at which another node began to lead, within the cause's time.
+// addLeaders adds the first times, within the cause's time, at which another node began to lead,
+// or the same one after a named fault had struck it.
 func (p *page) addLeaders(s *story) {
 	const slack = int64(1e9) // a node leads a little after the promote that a cause names
 	added := 0
 	for i := 1; i < len(s.leaders) && added < maxStoryChanges; i++ {
-		l := &s.leaders[i]
-		if l.Node == s.leaders[i-1].Node || l.From < int64(ms(s.FromMS)) || l.From > int64(ms(s.ToMS))+slack {
+		l, before := &s.leaders[i], &s.leaders[i-1]
+		between := func(f struck) bool {
+			return before.From <= f.from && f.from <= l.From && slices.Contains(f.Nodes, l.Node)
+		}
+		if l.Node == before.Node && !slices.ContainsFunc(s.faults, between) || l.From < int64(ms(s.FromMS)) || l.From > int64(ms(s.ToMS))+slack {
 			continue
 		}
-		m := moment{at: l.From, node: l.Node, title: l.Node + " leads", text: "in place of " + s.leaders[i-1].Node}
+		m := moment{at: l.From, node: l.Node, title: l.Node + " leads", text: "in place of " + before.Node}
+		if l.Node == before.Node {
+			m.text = "again"
+		}
 		for j := range p.run.Events.Notes {
 			if n := &p.run.Events.Notes[j]; n.Note == histories.NotePromote && n.Time == l.From {
 				m.held = n.Held

@@ -72,8 +72,8 @@ func TestWhoHadWhat(t *testing.T) {
 		},
 		"what was flushed outlives the power": {
 			histories.HarmUnsynced,
-			[]string{"500 n1 flushed 0 10", "600 n2 appended 0 10 0 c1", "2500 n1 opened 0 10"},
-			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | wipe present | unflushed", "4030 in the end | present | unflushed"},
+			[]string{"500 n1 flushed 0 10", "600 n2 appended 0 10 0 c1", "1990 n1 opened 0 10", "2000 n1 led 0 10"},
+			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | wipe present | unflushed", "2000 n1 leads | leads wipe present | unflushed", "4030 in the end | leads present | unflushed"},
 		},
 		"cut off": {
 			histories.HarmNone,

@@ -235,7 +235,7 @@ func (f *follower) holding(node string, at int64, strikes []histories.Strike) ho
 		h.down, log = true, log.upTo(f.events[next].End)
 	}
 	if len(log) > 0 {
-		h.text = fmt.Sprintf("offsets %d to %d", log[0].Offset, log[len(log)-1].Last)
+		h.text = fmt.Sprintf("offsets %d–%d", log[0].Offset, log[len(log)-1].Last)
 	}
 	for i := range f.slots {
 		h.slots = append(h.slots, f.presence(log, i))
@@ -273,7 +273,7 @@ func (s *story) replay(logs map[string][]*histories.NodeEvent, strikes []histori
 	for _, node := range s.nodes {
 		f := follow(node)
 		for i := range s.moments {
-			m, h := &s.moments[i], holding{text: "no record", slots: make([]presence, len(s.slots))}
+			m, h := &s.moments[i], holding{slots: make([]presence, len(s.slots))}
 			if len(logs[node]) > 0 {
 				h = f.holding(node, m.at, strikes)
 			}
@@ -291,12 +291,15 @@ func (s *story) recall(run *recorded.Run) {
 		for _, node := range s.nodes {
 			h := holding{slots: make([]presence, len(s.slots))}
 			if at := slices.IndexFunc(m.held, func(x histories.Held) bool { return x.Node == node && x.Part == s.Part }); at >= 0 {
-				h.text = fmt.Sprintf("its log ended before %d", m.held[at].End)
+				h.text = fmt.Sprintf("had no offset from %d on", m.held[at].End)
 				for j, slot := range s.slots {
 					if slot.offset >= m.held[at].End {
 						h.slots[j] = absent
 					}
 				}
+			}
+			if m.send != nil && m.node == node && m.send.last().Type == histories.OK {
+				h.text = "acknowledged it"
 			}
 			if m.end {
 				s.scanned(run, node, &h)
