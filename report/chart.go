@@ -129,6 +129,10 @@ func decades(st *Stats) (lo, hi time.Duration) {
 func scatter(run *recorded.Run, ops []exchange, scale latencyScale) map[histories.Type][]byte {
 	type drawing [chartW + 1][chartH + 1]bool
 	drawings, paths := make(map[histories.Type]*drawing), make(map[histories.Type][]byte)
+	grain := 1
+	if len(ops) > maxWholeOps {
+		grain = 3 // the size of a dot: a browser needs a second to draw them finer
+	}
 	for _, op := range ops {
 		if op.done == nil || !run.OfLoad(op.inv) {
 			continue
@@ -137,7 +141,7 @@ func scatter(run *recorded.Run, ops []exchange, scale latencyScale) map[historie
 			drawings[op.done.Type] = new(drawing)
 		}
 		x, y := scale.dot(op)
-		drawings[op.done.Type][x][y] = true
+		drawings[op.done.Type][x-x%grain][y-y%grain] = true
 	}
 	for t, d := range drawings {
 		for x := range d {
@@ -146,8 +150,8 @@ func scatter(run *recorded.Run, ops []exchange, scale latencyScale) map[historie
 					continue
 				}
 				from := y
-				for y < chartH && d[x][y+1] {
-					y++
+				for y+grain <= chartH && d[x][y+grain] {
+					y += grain
 				}
 				paths[t] = fmt.Appendf(paths[t], "M%d %dv%d", x, from, y-from)
 			}

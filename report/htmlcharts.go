@@ -44,7 +44,7 @@ func (p *page) chartSection() g.Node {
 	return section("Over time", h.ID("charts"),
 		p.tools(),
 		h.P(h.Class("key"), key),
-		h.Div(h.ID("axis"), h.TabIndex("0"), h.Role("group"), h.Aria("label", "Charts over time"), h.Aria("describedby", "keys"),
+		h.Div(h.ID("axis"), g.If(st.End > 10*time.Minute, h.Class("long")), h.TabIndex("0"), h.Role("group"), h.Aria("label", "Charts over time"), h.Aria("describedby", "keys"),
 			plotRow("latency", latencyChart(p.run, p.ops, st), shades),
 			plotRow("ops per second", throughputChart(st), shades),
 			g.If(len(lanes) > 0, chartRow("faults", laneClass, h.Style(fmt.Sprintf("height:%dpx;", len(lanes)*laneHeight)), g.Map(bands, faultBand))),
