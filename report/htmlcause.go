@@ -37,7 +37,7 @@ func (p *page) causeSections() g.Node {
 	}
 	first := p.stories[0]
 	title := "Step by step"
-	if first.Part >= 0 {
+	if p.run.Part(first.Part) != nil {
 		title += fmt.Sprintf(", in partition %d", first.Part)
 	}
 	return g.Group{
@@ -91,8 +91,8 @@ func (p *page) storyRemark(s *story) string {
 func momentHead(m *moment) g.Node {
 	title := h.B(g.Text(m.title))
 	switch {
-	case m.send != nil:
-		title = opButton(m.send.inv, m.title)
+	case m.op != nil:
+		title = opButton(m.op, m.title)
 	case m.fault != nil:
 		title = h.A(h.Href(numbered("#fault", m.fault.number)), g.Text(m.title))
 	}

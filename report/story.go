@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report/topology"
@@ -18,6 +19,7 @@ const (
 	maxStories      = 3
 	maxStoryValues  = 4
 	maxStoryFaults  = 4
+	maxStoryOps     = 3 // witnesses
 	maxStoryChanges = 2 // of leaders, and of logs that lose a named message
 	maxStoryNodes   = 7
 )
@@ -48,8 +50,9 @@ type moment struct {
 	at    int64 // ns
 	title string
 	text  string
-	node  string // whose step it is; empty: nobody's, or that of the fault's nodes
-	send  *exchange
+	node  string        // whose step it is; empty: nobody's, or that of the fault's nodes
+	op    *histories.Op // of a client
+	acked bool          // the node acknowledged a named send
 	fault *struck
 	held  []histories.Held // what the history says that replicas had then
 	end   bool
@@ -64,6 +67,7 @@ func (p *page) storyOf(c *judge.Cause) *story {
 		}
 	}
 	p.addSends(s)
+	p.addWitnesses(s)
 	p.addFaults(s)
 	p.addLeaders(s)
 	s.chooseNodes()
@@ -94,9 +98,9 @@ func (p *page) addSends(s *story) {
 	}
 	slices.SortStableFunc(s.slots, func(a, b slot) int { return cmp.Compare(a.offset, b.offset) })
 	outcome := map[histories.Type]string{histories.OK: "acknowledged", histories.Weak: "acknowledged weakly", histories.Fail: "refused"}
-	for i, x := range s.sends {
+	for _, x := range s.sends {
 		last := x.last()
-		m := moment{at: last.Time, send: &s.sends[i], node: cmp.Or(last.Node, x.inv.Node), text: "in doubt"}
+		m := moment{at: last.Time, op: x.inv, acked: last.Type == histories.OK, node: cmp.Or(last.Node, x.inv.Node), text: "in doubt"}
 		if m.title = x.inv.F + " " + joinFirst(x.inv.Sent(), 2); outcome[last.Type] != "" {
 			m.text = outcome[last.Type]
 			if m.node != "" {
@@ -105,6 +109,27 @@ func (p *page) addSends(s *story) {
 		}
 		m.text += stored(last)
 		s.moments = append(s.moments, m)
+	}
+}
+
+// addWitnesses adds the answers that show an anomaly. A loss needs none: its last step shows it.
+func (p *page) addWitnesses(s *story) {
+	for i := range p.groups {
+		at := slices.IndexFunc(p.groups[i].Findings, func(f shownFinding) bool {
+			return f.Class == s.Class && f.Part == s.Part && (len(s.values) == 0 || slices.Contains(f.Values, s.values[0]))
+		})
+		if at < 0 || s.Class == checker.LostWrite {
+			continue
+		}
+		lines, added := p.groups[i].Findings[at].Lines, 0
+		for j := range lines[:min(len(lines), maxPageWitnesses)] {
+			op := &lines[j].Op
+			named := func(x exchange) bool { return x.last().Index == op.Index }
+			if !lines[j].Fault && op.Type != histories.Invoke && added < maxStoryOps && !slices.ContainsFunc(s.sends, named) {
+				s.moments, added = append(s.moments, moment{at: op.Time, op: op, node: op.Node, title: op.F, text: brief(op)}), added+1
+			}
+		}
+		return
 	}
 }
 

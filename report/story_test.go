@@ -118,6 +118,13 @@ func TestThePageOpensWithTheCause(t *testing.T) {
 	unnamed.Nodes = nil
 	require.Contains(t, page(unnamed), `<div class="who">n1</div><div class="moment">`, "the nodes of its send and its fault")
 
+	d := permitted()
+	d.Findings[0].Class, d.Summary.Anomalies[0].Class = checker.Stall, checker.Stall
+	d.Summary.Causes = []judge.Cause{{Class: checker.Stall}}
+	var b strings.Builder
+	require.NoError(t, HTML(&b, d, small(), Figures{}))
+	require.Regexp(t, `id="cause".*>send</button>.*>final</button>.*id="charts"`, b.String(), "without messages, the witnesses")
+
 	odd := judge.Cause{Text: attack, Part: 9, Values: []int64{-1, 77}, Nodes: []string{attack}, Faults: []int{-1, 5, 0}}
 	read := parsePage(t, page(odd, judge.Cause{Text: "second"}, odd, odd))
 	require.Equal(t, attack, read.texts["h1"])

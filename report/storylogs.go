@@ -298,7 +298,7 @@ func (s *story) recall(run *recorded.Run) {
 					}
 				}
 			}
-			if m.send != nil && m.node == node && m.send.last().Type == histories.OK {
+			if m.acked && m.node == node {
 				h.text = "acknowledged it"
 			}
 			if m.end {
@@ -312,7 +312,7 @@ func (s *story) recall(run *recorded.Run) {
 // scanned says what the final scan of a node found or, for the leader, the final read.
 func (s *story) scanned(run *recorded.Run, node string, h *holding) {
 	part := run.Part(s.Part)
-	if part == nil {
+	if part == nil || len(s.slots) == 0 {
 		return
 	}
 	var chains []recorded.Chain

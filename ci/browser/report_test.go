@@ -129,15 +129,23 @@ func testLooks(u user, _ summary) {
 		for _, scheme := range []string{"light", "dark"} {
 			u.window(width, scheme)
 			u.await("document.documentElement.scrollWidth <= innerWidth")
+			u.shoot("top", width, scheme)
+			u.scrollTo("#axis")
+			u.shoot("charts", width, scheme)
 			u.scrollTo("iframe")
 			u.await(element("iframe[srcdoc]"))
 			frame := u.box("iframe")
 			require.Equal(u, scheme == "light", u.lightness(frame.X+4, frame.Y+20) > 128, "Porcupine's frame in %s", scheme)
-			if *shots != "" {
-				name := filepath.Join(*shots, fmt.Sprintf("report-%d-%s.png", width, scheme))
-				require.NoError(u, os.WriteFile(name, get(u, chromedp.FullScreenshot(100)), 0o644))
-			}
+			u.shoot("porcupine", width, scheme)
+			u.scrollTo("header")
 		}
+	}
+}
+
+func (u user) shoot(what string, width int64, scheme string) {
+	if *shots != "" {
+		name := filepath.Join(*shots, fmt.Sprintf("%s-%d-%s.png", what, width, scheme))
+		require.NoError(u, os.WriteFile(name, get(u, chromedp.CaptureScreenshot()), 0o644))
 	}
 }
 
