@@ -162,7 +162,7 @@ func consequence(c checker.Class) string {
 		return "Replicas differ over messages that the leader lacks"
 	case checker.StaleRead, checker.Nonlinearizable, checker.UncommittedRead, checker.PollSkip, checker.NonmonotonicPoll,
 		checker.WrongListOffset, checker.WeakAckLie:
-		return "Clients saw a log that lost messages"
+		return "Clients missed messages that the log does not have"
 	}
 	return ""
 }

@@ -2,6 +2,8 @@ package cause_test
 
 import (
 	"context"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -127,7 +129,7 @@ func TestSentences(t *testing.T) {
 			s.stores(1, "n1")
 			s.acks()
 			s.did(2, "n1", histories.NodeEvent{Kind: histories.NodeAppended, Epoch: 1, End: 90, Chain: 2, Topic: 5})
-		}, cause.Overwritten, "and wrote other messages in its place at 2.0 s"},
+		}, cause.Overwritten, gone + " at 1.0 s, and wrote other messages in its place at 2.0 s, without an election."},
 		"the event logs show no loss": {func(s *scene) {
 			s.stores(1, "n1", "n2")
 			s.acks()
@@ -157,6 +159,11 @@ func TestSentences(t *testing.T) {
 			require.Contains(t, causes[0].Text, c.text)
 			require.Equal(t, c.name, causes[0].Name)
 			require.Equal(t, []int64{7}, causes[0].Values)
+			if c.name == cause.Overwritten { // ci/mutants runs the other examples of the page
+				page, err := os.ReadFile("../../docs/causes.md")
+				require.NoError(t, err)
+				require.Contains(t, strings.ReplaceAll(string(page), "\n>", ""), causes[0].Text)
+			}
 		})
 	}
 }

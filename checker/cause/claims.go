@@ -150,7 +150,7 @@ func (q *inquiry) unwritten(c claim) *story {
 	t := &story{name: AnsweredBeforeStored, head: c.node + " acknowledged them", at: c.to, loss: true, nodes: []string{c.node}}
 	for _, x := range q.entriesAt(c.send.Part, c.offset) {
 		if own := x.copyOf(c.node, c.to); own != nil && (own.during(c.from, c.to) || own.ending == removed) {
-			t.rest = " without writing them, and named a place that older messages had"
+			t.rest = " without writing them, and gave the producer the offsets of older messages"
 			return t
 		}
 	}

@@ -93,6 +93,9 @@ func (l *loss) explain(gone bool) bool {
 		l.rest = fmt.Sprintf(", although it had cut them off its log at %s", seconds(own.until))
 	case l.next != nil:
 		l.succeeded()
+		if k := l.fates[0].strike; k != nil && k.Harm != histories.HarmMembers && l.fates[0].node == l.claim.node && l.at == l.fates[0].gone() {
+			l.at = k.From // a strike is recorded a moment before it ends the node
+		}
 	case gone:
 		return l.displaced()
 	default:
@@ -284,7 +287,11 @@ func (l *loss) endings(fates []fate) (all []clause) {
 	for len(left) > 0 {
 		first := left[0]
 		alike := func(f fate) bool {
-			return f.strike == first.strike && f.unflushed() == first.unflushed() && (f.strike != nil || f.ending == first.ending && f.flushed == first.flushed || f.ending == cut && first.ending == cut)
+			if f.strike != nil || first.strike != nil {
+				return f.strike == first.strike && f.unflushed() == first.unflushed()
+			}
+			started := f.ending == reopened || f.ending == emptied
+			return f.ending == first.ending && (!started || f.flushed == first.flushed)
 		}
 		same := slices.DeleteFunc(slices.Clone(left), func(f fate) bool { return !alike(f) })
 		all, left = append(all, l.ending(same, l.name == NeverFlushed)), slices.DeleteFunc(left, alike)

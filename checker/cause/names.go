@@ -32,7 +32,7 @@ func Meanings() []Meaning {
 		{SkippedByReader, "The log has the messages, but a reader or its group passed over them."},
 		{SentAgain, "A producer repeated a send, and both tries were stored."},
 		{FormerLeader, "A node answered a reader after another had taken over."},
-		{BrokenRule, "A node broke a rule of replication. That is always a bug."},
+		{BrokenRule, "A node broke a rule of replication, or panicked."},
 		{NotKnown, "The records do not prove a cause. The sentence says what they show."},
 	}
 }

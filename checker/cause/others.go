@@ -60,10 +60,14 @@ func (q *inquiry) skipped(a *checker.Anomaly) *story {
 	}
 	if a.Class == checker.PollSkip {
 		op := q.lastAnswer(a, histories.Poll, histories.Final)
-		if op == nil || slices.ContainsFunc(op.Msgs, func(m histories.Message) bool { return m.Value == s.Value }) {
+		if op == nil || q.run.Moved(q.run.SendOf(s.Value)) && s.Offset != histories.Unset {
+			return nil
+		}
+		if slices.ContainsFunc(op.Msgs, func(m histories.Message) bool { return m.Value == s.Value }) {
 			return nil // the read that skipped is another witness
 		}
-		t := &story{name: SkippedByReader, head: recorded.OrSystem(op.Node) + " left them out of answers that had later offsets", at: op.Time, rest: ", and the log has them in the end"}
+		t := &story{name: SkippedByReader, at: op.Time, rest: ", and the log has them in the end"}
+		t.head = recorded.OrSystem(op.Node) + " left them out of answers that had later offsets"
 		t.names(op.Node)
 		return t
 	}

@@ -167,12 +167,16 @@ func (t *story) key() string {
 func (t *story) timeline() (text string) {
 	all := slices.Clone(t.clauses)
 	subject, _, _ := strings.Cut(t.head, " ") // is not repeated, as long as no other comes between
+	var before []string
 	for _, c := range t.context {
-		if c.at > t.at || text != "" {
+		if c.at > t.at {
 			all = append(all, c)
 		} else {
-			text, subject = ", after "+c.text, ""
+			before = append(before, c.text)
 		}
+	}
+	if len(before) > 0 {
+		text, subject = " after "+list(before), ""
 	}
 	slices.SortStableFunc(all, func(a, b clause) int { return cmp.Compare(a.at, b.at) })
 	for i, c := range all {
@@ -231,9 +235,9 @@ func struck(k *histories.Strike, nodes []string) string {
 	case "hold":
 		return "packets of " + who + " were held back"
 	case "slowdisk":
-		return "the disk of " + who + " was slowed"
+		return "syncs of " + who + " were slowed"
 	case "fsync", "full":
-		return "the disk of " + who + " failed"
+		return "disk writes of " + who + " began to fail"
 	case "kill", "restart", "partition", "slow":
 		return who + verb + k.Name + "ed"
 	case "pause", "remove":

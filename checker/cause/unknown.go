@@ -62,10 +62,12 @@ func (q *inquiry) noMore() string {
 // faults names the faults that were on within a time, ns.
 func (q *inquiry) faults(t *story, from, to int64) string {
 	var all []string
-	more := int64(0)
+	more, healed := int64(0), int64(0)
 	for i := range q.run.Events.Strikes {
 		switch k := &q.run.Events.Strikes[i]; {
-		case k.Missed || k.From > to || k.To < from:
+		case k.Missed || k.From > to:
+		case k.To < from:
+			healed = max(healed, k.To)
 		case len(all) == mostFaults:
 			more++
 		default:
@@ -73,7 +75,10 @@ func (q *inquiry) faults(t *story, from, to int64) string {
 			t.blames(i, k)
 		}
 	}
-	if len(all) == 0 {
+	switch {
+	case len(all) == 0 && healed > 0:
+		return "no fault was on after " + seconds(healed)
+	case len(all) == 0:
 		return "no fault was on"
 	}
 	if more > 0 {
@@ -115,14 +120,17 @@ func (q *inquiry) sampled(s *recorded.Send) string {
 		return ""
 	}
 	var facts, without []string
-	stored := false
-	for _, h := range q.run.Strikes[i].Held {
+	k, stored := &q.run.Strikes[i], false
+	sole := !slices.ContainsFunc(q.run.Strikes[:i], func(o histories.Strike) bool { // or else the offset may have another message
+		return o.To >= s.Return && slices.Contains(o.Nodes, s.Node)
+	})
+	for _, h := range k.Held {
 		switch {
 		case h.Part != s.Part:
 		case h.End <= s.Offset:
 			without = append(without, h.Node)
 		case h.Node == s.Node:
-			if stored = true; h.Flushed <= s.Offset {
+			if stored = true; h.Flushed <= s.Offset && sole && k.Harm == histories.HarmUnsynced {
 				facts = append(facts, h.Node+" had not flushed them")
 			}
 		}
@@ -133,7 +141,7 @@ func (q *inquiry) sampled(s *recorded.Send) string {
 	if !stored || len(facts) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; just before %s %s", seconds(q.run.Strikes[i].From), list(facts))
+	return fmt.Sprintf("; just before %s %s", seconds(k.From), list(facts))
 }
 
 // span returns the times of the first and the last witness of an anomaly, ns, and their nodes.

@@ -11,8 +11,8 @@ import (
 
 // TestPlansCatchTheirMutants runs each plan of the mode isr in nemesis/plans against the mutants
 // that name it as their own run. That the broker without a bug passes them is for
-// TestClassicsExactly of package cli. It also runs the examples of examples.md, with the same
-// binary.
+// TestClassicsExactly of package cli. It also runs the examples of examples.md and docs/causes.md,
+// with the same binary.
 func TestPlansCatchTheirMutants(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds assay, and runs it for a minute")
@@ -26,6 +26,7 @@ func TestPlansCatchTheirMutants(t *testing.T) {
 	common, err := buildShared(t.Context(), root, dir, all)
 	require.NoError(t, err)
 	runbook(t, root, dir, common)
+	causes(t, root, common)
 	caught := make(map[string]bool)
 	for _, m := range all {
 		i := slices.Index(m.Run, "--plan")
