@@ -59,7 +59,7 @@ type Finding struct {
 	Taught string `json:"taught,omitempty"`
 	// Tried is set if the finding could not be reproduced, and says what was tried.
 	Tried string `json:"tried,omitempty"`
-	// Page is a report for the system's maintainers, in Markdown: the file NAME.md. "": none.
+	// Page is a report for the system's maintainers, in Markdown, from a file of the same name.
 	Page string `json:"page,omitempty" yaml:"-"`
 }
 
