@@ -1,8 +1,8 @@
 // Package cause says in one sentence why the anomalies of a judged run happened.
 //
 // It goes by what was recorded: the nodes' event logs, the faults, and what clients saw. It never
-// takes the contract's excuse for a cause, and never guesses: where the records prove none, the name
-// is NotKnown. It has no say in the verdict.
+// takes the contract's excuse for a cause, and never guesses: where the records prove none, the
+// name is NotKnown. It has no say in the verdict.
 package cause
 
 import (
@@ -22,8 +22,8 @@ const (
 )
 
 // Of returns the causes of a run's anomalies, the one that decides the verdict first. There is at
-// least one if there is an anomaly. j must come from judge.Judge, and run must have its node events.
-// options are the settings in force, which only add to a sentence; nil: unknown.
+// least one if there is an anomaly. j must come from judge.Judge, and run must have its node
+// events. options are the settings in force, which only add to a sentence; nil: unknown.
 func Of(run *recorded.Run, j *judge.Judgement, options map[string]string) (causes []judge.Cause) {
 	if len(j.Anomalies) == 0 {
 		return nil
@@ -199,8 +199,8 @@ func (q *inquiry) explain(s *judge.AnomalySummary, list []*checker.Anomaly) []ju
 	return all
 }
 
-// mayFollow reports whether the loss of one of its messages may be the cause of an anomaly. One that
-// the contract excludes cannot follow from a loss that it permits.
+// mayFollow reports whether the loss of one of its messages may be the cause of an anomaly. One
+// that the contract excludes cannot follow from a loss that it permits.
 func (q *inquiry) mayFollow(a *checker.Anomaly, isExcluded bool) bool {
 	switch {
 	case a.Class == checker.LostWrite, a.Class == checker.RolledBackRead, q.retained[a]:
