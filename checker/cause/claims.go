@@ -86,7 +86,7 @@ func (q *inquiry) entriesAt(part int32, offset int64) []*entry {
 	})
 }
 
-// entryOf returns the entry that a claim is about; nil if its node had none that can be the message.
+// entryOf returns the entry that a claim is about; nil if its node had none that fits.
 func (q *inquiry) entryOf(c claim) (found *entry) {
 	for _, x := range q.entriesAt(c.send.Part, c.offset) {
 		own := x.copyOf(c.node, c.to)
