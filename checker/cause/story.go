@@ -13,7 +13,7 @@ import (
 )
 
 // story is what happened to the message of one anomaly. Its sentence is head, the time at, the
-// clauses, and rest. Stories with equal words are told as one, so the words speak of several messages.
+// clauses, and rest. Stories with equal words are told as one, so the words are in the plural.
 type story struct {
 	name       string
 	head, rest string
