@@ -147,6 +147,7 @@ func (p *printer) causes(s *judge.Summary) {
 }
 
 // anomalies has a line for each class, and explains the first ones that follow from no other.
+// After a loss with a cause, what else is permitted is only counted: the cause must stay in sight.
 func (p *printer) anomalies(d *Document) {
 	if len(d.Summary.Anomalies) == 0 {
 		return
@@ -162,6 +163,10 @@ func (p *printer) anomalies(d *Document) {
 			continue
 		}
 		p.line("%s", line)
+		aside := a.Permitted && !a.Doubtful && a.Class != checker.LostWrite && caused(&d.Summary, checker.LostWrite)
+		if aside {
+			continue
+		}
 		if explained++; explained > maxExplained {
 			continue
 		}
@@ -170,7 +175,7 @@ func (p *printer) anomalies(d *Document) {
 			explanation, why = f.Explanation, f.Why
 		}
 		if caused(&d.Summary, a.Class) {
-			explanation, why = "", cmp.Or(why, a.Why)
+			explanation, why = "", cmp.Or(whyOfCause(d, &a), why, a.Why)
 		}
 		p.paragraph(4, explanation)
 		if why != "" {
@@ -182,6 +187,17 @@ func (p *printer) anomalies(d *Document) {
 // caused reports whether the first cause says all that an explanation of the class would.
 func caused(s *judge.Summary, class checker.Class) bool {
 	return len(s.Causes) > 0 && s.Causes[0].Class == class && class == checker.LostWrite && s.Causes[0].Text != "" && s.Causes[0].Name != cause.NotKnown
+}
+
+// whyOfCause returns the contract's word on the messages that the first cause tells of. That on the
+// first message of the class may be about another fault.
+func whyOfCause(d *Document, a *judge.AnomalySummary) string {
+	for i := range d.Findings {
+		if f := &d.Findings[i]; f.isOf(a) && len(f.Values) > 0 && slices.Contains(d.Summary.Causes[0].Values, f.Values[0]) {
+			return f.Why
+		}
+	}
+	return ""
 }
 
 // operations has the figures of the load. What assay asks beside it has a row only if something is

@@ -205,6 +205,22 @@ func TestTextPointsUpwards(t *testing.T) {
 	}
 }
 
+// What stands between the cause of a loss and the verdict is short, and about the same messages.
+func TestTextKeepsTheCauseInSight(t *testing.T) {
+	for _, excluded := range []bool{true, false} {
+		d := withCause()
+		told := d.Findings[0]
+		told.Values, told.Why, d.Summary.Causes[0].Values = []int64{99}, "the later fault", []int64{99}
+		other := judge.AnomalySummary{Class: checker.InconsistentOffsets, Count: 1, Permitted: !excluded}
+		d.Summary.Anomalies = append(d.Summary.Anomalies, other)
+		d.Findings = append(d.Findings, told, Finding{Permitted: !excluded, Anomaly: checker.Anomaly{Class: other.Class, Explanation: "told in full"}})
+		text := summaryOf(t, d, small(), Terminal{})
+		require.Contains(t, text, "inconsistent-offsets x 1")
+		require.Equal(t, excluded, strings.Contains(text, "told in full"))
+		require.Contains(t, text, "contract: the later fault")
+	}
+}
+
 func TestTextColours(t *testing.T) {
 	require.NotContains(t, summaryOf(t, permitted(), small(), Terminal{}), "\x1b")
 	require.Contains(t, summaryOf(t, permitted(), small(), Terminal{Color: true}), "\x1b[1;33mPERMITTED\x1b[0m")
