@@ -57,6 +57,14 @@ func TestContractIsWhatRunsShow(t *testing.T) {
 	}
 }
 
+func TestContractHasIdsOnlyInJSON(t *testing.T) {
+	const id = `V[A-Z]{2}-\d`
+	text := runCLI(t, "contract", "--mode", "isr").stdout
+	require.Contains(t, text, "  why ")
+	require.NotRegexp(t, id, text)
+	require.Regexp(t, id, runCLI(t, "contract", "--mode", "isr", "--json").stdout)
+}
+
 func TestCheapValidSaysSo(t *testing.T) {
 	t.Chdir(t.TempDir())
 	run := func(flags string) string {
