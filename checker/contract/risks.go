@@ -37,9 +37,9 @@ func (p Promise) Risks(brokers int) []Risk {
 		group = append(group, fmt.Sprintf("n%d", i+1))
 	}
 	leader, others := group[:1], group[1:]
-	alone, unflushed := "what it acknowledged alone", "what was not flushed"
+	ahead, alone, unflushed := "what the next leader lacks", "what it acknowledged alone", "what was not flushed"
 	if len(others) == 0 {
-		alone = "everything"
+		ahead = "everything"
 	} else if p.Copies > 1 {
 		alone = "what the others lack, or give up to follow it"
 	}
@@ -59,8 +59,8 @@ func (p Promise) Risks(brokers int) []Risk {
 		}
 		all = append(all, r)
 	}
-	ask(LeaderDies, "one broker dies", alone, in(group).strike(histories.HarmNone, 10, 16, leader))
-	ask(LeaderLosesDisk, "the leader loses its disk", alone, in(group).strike(histories.HarmDisk, 10, 16, leader).promote(&p))
+	ask(LeaderDies, "one broker dies", ahead, in(group).strike(histories.HarmNone, 10, 16, leader))
+	ask(LeaderLosesDisk, "the leader loses its disk", ahead, in(group).strike(histories.HarmDisk, 10, 16, leader).promote(&p))
 	if len(others) > 0 {
 		left := in(group).strike(histories.HarmNone, 2, 12, others).strike(histories.HarmDisk, 10, 16, leader)
 		ask(LeaderAlone, "the leader is alone in sync, then loses its disk", alone, left.promote(&p))
