@@ -193,7 +193,7 @@ var badInputs = []struct{ args, want string }{
 	{"list options --mode raft", "Raft's way is `dledger`"},
 	{"cluster --socket s --mode kafka", "Kafka's way is `isr`"},
 	{"run --mode master", "did you mean master-slave?"},
-	{"list modes --target referense", "did you mean reference?"},
+	{"list modes --target refrance", "did you mean reference?"},
 	{"run --env dokcer", "did you mean docker?"},
 	{"run --workload keyd", "did you mean keyed?"},
 	{"run --nemesis kill,partiton", "did you mean partition?"},

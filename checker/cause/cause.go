@@ -133,7 +133,7 @@ func (q *inquiry) causes(r rank) (all []judge.Cause) {
 			continue
 		}
 		found := q.explain(s, q.listed[kind{s.Class, r}])
-		if all = append(all, found...); len(found) == 0 && open == nil && !(q.lost && s.Follows != "") {
+		if all = append(all, found...); len(found) == 0 && open == nil && (!q.lost || s.Follows == "") {
 			open = s
 		}
 	}

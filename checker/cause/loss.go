@@ -123,14 +123,14 @@ func (l *loss) succeeded() {
 	}
 	how, chosen := l.rise()
 	switch {
-	case own != nil && own.unflushed() && !(chosen && len(left) > 0):
+	case own != nil && own.unflushed() && (!chosen || len(left) == 0):
 		l.ledOn(own, how, left)
 		return
 	case own != nil && own.strike == nil && (own.ending == reopened || own.ending == emptied):
 		l.name = NotKnown // no fault explains what its disk did
 	case len(l.fates) == 1 && l.fates[0].strike != nil:
 		l.name = NeverCopied
-	case needed && !(chosen && len(left) > 0):
+	case needed && (!chosen || len(left) == 0):
 		l.name = NeverFlushed
 	case len(left) > 0 || own != nil && own.ending == cut:
 		l.name = CutOff
