@@ -6,8 +6,8 @@ plan:
   strikes: [{fault: "power:all", at: 3s, for: 500ms}]
 shows: [lost-write]
 symptom: messages lost
-bad: {target: kafka@4.4.0, label: default flush, seen: 3/3}
-fixed: {target: kafka@4.4.0, run: --set flush.messages=1, label: flush.messages=1, seen: 0/2}
+bad: {target: kafka@4.4.0, label: default flush, seen: 10/10}
+fixed: {target: kafka@4.4.0, run: --set flush.messages=1, label: flush.messages=1, seen: 0/10}
 why: >-
   With acks=all, every replica in sync has the message in its page cache. By default Kafka leaves
   it to the operating system when that reaches a disk.

@@ -6,8 +6,8 @@ plan:
   strikes: [{fault: "power:all", at: 3s, for: 100ms}]
 shows: [lost-write]
 symptom: messages lost
-bad: {target: rabbitmq, run: --mode stream, label: stream, seen: 3/3}
-fixed: {target: rabbitmq, run: --mode quorum, label: quorum queue, seen: 0/3}
+bad: {target: rabbitmq, run: --mode stream, label: stream, seen: 4/4}
+fixed: {target: rabbitmq, run: --mode quorum, label: quorum queue, seen: 0/4}
 why: >-
   A stream confirms what is in the page cache, and leaves flushing to the kernel. A quorum queue
   flushes first.

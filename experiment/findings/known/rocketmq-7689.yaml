@@ -14,8 +14,8 @@ plan:
     - {fault: "kill:leader", after: 4, at: 0s, for: 1s}
 shows: [lost-write]
 symptom: messages lost
-bad: {target: rocketmq@5.1.4, seen: 5/5}
-fixed: {target: rocketmq@5.2.0, seen: 0/5}
+bad: {target: rocketmq@5.1.4, seen: 10/10}
+fixed: {target: rocketmq@5.2.0, seen: 0/10}
 why: >-
   A master that returns within its epoch counts only the confirmed messages of each queue. New
   messages get the offsets of the unconfirmed ones. They are acknowledged, and no queue has them.

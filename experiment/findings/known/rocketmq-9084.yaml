@@ -9,8 +9,8 @@ plan:
   strikes: [{fault: "kill:all", at: 6s, for: 1s}]
 shows: [lost-write]
 symptom: messages lost
-bad: {target: rocketmq@5.5.0, seen: 5/5}
-fixed: {target: rocketmq@5.1.4, seen: 0/5}
+bad: {target: rocketmq@5.5.0, seen: 10/10}
+fixed: {target: rocketmq@5.1.4, seen: 0/10}
 why: >-
   After a kill the broker adds up its messages without the 48 bytes of each DLedger header, and cuts
   its queues at that sum. Indexing goes on at the committed position, so what lies between is in no

@@ -9,8 +9,8 @@ plan:
     - {fault: "kill:leader", after: 2, at: 2s, for: 10s}
 shows: [lost-write]
 symptom: messages lost
-bad: {target: rocketmq@5.5.0, seen: 5/5}
-fixed: {target: rocketmq@5.3.3, seen: 0/5}
+bad: {target: rocketmq@5.5.0, seen: 10/10}
+fixed: {target: rocketmq@5.3.3, seen: 0/10}
 why: >-
   When a slave's connection closes, the master drops it from the SyncStateSet before the controller
   agrees, and acknowledges alone. The controller still has the old set, and elects that slave. The

@@ -6,7 +6,7 @@ symptom: slave stuck
 bad:
   target: rocketmq@5.5.0
   label: master dies with controller
-  seen: 5/5
+  seen: 10/10
   run: --time 19s
   plan:
     strikes:
@@ -17,7 +17,7 @@ bad:
 fixed:
   target: rocketmq@5.5.0
   label: master dies alone
-  seen: 0/5
+  seen: 0/10
   run: --time 5s
   plan:
     strikes: [{fault: "kill:leader", at: 1s, for: 1s}]
