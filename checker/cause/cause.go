@@ -87,7 +87,6 @@ type inquiry struct {
 	retained map[*checker.Anomaly]bool    // found by the checker of retention
 	excused  map[int64]bool               // messages whose loss the contract does not exclude
 	logs     *logs                        // nil without event logs
-	firsts   map[string][]int32           // see place
 	scanned  map[int32]map[int64][]string // by partition and value: who has a lost message in the end
 	lost     bool                         // a loss has been told, so what can follow from one is not
 }

@@ -54,22 +54,8 @@ func (q *inquiry) claims(a *checker.Anomaly) (all []claim) {
 // place returns the topic of a partition of the history, and its number there. The topic is empty
 // if the run has only one.
 func (q *inquiry) place(part int32) (topic string, number int32) {
-	if q.firsts == nil {
-		q.firsts = make(map[string][]int32)
-		for op := range q.run.Pairs() {
-			made := op.F == histories.Create || op.F == histories.Delete
-			if firsts := q.firsts[op.Topic]; firsts == nil {
-				q.firsts[op.Topic] = []int32{op.Part}
-			} else {
-				firsts[0] = min(firsts[0], op.Part)
-			}
-			if made { // a topic has other numbers each time that it is made
-				q.firsts[op.Topic] = append(q.firsts[op.Topic], op.Part)
-			}
-		}
-	}
 	topic, number = q.run.Topics[part], part
-	for _, first := range q.firsts[topic] {
+	for _, first := range q.run.Firsts[topic] {
 		if first <= part {
 			number = min(number, part-first)
 		}

@@ -3,7 +3,6 @@ package invariants
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 
@@ -131,14 +130,17 @@ func (s *state) allowed(run *recorded.Run) []checker.Loss {
 	if len(s.losses) == 0 {
 		return list
 	}
-	firsts := firstPartitions(run)
+	firsts := run.Firsts
+	if run.Events.Interrupted() { // only the final reads name every partition
+		firsts = nil
+	}
 	for key, l := range s.losses {
 		if i := slices.IndexFunc(s.topics, func(t *histories.NodeEvent) bool { return t.Makes == key.partition.topic }); i >= 0 {
 			of := firsts[s.topics[i].Name]
 			if l.Offsets = s.hasOffsets(key.partition.topic); of == nil && !l.Offsets {
 				of = firsts[""] // the run has one topic
 			}
-			for _, first := range slices.Sorted(maps.Keys(of)) {
+			for _, first := range slices.Compact(slices.Sorted(slices.Values(of))) {
 				l.Parts = append(l.Parts, first+key.partition.part)
 			}
 		}
@@ -148,32 +150,4 @@ func (s *state) allowed(run *recorded.Run) []checker.Loss {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.First, b.First), cmp.Compare(a.Why, b.Why), slices.Compare(a.Parts, b.Parts))
 	})
 	return list
-}
-
-// firstPartitions returns by topic the number that the history gives to its first partition, one
-// for each time that it was made. The final reads name every partition of the others. Of a run that
-// was interrupted before them, nothing is known.
-func firstPartitions(run *recorded.Run) map[string]map[int32]bool {
-	if run.Events.Interrupted() {
-		return nil
-	}
-	firsts, least := make(map[string]map[int32]bool), make(map[string]int32)
-	add := func(topic string, first int32) {
-		if firsts[topic] == nil {
-			firsts[topic] = make(map[int32]bool)
-		}
-		firsts[topic][first] = true
-	}
-	for op := range run.Pairs() {
-		if op.F == histories.Create || op.F == histories.Delete {
-			add(op.Topic, op.Part)
-		}
-		if part, ok := least[op.Topic]; !ok || op.Part < part {
-			least[op.Topic] = op.Part
-		}
-	}
-	for topic, first := range least {
-		add(topic, first)
-	}
-	return firsts
 }

@@ -168,6 +168,9 @@ type Run struct {
 	// Topics has the topic of each partition that a client used, whatever the workload. A topic is
 	// empty if the run has only one.
 	Topics map[int32]string
+	// Firsts has by topic the number of its first partition: the least of all, and then that of each
+	// time that it was made or deleted.
+	Firsts map[string][]int32
 	// Nemesis are the ops of the nemesis and the harness, from which Events were read.
 	Nemesis []*histories.Op
 	// Nodes are the events in the nodes' own logs; nil without event logs.
@@ -207,7 +210,7 @@ func Of(h histories.Reader) *Run {
 			ops = append(ops, *op)
 		}
 	}
-	v := &Run{ops: ops, passes: new(atomic.Int64), Topics: make(map[int32]string), parts: make(map[int32]*Part), lives: make(lives), Scanned: Never}
+	v := &Run{ops: ops, passes: new(atomic.Int64), Topics: make(map[int32]string), Firsts: make(map[string][]int32), parts: make(map[int32]*Part), lives: make(lives), Scanned: Never}
 	v.Events = v.read()
 	v.Strikes = v.Events.Struck()
 	v.LoadOver = v.Events.LoadOver()
@@ -263,12 +266,27 @@ func (v *Run) makeRoom() {
 	v.Sends, v.Reads, v.pairs = make([]Send, 0, sends), make([]Read, 0, reads), make([]pair, 0, len(v.ops)/2)
 }
 
+func (v *Run) addTopic(inv *histories.Op) {
+	made := inv.F == histories.Create || inv.F == histories.Delete
+	if topic, ok := v.Topics[inv.Part]; ok && topic == inv.Topic && !made {
+		return
+	} else if !ok && !made {
+		v.Topics[inv.Part] = inv.Topic
+	}
+	firsts := v.Firsts[inv.Topic]
+	if firsts == nil {
+		firsts = []int32{inv.Part}
+	}
+	if made {
+		firsts = append(firsts, inv.Part)
+	}
+	firsts[0], v.Firsts[inv.Topic] = min(firsts[0], inv.Part), firsts
+}
+
 func (v *Run) add(p pair) {
 	v.pairs = append(v.pairs, p)
 	inv, done := v.opsOf(p)
-	if _, ok := v.Topics[inv.Part]; !ok && inv.F != histories.Create && inv.F != histories.Delete {
-		v.Topics[inv.Part] = inv.Topic
-	}
+	v.addTopic(inv)
 	switch inv.F {
 	case histories.Send:
 		v.addSend(inv, done)
