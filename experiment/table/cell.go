@@ -61,6 +61,8 @@ type Figures struct {
 	// the last seconds of the fault. 0: there was none.
 	CalmUS  int64 `json:"calm_us"`
 	FaultUS int64 `json:"fault_us"`
+	// PerSecond is the rate of acknowledged sends in the second half of a full load; 0: another row.
+	PerSecond int64 `json:"per_second,omitempty"`
 }
 
 // The words of an outcome, beside those of Service.
@@ -87,8 +89,8 @@ func (c *Cell) worse(other *Cell) bool {
 	return cmp.Or(cmp.Compare(rank(other), rank(c)), cmp.Compare(c.Lost, other.Lost)) > 0
 }
 
-// take fills a cell from a run.
-func (c *Cell) take(res *experiment.Result) {
+// take fills a cell from a run, which measure looks at.
+func (c *Cell) take(res *experiment.Result, measure func(*recorded.Run) (Service, Figures, error)) {
 	s := &res.Summary
 	c.Version, c.Verdict, c.Seed, c.Run = s.Version, s.Verdict, s.Seed, s.Run
 	lost := int64(0)
@@ -145,18 +147,37 @@ type ack struct {
 	node     string
 }
 
-// measure says what the last strike of a run did to the sends.
-func measure(run *recorded.Run) (Service, Figures, error) {
-	first, from, to, err := span(run)
-	if err != nil {
-		return NotMeasured, Figures{}, err
-	}
-	var acks []ack // in the order of time
+// acksOf returns the acknowledged sends of a run, in the order of time.
+func acksOf(run *recorded.Run) (acks []ack) {
 	for inv, done := range run.Pairs() {
 		if inv.F == histories.Send && done != nil && done.Type == histories.OK {
 			acks = append(acks, ack{done.Time, done.Time - inv.Time, done.Node})
 		}
 	}
+	return acks
+}
+
+// throughput measures a full load. In its first half a JVM still compiles.
+func throughput(run *recorded.Run) (Service, Figures, error) {
+	acks := acksOf(run)
+	if len(acks) == 0 {
+		return NotMeasured, Figures{}, errors.New("nothing was acknowledged")
+	}
+	half := (run.LoadTo - acks[0].at) / 2
+	acks = slices.DeleteFunc(acks, func(a ack) bool { return a.at < run.LoadTo-half || a.at >= run.LoadTo })
+	if len(acks) == 0 {
+		return NotMeasured, Figures{}, errors.New("nothing was acknowledged in the second half of the load")
+	}
+	return ServesOn, Figures{CalmUS: median(acks), PerSecond: int64(len(acks)) * int64(time.Second) / half}, nil
+}
+
+// struck says what the last strike of a run did to the sends.
+func struck(run *recorded.Run) (Service, Figures, error) {
+	first, from, to, err := span(run)
+	if err != nil {
+		return NotMeasured, Figures{}, err
+	}
+	acks := acksOf(run)
 	within := func(from, to int64) []ack {
 		return slices.DeleteFunc(slices.Clone(acks), func(a ack) bool { return a.at < from || a.at >= to })
 	}

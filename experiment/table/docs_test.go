@@ -69,6 +69,9 @@ func (p *page) all() string {
 				"| acknowledgement | fault | %s | reference broker, mode `%s` | agree |\n", "| 确认级别 | 故障 | %s | 参考 Broker，`%s` 模式 | 是否一致 |\n",
 				r.pair.What[p.language], r.pair.Reference.Mode) + "|---|---|---|---|---|\n"
 		}
+		if r.fault.ID == "load" && got.Status == Agree { // costs has it
+			continue
+		}
 		level := ""
 		if i == 0 || r.level != p.rows[i-1].level {
 			level = p.level(r)
@@ -103,8 +106,8 @@ func (p *page) method() string {
 	out := p.say("Measured on %s, with %s. The machine's load average was %.1f to %.1f for each core.\n",
 		"测量日期：%s。版本：%s。机器每个核心的平均负载为 %.1f 到 %.1f。\n", list(dates), list(versions), slices.Min(loads), slices.Max(loads))
 	if slices.Max(loads) > 2 {
-		out += p.say("**It was overloaded: real failovers took longer than they need to, and real latencies cannot be compared.**\n",
-			"**机器当时过载：真实系统的切换时间偏长，延迟之间不能比较。**\n")
+		out += p.say("**It was overloaded in some runs, so real failovers took longer than they need to.**\n",
+			"**部分运行期间机器过载，所以真实系统的切换时间偏长。**\n")
 	}
 	return out
 }
@@ -154,32 +157,29 @@ func (p *page) status(r *row, got *Row) string {
 	return out
 }
 
-// costs has the latencies of each level: without a fault over all its rows, and with a slow
-// follower.
+// costs has the throughput of each level, also as a share of that of its system's first level, and
+// the latency with a slow follower.
 func (p *page) costs() string {
-	out := p.say("\n## What a level costs\n\n| system | acknowledgement | median send, best to worst run | with a slow follower | reference broker | with a slow follower |\n",
-		"\n## 各级别的代价\n\n| 系统 | 确认级别 | 发送延迟中位数，最好到最差的一次 | 从节点变慢时 | 参考 Broker | 从节点变慢时 |\n") + "|---|---|---|---|---|---|\n"
+	out := p.say("\n## What a level costs\n\n| system | acknowledgement | sends a second | a send with a slow follower | reference broker | with a slow follower |\n",
+		"\n## 各级别的代价\n\n| 系统 | 确认级别 | 每秒发送 | 从节点变慢时的延迟 | 参考 Broker | 从节点变慢时 |\n") + "|---|---|---|---|---|---|\n"
+	of := func(r *row, level *level, fault string, side int) *Cell {
+		id := r.pair.ID + "-" + level.ID + "-" + fault
+		return &p.results[slices.IndexFunc(p.results, func(got Row) bool { return got.ID == id })].Cells[side]
+	}
+	load := 0.0
 	for i, n := 0, len(p.rows[0].file.Faults); i < len(p.rows); i += n {
-		out += "| " + p.rows[i].pair.What[p.language] + " | " + p.level(&p.rows[i])
+		r := &p.rows[i]
+		out += "| " + r.pair.What[p.language] + " | " + p.level(r)
 		for side := range 2 {
-			var calm []int64
-			var slow int64
-			for j := i; j < i+n; j++ {
-				c := &p.results[j].Cells[side]
-				if c.Service != NotMeasured {
-					calm = append(calm, c.CalmUS)
-				}
-				if p.rows[j].fault.ID == "slow" {
-					slow = c.FaultUS
-				}
+			full, rate := of(r, r.level, "load", side), "-"
+			if first := of(r, &r.pair.Levels[0], "load", side).PerSecond; first > 0 && full.PerSecond > 0 {
+				rate = fmt.Sprintf("%d (%d %%)", full.PerSecond, 100*full.PerSecond/first)
 			}
-			if slices.Sort(calm); len(calm) == 0 {
-				calm = []int64{0}
-			}
-			span := slices.Compact([]string{millis(calm[0]), millis(calm[len(calm)-1])})
-			out += " | " + strings.Join(span, p.say(" to ", " 到 ")) + " | " + millis(slow)
+			slow := of(r, r.level, "slow", side)
+			out, load = out+" | "+rate+" | "+millis(slow.FaultUS), max(load, full.Load, slow.Load)
 		}
 		out += " |\n"
 	}
-	return out
+	return out + p.say("\nThe load average after the runs of this table was at most %.1f for each core, their own included.\n",
+		"\n本表各次运行结束时，每个核心的平均负载最高为 %.1f（含其自身）。\n", load)
 }

@@ -182,7 +182,9 @@ func (c *Choice) specs(r *row) []experiment.Spec {
 		for _, t := range c.Targets {
 			if name, _, _ := strings.Cut(t, "@"); name == cmp.Or(s.Target, reference.Name) {
 				spec := r.spec(s, level)
-				spec.Target, spec.Env = t, env
+				if spec.Target, spec.Env = t, env; spec.Plan.Plan == nil && env == experiment.EnvSim {
+					spec.Time /= 10 // nothing has to warm up
+				}
 				all = append(all, spec)
 			}
 		}
@@ -195,6 +197,13 @@ func (c *Choice) specs(r *row) []experiment.Spec {
 // late is how long the load goes on after the planned heal. Real systems make strikes late.
 const late = 4 * time.Second
 
+// A row without strikes has so many clients, each with one operation at a time, for so long.
+const (
+	fullClients = 4
+	fullTime    = 20 * time.Second
+	fullRate    = 100_000 // no limit in effect
+)
+
 func (r *row) spec(sys *system, level map[string]string) experiment.Spec {
 	s := experiment.Default()
 	s.Mode, s.Nodes, s.Rate, s.Clients, s.Keep = sys.Mode, r.pair.Nodes, r.file.Rate, r.file.Clients, experiment.KeepAlways
@@ -205,6 +214,10 @@ func (r *row) spec(sys *system, level map[string]string) experiment.Spec {
 	strikes, own := r.pair.Strikes[r.fault.ID]
 	if !own {
 		strikes = r.fault.Strikes
+	}
+	if len(strikes) == 0 {
+		s.Clients, s.Time, s.Rate, s.Options["loop"] = fullClients, fullTime, fullRate, "closed"
+		return s
 	}
 	s.Plan.Plan, s.Time = new(harness.Plan), 0
 	var at time.Duration
@@ -221,7 +234,7 @@ func (r *row) spec(sys *system, level map[string]string) experiment.Spec {
 // setup is a hash of what a cell's runs do. It tells a stored cell from one of an older row.
 func setup(s *experiment.Spec) string {
 	b := fmt.Appendln(nil, s.Mode, s.Options, s.Nodes, s.Time, s.Rate, s.Clients)
-	for _, k := range s.Plan.Plan.Strikes {
+	for _, k := range cmp.Or(s.Plan.Plan, new(harness.Plan)).Strikes {
 		b = fmt.Appendln(b, k.Fault, k.Nodes, k.At, k.For, k.Pick)
 	}
 	return fmt.Sprintf("%.4x", sha256.Sum256(b))

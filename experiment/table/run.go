@@ -98,7 +98,10 @@ func (s *Sheet) fill(ctx context.Context, r *row, o *Options) Row {
 
 // cell runs the seeds of a cell. While nothing is lost, it goes on up to a number of tries.
 func (s *Sheet) cell(ctx context.Context, spec experiment.Spec, tries int, o *Options) Cell {
-	worst := blank(&spec, "interrupted")
+	worst, measure := blank(&spec, "interrupted"), struck
+	if spec.Plan.Plan == nil {
+		measure = throughput
+	}
 	for n := 0; ctx.Err() == nil && (n < max(1, o.Seeds) || n < tries && worst.Lost == 0); n++ {
 		spec.Seed, spec.Store = o.Seed+uint64(n), o.Store
 		c := blank(&spec, "")
@@ -108,7 +111,7 @@ func (s *Sheet) cell(ctx context.Context, spec experiment.Spec, tries int, o *Op
 		} else if res == nil {
 			c.Verdict, c.Reason = judge.VerdictName(judge.ExitError), judge.OneLine(err)
 		} else {
-			c.take(res)
+			c.take(res, measure)
 		}
 		if c.Date = time.Now().UTC().Format(time.DateOnly); !s.catalog.IsVirtual(spec.Env) {
 			c.Load = load()

@@ -38,6 +38,8 @@ faults:
     what: [slow follower, 从节点变慢]
     strikes:
       - {fault: "slow:follower", at: 10s, for: 5s}
+  - id: load # without strikes, it measures throughput
+    what: [none; full load, 无故障，满负载]
 
 pairs:
   - id: isr

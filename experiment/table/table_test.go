@@ -83,6 +83,17 @@ func TestRunKeepsOnlyRunsThatNeedALook(t *testing.T) {
 	require.Len(t, left, 2)
 }
 
+// A level that waits for more acknowledges less.
+func TestThroughput(t *testing.T) {
+	s, err := Choose(experiment.Standard(), Choice{Targets: []string{"reference"}, Env: "sim", Rows: "ms-[af]*-load"})
+	require.NoError(t, err)
+	rows := s.Run(t.Context(), Options{Seed: 1, Store: t.TempDir()}).Rows
+	alone, flushed := rows[0].Cells[0], rows[1].Cells[0]
+	require.Positive(t, flushed.PerSecond, flushed.Reason)
+	require.Greater(t, alone.PerSecond, 2*flushed.PerSecond)
+	require.InEpsilon(t, alone.Acked/2, alone.PerSecond, 0.2, "it sends for two seconds")
+}
+
 func TestInterruptedCellsAreNotMeasured(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -125,8 +136,8 @@ func TestChoose(t *testing.T) {
 		require.NoError(t, err)
 		return s.Len()
 	}
-	require.Equal(t, 42, n(Choice{Targets: []string{"reference"}}))
-	require.Equal(t, 18, n(Choice{Targets: []string{"kafka", "reference"}}))
+	require.Equal(t, 49, n(Choice{Targets: []string{"reference"}}))
+	require.Equal(t, 21, n(Choice{Targets: []string{"kafka", "reference"}}))
 	require.Equal(t, 2, n(Choice{Targets: []string{"rocketmq"}, Rows: "*-power", Shard: 2, Shards: 2}))
 	for want, c := range map[string]Choice{
 		`no target "nats" (want kafka, rocketmq or reference)`: {Targets: []string{"nats"}},

@@ -35,7 +35,9 @@ func (r *Row) Text(w io.Writer) error {
 		case FailsOver:
 			service += fmt.Sprintf(" in %.1f s", float64(c.FailoverMS)/1e3)
 		case ServesOn:
-			service += " at " + millis(c.FaultUS)
+			if service += " at " + millis(c.FaultUS); c.PerSecond > 0 {
+				lost, service = fmt.Sprint(c.Lost), fmt.Sprintf("%d sends a second", c.PerSecond)
+			}
 		case Stops:
 			service += " until the heal"
 		}
