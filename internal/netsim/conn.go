@@ -70,8 +70,6 @@ func (c *Conn) Read(p []byte) (int, error) {
 	c.reader.acquire()
 	defer c.reader.release()
 	n := c.host.net
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	for {
 		now := n.now()
 		wakeAt := time.Duration(0)
@@ -101,8 +99,6 @@ func (c *Conn) Write(p []byte) (int, error) {
 	c.writer.acquire()
 	defer c.writer.release()
 	n := c.host.net
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	total := 0
 	for {
 		if err := c.usable(c.writeBy); err != nil {
@@ -205,8 +201,8 @@ func (c *Conn) resetAt(at time.Duration) {
 }
 
 func (c *Conn) wakeAll() {
-	c.reader.wake()
-	c.writer.wake()
+	c.reader.reset()
+	c.writer.reset()
 }
 
 // forgetIfDone lets the network forget an end that is closed and has nothing left to send.
@@ -246,15 +242,11 @@ func (c *Conn) setDeadlines(t time.Time, read, write bool) error {
 	}
 	if read {
 		c.readBy = t
-		if !t.IsZero() {
-			c.reader.wakeAt(t.Sub(n.start))
-		}
+		c.reader.ringBy(t)
 	}
 	if write {
 		c.writeBy = t
-		if !t.IsZero() {
-			c.writer.wakeAt(t.Sub(n.start))
-		}
+		c.writer.ringBy(t)
 	}
 	return nil
 }

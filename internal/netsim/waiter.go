@@ -1,48 +1,61 @@
 package netsim
 
-import "time"
+import (
+	"sync"
+	"time"
+)
 
-// waiter is where one goroutine at a time waits for its connection.
+// waiter is where one goroutine at a time waits for its connection. Network.mu guards it.
 //
-// Its timer serves both deadlines and arrivals: whoever sends something resets the timer to the
-// moment of its arrival, and the waiting goroutine then looks again. So a segment costs a Reset and
-// one wake, and no goroutine. (A timer channel never delivers a value from before a Reset: Go
-// 1.23.) What happens now comes over kick, because timers no longer fire when a bubble ends.
+// Whoever sends something sets the timer to the moment of its arrival, and the waiting goroutine
+// then looks again. So a segment costs a Reset and one wake, and no goroutine. (A timer channel
+// never delivers a value from before a Reset: Go 1.23.) What happens now comes over kick, because
+// timers no longer fire when a bubble ends.
+//
+// Deadlines have a timer of their own, which is left alone while they only move on. The runtime
+// looks through all its timers whenever one is moved to an earlier time.
 type waiter struct {
 	net   *Network
-	turn  chan struct{} // capacity 1: held by the call that may wait, taken before and never while Network.mu is held
+	busy  bool          // a call that may wait is under way
+	turn  sync.Cond     // for the other calls
 	kick  chan struct{} // capacity 1
 	timer *time.Timer   // made at the first wait
+	alarm *time.Timer   // made at the first wait with a deadline
 
-	// Guarded by Network.mu.
 	waiting bool
 	at      time.Duration // when timer fires, 0 for never; meaningful while waiting
+	alarmAt time.Duration // when alarm fires, 0 for never
 }
 
 func newWaiter(n *Network) waiter {
-	return waiter{net: n, turn: make(chan struct{}, 1), kick: make(chan struct{}, 1)}
+	return waiter{net: n, turn: sync.Cond{L: &n.mu}, kick: make(chan struct{}, 1)}
 }
 
-func (w *waiter) acquire() { w.turn <- struct{}{} }
-func (w *waiter) release() { <-w.turn }
+// acquire takes Network.mu, when no other call is under way.
+func (w *waiter) acquire() {
+	w.net.mu.Lock()
+	for w.busy {
+		w.turn.Wait()
+	}
+	w.busy = true
+}
+
+func (w *waiter) release() {
+	w.busy = false
+	w.turn.Signal()
+	w.net.mu.Unlock()
+}
 
 // wait gives up Network.mu until at (0 for never), the deadline (zero for none) or an earlier wake.
 func (w *waiter) wait(at time.Duration, deadline time.Time) {
-	if !deadline.IsZero() {
-		if d := max(1, deadline.Sub(w.net.start)); at == 0 || d < at {
-			at = d
-		}
-	}
 	w.waiting, w.at = true, at
-	switch {
-	case w.timer == nil && at == 0:
+	w.ringBy(deadline)
+	if w.timer == nil {
 		w.timer = time.NewTimer(time.Hour)
+	}
+	if at == 0 {
 		w.timer.Stop()
-	case w.timer == nil:
-		w.timer = time.NewTimer(at - w.net.now())
-	case at == 0:
-		w.timer.Stop()
-	default:
+	} else {
 		w.timer.Reset(at - w.net.now())
 	}
 	w.net.mu.Unlock()
@@ -54,10 +67,37 @@ func (w *waiter) wait(at time.Duration, deadline time.Time) {
 	w.waiting = false
 }
 
+// ringBy makes the waiting goroutine, if there is one, look again at the deadline or earlier.
+func (w *waiter) ringBy(deadline time.Time) {
+	if !w.waiting || deadline.IsZero() {
+		return
+	}
+	at := max(1, deadline.Sub(w.net.start))
+	switch {
+	case w.alarmAt != 0 && w.alarmAt <= at:
+		return
+	case w.alarm == nil:
+		w.alarm = time.AfterFunc(at-w.net.now(), w.ring)
+	default:
+		w.alarm.Reset(at - w.net.now())
+	}
+	w.alarmAt = at
+}
+
+// ring is the alarm's function.
+func (w *waiter) ring() {
+	w.net.mu.Lock()
+	defer w.net.mu.Unlock()
+	w.alarmAt = 0
+	w.wake()
+}
+
 // wakeAt makes the waiting goroutine, if there is one, look again at that time or earlier.
 func (w *waiter) wakeAt(at time.Duration) {
+	if !w.waiting {
+		return
+	}
 	switch now := w.net.now(); {
-	case !w.waiting:
 	case at <= now:
 		w.wake()
 	case w.at == 0 || at < w.at:
@@ -74,4 +114,13 @@ func (w *waiter) wake() {
 		default:
 		}
 	}
+}
+
+// reset wakes it and stops the alarm, which the next wait sets again.
+func (w *waiter) reset() {
+	if w.alarm != nil {
+		w.alarm.Stop()
+	}
+	w.alarmAt = 0
+	w.wake()
 }
