@@ -17,8 +17,11 @@ const (
 	seekShare = 0.2
 	// limitShare is the share of polls with a limit of their own.
 	limitShare = 0.3
-	// glance is the most that a poll from somewhere else returns, unless it has a limit of its own.
-	glance = 16 << 10
+	// glance is the most that a poll from somewhere else returns. Readers have seen those messages,
+	// and its first batches show whether it began at the right place.
+	glance = 1 << 10
+	// stareShare is the share of such polls whose own limit may be greater.
+	stareShare = 0.01
 	// far is how far beyond the end some polls begin.
 	far = 100
 	// maxStamps is of how many acknowledged sends of a partition the times are remembered.
@@ -46,11 +49,15 @@ func (g *generator) poll(process int, part int32) histories.Op {
 	r := g.reading(process, part)
 	op.From = r.next
 	if g.cfg.Seek {
+		limit := Range{1, mostSize}
 		if g.rng.Float64() < seekShare {
 			op.From, op.Bytes = g.seek(g.parts[part]), glance
+			if g.rng.Float64() >= stareShare {
+				limit.Max = glance
+			}
 		}
 		if g.rng.Float64() < limitShare {
-			op.Bytes = int64(Range{1, mostSize}.draw(g.rng))
+			op.Bytes = int64(limit.draw(g.rng))
 		}
 	}
 	if f := g.followers(part); g.cfg.FromFollower && len(f) > 0 {
