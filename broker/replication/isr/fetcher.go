@@ -27,6 +27,7 @@ type fetcher struct {
 	mu   sync.Mutex // guards conn
 	conn *peer.Conn // nil: there is none
 	told told       // on conn; for the one goroutine that fetches
+	body []byte     // of the last request; likewise
 }
 
 const (
@@ -151,7 +152,8 @@ func (b *Broker) copyOnce(ctx context.Context, f *fetcher) error {
 		t.Partitions = append(t.Partitions, p)
 	}
 	f.told.reduce(req)
-	if err := c.Send(MsgFetch, req.AppendTo(nil)); err != nil {
+	f.body = req.AppendTo(f.body[:0])
+	if err := c.Send(MsgFetch, f.body); err != nil {
 		return err
 	}
 	_, body, err := c.Read(peer.Only(MsgFetched, maxFetched))

@@ -261,11 +261,14 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 			return
 		}
 	}
-	start := first(part)
+	start := part.Logged()
+	if p.FetchOffset < start { // only then it is worth a search
+		start = first(part)
+	}
 	// The histories must match even if no record is left: they tell the follower its producers.
 	other := p.FetchOffset > 0 && part.EpochAt(p.FetchOffset-1) != p.LastFetchedEpoch
 	if p.FetchOffset < start || p.FetchOffset > part.LogEnd() || other {
-		out.ErrorCode, out.LogStartOffset = kerr.OffsetOutOfRange.Code, start
+		out.ErrorCode, out.LogStartOffset = kerr.OffsetOutOfRange.Code, first(part)
 		r.mu.Unlock()
 		return
 	}

@@ -18,14 +18,18 @@ import (
 type told struct {
 	number int32 // of the next request
 	parts  map[key]kmsg.FetchRequestTopicPartition
+	spare  map[key]kmsg.FetchRequestTopicPartition // those of the request before, to be used again
 }
 
 // reduce cuts a full request down to what the leader does not know yet.
 func (s *told) reduce(req *kmsg.FetchRequest) {
-	now := make(map[key]kmsg.FetchRequestTopicPartition)
+	now := s.spare
+	if clear(now); now == nil {
+		now = make(map[key]kmsg.FetchRequestTopicPartition)
+	}
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		changed := make([]kmsg.FetchRequestTopicPartition, 0, len(t.Partitions))
+		changed := t.Partitions[:0]
 		for _, p := range t.Partitions {
 			k := key{t.TopicID, p.Partition}
 			if old, ok := s.parts[k]; !ok || !samePlace(&old, &p) {
@@ -48,7 +52,7 @@ func (s *told) reduce(req *kmsg.FetchRequest) {
 		req.ForgottenTopics = append(req.ForgottenTopics, f)
 	}
 	req.SessionEpoch = s.number
-	s.number, s.parts = s.number+1, now
+	s.number, s.parts, s.spare = s.number+1, now, s.parts
 }
 
 func samePlace(a, b *kmsg.FetchRequestTopicPartition) bool {
@@ -93,9 +97,9 @@ func (s *session) extend(req *kmsg.FetchRequest) error {
 		for _, p := range req.Topics[i].Partitions {
 			k := key{req.Topics[i].TopicID, p.Partition}
 			if s.parts[k] == nil {
-				s.order = append(s.order, k)
+				s.order, s.parts[k] = append(s.order, k), new(wanted)
 			}
-			s.parts[k] = &wanted{p, true}
+			*s.parts[k] = wanted{p, true}
 		}
 	}
 	return nil
