@@ -17,8 +17,8 @@ func cheaprand() uint32
 // addresses.
 func Align() {
 	collect()
-	// Whoever is a few numbers behind comes to the same mark: one is met every million numbers.
-	const mark = 1<<20 - 1
+	// Whoever is a few numbers behind comes to the same mark: one is met every 250,000 numbers.
+	const mark = 1<<18 - 1
 	for rand.Uint64()&mark != 0 {
 	}
 	for cheaprand()&mark != 0 {
