@@ -34,7 +34,7 @@ configuration, --set-b for the second, and so on. --set is for all configuration
 Exit codes: those of run, but 0 in place of 4. With several results, 1 is the worst, then 3, then 2.`,
 		Example: `  assay compare --mode master-slave,dledger --nemesis kill,power
   assay compare --set-a replication=async --set-b replication=sync --nemesis power:leader,wipe:leader
-  assay compare --set-a flush=async --set-b flush=sync --set replication=sync --nemesis power --seeds 5 --jobs 2
+  assay compare --set-a flush=async --set-b flush=sync --set replication=sync --nemesis power --seeds 5
   assay compare --mode master-slave,dledger --set-a replication=sync --nemesis all --json`,
 		Args: exactArgs(0, "flags only"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -64,7 +64,7 @@ func (f *compareFlags) bind(cmd *cobra.Command, environments []string) {
 		"mode":    "replication modes to compare, separated by commas, or one mode for all; see assay list modes",
 		"set":     "option of all configurations, as `KEY=VALUE`; may be repeated; see assay list options",
 		"nemesis": "faults for all configurations, separated by commas, or none; all: every fault that is possible in all of them; see assay list faults",
-		"jobs":    "runs at the same time",
+		"jobs":    "runs at the same time" + jobsDefault,
 	} {
 		cmd.Flags().Lookup(name).Usage = usage
 	}

@@ -47,7 +47,7 @@ follow from --seed.`,
 		Example: `  assay run --nemesis kill,partition,pause
   assay run --nodes 2 --set replication=async --nemesis slow:follower,wipe:leader,promote
   assay run --nodes 2 --set replication=sync --set copies=2 --nemesis slow:follower,wipe:leader,promote
-  assay run --set flush=sync --nemesis power:leader --seeds 200 --jobs 2
+  assay run --set flush=sync --nemesis power:leader --seeds 200
   assay run --env docker --nemesis kill,partition:leader/alone --json`,
 		Args: exactArgs(0, "flags only"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -69,6 +69,9 @@ func (a *app) read(cmd *cobra.Command, f *runFlags) error {
 	given := cmd.Flags().Changed
 	if err := a.chooseSeed(f, given("seed")); err != nil {
 		return err
+	}
+	if given("jobs") && f.jobs < 1 {
+		return fmt.Errorf("--jobs %d (want at least 1)", f.jobs)
 	}
 	if given("plan") && f.spec.Plan.File == "" {
 		return errors.New("--plan is empty: give a file, or leave the flag out")
@@ -104,6 +107,8 @@ func (f *runFlags) pin(given func(flag string) bool) {
 	}
 }
 
+const jobsDefault = " (default: one for each processor in a simulation, else 1)"
+
 func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	s, fl := &f.spec, cmd.Flags()
 	fl.SortFlags = false
@@ -122,7 +127,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.IntVar(&s.Clients, "clients", s.Clients, "number of clients")
 	fl.Uint64Var(&s.Seed, "seed", 0, "seed of all random choices (default: a random one, printed first)")
 	fl.IntVar(&f.seeds, "seeds", 1, "number of seeds to run, from --seed upwards")
-	fl.IntVar(&f.jobs, "jobs", 1, "seeds to run at the same time")
+	fl.IntVar(&f.jobs, "jobs", 0, "seeds to run at the same time"+jobsDefault)
 	fl.DurationVar(&s.Interval, "interval", s.Interval, "time from one fault to the next")
 	fl.DurationVar(&s.CheckTimeout, "check-timeout", s.CheckTimeout, "time limit for judging; what is not decided by then is unknown")
 	fl.StringVar(&s.Store, "store", s.Store, "directory for runs")
@@ -136,9 +141,6 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 func (f *runFlags) finish(catalog experiment.Catalog) error {
 	if f.seeds < 1 {
 		return fmt.Errorf("--seeds %d (want at least 1)", f.seeds)
-	}
-	if f.jobs < 1 {
-		return fmt.Errorf("--jobs %d (want at least 1)", f.jobs)
 	}
 	options, err := parseSet("set", f.set)
 	if err != nil {

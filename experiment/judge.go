@@ -174,6 +174,9 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	if m := in.manifest; m != nil && m.Nodes > 0 && res.Summary.Exit == judge.ExitValid {
 		res.Summary.NotPromised = notPromised(&ji.Promise, m.Nodes)
 	}
+	if ji.Swarm {
+		res.Summary.Covered = covered(in.manifest, run)
+	}
 	res.Summary.Causes = cause.Of(run, &j, options)
 	res.Program = c.Program
 	res.Findings = findings(&j)

@@ -3,6 +3,7 @@ package experiment
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -12,7 +13,8 @@ import (
 	"github.com/assay-project/assay/harness/target"
 )
 
-// Seeds says how many seeds to run (N), and how many runs to make at the same time (Jobs).
+// Seeds says how many seeds to run (N), and how many runs to make at the same time (Jobs). With
+// Jobs 0, each processor simulates one run, and runs in real time take turns.
 type Seeds struct{ N, Jobs int }
 
 // RunSeeds runs an experiment with several seeds, from spec.Seed upwards, and returns one summary
@@ -32,7 +34,7 @@ func (c Catalog) RunSeeds(ctx context.Context, spec Spec, seeds Seeds, hooks Hoo
 	start := time.Now()
 	all := make([]judge.Summary, seeds.N)
 	var turn sync.Mutex // orders Finished
-	done := inJobs(ctx, seeds, func(i int) {
+	done := inJobs(ctx, seeds.in(p.env), func(i int) {
 		all[i] = c.runSeed(ctx, p.asked, i, hooks).Summary
 		if hooks.Finished != nil {
 			turn.Lock()
@@ -46,14 +48,26 @@ func (c Catalog) RunSeeds(ctx context.Context, spec Spec, seeds Seeds, hooks Hoo
 }
 
 func (s Seeds) check() error {
-	if s.N < 1 || s.Jobs < 1 {
+	if s.N < 1 || s.Jobs < 0 {
 		return fmt.Errorf("%d seeds and %d jobs (want at least 1 of each)", s.N, s.Jobs)
 	}
 	return nil
 }
 
+// in fills in the number of jobs for an environment.
+func (s Seeds) in(env Environment) Seeds {
+	if s.Jobs == 0 && env.Virtual {
+		s.Jobs = runtime.GOMAXPROCS(0)
+	}
+	s.Jobs = max(s.Jobs, 1)
+	return s
+}
+
 // flags are those of the command line.
 func (s Seeds) flags() []string {
+	if s.Jobs == 0 {
+		return []string{"--seeds", strconv.Itoa(s.N)}
+	}
 	return []string{"--seeds", strconv.Itoa(s.N), "--jobs", strconv.Itoa(s.Jobs)}
 }
 
@@ -123,7 +137,7 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 	}
 	for i := range all {
 		s := &all[i]
-		one := judge.SeedSummary{Seed: s.Seed, Run: s.Run, Verdict: s.Verdict, Exit: s.Exit, Ops: s.Ops}
+		one := judge.SeedSummary{Seed: s.Seed, Run: s.Run, Verdict: s.Verdict, Exit: s.Exit, Ops: s.Ops, Covered: s.Covered}
 		for j := range s.Anomalies {
 			if !slices.Contains(one.Anomalies, s.Anomalies[j].Class) {
 				one.Anomalies = append(one.Anomalies, s.Anomalies[j].Class)

@@ -40,7 +40,7 @@ func (c Catalog) Compare(ctx context.Context, spec Spec, all []Configuration, se
 	var turn sync.Mutex // guards what the sides collect, and orders Finished
 	n := len(together.sides)
 	// Seed by seed: what is there after an interruption can be compared.
-	inJobs(ctx, Seeds{N: seeds.N * n, Jobs: seeds.Jobs}, func(i int) {
+	inJobs(ctx, Seeds{N: seeds.N * n, Jobs: seeds.Jobs}.in(together.sides[0].env), func(i int) {
 		s := together.sides[i%n]
 		res := c.runSeed(ctx, s.spec, i/n, hooks)
 		turn.Lock()

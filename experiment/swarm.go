@@ -12,6 +12,9 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment/coverage"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
@@ -297,6 +300,23 @@ func (p *prepared) spares() func(harm histories.Harm, leader bool) bool {
 		}
 		return known[leader][harm]
 	}
+}
+
+// covered returns what a run has tried.
+func covered(m *harness.Manifest, run *recorded.Run) *judge.Covered {
+	c := &judge.Covered{Settings: []string{}, Faults: []string{}, States: coverage.Reached(run.Nodes, run.Strikes)}
+	for _, s := range settingsOf(m) {
+		if slices.Contains(m.Drawn, s.Name) {
+			c.Settings = append(c.Settings, s.Name+"="+s.Value)
+		}
+	}
+	for i := range run.Strikes {
+		if s := &run.Strikes[i]; !s.Missed && !slices.Contains(c.Faults, s.Name) {
+			c.Faults = append(c.Faults, s.Name)
+		}
+	}
+	slices.Sort(c.Faults)
+	return c
 }
 
 // drawnText says in one line what a seed drew, for people.

@@ -26,13 +26,13 @@ func leftOut() map[string]string {
 	}
 }
 
-// coverage has what there is in a mode, and whether a seed has drawn it.
-type coverage map[string]bool
+// draws has what there is in a mode, and whether a seed has drawn it.
+type draws map[string]bool
 
-func (c coverage) offer(what string) { c[what] = c[what] || false }
+func (c draws) offer(what string) { c[what] = c[what] || false }
 
 // drew notes the options and the faults of a seed.
-func (c coverage) drew(t *testing.T, p *prepared) {
+func (c draws) drew(t *testing.T, p *prepared) {
 	for _, o := range slices.Concat(p.target.Options, p.kind.Options) {
 		value, has := p.options[o.Name]
 		if !has || !o.In(p.config.Mode) {
@@ -57,7 +57,7 @@ func (c coverage) drew(t *testing.T, p *prepared) {
 }
 
 // supports notes the faults, roles, shapes and moments that the cluster of a seed supports.
-func (c coverage) supports(t *testing.T, p *prepared) {
+func (c draws) supports(t *testing.T, p *prepared) {
 	cluster, err := p.idleCluster()
 	require.NoError(t, err)
 	for _, info := range p.faults.Infos() {
@@ -84,7 +84,7 @@ func (c coverage) supports(t *testing.T, p *prepared) {
 
 // unexplained returns what was not drawn and has no reason. It removes the reasons that it has
 // used.
-func (c coverage) unexplained(unused map[string]string) []string {
+func (c draws) unexplained(unused map[string]string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c)), func(what string) bool {
 		for pattern := range leftOut() {
 			if !c[what] && regexp.MustCompile(pattern).MatchString(what) {
@@ -119,7 +119,7 @@ func TestSwarmDrawsEverything(t *testing.T) {
 	var never []string
 	scenes := make(map[string]bool)
 	for _, mode := range catalog.Targets[0].Modes {
-		c := make(coverage)
+		c := make(draws)
 		for seed := uint64(1); seed <= seeds; seed++ {
 			s := swarming(seed)
 			s.Mode = mode.Name

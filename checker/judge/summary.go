@@ -125,6 +125,7 @@ type Summary struct {
 	Ops         histories.OpCounts `json:"ops"`
 	Ladder      []Rung             `json:"ladder,omitempty"` // of messages, by what their producers asked for; only where that differs
 	Faults      []FaultRecord      `json:"faults"`
+	Covered     *Covered           `json:"covered,omitempty"` // only with --nemesis swarm
 	VirtualMS   int64              `json:"virtual_ms"`
 	WallMS      int64              `json:"wall_ms"`
 	CheckMS     int64              `json:"check_ms"`
@@ -148,4 +149,14 @@ type SeedSummary struct {
 	Exit      int                `json:"exit"`
 	Ops       histories.OpCounts `json:"ops"`
 	Anomalies []checker.Class    `json:"anomalies"`
+	Covered   *Covered           `json:"covered,omitempty"`
+}
+
+// Covered is what a run has tried.
+type Covered struct {
+	Settings []string `json:"settings"` // that its seed drew, as NAME=VALUE
+	Faults   []string `json:"faults"`   // names of those that took place
+	// States are those of the protocol that the nodes' event logs show, each with the faults that
+	// were on then.
+	States map[string][]string `json:"states"`
 }

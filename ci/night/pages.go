@@ -19,6 +19,7 @@ func words() map[string]any {
 	return map[string]any{
 		"cell":  func(s string) string { return strings.NewReplacer("|", "\\|", "\n", " ", "<", "&lt;").Replace(s) },
 		"join":  func(all []string) string { return strings.Join(all, ", ") },
+		"list":  func(all []string) string { return strings.Join(all, "; ") },
 		"says":  kind.says,
 		"round": func(d time.Duration) time.Duration { return d.Round(time.Second) },
 		"first": func(n int, all []*finding) []*finding { return all[:min(n, len(all))] },

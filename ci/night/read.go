@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/assay-project/assay/checker/judge"
 )
 
 // ending is how a command came to its end.
@@ -95,6 +97,7 @@ type runObject struct {
 		verdict
 		Seed      uint64
 		Anomalies []string
+		Covered   *judge.Covered
 	}
 }
 
@@ -171,6 +174,7 @@ func (it *item) readSeeds(o *runObject) ([]outcome, error) {
 		worst = worst.or(k)
 		all = append(all, outcome{
 			Name: fmt.Sprintf("seed %d", s.Seed), Mode: it.mode(), Kind: k, Why: o.about(s.Seed), Classes: s.Anomalies, Runs: some(s.Run), Again: it.alone(s.Seed),
+			Covered: s.Covered,
 		})
 	}
 	if worst != verdicts[*o.Exit].kind {

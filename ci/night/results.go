@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/checker/judge"
 )
 
 // kind says what a seed, a row or a command came to.
@@ -62,6 +64,8 @@ type outcome struct {
 	Runs    []string `json:"runs,omitempty"`    // directories that are kept, from that of the night
 	Left    string   `json:"left,omitempty"`    // that of everything that its command left, if it named no run
 	Again   []string `json:"again,omitempty"`   // arguments of assay that try it again
+
+	Covered *judge.Covered `json:"covered,omitempty"` // by a seed of the swarm
 }
 
 // command is what shows an outcome again.

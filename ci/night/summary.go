@@ -25,6 +25,7 @@ type summary struct {
 type table struct {
 	Mode  string
 	Lines []*line
+	tried tried
 }
 
 // line counts outcomes.
@@ -62,6 +63,7 @@ func sum(p *plan, done results) *summary {
 		what := r.Item.what()
 		for _, o := range r.Outcomes {
 			s.table(o.Mode).line(what).add(o)
+			s.table(o.Mode).tried.add(o.Covered)
 			if o.Kind == skipped {
 				s.skip(what+": "+o.Why, o.Name)
 			}

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+)
+
+func TestNightSaysWhatItCovered(t *testing.T) {
+	it := item{ID: "swarm-isr-log-00000", Stage: stageSwarm, Args: []string{"run", "--mode", "isr", "--seeds", "2", "--seed", "1"}}
+	said := seedsOf(it.Args, 0)
+	for i, c := range []judge.Covered{
+		{Settings: []string{"acks=1", "nodes=3"}, Faults: []string{"kill", "wipe"}, States: map[string][]string{"a log is cut": {"kill"}}},
+		{Settings: []string{"acks=<all>", "nodes=3"}, Faults: []string{"kill"}, States: map[string][]string{"a topic is deleted": {}}},
+	} {
+		said["seeds"].([]object)[i]["covered"] = c
+	}
+	s := sum(&plan{Ended: true, Seeds: 2, Shards: 1}, results{it.ID: {Item: it, Outcomes: it.outcomes(&ending{stdout: []byte(said.String())})}})
+	c := s.table("isr").Coverage()
+	require.Equal(t, "2 seeds of the swarm had 3 settings and 2 faults, and 5 of their 6 pairs. They reached 2 states, and 2 of 12 combinations of all three.", c.Says)
+	require.Equal(t, gap{"a log is cut", 1, []string{"wipe"}, []string{"acks=<all>"}}, c.States[0])
+	require.Equal(t, []gap{{Name: "wipe", Seeds: 1, Settings: []string{"acks=<all>"}}}, c.Apart)
+	require.NotContains(t, c.Never, "a log is cut")
+
+	to := store(t.TempDir())
+	text, err := s.write(to)
+	require.NoError(t, err)
+	require.Contains(t, text, c.Says+" Never reached: another node leads; ")
+	page, err := os.ReadFile(to.path("index.html"))
+	require.NoError(t, err)
+	require.Contains(t, string(page), "<td>a log is cut<td>1<td>wipe<td>acks=&lt;all&gt;")
+}
