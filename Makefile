@@ -63,7 +63,6 @@ linter:
 
 lint: linter
 	$(LINT) run ./...
-	cd ci/bench/peers && $(LINT) run ./...
 	cd ci/kubernetes && $(LINT) run ./...
 	cd ci/browser && $(LINT) run ./...
 
@@ -94,9 +93,9 @@ clients:
 bench:
 	$(GO) test -run '^$$' -bench . -benchtime $(BENCHTIME) -benchmem ./...
 
-# The reference broker beside NATS JetStream: the table of docs/performance.md.
+# The reference broker beside Kafka, RocketMQ and NATS: the tables of docs/performance.md. PEERS=-h lists the flags.
 peers:
-	cd ci/bench/peers && $(GO) run .
+	@$(GO) run ./ci/bench/peers $(PEERS)
 
 # One short run of every fuzz target; ci/fuzz.sh finds them.
 fuzz:

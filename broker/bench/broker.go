@@ -115,7 +115,7 @@ func (b *Broker) ready(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(c.send(), c.Close())
+	return errors.Join(c.producer.Send(), c.Close())
 }
 
 // look asks who leads the partition, unless another goroutine has already found a new leader.
@@ -142,15 +142,32 @@ func (b *Broker) look(ctx context.Context, known string) error {
 // produceVersion is a version of Produce, and one whose header has no tags.
 const produceVersion = 8
 
-// brokerConn sends the same Produce request again and again. It does as little as a client can, so
+// producer sends the same Produce request again and again. It does as little as a client can, so
 // that the broker is measured, and not a client library.
-type brokerConn struct {
+type producer struct {
 	net.Conn
-	b       *Broker
-	leader  string // its address
 	in      *bufio.Reader
 	request []byte
 	answer  []byte
+}
+
+// Producer returns a client that sends to partition 0 of a topic, whose leader c is connected to.
+// That may be any Kafka broker. A request is one batch with acks=all.
+func Producer(c net.Conn, topic string, records, size int) Conn {
+	return &producer{Conn: c, in: bufio.NewReader(c), request: produceBytes(topic, records, size)}
+}
+
+func produceBytes(topic string, records, size int) []byte {
+	req := produce(1, recordBatch(records, size))
+	req.Topics[0].Topic = topic
+	return kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
+}
+
+// brokerConn is a producer that follows the leader.
+type brokerConn struct {
+	producer
+	b      *Broker
+	leader string // its address
 }
 
 // Connect implements System. A request is one batch with acks=all.
@@ -163,7 +180,7 @@ func (b *Broker) dial(ctx context.Context, records, size int) (*brokerConn, erro
 	if err := c.reach(ctx); err != nil {
 		return nil, errors.Join(err, b.alive())
 	}
-	c.request = kmsg.NewRequestFormatter().AppendRequest(nil, produce(1, recordBatch(records, size)), 1)
+	c.request = produceBytes(benchTopic, records, size)
 	return c, nil
 }
 
@@ -192,7 +209,7 @@ func (c *brokerConn) reach(ctx context.Context) error {
 // Send implements Conn. On a busy machine, the leader may change. Then Send continues with the next
 // leader, like any client, and this time counts.
 func (c *brokerConn) Send() error {
-	if c.send() == nil {
+	if c.producer.Send() == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), benchTimeout)
@@ -205,12 +222,12 @@ func (c *brokerConn) Send() error {
 		if err := c.reach(ctx); err != nil {
 			return err
 		}
-		return c.send()
+		return c.producer.Send()
 	})
 }
 
-// send sends the request once.
-func (c *brokerConn) send() error {
+// Send implements Conn. It sends the request once.
+func (c *producer) Send() error {
 	if _, err := c.Write(c.request); err != nil {
 		return fmt.Errorf("produce: %w", err)
 	}

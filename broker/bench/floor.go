@@ -69,8 +69,13 @@ func (f *Floor) Connect(ctx context.Context, records, size int) (Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reach the floor: %w", errors.Join(err, f.alive()))
 	}
+	return FloorClient(c, records, size), nil
+}
+
+// FloorClient returns a client of the floor whose leader c is connected to.
+func FloorClient(c net.Conn, records, size int) Conn {
 	request := binary.BigEndian.AppendUint32(nil, uint32(records*size))
-	return &floorConn{Conn: c, request: append(request, make([]byte, records*size)...)}, nil
+	return &floorConn{Conn: c, request: append(request, make([]byte, records*size)...)}
 }
 
 // Send implements Conn.

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -42,11 +43,17 @@ func (n FloorNode) Run(ctx context.Context) error {
 	if len(n.Followers) > 0 {
 		return n.lead(ctx, l, log)
 	}
-	c, err := l.Accept()
-	if err != nil {
-		return err
+	for {
+		c, err := l.Accept()
+		if err != nil {
+			return err
+		}
+		// An environment connects to see whether a node is up, maybe after the leader has.
+		err = log.follow(c)
+		if _ = c.Close(); !errors.Is(err, io.EOF) { // it was only read
+			return err
+		}
 	}
-	return log.follow(c)
 }
 
 // floorLog is a replica's file.

@@ -1,8 +1,10 @@
-// Command peers measures the reference broker beside another replicated log, NATS JetStream: the
-// same load, the same kind of connection, in turns, all nodes as processes of this machine. It
-// prints the table of docs/performance.md.
+// Command peers measures the reference broker beside Apache Kafka, RocketMQ, NATS JetStream and the
+// floor (see package bench). It prints the tables of docs/performance.md, and its progress on
+// standard error. It does not check whether messages are lost.
 //
-// It builds both servers, so it needs the Go toolchain, and is run in its own folder: go run .
+// Each system has three nodes in the namespaces of the environment linux, and one partition. All get
+// the same load, in turns. Their data is on the machine's own disk, below $TMPDIR: the disk that can
+// lose power would be the limit. A JVM is warmed up first, and frozen while others have their turns.
 package main
 
 import (
@@ -12,110 +14,120 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
-	"path/filepath"
+	"path"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
-	"github.com/assay-project/assay/broker/bench"
+	"github.com/assay-project/assay/cli"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/systems"
 )
 
-// programs are the executables that are measured.
-type programs struct{ assay, nats string }
-
 func main() {
-	length := flag.Duration("time", 10*time.Second, "time for each system in each row")
-	flag.Parse()
+	// The environment runs this program as its supervisor, and as the nodes that are assay's own.
+	if len(os.Args) > 1 && slices.Contains([]string{"agent", "node", "bench"}, os.Args[1]) {
+		cli.Main(systems.Catalog())
+		return
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, os.Stdout, *length); err != nil {
+	p, err := parse(os.Args[1:], os.Stderr)
+	if err == nil {
+		err = p.run(ctx, os.Stdout, os.Stderr)
+	}
+	if stop(); err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "peers:", err)
-		os.Exit(1) //nolint:gocritic // the signal handler ends with the process
+		os.Exit(1)
 	}
 }
 
-// run prints the table. Its rows come as they are measured.
-func run(ctx context.Context, out io.Writer, length time.Duration) (err error) {
-	dir, err := os.MkdirTemp("", "assay-peers-")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	p := programs{assay: filepath.Join(dir, "assay"), nats: filepath.Join(dir, "nats-server")}
-	if err := errors.Join(build(ctx, "../../..", p.assay, "./cmd/assay"), build(ctx, ".", p.nats, "github.com/nats-io/nats-server/v2")); err != nil {
-		return err
-	}
-	version, err := exec.CommandContext(ctx, p.nats, "--version").Output()
-	if err != nil {
-		return fmt.Errorf("ask for the version of the NATS server: %w", err)
-	}
-	fmt.Fprintf(out, "Messages/s (median latency in ms); NATS is %s.\n\n", strings.TrimSpace(string(version)))
-	fmt.Fprintln(out, "| fsync | in flight | floor | master-slave | dledger | isr | NATS | master-slave / NATS | dledger / NATS | isr / NATS |")
-	fmt.Fprintln(out, "|---|---|---|---|---|---|---|---|---|---|")
-	for _, sync := range []bool{true, false} {
-		for _, n := range []int{1, 16, 256} {
-			row := filepath.Join(dir, "row")
-			all, err := p.measure(ctx, row, sync, bench.Load{InFlight: n, Time: length, Size: 1024, Records: 1})
-			if err = errors.Join(err, os.RemoveAll(row)); err != nil {
-				return fmt.Errorf("fsync %t, %d in flight: %w", sync, n, err)
-			}
-			fmt.Fprintf(out, "| %s | %d |", map[bool]string{true: "yes", false: "no"}[sync], n)
-			for _, m := range all {
-				fmt.Fprintf(out, " %.0f (%.2f) |", m.PerSecond, float64(m.P50.Microseconds())/1000)
-			}
-			nats := all[len(all)-1].PerSecond
-			for _, m := range all[1 : len(all)-1] {
-				fmt.Fprintf(out, " %.2f |", m.PerSecond/nats)
-			}
-			fmt.Fprintln(out)
-		}
-	}
-	return nil
+// plan says what to measure.
+type plan struct {
+	systems    []system
+	points     []point
+	rounds     int
+	turn, warm time.Duration
 }
 
-// build builds a program of the module in a folder, at the version that its go.mod names.
-func build(ctx context.Context, module, to, pkg string) error {
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", to, pkg)
-	cmd.Dir, cmd.Env = module, append(os.Environ(), "CGO_ENABLED=0")
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build %s: %w: %s", pkg, err, said)
-	}
-	return nil
+// point is one row of the table.
+type point struct {
+	fsync             bool
+	inFlight, records int
+	consume           bool // read what was sent in such requests
 }
 
-// measure measures floor, master-slave, dledger, isr and NATS, in this order.
-func (p programs) measure(ctx context.Context, dir string, sync bool, l bench.Load) (_ []bench.Measured, err error) {
-	var systems []bench.System
-	defer func() {
-		for _, s := range systems {
-			err = errors.Join(err, s.Close())
-		}
-	}()
-	starts := []func(dir string) (bench.System, error){
-		func(dir string) (bench.System, error) { return bench.StartFloor(p.assay, dir, sync, 2) },
+// String returns the name of the point: fsync/in flight/records, or consume.
+func (p point) String() string {
+	if p.consume {
+		return "consume"
 	}
-	for _, mode := range []string{"master-slave", "dledger", "isr"} {
-		setting, err := bench.SettingOf(mode, map[bool]string{true: "sync", false: "async"}[sync])
-		if err != nil {
-			return nil, err
+	return fmt.Sprintf("%s/%d/%d", yesNo(p.fsync), p.inFlight, p.records)
+}
+
+func yesNo(yes bool) string { return map[bool]string{true: "yes", false: "no"}[yes] }
+
+// allPoints returns the rows of the table. Those with fsync come last, so a cluster changes once.
+func allPoints() (all []point) {
+	for _, fsync := range []bool{false, true} {
+		for _, records := range []int{1, 100} {
+			for _, inFlight := range []int{1, 16, 256} {
+				all = append(all, point{fsync: fsync, inFlight: inFlight, records: records})
+			}
 		}
-		starts = append(starts, func(dir string) (bench.System, error) {
-			return bench.StartBroker(ctx, p.assay, dir, mode, setting.Options)
-		})
+		if !fsync {
+			all = append(all, point{inFlight: 1, records: 100, consume: true})
+		}
 	}
-	starts = append(starts, func(dir string) (bench.System, error) { return startNATS(ctx, p.nats, dir, sync) })
-	for _, start := range starts {
-		own := filepath.Join(dir, fmt.Sprint(len(systems)))
-		if err := os.MkdirAll(own, 0o755); err != nil {
-			return nil, err
-		}
-		s, err := start(own)
-		if err != nil {
-			return nil, err
-		}
-		systems = append(systems, s)
+	return all
+}
+
+// parse reads the command line.
+func parse(args []string, usage io.Writer) (p plan, err error) {
+	flags := flag.NewFlagSet("peers", flag.ContinueOnError)
+	flags.SetOutput(usage)
+	names := flags.String("systems", "", "systems with commas, such as 'kafka,isr,floor*' (default: all)")
+	points := flags.String("points", "", "rows as fsync/in flight/records with commas, such as 'no/*/100,consume' (default: all)")
+	flags.IntVar(&p.rounds, "rounds", 3, "turns of each system in each row; the median counts")
+	flags.DurationVar(&p.turn, "turn", time.Second, "length of a turn; its first fifth does not count")
+	flags.DurationVar(&p.warm, "warm", 100*time.Second, "load on a system with JVMs before it is measured")
+	if err := flags.Parse(args); err != nil {
+		return p, err
 	}
-	return bench.Measure(ctx, l, systems...)
+	switch {
+	case flags.NArg() > 0:
+		return p, fmt.Errorf("unexpected argument %q (want flags only)", flags.Arg(0))
+	case p.rounds < 1 || p.turn <= 0 || p.warm < 0:
+		return p, errors.New("want at least one round, a turn above 0, and a warm-up of at least 0")
+	}
+	if p.systems, err = choose("system", *names, allSystems()); err != nil {
+		return p, err
+	}
+	p.points, err = choose("point", *points, allPoints())
+	return p, err
+}
+
+// choose returns those of all whose names match one of some patterns; without any, all.
+func choose[T fmt.Stringer](what, patterns string, all []T) ([]T, error) {
+	if patterns == "" {
+		return all, nil
+	}
+	var names []string
+	for _, one := range all {
+		names = append(names, one.String())
+	}
+	chosen := make(map[string]bool)
+	for pattern := range strings.SplitSeq(patterns, ",") {
+		found := false
+		for _, name := range names {
+			if matches, _ := path.Match(pattern, name); matches { // a bad pattern matches nothing
+				chosen[name], found = true, true
+			}
+		}
+		if !found {
+			return nil, fmt.Errorf("unknown %s %q (want %s)", what, pattern, harness.OneOf(names))
+		}
+	}
+	return slices.DeleteFunc(all, func(one T) bool { return !chosen[one.String()] }), nil
 }

@@ -1,191 +1,109 @@
+// The client of NATS JetStream.
+
 package main
 
 import (
 	"bufio"
-	"context"
-	"encoding/json"
-	"errors"
+	"bytes"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
-	"strings"
-	"time"
-
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/assay-project/assay/broker/bench"
-	"github.com/assay-project/assay/internal/exactproc"
 )
 
-const (
-	subject   = "bench"
-	nodes     = 3
-	startTime = 30 * time.Second
-)
+// natsStream is the stream, and the subject, that the target makes for a first partition.
+const natsStream = "assay-0"
 
-// natsCluster is three NATS servers with a stream of three replicas in files.
-type natsCluster struct {
-	addrs  []string // for clients; server i is called n<i>
-	leader string   // address of who leads the stream
-	run    []*exactproc.Process
-}
+func natsProtocol() protocol { return protocol{produce: natsPublishing, consume: natsPulling} }
 
-var _ bench.System = (*natsCluster)(nil)
-
-// startNATS starts the servers, and returns when the stream has a leader. sync has each write
-// synced before it is acknowledged; without it a server syncs as often as it does by default.
-func startNATS(ctx context.Context, program, dir string, sync bool) (_ *natsCluster, err error) {
-	addrs, err := bench.FreeAddresses(2 * nodes)
-	if err != nil {
-		return nil, err
-	}
-	c := &natsCluster{addrs: addrs[:nodes]}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, c.Close())
-		}
-	}()
-	interval := ""
-	if sync {
-		interval = ", sync_interval: always"
-	}
-	for i, addr := range c.addrs {
-		name := filepath.Join(dir, fmt.Sprintf("n%d", i))
-		config := fmt.Sprintf("server_name: n%d\nlisten: %q\njetstream {store_dir: %q%s}\ncluster {name: bench, listen: %q, routes: [%s]}\n",
-			i, addr, name, interval, addrs[nodes+i], "nats://"+strings.Join(addrs[nodes:], ", nats://"))
-		if err := os.WriteFile(name+".conf", []byte(config), 0o644); err != nil {
-			return nil, err
-		}
-		p, err := exactproc.Start(exec.Command(program, "--config", name+".conf", "--log", name+".log"), 0, exactproc.Layers{})
-		if err != nil {
-			return nil, fmt.Errorf("start a NATS server: %w", err)
-		}
-		c.run = append(c.run, p)
-	}
-	return c, c.createStream(ctx)
-}
-
-// createStream tries until the cluster is ready.
-func (c *natsCluster) createStream(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
-	defer cancel()
-	nc, err := nats.Connect("nats://"+strings.Join(c.addrs, ",nats://"), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		return err
-	}
-	config := jetstream.StreamConfig{Name: "BENCH", Subjects: []string{subject}, Storage: jetstream.FileStorage, Replicas: nodes}
-	for {
-		once, done := context.WithTimeout(ctx, 2*time.Second)
-		stream, err := js.CreateOrUpdateStream(once, config)
-		done()
-		if err == nil {
-			if info := stream.CachedInfo(); info.Cluster != nil && strings.HasPrefix(info.Cluster.Leader, "n") {
-				i, err := strconv.Atoi(info.Cluster.Leader[1:])
-				c.leader = c.addrs[i]
-				return err
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("create a stream: %w", errors.Join(ctx.Err(), err))
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
-}
-
-// Close implements bench.System.
-func (c *natsCluster) Close() error {
-	for _, p := range c.run {
-		p.Kill()
-		_ = p.Wait() // it was killed
-	}
-	return nil
-}
-
-// natsConn publishes the same message again and again, and waits for the stream's answer. Like the
-// broker's client here it does as little as a client can, and no more than a client library would.
+// natsConn is a connection that has subscribed to an inbox of its own.
 type natsConn struct {
 	net.Conn
-	in      *bufio.Reader
-	publish []byte
+	in    *bufio.Reader
+	inbox string
 }
 
-// Connect implements bench.System. One record is one message.
-func (c *natsCluster) Connect(ctx context.Context, records, size int) (bench.Conn, error) {
-	if records != 1 {
-		return nil, errors.New("a message is one record")
-	}
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", c.leader)
-	if err != nil {
-		return nil, err
-	}
-	const inbox = "_INBOX.bench"
-	own := fmt.Sprintf("%s.%s", inbox, strings.ReplaceAll(conn.LocalAddr().String(), ".", "-"))
-	n := &natsConn{
-		Conn: conn, in: bufio.NewReader(conn), publish: fmt.Appendf(nil, "PUB %s %s %d\r\n%s\r\n", subject, own, size, make([]byte, size)),
-	}
-	if _, err := fmt.Fprintf(conn, "CONNECT {\"verbose\":false}\r\nSUB %s 1\r\nPING\r\n", own); err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	if _, err := n.await("PONG"); err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return n, nil
+func newNATSConn(conn net.Conn) (*natsConn, error) {
+	c := &natsConn{Conn: conn, in: bufio.NewReaderSize(conn, 64<<10), inbox: "_INBOX." + rand.Text()}
+	_, err := fmt.Fprintf(c, "CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true}\r\nSUB %s 1\r\n", c.inbox)
+	return c, err
 }
 
-// await reads until the server says something that begins with a word, and returns that line.
-func (n *natsConn) await(word string) (string, error) {
+// request returns a message whose answers come to the inbox.
+func (c *natsConn) request(subject string, body []byte) []byte {
+	return fmt.Appendf(nil, "PUB %s %s %d\r\n%s\r\n", subject, c.inbox, len(body), body)
+}
+
+// next returns the next message, which is valid until the next call. An error of JetStream and a
+// status of the server are errors.
+func (c *natsConn) next() ([]byte, error) {
 	for {
-		line, err := n.in.ReadString('\n')
-		switch {
-		case err != nil:
-			return "", err
-		case strings.HasPrefix(line, word):
-			return strings.TrimSpace(line), nil
-		case strings.HasPrefix(line, "PING"):
-			if _, err := io.WriteString(n.Conn, "PONG\r\n"); err != nil {
-				return "", err
+		line, err := c.in.ReadSlice('\n')
+		if err != nil {
+			return nil, err
+		}
+		switch word, _, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")); string(word) {
+		case "PING":
+			if _, err := io.WriteString(c, "PONG\r\n"); err != nil {
+				return nil, err
 			}
-		case strings.HasPrefix(line, "-ERR"):
-			return "", fmt.Errorf("the NATS server says %s", strings.TrimSpace(line))
+		case "-ERR":
+			return nil, fmt.Errorf("the server says %q", line)
+		case "MSG", "HMSG":
+			return c.body(bytes.TrimSpace(line[bytes.LastIndexByte(line, ' '):]))
 		}
 	}
 }
 
-// Send implements bench.Conn.
-func (n *natsConn) Send() error {
-	if _, err := n.Write(n.publish); err != nil {
-		return err
-	}
-	head, err := n.await("MSG ")
+// body reads a message whose size is given in decimal.
+func (c *natsConn) body(size []byte) ([]byte, error) {
+	n, err := strconv.ParseUint(string(size), 10, 16)
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("the size of a message: %w", err)
 	}
-	size, err := strconv.Atoi(head[strings.LastIndexByte(head, ' ')+1:])
+	body, err := c.in.Peek(int(n) + len("\r\n"))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	body := make([]byte, size+len("\r\n"))
-	if _, err := io.ReadFull(n.in, body); err != nil {
-		return err
+	_, _ = c.in.Discard(len(body)) // they are buffered
+	if bytes.HasPrefix(body, []byte("NATS/1.0 ")) || bytes.HasPrefix(body, []byte("{")) && bytes.Contains(body, []byte(`"error"`)) {
+		return nil, fmt.Errorf("the server says %q", body)
 	}
-	var answer jetstream.PubAck
-	if err := json.Unmarshal(body, &answer); err != nil {
-		return err
+	return body[:n], nil
+}
+
+// exchange sends bytes, and reads so many answers.
+func (c *natsConn) exchange(request []byte, answers int) (int, error) {
+	_, err := c.Write(request)
+	for i := 0; i < answers && err == nil; i++ {
+		_, err = c.next()
 	}
-	if answer.Sequence == 0 {
-		return fmt.Errorf("the stream refused a message: %s", strings.TrimSpace(string(body)))
-	}
-	return nil
+	return answers, err
+}
+
+// natsPublishing is protocol.produce. Several records are as many messages in one write.
+func natsPublishing(conn net.Conn, _ string, records int) (step, error) {
+	c, err := newNATSConn(conn)
+	request := bytes.Repeat(c.request(natsStream, make([]byte, recordSize)), records)
+	return func() (int, error) { return c.exchange(request, records) }, err
+}
+
+// natsPulling is protocol.consume. Each pass has a pull consumer of its own, with one replica and
+// without acknowledgements.
+func natsPulling(conn net.Conn, _ string, records int) (step, error) {
+	c, err := newNATSConn(conn)
+	consumer, left := "", 0
+	return func() (int, error) {
+		if left == 0 {
+			consumer, left = natsStream+"."+rand.Text(), records
+			config := fmt.Appendf(nil, `{"stream_name":%q,"config":{"ack_policy":"none","num_replicas":1,"mem_storage":true}}`, natsStream)
+			if _, err := c.exchange(c.request("$JS.API.CONSUMER.CREATE."+consumer, config), 1); err != nil {
+				return 0, fmt.Errorf("create a consumer: %w", err)
+			}
+		}
+		batch := min(left, fetchBytes/recordSize)
+		left -= batch
+		return c.exchange(c.request("$JS.API.CONSUMER.MSG.NEXT."+consumer, fmt.Appendf(nil, `{"batch":%d}`, batch)), batch)
+	}, err
 }

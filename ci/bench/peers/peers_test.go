@@ -1,0 +1,89 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/harness/cluster/linux"
+)
+
+func TestParse(t *testing.T) {
+	all, err := parse(nil, io.Discard)
+	require.NoError(t, err)
+	require.Len(t, all.systems, 8)
+	require.Len(t, all.points, 13)
+
+	p, err := parse(strings.Fields("-systems isr,floor* -points yes/1/1,no/*/100"), io.Discard)
+	require.NoError(t, err)
+	require.Equal(t, []string{"floor2", "floor3", "isr"}, []string{p.systems[0].name, p.systems[1].name, p.systems[2].name})
+	require.Equal(t, []point{{false, 1, 100, false}, {false, 16, 100, false}, {false, 256, 100, false}, {true, 1, 1, false}}, p.points)
+
+	for args, says := range map[string]string{
+		"-systems kafak": `unknown system "kafak"`, "-points no/2/1": `unknown point "no/2/1"`, "-points [": "unknown point",
+		"-rounds 0": "at least one round", "-turn 0s": "a turn above 0", "isr": "unexpected argument",
+	} {
+		_, err := parse(strings.Fields(args), io.Discard)
+		require.ErrorContains(t, err, says)
+	}
+}
+
+// Every target takes the options that it gets here.
+func TestOptions(t *testing.T) {
+	for _, s := range allSystems() {
+		for _, fsync := range []bool{false, true} {
+			_, err := s.configured(s.target(fsync), fsync)
+			require.NoError(t, err, s.name)
+		}
+	}
+}
+
+// A mode is compared with Kafka, and with the floor that waits for as many copies.
+func TestTables(t *testing.T) {
+	p, err := parse(strings.Fields("-systems floor*,kafka,dledger,isr -points no/1/1,consume"), io.Discard)
+	require.NoError(t, err)
+	send, consume := p.points[0], p.points[1]
+	r := results{plan: p, starts: map[string]started{"kafka": {"4.4.0", 10 * time.Second, 390e6}}, turns: map[cell][]turn{
+		{send, "floor2"}: {{perSecond: 8000}}, {send, "floor3"}: {{perSecond: 4000}}, {send, "kafka"}: {{perSecond: 1000}},
+		{send, "dledger"}: {{perSecond: 9000}, {perSecond: 100}, {perSecond: 2000}}, {send, "isr"}: {{perSecond: 3000}},
+		{consume, "kafka"}: {{perSecond: 2e6}}, {consume, "isr"}: {{perSecond: 1e6}},
+	}}
+	var out bytes.Buffer
+	r.print(&out)
+	require.Contains(t, out.String(), "| no | 1 | 1 | 8,000 | 4,000 | 1,000 | 2,000 (2.00, 0.25) | 3,000 (3.00, 0.75) |\n")
+	require.Contains(t, out.String(), "| consuming | 100 | 1 | - | - | 2,000,000 | - | 1,000,000 (0.50, -) |\n")
+	require.Contains(t, out.String(), "| after a start | Kafka 4.4.0 | `dledger` | `isr` |\n|---|---|---|---|\n| first acknowledgement | 10.0 s |")
+	require.Contains(t, out.String(), "| memory of a node | 390 MB |")
+}
+
+func TestRepeatCountsOnlyAnswers(t *testing.T) {
+	refused := errors.New("refused")
+	records, err := repeat([]step{func() (int, error) { return 3, nil }, func() (int, error) { return 5, refused }}, 0)
+	require.ErrorIs(t, err, refused)
+	require.Equal(t, 3, records)
+}
+
+// A short run in namespaces, without the systems that would have to be fetched.
+func TestRun(t *testing.T) {
+	if err := linux.Available(t.Context()); err != nil {
+		require.NotEqual(t, "true", os.Getenv("CI"), err)
+		t.Skip("NOTHING WAS TESTED:", err)
+	}
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	p, err := parse(strings.Fields("-systems floor2,master-slave -points */1/1 -rounds 1 -turn 50ms"), io.Discard)
+	require.NoError(t, err)
+	var out bytes.Buffer
+	require.NoError(t, p.run(t.Context(), &out, t.Output()))
+	require.Regexp(t, `\| yes \| 1 \| 1 \| [0-9,]+ \| [0-9,]+ \(-, [0-9.]+\) \|`, out.String())
+	require.Regexp(t, `memory of a node \| [1-9][0-9]+ MB`, out.String())
+	left, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	require.Empty(t, left)
+}

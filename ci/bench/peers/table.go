@@ -1,0 +1,126 @@
+// The tables.
+
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// results is what was measured.
+type results struct {
+	plan
+	starts map[string]started // by the name of the system
+	turns  map[cell][]turn
+}
+
+// cell is a system at a point.
+type cell struct {
+	at     point
+	system string
+}
+
+// started describes the first start of a system.
+type started struct {
+	version  string        // empty for assay's own
+	took     time.Duration // until the first acknowledgement
+	resident int64         // bytes of the largest node then
+}
+
+// median returns that of a figure over the turns of a cell; 0 if there are none.
+func (r results) median(of cell, figure func(turn) float64) float64 {
+	var all []float64
+	for _, t := range r.turns[of] {
+		all = append(all, figure(t))
+	}
+	if len(all) == 0 {
+		return 0
+	}
+	slices.Sort(all)
+	return (all[len(all)/2] + all[(len(all)-1)/2]) / 2
+}
+
+func (r results) rate(of cell) float64 {
+	return r.median(of, func(t turn) float64 { return t.perSecond })
+}
+
+// tell prints all that is known of a point.
+func (r results) tell(w io.Writer, at point, took time.Duration) {
+	fmt.Fprintf(w, "%s, in %.0f s: messages/s of each turn; µs of processor time a message in the leader, and in both followers\n", at, took.Seconds())
+	for _, s := range r.systems {
+		of := cell{at, s.name}
+		var rates string
+		for _, t := range r.turns[of] {
+			rates += fmt.Sprintf(" %9s", thousands(t.perSecond))
+		}
+		if rates != "" {
+			fmt.Fprintf(w, "  %-12s%s %8.2f %8.2f\n", s, rates,
+				r.median(of, func(t turn) float64 { return t.leader }), r.median(of, func(t turn) float64 { return t.followers }))
+		}
+	}
+}
+
+// print prints the tables in Markdown.
+func (r results) print(w io.Writer) {
+	row := func(cells ...string) { fmt.Fprintf(w, "| %s |\n", strings.Join(cells, " | ")) }
+	head := func(first []string, of []system) {
+		for _, s := range of {
+			first = append(first, strings.TrimSpace(s.title+" "+r.starts[s.name].version))
+		}
+		row(first...)
+		fmt.Fprintf(w, "%s|\n", strings.Repeat("|---", len(first)))
+	}
+	fmt.Fprint(w, "Messages a second. In brackets: the ratio to Kafka, and to the floor with as many copies.\n\n")
+	head([]string{"fsync", "records", "in flight"}, r.systems)
+	for _, at := range r.points {
+		cells := []string{yesNo(at.fsync), strconv.Itoa(at.records), strconv.Itoa(at.inFlight)}
+		if at.consume {
+			cells[0] = "consuming"
+		}
+		for _, s := range r.systems {
+			cells = append(cells, r.figure(at, s))
+		}
+		row(cells...)
+	}
+	fmt.Fprintln(w)
+	brokers := slices.DeleteFunc(slices.Clone(r.systems), func(s system) bool { return s.mode == floorName })
+	head([]string{"after a start"}, brokers)
+	took, resident := []string{"first acknowledgement"}, []string{"memory of a node"}
+	for _, s := range brokers {
+		took = append(took, fmt.Sprintf("%.1f s", r.starts[s.name].took.Seconds()))
+		resident = append(resident, fmt.Sprintf("%d MB", r.starts[s.name].resident/1e6))
+	}
+	row(took...)
+	row(resident...)
+}
+
+// figure returns the text of a cell. What was not measured is a dash.
+func (r results) figure(at point, s system) string {
+	rate := r.rate(cell{at, s.name})
+	if rate == 0 {
+		return "-"
+	}
+	if s.floor == "" {
+		return thousands(rate)
+	}
+	ratio := func(to string) string {
+		if other := r.rate(cell{at, to}); other > 0 {
+			return fmt.Sprintf("%.2f", rate/other)
+		}
+		return "-"
+	}
+	return fmt.Sprintf("%s (%s, %s)", thousands(rate), ratio(kafkaName), ratio(s.floor))
+}
+
+// thousands returns a number with commas.
+func thousands(n float64) string {
+	text := fmt.Sprintf("%.0f", n)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
