@@ -13,7 +13,8 @@ import (
 const writeBatch = 1 << 20
 
 // mostUnsynced is how many bytes may wait before the log starts a flush by itself. A new segment
-// waits until the last one is durable: with 64 MiB unsynced, appends stalled for 0.3 s.
+// waits until the last one is durable: with 64 MiB unsynced, appends stalled for 0.3 s. With segments
+// longer than that, an eighth of one may wait. Recovery relies on the sync before a new segment only.
 const mostUnsynced = 8 << 20
 
 // Append adds one frame, for the leader. Epochs never decrease. The Payload of the returned Frame
@@ -151,7 +152,7 @@ func (l *Log) write(w *writer) (int, error) {
 		}
 		behind := l.tail.Position - l.flushed
 		l.mu.Unlock()
-		if behind > mostUnsynced && l.flushing.CompareAndSwap(false, true) {
+		if behind > max(mostUnsynced, l.segmentBytes()/8) && l.flushing.CompareAndSwap(false, true) {
 			go func() {
 				defer l.flushing.Store(false)
 				_, _ = l.Flush() // after an error the next append fails

@@ -386,3 +386,47 @@ func TestFlushesBehind(t *testing.T) {
 		require.NoError(t, l.Close())
 	})
 }
+
+// With long segments more may wait for a flush. A power loss takes only that: what a flush has
+// covered stays, and so does a segment that has another behind it.
+func TestLongSegmentsFlushLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, o := newDisk(1), Options{SegmentBytes: 1 << 30}
+		l := mustOpen(t, d, o)
+		survives := func() int64 {
+			img, _ := d.Image(vfs.PowerLoss)
+			after := mustOpen(t, img, o)
+			require.NoError(t, after.Close())
+			return after.End()
+		}
+		flushed := mustAppend(t, l, 1, "confirmed")[0].End
+		mustFlush(t, l)
+		for l.End() <= mostUnsynced+1<<20 {
+			mustAppend(t, l, 1, string(make([]byte, 1<<20)))
+		}
+		synctest.Wait()
+		require.Equal(t, flushed, l.Flushed())
+		require.GreaterOrEqual(t, survives(), flushed)
+		require.NoError(t, l.Roll())
+		require.Equal(t, l.End(), survives())
+		require.NoError(t, l.Close())
+	})
+}
+
+// A run in memory that held another one is the same as in new memory.
+func TestReadRawIn(t *testing.T) {
+	l := mustOpen(t, newDisk(1), Options{})
+	frames := mustAppend(t, l, 1, string(make([]byte, 3*smallBlock)), "two", string(make([]byte, 2*smallBlock)), "four")
+	var buf []byte
+	for _, f := range frames {
+		for _, most := range []int{1 << 20, 0, smallBlock + 100} {
+			want, end, err := l.ReadRaw(f.Position, l.End(), most)
+			require.NoError(t, err)
+			var next int64
+			buf, next, err = l.ReadRawIn(buf, f.Position, l.End(), most)
+			require.NoError(t, err)
+			require.Equal(t, want, buf)
+			require.Equal(t, end, next)
+		}
+	}
+}

@@ -1,5 +1,8 @@
 package commitlog
 
+// FrameOverhead is how many bytes of a frame come before its payload.
+const FrameOverhead = frameOverhead
+
 // SegmentBase returns the start position of the segment file with this name. ok is false for other
 // files.
 func SegmentBase(name string) (base int64, ok bool) {

@@ -68,7 +68,7 @@ func readerOf(replica int32) (Reader, error) {
 	return Consumer, refuse(kerr.InvalidRequest, "unsupported replica id %d: brokers cannot fetch here", replica)
 }
 
-// fetchResponse is a response with the memory of its batches, which is free once it is encoded.
+// fetchResponse is a response with the memory of its batches, which is free once it is sent.
 type fetchResponse struct {
 	*kmsg.FetchResponse
 	batches *[]byte // from Server.buffers; nil if there are no batches

@@ -31,6 +31,7 @@ type header struct {
 type pace struct {
 	next func()                   // the next bytes are about to be read; they are at most pieceBytes
 	room func(size, to int) error // waits until a frame of that size may take so much memory in all
+	loan *loan                    // has the memory of the body
 }
 
 // pieceBytes is how much must come within Config.IOTimeout.
@@ -102,7 +103,7 @@ func foreign(begin []byte) error {
 const firstRead = 64 << 10
 
 func readBody(r io.Reader, size int, p pace) ([]byte, error) {
-	body := make([]byte, min(size, firstRead))
+	body := p.loan.grow(nil, min(size, firstRead))
 	for have := 0; ; {
 		for have < len(body) {
 			n, err := io.ReadFull(r, body[have:min(have+pieceBytes, len(body))])
@@ -122,9 +123,7 @@ func readBody(r io.Reader, size int, p pace) ([]byte, error) {
 			return nil, err
 		}
 		p.next()
-		grown := make([]byte, to)
-		copy(grown, body)
-		body = grown
+		body = p.loan.grow(body, to)
 	}
 }
 

@@ -67,6 +67,7 @@ func (c *conn) startProduce(h header, req *kmsg.ProduceRequest) (*pending, bool)
 			t.Partitions[j].Records = nil // it is the backend's now
 		}
 	}
+	answered := c.loan.settle(results)
 	if req.Acks == acksNone {
 		if !failed {
 			return nil, true
@@ -76,6 +77,7 @@ func (c *conn) startProduce(h header, req *kmsg.ProduceRequest) (*pending, bool)
 	p := &pending{
 		header: h,
 		complete: func(ctx context.Context) kmsg.Response {
+			defer answered()
 			defer c.deadline.stop()
 			return c.s.produced(c.deadline.start(ctx, deadline), req, results)
 		},

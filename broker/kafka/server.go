@@ -125,6 +125,7 @@ type Server struct {
 	complaints *complaints
 	memory     *memories // of requests that are being read
 	buffers    buffers
+	bodies     bodies
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup // every goroutine that serves a connection, and every Serve

@@ -50,6 +50,9 @@ type BatchPayload struct {
 	Batch      []byte // aliases the payload
 }
 
+// BatchPayloadHead is how many bytes of a batch frame's payload come before the batch.
+const BatchPayloadHead = batchPayloadHead
+
 // AppendBatchPayload appends the payload of a batch frame to dst.
 func AppendBatchPayload(dst []byte, topic uuid.UUID, partition int32, baseOffset int64, batch []byte) []byte {
 	dst = append(dst, topic[:]...)

@@ -25,21 +25,25 @@ const (
 
 func message(typ byte, parts ...[]byte) []byte { return appendMessage(nil, typ, parts...) }
 
-func appendMessage(m []byte, typ byte, parts ...[]byte) []byte {
-	size := 0
+// appendHead appends what comes before a body, and returns the size of that.
+func appendHead(m []byte, typ byte, parts [][]byte) (_ []byte, size int) {
 	for _, p := range parts {
 		size += len(p)
 	}
-	m = slices.Grow(m, headBytes+size)
-	m = binary.BigEndian.AppendUint32(m, uint32(countedHead+size))
-	m = append(m, version, typ)
+	return append(binary.BigEndian.AppendUint32(m, uint32(countedHead+size)), version, typ), size
+}
+
+func appendMessage(m []byte, typ byte, parts ...[]byte) []byte {
+	m, size := appendHead(m, typ, parts)
+	m = slices.Grow(m, size)
 	for _, p := range parts {
 		m = append(m, p...)
 	}
 	return m
 }
 
-func readMessage(r *bufio.Reader, limit func(typ byte) int) (typ byte, body []byte, err error) {
+// readMessage reads the body into the memory of buf, if that is large enough.
+func readMessage(r *bufio.Reader, buf []byte, limit func(typ byte) int) (typ byte, body []byte, err error) {
 	var head [headBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, nil, err
@@ -52,15 +56,15 @@ func readMessage(r *bufio.Reader, limit func(typ byte) int) (typ byte, body []by
 	if most := limit(typ); !understood(head[4], typ) || n < 0 || n > int64(most) || most == 0 {
 		return 0, nil, fmt.Errorf("%w: version %d, type %d, %d bytes", ErrProtocol, head[4], typ, n)
 	}
-	body, err = readBody(r, int(n))
+	body, err = readBody(r, buf, int(n))
 	return typ, body, err
 }
 
 // readBody reads n bytes. It allocates as they arrive, so a mere length claims no memory.
-func readBody(r io.Reader, n int) ([]byte, error) {
+func readBody(r io.Reader, buf []byte, n int) ([]byte, error) {
 	const step = 1<<20 + 1<<16
-	if n <= step {
-		b := make([]byte, n)
+	if n <= max(step, cap(buf)) {
+		b := slices.Grow(buf[:0], n)[:n]
 		_, err := io.ReadFull(r, b)
 		return b, err
 	}
@@ -92,8 +96,12 @@ type patient struct {
 	read, write time.Duration // 0: no bound of its own
 }
 
-// ioChunk bounds one write, so that its deadline is about progress.
-const ioChunk = 64 << 10
+// These bound one write, so that its deadline is about progress. The second is for large messages
+// on real sockets.
+const (
+	ioChunk     = 64 << 10
+	gatherChunk = 256 << 10
+)
 
 func (p *patient) Read(b []byte) (int, error) {
 	if p.read > 0 {
@@ -104,13 +112,19 @@ func (p *patient) Read(b []byte) (int, error) {
 	return p.Conn.Read(b)
 }
 
+// renew gives the next write its time.
+func (p *patient) renew() error {
+	if p.write <= 0 {
+		return nil
+	}
+	return p.SetWriteDeadline(time.Now().Add(p.write))
+}
+
 func (p *patient) Write(b []byte) (int, error) {
 	done := 0
 	for done < len(b) {
-		if p.write > 0 {
-			if err := p.SetWriteDeadline(time.Now().Add(p.write)); err != nil {
-				return done, err
-			}
+		if err := p.renew(); err != nil {
+			return done, err
 		}
 		n, err := p.Conn.Write(b[done:min(len(b), done+ioChunk)])
 		done += n

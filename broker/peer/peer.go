@@ -13,6 +13,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/assay-project/assay/broker/internal/gather"
 )
 
 var (
@@ -72,6 +74,7 @@ type Conn struct {
 	net    *patient
 	in     *bufio.Reader
 	out    []byte          // memory for messages; only for the goroutine that sends
+	lent   []byte          // memory for Borrow; only for the goroutine that reads
 	addr   string          // that was dialled
 	result func(err error) // gets the result of the first read; nil after that
 }
@@ -121,6 +124,10 @@ const keepBuffer = 1<<20 + 1<<16
 
 // Send sends a message. Its body is the concatenation of parts.
 func (c *Conn) Send(typ byte, parts ...[]byte) error {
+	if gather.Pays(c.net.Conn, parts) {
+		head, _ := appendHead(nil, typ, parts)
+		return gather.Write(c.net.Conn, append([][]byte{head}, parts...), gatherChunk, c.net.renew)
+	}
 	m := appendMessage(c.out[:0], typ, parts...)
 	c.out = nil
 	if cap(m) <= keepBuffer {
@@ -146,7 +153,21 @@ func (c *Conn) SendJSON(typ byte, v any) error {
 // in bytes, and 0 for an unexpected type. Errors match ErrProtocol or ErrRefused, or are the
 // connection's.
 func (c *Conn) Read(limit func(typ byte) int) (typ byte, body []byte, err error) {
-	typ, body, err = readMessage(c.in, func(typ byte) int {
+	return c.read(nil, limit)
+}
+
+// Borrow is Read for a caller that needs the body only until it borrows the next one. They share
+// their memory.
+func (c *Conn) Borrow(limit func(typ byte) int) (typ byte, body []byte, err error) {
+	typ, body, err = c.read(c.lent, limit)
+	if cap(body) <= 2*keepBuffer { // it grows in steps
+		c.lent = body
+	}
+	return typ, body, err
+}
+
+func (c *Conn) read(buf []byte, limit func(typ byte) int) (typ byte, body []byte, err error) {
+	typ, body, err = readMessage(c.in, buf, func(typ byte) int {
 		if typ == typeRefusal {
 			return maxHelloBytes
 		}

@@ -213,7 +213,7 @@ func FuzzMessage(f *testing.F) {
 	f.Add(message(Request, []byte(`{"op":"status"}`)))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, version, 4})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		typ, body, err := readMessage(bufio.NewReader(bytes.NewReader(b)), func(byte) int { return 64 << 20 })
+		typ, body, err := readMessage(bufio.NewReader(bytes.NewReader(b)), nil, func(byte) int { return 64 << 20 })
 		if err != nil {
 			require.True(t, errors.Is(err, ErrProtocol) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF), "%v", err)
 			return
@@ -225,4 +225,42 @@ func FuzzMessage(f *testing.F) {
 			require.ErrorIs(t, DecodeJSON(body, new(any)), ErrProtocol)
 		}
 	})
+}
+
+// On a real socket, large parts go out from where they are. A borrowed body has nothing of the one
+// before it, and a body that was read is never written to again.
+func TestLargeMessagesOnASocket(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	a, err := net.Dial("tcp", l.Addr().String())
+	require.NoError(t, err)
+	defer a.Close()
+	b, err := l.Accept()
+	require.NoError(t, err)
+	defer b.Close()
+	from, to := newConn(a), newConn(b)
+	var owned, first []byte
+	for i, size := range []int{600_000, 500_000, 10, 3 << 20, 40_000} {
+		parts := [][]byte{[]byte("head"), bytes.Repeat([]byte{byte(i)}, size), nil, []byte("tail")}
+		sent := make(chan error, 1)
+		go func() { sent <- from.Send(Protocol, parts...) }()
+		read := to.Borrow
+		if i == 0 {
+			read = to.Read
+		}
+		_, body, err := read(Only(Protocol, 4<<20))
+		require.NoError(t, errors.Join(err, <-sent))
+		require.True(t, bytes.Equal(bytes.Join(parts, nil), body), "message %d", i)
+		if i == 0 {
+			owned, first = body, bytes.Clone(body)
+		}
+	}
+	require.True(t, bytes.Equal(first, owned))
+
+	from.Patience(0, time.Millisecond)
+	for err = nil; err == nil; { // until the buffers are full: nobody reads
+		err = from.Send(Protocol, first)
+	}
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 }

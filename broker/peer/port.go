@@ -121,7 +121,7 @@ func (p *Port) accept(l net.Listener) {
 
 func (p *Port) serve(c *Conn) error {
 	c.Patience(IdleTimeout, SendTimeout)
-	_, body, err := readMessage(c.in, Only(typeHello, maxHelloBytes))
+	_, body, err := readMessage(c.in, nil, Only(typeHello, maxHelloBytes))
 	if err != nil {
 		return p.misfit(c, err)
 	}

@@ -224,7 +224,8 @@ type Changeable interface {
 	// Append stores one record batch (magic 2, without offsets). It returns when the batch has its
 	// place in the order of the log: batches of sequential calls are stored in the order of the
 	// calls. It does not wait for a flush or for copies: with all, Appended.Wait does, and the next
-	// Append may come before that. The callee owns the batch, and may change and keep it.
+	// Append may come before that. The callee may change the batch, and use it until it has told the
+	// offset: in Appended.BaseOffset, or else by a Wait without an error. Then its memory is reused.
 	//
 	// Errors are Kafka's. All but REQUEST_TIMED_OUT mean that nothing was stored. A duplicate of a
 	// known batch is not an error: it gets the original's offset, and waits as long as the original.

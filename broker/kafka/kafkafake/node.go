@@ -163,7 +163,7 @@ func (r *replica) Append(_ context.Context, batch []byte, all bool) (replication
 	base := r.p.end
 	binary.BigEndian.PutUint64(batch, uint64(base))
 	binary.BigEndian.PutUint32(batch[12:], uint32(r.p.epoch))
-	r.p.batches = append(r.p.batches, batch)
+	r.p.batches = append(r.p.batches, slices.Clone(batch))
 	r.p.end += records(batch)
 	if !c.hold {
 		r.p.committed = r.p.end

@@ -156,7 +156,7 @@ func (b *Broker) copyOnce(ctx context.Context, f *fetcher) error {
 	if err := c.Send(MsgFetch, f.body); err != nil {
 		return err
 	}
-	_, body, err := c.Read(peer.Only(MsgFetched, maxFetched))
+	_, body, err := c.Borrow(peer.Only(MsgFetched, maxFetched))
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/broker/consensus"
 	"github.com/assay-project/assay/broker/controller"
+	"github.com/assay-project/assay/broker/internal/gather"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/internal/vfs"
@@ -162,9 +163,9 @@ func (b *Broker) serveFetch(c *peer.Conn, s *session, buf *buffers, body []byte)
 			stop()
 		}
 		if !wait {
-			body := resp.AppendTo(buf.body[:0])
+			body, parts := gather.Fetched(buf.body[:0], resp)
 			buf.body = keep(body)
-			return c.Send(MsgFetched, body)
+			return c.Send(MsgFetched, parts...)
 		}
 	}
 }

@@ -168,7 +168,7 @@ func (p *puller) loop() error {
 		if err := p.sendPull(pl); err != nil {
 			return err
 		}
-		_, body, err := p.conn.Read(peer.Only(MsgFrames, maxFramesBytes))
+		_, body, err := p.conn.Borrow(peer.Only(MsgFrames, maxFramesBytes))
 		if err != nil {
 			return err
 		}

@@ -32,6 +32,7 @@ type peerConn struct {
 	early atomic.Int64       // its flushed position since its last pull; set by the reader, which may be ahead of the shipper
 	pulls chan protocol.Pull // to the shipper, has room for one; nil before the first pull; closed by the reader
 	ended chan struct{}      // closed when the shipper has ended
+	raw   []byte             // the shipper's: memory for the frames of one answer after the other
 }
 
 // servePeer serves a connection until it ends or breaks the protocol.
@@ -257,11 +258,14 @@ func (c *peerConn) ship(p protocol.Pull, s protocol.Shipment, first bool) (proto
 			continue
 		}
 		if v.Shippable > p.From && v.Epoch == p.Epoch && v.Leading {
-			raw, _, err := c.b.log.ReadRaw(p.From, v.Shippable, maxShipBytes)
+			raw, _, err := c.b.log.ReadRawIn(c.raw, p.From, v.Shippable, maxShipBytes)
 			if err != nil {
 				return s, fmt.Errorf("read the log for node %d: %w", p.Node, err)
 			}
 			s.Frames = raw
+			if cap(raw) <= 2*maxShipBytes {
+				c.raw = raw
+			}
 		}
 		// A leader never truncates in its epoch. So in the same epoch, the bytes are valid.
 		v = c.b.seen()

@@ -3,11 +3,13 @@ package grouped
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/gather"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication/internal/coded"
 )
@@ -44,8 +46,17 @@ func ReadBatches(dst []byte, log *commitlog.Log, part *partitions.Index, entries
 	}
 	r := log.Reader(int(min(entries[len(entries)-1].End()-entries[0].Start, math.MaxInt32)))
 	defer r.Close()
+	var in place
+	defer in.restore()
 	for _, e := range entries {
-		f, err := r.Frame(e.Start)
+		var f commitlog.Frame
+		var err error
+		if e.Size >= gather.Large {
+			dst = slices.Grow(dst, int(e.Size))
+			f, err = log.FrameIn(in.cover(dst, int(e.Size)), e.Start)
+		} else {
+			f, err = r.Frame(e.Start)
+		}
 		if err != nil {
 			return dst, fmt.Errorf("offset %d: %w", e.BaseOffset, err)
 		}
@@ -56,7 +67,36 @@ func ReadBatches(dst []byte, log *commitlog.Log, part *partitions.Index, entries
 		if b.Topic != part.Topic || b.Partition != part.Number || b.BaseOffset != e.BaseOffset {
 			return dst, fmt.Errorf("offset %d: another batch is at position %d", e.BaseOffset, e.Start)
 		}
-		dst = append(dst, b.Batch...)
+		dst = in.append(dst, b.Batch)
 	}
 	return dst, nil
+}
+
+// place lets a frame be read so that its batch lands at the end of a buffer, and needs no copy. The
+// frame's header covers the bytes before that until it is checked.
+type place struct {
+	covered []byte // in the buffer; nil: nothing is
+	saved   [commitlog.FrameOverhead + partitions.BatchPayloadHead]byte
+}
+
+// cover returns the memory for a frame of a size. dst must have room for so much more.
+func (p *place) cover(dst []byte, size int) []byte {
+	p.covered = dst[max(0, len(dst)-len(p.saved)):]
+	copy(p.saved[:], p.covered)
+	return p.covered[:size]
+}
+
+// append appends a batch, which is there already if dst had enough bytes to cover.
+func (p *place) append(dst, batch []byte) []byte {
+	defer p.restore()
+	if len(p.covered) == len(p.saved) {
+		return dst[:len(dst)+len(batch)]
+	}
+	return append(dst, batch...)
+}
+
+// restore puts the covered bytes back.
+func (p *place) restore() {
+	copy(p.covered, p.saved[:])
+	p.covered = nil
 }

@@ -1,0 +1,44 @@
+// Package gather sends record batches from where they are, without copying them into a message
+// first. It does not send from files, as sendfile(2) does: then nobody would check the batches.
+package gather
+
+import (
+	"net"
+	"slices"
+)
+
+// Large is the size in bytes from which it costs less to avoid a copy than to make it.
+const Large = 32 << 10
+
+// Pays reports whether Write is better than joining the parts. Only a real socket takes several
+// parts in one call.
+func Pays(c net.Conn, parts [][]byte) bool {
+	_, socket := c.(*net.TCPConn)
+	return socket && slices.ContainsFunc(parts, func(p []byte) bool { return len(p) >= Large })
+}
+
+// Write writes all parts, at most chunk bytes at once. It calls before ahead of each write, to set
+// a deadline. It may change the slice parts, but not their bytes.
+func Write(c net.Conn, parts [][]byte, chunk int, before func() error) error {
+	for len(parts) > 0 {
+		if err := before(); err != nil {
+			return err
+		}
+		if len(parts) == 1 && len(parts[0]) <= chunk {
+			_, err := c.Write(parts[0])
+			return err
+		}
+		var next net.Buffers
+		for room := chunk; room > 0 && len(parts) > 0; {
+			n := min(room, len(parts[0]))
+			next, room = append(next, parts[0][:n]), room-n
+			if parts[0] = parts[0][n:]; len(parts[0]) == 0 {
+				parts = parts[1:]
+			}
+		}
+		if _, err := next.WriteTo(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
