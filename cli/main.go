@@ -66,8 +66,9 @@ type app struct {
 	stdout, stderr io.Writer
 	term, errTerm  report.Terminal // what standard output and standard error are
 	clusters       clusters
-	seed           uint64   // of the run; 0: it is not known yet
-	supervisor     *os.File // see tellSupervisor; nil until it is told something
+	waited         *progress // see waiting; nil: no line is shown
+	seed           uint64    // of the run; 0: it is not known yet
+	supervisor     *os.File  // see tellSupervisor; nil until it is told something
 }
 
 // terminal says what f is. A terminal that does not tell its width has the 80 columns that all

@@ -55,6 +55,7 @@ func runCLI(t *testing.T, args ...string) result {
 func runCLIContext(ctx context.Context, args ...string) result {
 	var out, errOut bytes.Buffer
 	a := &app{catalog: experiment.Standard(), stdin: strings.NewReader(""), stdout: &out, stderr: &errOut}
+	a.catalog.Packed = true // as in the binary
 	code := a.guarded(ctx, args)
 	return result{code, out.String(), errOut.String()}
 }

@@ -129,7 +129,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.IntVar(&f.seeds, "seeds", 1, "number of seeds to run, from --seed upwards")
 	fl.IntVar(&f.jobs, "jobs", 0, "seeds to run at the same time"+jobsDefault)
 	fl.DurationVar(&s.Interval, "interval", s.Interval, "time from one fault to the next")
-	fl.DurationVar(&s.CheckTimeout, "check-timeout", s.CheckTimeout, "time limit for judging; what is not decided by then is unknown")
+	fl.DurationVar(&s.CheckTimeout, "check-timeout", s.CheckTimeout, "time limit for judging; what is not decided by then is unknown; the default counts for each million operations")
 	fl.StringVar(&s.Store, "store", s.Store, "directory for runs")
 	fl.StringVar(&s.Keep, "keep", s.Keep, "which runs stay in the store. on-failure: those with an anomaly, and for a week other ones that are not valid; "+
 		"always: all; "+wantLimit+": as on-failure, but older runs beyond that go, whatever they found")

@@ -220,11 +220,11 @@ func (s *runSite) historyOf(run string) (*recorded.Run, error) {
 	defer s.searching.Unlock()
 	if s.history == nil || s.searched != fileVersionOf(run, info) {
 		s.history = nil
-		h, _, err := histories.Read(f)
+		h, _, err := recorded.ReadPacked(f)
 		if err != nil {
 			return nil, err
 		}
-		s.history, s.searched = recorded.Of(h), fileVersionOf(run, info)
+		s.history, s.searched = h, fileVersionOf(run, info)
 	}
 	return s.history, nil
 }

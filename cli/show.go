@@ -41,6 +41,7 @@ func (a *app) showCommand() *cobra.Command {
 			if err := pathExists(args[0]); err != nil {
 				return err
 			}
+			defer expectToRead(args[0])()
 			if roles {
 				return a.showTopology(args[0])
 			}
@@ -51,7 +52,7 @@ func (a *app) showCommand() *cobra.Command {
 				}
 				return a.showAnomaly(cmd.Context(), args[0], anomaly, known)
 			}
-			h, err := experiment.ReadHistory(args[0])
+			h, err := experiment.ReadRecorded(args[0])
 			if err != nil {
 				return err
 			}
@@ -84,7 +85,7 @@ func (a *app) showAnomaly(ctx context.Context, path, which string, assume map[st
 	if err != nil {
 		return err
 	}
-	h, err := experiment.ReadHistory(path)
+	h, err := experiment.ReadRecorded(path)
 	if err != nil {
 		return err
 	}

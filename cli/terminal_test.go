@@ -138,6 +138,26 @@ func TestWaiting(t *testing.T) {
 	})
 }
 
+// With --progress a check says at once how far it is, terminal or not.
+func TestCheckShowsProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var screen strings.Builder
+		a := &app{catalog: experiment.Standard(), stderr: &screen}
+		a.catalog.Packed = true
+		cmd, _, err := a.root().Find([]string{"check"})
+		require.NoError(t, err)
+		require.NoError(t, cmd.Flags().Set("progress", "true"))
+		stop := a.waiting(cmd)
+		a.judging()("reading", 1, 4)
+		<-time.After(progressEvery + time.Millisecond)
+		_, err = a.catalog.Judge(t.Context(), "../histories/corpus/bad/unseen.jsonl", experiment.JudgeOptions{Progress: a.judging()})
+		require.NoError(t, err)
+		<-time.After(progressEvery)
+		stop()
+		require.Equal(t, "\rreading: 25 %\rjudging: 100 %\r              \r", screen.String())
+	})
+}
+
 // TestOldRuns follows one run: it is packed and still of use, and goes only when somebody says so.
 func TestOldRuns(t *testing.T) {
 	t.Chdir(t.TempDir())

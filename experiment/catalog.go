@@ -23,6 +23,10 @@ type Catalog struct {
 	Workloads    []Workload
 	Faults       []nemesis.Kind
 	Environments []Environment
+	// Packed lets long runs be judged in a third of the memory, and checkers run at the same time.
+	// Checkers then get a run of recorded.ReadPacked, whose node events only NodeLog has, and
+	// Result.History is nil. All parts that come with assay can do that.
+	Packed bool
 }
 
 // Workload is a kind of load, with the rules by which its histories are judged.

@@ -2,6 +2,7 @@ package experiment
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/nemesis"
@@ -132,17 +132,11 @@ func ReadTopology(path string) (*topology.Topology, error) {
 	if err != nil {
 		return nil, err
 	}
-	h, _, err := histories.ReadFile(file)
-	if err != nil {
+	r := readPacked(file, run, nil)
+	if err := cmp.Or(r.historyErr, r.nodesErr); err != nil {
 		return nil, err
 	}
-	r := recorded.Of(h)
-	if run != nil {
-		if r.Nodes, err = run.ReadNodeEvents(); err != nil {
-			return nil, err
-		}
-	}
-	return topology.Of(r), nil
+	return topology.Of(r.run), nil
 }
 
 // ReadVerdict returns the recorded verdict of a run, or judges the run if it has none.

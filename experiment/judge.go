@@ -2,6 +2,7 @@ package experiment
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -28,7 +29,7 @@ import (
 type Result struct {
 	report.Document
 	Stats report.Stats
-	// History is what was judged.
+	// History is what was judged; nil if the catalog is Packed. Recorded has it either way.
 	History histories.History
 	// Picture is Porcupine's HTML page of a partition that is not linearizable; nil: there is none.
 	Picture []byte
@@ -79,10 +80,12 @@ func (r *Result) Tally() string { return report.Tally(&r.Summary) }
 
 // JudgeOptions change how a recorded history is judged.
 type JudgeOptions struct {
-	Timeout time.Duration // 0: that of the run, or else the default
+	Timeout time.Duration // 0: that of the run, or else the default, which grows with the history
 	// Assume is what is known about the configuration of a history without a manifest. Its keys are
 	// those of Catalog.Assumptions. For all other settings, the weakest guarantee counts.
 	Assume map[string]string
+	// Progress follows the work of a catalog that is Packed; nil: nobody does.
+	Progress Progress
 }
 
 // Judge judges a recorded history. The path is a run directory or a history file. A history with a
@@ -103,56 +106,52 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 	if manifest != nil && len(opts.Assume) > 0 {
 		return nil, fmt.Errorf("%s says how the run was configured: leave --assume out", run.Path(histories.ManifestFile))
 	}
-	h, warnings, err := histories.ReadFile(file)
-	if err != nil {
+	nodes := run
+	if manifest == nil {
+		nodes = nil
+	}
+	read := c.read(file, nodes, opts.Progress)
+	if err := cmp.Or(read.historyErr, read.nodesErr); err != nil {
 		return nil, err
 	}
-	var nodes []histories.NodeEvent
-	if manifest != nil {
-		if nodes, err = run.ReadNodeEvents(); err != nil {
-			return nil, err
-		}
-	}
-	res, err := c.judge(ctx, stored{manifest: manifest, history: h, nodes: nodes, timeout: opts.Timeout, assume: opts.Assume})
+	res, err := c.judge(ctx, stored{manifest: manifest, records: read, JudgeOptions: opts})
 	if err != nil {
 		return nil, err
 	}
 	if run != nil {
 		res.Summary.Run = run.Dir()
 	}
-	if len(h) == 0 {
+	if read.run.Len() == 0 {
 		res.Warnings = append(res.Warnings, "the history is empty: nothing was recorded")
 	}
 	if manifest == nil {
 		res.Warnings = append(res.Warnings, "there is no manifest, so there is no contract, and any anomaly counts; the weakest guarantee is assumed for every setting that --assume does not name")
 	}
-	if warnings.Any() {
-		res.Warnings = append(res.Warnings, warnings.String())
+	if read.warnings.Any() {
+		res.Warnings = append(res.Warnings, read.warnings.String())
 	}
 	return res, nil
 }
 
 // stored is what is known about a run when it is judged.
 type stored struct {
-	manifest    *harness.Manifest // nil: unknown
-	assume      map[string]string // without a manifest; see JudgeOptions
-	history     histories.History
-	nodes       []histories.NodeEvent // nil: nobody kept them
-	timeout     time.Duration
+	manifest *harness.Manifest // nil: unknown
+	records
+	JudgeOptions
 	err         error // of the run
 	interrupted bool
 }
 
 // judge lets the judge judge, and gathers what reports show.
 func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
-	run := recorded.Of(in.history).WithNodes(in.nodes)
+	run := in.run
 	res := &Result{History: in.history, run: run}
-	ji, err := c.rulesFor(in.manifest, in.assume)
+	ji, err := c.rulesFor(in.manifest, in.Assume)
 	if err != nil {
 		return nil, err
 	}
 	ji.History, ji.NodeEvents, ji.Err, ji.Interrupted = run, run.Nodes, in.err, in.interrupted
-	options := in.assume
+	options := in.Assume
 	if m := in.manifest; m != nil {
 		options = m.Options
 		ji.Faults, ji.Timeout, ji.Expected = m.Nemesis, m.Load.CheckTimeout, expected(m)
@@ -163,11 +162,9 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 			res.Drawn = drawnText(m)
 		}
 	}
-	if in.timeout != 0 {
-		ji.Timeout = in.timeout
-	}
-	if ji.Timeout == 0 {
-		ji.Timeout = Default().CheckTimeout
+	ji.Timeout, ji.Together = cmp.Or(in.Timeout, checkTimeout(ji.Timeout, run.Len())), c.Packed
+	if in.Progress != nil {
+		ji.Progress = func(done, all int) { in.Progress("judging", int64(done), int64(all)) }
 	}
 	j := judge.Judge(ctx, ji)
 	j.Fill(&res.Summary)
@@ -184,6 +181,17 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	res.Stats = report.Measure(run)
 	res.Picture = picture(ctx, &j, run, res.Findings)
 	return res, nil
+}
+
+// checkTimeout returns the time for judging a history of some lines, of a run that asked for a time
+// or for none (0). The default is for each million operations.
+func checkTimeout(asked time.Duration, lines int) time.Duration {
+	const linesOfAMillion = 2_000_000
+	usual := Default().CheckTimeout
+	if asked != 0 && asked != usual {
+		return asked
+	}
+	return max(usual, usual/linesOfAMillion*time.Duration(lines))
 }
 
 // expected is what the history of a run is to show.

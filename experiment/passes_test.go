@@ -25,10 +25,18 @@ func (o *outsider) Check(_ context.Context, h histories.Reader) checker.Result {
 	return checker.Result{Verdict: checker.Valid}
 }
 
+// The default time for judging grows with a history. One that was chosen does not.
+func TestCheckTimeoutGrows(t *testing.T) {
+	usual := Default().CheckTimeout
+	require.Equal(t, usual, checkTimeout(0, 1000))
+	require.Equal(t, 10*usual, checkTimeout(usual, 20_000_000))
+	require.Equal(t, usual/2, checkTimeout(usual/2, 20_000_000))
+}
+
 // A run with faults and anomalies is sorted out once. Judge, checkers and reports share the result,
 // and few of them walk the ops again.
 func TestARunIsReadOnce(t *testing.T) {
-	const maxPasses = 7
+	const maxPasses = 11 // five are those of the page
 	c, spy := Standard(), &outsider{}
 	for i, w := range c.Workloads {
 		c.Workloads[i].Judging = func(terms contract.Terms) judge.Rules {

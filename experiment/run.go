@@ -157,16 +157,14 @@ func (p *prepared) recording(spec []byte) harness.Recording {
 
 // judged judges what is on disk, and writes nothing. An error beside a result is that of the run.
 func (p *prepared) judged(ctx context.Context, run *histories.Run, m *harness.Manifest, out outcome) (*Result, error) {
-	h, warnings, err := histories.ReadFile(run.HistoryPath())
-	if errors.Is(err, os.ErrNotExist) && out.err != nil {
-		err = nil // it ended before there was anything to record
+	read := p.catalog.read(run.HistoryPath(), run, nil)
+	if errors.Is(read.historyErr, os.ErrNotExist) && out.err != nil {
+		read.historyErr = nil // it ended before there was anything to record
 	}
-	out.err = errors.Join(out.err, err)
-	nodes, err := run.ReadNodeEvents()
-	out.err = errors.Join(out.err, err)
+	out.err = errors.Join(out.err, read.historyErr, read.nodesErr)
 	// An interrupted run is judged all the same: its context is over, the judges have their own
 	// bound.
-	res, err := p.catalog.judge(context.WithoutCancel(ctx), stored{manifest: m, history: h, nodes: nodes, err: out.err, interrupted: out.Interrupted})
+	res, err := p.catalog.judge(context.WithoutCancel(ctx), stored{manifest: m, records: read, err: out.err, interrupted: out.Interrupted})
 	if err != nil {
 		return nil, errors.Join(out.err, err)
 	}
@@ -177,8 +175,8 @@ func (p *prepared) judged(ctx context.Context, run *histories.Run, m *harness.Ma
 	if out.Leftover != "" {
 		res.Warnings = append(res.Warnings, "the verdict stands, but something of the cluster is left (assay clean removes it): "+judge.OneLine(errors.New(out.Leftover)))
 	}
-	if warnings.Any() {
-		res.Warnings = append(res.Warnings, warnings.String())
+	if read.warnings.Any() {
+		res.Warnings = append(res.Warnings, read.warnings.String())
 	}
 	return res, out.err
 }

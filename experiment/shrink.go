@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 )
@@ -147,7 +148,7 @@ func (c Catalog) newShrinker(ctx context.Context, path string, opts ShrinkOption
 	if !ok {
 		return nil, fmt.Errorf("%s has no anomaly to look for (its verdict is %s)", path, verdict.Summary.Verdict)
 	}
-	h, err := ReadHistory(path)
+	h, err := ReadRecorded(path)
 	if err != nil {
 		return nil, err
 	}
@@ -439,7 +440,7 @@ func (s *shrinker) attempt(ctx context.Context, spec Spec) (*attempt, error) {
 		res, err := p.judged(ctx, run, m, out)
 		if err == nil && shows(&res.Document, s.failure) {
 			a := &attempt{spec: spec, run: run, manifest: m, res: res, findings: witnessesOf(&res.Document, s.failure)}
-			a.measure(res.History)
+			a.measure(res.Recorded())
 			return a, nil
 		}
 	}
@@ -450,33 +451,33 @@ func (s *shrinker) attempt(ctx context.Context, spec Spec) (*attempt, error) {
 }
 
 // measure finds the size of an attempt, and where its witnesses are.
-func (a *attempt) measure(h histories.History) {
+func (a *attempt) measure(h *recorded.Run) {
 	a.size = Size{Strikes: len(a.spec.Plan.Plan.Strikes), Nodes: a.spec.Nodes, Clients: a.spec.Clients, Time: a.spec.Time}
-	sends := make([]int, 0, len(h)+1) // sends[i] are those before op i
+	sends := make([]int, 0, h.Len()+1) // sends[i] are those before op i
 	start := int64(-1)
-	for i := range h {
+	for op := range h.Ops() {
 		sends = append(sends, a.size.Sends)
-		if h[i].Type != histories.Invoke {
+		if op.Type != histories.Invoke {
 			continue
 		}
-		if h[i].F == histories.Send {
+		if op.F == histories.Send {
 			a.size.Sends++
 		}
-		if start < 0 && h[i].Process >= 0 {
-			start = h[i].Time
+		if start < 0 && op.Process >= 0 {
+			start = op.Time
 		}
 	}
 	sends = append(sends, a.size.Sends)
 	a.size.Between = a.size.Sends
 	for _, witnesses := range a.findings {
-		if len(witnesses) == 0 || slices.Max(witnesses) >= int64(len(h)) {
+		if len(witnesses) == 0 || slices.Max(witnesses) >= int64(h.Len()) {
 			continue
 		}
 		if between := sends[slices.Max(witnesses)] - sends[slices.Min(witnesses)]; between <= a.size.Between {
 			a.size.Between = between
 			a.near = nil
 			for _, w := range witnesses {
-				a.near = append(a.near, harness.Window{At: time.Duration(h[w].Time - start)})
+				a.near = append(a.near, harness.Window{At: time.Duration(h.Op(w).Time - start)})
 			}
 		}
 	}

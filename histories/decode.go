@@ -23,6 +23,7 @@ type decoder struct {
 	recent  [64]string // some of texts, by their length and last byte: faster than the map
 	scratch []Message
 	arena   []Message
+	once    bool // it decodes one line, so it needs no arena
 }
 
 // DecodeOp decodes one line, with or without its newline. It is strict. These are errors, and name
@@ -30,7 +31,7 @@ type decoder struct {
 // type, null and fractions included; anything after the object.
 func DecodeOp(line []byte) (Op, error) {
 	var (
-		d  decoder
+		d  = decoder{once: true}
 		op Op
 	)
 	err := d.decode(line, &op)

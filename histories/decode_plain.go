@@ -1,6 +1,10 @@
 package histories
 
-import "math"
+import (
+	"encoding/binary"
+	"math"
+	"math/bits"
+)
 
 // plainLine is a shortcut for nearly all lines of a run: the encoder's own, with its order of keys
 // and texts without escapes. It reports no errors. Any other line is left to the decoder, which
@@ -79,6 +83,9 @@ func cutNumber(b []byte) (int64, []byte) {
 	if len(b) > 0 && b[0] == '-' {
 		sign, b = -1, b[1:]
 	}
+	if len(b) >= 8 {
+		n, digits = eightDigits(binary.LittleEndian.Uint64(b))
+	}
 	for ; digits < len(b) && b[digits]-'0' <= 9; digits++ {
 		n = n*10 + uint64(b[digits]-'0')
 	}
@@ -86,6 +93,18 @@ func cutNumber(b []byte) (int64, []byte) {
 		return 0, nil
 	}
 	return sign * int64(n), b[digits:]
+}
+
+// eightDigits returns the number that eight bytes begin with, and how many digits it has. It has no
+// branch: the lengths of numbers cannot be predicted.
+func eightDigits(text uint64) (n uint64, digits int) {
+	const each = 0x0101010101010101
+	text ^= '0' * each
+	digits = bits.TrailingZeros64((text+(0x80-10)*each|text)&(0x80*each)) / 8
+	text <<= 64 - 8*uint(digits)
+	text = text * (10<<8 + 1) >> 8 & 0x00ff00ff00ff00ff
+	text = text * (100<<16 + 1) >> 16 & 0x0000ffff0000ffff
+	return text * (10000<<32 + 1) >> 32, digits
 }
 
 // raw returns the text of a key that ends with the opening quote; nil if that does not come next.

@@ -225,7 +225,7 @@ func (d *decoder) message() (m Message, err error) {
 // keep copies msgs out of the scratch buffer.
 func (d *decoder) keep(msgs []Message) []Message {
 	if len(msgs) > len(d.arena) {
-		if len(msgs) > arenaMsgs/4 {
+		if len(msgs) > arenaMsgs/4 || d.once {
 			return append([]Message(nil), msgs...)
 		}
 		d.arena = make([]Message, arenaMsgs)

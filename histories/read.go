@@ -64,7 +64,7 @@ type scanner struct {
 	r        *bufio.Reader
 	long     []byte // a line that is longer than r's buffer
 	line     int64  // of the line read last, from 1
-	bytes    int64  // read so far, in whole lines
+	bytes    int64  // of the lines that were handed over
 	some     bool   // an op was read
 	dec      decoder
 	warnings Warnings
@@ -75,23 +75,32 @@ func newScanner(r io.Reader) (*scanner, error) {
 	return &scanner{r: b}, err
 }
 
-// next decodes the next op into *op. It returns io.EOF at the end. Empty lines say nothing, and are
-// passed over.
+// next decodes the next op into *op. It returns io.EOF at the end.
 func (s *scanner) next(op *Op) error {
 	for {
 		line, err := s.readLine()
-		if errors.Is(err, io.EOF) {
-			return s.last(line, op)
+		if ok, err := s.take(line, err, op); ok || err != nil {
+			return err
 		}
-		s.line++
-		if err != nil {
-			return &LineError{Line: s.line, Err: err}
-		}
-		if line[0] == '{' || len(bytes.TrimSpace(line)) > 0 {
-			return s.decode(line, op)
-		}
-		s.warnings.EmptyLines++
 	}
+}
+
+// take decodes what readLine returned, and reports whether that was an op. Empty lines say nothing.
+func (s *scanner) take(line []byte, err error, op *Op) (bool, error) {
+	if errors.Is(err, io.EOF) {
+		err = s.last(line, op)
+		return err == nil, err
+	}
+	s.line++
+	if err != nil {
+		return false, &LineError{Line: s.line, Err: err}
+	}
+	if line[0] != '{' && len(bytes.TrimSpace(line)) == 0 {
+		s.warnings.EmptyLines++
+		return false, nil
+	}
+	err = s.decode(line, op)
+	return err == nil, err
 }
 
 // last decodes what follows the last newline. Zeros are the room that a killed Appender had made.
@@ -127,7 +136,6 @@ func (s *scanner) decode(line []byte, op *Op) error {
 // without one.
 func (s *scanner) readLine() ([]byte, error) {
 	line, err := s.readLong()
-	s.bytes += int64(len(line))
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		err = errors.New("the gzip file is cut short")
 	}
@@ -185,30 +193,21 @@ func sizeOf(f *os.File) int64 {
 
 // read is Read of a file of size bytes; 0: unknown.
 func read(r io.Reader, size int64) (History, Warnings, error) {
-	var (
-		h History
-		v Validator
-	)
 	s, err := newScanner(r)
 	if err != nil {
 		return nil, Warnings{}, err
 	}
-	for {
-		h = withRoom(h, s.bytes, size)[:len(h)+1]
-		op := &h[len(h)-1]
-		err := s.next(op)
-		if errors.Is(err, io.EOF) {
-			return h[:len(h)-1], s.warnings, nil
+	h := History{}
+	err = s.ops(func(op *Op) {
+		if len(op.Msgs) > 0 {
+			op.Msgs = s.dec.keep(op.Msgs)
 		}
-		if err == nil {
-			if err = v.Add(op); err != nil {
-				err = &LineError{Line: s.line, Err: err}
-			}
-		}
-		if err != nil {
-			return nil, s.warnings, err
-		}
+		h = append(withRoom(h, s.bytes, size), *op)
+	})
+	if err != nil {
+		return nil, s.warnings, err
 	}
+	return h, s.warnings, nil
 }
 
 // ReadFile is Read on a file. Its errors name the file.

@@ -82,7 +82,7 @@ func (s latencyScale) dot(op exchange) (x, y int) {
 
 // latencyChart draws every op of the load as a point, by class, and the 99th percentile of each
 // second as a line for each function; the scale is logarithmic.
-func latencyChart(run *recorded.Run, ops []exchange, st *Stats) chart {
+func latencyChart(run *recorded.Run, ops int, st *Stats) chart {
 	scale := scaleOf(st)
 	lo, hi, y := scale.lo, scale.hi, scale.y
 	c := chart{}
@@ -126,14 +126,14 @@ func decades(st *Stats) (lo, hi time.Duration) {
 // scatter writes a dot for each completion of the load. Two completions of one class at one place
 // are one dot, and dots above each other are one stroke. That bounds the drawing whatever the
 // length of the history.
-func scatter(run *recorded.Run, ops []exchange, scale latencyScale) map[histories.Type][]byte {
+func scatter(run *recorded.Run, ops int, scale latencyScale) map[histories.Type][]byte {
 	type drawing [chartW + 1][chartH + 1]bool
 	drawings, paths := make(map[histories.Type]*drawing), make(map[histories.Type][]byte)
 	grain := 1
-	if len(ops) > maxWholeOps {
+	if ops > maxWholeOps {
 		grain = 3 // the size of a dot: a browser needs a second to draw them finer
 	}
-	for _, op := range ops {
+	for op := range exchangesOf(run) {
 		if op.done == nil || !run.OfLoad(op.inv) {
 			continue
 		}

@@ -55,7 +55,7 @@ type page struct {
 	*Document
 	Figures
 	run     *recorded.Run
-	ops     []exchange
+	ops     int // how many the clients invoked
 	groups  []findingGroup
 	stories []*story // of the first causes
 	notes   []string
@@ -71,7 +71,11 @@ func HTML(w io.Writer, d *Document, history histories.Reader, f Figures) error {
 	if p.Topology == nil {
 		p.Topology = &topology.Topology{}
 	}
-	p.ops, p.groups = exchangesOf(p.run), findingGroups(d, p.run)
+	p.groups = findingGroups(d, p.run)
+	for i := range p.Stats.Functions {
+		n := &p.Stats.Functions[i].Ops
+		p.ops += int(n.OK + n.Weak + n.Info + n.Fail)
+	}
 	for i := range d.Summary.Causes[:min(len(d.Summary.Causes), maxStories)] {
 		p.stories = append(p.stories, p.storyOf(&d.Summary.Causes[i]))
 	}

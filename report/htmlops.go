@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"iter"
 	"strconv"
 	"strings"
 
@@ -30,12 +31,15 @@ const (
 // exchange is an operation of a client. done is nil if it never completed.
 type exchange struct{ inv, done *histories.Op }
 
-func exchangesOf(run *recorded.Run) []exchange {
-	all := make([]exchange, 0, run.Len()/2)
-	for inv, done := range run.Pairs() {
-		all = append(all, exchange{inv, done})
+// exchangesOf goes through the operations of a run. Each is valid for its turn only.
+func exchangesOf(run *recorded.Run) iter.Seq[exchange] {
+	return func(yield func(exchange) bool) {
+		for inv, done := range run.Walk() {
+			if !yield(exchange{inv, done}) {
+				return
+			}
+		}
 	}
-	return all
 }
 
 // last is the completion, or else the invocation.
@@ -80,13 +84,13 @@ type carried struct {
 	Every    bool             `json:"every"` // no message is left out
 }
 
-// trace is the operations that had one message, as places among all.
+// trace is the operations that had one message, by the indexes of their invocations.
 type trace struct {
 	count, anomaly int
-	at             [3]int // the first, the second and the last one
+	at             [3]int64 // the first, the second and the last one
 }
 
-func (t *trace) add(at int) {
+func (t *trace) add(at int64) {
 	if t.count > 0 && t.at[min(t.count, len(t.at))-1] == at {
 		return
 	}
@@ -96,8 +100,8 @@ func (t *trace) add(at int) {
 
 // carry chooses operations and messages.
 func (p *page) carry() *carried {
-	c := &carried{Ops: []opRow{}, Total: len(p.ops), Messages: make(map[string][]any), Every: len(p.ops) <= maxWholeOps}
-	chosen, traces := p.sample(), p.namedMessages()
+	c := &carried{Ops: []opRow{}, Total: p.ops, Messages: make(map[string][]any), Every: p.ops <= maxWholeOps}
+	chosen, traces := new(recorded.Grid[bool]), p.namedMessages()
 	follow := func(v int64) {
 		if traces[v] == nil && len(traces) >= maxMessages {
 			c.Every = false
@@ -105,18 +109,20 @@ func (p *page) carry() *carried {
 			traces[v] = &trace{}
 		}
 	}
-	for i, x := range p.ops {
-		if chosen[i] {
+	sampled := p.sample()
+	for x := range exchangesOf(p.run) {
+		if sampled(x) {
+			*chosen.At(x.inv.Index) = true
 			eachValue(x.inv, follow)
 		}
 	}
-	for i, x := range p.ops {
+	for x := range exchangesOf(p.run) {
 		had := func(v int64) {
 			if c.Every {
 				follow(v) // also one that nobody sent
 			}
 			if t := traces[v]; t != nil {
-				t.add(i)
+				t.add(x.inv.Index)
 			}
 		}
 		eachValue(x.inv, had)
@@ -125,14 +131,14 @@ func (p *page) carry() *carried {
 	for v, t := range traces {
 		row := []any{fateText(p.run, v), t.count, t.anomaly}
 		for _, at := range t.at[:min(t.count, len(t.at))] {
-			chosen[at], row = true, append(row, p.ops[at].inv.Index)
+			*chosen.At(at), row = true, append(row, at)
 		}
 		if t.count > 0 {
 			c.Messages[strconv.FormatInt(v, 10)] = row
 		}
 	}
-	for i, x := range p.ops {
-		if chosen[i] {
+	for x := range exchangesOf(p.run) {
+		if chosen.Get(x.inv.Index) {
 			c.Ops = append(c.Ops, rowOf(p.run, x, brief(x.last())))
 		}
 	}
@@ -174,7 +180,7 @@ func (p *page) namedMessages() map[int64]*trace {
 // sample says which operations the page carries: all of a short run. Of a long one it takes the
 // witnesses, those around the first cause, and one for each spot of the latency chart, so that a
 // click on a dot finds an operation near it.
-func (p *page) sample() []bool {
+func (p *page) sample() func(exchange) bool {
 	type cell struct {
 		x, y int
 		t    histories.Type
@@ -192,16 +198,16 @@ func (p *page) sample() []bool {
 		at := p.stories[0].sends[0].inv.Index
 		from, to = at-nearCause, at+nearCause
 	}
-	chosen, scale := make([]bool, len(p.ops)), scaleOf(p.Stats)
-	for i, x := range p.ops {
-		chosen[i] = len(p.ops) <= maxWholeOps || witness[x.inv.Index] || witness[x.last().Index] || from <= x.inv.Index && x.inv.Index < to
-		if !chosen[i] && x.done != nil && p.run.OfLoad(x.inv) {
+	scale := scaleOf(p.Stats)
+	return func(x exchange) bool {
+		chosen := p.ops <= maxWholeOps || witness[x.inv.Index] || witness[x.last().Index] || from <= x.inv.Index && x.inv.Index < to
+		if !chosen && x.done != nil && p.run.OfLoad(x.inv) {
 			dx, dy := scale.dot(x)
 			at := cell{dx * gridW / chartW, dy * gridH / chartH, x.done.Type}
-			chosen[i], seen[at] = !seen[at], true
+			chosen, seen[at] = !seen[at], true
 		}
+		return chosen
 	}
-	return chosen
 }
 
 // fateText says whether a message of a log is there in the end; empty for other messages.

@@ -113,7 +113,7 @@ func (l *MessageLife) locate(run *recorded.Run) (first, last int64, err error) {
 			if first < 0 {
 				first, l.Part = op.Index, op.Part
 				if op.F == histories.Enqueue || op.Key > 0 && (op.F == histories.Put || op.F == histories.CAS) {
-					l.stored = op
+					l.stored = new(*op)
 				}
 			}
 			if op.F == histories.Send {

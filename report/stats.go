@@ -85,7 +85,7 @@ func Measure(h histories.Reader) Stats {
 	m := measure{run: run, topics: make(topicLives), functions: make(map[string]*functionAcc), parts: make(map[int32]*silence), stats: Stats{
 		LoadFrom: time.Duration(run.LoadFrom), LoadTo: time.Duration(run.LoadTo), End: time.Duration(run.End()), fastest: maxLatency,
 	}}
-	for inv, done := range run.Pairs() {
+	for inv, done := range run.Walk() {
 		m.add(inv, done)
 	}
 	return m.finish()

@@ -87,10 +87,25 @@ func (p *page) storyOf(c *judge.Cause) *story {
 }
 
 func (p *page) addSends(s *story) {
+	first := make(map[int64]exchange)
+	for x := range exchangesOf(p.run) {
+		if len(first) == len(s.values) {
+			break
+		}
+		for _, v := range s.values {
+			if holds(x.inv, v) && first[v].inv == nil {
+				kept := exchange{inv: p.run.Op(x.inv.Index)}
+				if x.done != nil {
+					kept.done = p.run.Op(x.done.Index)
+				}
+				first[v] = kept
+			}
+		}
+	}
 	for _, v := range s.values {
-		at := slices.IndexFunc(p.ops, func(x exchange) bool { return holds(x.inv, v) })
-		if at >= 0 && !slices.Contains(s.sends, p.ops[at]) {
-			s.sends = append(s.sends, p.ops[at])
+		x := first[v]
+		if x.inv != nil && !slices.ContainsFunc(s.sends, func(o exchange) bool { return o.inv.Index == x.inv.Index }) {
+			s.sends = append(s.sends, x)
 		}
 		if where, ok := slotOf(p.run, s.Part, v); ok {
 			s.slots = append(s.slots, where)

@@ -45,7 +45,7 @@ func told(c judge.Cause, harm histories.Harm, nodes []histories.NodeEvent) (line
 	h, d := small(), permitted()
 	h[4].Event = &histories.Event{Harm: harm}
 	run := recorded.Of(h).WithNodes(nodes)
-	p := &page{Document: d, run: run, ops: exchangesOf(run), Figures: Figures{Stats: new(Measure(run)), Topology: topology.Of(run)}}
+	p := &page{Document: d, run: run, ops: len(h) / 2, Figures: Figures{Stats: new(Measure(run)), Topology: topology.Of(run)}}
 	s := p.storyOf(&c)
 	for i := range s.moments {
 		m := &s.moments[i]

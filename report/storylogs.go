@@ -76,8 +76,8 @@ func nameOf(run *recorded.Run, part int32) (best logName) {
 		at := answer{run.Sends[i].Node, run.Sends[i].Offset}
 		sends[at] = append(sends[at], &run.Sends[i]) // after a loss, an offset is used again
 	}
-	for i := range run.Nodes {
-		if e := &run.Nodes[i]; e.Kind == histories.NodeAppended && e.Topic != 0 {
+	for _, e := range run.NodeLog().All(histories.NodeAppended) {
+		if e.Topic != 0 {
 			if slices.ContainsFunc(sends[answer{e.Node, e.Offset}], func(s *recorded.Send) bool { return s.Call <= e.Time && e.Time <= s.Return }) {
 				votes[logName{e.Topic, e.Part}]++
 			}
@@ -93,7 +93,7 @@ func nameOf(run *recorded.Run, part int32) (best logName) {
 
 // logEvents returns by node the events that change what it has of a partition; nil without any.
 func logEvents(run *recorded.Run, part int32) map[string][]*histories.NodeEvent {
-	if len(run.Nodes) == 0 || run.Part(part) == nil {
+	if run.NodeLog().Len() == 0 || run.Part(part) == nil {
 		return nil
 	}
 	name := nameOf(run, part)
@@ -101,15 +101,16 @@ func logEvents(run *recorded.Run, part int32) map[string][]*histories.NodeEvent 
 		return nil
 	}
 	ours := func(e *histories.NodeEvent) bool { return logName{e.Topic, e.Part} == name }
-	ownLog := slices.ContainsFunc(run.Nodes, func(e histories.NodeEvent) bool { return e.Kind == histories.NodeOpened && ours(&e) })
+	ownLog := false
+	for _, e := range run.NodeLog().All(histories.NodeOpened) {
+		ownLog = ownLog || ours(e)
+	}
 	all := make(map[string][]*histories.NodeEvent)
-	for i := range run.Nodes {
-		switch e := &run.Nodes[i]; e.Kind {
-		case histories.NodeOpened, histories.NodeFound, histories.NodeAppended, histories.NodeFlushed,
-			histories.NodeCut, histories.NodeRemoved, histories.NodeBegun:
-			if e.Time <= run.End() && (ours(e) || !ownLog && e.Topic == 0) {
-				all[e.Node] = append(all[e.Node], e)
-			}
+	end := run.End()
+	for _, e := range run.NodeLog().All(histories.NodeOpened, histories.NodeFound, histories.NodeAppended, histories.NodeFlushed,
+		histories.NodeCut, histories.NodeRemoved, histories.NodeBegun) {
+		if e.Time <= end && (ours(e) || !ownLog && e.Topic == 0) {
+			all[e.Node] = append(all[e.Node], new(*e))
 		}
 	}
 	return all

@@ -466,7 +466,7 @@ func TestCharts(t *testing.T) {
 	st := Measure(h)
 	lanes := faultLanes(faults, st.End)
 	require.Len(t, lanes, 2, "the promotes strike inside the lasting faults, so they have a lane of their own")
-	for _, l := range latencyChart(recorded.Of(h), exchangesOf(recorded.Of(h)), &st).Layers {
+	for _, l := range latencyChart(recorded.Of(h), len(h)/2, &st).Layers {
 		require.NotContains(t, l.Path, "NaN")
 	}
 	lo, hi := decades(new(Measure(histories.History{})))

@@ -31,7 +31,7 @@ func (j *judge) refusals() {
 		return
 	}
 	parts := make(map[int32]*refusal)
-	for inv, done := range j.v.Pairs() {
+	for inv, done := range j.v.Walk() {
 		if done == nil || inv.Index > j.v.LoadOver || inv.F != histories.Poll && inv.F != histories.Send {
 			continue
 		}

@@ -117,8 +117,8 @@ func (q *inquiry) sort() {
 			}
 		}
 	}
-	if len(q.run.Nodes) > 0 {
-		q.logs = replay(q.run.Nodes)
+	if q.run.NodeLog().Len() > 0 {
+		q.logs = replay(q.run.NodeLog())
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -94,13 +95,12 @@ type logs struct {
 // mostBatch bounds how many messages an entry is believed to have.
 const mostBatch = 1 << 16
 
-func replay(events []histories.NodeEvent) *logs {
+func replay(events *recorded.NodeLog) *logs {
 	l := &logs{
 		byID: make(map[logID]*replicated), groups: make(map[string]logID), batches: make(map[slot][]*entry),
 		acks: make(map[slot][]*histories.NodeEvent), names: make(map[uint64]string),
 	}
-	for i := range events {
-		e := &events[i]
+	for _, e := range events.All() {
 		if e.Kind == histories.NodeOpened && e.Topic == 0 {
 			l.groups[e.Node] = logID{part: e.Group}
 		}
@@ -118,7 +118,9 @@ func replay(events []histories.NodeEvent) *logs {
 			r = &replica{node: e.Node}
 			g.replicas[e.Node] = r
 		}
-		l.apply(g, r, e)
+		if e.Kind != histories.NodeServed && e.Kind != histories.NodeCommitted { // they change nothing
+			l.apply(g, r, new(*e))
+		}
 	}
 	return l
 }

@@ -118,7 +118,8 @@ func (j *judge) reads() {
 		for _, m := range r.Msgs {
 			at := sighting{offset: m.Offset, read: int32(i) + 1, part: r.Part}
 			s := j.v.SendOf(m.Value)
-			if s >= 0 && j.v.Late(s, r.Part) {
+			// Most messages were seen at their place before, and that needs no look at their sends.
+			if s >= 0 && (committed && j.seen[s].read > 0 && j.seen[s].same(at) || j.v.Late(s, r.Part)) {
 				continue
 			}
 			if s < 0 || j.v.Sends[s].Part != r.Part || j.v.Sends[s].Invoke > r.Done {

@@ -30,7 +30,7 @@ func (Checker) Name() string { return "impossible" }
 
 // Check implements checker.Checker.
 func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
-	j := &judge{v: recorded.Of(h), starts: make(map[replica][]start), leads: make(map[string]int64)}
+	j := &judge{v: recorded.Of(h), starts: make(map[replica][]start), leads: make(map[string]int64), highs: make(map[*recorded.Part][]int64)}
 	for i := range j.v.Events.Notes {
 		switch n := &j.v.Events.Notes[i]; n.Note {
 		case histories.NotePanic:
@@ -39,7 +39,7 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 			j.report(n.Part, []int64{n.Index}, "no answer contradicts itself: at %s, by its own words, %s", histories.Seconds(n.Time), n.Err)
 		}
 	}
-	for inv, done := range j.v.Pairs() {
+	for inv, done := range j.v.Walk() {
 		switch {
 		case done == nil:
 		case done.Type == histories.OK:
@@ -64,7 +64,8 @@ type judge struct {
 	v      *recorded.Run
 	set    finding.Set
 	starts map[replica][]start
-	leads  map[string]int64 // node -> ns, when it first led; 0: not looked up yet
+	leads  map[string]int64           // node -> ns, when it first led; 0: not looked up yet
+	highs  map[*recorded.Part][]int64 // see highest
 }
 
 // report adds an anomaly. Its text is the rule, a colon, and what broke it.

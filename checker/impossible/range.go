@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -18,7 +19,7 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 	if j.over(done) {
 		return
 	}
-	if j.v.Nodes != nil && !j.led(done.Node, done.Time) {
+	if j.v.NodeLog() != nil && !j.led(done.Node, done.Time) {
 		j.report(inv.Part, []int64{inv.Index, done.Index}, "only a leader knows where a partition ends: at %s %s, which had never led, refused offset %d of partition %d as past the end",
 			histories.Seconds(done.Time), done.Node, inv.From, inv.Part)
 		return
@@ -27,24 +28,43 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 	for _, k := range j.v.Between(0, done.Time) {
 		quiet = max(quiet, min(k.To, done.Time)+checker.Fenced)
 	}
-	at := slices.IndexFunc(p.Sends, func(i int32) bool {
+	first, _ := slices.BinarySearch(j.highest(p), inv.From-1)
+	for _, i := range p.Sends[first:] {
 		s := &j.v.Sends[i]
-		return s.Offset >= inv.From-1 && s.Call >= quiet && s.Done < inv.Index && s.Full() && j.kept(i)
-	})
-	if at >= 0 {
-		s := &j.v.Sends[p.Sends[at]]
+		if s.Done >= inv.Index {
+			return
+		}
+		if s.Offset < inv.From-1 || s.Call < quiet || !s.Full() || !j.kept(i) {
+			continue
+		}
 		j.report(p.ID, []int64{s.Invoke, s.Done, inv.Index, done.Index},
 			"an offset that exists is not out of range: at %s %s refused offset %d of partition %d as past the end, though message %d had been acknowledged at offset %d",
 			histories.Seconds(done.Time), done.Node, inv.From, p.ID, s.Value, s.Offset)
+		return
 	}
+}
+
+// highest returns for each send of a partition the highest offset that was acknowledged until then.
+func (j *judge) highest(p *recorded.Part) []int64 {
+	if j.highs[p] == nil {
+		high := int64(histories.Unset)
+		for _, i := range p.Sends {
+			high = max(high, j.v.Sends[i].Offset)
+			j.highs[p] = append(j.highs[p], high)
+		}
+	}
+	return j.highs[p]
 }
 
 // led reports whether the event logs show that a node had begun to lead by a time.
 func (j *judge) led(node string, by int64) bool {
 	if j.leads[node] == 0 {
 		j.leads[node] = histories.Never
-		if i := slices.IndexFunc(j.v.Nodes, func(e histories.NodeEvent) bool { return e.Kind == histories.NodeLed && e.Node == node }); i >= 0 {
-			j.leads[node] = j.v.Nodes[i].Time
+		for _, e := range j.v.NodeLog().All(histories.NodeLed) {
+			if e.Node == node {
+				j.leads[node] = e.Time
+				break
+			}
 		}
 	}
 	return j.leads[node] <= by
@@ -57,10 +77,7 @@ type replica struct {
 }
 
 // start is an answer that says where a replica begins.
-type start struct {
-	done   *histories.Op
-	offset int64
-}
+type start struct{ index, time, offset int64 }
 
 // begins judges an answer by the starts that its node had stated before the request: what was
 // removed does not come back. It needs event logs, which tell when a log was replaced.
@@ -76,17 +93,17 @@ func (j *judge) begins(inv, done *histories.Op) {
 	}
 	at := replica{done.Node, inv.Part}
 	all := j.starts[at] // they rise
-	i := sort.Search(len(all), func(i int) bool { return all[i].done.Index > inv.Index }) - 1
+	i := sort.Search(len(all), func(i int) bool { return all[i].index > inv.Index }) - 1
 	if i >= 0 && offset < all[i].offset && !j.over(done) {
-		if was := all[i]; !j.forgets(done.Node, was.done.Time, done.Time) {
-			j.report(inv.Part, []int64{was.done.Index, inv.Index, done.Index},
+		if was := all[i]; !j.forgets(done.Node, was.time, done.Time) {
+			j.report(inv.Part, []int64{was.index, inv.Index, done.Index},
 				"the start of a log never falls: at %s %s had offset %d of partition %d, which began at offset %d by its answer at %s",
-				histories.Seconds(done.Time), done.Node, offset, inv.Part, was.offset, histories.Seconds(was.done.Time))
+				histories.Seconds(done.Time), done.Node, offset, inv.Part, was.offset, histories.Seconds(was.time))
 		}
 		all = nil
 	}
 	if stated && (len(all) == 0 || offset > all[len(all)-1].offset) {
-		all = append(all, start{done, offset})
+		all = append(all, start{done.Index, done.Time, offset})
 	}
 	j.starts[at] = all
 }
@@ -101,12 +118,15 @@ func (j *judge) forgets(node string, stated, now int64) bool {
 		}
 		return k.Harm != histories.HarmUnsynced || k.To >= stated && slices.Contains(k.Nodes, node)
 	})
-	return j.v.Nodes == nil || slices.ContainsFunc(j.v.Nodes, func(e histories.NodeEvent) bool {
+	for _, e := range j.v.NodeLog().All(histories.NodeBegun, histories.NodeOpened, histories.NodeCut) {
 		// In a log that partitions share, a start is an entry: a cut or a replay may take it back.
 		shared := e.Topic == 0
 		lost := e.Kind == histories.NodeBegun || e.Kind == histories.NodeOpened && (harmed || shared) || e.Kind == histories.NodeCut && shared
-		return lost && e.Node == node && e.Time >= stated-checker.Fenced && e.Time <= now
-	})
+		if lost && e.Node == node && e.Time >= stated-checker.Fenced && e.Time <= now {
+			return true
+		}
+	}
+	return j.v.NodeLog() == nil
 }
 
 // over reports whether the topic of an op was to be deleted before it: a new one may have answered.

@@ -40,7 +40,8 @@ type Rule struct {
 // listed is how many violations of one rule are explained. All are counted.
 const listed = 50
 
-// New returns a checker of node events by some rules. Its history tells it the faults.
+// New returns a checker of node events by some rules. Its history tells it the faults and, if
+// events is nil, the events.
 func New(events []histories.NodeEvent, rules ...Rule) checker.Checker {
 	return &invariants{events: events, rules: rules}
 }
@@ -64,20 +65,19 @@ const checkEvery = 1 << 14
 
 // Check implements checker.Checker.
 func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Result {
-	if len(c.events) == 0 {
+	run := recorded.Of(h)
+	if c.events != nil {
+		run = run.WithNodes(c.events)
+	}
+	if run.NodeLog().Len() == 0 {
 		return finding.Unknown("the nodes' event log is empty")
 	}
-	run := recorded.Of(h)
-	s := newState(run, c.events)
+	s := newState(run)
 	if slices.ContainsFunc(c.rules, func(r Rule) bool { return r.answered != nil }) {
 		s.reads = readsOf(run)
 	}
-	logs := [][]histories.NodeEvent{c.events}
-	if c.apart {
-		logs = perPartition(c.events)
-	}
 	j := &judge{rules: c.rules, counts: make([]int, len(c.rules))}
-	for _, events := range logs {
+	for _, events := range s.survey(run, c.apart) {
 		if j.replay(ctx, s.anew(), events) != nil {
 			return finding.Unknown("out of time")
 		}
@@ -89,28 +89,55 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 	return res
 }
 
-// perPartition divides events by the log that they are about.
-func perPartition(events []histories.NodeEvent) [][]histories.NodeEvent {
-	var all [][]histories.NodeEvent
-	known := make(map[place]int)
-	for i := range events {
-		e := events[i]
-		at := place{e.Topic, e.Part, 0}
-		if e.Topic == 0 {
-			continue // the topic was deleted meanwhile
+// events are some of the events of the nodes.
+type events struct {
+	log   *recorded.NodeLog
+	at    []int32 // their positions in log
+	apart bool    // they are about the log of one partition
+}
+
+// all goes through the events. Each is valid for its turn only.
+func (v events) all(yield func(int, *histories.NodeEvent) bool) {
+	var room histories.NodeEvent
+	for i, at := range v.at {
+		e := v.log.At(int(at), &room)
+		if v.apart && e.Makes != 0 {
+			room = *e
+			e, room.Topic = &room, 0 // the first entry has no messages
 		}
-		k, ok := known[at]
-		if !ok {
-			k = len(all)
-			known[at] = k
-			all = append(all, nil)
+		if !yield(i, e) {
+			return
 		}
-		if e.Makes != 0 {
-			e.Topic = 0 // the first entry has no messages
-		}
-		all[k] = append(all[k], e)
 	}
-	return all
+}
+
+// survey notes which topics were made. It returns the events, divided by the log that they are
+// about if each partition has its own.
+func (s *state) survey(run *recorded.Run, apart bool) (logs []events) {
+	log, known := run.NodeLog(), make(map[place]int)
+	if !apart {
+		logs = []events{{log: log, at: make([]int32, 0, log.Len())}}
+	}
+	for i, e := range log.All() {
+		if e.Makes != 0 && !slices.ContainsFunc(s.topics, func(t *histories.NodeEvent) bool { return t.Makes == e.Makes }) {
+			s.topics = append(s.topics, new(*e))
+			if name := run.Topics[0]; s.configured == 0 && (name == "" || name == e.Name) {
+				s.configured = e.Makes
+			}
+		}
+		k := 0
+		if apart {
+			if e.Topic == 0 {
+				continue // the topic was deleted meanwhile
+			}
+			at, ok := place{e.Topic, e.Part, 0}, false
+			if k, ok = known[at]; !ok {
+				k, known[at], logs = len(logs), len(logs), append(logs, events{log: log, apart: true})
+			}
+		}
+		logs[k].at = append(logs[k].at, int32(i))
+	}
+	return logs
 }
 
 // judge is one check.
@@ -136,12 +163,12 @@ func (j *judge) note(rule int, why string, e *histories.NodeEvent, ops ...int64)
 	j.set.Count(checker.Invariant, -1)
 	if j.counts[rule]++; j.counts[rule] <= listed {
 		r := &j.rules[rule]
-		j.found = append(j.found, breach{e, fmt.Sprintf("rule %d, %s: at %s %s", r.Number, r.Name, histories.Seconds(e.Time), why), append([]int64{}, ops...)})
+		j.found = append(j.found, breach{new(*e), fmt.Sprintf("rule %d, %s: at %s %s", r.Number, r.Name, histories.Seconds(e.Time), why), append([]int64{}, ops...)})
 	}
 }
 
 // replay checks the events of some nodes against the rules. The error is that of the context.
-func (j *judge) replay(ctx context.Context, s *state, events []histories.NodeEvent) error {
+func (j *judge) replay(ctx context.Context, s *state, events events) error {
 	var by [histories.NodeInStep + 1][]int // rules by the events that they are about
 	for i := range j.rules {
 		for _, k := range j.rules[i].on {
@@ -149,14 +176,14 @@ func (j *judge) replay(ctx context.Context, s *state, events []histories.NodeEve
 		}
 	}
 	refusals := s.refusals
-	for i := range events {
+	s.rest = events
+	for i, e := range events.all {
 		if i%checkEvery == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		e := &events[i]
 		refusals = j.refusals(s, refusals, e.Time)
 		j.answers(s, e.Time)
-		s.rest = events[i+1:]
+		s.rest.at = events.at[i+1:]
 		n := s.apply(e)
 		for _, r := range by[e.Kind] {
 			j.note(r, j.rules[r].broken(s, n, e), e)
@@ -204,7 +231,7 @@ func (j *judge) result(run *recorded.Run) checker.Result {
 	if len(j.found) == 0 {
 		return j.set.Result()
 	}
-	for _, op := range run.Pairs() {
+	for _, op := range run.Walk() {
 		if op == nil || op.Type != histories.OK || op.F != histories.Send && op.F != histories.Poll && op.F != histories.Final {
 			continue
 		}

@@ -222,8 +222,8 @@ func (s *state) keeper(g *group, x *entry) *node {
 
 // next returns what a node does next, apart from finding and flushing entries; nil for nothing.
 func (s *state) next(node string) *histories.NodeEvent {
-	for i := range s.rest {
-		if e := &s.rest[i]; e.Node == node && e.Kind != histories.NodeFound && e.Kind != histories.NodeFlushed {
+	for _, e := range s.rest.all {
+		if e.Node == node && e.Kind != histories.NodeFound && e.Kind != histories.NodeFlushed {
 			return e
 		}
 	}

@@ -113,7 +113,7 @@ func (s *state) lose(g *group, x *entry, as checker.Loss) {
 	if as.Why == "" || !x.isBatch() {
 		return
 	}
-	key := lossKey{partitionPlace(x.NodeEvent), x.Epoch, as.Why}
+	key := lossKey{partitionPlace(x.Topic, x.Part), x.Epoch, as.Why}
 	l, ok := s.losses[key]
 	if !ok {
 		l = as

@@ -32,7 +32,7 @@ type reads struct {
 // readsOf collects what consumers asked. Scans ask a replica, and want to know what it has.
 func readsOf(run *recorded.Run) *reads {
 	r := &reads{}
-	for asked, done := range run.Pairs() {
+	for asked, done := range run.Walk() {
 		if done != nil && done.Type == histories.OK && (done.F == histories.Poll || done.F == histories.Final || done.F == histories.List) {
 			r.all = append(r.all, read{node: done.Node, index: done.Index, asked: asked.Time, told: done.Time})
 		}

@@ -244,7 +244,7 @@ func VisibleFlushed() Rule {
 		on: []histories.NodeEventKind{histories.NodeServed},
 		broken: func(_ *state, n *node, e *histories.NodeEvent) string {
 			why := n.uncommitted(e, "gave a consumer")
-			for _, x := range n.group.batches[place{e.Topic, e.Part, e.Offset}] {
+			for _, x := range n.group.batchesAt(e) {
 				if x.End <= n.durable && has(n.log, x) {
 					return ""
 				}
@@ -278,7 +278,7 @@ func Acknowledged() Rule {
 // hadAlone reports whether a leader may have committed a batch with its own copy alone: it did
 // without its followers at some time since the batch was written.
 func (n *node) hadAlone(e *histories.NodeEvent) bool {
-	return n.late || e.Topic == 0 || slices.ContainsFunc(n.group.batches[place{e.Topic, e.Part, e.Offset}], func(x *entry) bool { return x.Time <= n.lately })
+	return n.late || e.Topic == 0 || slices.ContainsFunc(n.group.batchesAt(e), func(x *entry) bool { return x.Time <= n.lately })
 }
 
 // uncommitted returns what is wrong with telling a client of a batch, "" for nothing.
@@ -286,7 +286,7 @@ func (n *node) uncommitted(e *histories.NodeEvent, did string) string {
 	if e.Topic == 0 {
 		return "" // the topic was deleted meanwhile
 	}
-	known := n.group.batches[place{e.Topic, e.Part, e.Offset}]
+	known := n.group.batchesAt(e)
 	if own := slices.IndexFunc(known, func(x *entry) bool { return has(n.log, x) }); own >= 0 {
 		known = known[own : own+1] // another log may have committed another batch there
 	}

@@ -47,7 +47,7 @@ func collect(run *recorded.Run, want Evidence) evidence {
 	}
 	over := run.Events.LoadOver()
 	during := &during{over: over, invoked: make([]int64, 0, run.Len()/2), acked: make([]completion, 0, run.Len()/2)}
-	for inv, done := range run.Pairs() {
+	for inv, done := range run.Walk() {
 		t := histories.Info
 		if done != nil {
 			t = done.Type

@@ -61,7 +61,7 @@ func (p *permits) beside(class checker.Class, c contract.Case) (bool, string) {
 		return ok, why
 	}
 	var before string
-	for _, done := range p.run.Pairs() {
+	for _, done := range p.run.Walk() {
 		if done == nil || done.Type != histories.OK || done.Time < c.Began || done.Time > c.Seen ||
 			!slices.Contains([]string{histories.Join, histories.Heartbeat, histories.Commit, histories.Committed}, done.F) {
 			continue

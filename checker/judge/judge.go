@@ -56,7 +56,7 @@ type Input struct {
 	Promise contract.Promise
 	// NoScans: the system cannot be asked what one replica holds, so scans are not required.
 	NoScans bool
-	// NodeEvents are the nodes' event logs; nil: none were kept.
+	// NodeEvents are the nodes' event logs; nil: none were kept, or History has them packed.
 	NodeEvents []histories.NodeEvent
 	// Expected is what the run should have had; nil: unknown.
 	Expected *Expected
@@ -70,6 +70,10 @@ type Input struct {
 	Err error
 	// Interrupted: the run ended early. A note in the history has the same effect.
 	Interrupted bool
+	// Together: the checkers may run at the same time. Progress, unless it is nil, is then told how
+	// many of them are done.
+	Together bool
+	Progress func(done, all int)
 }
 
 // Judgement is the result of judging a run.
@@ -149,12 +153,12 @@ func Judge(ctx context.Context, in Input) Judgement {
 		rules.Checkers = append(slices.Clip(rules.Checkers), retention.New(run, r, in.Promise.Groups))
 		run = run.Retained()
 	}
-	if in.NodeEvents != nil && in.Promise.Invariants != nil {
+	if run.NodeLog() != nil && (in.NodeEvents != nil || run.Nodes == nil) && in.Promise.Invariants != nil {
 		rules.Checkers = append(slices.Clip(rules.Checkers), in.Promise.Invariants(in.NodeEvents))
 	}
 	ev := collect(run, rules.Evidence)
 	j := Judgement{
-		Contract: k, Checkers: rules.Checkers, Report: checker.Run(ctx, run, rules.Checkers...), Faults: ev.faults, Ops: ev.ops, Ladder: ladder(run),
+		Contract: k, Checkers: rules.Checkers, Report: in.check(ctx, run, rules.Checkers), Faults: ev.faults, Ops: ev.ops, Ladder: ladder(run),
 		Interrupted: in.Interrupted || run.Events.Interrupted(),
 	}
 	permits := newPermits(run, &in.Promise, &j)

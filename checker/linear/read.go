@@ -55,6 +55,10 @@ func (m *model) content(r *recorded.Read) (*violation, bool) {
 	at := r.From
 	for _, msg := range r.Msgs {
 		s := m.v.SendOf(msg.Value)
+		if s >= 0 && msg.Offset == at && m.held.Get(at) == s+1 && (len(m.gone) == 0 || !m.gone[s]) {
+			at++ // as nearly always, and without a look at its send
+			continue
+		}
 		if s >= 0 && m.v.Late(s, m.part.ID) {
 			at = max(at, msg.Offset+1) // of an earlier life of the topic: nobody knows when it came
 			continue

@@ -2,7 +2,10 @@ package recorded
 
 import (
 	"iter"
+	"maps"
+	"slices"
 	"sort"
+	"sync/atomic"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -12,32 +15,112 @@ var _ histories.Reader = (*Run)(nil)
 // pair is an operation of a client: positions in Run.ops. done is -1 if it never completed.
 type pair struct{ invoke, done int32 }
 
-func (v *Run) opsOf(p pair) (invoke, done *histories.Op) {
-	if p.done >= 0 {
-		done = &v.ops[p.done]
+// room is how long the lists of a run get, at most. Growing them by copies would be half of all the
+// work.
+type room struct{ sends, reads int }
+
+func (r *room) add(op *histories.Op) {
+	switch {
+	case op.Type == histories.Invoke && op.F == histories.Send:
+		r.sends += max(1, len(op.Msgs))
+	case op.Type == histories.OK && (op.F == histories.Poll || op.F == histories.Final || op.F == histories.Scan):
+		r.reads++
 	}
-	return &v.ops[p.invoke], done
+}
+
+// index completes a run that has only its ops.
+func (v *Run) index(need room) *Run {
+	v.passes, v.Scanned = new(atomic.Int64), Never
+	v.Topics, v.Firsts, v.parts, v.lives = make(map[int32]string), make(map[string][]int32), make(map[int32]*Part), make(lives)
+	v.Sends, v.Reads, v.pairs = make([]Send, 0, need.sends), make([]Read, 0, need.reads), make([]pair, 0, v.Len()/2)
+	v.Events = v.read()
+	v.Strikes = v.Events.Struck()
+	v.LoadOver = v.Events.LoadOver()
+	v.spanLoad()
+	v.sortParts()
+	for _, p := range v.Parts {
+		v.chains(p)
+		v.findTruth(p)
+	}
+	return v
+}
+
+// read sorts the ops into sends, reads and look-ups, and returns the events among them.
+func (v *Run) read() *histories.Events {
+	var events histories.EventReader
+	var a, b histories.Op
+	open := make(map[int]int32) // by process: the position of its invocation
+	for i := range v.Len() {
+		op := v.at(i, &b)
+		if op.Process == histories.NemesisProcess {
+			op = v.at(i, nil)
+			events.Add(op)
+			v.Nemesis = append(v.Nemesis, op)
+			continue
+		}
+		if op.F == histories.Create || op.F == histories.Delete {
+			v.lives.add(op)
+		}
+		if op.Type == histories.Invoke {
+			open[op.Process] = int32(i)
+		} else if invoke, ok := open[op.Process]; ok {
+			delete(open, op.Process)
+			v.add(pair{invoke, int32(i)}, v.at(int(invoke), &a), op)
+		}
+	}
+	for _, invoke := range slices.Sorted(maps.Values(open)) {
+		v.add(pair{invoke, -1}, v.at(int(invoke), &a), nil)
+	}
+	return events.Events()
+}
+
+// at returns the op at a position; nil for -1. A packed one is unpacked into room, or without room
+// into a new Op.
+func (v *Run) at(i int, room *histories.Op) *histories.Op {
+	switch {
+	case i < 0:
+		return nil
+	case v.packed == nil:
+		return &v.ops[i]
+	case room == nil:
+		room = new(histories.Op)
+	}
+	return v.packed.unpack(i, room)
 }
 
 // WithNodes returns the same run with the events of its nodes.
 func (v *Run) WithNodes(events []histories.NodeEvent) *Run {
 	with := *v
-	with.Nodes = events
+	with.Nodes, with.log = events, nil
 	return &with
 }
 
-// Ops implements histories.Reader. The ops stay valid after their turn.
+// Ops implements histories.Reader. The ops stay valid after their turn, unless they are packed.
 func (v *Run) Ops() iter.Seq[*histories.Op] {
 	v.passes.Add(1)
-	return v.ops.Ops()
+	return func(yield func(*histories.Op) bool) {
+		var op histories.Op
+		for i := range v.Len() {
+			if !yield(v.at(i, &op)) {
+				return
+			}
+		}
+	}
 }
 
 // Pairs is histories.Pairs without the work of matching. The ops stay valid after their turn.
-func (v *Run) Pairs() iter.Seq2[*histories.Op, *histories.Op] {
+func (v *Run) Pairs() iter.Seq2[*histories.Op, *histories.Op] { return v.walk(nil, nil) }
+
+// Walk is Pairs, and faster if the run is packed: the ops are valid for their turn only.
+func (v *Run) Walk() iter.Seq2[*histories.Op, *histories.Op] {
+	return v.walk(new(histories.Op), new(histories.Op))
+}
+
+func (v *Run) walk(invoke, done *histories.Op) iter.Seq2[*histories.Op, *histories.Op] {
 	v.passes.Add(1)
 	return func(yield func(invoke, done *histories.Op) bool) {
 		for _, p := range v.pairs {
-			if !yield(v.opsOf(p)) {
+			if !yield(v.at(int(p.invoke), invoke), v.at(int(p.done), done)) {
 				return
 			}
 		}
@@ -45,40 +128,48 @@ func (v *Run) Pairs() iter.Seq2[*histories.Op, *histories.Op] {
 }
 
 // Op returns the op with an index; nil if there is none.
-func (v *Run) Op(index int64) *histories.Op {
-	if index >= 0 && index < int64(len(v.ops)) && v.ops[index].Index == index {
-		return &v.ops[index]
+func (v *Run) Op(index int64) *histories.Op { return v.at(v.position(index), nil) }
+
+// position returns where the op with an index is; -1 if there is none.
+func (v *Run) position(index int64) int {
+	if index >= 0 && index < int64(v.Len()) && (v.packed != nil || v.ops[index].Index == index) {
+		return int(index)
 	}
 	// Only an excerpt of a history has gaps in its indexes.
 	i := sort.Search(len(v.ops), func(i int) bool { return v.ops[i].Index >= index })
 	if i == len(v.ops) || v.ops[i].Index != index {
-		return nil
+		return -1
 	}
-	return &v.ops[i]
+	return i
 }
 
 // Invocation returns the invocation of the completion with an index; nil if that is no completion.
 func (v *Run) Invocation(index int64) *histories.Op {
-	i := sort.Search(len(v.pairs), func(i int) bool { return v.pairs[i].done < 0 || v.ops[v.pairs[i].done].Index >= index })
-	if i < len(v.pairs) {
-		if invoke, done := v.opsOf(v.pairs[i]); done != nil && done.Index == index {
-			return invoke
-		}
+	at := int32(v.position(index))
+	i := sort.Search(len(v.pairs), func(i int) bool { return v.pairs[i].done < 0 || v.pairs[i].done >= at })
+	if at < 0 || i == len(v.pairs) || v.pairs[i].done != at {
+		return nil
 	}
-	return nil
+	return v.at(int(v.pairs[i].invoke), nil)
 }
 
-// Passes returns how often Ops and Pairs were called. A pass over a long run is expensive, so tests
-// bound this number.
+// Passes returns how often Ops, Pairs and Walk were called. A pass over a long run is expensive, so
+// tests bound this number.
 func (v *Run) Passes() int { return int(v.passes.Load()) }
 
 // Len returns the number of ops.
-func (v *Run) Len() int { return len(v.ops) }
+func (v *Run) Len() int {
+	if v.packed != nil {
+		return len(v.packed.ends)
+	}
+	return len(v.ops)
+}
 
 // End returns the time of the last op, ns; 0 without any.
 func (v *Run) End() int64 {
-	if len(v.ops) == 0 {
+	var op histories.Op
+	if v.Len() == 0 {
 		return 0
 	}
-	return v.ops[len(v.ops)-1].Time
+	return v.at(v.Len()-1, &op).Time
 }

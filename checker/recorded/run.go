@@ -15,7 +15,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync/atomic"
 
@@ -173,10 +172,13 @@ type Run struct {
 	Firsts map[string][]int32
 	// Nemesis are the ops of the nemesis and the harness, from which Events were read.
 	Nemesis []*histories.Op
-	// Nodes are the events in the nodes' own logs; nil without event logs.
+	// Nodes are the events in the nodes' own logs; nil without event logs, and if they are packed.
+	// NodeLog has both kinds.
 	Nodes []histories.NodeEvent
 
 	ops     histories.History
+	packed  *packedOps // instead of ops
+	log     *NodeLog
 	passes  *atomic.Int64 // shared by the copies that WithNodes makes
 	pairs   []pair        // in the order of Pairs
 	lives   lives
@@ -210,60 +212,11 @@ func Of(h histories.Reader) *Run {
 			ops = append(ops, *op)
 		}
 	}
-	v := &Run{ops: ops, passes: new(atomic.Int64), Topics: make(map[int32]string), Firsts: make(map[string][]int32), parts: make(map[int32]*Part), lives: make(lives), Scanned: Never}
-	v.Events = v.read()
-	v.Strikes = v.Events.Struck()
-	v.LoadOver = v.Events.LoadOver()
-	v.spanLoad()
-	v.sortParts()
-	for _, p := range v.Parts {
-		v.chains(p)
-		v.findTruth(p)
+	var need room
+	for i := range ops {
+		need.add(&ops[i])
 	}
-	return v
-}
-
-// read sorts the ops into sends, reads and look-ups, and returns the events among them.
-func (v *Run) read() *histories.Events {
-	v.makeRoom()
-	var events histories.EventReader
-	open := make(map[int]int32) // by process: the position of its invocation
-	for i := range v.ops {
-		op := &v.ops[i]
-		if op.Process == histories.NemesisProcess {
-			events.Add(op)
-			v.Nemesis = append(v.Nemesis, op)
-			continue
-		}
-		if op.F == histories.Create || op.F == histories.Delete {
-			v.lives.add(op)
-		}
-		if op.Type == histories.Invoke {
-			open[op.Process] = int32(i)
-		} else if invoke, ok := open[op.Process]; ok {
-			delete(open, op.Process)
-			v.add(pair{invoke, int32(i)})
-		}
-	}
-	for _, invoke := range slices.Sorted(maps.Values(open)) {
-		v.add(pair{invoke, -1})
-	}
-	return events.Events()
-}
-
-// makeRoom allocates the long lists at once. Growing them by copies would be half of all the work.
-func (v *Run) makeRoom() {
-	sends, reads := 0, 0
-	for i := range v.ops {
-		switch op := &v.ops[i]; {
-		case op.Type != histories.Invoke:
-		case op.F == histories.Send:
-			sends += max(1, len(op.Msgs))
-		default:
-			reads++
-		}
-	}
-	v.Sends, v.Reads, v.pairs = make([]Send, 0, sends), make([]Read, 0, reads), make([]pair, 0, len(v.ops)/2)
+	return (&Run{ops: ops}).index(need)
 }
 
 func (v *Run) addTopic(inv *histories.Op) {
@@ -283,9 +236,8 @@ func (v *Run) addTopic(inv *histories.Op) {
 	firsts[0], v.Firsts[inv.Topic] = min(firsts[0], inv.Part), firsts
 }
 
-func (v *Run) add(p pair) {
+func (v *Run) add(p pair, inv, done *histories.Op) {
 	v.pairs = append(v.pairs, p)
-	inv, done := v.opsOf(p)
 	v.addTopic(inv)
 	switch inv.F {
 	case histories.Send:
@@ -304,15 +256,17 @@ func (v *Run) spanLoad() {
 			v.LoadEnd = max(v.LoadEnd, s.Call)
 		}
 	}
-	first, last := 0, len(v.ops)-1
-	for first <= last && !v.OfLoad(&v.ops[first]) {
+	var op histories.Op
+	first, last := 0, v.Len()-1
+	for first <= last && !v.OfLoad(v.at(first, &op)) {
 		first++
 	}
-	for last > first && !v.OfLoad(&v.ops[last]) {
+	for last > first && !v.OfLoad(v.at(last, &op)) {
 		last--
 	}
 	if first <= last {
-		v.LoadFrom, v.LoadTo = v.ops[first].Time, v.ops[last].Time
+		v.LoadFrom = v.at(first, &op).Time
+		v.LoadTo = v.at(last, &op).Time
 	}
 }
 

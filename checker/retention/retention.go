@@ -42,7 +42,7 @@ func (c *retention) Check(context.Context, histories.Reader) checker.Result {
 		node, f string
 	}
 	seen := make(map[key]bool) // a start that was right once stays so
-	for inv, done := range c.v.Pairs() {
+	for inv, done := range c.v.Walk() {
 		if done == nil || done.Type != histories.OK {
 			continue
 		}

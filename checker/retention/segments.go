@@ -41,12 +41,11 @@ func (c *retention) segments(set *finding.Set, asked trims) {
 		shared: make(map[string]logID), entries: make(map[replica][]*histories.NodeEvent),
 		written: make(map[uint64]int64), longest: make(map[logID]int64), exempt: make(map[uint64]bool),
 	}
-	for i := range c.v.Nodes {
-		e := &c.v.Nodes[i]
+	for _, e := range c.v.NodeLog().All(histories.NodeOpened, histories.NodeAppended, histories.NodeRemoved) {
 		if e.Kind == histories.NodeOpened && e.Topic == 0 {
 			d.shared[e.Node] = logID{part: e.Group}
 		}
-		if e.Kind != histories.NodeAppended && e.Kind != histories.NodeRemoved {
+		if e.Kind == histories.NodeOpened {
 			continue
 		}
 		id, ok := d.shared[e.Node]
@@ -55,7 +54,7 @@ func (c *retention) segments(set *finding.Set, asked trims) {
 		}
 		r := replica{e.Node, id}
 		if e.Kind == histories.NodeAppended {
-			d.append(r, e)
+			d.append(r, new(*e))
 			continue
 		}
 		x := d.remove(r, e)

@@ -7,4 +7,8 @@ import (
 	"github.com/assay-project/assay/systems"
 )
 
-func main() { cli.Main(systems.Catalog()) }
+func main() {
+	catalog := systems.Catalog()
+	catalog.Packed = true
+	cli.Main(catalog)
+}

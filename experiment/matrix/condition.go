@@ -118,7 +118,7 @@ func (c *Condition) measure(r *experiment.Result) (float64, bool) {
 		return float64(longest.Milliseconds()), len(r.Stats.Parts) > 0
 	case "truncations told":
 		n := 0
-		for _, op := range r.Recorded().Pairs() {
+		for _, op := range r.Recorded().Walk() {
 			if op != nil && op.F == histories.Poll && op.Type == histories.Fail && strings.Contains(op.Err, truncated) {
 				n++
 			}
@@ -142,7 +142,7 @@ const truncated = "LOG_TRUNCATED"
 func (c *Condition) sends(r *experiment.Result, t histories.Type) (float64, bool) {
 	run := r.Recorded()
 	n, all := 0, 0
-	for inv, done := range run.Pairs() {
+	for inv, done := range run.Walk() {
 		if inv.F != histories.Send || inv.Index >= run.LoadOver {
 			continue
 		}

@@ -114,7 +114,9 @@ type verdict struct {
 
 // judge judges a run as `assay check DIR` does.
 func judge(dir string) (*verdict, error) {
-	res, err := experiment.Standard().Judge(context.Background(), dir, experiment.JudgeOptions{})
+	c := experiment.Standard()
+	c.Packed = true
+	res, err := c.Judge(context.Background(), dir, experiment.JudgeOptions{})
 	if err != nil {
 		return nil, err
 	}

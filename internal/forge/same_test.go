@@ -4,19 +4,22 @@ import (
 	"bytes"
 	"encoding/json"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/report"
+	"github.com/assay-project/assay/report/topology"
 )
 
 // times is how often each history is judged.
 const times = 20
 
 // One history has one verdict: judged again, all that is said of it is the same to the byte, apart
-// from how long the judging took. The order of a map differs from one time to the next.
+// from how long the judging took. The order of a map differs from one time to the next, and
+// so does that of the checkers of a packed run.
 func TestJudgingTwice(t *testing.T) {
 	var all []string
 	for _, r := range rows(t, "runs.tsv") {
@@ -28,17 +31,23 @@ func TestJudgingTwice(t *testing.T) {
 	for _, path := range append(all, files...) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			t.Parallel()
-			first := said(t, path)
-			for range times - 1 {
-				require.Equal(t, first, said(t, path))
+			first, page := said(t, path, false)
+			for i := range times - 1 {
+				again, pageAgain := said(t, path, true)
+				require.Equal(t, first, again)
+				if i == 0 {
+					require.Equal(t, page(), pageAgain())
+				}
 			}
 		})
 	}
 }
 
-// said judges a history and returns all that is said of it, as JSON and as text.
-func said(t *testing.T, path string) string {
-	res, err := experiment.Standard().Judge(t.Context(), path, experiment.JudgeOptions{})
+// said judges a history and returns all that is said of it, as JSON, as text and as a page.
+func said(t *testing.T, path string, packed bool) (text string, page func() string) {
+	c := experiment.Standard()
+	c.Packed = packed
+	res, err := c.Judge(t.Context(), path, experiment.JudgeOptions{})
 	require.NoError(t, err)
 	res.Summary.CheckMS = 0
 	for i := range res.Checkers {
@@ -47,5 +56,9 @@ func said(t *testing.T, path string) string {
 	b := bytes.NewBuffer(res.Picture)
 	require.NoError(t, json.NewEncoder(b).Encode(&res.Document))
 	require.NoError(t, report.Text(b, &res.Document, &res.Stats, report.Terminal{}))
-	return b.String()
+	return b.String(), func() string {
+		var b strings.Builder
+		require.NoError(t, report.HTML(&b, &res.Document, res.Recorded(), report.Figures{Topology: topology.Of(res.Recorded())}))
+		return b.String()
+	}
 }

@@ -60,13 +60,13 @@ type process struct {
 
 // listen reads the events of the nodes, which are in the order of their times. What happens after
 // the last op (end, ns) is the cluster being stopped.
-func listen(all []histories.NodeEvent, ev *histories.Events, end int64) *told {
+func listen(all *recorded.NodeLog, ev *histories.Events, end int64) *told {
 	t := &told{events: ev, logs: make(map[place]*leaders), nodes: make(map[string]*process)}
-	for i := range all {
-		if all[i].Time > end {
+	for _, e := range all.All() {
+		if e.Time > end {
 			break
 		}
-		t.add(&all[i])
+		t.add(e)
 	}
 	return t
 }
@@ -169,26 +169,26 @@ type match struct {
 // topics by other names, so each answer to a send is a vote for a match. Each topic gets its best
 // match. Those with most votes come first, because two topics may claim one partition.
 func (t *told) topics(r *recorded.Run) []match {
-	type answer struct {
-		node   string
-		offset int64
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(t.logs)), func(at place) bool { return at.topic != 0 }) {
+		return nil
 	}
-	answers := make(map[answer][]*histories.NodeEvent)
-	for i := range r.Nodes {
-		if e := &r.Nodes[i]; e.Kind == histories.NodeAcknowledged && t.logs[place{e.Topic, e.Part}] != nil {
-			at := answer{e.Node, e.Offset}
-			answers[at] = append(answers[at], e)
+	var answers []*recorded.Send // in the order of their times
+	for i := range r.Sends {
+		if s := &r.Sends[i]; s.Type == histories.OK && (i == 0 || r.Sends[i-1].Invoke != s.Invoke) { // a batch has one answer
+			answers = append(answers, s)
 		}
 	}
 	votes := make(map[match]int)
-	for i := range r.Sends {
-		send := &r.Sends[i]
-		if send.Type != histories.OK || i > 0 && r.Sends[i-1].Invoke == send.Invoke { // a batch has one answer
-			continue
+	var open []*recorded.Send
+	slices.SortFunc(answers, func(a, b *recorded.Send) int { return cmp.Compare(a.Call, b.Call) })
+	for _, e := range r.NodeLog().All(histories.NodeAcknowledged) {
+		for ; len(answers) > 0 && answers[0].Call <= e.Time; answers = answers[1:] {
+			open = append(open, answers[0])
 		}
-		for _, e := range answers[answer{send.Node, send.Offset}] {
-			if send.Call <= e.Time && e.Time <= send.Return {
-				votes[match{e.Topic, send.Part - e.Part}]++
+		open = slices.DeleteFunc(open, func(s *recorded.Send) bool { return s.Return < e.Time })
+		for _, s := range open {
+			if s.Offset == e.Offset && s.Node == e.Node && t.logs[place{e.Topic, e.Part}] != nil {
+				votes[match{e.Topic, s.Part - e.Part}]++
 			}
 		}
 	}

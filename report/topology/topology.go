@@ -64,7 +64,7 @@ type Replica struct {
 // clients were answered, so each is seen with the new leader's first answer.
 func Of(run *recorded.Run) *Topology {
 	ev, ends := run.Events, endsOf(run)
-	told := listen(run.Nodes, ev, run.End())
+	told := listen(run.NodeLog(), ev, run.End())
 	members := ev.Groups()
 	t := &Topology{Groups: max(len(members), told.groups, 1), End: run.End(), ByNodes: len(told.logs) > 0}
 	var answers map[int32]*leaders

@@ -1,0 +1,40 @@
+package judge
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"sync"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+)
+
+// check is checker.Run, on several processors if the input allows that.
+func (in *Input) check(ctx context.Context, run *recorded.Run, checkers []checker.Checker) checker.Report {
+	if !in.Together || len(checkers) == 0 {
+		return checker.Run(ctx, run, checkers...)
+	}
+	rep := checker.Report{Verdict: checker.Valid, Results: make([]checker.Named, len(checkers))}
+	var (
+		all  sync.WaitGroup
+		mu   sync.Mutex // guards rep and done
+		done int
+	)
+	free := make(chan struct{}, runtime.GOMAXPROCS(0)) // more at a time would only take more memory
+	for i, c := range slices.Backward(checkers) {      // the invariants come last, and take longest
+		free <- struct{}{}
+		all.Go(func() {
+			one := checker.Run(ctx, run, c)
+			<-free
+			mu.Lock()
+			defer mu.Unlock()
+			rep.Results[i], rep.Verdict = one.Results[0], checker.Worse(rep.Verdict, one.Verdict)
+			if done++; in.Progress != nil {
+				in.Progress(done, len(checkers))
+			}
+		})
+	}
+	all.Wait()
+	return rep
+}

@@ -1,0 +1,99 @@
+package recorded
+
+import (
+	"io"
+	"iter"
+
+	"github.com/assay-project/assay/histories"
+)
+
+// NodeLog is the events in the nodes' own logs, packed or not. A nil NodeLog has none.
+type NodeLog struct {
+	plain  []histories.NodeEvent
+	packed table
+	kinds  []histories.NodeEventKind // of the packed events
+}
+
+// ReadNodeLog reads and packs a file of node events.
+func ReadNodeLog(r io.Reader) (*NodeLog, error) {
+	l := &NodeLog{}
+	if err := histories.ReadEachNodeEvent(r, l.add); err != nil {
+		return nil, err
+	}
+	l.packed.seal()
+	return l, nil
+}
+
+// NodeLog returns the events of the nodes; nil without event logs.
+func (v *Run) NodeLog() *NodeLog {
+	if v.Nodes != nil {
+		return &NodeLog{plain: v.Nodes}
+	}
+	return v.log
+}
+
+// WithNodeLog returns the same run with the events of its nodes, which only NodeLog returns.
+func (v *Run) WithNodeLog(l *NodeLog) *Run {
+	with := v.WithNodes(nil)
+	with.log = l
+	return with
+}
+
+// Len returns the number of events.
+func (l *NodeLog) Len() int {
+	if l == nil {
+		return 0
+	}
+	return len(l.plain) + len(l.kinds)
+}
+
+// All goes through the events of some kinds, or of all, with their positions. An event is valid
+// for its turn only.
+func (l *NodeLog) All(kinds ...histories.NodeEventKind) iter.Seq2[int, *histories.NodeEvent] {
+	var wanted [256]bool
+	for _, k := range kinds {
+		wanted[k] = true
+	}
+	return func(yield func(int, *histories.NodeEvent) bool) {
+		var room histories.NodeEvent
+		for i := range l.Len() {
+			if len(kinds) > 0 && (l.plain == nil && !wanted[l.kinds[i]] || l.plain != nil && !wanted[l.plain[i].Kind]) {
+				continue
+			}
+			if !yield(i, l.At(i, &room)) {
+				return
+			}
+		}
+	}
+}
+
+func (l *NodeLog) add(e *histories.NodeEvent) {
+	t, flags := &l.packed, int64(0)
+	for i, set := range [...]bool{e.Leading, e.Joining, e.Late, e.Alone} {
+		if set {
+			flags |= 1 << i
+		}
+	}
+	t.add(&row{
+		e.Time, t.number(e.Node), flags, int64(e.Group), e.Epoch, e.From, e.End, int64(e.Chain), e.Leader, e.Vote,
+		t.number(e.Voters), e.Version, e.Unclean, int64(e.Topic), int64(e.Part), e.Offset, e.Last,
+		e.Producer, e.Generation, e.Sequence, int64(e.Makes), int64(e.Deletes), t.number(e.Name),
+	})
+	l.kinds = append(l.kinds, e.Kind)
+}
+
+// At returns the event at a position. A packed one is unpacked into room.
+func (l *NodeLog) At(i int, room *histories.NodeEvent) *histories.NodeEvent {
+	if l.plain != nil {
+		return &l.plain[i]
+	}
+	var r row
+	t, e := &l.packed, room
+	t.get(i, &r)
+	e.Time, e.Node, e.Kind = r[0], t.text(r[1]), l.kinds[i]
+	e.Leading, e.Joining, e.Late, e.Alone = r[2]&1 != 0, r[2]&2 != 0, r[2]&4 != 0, r[2]&8 != 0
+	e.Group, e.Epoch, e.From, e.End, e.Chain, e.Leader, e.Vote = int32(r[3]), r[4], r[5], r[6], uint64(r[7]), r[8], r[9]
+	e.Voters, e.Version, e.Unclean, e.Topic, e.Part, e.Offset, e.Last = t.text(r[10]), r[11], r[12], uint64(r[13]), int32(r[14]), r[15], r[16]
+	e.Producer, e.Generation, e.Sequence, e.Makes, e.Deletes, e.Name = r[17], r[18], r[19], uint64(r[20]), uint64(r[21]), t.text(r[22])
+	return e
+}

@@ -1,0 +1,92 @@
+package recorded
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"reflect"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+// fill gives every field of a struct a random value, so that a new field cannot be forgotten.
+func fill(r *rand.Rand, to any) {
+	v := reflect.ValueOf(to).Elem()
+	for i := range v.NumField() {
+		switch f, n := v.Field(i), int64(r.Uint64())>>r.IntN(70); {
+		case f.CanInt():
+			f.SetInt(n)
+		case f.CanUint():
+			f.SetUint(uint64(n))
+		case f.Kind() == reflect.Bool:
+			f.SetBool(n%2 == 0)
+		case f.Kind() == reflect.String:
+			f.SetString([]string{"", "a", "n1", "m1", "n2"}[r.IntN(5)])
+		case f.Kind() == reflect.Pointer && n%2 == 0:
+			f.Set(reflect.New(f.Type().Elem()))
+		}
+	}
+}
+
+func TestPackingKeepsEveryField(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	ops, events := make(histories.History, 8*blockRows), make([]histories.NodeEvent, 2*blockRows+1)
+	p, l := newPackedOps(), &NodeLog{}
+	for i := range ops {
+		op := &ops[i]
+		fill(r, op)
+		// Reads that overlap, contradict each other, have gaps, and have the zero message.
+		op.Index, op.Part, op.Msgs = int64(i), int32(r.IntN(20)), [][]histories.Message{nil, {}}[r.IntN(2)]
+		for at := r.Int64N(30) - 1; r.IntN(4) > 0; at += 1 + r.Int64N(20)/19 {
+			op.Msgs = append(op.Msgs, histories.Message{Offset: at, Value: at + r.Int64N(6)/5})
+		}
+		p.add(op)
+	}
+	for i := range events {
+		fill(r, &events[i])
+		l.add(&events[i])
+	}
+	p.seal()
+	l.packed.seal()
+	var op histories.Op
+	for i := range ops {
+		require.Equal(t, &ops[i], p.unpack(i, &op))
+	}
+	require.Equal(t, len(events), l.Len())
+	for i, e := range l.All() {
+		require.Equal(t, &events[i], e)
+	}
+}
+
+func TestPackedRun(t *testing.T) {
+	h := histtest.Load(4000, 3, 5)
+	var file []byte
+	read := 0
+	for op := range h.Ops() {
+		file, read = append(histories.AppendOp(file, op), '\n'), read+len(op.Msgs)
+	}
+	packed, _, err := ReadPacked(bytes.NewReader(file))
+	require.NoError(t, err)
+	whole := Of(h)
+	require.Equal(t, []any{whole.Sends, whole.Reads, whole.Parts}, []any{packed.Sends, packed.Reads, packed.Parts})
+	var kept []*histories.Op
+	for inv, done := range packed.Pairs() {
+		kept = append(kept, inv, done)
+	}
+	for inv, done := range whole.Pairs() {
+		require.Equal(t, []*histories.Op{inv, done}, kept[:2])
+		if done != nil {
+			require.Equal(t, inv, packed.Invocation(done.Index))
+		}
+		kept = kept[2:]
+	}
+	held := 0
+	for _, msgs := range packed.packed.msgs {
+		held += len(msgs)
+	}
+	require.LessOrEqual(t, held, len(whole.Sends), "each message is kept once")
+	require.Greater(t, read, held)
+}
