@@ -2,9 +2,10 @@
 // floor (see package bench). It prints the tables of docs/performance.md, and its progress on
 // standard error. It does not check whether messages are lost.
 //
-// Each system has three nodes in the namespaces of the environment linux, and one partition. All get
-// the same load, in turns. Their data is on the machine's own disk, below $TMPDIR: the disk that can
-// lose power would be the limit. A JVM is warmed up first, and frozen while others have their turns.
+// Each system has three nodes in the namespaces of the environment linux, and one partition. All
+// get the same load, in turns. Their data is on the machine's own disk, below $TMPDIR: the disk
+// that can lose power would be the limit. A JVM is warmed up first, and frozen while others have
+// their turns. A turn is short, so without fsync it measures the page cache, and not the disk.
 package main
 
 import (

@@ -98,8 +98,8 @@ func (r *race) prepare(ctx context.Context, s system) error {
 	return errors.Join(errs...)
 }
 
-// warmUp runs all code that is measured later. It sends mostly single records: a JVM compiles what
-// is called often, and they take little room.
+// warmUp sends and consumes. It sends mostly single records: a JVM compiles what is called often,
+// and they take little room.
 func (r *race) warmUp(ctx context.Context, c *cluster) error {
 	end := time.Now().Add(r.warm)
 	for i := 0; time.Now().Before(end); i++ {
