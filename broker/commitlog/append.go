@@ -9,8 +9,9 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// writeBatch is how many bytes AppendRaw writes at once, at least, if there are so many.
-const writeBatch = 1 << 20
+// writeBatch is how many bytes AppendRaw writes at once, at least, if there are so many. More
+// would not stay in the processor's cache.
+const writeBatch = 256 << 10
 
 // mostUnsynced is how many bytes may wait before the log starts a flush by itself. A new segment
 // waits until the last one is durable: with 64 MiB unsynced, appends stalled for 0.3 s. With segments

@@ -61,7 +61,7 @@ func (s *Shared) put(w *writer) {
 	clear(w.frames) // no reference to payloads is kept
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if cap(w.buf) <= 4*writeBatch && len(s.writers) < mostWriters {
+	if cap(w.buf) <= 4*maxPooled && len(s.writers) < mostWriters {
 		s.writers = append(s.writers, w)
 	}
 }
