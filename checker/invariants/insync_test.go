@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -97,10 +98,10 @@ func TestInSync(t *testing.T) {
 }
 
 func TestSingleRulesInSync(t *testing.T) {
-	for _, file := range []string{"leaves", "joins", "settings", "last"} {
+	for _, file := range []string{"leaves", "joins", "settings", "last", "acts"} {
 		stories(t, file, newInSync, func(f *insync, with string) checker.Result {
 			rule, ok := map[string]invariants.Rule{
-				"leaves": invariants.Leaves(2), "joins": invariants.Joins(), "settings": invariants.Configured(),
+				"leaves": invariants.Leaves(2), "joins": invariants.Joins(), "settings": invariants.Configured(), "acts": invariants.Acts(time.Second),
 				"last": keptInSync(true, false, 0), "eligible": keptInSync(true, false, 2), "unclean": keptInSync(false, true, 0),
 			}[cmp.Or(with, file)]
 			require.True(t, ok, with)

@@ -32,6 +32,44 @@ func Waits(timeout time.Duration) Rule {
 	}
 }
 
+// stalls is how long a leader's own disk may keep it from anything, without a fault.
+const stalls = 2500 * time.Millisecond
+
+// Acts is the rule that a leader does not wait for a follower for longer than its time: then it
+// gives up waiting, or asks to have the follower out of sync.
+func Acts(after time.Duration) Rule {
+	acted := make(map[*node]*histories.NodeEvent)
+	return Rule{
+		Number: numberActs, Name: "a leader waits for a follower only for its time",
+		on: []histories.NodeEventKind{histories.NodeCommitted, histories.NodeAsked},
+		broken: func(s *state, n *node, e *histories.NodeEvent) string {
+			if e.Kind == histories.NodeAsked {
+				acted[n] = e
+				return ""
+			}
+			i := index(n.log, e.End-n.advanced)
+			if n.advanced <= 0 || i == len(n.log) {
+				return ""
+			}
+			x := n.log[i] // it has waited longest
+			waited := time.Duration(e.Time - x.Time)
+			if waited <= after+stalls || !x.isBatch() || x.writer != n || x.Time <= max(n.since, n.lately) {
+				return ""
+			}
+			if a := acted[n]; n.asked != nil || a != nil && a.Time >= x.Time || n.assigned != nil && n.assigned.heard >= x.Time {
+				return ""
+			}
+			if slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
+				holds := k.Name == "pause" || k.Name == "slowdisk" || k.Harm != histories.HarmNone
+				return k.From <= e.Time && k.To >= x.Time-returns && (k.Name == "configure" || holds && slices.Contains(k.Nodes, n.name))
+			}) {
+				return ""
+			}
+			return fmt.Sprintf("%s waited %v for copies of the entry at position %d, and had to act after %v", n.name, waited.Round(time.Millisecond), x.From, after)
+		},
+	}
+}
+
 // Back is the rule that a leader which has given up waiting for its followers waits for them again
 // when they are back: not before they have everything, and soon after they keep up with it.
 func Back(copies Copies, timeout time.Duration) Rule {

@@ -51,6 +51,7 @@ const (
 	numberReturns   = 38
 	numberJoins     = 39
 	numberSettings  = 40
+	numberActs      = 41
 )
 
 // Copies says what has to have an entry before it is committed.

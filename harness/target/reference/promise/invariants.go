@@ -36,6 +36,9 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 	}
 	if c.Replication == Sync && c.OnTimeout != Weak {
 		rules = append(rules, invariants.Waits(c.Timeout), invariants.Back(copies, c.Timeout))
+		if c.Acks == "all" && !c.Ladder { // only a producer that waits has a timeout
+			rules = append(rules, invariants.Acts(c.Timeout))
+		}
 	}
 	switch {
 	case c.Visible == Replicated:
@@ -84,6 +87,7 @@ func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
 	}
 	if c.Visible != Appended { // there the leader counts nobody else
 		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable), invariants.Configured())
+		rules = append(rules, invariants.Acts(c.Lag*3/2)) // a leader looks twice in that time
 	}
 	if !c.Alone {
 		rules = append(rules, invariants.Leaves(c.inSync()))
