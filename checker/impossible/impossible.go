@@ -8,6 +8,7 @@ package impossible
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/checker"
@@ -31,6 +32,7 @@ func (Checker) Name() string { return "impossible" }
 // Check implements checker.Checker.
 func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 	j := &judge{v: recorded.Of(h), starts: make(map[replica][]start), leads: make(map[string]int64), highs: make(map[*recorded.Part][]int64)}
+	j.blamed = make(map[replica]int64)
 	for i := range j.v.Events.Notes {
 		switch n := &j.v.Events.Notes[i]; n.Note {
 		case histories.NotePanic:
@@ -49,6 +51,8 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 				histories.Seconds(done.Time), inv.F, inv.Process, done.Err)
 		case inv.F == histories.Poll && strings.Contains(done.Err, histories.PastEnd):
 			j.pastEnd(inv, done)
+		case strings.Contains(done.Err, storageError):
+			j.blames(inv, done)
 		case inv.F == histories.Send && done.Type == histories.Info && strings.Contains(done.Err, outOfOrder):
 			j.refused(j.v.SendOf(inv.Sent()[0]))
 		}
@@ -66,6 +70,30 @@ type judge struct {
 	starts map[replica][]start
 	leads  map[string]int64           // node -> ns, when it first led; 0: not looked up yet
 	highs  map[*recorded.Part][]int64 // see highest
+	blamed map[replica]int64          // ns, when it first blamed a sound disk
+}
+
+// storageError is the error of the Kafka protocol for a disk that fails.
+const storageError = "KAFKA_STORAGE_ERROR"
+
+// blames judges an answer that blames the disk. Only in a simulation, which has event logs, disks
+// are known to be sound. One such answer may have met a log that was being closed or cut, and so
+// may another one after a fault.
+func (j *judge) blames(inv, done *histories.Op) {
+	at, strikes := replica{done.Node, inv.Part}, j.v.Between(0, done.Time)
+	if j.v.NodeLog() == nil || j.over(done) || slices.ContainsFunc(strikes, func(k histories.Strike) bool {
+		return k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites || k.To >= inv.Time && slices.Contains(k.Nodes, done.Node)
+	}) {
+		return
+	}
+	switch first := j.blamed[at]; {
+	case first == 0 || done.Time-first > checker.Fenced:
+		j.blamed[at] = done.Time
+	case inv.Time > first+soon:
+		j.report(inv.Part, []int64{inv.Index, done.Index}, "a sound disk is not blamed: at %s and again at %s %s answered for partition %d: %s",
+			histories.Seconds(first), histories.Seconds(done.Time), recorded.OrSystem(done.Node), inv.Part, done.Err)
+		delete(j.blamed, at)
+	}
 }
 
 // report adds an anomaly. Its text is the rule, a colon, and what broke it.

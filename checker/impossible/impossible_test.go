@@ -131,6 +131,34 @@ func TestPastEnd(t *testing.T) {
 	}
 }
 
+func TestSoundDiskIsBlamed(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		name, text string
+		again      time.Duration
+		harm       histories.Harm
+		unlogged   bool
+	}{
+		{name: "it stays so", again: 500 * ms, text: "a sound disk is not blamed"},
+		{name: "at one moment", again: ms},
+		{name: "at two moments far apart", again: time.Minute},
+		{name: "a bit was flipped", again: 500 * ms, harm: histories.HarmBits},
+		{name: "a real disk may fail by itself", again: 500 * ms, unlogged: true},
+	} {
+		b := histtest.New()
+		b.Did(histories.NewInject("strike", histories.Event{Strike: 1, Harm: c.harm}, "n2"))
+		for _, at := range []time.Duration{time.Second, time.Second + c.again} {
+			b.At(at).Poll(1, 0, 0).On("n1").Fail()
+			b.History()[len(b.History())-1].Err = "KAFKA_STORAGE_ERROR"
+		}
+		run := recorded.Of(b.History())
+		if !c.unlogged {
+			run = run.WithNodes([]histories.NodeEvent{{Time: 1, Node: "n1", Kind: histories.NodeLed}})
+		}
+		found(t, impossible.Checker{}, run, c.text, c.name)
+	}
+}
+
 // n1 states 5 as its start at 0 s. It does something at 5 s, and a node has offset 4 at 10 s.
 func TestStartFalls(t *testing.T) {
 	for _, c := range []struct {
