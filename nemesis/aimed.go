@@ -107,6 +107,15 @@ func aimedAtLeaders() []repertoire {
 		{needs(harness.FeatureUnflushed, featurePromote), []scene{
 			{{"power:leader", 0, s / 3}, {"promote", 3 * s, 2 * s}},
 		}},
+		// One node lags, one loses its tail, and the only one that has it is away during the promote.
+		{needs(harness.FeatureUnflushed, featurePromote, featureThree), []scene{
+			{{"kill:follower", 0, 2 * s}, {"partition:leader/alone", 1500 * ms, 5 * s}, {"power:follower", 1520 * ms, s / 4}, {"promote", 3500 * ms, 2 * s}},
+			{{"kill:follower", 0, 2 * s}, {"pause:follower", 1500 * ms, 7 * s}, {"power:leader", 1520 * ms, s / 4}, {"promote", 4500 * ms, 2 * s}},
+		}},
+		// A replaced leader returns, cuts its log, and is needed as a copy at once.
+		{needs(featureThree, featureElects), []scene{
+			{{"partition:leader/alone", 0, 2500 * ms}, {"slow:follower", 2400 * ms, 2 * s}, {"slowdisk:all", 2400 * ms, s}},
+		}},
 		// A leader that was cut off answers consumers as a follower before it has cut its log.
 		{needs(harness.FeatureFollowerReads, featureElects), []scene{
 			{{"partition:leader/alone", 0, 4 * s}, {"slowdisk:all", 3 * s, 2 * s}},
@@ -139,6 +148,8 @@ func aimedAtSync() []repertoire {
 		{needs(harness.FeatureUnclean), []scene{{{"hold:all/appended", 0, 7 * s}, {"kill:leader", 5500 * ms, 4 * s}}}},
 		{needs(featureInSync), []scene{
 			{{"hold:all/appended", 0, 5500 * ms}, {"kill@alone", 0, 4 * s}},
+			// A follower goes on fetching, and stores nothing.
+			{{"full:follower", 0, 8 * s}},
 			// Leaders follow each other, and each one writes what nobody else gets (KIP-279).
 			{{"hold:all/append", 0, 900 * ms}, {"transfer", 200 * ms, s / 2}, {"transfer", 500 * ms, s / 2}, {"transfer", 800 * ms, s / 2}, {"transfer", 2 * s, s}},
 			// A new leader loses its disk before anybody has fetched from it.

@@ -67,7 +67,8 @@ func struck(c harness.Cluster) []harness.NodeID {
 	if !has[harness.Controlled](c) {
 		return nodes
 	}
-	return slices.DeleteFunc(nodes, func(n harness.NodeID) bool { return len(groupsWith(c, n)) == 0 })
+	members := slices.Concat(harness.GroupsOf(c)...)
+	return slices.DeleteFunc(nodes, func(n harness.NodeID) bool { return !slices.Contains(members, n) })
 }
 
 // candidates returns the nodes that a role may strike.

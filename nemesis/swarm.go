@@ -65,6 +65,7 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 		return plan, fmt.Errorf("--time %v is too short for --nemesis %s (want at least %v)", cfg.Time, Swarm, swarmLeast)
 	}
 	d := swarmDraw{set: s, cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, 0x737761726d)), plan: &plan, able: make(map[string]bool)}
+	d.whim = rand.New(rand.NewPCG(cfg.Seed, 0x76617279))
 	if err := d.choose(); err != nil {
 		return plan, err
 	}
@@ -155,6 +156,7 @@ type swarmDraw struct {
 	set            *Set
 	cfg            SwarmConfig
 	rng            *rand.Rand
+	whim           *rand.Rand // for variations of scenes
 	plan           *harness.Plan
 	able           map[string]bool // whether the cluster supports a fault, of those that it was asked for
 	faults         []string        // the single strikes are drawn from these
@@ -368,6 +370,7 @@ func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
 	case !d.general.empty() && (first || step < aimedShare+generalShare):
 		return at + between(d.rng, 0, d.play(d.general.next(), at, 0.5))
 	}
+	defer d.repeat(len(d.plan.Strikes))
 	return at + between(d.rng, 0, d.strike(d.faults[d.rng.IntN(len(d.faults))], at, 0)/2)
 }
 
@@ -389,13 +392,14 @@ func (d *swarmDraw) aim(sc scene, at time.Duration) time.Duration {
 // their times. It returns how long the scene lasts.
 func (d *swarmDraw) play(sc scene, at time.Duration, vary float64) (took time.Duration) {
 	pace, before := 1+vary*(2*d.rng.Float64()-1), len(d.plan.Strikes)
-	for _, b := range sc {
+	for _, b := range d.recast(sc) {
 		after := time.Duration(pace * float64(b.at))
 		took = max(took, after+d.strike(b.fault, at+after, time.Duration(pace*float64(b.lasts))))
 	}
 	if d.cfg.Played != nil && len(d.plan.Strikes) == before+len(sc) {
 		d.cfg.Played(sc.String())
 	}
+	d.repeat(before)
 	return took
 }
 

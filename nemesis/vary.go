@@ -1,0 +1,70 @@
+package nemesis
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+)
+
+// This file varies scenes. Each was written for a bug that somebody has thought of, and the next
+// bug needs nearly the same.
+
+// Shares of the scenes that have another fault in one place, and of the starts of a node after
+// which it is struck again.
+const (
+	recastShare = 0.3
+	repeatShare = 0.2
+)
+
+// absences keep a node away, and are written with its role in the place of %s. A node that comes
+// back has kept its memory and its connections, or only its memory, or only its disk.
+func absences() []string {
+	return []string{"pause:%s", "partition:%s/alone", "kill:%s", "restart:%s", "power:%s"}
+}
+
+// recast returns the scene, or now and then one in which a node is away in another way.
+func (d *swarmDraw) recast(sc scene) scene {
+	if d.whim.Float64() >= recastShare {
+		return sc
+	}
+	for _, i := range d.whim.Perm(len(sc)) {
+		for _, role := range []string{RoleLeader, RoleFollower} {
+			ways := absences()
+			for j := range ways {
+				ways[j] = strings.Replace(ways[j], "%s", role, 1)
+			}
+			if !slices.Contains(ways, sc[i].fault) {
+				continue
+			}
+			if ways = slices.DeleteFunc(ways, func(f string) bool { return f == sc[i].fault || !d.supports(f) }); len(ways) > 0 {
+				sc = slices.Clone(sc)
+				sc[i].fault = ways[d.whim.IntN(len(ways))]
+				return sc
+			}
+		}
+	}
+	return sc
+}
+
+// repeat strikes again, now and then, at nodes that the strikes from one on have just started. What
+// a node learns at its start must survive its next one, and so must its doubts.
+func (d *swarmDraw) repeat(from int) {
+	for _, s := range d.plan.Strikes[from:] {
+		spec, k, err := d.set.parse(s.Fault)
+		if err != nil || !k.Downs || spec.Moment != "" || k.Name == "add" || d.whim.Float64() >= repeatShare {
+			continue
+		}
+		role := spec.Role
+		if role == RoleLeader && (has[harness.Transferrer](d.cfg.Cluster) || k.Name == "wipe") {
+			role = RoleFollower // another one leads by now
+		}
+		fault := []string{"restart:", "restart:", "kill:", "power:"}[d.whim.IntN(4)] + role
+		at := s.At + s.For + harness.LogUniform(d.whim, 20*time.Millisecond, time.Second)
+		if lasts := 100 * time.Millisecond; d.supports(fault) && at+lasts < d.cfg.Time-tail-downMin {
+			add(d.plan, d.whim, fault, at, lasts)
+			d.plan.Strikes[len(d.plan.Strikes)-1].Pick = s.Pick // mostly the same node
+		}
+	}
+}
