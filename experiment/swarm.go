@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -92,10 +93,14 @@ type drawing struct {
 	mode     string
 	options  map[string]string
 	drawn    []string
+	evenly   bool // see target.Setup.Evenly
 }
 
 // pick draws one of several values; equal ones count as often as they are there.
-func pick[T any](d *drawing, what string, values ...T) T {
+func pick[T cmp.Ordered](d *drawing, what string, values ...T) T {
+	if d.evenly {
+		values = slices.Compact(slices.Sorted(slices.Values(values)))
+	}
 	return values[int(nemesis.Even(d.spec.Seed, what)*float64(len(values)))]
 }
 
@@ -122,8 +127,8 @@ func (d *drawing) setup() bool {
 // does.
 func (d *drawing) take(s target.Setup) bool {
 	with, pinned := *d, d.spec.pins(d.catalog, settingNodes)
-	with.spec.Nodes, with.options = s.Nodes, maps.Clone(d.options)
-	if !pinned {
+	with.spec.Nodes, with.options, with.evenly = cmp.Or(s.Nodes, d.spec.Nodes), maps.Clone(d.options), s.Evenly
+	if !pinned && s.Nodes > 0 {
 		with.drawn = append(with.drawn, settingNodes)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Options)) {
@@ -134,10 +139,12 @@ func (d *drawing) take(s target.Setup) bool {
 			return false
 		}
 	}
-	if pinned && s.Nodes != d.spec.Nodes || with.valid(nil) != nil {
+	if pinned && with.spec.Nodes != d.spec.Nodes || with.valid(nil) != nil {
 		return false
 	}
-	*d = with
+	if *d = with; s.Nodes == 0 {
+		d.nodes()
+	}
 	return true
 }
 
@@ -241,6 +248,7 @@ func (d *drawing) fit(wanted map[string]string) {
 
 // load draws how the cluster is loaded.
 func (d *drawing) load() {
+	d.evenly = false // a high rate costs much, and is no other configuration
 	if !d.spec.pins(d.catalog, settingRate) {
 		d.spec.Rate = pick(d, settingRate, 50, 50, 75, 100, 100, 100, 150, 150, 200, 400)
 		d.drawn = append(d.drawn, settingRate)
@@ -304,7 +312,7 @@ func (p *prepared) spares() func(harm histories.Harm, leader bool) bool {
 
 // covered returns what a run has tried.
 func covered(m *harness.Manifest, run *recorded.Run) *judge.Covered {
-	c := &judge.Covered{Settings: []string{}, Faults: []string{}, States: coverage.Reached(run.Nodes, run.Strikes)}
+	c := &judge.Covered{Settings: []string{}, Faults: []string{}, States: coverage.Reached(run)}
 	for _, s := range settingsOf(m) {
 		if slices.Contains(m.Drawn, s.Name) {
 			c.Settings = append(c.Settings, s.Name+"="+s.Value)

@@ -111,15 +111,16 @@ func TestSwarmDrawsWhereOffsetsAre(t *testing.T) {
 	}
 }
 
-// Of 2,000 seeds in each mode, some draw every option, value, fault, role, shape and scene. The
-// first 40 seeds, which planted bugs meet, play nearly every scene. Nothing is run.
+// Of 2,000 seeds in each mode, some draw every option, value, fault, role, shape and scene, and
+// every pair of settings and faults that can be. The first 40 seeds, which planted bugs meet, play
+// nearly every scene. Nothing is run.
 func TestSwarmDrawsEverything(t *testing.T) {
 	const seeds, battery = 2000, 40
 	catalog, unused := Standard(), leftOut()
 	var never []string
 	scenes := make(map[string]bool)
 	for _, mode := range catalog.Targets[0].Modes {
-		c := make(draws)
+		c, both := make(draws), pairs{make(map[string][]*prepared), make(map[[2]string]bool)}
 		for seed := uint64(1); seed <= seeds; seed++ {
 			s := swarming(seed)
 			s.Mode = mode.Name
@@ -129,12 +130,13 @@ func TestSwarmDrawsEverything(t *testing.T) {
 			require.NoError(t, err, "mode %s, seed %d", mode.Name, seed)
 			p.plan, err = p.swarmPlan(func(scene string) { scenes[scene] = scenes[scene] || seed <= battery })
 			require.NoError(t, err)
+			both.drew(t, p)
 			// With failover=controller, the cluster has the faults of mode isr, and is counted there.
 			if c.drew(t, p); seed <= battery && p.options["failover"] != "controller" {
 				c.supports(t, p)
 			}
 		}
-		for _, what := range c.unexplained(unused) {
+		for _, what := range append(c.unexplained(unused), both.missing(t)...) {
 			never = append(never, mode.Name+": "+what)
 		}
 	}

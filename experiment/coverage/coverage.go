@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -51,15 +52,15 @@ func States() []string {
 // time to notice what it has missed.
 const after = 2 * time.Second
 
-// Reached returns the states that the events show. Each has the sorted names of the faults that were
-// on when it was reached, or had just been healed.
-func Reached(events []histories.NodeEvent, strikes []histories.Strike) map[string][]string {
+// Reached returns the states of a run. Each has the sorted names of the faults that were on
+// when it was reached, or had just been healed.
+func Reached(run *recorded.Run) map[string][]string {
 	w := walk{
 		logs: make(map[place]*replica), groups: make(map[place]*group), acked: make(map[batch]bool),
-		strikes: strikes, reached: make(map[string]map[string]bool),
+		strikes: run.Strikes, reached: make(map[string]map[string]bool),
 	}
-	for i := range events {
-		w.take(&events[i])
+	for _, e := range run.NodeLog().All() {
+		w.take(e)
 	}
 	all := make(map[string][]string)
 	for state, faults := range w.reached {

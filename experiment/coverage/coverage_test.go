@@ -8,10 +8,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker/recorded"
 	h "github.com/assay-project/assay/histories"
 )
 
 type events = []h.NodeEvent
+
+func reached(all events, strikes []h.Strike) map[string][]string {
+	run := recorded.Of(h.History{}).WithNodes(all)
+	run.Strikes = strikes
+	return Reached(run)
+}
 
 func did(node string, kind h.NodeEventKind, epoch, end int64) h.NodeEvent {
 	return h.NodeEvent{Node: node, Kind: kind, Epoch: epoch, End: end}
@@ -28,7 +35,7 @@ func TestEveryStateIsFound(t *testing.T) {
 		{Node: "n1", Kind: h.NodeAppended, Epoch: 1, End: 9, Voters: "n1,n2"}, did("n2", h.NodeAppended, 1, 9), did("n1", h.NodeCommitted, 1, 9),
 		{Node: "n1", Kind: h.NodeAcknowledged, Topic: 7}, did("n2", h.NodeCut, 0, 9), did("n2", h.NodeOpened, 1, 9), inSync(0, "n1"),
 	}
-	require.Empty(t, Reached(quiet, nil))
+	require.Empty(t, reached(quiet, nil))
 	found := make(map[string]bool)
 	for _, row := range []struct {
 		then events
@@ -47,7 +54,7 @@ func TestEveryStateIsFound(t *testing.T) {
 		{events{inSync(2, "n1"), inSync(3, "n1,n2"), did("n1", h.NodeAsked, 1, 0)}, []string{shrunk, lastInSync, grown, withdrawn}},
 		{events{{Node: "n1", Kind: h.NodeAssigned, Version: 2, Epoch: 2, Leader: -1, Unclean: 2, Voters: "n1,n2"}}, []string{leaderless, unclean}},
 	} {
-		got := slices.Collect(maps.Keys(Reached(slices.Concat(quiet, row.then), nil)))
+		got := slices.Collect(maps.Keys(reached(slices.Concat(quiet, row.then), nil)))
 		require.ElementsMatch(t, row.want, got)
 		for _, state := range got {
 			found[state] = true
@@ -62,12 +69,12 @@ func TestStateNamesTheFaultsThatWereOn(t *testing.T) {
 		{Name: "long ago", From: 0, To: s}, {Name: "just healed", From: 0, To: 4 * s}, {Name: "on", From: 4 * s, To: h.Never},
 		{Name: "missed", From: 4 * s, To: 6 * s, Missed: true}, {Name: "later", From: 6 * s, To: 7 * s},
 	}
-	got := Reached(events{{Time: 5 * s, Node: "n1", Kind: h.NodeFailed}}, strikes)
+	got := reached(events{{Time: 5 * s, Node: "n1", Kind: h.NodeFailed}}, strikes)
 	require.Equal(t, map[string][]string{diskFailed: {"just healed", "on"}}, got)
 }
 
 func TestPartitionsWithOwnLogsAreApart(t *testing.T) {
-	require.Empty(t, Reached(events{
+	require.Empty(t, reached(events{
 		{Node: "n1", Kind: h.NodeOpened, Topic: 7}, {Node: "n1", Kind: h.NodeLed, Topic: 7, Epoch: 1}, {Node: "n2", Kind: h.NodeLed, Topic: 7, Part: 1, Epoch: 2},
 	}, nil))
 }

@@ -96,8 +96,10 @@ func (t *Target) FunctionsIn(mode string) []string {
 // command line is left out.
 type Setup struct {
 	Share   float64 // of the seeds, 0..1
-	Nodes   int
+	Nodes   int     // 0: drawn as usual
 	Options map[string]string
+	// Evenly draws the size and the other options without their weights, so that rare values meet.
+	Evenly bool
 }
 
 // Config is a configuration of a target, as on the command line.

@@ -46,6 +46,13 @@ func setup(seeds, nodes int, options string) target.Setup {
 	return s
 }
 
+// evenly returns a setup in which rare values meet each other.
+func evenly(seeds int, options string) target.Setup {
+	s := setup(seeds, 0, options)
+	s.Evenly = true
+	return s
+}
+
 // Clients that do more than send one batch to its leader. Requests have several partitions only if
 // processes share a producer.
 const realClients = "linger.ms=50 in-flight=5 partitions=3 retries=0 trims=true retention.ms=3600000"
@@ -73,8 +80,7 @@ func setupsMasterSlave() []target.Setup {
 	return []target.Setup{
 		setup(2, 3, controlled+"all-ack=true min-in-sync=2 unclean=false acks=all"),
 		setup(2, 3, controlled+"all-ack=true min-in-sync=1 unclean=false acks=all"),
-		setup(1, 3, controlled+"all-ack=true min-in-sync=2 unclean=true"),
-		setup(1, 3, controlled+"all-ack=false min-in-sync=1"),
+		evenly(3, controlled),
 		// Only with a third node can a promote go on without a node that has the latest messages.
 		setup(5, 3, two+"flush=sync"),
 		setup(2, 3, two+"flush=async"),
@@ -83,6 +89,7 @@ func setupsMasterSlave() []target.Setup {
 		setup(1, 2, two+"on-timeout=refuse"),
 		setup(2, 3, two+"flush=sync "+realClients),
 		setup(1, 3, controlled+"all-ack=true min-in-sync=2 unclean=false acks=all "+realClients),
+		evenly(2, ""),
 	}
 }
 
