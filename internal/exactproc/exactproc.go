@@ -83,8 +83,8 @@ func Environment(extra ...string) []string {
 		// the background. So it works when it is told to (see CollectInTime), and stops everything
 		// meanwhile. The limit is for a program that allocates much more than usual between two of
 		// those moments. madvdontneed=0: it soon wants again what it gives back to the system, and
-		// new pages take long to get.
-		"GOGC=off", "GOMEMLIMIT=3GiB", "GODEBUG=gcstoptheworld=2,memprofilerate=0,madvdontneed=0",
+		// new pages take long to get. Stacks would grow again, too.
+		"GOGC=off", "GOMEMLIMIT=3GiB", "GODEBUG=gcstoptheworld=2,memprofilerate=0,madvdontneed=0,gcshrinkstackoff=1",
 		"HOST_PROC=/nowhere", // testcontainers-go looks through all processes of the machine when a program starts; not there
 	}
 	for _, kv := range os.Environ() {
