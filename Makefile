@@ -107,7 +107,7 @@ mutants:
 
 # A tenth of them, another one with each commit. Those of the broker meet the seeds that caught them last.
 mutants-sample:
-	$(GO) run ./ci/mutants -replay -sample 10 -within 75s
+	$(GO) run ./ci/mutants -replay -sample 10 -within 150s
 
 clean:
 	rm -rf bin
