@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -55,7 +56,10 @@ func (a *app) process(args []string) {
 	if len(a.supervised(args)) > 0 {
 		os.Exit(a.selfSupervised(args))
 	}
-	a.exit(a.guarded(context.Background(), args))
+	ballast := ballastFor(args)
+	code := a.guarded(context.Background(), args)
+	runtime.KeepAlive(ballast)
+	a.exit(code)
 }
 
 // app is one use of the command line. Commands write to it, and not to the process, so that tests

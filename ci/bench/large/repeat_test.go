@@ -1,0 +1,40 @@
+package main
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/histories"
+)
+
+// A repeated run is valid, and every checker has as much to judge as in all its copies.
+func TestRepeatedRunIsValid(t *testing.T) {
+	c := experiment.Standard()
+	spec := c.Default()
+	spec.Time, spec.Seed, spec.Store, spec.Keep = 2*time.Second, 1, t.TempDir(), experiment.KeepAlways
+	spec.Options = map[string]string{"remake": "never"}
+	once, err := c.RunWithin(spec, experiment.Hooks{}, func(record func(context.Context)) {
+		synctest.Test(t, func(t *testing.T) { record(t.Context()) })
+	})
+	require.NoError(t, err)
+	run, err := histories.OpenRun(once.Summary.Run)
+	require.NoError(t, err)
+	src, err := survey(run)
+	require.NoError(t, err)
+	dir := filepath.Join(spec.Store, "repeated")
+	require.NoError(t, src.repeat(dir, 3))
+
+	res, err := c.Judge(t.Context(), dir, experiment.JudgeOptions{})
+	require.NoError(t, err)
+	require.Equal(t, "valid", res.Summary.Verdict, res.Why())
+	require.Len(t, res.Checkers, len(once.Checkers))
+	require.Len(t, res.Recorded().Sends, 3*len(once.Recorded().Sends))
+	require.Len(t, res.Recorded().Reads, 3*len(once.Recorded().Reads))
+	require.Greater(t, len(res.Recorded().Nodes), 2*len(once.Recorded().Nodes))
+}
