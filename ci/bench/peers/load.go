@@ -22,6 +22,7 @@ import (
 type turn struct {
 	perSecond         float64 // records
 	leader, followers float64 // processor time for a record, in microseconds; of both followers
+	compiling         float64 // the share of that time, 0..1, that went to the compilers of JVMs
 }
 
 // load puts the load of a point on the cluster for about so long. Its first fifth does not count.
@@ -60,15 +61,23 @@ func (c *cluster) load(ctx context.Context, p point, length time.Duration) (t tu
 	before, begin := c.usage(), time.Now()
 	records, err := repeated(length - length/5)
 	t.perSecond = float64(records) / time.Since(begin).Seconds()
-	for n, u := range c.usage() {
-		each := float64((u.cpu - before[n].cpu).Microseconds()) / float64(max(records, 1))
-		if n == leader {
+	t.account(before, c.usage(), leader, records)
+	return t, err
+}
+
+// account notes what the nodes have taken for so many records.
+func (t *turn) account(before, after map[harness.NodeID]usage, leader harness.NodeID, records int) {
+	var all, compiling time.Duration
+	for n, u := range after {
+		cpu := u.cpu - before[n].cpu
+		all, compiling = all+cpu, compiling+u.compiling-before[n].compiling
+		if each := float64(cpu.Microseconds()) / float64(max(records, 1)); n == leader {
 			t.leader = each
 		} else {
 			t.followers += each
 		}
 	}
-	return t, err
+	t.compiling = float64(compiling) / float64(max(all, 1))
 }
 
 // repeat takes all steps side by side, each at least once, until the time is over. It waits for the
@@ -100,8 +109,9 @@ func repeat(steps []step, length time.Duration) (records int, err error) {
 
 // usage is what a node's program has taken.
 type usage struct {
-	cpu      time.Duration
-	resident int64 // bytes
+	cpu       time.Duration
+	compiling time.Duration // of cpu
+	resident  int64         // bytes
 }
 
 // usage returns that of each node with messages. The environment does not tell the numbers of its
@@ -115,29 +125,40 @@ func (c *cluster) usage() map[harness.NodeID]usage {
 	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
 	for _, dir := range processes {
 		output, _ := os.Readlink(dir + "/fd/1") // processes come and go
-		if n, ok := logs[output]; ok {
-			if u, ok := usageOf(dir); ok {
-				all[n] = u
+		n, ok := logs[output]
+		if !ok {
+			continue
+		}
+		if command, _ := os.ReadFile(dir + "/cmdline"); strings.HasPrefix(string(command), "assay\x00agent\x00") {
+			continue // the node's init
+		}
+		_, u := statOf(dir)
+		threads, _ := filepath.Glob(dir + "/task/*")
+		for _, thread := range threads {
+			if name, of := statOf(thread); strings.Contains(name, " CompilerThre") {
+				u.compiling += of.cpu
 			}
 		}
+		all[n] = u
 	}
 	return all
 }
 
-// usageOf reads a process's directory, see proc_pid_stat(5). It leaves out a node's init.
-func usageOf(dir string) (usage, bool) {
+// statOf reads the directory of a process or a thread; see proc_pid_stat(5). What has ended has
+// taken nothing.
+func statOf(dir string) (name string, u usage) {
 	const user, system, pages, tick = 11, 12, 21, 10 * time.Millisecond // fields after the name
-	command, _ := os.ReadFile(dir + "/cmdline")                         // then stat is missing too
-	stat, err := os.ReadFile(dir + "/stat")
-	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-	if err != nil || len(fields) <= pages || strings.HasPrefix(string(command), "assay\x00agent\x00") {
-		return usage{}, false
+	stat, _ := os.ReadFile(dir + "/stat")
+	end := strings.LastIndexByte(string(stat), ')') + 1
+	fields := strings.Fields(string(stat[end:]))
+	if len(fields) <= pages {
+		return "", u
 	}
 	number := func(i int) int64 {
 		n, _ := strconv.ParseInt(fields[i], 10, 64) // the kernel wrote it
 		return n
 	}
-	return usage{cpu: time.Duration(number(user)+number(system)) * tick, resident: number(pages) * int64(os.Getpagesize())}, true
+	return string(stat[:end]), usage{cpu: time.Duration(number(user)+number(system)) * tick, resident: number(pages) * int64(os.Getpagesize())}
 }
 
 // insist is load, which it repeats after an error: on a busy machine, the leader may change.

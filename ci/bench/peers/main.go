@@ -91,7 +91,7 @@ func parse(args []string, usage io.Writer) (p plan, err error) {
 	names := flags.String("systems", "", "systems with commas, such as 'kafka,isr,floor*' (default: all)")
 	points := flags.String("points", "", "rows as fsync/in flight/records with commas, such as 'no/*/100,consume' (default: all)")
 	flags.IntVar(&p.rounds, "rounds", 3, "turns of each system in each row; the median counts")
-	flags.DurationVar(&p.turn, "turn", time.Second, "length of a turn; its first fifth does not count")
+	flags.DurationVar(&p.turn, "turn", 900*time.Millisecond, "length of a turn; its first fifth does not count")
 	flags.DurationVar(&p.warm, "warm", 100*time.Second, "load on a system with JVMs before it is measured")
 	if err := flags.Parse(args); err != nil {
 		return p, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/linux"
 )
 
@@ -60,6 +61,16 @@ func TestTables(t *testing.T) {
 	require.Contains(t, out.String(), "| consuming | 100 | 1 | - | - | 2,000,000 | - | 1,000,000 (0.50, -) |\n")
 	require.Contains(t, out.String(), "| after a start | Kafka 4.4.0 | `dledger` | `isr` |\n|---|---|---|---|\n| first acknowledgement | 10.0 s |")
 	require.Contains(t, out.String(), "| memory of a node | 390 MB |")
+	require.NotContains(t, out.String(), "Cold")
+
+	cold := turn{perSecond: 30}
+	cold.account(map[harness.NodeID]usage{"n1": {cpu: time.Second}}, map[harness.NodeID]usage{
+		"n1": {cpu: 3 * time.Second, compiling: time.Second}, "n2": {cpu: time.Second}, "n3": {cpu: time.Second},
+	}, "n2", 1000)
+	require.Equal(t, turn{perSecond: 30, leader: 1000, followers: 3000, compiling: 0.25}, cold)
+	r.turns[cell{send, "kafka"}] = []turn{cold}
+	r.print(&out)
+	require.Contains(t, out.String(), "| 30 (cold) |")
 }
 
 func TestRepeatCountsOnlyAnswers(t *testing.T) {

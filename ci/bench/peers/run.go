@@ -103,7 +103,7 @@ func (r *race) prepare(ctx context.Context, s system) error {
 func (r *race) warmUp(ctx context.Context, c *cluster) error {
 	end := time.Now().Add(r.warm)
 	for i := 0; time.Now().Before(end); i++ {
-		at := point{inFlight: []int{16, 256, 1}[i%3], records: 1}
+		at := point{inFlight: []int{256, 16, 256, 1}[i%4], records: 1}
 		length := min(r.warm/20, time.Until(end))
 		switch {
 		case i%10 == 4:

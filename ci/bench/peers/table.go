@@ -48,9 +48,16 @@ func (r results) rate(of cell) float64 {
 	return r.median(of, func(t turn) float64 { return t.perSecond })
 }
 
+// mostCompiling is the share of its processor time that a warm JVM may give to its compilers.
+const mostCompiling = 0.2
+
+func (r results) compiling(of cell) float64 {
+	return r.median(of, func(t turn) float64 { return t.compiling })
+}
+
 // tell prints all that is known of a point.
 func (r results) tell(w io.Writer, at point, took time.Duration) {
-	fmt.Fprintf(w, "%s, in %.0f s: messages/s of each turn; µs of processor time a message in the leader, and in both followers\n", at, took.Seconds())
+	fmt.Fprintf(w, "%s, in %.0f s: messages/s of each turn; µs of processor time a message in the leader, and in both followers; share of compilers\n", at, took.Seconds())
 	for _, s := range r.systems {
 		of := cell{at, s.name}
 		var rates string
@@ -58,8 +65,8 @@ func (r results) tell(w io.Writer, at point, took time.Duration) {
 			rates += fmt.Sprintf(" %9s", thousands(t.perSecond))
 		}
 		if rates != "" {
-			fmt.Fprintf(w, "  %-12s%s %8.2f %8.2f\n", s, rates,
-				r.median(of, func(t turn) float64 { return t.leader }), r.median(of, func(t turn) float64 { return t.followers }))
+			fmt.Fprintf(w, "  %-12s%s %8.2f %8.2f %3.0f %%\n", s, rates,
+				r.median(of, func(t turn) float64 { return t.leader }), r.median(of, func(t turn) float64 { return t.followers }), 100*r.compiling(of))
 		}
 	}
 }
@@ -76,15 +83,23 @@ func (r results) print(w io.Writer) {
 	}
 	fmt.Fprint(w, "Messages a second. In brackets: the ratio to Kafka, and to the floor with as many copies.\n\n")
 	head([]string{"fsync", "records", "in flight"}, r.systems)
+	cold := false
 	for _, at := range r.points {
 		cells := []string{yesNo(at.fsync), strconv.Itoa(at.records), strconv.Itoa(at.inFlight)}
 		if at.consume {
 			cells[0] = "consuming"
 		}
 		for _, s := range r.systems {
-			cells = append(cells, r.figure(at, s))
+			text := r.figure(at, s)
+			if r.compiling(cell{at, s.name}) > mostCompiling {
+				text, cold = text+" (cold)", true
+			}
+			cells = append(cells, text)
 		}
 		row(cells...)
+	}
+	if cold {
+		fmt.Fprint(w, "\nCold: the JVMs still spent over a fifth of their time compiling, so the figure is too low.\n")
 	}
 	fmt.Fprintln(w)
 	brokers := slices.DeleteFunc(slices.Clone(r.systems), func(s system) bool { return s.mode == floorName })
