@@ -72,6 +72,10 @@ func aimedAtLogs() []repertoire {
 		{nil, []scene{
 			{{"kill:follower", 0, 1500 * ms}, {"configure", s / 2, 4 * s}, {"restart:all", 2500 * ms, s / 2}},
 		}},
+		// Much is on its way to the disks, and one tail after the other is torn.
+		{nil, []scene{
+			{{"slowdisk:all", 0, 4 * s}, {"power:follower", s / 2, s / 10}, {"power:follower", 1300 * ms, s / 10}, {"power:leader", 2100 * ms, s / 10}, {"power:all", 3500 * ms, s / 5}},
+		}},
 		// A damaged log is needed, because the other node that has its end is away.
 		{needs(featureThree), []scene{
 			{{"pause:follower", 0, 3 * s}, {"corrupt:leader", 2 * s, 7 * s}},
@@ -111,10 +115,6 @@ func aimedAtLeaders() []repertoire {
 		{needs(harness.FeatureUnflushed, featurePromote, featureThree), []scene{
 			{{"kill:follower", 0, 2 * s}, {"partition:leader/alone", 1500 * ms, 5 * s}, {"power:follower", 1520 * ms, s / 4}, {"promote", 3500 * ms, 2 * s}},
 			{{"kill:follower", 0, 2 * s}, {"pause:follower", 1500 * ms, 7 * s}, {"power:leader", 1520 * ms, s / 4}, {"promote", 4500 * ms, 2 * s}},
-		}},
-		// A replaced leader returns, cuts its log, and is needed as a copy at once.
-		{needs(featureThree, featureElects), []scene{
-			{{"partition:leader/alone", 0, 2500 * ms}, {"slow:follower", 2400 * ms, 2 * s}, {"slowdisk:all", 2400 * ms, s}},
 		}},
 		// A leader that was cut off answers consumers as a follower before it has cut its log.
 		{needs(harness.FeatureFollowerReads, featureElects), []scene{

@@ -57,6 +57,10 @@ func evenly(seeds int, options string) target.Setup {
 // processes share a producer.
 const realClients = "linger.ms=50 in-flight=5 partitions=3 retries=0 trims=true retention.ms=3600000"
 
+// One partition gets everything, so that retention leaves it more batches than one part of an index
+// has.
+const oneLongLog = "partitions=1 topics=1 size=1-1024 retention.bytes=300000 segment.bytes=30000"
+
 func swarmMasterSlave() map[string][]string {
 	return swarmValues(map[string][]string{
 		optCopies:                mostly("2", 3, "3"),
@@ -83,12 +87,13 @@ func setupsMasterSlave() []target.Setup {
 		evenly(3, controlled),
 		// Only with a third node can a promote go on without a node that has the latest messages.
 		setup(5, 3, two+"flush=sync"),
-		setup(2, 3, two+"flush=async"),
+		setup(3, 3, two+"flush=async"),
 		setup(3, 4, two+"groups=2"),
 		setup(2, 2, two+"on-timeout=degrade retries=0"),
 		setup(1, 2, two+"on-timeout=refuse"),
 		setup(2, 3, two+"flush=sync "+realClients),
 		setup(1, 3, controlled+"all-ack=true min-in-sync=2 unclean=false acks=all "+realClients),
+		setup(1, 3, two+oneLongLog),
 		evenly(2, ""),
 	}
 }
@@ -109,6 +114,7 @@ func setupsDLedger() []target.Setup {
 		// A leader waits 20 heartbeats for a follower before it removes what that lacks.
 		setup(4, 3, "retention.bytes=20000 segment.bytes=10000 heartbeat.ms=250 election.ms=250 lease.ms=250"),
 		setup(5, 3, "acks=all flush=sync topics=1 "+realClients),
+		setup(1, 3, oneLongLog),
 	}
 }
 
@@ -138,6 +144,7 @@ func setupsISR() []target.Setup {
 		setup(2, 3, eligible+"controllers=3 flush.messages=1"),
 		setup(2, 3, two+"unclean.leader.election.enable=true"),
 		setup(3, 3, two+realClients),
+		setup(1, 3, two+oneLongLog),
 	}
 }
 
