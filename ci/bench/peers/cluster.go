@@ -120,7 +120,8 @@ func (c *cluster) newTopic(ctx context.Context) error {
 	})
 }
 
-// fill sends what consumers read, in requests of so many records.
+// fill sends what consumers read, in requests of so many records. After an error, it may be called
+// again.
 func (c *cluster) fill(ctx context.Context, records int) error {
 	leader, err := c.leader(ctx)
 	if err != nil {
@@ -132,11 +133,13 @@ func (c *cluster) fill(ctx context.Context, records int) error {
 	}
 	defer conn.Close()
 	send, err := c.protocol.produce(conn, c.topic, records)
-	for ; err == nil && c.records < toConsume; c.records += records {
-		_, err = send()
+	for err == nil && c.records < toConsume {
+		if _, err = send(); err == nil {
+			c.records += records
+		}
 	}
 	if err != nil {
-		return fmt.Errorf("fill %s for its consumers: %w", c.system, err)
+		return err
 	}
 	c.filled = true
 	return c.sync()
@@ -162,8 +165,16 @@ func (c *cluster) sync() error {
 	return nil
 }
 
-// leader returns the node that leads the partition.
-func (c *cluster) leader(ctx context.Context) (harness.NodeID, error) {
+// leader returns the node that leads the partition. It waits for one.
+func (c *cluster) leader(ctx context.Context) (n harness.NodeID, err error) {
+	err = until(ctx, func() (err error) {
+		n, err = c.leaderNow(ctx)
+		return err
+	})
+	return n, err
+}
+
+func (c *cluster) leaderNow(ctx context.Context) (harness.NodeID, error) {
 	if c.protocol.kafka {
 		return c.kafkaLeader(ctx)
 	}

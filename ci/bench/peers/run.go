@@ -155,12 +155,16 @@ func (r *race) wake(ctx context.Context, s system, at point) (c *cluster, err er
 	if err = c.thaw(ctx); err == nil && c.fsync != at.fsync {
 		c, err = r.renew(ctx, c, at.fsync)
 	}
-	if err == nil && at.consume && !c.filled {
-		if c, err = r.renew(ctx, c, at.fsync); err == nil {
-			err = c.fill(ctx, at.records)
-		}
+	if err != nil || !at.consume || c.filled {
+		return c, err
 	}
-	return c, err
+	if c, err = r.renew(ctx, c, at.fsync); err != nil {
+		return nil, err
+	}
+	if err := until(ctx, func() error { return c.fill(ctx, at.records) }); err != nil {
+		return nil, fmt.Errorf("fill %s for its consumers: %w", s, err)
+	}
+	return c, nil
 }
 
 // rest ends a turn, so that it leaves no work for the turns of others. The cluster is emptied if it
