@@ -5,14 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/assay-project/assay/checker/judge"
 )
 
 func TestNightSaysWhatItCovered(t *testing.T) {
 	it := item{ID: "swarm-isr-log-00000", Stage: stageSwarm, Args: []string{"run", "--mode", "isr", "--seeds", "2", "--seed", "1"}}
 	said := seedsOf(it.Args, 0)
-	for i, c := range []judge.Covered{
+	for i, c := range []had{
 		{Settings: []string{"acks=1", "nodes=3"}, Faults: []string{"kill", "wipe"}, States: map[string][]string{"a log is cut": {"kill"}}},
 		{Settings: []string{"acks=<all>", "nodes=3"}, Faults: []string{"kill"}, States: map[string][]string{"a topic is deleted": {}}},
 	} {

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/assay-project/assay/checker/judge"
 )
 
 // ending is how a command came to its end.
@@ -97,7 +95,7 @@ type runObject struct {
 		verdict
 		Seed      uint64
 		Anomalies []string
-		Covered   *judge.Covered
+		Covered   *had
 	}
 }
 

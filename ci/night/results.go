@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/assay-project/assay/checker/judge"
 )
 
 // kind says what a seed, a row or a command came to.
@@ -65,7 +63,7 @@ type outcome struct {
 	Left    string   `json:"left,omitempty"`    // that of everything that its command left, if it named no run
 	Again   []string `json:"again,omitempty"`   // arguments of assay that try it again
 
-	Covered *judge.Covered `json:"covered,omitempty"` // by a seed of the swarm
+	Covered *had `json:"covered,omitempty"` // by a seed of the swarm
 }
 
 // command is what shows an outcome again.

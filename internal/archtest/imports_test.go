@@ -83,6 +83,7 @@ var layers = []layer{
 	{of: "cmd", may: []string{"cli", "systems"}, why: "a binary is one call of cli", libs: true},
 	{of: "ci/bench/large", may: []string{"=harness", "histories"}, why: "it rewrites the files of a run, and times the binary"},
 	{of: "ci/bench/peers", may: []string{"cli", "systems", "harness", "broker/bench", "broker/partitions"}, why: "it starts systems as a run does", libs: true},
+	{of: "ci/night", may: []string{"experiment/coverage"}, why: "it tests from outside, and lists the states that no run reached", libs: true},
 	{of: "ci", may: nil, why: "it tests from outside", libs: true},
 	{of: "docs", may: []string{"assaytest", "experiment", "harness", "histories", "checker", "nemesis", "workloads", "cli", "cluster"}, why: "examples use what users may", libs: true},
 }

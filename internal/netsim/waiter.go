@@ -1,9 +1,6 @@
 package netsim
 
-import (
-	"sync"
-	"time"
-)
+import "time"
 
 // waiter is where one goroutine at a time waits for its connection. Network.mu guards it.
 //
@@ -17,7 +14,7 @@ import (
 type waiter struct {
 	net   *Network
 	busy  bool          // a call that may wait is under way
-	turn  sync.Cond     // for the other calls
+	free  chan struct{} // closed when it ends; nil while no other call waits for that
 	kick  chan struct{} // capacity 1
 	timer *time.Timer   // made at the first wait
 	alarm *time.Timer   // made at the first wait with a deadline
@@ -28,21 +25,29 @@ type waiter struct {
 }
 
 func newWaiter(n *Network) waiter {
-	return waiter{net: n, turn: sync.Cond{L: &n.mu}, kick: make(chan struct{}, 1)}
+	return waiter{net: n, kick: make(chan struct{}, 1)}
 }
 
 // acquire takes Network.mu, when no other call is under way.
 func (w *waiter) acquire() {
 	w.net.mu.Lock()
 	for w.busy {
-		w.turn.Wait()
+		if w.free == nil {
+			w.free = make(chan struct{})
+		}
+		free := w.free
+		w.net.mu.Unlock()
+		<-free
+		w.net.mu.Lock()
 	}
 	w.busy = true
 }
 
 func (w *waiter) release() {
-	w.busy = false
-	w.turn.Signal()
+	if w.busy = false; w.free != nil {
+		close(w.free)
+		w.free = nil
+	}
 	w.net.mu.Unlock()
 }
 

@@ -14,8 +14,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/assay-project/assay/checker/judge"
 )
 
 // loads are the columns. With fewer clients, most of 2,000 operations a second are never sent.
@@ -68,14 +66,16 @@ func run(ctx context.Context, program string, flags []string) (ops int64, took t
 	defer os.RemoveAll(store)
 	cmd := exec.CommandContext(ctx, program, append([]string{"run", "--json", "--store", store}, flags...)...)
 	out, err := cmd.Output()
-	var s judge.Summary
+	var s struct {
+		Ops struct{ OK, Weak, Info, Fail int64 }
+	}
 	if err == nil {
 		err = json.Unmarshal(out, &s)
 	}
 	if err != nil {
 		return 0, 0, fmt.Errorf("%s: %w", cmd, err)
 	}
-	return s.Ops.Total(), cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), nil
+	return s.Ops.OK + s.Ops.Weak + s.Ops.Info + s.Ops.Fail, cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), nil
 }
 
 // medians has one figure for each program.
