@@ -1,6 +1,7 @@
 package invariants_test
 
 import (
+	"bytes"
 	"cmp"
 	"maps"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/invariants"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -106,9 +108,20 @@ func TestSingleRulesInSync(t *testing.T) {
 			}[cmp.Or(with, file)]
 			require.True(t, ok, with)
 			f.partitioned()
-			return invariants.NewPerPartition(f.events, rule).Check(t.Context(), f.ops)
+			return invariants.NewPerPartition(nil, rule).Check(t.Context(), recorded.Of(f.ops).WithNodeLog(packed(t, f.events)))
 		})
 	}
+}
+
+// packed returns events as a real run has them: each is valid for its turn only.
+func packed(t *testing.T, events []histories.NodeEvent) *recorded.NodeLog {
+	var file []byte
+	for i := range events {
+		file = append(histories.AppendNodeEvent(file, &events[i]), '\n')
+	}
+	log, err := recorded.ReadNodeLog(bytes.NewReader(file))
+	require.NoError(t, err)
+	return log
 }
 
 // keptInSync is the rule about losses in mode isr.

@@ -38,13 +38,13 @@ const stalls = 2500 * time.Millisecond
 // Acts is the rule that a leader does not wait for a follower for longer than its time: then it
 // gives up waiting, or asks to have the follower out of sync.
 func Acts(after time.Duration) Rule {
-	acted := make(map[*node]*histories.NodeEvent)
+	acted := make(map[*node]int64) // ns, when it asked last
 	return Rule{
 		Number: numberActs, Name: "a leader waits for a follower only for its time",
 		on: []histories.NodeEventKind{histories.NodeCommitted, histories.NodeAsked},
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			if e.Kind == histories.NodeAsked {
-				acted[n] = e
+				acted[n] = e.Time
 				return ""
 			}
 			i := index(n.log, e.End-n.advanced)
@@ -56,12 +56,14 @@ func Acts(after time.Duration) Rule {
 			if waited <= after+stalls || !x.isBatch() || x.writer != n || x.Time <= max(n.since, n.lately) {
 				return ""
 			}
-			if a := acted[n]; n.asked != nil || a != nil && a.Time >= x.Time || n.assigned != nil && n.assigned.heard >= x.Time {
+			if a, ok := acted[n]; n.asked != nil || ok && a >= x.Time || n.assigned != nil && n.assigned.heard >= x.Time {
 				return ""
 			}
 			if slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
 				holds := k.Name == "pause" || k.Name == "slowdisk" || k.Harm != histories.HarmNone
-				return k.From <= e.Time && k.To >= x.Time-returns && (k.Name == "configure" || holds && slices.Contains(k.Nodes, n.name))
+				// A follower that loses an entry after it has confirmed it gets its time anew.
+				forgets := (k.Harm == histories.HarmUnsynced || k.Harm == histories.HarmDisk || k.Harm == histories.HarmBits) && k.From >= x.Time
+				return k.From <= e.Time && k.To >= x.Time-returns && (forgets || k.Name == "configure" || holds && slices.Contains(k.Nodes, n.name))
 			}) {
 				return ""
 			}
