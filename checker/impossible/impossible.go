@@ -78,11 +78,13 @@ const storageError = "KAFKA_STORAGE_ERROR"
 
 // blames judges an answer that blames the disk. Only in a simulation, which has event logs, disks
 // are known to be sound. One such answer may have met a log that was being closed or cut, and so
-// may another one after a fault.
+// may another one after a fault. After a lost disk or a promote, a node may be told to give up what
+// is committed. Then it stops, and answers writes as if its disk had failed.
 func (j *judge) blames(inv, done *histories.Op) {
 	at, strikes := replica{done.Node, inv.Part}, j.v.Between(0, done.Time)
 	if j.v.NodeLog() == nil || j.over(done) || slices.ContainsFunc(strikes, func(k histories.Strike) bool {
-		return k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites || k.To >= inv.Time && slices.Contains(k.Nodes, done.Node)
+		stops := inv.F != histories.Poll && (k.Harm == histories.HarmDisk || k.Name == "promote")
+		return stops || k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites || k.To >= inv.Time && slices.Contains(k.Nodes, done.Node)
 	}) {
 		return
 	}

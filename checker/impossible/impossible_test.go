@@ -138,17 +138,25 @@ func TestSoundDiskIsBlamed(t *testing.T) {
 		again      time.Duration
 		harm       histories.Harm
 		unlogged   bool
+		sends      bool
 	}{
 		{name: "it stays so", again: 500 * ms, text: "a sound disk is not blamed"},
 		{name: "at one moment", again: ms},
 		{name: "at two moments far apart", again: time.Minute},
 		{name: "a bit was flipped", again: 500 * ms, harm: histories.HarmBits},
+		{name: "sends are refused", again: 500 * ms, sends: true, text: "a sound disk is not blamed"},
+		{name: "it has stopped, because others lost what is committed", again: 500 * ms, sends: true, harm: histories.HarmDisk},
+		{name: "that does not keep it from reading", again: 500 * ms, harm: histories.HarmDisk, text: "a sound disk is not blamed"},
 		{name: "a real disk may fail by itself", again: 500 * ms, unlogged: true},
 	} {
 		b := histtest.New()
 		b.Did(histories.NewInject("strike", histories.Event{Strike: 1, Harm: c.harm}, "n2"))
 		for _, at := range []time.Duration{time.Second, time.Second + c.again} {
-			b.At(at).Poll(1, 0, 0).On("n1").Fail()
+			if b.At(at); c.sends {
+				b.Send(1, 0, int64(at)).On("n1").Fail()
+			} else {
+				b.Poll(1, 0, 0).On("n1").Fail()
+			}
 			b.History()[len(b.History())-1].Err = "KAFKA_STORAGE_ERROR"
 		}
 		run := recorded.Of(b.History())
