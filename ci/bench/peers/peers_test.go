@@ -57,7 +57,7 @@ func TestTables(t *testing.T) {
 	}}
 	var out bytes.Buffer
 	r.print(&out)
-	require.Contains(t, out.String(), "| no | 1 | 1 | 8,000 | 4,000 | 1,000 | 2,000 (2.00, 0.25) | 3,000 (3.00, 0.75) |\n")
+	require.Contains(t, out.String(), "| no | 1 | 1 | 8,000 | 4,000 | 1,000 | 2,000 (~2.00, ~0.25) | 3,000 (3.00, 0.75) |\n")
 	require.Contains(t, out.String(), "| consuming | 100 | 1 | - | - | 2,000,000 | - | 1,000,000 (0.50, -) |\n")
 	require.Contains(t, out.String(), "| after a start | Kafka 4.4.0 | `dledger` | `isr` |\n|---|---|---|---|\n| first acknowledgement | 10.0 s |")
 	require.Contains(t, out.String(), "| memory of a node | 390 MB |")

@@ -81,7 +81,9 @@ func (r results) print(w io.Writer) {
 		row(first...)
 		fmt.Fprintf(w, "%s|\n", strings.Repeat("|---", len(first)))
 	}
-	fmt.Fprint(w, "Messages a second. In brackets: the ratio to Kafka, and to the floor with as many copies.\n\n")
+	fmt.Fprint(w, "Messages a second. In brackets: the ratio to Kafka, and to the floor with as many copies.\n"+
+		"A ~ marks a ratio within the noise: the turns of the two systems overlap.\n"+
+		"Kafka and `isr` wait for three copies, the others for two. With fsync, RocketMQ waits only for its master's disk.\n\n")
 	head([]string{"fsync", "records", "in flight"}, r.systems)
 	cold := false
 	for _, at := range r.points {
@@ -124,11 +126,24 @@ func (r results) figure(at point, s system) string {
 	}
 	ratio := func(to string) string {
 		if other := r.rate(cell{at, to}); other > 0 {
-			return fmt.Sprintf("%.2f", rate/other)
+			return r.noise(cell{at, s.name}, cell{at, to}) + fmt.Sprintf("%.2f", rate/other)
 		}
 		return "-"
 	}
 	return fmt.Sprintf("%s (%s, %s)", thousands(rate), ratio(kafkaName), ratio(s.floor))
+}
+
+// noise returns "~" if each of two cells has a turn that is faster than one of the other.
+func (r results) noise(a, b cell) string {
+	wins := func(a, b cell) bool {
+		return slices.ContainsFunc(r.turns[a], func(x turn) bool {
+			return slices.ContainsFunc(r.turns[b], func(y turn) bool { return x.perSecond > y.perSecond })
+		})
+	}
+	if wins(a, b) && wins(b, a) {
+		return "~"
+	}
+	return ""
 }
 
 // thousands returns a number with commas.
