@@ -30,6 +30,7 @@ type race struct {
 	progress io.Writer
 	clusters []*cluster // that run
 	results  results
+	repeated map[string]time.Duration // by system: see warmTurn
 }
 
 // run measures everything, and prints the tables.
@@ -38,6 +39,7 @@ func (p plan) run(ctx context.Context, out, progress io.Writer) (err error) {
 		return err
 	}
 	r := &race{plan: p, progress: progress, results: results{plan: p, starts: make(map[string]started), turns: make(map[cell][]turn)}}
+	r.repeated = make(map[string]time.Duration)
 	made, err := os.MkdirTemp("", "assay-peers-")
 	if err != nil {
 		return err
@@ -111,7 +113,11 @@ func (r *race) warmUp(ctx context.Context, c *cluster) error {
 		case i%10 == 5 && c.records >= toConsume:
 			at.inFlight, at.consume = 1, true
 		}
-		if _, err := c.insist(ctx, at, length, r.progress); err != nil {
+		_, err := c.insist(ctx, at, length, r.progress)
+		if err == nil && (i%10 == 0 || i%10 == 1) && c.protocol.kafka { // it has to know deletions, and both settings
+			_, err = r.renew(ctx, c, !c.fsync)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -186,20 +192,41 @@ func (r *race) measure(ctx context.Context, at point) error {
 			if at.consume && s.protocol.consume == nil {
 				continue
 			}
-			c, err := r.wake(ctx, s, at)
-			if err != nil {
-				return err
-			}
-			t, err := c.insist(ctx, at, r.turn, r.progress)
+			t, err := r.warmTurn(ctx, s, at)
 			if err != nil {
 				return err
 			}
 			r.results.turns[cell{at, s.name}] = append(r.results.turns[cell{at, s.name}], t)
-			if err := r.rest(ctx, c, mostKept); err != nil {
-				return err
-			}
 		}
 	}
 	r.results.tell(r.progress, at, time.Since(begin))
 	return nil
+}
+
+// warmShare is the most of a turn's processor time that may go to compilers.
+const warmShare = 0.1
+
+// warmTurn gives a system a turn. JVMs get more until they compile little: another load, or a topic
+// that is deleted, makes them compile much again. In all, such turns take twice the warm-up at most.
+func (r *race) warmTurn(ctx context.Context, s system, at point) (turn, error) {
+	for {
+		begin := time.Now()
+		c, err := r.wake(ctx, s, at)
+		if err != nil {
+			return turn{}, err
+		}
+		t, err := c.insist(ctx, at, r.turn, r.progress)
+		if err != nil {
+			return t, err
+		}
+		if t.compiling <= warmShare || r.repeated[s.name] >= 2*r.warm {
+			return t, r.rest(ctx, c, mostKept)
+		}
+		if c.records > mostKept {
+			if _, err := r.renew(ctx, c, c.fsync); err != nil {
+				return t, err
+			}
+		}
+		r.repeated[s.name] += time.Since(begin)
+	}
 }
