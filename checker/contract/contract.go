@@ -44,7 +44,7 @@ type Promise struct {
 	// Deprecated: use Permitted.
 	Permits func(Facts) []Permission
 	// Invariants returns the judge of the nodes' event logs. Its rules hold under all faults. nil:
-	// there are none.
+	// there are none. The events are nil if the run is packed: recorded.Run.NodeLog has them then.
 	Invariants func(events []histories.NodeEvent) checker.Checker
 	// Unsafe reports whether a group may have lost so much that a promote must be forced; nil:
 	// never.

@@ -3,7 +3,6 @@ package judge
 import (
 	"context"
 	"runtime"
-	"slices"
 	"sync"
 
 	"github.com/assay-project/assay/checker"
@@ -22,10 +21,15 @@ func (in *Input) check(ctx context.Context, run *recorded.Run, checkers []checke
 		done int
 	)
 	free := make(chan struct{}, runtime.GOMAXPROCS(0)) // more at a time would only take more memory
-	for i, c := range slices.Backward(checkers) {      // the invariants come last, and take longest
+	for i := range checkers {
+		// The quick ones come first, so that a slow one cannot use up their time. Only the last one,
+		// which takes longest, begins at once if that leaves a processor to the others.
+		if cap(free) > 1 {
+			i = (i + len(checkers) - 1) % len(checkers)
+		}
 		free <- struct{}{}
 		all.Go(func() {
-			one := checker.Run(ctx, run, c)
+			one := checker.Run(ctx, run, checkers[i])
 			<-free
 			mu.Lock()
 			defer mu.Unlock()
