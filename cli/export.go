@@ -42,18 +42,17 @@ duplicates and losses. --polls adds them, without a group. Neither format has th
 			if err := pathExists(args[0]); err != nil {
 				return err
 			}
-			h, err := experiment.ReadHistory(args[0])
+			run, err := experiment.ReadRecorded(args[0])
 			if err != nil {
 				return err
 			}
-			run := recorded.Of(h)
 			switch {
 			case run.Problem != "":
 				return fmt.Errorf("%s cannot be exported: %s", args[0], run.Problem)
 			case len(run.Sends) == 0:
 				return fmt.Errorf("%s has no sends (want a run of a workload that sends messages)", args[0])
 			case format == "edn":
-				return jepsen.Write(a.stdout, h)
+				return jepsen.Write(a.stdout, run)
 			}
 			run = run.Retained()
 			if slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return p.Start > 0 || p.Over.Is() }) {
@@ -83,7 +82,7 @@ func writeCSV(w io.Writer, run *recorded.Run, start time.Time, polls bool) error
 	out := csv.NewWriter(w)
 	_ = out.Write([]string{"time", "event", "id", "status", "topic", "partition", "offset", "key", "producer", "consumer", "group"}) // see Error
 	groups := finalGroups(run)
-	for invoke, done := range run.Pairs() {
+	for invoke, done := range run.Walk() {
 		op := cmp.Or(done, invoke)
 		row := func(event string, m histories.Message, status string, who [3]string) {
 			if removed(run, invoke.Part, m) {
