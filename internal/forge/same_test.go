@@ -4,23 +4,33 @@ import (
 	"bytes"
 	"encoding/json"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/report/topology"
 )
 
 // times is how often each history is judged.
-const times = 20
+const times = 20 / trials.Fewer
+
+// mostCheckers is more than any run has.
+const mostCheckers = 12
 
 // One history has one verdict: judged again, all that is said of it is the same to the byte, apart
 // from how long the judging took. The order of a map differs from one time to the next, and
 // so does that of the checkers of a packed run.
 func TestJudgingTwice(t *testing.T) {
+	if raceDetector := trials.Fewer > 1; raceDetector {
+		// It sees no race between checkers that wait for each other's processor.
+		before := runtime.GOMAXPROCS(mostCheckers)
+		t.Cleanup(func() { runtime.GOMAXPROCS(before) })
+	}
 	var all []string
 	for _, r := range rows(t, "runs.tsv") {
 		all = append(all, dir(r.name))
