@@ -14,8 +14,8 @@ import (
 const writeBatch = 256 << 10
 
 // mostUnsynced is how many bytes may wait before the log starts a flush by itself. A new segment
-// waits until the last one is durable: with 64 MiB unsynced, appends stalled for 0.3 s. With segments
-// longer than that, an eighth of one may wait. Recovery relies on the sync before a new segment only.
+// waits until the last one is durable: with 64 MiB unsynced, appends stalled for 0.3 s. Of longer
+// segments, an eighth may wait. Recovery relies on the sync before a new segment only.
 const mostUnsynced = 8 << 20
 
 // Append adds one frame, for the leader. Epochs never decrease. The Payload of the returned Frame

@@ -156,3 +156,20 @@ func TestOverlappingDeletes(t *testing.T) {
 	}
 	require.Equal(t, Over{2, 2}, l[0].over)
 }
+
+// A forced promote may bring removed messages back. A look-up in between was right without them.
+func TestLookupAfterATrimThatWasLost(t *testing.T) {
+	for outcome, judged := range map[histories.Type]int{histories.OK: 0, histories.Info: 0, histories.Fail: 1} {
+		b := histtest.New()
+		b.Send(1, 0, 10).Stamped(100).OK(0)
+		b.Send(1, 0, 11).Stamped(101).OK(1)
+		trim := histories.New(histories.Invoke, 5, histories.Trim)
+		trim.Part, trim.From = 0, 1
+		b.Did(trim)
+		trim.Type = outcome
+		b.Did(trim)
+		b.List(1, 0, 50).OK(1)
+		b.Whole(0, 10, 11)
+		require.Len(t, Of(b.History()).Retained().Part(0).Lists, judged, outcome)
+	}
+}

@@ -33,6 +33,13 @@ func (v *Run) Retained() *Run {
 	return &w
 }
 
+// addTrim notes a request to remove the oldest messages. done is nil if it is open.
+func (v *Run) addTrim(inv, done *histories.Op) {
+	if p := v.parts[inv.Part]; p != nil && (done == nil || done.Type != histories.Fail) {
+		p.trimmed = max(p.trimmed, inv.From)
+	}
+}
+
 // trimRead takes out of a read what is below the start of its partition, and other copies of the
 // messages that were acknowledged there.
 func (v *Run) trimRead(r *Read) {
@@ -59,7 +66,7 @@ func (v *Run) trimRead(r *Read) {
 // trimLists leaves out the look-ups whose answer depends on removed messages. Where the start was
 // higher once than in the end, or nobody knows the end, that may be any look-up by time.
 func (v *Run) trimLists(p *Part) {
-	steady := p.Truth.Known && !slices.ContainsFunc(p.Reads, func(i int32) bool { return v.Reads[i].Start > p.Start })
+	steady := p.Truth.Known && p.trimmed <= p.Start && !slices.ContainsFunc(p.Reads, func(i int32) bool { return v.Reads[i].Start > p.Start })
 	for _, i := range p.Lists {
 		switch l := &v.Lists[i]; l.Stamp {
 		case histories.Earliest:

@@ -119,7 +119,8 @@ type Part struct {
 	// Start is the offset below which nothing is judged. It is 0 unless the run is Retained.
 	Start int64
 
-	full []int32 // finals and scans, indexes into Run.Reads
+	full    []int32 // finals and scans, indexes into Run.Reads
+	trimmed int64   // the highest start that a trim has, or may have, brought about
 }
 
 // Asked says when the final reads of a partition were asked for. The zero value means never.
@@ -246,6 +247,8 @@ func (v *Run) add(p pair, inv, done *histories.Op) {
 		v.addRead(inv, done)
 	case histories.List:
 		v.addList(inv, done)
+	case histories.Trim:
+		v.addTrim(inv, done)
 	}
 }
 
