@@ -207,7 +207,7 @@ func (r *race) measure(ctx context.Context, at point) error {
 const warmShare = 0.1
 
 // warmTurn gives a system a turn. JVMs get more until they compile little: another load, or a topic
-// that is deleted, makes them compile much again. In all, such turns take twice the warm-up at most.
+// that is deleted, makes them compile again. In all, such turns take twice the warm-up at most.
 func (r *race) warmTurn(ctx context.Context, s system, at point) (turn, error) {
 	for {
 		begin := time.Now()
