@@ -286,3 +286,17 @@ func TestNothingToJudge(t *testing.T) {
 	require.Equal(t, checker.Unknown, res.Verdict)
 	require.Contains(t, res.Reason, "while no fault was on")
 }
+
+// For half a minute a partition gets only sends that nobody answers.
+func TestSendsWithoutAcknowledgementAreNoTries(t *testing.T) {
+	for acks, stalls := range map[string]int{histories.AcksNone: 0, histories.AcksAll: 1} {
+		b := histtest.New()
+		b.Send(0, 0, 0).OK(0)
+		for i := 1; i < 30; i++ {
+			b.At(time.Duration(i)*time.Second).Send(i, 0, int64(i)).Info()
+			b.History()[len(b.History())-1].Acks = acks
+		}
+		b.Send(0, 0, 30).OK(1)
+		require.Len(t, availability.New(availability.Config{}).Check(t.Context(), b.History()).Anomalies, stalls, acks)
+	}
+}

@@ -27,6 +27,9 @@ func (j *judge) part(p *recorded.Part) *part {
 			x.probes = append(x.probes, i)
 			continue
 		}
+		if s.Acks == histories.AcksNone { // it waits for nothing
+			continue
+		}
 		x.calls = append(x.calls, i)
 		if acknowledged(s) {
 			x.acks = append(x.acks, s.Return)
