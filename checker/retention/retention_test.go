@@ -127,6 +127,15 @@ func TestStarts(t *testing.T) {
 			trim(b, 0, 0)
 			from(b.At(time.Minute).Final(2, 0, 0), 4)
 		}, []checker.Class{checker.Invariant}},
+		{"a replaced leader acknowledges a trim", five, func(b *histtest.Builder) {
+			aged(b, 3)
+			b.Did(histories.NewInject("promote", histories.Event{Strike: 1, Harm: histories.HarmLeadership, Instant: true}))
+			b.Did(histories.NewHeal("promote", 1))
+			trim(b.At(3*time.Second), 2, 2)
+			b.Send(1, 0, 13).On("n1").OK(3)
+			trim(b, 0, 0)
+			from(b.Final(2, 0, 0), 2, 12, 13)
+		}, nil},
 		{"a replaced leader acknowledges what is lost", five, func(b *histtest.Builder) {
 			aged(b, 3)
 			trim(b, 2, 2)

@@ -48,7 +48,7 @@ func (c *retention) trims(set *finding.Set) trims {
 			if by == nil || by.Node != done.Node {
 				led[inv.Part] = done
 			}
-		case inv.F == histories.Trim && knows && done.Start < last.start && !slices.ContainsFunc(c.v.Between(last.inv.Time, done.Time), harms):
+		case inv.F == histories.Trim && knows && done.Start < last.start && !slices.ContainsFunc(c.v.Between(c.since(last.inv), done.Time), harms):
 			set.Add(checker.Anomaly{
 				Class: checker.Invariant, Part: inv.Part, Witnesses: slices.Compact([]int64{last.done.Index, done.Index}),
 				Explanation: fmt.Sprintf("an acknowledged start stays: at %s %s said that partition %d begins at offset %d, but a trim to offset %d was acknowledged at %s",
@@ -57,6 +57,16 @@ func (c *retention) trims(set *finding.Set) trims {
 		}
 	}
 	return asked
+}
+
+// since returns from when on a fault may take a trim back. A leader that has been replaced during
+// some fault still acknowledges, if it does so alone.
+func (c *retention) since(trim *histories.Op) int64 {
+	since := trim.Time
+	for _, k := range c.v.Between(trim.Time-checker.Fenced, trim.Time) {
+		since = min(since, k.From)
+	}
+	return since
 }
 
 // survivors returns whether the first message of a send stayed in the log: it is there in the end,
