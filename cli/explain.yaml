@@ -59,3 +59,4 @@ rules:
   - {numbers: [38], holds: "A restarted leader asks its peers before it leads on."}
   - {numbers: [39], holds: "A replica joins those in sync only if its leader asks, also after an unclean election."}
   - {numbers: [40], holds: "Commits keep to the min.insync.replicas and flush.messages that configure set while no other fault was on."}
+  - {numbers: [41], holds: "A leader waits for a follower only until its timeout."}
