@@ -20,8 +20,8 @@ const (
 )
 
 // source is a run of mode master-slave without faults, whose topics are never made again. Each copy
-// of its load goes on where the one before has ended, with new clients. The files are read again for
-// each: a child process would count the memory of this one as its own.
+// of its load goes on where the one before has ended, with new clients. The files are read again
+// for each: a child process would count the memory of this one as its own.
 type source struct {
 	run   *histories.Run
 	ops   int
