@@ -79,21 +79,25 @@ func swarmMasterSlave() map[string][]string {
 	})
 }
 
+// Seeds get setups by their positions. A new one goes to the end, so that the seeds that are noted
+// in ci/mutants keep theirs.
 func setupsMasterSlave() []target.Setup {
 	const controlled, two = "failover=controller ", "replication=sync copies=2 acks=all "
 	return []target.Setup{
 		setup(2, 3, controlled+"all-ack=true min-in-sync=2 unclean=false acks=all"),
 		setup(2, 3, controlled+"all-ack=true min-in-sync=1 unclean=false acks=all"),
-		evenly(3, controlled),
+		evenly(2, controlled),
 		// Only with a third node can a promote go on without a node that has the latest messages.
 		setup(5, 3, two+"flush=sync"),
-		setup(3, 3, two+"flush=async"),
+		setup(2, 3, two+"flush=async"),
 		setup(3, 4, two+"groups=2"),
 		setup(2, 2, two+"on-timeout=degrade retries=0"),
 		setup(1, 2, two+"on-timeout=refuse"),
 		setup(2, 3, two+"flush=sync "+realClients),
 		setup(1, 3, controlled+"all-ack=true min-in-sync=2 unclean=false acks=all "+realClients),
 		setup(1, 3, two+oneLongLog),
+		setup(1, 3, two+"flush=async"),
+		evenly(1, controlled),
 		evenly(2, ""),
 	}
 }
