@@ -1,6 +1,7 @@
 package invariants
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/assay-project/assay/checker/recorded"
@@ -10,19 +11,25 @@ import (
 // entry is one entry of a log. Logs that are equal up to an entry share it. A long run has
 // millions, so it has only what the rules need of the event that told of it first.
 type entry struct {
-	Time, Epoch, From, End, Offset, Last int64
-	Producer, Generation, Sequence       int64
-	Chain, Topic                         uint64
+	Time, From, End, Offset, Last, Sequence int64
+	Chain                                   uint64
+	*origin
+	committed bool  // some leader that had it said that it has its copies
+	copied    bool  // the same, and not with its own copy alone; see Kept
+	missed    bool  // a new leader lacked it before it had its copies
+	lostFrom  *term // whose commit a later leader gave up with it; nil: it is not lost
+}
+
+// origin is what many entries have in common. They share it, so it must not be changed.
+type origin struct {
+	Epoch, Producer, Generation int64
+	Topic                       uint64
 	*changes
-	Part      int32
-	committed bool   // some leader that had it said that it has its copies
-	copied    bool   // the same, and not with its own copy alone; see Kept
-	missed    bool   // a new leader lacked it before it had its copies
-	term      *term  // in which it was written; nil: unknown
-	lostFrom  *term  // whose commit a later leader gave up with it; nil: it is not lost
-	writer    *node  // who had it first
-	members   *entry // the last one before it that named the group's members
-	earlier   *entry // the batch that was written before at the same place; nil: none was
+	term    *term  // in which it was written; nil: unknown
+	writer  *node  // who had it first
+	members *entry // the last one before it that named the group's members
+	earlier *entry // the batch that was written before at the same place; nil: none was
+	Part    int32
 }
 
 // changes is what only a few entries say. The others share an empty one.
@@ -52,42 +59,78 @@ type place struct {
 
 // catalog has the entries of a group.
 type catalog struct {
-	entries map[uint64]*entry                // by chain
+	rising  []*entry                         // each that ended after all before it: nearly all do
+	others  map[[2]uint64]*entry             // by chain and end
 	batches map[place]*recorded.Grid[*entry] // by partition and offset: the latest one
-	free    []entry                          // they are allocated many at once
+	origins map[origin]*origin
+	free    []entry // they are allocated many at once
 	none    changes
 	found   []*entry // see batchesAt
 }
 
+func newCatalog(room int) catalog {
+	return catalog{
+		rising: make([]*entry, 0, room), others: make(map[[2]uint64]*entry),
+		batches: make(map[place]*recorded.Grid[*entry]), origins: make(map[origin]*origin),
+	}
+}
+
+// entries goes through all entries, in no order.
+func (c *catalog) entries(yield func(int, *entry) bool) {
+	for _, list := range [][]*entry{c.rising, slices.Collect(maps.Values(c.others))} {
+		for i, x := range list {
+			if !yield(i, x) {
+				return
+			}
+		}
+	}
+}
+
+// extend is append for a log. Logs that never lost an entry share their memory.
+func (c *catalog) extend(log []*entry, x *entry) []*entry {
+	if n := len(log); n < len(c.rising) && c.rising[n] == x && (n == 0 || &log[0] == &c.rising[0]) {
+		return c.rising[: n+1 : n+1]
+	}
+	return append(log, x)
+}
+
 // intern returns the entry that an event tells of.
 func (g *group) intern(n *node, e *histories.NodeEvent) *entry {
-	if x := g.entries[e.Chain]; x != nil && x.End == e.End {
+	key, i := [2]uint64{e.Chain, uint64(e.End)}, index(g.rising, e.End-1)
+	if i < len(g.rising) && g.rising[i].End == e.End && g.rising[i].Chain == e.Chain {
+		return g.rising[i]
+	} else if x := g.others[key]; x != nil {
 		return x
 	}
 	if len(g.free) == 0 {
-		g.free = make([]entry, min(1+len(g.entries), 1024))
+		g.free = make([]entry, min(1+len(g.rising), 1024))
 	}
 	x := &g.free[0]
-	g.free, *x = g.free[1:], entry{
-		Time: e.Time, Epoch: e.Epoch, From: e.From, End: e.End, Offset: e.Offset, Last: e.Last,
-		Producer: e.Producer, Generation: e.Generation, Sequence: e.Sequence, Chain: e.Chain, Topic: e.Topic, Part: e.Part,
-		changes: &g.none, writer: n, term: n.term, members: last(n.log).electorate(),
-	}
+	g.free, *x = g.free[1:], entry{Time: e.Time, From: e.From, End: e.End, Offset: e.Offset, Last: e.Last, Sequence: e.Sequence, Chain: e.Chain}
+	o := origin{e.Epoch, e.Producer, e.Generation, e.Topic, &g.none, n.term, n, last(n.log).electorate(), nil, e.Part}
 	if e.Makes != 0 || e.Deletes != 0 || e.Name != "" || e.Voters != "" {
-		x.changes = &changes{e.Makes, e.Deletes, e.Name, voters(e)}
+		o.changes = &changes{e.Makes, e.Deletes, e.Name, voters(e)}
 	}
-	g.entries[e.Chain] = x
+	if i == len(g.rising) {
+		g.rising = append(g.rising, x)
+	} else {
+		g.others[key] = x
+	}
 	if g.writers[e.Epoch] == nil {
 		g.writers[e.Epoch] = n
 	}
-	if x.isBatch() {
-		grid := g.batches[partitionPlace(x.Topic, x.Part)]
+	if e.Topic != 0 {
+		grid := g.batches[partitionPlace(e.Topic, e.Part)]
 		if grid == nil {
 			grid = new(recorded.Grid[*entry])
-			g.batches[partitionPlace(x.Topic, x.Part)] = grid
+			g.batches[partitionPlace(e.Topic, e.Part)] = grid
 		}
 		at := grid.At(x.Offset)
-		x.earlier, *at = *at, x
+		o.earlier, *at = *at, x
+	}
+	if x.origin = g.origins[o]; x.origin == nil {
+		x.origin = new(o)
+		g.origins[o] = x.origin
 	}
 	return x
 }

@@ -89,21 +89,25 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 	return res
 }
 
-// events are some of the events of the nodes.
+// events are the events of the nodes, or those about one partition's log, from one of them on.
 type events struct {
-	log   *recorded.NodeLog
-	at    []int32 // their positions in log
-	apart bool    // they are about the log of one partition
+	log  *recorded.NodeLog
+	at   []int32 // their positions in log; nil: all are meant
+	from int
 }
+
+func (v events) end() int { return cmp.Or(len(v.at), v.log.Len()) }
 
 // all goes through the events. Each is valid for its turn only.
 func (v events) all(yield func(int, *histories.NodeEvent) bool) {
-	var room histories.NodeEvent
-	for i, at := range v.at {
-		e := v.log.At(int(at), &room)
-		if v.apart && e.Makes != 0 {
-			room = *e
-			e, room.Topic = &room, 0 // the first entry has no messages
+	get := v.log.Cursor()
+	for i, end := v.from, v.end(); i < end; i++ {
+		var e *histories.NodeEvent
+		if v.at == nil {
+			e = get(i)
+		} else if e = get(int(v.at[i])); e.Makes != 0 {
+			e = new(*e)
+			e.Topic = 0 // the first entry has no messages
 		}
 		if !yield(i, e) {
 			return
@@ -116,7 +120,7 @@ func (v events) all(yield func(int, *histories.NodeEvent) bool) {
 func (s *state) survey(run *recorded.Run, apart bool) (logs []events) {
 	log, known := run.NodeLog(), make(map[place]int)
 	if !apart {
-		logs = []events{{log: log, at: make([]int32, 0, log.Len())}}
+		logs = []events{{log: log}}
 	}
 	for i, e := range log.All() {
 		if e.Makes != 0 && !slices.ContainsFunc(s.topics, func(t *histories.NodeEvent) bool { return t.Makes == e.Makes }) {
@@ -125,17 +129,14 @@ func (s *state) survey(run *recorded.Run, apart bool) (logs []events) {
 				s.configured = e.Makes
 			}
 		}
-		k := 0
-		if apart {
-			if e.Topic == 0 {
-				continue // the topic was deleted meanwhile
+		if apart && e.Topic != 0 { // or else the topic was deleted meanwhile
+			at := place{e.Topic, e.Part, 0}
+			k, ok := known[at]
+			if !ok {
+				k, known[at], logs = len(logs), len(logs), append(logs, events{log: log})
 			}
-			at, ok := place{e.Topic, e.Part, 0}, false
-			if k, ok = known[at]; !ok {
-				k, known[at], logs = len(logs), len(logs), append(logs, events{log: log, apart: true})
-			}
+			logs[k].at = append(logs[k].at, int32(i))
 		}
-		logs[k].at = append(logs[k].at, int32(i))
 	}
 	return logs
 }
@@ -183,7 +184,7 @@ func (j *judge) replay(ctx context.Context, s *state, events events) error {
 		}
 		refusals = j.refusals(s, refusals, e.Time)
 		j.answers(s, e.Time)
-		s.rest.at = events.at[i+1:]
+		s.rest.from = i + 1
 		n := s.apply(e)
 		for _, r := range by[e.Kind] {
 			j.note(r, j.rules[r].broken(s, n, e), e)

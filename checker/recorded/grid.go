@@ -3,70 +3,65 @@ package recorded
 import "slices"
 
 const (
-	// denseSlack is how far beyond 8 slots per known key a Grid still prefers an array to a map.
+	pageBits = 10
+	// denseSlack is how far beyond 8 slots per call of At a Grid still prefers pages to a map.
 	denseSlack = 1 << 16
-	// baseSlack is how far below the first key the array begins.
+	// baseSlack is how far below the first key the pages begin.
 	baseSlack = 1 << 12
 )
 
-// Grid maps int64 keys to T. Keys that are non-negative and reasonably dense, as offsets and values
-// are, live in an array that begins a little below the first of them, as the values of a run count
-// from a great number; the others in a map. The zero value is empty, and an absent key is a zero T.
-// It is not for concurrent use.
+// Grid maps int64 keys to T. Keys that are non-negative and come in dense rows, as offsets and
+// values do, live in pages. These begin a little below the first key, as the values of a run count
+// from a great number. Other keys live in a map. The zero value is empty, and an absent key is a
+// zero T. It is not for concurrent use.
 type Grid[T comparable] struct {
-	base   int64 // the key of dense[0]; >= 0
-	dense  []T
+	base   int64               // the first key of pages[0]; >= 0
+	pages  []*[1 << pageBits]T // nil: its keys are in the map, if anywhere
 	sparse map[int64]*T
-	used   int64 // slots handed out by At; an upper bound of the number of keys
+	used   int64 // calls of At; an upper bound of the number of keys
+	slots  int64 // of all pages
+}
+
+// slot returns the slot of k; nil if it has none.
+func (g *Grid[T]) slot(k int64) *T {
+	if n := uint64(k-g.base) >> pageBits; n < uint64(len(g.pages)) && g.pages[n] != nil {
+		return &g.pages[n][(k-g.base)&(1<<pageBits-1)]
+	}
+	return g.sparse[k]
 }
 
 // At returns the slot of k, and makes it if needed. The pointer is valid until the next call of At.
 func (g *Grid[T]) At(k int64) *T {
-	if i := k - g.base; k >= g.base && i < int64(len(g.dense)) {
-		return &g.dense[i]
-	}
-	if p := g.sparse[k]; p != nil {
+	g.used++
+	if p := g.slot(k); p != nil {
 		return p
 	}
-	g.used++
-	if len(g.dense) == 0 && k >= 0 {
+	if len(g.pages) == 0 && k >= 0 {
 		g.base = max(0, k-baseSlack)
 	}
-	i := k - g.base
-	if k < g.base || i >= 8*g.used+denseSlack {
+	n := (k - g.base) >> pageBits
+	if k < g.base || max(n, g.slots) >= 8*g.used+denseSlack {
 		if g.sparse == nil {
 			g.sparse = make(map[int64]*T)
 		}
-		p := new(T)
-		g.sparse[k] = p
-		return p
+		g.sparse[k] = new(T)
+		return g.sparse[k]
 	}
-	g.grow(i + 1)
-	return &g.dense[i]
-}
-
-// grow makes the array at least n long, and moves what the map holds of it.
-func (g *Grid[T]) grow(n int64) {
-	if n > int64(cap(g.dense)) { // append grows a long array by a quarter, and copies it too often
-		g.dense = append(make([]T, 0, max(n, 2*int64(cap(g.dense)))), g.dense...)
-	}
-	if g.dense = g.dense[:n]; len(g.sparse) == 0 {
-		return
-	}
-	for k, p := range g.sparse {
-		if k >= g.base && k-g.base < n {
-			g.dense[k-g.base] = *p
-			delete(g.sparse, k)
+	g.pages = append(g.pages, make([]*[1 << pageBits]T, max(0, int(n)+1-len(g.pages)))...)
+	page, first := new([1 << pageBits]T), g.base+n<<pageBits
+	for i := int64(0); i < 1<<pageBits && len(g.sparse) > 0; i++ {
+		if p := g.sparse[first+i]; p != nil {
+			page[i] = *p
+			delete(g.sparse, first+i)
 		}
 	}
+	g.pages[n], g.slots = page, g.slots+1<<pageBits
+	return &page[k-first]
 }
 
 // Get returns what is at k, a zero T when there is nothing.
 func (g *Grid[T]) Get(k int64) (t T) {
-	if i := k - g.base; k >= g.base && i < int64(len(g.dense)) {
-		return g.dense[i]
-	}
-	if p := g.sparse[k]; p != nil {
+	if p := g.slot(k); p != nil {
 		return *p
 	}
 	return t
@@ -75,10 +70,12 @@ func (g *Grid[T]) Get(k int64) (t T) {
 // Keys returns the keys at which there is something else than a zero T, in order. It is never nil.
 func (g *Grid[T]) Keys() []int64 {
 	var zero T
-	keys := make([]int64, 0, g.used)
-	for i := range g.dense {
-		if g.dense[i] != zero {
-			keys = append(keys, g.base+int64(i))
+	keys := make([]int64, 0, g.slots)
+	for n, page := range g.pages {
+		for i := 0; page != nil && i < len(page); i++ {
+			if page[i] != zero {
+				keys = append(keys, g.base+int64(n<<pageBits+i))
+			}
 		}
 	}
 	for k, p := range g.sparse {

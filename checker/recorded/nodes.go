@@ -5,12 +5,13 @@ import (
 	"iter"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/rows"
 )
 
 // NodeLog is the events in the nodes' own logs, packed or not. A nil NodeLog has none.
 type NodeLog struct {
 	plain  []histories.NodeEvent
-	packed table
+	packed rows.Table
 	kinds  []histories.NodeEventKind // of the packed events
 }
 
@@ -20,7 +21,7 @@ func ReadNodeLog(r io.Reader) (*NodeLog, error) {
 	if err := histories.ReadEachNodeEvent(r, l.add); err != nil {
 		return nil, err
 	}
-	l.packed.seal()
+	l.packed.Seal()
 	return l, nil
 }
 
@@ -55,12 +56,12 @@ func (l *NodeLog) All(kinds ...histories.NodeEventKind) iter.Seq2[int, *historie
 		wanted[k] = true
 	}
 	return func(yield func(int, *histories.NodeEvent) bool) {
-		var room histories.NodeEvent
+		at := l.Cursor()
 		for i := range l.Len() {
 			if len(kinds) > 0 && (l.plain == nil && !wanted[l.kinds[i]] || l.plain != nil && !wanted[l.plain[i].Kind]) {
 				continue
 			}
-			if !yield(i, l.At(i, &room)) {
+			if !yield(i, at(i)) {
 				return
 			}
 		}
@@ -74,26 +75,36 @@ func (l *NodeLog) add(e *histories.NodeEvent) {
 			flags |= 1 << i
 		}
 	}
-	t.add(&row{
-		e.Time, t.number(e.Node), flags, int64(e.Group), e.Epoch, e.From, e.End, int64(e.Chain), e.Leader, e.Vote,
-		t.number(e.Voters), e.Version, e.Unclean, int64(e.Topic), int64(e.Part), e.Offset, e.Last,
-		e.Producer, e.Generation, e.Sequence, int64(e.Makes), int64(e.Deletes), t.number(e.Name),
+	t.Add(&rows.Row{
+		e.Time, t.Number(e.Node), flags, int64(e.Group), e.Epoch, e.From, e.End, int64(e.Chain), e.Leader, e.Vote,
+		t.Number(e.Voters), e.Version, e.Unclean, int64(e.Topic), int64(e.Part), e.Offset, e.Last,
+		e.Producer, e.Generation, e.Sequence, int64(e.Makes), int64(e.Deletes), t.Number(e.Name),
 	})
 	l.kinds = append(l.kinds, e.Kind)
 }
 
 // At returns the event at a position. A packed one is unpacked into room.
 func (l *NodeLog) At(i int, room *histories.NodeEvent) *histories.NodeEvent {
+	return l.unpack(i, room, new(rows.Cache))
+}
+
+// Cursor returns a faster At for positions near each other. An event is valid until the next call.
+func (l *NodeLog) Cursor() func(int) *histories.NodeEvent {
+	room, cache := new(histories.NodeEvent), new(rows.Cache)
+	return func(i int) *histories.NodeEvent { return l.unpack(i, room, cache) }
+}
+
+func (l *NodeLog) unpack(i int, e *histories.NodeEvent, cache *rows.Cache) *histories.NodeEvent {
 	if l.plain != nil {
 		return &l.plain[i]
 	}
-	var r row
-	t, e := &l.packed, room
-	t.get(i, &r)
-	e.Time, e.Node, e.Kind = r[0], t.text(r[1]), l.kinds[i]
+	var r rows.Row
+	t := &l.packed
+	t.Get(i, &r, cache)
+	e.Time, e.Node, e.Kind = r[0], t.Text(r[1]), l.kinds[i]
 	e.Leading, e.Joining, e.Late, e.Alone = r[2]&1 != 0, r[2]&2 != 0, r[2]&4 != 0, r[2]&8 != 0
 	e.Group, e.Epoch, e.From, e.End, e.Chain, e.Leader, e.Vote = int32(r[3]), r[4], r[5], r[6], uint64(r[7]), r[8], r[9]
-	e.Voters, e.Version, e.Unclean, e.Topic, e.Part, e.Offset, e.Last = t.text(r[10]), r[11], r[12], uint64(r[13]), int32(r[14]), r[15], r[16]
-	e.Producer, e.Generation, e.Sequence, e.Makes, e.Deletes, e.Name = r[17], r[18], r[19], uint64(r[20]), uint64(r[21]), t.text(r[22])
+	e.Voters, e.Version, e.Unclean, e.Topic, e.Part, e.Offset, e.Last = t.Text(r[10]), r[11], r[12], uint64(r[13]), int32(r[14]), r[15], r[16]
+	e.Producer, e.Generation, e.Sequence, e.Makes, e.Deletes, e.Name = r[17], r[18], r[19], uint64(r[20]), uint64(r[21]), t.Text(r[22])
 	return e
 }

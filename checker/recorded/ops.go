@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/rows"
 )
 
 var _ histories.Reader = (*Run)(nil)
@@ -49,11 +50,12 @@ func (v *Run) index(need room) *Run {
 func (v *Run) read() *histories.Events {
 	var events histories.EventReader
 	var a, b histories.Op
+	c := cursor{Run: v, reuses: true}
 	open := make(map[int]int32) // by process: the position of its invocation
 	for i := range v.Len() {
-		op := v.at(i, &b)
+		op := c.at(i, &b)
 		if op.Process == histories.NemesisProcess {
-			op = v.at(i, nil)
+			op = v.at(i)
 			events.Add(op)
 			v.Nemesis = append(v.Nemesis, op)
 			continue
@@ -65,28 +67,39 @@ func (v *Run) read() *histories.Events {
 			open[op.Process] = int32(i)
 		} else if invoke, ok := open[op.Process]; ok {
 			delete(open, op.Process)
-			v.add(pair{invoke, int32(i)}, v.at(int(invoke), &a), op)
+			v.add(pair{invoke, int32(i)}, c.at(int(invoke), &a), op)
 		}
 	}
 	for _, invoke := range slices.Sorted(maps.Values(open)) {
-		v.add(pair{invoke, -1}, v.at(int(invoke), &a), nil)
+		v.add(pair{invoke, -1}, c.at(int(invoke), &a), nil)
 	}
 	return events.Events()
 }
 
+// cursor is one reader of the ops.
+type cursor struct {
+	*Run
+	cache  rows.Cache
+	reuses bool // the messages of an invocation are valid until the next one only
+	batch  []histories.Message
+}
+
 // at returns the op at a position; nil for -1. A packed one is unpacked into room, or without room
 // into a new Op.
-func (v *Run) at(i int, room *histories.Op) *histories.Op {
+func (c *cursor) at(i int, room *histories.Op) *histories.Op {
 	switch {
 	case i < 0:
 		return nil
-	case v.packed == nil:
-		return &v.ops[i]
+	case c.packed == nil:
+		return &c.ops[i]
 	case room == nil:
 		room = new(histories.Op)
 	}
-	return v.packed.unpack(i, room)
+	return c.packed.unpack(i, room, c)
 }
+
+// at is for a single op.
+func (v *Run) at(i int) *histories.Op { return (&cursor{Run: v}).at(i, nil) }
 
 // WithNodes returns the same run with the events of its nodes.
 func (v *Run) WithNodes(events []histories.NodeEvent) *Run {
@@ -99,9 +112,9 @@ func (v *Run) WithNodes(events []histories.NodeEvent) *Run {
 func (v *Run) Ops() iter.Seq[*histories.Op] {
 	v.passes.Add(1)
 	return func(yield func(*histories.Op) bool) {
-		var op histories.Op
+		c, op := cursor{Run: v}, new(histories.Op)
 		for i := range v.Len() {
-			if !yield(v.at(i, &op)) {
+			if !yield(c.at(i, op)) {
 				return
 			}
 		}
@@ -119,8 +132,9 @@ func (v *Run) Walk() iter.Seq2[*histories.Op, *histories.Op] {
 func (v *Run) walk(invoke, done *histories.Op) iter.Seq2[*histories.Op, *histories.Op] {
 	v.passes.Add(1)
 	return func(yield func(invoke, done *histories.Op) bool) {
+		c := cursor{Run: v, reuses: invoke != nil}
 		for _, p := range v.pairs {
-			if !yield(v.at(int(p.invoke), invoke), v.at(int(p.done), done)) {
+			if !yield(c.at(int(p.invoke), invoke), c.at(int(p.done), done)) {
 				return
 			}
 		}
@@ -128,7 +142,7 @@ func (v *Run) walk(invoke, done *histories.Op) iter.Seq2[*histories.Op, *histori
 }
 
 // Op returns the op with an index; nil if there is none.
-func (v *Run) Op(index int64) *histories.Op { return v.at(v.position(index), nil) }
+func (v *Run) Op(index int64) *histories.Op { return v.at(v.position(index)) }
 
 // position returns where the op with an index is; -1 if there is none.
 func (v *Run) position(index int64) int {
@@ -150,7 +164,7 @@ func (v *Run) Invocation(index int64) *histories.Op {
 	if at < 0 || i == len(v.pairs) || v.pairs[i].done != at {
 		return nil
 	}
-	return v.at(int(v.pairs[i].invoke), nil)
+	return v.at(int(v.pairs[i].invoke))
 }
 
 // Passes returns how often Ops, Pairs and Walk were called. A pass over a long run is expensive, so
@@ -160,16 +174,15 @@ func (v *Run) Passes() int { return int(v.passes.Load()) }
 // Len returns the number of ops.
 func (v *Run) Len() int {
 	if v.packed != nil {
-		return len(v.packed.ends)
+		return v.packed.Len()
 	}
 	return len(v.ops)
 }
 
 // End returns the time of the last op, ns; 0 without any.
 func (v *Run) End() int64 {
-	var op histories.Op
 	if v.Len() == 0 {
 		return 0
 	}
-	return v.at(v.Len()-1, &op).Time
+	return v.at(v.Len() - 1).Time
 }

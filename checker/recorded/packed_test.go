@@ -33,7 +33,7 @@ func fill(r *rand.Rand, to any) {
 
 func TestPackingKeepsEveryField(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	ops, events := make(histories.History, 8*blockRows), make([]histories.NodeEvent, 2*blockRows+1)
+	ops, events := make(histories.History, 2048), make([]histories.NodeEvent, 513)
 	p, l := newPackedOps(), &NodeLog{}
 	for i := range ops {
 		op := &ops[i]
@@ -43,17 +43,23 @@ func TestPackingKeepsEveryField(t *testing.T) {
 		for at := r.Int64N(30) - 1; r.IntN(4) > 0; at += 1 + r.Int64N(20)/19 {
 			op.Msgs = append(op.Msgs, histories.Message{Offset: at, Value: at + r.Int64N(6)/5})
 		}
+		if i%5 == 0 { // batches as they are sent, whose values mostly count up
+			op.Type = histories.Type(i / 5 % 3)
+			for k := range op.Msgs {
+				op.Msgs[k] = histories.Message{Offset: histories.Unset, Value: op.Msgs[k].Value + op.Value}
+			}
+		}
 		p.add(op)
 	}
 	for i := range events {
 		fill(r, &events[i])
 		l.add(&events[i])
 	}
-	p.seal()
-	l.packed.seal()
+	p.Seal()
+	l.packed.Seal()
 	var op histories.Op
 	for i := range ops {
-		require.Equal(t, &ops[i], p.unpack(i, &op))
+		require.Equal(t, &ops[i], p.unpack(i, &op, &cursor{reuses: i%2 == 0}))
 	}
 	require.Equal(t, len(events), l.Len())
 	for i, e := range l.All() {

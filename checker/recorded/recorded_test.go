@@ -39,7 +39,7 @@ func TestGridStaysSmall(t *testing.T) {
 	for range 1000 {
 		*g.At(rand.Int64N(1 << 40)) = 1
 	}
-	require.Less(t, len(g.dense), 8*1000+denseSlack+1)
+	require.Less(t, int(g.slots)+len(g.pages), 2*(8*1000+denseSlack))
 }
 
 // The values of a run count from a great number: they are as dense as those that count from 0.
@@ -48,6 +48,9 @@ func TestGridFarFromZero(t *testing.T) {
 	const first = 9_990_000_000
 	for i := range int64(10_000) {
 		*g.At(first + (i ^ 1) - 1) = 1
+	}
+	for i := range int64(10_000) { // and so are those after a long gap
+		*g.At(first + 100_000_000 + i) = 1
 	}
 	require.Empty(t, g.sparse)
 	require.Equal(t, 1, g.Get(first))

@@ -32,7 +32,10 @@ type Send struct {
 	Proc   int
 	Part   int32
 	Type   histories.Type // OK, Weak, Info or Fail; an open send is Info
-	Node   string         // who answered, or else who was asked; may be empty
+	// Removed: it was acknowledged below the start of its partition. It has no Offset, and counts as
+	// part of the truth. See Retained.
+	Removed bool
+	Node    string // who answered, or else who was asked; may be empty
 	// Producer is whose order the send belongs to, and Seq its place in that order; 0: see
 	// histories.Op.
 	Producer int
@@ -41,9 +44,6 @@ type Send struct {
 	Acks     string // see histories.Op
 	// Key is what the message belongs to, and Nth which one of that it is; 0: see histories.Op.
 	Key, Nth int64
-	// Removed: it was acknowledged below the start of its partition. It has no Offset, and counts as
-	// part of the truth. See Retained.
-	Removed bool
 }
 
 // Read is one answered poll, final read or scan.
@@ -260,16 +260,15 @@ func (v *Run) spanLoad() {
 		}
 	}
 	var op histories.Op
-	first, last := 0, v.Len()-1
-	for first <= last && !v.OfLoad(v.at(first, &op)) {
+	c, first, last := cursor{Run: v, reuses: true}, 0, v.Len()-1
+	for first <= last && !v.OfLoad(c.at(first, &op)) {
 		first++
 	}
-	for last > first && !v.OfLoad(v.at(last, &op)) {
+	for last > first && !v.OfLoad(c.at(last, &op)) {
 		last--
 	}
 	if first <= last {
-		v.LoadFrom = v.at(first, &op).Time
-		v.LoadTo = v.at(last, &op).Time
+		v.LoadFrom, v.LoadTo = v.at(first).Time, v.at(last).Time
 	}
 }
 

@@ -32,7 +32,7 @@ var layers = []layer{
 	{of: "histories/jepsen", may: []string{"=histories"}, why: "it reads and writes a format, and judges nothing"},
 	{of: "histories", may: nil, why: "histories import the standard library only"},
 
-	{of: "checker/recorded", may: []string{"histories"}, why: "a run is what was recorded, and judges nothing", libs: true},
+	{of: "checker/recorded", may: []string{"histories", "internal/rows"}, why: "a run is what was recorded, and judges nothing", libs: true},
 	{of: "checker/contract", may: []string{"=checker", "checker/recorded", "histories"}, why: "a promise is data about anomalies and events", libs: true},
 	{of: "checker/judge", may: []string{"checker", "histories"}, why: "the judge is pure: it knows histories, checkers and contracts", libs: true},
 	{of: "checker/cause", may: []string{"=checker", "checker/judge", "checker/recorded", "histories"}, why: "a cause is derived from records, after the verdict", libs: true},
@@ -47,6 +47,7 @@ var layers = []layer{
 	{of: "internal/vfs", may: nil, why: "the disk knows nobody", libs: true},
 	{of: "internal/powerfs", may: nil, why: "the disk knows nobody", libs: true},
 	{of: "internal/netsim", may: nil, why: "the network knows nobody", libs: true},
+	{of: "internal/rows", may: nil, why: "it only keeps numbers"},
 	{of: "internal/extsort", may: nil, why: "it only sorts"},
 	{of: "internal/agent", may: []string{"internal/machine", "internal/powerfs"}, why: "the agent knows only its container", libs: true},
 	{of: "internal/machine", may: []string{"internal/powerfs", "internal/osproc"}, why: "a machine is a disk and its processes", libs: true},
