@@ -30,9 +30,9 @@ func (l *Log) Append(epoch uint32, kind Kind, payload []byte) (Frame, error) {
 	return frames[0], nil
 }
 
-// AppendAll is Append for several frames, with as few writes as possible. It takes Epoch, Kind and
-// Payload of each, and fills in the rest. It returns how many of them are in the log: after
-// ErrInvalid none, after another error perhaps some.
+// AppendAll is Append for several frames, with as few writes as possible. It takes Epoch, Kind,
+// Payload and Rest of each, and fills in the other fields. It returns how many of them are in the
+// log: after ErrInvalid none, after another error perhaps some.
 func (l *Log) AppendAll(frames []Frame) (int, error) {
 	l.writer <- struct{}{}
 	defer func() { <-l.writer }()
@@ -44,10 +44,10 @@ func (l *Log) AppendAll(frames []Frame) (int, error) {
 	w.frames = w.frames[:0]
 	tail := l.Tail()
 	for _, f := range frames {
-		if err := l.checkInput(tail, f.Kind, f.Epoch, len(f.Payload)); err != nil {
+		if err := l.checkInput(tail, f.Kind, f.Epoch, len(f.Payload)+len(f.Rest)); err != nil {
 			return 0, err
 		}
-		next := tail.next(f.Kind, f.Epoch, f.Payload)
+		next := tail.next(f.Kind, f.Epoch, f.Payload, f.Rest)
 		w.frames, tail = append(w.frames, next), tail.after(next)
 	}
 	written, err := l.write(w)
@@ -135,17 +135,17 @@ func (l *Log) write(w *writer) (int, error) {
 		}
 		batch := frames[written:]
 		flushed := l.Flushed()
-		w.buf = w.buf[:0]
+		w.reset()
 		for i := range batch {
-			if i > 0 && !batch[i-1].More && (len(w.buf) >= writeBatch || entryEnd(batch[i:])-seg.base > l.segmentBytes()) {
+			if i > 0 && !batch[i-1].More && (w.size >= writeBatch || entryEnd(batch[i:])-seg.base > l.segmentBytes()) {
 				batch = batch[:i]
 				break
 			}
 			batch[i].Flushed = flushed
-			w.buf = appendFrame(w.buf, batch[i], l.life, seg.seed)
+			w.add(batch[i], l.life, seg.seed)
 		}
-		if n, err := seg.file.WriteAt(w.buf, seg.offset(batch[0].Position)); err != nil {
-			return written, l.unwritten(seg, batch[0].Position, n, fmt.Errorf("%d of %d bytes written: %w", n, len(w.buf), err))
+		if n, err := w.writeTo(seg.file, seg.offset(batch[0].Position)); err != nil {
+			return written, l.unwritten(seg, batch[0].Position, n, fmt.Errorf("%d of %d bytes written: %w", n, w.size, err))
 		}
 		l.mu.Lock()
 		for _, f := range batch {

@@ -68,6 +68,9 @@ type Frame struct {
 	Chain    uint64 // hash of the log up to End
 	Flushed  int64  // the writer's flushed position at that time: 0 <= Flushed <= Position
 	Payload  []byte
+	// Rest continues Payload, for a caller of AppendAll that has a payload in two pieces. It is nil
+	// in frames that are read.
+	Rest []byte
 }
 
 // Boundary is a position between two frames, with values that identify the log before it.

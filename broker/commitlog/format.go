@@ -134,6 +134,9 @@ func chainOf(previous uint64, f *Frame) uint64 {
 	d.Reset()
 	_, _ = d.Write(fixed[:]) // never fails
 	_, _ = d.Write(f.Payload)
+	if len(f.Rest) > 0 {
+		_, _ = d.Write(f.Rest)
+	}
 	return d.Sum64()
 }
 
@@ -146,13 +149,14 @@ func (f *Frame) code() byte {
 }
 
 // next returns the frame that an append of this body makes at the boundary.
-func (b Boundary) next(kind Kind, epoch uint32, payload []byte) Frame {
+func (b Boundary) next(kind Kind, epoch uint32, payload, rest []byte) Frame {
 	f := Frame{
 		Position: b.Position,
-		End:      b.Position + frameOverhead + int64(len(payload)),
+		End:      b.Position + frameOverhead + int64(len(payload)+len(rest)),
 		Kind:     kind,
 		Epoch:    epoch,
 		Payload:  payload,
+		Rest:     rest,
 	}
 	f.Chain = chainOf(b.Chain, &f)
 	return f
@@ -167,12 +171,12 @@ func (b Boundary) after(f Frame) Boundary {
 	return next
 }
 
-// appendFrame appends the frame as it is on this node's disk.
+// appendFrame appends the frame as it is on this node's disk, but for f.Rest, which must follow.
 func appendFrame(dst []byte, f Frame, life, seed uint32) []byte {
 	at := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
 	dst = append(dst, frameMagic...)
-	dst = binary.BigEndian.AppendUint32(dst, uint32(bodyHeader+len(f.Payload)))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(bodyHeader+len(f.Payload)+len(f.Rest)))
 	dst = binary.BigEndian.AppendUint32(dst, life)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(f.Position))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(f.Flushed))
@@ -180,8 +184,17 @@ func appendFrame(dst []byte, f Frame, life, seed uint32) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, f.Epoch)
 	dst = binary.BigEndian.AppendUint64(dst, f.Chain)
 	dst = append(dst, f.Payload...)
-	binary.BigEndian.PutUint32(dst[at:], crc32.Update(seed, castagnoli, dst[at+4:]))
+	binary.BigEndian.PutUint32(dst[at:], checksum(seed, dst[at+4:], f.Rest))
 	return dst
+}
+
+// checksum returns that of a frame in two pieces, of which the second may be empty.
+func checksum(seed uint32, first, second []byte) uint32 {
+	sum := crc32.Update(seed, castagnoli, first)
+	if len(second) == 0 {
+		return sum
+	}
+	return crc32.Update(sum, castagnoli, second)
 }
 
 // frameLength returns a frame's length from its first frameHeader bytes, if they are a header for
@@ -210,11 +223,20 @@ func decodeFrame(b []byte, position int64, seed uint32) (f Frame, life uint32, e
 	if len(b) < n {
 		return Frame{}, 0, fmt.Errorf("%w: only %d of %d bytes are there", errBadFrame, len(b), n)
 	}
-	b = b[:n]
-	if crc32.Update(seed, castagnoli, b[4:]) != binary.BigEndian.Uint32(b) {
+	return checkFrame(b[:n], nil, position, seed)
+}
+
+// checkFrame is decodeFrame for a frame of the right length. It is all of b, or its header is b and
+// its body is apart.
+func checkFrame(b, apart []byte, position int64, seed uint32) (f Frame, life uint32, err error) {
+	n, body := len(b)+len(apart), b[frameHeader:]
+	if apart != nil {
+		body = apart
+	}
+	if checksum(seed, b[4:], apart) != binary.BigEndian.Uint32(b) {
 		return Frame{}, 0, fmt.Errorf("%w: checksum mismatch", errBadFrame)
 	}
-	f = decodeBody(b[frameHeader:])
+	f = decodeBody(body)
 	f.Position, f.End = position, position+int64(n)
 	f.Flushed = int64(binary.BigEndian.Uint64(b[24:]))
 	if f.Kind == 0 || f.Flushed < 0 || f.Flushed > position || f.End < position {

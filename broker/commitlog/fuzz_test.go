@@ -19,7 +19,7 @@ func reseal(b []byte) []byte {
 
 // FuzzDecodeFrame: never panics; what it accepts encodes to the same bytes.
 func FuzzDecodeFrame(f *testing.F) {
-	frame := Boundary{Position: 7}.next(1, 2, []byte("payload"))
+	frame := Boundary{Position: 7}.next(1, 2, []byte("payload"), nil)
 	frame.Flushed = 3
 	f.Add(appendFrame(nil, frame, 1, 99), int64(7), uint32(99), false)
 	f.Add([]byte{}, int64(0), uint32(0), true)
@@ -140,7 +140,7 @@ func rechain(raw []byte, at Boundary) []byte {
 	}
 	fixed := raw[:runHeader:runHeader]
 	for _, f := range frames {
-		next := at.next(f.Kind, f.Epoch, f.Payload)
+		next := at.next(f.Kind, f.Epoch, f.Payload, nil)
 		fixed = appendRunFrame(fixed, next)
 		at = at.after(next)
 	}

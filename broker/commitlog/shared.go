@@ -35,13 +35,7 @@ func NewShared(files int) *Shared {
 	return &Shared{most: min(max(1, files), limit), limit: limit}
 }
 
-// writer is what a log needs to write frames.
-type writer struct {
-	buf    []byte
-	frames []Frame
-}
-
-// mostWriters is how many of them are kept.
+// mostWriters is how many writers are kept.
 const mostWriters = 4
 
 func (s *Shared) writer() *writer {
@@ -59,9 +53,10 @@ func (s *Shared) writer() *writer {
 // put takes a writer back, unless it is so large that it is not worth its memory.
 func (s *Shared) put(w *writer) {
 	clear(w.frames) // no reference to payloads is kept
+	w.reset()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if cap(w.buf) <= 4*maxPooled && len(s.writers) < mostWriters {
+	if cap(w.buf)+cap(w.joined) <= 4*maxPooled && len(s.writers) < mostWriters {
 		s.writers = append(s.writers, w)
 	}
 }

@@ -31,6 +31,7 @@ type Frame struct {
 	Epoch      int32
 	Start, End int64  // log positions of the frame's first byte and of the byte after its last
 	Payload    []byte // not kept
+	Batch      []byte // not kept; if not nil, the record batch, which Payload then lacks
 }
 
 // Topic is a topic of the cluster. It never changes: a change makes a new Topic.
@@ -116,7 +117,10 @@ func (m *Machine) Apply(f Frame) error {
 }
 
 func (m *Machine) applyBatch(f Frame) error {
-	b, h, err := DecodeBatchPayload(f.Payload)
+	if f.Batch == nil {
+		f.Payload, f.Batch = splitBatchPayload(f.Payload)
+	}
+	b, h, err := decodeBatchPayload(f.Payload, f.Batch)
 	if err != nil {
 		return err
 	}

@@ -63,14 +63,23 @@ func AppendBatchPayload(dst []byte, topic uuid.UUID, partition int32, baseOffset
 
 // DecodeBatchPayload decodes the payload of a batch frame and checks the batch's header against it.
 func DecodeBatchPayload(p []byte) (BatchPayload, BatchHeader, error) {
-	if len(p) < batchPayloadHead {
+	return decodeBatchPayload(splitBatchPayload(p))
+}
+
+func splitBatchPayload(p []byte) (head, batch []byte) {
+	n := min(len(p), batchPayloadHead)
+	return p[:n], p[n:]
+}
+
+func decodeBatchPayload(p, batch []byte) (BatchPayload, BatchHeader, error) {
+	if len(p) != batchPayloadHead {
 		return BatchPayload{}, BatchHeader{}, fmt.Errorf("%w: batch of %d bytes is too short", ErrPayload, len(p))
 	}
 	var b BatchPayload
 	copy(b.Topic[:], p)
 	b.Partition = int32(binary.BigEndian.Uint32(p[16:]))
 	b.BaseOffset = int64(binary.BigEndian.Uint64(p[20:]))
-	b.Batch = p[batchPayloadHead:]
+	b.Batch = batch
 	h, err := ParseBatch(b.Batch)
 	if err != nil {
 		return BatchPayload{}, BatchHeader{}, fmt.Errorf("%w: %w", ErrPayload, err)

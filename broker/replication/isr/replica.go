@@ -122,7 +122,7 @@ func (r *replica) commit(offset int64) {
 
 // apply has the machine take the next frame.
 func (r *replica) apply(f commitlog.Frame) error {
-	return r.machine.Apply(partitions.Frame{Kind: uint8(f.Kind), Epoch: int32(f.Epoch), Start: f.Position, End: f.End, Payload: f.Payload})
+	return r.machine.Apply(partitions.Frame{Kind: uint8(f.Kind), Epoch: int32(f.Epoch), Start: f.Position, End: f.End, Payload: f.Payload, Batch: f.Rest})
 }
 
 // name writes the first frame of the log, if that has none.
@@ -382,7 +382,7 @@ func (r *replica) store(s *scratch) (int, error) {
 
 // scratch is memory for frames on their way into a log.
 type scratch struct {
-	payloads []byte
+	payloads []byte // without their batches
 	frames   []commitlog.Frame
 }
 
@@ -394,11 +394,11 @@ func (b *Broker) scratch() *scratch {
 	return new(scratch)
 }
 
-// add adds the frame of a batch that has its offset and epoch.
+// add adds the frame of a batch that has its offset and epoch. It does not copy the batch.
 func (s *scratch) add(part *partitions.Index, base int64, epoch int32, batch []byte) {
 	at := len(s.payloads)
-	s.payloads = partitions.AppendBatchPayload(s.payloads, part.Topic, part.Number, base, batch)
-	s.frames = append(s.frames, commitlog.Frame{Epoch: uint32(epoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: s.payloads[at:]})
+	s.payloads = partitions.AppendBatchPayload(s.payloads, part.Topic, part.Number, base, nil)
+	s.frames = append(s.frames, commitlog.Frame{Epoch: uint32(epoch), Kind: commitlog.Kind(partitions.KindBatch), Payload: s.payloads[at:], Rest: batch})
 }
 
 // wait returns a function that waits until a stored batch is committed.

@@ -74,14 +74,17 @@ func (a appending) Admit() error {
 // Write implements produce.Log.
 func (a appending) Write(part *partitions.Index, batch *produce.Batch) (end int64, err error) {
 	s := &a.b.state
-	s.scratch = partitions.AppendBatchPayload(s.scratch[:0], part.Topic, part.Number, batch.Base, batch.Data)
-	f, err := a.b.appendFrame(partitions.KindBatch, s.scratch)
+	s.scratch = partitions.AppendBatchPayload(s.scratch[:0], part.Topic, part.Number, batch.Base, nil)
+	f, err := a.b.appendFrame(partitions.KindBatch, s.scratch, batch.Data...)
 	return f.End, err
 }
 
-// appendFrame writes a frame of this leader's epoch. The error is a Kafka error.
-func (b *Broker) appendFrame(kind uint8, payload []byte) (commitlog.Frame, error) {
-	f, err := b.log.Append(uint32(b.state.Epoch()), commitlog.Kind(kind), payload)
+// appendFrame writes a frame of this leader's epoch. rest continues its payload. The error is a
+// Kafka error.
+func (b *Broker) appendFrame(kind uint8, payload []byte, rest ...byte) (commitlog.Frame, error) {
+	frames := []commitlog.Frame{{Epoch: uint32(b.state.Epoch()), Kind: commitlog.Kind(kind), Payload: payload, Rest: rest}}
+	_, err := b.log.AppendAll(frames)
+	f := frames[0]
 	switch {
 	case errors.Is(err, commitlog.ErrInvalid):
 		return f, coded.Errorf(kerr.MessageTooLarge, "%v", err)
