@@ -72,7 +72,7 @@ type Member struct {
 type State interface {
 	// Load reads what Save has written, before any Apply. A checkpoint is loaded after the start.
 	Load(from io.Reader) error
-	// Apply takes the next frame.
+	// Apply takes the next frame. It must not keep the payload.
 	Apply(f commitlog.Frame) error
 	// Save returns the present state. It may be written while later frames are applied. Frames
 	// before position from are removed from the log.

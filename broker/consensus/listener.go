@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/assay-project/assay/broker/internal/gather"
 	"github.com/assay-project/assay/broker/peer"
 )
 
@@ -18,6 +19,7 @@ type called struct {
 	answer  chan raft.RPCResponse // has room for the one answer
 	term    uint64                // in which a leader asks this server to take over
 	flush   uint64                // with success, everything up to this index must be flushed before it is answered; 0: nothing
+	body    []byte                // memory that is free when the library answers; may be nil
 }
 
 // Serve serves a connection whose first message was already read, until it ends or breaks the
@@ -84,6 +86,10 @@ func decodeCall(from ID, typ byte, body []byte) (called, error) {
 		a.RPCHeader, a.Leader = head, name //nolint:staticcheck // the library reads it
 		if len(a.Entries) > 0 {
 			out.flush = lastOf(a)
+		}
+		if len(body) >= gather.Large {
+			detach(a)
+			out.body = body
 		}
 		out.typ, out.command = MsgAppended, a
 	case MsgVote, MsgPreVote:
@@ -237,6 +243,7 @@ func (t *transport) answers(c *peer.Conn, calls <-chan called) error {
 				return errClosed
 			}
 		}
+		c.Reuse(call.body)
 		if a, ok := r.Response.(*raft.AppendEntriesResponse); ok && a.Success && call.flush > 0 {
 			if err := wait(t.s.gate.await(call.flush)); err != nil {
 				return err

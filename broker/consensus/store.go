@@ -28,7 +28,7 @@ type store struct {
 	mu sync.Mutex // guards what follows; held for in-memory work only
 	// starting says that the library looks for the members, and for nothing else.
 	starting bool
-	recent   []entry      // the newest entries, by index without a gap
+	recent   []entry      // the newest entries, by index without a gap; some are hollow
 	bytes    int          // of them
 	ahead    []entry      // entries that were read from the disk, and that may be asked for next
 	members  []membership // those that the log has, and the one before its start, ascending
@@ -82,6 +82,11 @@ func (st *store) GetLog(index uint64, out *raft.Log) error {
 		*out = e.log
 		return nil
 	}
+	return st.load(index, out)
+}
+
+// load is GetLog from the disk.
+func (st *store) load(index uint64, out *raft.Log) error {
 	if index > math.MaxInt64 || int64(index) <= st.s.log.Start().Ordinal {
 		return raft.ErrLogNotFound
 	}
@@ -112,8 +117,8 @@ func (st *store) known(index uint64) (entry, bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	for _, list := range [][]entry{st.recent, st.ahead} {
-		if n := len(list); n > 0 && index >= list[0].log.Index && index <= list[n-1].log.Index {
-			return list[index-list[0].log.Index], true
+		if e, ok := find(list, index); ok && (!hollow(&e.log) || index > uint64(start.Ordinal)) {
+			return e, true
 		}
 	}
 	none := raft.Log{Index: index, Type: raft.LogNoop}
@@ -280,6 +285,9 @@ func (st *store) copy(l *raft.Log) (entry, error) {
 		if err := st.state.Apply(f); err != nil {
 			return entry{}, err
 		}
+	}
+	if large(l) {
+		e.Run = nil // see hollow
 	}
 	return entryOf(e), nil
 }

@@ -326,6 +326,11 @@ func (t *transport) trim(id raft.ServerID, a *raft.AppendEntriesRequest) error {
 			return errReplaced
 		}
 		term = e.Term
+		if hollow(e) {
+			if err := t.s.store.fill(e); err != nil {
+				return err
+			}
+		}
 		if len(e.Data) == 0 { // store.known invents such entries
 			return errRemoved
 		}

@@ -42,8 +42,9 @@ func appendMessage(m []byte, typ byte, parts ...[]byte) []byte {
 	return m
 }
 
-// readMessage reads the body into the memory of buf, if that is large enough.
-func readMessage(r *bufio.Reader, buf []byte, limit func(typ byte) int) (typ byte, body []byte, err error) {
+// readMessage reads the body into the memory that buf returns for its size, if that is large
+// enough. buf may be nil.
+func readMessage(r *bufio.Reader, buf func(size int) []byte, limit func(typ byte) int) (typ byte, body []byte, err error) {
 	var head [headBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, nil, err
@@ -56,7 +57,10 @@ func readMessage(r *bufio.Reader, buf []byte, limit func(typ byte) int) (typ byt
 	if most := limit(typ); !understood(head[4], typ) || n < 0 || n > int64(most) || most == 0 {
 		return 0, nil, fmt.Errorf("%w: version %d, type %d, %d bytes", ErrProtocol, head[4], typ, n)
 	}
-	body, err = readBody(r, buf, int(n))
+	if buf != nil {
+		body = buf(int(n))
+	}
+	body, err = readBody(r, body, int(n))
 	return typ, body, err
 }
 

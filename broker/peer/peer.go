@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/assay-project/assay/broker/internal/gather"
@@ -75,6 +76,7 @@ type Conn struct {
 	in     *bufio.Reader
 	out    []byte          // memory for messages; only for the goroutine that sends
 	lent   []byte          // memory for Borrow; only for the goroutine that reads
+	spare  sync.Pool       // of *[]byte: memory for Read; see Reuse
 	addr   string          // that was dialled
 	result func(err error) // gets the result of the first read; nil after that
 }
@@ -153,20 +155,36 @@ func (c *Conn) SendJSON(typ byte, v any) error {
 // in bytes, and 0 for an unexpected type. Errors match ErrProtocol or ErrRefused, or are the
 // connection's.
 func (c *Conn) Read(limit func(typ byte) int) (typ byte, body []byte, err error) {
-	return c.read(nil, limit)
+	return c.read(func(size int) []byte {
+		if size < gather.Large || size > keepBuffer {
+			return nil
+		}
+		if buf, ok := c.spare.Get().(*[]byte); ok {
+			return *buf
+		}
+		return nil
+	}, limit)
+}
+
+// Reuse gives the memory of a body from Read back, for a later large one. Nothing may refer to it
+// any more. Any goroutine may call it.
+func (c *Conn) Reuse(body []byte) {
+	if cap(body) >= gather.Large && cap(body) <= 2*keepBuffer {
+		c.spare.Put(new(body))
+	}
 }
 
 // Borrow is Read for a caller that needs the body only until it borrows the next one. They share
 // their memory.
 func (c *Conn) Borrow(limit func(typ byte) int) (typ byte, body []byte, err error) {
-	typ, body, err = c.read(c.lent, limit)
+	typ, body, err = c.read(func(int) []byte { return c.lent }, limit)
 	if cap(body) <= 2*keepBuffer { // it grows in steps
 		c.lent = body
 	}
 	return typ, body, err
 }
 
-func (c *Conn) read(buf []byte, limit func(typ byte) int) (typ byte, body []byte, err error) {
+func (c *Conn) read(buf func(size int) []byte, limit func(typ byte) int) (typ byte, body []byte, err error) {
 	typ, body, err = readMessage(c.in, buf, func(typ byte) int {
 		if typ == typeRefusal {
 			return maxHelloBytes
