@@ -25,7 +25,7 @@ func TestLargeBatchesArriveAsSent(t *testing.T) {
 	w.createTopic("t", 2)
 	r := w.raw(0)
 	var sent [2][]string
-	for i, size := range []int{200_000, 70_000, 5, 65_000, 17_000, 130_000, 40_000, 16_000} {
+	for i, size := range []int{200_000, 70_000, 5, 65_000, 17_000, 130_000, 40_000, 16_000, 100_000, 250_000, 66_000} {
 		sent[i%2] = append(sent[i%2], strings.Repeat(string(rune('a'+i)), size))
 		require.Zero(t, onePart(r, produceRequest(9, -1, "t", int32(i%2), batch(sent[i%2][i/2]))).ErrorCode)
 	}

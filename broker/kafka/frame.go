@@ -103,6 +103,9 @@ func foreign(begin []byte) error {
 const firstRead = 64 << 10
 
 func readBody(r io.Reader, size int, p pace) ([]byte, error) {
+	if size > firstRead && size <= 4*firstRead { // a mere length must not hold much
+		p.loan.expect(size)
+	}
 	body := p.loan.grow(nil, min(size, firstRead))
 	for have := 0; ; {
 		for have < len(body) {
