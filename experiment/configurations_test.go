@@ -2,6 +2,7 @@ package experiment
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -130,4 +131,10 @@ func TestInterruptedComparison(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, c.Interrupted)
 	require.Equal(t, judge.ExitUnknown, c.Exit)
+}
+
+func TestJobsByDefault(t *testing.T) {
+	require.Equal(t, runtime.GOMAXPROCS(0), Seeds{N: 9}.in(Environment{Virtual: true}).Jobs)
+	require.Equal(t, 1, Seeds{N: 9}.in(Environment{}).Jobs, "runs in real time would slow each other")
+	require.Equal(t, 3, Seeds{N: 9, Jobs: 3}.in(Environment{}).Jobs)
 }

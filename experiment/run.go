@@ -322,6 +322,11 @@ func (p *prepared) test(ctx context.Context, c harness.Cluster, rec *histories.R
 		Seed: p.Seed, Cluster: c, Workload: p.workload, Time: p.Time, Rate: float64(p.Rate), Clients: p.Clients, Windows: p.plan.Load, Recorder: rec, Logger: log,
 		Divergence: p.divergence, Unsafe: p.unsafe,
 	}
+	if p.plan.Patient {
+		t.Owed = func(ops histories.Reader, part int32, from, until time.Duration) time.Duration {
+			return time.Duration(p.promise.Owed(histories.EventsOf(ops), part, int64(from), int64(until)))
+		}
+	}
 	if !p.env.Virtual {
 		t.Settle = settleTime
 	}

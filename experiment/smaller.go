@@ -332,6 +332,13 @@ func (s *shrinker) world() []Spec {
 		variants = append([]Spec{withPlan(now, usual)}, variants...)
 		all = withPlan(all, usual)
 	}
+	if slices.ContainsFunc(now.Plan.Plan.Strikes, func(at harness.Strike) bool { return at.Rush > 0 }) {
+		variants = append(variants, withPlan(now, func(p *harness.Plan) {
+			for i := range p.Strikes {
+				p.Strikes[i].Rush = 0
+			}
+		}))
+	}
 	if len(variants) > 1 {
 		variants = append([]Spec{all}, variants...)
 	}

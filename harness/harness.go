@@ -260,6 +260,7 @@ type NodeState struct {
 	Committed int64
 	Serving   bool   // a leader that answers consumers
 	CaughtUp  bool   // a follower that has its leader's whole log, as of a moment ago
+	Trails    bool   // it has not, but follows as it should: under load, a leader is always ahead
 	Refused   string // why its leader refuses it; empty: it does not
 	Without   string // how a leader goes on without its followers; empty: it does not
 	Detail    string // for people
@@ -505,7 +506,14 @@ type Stage struct {
 	Processes func() []int
 	// Restore sets the workload up again after a group has lost all its disks. nil: not needed.
 	Restore func(ctx context.Context) error
-	Logger  *slog.Logger
+	// Rush starts several ops at once, which follow from a seed. It does not wait for them.
+	Rush func(seed uint64)
+	// Owes reports whether a partition has acknowledged no send for longer than a time, beside what
+	// the faults excuse, and has no excuse now. Look watches the nodes for CalmLook, while no fault is
+	// on. Both are nil without Test.Owed.
+	Owes   func(time.Duration) bool
+	Look   func(ctx context.Context) (Health, error)
+	Logger *slog.Logger
 }
 
 // Strike is one planned use of a fault.
@@ -515,6 +523,11 @@ type Strike struct {
 	At    time.Duration `json:"at_ns"`  // from the start of the load
 	For   time.Duration `json:"for_ns"` // until it is healed
 	Pick  uint64        `json:"pick"`   // seeds what the strike draws: nodes, sides, bits
+	// Calm: the cluster should have recovered from the strikes before. See Plan.Patient.
+	Calm bool `json:"calm,omitempty"`
+	// Rush is how long before the strike several ops start at once, so that it meets some on their
+	// way. The strike comes that much later. 0: none do.
+	Rush time.Duration `json:"rush_ns,omitempty"`
 	// What follows is for plans that people write; see docs/faults.md.
 
 	// Nodes are the nodes to strike, whatever their role. Empty: the fault draws them.
@@ -546,6 +559,10 @@ type Plan struct {
 	// WipesWait: a wipe waits until all nodes of the group that were wiped before have caught up,
 	// so that it does not destroy the last copy by accident.
 	WipesWait bool `json:"wipes_wait,omitempty"`
+	// Patient keeps faults from hiding a stall. While a partition acknowledges nothing without an
+	// excuse, strikes are left out and heals wait. From a Calm strike on, strikes are also left out
+	// until the cluster has recovered.
+	Patient bool `json:"patient,omitempty"`
 	// Load has the times in which clients start operations. Empty: all the time.
 	Load []Window `json:"load,omitempty"`
 	// Hardware describes the links and disks of a simulation. It needs a Simulator. nil: the

@@ -29,9 +29,11 @@ type load struct {
 	idle    []int // slots
 	open    map[int]*task
 	done    chan completion
+	rushes  chan uint64        // the seeds of Stage.Rush
 	cancel  context.CancelFunc // ends the ops
 	timer   *time.Timer        // of wait, which sets it anew each time
 
+	silences silences // also read by the nemesis
 	ops      histories.OpCounts
 	nemesis  chan error // one value when it has returned, then closed; nil without a nemesis
 	nemStop  context.CancelFunc
@@ -59,6 +61,7 @@ func (r *run) newLoad(ctx context.Context) *load {
 	l := &load{
 		r: r, start: time.Now(), gen: r.t.Workload.Generator(r.t.Seed),
 		open: make(map[int]*task), done: make(chan completion, r.t.Clients), timer: time.NewTimer(0),
+		rushes: make(chan uint64, 1),
 	}
 	l.rng = rand.New(&l.drawn)
 	wctx, cancel := context.WithCancel(ctx)
@@ -97,6 +100,15 @@ func (l *load) startNemesis(ctx context.Context) {
 	stage := l.r.stage()
 	stage.Start, stage.Clients, stage.Processes = l.start, l.r.t.Clients, l.processes
 	stage.Restore = func(ctx context.Context) error { return l.r.t.Workload.Setup(ctx, l.r.t.Cluster) }
+	stage.Rush = func(seed uint64) {
+		select {
+		case l.rushes <- seed:
+		default: // one is due already, or the load is over
+		}
+	}
+	if l.r.t.Owed != nil {
+		stage.Owes, stage.Look = l.owes, l.r.health
+	}
 	go func() {
 		defer close(l.nemesis)
 		l.nemesis <- runNemesis(nctx, l.r.t.Nemesis, stage)
@@ -195,6 +207,8 @@ func (l *load) wait(ctx context.Context, until time.Duration) bool {
 			if next%progressTick == 0 {
 				l.r.progress(Load, next, l.r.t.Time)
 			}
+		case seed := <-l.rushes:
+			l.rush(seed)
 		case err, ok := <-l.nemesis:
 			l.nemesisEnded(err, ok)
 		case <-l.r.t.Enough:
@@ -208,6 +222,25 @@ func (l *load) wait(ctx context.Context, until time.Duration) bool {
 		}
 		if time.Since(l.start) >= until {
 			return true
+		}
+	}
+}
+
+// mostRushed is how many ops a rush has at most. Their numbers begin far above those of the load.
+const mostRushed, firstRushed = 16, 1 << 50
+
+// rush issues ops at once, unless the load pauses. It leaves a third of the idle clients for the
+// time after the strike.
+func (l *load) rush(seed uint64) {
+	now := time.Since(l.start)
+	if w := l.r.t.Windows; len(w) > 0 && !slices.ContainsFunc(w, func(w Window) bool { return w.At <= now && now < w.At+w.For }) {
+		return
+	}
+	l.takeCompletions()
+	for i := range int64(min(mostRushed, len(l.idle)*2/3)) {
+		if number := firstRushed + int64(uint32(seed))*mostRushed + i; l.err == nil && !l.finished {
+			l.draw(number)
+			l.issue(number)
 		}
 	}
 }
@@ -263,6 +296,12 @@ func (l *load) issueTo(slot int, number int64) {
 		}
 		op.Type, op.Process = histories.Invoke, process
 		t := &task{op: op, limit: l.limit(op.F)}
+		if h, ok := l.gen.(Hurried); ok && h.Hurry(process) > 0 {
+			t.limit = min(t.limit, h.Hurry(process))
+		}
+		if op.F == histories.Send && op.Acks != histories.AcksNone && l.r.t.Owed != nil {
+			l.silences.tried(op.Part)
+		}
 		l.open[slot] = t
 		l.workers[slot].work <- t // has room: the slot is idle
 	case Done:
@@ -276,6 +315,13 @@ const (
 	diesAfter  = 100 * time.Microsecond
 	diesWithin = 64 * time.Millisecond
 )
+
+// Hurried is a Generator some of whose processes give up early. They go on with a new leader while
+// the others still wait for the old one.
+type Hurried interface {
+	// Hurry returns the longest time of a process's ops under load. 0: Test.OpTimeout.
+	Hurry(process int) time.Duration
+}
 
 // limit is how long an op of a function may take.
 func (l *load) limit(f string) time.Duration {
@@ -297,6 +343,9 @@ func (l *load) complete(c completion) {
 		return
 	}
 	l.ops.Count(c.op.Type)
+	if c.op.F == histories.Send && c.op.Acks != histories.AcksNone && (c.op.Type == histories.OK || c.op.Type == histories.Weak) {
+		l.silences.ended(c.op.Part)
+	}
 	l.gen.Observe(Context{Now: time.Since(l.start), Process: c.op.Process}, c.op)
 }
 

@@ -122,7 +122,7 @@ func (r *run) operate(ctx context.Context, w *watch) error {
 			r.t.Logger.Info("the nodes of a group were asked to join it", "group", i, "result", said)
 			continue
 		}
-		done, err := stage.Promote(ctx, Order{Group: i, Safe: orderSafe})
+		done, err := stage.Promote(ctx, Order{Group: i, Safe: w.safe})
 		if errors.Is(err, ErrUnsafePromote) && (g.diverge || g.unsafe) {
 			if err := r.refused(i, err); err != nil {
 				return err

@@ -131,7 +131,8 @@ func (r *run) setUpAgain(ctx context.Context) {
 type watch struct {
 	g      Groups
 	groups []watched
-	unwell []reason // why groups are not well, as of the last look; empty when all are
+	safe   time.Duration // how long an operator tries a safe promote
+	unwell []reason      // why groups are not well, as of the last look; empty when all are
 }
 
 // reason is one reason why a group is not well.
@@ -170,7 +171,7 @@ type watched struct {
 }
 
 func (r *run) newWatch(g Groups) *watch {
-	w := &watch{g: g, groups: make([]watched, len(g.Groups()))}
+	w := &watch{g: g, groups: make([]watched, len(g.Groups())), safe: orderSafe}
 	for i := range w.groups {
 		w.groups[i].diverge = r.t.Divergence != nil && r.t.Divergence(r.nemesisOps(), i)
 		_, w.groups[i].joins = Can[Recoverer](r.t.Cluster)

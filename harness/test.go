@@ -39,6 +39,9 @@ type Test struct {
 	// Only then does the operator force a promote if the group has no leader. nemesis has the
 	// faults so far. nil: never.
 	Unsafe func(nemesis histories.Reader, group int) bool
+	// Owed returns for how much of a time, counted from the start of Run, nothing excuses that a
+	// partition acknowledges nothing. nemesis has the faults so far. nil: a nemesis is not told.
+	Owed func(nemesis histories.Reader, part int32, from, until time.Duration) time.Duration
 	// Recorder gets every op. Its clock should start with Run.
 	Recorder *histories.Recorder
 	Logger   *slog.Logger // nil: no log

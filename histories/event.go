@@ -23,6 +23,8 @@ const (
 	// NoteCaughtUp states that a node with a damaged disk has caught up: it has everything that its
 	// leader had when the node came back.
 	NoteCaughtUp = "caught-up"
+	// NoteWell states that every group was seen to be well under load, with no fault on.
+	NoteWell = "well"
 	// NoteSetting states that the system has acknowledged a setting for the topic of partition 0:
 	// Op.Event has it. Without a value, the harness is about to ask for its removal.
 	NoteSetting = "setting"

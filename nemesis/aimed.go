@@ -45,8 +45,10 @@ func featuresOf(c harness.Cluster) (configured, all []harness.Feature) {
 func needs(all ...harness.Feature) []harness.Feature { return all }
 
 // aimedScenes test one feature each, or two that protect each other. Swarm plays them while no
-// other fault is on, so that nothing else excuses a loss.
-func aimedScenes() []repertoire { return slices.Concat(aimedAtLogs(), aimedAtLeaders(), aimedAtSync()) }
+// other fault is on, and between two calms, so that nothing else excuses a loss or mends a hang.
+func aimedScenes() []repertoire {
+	return slices.Concat(aimedAtLogs(), aimedAtLeaders(), aimedAtSync(), aimedAtSettings(), aimedAtHangs())
+}
 
 // aimedAtLogs test what a node stores.
 func aimedAtLogs() []repertoire {
@@ -166,9 +168,8 @@ func aimedAtSync() []repertoire {
 	}
 }
 
-// closingScenes are aimed scenes that some seeds play last. They have random numbers of their own,
-// so a new one changes only the end of what a seed draws.
-func closingScenes() []repertoire {
+// aimedAtSettings test what an operator changes under load.
+func aimedAtSettings() []repertoire {
 	const s, ms = time.Second, time.Millisecond
 	return []repertoire{
 		{needs(featureInSync), []scene{
@@ -186,10 +187,9 @@ func closingScenes() []repertoire {
 	}
 }
 
-// endings are played last, too. They look for state that a node should have reset. Such a node
-// hangs or lags, which other faults excuse and its next restart mends. After an ending neither
-// comes, and the recovery finds the node as it was left.
-func endings() []repertoire {
+// aimedAtHangs look for state that a node should have reset. Such a node hangs or lags until its
+// next restart.
+func aimedAtHangs() []repertoire {
 	const s, ms = time.Second, time.Millisecond
 	return []repertoire{
 		{needs(featureElects), []scene{

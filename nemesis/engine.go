@@ -87,7 +87,11 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 	var strikes sync.WaitGroup
 	for _, i := range inTime(n.plan.Strikes) {
 		at := n.plan.Strikes[i]
-		if at.After == 0 && !harness.Sleep(ctx, at.At-time.Since(s.Start)) {
+		var spared error
+		if at.After == 0 {
+			spared = c.await(ctx, &at)
+		}
+		if ctx.Err() != nil {
 			break
 		}
 		strikes.Go(func() {
@@ -98,7 +102,7 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 				}
 				at.At = time.Since(s.Start)
 			}
-			r := &strike{n: n, s: s, at: at, number: i + 1, built: n.faults[at.Fault], struck: begun[at.ID].give}
+			r := &strike{n: n, s: s, at: at, number: i + 1, built: n.faults[at.Fault], struck: begun[at.ID].give, spared: spared}
 			forRepair := repairTime(r.kind, &at)
 			r.at.For -= forRepair
 			if c.strike(ctx, r) == nil && r.kind.Harm == histories.HarmBits {
@@ -193,11 +197,12 @@ func (c *crew) awaitCatchUp(ctx context.Context) {
 
 // crew carries out the strikes of one Run.
 type crew struct {
-	n        *Nemesis
-	s        harness.Stage
-	watching context.Context // of the watches
-	cancel   func()          // ends all strikes early
-	watches  sync.WaitGroup
+	n          *Nemesis
+	s          harness.Stage
+	watching   context.Context // of the watches
+	cancel     func()          // ends all strikes early
+	watches    sync.WaitGroup
+	recovering bool // as of the last look; only Run's goroutine uses it
 
 	mu   sync.Mutex // guards what follows; never held while waiting
 	last int        // the number of the last strike
@@ -244,6 +249,7 @@ type strike struct {
 	number int
 	built
 	optional bool           // if it does not take place, nobody has to know
+	spared   error          // why it does not take place; nil: it may
 	struck   func()         // is called when it has been injected; nil: nobody waits for that
 	caught   harness.NodeID // whose moment it is; empty: the victims are drawn
 	nodes    []harness.NodeID
@@ -268,6 +274,10 @@ func (r *strike) run(ctx context.Context) (err error) {
 	}
 	if r.kind.Harm != histories.HarmNone && r.caught == "" { // to ask takes longer than a moment
 		r.held = r.n.nodes.heldAround(ctx, r.s.Cluster, r.nodes)
+	}
+	if r.at.Rush > 0 && r.caught == "" && r.s.Rush != nil {
+		r.s.Rush(r.at.Pick + uint64(r.at.ID))
+		harness.Sleep(ctx, r.at.Rush)
 	}
 	before := time.Now()
 	recorded, err := r.s.Record(r.injection())
@@ -308,6 +318,7 @@ func (r *strike) run(ctx context.Context) (err error) {
 	left := r.at.For - time.Since(began)
 	if r.at.Until == nil {
 		harness.Sleep(ctx, left)
+		r.linger(ctx)
 		return nil
 	}
 	return r.await(ctx, r.at.Until, left, false)
@@ -356,6 +367,9 @@ func (r *strike) await(ctx context.Context, w *harness.When, most time.Duration,
 
 // draw finds the victims. It waits for its moment if need be, but not beyond the end of the plan.
 func (r *strike) draw(ctx context.Context) error {
+	if r.spared != nil {
+		return r.spared
+	}
 	until := min(r.at.At+patience+harness.StartTimeOf(r.s.Cluster), r.n.end)
 	if r.at.When != nil {
 		if err := r.await(ctx, r.at.When, patience, true); err != nil {

@@ -31,7 +31,7 @@ func (sc scene) String() string {
 // Scenes describes every scene that a swarm plan can have, in the words of SwarmConfig.Played.
 func Scenes() []string {
 	var texts []string
-	for _, a := range slices.Concat(generalScenes(), aimedScenes(), closingScenes(), endings()) {
+	for _, a := range slices.Concat(generalScenes(), aimedScenes()) {
 		for _, sc := range a.scenes {
 			texts = append(texts, sc.String())
 		}

@@ -22,8 +22,8 @@ const (
 	swarmFirst    = 2 * time.Second // of load before the first strike, at most
 	swarmClosest  = 2500 * time.Millisecond
 	swarmFarthest = 9 * time.Second
-	swarmLeast    = 3 * time.Second  // a load that is shorter has no room for a strike
-	closingTime   = 13 * time.Second // at the end of the load, for a closing scene
+	swarmLeast    = 3 * time.Second         // a load that is shorter has no room for a strike
+	calmTime      = 2400 * time.Millisecond // without a fault, in which a cluster recovers
 )
 
 // SwarmConfig says what a swarm plan is drawn from.
@@ -70,32 +70,30 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 		return plan, err
 	}
 	if has[harness.Simulator](cfg.Cluster) {
-		plan.Hardware = drawHardware(cfg)
+		plan.Hardware, plan.Patient = drawHardware(cfg), true
 	}
 	interval := cfg.Interval
 	if interval == 0 {
 		interval = harness.LogUniform(d.rng, swarmClosest, swarmFarthest)
 	}
-	closes := !d.closing.empty() && cfg.Time >= 3*closingTime
-	if closes {
-		d.cfg.Time -= closingTime
-	}
 	at := time.Duration(d.rng.Int64N(int64(swarmFirst)))
-	for first := true; first || at < d.cfg.Time-tail-downMin; first = false {
-		// Mostly there is some time without faults, so that nodes catch up and clients get answers.
+	for first := true; first || at < cfg.Time-tail-downMin; first = false {
 		at = d.next(at, first) + time.Duration(d.rng.Int64N(int64(interval)+1))
-	}
-	if closes {
-		d.cfg.Time, d.rng = cfg.Time, rand.New(rand.NewPCG(cfg.Seed, 0x636c6f7365))
-		d.aim(d.closing.next(), cfg.Time-closingTime+time.Second)
 	}
 	slices.SortStableFunc(plan.Strikes, func(a, b harness.Strike) int { return int(min(max(a.At-b.At, -1), 1)) })
 	plan.Strikes = d.repairable(plan.Strikes)
 	for i := range plan.Strikes {
 		plan.Strikes[i].ID = i + 1
+		if h := plan.Hardware; h != nil && d.whim.Float64() < rushShare {
+			plan.Strikes[i].Rush = harness.LogUniform(d.whim, h.LinkMin, 3*h.LinkMax+rushSyncs)
+		}
 	}
 	return plan, nil
 }
+
+// A load is thin, so most strikes would meet no write on its way. In a simulation, this share of
+// them comes after a rush: within three trips of a packet and the time of some syncs.
+const rushShare, rushSyncs = 0.75, 10 * time.Millisecond
 
 // copying is how long a damaged node is taken to need until it has copied the log again.
 const copying = 8 * time.Second
@@ -161,7 +159,7 @@ type swarmDraw struct {
 	able           map[string]bool // whether the cluster supports a fault, of those that it was asked for
 	faults         []string        // the single strikes are drawn from these
 	general, aimed deck
-	closing        deck
+	rests          bool          // the next step waits for a calm
 	healed         time.Duration // when the last strike so far ends
 }
 
@@ -217,11 +215,6 @@ func (d *swarmDraw) choose() error {
 	}
 	d.general = deck{d.playable(generalScenes(), chosen), Even(d.cfg.Seed, "scene")}
 	d.aimed = deck{d.playable(aimedScenes(), chosen), Even(d.cfg.Seed, "aimed scene")}
-	if Even(d.cfg.Seed, "closes") < closingShare {
-		d.closing = deck{d.playable(closingScenes(), chosen), Even(d.cfg.Seed, "closing scene")}
-	} else {
-		d.closing = deck{d.playable(endings(), chosen), Even(d.cfg.Seed, "ending")}
-	}
 	return nil
 }
 
@@ -353,30 +346,43 @@ func (d *swarmDraw) breaks(sc scene) (names []string) {
 
 // Shares of the steps of a plan. The other steps are single strikes.
 const (
-	aimedShare   = 0.18
+	aimedShare   = 0.3
 	generalShare = 0.45
 )
 
-// closingShare is how many of the seeds end with a closing scene, if they can play one. The others
-// play one of the endings.
-const closingShare = 0.5
+// restShare is how many of the other steps are followed by a calm, as aimed scenes are.
+const restShare = 0.2
 
 // next adds an aimed scene, a general one or a single strike, from a time on. The first step is a
 // scene. It returns when the next step may begin.
 func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
-	switch step := d.rng.Float64(); {
-	case !d.aimed.empty() && (first || step < aimedShare):
+	step, from := d.rng.Float64(), len(d.plan.Strikes)
+	aims := !d.aimed.empty() && (first || step < aimedShare)
+	if !first && (aims || d.rests) {
+		at = max(at, d.healed+calmTime)
+		defer d.calm(from)
+	}
+	d.rests = aims || d.whim.Float64() < restShare
+	switch {
+	case aims:
 		return d.aim(d.aimed.next(), at)
 	case !d.general.empty() && (first || step < aimedShare+generalShare):
 		return at + between(d.rng, 0, d.play(d.general.next(), at, 0.5))
 	}
-	defer d.repeat(len(d.plan.Strikes))
+	defer d.repeat(from)
 	return at + between(d.rng, 0, d.strike(d.faults[d.rng.IntN(len(d.faults))], at, 0)/2)
 }
 
-// aim plays a scene from a time on, when no other fault is on. It returns when the scene ends.
+// calm marks the strike with which a step begins after a calm, if the step found room.
+func (d *swarmDraw) calm(first int) {
+	if first < len(d.plan.Strikes) {
+		d.plan.Strikes[first].Calm = true
+	}
+}
+
+// aim plays a scene from a time on. It returns when the scene ends.
 func (d *swarmDraw) aim(sc scene, at time.Duration) time.Duration {
-	at, from := max(at, d.healed), len(d.plan.Strikes)
+	from := len(d.plan.Strikes)
 	took := d.play(sc, at, 0.25)
 	if slices.ContainsFunc(sc, func(b beat) bool { return b.fault == "configure" }) {
 		took += spread + time.Second // only a quiet cluster shows that it has lost a setting
@@ -392,11 +398,12 @@ func (d *swarmDraw) aim(sc scene, at time.Duration) time.Duration {
 // their times. It returns how long the scene lasts.
 func (d *swarmDraw) play(sc scene, at time.Duration, vary float64) (took time.Duration) {
 	pace, before := 1+vary*(2*d.rng.Float64()-1), len(d.plan.Strikes)
-	for _, b := range d.recast(sc) {
+	cast := d.recast(sc)
+	for _, b := range cast {
 		after := time.Duration(pace * float64(b.at))
 		took = max(took, after+d.strike(b.fault, at+after, time.Duration(pace*float64(b.lasts))))
 	}
-	if d.cfg.Played != nil && len(d.plan.Strikes) == before+len(sc) {
+	if d.cfg.Played != nil && len(d.plan.Strikes) == before+len(sc) && slices.Equal(cast, sc) {
 		d.cfg.Played(sc.String())
 	}
 	d.repeat(before)

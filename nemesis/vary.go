@@ -65,6 +65,7 @@ func (d *swarmDraw) repeat(from int) {
 		if lasts := 100 * time.Millisecond; d.supports(fault) && at+lasts < d.cfg.Time-tail-downMin {
 			add(d.plan, d.whim, fault, at, lasts)
 			d.plan.Strikes[len(d.plan.Strikes)-1].Pick = s.Pick // mostly the same node
+			d.healed = max(d.healed, at+lasts)
 		}
 	}
 }

@@ -1,10 +1,12 @@
 package contract
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -28,7 +30,7 @@ type Outage struct {
 	Struck, Members int
 	// Lately is Struck plus the members hit in the ten seconds before, which may still be catching
 	// up. If the present victims had no ten quiet seconds, it looks back from their earlier
-	// strikes.
+	// strikes. It never looks back beyond a note that all were well.
 	Lately int
 }
 
@@ -41,6 +43,31 @@ func (p Promise) Silence(e *histories.Events) func(part int32) []Span {
 			return s.Group != AnyGroup && s.Group != histories.GroupOf(part, groups)
 		})
 	}
+}
+
+// Owed returns for how much of a time, in ns, a partition had to acknowledge sends: no fault may
+// have silenced it, and no stall is permitted at the end of that time. e has the events until then.
+func (p Promise) Owed(e *histories.Events, part int32, from, until int64) int64 {
+	going := *e
+	going.Strikes = slices.Clone(e.Strikes)
+	for i := range going.Strikes {
+		if s := &going.Strikes[i]; !s.Healed() {
+			s.To = until // the node of an instant is still away, too
+		}
+	}
+	e = &going
+	k, _ := p.After(FactsOf(e)) // a promise that fails permits nothing
+	c := Case{Group: histories.GroupOf(part, len(e.Groups())), Began: from, Seen: until}
+	if slices.ContainsFunc(k.permits, func(x Permit) bool { return x.Class == checker.Stall && x.covers(&c) && until <= x.Until }) {
+		return 0
+	}
+	spans := p.Silence(e)(part)
+	slices.SortFunc(spans, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
+	owed := int64(0)
+	for _, s := range spans {
+		owed, from = owed+max(0, min(s.From, until)-from), max(from, s.Until)
+	}
+	return owed + max(0, until-from)
 }
 
 // Unserved returns when faults may have kept a consumer group from being served. Its offsets may be
@@ -183,11 +210,16 @@ func outage(e *histories.Events, struck []histories.Strike, s *histories.Strike,
 		o.Led = o.Led || in(n) && mayLead(e, group, n, s)
 	}
 	hit, lately := make(map[string]bool), make(map[string]bool)
-	since := unquiet(struck, s)
+	since := unquiet(struck, s) - catchUp
+	for i := range e.Notes {
+		if n := &e.Notes[i]; n.Note == histories.NoteWell && n.Time <= s.From {
+			since = max(since, n.Time)
+		}
+	}
 	for i := range struck {
 		x := &struck[i]
 		for _, n := range x.Nodes {
-			if to := lacks(e, x, n); in(n) && x.From <= s.To && to >= since-catchUp {
+			if to := lacks(e, x, n); in(n) && x.From <= s.To && to >= since {
 				lately[n] = true
 				if to >= s.From {
 					hit[n] = true

@@ -163,3 +163,34 @@ func TestSilenceOfAWipedLeader(t *testing.T) {
 	x.promote(40, 0, "n3")
 	require.Equal(t, [][2]int{{10, 42}}, ends(led.Silence(histories.EventsOf(x.h))(0)))
 }
+
+func TestLatelyEndsWhenAllWereWell(t *testing.T) {
+	for _, want := range []int{2, 1} {
+		x := &timeline{}
+		x.add(0, histories.NewGroupNote(0, "n1", "n2"))
+		x.strike("kill", histories.HarmNone, 10, 11, "n1")
+		if want == 1 {
+			x.add(13, histories.NewNote(histories.NoteWell))
+		}
+		x.strike("pause", histories.HarmNone, 14, 15, "n2")
+		lately := 0
+		contract.Promise{Silences: func(o contract.Outage) bool {
+			lately = o.Lately
+			return true
+		}}.Silence(histories.EventsOf(x.h))
+		require.Equal(t, want, lately)
+	}
+}
+
+// While a run goes on, a node that was killed is away until its heal is noted.
+func TestOwed(t *testing.T) {
+	x := &timeline{}
+	x.add(0, histories.NewGroupNote(0, "n1", "n2"))
+	x.strike("pause", histories.HarmNone, 10, 12, "n1")
+	x.strike("pause", histories.HarmNone, 11, 13, "n2")
+	x.add(20, histories.NewInject("kill", histories.Event{Strike: 3, Instant: true}, "n1"))
+	owed := func(from int64) int64 {
+		return contract.Promise{}.Owed(histories.EventsOf(x.h), 0, from*sec, 30*sec) / sec
+	}
+	require.Equal(t, []int64{7, 5, 0}, []int64{owed(8), owed(12), owed(25)})
+}

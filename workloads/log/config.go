@@ -25,12 +25,13 @@ const (
 	OptInFlight   = "in-flight"
 	OptLoop       = "loop"
 	OptDeaths     = "deaths"
+	OptHurry      = "hurry"
 	OptReadFrom   = "read-from" // leader, follower
 	OptAcks       = "acks"      // "0": none; ladder
 	OptRetries    = "retries"   // how often a producer sends a batch again
 )
 
-// Values of OptLoop and OptAcks, and the one of OptRemake that is no duration.
+// Values of OptLoop and OptAcks, and the one of OptRemake and OptHurry that is no duration.
 const (
 	ladder     = "ladder"
 	loopOpen   = "open"
@@ -66,6 +67,8 @@ type Config struct {
 	Closed bool
 	// Deaths is the share of sends during which the client dies: see harness.Function.Dies.
 	Deaths float64
+	// Hurry is the timeout of the processes of every second producer. 0: they wait as the others do.
+	Hurry time.Duration
 	// Seek adds reads that begin anywhere, with limits of any size.
 	Seek bool
 	// FromFollower makes reads under load use followers. A process stays with one follower per
@@ -115,6 +118,7 @@ func Options() []harness.Option {
 	return []harness.Option{
 		{Name: OptBatch, Default: "1-3", Allowed: rangeUpTo(mostBatch), Swarm: []string{"1", "1-3", "1-3", "1-3", "1-20"}, Doc: "values that one send writes"},
 		{Name: OptDeaths, Default: "0.002", Allowed: "0 to 1", Swarm: []string{"0", "0.002", "0.002", "0.02"}, Doc: "share of the sends during which the client dies"},
+		{Name: OptHurry, Default: never, Allowed: "a duration, or never", Swarm: []string{"500ms", "500ms", "1s", never}, Doc: "timeout of the clients of every second producer; the others wait 5 s"},
 		{
 			Name: OptInFlight, Default: "3", Allowed: fmt.Sprintf("1 to %d", mostInFlight), Swarm: []string{"1", "3", "3", "5"},
 			Doc: "clients that share one producer, which may have this many sends at a time",
@@ -137,7 +141,8 @@ func ParseConfig(options map[string]string) (Config, error) {
 	cfg.Trims = options["trims"] == "true"
 	err := errors.Join(
 		p.number(OptPartitions, mostPartitions, &cfg.Partitions), p.number(OptTopics, mostTopics, &cfg.Topics), p.number(OptInFlight, mostInFlight, &cfg.InFlight),
-		p.span(OptBatch, mostBatch, &cfg.Batch), p.span(OptSize, mostSize, &cfg.Size), p.remake(&cfg.Remake), p.share(OptDeaths, &cfg.Deaths),
+		p.span(OptBatch, mostBatch, &cfg.Batch), p.span(OptSize, mostSize, &cfg.Size), p.duration(OptRemake, &cfg.Remake), p.duration(OptHurry, &cfg.Hurry),
+		p.share(OptDeaths, &cfg.Deaths),
 	)
 	if err != nil {
 		return Config{}, err
@@ -190,17 +195,17 @@ func (p parser) share(name string, to *float64) error {
 	return nil
 }
 
-// shortestLife is the least that OptRemake may be.
-const shortestLife = 100 * time.Millisecond
+// shortest is the least that OptRemake and OptHurry may be.
+const shortest = 100 * time.Millisecond
 
-func (p parser) remake(to *time.Duration) error {
-	text := p.text(OptRemake)
+func (p parser) duration(name string, to *time.Duration) error {
+	text := p.text(name)
 	if text == never {
 		return nil
 	}
 	d, err := time.ParseDuration(text)
-	if err != nil || d < shortestLife {
-		return fmt.Errorf("bad option %s=%q (want a duration from %v, or %s)", OptRemake, text, shortestLife, never)
+	if err != nil || d < shortest {
+		return fmt.Errorf("bad option %s=%q (want a duration from %v, or %s)", name, text, shortest, never)
 	}
 	*to = d
 	return nil

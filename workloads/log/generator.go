@@ -24,7 +24,7 @@ const (
 	// a partition: checkers judge only what is left.
 	trimShare, trimPart = 0.1, 8
 	// budget bounds the bytes that a run writes: each node of a group stores everything, each
-	// client reads it, and moving bytes is most of what a simulation of large messages does. Beyond
+	// reader gets it, and moving bytes is most of what a simulation of large messages does. Beyond
 	// it values are as small as they may be.
 	budget = 8 << 20
 	// A batch of the greatest size that brokers take by default (message.max.bytes) has room for
@@ -75,6 +75,7 @@ var (
 	_ harness.Generator  = (*generator)(nil)
 	_ harness.Prober     = (*generator)(nil)
 	_ harness.ClosedLoop = (*generator)(nil)
+	_ harness.Hurried    = (*generator)(nil)
 )
 
 func newGenerator(cfg *Config, t *topics, groups [][]harness.NodeID, seed uint64) *generator {
@@ -125,6 +126,15 @@ func (g *generator) openOps(t harness.Topic) int {
 
 // ClosedLoop implements harness.ClosedLoop.
 func (g *generator) ClosedLoop() bool { return g.cfg.Closed }
+
+// Hurry implements harness.Hurried. A timeout closes the connection, so processes that share a
+// producer have the same.
+func (g *generator) Hurry(process int) time.Duration {
+	if g.cfg.Hurry == 0 {
+		return 0
+	}
+	return g.cfg.Hurry * time.Duration(g.producers.place(g.producers.seat(process))%2)
+}
 
 // Next implements harness.Generator.
 func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
@@ -227,7 +237,7 @@ func (g *generator) Observe(c harness.Context, op histories.Op) {
 			g.stored(p, &op)
 		}
 	case histories.Poll:
-		if r := g.reads[reader{op.Process, op.Part}]; r != nil {
+		if r := g.reads[readerOf(op.Process, op.Part)]; r != nil {
 			r.observe(&op, p.end)
 		}
 	}

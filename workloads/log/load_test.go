@@ -2,6 +2,7 @@ package log_test
 
 import (
 	"io"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -241,4 +242,37 @@ func TestLadder(t *testing.T) {
 	for _, acks := range []string{histories.AcksAll, histories.AcksLeader, histories.AcksNone} {
 		require.Greater(t, sends[acks], 500, "acks=%s", acks)
 	}
+}
+
+// Clients in a hurry give up early, and have producers of their own.
+func TestHurry(t *testing.T) {
+	h, _ := run(t, log.Config{InFlight: 2, Hurry: 200 * time.Millisecond}, fakecluster.Options{Latency: 300 * time.Millisecond})
+	ends := make(map[int]histories.Type) // by producer
+	count := make(map[histories.Type]int)
+	for inv, done := range histories.Pairs(h) {
+		if inv.F != histories.Send || inv.Producer == 0 {
+			continue
+		}
+		if was, ok := ends[inv.Producer]; ok {
+			require.Equal(t, was, done.Type)
+		}
+		ends[inv.Producer] = done.Type
+		count[done.Type]++
+	}
+	require.Greater(t, count[histories.OK], 100)
+	require.Greater(t, count[histories.Info], 100)
+}
+
+// However many clients there are, a message travels to few of them.
+func TestFewReadersGetEachMessage(t *testing.T) {
+	h, _ := run(t, log.Config{Partitions: 1}, fakecluster.Options{})
+	polled := make(map[int64]int)
+	for inv, done := range histories.Pairs(h) {
+		for _, m := range done.Msgs {
+			if inv.F == histories.Poll && inv.Time < int64(30*time.Second) {
+				polled[m.Value]++
+			}
+		}
+	}
+	require.Equal(t, 5, slices.Max(slices.Collect(maps.Values(polled))))
 }

@@ -61,7 +61,7 @@ func (p *producers) retire(op *histories.Op) {
 	}
 	delete(p.seats, op.Process)
 	p.free = append(p.free, seat)
-	if at := p.place(seat); op.F == histories.Send && p.now[at] == op.Producer {
+	if at := p.place(seat); op.F == histories.Send && at < len(p.now) && p.now[at] == op.Producer {
 		p.last++
 		p.now[at] = p.last
 	}

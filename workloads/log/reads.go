@@ -30,11 +30,17 @@ const (
 	longBefore, longAfter = 3_600_000, 3_600_000
 )
 
-// reader is a process that reads a partition.
+// readers is how many times the messages of a partition are read, at most. Further processes share
+// the positions: a message that was seen so often at its place tells nothing new.
+const readers = 5
+
+// reader is those processes that read a partition from one position.
 type reader struct {
-	process int
-	part    int32
+	number int
+	part   int32
 }
+
+func readerOf(process int, part int32) reader { return reader{process % readers, part} }
 
 // reading is where a reader stands.
 type reading struct {
@@ -86,10 +92,9 @@ func (g *generator) seek(p *partition) int64 {
 	return g.rng.Int64N(p.end + 1)
 }
 
-// reading returns where the process stands in the partition. At the start of a run that is its
-// beginning; who comes later begins a little before the end, so as not to read everything again.
+// reading returns where the process stands in the partition. It begins a little before the end.
 func (g *generator) reading(process int, part int32) *reading {
-	k := reader{process, part}
+	k := readerOf(process, part)
 	r := g.reads[k]
 	if r == nil {
 		r = &reading{next: max(0, g.parts[part].end-rewind), node: process + int(part)}

@@ -165,7 +165,7 @@ func (a *Admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 		Held:      a.held(n, s.LastEpoch, s.Holds),
 	}
 	if s.Role == protocol.RoleFollower {
-		state.Detail = a.compare(ctx, m.Peer, s)
+		state.Detail, state.Trails = a.compare(ctx, m.Peer, s)
 		state.CaughtUp = state.Detail == ""
 	}
 	return state, nil
@@ -195,14 +195,14 @@ func (a *Admin) held(n harness.NodeID, epoch int32, holds []protocol.Holding) []
 }
 
 // compare holds the follower at an address against its leader: see lacking.
-func (a *Admin) compare(ctx context.Context, addr string, s protocol.Status) string {
+func (a *Admin) compare(ctx context.Context, addr string, s protocol.Status) (why string, trails bool) {
 	leader, err := a.member(NodeName(s.Leader))
 	if err != nil {
-		return "follows nobody"
+		return "follows nobody", false
 	}
 	l, err := masterslave.QueryStatus(ctx, a.Dial, leader.Peer)
 	if err != nil {
-		return fmt.Sprintf("its leader %s does not answer: %v", NodeName(s.Leader), err)
+		return fmt.Sprintf("its leader %s does not answer: %v", NodeName(s.Leader), err), false
 	}
 	return lacking(s, l, func() int64 { return a.end(ctx, addr, s) })
 }
@@ -212,17 +212,17 @@ func (a *Admin) compare(ctx context.Context, addr string, s protocol.Status) str
 // alone in the end would look like a replica that diverged. Under load the leader is always ahead
 // by the time that it answers, so a follower that seems to be behind is asked once more where it
 // ends.
-func lacking(follower, leader protocol.Status, again func() int64) string {
+func lacking(follower, leader protocol.Status, again func() int64) (why string, trails bool) {
 	name := NodeName(follower.Leader)
 	switch {
 	case leader.Role != protocol.RoleLeader || leader.Epoch != follower.Epoch:
-		return fmt.Sprintf("its leader %s is %s in epoch %d", name, leader.Role, leader.Epoch)
+		return fmt.Sprintf("its leader %s is %s in epoch %d", name, leader.Role, leader.Epoch), false
 	case !matched(leader, follower.Node):
-		return fmt.Sprintf("its leader %s has not heard from it", name)
+		return fmt.Sprintf("its leader %s has not heard from it", name), false
 	case follower.End < leader.End && again() < leader.End:
-		return fmt.Sprintf("it has %d of its leader's %d bytes", follower.End, leader.End)
+		return fmt.Sprintf("it has %d of its leader's %d bytes", follower.End, leader.End), true
 	}
-	return ""
+	return "", false
 }
 
 // end returns where the log of a follower ends by now, as long as it follows in the same epoch; 0

@@ -1,6 +1,7 @@
 package reference
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,6 +31,8 @@ func TestCaughtUpMeansTheLeadersEnd(t *testing.T) {
 		{"its leader does not know it", follower(3, 4, 900), 900, "its leader n1 has not heard from it"},
 		{"its leader has moved on", follower(2, 3, 900), 900, "its leader n1 is leader in epoch 4"},
 	} {
-		require.Equal(t, c.want, lacking(c.follower, leader, func() int64 { return c.later }), c.name)
+		why, trails := lacking(c.follower, leader, func() int64 { return c.later })
+		require.Equal(t, c.want, why, c.name)
+		require.Equal(t, strings.HasSuffix(why, "bytes"), trails, c.name)
 	}
 }

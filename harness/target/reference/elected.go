@@ -48,37 +48,37 @@ func (e Elected) State(ctx context.Context, _ int, n harness.NodeID) (harness.No
 	}
 	if state.Role == harness.RoleFollower {
 		state.Epoch = int64(s.LastTerm) // of a term that it has no entry of, it may have none of the leader's log
-		state.Detail = e.lacking(ctx, m.Peer, s)
+		state.Detail, state.Trails = e.lacking(ctx, m.Peer, s)
 		state.CaughtUp = state.Detail == ""
 	}
 	return state, nil
 }
 
 // lacking says why the follower at an address has not caught up; empty when it has.
-func (e Elected) lacking(ctx context.Context, peer string, s dledger.Status) string {
+func (e Elected) lacking(ctx context.Context, peer string, s dledger.Status) (why string, trails bool) {
 	leader, err := e.admin.member(NodeName(s.Leader))
 	if err != nil {
-		return "it follows nobody"
+		return "it follows nobody", false
 	}
 	l, err := dledger.QueryStatus(ctx, e.admin.Dial, leader.Peer)
 	if err != nil {
-		return fmt.Sprintf("its leader %s does not answer: %v", NodeName(s.Leader), err)
+		return fmt.Sprintf("its leader %s does not answer: %v", NodeName(s.Leader), err), false
 	}
 	if !l.Leads || l.Term != s.Term {
-		return fmt.Sprintf("its leader %s does not lead in term %d", NodeName(s.Leader), s.Term)
+		return fmt.Sprintf("its leader %s does not lead in term %d", NodeName(s.Leader), s.Term), false
 	}
 	i := slices.IndexFunc(l.Members, func(m dledger.MemberStatus) bool { return m.Node == s.Node })
 	if i < 0 || l.Members[i].Matched < l.Committed {
-		return fmt.Sprintf("its leader %s does not know that it has everything", NodeName(s.Leader))
+		return fmt.Sprintf("its leader %s does not know that it has everything", NodeName(s.Leader)), true
 	}
 	if s.End >= l.End {
-		return ""
+		return "", false
 	}
 	again, err := dledger.QueryStatus(ctx, e.admin.Dial, peer) // under load the leader is ahead by the time that it answers
 	if err != nil || again.End < l.End || again.Term != l.Term {
-		return fmt.Sprintf("it has %d of its leader's %d bytes", s.End, l.End)
+		return fmt.Sprintf("it has %d of its leader's %d bytes", s.End, l.End), true
 	}
-	return ""
+	return "", false
 }
 
 func (e Elected) operator() *dledger.Operator {

@@ -104,28 +104,28 @@ func (i InSync) look(ctx context.Context) view {
 }
 
 // lacks says why a broker does not have all of every partition; "": it has.
-func (v view) lacks(n harness.NodeID) string {
+func (v view) lacks(n harness.NodeID) (why string, trails bool) {
 	for _, p := range v.parts {
 		name := fmt.Sprintf("%s-%d", p.latest.Name, p.latest.Partition)
 		id := v.nodes[n].Node
 		switch {
 		case p.leader == nil:
-			return "nobody leads " + name
+			return "nobody leads " + name, false
 		case p.leader.Leader == id:
 		case !slices.Contains(p.leader.Replicas, id):
-			return "it has no replica of " + name
+			return "it has no replica of " + name, false
 		case !slices.Contains(p.leader.ISR, id):
-			return fmt.Sprintf("it is not in sync for %s", name)
+			return fmt.Sprintf("it is not in sync for %s", name), false
 		case p.leader.Has[id] < p.leader.End && !v.has(n, p.leader):
-			return fmt.Sprintf("it has %d of %d messages of %s", p.leader.Has[id], p.leader.End, name)
+			why = fmt.Sprintf("it has %d of %d messages of %s", p.leader.Has[id], p.leader.End, name)
 		}
 	}
 	for other, s := range v.nodes { // before there is a topic, everybody has to be in the cluster
 		if !slices.Contains(s.Alive, v.nodes[n].Node) {
-			return fmt.Sprintf("%s does not know it as a node of the cluster", other)
+			return fmt.Sprintf("%s does not know it as a node of the cluster", other), false
 		}
 	}
-	return ""
+	return why, why != ""
 }
 
 // has says whether a node's log goes as far as the leader's.
@@ -183,7 +183,7 @@ func (i InSync) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 		return state, nil
 	}
 	if !m.Controller {
-		state.Detail = v.lacks(n)
+		state.Detail, state.Trails = v.lacks(n)
 	}
 	if v.chief() == n {
 		state.Role, state.Serving = harness.RoleLeader, state.Detail == ""

@@ -99,6 +99,8 @@ func setupsMasterSlave() []target.Setup {
 		setup(1, 3, two+"flush=async"),
 		evenly(1, controlled),
 		evenly(2, ""),
+		setup(2, 3, two+"flush=leader"),
+		setup(1, 3, controlled+"retention.ms=20000"),
 	}
 }
 

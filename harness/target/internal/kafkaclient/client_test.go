@@ -233,6 +233,19 @@ func TestSendAsksForItsOwnAcks(t *testing.T) {
 	})
 }
 
+// Only a send in a hurry hears what a broker answers when the request's time is over.
+func TestSendInAHurryGivesTheBrokerLessTime(t *testing.T) {
+	for limit, want := range map[time.Duration]time.Duration{
+		600 * time.Millisecond: 200 * time.Millisecond, DefaultTimeout: DefaultTimeout, 50 * time.Millisecond: DefaultTimeout,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			require.Equal(t, want, (&Client{cfg: Config{Timeout: DefaultTimeout}}).brokerTimeout(ctx))
+		})
+	}
+}
+
 // An acknowledgement may say that a leader did without its followers.
 func TestSendIsAcknowledgedAlone(t *testing.T) {
 	inWorld(t, 1, func(t *testing.T, w *world) {

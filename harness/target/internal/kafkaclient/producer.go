@@ -87,6 +87,7 @@ func newProducer(o Options, number int) *producer {
 type outgoing struct {
 	part    int32
 	records int32
+	timeout time.Duration // that the broker is told
 	encode  func(by sequence) []byte
 }
 
@@ -169,7 +170,7 @@ func (p *producer) write(ctx context.Context, c *Client, r route, s *sending) (*
 			return nil, err
 		}
 		undo := p.number(s, pipe)
-		f, err := p.post(ctx, c, pipe, c.produceRequest(r, p.acks, s.encode(s.sequence())))
+		f, err := p.post(ctx, c, pipe, produceRequest(r, p.acks, s.timeout, s.encode(s.sequence())))
 		if !errors.Is(err, errNotWritten) {
 			return f, err
 		}

@@ -56,7 +56,7 @@ func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	values, size, stamp := op.Sent(), valueBytes(&op), op.Stamp
 	p := c.producer(&op)
 	got, err := p.send(ctx, c, outgoing{
-		part: op.Part, records: int32(len(values)),
+		part: op.Part, records: int32(len(values)), timeout: c.brokerTimeout(ctx),
 		encode: func(by sequence) []byte { return encodeBatch(values, size, by, stamp) },
 	})
 	if p != c.own || op.Producer == 0 { // else it is no place in the order of op.Producer
@@ -72,6 +72,16 @@ func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error
 		op.StoredAt(got.base)
 	}
 	return op, err
+}
+
+// brokerTimeout is how long a broker may wait for the copies of a send. One that is in a hurry
+// hears of this timeout before its own, and has time to send again. One that is to die does not.
+func (c *Client) brokerTimeout(ctx context.Context) time.Duration {
+	end, _ := ctx.Deadline() // Invoke has set one
+	if left := time.Until(end); left > repeatAfter && left < c.cfg.Timeout/2 {
+		return left / 3
+	}
+	return c.cfg.Timeout
 }
 
 // Record is a message as Config.Send must store it.
@@ -108,9 +118,9 @@ func valueBytes(op *histories.Op) int {
 }
 
 // produceRequest is a request for one partition.
-func (c *Client) produceRequest(r route, acks int16, batch []byte) *kmsg.ProduceRequest {
+func produceRequest(r route, acks int16, timeout time.Duration, batch []byte) *kmsg.ProduceRequest {
 	return &kmsg.ProduceRequest{
-		Version: produceVersion, Acks: acks, TimeoutMillis: int32(c.cfg.Timeout.Milliseconds()),
+		Version: produceVersion, Acks: acks, TimeoutMillis: int32(timeout.Milliseconds()),
 		Topics: []kmsg.ProduceRequestTopic{{
 			Topic: r.name, TopicID: r.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: r.index, Records: batch}},
 		}},

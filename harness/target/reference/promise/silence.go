@@ -10,7 +10,7 @@ import (
 // silences reports whether a group may acknowledge nothing during a fault. A producer needs the
 // leader, and the leader needs enough members for its copies. So faults of followers cause no
 // silence while enough members are left. With too few, answers become weak after a while, but we
-// permit silence too.
+// permit silence too. A leader that degrades has to go on alone, unless it has only just begun.
 func (c *Config) silences(o contract.Outage) bool {
 	switch {
 	case c.Mode == DLedger:
@@ -21,6 +21,9 @@ func (c *Config) silences(o contract.Outage) bool {
 		return true
 	case clientsCut(o.Strike):
 		return true
+	}
+	if c.degrades() && o.Lately == len(o.Strike.Nodes) && o.Strike.Harm == histories.HarmNone {
+		return false
 	}
 	return o.Members-o.Struck < c.NeededCopies()
 }
