@@ -2,9 +2,12 @@ package histories
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,7 +25,8 @@ const (
 )
 
 // ReadEach is Read for a history that need not fit into memory. It calls do for each op, in their
-// order, and never twice at the same time. The op and its Msgs are valid during the call only.
+// order, and never twice at the same time. The op and its Msgs are valid during the call only. If
+// do or r panics, that is the error: it may have happened in another goroutine.
 func ReadEach(r io.Reader, do func(*Op)) (Warnings, error) {
 	s, err := newScanner(r)
 	if err != nil {
@@ -138,15 +142,30 @@ func (l *turns[T]) step(b *batch[T]) bool {
 		l.mu.Unlock()
 		return false
 	}
-	if b.read(l.s); b.err != nil {
+	crash := guarded(func() error { b.read(l.s); return nil })
+	if b.err != nil || crash != nil {
 		l.over.Store(true)
 	}
 	before, turn := l.last, make(chan error, 1)
 	l.last = turn
 	l.mu.Unlock()
 
-	b.decode(l.plain)
-	err := <-before
+	if crash == nil {
+		crash = guarded(func() error { b.decode(l.plain); return nil })
+	}
+	err := cmp.Or(<-before, crash)
+	if err == nil {
+		err = guarded(func() error { return l.hand(b) })
+	}
+	if err != nil {
+		l.over.Store(true)
+	}
+	turn <- err
+	return true
+}
+
+// hand hands over the lines of a batch.
+func (l *turns[T]) hand(b *batch[T]) (err error) {
 	for i, from := 0, 0; err == nil && i < len(b.ends); i, from = i+1, b.ends[i] {
 		l.s.bytes += int64(b.ends[i] - from)
 		err = l.take(b.text[from:b.ends[i]], nil, &b.items[i], b.decoded[i])
@@ -154,11 +173,17 @@ func (l *turns[T]) step(b *batch[T]) bool {
 	if err == nil && b.err != nil {
 		err = l.take(b.rest, b.err, new(T), false)
 	}
-	if err != nil {
-		l.over.Store(true)
-	}
-	turn <- err
-	return true
+	return err
+}
+
+// guarded turns a panic into an error. Nobody else could recover from one in these goroutines.
+func guarded(do func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the reader crashed: %v\n%s", p, debug.Stack())
+		}
+	}()
+	return do()
 }
 
 // read takes the next lines of a file.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -66,4 +67,28 @@ func TestLongFileOfNodeEvents(t *testing.T) {
 	require.True(t, slices.Equal(want[:len(want)-1], got), "all but the one that is cut short")
 	err := ReadEachNodeEvent(bytes.NewReader(append(file, "nonsense\n"...)), func(*NodeEvent) {})
 	require.ErrorContains(t, err, fmt.Sprintf("line %d:", len(want)+1))
+}
+
+type crashing struct{}
+
+func (crashing) Read([]byte) (int, error) { panic("in the file") }
+
+// A panic is an error, whichever goroutine has it.
+func TestPanicWhileReading(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(maxDecoders))
+	line := strings.Repeat("x", batchBytes/4) + "\n"
+	lines := sharedBytes / len(line)
+	text := strings.Repeat(line, lines) + "last\n"
+	for _, where := range []string{"in the file", "in the decoder", "in the caller"} {
+		s, err := newScanner(io.MultiReader(strings.NewReader(text+strings.Repeat(line, 40)), crashing{}))
+		require.NoError(t, err)
+		crash := func(line []byte, here string) {
+			if here == where && string(line) == "last\n" {
+				panic(here)
+			}
+		}
+		err = eachLine(s, func(_ *decoder, line []byte, _ *int) bool { crash(line, "in the decoder"); return true },
+			func(line []byte, err error, _ *int, _ bool) error { crash(line, "in the caller"); return err })
+		require.ErrorContains(t, err, "the reader crashed: "+where)
+	}
 }
