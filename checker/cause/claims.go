@@ -66,9 +66,9 @@ func (q *inquiry) place(part int32) (topic string, number int32) {
 // entriesAt returns all entries that ever had an offset of a partition, oldest first.
 func (q *inquiry) entriesAt(part int32, offset int64) []*entry {
 	topic, number := q.place(part)
-	return slices.DeleteFunc(slices.Clone(q.logs.batches[slot{number, offset}]), func(x *entry) bool {
+	return slices.DeleteFunc(slices.Clone(q.logs.batches[slotOf(number, offset)]), func(x *entry) bool {
 		name := q.logs.names[x.Topic]
-		return name != topic && (topic != "" || name == "__consumer_offsets")
+		return offset < x.Offset || offset > x.Last || name != topic && (topic != "" || name == "__consumer_offsets")
 	})
 }
 
@@ -99,8 +99,8 @@ func (q *inquiry) toldAt(c claim, x *entry) (at int64, logged bool) {
 	case histories.Poll, histories.Final:
 		return max(c.from, own.from), false
 	}
-	for _, e := range slices.Backward(q.logs.acks[slot{x.Part, x.Offset}]) {
-		if e.Node == c.node && e.Topic == x.Topic && e.Time >= c.from && e.Time <= c.to {
+	for _, e := range slices.Backward(q.logs.acks[slotOf(x.Part, x.Offset)]) {
+		if e.Offset == x.Offset && e.Node == c.node && e.Topic == x.Topic && e.Time >= c.from && e.Time <= c.to {
 			return e.Time, true
 		}
 	}
@@ -141,8 +141,8 @@ func (q *inquiry) unwritten(c claim) *story {
 		}
 	}
 	_, number := q.place(c.send.Part)
-	if slices.ContainsFunc(q.logs.acks[slot{number, c.offset}], func(e *histories.NodeEvent) bool {
-		return e.Node == c.node && e.Time >= c.from && e.Time <= c.to
+	if slices.ContainsFunc(q.logs.acks[slotOf(number, c.offset)], func(e told) bool {
+		return e.Offset == c.offset && e.Node == c.node && e.Time >= c.from && e.Time <= c.to
 	}) {
 		t.rest = ", when its log had nothing at that place"
 		return t

@@ -27,10 +27,20 @@ type replicated struct {
 
 // entry is one entry of a replicated log.
 type entry struct {
-	*histories.NodeEvent // of the node that wrote it
-	log                  *replicated
-	parent               *entry // nil: it is the first, or nobody knows
-	copies               []*held
+	told                           // by the node that wrote it
+	Epoch, From, End, Last         int64
+	Producer, Generation, Sequence int64
+	Part                           int32
+	log                            *replicated
+	parent                         *entry // nil: it is the first, or nobody knows
+	copies                         []*held
+}
+
+// told is a part of an event about a batch: a long run has too many to keep them whole.
+type told struct {
+	Node         string
+	Time, Offset int64
+	Topic        uint64
 }
 
 // ending is how a node's log lost an entry.
@@ -76,18 +86,22 @@ type term struct {
 	unclean bool
 }
 
-// slot is an offset of a partition, in any topic.
+// slot is a few offsets of a partition, in any topic.
 type slot struct {
-	part   int32
-	offset int64
+	part int32
+	from int64
 }
+
+const slotSize = 64 // offsets
+
+func slotOf(part int32, offset int64) slot { return slot{part, offset &^ (slotSize - 1)} }
 
 // logs is what the event logs say.
 type logs struct {
 	byID    map[logID]*replicated
 	groups  map[string]logID // of the nodes that keep all partitions in one log
 	batches map[slot][]*entry
-	acks    map[slot][]*histories.NodeEvent
+	acks    map[slot][]told
 	names   map[uint64]string      // of topics
 	changes []*histories.NodeEvent // the first event that makes each topic, and those that delete one
 }
@@ -98,7 +112,7 @@ const mostBatch = 1 << 16
 func replay(events *recorded.NodeLog) *logs {
 	l := &logs{
 		byID: make(map[logID]*replicated), groups: make(map[string]logID), batches: make(map[slot][]*entry),
-		acks: make(map[slot][]*histories.NodeEvent), names: make(map[uint64]string),
+		acks: make(map[slot][]told), names: make(map[uint64]string),
 	}
 	for _, e := range events.All() {
 		if e.Kind == histories.NodeOpened && e.Topic == 0 {
@@ -118,9 +132,7 @@ func replay(events *recorded.NodeLog) *logs {
 			r = &replica{node: e.Node}
 			g.replicas[e.Node] = r
 		}
-		if e.Kind != histories.NodeServed && e.Kind != histories.NodeCommitted { // they change nothing
-			l.apply(g, r, new(*e))
-		}
+		l.apply(g, r, e)
 	}
 	return l
 }
@@ -134,7 +146,7 @@ func (l *logs) apply(g *replicated, r *replica, e *histories.NodeEvent) {
 	case histories.NodeOpened:
 		r.open(g.entries[e.Chain], e)
 	case histories.NodeFlushed:
-		r.flush(e)
+		r.flush(new(*e))
 	case histories.NodeCut:
 		r.drop(index(r.log, e.End), e.Time, cut)
 	case histories.NodeRemoved:
@@ -142,14 +154,14 @@ func (l *logs) apply(g *replicated, r *replica, e *histories.NodeEvent) {
 	case histories.NodeBegun:
 		r.begin(g.entries[e.Chain], e)
 	case histories.NodeLed:
-		g.terms = append(g.terms, term{e, r.log, r.unclean != 0 && r.unclean == e.Epoch})
+		g.terms = append(g.terms, term{new(*e), r.log, r.unclean != 0 && r.unclean == e.Epoch})
 	case histories.NodeRecorded:
 		g.elects = g.elects || e.Vote > 0
 	case histories.NodeAssigned:
-		g.elects, g.assigned, r.unclean = true, append(g.assigned, e), e.Unclean
+		g.elects, g.assigned, r.unclean = true, append(g.assigned, new(*e)), e.Unclean
 	case histories.NodeAcknowledged:
-		if e.End == 0 {
-			l.acks[slot{e.Part, e.Offset}] = append(l.acks[slot{e.Part, e.Offset}], e)
+		if at := slotOf(e.Part, e.Offset); e.End == 0 {
+			l.acks[at] = append(l.acks[at], told{e.Node, e.Time, e.Offset, e.Topic})
 		}
 	}
 }
@@ -159,19 +171,19 @@ func (l *logs) intern(g *replicated, r *replica, e *histories.NodeEvent) *entry 
 	if x := g.entries[e.Chain]; x != nil && x.End == e.End {
 		return x
 	}
-	x := &entry{NodeEvent: e, log: g}
+	x := &entry{told{e.Node, e.Time, e.Offset, e.Topic}, e.Epoch, e.From, e.End, e.Last, e.Producer, e.Generation, e.Sequence, e.Part, g, nil, nil}
 	if i := index(r.log, e.From); i > 0 && e.From < e.End && r.log[i-1].End == e.From {
 		x.parent = r.log[i-1].entry
 	}
 	g.entries[e.Chain] = x
 	switch {
 	case e.Makes != 0 && l.names[e.Makes] == "":
-		l.names[e.Makes], l.changes = e.Name, append(l.changes, e)
+		l.names[e.Makes], l.changes = e.Name, append(l.changes, new(*e))
 	case e.Deletes != 0:
-		l.changes = append(l.changes, e)
+		l.changes = append(l.changes, new(*e))
 	case e.Makes == 0 && e.Topic != 0:
-		for o := e.Offset; o <= e.Last && o-e.Offset < mostBatch; o++ {
-			l.batches[slot{e.Part, o}] = append(l.batches[slot{e.Part, o}], x)
+		for at := slotOf(e.Part, e.Offset); at.from <= e.Last && at.from-e.Offset < mostBatch; at.from += slotSize {
+			l.batches[at] = append(l.batches[at], x)
 		}
 	}
 	return x

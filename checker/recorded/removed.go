@@ -17,9 +17,7 @@ func (v *Run) Retained() *Run {
 	for _, whole := range v.Parts {
 		p := w.part(whole.ID)
 		*p = *whole
-		for _, i := range p.full {
-			p.Start = max(p.Start, v.Reads[i].Start)
-		}
+		p.Start = v.StartOf(p)
 		for _, i := range p.Sends {
 			if s := &w.Sends[i]; s.Offset != histories.Unset && s.Offset < p.Start {
 				s.Removed, s.Offset, w.inTruth[i] = true, histories.Unset, inPlace
@@ -31,6 +29,14 @@ func (v *Run) Retained() *Run {
 		w.trimRead(&w.Reads[i])
 	}
 	return &w
+}
+
+// StartOf returns where a partition begins if the run is Retained.
+func (v *Run) StartOf(p *Part) (start int64) {
+	for _, i := range p.full {
+		start = max(start, v.Reads[i].Start)
+	}
+	return start
 }
 
 // addTrim notes a request to remove the oldest messages. done is nil if it is open.
@@ -48,13 +54,19 @@ func (v *Run) trimRead(r *Read) {
 		return
 	}
 	below, had := r.From < start, len(r.Msgs) > 0
-	r.Msgs = slices.DeleteFunc(slices.Clone(r.Msgs), func(m histories.Message) bool {
+	gone := func(m histories.Message) bool {
 		s := v.SendOf(m.Value)
 		if s >= 0 && m.Offset < start && v.Sends[s].Offset == histories.Unset {
 			v.inTruth[s] = inPlace // it was not acknowledged, and it was not lost either
 		}
 		return m.Offset < start || s >= 0 && v.Sends[s].Removed
-	})
+	}
+	for len(r.Msgs) > 0 && gone(r.Msgs[0]) {
+		r.Msgs = r.Msgs[1:]
+	}
+	if slices.ContainsFunc(r.Msgs, gone) { // reads share their messages
+		r.Msgs = slices.DeleteFunc(slices.Clone(r.Msgs), gone)
+	}
 	if r.From = max(r.From, start); r.HW != histories.Unset {
 		r.HW = max(r.HW, start)
 	}

@@ -30,23 +30,24 @@ func (c *retention) trims(set *finding.Set) trims {
 	asked, acked := make(trims), make(map[int32]stated)
 	led := make(map[int32]*histories.Op) // the first such acknowledgement of the latest leader
 	survived := c.survivors()
-	for inv, done := range c.v.Pairs() {
+	for inv, done := range c.v.Walk() {
 		if inv.F == histories.Trim {
+			inv = new(*inv)
 			asked[inv.Part] = append(asked[inv.Part], inv)
 		}
 		if done == nil || done.Type != histories.OK {
 			continue
 		}
 		if inv.F == histories.Trim && inv.From > acked[inv.Part].start {
-			acked[inv.Part], led[inv.Part] = stated{inv, done, inv.From}, nil
+			acked[inv.Part], led[inv.Part] = stated{inv, new(*done), inv.From}, nil
 		}
 		last, by := acked[inv.Part], led[inv.Part]
-		knows := last.done == done || by != nil && by.Node == done.Node && by.Index < inv.Index
+		knows := last.inv == inv || by != nil && by.Node == done.Node && by.Index < inv.Index
 		switch {
 		case last.done == nil:
 		case inv.F == histories.Send && !knows && inv.Index > last.done.Index && survived(done):
 			if by == nil || by.Node != done.Node {
-				led[inv.Part] = done
+				led[inv.Part] = new(*done)
 			}
 		case inv.F == histories.Trim && knows && done.Start < last.start && !slices.ContainsFunc(c.v.Between(c.since(last.inv), done.Time), harms):
 			set.Add(checker.Anomaly{
@@ -72,21 +73,21 @@ func (c *retention) since(trim *histories.Op) int64 {
 // survivors returns whether the first message of a send stayed in the log: it is there in the end,
 // or it was removed since, and no other message was stored at its offset.
 func (c *retention) survivors() func(send *histories.Op) bool {
-	var kept *recorded.Run           // nil until it is needed, and stored is filled
-	stored := make(map[[2]int64]int) // by partition and offset
+	stored := make(map[int32]*recorded.Grid[int32]) // by partition and offset, once they are needed
+	starts := make(map[int32]int64)
 	return func(send *histories.Op) bool {
 		i := c.v.SendOf(send.Sent()[0])
 		if i < 0 || c.v.InTruth(i) {
 			return i >= 0
 		}
-		if kept == nil {
-			kept = c.v.Retained()
-			for _, s := range c.v.Sends {
-				stored[[2]int64{int64(s.Part), s.Offset}]++
+		s := &c.v.Sends[i]
+		if p := c.v.Part(s.Part); stored[p.ID] == nil {
+			stored[p.ID], starts[p.ID] = new(recorded.Grid[int32]), c.v.StartOf(p)
+			for _, k := range p.Sends {
+				*stored[p.ID].At(c.v.Sends[k].Offset)++
 			}
 		}
-		s := &c.v.Sends[i]
-		return s.Offset < kept.Part(s.Part).Start && stored[[2]int64{int64(s.Part), s.Offset}] == 1
+		return s.Offset < starts[s.Part] && stored[s.Part].Get(s.Offset) == 1
 	}
 }
 
