@@ -71,7 +71,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 	}
 	recovery := j.recovery()
 	tried := false
-	var all []int64
+	all := make([]int64, 0, len(v.Sends))
 	parts := make([]*part, len(v.Parts))
 	for i, p := range v.Parts {
 		parts[i] = j.part(p)

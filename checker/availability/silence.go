@@ -20,7 +20,7 @@ type part struct {
 }
 
 func (j *judge) part(p *recorded.Part) *part {
-	x := &part{Part: p, excused: merge(j.excused(p.ID))}
+	x := &part{Part: p, excused: merge(j.excused(p.ID)), acks: make([]int64, 0, len(p.Sends)+1), calls: make([]int32, 0, len(p.Sends))}
 	for _, i := range p.Sends {
 		s := &j.v.Sends[i]
 		if s.Invoke > j.v.LoadOver {

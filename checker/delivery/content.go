@@ -78,12 +78,8 @@ func (j *judge) phantom(k stray, at sighting) {
 // duplicates reports messages that were read at more than one place.
 func (j *judge) duplicates() {
 	const named = 3 // places in the explanation
-	for s := range j.v.Sends {
-		all := j.moved[int32(s)]
-		send := &j.v.Sends[s]
-		if len(all) < 2 {
-			continue
-		}
+	for _, s := range slices.Sorted(maps.Keys(j.moved)) {
+		all, send := j.moved[s], &j.v.Sends[s]
 		a := checker.Anomaly{
 			Class: checker.Duplicate, Part: send.Part, Values: []int64{send.Value}, Witnesses: []int64{send.Invoke, send.Done},
 			Explanation: fmt.Sprintf("message %d was sent once, and", send.Value),

@@ -48,7 +48,7 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
-	j := &judge{v: v, holders: make(map[int32][]string)}
+	j := &judge{v: v, set: finding.OfMessages(v), holders: make(map[int32][]string)}
 	j.account()
 	for step := range finding.InTime(ctx, &j.set, []func(){j.reads, j.phantoms, j.offsets, j.duplicates, j.lost, j.unserved}) {
 		step()
@@ -88,16 +88,12 @@ type stray struct {
 	value int64
 }
 
-// account counts the sends by their outcome, and says what cannot be judged.
+// account counts the sends by their outcome.
 func (j *judge) account() {
-	ok := j.v.Count(histories.OK)
-	j.set.Figure("ok_sends", float64(ok))
+	j.set.Figure("ok_sends", float64(j.v.Count(histories.OK)))
 	j.set.Figure("weak_sends", float64(j.v.Count(histories.Weak)))
 	j.set.Figure("info_sends", float64(j.v.Count(histories.Info)))
 	j.set.Figure("fail_sends", float64(j.v.Count(histories.Fail)))
-	if ok == 0 {
-		j.set.Undecided("no message was acknowledged")
-	}
 }
 
 // reads notes where every message was read. Scans of replicas count for phantoms and aborted reads,

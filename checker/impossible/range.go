@@ -48,6 +48,7 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 func (j *judge) highest(p *recorded.Part) []int64 {
 	if j.highs[p] == nil {
 		high := int64(histories.Unset)
+		j.highs[p] = make([]int64, 0, len(p.Sends))
 		for _, i := range p.Sends {
 			high = max(high, j.v.Sends[i].Offset)
 			j.highs[p] = append(j.highs[p], high)

@@ -83,15 +83,12 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
-	j := &judge{v: v, cfg: c.cfg, off: c.off}
+	j := &judge{v: v, cfg: c.cfg, off: c.off, set: finding.OfMessages(v)}
 	reads := 0
 	for p := range finding.InTime(ctx, &j.set, v.Parts) {
 		m := c.model(v, p)
 		reads += m.reads
 		j.part(ctx, m)
-	}
-	if v.Count(histories.OK) == 0 {
-		j.set.Undecided("no message was acknowledged")
 	}
 	if reads == 0 && !elsewhere(v) {
 		j.set.Undecided("no final read, and no read under load that counts")

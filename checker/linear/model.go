@@ -2,7 +2,6 @@ package linear
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 
@@ -230,24 +229,16 @@ func misplaced(v *recorded.Run, p *recorded.Part) map[int32]int64 {
 	if !t.Known || !t.Client {
 		return nil
 	}
-	wrong, right := make(map[int32]int64), make(map[int32]bool)
+	wrong := make(map[int32]int64)
 	for _, c := range t.Chains {
 		v.Each(c, func(msg histories.Message, _ *recorded.Read) {
-			s := v.SendOf(msg.Value)
-			if s < 0 {
-				return
-			}
-			send := &v.Sends[s]
-			switch {
-			case send.Part != p.ID || send.Type != histories.OK || send.Offset == histories.Unset || send.Done > t.Began:
-			case send.Offset == msg.Offset:
-				right[s] = true
-			default:
-				wrong[s] = msg.Offset
+			if s := v.SendOf(msg.Value); s >= 0 && v.Moved(s) {
+				if send := &v.Sends[s]; send.Part == p.ID && send.Type == histories.OK && send.Offset != histories.Unset && send.Done <= t.Began {
+					wrong[s] = msg.Offset
+				}
 			}
 		})
 	}
-	maps.DeleteFunc(wrong, func(s int32, _ int64) bool { return right[s] })
 	return wrong
 }
 

@@ -94,7 +94,12 @@ func (j *judge) part(p *recorded.Part) {
 	known := newTimes(j.v, all)
 	lists := slices.Clone(p.Lists)
 	slices.SortFunc(lists, func(a, b int32) int { return cmp.Compare(j.v.Lists[a].Invoke, j.v.Lists[b].Invoke) })
-	first, end := j.first(p), stored{send: -1}
+	first, end := stored{send: -1}, stored{send: -1} // first: of those that are there in the end
+	for _, s := range all {
+		if j.v.InTruth(s.send) && (first.send < 0 || s.offset < first.offset) {
+			first = s
+		}
+	}
 	next := 0
 	for _, i := range lists {
 		l := &j.v.Lists[i]
@@ -179,18 +184,6 @@ func (j *judge) beyond(l *recorded.List, later []sent, end int64) {
 		Explanation: fmt.Sprintf("%s answered offset %d of partition %d to process %d, which asked for %s, at %s, though message %d at offset %d was sent only later, at %s",
 			recorded.OrSystem(l.Node), l.Offset, l.Part, l.Proc, asked(l), histories.Seconds(l.Return), send.Value, s.offset, histories.Seconds(send.Call)),
 	})
-}
-
-// first returns the acknowledged message of the least offset of those that are there in the end;
-// its send is -1 where none is, or nobody knows.
-func (j *judge) first(p *recorded.Part) stored {
-	first := stored{send: -1}
-	for _, s := range p.Sends {
-		if send := &j.v.Sends[s]; send.Type == histories.OK && send.Offset != histories.Unset && j.v.InTruth(s) && (first.send < 0 || send.Offset < first.offset) {
-			first = stored{s, send.Offset}
-		}
-	}
-	return first
 }
 
 // byTime judges an answer to a time: it is the offset of the first message with a timestamp that is

@@ -56,8 +56,9 @@ func (j *judge) growing(ops []*op) (*growing, error) {
 }
 
 // look marks the elements that a read has, and returns them. It reports each value that nobody
-// tried to add, once.
-func (g *growing) look(read *op) (has []*element, twice *element) {
+// tried to add, once. If strict, it reports an element that the read has twice.
+func (g *growing) look(read *op, strict bool) (has []*element) {
+	var twice *element
 	for v := range read.Out.Items() {
 		e := g.byValue[v]
 		if e == nil {
@@ -71,7 +72,10 @@ func (g *growing) look(read *op) (has []*element, twice *element) {
 			has = append(has, e)
 		}
 	}
-	return has, twice
+	if strict && twice != nil {
+		g.found(checker.Duplicate, twice.value, []*op{twice.add, read}, "%s returned %s twice", read, twice.value)
+	}
+	return has
 }
 
 // set is Jepsen's checker set: the last read has every element that was acknowledged, and none that
@@ -86,7 +90,7 @@ func (j *judge) set(ops []*op) error {
 		return nil
 	}
 	final := slices.MaxFunc(g.reads, func(a, b *op) int { return cmp.Compare(a.Return, b.Return) })
-	g.look(final)
+	g.look(final, false)
 	late := 0
 	for _, e := range g.elements {
 		switch {
@@ -114,10 +118,7 @@ func (j *judge) setFull(ops []*op) error {
 	}
 	always := slices.Clone(g.elements) // those that every later read has
 	for _, read := range slices.Backward(g.reads) {
-		has, twice := g.look(read)
-		if twice != nil {
-			j.found(checker.Duplicate, twice.value, []*op{twice.add, read}, "%s returned %s twice", read, twice.value)
-		}
+		has := g.look(read, true)
 		for _, e := range has {
 			if e.present = cmp.Or(e.present, read); e.known == nil || read.Return < e.known.Return {
 				e.known = read
@@ -163,10 +164,7 @@ func (j *judge) linearizableSet(ops []*op) error {
 	}
 	var spans []span
 	for _, read := range g.reads {
-		has, twice := g.look(read)
-		if twice != nil {
-			j.found(checker.Duplicate, twice.value, []*op{twice.add, read}, "%s returned %s twice", read, twice.value)
-		}
+		has := g.look(read, true)
 		for _, e := range has {
 			if e.present == nil || 2*len(has) < e.rank {
 				e.present, e.rank = read, 2*len(has)
@@ -205,7 +203,7 @@ func (g *growing) chained(reads []span) bool {
 		for _, e := range seen {
 			e.in = nil
 		}
-		g.look(r.op)
+		g.look(r.op, false)
 		e := seen[slices.IndexFunc(seen, func(e *element) bool { return e.in != r.op })]
 		g.found(checker.Nonlinearizable, e.value, []*op{e.present, r.op}, "%s has %s and %s lacks it, but has something that the other lacks",
 			e.present, e.value, r.op)

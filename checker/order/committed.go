@@ -62,13 +62,7 @@ type change struct{ from, to int64 }
 type tenure struct {
 	changes []change // of the node, in order; none overlaps another
 	passed  int      // how many of them were over when it began
-	most    []stated // ascending in both fields: each is the greatest end so far
-}
-
-// stated is a committed end that a read stated.
-type stated struct {
-	end  int64
-	read int32 // index into Run.Reads
+	most    []int32  // indexes into Run.Reads: each stated the greatest end so far
 }
 
 // falls reports that a node stated a lower committed end than before, though it led, or followed,
@@ -93,19 +87,19 @@ func (j *judge) falls(nodes map[string]*tenure, i int32) {
 	if began != t.passed {
 		t.passed, t.most = began, t.most[:0]
 	}
-	n := len(t.most)
-	if n == 0 || r.HW > t.most[n-1].end {
-		t.most = append(t.most, stated{r.HW, i})
+	n, reads := len(t.most), j.v.Reads
+	if n == 0 || r.HW > reads[t.most[n-1]].HW {
+		t.most = append(t.most, i)
 		return
 	}
-	if r.HW == t.most[n-1].end {
+	if r.HW == reads[t.most[n-1]].HW {
 		return
 	}
-	before, _ := slices.BinarySearchFunc(t.most, r.Invoke, func(s stated, at int64) int { return cmp.Compare(j.v.Reads[s.read].Done, at) })
-	if before == 0 || t.most[before-1].end <= r.HW {
+	before, _ := slices.BinarySearchFunc(t.most, r.Invoke, func(k int32, at int64) int { return cmp.Compare(reads[k].Done, at) })
+	if before == 0 || reads[t.most[before-1]].HW <= r.HW {
 		return
 	}
-	was := &j.v.Reads[t.most[before-1].read]
+	was := &reads[t.most[before-1]]
 	j.set.Add(checker.Anomaly{
 		Class: checker.UncommittedRead, Part: r.Part, Offsets: []int64{was.HW, r.HW}, Witnesses: []int64{was.Invoke, was.Done, r.Invoke, r.Done},
 		Explanation: fmt.Sprintf("%s stated %d as the committed end of partition %d at %s, and only %d at %s, though no other node became leader in between",

@@ -51,10 +51,7 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
-	j := &judge{v: v}
-	if v.Count(histories.OK) == 0 {
-		j.set.Undecided("no message was acknowledged")
-	}
+	j := &judge{v: v, set: finding.OfMessages(v)}
 	if !slices.ContainsFunc(v.Parts, func(p *recorded.Part) bool { return len(p.Reads) > 0 }) {
 		j.set.Undecided("no read was answered")
 	}

@@ -33,7 +33,9 @@ func (r *room) add(op *histories.Op) {
 func (v *Run) index(need room) *Run {
 	v.passes, v.Scanned = new(atomic.Int64), Never
 	v.Topics, v.Firsts, v.parts, v.lives = make(map[int32]string), make(map[string][]int32), make(map[int32]*Part), make(lives)
-	v.Sends, v.Reads, v.pairs = make([]Send, 0, need.sends), make([]Read, 0, need.reads), make([]pair, 0, v.Len()/2)
+	// Their texts and messages must be those of the ops.
+	v.Sends, v.Reads = rows.Unscanned[Send](need.sends, v.packed), rows.Unscanned[Read](need.reads, v.packed)
+	v.pairs = make([]pair, 0, v.Len()/2)
 	v.Events = v.read()
 	v.Strikes = v.Events.Struck()
 	v.LoadOver = v.Events.LoadOver()

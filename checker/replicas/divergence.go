@@ -207,7 +207,7 @@ func (j *judge) copies(p *recorded.Part) {
 	doubt -= p.CompleteScans()
 	for _, s := range p.Sends {
 		send := &j.v.Sends[s]
-		if !send.Full() || holders[s]+doubt >= j.cfg.Copies {
+		if !send.Full() || int(holders.Get(int64(s)).count)+doubt >= j.cfg.Copies {
 			continue
 		}
 		// A promote makes replicas give up their own tail. What is still there in the end was not
@@ -217,20 +217,22 @@ func (j *judge) copies(p *recorded.Part) {
 			continue
 		}
 		j.tooFew(checker.WeakAckLie, p, send,
-			fmt.Sprintf(", but is only on %d of the %d scanned ones, and no fault has destroyed data of a replica since", holders[s], len(p.Scans)))
+			fmt.Sprintf(", but is only on %d of the %d scanned ones, and no fault has destroyed data of a replica since", holders.Get(int64(s)).count, len(p.Scans)))
 	}
 }
 
+// held is how many replicas hold a message, and the latest of them, + 1.
+type held struct{ count, last int32 }
+
 // count returns, by index of Send, how many scanned replicas of p hold it. A message twice in one
 // log is one copy.
-func (j *judge) count(p *recorded.Part) []int {
-	holders := make([]int, len(j.v.Sends))
-	last := make([]int, len(j.v.Sends)) // the latest replica counted, + 1
+func (j *judge) count(p *recorded.Part) (holders recorded.Grid[held]) {
 	for i, c := range p.Scans {
 		j.v.Each(c, func(m histories.Message, _ *recorded.Read) {
-			if s := j.v.SendOf(m.Value); s >= 0 && last[s] != i+1 {
-				last[s] = i + 1
-				holders[s]++
+			if s := j.v.SendOf(m.Value); s >= 0 {
+				if h := holders.At(int64(s)); h.last != int32(i+1) {
+					*h = held{h.count + 1, int32(i + 1)}
+				}
 			}
 		})
 	}

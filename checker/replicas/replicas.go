@@ -58,10 +58,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
-	j := &judge{v: v, cfg: c.cfg}
-	if v.Count(histories.OK) == 0 {
-		j.set.Undecided("no message was acknowledged")
-	}
+	j := &judge{v: v, cfg: c.cfg, set: finding.OfMessages(v)}
 	for p := range finding.InTime(ctx, &j.set, v.Parts) {
 		j.part(p)
 	}

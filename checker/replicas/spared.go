@@ -19,7 +19,7 @@ func (j *judge) spared(p *recorded.Part) {
 	}
 	holders := j.count(p)
 	for _, s := range p.Sends {
-		if send := &j.v.Sends[s]; send.Full() && holders[s] == 0 {
+		if send := &j.v.Sends[s]; send.Full() && holders.Get(int64(s)).count == 0 {
 			j.tooFew(checker.LostWrite, p, send, ". The log of the leader "+lead+" cannot be read because of a flipped bit, and no other replica has the message")
 		}
 	}

@@ -17,7 +17,8 @@ type Row [26]int64
 // A block is
 //
 //	where each row begins, and where the last one ends: 2 bytes each
-//	the rows: for each number, a byte for its column and length, and its bytes, the lowest first
+//	the rows: the bytes of each number, the lowest first; for each a byte with its column and
+//	  length; how many they are
 //	slack, so that a number is loaded at once
 const (
 	blockRows = 256 // so few that the bytes of a block can be counted in 16 bits
@@ -55,17 +56,20 @@ func (t *Table) Len() int { return t.rows }
 // Add appends a row.
 func (t *Table) Add(r *Row) {
 	at, n := max(len(t.open), header), t.rows%blockRows
-	b := slices.Grow(t.open, at-len(t.open)+9*len(r))
+	b := slices.Grow(t.open, at-len(t.open)+9*len(r)+1)
 	b = b[:cap(b)]
 	binary.LittleEndian.PutUint16(b[2*n:], uint16(at))
+	var tags [len(r) + 1]byte
+	k := 0
 	for i, n := range r {
 		if n != 0 {
-			more := (bits.Len64(uint64(n)) - 1) / 8
-			b[at] = byte(i<<3 | more)
-			binary.LittleEndian.PutUint64(b[at+1:], uint64(n))
-			at += 2 + more
+			more := (bits.Len64(uint64(n)) - 1) >> 3
+			binary.LittleEndian.PutUint64(b[at:], uint64(n))
+			tags[k], k, at = byte(i<<3|more), k+1, at+1+more
 		}
 	}
+	tags[k] = byte(k)
+	at += copy(b[at:], tags[:k+1])
 	binary.LittleEndian.PutUint16(b[2*n+2:], uint16(at))
 	if t.open, t.rows = b[:at], t.rows+1; n == blockRows-1 {
 		t.Seal()
@@ -119,10 +123,10 @@ func (t *Table) Get(i int, r *Row, c *Cache) {
 		b = t.load(i/blockRows, c)
 	}
 	span := binary.LittleEndian.Uint32(b[2*(i%blockRows):])
-	for at, end := int(span&0xffff), int(span>>16); at < end; {
-		more := int(b[at] & 7)
-		r[b[at]>>3] = int64(binary.LittleEndian.Uint64(b[at+1:]) & (^uint64(0) >> uint(56-8*more)))
-		at += 2 + more
+	at, last := int(span&0xffff), int(span>>16)-1
+	for _, tag := range b[last-int(b[last]) : last] {
+		r[tag>>3] = int64(binary.LittleEndian.Uint64(b[at:at+8]) & (^uint64(0) >> (^tag & 7 << 3)))
+		at += 1 + int(tag&7)
 	}
 }
 

@@ -4,8 +4,10 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
+	"weak"
 )
 
 func rowOf(i int) (r Row) {
@@ -71,4 +73,16 @@ func readOnly(t *testing.T, f *os.File) *os.File {
 	}
 	t.Cleanup(func() { _ = f.Close() })
 	return f
+}
+
+func TestUnscannedKeepsItsOwner(t *testing.T) {
+	type owner struct{ to *[100]int }
+	o := &owner{new([100]int)}
+	kept := weak.Make(o.to)
+	items := append(Unscanned[*[100]int](inMemory/8, o), o.to)
+	runtime.GC()
+	runtime.GC()
+	if kept.Value() == nil || kept.Value() != items[0] || cap(items) != inMemory/8 {
+		t.Errorf("the first of %d items is %p, and its owner's is %p", cap(items), items[0], kept.Value())
+	}
 }

@@ -30,6 +30,14 @@ type Set struct {
 	reasons   []string
 }
 
+// OfMessages returns a Set for a check that says nothing without an acknowledged message.
+func OfMessages(v *recorded.Run) (s Set) {
+	if !slices.ContainsFunc(v.Sends, func(s recorded.Send) bool { return s.Type == histories.OK }) {
+		s.Undecided("no message was acknowledged")
+	}
+	return s
+}
+
 // place is what Limit is about.
 type place struct {
 	class checker.Class
@@ -58,10 +66,7 @@ func (s *Set) Count(c checker.Class, part int32) bool {
 // ones.
 func (s *Set) List(a checker.Anomaly) {
 	slices.Sort(a.Witnesses)
-	a.Witnesses = slices.Compact(a.Witnesses)
-	for len(a.Witnesses) > 0 && a.Witnesses[0] < 0 {
-		a.Witnesses = a.Witnesses[1:]
-	}
+	a.Witnesses = slices.DeleteFunc(slices.Compact(a.Witnesses), func(op int64) bool { return op < 0 })
 	s.anomalies = append(s.anomalies, a)
 }
 
