@@ -216,6 +216,9 @@ func (b *Broker) Close() error {
 	if b.Err() != nil || errors.Is(err, commitlog.ErrFailed) {
 		return nil // known, and said
 	}
+	if _, epoch := b.known(); epoch == 0 && !b.whole() {
+		return err // no controller may know yet that the logs can lack something
+	}
 	if err == nil {
 		if err := shutdown.Store(b.cfg.FS, []byte(stopped(b.past.run))); err != nil {
 			b.logger.Warn("cannot record that this process has stopped cleanly", "err", err)

@@ -181,3 +181,21 @@ func TestControllerThatWasGivenUpMoves(t *testing.T) {
 		w.Until("it has the controllers' log", func() bool { return w.Broker(3).(*Broker).control.Server().Log().End() >= want })
 	})
 }
+
+// A node loses power, and is stopped cleanly before a controller has heard of that. It must not
+// register as whole, or it stays eligible without its tail.
+func TestCleanStopBeforeRegistration(t *testing.T) {
+	three(t, worlds.With(mode().Options, "flush.messages", never), func(w *worlds.World) {
+		restarted := func() (whole bool) {
+			w.Stop(1)
+			w.Start(1)
+			return w.Broker(1).(*Broker).whole()
+		}
+		w.Crash(vfs.PowerLoss, w.All()...)
+		w.Start(1)
+		require.False(t, restarted())
+		w.Start(2, 3)
+		w.Well()
+		require.True(t, restarted())
+	})
+}
