@@ -32,7 +32,7 @@ func (Checker) Name() string { return "impossible" }
 // Check implements checker.Checker.
 func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 	j := &judge{v: recorded.Of(h), starts: make(map[replica][]start), leads: make(map[string]int64), highs: make(map[*recorded.Part][]int64)}
-	j.blamed = make(map[replica]int64)
+	j.blamed, j.reaches = make(map[replica]int64), make(map[replica][]reach)
 	for i := range j.v.Events.Notes {
 		switch n := &j.v.Events.Notes[i]; n.Note {
 		case histories.NotePanic:
@@ -71,6 +71,8 @@ type judge struct {
 	leads  map[string]int64           // node -> ns, when it first led; 0: not looked up yet
 	highs  map[*recorded.Part][]int64 // see highest
 	blamed map[replica]int64          // ns, when it first blamed a sound disk
+
+	reaches map[replica][]reach // see reached
 }
 
 // storageError is the error of the Kafka protocol for a disk that fails.

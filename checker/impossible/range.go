@@ -24,6 +24,11 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 			histories.Seconds(done.Time), done.Node, inv.From, inv.Part)
 		return
 	}
+	if j.holds(inv, done) {
+		j.report(inv.Part, []int64{inv.Index, done.Index}, "an offset that exists is not out of range: at %s %s refused offset %d of partition %d as past the end, though its own log reached that far",
+			histories.Seconds(done.Time), done.Node, inv.From, inv.Part)
+		return
+	}
 	p, quiet := j.v.Part(inv.Part), int64(0)
 	for _, k := range j.v.Between(0, done.Time) {
 		quiet = max(quiet, min(k.To, done.Time)+checker.Fenced)
