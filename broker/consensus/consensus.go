@@ -156,7 +156,7 @@ type Options struct {
 	SegmentBytes, CheckedBytes int64
 }
 
-// Config configures a server. Everything except Watch and Flushed must be set.
+// Config configures a server. Everything except Watch, Flushed and Confirmed must be set.
 type Config struct {
 	Options
 	Node  int32
@@ -178,6 +178,9 @@ type Config struct {
 	Watch func(f commitlog.Frame)
 	// Flushed, if not nil, gets the duration of each flush.
 	Flushed func(d time.Duration)
+	// Confirmed, if not nil, gets the end of the log when this server confirms all of it to the
+	// leader of a term. It must not block, and is called from several goroutines.
+	Confirmed func(term uint64, end int64)
 }
 
 // Server is a member of a group, or will become one. Open makes it, and Start runs it.

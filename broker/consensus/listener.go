@@ -258,11 +258,24 @@ func (t *transport) answers(c *peer.Conn, calls <-chan called) error {
 		if err := errors.Join(r.Error, t.ctx.Err()); err != nil {
 			return err
 		}
+		t.s.confirms(call.command, r.Response)
 		if err := c.Send(call.typ, encodeAnswer(r.Response)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// confirms tells Config.Confirmed of an answer that is about to be sent.
+func (s *Server) confirms(request, response any) {
+	a, _ := request.(*raft.AppendEntriesRequest)
+	r, _ := response.(*raft.AppendEntriesResponse)
+	if s.cfg.Confirmed == nil || a == nil || r == nil || !r.Success || len(a.Entries) == 0 {
+		return
+	}
+	if last, tail := a.Entries[len(a.Entries)-1], s.log.Tail(); last.Index == uint64(tail.Ordinal) && last.Term == uint64(tail.Epoch) {
+		s.cfg.Confirmed(a.Term, tail.Position)
+	}
 }
 
 func encodeAnswer(response any) []byte {

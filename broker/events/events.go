@@ -69,6 +69,14 @@ const (
 	OutOfStep
 	// InStep: enough followers have everything before End, and it waits for them again.
 	InStep
+	// Eligible: by the decision that the node has just heard, the Voters may lead although they are
+	// not in sync. It follows Assigned, unless there are none.
+	Eligible
+	// Sound: from now on the node tells others that its log has everything that it has confirmed.
+	Sound
+	// Counted: in Epoch, the copy of the one node in Voters counts up to End. A leader says so of a
+	// follower, or a follower of itself. Only some are told: see Copies.
+	Counted
 )
 
 // Event is one thing that happened. Its kind decides which fields are used. If each partition has

@@ -16,12 +16,13 @@ import (
 
 // assignment is who leads a partition and who is in sync, as the controllers decided it.
 type assignment struct {
-	version int64
-	epoch   int64
-	leader  int64 // number of the node; -1: nobody
-	isr     []string
-	unclean int64 // the latest epoch whose leader may have lacked what was committed; 0: none
-	heard   int64 // ns, when a node heard of it
+	version  int64
+	epoch    int64
+	leader   int64 // number of the node; -1: nobody
+	isr      []string
+	eligible []string // they may lead although they are not in sync
+	unclean  int64    // the latest epoch whose leader may have lacked what was committed; 0: none
+	heard    int64    // ns, when a node heard of it
 }
 
 func (a *assignment) equal(b *assignment) bool {

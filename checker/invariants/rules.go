@@ -52,6 +52,9 @@ const (
 	numberJoins     = 39
 	numberSettings  = 40
 	numberActs      = 41
+	numberElectable = 42
+	numberSound     = 43
+	numberConfirmed = 44
 )
 
 // Copies says what has to have an entry before it is committed.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
@@ -166,6 +167,15 @@ func (b *Broker) watchDisk(c *consensus.Config) {
 	}
 	b.watched = events.Watch(c.FS, b.cfg.Events, events.Role{File: consensus.VoteFile.Name, Draft: consensus.VoteFile.Draft(), Decode: voteEvent})
 	c.FS, c.Watch = b.watched, func(f commitlog.Frame) { b.watched.Recovered(f) }
+	var mu sync.Mutex // guards reports
+	var reports events.Copies
+	c.Confirmed = func(term uint64, end int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if reports.Due(b.cfg.Node, int32(term), end) {
+			b.tell(events.Event{Kind: events.Counted, Epoch: int32(term), End: end, Voters: []int32{b.cfg.Node}})
+		}
+	}
 }
 
 // tellOpened reports the node's log and role at its start.

@@ -164,6 +164,7 @@ func Open(cfg Config) (*Broker, error) {
 
 // Start implements replication.Life.
 func (b *Broker) Start(peers net.Listener) {
+	b.tellSound()
 	if b.decides {
 		if err := b.control.Start(); err != nil {
 			b.logger.Error("this node does not take part in its cluster", "err", err) // its disk has failed

@@ -38,6 +38,32 @@ func (r *replica) tellOpened() {
 // tellAssigned tells what the controllers have decided. The caller holds mu.
 func (r *replica) tellAssigned() {
 	r.tell(events.Event{Kind: events.Assigned, Epoch: r.is.LeaderEpoch, Leader: r.is.Leader, Voters: r.is.ISR, Version: r.is.Epoch, Unclean: r.is.Unclean})
+	if len(r.is.ELR) > 0 {
+		r.tell(events.Event{Kind: events.Eligible, Epoch: r.is.LeaderEpoch, Voters: r.is.ELR})
+	}
+}
+
+// tellSound tells that the node will register with whole replicas, if it will.
+func (b *Broker) tellSound() {
+	if b.cfg.Events != nil && b.whole() {
+		for _, r := range b.all() {
+			r.tell(events.Event{Kind: events.Sound})
+		}
+	}
+}
+
+// tellCounted tells how far a leader counts the copies of its followers.
+func (r *replica) tellCounted() {
+	if r.b.cfg.Events == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, id := range r.is.Replicas {
+		if f := r.followers[id]; r.leads && f != nil && r.reports.Due(id, r.is.LeaderEpoch, f.end) {
+			r.tell(events.Event{Kind: events.Counted, Epoch: r.is.LeaderEpoch, End: r.endAt(f.end), Voters: []int32{id}})
+		}
+	}
 }
 
 // tellLed tells that this node begins to lead. The caller holds mu.

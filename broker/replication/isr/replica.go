@@ -64,6 +64,8 @@ type replica struct {
 	syncs     bool // a copy counts when it is flushed. This changes with the writer's token only
 	cluster   *controller.Cluster
 	leading   // while it leads
+
+	reports events.Copies // of its followers
 }
 
 // groups gives a machine exactly one partition: partition p of a topic lives in group p.

@@ -218,6 +218,7 @@ func (a *answering) read() *kmsg.FetchResponse {
 		} else {
 			a.watched = append(a.watched, r.copiers.Add(a.wake))
 			a.partition(r, &p.FetchRequestTopicPartition, &out)
+			r.tellCounted()
 		}
 		urgent := out.ErrorCode != 0 || len(out.RecordBatches) > 0 || out.DivergingEpoch.EndOffset >= 0 || out.LogStartOffset > p.LogStartOffset
 		committed := out.HighWatermark > p.HighWatermark

@@ -86,6 +86,9 @@ type state struct {
 	scratch  []byte
 	follow   following
 	sweeping bool // sweeper is set
+
+	sound   bool          // as the last view said
+	reports events.Copies // of the followers
 }
 
 // following is the work of this node while it follows in one epoch.

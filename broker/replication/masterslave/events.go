@@ -44,6 +44,31 @@ func (b *Broker) tellOpened() {
 	}
 }
 
+// tellView reports what a new view says of this log and of the followers' copies. The caller owns
+// the state.
+func (b *Broker) tellView(v *protocol.View) {
+	if b.cfg.Events == nil {
+		return
+	}
+	s, sound := &b.state, !v.Unproven && !v.Joining
+	if sound && !s.sound {
+		b.cfg.Events(events.Event{Kind: events.Sound, Epoch: v.Epoch})
+	}
+	s.sound = sound
+	for _, f := range v.Followers {
+		end := f.Appended
+		if b.opts.Flush == protocol.FlushSync {
+			end = f.Flushed
+		}
+		if !f.Matched || f.Joining {
+			end = 0
+		}
+		if s.reports.Due(f.Node, v.Epoch, end) {
+			b.cfg.Events(events.Event{Kind: events.Counted, Epoch: v.Epoch, End: end, Voters: []int32{f.Node}})
+		}
+	}
+}
+
 func roleEvent(m protocol.Meta) events.Event {
 	return events.Event{Epoch: m.Epoch, Leading: m.Leading, Joining: m.Joining}
 }

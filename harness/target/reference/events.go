@@ -28,6 +28,9 @@ var eventKinds = [math.MaxUint8 + 1]histories.NodeEventKind{
 	events.Asked:        histories.NodeAsked,
 	events.OutOfStep:    histories.NodeOutOfStep,
 	events.InStep:       histories.NodeInStep,
+	events.Eligible:     histories.NodeEligible,
+	events.Sound:        histories.NodeSound,
+	events.Counted:      histories.NodeCounted,
 }
 
 // names returns the names of nodes, with commas between them.

@@ -30,6 +30,7 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 		invariants.Failed(), invariants.Producers(), invariants.Restart(), invariants.Acknowledged(), invariants.Offsets(), invariants.Cut(),
 		invariants.Safe(copies), invariants.Begins(), invariants.Joined(), invariants.Follows(), invariants.Refused(copies), invariants.Serves(c.names),
 		invariants.Deleted(), invariants.Left(copies), invariants.Names(), invariants.Lost(), invariants.Removed(), invariants.Returns(startRound),
+		invariants.Doubts(copies.Durable), invariants.Confirmed(copies.Durable),
 	}
 	if c.Flush == Sync {
 		rules = append(rules, invariants.Ahead(), invariants.Stops())
@@ -57,7 +58,7 @@ func (c *Config) elected(events []histories.NodeEvent) checker.Checker {
 		invariants.OneElected(), invariants.OneVote(), invariants.Elected(), invariants.EqualLogs(false), invariants.Agreed(durable),
 		invariants.Kept(losses), invariants.Best(), invariants.Stays(losses),
 		invariants.Failed(), invariants.Producers(), invariants.Acknowledged(), invariants.Offsets(), invariants.Visible(), invariants.Whole(),
-		invariants.OneChange(durable), invariants.Restart(),
+		invariants.OneChange(durable), invariants.Restart(), invariants.Confirmed(durable),
 	}
 	switch {
 	case c.FollowerReads, c.Read == Local:
@@ -84,9 +85,10 @@ func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
 	rules := []invariants.Rule{
 		invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(), invariants.Joins(), invariants.EqualLogs(false), invariants.Kept(losses), invariants.Best(),
 		invariants.Cut(), invariants.Failed(), invariants.Producers(), invariants.Offsets(), invariants.Acknowledged(), invariants.Visible(), invariants.Removed(), invariants.Restart(),
+		invariants.Confirmed(durable),
 	}
 	if c.Visible != Appended { // there the leader counts nobody else
-		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable), invariants.Configured())
+		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable), invariants.Configured(), invariants.Electable(), invariants.Clean())
 		rules = append(rules, invariants.Acts(c.Lag*3/2)) // a leader looks twice in that time
 	}
 	if !c.Alone {
