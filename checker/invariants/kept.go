@@ -101,6 +101,10 @@ func (t *term) commit(s *state, e *histories.NodeEvent) {
 	}
 	// A replaced leader that wakes up counts answers from before its pause.
 	replaced := g.newest != nil && g.newest.epoch > t.epoch
+	// So does one without a successor yet, although a follower has lost its copy since.
+	if x := last(t.committed); x != nil {
+		replaced = replaced || slices.ContainsFunc(g.nodes, func(n *node) bool { return slices.Contains(t.counted, n.name) && n.lacks(x) })
+	}
 	if t.counted != nil && !replaced && !slices.ContainsFunc(g.nodes, func(n *node) bool { return !slices.Contains(t.counted, n.name) && !s.moved(n, e.Time) }) {
 		g.inSync = e.Time
 	}
