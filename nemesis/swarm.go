@@ -158,6 +158,7 @@ type swarmDraw struct {
 	plan           *harness.Plan
 	able           map[string]bool // whether the cluster supports a fault, of those that it was asked for
 	faults         []string        // the single strikes are drawn from these
+	seldom         [][]string      // the spellings of each kind that meetings have
 	general, aimed deck
 	rests          bool          // the next step waits for a calm
 	healed         time.Duration // when the last strike so far ends
@@ -191,6 +192,9 @@ func (d *swarmDraw) choose() error {
 	kinds := slices.DeleteFunc(slices.Clone(d.set.kinds), func(k Kind) bool { return k.ByName })
 	for i := range kinds {
 		k := &kinds[i]
+		if seldom(k) && len(d.supported(k)) > 0 {
+			d.seldom = append(d.seldom, d.supported(k))
+		}
 		if chosen[k.Name] = Even(d.cfg.Seed, "fault "+k.Name) < share(k); chosen[k.Name] {
 			spellings := d.supported(k)
 			d.rng.Shuffle(len(spellings), func(i, j int) { spellings[i], spellings[j] = spellings[j], spellings[i] })
@@ -249,11 +253,11 @@ func (d *swarmDraw) playable(all []repertoire, chosen map[string]bool) (scenes [
 // should have healthy disks: a broker that has given up its disk does nothing else wrong.
 func share(k *Kind) float64 {
 	switch {
-	case k.Harm == histories.HarmWrites, k.Harm == histories.HarmBits:
+	case k.Harm == histories.HarmBits:
 		return 0.25
 	case k.Name == "configure": // it shows little without the other faults of a scene
 		return 0.2
-	case k.Harm == histories.HarmDisk:
+	case k.Harm == histories.HarmDisk, k.Harm == histories.HarmWrites:
 		return 0.4
 	default:
 		return 0.6
@@ -346,15 +350,16 @@ func (d *swarmDraw) breaks(sc scene) (names []string) {
 
 // Shares of the steps of a plan. The other steps are single strikes.
 const (
-	aimedShare   = 0.3
-	generalShare = 0.45
+	aimedShare   = 0.28
+	generalShare = 0.37
+	meetingShare = 0.25
 )
 
 // restShare is how many of the other steps are followed by a calm, as aimed scenes are.
 const restShare = 0.2
 
-// next adds an aimed scene, a general one or a single strike, from a time on. The first step is a
-// scene. It returns when the next step may begin.
+// next adds an aimed scene, a general one, a meeting or a single strike, from a time on. The first
+// step is a scene. It returns when the next step may begin.
 func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
 	step, from := d.rng.Float64(), len(d.plan.Strikes)
 	aims := !d.aimed.empty() && (first || step < aimedShare)
@@ -368,6 +373,10 @@ func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
 		return d.aim(d.aimed.next(), at)
 	case !d.general.empty() && (first || step < aimedShare+generalShare):
 		return at + between(d.rng, 0, d.play(d.general.next(), at, 0.5))
+	case len(d.seldom) > 0 && step < aimedShare+generalShare+meetingShare:
+		d.rests = d.rests || d.whim.IntN(2) == 0
+		defer d.repeat(from)
+		return at + d.meeting(at)
 	}
 	defer d.repeat(from)
 	return at + between(d.rng, 0, d.strike(d.faults[d.rng.IntN(len(d.faults))], at, 0)/2)

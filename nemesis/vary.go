@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 )
 
-// This file varies scenes. Each was written for a bug that somebody has thought of, and the next
+// This file varies scenes, and makes some up. Each was written for a bug that somebody has thought of, and the next
 // bug needs nearly the same.
 
 // Shares of the scenes that have another fault in one place, and of the starts of a node after
@@ -46,6 +47,39 @@ func (d *swarmDraw) recast(sc scene) scene {
 		}
 	}
 	return sc
+}
+
+// seldom reports whether few scenes have a kind of fault, though it reaches much code of its own.
+func seldom(k *Kind) bool {
+	return k.Harm == histories.HarmMembers || k.Harm == histories.HarmWrites || slices.Contains([]string{"add", "configure", "elect"}, k.Name)
+}
+
+// meeting makes a scene up: a seldom fault meets the absence of a node. The node goes before the
+// fault, soon after it, or about its heal. It returns how long the fault lasts.
+func (d *swarmDraw) meeting(at time.Duration) time.Duration {
+	const s = time.Second
+	spellings := d.seldom[d.rng.IntN(len(d.seldom))]
+	fault, lasts := spellings[d.rng.IntN(len(spellings))], between(d.rng, s, 5*s)
+	role := []string{RoleLeader, RoleFollower, RoleFollower}[d.rng.IntN(3)]
+	absence := strings.Replace(absences()[d.rng.IntN(len(absences()))], "%s", role, 1)
+	gap, away := harness.LogUniform(d.rng, 10*time.Millisecond, 2*s), harness.LogUniform(d.rng, s/2, 4*s)
+	begins, goes := at, at+gap
+	switch d.rng.IntN(3) {
+	case 0:
+		begins, goes, away = at+gap, at, away+gap
+	case 1:
+		goes += lasts - s/5
+	}
+	strikes := []beat{{fault, begins, lasts}, {absence, goes, away}}
+	if goes < begins {
+		slices.Reverse(strikes)
+	}
+	for _, b := range strikes {
+		if d.supports(b.fault) {
+			d.strike(b.fault, b.at, b.lasts)
+		}
+	}
+	return begins + lasts - at
 }
 
 // repeat strikes again, now and then, at nodes that the strikes from one on have just started. What
