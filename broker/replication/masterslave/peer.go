@@ -122,6 +122,9 @@ func (b *Broker) answer(ctx context.Context, req protocol.Request) protocol.Resp
 	switch req.Op {
 	case protocol.OpStatus:
 		st := b.Status()
+		if req.Brief {
+			st.Options, st.Followers = nil, nil
+		}
 		return protocol.Response{Status: &st}
 	case protocol.OpRecord, protocol.OpLead:
 		return b.change(ctx, func() error { return b.state.Obey(req, time.Now()) })

@@ -76,7 +76,7 @@ func (b *Broker) askPeer(m replication.Member, conn **peer.Conn) (protocol.Statu
 		*conn = c
 	}
 	var resp protocol.Response
-	err := (*conn).Call(ctx, protocol.Request{Op: protocol.OpStatus}, &resp)
+	err := (*conn).Call(ctx, protocol.Request{Op: protocol.OpStatus, Brief: true}, &resp)
 	if err == nil && resp.Status == nil {
 		err = errors.New(resp.Error)
 	}

@@ -76,6 +76,7 @@ type Request struct {
 	Offset      int64            `json:"offset,omitempty"`      // OpStart: in bytes
 	Topic       *grouped.Request `json:"topic,omitempty"`
 	Holds       []string         `json:"holdings,omitempty"` // OpStatus, OpRecord, OpFetch: the topics whose holdings are wanted
+	Brief       bool             `json:"brief,omitempty"`    // OpStatus: without options and followers, which take most of the decoding
 }
 
 // Boundary is the end of a frame, and the chain there.

@@ -138,14 +138,19 @@ func (c *Client) openPipe(ctx context.Context, addr string) (*pipe, error) {
 	return p, nil
 }
 
+// maxVersions are made once, since each process of a run has a client. kgo only reads them.
+var maxVersions = sync.OnceValue(func() *kversion.Versions {
+	stable := kversion.Stable()
+	stable.SetMaxKeyVersion(18, 4) // ApiVersions as the reference broker has it, which saves a round trip
+	return stable
+})
+
 // kgoOptions bound what happens before a request is written (dial, ApiVersions, each tried twice at
 // most) to less than Timeout, so that such a failure is seen as what it is, and not as the end of
 // the op's time.
 func (c *Client) kgoOptions() []kgo.Opt {
-	stable := kversion.Stable()
-	stable.SetMaxKeyVersion(18, 4) // ApiVersions as the reference broker has it, which saves a round trip
 	return []kgo.Opt{
-		kgo.MaxVersions(stable),
+		kgo.MaxVersions(maxVersions()),
 		kgo.RequestTimeoutOverhead(c.step()),
 		kgo.RequestRetries(2), // of metadata requests, which go to another broker then
 		kgo.RetryTimeout(c.cfg.Timeout / 2),
