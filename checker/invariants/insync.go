@@ -282,8 +282,10 @@ func Leaves(least int) Rule {
 					dropped = append(dropped, o.name)
 				}
 			}
-			// Nodes may hear of several decisions at once: others may have left after the move.
-			moved := slices.ContainsFunc(recent, moves) && max(len(is.isr), len(was.isr)-len(dropped)) >= least
+			// Nodes may hear of several decisions at once: others may have joined before the move,
+			// and left after it.
+			either := slices.Compact(slices.Sorted(slices.Values(slices.Concat(was.isr, is.isr))))
+			moved := slices.ContainsFunc(recent, moves) && len(either)-len(dropped) >= least
 			if dropped == nil || moved || slices.ContainsFunc(recent, delays) || is.unclean != was.unclean || s.forced(0, e.Time) != nil {
 				return ""
 			}
