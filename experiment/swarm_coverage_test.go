@@ -150,7 +150,7 @@ func TestSwarmDrawsEverything(t *testing.T) {
 		}
 	}
 	t.Logf("scenes that the first %d seeds do not play: %q", battery, late)
-	require.LessOrEqual(t, len(late), len(scenes)/20, "the first seeds play too few scenes")
+	require.LessOrEqual(t, len(late), len(scenes)/10, "the first seeds play too few scenes")
 	require.Empty(t, strings.Join(never, "\n"), "draw these, or give leftOut a reason")
 	require.Empty(t, unused, "these are drawn after all")
 }

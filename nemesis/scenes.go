@@ -39,10 +39,13 @@ func Scenes() []string {
 	return distinct(texts)
 }
 
-// generalScenes may overlap with other faults. Those of replicas in sync are listed twice, so that
-// they are played twice as often.
+// generalScenes may overlap with other faults. Those that only one mode plays are listed twice: the
+// others are played in all.
 func generalScenes() []repertoire {
-	return []repertoire{{nil, scenes()}, {needs(featureElects), elections()}, {needs(featureInSync), slices.Concat(insync(), insync())}}
+	promotes := slices.DeleteFunc(scenes(), func(sc scene) bool {
+		return !slices.ContainsFunc(sc, func(b beat) bool { return strings.HasPrefix(b.fault, "promote") })
+	})
+	return []repertoire{{nil, scenes()}, {needs(featurePromote), promotes}, {needs(featureElects), elections()}, {needs(featureInSync), slices.Concat(insync(), insync())}}
 }
 
 // scenes need nothing but their faults. Seeds draw from them by position, so the order matters.

@@ -35,7 +35,7 @@ type SwarmConfig struct {
 	// leader or at a follower. nil: it may destroy everything.
 	Spares   func(harm histories.Harm, leader bool) bool
 	Interval time.Duration // time between unrelated strikes; 0: drawn from the seed
-	// Played is called with each scene of the plan: see Scenes. It may be nil.
+	// Played is called with each scene that the plan has as written: see Scenes. It may be nil.
 	Played func(scene string)
 	// Consumers: the load has a consumer group. Then in some seeds, what would strike a leader
 	// strikes the group's coordinator.
@@ -222,10 +222,11 @@ func (d *swarmDraw) choose() error {
 	return nil
 }
 
-// playable returns the scenes of a deck. A scene is listed three times if few seeds can play it:
-// it needs a feature of the configuration, or breaks a disk.
+// playable returns the scenes of a deck. A scene is listed twice if few seeds can play it: it
+// needs a rare feature of the configuration, or breaks a disk.
 func (d *swarmDraw) playable(all []repertoire, chosen map[string]bool) (scenes []scene) {
 	configured, features := featuresOf(d.cfg.Cluster)
+	rare := without(configured, harness.FeatureCheckpoints)
 	for _, r := range all {
 		if len(without(r.needs, features...)) > 0 {
 			continue
@@ -236,8 +237,8 @@ func (d *swarmDraw) playable(all []repertoire, chosen map[string]bool) (scenes [
 		}
 		for _, sc := range r.scenes {
 			times, breaks := 1, d.breaks(sc)
-			if len(breaks) > 0 || len(without(r.needs, configured...)) < len(r.needs) {
-				times = 3
+			if len(breaks) > 0 || len(without(r.needs, rare...)) < len(r.needs) {
+				times = 2
 			}
 			lacks := func(b beat) bool { return !may.supports(b.fault) }
 			if slices.ContainsFunc(sc, lacks) || slices.ContainsFunc(breaks, func(name string) bool { return !chosen[name] }) {
@@ -253,11 +254,9 @@ func (d *swarmDraw) playable(all []repertoire, chosen map[string]bool) (scenes [
 // should have healthy disks: a broker that has given up its disk does nothing else wrong.
 func share(k *Kind) float64 {
 	switch {
-	case k.Harm == histories.HarmBits:
-		return 0.25
 	case k.Name == "configure": // it shows little without the other faults of a scene
 		return 0.2
-	case k.Harm == histories.HarmDisk, k.Harm == histories.HarmWrites:
+	case k.Harm == histories.HarmDisk, k.Harm == histories.HarmWrites, k.Harm == histories.HarmBits:
 		return 0.4
 	default:
 		return 0.6
@@ -350,13 +349,13 @@ func (d *swarmDraw) breaks(sc scene) (names []string) {
 
 // Shares of the steps of a plan. The other steps are single strikes.
 const (
-	aimedShare   = 0.28
-	generalShare = 0.37
-	meetingShare = 0.25
+	aimedShare   = 0.24
+	generalShare = 0.46
+	meetingShare = 0.24
 )
 
 // restShare is how many of the other steps are followed by a calm, as aimed scenes are.
-const restShare = 0.2
+const restShare = 0.25
 
 // next adds an aimed scene, a general one, a meeting or a single strike, from a time on. The first
 // step is a scene. It returns when the next step may begin.

@@ -9,13 +9,13 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// This file varies scenes, and makes some up. Each was written for a bug that somebody has thought of, and the next
-// bug needs nearly the same.
+// This file varies scenes, and makes some up. Each was written for a bug that somebody has thought
+// of, and the next bug needs nearly the same.
 
 // Shares of the scenes that have another fault in one place, and of the starts of a node after
 // which it is struck again.
 const (
-	recastShare = 0.3
+	recastShare = 0.2
 	repeatShare = 0.2
 )
 
@@ -51,17 +51,22 @@ func (d *swarmDraw) recast(sc scene) scene {
 
 // seldom reports whether few scenes have a kind of fault, though it reaches much code of its own.
 func seldom(k *Kind) bool {
-	return k.Harm == histories.HarmMembers || k.Harm == histories.HarmWrites || slices.Contains([]string{"add", "configure", "elect"}, k.Name)
+	harms := []histories.Harm{histories.HarmMembers, histories.HarmWrites, histories.HarmBits, histories.HarmDisk}
+	return slices.Contains(harms, k.Harm) || k.Name == "configure" || k.Name == "elect"
 }
 
-// meeting makes a scene up: a seldom fault meets the absence of a node. The node goes before the
-// fault, soon after it, or about its heal. It returns how long the fault lasts.
+// meeting makes a scene up: a seldom fault meets the absence of a node, or another of the seed's
+// faults. That comes before it, soon after it, or about its heal. It returns how long the fault
+// lasts.
 func (d *swarmDraw) meeting(at time.Duration) time.Duration {
 	const s = time.Second
 	spellings := d.seldom[d.rng.IntN(len(d.seldom))]
 	fault, lasts := spellings[d.rng.IntN(len(spellings))], between(d.rng, s, 5*s)
 	role := []string{RoleLeader, RoleFollower, RoleFollower}[d.rng.IntN(3)]
 	absence := strings.Replace(absences()[d.rng.IntN(len(absences()))], "%s", role, 1)
+	if d.rng.IntN(3) == 0 {
+		absence = d.faults[d.rng.IntN(len(d.faults))]
+	}
 	gap, away := harness.LogUniform(d.rng, 10*time.Millisecond, 2*s), harness.LogUniform(d.rng, s/2, 4*s)
 	begins, goes := at, at+gap
 	switch d.rng.IntN(3) {
