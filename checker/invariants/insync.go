@@ -252,6 +252,7 @@ func Joins() Rule {
 // replicas stay. The rule is silent while faults may delay heartbeats.
 func Leaves(least int) Rule {
 	unwanted := make(map[*node]bool)
+	joined := make(map[*node]int64) // ns, when a leader asked for its last join
 	return Rule{
 		Number: numberLeaves, Name: "a replica leaves those in sync only for a reason",
 		on: []histories.NodeEventKind{histories.NodeAssigned, histories.NodeAsked},
@@ -273,11 +274,11 @@ func Leaves(least int) Rule {
 			var dropped []string
 			for _, o := range g.nodes {
 				struck := func(k histories.Strike) bool { // since it last joined
-					return !moves(k) && slices.Contains(k.Nodes, o.name) && (k.To >= o.wanted || k.Harm != histories.HarmNone)
+					return !moves(k) && slices.Contains(k.Nodes, o.name) && (k.To >= joined[o] || k.Harm != histories.HarmNone)
 				}
 				switch before, now := slices.Contains(was.isr, o.name), slices.Contains(is.isr, o.name); {
 				case now && !before:
-					unwanted[o] = false
+					unwanted[o], joined[o] = false, o.wanted
 				case before && !now && !unwanted[o] && !slices.ContainsFunc(recent, struck):
 					dropped = append(dropped, o.name)
 				}
