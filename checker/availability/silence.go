@@ -37,7 +37,7 @@ func (j *judge) part(p *recorded.Part) *part {
 	}
 	slices.Sort(x.acks)
 	byCall := func(a, b int32) int { return cmp.Compare(j.v.Sends[a].Invoke, j.v.Sends[b].Invoke) }
-	slices.SortFunc(x.calls, byCall)
+	slices.SortStableFunc(x.calls, byCall) // faster, as they are nearly in order
 	slices.SortFunc(x.probes, byCall)
 	return x
 }

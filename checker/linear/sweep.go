@@ -36,8 +36,8 @@ func (m *model) sweep() {
 			}
 		}
 	}
-	slices.SortFunc(calls, func(a, b int) int { return cmp.Compare(m.entries[a].call, m.entries[b].call) })
-	slices.SortFunc(returns, func(a, b int) int { return cmp.Compare(m.entries[a].ret, m.entries[b].ret) })
+	slices.SortStableFunc(calls, func(a, b int) int { return cmp.Compare(m.entries[a].call, m.entries[b].call) })
+	slices.SortStableFunc(returns, func(a, b int) int { return cmp.Compare(m.entries[a].ret, m.entries[b].ret) })
 	most, setter := int64(-1), -1
 	next := 0
 	for _, c := range calls {

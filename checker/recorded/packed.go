@@ -5,6 +5,7 @@ package recorded
 
 import (
 	"io"
+	"slices"
 
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/rows"
@@ -43,6 +44,9 @@ func ReadPacked(r io.Reader) (*Run, histories.Warnings, error) {
 		return nil, warnings, err
 	}
 	p.Seal()
+	for i := range p.msgs {
+		p.msgs[i] = append([]histories.Message{}, p.msgs[i]...) // without room to grow
+	}
 	return (&Run{packed: p}).index(p.room), warnings, nil
 }
 
@@ -115,12 +119,9 @@ func (p *packedOps) keep(op *histories.Op) (list, at int64) {
 	if at = op.Msgs[0].Offset; at >= 0 && at < 2*part.seen && place(&p.msgs[part.msgs], op.Msgs) {
 		return part.msgs, at
 	}
-	first, same := op.Msgs[0].Value, int64(0)
-	for same < n && op.Msgs[same] == (histories.Message{Offset: histories.Unset, Value: first + same}) {
-		same++
-	}
-	if same == n && op.Type == histories.Invoke {
-		return countsUp, first
+	next := histories.Message{Offset: histories.Unset, Value: op.Msgs[0].Value - 1}
+	if op.Type == histories.Invoke && !slices.ContainsFunc(op.Msgs, func(m histories.Message) bool { next.Value++; return m != next }) {
+		return countsUp, op.Msgs[0].Value
 	}
 	p.msgs[0] = append(p.msgs[0], op.Msgs...)
 	return 0, int64(len(p.msgs[0])) - n

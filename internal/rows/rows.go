@@ -27,7 +27,7 @@ const (
 )
 
 // inMemory is how many bytes of blocks a Table keeps before it uses a file.
-const inMemory = 16 << 20
+const inMemory = 8 << 20
 
 // Table is a list of rows, and of the texts that their numbers stand for. The zero value is empty.
 // One goroutine adds rows and seals it. Then any number may read.

@@ -14,6 +14,7 @@ func Unscanned[T, O any](n int, owner *O) []T {
 		return make([]T, 0, n)
 	}
 	words := make([]uint64, size/8+1)
+	largePages(unsafe.Slice((*byte)(unsafe.Pointer(&words[0])), size))
 	runtime.AddCleanup(&words[0], func(*O) {}, owner)
 	return unsafe.Slice((*T)(unsafe.Pointer(&words[0])), n)[:0]
 }
