@@ -11,25 +11,26 @@ import (
 // entry is one entry of a log. Logs that are equal up to an entry share it. A long run has
 // millions, so it has only what the rules need of the event that told of it first.
 type entry struct {
-	Time, From, End, Offset, Last, Sequence int64
-	Chain                                   uint64
+	Time, From, End, Offset, Last int64
+	Chain                         uint64
 	*origin
-	committed bool  // some leader that had it said that it has its copies
-	copied    bool  // the same, and not with its own copy alone; see Kept
-	missed    bool  // a new leader lacked it before it had its copies
-	lostFrom  *term // whose commit a later leader gave up with it; nil: it is not lost
+	Sequence  int32
+	committed bool // some leader that had it said that it has its copies
+	copied    bool // the same, and not with its own copy alone; see Kept
+	missed    bool // a new leader lacked it before it had its copies
 }
 
-// origin is what many entries have in common. They share it, so it must not be changed.
+// origin is what many entries have in common. They share it: never assign to its fields, use share.
 type origin struct {
 	Epoch, Producer, Generation int64
 	Topic                       uint64
 	*changes
-	term    *term  // in which it was written; nil: unknown
-	writer  *node  // who had it first
-	members *entry // the last one before it that named the group's members
-	earlier *entry // the batch that was written before at the same place; nil: none was
-	Part    int32
+	term     *term  // in which it was written; nil: unknown
+	writer   *node  // who had it first
+	members  *entry // the last one before it that named the group's members
+	earlier  *entry // the batch that was written before at the same place; nil: none was
+	lostFrom *term  // whose commit a later leader gave up with it; nil: it is not lost
+	Part     int32
 }
 
 // changes is what only a few entries say. The others share an empty one.
@@ -106,8 +107,8 @@ func (g *group) intern(n *node, e *histories.NodeEvent) *entry {
 		g.free = make([]entry, min(1+len(g.rising), 1024))
 	}
 	x := &g.free[0]
-	g.free, *x = g.free[1:], entry{Time: e.Time, From: e.From, End: e.End, Offset: e.Offset, Last: e.Last, Sequence: e.Sequence, Chain: e.Chain}
-	o := origin{e.Epoch, e.Producer, e.Generation, e.Topic, &g.none, n.term, n, last(n.log).electorate(), nil, e.Part}
+	g.free, *x = g.free[1:], entry{Time: e.Time, From: e.From, End: e.End, Offset: e.Offset, Last: e.Last, Sequence: int32(e.Sequence), Chain: e.Chain}
+	o := origin{e.Epoch, e.Producer, e.Generation, e.Topic, &g.none, n.term, n, last(n.log).electorate(), nil, nil, e.Part}
 	if e.Makes != 0 || e.Deletes != 0 || e.Name != "" || e.Voters != "" {
 		o.changes = &changes{e.Makes, e.Deletes, e.Name, voters(e)}
 	}
@@ -128,11 +129,17 @@ func (g *group) intern(n *node, e *histories.NodeEvent) *entry {
 		at := grid.At(x.Offset)
 		o.earlier, *at = *at, x
 	}
-	if x.origin = g.origins[o]; x.origin == nil {
-		x.origin = new(o)
-		g.origins[o] = x.origin
-	}
+	g.share(x, o, nil)
 	return x
+}
+
+// share gives an entry an origin, and says who has lost it.
+func (c *catalog) share(x *entry, o origin, lostFrom *term) {
+	o.lostFrom = lostFrom
+	if x.origin = c.origins[o]; x.origin == nil {
+		x.origin = new(o)
+		c.origins[o] = x.origin
+	}
 }
 
 // batchesAt returns the batches that begin at the offset of an event, oldest first. They are valid

@@ -97,7 +97,9 @@ func (t *term) commit(s *state, e *histories.NodeEvent) {
 		if x.copied && (x.lostFrom == nil || x.lostFrom == t) {
 			break
 		}
-		x.copied, x.lostFrom = true, nil // a forced promote may bring an older log back
+		if x.copied = true; x.lostFrom != nil { // a forced promote may bring an older log back
+			g.share(x, *x.origin, nil)
+		}
 	}
 	// A replaced leader that wakes up counts answers from before its pause.
 	replaced := g.newest != nil && g.newest.epoch > t.epoch
@@ -152,7 +154,7 @@ func (l *Losses) giveUp(s *state, t, by *term, e *histories.NodeEvent) (wrong st
 		n.group.chosen = nil // the group begins anew, and so do its epochs
 	}
 	for _, x := range gone {
-		x.lostFrom = t
+		n.group.share(x, *x.origin, t)
 		s.lose(n.group, x, checker.Loss{Why: why, At: t.lostAt(), Full: true})
 	}
 	if why != "" || !n.lacks(x) {

@@ -84,9 +84,9 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 		return finding.Unknown(err.Error())
 	}
 	j := &judge{v: v, cfg: c.cfg, off: c.off, set: finding.OfMessages(v)}
-	reads := 0
+	reads, m := 0, &model{}
 	for p := range finding.InTime(ctx, &j.set, v.Parts) {
-		m := c.model(v, p)
+		m = c.model(v, p, m.entries)
 		reads += m.reads
 		j.part(ctx, m)
 	}
@@ -118,14 +118,14 @@ func elsewhere(v *recorded.Run) bool {
 // model builds and sweeps one partition. One acknowledgement with a wrong offset makes all reads
 // after it look stale. So where something is wrong, such acknowledgements are looked for, and each
 // is one violation.
-func (c *Checker) model(v *recorded.Run, p *recorded.Part) *model {
-	m := build(v, p, c.cfg, c.off, nil)
+func (c *Checker) model(v *recorded.Run, p *recorded.Part, room []entry) *model {
+	m := c.build(v, p, room, nil)
 	m.sweep()
 	if len(m.found) == 0 {
 		return m
 	}
 	if wrong := misplaced(v, p); len(wrong) > 0 {
-		m = build(v, p, c.cfg, c.off, wrong)
+		m = c.build(v, p, m.entries, wrong)
 		m.sweep()
 	}
 	return m
@@ -185,7 +185,7 @@ func (c *Checker) Visualize(ctx context.Context, h histories.Reader, part int32,
 	if p == nil {
 		return fmt.Errorf("drawing partition %d: the history has no operation on it", part)
 	}
-	m := c.model(v, p)
+	m := c.model(v, p, nil)
 	switch {
 	case len(m.found) > 0:
 		return m.picture(&m.found[0]).draw(w)

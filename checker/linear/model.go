@@ -82,9 +82,9 @@ type model struct {
 }
 
 // build makes the model of p, and notes what is wrong with the contents of reads, whatever their
-// order.
-func build(v *recorded.Run, p *recorded.Part, cfg Config, off rules, wrong map[int32]int64) *model {
-	m := &model{v: v, part: p, off: off, cfg: cfg, gone: make(map[int32]bool), wrong: wrong}
+// order. It takes the memory of the entries in room.
+func (c *Checker) build(v *recorded.Run, p *recorded.Part, room []entry, wrong map[int32]int64) *model {
+	m := &model{v: v, part: p, off: c.off, cfg: c.cfg, gone: make(map[int32]bool), wrong: wrong}
 	reads := make([]int32, 0, len(p.Reads))
 	for _, i := range p.Reads {
 		if m.counts(&v.Reads[i]) {
@@ -92,7 +92,10 @@ func build(v *recorded.Run, p *recorded.Part, cfg Config, off rules, wrong map[i
 		}
 	}
 	m.reads = len(reads)
-	m.entries = make([]entry, 0, len(p.Sends)+len(reads))
+	if n := len(p.Sends) + len(reads); n > cap(room) {
+		room = make([]entry, 0, n+n/32) // the next partition is about as long
+	}
+	m.entries = room[:0]
 	m.findGone(reads)
 	m.placeSends(reads)
 	m.appends()

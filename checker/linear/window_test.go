@@ -20,7 +20,7 @@ func models(t testing.TB, h histories.History) []*model {
 	v := recorded.Of(h)
 	var all []*model
 	for _, p := range v.Parts {
-		all = append(all, New(Config{ReadsUnderLoad: true}).model(v, p))
+		all = append(all, New(Config{ReadsUnderLoad: true}).model(v, p, nil))
 	}
 	return all
 }
@@ -96,7 +96,7 @@ func TestPictureOfALostMessage(t *testing.T) {
 	requirePictures(t, h, porcupine.Illegal)
 	for _, underLoad := range []bool{true, false} { // whether polls are judged or not, one that returned the message is shown
 		v := recorded.Of(h)
-		m := New(Config{ReadsUnderLoad: underLoad}).model(v, v.Part(0))
+		m := New(Config{ReadsUnderLoad: underLoad}).model(v, v.Part(0), nil)
 		require.NotEmpty(t, m.found)
 		w := m.picture(&m.found[0])
 		var texts []string
