@@ -10,15 +10,24 @@ import (
 // later. An end of 0 says nothing.
 type reach struct{ time, end int64 }
 
+// copyID is a node's copy of a partition, as event logs name it.
+type copyID struct {
+	node  string
+	topic uint64
+	part  int32
+}
+
+// reaches is how far a copy reached.
+type reaches struct {
+	written, known int64
+	all            []reach
+}
+
 // holds reports whether the event logs show that the node of a poll had everything before the
 // poll's offset, from the request to the answer. Then no fault excuses a refusal.
 func (j *judge) holds(inv, done *histories.Op) bool {
-	at := replica{done.Node, inv.Part}
-	all, ok := j.reaches[at]
-	if !ok {
-		all = j.reached(done.Node, inv)
-		j.reaches[at] = all
-	}
+	topic, part := j.logOf(inv)
+	all := j.copies[copyID{done.Node, topic, part}].all
 	i := sort.Search(len(all), func(i int) bool { return all[i].time >= inv.Time }) - 1
 	if i < 0 {
 		return false
@@ -31,40 +40,46 @@ func (j *judge) holds(inv, done *histories.Op) bool {
 	return true
 }
 
-// reached replays a node's log for the partition of an op. A node learns of a batch some time after
-// its disk has it. It certainly has when it begins to lead, or shows the batch to a client.
-func (j *judge) reached(node string, op *histories.Op) (all []reach) {
-	topic, part := j.logOf(op)
-	if topic == 0 {
-		return nil
-	}
-	var written, known int64
+// replay goes through the event logs once, for all copies.
+func (j *judge) replay() {
+	j.copies = make(map[copyID]reaches)
 	for _, e := range j.v.NodeLog().All(histories.NodeOpened, histories.NodeCut, histories.NodeBegun, histories.NodeAppended,
 		histories.NodeLed, histories.NodeAcknowledged, histories.NodeServed) {
-		own := e.Topic == topic && e.Part == part
-		if e.Node != node || !own && e.Topic != 0 { // 0: the partitions share a log
-			continue
+		if e.Kind == histories.NodeAppended && e.Makes != 0 {
+			j.made = append(j.made, *e)
 		}
-		before := known
-		switch e.Kind {
-		case histories.NodeAppended:
-			if own && e.Makes == 0 {
-				written = e.Last + 1
+		if at := (copyID{e.Node, e.Topic, e.Part}); e.Topic != 0 {
+			j.copies[at] = j.copies[at].take(e)
+		} else if e.Kind != histories.NodeAppended && e.Kind != histories.NodeAcknowledged && e.Kind != histories.NodeServed {
+			for at, r := range j.copies { // the partitions share a log
+				if at.node == e.Node {
+					j.copies[at] = r.take(e)
+				}
 			}
-		case histories.NodeLed:
-			known = written
-		case histories.NodeAcknowledged, histories.NodeServed:
-			if own {
-				known = max(known, min(e.Offset+1, written))
-			}
-		default:
-			written, known = 0, 0
-		}
-		if known != before {
-			all = append(all, reach{e.Time, known})
 		}
 	}
-	return all
+}
+
+// take takes an event. A node learns of a batch some time after its disk has it. It certainly has
+// when it begins to lead, or shows the batch to a client.
+func (r reaches) take(e *histories.NodeEvent) reaches {
+	before := r.known
+	switch e.Kind {
+	case histories.NodeAppended:
+		if e.Makes == 0 {
+			r.written = e.Last + 1
+		}
+	case histories.NodeLed:
+		r.known = r.written
+	case histories.NodeAcknowledged, histories.NodeServed:
+		r.known = max(r.known, min(e.Offset+1, r.written))
+	default:
+		r.written, r.known = 0, 0
+	}
+	if r.known != before {
+		r.all = append(r.all, reach{e.Time, r.known})
+	}
+	return r
 }
 
 // logOf returns how event logs name the partition of an op. The topic is 0 if that is not certain:
@@ -74,8 +89,12 @@ func (j *judge) logOf(op *histories.Op) (topic uint64, part int32) {
 	if j.v.NodeLog() == nil || len(firsts) != 1 || j.v.Events.Interrupted() { // only the final reads name every partition
 		return 0, 0
 	}
-	for _, e := range j.v.NodeLog().All(histories.NodeAppended) {
-		if e.Makes == 0 || e.Makes == topic || e.Name != op.Topic && (op.Topic != "" || e.Name == "__consumer_offsets") {
+	if j.copies == nil {
+		j.replay()
+	}
+	for i := range j.made {
+		e := &j.made[i]
+		if e.Makes == topic || e.Name != op.Topic && (op.Topic != "" || e.Name == "__consumer_offsets") {
 			continue
 		}
 		if topic != 0 {

@@ -32,7 +32,7 @@ func (Checker) Name() string { return "impossible" }
 // Check implements checker.Checker.
 func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 	j := &judge{v: recorded.Of(h), starts: make(map[replica][]start), leads: make(map[string]int64), highs: make(map[*recorded.Part][]int64)}
-	j.blamed, j.reaches = make(map[replica]int64), make(map[replica][]reach)
+	j.blamed = make(map[replica]int64)
 	for i := range j.v.Events.Notes {
 		switch n := &j.v.Events.Notes[i]; n.Note {
 		case histories.NotePanic:
@@ -57,6 +57,7 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 			j.refused(j.v.SendOf(inv.Sent()[0]))
 		}
 	}
+	j.copies, j.highs = nil, nil // they are large in a long run
 	for _, p := range j.v.Parts {
 		j.ends(p, c.AcksShown)
 	}
@@ -72,7 +73,8 @@ type judge struct {
 	highs  map[*recorded.Part][]int64 // see highest
 	blamed map[replica]int64          // ns, when it first blamed a sound disk
 
-	reaches map[replica][]reach // see reached
+	copies map[copyID]reaches   // see replay
+	made   []histories.NodeEvent // the entries that make topics
 }
 
 // storageError is the error of the Kafka protocol for a disk that fails.
