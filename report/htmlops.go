@@ -5,6 +5,7 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"encoding/base64"
 	"encoding/json"
@@ -43,12 +44,7 @@ func exchangesOf(run *recorded.Run) iter.Seq[exchange] {
 }
 
 // last is the completion, or else the invocation.
-func (x exchange) last() *histories.Op {
-	if x.done == nil {
-		return x.inv
-	}
-	return x.done
-}
+func (x exchange) last() *histories.Op { return cmp.Or(x.done, x.inv) }
 
 // eachValue calls do for the values that op carries.
 func eachValue(op *histories.Op, do func(int64)) {

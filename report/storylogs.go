@@ -77,10 +77,8 @@ func nameOf(run *recorded.Run, part int32) (best logName) {
 		sends[at] = append(sends[at], &run.Sends[i]) // after a loss, an offset is used again
 	}
 	for _, e := range run.NodeLog().All(histories.NodeAppended) {
-		if e.Topic != 0 {
-			if slices.ContainsFunc(sends[answer{e.Node, e.Offset}], func(s *recorded.Send) bool { return s.Call <= e.Time && e.Time <= s.Return }) {
-				votes[logName{e.Topic, e.Part}]++
-			}
+		if e.Topic != 0 && slices.ContainsFunc(sends[answer{e.Node, e.Offset}], func(s *recorded.Send) bool { return s.Call <= e.Time && e.Time <= s.Return }) {
+			votes[logName{e.Topic, e.Part}]++
 		}
 	}
 	if len(votes) == 0 {

@@ -156,10 +156,9 @@ func (j *judge) struck(int32) []Span {
 func longestGap(at []int64, w Span) int64 {
 	longest, last := int64(0), w.From
 	for _, t := range at {
-		if t < w.From || t > w.Until {
-			continue
+		if w.From <= t && t <= w.Until {
+			longest, last = max(longest, t-last), t
 		}
-		longest, last = max(longest, t-last), t
 	}
 	return max(longest, w.Until-last)
 }

@@ -21,13 +21,11 @@ func (j *judge) phantoms() {
 		j.phantom(k, j.strays[k])
 	}
 	for s := range j.v.Sends {
-		send, at := &j.v.Sends[s], j.seen[s]
+		send := &j.v.Sends[s]
 		if send.Type != histories.Fail {
 			continue
 		}
-		if at.read == 0 {
-			at = j.refused[int32(s)]
-		}
+		at := cmp.Or(j.seen[s], j.refused[int32(s)])
 		if at.read == 0 {
 			continue
 		}

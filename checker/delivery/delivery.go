@@ -100,10 +100,8 @@ func (j *judge) account() {
 // which no replica may hold; where a message is, only committed reads say, and the scan of the
 // leader or of the node that stands in for it.
 func (j *judge) reads() {
-	j.seen = make([]sighting, len(j.v.Sends))
-	j.moved = make(map[int32][]sighting)
-	j.strays = make(map[stray]sighting)
-	j.refused = make(map[int32]sighting)
+	j.seen, j.moved = make([]sighting, len(j.v.Sends)), make(map[int32][]sighting)
+	j.strays, j.refused = make(map[stray]sighting), make(map[int32]sighting)
 	standIns := make(map[int32]string)
 	for _, p := range j.v.Parts {
 		standIns[p.ID] = j.v.StandIn(p)

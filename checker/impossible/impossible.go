@@ -73,7 +73,7 @@ type judge struct {
 	highs  map[*recorded.Part][]int64 // see highest
 	blamed map[replica]int64          // ns, when it first blamed a sound disk
 
-	copies map[copyID]reaches   // see replay
+	copies map[copyID]reaches    // see replay
 	made   []histories.NodeEvent // the entries that make topics
 }
 

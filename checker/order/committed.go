@@ -77,10 +77,7 @@ func (j *judge) falls(nodes map[string]*tenure, i int32) {
 		t = &tenure{changes: j.changes(r.Part, r.Node)}
 		nodes[r.Node] = t
 	}
-	began := 0
-	for began < len(t.changes) && t.changes[began].from < r.Done {
-		began++
-	}
+	began, _ := slices.BinarySearchFunc(t.changes, r.Done, func(c change, at int64) int { return cmp.Compare(c.from, at) })
 	if began > 0 && t.changes[began-1].to > r.Invoke {
 		return // the answer may be from before or after
 	}

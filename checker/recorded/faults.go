@@ -86,19 +86,11 @@ func (v *Run) Elsewhere(p *Part) bool {
 	for _, c := range p.Scans {
 		v.Each(c, func(m histories.Message, _ *Read) { held[m.Value] = true })
 	}
-	for _, s := range p.Sends {
-		if v.Sends[s].Type == histories.OK && !v.Sends[s].Removed && !held[v.Sends[s].Value] {
-			return false
-		}
-	}
-	for _, i := range p.Reads {
-		for _, m := range v.Reads[i].Msgs {
-			if !held[m.Value] {
-				return false
-			}
-		}
-	}
-	return true
+	return !slices.ContainsFunc(p.Sends, func(s int32) bool {
+		return v.Sends[s].Type == histories.OK && !v.Sends[s].Removed && !held[v.Sends[s].Value]
+	}) && !slices.ContainsFunc(p.Reads, func(i int32) bool {
+		return slices.ContainsFunc(v.Reads[i].Msgs, func(m histories.Message) bool { return !held[m.Value] })
+	})
 }
 
 // Members returns the nodes that have a replica of p: those of its group, as noted, and those whose

@@ -389,9 +389,7 @@ func (p *Part) asked(inv, done *histories.Op) {
 	if a.Last == 0 {
 		a.First, a.From = inv.Index, inv.Time
 	}
-	if done == nil {
-		done = inv
-	}
+	done = cmp.Or(done, inv)
 	a.First, a.From = min(a.First, inv.Index), min(a.From, inv.Time)
 	a.Last, a.To = max(a.Last, done.Index), max(a.To, done.Time)
 }

@@ -82,11 +82,7 @@ func (v *Run) findTruth(p *Part) {
 	if p.Over.Is() {
 		return
 	}
-	for _, c := range p.Finals {
-		if c.Complete {
-			t.Chains = append(t.Chains, c)
-		}
-	}
+	t.Chains = complete(p.Finals)
 	t.Source, t.Client = "the final read", true
 	scan, _ := p.LeaderScan()
 	behind := v.Unwell() && !slices.ContainsFunc(t.Chains, func(c Chain) bool { return c.End >= scan.End })
@@ -165,6 +161,8 @@ func (v *Run) Claims(p *Part, conflict func(first Claim, m histories.Message, op
 }
 
 // CompleteScans returns how many replicas were scanned to their end.
-func (p *Part) CompleteScans() int {
-	return len(slices.DeleteFunc(slices.Clone(p.Scans), func(c Chain) bool { return !c.Complete }))
+func (p *Part) CompleteScans() int { return len(complete(p.Scans)) }
+
+func complete(all []Chain) []Chain {
+	return slices.DeleteFunc(slices.Clone(all), func(c Chain) bool { return !c.Complete })
 }
