@@ -106,6 +106,7 @@ type Terms struct {
 	NoAcks       bool          // see Promise
 	AckersServe  bool          // see Promise
 	Replaces     time.Duration // see Promise
+	Removes      bool          // see Retention
 	KeepsOffsets time.Duration // see Offsets.Retention
 	LinearReads  bool          // reads under load are linearizable, except during TwoLeaders
 	// TwoLeaders is where and when two leaders may have served reads at a time.
@@ -131,7 +132,8 @@ func (t *Terms) OneLeader(part int32, call, done int64) bool {
 // After returns the terms of the promise after what happened.
 func (p Promise) After(f Facts) (Contract, Terms) {
 	t := Terms{Groups: p.Groups, Copies: p.Copies, NoAcks: p.NoAcks, AckersServe: p.AckersServe, Replaces: p.Replaces, LinearReads: p.LinearReads != nil && p.LinearReads(f)}
-	if t.KeepsOffsets = p.Offsets.Retention; p.TwoLeaders != nil {
+	t.Removes, t.KeepsOffsets = p.Retention.Removes, p.Offsets.Retention
+	if p.TwoLeaders != nil {
 		t.TwoLeaders = p.TwoLeaders(f)
 	}
 	var k Contract

@@ -25,6 +25,8 @@ type Config struct {
 	// Fresh reports whether an answer must include everything that was acknowledged before the
 	// request. nil: never.
 	Fresh func(part int32, call, done int64) bool
+	// Removes: retention may remove old messages.
+	Removes bool
 }
 
 // Checker checks look-ups of offsets, in O(n log n).
@@ -119,7 +121,7 @@ func (j *judge) part(p *recorded.Part) {
 		fresh := j.cfg.Fresh(l.Part, l.Call, l.Return)
 		switch l.Stamp {
 		case histories.Earliest:
-			if first.send >= 0 && (l.Offset > first.offset || l.Offset < 0) {
+			if first.send >= 0 && (l.Offset > first.offset && !j.forgets(l) || l.Offset < 0) {
 				j.wrong(l, first, "stated %d as the first offset of partition %d at %s, though message %d at offset %d, acknowledged by %s, is still there in the end")
 			}
 		case histories.Latest:
@@ -134,6 +136,14 @@ func (j *judge) part(p *recorded.Part) {
 			j.beyond(l, later, l.Offset+1)
 		}
 	}
+}
+
+// forgets reports whether the node that answered may have removed more than any log in the end
+// shows: retention is on, and its disk was damaged afterwards.
+func (j *judge) forgets(l *recorded.List) bool {
+	return j.cfg.Removes && slices.ContainsFunc(j.v.Between(l.Call, recorded.Never), func(k histories.Strike) bool {
+		return slices.Contains(k.Nodes, l.Node) && (k.Harm == histories.HarmDisk || k.Harm == histories.HarmBits || k.Harm == histories.HarmUnsynced)
+	})
 }
 
 // stored returns the acknowledged messages of p that are not lost, in the order of their
@@ -198,7 +208,7 @@ func (j *judge) byTime(l *recorded.List, known *times, fresh bool) {
 		return
 	}
 	first, ok := known.from(l.Stamp)
-	if ok && (l.Offset != histories.Unset && first.offset < l.Offset || l.Offset == histories.Unset && fresh) {
+	if ok && (l.Offset != histories.Unset && first.offset < l.Offset && !j.forgets(l) || l.Offset == histories.Unset && fresh) {
 		j.wrong(l, first, fmt.Sprintf("answered offset %%d of partition %%d for the time %d at %%s, though message %%d at offset %%d, acknowledged by %%s, has the time %d", l.Stamp, j.v.Sends[first.send].Stamp))
 	}
 }

@@ -196,3 +196,23 @@ func TestLookupsFollowTheDefinition(t *testing.T) {
 	require.Greater(t, count[true], runs/50)
 	require.Greater(t, count[false], runs/5)
 }
+
+// What a node's retention had removed comes back when a node that still has it takes over.
+func TestRemovedByANodeThatLostItsDisk(t *testing.T) {
+	for _, c := range []struct {
+		removes bool
+		wiped   string
+		want    checker.Verdict
+	}{{true, "n1", checker.Valid}, {true, "n2", checker.Invalid}, {false, "n1", checker.Invalid}} {
+		for _, stamp := range []int64{50, histories.Earliest} {
+			b := histtest.New()
+			b.Send(1, 0, 10).Stamped(100).OK(0)
+			b.Send(1, 0, 11).Stamped(105).OK(1)
+			b.List(2, 0, stamp).On("n1").OK(1)
+			b.Inject("wipe", c.wiped)
+			b.Heal("wipe", c.wiped)
+			b.Whole(0, 10, 11)
+			require.Equal(t, c.want, lookups.New(lookups.Config{Removes: c.removes}).Check(t.Context(), b.History()).Verdict, "%+v", c)
+		}
+	}
+}

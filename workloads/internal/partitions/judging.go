@@ -39,7 +39,7 @@ func Judging(t contract.Terms) judge.Rules {
 			order.New(),
 			replicas.New(replicas.Config{Copies: t.Copies}),
 			availability.New(service(t)),
-			lookups.New(lookups.Config{OneLeader: t.OneLeader, Fresh: t.Linear}),
+			lookups.New(lookups.Config{OneLeader: t.OneLeader, Fresh: t.Linear, Removes: t.Removes}),
 			// The slowest checker comes last.
 			linear.New(linear.Config{ReadsUnderLoad: t.LinearReads, Counts: t.Linear}),
 		},
