@@ -175,6 +175,8 @@ func (c *Client) doFromStart(ctx context.Context, f *fetch, op *histories.Op) ([
 		start, _, no = c.listOf(ctx, scan, histories.Earliest)
 	}
 	switch {
+	case no == nil && start <= f.from && c.onlyTheEpoch(ctx, f):
+		return nil, histories.Unset, fmt.Errorf("%w (it does not know the epoch of the message before)", err)
 	case no == nil && start <= f.from:
 		return nil, histories.Unset, fmt.Errorf("%w (%s, which begins at %d)", err, histories.PastEnd, start)
 	case no != nil || follows:
@@ -182,6 +184,20 @@ func (c *Client) doFromStart(ctx context.Context, f *fetch, op *histories.Op) ([
 	}
 	f.from, op.Start = start, start
 	return c.do(ctx, *f)
+}
+
+// onlyTheEpoch reports whether a read that was out of range is not without the epoch of the message
+// before. A replaced leader refuses a later epoch in the same words as an offset past its end.
+func (c *Client) onlyTheEpoch(ctx context.Context, f *fetch) bool {
+	at := stand{f.part, f.from}
+	epoch, follows := c.stands[at]
+	if !follows {
+		return false
+	}
+	delete(c.stands, at)
+	_, _, err := c.do(ctx, *f)
+	c.stands[at] = epoch
+	return !errors.Is(err, kerr.OffsetOutOfRange)
 }
 
 // whom decides which broker a read asks: the node that op names, or else the leader or, where the

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -154,6 +155,21 @@ func TestReadsBehindAMessageThatIsGone(t *testing.T) {
 		require.ErrorIs(t, err, errTruncated)
 		_, err = c.testRead(t, histories.Poll, "", 0, 3)
 		require.NoError(t, err)
+	})
+}
+
+// An epoch that a broker does not know says nothing about where its log ends.
+func TestUnknownEpochIsNotPastTheEnd(t *testing.T) {
+	inWorld(t, 1, func(t *testing.T, w *world) {
+		c := w.client(idempotent())
+		_, err := c.testSend(t, 0, 1)
+		require.NoError(t, err)
+		for from, past := range map[int64]bool{1: false, 2: true} {
+			c.stands[stand{0, from}] = 0
+			_, err = c.testRead(t, histories.Poll, "", 0, from)
+			require.ErrorIs(t, err, kerr.OffsetOutOfRange)
+			require.Equal(t, past, strings.Contains(err.Error(), histories.PastEnd), err)
+		}
 	})
 }
 
