@@ -199,3 +199,23 @@ func TestCleanStopBeforeRegistration(t *testing.T) {
 		require.True(t, restarted())
 	})
 }
+
+// Without its marks, a node cannot know whether a log is missing. Its new marks must not end that
+// doubt before a controller has heard of it, though the logs that it has are flushed.
+func TestLostMarksBeforeRegistration(t *testing.T) {
+	three(t, worlds.With(mode().Options, "flush.messages", "1"), func(w *worlds.World) {
+		restarted := func() (whole bool) {
+			w.Stop(1)
+			w.Start(1)
+			return w.Broker(1).(*Broker).whole()
+		}
+		w.Crash(vfs.PowerLoss, w.All()...)
+		require.NoError(t, w.Disk(1).Remove(marksFile.Name))
+		w.Start(1)
+		require.False(t, w.Broker(1).(*Broker).whole())
+		require.False(t, restarted())
+		w.Start(2, 3)
+		w.Well()
+		require.True(t, restarted())
+	})
+}

@@ -69,6 +69,8 @@ type marks struct {
 	// Kept are replicas that the controllers do not know. Earlier versions delete what is neither
 	// here nor in Committed.
 	Kept []string `json:"kept,omitempty"`
+	// Doubt is past.doubt until the node has registered: the next process finds no file missing.
+	Doubt bool `json:"doubt,omitempty"`
 }
 
 var marksFile = durable.File{Name: "marks", Magic: "ASSAYMRK", Most: 16 << 20}
@@ -113,7 +115,7 @@ func (b *Broker) recover(names []string, disk, run string) error {
 			lost, m = fmt.Errorf("%w: %w", durable.ErrDamaged, err), marks{}
 		}
 	}
-	b.past = past{disk: cmp.Or(m.Disk, disk), run: run, clean: empty || unclean == nil && string(last) == stopped(m.Run), doubt: lost != nil}
+	b.past = past{disk: cmp.Or(m.Disk, disk), run: run, clean: empty || unclean == nil && string(last) == stopped(m.Run), doubt: lost != nil || m.Doubt}
 	logs := make(map[key]bool) // true: the marks name it
 	for _, name := range names {
 		if k, ok := parsePrefix(name); ok {
@@ -204,6 +206,7 @@ func (b *Broker) save() {
 	defer func() { <-b.saving }()
 	b.mu.Lock()
 	m := marks{Committed: make(map[string]int64), Starts: make(map[string]int64), Disk: b.past.disk, Run: b.past.run}
+	m.Doubt = b.past.doubt && b.epoch == 0
 	for k := range b.aside {
 		m.Kept = append(m.Kept, k.prefix())
 	}
