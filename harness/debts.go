@@ -115,9 +115,9 @@ func (r *run) health(ctx context.Context) (h Health, err error) {
 // keepingUp returns states in which a node that trails counts as caught up, if it has by now what
 // its leader had before.
 func keepingUp(before, now []NodeState) []NodeState {
-	lead, _ := LeaderOf(before)
+	lead, led := LeaderOf(before)
 	for i := range now {
-		if s := &now[i]; s.Trails && s.End >= lead.End {
+		if s := &now[i]; led && s.Trails && s.End >= lead.End {
 			s.CaughtUp, s.Serving = true, s.Role == RoleLeader
 		}
 	}

@@ -141,3 +141,21 @@ func TestRush(t *testing.T) {
 		})
 	}
 }
+
+// Without a leader at the first look, nobody knows how far a follower has to be at the second.
+func TestTrailingNeedsALeaderBefore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const s = time.Second
+		start := time.Now()
+		cluster := fakecluster.New(fakecluster.Options{Unwell: func(st harness.NodeState) harness.NodeState {
+			if at := time.Since(start); at > 2*s && at < 3*s-harness.CalmLook/2 {
+				st.Role = harness.RoleFollower
+			} else if st.Node == "n3" && at > 2*s && at < 6*s {
+				st.CaughtUp, st.Trails, st.End = false, true, 1
+			}
+			return st
+		}}, 3)
+		r := patiently(t, cluster, true, harness.Strike{Fault: "kill", At: 3 * s, For: s, Calm: true})
+		require.Empty(t, notes(r.h, histories.NoteWell))
+	})
+}
