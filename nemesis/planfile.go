@@ -106,6 +106,8 @@ func (s *Set) checkStrike(all []harness.Strike, i int) error {
 	case len(at.Nodes) > 0 && at.Fault == "promote:follower" && len(at.To) == 0: // the role says that it is forced
 	case len(at.Nodes) > 0 && (spec.Moment != "" || strings.Contains(at.Fault, ":")):
 		return fmt.Errorf("%s names its victims, and so does the key nodes (want one of them)", at.Fault)
+	case at.Rush < 0 || at.Rush > time.Second: // the strike comes that much later, and no load's time allows for it
+		return fmt.Errorf("it has a rush of %v (want 0 to 1s)", at.Rush)
 	case len(at.To) > 0 && !k.ByName:
 		return fmt.Errorf("%s has no messages to hold back from %s", at.Fault, join(at.To))
 	}
