@@ -125,7 +125,7 @@ func (ev *evidence) emptiness(in *Input, interrupted bool) []string {
 		reasons = append(reasons, ev.lacking(in)...)
 	}
 	if in.Swarm {
-		reasons = append(reasons, idleSwarm(ev.run.Events.Strikes)...)
+		reasons = append(reasons, idleSwarm(ev.run.Events)...)
 	} else {
 		reasons = append(reasons, idleFaults(ev.run.Events.Strikes, in.Faults)...)
 	}
@@ -242,9 +242,12 @@ func idleFaults(strikes []histories.Strike, planned []string) []string {
 	return reasons
 }
 
-// idleSwarm says that none of the strikes had an effect.
-func idleSwarm(strikes []histories.Strike) []string {
-	if slices.ContainsFunc(strikes, func(s histories.Strike) bool { return s.Felt() }) {
+// idleSwarm says that none of the strikes had an effect, or that less than a quarter took place.
+func idleSwarm(e *histories.Events) []string {
+	if struck := len(e.Struck()); struck > 0 && 4*struck < len(e.Strikes) {
+		return []string{fmt.Sprintf("only %d of %d strikes took place", struck, len(e.Strikes))}
+	}
+	if slices.ContainsFunc(e.Strikes, func(s histories.Strike) bool { return s.Felt() }) {
 		return nil
 	}
 	return []string{"no fault had an effect"}

@@ -228,6 +228,20 @@ func TestDrawnFaultsWithoutEffect(t *testing.T) {
 	require.Equal(t, []string{"no fault had an effect"}, judged(true))
 }
 
+// A patient plan strikes no cluster that has not recovered. What is left of it may prove little.
+func TestDrawnFaultsLeftOut(t *testing.T) {
+	for missed, want := range map[int][]string{3: nil, 4: {"only 1 of 5 strikes took place"}} {
+		h := whole()
+		for i := range missed {
+			inject, heal := histories.NewInject("kill", histories.Event{Strike: 9 + i, Harm: histories.HarmNone}), histories.NewHeal("kill", 9+i)
+			inject.Err, heal.Err = "not possible now", "not possible now"
+			h = slices.Insert(h, 30, inject, heal)
+		}
+		in := judge.Input{History: again(h), Rules: likeLog, Promise: contract.Promise{Groups: 1}, Expected: &promised, Swarm: true}
+		require.ElementsMatch(t, want, judge.Judge(t.Context(), in).Unknown)
+	}
+}
+
 // Followers that hold nothing are found out, and without a note of the recovery they are not
 // excused: then nobody knows.
 func TestEmptyFollowers(t *testing.T) {
