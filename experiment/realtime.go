@@ -30,6 +30,7 @@ func (p *prepared) forTheMachine() {
 	if !p.catalog.IsVirtual(p.Plan.Env) {
 		return
 	}
+	p.plan.Patient = false // its bounds are those of simulated nodes
 	if p.plan.Load != nil {
 		p.plan.Load = nil
 		warn("the plan limits the load to some milliseconds of a simulation: this run had load all the time")

@@ -236,6 +236,7 @@ func (l *load) rush(seed uint64) {
 	if w := l.r.t.Windows; len(w) > 0 && !slices.ContainsFunc(w, func(w Window) bool { return w.At <= now && now < w.At+w.For }) {
 		return
 	}
+	defer func(waiting rand.PCG) { l.drawn = waiting }(l.drawn) // the op that is due next has begun to draw
 	l.takeCompletions()
 	for i := range int64(min(mostRushed, len(l.idle)*2/3)) {
 		if number := firstRushed + int64(uint32(seed))*mostRushed + i; l.err == nil && !l.finished {

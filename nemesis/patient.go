@@ -72,7 +72,7 @@ func (*rescue) Draw(context.Context, harness.Cluster, harness.Strike) ([]harness
 // Inject implements harness.Fault.
 func (f *rescue) Inject(ctx context.Context, s harness.Stage, _ harness.Strike, _ []harness.NodeID) (harness.Undo, error) {
 	err := f.help(ctx)
-	x := succession{stage: s, said: "an operator helped a group that served nobody"}
+	x := succession{stage: s, said: "an operator was called to a group that served nobody"}
 	x.restore(ctx, true)
 	return func(context.Context) (harness.Effect, error) { return harness.Effect{Count: 1, Text: x.said}, nil }, err
 }
