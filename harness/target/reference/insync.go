@@ -19,7 +19,10 @@ import (
 // InSync is what an operator does to a cluster in mode isr. Every node has a replica of every
 // partition, so that all are one group; each partition has a leader of its own, and who leads most
 // of them counts as the group's.
-type InSync struct{ admin *Admin }
+type InSync struct {
+	admin *Admin
+	looks *looks
+}
 
 var (
 	_ harness.Groups      = InSync{}
@@ -164,7 +167,7 @@ func (i InSync) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 	if err != nil {
 		return harness.NodeState{}, err
 	}
-	v := i.look(ctx)
+	v := i.looks.shared(ctx, i.look)
 	s, ok := v.nodes[n]
 	if !ok {
 		return harness.NodeState{Node: n, Detail: "it does not answer"}, nil

@@ -107,7 +107,7 @@ func placing(c *changer) harness.Groups {
 		InSync
 		*changer
 		mover
-	}{InSync{c.admin}, c, mover{c}}
+	}{InSync{c.admin, new(looks)}, c, mover{c}}
 }
 
 // controllers is the option of modes that have them; the list of nodes says it to the broker.
