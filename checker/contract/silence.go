@@ -32,6 +32,9 @@ type Outage struct {
 	// up. If the present victims had no ten quiet seconds, it looks back from their earlier
 	// strikes. It never looks back beyond a note that all were well.
 	Lately int
+	// Again: a lasting fault hit one of its victims in that time, too. It may have kept sound members
+	// from the victim.
+	Again bool
 }
 
 // Silence returns when faults may have kept a partition from acknowledging. The spans are unordered
@@ -102,6 +105,9 @@ func (p Promise) silences(e *histories.Events) []Span {
 		until := s.To
 		if s.Harm == histories.HarmBits {
 			until = max(until, e.BitsUntil(s))
+		}
+		if s.Harm == histories.HarmWrites && p.Endures > 0 {
+			spans = append(spans, Span{Group: AnyGroup, From: s.From, Until: s.From + int64(p.Endures)})
 		}
 		helper := (p.NeedsHelpers || p.Silences == nil) && outside(groups, s.Nodes)
 		if helper || len(groups) == 0 && silences(Outage{Strike: s, Led: true}) {
@@ -221,6 +227,7 @@ func outage(e *histories.Events, struck []histories.Strike, s *histories.Strike,
 		for _, n := range x.Nodes {
 			if to := lacks(e, x, n); in(n) && x.From <= s.To && to >= since {
 				lately[n] = true
+				o.Again = o.Again || x.Inject != s.Inject && !x.Instant && slices.Contains(s.Nodes, n)
 				if to >= s.From {
 					hit[n] = true
 				}

@@ -194,3 +194,14 @@ func TestOwed(t *testing.T) {
 	}
 	require.Equal(t, []int64{7, 5, 0}, []int64{owed(8), owed(12), owed(25)})
 }
+
+func TestAgainAndEndures(t *testing.T) {
+	x := &timeline{}
+	x.add(0, histories.NewGroupNote(0, "n1", "n2", "n3"))
+	x.strike("slow", histories.HarmNone, 10, 11, "n1")
+	x.strike("pause", histories.HarmNone, 12, 13, "n2")
+	x.strike("kill", histories.HarmNone, 14, 15, "n1")
+	x.strike("full", histories.HarmWrites, 50, 60, "n1")
+	p := contract.Promise{Endures: 3 * time.Second, Silences: func(o contract.Outage) bool { return o.Again }}
+	require.Equal(t, [][2]int{{14, 17}, {50, 53}}, ends(p.Silence(histories.EventsOf(x.h))(0)))
+}

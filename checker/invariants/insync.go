@@ -285,14 +285,23 @@ func Leaves(least int) Rule {
 			}
 			// Nodes may hear of several decisions at once: others may have joined before the move,
 			// and left after it.
-			either := slices.Compact(slices.Sorted(slices.Values(slices.Concat(was.isr, is.isr))))
-			moved := slices.ContainsFunc(recent, moves) && len(either)-len(dropped) >= least
+			moved := slices.ContainsFunc(recent, moves) && g.mayHaveBeen(was, is)-len(dropped) >= least
 			if dropped == nil || moved || slices.ContainsFunc(recent, delays) || is.unclean != was.unclean || s.forced(0, e.Time) != nil {
 				return ""
 			}
 			return fmt.Sprintf("%s heard that epoch %d has only %s in sync, and nobody had asked to drop %s", n.name, e.Epoch, strings.Join(is.isr, ", "), strings.Join(dropped, ", "))
 		},
 	}
+}
+
+// mayHaveBeen returns how many replicas may have been in sync from one decision to another.
+func (g *group) mayHaveBeen(was, is *assignment) (n int) {
+	for _, o := range g.nodes {
+		if slices.Contains(was.isr, o.name) || slices.Contains(is.isr, o.name) || o.wanted > was.heard {
+			n++
+		}
+	}
+	return n
 }
 
 // delays reports whether a strike may hold up what nodes send each other. One that ends processes,

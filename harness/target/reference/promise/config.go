@@ -252,6 +252,7 @@ func (c Config) Promise() contract.Promise {
 		Resends:    c.repeats(),
 		Silences:   func(o contract.Outage) bool { return c.silences(o) },
 		Replaces:   c.replaces(),
+		Endures:    c.endures(),
 		Retention:  c.retention(),
 		Offsets:    c.offsets(),
 		Promoted:   c.Mode == MasterSlave,

@@ -256,9 +256,9 @@ const returns = 10 * time.Second
 // silencesInSync reports whether a fault may stop all acknowledgements: too few controllers or
 // replicas in sync are left, or clients may not reach the leader. A failover, or shrinking the ISR,
 // must fit into the usual time limit. But nobody can replace the last replica in sync. A node may
-// be the last if all others were struck shortly before, or as a new leader that is in sync alone
-// (VCT-02).
+// be the last if all others were struck shortly before, if it could not hear them, or as a new
+// leader that is in sync alone (VCT-02).
 func (c *Config) silencesInSync(o contract.Outage) bool {
-	last := !c.Unclean && (o.Lately >= o.Members || c.Alone && o.Lately > 1)
+	last := !c.Unclean && (o.Lately >= o.Members || o.Again || c.Alone && o.Lately > 1)
 	return last || clientsCut(o.Strike) || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < max(c.inSync(), c.deciders())
 }

@@ -17,6 +17,7 @@ func TestLastInSyncIsSilent(t *testing.T) {
 	kill := &histories.Strike{Fault: "kill", Name: "kill"}
 	require.True(t, cfg.Promise().Silences(contract.Outage{Strike: kill, Struck: 1, Lately: 4, Members: 4}))
 	require.False(t, cfg.Promise().Silences(contract.Outage{Strike: kill, Struck: 1, Lately: 3, Members: 4}))
+	require.True(t, cfg.Promise().Silences(contract.Outage{Strike: kill, Struck: 1, Lately: 1, Again: true, Members: 4}))
 	cfg.Unclean = true
 	require.False(t, cfg.Promise().Silences(contract.Outage{Strike: kill, Struck: 1, Lately: 4, Members: 4}))
 }

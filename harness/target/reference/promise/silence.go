@@ -2,6 +2,7 @@ package promise
 
 import (
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/histories"
@@ -26,6 +27,15 @@ func (c *Config) silences(o contract.Outage) bool {
 		return false
 	}
 	return o.Members-o.Struck < c.NeededCopies()
+}
+
+// endures is what a full disk adds to a failover with replicas in sync. Its node first waits for
+// room, may then hand over the controller, and is waited for as a follower at last.
+func (c *Config) endures() time.Duration {
+	if c.Mode != ISR {
+		return 0
+	}
+	return 3 * time.Second
 }
 
 // clientsCut says that clients may not reach the leader because of a strike.
