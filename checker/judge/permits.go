@@ -96,10 +96,19 @@ func (p *permits) anomaly(a *checker.Anomaly) (bool, string) {
 		return ok, why
 	}
 	c.Began = first
+	if slices.ContainsFunc(a.Values, p.inDoubt) && c.Seen < math.MaxInt64-checker.Fenced {
+		c.Seen += checker.Fenced // it may have been stored only after its client had gone on
+	}
 	if ok, why := p.lost(a, c); ok {
 		return true, p.following() + why
 	}
 	return false, ""
+}
+
+// inDoubt reports whether the sender of a message never learnt what became of it.
+func (p *permits) inDoubt(value int64) bool {
+	s := p.run.SendOf(value)
+	return s >= 0 && p.run.Sends[s].Type == histories.Info
 }
 
 // following starts the reason of an anomaly that a loss explains.

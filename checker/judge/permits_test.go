@@ -80,6 +80,8 @@ func TestListedLossesDecide(t *testing.T) {
 	early.Full, elsewhere.Group, beside.Parts, later.At = false, 1, []int32{1}, 20*ms
 	before := anomaly(checker.StaleRead, nil, []int64{4})
 	before.Witnesses = []int64{14}
+	doubted := before
+	doubted.Values = []int64{13, 15}
 	for _, c := range []struct {
 		what   string
 		losses []checker.Loss
@@ -92,6 +94,7 @@ func TestListedLossesDecide(t *testing.T) {
 		{"in another partition", []checker.Loss{beside}, anomaly(checker.LostWrite, []int64{13}, []int64{3}), false},
 		{"seen after they were lost", []checker.Loss{loss}, before, true},
 		{"seen before", []checker.Loss{later}, before, false},
+		{"a send in doubt may take effect after that", []checker.Loss{later}, doubted, true},
 		{"acknowledged before they were stored", []checker.Loss{loss}, anomaly(checker.LostWrite, []int64{12}, nil), false},
 		{"a later message at a listed offset", []checker.Loss{loss}, anomaly(checker.LostWrite, []int64{23}, []int64{3}), false},
 		{"acknowledged above them", []checker.Loss{loss}, anomaly(checker.LostWrite, []int64{14}, []int64{6}), false},
