@@ -40,7 +40,7 @@ func (b *Broker) dismiss(c *controller.Cluster, wanted map[key]bool) {
 	if closed {
 		b.save()
 	}
-	if b.Err() != nil { // the marks may still name them: then their logs have to be there
+	if b.on.Err() != nil || b.Err() != nil { // the marks may still name them: then their logs must stay
 		return
 	}
 	var names []string

@@ -34,3 +34,21 @@ func TestRequestsEndOnAFullDisk(t *testing.T) {
 		w.Stop(leader)
 	})
 }
+
+// A node stops while its full disk keeps the marks from forgetting a replica. Then the replica's log
+// must stay, or the next start takes it for lost.
+func TestStopWhileAReplicaIsDismissedOnAFullDisk(t *testing.T) {
+	three(t, mode().Options, func(w *worlds.World) {
+		b := w.Broker(3).(*Broker)
+		c, _ := b.known()
+		b.save()
+		w.Disk(3).SetFull(true)
+		time.AfterFunc(time.Second, b.off)
+		b.dismiss(c, nil)
+		w.Stop(3)
+		w.Disk(3).SetFull(false)
+		w.Start(3)
+		w.Well()
+		require.Len(t, w.Messages(3), 10)
+	})
+}
