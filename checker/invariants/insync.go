@@ -295,13 +295,15 @@ func Leaves(least int) Rule {
 }
 
 // mayHaveBeen returns how many replicas may have been in sync from one decision to another.
-func (g *group) mayHaveBeen(was, is *assignment) (n int) {
+func (g *group) mayHaveBeen(was, is *assignment) int {
+	names := slices.Concat(was.isr, is.isr) // also those that have not opened their logs yet
 	for _, o := range g.nodes {
-		if slices.Contains(was.isr, o.name) || slices.Contains(is.isr, o.name) || o.wanted > was.heard {
-			n++
+		if o.wanted > was.heard {
+			names = append(names, o.name)
 		}
 	}
-	return n
+	slices.Sort(names)
+	return len(slices.Compact(names))
 }
 
 // delays reports whether a strike may hold up what nodes send each other. One that ends processes,
