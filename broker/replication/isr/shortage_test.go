@@ -35,8 +35,8 @@ func TestRequestsEndOnAFullDisk(t *testing.T) {
 	})
 }
 
-// A node stops while its full disk keeps the marks from forgetting a replica. Then the replica's log
-// must stay, or the next start takes it for lost.
+// A node stops while its full disk keeps the marks from forgetting a replica. Then the replica's
+// log must stay, or the next start takes it for lost.
 func TestStopWhileAReplicaIsDismissedOnAFullDisk(t *testing.T) {
 	three(t, mode().Options, func(w *worlds.World) {
 		b := w.Broker(3).(*Broker)
