@@ -119,7 +119,8 @@ func (s *Set) checkStrike(all []harness.Strike, i int) error {
 	return nil
 }
 
-// ReadPlan reads and checks a plan. It is JSON, as in a manifest ("plan"), or YAML.
+// ReadPlan reads and checks a plan. It is JSON as in a manifest ("plan"), or JSON or YAML with the
+// keys of docs/faults.md.
 func (s *Set) ReadPlan(r io.Reader, load time.Duration) (harness.Plan, error) {
 	b, err := io.ReadAll(r)
 	if err == nil {
@@ -147,9 +148,18 @@ func (s *Set) ReadPlan(r io.Reader, load time.Duration) (harness.Plan, error) {
 	return p, nil
 }
 
+// kept reports whether a plan is JSON as in a manifest, which has no times with units.
+func kept(b []byte) bool {
+	type times struct{ At, For any }
+	var plan struct{ Strikes []times }
+	_ = json.Unmarshal(b, &plan) // ReadPlan says what is wrong with it
+	short := slices.ContainsFunc(plan.Strikes, func(t times) bool { return t.At != nil || t.For != nil })
+	return bytes.HasPrefix(bytes.TrimSpace(b), []byte("{")) && !short
+}
+
 // written returns a plan that a person wrote as it would be kept; one that was kept stays as it is.
 func written(b []byte) ([]byte, error) {
-	if bytes.HasPrefix(bytes.TrimSpace(b), []byte("{")) {
+	if kept(b) {
 		return b, nil
 	}
 	var plan map[string]any

@@ -33,6 +33,15 @@ strikes:
 	}, plan)
 }
 
+// The keys of the manual work in JSON too, also if it is indented with tabs.
+func TestWrittenPlanAsJSON(t *testing.T) {
+	const text = "{\r\n\t\"strikes\": [\r\n\t\t" + `{"fault":"kill","nodes":"n1","at":"1500ms","for":"1s"}` + "\r\n\t]\r\n}\r\n"
+	plan, err := stock(t).ReadPlan(strings.NewReader(text), time.Minute)
+	require.NoError(t, err)
+	want := harness.Strike{ID: 1, Fault: "kill", Nodes: []harness.NodeID{"n1"}, At: 1500 * time.Millisecond, For: time.Second}
+	require.Equal(t, []harness.Strike{want}, plan.Strikes)
+}
+
 // A plan that cannot be meant is refused with what is wrong.
 func TestWrittenPlanRefused(t *testing.T) {
 	for text, says := range map[string]string{
