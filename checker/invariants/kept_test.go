@@ -181,3 +181,22 @@ func TestLossesOfOffsets(t *testing.T) {
 	require.True(t, got[0].Offsets)
 	require.Nil(t, got[0].Parts)
 }
+
+// A replaced leader that is restarted leads its old epoch again. Readers see two versions of the
+// log from its first message on, long before the next term begins.
+func TestLossOfAnOvertakenLeader(t *testing.T) {
+	f := run()
+	f.healed(histories.HarmNone, "n1")
+	f.lead(4, "n2")
+	f.batch(4, 2, "n2", "n3")
+	f.commit("n2", 4)
+	f.led("n1", 3)
+	f.batch(3, 2, "n1")
+	written := f.now
+	f.healed(histories.HarmNone, "n1")
+	f.lead(6, "n2")
+	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Promised, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
+	losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+	require.Len(t, losses, 1)
+	require.LessOrEqual(t, losses[0].At, written)
+}

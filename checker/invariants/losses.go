@@ -42,12 +42,12 @@ func (l *Losses) ended(s *state, g *group) {
 }
 
 // givenUp returns from when on readers can tell that an entry is missing from the last leader's
-// log. That is when the next term began, unless an older leader had written its place before.
+// log. That is when its term lost it, unless an older leader had written its place before.
 func givenUp(x *entry, log []*entry) int64 {
 	if i := index(log, x.From); i < len(log) && log[i].Epoch < x.Epoch {
-		return min(x.term.next, log[i].Time)
+		return min(x.term.lostAt(), log[i].Time)
 	}
-	return x.term.next
+	return x.term.lostAt()
 }
 
 // replaced says why the topic of a partition's own log had to be made again: its copies or its
