@@ -204,6 +204,31 @@ func TestSnapshotOverALongerLog(t *testing.T) {
 	})
 }
 
+// TestSnapshotWhileRemovedEntriesAreInMemory: the leader has all removed entries in memory, but
+// the last one is hollow. The library sees no reason for a snapshot, and would offer them for ever.
+func TestSnapshotWhileRemovedEntriesAreInMemory(t *testing.T) {
+	inGroup(t, 4, 1, small(), func(g *cluster) {
+		g.upWith(1, 2, 3)
+		lead := g.leader()
+		lead.fill(0, 5)
+		st := lead.s.store
+		st.mu.Lock()
+		before := slices.Clone(st.recent)
+		st.mu.Unlock()
+		start := lead.trim().Ordinal
+		st.mu.Lock()
+		st.recent = before
+		st.recent[start-1].log.Data = nil // as a follower keeps a large entry
+		st.mu.Unlock()
+
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		require.NoError(t, lead.s.Add(ctx, g.member(4)))
+		require.Len(t, g.same(), 5)
+		require.Equal(t, start, g.members[4].s.Log().Start().Ordinal)
+	})
+}
+
 // TestConflictAtTheFirstEntry: everything that is left of a log differs from the leader's, and
 // goes. The library asks for the same when it resets a log that a snapshot has replaced, and
 // then the entries are to stay.

@@ -329,14 +329,28 @@ func (st *store) begun() {
 
 // forget drops what is known of entries behind an index.
 func (st *store) forget(index uint64) {
+	st.drop(func(i uint64) bool { return i > index })
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.members = slices.DeleteFunc(st.members, func(m membership) bool { return m.index > index })
-	st.recent = slices.DeleteFunc(st.recent, func(e entry) bool { return e.log.Index > index })
+}
+
+// drop takes entries out of memory, at one of the two ends.
+func (st *store) drop(gone func(index uint64) bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.recent = slices.DeleteFunc(st.recent, func(e entry) bool { return gone(e.log.Index) })
 	st.ahead, st.bytes = nil, 0
 	for _, e := range st.recent {
 		st.bytes += len(e.log.Data)
 	}
+}
+
+// forgetRemoved drops the entries before the start of the log. They spare a follower the snapshot,
+// but only while none of them is hollow.
+func (st *store) forgetRemoved() {
+	start := uint64(st.s.log.Start().Ordinal)
+	st.drop(func(index uint64) bool { return index <= start })
 }
 
 // unload keeps no entry in memory.

@@ -282,7 +282,9 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return errClosed
 	}
 	if err := t.trim(id, a); err != nil { // like a follower that lacks the previous entry: the library then sends a snapshot
-		out.Term, out.LastLog, out.NoRetryBackoff = a.Term, a.PrevLogEntry, true
+		t.s.store.forgetRemoved()
+		out.Term, out.LastLog = a.Term, a.PrevLogEntry
+		out.NoRetryBackoff = a.PrevLogEntry > 0 // at the first entry, it cannot go back any further
 		return nil
 	}
 	var sent time.Time
