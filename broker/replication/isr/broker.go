@@ -72,6 +72,7 @@ type Broker struct {
 	aside    map[key]aside // replicas whose files are on the disk, but not open
 
 	noSpace atomic.Int64 // Unix nanoseconds: when a log last refused a batch because the disk was full
+	waits   atomic.Int32 // small files that wait for room
 
 	saving chan struct{} // has one token: it is held while marks are written. It guards saved
 	saved  string

@@ -38,6 +38,11 @@ func (b *Broker) refused(cause error) error {
 // put stores a small file, and waits while there is no room for it. An error means that the disk
 // has failed, or that the node stops.
 func (b *Broker) put(f durable.File, content []byte) error {
+	if err := f.Store(b.cfg.FS, content); vfs.CauseOf(err) == vfs.Medium {
+		return err
+	}
+	b.waits.Add(1)
+	defer b.waits.Add(-1)
 	return f.Insist(b.on, b.cfg.FS, content, b.logger)
 }
 
@@ -46,13 +51,19 @@ func (b *Broker) later() {
 	time.AfterFunc(durable.RetryGap, func() { task.Wake(b.news) })
 }
 
+// full reports whether this node has had no room lately. While a file waits for room, appends may
+// wait behind it, so that none is refused.
+func (b *Broker) full(now time.Time) bool {
+	return b.room() != nil || b.waits.Load() > 0 || now.UnixNano()-b.noSpace.Load() < int64(2*yieldGap)
+}
+
 // yields has others lead while this node's disk is full.
 func (b *Broker) yields() {
 	gap, next := yieldGap, time.Time{}
 	for range task.Ticks(b.on, nil, yieldGap) {
 		now := time.Now()
-		switch full := b.room() != nil || now.UnixNano()-b.noSpace.Load() < int64(2*yieldGap); {
-		case !full:
+		switch {
+		case !b.full(now):
 			gap, next = yieldGap, time.Time{}
 		case !now.Before(next):
 			for _, r := range b.all() {

@@ -35,6 +35,25 @@ func TestRequestsEndOnAFullDisk(t *testing.T) {
 	})
 }
 
+// While the marks wait for room, appends wait too, so none is refused. Another node must lead all
+// the same.
+func TestLeaderYieldsWhileItsMarksWaitForRoom(t *testing.T) {
+	three(t, mode().Options, func(w *worlds.World) {
+		leader, _ := w.Leader()
+		r, err := w.Replica(leader)
+		require.NoError(t, err)
+		w.Disk(leader).SetFull(true)
+		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+		defer cancel()
+		_, err = r.(*replica).Remove(ctx, 5)
+		require.ErrorIs(t, err, kerr.RequestTimedOut)
+		w.Until("another node leads", func() bool {
+			now, _ := w.Leader()
+			return now != leader && now != 0
+		})
+	})
+}
+
 // A node stops while its full disk keeps the marks from forgetting a replica. Then the replica's
 // log must stay, or the next start takes it for lost.
 func TestStopWhileAReplicaIsDismissedOnAFullDisk(t *testing.T) {
