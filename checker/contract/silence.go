@@ -32,8 +32,8 @@ type Outage struct {
 	// up. If the present victims had no ten quiet seconds, it looks back from their earlier
 	// strikes. It never looks back beyond a note that all were well.
 	Lately int
-	// Again: a lasting fault hit one of its victims in that time, too. It may have kept sound members
-	// from the victim.
+	// Again: a lasting fault hit one of its victims in that time, too, and left it running. The victim
+	// may have taken sound members for failed.
 	Again bool
 }
 
@@ -227,7 +227,7 @@ func outage(e *histories.Events, struck []histories.Strike, s *histories.Strike,
 		for _, n := range x.Nodes {
 			if to := lacks(e, x, n); in(n) && x.From <= s.To && to >= since {
 				lately[n] = true
-				o.Again = o.Again || x.Inject != s.Inject && !x.Instant && slices.Contains(s.Nodes, n)
+				o.Again = o.Again || x.Inject != s.Inject && !x.Instant && !x.Stops() && slices.Contains(s.Nodes, n)
 				if to >= s.From {
 					hit[n] = true
 				}

@@ -201,6 +201,7 @@ func TestAgainAndEndures(t *testing.T) {
 	x.strike("slow", histories.HarmNone, 10, 11, "n1")
 	x.strike("pause", histories.HarmNone, 12, 13, "n2")
 	x.strike("kill", histories.HarmNone, 14, 15, "n1")
+	x.strike("kill", histories.HarmNone, 20, 21, "n2") // a frozen node has dropped nobody
 	x.strike("full", histories.HarmWrites, 50, 60, "n1")
 	p := contract.Promise{Endures: 3 * time.Second, Silences: func(o contract.Outage) bool { return o.Again }}
 	require.Equal(t, [][2]int{{14, 17}, {50, 53}}, ends(p.Silence(histories.EventsOf(x.h))(0)))
