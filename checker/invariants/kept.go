@@ -155,7 +155,7 @@ func (l *Losses) giveUp(s *state, t, by *term, e *histories.NodeEvent) (wrong st
 	}
 	for _, x := range gone {
 		n.group.share(x, *x.origin, t)
-		s.lose(n.group, x, checker.Loss{Why: why, At: t.lostAt(), Full: true})
+		s.lose(n.group, x, checker.Loss{Why: why, At: n.displaced(x, t), Full: true})
 	}
 	if why != "" || !n.lacks(x) {
 		return ""

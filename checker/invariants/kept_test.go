@@ -182,6 +182,24 @@ func TestLossesOfOffsets(t *testing.T) {
 	require.Nil(t, got[0].Parts)
 }
 
+// A replaced leader wakes up, gives out an offset again, and later wins a forced promote. Producers
+// can tell from that write on, although the two batches are at different positions.
+func TestLossToAnOlderLeader(t *testing.T) {
+	f := run()
+	f.healed(histories.HarmNone, "n1")
+	f.lead(4, "n2")
+	f.batch(4, 2, "n2", "n3")
+	f.commit("n2", 4)
+	f.batch(3, 2, "n1")
+	written := f.now
+	f.healed(histories.HarmNone, "n2", "n3")
+	f.forced(6, "n1", true, "n1")
+	f.lead(6, "n1")
+	losses := invariants.New(f.events, kept(both, false)).Check(t.Context(), f.ops).Losses
+	require.Len(t, losses, 1)
+	require.Equal(t, written, losses[0].At)
+}
+
 // A replaced leader that is restarted leads its old epoch again. Readers see two versions of the
 // log from its first message on, long before the next term begins.
 func TestLossOfAnOvertakenLeader(t *testing.T) {

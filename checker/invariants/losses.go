@@ -36,18 +36,24 @@ func (l *Losses) ended(s *state, g *group) {
 			s.lose(g, x, checker.Loss{Why: whole, At: g.active, Full: true})
 		case exposure != Hidden && (x.missed || !x.copied && !g.latest.node.had(x)) && x.term != nil && s.disturbed(x):
 			why := "the message did not have its copies yet, and a later leader lacked it"
-			s.lose(g, x, checker.Loss{Why: why, At: givenUp(x, g.latest.node.log), Full: exposure != Shown})
+			s.lose(g, x, checker.Loss{Why: why, At: g.latest.node.displaced(x, x.term), Full: exposure != Shown})
 		}
 	}
 }
 
-// givenUp returns from when on readers can tell that an entry is missing from the last leader's
-// log. That is when its term lost it, unless an older leader had written its place before.
-func givenUp(x *entry, log []*entry) int64 {
-	if i := index(log, x.From); i < len(log) && log[i].Epoch < x.Epoch {
-		return min(x.term.lostAt(), log[i].Time)
+// displaced returns from when on clients can tell that an entry of a term is missing from the
+// node's log. That is when the term lost it, unless the node has a batch at the same offset that
+// an older leader wrote before.
+func (n *node) displaced(x *entry, t *term) int64 {
+	at := t.lostAt()
+	if grid := n.group.batches[partitionPlace(x.Topic, x.Part)]; grid != nil {
+		for y := grid.Get(x.Offset); y != nil; y = y.earlier {
+			if y.Epoch < x.Epoch && n.had(y) {
+				at = min(at, y.Time)
+			}
+		}
 	}
-	return x.term.lostAt()
+	return at
 }
 
 // replaced says why the topic of a partition's own log had to be made again: its copies or its
