@@ -252,18 +252,24 @@ func Joins() Rule {
 // replicas stay. The rule is silent while faults may delay heartbeats.
 func Leaves(least int) Rule {
 	unwanted := make(map[*node]bool)
-	joined := make(map[*node]int64) // ns, when a leader asked for its last join
+	joined := make(map[*node]int64)   // ns, when a leader asked for its last join
+	restarted := make(map[*node]bool) // and has heard no decision since: it may register at any time
 	return Rule{
 		Number: numberLeaves, Name: "a replica leaves those in sync only for a reason",
-		on: []histories.NodeEventKind{histories.NodeAssigned, histories.NodeAsked},
+		on: []histories.NodeEventKind{histories.NodeAssigned, histories.NodeAsked, histories.NodeOpened},
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			g, was, is := n.group, n.replaced, n.assigned
+			if e.Kind == histories.NodeOpened {
+				restarted[n] = !n.reopened.first
+				return ""
+			}
 			if e.Kind == histories.NodeAsked {
 				for _, o := range g.nodes {
 					unwanted[o] = unwanted[o] || n.asked != nil && !slices.Contains(n.asked, o.name)
 				}
 				return ""
 			}
+			defer delete(restarted, n)
 			if was == nil || e.Time >= s.over {
 				return ""
 			}
@@ -279,7 +285,7 @@ func Leaves(least int) Rule {
 				switch before, now := slices.Contains(was.isr, o.name), slices.Contains(is.isr, o.name); {
 				case now && !before:
 					unwanted[o], joined[o] = false, o.wanted
-				case before && !now && !unwanted[o] && !slices.ContainsFunc(recent, struck):
+				case before && !now && !unwanted[o] && !restarted[o] && !slices.ContainsFunc(recent, struck):
 					dropped = append(dropped, o.name)
 				}
 			}
