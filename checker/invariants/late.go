@@ -60,7 +60,8 @@ func Acts(after time.Duration) Rule {
 				return ""
 			}
 			if slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
-				holds := k.Name == "pause" || k.Name == "slowdisk" || k.Harm != histories.HarmNone
+				elects := k.Harm == histories.HarmLeadership && n.assigned != nil // unlike a promote, that stops no writes
+				holds := k.Name == "pause" || k.Name == "slowdisk" || k.Harm != histories.HarmNone && !elects
 				// A follower that loses an entry after it has confirmed it gets its time anew.
 				forgets := (k.Harm == histories.HarmUnsynced || k.Harm == histories.HarmDisk || k.Harm == histories.HarmBits) && k.From >= x.Time
 				return k.From <= e.Time && k.To >= x.Time-returns && (forgets || k.Name == "configure" || holds && slices.Contains(k.Nodes, n.name))
