@@ -177,6 +177,54 @@ func Doubts(durable bool) Rule {
 	}
 }
 
+// Proves is the rule that a node which lost power while it wrote does not end its doubt on its own
+// word, or on that of another such node. A follower needs a sound leader. A leader that
+// leads on needs an answer from one of the others that have each entry. copies count before they
+// are flushed.
+func Proves(copies int) Rule {
+	since := make(map[*node]int64) // ns, of the power loss
+	return Rule{
+		Number: numberSound, Name: soundName,
+		on: []histories.NodeEventKind{histories.NodeOpened, histories.NodeSound},
+		broken: func(s *state, n *node, e *histories.NodeEvent) string {
+			_, doubts := since[n]
+			if r := n.reopened; e.Kind == histories.NodeOpened {
+				if k := s.damage(n.name, r.before, e.Time, histories.HarmUnsynced); !doubts && k != nil && k.From > r.before && n.grown > r.before {
+					since[n] = k.From
+				}
+				return ""
+			}
+			delete(since, n)
+			if !doubts || s.struck(n.group.names(), 0, e.Time, histories.HarmDisk) {
+				return "" // a group without disks begins anew
+			}
+			l := n.group.leaders[e.Epoch]
+			if from, ok := since[l]; ok && from <= n.opened {
+				return fmt.Sprintf("%s is not in doubt after a power loss, though its leader %s still is", n.name, l.name)
+			}
+			if p := s.promoted(n.group.id, e.Epoch, e.Time); l != n || !n.resumes || p != nil && p.Time >= n.opened {
+				return ""
+			}
+			if away := s.away(n.group, n.opened, e.Time+noted); len(away) >= max(1, copies-1) {
+				return fmt.Sprintf("%s is not in doubt after a power loss, and has not heard from %s since", n.name, strings.Join(away, ", "))
+			}
+			return ""
+		},
+	}
+}
+
+// away returns the nodes of a group that were down or frozen for all of a time.
+func (s *state) away(g *group, from, to int64) (names []string) {
+	for _, o := range g.nodes {
+		if o.heard <= from && slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
+			return k.Stops() && !k.Missed && k.From <= from && k.To >= to && o.opened <= k.From && slices.Contains(k.Nodes, o.name)
+		}) {
+			names = append(names, o.name)
+		}
+	}
+	return names
+}
+
 // forgot returns the last entry with all its copies that a node lost at its start; nil for none.
 func (n *node) forgot(flushed bool) *entry {
 	if n.reopened.kept >= n.reopened.end {

@@ -7,6 +7,8 @@ import (
 	"github.com/assay-project/assay/checker/invariants"
 )
 
+func TestProves(t *testing.T) { stories(t, "proves", run, judgedBy(t, invariants.Proves(2))) }
+
 func TestDoubts(t *testing.T) {
 	stories(t, "doubts", run, func(f *forger, _ string) checker.Result {
 		return invariants.New(f.events, kept(both, false), invariants.Doubts(true)).Check(t.Context(), f.ops)

@@ -17,6 +17,11 @@ func (f *forger) healed(harm histories.Harm, nodes ...string) {
 	f.log(histories.NewHeal("strike", len(f.ops), nodes...))
 }
 
+// freeze pauses a node for good.
+func (f *forger) freeze(node string) {
+	f.log(histories.NewInject("pause", histories.Event{Strike: len(f.ops) + 1, Harm: histories.HarmNone}, node))
+}
+
 func (f *forger) serve(node string, offset int64) {
 	f.add(node, histories.NodeEvent{Kind: histories.NodeServed, Topic: 7, Offset: offset})
 }

@@ -159,6 +159,7 @@ func (f *forger) verbs() map[string]any {
 		"forced-best": func(epoch int64, node string, answered ...string) { f.forced(epoch, node, false, answered...) },
 		// Faults.
 		"kill":   func(nodes ...string) { f.healed(histories.HarmNone, nodes...); f.ops[len(f.ops)-2].Fault = "kill" },
+		"freeze": f.freeze,
 		"note":   func(note string) { f.log(histories.NewNote(note)) },
 		"strike": f.strike, "healed": f.healed, "wipe": f.wipe, "rejoin": f.rejoin,
 		"isolate": func(nodes ...string) { f.part(false, nodes) },

@@ -34,6 +34,8 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 	}
 	if c.Flush == Sync {
 		rules = append(rules, invariants.Ahead(), invariants.Stops())
+	} else {
+		rules = append(rules, invariants.Proves(copies.Nodes))
 	}
 	if c.Replication == Sync && c.OnTimeout != Weak {
 		rules = append(rules, invariants.Waits(c.Timeout), invariants.Back(copies, c.Timeout))
