@@ -46,15 +46,31 @@ func newEnds(j *judge, p *recorded.Part) ends {
 // contradicted reports an end that is below the one that an earlier poll stated, or above that of a
 // later one: what is committed stays so.
 func (j *judge) contradicted(l *recorded.List, e ends) {
-	place := func(all []stated, at int64) int {
-		i, _ := slices.BinarySearchFunc(all, at, func(s stated, at int64) int { return cmp.Compare(s.at, at) })
-		return i
-	}
 	if i := place(e.before, l.Invoke); i > 0 && e.before[i-1].HW > l.Offset {
 		j.disagree(l, e.before[i-1].Read, "before")
 	} else if i := place(e.after, l.Done); i < len(e.after) && e.after[i].HW < l.Offset {
 		j.disagree(l, e.after[i].Read, "later")
 	}
+}
+
+// uncommitted reports the offset of a time that a later poll does not count as committed yet.
+func (j *judge) uncommitted(l *recorded.List, e ends) {
+	i := place(e.after, l.Done)
+	if l.Found == histories.Unset || i == len(e.after) || e.after[i].HW > l.Offset {
+		return // without a timestamp, the answer may mean the end
+	}
+	r := e.after[i].Read
+	j.set.Add(checker.Anomaly{
+		Class: checker.WrongListOffset, Part: l.Part, Offsets: []int64{l.Offset}, Witnesses: []int64{l.Invoke, l.Done, r.Invoke, r.Done},
+		Explanation: fmt.Sprintf("%s answered offset %d of partition %d for %s at %s, though %s stated %d as the end to process %d, which polled later, at %s",
+			recorded.OrSystem(l.Node), l.Offset, l.Part, asked(l), histories.Seconds(l.Return), recorded.OrSystem(r.Node), r.HW, r.Proc, histories.Seconds(r.Return)),
+	})
+}
+
+// place returns how many polls come before an op.
+func place(all []stated, op int64) int {
+	i, _ := slices.BinarySearchFunc(all, op, func(s stated, op int64) int { return cmp.Compare(s.at, op) })
+	return i
 }
 
 func (j *judge) disagree(l *recorded.List, r *recorded.Read, when string) {

@@ -134,6 +134,9 @@ func (j *judge) part(p *recorded.Part) {
 		default:
 			j.byTime(l, known, fresh)
 			j.beyond(l, later, l.Offset+1)
+			if fresh {
+				j.uncommitted(l, ends)
+			}
 		}
 	}
 }

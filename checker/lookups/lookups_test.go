@@ -95,6 +95,20 @@ func TestEndsThatFall(t *testing.T) {
 	}
 }
 
+// A look-up by time finds only committed messages, as a poll does.
+func TestTimeOfAnUncommittedMessage(t *testing.T) {
+	for end, want := range map[int64]checker.Verdict{1: checker.Valid, 0: checker.Invalid} {
+		b := histtest.New()
+		waits := b.Send(1, 0, 10).Stamped(100)
+		b.List(2, 0, 90).OK(0)
+		b.Poll(2, 0, end).OK(end)
+		waits.OK(0)
+		h := b.History()
+		h[2].Value = 100
+		require.Equal(t, want, lookups.New(lookups.Config{Fresh: always}).Check(t.Context(), h).Verdict, end)
+	}
+}
+
 // The timestamp in an answer is that of the message.
 func TestStampInTheAnswer(t *testing.T) {
 	for found, want := range map[int64]checker.Verdict{100: checker.Valid, 101: checker.Invalid, none: checker.Valid} {
