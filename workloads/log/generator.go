@@ -55,6 +55,7 @@ type generator struct {
 	used    []int32
 	parts   map[int32]*partition
 	reads   map[reader]*reading
+	reserve reserve
 
 	elects bool // leaders are elected, and nobody else answers consumers
 }
@@ -66,6 +67,7 @@ type partition struct {
 	end    int64   // the offset after the latest acknowledgement
 	inside int64   // an offset within a batch, after its first; 0: none is known
 	stamps []int64 // of some acknowledged sends, ms; the first is that of the first of them
+	newest int64   // the greatest of all
 	seen   int     // how many there were to choose from
 	leader string  // who acknowledged last
 	former string  // who did before; "": nobody, or it was asked
@@ -83,7 +85,7 @@ func newGenerator(cfg *Config, t *topics, groups [][]harness.NodeID, seed uint64
 		cfg: cfg, topics: t, groups: groups, seed: seed, answers: rand.New(rand.NewPCG(seed, genStream)), producers: newProducers(cfg),
 		next: int64(1+seed%valueSeeds) * valueStep, parts: make(map[int32]*partition), reads: make(map[reader]*reading),
 	}
-	g.rng = rand.New(&g.drawn)
+	g.rng, g.reserve.reading = rand.New(&g.drawn), make(map[int]bool)
 	all := t.all()
 	for _, topic := range all {
 		g.enter(topic)
@@ -143,7 +145,12 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 			return op, harness.Ready
 		}
 	}
-	op := g.draw(c.Process, c.Number)
+	op, due := histories.Op{}, true
+	if !g.scarce() {
+		op = g.draw(c.Process, c.Number)
+	} else if op, due = g.watch(c.Process, c.Number, c.Now); !due {
+		return op, harness.Pending
+	}
 	g.parts[op.Part].open++
 	return op, harness.Ready
 }
@@ -217,6 +224,7 @@ func (g *generator) send(part int32) histories.Op {
 
 // Observe implements harness.Generator.
 func (g *generator) Observe(c harness.Context, op histories.Op) {
+	delete(g.reserve.reading, op.Process)
 	if op.Type == histories.Info {
 		g.producers.retire(&op)
 	}
@@ -256,7 +264,7 @@ func (g *generator) stored(p *partition, op *histories.Op) {
 	if op.Stamp <= 0 {
 		return
 	}
-	p.seen++
+	p.seen, p.newest = p.seen+1, max(p.newest, op.Stamp)
 	if len(p.stamps) < maxStamps {
 		p.stamps = append(p.stamps, op.Stamp)
 	} else if i := 1 + g.answers.IntN(p.seen); i < maxStamps {

@@ -263,6 +263,33 @@ func TestHurry(t *testing.T) {
 	require.Greater(t, count[histories.Info], 100)
 }
 
+// Sends hang, and reads are answered at once. A quarter of the clients goes on reading, slowly.
+func TestLastClientsOnlyRead(t *testing.T) {
+	for hurry, want := range map[time.Duration]struct{ hang, reads int }{0: {8, 0}, time.Second: {6, 20}} {
+		w := newWorkload(t, log.Config{Hurry: hurry, Seek: true})
+		require.NoError(t, w.Setup(t.Context(), fakecluster.New(fakecluster.Options{}, 2, 2)))
+		g, hang, reads := w.Generator(1), make(map[int]bool), 0
+		for i := range 2000 {
+			c := harness.Context{Now: time.Duration(i) * time.Millisecond, Process: i % 8, Number: int64(i)}
+			if hang[c.Process] {
+				continue
+			}
+			switch op, status := g.Next(c); {
+			case status != harness.Ready:
+			case op.F == histories.Send:
+				hang[c.Process] = true
+			default:
+				op.Type, op.Process = histories.OK, c.Process
+				g.Observe(c, op)
+				reads += i / 1000
+			}
+			g.(harness.Hurried).Hurry(c.Process)
+		}
+		require.Len(t, hang, want.hang)
+		require.InDelta(t, want.reads, reads, 2, "in the last second")
+	}
+}
+
 // However many clients there are, a message travels to few of them.
 func TestFewReadersGetEachMessage(t *testing.T) {
 	h, _ := run(t, log.Config{Partitions: 1}, fakecluster.Options{})

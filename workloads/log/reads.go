@@ -144,7 +144,7 @@ func (r *reading) fail(end int64) {
 func (g *generator) list(part int32) histories.Op {
 	op := g.ask(histories.List, part)
 	p := g.parts[part]
-	kind := g.rng.IntN(8)
+	kind := g.rng.IntN(9)
 	if len(p.stamps) == 0 {
 		kind %= 2
 	}
@@ -158,6 +158,8 @@ func (g *generator) list(part int32) histories.Op {
 	case 3:
 		op.Stamp = slices.Max(p.stamps) + longAfter
 	case 4, 5:
+		op.Stamp = p.newest + 1 // such a message may still wait for its copies
+	case 6:
 		op.Stamp = p.stamps[g.rng.IntN(len(p.stamps))] + 1
 	default:
 		op.Stamp = p.stamps[g.rng.IntN(len(p.stamps))]
