@@ -70,6 +70,12 @@ func TestMain(m *testing.M) {
 			for { //nolint:staticcheck // to spin is the point
 			}
 		},
+		"node spins": func(ctx context.Context, _ json.RawMessage, _ func(json.RawMessage)) (json.RawMessage, error) {
+			return nil, (&machine{id: "n2"}).asNode(ctx, func() error {
+				for { //nolint:staticcheck // to spin is the point
+				}
+			})
+		},
 		"for ever": func(context.Context, json.RawMessage, func(json.RawMessage)) (json.RawMessage, error) {
 			select {}
 		},
@@ -193,6 +199,16 @@ func TestEveryEndOfTheChildWithoutAResultIsAnError(t *testing.T) {
 			require.Contains(t, stderr.String(), c.stderr)
 		})
 	}
+}
+
+// A loop in a node's code is a finding about the system, and no failure of the simulation.
+func TestLoopOfANode(t *testing.T) {
+	_, err := Spawn(t.Context(), Request{Handler: "node spins", Stall: time.Second}, nil)
+	node, ok := errors.AsType[*PanicError](err)
+	require.True(t, ok, "%v", err)
+	require.NotErrorIs(t, err, ErrChild)
+	require.EqualValues(t, "n2", node.Node)
+	require.Regexp(t, `the node loops without waiting, in .*child_test.go:\d+`, node.Words)
 }
 
 func TestStopRequestEndsTheContextInside(t *testing.T) {

@@ -21,7 +21,8 @@ const (
 	printLabels = "tracebacklabels=1" // for GODEBUG
 )
 
-// PanicError is returned (wrapped) by Spawn when a panic of a node ended the child process.
+// PanicError is returned (wrapped) by Spawn when a panic of a node ended the child process, or
+// a loop of a node kept virtual time from passing.
 type PanicError struct{ harness.Panic }
 
 // Error implements error.
@@ -35,6 +36,20 @@ func panicIn(output string) *PanicError {
 		return &PanicError{harness.Panic{Node: harness.NodeID(node[1]), Words: words}}
 	}
 	return nil
+}
+
+// loopIn returns the node that was running in the stacks of a child whose time stood still; nil if
+// none was. Packets take time, so nobody else can keep it busy.
+func loopIn(output string) *PanicError {
+	running := regexp.MustCompile(`(?m)^goroutine \d+ .*\[running, .*"` + nodeLabel + `": "([^"]+)".*\]:\n(.+\n)*`).FindStringSubmatch(output)
+	if running == nil {
+		return nil
+	}
+	words := harness.LastWords("fatal error: the node loops without waiting\n" + running[0])
+	if !byNode(words) {
+		return nil
+	}
+	return &PanicError{harness.Panic{Node: harness.NodeID(running[1]), Words: words}}
 }
 
 // byNode reports whether last words on a node's goroutine are its own. That goroutine also runs
