@@ -69,6 +69,12 @@ func aimedAtLogs() []repertoire {
 		{needs(harness.FeatureRetention), []scene{
 			{{"kill:follower", 0, 7 * s}, {"power@begun", 6 * s, s / 2}},
 			{{"kill:follower", 0, 7 * s}, {"hold:all/produced", 7500 * ms, 1500 * ms}, {"transfer", 8 * s, s}},
+			// Its first try fails.
+			{{"kill:follower", 0, 7 * s}, {"drop:all/snapshot", 6 * s, 2500 * ms}},
+		}},
+		// A change of the members has to outlive the entries that made it.
+		{needs(harness.FeatureRetention, featureElects), []scene{
+			{{"add:follower", 0, s / 2}, {"restart:all", 5 * s, s / 5}, {"kill:leader", 7 * s, 9 * s}},
 		}},
 		// A setting has to survive restarts, and to reach a node that was away.
 		{nil, []scene{
@@ -114,9 +120,10 @@ func aimedAtLeaders() []repertoire {
 			{{"power:leader", 0, s / 3}, {"promote", 3 * s, 2 * s}},
 		}},
 		// One node lags, one loses its tail, and the only one that has it is away during the promote.
+		// The first is stopped cleanly: after a kill it would be in doubt, and its answer would not count.
 		{needs(harness.FeatureUnflushed, featurePromote, featureThree), []scene{
-			{{"kill:follower", 0, 2 * s}, {"partition:leader/alone", 1500 * ms, 5 * s}, {"power:follower", 1520 * ms, s / 4}, {"promote", 3500 * ms, 2 * s}},
-			{{"kill:follower", 0, 2 * s}, {"pause:follower", 1500 * ms, 7 * s}, {"power:leader", 1520 * ms, s / 4}, {"promote", 4500 * ms, 2 * s}},
+			{{"restart:follower", 0, 2 * s}, {"partition:leader/alone", 1500 * ms, 5 * s}, {"power:follower", 1520 * ms, s / 4}, {"promote", 3500 * ms, 2 * s}},
+			{{"restart:follower", 0, 2 * s}, {"pause:follower", 1500 * ms, 7 * s}, {"power:leader", 1520 * ms, s / 4}, {"promote", 4500 * ms, 2 * s}},
 		}},
 		// A leader that was cut off answers consumers as a follower before it has cut its log.
 		{needs(harness.FeatureFollowerReads, featureElects), []scene{
@@ -140,6 +147,8 @@ func aimedAtSync() []repertoire {
 		{needs(harness.FeatureEligible, harness.FeatureUnflushed), []scene{
 			{{"hold:all/appended", 0, 6500 * ms}, {"power:leader", 5500 * ms, s / 2}},
 			{{"restart:leader", 0, 100 * ms}, {"hold:all/appended", 2 * s, 5500 * ms}, {"power@alone", 2 * s, s / 2}},
+			// It is back before them.
+			{{"restart:follower", 0, 6 * s}, {"restart:follower", s, 5 * s}, {"power:leader", 2 * s, s / 4}},
 		}},
 		// An eligible replica loses its disk or its tail, and then one of them has to lead.
 		{needs(harness.FeatureEligible, featureThree), []scene{
@@ -154,6 +163,8 @@ func aimedAtSync() []repertoire {
 			{{"full:follower", 0, 8 * s}},
 			// Leaders follow each other, and each one writes what nobody else gets (KIP-279).
 			{{"hold:all/append", 0, 900 * ms}, {"transfer", 200 * ms, s / 2}, {"transfer", 500 * ms, s / 2}, {"transfer", 800 * ms, s / 2}, {"transfer", 2 * s, s}},
+			// A new leader has to do without followers that have never fetched from it.
+			{{"hold:all/appended", 0, 8500 * ms}, {"transfer", 100 * ms, s / 2}},
 			// A new leader loses its disk before anybody has fetched from it.
 			{{"hold:all/appended", 0, s}, {"transfer", 100 * ms, s / 2}, {"wipe:leader", 700 * ms, 2 * s}},
 			// A leader asks for another ISR, and does not get the answer.

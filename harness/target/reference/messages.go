@@ -20,7 +20,7 @@ func intercepted(m *mode) []string {
 	case m.name == DLedger:
 		kinds = append(kinds, harness.KindHeartbeat, harness.KindVote, harness.KindVoted, harness.KindTakeOver, harness.KindSnapshot)
 	case m.placed:
-		kinds = append(kinds, harness.KindDecided)
+		kinds = append(kinds, harness.KindDecided, harness.KindSnapshot)
 	}
 	return kinds
 }
@@ -141,6 +141,8 @@ func (c *copies) kind(client bool, _ int, head []byte) string {
 		return harness.KindAppended
 	case typ == isr.MsgFetched:
 		return harness.KindAppend
+	case typ == isr.MsgBeginning:
+		return harness.KindSnapshot
 	case client:
 		c.asked = typ == peer.Request && string(head[6:]) == alters
 	case typ == peer.Response && c.asked:

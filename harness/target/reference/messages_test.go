@@ -63,5 +63,6 @@ func TestSplitInSync(t *testing.T) {
 		require.Empty(t, told(s, false, step, answer), step)
 		require.Equal(t, map[int]string{0: harness.KindAppended}, told(s, true, step, framed(1, isr.MsgFetch, 3)), step)
 		require.Equal(t, map[int]string{0: harness.KindAppend}, told(s, false, step, framed(1, isr.MsgFetched, 3)), step)
+		require.Equal(t, map[int]string{0: harness.KindSnapshot}, told(s, false, step, framed(1, isr.MsgBeginning, 3)), step)
 	}
 }
