@@ -229,6 +229,23 @@ func TestSnapshotWhileRemovedEntriesAreInMemory(t *testing.T) {
 	})
 }
 
+// TestUnsentEntriesDoNotCount: a follower has taken one batch, and the next one has a removed entry.
+// The library uses one answer for both. If that still said yes, the leader would commit entries of
+// which it has the only copy.
+func TestUnsentEntriesDoNotCount(t *testing.T) {
+	inGroup(t, 3, 1, small(), func(g *cluster) {
+		g.up()
+		lead := g.leader()
+		lead.fill(0, 3)
+		start, term := uint64(lead.trim().Ordinal), lead.s.Term()
+		tr, to := lead.s.running().trans, g.member(g.others(lead.id)[0])
+		req := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: start - 1, Entries: []*raft.Log{{Index: start, Term: term}}}
+		answer := raft.AppendEntriesResponse{Success: true}
+		require.NoError(t, tr.AppendEntries(raft.ServerID(to.ID.String()), raft.ServerAddress(to.Addr), req, &answer))
+		require.False(t, answer.Success)
+	})
+}
+
 // TestConflictAtTheFirstEntry: everything that is left of a log differs from the leader's, and
 // goes. The library asks for the same when it resets a log that a snapshot has replaced, and
 // then the entries are to stay.

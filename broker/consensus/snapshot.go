@@ -204,6 +204,9 @@ func (s *Server) TrimWith(to commitlog.Boundary, prepare func(State) error) erro
 	if floor := s.store.committed(); uint64(to.Ordinal) > floor || to.Position > s.log.Flushed() {
 		return fmt.Errorf("%w: cannot remove entries up to %d: only %d are committed", commitlog.ErrPosition, to.Ordinal, floor)
 	}
+	if to.Ordinal == 1 {
+		return nil // the library would never miss that entry alone, and so never send the snapshot
+	}
 	b := builder{state: s.cfg.Owner.Fresh()}
 	err := s.log.Before(to, b.load, b.apply)
 	if err == nil {

@@ -283,8 +283,8 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	}
 	if err := t.trim(id, a); err != nil { // like a follower that lacks the previous entry: the library then sends a snapshot
 		t.s.store.forgetRemoved()
-		out.Term, out.LastLog = a.Term, a.PrevLogEntry
-		out.NoRetryBackoff = a.PrevLogEntry > 0 // at the first entry, it cannot go back any further
+		// out still has the answer before. At the first entry, the library cannot go back any further.
+		*out = raft.AppendEntriesResponse{Term: a.Term, LastLog: a.PrevLogEntry, NoRetryBackoff: a.PrevLogEntry > 0}
 		return nil
 	}
 	var sent time.Time

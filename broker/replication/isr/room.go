@@ -38,7 +38,7 @@ func (b *Broker) refused(cause error) error {
 // put stores a small file, and waits while there is no room for it. An error means that the disk
 // has failed, or that the node stops.
 func (b *Broker) put(f durable.File, content []byte) error {
-	if err := f.Store(b.cfg.FS, content); vfs.CauseOf(err) == vfs.Medium {
+	if err := f.Store(b.cfg.FS, content); err == nil || vfs.CauseOf(err) == vfs.Medium {
 		return err
 	}
 	b.waits.Add(1)
