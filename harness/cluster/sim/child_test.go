@@ -211,6 +211,14 @@ func TestLoopOfANode(t *testing.T) {
 	require.Regexp(t, `the node loops without waiting, in .*child_test.go:\d+`, node.Words)
 }
 
+// A node's goroutine also runs the simulated disk, and both use the standard library.
+func TestLoopBelowANode(t *testing.T) {
+	const stack = "goroutine 7 [running, synctest bubble 1 labels:{\"assay-node\": \"n2\"}]:\nsync.(*Mutex).Lock(...)\n\tsync/mutex.go:46\n" +
+		"github.com/assay-project/assay/%s.work(0x1)\n\tgithub.com/assay-project/assay/work.go:3 +0x1\n"
+	require.Nil(t, loopIn(fmt.Sprintf(stack, "internal/vfs")))
+	require.ErrorContains(t, loopIn(fmt.Sprintf(stack, "broker/node")), "broker/node.work (work.go:3)")
+}
+
 func TestStopRequestEndsTheContextInside(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

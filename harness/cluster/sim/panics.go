@@ -45,7 +45,8 @@ func loopIn(output string) *PanicError {
 	if running == nil {
 		return nil
 	}
-	words := harness.LastWords("fatal error: the node loops without waiting\n" + running[0])
+	standard := regexp.MustCompile(`(?m)^[a-z0-9/]+\.[^/\n]*\(.*\n\t.*\n`) // anybody may have called these
+	words := harness.LastWords("fatal error: the node loops without waiting\n" + standard.ReplaceAllString(running[0], ""))
 	if !byNode(words) {
 		return nil
 	}
