@@ -377,6 +377,7 @@ type Recoverer interface {
 type Context struct {
 	Now     time.Duration // since the start of the load
 	Process int           // the process that asks
+	Clients int           // how many processes can have an op at a time; 0: not known
 	// Number counts the ops of the load. An op keeps its number if others are left out (see
 	// Window). A generator that draws an op only from the seed and Number makes the same op again
 	// then.
@@ -391,6 +392,7 @@ const (
 	Done    Status = iota // no more ops, ever
 	Ready                 // invoke the op
 	Pending               // no op for this process now
+	Starved               // the same, because too many others are busy: an open loop counts the op
 )
 
 // Generator makes the ops of the load. It is called from one goroutine at a time, and must do no

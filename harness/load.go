@@ -287,7 +287,7 @@ func (l *load) issue(number int64) {
 // issueTo gives an op to the process of an idle slot.
 func (l *load) issueTo(slot int, number int64) {
 	process := int(l.workers[slot].process.Load())
-	op, status := l.gen.Next(Context{Now: time.Since(l.start), Process: process, Number: number})
+	op, status := l.gen.Next(Context{Now: time.Since(l.start), Process: process, Clients: len(l.workers), Number: number})
 	switch status {
 	case Ready:
 		l.idle = slices.DeleteFunc(l.idle, func(s int) bool { return s == slot })
@@ -305,6 +305,10 @@ func (l *load) issueTo(slot int, number int64) {
 		}
 		l.open[slot] = t
 		l.workers[slot].work <- t // has room: the slot is idle
+	case Starved:
+		if !l.isClosed() {
+			l.ops.Starved++
+		}
 	case Done:
 		l.finished = true
 	}

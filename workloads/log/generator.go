@@ -37,7 +37,8 @@ const (
 
 // generator makes sends and polls in equal numbers, in random order, with some look-ups of offsets
 // in their place, and deletes and makes a topic now and then. What it draws for an op follows from
-// the seed and the op's number only, so that the op stays the same when others are left out.
+// the seed and the op's number only, so that the op stays the same when others are left out. The
+// exception is an op that finds only the reserve idle.
 type generator struct {
 	cfg       *Config
 	topics    *topics
@@ -146,10 +147,10 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 		}
 	}
 	op, due := histories.Op{}, true
-	if !g.scarce() {
+	if !g.scarce(c.Clients) {
 		op = g.draw(c.Process, c.Number)
 	} else if op, due = g.watch(c.Process, c.Number, c.Now); !due {
-		return op, harness.Pending
+		return op, harness.Starved
 	}
 	g.parts[op.Part].open++
 	return op, harness.Ready

@@ -270,7 +270,7 @@ func TestLastClientsOnlyRead(t *testing.T) {
 		require.NoError(t, w.Setup(t.Context(), fakecluster.New(fakecluster.Options{}, 2, 2)))
 		g, hang, reads := w.Generator(1), make(map[int]bool), 0
 		for i := range 2000 {
-			c := harness.Context{Now: time.Duration(i) * time.Millisecond, Process: i % 8, Number: int64(i)}
+			c := harness.Context{Now: time.Duration(i) * time.Millisecond, Process: i % 8, Clients: 8, Number: int64(i)}
 			if hang[c.Process] {
 				continue
 			}
@@ -283,11 +283,18 @@ func TestLastClientsOnlyRead(t *testing.T) {
 				g.Observe(c, op)
 				reads += i / 1000
 			}
-			g.(harness.Hurried).Hurry(c.Process)
 		}
 		require.Len(t, hang, want.hang)
 		require.InDelta(t, want.reads, reads, 2, "in the last second")
 	}
+}
+
+// What the reserve leaves out counts as not tried, so a run that mostly hung stays unknown.
+func TestReserveCountsAsStarved(t *testing.T) {
+	h, _ := run(t, log.Config{Hurry: time.Minute}, fakecluster.Options{Latency: 2 * time.Second})
+	notes := histories.EventsOf(h).Notes
+	i := slices.IndexFunc(notes, func(n histories.Noted) bool { return n.Load != nil })
+	require.EqualValues(t, 30*200, notes[i].Load.Invoked+notes[i].Load.Starved)
 }
 
 // However many clients there are, a message travels to few of them.

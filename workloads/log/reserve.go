@@ -24,11 +24,11 @@ type reserve struct {
 }
 
 // scarce reports whether only the reserve is idle.
-func (g *generator) scarce() bool {
-	clients, busy := len(g.producers.seats)+len(g.producers.free), -len(g.reserve.reading)
+func (g *generator) scarce(clients int) bool {
 	if g.cfg.Hurry == 0 || clients < reservePart {
 		return false
 	}
+	busy := -len(g.reserve.reading)
 	for _, part := range g.used {
 		busy += g.parts[part].open
 	}
