@@ -177,10 +177,10 @@ func Doubts(durable bool) Rule {
 	}
 }
 
-// Proves is the rule that a node which lost power while it wrote does not end its doubt on its own
-// word, or on that of another such node. A follower needs a sound leader. A leader that
-// leads on needs an answer from one of the others that have each entry. copies count before they
-// are flushed.
+// Proves is the rule that a node which lost power while it wrote stays in doubt until others have
+// shown that it lacks nothing. A follower needs a leader that is not in doubt. A leader that leads
+// on must hear from at least one other holder of each entry, which has so many copies. Use the rule
+// only where nodes confirm entries before they flush them.
 func Proves(copies int) Rule {
 	since := make(map[*node]int64) // ns, of the power loss
 	return Rule{
@@ -188,8 +188,8 @@ func Proves(copies int) Rule {
 		on: []histories.NodeEventKind{histories.NodeOpened, histories.NodeSound},
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			_, doubts := since[n]
-			if r := n.reopened; e.Kind == histories.NodeOpened {
-				if k := s.damage(n.name, r.before, e.Time, histories.HarmUnsynced); !doubts && k != nil && k.From > r.before && n.grown > r.before {
+			if e.Kind == histories.NodeOpened {
+				if k := s.interrupted(n); !doubts && k != nil {
 					since[n] = k.From
 				}
 				return ""
@@ -211,6 +211,19 @@ func Proves(copies int) Rule {
 			return ""
 		},
 	}
+}
+
+// interrupted returns the power loss that ended a node's last process after that had written; nil
+// if there was none, or the node may have been stopped cleanly before.
+func (s *state) interrupted(n *node) *histories.Strike {
+	began := n.reopened.before
+	k := s.damage(n.name, began, n.opened, histories.HarmUnsynced)
+	if k == nil || k.Missed || k.From <= began || n.grown <= began || slices.ContainsFunc(s.strikes, func(o histories.Strike) bool {
+		return o.Name == "restart" && o.From >= began && o.From <= k.From && slices.Contains(o.Nodes, n.name)
+	}) {
+		return nil
+	}
+	return k
 }
 
 // away returns the nodes of a group that were down or frozen for all of a time.

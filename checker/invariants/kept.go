@@ -47,6 +47,7 @@ type term struct {
 	counted   []string // the replicas that it counted last, if it says so
 	last      int64    // ns, of its last commit
 	next      int64    // ns, when the next term of the group began; 0: none did
+	rival     *entry   // the first batch of an older leader that took an offset from it; nil: none
 }
 
 // Kept is the rule that a committed entry is gone only if a fault destroyed every copy, or if an

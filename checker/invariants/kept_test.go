@@ -190,14 +190,16 @@ func TestLossToAnOlderLeader(t *testing.T) {
 	f.lead(4, "n2")
 	f.batch(4, 2, "n2", "n3")
 	f.commit("n2", 4)
-	f.batch(3, 2, "n1")
+	f.batch(4, 3, "n2") // it has no copies, and no batch of n1 begins at its offset
+	f.entry("n1", histories.NodeEvent{Epoch: 3, Topic: 7, Offset: 2, Last: 4, Producer: 6})
 	written := f.now
 	f.healed(histories.HarmNone, "n2", "n3")
 	f.forced(6, "n1", true, "n1")
 	f.lead(6, "n1")
-	losses := invariants.New(f.events, kept(both, false)).Check(t.Context(), f.ops).Losses
-	require.Len(t, losses, 1)
-	require.Equal(t, written, losses[0].At)
+	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Shown, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
+	losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+	require.Len(t, losses, 2)
+	require.Equal(t, []int64{written, written}, []int64{losses[0].At, losses[1].At})
 }
 
 // A replaced leader that is restarted leads its old epoch again. Readers see two versions of the

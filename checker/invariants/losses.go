@@ -42,18 +42,21 @@ func (l *Losses) ended(s *state, g *group) {
 }
 
 // displaced returns from when on clients can tell that an entry of a term is missing from the
-// node's log. That is when the term lost it, unless the node has a batch at the same offset that
-// an older leader wrote before.
+// node's log. That is when the term lost it, unless an older leader wrote the batch that the node
+// has in place of this entry or of an earlier one. Only the first two that differ begin at the
+// same offset.
 func (n *node) displaced(x *entry, t *term) int64 {
-	at := t.lostAt()
 	if grid := n.group.batches[partitionPlace(x.Topic, x.Part)]; grid != nil {
 		for y := grid.Get(x.Offset); y != nil; y = y.earlier {
-			if y.Epoch < x.Epoch && n.had(y) {
-				at = min(at, y.Time)
+			if y.Epoch < x.Epoch && n.had(y) && (t.rival == nil || y.Time < t.rival.Time) {
+				t.rival = y
 			}
 		}
 	}
-	return at
+	if t.rival != nil {
+		return min(t.lostAt(), t.rival.Time)
+	}
+	return t.lostAt()
 }
 
 // replaced says why the topic of a partition's own log had to be made again: its copies or its

@@ -160,6 +160,7 @@ func (f *forger) verbs() map[string]any {
 		// Faults.
 		"kill":   func(nodes ...string) { f.healed(histories.HarmNone, nodes...); f.ops[len(f.ops)-2].Fault = "kill" },
 		"freeze": f.freeze,
+		"stop":   func(node string) { f.healed(histories.HarmNone, node); f.ops[len(f.ops)-2].Fault = "restart" },
 		"note":   func(note string) { f.log(histories.NewNote(note)) },
 		"strike": f.strike, "healed": f.healed, "wipe": f.wipe, "rejoin": f.rejoin,
 		"isolate": func(nodes ...string) { f.part(false, nodes) },
