@@ -148,13 +148,12 @@ func (s *Set) ReadPlan(r io.Reader, load time.Duration) (harness.Plan, error) {
 	return p, nil
 }
 
-// kept reports whether a plan is JSON as in a manifest, which has no times with units.
+// kept reports whether a plan is JSON as in a manifest, or broken JSON: ReadPlan says what is wrong
+// with that.
 func kept(b []byte) bool {
-	type times struct{ At, For any }
-	var plan struct{ Strikes []times }
-	_ = json.Unmarshal(b, &plan) // ReadPlan says what is wrong with it
-	short := slices.ContainsFunc(plan.Strikes, func(t times) bool { return t.At != nil || t.For != nil })
-	return bytes.HasPrefix(bytes.TrimSpace(b), []byte("{")) && !short
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields()
+	return bytes.HasPrefix(bytes.TrimSpace(b), []byte("{")) && (!json.Valid(b) || d.Decode(new(harness.Plan)) == nil)
 }
 
 // written returns a plan that a person wrote as it would be kept; one that was kept stays as it is.

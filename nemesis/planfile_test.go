@@ -40,6 +40,10 @@ func TestWrittenPlanAsJSON(t *testing.T) {
 	require.NoError(t, err)
 	want := harness.Strike{ID: 1, Fault: "kill", Nodes: []harness.NodeID{"n1"}, At: 1500 * time.Millisecond, For: time.Second}
 	require.Equal(t, []harness.Strike{want}, plan.Strikes)
+
+	plan, err = stock(t).ReadPlan(strings.NewReader(`{"strikes":[],"load":[{"at":"1s","for":"2s"}]}`), time.Minute)
+	require.NoError(t, err)
+	require.Equal(t, []harness.Window{{At: time.Second, For: 2 * time.Second}}, plan.Load)
 }
 
 // A plan that cannot be meant is refused with what is wrong.
