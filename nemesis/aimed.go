@@ -120,7 +120,7 @@ func aimedAtLeaders() []repertoire {
 			{{"power:leader", 0, s / 3}, {"promote", 3 * s, 2 * s}},
 		}},
 		// One node lags, one loses its tail, and the only one that has it is away during the promote.
-		// The first is stopped cleanly: after a kill it would be in doubt, and its answer would not count.
+		// The first is stopped cleanly: after a kill it would be in doubt, and would not count.
 		{needs(harness.FeatureUnflushed, featurePromote, featureThree), []scene{
 			{{"restart:follower", 0, 2 * s}, {"partition:leader/alone", 1500 * ms, 5 * s}, {"power:follower", 1520 * ms, s / 4}, {"promote", 3500 * ms, 2 * s}},
 			{{"restart:follower", 0, 2 * s}, {"pause:follower", 1500 * ms, 7 * s}, {"power:leader", 1520 * ms, s / 4}, {"promote", 4500 * ms, 2 * s}},
