@@ -266,7 +266,7 @@ func (l *Log) fail(what string, cause error) error {
 	l.mu.Lock()
 	first := l.failed == nil
 	if first {
-		l.failed = fmt.Errorf("%w: %s: %w", ErrFailed, what, cause)
+		l.failed = fmt.Errorf("%w: %s: %w", ErrFailed, what, final{cause})
 	}
 	err := l.failed
 	l.mu.Unlock()
@@ -275,6 +275,18 @@ func (l *Log) fail(what string, cause error) error {
 	}
 	return err
 }
+
+// final is the cause of a failure. It never matches ErrRefused: a step that was refused may have
+// left the whole half done.
+type final struct{ error }
+
+// Is implements the matching of errors.Is.
+func (f final) Is(target error) bool {
+	return !errors.Is(target, ErrRefused) && errors.Is(f.error, target)
+}
+
+// As implements the matching of errors.As.
+func (f final) As(target any) bool { return errors.As(f.error, target) }
 
 // Close flushes, unless the log has failed, and closes the files. A second Close does nothing. It
 // returns the error that stopped the log, if any.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -125,6 +126,25 @@ func TestResetLeavesNoDoubt(t *testing.T) {
 	for k := range total {
 		run(k)
 	}
+}
+
+// fillsUp is a disk that gets full when a segment is removed.
+type fillsUp struct{ *vfs.Disk }
+
+func (d fillsUp) Remove(name string) error {
+	d.SetFull(strings.HasSuffix(name, ".seg"))
+	return d.Disk.Remove(name)
+}
+
+// A Reset that has removed the old log has failed if it finds no room for the new one. Callers
+// would take a refusal for "nothing has happened", and try again for ever.
+func TestResetWithoutRoomIsNoRefusal(t *testing.T) {
+	l := mustOpen(t, fillsUp{newDisk(1)}, tinySegments)
+	mustAppend(t, l, 1, payloads(0, 1)...)
+	err := l.Reset(Boundary{Position: 300, Ordinal: 3, Epoch: 1, Chain: 7}, bytes.NewBufferString("other"))
+	require.ErrorIs(t, err, ErrFailed)
+	require.NotErrorIs(t, err, ErrRefused)
+	require.Equal(t, vfs.Space, vfs.CauseOf(err))
 }
 
 // After a removal that failed nobody knows where the log begins, so nothing more is written.
