@@ -2,6 +2,7 @@ package masterslave
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/assay-project/assay/broker/commitlog"
@@ -61,7 +62,9 @@ func (d disk) Prove(sound bool) error { return d.b.log.Prove(sound) }
 
 // cut truncates the log, and rebuilds the machine from what is left.
 func (b *Broker) cut(to int64) error {
-	if err := b.log.Truncate(to); err != nil {
+	if err := b.log.Truncate(to); errors.Is(err, commitlog.ErrPosition) {
+		return fmt.Errorf("%w: %w", commitlog.ErrRefused, err) // retention has passed it since the logs were compared
+	} else if err != nil {
 		return err
 	}
 	s := &b.state

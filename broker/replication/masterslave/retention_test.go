@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/internal/retention"
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
@@ -58,6 +59,28 @@ func TestFollowersBeginAnew(t *testing.T) {
 			require.Zero(t, offset, "it is known to be stored, though it is removed")
 		})
 	}
+}
+
+// A former leader finds its common prefix with the new one, and then its retention removes that
+// place. Its disk is sound: it has to compare the logs again.
+func TestCutBeforeTheStart(t *testing.T) {
+	inBubble(t, 3, kept(), func(w *world) {
+		w.up()
+		w.fill(1, 200)
+		w.removes(1, 8192)
+		heal := w.Cut(1)
+		epoch := w.replica(1).seen().Epoch + 1
+		b := w.replica(1)
+		var err error
+		require.NoError(t, b.do(t.Context(), func() {
+			if err = b.state.Adopt(epoch); err == nil {
+				err = b.state.Cut(epoch, 0, func() error { return b.cut(0) })
+			}
+		}))
+		require.ErrorIs(t, err, commitlog.ErrPosition)
+		require.Empty(t, b.State().Failed)
+		heal()
+	})
 }
 
 // A follower that is connected gets what it still has to copy, however much comes.
