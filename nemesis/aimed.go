@@ -101,6 +101,8 @@ func aimedAtLeaders() []repertoire {
 		// A leader gives up waiting for its copies, and then loses its own.
 		{needs(featurePromote), []scene{alone}},
 		{needs(harness.FeatureTimeout), []scene{alone}},
+		// Answers are lost, and the retries meet the next leader.
+		{needs(featurePromote), []scene{{{"drop:all/produced", 0, s}, {"transfer", s / 2, 2 * s}, {"promote", 3 * s, s}}}},
 		// A leader is cut off while the next one still fetches from it, or while it has a lease.
 		{needs(featureThree, featurePromote), []scene{
 			{{"transfer", 0, 3 * s}, {"partition:leader/alone", 30 * ms, 3 * s}},

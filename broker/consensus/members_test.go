@@ -229,7 +229,7 @@ func TestSnapshotWhileRemovedEntriesAreInMemory(t *testing.T) {
 	})
 }
 
-// TestUnsentEntriesDoNotCount: a follower has taken one batch, and the next one has a removed entry.
+// TestUnsentEntriesDoNotCount: a follower took one batch, and the next one has a removed entry.
 // The library uses one answer for both. If that still said yes, the leader would commit entries of
 // which it has the only copy.
 func TestUnsentEntriesDoNotCount(t *testing.T) {
