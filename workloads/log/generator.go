@@ -146,10 +146,12 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 			return op, harness.Ready
 		}
 	}
-	op, due := histories.Op{}, true
+	var op histories.Op
 	if !g.scarce(c.Clients) {
 		op = g.draw(c.Process, c.Number)
-	} else if op, due = g.watch(c.Process, c.Number, c.Now); !due {
+	} else if read, due := g.watch(c.Process, c.Number, c.Now); due {
+		op = read
+	} else {
 		return op, harness.Starved
 	}
 	g.parts[op.Part].open++
