@@ -72,7 +72,7 @@ func TestCutBeforeTheStart(t *testing.T) {
 		epoch := w.replica(1).seen().Epoch + 1
 		b := w.replica(1)
 		var err error
-		require.NoError(t, b.do(t.Context(), func() {
+		require.NoError(t, b.do(context.Background(), func() {
 			if err = b.state.Adopt(epoch); err == nil {
 				err = b.state.Cut(epoch, 0, func() error { return b.cut(0) })
 			}

@@ -142,3 +142,15 @@ func TestSafetyConfigurationChangedUnderADisk(t *testing.T) {
 		require.ErrorContains(t, err, "groups=1, and the configuration says groups=2")
 	})
 }
+
+// A leader that is cut off may have been replaced, and the setting that it lacks may be in force.
+// So it must not acknowledge the removal of that setting as a change of nothing.
+func TestSafetyEmptyChangeNeedsCopies(t *testing.T) {
+	inBubble(t, 3, sync2(), func(w *world) {
+		w.up()
+		remove := replication.Settings{Set: map[string]*string{"segment.bytes": nil}}
+		require.NoError(t, w.replica(1).ConfigureTopic(context.Background(), "t", remove))
+		defer w.Cut(1)()
+		require.Error(t, w.replica(1).ConfigureTopic(context.Background(), "t", remove))
+	})
+}

@@ -105,7 +105,9 @@ func (s *Topics) takeConfigure(l Leadership, old *partitions.Topic, r Request) (
 	switch {
 	case err != nil || r.Validate:
 		return out, nil, err
-	case maps.Equal(configs, old.Configs):
+	// A client's request is written even if it changes nothing here: only its commit shows that this
+	// leader has not been replaced.
+	case r.ID != "" && maps.Equal(configs, old.Configs):
 		return out, l.Await(old.End), nil
 	}
 	w, err := l.Append(partitions.TopicPayload{Configure: true, ID: old.ID, Partitions: old.Partitions, Name: r.Name, Configs: configs})
