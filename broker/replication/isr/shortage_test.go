@@ -18,8 +18,8 @@ func TestShortages(t *testing.T) {
 	m.Run(t, worlds.Case{Nodes: 3, Options: worlds.With(m.Options, "segment.bytes", "4096", "retention.bytes", "8192")}, 1, worlds.ShortAtTheStart)
 }
 
-// A node stops only after its requests have ended, so none may wait for room on the disk for ever.
-func TestRequestsEndOnAFullDisk(t *testing.T) {
+// waitingForRoom fills the leader's disk, and has its marks wait for room. ctx has ended.
+func waitingForRoom(t *testing.T, f func(ctx context.Context, w *worlds.World, leader int32, r *replica)) {
 	three(t, mode().Options, func(w *worlds.World) {
 		leader, _ := w.Leader()
 		r, err := w.Replica(leader)
@@ -29,7 +29,14 @@ func TestRequestsEndOnAFullDisk(t *testing.T) {
 		defer cancel()
 		_, err = r.(*replica).Remove(ctx, 5)
 		require.ErrorIs(t, err, kerr.RequestTimedOut)
-		_, err = r.Append(ctx, worlds.Batch("late", -1, -1, -1), true)
+		f(ctx, w, leader, r.(*replica))
+	})
+}
+
+// A node stops only after its requests have ended, so none may wait for room on the disk for ever.
+func TestRequestsEndOnAFullDisk(t *testing.T) {
+	waitingForRoom(t, func(ctx context.Context, w *worlds.World, leader int32, r *replica) {
+		_, err := r.Append(ctx, worlds.Batch("late", -1, -1, -1), true)
 		require.ErrorIs(t, err, kerr.RequestTimedOut)
 		w.Stop(leader)
 	})
@@ -38,15 +45,7 @@ func TestRequestsEndOnAFullDisk(t *testing.T) {
 // While the marks wait for room, appends wait too, so none is refused. Another node must lead all
 // the same.
 func TestLeaderYieldsWhileItsMarksWaitForRoom(t *testing.T) {
-	three(t, mode().Options, func(w *worlds.World) {
-		leader, _ := w.Leader()
-		r, err := w.Replica(leader)
-		require.NoError(t, err)
-		w.Disk(leader).SetFull(true)
-		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
-		defer cancel()
-		_, err = r.(*replica).Remove(ctx, 5)
-		require.ErrorIs(t, err, kerr.RequestTimedOut)
+	waitingForRoom(t, func(_ context.Context, w *worlds.World, leader int32, _ *replica) {
 		w.Until("another node leads", func() bool {
 			now, _ := w.Leader()
 			return now != leader && now != 0
