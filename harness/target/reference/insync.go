@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/assay-project/assay/broker/consensus"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/isr"
 	"github.com/assay-project/assay/harness"
@@ -131,6 +132,13 @@ func (v view) lacks(n harness.NodeID) (why string, trails bool) {
 	return why, why != ""
 }
 
+// votes says whether a node's controller counts in an election, with its present disk. After a wipe
+// its broker may be in sync long before.
+func (v view) votes(n harness.NodeID) bool {
+	s := v.nodes[n]
+	return slices.Contains(s.Quorum.Voters, consensus.ID{Node: s.Node, Disk: s.Disk})
+}
+
 // has says whether a node's log goes as far as the leader's.
 func (v view) has(n harness.NodeID, leader *isr.Part) bool {
 	return slices.ContainsFunc(v.nodes[n].Parts, func(p isr.Part) bool {
@@ -187,6 +195,10 @@ func (i InSync) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 	}
 	if !m.Controller {
 		state.Detail, state.Trails = v.lacks(n)
+	}
+	decides := m.Controller || !slices.ContainsFunc(i.admin.Members(), func(m replication.Member) bool { return m.Controller })
+	if decides && (state.Detail == "" || state.Trails) && !v.votes(n) {
+		state.Detail, state.Trails = "its controller has no vote yet", false
 	}
 	if v.chief() == n {
 		state.Role, state.Serving = harness.RoleLeader, state.Detail == ""
@@ -259,7 +271,11 @@ func (i InSync) Transfer(ctx context.Context, _ int, n harness.NodeID) error {
 // Join implements harness.Joiner. A node joins by itself, as long as there is an active controller,
 // and copies what has a leader.
 func (i InSync) Join(ctx context.Context, _ int, n harness.NodeID) error {
-	v := i.look(ctx)
+	return i.look(ctx).joined(n)
+}
+
+// joined returns why a node may still need an operator; nil: it does not.
+func (v view) joined(n harness.NodeID) error {
 	s, ok := v.nodes[n]
 	if !ok {
 		return fmt.Errorf("%s does not answer", n)
@@ -269,9 +285,14 @@ func (i InSync) Join(ctx context.Context, _ int, n harness.NodeID) error {
 			return fmt.Errorf("%s does not know %s as a node of the cluster", other, n)
 		}
 	}
-	for _, p := range v.parts {
+	for key, p := range v.parts {
 		if p.latest.Leader < 0 {
 			return fmt.Errorf("nobody leads %s-%d", p.latest.Name, p.latest.Partition)
+		}
+		// Until it has registered and heard the result, the others may speak of its old disk.
+		heard := slices.ContainsFunc(s.Parts, func(own isr.Part) bool { return key == partKey{own.Topic, own.Partition} })
+		if !heard && s.Failed == "" && slices.Contains(p.latest.Replicas, s.Node) {
+			return fmt.Errorf("%s has not heard of %s-%d", n, p.latest.Name, p.latest.Partition)
 		}
 	}
 	return nil
