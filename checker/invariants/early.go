@@ -187,7 +187,7 @@ func Proves(copies int) Rule {
 		Number: numberSound, Name: soundName,
 		on: []histories.NodeEventKind{histories.NodeOpened, histories.NodeSound},
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
-			_, doubts := since[n]
+			began, doubts := since[n]
 			if e.Kind == histories.NodeOpened {
 				if k := s.interrupted(n); !doubts && k != nil {
 					since[n] = k.From
@@ -195,11 +195,11 @@ func Proves(copies int) Rule {
 				return ""
 			}
 			delete(since, n)
-			if !doubts || s.struck(n.group.names(), 0, e.Time, histories.HarmDisk) {
+			if !doubts || s.struck(n.group.names(), began, e.Time, histories.HarmDisk) {
 				return "" // a group without disks begins anew
 			}
 			l := n.group.leaders[e.Epoch]
-			if from, ok := since[l]; ok && from <= n.opened {
+			if from, ok := since[l]; ok && from <= n.opened && !s.struck([]string{l.name}, from, e.Time, histories.HarmDisk) {
 				return fmt.Sprintf("%s is not in doubt after a power loss, though its leader %s still is", n.name, l.name)
 			}
 			if p := s.promoted(n.group.id, e.Epoch, e.Time); l != n || !n.resumes || p != nil && p.Time >= n.opened {

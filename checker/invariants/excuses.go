@@ -94,7 +94,7 @@ func OutOfSync(unclean bool) Chooser {
 			return nil
 		}
 		c := &choice{at: e.Time, why: chose("a replica was elected after an operator's recovery", n, e.Time)}
-		if a.unclean == e.Epoch && p.Promote.Epoch == e.Epoch && p.Node() == n.name && e.Time-p.Time < noted {
+		if a.unclean == e.Epoch && p.Promote.Epoch == e.Epoch && p.Node() == n.name && max(e.Time-p.Time, p.Time-e.Time) < noted {
 			c.took, c.offered = last(n.log), func(o *node) *entry { return s.intact(o, e.Time) }
 		}
 		return c

@@ -105,11 +105,15 @@ func TestSingleRulesInSync(t *testing.T) {
 			rule, ok := map[string]invariants.Rule{
 				"leaves": invariants.Leaves(2), "joins": invariants.Joins(), "settings": invariants.Configured(), "acts": invariants.Acts(time.Second),
 				"last": keptInSync(true, false, 0), "eligible": keptInSync(true, false, 2), "unclean": keptInSync(false, true, 0),
-				"electable": invariants.Electable(), "clean": invariants.Clean(),
+				"electable": invariants.Electable(), "clean": invariants.Clean(), "best": invariants.Best(),
 			}[cmp.Or(with, file)]
 			require.True(t, ok, with)
+			rules := []invariants.Rule{rule}
+			if with == "best" {
+				rules = []invariants.Rule{keptInSync(true, false, 0), rule}
+			}
 			f.partitioned()
-			return invariants.NewPerPartition(nil, rule).Check(t.Context(), recorded.Of(f.ops).WithNodeLog(packed(t, f.events)))
+			return invariants.NewPerPartition(nil, rules...).Check(t.Context(), recorded.Of(f.ops).WithNodeLog(packed(t, f.events)))
 		})
 	}
 }
