@@ -46,6 +46,8 @@ type Faults struct {
 	Note string
 	// BeforeRead can refuse a read.
 	BeforeRead func(node int32, topic string, partition int32, as kafka.Reader) error
+	// EndlessEpochs: a leader says of every epoch that it lasts to the end of the log.
+	EndlessEpochs bool
 }
 
 type topic struct {

@@ -304,7 +304,7 @@ func (r *replica) EpochEnd(epoch int32, leaderEpoch int32) (int32, int64, error)
 	if err := r.may(kafka.Consumer, leaderEpoch); err != nil {
 		return -1, -1, err
 	}
-	if epoch >= r.p.epoch {
+	if epoch >= r.p.epoch || r.n.c.faults.EndlessEpochs {
 		return r.p.epoch, r.p.end, nil
 	}
 	found, end := int32(-1), int64(-1)

@@ -19,6 +19,9 @@ type Dialect struct {
 	Weak bool
 	// Current: the brokers have the client's own versions of all requests, so it does not ask.
 	Current bool
+	// Forks: a leader surely tells a reader whose last epoch ended before its position (KIP-320), so
+	// the client tests that.
+	Forks bool
 	// EarlyWatermark: a broker notes the high watermark before it reads its log, so committed
 	// records in an answer may lie above it.
 	EarlyWatermark bool
@@ -33,7 +36,7 @@ type Dialect struct {
 
 // Reference is the dialect of the reference broker: see broker/kafka.Partition.
 func Reference() Dialect {
-	return Dialect{Refusals: append(refusals(), kerr.KafkaStorageError), Weak: true, Current: true}
+	return Dialect{Refusals: append(refusals(), kerr.KafkaStorageError), Weak: true, Current: true, Forks: true}
 }
 
 // Apache is the dialect of Apache Kafka: see KafkaApis.handleProduceRequest, Partition and

@@ -69,13 +69,11 @@ func (c *Client) do(ctx context.Context, f fetch) ([]histories.Message, int64, e
 	return nil, histories.Unset, notApplied("reading partition %d from n%d at offset %d: %w", f.part, f.broker, f.from, err)
 }
 
-func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Message, int64, error) {
+// fetchAfter sends a Fetch for a reader whose last message had an epoch; -1: none. The answer is
+// valid until the next request.
+func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) (*kmsg.FetchResponseTopicPartition, error) {
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes = r.index, f.from, f.epoch, f.bytes
-	epoch, follows := c.stands[stand{f.part, f.from}]
-	if follows = follows && f.replica == replicaConsumer && f.epoch >= 0; follows {
-		p.LastFetchedEpoch = epoch
-	}
+	p.Partition, p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes, p.LastFetchedEpoch = r.index, f.from, f.epoch, f.bytes, epoch
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID = fetchVersion, f.replica
 	if f.replica == replicaScanner && c.cfg.Dialect.CommittedScans {
@@ -85,18 +83,30 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.name, TopicID: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	got, err := c.ask(ctx, f.addr, req, f.wait)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	resp := got.(*kmsg.FetchResponse)
 	if resp.ErrorCode != 0 {
-		return nil, 0, codeError(resp.ErrorCode, nil)
+		return nil, codeError(resp.ErrorCode, nil)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != r.index {
-		return nil, 0, errNotAsked
+		return nil, errNotAsked
 	}
 	answer := &resp.Topics[0].Partitions[0]
 	if answer.ErrorCode != 0 {
-		return nil, 0, codeError(answer.ErrorCode, nil)
+		return nil, codeError(answer.ErrorCode, nil)
+	}
+	return answer, nil
+}
+
+func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Message, int64, error) {
+	epoch, follows := c.stands[stand{f.part, f.from}]
+	if follows = follows && f.replica == replicaConsumer && f.epoch >= 0; !follows {
+		epoch = -1
+	}
+	answer, err := c.fetchAfter(ctx, f, r, epoch)
+	if err != nil {
+		return nil, 0, err
 	}
 	if fork := answer.DivergingEpoch; follows && fork.EndOffset >= 0 {
 		delete(c.stands, stand{f.part, f.from}) // it knows now, and may go on
@@ -109,14 +119,33 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 	if err != nil {
 		return nil, 0, fmt.Errorf("%w: %w", harness.ErrContradiction, err)
 	}
-	if n := len(msgs); n > 0 && f.replica == replicaConsumer {
-		c.stands[stand{f.part, msgs[n-1].Offset + 1}] = lastEpoch(answer.RecordBatches)
-	}
 	end := answer.HighWatermark
-	if n := len(msgs); n > 0 && c.cfg.Dialect.EarlyWatermark {
-		end = max(end, msgs[n-1].Offset+1)
+	if len(msgs) == 0 {
+		return msgs, end, nil
 	}
-	return msgs, end, nil
+	next, last := msgs[len(msgs)-1].Offset+1, lastEpoch(answer.RecordBatches)
+	if f.replica == replicaConsumer {
+		c.stands[stand{f.part, next}] = last
+	}
+	if c.cfg.Dialect.EarlyWatermark {
+		end = max(end, next)
+	}
+	if c.cfg.Dialect.Forks && follows && last > epoch {
+		f.from, f.wait, f.bytes = next, 0, 1
+		err = c.forks(ctx, f, r, epoch)
+	}
+	return msgs, end, err
+}
+
+// forks tests a leader that has just served a message of a later epoch, right before f.from. It
+// asks as a reader that got this message from the leader of the earlier epoch. Such a reader has to
+// be told, or it would skip what replaced its messages. Real readers rarely get there.
+func (c *Client) forks(ctx context.Context, f fetch, r route, earlier int32) error {
+	answer, err := c.fetchAfter(ctx, f, r, earlier)
+	if err == nil && answer.DivergingEpoch.EndOffset < 0 && answer.LogStartOffset < f.from {
+		return fmt.Errorf("%w: offset %d is of an epoch after %d, and a reader that has it from epoch %[3]d is not told", harness.ErrContradiction, f.from-1, earlier)
+	}
+	return nil // without an answer, the poll before it still counts
 }
 
 // ask sends a request to a broker, which may wait so long before it answers. The answer is valid

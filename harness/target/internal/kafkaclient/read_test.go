@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/broker/kafka"
 	"github.com/assay-project/assay/broker/kafka/kafkafake"
 	"github.com/assay-project/assay/broker/records"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -156,6 +157,31 @@ func TestReadsBehindAMessageThatIsGone(t *testing.T) {
 		_, err = c.testRead(t, histories.Poll, "", 0, 3)
 		require.NoError(t, err)
 	})
+}
+
+// A reader that meets a new epoch tests whether the leader would tell one that has more of the old.
+func TestLeaderMustTellWhereAnEpochEnded(t *testing.T) {
+	for _, endless := range []bool{false, true} {
+		inWorld(t, 1, func(t *testing.T, w *world) {
+			w.cluster.SetFaults(kafkafake.Faults{EndlessEpochs: endless})
+			c := w.client(idempotent())
+			_, err := c.testSend(t, 0, 1)
+			require.NoError(t, err)
+			_, err = c.testRead(t, histories.Poll, "", 0, 0)
+			require.NoError(t, err)
+			w.cluster.Lead(c.cfg.Topics.Names()[0], 0, 1)
+			_, err = c.testSend(t, 0, 2)
+			require.NoError(t, err)
+			clear(c.meta) // it learns the new epoch
+			op, err := c.testRead(t, histories.Poll, "", 0, 1)
+			if endless {
+				require.ErrorIs(t, err, harness.ErrContradiction)
+				return
+			}
+			require.NoError(t, err)
+			require.Equal(t, []histories.Message{{Offset: 1, Value: 2}}, op.Msgs)
+		})
+	}
 }
 
 // An epoch that a broker does not know says nothing about where its log ends.
