@@ -98,6 +98,13 @@ type Balancer interface {
 	Balance(ctx context.Context) (elected, refused int, err error)
 }
 
+// StateLoser deletes the files that a node keeps beside its log, such as that of its vote.
+type StateLoser interface {
+	// LoseState deletes one such file of a node that is down. pick is the only source of randomness.
+	// The effect counts the files: 0 if the node runs, or has none.
+	LoseState(ctx context.Context, n NodeID, pick uint64) (Effect, error)
+}
+
 // Configurer changes the settings of one topic of the load, which no client deletes.
 type Configurer interface {
 	// Settings returns changes after which the promise about data still holds.
@@ -120,6 +127,7 @@ const (
 	FeatureLease         Feature = "lease"          // a leader answers consumers without asking the others
 	FeatureRetention     Feature = "retention"      // old messages are removed during the run
 	FeatureTimeout       Feature = "timeout"        // a leader changes its answers when its copies are late
+	FeatureTrims         Feature = "trims"          // clients delete the oldest messages
 	FeatureUnclean       Feature = "unclean"        // a replica that lacks messages may lead
 	FeatureUnflushed     Feature = "unflushed"      // a copy counts before it is flushed
 )

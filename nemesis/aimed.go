@@ -72,6 +72,14 @@ func aimedAtLogs() []repertoire {
 			// Its first try fails.
 			{{"kill:follower", 0, 7 * s}, {"drop:all/snapshot", 6 * s, 2500 * ms}},
 		}},
+		// A new start of the log has to outlive every process that knows it.
+		{needs(harness.FeatureTrims), []scene{
+			{{"kill:all", 0, 100 * ms}, {"kill:all", 3 * s, 100 * ms}, {"kill:all", 6 * s, 100 * ms}},
+		}},
+		// A node starts without one of its small files.
+		{nil, []scene{
+			{{"corrupt:follower/state", 0, s}, {"corrupt:leader/state", 3500 * ms, s}, {"corrupt:follower/state", 7 * s, s}},
+		}},
 		// A change of the members has to outlive the entries that made it.
 		{needs(harness.FeatureRetention, featureElects), []scene{
 			{{"add:follower", 0, s / 2}, {"restart:all", 5 * s, s / 5}, {"kill:leader", 7 * s, 9 * s}},
@@ -196,6 +204,8 @@ func aimedAtSettings() []repertoire {
 		// A topic begins to flush, and its disks are slow.
 		{needs(featureInSync, harness.FeatureUnflushed), []scene{
 			{{"configure/flush", 0, 8 * s}, {"slowdisk:all", s, 4 * s}, {"transfer", 6 * s, s}},
+			// The other topics do not flush, and lose their tails.
+			{{"configure/flush", 0, 6 * s}, {"power:follower", 2 * s, s / 4}, {"power:follower", 4 * s, s / 4}},
 		}},
 	}
 }

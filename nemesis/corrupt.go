@@ -17,24 +17,38 @@ const handOverTime = 3 * time.Second
 // corrupt damages a log. Half of the strikes flip a bit while the node runs: after a third of their
 // time the victims are killed and started again, so that they read their logs. The others kill the
 // victims first, and what the disk loses then may be the end of the log. The heal hands groups that
-// a victim leads to somebody else, and the repair follows: see repair.
+// a victim leads to somebody else, and the repair follows: see repair. The shape state deletes a
+// file beside the log instead, while the victims are down.
 type corrupt struct {
 	Victims
 }
 
 func newCorrupt(s Spec, n *Nodes) harness.Fault {
-	return using(Victims{s, n}, diskAbility, (&corrupt{Victims{s, n}}).inject)
+	f := &corrupt{Victims{s, n}}
+	if s.Shape == shapeState {
+		return using(f.Victims, "delete a node's files", func(ctx context.Context, d harness.StateLoser, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+			return f.inject(ctx, d.LoseState, s, at, nodes)
+		})
+	}
+	return using(f.Victims, diskAbility, func(ctx context.Context, d harness.Disks, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+		return f.inject(ctx, d.Corrupt, s, at, nodes)
+	})
 }
 
-func (f *corrupt) inject(ctx context.Context, d harness.Disks, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+// spoiler damages the disk of a node.
+type spoiler func(ctx context.Context, n harness.NodeID, pick uint64) (harness.Effect, error)
+
+func (f *corrupt) inject(ctx context.Context, spoil spoiler, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 	bits := make(map[harness.NodeID]uint64)
 	rng := Random(at, streamBits)
 	for _, n := range nodes {
-		bits[n] = rng.Uint64()
+		if bits[n] = rng.Uint64(); f.Spec.Shape == shapeState {
+			bits[n] += uint64(at.ID) // the strikes of a scene share their pick, and should take different files
+		}
 	}
 	var effect harness.Effect
 	damage := func() (err error) {
-		effect, err = Each(nodes, func(n harness.NodeID) (harness.Effect, error) { return d.Corrupt(ctx, n, bits[n]) })
+		effect, err = Each(nodes, func(n harness.NodeID) (harness.Effect, error) { return spoil(ctx, n, bits[n]) })
 		return err
 	}
 	undo := func(ctx context.Context) (harness.Effect, error) {
@@ -45,7 +59,7 @@ func (f *corrupt) inject(ctx context.Context, d harness.Disks, s harness.Stage, 
 		said, err := f.rejoin(ctx, s, slices.DeleteFunc(slices.Clone(nodes), f.Nodes.Down)) // it may have started them
 		return saying(effect, handed, said), err
 	}
-	if has[harness.Killer](s.Cluster) && rng.IntN(2) == 0 {
+	if has[harness.Killer](s.Cluster) && (rng.IntN(2) == 0 || f.Spec.Shape == shapeState) {
 		said, err := f.notice(ctx, s.Cluster, nodes, damage)
 		effect.Text = and(effect.Text, said)
 		return undo, err

@@ -1,6 +1,8 @@
 package nemesis_test
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -50,6 +52,34 @@ func TestCorruptStrikesBeforeOrAfterTheKill(t *testing.T) {
 		})
 	}
 	require.Equal(t, map[string]bool{"corrupt n2": true, "kill n2": true}, seen)
+}
+
+// stateless is a cluster that notes with which picks it is asked to lose files.
+type stateless struct {
+	*fakecluster.Cluster
+	picks map[uint64]string // the call before
+}
+
+func (c stateless) LoseState(_ context.Context, _ harness.NodeID, pick uint64) (harness.Effect, error) {
+	calls := slices.DeleteFunc(c.Calls(), func(call string) bool { return call != "kill n2" && call != "boot n2" })
+	c.picks[pick] = calls[len(calls)-1]
+	return harness.Effect{Count: 1}, nil
+}
+
+// A file is always lost while its node is down, and strikes with one pick draw different files.
+func TestStateIsLostWhileTheNodeIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := stateless{started(t, fakecluster.Options{Copies: 2}, 2), make(map[uint64]string)}
+		var all []harness.Strike
+		for i := range time.Duration(4) {
+			s := strike("corrupt:follower/state", (1+10*i)*time.Second, time.Second)
+			s.Pick = 5
+			all = append(all, s)
+		}
+		_, err := stage(t.Context(), t, c, all...)
+		require.NoError(t, err)
+		require.Equal(t, slices.Repeat([]string{"kill n2"}, 4), slices.Collect(maps.Values(c.picks)))
+	})
 }
 
 // Nodes of one group are repaired one after the other: the second when the first has copied the

@@ -44,6 +44,12 @@ const (
 	shapeConnections = "connections" // some connections lose most of their packets, and the others none
 )
 
+// Shapes of corrupt.
+const (
+	shapeLog   = "log"   // bits of the log flip, or its end is lost
+	shapeState = "state" // a file beside the log is lost
+)
+
 // Shapes of reassign and of configure.
 const (
 	shapeOff  = "off"  // the partitions leave one node

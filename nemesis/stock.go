@@ -52,7 +52,10 @@ func processKinds() []Kind {
 func diskKinds() []Kind {
 	return []Kind{
 		{
-			Info:  Info{Name: "corrupt", Kind: Instant, Roles: Roles(), Doc: "flip bits of the log, or lose its end; the node is restarted and then repaired"},
+			Info: Info{
+				Name: "corrupt", Kind: Instant, Roles: Roles(), Shapes: []string{shapeLog, shapeState},
+				Doc: "flip bits of the log or lose its end, or lose a file beside it; the node is restarted and then repaired",
+			},
 			Harm:  histories.HarmBits,
 			Build: newCorrupt,
 		},

@@ -81,6 +81,7 @@ var (
 	_ harness.ClientShaper = (*Cluster)(nil)
 	_ harness.Interceptor  = (*Cluster)(nil)
 	_ harness.Disks        = (*Cluster)(nil)
+	_ harness.StateLoser   = (*Cluster)(nil)
 	_ harness.Panicker     = (*Cluster)(nil)
 	_ harness.Simulator    = (*Cluster)(nil)
 )

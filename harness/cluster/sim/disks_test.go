@@ -135,6 +135,35 @@ func TestCorruptTakesTheEndOfALog(t *testing.T) {
 	})
 }
 
+// Only a node that is down loses a file, and never one of its log. Without its role it has to join.
+func TestLoseState(t *testing.T) {
+	inBubble(t, 2, []string{"flush", "sync", "replication", "sync"}, func(w world) {
+		cl, _ := w.kafka("c1")
+		defer cl.Close()
+		require.Len(w, w.send(cl, 0, 5, time.Minute), 5)
+		lose := func() harness.Effect {
+			e, err := w.LoseState(w.Context(), "n2", 7)
+			require.NoError(w, err)
+			return e
+		}
+		require.Zero(w, lose().Count)
+		_, err := w.Kill(w.Context(), "n2")
+		require.NoError(w, err)
+		var lost []string
+		for e := lose(); e.Count > 0; e = lose() {
+			require.NotContains(w, e.Text, ".seg")
+			lost = append(lost, e.Text)
+		}
+		require.Contains(w, lost, "the file meta of n2 lost")
+		_, err = w.Kill(w.Context(), "n1") // or n2 catches up at once
+		require.NoError(w, err)
+		require.NoError(w, w.Boot(w.Context(), "n2"))
+		s, err := w.State(w.Context(), "n2")
+		require.NoError(w, err)
+		require.Equal(w, harness.RoleJoining, s.Role)
+	})
+}
+
 // A node that does not start with a damaged log gives that as its cause.
 func TestCorruptLogIsTheCause(t *testing.T) {
 	inBubble(t, 1, []string{"flush", "sync"}, func(w world) {

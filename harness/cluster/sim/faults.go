@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -338,6 +339,33 @@ func (c *Cluster) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (h
 		text += fmt.Sprintf(", and one in each of the next %d pages", flipped-1)
 	}
 	return harness.Effect{Count: flipped, Text: text}, nil
+}
+
+// LoseState implements harness.StateLoser. It first draws the kind of file, by what follows the
+// last dot of its name: a node may have one vote, and a checkpoint for each of many partitions.
+func (c *Cluster) LoseState(ctx context.Context, n harness.NodeID, pick uint64) (harness.Effect, error) {
+	m, err := c.take(ctx, n)
+	if err != nil {
+		return harness.Effect{}, err
+	}
+	defer m.give()
+	kinds := make(map[string][]string)
+	for _, f := range m.drive().Stat() {
+		if isLog := c.system.Sim.Log; isLog != nil && !isLog(f.Name) && f.Size > 0 {
+			kind := f.Name[strings.LastIndexByte(f.Name, '.')+1:]
+			kinds[kind] = append(kinds[kind], f.Name)
+		}
+	}
+	if len(kinds) == 0 || m.proc != nil {
+		return harness.Effect{}, nil
+	}
+	rng := rand.New(rand.NewPCG(pick, 0x7374617465))
+	names := kinds[slices.Sorted(maps.Keys(kinds))[rng.IntN(len(kinds))]]
+	name := names[rng.IntN(len(names))]
+	if err := m.drive().Remove(name); err != nil {
+		return harness.Effect{}, fmt.Errorf("delete a file of %s: %w", n, err)
+	}
+	return harness.Effect{Count: 1, Text: fmt.Sprintf("the file %s of %s lost", name, n)}, nil
 }
 
 // count writes "1 file", "3 files".

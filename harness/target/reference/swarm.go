@@ -121,6 +121,7 @@ func setupsDLedger() []target.Setup {
 		setup(4, 3, "retention.bytes=20000 segment.bytes=10000 heartbeat.ms=250 election.ms=250 lease.ms=250"),
 		setup(5, 3, "acks=all flush=sync topics=1 "+realClients),
 		setup(1, 3, oneLongLog),
+		setup(2, 3, "flush=async"),
 	}
 }
 
@@ -166,6 +167,7 @@ func (c *changer) Features() []harness.Feature {
 		harness.FeatureLease:         is("read", "lease"),
 		harness.FeatureRetention:     !is("retention.bytes", "-1") || !is("retention.ms", "-1", "3600000"),
 		harness.FeatureTimeout:       is(optOnTimeout, "refuse", "degrade") || is("all-ack", "true"),
+		harness.FeatureTrims:         is(optTrims, "true"),
 		harness.FeatureUnclean:       is(optUnclean, "true") || is("unclean", "true"),
 		harness.FeatureUnflushed:     is("flush", "async", "leader") || is("flush.messages", neverFlush),
 	} {
