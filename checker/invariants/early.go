@@ -189,7 +189,9 @@ func Proves(copies int) Rule {
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			began, doubts := since[n]
 			if e.Kind == histories.NodeOpened {
-				if k := s.interrupted(n); !doubts && k != nil {
+				if s.struck([]string{n.name}, n.reopened.before+1, e.Time, histories.HarmDisk) {
+					delete(since, n)
+				} else if k := s.interrupted(n); !doubts && k != nil {
 					since[n] = k.From
 				}
 				return ""
@@ -199,7 +201,7 @@ func Proves(copies int) Rule {
 				return "" // a group without disks begins anew
 			}
 			l := n.group.leaders[e.Epoch]
-			if from, ok := since[l]; ok && from <= n.opened && !s.struck([]string{l.name}, from, e.Time, histories.HarmDisk) {
+			if from, ok := since[l]; ok && from <= n.opened {
 				return fmt.Sprintf("%s is not in doubt after a power loss, though its leader %s still is", n.name, l.name)
 			}
 			if p := s.promoted(n.group.id, e.Epoch, e.Time); l != n || !n.resumes || p != nil && p.Time >= n.opened {

@@ -143,6 +143,9 @@ func LeadsOn(copies Copies, lossy bool) Excuse {
 
 // mishap names the kind of a destructive strike in a sentence.
 func mishap(k *histories.Strike) string {
+	if k.Name == "corrupt" && k.Shape == "state" {
+		return "the loss of a file"
+	}
 	return map[histories.Harm]string{
 		histories.HarmDisk: "a wipe", histories.HarmBits: "a flipped bit", histories.HarmUnsynced: "a power loss", histories.HarmWrites: "a disk failure",
 	}[k.Harm]

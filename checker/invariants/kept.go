@@ -253,7 +253,7 @@ func (s *state) damage(node string, from, to int64, harms ...histories.Harm) *hi
 		if k.From > to || !slices.Contains(harms, k.Harm) || !slices.Contains(k.Nodes, node) {
 			continue
 		}
-		if !k.Healed() || k.To >= from || k.Harm == histories.HarmBits && s.facts.BitsOf(k, node) >= from {
+		if s.lasts(k, node, from) {
 			return k
 		}
 	}
