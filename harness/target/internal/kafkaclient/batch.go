@@ -251,6 +251,16 @@ func lastEpoch(batches []byte) (epoch int32) {
 	return epoch
 }
 
+// firstAfter returns the first offset of the first whole batch of a later epoch; -1: there is none.
+func firstAfter(batches []byte, epoch int32) int64 {
+	for b := range wholeBatches(batches) {
+		if lastEpoch(b) > epoch {
+			return int64(binary.BigEndian.Uint64(b))
+		}
+	}
+	return -1
+}
+
 // maxBatchRecords bounds what a damaged count can make of a batch.
 const maxBatchRecords = 1 << 16
 

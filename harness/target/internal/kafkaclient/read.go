@@ -131,21 +131,27 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 		end = max(end, next)
 	}
 	if c.cfg.Dialect.Forks && follows && last > epoch {
-		f.from, f.wait, f.bytes = next, 0, 1
-		err = c.forks(ctx, f, r, epoch)
+		err = c.forks(ctx, f, r, epoch, firstAfter(answer.RecordBatches, epoch))
 	}
 	return msgs, end, err
 }
 
-// forks tests a leader that has just served a message of a later epoch, right before f.from. It
-// asks as a reader that got this message from the leader of the earlier epoch. Such a reader has to
-// be told, or it would skip what replaced its messages. Real readers rarely get there.
-func (c *Client) forks(ctx context.Context, f fetch, r route, earlier int32) error {
-	answer, err := c.fetchAfter(ctx, f, r, earlier)
-	if err == nil && answer.DivergingEpoch.EndOffset < 0 && answer.LogStartOffset < f.from {
-		return fmt.Errorf("%w: offset %d is of an epoch after %d, and a reader that has it from epoch %[3]d is not told", harness.ErrContradiction, f.from-1, earlier)
+// forks tests a leader that has just shown that an epoch ends between f.from and the offset later.
+// It asks as a reader that got that offset, too, from the leader of this epoch. Such a reader has to
+// be told the end, or it would skip or repeat messages. Real readers rarely get there.
+func (c *Client) forks(ctx context.Context, f fetch, r route, epoch int32, later int64) error {
+	least := f.from
+	f.from, f.wait, f.bytes = later+1, 0, 1
+	answer, err := c.fetchAfter(ctx, f, r, epoch)
+	switch {
+	case errors.Is(err, harness.ErrContradiction):
+		return err
+	case err != nil, answer.LogStartOffset >= least: // the poll counts all the same
+	case answer.DivergingEpoch.EndOffset < least, answer.DivergingEpoch.EndOffset > later:
+		return fmt.Errorf("%w: epoch %d ends between the offsets %d and %d, and a reader that has more of it is told %d (-1: nothing)",
+			harness.ErrContradiction, epoch, least, later, answer.DivergingEpoch.EndOffset)
 	}
-	return nil // without an answer, the poll before it still counts
+	return nil
 }
 
 // ask sends a request to a broker, which may wait so long before it answers. The answer is valid

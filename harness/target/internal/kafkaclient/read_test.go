@@ -161,9 +161,8 @@ func TestReadsBehindAMessageThatIsGone(t *testing.T) {
 
 // A reader that meets a new epoch tests whether the leader would tell one that has more of the old.
 func TestLeaderMustTellWhereAnEpochEnded(t *testing.T) {
-	for _, endless := range []bool{false, true} {
+	for _, how := range []string{"right", "endless", "unanswered"} {
 		inWorld(t, 1, func(t *testing.T, w *world) {
-			w.cluster.SetFaults(kafkafake.Faults{EndlessEpochs: endless})
 			c := w.client(idempotent())
 			_, err := c.testSend(t, 0, 1)
 			require.NoError(t, err)
@@ -173,8 +172,15 @@ func TestLeaderMustTellWhereAnEpochEnded(t *testing.T) {
 			_, err = c.testSend(t, 0, 2)
 			require.NoError(t, err)
 			clear(c.meta) // it learns the new epoch
+			reads := 0
+			w.cluster.SetFaults(kafkafake.Faults{EndlessEpochs: how != "right", BeforeRead: func(int32, string, int32, kafka.Reader) error {
+				if reads++; reads > 1 && how == "unanswered" {
+					return kerr.NotLeaderForPartition
+				}
+				return nil
+			}})
 			op, err := c.testRead(t, histories.Poll, "", 0, 1)
-			if endless {
+			if how == "endless" {
 				require.ErrorIs(t, err, harness.ErrContradiction)
 				return
 			}
