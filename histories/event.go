@@ -61,7 +61,7 @@ const (
 	HarmNone     Harm = "none"     // nothing: kill, pause, partition, ...
 	HarmUnsynced Harm = "unsynced" // bytes and directory entries that were not synced: power
 	HarmDisk     Harm = "disk"     // everything on the disk: wipe
-	HarmBits     Harm = "bits"     // some bits of the log: corrupt
+	HarmBits     Harm = "bits"     // bits of the log, its end, or a file beside it: corrupt
 	// HarmWrites destroys no stored data, but the disk refuses writes or syncs, and the node may
 	// stop using it: fsync, full.
 	HarmWrites Harm = "writes"

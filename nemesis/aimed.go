@@ -78,7 +78,8 @@ func aimedAtLogs() []repertoire {
 		}},
 		// A node starts without one of its small files.
 		{nil, []scene{
-			{{"corrupt:follower/state", 0, s}, {"corrupt:leader/state", 3500 * ms, s}, {"corrupt:follower/state", 7 * s, s}},
+			{{"corrupt:follower/state", 0, 2 * s}},
+			{{"corrupt:leader/state", 0, 2 * s}},
 		}},
 		// A change of the members has to outlive the entries that made it.
 		{needs(harness.FeatureRetention, featureElects), []scene{

@@ -42,9 +42,7 @@ func (f *corrupt) inject(ctx context.Context, spoil spoiler, s harness.Stage, at
 	bits := make(map[harness.NodeID]uint64)
 	rng := Random(at, streamBits)
 	for _, n := range nodes {
-		if bits[n] = rng.Uint64(); f.Spec.Shape == shapeState {
-			bits[n] += uint64(at.ID) // the strikes of a scene share their pick, and should take different files
-		}
+		bits[n] = rng.Uint64()
 	}
 	var effect harness.Effect
 	damage := func() (err error) {

@@ -66,14 +66,14 @@ func (c stateless) LoseState(_ context.Context, _ harness.NodeID, pick uint64) (
 	return harness.Effect{Count: 1}, nil
 }
 
-// A file is always lost while its node is down, and strikes with one pick draw different files.
+// A file is always lost while its node is down.
 func TestStateIsLostWhileTheNodeIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := stateless{started(t, fakecluster.Options{Copies: 2}, 2), make(map[uint64]string)}
 		var all []harness.Strike
 		for i := range time.Duration(4) {
 			s := strike("corrupt:follower/state", (1+10*i)*time.Second, time.Second)
-			s.Pick = 5
+			s.Pick = uint64(i)
 			all = append(all, s)
 		}
 		_, err := stage(t.Context(), t, c, all...)

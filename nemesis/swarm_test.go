@@ -125,7 +125,7 @@ func TestSwarmStrikesInTheMiddle(t *testing.T) {
 		require.NotContains(t, strings.Join(FaultsOf(p), " "), "@", "nobody could tell when")
 	}
 	with, kinds := 0, make(map[string]bool)
-	for _, p := range swarmPlans(t, 40, watched{plain}) {
+	for _, p := range swarmPlans(t, 80, watched{plain}) {
 		found := false
 		for _, text := range FaultsOf(p) {
 			if strings.Contains(text, "@") {
@@ -136,7 +136,7 @@ func TestSwarmStrikesInTheMiddle(t *testing.T) {
 			with++
 		}
 	}
-	require.Greater(t, with, 15)
+	require.Greater(t, with, 30)
 	require.Greater(t, len(kinds), 7)
 }
 

@@ -30,7 +30,7 @@ type SimNode struct {
 	// Start starts a node. An error means that the node failed to start, like a process that exits.
 	Start func(ctx context.Context, w World) (Node, error)
 	// Log reports whether a file belongs to the node's log. The fault corrupt flips bits only
-	// there. nil: every file does.
+	// there, and corrupt/state deletes one of the others. nil: every file does.
 	Log func(file string) bool
 	// Messages are the kinds of messages, of harness.MessageKinds, that Split can tell apart. nil:
 	// none.

@@ -81,7 +81,6 @@ var (
 	_ harness.ClientShaper = (*Cluster)(nil)
 	_ harness.Interceptor  = (*Cluster)(nil)
 	_ harness.Disks        = (*Cluster)(nil)
-	_ harness.StateLoser   = (*Cluster)(nil)
 	_ harness.Panicker     = (*Cluster)(nil)
 	_ harness.Simulator    = (*Cluster)(nil)
 )
@@ -165,7 +164,13 @@ func (c *Cluster) addr(n harness.NodeID, port string) string {
 }
 
 // Parts implements harness.Composed.
-func (c *Cluster) Parts() []any { return append(target.Parts(c, c.system, c.down), &c.moments) }
+func (c *Cluster) Parts() []any {
+	parts := append(target.Parts(c, c.system, c.down), &c.moments)
+	if c.system.Sim.Log != nil {
+		parts = append(parts, stateLoser{c})
+	}
+	return parts
+}
 
 // down answers for a node that is down. The role of one that ended by itself is RoleFailed, and Up
 // is false, because its process has exited.

@@ -141,8 +141,10 @@ func TestLoseState(t *testing.T) {
 		cl, _ := w.kafka("c1")
 		defer cl.Close()
 		require.Len(w, w.send(cl, 0, 5, time.Minute), 5)
+		loser, ok := harness.Can[harness.StateLoser](w.Cluster)
+		require.True(w, ok)
 		lose := func() harness.Effect {
-			e, err := w.LoseState(w.Context(), "n2", 7)
+			e, err := loser.LoseState(w.Context(), "n2", 7)
 			require.NoError(w, err)
 			return e
 		}

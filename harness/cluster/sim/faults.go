@@ -341,17 +341,22 @@ func (c *Cluster) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (h
 	return harness.Effect{Count: flipped, Text: text}, nil
 }
 
+// stateLoser is a cluster whose system says which files are its log.
+type stateLoser struct{ c *Cluster }
+
+var _ harness.StateLoser = stateLoser{}
+
 // LoseState implements harness.StateLoser. It first draws the kind of file, by what follows the
 // last dot of its name: a node may have one vote, and a checkpoint for each of many partitions.
-func (c *Cluster) LoseState(ctx context.Context, n harness.NodeID, pick uint64) (harness.Effect, error) {
-	m, err := c.take(ctx, n)
+func (l stateLoser) LoseState(ctx context.Context, n harness.NodeID, pick uint64) (harness.Effect, error) {
+	m, err := l.c.take(ctx, n)
 	if err != nil {
 		return harness.Effect{}, err
 	}
 	defer m.give()
 	kinds := make(map[string][]string)
 	for _, f := range m.drive().Stat() {
-		if isLog := c.system.Sim.Log; isLog != nil && !isLog(f.Name) && f.Size > 0 {
+		if !l.c.system.Sim.Log(f.Name) && f.Size > 0 {
 			kind := f.Name[strings.LastIndexByte(f.Name, '.')+1:]
 			kinds[kind] = append(kinds[kind], f.Name)
 		}
@@ -365,6 +370,7 @@ func (c *Cluster) LoseState(ctx context.Context, n harness.NodeID, pick uint64) 
 	if err := m.drive().Remove(name); err != nil {
 		return harness.Effect{}, fmt.Errorf("delete a file of %s: %w", n, err)
 	}
+	m.wiped.Store(true)
 	return harness.Effect{Count: 1, Text: fmt.Sprintf("the file %s of %s lost", name, n)}, nil
 }
 

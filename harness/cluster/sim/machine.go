@@ -26,7 +26,7 @@ type machine struct {
 	log     slog.Handler              // of all its processes
 	events  func(histories.NodeEvent) // likewise
 	seed    uint64
-	wiped   atomic.Bool // it has lost a disk
+	wiped   atomic.Bool // it has lost a disk, or a file
 
 	// turn is a lock of capacity 1: it may be held while a process starts or stops. It guards proc,
 	// host, boots, failures and slows; disk and the reasons are changed by its holder and under mu,

@@ -291,7 +291,7 @@ func (v view) joined(n harness.NodeID) error {
 		}
 		// Until it has registered and heard the result, the others may speak of its old disk.
 		heard := slices.ContainsFunc(s.Parts, func(own isr.Part) bool { return key == partKey{own.Topic, own.Partition} })
-		if !heard && s.Failed == "" && slices.Contains(p.latest.Replicas, s.Node) {
+		if !heard && s.Failed == "" && s.Full == "" && slices.Contains(p.latest.Replicas, s.Node) {
 			return fmt.Errorf("%s has not heard of %s-%d", n, p.latest.Name, p.latest.Partition)
 		}
 	}
