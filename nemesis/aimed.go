@@ -112,6 +112,8 @@ func aimedAtLeaders() []repertoire {
 		{needs(harness.FeatureTimeout), []scene{alone}},
 		// Answers are lost, and the retries meet the next leader.
 		{needs(featurePromote), []scene{{{"drop:all/produced", 0, s}, {"transfer", s / 2, 2 * s}, {"promote", 3 * s, s}}}},
+		// An operator names a follower that lags, by force if he must. Few seeds may have that.
+		{needs(featurePromote), []scene{{{"pause:follower", 0, 2 * s}, {"kill:leader", 1800 * ms, 4 * s}, {"promote:follower", 2200 * ms, 2 * s}}}},
 		// A leader is cut off while the next one still fetches from it, or while it has a lease.
 		{needs(featureThree, featurePromote), []scene{
 			{{"transfer", 0, 3 * s}, {"partition:leader/alone", 30 * ms, 3 * s}},

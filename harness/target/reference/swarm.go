@@ -101,6 +101,7 @@ func setupsMasterSlave() []target.Setup {
 		evenly(2, ""),
 		setup(2, 3, two+"flush=leader"),
 		setup(1, 3, controlled+"retention.ms=20000"),
+		setup(1, 3, controlled+"resend=none"),
 	}
 }
 
