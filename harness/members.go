@@ -24,7 +24,7 @@ type Admission struct {
 
 // Admit adds nodes to a group that elects its leaders, as an operator does after they got new disks
 // or were removed. If too few disks are left for an election, it first makes the node with the
-// longest log the only member, and notes that as a forced promote.
+// longest log the only member, and notes that as a forced promote. Then it adds all the others.
 //
 // said is the result for people, also if a node could not join. The error is ErrUnsupported, or
 // that of a note that could not be written.
@@ -63,6 +63,11 @@ func (s Stage) Admit(ctx context.Context, a Admission) (said string, err error) 
 				return said, err
 			}
 			said = fmt.Sprintf("%s goes on alone", done.Leader)
+			for _, n := range GroupsOf(s.Cluster)[a.Group] { // those with sound disks are out now, too
+				if n != done.Leader && !slices.Contains(left, n) && !slices.Contains(gone, n) {
+					left = append(left, n)
+				}
+			}
 		// All nodes join when the last of the missing ones is back.
 		case errors.Is(err, ErrNothingLeft):
 			return join(said, fmt.Sprintf("could not join again: %v", err)), nil

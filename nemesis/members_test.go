@@ -150,3 +150,15 @@ func TestFailedNodeThatIsNotReplaced(t *testing.T) {
 		require.Nil(t, strikesOf(h)[0].Apart, "it was never kept from the others")
 	})
 }
+
+// When one node goes on alone, the other one that kept its disk is added again, too. Otherwise the
+// group would be smaller than the judge assumes.
+func TestSoundNodesJoinAfterARecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fakecluster.NewElected(fakecluster.Options{}, 5)
+		require.NoError(t, c.Start(t.Context()))
+		_, err := stage(t.Context(), t, c, strike("wipe:majority", time.Second, time.Second))
+		require.NoError(t, err)
+		require.Equal(t, 4, strings.Count(strings.Join(c.Calls(), " "), "join "), "%q", c.Calls())
+	})
+}
