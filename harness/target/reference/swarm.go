@@ -97,11 +97,10 @@ func setupsMasterSlave() []target.Setup {
 		setup(1, 3, controlled+"all-ack=true min-in-sync=2 unclean=false acks=all "+realClients),
 		setup(1, 3, two+oneLongLog),
 		setup(1, 3, two+"flush=async"),
-		evenly(1, controlled),
+		evenly(1, controlled+"resend=none"),
 		evenly(2, ""),
 		setup(2, 3, two+"flush=leader"),
 		setup(1, 3, controlled+"retention.ms=20000"),
-		setup(1, 3, controlled+"resend=none"),
 	}
 }
 
