@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/broker/kafka"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 )
 
 // link returns an operator's client.
@@ -64,5 +65,21 @@ func TestTopicIsMovedAlthoughItsDeletionWasAskedFor(t *testing.T) {
 		w.topics.end(harness.Topic{Name: "t", Partitions: 1})
 		require.NoError(t, w.topics.Reassign(t.Context(), w.link("n2:9092").SeedBrokers()[0], Spread([]int32{2})))
 		require.Len(t, node.asked, 1)
+	})
+}
+
+// The topic that is in the way is the one of the node that said so, whatever the others show.
+func TestCreateBelievesOneNode(t *testing.T) {
+	inWorld(t, 3, func(t *testing.T, w *world) {
+		c := w.client(idempotent())
+		_, err := c.testSend(t, 0, 1)
+		require.NoError(t, err)
+		w.astray.Store(true)
+		for first := int32(3); first < 30; first += 3 {
+			op := histories.New(histories.Invoke, 0, histories.Create)
+			op.Topic, op.Part, op.Value = "t", first, 3
+			_, err = c.Invoke(t.Context(), op)
+			require.ErrorContains(t, err, "has been there before")
+		}
 	})
 }

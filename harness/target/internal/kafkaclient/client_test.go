@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -34,9 +35,29 @@ type world struct {
 	seeds   []string
 	topics  *Topics // "t", with the numbers from 0 on
 	shared  Producers
+	astray  atomic.Bool // see view
 
 	mu   sync.Mutex
 	dial func(ctx context.Context, network, addr string) (net.Conn, error) // nil: as usual
+}
+
+// view is a node. While the world is astray, all but the controller have topics of other ids, as a
+// replaced leader has that made them alone.
+type view struct {
+	*node
+	w *world
+}
+
+type node = kafkafake.Node
+
+func (v view) Cluster(ctx context.Context) replication.Cluster {
+	c := v.node.Cluster(ctx)
+	if v.w.astray.Load() && v.ID() != c.Controller {
+		for i := range c.Topics {
+			c.Topics[i].ID[0]++
+		}
+	}
+	return c
 }
 
 // inWorld runs a test in a bubble, with a topic "t" of as many partitions as nodes; node i+1 leads
@@ -50,7 +71,7 @@ func inWorld(t *testing.T, nodes int, test func(t *testing.T, w *world)) {
 			l, err := w.net.Host(name).Listen("tcp", ":9092")
 			require.NoError(t, err)
 			node := w.cluster.AddNode(name, 9092)
-			s := kafka.NewServer(kafka.Config{Rand: rand.New(rand.NewPCG(1, uint64(i)))}, node, slog.New(slog.DiscardHandler))
+			s := kafka.NewServer(kafka.Config{Rand: rand.New(rand.NewPCG(1, uint64(i)))}, view{node, w}, slog.New(slog.DiscardHandler))
 			go func() { _ = s.Serve(l) }()
 			t.Cleanup(func() { require.NoError(t, s.Close()) })
 			w.seeds = append(w.seeds, name+":9092")

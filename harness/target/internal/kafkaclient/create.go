@@ -73,9 +73,10 @@ func createTopic(ctx context.Context, cl *kgo.Client, known *Topics, topic harne
 	}
 	req.Topics = []kmsg.CreateTopicsRequestTopic{want}
 	req.TimeoutMillis = int32(topicAttempt.Milliseconds())
-	resp, err := req.RequestWith(ctx, cl)
-	if err != nil {
-		return err
+	asked := cl.RequestSharded(ctx, req)[0] // one broker gets it
+	resp, ok := asked.Resp.(*kmsg.CreateTopicsResponse)
+	if asked.Err != nil || !ok {
+		return cmp.Or(asked.Err, errors.New("the answer is of another kind"))
 	}
 	if len(resp.Topics) != 1 {
 		return fmt.Errorf("the answer names %d topics", len(resp.Topics))
@@ -85,7 +86,8 @@ func createTopic(ctx context.Context, cl *kgo.Client, known *Topics, topic harne
 	switch answer.ErrorCode {
 	case 0:
 	case kerr.TopicAlreadyExists.Code:
-		found, _, err := topicMetadata(ctx, cl, want.Topic)
+		// Another node may be a replaced leader, with a topic of this name that only it has.
+		found, _, err := topicMetadata(ctx, cl.Broker(int(asked.Meta.NodeID)), want.Topic)
 		if err != nil {
 			return err
 		}
@@ -111,7 +113,7 @@ func (e *earlierLife) Error() string {
 
 // topicMetadata asks the brokers for a topic, with who leads its partitions, and for where they are
 // themselves.
-func topicMetadata(ctx context.Context, cl *kgo.Client, name string) (t *kmsg.MetadataResponseTopic, addrs map[int32]string, err error) {
+func topicMetadata(ctx context.Context, cl kmsg.Requestor, name string) (t *kmsg.MetadataResponseTopic, addrs map[int32]string, err error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
 	resp, err := req.RequestWith(ctx, cl)

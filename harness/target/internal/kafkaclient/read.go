@@ -137,8 +137,8 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 }
 
 // forks tests a leader that has just shown that an epoch ends between f.from and the offset later.
-// It asks as a reader that got that offset, too, from the leader of this epoch. Such a reader has to
-// be told the end, or it would skip or repeat messages. Real readers rarely get there.
+// It asks as a reader that got that offset, too, from the leader of this epoch. Such a reader has
+// to be told the end, or it would skip or repeat messages. Real readers rarely get there.
 func (c *Client) forks(ctx context.Context, f fetch, r route, epoch int32, later int64) error {
 	least := f.from
 	f.from, f.wait, f.bytes = later+1, 0, 1
