@@ -32,7 +32,7 @@ type Strike struct {
 	Fault   string   // in the spelling of the command line, e.g. "wipe:leader"
 	Name    string   // of it: "wipe"
 	Role    string   // "leader", "@led"; DefaultRole where none was written
-	Shape   string   // of a partition, as written
+	Shape   string   // what follows the slash, as written: "alone"
 	Nodes   []string // that were struck; nil: none
 	Harm    Harm     // what it can destroy
 	Instant bool     // over at once: see Event.Instant

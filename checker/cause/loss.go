@@ -343,7 +343,9 @@ func destroyed(k *histories.Strike, nodes []string) string {
 	case histories.HarmDisk:
 		thing, done = "disk", "wiped"
 	case histories.HarmBits:
-		thing, done = "log", "corrupted"
+		if thing, done = "log", "corrupted"; k.Shape == "state" {
+			thing, done = "state file", "lost"
+		}
 	}
 	if len(nodes) > 1 {
 		return fmt.Sprintf("the %ss of %s were %s", thing, list(nodes), done)

@@ -98,7 +98,7 @@ func (s *state) unfit(n *node, x *entry, now int64) bool {
 		return false
 	}
 	registered := n.assigned != nil && n.assigned.heard > n.opened // only then it hears decisions
-	return !n.everHad(x) || registered && n.reopened.kept < x.End && !s.struck([]string{n.name}, 0, now, histories.HarmBits)
+	return !n.everHad(x) || registered && n.reopened.kept < x.End && !s.struck([]string{n.name}, n.reopened.before, now, histories.HarmBits)
 }
 
 // outdated reports whether some node has removed an entry as too old.
@@ -162,7 +162,7 @@ func Doubts(durable bool) Rule {
 			switch {
 			case e.Kind == histories.NodeOpened:
 				if x := n.forgot(durable); x != nil && (d.entry == nil || x.End > d.entry.End) {
-					d = debt{x, s.struck([]string{n.name}, 0, e.Time, histories.HarmBits)}
+					d = debt{x, s.struck([]string{n.name}, n.reopened.before, e.Time, histories.HarmBits)}
 				}
 			case e.Kind == histories.NodeSound:
 				delete(debts, n)
@@ -189,7 +189,7 @@ func Proves(copies int) Rule {
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			began, doubts := since[n]
 			if e.Kind == histories.NodeOpened {
-				if s.struck([]string{n.name}, n.reopened.before+1, e.Time, histories.HarmDisk) {
+				if k := s.damage(n.name, n.reopened.before, e.Time, histories.HarmDisk); k != nil && k.From >= n.reopened.before {
 					delete(since, n)
 				} else if k := s.interrupted(n); !doubts && k != nil {
 					since[n] = k.From

@@ -143,7 +143,7 @@ func LeadsOn(copies Copies, lossy bool) Excuse {
 
 // mishap names the kind of a destructive strike in a sentence.
 func mishap(k *histories.Strike) string {
-	if k.Name == "corrupt" && k.Shape == "state" {
+	if losesFile(k) {
 		return "the loss of a file"
 	}
 	return map[histories.Harm]string{

@@ -79,7 +79,7 @@ func Stops() Rule {
 					continue
 				}
 				if s.struck([]string{n.name, o.name}, e.Time-hearing, e.Time, histories.HarmNone, histories.HarmUnsynced, histories.HarmDisk,
-					histories.HarmWrites, histories.HarmLeadership) || s.struck([]string{o.name}, 0, e.Time, histories.HarmBits) {
+					histories.HarmWrites, histories.HarmLeadership) || s.struck([]string{o.name}, o.opened, e.Time, histories.HarmBits) {
 					continue
 				}
 				return fmt.Sprintf("%s still wrote in epoch %d, at position %d, and %s has an entry of that epoch at position %d that %s has lost",

@@ -158,11 +158,13 @@ func (f *forger) verbs() map[string]any {
 		"forced-to":   func(epoch int64, node string, answered ...string) { f.forced(epoch, node, true, answered...) },
 		"forced-best": func(epoch int64, node string, answered ...string) { f.forced(epoch, node, false, answered...) },
 		// Faults.
-		"kill":   func(nodes ...string) { f.healed(histories.HarmNone, nodes...); f.ops[len(f.ops)-2].Fault = "kill" },
-		"freeze": f.freeze,
-		"stop":   func(node string) { f.healed(histories.HarmNone, node); f.ops[len(f.ops)-2].Fault = "restart" },
-		"note":   func(note string) { f.log(histories.NewNote(note)) },
-		"strike": f.strike, "healed": f.healed, "wipe": f.wipe, "rejoin": f.rejoin,
+		"kill":      func(nodes ...string) { f.healed(histories.HarmNone, nodes...); f.ops[len(f.ops)-2].Fault = "kill" },
+		"freeze":    f.freeze,
+		"lose-file": func(node string) { f.healed(histories.HarmBits, node); f.ops[len(f.ops)-2].Fault = "corrupt:one/state" },
+		"heal":      func(node string) { f.log(histories.NewHeal("strike", len(f.ops), node)) },
+		"stop":      func(node string) { f.healed(histories.HarmNone, node); f.ops[len(f.ops)-2].Fault = "restart" },
+		"note":      func(note string) { f.log(histories.NewNote(note)) },
+		"strike":    f.strike, "healed": f.healed, "wipe": f.wipe, "rejoin": f.rejoin,
 		"isolate": func(nodes ...string) { f.part(false, nodes) },
 		"split":   func(nodes ...string) { f.part(true, nodes) },
 		// Clients.
