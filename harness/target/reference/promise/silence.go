@@ -29,13 +29,15 @@ func (c *Config) silences(o contract.Outage) bool {
 	return o.Members-o.Struck < c.NeededCopies()
 }
 
-// endures is what a full disk adds to a failover with replicas in sync. Its node first waits for
-// room, may then hand over the controller, and is waited for as a follower at last.
+// endures is what a full disk adds to a failover.
 func (c *Config) endures() time.Duration {
-	if c.Mode != ISR {
-		return 0
+	switch c.Mode {
+	case DLedger: // the leader waits so long for room before it hands over
+		return 5 * time.Second
+	case ISR: // it waits for room, may hand over the controller, and is waited for as a follower
+		return 3 * time.Second
 	}
-	return 3 * time.Second
+	return 0
 }
 
 // clientsCut says that clients may not reach the leader because of a strike.
