@@ -370,7 +370,7 @@ func (l stateLoser) LoseState(ctx context.Context, n harness.NodeID, pick uint64
 	if err := m.drive().Remove(name); err != nil {
 		return harness.Effect{}, fmt.Errorf("delete a file of %s: %w", n, err)
 	}
-	m.wiped.Store(true)
+	m.bereft.Store(true)
 	return harness.Effect{Count: 1, Text: fmt.Sprintf("the file %s of %s lost", name, n)}, nil
 }
 

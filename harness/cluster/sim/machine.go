@@ -26,7 +26,8 @@ type machine struct {
 	log     slog.Handler              // of all its processes
 	events  func(histories.NodeEvent) // likewise
 	seed    uint64
-	wiped   atomic.Bool // it has lost a disk, or a file
+	wiped   atomic.Bool // it has lost a disk
+	bereft  atomic.Bool // it has lost a file beside its log
 
 	// turn is a lock of capacity 1: it may be held while a process starts or stops. It guards proc,
 	// host, boots, failures and slows; disk and the reasons are changed by its holder and under mu,
@@ -142,11 +143,11 @@ func (m *machine) boot(ctx context.Context) error {
 	return nil
 }
 
-// hurt reports whether the node has a reason to give up its disk: that has refused something, or
-// some node has lost durable data, after which logs may contradict each other.
+// hurt reports whether the node has a reason to give up its disk: that has refused something or
+// lost a file, or some node has lost durable data, after which logs may contradict each other.
 func (m *machine) hurt() bool {
 	own := m.drive().Counters()
-	return own.FailedSyncs+own.FailedWrites > 0 || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
+	return own.FailedSyncs+own.FailedWrites > 0 || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
 		k := o.drive().Counters()
 		return k.FlippedBits+k.LostBytes > 0 || o.wiped.Load()
 	})
