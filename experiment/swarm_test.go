@@ -192,3 +192,19 @@ func TestAllFaultsFit(t *testing.T) {
 	_, err = Standard().prepare(s)
 	require.ErrorContains(t, err, "at --interval 10s")
 }
+
+func TestJobsChangeNoResult(t *testing.T) {
+	results := func(jobs int) []judge.SeedSummary {
+		s := swarming(1)
+		s.Store, s.Time, s.Rate = t.TempDir(), 10*time.Second, 30
+		sum, err := Standard().RunSeeds(t.Context(), s, Seeds{N: 3, Jobs: jobs}, Hooks{})
+		require.NoError(t, err)
+		require.Len(t, sum.Seeds, 3)
+		for i := range sum.Seeds {
+			require.NotZero(t, sum.Seeds[i].Ops)
+			sum.Seeds[i].Run = ""
+		}
+		return sum.Seeds
+	}
+	require.Equal(t, results(1), results(3))
+}

@@ -48,6 +48,8 @@ type Faults struct {
 	BeforeRead func(node int32, topic string, partition int32, as kafka.Reader) error
 	// EndlessEpochs: a leader says of every epoch that it lasts to the end of the log.
 	EndlessEpochs bool
+	// EpochEndOff is added to the offset at which a leader says that an earlier epoch ended.
+	EpochEndOff int64
 }
 
 type topic struct {

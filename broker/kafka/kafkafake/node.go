@@ -313,7 +313,7 @@ func (r *replica) EpochEnd(epoch int32, leaderEpoch int32) (int32, int64, error)
 			found, end = e, baseOffset(b)+records(b)
 		}
 	}
-	return found, end, nil
+	return found, end + r.n.c.faults.EpochEndOff, nil
 }
 
 // Remove implements kafka.Partition.

@@ -161,7 +161,7 @@ func TestReadsBehindAMessageThatIsGone(t *testing.T) {
 
 // A reader that meets a new epoch tests whether the leader would tell one that has more of the old.
 func TestLeaderMustTellWhereAnEpochEnded(t *testing.T) {
-	for _, how := range []string{"right", "endless", "unanswered"} {
+	for _, how := range []string{"right", "endless", "early", "unanswered"} {
 		inWorld(t, 1, func(t *testing.T, w *world) {
 			c := w.client(idempotent())
 			_, err := c.testSend(t, 0, 1)
@@ -173,14 +173,19 @@ func TestLeaderMustTellWhereAnEpochEnded(t *testing.T) {
 			require.NoError(t, err)
 			clear(c.meta) // it learns the new epoch
 			reads := 0
-			w.cluster.SetFaults(kafkafake.Faults{EndlessEpochs: how != "right", BeforeRead: func(int32, string, int32, kafka.Reader) error {
+			faults := kafkafake.Faults{EndlessEpochs: how == "endless" || how == "unanswered"}
+			faults.BeforeRead = func(int32, string, int32, kafka.Reader) error {
 				if reads++; reads > 1 && how == "unanswered" {
 					return kerr.NotLeaderForPartition
 				}
+				if how == "early" { // after the poll itself was answered
+					w.cluster.SetFaults(kafkafake.Faults{EpochEndOff: -1})
+				}
 				return nil
-			}})
+			}
+			w.cluster.SetFaults(faults)
 			op, err := c.testRead(t, histories.Poll, "", 0, 1)
-			if how == "endless" {
+			if how == "endless" || how == "early" {
 				require.ErrorIs(t, err, harness.ErrContradiction)
 				return
 			}
