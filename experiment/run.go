@@ -69,8 +69,8 @@ type outcome struct {
 }
 
 // Run runs an experiment and judges it. It writes the manifest before anything starts, and judges
-// the history on disk. When ctx ends, Run heals the faults, stops the cluster, and judges what was
-// recorded.
+// the history on disk. Judging during the run would cost as much processor time. When ctx ends, Run
+// heals the faults, stops the cluster, and judges what was recorded.
 //
 // An error means that the experiment could not be run, and says nothing about the system under
 // test. Then the Result is nil, or has verdict "error" and the directory of the run.

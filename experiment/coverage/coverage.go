@@ -1,5 +1,8 @@
 // Package coverage says which states of a replication protocol a run has reached, by the event logs
 // of its nodes. It judges nothing: a bug can only show in a state that some run reaches.
+//
+// The states do not guide which seeds are run: a search that varied those which reached something
+// new caught 31 of 40 planted bugs, where plain seeds caught 30 with less processor time.
 package coverage
 
 import (
