@@ -20,6 +20,8 @@ type Admission struct {
 	Within time.Duration
 	// Gone returns the nodes that have lost their disks. nil: none.
 	Gone func() []NodeID
+	// Forced is called when a node has gone on alone. It may be nil.
+	Forced func()
 }
 
 // Admit adds nodes to a group that elects its leaders, as an operator does after they got new disks
@@ -62,7 +64,9 @@ func (s Stage) Admit(ctx context.Context, a Admission) (said string, err error) 
 			if _, err := s.Record(done.note()); err != nil {
 				return said, err
 			}
-			said = fmt.Sprintf("%s goes on alone", done.Leader)
+			if said = fmt.Sprintf("%s goes on alone", done.Leader); a.Forced != nil {
+				a.Forced()
+			}
 			for _, n := range GroupsOf(s.Cluster)[a.Group] { // those with sound disks are out now, too
 				if n != done.Leader && !slices.Contains(left, n) && !slices.Contains(gone, n) {
 					left = append(left, n)

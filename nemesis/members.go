@@ -181,6 +181,7 @@ func admit(ctx context.Context, s harness.Stage, all *Nodes, nodes []harness.Nod
 	if !has[harness.Recoverer](s.Cluster) {
 		return "", nil
 	}
+	x := succession{stage: s}
 	bare := slices.ContainsFunc(nodes, func(n harness.NodeID) bool { return len(groupsWith(s.Cluster, n)) == 0 })
 	for number, members := range harness.GroupsOf(s.Cluster) {
 		in := slices.DeleteFunc(slices.Clone(members), func(n harness.NodeID) bool {
@@ -189,15 +190,17 @@ func admit(ctx context.Context, s harness.Stage, all *Nodes, nodes []harness.Nod
 		if len(in) == 0 {
 			continue
 		}
-		text, err := s.Admit(ctx, harness.Admission{Group: number, Nodes: in, Within: admitTime, Gone: func() []harness.NodeID {
+		gone := func() []harness.NodeID {
 			return slices.DeleteFunc(slices.Clone(members), func(n harness.NodeID) bool { return !all.flipped(n) })
-		}})
-		said = and(said, text)
+		}
+		text, err := s.Admit(ctx, harness.Admission{Group: number, Nodes: in, Within: admitTime, Gone: gone, Forced: func() { x.forced = true }})
+		x.said = and(x.said, text)
 		if err != nil {
-			return said, err
+			return x.said, err
 		}
 	}
-	return said, nil
+	x.restore(ctx, false) // the log that goes on may have older topics
+	return x.said, nil
 }
 
 // handTo gives a group another leader without any loss: by a safe promote or, where leaders are

@@ -35,7 +35,7 @@ func TestMembers(t *testing.T) {
 		},
 		"no majority is left": {
 			[]harness.Strike{strike("wipe:majority", time.Second, time.Second)},
-			[]string{"start", "wipe n1", "wipe n2", "boot n1", "boot n2", "recover 0 n3", "join 0 n1", "join 0 n2"}, nil,
+			[]string{"start", "wipe n1", "wipe n2", "boot n1", "boot n2", "recover 0 n3", "join 0 n1", "join 0 n2", "topic log 1"}, nil,
 		},
 		"a majority may come back": {
 			[]harness.Strike{strike("wipe:leader", time.Second, time.Second), strike("kill:leader", 1500*time.Millisecond, 5*time.Second)},
@@ -71,7 +71,7 @@ func TestEmptiedNodeThatIsStartedLater(t *testing.T) {
 			[]harness.Strike{strike("fsync:all", 500*time.Millisecond, 4*time.Second), strike("wipe:majority", time.Second, time.Second)},
 			[]string{
 				"start", "fsync n1 on", "fsync n2 on", "fsync n3 on", "wipe n1", "wipe n2", "boot n1", "boot n2",
-				"fsync n1 off", "fsync n2 off", "fsync n3 off", "boot n1", "recover 0 n3", "join 0 n1", "join 0 n2",
+				"fsync n1 off", "fsync n2 off", "fsync n3 off", "boot n1", "recover 0 n3", "join 0 n1", "join 0 n2", "topic log 1",
 			},
 		},
 		"the end of a kill": {
@@ -157,8 +157,9 @@ func TestSoundNodesJoinAfterARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := fakecluster.NewElected(fakecluster.Options{}, 5)
 		require.NoError(t, c.Start(t.Context()))
-		_, err := stage(t.Context(), t, c, strike("wipe:majority", time.Second, time.Second))
+		h, err := stage(t.Context(), t, c, strike("wipe:majority", time.Second, time.Second))
 		require.NoError(t, err)
+		require.Contains(t, strikesOf(h)[0].Effect, "topics made again", "its log may have older ones")
 		require.Equal(t, 4, strings.Count(strings.Join(c.Calls(), " "), "join "), "%q", c.Calls())
 	})
 }
