@@ -103,7 +103,7 @@ func TestEmptiedNodeThatIsStartedLater(t *testing.T) {
 				require.NoError(t, err)
 				calls := e.Calls()
 				require.ElementsMatch(t, c.calls, calls, "%q", ops(h)) // what strikes several nodes does so in any order
-				require.True(t, strings.HasPrefix(calls[len(calls)-1], "join 0 "))
+				require.Equal(t, c.calls[len(c.calls)-1], calls[len(calls)-1])
 			})
 		})
 	}
