@@ -130,6 +130,8 @@ func Open(cfg Config) (*Broker, error) {
 	if err := b.openLog(found); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
+	b.ctx, b.cancel = context.WithCancel(context.Background())
+	b.cancel() // a start does not wait for room on the disk: nobody could end that wait
 	if err := b.takeRole(m, found); err != nil {
 		return nil, errors.Join(err, b.log.Close())
 	}

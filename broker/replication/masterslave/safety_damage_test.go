@@ -358,3 +358,20 @@ func TestTwoPowerLossesWhileTheLogIsRead(t *testing.T) {
 		require.True(t, res.Safe)
 	})
 }
+
+// A node that cannot record what its log lacks does not start, and still knows it when it can.
+func TestSafetyDamagedLogOnAFullDisk(t *testing.T) {
+	inBubble(t, 2, sync2(), func(w *world) {
+		w.up()
+		w.fill(1, 100)
+		w.Stop(1)
+		w.Stop(2)
+		w.damage(2, func(t *testing.T, d *vfs.Disk, segment string, size int64) { resize(t, d, segment, size/2) })
+		w.Disk(2).SetFull(true)
+		_, err := Open(w.config(2))
+		require.ErrorContains(t, err, "no space left")
+		w.Disk(2).SetFull(false)
+		w.Start(2)
+		require.True(t, w.status(2).Joining)
+	})
+}
