@@ -2,6 +2,7 @@ package nemesis_test
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -104,6 +105,8 @@ func TestEmptiedNodeThatIsStartedLater(t *testing.T) {
 				calls := e.Calls()
 				require.ElementsMatch(t, c.calls, calls, "%q", ops(h)) // what strikes several nodes does so in any order
 				require.Equal(t, c.calls[len(c.calls)-1], calls[len(calls)-1])
+				calls = slices.DeleteFunc(calls, func(call string) bool { return strings.HasPrefix(call, "topic ") })
+				require.True(t, strings.HasPrefix(calls[len(calls)-1], "join 0 "), "%q", calls)
 			})
 		})
 	}
