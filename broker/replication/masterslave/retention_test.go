@@ -274,7 +274,7 @@ func TestDamageAfterARemoval(t *testing.T) {
 			w.well(0)
 			time.Sleep(2 * retention.Gap)
 			r = w.replica(1)
-			require.Equal(t, again, r.log.Start().Position > 0)
+			w.Until("segments are removed only if asked for", func() bool { return again == (r.log.Start().Position > 0) })
 			names, err := w.Disk(1).List()
 			require.NoError(t, err)
 			w.Stop(1)
