@@ -38,7 +38,7 @@ func Confirmed(durable bool) Rule {
 // Electable is the rule that the replicas in sync and the eligible ones (KIP-966) have every
 // committed entry. One that has lost some may stay until it has registered again. Kept judges the
 // last replica in sync, and a leader that lacks something. The rule is silent about a flipped bit,
-// which may look like a torn write, and after an operator has recovered the controllers.
+// which may look like a torn write. It is also silent for a while after a recovery.
 func Electable() Rule {
 	latest := make(map[*group]*standing)
 	return Rule{
@@ -94,7 +94,7 @@ func (c *standing) take(n *node, e *histories.NodeEvent) {
 
 // unfit reports whether a replica lacks a committed entry, and the controllers can know that.
 func (s *state) unfit(n *node, x *entry, now int64) bool {
-	if !n.lacks(x) || !x.isBatch() || n.group.outdated(x) || s.forced(0, now+returns) != nil {
+	if !n.lacks(x) || !x.isBatch() || n.group.outdated(x) || s.recovered(n.group, now, now+returns) {
 		return false
 	}
 	registered := n.assigned != nil && n.assigned.heard > n.opened // only then it hears decisions

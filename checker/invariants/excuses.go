@@ -114,6 +114,14 @@ func (s *state) forced(from, to int64) *histories.Noted {
 	return nil
 }
 
+// recovered reports whether a partition may be under controllers that an operator has recovered,
+// and that know an older decision. That holds from the recovery until Kept has seen all replicas in
+// sync again, and for whatever is compared with a time before. A leader may commit for a while
+// before it hears of these controllers.
+func (s *state) recovered(g *group, compared, now int64) bool {
+	return s.forced(min(compared, g.inSync)-returns, now) != nil
+}
+
 // intact returns the last entry of a node's log, if no fault has touched its disk since it started.
 func (s *state) intact(n *node, now int64) *entry {
 	if n.failed || n.hollow() || s.moved(n, now) || s.damage(n.name, n.opened+1, now, destructive()...) != nil {

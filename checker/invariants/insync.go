@@ -144,7 +144,7 @@ func Configured() Rule {
 			if x == nil {
 				return ""
 			}
-			setting := s.setting(x, e.Time)
+			setting := s.setting(n.group, x, e.Time)
 			if value, ok := strings.CutPrefix(setting, "min.insync.replicas="); ok {
 				least, _ := strconv.Atoi(value) // 0 after its removal
 				wrong = n.undercommitted(e, min(least, len(n.group.nodes)), false)
@@ -165,13 +165,13 @@ const spreads = int64(300 * time.Millisecond)
 // setting returns the setting, as name=value, that has certainly been in force for the topic of an
 // entry since that was written; "" for none. A fault may keep a setting from a node, take it from
 // the controllers, or leave a partition with fewer replicas than it asks for.
-func (s *state) setting(x *entry, now int64) string {
+func (s *state) setting(g *group, x *entry, now int64) string {
 	i := sort.Search(len(s.settings), func(i int) bool { return s.settings[i].Time > now }) - 1
 	if i < 0 || x.Topic != s.configured {
 		return ""
 	}
 	at := s.settings[i].Time
-	if x.Time < at+spreads || s.forced(0, now) != nil || slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
+	if x.Time < at+spreads || s.recovered(g, at, now) || slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
 		if k.Harm == histories.HarmMembers {
 			return k.From <= now && (k.To >= at-returns || k.Err != "")
 		}
@@ -234,7 +234,7 @@ func Joins() Rule {
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			was, is := n.replaced, n.assigned
 			// A leader hears of its election before it asks for anybody.
-			if was == nil || len(is.isr) < 2 || s.forced(0, e.Time) != nil {
+			if was == nil || len(is.isr) < 2 || s.recovered(n.group, was.heard, e.Time) {
 				return ""
 			}
 			for _, o := range n.group.nodes {
@@ -292,7 +292,7 @@ func Leaves(least int) Rule {
 			// Nodes may hear of several decisions at once: others may have joined before the move,
 			// and left after it.
 			moved := slices.ContainsFunc(recent, moves) && g.mayHaveBeen(was, is)-len(dropped) >= least
-			if dropped == nil || moved || slices.ContainsFunc(recent, delays) || is.unclean != was.unclean || s.forced(0, e.Time) != nil {
+			if dropped == nil || moved || slices.ContainsFunc(recent, delays) || is.unclean != was.unclean || s.recovered(g, was.heard, e.Time) {
 				return ""
 			}
 			return fmt.Sprintf("%s heard that epoch %d has only %s in sync, and nobody had asked to drop %s", n.name, e.Epoch, strings.Join(is.isr, ", "), strings.Join(dropped, ", "))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -106,10 +107,10 @@ func TestSingleRulesInSync(t *testing.T) {
 				"leaves": invariants.Leaves(2), "joins": invariants.Joins(), "settings": invariants.Configured(), "acts": invariants.Acts(time.Second),
 				"last": keptInSync(true, false, 0), "eligible": keptInSync(true, false, 2), "unclean": keptInSync(false, true, 0),
 				"electable": invariants.Electable(), "clean": invariants.Clean(), "best": invariants.Best(),
-			}[cmp.Or(with, file)]
+			}[cmp.Or(strings.TrimPrefix(with, "kept"), file)]
 			require.True(t, ok, with)
 			rules := []invariants.Rule{rule}
-			if with == "best" {
+			if with == "best" || with == "kept" {
 				rules = []invariants.Rule{keptInSync(true, false, 0), rule}
 			}
 			f.partitioned()
