@@ -124,7 +124,7 @@ func (r *run) operate(ctx context.Context, w *watch) error {
 		}
 		done, err := stage.Promote(ctx, Order{Group: i, Safe: w.safe})
 		if errors.Is(err, ErrUnsafePromote) && (g.diverge || g.unsafe) {
-			if err := r.refused(i, err); err != nil {
+			if err := r.note(RefusalNote(i, err)); err != nil {
 				return err
 			}
 			order := Order{Group: i, Force: orderForce}
@@ -136,18 +136,21 @@ func (r *run) operate(ctx context.Context, w *watch) error {
 		if err == nil || errors.Is(err, ErrUnsupported) || r.interrupted(ctx) {
 			continue
 		}
-		if err := r.refused(i, err); err != nil {
+		if err := r.note(RefusalNote(i, err)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// refused notes that a promote in a group was refused, and why.
-func (r *run) refused(group int, why error) error {
+// RefusalNote returns the note that an operator has given up a promote in a group, and why.
+func RefusalNote(group int, why error) histories.Op {
 	op := histories.NewNote(histories.NotePromote)
-	op.Part, op.Err = int32(group), why.Error()
-	return r.note(op)
+	op.Part, op.Err, op.Event = int32(group), why.Error(), &histories.Event{Cause: histories.CauseOther}
+	if errors.Is(why, ErrUnsafePromote) {
+		op.Event.Cause = histories.CauseUnsafe
+	}
+	return op
 }
 
 // best is the member of a diverged group that an operator keeps: a leader that serves, because it

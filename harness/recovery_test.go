@@ -101,7 +101,7 @@ func TestRecoveryWithDivergence(t *testing.T) {
 			require.Equal(t, c.leader, cluster.Leader(0), name)
 			note := notes(r.h, histories.NotePromote)
 			require.Len(t, note, 2, "once")
-			require.Contains(t, note[0].Err, "not safe", "it was refused first")
+			require.Equal(t, histories.CauseUnsafe, note[0].Event.Cause, "it was refused first")
 			require.True(t, note[1].Event.Promote.Forced, "and said so")
 			require.Less(t, note[0].Index, notes(r.h, histories.NoteRecovery)[0].Index)
 		})

@@ -105,7 +105,7 @@ type Event struct {
 	Load *Load `json:"load,omitempty"`
 	// Apart, with a heal, says which nodes its strike had separated. nil: unknown.
 	Apart *Apart `json:"apart,omitempty"`
-	// Cause is why the node of a NoteAway or NoteLags is not well.
+	// Cause is why the node of a NoteAway or NoteLags is not well, or why a NotePromote was refused.
 	Cause Cause `json:"cause,omitempty"`
 	// Setting is what a NoteSetting states, as name=value.
 	Setting string `json:"setting,omitempty"`

@@ -117,7 +117,7 @@ type Noted struct {
 	Promote *Promote // of a NotePromote that was not refused
 	Held    []Held   // of a NotePromote: what the nodes that answered had; nil: not recorded
 	Load    *Load    // of a NoteLoad
-	Cause   Cause    // of a NoteAway or NoteLags
+	Cause   Cause    // of a NoteAway, a NoteLags, or a NotePromote that was refused
 	Setting string   // of a NoteSetting
 	Err     string
 }

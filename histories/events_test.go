@@ -180,6 +180,7 @@ func TestPromotesOfFormat1(t *testing.T) {
 	refused := EventsOf(told(failed(old(Note, NotePromote, "n2", ""), "not safe"))).Notes[0]
 	require.Nil(t, refused.Promote)
 	require.Equal(t, "not safe", refused.Err)
+	require.Equal(t, CauseUnsafe, refused.Cause, "older runs have only the words")
 	other := EventsOf(told(old(Note, NoteGroup, "n2", "epoch 3, leader n2, safe"))).Notes[0]
 	require.Nil(t, other.Promote, "of a note of a promote only")
 }

@@ -25,6 +25,8 @@ func event(op *Op) Event {
 		return format1Strike(op)
 	case op.F == Note && op.Fault == NotePromote && op.Effect != "":
 		return Event{Promote: format1Promote(op.Effect)}
+	case op.F == Note && op.Fault == NotePromote && strings.Contains(op.Err, "not safe"):
+		return Event{Cause: CauseUnsafe}
 	}
 	return Event{}
 }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// Cause says why a node is down or behind.
+// Cause says why a node is down or behind, or why a promote was refused.
 type Cause string
 
 // The zero Cause means: not recorded. Older runs have only the node's own words.
@@ -14,7 +14,8 @@ const (
 	CauseCorrupt Cause = "corrupt" // data that was durable is damaged or missing
 	CauseDisk    Cause = "disk"    // its disk refuses writes or syncs
 	CauseLagging Cause = "lagging" // it runs, and has not caught up
-	CauseOther   Cause = "other"   // it is down for another reason, or nobody knows why
+	CauseOther   Cause = "other"   // another reason, or nobody knows why
+	CauseUnsafe  Cause = "unsafe"  // the promote might have lost acknowledged messages
 )
 
 // Unwell returns why the cluster did not recover: the notes NoteAway, NoteLags and NoteUnwell

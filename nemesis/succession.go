@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/histories"
 )
 
 // Waits of an operator who gives a group a leader.
@@ -178,10 +177,8 @@ func (x *succession) promoteOne(ctx context.Context, number int, force bool) err
 	order.Away = func() []harness.NodeID { return x.nodes.away(members) }
 	done, err := x.stage.Promote(ctx, order)
 	if err != nil {
-		op := histories.NewNote(histories.NotePromote)
-		op.Part, op.Err = int32(number), err.Error()
 		x.said = and(x.said, fmt.Sprintf("group %d could not be promoted: %v", number, err))
-		_, err = x.stage.Record(op)
+		_, err = x.stage.Record(harness.RefusalNote(number, err))
 		return err
 	}
 	x.promoted++
