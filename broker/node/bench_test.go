@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/assay-project/assay/broker/replication"
 )
 
 // BenchmarkProduce measures acknowledged messages per second: three nodes of this process on
@@ -30,10 +29,7 @@ func BenchmarkProduce(b *testing.B) {
 }
 
 func benchProduce(b *testing.B, flush string, inFlight int) {
-	var members []replication.Member
-	for i := range 3 {
-		members = append(members, replication.Member{ID: int32(i + 1), Kafka: freeAddr(b), Peer: freeAddr(b)})
-	}
+	members := loopbackMembers(b, 3)
 	for _, m := range members {
 		env, err := OSEnv(b.TempDir(), slog.New(slog.DiscardHandler))
 		require.NoError(b, err)

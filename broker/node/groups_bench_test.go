@@ -28,7 +28,7 @@ const benchMembers = 1000
 func inEachMode(b *testing.B, f func(b *testing.B, addr string)) {
 	for _, mode := range []string{ModeMasterSlave, ModeDLedger, ModeISR} {
 		b.Run(mode, func(b *testing.B) {
-			m := replication.Member{ID: 1, Kafka: freeAddr(b), Peer: freeAddr(b)}
+			m := loopbackMembers(b, 1)[0]
 			env, err := OSEnv(b.TempDir(), slog.New(slog.DiscardHandler))
 			require.NoError(b, err)
 			n, err := New(Config{ID: 1, Mode: mode, Listen: m.Kafka, Peer: m.Peer, Nodes: []replication.Member{m}}, env)

@@ -60,9 +60,7 @@ func TestLargeBatchesReachEveryReplica(t *testing.T) {
 
 // onLoopback starts three nodes with real files. They have the topic t, with one partition.
 func onLoopback(t *testing.T, mode string) (members []replication.Member) {
-	for i := range int32(3) {
-		members = append(members, replication.Member{ID: i + 1, Kafka: freeAddr(t), Peer: freeAddr(t)})
-	}
+	members = loopbackMembers(t, 3)
 	var last *Node
 	for _, m := range members {
 		env, err := OSEnv(t.TempDir(), slog.New(slog.DiscardHandler))

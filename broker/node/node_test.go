@@ -192,10 +192,7 @@ func TestIdleScraperIsLetGo(t *testing.T) {
 
 // The same on real sockets and a real directory.
 func TestLoopback(t *testing.T) {
-	var members []replication.Member
-	for i := range 3 {
-		members = append(members, replication.Member{ID: int32(i + 1), Kafka: freeAddr(t), Peer: freeAddr(t)})
-	}
+	members := loopbackMembers(t, 3)
 	var nodes []*Node
 	for _, m := range members {
 		env, err := OSEnv(t.TempDir(), slog.New(slog.DiscardHandler))
@@ -223,11 +220,19 @@ func TestLoopback(t *testing.T) {
 	require.Equal(t, status(nodes[0]).Chain, status(nodes[2]).Chain)
 }
 
-// freeAddr returns a loopback address that was free a moment ago.
-func freeAddr(t testing.TB) string {
+// loopbackMembers returns n members whose addresses were free a moment ago. It holds each port until
+// it has all, or the system might give one out twice.
+func loopbackMembers(t testing.TB, n int32) (members []replication.Member) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	return l.Addr().String()
+	var addrs []string
+	for range 2 * n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		defer l.Close()
+		addrs = append(addrs, l.Addr().String())
+	}
+	for i := range n {
+		members = append(members, replication.Member{ID: i + 1, Kafka: addrs[2*i], Peer: addrs[2*i+1]})
+	}
+	return members
 }
