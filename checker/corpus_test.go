@@ -3,6 +3,7 @@ package checker_test
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -146,11 +147,15 @@ func TestOutOfTime(t *testing.T) {
 }
 
 // A default run of 60 s has 12,000 operations on 3 partitions.
-func BenchmarkEverything12k(b *testing.B) {
-	h := histtest.Load(24_000, 3, 5)
-	for b.Loop() {
-		if rep := checker.Run(b.Context(), h, everything()...); len(rep.Anomalies()) > 0 {
-			b.Fatal(rep.Anomalies()[0].Explanation)
+func BenchmarkCheckers(b *testing.B) {
+	for _, n := range []int{12_000, 500_000} {
+		h := histtest.Load(2*n, 3, 5)
+		for _, c := range everything() {
+			b.Run(fmt.Sprint(c.Name(), "/", n), func(b *testing.B) {
+				for b.Loop() {
+					require.Empty(b, c.Check(b.Context(), h).Anomalies)
+				}
+			})
 		}
 	}
 }

@@ -32,15 +32,3 @@ func TestManyLost(t *testing.T) {
 	rep := checker.Run(t.Context(), b.History(), delivery.New())
 	require.Equal(t, 20_004, rep.Count(checker.LostWrite))
 }
-
-func BenchmarkDelivery(b *testing.B) {
-	h := histtest.Load(1_000_000, 3, 10)
-	b.Run("1M", func(b *testing.B) {
-		for b.Loop() {
-			if res := delivery.New().Check(b.Context(), h); res.Verdict != checker.Valid {
-				b.Fatal(res.Reason)
-			}
-		}
-		b.ReportMetric(float64(len(h))*float64(b.N)/b.Elapsed().Seconds(), "ops/s")
-	})
-}

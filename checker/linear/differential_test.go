@@ -1,7 +1,6 @@
 package linear
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -34,9 +33,10 @@ type oracleInput struct {
 // porcupineSays judges one partition's history by search over whole logs.
 func porcupineSays(h histories.History) porcupine.CheckResult {
 	model := porcupine.Model{
-		Init: func() any { return "" },
+		Init:  func() any { return []logEntry(nil) },
+		Equal: func(a, b any) bool { return slices.Equal(a.([]logEntry), b.([]logEntry)) },
 		Step: func(state, input, _ any) (bool, any) {
-			in, log := input.(*oracleInput), parseLog(state.(string))
+			in, log := input.(*oracleInput), state.([]logEntry)
 			if in.refuse {
 				return false, state
 			}
@@ -44,24 +44,12 @@ func porcupineSays(h histories.History) porcupine.CheckResult {
 				if n := len(log); n > 0 && log[n-1].offset >= in.offset {
 					return false, state
 				}
-				return true, state.(string) + fmt.Sprintf("%d=%d,", in.offset, in.value)
+				return true, append(slices.Clip(log), logEntry{offset: in.offset, value: in.value})
 			}
 			return in.explains(log), state
 		},
 	}
 	return porcupine.CheckOperationsTimeout(model, oracleOps(h), 0)
-}
-
-func parseLog(s string) (log []logEntry) {
-	for len(s) > 0 {
-		var e logEntry
-		i := slices.Index([]byte(s), ',')
-		if _, err := fmt.Sscanf(s[:i], "%d=%d", &e.offset, &e.value); err != nil {
-			panic(err)
-		}
-		log, s = append(log, e), s[i+1:]
-	}
-	return log
 }
 
 // explains reports whether a read of log can return what it did.

@@ -83,7 +83,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
-	j := &judge{v: v, cfg: c.cfg, off: c.off, set: finding.OfMessages(v)}
+	j := &judge{v: v, cfg: c.cfg, set: finding.OfMessages(v)}
 	reads, m := 0, &model{}
 	for p := range finding.InTime(ctx, &j.set, v.Parts) {
 		m = c.model(v, p, m.entries)
@@ -135,7 +135,6 @@ func (c *Checker) model(v *recorded.Run, p *recorded.Part, room []entry) *model 
 type judge struct {
 	v   *recorded.Run
 	cfg Config
-	off rules
 	set finding.Set
 
 	ops, searched, confirmed int
