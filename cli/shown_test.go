@@ -142,11 +142,19 @@ func (s *shown) compare(output string, real bool) (string, error) {
 		if !real && !agree(page, got) {
 			return "", fmt.Errorf("%s\nprints no more:\n%s\nbut:\n%s", s.command, text, output[m[0]:m[1]])
 		}
-		parts[i] = strings.Replace(part, text, output[m[0]:m[1]], 1)
+		// The indent of the first line is taken over too, or it would not fit the others.
+		was, is := indent(part[:strings.Index(part, text)]), indent(output[:m[0]])
+		if was == "" || is == "" {
+			was, is = "", ""
+		}
+		parts[i] = strings.Replace(part, was+text, is+output[m[0]:m[1]], 1)
 		output = output[m[1]:]
 	}
 	return regexp.MustCompile(`(?m) +$`).ReplaceAllString(strings.Join(parts, "..."), ""), nil
 }
+
+// indent returns the last line of a text with the break before it, if that has nothing but spaces.
+func indent(text string) string { return regexp.MustCompile(`\n *$`).FindString(text) }
 
 func TestShown(t *testing.T) {
 	page := "# A page\n\n```\n$ assay run --set copies=2 \\\n    --seed 1\nVALID (exit 0): no\n...\n  lost   0   34 *\n...\n\n$ assay show RUN\nn1 leads\n```\n\n```\n$ assay list\n```\n"
@@ -156,10 +164,10 @@ func TestShown(t *testing.T) {
 		{run: "assay run --set copies=2 --seed 1", command: "assay show RUN", output: "n1 leads\n"},
 		{run: "assay list", command: "assay list"},
 	}, all)
-	got, err := all[0].compare("seed 1\nVALID (exit 0): no anomaly\n  lost     0     2   3\n", false)
+	got, err := all[0].compare("seed 1\nVALID (exit 0): no anomaly\n   lost     0     2   3\n", false)
 	require.NoError(t, err)
-	require.Equal(t, "VALID (exit 0): no\n...\n  lost     0     2\n...\n\n", got)
-	require.Equal(t, strings.Replace(page, "lost   0   34 *", "lost     0     2", 1), showAnew(page, []string{got, "n1 leads\n", ""}))
+	require.Equal(t, "VALID (exit 0): no\n...\n   lost     0     2\n...\n\n", got)
+	require.Equal(t, strings.Replace(page, "lost   0   34 *", " lost     0     2", 1), showAnew(page, []string{got, "n1 leads\n", ""}))
 }
 
 func TestShownIsCompared(t *testing.T) {
