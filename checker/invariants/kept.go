@@ -48,6 +48,7 @@ type term struct {
 	last      int64    // ns, of its last commit
 	next      int64    // ns, when the next term of the group began; 0: none did
 	rival     *entry   // the first batch of an older leader that took an offset from it; nil: none
+	fork      *entry   // the last entry that it began with, and an earlier leader lacked; nil: none
 }
 
 // Kept is the rule that a committed entry is gone only if a fault destroyed every copy, or if an
@@ -76,6 +77,14 @@ func Kept(l Losses) Rule {
 func (g *group) begin(t *term, at int64) {
 	if g.newest != nil {
 		g.newest.next = at
+	}
+	for _, x := range slices.Backward(t.node.log) {
+		if x.missed {
+			t.fork = x
+		}
+		if x.missed || x.copied {
+			break
+		}
 	}
 	for _, n := range g.nodes {
 		for _, x := range slices.Backward(n.log) {
@@ -173,8 +182,9 @@ func (l *Losses) giveUp(s *state, t, by *term, e *histories.NodeEvent) (wrong st
 }
 
 // lostAt returns the earliest time at which a client can have missed what the term committed.
+// That is any time if there were two versions of the log when it began, and its own never won.
 func (t *term) lostAt() int64 {
-	if t.overtaken {
+	if t.overtaken || t.fork != nil && !t.fork.copied {
 		return 0
 	}
 	return t.next

@@ -202,6 +202,27 @@ func TestLossToAnOlderLeader(t *testing.T) {
 	require.Equal(t, []int64{written, written}, []int64{losses[0].At, losses[1].At})
 }
 
+// Two nodes lead in turn, and neither hears from the other. Producers can tell that the loser's
+// second term gives out the winner's offsets, although none of its batches begins where one of the
+// winner's does.
+func TestLossOnALogThatHadForked(t *testing.T) {
+	f := run()
+	f.batch(3, 2, "n1")
+	f.healed(histories.HarmNone, "n1")
+	f.lead(4, "n2")
+	f.batch(4, 5, "n2")
+	f.lead(5, "n1")
+	f.batch(5, 2, "n1")
+	written := f.now
+	f.healed(histories.HarmNone, "n1")
+	f.lead(6, "n2")
+	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Shown, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
+	losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+	require.Len(t, losses, 3)
+	require.Equal(t, written, losses[2].From)
+	require.LessOrEqual(t, losses[2].At, written)
+}
+
 // A replaced leader that is restarted leads its old epoch again. Readers see two versions of the
 // log from its first message on, long before the next term begins.
 func TestLossOfAnOvertakenLeader(t *testing.T) {
