@@ -25,7 +25,7 @@ func event(op *Op) Event {
 		return format1Strike(op)
 	case op.F == Note && op.Fault == NotePromote && op.Effect != "":
 		return Event{Promote: format1Promote(op.Effect)}
-	case op.F == Note && op.Fault == NotePromote && strings.Contains(op.Err, "not safe"):
+	case op.F == Note && op.Fault == NotePromote && strings.Contains(op.Err, "not safe"): // later formats had no cause either
 		return Event{Cause: CauseUnsafe}
 	}
 	return Event{}

@@ -94,7 +94,7 @@ func (c *standing) take(n *node, e *histories.NodeEvent) {
 
 // unfit reports whether a replica lacks a committed entry, and the controllers can know that.
 func (s *state) unfit(n *node, x *entry, now int64) bool {
-	if !n.lacks(x) || !x.isBatch() || n.group.outdated(x) || s.recovered(n.group, now, now+returns) {
+	if !n.lacks(x) || !x.isBatch() || n.group.outdated(x) || s.recovered(n.group, min(x.Time, n.group.decided.heard), now+returns) {
 		return false
 	}
 	registered := n.assigned != nil && n.assigned.heard > n.opened // only then it hears decisions

@@ -175,7 +175,8 @@ func rules() []invariants.Rule {
 // refuse notes that a promote was refused as unsafe.
 func (f *forger) refuse() {
 	op := histories.NewNote(histories.NotePromote)
-	op.Time, op.Index, op.Err = f.now, int64(len(f.ops)), "the promote is not safe"
+	op.Time, op.Index, op.Err = f.now, int64(len(f.ops)), "too few answers"
+	op.Event = &histories.Event{Cause: histories.CauseUnsafe}
 	f.ops = append(f.ops, op)
 }
 

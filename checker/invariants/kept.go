@@ -182,9 +182,8 @@ func (l *Losses) giveUp(s *state, t, by *term, e *histories.NodeEvent) (wrong st
 }
 
 // lostAt returns the earliest time at which a client can have missed what the term committed.
-// That is any time if there were two versions of the log when it began, and its own never won.
 func (t *term) lostAt() int64 {
-	if t.overtaken || t.fork != nil && !t.fork.copied {
+	if t.overtaken {
 		return 0
 	}
 	return t.next

@@ -204,23 +204,31 @@ func TestLossToAnOlderLeader(t *testing.T) {
 
 // Two nodes lead in turn, and neither hears from the other. Producers can tell that the loser's
 // second term gives out the winner's offsets, although none of its batches begins where one of the
-// winner's does.
+// winner's does (isr, swarm seed 47171). If the winner has what that term began with, they cannot.
 func TestLossOnALogThatHadForked(t *testing.T) {
-	f := run()
-	f.batch(3, 2, "n1")
-	f.healed(histories.HarmNone, "n1")
-	f.lead(4, "n2")
-	f.batch(4, 5, "n2")
-	f.lead(5, "n1")
-	f.batch(5, 2, "n1")
-	written := f.now
-	f.healed(histories.HarmNone, "n1")
-	f.lead(6, "n2")
-	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Shown, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
-	losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
-	require.Len(t, losses, 3)
-	require.Equal(t, written, losses[2].From)
-	require.LessOrEqual(t, losses[2].At, written)
+	for _, parted := range []bool{true, false} {
+		f := run()
+		f.batch(3, 2, "n1")
+		f.healed(histories.HarmNone, "n1")
+		f.led("n2", 4)
+		if parted {
+			f.entry("n2", histories.NodeEvent{Epoch: 4, Topic: 7, Offset: 2, Last: 4, Producer: 6})
+		}
+		f.lead(5, "n1")
+		if !parted {
+			f.batch(3, 2, "n2")
+		}
+		f.batch(5, 3, "n1")
+		written := f.now
+		f.healed(histories.HarmNone, "n1")
+		f.lead(6, "n2")
+		rule := invariants.Kept(invariants.Losses{Exposure: invariants.Shown, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
+		losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+		require.NotEmpty(t, losses)
+		l := losses[len(losses)-1]
+		require.Equal(t, written, l.From)
+		require.Equal(t, map[bool]int64{true: written, false: f.now}[parted], l.At)
+	}
 }
 
 // A replaced leader that is restarted leads its old epoch again. Readers see two versions of the

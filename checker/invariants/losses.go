@@ -44,8 +44,11 @@ func (l *Losses) ended(s *state, g *group) {
 // displaced returns from when on clients can tell that an entry of a term is missing from the
 // node's log. That is when the term lost it, unless an older leader wrote the batch that the node
 // has in place of this entry or of an earlier one. Only the first two that differ begin at the
-// same offset.
+// same offset. If the two logs had parted before the term began, clients can tell at once.
 func (n *node) displaced(x *entry, t *term) int64 {
+	if t.fork != nil && !n.had(t.fork) {
+		return min(t.lostAt(), x.Time)
+	}
 	if grid := n.group.batches[partitionPlace(x.Topic, x.Part)]; grid != nil {
 		for y := grid.Get(x.Offset); y != nil; y = y.earlier {
 			if y.Epoch < x.Epoch && n.had(y) && (t.rival == nil || y.Time < t.rival.Time) {
