@@ -220,8 +220,8 @@ func TestLoopback(t *testing.T) {
 	require.Equal(t, status(nodes[0]).Chain, status(nodes[2]).Chain)
 }
 
-// loopbackMembers returns n members whose addresses were free a moment ago. It holds each port until
-// it has all, or the system might give one out twice.
+// loopbackMembers returns n members whose addresses were free a moment ago. It holds each port
+// until it has all, or the system might give one out twice.
 func loopbackMembers(t testing.TB, n int32) (members []replication.Member) {
 	t.Helper()
 	var addrs []string
