@@ -65,7 +65,7 @@ type saving struct {
 
 // saveSoon asks for a checkpoint if one is due. Only the goroutine that writes the log may call it.
 func (s *Server) saveSoon(atEnd bool) {
-	if !s.log.CheckpointDue(atEnd) {
+	if s.store.unwritten || !s.log.CheckpointDue(atEnd) {
 		return
 	}
 	select {

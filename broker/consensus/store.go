@@ -24,6 +24,9 @@ type store struct {
 	s     *Server
 	state State     // after the last frame; only for the goroutine that writes the log
 	got   *received // the snapshot that is arriving; only for the goroutine that writes the log
+	// unwritten says that state has frames which the log lacks: a leader applies them before it
+	// writes them, and the server stopped meanwhile. Only for the goroutine that writes the log.
+	unwritten bool
 
 	mu sync.Mutex // guards what follows; held for in-memory work only
 	// starting says that the library looks for the members, and for nothing else.
@@ -244,6 +247,7 @@ func (st *store) write(l *raft.Log, leads bool) (entry, error) {
 	}
 	var raw []byte
 	if err := st.s.patiently(func() (err error) { raw, err = st.s.log.AppendRun(run); return err }); err != nil {
+		st.unwritten = true
 		return entry{}, err
 	}
 	e, _, err := commitlog.EntryOf(raw, int64(l.Index)-1)
