@@ -16,6 +16,7 @@ import (
 // connect returns a client that learns of a new leader quickly.
 func connect(addrs []string, opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{
+		kgo.AlwaysRetryEOF(), // a node may stop during the first request of a connection
 		kgo.SeedBrokers(addrs...), kgo.RetryTimeout(20 * time.Second), kgo.MetadataMinAge(50 * time.Millisecond),
 	}, opts...)...)
 }
