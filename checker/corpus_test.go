@@ -153,7 +153,11 @@ func BenchmarkCheckers(b *testing.B) {
 		for _, c := range everything() {
 			b.Run(fmt.Sprint(c.Name(), "/", n), func(b *testing.B) {
 				for b.Loop() {
-					require.Empty(b, c.Check(b.Context(), h).Anomalies)
+					res := c.Check(b.Context(), h)
+					require.Empty(b, res.Anomalies)
+					if c.Name() != "replicas" { // it needs scans, and this load has none
+						require.Equal(b, checker.Valid, res.Verdict, res.Reason)
+					}
 				}
 			})
 		}

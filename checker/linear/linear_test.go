@@ -3,6 +3,7 @@ package linear_test
 import (
 	"bytes"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -27,7 +28,7 @@ func TestLinear(t *testing.T) {
 
 // One acknowledgement with a wrong offset is one violation, and makes no read after it stale.
 func TestOneWrongOffsetIsOneViolation(t *testing.T) {
-	h := histtest.Load(2000, 1, 3)
+	h := run(1000, 1, 3)
 	i := slices.IndexFunc(h, func(op histories.Op) bool {
 		return op.Type == histories.OK && op.F == histories.Send && op.Offset == 100
 	})
@@ -43,7 +44,7 @@ func TestOneWrongOffsetIsOneViolation(t *testing.T) {
 // Porcupine cannot search what 50 busy clients do to one partition. The sweep has decided, and the
 // search ends soon.
 func TestPorcupineCostsNoVerdict(t *testing.T) {
-	h := histtest.Load(9000, 1, 50)
+	h := run(4500, 1, 50)
 	res := linear.New(linear.Config{ReadsUnderLoad: true}).Check(t.Context(), h)
 	require.Equal(t, checker.Valid, res.Verdict, res.Reason)
 	require.Zero(t, res.Figures["porcupine_ops"], "a harder history is needed to test this")
@@ -67,10 +68,62 @@ func TestVisualize(t *testing.T) {
 	require.Error(t, c.Visualize(t.Context(), b.History(), 7, &bytes.Buffer{}))
 }
 
+// run makes a correct history of n operations over some partitions, by clients that are always
+// busy. Unlike in histtest.Load, ops do not return in the order in which they took effect.
+func run(n, parts, clients int) histories.History {
+	r := rand.New(rand.NewPCG(7, 8))
+	logs := make([][]histories.Message, parts)
+	var h histories.History
+	add := func(op histories.Op) {
+		op.Index, op.Time = int64(len(h)), int64(len(h))*1000
+		h = append(h, op)
+	}
+	pending := make([]*histories.Op, clients)
+	applied := make([]bool, clients)
+	for sent := 0; sent < n; {
+		p := r.IntN(clients)
+		op := pending[p]
+		switch {
+		case op == nil:
+			op := histories.New(histories.Invoke, p, histories.Poll)
+			op.Part = int32(r.IntN(parts))
+			if r.IntN(2) == 0 {
+				op.F, op.Value = histories.Send, int64(sent)
+			} else {
+				op.From = max(0, int64(len(logs[op.Part])-r.IntN(10)))
+			}
+			add(op)
+			pending[p], applied[p] = &op, false
+			sent++
+		case !applied[p]:
+			log := &logs[op.Part]
+			op.Type, applied[p] = histories.OK, true
+			if op.F == histories.Send {
+				op.Offset = int64(len(*log))
+				*log = append(*log, histories.Message{Offset: op.Offset, Value: op.Value})
+			} else {
+				op.HW = int64(len(*log))
+				op.Msgs = append([]histories.Message{}, (*log)[op.From:]...)
+			}
+		default:
+			add(*op)
+			pending[p] = nil
+		}
+	}
+	for part, log := range logs {
+		op := histories.New(histories.Invoke, clients+part, histories.Final)
+		op.Part, op.From = int32(part), 0
+		add(op)
+		op.Type, op.HW, op.Msgs = histories.OK, int64(len(log)), log
+		add(op)
+	}
+	return h
+}
+
 // However many short partitions a run has, Porcupine's share of the work is bounded.
 func TestSecondOpinionsEnd(t *testing.T) {
 	const most = 200
-	res := linear.New(linear.Config{ReadsUnderLoad: true, PorcupineOps: most}).Check(t.Context(), histtest.Load(8000, 40, 5))
+	res := linear.New(linear.Config{ReadsUnderLoad: true, PorcupineOps: most}).Check(t.Context(), run(4000, 40, 5))
 	require.Equal(t, checker.Valid, res.Verdict)
 	require.Greater(t, res.Figures["linear_ops"], 10.0*most)
 	require.GreaterOrEqual(t, res.Figures["porcupine_ops"], 3.0*most)
