@@ -40,6 +40,12 @@ func (f *forger) forced(epoch int64, node string, named bool, answered ...string
 	f.log(histories.NewPromoteNote(0, node, histories.Promote{Epoch: epoch, Forced: true, Named: named}, held...))
 }
 
+// losses returns the losses that Kept allows in a group whose leaders are promoted.
+func (f *forger) losses(t *testing.T, exposure invariants.Exposure) []checker.Loss {
+	rule := invariants.Kept(invariants.Losses{Exposure: exposure, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
+	return invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+}
+
 func TestKeptWithPromotes(t *testing.T) {
 	stories(t, "promotes", run, judgedBy(t, kept(both, false), invariants.Best()))
 }
@@ -57,8 +63,7 @@ func TestLossesBeforeTheCopies(t *testing.T) {
 				f.healed(histories.HarmNone, "n1")
 			}
 			f.lead(4, "n2")
-			rule := invariants.Kept(invariants.Losses{Exposure: exposure, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
-			got := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+			got := f.losses(t, exposure)
 			if !fault || full == nil {
 				require.Empty(t, got)
 				continue
@@ -196,8 +201,7 @@ func TestLossToAnOlderLeader(t *testing.T) {
 	f.healed(histories.HarmNone, "n2", "n3")
 	f.forced(6, "n1", true, "n1")
 	f.lead(6, "n1")
-	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Shown, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
-	losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+	losses := f.losses(t, invariants.Shown)
 	require.Len(t, losses, 2)
 	require.Equal(t, []int64{written, written}, []int64{losses[0].At, losses[1].At})
 }
@@ -222,8 +226,7 @@ func TestLossOnALogThatHadForked(t *testing.T) {
 		written := f.now
 		f.healed(histories.HarmNone, "n1")
 		f.lead(6, "n2")
-		rule := invariants.Kept(invariants.Losses{Exposure: invariants.Shown, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
-		losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+		losses := f.losses(t, invariants.Shown)
 		require.NotEmpty(t, losses)
 		l := losses[len(losses)-1]
 		require.Equal(t, written, l.From)
@@ -244,8 +247,7 @@ func TestLossOfAnOvertakenLeader(t *testing.T) {
 	written := f.now
 	f.healed(histories.HarmNone, "n1")
 	f.lead(6, "n2")
-	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Promised, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
-	losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+	losses := f.losses(t, invariants.Promised)
 	require.Len(t, losses, 1)
 	require.LessOrEqual(t, losses[0].At, written)
 }
