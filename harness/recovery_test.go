@@ -229,3 +229,9 @@ func TestRecoveryDoesNotWaitForStuckFollowers(t *testing.T) {
 		})
 	}
 }
+
+// The judge asks for a reason only if a promote was refused as unsafe. Words do not count.
+func TestRefusalForAnotherCause(t *testing.T) {
+	note := harness.RefusalNote(0, errors.New("n1 does not answer, so it is not safe to say"))
+	require.Equal(t, histories.CauseOther, histories.EventsOf(histories.History{note}).Notes[0].Cause)
+}
