@@ -234,6 +234,10 @@ func (l *Log) room(position, end int64) (*segment, error) {
 func (l *Log) roll() (*segment, error) {
 	l.syncer <- struct{}{}
 	defer func() { <-l.syncer }()
+	// A sync may have failed during the wait. The next one would succeed without its pages.
+	if err := l.writable(); err != nil {
+		return nil, err
+	}
 	tail, err := l.syncTail()
 	if err != nil {
 		return nil, err

@@ -39,6 +39,28 @@ func TestFailedSyncStopsTheLog(t *testing.T) {
 	require.Contains(t, logged.String(), "takes no more writes")
 }
 
+// TestRollBehindAFailedSync: a second sync succeeds although the pages of the first are lost. An
+// append that waited for the first must not take it for proof.
+func TestRollBehindAFailedSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := vfs.NewDisk(1, vfs.DiskOptions{})
+		l := mustOpen(t, d, tinySegments)
+		mustAppend(t, l, 1, "in doubt")
+		end := l.End()
+		d.FailSync(true)
+		go func() {
+			_, err := l.Flush()
+			assert.ErrorIs(t, err, ErrFailed)
+			d.FailSync(false)
+		}()
+		synctest.Wait()
+		_, err := l.Append(1, 1, make([]byte, tinySegments.SegmentBytes))
+		require.ErrorIs(t, err, ErrFailed)
+		require.Zero(t, l.Flushed())
+		require.Equal(t, end, l.End())
+	})
+}
+
 func TestFailedLogStillReads(t *testing.T) {
 	d := newDisk(1)
 	l := mustOpen(t, d, Options{})
