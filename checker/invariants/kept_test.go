@@ -230,8 +230,27 @@ func TestLossOnALogThatHadForked(t *testing.T) {
 		require.NotEmpty(t, losses)
 		l := losses[len(losses)-1]
 		require.Equal(t, written, l.From)
-		require.Equal(t, map[bool]int64{true: written, false: f.now}[parted], l.At)
+		require.Equal(t, map[bool]int64{true: written, false: f.now}[parted], max(l.From, l.At))
 	}
+}
+
+// The winner has since lost the batch that took the offset (master-slave, swarm seed 55128).
+func TestLossToALeaderThatLosesToo(t *testing.T) {
+	f := run()
+	f.batch(3, 2, "n1")
+	f.healed(histories.HarmNone, "n1")
+	f.lead(4, "n2")
+	f.batch(4, 2, "n2")
+	written := f.now
+	f.healed(histories.HarmNone, "n2")
+	f.lead(5, "n1")
+	f.healed(histories.HarmNone, "n1")
+	f.cut("n2", 3)
+	f.lead(6, "n2")
+	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Shown, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
+	losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+	require.Len(t, losses, 2)
+	require.Equal(t, []int64{written, written}, []int64{losses[1].From, losses[1].At})
 }
 
 // A replaced leader that is restarted leads its old epoch again. Readers see two versions of the

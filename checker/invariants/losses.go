@@ -36,30 +36,9 @@ func (l *Losses) ended(s *state, g *group) {
 			s.lose(g, x, checker.Loss{Why: whole, At: g.active, Full: true})
 		case exposure != Hidden && (x.missed || !x.copied && !g.latest.node.had(x)) && x.term != nil && s.disturbed(x):
 			why := "the message did not have its copies yet, and a later leader lacked it"
-			s.lose(g, x, checker.Loss{Why: why, At: g.latest.node.displaced(x, x.term), Full: exposure != Shown})
+			s.lose(g, x, checker.Loss{Why: why, At: x.term.lostAt(), Full: exposure != Shown})
 		}
 	}
-}
-
-// displaced returns from when on clients can tell that an entry of a term is missing from the
-// node's log. That is when the term lost it, unless an older leader wrote the batch that the node
-// has in place of this entry or of an earlier one. Only the first two that differ begin at the
-// same offset. If the two logs had parted before the term began, clients can tell at once.
-func (n *node) displaced(x *entry, t *term) int64 {
-	if t.fork != nil && !n.had(t.fork) {
-		return min(t.lostAt(), x.Time)
-	}
-	if grid := n.group.batches[partitionPlace(x.Topic, x.Part)]; grid != nil {
-		for y := grid.Get(x.Offset); y != nil; y = y.earlier {
-			if y.Epoch < x.Epoch && n.had(y) && (t.rival == nil || y.Time < t.rival.Time) {
-				t.rival = y
-			}
-		}
-	}
-	if t.rival != nil {
-		return min(t.lostAt(), t.rival.Time)
-	}
-	return t.lostAt()
 }
 
 // replaced says why the topic of a partition's own log had to be made again: its copies or its
