@@ -197,6 +197,9 @@ func (l *Log) unwritten(seg *segment, position int64, n int, cause error) error 
 	if n > 0 {
 		l.syncer <- struct{}{}
 		defer func() { <-l.syncer }()
+		if err := l.writable(); err != nil { // see roll
+			return err
+		}
 		err := seg.file.Truncate(seg.offset(position))
 		if err == nil {
 			err = seg.file.Sync()
