@@ -213,6 +213,12 @@ func (s *Server) found(term uint64, members []Member) error {
 		return errClosed
 	}
 	s.end()
+	if s.store.unwritten {
+		s.cfg.Owner.Replace(nil)
+		if err := s.store.rebuild(s.log.Replay); err != nil {
+			return s.fail("read the log", err)
+		}
+	}
 	if err := s.vote.take(term, s.id); err != nil {
 		return err
 	}

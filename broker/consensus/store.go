@@ -478,7 +478,7 @@ func (st *store) rebuild(replay func(restore func(io.Reader) error, visit func(c
 	st.mu.Lock()
 	st.members = b.members
 	st.mu.Unlock()
-	st.state = b.state
+	st.state, st.unwritten = b.state, false
 	st.s.cfg.Owner.Replace(b.state)
 	return nil
 }

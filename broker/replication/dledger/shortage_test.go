@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
+	"github.com/assay-project/assay/internal/vfs"
 )
 
 // A full disk, or a process without file descriptors, is no failed disk, also while a log is cut.
@@ -42,4 +43,27 @@ func TestStopWhileAWriteWaits(t *testing.T) {
 			require.Equal(t, append(sent, "next"), w.Messages(1))
 		})
 	}
+}
+
+// The same state must not outlive a recovery: a retry would pass for a duplicate of that batch.
+func TestRecoverWhileAWriteWaits(t *testing.T) {
+	m := mode()
+	m.Run(t, worlds.Case{Nodes: 3}, 1, func(w *worlds.World) {
+		w.Up()
+		sent := w.Fill(5)
+		leader, _ := w.Leader()
+		r, err := w.Replica(leader)
+		require.NoError(t, err)
+		w.Disk(leader).SetFull(true)
+		batch := func() []byte { return worlds.Batch("sent twice", 9, 0, 0) }
+		_, err = r.Append(t.Context(), batch(), true)
+		require.NoError(t, err)
+		server := w.Broker(leader).(*Broker).server
+		w.Until("it has handed over", func() bool { l, _ := server.Leader(); return l.Node == 0 })
+		w.Crash(vfs.Empty, leader%3+1, (leader+1)%3+1)
+		w.Disk(leader).SetFull(false)
+		require.NoError(t, server.Recover(w.Broker(leader).(*Broker).self.Peer))
+		w.Until("it takes the retry", func() bool { _, err := w.Send(leader, batch()); return err == nil })
+		require.Equal(t, append(sent, "sent twice"), w.Messages(leader))
+	})
 }
