@@ -2,6 +2,7 @@ package invariants
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/assay-project/assay/checker/recorded"
@@ -63,6 +64,7 @@ type catalog struct {
 	rising  []*entry                         // each that ended after all before it: nearly all do
 	others  map[[2]uint64]*entry             // by chain and end
 	batches map[place]*recorded.Grid[*entry] // by partition and offset: the latest one
+	widest  int64                            // the most that a batch ends after its first offset
 	origins map[origin]*origin
 	free    []entry // they are allocated many at once
 	none    changes
@@ -128,6 +130,7 @@ func (g *group) intern(n *node, e *histories.NodeEvent) *entry {
 		}
 		at := grid.At(x.Offset)
 		o.earlier, *at = *at, x
+		g.widest = max(g.widest, min(x.Last-x.Offset, math.MaxUint16)) // a file may say anything
 	}
 	g.share(x, o, nil)
 	return x

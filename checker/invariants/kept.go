@@ -47,7 +47,9 @@ type term struct {
 	counted   []string // the replicas that it counted last, if it says so
 	last      int64    // ns, of its last commit
 	next      int64    // ns, when the next term of the group began; 0: none did
-	parted    int64    // ns, since when its log and that of a later leader differ; see node.parted
+	began     int64    // ns
+	log       []*entry // what it began with
+	before    *term    // the one of the group that began before it; nil: none did
 }
 
 // Kept is the rule that a committed entry is gone only if a fault destroyed every copy, or if an
@@ -60,7 +62,7 @@ func Kept(l Losses) Rule {
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			g := n.group
 			if e.Kind == histories.NodeLed || n.term == nil || n.term.epoch != e.Epoch {
-				g.begin(&term{node: n, epoch: e.Epoch, choice: l.Chosen(s, n, e), parted: histories.Never}, e.Time)
+				g.begin(&term{node: n, epoch: e.Epoch, choice: l.Chosen(s, n, e)}, e.Time)
 			}
 			g.latest, g.active = n.term, e.Time
 			if e.Kind != histories.NodeLed && !e.Alone && l.Exposure != Uncopied {
@@ -77,15 +79,13 @@ func (g *group) begin(t *term, at int64) {
 	if g.newest != nil {
 		g.newest.next = at
 	}
+	t.began, t.log, t.before = at, t.node.log, g.newest
 	for _, n := range g.nodes {
-		parted := t.node.parted(n.log)
 		for _, x := range slices.Backward(n.log) {
 			if x.copied || t.node.had(x) {
 				break
 			}
-			if x.missed = true; x.term != nil {
-				x.term.parted = min(x.term.parted, parted)
-			}
+			x.missed = true
 		}
 	}
 	if g.newest, t.node.term = t, t; t.choice != nil {
@@ -154,13 +154,12 @@ func (l *Losses) giveUp(s *state, t, by *term, e *histories.NodeEvent) (wrong st
 	if why == "" && t.epoch > by.epoch {
 		return "" // it begins late, and has been replaced already
 	}
-	t.parted = min(t.parted, n.parted(t.committed))
 	if t.committed = t.committed[:kept]; kept == 0 && by.choice == nil {
 		n.group.chosen = nil // the group begins anew, and so do its epochs
 	}
 	for _, x := range gone {
 		n.group.share(x, *x.origin, t)
-		s.lose(n.group, x, checker.Loss{Why: why, At: t.lostAt(), Full: true})
+		s.lose(n.group, x, checker.Loss{Why: why, At: n.group.missedAt(x, t), Full: true})
 	}
 	if why != "" || !n.lacks(x) {
 		return ""
@@ -181,25 +180,7 @@ func (t *term) lostAt() int64 {
 	if t.overtaken {
 		return 0
 	}
-	return min(t.next, t.parted)
-}
-
-// parted returns since when the node and another log have each had a batch that the other lacks.
-// From then on clients can see an offset given out twice. histories.Never: they have not.
-func (n *node) parted(log []*entry) int64 {
-	log = log[sort.Search(len(log), func(i int) bool { return !n.had(log[i]) }):]
-	if len(log) == 0 {
-		return histories.Never
-	}
-	return max(firstBatch(log), firstBatch(n.log[index(n.log, log[0].From):]))
-}
-
-// firstBatch returns when the first batch of a log was written; histories.Never if it has none.
-func firstBatch(log []*entry) int64 {
-	if i := slices.IndexFunc(log, (*entry).isBatch); i >= 0 {
-		return log[i].Time
-	}
-	return histories.Never
+	return t.next
 }
 
 // excuse returns why the leader by may lack an entry that t committed, "" if it may not.

@@ -230,27 +230,55 @@ func TestLossOnALogThatHadForked(t *testing.T) {
 		require.NotEmpty(t, losses)
 		l := losses[len(losses)-1]
 		require.Equal(t, written, l.From)
-		require.Equal(t, map[bool]int64{true: written, false: f.now}[parted], max(l.From, l.At))
+		require.Equal(t, map[bool]int64{true: written, false: f.now}[parted], l.At)
 	}
 }
 
-// The winner has since lost the batch that took the offset (master-slave, swarm seed 55128).
-func TestLossToALeaderThatLosesToo(t *testing.T) {
+// n1 and n2 give out one offset. Clients can tell at once, however n1 comes to win.
+func TestLossOfAnOffsetGivenOutTwice(t *testing.T) {
+	for name, then := range map[string]func(*forger){
+		"n1 loses it later, too (swarm seed 55128)": func(f *forger) {
+			f.lead(5, "n1")
+			f.healed(histories.HarmNone, "n1")
+			f.cut("n2", 3)
+			f.lead(6, "n2")
+		},
+		"n2 has lost it before": func(f *forger) {
+			f.healed(histories.HarmUnsynced, "n2")
+			f.reopen("n2", 4, 4)
+			f.lead(5, "n1")
+		},
+		"n1 outlives n2 without an election": func(f *forger) {
+			f.add("n1", histories.NodeEvent{Kind: histories.NodeCommitted, Epoch: 3, End: f.end("n1"), Alone: true})
+		},
+	} {
+		f := run()
+		f.batch(3, 2, "n1")
+		f.healed(histories.HarmNone, "n1")
+		f.lead(4, "n2")
+		f.batch(4, 2, "n2")
+		written := f.now
+		f.healed(histories.HarmNone, "n2")
+		then(f)
+		losses := f.losses(t, invariants.Shown)
+		require.NotEmpty(t, losses, name)
+		l := losses[len(losses)-1]
+		require.Equal(t, []int64{written, written}, []int64{l.From, max(l.From, l.At)}, name)
+	}
+}
+
+// What the winner has in another partition gives out no offset twice.
+func TestLossBesideAnotherPartition(t *testing.T) {
 	f := run()
-	f.batch(3, 2, "n1")
+	f.entry("n1", histories.NodeEvent{Epoch: 3, Topic: 7, Part: 1, Offset: 2, Last: 2, Producer: 6})
 	f.healed(histories.HarmNone, "n1")
 	f.lead(4, "n2")
 	f.batch(4, 2, "n2")
-	written := f.now
 	f.healed(histories.HarmNone, "n2")
 	f.lead(5, "n1")
-	f.healed(histories.HarmNone, "n1")
-	f.cut("n2", 3)
-	f.lead(6, "n2")
-	rule := invariants.Kept(invariants.Losses{Exposure: invariants.Shown, Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(both, false)})
-	losses := invariants.New(f.events, rule).Check(t.Context(), f.ops).Losses
+	losses := f.losses(t, invariants.Shown)
 	require.Len(t, losses, 2)
-	require.Equal(t, []int64{written, written}, []int64{losses[1].From, losses[1].At})
+	require.Equal(t, f.now, losses[1].At)
 }
 
 // A replaced leader that is restarted leads its old epoch again. Readers see two versions of the

@@ -36,9 +36,33 @@ func (l *Losses) ended(s *state, g *group) {
 			s.lose(g, x, checker.Loss{Why: whole, At: g.active, Full: true})
 		case exposure != Hidden && (x.missed || !x.copied && !g.latest.node.had(x)) && x.term != nil && s.disturbed(x):
 			why := "the message did not have its copies yet, and a later leader lacked it"
-			s.lose(g, x, checker.Loss{Why: why, At: x.term.lostAt(), Full: exposure != Shown})
+			s.lose(g, x, checker.Loss{Why: why, At: g.missedAt(x, x.term), Full: exposure != Shown})
 		}
 	}
+}
+
+// missedAt returns from when on clients can tell that a term has lost an entry. That is when the
+// next term began, or earlier, when its first offset had also been given to a batch that won.
+func (g *group) missedAt(x *entry, t *term) int64 {
+	at, grid := t.lostAt(), g.batches[partitionPlace(x.Topic, x.Part)]
+	for offset := max(0, x.Offset-g.widest); grid != nil && offset <= x.Offset; offset++ {
+		for y := grid.Get(offset); y != nil; y = y.earlier {
+			if twice := max(x.Time, y.Time); y != x && y.Last >= x.Offset && twice < at && g.ledWith(y, x.Time) {
+				at = twice
+			}
+		}
+	}
+	return at
+}
+
+// ledWith reports whether the latest leader has an entry, or one that began after a time had it.
+func (g *group) ledWith(x *entry, after int64) bool {
+	for t := g.newest; t != nil && t.began > after; t = t.before {
+		if has(t.log, x) {
+			return true
+		}
+	}
+	return g.latest.node.had(x)
 }
 
 // replaced says why the topic of a partition's own log had to be made again: its copies or its
