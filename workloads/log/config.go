@@ -68,7 +68,8 @@ type Config struct {
 	// Deaths is the share of sends during which the client dies: see harness.Function.Dies.
 	Deaths float64
 	// Hurry is the timeout of the processes of every second producer. With it, the last idle quarter
-	// of the clients only reads. 0: all wait and work alike.
+	// of the clients only reads, and a topic is in use until its deletion is answered. 0: all wait
+	// and work alike.
 	Hurry time.Duration
 	// Seek adds reads that begin anywhere, with limits of any size.
 	Seek bool
@@ -119,7 +120,7 @@ func Options() []harness.Option {
 	return []harness.Option{
 		{Name: OptBatch, Default: "1-3", Allowed: rangeUpTo(mostBatch), Swarm: []string{"1", "1-3", "1-3", "1-3", "1-20"}, Doc: "values that one send writes"},
 		{Name: OptDeaths, Default: "0.002", Allowed: "0 to 1", Swarm: []string{"0", "0.002", "0.002", "0.02"}, Doc: "share of the sends during which the client dies"},
-		{Name: OptHurry, Default: never, Allowed: "a duration, or never", Swarm: []string{"500ms", "500ms", "1s", never}, Doc: "timeout of the clients of every second producer; the others wait 5 s; with it, the last idle quarter of the clients only reads"},
+		{Name: OptHurry, Default: never, Allowed: "a duration, or never", Swarm: []string{"500ms", "500ms", "1s", never}, Doc: "timeout of the clients of every second producer; the others wait 5 s; with it, the last idle quarter of the clients only reads, and topics are deleted while in use"},
 		{
 			Name: OptInFlight, Default: "3", Allowed: fmt.Sprintf("1 to %d", mostInFlight), Swarm: []string{"1", "3", "3", "5"},
 			Doc: "clients that share one producer, which may have this many sends at a time",

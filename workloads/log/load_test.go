@@ -72,6 +72,24 @@ func TestTopicIsMadeAgain(t *testing.T) {
 	require.Equal(t, judge.ExitValid, judged.Exit, "%v %v", judged.Unknown, judged.Anomalies)
 }
 
+// In a hurry a topic gets sends until its deletion is answered, and none after that.
+func TestTopicIsDeletedInUse(t *testing.T) {
+	cfg := rich()
+	cfg.Hurry = time.Second
+	h, _ := run(t, cfg, fakecluster.Options{Latency: 20 * time.Millisecond})
+	deletes := make(map[int32]int64) // first partition -> index of the answer
+	meanwhile := 0
+	for inv, done := range histories.Pairs(h) {
+		if inv.F == histories.Delete {
+			deletes[inv.Part] = done.Index
+		} else if d, ok := deletes[inv.Part/2*2]; ok && inv.F == histories.Send {
+			require.Less(t, inv.Index, d)
+			meanwhile++
+		}
+	}
+	require.Positive(t, meanwhile)
+}
+
 // What is not known to be done is tried again, until it is.
 func TestTopicIsMadeAgainInSpiteOfErrors(t *testing.T) {
 	fails := 0

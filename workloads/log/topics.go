@@ -135,8 +135,10 @@ func (r *remaker) live(now time.Duration) {
 // step returns the op that is due, if one is. open tells how many ops of the topic are under way.
 func (r *remaker) step(g *generator, now time.Duration) (op histories.Op, due bool) {
 	if r.stage == living && now >= r.at {
-		r.stage, r.at = draining, now+drainTime
-		g.leave(r.topic)
+		if r.stage, r.at = draining, now; g.cfg.Hurry == 0 {
+			r.at += drainTime
+			g.leave(r.topic)
+		}
 	}
 	if r.stage == draining && (now >= r.at || g.openOps(r.topic) == 0) {
 		r.stage, r.at, r.refused, r.unclear = deleting, now, 0, false
@@ -175,6 +177,7 @@ func (r *remaker) pause(op *histories.Op) time.Duration {
 func (r *remaker) observe(g *generator, now time.Duration, op *histories.Op) {
 	switch {
 	case op.F == histories.Delete && op.Part == r.topic.First && r.stage == deleting:
+		g.leave(r.topic)
 		r.at = now + r.pause(op)
 		if op.Type == histories.Fail {
 			r.refused++
