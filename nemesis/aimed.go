@@ -201,6 +201,8 @@ func aimedAtSettings() []repertoire {
 			// last replicas in sync are away.
 			{{"configure/election", 0, 9 * s}, {"restart:follower", 200 * ms, 1500 * ms}, {"hold:all/appended", 1400 * ms, 7 * s}, {"kill:leader", 6200 * ms, 3 * s}},
 			{{"configure/election", 0, 7 * s}, {"restart:follower", 200 * ms, 1500 * ms}, {"hold:all/appended", 1400 * ms, 5 * s}, {"kill:isr", 2500 * ms, 4 * s}},
+			// The quorum grows when a follower has long been away, and nothing else changes.
+			{{"kill:follower", 0, 9 * s}, {"configure/quorum", 7 * s, 1500 * ms}},
 			// An operator asks for the preferred leader while it lags.
 			{{"transfer", 0, s / 2}, {"hold:all/appended", s / 2, 6500 * ms}, {"elect", 3500 * ms, s / 2}, {"elect", 6 * s, s / 2}},
 		}},

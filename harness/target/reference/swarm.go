@@ -101,6 +101,8 @@ func setupsMasterSlave() []target.Setup {
 		evenly(2, ""),
 		setup(2, 3, two+"flush=leader"),
 		setup(1, 3, controlled+"retention.ms=20000"),
+		// Here a majority is too few for a safe promote.
+		setup(1, 3, "replication=async"),
 	}
 }
 
