@@ -58,8 +58,9 @@ rules:
   - {numbers: [37], holds: "A replica stays in sync unless its leader drops it, a fault strikes it, or a move leaves enough others. Not checked while faults may delay heartbeats."}
   - {numbers: [38], holds: "A restarted leader asks its peers before it leads on."}
   - {numbers: [39], holds: "A replica joins those in sync only if its leader asks, also after an unclean election."}
-  - {numbers: [40], holds: "Commits keep to the min.insync.replicas and flush.messages that configure set while no other fault was on."}
+  - {numbers: [40], holds: "Commits keep to the min.insync.replicas and flush.messages that configure set in a quiet cluster."}
   - {numbers: [41], holds: "A leader waits for a follower only until its timeout."}
   - {numbers: [42], holds: "Replicas in sync, and eligible ones, have every committed entry."}
   - {numbers: [43], holds: "A restarted node calls its log complete only if it has what it confirmed."}
   - {numbers: [44], holds: "A copy that is confirmed or counted is there, flushed if need be. A sample is checked."}
+  - {numbers: [45], holds: "A leader reports a sequence gap only if others can confirm that it leads."}

@@ -65,7 +65,7 @@ func (n *node) ask(e *histories.NodeEvent) {
 }
 
 // Decided is the rule that the controllers decide one thing at a time: of one version there is one
-// decision, and a leader's epoch never comes back.
+// decision, its leader is in sync, and a leader's epoch never comes back.
 func Decided() Rule {
 	type word struct {
 		group   *group
@@ -82,6 +82,9 @@ func Decided() Rule {
 					return ""
 				}
 				return fmt.Sprintf("%s began to lead epoch %d, and is not in sync: %s are", n.name, e.Epoch, strings.Join(a.isr, ", "))
+			}
+			if leader := fmt.Sprint("n", a.leader); a.leader > 0 && !slices.Contains(a.isr, leader) {
+				return fmt.Sprintf("%s heard that %s leads epoch %d, and is not in sync: %s are", n.name, leader, a.epoch, strings.Join(a.isr, ", "))
 			}
 			at := word{n.group, e.Version}
 			known := said[at]
@@ -144,7 +147,7 @@ func Configured() Rule {
 			if x == nil {
 				return ""
 			}
-			setting := s.setting(n.group, x, e.Time)
+			setting := s.setting(n, x, e.Time)
 			if value, ok := strings.CutPrefix(setting, "min.insync.replicas="); ok {
 				least, _ := strconv.Atoi(value) // 0 after its removal
 				wrong = n.undercommitted(e, min(least, len(n.group.nodes)), false)
@@ -164,18 +167,20 @@ const spreads = int64(300 * time.Millisecond)
 
 // setting returns the setting, as name=value, that has certainly been in force for the topic of an
 // entry since that was written; "" for none. A fault may keep a setting from a node, take it from
-// the controllers, or leave a partition with fewer replicas than it asks for.
-func (s *state) setting(g *group, x *entry, now int64) string {
+// the controllers, or leave a partition with fewer replicas than it asks for. Another node that has
+// long been away keeps it from nobody.
+func (s *state) setting(n *node, x *entry, now int64) string {
 	i := sort.Search(len(s.settings), func(i int) bool { return s.settings[i].Time > now }) - 1
 	if i < 0 || x.Topic != s.configured {
 		return ""
 	}
 	at := s.settings[i].Time
-	if x.Time < at+spreads || s.recovered(g, at, now) || slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
+	if x.Time < at+spreads || s.recovered(n.group, at, now) || slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
 		if k.Harm == histories.HarmMembers {
 			return k.From <= now && (k.To >= at-returns || k.Err != "")
 		}
-		return k.Name != "configure" && k.From <= at+spreads && k.To >= at-hearsay
+		away := k.Stops() && k.From < at-hearsay && k.To > at+spreads && !slices.Contains(k.Nodes, n.name)
+		return k.Name != "configure" && !away && k.From <= at+spreads && k.To >= at-hearsay
 	}) {
 		return ""
 	}

@@ -74,7 +74,7 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 	}
 	s := newState(run)
 	if slices.ContainsFunc(c.rules, func(r Rule) bool { return r.answered != nil }) {
-		s.reads = readsOf(run)
+		s.reads = readsOf(run, slices.ContainsFunc(c.rules, func(r Rule) bool { return r.Number == numberAsks }))
 	}
 	j := &judge{rules: c.rules, counts: make([]int, len(c.rules))}
 	for _, events := range s.survey(run, c.apart) {

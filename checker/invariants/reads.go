@@ -5,14 +5,17 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
-// read is a question of a consumer that a node has answered.
+// read is a question of a consumer that a node has answered, or a batch that it has refused for a
+// gap in the sequence numbers. Both answers say what the log lacks.
 type read struct {
+	gap   bool
 	node  string
 	index int64 // of the answer in the history
 	asked int64 // ns
@@ -29,12 +32,17 @@ type reads struct {
 	told  int     // how many were answered
 }
 
-// readsOf collects what consumers asked. Scans ask a replica, and want to know what it has.
-func readsOf(run *recorded.Run) *reads {
+// readsOf collects the gaps, and perhaps what consumers asked. Scans ask a replica, and want to
+// know what it has. A send in doubt may name the node of an earlier attempt.
+func readsOf(run *recorded.Run, consumers bool) *reads {
 	r := &reads{}
 	for asked, done := range run.Walk() {
-		if done != nil && done.Type == histories.OK && (done.F == histories.Poll || done.F == histories.Final || done.F == histories.List) {
-			r.all = append(r.all, read{node: done.Node, index: done.Index, asked: asked.Time, told: done.Time})
+		if done == nil {
+			continue
+		}
+		gap := done.Type == histories.Fail && done.F == histories.Send && strings.Contains(done.Err, "OUT_OF_ORDER_SEQUENCE_NUMBER")
+		if gap || consumers && done.Type == histories.OK && (done.F == histories.Poll || done.F == histories.Final || done.F == histories.List) {
+			r.all = append(r.all, read{gap: gap, node: done.Node, index: done.Index, asked: asked.Time, told: done.Time})
 		}
 	}
 	for i := range r.all {
@@ -88,7 +96,8 @@ func (g *group) agreed(members *entry) int64 {
 
 // Asks is the rule that a leader answers consumers only when it knows that it still leads: a
 // majority of the members has told it so since the question came, or less than lease before it. So
-// it does not answer when nobody could tell it, nor when a majority had recorded a later epoch.
+// it does not answer when nobody could tell it, nor when a majority had recorded a later epoch. The
+// same holds for what Gaps judges.
 func Asks(lease time.Duration) Rule {
 	return Rule{
 		Number: numberAsks, Name: "a leader that answers consumers knows that it still leads",
@@ -109,6 +118,27 @@ func Asks(lease time.Duration) Rule {
 				return fmt.Sprintf("%s answered a question that came at %s, and could reach %d of %d members; %d are wanted", n.name, histories.Seconds(r.asked), reached, len(r.members.voters), least)
 			}
 			return ""
+		},
+	}
+}
+
+// Gaps is the rule that a leader tells a producer of a gap only when so many others of its group
+// have confirmed since that it still leads. The next leader may have the missing batches. Their
+// producer would give them new numbers, and they would be stored twice.
+func Gaps(others int) Rule {
+	return Rule{
+		Number: numberGaps, Name: "a leader that tells a producer of a gap knows that it still leads",
+		answered: func(s *state, n *node, r *read) string {
+			reached := 0
+			for _, o := range n.group.nodes {
+				if o != n && !s.apart(n.name, o.name, r.asked, r.told) {
+					reached++
+				}
+			}
+			if !r.gap || reached >= others {
+				return ""
+			}
+			return fmt.Sprintf("%s refused a batch of %s as out of order, and could reach %d other nodes; %d are wanted", n.name, histories.Seconds(r.asked), reached, others)
 		},
 	}
 }

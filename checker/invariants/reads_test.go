@@ -22,6 +22,16 @@ func (f *forger) tell(node string) {
 	f.log(told)
 }
 
+// gap has a node refuse a batch as out of order after some time. doubt: it was sent before.
+func (f *forger) gap(node string, after time.Duration, doubt bool) {
+	f.log(histories.New(histories.Invoke, 1, histories.Send))
+	f.now += int64(after)
+	told := histories.New(map[bool]histories.Type{false: histories.Fail, true: histories.Info}[doubt], 1, histories.Send)
+	told.Node, told.Err = node, "OUT_OF_ORDER_SEQUENCE_NUMBER"
+	f.log(told)
+	f.now++
+}
+
 // poll has a node answer a consumer after some time.
 func (f *forger) poll(node string, after time.Duration) {
 	f.ask()
@@ -51,8 +61,14 @@ func TestAsks(t *testing.T) {
 		require.NoError(t, err)
 		r := invariants.New(f.events, invariants.Asks(lease)).Check(t.Context(), f.ops)
 		for _, a := range r.Anomalies {
-			require.Equal(t, histories.OK, f.ops[a.Witnesses[0]].Type, "the answer is the witness")
+			require.NotEqual(t, histories.Invoke, f.ops[a.Witnesses[0]].Type, "the answer is the witness")
 		}
 		return r
+	})
+}
+
+func TestGaps(t *testing.T) {
+	stories(t, "gaps", elect, func(f *forger, _ string) checker.Result {
+		return invariants.New(f.events, invariants.Gaps(1)).Check(t.Context(), f.ops)
 	})
 }

@@ -55,6 +55,7 @@ const (
 	numberElectable = 42
 	numberSound     = 43
 	numberConfirmed = 44
+	numberGaps      = 45
 )
 
 // Copies says what has to have an entry before it is committed.

@@ -168,7 +168,7 @@ func (f *forger) verbs() map[string]any {
 		"isolate": func(nodes ...string) { f.part(false, nodes) },
 		"split":   func(nodes ...string) { f.part(true, nodes) },
 		// Clients.
-		"serve": f.serve, "poll": f.poll, "ask": f.ask, "tell": f.tell,
+		"serve": f.serve, "poll": f.poll, "ask": f.ask, "tell": f.tell, "gap": f.gap,
 		"answered":   func(do string) { f.asksTo(do, true) },
 		"unanswered": func(do string) { f.asksTo(do, false) },
 		// Longer episodes.

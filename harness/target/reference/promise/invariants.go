@@ -30,7 +30,7 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 		invariants.Failed(), invariants.Producers(), invariants.Restart(), invariants.Acknowledged(), invariants.Offsets(), invariants.Cut(),
 		invariants.Safe(copies), invariants.Begins(), invariants.Joined(), invariants.Follows(), invariants.Refused(copies), invariants.Serves(c.names),
 		invariants.Deleted(), invariants.Left(copies), invariants.Names(), invariants.Lost(), invariants.Removed(), invariants.Returns(startRound),
-		invariants.Doubts(copies.Durable), invariants.Confirmed(copies.Durable),
+		invariants.Doubts(copies.Durable), invariants.Confirmed(copies.Durable), invariants.Gaps(copies.Nodes - 1),
 	}
 	if c.Flush == Sync {
 		rules = append(rules, invariants.Ahead(), invariants.Stops())
