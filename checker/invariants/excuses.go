@@ -229,7 +229,9 @@ func LastInSync(lossy bool, eligible int) Excuse {
 			if has(o.log, x) && (undisturbed || slices.Contains(n.assigned.isr, o.name)) {
 				return "" // it was not the last one
 			}
-			if (slices.Contains(t.counted, o.name) || o.wanted >= x.Time) && (o.opened > x.Time || s.ruined(o, now)) {
+			// A leader counts a replica until it hears of its restart, and asks for it only after that.
+			since := o.opened > x.Time || !o.reopened.first && o.wanted < o.opened
+			if (slices.Contains(t.counted, o.name) || o.wanted >= x.Time) && (since || s.ruined(o, now)) {
 				restarted++
 			}
 		}
