@@ -119,6 +119,7 @@ func (j *judge) recovery() bool {
 		}
 		noted = true
 		if n.Err == "" {
+			j.putOff(n)
 			continue
 		}
 		j.set.Add(checker.Anomaly{

@@ -3,6 +3,7 @@ package availability
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
@@ -77,4 +78,32 @@ func (j *judge) refused(part int32, r *refusal) {
 		Explanation: fmt.Sprintf("%s answered none of %d polls of partition %d from %s to %s, though it acknowledged messages there all the time",
 			r.node, r.polls, part, histories.Seconds(r.first.at), histories.Seconds(r.last.at)),
 	})
+}
+
+// notYet is the error of the Kafka protocol for a replica that can answer soon.
+const notYet = "OFFSET_NOT_AVAILABLE"
+
+// putOff judges the scans after the recovery: a node that was found well does not put them off for
+// longer than the budget. Other refusals may mean that the system lets nobody read that replica.
+func (j *judge) putOff(recovery *histories.Noted) {
+	since := make(map[string]polled) // by node
+	for inv, done := range j.v.Walk() {
+		if done == nil || inv.F != histories.Scan || inv.Index < recovery.Index {
+			continue
+		}
+		first, waits := since[done.Node]
+		switch {
+		case !strings.Contains(done.Err, notYet):
+			delete(since, done.Node)
+		case !waits:
+			since[done.Node] = polled{inv.Index, done.Index, done.Time}
+		case inv.Time-first.at > j.budget && len(j.v.Between(first.at, done.Time)) == 0:
+			j.set.Add(checker.Anomaly{
+				Class: checker.Stall, Part: inv.Part, Witnesses: []int64{first.invoke, first.done, inv.Index, done.Index},
+				Explanation: fmt.Sprintf("%s was well after the faults, but put off every scan from %s to %s (%s)",
+					done.Node, histories.Seconds(first.at), histories.Seconds(done.Time), notYet),
+			})
+			return
+		}
+	}
 }

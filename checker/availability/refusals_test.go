@@ -76,3 +76,35 @@ func TestRefusedReads(t *testing.T) {
 		}
 	}
 }
+
+// A node that is well does not put off its scan for ever.
+func TestScansThatArePutOff(t *testing.T) {
+	for _, c := range []struct {
+		name, unwell, refusal string
+		until                 time.Duration
+		want                  int
+	}{
+		{"to the end", "", "OFFSET_NOT_AVAILABLE", 20 * s, 1},
+		{"within the budget", "", "OFFSET_NOT_AVAILABLE", 15 * s, 0},
+		{"it lets nobody read", "", "NOT_LEADER_OR_FOLLOWER", 20 * s, 0},
+		{"the failed recovery says it all", "n2 lags", "OFFSET_NOT_AVAILABLE", 20 * s, 1},
+	} {
+		b := histtest.New()
+		reading(b, 0, 10*s, "n1", true)
+		b.Recovered(c.unwell)
+		for at := 10 * s; at < c.until; at += s {
+			b.At(at).Scan(3, "n2", 0, 0).Fail()
+		}
+		h := b.History()
+		for i := range h {
+			if h[i].Type == histories.Fail {
+				h[i].Err = c.refusal
+			}
+		}
+		got := availability.New(availability.Config{Budget: 5 * s}).Check(t.Context(), h).Anomalies
+		require.Len(t, got, c.want, c.name)
+		if c.want > 0 && c.unwell == "" {
+			require.Contains(t, got[0].Explanation, "n2 was well after the faults, but put off every scan")
+		}
+	}
+}
