@@ -144,10 +144,11 @@ func (m *machine) boot(ctx context.Context) error {
 }
 
 // hurt reports whether the node has a reason to give up its disk: that has refused something or
-// lost a file, or some node has lost durable data, after which logs may contradict each other.
-func (m *machine) hurt() bool {
+// lost a file, or some node has lost durable data, after which logs may contradict each other. A
+// full disk damages nothing.
+func (m *machine) hurt(cause histories.Cause) bool {
 	own := m.drive().Counters()
-	return own.FailedSyncs+own.FailedWrites > 0 || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
+	return own.FailedSyncs > 0 || own.FailedWrites > 0 && cause == histories.CauseDisk || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
 		k := o.drive().Counters()
 		return k.FlippedBits+k.LostBytes > 0 || o.wiped.Load()
 	})
@@ -167,7 +168,7 @@ func (m *machine) watch(p *process) {
 		if m.proc == p {
 			by, _ := p.node.(target.Causer)
 			end := exited("ended by itself, "+p.node.Failure(), by)
-			if (end.Cause == histories.CauseDisk || end.Cause == histories.CauseCorrupt) && !m.hurt() {
+			if (end.Cause == histories.CauseDisk || end.Cause == histories.CauseCorrupt) && !m.hurt(end.Cause) {
 				m.panicked(end.Detail + "; but no fault had hurt that disk")
 			}
 			m.crash(vfs.KeepCache, end.Detail)
