@@ -22,6 +22,7 @@ const (
 	optUnclean     = "unclean.leader.election.enable"
 	optOnTimeout   = "on-timeout" // only the broker's
 	optPartitions  = "partitions"
+	optPolicy      = "cleanup.policy"
 	optReadFrom    = "read-from"
 	optReplicas    = "default.replication.factor" // in a run every node has a replica of every partition
 	optResend      = "resend"
@@ -35,6 +36,7 @@ const (
 	maxRetries = 1000
 	maxLinger  = 200                   // ms; well below the time of a send
 	ladder     = "ladder"              // of acks
+	compact    = "compact"             // of cleanup.policy
 	neverFlush = "9223372036854775807" // of flush.messages
 )
 
@@ -42,6 +44,7 @@ const (
 func clientOptions() []options.Option {
 	return []options.Option{
 		{Name: optAcks, Default: "all", Allowed: "all, 1, 0 or ladder", Doc: "who has stored a message before it is acknowledged: as the mode promises, the leader, nobody; ladder: with the workload log, each producer has a level of its own, these three in turn"},
+		{Name: optPolicy, Default: "delete", Allowed: "delete or compact", Doc: "of the workload's topics; every message has its own key, so compact has to keep them all, whatever retention says"},
 		{Name: optIdempotence, Default: "true", Allowed: "true or false", Doc: "producers number their batches, so that repeats are recognised; needs acks=all or ladder, where those with acks=all do so, and is off by default without it"},
 		{Name: optLinger, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxLinger), Doc: "how long a shared producer waits for batches of other partitions, to send them in one request"},
 		{Name: optReadFrom, Default: "leader", Allowed: "leader or follower", Doc: "which replica the reads under load ask"},
@@ -119,7 +122,10 @@ func parseClient(set map[string]string, partitions int) (kafkaclient.Options, er
 		Linger:       time.Duration(p.Number(optLinger, 0, maxLinger)) * time.Millisecond,
 		Partitions:   partitions,
 	}
-	p.Bool(optTrims)
+	numbered := o.Idempotence && o.Acks == -1 && set[optAcks] != ladder
+	if trims := p.Bool(optTrims); p.OneOf(optPolicy, "delete", compact) == 1 && (trims || !numbered && (o.Retries > 0 || o.Resend == kafkaclient.ResendBlind)) {
+		p.Refuse("option %s=%s goes neither with %s nor with repeats without idempotence: a removal could not be told from a loss", optPolicy, compact, optTrims)
+	}
 	if o.Retries > 0 && set[optAcks] == ladder {
 		p.Refuse("option %s=%s needs %s=0: a client that retries by itself sends everything with one level", optAcks, ladder, optRetries)
 	}

@@ -31,6 +31,8 @@ func TestBadSpecsAreRefused(t *testing.T) {
 		"mode":                {Spec{Mode: "paxos", Nodes: 3}, []string{`unknown mode "paxos"`, "master-slave"}},
 		"trims":               {spec(3, "trims", "true"), []string{"needs retention.bytes"}},
 		"unclean trims":       {spec(3, "failover", "controller", "unclean", "true", "retention.ms", "3600000", "trims", "true"), []string{"unclean or eligible"}},
+		"compacted trims":     {spec(3, "cleanup.policy", "compact", "retention.ms", "3600000", "trims", "true"), []string{"could not be told from a loss"}},
+		"compacted repeats":   {spec(3, "cleanup.policy", "compact", "idempotence", "false", "retries", "3"), []string{"repeats without idempotence"}},
 		"no mode":             {Spec{Nodes: 3}, []string{`unknown mode ""`}},
 		"no nodes":            {spec(0), []string{"bad number of nodes 0 (want 1 to 64)"}},
 		"nodes":               {spec(1000), []string{"bad number of nodes 1000"}},
@@ -77,7 +79,7 @@ func TestSettings(t *testing.T) {
 	require.Equal(t, shape{groups: 1, partitions: 3, copies: 1}, set.shape)
 	require.Equal(t, kafkaclient.Options{Acks: -1, Idempotence: true, Resend: kafkaclient.ResendSome, Partitions: 3}, set.Client)
 	require.Equal(t, withGroups(map[string]string{
-		"acks": "all", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "copies": "1", "failover": "none", "flush": "async", "follower-read": "false", "groups": "1",
+		"acks": "all", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "cleanup.policy": "delete", "copies": "1", "failover": "none", "flush": "async", "follower-read": "false", "groups": "1",
 		"idempotence": "true", "linger.ms": "0", "trims": "false", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "on-timeout": "weak", "partitions": "3", "read-from": "leader", "replication": "async", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
 		"resend": "some", "retries": "0", "segment.bytes": "67108864", "socket.request.max.bytes": "104857600", "visible": "replicated",
 	}), set.Effective())
@@ -98,7 +100,7 @@ func TestFailover(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 3, set.controllers)
 	require.Equal(t, withGroups(map[string]string{
-		"acks": "all", "all-ack": "true", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "controllers": "3", "failover": "controller", "flush": "async", "groups": "1",
+		"acks": "all", "all-ack": "true", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "cleanup.policy": "delete", "controllers": "3", "failover": "controller", "flush": "async", "groups": "1",
 		"idempotence": "true", "linger.ms": "0", "trims": "false", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "min-in-sync": "2", "partitions": "3", "read-from": "leader", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
 		"resend": "some", "retries": "0", "segment.bytes": "67108864", "socket.request.max.bytes": "104857600", "unclean": "false",
 	}), set.Effective())

@@ -61,6 +61,9 @@ const realClients = "linger.ms=50 in-flight=5 partitions=3 retries=0 trims=true 
 // has.
 const oneLongLog = "partitions=1 topics=1 size=1-1024 retention.bytes=300000 segment.bytes=30000"
 
+// Retention removes the segments, and the logs have to keep every message without them.
+const compacted = "cleanup.policy=compact retention.bytes=100000 segment.bytes=30000 size=1-1024 batch=1-3 "
+
 func swarmMasterSlave() map[string][]string {
 	return swarmValues(map[string][]string{
 		optCopies:                mostly("2", 3, "3"),
@@ -103,6 +106,7 @@ func setupsMasterSlave() []target.Setup {
 		setup(1, 3, controlled+"retention.ms=20000"),
 		// Here a majority is too few for a safe promote.
 		setup(1, 3, "replication=async"),
+		setup(2, 3, compacted+two),
 	}
 }
 
@@ -124,6 +128,9 @@ func setupsDLedger() []target.Setup {
 		setup(5, 3, "acks=all flush=sync topics=1 "+realClients),
 		setup(1, 3, oneLongLog),
 		setup(2, 3, "flush=async"),
+		setup(3, 3, compacted),
+		// A lease must go by the shorter of the two times.
+		setup(2, 3, "read=lease heartbeat.ms=250 election.ms=2000 lease.ms=250"),
 	}
 }
 
@@ -154,6 +161,7 @@ func setupsISR() []target.Setup {
 		setup(2, 3, two+"unclean.leader.election.enable=true"),
 		setup(3, 3, two+realClients),
 		setup(1, 3, two+oneLongLog),
+		setup(2, 3, compacted+two),
 	}
 }
 

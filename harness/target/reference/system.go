@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/node"
+	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
@@ -52,6 +53,9 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	}
 	s := &system{spec: spec, settings: settings, at: at}
 	s.admin = &Admin{Members: s.members, Dial: at.Dial, Far: at.Far, Topics: &kafkaclient.Topics{}, Epochs: &Epochs{}, Recovering: make(chan struct{}, 1)}
+	if policy := c.Options[optPolicy]; policy == compact {
+		s.admin.Topics.Configs = map[string]string{optPolicy: policy}
+	}
 	s.operator = settings.mode.operator(&changer{admin: s.admin, settings: settings})
 	return &target.System{
 		Nodes:    target.NodeNames(c.Nodes + settings.controllers),
@@ -127,7 +131,7 @@ func (n simNode) Failure() string { return "its disk has failed: " + n.State().F
 
 // Cause implements target.Causer. A running node ends only when it gives up its disk.
 func (n simNode) Cause() histories.Cause {
-	if errors.Is(n.State().Err, commitlog.ErrCorrupt) {
+	if err := n.State().Err; errors.Is(err, commitlog.ErrCorrupt) || errors.Is(err, partitions.ErrPayload) {
 		return histories.CauseCorrupt
 	}
 	return histories.CauseDisk

@@ -108,6 +108,9 @@ func Parse(mode string, nodes int, options map[string]string) (Config, error) {
 		return Config{}, fmt.Errorf("bad option groups=%d (want a number that divides %d nodes evenly)", c.Groups, nodes)
 	}
 	c.Nodes = nodes / c.Groups
+	if options["cleanup.policy"] == "compact" { // no key comes twice
+		c.RetentionBytes, c.Retention = -1, -time.Millisecond
+	}
 	if c.Mode == ISR && options["flush.messages"] == "1" {
 		c.Flush = Sync
 	}
