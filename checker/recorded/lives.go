@@ -2,6 +2,7 @@ package recorded
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -47,7 +48,7 @@ func (l lives) add(op *histories.Op) {
 	}
 	at := l[op.Part]
 	if at == nil {
-		at = &life{topic: op.Topic, first: op.Part, next: op.Part + int32(op.Value), born: -1}
+		at = &life{topic: strings.Clone(op.Topic), first: op.Part, next: op.Part + int32(op.Value), born: -1}
 		if op.F == histories.Create {
 			at.born = op.Index
 		}

@@ -17,11 +17,19 @@ var _ histories.Reader = (*Run)(nil)
 type pair struct{ invoke, done int32 }
 
 // room is how long the lists of a run get, at most. Growing them by copies would be half of all the
-// work.
-type room struct{ sends, reads int }
+// work. It has the lives of topics, too: a Delete ends one only if it is not refused later.
+type room struct {
+	sends, reads int
+	lives        lives
+}
 
 func (r *room) add(op *histories.Op) {
 	switch {
+	case op.Process != histories.NemesisProcess && (op.F == histories.Create || op.F == histories.Delete):
+		if r.lives == nil {
+			r.lives = make(lives)
+		}
+		r.lives.add(op)
 	case op.Type == histories.Invoke && op.F == histories.Send:
 		r.sends += max(1, len(op.Msgs))
 	case op.Type == histories.OK && (op.F == histories.Poll || op.F == histories.Final || op.F == histories.Scan):
@@ -32,7 +40,7 @@ func (r *room) add(op *histories.Op) {
 // index completes a run that has only its ops.
 func (v *Run) index(need room) *Run {
 	v.passes, v.Scanned = new(atomic.Int64), Never
-	v.Topics, v.Firsts, v.parts, v.lives = make(map[int32]string), make(map[string][]int32), make(map[int32]*Part), make(lives)
+	v.Topics, v.Firsts, v.parts, v.lives = make(map[int32]string), make(map[string][]int32), make(map[int32]*Part), need.lives
 	// Their texts and messages must be those of the ops.
 	v.Sends, v.Reads = rows.Unscanned[Send](need.sends, v.packed), rows.Unscanned[Read](need.reads, v.packed)
 	v.pairs = make([]pair, 0, v.Len()/2)
@@ -61,9 +69,6 @@ func (v *Run) read() *histories.Events {
 			events.Add(op)
 			v.Nemesis = append(v.Nemesis, op)
 			continue
-		}
-		if op.F == histories.Create || op.F == histories.Delete {
-			v.lives.add(op)
 		}
 		if op.Type == histories.Invoke {
 			open[op.Process] = int32(i)
