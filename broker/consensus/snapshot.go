@@ -159,6 +159,7 @@ func (st *store) install(from io.Reader) error {
 	st.s.cfg.Owner.Replace(nil)
 	err = st.s.patiently(func() error { return st.s.log.Reset(at, bytes.NewReader(rest)) })
 	if errors.Is(err, errLeft) {
+		st.unwritten = true
 		return err
 	}
 	if err != nil {

@@ -24,8 +24,9 @@ type store struct {
 	s     *Server
 	state State     // after the last frame; only for the goroutine that writes the log
 	got   *received // the snapshot that is arriving; only for the goroutine that writes the log
-	// unwritten says that state has frames which the log lacks: a leader applies them before it
-	// writes them, and the server stopped meanwhile. Only for the goroutine that writes the log.
+	// unwritten says that the server stopped while a write waited, so the owner's state is not that
+	// of the log: a leader applies frames first, and a snapshot takes the state away first. Only for
+	// the goroutine that writes the log.
 	unwritten bool
 
 	mu sync.Mutex // guards what follows; held for in-memory work only

@@ -3,6 +3,7 @@ package dledger
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -65,5 +66,30 @@ func TestRecoverWhileAWriteWaits(t *testing.T) {
 		require.NoError(t, server.Recover(w.Broker(leader).(*Broker).self.Peer))
 		w.Until("it takes the retry", func() bool { _, err := w.Send(leader, batch()); return err == nil })
 		require.Equal(t, append(sent, "sent twice"), w.Messages(leader))
+	})
+}
+
+// A follower has given up its state for a snapshot. After a recovery it needs that of its log.
+func TestRecoverWhileASnapshotWaits(t *testing.T) {
+	m := mode()
+	few := worlds.Case{Nodes: 3, Options: map[string]string{"segment.bytes": "4096", "retention.bytes": "8192"}}
+	m.Run(t, few, 1, func(w *worlds.World) {
+		w.Up()
+		sent := w.Fill(10)
+		w.Well()
+		leader, _ := w.Leader()
+		short := leader%3 + 1
+		w.Stop(short)
+		w.Fill(4500)
+		<-time.After(2 * time.Minute) // retention no longer waits for the follower
+		w.Start(short)
+		w.Disk(short).SetFull(true)
+		b := w.Broker(short).(*Broker)
+		w.Until("the snapshot waits", func() bool { b.mu.Lock(); defer b.mu.Unlock(); return b.rebuilding })
+		w.Crash(vfs.Empty, short%3+1, (short+1)%3+1)
+		w.Disk(short).SetFull(false)
+		require.NoError(t, b.server.Recover(b.self.Peer))
+		w.Until("it serves", func() bool { return b.Status().Serves })
+		require.Equal(t, sent, w.Messages(short))
 	})
 }
