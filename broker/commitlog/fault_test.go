@@ -61,6 +61,24 @@ func TestRollBehindAFailedSync(t *testing.T) {
 	})
 }
 
+// The same holds for the sync that cuts off a write which found no room: it is not refused.
+func TestShortWriteBehindAFailedSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := vfs.NewDisk(1, vfs.DiskOptions{Capacity: 1000})
+		l := mustOpen(t, d, Options{})
+		mustAppend(t, l, 1, "in doubt")
+		d.FailSync(true)
+		go func() {
+			_, err := l.Flush()
+			assert.ErrorIs(t, err, ErrFailed)
+			d.FailSync(false)
+		}()
+		synctest.Wait()
+		_, err := l.Append(1, 1, make([]byte, 2000))
+		require.ErrorIs(t, err, ErrFailed)
+	})
+}
+
 func TestFailedLogStillReads(t *testing.T) {
 	d := newDisk(1)
 	l := mustOpen(t, d, Options{})
