@@ -168,18 +168,18 @@ const spreads = int64(300 * time.Millisecond)
 // setting returns the setting, as name=value, that has certainly been in force for the topic of an
 // entry since that was written; "" for none. A fault may keep a setting from a node, take it from
 // the controllers, or leave a partition with fewer replicas than it asks for. Another node that has
-// long been away keeps it from nobody.
+// long been away does not keep the quorum from the leader, who alone goes by it.
 func (s *state) setting(n *node, x *entry, now int64) string {
 	i := sort.Search(len(s.settings), func(i int) bool { return s.settings[i].Time > now }) - 1
 	if i < 0 || x.Topic != s.configured {
 		return ""
 	}
-	at := s.settings[i].Time
+	at, quorum := s.settings[i].Time, strings.HasPrefix(s.settings[i].Setting, "min.insync.replicas=")
 	if x.Time < at+spreads || s.recovered(n.group, at, now) || slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
 		if k.Harm == histories.HarmMembers {
 			return k.From <= now && (k.To >= at-returns || k.Err != "")
 		}
-		away := k.Stops() && k.From < at-hearsay && k.To > at+spreads && !slices.Contains(k.Nodes, n.name)
+		away := quorum && k.Stops() && k.From < at-hearsay && k.To > at+spreads && !slices.Contains(k.Nodes, n.name)
 		return k.Name != "configure" && !away && k.From <= at+spreads && k.To >= at-hearsay
 	}) {
 		return ""
