@@ -77,11 +77,19 @@ func (p *progress) finished(s judge.Summary) {
 	p.verdicts = append(p.verdicts, s.Verdict)
 }
 
-// say shows a text from now on.
+// say shows a text from now on. After none it shows at once: a stage may end before the next tick.
 func (p *progress) say(text string) {
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	first := p.text == ""
 	p.text = text
+	p.mu.Unlock()
+	select {
+	case <-p.done:
+	default:
+		if first {
+			p.draw(text)
+		}
+	}
 }
 
 // stop clears the line.
@@ -103,19 +111,20 @@ func (p *progress) show() {
 			return
 		case <-tick.C:
 		}
-		line := p.line(&t)
-		if line == "" {
-			continue
-		}
-		if r := []rune(line); len(r) > p.width {
-			line = string(r[:p.width])
-		}
-		p.out.Lock()
-		if !p.midLine {
-			fmt.Fprintf(p.w, "\r%s%s", line, strings.Repeat(" ", max(0, p.shown-len(line))))
-			p.shown = max(p.shown, len(line))
-		}
-		p.out.Unlock()
+		p.draw(p.line(&t))
+	}
+}
+
+// draw writes a line over the last one, unless it is empty.
+func (p *progress) draw(line string) {
+	if r := []rune(line); len(r) > p.width {
+		line = string(r[:p.width])
+	}
+	p.out.Lock()
+	defer p.out.Unlock()
+	if line != "" && !p.midLine {
+		fmt.Fprintf(p.w, "\r%s%s", line, strings.Repeat(" ", max(0, p.shown-len(line))))
+		p.shown = max(p.shown, len(line))
 	}
 }
 

@@ -149,12 +149,13 @@ func TestCheckShowsProgress(t *testing.T) {
 		require.NoError(t, cmd.Flags().Set("progress", "true"))
 		stop := a.waiting(cmd)
 		a.judging()("reading", 1, 4)
+		require.Equal(t, "\rreading: 25 %", screen.String())
 		<-time.After(progressEvery + time.Millisecond)
 		_, err = a.catalog.Judge(t.Context(), "../histories/corpus/bad/unseen.jsonl", experiment.JudgeOptions{Progress: a.judging()})
 		require.NoError(t, err)
 		<-time.After(progressEvery)
 		stop()
-		require.Equal(t, "\rreading: 25 %\rjudging: 100 %\r              \r", screen.String())
+		require.Equal(t, "\rreading: 25 %\rreading: 25 %\rjudging: 100 %\r              \r", screen.String())
 	})
 }
 
