@@ -69,6 +69,8 @@ func aimedAtLogs() []repertoire {
 		{needs(harness.FeatureRetention), []scene{
 			{{"kill:follower", 0, 7 * s}, {"power@begun", 6 * s, s / 2}},
 			{{"kill:follower", 0, 7 * s}, {"hold:all/produced", 7500 * ms, 1500 * ms}, {"transfer", 8 * s, s}},
+			// One leader has to tell twice where its log begins.
+			{{"wipe:follower", 0, 200 * ms}, {"wipe:follower", 5 * s, 200 * ms}},
 			// Its first try fails.
 			{{"kill:follower", 0, 7 * s}, {"drop:all/snapshot", 6 * s, 2500 * ms}},
 		}},
@@ -172,6 +174,8 @@ func aimedAtSync() []repertoire {
 		{needs(harness.FeatureUnclean), []scene{{{"hold:all/appended", 0, 7 * s}, {"kill:leader", 5500 * ms, 4 * s}}}},
 		{needs(featureInSync), []scene{
 			{{"hold:all/appended", 0, 5500 * ms}, {"kill@alone", 0, 4 * s}},
+			// The last replica in sync returns with an empty disk, after the controllers gave it up.
+			{{"hold:all/appended", 0, 6 * s}, {"wipe:leader", 4500 * ms, 3500 * ms}},
 			// A follower goes on fetching, and stores nothing.
 			{{"full:follower", 0, 8 * s}},
 			// Leaders follow each other, and each one writes what nobody else gets (KIP-279).
