@@ -63,4 +63,4 @@ rules:
   - {numbers: [42], holds: "Replicas in sync, and eligible ones, have every committed entry."}
   - {numbers: [43], holds: "A restarted node calls its log complete only if it has what it confirmed."}
   - {numbers: [44], holds: "A copy that is confirmed or counted is there, flushed if need be. A sample is checked."}
-  - {numbers: [45], holds: "A leader reports a sequence gap only if others can confirm that it leads."}
+  - {numbers: [45], holds: "A leader reports a sequence gap only if others confirm that it leads. In dledger, see 33."}

@@ -131,10 +131,15 @@ func (n simNode) Failure() string { return "its disk has failed: " + n.State().F
 
 // Cause implements target.Causer. A running node ends only when it gives up its disk.
 func (n simNode) Cause() histories.Cause {
-	if err := n.State().Err; errors.Is(err, commitlog.ErrCorrupt) || errors.Is(err, partitions.ErrPayload) {
+	if corrupt(n.State().Err) {
 		return histories.CauseCorrupt
 	}
 	return histories.CauseDisk
+}
+
+// corrupt reports whether an error says that a log cannot be read, or not applied.
+func corrupt(err error) bool {
+	return errors.Is(err, commitlog.ErrCorrupt) || errors.Is(err, partitions.ErrPayload)
 }
 
 // startError is why a node did not start.
@@ -145,7 +150,7 @@ func (e startError) Unwrap() error { return e.error }
 // Cause implements target.Causer.
 func (e startError) Cause() histories.Cause {
 	switch {
-	case errors.Is(e, commitlog.ErrCorrupt):
+	case corrupt(e):
 		return histories.CauseCorrupt
 	case node.IsDiskError(e):
 		return histories.CauseDisk
