@@ -190,8 +190,12 @@ func admit(ctx context.Context, s harness.Stage, all *Nodes, nodes []harness.Nod
 		if len(in) == 0 {
 			continue
 		}
+		// A damaged node that another strike keeps silent may start again with its disk. After a
+		// recovery without it, there would be two groups.
 		gone := func() []harness.NodeID {
-			return slices.DeleteFunc(slices.Clone(members), func(n harness.NodeID) bool { return !all.flipped(n) })
+			return slices.DeleteFunc(slices.Clone(members), func(n harness.NodeID) bool {
+				return !all.flipped(n) || all.silent(n, false) && !slices.Contains(nodes, n)
+			})
 		}
 		text, err := s.Admit(ctx, harness.Admission{Group: number, Nodes: in, Within: admitTime, Gone: gone, Forced: func() { x.forced = true }})
 		x.said = and(x.said, text)

@@ -166,3 +166,21 @@ func TestSoundNodesJoinAfterARecovery(t *testing.T) {
 		require.Equal(t, 4, strings.Count(strings.Join(c.Calls(), " "), "join "), "%q", c.Calls())
 	})
 }
+
+// A damaged node that is only killed is waited for (dledger, swarm seed 64939).
+func TestDamagedNodeThatMayComeBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := fakecluster.NewElected(fakecluster.Options{}, 3)
+		require.NoError(t, e.Start(t.Context()))
+		strikes := []harness.Strike{
+			strike("corrupt", time.Second, 9*time.Second), strike("kill", 5*time.Second, 4*time.Second), strike("wipe", 6*time.Second, time.Second),
+		}
+		for i, n := range []harness.NodeID{"n1", "n1", "n2"} {
+			strikes[i].Nodes = []harness.NodeID{n}
+		}
+		_, err := stage(t.Context(), t, e, strikes...)
+		require.NoError(t, err)
+		require.Contains(t, e.Calls(), "join 0 n2")
+		require.NotContains(t, e.Calls(), "recover 0 n3")
+	})
+}
