@@ -57,6 +57,9 @@ type Strike struct {
 	Spares      bool // it ended no process
 	Clean       bool // it let its processes stop by themselves
 	Led         bool // one of its nodes led a group, or may have
+	// Halfway: it asked for another leader, and ended with an error. One may lead all the same, for
+	// whom there is no Promotion.
+	Halfway bool
 }
 
 // Promotion is one promote that happened.
@@ -95,7 +98,8 @@ func FactsOf(e *histories.Events) Facts {
 		s := &e.Strikes[i]
 		r.facts.Strikes = append(r.facts.Strikes, Strike{
 			From: s.From, Until: healed(s), Nodes: s.Nodes, Clean: s.Name == "restart",
-			Spares: s.Harm == histories.HarmLeadership || s.Harm == histories.HarmNone && !s.Instant && s.Name != "kill",
+			Halfway: s.Harm == histories.HarmLeadership && s.Err != "" && !s.Missed,
+			Spares:  s.Harm == histories.HarmLeadership || s.Harm == histories.HarmNone && !s.Instant && s.Name != "kill",
 		})
 		r.facts.Operated = r.facts.Operated || s.Harm == histories.HarmLeadership && !s.Missed
 	}

@@ -247,7 +247,13 @@ func (c Config) Promise() contract.Promise {
 			case ISR:
 				return c.leadersChange(&f)
 			}
-			return f.PromoteSpans(func(*contract.Promotion) bool { return true })
+			spans := f.PromoteSpans(func(*contract.Promotion) bool { return true })
+			for i, span := range f.StrikeSpans() {
+				if f.Strikes[i].Halfway {
+					spans = append(spans, span)
+				}
+			}
+			return spans
 		},
 		Invariants: c.invariants,
 		Unsafe:     func(f contract.Facts, group int) bool { return c.unsafe(&f, group) },

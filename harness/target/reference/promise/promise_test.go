@@ -343,6 +343,20 @@ func TestTerms(t *testing.T) {
 	require.Equal(t, 4, cfg(func(c *promise.Config) { c.Groups = 4 }).Promise().Groups)
 }
 
+// A promote may fail after its leader has begun (swarm seed 68658).
+func TestTwoLeadersWithoutAPromotion(t *testing.T) {
+	for _, err := range []string{"", "no new leader"} {
+		e := histories.Events{Strikes: []histories.Strike{
+			{Name: "promote", Harm: histories.HarmLeadership, From: 10 * sec, To: 12 * sec, Err: err},
+			{Name: "partition", Harm: histories.HarmNone, From: 11 * sec, To: 20 * sec},
+		}}
+		_, terms := sync(2, "sync").Promise().After(contract.FactsOf(&e))
+		require.Equal(t, err == "", terms.OneLeader(0, 19*sec, 19*sec), "while the old leader is cut off")
+		require.True(t, terms.OneLeader(0, 9*sec, 9*sec))
+		require.True(t, terms.OneLeader(0, 30*sec, 30*sec))
+	}
+}
+
 // After a promote the leader before may go on serving, until it must have heard. Reads of that time
 // and group need not be linearizable, and all others do.
 func TestTwoLeaders(t *testing.T) {
