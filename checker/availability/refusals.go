@@ -86,6 +86,9 @@ const notYet = "OFFSET_NOT_AVAILABLE"
 // putOff judges the scans after the recovery: a node that was found well does not put them off for
 // longer than the budget. Other refusals may mean that the system lets nobody read that replica.
 func (j *judge) putOff(recovery *histories.Noted) {
+	if !slices.ContainsFunc(j.v.Parts, unscanned) { // nearly always, and a walk takes long
+		return
+	}
 	since := make(map[string]polled) // by node
 	for inv, done := range j.v.Walk() {
 		if done == nil || inv.F != histories.Scan || inv.Index < recovery.Index {
@@ -106,4 +109,9 @@ func (j *judge) putOff(recovery *histories.Noted) {
 			return
 		}
 	}
+}
+
+// unscanned reports whether a scan of a partition was tried and never completed.
+func unscanned(p *recorded.Part) bool {
+	return slices.ContainsFunc(p.Tried, func(node string) bool { c, ok := p.ScanOf(node); return !ok || !c.Complete })
 }
