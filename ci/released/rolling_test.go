@@ -149,7 +149,14 @@ func (c *cluster) replace(i int, binary string) {
 		require.NoError(c.t, err, status)
 		if regexp.MustCompile(fmt.Sprintf(`(?m)^0 +%d +leader`, i+1)).MatchString(status) {
 			next := strconv.Itoa((i+1)%len(c.servers) + 1)
-			out, err := c.admin(binary, "promote", "--node", next)
+			var out string
+			// Right after the last promote, the next node may lack the first frame of that epoch.
+			require.NoError(c.t, until(within(c.t, time.Minute), func() error {
+				if out, err = c.admin(binary, "promote", "--node", next); strings.Contains(out, "has more history") {
+					return errors.New(out)
+				}
+				return nil
+			}))
 			require.NoError(c.t, err, out)
 			require.Contains(c.t, out, "(safe)")
 		}
