@@ -120,6 +120,10 @@ func (r *run) operate(ctx context.Context, w *watch) error {
 				return err
 			}
 			r.t.Logger.Info("the nodes of a group were asked to join it", "group", i, "result", said)
+			// Controllers that have begun anew know no topic, so there is nothing to lead.
+			if _, led := LeaderOf(g.states); !led && said == "" && len(outsiders(g.states)) == 0 {
+				r.setUpAgain(ctx)
+			}
 			continue
 		}
 		done, err := stage.Promote(ctx, Order{Group: i, Safe: w.safe})
