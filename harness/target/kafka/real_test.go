@@ -20,7 +20,7 @@ func TestRealKafkaLosesWithOneAck(t *testing.T) {
 	// Many clients, because each one that asks a frozen node waits until the end of the pause.
 	sys.Spec.Time, sys.Spec.Clients = 12*time.Second, 60
 	sys.Plan("testdata/leader-alone.yaml")
-	sys.Loses(checker.LostWrite, 1, map[string]string{"acks": "ladder", "min.insync.replicas": "2", "topics": "1", "segment.ms": "600000"})
+	sys.Loses(checker.LostWrite, 3, map[string]string{"acks": "ladder", "min.insync.replicas": "2", "topics": "1", "segment.ms": "600000"})
 }
 
 // What the Java producer has sent is read back byte for byte, in each life of a topic.
