@@ -39,44 +39,34 @@ func TestFailedSyncStopsTheLog(t *testing.T) {
 	require.Contains(t, logged.String(), "takes no more writes")
 }
 
-// TestRollBehindAFailedSync: a second sync succeeds although the pages of the first are lost. An
-// append that waited for the first must not take it for proof.
-func TestRollBehindAFailedSync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := vfs.NewDisk(1, vfs.DiskOptions{})
-		l := mustOpen(t, d, tinySegments)
-		mustAppend(t, l, 1, "in doubt")
-		end := l.End()
-		d.FailSync(true)
-		go func() {
-			_, err := l.Flush()
-			assert.ErrorIs(t, err, ErrFailed)
-			d.FailSync(false)
-		}()
-		synctest.Wait()
-		_, err := l.Append(1, 1, make([]byte, tinySegments.SegmentBytes))
-		require.ErrorIs(t, err, ErrFailed)
-		require.Zero(t, l.Flushed())
-		require.Equal(t, end, l.End())
-	})
-}
-
-// The same holds for the sync that cuts off a write which found no room: it is not refused.
-func TestShortWriteBehindAFailedSync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := vfs.NewDisk(1, vfs.DiskOptions{Capacity: 1000})
-		l := mustOpen(t, d, Options{})
-		mustAppend(t, l, 1, "in doubt")
-		d.FailSync(true)
-		go func() {
-			_, err := l.Flush()
-			assert.ErrorIs(t, err, ErrFailed)
-			d.FailSync(false)
-		}()
-		synctest.Wait()
-		_, err := l.Append(1, 1, make([]byte, 2000))
-		require.ErrorIs(t, err, ErrFailed)
-	})
+// A second sync succeeds although the pages of the first are lost. An append that waited for the
+// first must not take it for proof, nor be refused as if the log went on.
+func TestAppendBehindAFailedSync(t *testing.T) {
+	for name, c := range map[string]struct {
+		disk vfs.DiskOptions
+		log  Options
+	}{
+		"it begins a segment":       {log: tinySegments},
+		"it cuts off a short write": {disk: vfs.DiskOptions{Capacity: 1000}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := vfs.NewDisk(1, c.disk)
+			l := mustOpen(t, d, c.log)
+			mustAppend(t, l, 1, "in doubt")
+			end := l.End()
+			d.FailSync(true)
+			go func() {
+				_, err := l.Flush()
+				assert.ErrorIs(t, err, ErrFailed)
+				d.FailSync(false)
+			}()
+			synctest.Wait()
+			_, err := l.Append(1, 1, make([]byte, 2000))
+			require.ErrorIs(t, err, ErrFailed, name)
+			require.Zero(t, l.Flushed(), name)
+			require.Equal(t, end, l.End(), name)
+		})
+	}
 }
 
 func TestFailedLogStillReads(t *testing.T) {
