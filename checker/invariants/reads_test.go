@@ -61,7 +61,10 @@ func TestAsks(t *testing.T) {
 		require.NoError(t, err)
 		r := invariants.New(f.events, invariants.Asks(lease)).Check(t.Context(), f.ops)
 		for _, a := range r.Anomalies {
-			require.NotEqual(t, histories.Invoke, f.ops[a.Witnesses[0]].Type, "the answer is the witness")
+			op := f.ops[a.Witnesses[0]]
+			answer := map[string]histories.Type{histories.Poll: histories.OK, histories.Send: histories.Fail}
+			require.Contains(t, answer, op.F)
+			require.Equal(t, answer[op.F], op.Type, "the answer is the witness")
 		}
 		return r
 	})
