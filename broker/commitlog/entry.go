@@ -140,22 +140,17 @@ func (l *Log) Entries(ordinal int64, maxBytes int) ([]Entry, error) {
 		return nil, err
 	}
 	var entries []Entry
-	for first, i := 0, 0; i < len(frames); i++ {
-		if frames[i].More {
+	first, from, to := 0, runHeader, runHeader // the entry's first frame, and its bytes in raw
+	for i, f := range frames {
+		if to += runLength + bodyHeader + len(f.Payload); f.More {
 			continue
 		}
-		whole := frames[first : i+1]
-		size := runHeader
-		for _, f := range whole {
-			size += runLength + bodyHeader + len(f.Payload)
+		run := raw[:to:to] // the first entry has its header already, and may be all there is
+		if first > 0 {
+			run = slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(frames[first].Position)), raw[from:to])
 		}
-		run := binary.BigEndian.AppendUint64(make([]byte, 0, size), uint64(whole[0].Position))
-		for _, f := range whole {
-			run = appendRunFrame(run, f)
-		}
-		f := frames[i]
-		entries = append(entries, Entry{Ordinal: ordinal, End: f.End, Kind: whole[0].Kind, Epoch: f.Epoch, Chain: f.Chain, Run: run})
-		ordinal, first = ordinal+1, i+1
+		entries = append(entries, Entry{Ordinal: ordinal, End: f.End, Kind: frames[first].Kind, Epoch: f.Epoch, Chain: f.Chain, Run: run})
+		ordinal, first, from = ordinal+1, i+1, to
 	}
 	return entries, nil
 }

@@ -64,7 +64,7 @@ const (
 const (
 	recentBytes   = 16 << 20
 	recentEntries = 4096
-	aheadBytes    = 512 << 10
+	aheadBytes    = mostEntryBytes + 32<<10 // a full entry is read without a copy
 )
 
 // LastIndex implements raft.LogStore.
