@@ -221,6 +221,8 @@ func lacking(follower, leader protocol.Status, again func() int64) (why string, 
 		return fmt.Sprintf("its leader %s has not heard from it", name), false
 	case follower.End < leader.End && again() < leader.End:
 		return fmt.Sprintf("it has %d of its leader's %d bytes", follower.End, leader.End), true
+	case follower.Joining || follower.Unproven: // until then a promote cannot count on it
+		return "it does not know yet that its log lacks nothing", false
 	}
 	return "", false
 }
