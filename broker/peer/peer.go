@@ -126,7 +126,7 @@ const keepBuffer = 1<<20 + 1<<16
 
 // Send sends a message. Its body is the concatenation of parts.
 func (c *Conn) Send(typ byte, parts ...[]byte) error {
-	if gather.Pays(c.net.Conn, parts) {
+	if gather.Pays(parts...) {
 		head, _ := appendHead(nil, typ, parts)
 		return gather.Write(c.net.Conn, append([][]byte{head}, parts...), gatherChunk, c.net.renew)
 	}

@@ -10,11 +10,10 @@ import (
 // Large is the size in bytes from which it costs less to avoid a copy than to make it.
 const Large = 32 << 10
 
-// Pays reports whether Write is better than joining the parts. Only a real socket takes several
-// parts in one call.
-func Pays(c net.Conn, parts [][]byte) bool {
-	_, socket := c.(*net.TCPConn)
-	return socket && slices.ContainsFunc(parts, func(p []byte) bool { return len(p) >= Large })
+// Pays reports whether Write is better than joining the parts. It does not ask whether the
+// connection takes several parts in one call, so that a simulation runs the same code as a socket.
+func Pays(parts ...[]byte) bool {
+	return slices.ContainsFunc(parts, func(p []byte) bool { return len(p) >= Large })
 }
 
 // Write writes all parts, at most chunk bytes at once. It calls before ahead of each write, to set
