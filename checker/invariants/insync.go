@@ -256,7 +256,11 @@ func Joins() Rule {
 // that, a fault struck it, or the election was unclean. A move may take it out too, if least
 // replicas stay. The rule is silent while faults may delay heartbeats.
 func Leaves(least int) Rule {
-	unwanted := make(map[*node]bool)
+	type member struct {
+		of   *group
+		name string // it may open its log only after its leader has given it up
+	}
+	unwanted := make(map[member]bool)
 	joined := make(map[*node]int64)   // ns, when a leader asked for its last join
 	restarted := make(map[*node]bool) // and has heard no decision since: it may register at any time
 	return Rule{
@@ -269,8 +273,8 @@ func Leaves(least int) Rule {
 				return ""
 			}
 			if e.Kind == histories.NodeAsked {
-				for _, o := range g.nodes {
-					unwanted[o] = unwanted[o] || n.asked != nil && !slices.Contains(n.asked, o.name)
+				for _, name := range n.replicas() {
+					unwanted[member{g, name}] = unwanted[member{g, name}] || n.asked != nil && !slices.Contains(n.asked, name)
 				}
 				return ""
 			}
@@ -289,8 +293,8 @@ func Leaves(least int) Rule {
 				}
 				switch before, now := slices.Contains(was.isr, o.name), slices.Contains(is.isr, o.name); {
 				case now && !before:
-					unwanted[o], joined[o] = false, o.wanted
-				case before && !now && !unwanted[o] && !restarted[o] && !slices.ContainsFunc(recent, struck):
+					unwanted[member{g, o.name}], joined[o] = false, o.wanted
+				case before && !now && !unwanted[member{g, o.name}] && !restarted[o] && !slices.ContainsFunc(recent, struck):
 					dropped = append(dropped, o.name)
 				}
 			}
@@ -303,6 +307,17 @@ func Leaves(least int) Rule {
 			return fmt.Sprintf("%s heard that epoch %d has only %s in sync, and nobody had asked to drop %s", n.name, e.Epoch, strings.Join(is.isr, ", "), strings.Join(dropped, ", "))
 		},
 	}
+}
+
+// replicas returns the nodes that have the log, and those that n has heard to be in sync.
+func (n *node) replicas() (names []string) {
+	if n.assigned != nil {
+		names = slices.Clone(n.assigned.isr)
+	}
+	for _, o := range n.group.nodes {
+		names = append(names, o.name)
+	}
+	return names
 }
 
 // mayHaveBeen returns how many replicas may have been in sync from one decision to another.
