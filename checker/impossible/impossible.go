@@ -46,6 +46,7 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 		case done == nil:
 		case done.Type == histories.OK:
 			j.begins(inv, done)
+			j.looksUp(inv, done)
 		case strings.Contains(done.Err, histories.Contradiction):
 			j.report(inv.Part, []int64{inv.Index, done.Index}, "no answer contradicts itself: at %s the %s of process %d failed: %s",
 				histories.Seconds(done.Time), inv.F, inv.Process, done.Err)

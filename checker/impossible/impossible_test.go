@@ -131,6 +131,16 @@ func TestPastEnd(t *testing.T) {
 	}
 }
 
+func TestOnlyALeaderStatesTheEnd(t *testing.T) {
+	for node, text := range map[string]string{"n1": "", "n2": "n2, which had never led, stated 1"} {
+		b := histtest.New()
+		b.Send(1, 0, 10).On("n1").OK(0)
+		b.List(2, 0, histories.Latest).On(node).OK(1)
+		b.Whole(0, 10)
+		found(t, impossible.Checker{}, recorded.Of(b.History()).WithNodes([]histories.NodeEvent{{Time: 1, Node: "n1", Kind: histories.NodeLed}}), text, node)
+	}
+}
+
 func TestSoundDiskIsBlamed(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {

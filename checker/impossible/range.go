@@ -49,6 +49,15 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 	}
 }
 
+// looksUp judges the answer to a look-up of the end. A consumer that got it from a follower would
+// go back to messages that it has read.
+func (j *judge) looksUp(inv, done *histories.Op) {
+	if inv.F == histories.List && inv.Stamp == histories.Latest && done.Node != "" && j.v.NodeLog() != nil && !j.led(done.Node, done.Time) {
+		j.report(inv.Part, []int64{inv.Index, done.Index}, "only a leader knows where a partition ends: at %s %s, which had never led, stated %d as the end of partition %d",
+			histories.Seconds(done.Time), done.Node, done.Offset, inv.Part)
+	}
+}
+
 // highest returns for each send of a partition the highest offset that was acknowledged until then.
 func (j *judge) highest(p *recorded.Part) []int64 {
 	if j.highs[p] == nil {

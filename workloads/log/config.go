@@ -26,6 +26,7 @@ const (
 	OptLoop       = "loop"
 	OptDeaths     = "deaths"
 	OptHurry      = "hurry"
+	OptIdle       = "idle"
 	OptReadFrom   = "read-from" // leader, follower
 	OptAcks       = "acks"      // "0": none; ladder
 	OptRetries    = "retries"   // how often a producer sends a batch again
@@ -71,6 +72,9 @@ type Config struct {
 	// of the clients only reads, and a topic is in use until its deletion is answered. 0: all wait
 	// and work alike.
 	Hurry time.Duration
+	// Idle leaves the last partition of the first topic alone once it has some messages: it is only
+	// read then. The next write hides many mistakes. With fewer than three partitions it does nothing.
+	Idle bool
 	// Seek adds reads that begin anywhere, with limits of any size.
 	Seek bool
 	// FromFollower makes reads under load use followers. A process stays with one follower per
@@ -121,6 +125,7 @@ func Options() []harness.Option {
 		{Name: OptBatch, Default: "1-3", Allowed: rangeUpTo(mostBatch), Swarm: []string{"1", "1-3", "1-3", "1-3", "1-20"}, Doc: "values that one send writes"},
 		{Name: OptDeaths, Default: "0.002", Allowed: "0 to 1", Swarm: []string{"0", "0.002", "0.002", "0.02"}, Doc: "share of the sends during which the client dies"},
 		{Name: OptHurry, Default: never, Allowed: "a duration, or never", Swarm: []string{"500ms", "500ms", "1s", never}, Doc: "timeout of the clients of every second producer; the others wait 5 s; with it, the last idle quarter of the clients only reads, and topics are deleted while in use"},
+		{Name: OptIdle, Default: "false", Values: []string{"false", "true"}, Swarm: []string{"false", "true"}, Doc: "one of three or more partitions is only read after its first messages"},
 		{
 			Name: OptInFlight, Default: "3", Allowed: fmt.Sprintf("1 to %d", mostInFlight), Swarm: []string{"1", "3", "3", "5"},
 			Doc: "clients that share one producer, which may have this many sends at a time",
@@ -140,7 +145,7 @@ func rangeUpTo(most int) string { return fmt.Sprintf("1 to %d, or a range such a
 func ParseConfig(options map[string]string) (Config, error) {
 	p := parser{options}
 	cfg := Config{Seek: true, FromFollower: options[OptReadFrom] == "follower", NoAcks: options[OptAcks] == "0", Ladder: options[OptAcks] == ladder, Closed: p.text(OptLoop) == loopClosed}
-	cfg.Trims = options["trims"] == "true"
+	cfg.Trims, cfg.Idle = options["trims"] == "true", p.text(OptIdle) == "true"
 	err := errors.Join(
 		p.number(OptPartitions, mostPartitions, &cfg.Partitions), p.number(OptTopics, mostTopics, &cfg.Topics), p.number(OptInFlight, mostInFlight, &cfg.InFlight),
 		p.span(OptBatch, mostBatch, &cfg.Batch), p.span(OptSize, mostSize, &cfg.Size), p.duration(OptRemake, &cfg.Remake), p.duration(OptHurry, &cfg.Hurry),

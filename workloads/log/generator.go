@@ -175,10 +175,20 @@ func (g *generator) draw(process int, number int64) histories.Op {
 		return g.poll(process, part)
 	case first:
 		part = g.used[pair]
+	case g.idles(part):
+		if part = g.used[g.rng.IntN(len(g.used))]; g.idles(part) {
+			return g.poll(process, part)
+		}
 	}
 	op := g.send(part)
 	g.producers.sends(&op, process)
 	return op
+}
+
+// idles reports whether a partition gets no more sends: see Config.Idle.
+func (g *generator) idles(part int32) bool {
+	const enough = 50 // messages, for evidence that the partition works
+	return g.cfg.Idle && int(part) == g.cfg.Partitions-1 && g.cfg.Partitions*g.cfg.Topics >= 3 && g.parts[part].end >= enough
 }
 
 // trim deletes the oldest messages. Two of three delete nothing, and only learn the start.

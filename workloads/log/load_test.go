@@ -281,6 +281,22 @@ func TestHurry(t *testing.T) {
 	require.Greater(t, count[histories.Info], 100)
 }
 
+// An idle partition gets its first messages, and is then only read.
+func TestIdlePartition(t *testing.T) {
+	h, _ := run(t, log.Config{Partitions: 3, Idle: true}, fakecluster.Options{})
+	sends, polls := make(map[int32]int), make(map[int32]int)
+	for inv := range histories.Pairs(h) {
+		switch inv.F {
+		case histories.Send:
+			sends[inv.Part]++
+		case histories.Poll:
+			polls[inv.Part]++
+		}
+	}
+	require.InDelta(t, 55, sends[2], 5)
+	require.Greater(t, min(sends[0], sends[1], polls[2]), 900)
+}
+
 // Sends hang, and reads are answered at once. A quarter of the clients goes on reading, slowly.
 func TestLastClientsOnlyRead(t *testing.T) {
 	for hurry, want := range map[time.Duration]struct{ hang, reads int }{0: {8, 0}, time.Second: {6, 20}} {

@@ -301,6 +301,20 @@ func TestFollowers(t *testing.T) {
 	require.NotEqual(t, first.Node, nextPoll(t, g, 0, 0).Node)
 }
 
+// With read-from=follower, some look-ups go to followers, too.
+func TestLookUpsStray(t *testing.T) {
+	w := newWorkload(t, log.Config{Partitions: 1, FromFollower: true, Seek: true})
+	require.NoError(t, w.Setup(t.Context(), fakecluster.New(fakecluster.Options{}, 3)))
+	asked := make(map[string]int)
+	for _, op := range next(t, generator(w, 1), 0, 5000) {
+		if op.F == histories.List {
+			asked[op.Node]++
+		}
+	}
+	require.Len(t, asked, 3)
+	require.Greater(t, asked[""], 2*(asked["n2"]+asked["n3"]))
+}
+
 func TestFinals(t *testing.T) {
 	texts := func(stage []harness.FinalRead) (got []string) {
 		for _, read := range stage {

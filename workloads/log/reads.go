@@ -22,6 +22,8 @@ const (
 	glance = 1 << 10
 	// stareShare is the share of such polls whose own limit may be greater.
 	stareShare = 0.01
+	// strayPart is the inverse of the share of look-ups that go to a follower, if reads do.
+	strayPart = 4
 	// far is how far beyond the end some polls begin.
 	far = 100
 	// maxStamps is of how many acknowledged sends of a partition the times are remembered.
@@ -144,6 +146,9 @@ func (r *reading) fail(end int64) {
 func (g *generator) list(part int32) histories.Op {
 	op := g.ask(histories.List, part)
 	p := g.parts[part]
+	if f := g.followers(part); g.cfg.FromFollower && len(f) > 0 && g.rng.IntN(strayPart) == 0 {
+		op.Node = string(f[g.rng.IntN(len(f))]) // it serves reads, but must not say where the log ends
+	}
 	kind := g.rng.IntN(9)
 	if len(p.stamps) == 0 {
 		kind %= 2

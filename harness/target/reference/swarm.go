@@ -64,6 +64,9 @@ const oneLongLog = "partitions=1 topics=1 size=1-1024 retention.bytes=300000 seg
 // Retention removes the segments, and the logs have to keep every message without them.
 const compacted = "cleanup.policy=compact retention.bytes=100000 segment.bytes=30000 size=1-1024 batch=1-3 "
 
+// Some messages are carried from one start of the log to the next, and through checkpoints.
+const carried = compacted + "idle=true partitions=3 checkpoint.bytes=20000 "
+
 func swarmMasterSlave() map[string][]string {
 	return swarmValues(map[string][]string{
 		optCopies:                mostly("2", 3, "3"),
@@ -106,7 +109,8 @@ func setupsMasterSlave() []target.Setup {
 		setup(1, 3, controlled+"retention.ms=20000"),
 		// Here a majority is too few for a safe promote.
 		setup(1, 3, "replication=async"),
-		setup(2, 3, compacted+two),
+		setup(1, 3, compacted+two),
+		setup(1, 3, carried+two),
 	}
 }
 
@@ -128,7 +132,8 @@ func setupsDLedger() []target.Setup {
 		setup(5, 3, "acks=all flush=sync topics=1 "+realClients),
 		setup(1, 3, oneLongLog),
 		setup(2, 3, "flush=async"),
-		setup(3, 3, compacted),
+		setup(1, 3, compacted),
+		setup(2, 3, carried),
 		// A lease must go by the shorter of the two times.
 		setup(2, 3, "read=lease heartbeat.ms=250 election.ms=2000 lease.ms=250"),
 	}

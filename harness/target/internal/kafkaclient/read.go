@@ -136,24 +136,6 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 	return msgs, end, err
 }
 
-// forks tests a leader that has just shown that an epoch ends between f.from and the offset later.
-// It asks as a reader that got that offset, too, from the leader of this epoch. Such a reader has
-// to be told the end, or it would skip or repeat messages. Real readers rarely get there.
-func (c *Client) forks(ctx context.Context, f fetch, r route, epoch int32, later int64) error {
-	least := f.from
-	f.from, f.wait, f.bytes = later+1, 0, 1
-	answer, err := c.fetchAfter(ctx, f, r, epoch)
-	switch {
-	case errors.Is(err, harness.ErrContradiction):
-		return err
-	case err != nil, answer.LogStartOffset >= least: // the poll counts all the same
-	case answer.DivergingEpoch.EndOffset < least, answer.DivergingEpoch.EndOffset > later:
-		return fmt.Errorf("%w: epoch %d ends between the offsets %d and %d, and a reader that has more of it is told %d (-1: nothing)",
-			harness.ErrContradiction, epoch, least, later, answer.DivergingEpoch.EndOffset)
-	}
-	return nil
-}
-
 // ask sends a request to a broker, which may wait so long before it answers. The answer is valid
 // until the next request.
 func (c *Client) ask(ctx context.Context, addr string, req kmsg.Request, wait time.Duration) (kmsg.Response, error) {
