@@ -213,6 +213,13 @@ type SlowDisks interface {
 	SlowDisk(ctx context.Context, n NodeID, least, most time.Duration) (Undo, error)
 }
 
+// HangingDisks lets disks hang.
+type HangingDisks interface {
+	// HangDisk makes each sync of n wait for the heal, and reports no error to it. Writes and reads
+	// go on in the page cache. The effect counts the syncs.
+	HangDisk(ctx context.Context, n NodeID) (Undo, error)
+}
+
 // Moment is a step of a node's work at which a fault can strike it.
 type Moment string
 
@@ -227,6 +234,9 @@ const (
 	MomentLags     Moment = "lags"     // it lacks LagBytes of its leader's log
 	MomentAsked    Moment = "asked"    // a leader has asked for another ISR, and has no answer yet
 	MomentAlone    Moment = "alone"    // a leader learns that no other replica is in sync
+	// MomentRare is a step that nodes seldom take in this run: a kind of message, or a change of a
+	// kind of file. What follows such a step is the code that runs least.
+	MomentRare Moment = "rare"
 )
 
 // LagBytes is how many bytes of its leader's log a node lacks at MomentLags.
@@ -237,7 +247,7 @@ func Moments() []Moment { return []Moment{MomentRecorded, MomentLed, MomentCut} 
 
 // PlanMoments returns the moments that a plan can wait for.
 func PlanMoments() []Moment {
-	return append(Moments(), MomentProposed, MomentCopied, MomentBegun, MomentLags, MomentAsked, MomentAlone)
+	return append(Moments(), MomentProposed, MomentCopied, MomentBegun, MomentLags, MomentAsked, MomentAlone, MomentRare)
 }
 
 // Observer is a cluster that sees the moments of its nodes as they happen.

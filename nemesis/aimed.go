@@ -149,6 +149,9 @@ func aimedAtLeaders() []repertoire {
 			{{"slow:all", 0, 4 * s}, {"drop:all/produced", s / 2, s}, {"kill:leader", s, s}},
 			// A leader whose disk has failed has to give way.
 			{{"fsync:leader", 0, 9 * s}},
+			// So has one whose disk is full, or hangs.
+			{{"transfer", 0, s / 2}, {"full:leader", s, 7 * s}},
+			{{"slowdisk:leader/hang", 0, 5 * s}},
 		}},
 	}
 }

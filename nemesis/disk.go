@@ -20,7 +20,14 @@ const (
 // newSlowDisk makes disks slow: an acknowledgement that does not wait for a flush comes long before
 // it.
 func newSlowDisk(s Spec, n *Nodes) harness.Fault {
+	if s.Shape == shapeHang {
+		return using(Victims{s, n}, "let a disk hang", hangDisk)
+	}
 	return using(Victims{s, n}, "make a disk slow", slowDisk)
+}
+
+func hangDisk(ctx context.Context, d harness.HangingDisks, _ harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	return InjectEach(ctx, nodes, d.HangDisk)
 }
 
 func slowDisk(ctx context.Context, d harness.SlowDisks, _ harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {

@@ -398,14 +398,18 @@ const latest = 300 * time.Millisecond
 // that it leads.
 const burst = 300 * time.Millisecond
 
+// A strike waits for a rare step for ambushTime: it is meant for what another strike sets off. Such
+// steps come in series, of which it lets up to rareSteps pass.
+const ambushTime, rareSteps = 3 * time.Second, 12
+
 // nextOf returns the next node whose moment comes, or the one that was first if none does soon.
-func nextOf(ctx context.Context, o harness.Observer, m harness.Moment, first harness.NodeID) harness.NodeID {
+func nextOf(ctx context.Context, o harness.Observer, m harness.Moment, first harness.NodeID) (_ harness.NodeID, came bool) {
 	ctx, cancel := context.WithTimeout(ctx, burst)
 	defer cancel()
 	if next, err := o.Await(ctx, m); err == nil {
-		return next
+		return next, true
 	}
-	return first
+	return first, false
 }
 
 // catch waits until a node does what the strike is to interrupt, and that no other strike keeps
@@ -415,18 +419,22 @@ func (r *strike) catch(ctx context.Context, until time.Duration) error {
 	if !ok {
 		return fmt.Errorf("this environment does not report what nodes do: %w", harness.ErrUnsupported)
 	}
-	ctx, cancel := context.WithTimeout(ctx, until-time.Since(r.s.Start))
+	rng, wait, others := Random(r.at, streamMoment), until-time.Since(r.s.Start), 0
+	switch r.moment {
+	case harness.MomentRecorded:
+		others = 2
+	case harness.MomentRare:
+		wait, others = min(wait, ambushTime), rareSteps
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	rng := Random(r.at, streamMoment)
 	for r.caught == "" {
 		node, err := o.Await(ctx, r.moment)
 		if err != nil {
 			return fmt.Errorf("%w: no node was caught when it %s", harness.ErrNotNow, r.moment)
 		}
-		if r.moment == harness.MomentRecorded {
-			for range rng.IntN(3) {
-				node = nextOf(ctx, o, r.moment, node)
-			}
+		for left, came := rng.IntN(others+1), true; left > 0 && came; left-- {
+			node, came = nextOf(ctx, o, r.moment, node)
 		}
 		if rng.IntN(2) == 0 {
 			harness.Sleep(ctx, harness.LogUniform(rng, 50*time.Microsecond, latest))

@@ -77,6 +77,19 @@ func TestMomentMissed(t *testing.T) {
 	})
 }
 
+// A strike at a rare step lets some pass, but does not wait long for the first.
+func TestRareMoment(t *testing.T) {
+	for after, missed := range map[time.Duration]bool{time.Millisecond: false, 4 * time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := seen{started(t, fakecluster.Options{Copies: 2}, 3), after}
+			h, err := stage(t.Context(), t, c, strike("full@rare", time.Second, 10*time.Second))
+			require.NoError(t, err)
+			require.Equal(t, missed, strikesOf(h)[0].Missed)
+			require.Empty(t, c.Hurt())
+		})
+	}
+}
+
 // A plan can have a strike begin and end some time after a moment.
 func TestLaterThanAMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -98,7 +111,7 @@ func TestMomentSpelling(t *testing.T) {
 	for text, why := range map[string]string{
 		"wipe@led":        "wipe has no moments",
 		"kill:leader@led": "remove what is between the name and @",
-		"kill@dawn":       `unknown moment "dawn" (want recorded, led, cut, begun, asked or alone`,
+		"kill@dawn":       `unknown moment "dawn" (want recorded, led, cut, begun, asked, alone or rare`,
 		"kill@":           `unknown moment ""`,
 	} {
 		_, err := set.Parse(text)

@@ -144,6 +144,9 @@ func badDisks() []scene {
 		{{"slowdisk:leader", 0, 3 * s}, {"fsync:leader", s, 3 * s / 2}, {"power:leader", 4 * s, s}},
 		{{"full:follower", 0, 5 * s}, {"kill:follower", 3 * s, 2 * s}},
 		{{"full:leader", 0, 4 * s}, {"restart:leader", 2 * s, s}},
+		// There is no room for a new epoch, or for what a follower has missed.
+		{{"full:follower", 0, 2 * s}, {"transfer", s / 5, s}, {"kill:follower", 2500 * ms, s / 5}},
+		{{"pause:follower", 0, 2 * s}, {"full@rare", 2 * s, s}, {"restart:all", 4 * s, s / 5}},
 		{{"corrupt:follower", 0, s}, {"restart:follower", s, s}},
 		{{"corrupt:leader", 0, s}, {"restart:leader", s, s}},
 		{{"pause:follower", 0, 4 * s}, {"corrupt:leader", s, 2 * s}},

@@ -50,6 +50,12 @@ const (
 	shapeState = "state" // a file beside the log is lost
 )
 
+// Shapes of slowdisk.
+const (
+	shapeLate = "late" // each sync takes longer
+	shapeHang = "hang" // no sync ends before the heal
+)
+
 // Shapes of reassign and of configure.
 const (
 	shapeOff  = "off"  // the partitions leave one node

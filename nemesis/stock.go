@@ -14,7 +14,7 @@ func Stock() []Kind {
 
 // moments are those at which a fault can strike a process.
 func moments() []harness.Moment {
-	return append(harness.Moments(), harness.MomentBegun, harness.MomentAsked, harness.MomentAlone)
+	return append(harness.Moments(), harness.MomentBegun, harness.MomentAsked, harness.MomentAlone, harness.MomentRare)
 }
 
 // processKinds are the faults of processes and of the machines that they run on.
@@ -50,6 +50,7 @@ func processKinds() []Kind {
 
 // diskKinds are the faults of disks.
 func diskKinds() []Kind {
+	rare := []harness.Moment{harness.MomentRare}
 	return []Kind{
 		{
 			Info: Info{
@@ -60,17 +61,20 @@ func diskKinds() []Kind {
 			Build: newCorrupt,
 		},
 		{
-			Info:  Info{Name: "fsync", Kind: Lasting, Roles: Roles(), Doc: "fail every fsync"},
+			Info:  Info{Name: "fsync", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fail every fsync"},
 			Harm:  histories.HarmWrites,
 			Build: newFsync,
 		},
 		{
-			Info:  Info{Name: "full", Kind: Lasting, Roles: Roles(), Doc: "fill the disk"},
+			Info:  Info{Name: "full", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fill the disk"},
 			Harm:  histories.HarmWrites,
 			Build: newFull,
 		},
 		{
-			Info:  Info{Name: "slowdisk", Kind: Lasting, Roles: Roles(), Doc: "delay each sync of the disk by 5 ms to 2 s, and each write a little"},
+			Info: Info{
+				Name: "slowdisk", Kind: Lasting, Roles: Roles(), Shapes: []string{shapeLate, shapeHang},
+				Doc: "delay each sync of the disk by 5 ms to 2 s and each write a little, or let syncs hang",
+			},
 			Harm:  histories.HarmNone,
 			Build: newSlowDisk,
 		},

@@ -159,6 +159,7 @@ type swarmDraw struct {
 	able           map[string]bool // whether the cluster supports a fault, of those that it was asked for
 	faults         []string        // the single strikes are drawn from these
 	seldom         [][]string      // the spellings of each kind that meetings have
+	ambushes       []string        // the faults that can strike at a rare step
 	general, aimed deck
 	rests          bool          // the next step waits for a calm
 	healed         time.Duration // when the last strike so far ends
@@ -200,6 +201,9 @@ func (d *swarmDraw) choose() error {
 			d.rng.Shuffle(len(spellings), func(i, j int) { spellings[i], spellings[j] = spellings[j], spellings[i] })
 			spellings = distinct(spellings)
 			d.faults = append(d.faults, spellings[:min(1+d.rng.IntN(3), len(spellings))]...)
+		}
+		if text := k.Name + "@" + string(harness.MomentRare); (chosen[k.Name] || k.Harm != histories.HarmWrites) && d.supports(text) {
+			d.ambushes = append(d.ambushes, text)
 		}
 	}
 	if len(d.faults) == 0 {
@@ -272,7 +276,7 @@ const forcedShare = 0.1
 func (d *swarmDraw) supported(k *Kind) []string {
 	breaks := k.Harm == histories.HarmDisk || k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites
 	shapes := []string{""}
-	for _, s := range without(k.Shapes, shapeFlush, shapeElection) {
+	for _, s := range without(k.Shapes, shapeFlush, shapeElection, shapeLate) {
 		shapes = append(shapes, "/"+s)
 		if k.Clients {
 			shapes = append(shapes, "/"+s+"/"+withClients)
@@ -367,6 +371,9 @@ func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
 		defer d.calm(from)
 	}
 	d.rests = aims || d.whim.Float64() < restShare
+	if !aims {
+		defer d.ambush(from)
+	}
 	switch {
 	case aims:
 		return d.aim(d.aimed.next(), at)

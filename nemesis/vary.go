@@ -12,11 +12,12 @@ import (
 // This file varies scenes, and makes some up. Each was written for a bug that somebody has thought
 // of, and the next bug needs nearly the same.
 
-// Shares of the scenes that have another fault in one place, and of the starts of a node after
-// which it is struck again.
+// Shares of the scenes that have another fault in one place, of the starts of a node after which it
+// is struck again, and of the steps with an ambush.
 const (
 	recastShare = 0.2
 	repeatShare = 0.2
+	ambushShare = 0.3
 )
 
 // absences keep a node away, and are written with its role in the place of %s. A node that comes
@@ -85,6 +86,21 @@ func (d *swarmDraw) meeting(at time.Duration) time.Duration {
 		}
 	}
 	return begins + lasts - at
+}
+
+// ambush adds, now and then, a strike at a rare step that one of the strikes from one on sets off:
+// by its beginning, or by its heal.
+func (d *swarmDraw) ambush(from int) {
+	strikes := d.plan.Strikes[from:]
+	if len(strikes) == 0 || len(d.ambushes) == 0 || d.whim.Float64() >= ambushShare {
+		return
+	}
+	s := strikes[d.whim.IntN(len(strikes))]
+	fault, at := d.ambushes[d.whim.IntN(len(d.ambushes))], s.At+time.Duration(d.whim.IntN(2))*s.For
+	if lasts := harness.LogUniform(d.whim, 100*time.Millisecond, 3*time.Second); at+ambushTime+lasts < d.cfg.Time-tail {
+		add(d.plan, d.whim, fault, at, lasts)
+		d.healed = max(d.healed, at+lasts)
+	}
 }
 
 // repeat strikes again, now and then, at nodes that the strikes from one on have just started. What

@@ -37,6 +37,9 @@ type SimNode struct {
 	Messages []string
 	// Split returns the Splitter of a new connection to a port; nil: none.
 	Split func(port string) Splitter
+	// WaitsForRoom says that a node outlasts a full disk. If it ends and blames one, that counts as a
+	// panic.
+	WaitsForRoom bool
 }
 
 // Splitter finds the messages in the bytes of one connection. It must not block, and must not keep

@@ -43,6 +43,14 @@ func (n *Network) SplitBy(split func(to Addr) Splitter) {
 	n.split = split
 }
 
+// Watch has each called for every message that a living host writes, if its kind is known.
+// Network.mu is held during the calls.
+func (n *Network) Watch(each func(from, to, kind string)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.watch = each
+}
+
 // Intercept adds rules for messages that are written from now on. Rules of other calls stay in
 // force. undo removes these rules, and releases the messages that they held.
 func (n *Network) Intercept(rules []Message) (undo func() Intercepted) {
@@ -70,6 +78,9 @@ func (s *stream) read(p []byte) {
 	}
 	end := s.end()
 	s.split.Split(s.dialed, p, func(at int, kind string) {
+		if s.net.watch != nil {
+			s.net.watch(s.src.host.name, s.dst.host.name, kind)
+		}
 		if len(s.net.messages) > 0 || s.pending() {
 			s.begun = append(s.begun, begun{at: max(end+int64(at), s.sent), kind: kind})
 		}

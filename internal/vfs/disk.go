@@ -33,9 +33,9 @@ type DiskOptions struct {
 }
 
 // Disk is a simulated disk in memory. It distinguishes durable data from data in the page cache, so
-// Image can return what a crash would leave. FailSync, SetFull, SetStarved, SetSlow, FlipBit,
-// LoseEnd and Freeze break it. It is safe for concurrent use. It never waits while it holds its
-// lock, so it works in a synctest bubble.
+// Image can return what a crash would leave. FailSync, SetFull, SetStarved, SetSlow, Hang,
+// FlipBit, LoseEnd and Freeze break it. It is safe for concurrent use. It never waits while it
+// holds its lock, so it works in a synctest bubble.
 type Disk struct {
 	opts DiskOptions
 
@@ -54,6 +54,7 @@ type Disk struct {
 	frozen   chan struct{} // not nil while there are any; closed by whoever thaws
 	pace     pace
 	counters Counters
+	watch    func(verb, name string) // see Watch; may be nil
 }
 
 // entryChange is a directory operation that is not durable.
@@ -86,6 +87,7 @@ func NewDisk(seed uint64, opts DiskOptions) *Disk {
 			Latency: Latency{SyncMin: opts.SyncLatency, SyncMax: opts.SyncLatency, WriteMin: opts.WriteLatency, WriteMax: opts.WriteLatency},
 			seed:    seed,
 			drawn:   make(map[work]*source),
+			hangs:   new(atomic.Int32),
 		},
 		opts:    opts,
 		rng:     rand.New(rand.NewPCG(seed, 0x6469736b)),
@@ -105,6 +107,21 @@ func (d *Disk) enter() {
 		d.mu.Unlock()
 		<-thawed
 		d.mu.Lock()
+	}
+}
+
+// Watch has each called when a file is created, renamed, cut or removed, until the disk is
+// detached. The disk is locked during the calls. An image of the disk is not watched.
+func (d *Disk) Watch(each func(verb, name string)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.watch = each
+}
+
+// tell calls the function of Watch. The caller holds mu.
+func (d *Disk) tell(verb, name string) {
+	if d.watch != nil && !d.detached {
+		d.watch(verb, name)
 	}
 }
 
@@ -130,6 +147,7 @@ func (d *Disk) Open(name string, create bool) (File, error) {
 		node = &inode{linked: true}
 		d.names[name] = node
 		d.entries = append(d.entries, entryChange{to: name, node: node})
+		d.tell("creates", name)
 	}
 	return &diskFile{disk: d, node: node, name: name}, nil
 }
@@ -148,6 +166,7 @@ func (d *Disk) Remove(name string) error {
 	delete(d.names, name)
 	d.unlink(node)
 	d.entries = append(d.entries, entryChange{name: name, node: node})
+	d.tell("removes", name)
 	return nil
 }
 
@@ -173,6 +192,7 @@ func (d *Disk) Rename(oldName, newName string) error {
 	delete(d.names, oldName)
 	d.names[newName] = node
 	d.entries = append(d.entries, entryChange{name: oldName, to: newName, node: node})
+	d.tell("renames", oldName)
 	return nil
 }
 
@@ -196,7 +216,7 @@ func (d *Disk) SyncDir() error {
 	d.enter()
 	seq := d.first + uint64(len(d.entries))
 	d.mu.Unlock()
-	time.Sleep(d.takes(work{'s', ""}))
+	d.syncs("")
 	d.enter()
 	defer d.mu.Unlock()
 	if d.failSync {
@@ -300,6 +320,7 @@ func (f *diskFile) Truncate(size int64) error {
 		return nil
 	}
 	f.node.truncate(size)
+	f.disk.tell("cuts", f.name)
 	if f.node.linked {
 		f.disk.used += size - before
 	}
@@ -316,7 +337,7 @@ func (f *diskFile) Sync() error {
 	d.enter()
 	seq, size, began := f.node.next(), f.node.data.size, time.Now()
 	d.mu.Unlock()
-	time.Sleep(d.takes(work{'s', f.name}))
+	d.syncs(f.name)
 	d.enter()
 	defer d.mu.Unlock()
 	if d.failSync {

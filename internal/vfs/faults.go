@@ -15,6 +15,7 @@ type Counters struct {
 	FailedSyncs  int64         // Sync and SyncDir calls that returned ErrSync
 	FailedWrites int64         // WriteAt calls that returned ErrNoSpace
 	BlockedOps   int64         // operations that had to wait while the disk was frozen
+	HungSyncs    int64         // Sync and SyncDir calls that Hang held up
 	FlippedBits  int64         // bits that FlipBit inverted
 	LostBytes    int64         // bytes that LoseEnd cut off
 	SlowedOps    int64         // Sync, SyncDir and WriteAt calls that SetSlow delayed

@@ -4,6 +4,7 @@ import (
 	"hash/fnv"
 	"math"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 )
 
@@ -28,8 +29,9 @@ type pace struct {
 	drawn            map[work]*source // see draws
 	slowMin, slowMax time.Duration    // see SetSlow
 	slow             bool
-	nextStall        time.Time // zero: not drawn yet
-	stalled          time.Time // until when
+	nextStall        time.Time     // zero: not drawn yet
+	stalled          time.Time     // until when
+	hangs            *atomic.Int32 // calls of Hang that are on; images share it
 }
 
 // SetLatency changes the latency of operations that begin from now on.
@@ -46,6 +48,37 @@ func (d *Disk) SetSlow(least, most time.Duration) {
 	defer d.mu.Unlock()
 	d.pace.slowMin, d.pace.slowMax = least, most
 	d.pace.slow = most > 0 && !d.detached
+}
+
+// Hang makes Sync and SyncDir wait until end is called, also on images of the disk.
+func (d *Disk) Hang() (end func()) {
+	hangs := d.pace.hangs // it never changes
+	hangs.Add(1)
+	return func() { hangs.Add(-1) }
+}
+
+// hangPoll is how soon a sync notices that its disk no longer hangs.
+const hangPoll = 10 * time.Millisecond
+
+// syncs waits as long as the sync of a file takes; "": of the directory.
+func (d *Disk) syncs(file string) {
+	time.Sleep(d.takes(work{'s', file}))
+	for first := true; d.hanging(first); first = false {
+		time.Sleep(hangPoll)
+	}
+}
+
+// hanging reports whether a sync has to wait, and counts it if it asks for the first time.
+func (d *Disk) hanging(first bool) bool {
+	if d.pace.hangs.Load() == 0 {
+		return false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if first && !d.detached {
+		d.counters.HungSyncs++
+	}
+	return !d.detached
 }
 
 // work is what a disk needs random times for.

@@ -81,6 +81,7 @@ var (
 	_ harness.ClientShaper = (*Cluster)(nil)
 	_ harness.Interceptor  = (*Cluster)(nil)
 	_ harness.Disks        = (*Cluster)(nil)
+	_ harness.HangingDisks = (*Cluster)(nil)
 	_ harness.Panicker     = (*Cluster)(nil)
 	_ harness.Simulator    = (*Cluster)(nil)
 )
@@ -106,6 +107,7 @@ func New(cfg Config) (*Cluster, error) {
 			}
 			return nil
 		})
+		c.net.Watch(c.sends)
 	}
 	events := c.moments.see(cfg.Events)
 	seeds := rand.New(rand.NewPCG(cfg.Seed, diskSeed))

@@ -51,6 +51,37 @@ func TestFullDisk(t *testing.T) {
 		acked = append(acked, w.send(cl, 11, 1, time.Minute)...) // it goes on without a restart
 		require.Len(w, acked, 11)
 		require.Equal(w, acked, w.readAll())
+
+		m := w.machines[0]
+		require.False(w, m.hurt(histories.CauseDisk), "so it would have no reason to end")
+		w.system.Sim.WaitsForRoom = false
+		require.True(w, m.hurt(histories.CauseDisk))
+		require.False(w, m.hurt(histories.CauseCorrupt), "a full disk damages nothing")
+	})
+}
+
+// A disk hangs until its heal, also under the next process, which cannot start until then.
+func TestHangingDisk(t *testing.T) {
+	inBubble(t, 1, []string{"flush", "sync"}, func(w world) {
+		cl, _ := w.kafka("c1")
+		defer cl.Close()
+		acked := w.send(cl, 0, 10, time.Minute)
+		undo, err := w.HangDisk(w.Context(), "n1")
+		require.NoError(w, err)
+		require.Empty(w, w.send(cl, 10, 1, 20*time.Second))
+		_, err = w.Kill(w.Context(), "n1")
+		require.NoError(w, err)
+		booted := make(chan error, 1)
+		go func() { booted <- w.Boot(w.Context(), "n1") }()
+		time.Sleep(20 * time.Second) // virtual
+		require.Empty(w, booted)
+		e, err := undo(w.Context())
+		require.NoError(w, err)
+		require.Regexp(w, `^[1-9][0-9]* syncs of n1 hung$`, e.Text)
+		require.NoError(w, <-booted)
+		w.await("n1", "leader", leads)
+		require.Equal(w, acked, w.readAll()[:len(acked)])
+		require.Empty(w, w.Panics())
 	})
 }
 

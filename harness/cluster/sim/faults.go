@@ -257,6 +257,23 @@ func (c *Cluster) SlowDisk(ctx context.Context, n harness.NodeID, least, most ti
 	})
 }
 
+// HangDisk implements harness.HangingDisks. It does not wait for the machine: a node that starts
+// has that, and waits for its disk.
+func (c *Cluster) HangDisk(_ context.Context, n harness.NodeID) (harness.Undo, error) {
+	m, err := c.machine(n)
+	if err != nil {
+		return nil, err
+	}
+	before, end := m.drive().Counters().HungSyncs, m.drive().Hang()
+	return func(context.Context) (harness.Effect, error) {
+		end()
+		if hung := m.drive().Counters().HungSyncs - before; hung > 0 {
+			return harness.Effect{Count: hung, Text: fmt.Sprintf("%s of %s hung", count(int(hung), "sync"), n)}, nil
+		}
+		return harness.Effect{}, nil
+	}, nil
+}
+
 // hardwareFault is a lasting fault of a disk.
 type hardwareFault struct {
 	turn   func(d *vfs.Disk, on bool)

@@ -110,6 +110,7 @@ func (m *machine) boot(ctx context.Context) error {
 	m.boots++
 	m.host = m.cluster.net.Host(string(m.id))
 	log := newProcessLog(m.log)
+	m.drive().Watch(m.changes)
 	world := target.World{
 		Node:   m.id,
 		Addr:   m.cluster.addr,
@@ -148,7 +149,7 @@ func (m *machine) boot(ctx context.Context) error {
 // full disk damages nothing.
 func (m *machine) hurt(cause histories.Cause) bool {
 	own := m.drive().Counters()
-	return own.FailedSyncs > 0 || own.FailedWrites > 0 && cause == histories.CauseDisk || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
+	return own.FailedSyncs > 0 || own.FailedWrites > 0 && cause == histories.CauseDisk && !m.cluster.system.Sim.WaitsForRoom || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
 		k := o.drive().Counters()
 		return k.FlippedBits+k.LostBytes > 0 || o.wiped.Load()
 	})

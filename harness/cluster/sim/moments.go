@@ -17,6 +17,7 @@ type moments struct {
 	watching []*watching
 	apart    bool // each partition has a log of its own
 	logs     map[logOf]*observed
+	steps    steps
 }
 
 // logOf is a node's log.
@@ -86,35 +87,40 @@ func (m *moments) see(to func(histories.NodeEvent)) func(histories.NodeEvent) {
 		if to != nil {
 			to(e)
 		}
-		if w := m.told(&e); w != nil {
-			w.node <- harness.NodeID(e.Node)
-		}
+		m.told(&e)
 	}
 }
 
-// told wakes everybody who waits for a node's moment, and returns the first of those who wait
-// for that of any.
-func (m *moments) told(e *histories.NodeEvent) *watching {
+// told wakes those who wait for the moment that an event is.
+func (m *moments) told(e *histories.NodeEvent) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	what := m.follow(e)
 	if what == "" {
-		return nil
+		return
 	}
 	m.watching = slices.DeleteFunc(m.watching, func(w *watching) bool {
-		come := w.Moment == what && w.Node == harness.NodeID(e.Node) || w.Moment == harness.MomentLags && m.lags(w, m.of(e))
+		come := w.Moment == harness.MomentLags && m.lags(w, m.of(e))
 		if come {
 			close(w.node)
 		}
 		return come
 	})
-	i := slices.IndexFunc(m.watching, func(w *watching) bool { return w.Node == "" && w.Moment == what })
-	if i < 0 {
-		return nil
-	}
-	w := m.watching[i]
-	m.watching = slices.Delete(m.watching, i, i+1)
-	return w
+	m.wake(harness.NodeID(e.Node), what)
+}
+
+// wake wakes everybody who waits for a node's moment, and the first of those who wait for that of
+// any. The caller holds mu.
+func (m *moments) wake(node harness.NodeID, what harness.Moment) {
+	first := true
+	m.watching = slices.DeleteFunc(m.watching, func(w *watching) bool {
+		come := w.Moment == what && (w.Node == node || w.Node == "" && first)
+		if come {
+			first = first && w.Node != ""
+			w.node <- node
+		}
+		return come
+	})
 }
 
 // follow notes what an event says of its node, and returns which moment it is; empty: none.

@@ -2,6 +2,7 @@ package reference
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -31,17 +32,18 @@ func split(placed bool) func(port string) target.Splitter {
 	return func(port string) target.Splitter {
 		switch {
 		case port == portKafka:
-			return &splitter{head: 12, kind: (&answers{asked: make(map[uint32]string)}).kind}
+			return &splitter{head: kafkaHead, kind: (&answers{asked: make(map[uint32]string)}).kind}
 		case placed:
-			return &splitter{head: 6 + len(alters), kind: (&copies{}).kind}
+			return &splitter{head: peerHead, kind: (&copies{}).kind}
 		}
-		return &splitter{head: 6, kind: peerKind}
+		return &splitter{head: peerHead, kind: peerKind}
 	}
 }
 
 // splitter follows the messages of both protocols: each begins with its length, in 4 bytes.
 type splitter struct {
-	head  int // bytes at the beginning of a message that kind looks at
+	// head says how many bytes of a message kind looks at, given the first of them.
+	head  func(begun []byte) int
 	kind  func(client bool, length int, head []byte) string
 	sides [2]struct {
 		head []byte // of the present message, as far as it has come
@@ -66,7 +68,7 @@ func (s *splitter) Split(client bool, p []byte, each func(at int, kind string)) 
 			continue
 		}
 		length := int(binary.BigEndian.Uint32(side.head))
-		if len(side.head) < min(s.head, 4+length) {
+		if len(side.head) < min(s.head(side.head), 4+length) {
 			continue
 		}
 		if kind := s.kind(client, length, side.head); kind != "" {
@@ -74,6 +76,22 @@ func (s *splitter) Split(client bool, p []byte, each func(at int, kind string)) 
 		}
 		side.left, side.head = max(0, 4+length-len(side.head)), side.head[:0]
 	}
+}
+
+func kafkaHead([]byte) int { return 12 }
+
+// peerHead includes the first words of a request, which say what it is for.
+func peerHead(begun []byte) int {
+	if len(begun) >= 6 && begun[5] == peer.Request {
+		return 6 + len(alters)
+	}
+	return 6
+}
+
+// request returns the kind of a request between nodes: its first words, without numbers. No fault
+// can name it, but it may be a rare step.
+func request(head []byte) string {
+	return string(slices.DeleteFunc(slices.Clone(head[6:]), func(b byte) bool { return '0' <= b && b <= '9' }))
 }
 
 // heartbeat is how long an append of the consensus without entries is, version and type included.
@@ -100,6 +118,8 @@ func peerKind(_ bool, length int, head []byte) string {
 		return harness.KindTakeOver
 	case typ == consensus.MsgSnapshot:
 		return harness.KindSnapshot
+	case typ == peer.Request:
+		return request(head)
 	}
 	return ""
 }
@@ -119,7 +139,10 @@ func (a *answers) kind(client bool, _ int, head []byte) string {
 		return kind
 	}
 	kinds := [...]string{kmsg.Produce: harness.KindProduced, kmsg.Fetch: harness.KindFetched}
-	if key := int(binary.BigEndian.Uint16(head[4:])); key < len(kinds) && len(head) >= 12 {
+	switch key := binary.BigEndian.Uint16(head[4:]); {
+	case kmsg.Key(key) >= kmsg.CreateTopics && kmsg.Key(key) != kmsg.OffsetForLeaderEpoch:
+		return kmsg.NameForKey(int16(key)) // most of these change something, and may be a rare step
+	case int(key) < len(kinds) && len(head) >= 12:
 		a.asked[binary.BigEndian.Uint32(head[8:])] = kinds[key]
 	}
 	return ""
@@ -144,7 +167,9 @@ func (c *copies) kind(client bool, _ int, head []byte) string {
 	case typ == isr.MsgBeginning:
 		return harness.KindSnapshot
 	case client:
-		c.asked = typ == peer.Request && string(head[6:]) == alters
+		if c.asked = typ == peer.Request && string(head[6:]) == alters; typ == peer.Request {
+			return request(head)
+		}
 	case typ == peer.Response && c.asked:
 		return harness.KindDecided
 	}

@@ -2,6 +2,7 @@ package reference
 
 import (
 	"encoding/binary"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -35,14 +36,14 @@ func TestSplit(t *testing.T) {
 	stream = append(stream, framed(1, consensus.MsgDone)...)
 	produce := framed(0, 0, 0, 9, 0, 0, 0, 5, 1, 2, 3)
 	fetch := framed(0, 1, 0, 9, 0, 0, 0, 6)
-	versions := framed(0, 18, 0, 3, 0, 0, 0, 7)
+	create := framed(0, 19, 0, 3, 0, 0, 0, 7)
 	for _, step := range []int{1, 3, 7, 1000} {
 		require.Equal(t, map[int]string{
 			0: harness.KindVote, len(vote): harness.KindHeartbeat, len(vote) + len(beat): harness.KindAppend,
 		}, told(split(false)(portPeer), true, step, stream), step)
 
 		kafka := split(false)(portKafka)
-		require.Empty(t, told(kafka, true, step, append(append(append([]byte{}, produce...), fetch...), versions...)))
+		require.Equal(t, map[int]string{len(produce) + len(fetch): "CreateTopics"}, told(kafka, true, step, slices.Concat(produce, fetch, create)))
 		answers := append(framed(0, 0, 0, 7), framed(0, 0, 0, 6, 1, 1)...)
 		answers = append(answers, framed(0, 0, 0, 5)...)
 		require.Equal(t, map[int]string{8: harness.KindFetched, 18: harness.KindProduced}, told(kafka, false, step, answers), step)
@@ -57,9 +58,9 @@ func TestSplitInSync(t *testing.T) {
 	answer := framed(append([]byte{1, peer.Response}, `{"controller":{}}`...)...)
 	for _, step := range []int{1, 7, 1000} {
 		s := split(true)(portPeer)
-		require.Empty(t, told(s, true, step, alter), step)
+		require.Equal(t, map[int]string{0: alters}, told(s, true, step, alter), step)
 		require.Equal(t, map[int]string{0: harness.KindDecided}, told(s, false, step, answer), step)
-		require.Empty(t, told(s, true, step, beat), step)
+		require.Equal(t, map[int]string{0: `{"controller":{"heartbeat":{"broke`}, told(s, true, step, beat), step)
 		require.Empty(t, told(s, false, step, answer), step)
 		require.Equal(t, map[int]string{0: harness.KindAppended}, told(s, true, step, framed(1, isr.MsgFetch, 3)), step)
 		require.Equal(t, map[int]string{0: harness.KindAppend}, told(s, false, step, framed(1, isr.MsgFetched, 3)), step)

@@ -64,7 +64,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		Ready:    s.ready,
 		Operator: s.operator,
 		Sim: &target.SimNode{
-			Start: s.startSim, Log: isLog,
+			Start: s.startSim, Log: isLog, WaitsForRoom: true,
 			Messages: intercepted(&settings.mode), Split: split(settings.mode.placed),
 		},
 		Process:   s.process,
