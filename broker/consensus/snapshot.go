@@ -151,6 +151,9 @@ func (st *store) install(from io.Reader) error {
 	if err != nil {
 		return err
 	}
+	if err := st.s.vote.covers(uint64(at.Epoch)); err != nil {
+		return err
+	}
 	b := builder{state: st.s.cfg.Owner.Fresh()}
 	if err := b.load(bytes.NewReader(rest)); err != nil {
 		return err

@@ -200,6 +200,9 @@ func (st *store) StoreLogs(logs []*raft.Log) error {
 		if l.Term > math.MaxInt32 {
 			return st.s.fail("write the log", fmt.Errorf("term %d", l.Term))
 		}
+		if err := st.s.vote.covers(l.Term); err != nil {
+			return err
+		}
 		// Only the library's own dispatch sets the time: this server leads then.
 		var e entry
 		if err := st.s.writing.do(func() (err error) { e, err = st.write(l, !l.AppendedAt.IsZero()); return err }); errors.Is(err, errLeft) {

@@ -120,6 +120,16 @@ func (v *vote) get() Vote {
 	return v.seen
 }
 
+// covers returns an error if the log must not get an entry of a term, because the server has left
+// before it could write that term. The library does not know that, and goes on with the request.
+// The next start would find a vote that is older than the log.
+func (v *vote) covers(term uint64) error {
+	if term > v.get().Term && v.s.hasLeft() {
+		return errLeft
+	}
+	return nil
+}
+
 // SetUint64 implements raft.StableStore.
 func (v *vote) SetUint64(key []byte, value uint64) error {
 	v.turn <- struct{}{}

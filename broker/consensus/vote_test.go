@@ -9,8 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -185,18 +187,23 @@ func TestNoVoteAfterAStart(t *testing.T) {
 }
 
 // A server that stops while its disk is full has not stored the new term. It gives no vote in that
-// term, and its disk has not failed.
+// term, stores no entry of it, and its disk has not failed.
 func TestNoVoteAfterLeaving(t *testing.T) {
 	disk := vfs.NewDisk(1, vfs.DiskOptions{})
 	v, _, err := openVote(disk)
 	require.NoError(t, err)
 	left := make(chan struct{})
 	close(left)
-	v.s = &Server{cfg: Config{Logger: slog.New(slog.DiscardHandler)}, run: &run{left: left}, failed: make(chan struct{})}
+	v.s = &Server{cfg: Config{Logger: slog.New(slog.DiscardHandler)}, run: &run{left: left}, failed: make(chan struct{}), vote: v}
+	v.s.log, err = commitlog.Open(disk, commitlog.Options{}, nil)
+	require.NoError(t, err)
+	defer v.s.log.Close()
 	disk.SetFull(true)
 	require.NoError(t, v.SetUint64([]byte(keyTerm), 1))
 	require.NoError(t, v.SetUint64([]byte(keyVotedIn), 1))
 	require.ErrorIs(t, v.Set([]byte(keyCandidate), []byte("n2")), errLeft)
+	disk.SetFull(false)
+	require.ErrorIs(t, (&store{s: v.s}).StoreLogs([]*raft.Log{{Index: 1, Term: 1, Type: raft.LogNoop}}), errLeft)
 	require.NoError(t, v.s.Err())
 	require.Zero(t, v.get())
 }
