@@ -182,7 +182,7 @@ func (l *Log) ReadStart(read func(at Boundary, state io.Reader) error) error {
 // Reset replaces the whole log with an empty one that begins at a boundary of another log. state is
 // the state after all frames before it. The caller must have stopped its appends. A crash leaves
 // the old log or the new one. After an error that does not match ErrFailed or ErrClosed, nothing
-// has happened.
+// has happened. If the disk fills once the old log is gone, Reset waits for room.
 func (l *Log) Reset(at Boundary, state io.WriterTo) error {
 	release, err := l.exclusive()
 	if err != nil {
@@ -213,12 +213,8 @@ func (l *Log) Reset(at Boundary, state io.WriterTo) error {
 			return l.fail("remove "+removed[i].name, err)
 		}
 	}
-	seg, err := l.createSegment(at)
-	for vfs.CauseOf(err) == vfs.Process { // there is no way back
-		time.Sleep(retryOpen)
-		seg, err = l.createSegment(at)
-	}
-	if err != nil {
+	var seg *segment
+	if err := insist(func() (err error) { seg, err = l.createSegment(at); return err }); err != nil {
 		return l.fail("create "+segmentName(at.Position), err)
 	}
 	l.mu.Lock()
@@ -226,13 +222,23 @@ func (l *Log) Reset(at Boundary, state io.WriterTo) error {
 	l.cuts++ // also for readers who have begun since, in an old segment
 	l.mu.Unlock()
 	l.opts.Logger.Warn("commit log: begun anew", "position", at.Position, "old_end", old.Position)
-	if err := l.settleStart(); err != nil {
+	if err := insist(l.settleStart); err != nil {
 		return l.fail("begin anew", err)
 	}
 	if err := l.restate(at); err != nil {
 		return l.fail("begin anew", err)
 	}
 	return nil
+}
+
+// insist repeats a step from which there is no way back, while room or descriptors are short.
+func insist(step func() error) error {
+	for {
+		if err := step(); vfs.CauseOf(err) == vfs.Medium || errors.Is(err, ErrFailed) {
+			return err
+		}
+		time.Sleep(retryOpen)
+	}
 }
 
 // settleStart records that no segments of the old log are left after a Reset.
