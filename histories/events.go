@@ -54,7 +54,7 @@ func (s *Strike) Healed() bool { return s.Heal != Unset }
 
 // Parts reports whether the strike separated two nodes during the whole of a time span, in ns.
 func (s *Strike) Parts(a, b string, from, to int64) bool {
-	if s.Apart == nil || s.Apart.From >= from || s.Apart.To <= to {
+	if s.Apart == nil || s.Apart.From >= from || s.Apart.To <= to || s.Unclear || s.Refused() {
 		return false
 	}
 	x, y := slices.Contains(s.Nodes, a), slices.Contains(s.Nodes, b)

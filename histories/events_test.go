@@ -373,3 +373,11 @@ func TestFelt(t *testing.T) {
 		require.Equal(t, want, (&Strike{Nodes: []string{"n1", "n2"}, Effect: effect}).Felt(), effect)
 	}
 }
+
+// A strike that was to wipe a node after taking it out of its group has left it running.
+func TestUnclearStrikePartsNobody(t *testing.T) {
+	s := Strike{Nodes: []string{"n2"}, Apart: &Apart{From: 1, To: 9}}
+	require.True(t, s.Parts("n1", "n2", 2, 8))
+	s.Unclear = true
+	require.False(t, s.Parts("n1", "n2", 2, 8))
+}
