@@ -179,10 +179,14 @@ func (l *Log) ReadStart(read func(at Boundary, state io.Reader) error) error {
 	return err
 }
 
+// Anew is in the text of the error of a Reset that failed when the old log was gone. There is no
+// way back then, so even a full disk fails the log. The next Open completes the Reset.
+const Anew = "begin anew"
+
 // Reset replaces the whole log with an empty one that begins at a boundary of another log. state is
 // the state after all frames before it. The caller must have stopped its appends. A crash leaves
 // the old log or the new one. After an error that does not match ErrFailed or ErrClosed, nothing
-// has happened. If the disk fills once the old log is gone, Reset waits for room.
+// has happened.
 func (l *Log) Reset(at Boundary, state io.WriterTo) error {
 	release, err := l.exclusive()
 	if err != nil {
@@ -213,32 +217,26 @@ func (l *Log) Reset(at Boundary, state io.WriterTo) error {
 			return l.fail("remove "+removed[i].name, err)
 		}
 	}
-	var seg *segment
-	if err := insist(func() (err error) { seg, err = l.createSegment(at); return err }); err != nil {
-		return l.fail("create "+segmentName(at.Position), err)
+	seg, err := l.createSegment(at)
+	for vfs.CauseOf(err) == vfs.Process { // there is no way back
+		time.Sleep(retryOpen)
+		seg, err = l.createSegment(at)
+	}
+	if err != nil {
+		return l.fail(Anew+": create "+segmentName(at.Position), err)
 	}
 	l.mu.Lock()
 	l.segments, l.start, l.tail, l.recent, l.flushed = []*segment{seg}, at, at, append(l.recent[:0], at), at.Position
 	l.cuts++ // also for readers who have begun since, in an old segment
 	l.mu.Unlock()
 	l.opts.Logger.Warn("commit log: begun anew", "position", at.Position, "old_end", old.Position)
-	if err := insist(l.settleStart); err != nil {
-		return l.fail("begin anew", err)
+	if err := l.settleStart(); err != nil {
+		return l.fail(Anew, err)
 	}
 	if err := l.restate(at); err != nil {
-		return l.fail("begin anew", err)
+		return l.fail(Anew, err)
 	}
 	return nil
-}
-
-// insist repeats a step from which there is no way back, while room or descriptors are short.
-func insist(step func() error) error {
-	for {
-		if err := step(); vfs.CauseOf(err) == vfs.Medium || errors.Is(err, ErrFailed) {
-			return err
-		}
-		time.Sleep(retryOpen)
-	}
 }
 
 // settleStart records that no segments of the old log are left after a Reset.

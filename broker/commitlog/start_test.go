@@ -136,22 +136,16 @@ func (d fillsUp) Remove(name string) error {
 	return d.Disk.Remove(name)
 }
 
-// A Reset that has removed the old log waits for room for the new one. Callers would take a refusal
-// for "nothing has happened", and a failure would end the node.
-func TestResetWaitsForRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d, at := newDisk(1), Boundary{Position: 300, Ordinal: 3, Epoch: 1, Chain: 7}
-		l := mustOpen(t, fillsUp{d}, tinySegments)
-		mustAppend(t, l, 1, payloads(0, 1)...)
-		done := make(chan error, 1)
-		go func() { done <- l.Reset(at, bytes.NewBufferString("other")) }()
-		time.Sleep(time.Minute) // virtual
-		require.Empty(t, done)
-		d.SetFull(false)
-		require.NoError(t, <-done)
-		require.Equal(t, at, l.Tail())
-		mustAppend(t, l, 1, payloads(1, 1)...)
-	})
+// A Reset that has removed the old log has failed if it finds no room for the new one. Callers
+// would take a refusal for "nothing has happened", and try again for ever.
+func TestResetWithoutRoomIsNoRefusal(t *testing.T) {
+	l := mustOpen(t, fillsUp{newDisk(1)}, tinySegments)
+	mustAppend(t, l, 1, payloads(0, 1)...)
+	err := l.Reset(Boundary{Position: 300, Ordinal: 3, Epoch: 1, Chain: 7}, bytes.NewBufferString("other"))
+	require.ErrorIs(t, err, ErrFailed)
+	require.NotErrorIs(t, err, ErrRefused)
+	require.Equal(t, vfs.Space, vfs.CauseOf(err))
+	require.ErrorContains(t, err, Anew)
 }
 
 // After a removal that failed nobody knows where the log begins, so nothing more is written.

@@ -37,9 +37,9 @@ type SimNode struct {
 	Messages []string
 	// Split returns the Splitter of a new connection to a port; nil: none.
 	Split func(port string) Splitter
-	// WaitsForRoom says that a node outlasts a full disk. If it ends and blames one, that counts as a
-	// panic.
-	WaitsForRoom bool
+	// WaitsForRoom reports whether a node that has ended with this failure should have outlasted its
+	// full disk. Its end counts as a panic then. nil: a full disk may end a node.
+	WaitsForRoom func(failure string) bool
 }
 
 // Splitter finds the messages in the bytes of one connection. It must not block, and must not keep

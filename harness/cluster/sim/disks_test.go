@@ -53,10 +53,11 @@ func TestFullDisk(t *testing.T) {
 		require.Equal(w, acked, w.readAll())
 
 		m := w.machines[0]
-		require.False(w, m.hurt(histories.CauseDisk), "so it would have no reason to end")
-		w.system.Sim.WaitsForRoom = false
-		require.True(w, m.hurt(histories.CauseDisk))
-		require.False(w, m.hurt(histories.CauseCorrupt), "a full disk damages nothing")
+		require.False(w, m.hurt(histories.CauseDisk, "append"), "so it would have no reason to end")
+		require.True(w, m.hurt(histories.CauseDisk, "begin anew: no space left on device"))
+		w.system.Sim.WaitsForRoom = nil
+		require.True(w, m.hurt(histories.CauseDisk, "append"))
+		require.False(w, m.hurt(histories.CauseCorrupt, ""), "a full disk damages nothing")
 	})
 }
 

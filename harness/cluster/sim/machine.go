@@ -147,9 +147,10 @@ func (m *machine) boot(ctx context.Context) error {
 // hurt reports whether the node has a reason to give up its disk: that has refused something or
 // lost a file, or some node has lost durable data, after which logs may contradict each other. A
 // full disk damages nothing.
-func (m *machine) hurt(cause histories.Cause) bool {
-	own := m.drive().Counters()
-	return own.FailedSyncs > 0 || own.FailedWrites > 0 && cause == histories.CauseDisk && !m.cluster.system.Sim.WaitsForRoom || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
+func (m *machine) hurt(cause histories.Cause, failure string) bool {
+	own, waits := m.drive().Counters(), m.cluster.system.Sim.WaitsForRoom
+	full := own.FailedWrites > 0 && cause == histories.CauseDisk && (waits == nil || !waits(failure))
+	return own.FailedSyncs > 0 || full || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
 		k := o.drive().Counters()
 		return k.FlippedBits+k.LostBytes > 0 || o.wiped.Load()
 	})
@@ -169,7 +170,7 @@ func (m *machine) watch(p *process) {
 		if m.proc == p {
 			by, _ := p.node.(target.Causer)
 			end := exited("ended by itself, "+p.node.Failure(), by)
-			if (end.Cause == histories.CauseDisk || end.Cause == histories.CauseCorrupt) && !m.hurt(end.Cause) {
+			if (end.Cause == histories.CauseDisk || end.Cause == histories.CauseCorrupt) && !m.hurt(end.Cause, end.Detail) {
 				m.panicked(end.Detail + "; but no fault had hurt that disk")
 			}
 			m.crash(vfs.KeepCache, end.Detail)

@@ -64,7 +64,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		Ready:    s.ready,
 		Operator: s.operator,
 		Sim: &target.SimNode{
-			Start: s.startSim, Log: isLog, WaitsForRoom: true,
+			Start: s.startSim, Log: isLog, WaitsForRoom: waitsForRoom,
 			Messages: intercepted(&settings.mode), Split: split(settings.mode.placed),
 		},
 		Process:   s.process,
@@ -122,6 +122,8 @@ func (s *system) ready(ctx context.Context) error {
 	}
 	return errors.New(strings.Join(waiting, "; "))
 }
+
+func waitsForRoom(failure string) bool { return !strings.Contains(failure, commitlog.Anew) }
 
 // simNode is a node within a simulation.
 type simNode struct{ *node.Node }
