@@ -100,7 +100,7 @@ func TestBroker(t *testing.T) {
 		require.NoError(t, c.Boot(t.Context(), n))
 		require.Eventually(t, func() bool {
 			s, err := groups.State(t.Context(), 0, n)
-			return err == nil && s.CaughtUp
+			return err == nil && s.CaughtUp && s.Detail == "" // a killed node doubts its log at first
 		}, 20*time.Second, 50*time.Millisecond)
 	}
 	_, err = c.Kill(t.Context(), "n2")

@@ -166,7 +166,10 @@ func (a *Admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 	}
 	if s.Role == protocol.RoleFollower {
 		state.Detail, state.Trails = a.compare(ctx, m.Peer, s)
-		state.CaughtUp = state.Detail == ""
+		// Nobody has to wait for the end of a doubt: it may need a scrub of the whole log.
+		if state.CaughtUp = state.Detail == ""; state.CaughtUp && (s.Joining || s.Unproven) {
+			state.Detail = "a safe promote cannot count on its log yet"
+		}
 	}
 	return state, nil
 }
@@ -221,8 +224,6 @@ func lacking(follower, leader protocol.Status, again func() int64) (why string, 
 		return fmt.Sprintf("its leader %s has not heard from it", name), false
 	case follower.End < leader.End && again() < leader.End:
 		return fmt.Sprintf("it has %d of its leader's %d bytes", follower.End, leader.End), true
-	case follower.Joining || follower.Unproven: // until then a promote cannot count on it
-		return "it does not know yet that its log lacks nothing", false
 	}
 	return "", false
 }

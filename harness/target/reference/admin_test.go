@@ -19,8 +19,6 @@ func TestCaughtUpMeansTheLeadersEnd(t *testing.T) {
 	follower := func(node int32, epoch int32, end int64) protocol.Status {
 		return protocol.Status{Node: node, Role: protocol.RoleFollower, Leader: 1, Epoch: epoch, End: end}
 	}
-	doubting := follower(2, 4, 900)
-	doubting.Unproven = true
 	for _, c := range []struct {
 		name     string
 		follower protocol.Status
@@ -31,7 +29,6 @@ func TestCaughtUpMeansTheLeadersEnd(t *testing.T) {
 		{"it has what is committed only", follower(2, 4, 700), 700, "it has 700 of its leader's 900 bytes"},
 		{"it had less when it was asked first", follower(2, 4, 880), 910, ""},
 		{"its leader does not know it", follower(3, 4, 900), 900, "its leader n1 has not heard from it"},
-		{"it was killed a moment ago", doubting, 900, "it does not know yet that its log lacks nothing"},
 		{"its leader has moved on", follower(2, 3, 900), 900, "its leader n1 is leader in epoch 4"},
 	} {
 		why, trails := lacking(c.follower, leader, func() int64 { return c.later })
