@@ -22,6 +22,14 @@ func TestLastInSyncIsSilent(t *testing.T) {
 	require.False(t, cfg.Promise().Silences(contract.Outage{Strike: kill, Struck: 1, Lately: 4, Members: 4}))
 }
 
+// TestHangingDiskSilences: a leader that waits for its disk keeps its place, a follower loses its.
+func TestHangingDiskSilences(t *testing.T) {
+	cfg := promise.Default(promise.ISR, 3)
+	hang := &histories.Strike{Fault: "disk-slow", Name: "disk-slow", Shape: "hang"}
+	require.True(t, cfg.Promise().Silences(contract.Outage{Strike: hang, Struck: 1, Lately: 1, Led: true, Members: 3}))
+	require.False(t, cfg.Promise().Silences(contract.Outage{Strike: hang, Struck: 1, Lately: 1, Members: 3}))
+}
+
 // Controllers on nodes of their own are not among the nodes that a configuration is asked for.
 func TestNodesWithoutControllers(t *testing.T) {
 	c, err := promise.Parse(promise.ISR, 3, map[string]string{"controllers": "3"})
