@@ -26,7 +26,7 @@ const (
 	OptLoop       = "loop"
 	OptDeaths     = "deaths"
 	OptHurry      = "hurry"
-	OptIdle       = "idle"
+	OptIdle       = "idle-partition"
 	OptReadFrom   = "read-from" // leader, follower
 	OptAcks       = "acks"      // "0": none; ladder
 	OptRetries    = "retries"   // how often a producer sends a batch again

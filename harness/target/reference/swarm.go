@@ -65,7 +65,7 @@ const oneLongLog = "partitions=1 topics=1 size=1-1024 retention.bytes=300000 seg
 const compacted = "cleanup.policy=compact retention.bytes=100000 segment.bytes=30000 size=1-1024 batch=1-3 "
 
 // Some messages are carried from one start of the log to the next, and through checkpoints.
-const carried = compacted + "idle=true partitions=3 checkpoint.bytes=20000 "
+const carried = compacted + "idle-partition=true partitions=3 checkpoint.bytes=20000 "
 
 func swarmMasterSlave() map[string][]string {
 	return swarmValues(map[string][]string{
