@@ -121,6 +121,31 @@ func TestOlderDiskDoesNotLead(t *testing.T) {
 	})
 }
 
+// An operator's recovery compares logs by their last epochs. A log whose records are all removed
+// must not lose to an older one: its offsets would be given out again.
+func TestRemovedRecordsKeepTheirEpoch(t *testing.T) {
+	three(t, mode().Options, func(w *worlds.World) {
+		first, _ := w.Leader()
+		w.Stop(first)
+		w.Start(first)
+		w.Well()
+		w.Fill(10)
+		w.Well()
+		leader, _ := w.Leader()
+		part := func() Part { return w.Broker(leader).(*Broker).status([]string{"t"}).Parts[0] }
+		before := part()
+		require.Positive(t, before.LastEpoch)
+		_, err := w.Broker(leader).(*Broker).all()[0].Remove(context.Background(), before.End)
+		require.NoError(t, err)
+		require.Empty(t, w.Messages(leader))
+		require.Equal(t, before.LastEpoch, part().LastEpoch)
+		w.Stop(leader)
+		w.Start(leader)
+		w.Well()
+		require.Equal(t, before.LastEpoch, part().LastEpoch)
+	})
+}
+
 // Power was lost while a replica was deleted. If the controllers want one there again, it is a new
 // one, and what is left gets other names.
 func TestHalfDeletedReplica(t *testing.T) {

@@ -337,7 +337,7 @@ type Part struct {
 	Leader    int32     `json:"leader"` // -1: there is none
 	Epoch     int32     `json:"epoch"`  // of the leader
 	Version   int32     `json:"version"`
-	LastEpoch int32     `json:"last_epoch"` // of the last batch on this node; -1: there is none
+	LastEpoch int32     `json:"last_epoch"` // of the last batch on this node; -1: it never had one
 	End       int64     `json:"end"`
 	Replicas  []int32   `json:"replicas"`
 	ISR       []int32   `json:"isr"`
@@ -401,6 +401,8 @@ func (r *replica) described() Part {
 	}
 	if p.End > r.part.LogStart() {
 		p.LastEpoch = r.part.EpochAt(p.End - 1)
+	} else if p.End > 0 { // all are removed, and yet the log may be the newest
+		p.LastEpoch = int32(r.log.LastEpoch())
 	}
 	if r.leads {
 		p.Has = make(map[int32]int64)
