@@ -1,6 +1,7 @@
 package isr
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -75,18 +76,31 @@ func (b *Broker) yields() {
 	}
 }
 
+// successor returns the next replica in sync that could lead; 0: there is none. One that fetches
+// goes first. A silent one may be dead and not yet fenced, and as a new leader it may be the only
+// one in sync.
+func (r *replica) successor(now time.Time) (to int32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	i := slices.Index(r.is.Replicas, r.b.cfg.Node)
+	if !r.leads || i < 0 {
+		return 0
+	}
+	for _, id := range slices.Concat(r.is.Replicas[i+1:], r.is.Replicas[:i]) {
+		if !in(r.is.ISR, id) || !r.cluster.Alive(id) {
+			continue
+		}
+		if f := r.followers[id]; f != nil && now.Sub(f.fetched) < 2*fetchWait {
+			return id
+		}
+		to = cmp.Or(to, id)
+	}
+	return to
+}
+
 // yield asks the controllers for another leader, if a replica in sync can be one.
 func (r *replica) yield() {
-	r.mu.Lock()
-	to := int32(0)
-	if i := slices.Index(r.is.Replicas, r.b.cfg.Node); r.leads && i >= 0 {
-		for _, id := range slices.Concat(r.is.Replicas[i+1:], r.is.Replicas[:i]) {
-			if to == 0 && in(r.is.ISR, id) && r.cluster.Alive(id) {
-				to = id
-			}
-		}
-	}
-	r.mu.Unlock()
+	to := r.successor(time.Now())
 	if to == 0 {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
+	"github.com/assay-project/assay/internal/vfs"
 )
 
 // A full disk, or a process without file descriptors, is no failed disk, also while a log is cut.
@@ -50,6 +51,19 @@ func TestLeaderYieldsWhileItsMarksWaitForRoom(t *testing.T) {
 			now, _ := w.Leader()
 			return now != leader && now != 0
 		})
+	})
+}
+
+// A follower that has died is not fenced at once. A leader does not yield to it.
+func TestLeaderYieldsToAFollowerThatFetches(t *testing.T) {
+	three(t, worlds.With(mode().Options, "broker.session.timeout.ms", "6000"), func(w *worlds.World) {
+		leader, _ := w.Leader()
+		r := w.Broker(leader).(*Broker).all()[0]
+		dead := r.successor(time.Now())
+		w.Crash(vfs.KeepCache, dead)
+		time.Sleep(3 * fetchWait)
+		require.Equal(t, 1+2+3-leader-dead, r.successor(time.Now()))
+		require.Equal(t, dead, r.successor(time.Now().Add(time.Minute)), "if all are silent, any is worth a try")
 	})
 }
 
