@@ -35,6 +35,8 @@ type Outage struct {
 	// Again: a lasting fault hit one of its victims in that time, too, and left it running. The victim
 	// may have taken sound members for failed.
 	Again bool
+	// Handed: an operator handed the leadership to one of its victims in that time.
+	Handed bool
 }
 
 // Silence returns when faults may have kept a partition from acknowledging. The spans are unordered
@@ -228,6 +230,7 @@ func outage(e *histories.Events, struck []histories.Strike, s *histories.Strike,
 			if to := lacks(e, x, n); in(n) && x.From <= s.To && to >= since {
 				lately[n] = true
 				o.Again = o.Again || x.Inject != s.Inject && !x.Instant && !x.Stops() && slices.Contains(s.Nodes, n)
+				o.Handed = o.Handed || x.Harm == histories.HarmLeadership && slices.Contains(s.Nodes, n)
 				if to >= s.From {
 					hit[n] = true
 				}

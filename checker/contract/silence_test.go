@@ -206,3 +206,15 @@ func TestAgainAndEndures(t *testing.T) {
 	p := contract.Promise{Endures: 3 * time.Second, Silences: func(o contract.Outage) bool { return o.Again }}
 	require.Equal(t, [][2]int{{14, 17}, {50, 53}}, ends(p.Silence(histories.EventsOf(x.h))(0)))
 }
+
+// A leadership that was handed to a node which is cut off may be stuck there until the cut ends.
+func TestHanded(t *testing.T) {
+	x := &timeline{}
+	x.add(0, histories.NewGroupNote(0, "n1", "n2", "n3"))
+	x.strike("partition", histories.HarmNone, 10, 30, "n2")
+	x.strike("transfer", histories.HarmLeadership, 12, 13, "n2")
+	x.strike("partition", histories.HarmNone, 50, 70, "n2")
+	x.strike("transfer", histories.HarmLeadership, 52, 53, "n1")
+	p := contract.Promise{Silences: func(o contract.Outage) bool { return o.Handed && o.Strike.Fault == "partition" }}
+	require.Equal(t, [][2]int{{12, 32}}, ends(p.Silence(histories.EventsOf(x.h))(0)))
+}

@@ -259,7 +259,7 @@ const returns = 10 * time.Second
 // be the last if all others were struck shortly before, if it could not hear them, or as a new
 // leader that is in sync alone (VCT-02).
 func (c *Config) silencesInSync(o contract.Outage) bool {
-	last := !c.Unclean && (o.Lately >= o.Members || o.Again || c.Alone && o.Lately > 1)
+	last := !c.Unclean && (o.Lately >= o.Members || o.Again || c.Alone && (o.Lately > 1 || o.Handed))
 	// As in Kafka, a leader that waits for its disk keeps its place. Another fault may make it one.
 	hangs := o.Strike.Shape == "hang" && (o.Led || o.Lately > 1)
 	return last || hangs || clientsCut(o.Strike) || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < max(c.inSync(), c.deciders())

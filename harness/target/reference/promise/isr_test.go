@@ -109,6 +109,9 @@ func TestControllersFailOver(t *testing.T) {
 	same, err := promise.Parse(promise.ISR, 3, map[string]string{"min.insync.replicas": "2", "flush.messages": "1", "auto.leader.rebalance.enable": "false"})
 	require.NoError(t, err)
 	require.True(t, c.Alone)
+	handed := contract.Outage{Strike: &histories.Strike{Fault: "kill", Name: "kill"}, Struck: 1, Lately: 1, Handed: true, Members: 3}
+	require.True(t, c.Promise().Silences(handed), "a new leader is in sync alone")
+	require.False(t, same.Promise().Silences(handed))
 	c.Alone = false
 	require.Equal(t, same, c)
 	require.Equal(t, 2, c.NeededCopies())
