@@ -30,8 +30,8 @@ func (b *Broker) checkpoints() {
 	}
 }
 
-// checkpoint writes one if it is due. A failure only slows the next start. One goroutine calls it
-// at a time.
+// checkpoint writes one if it is due. A failure only slows the next start, unless the log's flush
+// has failed. One goroutine calls it at a time.
 func (r *replica) checkpoint(atEnd bool) {
 	r.writer <- struct{}{}
 	r.mu.Lock()
@@ -43,7 +43,10 @@ func (r *replica) checkpoint(atEnd bool) {
 	}
 	at, state := r.log.Tail(), r.machine.Image()
 	<-r.writer
-	if err := r.log.Checkpoint(at, state); err != nil && !errors.Is(err, commitlog.ErrPosition) && !errors.Is(err, commitlog.ErrClosed) {
+	switch err := r.log.Checkpoint(at, state); {
+	case errors.Is(err, commitlog.ErrFailed) && !atEnd: // else an idle replica would pass for sound
+		r.b.fail("flush a partition's log", err)
+	case err != nil && !errors.Is(err, commitlog.ErrPosition) && !errors.Is(err, commitlog.ErrClosed):
 		r.b.logger.Warn("no checkpoint was written", "topic", r.topic, "partition", r.partition, "position", at.Position, "err", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	worlds "github.com/assay-project/assay/broker/replication/internal/world"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -32,4 +33,18 @@ func TestCheckpointOfAnotherVersion(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "t", r.part.Name)
 	require.NoError(t, r.log.Close())
+}
+
+// A node gives up its disk as soon as the flush of a checkpoint fails, not at its next write.
+func TestFailedFlushOfACheckpoint(t *testing.T) {
+	three(t, worlds.With(mode().Options, "checkpoint.bytes", "4096", "flush.messages", "9223372036854775807"), func(w *worlds.World) {
+		w.Fill(100)
+		b := w.Broker(3).(*Broker)
+		r := b.all()[0]
+		require.True(t, r.log.CheckpointDue(false))
+		w.Disk(3).FailSync(true)
+		r.checkpoint(false)
+		require.ErrorIs(t, b.Err(), commitlog.ErrFailed)
+		w.Crash(vfs.KeepCache, 3)
+	})
 }
