@@ -151,8 +151,11 @@ func (c *cluster) replace(i int, binary string) {
 			next := strconv.Itoa((i+1)%len(c.servers) + 1)
 			var out string
 			// Right after the last promote, the next node may lack the first frame of that epoch.
+			// Right after the first start, it may still be joining, with a log that is short enough
+			// to pass for whole.
+			early := regexp.MustCompile(`has more history|has not caught up`)
 			require.NoError(c.t, until(within(c.t, time.Minute), func() error {
-				if out, err = c.admin(binary, "promote", "--node", next); strings.Contains(out, "has more history") {
+				if out, err = c.admin(binary, "promote", "--node", next); early.MatchString(out) {
 					return errors.New(out)
 				}
 				return nil
