@@ -58,7 +58,7 @@ func Topic(name string, partitions int) Option {
 }
 
 // Patience sets how long a check of the ledger waits after the last message that it could tick off.
-// The default is 10 s.
+// The default is 20 s.
 func Patience(d time.Duration) Option { return func(c *testcluster.Config) { c.Patience = d } }
 
 // ID tells the ledger the id of a message, by which the test reports it. Without this option, an id

@@ -122,6 +122,17 @@ func TestMissing(t *testing.T) {
 	}
 }
 
+// TestPatienceOutlastsBackoff: with its defaults, franz-go can take 14 s to find a new coordinator.
+func TestPatienceOutlastsBackoff(t *testing.T) {
+	virtual(t, "program", func(t *testing.T) {
+		c := orders(t)
+		require.NoError(t, send(client(t, c), 0, 1))
+		c.Ledger().Handled()
+		time.AfterFunc(15*time.Second, func() { c.Ledger().Handled("order-0") })
+		c.Ledger().MustBeProcessed(t)
+	})
+}
+
 func TestPowerLossOfAll(t *testing.T) {
 	t.Setenv("ASSAY_SEED", "1")
 	program := func(t testing.TB, options ...cluster.Option) {

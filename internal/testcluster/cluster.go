@@ -50,9 +50,13 @@ type Config struct {
 	ID func(key, value []byte) string
 }
 
+// defaultPatience outlasts a client that backs off while a coordinator is replaced. franz-go
+// doubles its pause up to 5 s and may try the dead node once more, so it can take 14 s to join.
+const defaultPatience = 20 * time.Second
+
 // Default returns three brokers that replicate as Kafka does.
 func Default() Config {
-	return Config{Nodes: 3, Mode: reference.ISR, Options: map[string]string{}, Topics: map[string]int{}, Patience: 10 * time.Second}
+	return Config{Nodes: 3, Mode: reference.ISR, Options: map[string]string{}, Topics: map[string]int{}, Patience: defaultPatience}
 }
 
 // Cluster is a cluster that runs. Any goroutine may call its methods.
