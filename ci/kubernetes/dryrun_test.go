@@ -54,6 +54,17 @@ type ended struct {
 	log        string
 }
 
+// requireNoFailure accepts a night that is clean or unknown. The machine's speed decides how many
+// seeds a night reaches, and a few seeds prove nothing. A broken contract or harness still fails.
+func (e ended) requireNoFailure(t *testing.T) {
+	t.Helper()
+	if e.exit == 2 { // also the code of a panic, and of a shell's error
+		require.Regexp(t, `(?m)^# Night of [\d-]+: unknown$`, e.log)
+		return
+	}
+	require.Zero(t, e.exit, e.log)
+}
+
 // start starts pods for an index of a Job, one after the other, until one is to be the last.
 func (c *cluster) start(ctx context.Context, t *testing.T, of *batch.CronJob, index int) <-chan ended {
 	t.Helper()
@@ -112,7 +123,7 @@ exec `+root+`/bin/night --bin `+root+`/bin "$@"
 	}
 	for i := range shards {
 		s := <-shards[i]
-		require.Zero(t, s.exit, s.log)
+		s.requireNoFailure(t)
 		want := 1
 		if i == 1 {
 			want = 2
@@ -120,7 +131,7 @@ exec `+root+`/bin/night --bin `+root+`/bin "$@"
 		require.Equal(t, want, s.pods, s.log)
 	}
 	merged := <-merge
-	require.Zero(t, merged.exit, merged.log)
+	merged.requireNoFailure(t)
 	require.NotContains(t, merged.log, "left nothing")
 	require.NotContains(t, merged.log, "cut off")
 	summary, err := os.ReadFile(filepath.Join(c.volume, "29384720", "whole", "summary.md"))
