@@ -422,7 +422,8 @@ rows:
   plan: one-power-loss
   time: 20s
   cases:
-  - {case: not flushed, set: {flush: async}, must: [lost-write]}
+  # The new leader's log ends before offsets that were acknowledged, which readers see as stale.
+  - {case: not flushed, set: {flush: async}, must: [lost-write], may: [stale-read]}
   - {case: flushed, must-not: [lost-write]}
 
 - id: VRF-05
