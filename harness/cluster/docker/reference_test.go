@@ -97,10 +97,9 @@ func TestBroker(t *testing.T) {
 	groups := can[harness.Groups](t, c)
 	caughtUp := func(n harness.NodeID) {
 		t.Helper()
-		require.NoError(t, c.Boot(t.Context(), n))
 		require.Eventually(t, func() bool {
 			s, err := groups.State(t.Context(), 0, n)
-			return err == nil && s.CaughtUp && s.Detail == "" // a killed node doubts its log at first
+			return err == nil && s.CaughtUp && s.Role != harness.RoleJoining && s.Detail == "" // a killed node doubts its log at first
 		}, 20*time.Second, 50*time.Millisecond)
 	}
 	_, err = c.Kill(t.Context(), "n2")
@@ -108,7 +107,9 @@ func TestBroker(t *testing.T) {
 	state, err := groups.State(t.Context(), 0, "n2")
 	require.NoError(t, err)
 	require.False(t, state.Up)
+	require.NoError(t, c.Boot(t.Context(), "n2"))
 	caughtUp("n2")
+	caughtUp("n3") // the send needed only one follower
 
 	effect, err := c.Wipe(t.Context(), "n1")
 	require.NoError(t, err)
@@ -117,5 +118,6 @@ func TestBroker(t *testing.T) {
 	p, err := can[harness.Promoter](t, c).Promote(t.Context(), 0, "", false)
 	require.NoError(t, err)
 	require.True(t, p.Safe)
+	require.NoError(t, c.Boot(t.Context(), "n1"))
 	caughtUp("n1")
 }
