@@ -60,8 +60,8 @@ type Promise struct {
 	// Replaces is the longest time that the configured timeouts allow to replace a dead leader, or
 	// to stop waiting for a dead follower.
 	Replaces time.Duration
-	// Endures is how much longer a group may be silent when a disk refuses writes: its node tries
-	// again before it gives way.
+	// Endures is how much longer a group may be silent when a disk refuses writes or hangs: its
+	// node waits before it gives way.
 	Endures time.Duration
 	// Retention says which old messages may be removed.
 	Retention Retention

@@ -108,7 +108,7 @@ func (p Promise) silences(e *histories.Events) []Span {
 		if s.Harm == histories.HarmBits {
 			until = max(until, e.BitsUntil(s))
 		}
-		if s.Harm == histories.HarmWrites && p.Endures > 0 {
+		if (s.Harm == histories.HarmWrites || s.Shape == "hang") && p.Endures > 0 {
 			spans = append(spans, Span{Group: AnyGroup, From: s.From, Until: s.From + int64(p.Endures)})
 		}
 		helper := (p.NeedsHelpers || p.Silences == nil) && outside(groups, s.Nodes)

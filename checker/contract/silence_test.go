@@ -203,8 +203,9 @@ func TestAgainAndEndures(t *testing.T) {
 	x.strike("kill", histories.HarmNone, 14, 15, "n1")
 	x.strike("kill", histories.HarmNone, 20, 21, "n2") // a frozen node has dropped nobody
 	x.strike("full", histories.HarmWrites, 50, 60, "n1")
+	x.strike("slowdisk:controller/hang", histories.HarmNone, 80, 90, "n4")
 	p := contract.Promise{Endures: 3 * time.Second, Silences: func(o contract.Outage) bool { return o.Again }}
-	require.Equal(t, [][2]int{{14, 17}, {50, 53}}, ends(p.Silence(histories.EventsOf(x.h))(0)))
+	require.Equal(t, [][2]int{{14, 17}, {50, 53}, {80, 83}}, ends(p.Silence(histories.EventsOf(x.h))(0)))
 }
 
 // A leadership that was handed to a node which is cut off may be stuck there until the cut ends.

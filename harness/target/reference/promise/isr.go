@@ -260,7 +260,8 @@ const returns = 10 * time.Second
 // leader that is in sync alone (VCT-02).
 func (c *Config) silencesInSync(o contract.Outage) bool {
 	last := !c.Unclean && (o.Lately >= o.Members || o.Again || c.Alone && (o.Lately > 1 || o.Handed))
-	// As in Kafka, a leader that waits for its disk keeps its place. Another fault may make it one.
-	hangs := o.Strike.Shape == "hang" && (o.Led || o.Lately > 1)
-	return last || hangs || clientsCut(o.Strike) || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < max(c.inSync(), c.deciders())
+	// As in Kafka, a leader that waits for its disk keeps its place. Any node may lead a partition,
+	// whatever o.Led says of the group.
+	waits := o.Strike.Shape == "hang" || o.Strike.Name == "slowdisk" && c.Flush == Sync
+	return last || waits || clientsCut(o.Strike) || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < max(c.inSync(), c.deciders())
 }

@@ -22,12 +22,18 @@ func TestLastInSyncIsSilent(t *testing.T) {
 	require.False(t, cfg.Promise().Silences(contract.Outage{Strike: kill, Struck: 1, Lately: 4, Members: 4}))
 }
 
-// TestHangingDiskSilences: a leader that waits for its disk keeps its place, a follower loses its.
+// TestHangingDiskSilences: a leader that waits for its disk keeps its place, and each node may be
+// the leader of some partition.
 func TestHangingDiskSilences(t *testing.T) {
 	cfg := promise.Default(promise.ISR, 3)
 	hang := &histories.Strike{Fault: "disk-slow", Name: "disk-slow", Shape: "hang"}
 	require.True(t, cfg.Promise().Silences(contract.Outage{Strike: hang, Struck: 1, Lately: 1, Led: true, Members: 3}))
-	require.False(t, cfg.Promise().Silences(contract.Outage{Strike: hang, Struck: 1, Lately: 1, Members: 3}))
+	require.True(t, cfg.Promise().Silences(contract.Outage{Strike: hang, Struck: 1, Lately: 1, Members: 3}))
+	slow := contract.Outage{Strike: &histories.Strike{Fault: "slowdisk", Name: "slowdisk"}, Struck: 1, Lately: 1, Members: 3}
+	cfg.Flush = promise.Async
+	require.False(t, cfg.Promise().Silences(slow), "no acknowledgement waits for a sync")
+	cfg.Flush = promise.Sync
+	require.True(t, cfg.Promise().Silences(slow))
 }
 
 // Controllers on nodes of their own are not among the nodes that a configuration is asked for.
