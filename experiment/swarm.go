@@ -271,7 +271,8 @@ func (p *prepared) swarmPlan(played func(scene string)) (harness.Plan, error) {
 		return harness.Plan{}, fmt.Errorf("--env %s: %w", p.Env, err)
 	}
 	return p.faults.SwarmPlan(nemesis.SwarmConfig{
-		Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Spares: p.spares(), Played: played, Consumers: p.Workload == histories.ConsumerGroup,
+		Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Rate: p.Rate, Spares: p.spares(),
+		Played: played, Consumers: p.Workload == histories.ConsumerGroup,
 	})
 }
 

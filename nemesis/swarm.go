@@ -35,6 +35,8 @@ type SwarmConfig struct {
 	// leader or at a follower. nil: it may destroy everything.
 	Spares   func(harm histories.Harm, leader bool) bool
 	Interval time.Duration // time between unrelated strikes; 0: drawn from the seed
+	// Rate is that of the load, in operations a second. Simulated disks are chosen to keep up with it.
+	Rate int
 	// Played is called with each scene that the plan has as written: see Scenes. It may be nil.
 	Played func(scene string)
 	// Consumers: the load has a consumer group. Then in some seeds, what would strike a leader
@@ -137,13 +139,21 @@ const (
 	farOperator  = 60 * time.Millisecond
 )
 
+// slowDiskRate is the load, in operations a second, that the slowest disk can carry with the smallest
+// segments. A node whose disk is slower falls behind for ever, through no fault of its own.
+const slowDiskRate = 100
+
 // drawHardware draws what links and disks are like. It has random numbers of its own.
 func drawHardware(cfg SwarmConfig) *harness.Hardware {
 	rng := rand.New(rand.NewPCG(cfg.Seed, 0x68617264))
 	h := &harness.Hardware{LinkMin: harness.LogUniform(rng, shortestLink, longestLink/10)}
 	h.LinkMax = harness.LogUniform(rng, h.LinkMin, longestLink)
 	for range cfg.Cluster.Nodes() {
-		h.Disks = append(h.Disks, harness.DrawDisk(rng))
+		disk := harness.DrawDisk(rng)
+		if rate := time.Duration(cfg.Rate); rate > slowDiskRate {
+			disk.SyncMin, disk.SyncMax = disk.SyncMin*slowDiskRate/rate, disk.SyncMax*slowDiskRate/rate
+		}
+		h.Disks = append(h.Disks, disk)
 	}
 	h.Operator = harness.LogUniform(rng, shortestLink, farOperator)
 	return h

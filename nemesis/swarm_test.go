@@ -150,6 +150,19 @@ func TestSwarmDrawsHardwareWhereItIsSimulated(t *testing.T) {
 	require.Greater(t, slowest, 10*time.Millisecond)
 }
 
+func TestSwarmDrawsDisksThatCarryTheLoad(t *testing.T) {
+	sync := func(rate int) time.Duration {
+		c := simulated{fakecluster.New(fakecluster.Options{}, 3)}
+		set, err := NewSet(Stock()...)
+		require.NoError(t, err)
+		p, err := set.SwarmPlan(SwarmConfig{Seed: 1, Cluster: c, Time: time.Minute, Rate: rate})
+		require.NoError(t, err)
+		return p.Hardware.Disks[0].SyncMax
+	}
+	require.Equal(t, sync(50), sync(100))
+	require.Equal(t, sync(100)/4, sync(400))
+}
+
 func TestSwarmNeedsRoomAndFaults(t *testing.T) {
 	set, err := NewSet(Stock()...)
 	require.NoError(t, err)
