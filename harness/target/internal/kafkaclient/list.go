@@ -14,7 +14,7 @@ import (
 // timestamp is in op.Value; both are Unset when no record is of that time or later.
 //
 // The protocol names the topic, and not its id. So the answer counts only when no later life of the
-// topic had begun by the time it came.
+// topic had begun by the time it came, and no earlier one has come back.
 func (c *Client) list(ctx context.Context, op histories.Op) (histories.Op, error) {
 	f, err := c.whom(ctx, op)
 	if err != nil {
@@ -27,7 +27,27 @@ func (c *Client) list(ctx context.Context, op histories.Op) (histories.Op, error
 	if !c.cfg.Topics.latest(op.Part) {
 		return op, notApplied("topic %s was made again meanwhile: the answer may be about either", f.at[0].name)
 	}
-	return op, nil
+	return op, c.sameLife(ctx, f)
+}
+
+// sameLife asks a broker whether it still knows a topic that was made again by its latest id. The
+// deletion of the earlier life may have been lost with the leader that wrote it.
+func (c *Client) sameLife(ctx context.Context, f fetch) error {
+	r := f.at[0]
+	if !c.cfg.Topics.remade(f.part) {
+		return nil
+	}
+	req := kmsg.NewPtrMetadataRequest()
+	req.Version, req.Topics = metadataVersion, []kmsg.MetadataRequestTopic{{Topic: &r.name}}
+	got, err := c.ask(ctx, f.addr, req, 0)
+	if err != nil {
+		return notApplied("asking n%d for topic %s: %w", f.broker, r.name, err)
+	}
+	if t := got.(*kmsg.MetadataResponse).Topics; len(t) != 1 || t[0].TopicID != r.topic {
+		c.outdated(f.part)
+		return notApplied("n%d has another life of topic %s", f.broker, r.name)
+	}
+	return nil
 }
 
 // listOf asks a broker for the offset of a time, and its timestamp.

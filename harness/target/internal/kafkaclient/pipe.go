@@ -19,10 +19,11 @@ import (
 // late request cannot reach another topic that has got the name. A broker with older versions gets
 // the name: Kafka has Produce 13 only from 4.1 on. Topics.Rename closes that gap.
 const (
-	produceVersion = 13
-	fetchVersion   = 13
-	listVersion    = 7
-	trimVersion    = 2
+	produceVersion  = 13
+	fetchVersion    = 13
+	listVersion     = 7
+	trimVersion     = 2
+	metadataVersion = 12
 )
 
 // maxAnswerBytes bounds what a damaged length can make the client allocate.

@@ -348,6 +348,15 @@ func TestLivesOfATopic(t *testing.T) {
 		got, err = other.testRead(t, histories.Poll, "", 7, 0)
 		require.NoError(t, err)
 		require.Equal(t, []histories.Message{{Offset: 0, Value: 13}}, got.Msgs)
+
+		list := histories.New(histories.Invoke, 0, histories.List)
+		list.Part, list.Stamp = 7, histories.Latest
+		got, err = other.Invoke(t.Context(), list)
+		require.NoError(t, err)
+		require.Equal(t, "n2", got.Node)
+		w.astray.Store(true)
+		_, err = other.Invoke(t.Context(), list)
+		require.ErrorContains(t, err, "n2 has another life of topic u")
 	})
 }
 

@@ -105,6 +105,14 @@ func (t *Topics) latest(part int32) bool {
 	return ok && t.present(topic.Name).Topic == topic
 }
 
+// remade says whether brokers have known an earlier life of a partition's topic by the same name.
+func (t *Topics) remade(part int32) bool {
+	topic, _, _ := t.of(part)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(t.lives, func(l *life) bool { return l.First < topic.First && t.Name(l.Topic) == t.Name(topic) })
+}
+
 // learn says whether an id, under which a broker knows a topic of that name, is one of this life.
 // An id that nobody has seen yet belongs to the latest life, unless somebody has asked for that to
 // be deleted: then a late request has made the topic again, for whoever creates it next.
