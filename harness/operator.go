@@ -68,8 +68,8 @@ func (s Stage) refused(ctx context.Context, group int, why error) error {
 	if why == nil || ctx.Err() != nil {
 		return nil
 	}
-	op := histories.NewNote(histories.NoteRefused)
-	op.Part, op.Err = int32(group), why.Error()
+	op := RefusalNote(group, why)
+	op.Fault = histories.NoteRefused
 	_, err := s.Record(op)
 	return err
 }

@@ -33,11 +33,11 @@ func OneVote() Rule {
 	return Rule{
 		Number: numberVote, Name: "a node has one vote in an epoch",
 		on: []histories.NodeEventKind{histories.NodeOpened, histories.NodeRecorded},
-		broken: func(_ *state, n *node, e *histories.NodeEvent) string {
+		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			before, now := n.vote, ballot{e.Vote, e.Leader}
 			switch {
-			case e.Kind == histories.NodeOpened && e.Epoch == 0 && e.End == 0:
-				n.vote = ballot{} // its disk is empty: it is another member
+			case e.Kind == histories.NodeOpened && (e.Epoch == 0 && e.End == 0 || s.restored(n, e.Time) != nil):
+				n.vote = ballot{} // with an empty disk it is another member, and a backup is not its fault
 				return ""
 			case e.Epoch < n.previous:
 				return fmt.Sprintf("%s is in epoch %d, and had recorded epoch %d", n.name, e.Epoch, n.previous)

@@ -30,6 +30,8 @@ type Rule struct {
 	// refused returns what is wrong with the refusal of a promote, "" for nothing. nil: the rule is
 	// not about that.
 	refused func(s *state, g *group, p *histories.Noted) string
+	// promoted is the same for a promote that has reported success.
+	promoted func(s *state, g *group, p *histories.Noted) string
 	// answered returns what is wrong with an answer to a consumer, "" for nothing, as of its
 	// arrival. nil: the rule is not about that.
 	answered func(s *state, n *node, r *read) string
@@ -176,13 +178,14 @@ func (j *judge) replay(ctx context.Context, s *state, events events) error {
 			by[k] = append(by[k], i)
 		}
 	}
-	refusals := s.refusals
+	promotes := slices.Concat(s.refusals, s.promotes)
+	slices.SortFunc(promotes, func(a, b histories.Noted) int { return cmp.Compare(a.Index, b.Index) })
 	s.rest = events
 	for i, e := range events.all {
 		if i%checkEvery == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		refusals = j.refusals(s, refusals, e.Time)
+		promotes = j.promotes(s, promotes, e.Time)
 		j.answers(s, e.Time)
 		s.rest.from = i + 1
 		n := s.apply(e)
@@ -190,7 +193,7 @@ func (j *judge) replay(ctx context.Context, s *state, events events) error {
 			j.note(r, j.rules[r].broken(s, n, e), e)
 		}
 	}
-	j.refusals(s, refusals, histories.Never)
+	j.promotes(s, promotes, histories.Never)
 	for i := range j.rules {
 		for _, g := range s.groups {
 			if ended := j.rules[i].ended; ended != nil {
@@ -202,13 +205,17 @@ func (j *judge) replay(ctx context.Context, s *state, events events) error {
 	return nil
 }
 
-// refusals judges the promotes that were refused before a time, by what the nodes have at the
-// moment. It returns the later ones.
-func (j *judge) refusals(s *state, all []histories.Noted, until int64) []histories.Noted {
+// promotes judges the promotes that ended before a time, by what the nodes have at the moment. It
+// returns the later ones.
+func (j *judge) promotes(s *state, all []histories.Noted, until int64) []histories.Noted {
 	for ; len(all) > 0 && all[0].Time < until; all = all[1:] {
 		for i := range j.rules {
-			if g, refused := s.groups[all[0].Part], j.rules[i].refused; refused != nil && g != nil {
-				j.note(i, refused(s, g, &all[0]), &histories.NodeEvent{Time: all[0].Time})
+			judged := j.rules[i].refused
+			if all[0].Promote != nil {
+				judged = j.rules[i].promoted
+			}
+			if g := s.groups[all[0].Part]; judged != nil && g != nil {
+				j.note(i, judged(s, g, &all[0]), &histories.NodeEvent{Time: all[0].Time})
 			}
 		}
 	}

@@ -12,50 +12,53 @@ import (
 // Numbers of the rules. Those up to 12 are the ones that every replicated log has; see
 // docs/anomalies.md.
 const (
-	numberLeader    = 1
-	numberPromise   = 2
-	numberEqual     = 3
-	numberCopies    = 4
-	numberKept      = 5
-	numberInSync    = 6
-	numberCounted   = 7
-	numberFailed    = 8
-	numberVisible   = 9
-	numberProducers = 11
-	numberAhead     = 12
-	numberRestart   = 13
-	numberAck       = 14
-	numberOffsets   = 15
-	numberCut       = 16
-	numberSafe      = 17
-	numberBegins    = 18
-	numberServes    = 19
-	numberJoined    = 20
-	numberRefused   = 21
-	numberFollows   = 22
-	numberDeleted   = 23
-	numberLeft      = 24
-	numberNames     = 25
-	numberLost      = 26
-	numberStops     = 27
-	numberRemoved   = 28
-	numberVote      = 29
-	numberStays     = 30
-	numberElected   = 31
-	numberChange    = 32
-	numberAsks      = 33
-	numberWaits     = 34
-	numberBack      = 35
-	numberBest      = 36
-	numberLeaves    = 37
-	numberReturns   = 38
-	numberJoins     = 39
-	numberSettings  = 40
-	numberActs      = 41
-	numberElectable = 42
-	numberSound     = 43
-	numberConfirmed = 44
-	numberGaps      = 45
+	numberLeader       = 1
+	numberPromise      = 2
+	numberEqual        = 3
+	numberCopies       = 4
+	numberKept         = 5
+	numberInSync       = 6
+	numberCounted      = 7
+	numberFailed       = 8
+	numberVisible      = 9
+	numberProducers    = 11
+	numberAhead        = 12
+	numberRestart      = 13
+	numberAck          = 14
+	numberOffsets      = 15
+	numberCut          = 16
+	numberSafe         = 17
+	numberBegins       = 18
+	numberServes       = 19
+	numberJoined       = 20
+	numberRefused      = 21
+	numberFollows      = 22
+	numberDeleted      = 23
+	numberLeft         = 24
+	numberNames        = 25
+	numberLost         = 26
+	numberStops        = 27
+	numberRemoved      = 28
+	numberVote         = 29
+	numberStays        = 30
+	numberElected      = 31
+	numberChange       = 32
+	numberAsks         = 33
+	numberWaits        = 34
+	numberBack         = 35
+	numberBest         = 36
+	numberLeaves       = 37
+	numberReturns      = 38
+	numberJoins        = 39
+	numberSettings     = 40
+	numberActs         = 41
+	numberElectable    = 42
+	numberSound        = 43
+	numberConfirmed    = 44
+	numberGaps         = 45
+	numberPromoted     = 46
+	numberWrites       = 47
+	numberServesInSync = 48
 )
 
 // Copies says what has to have an entry before it is committed.
@@ -267,8 +270,12 @@ func Acknowledged() Rule {
 		on: []histories.NodeEventKind{histories.NodeAcknowledged},
 		broken: func(_ *state, n *node, e *histories.NodeEvent) string {
 			if e.End > 0 {
-				if x := n.at(e.End); x != nil && !x.committed {
+				switch x := n.at(e.End); {
+				case x == nil:
+				case !x.committed:
 					return fmt.Sprintf("%s acknowledged that a topic was made or deleted, at position %d, which was not committed", n.name, x.From)
+				case n.late && !slices.ContainsFunc(n.group.nodes, func(o *node) bool { return o != n && o.everHad(x) }):
+					return fmt.Sprintf("%s acknowledged that a topic was made or deleted, at position %d, with its own copy alone; no such answer can say that", n.name, x.From)
 				}
 				return ""
 			}

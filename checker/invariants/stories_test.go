@@ -161,6 +161,12 @@ func (f *forger) verbs() map[string]any {
 		"kill":      func(nodes ...string) { f.healed(histories.HarmNone, nodes...); f.ops[len(f.ops)-2].Fault = "kill" },
 		"freeze":    f.freeze,
 		"lose-file": func(node string) { f.healed(histories.HarmBits, node); f.ops[len(f.ops)-2].Fault = "corrupt:one/state" },
+		"restore": func(node string) {
+			f.strike(histories.HarmBits, node)
+			f.ops[len(f.ops)-1].Fault = "corrupt:one/backup"
+		},
+		"down":      func(node string) { f.strike(histories.HarmNone, node); f.ops[len(f.ops)-1].Fault = "kill" },
+		"promoting": func() { f.strike(histories.HarmLeadership); f.ops[len(f.ops)-1].Fault = "promote" },
 		"heal":      func(node string) { f.log(histories.NewHeal("strike", len(f.ops), node)) },
 		"stop":      func(node string) { f.healed(histories.HarmNone, node); f.ops[len(f.ops)-2].Fault = "restart" },
 		"note":      func(note string) { f.log(histories.NewNote(note)) },

@@ -30,7 +30,7 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 		invariants.Failed(), invariants.Producers(), invariants.Restart(), invariants.Acknowledged(), invariants.Offsets(), invariants.Cut(),
 		invariants.Safe(copies), invariants.Begins(), invariants.Joined(), invariants.Follows(), invariants.Refused(copies), invariants.Serves(c.names),
 		invariants.Deleted(), invariants.Left(copies), invariants.Names(), invariants.Lost(), invariants.Removed(), invariants.Returns(startRound),
-		invariants.Doubts(copies.Durable), invariants.Confirmed(copies.Durable), invariants.Gaps(copies.Nodes - 1),
+		invariants.Doubts(copies.Durable), invariants.Confirmed(copies.Durable), invariants.Gaps(copies.Nodes - 1), invariants.Promoted(), invariants.Writes(),
 	}
 	if c.Flush == Sync {
 		rules = append(rules, invariants.Ahead(), invariants.Stops())
@@ -87,7 +87,7 @@ func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
 	rules := []invariants.Rule{
 		invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(), invariants.Joins(), invariants.EqualLogs(false), invariants.Kept(losses), invariants.Best(),
 		invariants.Cut(), invariants.Failed(), invariants.Producers(), invariants.Offsets(), invariants.Acknowledged(), invariants.Visible(), invariants.Removed(), invariants.Restart(),
-		invariants.Confirmed(durable),
+		invariants.Confirmed(durable), invariants.Writes(), invariants.ServesInSync(),
 	}
 	if c.Visible != Appended { // there the leader counts nobody else
 		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable), invariants.Configured(), invariants.Electable(), invariants.Clean())
