@@ -89,6 +89,8 @@ type Setting struct {
 	Quorum bool
 	// Flush: the value flushes more. Election: it says who may lead, and forbids nothing new.
 	Flush, Election bool
+	// Grows: the value is a greater number of partitions. That cannot be undone.
+	Grows bool
 }
 
 // Balancer asks for preferred leaders, as Kafka's tool for leader elections does.
@@ -103,6 +105,13 @@ type StateLoser interface {
 	// LoseState deletes one such file of a node that is down. pick is the only source of randomness.
 	// The effect counts the files: 0 if the node runs, or has none.
 	LoseState(ctx context.Context, n NodeID, pick uint64) (Effect, error)
+}
+
+// Restorer puts older copies of disks back, as an operator does who restores a backup.
+type Restorer interface {
+	// Backup copies the disk of a node that is down, and returns the function that puts the copy
+	// back. Its effect counts the files: 0 if the node ran at either call, or was wiped between them.
+	Backup(ctx context.Context, n NodeID) (restore Undo, err error)
 }
 
 // Configurer changes the settings of one topic of the load, which no client deletes.

@@ -83,6 +83,10 @@ func aimedAtLogs() []repertoire {
 			{{"corrupt:follower/state", 0, 2 * s}},
 			{{"corrupt:leader/state", 0, 2 * s}},
 		}},
+		// The others have to notice a backup of a node that has confirmed more since.
+		{needs(featureThree), []scene{{{"corrupt:follower/backup", 0, 4 * s}}}},
+		// A topic grows while a node is away, and all of them have to know that after a restart.
+		{nil, []scene{{{"kill:follower", 0, 1500 * ms}, {"configure/grow", s / 2, 3 * s}, {"restart:all", 2 * s, s / 2}}}},
 		// A change of the members has to outlive the entries that made it.
 		{needs(harness.FeatureRetention, featureElects), []scene{
 			{{"add:follower", 0, s / 2}, {"restart:all", 5 * s, s / 5}, {"kill:leader", 7 * s, 9 * s}},
@@ -227,6 +231,11 @@ func aimedAtSettings() []repertoire {
 func aimedAtHangs() []repertoire {
 	const s, ms = time.Second, time.Millisecond
 	return []repertoire{
+		// One node stays away, and the other two have to find each other again without it.
+		{needs(featureThree), []scene{
+			{{"kill:follower", 0, 9 * s}, {"restart:leader", s, 100 * ms}},
+			{{"kill:follower", 0, 9 * s}, {"kill:follower", s, 100 * ms}},
+		}},
 		{needs(featureElects), []scene{
 			// A leader loses its term with writes under way, cuts them, and soon leads again.
 			{{"partition:leader/alone", 0, 1500 * ms}, {"transfer", 2 * s, s}, {"transfer", 2500 * ms, s}, {"partition:leader/alone", 4 * s, 1500 * ms}, {"transfer", 6 * s, s}},
@@ -246,6 +255,10 @@ func aimedAtHangs() []repertoire {
 			{{"partition:leader/alone", 0, 4 * s}, {"promote", 2500 * ms, s}, {"transfer", 5 * s, 2 * s}},
 		}},
 		{needs(featureInSync), []scene{
+			// Leaders that were frozen have to go on watching their followers.
+			{{"pause:all", 0, 3500 * ms}, {"hold:all/appended", 5 * s, 8 * s}},
+			// A follower dies while its leader asks to have it back in sync.
+			{{"pause:follower", 0, 4 * s}, {"slow:controller", 3 * s, 3 * s}, {"kill:follower", 4100 * ms, 9 * s}},
 			// One node is away for so long that the others must do without it.
 			{{"kill:controller", 0, 12 * s}},
 			// Leaders take turns, and each one writes what the other does not get (KIP-279).

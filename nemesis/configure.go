@@ -17,7 +17,7 @@ const spread = 3 * time.Second
 
 // configure gives a topic a setting of its own, and the heal removes it. It checks that the nodes
 // have each change that was acknowledged: the first one before the heal, and the removal after it.
-// A lost change is noted as a contradiction, which makes the run invalid.
+// A lost change is noted as a contradiction, which makes the run invalid. More partitions stay.
 type configure struct {
 	Victims
 }
@@ -36,7 +36,8 @@ func (f *configure) settings(c harness.Cluster) []harness.Setting {
 		return nil
 	}
 	return slices.DeleteFunc(can.Settings(), func(s harness.Setting) bool {
-		return !map[string]bool{shapeStorage: !s.Quorum && !s.Election, shapeQuorum: s.Quorum, shapeFlush: s.Flush, shapeElection: s.Election}[f.Spec.Shape]
+		storage := !s.Quorum && !s.Election && !s.Grows
+		return !map[string]bool{shapeStorage: storage, shapeQuorum: s.Quorum, shapeFlush: s.Flush, shapeElection: s.Election, shapeGrow: s.Grows}[f.Spec.Shape]
 	})
 }
 
@@ -76,12 +77,15 @@ func (f *configure) Inject(ctx context.Context, s harness.Stage, at harness.Stri
 		if set.err != nil {
 			effect.Text = fmt.Sprintf("%s=%s was not acknowledged: %v", set.Name, set.Value, set.err)
 		}
-		removed := f.change(ctx, s.Cluster, harness.Setting{Name: set.Name}, admitTime)
-		if removed.err != nil {
-			effect.Text = and(effect.Text, "it could not be removed: "+removed.err.Error())
+		if !set.Grows {
+			removed := f.change(ctx, s.Cluster, harness.Setting{Name: set.Name}, admitTime)
+			if removed.err != nil {
+				effect.Text = and(effect.Text, "it could not be removed: "+removed.err.Error())
+			}
+			_, kept := f.verify(injected, s.Cluster, removed)
+			lost = errors.Join(lost, kept)
 		}
-		_, kept := f.verify(injected, s.Cluster, removed)
-		if lost = errors.Join(lost, kept); lost == nil {
+		if lost == nil {
 			return effect, noted
 		}
 		note := histories.NewNote(histories.NoteContradiction)

@@ -18,7 +18,7 @@ const handOverTime = 3 * time.Second
 // time the victims are killed and started again, so that they read their logs. The others kill the
 // victims first, and what the disk loses then may be the end of the log. The heal hands groups that
 // a victim leads to somebody else, and the repair follows: see repair. The shape state deletes a
-// file beside the log instead, while the victims are down.
+// file beside the log instead, while the victims are down. So does the shape backup with its damage.
 type corrupt struct {
 	Victims
 }
@@ -30,9 +30,30 @@ func newCorrupt(s Spec, n *Nodes) harness.Fault {
 			return f.inject(ctx, d.LoseState, s, at, nodes)
 		})
 	}
+	if s.Shape == shapeBackup {
+		return using(f.Victims, "restore a backup of a disk", f.restore)
+	}
 	return using(f.Victims, diskAbility, func(ctx context.Context, d harness.Disks, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 		return f.inject(ctx, d.Corrupt, s, at, nodes)
 	})
+}
+
+// restore copies the disks of nodes while they are down, lets them run for half of the strike's
+// time, and puts the copies back.
+func (f *corrupt) restore(ctx context.Context, r harness.Restorer, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	backups := make(map[harness.NodeID]harness.Undo)
+	said, err := f.notice(ctx, s.Cluster, nodes, func() (err error) {
+		for _, n := range nodes {
+			if backups[n], err = r.Backup(ctx, n); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil || len(backups) == 0 || !harness.Sleep(ctx, at.For/2) {
+		return func(context.Context) (harness.Effect, error) { return harness.Effect{Text: said}, nil }, err
+	}
+	return f.inject(ctx, func(ctx context.Context, n harness.NodeID, _ uint64) (harness.Effect, error) { return backups[n](ctx) }, s, at, nodes)
 }
 
 // spoiler damages the disk of a node.
@@ -57,7 +78,7 @@ func (f *corrupt) inject(ctx context.Context, spoil spoiler, s harness.Stage, at
 		said, err := f.rejoin(ctx, s, slices.DeleteFunc(slices.Clone(nodes), f.Nodes.Down)) // it may have started them
 		return saying(effect, handed, said), err
 	}
-	if has[harness.Killer](s.Cluster) && (rng.IntN(2) == 0 || f.Spec.Shape == shapeState) {
+	if has[harness.Killer](s.Cluster) && (rng.IntN(2) == 0 || f.Spec.Shape == shapeState || f.Spec.Shape == shapeBackup) {
 		said, err := f.notice(ctx, s.Cluster, nodes, damage)
 		effect.Text = and(effect.Text, said)
 		return undo, err

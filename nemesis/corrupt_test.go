@@ -2,6 +2,7 @@ package nemesis_test
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -79,6 +80,36 @@ func TestStateIsLostWhileTheNodeIsDown(t *testing.T) {
 		_, err := stage(t.Context(), t, c, all...)
 		require.NoError(t, err)
 		require.Equal(t, slices.Repeat([]string{"kill n2"}, 4), slices.Collect(maps.Values(c.picks)))
+	})
+}
+
+// backedUp is a cluster that notes the calls before each backup and each restore.
+type backedUp struct {
+	*fakecluster.Cluster
+	before *[]string
+}
+
+func (c backedUp) note() {
+	*c.before = append(*c.before, fmt.Sprint(slices.DeleteFunc(c.Calls(), func(call string) bool { return call != "kill n2" && call != "boot n2" })))
+}
+
+func (c backedUp) Backup(context.Context, harness.NodeID) (harness.Undo, error) {
+	c.note()
+	return func(context.Context) (harness.Effect, error) {
+		c.note()
+		return harness.Effect{Count: 1, Text: "restored"}, nil
+	}, nil
+}
+
+// The node runs between its backup and the restore, is down at both, and is repaired afterwards.
+func TestBackupIsRestoredAfterAnotherRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := backedUp{started(t, fakecluster.Options{Copies: 2}, 2), new([]string)}
+		h, err := stage(t.Context(), t, c, strike("corrupt:follower/backup", time.Second, 3*time.Second))
+		require.NoError(t, err)
+		require.Equal(t, []string{"[kill n2]", "[kill n2 boot n2 kill n2]"}, *c.before)
+		all := strikesOf(h)
+		require.Equal(t, []string{"restored", "repair"}, []string{all[0].Effect, all[1].Name})
 	})
 }
 

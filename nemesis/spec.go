@@ -46,8 +46,9 @@ const (
 
 // Shapes of corrupt.
 const (
-	shapeLog   = "log"   // bits of the log flip, or its end is lost
-	shapeState = "state" // a file beside the log is lost
+	shapeLog    = "log"    // bits of the log flip, or its end is lost
+	shapeState  = "state"  // a file beside the log is lost
+	shapeBackup = "backup" // an older copy of the disk is put back
 )
 
 // Shapes of slowdisk.
@@ -63,6 +64,7 @@ const (
 
 	shapeStorage = "storage" // a setting of how messages are stored
 	shapeQuorum  = "quorum"  // writes need one more replica
+	shapeGrow    = "grow"    // the topic gets one more partition, and keeps it
 
 	// Swarm has these only in scenes: alone they show nothing.
 	shapeFlush    = "flush"    // every message is flushed

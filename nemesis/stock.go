@@ -54,8 +54,8 @@ func diskKinds() []Kind {
 	return []Kind{
 		{
 			Info: Info{
-				Name: "corrupt", Kind: Instant, Roles: Roles(), Shapes: []string{shapeLog, shapeState},
-				Doc: "flip bits of the log or lose its end, or lose a file beside it; the node is restarted and then repaired",
+				Name: "corrupt", Kind: Instant, Roles: Roles(), Shapes: []string{shapeLog, shapeState, shapeBackup},
+				Doc: "flip bits of the log or lose its end, lose a file beside it, or restore a backup; the node is restarted and then repaired",
 			},
 			Harm:  histories.HarmBits,
 			Build: newCorrupt,
@@ -171,7 +171,7 @@ func operatorKinds() []Kind {
 		},
 		{
 			Info: Info{
-				Name: "configure", Kind: Lasting, Roles: []string{RoleAll}, Shapes: []string{shapeStorage, shapeQuorum, shapeFlush, shapeElection},
+				Name: "configure", Kind: Lasting, Roles: []string{RoleAll}, Shapes: []string{shapeStorage, shapeQuorum, shapeFlush, shapeElection, shapeGrow},
 				Doc: "change a setting of a topic and put it back; check that the nodes have both changes",
 			},
 			Harm:  histories.HarmNone,

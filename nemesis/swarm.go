@@ -286,7 +286,7 @@ const forcedShare = 0.1
 func (d *swarmDraw) supported(k *Kind) []string {
 	breaks := k.Harm == histories.HarmDisk || k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites
 	shapes := []string{""}
-	for _, s := range without(k.Shapes, shapeFlush, shapeElection, shapeLate) {
+	for _, s := range without(k.Shapes, shapeFlush, shapeElection, shapeLate, shapeBackup) {
 		shapes = append(shapes, "/"+s)
 		if k.Clients {
 			shapes = append(shapes, "/"+s+"/"+withClients)
@@ -409,7 +409,7 @@ func (d *swarmDraw) calm(first int) {
 func (d *swarmDraw) aim(sc scene, at time.Duration) time.Duration {
 	from := len(d.plan.Strikes)
 	took := d.play(sc, at, 0.25)
-	if slices.ContainsFunc(sc, func(b beat) bool { return b.fault == "configure" }) {
+	if slices.ContainsFunc(sc, func(b beat) bool { return b.fault == "configure" || b.fault == "configure/"+shapeGrow }) {
 		took += spread + time.Second // only a quiet cluster shows that it has lost a setting
 	}
 	// With one pick, its strikes choose the same partition, and mostly the same follower.

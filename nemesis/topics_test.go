@@ -61,7 +61,9 @@ func (c *topical) Balance(context.Context) (int, int, error) {
 	return 0, 1, c.accept("elect", func() {})
 }
 
-func (c *topical) Settings() []harness.Setting { return []harness.Setting{{Name: "size", Value: "7"}} }
+func (c *topical) Settings() []harness.Setting {
+	return []harness.Setting{{Name: "size", Value: "7"}, {Name: "partitions", Value: "2", Grows: true}}
+}
 
 func (c *topical) Configure(_ context.Context, s harness.Setting) error {
 	return c.accept(s.Name+"="+s.Value, func() { c.value = s.Value })
@@ -158,6 +160,13 @@ func TestConfigure(t *testing.T) {
 			require.Contains(t, notes[0].Err, tc.lost)
 		})
 	}
+}
+
+func TestGrowthIsCheckedAndStays(t *testing.T) {
+	c := &topical{deaf: "n2"}
+	h := c.run(t, [2]time.Duration{}, strike("configure/grow", time.Second, 4*time.Second))
+	require.Equal(t, []string{"partitions=2"}, c.asked)
+	require.Contains(t, notesOf(h, histories.NoteContradiction)[0].Err, `n2: the topic has partitions=""`)
 }
 
 func TestTopicFaultsNeedAbilities(t *testing.T) {

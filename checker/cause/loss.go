@@ -345,6 +345,8 @@ func destroyed(k *histories.Strike, nodes []string) string {
 	case histories.HarmBits:
 		if thing, done = "log", "corrupted"; k.Shape == "state" {
 			thing, done = "state file", "lost"
+		} else if k.Shape == "backup" {
+			thing, done = "disk", "set back"
 		}
 	}
 	if len(nodes) > 1 {

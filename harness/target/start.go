@@ -40,6 +40,9 @@ type SimNode struct {
 	// WaitsForRoom reports whether a node that has ended with this failure should have outlasted its
 	// full disk. Its end counts as a panic then. nil: a full disk may end a node.
 	WaitsForRoom func(failure string) bool
+	// Flushes says that a node syncs the files of its Log when it is shut down. If it leaves one
+	// unsynced on a sound disk, that counts as a panic: only a power loss in time would show it.
+	Flushes bool
 }
 
 // Splitter finds the messages in the bytes of one connection. It must not block, and must not keep

@@ -74,6 +74,30 @@ func (d *Disk) Image(mode ImageMode) (*Disk, ImageReport) {
 	return img, report
 }
 
+// Backup returns a copy of the files as they are now, for Restore.
+func (d *Disk) Backup() *Disk {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	backup := NewDisk(0, d.opts)
+	d.keepCache(backup)
+	return backup
+}
+
+// Restore replaces all files by those of a backup. No file may be open. The faults of the hardware
+// stay.
+func (d *Disk) Restore(backup *Disk) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clear(d.names)
+	clear(d.durable)
+	d.entries, d.used = nil, 0
+	backup.keepCache(d)
+	for _, node := range d.names {
+		node.linked = true
+		d.used += node.data.size
+	}
+}
+
 func (d *Disk) keepCache(img *Disk) {
 	copies := map[*inode]*inode{}
 	clone := func(node *inode) *inode {

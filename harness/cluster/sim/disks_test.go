@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -212,5 +213,79 @@ func TestCorruptLogIsTheCause(t *testing.T) {
 		require.NoError(w, err)
 		require.ErrorIs(w, w.Boot(w.Context(), "n1"), harness.ErrNodeExited)
 		require.Equal(w, histories.CauseCorrupt, w.await("n1", "down", down).Cause)
+	})
+}
+
+// A restored disk has what it had at its backup. A wipe in between makes it another disk.
+func TestRestore(t *testing.T) {
+	inBubble(t, 1, []string{"flush", "sync"}, func(w world) {
+		cl, _ := w.kafka("c1")
+		defer cl.Close()
+		end := func() int64 {
+			s, err := w.State(w.Context(), "n1")
+			require.NoError(w, err)
+			return s.End
+		}
+		down := func(meanwhile harness.Undo) harness.Effect {
+			_, err := w.Kill(w.Context(), "n1")
+			require.NoError(w, err)
+			e, err := meanwhile(w.Context())
+			require.NoError(w, err)
+			require.NoError(w, w.Boot(w.Context(), "n1"))
+			return e
+		}
+		require.Len(w, w.send(cl, 0, 5, time.Minute), 5)
+		then := end()
+		var restore harness.Undo
+		down(func(ctx context.Context) (_ harness.Effect, err error) {
+			restore, err = w.Backup(ctx, "n1")
+			return harness.Effect{}, err
+		})
+		require.Len(w, w.send(cl, 5, 5, time.Minute), 5)
+		require.Greater(w, end(), then)
+		e, err := restore(w.Context())
+		require.NoError(w, err)
+		require.Zero(w, e.Count, "it runs")
+		require.Contains(w, down(restore).Text, "of n1 restored")
+		require.Equal(w, then, end())
+		down(func(ctx context.Context) (harness.Effect, error) { return w.Wipe(ctx, "n1") })
+		require.Zero(w, down(restore).Count)
+	})
+}
+
+// A node whose log is gone, and nothing else, must not take itself for a new one.
+func TestCorruptTakesAWholeLog(t *testing.T) {
+	inBubble(t, 1, []string{"flush", "sync"}, func(w world) {
+		cl, _ := w.kafka("c1")
+		defer cl.Close()
+		require.Len(w, w.send(cl, 0, 5, time.Minute), 5)
+		_, err := w.Kill(w.Context(), "n1")
+		require.NoError(w, err)
+		for pick, text := uint64(0), ""; text != "1 file of the log of n1 lost"; pick++ {
+			require.Less(w, pick, uint64(50))
+			e, err := w.Corrupt(w.Context(), "n1", pick)
+			require.NoError(w, err)
+			text = e.Text
+		}
+		require.ErrorIs(w, w.Boot(w.Context(), "n1"), harness.ErrNodeExited)
+	})
+}
+
+// A node that says that it flushes is held to that when it shuts down.
+func TestShutdownLeavesNothingUnsynced(t *testing.T) {
+	inBubble(t, 1, nil, func(w world) {
+		m, err := w.machine("n1")
+		require.NoError(w, err)
+		_, err = w.Shutdown(w.Context(), "n1")
+		require.NoError(w, err)
+		require.Empty(w, w.Panics())
+		require.NoError(w, w.Boot(w.Context(), "n1"))
+		f, err := m.drive().Open("stray.seg", true)
+		require.NoError(w, err)
+		_, err = f.WriteAt([]byte("abc"), 0)
+		require.NoError(w, err)
+		_, err = w.Shutdown(w.Context(), "n1")
+		require.NoError(w, err)
+		require.Equal(w, []harness.Panic{{Node: "n1", Words: "shut down, and left 3 bytes of stray.seg unsynced"}}, w.Panics())
 	})
 }

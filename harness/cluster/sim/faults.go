@@ -94,6 +94,7 @@ func (c *Cluster) Wipe(ctx context.Context, n harness.NodeID) (harness.Effect, e
 	}
 	defer m.give()
 	m.wiped.Store(true)
+	m.wipes++
 	how := "killed"
 	var r vfs.ImageReport
 	if m.proc != nil {
@@ -311,9 +312,9 @@ const (
 	intactEnd  = 256 << 10
 )
 
-// Corrupt implements harness.Disks. On a node that is down, it removes the end of the log, if some
-// of that was flushed a while ago. Otherwise it flips one bit, or one bit in each of several
-// consecutive pages. Half of the picks hit a closed segment, if there is one.
+// Corrupt implements harness.Disks. On a node that is down, it deletes the files of the log in one
+// of five picks, or removes its end if some of that was flushed a while ago. Otherwise it flips one
+// bit, or one bit in each of several consecutive pages. Half of the picks hit a closed segment, if there is one.
 func (c *Cluster) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (harness.Effect, error) {
 	m, err := c.take(ctx, n)
 	if err != nil {
@@ -331,6 +332,9 @@ func (c *Cluster) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (h
 	}
 	rng := rand.New(rand.NewPCG(pick, 0x636f7272757074))
 	tail := segments[len(segments)-1]
+	if m.proc == nil && rng.IntN(5) == 0 {
+		return m.loseLog(segments)
+	}
 	if m.proc == nil {
 		if lost := m.drive().LoseEnd(tail.Name, lostLeast, lostMost, rng); lost > 0 {
 			return harness.Effect{Count: 1, Text: fmt.Sprintf("the last %s bytes of %s of %s lost", thousands(lost), tail.Name, n)}, nil
@@ -356,6 +360,17 @@ func (c *Cluster) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (h
 		text += fmt.Sprintf(", and one in each of the next %d pages", flipped-1)
 	}
 	return harness.Effect{Count: flipped, Text: text}, nil
+}
+
+// loseLog deletes the files of the log, and leaves all others.
+func (m *machine) loseLog(files []vfs.FileStat) (harness.Effect, error) {
+	for _, f := range files {
+		if err := m.drive().Remove(f.Name); err != nil {
+			return harness.Effect{}, fmt.Errorf("delete the log of %s: %w", m.id, err)
+		}
+	}
+	m.wiped.Store(true)
+	return harness.Effect{Count: int64(len(files)), Text: fmt.Sprintf("%s of the log of %s lost", count(len(files), "file"), m.id)}, nil
 }
 
 // stateLoser is a cluster whose system says which files are its log.
@@ -389,6 +404,32 @@ func (l stateLoser) LoseState(ctx context.Context, n harness.NodeID, pick uint64
 	}
 	m.bereft.Store(true)
 	return harness.Effect{Count: 1, Text: fmt.Sprintf("the file %s of %s lost", name, n)}, nil
+}
+
+var _ harness.Restorer = (*Cluster)(nil)
+
+// Backup implements harness.Restorer.
+func (c *Cluster) Backup(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
+	m, err := c.take(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	defer m.give()
+	backup, made, ran, wipes := m.drive().Backup(), time.Now(), m.proc != nil, m.wipes
+	return func(ctx context.Context) (harness.Effect, error) {
+		if err := m.take(ctx); err != nil {
+			return harness.Effect{}, err
+		}
+		defer m.give()
+		if ran || m.proc != nil || m.wipes != wipes {
+			return harness.Effect{}, nil
+		}
+		m.drive().Restore(backup)
+		m.wiped.Store(true)
+		files := len(backup.Stat())
+		text := fmt.Sprintf("%s of %s restored as they were %v before", count(files, "file"), n, time.Since(made).Round(time.Millisecond))
+		return harness.Effect{Count: int64(files), Text: text}, nil
+	}, nil
 }
 
 // count writes "1 file", "3 files".

@@ -26,16 +26,17 @@ type machine struct {
 	log     slog.Handler              // of all its processes
 	events  func(histories.NodeEvent) // likewise
 	seed    uint64
-	wiped   atomic.Bool // it has lost a disk
+	wiped   atomic.Bool // it has lost a disk, or all or much of its log
 	bereft  atomic.Bool // it has lost a file beside its log
 
 	// turn is a lock of capacity 1: it may be held while a process starts or stops. It guards proc,
-	// host, boots, failures and slows; disk and the reasons are changed by its holder and under mu,
-	// read by its holder or under mu.
+	// host, boots, wipes, failures and slows; disk and the reasons are changed by its holder and
+	// under mu, read by its holder or under mu.
 	turn     chan struct{}
 	proc     *process
 	host     *netsim.Host // the present incarnation, dead when the node is down; nil before the first boot
 	boots    uint64
+	wipes    int
 	failures map[string]int // how many faults are on, by what they let fail
 	slows    []*slowness    // that are on
 
@@ -260,12 +261,28 @@ func (m *machine) shutdown(ctx context.Context, why string) error {
 	if err != nil {
 		disk, _ = disk.Image(vfs.KeepCache) // whatever still runs keeps the old one
 		err = fmt.Errorf("shut down %s: %w", m.id, err)
+	} else {
+		m.checkFlushed()
 	}
 	m.replace(disk, why)
 	if _, panicked := errors.AsType[*PanicError](err); panicked {
 		return nil // the system's mistake: see Panics
 	}
 	return err
+}
+
+// checkFlushed holds a node that has shut down to target.SimNode.Flushes.
+func (m *machine) checkFlushed() {
+	sim, own := m.cluster.system.Sim, m.drive().Counters()
+	if !sim.Flushes || sim.Log == nil || own.FailedSyncs+own.FailedWrites+own.FlippedBits > 0 {
+		return
+	}
+	for _, f := range m.drive().Stat() {
+		if sim.Log(f.Name) && f.Unsynced > 0 {
+			m.panicked(fmt.Sprintf("shut down, and left %s bytes of %s unsynced", thousands(f.Unsynced), f.Name))
+			return
+		}
+	}
 }
 
 // retire ends the machine for good.

@@ -43,6 +43,7 @@ func (c *changer) Settings() []harness.Setting {
 		{Name: "retention.bytes", Value: "1099511627776"},
 		{Name: "retention.ms", Value: "3600000"},
 		{Name: "segment.bytes", Value: "1048576"},
+		{Name: optPartitions, Value: strconv.Itoa(int(c.admin.Topics.Width()) + 1), Grows: true},
 	}
 	if !c.settings.mode.placed {
 		return all
@@ -59,6 +60,13 @@ func (c *changer) Settings() []harness.Setting {
 
 // Configure implements harness.Configurer.
 func (c *changer) Configure(ctx context.Context, s harness.Setting) error {
+	if s.Grows {
+		count, err := strconv.ParseInt(s.Value, 10, 32)
+		if err != nil {
+			return fmt.Errorf("%w: %w", harness.ErrNotApplied, err)
+		}
+		return c.admin.Topics.Grow(ctx, c.next(), int32(count))
+	}
 	return c.admin.Topics.Configure(ctx, c.next(), s)
 }
 
@@ -67,6 +75,9 @@ func (c *changer) Configured(ctx context.Context, n harness.NodeID, name string)
 	m, err := c.admin.member(n)
 	if err != nil {
 		return "", err
+	}
+	if name == optPartitions {
+		return c.admin.Topics.Grown(ctx, broker{c.admin, m})
 	}
 	return c.admin.Topics.Configured(ctx, broker{c.admin, m}, name)
 }

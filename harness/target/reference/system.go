@@ -53,8 +53,10 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	}
 	s := &system{spec: spec, settings: settings, at: at}
 	s.admin = &Admin{Members: s.members, Dial: at.Dial, Far: at.Far, Topics: &kafkaclient.Topics{}, Epochs: &Epochs{}, Recovering: make(chan struct{}, 1)}
+	// These repeat the defaults. They are there for the fault configure, which notices their loss.
+	s.admin.Topics.Configs = map[string]string{"delete.retention.ms": "86400000", "min.compaction.lag.ms": "0"}
 	if policy := c.Options[optPolicy]; policy == compact {
-		s.admin.Topics.Configs = map[string]string{optPolicy: policy}
+		s.admin.Topics.Configs[optPolicy] = policy
 	}
 	s.operator = settings.mode.operator(&changer{admin: s.admin, settings: settings})
 	return &target.System{
@@ -64,7 +66,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		Ready:    s.ready,
 		Operator: s.operator,
 		Sim: &target.SimNode{
-			Start: s.startSim, Log: isLog, WaitsForRoom: waitsForRoom,
+			Start: s.startSim, Log: isLog, WaitsForRoom: waitsForRoom, Flushes: true,
 			Messages: intercepted(&settings.mode), Split: split(settings.mode.placed),
 		},
 		Process:   s.process,

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -47,27 +50,68 @@ func (t *Topics) Configure(ctx context.Context, to kmsg.Requestor, s harness.Set
 	return Refusal(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 }
 
-// Configured asks a broker for the oldest topic's own value of a setting. Empty: it has none.
+// Configured asks a broker for the oldest topic's own value of a setting. Empty: it has none. If the
+// topic has lost settings from its creation, the value says so.
 func (t *Topics) Configured(ctx context.Context, to kmsg.Requestor, name string) (string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
+	names := slices.Sorted(maps.Keys(t.Configs))
 	req.Resources = []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.oldest(), ConfigNames: []string{name}},
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.oldest(), ConfigNames: slices.Clone(names)},
+	}
+	if name != "" {
+		req.Resources[0].ConfigNames = append(req.Resources[0].ConfigNames, name)
 	}
 	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return "", err
 	}
+	own := make(map[string]string)
 	for _, topic := range resp.Resources {
 		if err := Refusal(topic.ErrorCode, topic.ErrorMessage); err != nil {
 			return "", err
 		}
 		for _, has := range topic.Configs {
 			if has.Source == kmsg.ConfigSourceDynamicTopicConfig && has.Value != nil {
-				return *has.Value, nil
+				own[has.Name] = *has.Value
 			}
 		}
 	}
-	return "", nil
+	if lost := slices.DeleteFunc(names, func(n string) bool { return n == name || own[n] != "" }); len(lost) > 0 {
+		return own[name] + " (and has lost " + strings.Join(lost, ", ") + ")", nil
+	}
+	return own[name], nil
+}
+
+// Width returns how many partitions the oldest topic has at most.
+func (t *Topics) Width() int32 {
+	topic, _, _ := t.of(0)
+	return max(int32(topic.Partitions), t.grown.Load())
+}
+
+// Grow asks a broker to let the oldest topic have so many partitions. The load uses no new one.
+func (t *Topics) Grow(ctx context.Context, to kmsg.Requestor, count int32) error {
+	t.grown.Store(count)
+	req := kmsg.NewPtrCreatePartitionsRequest()
+	req.TimeoutMillis, req.Topics = adminMillis, []kmsg.CreatePartitionsRequestTopic{{Topic: t.oldest(), Count: count}}
+	resp, err := req.RequestWith(ctx, to)
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 {
+		return fmt.Errorf("the answer names %d topics", len(resp.Topics))
+	}
+	return Refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+}
+
+// Grown asks a broker how many partitions the oldest topic has. It tells of lost settings as
+// Configured does.
+func (t *Topics) Grown(ctx context.Context, to kmsg.Requestor) (string, error) {
+	topic, _, err := topicMetadata(ctx, to, t.oldest())
+	if err != nil {
+		return "", err
+	}
+	lost, err := t.Configured(ctx, to, "")
+	return strconv.Itoa(len(topic.Partitions)) + lost, err
 }
 
 // Spread places every partition on the same brokers. The preferred leaders differ.

@@ -83,3 +83,15 @@ func TestCreateBelievesOneNode(t *testing.T) {
 		}
 	})
 }
+
+func TestGrowthAndLostSettingsShow(t *testing.T) {
+	inWorld(t, 1, func(t *testing.T, w *world) {
+		to := w.link(w.seeds...).SeedBrokers()[0]
+		require.NoError(t, w.topics.Grow(t.Context(), to, w.topics.Width()+1))
+		require.EqualValues(t, 2, w.topics.Width())
+		w.topics.Configs = map[string]string{"cleanup.policy": "compact"} // the topic was made without it
+		has, err := w.topics.Grown(t.Context(), to)
+		require.NoError(t, err)
+		require.Equal(t, "2 (and has lost cleanup.policy)", has)
+	})
+}

@@ -262,6 +262,9 @@ func (x *call) indexes() []int32 {
 func (x *call) assign(indexes []int32) error {
 	var parts []int32
 	for _, i := range slices.Sorted(slices.Values(indexes)) {
+		if int(i) >= x.topic.Partitions && i < x.cfg.Topics.grown.Load() {
+			continue // the load does not use it
+		}
 		if i < 0 || int(i) >= x.topic.Partitions {
 			return fmt.Errorf("%w: it assigns partition %d of %d", harness.ErrContradiction, i, x.topic.Partitions)
 		}

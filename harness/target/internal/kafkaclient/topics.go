@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/google/uuid"
 
@@ -21,6 +22,8 @@ type Topics struct {
 	Replicas int16
 	// Configs are the settings of new topics.
 	Configs map[string]string
+
+	grown atomic.Int32 // the most partitions that were asked for the oldest topic
 
 	mu    sync.Mutex // guards lives; held for its access only
 	lives []*life    // in the order in which they began
