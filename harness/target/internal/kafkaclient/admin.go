@@ -50,8 +50,8 @@ func (t *Topics) Configure(ctx context.Context, to kmsg.Requestor, s harness.Set
 	return Refusal(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 }
 
-// Configured asks a broker for the oldest topic's own value of a setting. Empty: it has none. If the
-// topic has lost settings from its creation, the value says so.
+// Configured asks a broker for the oldest topic's own value of a setting. Empty: it has none.
+// If the topic has lost settings from its creation, the value says so.
 func (t *Topics) Configured(ctx context.Context, to kmsg.Requestor, name string) (string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	names := slices.Sorted(maps.Keys(t.Configs))
@@ -129,7 +129,11 @@ func (t *Topics) Reassign(ctx context.Context, to kmsg.Requestor, place func(top
 	req.TimeoutMillis = adminMillis
 	for _, each := range t.newest(true) {
 		topic := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: t.Name(each)}
-		for i := range int32(each.Partitions) {
+		count := int32(each.Partitions)
+		if topic.Topic == t.oldest() {
+			count = t.Width() // one that is added during a move has as few replicas as the others
+		}
+		for i := range count {
 			if replicas := place(topic.Topic, i); replicas != nil {
 				topic.Partitions = append(topic.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: i, Replicas: replicas})
 			}
@@ -142,9 +146,12 @@ func (t *Topics) Reassign(ctx context.Context, to kmsg.Requestor, place func(top
 	}
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
-			// A client may be deleting a later topic, or creating it again on all brokers.
-			remade := topic.Topic != t.oldest() && errors.Is(kerr.ErrorForCode(p.ErrorCode), kerr.UnknownTopicOrPartition)
-			if err := Refusal(p.ErrorCode, p.ErrorMessage); err != nil && !remade {
+			// A client may be deleting a later topic, or creating it again on all brokers. A growth
+			// may have failed.
+			first, _, _ := t.of(0)
+			optional := topic.Topic != t.oldest() || int(p.Partition) >= first.Partitions
+			gone := optional && errors.Is(kerr.ErrorForCode(p.ErrorCode), kerr.UnknownTopicOrPartition)
+			if err := Refusal(p.ErrorCode, p.ErrorMessage); err != nil && !gone {
 				return fmt.Errorf("%s-%d: %w", topic.Topic, p.Partition, err)
 			}
 		}
