@@ -271,6 +271,7 @@ type NodeState struct {
 	Serving   bool   // a leader that answers consumers
 	CaughtUp  bool   // a follower that has its leader's whole log, as of a moment ago
 	Trails    bool   // it has not, but follows as it should: under load, a leader is always ahead
+	Voteless  bool   // it has no vote in elections yet, however much of the log it has
 	Refused   string // why its leader refuses it; empty: it does not
 	Without   string // how a leader goes on without its followers; empty: it does not
 	Detail    string // for people

@@ -119,7 +119,7 @@ func (w *catchUp) reachedIn(ctx context.Context, number int, members []harness.N
 		w.targets[number] = goal
 	}
 	return slices.ContainsFunc(states, func(s harness.NodeState) bool {
-		return s.Node == w.node && s.Up && s.Role == harness.RoleFollower && s.Refused == "" &&
+		return s.Node == w.node && s.Up && s.Role == harness.RoleFollower && s.Refused == "" && !s.Voteless &&
 			(s.CaughtUp || s.End >= goal.end && s.Epoch == goal.epoch)
 	})
 }

@@ -97,3 +97,17 @@ func TestPanicWhileWaiting(t *testing.T) {
 		require.Empty(t, c.Hurt())
 	})
 }
+
+// A node that has the whole log, and no vote yet, cannot stand in for another one.
+func TestCaughtUpNeedsAVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		c := started(t, fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
+			s.CaughtUp, s.Voteless = false, s.Role != harness.RoleLeader && time.Since(start) < 20*time.Second
+			return s
+		}}, 2)
+		h, err := stage(t.Context(), t, c, strike("power:follower", time.Second, time.Second), strike("kill", 30*time.Second, time.Second))
+		require.NoError(t, err)
+		require.InDelta(t, 20, caughtUpAt(t, h, "n2").Seconds(), 1)
+	})
+}

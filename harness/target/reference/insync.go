@@ -197,7 +197,7 @@ func (i InSync) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 		state.Detail, state.Trails = v.lacks(n)
 	}
 	decides := m.Controller || !slices.ContainsFunc(i.admin.Members(), func(m replication.Member) bool { return m.Controller })
-	if decides && (state.Detail == "" || state.Trails) && !v.votes(n) {
+	if state.Voteless = decides && !v.votes(n); state.Voteless && (state.Detail == "" || state.Trails) {
 		state.Detail, state.Trails = "its controller has no vote yet", false
 	}
 	if v.chief() == n {
