@@ -46,7 +46,7 @@ rules:
   - {numbers: [18, 19], holds: "A leader begins once, with all that it stated, and serves nobody before that is committed."}
   - {numbers: [20, 26], holds: "A node that lost a part of its log counts again only after it has joined anew."}
   - {numbers: [21, 24], holds: "A promote is refused only for a reason, and then leaves the group its leader."}
-  - {numbers: [22], holds: "A follower serves only what its leader has."}
+  - {numbers: [22], holds: "A follower serves only what its leader has, and nothing while it joins."}
   - {numbers: [23], holds: "A topic is deleted only if a client asked for that."}
   - {numbers: [25], holds: "Every node knows who leads the other groups."}
   - {numbers: [27], holds: "A leader stops when another node has entries of its epoch that it lost."}
@@ -64,3 +64,6 @@ rules:
   - {numbers: [43], holds: "A restarted node calls its log complete only if it has what it confirmed."}
   - {numbers: [44], holds: "A copy that is confirmed or counted is there, flushed if need be. A sample is checked."}
   - {numbers: [45], holds: "A leader reports a sequence gap only if others confirm that it leads. In dledger, see 33."}
+  - {numbers: [46], holds: "A safe promote that reports success has made a leader."}
+  - {numbers: [47], holds: "Only a leader writes."}
+  - {numbers: [48], holds: "Only a replica in sync serves consumers."}

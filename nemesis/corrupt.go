@@ -18,7 +18,7 @@ const handOverTime = 3 * time.Second
 // time the victims are killed and started again, so that they read their logs. The others kill the
 // victims first, and what the disk loses then may be the end of the log. The heal hands groups that
 // a victim leads to somebody else, and the repair follows: see repair. The shape state deletes a
-// file beside the log instead, while the victims are down. So does the shape backup with its damage.
+// file beside the log instead, while the victims are down. For the shape backup, see restore.
 type corrupt struct {
 	Victims
 }

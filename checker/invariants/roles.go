@@ -7,8 +7,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// These rules find a node that lacks the role that it is said to have, or in which it acts. The next
-// promote or election often hides that from clients.
+// These rules find a node that lacks the role that it is said to have, or in which it acts. The
+// next promote or election often hides that from clients.
 
 // Promoted is the rule that a safe promote reports success only if its candidate has begun to lead.
 // A forced one is noted even if nobody knows whether it took effect.
@@ -40,8 +40,9 @@ func Writes() Rule {
 	}
 }
 
-// ServesInSync is the rule that a replica serves consumers only while it takes itself to be in sync.
-// Otherwise they would stay with one that gets nothing new. The reads at the end ask every replica.
+// ServesInSync is the rule that a replica serves consumers only while it takes itself to be in
+// sync. Otherwise they would stay with one that gets nothing new. The reads at the end ask every
+// replica.
 func ServesInSync() Rule {
 	return Rule{
 		Number: numberServesInSync, Name: "only a replica in sync serves consumers",
