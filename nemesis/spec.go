@@ -46,7 +46,7 @@ const (
 
 // Shapes of corrupt.
 const (
-	shapeLog    = "log"    // bits of the log flip, or its end is lost
+	shapeLog    = "log"    // bits of the log flip, or it is lost, or its end
 	shapeState  = "state"  // a file beside the log is lost
 	shapeBackup = "backup" // an older copy of the disk is put back
 )

@@ -139,8 +139,8 @@ const (
 	farOperator  = 60 * time.Millisecond
 )
 
-// slowDiskRate is the load, in operations a second, that the slowest disk can carry with the smallest
-// segments. A node whose disk is slower falls behind for ever, through no fault of its own.
+// slowDiskRate is the load, in operations a second, that the slowest disk can carry with the
+// smallest segments. A node whose disk is slower falls behind for ever, and is not to blame.
 const slowDiskRate = 100
 
 // drawHardware draws what links and disks are like. It has random numbers of its own.

@@ -49,7 +49,7 @@ func ServesInSync() Rule {
 		on: []histories.NodeEventKind{histories.NodeServed},
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			a := n.assigned
-			if a == nil || slices.Contains(a.isr, n.name) || e.Time > s.loaded || e.Time-a.heard < int64(stalls) || s.held(n, a.heard, e.Time) {
+			if a == nil || slices.Contains(a.isr, n.name) || e.Time > s.loaded || e.Time-a.heard < int64(stalls) || s.held(n, e.Time-int64(stalls), e.Time) {
 				return ""
 			}
 			return fmt.Sprintf("%s gave a consumer the batch at offset %d, and has known since %s that it is not in sync", n.name, e.Offset, histories.Seconds(a.heard))

@@ -166,6 +166,7 @@ func (f *forger) verbs() map[string]any {
 			f.ops[len(f.ops)-1].Fault = "corrupt:one/backup"
 		},
 		"down":      func(node string) { f.strike(histories.HarmNone, node); f.ops[len(f.ops)-1].Fault = "kill" },
+		"paused":    func(node string) { f.healed(histories.HarmNone, node); f.ops[len(f.ops)-2].Fault = "pause" },
 		"promoting": func() { f.strike(histories.HarmLeadership); f.ops[len(f.ops)-1].Fault = "promote" },
 		"heal":      func(node string) { f.log(histories.NewHeal("strike", len(f.ops), node)) },
 		"stop":      func(node string) { f.healed(histories.HarmNone, node); f.ops[len(f.ops)-2].Fault = "restart" },

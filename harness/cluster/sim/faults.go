@@ -314,7 +314,8 @@ const (
 
 // Corrupt implements harness.Disks. On a node that is down, it deletes the files of the log in one
 // of five picks, or removes its end if some of that was flushed a while ago. Otherwise it flips one
-// bit, or one bit in each of several consecutive pages. Half of the picks hit a closed segment, if there is one.
+// bit, or one bit in each of several consecutive pages. Half of the picks hit a closed segment, if
+// there is one.
 func (c *Cluster) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (harness.Effect, error) {
 	m, err := c.take(ctx, n)
 	if err != nil {

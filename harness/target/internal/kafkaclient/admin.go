@@ -76,7 +76,7 @@ func (t *Topics) Configured(ctx context.Context, to kmsg.Requestor, name string)
 			}
 		}
 	}
-	if lost := slices.DeleteFunc(names, func(n string) bool { return n == name || own[n] != "" }); len(lost) > 0 {
+	if lost := slices.DeleteFunc(names, func(n string) bool { _, has := own[n]; return n == name || has }); len(lost) > 0 {
 		return own[name] + " (and has lost " + strings.Join(lost, ", ") + ")", nil
 	}
 	return own[name], nil

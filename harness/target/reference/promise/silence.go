@@ -29,7 +29,7 @@ func (c *Config) silences(o contract.Outage) bool {
 	return o.Members-o.Struck < c.NeededCopies()
 }
 
-// endures is what a full disk adds to a failover.
+// endures is what a full or hanging disk adds to a failover.
 func (c *Config) endures() time.Duration {
 	switch c.Mode {
 	case DLedger: // the leader waits so long for room before it hands over
