@@ -83,6 +83,8 @@ func (p *permits) lostOffsets(a *checker.Anomaly, c contract.Case) (bool, string
 	for i := range p.losses {
 		l := &p.losses[i]
 		anew := a.Class == checker.OffsetRegress && slices.Contains(a.Offsets, 0) && l.First == 0 && slices.Contains(l.Parts, a.Part)
+		// Without members and offsets a group may be removed, and counts its generations anew.
+		anew = anew || a.Class == checker.TwoOwners && l.Offsets && l.Full && l.First == 0 && !p.commits(l.At, c.Began)
 		if c.Seen >= max(l.From, l.At) && (anew || l.Offsets && c.Began <= l.Until) {
 			return true, l.Why
 		}
@@ -91,4 +93,14 @@ func (p *permits) lostOffsets(a *checker.Anomaly, c contract.Case) (bool, string
 		return p.doubts.Covers(checker.LostWrite, c)
 	}
 	return false, ""
+}
+
+// commits reports whether a group's commit was acknowledged within a time.
+func (p *permits) commits(from, to int64) bool {
+	for _, done := range p.run.Walk() {
+		if done != nil && done.F == histories.Commit && done.Type == histories.OK && done.Time >= from && done.Time <= to {
+			return true
+		}
+	}
+	return false
 }

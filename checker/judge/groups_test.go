@@ -40,6 +40,15 @@ func TestGroupFollowsTheLossOfItsOffsets(t *testing.T) {
 	require.False(t, ruled(inLog, []checker.Loss{{Offsets: true, Full: true, Until: 1e9, Last: 9}}, lost), "lost offsets excuse no message")
 }
 
+func TestGroupCountsAnewWithoutAnyOffset(t *testing.T) {
+	inLog, twice := contract.Promise{Offsets: contract.Offsets{InLog: true}}, anomaly(checker.TwoOwners, nil, nil)
+	all := checker.Loss{Offsets: true, Full: true, From: 1e6, Until: 2e6}
+	require.True(t, ruled(inLog, []checker.Loss{all}, twice))
+	require.False(t, ruled(inLog, []checker.Loss{all}, anomaly(checker.StaleCommit, nil, nil)))
+	all.First = 1
+	require.False(t, ruled(inLog, []checker.Loss{all}, twice), "some offsets are left")
+}
+
 func TestSkipFollowsOnlyTheLossAtItsOffset(t *testing.T) {
 	loses := contract.Promise{Permitted: contract.Anytime("why", checker.LostWrite)}
 	require.True(t, ruled(loses, nil, anomaly(checker.SkippedMessage, []int64{22, 12}, []int64{2})))
