@@ -211,6 +211,15 @@ func TestLoopOfANode(t *testing.T) {
 	require.Regexp(t, `the node loops without waiting, in .*child_test.go:\d+`, node.Words)
 }
 
+func TestLoopThatWasJustPreempted(t *testing.T) {
+	const head = "goroutine 13 gp=0x1 m=nil [runnable, synctest bubble 1 labels:{\"assay-node\": \"n2\"}]:\n"
+	const frame = "example.org/broker.spin()\n\texample.org/broker/spin.go:7 +0x1\n"
+	got := loopIn(head + "runtime.asyncPreempt2()\n\truntime/preempt.go:1 +0x1\nruntime.asyncPreempt()\n\truntime/preempt.s:1 +0x1\n" + frame)
+	require.NotNil(t, got)
+	require.Contains(t, got.Words, "spin.go:7")
+	require.Nil(t, loopIn(head+frame), "it only waits for its turn")
+}
+
 // A node's goroutine also runs the simulated disk, and both use the standard library.
 func TestLoopBelowANode(t *testing.T) {
 	const stack = "goroutine 7 [running, synctest bubble 1 labels:{\"assay-node\": \"n2\"}]:\nsync.(*Mutex).Lock(...)\n\tsync/mutex.go:46\n" +

@@ -42,6 +42,9 @@ func panicIn(output string) *PanicError {
 // none was. Packets take time, so nobody else can keep it busy.
 func loopIn(output string) *PanicError {
 	running := regexp.MustCompile(`(?m)^goroutine \d+ .*\[running, .*"` + nodeLabel + `": "([^"]+)".*\]:\n(.+\n)*`).FindStringSubmatch(output)
+	if running == nil { // the runtime may just have interrupted it, as it does with every long loop
+		running = regexp.MustCompile(`(?m)^goroutine \d+ .*\[runnable, .*"` + nodeLabel + `": "([^"]+)".*\]:\nruntime\.asyncPreempt(.+\n)*`).FindStringSubmatch(output)
+	}
 	if running == nil {
 		return nil
 	}
