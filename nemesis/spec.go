@@ -64,7 +64,7 @@ const (
 
 	shapeStorage = "storage" // a setting of how messages are stored
 	shapeQuorum  = "quorum"  // writes need one more replica
-	shapeGrow    = "grow"    // the topic gets one more partition, and keeps it
+	shapeGrow    = "grow"    // the topic gets more partitions, and keeps them
 
 	// Swarm has these only in scenes: alone they show nothing.
 	shapeFlush    = "flush"    // every message is flushed

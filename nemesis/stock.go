@@ -55,7 +55,7 @@ func diskKinds() []Kind {
 		{
 			Info: Info{
 				Name: "corrupt", Kind: Instant, Roles: Roles(), Shapes: []string{shapeLog, shapeState, shapeBackup},
-				Doc: "flip bits of the log or lose its end, lose a file beside it, or restore a backup; the node is restarted and then repaired",
+				Doc: "flip bits of the log, lose it, its end or a file beside it, or restore a backup; the node is restarted and then repaired",
 			},
 			Harm:  histories.HarmBits,
 			Build: newCorrupt,
@@ -172,7 +172,7 @@ func operatorKinds() []Kind {
 		{
 			Info: Info{
 				Name: "configure", Kind: Lasting, Roles: []string{RoleAll}, Shapes: []string{shapeStorage, shapeQuorum, shapeFlush, shapeElection, shapeGrow},
-				Doc: "change a setting of a topic and put it back; check that the nodes have both changes",
+				Doc: "change a setting of a topic and put it back, or add partitions; check that the nodes have each change",
 			},
 			Harm:  histories.HarmNone,
 			Build: newConfigure,
