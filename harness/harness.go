@@ -51,7 +51,7 @@ var (
 	// must hold for all its attempts.
 	ErrNotApplied = errors.New("not applied")
 	// ErrUnclear is returned (wrapped) by Membership when a Leave failed, but the node may have
-	// left its group.
+	// left its group, and by a Recoverer when a node may have gone on.
 	ErrUnclear = errors.New("it may have happened")
 	// ErrUnsupported is returned (wrapped) when the environment lacks an ability.
 	ErrUnsupported = errors.New("not supported")
@@ -380,7 +380,8 @@ type Joiner interface {
 type Recoverer interface {
 	// Recover makes the node with the longest log the only member of the group. gone are the nodes
 	// that have lost their disks. If enough disks are left for an election, the error is
-	// ErrNotStranded; if no log is left, it is ErrNothingLeft.
+	// ErrNotStranded; if no log is left, it is ErrNothingLeft. With ErrUnclear, the Promotion says
+	// who may have gone on.
 	Recover(ctx context.Context, group int, gone []NodeID) (Promotion, error)
 }
 

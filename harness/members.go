@@ -59,8 +59,8 @@ func (s Stage) Admit(ctx context.Context, a Admission) (said string, err error) 
 			gone = a.Gone()
 		}
 		switch done, err := r.Recover(ctx, a.Group, gone); {
-		case err == nil:
-			s.Logger.Info("a node goes on alone", "group", a.Group, "node", done.Leader)
+		case err == nil, errors.Is(err, ErrUnclear): // the judge has to know whatever was forced
+			s.Logger.Info("a node goes on alone", "group", a.Group, "node", done.Leader, "err", err)
 			if _, err := s.Record(done.note()); err != nil {
 				return said, err
 			}

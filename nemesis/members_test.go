@@ -1,6 +1,7 @@
 package nemesis_test
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/fakecluster"
+	"github.com/assay-project/assay/histories"
 )
 
 // What an operator does where leaders are elected: nobody is promoted, and who has another
@@ -183,4 +185,30 @@ func TestDamagedNodeThatMayComeBack(t *testing.T) {
 		require.Contains(t, e.Calls(), "join 0 n2")
 		require.NotContains(t, e.Calls(), "recover 0 n3")
 	})
+}
+
+// halfway is a cluster that no node can join, and whose recoveries fail.
+type halfway struct {
+	harness.Cluster
+	err error
+}
+
+func (halfway) Join(context.Context, int, harness.NodeID) error { return harness.ErrNotNow }
+
+func (h halfway) Recover(context.Context, int, []harness.NodeID) (harness.Promotion, error) {
+	return harness.Promotion{Leader: "n2", Forced: true}, h.err
+}
+
+// A recovery that may have taken effect may lose messages. One that was refused excuses nothing.
+func TestUnclearRecoveryIsNoted(t *testing.T) {
+	for cause, want := range map[error]int{harness.ErrUnclear: 1, harness.ErrNotStranded: 0, harness.ErrNotApplied: 0} {
+		notes := 0
+		stage := harness.Stage{
+			Cluster: halfway{fakecluster.NewElected(fakecluster.Options{}, 3), cause}, Logger: slog.New(slog.DiscardHandler),
+			Record: func(op histories.Op) (histories.Op, error) { notes++; return op, nil },
+		}
+		_, err := stage.Admit(t.Context(), harness.Admission{Nodes: []harness.NodeID{"n1"}})
+		require.NoError(t, err)
+		require.Equal(t, want, notes, "%v", cause)
+	}
 }

@@ -78,6 +78,10 @@ func Placed(all []Status) []Part {
 // ErrLed is returned if every partition has a leader, or may still get one.
 var ErrLed = errors.New("every partition has a leader, or may get one")
 
+// ErrUnclear is returned (wrapped) if a request has failed, but may have taken effect, or a part of
+// it has.
+var ErrUnclear = errors.New("it may have taken effect")
+
 // Recovered says which node went on without messages of others.
 type Recovered struct {
 	Node  int32
@@ -87,7 +91,7 @@ type Recovered struct {
 // Recover gives leaders to partitions that have none although all their replicas answer. The
 // replica with the most messages leads, and what it lacks is lost. If too few controllers are left,
 // Recover first lets one go on alone. It does not wait for the nodes in gone. If there is no such
-// partition, the error is ErrLed.
+// partition, the error is ErrLed. With ErrUnclear, done says who may have gone on.
 func (o *Operator) Recover(ctx context.Context, topics []string, gone []int32) (done Recovered, err error) {
 	known := make(map[int32]Status)
 	for _, m := range o.Members {
@@ -102,13 +106,28 @@ func (o *Operator) Recover(ctx context.Context, topics []string, gone []int32) (
 	if alone, err := o.quorum(ctx, known); err != nil || alone != 0 {
 		return Recovered{Node: alone}, err
 	}
+	for _, copies := range copiesOf(known) {
+		// A fenced replica that has everything leads again after its next heartbeat. Until it hears of
+		// another leader it may still acknowledge messages, which an election would lose.
+		p := newest(copies)
+		for _, c := range copies {
+			if p.Leader < 0 && (in(p.ISR, c.node) || in(p.Eligible, c.node)) && known[c.node].Failed == "" && !in(gone, c.node) {
+				return done, fmt.Errorf("%w: node %d has all of %s-%d", ErrLed, c.node, p.Name, p.Partition)
+			}
+		}
+	}
 	return o.elect(ctx, known)
+}
+
+// newest returns a partition as the node with the newest metadata knows it.
+func newest(copies []owned) owned {
+	return slices.MaxFunc(copies, func(a, b owned) int { return cmp.Compare(a.Version, b.Version) })
 }
 
 // elect gives every partition without a leader to the replica with the most messages.
 func (o *Operator) elect(ctx context.Context, known map[int32]Status) (done Recovered, err error) {
 	for k, copies := range copiesOf(known) {
-		latest := slices.MaxFunc(copies, func(a, b owned) int { return cmp.Compare(a.Version, b.Version) })
+		latest := newest(copies)
 		if latest.Leader >= 0 {
 			continue
 		}
@@ -116,10 +135,15 @@ func (o *Operator) elect(ctx context.Context, known map[int32]Status) (done Reco
 			return cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.End, b.End), cmp.Compare(b.node, a.node))
 		})
 		cmd := controller.Command{Elect: &controller.Election{Topic: k.topic, Partition: k.partition, Unclean: true, Broker: best.node}}
-		if err := o.do(ctx, cmd); err != nil {
+		err := o.do(ctx, cmd)
+		if err == nil || errors.Is(err, ErrUnclear) {
+			done = Recovered{Node: best.node, Epoch: latest.Epoch + 1}
+		} else if done.Node != 0 {
+			err = fmt.Errorf("%w: %w", ErrUnclear, err)
+		}
+		if err != nil {
 			return done, err
 		}
-		done = Recovered{Node: best.node, Epoch: latest.Epoch + 1}
 	}
 	if done.Node == 0 {
 		return done, ErrLed
@@ -171,6 +195,9 @@ func (o *Operator) alone(ctx context.Context, node int32) error {
 	var resp Response
 	if err == nil {
 		err = peer.Remote{Addr: m.Peer, Dial: o.Dial, Hello: peer.Hello{To: node}}.Call(ctx, Request{Alone: true}, &resp)
+		if err != nil && !errors.Is(err, peer.ErrUnsent) {
+			return fmt.Errorf("%w: %w", ErrUnclear, err)
+		}
 	}
 	if err == nil && resp.Error != "" {
 		err = errors.New(resp.Error)
@@ -217,6 +244,7 @@ func copiesOf(known map[int32]Status) map[key][]owned {
 // do has the active controller carry out a command.
 func (o *Operator) do(ctx context.Context, cmd controller.Command) error {
 	var last error
+	unclear := false
 	for _, m := range o.Members {
 		var resp Response
 		last = peer.Remote{Addr: m.Peer, Dial: o.Dial}.Call(ctx, Request{Controller: &controller.Request{Command: &cmd}}, &resp)
@@ -225,7 +253,13 @@ func (o *Operator) do(ctx context.Context, cmd controller.Command) error {
 		}
 		if last == nil {
 			last = resp.Controller.Refused
+			unclear = unclear || resp.Controller.Refused.Code == kerr.RequestTimedOut.Code
+		} else {
+			unclear = unclear || !errors.Is(last, peer.ErrUnsent)
 		}
+	}
+	if unclear {
+		return fmt.Errorf("%w: %w", ErrUnclear, last)
 	}
 	return last
 }

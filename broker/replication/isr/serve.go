@@ -341,6 +341,7 @@ type Part struct {
 	End       int64     `json:"end"`
 	Replicas  []int32   `json:"replicas"`
 	ISR       []int32   `json:"isr"`
+	Eligible  []int32   `json:"eligible,omitempty"` // not in sync, but with everything that is committed
 	// Has is the offset up to which each follower has fetched. Only the partition's leader sets it.
 	Has map[int32]int64 `json:"has,omitempty"`
 }
@@ -397,7 +398,7 @@ func (b *Broker) status(topics []string) Status {
 func (r *replica) described() Part {
 	p := Part{
 		Topic: r.topic, Name: r.part.Name, Partition: r.partition, Leader: r.is.Leader, Epoch: r.is.LeaderEpoch, Version: r.is.Epoch, LastEpoch: -1,
-		End: r.part.LogEnd(), Replicas: r.is.Replicas, ISR: r.is.ISR,
+		End: r.part.LogEnd(), Replicas: r.is.Replicas, ISR: r.is.ISR, Eligible: r.is.ELR,
 	}
 	if p.End > r.part.LogStart() {
 		p.LastEpoch = r.part.EpochAt(p.End - 1)

@@ -305,6 +305,8 @@ func (i InSync) Recover(ctx context.Context, group int, gone []harness.NodeID) (
 		done, err := i.operator().Recover(ctx, i.admin.Topics.WithOffsets(), lost)
 		if errors.Is(err, isr.ErrLed) {
 			err = fmt.Errorf("%w: %w", harness.ErrNotStranded, err)
+		} else if errors.Is(err, isr.ErrUnclear) {
+			err = unclear{err}
 		}
 		if done.Node == 0 {
 			return harness.Promotion{}, err
