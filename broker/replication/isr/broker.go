@@ -51,6 +51,8 @@ type Broker struct {
 	cancel    context.CancelFunc
 	on        context.Context // ends with Close, and when the disk has failed
 	off       context.CancelFunc
+	starting  context.Context // ends when the node first hears of the cluster, or has waited too long
+	informed  context.CancelFunc
 	wg        sync.WaitGroup // every goroutine of this package
 	news      chan struct{}  // has a token when there is a newer cluster
 	flushes   flushes
@@ -153,6 +155,7 @@ func Open(cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, errors.Join(err, b.control.Server().Close(), b.closeLogs())
 	}
+	b.starting, b.informed = context.WithTimeout(b.on, 2*b.opts.Session)
 	b.link = controller.NewLink(controller.LinkConfig{
 		Broker: cfg.Node, Process: process, Disk: b.past.disk, Clean: b.whole(), Session: b.opts.Session, Controllers: voters, At: replication.Contacts(cfg.Members)[cfg.Node], Ask: ask, Logger: cfg.Logger, Changed: b.changed,
 	})

@@ -23,6 +23,7 @@ func (b *Broker) changed(c *controller.Cluster, end, epoch int64) {
 	b.cluster, b.end, b.epoch = c.Present(), end, epoch
 	b.mu.Unlock()
 	b.meet(c)
+	b.informed()
 	task.Wake(b.news)
 }
 

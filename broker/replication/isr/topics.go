@@ -20,8 +20,14 @@ import (
 	"github.com/assay-project/assay/broker/replication/internal/settings"
 )
 
-// Cluster implements replication.Topics.
-func (b *Broker) Cluster(context.Context) replication.Cluster {
+// Cluster implements replication.Topics. After a start it waits for the controllers' first answer,
+// as Kafka does before it serves: clients that hear that their topic is unknown give up messages.
+// Unlike Kafka, a node without controllers answers in the end, so that tools can look at it.
+func (b *Broker) Cluster(ctx context.Context) replication.Cluster {
+	select {
+	case <-b.starting.Done():
+	case <-ctx.Done():
+	}
 	known, _ := b.known()
 	c := replication.Cluster{Controller: b.link.Active()}
 	if leader, _ := b.control.Server().Leader(); b.decides {

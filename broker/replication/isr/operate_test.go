@@ -1,0 +1,97 @@
+package isr
+
+import (
+	"context"
+	"errors"
+	"net"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/broker/controller"
+	worlds "github.com/assay-project/assay/broker/replication/internal/world"
+	"github.com/assay-project/assay/internal/vfs"
+)
+
+// strand makes node 3 the last replica in sync, and cuts it off until the others have fenced it.
+func strand(w *worlds.World) (heal func()) {
+	transfer(w, 3)
+	b := w.Broker(3).(*Broker)
+	c, epoch := b.known()
+	self, topic := controller.Process{Broker: 3, Epoch: epoch}, c.TopicByName("t")
+	p := topic.Partitions[0]
+	heal = w.Cut(3)
+	rest := &Operator{Members: w.Members[:2], Dial: w.Admin.Dial}
+	alone := controller.Alteration{By: self, Topic: topic.ID, LeaderEpoch: p.LeaderEpoch, Epoch: p.Epoch, ISR: []controller.Process{self}}
+	w.Until("its last request arrives", func() bool { return rest.do(w.T.Context(), controller.Command{Alter: &alone}) == nil })
+	w.Until("nobody leads", func() bool { return Placed(rest.Statuses(w.T.Context()))[0].Leader < 0 })
+	return heal
+}
+
+func TestRecoveryWaitsForTheLastReplicaInSync(t *testing.T) {
+	three(t, worlds.With(mode().Options, "min.insync.replicas", "1"), func(w *worlds.World) {
+		heal := strand(w)
+		_, err := operator(w).Recover(w.T.Context(), []string{"t"}, nil)
+		require.ErrorIs(t, err, ErrLed)
+		require.ErrorContains(t, err, "node 3 has all of t-0")
+		heal()
+		w.Well()
+		c, _ := w.Broker(1).(*Broker).known()
+		require.Zero(t, c.TopicByName("t").Partitions[0].Unclean)
+	})
+}
+
+// deaf loses what arrives on a connection once lost says so.
+type deaf struct {
+	net.Conn
+	lost func() bool
+}
+
+func (c deaf) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.lost() {
+		return 0, errors.New("the answer is lost")
+	}
+	return n, err
+}
+
+func TestRecoveryWithoutAnAnswerIsUnclear(t *testing.T) {
+	three(t, worlds.With(mode().Options, "min.insync.replicas", "1"), func(w *worlds.World) {
+		defer strand(w)()
+		elected := func() bool {
+			for _, id := range w.All()[:2] {
+				if c, _ := w.Broker(id).(*Broker).control.Cluster(); c.TopicByName("t").Partitions[0].Unclean > 0 {
+					return true
+				}
+			}
+			return false
+		}
+		op := &Operator{Members: w.Members, Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			c, err := w.Admin.Dial(ctx, network, addr)
+			return deaf{c, elected}, err
+		}}
+		done, err := op.Recover(w.T.Context(), []string{"t"}, []int32{3})
+		require.True(t, elected())
+		require.ErrorIs(t, err, ErrUnclear)
+		require.EqualValues(t, 1, done.Node)
+
+		err = operator(w).do(w.T.Context(), controller.Command{})
+		require.Error(t, err)
+		require.NotErrorIs(t, err, ErrUnclear, "a refusal is clear")
+	})
+}
+
+// A client that hears that its topic is unknown gives up its messages.
+func TestRestartedNodeKnowsTheTopics(t *testing.T) {
+	three(t, mode().Options, func(w *worlds.World) {
+		for _, id := range w.All() {
+			w.Crash(vfs.KeepCache, id)
+			w.Start(id)
+			require.Len(t, w.Broker(id).Cluster(w.T.Context()).Topics, 1, "node %d", id)
+			w.Well()
+		}
+		w.Stop(w.All()...)
+		w.Start(1)
+		require.Len(t, w.Broker(1).Cluster(w.T.Context()).Nodes, 3, "it answers without controllers, too")
+	})
+}
