@@ -300,3 +300,38 @@ func TestSendsWithoutAcknowledgementAreNoTries(t *testing.T) {
 		require.Len(t, availability.New(availability.Config{}).Check(t.Context(), b.History()).Anomalies, stalls, acks)
 	}
 }
+
+// Sends that stay with a leader that is cut off say nothing of its successor.
+func TestMisledSends(t *testing.T) {
+	for name, c := range map[string]struct {
+		serves       time.Duration // from when n2 answers readers
+		struck, sent string
+		stalls       int
+	}{
+		"the successor serves at once":  {11 * s, "n1", "n1", 0},
+		"it serves only after long":     {25 * s, "n1", "n1", 1},
+		"it serves as a follower, too":  {0, "n1", "n1", 1},
+		"it gets the sends":             {11 * s, "n1", "n2", 1},
+		"the old leader was not struck": {11 * s, "n3", "n1", 1},
+	} {
+		b := histtest.New()
+		for at := time.Duration(0); at <= 30*s; at += s / 2 {
+			switch send := b.At(at).Send(1, 0, int64(at)); {
+			case at < 10*s:
+				send.On("n1").OK(int64(at))
+			case at < 30*s:
+				send.On(c.sent).Fail()
+			default:
+				send.On("n2").OK(int64(at))
+			}
+			if at == 10*s {
+				b.Inject("partition", c.struck)
+			}
+			if at >= c.serves {
+				b.Poll(2, 0, 0).On("n2").OK(0)
+			}
+		}
+		cfg := availability.Config{Budget: 5 * s, Excused: func(int32) []availability.Span { return nil }}
+		require.Len(t, availability.New(cfg).Check(t.Context(), b.History()).Anomalies, c.stalls, name)
+	}
+}

@@ -102,9 +102,10 @@ func (j *judge) silences(p *part, others bool) (tried bool) {
 func (j *judge) silence(p *part, w Span) {
 	var vain []*recorded.Send
 	tries, before := 0, int64(-1) // the messages of a batch are one try
+	misled := j.misled(p, w)
 	for _, i := range p.calls {
 		s := &j.v.Sends[i]
-		if s.Call < w.From || s.Call > w.Until || p.excuses(s.Call) {
+		if s.Call < w.From || s.Call > w.Until || p.excuses(s.Call) || misled(s) {
 			continue
 		}
 		// The sends whose acknowledgement ends the silence were not tried in vain.
@@ -128,6 +129,29 @@ func (j *judge) silence(p *part, w Span) {
 		Explanation: fmt.Sprintf("partition %d acknowledged nothing from %s to %s, though %d sends were tried, and %s",
 			p.ID, histories.Seconds(w.From), histories.Seconds(w.Until), tries, why),
 	})
+}
+
+// misled returns a test for sends that prove no stall: they went to a struck node while its
+// successor served already. A leader that is cut off goes on telling clients that it leads.
+//
+// The successor is the node that ends the silence. Its first answer to a reader shows since when
+// it leads, unless it answered readers as a follower, too.
+func (j *judge) misled(p *part, w Span) func(*recorded.Send) bool {
+	successor, since := "", int64(recorded.Never)
+	for _, i := range p.calls {
+		if s := &j.v.Sends[i]; acknowledged(s) && s.Return == w.Until {
+			successor = s.Node
+		}
+	}
+	for _, i := range p.Reads {
+		if r := &j.v.Reads[i]; successor != "" && r.Node == successor && r.F == histories.Poll && r.Return > w.From-settled {
+			since = min(since, r.Return)
+		}
+	}
+	return func(s *recorded.Send) bool {
+		return since > w.From && s.Call > since && s.Node != successor &&
+			slices.ContainsFunc(j.v.Between(s.Call, s.Call), func(k histories.Strike) bool { return slices.Contains(k.Nodes, s.Node) })
+	}
 }
 
 // witnesses are the ops of two sends.
