@@ -58,3 +58,18 @@ const (
 	RoleRefused  = "refused" // its leader refuses it
 	RoleFailed   = "failed"  // its disk failed, and it has stopped writing
 )
+
+type silentKey struct{}
+
+// WithSilent returns a context for questions about a cluster's state, which says that faults keep
+// some nodes from answering. A target need not ask them: waiting for one would delay the next
+// strike by seconds.
+func WithSilent(ctx context.Context, nodes []NodeID) context.Context {
+	return context.WithValue(ctx, silentKey{}, nodes)
+}
+
+// Silent returns the nodes that WithSilent has named. The caller must not change them.
+func Silent(ctx context.Context) []NodeID {
+	nodes, _ := ctx.Value(silentKey{}).([]NodeID)
+	return nodes
+}

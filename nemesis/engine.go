@@ -457,7 +457,7 @@ func (r *strike) drawOnce(ctx context.Context) error {
 	return r.n.nodes.exclusive(ctx, func() error {
 		nodes, err := r.named()
 		if err == nil && len(nodes) == 0 {
-			nodes, err = r.Draw(ctx, r.s.Cluster, r.at)
+			nodes, err = r.Draw(r.n.nodes.skipping(ctx, r.s.Cluster), r.s.Cluster, r.at)
 		}
 		if err != nil {
 			return err

@@ -22,7 +22,7 @@ func (t *Nodes) heldAround(ctx context.Context, c harness.Cluster, nodes []harne
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, heldTime)
+	ctx, cancel := context.WithTimeout(t.skipping(ctx, c, nodes...), heldTime)
 	defer cancel()
 	groups := g.Groups()
 	held := make([][]histories.Held, len(groups))

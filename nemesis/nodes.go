@@ -112,6 +112,13 @@ func (t *Nodes) silent(n harness.NodeID, struck bool) bool {
 	return c.down > 0 || len(c.frozen) > 0
 }
 
+// skipping returns a context for questions that must not wait for silent nodes. struck are the
+// victims of a strike that has not hurt them yet.
+func (t *Nodes) skipping(ctx context.Context, c harness.Cluster, struck ...harness.NodeID) context.Context {
+	answers := func(n harness.NodeID) bool { return !t.silent(n, slices.Contains(struck, n)) }
+	return harness.WithSilent(ctx, slices.DeleteFunc(slices.Clone(c.Nodes()), answers))
+}
+
 // absent reports whether n cannot take part in its group at the moment.
 func (t *Nodes) absent(n harness.NodeID) bool {
 	c := t.of(n)

@@ -33,7 +33,7 @@ func (t *Nodes) leaderless(ctx context.Context, c harness.Cluster, nodes []harne
 		if !slices.ContainsFunc(members, struck) {
 			continue
 		}
-		states, err := t.ask(ctx, g, group{number, members}, nodes...)
+		states, err := t.ask(t.skipping(ctx, c, nodes...), g, group{number, members}, nodes...)
 		if err != nil {
 			return nil, nil, err
 		}

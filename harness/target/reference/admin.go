@@ -146,7 +146,7 @@ func (a *Admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 	}
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	s, err := masterslave.QueryStatus(ctx, a.Dial, m.Peer, a.Topics.Names()...)
+	s, err := masterslave.QueryStatus(ctx, a.asking, m.Peer, a.Topics.Names()...)
 	if err != nil {
 		return harness.NodeState{Node: n, Group: int(m.Group), Detail: err.Error()}, nil //nolint:nilerr // unreachable is a state
 	}
@@ -203,7 +203,7 @@ func (a *Admin) compare(ctx context.Context, addr string, s protocol.Status) (wh
 	if err != nil {
 		return "follows nobody", false
 	}
-	l, err := masterslave.QueryStatus(ctx, a.Dial, leader.Peer)
+	l, err := masterslave.QueryStatus(ctx, a.asking, leader.Peer)
 	if err != nil {
 		return fmt.Sprintf("its leader %s does not answer: %v", NodeName(s.Leader), err), false
 	}
@@ -231,7 +231,7 @@ func lacking(follower, leader protocol.Status, again func() int64) (why string, 
 // end returns where the log of a follower ends by now, as long as it follows in the same epoch; 0
 // if it does not or gives no answer.
 func (a *Admin) end(ctx context.Context, addr string, before protocol.Status) int64 {
-	s, err := masterslave.QueryStatus(ctx, a.Dial, addr)
+	s, err := masterslave.QueryStatus(ctx, a.asking, addr)
 	if err != nil || s.Role != before.Role || s.Epoch != before.Epoch || s.Incarnation != before.Incarnation {
 		return 0
 	}
@@ -287,7 +287,7 @@ func (a *Admin) singleCopy(ctx context.Context, group int) bool {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, stateTimeout)
-		s, err := masterslave.QueryStatus(ctx, a.Dial, m.Peer)
+		s, err := masterslave.QueryStatus(ctx, a.asking, m.Peer)
 		cancel()
 		if err == nil {
 			return s.Copies == 1

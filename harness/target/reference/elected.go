@@ -38,7 +38,7 @@ func (e Elected) State(ctx context.Context, _ int, n harness.NodeID) (harness.No
 	}
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	s, err := dledger.QueryStatus(ctx, e.admin.Dial, m.Peer, e.admin.Topics.Names()...)
+	s, err := dledger.QueryStatus(ctx, e.admin.asking, m.Peer, e.admin.Topics.Names()...)
 	if err != nil {
 		return harness.NodeState{Node: n, Group: int(m.Group), Detail: err.Error()}, nil //nolint:nilerr // unreachable is a state
 	}
@@ -60,7 +60,7 @@ func (e Elected) lacking(ctx context.Context, peer string, s dledger.Status) (wh
 	if err != nil {
 		return "it follows nobody", false
 	}
-	l, err := dledger.QueryStatus(ctx, e.admin.Dial, leader.Peer)
+	l, err := dledger.QueryStatus(ctx, e.admin.asking, leader.Peer)
 	if err != nil {
 		return fmt.Sprintf("its leader %s does not answer: %v", NodeName(s.Leader), err), false
 	}
@@ -74,7 +74,7 @@ func (e Elected) lacking(ctx context.Context, peer string, s dledger.Status) (wh
 	if s.End >= l.End {
 		return "", false
 	}
-	again, err := dledger.QueryStatus(ctx, e.admin.Dial, peer) // under load the leader is ahead by the time that it answers
+	again, err := dledger.QueryStatus(ctx, e.admin.asking, peer) // under load the leader is ahead by the time that it answers
 	if err != nil || again.End < l.End || again.Term != l.Term {
 		return fmt.Sprintf("it has %d of its leader's %d bytes", s.End, l.End), true
 	}

@@ -80,7 +80,7 @@ func (i InSync) look(ctx context.Context) view {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 			defer cancel()
-			s, err := isr.QueryStatus(ctx, i.admin.Dial, m.Peer, i.admin.Topics.WithOffsets()...)
+			s, err := isr.QueryStatus(ctx, i.admin.asking, m.Peer, i.admin.Topics.WithOffsets()...)
 			if err != nil {
 				return // it is missing then
 			}

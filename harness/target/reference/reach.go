@@ -16,7 +16,15 @@ var _ harness.SidedPromoter = (*Admin)(nil)
 var errAway = errors.New("out of the operator's reach")
 
 // Without implements harness.SidedPromoter: connections to the nodes that are away fail at once.
-func (a *Admin) Without(away []harness.NodeID) harness.Promoter {
+func (a *Admin) Without(away []harness.NodeID) harness.Promoter { return a.without(away) }
+
+// asking dials for a question about a node's state. It fails at once if the node is known to be
+// silent.
+func (a *Admin) asking(ctx context.Context, network, address string) (net.Conn, error) {
+	return a.without(harness.Silent(ctx)).Dial(ctx, network, address)
+}
+
+func (a *Admin) without(away []harness.NodeID) *Admin {
 	var closed []string
 	for _, m := range a.Members() {
 		if slices.Contains(away, NodeName(m.ID)) {
