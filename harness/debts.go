@@ -95,10 +95,11 @@ func (r *run) health(ctx context.Context) (h Health, err error) {
 		reasons, stuck := wellness(keepingUp(before[i].states, g.states), g.diverge)
 		well = well && len(reasons) == 0 && !stuck
 		lead, _ := LeaderOf(g.states)
-		outside := len(outsiders(g.states)) > 0
+		// Elsewhere nodes join by themselves, and the next promote would hide one that cannot.
+		outside := g.joins && len(outsiders(g.states)) > 0
 		g.stuck, g.operated = asked.Add(-settle), true
 		switch {
-		case !lead.Serving && (promotes && stuck || g.joins && outside):
+		case !lead.Serving && (promotes && stuck || outside):
 			g.operated, w.safe = false, 0
 			h.Help = func(ctx context.Context) error { return r.operate(ctx, w) }
 		case len(reasons) > 0 && !outside && r.owed(int32(i), asked.Add(-CalmLook)) > 0: // partition i is in group i
