@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -70,6 +71,9 @@ func (c draws) supports(t *testing.T, p *prepared) {
 			words = append(words, "/"+shape)
 		}
 		for _, moment := range info.Moments {
+			if _, inSync := harness.Can[harness.Partitioned](cluster); inSync && moment == harness.MomentRecorded {
+				continue // it never comes there
+			}
 			words = append(words, "@"+string(moment))
 		}
 		for _, word := range words {

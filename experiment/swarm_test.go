@@ -3,6 +3,7 @@ package experiment
 import (
 	"encoding/json"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -207,4 +208,40 @@ func TestJobsChangeNoResult(t *testing.T) {
 		return sum.Seeds
 	}
 	require.Equal(t, results(1), results(3))
+}
+
+// A power loss takes only what is not flushed yet, so it must not wait for a frozen node's state.
+func TestStrikesDoNotWaitForSilentNodes(t *testing.T) {
+	for _, mode := range Standard().Targets[0].Modes {
+		s := short(t)
+		s.Mode, s.Nodes = mode.Name, 3
+		s.Plan = PlanFile{File: "p.json", Plan: &harness.Plan{Strikes: []harness.Strike{
+			{ID: 1, Fault: "pause:leader", At: time.Second, For: 3 * time.Second},
+			{ID: 2, Fault: "power:follower", At: 1010 * time.Millisecond, For: time.Second},
+		}}}
+		r, err := Standard().Run(t.Context(), s, Hooks{})
+		require.NoError(t, err)
+		strikes := r.Recorded().Strikes
+		require.Len(t, strikes, 2)
+		require.Less(t, time.Duration(strikes[1].From-strikes[0].From), 50*time.Millisecond, mode.Name)
+	}
+}
+
+// Few seeds have leases, so each of them has to test one. A recast scene is not reported.
+func TestRareFeatureGetsItsScene(t *testing.T) {
+	const seeds = 40
+	played := make(map[uint64]bool)
+	for seed := range uint64(seeds) {
+		s := swarming(seed)
+		s.Mode, s.Options = "dledger", map[string]string{"read": "lease", "flush": "sync", "retention.bytes": "-1", "retention.ms": "-1"}
+		p, err := Standard().prepare(s)
+		require.NoError(t, err)
+		_, err = p.swarmPlan(func(scene string) {
+			if strings.HasPrefix(scene, "hold:all/vote at 0s for 600ms") || strings.HasPrefix(scene, "slow:all at 0s for 5s, transfer at 500ms") {
+				played[seed] = true
+			}
+		})
+		require.NoError(t, err)
+	}
+	require.Greater(t, len(played), seeds*2/3)
 }

@@ -58,8 +58,9 @@ func aimedAtLogs() []repertoire {
 			// Batches are stored, their answers are lost, and the retries meet nodes that know their
 			// producers from a checkpoint.
 			{{"hold:all/produced", 0, 1200 * ms}, {"restart:all", 700 * ms, 100 * ms}, {"power:follower", 3 * s, s / 2}},
-			// A checkpoint covers messages that the node has to give up.
-			{{"partition:leader/alone", 0, 4 * s}, {"restart:leader", s / 2, 100 * ms}, {"power@cut", s, s / 2}, {"kill:all", 6 * s, s / 2}},
+			// A checkpoint covers messages that the node has to give up. It is stopped before it notices
+			// that it is alone: after that, the role would draw its successor.
+			{{"partition:leader/alone", 0, 4 * s}, {"restart:leader", 100 * ms, 100 * ms}, {"power@cut", s, s / 2}, {"kill:all", 6 * s, s / 2}},
 		}},
 		{needs(harness.FeatureCheckpoints, featurePromote), []scene{
 			{{"partition:leader/alone", 0, 4 * s}, {"promote", 2500 * ms, s}, {"kill@cut", 3 * s, s / 2}, {"restart:all", 6 * s, s / 2}},
@@ -73,6 +74,12 @@ func aimedAtLogs() []repertoire {
 			{{"wipe:follower", 0, 200 * ms}, {"wipe:follower", 5 * s, 200 * ms}},
 			// Its first try fails.
 			{{"kill:follower", 0, 7 * s}, {"drop:all/snapshot", 6 * s, 2500 * ms}},
+		}},
+		// The same node led before, and has entries that nobody else has.
+		{needs(harness.FeatureRetention, featureElects), []scene{{{"partition:leader/alone", 0, 9 * s}}}},
+		// A node dies just after it has cut off what it had flushed, and so does its successor.
+		{needs(featureElects), []scene{
+			{{"partition:leader/alone", 0, 3 * s}, {"kill@cut", s, s / 5}, {"partition:leader/alone", 5 * s, 3 * s}, {"power@cut", 6 * s, s / 5}},
 		}},
 		// A new start of the log has to outlive every process that knows it.
 		{needs(harness.FeatureTrims), []scene{
@@ -271,6 +278,11 @@ func aimedAtHangs() []repertoire {
 		// Most nodes lose what they had not flushed, and go on without the one that has it.
 		{needs(harness.FeatureUnflushed, featureElects), []scene{
 			{{"pause:leader", 0, 4 * s}, {"power:follower", 10 * ms, s / 4}, {"power:follower", 20 * ms, s / 4}},
+			// They lose more, and it leads again before as much is written anew.
+			{
+				{"slowdisk:all/hang", 0, 2 * s}, {"pause:leader", 1600 * ms, 2 * s}, {"power:follower", 1610 * ms, s / 4}, {"power:follower", 1620 * ms, s / 4},
+				{"transfer", 4 * s, s / 2}, {"transfer", 4400 * ms, s / 2},
+			},
 		}},
 	}
 }

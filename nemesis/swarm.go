@@ -79,8 +79,8 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 		interval = harness.LogUniform(d.rng, swarmClosest, swarmFarthest)
 	}
 	at := time.Duration(d.rng.Int64N(int64(swarmFirst)))
-	for first := true; first || at < cfg.Time-tail-downMin; first = false {
-		at = d.next(at, first) + time.Duration(d.rng.Int64N(int64(interval)+1))
+	for step := 0; step == 0 || at < cfg.Time-tail-downMin; step++ {
+		at = d.next(at, step) + time.Duration(d.rng.Int64N(int64(interval)+1))
 	}
 	slices.SortStableFunc(plan.Strikes, func(a, b harness.Strike) int { return int(min(max(a.At-b.At, -1), 1)) })
 	plan.Strikes = d.repairable(plan.Strikes)
@@ -171,6 +171,7 @@ type swarmDraw struct {
 	seldom         [][]string      // the spellings of each kind that meetings have
 	ambushes       []string        // the faults that can strike at a rare step
 	general, aimed deck
+	own            deck          // the aimed scenes that need a rare feature of the seed's configuration
 	rests          bool          // the next step waits for a calm
 	healed         time.Duration // when the last strike so far ends
 }
@@ -231,27 +232,35 @@ func (d *swarmDraw) choose() error {
 			return errors.New("--nemesis " + Swarm + ": this cluster supports no fault (choose another --env, or --nemesis none)")
 		}
 	}
-	d.general = deck{d.playable(generalScenes(), chosen), Even(d.cfg.Seed, "scene")}
-	d.aimed = deck{d.playable(aimedScenes(), chosen), Even(d.cfg.Seed, "aimed scene")}
+	d.deal(chosen)
 	return nil
 }
 
-// playable returns the scenes of a deck. A scene is listed twice if few seeds can play it: it
-// needs a rare feature of the configuration, or breaks a disk.
-func (d *swarmDraw) playable(all []repertoire, chosen map[string]bool) (scenes []scene) {
-	configured, features := featuresOf(d.cfg.Cluster)
+// deal makes the decks. chosen are the kinds of faults that the seed has.
+func (d *swarmDraw) deal(chosen map[string]bool) {
+	configured, _ := featuresOf(d.cfg.Cluster)
 	rare := without(configured, harness.FeatureCheckpoints)
+	common := func(r repertoire) bool { return len(without(r.needs, rare...)) == len(r.needs) }
+	d.general = deck{d.playable(generalScenes(), chosen), Even(d.cfg.Seed, "scene")}
+	d.aimed = deck{d.playable(aimedScenes(), chosen), Even(d.cfg.Seed, "aimed scene")}
+	d.own = deck{d.playable(slices.DeleteFunc(aimedScenes(), common), chosen), Even(d.cfg.Seed, "own scene")}
+}
+
+// playable returns the scenes of a deck. A scene is listed twice if few seeds can play it: it
+// breaks a disk, or is about unflushed messages.
+func (d *swarmDraw) playable(all []repertoire, chosen map[string]bool) (scenes []scene) {
+	_, features := featuresOf(d.cfg.Cluster)
 	for _, r := range all {
 		if len(without(r.needs, features...)) > 0 {
 			continue
 		}
-		may := *d
-		if slices.Contains(r.needs, harness.FeatureUnflushed) {
+		may, unflushed := *d, slices.Contains(r.needs, harness.FeatureUnflushed)
+		if unflushed {
 			may.cfg.Spares = nil // such a scene is about the loss of unflushed messages
 		}
 		for _, sc := range r.scenes {
 			times, breaks := 1, d.breaks(sc)
-			if len(breaks) > 0 || len(without(r.needs, rare...)) < len(r.needs) {
+			if len(breaks) > 0 || unflushed {
 				times = 2
 			}
 			lacks := func(b beat) bool { return !may.supports(b.fault) }
@@ -343,6 +352,9 @@ func (d *swarmDraw) supports(text string) bool {
 	if spec.Name == "promote" && spec.Role == RoleFollower && Even(d.cfg.Seed, "forced") >= forcedShare {
 		return false
 	}
+	if spec.Moment == harness.MomentRecorded && has[harness.Partitioned](d.cfg.Cluster) {
+		return false // replicas record no roles there, so the strike would wait in vain
+	}
 	if _, asked := d.able[text]; !asked {
 		faults, err := d.set.Faults(text)
 		d.able[text] = err == nil && faults[0].Supports(d.cfg.Cluster) == nil
@@ -372,10 +384,12 @@ const (
 const restShare = 0.25
 
 // next adds an aimed scene, a general one, a meeting or a single strike, from a time on. The first
-// step is a scene. It returns when the next step may begin.
-func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
+// step is a scene. The second one tests a rare feature, if the seed has one: few other seeds can.
+// It returns when the next step may begin.
+func (d *swarmDraw) next(at time.Duration, number int) time.Duration {
 	step, from := d.rng.Float64(), len(d.plan.Strikes)
-	aims := !d.aimed.empty() && (first || step < aimedShare)
+	first, own := number == 0, number == 1 && !d.own.empty()
+	aims := own || !d.aimed.empty() && (first || step < aimedShare)
 	if !first && (aims || d.rests) {
 		at = max(at, d.healed+calmTime)
 		defer d.calm(from)
@@ -385,6 +399,8 @@ func (d *swarmDraw) next(at time.Duration, first bool) time.Duration {
 		defer d.ambush(from)
 	}
 	switch {
+	case own:
+		return d.aim(d.own.next(), at)
 	case aims:
 		return d.aim(d.aimed.next(), at)
 	case !d.general.empty() && (first || step < aimedShare+generalShare):

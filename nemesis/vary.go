@@ -103,21 +103,26 @@ func (d *swarmDraw) ambush(from int) {
 	}
 }
 
-// repeat strikes again, now and then, at nodes that the strikes from one on have just started. What
-// a node learns at its start must survive its next one, and so must its doubts.
+// repeat strikes again, now and then, at nodes that the strikes from one on have just started, and
+// at leaders that they have just cut off. What a node learns at its start must survive its next
+// one, and so must its doubts. What a leader has alone must not pass for committed afterwards.
 func (d *swarmDraw) repeat(from int) {
+	const ms = time.Millisecond
 	for _, s := range d.plan.Strikes[from:] {
 		spec, k, err := d.set.parse(s.Fault)
-		if err != nil || !k.Downs || spec.Moment != "" || k.Name == "add" || d.whim.Float64() >= repeatShare {
+		elects := has[harness.Transferrer](d.cfg.Cluster)
+		starts, cuts := err == nil && k.Downs && spec.Moment == "" && k.Name != "add", elects && s.Fault == "partition:leader/alone"
+		if !starts && !cuts || d.whim.Float64() >= repeatShare {
 			continue
 		}
-		role := spec.Role
-		if role == RoleLeader && (has[harness.Transferrer](d.cfg.Cluster) || k.Name == "wipe") {
+		role, at := spec.Role, s.At+s.For+harness.LogUniform(d.whim, 20*ms, time.Second)
+		if cuts {
+			at = s.At + between(d.whim, 50*ms, 200*ms) // before it steps down
+		} else if role == RoleLeader && (elects || k.Name == "wipe") {
 			role = RoleFollower // another one leads by now
 		}
 		fault := []string{"restart:", "restart:", "kill:", "power:"}[d.whim.IntN(4)] + role
-		at := s.At + s.For + harness.LogUniform(d.whim, 20*time.Millisecond, time.Second)
-		if lasts := 100 * time.Millisecond; d.supports(fault) && at+lasts < d.cfg.Time-tail-downMin {
+		if lasts := 100 * ms; d.supports(fault) && at+lasts < d.cfg.Time-tail-downMin {
 			add(d.plan, d.whim, fault, at, lasts)
 			d.plan.Strikes[len(d.plan.Strikes)-1].Pick = s.Pick // mostly the same node
 			d.healed = max(d.healed, at+lasts)

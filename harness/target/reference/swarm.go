@@ -61,6 +61,10 @@ const realClients = "linger.ms=50 in-flight=5 partitions=3 retries=0 trims=true 
 // has.
 const oneLongLog = "partitions=1 topics=1 size=1-1024 retention.bytes=300000 segment.bytes=30000"
 
+// All entries have one length, so logs that differ still have the same boundaries. Only their
+// epochs and hashes tell them apart.
+const alike = "size=100 batch=1 remake=never "
+
 // Retention removes the segments, and the logs have to keep every message without them.
 const compacted = "cleanup.policy=compact retention.bytes=100000 segment.bytes=30000 size=1-1024 batch=1-3 "
 
@@ -94,8 +98,9 @@ func setupsMasterSlave() []target.Setup {
 		setup(2, 3, controlled+"all-ack=true min-in-sync=1 unclean=false acks=all"),
 		evenly(2, controlled),
 		// Only with a third node can a promote go on without a node that has the latest messages.
-		setup(5, 3, two+"flush=sync"),
-		setup(2, 3, two+"flush=async"),
+		setup(4, 3, two+"flush=sync"),
+		setup(1, 3, alike+two+"flush=sync"),
+		setup(2, 3, alike+two+"flush=async"),
 		setup(3, 4, two+"groups=2"),
 		setup(2, 2, two+"on-timeout=degrade retries=0"),
 		setup(1, 2, two+"on-timeout=refuse"),
@@ -111,6 +116,8 @@ func setupsMasterSlave() []target.Setup {
 		setup(1, 3, "replication=async"),
 		setup(1, 3, compacted+two),
 		setup(1, 3, carried+two),
+		// The others go on without a follower, and soon remove what it lacks.
+		setup(2, 3, two+"flush=sync retention.bytes=20000 segment.bytes=10000"),
 	}
 }
 
@@ -163,7 +170,7 @@ func setupsISR() []target.Setup {
 		setup(4, 3, eligible+"controllers=0 flush.messages="+neverFlush),
 		setup(4, 3, eligible+"controllers=3 flush.messages="+neverFlush),
 		setup(2, 3, eligible+"controllers=3 flush.messages=1"),
-		setup(2, 3, two+"unclean.leader.election.enable=true"),
+		setup(2, 3, alike+two+"unclean.leader.election.enable=true"),
 		setup(3, 3, two+realClients),
 		setup(1, 3, two+oneLongLog),
 		setup(2, 3, compacted+two),
