@@ -81,11 +81,13 @@ func TestPatientPlanWaitsForTheRecovery(t *testing.T) {
 		want    []string
 		well    int
 	}{
-		"well":               {func(*harness.NodeState) {}, false, []string{"kill 3-4", "kill 5-6", "kill 9-10"}, 1},
-		"a follower lags":    {lags, false, []string{"kill 9-10"}, 1},
-		"with an excuse":     {lags, true, []string{"kill 3-4", "kill 5-6", "kill 9-10"}, 0},
-		"it trails the load": {func(st *harness.NodeState) { st.CaughtUp, st.Trails = false, true }, false, []string{"kill 3-4", "kill 5-6", "kill 9-10"}, 1},
-		"it stands still":    {func(st *harness.NodeState) { st.CaughtUp, st.Trails, st.End = false, true, 1 }, false, []string{"kill 9-10"}, 1},
+		"well":                {func(*harness.NodeState) {}, false, []string{"kill 3-4", "kill 5-6", "kill 9-10"}, 1},
+		"a follower lags":     {lags, false, []string{"kill 9-10"}, 1},
+		"it is refused":       {func(st *harness.NodeState) { st.Refused = "diverged" }, false, []string{"kill 9-10"}, 1},
+		"it is still joining": {func(st *harness.NodeState) { st.CaughtUp, st.Role = false, harness.RoleJoining }, false, []string{"kill 9-10"}, 1},
+		"with an excuse":      {lags, true, []string{"kill 3-4", "kill 5-6", "kill 9-10"}, 0},
+		"it trails the load":  {func(st *harness.NodeState) { st.CaughtUp, st.Trails = false, true }, false, []string{"kill 3-4", "kill 5-6", "kill 9-10"}, 1},
+		"it stands still":     {func(st *harness.NodeState) { st.CaughtUp, st.Trails, st.End = false, true, 1 }, false, []string{"kill 9-10"}, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
