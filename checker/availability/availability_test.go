@@ -304,33 +304,35 @@ func TestSendsWithoutAcknowledgementAreNoTries(t *testing.T) {
 // Sends that stay with a leader that is cut off say nothing of its successor.
 func TestMisledSends(t *testing.T) {
 	for name, c := range map[string]struct {
-		serves       time.Duration // from when n2 answers readers
-		struck, sent string
-		stalls       int
+		from, until         time.Duration // n2 answers readers
+		fault, struck, sent string
+		stalls              int
 	}{
-		"the successor serves at once":  {11 * s, "n1", "n1", 0},
-		"it serves only after long":     {25 * s, "n1", "n1", 1},
-		"it serves as a follower, too":  {0, "n1", "n1", 1},
-		"it gets the sends":             {11 * s, "n1", "n2", 1},
-		"the old leader was not struck": {11 * s, "n3", "n1", 1},
+		"the successor serves soon":     {12 * s, 30 * s, "partition", "n1", "n1", 0},
+		"it serves only after long":     {25 * s, 30 * s, "partition", "n1", "n1", 1},
+		"it stops serving":              {12 * s, 15 * s, "partition", "n1", "n1", 1},
+		"it serves as a follower, too":  {0, 30 * s, "partition", "n1", "n1", 1},
+		"it gets the sends":             {12 * s, 30 * s, "partition", "n1", "n2", 1},
+		"the old leader reaches it":     {12 * s, 30 * s, "partition", "n3", "n1", 1},
+		"a dead leader misleads nobody": {12 * s, 30 * s, "kill", "n1", "n1", 1},
 	} {
 		b := histtest.New()
-		for at := time.Duration(0); at <= 30*s; at += s / 2 {
-			switch send := b.At(at).Send(1, 0, int64(at)); {
-			case at < 10*s:
+		for at := time.Duration(0); at < 30*s; at += s / 10 {
+			if send := b.At(at).Send(1, 0, int64(at)); at < 10*s {
 				send.On("n1").OK(int64(at))
-			case at < 30*s:
+			} else {
 				send.On(c.sent).Fail()
-			default:
-				send.On("n2").OK(int64(at))
 			}
 			if at == 10*s {
-				b.Inject("partition", c.struck)
+				b.Did(histories.NewInject(c.fault, histories.Event{Strike: 1, Harm: histories.HarmNone}, c.struck))
 			}
-			if at >= c.serves {
+			if at >= c.from && at < c.until {
 				b.Poll(2, 0, 0).On("n2").OK(0)
 			}
 		}
+		heal := histories.NewHeal(c.fault, 1, c.struck)
+		heal.Effect, heal.Event.Apart = "seen", &histories.Apart{From: int64(10 * s), To: int64(30 * s)}
+		b.At(30 * s).Did(heal)
 		cfg := availability.Config{Budget: 5 * s, Excused: func(int32) []availability.Span { return nil }}
 		require.Len(t, availability.New(cfg).Check(t.Context(), b.History()).Anomalies, c.stalls, name)
 	}

@@ -85,7 +85,7 @@ func (j *judge) silences(p *part, others bool) (tried bool) {
 	}
 	last := first
 	for _, t := range append(p.acks, end) {
-		if w := (Span{last, t}); !j.waits(p, w) && p.owed(w) > j.budget {
+		if w := (Span{last, t}); !j.waits(p, w) && p.owed(w) > j.budget && p.owed(w)-p.owed(j.misled(p, w)) > j.budget {
 			j.silence(p, w)
 		}
 		last = t
@@ -102,10 +102,9 @@ func (j *judge) silences(p *part, others bool) (tried bool) {
 func (j *judge) silence(p *part, w Span) {
 	var vain []*recorded.Send
 	tries, before := 0, int64(-1) // the messages of a batch are one try
-	misled := j.misled(p, w)
 	for _, i := range p.calls {
 		s := &j.v.Sends[i]
-		if s.Call < w.From || s.Call > w.Until || p.excuses(s.Call) || misled(s) {
+		if s.Call < w.From || s.Call > w.Until || p.excuses(s.Call) {
 			continue
 		}
 		// The sends whose acknowledgement ends the silence were not tried in vain.
@@ -131,27 +130,33 @@ func (j *judge) silence(p *part, w Span) {
 	})
 }
 
-// misled returns a test for sends that prove no stall: they went to a struck node while its
-// successor served already. A leader that is cut off goes on telling clients that it leads.
-//
-// The successor is the node that ends the silence. Its first answer to a reader shows since when
-// it leads, unless it answered readers as a follower, too.
-func (j *judge) misled(p *part, w Span) func(*recorded.Send) bool {
-	successor, since := "", int64(recorded.Never)
+// misled returns the part of a silence that proves no stall: the next leader answered readers, but
+// every send went to the former one. That one was cut off from it, and so went on telling clients
+// that it leads. The span is empty if followers answer readers, too.
+func (j *judge) misled(p *part, w Span) (span Span) {
+	var former, next string
 	for _, i := range p.calls {
-		if s := &j.v.Sends[i]; acknowledged(s) && s.Return == w.Until {
-			successor = s.Node
+		if s := &j.v.Sends[i]; acknowledged(s) && s.Return == w.From {
+			former = s.Node
 		}
 	}
 	for _, i := range p.Reads {
-		if r := &j.v.Reads[i]; successor != "" && r.Node == successor && r.F == histories.Poll && r.Return > w.From-settled {
-			since = min(since, r.Return)
+		r := &j.v.Reads[i]
+		cuts := func(k histories.Strike) bool { return !k.Stops() && k.Parts(former, r.Node, r.Call, r.Return) }
+		switch {
+		case r.F != histories.Poll || r.Node == former || r.Return < w.From-settled || r.Return > w.Until:
+		case r.Return <= w.From, next != "" && r.Node != next:
+			return Span{}
+		case slices.ContainsFunc(j.v.Strikes, cuts):
+			next, span = r.Node, Span{cmp.Or(span.From, r.Return), max(span.Until, r.Return)}
 		}
 	}
-	return func(s *recorded.Send) bool {
-		return since > w.From && s.Call > since && s.Node != successor &&
-			slices.ContainsFunc(j.v.Between(s.Call, s.Call), func(k histories.Strike) bool { return slices.Contains(k.Nodes, s.Node) })
+	for _, i := range p.calls {
+		if s := &j.v.Sends[i]; s.Call >= span.From && s.Call <= span.Until && s.Node != former && !acknowledged(s) {
+			return Span{}
+		}
 	}
+	return span
 }
 
 // witnesses are the ops of two sends.
