@@ -20,7 +20,7 @@ type Admission struct {
 	Within time.Duration
 	// Gone returns the nodes that have lost their disks. nil: none.
 	Gone func() []NodeID
-	// Forced is called when a node has gone on alone. It may be nil.
+	// Forced is called when a node has gone on alone, or may have. It may be nil.
 	Forced func()
 }
 
@@ -59,7 +59,7 @@ func (s Stage) Admit(ctx context.Context, a Admission) (said string, err error) 
 			gone = a.Gone()
 		}
 		switch done, err := r.Recover(ctx, a.Group, gone); {
-		case err == nil, errors.Is(err, ErrUnclear): // the judge has to know whatever was forced
+		case err == nil, errors.Is(err, ErrUnclear) && done.Leader != "": // the judge has to know whatever was forced
 			s.Logger.Info("a node goes on alone", "group", a.Group, "node", done.Leader, "err", err)
 			if _, err := s.Record(done.note()); err != nil {
 				return said, err

@@ -97,6 +97,10 @@ const controls = "controller."
 // openFiles is how many files of logs a node keeps open.
 const openFiles = 512
 
+// startWait is how long after its start a node keeps clients waiting for metadata, at most. The
+// controllers may have to elect one first.
+const startWait = 4 * time.Second
+
 // Open recovers the node's disk. After an error, nothing is open.
 func Open(cfg Config) (*Broker, error) {
 	if err := cfg.Options.Suit(cfg.Members); err != nil {
@@ -155,7 +159,7 @@ func Open(cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, errors.Join(err, b.control.Server().Close(), b.closeLogs())
 	}
-	b.starting, b.informed = context.WithTimeout(b.on, 2*b.opts.Session)
+	b.starting, b.informed = context.WithTimeout(b.on, startWait)
 	b.link = controller.NewLink(controller.LinkConfig{
 		Broker: cfg.Node, Process: process, Disk: b.past.disk, Clean: b.whole(), Session: b.opts.Session, Controllers: voters, At: replication.Contacts(cfg.Members)[cfg.Node], Ask: ask, Logger: cfg.Logger, Changed: b.changed,
 	})

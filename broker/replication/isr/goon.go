@@ -80,6 +80,6 @@ func (o *Operator) lead(ctx context.Context) error {
 			}
 		}
 	}
-	_, err := o.elect(ctx, known)
+	_, err := o.elect(ctx, known, func(*Part, int32) bool { return false }) // none of them is fenced
 	return err
 }

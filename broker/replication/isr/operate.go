@@ -92,6 +92,9 @@ type Recovered struct {
 // replica with the most messages leads, and what it lacks is lost. If too few controllers are left,
 // Recover first lets one go on alone. It does not wait for the nodes in gone. If there is no such
 // partition, the error is ErrLed. With ErrUnclear, done says who may have gone on.
+//
+// A partition is left alone if a replica answers that is only fenced, and has everything. That one
+// leads after its next heartbeat, and may acknowledge messages even before.
 func (o *Operator) Recover(ctx context.Context, topics []string, gone []int32) (done Recovered, err error) {
 	known := make(map[int32]Status)
 	for _, m := range o.Members {
@@ -106,29 +109,17 @@ func (o *Operator) Recover(ctx context.Context, topics []string, gone []int32) (
 	if alone, err := o.quorum(ctx, known); err != nil || alone != 0 {
 		return Recovered{Node: alone}, err
 	}
-	for _, copies := range copiesOf(known) {
-		// A fenced replica that has everything leads again after its next heartbeat. Until it hears of
-		// another leader it may still acknowledge messages, which an election would lose.
-		p := newest(copies)
-		for _, c := range copies {
-			if p.Leader < 0 && (in(p.ISR, c.node) || in(p.Eligible, c.node)) && known[c.node].Failed == "" && !in(gone, c.node) {
-				return done, fmt.Errorf("%w: node %d has all of %s-%d", ErrLed, c.node, p.Name, p.Partition)
-			}
-		}
-	}
-	return o.elect(ctx, known)
+	return o.elect(ctx, known, func(p *Part, node int32) bool {
+		return (in(p.ISR, node) || in(p.Eligible, node)) && known[node].Failed == "" && !in(gone, node)
+	})
 }
 
-// newest returns a partition as the node with the newest metadata knows it.
-func newest(copies []owned) owned {
-	return slices.MaxFunc(copies, func(a, b owned) int { return cmp.Compare(a.Version, b.Version) })
-}
-
-// elect gives every partition without a leader to the replica with the most messages.
-func (o *Operator) elect(ctx context.Context, known map[int32]Status) (done Recovered, err error) {
+// elect gives every partition without a leader to the replica with the most messages. It leaves out
+// those with a replica that is awaited.
+func (o *Operator) elect(ctx context.Context, known map[int32]Status, awaited func(p *Part, node int32) bool) (done Recovered, err error) {
 	for k, copies := range copiesOf(known) {
-		latest := newest(copies)
-		if latest.Leader >= 0 {
+		latest := slices.MaxFunc(copies, func(a, b owned) int { return cmp.Compare(a.Version, b.Version) })
+		if latest.Leader >= 0 || slices.ContainsFunc(copies, func(c owned) bool { return awaited(&latest.Part, c.node) }) {
 			continue
 		}
 		best := slices.MaxFunc(copies, func(a, b owned) int {

@@ -29,16 +29,21 @@ func strand(w *worlds.World) (heal func()) {
 }
 
 func TestRecoveryWaitsForTheLastReplicaInSync(t *testing.T) {
-	three(t, worlds.With(mode().Options, "min.insync.replicas", "1"), func(w *worlds.World) {
-		heal := strand(w)
-		_, err := operator(w).Recover(w.T.Context(), []string{"t"}, nil)
-		require.ErrorIs(t, err, ErrLed)
-		require.ErrorContains(t, err, "node 3 has all of t-0")
-		heal()
-		w.Well()
-		c, _ := w.Broker(1).(*Broker).known()
-		require.Zero(t, c.TopicByName("t").Partitions[0].Unclean)
-	})
+	for _, eligible := range []string{"false", "true"} {
+		options := worlds.With(mode().Options, "min.insync.replicas", "1", "eligible.leader.replicas.enable", eligible)
+		m := mode()
+		m.Run(t, worlds.Case{Nodes: 3, Options: options}, 3, func(w *worlds.World) {
+			w.Up()
+			w.Well()
+			heal := strand(w)
+			_, err := operator(w).Recover(w.T.Context(), []string{"t"}, nil)
+			require.ErrorIs(t, err, ErrLed)
+			heal()
+			w.Well()
+			c, _ := w.Broker(1).(*Broker).known()
+			require.Zero(t, c.TopicByName("t").Partitions[0].Unclean)
+		})
+	}
 }
 
 // deaf loses what arrives on a connection once lost says so.

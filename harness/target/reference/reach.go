@@ -21,7 +21,10 @@ func (a *Admin) Without(away []harness.NodeID) harness.Promoter { return a.witho
 // asking dials for a question about a node's state. It fails at once if the node is known to be
 // silent.
 func (a *Admin) asking(ctx context.Context, network, address string) (net.Conn, error) {
-	return a.without(harness.Silent(ctx)).Dial(ctx, network, address)
+	if silent := harness.Silent(ctx); len(silent) > 0 {
+		return a.without(silent).Dial(ctx, network, address)
+	}
+	return a.Dial(ctx, network, address)
 }
 
 func (a *Admin) without(away []harness.NodeID) *Admin {
