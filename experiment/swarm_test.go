@@ -2,8 +2,8 @@ package experiment
 
 import (
 	"encoding/json"
+	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -231,17 +231,39 @@ func TestStrikesDoNotWaitForSilentNodes(t *testing.T) {
 func TestRareFeatureGetsItsScene(t *testing.T) {
 	const seeds = 40
 	played := make(map[uint64]bool)
+	leases := regexp.MustCompile(`^(pause:leader/writing|hold:all/vote at 0s for 600ms|slow:all at 0s for 5s, transfer at 500ms)`)
 	for seed := range uint64(seeds) {
 		s := swarming(seed)
 		s.Mode, s.Options = "dledger", map[string]string{"read": "lease", "flush": "sync", "retention.bytes": "-1", "retention.ms": "-1"}
 		p, err := Standard().prepare(s)
 		require.NoError(t, err)
 		_, err = p.swarmPlan(func(scene string) {
-			if strings.HasPrefix(scene, "hold:all/vote at 0s for 600ms") || strings.HasPrefix(scene, "slow:all at 0s for 5s, transfer at 500ms") {
+			if leases.MatchString(scene) {
 				played[seed] = true
 			}
 		})
 		require.NoError(t, err)
 	}
 	require.Greater(t, len(played), seeds*2/3)
+}
+
+// The timers of a simulated node run on while it is paused, so a Raft leader steps down. One that
+// is caught in a write ends that write afterwards, in its old term.
+func TestPausedWriterWakesAsLeader(t *testing.T) {
+	for fault, want := range map[string]bool{"pause:leader": false, "pause:leader/writing": true} {
+		s := short(t)
+		s.Mode, s.Nodes = "dledger", 3
+		s.Plan = PlanFile{File: "p.json", Plan: &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: fault, At: 1100 * time.Millisecond, For: 2 * time.Second}}}}
+		r, err := Standard().Run(t.Context(), s, Hooks{})
+		require.NoError(t, err)
+		require.Equal(t, judge.ExitValid, r.Summary.Exit)
+		pause, led, wrote := r.Recorded().Strikes[0], int64(0), false
+		for _, e := range r.Recorded().NodeLog().All() {
+			if e.Kind == histories.NodeLed && e.Time < pause.From {
+				led = e.Epoch
+			}
+			wrote = wrote || e.Kind == histories.NodeAppended && e.Node == pause.Nodes[0] && e.Epoch == led && e.Time >= pause.To
+		}
+		require.Equal(t, want, wrote, fault)
+	}
 }

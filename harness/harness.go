@@ -213,6 +213,13 @@ type SlowDisks interface {
 	SlowDisk(ctx context.Context, n NodeID, least, most time.Duration) (Undo, error)
 }
 
+// WritePauser is for environments in which the timers of a paused node run on.
+type WritePauser interface {
+	// PauseWriting is Pauser.Pause in the middle of a write to the disk, which ends a moment after
+	// the heal. The writer sees no timeout meanwhile, so a leader may wake up as one.
+	PauseWriting(ctx context.Context, n NodeID) (Undo, error)
+}
+
 // HangingDisks lets disks hang.
 type HangingDisks interface {
 	// HangDisk makes each sync of n wait for the heal, and reports no error to it. Writes and reads

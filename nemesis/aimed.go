@@ -119,6 +119,8 @@ func aimedAtLogs() []repertoire {
 func aimedAtLeaders() []repertoire {
 	const s, ms = time.Second, time.Millisecond
 	alone := scene{{"hold:all/append", 0, 6500 * ms}, {"wipe:leader", 5500 * ms, s}}
+	// A leader wakes up among readers, and has not noticed that its time is over.
+	wakes := scene{{"pause:leader/writing", 0, 1500 * ms}, {"pause:leader/writing", 3500 * ms, 2500 * ms}}
 	return []repertoire{
 		// A leader gives up waiting for its copies, and then loses its own.
 		{needs(featurePromote), []scene{alone}},
@@ -137,7 +139,9 @@ func aimedAtLeaders() []repertoire {
 			// The old leader is back, with a node that has forgotten the new one, which is away.
 			{{"partition:leader/alone", 0, 3 * s}, {"promote", 700 * ms, 1500 * ms}, {"kill:leader", 2500 * ms, 5 * s}, {"wipe:follower", 2700 * ms, 200 * ms}},
 		}},
+		{needs(featureElects), []scene{wakes}},
 		{needs(harness.FeatureLease), []scene{
+			wakes,
 			{{"slow:all", 0, 5 * s}, {"transfer", s / 2, 2 * s}, {"partition:leader/alone", 900 * ms, 2500 * ms}},
 			{{"hold:all/vote", 0, 600 * ms}, {"transfer", 100 * ms, s}, {"partition:leader/alone", 400 * ms, 2 * s}},
 		}},
@@ -150,6 +154,8 @@ func aimedAtLeaders() []repertoire {
 		{needs(harness.FeatureUnflushed, featurePromote, featureThree), []scene{
 			{{"restart:follower", 0, 2 * s}, {"partition:leader/alone", 1500 * ms, 5 * s}, {"power:follower", 1520 * ms, s / 4}, {"promote", 3500 * ms, 2 * s}},
 			{{"restart:follower", 0, 2 * s}, {"pause:follower", 1500 * ms, 7 * s}, {"power:leader", 1520 * ms, s / 4}, {"promote", 4500 * ms, 2 * s}},
+			// Two nodes lose their tails, and neither may vouch for the other.
+			{{"pause:follower", 0, 4 * s}, {"power:leader", 20 * ms, s / 4}, {"power:follower", 30 * ms, s / 4}},
 		}},
 		// A leader that was cut off answers consumers as a follower before it has cut its log.
 		{needs(harness.FeatureFollowerReads, featureElects), []scene{

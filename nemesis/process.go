@@ -49,7 +49,14 @@ func (f stop[T]) Supports(c harness.Cluster) error {
 // newPause freezes processes. The rest of the world goes on, and finds them in their old state when
 // they thaw.
 func newPause(s Spec, n *Nodes) harness.Fault {
+	if s.Shape == shapeWriting {
+		return using(Victims{s, n}, "freeze a process while it writes", pauseWriting)
+	}
 	return using(Victims{s, n}, "freeze a process", pause)
+}
+
+func pauseWriting(ctx context.Context, p harness.WritePauser, _ harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	return InjectEach(ctx, nodes, p.PauseWriting)
 }
 
 func pause(ctx context.Context, p harness.Pauser, _ harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {

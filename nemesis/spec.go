@@ -51,6 +51,12 @@ const (
 	shapeBackup = "backup" // an older copy of the disk is put back
 )
 
+// Shapes of pause.
+const (
+	shapeAnytime = "anytime" // whatever the node does
+	shapeWriting = "writing" // in the middle of a write to its disk
+)
+
 // Shapes of slowdisk.
 const (
 	shapeLate = "late" // each sync takes longer

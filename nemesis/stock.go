@@ -27,7 +27,7 @@ func processKinds() []Kind {
 			Build: newKill,
 		},
 		{
-			Info:    Info{Name: "pause", Moments: moments(), Kind: Lasting, Roles: Roles(), Doc: "freeze the process"},
+			Info:    Info{Name: "pause", Moments: moments(), Kind: Lasting, Roles: Roles(), Shapes: []string{shapeAnytime, shapeWriting}, Doc: "freeze the process"},
 			Harm:    histories.HarmNone,
 			Freezes: true,
 			Build:   newPause,

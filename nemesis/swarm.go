@@ -295,7 +295,7 @@ const forcedShare = 0.1
 func (d *swarmDraw) supported(k *Kind) []string {
 	breaks := k.Harm == histories.HarmDisk || k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites
 	shapes := []string{""}
-	for _, s := range without(k.Shapes, shapeFlush, shapeElection, shapeLate, shapeBackup) {
+	for _, s := range without(k.Shapes, shapeFlush, shapeElection, shapeLate, shapeBackup, shapeAnytime, shapeWriting) {
 		shapes = append(shapes, "/"+s)
 		if k.Clients {
 			shapes = append(shapes, "/"+s+"/"+withClients)

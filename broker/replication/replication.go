@@ -85,7 +85,8 @@ type Life interface {
 
 // Topics is the view of the cluster that clients can see and change. Errors are Kafka's.
 type Topics interface {
-	// Cluster describes the topics as this node knows them. It may wait while a leader is elected.
+	// Cluster describes the topics as this node knows them. It may wait while a leader is elected,
+	// and after a start.
 	Cluster(ctx context.Context) Cluster
 	// CreateTopic creates a topic, or finds it (created=false). After an error, the topic may exist
 	// in part, and a second call completes it.

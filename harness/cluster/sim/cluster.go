@@ -81,6 +81,7 @@ var (
 	_ harness.ClientShaper = (*Cluster)(nil)
 	_ harness.Interceptor  = (*Cluster)(nil)
 	_ harness.Disks        = (*Cluster)(nil)
+	_ harness.WritePauser  = (*Cluster)(nil)
 	_ harness.HangingDisks = (*Cluster)(nil)
 	_ harness.Panicker     = (*Cluster)(nil)
 	_ harness.Simulator    = (*Cluster)(nil)

@@ -133,6 +133,30 @@ func (c *Cluster) Pause(ctx context.Context, n harness.NodeID) (harness.Undo, er
 	return undo, err
 }
 
+// A node under load writes within beforePause. Within afterPause it answers the waiting requests.
+const beforePause, afterPause = 100 * time.Millisecond, 20 * time.Millisecond
+
+// PauseWriting implements harness.WritePauser: the disk stops before the network, and goes on
+// after it.
+func (c *Cluster) PauseWriting(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
+	release := func() {}
+	if _, err := c.strike(ctx, n, func(m *machine) harness.Effect {
+		disk := m.drive()
+		disk.Freeze(true)
+		release = func() { disk.Freeze(false) }
+		return harness.Effect{}
+	}); err != nil {
+		return nil, err
+	}
+	harness.Sleep(ctx, beforePause)
+	thaw, err := c.Pause(ctx, n)
+	return func(ctx context.Context) (harness.Effect, error) {
+		defer release()
+		defer harness.Sleep(ctx, afterPause)
+		return thaw(ctx)
+	}, err
+}
+
 // ShapesClients implements harness.ClientShaper. Each client process has its own host.
 func (c *Cluster) ShapesClients() bool { return true }
 
