@@ -539,3 +539,17 @@ func TestInvokeRefusesNonsense(t *testing.T) {
 		require.Error(t, err)
 	}
 }
+
+// With many clients and a thin load, each would otherwise fail once, long after the election.
+func TestLeaderlessPartitionIsAskedForAgain(t *testing.T) {
+	inWorld(t, 3, func(t *testing.T, w *world) {
+		c := w.client(idempotent())
+		w.cluster.Lead("t", 0, -1)
+		_, err := c.testSend(t, 1, 1)
+		require.NoError(t, err)
+		w.cluster.Lead("t", 0, 3)
+		time.Sleep(time.Second)
+		_, err = c.testSend(t, 0, 2)
+		require.NoError(t, err)
+	})
+}

@@ -44,12 +44,14 @@ func (c *Client) route(ctx context.Context, part int32) (route, error) {
 		m = &metadata{}
 		c.meta[topic.First] = m
 	}
-	if m.routes == nil || (m.stale && time.Since(m.asked) >= metadataMinAge) {
+	// An old "nobody leads" would fail an op that no broker has seen, and look like a stall.
+	index := part - topic.First
+	leaderless := int(index) < len(m.routes) && m.routes[index].leader < 0
+	if m.routes == nil || ((m.stale || leaderless) && time.Since(m.asked) >= metadataMinAge) {
 		if err := c.refresh(ctx, topic, m); err != nil {
 			return route{}, err
 		}
 	}
-	index := part - topic.First
 	if int(index) >= len(m.routes) {
 		m.stale = true
 		return route{}, notApplied("topic %s has no partition %d", topic.Name, index)
