@@ -310,6 +310,7 @@ func TestMisledSends(t *testing.T) {
 	}{
 		"the successor serves soon":     {12 * s, 30 * s, "partition", "n1", "n1", 0},
 		"it serves only after long":     {25 * s, 30 * s, "partition", "n1", "n1", 1},
+		"nobody is known to have led":   {12 * s, 30 * s, "partition", "n2", "", 1},
 		"it stops serving":              {12 * s, 15 * s, "partition", "n1", "n1", 1},
 		"it serves as a follower, too":  {0, 30 * s, "partition", "n1", "n1", 1},
 		"it gets the sends":             {12 * s, 30 * s, "partition", "n1", "n2", 1},
@@ -318,7 +319,9 @@ func TestMisledSends(t *testing.T) {
 	} {
 		b := histtest.New()
 		for at := time.Duration(0); at < 30*s; at += s / 10 {
-			if send := b.At(at).Send(1, 0, int64(at)); at < 10*s {
+			if send := b.At(at).Send(1, 0, int64(at)); at < 10*s && c.sent == "" {
+				send.OK(int64(at))
+			} else if at < 10*s {
 				send.On("n1").OK(int64(at))
 			} else {
 				send.On(c.sent).Fail()

@@ -140,6 +140,9 @@ func (j *judge) misled(p *part, w Span) (span Span) {
 			former = s.Node
 		}
 	}
+	if former == "" {
+		return Span{}
+	}
 	for _, i := range p.Reads {
 		r := &j.v.Reads[i]
 		cuts := func(k histories.Strike) bool { return !k.Stops() && k.Parts(former, r.Node, r.Call, r.Return) }
