@@ -35,7 +35,7 @@ type rounds struct {
 func (s *Server) Confirm(ctx context.Context, since time.Time, lease bool) error {
 	lead := s.leadership()
 	switch {
-	case lead.Term == 0:
+	case lead.Term == 0, s.Term() > uint64(lead.Term): // the library steps down only after further writes
 		return ErrNotLeader
 	case !lead.Ready:
 		return ErrNotReady

@@ -139,3 +139,15 @@ func TestQuestionDuringARound(t *testing.T) {
 		require.NoError(t, <-first)
 	})
 }
+
+// TestLeaderThatKnowsALaterTerm: the followers may still confirm it, but its own word is gone.
+func TestLeaderThatKnowsALaterTerm(t *testing.T) {
+	inGroup(t, 3, 1, usual(), func(g *cluster) {
+		g.up()
+		s := g.leader().s
+		require.NoError(t, s.vote.SetUint64([]byte(keyTerm), s.Term()+1))
+		for _, lease := range []bool{false, true} {
+			require.ErrorIs(t, s.Confirm(t.Context(), time.Now(), lease), ErrNotLeader)
+		}
+	})
+}
