@@ -69,6 +69,8 @@ type Client struct {
 	located time.Time           // when brokers were last asked for addrs
 	own     *producer           // who sends, where no shared one does; nil before the first send
 	turn    int                 // picks the follower to read from
+	polled  fetch               // the last poll
+	polls   int                 // that could have asked for two partitions
 	stands  map[stand]int32     // where it may read on, with the epoch of the message before
 	readers map[string]*pipe    // for reads and groups, by address
 

@@ -22,6 +22,9 @@ type Dialect struct {
 	// Forks: a leader surely tells a reader whose last epoch ended before its position (KIP-320), so
 	// the client tests that.
 	Forks bool
+	// InOrder: the answer to a fetch has whole batches only, and its partitions in the order of the
+	// request. Then polls ask for two partitions now and then.
+	InOrder bool
 	// EarlyWatermark: a broker notes the high watermark before it reads its log, so committed
 	// records in an answer may lie above it.
 	EarlyWatermark bool
@@ -36,7 +39,7 @@ type Dialect struct {
 
 // Reference is the dialect of the reference broker: see broker/kafka.Partition.
 func Reference() Dialect {
-	return Dialect{Refusals: append(refusals(), kerr.KafkaStorageError), Weak: true, Current: true, Forks: true}
+	return Dialect{Refusals: append(refusals(), kerr.KafkaStorageError), Weak: true, Current: true, Forks: true, InOrder: true}
 }
 
 // Apache is the dialect of Apache Kafka: see KafkaApis.handleProduceRequest, Partition and

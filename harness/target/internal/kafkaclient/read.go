@@ -36,6 +36,8 @@ type fetch struct {
 	epoch   int32 // the leader's, as the client knows it; -1: not checked
 	wait    time.Duration
 	bytes   int32
+	// beside is another partition, which the request asks for first; nil: none.
+	beside *fetch
 }
 
 // stand is the place behind the last message of an answer. A client that reads on from there says
@@ -72,15 +74,13 @@ func (c *Client) do(ctx context.Context, f fetch) ([]histories.Message, int64, e
 // fetchAfter sends a Fetch for a reader whose last message had an epoch; -1: none. The answer is
 // valid until the next request.
 func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) (*kmsg.FetchResponseTopicPartition, error) {
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes, p.LastFetchedEpoch = r.index, f.from, f.epoch, f.bytes, epoch
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID = fetchVersion, f.replica
 	if f.replica == replicaScanner && c.cfg.Dialect.CommittedScans {
 		req.ReplicaID = replicaMover
 	}
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(f.wait.Milliseconds()), 1, f.bytes
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.name, TopicID: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.name, TopicID: r.topic, Partitions: f.partitions(r, epoch)}}
 	got, err := c.ask(ctx, f.addr, req, f.wait)
 	if err != nil {
 		return nil, err
@@ -89,14 +89,54 @@ func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) 
 	if resp.ErrorCode != 0 {
 		return nil, codeError(resp.ErrorCode, nil)
 	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != r.index {
+	same := func(a kmsg.FetchResponseTopicPartition, q kmsg.FetchRequestTopicPartition) bool {
+		return a.Partition == q.Partition
+	}
+	if len(resp.Topics) != 1 || !slices.EqualFunc(resp.Topics[0].Partitions, req.Topics[0].Partitions, same) {
 		return nil, errNotAsked
 	}
-	answer := &resp.Topics[0].Partitions[0]
+	all := resp.Topics[0].Partitions
+	answer := &all[len(all)-1]
 	if answer.ErrorCode != 0 {
 		return nil, codeError(answer.ErrorCode, nil)
 	}
+	if f.beside == nil || len(all[0].RecordBatches) == 0 {
+		return answer, nil
+	}
+	if _, err := decodeBatches(nil, all[0].RecordBatches, f.beside.from); err != nil {
+		return nil, fmt.Errorf("%w: partition %d, in the same answer: %w", harness.ErrContradiction, f.beside.part, err)
+	}
+	if len(answer.RecordBatches) == 0 && answer.HighWatermark > f.from { // only an answer's first batch may exceed the limits
+		f.beside = nil
+		return c.fetchAfter(ctx, f, r, epoch)
+	}
 	return answer, nil
+}
+
+// partitions returns what a request asks for. The fetch's own partition is the last.
+func (f *fetch) partitions(r route, epoch int32) (all []kmsg.FetchRequestTopicPartition) {
+	if f.beside != nil {
+		all = f.beside.partitions(f.beside.at[0], -1)
+	}
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes, p.LastFetchedEpoch = r.index, f.from, f.epoch, f.bytes, epoch
+	return append(all, p)
+}
+
+// companion returns what a poll asks for beside its partition, or nil. Real consumers ask for many,
+// and a broker must keep their answers apart. So every other poll asks for the first batch of the
+// one before again, if that was about another partition of the topic.
+func (c *Client) companion(f fetch) *fetch {
+	last := c.polled
+	c.polled = f
+	if !c.cfg.Dialect.InOrder || len(last.at) != 1 || len(f.at) != 1 || last.at[0].topic != f.at[0].topic || last.at[0].index == f.at[0].index {
+		return nil
+	}
+	if c.polls++; c.polls%2 == 0 {
+		return nil
+	}
+	last.bytes = 1
+	return new(last)
 }
 
 func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Message, int64, error) {
@@ -165,6 +205,9 @@ func (c *Client) poll(ctx context.Context, op histories.Op) (histories.Op, error
 	f.wait, f.bytes = pollWait, pollBytes
 	if op.Bytes > 0 {
 		f.bytes = int32(min(op.Bytes, readBytes))
+	}
+	if op.Member == nil {
+		f.beside = c.companion(f)
 	}
 	op.Msgs, op.HW, err = c.doFromStart(ctx, &f, &op)
 	// A member must get on. As Kafka's consumer does, it turns to the leader if a follower has no

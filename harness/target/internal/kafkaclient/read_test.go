@@ -382,3 +382,23 @@ func TestReadToEndWhileItIsRemoved(t *testing.T) {
 		require.GreaterOrEqual(t, op.Msgs[0].Offset, op.Start)
 	})
 }
+
+// A poll that asks for another partition, too, returns its own messages, whatever its limit.
+func TestPollOfTwoPartitions(t *testing.T) {
+	inWorld(t, 2, func(t *testing.T, w *world) {
+		w.cluster.Lead("t", 1, 1)
+		c := w.client(Options{Acks: 1})
+		for part := range int32(2) {
+			_, err := c.testSendSized(t, part, int64(part), 100)
+			require.NoError(t, err)
+		}
+		for i := range int32(8) {
+			op := histories.New(histories.Invoke, 0, histories.Poll)
+			op.Part, op.From, op.Bytes = i%2, 0, int64(i/4)
+			op, err := c.Invoke(t.Context(), op)
+			require.NoError(t, err)
+			require.Equal(t, []histories.Message{{Offset: 0, Value: int64(op.Part)}}, op.Msgs)
+		}
+		require.Equal(t, 7, c.polls)
+	})
+}
