@@ -77,6 +77,9 @@ const (
 	// Counted: in Epoch, the copy of the one node in Voters counts up to End. A leader says so of a
 	// follower, or a follower of itself. Only some are told: see Copies.
 	Counted
+	// Shows: in Epoch, the node begins to tell consumers that its log is committed up to End.
+	// Leading says in which role. It is not repeated while End only grows.
+	Shows
 )
 
 // Event is one thing that happened. Its kind decides which fields are used. If each partition has

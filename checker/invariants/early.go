@@ -35,6 +35,26 @@ func Confirmed(durable bool) Rule {
 	}
 }
 
+// Anew is the rule that a node which begins its log anew gives up no committed entry that comes
+// after the new start. Others count on that copy. If its leader lacks one of them, Kept judges that.
+func Anew() Rule {
+	return Rule{
+		Number: numberAnew, Name: "a log is begun anew only if it cannot be continued",
+		on: []histories.NodeEventKind{histories.NodeBegun},
+		broken: func(s *state, n *node, e *histories.NodeEvent) string {
+			l := n.group.leaders[n.epoch]
+			if len(n.removed) == 0 || l == nil || s.spoiled(n.name, n.opened, e.Time) {
+				return ""
+			}
+			lost := func(x *entry) bool { return x.committed && !has(l.log, x) }
+			if x := n.removed[0]; x.committed && !slices.ContainsFunc(n.removed, lost) {
+				return fmt.Sprintf("%s began its log anew at position %d, and gave up the committed entry at position %d, which its leader %s has", n.name, e.End, x.From, l.name)
+			}
+			return ""
+		},
+	}
+}
+
 // Electable is the rule that the replicas in sync and the eligible ones (KIP-966) have every
 // committed entry. One that has lost some may stay until it has registered again. Kept judges the
 // last replica in sync, and a leader that lacks something. The rule is silent about a flipped bit,
@@ -180,7 +200,7 @@ func Doubts(durable bool) Rule {
 // Proves is the rule that a node which lost power while it wrote stays in doubt until others have
 // shown that it lacks nothing. A follower needs a leader that is not in doubt. A leader that leads
 // on must hear from at least one other holder of each entry, which has so many copies. Use the rule
-// only where nodes confirm entries before they flush them.
+// only where nodes confirm entries before they flush them, and together with Kept.
 func Proves(copies int) Rule {
 	since := make(map[*node]int64) // ns, of the power loss
 	return Rule{
@@ -210,9 +230,30 @@ func Proves(copies int) Rule {
 			if away := s.away(n.group, n.opened, e.Time+noted); len(away) >= max(1, copies-1) {
 				return fmt.Sprintf("%s is not in doubt after a power loss, and has not heard from %s since", n.name, strings.Join(away, ", "))
 			}
-			return ""
+			return n.outrun(e)
 		},
 	}
+}
+
+// outrun returns why a leader must not call its log sound, "" if it may: it has lost a committed
+// entry of its epoch, and every other node that ever had the entry still has it. Enough answers
+// include one of them.
+func (n *node) outrun(e *histories.NodeEvent) string {
+	x, holder := n.forgot(false), ""
+	if x == nil || x.Epoch != e.Epoch || !n.lacks(x) || n.group.outdated(x) {
+		return ""
+	}
+	for _, o := range n.group.nodes {
+		if has(o.log, x) {
+			holder = o.name
+		} else if o != n && o.everHad(x) {
+			return ""
+		}
+	}
+	if holder == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s is not in doubt after a power loss, and has lost the committed entry at position %d, which %s has", n.name, x.From, holder)
 }
 
 // interrupted returns the power loss that ended a node's last process after that had written; nil

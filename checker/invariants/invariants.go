@@ -172,7 +172,7 @@ func (j *judge) note(rule int, why string, e *histories.NodeEvent, ops ...int64)
 
 // replay checks the events of some nodes against the rules. The error is that of the context.
 func (j *judge) replay(ctx context.Context, s *state, events events) error {
-	var by [histories.NodeCounted + 1][]int // rules by the events that they are about
+	var by [histories.NodeShows + 1][]int // rules by the events that they are about
 	for i := range j.rules {
 		for _, k := range j.rules[i].on {
 			by[k] = append(by[k], i)

@@ -59,6 +59,8 @@ const (
 	numberPromoted     = 46
 	numberWrites       = 47
 	numberServesInSync = 48
+	numberShows        = 49
+	numberAnew         = 50
 )
 
 // Copies says what has to have an entry before it is committed.

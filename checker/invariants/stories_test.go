@@ -123,7 +123,7 @@ func parse(t *testing.T, word string, of reflect.Type) reflect.Value {
 func (f *forger) event(t *testing.T, node, kind string, fields []string) {
 	var e histories.NodeEvent
 	for ; e.Kind.String() != kind; e.Kind++ {
-		require.Less(t, e.Kind, histories.NodeCounted, "unknown event %q", kind)
+		require.Less(t, e.Kind, histories.NodeShows, "unknown event %q", kind)
 	}
 	for _, field := range fields {
 		name, value, _ := strings.Cut(field, "=")

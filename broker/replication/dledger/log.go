@@ -104,6 +104,9 @@ func (b *Broker) Lead(l consensus.Leadership) {
 	if l.Term > 0 && l.Term != b.lead.Term {
 		b.tell(events.Event{Kind: events.Led, Epoch: int32(l.Term), End: b.server.Log().End()})
 	}
+	if l.Ready && b.led != l.Term {
+		b.tell(events.Event{Kind: events.Shows, Epoch: int32(l.Term), Leading: true, End: b.committed})
+	}
 	b.lead = l
 	if l.Ready {
 		b.led = l.Term

@@ -69,12 +69,27 @@ func (r *replica) tellCounted() {
 // tellLed tells that this node begins to lead. The caller holds mu.
 func (r *replica) tellLed() {
 	r.tell(events.Event{Kind: events.Led, Epoch: r.is.LeaderEpoch, End: r.endAt(r.began)})
+	r.showing = false
+	r.tellShows()
+}
+
+// tellShows tells when a leader first states its end. The caller holds mu.
+func (r *replica) tellShows() {
+	if r.showing {
+		return
+	}
+	// The position of an offset is not known once the batch before it is removed.
+	if v, err := r.view(); err == nil && v.Readable && !v.Behind && v.Visible > r.part.Logged() {
+		r.showing = true
+		r.tell(events.Event{Kind: events.Shows, Epoch: v.Epoch, Leading: true, End: r.endAt(v.Visible)})
+	}
 }
 
 // tellCommitted tells how far the leader has committed. The caller holds mu.
 func (r *replica) tellCommitted() {
 	if r.b.cfg.Events != nil {
 		r.tell(events.Event{Kind: events.Committed, Epoch: r.is.LeaderEpoch, End: r.endAt(r.committed), Voters: r.counted()})
+		r.tellShows()
 	}
 }
 

@@ -66,6 +66,7 @@ type replica struct {
 	leading   // while it leads
 
 	reports events.Copies // of its followers
+	showing bool          // events.Shows was told in this leadership
 }
 
 // groups gives a machine exactly one partition: partition p of a topic lives in group p.
@@ -234,6 +235,11 @@ func (b *Broker) Replica(topic string, id uuid.UUID, index int32) (replication.R
 func (r *replica) View() (replication.View, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	return r.view()
+}
+
+// view is View for a caller that holds mu.
+func (r *replica) view() (replication.View, error) {
 	if r.gone || r.part == nil {
 		return replication.View{}, kerr.UnknownTopicOrPartition
 	}

@@ -46,7 +46,7 @@ func (b *Broker) tellOpened() {
 
 // tellView reports what a new view says of this log and of the followers' copies. The caller owns
 // the state.
-func (b *Broker) tellView(v *protocol.View) {
+func (b *Broker) tellView(v, before *protocol.View) {
 	if b.cfg.Events == nil {
 		return
 	}
@@ -55,6 +55,9 @@ func (b *Broker) tellView(v *protocol.View) {
 		b.cfg.Events(events.Event{Kind: events.Sound, Epoch: v.Epoch})
 	}
 	s.sound = sound
+	if v.Readable && v.Failed == "" && (!before.Readable || v.Epoch != before.Epoch || v.Leading != before.Leading || v.Visible < before.Visible) {
+		b.cfg.Events(events.Event{Kind: events.Shows, Epoch: v.Epoch, Leading: v.Leading, End: v.Visible})
+	}
 	for _, f := range v.Followers {
 		end := f.Appended
 		if b.opts.Flush == protocol.FlushSync {

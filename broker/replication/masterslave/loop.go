@@ -102,7 +102,7 @@ func (b *Broker) publish() {
 	v := view{View: b.state.View(), Machine: b.state.machine}
 	b.endFollowing(&v)
 	if before, changed := b.show(v); changed {
-		b.tellView(&v.View)
+		b.tellView(&v.View, &before.View)
 		if !v.sameForReaders(&before) {
 			v.Machine.Wake()
 		}

@@ -31,6 +31,7 @@ var eventKinds = [math.MaxUint8 + 1]histories.NodeEventKind{
 	events.Eligible:     histories.NodeEligible,
 	events.Sound:        histories.NodeSound,
 	events.Counted:      histories.NodeCounted,
+	events.Shows:        histories.NodeShows,
 }
 
 // names returns the names of nodes, with commas between them.

@@ -31,6 +31,7 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 		invariants.Safe(copies), invariants.Begins(), invariants.Joined(), invariants.Follows(), invariants.Refused(copies), invariants.Serves(c.names),
 		invariants.Deleted(), invariants.Left(copies), invariants.Names(), invariants.Lost(), invariants.Removed(), invariants.Returns(startRound),
 		invariants.Doubts(copies.Durable), invariants.Confirmed(copies.Durable), invariants.Gaps(copies.Nodes - 1), invariants.Promoted(), invariants.Writes(),
+		invariants.Anew(), invariants.Shows(),
 	}
 	if c.Flush == Sync {
 		rules = append(rules, invariants.Ahead(), invariants.Stops())
@@ -45,7 +46,7 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 	}
 	switch {
 	case c.Visible == Replicated:
-		rules = append(rules, invariants.Visible())
+		rules = append(rules, invariants.Visible(), invariants.StillShows(c.names))
 	case c.Flush != Async:
 		rules = append(rules, invariants.VisibleFlushed())
 	}
@@ -60,7 +61,7 @@ func (c *Config) elected(events []histories.NodeEvent) checker.Checker {
 		invariants.OneElected(), invariants.OneVote(), invariants.Elected(), invariants.EqualLogs(false), invariants.Agreed(durable),
 		invariants.Kept(losses), invariants.Best(), invariants.Stays(losses),
 		invariants.Failed(), invariants.Producers(), invariants.Acknowledged(), invariants.Offsets(), invariants.Visible(), invariants.Whole(),
-		invariants.OneChange(durable), invariants.Restart(), invariants.Confirmed(durable),
+		invariants.OneChange(durable), invariants.Restart(), invariants.Confirmed(durable), invariants.Anew(), invariants.Shows(),
 	}
 	switch {
 	case c.FollowerReads, c.Read == Local:
@@ -87,7 +88,7 @@ func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
 	rules := []invariants.Rule{
 		invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(), invariants.Joins(), invariants.EqualLogs(false), invariants.Kept(losses), invariants.Best(),
 		invariants.Cut(), invariants.Failed(), invariants.Producers(), invariants.Offsets(), invariants.Acknowledged(), invariants.Visible(), invariants.Removed(), invariants.Restart(),
-		invariants.Confirmed(durable), invariants.Writes(), invariants.ServesInSync(),
+		invariants.Confirmed(durable), invariants.Writes(), invariants.ServesInSync(), invariants.Anew(), invariants.Shows(),
 	}
 	if c.Visible != Appended { // there the leader counts nobody else
 		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable), invariants.Configured(), invariants.Electable(), invariants.Clean())
