@@ -156,11 +156,14 @@ const (
 	KindProduced  = "produced" // an answer to a producer
 	KindFetched   = "fetched"  // an answer to a consumer
 	KindDecided   = "decided"  // the controllers' answer to a leader that asked for another ISR
+	// KindRare stands for some of the messages of all kinds that seldom occur: see MomentRare. A rule
+	// for it holds in both directions.
+	KindRare = "rare"
 )
 
 // MessageKinds returns all kinds of messages. The first one is the default of faults.
 func MessageKinds() []string {
-	return []string{KindAppended, KindHeartbeat, KindAppend, KindVote, KindVoted, KindTakeOver, KindSnapshot, KindProduced, KindFetched, KindDecided}
+	return []string{KindAppended, KindHeartbeat, KindAppend, KindVote, KindVoted, KindTakeOver, KindSnapshot, KindProduced, KindFetched, KindDecided, KindRare}
 }
 
 // MessageRule drops or delays the messages of one kind that From sends to To. An empty name stands

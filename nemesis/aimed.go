@@ -21,12 +21,11 @@ const (
 	featurePromote harness.Feature = "promote" // an operator replaces leaders
 )
 
-// featuresOf returns the features of a cluster's configuration, and all of its features.
-func featuresOf(c harness.Cluster) (configured, all []harness.Feature) {
+// featuresOf returns the features of a cluster, with those of its configuration.
+func featuresOf(c harness.Cluster) (all []harness.Feature) {
 	if f, ok := harness.Can[harness.Featured](c); ok {
-		configured = f.Features()
+		all = slices.Clone(f.Features())
 	}
-	all = slices.Clone(configured)
 	if largest(harness.GroupsOf(c)) >= 3 {
 		all = append(all, featureThree)
 	}
@@ -39,7 +38,7 @@ func featuresOf(c harness.Cluster) (configured, all []harness.Feature) {
 	if has[harness.Promoter](c) {
 		all = append(all, featurePromote)
 	}
-	return configured, all
+	return all
 }
 
 func needs(all ...harness.Feature) []harness.Feature { return all }
@@ -140,6 +139,18 @@ func aimedAtLeaders() []repertoire {
 			{{"partition:leader/alone", 0, 3 * s}, {"promote", 700 * ms, 1500 * ms}, {"kill:leader", 2500 * ms, 5 * s}, {"wipe:follower", 2700 * ms, 200 * ms}},
 		}},
 		{needs(featureElects), []scene{wakes}},
+		// A leader starts again, and hears only from a follower that lags.
+		{needs(featureThree, featurePromote), []scene{{{"kill:follower", 0, 1500 * ms}, {"kill:follower", s, 2500 * ms}, {"restart:leader", 1100 * ms, s / 5}}}},
+		// Words get lost while a leader is replaced, and while it compares its log. Or they come when
+		// nobody waits for them any more.
+		{needs(featurePromote), []scene{
+			{{"partition:leader/alone", 0, 2 * s}, {"promote", s / 2, s}, {"drop:all/rare", 2 * s, 3 * s}},
+			{{"hold:all/rare", 0, 4 * s}, {"transfer", s / 10, s}, {"promote", 2500 * ms, s}},
+		}},
+		{needs(featureElects), []scene{
+			{{"drop:all/rare", 0, 5 * s}, {"partition:leader/alone", s / 10, 3 * s}},
+			{{"kill:follower", 0, 3 * s}, {"hold:all/rare", 3 * s, 4 * s}, {"power:follower", 3500 * ms, s / 5}},
+		}},
 		{needs(harness.FeatureLease), []scene{
 			wakes,
 			{{"slow:all", 0, 5 * s}, {"transfer", s / 2, 2 * s}, {"partition:leader/alone", 900 * ms, 2500 * ms}},

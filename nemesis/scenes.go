@@ -196,12 +196,12 @@ func insync() []scene {
 	return []scene{
 		// A follower leaves the ISR and comes back, while every word takes long.
 		{{"slow:all", 0, 12 * s}, {"pause:follower", s, 6 * s}},
-		// An operator asks for the preferred leader just when it is back.
-		{{"restart:leader", 0, s}, {"elect", 1200 * ms, s / 2}},
-		{{"partition:leader/alone", 0, 3 * s}, {"elect", 3200 * ms, s / 2}},
 		{{"slow:all", 0, 14 * s}, {"pause:follower", s, 6 * s}, {"kill:leader", 8 * s, 3 * s}},
 		{{"slow:controller", 0, 12 * s}, {"partition:follower/alone", s, 6 * s}, {"kill:leader", 7500 * ms, 3 * s}},
 		{{"slow:leader", 0, 12 * s}, {"pause:follower", s, 6 * s}, {"kill:controller", 7 * s, 2 * s}},
+		// An operator asks for the preferred leader just when it is back.
+		{{"restart:leader", 0, s}, {"elect", 1200 * ms, s / 2}},
+		{{"partition:leader/alone", 0, 3 * s}, {"elect", 3200 * ms, s / 2}},
 		// Leaders follow each other with a message each, and who led before has others.
 		{{"slow:all", 0, 10 * s}, {"kill:leader", s, 1500 * ms}, {"kill@led", s, 1500 * ms}, {"kill@led", 3 * s, 1500 * ms}},
 		{{"partition:leader/alone", 0, 4 * s}, {"kill@led", s, 4 * s}, {"transfer", 7 * s, s}},

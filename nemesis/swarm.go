@@ -176,28 +176,6 @@ type swarmDraw struct {
 	healed         time.Duration // when the last strike so far ends
 }
 
-// deck has the scenes of one sort that a seed can play.
-type deck struct {
-	// scenes has nil for those that the seed cannot play, so that the others have the same places in
-	// all seeds.
-	scenes []scene
-	place  float64 // of the next one in the list, 0..1
-}
-
-func (k *deck) empty() bool {
-	return !slices.ContainsFunc(k.scenes, func(sc scene) bool { return sc != nil })
-}
-
-// next returns the next scene. Steps of the golden ratio spread over the list whatever their number
-// is, so a few dozen seeds in a row play every scene.
-func (k *deck) next() (sc scene) {
-	for sc == nil {
-		sc = k.scenes[int(k.place*float64(len(k.scenes)))]
-		_, k.place = math.Modf(k.place + math.Phi)
-	}
-	return sc
-}
-
 // choose finds the faults and the scenes of the seed.
 func (d *swarmDraw) choose() error {
 	chosen := make(map[string]bool)
@@ -217,6 +195,11 @@ func (d *swarmDraw) choose() error {
 			d.ambushes = append(d.ambushes, text)
 		}
 	}
+	for _, text := range []string{"drop:all/" + harness.KindRare, "hold:all/" + harness.KindRare} {
+		if d.supports(text) {
+			d.ambushes = append(d.ambushes, text, text)
+		}
+	}
 	if len(d.faults) == 0 {
 		var all []string
 		for i := range kinds {
@@ -234,43 +217,6 @@ func (d *swarmDraw) choose() error {
 	}
 	d.deal(chosen)
 	return nil
-}
-
-// deal makes the decks. chosen are the kinds of faults that the seed has.
-func (d *swarmDraw) deal(chosen map[string]bool) {
-	configured, _ := featuresOf(d.cfg.Cluster)
-	rare := without(configured, harness.FeatureCheckpoints)
-	common := func(r repertoire) bool { return len(without(r.needs, rare...)) == len(r.needs) }
-	d.general = deck{d.playable(generalScenes(), chosen), Even(d.cfg.Seed, "scene")}
-	d.aimed = deck{d.playable(aimedScenes(), chosen), Even(d.cfg.Seed, "aimed scene")}
-	d.own = deck{d.playable(slices.DeleteFunc(aimedScenes(), common), chosen), Even(d.cfg.Seed, "own scene")}
-}
-
-// playable returns the scenes of a deck. A scene is listed twice if few seeds can play it: it
-// breaks a disk, or is about unflushed messages.
-func (d *swarmDraw) playable(all []repertoire, chosen map[string]bool) (scenes []scene) {
-	_, features := featuresOf(d.cfg.Cluster)
-	for _, r := range all {
-		if len(without(r.needs, features...)) > 0 {
-			continue
-		}
-		may, unflushed := *d, slices.Contains(r.needs, harness.FeatureUnflushed)
-		if unflushed {
-			may.cfg.Spares = nil // such a scene is about the loss of unflushed messages
-		}
-		for _, sc := range r.scenes {
-			times, breaks := 1, d.breaks(sc)
-			if len(breaks) > 0 || unflushed {
-				times = 2
-			}
-			lacks := func(b beat) bool { return !may.supports(b.fault) }
-			if slices.ContainsFunc(sc, lacks) || slices.ContainsFunc(breaks, func(name string) bool { return !chosen[name] }) {
-				sc = nil
-			}
-			scenes = append(scenes, slices.Repeat([]scene{sc}, times)...)
-		}
-	}
-	return scenes
 }
 
 // share returns how many of the seeds have a kind of fault among their single strikes. Most seeds
@@ -375,9 +321,10 @@ func (d *swarmDraw) breaks(sc scene) (names []string) {
 
 // Shares of the steps of a plan. The other steps are single strikes.
 const (
-	aimedShare   = 0.24
-	generalShare = 0.46
-	meetingShare = 0.24
+	ownShare     = 0.06 // a part of aimedShare
+	aimedShare   = 0.3
+	generalShare = 0.44
+	meetingShare = 0.21
 )
 
 // restShare is how many of the other steps are followed by a calm, as aimed scenes are.
@@ -387,8 +334,10 @@ const restShare = 0.25
 // step is a scene. The second one tests a rare feature, if the seed has one: few other seeds can.
 // It returns when the next step may begin.
 func (d *swarmDraw) next(at time.Duration, number int) time.Duration {
-	step, from := d.rng.Float64(), len(d.plan.Strikes)
-	first, own := number == 0, number == 1 && !d.own.empty()
+	// Steps of the golden ratio give each seed its share of every sort.
+	_, step := math.Modf(Even(d.cfg.Seed, "step") + float64(number)*math.Phi)
+	from, first := len(d.plan.Strikes), number == 0
+	own := !first && !d.own.empty() && (number == 1 || step < ownShare)
 	aims := own || !d.aimed.empty() && (first || step < aimedShare)
 	if !first && (aims || d.rests) {
 		at = max(at, d.healed+calmTime)
@@ -398,13 +347,13 @@ func (d *swarmDraw) next(at time.Duration, number int) time.Duration {
 	if !aims {
 		defer d.ambush(from)
 	}
-	switch {
+	switch room := d.cfg.Time - tail - at; {
 	case own:
-		return d.aim(d.own.next(), at)
+		return d.aim(d.own.next(room), at)
 	case aims:
-		return d.aim(d.aimed.next(), at)
+		return d.aim(d.aimed.next(room), at)
 	case !d.general.empty() && (first || step < aimedShare+generalShare):
-		return at + between(d.rng, 0, d.play(d.general.next(), at, 0.5))
+		return at + between(d.rng, 0, d.play(d.general.next(room), at, 0.5))
 	case len(d.seldom) > 0 && step < aimedShare+generalShare+meetingShare:
 		d.rests = d.rests || d.whim.IntN(2) == 0
 		defer d.repeat(from)

@@ -17,7 +17,7 @@ import (
 const (
 	recastShare = 0.2
 	repeatShare = 0.2
-	ambushShare = 0.3
+	ambushShare = 0.5
 )
 
 // absences keep a node away, and are written with its role in the place of %s. A node that comes
@@ -97,7 +97,11 @@ func (d *swarmDraw) ambush(from int) {
 	}
 	s := strikes[d.whim.IntN(len(strikes))]
 	fault, at := d.ambushes[d.whim.IntN(len(d.ambushes))], s.At+time.Duration(d.whim.IntN(2))*s.For
-	if lasts := harness.LogUniform(d.whim, 100*time.Millisecond, 3*time.Second); at+ambushTime+lasts < d.cfg.Time-tail {
+	lasts := harness.LogUniform(d.whim, 100*time.Millisecond, 3*time.Second)
+	if !strings.Contains(fault, "@") { // it does not wait for the step, and has to outlast a timeout
+		lasts = ambushTime
+	}
+	if at+ambushTime+lasts < d.cfg.Time-tail {
 		add(d.plan, d.whim, fault, at, lasts)
 		d.healed = max(d.healed, at+lasts)
 	}

@@ -32,6 +32,7 @@ type Intercepted struct{ Held, Dropped int64 }
 type begun struct {
 	at      int64 // number of its first byte
 	kind    string
+	alias   string // a second kind; empty: none
 	counted bool
 }
 
@@ -44,8 +45,8 @@ func (n *Network) SplitBy(split func(to Addr) Splitter) {
 }
 
 // Watch has each called for every message that a living host writes, if its kind is known.
-// Network.mu is held during the calls.
-func (n *Network) Watch(each func(from, to, kind string)) {
+// Network.mu is held during the calls. Rules for the alias, if there is one, match the message too.
+func (n *Network) Watch(each func(from, to, kind string) (alias string)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.watch = each
@@ -78,11 +79,12 @@ func (s *stream) read(p []byte) {
 	}
 	end := s.end()
 	s.split.Split(s.dialed, p, func(at int, kind string) {
+		var alias string
 		if s.net.watch != nil {
-			s.net.watch(s.src.host.name, s.dst.host.name, kind)
+			alias = s.net.watch(s.src.host.name, s.dst.host.name, kind)
 		}
 		if len(s.net.messages) > 0 || s.pending() {
-			s.begun = append(s.begun, begun{at: max(end+int64(at), s.sent), kind: kind})
+			s.begun = append(s.begun, begun{at: max(end+int64(at), s.sent), kind: kind, alias: alias})
 		}
 	})
 }
@@ -97,7 +99,7 @@ func (s *stream) limit() (end int64, cut bool) {
 		b := &s.begun[i]
 		for _, set := range s.net.messages {
 			for _, r := range set.rules {
-				if r.Kind != b.kind || r.From != "" && r.From != s.src.host.name || r.To != "" && r.To != s.dst.host.name {
+				if r.Kind != b.kind && r.Kind != b.alias || r.From != "" && r.From != s.src.host.name || r.To != "" && r.To != s.dst.host.name {
 					continue
 				}
 				switch {

@@ -195,6 +195,9 @@ func (c *Cluster) Intercept(_ context.Context, rules []harness.MessageRule) (har
 	set := make([]netsim.Message, len(rules))
 	for i, r := range rules {
 		set[i] = netsim.Message{From: string(r.From), To: string(r.To), Kind: r.Kind, Drop: r.Drop}
+		if r.Kind == harness.KindRare {
+			set = append(set, netsim.Message{From: string(r.To), To: string(r.From), Kind: r.Kind, Drop: r.Drop})
+		}
 	}
 	undo := c.net.Intercept(set)
 	return func(context.Context) (harness.Effect, error) {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"log/slog"
+	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -65,8 +66,9 @@ func withoutHex(r rune) rune {
 	return r
 }
 
-// sends is called for each message whose kind is known. It is a step of both sides.
-func (c *Cluster) sends(from, to, kind string) {
+// sends is called for each message whose kind is known. It is a step of both sides. It returns
+// harness.KindRare if faults of that kind take the message.
+func (c *Cluster) sends(from, to, kind string) (alias string) {
 	for _, m := range c.machines {
 		switch string(m.id) {
 		case from:
@@ -75,4 +77,20 @@ func (c *Cluster) sends(from, to, kind string) {
 			m.takes(step{"is sent", kind}, kind)
 		}
 	}
+	if c.moments.picks(kind) {
+		return harness.KindRare
+	}
+	return ""
+}
+
+// rarePart is the inverse of the share of rare messages that a fault takes. If it took all, no
+// exchange would get beyond its first message.
+const rarePart = 3
+
+// picks counts a message, and draws whether it is one of harness.KindRare.
+func (m *moments) picks(kind string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := step{"carries", kind}
+	return m.steps.rare(s) && rand.NewPCG(uint64(time.Since(m.steps.since)), uint64(m.steps.taken[s])).Uint64()%rarePart == 0
 }

@@ -54,3 +54,30 @@ func TestRareSteps(t *testing.T) {
 		require.NoError(w, <-files)
 	})
 }
+
+// An even load loses no message to the rule. Promotes lose some.
+func TestRareMessages(t *testing.T) {
+	inBubble(t, 2, []string{"replication", "sync", "copies", "2"}, func(w world) {
+		cl, _ := w.kafka("c1")
+		defer cl.Close()
+		dropped := func(during func()) int64 {
+			undo, err := w.Intercept(w.Context(), []harness.MessageRule{{From: "n2", Kind: harness.KindRare, Drop: true}})
+			require.NoError(w, err)
+			during()
+			effect, err := undo(w.Context())
+			require.NoError(w, err)
+			return effect.Count
+		}
+		require.Len(w, w.send(cl, 0, 100, time.Minute), 100)
+		time.Sleep(5 * time.Second) // virtual
+		require.Zero(w, dropped(func() { require.Len(w, w.send(cl, 100, 100, time.Minute), 100) }))
+		promoter, ok := harness.Can[harness.Promoter](w.Cluster)
+		require.True(w, ok)
+		require.Positive(w, dropped(func() {
+			for range 30 {
+				_, _ = promoter.Promote(w.Context(), 0, "n2", false) // it may fail for a lost message
+				time.Sleep(4 * rareEvery)                            // virtual
+			}
+		}))
+	})
+}

@@ -16,7 +16,7 @@ import (
 
 // intercepted are the kinds of messages that can be told apart in a mode.
 func intercepted(m *mode) []string {
-	kinds := []string{harness.KindProduced, harness.KindFetched, harness.KindAppend, harness.KindAppended}
+	kinds := []string{harness.KindProduced, harness.KindFetched, harness.KindAppend, harness.KindAppended, harness.KindRare}
 	switch {
 	case m.name == DLedger:
 		kinds = append(kinds, harness.KindHeartbeat, harness.KindVote, harness.KindVoted, harness.KindTakeOver, harness.KindSnapshot)
@@ -34,9 +34,9 @@ func split(placed bool) func(port string) target.Splitter {
 		case port == portKafka:
 			return &splitter{head: kafkaHead, kind: (&answers{asked: make(map[uint32]string)}).kind}
 		case placed:
-			return &splitter{head: peerHead, kind: (&copies{}).kind}
+			return &splitter{head: peerHead, kind: answered(copyKind)}
 		}
-		return &splitter{head: peerHead, kind: peerKind}
+		return &splitter{head: peerHead, kind: answered(peerKind)}
 	}
 }
 
@@ -94,16 +94,33 @@ func request(head []byte) string {
 	return string(slices.DeleteFunc(slices.Clone(head[6:]), func(b byte) bool { return '0' <= b && b <= '9' }))
 }
 
+// answered tells the kinds of the requests and answers of one connection between nodes, and leaves
+// other messages to a function. Behind the length, each has a byte for its version and one for its
+// type; see package peer.
+func answered(other func(typ byte, length int) string) func(bool, int, []byte) string {
+	var asked string
+	return func(_ bool, length int, head []byte) string {
+		switch {
+		case len(head) < 6:
+			return ""
+		case head[5] == peer.Request:
+			asked = request(head)
+			return asked
+		case head[5] != peer.Response:
+			return other(head[5], length)
+		case asked == alters:
+			return harness.KindDecided
+		}
+		return "the answer to " + asked
+	}
+}
+
 // heartbeat is how long an append of the consensus without entries is, version and type included.
 const heartbeat = 2 + 4*8
 
-// peerKind tells the kinds of messages between nodes. Behind the length, each has a byte for its
-// version and one for its type; see package peer.
-func peerKind(_ bool, length int, head []byte) string {
-	if len(head) < 6 {
-		return ""
-	}
-	switch typ := head[5]; {
+// peerKind tells the kinds of messages between nodes.
+func peerKind(typ byte, length int) string {
+	switch {
 	case typ == consensus.MsgAppend && length == heartbeat:
 		return harness.KindHeartbeat
 	case typ == consensus.MsgAppend, typ == masterslave.MsgFrames:
@@ -118,8 +135,6 @@ func peerKind(_ bool, length int, head []byte) string {
 		return harness.KindTakeOver
 	case typ == consensus.MsgSnapshot:
 		return harness.KindSnapshot
-	case typ == peer.Request:
-		return request(head)
 	}
 	return ""
 }
@@ -151,27 +166,16 @@ func (a *answers) kind(client bool, _ int, head []byte) string {
 // alters is how a leader's question begins that wants other replicas to be in sync.
 const alters = `{"controller":{"command":{"alter":`
 
-// copies tells the messages between nodes of the mode isr apart. Those of the controllers' own log
+// copyKind tells the messages between nodes of the mode isr apart. Those of the controllers' own log
 // are left alone: a plan that cuts off a controller does the same to them.
-type copies struct{ asked bool }
-
-func (c *copies) kind(client bool, _ int, head []byte) string {
-	if len(head) < 6 {
-		return ""
-	}
-	switch typ := head[5]; {
-	case typ == isr.MsgFetch:
+func copyKind(typ byte, _ int) string {
+	switch typ {
+	case isr.MsgFetch:
 		return harness.KindAppended
-	case typ == isr.MsgFetched:
+	case isr.MsgFetched:
 		return harness.KindAppend
-	case typ == isr.MsgBeginning:
+	case isr.MsgBeginning:
 		return harness.KindSnapshot
-	case client:
-		if c.asked = typ == peer.Request && string(head[6:]) == alters; typ == peer.Request {
-			return request(head)
-		}
-	case typ == peer.Response && c.asked:
-		return harness.KindDecided
 	}
 	return ""
 }

@@ -51,7 +51,7 @@ func TestSplit(t *testing.T) {
 }
 
 // In mode isr, a follower's fetch says what it has, and the answer to it has what it lacks. Of what
-// leaders ask controllers, only the answers about the ISR count.
+// leaders ask controllers, faults can name only the answers about the ISR.
 func TestSplitInSync(t *testing.T) {
 	asks := func(text string) []byte { return framed(append([]byte{1, peer.Request}, text...)...) }
 	alter, beat := asks(alters+`{"topic":"x"}}}}`), asks(`{"controller":{"heartbeat":{"broker":1}}}`)
@@ -61,7 +61,7 @@ func TestSplitInSync(t *testing.T) {
 		require.Equal(t, map[int]string{0: alters}, told(s, true, step, alter), step)
 		require.Equal(t, map[int]string{0: harness.KindDecided}, told(s, false, step, answer), step)
 		require.Equal(t, map[int]string{0: `{"controller":{"heartbeat":{"broke`}, told(s, true, step, beat), step)
-		require.Empty(t, told(s, false, step, answer), step)
+		require.Equal(t, map[int]string{0: `the answer to {"controller":{"heartbeat":{"broke`}, told(s, false, step, answer), step)
 		require.Equal(t, map[int]string{0: harness.KindAppended}, told(s, true, step, framed(1, isr.MsgFetch, 3)), step)
 		require.Equal(t, map[int]string{0: harness.KindAppend}, told(s, false, step, framed(1, isr.MsgFetched, 3)), step)
 		require.Equal(t, map[int]string{0: harness.KindSnapshot}, told(s, false, step, framed(1, isr.MsgBeginning, 3)), step)
