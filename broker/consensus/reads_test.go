@@ -140,7 +140,7 @@ func TestQuestionDuringARound(t *testing.T) {
 	})
 }
 
-// TestLeaderThatKnowsALaterTerm: the followers may still confirm it, but its own word is gone.
+// TestLeaderThatKnowsALaterTerm: the followers may still confirm it, but it must not count itself.
 func TestLeaderThatKnowsALaterTerm(t *testing.T) {
 	inGroup(t, 3, 1, usual(), func(g *cluster) {
 		g.up()

@@ -110,6 +110,9 @@ type Election struct {
 	// Broker is the new leader. 0: the preferred one, or with Unclean the first replica that is
 	// alive.
 	Broker int32 `json:"broker,omitempty"`
+	// Seen, with Unclean, is the leader epoch in which the operator has compared the replicas. In a
+	// later one, others may have more. 0: any epoch will do.
+	Seen int32 `json:"seen,omitempty"`
 }
 
 // Reassignment moves a partition to other replicas. Without Replicas, it cancels the present move.

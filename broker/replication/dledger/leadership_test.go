@@ -126,8 +126,33 @@ func TestRecoverOfAFollower(t *testing.T) {
 	})
 }
 
-// lostAnswer is an operator's connection. The answer to a removal is lost on it, after something
-// else has happened.
+// TestRecoverLateOrUnanswered: a node refuses a request from before its latest entry. If the answer
+// to one that it carries out is lost, the operator learns that it may have.
+func TestRecoverLateOrUnanswered(t *testing.T) {
+	m := mode()
+	m.Run(t, worlds.Case{Nodes: 3}, 1, func(w *worlds.World) {
+		w.Up()
+		w.Well()
+		w.Stop(2, 3)
+		b := w.Broker(1).(*Broker)
+		w.Until("it knows no leader", func() bool { l, _ := b.server.Leader(); return l.Node == 0 && !b.server.Leading() })
+		require.ErrorContains(t, b.recover(b.server.Log().End()-1), "no longer at")
+		o := operator(w)
+		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			c, err := w.Admin.Dial(ctx, network, addr)
+			return &lostAnswer{Conn: c, meanwhile: func() {}}, err
+		}
+		require.ErrorIs(t, o.Recover(w.T.Context(), 1), ErrUnclear)
+		w.Until("it leads", b.server.Leading)
+		for _, id := range w.All()[1:] {
+			w.Start(id)
+			require.NoError(t, operator(w).Rejoin(w.T.Context(), id))
+		}
+	})
+}
+
+// lostAnswer is an operator's connection. The answer to a removal or a recovery is lost on it, after
+// something else has happened.
 type lostAnswer struct {
 	net.Conn
 	removes   bool
@@ -135,7 +160,7 @@ type lostAnswer struct {
 }
 
 func (c *lostAnswer) Write(p []byte) (int, error) {
-	c.removes = c.removes || bytes.Contains(p, []byte(`"op":"remove"`))
+	c.removes = c.removes || bytes.Contains(p, []byte(`"op":"remove"`)) || bytes.Contains(p, []byte(`"op":"recover"`))
 	return c.Conn.Write(p)
 }
 

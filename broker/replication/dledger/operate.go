@@ -258,7 +258,7 @@ func stranded(answers []Status) (Status, error) {
 }
 
 // Recover lets a node go on alone if the others cannot come back with their disks. What only they
-// had is lost.
+// had is lost. After ErrUnclear, the node may have gone on.
 func (o *Operator) Recover(ctx context.Context, node int32) error {
 	m, err := replication.Find(o.Members, node)
 	if err != nil {
@@ -272,7 +272,14 @@ func (o *Operator) Recover(ctx context.Context, node int32) error {
 	if best := longest(answers); i >= 0 && best.Node != 0 && (answers[i].LastTerm != best.LastTerm || answers[i].End != best.End) {
 		return fmt.Errorf("node %d has more than node %d; recover that one, or stop it if its disk must not be used", best.Node, node)
 	}
-	resp, err := o.ask(ctx, m, Request{Op: OpRecover, Group: m.Group})
+	req := Request{Op: OpRecover, Group: m.Group}
+	if i >= 0 {
+		req.End = answers[i].End
+	}
+	resp, err := o.ask(ctx, m, req)
+	if err != nil && !errors.Is(err, peer.ErrUnsent) {
+		return fmt.Errorf("%w; %w", err, ErrUnclear)
+	}
 	if err == nil && resp.Error != "" {
 		err = errors.New(resp.Error)
 	}

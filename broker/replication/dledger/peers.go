@@ -33,6 +33,8 @@ type Request struct {
 	Disk  string           `json:"disk,omitempty"`
 	Addr  string           `json:"addr,omitempty"`
 	Holds []string         `json:"holds,omitempty"` // the status must say what the node has of these topics
+	// End, of OpRecover, is where the operator has seen the node's log end; 0: anywhere will do.
+	End int64 `json:"end,omitempty"`
 }
 
 // Response answers a Request.
@@ -107,7 +109,7 @@ func (b *Broker) answer(ctx context.Context, req Request) Response {
 	case OpRemove:
 		err = b.remove(ctx, req.Node, req.Disk)
 	case OpRecover:
-		err = b.recover()
+		err = b.recover(req.End)
 	default:
 		return Response{Error: fmt.Sprintf("unknown operation %q", req.Op)}
 	}
@@ -152,10 +154,13 @@ func (b *Broker) remove(ctx context.Context, node int32, disk string) error {
 }
 
 // recover lets this node go on alone. It refuses while it hears from a leader, which the operator
-// may be unable to reach.
-func (b *Broker) recover() error {
+// may be unable to reach. It also refuses a late request: the group may have gone on since.
+func (b *Broker) recover(seen int64) error {
 	if leader, _ := b.server.Leader(); leader.Node != 0 {
 		return fmt.Errorf("%w: node %d leads it", ErrNotStranded, leader.Node)
+	}
+	if end := b.server.Log().End(); seen != 0 && seen != end {
+		return fmt.Errorf("the log ends at position %d, and no longer at %d; look at the group again", end, seen)
 	}
 	return b.server.Recover(b.self.Peer)
 }

@@ -39,7 +39,7 @@ func (o *Operator) GoOn(ctx context.Context, node int32) error {
 	case own.Quorum.compare(best.Quorum) != 0:
 		return fmt.Errorf("node %d knows more than node %d; recover that one, or stop it if its disk must not be used", best.Node, node)
 	}
-	if err := o.alone(ctx, node); err != nil {
+	if err := o.alone(ctx, node, known[node].Quorum.End); err != nil {
 		return err
 	}
 	for {

@@ -125,7 +125,7 @@ func (o *Operator) elect(ctx context.Context, known map[int32]Status, awaited fu
 		best := slices.MaxFunc(copies, func(a, b owned) int {
 			return cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.End, b.End), cmp.Compare(b.node, a.node))
 		})
-		cmd := controller.Command{Elect: &controller.Election{Topic: k.topic, Partition: k.partition, Unclean: true, Broker: best.node}}
+		cmd := controller.Command{Elect: &controller.Election{Topic: k.topic, Partition: k.partition, Unclean: true, Broker: best.node, Seen: latest.Epoch}}
 		err := o.do(ctx, cmd)
 		if err == nil || errors.Is(err, ErrUnclear) {
 			done = Recovered{Node: best.node, Epoch: latest.Epoch + 1}
@@ -154,7 +154,7 @@ func (o *Operator) quorum(ctx context.Context, known map[int32]Status) (alone in
 	if !stranded {
 		return 0, fmt.Errorf("%w: the controllers can elect one", ErrLed)
 	}
-	return best.Node, o.alone(ctx, best.Node)
+	return best.Node, o.alone(ctx, best.Node, best.Quorum.End)
 }
 
 // longest returns the controller with the longest log, and whether too few disks are left for an
@@ -180,12 +180,12 @@ func (q Quorum) compare(other Quorum) int {
 	return cmp.Or(cmp.Compare(q.Term, other.Term), cmp.Compare(q.End, other.End))
 }
 
-// alone has the controller of a node go on alone.
-func (o *Operator) alone(ctx context.Context, node int32) error {
+// alone has the controller of a node go on alone, if its log still has that end.
+func (o *Operator) alone(ctx context.Context, node int32, end int64) error {
 	m, err := replication.Find(o.Members, node)
 	var resp Response
 	if err == nil {
-		err = peer.Remote{Addr: m.Peer, Dial: o.Dial, Hello: peer.Hello{To: node}}.Call(ctx, Request{Alone: true}, &resp)
+		err = peer.Remote{Addr: m.Peer, Dial: o.Dial, Hello: peer.Hello{To: node}}.Call(ctx, Request{Alone: true, End: end}, &resp)
 		if err != nil && !errors.Is(err, peer.ErrUnsent) {
 			return fmt.Errorf("%w: %w", ErrUnclear, err)
 		}

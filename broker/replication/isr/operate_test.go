@@ -100,3 +100,19 @@ func TestRestartedNodeKnowsTheTopics(t *testing.T) {
 		require.Len(t, w.Broker(1).Cluster(w.T.Context()).Nodes, 3, "it answers without controllers, too")
 	})
 }
+
+// The cluster has gone on since the operator looked, and is in trouble again.
+func TestLateRecoveryIsRefused(t *testing.T) {
+	three(t, worlds.With(mode().Options, "min.insync.replicas", "1"), func(w *worlds.World) {
+		seen, op := w.Broker(3).(*Broker).status(nil).Quorum.End, operator(w)
+		require.NoError(t, op.Transfer(w.T.Context(), []string{"t"}, 2))
+		w.Well()
+		defer strand(w)()
+		require.ErrorContains(t, op.alone(w.T.Context(), 3, seen), "no longer at")
+		c, _ := w.Broker(1).(*Broker).known()
+		late := controller.Election{Topic: c.TopicByName("t").ID, Unclean: true, Broker: 1, Seen: 1}
+		require.Error(t, op.do(w.T.Context(), controller.Command{Elect: &late}))
+		late.Seen = Placed(op.Statuses(w.T.Context()))[0].Epoch
+		require.NoError(t, op.do(w.T.Context(), controller.Command{Elect: &late}))
+	})
+}

@@ -42,8 +42,10 @@ const (
 type Request struct {
 	Controller *controller.Request `json:"controller,omitempty"`
 	Alone      bool                `json:"alone,omitempty"` // the controller must go on without the others
-	Beginning  *Beginning          `json:"beginning,omitempty"`
-	Holds      []string            `json:"holds,omitempty"` // topics of which the status says what the node has
+	// End, with Alone, is where the operator has seen the controller's log end; 0: anywhere will do.
+	End       int64      `json:"end,omitempty"`
+	Beginning *Beginning `json:"beginning,omitempty"`
+	Holds     []string   `json:"holds,omitempty"` // topics of which the status says what the node has
 }
 
 // Response answers a Request.
@@ -97,7 +99,9 @@ func (b *Broker) answer(c *peer.Conn, body []byte) error {
 	case req.Controller != nil:
 		resp.Controller = b.control.Answer(b.ctx, *req.Controller)
 	case req.Alone:
-		if err := b.control.Recover(); err != nil {
+		if end := b.status(nil).Quorum.End; req.End != 0 && req.End != end { // the request is late
+			resp.Error = fmt.Sprintf("the controller's log ends at position %d, and no longer at %d; look at the cluster again", end, req.End)
+		} else if err := b.control.Recover(); err != nil {
 			resp.Error = err.Error()
 		}
 	default:

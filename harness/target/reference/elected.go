@@ -123,6 +123,8 @@ func (e Elected) Recover(ctx context.Context, group int, gone []harness.NodeID) 
 			err = fmt.Errorf("%w: %w", harness.ErrNotStranded, err)
 		case errors.Is(err, dledger.ErrNothingLeft):
 			err = fmt.Errorf("%w: %w", harness.ErrNothingLeft, err)
+		case errors.Is(err, dledger.ErrUnclear):
+			err = unclear{err}
 		}
 		return harness.Promotion{Group: group, Leader: NodeName(best.Node), Epoch: int64(best.Term), Forced: true, Named: true}, err
 	})

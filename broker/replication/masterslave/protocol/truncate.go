@@ -142,11 +142,12 @@ func (s *State) Replace(epoch int32, at commitlog.Boundary, replace func() error
 func (s *State) change(what string, committed int64, change func() error) error {
 	s.rebuild = true
 	s.cuts++
+	before := s.committed
 	s.committed = min(s.committed, committed)
 	s.cfg.Show()
 	err := change()
 	if errors.Is(err, commitlog.ErrRefused) { // nothing has happened
-		s.rebuild = false
+		s.committed, s.rebuild = before, false
 		return err
 	}
 	if err != nil {
