@@ -38,6 +38,17 @@ func (c *Client) forks(ctx context.Context, f fetch, r route, epoch int32, later
 	return fork{epoch, least, later}.contradiction(answer.DivergingEpoch.EndOffset, checked, refusal)
 }
 
+// stillHas tests a leader that has told a reader of a truncation. It reports whether the message
+// before f.from is there after all, with its epoch. That epoch is over, so it has not grown since.
+func (c *Client) stillHas(ctx context.Context, f fetch, r route, epoch int32) bool {
+	if epoch >= f.epoch {
+		return false
+	}
+	f.from, f.wait, f.bytes = f.from-1, 0, 1
+	answer, err := c.fetchAfter(ctx, f, r, -1)
+	return err == nil && intact(answer.RecordBatches, f.from) && lastEpoch(answer.RecordBatches) == epoch
+}
+
 // fork is an epoch that ends at an offset from least to most.
 type fork struct {
 	epoch       int32

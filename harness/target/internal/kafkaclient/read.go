@@ -103,14 +103,20 @@ func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) 
 	if f.beside == nil || len(all[0].RecordBatches) == 0 {
 		return answer, nil
 	}
-	if _, err := decodeBatches(nil, all[0].RecordBatches, f.beside.from); err != nil {
-		return nil, fmt.Errorf("%w: partition %d, in the same answer: %w", harness.ErrContradiction, f.beside.part, err)
+	if !intact(all[0].RecordBatches, f.beside.from) {
+		return nil, fmt.Errorf("%w: the same answer has damaged batches of partition %d", harness.ErrContradiction, f.beside.part)
 	}
 	if len(answer.RecordBatches) == 0 && answer.HighWatermark > f.from { // only an answer's first batch may exceed the limits
 		f.beside = nil
 		return c.fetchAfter(ctx, f, r, epoch)
 	}
 	return answer, nil
+}
+
+// intact reports whether batches have messages from an offset on, and no damaged ones.
+func intact(batches []byte, from int64) bool {
+	msgs, err := decodeBatches(nil, batches, from)
+	return err == nil && len(msgs) > 0 && !slices.ContainsFunc(msgs, func(m histories.Message) bool { return m.Value < 0 })
 }
 
 // partitions returns what a request asks for. The fetch's own partition is the last.
@@ -125,11 +131,14 @@ func (f *fetch) partitions(r route, epoch int32) (all []kmsg.FetchRequestTopicPa
 
 // companion returns what a poll asks for beside its partition, or nil. Real consumers ask for many,
 // and a broker must keep their answers apart. So every other poll asks for the first batch of the
-// one before again, if that was about another partition of the topic.
+// one before again, if that was about another partition of the topic at that broker.
 func (c *Client) companion(f fetch) *fetch {
 	last := c.polled
 	c.polled = f
-	if !c.cfg.Dialect.InOrder || len(last.at) != 1 || len(f.at) != 1 || last.at[0].topic != f.at[0].topic || last.at[0].index == f.at[0].index {
+	if !c.cfg.Dialect.InOrder || c.cfg.Rewritten || last.broker != f.broker {
+		return nil
+	}
+	if len(last.at) != 1 || len(f.at) != 1 || last.at[0].topic != f.at[0].topic || last.at[0].index == f.at[0].index {
 		return nil
 	}
 	if c.polls++; c.polls%2 == 0 {
@@ -148,8 +157,12 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 	if err != nil {
 		return nil, 0, err
 	}
+	f.beside = nil
 	if fork := answer.DivergingEpoch; follows && fork.EndOffset >= 0 {
 		delete(c.stands, stand{f.part, f.from}) // it knows now, and may go on
+		if c.cfg.Dialect.Forks && c.stillHas(ctx, f, r, epoch) {
+			return nil, 0, fmt.Errorf("%w: epoch %d is said to end at offset %d, but offset %d is of epoch %d", harness.ErrContradiction, fork.Epoch, fork.EndOffset, f.from-1, epoch)
+		}
 		return nil, 0, fmt.Errorf("%w: what was read last is gone, and epoch %d ends at offset %d", errTruncated, fork.Epoch, fork.EndOffset)
 	}
 	if c.cfg.Rewritten {

@@ -399,6 +399,19 @@ func TestPollOfTwoPartitions(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, []histories.Message{{Offset: 0, Value: int64(op.Part)}}, op.Msgs)
 		}
-		require.Equal(t, 7, c.polls)
+		c.polls = 0
+		next, err := c.whom(t.Context(), histories.New(histories.Invoke, 0, histories.Poll))
+		require.NoError(t, err)
+		next.beside = c.companion(next)
+		require.Len(t, next.partitions(next.at[0], -1), 2)
 	})
+}
+
+func TestDamageInTheOtherPartition(t *testing.T) {
+	b := encodeBatch([]int64{7}, 100, sequence{id: -1, epoch: -1, first: -1}, 1)
+	require.True(t, intact(b, 0))
+	require.False(t, intact(b, 1), "another offset")
+	require.False(t, intact(b[:len(b)-1], 0))
+	b[len(b)-9]++
+	require.False(t, intact(b, 0))
 }
