@@ -141,8 +141,7 @@ func aimedAtLeaders() []repertoire {
 		{needs(featureElects), []scene{wakes}},
 		// A leader starts again, and hears only from a follower that lags.
 		{needs(featureThree, featurePromote), []scene{{{"kill:follower", 0, 1500 * ms}, {"kill:follower", s, 2500 * ms}, {"restart:leader", 1100 * ms, s / 5}}}},
-		// Words get lost while a leader is replaced, and while it compares its log. Or they come when
-		// nobody waits for them any more.
+		// Requests and answers are lost or late while a leader is replaced, and while a node returns.
 		{needs(featurePromote), []scene{
 			{{"partition:leader/alone", 0, 2 * s}, {"promote", s / 2, s}, {"drop:all/rare", 2 * s, 3 * s}},
 			{{"hold:all/rare", 0, 4 * s}, {"transfer", s / 10, s}, {"promote", 2500 * ms, s}},

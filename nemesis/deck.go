@@ -10,7 +10,7 @@ import (
 // This file deals scenes to seeds. A minute has room for about six of a hundred. If each seed drew
 // its own, forty seeds would leave out a fifth of them.
 
-// round is how many consecutive seeds share a deck. Even gives each of them another seat.
+// round is how many consecutive seeds share a deck. Even gives each of them another place.
 const round = 40
 
 // deck has the scenes of one sort that a seed can play.

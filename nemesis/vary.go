@@ -98,7 +98,7 @@ func (d *swarmDraw) ambush(from int) {
 	s := strikes[d.whim.IntN(len(strikes))]
 	fault, at := d.ambushes[d.whim.IntN(len(d.ambushes))], s.At+time.Duration(d.whim.IntN(2))*s.For
 	lasts := harness.LogUniform(d.whim, 100*time.Millisecond, 3*time.Second)
-	if !strings.Contains(fault, "@") { // it does not wait for the step, and has to outlast a timeout
+	if !strings.Contains(fault, "@") { // it does not wait for the step
 		lasts = ambushTime
 	}
 	if at+ambushTime+lasts < d.cfg.Time-tail {

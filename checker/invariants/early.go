@@ -46,6 +46,9 @@ func Anew() Rule {
 			if len(n.removed) == 0 || l == nil || s.spoiled(n.name, n.opened, e.Time) {
 				return ""
 			}
+			if n.assigned != nil && n.gone != nil {
+				return "" // without its tail, a partition's log may end before its start offset
+			}
 			lost := func(x *entry) bool { return x.committed && !has(l.log, x) }
 			if x := n.removed[0]; x.committed && !slices.ContainsFunc(n.removed, lost) {
 				return fmt.Sprintf("%s began its log anew at position %d, and gave up the committed entry at position %d, which its leader %s has", n.name, e.End, x.From, l.name)
@@ -229,6 +232,9 @@ func Proves(copies int) Rule {
 			}
 			if away := s.away(n.group, n.opened, e.Time+noted); len(away) >= max(1, copies-1) {
 				return fmt.Sprintf("%s is not in doubt after a power loss, and has not heard from %s since", n.name, strings.Join(away, ", "))
+			}
+			if copies == 1 { // no follower had confirmed what it has
+				return ""
 			}
 			return n.outrun(e)
 		},

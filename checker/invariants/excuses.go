@@ -104,10 +104,22 @@ func OutOfSync(unclean bool) Chooser {
 // noted is how long after it took effect an operator may note what he did.
 const noted = int64(time.Second)
 
+// effective returns the earliest time at which what an operator has noted took effect. A fault may
+// have held the answer back.
+func (s *state) effective(p *histories.Noted) int64 {
+	at := p.Time - noted
+	for i := range s.strikes {
+		if k := &s.strikes[i]; k.Name == "hold" && k.Shape == "rare" && !k.Missed && (!k.Healed() || k.To >= p.Time-noted) {
+			at = min(at, k.From)
+		}
+	}
+	return at
+}
+
 // forced returns the last time within a span that an operator forced something; nil for never.
 func (s *state) forced(from, to int64) *histories.Noted {
 	for i := range slices.Backward(s.promotes) {
-		if p := &s.promotes[i]; p.Promote.Forced && p.Time >= from && p.Time-noted <= to {
+		if p := &s.promotes[i]; p.Promote.Forced && p.Time >= from && s.effective(p) <= to {
 			return p
 		}
 	}

@@ -36,6 +36,8 @@ type begun struct {
 	counted bool
 }
 
+func (b *begun) is(kind string) bool { return kind == b.kind || kind != "" && kind == b.alias }
+
 // SplitBy sets how new connections are split into messages. split returns nil for a connection of
 // an unknown kind.
 func (n *Network) SplitBy(split func(to Addr) Splitter) {
@@ -99,7 +101,7 @@ func (s *stream) limit() (end int64, cut bool) {
 		b := &s.begun[i]
 		for _, set := range s.net.messages {
 			for _, r := range set.rules {
-				if r.Kind != b.kind && r.Kind != b.alias || r.From != "" && r.From != s.src.host.name || r.To != "" && r.To != s.dst.host.name {
+				if !b.is(r.Kind) || r.From != "" && r.From != s.src.host.name || r.To != "" && r.To != s.dst.host.name {
 					continue
 				}
 				switch {
