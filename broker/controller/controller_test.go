@@ -267,6 +267,25 @@ func TestSessionGoesOn(t *testing.T) {
 	})
 }
 
+// A former controller that follows the new one is alive. Its broker may spend half a session on a
+// silent node, and must not be fenced before that one.
+func TestFormerControllerGetsItsSession(t *testing.T) {
+	inWorld(t, 3, func(w *world) {
+		w.until("somebody is active", func() bool { return w.active() != 0 })
+		old := w.nodes[w.active()-1]
+		next := w.nodes[old.id%3]
+		w.crash(next.id%3+1, false)
+		require.NoError(t, old.c.server.Transfer(w.t.Context(), next.c.server.ID()))
+		w.until("the next one is active", func() bool { return w.active() == next.id })
+		now := time.Now().Add(session) // as if the election had taken long
+		next.c.mu.Lock()
+		defer next.c.mu.Unlock()
+		next.c.before = old.id
+		next.c.sessionsBegin(now)
+		require.Equal(t, now, next.c.sessions[old.id])
+	})
+}
+
 // The preferred leader of a partition gets it back after a while.
 func TestBalance(t *testing.T) {
 	inWorld(t, 3, func(w *world) {

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
@@ -259,13 +260,15 @@ func (c *Controller) Lead(l consensus.Leadership) {
 // sessionsBegin restarts all sessions, so that the time without an active controller does not
 // count. The broker on the previous controller's node is different: it has probably been silent as
 // long as that controller. So that time counts, up to the length of an election. The limit matters
-// if this controller was frozen itself, and heard from nobody.
+// if this controller was frozen itself, and heard from nobody. A node that follows this one was not
+// the silent one.
 func (c *Controller) sessionsBegin(now time.Time) {
 	clear(c.sessions)
 	for id := range c.log.start.cluster.Brokers {
 		c.sessions[id] = now
 	}
-	if _, ok := c.sessions[c.before]; ok {
+	follows := func(f consensus.Follower) bool { return f.ID.Node == c.before && f.Matched > 0 }
+	if _, ok := c.sessions[c.before]; ok && !slices.ContainsFunc(c.server.Followers(), follows) {
 		election := 2 * (c.cfg.Consensus.Heartbeat + c.cfg.Consensus.Election)
 		c.sessions[c.before] = later(c.server.Heard(), now.Add(-min(election, c.cfg.Session/2)))
 	}
