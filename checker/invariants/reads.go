@@ -74,7 +74,7 @@ func (r *reads) until(s *state, time int64) iter.Seq[*read] {
 	}
 }
 
-// agreed returns the highest epoch that a majority of the members has recorded, or a later one. 0:
+// agreed returns the highest epoch in which, or after which, a majority of the members has acted. 0:
 // it is not known who they are.
 func (g *group) agreed(members *entry) int64 {
 	if members == nil {
@@ -83,7 +83,7 @@ func (g *group) agreed(members *entry) int64 {
 	var epochs []int64
 	for _, n := range g.nodes {
 		if slices.Contains(members.voters, n.name) {
-			epochs = append(epochs, n.epoch)
+			epochs = append(epochs, n.acts())
 		}
 	}
 	least := majority(members.voters)
@@ -94,9 +94,19 @@ func (g *group) agreed(members *entry) int64 {
 	return epochs[least-1]
 }
 
+// acts returns the latest epoch in which a node has voted or appended. A later one may be durable
+// before the node knows that: another sync of the directory can overtake its own.
+func (n *node) acts() int64 {
+	epoch := n.voted
+	if x := last(n.log); x != nil {
+		epoch = max(epoch, x.Epoch)
+	}
+	return min(epoch, n.epoch)
+}
+
 // Asks is the rule that a leader answers consumers only when it knows that it still leads: a
 // majority of the members has told it so since the question came, or less than lease before it. So
-// it does not answer when nobody could tell it, nor when a majority had recorded a later epoch. The
+// it does not answer when nobody could tell it, nor when a majority had acted in a later epoch. The
 // same holds for what Gaps judges.
 func Asks(lease time.Duration) Rule {
 	return Rule{
