@@ -97,9 +97,16 @@ func InSyncRules() []Rule {
 const rebalance = int64(4 * time.Minute)
 
 // leadersChange returns when two leaders may answer readers, or one that does not know yet what is
-// committed.
+// committed. That takes longer if a strike has ended too many processes for min.insync.replicas:
+// after the elections, the leader keeps an old high watermark until followers have joined the ISR.
 func (c *Config) leadersChange(f *contract.Facts) []contract.Span {
-	spans := f.StrikeSpans()
+	longer := contract.Facts{Strikes: slices.Clone(f.Strikes)}
+	for i, s := range f.Strikes {
+		if !s.Spares && c.inSync() > 1 && c.Nodes-len(s.Nodes) < c.inSync() && s.Until < math.MaxInt64 {
+			longer.Strikes[i].Until += checker.Fenced
+		}
+	}
+	spans := longer.StrikeSpans()
 	if c.Balance {
 		spans = append(spans, contract.Span{Group: contract.AnyGroup, From: rebalance, Until: math.MaxInt64})
 	}

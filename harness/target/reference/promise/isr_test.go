@@ -137,3 +137,20 @@ func TestLeaderAlone(t *testing.T) {
 		require.Equal(t, want, ok, "sent at %d s: %s", at, why)
 	}
 }
+
+// After all have restarted, followers have to join the ISR before the high watermark moves.
+func TestOldWatermarkAfterARestartOfAll(t *testing.T) {
+	c, err := promise.Parse(promise.ISR, 3, map[string]string{"min.insync.replicas": "2", "auto.leader.rebalance.enable": "false"})
+	require.NoError(t, err)
+	until := func(nodes ...string) (last int64) {
+		k, _ := c.Promise().After(contract.Facts{Strikes: []contract.Strike{{From: 1, Until: 2, Nodes: nodes}}})
+		for _, p := range k.List() {
+			if p.Class == checker.StaleRead {
+				last = max(last, p.Until)
+			}
+		}
+		return last
+	}
+	require.Equal(t, 2+checker.Fenced, until("n1"))
+	require.Equal(t, 2+2*checker.Fenced, until("n1", "n2", "n3"))
+}
