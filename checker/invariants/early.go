@@ -36,7 +36,7 @@ func Confirmed(durable bool) Rule {
 }
 
 // Anew is the rule that a node which begins its log anew gives up no committed entry that comes
-// after the new start. Others count on that copy. If its leader lacks one of them, Kept judges that.
+// after the new start. Others count on that copy. If its leader lacks one, Kept judges that.
 func Anew() Rule {
 	return Rule{
 		Number: numberAnew, Name: "a log is begun anew only if it cannot be continued",

@@ -74,7 +74,7 @@ func (r *reads) until(s *state, time int64) iter.Seq[*read] {
 	}
 }
 
-// agreed returns the highest epoch in which, or after which, a majority of the members has acted. 0:
+// agreed returns the highest epoch in or after which a majority of the members has acted. 0:
 // it is not known who they are.
 func (g *group) agreed(members *entry) int64 {
 	if members == nil {

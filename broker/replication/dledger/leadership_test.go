@@ -151,7 +151,7 @@ func TestRecoverLateOrUnanswered(t *testing.T) {
 	})
 }
 
-// lostAnswer is an operator's connection. The answer to a removal or a recovery is lost on it, after
+// lostAnswer is an operator's connection. The answer to a removal or recovery is lost on it, after
 // something else has happened.
 type lostAnswer struct {
 	net.Conn

@@ -166,7 +166,7 @@ func (a *answers) kind(client bool, _ int, head []byte) string {
 // alters is how a leader's question begins that wants other replicas to be in sync.
 const alters = `{"controller":{"command":{"alter":`
 
-// copyKind tells the messages between nodes of the mode isr apart. Those of the controllers' own log
+// copyKind tells the messages between nodes of mode isr apart. Those of the controllers' own log
 // are left alone: a plan that cuts off a controller does the same to them.
 func copyKind(typ byte, _ int) string {
 	switch typ {
