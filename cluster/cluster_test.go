@@ -205,7 +205,8 @@ func TestMistakes(t *testing.T) {
 		"no request came for the dropped":  func(t testing.TB) { orders(t).Drop("Fetch", 1) },
 		"no message to check":              func(t testing.TB) { orders(t).Ledger().MustBeProcessed(t) },
 		"only with failover=controller": func(t testing.TB) {
-			c := orders(t, cluster.Mode("master-slave"))
+			// Without copies, the topic itself may die with the leader.
+			c := orders(t, cluster.Mode("master-slave"), cluster.Set("replication", "sync"), cluster.Set("copies", "3"))
 			c.Kill(c.Leader("orders", 0))
 			c.Leader("orders", 0)
 		},
