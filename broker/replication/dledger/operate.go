@@ -269,14 +269,13 @@ func (o *Operator) Recover(ctx context.Context, node int32) error {
 		return fmt.Errorf("%w: node %d leads it", ErrNotStranded, answers[i].Node)
 	}
 	i := slices.IndexFunc(answers, func(s Status) bool { return s.Node == node })
-	if best := longest(answers); i >= 0 && best.Node != 0 && (answers[i].LastTerm != best.LastTerm || answers[i].End != best.End) {
+	if i < 0 { // without its end, the request would be valid however late it came
+		return fmt.Errorf("node %d does not answer at %s", node, m.Peer)
+	}
+	if best := longest(answers); best.Node != 0 && (answers[i].LastTerm != best.LastTerm || answers[i].End != best.End) {
 		return fmt.Errorf("node %d has more than node %d; recover that one, or stop it if its disk must not be used", best.Node, node)
 	}
-	req := Request{Op: OpRecover, Group: m.Group}
-	if i >= 0 {
-		req.End = answers[i].End
-	}
-	resp, err := o.ask(ctx, m, req)
+	resp, err := o.ask(ctx, m, Request{Op: OpRecover, Group: m.Group, End: answers[i].End})
 	if err != nil && !errors.Is(err, peer.ErrUnsent) {
 		return fmt.Errorf("%w; %w", err, ErrUnclear)
 	}
