@@ -67,5 +67,5 @@ rules:
   - {numbers: [46], holds: "A safe promote that reports success has made a leader."}
   - {numbers: [47], holds: "Only a leader writes."}
   - {numbers: [48], holds: "Only a replica in sync serves consumers."}
-  - {numbers: [49], holds: "A new leader's end hides no older message. In master-slave, a follower's end never falls."}
+  - {numbers: [49], holds: "A new leader's end hides no older message. In master-slave, followers hide nothing once shown."}
   - {numbers: [50], holds: "A log that begins anew gives up no committed entry."}

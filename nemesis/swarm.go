@@ -308,8 +308,7 @@ func (d *swarmDraw) supports(text string) bool {
 	return d.able[text]
 }
 
-// breaks returns the kinds of a scene's faults that break disks. Only seeds that have chosen them
-// play it.
+// breaks returns the kinds of a scene's faults that break disks.
 func (d *swarmDraw) breaks(sc scene) (names []string) {
 	for _, b := range sc {
 		if _, k, err := d.set.parse(b.fault); err == nil && (k.Harm == histories.HarmWrites || k.Harm == histories.HarmBits) {
