@@ -67,7 +67,7 @@ func run(cmd *exec.Cmd, seed uint64, with Layers, started chan<- error) error {
 	}
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	cmd.SysProcAttr.Ptrace = with.Seeded
-	if err := cmd.Start(); err != nil {
+	if err := startInPlace(cmd); err != nil {
 		started <- err
 		return err
 	}
@@ -86,6 +86,22 @@ func run(cmd *exec.Cmd, seed uint64, with Layers, started chan<- error) error {
 	started <- nil
 	monitor.reap()
 	return cmd.Wait()
+}
+
+// startInPlace starts a command whose mappings get the same addresses each time, if the kernel
+// allows it. The caller is locked to its thread, from which the process inherits this: see
+// personality(2).
+func startInPlace(cmd *exec.Cmd) error {
+	const ask, addrNoRandomize = 0xffffffff, 0x40000
+	set := func(to uintptr) (before uintptr, ok bool) {
+		before, _, errno := unix.RawSyscall(unix.SYS_PERSONALITY, to, 0, 0)
+		return before, errno == 0
+	}
+	if before, ok := set(ask); ok {
+		set(before | addrNoRandomize)
+		defer set(before)
+	}
+	return cmd.Start()
 }
 
 // tracee is a thread under ptrace, whose tracer is the calling thread.
@@ -264,16 +280,6 @@ func Settle() error {
 		}
 	}
 	return nil
-}
-
-// Crowded reports whether this process, whose threads still take turns, has more than the three of
-// an undisturbed start: the first one, the monitor, and a spare one. If the kernel makes the spare
-// one wait just before it is idle, as for a page, the runtime starts another. That moves addresses
-// and random draws, so start such a process again. Some programs always have more threads.
-func Crowded() bool {
-	own, err := unix.SchedGetAttr(0, 0)
-	threads, _ := ownThreads() // Settle reports errors
-	return err == nil && own.Policy == unix.SCHED_FIFO && len(threads) > 3
 }
 
 // ownThreads lists the threads of this process. It makes no strings of their numbers: see

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"sync"
 	"syscall"
 	"testing"
@@ -17,14 +16,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/exactproc"
 )
 
 // TestMain makes the test binary a program that Spawn can start again.
 func TestMain(m *testing.M) {
-	crowded := crowd(os.Getenv(crowdEnv))
+	start := disturb(os.Getenv(disturbEnv))
 	ChildMain(map[string]Handler{
-		"crowded": func(context.Context, json.RawMessage, func(json.RawMessage)) (json.RawMessage, error) {
-			return json.Marshal(crowded)
+		"start": func(context.Context, json.RawMessage, func(json.RawMessage)) (json.RawMessage, error) {
+			return json.Marshal([]string{string(start[:1]), exactproc.Fingerprint()})
 		},
 		"echo": func(_ context.Context, req json.RawMessage, progress func(json.RawMessage)) (json.RawMessage, error) {
 			for i := range 3 {
@@ -100,33 +100,45 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// crowdEnv names a file. A child that can remove it starts additional threads.
-const crowdEnv = "ASSAY_TEST_CROWD"
+// disturbEnv names a file with two digits: how many children have started, and which one is to draw
+// numbers, as a thread does that meets a lock of the runtime.
+const disturbEnv = "ASSAY_TEST_DISTURB"
 
-func crowd(file string) bool {
-	if file == "" || os.Remove(file) != nil {
-		return false
+func disturb(file string) []byte {
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return nil
 	}
-	for range 3 {
-		locked := make(chan struct{})
-		go func() {
-			runtime.LockOSThread()
-			close(locked)
-			select {}
-		}()
-		<-locked
+	b[0]++
+	_ = os.WriteFile(file, b, 0o600) // the test sees the count
+	if never := make(chan int); b[0] == b[1] {
+		select {
+		case <-never:
+		case never <- 0:
+		default:
+		}
 	}
-	return true
+	return b
 }
 
-// A child with more threads than usual would not repeat, so another one does the work.
-func TestCrowdedChild(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "once")
-	require.NoError(t, os.WriteFile(file, nil, 0o600))
-	result, err := Spawn(t.Context(), Request{Handler: "crowded", Env: []string{crowdEnv + "=" + file}}, nil)
-	require.NoError(t, err)
-	require.NoFileExists(t, file)
-	require.Equal(t, fmt.Sprint(!Repeatable().Ordered), string(result))
+// A child whose start was disturbed would not repeat, so another one does the work.
+func TestDisturbedChild(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "starts")
+	works := func(disturbed string) (childAndState []string) {
+		require.NoError(t, os.WriteFile(file, []byte("0"+disturbed), 0o600))
+		result, err := Spawn(t.Context(), Request{Handler: "start", Env: []string{disturbEnv + "=" + file}}, nil)
+		require.NoError(t, err)
+		require.NoError(t, json.Unmarshal(result, &childAndState))
+		return childAndState
+	}
+	quiet := works("0")
+	if !Repeatable().Ordered {
+		require.Equal(t, "1", quiet[0], "where no start repeats, none is wasted")
+		return
+	}
+	require.Equal(t, "2", quiet[0])
+	require.Equal(t, []string{"3", quiet[1]}, works("1"))
+	require.Equal(t, []string{"3", quiet[1]}, works("2"))
 }
 
 // clusterInAChild sends ten values through a cluster whose leader dies, and leaves everything open.
