@@ -37,7 +37,7 @@ PLAIN = assaytest|checker|ci|cli|docs|experiment|harness/cluster/docker|internal
 LONG  = ./harness/cluster/docker ./experiment ./ci/e2e ./cli ./ci/outside ./ci/mutants ./ci/released
 test: build
 	$(RACE) -p 4 -skip '^TestReal' $$($(GO) list ./... | grep -vE '/($(PLAIN))(/|$$)')
-	$(GO) test -p 3 -timeout 20m $(LONG) $$($(GO) list ./... | grep -E '/(broker|cluster/sim|$(PLAIN))(/|$$)')
+	$(GO) test -p 3 -timeout 20m $(LONG) $$($(GO) list ./... | grep -E '/(broker|cluster/sim|osproc|$(PLAIN))(/|$$)')
 	cd ci/kubernetes && $(GO) test ./...
 	cd ci/browser && $(GO) test -count=1 ./...
 	$(GO) test -p 2 -run '^TestReal' -skip '^TestRealGroup' ./harness/target/kafka ./harness/target/rocketmq

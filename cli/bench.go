@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"text/tabwriter"
 	"time"
@@ -124,7 +123,7 @@ func (a *app) benchFloorCommand() *cobra.Command {
 		Hidden: true,
 		Args:   exactArgs(0, "flags only"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			defer runtime.KeepAlive(node.Ballast())
+			defer tuneProcess()()
 			return n.Run(cmd.Context())
 		},
 	}

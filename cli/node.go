@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/broker/node"
+	"github.com/assay-project/assay/internal/osproc"
 )
 
 // stopTimeout bounds a node's clean stop; what is not flushed by then is recovered at the next
@@ -85,6 +86,16 @@ func logger(w io.Writer, level slog.Level, text bool) *slog.Logger {
 	return slog.New(slog.NewJSONHandler(w, options))
 }
 
+// tuneProcess prepares a process that is nothing but a node, until done is called.
+//
+// Go's monitor thread and its idle threads sleep for microseconds, again after each request. On few
+// processors, waking them takes a sixth of the time. No timeout of a node needs that precision.
+func tuneProcess() (done func()) {
+	_ = osproc.RelaxTimers(time.Millisecond) // without it, the node is only slower
+	ballast := node.Ballast()
+	return func() { runtime.KeepAlive(ballast) }
+}
+
 // node runs a node until ctx ends, a signal comes, or its disk fails.
 func (a *app) node(ctx context.Context, config string, logText bool) (err error) {
 	cfg, err := readConfig(config)
@@ -102,7 +113,7 @@ func (a *app) node(ctx context.Context, config string, logText bool) (err error)
 		return fmt.Errorf("%s: %w", config, err)
 	}
 	defer func() { err = errors.Join(err, unlock()) }()
-	defer runtime.KeepAlive(node.Ballast())
+	defer tuneProcess()()
 	env, err := node.OSEnv(cfg.Data, log)
 	if err != nil {
 		return err
