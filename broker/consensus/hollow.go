@@ -7,6 +7,7 @@ package consensus
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -24,6 +25,23 @@ func detach(a *raft.AppendEntriesRequest) {
 	for _, e := range a.Entries {
 		if e.Extensions = bytes.Clone(e.Extensions); !large(e) {
 			e.Data = bytes.Clone(e.Data)
+		}
+	}
+}
+
+// outline keeps entries as hollow ones when their data has left the memory, if some are long. Of
+// the entries that the library takes for a request, only the first may fit. The others must not be
+// read again for each request. The caller holds mu.
+func (st *store) outline(list []entry) {
+	if !slices.ContainsFunc(list, func(e entry) bool { return len(e.log.Data) > mostAppendBytes/mostAsked }) {
+		return
+	}
+	if st.terms == nil || len(st.terms) > recentEntries {
+		st.terms = make(map[uint64]uint64)
+	}
+	for i := range list {
+		if l := &list[i].log; l.Type == raft.LogCommand {
+			st.terms[l.Index] = l.Term
 		}
 	}
 }

@@ -67,8 +67,34 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	return p, nil
 }
 
-// AppendEntries implements raft.AppendPipeline. It waits while the window is full.
+// mostPieces is into how many requests one of the library's is split. Meanwhile, the library cannot
+// stop the pipeline.
+const mostPieces = 8
+
+// AppendEntries implements raft.AppendPipeline. It leaves in a the entries that it has sent. The
+// library calls at most once for each new entry. So if each call sent only what fits one request, a
+// follower that lags would never catch up while entries are long.
 func (p *pipeline) AppendEntries(a *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	rest := *a
+	for pieces, sent := 1, 0; ; pieces++ {
+		piece := rest
+		f, err := p.send(&piece, out)
+		if err != nil {
+			return nil, err
+		}
+		sent += len(piece.Entries)
+		if sent == len(a.Entries) || pieces == mostPieces || a.Entries[sent].Type == raft.LogConfiguration { // trim may hold that back
+			a.Entries = a.Entries[:sent]
+			return f, nil
+		}
+		last := a.Entries[sent-1]
+		rest.PrevLogEntry, rest.PrevLogTerm, rest.Entries = last.Index, last.Term, a.Entries[sent:]
+		out = new(raft.AppendEntriesResponse)
+	}
+}
+
+// send sends as much of a request as fits, and removes the rest. It waits while the window is full.
+func (p *pipeline) send(a *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if err := p.t.trim(p.id, a); err != nil {
 		return nil, err
 	}

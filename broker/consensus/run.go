@@ -268,7 +268,7 @@ func (s *Server) settings() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(s.id.String())
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout, c.CommitTimeout = s.cfg.Heartbeat, s.cfg.Election, s.cfg.Lease, s.cfg.Commit
-	c.MaxAppendEntries, c.BatchApplyCh = 64, true
+	c.MaxAppendEntries, c.BatchApplyCh = mostAsked, true
 	c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = math.MaxUint64, 24*time.Hour, math.MaxUint64
 	c.NoSnapshotRestoreOnStart, c.ShutdownOnRemove, c.NoLegacyTelemetry = true, false, true
 	c.Logger = logger(s.cfg.Logger)

@@ -32,11 +32,12 @@ type store struct {
 	mu sync.Mutex // guards what follows; held for in-memory work only
 	// starting says that the library looks for the members, and for nothing else.
 	starting bool
-	recent   []entry      // the newest entries, by index without a gap; some are hollow
-	bytes    int          // of them
-	ahead    []entry      // entries that were read from the disk, and that may be asked for next
-	members  []membership // those that the log has, and the one before its start, ascending
-	listed   membership   // of which list is made
+	recent   []entry           // the newest entries, by index without a gap; some are hollow
+	bytes    int               // of them
+	ahead    []entry           // entries that were read from the disk, and that may be asked for next
+	terms    map[uint64]uint64 // by index, of commands that were in recent or ahead: see outline
+	members  []membership      // those that the log has, and the one before its start, ascending
+	listed   membership        // of which list is made
 	list     []Member
 	believe  uint64 // the last index that the library may believe in although the log ends earlier
 	floor    uint64 // index up to which everything is committed
@@ -125,6 +126,9 @@ func (st *store) known(index uint64) (entry, bool) {
 			return e, true
 		}
 	}
+	if term, ok := st.terms[index]; ok && index > uint64(start.Ordinal) {
+		return entry{log: raft.Log{Index: index, Term: term, Type: raft.LogCommand}}, true
+	}
 	none := raft.Log{Index: index, Type: raft.LogNoop}
 	switch {
 	case index == uint64(start.Ordinal) && index > 0: // what followed by the first entry is known, too
@@ -158,6 +162,7 @@ func (st *store) keepAhead(read []commitlog.Entry, cuts uint64) raft.Log {
 	defer st.mu.Unlock()
 	if _, now := st.s.gate.state(); now == cuts {
 		st.ahead = list
+		st.outline(list)
 	}
 	return list[0].log
 }
@@ -316,6 +321,7 @@ func (st *store) keep(e entry) {
 	for ; old < len(st.recent)-1 && (st.bytes > recentBytes/2 || len(st.recent)-old > recentEntries/2); old++ {
 		st.bytes -= len(st.recent[old].log.Data)
 	}
+	st.outline(st.recent[:old])
 	n := copy(st.recent, st.recent[old:])
 	clear(st.recent[n:])
 	st.recent = st.recent[:n]
@@ -348,7 +354,7 @@ func (st *store) drop(gone func(index uint64) bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.recent = slices.DeleteFunc(st.recent, func(e entry) bool { return gone(e.log.Index) })
-	st.ahead, st.bytes = nil, 0
+	st.ahead, st.terms, st.bytes = nil, nil, 0
 	for _, e := range st.recent {
 		st.bytes += len(e.log.Data)
 	}
@@ -365,7 +371,7 @@ func (st *store) forgetRemoved() {
 func (st *store) unload() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.recent, st.ahead, st.bytes = nil, nil, 0
+	st.recent, st.ahead, st.terms, st.bytes = nil, nil, nil, 0
 }
 
 // alone says whether the latest members are one.

@@ -308,6 +308,9 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 // mostAppendBytes is how much of the log one request has, if its first entry is not longer.
 const mostAppendBytes = 512 << 10
 
+// mostAsked is how many entries the library takes for a request, whatever their size.
+const mostAsked = 64
+
 // errRemoved ends a request whose entries have been removed since the library looked for them. It
 // will look again, and send a snapshot.
 var errRemoved = errors.New("the entry has been removed")
