@@ -69,3 +69,4 @@ rules:
   - {numbers: [48], holds: "Only a replica in sync serves consumers."}
   - {numbers: [49], holds: "A new leader's end hides no older message. In master-slave, followers hide nothing once shown."}
   - {numbers: [50], holds: "A log that begins anew gives up no committed entry."}
+  - {numbers: [51], holds: "Nobody votes for an older log."}

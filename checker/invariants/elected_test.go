@@ -52,6 +52,7 @@ func (f *forger) change(voters string, nodes ...string) {
 
 func TestVotes(t *testing.T) {
 	stories(t, "votes", elect, judgedBy(t, invariants.OneVote(), invariants.Elected()))
+	stories(t, "uptodate", elect, judgedBy(t, invariants.UpToDate()))
 }
 
 // TestMembersCount: only the members with a vote make a majority, for an entry and for a leader.

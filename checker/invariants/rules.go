@@ -61,6 +61,7 @@ const (
 	numberServesInSync = 48
 	numberShows        = 49
 	numberAnew         = 50
+	numberUpToDate     = 51
 )
 
 // Copies says what has to have an entry before it is committed.

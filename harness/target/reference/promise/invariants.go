@@ -59,7 +59,7 @@ func (c *Config) elected(events []histories.NodeEvent) checker.Checker {
 	losses := invariants.Losses{Chosen: invariants.GoesOnAlone(), Unaware: invariants.ForgetfulVoter(!durable)}
 	rules := []invariants.Rule{
 		invariants.OneElected(), invariants.OneVote(), invariants.Elected(), invariants.EqualLogs(false), invariants.Agreed(durable),
-		invariants.Kept(losses), invariants.Best(), invariants.Stays(losses),
+		invariants.Kept(losses), invariants.Best(), invariants.Stays(losses), invariants.UpToDate(),
 		invariants.Failed(), invariants.Producers(), invariants.Acknowledged(), invariants.Offsets(), invariants.Visible(), invariants.Whole(),
 		invariants.OneChange(durable), invariants.Restart(), invariants.Confirmed(durable), invariants.Anew(), invariants.Shows(),
 	}
