@@ -97,7 +97,7 @@ func (p Promise) silences(e *histories.Events) []Span {
 		}
 		spans = append(spans, Span{Group: group, From: from, Until: until})
 	}
-	struck := e.Struck()
+	struck := slices.DeleteFunc(e.Struck(), tookNothing)
 	for i := range struck {
 		struck[i].To += min(int64(p.Restarts), math.MaxInt64-struck[i].To)
 	}
@@ -139,6 +139,11 @@ func (p Promise) silences(e *histories.Events) []Span {
 		}
 	}
 	return spans
+}
+
+// tookNothing reports whether a strike waited for rare messages, and none came.
+func tookNothing(s histories.Strike) bool {
+	return s.Shape == "rare" && s.Healed() && s.Err == "" && !s.Felt()
 }
 
 // outside reports whether one of the nodes is in no group.

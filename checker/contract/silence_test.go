@@ -219,3 +219,14 @@ func TestHanded(t *testing.T) {
 	p := contract.Promise{Silences: func(o contract.Outage) bool { return o.Handed && o.Strike.Fault == "partition" }}
 	require.Equal(t, [][2]int{{12, 32}}, ends(p.Silence(histories.EventsOf(x.h))(0)))
 }
+
+// A fault that took no message explains no silence. Before its heal, nobody knows.
+func TestSilenceNeedsATakenMessage(t *testing.T) {
+	x := &timeline{}
+	x.add(0, histories.NewGroupNote(0, "n1", "n2"))
+	x.strike("drop:all/rare", histories.HarmNone, 10, 12, "n1", "n2")
+	x.strike("hold:all/rare", histories.HarmNone, 20, 22, "n1", "n2")
+	x.h[len(x.h)-1].Effect = ""
+	x.strike("hold:all/rare", histories.HarmNone, 30, 0, "n1", "n2")
+	require.Equal(t, [][2]int{{10, 14}, {30, -1}}, ends(contract.Promise{}.Silence(histories.EventsOf(x.h))(0)))
+}

@@ -32,8 +32,8 @@ type Intercepted struct{ Held, Dropped int64 }
 type begun struct {
 	at      int64 // number of its first byte
 	kind    string
-	alias   string // a second kind; empty: none
-	counted bool
+	alias   string      // a second kind; empty: none
+	counted *messageSet // that has counted it last
 }
 
 func (b *begun) is(kind string) bool { return kind == b.kind || kind != "" && kind == b.alias }
@@ -105,13 +105,13 @@ func (s *stream) limit() (end int64, cut bool) {
 					continue
 				}
 				switch {
-				case b.counted:
+				case b.counted == set:
 				case r.Drop:
 					set.counts.Dropped++
 				default:
 					set.counts.Held++
 				}
-				b.counted = true
+				b.counted = set
 				return b.at, r.Drop
 			}
 		}

@@ -94,3 +94,18 @@ func TestDroppedMessage(t *testing.T) {
 		require.Equal(t, netsim.Intercepted{Dropped: 1}, undo())
 	})
 }
+
+// A rule that goes on holding what an earlier one held has an effect, too.
+func TestMessageHeldTwice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, client, server := lettered(t)
+		defer n.Close()
+		first, second := n.Intercept([]netsim.Message{{Kind: "x"}}), n.Intercept([]netsim.Message{{Kind: "x"}})
+		_, err := client.Write([]byte("x"))
+		require.NoError(t, err)
+		require.Equal(t, netsim.Intercepted{Held: 1}, first())
+		silent(t, server)
+		require.Equal(t, netsim.Intercepted{Held: 1}, second())
+		reads(t, server, "x")
+	})
+}
