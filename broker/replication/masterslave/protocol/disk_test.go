@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/broker/commitlog"
 )
 
 // quiet is a group in which nothing happens but what the test does.
@@ -136,4 +138,15 @@ func TestCommittedIsShownBeforeTheAnswer(t *testing.T) {
 	require.True(t, x.send(0))
 	require.Empty(t, n.waits, "it was answered")
 	require.Equal(t, n.disk.End(), shown)
+}
+
+// A follower whose disk refuses a truncation has what it had, and shows as much.
+func TestRefusedTruncationChangesNothing(t *testing.T) {
+	x := quiet(t, Options{Copies: 2, FollowerRead: true})
+	x.sends(5)
+	n := x.nodes[1]
+	before := n.View().LogView
+	require.Positive(t, before.Visible)
+	require.ErrorIs(t, n.change("truncate", 0, func() error { return commitlog.ErrRefused }), commitlog.ErrRefused)
+	require.Equal(t, before, n.View().LogView)
 }
