@@ -64,7 +64,7 @@ func TestCatchingUpReadsLittle(t *testing.T) {
 	})
 }
 
-// Under load the library calls the pipeline once for each new entry. That has to send more than one.
+// Under load the library calls the pipeline once for each new entry. A call has to send more.
 func TestFollowerCatchesUpUnderLoad(t *testing.T) {
 	opts := usual()
 	opts.Commit = 10 * time.Second // as under a load that leaves no pause

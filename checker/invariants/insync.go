@@ -294,7 +294,7 @@ func Leaves(least int) Rule {
 				switch before, now := slices.Contains(was.isr, o.name), slices.Contains(is.isr, o.name); {
 				case now && !before:
 					unwanted[member{g, o.name}], joined[o] = false, o.wanted
-				case before && !now && !unwanted[member{g, o.name}] && !restarted[o] && !slices.ContainsFunc(recent, struck):
+				case before && !now && !unwanted[member{g, o.name}] && !restarted[o] && !slices.ContainsFunc(recent, struck) && !s.stuck(struck, was.heard, e.Time):
 					dropped = append(dropped, o.name)
 				}
 			}
@@ -307,6 +307,18 @@ func Leaves(least int) Rule {
 			return fmt.Sprintf("%s heard that epoch %d has only %s in sync, and nobody had asked to drop %s", n.name, e.Epoch, strings.Join(is.isr, ", "), strings.Join(dropped, ", "))
 		},
 	}
+}
+
+// stuck reports whether a decision that is heard now may answer a matching strike of long ago.
+// While that was on, another node went away until lately, so the controllers may have lacked the
+// majority to commit it. since is the time of the decision before.
+func (s *state) stuck(matches func(histories.Strike) bool, since, now int64) bool {
+	return slices.ContainsFunc(s.strikes, func(away histories.Strike) bool {
+		gone := away.Stops() || away.Name == "restart" || away.Harm == histories.HarmDisk
+		return gone && away.From <= now && away.To >= max(since, now-hearsay) && slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
+			return matches(k) && k.From <= away.To && k.To >= max(since, away.From)
+		})
+	})
 }
 
 // replicas returns the nodes that have the log, and those that n has heard to be in sync.
