@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -102,4 +103,45 @@ func TestOutlineEndsWithItsEntries(t *testing.T) {
 			require.ErrorIs(t, s.store.GetLog(index, &got), raft.ErrLogNotFound)
 		}
 	})
+}
+
+// After a refusal the library takes no more answers. A pipeline that went on would hang.
+func TestRefusalEndsThePipeline(t *testing.T) {
+	inGroup(t, 3, 1, usual(), func(g *cluster) {
+		g.up()
+		lead := g.leader()
+		to, term := g.member(g.another(lead.id).id), lead.s.Term()
+		p, err := lead.s.running().trans.AppendEntriesPipeline(raft.ServerID(to.ID.String()), raft.ServerAddress(to.Addr))
+		require.NoError(t, err)
+		defer p.Close()
+		gap := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 1000, PrevLogTerm: term}
+		_, err = p.AppendEntries(gap, new(raft.AppendEntriesResponse))
+		require.NoError(t, err)
+		require.False(t, (<-p.Consumer()).Response().Success)
+		synctest.Wait()
+		_, err = p.AppendEntries(gap, new(raft.AppendEntriesResponse))
+		require.Error(t, err)
+	})
+}
+
+// The leader dies between the pieces of a request.
+func TestPiecesAreInterrupted(t *testing.T) {
+	for after := range 6 {
+		inGroup(t, 3, uint64(after), usual(), func(g *cluster) {
+			g.up()
+			lead := g.leader()
+			late := g.another(lead.id)
+			said := sayLong(t, lead, 2)
+			late.disk.Freeze(true)
+			said = append(said, sayLong(t, lead, 12)...)
+			late.disk.Freeze(false)
+			for want := late.s.Log().Tail().Ordinal + 3 + int64(after); late.s.Log().Tail().Ordinal < want; {
+				time.Sleep(50 * time.Microsecond) // of virtual time
+			}
+			g.crash(vfs.PowerLoss, lead.id)
+			said = append(said, sayLong(t, g.leader(), 1)...)
+			g.start(lead.id)
+			require.True(t, slices.Equal(said, g.same()))
+		})
+	}
 }

@@ -159,5 +159,8 @@ func (p *pipeline) read() {
 		case <-p.over:
 			return
 		}
+		if !f.resp.Success { // the library takes no more answers, but may go on sending
+			return
+		}
 	}
 }
