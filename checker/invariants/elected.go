@@ -60,24 +60,35 @@ func OneVote() Rule {
 // UpToDate is the rule that a node votes for no candidate whose log is older than its own (section
 // 5.4.1 of the paper). Such a vote loses messages only if it decides an election, which is rare.
 func UpToDate() Rule {
+	type term struct {
+		of    *node
+		epoch int64
+	}
+	// The last entries of a node whenever it recorded an epoch: it may do so with another disk again.
+	tails := make(map[term][]*entry)
+	judged := make(map[term]bool)
 	return Rule{
 		Number: numberUpToDate, Name: "nobody votes for an older log",
 		on: []histories.NodeEventKind{histories.NodeRecorded},
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
-			own, candidate := last(n.log), s.nodes[fmt.Sprintf("n%d", e.Leader)]
-			// A snapshot was committed without this node, so others guard it.
-			if e.Vote != e.Epoch || own == nil || own.End == n.begun || candidate == nil || candidate.stated[e.Vote] == nil {
+			own, now := last(n.log), term{n, e.Epoch}
+			tails[now] = append(tails[now], own)
+			if e.Vote != e.Epoch || judged[now] {
 				return ""
 			}
-			older := func(x *entry) bool {
-				return x != nil && (x.Epoch < own.Epoch || x.Epoch == own.Epoch && x.End < own.End)
-			}
-			// A candidate may have lost its tail since it asked, or have been in this epoch before, with
-			// another disk. Of an empty log, nothing is known.
-			had := last(candidate.stated[e.Vote].log)
-			if !older(had) || !older(last(candidate.log)) {
+			judged[now] = true
+			if own == nil || own.End == n.begun { // a snapshot was committed without it: others guard that
 				return ""
 			}
+			suffices := func(x *entry) bool { // of an empty log, nothing is known
+				return x == nil || x.Epoch > own.Epoch || x.Epoch == own.Epoch && x.End >= own.End
+			}
+			candidate := s.nodes[fmt.Sprintf("n%d", e.Leader)]
+			all := tails[term{candidate, e.Vote}]
+			if all == nil || slices.ContainsFunc(all, suffices) {
+				return ""
+			}
+			had := last(all)
 			return fmt.Sprintf("%s voted for %s in epoch %d, whose log ended in epoch %d at position %d; its own ended in epoch %d at position %d",
 				n.name, candidate.name, e.Vote, had.Epoch, had.End, own.Epoch, own.End)
 		},
