@@ -89,7 +89,7 @@ func logger(w io.Writer, level slog.Level, text bool) *slog.Logger {
 // tuneProcess prepares a process that is nothing but a node, until done is called.
 //
 // Go's monitor thread and its idle threads sleep for microseconds, again after each request. On few
-// processors, waking them takes a sixth of the time. No timeout of a node needs that precision.
+// processors, waking them takes a sixth of the time. In return, timers may be 1 ms late.
 func tuneProcess() (done func()) {
 	_ = osproc.RelaxTimers(time.Millisecond) // without it, the node is only slower
 	ballast := node.Ballast()
