@@ -13,11 +13,6 @@ import (
 // would not stay in the processor's cache.
 const writeBatch = 256 << 10
 
-// mostUnsynced is how many bytes may wait before the log starts a flush by itself. A new segment
-// waits until the last one is durable: with 64 MiB unsynced, appends stalled for 0.3 s. Of longer
-// segments, an eighth may wait. Recovery relies on the sync before a new segment only.
-const mostUnsynced = 8 << 20
-
 // Append adds one frame, for the leader. Epochs never decrease. The Payload of the returned Frame
 // is the caller's slice: the log keeps no reference to it. The frame is readable at once, but
 // durable only after a Flush. Errors match ErrInvalid or ErrRefused (nothing happened), ErrFailed
@@ -144,6 +139,7 @@ func (l *Log) write(w *writer) (int, error) {
 			batch[i].Flushed = flushed
 			w.add(batch[i], l.life, seg.seed)
 		}
+		l.allocate(seg, batch[0].Position, w.size)
 		if n, err := w.writeTo(seg.file, seg.offset(batch[0].Position)); err != nil {
 			return written, l.unwritten(seg, batch[0].Position, n, fmt.Errorf("%d of %d bytes written: %w", n, w.size, err))
 		}
@@ -151,14 +147,9 @@ func (l *Log) write(w *writer) (int, error) {
 		for _, f := range batch {
 			l.note(l.tail.after(f))
 		}
-		behind := l.tail.Position - l.flushed
+		unsynced, room := l.tail.Position-l.flushed, seg.base+l.segmentBytes()-l.tail.Position
 		l.mu.Unlock()
-		if behind > max(mostUnsynced, l.segmentBytes()/8) && l.flushing.CompareAndSwap(false, true) {
-			go func() {
-				defer l.flushing.Store(false)
-				_, _ = l.Flush() // after an error the next append fails
-			}()
-		}
+		l.flushBehind(unsynced, room)
 		written += len(batch)
 	}
 	return written, nil

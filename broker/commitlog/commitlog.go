@@ -154,7 +154,8 @@ type Log struct {
 	proof  proof
 	life   uint32 // stamped on frames: grows with every Open and Truncate; changed with both tokens, read with one
 
-	flushing atomic.Bool  // by itself; see mostUnsynced
+	flushing atomic.Bool  // by itself; see flushBehind
+	busy     atomic.Int64 // by itself: Unix nanoseconds until which flushBehind does not wait
 	resized  atomic.Int64 // by itself; see SetSegmentBytes
 
 	mu        sync.Mutex // guards what follows; never held across I/O

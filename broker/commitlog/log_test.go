@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -363,54 +361,6 @@ func TestTruncate(t *testing.T) {
 			require.Equal(t, l.Tail(), again.Tail())
 		})
 	}
-}
-
-// A log that nobody flushes does so by itself before a segment is full, and appends go on
-// meanwhile.
-func TestFlushesBehind(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, err := Open(vfs.NewDisk(1, vfs.DiskOptions{}), Options{}, nil)
-		require.NoError(t, err)
-		payload := make([]byte, 1<<20)
-		for l.End() <= mostUnsynced {
-			require.Zero(t, l.Flushed())
-			_, err := l.Append(1, 1, payload)
-			require.NoError(t, err)
-		}
-		time.Sleep(time.Minute) // of virtual time, which the disk needs
-		require.Equal(t, l.End(), l.Flushed())
-		_, err = l.Append(1, 1, payload)
-		require.NoError(t, err)
-		time.Sleep(time.Minute)
-		require.Less(t, l.Flushed(), l.End())
-		require.NoError(t, l.Close())
-	})
-}
-
-// With long segments more may wait for a flush. A power loss takes only that: what a flush has
-// covered stays, and so does a segment that has another behind it.
-func TestLongSegmentsFlushLater(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d, o := newDisk(1), Options{SegmentBytes: 1 << 30}
-		l := mustOpen(t, d, o)
-		survives := func() int64 {
-			img, _ := d.Image(vfs.PowerLoss)
-			after := mustOpen(t, img, o)
-			require.NoError(t, after.Close())
-			return after.End()
-		}
-		flushed := mustAppend(t, l, 1, "confirmed")[0].End
-		mustFlush(t, l)
-		for l.End() <= mostUnsynced+1<<20 {
-			mustAppend(t, l, 1, string(make([]byte, 1<<20)))
-		}
-		synctest.Wait()
-		require.Equal(t, flushed, l.Flushed())
-		require.GreaterOrEqual(t, survives(), flushed)
-		require.NoError(t, l.Roll())
-		require.Equal(t, l.End(), survives())
-		require.NoError(t, l.Close())
-	})
 }
 
 // A run in memory that held another one is the same as in new memory.

@@ -1,0 +1,23 @@
+package vfs
+
+import "golang.org/x/sys/unix"
+
+var _ allocator = (*osFile)(nil)
+
+// plenty is how many bytes must stay free for a file to take blocks ahead. Other files cannot use
+// those blocks, and a call that runs out of space keeps what it got.
+const plenty = 1 << 30
+
+func (f *osFile) allocate(off, bytes int64) {
+	raw, err := f.SyscallConn()
+	if err != nil {
+		return
+	}
+	// Errors do not matter: the write takes what is missing, and reports its own.
+	_ = raw.Control(func(fd uintptr) {
+		var disk unix.Statfs_t
+		if unix.Fstatfs(int(fd), &disk) == nil && disk.Bavail*uint64(disk.Bsize) >= plenty+uint64(bytes) {
+			_ = unix.Fallocate(int(fd), unix.FALLOC_FL_KEEP_SIZE, off, bytes)
+		}
+	})
+}
