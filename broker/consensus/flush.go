@@ -8,7 +8,8 @@ import (
 	"github.com/assay-project/assay/broker/internal/task"
 )
 
-// flushInterval is the time between background flushes.
+// flushInterval is the default of Options.Flush. If flushes are waited for, it is the time between
+// two syncs of the log's own record.
 const flushInterval = 500 * time.Millisecond
 
 // flushSoon asks for a flush now, if somebody waits for flushes. One serves all entries before it.
@@ -35,7 +36,11 @@ func (s *Server) flush() error {
 
 // flushes is the flusher.
 func (s *Server) flushes() {
-	background := time.NewTicker(flushInterval)
+	interval := flushInterval
+	if s.cfg.Unflushed && s.cfg.Flush > 0 {
+		interval = s.cfg.Flush
+	}
+	background := time.NewTicker(interval)
 	defer background.Stop()
 	for s.Err() == nil {
 		select {

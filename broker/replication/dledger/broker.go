@@ -87,7 +87,8 @@ func Open(cfg Config) (*Broker, error) {
 	c := consensus.Config{
 		Options: consensus.Options{
 			Heartbeat: b.opts.Heartbeat, Election: b.opts.Election, Lease: b.opts.Lease, Commit: b.opts.Commit,
-			Unflushed: b.opts.Unflushed, SegmentBytes: b.opts.Log.SegmentBytes, CheckedBytes: b.opts.Log.CheckpointBytes,
+			Unflushed: b.opts.Unflushed, Flush: b.opts.Flush,
+			SegmentBytes: b.opts.Log.SegmentBytes, CheckedBytes: b.opts.Log.CheckpointBytes,
 		},
 		Node: cfg.Node, Scope: fmt.Sprintf("group %d of %d of cluster %q", b.self.Group, b.opts.Log.Groups, cfg.Cluster),
 		Owner: b, FS: cfg.FS, Rand: cfg.Rand, Logger: cfg.Logger, Alone: b.alone(), Yields: true,

@@ -23,7 +23,8 @@ const (
 type Options struct {
 	Values    map[string]string // all options in force, as text for ParseOptions
 	Log       options.Log
-	Unflushed bool // unflushed copies count
+	Unflushed bool          // unflushed copies count
+	Flush     time.Duration // between two flushes that no producer waits for
 	Read      Read
 	Heartbeat time.Duration // how long a follower waits for its leader
 	Election  time.Duration // how long a candidate waits for votes
@@ -36,7 +37,8 @@ func OptionTable() []options.Option {
 	return append(options.LogTable(), []options.Option{
 		{Name: "commit.ms", Default: "20", Allowed: "1 to 10000", Doc: "followers hear of a commit after this time, or twice as long, if nothing else is written"},
 		{Name: "election.ms", Default: "400", Allowed: "10 to 60000", Doc: "a candidate waits this long for votes, or twice as long; at least heartbeat.ms"},
-		{Name: "flush", Default: "sync", Allowed: "sync or async", Doc: "sync: only flushed copies count; async: flush every 500 ms (as in DLedger); votes are always flushed"},
+		{Name: "flush", Default: "sync", Allowed: "sync or async", Doc: "sync: only flushed copies count; async: flush every flush.interval.ms (as in DLedger); votes are always flushed"},
+		options.FlushInterval(),
 		{Name: "heartbeat.ms", Default: "400", Allowed: "10 to 60000", Doc: "a follower that has not heard from its leader for this time, or twice as long, starts an election"},
 		{Name: "lease.ms", Default: "300", Allowed: "10 to 60000", Doc: "a leader that has not heard from a majority for this time steps down; at most heartbeat.ms"},
 		{Name: "read", Default: "quorum", Allowed: "quorum, lease or local", Doc: "before a leader answers a consumer, it asks a majority (quorum), relies on its followers' promise (lease), or does neither (local)"},
@@ -50,6 +52,7 @@ func ParseOptions(m map[string]string) (Options, error) {
 	o := Options{
 		Log:       p.Log(),
 		Unflushed: p.OneOf("flush", "sync", "async") == 1,
+		Flush:     p.FlushInterval(),
 		Read:      Read(p.OneOf("read", "quorum", "lease", "local")),
 		Heartbeat: p.Millis("heartbeat.ms", 10, 60000),
 		Election:  p.Millis("election.ms", 10, 60000),

@@ -19,12 +19,12 @@ func TestOptions(t *testing.T) {
 	server := options.Read(options.LogTable(), nil).Log().Server
 	o, err := ParseOptions(nil)
 	require.NoError(t, err)
-	require.Equal(t, Options{Values: o.Values, Options: protocol.Options{Copies: 1, Groups: 1, Timeout: 3 * time.Second}, Log: options.Log{Server: server, DefaultPartitions: 3, AutoCreate: true, SegmentBytes: 64 << 20, CheckpointBytes: 256 << 20, RetentionBytes: -1, Retention: -time.Millisecond, Groups: 1}}, o)
+	require.Equal(t, Options{Values: o.Values, FlushInterval: 500 * time.Millisecond, Options: protocol.Options{Copies: 1, Groups: 1, Timeout: 3 * time.Second}, Log: options.Log{Server: server, DefaultPartitions: 3, AutoCreate: true, SegmentBytes: 64 << 20, CheckpointBytes: 256 << 20, RetentionBytes: -1, Retention: -time.Millisecond, Groups: 1}}, o)
 	o, err = ParseOptions(map[string]string{"replication": "sync", "copies": "3", "groups": "2", "flush": "sync", "follower-read": "true",
 		"visible": "appended", "replication.timeout.ms": "50", "partitions": "7", "auto.create.topics.enable": "false", "segment.bytes": "5000",
 		"retention.bytes": "0", "retention.ms": "7000"})
 	require.NoError(t, err)
-	require.Equal(t, Options{Values: o.Values, Options: protocol.Options{Copies: 3, Groups: 2, Flush: protocol.FlushSync, FollowerRead: true, VisibleAppended: true, Timeout: 50 * time.Millisecond}, Log: options.Log{Server: server, DefaultPartitions: 7, SegmentBytes: 5000, CheckpointBytes: 256 << 20, Retention: 7 * time.Second, Groups: 2}}, o)
+	require.Equal(t, Options{Values: o.Values, FlushInterval: 500 * time.Millisecond, Options: protocol.Options{Copies: 3, Groups: 2, Flush: protocol.FlushSync, FollowerRead: true, VisibleAppended: true, Timeout: 50 * time.Millisecond}, Log: options.Log{Server: server, DefaultPartitions: 7, SegmentBytes: 5000, CheckpointBytes: 256 << 20, Retention: 7 * time.Second, Groups: 2}}, o)
 	o, err = ParseOptions(map[string]string{"replication": "sync", "flush": "leader"})
 	require.NoError(t, err)
 	require.Equal(t, 2, o.Copies)

@@ -7,8 +7,8 @@ import (
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
-// flushInterval is the time between background flushes.
-const flushInterval = 500 * time.Millisecond
+// settleInterval is the time between two syncs of the log's own record.
+const settleInterval = 500 * time.Millisecond
 
 // flushSoon asks for a flush now, where the configuration waits for flushes. One flush serves all
 // appends before it.
@@ -20,7 +20,7 @@ func (b *Broker) flushSoon() {
 
 // flushes is the flusher.
 func (b *Broker) flushes() {
-	background := time.NewTicker(flushInterval)
+	background := time.NewTicker(b.opts.FlushInterval)
 	defer background.Stop()
 	for {
 		select {
@@ -46,7 +46,7 @@ func (b *Broker) flushes() {
 
 // settles syncs the log's own record. It runs apart from the flusher, since nobody waits for it.
 func (b *Broker) settles() {
-	for range task.Ticks(b.ctx, b.failed, flushInterval) {
+	for range task.Ticks(b.ctx, b.failed, settleInterval) {
 		if err := b.log.Settle(); err != nil {
 			_ = b.do(b.ctx, func() { b.state.Fail("flush", err) }) // an error means that the broker stops
 		}

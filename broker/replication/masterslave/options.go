@@ -2,6 +2,7 @@ package masterslave
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
@@ -11,15 +12,18 @@ import (
 // Options are the mode's options, parsed.
 type Options struct {
 	protocol.Options
-	Log    options.Log
-	Values map[string]string // all options in force, as text for ParseOptions
+	Log options.Log
+	// FlushInterval is the time between two flushes that no producer waits for.
+	FlushInterval time.Duration
+	Values        map[string]string // all options in force, as text for ParseOptions
 }
 
 // OptionTable lists every option of the mode, except the client's.
 func OptionTable() []options.Option {
 	return append(options.LogTable(), []options.Option{
 		{Name: "copies", Default: "2", Allowed: "2 to the size of the group", Doc: "copies that an acknowledged batch has, the leader's included; only with replication=sync"},
-		{Name: "flush", Default: "async", Allowed: "async, sync or leader", Doc: "sync: a copy counts when it is flushed; leader: only the leader flushes; async: flush every 500 ms"},
+		{Name: "flush", Default: "async", Allowed: "async, sync or leader", Doc: "sync: a copy counts when it is flushed; leader: only the leader flushes; async: flush every flush.interval.ms"},
+		options.FlushInterval(),
 		{Name: "follower-read", Default: "false", Allowed: "true or false", Doc: "followers answer consumers, up to the committed position that they know"},
 		{Name: "on-timeout", Default: "weak", Allowed: "weak, refuse or degrade", Doc: "after an append that had not enough copies within replication.timeout.ms, until followers are back: weak: nothing changes; refuse: refuse writes that wait for copies; degrade: acknowledge with the leader's copy alone; only with replication=sync"},
 		{Name: "replication", Default: "async", Allowed: "async or sync", Doc: "async: acknowledged by the leader alone; sync: by as many nodes as copies says"},
@@ -40,7 +44,8 @@ func ParseOptions(m map[string]string) (Options, error) {
 			Timeout:         p.Millis("replication.timeout.ms", 1, 3600000),
 			Flush:           [...]protocol.Flush{protocol.FlushAsync, protocol.FlushLeader, protocol.FlushSync}[p.OneOf("flush", "async", "leader", "sync")],
 		},
-		Log: p.Log(),
+		Log:           p.Log(),
+		FlushInterval: p.FlushInterval(),
 	}
 	o.Groups = o.Log.Groups
 	copies := p.Number("copies", 2, 1<<15)

@@ -213,7 +213,7 @@ func TestSafetyTwoHistoriesAreNotSafe(t *testing.T) {
 		for seed := uint64(0); seed < 20 && !tried; seed++ {
 			inSeededBubble(t, 3, seed, sync2(), func(w *world) {
 				w.up()
-				time.Sleep(2 * flushInterval)
+				time.Sleep(2 * settleInterval)
 				w.well(0)
 				heal := w.Cut(3)
 				w.fill(1, 30)

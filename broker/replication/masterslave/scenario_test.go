@@ -62,7 +62,7 @@ func loseTail(t *testing.T, opts map[string]string, f func(w *world, acked []str
 		lost := false
 		inSeededBubble(t, 2, seed, opts, func(w *world) {
 			w.up()
-			time.Sleep(2 * flushInterval) // the background flush: what comes now is not covered by it
+			time.Sleep(2 * settleInterval) // the background flush: what comes now is not covered by it
 			acked := w.fill(1, 30)
 			w.Until("the follower has it", func() bool { return w.status(2).End == w.status(1).End })
 			end := w.status(1).End
@@ -535,4 +535,8 @@ func TestFollowerWithoutRoom(t *testing.T) {
 		w.well(0)
 		w.fill(1, 1)
 	})
+}
+
+func TestFlushInterval(t *testing.T) {
+	inBubble(t, 3, with(sync2(), "flush", "async", "flush.interval.ms", "5000"), func(w *world) { worlds.FlushesEvery(w.World, 5*time.Second) })
 }

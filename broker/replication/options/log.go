@@ -41,6 +41,17 @@ func Checkpoint() Option {
 // Checkpoint reads that option.
 func (r *Reader) Checkpoint() int64 { return int64(r.Number(Checkpoint().Name, 1, math.MaxInt64)) }
 
+// FlushInterval describes the option of the modes that flush in the background.
+func FlushInterval() Option {
+	return Option{
+		Name: "flush.interval.ms", Default: "500", Allowed: "10 to 60000",
+		Doc: "time between two flushes that no producer waits for; old segments are removed only after a flush",
+	}
+}
+
+// FlushInterval reads that option.
+func (r *Reader) FlushInterval() time.Duration { return r.Millis(FlushInterval().Name, 10, 60000) }
+
 // LogTable describes these options.
 func LogTable() []Option {
 	return slices.Concat(ServerTable(), sideTable(), []Option{

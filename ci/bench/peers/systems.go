@@ -83,11 +83,15 @@ func allSystems() []system {
 }
 
 // ours returns a mode of the reference broker, set as in `assay bench broker`. Its files are as
-// long as those of Kafka and RocketMQ.
+// long as those of Kafka and RocketMQ. Like Kafka, it has one checkpoint for each, and does not
+// flush twice a second.
 func ours(mode string) system {
 	setting := func(fsync bool) bench.Setting {
 		s, _ := bench.SettingOf(mode, map[bool]string{true: "sync", false: "async"}[fsync]) // every mode has both
-		s.Options["segment.bytes"] = gibibyte
+		s.Options["segment.bytes"], s.Options["checkpoint.bytes"] = gibibyte, gibibyte
+		if !fsync && mode != "isr" {
+			s.Options["flush.interval.ms"] = "60000"
+		}
 		return s
 	}
 	return system{

@@ -14,22 +14,23 @@ import (
 
 // Names of the options that the harness's client obeys; partitions is obeyed by the broker, too.
 const (
-	optAcks        = "acks"
-	optCopies      = "copies" // only the broker's
-	optIdempotence = "idempotence"
-	optLinger      = "linger.ms"
-	optTrims       = "trims" // the workload's
-	optUnclean     = "unclean.leader.election.enable"
-	optOnTimeout   = "on-timeout" // only the broker's
-	optPartitions  = "partitions"
-	optPolicy      = "cleanup.policy"
-	optReadFrom    = "read-from"
-	optReplicas    = "default.replication.factor" // in a run every node has a replica of every partition
-	optResend      = "resend"
-	optControllers = "controllers"
-	optRetries     = "retries"
-	optCheckpoint  = "checkpoint.bytes"
-	optEligible    = "eligible.leader.replicas.enable"
+	optAcks          = "acks"
+	optCopies        = "copies" // only the broker's
+	optIdempotence   = "idempotence"
+	optLinger        = "linger.ms"
+	optTrims         = "trims" // the workload's
+	optUnclean       = "unclean.leader.election.enable"
+	optOnTimeout     = "on-timeout" // only the broker's
+	optPartitions    = "partitions"
+	optPolicy        = "cleanup.policy"
+	optReadFrom      = "read-from"
+	optReplicas      = "default.replication.factor" // in a run every node has a replica of every partition
+	optResend        = "resend"
+	optControllers   = "controllers"
+	optRetries       = "retries"
+	optFlushInterval = "flush.interval.ms"
+	optCheckpoint    = "checkpoint.bytes"
+	optEligible      = "eligible.leader.replicas.enable"
 )
 
 const (

@@ -79,7 +79,7 @@ func TestSettings(t *testing.T) {
 	require.Equal(t, shape{groups: 1, partitions: 3, copies: 1}, set.shape)
 	require.Equal(t, kafkaclient.Options{Acks: -1, Idempotence: true, Resend: kafkaclient.ResendSome, Partitions: 3}, set.Client)
 	require.Equal(t, withGroups(map[string]string{
-		"acks": "all", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "cleanup.policy": "delete", "copies": "1", "failover": "none", "flush": "async", "follower-read": "false", "groups": "1",
+		"acks": "all", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "cleanup.policy": "delete", "copies": "1", "failover": "none", "flush": "async", "flush.interval.ms": "500", "follower-read": "false", "groups": "1",
 		"idempotence": "true", "linger.ms": "0", "trims": "false", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "on-timeout": "weak", "partitions": "3", "read-from": "leader", "replication": "async", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
 		"resend": "some", "retries": "0", "segment.bytes": "67108864", "socket.request.max.bytes": "104857600", "visible": "replicated",
 	}), set.Effective())

@@ -75,6 +75,7 @@ func swarmMasterSlave() map[string][]string {
 	return swarmValues(map[string][]string{
 		optCopies:                mostly("2", 3, "3"),
 		"flush":                  mostly("sync", 4, "leader", "async", "async"),
+		optFlushInterval:         mostly("500", 6, "50", "3000"),
 		"follower-read":          mostly("true", 2, "false"),
 		optOnTimeout:             mostly("weak", 2, "refuse", "degrade"),
 		"replication":            mostly("sync", 4, "async"),
@@ -123,9 +124,10 @@ func setupsMasterSlave() []target.Setup {
 
 func swarmDLedger() map[string][]string {
 	return swarmValues(map[string][]string{
-		"commit.ms": mostly("20", 3, "1", "200"),
-		"flush":     mostly("sync", 5, "async"),
-		"read":      {"quorum", "quorum", "lease", "lease", "local"},
+		"commit.ms":      mostly("20", 3, "1", "200"),
+		"flush":          mostly("sync", 5, "async"),
+		optFlushInterval: mostly("500", 6, "50", "3000"),
+		"read":           {"quorum", "quorum", "lease", "lease", "local"},
 	})
 }
 

@@ -40,6 +40,7 @@ type Config struct {
 	Timeout     time.Duration // with Sync, how long a leader waits for copies
 	OnTimeout   string        // with Sync, when followers do not confirm in time: Weak, Refuse, Degrade
 	Flush       string        // Sync: every copy is flushed before it counts; Leader: the leader's; Async: none
+	FlushGap    time.Duration // between two flushes that no producer waits for; not in mode isr
 	Read        string        // in mode dledger, how fresh reads are: Quorum, Lease, Local
 	Visible     string        // Replicated: consumers read what counts as replicated; Appended: whatever the leader has appended
 	Acks        string        // "all", "1", "0"
@@ -173,7 +174,8 @@ func (c *Config) numbers(options map[string]string) error {
 		"offsets.retention.minutes": &c.OffsetMinutes,
 	}
 	times := map[string]*time.Duration{
-		"election.ms": &c.Election, "broker.session.timeout.ms": &c.Session, "replica.lag.time.max.ms": &c.Lag,
+		"flush.interval.ms": &c.FlushGap,
+		"election.ms":       &c.Election, "broker.session.timeout.ms": &c.Session, "replica.lag.time.max.ms": &c.Lag,
 		"retention.ms": &c.Retention, "heartbeat.ms": &c.Heartbeat, "replication.timeout.ms": &c.Timeout,
 	}
 	for key, v := range options {
@@ -274,7 +276,7 @@ func (c *Config) unflushed() time.Duration {
 	if c.Mode == ISR { // it leaves that to the kernel, as Kafka does
 		return 30 * time.Second
 	}
-	return time.Duration(contract.LastFlush / 2)
+	return cmp.Or(c.FlushGap, time.Duration(contract.LastFlush/2))
 }
 
 // committing returns the configuration as the coordinator of a consumer group sees it. That writes

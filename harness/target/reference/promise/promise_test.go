@@ -391,3 +391,16 @@ func TestOvertakenLeader(t *testing.T) {
 	require.False(t, covered(async("sync"), 7))
 	require.False(t, covered(sync(2, "sync"), 3), "both nodes have what is acknowledged")
 }
+
+// What a power loss may take depends on the time between flushes.
+func TestUnflushedFollowsTheInterval(t *testing.T) {
+	for interval, want := range map[string]time.Duration{"": 500 * time.Millisecond, "3000": 3 * time.Second} {
+		options := map[string]string{"flush": "async"}
+		if interval != "" {
+			options["flush.interval.ms"] = interval
+		}
+		c, err := promise.Parse(promise.DLedger, 3, options)
+		require.NoError(t, err)
+		require.Equal(t, want, c.Promise().Unflushed)
+	}
+}

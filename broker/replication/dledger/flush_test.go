@@ -1,0 +1,14 @@
+package dledger
+
+import (
+	"testing"
+	"time"
+
+	worlds "github.com/assay-project/assay/broker/replication/internal/world"
+)
+
+func TestFlushInterval(t *testing.T) {
+	late := worlds.Case{Nodes: 3, Options: map[string]string{"flush": "async", "flush.interval.ms": "5000"}}
+	m := mode()
+	m.Run(t, late, 1, func(w *worlds.World) { worlds.FlushesEvery(w, 5*time.Second) })
+}
