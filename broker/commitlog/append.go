@@ -147,9 +147,7 @@ func (l *Log) write(w *writer) (int, error) {
 		for _, f := range batch {
 			l.note(l.tail.after(f))
 		}
-		unsynced, room := l.tail.Position-l.flushed, seg.base+l.segmentBytes()-l.tail.Position
 		l.mu.Unlock()
-		l.flushBehind(unsynced, room)
 		written += len(batch)
 	}
 	return written, nil
@@ -220,24 +218,27 @@ func (l *Log) room(position, end int64) (*segment, error) {
 	if position == seg.base || end-seg.base <= l.segmentBytes() {
 		return seg, nil
 	}
-	return l.roll()
+	return l.roll(!l.opts.neverEarly)
 }
 
 // roll starts a new segment. It syncs the old one first, so a segment proves that all earlier ones
-// are durable.
-func (l *Log) roll() (*segment, error) {
+// are durable. With hurry, the new one may be early instead: see early.go.
+func (l *Log) roll(hurry bool) (*segment, error) {
 	l.syncer <- struct{}{}
 	defer func() { <-l.syncer }()
 	// A sync may have failed during the wait. The next one would succeed without its pages.
 	if err := l.writable(); err != nil {
 		return nil, err
 	}
-	tail, err := l.syncTail()
+	tail, early, err := l.endSegment(hurry)
 	if err != nil {
 		return nil, err
 	}
 	seg, err := l.createSegment(tail)
 	if errors.Is(err, ErrRefused) {
+		if early {
+			l.unmark(tail.Position)
+		}
 		return nil, err
 	}
 	if err != nil {
@@ -247,6 +248,9 @@ func (l *Log) roll() (*segment, error) {
 	l.segments[len(l.segments)-1].close(l.opts.IndexInterval)
 	l.segments = append(l.segments, seg)
 	l.mu.Unlock()
+	if early {
+		l.opts.background(l.catchUp)
+	}
 	return seg, nil
 }
 
@@ -264,7 +268,7 @@ func (l *Log) Roll() error {
 	if empty {
 		return nil
 	}
-	_, err := l.roll()
+	_, err := l.roll(false)
 	return err
 }
 
@@ -331,12 +335,22 @@ func (l *Log) Flush() (int64, error) {
 	return l.Flushed(), err
 }
 
-// syncTail syncs the last segment, the only one that may have unsynced frames, and returns up to
-// where the log is durable. The caller holds syncer, so no roll or truncation comes between.
+// syncTail syncs all that is unsynced, and returns up to where the log is durable. The caller holds
+// syncer, so no roll or truncation comes between.
 func (l *Log) syncTail() (Boundary, error) {
+	if err := l.syncPrevious(); err != nil {
+		return Boundary{}, err
+	}
 	l.mu.Lock()
-	tail, flushed, seg := l.tail, l.flushed, l.segments[len(l.segments)-1]
+	tail, seg := l.tail, l.segments[len(l.segments)-1]
 	l.mu.Unlock()
+	return l.syncTo(seg, tail)
+}
+
+// syncTo makes the log durable up to the end of a segment's frames, and returns that. All earlier
+// segments are durable. The caller holds syncer.
+func (l *Log) syncTo(seg *segment, tail Boundary) (Boundary, error) {
+	flushed := l.Flushed()
 	if flushed >= tail.Position {
 		return tail, nil
 	}

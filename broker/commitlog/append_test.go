@@ -7,7 +7,7 @@ import (
 )
 
 func TestAppendAllIsAppendOfEach(t *testing.T) {
-	o := Options{SegmentBytes: 4096}
+	o := Options{SegmentBytes: 4096, neverEarly: true}
 	one, all := mustOpen(t, newDisk(1), o), mustOpen(t, newDisk(2), o)
 	want := mustAppend(t, one, 1, payloads(0, 300)...)
 	frames := make([]Frame, len(want))

@@ -111,6 +111,10 @@ type Options struct {
 	Shared *Shared
 	// Logger receives truncations and failures. Default: none.
 	Logger *slog.Logger
+
+	// For tests: no segment is early, and what starts the sync behind an early one.
+	neverEarly bool
+	background func(func())
 }
 
 func (o Options) withDefaults() Options {
@@ -126,6 +130,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.CheckedBytes == 0 {
 		o.CheckedBytes = 256 << 20
+	}
+	if o.background == nil {
+		o.background = func(f func()) { go f() }
 	}
 	if o.Shared == nil {
 		o.Shared = NewShared(defaultFiles)
@@ -154,9 +161,7 @@ type Log struct {
 	proof  proof
 	life   uint32 // stamped on frames: grows with every Open and Truncate; changed with both tokens, read with one
 
-	flushing atomic.Bool  // by itself; see flushBehind
-	busy     atomic.Int64 // by itself: Unix nanoseconds until which flushBehind does not wait
-	resized  atomic.Int64 // by itself; see SetSegmentBytes
+	resized atomic.Int64 // by itself; see SetSegmentBytes
 
 	mu        sync.Mutex // guards what follows; never held across I/O
 	start     Boundary   // of the first segment

@@ -94,6 +94,12 @@ func (m *machine) append(count int) bool {
 			require.ErrorIs(m.t, err, errCrash)
 			return false
 		}
+		if m.n%7 == 0 { // an early segment stays so for a while
+			m.log.catchUp()
+		}
+		flushed, err := m.log.BoundaryAt(m.log.Flushed())
+		require.NoError(m.t, err)
+		m.floor = max(m.floor, int(flushed.Ordinal))
 	}
 	return true
 }
@@ -225,24 +231,33 @@ func headScript(m *machine) {
 // TestCrashAfterEveryOperation stops the script after each of its disk operations, in each kind of
 // crash, then stops the recovery after each of its operations, and then demands a whole log that
 // can go on.
-func TestCrashAfterEveryOperation(t *testing.T) { crashEverywhere(t, script) }
+func TestCrashAfterEveryOperation(t *testing.T) { crashEverywhere(t, tinySegments, script) }
 
 // The same while the log loses its start, or is begun anew.
-func TestCrashAtTheStart(t *testing.T) { crashEverywhere(t, headScript) }
+func TestCrashAtTheStart(t *testing.T) { crashEverywhere(t, tinySegments, headScript) }
 
-func crashEverywhere(t *testing.T, script func(*machine)) {
-	whole := newMachine(t, 0, tinySegments)
+// The same while segments begin before the previous ones are durable.
+func TestCrashWithEarlySegments(t *testing.T) {
+	crashEverywhere(t, alwaysEarly(tinySegments), script)
+	crashEverywhere(t, alwaysEarly(tinySegments), headScript)
+}
+
+func crashEverywhere(t *testing.T, o Options, script func(*machine)) {
+	whole := newMachine(t, 0, o)
 	require.True(t, whole.open(-1))
 	script(whole)
 	total := whole.fs.ops
 	require.Greater(t, total, 60)
-	cases, trusted, trimmed := 0, 0, 0
+	cases, trusted, trimmed, steps := 0, 0, 0, 9
+	if o.background != nil { // two segments are repaired
+		steps = 13
+	}
 	for k := 0; k <= total; k += trials.Fewer {
 		for _, modes := range [][2]vfs.ImageMode{
 			{vfs.PowerLoss, vfs.PowerLoss}, {vfs.KeepCache, vfs.PowerLoss}, {vfs.PowerLoss, vfs.KeepCache}, {vfs.KeepCache, vfs.KeepCache},
 		} {
-			for recoverySteps := range 9 {
-				m := newMachine(t, uint64(k*100+recoverySteps), tinySegments)
+			for recoverySteps := range steps {
+				m := newMachine(t, uint64(k*100+recoverySteps), o)
 				if m.open(k) {
 					script(m)
 				}
@@ -269,10 +284,15 @@ func crashEverywhere(t *testing.T, script func(*machine)) {
 // TestCrashModel is the same with random scripts.
 func TestCrashModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := newMachine(t, rapid.Uint64().Draw(t, "seed"), Options{
+		o := Options{
 			SegmentBytes:  int64(rapid.SampledFrom([]int{1, 200, 600, 1 << 20}).Draw(t, "segment")),
 			IndexInterval: rapid.SampledFrom([]int{1, 150, 4096}).Draw(t, "index"),
-		})
+			neverEarly:    true,
+		}
+		if rapid.Bool().Draw(t, "early") {
+			o = alwaysEarly(o)
+		}
+		m := newMachine(t, rapid.Uint64().Draw(t, "seed"), o)
 		for range rapid.IntRange(1, 5).Draw(t, "lives") {
 			crashAfter := rapid.SampledFrom([]int{-1, -1, 0, 1, 2, 3, 5, 8, 13, 21, 34}).Draw(t, "crash after")
 			alive := m.open(crashAfter)

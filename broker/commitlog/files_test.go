@@ -20,7 +20,7 @@ import (
 // trimmed again and written anew.
 func filesDisk(t *testing.T) (d *vfs.Disk, older map[string]string, want []string) {
 	d = newDisk(1)
-	o := Options{SegmentBytes: 200, CheckedBytes: 1, Restore: func(io.Reader) error { return nil }}
+	o := Options{SegmentBytes: 200, neverEarly: true, CheckedBytes: 1, Restore: func(io.Reader) error { return nil }}
 	l := mustOpen(t, d, o)
 	require.NoError(t, l.Prove(true))
 	mustAppend(t, l, 1, payloads(0, 30)...)
@@ -73,7 +73,7 @@ func TestEachFileDamaged(t *testing.T) {
 					}
 				}
 				before := dump(t, d)
-				l, err := Open(d, Options{SegmentBytes: 200, CheckedBytes: 1, Restore: restore}, nil)
+				l, err := Open(d, Options{SegmentBytes: 200, neverEarly: true, CheckedBytes: 1, Restore: restore}, nil)
 				if err == nil {
 					require.Equal(t, want, readAll(t, l), "%s %s", name, what)
 					require.NotEqual(t, Disproven, l.Recovery().Proof, "%s %s", name, what)
@@ -136,7 +136,7 @@ func TestLaterFormats(t *testing.T) {
 // A log that was begun anew elsewhere, with the start of an earlier time: nothing is taken for the
 // remains of that one.
 func TestStartOfAnEarlierTime(t *testing.T) {
-	o := Options{SegmentBytes: 200}
+	o := Options{SegmentBytes: 200, neverEarly: true}
 	other := mustOpen(t, newDisk(2), o)
 	mustAppend(t, other, 1, payloads(0, 30)...)
 	at := other.Tail()

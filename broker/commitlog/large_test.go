@@ -37,7 +37,7 @@ func TestLargePayloadsInPieces(t *testing.T) {
 				at := min(cut, len(p))
 				frames = append(frames, Frame{Epoch: 1, Kind: 1, Payload: []byte(p[:at]), Rest: []byte(p[at:])})
 			}
-			l := mustOpen(t, fsys, Options{SegmentBytes: 600_000})
+			l := mustOpen(t, fsys, Options{SegmentBytes: 600_000, neverEarly: true})
 			_, err := l.AppendAll(frames)
 			require.NoError(t, err)
 			require.NoError(t, l.Close())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -46,6 +47,8 @@ type recoverer struct {
 	state      vfs.File    // the checkpoint's, if there is one
 	checkpoint *checkpoint // of the segments that are still to be opened; nil: of none
 	stale      bool        // the checkpoint's file is unusable
+	marks      []int64     // bases of the segments that are marked as early
+	previous   *segment    // the one before an early last segment; it may not be durable
 }
 
 // Open recovers the log in fsys, or creates one. It calls visit, if not nil, for every frame in
@@ -53,15 +56,16 @@ type recoverer struct {
 // fails, Open returns its error as it is.
 //
 // Damage below a durable position is a *CorruptError. Then Open changes nothing. A later frame's
-// header or a later segment shows what was durable. Damage above that is the torn tail of a crash.
-// Open cuts it off, logs it, and reports it in Recovery. In the last flush group, damage to durable
-// bytes looks the same as a torn write. When Open returns, everything is durable.
+// header or a later segment shows what was durable (but see early.go). Damage above that is the
+// torn tail of a crash. Open cuts it off, logs it, and reports it in Recovery. In the last flush
+// group, damage to durable bytes looks the same as a torn write. When Open returns, everything is
+// durable.
 //
 // If a long log has a checkpoint, Open reads only what follows it. Options.Restore loads the state
 // of the rest.
 //
-// Open ignores files whose names do not end in ".seg", except for "proof", "checkpoint", "start",
-// the last two with ".tmp", and "trim.tmp".
+// Open ignores files whose names do not end in ".seg" or ".early", except for "proof",
+// "checkpoint", "start", the last two with ".tmp", and "trim.tmp".
 func Open(fsys vfs.FS, o Options, visit func(Frame) error) (*Log, error) {
 	l, err := open(fsys, o, visit, true)
 	if errors.Is(err, errNoCheckpoint) { // it does not fit the segments
@@ -132,6 +136,9 @@ func (r *recoverer) segmentBases() ([]int64, error) {
 		if name == checkpointDraft || name == startDraft || name == trimDraft {
 			r.leftover = append(r.leftover, name)
 		}
+		if base, ok := parseMarkName(name); ok {
+			r.marks = append(r.marks, base)
+		}
 		base, ok, err := parseSegmentName(name)
 		if err != nil {
 			return nil, err
@@ -180,7 +187,12 @@ func (r *recoverer) scan() error {
 		if last {
 			return r.judgeTail(size)
 		}
-		if err := r.judgeClosed(bases[i+1]); err != nil {
+		if next := bases[i+1]; i+2 == len(bases) && slices.Contains(r.marks, next) {
+			if r.damage != nil || l.tail.Position != next {
+				return r.judgeOvertaken(size, next)
+			}
+			r.previous = l.segments[i]
+		} else if err := r.judgeClosed(next); err != nil {
 			return err
 		}
 		l.segments[i].close(l.opts.IndexInterval)
@@ -329,9 +341,21 @@ func (r *recoverer) judgeTail(size int64) error {
 	l := r.log
 	seg := l.segments[len(l.segments)-1]
 	start := seg.offset(l.tail.Position)
+	if err := r.judgeClaims(seg, start+1, size); err != nil {
+		return err
+	}
+	l.recovery.TruncatedBytes = size - start
+	l.recovery.File, l.recovery.Offset, l.recovery.Reason = seg.name, start, r.damage.Error()
+	return nil
+}
+
+// judgeClaims returns an error if a frame of a segment, from an offset on, claims that the damage
+// at the end of the log was durable.
+func (r *recoverer) judgeClaims(seg *segment, off, size int64) error {
+	l := r.log
 	w := l.opts.Shared.window(seg.file, size, largeBlock)
 	defer l.release(w)
-	for off := start + 1; off+frameOverhead <= size; {
+	for off+frameOverhead <= size {
 		position := seg.base + off - segmentHeader
 		if f, life, err := w.frame(seg, position); err == nil {
 			if life >= r.life && f.Flushed > l.tail.Position {
@@ -348,8 +372,6 @@ func (r *recoverer) judgeTail(size int64) error {
 		}
 		off = next
 	}
-	l.recovery.TruncatedBytes = size - start
-	l.recovery.File, l.recovery.Offset, l.recovery.Reason = seg.name, start, r.damage.Error()
 	return nil
 }
 
@@ -392,10 +414,11 @@ func (r *recoverer) repair() error {
 	if err := l.fs.SyncDir(); err != nil {
 		return fmt.Errorf("commit log: sync directory: %w", err)
 	}
-	if len(l.segments) > 0 {
-		if err := r.repairTail(); err != nil {
-			return err
-		}
+	if err := r.repairTail(); err != nil {
+		return err
+	}
+	for _, base := range r.marks {
+		l.unmark(base)
 	}
 	if r.rewrite {
 		seg, err := l.createSegment(l.tail)
@@ -420,8 +443,16 @@ func (r *recoverer) repair() error {
 // disk, and another sync alone would do nothing.
 func (r *recoverer) repairTail() error {
 	l := r.log
+	if len(l.segments) == 0 {
+		return nil
+	}
 	seg := l.segments[len(l.segments)-1]
 	end := seg.offset(l.tail.Position)
+	if p := r.previous; p != nil && p != seg { // else the early one has no header, and is made anew
+		if err := r.writeAgain(p, p.offset(seg.base)); err != nil {
+			return err
+		}
+	}
 	if rec := l.recovery; rec.TruncatedBytes > 0 {
 		l.opts.Logger.Warn("commit log: torn tail cut off", "file", rec.File, "offset", rec.Offset,
 			"position", l.tail.Position, "bytes", rec.TruncatedBytes, "reason", rec.Reason)
@@ -429,6 +460,12 @@ func (r *recoverer) repairTail() error {
 			return fmt.Errorf("commit log: cut the torn tail of %s: %w", seg.name, err)
 		}
 	}
+	return r.writeAgain(seg, end)
+}
+
+// writeAgain makes a segment durable up to an offset.
+func (r *recoverer) writeAgain(seg *segment, end int64) error {
+	l := r.log
 	from := max(seg.offset(r.claim), segmentHeader)
 	if end == segmentHeader {
 		from = 0 // only a frame proves that the header was synced

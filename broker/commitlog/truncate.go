@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// exclusive blocks writes and flushes until release is called. Errors match ErrFailed or ErrClosed.
+// exclusive blocks writes and flushes until release is called. Meanwhile, no segment is early.
+// Errors match ErrFailed or ErrClosed.
 func (l *Log) exclusive() (release func(), err error) {
 	l.writer <- struct{}{}
 	l.syncer <- struct{}{}
@@ -13,7 +14,10 @@ func (l *Log) exclusive() (release func(), err error) {
 		<-l.syncer
 		<-l.writer
 	}
-	if err := l.writable(); err != nil {
+	if err = l.writable(); err == nil {
+		err = l.syncPrevious()
+	}
+	if err != nil {
 		release()
 		return nil, err
 	}

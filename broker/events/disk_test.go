@@ -1,6 +1,7 @@
 package events_test
 
 import (
+	"sync"
 	"testing"
 
 	"github.com/google/uuid"
@@ -22,7 +23,12 @@ type watched struct {
 func open(t *testing.T, disk *vfs.Disk) *watched {
 	t.Helper()
 	w := &watched{disk: disk}
-	d := events.Watch(disk, func(e events.Event) { w.told = append(w.told, e) }, events.Role{File: "meta", Draft: "meta.tmp", Decode: decode})
+	var mu sync.Mutex // a segment may be synced in the background, until the next flush
+	d := events.Watch(disk, func(e events.Event) {
+		mu.Lock()
+		defer mu.Unlock()
+		w.told = append(w.told, e)
+	}, events.Role{File: "meta", Draft: "meta.tmp", Decode: decode})
 	var err error
 	w.log, err = commitlog.Open(d, commitlog.Options{SegmentBytes: 200}, func(f commitlog.Frame) error {
 		d.Recovered(f)

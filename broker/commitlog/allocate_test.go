@@ -3,8 +3,6 @@ package commitlog
 import (
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -52,52 +50,4 @@ func TestBlocksAheadOnARealDisk(t *testing.T) {
 	require.Equal(t, l.Tail(), again.Tail())
 	require.Zero(t, again.Recovery().TruncatedBytes)
 	require.NoError(t, again.Close())
-}
-
-// A log that nobody flushes does so by itself before a segment is full: late for a burst, and early
-// while the load lasts.
-func TestFlushesBehind(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const mib = 1 << 20
-		l := mustOpen(t, newDisk(1), Options{SegmentBytes: 64 * mib})
-		untilAFlush := func() (appended int) {
-			for appended == 0 || l.Flushed() < l.End() {
-				mustAppend(t, l, 1, string(make([]byte, mib-frameOverhead)))
-				synctest.Wait()
-				appended++
-			}
-			return appended
-		}
-		require.Equal(t, 33, untilAFlush(), "more than there is room left")
-		require.Equal(t, 9, untilAFlush(), "more than mostUnsynced")
-		time.Sleep(busyFor) // of virtual time
-		require.Equal(t, 12, untilAFlush(), "more than the 10 MiB that are left")
-		require.NoError(t, l.Close())
-	})
-}
-
-// With long segments more may wait for a flush. A power loss takes only that: what a flush has
-// covered stays, and so does a segment that has another behind it.
-func TestLongSegmentsFlushLater(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d, o := newDisk(1), Options{SegmentBytes: 1 << 30}
-		l := mustOpen(t, d, o)
-		survives := func() int64 {
-			img, _ := d.Image(vfs.PowerLoss)
-			after := mustOpen(t, img, o)
-			require.NoError(t, after.Close())
-			return after.End()
-		}
-		flushed := mustAppend(t, l, 1, "confirmed")[0].End
-		mustFlush(t, l)
-		for l.End() <= mostUnsynced+1<<20 {
-			mustAppend(t, l, 1, string(make([]byte, 1<<20)))
-		}
-		synctest.Wait()
-		require.Equal(t, flushed, l.Flushed())
-		require.GreaterOrEqual(t, survives(), flushed)
-		require.NoError(t, l.Roll())
-		require.Equal(t, l.End(), survives())
-		require.NoError(t, l.Close())
-	})
 }
