@@ -38,6 +38,9 @@ func programInMemory() (string, error) {
 	}
 	to := os.NewFile(uintptr(fd), "program")
 	defer to.Close() // what was written is there; and nobody runs a program that is open for writing
+	if info, err := from.Stat(); err == nil {
+		_ = inLargePages(to, int(info.Size())) // without them the program is only slower
+	}
 	if _, err := io.Copy(to, from); err != nil {
 		return "", err
 	}
