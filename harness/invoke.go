@@ -86,18 +86,15 @@ func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op
 	if got.Part != op.Part || got.From != op.From {
 		return done, fmt.Errorf("the client of process %d answered a %s of partition %d from %d as one of partition %d from %d (want the partition and position that were asked)", op.Process, f.Name, op.Part, op.From, got.Part, got.From)
 	}
-	numbers := []struct {
-		field Fields
-		name  string
-		to    *int64
-		got   int64
-	}{{FieldValue, "Value", &done.Value, got.Value}, {FieldOffset, "Offset", &done.Offset, got.Offset}, {FieldHW, "HW", &done.HW, got.HW}}
-	for _, n := range numbers {
-		if f.Answer&n.field == 0 && n.got != *n.to {
-			return done, f.surplus(op.Process, n.name)
-		}
-		*n.to = n.got
+	switch {
+	case f.Answer&FieldValue == 0 && got.Value != op.Value:
+		return done, f.surplus(op.Process, "Value")
+	case f.Answer&FieldOffset == 0 && got.Offset != op.Offset:
+		return done, f.surplus(op.Process, "Offset")
+	case f.Answer&FieldHW == 0 && got.HW != op.HW:
+		return done, f.surplus(op.Process, "HW")
 	}
+	done.Value, done.Offset, done.HW = got.Value, got.Offset, got.HW
 	if f.Answer&FieldSeq != 0 {
 		done.Seq = got.Seq
 	}

@@ -296,7 +296,8 @@ func (l *load) issueTo(slot int, number int64) {
 			return
 		}
 		op.Type, op.Process = histories.Invoke, process
-		t := &task{op: op, limit: l.limit(op.F)}
+		t := &l.workers[slot].task
+		*t = task{op: op, limit: l.limit(op.F)}
 		if h, ok := l.gen.(Hurried); ok && h.Hurry(process) > 0 {
 			t.limit = min(t.limit, h.Hurry(process))
 		}

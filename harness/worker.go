@@ -46,6 +46,7 @@ type worker struct {
 	slot    int
 	process atomic.Int64
 	client  Client // owned by the goroutine
+	task    task   // memory for its one open task; the load fills it while the slot is idle
 	work    chan *task
 	done    chan<- completion // with room for one completion of every worker
 	exited  chan struct{}     // closed when the goroutine has ended
@@ -53,8 +54,10 @@ type worker struct {
 
 func (w *worker) loop(ctx context.Context) {
 	defer close(w.exited)
+	limits, release := newLimiter(ctx)
+	defer release()
 	for t := range w.work {
-		c := w.do(ctx, t)
+		c := w.do(ctx, t, limits)
 		c.slot = w.slot
 		w.done <- c
 	}
@@ -62,7 +65,7 @@ func (w *worker) loop(ctx context.Context) {
 }
 
 // do executes one task.
-func (w *worker) do(ctx context.Context, t *task) (c completion) {
+func (w *worker) do(ctx context.Context, t *task, limits *limiter) (c completion) {
 	defer Guard("the client of process "+strconv.Itoa(t.op.Process), &c.err)
 	if !w.open(ctx, t) || !t.state.CompareAndSwap(taskPending, taskInvoked) {
 		return completion{}
@@ -71,8 +74,8 @@ func (w *worker) do(ctx context.Context, t *task) (c completion) {
 	if err != nil {
 		return completion{err: err}
 	}
-	octx, cancel := context.WithTimeout(ctx, t.limit)
-	defer cancel()
+	octx := limits.start(t.limit)
+	defer octx.Abort()
 	op, crash := invoke(octx, w.client, w.r.functions[op.F], op)
 	if op.Type == histories.Info {
 		w.close()
