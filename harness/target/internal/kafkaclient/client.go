@@ -73,6 +73,7 @@ type Client struct {
 	polls   int                 // that could have asked for two partitions
 	stands  map[stand]int32     // where it may read on, with the epoch of the message before
 	readers map[string]*pipe    // for reads and groups, by address
+	timer   *time.Timer         // of after; nil before its first use
 
 	coordinator coordinator
 
@@ -110,6 +111,26 @@ func New(cfg Config) (*Client, error) {
 
 // step is how long a dial may take, or a request that waits for nothing.
 func (c *Client) step() time.Duration { return c.cfg.Timeout / 5 }
+
+// endsWithin reports whether the deadline of ctx makes a timer for d unnecessary. A stopped timer
+// stays in the heap of a simulation until it is due, and slows down all others.
+func endsWithin(ctx context.Context, d time.Duration) bool {
+	end, ok := ctx.Deadline()
+	return ok && time.Until(end) <= d
+}
+
+// after is time.After for a wait that also ends with ctx. Its result is valid until the next call.
+func (c *Client) after(ctx context.Context, d time.Duration) <-chan time.Time {
+	switch {
+	case endsWithin(ctx, d):
+		return nil
+	case c.timer == nil:
+		c.timer = time.NewTimer(d)
+	default:
+		c.timer.Reset(d)
+	}
+	return c.timer.C
+}
 
 // openPipe connects to a broker over the network of this client's process. The pipe ends with the
 // client, whoever uses it.
@@ -195,12 +216,16 @@ func (c *Client) begin(abort context.CancelFunc) error {
 // Invoke implements harness.Client.
 func (c *Client) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
 	var cancel context.CancelFunc
-	if op.F == histories.Final || op.F == histories.Scan || op.F == histories.Join { // they take as long as the caller allows
+	switch own, ok := ctx.(interface{ Abort() }); {
+	case op.F == histories.Final, op.F == histories.Scan, op.F == histories.Join: // they take as long as the caller allows
 		ctx, cancel = context.WithCancel(ctx)
-	} else {
+		defer cancel()
+	case ok && endsWithin(ctx, c.cfg.Timeout): // the load has made it for this op only
+		cancel = own.Abort
+	default:
 		ctx, cancel = context.WithTimeout(ctx, c.cfg.Timeout)
+		defer cancel()
 	}
-	defer cancel()
 	if err := c.begin(cancel); err != nil {
 		return op, err
 	}

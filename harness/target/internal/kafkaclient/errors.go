@@ -47,6 +47,9 @@ func (e *answerError) Unwrap() error { return e.code }
 
 // movedOn says whether an answer hints that what the client knows about leaders is out of date.
 func movedOn(err error) bool {
+	if err == nil {
+		return false
+	}
 	for _, e := range []*kerr.Error{
 		kerr.NotLeaderForPartition, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch,
 		kerr.LeaderNotAvailable, kerr.RequestTimedOut, kerr.KafkaStorageError, kerr.OffsetNotAvailable,
@@ -56,5 +59,5 @@ func movedOn(err error) bool {
 		}
 	}
 	var answered *answerError
-	return err != nil && !errors.As(err, &answered) && !errors.Is(err, errTruncated) // the broker does not answer at all
+	return !errors.As(err, &answered) && !errors.Is(err, errTruncated) // the broker does not answer at all
 }

@@ -36,8 +36,10 @@ const maxAnswerBytes = 64 << 20
 type pipe struct {
 	nc     net.Conn
 	newest versions // nil: those above
+	format *kmsg.RequestFormatter
 	// held is a Produce that waits for more batches. The turn of the pipe's producer guards it.
 	held *flight
+	out  []byte // memory for requests; only for the caller of write whose turn it is
 
 	mu      sync.Mutex // guards the rest; held for its access only
 	waiting []*flight  // written and not answered, in order
@@ -70,7 +72,7 @@ var errNotWritten = errors.New("nothing was sent")
 
 // newPipe starts a pipe on an open connection, which is the pipe's from here on.
 func newPipe(nc net.Conn, newest versions) *pipe {
-	p := &pipe{nc: nc, newest: newest}
+	p := &pipe{nc: nc, newest: newest, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID))}
 	go p.read()
 	return p
 }
@@ -99,12 +101,12 @@ func (p *pipe) launch(ctx context.Context, f *flight) (*flight, error) {
 		p.waiting = append(p.waiting, f)
 	}
 	p.mu.Unlock()
-	b := kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, f.id)
+	p.out = p.format.AppendRequest(p.out[:0], req, f.id)
 	n := 0
 	until, _ := ctx.Deadline()
 	err := p.nc.SetWriteDeadline(until)
 	if err == nil {
-		n, err = p.nc.Write(b)
+		n, err = p.nc.Write(p.out)
 	}
 	if err == nil {
 		return f, nil
@@ -116,18 +118,16 @@ func (p *pipe) launch(ctx context.Context, f *flight) (*flight, error) {
 	return nil, err
 }
 
-// await waits for the answer to a request, for the given time at most. Without an answer it closes
-// the pipe, as a real client does that gives up.
-func (p *pipe) await(ctx context.Context, f *flight, limit time.Duration) (kmsg.Response, error) {
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
+// await waits for the answer to a request, until late at most. Without an answer it closes the
+// pipe, as a real client does that gives up.
+func (p *pipe) await(ctx context.Context, f *flight, late <-chan time.Time) (kmsg.Response, error) {
 	why := context.DeadlineExceeded
 	select {
 	case <-f.done:
 		return f.resp, f.err
 	case <-ctx.Done():
 		why = ctx.Err()
-	case <-timer.C:
+	case <-late:
 	}
 	p.close(fmt.Errorf("the connection was closed, because a request got no answer: %w", why))
 	return nil, fmt.Errorf("no answer: %w", why)
@@ -161,9 +161,10 @@ func (p *pipe) alive() bool {
 // read hands out the answers until the connection ends.
 func (p *pipe) read() {
 	r := bufio.NewReader(p.nc)
+	var head [9]byte // length, correlation id, number of tagged fields
 	var body []byte
 	for {
-		f, size, err := p.readHeader(r)
+		f, size, err := p.readHeader(r, &head)
 		if err == nil {
 			body = slices.Grow(body[:0], size)[:size]
 			if _, err = io.ReadFull(r, body); err == nil {
@@ -185,8 +186,7 @@ func (p *pipe) read() {
 
 // readHeader reads the flexible header of an answer, which must be to the first request that waits.
 // It returns that request, and the size of the answer's body.
-func (p *pipe) readHeader(r io.Reader) (f *flight, size int, err error) {
-	var head [9]byte // length, correlation id, number of tagged fields
+func (p *pipe) readHeader(r io.Reader, head *[9]byte) (f *flight, size int, err error) {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return nil, 0, err
 	}
@@ -199,6 +199,7 @@ func (p *pipe) readHeader(r io.Reader) (f *flight, size int, err error) {
 	if len(p.waiting) == 0 || p.waiting[0].id != id {
 		return nil, 0, fmt.Errorf("an answer to request %d, which is not the next one", id)
 	}
-	f, p.waiting = p.waiting[0], p.waiting[1:]
+	f = p.waiting[0]
+	p.waiting = slices.Delete(p.waiting, 0, 1)
 	return f, size, nil
 }

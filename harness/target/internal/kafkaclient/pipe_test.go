@@ -40,7 +40,7 @@ func TestPipeChecksAnswers(t *testing.T) {
 		p := newPipe(near, nil)
 		f, err := p.write(t.Context(), req)
 		require.NoError(t, err)
-		_, err = p.await(t.Context(), f, time.Minute)
+		_, err = p.await(t.Context(), f, time.After(time.Minute))
 		if want == "" {
 			require.NoError(t, err)
 			continue
@@ -99,6 +99,32 @@ func TestCloseBesideAnOp(t *testing.T) {
 				require.Zero(t, open.Load(), "%s, closed after %v", f, after)
 			})
 		}
+	}
+}
+
+// abortable is a context like those of the load.
+type abortable struct {
+	context.Context
+	cancel context.CancelFunc
+}
+
+func (a abortable) Abort() { a.cancel() }
+
+// Only Close aborts the caller's context, and only if the op has none of its own.
+func TestCloseAbortsTheContextOfTheLoad(t *testing.T) {
+	for limit, want := range map[time.Duration]error{DefaultTimeout: context.Canceled, 2 * DefaultTimeout: nil} {
+		inWorld(t, 1, func(t *testing.T, w *world) {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			c := w.client(idempotent())
+			op := histories.New(histories.Invoke, 0, histories.Send)
+			op.Part, op.Value = 0, 1
+			_, err := c.Invoke(abortable{ctx, cancel}, op)
+			require.NoError(t, err)
+			require.NoError(t, ctx.Err())
+			require.NoError(t, c.Close())
+			require.Equal(t, want, ctx.Err())
+		})
 	}
 }
 

@@ -60,9 +60,9 @@ func (p *producerID) renewed() *producerID {
 
 // lane is what a producer sends to one partition.
 type lane struct {
-	sent    int64      // batches so far, those that were refused included
-	open    []*sending // on their way, in order
-	changed chan struct{}
+	sent    int64         // batches so far, those that were refused included
+	open    []*sending    // on their way, in order
+	changed chan struct{} // closed by change; nil while nobody waits for that
 }
 
 // sending is one batch on its way.
@@ -141,7 +141,7 @@ func (p *producer) try(ctx context.Context, c *Client, s *sending) (err error) {
 	case p.acks == 0:
 		return ErrNoAck
 	}
-	resp, err := s.on.await(ctx, f, p.again.patience(c.cfg.Timeout))
+	resp, err := s.on.await(ctx, f, c.after(ctx, p.again.patience(c.cfg.Timeout)))
 	if err != nil {
 		return err
 	}
@@ -217,6 +217,9 @@ func (p *producer) blocked(addr string, s *sending) <-chan struct{} {
 			continue
 		}
 		if before.on == nil || before.on != p.pipes[addr] || !before.on.alive() {
+			if l.changed == nil {
+				l.changed = make(chan struct{})
+			}
 			return l.changed
 		}
 	}
@@ -227,15 +230,17 @@ func (p *producer) blocked(addr string, s *sending) <-chan struct{} {
 func (p *producer) lane(part int32) *lane {
 	l := p.lanes[part]
 	if l == nil {
-		l = &lane{changed: make(chan struct{})}
+		l = &lane{}
 		p.lanes[part] = l
 	}
 	return l
 }
 
 func (l *lane) change() {
-	close(l.changed)
-	l.changed = make(chan struct{})
+	if l.changed != nil {
+		close(l.changed)
+		l.changed = nil
+	}
 }
 
 // pipeTo returns a connection to a broker. The caller has the turn.

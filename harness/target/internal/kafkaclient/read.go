@@ -204,7 +204,7 @@ func (c *Client) ask(ctx context.Context, addr string, req kmsg.Request, wait ti
 	if err != nil {
 		return nil, err
 	}
-	return p.await(ctx, f, wait+c.step())
+	return p.await(ctx, f, c.after(ctx, wait+c.step()))
 }
 
 var errNotAsked = fmt.Errorf("%w: it is not about what was asked", harness.ErrContradiction)
