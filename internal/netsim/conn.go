@@ -56,6 +56,7 @@ func (n *Network) connect(client, server *Host, from, to Addr) (c, s *Conn) {
 	if n.split != nil {
 		c.out.split, c.out.dialed = n.split(to), true
 		s.out.split = c.out.split
+		c.out.found, s.out.found = c.out.begin, s.out.begin
 	}
 	n.conns[c] = struct{}{}
 	n.conns[s] = struct{}{}

@@ -76,19 +76,20 @@ func (n *Network) Intercept(rules []Message) (undo func() Intercepted) {
 
 // read notes which messages begin in bytes that are about to be pushed.
 func (s *stream) read(p []byte) {
-	if s.split == nil {
-		return
+	if s.split != nil {
+		s.split.Split(s.dialed, p, s.found)
 	}
-	end := s.end()
-	s.split.Split(s.dialed, p, func(at int, kind string) {
-		var alias string
-		if s.net.watch != nil {
-			alias = s.net.watch(s.src.host.name, s.dst.host.name, kind)
-		}
-		if len(s.net.messages) > 0 || s.pending() {
-			s.begun = append(s.begun, begun{at: max(end+int64(at), s.sent), kind: kind, alias: alias})
-		}
-	})
+}
+
+// begin notes a message. at is relative to the bytes that are about to be pushed.
+func (s *stream) begin(at int, kind string) {
+	var alias string
+	if s.net.watch != nil {
+		alias = s.net.watch(s.src.host.name, s.dst.host.name, kind)
+	}
+	if len(s.net.messages) > 0 || s.pending() {
+		s.begun = append(s.begun, begun{at: max(s.end()+int64(at), s.sent), kind: kind, alias: alias})
+	}
 }
 
 // limit returns up to which byte messages may go on their way, and whether the connection ends

@@ -57,10 +57,9 @@ func (w *waiter) wait(at time.Duration, deadline time.Time) {
 	w.ringBy(deadline)
 	if w.timer == nil {
 		w.timer = time.NewTimer(time.Hour)
-	}
-	if at == 0 {
 		w.timer.Stop()
-	} else {
+	}
+	if at != 0 { // else a timer that a kick has left running costs one look
 		w.timer.Reset(at - w.net.now())
 	}
 	w.net.mu.Unlock()
