@@ -18,45 +18,57 @@ const rareFirst, rareEvery = 4, 2 * time.Second
 
 // steps counts what all nodes have done. Guarded by moments.mu.
 type steps struct {
-	since time.Time
-	taken map[step]int
+	since    time.Time // of the first step
+	files    map[change]int
+	messages map[string]*passage // by kind
 }
 
-// step is a kind of thing that a node does.
-type step struct{ verb, object string }
+// change is a kind of thing that a node does to a file.
+type change struct{ verb, file string }
 
-// rare counts a step, and reports whether it is rare.
-func (s *steps) rare(kind step) bool {
-	if s.taken == nil {
-		s.since, s.taken = time.Now(), make(map[step]int)
+// passage counts the steps of one kind of message. Guarded by Network.mu.
+type passage struct{ sent, received, carried int }
+
+// age returns the time since the first step. Call it before each step.
+func (s *steps) age() time.Duration {
+	if s.files == nil {
+		s.since, s.files, s.messages = time.Now(), make(map[change]int), make(map[string]*passage)
 	}
-	s.taken[kind]++
-	return s.taken[kind] <= rareFirst+int(time.Since(s.since)/rareEvery)
+	return time.Since(s.since)
 }
 
-// takes wakes those who wait for a rare step of a node, if this is one. It reports whether there
-// were any.
-func (m *moments) takes(node harness.NodeID, kind step) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	before := len(m.watching)
-	if m.steps.rare(kind) {
-		m.wake(node, harness.MomentRare)
-	}
-	return len(m.watching) < before
-}
+// rare reports whether the nth step of a kind is rare at an age.
+func rare(nth int, age time.Duration) bool { return nth <= rareFirst+int(age/rareEvery) }
 
-// takes notes a step. The node's log says so if it is the moment of a strike.
-func (m *machine) takes(kind step, detail string) {
-	if m.cluster.moments.takes(m.id, kind) {
-		slog.New(m.log).Info("assay has waited for a rare step of this node", "step", kind.verb+" "+detail)
+// takesRare wakes those who wait for a rare step of the node. The node's log says so if there were
+// any.
+func (m *machine) takesRare(verb, object string) {
+	all := &m.cluster.moments
+	all.mu.Lock()
+	before := len(all.watching)
+	all.wake(m.id, harness.MomentRare)
+	awaited := len(all.watching) < before
+	all.mu.Unlock()
+	if awaited {
+		slog.New(m.log).Info("assay has waited for a rare step of this node", "step", verb+" "+object)
 	}
 }
 
 // changes is called when the node creates, renames, cuts or removes a file. Names that differ only
 // in their numbers and ids are of one kind.
 func (m *machine) changes(verb, file string) {
-	m.takes(step{verb, strings.Map(withoutHex, file)}, file)
+	if m.cluster.moments.changes(change{verb, strings.Map(withoutHex, file)}) {
+		m.takesRare(verb, file)
+	}
+}
+
+// changes counts a change, and reports whether it is rare.
+func (m *moments) changes(kind change) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	age := m.steps.age()
+	m.steps.files[kind]++
+	return rare(m.steps.files[kind], age)
 }
 
 func withoutHex(r rune) rune {
@@ -66,31 +78,41 @@ func withoutHex(r rune) rune {
 	return r
 }
 
+// rarePart is the inverse of the share of rare messages that a fault takes. If it took all, no
+// exchange would get beyond its first message.
+const rarePart = 3
+
 // sends is called for each message whose kind is known. It is a step of both sides. It returns
-// harness.KindRare if faults of that kind take the message.
+// harness.KindRare if faults of that kind take the message. Network.mu is held.
 func (c *Cluster) sends(from, to, kind string) (alias string) {
+	n, age := c.moments.passage(kind)
 	for _, m := range c.machines {
 		switch string(m.id) {
 		case from:
-			m.takes(step{"sends", kind}, kind)
+			if n.sent++; rare(n.sent, age) {
+				m.takesRare("sends", kind)
+			}
 		case to:
-			m.takes(step{"is sent", kind}, kind)
+			if n.received++; rare(n.received, age) {
+				m.takesRare("is sent", kind)
+			}
 		}
 	}
-	if c.moments.picks(kind) {
+	if n.carried++; rare(n.carried, age) && rand.NewPCG(uint64(age), uint64(n.carried)).Uint64()%rarePart == 0 {
 		return harness.KindRare
 	}
 	return ""
 }
 
-// rarePart is the inverse of the share of rare messages that a fault takes. If it took all, no
-// exchange would get beyond its first message.
-const rarePart = 3
-
-// picks counts a message, and draws whether it is one of harness.KindRare.
-func (m *moments) picks(kind string) bool {
+// passage returns the counts of a kind of message, and the age of its next step.
+func (m *moments) passage(kind string) (*passage, time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s := step{"carries", kind}
-	return m.steps.rare(s) && rand.NewPCG(uint64(time.Since(m.steps.since)), uint64(m.steps.taken[s])).Uint64()%rarePart == 0
+	age := m.steps.age()
+	n := m.steps.messages[kind]
+	if n == nil {
+		n = &passage{}
+		m.steps.messages[kind] = n
+	}
+	return n, age
 }

@@ -13,15 +13,15 @@ import (
 
 func TestFrequentStepsAreNotRare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s steps
-		beat, vote := step{"sends", "heartbeat"}, step{"sends", "vote"}
+		var m moments
+		often, vote := change{"renames", "checkpoint"}, change{"renames", "vote"}
 		for i := range 100 {
-			require.Equal(t, i < rareFirst, s.rare(beat), i)
+			require.Equal(t, i < rareFirst, m.changes(often), i)
 		}
 		for range 20 {
 			time.Sleep(rareEvery) // virtual
-			require.True(t, s.rare(vote))
-			require.False(t, s.rare(beat))
+			require.True(t, m.changes(vote))
+			require.False(t, m.changes(often))
 		}
 	})
 }

@@ -62,20 +62,25 @@ func (s *splitter) Split(client bool, p []byte, each func(at int, kind string)) 
 			at, side.left = at+n, side.left-n
 			continue
 		}
-		side.head = append(side.head, p[at])
-		at++
-		if len(side.head) < 4 {
+		n := min(s.lacks(side.head), len(p)-at)
+		side.head, at = append(side.head, p[at:at+n]...), at+n
+		if s.lacks(side.head) > 0 {
 			continue
 		}
 		length := int(binary.BigEndian.Uint32(side.head))
-		if len(side.head) < min(s.head(side.head), 4+length) {
-			continue
-		}
 		if kind := s.kind(client, length, side.head); kind != "" {
 			each(at-len(side.head), kind)
 		}
 		side.left, side.head = max(0, 4+length-len(side.head)), side.head[:0]
 	}
+}
+
+// lacks returns how many more bytes of a message are needed at least to tell its kind.
+func (s *splitter) lacks(head []byte) int {
+	if len(head) < 4 {
+		return 4 - len(head)
+	}
+	return max(0, min(s.head(head), 4+int(binary.BigEndian.Uint32(head)))-len(head))
 }
 
 func kafkaHead([]byte) int { return 12 }
