@@ -49,7 +49,7 @@ type ID struct {
 }
 
 // String returns the form <node>@<disk>.
-func (id ID) String() string { return fmt.Sprintf("%d@%s", id.Node, id.Disk) }
+func (id ID) String() string { return strconv.Itoa(int(id.Node)) + "@" + id.Disk }
 
 // ParseID is the inverse of String.
 func ParseID(s string) (ID, error) {

@@ -93,6 +93,9 @@ func (g *gate) await(index uint64) <-chan error {
 
 // wait waits until everything up to an index is flushed. The error is ctx's or errCut.
 func (g *gate) wait(ctx context.Context, index uint64) error {
+	if flushed, _ := g.state(); index <= flushed && ctx.Err() == nil {
+		return nil
+	}
 	select {
 	case err := <-g.await(index):
 		return err

@@ -68,7 +68,7 @@ func TestHollowEntryIsFilledWithItselfOnly(t *testing.T) {
 func TestSmallEntriesOutliveTheirRequest(t *testing.T) {
 	sent := []*raft.Log{{Data: []byte("small"), Extensions: []byte("hash")}, {Data: make([]byte, gather.Large)}}
 	body := bytes.Join(encodeAppend(&raft.AppendEntriesRequest{Entries: sent}), nil)
-	call, err := decodeCall(ID{Node: 1, Disk: "a"}, MsgAppend, body)
+	call, err := decodeCall([]byte("1@a"), MsgAppend, body)
 	require.NoError(t, err)
 	require.Len(t, call.body, len(body))
 	clear(call.body)

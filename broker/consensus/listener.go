@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/assay-project/assay/broker/internal/gather"
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 )
 
@@ -53,14 +55,12 @@ func (s *Server) Serve(c *peer.Conn, typ byte, body []byte) error {
 		close(calls)
 		<-ended
 	}()
-	for {
-		call, err := decodeCall(from, typ, body)
+	for name := []byte(from.String()); ; {
+		call, err := decodeCall(name, typ, body)
 		if err != nil {
 			return err
 		}
-		select {
-		case calls <- call:
-		case <-r.trans.ctx.Done():
+		if !task.Send(calls, call, r.trans.ctx.Done()) {
 			return errClosed
 		}
 		if err := r.trans.take(c, call); err != nil {
@@ -72,9 +72,8 @@ func (s *Server) Serve(c *peer.Conn, typ byte, body []byte) error {
 	}
 }
 
-// decodeCall decodes a request of a server.
-func decodeCall(from ID, typ byte, body []byte) (called, error) {
-	name := []byte(from.String())
+// decodeCall decodes a request of the server with a name. The request refers to name.
+func decodeCall(name []byte, typ byte, body []byte) (called, error) {
 	head := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: name, Addr: name}
 	out := called{answer: make(chan raft.RPCResponse, 1)}
 	switch typ {
@@ -179,12 +178,10 @@ func (t *transport) voter() []byte {
 
 // hand gives a request to the library's main goroutine.
 func (t *transport) hand(call raft.RPC) error {
-	select {
-	case t.calls <- call:
-		return nil
-	case <-t.ctx.Done():
+	if !task.Send(t.calls, call, t.ctx.Done()) {
 		return errClosed
 	}
+	return nil
 }
 
 // bound says whether this server may have promised a leader before its restart not to elect another
@@ -203,7 +200,7 @@ func (t *transport) beats(a *raft.AppendEntriesRequest, call raft.RPC) bool {
 	}
 	t.mu.Lock()
 	beat := t.heartbeat
-	t.followed, t.whom = time.Now(), string(a.ID)
+	t.followed, t.whom = time.Now(), a.ID
 	t.mu.Unlock()
 	if beat == nil {
 		return false
@@ -232,6 +229,9 @@ func (t *transport) answers(c *peer.Conn, calls <-chan called) error {
 	}
 	for call := range calls {
 		var r raft.RPCResponse
+		if len(call.answer) > 0 { // as for most heartbeats; the select costs much more
+			r = <-call.answer
+		}
 		for r.Response == nil && r.Error == nil {
 			select {
 			case r = <-call.answer:
@@ -252,7 +252,7 @@ func (t *transport) answers(c *peer.Conn, calls <-chan called) error {
 		// While the vote was written, a heartbeat may have been answered: that leader relies on it.
 		if v, ok := r.Response.(*raft.RequestVoteResponse); ok && v.Granted && !call.command.(*raft.RequestVoteRequest).LeadershipTransfer {
 			t.mu.Lock()
-			v.Granted = time.Since(t.followed) >= t.s.cfg.Heartbeat || t.whom == string(call.command.(*raft.RequestVoteRequest).Addr)
+			v.Granted = time.Since(t.followed) >= t.s.cfg.Heartbeat || bytes.Equal(t.whom, call.command.(*raft.RequestVoteRequest).Addr)
 			t.mu.Unlock()
 		}
 		if err := errors.Join(r.Error, t.ctx.Err()); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 )
 
@@ -98,17 +99,11 @@ func (p *pipeline) send(a *raft.AppendEntriesRequest, out *raft.AppendEntriesRes
 	if err := p.t.trim(p.id, a); err != nil {
 		return nil, err
 	}
-	if len(a.Entries) > 0 {
-		select {
-		case p.full <- struct{}{}:
-		case <-p.over:
-			return nil, errClosed
-		}
+	if len(a.Entries) > 0 && !task.Send(p.full, struct{}{}, p.over) {
+		return nil, errClosed
 	}
 	f := &appended{start: time.Now(), req: a, resp: out}
-	select {
-	case p.sent <- f:
-	case <-p.over:
+	if !task.Send(p.sent, f, p.over) {
 		return nil, errClosed
 	}
 	if err := p.c.Send(MsgAppend, encodeAppend(a)...); err != nil {
@@ -154,9 +149,7 @@ func (p *pipeline) read() {
 		if len(f.req.Entries) > 0 {
 			<-p.full
 		}
-		select {
-		case p.done <- f:
-		case <-p.over:
+		if !task.Send[raft.AppendFuture](p.done, f, p.over) {
 			return
 		}
 		if !f.resp.Success { // the library takes no more answers, but may go on sending

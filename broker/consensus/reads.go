@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/assay-project/assay/broker/internal/task"
 )
 
 // A leader may have been replaced without knowing it. So before it answers a reader, a majority
@@ -102,12 +104,10 @@ func (s *Server) ask() error {
 		}
 		s.goes(func() {
 			asking := r.trans.peer(m.ID).asking
-			select {
-			case asking <- struct{}{}:
-				defer func() { <-asking }()
-			case <-over:
+			if !task.Send(asking, struct{}{}, over) {
 				return
 			}
+			defer func() { <-asking }()
 			req := &raft.AppendEntriesRequest{Term: uint64(lead.Term)}
 			var resp raft.AppendEntriesResponse
 			err := r.trans.AppendEntries(raft.ServerID(m.ID.String()), raft.ServerAddress(m.Addr), req, &resp)

@@ -38,7 +38,7 @@ type transport struct {
 	heartbeat func(raft.RPC)          // the library's, for what must not wait for its main goroutine
 	asked     uint64                  // the last term in which this server was asked to take over
 	followed  time.Time               // when it last answered a leader as its follower, without the library
-	whom      string                  // who that was
+	whom      []byte                  // who that was
 	handed    uint64                  // the last term in which this server has asked another one to take over
 }
 

@@ -115,7 +115,8 @@ func encodeAppend(a *raft.AppendEntriesRequest) [][]byte {
 	parts := make([][]byte, 1, 1+2*len(a.Entries))
 	parts[0] = numbers(a.Term, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex)
 	for _, e := range a.Entries {
-		head := binary.BigEndian.AppendUint64([]byte{byte(e.Type)}, e.Term)
+		head := append(make([]byte, 0, 1+8+1+len(e.Extensions)+4), byte(e.Type))
+		head = binary.BigEndian.AppendUint64(head, e.Term)
 		head = append(head, byte(len(e.Extensions)))
 		head = append(head, e.Extensions...)
 		parts = append(parts, binary.BigEndian.AppendUint32(head, uint32(len(e.Data))), e.Data)

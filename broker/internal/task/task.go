@@ -50,3 +50,24 @@ func Wake(c chan<- struct{}) {
 	default:
 	}
 }
+
+// Send sends v unless stop is closed first, and reports whether it did. If c is ready, this costs
+// much less than a select over both.
+func Send[T any](c chan<- T, v T, stop <-chan struct{}) bool {
+	select {
+	case <-stop:
+		return false
+	default:
+	}
+	select {
+	case c <- v:
+		return true
+	default:
+	}
+	select {
+	case c <- v:
+		return true
+	case <-stop:
+		return false
+	}
+}

@@ -35,3 +35,16 @@ func TestTicks(t *testing.T) {
 		require.Equal(t, []bool{false, false, true, false}, got)
 	})
 }
+
+func TestSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, stop := make(chan int, 1), make(chan struct{})
+		require.True(t, Send(c, 1, stop))
+		time.AfterFunc(time.Second, func() { <-c })
+		require.True(t, Send(c, 2, stop), "it waits for room")
+		time.AfterFunc(time.Second, func() { close(stop) })
+		require.False(t, Send(c, 3, stop))
+		require.Equal(t, 2, <-c)
+		require.False(t, Send(c, 4, stop), "although there is room")
+	})
+}
