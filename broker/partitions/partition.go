@@ -164,7 +164,7 @@ func (p *Index) highWatermark(committed int64) int64 {
 func (p *Index) Batches(offset, limit int64, maxBytes int) []Entry {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	var out []Entry
+	out := make([]Entry, 0, 32) // on the stack, so that most results are allocated once
 	sum := 0
 	for e := range p.index.from(func(next, _ int64) bool { return next > offset }) {
 		sum += int(e.Size)
@@ -173,7 +173,7 @@ func (p *Index) Batches(offset, limit int64, maxBytes int) []Entry {
 		}
 		out = append(out, e)
 	}
-	return out
+	return append([]Entry(nil), out...)
 }
 
 // EpochEnd returns the greatest known epoch that is not above epoch, and the offset at which it
