@@ -152,7 +152,7 @@ type Options struct {
 	Commit time.Duration
 	// Unflushed counts copies that are not flushed to a disk.
 	Unflushed bool
-	// Flush is the time between two flushes with Unflushed. 0: 500 ms.
+	// Flush is the time between two flushes that nobody waits for. 0: 500 ms.
 	Flush time.Duration
 	// SegmentBytes and CheckedBytes are passed to commitlog.Options.
 	SegmentBytes, CheckedBytes int64

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -8,9 +9,9 @@ import (
 	"github.com/assay-project/assay/broker/internal/task"
 )
 
-// flushInterval is the default of Options.Flush. If flushes are waited for, it is the time between
-// two syncs of the log's own record.
-const flushInterval = 500 * time.Millisecond
+// settleInterval is the time between two syncs of the log's own record, and the default of
+// Options.Flush.
+const settleInterval = 500 * time.Millisecond
 
 // flushSoon asks for a flush now, if somebody waits for flushes. One serves all entries before it.
 func (s *Server) flushSoon() {
@@ -36,12 +37,10 @@ func (s *Server) flush() error {
 
 // flushes is the flusher.
 func (s *Server) flushes() {
-	interval := flushInterval
-	if s.cfg.Unflushed && s.cfg.Flush > 0 {
-		interval = s.cfg.Flush
-	}
-	background := time.NewTicker(interval)
+	background := time.NewTicker(cmp.Or(s.cfg.Flush, settleInterval))
 	defer background.Stop()
+	settle := time.NewTicker(settleInterval)
+	defer settle.Stop()
 	for s.Err() == nil {
 		select {
 		case <-s.ctx.Done():
@@ -50,10 +49,12 @@ func (s *Server) flushes() {
 			return
 		case <-s.wanted:
 		case <-background.C:
+		case <-settle.C:
 			if err := s.flushing.do(s.log.Settle); err != nil {
 				_ = s.fail("record a flush", err)
 				return
 			}
+			continue
 		}
 		if through, _ := s.gate.state(); s.log.Flushed() == s.log.End() && through >= uint64(s.log.Tail().Ordinal) {
 			continue

@@ -10,7 +10,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// LastFlush is how long (ns) a message may belong to the last flush under load: twice the longest
+// LastFlush is how long (ns) a message may belong to the last flush under load: twice the usual
 // time between two flushes.
 const LastFlush = int64(1e9)
 
