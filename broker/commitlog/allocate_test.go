@@ -38,11 +38,13 @@ func TestBlocksAhead(t *testing.T) {
 func TestBlocksAheadOnARealDisk(t *testing.T) {
 	dir, err := vfs.OS(t.TempDir())
 	require.NoError(t, err)
-	l := mustOpen(t, dir, Options{})
+	hints := &hinted{FS: dir}
+	l := mustOpen(t, hints, Options{})
 	var last Frame
 	for l.End() < 9*leastStep {
 		last = mustAppend(t, l, 1, string(make([]byte, 300_000)))[0]
 	}
+	require.Greater(t, hints.to, l.End())
 	require.NoError(t, l.Truncate(last.Position))
 	mustAppend(t, l, 2, string(make([]byte, 2*leastStep)))
 	require.NoError(t, l.Close())
@@ -50,4 +52,25 @@ func TestBlocksAheadOnARealDisk(t *testing.T) {
 	require.Equal(t, l.Tail(), again.Tail())
 	require.Zero(t, again.Recovery().TruncatedBytes)
 	require.NoError(t, again.Close())
+}
+
+// hinted is a disk that notes up to which offset a file was last told to take blocks.
+type hinted struct {
+	vfs.FS
+	to int64
+}
+
+func (d *hinted) Open(name string, create bool) (vfs.File, error) {
+	f, err := d.FS.Open(name, create)
+	return hintedFile{f, d}, err
+}
+
+type hintedFile struct {
+	vfs.File
+	disk *hinted
+}
+
+func (f hintedFile) Allocate(off, bytes int64) {
+	f.disk.to = off + bytes
+	vfs.Allocate(f.File, off, bytes)
 }

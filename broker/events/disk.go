@@ -291,6 +291,9 @@ func (s *segment) Sync() error {
 	return nil
 }
 
+// Allocate is the method for the function vfs.Allocate.
+func (s *segment) Allocate(off, bytes int64) { vfs.Allocate(s.File, off, bytes) }
+
 // isNamed notes that the file's name is durable.
 func (s *segment) isNamed() {
 	s.mu.Lock()

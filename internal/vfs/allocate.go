@@ -2,7 +2,7 @@ package vfs
 
 // allocator is a file that can take its blocks before they are written.
 type allocator interface {
-	allocate(off, bytes int64)
+	Allocate(off, bytes int64)
 }
 
 // Allocate says that so many bytes will be written at an offset. A real file on Linux takes their
@@ -10,8 +10,9 @@ type allocator interface {
 // length and content of the file stay as they are, and a disk with little room ignores it.
 func Allocate(f File, off, bytes int64) {
 	if a, ok := f.(allocator); ok {
-		a.allocate(off, bytes)
+		a.Allocate(off, bytes)
 	}
 }
 
-func (f *reservedFile) allocate(off, bytes int64) { Allocate(f.File, off, bytes) }
+// Allocate is the method for the function Allocate.
+func (f *reservedFile) Allocate(off, bytes int64) { Allocate(f.File, off, bytes) }
