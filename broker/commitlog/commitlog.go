@@ -109,6 +109,9 @@ type Options struct {
 	Whole bool
 	// Shared is shared by all logs of a node. nil: this log shares nothing.
 	Shared *Shared
+	// Failed is called if the sync of a closed segment fails in the background, where no call of the
+	// log returns the error. It runs in a goroutine of its own. nil: the next call tells.
+	Failed func(error)
 	// Logger receives truncations and failures. Default: none.
 	Logger *slog.Logger
 

@@ -9,9 +9,9 @@
 // No flush covers a frame of the early segment before step 3, and no further segment begins. So
 // only the last two segments can have unsynced frames, and the flushed position stays a prefix.
 //
-// To recovery, a last segment with a mark proves nothing. Damage in the previous one is a torn tail,
-// unless a frame in either claims that it was durable. The early segment goes with that tail. A mark
-// that outlives step 4 hides no more than the last flush group does in any segment.
+// To recovery, a last segment with a mark proves nothing. Damage in the previous one is a torn
+// tail, unless a frame in either claims that it was durable. The early segment goes with that tail.
+// A mark that outlives step 4 hides no more than the last flush group does in any segment.
 
 package commitlog
 
@@ -60,12 +60,16 @@ func (l *Log) endSegment(hurry bool) (tail Boundary, early bool, err error) {
 	return tail, false, err
 }
 
-// catchUp does steps 3 and 4. After an error the next append fails.
+// catchUp does steps 3 and 4 in the background.
 func (l *Log) catchUp() {
+	var err error
 	l.syncer <- struct{}{}
-	defer func() { <-l.syncer }()
 	if l.writable() == nil {
-		_ = l.syncPrevious()
+		err = l.syncPrevious()
+	}
+	<-l.syncer
+	if err != nil && l.opts.Failed != nil {
+		l.opts.Failed(err)
 	}
 }
 

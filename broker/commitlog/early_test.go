@@ -1,14 +1,18 @@
 package commitlog
 
 import (
+	"encoding/binary"
+	"hash/crc32"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/broker/durable"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -133,15 +137,19 @@ func TestOldMarkHidesNoDamage(t *testing.T) {
 	}
 }
 
-// After a failed sync of the previous segment, nothing counts as flushed. The next start writes that
-// segment again, since its pages may look clean.
+// After a failed sync of the previous segment, nothing counts as flushed. The next start writes
+// that segment again, since its pages may look clean.
 func TestFailedSyncBehindAnEarlySegment(t *testing.T) {
 	for seed := range uint64(20) {
 		d := newDisk(seed)
-		l := mustOpen(t, d, alwaysEarly(tinySegments))
+		var told error
+		o := alwaysEarly(tinySegments)
+		o.Failed = func(err error) { told = err }
+		l := mustOpen(t, d, o)
 		frames := untilEarly(t, l)
 		d.FailSync(true)
 		l.catchUp()
+		require.ErrorIs(t, told, ErrFailed)
 		d.FailSync(false)
 		_, err := l.Flush()
 		require.ErrorIs(t, err, ErrFailed)
@@ -168,4 +176,70 @@ func TestNoRoomForAnEarlySegment(t *testing.T) {
 	mustFlush(t, l)
 	d, _ = d.Image(vfs.PowerLoss)
 	require.Equal(t, []string{"one", "two"}, readAll(t, mustOpen(t, d, Options{})))
+}
+
+// noMarks is a disk on which no mark can be opened.
+type noMarks struct{ vfs.FS }
+
+func (d noMarks) Open(name string, create bool) (vfs.File, error) {
+	if strings.HasSuffix(name, markSuffix) {
+		return nil, syscall.EMFILE
+	}
+	return d.FS.Open(name, create)
+}
+
+// No segment is early without a durable mark.
+func TestNoMark(t *testing.T) {
+	l := mustOpen(t, noMarks{newDisk(1)}, alwaysEarly(Options{SegmentBytes: 1}))
+	frames := mustAppend(t, l, 1, "one", "two")
+	require.Equal(t, frames[0].End, l.Flushed(), "the segment has waited")
+
+	d := newDisk(1)
+	l = mustOpen(t, d, alwaysEarly(Options{SegmentBytes: 1}))
+	mustAppend(t, l, 1, "one")
+	d.FailSync(true)
+	_, err := l.Append(1, 1, []byte("two"))
+	require.ErrorIs(t, err, ErrFailed)
+	require.Len(t, l.segments, 1)
+}
+
+// An early segment whose claims cannot be read does not go with a torn tail.
+func TestUnreadableEarlySegment(t *testing.T) {
+	for want, change := range map[error]func(header []byte){
+		ErrCorrupt: func(b []byte) { b[20] ^= 1 },
+		durable.ErrLater: func(b []byte) {
+			binary.BigEndian.PutUint32(b[8:], segmentVersion+1)
+			binary.BigEndian.PutUint32(b, crc32.Checksum(b[4:segmentHeader], castagnoli))
+		},
+	} {
+		d := newDisk(1)
+		l := mustOpen(t, d, alwaysEarly(tinySegments))
+		untilEarly(t, l)
+		early := readFile(t, d, l.segments[1].name)
+		change(early)
+		writeFile(t, d, l.segments[1].name, early)
+		writeFile(t, d, segmentName(0), readFile(t, d, segmentName(0))[:100])
+		before := dump(t, d)
+		_, err := Open(d, Options{}, nil)
+		require.ErrorIs(t, err, want)
+		require.Equal(t, before, dump(t, d))
+	}
+}
+
+// After a clean stop, a start writes no frame again, though none claims the last flush.
+func TestStartRewritesOnlyWhatIsInDoubt(t *testing.T) {
+	opsOfAStart := func(clean bool) int {
+		d := newDisk(1)
+		l := mustOpen(t, d, Options{})
+		require.NoError(t, l.Prove(false))
+		mustAppend(t, l, 1, string(make([]byte, 4*largeBlock-frameOverhead)))
+		if clean {
+			require.NoError(t, l.Close())
+		}
+		d, _ = d.Image(vfs.KeepCache)
+		counted := &crashFS{FS: d, left: -1}
+		mustOpen(t, counted, Options{})
+		return counted.ops
+	}
+	require.Equal(t, opsOfAStart(true)+4, opsOfAStart(false))
 }

@@ -185,7 +185,7 @@ func instantOf(l *Log) instant {
 func TestConcurrentAppendFlushRead(t *testing.T) {
 	fsys, err := vfs.OS(t.TempDir())
 	require.NoError(t, err)
-	l := mustOpen(t, fsys, Options{SegmentBytes: 5000, neverEarly: true, IndexInterval: 200})
+	l := mustOpen(t, fsys, Options{SegmentBytes: 5000, IndexInterval: 200})
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	halt := sync.OnceFunc(func() { close(stop); wg.Wait() })

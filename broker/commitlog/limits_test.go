@@ -47,7 +47,7 @@ func TestFullDiskRefuses(t *testing.T) {
 // A log that could not begin a segment, and is cut then, has nothing that seems to follow it.
 func TestNoSegmentIsLeftOfARefusal(t *testing.T) {
 	d := newDisk(1)
-	l := mustOpen(t, d, Options{SegmentBytes: 100, neverEarly: true})
+	l := mustOpen(t, d, alwaysEarly(Options{SegmentBytes: 100}))
 	first := mustAppend(t, l, 1, "one", "two")[0]
 	d.SetFull(true)
 	_, err := l.Append(1, 1, make([]byte, 100))
@@ -56,7 +56,7 @@ func TestNoSegmentIsLeftOfARefusal(t *testing.T) {
 	d.SetFull(false)
 	mustAppend(t, l, 1, "other")
 	require.NoError(t, l.Close())
-	_, got := contents(t, d, Options{SegmentBytes: 100, neverEarly: true})
+	_, got := contents(t, d, Options{SegmentBytes: 100})
 	require.Equal(t, []string{"one", "other"}, got)
 }
 
@@ -137,7 +137,7 @@ func TestManyLogsFewFiles(t *testing.T) {
 	d := &counted{FS: newDisk(1)}
 	logs := make([]*Log, 50)
 	for i := range logs {
-		logs[i] = mustOpen(t, vfs.Sub(d, fmt.Sprint(i, ".")), Options{Shared: shared, SegmentBytes: 200, neverEarly: true})
+		logs[i] = mustOpen(t, vfs.Sub(d, fmt.Sprint(i, ".")), alwaysEarly(Options{Shared: shared, SegmentBytes: 200}))
 		require.NoError(t, logs[i].Prove(true))
 	}
 	for round := range 10 {

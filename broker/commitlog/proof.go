@@ -127,6 +127,22 @@ func (r *recoverer) keepDurable() error {
 	return corrupt
 }
 
+// recorded returns the position up to which the log's record shows it to be durable, or 0. No frame
+// claims the last flush, which may have covered whole segments.
+func (r *recoverer) recorded() (int64, error) {
+	p, ok, err := readProof(r.log.fs)
+	if err != nil || !ok || p.life < max(r.start.life, r.wrote) {
+		return 0, err
+	}
+	switch chain, err := r.log.ChainAt(p.at.Position); {
+	case err != nil && !errors.Is(err, ErrPosition):
+		return 0, err
+	case err != nil || chain != p.at.Chain:
+		return 0, nil
+	}
+	return p.at.Position, nil
+}
+
 // judgeProof compares the recovered log with what was recorded of it.
 func (r *recoverer) judgeProof() error {
 	l := r.log

@@ -316,6 +316,7 @@ func (r *recoverer) corrupt(reason string) *CorruptError {
 }
 
 // judgeClosed judges a segment that has one behind it, which proves that all of it was durable.
+// For the exception, see judgeOvertaken.
 func (r *recoverer) judgeClosed(next int64) error {
 	if r.damage != nil {
 		return r.corrupt(fmt.Sprintf("%v, but the segment at %d proves that it was durable", r.damage, next))
@@ -448,6 +449,11 @@ func (r *recoverer) repairTail() error {
 	}
 	seg := l.segments[len(l.segments)-1]
 	end := seg.offset(l.tail.Position)
+	recorded, err := r.recorded()
+	if err != nil {
+		return err
+	}
+	r.claim = max(r.claim, recorded)
 	if p := r.previous; p != nil && p != seg { // else the early one has no header, and is made anew
 		if err := r.writeAgain(p, p.offset(seg.base)); err != nil {
 			return err

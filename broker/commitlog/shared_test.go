@@ -55,7 +55,7 @@ func TestOpenFilesAreBounded(t *testing.T) {
 	var disks []*counted
 	for i := range 2 {
 		d := &counted{FS: vfs.NewDisk(uint64(i), vfs.DiskOptions{})}
-		l, err := Open(d, Options{SegmentBytes: 300, neverEarly: true, Shared: shared}, nil)
+		l, err := Open(d, alwaysEarly(Options{SegmentBytes: 300, Shared: shared}), nil)
 		require.NoError(t, err)
 		logs, disks = append(logs, l), append(disks, d)
 	}
@@ -92,7 +92,7 @@ func TestOpenFilesAreBounded(t *testing.T) {
 		require.NoError(t, l.Close())
 		require.Zero(t, disks[i].open)
 	}
-	again, err := Open(disks[0], Options{SegmentBytes: 300, neverEarly: true, Shared: shared}, nil)
+	again, err := Open(disks[0], alwaysEarly(Options{SegmentBytes: 300, Shared: shared}), nil)
 	require.NoError(t, err)
 	require.Equal(t, frames[len(frames)-1].End, again.End())
 	require.NoError(t, again.Close())

@@ -48,3 +48,24 @@ func TestFailedFlushOfACheckpoint(t *testing.T) {
 		w.Crash(vfs.KeepCache, 3)
 	})
 }
+
+// So it does when the sync of a closed segment fails in the background.
+func TestFailedSyncInTheBackground(t *testing.T) {
+	three(t, worlds.With(mode().Options, "segment.bytes", "4096", "flush.messages", "9223372036854775807"), func(w *worlds.World) {
+		b := w.Broker(3).(*Broker)
+		r := b.all()[0]
+		r.writer <- struct{}{} // the test is the only writer
+		for before := r.log.End(); r.log.End() < before+4096; {
+			_, err := r.log.Append(r.log.LastEpoch(), 127, make([]byte, 1000))
+			require.NoError(t, err)
+			if r.log.Trimmable(func(commitlog.Closed) bool { return false }).Position > r.log.Flushed() {
+				w.Disk(3).FailSync(true) // the sync has begun, and takes its time
+				break
+			}
+		}
+		<-r.writer
+		w.Until("the node gives up its disk", func() bool { return b.Err() != nil })
+		require.ErrorContains(t, b.Err(), "flush a partition's log")
+		w.Crash(vfs.KeepCache, 3)
+	})
+}

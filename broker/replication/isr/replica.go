@@ -79,7 +79,10 @@ func (b *Broker) open(k key, names []string, named bool) (*replica, error) {
 	r.machine = partitions.New(k.partition, groups)
 	fs, found := r.watch()
 	var err error
-	r.log, err = commitlog.Open(fs, commitlog.Options{SegmentBytes: b.opts.SegmentBytes, CheckedBytes: b.opts.CheckpointBytes, Restore: r.restore, Shared: b.shared, Logger: b.logger, Existing: named, Whole: true}, found)
+	r.log, err = commitlog.Open(fs, commitlog.Options{
+		Failed:       func(err error) { b.fail("flush a partition's log", err) }, // else an idle replica would pass for sound
+		SegmentBytes: b.opts.SegmentBytes, CheckedBytes: b.opts.CheckpointBytes, Restore: r.restore, Shared: b.shared, Logger: b.logger, Existing: named, Whole: true,
+	}, found)
 	var corrupt *commitlog.CorruptError
 	if errors.As(err, &corrupt) {
 		return nil, k.lacks("file %s%s, offset %d: %s", k.prefix(), corrupt.File, corrupt.Offset, corrupt.Reason)
