@@ -12,7 +12,7 @@ import (
 	"github.com/assay-project/assay/internal/vfs"
 )
 
-// tinySegments makes a log roll every few frames. Nothing happens in the background: see alwaysEarly.
+// tinySegments makes a log roll every few frames, and never early: see alwaysEarly.
 var tinySegments = Options{SegmentBytes: 400, IndexInterval: 100, MaxPayload: 1 << 20, neverEarly: true}
 
 func newDisk(seed uint64) *vfs.Disk { return vfs.NewDisk(seed, vfs.DiskOptions{SyncLatency: -1}) }

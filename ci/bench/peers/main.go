@@ -6,6 +6,8 @@
 // get the same load, in turns. Their data is on the machine's own disk, below $TMPDIR: the disk
 // that can lose power would be the limit. A JVM is warmed up first, and frozen while others have
 // their turns. A turn is short, so without fsync it measures the page cache, and not the disk.
+// A JVM repeats a turn in which it still compiles. The floor relaxes its timers, as the reference
+// broker does. With fsync it flushes while it sends; mode master-slave flushes first.
 package main
 
 import (
