@@ -206,12 +206,18 @@ func Doubts(durable bool) Rule {
 // only where nodes confirm entries before they flush them, and together with Kept.
 func Proves(copies int) Rule {
 	since := make(map[*node]int64) // ns, of the power loss
+	// asks is from when (ns) answers count. A node that still checks its log does not report that its
+	// doubt has ended. After a clean stop, its next process does.
+	asks := make(map[*node]int64)
 	return Rule{
 		Number: numberSound, Name: soundName,
 		on: []histories.NodeEventKind{histories.NodeOpened, histories.NodeSound},
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			began, doubts := since[n]
 			if e.Kind == histories.NodeOpened {
+				if !doubts || !s.stopped(n, e.Time) {
+					asks[n] = n.opened
+				}
 				if k := s.damage(n.name, n.reopened.before, e.Time, histories.HarmDisk); k != nil && k.From >= n.reopened.before {
 					delete(since, n)
 				} else if k := s.interrupted(n); !doubts && k != nil {
@@ -224,13 +230,13 @@ func Proves(copies int) Rule {
 				return "" // a group without disks begins anew
 			}
 			l := n.group.leaders[e.Epoch]
-			if from, ok := since[l]; ok && from <= n.opened {
+			if from, ok := since[l]; ok && from <= asks[n] {
 				return fmt.Sprintf("%s is not in doubt after a power loss, though its leader %s still is", n.name, l.name)
 			}
-			if p := s.promoted(n.group.id, e.Epoch, e.Time); l != n || !n.resumes || p != nil && p.Time >= n.opened {
+			if p := s.promoted(n.group.id, e.Epoch, e.Time); l != n || !n.resumes || p != nil && p.Time >= asks[n] {
 				return ""
 			}
-			if away := s.away(n.group, n.opened, e.Time+noted); len(away) >= max(1, copies-1) {
+			if away := s.away(n.group, asks[n], e.Time+noted); len(away) >= max(1, copies-1) {
 				return fmt.Sprintf("%s is not in doubt after a power loss, and has not heard from %s since", n.name, strings.Join(away, ", "))
 			}
 			if copies == 1 { // no follower had confirmed what it has
@@ -267,12 +273,17 @@ func (n *node) outrun(e *histories.NodeEvent) string {
 func (s *state) interrupted(n *node) *histories.Strike {
 	began := n.reopened.before
 	k := s.damage(n.name, began, n.opened, histories.HarmUnsynced)
-	if k == nil || k.Missed || k.From <= began || n.grown <= began || slices.ContainsFunc(s.strikes, func(o histories.Strike) bool {
-		return o.Name == "restart" && o.From >= began && o.From <= k.From && slices.Contains(o.Nodes, n.name)
-	}) {
+	if k == nil || k.Missed || k.From <= began || n.grown <= began || s.stopped(n, k.From) {
 		return nil
 	}
 	return k
+}
+
+// stopped reports whether a node's last process was told to stop cleanly, until a time in ns.
+func (s *state) stopped(n *node, until int64) bool {
+	return slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
+		return k.Name == "restart" && k.From >= n.reopened.before && k.From <= until && slices.Contains(k.Nodes, n.name)
+	})
 }
 
 // away returns the nodes of a group that were down or frozen for all of a time.
