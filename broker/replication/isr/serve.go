@@ -141,24 +141,20 @@ func (b *Broker) serveFetch(c *peer.Conn, s *session, buf *buffers, body []byte)
 	wake := make(chan struct{}, 1)
 	patience := min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, longest)
 	var over *time.Timer // made by the first wait
-	for first := true; ; first = false {
+	for first, late := true, false; ; first = false {
 		a := answering{b: b, asked: s, epoch: req.ReplicaState.Epoch, from: c.From, first: first, wake: wake, batches: buf.batches[:0]}
 		resp := a.read()
 		buf.batches = keep(a.batches)
-		wait := !a.urgent
+		wait := !a.urgent && !late
 		if wait && over == nil {
 			over = time.NewTimer(patience)
 			defer over.Stop()
-		}
-		if wait && a.committed && patience > linger {
-			patience = linger
-			over.Reset(linger)
 		}
 		if wait {
 			select {
 			case <-wake:
 			case <-over.C:
-				wait = false
+				late = true // one more pass: a commit may have woken nobody
 			case <-b.on.Done():
 				wait = false
 			}
@@ -187,26 +183,20 @@ func keep(b []byte) []byte {
 	return b
 }
 
-const (
-	// longest is how long a fetch waits at most, whatever it says.
-	longest = 5 * time.Second
-	// linger is how long a new high watermark waits for batches to travel with. Producers often
-	// send again as soon as they are acknowledged. Without it, every other answer would be empty.
-	linger = time.Millisecond
-)
+// longest is how long a fetch waits at most, whatever it says.
+const longest = 5 * time.Second
 
 // answering is one pass over all partitions that a follower asks for.
 type answering struct {
-	b         *Broker
-	asked     *session
-	from      int32
-	epoch     int64 // of its process
-	first     bool  // first pass: only then does the request have news of the follower
-	wake      chan<- struct{}
-	watched   []func()
-	batches   []byte // all that go into the answer
-	urgent    bool   // there is something to be answered at once
-	committed bool   // the follower lacks a high watermark
+	b       *Broker
+	asked   *session
+	from    int32
+	epoch   int64 // of its process
+	first   bool  // first pass: only then does the request have news of the follower
+	wake    chan<- struct{}
+	watched []func()
+	batches []byte // all that go into the answer
+	urgent  bool   // there is something to be answered at once
 }
 
 func (a *answering) read() *kmsg.FetchResponse {
@@ -225,10 +215,8 @@ func (a *answering) read() *kmsg.FetchResponse {
 			r.tellCounted()
 		}
 		urgent := out.ErrorCode != 0 || len(out.RecordBatches) > 0 || out.DivergingEpoch.EndOffset >= 0 || out.LogStartOffset > p.LogStartOffset
-		committed := out.HighWatermark > p.HighWatermark
 		a.urgent = a.urgent || urgent
-		a.committed = a.committed || committed
-		if !urgent && !committed && !p.news {
+		if !urgent && out.HighWatermark <= p.HighWatermark && !p.news {
 			continue
 		}
 		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != k.topic {
@@ -282,9 +270,7 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 		r.fetched(a.from, a.epoch, p.FetchOffset, p.LogStartOffset)
 	}
 	out.HighWatermark, out.LogStartOffset = r.committed, part.LogStart()
-	// Send the high watermark at once if the follower's consumers wait for it. Do so too if the
-	// next leader would have too few replicas in sync to commit it again.
-	a.urgent = a.urgent || r.committed > p.HighWatermark && (r.b.opts.Closest || len(r.is.ISR) <= r.min)
+	a.urgent = a.urgent || r.committed > p.HighWatermark && r.commitIsUrgent()
 	epoch := r.is.LeaderEpoch
 	r.mu.Unlock()
 	if len(a.batches) >= mostAtOnce {
