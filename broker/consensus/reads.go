@@ -15,7 +15,7 @@ import (
 // must confirm its term, in answers to requests sent after the read arrived. The library's
 // VerifyLeader also counts older answers, which a frozen leader finds in its sockets.
 
-// round asks every member once whether it follows this leader.
+// round asks the members once whether they follow this leader.
 type round struct {
 	done chan struct{} // closed when it is over
 	err  error
@@ -28,7 +28,13 @@ type rounds struct {
 	next  *round
 	began time.Time // when the latest round began that has confirmed something
 	term  uint32    // in this term
+
+	quick []ID // whose answers made the last majority; only for the goroutine of the rounds
 }
+
+// headStart is how long the members that made the last majority have to answer alone. Usually they
+// do, and the others need no message.
+const headStart = 5 * time.Millisecond
 
 // Confirm returns when this server is known to have led at some moment after since, and to know
 // everything that was committed before that moment. With lease, it may rely on its followers'
@@ -86,48 +92,77 @@ func (s *Server) rounds(r *round) {
 	}
 }
 
-// ask asks every member, and returns when a majority has said yes, or cannot any more.
+// ask asks the members, and returns when a majority has said yes, or cannot any more.
 func (s *Server) ask() error {
 	r, lead := s.running(), s.leadership()
 	if r == nil || !lead.Ready {
 		return ErrNotLeader
 	}
 	members := s.voting()
-	answers := make(chan bool, len(members))
-	over := make(chan struct{})
-	defer close(over)
-	yes, no := 0, 0
+	q := question{s: s, trans: r.trans, term: lead.Term, answers: make(chan reply, len(members)), over: make(chan struct{})}
+	defer close(q.over)
+	var later []Member
 	for _, m := range members {
-		if m.ID == s.id {
-			answers <- true
-			continue
-		}
-		s.goes(func() {
-			asking := r.trans.peer(m.ID).asking
-			if !task.Send(asking, struct{}{}, over) {
-				return
-			}
-			defer func() { <-asking }()
-			req := &raft.AppendEntriesRequest{Term: uint64(lead.Term)}
-			var resp raft.AppendEntriesResponse
-			err := r.trans.AppendEntries(raft.ServerID(m.ID.String()), raft.ServerAddress(m.Addr), req, &resp)
-			answers <- err == nil && resp.Success && resp.Term == req.Term
-		})
-	}
-	for range members {
-		if <-answers {
-			yes++
+		if m.ID == s.id || s.reads.quick == nil || slices.Contains(s.reads.quick, m.ID) {
+			q.put(m)
 		} else {
-			no++
+			later = append(later, m)
 		}
-		switch {
-		case yes > len(members)/2:
-			return nil
-		case no >= (len(members)+1)/2:
-			return ErrNotLeader
+	}
+	s.reads.quick = nil
+	late := time.NewTimer(headStart)
+	defer late.Stop()
+	yes := make([]ID, 0, len(members))
+	for no := 0; no < (len(members)+1)/2; {
+		select {
+		case a := <-q.answers:
+			if !a.follows {
+				no++
+			} else if yes = append(yes, a.from); len(yes) > len(members)/2 {
+				s.reads.quick = yes
+				return nil
+			}
+		case <-late.C:
+			for _, m := range later {
+				q.put(m)
+			}
 		}
 	}
 	return ErrNotLeader
+}
+
+// question is what one round asks.
+type question struct {
+	s       *Server
+	trans   *transport
+	term    uint32
+	answers chan reply    // has room for one of each member
+	over    chan struct{} // closed when no more answers are needed
+}
+
+// reply says whether a member follows the leader of the question's term.
+type reply struct {
+	from    ID
+	follows bool
+}
+
+// put asks a member, and does not wait for its reply.
+func (q question) put(m Member) {
+	if m.ID == q.s.id {
+		q.answers <- reply{m.ID, true}
+		return
+	}
+	q.s.goes(func() {
+		asking := q.trans.peer(m.ID).asking
+		if !task.Send(asking, struct{}{}, q.over) {
+			return
+		}
+		defer func() { <-asking }()
+		req := &raft.AppendEntriesRequest{Term: uint64(q.term)}
+		var resp raft.AppendEntriesResponse
+		err := q.trans.AppendEntries(raft.ServerID(m.ID.String()), raft.ServerAddress(m.Addr), req, &resp)
+		q.answers <- reply{m.ID, err == nil && resp.Success && resp.Term == req.Term}
+	})
 }
 
 // voting returns the members that have a vote.

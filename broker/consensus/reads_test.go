@@ -151,3 +151,28 @@ func TestLeaderThatKnowsALaterTerm(t *testing.T) {
 		}
 	})
 }
+
+// TestOnlyAMajorityIsAsked: the members that answered last are enough, until one of them is silent.
+func TestOnlyAMajorityIsAsked(t *testing.T) {
+	inGroup(t, 3, 1, usual(), func(g *cluster) {
+		g.up()
+		lead := g.leader()
+		confirm := func() time.Duration {
+			time.Sleep(time.Microsecond) // so that the round before is too old
+			began := time.Now()
+			require.NoError(t, lead.s.Confirm(context.Background(), began, false))
+			return time.Since(began)
+		}
+		quick, slow := g.others(lead.id)[0], g.others(lead.id)[1]
+		const late, rounds = headStart / 5, 20
+		undo := g.net.Shape([]netsim.Rule{{From: hostOf(lead.id), To: hostOf(slow), DelayMin: late, DelayMax: late}})
+		for range rounds {
+			require.Less(t, confirm(), headStart)
+		}
+		require.Less(t, undo().Delayed, int64(rounds/2))
+
+		g.cut(quick)
+		require.InDelta(t, headStart*3/2, confirm(), float64(headStart/2))
+		require.Less(t, confirm(), headStart, "the silent one is not waited for again")
+	})
+}
