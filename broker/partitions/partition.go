@@ -164,6 +164,9 @@ func (p *Index) highWatermark(committed int64) int64 {
 func (p *Index) Batches(offset, limit int64, maxBytes int) []Entry {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
+	if offset >= p.next { // as for most readers that wait
+		return nil
+	}
 	out := make([]Entry, 0, 32) // on the stack, so that most results are allocated once
 	sum := 0
 	for e := range p.index.from(func(next, _ int64) bool { return next > offset }) {

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -361,7 +362,7 @@ func (s *System) Await(ctx context.Context, poll time.Duration) error {
 }
 
 // NodeName returns the name of the i-th node, from 1: n1, n2, ...
-func NodeName(i int) harness.NodeID { return harness.NodeID(fmt.Sprintf("n%d", i)) }
+func NodeName(i int) harness.NodeID { return harness.NodeID("n" + strconv.Itoa(i)) }
 
 // NodeNames returns the names of n nodes.
 func NodeNames(n int) []harness.NodeID {
