@@ -102,16 +102,8 @@ func (r *replica) advance() {
 	r.tellCommitted()
 	r.waiting.Commit(end, r.b.cfg.Observer)
 	r.readers.Tell()
-	if r.commitIsUrgent() {
-		r.copiers.Tell()
-	}
+	r.copiers.Tell()
 }
-
-// commitIsUrgent says whether followers get a new high watermark at once: their consumers wait for
-// it, or the next leader would have too few replicas in sync to commit it again. Otherwise it
-// travels with the next batch, or when the fetch's wait is over, as in Kafka. That halves the
-// number of fetches. The caller holds mu.
-func (r *replica) commitIsUrgent() bool { return r.b.opts.Closest || len(r.is.ISR) <= r.min }
 
 // fetched notes that a follower has everything before the offset. Fetches of a process that has
 // ended do not count: the next one may have another disk. The caller holds mu.

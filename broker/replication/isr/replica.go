@@ -190,7 +190,6 @@ func (r *replica) decide(c *controller.Cluster, t *controller.Topic) {
 	}
 	if r.leads {
 		r.follow()
-		r.copiers.Tell() // the high watermark may have become urgent
 	}
 	r.advance()
 }

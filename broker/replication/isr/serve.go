@@ -141,20 +141,24 @@ func (b *Broker) serveFetch(c *peer.Conn, s *session, buf *buffers, body []byte)
 	wake := make(chan struct{}, 1)
 	patience := min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, longest)
 	var over *time.Timer // made by the first wait
-	for first, late := true, false; ; first = false {
+	for first := true; ; first = false {
 		a := answering{b: b, asked: s, epoch: req.ReplicaState.Epoch, from: c.From, first: first, wake: wake, batches: buf.batches[:0]}
 		resp := a.read()
 		buf.batches = keep(a.batches)
-		wait := !a.urgent && !late
+		wait := !a.urgent
 		if wait && over == nil {
 			over = time.NewTimer(patience)
 			defer over.Stop()
+		}
+		if wait && a.committed && patience > linger {
+			patience = linger
+			over.Reset(linger)
 		}
 		if wait {
 			select {
 			case <-wake:
 			case <-over.C:
-				late = true // one more pass: a commit may have woken nobody
+				wait = false
 			case <-b.on.Done():
 				wait = false
 			}
@@ -183,20 +187,27 @@ func keep(b []byte) []byte {
 	return b
 }
 
-// longest is how long a fetch waits at most, whatever it says.
-const longest = 5 * time.Second
+const (
+	// longest is how long a fetch waits at most, whatever it says.
+	longest = 5 * time.Second
+	// linger is how long a new high watermark waits for batches to travel with. Without it, every
+	// other answer would be empty. It is far shorter than the fetch's wait, because a next leader
+	// with too few replicas in sync cannot show what it has not heard of.
+	linger = 20 * time.Millisecond
+)
 
 // answering is one pass over all partitions that a follower asks for.
 type answering struct {
-	b       *Broker
-	asked   *session
-	from    int32
-	epoch   int64 // of its process
-	first   bool  // first pass: only then does the request have news of the follower
-	wake    chan<- struct{}
-	watched []func()
-	batches []byte // all that go into the answer
-	urgent  bool   // there is something to be answered at once
+	b         *Broker
+	asked     *session
+	from      int32
+	epoch     int64 // of its process
+	first     bool  // first pass: only then does the request have news of the follower
+	wake      chan<- struct{}
+	watched   []func()
+	batches   []byte // all that go into the answer
+	urgent    bool   // there is something to be answered at once
+	committed bool   // the follower lacks a high watermark
 }
 
 func (a *answering) read() *kmsg.FetchResponse {
@@ -215,8 +226,10 @@ func (a *answering) read() *kmsg.FetchResponse {
 			r.tellCounted()
 		}
 		urgent := out.ErrorCode != 0 || len(out.RecordBatches) > 0 || out.DivergingEpoch.EndOffset >= 0 || out.LogStartOffset > p.LogStartOffset
+		committed := out.HighWatermark > p.HighWatermark
 		a.urgent = a.urgent || urgent
-		if !urgent && out.HighWatermark <= p.HighWatermark && !p.news {
+		a.committed = a.committed || committed
+		if !urgent && !committed && !p.news {
 			continue
 		}
 		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != k.topic {
@@ -270,7 +283,9 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 		r.fetched(a.from, a.epoch, p.FetchOffset, p.LogStartOffset)
 	}
 	out.HighWatermark, out.LogStartOffset = r.committed, part.LogStart()
-	a.urgent = a.urgent || r.committed > p.HighWatermark && r.commitIsUrgent()
+	// Send the high watermark at once if the follower's consumers wait for it. Do so too if the
+	// next leader would have too few replicas in sync to commit it again.
+	a.urgent = a.urgent || r.committed > p.HighWatermark && (r.b.opts.Closest || len(r.is.ISR) <= r.min)
 	epoch := r.is.LeaderEpoch
 	r.mu.Unlock()
 	if len(a.batches) >= mostAtOnce {

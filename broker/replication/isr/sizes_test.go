@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/assay-project/assay/broker/controller"
 	"github.com/assay-project/assay/broker/replication"
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
 	"github.com/assay-project/assay/internal/vfs"
@@ -166,9 +165,9 @@ func TestLastBatchBeforeAShrink(t *testing.T) {
 }
 
 // Followers hear of a commit at once where nobody could commit it again without the leader.
-// Otherwise it waits for the next batch, but no longer than their fetch.
+// Otherwise it waits a moment for the next batch.
 func TestFollowersHearOfCommits(t *testing.T) {
-	for minISR, within := range map[string]time.Duration{"3": time.Millisecond, "2": fetchWait + time.Millisecond} {
+	for minISR, within := range map[string]time.Duration{"3": time.Millisecond, "2": linger * 3 / 2} {
 		sized(t, 3, 0, minISR, func(w *worlds.World) {
 			require.NoError(t, send(w))
 			<-time.After(within)
@@ -181,31 +180,4 @@ func TestFollowersHearOfCommits(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A commit that could wait becomes urgent when a follower leaves, even if the other one has asked
-// again before the leader knew of that.
-func TestCommitBecomesUrgent(t *testing.T) {
-	sized(t, 3, 0, "2", func(w *worlds.World) {
-		require.NoError(t, send(w))
-		leader, _ := w.Leader()
-		found, err := w.Replica(leader)
-		require.NoError(t, err)
-		r, stays := found.(*replica), leader%3+1
-		visible := func() int64 {
-			<-time.After(fetchWait / 50)
-			r, err := w.Replica(stays)
-			require.NoError(t, err)
-			v, err := r.View()
-			require.NoError(t, err)
-			return v.Visible
-		}
-		require.EqualValues(t, 10, visible(), "no fetch is answered for a commit alone")
-		c, _ := r.b.known()
-		topic, p := *c.Topics[r.topic], r.is
-		p.ISR, p.Epoch = []int32{leader, stays}, p.Epoch+1
-		topic.Partitions = []*controller.Partition{&p}
-		r.decide(c, &topic)
-		require.EqualValues(t, 11, visible())
-	})
 }
