@@ -179,7 +179,10 @@ func (r *replica) retain(now time.Time) {
 	needed := r.position(part, dirty)
 	// Nothing in the last segment is needed, and it may never get full.
 	if needed == r.log.End() && (r.b.room() != nil || dirty > part.Logged()) {
-		if err := r.log.Roll(); err != nil {
+		if err := r.log.Roll(); errors.Is(err, commitlog.ErrFailed) {
+			r.b.fail("begin a new segment", err)
+			return
+		} else if err != nil {
 			r.b.logger.Warn("cannot begin a new segment", "partition", r.partition, "err", err)
 		}
 	}

@@ -446,7 +446,9 @@ func (r *replica) removeAsked(offset int64) (old retention.Removal, err error) {
 		return old, err
 	}
 	r.mu.Lock()
-	old, err = retention.Asked(part, offset, r.committed)
+	if old, err = retention.Asked(part, offset, r.committed); r.committed < r.began && (offset == -1 || offset > r.committed) {
+		err = coded.TimedOut("the leader does not know yet what is committed")
+	}
 	r.mu.Unlock()
 	if err == nil && old.Offset > part.LogStart() && r.begin(old.Offset) != nil {
 		err = coded.TimedOut("the disk failed while removing records")
