@@ -118,6 +118,7 @@ func (s *Server) ask() error {
 		case a := <-q.answers:
 			if !a.follows {
 				no++
+				late.Reset(0)
 			} else if yes = append(yes, a.from); len(yes) > len(members)/2 {
 				s.reads.quick = yes
 				return nil
@@ -126,6 +127,7 @@ func (s *Server) ask() error {
 			for _, m := range later {
 				q.put(m)
 			}
+			later = nil
 		}
 	}
 	return ErrNotLeader

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/internal/netsim"
+	"github.com/assay-project/assay/internal/vfs"
 )
 
 // usurp has a member elected at once, as after a leader's request.
@@ -174,5 +175,22 @@ func TestOnlyAMajorityIsAsked(t *testing.T) {
 		g.cut(quick)
 		require.InDelta(t, headStart*3/2, confirm(), float64(headStart/2))
 		require.Less(t, confirm(), headStart, "the silent one is not waited for again")
+	})
+}
+
+// TestTheOthersAreAskedAfterANo: members that are gone cost no wait, until too few are left.
+func TestTheOthersAreAskedAfterANo(t *testing.T) {
+	inGroup(t, 5, 1, usual(), func(g *cluster) {
+		g.up()
+		s := g.leader().s
+		require.NoError(t, s.Confirm(context.Background(), time.Now(), false))
+		for gone := 1; gone <= 3; gone++ {
+			g.crash(vfs.KeepCache, s.reads.quick[1].Node) // the first is the leader itself
+			time.Sleep(time.Microsecond)
+			began := time.Now()
+			err := s.Confirm(context.Background(), began, false)
+			require.Equal(t, gone == 3, err != nil, "with %d of 5 gone: %v", gone, err)
+			require.Less(t, time.Since(began), headStart)
+		}
 	})
 }
