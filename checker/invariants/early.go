@@ -215,7 +215,7 @@ func Proves(copies int) Rule {
 		broken: func(s *state, n *node, e *histories.NodeEvent) string {
 			began, doubts := since[n]
 			if e.Kind == histories.NodeOpened {
-				if !doubts || !s.stopped(n, e.Time) {
+				if !doubts || !s.stopped(n, e.Time) || s.interrupted(n) != nil {
 					asks[n] = n.opened
 				}
 				if k := s.damage(n.name, n.reopened.before, e.Time, histories.HarmDisk); k != nil && k.From >= n.reopened.before {
