@@ -100,3 +100,15 @@ func TestFailoverOptions(t *testing.T) {
 	_, _, err = Fails(map[string]string{"failover": "zookeeper"})
 	require.ErrorContains(t, err, "want none or controller")
 }
+
+// A successor begins alone in sync, and cannot commit again. So followers hear of a commit at once.
+func TestSlavesHearOfCommitsAtOnce(t *testing.T) {
+	m := controlled(map[string]string{"all-ack": "true", "min-in-sync": "2"})
+	m.Run(t, worlds.Case{Nodes: 3, Options: m.Options}, 1, func(w *worlds.World) {
+		w.Up()
+		w.Fill(10)
+		w.Well()
+		require.NoError(t, send(w))
+		showAfter(w, time.Millisecond, 11)
+	})
+}

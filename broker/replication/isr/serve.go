@@ -284,8 +284,8 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 	}
 	out.HighWatermark, out.LogStartOffset = r.committed, part.LogStart()
 	// Send the high watermark at once if the follower's consumers wait for it. Do so too if the
-	// next leader would have too few replicas in sync to commit it again.
-	a.urgent = a.urgent || r.committed > p.HighWatermark && (r.b.opts.Closest || len(r.is.ISR) <= r.min)
+	// next leader may have too few replicas in sync to commit it again, as one that begins alone.
+	a.urgent = a.urgent || r.committed > p.HighWatermark && (r.b.opts.Closest || r.b.opts.Defaults.Alone || len(r.is.ISR) <= r.min)
 	epoch := r.is.LeaderEpoch
 	r.mu.Unlock()
 	if len(a.batches) >= mostAtOnce {

@@ -170,14 +170,19 @@ func TestFollowersHearOfCommits(t *testing.T) {
 	for minISR, within := range map[string]time.Duration{"3": time.Millisecond, "2": linger * 3 / 2} {
 		sized(t, 3, 0, minISR, func(w *worlds.World) {
 			require.NoError(t, send(w))
-			<-time.After(within)
-			for _, id := range w.All() {
-				r, err := w.Replica(id)
-				require.NoError(t, err)
-				v, err := r.View()
-				require.NoError(t, err)
-				require.EqualValues(t, 11, v.Visible, "node %d, min.insync.replicas=%s", id, minISR)
-			}
+			showAfter(w, within, 11)
 		})
+	}
+}
+
+// showAfter requires that all replicas have a high watermark after some time.
+func showAfter(w *worlds.World, after time.Duration, offset int64) {
+	<-time.After(after)
+	for _, id := range w.All() {
+		r, err := w.Replica(id)
+		require.NoError(w.T, err)
+		v, err := r.View()
+		require.NoError(w.T, err)
+		require.Equal(w.T, offset, v.Visible, "node %d after %v", id, after)
 	}
 }
