@@ -237,6 +237,8 @@ func (c *Cluster) elect(e *Election) *Refusal {
 		return refuse(kerr.ElectionNotNeeded, "%s-%d: broker %d already leads", t.Name, e.Partition, p.Leader)
 	case e.Unclean && e.Seen != 0 && p.LeaderEpoch > e.Seen:
 		return refuse(kerr.FencedLeaderEpoch, "%s-%d is in epoch %d, and no longer in %d", t.Name, e.Partition, p.LeaderEpoch, e.Seen)
+	case e.Unclean && e.Process != "" && e.Process != c.Brokers[to].Process:
+		return refuse(kerr.StaleBrokerEpoch, "%s-%d: broker %d has restarted, and may have less than before; look at the cluster again", t.Name, e.Partition, to)
 	case e.Unclean:
 		if !c.unclean(p, e.Broker) {
 			return refuse(kerr.EligibleLeadersNotAvailable, "%s-%d: none of the replicas %v is up, or broker %d is not", t.Name, e.Partition, p.Replicas, e.Broker)

@@ -113,6 +113,9 @@ type Election struct {
 	// Seen, with Unclean, is the leader epoch in which the operator has compared the replicas. In a
 	// later one, others may have more. 0: any epoch will do.
 	Seen int32 `json:"seen,omitempty"`
+	// Process, with Unclean, is the process of Broker whose log the operator has compared. A later
+	// one may have less. Empty: any process will do.
+	Process string `json:"process,omitempty"`
 }
 
 // Reassignment moves a partition to other replicas. Without Replicas, it cancels the present move.

@@ -125,8 +125,9 @@ func (o *Operator) elect(ctx context.Context, known map[int32]Status, awaited fu
 		best := slices.MaxFunc(copies, func(a, b owned) int {
 			return cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.End, b.End), cmp.Compare(b.node, a.node))
 		})
-		cmd := controller.Command{Elect: &controller.Election{Topic: k.topic, Partition: k.partition, Unclean: true, Broker: best.node, Seen: latest.Epoch}}
-		err := o.do(ctx, cmd)
+		err := o.do(ctx, controller.Command{Elect: &controller.Election{
+			Topic: k.topic, Partition: k.partition, Unclean: true, Broker: best.node, Seen: latest.Epoch, Process: known[best.node].Process,
+		}})
 		if err == nil || errors.Is(err, ErrUnclear) {
 			done = Recovered{Node: best.node, Epoch: latest.Epoch + 1}
 		} else if done.Node != 0 {

@@ -116,3 +116,32 @@ func TestLateRecoveryIsRefused(t *testing.T) {
 		require.NoError(t, op.do(w.T.Context(), controller.Command{Elect: &late}))
 	})
 }
+
+// The best replica has restarted since the operator looked. After a power loss, the other one would
+// have more (swarm seed 414216).
+func TestRecoveryAfterARestartLooksAgain(t *testing.T) {
+	three(t, worlds.With(mode().Options, "min.insync.replicas", "1"), func(w *worlds.World) {
+		defer strand(w)()
+		op := &Operator{Members: w.Members[:2], Dial: w.Admin.Dial}
+		look := func() map[int32]Status {
+			known := make(map[int32]Status)
+			for _, s := range op.Statuses(w.T.Context()) {
+				known[s.Node] = s
+			}
+			return known
+		}
+		elect := func(known map[int32]Status) error {
+			_, err := op.elect(w.T.Context(), known, func(*Part, int32) bool { return false })
+			return err
+		}
+		before := look()
+		w.Crash(vfs.PowerLoss, 1)
+		w.Start(1)
+		w.Until("it is back", func() bool {
+			c, epoch := w.Broker(1).(*Broker).known()
+			return epoch != 0 && c.Brokers[1].Epoch == epoch && c.Alive(1)
+		})
+		require.Error(t, elect(before))
+		require.NoError(t, elect(look()))
+	})
+}

@@ -324,6 +324,8 @@ type Status struct {
 	Parts  []Part                `json:"parts,omitempty"`
 	// Removed are the nodes that an operator has removed, as far as this node knows.
 	Removed []int32 `json:"removed,omitempty"`
+	// Process is drawn by each process of the node. Older versions do not say it.
+	Process string `json:"process,omitempty"`
 }
 
 // Quorum says what a node's controller knows of the other controllers, and what it has of their
@@ -362,7 +364,7 @@ func (r *replica) flushedTo() int64 {
 
 // status returns what the node says of itself, and what it has of topics.
 func (b *Broker) status(topics []string) Status {
-	s := Status{Node: b.cfg.Node, Disk: b.control.Server().ID().Disk, Active: b.control.Leadership().Ready, Aside: b.Aside()}
+	s := Status{Node: b.cfg.Node, Disk: b.control.Server().ID().Disk, Active: b.control.Leadership().Ready, Aside: b.Aside(), Process: b.past.run}
 	if err := b.Err(); err != nil {
 		s.Failed = err.Error()
 	}
