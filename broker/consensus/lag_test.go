@@ -145,3 +145,24 @@ func TestPiecesAreInterrupted(t *testing.T) {
 		})
 	}
 }
+
+// TestNoWaitAfterALongAbsence: a follower that returns counts at once, however long it was away
+// (swarm seed 416534). The library alone would wait for up to 10 s.
+func TestNoWaitAfterALongAbsence(t *testing.T) {
+	for _, away := range []time.Duration{3 * time.Second, 12 * time.Second, 25 * time.Second} {
+		inGroup(t, 3, 1, usual(), func(g *cluster) {
+			g.up()
+			lead := g.leader()
+			back, goes := g.others(lead.id)[0], g.others(lead.id)[1]
+			g.crash(vfs.KeepCache, back)
+			require.NoError(t, lead.say("one"))
+			time.Sleep(away)
+			g.start(back)
+			time.Sleep(g.opts.Heartbeat)
+			g.crash(vfs.KeepCache, goes)
+			began := time.Now()
+			require.NoError(t, lead.say("two"))
+			require.Less(t, time.Since(began), g.opts.Heartbeat, "after %v", away)
+		})
+	}
+}

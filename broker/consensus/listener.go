@@ -192,7 +192,7 @@ func (t *transport) bound() bool { return time.Since(t.opened) < t.s.cfg.Heartbe
 // heartbeat must change no term or role, because the library would do that without a lock.
 func (t *transport) beats(a *raft.AppendEntriesRequest, call raft.RPC) bool {
 	r := t.s.running()
-	if a.PrevLogEntry > 0 || len(a.Entries) > 0 || a.LeaderCommitIndex > 0 || r == nil || r.trans != t {
+	if !isHeartbeat(a) || r == nil || r.trans != t {
 		return false
 	}
 	if r.raft.State() != raft.Follower || r.raft.CurrentTerm() != a.Term {

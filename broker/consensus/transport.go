@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 )
 
@@ -299,10 +300,37 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		}
 		return decodeAppended(b, out)
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		return t.took(id, a, out, sent)
 	}
-	return t.took(id, a, out, sent)
+	if !isHeartbeat(a) {
+		t.awaitReturn(id, a.Term)
+	}
+	return err
+}
+
+// isHeartbeat says whether a request has nothing but its term.
+func isHeartbeat(a *raft.AppendEntriesRequest) bool {
+	return a.PrevLogEntry == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
+}
+
+// awaitReturn holds an error back until the follower answers a heartbeat again, or the leader of
+// this term no longer needs it. The library doubles its wait after each error, up to 10 s. So a
+// follower would get no entries for as long again as it was away, even if a majority needed it.
+func (t *transport) awaitReturn(id raft.ServerID, term uint64) {
+	to, err := ParseID(string(id))
+	if err != nil {
+		return
+	}
+	l, failed := t.peer(to), time.Now()
+	needed := func() bool {
+		return uint64(t.s.leadership().Term) == term && slices.ContainsFunc(t.s.Members(), func(m Member) bool { return m.ID == to })
+	}
+	for needed() && l.heardIn(term).Before(failed) {
+		if task.Sleep(t.ctx, t.s.cfg.Heartbeat/10) != nil {
+			return
+		}
+	}
 }
 
 // mostAppendBytes is how much of the log one request has, if its first entry is not longer.
@@ -454,6 +482,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	}
 	c, err := t.dial(to, target) // the data can be read once only
 	if err != nil {
+		t.awaitReturn(id, a.Term)
 		return err
 	}
 	sent := time.Now()
