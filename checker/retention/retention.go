@@ -87,7 +87,7 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 			continue
 		case (f == histories.Poll || f == histories.List || f == histories.Trim) && s.Node != "" && s.Node != at.done.Node:
 			continue
-		case c.allows(at.done.Time-s.Call, l.between(s.Call, at.done.Time)):
+		case c.allows(at.done.Time-s.Call, l.between(s.Call, at.done.Time)), c.rule.Repeated && c.rule.Bytes >= 0:
 			continue
 		}
 		class := classOf(f)

@@ -70,6 +70,10 @@ func TestStarts(t *testing.T) {
 			aged(b, 40)
 			from(b.Final(2, 0, 0), 39, 49)
 		}, []checker.Class{checker.LostWrite}},
+		{"what was sent behind it may have been stored many times (seed 417396)", contract.Retention{Removes: true, Bytes: 100_000, Age: -1, Repeated: true}, func(b *histtest.Builder) {
+			aged(b, 40)
+			from(b.Final(2, 0, 0), 39, 49)
+		}, nil},
 		{"one in the middle is lost", five, func(b *histtest.Builder) {
 			aged(b, 9)
 			from(b.At(20*time.Second).Final(2, 0, 0), 4, 14, 16, 17, 18)
