@@ -100,9 +100,6 @@ type Retention struct {
 	Removes bool
 	Bytes   int64         // the least amount of log that is kept; negative: size removes nothing
 	Age     time.Duration // the least age of what is removed; negative: age removes nothing
-	// Repeated says that a message may be stored any number of times. Then only the nodes' event
-	// logs tell how many bytes follow an entry.
-	Repeated bool
 }
 
 // Terms is the part of a promise that checkers need, after what happened.

@@ -27,6 +27,7 @@ type retention struct {
 	v      *recorded.Run
 	rule   contract.Retention
 	groups int
+	stored []*log // by group; nil until appended needs it
 }
 
 // Name implements checker.Checker.
@@ -87,8 +88,10 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 			continue
 		case (f == histories.Poll || f == histories.List || f == histories.Trim) && s.Node != "" && s.Node != at.done.Node:
 			continue
-		case c.allows(at.done.Time-s.Call, l.between(s.Call, at.done.Time)), c.rule.Repeated && c.rule.Bytes >= 0:
+		case c.allows(at.done.Time-s.Call, l.between(s.Call, at.done.Time)):
 			continue
+		case c.allows(at.done.Time-s.Call, c.appended(p.ID).between(s.Call, at.done.Time)):
+			continue // a send that is repeated without numbers is stored more than once
 		}
 		class := classOf(f)
 		set.Add(checker.Anomaly{
@@ -125,12 +128,18 @@ type log struct{ begun, over []sum } // sends by the time of their invocation, a
 // sum is how many bytes there were up to a time, ns.
 type sum struct{ at, bytes int64 }
 
-// logs returns the log of each group.
-func (c *retention) logs() []*log {
-	all := make([]*log, c.groups)
+// emptyLogs returns a log for each group.
+func emptyLogs(groups int) []*log {
+	all := make([]*log, groups)
 	for g := range all {
 		all[g] = &log{begun: []sum{{at: -1}}, over: []sum{{at: -1}}}
 	}
+	return all
+}
+
+// logs returns the log of each group.
+func (c *retention) logs() []*log {
+	all := emptyLogs(c.groups)
 	size := make(map[int]int64) // of the open send of each process
 	for op := range c.v.Ops() {
 		if op.F != histories.Send || op.Type == histories.Info { // a send in doubt may be stored at any time

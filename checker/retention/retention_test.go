@@ -70,10 +70,6 @@ func TestStarts(t *testing.T) {
 			aged(b, 40)
 			from(b.Final(2, 0, 0), 39, 49)
 		}, []checker.Class{checker.LostWrite}},
-		{"what was sent behind it may have been stored many times (seed 417396)", contract.Retention{Removes: true, Bytes: 100_000, Age: -1, Repeated: true}, func(b *histtest.Builder) {
-			aged(b, 40)
-			from(b.Final(2, 0, 0), 39, 49)
-		}, nil},
 		{"one in the middle is lost", five, func(b *histtest.Builder) {
 			aged(b, 9)
 			from(b.At(20*time.Second).Final(2, 0, 0), 4, 14, 16, 17, 18)
@@ -226,5 +222,30 @@ func TestSegments(t *testing.T) {
 			run := recorded.Of(histories.History{}).WithNodes(events)
 			require.Equal(t, c.want, retention.New(run, c.rule, 1).Check(t.Context(), run).Verdict, c.name)
 		}
+	}
+}
+
+// A batch that is sent again without numbers is stored again. Only the nodes' events show those
+// bytes (swarm seed 417396). Entries of other groups, and copies, do not count.
+func TestRepeatedBatchesCount(t *testing.T) {
+	b := histtest.New()
+	aged(b, 2)
+	from(b.At(9*time.Second).Final(2, 0, 0), 1, 11)
+	for _, c := range []struct {
+		node    string
+		repeats int64
+		want    checker.Verdict
+	}{{"n1", 10, checker.Valid}, {"n1", 9, checker.Invalid}, {"n3", 10, checker.Invalid}} {
+		events := []histories.NodeEvent{
+			{Node: "n1", Kind: histories.NodeOpened}, {Node: "n2", Kind: histories.NodeOpened}, {Node: "n3", Kind: histories.NodeOpened, Group: 1},
+		}
+		for i := range c.repeats {
+			for _, node := range []string{c.node, "n2"} {
+				events = append(events, histories.NodeEvent{Time: 2e9 + i, Node: node, Kind: histories.NodeAppended, From: 10_000 * i, End: 10_000 * (i + 1), Chain: uint64(i + 1)})
+			}
+		}
+		run := recorded.Of(b.History()).WithNodes(events)
+		rule := contract.Retention{Removes: true, Bytes: 100_000, Age: -1}
+		require.Equal(t, c.want, retention.New(run, rule, 2).Check(t.Context(), run).Verdict, "%+v", c)
 	}
 }

@@ -102,3 +102,22 @@ func (d *disks) remove(r replica, e *histories.NodeEvent) *histories.NodeEvent {
 	}
 	return nil
 }
+
+// appended returns what the nodes' event logs say was appended to the logs of a partition's group.
+func (c *retention) appended(part int32) *log {
+	if c.stored == nil {
+		c.stored = emptyLogs(c.groups)
+		groups, seen := make(map[string]int32), make(map[uint64]bool)
+		for _, e := range c.v.NodeLog().All(histories.NodeOpened, histories.NodeAppended) {
+			if e.Kind == histories.NodeOpened {
+				groups[e.Node] = e.Group
+			} else if !seen[e.Chain] {
+				seen[e.Chain] = true
+				l := c.stored[histories.GroupOf(groups[e.Node], c.groups)]
+				l.begun = append(l.begun, sum{e.Time, l.begun[len(l.begun)-1].bytes + e.End - e.From})
+				l.over = l.begun
+			}
+		}
+	}
+	return c.stored[histories.GroupOf(part, c.groups)]
+}

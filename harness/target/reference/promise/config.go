@@ -322,8 +322,7 @@ func (c *Config) retention() contract.Retention {
 	if c.Mode == ISR { // by the timestamps of producers, which may be old from the start
 		age = max(age-oldest, min(age, 0))
 	}
-	repeated := bytes > 0 && c.Blind && c.Retries == 0 && !c.Idempotence
-	return contract.Retention{Removes: bytes >= 0 || age >= 0, Bytes: bytes, Age: age, Repeated: repeated}
+	return contract.Retention{Removes: bytes >= 0 || age >= 0, Bytes: bytes, Age: age}
 }
 
 // linearReads reports whether reads under load are linearizable: in mode master-slave they

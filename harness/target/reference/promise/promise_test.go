@@ -271,11 +271,6 @@ func TestParse(t *testing.T) {
 		Timeout: 500 * time.Millisecond, OnTimeout: "refuse", RetentionBytes: 30000, Retention: 7 * time.Second,
 	}, c)
 	require.Equal(t, contract.Retention{Removes: true, Bytes: 10000, Age: 7 * time.Second}, c.Promise().Retention, "a message may be there three times")
-	for idempotence, want := range map[string]bool{"false": true, "true": false} {
-		c, err = promise.Parse(promise.MasterSlave, 3, map[string]string{"resend": "blind", "idempotence": idempotence, "retention.bytes": "30000"})
-		require.NoError(t, err)
-		require.Equal(t, want, c.Promise().Retention.Repeated)
-	}
 	c, err = promise.Parse(promise.MasterSlave, 3, nil)
 	require.NoError(t, err)
 	require.Equal(t, promise.Default(promise.MasterSlave, 3), c)
