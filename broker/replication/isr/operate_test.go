@@ -141,7 +141,7 @@ func TestRecoveryAfterARestartLooksAgain(t *testing.T) {
 			c, epoch := w.Broker(1).(*Broker).known()
 			return epoch != 0 && c.Brokers[1].Epoch == epoch && c.Alive(1)
 		})
-		require.Error(t, elect(before))
+		require.ErrorContains(t, elect(before), "has restarted")
 		require.NoError(t, elect(look()))
 	})
 }
