@@ -95,3 +95,19 @@ func TestGrowthAndLostSettingsShow(t *testing.T) {
 		require.Equal(t, "2 (and has lost cleanup.policy)", has)
 	})
 }
+
+// The node that is asked has passed on its leader's "it exists", and still shows a topic that only
+// it has made. That is not the new life (swarm seed 421353).
+func TestCreateAsksTheLeaderToo(t *testing.T) {
+	inWorld(t, 3, func(t *testing.T, w *world) {
+		c := w.client(idempotent())
+		_, err := c.testSend(t, 0, 1)
+		require.NoError(t, err)
+		w.cluster.Lead("t", 0, 2)
+		w.behind.Store(true)
+		op := histories.New(histories.Invoke, 0, histories.Create)
+		op.Topic, op.Part, op.Value = "t", 3, 3
+		_, err = c.Invoke(t.Context(), op)
+		require.ErrorContains(t, err, "different topics")
+	})
+}

@@ -36,13 +36,14 @@ type world struct {
 	topics  *Topics // "t", with the numbers from 0 on
 	shared  Producers
 	astray  atomic.Bool // see view
+	behind  atomic.Bool // see view
 
 	mu   sync.Mutex
 	dial func(ctx context.Context, network, addr string) (net.Conn, error) // nil: as usual
 }
 
 // view is a node. While the world is astray, all but the controller have topics of other ids, as a
-// replaced leader has that made them alone.
+// replaced leader has that made them alone. While it is behind, the controller has.
 type view struct {
 	*node
 	w *world
@@ -52,7 +53,7 @@ type node = kafkafake.Node
 
 func (v view) Cluster(ctx context.Context) replication.Cluster {
 	c := v.node.Cluster(ctx)
-	if v.w.astray.Load() && v.ID() != c.Controller {
+	if v.w.astray.Load() && v.ID() != c.Controller || v.w.behind.Load() && v.ID() == c.Controller {
 		for i := range c.Topics {
 			c.Topics[i].ID[0]++
 		}

@@ -86,12 +86,10 @@ func createTopic(ctx context.Context, cl *kgo.Client, known *Topics, topic harne
 	switch answer.ErrorCode {
 	case 0:
 	case kerr.TopicAlreadyExists.Code:
-		// Another node may be a replaced leader, with a topic of this name that only it has.
-		found, _, err := topicMetadata(ctx, cl.Broker(int(asked.Meta.NodeID)), want.Topic)
-		if err != nil {
+		var err error
+		if id, err = existing(ctx, cl, asked.Meta.NodeID, want.Topic); err != nil {
 			return err
 		}
-		id = found.TopicID
 	default:
 		return codeError(answer.ErrorCode, answer.ErrorMessage)
 	}
@@ -99,6 +97,24 @@ func createTopic(ctx context.Context, cl *kgo.Client, known *Topics, topic harne
 		return notApplied("%w", &earlierLife{topic.Name, id})
 	}
 	return nil
+}
+
+// existing returns the id of a topic of which a node has said that it exists. Another node may be a
+// replaced leader, with a topic of this name that only it has. So may this one, if it has only
+// passed its leader's answer on. Then the two disagree, and that is an error.
+func existing(ctx context.Context, cl *kgo.Client, node int32, name string) (uuid.UUID, error) {
+	found, _, err := topicMetadata(ctx, cl.Broker(int(node)), name)
+	if err != nil {
+		return uuid.Nil, err
+	}
+	if len(found.Partitions) > 0 {
+		if leader := found.Partitions[0].Leader; leader >= 0 && leader != node {
+			if led, _, err := topicMetadata(ctx, cl.Broker(int(leader)), name); err == nil && led.TopicID != found.TopicID {
+				return uuid.Nil, fmt.Errorf("n%d and n%d have different topics of the name %s", node, leader, name)
+			}
+		}
+	}
+	return found.TopicID, nil
 }
 
 // earlierLife is the error of a topic that cannot be made, because an earlier life of it is there.
