@@ -63,10 +63,12 @@ func (b *Broker) yields() {
 	gap, next := yieldGap, time.Time{}
 	for range task.Ticks(b.on, nil, yieldGap) {
 		now := time.Now()
-		switch {
-		case !b.full(now):
+		if !b.full(now) {
 			gap, next = yieldGap, time.Time{}
-		case !now.Before(next):
+			continue
+		}
+		b.decline()
+		if !now.Before(next) {
 			for _, r := range b.all() {
 				r.yield()
 			}
@@ -100,14 +102,36 @@ func (r *replica) successor(now time.Time) (to int32) {
 
 // yield asks the controllers for another leader, if a replica in sync can be one.
 func (r *replica) yield() {
-	to := r.successor(time.Now())
-	if to == 0 {
-		return
+	if to := r.successor(time.Now()); to != 0 {
+		r.b.handOver(r.key, to)
 	}
-	ctx, cancel := context.WithTimeout(r.b.on, r.b.opts.Session)
+}
+
+// decline hands over the partitions that this node is to lead, and has not begun to: without room
+// it may be unable to make their logs, or to follow the cluster at all.
+func (b *Broker) decline() {
+	c, _ := b.known()
+	for _, t := range c.Sorted() {
+		for i, p := range t.Partitions {
+			k := key{t.ID, int32(i)}
+			if p.Leader != b.cfg.Node {
+				continue
+			}
+			if r := b.replica(k); r != nil && r.leadsIn(p.LeaderEpoch) {
+				continue
+			}
+			if next := slices.IndexFunc(p.ISR, func(id int32) bool { return id != b.cfg.Node && c.Alive(id) }); next >= 0 {
+				b.handOver(k, p.ISR[next])
+			}
+		}
+	}
+}
+
+// handOver asks the controllers to let another replica lead. They refuse one that is not in sync.
+func (b *Broker) handOver(k key, to int32) {
+	ctx, cancel := context.WithTimeout(b.on, b.opts.Session)
 	defer cancel()
-	_, why := r.b.link.Do(ctx, controller.Command{Elect: &controller.Election{Topic: r.topic, Partition: r.partition, Broker: to}})
-	if why == nil {
-		r.b.logger.Warn("the disk is full: another node leads a partition", "topic", r.topic, "partition", r.partition, "leader", to)
+	if _, why := b.link.Do(ctx, controller.Command{Elect: &controller.Election{Topic: k.topic, Partition: k.partition, Broker: to}}); why == nil {
+		b.logger.Warn("the disk is full: another node leads a partition", "topic", k.topic, "partition", k.partition, "leader", to)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/assay-project/assay/broker/replication"
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -82,5 +83,22 @@ func TestStopWhileAReplicaIsDismissedOnAFullDisk(t *testing.T) {
 		w.Start(3)
 		w.Well()
 		require.Len(t, w.Messages(3), 10)
+	})
+}
+
+// A topic is made while one disk is full. That node cannot begin to lead its share, so others must
+// (swarm seed 422828).
+func TestFullNodeDeclinesNewPartitions(t *testing.T) {
+	sized(t, 3, 3, "2", func(w *worlds.World) {
+		w.Disk(3).SetFull(true)
+		defer w.Disk(3).SetFull(false)
+		require.NoError(t, send(w))
+		_, _, err := w.Broker(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "new", Partitions: 3})
+		require.NoError(t, err)
+		<-time.After(2 * yieldGap)
+		c, _ := w.Broker(1).(*Broker).known()
+		for i, p := range c.TopicByName("new").Partitions {
+			require.Contains(t, []int32{1, 2}, p.Leader, "partition %d", i)
+		}
 	})
 }
