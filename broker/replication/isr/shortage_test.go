@@ -90,15 +90,17 @@ func TestStopWhileAReplicaIsDismissedOnAFullDisk(t *testing.T) {
 // (swarm seed 422828).
 func TestFullNodeDeclinesNewPartitions(t *testing.T) {
 	sized(t, 3, 3, "2", func(w *worlds.World) {
-		w.Disk(3).SetFull(true)
-		defer w.Disk(3).SetFull(false)
+		leader, _ := w.Leader()
+		full := leader%3 + 1
+		w.Disk(full).SetFull(true)
+		defer w.Disk(full).SetFull(false)
 		require.NoError(t, send(w))
-		_, _, err := w.Broker(1).CreateTopic(context.Background(), replication.TopicSpec{Name: "new", Partitions: 3})
+		_, _, err := w.Broker(leader).CreateTopic(context.Background(), replication.TopicSpec{Name: "new", Partitions: 3})
 		require.NoError(t, err)
 		<-time.After(2 * yieldGap)
-		c, _ := w.Broker(1).(*Broker).known()
+		c, _ := w.Broker(leader).(*Broker).known()
 		for i, p := range c.TopicByName("new").Partitions {
-			require.Contains(t, []int32{1, 2}, p.Leader, "partition %d", i)
+			require.Contains(t, []int32{leader, full%3 + 1}, p.Leader, "partition %d", i)
 		}
 	})
 }
