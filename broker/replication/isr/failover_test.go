@@ -109,6 +109,6 @@ func TestSlavesHearOfCommitsAtOnce(t *testing.T) {
 		w.Fill(10)
 		w.Well()
 		require.NoError(t, send(w))
-		showAfter(w, time.Millisecond, 11)
+		showAfter(w, atOnce, 11)
 	})
 }

@@ -167,13 +167,16 @@ func TestLastBatchBeforeAShrink(t *testing.T) {
 // Followers hear of a commit at once where nobody could commit it again without the leader.
 // Otherwise it waits a moment for the next batch.
 func TestFollowersHearOfCommits(t *testing.T) {
-	for minISR, within := range map[string]time.Duration{"3": time.Millisecond, "2": linger * 3 / 2} {
+	for minISR, within := range map[string]time.Duration{"3": atOnce, "2": linger * 3 / 2} {
 		sized(t, 3, 0, minISR, func(w *worlds.World) {
 			require.NoError(t, send(w))
 			showAfter(w, within, 11)
 		})
 	}
 }
+
+// atOnce is the time of one answer between two nodes, at most.
+const atOnce = 500 * time.Microsecond
 
 // showAfter requires that all replicas have a high watermark after some time.
 func showAfter(w *worlds.World, after time.Duration, offset int64) {
