@@ -245,8 +245,9 @@ func (o *Operator) do(ctx context.Context, cmd controller.Command) error {
 		}
 		if last == nil {
 			last = resp.Controller.Refused
-			unclear = unclear || resp.Controller.Refused.Code == kerr.RequestTimedOut.Code
-			if resp.Controller.Refused.Code == kerr.StaleBrokerEpoch.Code {
+			timedOut := resp.Controller.Refused.Code == kerr.RequestTimedOut.Code
+			unclear = unclear || timedOut
+			if resp.Controller.Refused.Code != kerr.NotController.Code && !timedOut {
 				break // the others would only say that they are not active
 			}
 		} else {

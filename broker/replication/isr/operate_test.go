@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/controller"
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
@@ -111,7 +113,7 @@ func TestLateRecoveryIsRefused(t *testing.T) {
 		require.ErrorContains(t, op.alone(w.T.Context(), 3, seen), "no longer at")
 		c, _ := w.Broker(1).(*Broker).known()
 		late := controller.Election{Topic: c.TopicByName("t").ID, Unclean: true, Broker: 1, Seen: 1}
-		require.Error(t, op.do(w.T.Context(), controller.Command{Elect: &late}))
+		require.ErrorIs(t, op.do(w.T.Context(), controller.Command{Elect: &late}), kerr.FencedLeaderEpoch)
 		late.Seen = Placed(op.Statuses(w.T.Context()))[0].Epoch
 		require.NoError(t, op.do(w.T.Context(), controller.Command{Elect: &late}))
 	})
@@ -143,5 +145,17 @@ func TestRecoveryAfterARestartLooksAgain(t *testing.T) {
 		})
 		require.ErrorContains(t, elect(before), "has restarted")
 		require.NoError(t, elect(look()))
+	})
+}
+
+// The operator gets the active controller's reason, whichever node is asked last.
+func TestRefusalOfTheActiveController(t *testing.T) {
+	three(t, mode().Options, func(w *worlds.World) {
+		leader, _ := w.Leader()
+		again := controller.Command{Elect: &controller.Election{Topic: w.Broker(leader).(*Broker).all()[0].topic, Broker: leader}}
+		for i := range w.Members {
+			op := &Operator{Members: slices.Concat(w.Members[i:], w.Members[:i]), Dial: w.Admin.Dial}
+			require.ErrorIs(t, op.do(w.T.Context(), again), kerr.ElectionNotNeeded)
+		}
 	})
 }
