@@ -58,41 +58,57 @@ func (b *Broker) full(now time.Time) bool {
 	return b.room() != nil || b.waits.Load() > 0 || now.UnixNano()-b.noSpace.Load() < int64(2*yieldGap)
 }
 
-// yields has others lead while this node's disk is full.
+// attempt is the last one to hand over a partition.
+type attempt struct {
+	at  time.Time
+	gap time.Duration // until the next one
+}
+
+// yields has others lead while this node's disk is full. It goes by the controllers' decisions:
+// without room, the node may be unable to make a new partition's log, or to follow them at all.
 func (b *Broker) yields() {
-	gap, next := yieldGap, time.Time{}
+	tried := make(map[key]attempt)
 	for range task.Ticks(b.on, nil, yieldGap) {
-		now := time.Now()
-		if !b.full(now) {
-			gap, next = yieldGap, time.Time{}
+		if !b.full(time.Now()) {
+			clear(tried)
 			continue
 		}
-		b.decline()
-		if !now.Before(next) {
-			for _, r := range b.all() {
-				r.yield()
+		c, _ := b.known()
+		for _, t := range c.Sorted() {
+			for i := range t.Partitions {
+				k := key{t.ID, int32(i)}
+				last := tried[k]
+				if time.Since(last.at) < last.gap {
+					continue
+				}
+				if to := b.successor(k, time.Now()); to != 0 {
+					b.handOver(k, to)
+					tried[k] = attempt{time.Now(), min(2*max(last.gap, yieldGap), mostYieldGap)}
+				}
 			}
-			gap = min(2*gap, mostYieldGap)
-			next = time.Now().Add(gap)
 		}
 	}
 }
 
-// successor returns the next replica in sync that could lead; 0: there is none. One that fetches
-// goes first. A silent one may be dead and not yet fenced, and as a new leader it may be the only
-// one in sync.
-func (r *replica) successor(now time.Time) (to int32) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	i := slices.Index(r.is.Replicas, r.b.cfg.Node)
-	if !r.leads || i < 0 {
+// successor returns the next replica in sync that could lead in place of this node; 0: there is
+// none, or this node is not the leader. One that fetches goes first. A silent one may be dead and
+// not yet fenced, and as a new leader it may be the only one in sync.
+func (b *Broker) successor(k key, now time.Time) (to int32) {
+	c, _ := b.known()
+	t := c.Topics[k.topic]
+	if t == nil || int(k.partition) >= len(t.Partitions) {
 		return 0
 	}
-	for _, id := range slices.Concat(r.is.Replicas[i+1:], r.is.Replicas[:i]) {
-		if !in(r.is.ISR, id) || !r.cluster.Alive(id) {
+	p, r := t.Partitions[k.partition], b.replica(k)
+	i := slices.Index(p.Replicas, b.cfg.Node)
+	if p.Leader != b.cfg.Node || i < 0 {
+		return 0
+	}
+	for _, id := range slices.Concat(p.Replicas[i+1:], p.Replicas[:i]) {
+		if !in(p.ISR, id) || !c.Alive(id) {
 			continue
 		}
-		if f := r.followers[id]; f != nil && now.Sub(f.fetched) < 2*fetchWait {
+		if r != nil && r.fetchedSince(id, now.Add(-2*fetchWait)) {
 			return id
 		}
 		to = cmp.Or(to, id)
@@ -100,31 +116,12 @@ func (r *replica) successor(now time.Time) (to int32) {
 	return to
 }
 
-// yield asks the controllers for another leader, if a replica in sync can be one.
-func (r *replica) yield() {
-	if to := r.successor(time.Now()); to != 0 {
-		r.b.handOver(r.key, to)
-	}
-}
-
-// decline hands over the partitions that this node is to lead, and has not begun to: without room
-// it may be unable to make their logs, or to follow the cluster at all.
-func (b *Broker) decline() {
-	c, _ := b.known()
-	for _, t := range c.Sorted() {
-		for i, p := range t.Partitions {
-			k := key{t.ID, int32(i)}
-			if p.Leader != b.cfg.Node {
-				continue
-			}
-			if r := b.replica(k); r != nil && r.leadsIn(p.LeaderEpoch) {
-				continue
-			}
-			if next := slices.IndexFunc(p.ISR, func(id int32) bool { return id != b.cfg.Node && c.Alive(id) }); next >= 0 {
-				b.handOver(k, p.ISR[next])
-			}
-		}
-	}
+// fetchedSince reports whether a follower has fetched from this replica after a time.
+func (r *replica) fetchedSince(id int32, since time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f := r.followers[id]
+	return f != nil && f.fetched.After(since)
 }
 
 // handOver asks the controllers to let another replica lead. They refuse one that is not in sync.

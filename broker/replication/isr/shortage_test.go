@@ -60,11 +60,11 @@ func TestLeaderYieldsToAFollowerThatFetches(t *testing.T) {
 	three(t, worlds.With(mode().Options, "broker.session.timeout.ms", "6000"), func(w *worlds.World) {
 		leader, _ := w.Leader()
 		r := w.Broker(leader).(*Broker).all()[0]
-		dead := r.successor(time.Now())
+		dead := r.b.successor(r.key, time.Now())
 		w.Crash(vfs.KeepCache, dead)
 		time.Sleep(3 * fetchWait)
-		require.Equal(t, 1+2+3-leader-dead, r.successor(time.Now()))
-		require.Equal(t, dead, r.successor(time.Now().Add(time.Minute)), "if all are silent, any is worth a try")
+		require.Equal(t, 1+2+3-leader-dead, r.b.successor(r.key, time.Now()))
+		require.Equal(t, dead, r.b.successor(r.key, time.Now().Add(time.Minute)), "if all are silent, any is worth a try")
 	})
 }
 
@@ -102,5 +102,23 @@ func TestFullNodeDeclinesNewPartitions(t *testing.T) {
 		for i, p := range c.TopicByName("new").Partitions {
 			require.Contains(t, []int32{leader, full%3 + 1}, p.Leader, "partition %d", i)
 		}
+	})
+}
+
+// If no node has room, a new partition changes its leader less and less often.
+func TestFullNodesBackOff(t *testing.T) {
+	sized(t, 3, 3, "2", func(w *worlds.World) {
+		for id := int32(1); id <= 3; id++ {
+			w.Disk(id).SetFull(true)
+			defer w.Disk(id).SetFull(false)
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_, _, _ = w.Broker(1).CreateTopic(ctx, replication.TopicSpec{Name: "new", Partitions: 1}) // the node cannot follow
+		<-time.After(2 * time.Minute)
+		c, _ := w.Broker(1).(*Broker).known()
+		epoch := c.TopicByName("new").Partitions[0].LeaderEpoch
+		require.Greater(t, epoch, int32(3), "each has tried")
+		require.Less(t, epoch, int32(20))
 	})
 }
