@@ -31,7 +31,7 @@ func (b *Broker) dismiss(c *controller.Cluster, wanted map[key]bool) {
 		if !wanted[r.key] {
 			b.mu.Lock()
 			delete(b.replicas, r.key)
-			b.aside[r.key] = aside{}
+			b.aside[r.key], b.sorted = aside{}, nil
 			b.mu.Unlock()
 			r.close()
 			closed = true
@@ -103,7 +103,7 @@ func (b *Broker) create(k key, topic string, names []string) error {
 		return err
 	}
 	b.mu.Lock()
-	b.replicas[k] = r
+	b.replicas[k], b.sorted = r, nil
 	delete(b.aside, k)
 	b.mu.Unlock()
 	return nil

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -68,6 +69,7 @@ type Broker struct {
 	followed int64         // the position of the cluster that the replicas follow
 	seen     chan struct{} // closed when that changes
 	replicas map[key]*replica
+	sorted   []*replica         // see all; nil after a change of replicas
 	fetchers map[int32]*fetcher // by leader
 	reason   error              // why the disk has failed
 	sources  source
@@ -295,14 +297,12 @@ func (b *Broker) replica(k key) *replica {
 	return b.replicas[k]
 }
 
-// all returns the replicas in the order of their names.
+// all returns the replicas in the order of their names. The caller must not change the slice.
 func (b *Broker) all() []*replica {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all := make([]*replica, 0, len(b.replicas))
-	for _, r := range b.replicas {
-		all = append(all, r)
+	if b.sorted == nil { // every fetch needs them
+		b.sorted = slices.SortedFunc(maps.Values(b.replicas), func(x, y *replica) int { return x.compare(y.key) })
 	}
-	slices.SortFunc(all, func(x, y *replica) int { return x.compare(y.key) })
-	return all
+	return b.sorted
 }

@@ -26,7 +26,7 @@ type fetcher struct {
 
 	mu   sync.Mutex // guards conn
 	conn *peer.Conn // nil: there is none
-	told told       // on conn; for the one goroutine that fetches
+	told *told      // on conn; for the one goroutine that fetches
 	body []byte     // of the last request; likewise
 }
 
@@ -114,7 +114,7 @@ func (b *Broker) connection(ctx context.Context, f *fetcher) (*peer.Conn, error)
 	c.Patience(fetchWait+b.opts.Session, peer.SendTimeout)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.conn, f.told = c, told{}
+	f.conn, f.told = c, newTold()
 	return c, nil
 }
 
@@ -128,7 +128,7 @@ func (b *Broker) copyOnce(ctx context.Context, f *fetcher) error {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaState.ID, req.ReplicaState.Epoch = fetchVersion, b.cfg.Node, epoch
 	req.MaxWaitMillis, req.MinBytes = int32(fetchWait.Milliseconds()), 1
-	asked := make(map[key]int32) // leader epochs
+	asked := f.told // copyStart may make another connection
 	for _, r := range b.all() {
 		if epoch, lost := r.lostStart(f.leader); lost {
 			b.copyStart(ctx, f, r, epoch)
@@ -142,16 +142,9 @@ func (b *Broker) copyOnce(ctx context.Context, f *fetcher) error {
 				continue
 			}
 		}
-		asked[r.key] = p.CurrentLeaderEpoch
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].TopicID != r.topic {
-			t := kmsg.NewFetchRequestTopic()
-			t.TopicID = r.topic
-			req.Topics = append(req.Topics, t)
-		}
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, p)
+		asked.want(req, r.key, &p)
 	}
-	f.told.reduce(req)
+	asked.finish(req)
 	f.body = req.AppendTo(f.body[:0])
 	if err := c.Send(MsgFetch, f.body); err != nil {
 		return err
@@ -166,7 +159,7 @@ func (b *Broker) copyOnce(ctx context.Context, f *fetcher) error {
 	}
 	elsewhere, err := b.take(resp, asked)
 	for _, r := range elsewhere {
-		b.copyStart(ctx, f, r, asked[r.key])
+		b.copyStart(ctx, f, r, asked.parts[r.key].CurrentLeaderEpoch)
 	}
 	return err
 }
@@ -224,19 +217,18 @@ func (e errPartition) Error() string { return fmt.Sprint(kerr.ErrorForCode(e.cod
 
 // take stores a leader's answer. With flushes, the next fetch says that all of it is on the disk.
 // It returns the replicas that have to reset their logs.
-func (b *Broker) take(resp *kmsg.FetchResponse, asked map[key]int32) (elsewhere []*replica, failed error) {
+func (b *Broker) take(resp *kmsg.FetchResponse, asked *told) (elsewhere []*replica, failed error) {
 	var stored []*replica
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			k := key{t.TopicID, p.Partition}
-			epoch, ok := asked[k]
-			r := b.replica(k)
-			if !ok || r == nil {
+			wanted, r := asked.parts[k], b.replica(k)
+			if wanted == nil || r == nil {
 				continue
 			}
-			more, err := r.take(p, epoch)
+			more, err := r.take(p, wanted.CurrentLeaderEpoch)
 			switch {
 			case errors.Is(err, errElsewhere):
 				elsewhere = append(elsewhere, r)

@@ -177,7 +177,7 @@ func (b *Broker) reopen(k key, names []string, m *marks, named bool) error {
 		return r.log.Close()
 	}
 	b.mu.Lock()
-	b.replicas[k] = r
+	b.replicas[k], b.sorted = r, nil
 	b.mu.Unlock()
 	if start := m.Starts[k.prefix()]; start > 0 {
 		if r.part.LogEnd() < start {

@@ -61,6 +61,7 @@ func (b *Broker) serve(c *peer.Conn) error {
 		follower session
 		buf      buffers
 	)
+	defer follower.close()
 	for {
 		typ, body, err := c.Read(func(typ byte) int {
 			switch typ {
@@ -138,12 +139,14 @@ func (b *Broker) serveFetch(c *peer.Conn, s *session, buf *buffers, body []byte)
 	if req.ReplicaState.ID != c.From {
 		return fmt.Errorf("%w: node %d fetches as node %d", peer.ErrProtocol, c.From, req.ReplicaState.ID)
 	}
-	wake := make(chan struct{}, 1)
+	if len(s.wake) > 0 { // the first pass sees that anyway
+		<-s.wake
+	}
 	patience := min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, longest)
 	var over *time.Timer // made by the first wait
 	for first := true; ; first = false {
-		a := answering{b: b, asked: s, epoch: req.ReplicaState.Epoch, from: c.From, first: first, wake: wake, batches: buf.batches[:0]}
-		resp := a.read()
+		a := answering{b: b, asked: s, epoch: req.ReplicaState.Epoch, from: c.From, first: first, batches: buf.batches[:0]}
+		served := a.read(buf)
 		buf.batches = keep(a.batches)
 		wait := !a.urgent
 		if wait && over == nil {
@@ -156,18 +159,20 @@ func (b *Broker) serveFetch(c *peer.Conn, s *session, buf *buffers, body []byte)
 		}
 		if wait {
 			select {
-			case <-wake:
+			case <-s.wake:
 			case <-over.C:
 				wait = false
 			case <-b.on.Done():
 				wait = false
 			}
 		}
-		for _, stop := range a.watched {
-			stop()
-		}
 		if !wait {
+			s.rotate(served)
+			resp := kmsg.NewPtrFetchResponse()
+			resp.Version, resp.Topics = fetchVersion, buf.topics
 			body, parts := gather.Fetched(buf.body[:0], resp)
+			clear(buf.parts) // they would keep large batches in memory
+			clear(buf.topics)
 			buf.body = keep(body)
 			return c.Send(MsgFetched, parts...)
 		}
@@ -177,6 +182,8 @@ func (b *Broker) serveFetch(c *peer.Conn, s *session, buf *buffers, body []byte)
 // buffers are for the answers on one connection, one after the other.
 type buffers struct {
 	batches, body []byte
+	topics        []kmsg.FetchResponseTopic
+	parts         []kmsg.FetchResponseTopicPartition // of all topics
 }
 
 // keep returns b, or nil if it is too large to be kept.
@@ -201,27 +208,27 @@ type answering struct {
 	b         *Broker
 	asked     *session
 	from      int32
-	epoch     int64 // of its process
-	first     bool  // first pass: only then does the request have news of the follower
-	wake      chan<- struct{}
-	watched   []func()
+	epoch     int64  // of its process
+	first     bool   // first pass: only then does the request have news of the follower
 	batches   []byte // all that go into the answer
 	urgent    bool   // there is something to be answered at once
 	committed bool   // the follower lacks a high watermark
 }
 
-func (a *answering) read() *kmsg.FetchResponse {
-	resp := kmsg.NewPtrFetchResponse()
-	resp.Version = fetchVersion
-	for _, k := range a.asked.order {
-		p := a.asked.parts[k]
+// read puts the answer into buf.topics. It returns for how many partitions there was room.
+func (a *answering) read(buf *buffers) (served int) {
+	buf.topics, buf.parts = buf.topics[:0], buf.parts[:0]
+	for _, p := range a.asked.order {
+		if len(a.batches) < mostAtOnce {
+			served++
+		}
 		out := kmsg.NewFetchResponseTopicPartition()
 		out.Partition, out.RecordBatches = p.Partition, []byte{}
-		r := a.b.replica(k)
+		r := a.b.replica(p.key)
+		p.watch(r, a.asked.wake)
 		if r == nil {
 			out.ErrorCode = kerr.UnknownTopicOrPartition.Code
 		} else {
-			a.watched = append(a.watched, r.copiers.Add(a.wake))
 			a.partition(r, &p.FetchRequestTopicPartition, &out)
 			r.tellCounted()
 		}
@@ -232,15 +239,17 @@ func (a *answering) read() *kmsg.FetchResponse {
 		if !urgent && !committed && !p.news {
 			continue
 		}
-		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != k.topic {
+		if n := len(buf.topics); n == 0 || buf.topics[n-1].TopicID != p.key.topic {
 			t := kmsg.NewFetchResponseTopic()
-			t.TopicID = k.topic
-			resp.Topics = append(resp.Topics, t)
+			t.TopicID = p.key.topic
+			buf.topics = append(buf.topics, t)
 		}
-		t := &resp.Topics[len(resp.Topics)-1]
-		t.Partitions = append(t.Partitions, out)
+		t := &buf.topics[len(buf.topics)-1]
+		from := len(buf.parts) - len(t.Partitions)
+		buf.parts = append(buf.parts, out)
+		t.Partitions = buf.parts[from:]
 	}
-	return resp
+	return served
 }
 
 // partition answers for one partition. A fetch counts as progress only if the follower's log is a
@@ -286,8 +295,11 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 	// Send the high watermark at once if the follower's consumers wait for it. Do so too if the
 	// next leader may have too few replicas in sync to commit it again, as one that begins alone.
 	a.urgent = a.urgent || r.committed > p.HighWatermark && (r.b.opts.Closest || r.b.opts.Defaults.Alone || len(r.is.ISR) <= r.min)
-	epoch := r.is.LeaderEpoch
+	epoch, lacks := r.is.LeaderEpoch, p.FetchOffset < part.LogEnd()
 	r.mu.Unlock()
+	if !lacks {
+		return
+	}
 	if len(a.batches) >= mostAtOnce {
 		a.urgent = true
 		return

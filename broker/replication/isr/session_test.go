@@ -13,23 +13,15 @@ import (
 // A leader knows from what has changed what a follower wants in all.
 func TestFetchSession(t *testing.T) {
 	a, b := uuid.UUID{1}, uuid.UUID{2}
-	full := func(offsets map[key]int64) *kmsg.FetchRequest {
+	follower := newTold()
+	request := func(offsets map[key]int64) *kmsg.FetchRequest {
 		req := kmsg.NewPtrFetchRequest()
-		for _, topic := range []uuid.UUID{a, b} {
-			asked := kmsg.NewFetchRequestTopic()
-			asked.TopicID = topic
-			for i := range int32(3) {
-				if offset, ok := offsets[key{topic, i}]; ok {
-					p := kmsg.NewFetchRequestTopicPartition()
-					p.Partition, p.FetchOffset = i, offset
-					asked.Partitions = append(asked.Partitions, p)
-				}
-			}
-			req.Topics = append(req.Topics, asked)
+		for k, offset := range offsets {
+			follower.want(req, k, &kmsg.FetchRequestTopicPartition{Partition: k.partition, FetchOffset: offset})
 		}
+		follower.finish(req)
 		return req
 	}
-	var follower told
 	var leader session
 	for i, want := range []struct {
 		offsets map[key]int64
@@ -41,8 +33,7 @@ func TestFetchSession(t *testing.T) {
 		{map[key]int64{{a, 1}: 8, {b, 2}: 1}, 0},
 		{map[key]int64{{a, 0}: 5, {a, 1}: 8}, 1},
 	} {
-		req := full(want.offsets)
-		follower.reduce(req)
+		req := request(want.offsets)
 		sent := map[key]bool{}
 		for _, topic := range req.Topics {
 			for _, p := range topic.Partitions {
@@ -52,16 +43,20 @@ func TestFetchSession(t *testing.T) {
 		require.Len(t, sent, want.sent, "request %d", i)
 		require.NoError(t, leader.extend(req))
 		got := map[key]int64{}
-		for _, k := range leader.order {
-			got[k] = leader.parts[k].FetchOffset
-			require.Equal(t, sent[k], leader.parts[k].news)
+		for _, p := range leader.order {
+			got[p.key] = p.FetchOffset
+			require.Equal(t, sent[p.key], p.news)
 		}
 		require.Equal(t, want.offsets, got, "request %d", i)
 		require.Len(t, leader.order, len(got))
 	}
-	lost := full(nil)
-	follower.reduce(lost)
-	follower.reduce(lost)
+	follower.number, leader.number = -1, -1
+	for range 3 {
+		require.NoError(t, leader.extend(request(map[key]int64{{a, 0}: 5})))
+		require.Len(t, leader.order, 1, "the session outlasts its numbers")
+	}
+	request(nil)
+	lost := request(nil)
 	require.ErrorIs(t, leader.extend(lost), peer.ErrProtocol, "a request is missing")
 	require.ErrorIs(t, new(session).extend(lost), peer.ErrProtocol, "a session begins with everything")
 }

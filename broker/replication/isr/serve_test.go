@@ -1,0 +1,45 @@
+package isr
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/broker/replication"
+	worlds "github.com/assay-project/assay/broker/replication/internal/world"
+)
+
+// A follower has much to copy in two partitions. The third one does not wait for all of that.
+func TestBacklogStarvesNoOtherPartition(t *testing.T) {
+	three(t, mode().Options, func(w *worlds.World) {
+		ctx := context.Background()
+		_, _, err := w.Broker(1).CreateTopic(ctx, replication.TopicSpec{Name: "busy", Partitions: 3, Replicas: [][]int32{{1, 2}, {1, 2}, {1, 2}}})
+		require.NoError(t, err)
+		write := func(partition int32, bytes int) replication.Appended {
+			r, err := w.Broker(1).Replica("busy", uuid.Nil, partition)
+			require.NoError(t, err)
+			a, err := r.Append(ctx, worlds.Batch(strings.Repeat("x", bytes), -1, -1, -1), true)
+			require.NoError(t, err)
+			return a
+		}
+		_, err = write(0, 1).Wait(ctx)
+		require.NoError(t, err)
+		w.Disk(2).SetSlow(10*time.Millisecond, 10*time.Millisecond)
+		end := w.Disk(2).Hang()
+		const backlog = 20
+		for range backlog {
+			write(0, mostAtOnce*2/3)
+			write(1, mostAtOnce*2/3)
+		}
+		small := write(2, 1)
+		end()
+		_, err = small.Wait(ctx)
+		require.NoError(t, err)
+		c, _ := w.Broker(2).(*Broker).known()
+		require.Less(t, w.Broker(2).(*Broker).replica(key{c.TopicByName("busy").ID, 0}).log.End(), int64(backlog/4*mostAtOnce))
+	})
+}
