@@ -166,3 +166,24 @@ func TestNoWaitAfterALongAbsence(t *testing.T) {
 		})
 	}
 }
+
+// The same holds for a follower that needs a snapshot.
+func TestNoWaitForASnapshotAfterALongAbsence(t *testing.T) {
+	inGroup(t, 3, 1, small(), func(g *cluster) {
+		g.up()
+		lead := g.leader()
+		back := g.member(g.others(lead.id)[0])
+		g.crash(vfs.KeepCache, back.ID.Node)
+		failed := make(chan error, 1)
+		go func() {
+			failed <- lead.s.running().trans.InstallSnapshot(raft.ServerID(back.ID.String()), raft.ServerAddress(back.Addr),
+				&raft.InstallSnapshotRequest{Term: lead.s.Term()}, new(raft.InstallSnapshotResponse), nil)
+		}()
+		time.Sleep(12 * time.Second)
+		require.Empty(t, failed, "each error would double the library's wait")
+		g.start(back.ID.Node)
+		time.Sleep(g.opts.Heartbeat)
+		require.Len(t, failed, 1)
+		require.Error(t, <-failed)
+	})
+}
