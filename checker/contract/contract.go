@@ -100,6 +100,9 @@ type Retention struct {
 	Removes bool
 	Bytes   int64         // the least amount of log that is kept; negative: size removes nothing
 	Age     time.Duration // the least age of what is removed; negative: age removes nothing
+	// Repeats is how often a message may be stored again; negative: any number of times. It counts
+	// only without event logs, which tell what was stored.
+	Repeats int
 }
 
 // Terms is the part of a promise that checkers need, after what happened.

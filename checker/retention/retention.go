@@ -8,6 +8,7 @@ package retention
 import (
 	"context"
 	"fmt"
+	"math"
 	"sort"
 
 	"github.com/assay-project/assay/checker"
@@ -90,8 +91,8 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 			continue
 		case c.allows(at.done.Time-s.Call, l.between(s.Call, at.done.Time)):
 			continue
-		case c.allows(at.done.Time-s.Call, c.appended(p.ID).between(s.Call, at.done.Time)):
-			continue // a send that is repeated without numbers is stored more than once
+		case c.allows(at.done.Time-s.Call, c.withRepeats(l, p.ID, s.Call, at.done.Time)):
+			continue
 		}
 		class := classOf(f)
 		set.Add(checker.Anomaly{
@@ -103,6 +104,17 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 			return
 		}
 	}
+}
+
+// withRepeats is l.between if batches without numbers are sent again, and so stored again.
+func (c *retention) withRepeats(l *log, part int32, from, to int64) int64 {
+	switch {
+	case c.v.NodeLog() != nil:
+		return c.appended(part).between(from, to)
+	case c.rule.Repeats < 0 || int64(c.rule.Repeats) >= math.MaxInt64/l.between(from, to):
+		return math.MaxInt64
+	}
+	return l.between(from, to) * int64(1+c.rule.Repeats)
 }
 
 // classOf returns the class of a start that is too high, by the function that got it.

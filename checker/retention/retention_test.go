@@ -1,6 +1,7 @@
 package retention_test
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -245,7 +246,19 @@ func TestRepeatedBatchesCount(t *testing.T) {
 			}
 		}
 		run := recorded.Of(b.History()).WithNodes(events)
-		rule := contract.Retention{Removes: true, Bytes: 100_000, Age: -1}
+		rule := contract.Retention{Removes: true, Bytes: 100_000, Age: -1, Repeats: -1}
 		require.Equal(t, c.want, retention.New(run, rule, 2).Check(t.Context(), run).Verdict, "%+v", c)
+	}
+}
+
+// Without event logs, only the promise says how often a batch may be there.
+func TestRepeatsWithoutEvents(t *testing.T) {
+	b := histtest.New()
+	aged(b, 2)
+	from(b.At(9*time.Second).Final(2, 0, 0), 1, 11)
+	run := recorded.Of(b.History())
+	for repeats, want := range map[int]checker.Verdict{0: checker.Invalid, 1: checker.Invalid, 2: checker.Valid, -1: checker.Valid, math.MaxInt: checker.Valid} {
+		rule := contract.Retention{Removes: true, Bytes: 20_000, Age: -1, Repeats: repeats}
+		require.Equal(t, want, retention.New(run, rule, 1).Check(t.Context(), run).Verdict, "%d repeats", repeats)
 	}
 }

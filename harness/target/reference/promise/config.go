@@ -314,15 +314,19 @@ const oldest = 20 * time.Second
 // retention returns what may be removed. Without idempotence, a message is in the log once for each
 // time it was sent.
 func (c *Config) retention() contract.Retention {
-	bytes := int64(c.RetentionBytes)
-	if bytes > 0 && c.Retries > 0 && !c.Idempotence {
-		bytes /= int64(1 + c.Retries)
+	bytes, repeats := int64(c.RetentionBytes), 0
+	switch {
+	case bytes < 0 || c.Idempotence:
+	case c.Retries > 0:
+		repeats = c.Retries
+	case c.Blind:
+		repeats = -1
 	}
 	age := c.Retention
 	if c.Mode == ISR { // by the timestamps of producers, which may be old from the start
 		age = max(age-oldest, min(age, 0))
 	}
-	return contract.Retention{Removes: bytes >= 0 || age >= 0, Bytes: bytes, Age: age}
+	return contract.Retention{Removes: bytes >= 0 || age >= 0, Bytes: bytes, Age: age, Repeats: repeats}
 }
 
 // linearReads reports whether reads under load are linearizable: in mode master-slave they

@@ -270,7 +270,11 @@ func TestParse(t *testing.T) {
 		Mode: promise.MasterSlave, Nodes: 2, Groups: 2, Replication: "sync", Copies: 3, Flush: "leader", Visible: "appended", Acks: "all", Retries: 2,
 		Timeout: 500 * time.Millisecond, OnTimeout: "refuse", RetentionBytes: 30000, Retention: 7 * time.Second,
 	}, c)
-	require.Equal(t, contract.Retention{Removes: true, Bytes: 10000, Age: 7 * time.Second}, c.Promise().Retention, "a message may be there three times")
+	require.Equal(t, contract.Retention{Removes: true, Bytes: 30000, Age: 7 * time.Second, Repeats: 2}, c.Promise().Retention)
+	c.Retries, c.Blind = 0, true
+	require.Negative(t, c.Promise().Retention.Repeats)
+	c.Idempotence = true
+	require.Zero(t, c.Promise().Retention.Repeats)
 	c, err = promise.Parse(promise.MasterSlave, 3, nil)
 	require.NoError(t, err)
 	require.Equal(t, promise.Default(promise.MasterSlave, 3), c)
