@@ -42,9 +42,10 @@ func (j *judge) holds(inv, done *histories.Op) bool {
 
 // replay goes through the event logs once, for all copies.
 func (j *judge) replay() {
-	j.copies = make(map[copyID]reaches)
+	j.copies, j.leads = make(map[copyID]reaches), make(map[copyID][]lead)
 	for _, e := range j.v.NodeLog().All(histories.NodeOpened, histories.NodeCut, histories.NodeBegun, histories.NodeAppended,
 		histories.NodeLed, histories.NodeAcknowledged, histories.NodeServed) {
+		j.noteLead(e)
 		if e.Kind == histories.NodeAppended && e.Makes != 0 {
 			j.made = append(j.made, *e)
 		}

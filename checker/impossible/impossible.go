@@ -31,7 +31,7 @@ func (Checker) Name() string { return "impossible" }
 
 // Check implements checker.Checker.
 func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
-	j := &judge{v: recorded.Of(h), starts: make(map[replica][]start), leads: make(map[string]int64), highs: make(map[*recorded.Part][]int64)}
+	j := &judge{v: recorded.Of(h), starts: make(map[replica][]start), highs: make(map[*recorded.Part][]int64)}
 	j.blamed = make(map[replica]int64)
 	for i := range j.v.Events.Notes {
 		switch n := &j.v.Events.Notes[i]; n.Note {
@@ -70,11 +70,11 @@ type judge struct {
 	v      *recorded.Run
 	set    finding.Set
 	starts map[replica][]start
-	leads  map[string]int64           // node -> ns, when it first led; 0: not looked up yet
 	highs  map[*recorded.Part][]int64 // see highest
 	blamed map[replica]int64          // ns, when it first blamed a sound disk
 
 	copies map[copyID]reaches    // see replay
+	leads  map[copyID][]lead     // likewise; without a topic if the partitions share a log
 	made   []histories.NodeEvent // the entries that make topics
 }
 

@@ -117,7 +117,7 @@ func TestPastEnd(t *testing.T) {
 		{name: "it is past the end", node: "n1", from: 2},
 		{name: "it is the end", node: "n1", from: 1, text: "n1 refused offset 1"},
 		{name: "the leader may have been replaced", node: "n1", from: 1, fault: "partition"},
-		{name: "a follower cannot know", node: "n2", from: 2, fault: "partition", text: "n2, which had never led"},
+		{name: "a follower cannot know", node: "n2", from: 2, fault: "partition", text: "n2, which did not lead"},
 	} {
 		b := histtest.New()
 		if c.fault != "" {
@@ -132,12 +132,45 @@ func TestPastEnd(t *testing.T) {
 }
 
 func TestOnlyALeaderStatesTheEnd(t *testing.T) {
-	for node, text := range map[string]string{"n1": "", "n2": "n2, which had never led, stated 1"} {
+	for node, text := range map[string]string{"n1": "", "n2": "n2, which did not lead, stated 1"} {
 		b := histtest.New()
 		b.Send(1, 0, 10).On("n1").OK(0)
 		b.List(2, 0, histories.Latest).On(node).OK(1)
 		b.Whole(0, 10)
 		found(t, impossible.Checker{}, recorded.Of(b.History()).WithNodes([]histories.NodeEvent{{Time: 1, Node: "n1", Kind: histories.NodeLed}}), text, node)
+	}
+}
+
+// n1 states the end of partition 0 at 5 s, and has led something before.
+func TestAFormerLeaderStatesNoEnd(t *testing.T) {
+	type event = histories.NodeEvent
+	const led, appended, second, wrong = histories.NodeLed, histories.NodeAppended, int64(time.Second), "n1, which did not lead"
+	first, copied := event{Kind: led, Epoch: 1}, event{Time: second, Kind: appended, Epoch: 2, Topic: 7}
+	own, other, made := event{Kind: led, Epoch: 1, Topic: 7}, event{Kind: led, Epoch: 1, Topic: 7, Part: 1}, event{Kind: appended, Makes: 7, Topic: 7}
+	for _, c := range []struct {
+		name, text string
+		events     []event
+	}{
+		{"it copies a later leader", wrong, []event{first, copied}},
+		{"it writes itself", "", []event{first, {Time: second, Kind: appended, Epoch: 1, Topic: 7}}},
+		{"it copies only afterwards", "", []event{first, {Time: 6 * second, Kind: appended, Epoch: 2}}},
+		{"it leads again", "", []event{first, copied, {Time: 2 * second, Kind: led, Epoch: 3}}},
+		{"it leads again only afterwards", wrong, []event{first, copied, {Time: 6 * second, Kind: led, Epoch: 3}}},
+		{"it starts as a leader", "", []event{first, copied, {Time: 2 * second, Kind: histories.NodeOpened, Epoch: 1, Leading: true}}},
+		{"it led twice in a row", wrong, []event{first, first, copied}},
+		{"it copies this partition", wrong, []event{made, own, other, copied}},
+		{"it copies another partition", "", []event{made, own, other, {Time: second, Kind: appended, Epoch: 2, Topic: 7, Part: 1}}},
+		{"it leads another partition", wrong, []event{made, other}},
+		{"which log it is, is not known", "", []event{other}},
+	} {
+		b := histtest.New()
+		b.Send(1, 0, 10).On("n1").OK(0)
+		b.At(5*time.Second).List(2, 0, histories.Latest).On("n1").OK(1)
+		b.Whole(0, 10)
+		for i := range c.events {
+			c.events[i].Node = "n1"
+		}
+		found(t, impossible.Checker{}, recorded.Of(b.History()).WithNodes(c.events), c.text, c.name)
 	}
 }
 

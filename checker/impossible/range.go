@@ -19,8 +19,8 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 	if j.over(done) {
 		return
 	}
-	if j.v.NodeLog() != nil && !j.led(done.Node, done.Time) {
-		j.report(inv.Part, []int64{inv.Index, done.Index}, "only a leader knows where a partition ends: at %s %s, which had never led, refused offset %d of partition %d as past the end",
+	if j.follows(inv, done) {
+		j.report(inv.Part, []int64{inv.Index, done.Index}, "only a leader knows where a partition ends: at %s %s, which did not lead, refused offset %d of partition %d as past the end",
 			histories.Seconds(done.Time), done.Node, inv.From, inv.Part)
 		return
 	}
@@ -52,8 +52,8 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 // looksUp judges the answer to a look-up of the end. A consumer that got it from a follower would
 // go back to messages that it has read.
 func (j *judge) looksUp(inv, done *histories.Op) {
-	if inv.F == histories.List && inv.Stamp == histories.Latest && done.Node != "" && j.v.NodeLog() != nil && !j.led(done.Node, done.Time) {
-		j.report(inv.Part, []int64{inv.Index, done.Index}, "only a leader knows where a partition ends: at %s %s, which had never led, stated %d as the end of partition %d",
+	if inv.F == histories.List && inv.Stamp == histories.Latest && done.Node != "" && j.follows(inv, done) {
+		j.report(inv.Part, []int64{inv.Index, done.Index}, "only a leader knows where a partition ends: at %s %s, which did not lead, stated %d as the end of partition %d",
 			histories.Seconds(done.Time), done.Node, done.Offset, inv.Part)
 	}
 }
@@ -69,20 +69,6 @@ func (j *judge) highest(p *recorded.Part) []int64 {
 		}
 	}
 	return j.highs[p]
-}
-
-// led reports whether the event logs show that a node had begun to lead by a time.
-func (j *judge) led(node string, by int64) bool {
-	if j.leads[node] == 0 {
-		j.leads[node] = histories.Never
-		for _, e := range j.v.NodeLog().All(histories.NodeLed) {
-			if e.Node == node {
-				j.leads[node] = e.Time
-				break
-			}
-		}
-	}
-	return j.leads[node] <= by
 }
 
 // replica is a node's copy of a partition.
