@@ -107,11 +107,13 @@ func TestSingleRulesInSync(t *testing.T) {
 				"leaves": invariants.Leaves(2), "joins": invariants.Joins(), "settings": invariants.Configured(), "acts": invariants.Acts(time.Second),
 				"last": keptInSync(true, false, 0), "eligible": keptInSync(true, false, 2), "unclean": keptInSync(false, true, 0),
 				"electable": invariants.Electable(), "clean": invariants.Clean(), "best": invariants.Best(),
-			}[cmp.Or(strings.TrimPrefix(with, "kept"), file)]
+			}[cmp.Or(strings.TrimPrefix(strings.TrimPrefix(with, "kept"), "uncopied"), file)]
 			require.True(t, ok, with)
 			rules := []invariants.Rule{rule}
 			if with == "best" || with == "kept" {
 				rules = []invariants.Rule{keptInSync(true, false, 0), rule}
+			} else if with == "uncopied" {
+				rules = []invariants.Rule{invariants.Kept(invariants.Losses{Exposure: invariants.Uncopied, Chosen: invariants.OutOfSync(false)}), rule}
 			}
 			f.partitioned()
 			return invariants.NewPerPartition(nil, rules...).Check(t.Context(), recorded.Of(f.ops).WithNodeLog(packed(t, f.events)))

@@ -67,6 +67,8 @@ func Kept(l Losses) Rule {
 			g.latest, g.active = n.term, e.Time
 			if e.Kind != histories.NodeLed && !e.Alone && l.Exposure != Uncopied {
 				n.term.commit(s, e)
+			} else if l.Exposure == Uncopied {
+				g.inSync = max(g.inSync, n.term.copiedByAll())
 			}
 			return l.succeed(s, n.term, e)
 		},
@@ -117,6 +119,23 @@ func (t *term) commit(s *state, e *histories.NodeEvent) {
 	if !slices.Contains(g.open, t) {
 		g.open = append(g.open, t)
 	}
+}
+
+// copiedByAll returns when the leader wrote the last entry that all replicas have, in ns. It is 0
+// unless all are in sync. It stands in for their commit where a commit counts no follower.
+func (t *term) copiedByAll() int64 {
+	n, at := t.node, int64(histories.Never)
+	if n.assigned == nil || n.assigned.epoch != t.epoch || n.group.newest != t {
+		return 0
+	}
+	for _, o := range n.group.nodes {
+		x := last(o.log)
+		if x == nil || !has(n.log, x) || !slices.Contains(n.assigned.isr, o.name) {
+			return 0
+		}
+		at = min(at, x.Time)
+	}
+	return at
 }
 
 // succeed compares the log of a leader with what other leaders have committed. It returns what is
