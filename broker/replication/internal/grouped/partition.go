@@ -38,20 +38,26 @@ func Deleted(p *partitions.Index) error {
 	return coded.Errorf(kerr.UnknownTopicOrPartition, "partition %s-%d was deleted", p.Name, p.Number)
 }
 
+// apart is the mean distance of batches, in bytes, from which each is read by itself. A system call
+// then costs less than copying what other partitions have between them.
+const apart = 24 << 10
+
 // ReadBatches appends batches of a partition to dst, ready for the wire. It returns an error if the
 // log now has something else at their positions.
 func ReadBatches(dst []byte, log *commitlog.Log, part *partitions.Index, entries []partitions.Entry) ([]byte, error) {
 	if len(entries) == 0 {
 		return dst, nil
 	}
-	r := log.Reader(int(min(entries[len(entries)-1].End()-entries[0].Start, math.MaxInt32)))
+	span := entries[len(entries)-1].End() - entries[0].Start
+	sparse := span/int64(len(entries)) >= apart
+	r := log.Reader(int(min(span, math.MaxInt32)))
 	defer r.Close()
 	var in place
 	defer in.restore()
 	for _, e := range entries {
 		var f commitlog.Frame
 		var err error
-		if e.Size >= gather.Large {
+		if sparse || e.Size >= gather.Large {
 			dst = slices.Grow(dst, int(e.Size))
 			f, err = log.FrameIn(in.cover(dst, int(e.Size)), e.Start)
 		} else {

@@ -2,6 +2,7 @@ package grouped
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -34,7 +35,7 @@ func store(t *testing.T, sizes ...int) *stored {
 	return s
 }
 
-func (s *stored) add(t *testing.T, offset int64, size int) {
+func (s *stored) add(t testing.TB, offset int64, size int) {
 	b := kmsg.RecordBatch{FirstOffset: offset, Length: int32(49 + size), Magic: 2, NumRecords: 1, Records: bytes.Repeat([]byte{byte('a' + offset)}, size)}
 	f, err := s.log.Append(1, commitlog.Kind(partitions.KindBatch), partitions.AppendBatchPayload(nil, s.part.Topic, 0, offset, b.AppendTo(nil)))
 	require.NoError(t, err)
@@ -93,5 +94,73 @@ func TestReadBatchesAfterATruncation(t *testing.T) {
 		require.Error(t, err)
 		require.True(t, bytes.Equal(s.batches[0], got))
 		require.True(t, bytes.Equal(slices.Concat(s.batches[:2]...), read))
+	}
+}
+
+// counted is a disk that counts the reads of its files, and their bytes.
+type counted struct {
+	vfs.FS
+	reads, bytes int
+}
+
+type countedFile struct {
+	vfs.File
+	disk *counted
+}
+
+func (c *counted) Open(name string, create bool) (vfs.File, error) {
+	f, err := c.FS.Open(name, create)
+	return countedFile{f, c}, err
+}
+
+func (f countedFile) ReadAt(p []byte, at int64) (int, error) {
+	f.disk.reads++
+	f.disk.bytes += len(p)
+	return f.File.ReadAt(p, at)
+}
+
+// interleaved returns a log of 2,000 batches of 1 KiB, whose entries are every nth of them.
+func interleaved(t testing.TB, disk vfs.FS, n int) *stored {
+	log, err := commitlog.Open(disk, commitlog.Options{}, nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, log.Close()) })
+	own, others := &stored{log: log}, &stored{log: log}
+	for i := range 2000 {
+		if i%n == 0 {
+			own.add(t, int64(i), 1<<10)
+		} else {
+			others.add(t, int64(i), 1<<10)
+		}
+	}
+	return own
+}
+
+// A consumer of one partition among many does not read the whole log. One among few needs few reads.
+func TestReadBatchesSkipsOtherPartitions(t *testing.T) {
+	for _, partitions := range []int{3, 100} {
+		disk := &counted{FS: vfs.NewDisk(1, vfs.DiskOptions{SyncLatency: -1})}
+		s := interleaved(t, disk, partitions)
+		got, err := ReadBatches([]byte("before"), s.log, &s.part, s.entries)
+		require.NoError(t, err)
+		require.True(t, bytes.Equal(append([]byte("before"), slices.Concat(s.batches...)...), got))
+		require.Less(t, disk.bytes, 4*len(got))
+		require.Less(t, disk.reads, 50)
+	}
+}
+
+// BenchmarkReadBatches reads one partition of a log that several share, from the page cache.
+func BenchmarkReadBatches(b *testing.B) {
+	for _, partitions := range []int{1, 20, 24, 100} {
+		b.Run(fmt.Sprint("partitions=", partitions), func(b *testing.B) {
+			disk, err := vfs.OS(b.TempDir())
+			require.NoError(b, err)
+			s := interleaved(b, disk, partitions)
+			var got []byte
+			for b.Loop() {
+				got, err = ReadBatches(got[:0], s.log, &s.part, s.entries)
+				require.NoError(b, err)
+			}
+			b.SetBytes(int64(len(got)))
+		})
 	}
 }
