@@ -266,7 +266,7 @@ func VisibleFlushed() Rule {
 }
 
 // Acknowledged is the rule that producers, and those who make topics, are told only of what is
-// committed.
+// committed. An answer says so if, and only if, the leader did without its followers.
 func Acknowledged() Rule {
 	return Rule{
 		Number: numberAck, Name: "what is acknowledged is committed",
@@ -285,6 +285,9 @@ func Acknowledged() Rule {
 			if e.Alone && !n.hadAlone(e) {
 				return fmt.Sprintf("%s said that it acknowledged the batch at offset %d of partition %d with its own copy alone, and had not given up waiting for others", n.name, e.Offset, e.Part)
 			}
+			if !e.Alone && n.onlyCopy(e) {
+				return fmt.Sprintf("%s acknowledged the batch at offset %d of partition %d with its own copy alone, and did not say so", n.name, e.Offset, e.Part)
+			}
 			return n.uncommitted(e, "acknowledged")
 		},
 	}
@@ -294,6 +297,14 @@ func Acknowledged() Rule {
 // without its followers at some time since the batch was written.
 func (n *node) hadAlone(e *histories.NodeEvent) bool {
 	return n.late || e.Topic == 0 || slices.ContainsFunc(n.group.batchesAt(e), func(x *entry) bool { return x.Time <= n.lately })
+}
+
+// onlyCopy reports whether a leader has committed a batch without its followers, and none of them
+// has had it since.
+func (n *node) onlyCopy(e *histories.NodeEvent) bool {
+	return (n.late || n.lately > 0) && slices.ContainsFunc(n.group.batchesAt(e), func(x *entry) bool {
+		return x.committed && !x.copied && has(n.log, x) && !slices.ContainsFunc(n.group.nodes, func(o *node) bool { return o != n && o.everHad(x) })
+	})
 }
 
 // uncommitted returns what is wrong with telling a client of a batch, "" for nothing.
