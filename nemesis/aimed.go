@@ -123,7 +123,8 @@ func aimedAtLeaders() []repertoire {
 	return []repertoire{
 		// A leader gives up waiting for its copies, and then loses its own.
 		{needs(featurePromote), []scene{alone}},
-		{needs(harness.FeatureTimeout), []scene{alone}},
+		// Retries meet it in between, and have to hear what the lost answers said.
+		{needs(harness.FeatureTimeout), []scene{{alone[0], {"drop:all/produced", 4 * s, 300 * ms}, alone[1]}}},
 		// Answers are lost, and the retries meet the next leader.
 		{needs(featurePromote), []scene{{{"drop:all/produced", 0, s}, {"transfer", s / 2, 2 * s}, {"promote", 3 * s, s}}}},
 		// An operator names a follower that lags, by force if he must. Few seeds may have that.
@@ -264,8 +265,12 @@ func aimedAtHangs() []repertoire {
 			{{"partition:leader/alone", 0, 1500 * ms}, {"transfer", 2 * s, s}, {"transfer", 2500 * ms, s}, {"partition:leader/alone", 4 * s, 1500 * ms}, {"transfer", 6 * s, s}},
 			// Every leader loses its term, and one of them wins the next.
 			{{"hold:all/appended", 0, 1500 * ms}, {"hold:all/append", 3 * s, 1500 * ms}, {"hold:all/append", 6 * s, 1500 * ms}},
-			// A transfer fails, and the leader stays.
-			{{"hold:all/vote", 0, 3 * s}, {"transfer", 100 * ms, s / 2}, {"slowdisk:follower", 4 * s, 4 * s}, {"transfer", 5 * s, s / 2}, {"pause:follower", 5 * s, 2 * s}},
+			// A transfer fails, and the leader stays: its follower gets no votes, or cannot catch up.
+			// Each transfer draws its follower anew, so there are several.
+			{
+				{"hold:all/vote", 0, 3 * s}, {"transfer", 100 * ms, s / 2}, {"partition:follower/alone", 4 * s, 4 * s},
+				{"transfer", 4100 * ms, s / 2}, {"transfer", 5300 * ms, s / 2}, {"transfer", 6500 * ms, s / 2},
+			},
 		}},
 		// A leader with a long tail of its own returns just when its successor is gone.
 		{needs(featureThree, featureElects), []scene{
