@@ -29,6 +29,8 @@ type retention struct {
 	rule   contract.Retention
 	groups int
 	stored []*log // by group; nil until appended needs it
+	// unbounded says that only repeats explain a start, and that their number is not known.
+	unbounded bool
 }
 
 // Name implements checker.Checker.
@@ -58,6 +60,9 @@ func (c *retention) Check(context.Context, histories.Reader) checker.Result {
 		}
 	}
 	c.segments(&set, asked)
+	if c.unbounded {
+		set.Undecided("more was removed than the sends explain, and without event logs nobody knows how often they were stored")
+	}
 	return set.Result()
 }
 
@@ -93,6 +98,9 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 			continue
 		case c.allows(at.done.Time-s.Call, c.withRepeats(l, p.ID, s.Call, at.done.Time)):
 			continue
+		case c.rule.Repeats < 0 && c.rule.Bytes >= 0 && c.v.NodeLog().Len() == 0:
+			c.unbounded = true
+			return
 		}
 		class := classOf(f)
 		set.Add(checker.Anomaly{
@@ -109,12 +117,12 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 // withRepeats is l.between if batches without numbers are sent again, and so stored again.
 func (c *retention) withRepeats(l *log, part int32, from, to int64) int64 {
 	switch {
-	case c.v.NodeLog() != nil:
+	case c.v.NodeLog().Len() > 0:
 		return c.appended(part).between(from, to)
-	case c.rule.Repeats < 0 || int64(c.rule.Repeats) >= math.MaxInt64/l.between(from, to):
+	case int64(c.rule.Repeats) >= math.MaxInt64/l.between(from, to):
 		return math.MaxInt64
 	}
-	return l.between(from, to) * int64(1+c.rule.Repeats)
+	return l.between(from, to) * int64(1+max(0, c.rule.Repeats))
 }
 
 // classOf returns the class of a start that is too high, by the function that got it.

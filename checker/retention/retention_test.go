@@ -257,7 +257,7 @@ func TestRepeatsWithoutEvents(t *testing.T) {
 	aged(b, 2)
 	from(b.At(9*time.Second).Final(2, 0, 0), 1, 11)
 	run := recorded.Of(b.History())
-	for repeats, want := range map[int]checker.Verdict{0: checker.Invalid, 1: checker.Invalid, 2: checker.Valid, -1: checker.Valid, math.MaxInt: checker.Valid} {
+	for repeats, want := range map[int]checker.Verdict{0: checker.Invalid, 1: checker.Invalid, 2: checker.Valid, -1: checker.Unknown, math.MaxInt: checker.Valid} {
 		rule := contract.Retention{Removes: true, Bytes: 20_000, Age: -1, Repeats: repeats}
 		require.Equal(t, want, retention.New(run, rule, 1).Check(t.Context(), run).Verdict, "%d repeats", repeats)
 	}
