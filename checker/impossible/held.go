@@ -44,8 +44,10 @@ func (j *judge) holds(inv, done *histories.Op) bool {
 func (j *judge) replay() {
 	j.copies, j.leads = make(map[copyID]reaches), make(map[copyID][]lead)
 	for _, e := range j.v.NodeLog().All(histories.NodeOpened, histories.NodeCut, histories.NodeBegun, histories.NodeAppended,
-		histories.NodeLed, histories.NodeAcknowledged, histories.NodeServed) {
-		j.noteLead(e)
+		histories.NodeLed, histories.NodeAssigned, histories.NodeAcknowledged, histories.NodeServed) {
+		if j.noteLead(e); e.Kind == histories.NodeAssigned {
+			continue
+		}
 		if e.Kind == histories.NodeAppended && e.Makes != 0 {
 			j.made = append(j.made, *e)
 		}

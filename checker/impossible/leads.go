@@ -4,6 +4,7 @@
 package impossible
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/assay-project/assay/histories"
@@ -12,23 +13,34 @@ import (
 // lead is a time in which a node may have taken itself for the leader of a log, in ns.
 type lead struct{ epoch, from, to int64 }
 
-// noteLead takes an event. A lead is certainly over when the node stores an entry of a later epoch.
+// noteLead takes an event. A lead is certainly over when the node starts as a follower, hears of
+// another leader, or stores an entry of a later epoch.
 func (j *judge) noteLead(e *histories.NodeEvent) {
 	at := copyID{e.Node, e.Topic, e.Part}
-	switch {
-	case e.Kind == histories.NodeLed, e.Kind == histories.NodeOpened && e.Leading:
-		if all := j.leads[at]; len(all) > 0 {
-			all[len(all)-1].to = min(all[len(all)-1].to, e.Time)
+	all, shared := j.leads[copyID{node: e.Node}]
+	if !shared {
+		all = j.leads[at]
+	}
+	if len(all) > 0 {
+		if l := &all[len(all)-1]; l.to == histories.Never && l.endsWith(e) {
+			l.to = e.Time
 		}
+	}
+	if e.Kind == histories.NodeLed {
 		j.leads[at] = append(j.leads[at], lead{e.Epoch, e.Time, histories.Never})
-	case e.Kind == histories.NodeAppended:
-		all, shared := j.leads[copyID{node: e.Node}]
-		if !shared {
-			all = j.leads[at]
-		}
-		if len(all) > 0 && all[len(all)-1].epoch < e.Epoch {
-			all[len(all)-1].to = min(all[len(all)-1].to, e.Time)
-		}
+	}
+}
+
+func (l *lead) endsWith(e *histories.NodeEvent) bool {
+	switch e.Kind {
+	case histories.NodeOpened:
+		return !e.Leading
+	case histories.NodeAssigned:
+		return e.Node != fmt.Sprint("n", e.Leader)
+	case histories.NodeAppended:
+		return e.Epoch > l.epoch
+	default:
+		return e.Kind == histories.NodeLed
 	}
 }
 
