@@ -68,7 +68,7 @@ func Kept(l Losses) Rule {
 			if e.Kind != histories.NodeLed && !e.Alone && l.Exposure != Uncopied {
 				n.term.commit(s, e)
 			} else if l.Exposure == Uncopied {
-				g.inSync = max(g.inSync, n.term.copiedByAll())
+				g.inSync = max(g.inSync, n.term.copiedByAll(s, e.Time))
 			}
 			return l.succeed(s, n.term, e)
 		},
@@ -123,14 +123,17 @@ func (t *term) commit(s *state, e *histories.NodeEvent) {
 
 // copiedByAll returns when the leader wrote the last entry that all replicas have, in ns. It is 0
 // unless all are in sync. It stands in for their commit where a commit counts no follower.
-func (t *term) copiedByAll() int64 {
-	n, at := t.node, int64(histories.Never)
+func (t *term) copiedByAll(s *state, now int64) int64 {
+	n, at := t.node, now
 	if n.assigned == nil || n.assigned.epoch != t.epoch || n.group.newest != t {
 		return 0
 	}
 	for _, o := range n.group.nodes {
-		x := last(o.log)
-		if x == nil || !has(n.log, x) || !slices.Contains(n.assigned.isr, o.name) {
+		x, inSync := last(o.log), slices.Contains(n.assigned.isr, o.name)
+		if !inSync && s.moved(o, now) {
+			continue
+		}
+		if !inSync || x == nil || !has(n.log, x) {
 			return 0
 		}
 		at = min(at, x.Time)
