@@ -58,7 +58,7 @@ func (b *Broker) full(now time.Time) bool {
 	return b.room() != nil || b.waits.Load() > 0 || now.UnixNano()-b.noSpace.Load() < int64(2*yieldGap)
 }
 
-// attempt is the last one to hand over a partition.
+// attempt is the last one to hand over a partition that may have taken effect.
 type attempt struct {
 	at  time.Time
 	gap time.Duration // until the next one
@@ -81,8 +81,7 @@ func (b *Broker) yields() {
 				if time.Since(last.at) < last.gap {
 					continue
 				}
-				if to := b.successor(k, time.Now()); to != 0 {
-					b.handOver(k, to)
+				if to := b.successor(k, time.Now()); to != 0 && b.handOver(k, to) {
 					tried[k] = attempt{time.Now(), min(2*max(last.gap, yieldGap), mostYieldGap)}
 				}
 			}
@@ -125,10 +124,13 @@ func (r *replica) fetchedSince(id int32, since time.Time) bool {
 }
 
 // handOver asks the controllers to let another replica lead. They refuse one that is not in sync.
-func (b *Broker) handOver(k key, to int32) {
+// It reports whether they may have agreed.
+func (b *Broker) handOver(k key, to int32) bool {
 	ctx, cancel := context.WithTimeout(b.on, b.opts.Session)
 	defer cancel()
-	if _, why := b.link.Do(ctx, controller.Command{Elect: &controller.Election{Topic: k.topic, Partition: k.partition, Broker: to}}); why == nil {
+	_, why := b.link.Do(ctx, controller.Command{Elect: &controller.Election{Topic: k.topic, Partition: k.partition, Broker: to}})
+	if why == nil {
 		b.logger.Warn("the disk is full: another node leads a partition", "topic", k.topic, "partition", k.partition, "leader", to)
 	}
+	return why == nil || why.Code == kerr.RequestTimedOut.Code
 }

@@ -2,6 +2,7 @@ package isr
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -41,5 +42,31 @@ func TestBacklogStarvesNoOtherPartition(t *testing.T) {
 		require.NoError(t, err)
 		c, _ := w.Broker(2).(*Broker).known()
 		require.Less(t, w.Broker(2).(*Broker).replica(key{c.TopicByName("busy").ID, 0}).log.End(), int64(backlog/4*mostAtOnce))
+	})
+}
+
+// Answers share their memory, and have small and large batches of several topics in any order.
+func TestAnswersWithSeveralTopics(t *testing.T) {
+	three(t, mode().Options, func(w *worlds.World) {
+		ctx, leader := context.Background(), w.Broker(1).(*Broker)
+		for topic := range 3 {
+			_, _, err := leader.CreateTopic(ctx, replication.TopicSpec{Name: fmt.Sprint("t", topic), Partitions: 2, Replicas: [][]int32{{1, 2}, {1, 2}}})
+			require.NoError(t, err)
+		}
+		var sent []replication.Appended
+		for i := range 60 {
+			r, err := leader.Replica(fmt.Sprint("t", i%3), uuid.Nil, int32(i%2))
+			require.NoError(t, err)
+			a, err := r.Append(ctx, worlds.Batch(strings.Repeat(fmt.Sprint(i%10), 1<<(i%20)), -1, -1, -1), true)
+			require.NoError(t, err)
+			sent = append(sent, a)
+		}
+		for _, a := range sent {
+			_, err := a.Wait(ctx)
+			require.NoError(t, err)
+		}
+		for _, r := range leader.all() {
+			require.Equal(t, r.log.Tail(), w.Broker(2).(*Broker).replica(r.key).log.Tail(), "with the hash of the whole log")
+		}
 	})
 }

@@ -60,3 +60,29 @@ func TestFetchSession(t *testing.T) {
 	require.ErrorIs(t, leader.extend(lost), peer.ErrProtocol, "a request is missing")
 	require.ErrorIs(t, new(session).extend(lost), peer.ErrProtocol, "a session begins with everything")
 }
+
+// A session hears of just the replicas that it serves now.
+func TestSessionWatches(t *testing.T) {
+	forgotten := []kmsg.FetchRequestForgottenTopic{{Partitions: []int32{0}}}
+	for name, end := range map[string]func(s *session) error{
+		"closed":     func(s *session) error { s.close(); return nil },
+		"begun anew": func(s *session) error { return s.extend(&kmsg.FetchRequest{}) },
+		"forgotten": func(s *session) error {
+			return s.extend(&kmsg.FetchRequest{SessionEpoch: 1, ForgottenTopics: forgotten})
+		},
+	} {
+		var s session
+		require.NoError(t, s.extend(&kmsg.FetchRequest{Topics: []kmsg.FetchRequestTopic{{Partitions: []kmsg.FetchRequestTopicPartition{{}}}}}))
+		old, now, wake := new(replica), new(replica), s.wake
+		s.order[0].watch(old, wake)
+		s.order[0].watch(now, wake)
+		old.copiers.Tell()
+		require.Empty(t, wake, "it was moved away and back")
+		now.copiers.Tell()
+		require.Len(t, wake, 1)
+		<-wake
+		require.NoError(t, end(&s))
+		now.copiers.Tell()
+		require.Empty(t, wake, name)
+	}
+}

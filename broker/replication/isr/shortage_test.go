@@ -122,3 +122,28 @@ func TestFullNodesBackOff(t *testing.T) {
 		require.Less(t, epoch, int32(20))
 	})
 }
+
+// Neither tries that reached no controller, nor earlier shortages, delay a hand-over.
+func TestFullLeaderYieldsAsSoonAsItCan(t *testing.T) {
+	sized(t, 3, 1, "2", func(w *worlds.World) {
+		leader, _ := w.Leader()
+		full := func(seconds int) (yielded bool) {
+			w.Disk(leader).SetFull(true)
+			for range seconds {
+				_, _ = w.Send(leader, worlds.Batch("x", -1, -1, -1)) // so it notices
+				<-time.After(time.Second)
+			}
+			now, _ := w.Leader()
+			return now != leader
+		}
+		w.Stop(4)
+		require.False(t, full(80))
+		w.Start(4)
+		for round := range 5 {
+			require.True(t, full(5), "round %d", round)
+			w.Disk(leader).SetFull(false)
+			<-time.After(4 * yieldGap)
+			transfer(w, leader)
+		}
+	})
+}

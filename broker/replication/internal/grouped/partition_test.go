@@ -135,7 +135,8 @@ func interleaved(t testing.TB, disk vfs.FS, n int) *stored {
 	return own
 }
 
-// A consumer of one partition among many does not read the whole log. One among few needs few reads.
+// A consumer of one partition among many does not read the whole log. One among three needs
+// few reads.
 func TestReadBatchesSkipsOtherPartitions(t *testing.T) {
 	for _, partitions := range []int{3, 100} {
 		disk := &counted{FS: vfs.NewDisk(1, vfs.DiskOptions{SyncLatency: -1})}
