@@ -110,9 +110,10 @@ func TestSingleRulesInSync(t *testing.T) {
 			}[cmp.Or(strings.TrimPrefix(strings.TrimPrefix(with, "kept"), "uncopied"), file)]
 			require.True(t, ok, with)
 			rules := []invariants.Rule{rule}
-			if with == "best" || with == "kept" {
+			switch with {
+			case "best", "kept":
 				rules = []invariants.Rule{keptInSync(true, false, 0), rule}
-			} else if with == "uncopied" {
+			case "uncopied":
 				rules = []invariants.Rule{invariants.Kept(invariants.Losses{Exposure: invariants.Uncopied, Chosen: invariants.OutOfSync(false)}), rule}
 			}
 			f.partitioned()
