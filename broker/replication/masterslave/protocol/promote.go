@@ -333,8 +333,13 @@ func (p *promoter) record(ctx context.Context, candidate replication.Member, epo
 
 // tell tells the candidate to lead, and retries without an answer. A repeat does no harm.
 func (p *promoter) tell(ctx context.Context, cand answer, epoch int32) (lead answer) {
-	for range 3 {
+	for try := range 3 {
 		lead = p.ask(ctx, []replication.Member{cand.member}, Request{Op: OpLead, Group: p.req.Group, Epoch: epoch, Members: p.ids, Incarnation: cand.status.Incarnation})[0]
+		// After a forced leader, another attempt would compare logs that are cut already, and call
+		// the promote safe.
+		if lead.refused && try > 0 && p.req.Force {
+			return answer{err: fmt.Errorf("it may have led meanwhile: %w", lead.err)}
+		}
 		if lead.err == nil || lead.refused || lead.status.Node != 0 || ctx.Err() != nil {
 			break
 		}
