@@ -98,6 +98,9 @@ func (s *Server) saves() {
 			return
 		case c := <-s.toSave:
 			s.save(c)
+			if err := s.log.Err(); errors.Is(err, commitlog.ErrFailed) { // else an idle server would pass for sound
+				_ = s.fail("write a checkpoint", err)
+			}
 		}
 	}
 }

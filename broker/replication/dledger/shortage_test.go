@@ -93,3 +93,5 @@ func TestRecoverWhileASnapshotWaits(t *testing.T) {
 		require.Equal(t, sent, w.Messages(short))
 	})
 }
+
+func TestFailsInTheBackground(t *testing.T) { worlds.FailsInTheBackground(t, mode()) }

@@ -143,7 +143,12 @@ func (b *Broker) saves() {
 			} else {
 				b.remove(s.at, s.cargo)
 			}
-			_ = b.do(b.ctx, func() { b.state.saving = false }) // an error means that the broker stops
+			_ = b.do(b.ctx, func() { // an error means that the broker stops
+				b.state.saving = false
+				if err := b.log.Err(); errors.Is(err, commitlog.ErrFailed) { // else an idle node would pass for sound
+					b.state.Fail("save the state of the log", err)
+				}
+			})
 		}
 	}
 }

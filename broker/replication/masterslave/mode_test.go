@@ -57,7 +57,9 @@ func mode() worlds.Mode {
 			if err != nil {
 				return nil, err
 			}
-			opts.Log.CheckpointBytes = int64(cfg.Rand.Uint64() % 2) // 1: with checkpoints
+			if drawn := int64(cfg.Rand.Uint64() % 2); options["checkpoint.bytes"] == "" {
+				opts.Log.CheckpointBytes = drawn // 1: with checkpoints
+			}
 			r, err := Open(Config{Config: cfg, Options: opts})
 			if err != nil {
 				return nil, err

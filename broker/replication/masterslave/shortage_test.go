@@ -20,3 +20,5 @@ func TestShortages(t *testing.T) {
 	inBubble(t, 3, few, func(w *world) { worlds.ShortAtTheStart(w.World) })
 	inBubble(t, 3, few, func(w *world) { worlds.FullFollower(w.World) })
 }
+
+func TestFailsInTheBackground(t *testing.T) { worlds.FailsInTheBackground(t, mode()) }
