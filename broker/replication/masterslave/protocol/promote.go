@@ -96,6 +96,9 @@ func Promote(ctx context.Context, req PromoteRequest, members []replication.Memb
 	if err != nil && p.recorded != 0 {
 		err = p.giveBack(ctx, err)
 	}
+	if err != nil && res.Forced { // the next promote compares only what is left, and may be safe
+		err = fmt.Errorf("%w; it was forced, so acknowledged messages may be lost already", err)
+	}
 	res.Asked = p.recorded
 	return res, err
 }

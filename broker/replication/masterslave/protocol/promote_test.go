@@ -72,4 +72,5 @@ func TestForcedPromoteThatMayHaveLedIsNotSafe(t *testing.T) {
 	require.False(t, res.Safe)
 	require.True(t, res.Forced)
 	require.ErrorContains(t, err, "may have led")
+	require.ErrorContains(t, err, "messages may be lost")
 }
