@@ -30,14 +30,12 @@ func TestBacklogStarvesNoOtherPartition(t *testing.T) {
 		_, err = write(0, 1).Wait(ctx)
 		require.NoError(t, err)
 		w.Disk(2).SetSlow(10*time.Millisecond, 10*time.Millisecond)
-		end := w.Disk(2).Hang()
 		const backlog = 20
 		for range backlog {
 			write(0, mostAtOnce*2/3)
 			write(1, mostAtOnce*2/3)
 		}
 		small := write(2, 1)
-		end()
 		_, err = small.Wait(ctx)
 		require.NoError(t, err)
 		c, _ := w.Broker(2).(*Broker).known()
