@@ -105,7 +105,7 @@ func (s *Server) saves() {
 	}
 }
 
-// save writes a checkpoint. A failure only slows the next start.
+// save writes a checkpoint. An error only slows the next start, unless the log has failed with it.
 func (s *Server) save(c saving) {
 	if err := s.log.Checkpoint(c.at, c.state); err != nil && !errors.Is(err, commitlog.ErrPosition) {
 		s.cfg.Logger.Warn("no checkpoint was written", "position", c.at.Position, "err", err)

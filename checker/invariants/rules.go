@@ -266,7 +266,7 @@ func VisibleFlushed() Rule {
 }
 
 // Acknowledged is the rule that producers, and those who make topics, are told only of what is
-// committed. An answer says so if, and only if, the leader did without its followers.
+// committed. An answer also tells truly whether the leader did without its followers.
 func Acknowledged() Rule {
 	return Rule{
 		Number: numberAck, Name: "what is acknowledged is committed",

@@ -153,7 +153,7 @@ func (b *Broker) saves() {
 	}
 }
 
-// save writes a checkpoint. A failure only slows the next start.
+// save writes a checkpoint. An error only slows the next start, unless the log has failed with it.
 func (b *Broker) save(s saving) {
 	if err := b.log.Checkpoint(s.at, s.state); err != nil && !errors.Is(err, commitlog.ErrPosition) {
 		b.logger.Warn("no checkpoint was written", "group", b.self.Group, "position", s.at.Position, "err", err)
