@@ -80,6 +80,9 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 	wctx, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
 	c := &crew{n: n, s: s, watching: wctx, cancel: cancel, last: len(n.plan.Strikes)}
+	if s.Restore != nil {
+		c.s.Restore = c.insisting(s.Restore)
+	}
 	begun := make(map[int]*signal)
 	for i := range n.plan.Strikes {
 		begun[n.plan.Strikes[i].ID] = &signal{given: make(chan struct{})}
@@ -102,7 +105,7 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 				}
 				at.At = time.Since(s.Start)
 			}
-			r := &strike{n: n, s: s, at: at, number: i + 1, built: n.faults[at.Fault], struck: begun[at.ID].give, spared: spared}
+			r := &strike{n: n, s: c.s, at: at, number: i + 1, built: n.faults[at.Fault], struck: begun[at.ID].give, spared: spared}
 			forRepair := repairTime(r.kind, &at)
 			r.at.For -= forRepair
 			if c.strike(ctx, r) == nil && r.kind.Harm == histories.HarmBits {

@@ -204,3 +204,25 @@ func (x *succession) restore(ctx context.Context, all bool) {
 	}
 	x.said = and(x.said, said)
 }
+
+// insisting returns a restore that, when it has failed, goes on trying in the background. Other
+// faults may keep a group from serving for longer than a strike waits, and clients of a topic that
+// nobody makes again would stall through no fault of the system.
+func (c *crew) insisting(restore func(context.Context) error) func(context.Context) error {
+	again := func() (err error) {
+		defer harness.Guard("making the topics again", &err)
+		for failed := true; failed && harness.Sleep(c.watching, drawRetry); {
+			ctx, cancel := context.WithTimeout(c.watching, restoreTime)
+			failed = restore(ctx) != nil
+			cancel()
+		}
+		return nil
+	}
+	return func(ctx context.Context) error {
+		err := restore(ctx)
+		if err != nil {
+			c.watches.Go(func() { c.fail(again()) })
+		}
+		return err
+	}
+}

@@ -233,3 +233,29 @@ func TestWipedLeaderReturnsFirst(t *testing.T) {
 	require.Len(t, first, 2, "%v", first)
 	require.Greater(t, min(first["boot"], first["promote"]), 4)
 }
+
+// stalled makes no topic before a time.
+type stalled struct {
+	*fakecluster.Cluster
+	until time.Time
+}
+
+func (b stalled) CreateTopic(ctx context.Context, topic harness.Topic) error {
+	if !harness.Sleep(ctx, time.Until(b.until)) {
+		return ctx.Err()
+	}
+	return b.Cluster.CreateTopic(ctx, topic)
+}
+
+// The operator does not give the topics up with the strike, but with the plan.
+func TestTopicsAreMadeWhenTheGroupServes(t *testing.T) {
+	for wait, made := range map[time.Duration]int{30 * time.Second: 1, time.Hour: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			c := stalled{started(t, fakecluster.Options{}, 3), time.Now().Add(wait)}
+			h, err := stage(t.Context(), t, c, strike("wipe:all", time.Second, time.Second), strike("kill", time.Minute, time.Second))
+			require.NoError(t, err)
+			require.Contains(t, strikesOf(h)[0].Effect, "the topics could not be made again")
+			require.Equal(t, made, strings.Count(strings.Join(c.Calls(), ","), "topic log 1"))
+		})
+	}
+}
