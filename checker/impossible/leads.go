@@ -16,6 +16,9 @@ type lead struct{ epoch, from, to int64 }
 // noteLead takes an event. A lead is certainly over when the node starts as a follower, hears of
 // another leader, or stores an entry of a later epoch.
 func (j *judge) noteLead(e *histories.NodeEvent) {
+	if e.Kind == histories.NodeAcknowledged || e.Kind == histories.NodeServed { // most are
+		return
+	}
 	at := copyID{e.Node, e.Topic, e.Part}
 	all, shared := j.leads[copyID{node: e.Node}]
 	if !shared {
