@@ -1,6 +1,8 @@
 package commitlog
 
 import (
+	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -27,11 +29,18 @@ const (
 // StartFile is the name of the file that records where a log begins.
 const StartFile = startName
 
-// ReadStart reads that file in a directory. anew says that the log was reset, and had another start
-// before. A log that begins at position 0 has no such file.
-func ReadStart(fsys vfs.FS) (at Boundary, anew bool, err error) {
-	c, err := startOf(fsys, nil)
-	return c.at, c.anew, err
+// IsStartDraft reports whether a file is the next version of StartFile.
+func IsStartDraft(name string) bool { return name == startDraft || name == trimDraft }
+
+// WrittenStart returns where the log is to begin, by a write of b at off in such a file. anew says
+// that the log is reset. ok is false if that write does not tell.
+func WrittenStart(off int64, b []byte) (at Boundary, anew, ok bool) {
+	if off != int64(checkpointHead) {
+		return at, false, false
+	}
+	r := checkpointReader{Reader: bufio.NewReader(bytes.NewReader(b))}
+	c := r.checkpoint()
+	return c.at, c.anew, r.err == nil
 }
 
 // startOf reads the file, and calls read, if not nil, with the state in it. Without a file there is

@@ -36,12 +36,16 @@ type Disk struct {
 	doubt    []Event    // frames at the log's end that no later one claims to have been durable
 	start    int64      // position at which the log begins
 	begins   bool       // the log was reset there, and has no segment yet
+
+	starts map[string]Event // what each draft of the log's start says
 }
 
 var _ vfs.FS = (*Disk)(nil)
 
 // Watch returns a file system that behaves like fsys, and reports to sink.
-func Watch(fsys vfs.FS, sink Sink, role Role) *Disk { return &Disk{FS: fsys, sink: sink, role: role} }
+func Watch(fsys vfs.FS, sink Sink, role Role) *Disk {
+	return &Disk{FS: fsys, sink: sink, role: role, starts: make(map[string]Event)}
+}
 
 // Recovered takes a frame that the log has at the start, in order.
 func (d *Disk) Recovered(f commitlog.Frame) {
@@ -107,6 +111,9 @@ func (d *Disk) Open(name string, create bool) (vfs.File, error) {
 		}
 		return s, nil
 	}
+	if commitlog.IsStartDraft(name) {
+		return &startDraft{File: f, disk: d, name: name}, nil
+	}
 	if name == d.role.Draft {
 		return &draft{File: f, disk: d}, nil
 	}
@@ -137,31 +144,23 @@ func (d *Disk) cuts(base int64) bool {
 	return true
 }
 
-// begin tells that the log begins elsewhere.
-func (d *Disk) begin() {
-	at, anew, err := commitlog.ReadStart(d.FS)
-	if err != nil {
-		return
-	}
+// begin tells that the log begins where a draft says.
+func (d *Disk) begin(draft string) {
 	d.mu.Lock()
-	known := d.start == at.Position && !anew
-	d.start, d.begins = at.Position, d.begins || anew
+	e := d.starts[draft]
+	known := d.start == e.End && e.Kind != Begun
+	d.start, d.begins = e.End, d.begins || e.Kind == Begun
 	d.mu.Unlock()
-	if known {
-		return
+	if !known {
+		d.sink(e)
 	}
-	e := Event{Kind: Removed, End: at.Position, Chain: at.Chain}
-	if anew {
-		e.Kind = Begun
-	}
-	d.sink(e)
 }
 
 // Rename implements vfs.FS.
 func (d *Disk) Rename(oldName, newName string) error {
 	err := d.FS.Rename(oldName, newName)
 	if err == nil && newName == commitlog.StartFile {
-		d.begin()
+		d.begin(oldName)
 	}
 	if err == nil && newName == d.role.File {
 		d.mu.Lock()
@@ -353,6 +352,27 @@ func (f *draft) Sync() error {
 	defer f.disk.mu.Unlock()
 	f.disk.draft = f.content
 	return nil
+}
+
+// startDraft is the next start of the log while it is written. To read it back could fail.
+type startDraft struct {
+	vfs.File
+	disk *Disk
+	name string
+}
+
+// WriteAt implements vfs.File.
+func (f *startDraft) WriteAt(b []byte, off int64) (int, error) {
+	if at, anew, ok := commitlog.WrittenStart(off, b); ok {
+		e := Event{Kind: Removed, End: at.Position, Chain: at.Chain}
+		if anew {
+			e.Kind = Begun
+		}
+		f.disk.mu.Lock()
+		f.disk.starts[f.name] = e
+		f.disk.mu.Unlock()
+	}
+	return f.File.WriteAt(b, off)
 }
 
 // frameEvent tells of a frame in the log.

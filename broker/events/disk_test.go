@@ -2,6 +2,7 @@ package events_test
 
 import (
 	"sync"
+	"strings"
 	"testing"
 
 	"github.com/google/uuid"
@@ -170,4 +171,21 @@ func TestRoleIsToldWhenItIsDurable(t *testing.T) {
 	write(5, false)
 	require.NoError(t, d.SyncDir())
 	require.Len(t, told, 1, "the content was not synced")
+}
+
+// If a new start went untold, the removal of segments would pass for a cut of the log.
+func TestStartIsToldWithoutReads(t *testing.T) {
+	disk := vfs.NewDisk(1, vfs.DiskOptions{SyncLatency: -1})
+	w := open(t, disk)
+	w.append(t)
+	require.NoError(t, w.log.Roll())
+	_, err := w.log.Flush()
+	require.NoError(t, err)
+	w.since()
+	disk.FailReads(1)
+	end := w.log.Tail()
+	require.NoError(t, w.log.TrimHead(end, strings.NewReader("state")))
+	disk.FailReads(0) // the log itself reads in a reset
+	require.NoError(t, w.log.Reset(commitlog.Boundary{Position: 9000, Chain: 7}, strings.NewReader("state")))
+	require.Equal(t, []events.Event{{Kind: events.Removed, End: end.Position, Chain: end.Chain}, {Kind: events.Begun, End: 9000, Chain: 7}}, w.told)
 }

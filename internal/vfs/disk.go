@@ -33,9 +33,9 @@ type DiskOptions struct {
 }
 
 // Disk is a simulated disk in memory. It distinguishes durable data from data in the page cache, so
-// Image can return what a crash would leave. FailSync, SetFull, SetStarved, SetSlow, Hang,
-// FlipBit, LoseEnd and Freeze break it. It is safe for concurrent use. It never waits while it
-// holds its lock, so it works in a synctest bubble.
+// Image can return what a crash would leave. FailSync, FailReads, SetFull, SetStarved, SetSlow,
+// Hang, FlipBit, LoseEnd and Freeze break it. It is safe for concurrent use. It never waits while
+// it holds its lock, so it works in a synctest bubble.
 type Disk struct {
 	opts DiskOptions
 
@@ -48,6 +48,7 @@ type Disk struct {
 	used     int64 // bytes in files that have a name
 	detached bool
 	failSync bool
+	badReads float64 // the share that fails
 	full     bool
 	starved  bool
 	freezes  int           // that are on
@@ -260,6 +261,10 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 	}
 	f.disk.enter()
 	defer f.disk.mu.Unlock()
+	if d := f.disk; d.badReads > 0 && !d.detached && d.rng.Float64() < d.badReads {
+		d.counters.FailedReads++
+		return 0, pathError("read", f.name, ErrRead)
+	}
 	return f.node.data.readAt(p, off)
 }
 

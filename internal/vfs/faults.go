@@ -14,6 +14,7 @@ import (
 type Counters struct {
 	FailedSyncs  int64         // Sync and SyncDir calls that returned ErrSync
 	FailedWrites int64         // WriteAt calls that returned ErrNoSpace
+	FailedReads  int64         // ReadAt calls that returned ErrRead
 	BlockedOps   int64         // operations that had to wait while the disk was frozen
 	HungSyncs    int64         // Sync and SyncDir calls that Hang held up
 	FlippedBits  int64         // bits that FlipBit inverted
@@ -36,6 +37,13 @@ func (d *Disk) FailSync(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.failSync = on && !d.detached
+}
+
+// FailReads makes a share of the calls of ReadAt, from 0 to 1, return ErrRead. The data stays.
+func (d *Disk) FailReads(share float64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.badReads = share
 }
 
 // SetFull makes WriteAt return ErrNoSpace if it extends a file. Sometimes it writes a part first.

@@ -33,8 +33,8 @@ const (
 
 // Image returns a new disk with the contents that a crash at this instant would leave. It detaches
 // this disk (see Detach), and shares nothing with it. The image inherits options, latency and
-// counters. It also inherits FailSync, SetFull and SetSlow, which are faults of the hardware. It is
-// not frozen.
+// counters. It also inherits the faults of the hardware: FailSync, FailReads, SetFull and SetSlow.
+// It is not frozen.
 //
 // After a PowerLoss, any subset of each file's unsynced writes and truncations may have survived,
 // not only a prefix. A write across several 4 KiB pages may have survived in part. The last write
@@ -47,7 +47,7 @@ func (d *Disk) Image(mode ImageMode) (*Disk, ImageReport) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	img := NewDisk(d.rng.Uint64(), d.opts)
-	img.counters, img.failSync, img.full = d.counters, d.failSync, d.full
+	img.counters, img.failSync, img.badReads, img.full = d.counters, d.failSync, d.badReads, d.full
 	fresh := img.pace // the image draws its own times
 	img.pace = d.pace
 	img.pace.seed, img.pace.drawn = fresh.seed, fresh.drawn

@@ -54,6 +54,8 @@ var (
 	ErrNoSpace error = syscall.ENOSPC
 	// ErrSync is returned by Sync and SyncDir while FailSync is on.
 	ErrSync = errors.New("input/output error on sync")
+	// ErrRead is returned by ReadAt after FailReads.
+	ErrRead = errors.New("input/output error on read")
 )
 
 // maxName is the longest file name in bytes, the limit of the common Unix file systems.
