@@ -1,6 +1,7 @@
 package isr
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/consensus"
 	"github.com/assay-project/assay/broker/controller"
 	"github.com/assay-project/assay/broker/internal/gather"
@@ -309,6 +311,7 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 	if a.batches, err = r.AppendBatches(a.batches, part.Batches(p.FetchOffset, part.LogEnd(), mostAtOnce-begin)); err != nil {
 		r.b.logger.Error("cannot read a batch for a follower", "topic", part.Name, "partition", r.partition, "err", err)
 		out.ErrorCode = kerr.KafkaStorageError.Code
+		r.unreadable(err, epoch, a.from)
 		return
 	}
 	if !r.leadsIn(epoch) { // the bytes may be the next leader's, and leave a gap at the follower
@@ -316,6 +319,20 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 		return
 	}
 	out.RecordBatches = a.batches[begin:]
+}
+
+// unreadable gives up the disk if it keeps batches from a follower that is in sync, so that this
+// one can lead. Otherwise the leader would drop its sound followers from the ISR, and stay.
+func (r *replica) unreadable(err error, epoch, follower int32) {
+	if vfs.CauseOf(err) != vfs.Medium || errors.Is(err, commitlog.ErrPosition) || errors.Is(err, commitlog.ErrClosed) {
+		return
+	}
+	r.mu.Lock()
+	needed := r.leads && r.is.LeaderEpoch == epoch && in(r.is.ISR, follower)
+	r.mu.Unlock()
+	if needed {
+		r.b.fail("read a partition's log", err)
+	}
 }
 
 // AllTopics means every topic, in place of a list of names.

@@ -147,3 +147,25 @@ func TestFullLeaderYieldsAsSoonAsItCan(t *testing.T) {
 		}
 	})
 }
+
+// A leader that cannot read its log gives way, but only to a follower that is in sync.
+func TestUnreadableLeaderGivesWay(t *testing.T) {
+	sized(t, 3, 1, "2", func(w *worlds.World) {
+		leader, _ := w.Leader()
+		late := leader%3 + 1
+		w.Stop(late)
+		require.NoError(t, send(w))
+		disk := w.Disk(leader)
+		disk.FailReads(1)
+		defer disk.FailReads(0)
+		w.Start(late)
+		<-time.After(5 * time.Second)
+		require.Positive(t, disk.Counters().FailedReads)
+		require.Empty(t, w.Broker(leader).State().Failed)
+
+		require.Error(t, send(w))
+		<-time.After(10 * time.Second)
+		require.Contains(t, w.Broker(leader).State().Failed, vfs.ErrRead.Error())
+		require.NoError(t, send(w))
+	})
+}
