@@ -47,16 +47,22 @@ func Acts(after time.Duration) Rule {
 				acted[n] = e.Time
 				return ""
 			}
-			i := index(n.log, e.End-n.advanced)
-			if n.advanced <= 0 || i == len(n.log) {
+			if n.advanced <= 0 || n.asked != nil {
 				return ""
 			}
-			x := n.log[i] // it has waited longest
+			since := max(n.since, n.lately, acted[n])
+			if n.assigned != nil {
+				since = max(since, n.assigned.heard)
+			}
+			// Of what is committed now, its first own batch since then has waited longest.
+			rest := n.log[index(n.log, e.End-n.advanced):]
+			i := slices.IndexFunc(rest, func(x *entry) bool { return x.End > e.End || x.isBatch() && x.writer == n && x.Time > since })
+			if i < 0 || rest[i].End > e.End {
+				return ""
+			}
+			x := rest[i]
 			waited := time.Duration(e.Time - x.Time)
-			if waited <= after+stalls || !x.isBatch() || x.writer != n || x.Time <= max(n.since, n.lately) {
-				return ""
-			}
-			if a, ok := acted[n]; n.asked != nil || ok && a >= x.Time || n.assigned != nil && n.assigned.heard >= x.Time {
+			if waited <= after+stalls {
 				return ""
 			}
 			if slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
