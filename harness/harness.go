@@ -223,6 +223,13 @@ type WritePauser interface {
 	PauseWriting(ctx context.Context, n NodeID) (Undo, error)
 }
 
+// UnreadableDisks lets reads of disks fail.
+type UnreadableDisks interface {
+	// FailReads makes a share of the reads of n, from 0 to 1, end with an I/O error. No data is lost.
+	// The effect counts the reads.
+	FailReads(ctx context.Context, n NodeID, share float64) (Undo, error)
+}
+
 // HangingDisks lets disks hang.
 type HangingDisks interface {
 	// HangDisk makes each sync of n wait for the heal, and reports no error to it. Writes and reads

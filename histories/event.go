@@ -62,8 +62,8 @@ const (
 	HarmUnsynced Harm = "unsynced" // bytes and directory entries that were not synced: power
 	HarmDisk     Harm = "disk"     // everything on the disk: wipe
 	HarmBits     Harm = "bits"     // bits of the log, its end, or a file beside it: corrupt
-	// HarmWrites destroys no stored data, but the disk refuses writes or syncs, and the node may
-	// stop using it: fsync, full.
+	// HarmWrites destroys no stored data, but the disk refuses writes, syncs or reads, and the node
+	// may stop using it: fsync, full, unreadable.
 	HarmWrites Harm = "writes"
 	// HarmLeadership moves the leadership: replicas drop what the new leader lacks: promote.
 	HarmLeadership Harm = "leadership"

@@ -105,6 +105,12 @@ func aimedAtLogs() []repertoire {
 		{nil, []scene{
 			{{"slowdisk:all", 0, 4 * s}, {"power:follower", s / 2, s / 10}, {"power:follower", 1300 * ms, s / 10}, {"power:leader", 2100 * ms, s / 10}, {"power:all", 3500 * ms, s / 5}},
 		}},
+		// Reads fail while a node starts, and while its leader serves it and consumers.
+		{nil, []scene{
+			{{"unreadable:follower", 0, 1500 * ms}, {"power:follower", s / 5, s / 5}, {"unreadable:leader", 1400 * ms, 7 * s}},
+		}},
+		// They fail while a former leader compares its log, and cuts it.
+		{needs(featurePromote), []scene{{{"partition:leader/alone", 0, 2 * s}, {"promote", s / 2, s}, {"unreadable:all", 1900 * ms, 3 * s}}}},
 		// A damaged log is needed, because the other node that has its end is away.
 		{needs(featureThree), []scene{
 			{{"pause:follower", 0, 3 * s}, {"corrupt:leader", 2 * s, 7 * s}},
@@ -193,8 +199,8 @@ func aimedAtSync() []repertoire {
 		{needs(harness.FeatureEligible, harness.FeatureUnflushed), []scene{
 			{{"hold:all/appended", 0, 6500 * ms}, {"power:leader", 5500 * ms, s / 2}},
 			{{"restart:leader", 0, 100 * ms}, {"hold:all/appended", 2 * s, 5500 * ms}, {"power@alone", 2 * s, s / 2}},
-			// It is back before them.
-			{{"restart:follower", 0, 6 * s}, {"restart:follower", s, 5 * s}, {"power:leader", 2 * s, s / 4}},
+			// It is back before them. The first follower returns out of sync, as a controller.
+			{{"restart:follower", 0, 1500 * ms}, {"restart:follower", s, 6 * s}, {"hold:all/appended", 1300 * ms, 5500 * ms}, {"power:leader", 3500 * ms, s / 4}},
 		}},
 		// An eligible replica loses its disk or its tail, and then one of them has to lead.
 		{needs(harness.FeatureEligible, featureThree), []scene{

@@ -31,7 +31,7 @@ func hangDisk(ctx context.Context, d harness.HangingDisks, _ harness.Stage, _ ha
 }
 
 func slowDisk(ctx context.Context, d harness.SlowDisks, _ harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
-	most := harness.LogUniform(Random(at, streamSlowDisk), slowSyncMostFrom, slowSyncMostTo)
+	most := harness.LogUniform(Random(at, streamDisk), slowSyncMostFrom, slowSyncMostTo)
 	return InjectEach(ctx, nodes, func(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
 		return d.SlowDisk(ctx, n, slowSyncLeast, most)
 	})
@@ -41,23 +41,42 @@ func slowDisk(ctx context.Context, d harness.SlowDisks, _ harness.Stage, at harn
 // until it is restarted. The heal restarts it, as an operator would.
 type disk struct {
 	Victims
-	breaks func(d harness.Disks, ctx context.Context, n harness.NodeID) (harness.Undo, error)
+}
+
+// breaker breaks the disk of a node.
+type breaker func(context.Context, harness.NodeID) (harness.Undo, error)
+
+// newDisk returns a fault that breaks disks with an ability T.
+func newDisk[T any](s Spec, n *Nodes, ability string, by func(T, harness.Strike) breaker) harness.Fault {
+	f := &disk{Victims{s, n}}
+	return using(f.Victims, ability, func(ctx context.Context, d T, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+		return f.inject(ctx, s, nodes, by(d, at))
+	})
 }
 
 const diskAbility = "break a disk"
 
 // newFsync lets every fsync fail.
 func newFsync(s Spec, n *Nodes) harness.Fault {
-	return using(Victims{s, n}, diskAbility, (&disk{Victims{s, n}, harness.Disks.FailSync}).inject)
+	return newDisk(s, n, diskAbility, func(d harness.Disks, _ harness.Strike) breaker { return d.FailSync })
 }
 
 // newFull lets the disk run out of space.
 func newFull(s Spec, n *Nodes) harness.Fault {
-	return using(Victims{s, n}, diskAbility, (&disk{Victims{s, n}, harness.Disks.Fill}).inject)
+	return newDisk(s, n, diskAbility, func(d harness.Disks, _ harness.Strike) breaker { return d.Fill })
 }
 
-func (f *disk) inject(ctx context.Context, d harness.Disks, s harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
-	undo, err := InjectEach(ctx, nodes, func(ctx context.Context, n harness.NodeID) (harness.Undo, error) { return f.breaks(d, ctx, n) })
+// newUnreadable lets reads fail. If all of them do, a node never gets past the first of a task.
+func newUnreadable(s Spec, n *Nodes) harness.Fault {
+	return newDisk(s, n, "fail reads of a disk", func(d harness.UnreadableDisks, at harness.Strike) breaker {
+		shares := []float64{1, 0.3, 0.05}
+		share := shares[Random(at, streamDisk).IntN(len(shares))]
+		return func(ctx context.Context, n harness.NodeID) (harness.Undo, error) { return d.FailReads(ctx, n, share) }
+	})
+}
+
+func (f *disk) inject(ctx context.Context, s harness.Stage, nodes []harness.NodeID, breaks breaker) (harness.Undo, error) {
+	undo, err := InjectEach(ctx, nodes, breaks)
 	return func(ctx context.Context) (harness.Effect, error) {
 		effect, err := undo(ctx)
 		restarted, rerr := f.restart(ctx, s, nodes)

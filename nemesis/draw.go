@@ -19,7 +19,7 @@ const (
 	streamLoss
 	streamBits
 	streamReturn
-	streamSlowDisk
+	streamDisk
 	streamMoment
 )
 

@@ -188,8 +188,8 @@ func TestNoEffect(t *testing.T) {
 func TestRefusedBeforeTheRun(t *testing.T) {
 	three, elects := fakecluster.New(fakecluster.Options{}, 3), fakecluster.NewElected(fakecluster.Options{}, 3)
 	for _, info := range stock(t).Infos() {
-		if info.Name == "drop" || info.Name == "hold" {
-			continue // a cluster without messages has none of them
+		if info.Name == "drop" || info.Name == "hold" || info.Name == "unreadable" {
+			continue // a cluster without messages and reads has none of them
 		}
 		faults, err := stock(t).Faults(info.Name)
 		require.NoError(t, err)

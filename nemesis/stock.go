@@ -71,6 +71,12 @@ func diskKinds() []Kind {
 			Build: newFull,
 		},
 		{
+			Info:   Info{Name: "unreadable", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fail some or all reads of the disk"},
+			Harm:   histories.HarmWrites,
+			ByName: true,
+			Build:  newUnreadable,
+		},
+		{
 			Info: Info{
 				Name: "slowdisk", Kind: Lasting, Roles: Roles(), Shapes: []string{shapeLate, shapeHang},
 				Doc: "delay each sync of the disk by 5 ms to 2 s and each write a little, or let syncs hang",

@@ -51,6 +51,9 @@ func (j *judge) refusals() {
 			if inv.F == histories.Send {
 				r.node = done.Node
 			}
+		case inv.F == histories.Poll && done.Node == r.node && r.node != "" && j.unreadable(r.node, inv.Time, done.Time):
+			j.refused(inv.Part, r)
+			*r = refusal{node: r.node}
 		case inv.F == histories.Poll && done.Node == r.node && r.node != "":
 			r.latest = polled{inv.Index, done.Index, done.Time}
 			if r.polls+r.since == 0 {
@@ -66,6 +69,13 @@ func (j *judge) refusals() {
 			j.refused(p.ID, r)
 		}
 	}
+}
+
+// unreadable reports whether reads of a node's disk failed within a time.
+func (j *judge) unreadable(node string, from, to int64) bool {
+	return slices.ContainsFunc(j.v.Strikes, func(k histories.Strike) bool {
+		return k.Name == "unreadable" && k.From <= to && k.To >= from && slices.Contains(k.Nodes, node)
+	})
 }
 
 // refused reports a row that is over, if it was too long.

@@ -27,6 +27,15 @@ func reading(b *histtest.Builder, from, to time.Duration, node string, answers b
 
 // A node that acknowledges messages can serve them.
 func TestRefusedReads(t *testing.T) {
+	unreadable := func(node string, beyond time.Duration) func(*histtest.Builder) {
+		return func(b *histtest.Builder) {
+			reading(b, 0, 10*s, "n1", true)
+			b.Inject("unreadable", node)
+			reading(b, 10*s, 20*s, "n1", false)
+			b.Heal("unreadable", node)
+			reading(b, 20*s, 20*s+beyond, "n1", false)
+		}
+	}
 	for _, c := range []struct {
 		name  string
 		build func(b *histtest.Builder)
@@ -52,6 +61,9 @@ func TestRefusedReads(t *testing.T) {
 			reading(b, 5*s, 6*s, "n1", true)
 			reading(b, 6*s, 11*s, "n1", false)
 		}, 0},
+		{"its disk cannot be read", unreadable("n1", 0), 0},
+		{"another disk cannot be read", unreadable("n2", 0), 1},
+		{"its disk can long be read again", unreadable("n1", 8*s), 1},
 		{"never answered anywhere", func(b *histtest.Builder) { reading(b, 0, 30*s, "n1", false) }, 0},
 		{"refused by another node than the one that acknowledges", func(b *histtest.Builder) { reading(b, 0, 30*s, "n2", false) }, 0},
 		{"refused while nothing is acknowledged", func(b *histtest.Builder) {

@@ -238,6 +238,8 @@ func struck(k *histories.Strike, nodes []string) string {
 		return "syncs of " + who + " were slowed"
 	case "fsync", "full":
 		return "disk writes of " + who + " began to fail"
+	case "unreadable":
+		return "disk reads of " + who + " began to fail"
 	case "kill", "restart", "partition", "slow":
 		return who + verb + k.Name + "ed"
 	case "pause", "remove":

@@ -72,19 +72,20 @@ type Cluster struct {
 }
 
 var (
-	_ harness.Cluster      = (*Cluster)(nil)
-	_ harness.Composed     = (*Cluster)(nil)
-	_ harness.Killer       = (*Cluster)(nil)
-	_ harness.PowerCutter  = (*Cluster)(nil)
-	_ harness.Wiper        = (*Cluster)(nil)
-	_ harness.Pauser       = (*Cluster)(nil)
-	_ harness.ClientShaper = (*Cluster)(nil)
-	_ harness.Interceptor  = (*Cluster)(nil)
-	_ harness.Disks        = (*Cluster)(nil)
-	_ harness.WritePauser  = (*Cluster)(nil)
-	_ harness.HangingDisks = (*Cluster)(nil)
-	_ harness.Panicker     = (*Cluster)(nil)
-	_ harness.Simulator    = (*Cluster)(nil)
+	_ harness.Cluster         = (*Cluster)(nil)
+	_ harness.Composed        = (*Cluster)(nil)
+	_ harness.Killer          = (*Cluster)(nil)
+	_ harness.PowerCutter     = (*Cluster)(nil)
+	_ harness.Wiper           = (*Cluster)(nil)
+	_ harness.Pauser          = (*Cluster)(nil)
+	_ harness.ClientShaper    = (*Cluster)(nil)
+	_ harness.Interceptor     = (*Cluster)(nil)
+	_ harness.Disks           = (*Cluster)(nil)
+	_ harness.WritePauser     = (*Cluster)(nil)
+	_ harness.HangingDisks    = (*Cluster)(nil)
+	_ harness.UnreadableDisks = (*Cluster)(nil)
+	_ harness.Panicker        = (*Cluster)(nil)
+	_ harness.Simulator       = (*Cluster)(nil)
 )
 
 // New returns a cluster whose nodes are all down, with empty disks. If the target cannot be

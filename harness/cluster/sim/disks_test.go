@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/vfs"
 )
 
 func TestFailingSyncEndsTheNode(t *testing.T) {
@@ -83,6 +84,27 @@ func TestHangingDisk(t *testing.T) {
 		require.NoError(w, <-booted)
 		w.await("n1", "leader", leads)
 		require.Equal(w, acked, w.readAll()[:len(acked)])
+		require.Empty(w, w.Panics())
+	})
+}
+
+// Reads fail until the heal, also under the next process. That is no panic, and nothing is lost.
+func TestUnreadableDisk(t *testing.T) {
+	inBubble(t, 1, nil, func(w world) {
+		cl, _ := w.kafka("c1")
+		defer cl.Close()
+		acked := w.send(cl, 0, 10, time.Minute)
+		undo, err := w.FailReads(w.Context(), "n1", 1)
+		require.NoError(w, err)
+		_, err = w.Kill(w.Context(), "n1")
+		require.NoError(w, err)
+		require.ErrorIs(w, w.Boot(w.Context(), "n1"), vfs.ErrRead)
+		e, err := undo(w.Context())
+		require.NoError(w, err)
+		require.Regexp(w, `^[1-9][0-9]* reads? of n1 failed$`, e.Text)
+		require.NoError(w, w.Boot(w.Context(), "n1"))
+		w.await("n1", "leader", leads)
+		require.Equal(w, acked, w.readAll())
 		require.Empty(w, w.Panics())
 	})
 }

@@ -241,6 +241,22 @@ func (c *Cluster) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, err
 	})
 }
 
+// FailReads implements harness.UnreadableDisks. Strikes that overlap have the share of one of them.
+func (c *Cluster) FailReads(ctx context.Context, n harness.NodeID, share float64) (harness.Undo, error) {
+	return c.breakDisk(ctx, n, hardwareFault{
+		turn: func(d *vfs.Disk, on bool) {
+			if on {
+				d.FailReads(share)
+			} else {
+				d.FailReads(0)
+			}
+		},
+		count:  func(k vfs.Counters) int64 { return k.FailedReads },
+		what:   "read",
+		became: "failed",
+	})
+}
+
 // lasting injects a fault of a disk, and later heals it, each while it has the machine. It works on
 // a node that is down, too: the disk stays in the machine, across crashes.
 func (c *Cluster) lasting(ctx context.Context, n harness.NodeID, inject func(m *machine), heal func(m *machine, before vfs.Counters) harness.Effect) (harness.Undo, error) {

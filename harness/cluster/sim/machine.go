@@ -151,7 +151,7 @@ func (m *machine) boot(ctx context.Context) error {
 func (m *machine) hurt(cause histories.Cause, failure string) bool {
 	own, waits := m.drive().Counters(), m.cluster.system.Sim.WaitsForRoom
 	full := own.FailedWrites > 0 && cause == histories.CauseDisk && (waits == nil || !waits(failure))
-	return own.FailedSyncs > 0 || full || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
+	return own.FailedSyncs+own.FailedReads > 0 || full || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
 		k := o.drive().Counters()
 		return k.FlippedBits+k.LostBytes > 0 || o.wiped.Load()
 	})
