@@ -311,6 +311,9 @@ func checkFile(file vfs.File) (checkpoint, error) {
 	}
 	r := stateReader(file, size)
 	c := r.checkpoint()
+	if r.err != nil && !errors.Is(r.err, io.EOF) && !errors.Is(r.err, io.ErrUnexpectedEOF) {
+		return checkpoint{}, r.err
+	}
 	if r.err != nil || slices.ContainsFunc(c.segments, func(s vouched) bool { return len(s.index) == 0 }) {
 		return checkpoint{}, fmt.Errorf("%w: it ends too early", errNoCheckpoint)
 	}
@@ -451,7 +454,9 @@ func loadFrom(file vfs.File, restore func(state io.Reader) error) error {
 		return err
 	}
 	state := stateReader(file, size)
-	state.checkpoint()
+	if state.checkpoint(); state.err != nil { // the next read may succeed, at the wrong place
+		return state.err
+	}
 	return restore(state)
 }
 

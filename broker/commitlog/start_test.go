@@ -194,3 +194,28 @@ func (f *dirFS) SyncDir() error {
 	f.good = max(0, f.good-1)
 	return f.FS.SyncDir()
 }
+
+// Whichever read fails, it is not taken for damage, and the next Open finds the old log or the new
+// one. The state is longer than a buffer.
+func TestFailedReadSpoilsNoState(t *testing.T) {
+	other := payloads(100, 100+stateBlock/4)
+	for looks, struck := 0, true; struck; looks++ {
+		d := checkpointed(t)
+		sick := &sickFS{FS: d, left: looks}
+		l, all, _, err := reopen(t, sick)
+		if err == nil {
+			require.Equal(t, payloads(0, 30), all)
+			err = errors.Join(l.Reset(Boundary{Position: 1 << 20, Ordinal: 9, Epoch: 1, Chain: 7}, payloadList(other)), l.Close())
+		}
+		if err == nil {
+			_, _, _, err = reopen(t, sick)
+		}
+		if struck = sick.left < 0; err != nil {
+			require.ErrorContains(t, err, errRead.Error(), "look %d", looks)
+			require.NotErrorIs(t, err, ErrCorrupt, "look %d", looks)
+		}
+		_, all, _, err = reopen(t, d)
+		require.NoError(t, err, "look %d", looks)
+		require.Contains(t, [][]string{payloads(0, 30), other}, all)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -32,6 +33,9 @@ func Damaged(t *testing.T, m Mode) []Refused {
 				m.Run(t, Case{Nodes: s.nodes(m), Options: m.Options}, 2, func(w *World) { was.restored(w, s) })
 			})
 		}
+		t.Run(s.name+"/reads that fail", func(t *testing.T) {
+			m.Run(t, Case{Nodes: s.nodes(m), Options: m.Options}, 2, was.unreadable)
+		})
 		victim := was.disks[was.victim]
 		for _, file := range slices.Sorted(maps.Keys(victim)) {
 			for _, d := range damages() {
@@ -298,6 +302,27 @@ func (p past) restored(w *World, s situation) {
 	time.Sleep(10 * time.Second)
 	w.Crash(vfs.Empty, p.victim)
 	w.Start(p.victim)
+	p.judge(w)
+}
+
+// unreadable starts a node again and again while some of its reads fail. It must name the error,
+// and not call its files damaged: an operator would empty the disk.
+func (p past) unreadable(w *World) {
+	others, refused := p.disksTo(w), 0
+	for range 200 / trials.Fewer {
+		w.Disk(p.victim).FailReads(0.05)
+		if err := w.try(p.victim); err != nil {
+			require.ErrorContains(w.T, err, vfs.ErrRead.Error())
+			require.NotErrorIs(w.T, err, commitlog.ErrCorrupt)
+			refused++
+			continue
+		}
+		time.Sleep(100 * time.Millisecond)
+		w.Crash(vfs.KeepCache, p.victim)
+	}
+	require.Positive(w.T, refused)
+	w.Disk(p.victim).FailReads(0)
+	w.Start(append(others, p.victim)...)
 	p.judge(w)
 }
 
