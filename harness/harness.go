@@ -474,7 +474,7 @@ const (
 	FieldOffset                    // Op.Offset
 	FieldHW                        // Op.HW
 	FieldMsgs                      // Op.Msgs
-	// FieldSeq is Op.Seq. It is recorded only for functions that ask for it, like FieldStamp.
+	// FieldSeq is Op.Seq. It is recorded with every completion but info.
 	FieldSeq
 	// FieldStart is Op.Start, for logs with retention.
 	FieldStart

@@ -64,7 +64,8 @@ func (f Function) classify(err error) histories.Type {
 }
 
 // complete puts results into the completion of op. Only ok and weak have any, but for the
-// timestamp, the acknowledgement that was asked for, and what a member was told.
+// timestamp, the acknowledgement that was asked for, the place of a refused send among its
+// producer's, and what a member was told.
 func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op, error) {
 	done := op
 	done.Type = t
@@ -76,6 +77,9 @@ func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op
 	}
 	if f.Answer&FieldAcks != 0 {
 		done.Acks = got.Acks
+	}
+	if f.Answer&FieldSeq != 0 && t != histories.Info {
+		done.Seq = got.Seq
 	}
 	if op.Member != nil && got.Member != nil {
 		done.Member = got.Member
@@ -95,9 +99,6 @@ func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op
 		return done, f.surplus(op.Process, "HW")
 	}
 	done.Value, done.Offset, done.HW = got.Value, got.Offset, got.HW
-	if f.Answer&FieldSeq != 0 {
-		done.Seq = got.Seq
-	}
 	if f.Answer&FieldStart != 0 {
 		done.Start = got.Start
 	}

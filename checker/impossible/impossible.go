@@ -56,6 +56,8 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 			j.blames(inv, done)
 		case inv.F == histories.Send && done.Type == histories.Info && strings.Contains(done.Err, outOfOrder):
 			j.refused(j.v.SendOf(inv.Sent()[0]))
+		case inv.F == histories.Send && done.Type == histories.Fail && strings.Contains(done.Err, outOfOrder):
+			j.noGap(j.v.SendOf(inv.Sent()[0]))
 		}
 	}
 	j.copies, j.highs = nil, nil // they are large in a long run

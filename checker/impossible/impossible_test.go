@@ -75,6 +75,38 @@ func TestRefusedRetry(t *testing.T) {
 	}
 }
 
+// n1 acknowledges the first batch of a producer. Then a node refuses a later one as out of order.
+func TestFalseGap(t *testing.T) {
+	for _, c := range []struct {
+		name, refuser, text string
+		producer            int
+		seq                 int64
+		harm                histories.Harm
+		lost                bool
+	}{
+		{name: "the next one", refuser: "n1", producer: 1, seq: 2, text: "n1 refused message 11"},
+		{name: "after a restart", refuser: "n1", producer: 1, seq: 2, harm: histories.HarmNone, text: "only gaps that there are"},
+		{name: "after a power loss", refuser: "n1", producer: 1, seq: 2, harm: histories.HarmUnsynced},
+		{name: "one is between", refuser: "n1", producer: 1, seq: 3},
+		{name: "of another producer", refuser: "n1", producer: 2, seq: 2},
+		{name: "a replaced leader", refuser: "n2", producer: 1, seq: 2},
+		{name: "the first is lost", refuser: "n1", producer: 1, seq: 2, lost: true},
+	} {
+		b, log := histtest.New(), []int64{10}
+		b.Send(1, 0, 10).By(1, 1).On("n1").OK(0)
+		if c.harm != "" {
+			b.Did(histories.NewInject("stop", histories.Event{Strike: 1, Harm: c.harm}, "n1"))
+		}
+		b.Send(1, 0, 11).By(c.producer, c.seq).On(c.refuser).Fail()
+		b.History()[len(b.History())-1].Err = "OUT_OF_ORDER_SEQUENCE_NUMBER"
+		if c.lost {
+			log = nil
+		}
+		b.Whole(0, log...)
+		found(t, impossible.Checker{}, b.History(), c.text, c.name)
+	}
+}
+
 // n1 acknowledges and serves offset 0. Then a node states the end, and n2 acknowledges offset 1.
 func TestLatestOffset(t *testing.T) {
 	for _, c := range []struct {

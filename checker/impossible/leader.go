@@ -7,6 +7,7 @@ package impossible
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
@@ -78,6 +79,30 @@ func (j *judge) refused(i int32) {
 		j.report(s.Part, []int64{b.Invoke, b.Done, s.Invoke, s.Done},
 			"a leader recognises the retry of a stored batch: at %s %s refused message %d of partition %d as out of order, though the log has it, and its producer's batch before it was acknowledged at offset %d",
 			histories.Seconds(s.Return), s.Node, s.Value, s.Part, b.Offset)
+	}
+}
+
+// noGap judges a send that was refused as out of order, and is not in doubt. No batch is missing if
+// the node had the one that the producer sent just before. Clients take this error for a loss: they
+// give up, or send their open batches again with new numbers.
+func (j *judge) noGap(i int32) {
+	if i < 0 || j.v.Sends[i].Seq < 2 {
+		return
+	}
+	s := &j.v.Sends[i]
+	all := j.v.Part(s.Part).Sends
+	for _, before := range slices.Backward(all[:sort.Search(len(all), func(k int) bool { return j.v.Sends[all[k]].Return > s.Call })]) {
+		b := &j.v.Sends[before]
+		if b.Producer != s.Producer || s.Producer == 0 && b.Proc != s.Proc {
+			continue
+		}
+		m := shown{b, b.Node, b.Done}
+		if b.Seq == s.Seq-1 && b.Full() && j.kept(before) && j.had(s.Node, m, s.Call) && j.had(s.Node, m, s.Return) {
+			j.report(s.Part, []int64{b.Invoke, b.Done, s.Invoke, s.Done},
+				"a leader reports only gaps that there are: at %s %s refused message %d of partition %d as out of order, though its producer's batch just before it was acknowledged at offset %d",
+				histories.Seconds(s.Return), s.Node, s.Value, s.Part, b.Offset)
+		}
+		return
 	}
 }
 
