@@ -162,7 +162,7 @@ func (f *replace) Inject(ctx context.Context, s harness.Stage, _ harness.Strike,
 }
 
 // rejoin must be called after nodes were started. If one of them was wiped by a strike whose heal
-// could not start it, all wiped nodes join their groups again.
+// could not keep it running, all wiped nodes join their groups again.
 func (v Victims) rejoin(ctx context.Context, s harness.Stage, started []harness.NodeID) (said string, err error) {
 	joins := func(n harness.NodeID) bool { return v.Nodes.of(n).joins }
 	if !slices.ContainsFunc(started, joins) {
@@ -201,6 +201,12 @@ func admit(ctx context.Context, s harness.Stage, all *Nodes, nodes []harness.Nod
 		x.said = and(x.said, text)
 		if err != nil {
 			return x.said, err
+		}
+	}
+	if x.said != "" { // a node that has given up its disk meanwhile joins after its next start
+		failed, _ := failedStates(ctx, s.Cluster, nodes) // or else after the load
+		for _, state := range failed {
+			all.owe([]harness.NodeID{state.Node}, true)
 		}
 	}
 	x.restore(ctx, false) // the log that goes on may have older topics

@@ -114,6 +114,42 @@ func TestEmptiedNodeThatIsStartedLater(t *testing.T) {
 	}
 }
 
+// brittle is a cluster whose first node to be started ends again at once.
+type brittle struct {
+	fakecluster.Elected
+	ended bool
+}
+
+func (b *brittle) Parts() []any {
+	return append([]any{struct{ harness.Killer }{b}}, b.Elected.Parts()...)
+}
+
+func (b *brittle) Boot(ctx context.Context, n harness.NodeID) error {
+	err := b.Elected.Boot(ctx, n)
+	if !b.ended {
+		b.ended = true
+		_, err = b.Kill(ctx, n)
+	}
+	return err
+}
+
+// An emptied node that gives up its disk before it has joined does so after the disk's heal.
+func TestEmptiedNodeThatEndsBeforeItJoins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := &brittle{Elected: fakecluster.NewElected(fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
+			if !s.Up {
+				s.Role = harness.RoleFailed
+			}
+			return s
+		}}, 3)}
+		require.NoError(t, e.Start(t.Context()))
+		h, err := stage(t.Context(), t, e, strike("fsync:all", 500*time.Millisecond, 4*time.Second), strike("wipe:leader", time.Second, time.Second))
+		require.NoError(t, err)
+		require.Contains(t, strikesOf(h)[1].Effect, "could not join again")
+		require.Contains(t, e.Calls(), "join 0 n1")
+	})
+}
+
 // Where nobody is left who could lead, a wiped node is not waited for: the repair of the last
 // damaged node lets the group begin anew.
 func TestNothingIsLeftToJoin(t *testing.T) {
