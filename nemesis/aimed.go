@@ -191,7 +191,8 @@ func aimedAtLeaders() []repertoire {
 }
 
 // aimedAtSync test who is in sync, and who may lead. While the followers' fetches are held back,
-// they leave the ISR, but the controllers still hear them.
+// they leave the ISR, but the controllers still hear them. A node that is down is no victim: to
+// keep it out after its return, a scene holds back the answers instead.
 func aimedAtSync() []repertoire {
 	const s, ms = time.Second, time.Millisecond
 	return []repertoire{
@@ -200,7 +201,7 @@ func aimedAtSync() []repertoire {
 			{{"hold:all/appended", 0, 6500 * ms}, {"power:leader", 5500 * ms, s / 2}},
 			{{"restart:leader", 0, 100 * ms}, {"hold:all/appended", 2 * s, 5500 * ms}, {"power@alone", 2 * s, s / 2}},
 			// It is back before them. The first follower returns out of sync, as a controller.
-			{{"restart:follower", 0, 1500 * ms}, {"restart:follower", s, 6 * s}, {"hold:all/appended", 1300 * ms, 5500 * ms}, {"power:leader", 3500 * ms, s / 4}},
+			{{"restart:follower", 0, 1500 * ms}, {"restart:follower", s, 6 * s}, {"hold:all/append", 1300 * ms, 5500 * ms}, {"power:leader", 3500 * ms, s / 4}},
 		}},
 		// An eligible replica loses its disk or its tail, and then one of them has to lead.
 		{needs(harness.FeatureEligible, featureThree), []scene{
@@ -240,8 +241,8 @@ func aimedAtSettings() []repertoire {
 		{needs(featureInSync), []scene{
 			// The topic forbids unclean elections itself. A follower lacks committed messages, and the
 			// last replicas in sync are away.
-			{{"configure/election", 0, 9 * s}, {"restart:follower", 200 * ms, 1500 * ms}, {"hold:all/appended", 1400 * ms, 7 * s}, {"kill:leader", 6200 * ms, 3 * s}},
-			{{"configure/election", 0, 7 * s}, {"restart:follower", 200 * ms, 1500 * ms}, {"hold:all/appended", 1400 * ms, 5 * s}, {"kill:isr", 2500 * ms, 4 * s}},
+			{{"configure/election", 0, 9 * s}, {"restart:follower", 200 * ms, 1500 * ms}, {"hold:all/append", 1400 * ms, 7 * s}, {"kill:leader", 6200 * ms, 3 * s}},
+			{{"configure/election", 0, 7 * s}, {"restart:follower", 200 * ms, 1500 * ms}, {"hold:all/append", 1400 * ms, 5 * s}, {"kill:isr", 2500 * ms, 4 * s}},
 			// The quorum grows when a follower has long been away, and nothing else changes.
 			{{"kill:follower", 0, 9 * s}, {"configure/quorum", 7 * s, 1500 * ms}},
 			// An operator asks for the preferred leader while it lags.
