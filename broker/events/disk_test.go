@@ -1,8 +1,8 @@
 package events_test
 
 import (
-	"sync"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/google/uuid"

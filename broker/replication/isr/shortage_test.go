@@ -2,12 +2,14 @@ package isr
 
 import (
 	"context"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/replication"
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
 	"github.com/assay-project/assay/internal/vfs"
@@ -167,5 +169,33 @@ func TestUnreadableLeaderGivesWay(t *testing.T) {
 		<-time.After(10 * time.Second)
 		require.Contains(t, w.Broker(leader).State().Failed, vfs.ErrRead.Error())
 		require.NoError(t, send(w))
+	})
+}
+
+// A leader outlives errors that pass, and those that say nothing of its disk.
+func TestLeaderOutlivesFailedReads(t *testing.T) {
+	sized(t, 3, 1, "2", func(w *worlds.World) {
+		leader, _ := w.Leader()
+		b, disk := w.Broker(leader).(*Broker), w.Disk(leader)
+		disk.FailReads(0.1)
+		for range 50 {
+			require.NoError(t, send(w))
+		}
+		disk.FailReads(0)
+		require.Positive(t, disk.Counters().FailedReads)
+
+		r, follower := b.all()[0], leader%3+1
+		r.mu.Lock()
+		epoch := r.is.LeaderEpoch
+		r.mu.Unlock()
+		defer w.Cut(follower)()
+		<-time.After(b.opts.Lag/2 + 10*time.Millisecond)
+		for _, err := range []error{commitlog.ErrPosition, commitlog.ErrClosed, syscall.EMFILE} {
+			r.unreadable(err, epoch, follower)
+		}
+		r.unreadable(vfs.ErrRead, epoch-1, follower)
+		require.NoError(t, b.Err())
+		r.unreadable(commitlog.ErrCorrupt, epoch, follower)
+		require.ErrorIs(t, b.Err(), commitlog.ErrCorrupt)
 	})
 }
