@@ -243,6 +243,23 @@ func TestUnreadableLog(t *testing.T) {
 	})
 }
 
+// Reads that fail are tried again for a while, but only once: else a stop would take that long for
+// each entry.
+func TestFailedServerWaitsForNoRead(t *testing.T) {
+	inGroup(t, 3, 1, usual(), func(g *cluster) {
+		g.up()
+		m := g.leader()
+		require.NoError(t, m.say("one"))
+		m.disk.FailReads(1)
+		start := time.Now()
+		for range 3 {
+			require.NoError(t, m.s.store.load(m.s.Committed(), &raft.Log{}))
+		}
+		require.ErrorIs(t, m.s.Err(), vfs.ErrRead)
+		require.Equal(t, mostTries*retryGap, time.Since(start))
+	})
+}
+
 // A server whose disk has failed cannot read its log, and answers its library with entries that say
 // nothing. They go nowhere: the library would look for an earlier one for ever, in no time.
 func TestNothingIsSentAfterAFailure(t *testing.T) {

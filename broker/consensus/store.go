@@ -105,7 +105,8 @@ func (st *store) load(index uint64, out *raft.Log) error {
 		if err == nil || errors.Is(err, commitlog.ErrPosition) {
 			return raft.ErrLogNotFound // removed meanwhile
 		}
-		if errors.Is(err, commitlog.ErrCorrupt) || errors.Is(err, commitlog.ErrClosed) || tries == mostTries {
+		// A server that has failed does not wait: the library asks for many entries before it stops.
+		if errors.Is(err, commitlog.ErrCorrupt) || errors.Is(err, commitlog.ErrClosed) || tries == mostTries || st.s.Err() != nil {
 			_ = st.s.fail("read the log", err)
 			st.s.halt()
 			*out = raft.Log{Index: index, Type: raft.LogNoop}
