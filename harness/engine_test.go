@@ -273,6 +273,19 @@ func TestDeclaredAnswers(t *testing.T) {
 	})
 }
 
+// A refused op keeps its place in its producer's order, by which a reported gap is judged.
+func TestRefusalKeepsItsPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := &registers{answer: func(_ context.Context, op histories.Op) (histories.Op, error) {
+			op.Seq = 4
+			return op, harness.ErrNotApplied
+		}}
+		r := engine(t, cluster, &script{functions: []harness.Function{{Name: write, Answer: harness.FieldSeq}}, ops: []histories.Op{asking(write, 1)}})
+		require.NoError(t, r.err)
+		require.EqualValues(t, 4, r.of(write, histories.Fail)[0].Seq)
+	})
+}
+
 // An op that the workload did not declare is a mistake of the workload: nobody knows what its
 // failure means.
 func TestUndeclaredFunctions(t *testing.T) {

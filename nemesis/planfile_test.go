@@ -58,6 +58,7 @@ func TestWrittenPlanRefused(t *testing.T) {
 		"strikes: [{fault: kill, at: 2s, for: 1s, when: led n1 5}]":       "after lags a number of bytes",
 		"strikes: [{fault: kill, at: 2s, for: 1s, when: led n1 -5s}]":     "unknown moment",
 		"strikes: [{fault: 'kill:leader', nodes: n1, at: 2s, for: 1s}]":   "names its victims",
+		"strikes: [{fault: unreadable, to: n1, at: 2s, for: 1s}]":         "has no messages to hold back from n1",
 		"strikes: [{fault: kill, to: n1, at: 2s, for: 1s}]":               "has no messages to hold back from n1",
 		"strikes: [{fault: kill, at: 2s, for: 1s, rush_ns: -1}]":          "rush of -1ns",
 		"strikes: [{fault: kill, at: 2s, for: 1s, rush_ns: 90000000000}]": "rush of 1m30s (want 0 to 1s)",

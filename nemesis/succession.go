@@ -213,8 +213,10 @@ func (c *crew) insisting(restore func(context.Context) error) func(context.Conte
 		defer harness.Guard("making the topics again", &err)
 		for failed := true; failed && harness.Sleep(c.watching, drawRetry); {
 			ctx, cancel := context.WithTimeout(c.watching, restoreTime)
-			failed = restore(ctx) != nil
+			why := restore(ctx)
 			cancel()
+			failed = why != nil
+			c.s.Logger.Info("another try to make the topics again", "err", why)
 		}
 		return nil
 	}

@@ -74,7 +74,7 @@ func (j *judge) refusals() {
 // unreadable reports whether reads of a node's disk failed within a time.
 func (j *judge) unreadable(node string, from, to int64) bool {
 	return slices.ContainsFunc(j.v.Strikes, func(k histories.Strike) bool {
-		return k.Name == "unreadable" && k.From <= to && k.To >= from && slices.Contains(k.Nodes, node)
+		return k.FailsReads() && k.From <= to && k.To >= from && slices.Contains(k.Nodes, node)
 	})
 }
 

@@ -136,7 +136,7 @@ func (s *state) recovered(g *group, compared, now int64) bool {
 
 // intact returns the last entry of a node's log, if no fault has touched its disk since it started.
 func (s *state) intact(n *node, now int64) *entry {
-	if n.failed || n.hollow() || s.moved(n, now) || s.damage(n.name, n.opened+1, now, destructive()...) != nil {
+	if n.failed || n.hollow() || s.moved(n, now) || s.struck([]string{n.name}, n.opened+1, now, destructive()...) {
 		return nil
 	}
 	return last(n.log)

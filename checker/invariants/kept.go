@@ -271,11 +271,11 @@ func destructive() []histories.Harm {
 }
 
 // damage returns the last strike with one of some harms that was on at a node within a time; nil
-// for none. A flipped bit stays until the node has another disk.
+// for none. A flipped bit stays until the node has another disk. Failed reads damage nothing.
 func (s *state) damage(node string, from, to int64, harms ...histories.Harm) *histories.Strike {
 	for i := range slices.Backward(s.strikes) {
 		k := &s.strikes[i]
-		if k.From > to || !slices.Contains(harms, k.Harm) || !slices.Contains(k.Nodes, node) {
+		if k.From > to || !slices.Contains(harms, k.Harm) || k.FailsReads() || !slices.Contains(k.Nodes, node) {
 			continue
 		}
 		if s.lasts(k, node, from) {

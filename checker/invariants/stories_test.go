@@ -170,6 +170,7 @@ func (f *forger) verbs() map[string]any {
 		"promoting": func() { f.strike(histories.HarmLeadership); f.ops[len(f.ops)-1].Fault = "promote" },
 		"heal":      func(node string) { f.log(histories.NewHeal("strike", len(f.ops), node)) },
 		"stop":      func(node string) { f.healed(histories.HarmNone, node); f.ops[len(f.ops)-2].Fault = "restart" },
+		"unread":    func(node string) { f.strike(histories.HarmWrites, node); f.ops[len(f.ops)-1].Fault = "unreadable" },
 		"note":      func(note string) { f.log(histories.NewNote(note)) },
 		"strike":    f.strike, "healed": f.healed, "wipe": f.wipe, "rejoin": f.rejoin,
 		"isolate": func(nodes ...string) { f.part(false, nodes) },

@@ -247,7 +247,7 @@ func (j *judge) destroyed(p *recorded.Part) (until int64, promoted bool) {
 	until = histories.Unset
 	for i := range j.v.Strikes {
 		f := &j.v.Strikes[i]
-		if !j.v.Hit(p, f) {
+		if !j.v.Hit(p, f) || f.FailsReads() {
 			continue
 		}
 		switch f.Harm {

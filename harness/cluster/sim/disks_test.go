@@ -102,6 +102,7 @@ func TestUnreadableDisk(t *testing.T) {
 		e, err := undo(w.Context())
 		require.NoError(w, err)
 		require.Regexp(w, `^[1-9][0-9]* reads? of n1 failed$`, e.Text)
+		require.False(w, w.machines[0].hurt(histories.CauseCorrupt, ""), "it damages nothing")
 		require.NoError(w, w.Boot(w.Context(), "n1"))
 		w.await("n1", "leader", leads)
 		require.Equal(w, acked, w.readAll())

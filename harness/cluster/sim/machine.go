@@ -123,6 +123,7 @@ func (m *machine) boot(ctx context.Context) error {
 		Events: log.events(m.id, m.events),
 	}
 	var n target.Node
+	unread := m.drive().Counters().FailedReads
 	err := m.asNode(ctx, func() (err error) {
 		n, err = m.cluster.system.Sim.Start(ctx, world)
 		return err
@@ -136,7 +137,11 @@ func (m *machine) boot(ctx context.Context) error {
 		}
 		var by target.Causer
 		errors.As(err, &by)
-		m.setDown(exited(why, by))
+		down := exited(why, by)
+		m.setDown(down)
+		if m.drive().Counters().FailedReads > unread && !m.hurt(down.Cause, why) { // the next start would hide it
+			m.panicked("took a failed read for damage, and " + why)
+		}
 		return fmt.Errorf("%s: %w: %w", m.id, harness.ErrNodeExited, err)
 	}
 	m.proc = &process{node: n, log: log, gone: make(chan struct{})}
@@ -147,11 +152,12 @@ func (m *machine) boot(ctx context.Context) error {
 
 // hurt reports whether the node has a reason to give up its disk: that has refused something or
 // lost a file, or some node has lost durable data, after which logs may contradict each other. A
-// full disk damages nothing.
+// full or unreadable disk damages nothing.
 func (m *machine) hurt(cause histories.Cause, failure string) bool {
 	own, waits := m.drive().Counters(), m.cluster.system.Sim.WaitsForRoom
 	full := own.FailedWrites > 0 && cause == histories.CauseDisk && (waits == nil || !waits(failure))
-	return own.FailedSyncs+own.FailedReads > 0 || full || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
+	unreadable := own.FailedReads > 0 && cause != histories.CauseCorrupt
+	return own.FailedSyncs > 0 || unreadable || full || m.bereft.Load() || slices.ContainsFunc(m.cluster.machines, func(o *machine) bool {
 		k := o.drive().Counters()
 		return k.FlippedBits+k.LostBytes > 0 || o.wiped.Load()
 	})

@@ -51,7 +51,7 @@ func ElectedRules() []Rule {
 			},
 		},
 		{
-			Rows: "VRF-14", When: "a failed fsync or a full disk of a node without which there is no majority, until its disk is good again",
+			Rows: "VRF-14", When: "a failing or full disk of a node without which there is no majority, until its disk is good again",
 			Reason:  "a node whose disk has failed or is full leads nothing",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				needed := func(d *contract.Damage) bool { return c.sound(d) < c.majority() }

@@ -72,7 +72,7 @@ func InSyncRules() []Rule {
 			Permits: []checker.Class{checker.StaleRead, checker.Nonlinearizable, checker.WrongListOffset}, spans: func(c *conditions) []contract.Span { return c.leadersChange(c.Facts) },
 		},
 		{
-			Rows: "VKF-05, VKF-14", When: "a failed fsync or a full disk of a node that may be the last one in sync, or without which too few are left, until its disk is good again",
+			Rows: "VKF-05, VKF-14", When: "a failing or full disk of a node that may be the last one in sync, or without which too few are left, until its disk is good again",
 			Reason:  "a node whose disk has failed or is full leads nothing",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && c.lastInSync(d) }, contract.Excuse{Cause: histories.CauseDisk}, c.lastInSync)

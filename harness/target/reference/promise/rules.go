@@ -205,7 +205,7 @@ func otherRules() []Rule {
 			},
 		},
 		{
-			Rows: "VMS-23", When: "a failed fsync or a full disk of a node that the group needs, until its disk is good again",
+			Rows: "VMS-23", When: "a failing or full disk of a node that the group needs, until its disk is good again",
 			Reason:  "a node writes nothing to a disk that has failed or is full",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && c.needed(d) }, contract.Excuse{Cause: histories.CauseDisk}, c.needed)
