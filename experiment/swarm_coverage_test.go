@@ -18,12 +18,12 @@ func leftOut() map[string]string {
 	return map[string]string{
 		`option (message\.max\.bytes|message\.timestamp\.after\.max\.ms|socket\.request\.max\.bytes)$`: "they refuse requests before replication sees them",
 		`option acks=0$`: "alone it acknowledges nothing that could be lost; acks=ladder has such producers",
-		`option (offsets|reverse-sync|group)\b|:coordinator$`:   "they concern only the workload group",
-		`option controllers=1$`:                                 "each fault at the only controller stops all elections",
-		`fault (corrupt|fsync|full|wipe):(majority|all|isr)$`:   "without a sound copy there is nothing to judge",
-		`fault \w+:(helper|everything)$`:                        "helpers are struck only by name; a separate controller is drawn as the controller",
-		`fault (hold|drop)[:/]`:                                 "only scenes have them: drawn at random they are partitions",
-		`fault (kill|pause|power|restart)@(begun|asked|alone)$`: "these moments come only when a scene brings them about",
+		`option (offsets|reverse-sync|group)\b|:coordinator$`:            "they concern only the workload group",
+		`option controllers=1$`:                                          "each fault at the only controller stops all elections",
+		`fault (corrupt|fsync|full|unreadable|wipe):(majority|all|isr)$`: "without a sound copy there is nothing to judge",
+		`fault \w+:(helper|everything)$`:                                 "helpers are struck only by name; a separate controller is drawn as the controller",
+		`fault (hold|drop)[:/]`:                                          "only scenes have them: drawn at random they are partitions",
+		`fault (kill|pause|power|restart)@(begun|asked|alone)$`:          "these moments come only when a scene brings them about",
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/histories"
 )
 
 // This file checks plans, and reads those that people write.
@@ -109,7 +108,7 @@ func (s *Set) checkStrike(all []harness.Strike, i int) error {
 		return fmt.Errorf("%s names its victims, and so does the key nodes (want one of them)", at.Fault)
 	case at.Rush < 0 || at.Rush > time.Second: // the strike comes that much later, and no load's time allows for it
 		return fmt.Errorf("it has a rush of %v (want 0 to 1s)", at.Rush)
-	case len(at.To) > 0 && (!k.ByName || k.Harm == histories.HarmWrites):
+	case len(at.To) > 0 && !k.ByName:
 		return fmt.Errorf("%s has no messages to hold back from %s", at.Fault, join(at.To))
 	}
 	for _, w := range []*harness.When{at.When, at.Until} {

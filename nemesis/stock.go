@@ -71,10 +71,9 @@ func diskKinds() []Kind {
 			Build: newFull,
 		},
 		{
-			Info:   Info{Name: "unreadable", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fail some or all reads of the disk"},
-			Harm:   histories.HarmWrites,
-			ByName: true,
-			Build:  newUnreadable,
+			Info:  Info{Name: "unreadable", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fail some or all reads of the disk"},
+			Harm:  histories.HarmWrites,
+			Build: newUnreadable,
 		},
 		{
 			Info: Info{

@@ -225,6 +225,8 @@ func share(k *Kind) float64 {
 	switch {
 	case k.Name == "configure": // it shows little without the other faults of a scene
 		return 0.2
+	case k.Name == "unreadable": // most nodes read only when they start, or serve one that lags
+		return 0.2
 	case k.Harm == histories.HarmDisk, k.Harm == histories.HarmWrites, k.Harm == histories.HarmBits:
 		return 0.4
 	default:
