@@ -248,22 +248,31 @@ func TestRareFeatureGetsItsScene(t *testing.T) {
 }
 
 // The timers of a simulated node run on while it is paused, so a Raft leader steps down. One that
-// is caught in a write ends that write afterwards, in its old term.
+// is caught in a write ends that write afterwards, in its old term. A plain pause does that only by
+// chance.
 func TestPausedWriterWakesAsLeader(t *testing.T) {
-	for fault, want := range map[string]bool{"pause:leader": false, "pause:leader/writing": true} {
-		s := short(t)
-		s.Mode, s.Nodes = "dledger", 3
-		s.Plan = PlanFile{File: "p.json", Plan: &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: fault, At: 1100 * time.Millisecond, For: 2 * time.Second}}}}
-		r, err := Standard().Run(t.Context(), s, Hooks{})
-		require.NoError(t, err)
-		require.Equal(t, judge.ExitValid, r.Summary.Exit)
-		pause, led, wrote := r.Recorded().Strikes[0], int64(0), false
-		for _, e := range r.Recorded().NodeLog().All() {
-			if e.Kind == histories.NodeLed && e.Time < pause.From {
-				led = e.Epoch
+	const seeds = 8
+	caught := func(fault string) (n int) {
+		for seed := range uint64(seeds) {
+			s := short(t)
+			s.Mode, s.Nodes, s.Seed = "dledger", 3, seed+1
+			s.Plan = PlanFile{File: "p.json", Plan: &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: fault, At: 1100 * time.Millisecond, For: 2 * time.Second}}}}
+			r, err := Standard().Run(t.Context(), s, Hooks{})
+			require.NoError(t, err)
+			require.Equal(t, judge.ExitValid, r.Summary.Exit)
+			pause, led := r.Recorded().Strikes[0], int64(0)
+			for _, e := range r.Recorded().NodeLog().All() {
+				if e.Kind == histories.NodeLed && e.Time < pause.From {
+					led = e.Epoch
+				}
+				if e.Kind == histories.NodeAppended && e.Node == pause.Nodes[0] && e.Epoch == led && e.Time >= pause.To {
+					n++
+					break
+				}
 			}
-			wrote = wrote || e.Kind == histories.NodeAppended && e.Node == pause.Nodes[0] && e.Epoch == led && e.Time >= pause.To
 		}
-		require.Equal(t, want, wrote, fault)
+		return n
 	}
+	require.Equal(t, seeds, caught("pause:leader/writing"))
+	require.Less(t, caught("pause:leader"), seeds)
 }

@@ -52,6 +52,7 @@ type Disk struct {
 	full     bool
 	starved  bool
 	freezes  int           // that are on
+	traps    []*bool       // of FreezeAtGrowth, until they have frozen it; each is set then
 	frozen   chan struct{} // not nil while there are any; closed by whoever thaws
 	pace     pace
 	counters Counters
@@ -274,6 +275,7 @@ func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	time.Sleep(f.disk.takes(work{'w', f.name}))
+	f.disk.spring(f.node, off+int64(len(p)))
 	f.disk.enter()
 	defer f.disk.mu.Unlock()
 	if len(p) == 0 {

@@ -430,6 +430,28 @@ func TestFreeze(t *testing.T) {
 	})
 }
 
+func TestFreezeAtGrowth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := vfs.NewDisk(1, vfs.DiskOptions{})
+		file, err := d.Open("a", true)
+		require.NoError(t, err)
+		write := func(off int64) error { _, err := file.WriteAt([]byte("x"), off); return err }
+		d.FreezeAtGrowth()()
+		require.NoError(t, write(0), "it was called off")
+		first, second := d.FreezeAtGrowth(), d.FreezeAtGrowth()
+		require.NoError(t, write(0), "the file is as long as before")
+		require.NoError(t, file.Sync())
+		done := make(chan error, 1)
+		go func() { done <- write(1) }()
+		for _, end := range []func(){first, second} {
+			synctest.Wait()
+			require.Empty(t, done)
+			end()
+		}
+		require.NoError(t, <-done)
+	})
+}
+
 func TestDiskIsSafeForConcurrentUse(t *testing.T) {
 	d := newDisk(1)
 	var wg sync.WaitGroup

@@ -65,6 +65,39 @@ func (d *Disk) SetStarved(on bool) {
 func (d *Disk) Freeze(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.freeze(on)
+}
+
+// FreezeAtGrowth is Freeze from the next write on that extends a file. That write waits, too. end
+// ends this freeze, or calls it off.
+func (d *Disk) FreezeAtGrowth() (end func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	sprung := new(bool)
+	d.traps = append(d.traps, sprung)
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.traps = slices.DeleteFunc(d.traps, func(t *bool) bool { return t == sprung }); *sprung {
+			d.freeze(false)
+		}
+	}
+}
+
+// spring begins the freezes that wait for a write, if one up to end extends the file.
+func (d *Disk) spring(file *inode, end int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if end > file.data.size {
+		for _, sprung := range d.traps {
+			*sprung = true
+			d.freeze(true)
+		}
+		d.traps = nil
+	}
+}
+
+func (d *Disk) freeze(on bool) {
 	switch {
 	case d.detached:
 	case on:

@@ -141,9 +141,7 @@ const beforePause, afterPause = 100 * time.Millisecond, 20 * time.Millisecond
 func (c *Cluster) PauseWriting(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
 	release := func() {}
 	if _, err := c.strike(ctx, n, func(m *machine) harness.Effect {
-		disk := m.drive()
-		disk.Freeze(true)
-		release = func() { disk.Freeze(false) }
+		release = m.drive().FreezeAtGrowth() // at once, it would often catch a sync or a read
 		return harness.Effect{}
 	}); err != nil {
 		return nil, err
