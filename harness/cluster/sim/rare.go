@@ -13,13 +13,13 @@ import (
 // or of a change of members are rare because they seldom occur.
 
 // A kind of step is rare until it has occurred rareFirst times, and once more for each rareEvery
-// of the run.
+// of the run. After a silence of rareEvery, at least its next rareFirst steps are rare.
 const rareFirst, rareEvery = 4, 2 * time.Second
 
 // steps counts what all nodes have done. Guarded by moments.mu.
 type steps struct {
 	since    time.Time // of the first step
-	files    map[change]int
+	files    map[change]tally
 	messages map[string]*passage // by kind
 }
 
@@ -27,18 +27,32 @@ type steps struct {
 type change struct{ verb, file string }
 
 // passage counts the steps of one kind of message. Guarded by Network.mu.
-type passage struct{ sent, received, carried int }
+type passage struct{ sent, received, carried tally }
 
 // age returns the time since the first step. Call it before each step.
 func (s *steps) age() time.Duration {
 	if s.files == nil {
-		s.since, s.files, s.messages = time.Now(), make(map[change]int), make(map[string]*passage)
+		s.since, s.files, s.messages = time.Now(), make(map[change]tally), make(map[string]*passage)
 	}
 	return time.Since(s.since)
 }
 
-// rare reports whether the nth step of a kind is rare at an age.
-func rare(nth int, age time.Duration) bool { return nth <= rareFirst+int(age/rareEvery) }
+// tally counts the steps of one kind.
+type tally struct {
+	steps int
+	last  time.Duration // age of the latest one
+}
+
+// rare counts a step at an age, and reports whether it is rare. It forgets a burst that is over.
+// Otherwise the retries of the cluster's start would hide their kind for the whole run.
+func (t *tally) rare(age time.Duration) bool {
+	earned := int(age / rareEvery)
+	if age-t.last >= rareEvery {
+		t.steps = min(t.steps, earned)
+	}
+	t.steps, t.last = t.steps+1, age
+	return t.steps <= rareFirst+earned
+}
 
 // takesRare wakes those who wait for a rare step of the node. The node's log says so if there were
 // any.
@@ -67,8 +81,10 @@ func (m *moments) changes(kind change) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	age := m.steps.age()
-	m.steps.files[kind]++
-	return rare(m.steps.files[kind], age)
+	t := m.steps.files[kind]
+	rare := t.rare(age)
+	m.steps.files[kind] = t
+	return rare
 }
 
 func withoutHex(r rune) rune {
@@ -89,16 +105,16 @@ func (c *Cluster) sends(from, to, kind string) (alias string) {
 	for _, m := range c.machines {
 		switch string(m.id) {
 		case from:
-			if n.sent++; rare(n.sent, age) {
+			if n.sent.rare(age) {
 				m.takesRare("sends", kind)
 			}
 		case to:
-			if n.received++; rare(n.received, age) {
+			if n.received.rare(age) {
 				m.takesRare("is sent", kind)
 			}
 		}
 	}
-	if n.carried++; rare(n.carried, age) && rand.NewPCG(uint64(age), uint64(n.carried)).Uint64()%rarePart == 0 {
+	if n.carried.rare(age) && rand.NewPCG(uint64(age), uint64(n.carried.steps)).Uint64()%rarePart == 0 {
 		return harness.KindRare
 	}
 	return ""

@@ -18,12 +18,23 @@ func TestFrequentStepsAreNotRare(t *testing.T) {
 		for i := range 100 {
 			require.Equal(t, i < rareFirst, m.changes(often), i)
 		}
-		for range 20 {
-			time.Sleep(rareEvery) // virtual
-			require.True(t, m.changes(vote))
+		for i := range 40 {
+			time.Sleep(rareEvery / 2) // virtual
+			require.True(t, i%2 == 0 || m.changes(vote))
 			require.False(t, m.changes(often))
 		}
 	})
+}
+
+// A node retries often while the cluster starts. Its next start is rare all the same.
+func TestBurstIsForgotten(t *testing.T) {
+	var requests tally
+	for range 100 {
+		requests.rare(0)
+	}
+	for i := range 2 * rareFirst {
+		require.Equal(t, i < rareFirst, requests.rare(rareEvery), i)
+	}
 }
 
 // A cluster under an even load takes no rare steps. A node that starts does.
