@@ -208,6 +208,44 @@ func Counted() Rule {
 	}
 }
 
+// Withdraws is the rule that a leader withdraws only a request that cannot take effect. From then on
+// it does not count the follower that it has asked for, and the controllers could elect that one.
+func Withdraws() Rule {
+	type request struct {
+		by        *node
+		from      *assignment // what it would change
+		isr       []string
+		withdrawn bool
+	}
+	latest := make(map[*group]request)
+	return Rule{
+		Number: numberCounted, Name: "a leader withdraws only a request that cannot take effect",
+		on: []histories.NodeEventKind{histories.NodeAsked, histories.NodeAssigned},
+		broken: func(s *state, n *node, e *histories.NodeEvent) string {
+			g := n.group
+			r := latest[g]
+			switch {
+			case e.Kind != histories.NodeAsked:
+			case n.asked != nil:
+				r = request{by: n, from: n.assigned, isr: n.asked}
+			case n == r.by:
+				r.withdrawn = true
+			}
+			if latest[g] = r; !r.withdrawn || r.from == nil {
+				return ""
+			}
+			is := g.synced[r.from.epoch]
+			for _, name := range r.isr {
+				if is.version == r.from.version+1 && slices.Contains(is.isr, name) && !slices.Contains(r.from.isr, name) && !s.recovered(g, r.from.heard, e.Time) {
+					delete(latest, g) // one explanation for each request
+					return fmt.Sprintf("%s withdrew its request to have %s in sync in epoch %d, which the controllers granted", r.by.name, name, is.epoch)
+				}
+			}
+			return ""
+		},
+	}
+}
+
 // CatchesUp is the rule that a leader has a follower join those in sync only when that has
 // everything that the leader had when it began to lead: some of it may have been committed
 // (KAFKA-7128).

@@ -101,12 +101,12 @@ func TestInSync(t *testing.T) {
 }
 
 func TestSingleRulesInSync(t *testing.T) {
-	for _, file := range []string{"leaves", "joins", "settings", "last", "acts", "electable", "clean"} {
+	for _, file := range []string{"leaves", "joins", "settings", "last", "acts", "electable", "clean", "withdraws"} {
 		stories(t, file, newInSync, func(f *insync, with string) checker.Result {
 			rule, ok := map[string]invariants.Rule{
 				"leaves": invariants.Leaves(2), "joins": invariants.Joins(), "settings": invariants.Configured(), "acts": invariants.Acts(time.Second),
 				"last": keptInSync(true, false, 0), "eligible": keptInSync(true, false, 2), "unclean": keptInSync(false, true, 0),
-				"electable": invariants.Electable(), "clean": invariants.Clean(), "best": invariants.Best(),
+				"electable": invariants.Electable(), "clean": invariants.Clean(), "best": invariants.Best(), "withdraws": invariants.Withdraws(),
 			}[cmp.Or(strings.TrimPrefix(strings.TrimPrefix(with, "kept"), "uncopied"), file)]
 			require.True(t, ok, with)
 			rules := []invariants.Rule{rule}

@@ -91,7 +91,7 @@ func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
 		invariants.Confirmed(durable), invariants.Writes(), invariants.ServesInSync(), invariants.Anew(), invariants.Shows(),
 	}
 	if c.Visible != Appended { // there the leader counts nobody else
-		rules = append(rules, invariants.Counted(), invariants.AllInSync(c.inSync(), durable), invariants.Configured(), invariants.Electable(), invariants.Clean())
+		rules = append(rules, invariants.Counted(), invariants.Withdraws(), invariants.AllInSync(c.inSync(), durable), invariants.Configured(), invariants.Electable(), invariants.Clean())
 		rules = append(rules, invariants.Acts(c.Lag*3/2)) // a leader looks twice in that time
 	}
 	if !c.Alone {
