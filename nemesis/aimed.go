@@ -111,6 +111,8 @@ func aimedAtLogs() []repertoire {
 		}},
 		// They fail while a former leader compares its log, and cuts it.
 		{needs(featurePromote), []scene{{{"partition:leader/alone", 0, 2 * s}, {"promote", s / 2, s}, {"unreadable:all", 1900 * ms, 3 * s}}}},
+		// A node finds its log damaged, and has to know that after its next start, too.
+		{nil, []scene{{{"corrupt:follower", 0, 3 * s}, {"kill:all", 50 * ms, s / 10}}}},
 		// A damaged log is needed, because the other node that has its end is away.
 		{needs(featureThree), []scene{
 			{{"pause:follower", 0, 3 * s}, {"corrupt:leader", 2 * s, 7 * s}},
@@ -131,6 +133,10 @@ func aimedAtLeaders() []repertoire {
 		{needs(featurePromote), []scene{alone}},
 		// Retries meet it in between, and have to hear what the lost answers said.
 		{needs(harness.FeatureTimeout), []scene{{alone[0], {"drop:all/produced", 4 * s, 300 * ms}, alone[1]}}},
+		// A batch's time is over while its copies are written, but not flushed.
+		{needs(featureThree, featurePromote), []scene{
+			{{"pause:follower", 0, 4 * s}, {"slowdisk:follower/hang", s / 10, 4 * s}, {"slowdisk:leader/hang", 4500 * ms, 4 * s}},
+		}},
 		// Answers are lost, and the retries meet the next leader.
 		{needs(featurePromote), []scene{{{"drop:all/produced", 0, s}, {"transfer", s / 2, 2 * s}, {"promote", 3 * s, s}}}},
 		// An operator names a follower that lags, by force if he must. Few seeds may have that.
@@ -224,6 +230,9 @@ func aimedAtSync() []repertoire {
 			{{"hold:all/appended", 0, s}, {"transfer", 100 * ms, s / 2}, {"wipe:leader", 700 * ms, 2 * s}},
 			// A leader asks for another ISR, and does not get the answer.
 			{{"pause:follower", 0, 3 * s}, {"drop:all/decided", 0, 5 * s}, {"pause@asked", 2500 * ms, 3 * s}},
+			{{"pause:follower", 0, 3 * s}, {"drop:all/decided", 2900 * ms, 2 * s}},
+			// A node registers with the controllers, and its first try arrives after its second.
+			{{"hold:all/rare", 0, 6 * s}, {"restart:follower", s / 10, s / 10}, {"restart:follower", 2600 * ms, s / 10}},
 			// Partitions move while their leader dies, and while the new replicas cannot fetch.
 			{{"reassign:leader/swap", 0, 5 * s}, {"kill:leader", 2550 * ms, 2 * s}},
 			{{"reassign/swap", 0, 6 * s}, {"hold:all/appended", 2800 * ms, 1500 * ms}, {"wipe:leader", 3600 * ms, s}},
