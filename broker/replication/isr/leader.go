@@ -123,7 +123,8 @@ func (r *replica) fetched(from int32, epoch, offset, start int64) {
 		r.readers.Tell() // somebody may wait for that: see Remove
 	}
 	f.epoch, f.end, f.start, f.fetched, f.ahead = epoch, offset, start, now, end
-	if !in(r.inSync(), from) && offset >= r.committed && offset >= r.began && r.eligible(from, epoch) {
+	trimmed := start >= r.part.LogStart() // else it could lead with records that were removed
+	if !in(r.inSync(), from) && offset >= r.committed && offset >= r.began && trimmed && r.eligible(from, epoch) {
 		r.ask(append(slices.Clone(r.is.ISR), from))
 	}
 	r.advance()
@@ -236,6 +237,7 @@ func (r *replica) withdraw(a *controller.Alteration) *controller.Alteration {
 	if !r.doubt {
 		r.asked = nil
 		r.tellAsked(nil)
+		r.readers.Tell() // Remove may wait for that follower
 		r.advance()
 		return nil
 	}

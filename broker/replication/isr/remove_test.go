@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/assay-project/assay/broker/controller"
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -76,4 +77,41 @@ func TestFailedSyncOfRetention(t *testing.T) {
 		require.ErrorContains(t, b.Err(), "begin a new segment")
 		w.Crash(vfs.KeepCache, id)
 	})
+}
+
+// A follower that has every batch may still have records that were removed while it was away. It
+// would serve them as the next leader.
+func TestFollowerJoinsOnlyWithTheLeadersStart(t *testing.T) {
+	sized(t, 3, 3, "1", func(w *worlds.World) {
+		leader, _ := w.Leader()
+		follower := leader%3 + 1
+		end := w.Disk(follower).Hang() // it stops fetching, and goes on sending heartbeats
+		_ = send(w)                    // it may time out
+		w.Until("it is out of sync", func() bool { return len(inSyncOf(w)) == 2 })
+		_, err := remove(w, 5)
+		require.NoError(t, err)
+		r := w.Broker(leader).(*Broker).all()[0]
+		wanted := func(start int64) bool {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.fetched(follower, r.followers[follower].epoch, r.part.LogEnd(), start)
+			return in(r.inSync(), follower)
+		}
+		early, late := wanted(4), wanted(5)
+		end()
+		require.False(t, early)
+		require.True(t, late)
+	})
+}
+
+// A removal waits for whoever the controllers may elect.
+func TestRemoveWaitsForWhoMayLead(t *testing.T) {
+	r := &replica{b: &Broker{}, leading: leading{leads: true, followers: map[int32]*follower{2: {start: 4}}}}
+	r.b.cfg.Node, r.is.ISR = 1, []int32{1}
+	require.True(t, r.removed(5))
+	r.is.ELR = []int32{2}
+	require.False(t, r.removed(5))
+	r.is.ELR, r.asked = nil, &controller.Alteration{ISR: []controller.Process{{Broker: 1}, {Broker: 2}}}
+	require.False(t, r.removed(5))
+	require.True(t, r.removed(4))
 }

@@ -175,6 +175,7 @@ func (r *replica) decide(c *controller.Cluster, t *controller.Topic) {
 	if p.Epoch != old.Epoch {
 		r.settled()
 		r.tellAssigned()
+		r.readers.Tell() // Remove may wait for a replica that can no longer be elected
 	}
 	leads := p.Leader == r.b.cfg.Node
 	switch {
@@ -182,7 +183,6 @@ func (r *replica) decide(c *controller.Cluster, t *controller.Topic) {
 		r.lead()
 	case leads && !slices.Equal(p.ISR, old.ISR):
 		r.b.logger.Info("the ISR has changed", "topic", r.part.Name, "partition", r.partition, "epoch", p.LeaderEpoch, "before", old.ISR, "now", p.ISR)
-		r.readers.Tell() // Remove may wait for a replica that has left
 	case !leads && r.leads:
 		r.leads = false
 		r.waiting.Fail(coded.TimedOut("the leader changed before enough replicas had the batch; it may be stored or not"))

@@ -403,8 +403,8 @@ func changed(topic string, old map[string]string, s replication.Settings) (map[s
 	return change.Change(old), nil
 }
 
-// Remove implements replication.Changeable. It returns when every replica in sync has removed the
-// records.
+// Remove implements replication.Changeable. It returns when every replica that may be elected has
+// removed the records.
 func (r *replica) Remove(ctx context.Context, offset int64) (start int64, err error) {
 	// On a full disk the removal waits until the broker is closed, which comes after all requests.
 	var old retention.Removal
@@ -431,7 +431,7 @@ func (r *replica) Remove(ctx context.Context, offset int64) (start int64, err er
 		select {
 		case <-wake:
 		case <-ctx.Done():
-			return -1, coded.TimedOut("not every replica in sync has removed the records yet")
+			return -1, coded.TimedOut("not every replica that may lead has removed the records yet")
 		}
 	}
 	return old.Partition.LogStart(), nil
@@ -456,11 +456,11 @@ func (r *replica) removeAsked(offset int64) (old retention.Removal, err error) {
 	return old, err
 }
 
-// removed says whether the logs of all replicas in sync begin at an offset or behind it.
+// removed says whether the logs of all replicas that may be elected begin at an offset or behind it.
 func (r *replica) removed(offset int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.leads && !slices.ContainsFunc(r.is.ISR, func(id int32) bool {
+	return r.leads && !slices.ContainsFunc(slices.Concat(r.inSync(), r.is.ELR), func(id int32) bool {
 		f := r.followers[id]
 		return id != r.b.cfg.Node && (f == nil || f.start < offset)
 	})
