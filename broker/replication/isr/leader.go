@@ -31,6 +31,7 @@ type follower struct {
 	caughtUp time.Time // when it last had everything
 	fetched  time.Time
 	ahead    int64 // where the leader's log ended then
+	unread   bool  // a read of the leader's log at end has failed
 }
 
 // lead begins to lead in a new epoch. The caller holds mu.
@@ -122,6 +123,7 @@ func (r *replica) fetched(from int32, epoch, offset, start int64) {
 	if start > f.start {
 		r.readers.Tell() // somebody may wait for that: see Remove
 	}
+	f.unread = f.unread && offset == f.end
 	f.epoch, f.end, f.start, f.fetched, f.ahead = epoch, offset, start, now, end
 	trimmed := start >= r.part.LogStart() // else it could lead with records that were removed
 	if !in(r.inSync(), from) && offset >= r.committed && offset >= r.began && trimmed && r.eligible(from, epoch) {

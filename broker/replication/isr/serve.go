@@ -323,14 +323,17 @@ func (a *answering) partition(r *replica, p *kmsg.FetchRequestTopicPartition, ou
 
 // unreadable gives up the disk if it keeps batches from a follower that is in sync, so that this
 // one can lead. Otherwise the leader would drop its sound followers from the ISR, and stay. One
-// error may pass, so it waits until half of the follower's time is over.
+// error may pass, so it waits for a second one, and until half of the follower's time is over.
 func (r *replica) unreadable(err error, epoch, follower int32) {
 	if vfs.CauseOf(err) != vfs.Medium || errors.Is(err, commitlog.ErrPosition) || errors.Is(err, commitlog.ErrClosed) {
 		return
 	}
 	r.mu.Lock()
-	f := r.followers[follower]
-	needed := r.leads && r.is.LeaderEpoch == epoch && in(r.is.ISR, follower) && f != nil && time.Since(f.caughtUp) > r.b.opts.Lag/2
+	needed := false
+	if f := r.followers[follower]; r.leads && r.is.LeaderEpoch == epoch && f != nil {
+		needed = f.unread && in(r.is.ISR, follower) && time.Since(f.caughtUp) > r.b.opts.Lag/2
+		f.unread = true
+	}
 	r.mu.Unlock()
 	if needed {
 		r.b.fail("read a partition's log", err)

@@ -194,6 +194,7 @@ func TestLeaderOutlivesFailedReads(t *testing.T) {
 			r.unreadable(err, epoch, follower)
 		}
 		r.unreadable(vfs.ErrRead, epoch-1, follower)
+		r.unreadable(vfs.ErrRead, epoch, follower) // the first error, however long the follower was away
 		require.NoError(t, b.Err())
 		r.unreadable(commitlog.ErrCorrupt, epoch, follower)
 		require.ErrorIs(t, b.Err(), commitlog.ErrCorrupt)
