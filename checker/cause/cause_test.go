@@ -106,6 +106,12 @@ func TestSentences(t *testing.T) {
 			s.strikes(2*time.Second, "power", histories.HarmUnsynced, "n1")
 			s.leads(3, "n1")
 		}, cause.NotKnown, "had flushed it but started without it at 2.5 s"},
+		"failed reads do not explain what is gone": {func(s *scene) {
+			s.stores(1, "n1")
+			s.acks()
+			s.strikes(2*time.Second, "unreadable", histories.HarmWrites, "n1")
+			s.leads(3, "n1")
+		}, cause.NotKnown, "started without it at 2.5 s"},
 		"a wipe after the election is not the cause": {func(s *scene) {
 			s.stores(1, "n1")
 			s.acks()

@@ -71,7 +71,7 @@ func (q *inquiry) fateOf(c *held) fate {
 func (q *inquiry) damage(c *held, harm histories.Harm) int {
 	since := max(c.from, c.opened)
 	return slices.IndexFunc(q.run.Events.Strikes, func(k histories.Strike) bool {
-		if k.Harm != harm || k.Refused() || k.Missed && c.ending == kept || k.From > c.until || !slices.Contains(k.Nodes, c.node) {
+		if k.Harm != harm || k.FailsReads() || k.Refused() || k.Missed && c.ending == kept || k.From > c.until || !slices.Contains(k.Nodes, c.node) {
 			return false
 		}
 		lasts := harm == histories.HarmWrites || harm == histories.HarmMembers || harm == histories.HarmDisk && c.ending == emptied

@@ -2,12 +2,14 @@ package delivery_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/delivery"
 	"github.com/assay-project/assay/checker/internal/oracle"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 )
 
@@ -31,4 +33,18 @@ func TestManyLost(t *testing.T) {
 	require.Equal(t, []int64{30_000}, res.Anomalies[20_000].Values)
 	rep := checker.Run(t.Context(), b.History(), delivery.New())
 	require.Equal(t, 20_004, rep.Count(checker.LostWrite))
+}
+
+// A failed sync may keep a partition from its readers for good. Reads that failed earlier may not.
+func TestNeverServedAfterADiskFault(t *testing.T) {
+	for fault, unseen := range map[string]int{"fsync": 0, "unreadable": 1} {
+		b := histtest.New()
+		b.Send(1, 0, 10).OK(0)
+		b.Did(histories.NewInject(fault, histories.Event{Strike: 1, Harm: histories.HarmWrites}, "n1"))
+		b.Did(histories.NewHeal(fault, 1, "n1"))
+		b.Recovered("")
+		b.Final(2, 0, 0).Fail()
+		b.At(40*time.Second).Final(2, 0, 0).Fail()
+		require.Len(t, delivery.New().Check(t.Context(), b.History()).Anomalies, unseen, fault)
+	}
 }

@@ -91,7 +91,7 @@ func (j *judge) blames(inv, done *histories.Op) {
 	at, strikes := replica{done.Node, inv.Part}, j.v.Between(0, done.Time)
 	if j.v.NodeLog() == nil || j.over(done) || slices.ContainsFunc(strikes, func(k histories.Strike) bool {
 		if k.FailsReads() {
-			return slices.Contains(k.Nodes, done.Node)
+			return k.To >= inv.Time-checker.Fenced && slices.Contains(k.Nodes, done.Node)
 		}
 		stops := inv.F != histories.Poll && (k.Harm == histories.HarmDisk || k.Name == "promote")
 		return stops || k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites || k.To >= inv.Time && slices.Contains(k.Nodes, done.Node)

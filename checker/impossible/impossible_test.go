@@ -247,6 +247,20 @@ func TestSoundDiskIsBlamed(t *testing.T) {
 	}
 }
 
+// Failed reads explain storage errors only while they last, and shortly after.
+func TestBlamesAfterFailedReads(t *testing.T) {
+	for at, text := range map[time.Duration]string{2 * time.Second: "", time.Minute: "a sound disk is not blamed"} {
+		b := histtest.New()
+		b.Did(histories.NewInject("unreadable", histories.Event{Strike: 1, Harm: histories.HarmWrites}, "n1"))
+		b.At(time.Second).Did(histories.NewHeal("unreadable", 1, "n1"))
+		for _, after := range []time.Duration{0, time.Second / 2} {
+			b.At(at+after).Poll(1, 0, 0).On("n1").Fail()
+			b.History()[len(b.History())-1].Err = "KAFKA_STORAGE_ERROR"
+		}
+		found(t, impossible.Checker{}, recorded.Of(b.History()).WithNodes([]histories.NodeEvent{{Time: 1, Node: "n1", Kind: histories.NodeLed}}), text, at.String())
+	}
+}
+
 // n1 states 5 as its start at 0 s. It does something at 5 s, and a node has offset 4 at 10 s.
 func TestStartFalls(t *testing.T) {
 	for _, c := range []struct {

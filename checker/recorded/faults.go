@@ -27,9 +27,12 @@ func (v *Run) Unwell() bool { return v.Events.Recovery() != nil && !v.Recovered(
 // OrSystem names a node for people; where nobody knows which one it was, it is the system.
 func OrSystem(node string) string { return cmp.Or(node, "the system") }
 
-// Damaged reports whether a strike of one of the harms hit a replica of p.
+// Damaged reports whether a strike of one of the harms hit a replica of p. Failed reads damage
+// nothing.
 func (v *Run) Damaged(p *Part, harms ...histories.Harm) bool {
-	return slices.ContainsFunc(v.Strikes, func(s histories.Strike) bool { return slices.Contains(harms, s.Harm) && v.Hit(p, &s) })
+	return slices.ContainsFunc(v.Strikes, func(s histories.Strike) bool {
+		return slices.Contains(harms, s.Harm) && !s.FailsReads() && v.Hit(p, &s)
+	})
 }
 
 // Hit reports whether a strike hit a node that may have a replica of p. Any node may where nobody
