@@ -125,8 +125,7 @@ func (r *replica) fetched(from int32, epoch, offset, start int64) {
 	}
 	f.unread = f.unread && offset == f.end
 	f.epoch, f.end, f.start, f.fetched, f.ahead = epoch, offset, start, now, end
-	trimmed := start >= r.part.LogStart() // else it could lead with records that were removed
-	if !in(r.inSync(), from) && offset >= r.committed && offset >= r.began && trimmed && r.eligible(from, epoch) {
+	if !in(r.inSync(), from) && offset >= r.committed && offset >= r.began && r.eligible(from, epoch) {
 		r.ask(append(slices.Clone(r.is.ISR), from))
 	}
 	r.advance()
@@ -134,6 +133,9 @@ func (r *replica) fetched(from int32, epoch, offset, start int64) {
 
 // eligible reports whether a follower's present process may join the ISR.
 func (r *replica) eligible(id int32, epoch int64) bool {
+	if r.followers[id].start < r.part.LogStart() { // it could lead with records that were removed
+		return false
+	}
 	return r.cluster.Alive(id) && r.cluster.Brokers[id].Epoch == epoch && in(r.is.Replicas, id)
 }
 

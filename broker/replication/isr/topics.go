@@ -456,7 +456,7 @@ func (r *replica) removeAsked(offset int64) (old retention.Removal, err error) {
 	return old, err
 }
 
-// removed says whether the logs of all replicas that may be elected begin at an offset or behind it.
+// removed says whether the logs of all replicas that may lead begin at an offset or behind it.
 func (r *replica) removed(offset int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
