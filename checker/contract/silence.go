@@ -211,11 +211,12 @@ func untilPromote(e *histories.Events, s *histories.Strike, o Outage, group int)
 }
 
 // outage says what a strike did to a group, and whether it hit it at all. A strike without victims,
-// such as a promote that chooses by itself, may be about any group.
+// such as a promote that chooses by itself, may be about any group. So may one that cuts off
+// clients.
 func outage(e *histories.Events, struck []histories.Strike, s *histories.Strike, group int) (Outage, bool) {
 	members := e.Groups()[group]
 	in := func(n string) bool { return slices.Contains(members, n) }
-	if len(s.Nodes) > 0 && !slices.ContainsFunc(s.Nodes, in) {
+	if len(s.Nodes) > 0 && !slices.ContainsFunc(s.Nodes, in) && !s.CutsClients() {
 		return Outage{}, false
 	}
 	o := Outage{Strike: s, Members: len(members), Led: len(s.Nodes) == 0}

@@ -230,3 +230,13 @@ func TestSilenceNeedsATakenMessage(t *testing.T) {
 	x.strike("hold:all/rare", histories.HarmNone, 30, 0, "n1", "n2")
 	require.Equal(t, [][2]int{{10, 14}, {30, -1}}, ends(contract.Promise{}.Silence(histories.EventsOf(x.h))(0)))
 }
+
+// Clients on the side of one group's node do not reach the other group either.
+func TestSilenceOfClientsThatAreCutOff(t *testing.T) {
+	x := &timeline{}
+	x.add(0, histories.NewGroupNote(0, "n1", "n2"))
+	x.add(0, histories.NewGroupNote(1, "n3", "n4"))
+	x.strike("partition:leader/alone", histories.HarmNone, 10, 12, "n1")
+	x.strike("partition:leader/alone/with-clients", histories.HarmNone, 20, 22, "n1")
+	require.Equal(t, [][2]int{{20, 24}}, ends(contract.Promise{}.Silence(histories.EventsOf(x.h))(1)))
+}

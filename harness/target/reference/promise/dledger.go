@@ -104,5 +104,5 @@ func (c *conditions) wentOn(out *contract.Damage, by int64) bool {
 // silencesElected reports whether a group may acknowledge nothing during a fault: it has no
 // majority, or clients may not reach the leader. A failover must fit into the usual time limit.
 func (c *Config) silencesElected(o contract.Outage) bool {
-	return clientsCut(o.Strike) || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < c.majority()
+	return o.Strike.CutsClients() || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < c.majority()
 }

@@ -270,5 +270,5 @@ func (c *Config) silencesInSync(o contract.Outage) bool {
 	// As in Kafka, a leader that waits for its disk keeps its place. Any node may lead a partition,
 	// whatever o.Led says of the group.
 	waits := o.Strike.Shape == "hang" || o.Strike.Name == "slowdisk" && c.Flush == Sync
-	return last || waits || clientsCut(o.Strike) || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < max(c.inSync(), c.deciders())
+	return last || waits || o.Strike.CutsClients() || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < max(c.inSync(), c.deciders())
 }

@@ -1,7 +1,6 @@
 package promise
 
 import (
-	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker/contract"
@@ -20,7 +19,7 @@ func (c *Config) silences(o contract.Outage) bool {
 		return c.silencesInSync(o)
 	case o.Led, o.Strike.Harm == histories.HarmLeadership:
 		return true
-	case clientsCut(o.Strike):
+	case o.Strike.CutsClients():
 		return true
 	}
 	if c.degrades() && o.Lately == len(o.Strike.Nodes) && o.Strike.Harm == histories.HarmNone {
@@ -39,6 +38,3 @@ func (c *Config) endures() time.Duration {
 	}
 	return 0
 }
-
-// clientsCut says that clients may not reach the leader because of a strike.
-func clientsCut(s *histories.Strike) bool { return strings.Contains(s.Shape, "with-clients") }
