@@ -208,8 +208,8 @@ func Counted() Rule {
 	}
 }
 
-// Withdraws is the rule that a leader withdraws only a request that cannot take effect. From then on
-// it does not count the follower that it has asked for, and the controllers could elect that one.
+// Withdraws is the rule that a leader withdraws only a request that cannot take effect. From then
+// on it does not count the follower that it has asked for, which the controllers could elect.
 func Withdraws() Rule {
 	type request struct {
 		by        *node
