@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -143,15 +144,17 @@ func outcomes(t *testing.T, dir string) []string {
 }
 
 func TestSecondNightInOneDirectoryIsRefused(t *testing.T) {
-	dir := t.TempDir()
-	release, err := lock(dir)
-	require.NoError(t, err)
-	_, err = lock(dir)
-	require.ErrorContains(t, err, "another process works on the night in "+dir)
-	require.NoError(t, release())
-	release, err = lock(dir)
-	require.NoError(t, err)
-	require.NoError(t, release())
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		first, err := lock(dir)
+		require.NoError(t, err)
+		_, err = lock(dir)
+		require.ErrorContains(t, err, "another process works on the night in "+dir)
+		time.AfterFunc(time.Second, func() { _ = first() }) // as the child of a killed night does
+		second, err := lock(dir)
+		require.NoError(t, err)
+		require.NoError(t, second())
+	})
 }
 
 // The shards of a night do together what one machine would do, each thing once.

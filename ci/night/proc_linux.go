@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 )
 
 // ownGroup puts a child in a process group of its own, and lets it die with its parent.
@@ -29,15 +30,21 @@ func lockFile(name string) (release func() error, err error) {
 	return f.Close, nil
 }
 
+// lockWait is how long a lock may outlive its process: a child that was just being started has it
+// too, until it runs its program or dies.
+const lockWait = 5 * time.Second
+
 // lock makes sure that no other process works on the same night. The lock goes with the process.
 func lock(dir string) (release func() error, err error) {
 	f, err := os.Open(dir)
 	if err != nil {
 		return nil, err
 	}
-	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, errors.Join(fmt.Errorf("another process works on the night in %s: wait for it, or give another --out", dir), f.Close())
+	for began := time.Now(); errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK); {
+		if time.Since(began) > lockWait {
+			return nil, errors.Join(fmt.Errorf("another process works on the night in %s: wait for it, or give another --out", dir), f.Close())
+		}
+		time.Sleep(20 * time.Millisecond)
 	}
 	return f.Close, nil // some file systems have no locks
 }
