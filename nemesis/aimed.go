@@ -81,9 +81,7 @@ func aimedAtLogs() []repertoire {
 			{{"partition:leader/alone", 0, 3 * s}, {"kill@cut", s, s / 5}, {"partition:leader/alone", 5 * s, 3 * s}, {"power@cut", 6 * s, s / 5}},
 		}},
 		// A new start of the log has to outlive every process that knows it.
-		{needs(harness.FeatureTrims), []scene{
-			{{"kill:all", 0, 100 * ms}, {"kill:all", 3 * s, 100 * ms}, {"kill:all", 6 * s, 100 * ms}},
-		}},
+		{needs(harness.FeatureTrims), []scene{{{"kill:all", 0, 100 * ms}, {"kill:all", 3 * s, 100 * ms}, {"kill:all", 6 * s, 100 * ms}}}},
 		// A node starts without one of its small files.
 		{nil, []scene{
 			{{"corrupt:follower/state", 0, 2 * s}},
@@ -169,9 +167,7 @@ func aimedAtLeaders() []repertoire {
 			{{"hold:all/vote", 0, 600 * ms}, {"transfer", 100 * ms, s}, {"partition:leader/alone", 400 * ms, 2 * s}},
 		}},
 		// A leader returns without its unflushed messages, and a follower has them.
-		{needs(harness.FeatureUnflushed, featurePromote), []scene{
-			{{"power:leader", 0, s / 3}, {"promote", 3 * s, 2 * s}},
-		}},
+		{needs(harness.FeatureUnflushed, featurePromote), []scene{{{"power:leader", 0, s / 3}, {"promote", 3 * s, 2 * s}}}},
 		// One node lags, one loses its tail, and the only one that has it is away during the promote.
 		// The first is stopped cleanly: after a kill it would be in doubt, and would not count.
 		{needs(harness.FeatureUnflushed, featurePromote, featureThree), []scene{

@@ -38,6 +38,17 @@ func (n *node) provable() int64 {
 	return 0
 }
 
+// provable returns the position up to which a node that starts now must know that its log was
+// durable. It may have ended again before it recorded a loss. More damage can take that proof.
+func (s *state) provable(n *node, now int64) int64 {
+	if n.unsure && !slices.ContainsFunc(s.strikes, func(k histories.Strike) bool {
+		return k.Harm == histories.HarmBits && k.From >= n.opened && k.From <= now && slices.Contains(k.Nodes, n.name)
+	}) {
+		return n.reopened.lost
+	}
+	return n.provable()
+}
+
 // Lost is the rule that a node whose log has lost what was durable takes no part in its group
 // before it has recorded that it is joining: it would count as one that has what it confirmed.
 func Lost() Rule {
