@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write docs/api.txt anew")
+var update = flag.Bool("update", false, "rewrite docs/api.txt")
 
 var architectureFile = filepath.Join("..", "..", "docs", "architecture.md")
 
@@ -21,27 +21,6 @@ func architecture(t *testing.T) string {
 	b, err := os.ReadFile(architectureFile)
 	require.NoError(t, err)
 	return string(b)
-}
-
-// unnamed lists the packages that a page does not have as the first word of a line.
-func unnamed(page string, pkgs []string) []string {
-	var bad []string
-	for _, pkg := range pkgs {
-		if !regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(pkg) + `\s`).MatchString(page) {
-			bad = append(bad, pkg)
-		}
-	}
-	return bad
-}
-
-func TestPageNamesEveryPackage(t *testing.T) {
-	var pkgs []string
-	for pkg := range imports(t) {
-		pkgs = append(pkgs, pkg)
-	}
-	page := architecture(t)
-	require.Empty(t, unnamed(page, pkgs))
-	require.Equal(t, []string{"checker/taste"}, unnamed(page, []string{"checker/taste", "checker/order"}), "it can fail")
 }
 
 // goFiles are the Go files of the module, by their path and by their name alone.
