@@ -32,12 +32,14 @@ var layers = []layer{
 	{of: "histories/jepsen", may: []string{"=histories"}, why: "it reads and writes a format, and judges nothing"},
 	{of: "histories", may: nil, why: "histories import the standard library only"},
 
-	{of: "checker/recorded", may: []string{"histories", "internal/rows"}, why: "a run is what was recorded, and judges nothing", libs: true},
-	{of: "checker/contract", may: []string{"=checker", "checker/recorded", "histories"}, why: "a promise is data about anomalies and events", libs: true},
+	{of: "checker/recorded", may: []string{"histories", "checker/timeline", "internal/rows"}, why: "a run is what was recorded, and judges nothing", libs: true},
+	{of: "checker/timeline", may: []string{"histories"}, why: "the timeline describes faults, and checks nothing"},
+	{of: "checker/replay", may: []string{"histories", "checker/recorded", "checker/timeline", "internal/rows"}, why: "the replay derives state, and checks nothing", libs: true},
+	{of: "checker/contract", may: []string{"=checker", "checker/recorded", "checker/timeline", "histories"}, why: "a promise is data about anomalies and events", libs: true},
 	{of: "checker/judge", may: []string{"checker", "histories"}, why: "the judge is pure: it knows histories, checkers and contracts", libs: true},
-	{of: "checker/cause", may: []string{"=checker", "checker/judge", "checker/recorded", "histories"}, why: "a cause is derived from records, after the verdict", libs: true},
-	{of: "checker/internal", may: []string{"=checker", "checker/internal", "checker/recorded", "histories"}, why: "judges are pure and know only histories", libs: true},
-	{of: "checker", may: []string{"=checker", "checker/internal", "checker/recorded", "histories"}, why: "judges are pure and know only histories", libs: true},
+	{of: "checker/cause", may: []string{"=checker", "checker/judge", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, why: "a cause is derived from records, after the verdict", libs: true},
+	{of: "checker/internal", may: []string{"=checker", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, why: "judges are pure and know only histories", libs: true},
+	{of: "checker", may: []string{"=checker", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, why: "judges are pure and know only histories", libs: true},
 	{of: "userlog", may: []string{"checker/judge", "internal/extsort"}, why: "it knows only files, and the exit codes", libs: true},
 	{of: "report", may: []string{"checker", "histories", "=userlog"}, why: "a report shows what others decided", libs: true},
 
@@ -47,6 +49,7 @@ var layers = []layer{
 	{of: "internal/vfs", may: nil, why: "the disk knows nobody", libs: true},
 	{of: "internal/powerfs", may: nil, why: "the disk knows nobody", libs: true},
 	{of: "internal/netsim", may: nil, why: "the network knows nobody", libs: true},
+	{of: "internal/text", may: nil, why: "every package may import it"},
 	{of: "internal/rows", may: nil, why: "it only keeps numbers"},
 	{of: "internal/extsort", may: nil, why: "it only sorts"},
 	{of: "internal/agent", may: []string{"internal/machine", "internal/powerfs"}, why: "the agent knows only its container", libs: true},
@@ -69,9 +72,9 @@ var layers = []layer{
 	{of: "=harness", may: []string{"checker", "histories"}, why: "the harness knows neither environment nor system", libs: true},
 	{of: "harness/fakecluster", may: []string{"=harness", "histories"}, why: "it fakes a cluster", libs: true},
 	{of: "=harness/target", may: []string{"=harness", "checker/contract", "histories", "internal/vfs"}, why: "what a target is depends on no target", libs: true},
-	{of: "harness/target/reference/promise", may: []string{"=checker", "checker/contract", "checker/invariants", "checker/recorded", "histories"}, why: "a promise imports no code of the system that gave it", libs: true},
+	{of: "harness/target/reference/promise", may: []string{"=checker", "checker/contract", "checker/invariants", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, why: "a promise imports no code of the system that gave it", libs: true},
 	{of: "harness/target/internal/realtest", may: []string{"=assaytest", "=experiment", "checker", "=harness/target", "harness/cluster/linux"}, why: "it is for tests", libs: true},
-	{of: "harness/target", may: []string{"=harness", "=harness/target", "=checker", "checker/contract", "histories", "broker"}, why: "a target knows no environment", libs: true},
+	{of: "harness/target", may: []string{"=harness", "=harness/target", "=checker", "checker/contract", "checker/timeline", "histories", "broker"}, why: "a target knows no environment", libs: true},
 	{of: "harness/cluster", may: []string{"=harness", "=harness/target", "histories", "internal"}, why: "an environment knows no target", libs: true},
 	{of: "workloads/internal", may: []string{"=harness", "checker", "histories"}, why: "what workloads share knows none of them", libs: true},
 	{of: "workloads", may: []string{"=harness", "checker", "histories"}, why: "a workload sees the system through harness interfaces", libs: true},
@@ -93,7 +96,7 @@ var layers = []layer{
 var siblings = []string{"broker/replication", "workloads", "checker", "harness/target", "harness/cluster"}
 
 // shared are subfolders of siblings that the others may import.
-var shared = []string{"checker/contract", "checker/recorded", "checker/judge", "broker/replication/options"}
+var shared = []string{"checker/contract", "checker/recorded", "checker/replay", "checker/timeline", "checker/judge", "broker/replication/options"}
 
 func under(pkg, prefix string) bool {
 	if exact, ok := strings.CutPrefix(prefix, "="); ok {
@@ -149,6 +152,9 @@ func (l layer) forbids(pkg, imp string) string {
 		if !l.libs && strings.Contains(strings.Split(imp, "/")[0], ".") {
 			return pkg + " imports " + imp + ": " + l.why
 		}
+		return ""
+	}
+	if local == "internal/text" {
 		return ""
 	}
 	if !under(local, l.of) && !slices.ContainsFunc(l.may, func(may string) bool { return under(local, may) }) {
