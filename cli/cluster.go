@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/internal/testcluster"
 )
 
 // socketEnv names the control socket of a cluster, unless --socket does.

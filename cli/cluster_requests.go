@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/internal/testcluster"
+	"github.com/assay-project/assay/cluster/testcluster"
 )
 
 // clusterRequest is a command of `assay cluster`. The words of use say what its arguments are.

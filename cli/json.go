@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/experiment/fixed"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/internal/testcluster"
 )
 
 // printJSON writes one object on standard output.

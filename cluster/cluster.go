@@ -27,8 +27,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/internal/again"
-	"github.com/assay-project/assay/internal/testcluster"
 )
 
 // All names every node in a fault.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/assay-project/assay/internal/testcluster"
+	"github.com/assay-project/assay/cluster/testcluster"
 )
 
 // Ledger knows what clients have sent, read and committed, from their traffic. Sends with the same

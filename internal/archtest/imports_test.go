@@ -60,8 +60,6 @@ var layers = []layer{
 	{of: "internal/owner", may: []string{"internal/osproc"}, why: "it knows processes only", libs: true},
 	{of: "internal/program", may: nil, why: "it knows executables only", libs: true},
 	{of: "internal/again", may: nil, why: "it knows go test only"},
-	{of: "internal/testcluster", may: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/cluster/sim", "internal/netsim"}, why: "it must stay light: users' tests import it", libs: true},
-	{of: "cluster", may: []string{"internal/testcluster", "internal/again"}, why: "it must stay light: users' tests import it", libs: true},
 	{of: "internal/dockertest", may: []string{"internal"}, why: "it helps tests", libs: true},
 	{of: "internal/trials", may: nil, why: "it helps tests", libs: true},
 	{of: "internal/archtest", may: nil, why: "it has tests only", libs: true},
@@ -80,9 +78,12 @@ var layers = []layer{
 	{of: "workloads", may: []string{"=harness", "checker", "histories"}, why: "a workload sees the system through harness interfaces", libs: true},
 	{of: "nemesis", may: []string{"=harness", "histories"}, why: "a fault sees the system through harness interfaces", libs: true},
 
+	{of: "cluster/testcluster", may: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/cluster/sim", "internal/netsim"}, why: "it must stay light: users' tests import it", libs: true},
+	{of: "cluster", may: []string{"internal/again"}, why: "it must stay light: users' tests import it", libs: true},
+
 	{of: "experiment", may: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/program"}, why: "it joins the parts, and no code of a system", libs: true},
 	{of: "assaytest", may: []string{"experiment", "checker/judge", "histories", "internal/again"}, why: "it stands on experiment", libs: true},
-	{of: "cli", may: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "userlog", "internal"}, why: "the command line stands on experiment", libs: true},
+	{of: "cli", may: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "userlog", "cluster/testcluster", "internal"}, why: "the command line stands on experiment", libs: true},
 	{of: "systems", may: []string{"=experiment", "harness/target", "workloads"}, why: "it only lists the targets", libs: true},
 	{of: "cmd", may: []string{"cli", "systems"}, why: "a binary is one call of cli", libs: true},
 	{of: "ci/bench/large", may: []string{"=harness", "histories"}, why: "it rewrites the files of a run, and times the binary"},
@@ -91,6 +92,17 @@ var layers = []layer{
 	{of: "ci", may: nil, why: "it tests from outside", libs: true},
 	{of: "docs", may: []string{"assaytest", "experiment", "harness", "histories", "checker", "nemesis", "workloads", "cli", "cluster"}, why: "examples use what users may", libs: true},
 }
+
+// stack orders the top-level folders, lowest first. No entry of layers may allow an import from a
+// higher folder: a package that needs one is in the wrong folder.
+var stack = []string{
+	"internal", "histories", "checker", "userlog", "report", "broker", "harness", "workloads", "nemesis",
+	"cluster", "experiment", "assaytest", "systems", "cli", "cmd", "ci", "docs",
+}
+
+// outsideStack are the packages that import from a higher folder: two deprecated import paths and a
+// test helper. They cause no inversion, because only tests may import them.
+var outsideStack = []string{"harness/assaytest", "harness/experiment", "harness/target/internal/realtest"}
 
 // siblings are folders whose direct subfolders must not import each other.
 var siblings = []string{"broker/replication", "workloads", "checker", "harness/target", "harness/cluster"}
@@ -157,6 +169,9 @@ func (l layer) forbids(pkg, imp string) string {
 	if local == "internal/text" {
 		return ""
 	}
+	if slices.Contains(outsideStack, local) {
+		return pkg + " imports " + local + ": only tests may"
+	}
 	if !under(local, l.of) && !slices.ContainsFunc(l.may, func(may string) bool { return under(local, may) }) {
 		return pkg + " imports " + local + ": " + l.why
 	}
@@ -179,6 +194,32 @@ func child(pkg, folder string) string {
 
 func TestImportDirections(t *testing.T) {
 	require.Empty(t, violations(imports(t)))
+}
+
+// inversions lists the imports that a table allows against the order of stack.
+func inversions(table []layer) []string {
+	height := func(pkg string) int {
+		folder, _, _ := strings.Cut(strings.TrimPrefix(pkg, "="), "/")
+		return slices.Index(stack, folder)
+	}
+	var bad []string
+	for _, l := range table {
+		if height(l.of) < 0 {
+			bad = append(bad, l.of+" is in no folder of the stack")
+		}
+		for _, may := range l.may {
+			if height(may) > height(l.of) && !slices.Contains(outsideStack, l.of) {
+				bad = append(bad, l.of+" is below "+may+", which it may import: move it up")
+			}
+		}
+	}
+	return bad
+}
+
+func TestLayersFollowTheStack(t *testing.T) {
+	require.Empty(t, inversions(layers))
+	require.Len(t, inversions([]layer{{of: "internal/testcluster", may: []string{"=harness", "internal/netsim"}}}), 1)
+	require.Len(t, inversions([]layer{{of: "somewhere"}}), 1)
 }
 
 // What judges a run has no code of a system or of a cluster in it, however far down.
@@ -245,6 +286,7 @@ func TestImportRulesCanFail(t *testing.T) {
 		"experiment":                       module + "/broker/node",
 		"assaytest":                        module + "/cli",
 		"cmd/assay":                        module + "/broker/node",
+		"harness/target/nats":              module + "/harness/target/internal/realtest",
 		"somewhere":                        "fmt",
 	} {
 		require.Len(t, violations(map[string][]string{pkg: {"fmt", imp}}), 1, "%s imports %s", pkg, imp)

@@ -1,5 +1,6 @@
 // Package testcluster runs reference brokers in this process, for other people's programs. Package
-// cluster offers it to Go tests, and `assay cluster` to all others.
+// cluster offers it to Go tests, and `assay cluster` to all others. It is not part of the stable
+// API.
 //
 // The brokers run in the environment sim, also in real time. Clients reach each one through a
 // front: a proxy that listens on loopback, gives chosen answers, and writes the ledger. Within a
