@@ -133,6 +133,15 @@ jobs:
         with:
           name: night
           path: night
+      - name: Record the seeds that caught the mutants
+        id: seeds
+        if: always() && hashFiles('night/runs/mutants-*/score.json') != ''
+        run: bin/mutants -note-from 'night/runs/mutants-*/score.json'
+      - uses: actions/upload-artifact@v7
+        if: always() && steps.seeds.outcome == 'success'
+        with:
+          name: mutant-seeds
+          path: ci/mutants/seeds.txt
       - name: What this night leaves to the next one
         if: always()
         uses: actions/cache/save@v5

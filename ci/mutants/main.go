@@ -65,7 +65,8 @@ func command(ctx context.Context, args []string, stdout io.Writer) error {
 	fl.IntVar(&p.sample, "sample", 1, "only one mutant of so many, drawn by -draw")
 	fl.StringVar(&p.draw, "draw", "", "any text that decides the sample (default: the commit)")
 	fl.BoolVar(&t.replay, "replay", false, "replay the seeds that caught the mutants last, and fail if most catch nothing any more")
-	fl.BoolVar(&t.note, "note", false, "write the seeds that catch the mutants into the patches")
+	fl.BoolVar(&t.note, "note", false, "write the seeds that catch the mutants to ci/mutants/"+seedsFile)
+	scores := fl.String("note-from", "", "like -note, but run nothing and read the score files that match this `pattern`")
 	list := fl.Bool("list", false, "list the mutants, and run nothing")
 	only := fl.String("build", "", "only build, in this folder")
 	if err := fl.Parse(args); err != nil {
@@ -76,7 +77,7 @@ func command(ctx context.Context, args []string, stdout io.Writer) error {
 	if t.root, err = moduleRoot(); err != nil {
 		return err
 	}
-	all, err := load(filepath.Join(t.root, "ci", "mutants"))
+	all, err := load(t.patchDir())
 	if err != nil {
 		return err
 	}
@@ -85,6 +86,8 @@ func command(ctx context.Context, args []string, stdout io.Writer) error {
 		return err
 	}
 	switch {
+	case *scores != "":
+		return noteScores(t.patchDir(), t.every, *scores)
 	case *list:
 		return listTo(stdout, all)
 	case *only != "":
@@ -92,6 +95,8 @@ func command(ctx context.Context, args []string, stdout io.Writer) error {
 	}
 	return t.run(ctx, all, stdout)
 }
+
+func (t *tool) patchDir() string { return filepath.Join(t.root, "ci", "mutants") }
 
 func moduleRoot() (string, error) {
 	out, err := exec.Command("go", "env", "GOMOD").Output()
@@ -258,7 +263,7 @@ func (t *tool) run(ctx context.Context, all []*mutant, stdout io.Writer) error {
 		alarms = errors.Join(alarms, s.blunt())
 	}
 	if t.note {
-		alarms = errors.Join(alarms, s.note(all))
+		alarms = errors.Join(alarms, writeSeeds(t.patchDir(), t.every, results))
 	}
 	return errors.Join(alarms, t.tell(s, stdout))
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -24,10 +23,9 @@ type mutant struct {
 	Test       []string // packages whose tests must fail, for mutants of the judge
 	Missed     string   // why neither the battery nor its own run catches it
 	Equivalent string   // why it can do no harm
-	Seed       uint64   // of the battery, which caught it last; 0: none did
+	Seed       uint64   // that last caught it, from seedsFile; 0 if none did
 
 	file string // of the patch
-
 	plan string // file of its own schedule of faults, "" for none
 	diff []fileDiff
 }
@@ -60,7 +58,7 @@ func load(dir string) ([]*mutant, error) {
 			bad = append(bad, fmt.Errorf("two mutants are called %s", all[i].ID))
 		}
 	}
-	return all, errors.Join(bad...)
+	return all, errors.Join(append(bad, readSeeds(dir, all))...)
 }
 
 func read(file string) (*mutant, error) {
@@ -106,34 +104,12 @@ func (m *mutant) parse(text string) error {
 	case (len(m.Class) == 0) == (len(m.Test) == 0):
 		return errors.New("give class: for a mutant of the broker, or test: for one of the judge")
 	}
-	if seed := values["seed"]; seed != "" {
-		if m.Seed, err = strconv.ParseUint(seed, 10, 64); err != nil {
-			return fmt.Errorf("seed: %w", err)
-		}
-	}
 	m.diff, err = parseDiff(diff)
 	return err
 }
 
-// note writes the seed that caught it into the patch; 0 takes away what is there.
-func (m *mutant) note(seed uint64) error {
-	if m.Seed == seed {
-		return nil
-	}
-	b, err := os.ReadFile(m.file)
-	if err != nil {
-		return err
-	}
-	head, diff, _ := strings.Cut(string(b), "\n\n--- ")
-	lines := slices.DeleteFunc(strings.Split(head, "\n"), func(line string) bool { return strings.HasPrefix(line, "seed: ") })
-	if seed != 0 {
-		lines = append(lines, fmt.Sprint("seed: ", seed))
-	}
-	return os.WriteFile(m.file, []byte(strings.Join(lines, "\n")+"\n\n--- "+diff), 0o644)
-}
-
 func parseHead(head string) (map[string]string, error) {
-	known := []string{"breaks", "source", "class", "mode", "workload", "run", "test", "missed", "equivalent", "seed"}
+	known := []string{"breaks", "source", "class", "mode", "workload", "run", "test", "missed", "equivalent"}
 	values := make(map[string]string)
 	last := ""
 	for line := range strings.Lines(head) {

@@ -77,7 +77,18 @@ func (c *compiler) check(dir string, changed map[string]string) error {
 	return err
 }
 
-func TestEveryPatchAppliesAndCompiles(t *testing.T) {
+func TestEveryPatchApplies(t *testing.T) {
+	all, err := load(".")
+	require.NoError(t, err)
+	require.NotEmpty(t, all)
+	for _, m := range all {
+		if _, err := m.mutate(filepath.Join("..", "..")); err != nil {
+			t.Errorf("%s: %v (ci/mutants/README.md says how to port it)", m.ID, err)
+		}
+	}
+}
+
+func TestEveryPatchCompiles(t *testing.T) {
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	require.NoError(t, err)
 	all, err := load(".")
@@ -343,21 +354,23 @@ func TestEachModeHasItsBattery(t *testing.T) {
 	require.Equal(t, []string{"--nemesis", "swarm", "--workload", "group"}, b.in((&mutant{Workload: "group"}).kind()).flags)
 }
 
-func TestNoteKeepsTheRest(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "x.patch")
-	require.NoError(t, os.WriteFile(file, []byte(patchText), 0o644))
-	for _, seed := range []uint64{7, 0, 31} {
-		m, err := read(file)
-		require.NoError(t, err)
-		require.NoError(t, m.note(seed))
+func TestNoteChangesOnlyTheSeedsOfMutantsThatRan(t *testing.T) {
+	dir := t.TempDir()
+	all := []*mutant{{ID: "broken", Seed: 1}, {ID: "caught", Seed: 2}, {ID: "missed", Seed: 3}, {ID: "new"}, {ID: "not-run", Seed: 5}}
+	for name, s := range map[string]string{
+		"1.json": `{"results":[{"id":"broken","how":"broken"},{"id":"caught","how":"battery","seed":31}]}`,
+		"2.json": `{"results":[{"id":"missed","how":"missed"},{"id":"new","how":"battery","seed":7}]}`,
+	} {
+		require.NoError(t, write(filepath.Join(dir, name), []byte(s)))
 	}
-	m, err := read(file)
-	require.NoError(t, err)
-	require.Equal(t, uint64(31), m.Seed)
-	require.NoError(t, m.note(0))
-	got, err := os.ReadFile(file)
-	require.NoError(t, err)
-	require.Equal(t, patchText, string(got))
+	require.NoError(t, noteScores(dir, all, filepath.Join(dir, "*.json")))
+	require.NoError(t, readSeeds(dir, all))
+	for i, want := range []uint64{1, 31, 0, 7, 5} {
+		require.Equal(t, want, all[i].Seed, all[i].ID)
+	}
+	require.ErrorContains(t, noteScores(dir, all, filepath.Join(dir, "*.txt.json")), "no score file")
+	require.NoError(t, write(filepath.Join(dir, seedsFile), []byte("caught\n")))
+	require.ErrorContains(t, readSeeds(dir, all), "bad line")
 }
 
 func TestReplayBeginsWithTheSeedThatCaughtIt(t *testing.T) {

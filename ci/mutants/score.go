@@ -122,17 +122,6 @@ func (s *score) blunt() error {
 	return fmt.Errorf("the seeds that had caught %d mutants catch only %d of them: the harness has become blunt, or the draw has changed (then run the battery with -note)", s.Mutants, s.Battery)
 }
 
-// note writes the seeds that caught mutants of the broker into their patches. The results are in
-// the order of the mutants.
-func (s *score) note(all []*mutant) (err error) {
-	for i, r := range s.Results {
-		if !all[i].ofJudge() && r.How != broken {
-			err = errors.Join(err, all[i].note(r.Seed))
-		}
-	}
-	return err
-}
-
 // explain says why a mutant was missed, and what is wrong with the result.
 func (r *result) explain(b *built) result {
 	caught := r.How != missed
