@@ -252,7 +252,7 @@ func crashEverywhere(t *testing.T, o Options, script func(*machine)) {
 	if o.background != nil { // two segments are repaired
 		steps = 13
 	}
-	for k := 0; k <= total; k += trials.Fewer {
+	for k := 0; k <= total; k += trials.Fewer() {
 		for _, modes := range [][2]vfs.ImageMode{
 			{vfs.PowerLoss, vfs.PowerLoss}, {vfs.KeepCache, vfs.PowerLoss}, {vfs.PowerLoss, vfs.KeepCache}, {vfs.KeepCache, vfs.KeepCache},
 		} {

@@ -124,7 +124,7 @@ func TestOneVoter(t *testing.T) {
 // panic of the library, and the others go on. Nothing that it said since counts.
 func TestDiskFails(t *testing.T) {
 	failed := 0
-	for left := 0; left < 120; left += 3 * trials.Fewer {
+	for left := 0; left < 120; left += 3 * trials.Fewer() {
 		inGroup(t, 3, uint64(left+1), usual(), func(g *cluster) {
 			g.up()
 			stop := g.load(2, 10*time.Millisecond)
@@ -154,7 +154,7 @@ func TestDiskFails(t *testing.T) {
 			require.Empty(t, trials.Missing(g.same(), said))
 		})
 	}
-	require.Greater(t, failed, 10/trials.Fewer)
+	require.Greater(t, failed, 10/trials.Fewer())
 }
 
 // TestDiskHangs: a leader whose disk neither works nor fails does not keep the group from going on,

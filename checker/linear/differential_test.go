@@ -347,7 +347,7 @@ func verdict(t testing.TB, h histories.History, off rules) checker.Result {
 // histories per run of the differential test; fewer under the race detector, which finds nothing
 // here and costs ten times the time.
 func differentialRuns() int {
-	if testing.Short() || trials.Fewer > 1 {
+	if trials.Fewer() > 1 {
 		return 10_000
 	}
 	return 120_000

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/lookups"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 const none = histories.Unset
@@ -182,10 +183,7 @@ func wrong(f *oracle.Facts, l *oracle.Read, fresh bool) bool {
 }
 
 func TestLookupsFollowTheDefinition(t *testing.T) {
-	runs := 20_000
-	if testing.Short() {
-		runs = 4_000
-	}
+	runs := trials.Size(4_000, 20_000)
 	r := rand.New(rand.NewPCG(21, 22))
 	count := make(map[bool]int)
 	for i := range runs {

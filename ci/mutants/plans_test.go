@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestPlansCatchTheirMutants runs each plan of the mode isr in nemesis/plans against the mutants
@@ -14,9 +16,7 @@ import (
 // TestClassicsExactly of package cli. It also runs the examples of examples.md and docs/causes.md,
 // with the same binary.
 func TestPlansCatchTheirMutants(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it builds assay, and runs it for a minute")
-	}
+	trials.Integration(t, "builds mutants")
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	require.NoError(t, err)
 	all, err := load(".")

@@ -11,18 +11,18 @@ import (
 
 	"github.com/moby/moby/client"
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // askTime bounds a question to the engine.
 const askTime = 10 * time.Second
 
-// Need skips the test, with a clear message, if no Docker engine answers. With CI=true, the test
-// fails.
+// Need marks an integration test that needs Docker. If no engine answers, the test is skipped, or
+// fails with CI=true.
 func Need(t testing.TB) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("SKIPPED: -short leaves out everything that needs Docker")
-	}
+	trials.Integration(t, "needs Docker")
 	ctx, cancel := context.WithTimeout(t.Context(), askTime)
 	defer cancel()
 	api, err := client.New(client.FromEnv)

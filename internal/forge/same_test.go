@@ -16,9 +16,6 @@ import (
 	"github.com/assay-project/assay/report/topology"
 )
 
-// times is how often each history is judged.
-const times = 20 / trials.Fewer
-
 // mostCheckers is more than any run has.
 const mostCheckers = 12
 
@@ -26,8 +23,9 @@ const mostCheckers = 12
 // from how long the judging took. The order of a map differs from one time to the next, and
 // so does that of the checkers of a packed run.
 func TestJudgingTwice(t *testing.T) {
-	if raceDetector := trials.Fewer > 1; raceDetector {
-		// It sees no race between checkers that wait for each other's processor.
+	times := trials.Size(2, 20/trials.Fewer())
+	if trials.Race {
+		// The detector sees no race between checkers that wait for each other's processor.
 		before := runtime.GOMAXPROCS(mostCheckers)
 		t.Cleanup(func() { runtime.GOMAXPROCS(before) })
 	}

@@ -2,5 +2,5 @@
 
 package trials
 
-// Fewer is 1 without the race detector. See race.go.
-const Fewer = 1
+// Race reports whether the race detector is enabled.
+const Race = false

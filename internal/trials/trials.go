@@ -1,18 +1,60 @@
-// Package trials has what random tests share.
+// Package trials divides the tests into two suites, and sizes randomized tests.
+//
+// The fast suite is the default of go test, and needs only Go. The integration suite is a superset:
+// it adds the tests that are slow or need other tools, and runs every sweep at its full size. Both
+// suites compile the same files, so an integration test cannot escape the compiler or the linter.
 package trials
 
 import (
+	"flag"
 	"os"
 	"strconv"
+	"testing"
 )
 
-// Seeds returns the number of seeds of a random test: ASSAY_SEEDS, or usual. With the race detector
-// it is a part of usual, at least 1: see Fewer.
-func Seeds(usual int) int {
+// Full reports whether the integration suite is running. ASSAY_INTEGRATION=1 selects it. So does a
+// package's -update flag, because generated files must come from complete runs.
+//
+// Call it from a test, not from a variable's initializer: go test's result cache tracks only the
+// environment variables that are read while tests run.
+func Full() bool {
+	update := flag.Lookup("update")
+	return os.Getenv("ASSAY_INTEGRATION") == "1" || update != nil && update.Value.String() == "true"
+}
+
+// Integration skips the test in the fast suite. The reason says what the test needs, or why it is
+// slow.
+func Integration(t testing.TB, reason string) {
+	t.Helper()
+	if !Full() {
+		t.Skipf("integration test (%s): set ASSAY_INTEGRATION=1 to run it", reason)
+	}
+}
+
+// Size returns fast in the fast suite and full in the integration suite.
+func Size[T any](fast, full T) T {
+	if Full() {
+		return full
+	}
+	return fast
+}
+
+// Fewer returns the factor by which long tests shrink: 4 in the fast suite and under the race
+// detector, which is about eight times slower, and otherwise 1.
+func Fewer() int {
+	if Race || !Full() {
+		return 4
+	}
+	return 1
+}
+
+// Seeds returns the number of seeds for a randomized test: ASSAY_SEEDS if it is set, and otherwise
+// full divided by Fewer, but at least 1.
+func Seeds(full int) int {
 	if n, err := strconv.Atoi(os.Getenv("ASSAY_SEEDS")); err == nil {
 		return n
 	}
-	return max(1, usual/Fewer)
+	return max(1, full/Fewer())
 }
 
 // Missing returns those of some that are not in all. Unlike require.Subset, it does not compare

@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // Differential compares a checker with its definitions on generated histories. D is a set of
@@ -26,7 +27,7 @@ type Differential[D ~uint] struct {
 
 // Test runs the comparison.
 func (d Differential[D]) Test(t *testing.T) {
-	if testing.Short() {
+	if !trials.Full() {
 		d.Runs = d.ShortRuns
 	}
 	r := rand.New(rand.NewPCG(d.Seed, d.Seed+1))

@@ -29,8 +29,8 @@ func Compaction(t *testing.T, m Mode) {
 	for seed := range trials.Seeds(2) {
 		run("random/"+strconv.Itoa(seed), c, seed, (*ledger).random)
 	}
-	if trials.Fewer > 1 {
-		t.Log("with the race detector, only uncommitted and random run: they take the same steps as the others")
+	if trials.Fewer() > 1 {
+		t.Log("in the fast suite and with -race, only uncommitted and random run: they take the same steps as the others")
 		return
 	}
 	run("policies", c, 1, (*ledger).policies)
@@ -126,7 +126,7 @@ func (l *ledger) policies() {
 
 // random writes between crashes, splits and lost disks. A node may be away for several compactions.
 func (l *ledger) random() {
-	for range 12 / trials.Fewer {
+	for range 12 / trials.Fewer() {
 		id, away := l.All()[l.rng.IntN(len(l.Members))], func() {
 			for range l.rng.IntN(4) {
 				l.write(1 + l.rng.IntN(20))

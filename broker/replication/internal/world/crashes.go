@@ -92,7 +92,7 @@ func Crashes(t *testing.T, m Mode) {
 	for name, crash := range map[string]func(w *World, left int64) (ended bool){"start": was.duringStart, "stop": was.duringStop} {
 		t.Run(name, func(t *testing.T) {
 			left, ended := 0, false
-			for ; !ended; left += trials.Fewer {
+			for ; !ended; left += trials.Fewer() {
 				t.Run(strconv.Itoa(left), func(t *testing.T) {
 					m.Run(t, c, uint64(left), func(w *World) {
 						ended = crash(w, int64(left))

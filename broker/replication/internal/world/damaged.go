@@ -40,7 +40,7 @@ func Damaged(t *testing.T, m Mode) []Refused {
 		for _, file := range slices.Sorted(maps.Keys(victim)) {
 			for _, d := range damages() {
 				bytes, changed := d.damage(victim[file], was.older[file])
-				if cells++; !changed || cells%trials.Fewer != 0 {
+				if cells++; !changed || cells%trials.Fewer() != 0 {
 					continue
 				}
 				t.Run(strings.Join([]string{s.name, kind(file), d.name}, "/"), func(t *testing.T) {
@@ -309,7 +309,7 @@ func (p past) restored(w *World, s situation) {
 // and not call its files damaged: an operator would empty the disk.
 func (p past) unreadable(w *World) {
 	others, refused := p.disksTo(w), 0
-	for range 200 / trials.Fewer {
+	for range 200 / trials.Fewer() {
 		w.Disk(p.victim).FailReads(0.05)
 		if err := w.try(p.victim); err != nil {
 			require.ErrorContains(w.T, err, vfs.ErrRead.Error())

@@ -110,7 +110,7 @@ func (x *random) repair(id int32) {
 // each until it is acknowledged, the others once.
 func (x *random) produce(id int64, idempotent bool) {
 	for i := int32(0); !x.over.Load(); {
-		time.Sleep(3 * trials.Fewer * time.Millisecond)
+		time.Sleep(time.Duration(3*trials.Fewer()) * time.Millisecond)
 		leader, b := x.someLeader()
 		if b == nil {
 			continue
@@ -152,7 +152,7 @@ func (x *random) someLeader() (leader int32, b replication.Broker) {
 // consume reads on from any node that serves consumers.
 func (x *random) consume() {
 	for !x.over.Load() && !x.T.Failed() { // one wrong reading says enough
-		time.Sleep(5 * trials.Fewer * time.Millisecond)
+		time.Sleep(time.Duration(5*trials.Fewer()) * time.Millisecond)
 		x.mu.Lock()
 		id := x.All()[x.pick.IntN(len(x.Members))]
 		x.mu.Unlock()

@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/cluster/linux"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // System is a real system that can run on this machine.
@@ -41,6 +42,7 @@ func Want(t *testing.T, system *target.Target) *System {
 
 func open(t *testing.T, system *target.Target, needed bool) *System {
 	t.Helper()
+	trials.Integration(t, "starts a real "+system.Name)
 	err := linux.Available(t.Context())
 	if err == nil {
 		_, err = system.Server.Fetch(t.Context(), target.Wanted{}, t.Output())
