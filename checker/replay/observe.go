@@ -1,0 +1,115 @@
+package replay
+
+import (
+	"maps"
+	"slices"
+	"sort"
+)
+
+// Unknown stands for an epoch, an offset or a version that was not observed.
+const Unknown int64 = -1
+
+// Presence is an answer that the observations may be unable to give.
+type Presence uint8
+
+// Values of Presence. Only Absent is evidence that something is missing.
+const (
+	NotObserved Presence = iota // there is no observation, or the observations disagree
+	Present                     // every observation shows it
+	Absent                      // every observation shows that it is missing
+)
+
+// Observation is a sample of a partition, taken from outside the nodes. It has no hashes or byte
+// positions. Every field but Time and Log is optional, and its zero value means "not observed".
+type Observation struct {
+	Time        int64
+	Log         LogID
+	Leader      string
+	Epoch       *int64           // the leader epoch
+	StartOffset *int64           // the first offset of that epoch
+	ISR         []string         // an ISR that was seen to be empty is not nil
+	EndOffsets  map[string]int64 // log end offsets by node
+}
+
+// endOffset is an observed log end offset.
+type endOffset struct{ time, offset int64 }
+
+// Observe updates the state with a sample. Samples must come in order of time.
+func (s *State) Observe(o Observation) {
+	g, epoch := s.group(o.Log), Unknown
+	if o.Epoch != nil {
+		epoch = *o.Epoch
+	}
+	if o.Leader != "" {
+		t := g.replica(o.Leader).observedTerm(epoch, o.Time)
+		if o.StartOffset != nil {
+			t.StartOffset = *o.StartOffset
+		}
+	}
+	// A deposed leader may still report the ISR of its own epoch.
+	if stale := epoch != Unknown && epoch < g.HighestEpoch(); o.ISR != nil && !stale {
+		a := &Assignment{Time: o.Time, Version: Unknown, Epoch: epoch, Leader: o.Leader, ISR: slices.Clone(o.ISR)}
+		g.Assignments = append(g.Assignments, a)
+		g.byEpoch[epoch] = a
+	}
+	for _, node := range slices.Sorted(maps.Keys(o.EndOffsets)) {
+		r := g.replica(node)
+		r.observed = append(r.observed, endOffset{o.Time, o.EndOffsets[node]})
+	}
+}
+
+// observedTerm returns the term that a sample shows, and begins it if it is new. Without an epoch,
+// only a change of the leader shows a new term.
+func (r *Replica) observedTerm(epoch, now int64) *Term {
+	terms := r.Group.Terms
+	if epoch == Unknown {
+		if r.Term != nil && r.Term == terms[len(terms)-1] {
+			return r.Term
+		}
+		return r.beginTerm(epoch, now)
+	}
+	for _, t := range slices.Backward(terms) {
+		if t.Leader == r && t.Epoch == epoch {
+			return t
+		}
+	}
+	return r.beginTerm(epoch, now)
+}
+
+// SeenInSync reports whether a node is in the ISR of the assignments seen from one time to another.
+// The group may be nil.
+func (g *Group) SeenInSync(node string, from, to int64) Presence {
+	if g == nil {
+		return NotObserved
+	}
+	seen := during(g.Assignments, from, to, func(a *Assignment) int64 { return a.Time })
+	return unanimous(seen, func(a *Assignment) bool { return a.InSync(node) })
+}
+
+// SeenWithOffset reports whether the log end offsets observed from one time to another lie beyond
+// an offset. It does not tell which message the replica has there. The replica may be nil.
+func (r *Replica) SeenWithOffset(offset, from, to int64) Presence {
+	if r == nil {
+		return NotObserved
+	}
+	seen := during(r.observed, from, to, func(o endOffset) int64 { return o.time })
+	return unanimous(seen, func(o endOffset) bool { return o.offset > offset })
+}
+
+// during returns the samples from one time to another, both inclusive.
+func during[T any](samples []T, from, to int64, time func(T) int64) []T {
+	samples = samples[sort.Search(len(samples), func(i int) bool { return time(samples[i]) >= from }):]
+	return samples[:sort.Search(len(samples), func(i int) bool { return time(samples[i]) > to })]
+}
+
+func unanimous[T any](samples []T, shows func(T) bool) Presence {
+	present := slices.ContainsFunc(samples, shows)
+	absent := slices.ContainsFunc(samples, func(s T) bool { return !shows(s) })
+	switch {
+	case present == absent:
+		return NotObserved
+	case present:
+		return Present
+	}
+	return Absent
+}
