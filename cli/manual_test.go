@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 var update = flag.Bool("update", false, "write the outputs that the manual quotes anew")
@@ -47,6 +48,9 @@ func TestManualExactly(t *testing.T) {
 		{[]string{questions, questionsZH}, 31, 5},
 	} {
 		t.Run(filepath.Base(c.pages[0]), func(t *testing.T) {
+			if c.pages[0] != "../README.md" {
+				trials.Integration(t, "runs every command of a page")
+			}
 			all := shownIn(readPage(t, c.pages[0]))
 			require.GreaterOrEqual(t, len(all), c.commands)
 			t.Cleanup(func() { // when the parallel tests are done

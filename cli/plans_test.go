@@ -15,11 +15,13 @@ import (
 
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestClassicsExactly runs each of the plans in nemesis/plans by the commands in its head. They end
 // with the exit code that is written there, or 0, and everything that the plan says has happened.
 func TestClassicsExactly(t *testing.T) {
+	trials.Integration(t, "runs every built-in plan")
 	if why := sim.Repeatable().Why; why != "" { // what hits a moment here may miss it there
 		t.Skipf("NOBODY TESTED THE PLANS IN nemesis/plans, AS RUNS ARE NOT BYTE-IDENTICAL HERE: %s", why)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/systems"
 )
 
@@ -61,6 +62,7 @@ func TestOneTargetBuildsNoOther(t *testing.T) {
 }
 
 func TestTheBinaryIsSmall(t *testing.T) {
+	trials.Integration(t, "links assay with other flags")
 	binary := filepath.Join(t.TempDir(), "assay")
 	build := exec.Command("go", "build", "-trimpath", "-o", binary, module+"cmd/assay")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")

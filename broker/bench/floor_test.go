@@ -7,13 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/internal/program"
+	"github.com/assay-project/assay/internal/program/programtest"
 )
 
 // TestFloor: the floor acknowledges requests of several clients, with and without sync.
 func TestFloor(t *testing.T) {
-	own, err := program.Own(t.Context())
-	require.NoError(t, err)
+	own := programtest.Assay(t)
 	for copies, fsync := range map[int]bool{2: false, 3: true} {
 		floor, err := StartFloor(own, t.TempDir(), fsync, copies)
 		require.NoError(t, err)

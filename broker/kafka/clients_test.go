@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 func within(t *testing.T, d time.Duration) context.Context {
@@ -166,6 +168,7 @@ func TestSarama(t *testing.T) {
 // kcat runs librdkafka's command line client; without it the test is skipped on a developer's
 // machine only.
 func kcat(t *testing.T, stdin string, args ...string) string {
+	trials.Integration(t, "needs kcat")
 	path, err := exec.LookPath("kcat")
 	if err != nil {
 		if os.Getenv("CI") != "" {

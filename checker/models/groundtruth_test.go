@@ -17,12 +17,14 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/models"
 	"github.com/assay-project/assay/histories/jepsen"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // groundtruth returns the folder with the test data of Knossos, Elle, elle-cli and Jepsen. Their
 // licence is not ours, so it lies beside the checkout.
 func groundtruth(t *testing.T) string {
 	t.Helper()
+	trials.Integration(t, "needs the test data of other tools")
 	dir := cmp.Or(os.Getenv("ASSAY_GROUNDTRUTH"), filepath.Join("..", "..", "..", "shared", "groundtruth"))
 	if _, err := os.Stat(dir); err != nil {
 		require.Empty(t, os.Getenv("ASSAY_GROUNDTRUTH"), "it names no folder")

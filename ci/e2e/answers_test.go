@@ -15,12 +15,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestAnswers: the broker answers requests about groups with the error codes of Apache Kafka, also
 // where several things are wrong at once. With -kafka, Kafka is asked too, and -update keeps what
 // it says.
 func TestAnswers(t *testing.T) {
+	trials.Integration(t, "needs real Kafka clients")
 	const file = "testdata/kafka-answers.txt"
 	if *withKafka {
 		jars, _ := installJava(t)

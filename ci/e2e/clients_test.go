@@ -13,11 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestClients: every client does every operation in every mode, and with Kafka itself.
 // README.md has the table that comes of it; with -update it is written anew.
 func TestClients(t *testing.T) {
+	trials.Integration(t, "needs real Kafka clients")
 	programs := installPrograms(t)
 	jars, _ := installJava(t)
 	results := newTable(programs)

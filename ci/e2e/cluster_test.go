@@ -17,16 +17,8 @@ import (
 
 	"github.com/assay-project/assay/broker/replication/masterslave"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
-	executable "github.com/assay-project/assay/internal/program"
+	"github.com/assay-project/assay/internal/program/programtest"
 )
-
-// binary returns assay, which the tests of all packages share.
-func binary(t *testing.T) string {
-	t.Helper()
-	bin, err := executable.Own(t.Context())
-	require.NoError(t, err)
-	return bin
-}
 
 // processes is a cluster of processes: `assay node`, or Kafka itself.
 type processes struct {
@@ -63,7 +55,7 @@ func freeAddresses(t *testing.T, n int) []string {
 
 func startProcesses(t *testing.T, n int, mode, options string) *processes {
 	t.Helper()
-	c := &processes{t: t, mode: mode, bin: binary(t), procs: make([]*exec.Cmd, n)}
+	c := &processes{t: t, mode: mode, bin: programtest.Assay(t), procs: make([]*exec.Cmd, n)}
 	free := freeAddresses(t, 2*n)
 	c.kafka, c.peers = free[:n], free[n:]
 	var members bytes.Buffer

@@ -5,11 +5,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestGroupFeatures: what Apache's Java client and Kafka's tools do with groups beyond reading.
 // Kafka itself has to pass the same test.
 func TestGroupFeatures(t *testing.T) {
+	trials.Integration(t, "needs real Kafka clients")
 	if !*withKafka {
 		t.Skip("NOT TESTED: it takes too long for every run; make clients runs it")
 	}

@@ -7,12 +7,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestUnusedMethodsAreRemoved: where code that can be reached looks up methods by name, the linker
 // keeps every exported method, and the binary grows by a sixth. html/template and text/template do
 // so.
 func TestUnusedMethodsAreRemoved(t *testing.T) {
+	trials.Integration(t, "links assay with other flags")
 	out, err := exec.Command("go", "build", "-ldflags=-dumpdep -s -w", "-o", os.DevNull, "github.com/assay-project/assay/cmd/assay").CombinedOutput()
 	require.NoError(t, err)
 	edges, by := 0, []string(nil)

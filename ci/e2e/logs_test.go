@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/userlog"
 )
 
@@ -44,6 +45,7 @@ await producer.disconnect() })`,
 // Each snippet of the page writes a log in which assay finds a refused send in doubt, and a message
 // that the consumer's log lacks lost.
 func TestSnippetsWriteLogs(t *testing.T) {
+	trials.Integration(t, "needs real Kafka clients")
 	if !needs(t, "the snippets of docs/logs.md (apt-get install kcat)", "kcat", "-V") {
 		return
 	}

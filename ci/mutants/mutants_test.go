@@ -20,6 +20,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // compiler checks packages against the compiled form of what they import.
@@ -89,6 +91,7 @@ func TestEveryPatchApplies(t *testing.T) {
 }
 
 func TestEveryPatchCompiles(t *testing.T) {
+	trials.Integration(t, "type-checks every mutant")
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	require.NoError(t, err)
 	all, err := load(".")
@@ -279,7 +282,9 @@ func TestCombine(t *testing.T) {
 	require.NoError(t, os.MkdirAll(filepath.Join(root, "dir"), 0o755))
 	src := `package dir
 
-import "fmt"
+import (
+	"fmt"
+)
 
 type T struct{}
 

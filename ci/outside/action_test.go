@@ -17,6 +17,7 @@ import (
 
 	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // action is what a test needs to know of the repository's action.yml, which others use in their
@@ -117,6 +118,7 @@ func (e *ended) kept(t *testing.T) (runs []string) {
 }
 
 func TestActionRuns(t *testing.T) {
+	trials.Integration(t, "runs the GitHub action")
 	const losing = "--nemesis power:leader --time 40s --interval 4s --seed 1"
 	e := step(t, map[string]string{"run": "--nemesis kill \\\n  --time 10s \\ \r\n  --interval 4s\n--seed '1' \\\n"})
 	require.Zero(t, e.code, e.log)
@@ -139,6 +141,7 @@ func TestActionRuns(t *testing.T) {
 
 // TestActionTests: the action runs this test again, as that of a team which uses assaytest.
 func TestActionTests(t *testing.T) {
+	trials.Integration(t, "runs the GitHub action")
 	const role = "ASSAY_TEST_ACTION"
 	if os.Getenv(role) != "" {
 		s := experiment.Default()
@@ -154,6 +157,7 @@ func TestActionTests(t *testing.T) {
 }
 
 func TestActionRefuses(t *testing.T) {
+	trials.Integration(t, "runs the GitHub action")
 	e := step(t, map[string]string{"run": "--seed 1", "test": "./..."})
 	require.Equal(t, 1, e.code)
 	require.Contains(t, e.log, `::error::give "run" or "test", not both`)

@@ -14,7 +14,8 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/internal/program"
+	"github.com/assay-project/assay/internal/program/programtest"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 const modulePath = "github.com/assay-project/assay"
@@ -81,6 +82,7 @@ func foreignModule(t *testing.T) string {
 
 // A foreign module tests its target with assaytest, in the simulation and with processes.
 func TestForeignTests(t *testing.T) {
+	trials.Integration(t, "builds another module")
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-v", "-run", "^(TestBrokenPromiseIsCaught|TestProcesses)$", "./shardlog")
 	cmd.Dir = foreignModule(t)
 	out, err := cmd.CombinedOutput()
@@ -91,9 +93,8 @@ func TestForeignTests(t *testing.T) {
 
 // The binary of a foreign module has the whole command line, with the parts of that module.
 func TestForeignBinary(t *testing.T) {
-	assay, err := program.Own(t.Context())
-	require.NoError(t, err)
-	own, stock := build(t, foreignModule(t), "./myassay"), binary(assay)
+	trials.Integration(t, "builds another module")
+	own, stock := build(t, foreignModule(t), "./myassay"), binary(programtest.Assay(t))
 	t.Run("run and check", func(t *testing.T) { runAndCheck(t, own, stock) })
 	t.Run("foreign fault", func(t *testing.T) { foreignFault(t, own, stock) })
 	t.Run("text", func(t *testing.T) { text(t, own) })

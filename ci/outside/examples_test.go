@@ -9,6 +9,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/program/programtest"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // example copies a folder of docs/examples, and returns a function that runs a shell command there.
@@ -27,6 +30,7 @@ func example(t *testing.T, name string, env ...string) (dir string, run func(com
 // TestClusterInANewModule goes a user's way from go get to tests that pass, and that name a planted
 // mistake. The command in a failure runs that test again.
 func TestClusterInANewModule(t *testing.T) {
+	trials.Integration(t, "builds another module")
 	t.Parallel()
 	dir, run := example(t, "orders", released(t)...)
 	out, err := run("go mod init example.com/orders && go get " + modulePath + "/cluster@" + tag + " && go mod tidy && go test")
@@ -57,8 +61,10 @@ func TestClusterInANewModule(t *testing.T) {
 
 // TestClusterInOtherLanguages runs each example as its first line says.
 func TestClusterInOtherLanguages(t *testing.T) {
+	trials.Integration(t, "needs Java, Python and Node.js")
 	t.Parallel()
-	bin := filepath.Dir(string(build(t, ".", modulePath+"/cmd/assay")))
+	bin := t.TempDir()
+	require.NoError(t, os.Symlink(programtest.Assay(t), filepath.Join(bin, "assay")))
 	for _, c := range []struct{ name, needs, command, want string }{
 		{"pytest", "python3 -m pip --version", "python3 -m pip install -q --target lib -r requirements.txt && PYTHONPATH=lib python3 -m pytest test_orders.py", "2 passed"},
 		{"junit", "command -v mvn", "mvn -B test", "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0"},

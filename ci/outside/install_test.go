@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // tag is the version of the releases that these tests make.
@@ -21,6 +23,7 @@ const tag = "v0.1.0"
 // without sources, and the binary can do its main job there. A tag is what the module proxy makes
 // of it: no nested modules, no replace directives, no file names that a zip refuses.
 func TestInstallsFromATag(t *testing.T) {
+	trials.Integration(t, "builds a release")
 	bin := t.TempDir()
 	install := exec.CommandContext(t.Context(), "go", "install", modulePath+"/cmd/assay@"+tag)
 	install.Dir = t.TempDir()
@@ -86,6 +89,7 @@ func release(t *testing.T) string {
 
 // TestRelease: what a tag publishes, for this machine only.
 func TestRelease(t *testing.T) {
+	trials.Integration(t, "builds a release")
 	script, out := filepath.Join("..", "release.sh"), t.TempDir()
 	made, err := exec.CommandContext(t.Context(), script, tag, out, runtime.GOOS+"/"+runtime.GOARCH).CombinedOutput()
 	require.NoError(t, err, string(made))

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // outsider is a release whose ci/outside is a module that uses much of the stable API.
@@ -16,6 +18,7 @@ const outsider = "52452cd"
 // an older release, compiles with this tree. The tests of docs/api.txt see more names, but not
 // whether they still fit together.
 func TestProgramsCompile(t *testing.T) {
+	trials.Integration(t, "builds an older release from git")
 	root, err := moduleRoot()
 	require.NoError(t, err)
 	outside := filepath.Join(checkout(t, outsider), "ci", "outside")

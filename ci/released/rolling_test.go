@@ -18,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // previous is the oldest release whose nodes work together with those of this tree.
@@ -336,6 +338,7 @@ func sees(ctx context.Context, addr, topic string, configured bool, retention st
 // while operators go on. Nothing is lost or stored twice. No partition waits much longer than when
 // nodes of the old version restart.
 func TestRollingUpgrade(t *testing.T) {
+	trials.Integration(t, "builds an older release from git")
 	old, current := release(t, previous), today(t)
 	for mode, options := range map[string]string{"master-slave": `replication: sync, copies: "2"`, "dledger": "", "isr": `min.insync.replicas: "2"`} {
 		t.Run(mode, func(t *testing.T) {
@@ -370,6 +373,7 @@ func TestRollingUpgrade(t *testing.T) {
 // TestDowngrade: a release on a disk that this tree has written either has everything, or refuses
 // it and leaves it as it is.
 func TestDowngrade(t *testing.T) {
+	trials.Integration(t, "builds an older release from git")
 	old, current := release(t, previous), today(t)
 	epochs := regexp.MustCompile(` epoch .*`) // releases answer differently for an empty log
 	for _, mode := range modes {

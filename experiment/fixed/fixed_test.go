@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // inRepository makes a git repository whose module, in a folder, is testdata/fake.go: with its
@@ -20,6 +21,7 @@ import (
 // directory of its own, which it returns.
 func inRepository(t *testing.T) (tmp string) {
 	t.Helper()
+	trials.Integration(t, "needs git")
 	source, err := os.ReadFile(filepath.Join("testdata", "fake.go"))
 	require.NoError(t, err)
 	root := t.TempDir()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/program/programtest"
 )
 
 // common are the flags of every recorded run that its row does not give: few operations, so that
@@ -42,9 +43,7 @@ func makeAnew(t *testing.T, all []row, ways []way) {
 	}
 	if slices.ContainsFunc(all, missing) {
 		tmp := t.TempDir()
-		assay := filepath.Join(tmp, "assay")
-		out, err := exec.Command("go", "build", "-o", assay, "../../cmd/assay").CombinedOutput()
-		require.NoError(t, err, "%s", out)
+		assay := programtest.Assay(t)
 		for _, r := range all {
 			if missing(r) {
 				record(t, assay, filepath.Join(tmp, r.name), &r)

@@ -17,6 +17,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // The server must not use its own mount. So the test binary runs a second time, in namespaces of
@@ -40,6 +42,7 @@ func mountHere(t testing.TB) bool {
 
 // serve runs the second process to its end, and returns what it printed.
 func serve(t testing.TB, d *Disk, args ...string) string {
+	trials.Integration(t, "mounts FUSE")
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	require.NoError(t, err)
 	defer unix.Close(pair[0])

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // write makes a file, and the directories above it.
@@ -61,6 +63,7 @@ func TestBuildsWithFlagsForTests(t *testing.T) {
 
 // Git refuses to say anything about a checkout that belongs to another user.
 func TestBuildsFromACheckoutOfAnotherUser(t *testing.T) {
+	trials.Integration(t, "needs root and git")
 	if os.Getuid() != 0 {
 		t.Skip("needs root, to give a checkout to somebody else")
 	}

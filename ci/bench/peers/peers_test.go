@@ -13,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/linux"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 func TestParse(t *testing.T) {
@@ -82,6 +83,7 @@ func TestRepeatCountsOnlyAnswers(t *testing.T) {
 
 // A short run in namespaces, without the systems that would have to be fetched.
 func TestRun(t *testing.T) {
+	trials.Integration(t, "needs Linux namespaces")
 	if err := linux.Available(t.Context()); err != nil {
 		require.NotEqual(t, "true", os.Getenv("CI"), err)
 		t.Skip("NOTHING WAS TESTED:", err)

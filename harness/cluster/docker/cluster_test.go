@@ -14,6 +14,7 @@ import (
 
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // childVar makes the test binary start a cluster of that run ID and be killed by its parent.
@@ -221,6 +222,7 @@ func TestCleanAfterKill(t *testing.T) {
 }
 
 func TestProgram(t *testing.T) {
+	trials.Integration(t, "builds a node for containers")
 	info, err := exec.LookPath("go")
 	require.NoError(t, err)
 	require.ErrorContains(t, checkStatic("cluster_test.go", "amd64"), "not a Linux executable")

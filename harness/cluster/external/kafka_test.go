@@ -28,6 +28,7 @@ import (
 	"github.com/assay-project/assay/cli"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/target/kafka"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // This file tests the command as users run it, against three reference brokers behind TLS and SASL.
@@ -172,6 +173,7 @@ func (b *brokers) requireNothingLeft() {
 }
 
 func TestKafkaWithAHook(t *testing.T) {
+	trials.Integration(t, "runs brokers in real time")
 	b := startBrokers(t)
 	b.write("plan.json", `{"seed":1,"strikes":[{"id":1,"fault":"kill:leader","at_ns":500000000,"for_ns":2000000000,"pick":1}]}`)
 	b.ends(b.run("--operator ./ops.sh --plan plan.json --time 5s"), 0)
@@ -193,6 +195,7 @@ func TestKafkaWithAHook(t *testing.T) {
 }
 
 func TestKafkaDrillInTheUsersTopic(t *testing.T) {
+	trials.Integration(t, "runs brokers in real time")
 	b := startBrokers(t)
 	drill := b.run("--topic orders --time 10m")
 	b.await("topic orders, partitions: 2, nodes: n1,n2,n3")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 func TestWhatANodeFinds(t *testing.T) {
@@ -121,7 +122,7 @@ func TestPause(t *testing.T) {
 }
 
 func TestADirectoryThatExistsIsLeftAlone(t *testing.T) {
-	r := newRig(t, 1, nil)
+	r := idleRig(t, 1, nil)
 	theirs := filepath.Join(r.cfg.Dir, "theirs")
 	require.NoError(t, os.MkdirAll(theirs, 0o700))
 	require.ErrorIs(t, r.Start(t.Context()), os.ErrExist)
@@ -132,6 +133,7 @@ func TestADirectoryThatExistsIsLeftAlone(t *testing.T) {
 
 // A node gets a /dev/shm of its own, which must not hide its disk.
 func TestDisksBehindALinkToSharedMemory(t *testing.T) {
+	trials.Integration(t, "needs Linux namespaces and FUSE")
 	memory, err := os.MkdirTemp("/dev/shm", "assay-test-")
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(memory) })

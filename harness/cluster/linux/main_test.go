@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/program"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 const (
@@ -30,6 +31,10 @@ const (
 )
 
 func TestMain(m *testing.M) {
+	if !trials.Full() { // the fast tests start no node
+		m.Run()
+		return
+	}
 	if err := Available(context.Background()); err != nil {
 		fmt.Println("SKIPPED, NOTHING WAS TESTED:", err)
 		if os.Getenv("CI") == "true" {
@@ -67,6 +72,12 @@ type rig struct {
 
 // newRig returns a cluster that is not started. change may change how its nodes start.
 func newRig(t *testing.T, nodes int, change func(*target.Process)) *rig {
+	trials.Integration(t, "needs Linux namespaces and FUSE")
+	return idleRig(t, nodes, change)
+}
+
+// idleRig is newRig for tests in which no node starts. It works on any machine.
+func idleRig(t *testing.T, nodes int, change func(*target.Process)) *rig {
 	r := &rig{t: t, dir: t.TempDir()}
 	probes := &target.Target{Name: "probes", New: func(_ target.Config, at target.Place) (*target.System, error) {
 		r.at = at

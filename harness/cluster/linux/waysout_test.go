@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // supervisorOf returns the supervisor whose disks are below a directory; 0 if there is none.
@@ -34,6 +36,7 @@ func agentOf(dir, command string) int {
 // However a run ends in the middle of its faults, no process, mount or disk stays. A dead
 // supervisor is an error of the harness, and no accusation.
 func TestNothingIsLeft(t *testing.T) {
+	trials.Integration(t, "needs Linux namespaces and FUSE")
 	for name, way := range map[string]struct {
 		end  func(assay, supervisor int) error
 		exit int
