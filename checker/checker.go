@@ -90,9 +90,22 @@ func (c Class) Weight() int {
 	return len(byWeight)
 }
 
+// Kind distinguishes anomalies of one class that guarantees treat differently.
+type Kind string
+
+// Kinds of UncommittedRead and NonmonotonicPoll.
+const (
+	// WithinResponse means that a response contradicts itself. No fault can excuse that.
+	WithinResponse Kind = "within-response"
+	// AcrossResponses means that a response contradicts an earlier one, as it may after a loss.
+	AcrossResponses Kind = "across-responses"
+)
+
 // Anomaly is one violation: data first, then a sentence.
 type Anomaly struct {
 	Class Class `json:"class"`
+	// Kind refines the class; empty if the class has no kinds.
+	Kind Kind `json:"kind,omitempty"`
 	// Part is the partition; -1: the anomaly is not about a single one.
 	Part int32 `json:"part"`
 	// Values are the messages of the anomaly, and Offsets their positions if they matter.
@@ -102,6 +115,19 @@ type Anomaly struct {
 	Witnesses []int64 `json:"witnesses"`
 	// Explanation is one sentence that a reader understands without the data.
 	Explanation string `json:"explanation"`
+
+	// The remaining fields describe an anomaly of the class Invariant.
+
+	// Rule is the ID of the violated rule, such as "leader-completeness".
+	Rule string `json:"rule,omitempty"`
+	// At is the time of the violation, in ns since the start of the run; 0 if it is unknown.
+	At int64 `json:"at_ns,omitempty"`
+	// Node is the node that violated the rule; empty if it is unknown.
+	Node string `json:"node,omitempty"`
+	// Statement is what the rule requires, and Detail is what happened instead, without the time.
+	// They are the clauses of Explanation, for reports that build their own sentence.
+	Statement string `json:"statement,omitempty"`
+	Detail    string `json:"detail,omitempty"`
 }
 
 // Result is what a Checker found. A result with anomalies is always Invalid.
@@ -116,6 +142,20 @@ type Result struct {
 	// Losses is set by a checker that knows what each disk held. Then these losses are permitted and
 	// no others, whatever the promise says. nil: the checker does not decide that.
 	Losses []Loss `json:"-"`
+	// Rules says how often each invariant applied, if the checker has named rules.
+	Rules []RuleCount `json:"rules,omitempty"`
+}
+
+// RuleCount says how often one invariant applied in a run.
+type RuleCount struct {
+	Rule   string `json:"rule"`   // as in Anomaly.Rule
+	Number int    `json:"number"` // an alias of Rule
+	// Checked counts the decided cases, including violations but not exemptions. If it is 0, the run
+	// says nothing about the rule.
+	Checked  int            `json:"checked"`
+	Violated int            `json:"violated"`
+	Exempted map[string]int `json:"exempted,omitempty"` // by the name of the exemption
+	Missing  string         `json:"missing,omitempty"`  // evidence that the rule needs and the run lacks
 }
 
 // Loss is a range of messages of one partition that are gone for a reason that the configuration
@@ -131,8 +171,10 @@ type Loss struct {
 	Full bool
 	// Offsets: the partition is the system's own, with the offsets and members of consumer groups.
 	Offsets bool
-	// Why is one sentence for people. Nodes and times stand in square brackets at its end, so that the
-	// rest is the same in other runs.
+	// Reason is the exemption that allows the loss. It names no nodes or times, so it is the same in
+	// every run. If it is empty, the part of Why before the square brackets is used.
+	Reason string
+	// Why is one sentence for people: the reason, then the nodes and times in square brackets.
 	Why string
 }
 

@@ -55,7 +55,7 @@ func TestMissingParts(t *testing.T) {
 		{func(m *harness.Manifest) { m.Options["groups"] = "9000000000" }, "groups=9000000000"},
 		{func(m *harness.Manifest) { m.Nodes = 0 }, "0 nodes"},
 		{func(m *harness.Manifest) { m.Format = 0 }, "format 0"},
-		{func(m *harness.Manifest) { m.Format = harness.ManifestFormat + 1 }, "format 4; this version reads 1 to 3"},
+		{func(m *harness.Manifest) { m.Format = harness.ManifestFormat + 1 }, "format 5; this version reads 1 to 4"},
 	} {
 		res, err := Standard().Judge(t.Context(), recordedBy(t, c.change), JudgeOptions{})
 		require.ErrorContains(t, err, c.want)

@@ -12,7 +12,7 @@ import (
 // repeats the experiment names it if the run had its own plan.
 func (c Catalog) Portable(m *harness.Manifest, at string) error {
 	m.Command, m.Recording.ReplayOf = []string{}, ""
-	if m.Format != harness.ManifestFormat || m.Recording.Spec == nil {
+	if m.Format < 3 || m.Recording.Spec == nil {
 		return nil // an older command names no directories that matter, and is not to be made anew
 	}
 	var spec Spec

@@ -70,6 +70,12 @@ func StartTimeOf(c Cluster) time.Duration {
 	return 0
 }
 
+// Timeouts are the failure detection times of a system. Scenarios scale their steps by them.
+type Timeouts struct {
+	Election time.Duration // how long a leader may be unreachable before it is replaced
+	Lag      time.Duration // how long a leader waits for a follower before it continues without it
+}
+
 // Reassigner moves partitions between nodes. The cluster must be Partitioned, too.
 type Reassigner interface {
 	// FewestReplicas returns how many replicas a partition needs for the promise to hold.

@@ -16,3 +16,9 @@ type Refuser interface {
 	// Refuses returns why a fault is not possible, by its name and shape; nil if it is.
 	Refuses(fault, shape string) error
 }
+
+// TraitRefuser is like Refuser, but decides by what a fault does, so it also covers custom faults.
+type TraitRefuser interface {
+	// RefusesTraits returns why a fault with these traits is not possible, or nil if it is.
+	RefusesTraits(traits histories.Traits) error
+}

@@ -76,6 +76,9 @@ var (
 type Effect struct {
 	Count int64  // packets, bytes, processes, ...; 0: the fault had no effect
 	Text  string // for people, e.g. "231 packets dropped"
+	// Outcome is set if the system rejected the fault, or if its result is indeterminate. If it is
+	// empty, Count decides.
+	Outcome histories.Outcome
 }
 
 // Undo ends a lasting fault and returns its effect. It must be called exactly once.
@@ -554,6 +557,8 @@ type Strike struct {
 	At    time.Duration `json:"at_ns"`  // from the start of the load
 	For   time.Duration `json:"for_ns"` // until it is healed
 	Pick  uint64        `json:"pick"`   // seeds what the strike draws: nodes, sides, bits
+	// Scenario names the scenario that this is a step of. The history records it for reports.
+	Scenario string `json:"scenario,omitempty"`
 	// Calm: the cluster should have recovered from the strikes before. See Plan.Patient.
 	Calm bool `json:"calm,omitempty"`
 	// Rush is how long before the strike several ops start at once, so that it meets some on their

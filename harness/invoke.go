@@ -34,7 +34,7 @@ func invoke(ctx context.Context, c Client, f Function, op histories.Op) (done hi
 	defer func() {
 		if p := recover(); p != nil {
 			done = op
-			done.Type, done.Err = histories.Info, fmt.Sprintf("the client panicked: %v", p)
+			done.Type, done.Code, done.Err = histories.Info, histories.CodeOther, fmt.Sprintf("the client panicked: %v", p)
 			crash = fmt.Errorf("the client of process %d panicked: %v\n%s", op.Process, p, debug.Stack())
 		}
 	}()
@@ -44,7 +44,7 @@ func invoke(ctx context.Context, c Client, f Function, op histories.Op) (done hi
 	got, err := c.Invoke(ctx, asked)
 	done, crash = f.complete(op, got, f.classify(err))
 	if err != nil {
-		done.Err = err.Error()
+		done.Err, done.Code = err.Error(), CodeOf(err)
 	}
 	return done, crash
 }

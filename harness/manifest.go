@@ -7,8 +7,8 @@ import (
 
 // ManifestFormat is the version of the manifest's JSON form and of the history beside it. Older
 // formats can still be read. Histories of format 1 have no events (histories.Event). Up to format
-// 2, Nodes included dedicated controllers.
-const ManifestFormat = 3
+// 2, Nodes included dedicated controllers. Format 4 added fault traits, fault outcomes and error codes.
+const ManifestFormat = 4
 
 // Manifest describes a run. It has everything that is needed to judge its history again, and to run
 // it again. It is written before the run starts (histories.ManifestFile).

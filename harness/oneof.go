@@ -1,12 +1,6 @@
 package harness
 
-import "strings"
+import "github.com/assay-project/assay/internal/text"
 
 // OneOf joins the names that an error asks to choose from: "sim, docker or local".
-func OneOf(names []string) string {
-	last := len(names) - 1
-	if last < 1 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:last], ", ") + " or " + names[last]
-}
+func OneOf(names []string) string { return text.Or(names) }

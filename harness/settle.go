@@ -61,7 +61,7 @@ func (x *reading) settled(f Function, asked, answer histories.Op) histories.Op {
 	if x.stated = max(x.stated, answer.HW); time.Since(x.moved) >= x.t.Settle {
 		return answer
 	}
-	asked.Type, asked.Node = histories.Fail, answer.Node
+	asked.Type, asked.Code, asked.Node = histories.Fail, histories.CodeOther, answer.Node
 	asked.Err = fmt.Sprintf("not settled: it ends at %d, and the partition at %d", answer.HW, end)
 	return asked
 }

@@ -57,7 +57,7 @@ func (d *decoder) anyOp(line []byte, op *Op) error {
 		{"key", &op.Key}, {"nth", &op.Nth}, {"value", &op.Value}, {"offset", &op.Offset},
 		{"from", &op.From}, {"hw", &op.HW}, {"bytes", &op.Bytes}, {"stamp", &op.Stamp},
 		{"start", &op.Start}, {"msgs", &op.Msgs}, {"member", &op.Member}, {"err", &op.Err},
-		{"fault", &op.Fault}, {"effect", &op.Effect}, {"event", &op.Event},
+		{"code", (*string)(&op.Code)}, {"fault", &op.Fault}, {"effect", &op.Effect}, {"event", &op.Event},
 	})
 }
 

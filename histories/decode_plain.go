@@ -30,7 +30,9 @@ func (d *decoder) plainOp(line []byte, op *Op) bool {
 	if p.skip(`,"msgs":[`) {
 		op.Msgs = p.msgs()
 	}
-	op.Err = p.text(`,"err":"`)
+	if op.Err = p.text(`,"err":"`); op.Err != "" {
+		op.Code = Code(p.text(`,"code":"`))
+	}
 	op.Process, op.Part, op.Producer = int(process), int32(part), int(producer)
 	inRange := min(process, part, producer) >= 0 && max(process, part, producer) <= math.MaxInt32
 	return string(p.rest) == "}\n" && inRange && op.Type != Invalid && op.F != ""

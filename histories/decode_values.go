@@ -75,8 +75,14 @@ func (d *decoder) eventValue(to any) error {
 		return d.object(0, []field{
 			{"strike", bounded{"strike", 0, &e.Strike}}, {"harm", &e.Harm}, {"instant", &e.Instant},
 			{"promote", &e.Promote}, {"held", &e.Held}, {"load", &e.Load}, {"apart", &e.Apart}, {"cause", (*string)(&e.Cause)},
-			{"setting", &e.Setting},
+			{"setting", &e.Setting}, {"traits", &e.Traits}, {"scenario", &e.Scenario}, {"outcome", (*string)(&e.Outcome)},
 		})
+	case *Traits:
+		names, err := d.text()
+		if err != nil {
+			return err
+		}
+		return to.UnmarshalText([]byte(names))
 	case **Promote:
 		p := fresh(to)
 		return d.object(3, []field{{"epoch", &p.Epoch}, {"safe", &p.Safe}, {"forced", &p.Forced}, {"named", &p.Named}})

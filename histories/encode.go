@@ -16,7 +16,7 @@ import (
 //	{"i":9,"t":134,"type":"ok","p":4,"f":"poll","node":"n1","part":1,"from":7,"hw":9,"msgs":[[7,47]]}
 //
 // After node there may be a topic, after part a producer, a seq, acks, a key and an nth, after hw
-// bytes, a stamp and a start, after msgs a member.
+// bytes, a stamp and a start, after msgs a member, an err and its code.
 //
 // i, t, type, p and f are always there. An absent value, offset, from or hw is Unset, any other
 // absent number is 0, an absent text is empty, absent msgs, member and event are nil. part is
@@ -54,6 +54,7 @@ func AppendOp(b []byte, op *Op) []byte {
 		b = appendMember(b, op.Member)
 	}
 	b = appendText(b, `,"err":`, op.Err)
+	b = appendText(b, `,"code":`, string(op.Code))
 	b = appendText(b, `,"fault":`, op.Fault)
 	b = appendText(b, `,"effect":`, op.Effect)
 	if op.Event != nil {

@@ -93,6 +93,13 @@ type Event struct {
 	Strike int `json:"strike,omitempty"`
 	// Harm is what the fault of an injection can destroy.
 	Harm Harm `json:"harm,omitempty"`
+	// Traits say what the fault of an injection does.
+	Traits Traits `json:"traits,omitempty"`
+	// Scenario names the scenario that an injection is a step of. It is for reports only.
+	Scenario string `json:"scenario,omitempty"`
+	// Outcome is the result of the fault. A heal records it; so does an injection whose result is
+	// already known.
+	Outcome Outcome `json:"outcome,omitempty"`
 	// Instant marks an injection that is over at once and needs no heal, such as a promote.
 	Instant bool `json:"instant,omitempty"`
 	// Promote is what a NotePromote states.

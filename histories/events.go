@@ -1,6 +1,7 @@
 package histories
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -29,24 +30,27 @@ func SplitFault(spec string) (name, role, shape string) {
 
 // Strike is one use of a fault, as it was recorded.
 type Strike struct {
-	Fault   string   // in the spelling of the command line, e.g. "wipe:leader"
-	Name    string   // of it: "wipe"
-	Role    string   // "leader", "@led"; DefaultRole where none was written
-	Shape   string   // what follows the slash, as written: "alone"
-	Nodes   []string // that were struck; nil: none
-	Harm    Harm     // what it can destroy
-	Instant bool     // over at once: see Event.Instant
-	Number  int      // shared with its heal; 0 in format 1
-	Inject  int64    // index of the op
-	Heal    int64    // index of the op; Unset if it was never healed
-	From    int64    // ns
-	To      int64    // ns, of the heal. Without one: From for an instant, else Never
-	Effect  string   // its measured effect; empty: none
-	Err     string   // why it did not strike, or was not healed
-	Missed  bool     // it did not take place
-	Unclear bool     // it is in doubt whether it took nodes out of their group
-	Held    []Held   // what replicas had just before it; nil: not recorded
-	Apart   *Apart   // which nodes it separated; nil: not recorded
+	Fault    string   // in the spelling of the command line, e.g. "wipe:leader"
+	Name     string   // of it: "wipe"
+	Role     string   // "leader", "@led"; DefaultRole where none was written
+	Shape    string   // what follows the slash, as written: "alone"
+	Nodes    []string // that were struck; nil: none
+	Harm     Harm     // what it can destroy
+	Traits   Traits   // what it does
+	Outcome  Outcome  // its result
+	Scenario string   // the scenario that it is a step of; empty: none
+	Instant  bool     // over at once: see Event.Instant
+	Number   int      // shared with its heal; 0 in format 1
+	Inject   int64    // index of the op
+	Heal     int64    // index of the op; Unset if it was never healed
+	From     int64    // ns
+	To       int64    // ns, of the heal. Without one: From for an instant, else Never
+	Effect   string   // its measured effect; empty: none
+	Err      string   // why it did not strike, or was not healed
+	Missed   bool     // it did not take place
+	Unclear  bool     // it is in doubt whether it took nodes out of their group
+	Held     []Held   // what replicas had just before it; nil: not recorded
+	Apart    *Apart   // which nodes it separated; nil: not recorded
 }
 
 // Healed reports whether a heal was recorded.
@@ -59,33 +63,6 @@ func (s *Strike) Parts(a, b string, from, to int64) bool {
 	}
 	x, y := slices.Contains(s.Nodes, a), slices.Contains(s.Nodes, b)
 	return x != y || x && !s.Apart.Sides
-}
-
-// NoChange is how the error of a strike starts that the system refused. Nothing was harmed.
-const NoChange = "no change"
-
-// MayBeOut is a part of the error of a strike that is Unclear. Such a strike destroys no data.
-const MayBeOut = "may be out of"
-
-// Refused reports whether the system refused the strike.
-func (s *Strike) Refused() bool { return s.Effect == "" && strings.HasPrefix(s.Err, NoChange) }
-
-// Felt reports whether the strike had a measured effect. "0 packets dropped" and "nothing" are
-// none.
-func (s *Strike) Felt() bool {
-	for _, of := range strings.Split(s.Effect, "; ") { // one node
-		if node, text, ok := strings.Cut(of, ": "); ok && slices.Contains(s.Nodes, node) {
-			of = text
-		}
-		for _, did := range strings.Split(of, ", ") {
-			switch word, _, _ := strings.Cut(strings.TrimSpace(did), " "); word {
-			case "", "0", "no", "none", "nothing":
-			default:
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // String names the strike in a sentence: "wipe n1 at 13.0s".
@@ -171,9 +148,11 @@ func (r *EventReader) Add(op *Op) {
 
 func (r *EventReader) inject(op *Op, e Event) {
 	s := Strike{
-		Fault: op.Fault, Nodes: nodesOf(op), Harm: e.Harm, Instant: e.Instant, Number: e.Strike, Inject: op.Index, Heal: Unset, From: op.Time, To: Never,
-		Effect: op.Effect, Err: op.Err, Missed: op.Err != "", Held: e.Held,
+		Fault: op.Fault, Nodes: nodesOf(op), Harm: e.Harm, Instant: e.Instant, Traits: e.Traits, Scenario: e.Scenario,
+		Number: e.Strike, Inject: op.Index, Heal: Unset, From: op.Time, To: Never,
+		Outcome: e.Outcome, Effect: op.Effect, Err: op.Err, Missed: op.Err != "" || e.Outcome == OutcomeSkipped, Held: e.Held,
 	}
+	s.Outcome = s.outcome()
 	s.Name, s.Role, s.Shape = SplitFault(op.Fault)
 	if s.Instant {
 		s.To = s.From
@@ -205,18 +184,13 @@ func (r *EventReader) endFirst(op *Op, is func(*Strike) bool) bool {
 func (r *EventReader) end(at int, op *Op) {
 	s := &r.events.Strikes[r.open[at]]
 	r.open = slices.Delete(r.open, at, at+1)
-	s.Heal, s.To = op.Index, op.Time
+	s.Heal, s.To, s.Outcome = op.Index, op.Time, ""
 	if op.Event != nil {
-		s.Apart = op.Event.Apart
+		s.Apart, s.Outcome = op.Event.Apart, op.Event.Outcome
 	}
-	if op.Effect != "" {
-		s.Effect = op.Effect
-	}
-	if strings.Contains(s.Effect, MayBeOut) {
+	s.Effect, s.Err = cmp.Or(op.Effect, s.Effect), cmp.Or(op.Err, s.Err)
+	if s.Outcome = s.outcome(); s.Outcome == OutcomeIndeterminate {
 		s.Unclear, s.Harm = true, HarmMembers
-	}
-	if op.Err != "" {
-		s.Err = op.Err
 	}
 }
 

@@ -9,13 +9,6 @@ const (
 	NoteContradiction = "contradiction"
 )
 
-// Contradiction is part of the Err of a client's op whose answer cannot be true.
-const Contradiction = "the answer contradicts itself"
-
-// PastEnd is part of the Err of a read that a node refused as out of range, although its log does
-// not begin after the offset. So the node claims that the partition ends before it.
-const PastEnd = "past the end of the log"
-
 // Impossible says why no replica can have these positions; nil if one can.
 func (h *Held) Impossible() error {
 	if h.Node == "" || h.Part < 0 { // these come from who asked, not from the replica

@@ -133,7 +133,8 @@ type Op struct {
 	Start  int64
 	Msgs   []Message // poll, final, scan: what was read; send of a batch: its values and offsets
 	Member *Member   // who does it, in a consumer group; nil: nobody
-	Err    string    // why it is not OK
+	Err    string    // why it is not OK, for people
+	Code   Code      // identifies Err for checkers; read it with ErrorCode
 	Fault  string    // nemesis: the fault, in the spelling of the command line
 	Effect string    // nemesis: the measured effect of the fault; empty: none
 	Event  *Event    // nemesis: the rest; nil for clients, and in format 1

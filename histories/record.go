@@ -62,7 +62,7 @@ func (r *Recorder) Record(op Op) (Op, error) {
 	// same verdict.
 	op.F, op.Node = strings.ToValidUTF8(op.F, "\ufffd"), strings.ToValidUTF8(op.Node, "\ufffd")
 	op.Err, op.Effect = strings.ToValidUTF8(op.Err, "\ufffd"), strings.ToValidUTF8(op.Effect, "\ufffd")
-	op.Fault = strings.ToValidUTF8(op.Fault, "\ufffd")
+	op.Fault, op.Code = strings.ToValidUTF8(op.Fault, "\ufffd"), Code(strings.ToValidUTF8(string(op.Code), "\ufffd"))
 	if err := r.valid.Add(&op); err != nil {
 		return op, fmt.Errorf("recording an op: %w", err)
 	}

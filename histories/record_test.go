@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/histories"
 )
 
 func TestRecorder(t *testing.T) {
@@ -76,7 +78,8 @@ func TestRecorderOfEvents(t *testing.T) {
 	require.Equal(t, read, r.History(), "memory and file are the same")
 	require.Equal(t, EventsOf(read), EventsOf(r.History()))
 	require.Equal(t, []Strike{{
-		Fault: "wipe:leader", Name: "wipe", Role: "leader", Nodes: []string{"n4"}, Harm: HarmDisk, Number: 1, Inject: 1, Heal: 3, From: 2e9, To: 4e9,
+		Fault: "wipe:leader", Name: "wipe", Role: "leader", Traits: histories.Crashes | histories.TargetsLeader, Outcome: histories.OutcomeNoEffect,
+		Nodes: []string{"n4"}, Harm: HarmDisk, Number: 1, Inject: 1, Heal: 3, From: 2e9, To: 4e9,
 	}}, EventsOf(read).Strikes)
 }
 

@@ -1,10 +1,6 @@
 package histories
 
-import (
-	"regexp"
-	"slices"
-	"strconv"
-)
+import "slices"
 
 // Cause says why a node is down or behind, or why a promote was refused.
 type Cause string
@@ -33,30 +29,6 @@ func (e *Events) Unwell() (all []Noted) {
 	}
 	if all == nil {
 		return olderUnwell(recovery.Err)
-	}
-	return all
-}
-
-// Older runs have only one sentence, which these patterns read: "not well after 1m0s: group 0:
-// n1 does not answer (its reason); group 1: nobody leads".
-var (
-	olderGroup = regexp.MustCompile(`(?:^|[;:] )group (\d{1,9}): `)
-	olderNode  = regexp.MustCompile(`^(\S+) (does not answer|\(\S+\) has not caught up)(.*)`)
-)
-
-// olderUnwell translates that sentence into notes.
-func olderUnwell(text string) (all []Noted) {
-	reasons := olderGroup.Split(text, -1)[1:]
-	for i, m := range olderGroup.FindAllStringSubmatch(text, -1) {
-		group, _ := strconv.Atoi(m[1]) // nine digits always fit
-		n := Noted{Note: NoteUnwell, Part: int32(group), Err: reasons[i]}
-		if node := olderNode.FindStringSubmatch(n.Err); node != nil {
-			n.Note, n.Nodes, n.Err = NoteLags, node[1:2], node[3]
-			if node[2] == "does not answer" {
-				n.Note = NoteAway
-			}
-		}
-		all = append(all, n)
 	}
 	return all
 }

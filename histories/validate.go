@@ -19,8 +19,8 @@ var ErrInvalid = errors.New("not a valid history")
 //   - a process is not used after info, because its last operation may still be running;
 //   - only a send says which acknowledgement it asked for, and it is a known one;
 //   - an op of the nemesis has the type info, and no completion;
-//   - only an op of the nemesis has an event. Its harm is a known one, its strike is from 0 to
-//     1<<31-1, and no replica held more than its log.
+//   - only an op of the nemesis has an event. Its harm, traits and outcome are known, its strike
+//     is from 0 to 1<<31-1, and no replica held more than its log.
 //
 // The zero value is ready. It is not for concurrent use.
 type Validator struct {
@@ -78,6 +78,10 @@ func checkEvent(op *Op) error {
 		return invalidf("op %d of process %d has an event: only those of the nemesis have", op.Index, op.Process)
 	case e.Harm != "" && !e.Harm.Known():
 		return invalidf("op %d: unknown harm %q (want one of %q)", op.Index, e.Harm, harms)
+	case !e.Traits.Known():
+		return invalidf("op %d: unknown traits %#x", op.Index, uint32(e.Traits))
+	case e.Outcome != "" && !slices.Contains(outcomes[:], e.Outcome):
+		return invalidf("op %d: unknown outcome %q (want one of %q)", op.Index, e.Outcome, outcomes)
 	case e.Strike < 0 || e.Strike > math.MaxInt32:
 		return invalidf("op %d: strike %d out of range", op.Index, e.Strike)
 	}

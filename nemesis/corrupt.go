@@ -161,13 +161,14 @@ type repair struct {
 
 // repairKind is not in a Set: nobody can ask for a repair.
 func repairKind() *Kind {
-	return &Kind{Info: Info{Name: "repair", Kind: Instant}, Harm: histories.HarmDisk, Downs: true}
+	return &Kind{Info: Info{Name: "repair", Kind: Instant}, Harm: histories.HarmDisk, Traits: histories.Repairs, Downs: true}
 }
 
 // newRepair returns the strike that repairs a node.
 func (n *Nemesis) newRepair(victim harness.NodeID, last bool) built {
 	k := repairKind()
-	return built{&repair{wipe{Victims{Spec{Name: k.Name, Text: k.Name, Role: RoleOne}, n.nodes}}, victim, last}, k, ""}
+	spec := Spec{Name: k.Name, Text: k.Name, Role: RoleOne}
+	return built{&repair{wipe{Victims{spec, n.nodes}}, victim, last}, k, spec}
 }
 
 // Draw implements harness.Fault. The node keeps its data while it leads, and until another member

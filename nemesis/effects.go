@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 )
 
 // Each calls do for all nodes at once, and combines their effects. An error names its node. A panic
@@ -41,6 +42,11 @@ func combine(nodes []harness.NodeID, effects []harness.Effect) harness.Effect {
 	var sum harness.Effect
 	for i, e := range effects {
 		sum.Count += e.Count
+		if i == 0 || e.Outcome == histories.OutcomeIndeterminate {
+			sum.Outcome = e.Outcome
+		} else if sum.Outcome != e.Outcome && sum.Outcome != histories.OutcomeIndeterminate {
+			sum.Outcome = "" // the nodes differ, so Count decides
+		}
 		if e.Text != "" {
 			sum.Text = and(sum.Text, fmt.Sprintf("%s: %s", nodes[i], e.Text))
 		}

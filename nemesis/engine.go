@@ -38,8 +38,8 @@ type Nemesis struct {
 // built is a fault with its kind.
 type built struct {
 	harness.Fault
-	kind   *Kind
-	moment harness.Moment // in which it strikes; empty: at any
+	kind *Kind
+	spec Spec
 }
 
 var _ harness.Nemesis = (*Nemesis)(nil)
@@ -382,7 +382,7 @@ func (r *strike) draw(ctx context.Context) error {
 	if r.at.When != nil || r.at.After != 0 { // what came before decides how late it is
 		until = time.Since(r.s.Start) + patience + harness.StartTimeOf(r.s.Cluster)
 	}
-	if r.moment != "" {
+	if r.spec.Moment != "" {
 		return r.catch(ctx, until)
 	}
 	for {
@@ -423,7 +423,7 @@ func (r *strike) catch(ctx context.Context, until time.Duration) error {
 		return fmt.Errorf("this environment does not report what nodes do: %w", harness.ErrUnsupported)
 	}
 	rng, wait, others := Random(r.at, streamMoment), until-time.Since(r.s.Start), 0
-	switch r.moment {
+	switch r.spec.Moment {
 	case harness.MomentRecorded:
 		others = 2
 	case harness.MomentRare:
@@ -432,12 +432,12 @@ func (r *strike) catch(ctx context.Context, until time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for r.caught == "" {
-		node, err := o.Await(ctx, r.moment)
+		node, err := o.Await(ctx, r.spec.Moment)
 		if err != nil {
-			return fmt.Errorf("%w: no node was caught when it %s", harness.ErrNotNow, r.moment)
+			return fmt.Errorf("%w: no node was caught when it %s", harness.ErrNotNow, r.spec.Moment)
 		}
 		for left, came := rng.IntN(others+1), true; left > 0 && came; left-- {
-			node, came = nextOf(ctx, o, r.moment, node)
+			node, came = nextOf(ctx, o, r.spec.Moment, node)
 		}
 		if rng.IntN(2) == 0 {
 			harness.Sleep(ctx, harness.LogUniform(rng, 50*time.Microsecond, latest))
@@ -450,7 +450,7 @@ func (r *strike) catch(ctx context.Context, until time.Duration) error {
 			return nil
 		})
 		if err != nil {
-			return fmt.Errorf("%w: no node was caught when it %s", harness.ErrNotNow, r.moment)
+			return fmt.Errorf("%w: no node was caught when it %s", harness.ErrNotNow, r.spec.Moment)
 		}
 	}
 	return nil
@@ -484,7 +484,10 @@ func (r *strike) named() ([]harness.NodeID, error) {
 
 // injection is the op that records the beginning.
 func (r *strike) injection() histories.Op {
-	event := histories.Event{Strike: r.number, Harm: r.kind.Harm, Instant: r.kind.instant(), Held: r.held}
+	event := histories.Event{
+		Strike: r.number, Harm: r.kind.Harm, Traits: r.kind.traits(r.spec), Instant: r.kind.instant(),
+		Scenario: r.at.Scenario, Held: r.held,
+	}
 	return histories.NewInject(r.at.Fault, event, names(r.nodes)...)
 }
 
@@ -495,7 +498,7 @@ func (r *strike) missed(why error) error {
 		return nil
 	}
 	for _, op := range []histories.Op{r.injection(), histories.NewHeal(r.at.Fault, r.number)} {
-		op.Err = why.Error()
+		op.Err, op.Event.Outcome = why.Error(), histories.OutcomeSkipped
 		if _, err := r.s.Record(op); err != nil {
 			return err
 		}
@@ -526,9 +529,25 @@ func (r *strike) heal(ctx context.Context, undo harness.Undo) error {
 	} else if op.Err == "" {
 		op.Err = effect.Text
 	}
+	op.Event.Outcome = outcomeOf(effect, op)
 	r.n.nodes.end(r.kind, r.number, r.nodes)
 	_, err := r.s.Record(op)
 	return errors.Join(herr, err)
+}
+
+// outcomeOf returns the outcome that a heal records for an effect.
+func outcomeOf(effect harness.Effect, heal histories.Op) histories.Outcome {
+	if effect.Outcome != "" {
+		return effect.Outcome
+	}
+	// A fault may state its outcome with histories.NoChange or histories.MayBeOut instead. The history
+	// reader knows those phrases.
+	injection := histories.NewInject(heal.Fault, histories.Event{Strike: heal.Event.Strike})
+	stated := histories.EventsOf(histories.History{injection, heal}).Strikes[0].Outcome
+	if stated == histories.OutcomeNoEffect && effect.Count > 0 {
+		return histories.OutcomeEffective
+	}
+	return stated
 }
 
 // awaitStart waits until the victims of a harness.SlowStarter answer again, or have had their time.

@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -50,6 +51,11 @@ type Kind struct {
 	// harms the disk, its unsynced bytes or the membership, the nemesis watches the victims, and
 	// records when they have caught up.
 	Harm histories.Harm
+	// Traits say what the fault does. Each injection records them, and checkers use them instead of
+	// the name. Those that Downs, Freezes and Restarts imply are added automatically.
+	Traits histories.Traits
+	// ShapeTraits has the additional traits of some of the Shapes.
+	ShapeTraits map[string]histories.Traits
 	// Downs says that the victims do not run while the fault lasts. So Nodes.Draw leaves them out.
 	Downs bool
 	// Freezes says that the victims are frozen while the fault lasts, and answer nothing.
@@ -65,6 +71,27 @@ type Kind struct {
 	// Build returns the fault for a spec. nodes tracks which nodes are down or damaged. All faults
 	// of one nemesis share it.
 	Build func(spec Spec, nodes *Nodes) harness.Fault
+}
+
+// traits returns what an injection of spec records. It is never zero, so that a reader of the
+// history does not fall back on the fault's name.
+func (k *Kind) traits(spec Spec) histories.Traits {
+	traits := k.Traits | k.ShapeTraits[spec.Shape]
+	switch {
+	case k.Restarts:
+		traits |= histories.Restarts
+	case k.Freezes:
+		traits |= histories.Freezes
+	case k.Downs && !traits.Has(histories.StopsCleanly):
+		traits |= histories.Crashes
+	}
+	if spec.WithClients {
+		traits |= histories.CutsClients
+	}
+	if spec.Role == RoleLeader && spec.Moment == "" || spec.Moment == harness.MomentLed {
+		traits |= histories.TargetsLeader
+	}
+	return cmp.Or(traits, histories.Unclassified)
 }
 
 // damages reports whether a victim has to catch up with its group after the fault.
@@ -90,12 +117,19 @@ func (k *Kind) check() error {
 		return errors.New("no roles (want at least one, the default)")
 	case !k.Harm.Known():
 		return fmt.Errorf("unknown harm %q (want %q for a fault that destroys nothing)", k.Harm, histories.HarmNone)
+	case !k.Traits.Known():
+		return fmt.Errorf("unknown traits %#x", uint32(k.Traits))
 	case k.Restarts && (k.Kind != Instant || !k.Downs):
 		return errors.New("it restarts nodes, so it must be instant and take them down")
 	case k.Clients && len(k.Shapes) == 0:
 		return fmt.Errorf("%s needs a shape", withClients)
 	case k.Build == nil:
 		return errors.New("no Build")
+	}
+	for shape, traits := range k.ShapeTraits {
+		if !traits.Known() {
+			return fmt.Errorf("unknown traits %#x of shape %q", uint32(traits), shape)
+		}
 	}
 	for _, word := range slices.Concat(k.Roles, k.Shapes) {
 		if !isWord(word) || word == withClients {

@@ -75,6 +75,7 @@ func (v Victims) leave(ctx context.Context, s harness.Stage, nodes []harness.Nod
 	if !ok {
 		return effect, nil, Unsupported(v.Spec, membersAbility)
 	}
+	rejected := false
 	for _, n := range nodes {
 		for _, in := range groupsWith(s.Cluster, n) {
 			ctx, cancel := context.WithTimeout(ctx, leaveTime)
@@ -91,12 +92,17 @@ func (v Victims) leave(ctx context.Context, s harness.Stage, nodes []harness.Nod
 				effect.Count++
 				effect.Text = and(effect.Text, fmt.Sprintf("%s taken out of group %d", n, in.number))
 			case unclear:
+				effect.Outcome = histories.OutcomeIndeterminate
 				effect.Count++
 				effect.Text = and(effect.Text, fmt.Sprintf("%s %s group %d: %v", n, histories.MayBeOut, in.number, err))
 			default:
+				rejected = true
 				effect.Text = and(effect.Text, fmt.Sprintf("%s: group %d keeps %s: %v", histories.NoChange, in.number, n, err))
 			}
 		}
+	}
+	if effect.Count == 0 && rejected {
+		effect.Outcome = histories.OutcomeRejected
 	}
 	return effect, out, nil
 }

@@ -50,9 +50,9 @@ func (c *crew) await(ctx context.Context, at *harness.Strike) (err error) {
 // help has an operator help groups that would show nothing for the rest of the run. In the history
 // it is a promote that no plan has.
 func (c *crew) help(ctx context.Context, help func(context.Context) error) {
-	k := &Kind{Info: Info{Name: "promote", Kind: Instant}, Harm: histories.HarmLeadership}
+	k := &Kind{Info: Info{Name: "promote", Kind: Instant}, Harm: histories.HarmLeadership, Traits: histories.Promotes}
 	f := &rescue{Victims{Spec{Name: k.Name, Text: k.Name}, c.n.nodes}, help}
-	_ = c.strike(ctx, &strike{n: c.n, s: c.s, at: harness.Strike{Fault: k.Name}, number: c.number(), built: built{f, k, ""}}) // the error is kept
+	_ = c.strike(ctx, &strike{n: c.n, s: c.s, at: harness.Strike{Fault: k.Name}, number: c.number(), built: built{f, k, f.Spec}}) // the error is kept
 }
 
 // rescue is the fault of help.

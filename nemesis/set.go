@@ -2,10 +2,12 @@ package nemesis
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // Set has the faults that can be chosen. It never changes, and several goroutines may use it.
@@ -20,7 +22,7 @@ func NewSet(kinds ...Kind) (*Set, error) {
 	slices.SortStableFunc(s.kinds, func(a, b Kind) int { return strings.Compare(a.Name, b.Name) })
 	for i := range s.kinds {
 		k := &s.kinds[i]
-		k.Info = k.clone()
+		k.Info, k.ShapeTraits = k.clone(), maps.Clone(k.ShapeTraits)
 		if err := k.check(); err != nil {
 			return nil, fmt.Errorf("fault %q: %w", k.Name, err)
 		}
@@ -82,7 +84,7 @@ func (s *Set) build(text string, nodes *Nodes) (built, error) {
 	if fault == nil {
 		return built{}, fmt.Errorf("fault %q: its Build returned nothing", text)
 	}
-	return built{fault, k, spec.Moment}, nil
+	return built{fault, k, spec}, nil
 }
 
 // parse reads one fault, and returns its kind, too.
@@ -100,7 +102,7 @@ func (s *Set) kind(name string) (*Kind, error) {
 	if i := slices.IndexFunc(s.kinds, func(k Kind) bool { return k.Name == name }); i >= 0 {
 		return &s.kinds[i], nil
 	}
-	return nil, fmt.Errorf("unknown fault %q (want %s)", name, harness.OneOf(s.names(func(*Kind) bool { return true })))
+	return nil, usage.Unknown("fault", name, s.names(func(*Kind) bool { return true }))
 }
 
 // names returns the names of some of the kinds.

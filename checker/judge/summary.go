@@ -22,6 +22,8 @@ type FaultRecord struct {
 	Tried int64  `json:"tried"`
 	OK    int64  `json:"ok"`
 	Err   string `json:"error,omitempty"`
+	// Scenario names the scenario that the fault is a step of; empty if there is none.
+	Scenario string `json:"scenario,omitempty"`
 }
 
 // faultRecords returns the strikes of a history for reports, each with the ops tried during it.
@@ -30,7 +32,8 @@ func faultRecords(strikes []histories.Strike, load *during) []FaultRecord {
 	for i := range strikes {
 		s := &strikes[i]
 		rec := FaultRecord{
-			Name: s.Name, Target: s.Role, Nodes: append([]string{}, s.Nodes...), AtMS: ms(s.From), HealedMS: -1, Effect: s.Effect, Err: s.Err,
+			Name: s.Name, Target: s.Role, Nodes: append([]string{}, s.Nodes...), AtMS: ms(s.From), HealedMS: -1,
+			Effect: s.Effect, Err: s.Err, Scenario: s.Scenario,
 		}
 		if !s.Missed {
 			rec.Tried, rec.OK = load.count(s)
@@ -114,9 +117,10 @@ type Summary struct {
 	Verdict     string             `json:"verdict"`
 	Exit        int                `json:"exit"`
 	Interrupted bool               `json:"interrupted"`
-	Error       string             `json:"error,omitempty"` // of the harness
-	Unknown     []string           `json:"unknown"`         // empty unless the verdict is unknown
-	Incomplete  []string           `json:"incomplete"`      // what could not be judged beside another verdict
+	Error       string             `json:"error,omitempty"`   // of the harness
+	Unknown     []string           `json:"unknown"`           // empty unless the verdict is unknown
+	Incomplete  []string           `json:"incomplete"`        // what could not be judged beside another verdict
+	Reasons     []Reason           `json:"reasons,omitempty"` // the distinct codes of Unknown, or the code of Error
 	Reproduce   string             `json:"reproduce"`
 	Inexact     string             `json:"inexact,omitempty"` // why Reproduce gives another run each time; empty: it is exact
 	Anomalies   []AnomalySummary   `json:"anomalies"`
@@ -148,6 +152,7 @@ type SeedSummary struct {
 	Verdict   string             `json:"verdict"`
 	Exit      int                `json:"exit"`
 	Ops       histories.OpCounts `json:"ops"`
+	Why       string             `json:"why,omitempty"` // the error, or why the verdict is unknown
 	Anomalies []checker.Class    `json:"anomalies"`
 	Covered   *Covered           `json:"covered,omitempty"`
 }

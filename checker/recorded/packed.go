@@ -68,6 +68,7 @@ func (p *packedOps) add(op *histories.Op) {
 		p.rare = append(p.rare, rare{op.Member, op.Event, op.Fault, op.Effect})
 		r[23] = int64(len(p.rare))
 	}
+	r[24] = p.Number(string(op.Code))
 	p.Add(&r)
 }
 
@@ -79,6 +80,7 @@ func (p *packedOps) unpack(i int, op *histories.Op, c *cursor) *histories.Op {
 	op.Producer, op.Seq, op.Acks, op.Key, op.Nth = int(r[7]), r[8], p.Text(r[9]), r[10], r[11]
 	op.Value, op.Offset, op.From, op.HW = r[12]-1, r[13]-1, r[14]-1, r[15]-1
 	op.Bytes, op.Stamp, op.Start, op.Err = r[16], r[17], r[18], p.Text(r[19])
+	op.Code = histories.Code(p.Text(r[24]))
 	op.Msgs, op.Member, op.Event, op.Fault, op.Effect = nil, nil, nil, "", ""
 	if end := r[21] + r[22] - 1; r[20] == countsUp {
 		if !c.reuses {

@@ -18,6 +18,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -168,6 +169,8 @@ type Run struct {
 	// Topics has the topic of each partition that a client used, whatever the workload. A topic is
 	// empty if the run has only one.
 	Topics map[int32]string
+	// Timeline answers which of the Strikes were active when.
+	Timeline timeline.Timeline
 	// Firsts has by topic the number of its first partition: the least of all, and then that of each
 	// time that it was made or deleted.
 	Firsts map[string][]int32

@@ -50,6 +50,7 @@ var layers = []layer{
 	{of: "internal/powerfs", may: nil, why: "the disk knows nobody", libs: true},
 	{of: "internal/netsim", may: nil, why: "the network knows nobody", libs: true},
 	{of: "internal/text", may: nil, why: "every package may import it"},
+	{of: "internal/usage", may: nil, why: "every package may import it"},
 	{of: "internal/rows", may: nil, why: "it only keeps numbers"},
 	{of: "internal/extsort", may: nil, why: "it only sorts"},
 	{of: "internal/agent", may: []string{"internal/machine", "internal/powerfs"}, why: "the agent knows only its container", libs: true},
@@ -166,7 +167,7 @@ func (l layer) forbids(pkg, imp string) string {
 		}
 		return ""
 	}
-	if local == "internal/text" {
+	if local == "internal/text" || local == "internal/usage" {
 		return ""
 	}
 	if slices.Contains(outsideStack, local) {

@@ -1,0 +1,19 @@
+package judge
+
+// Reason is a code for why a run has no conclusive verdict.
+type Reason string
+
+// Reasons for an unknown verdict.
+const (
+	ReasonUnspecified     Reason = "unspecified"      // the guarantee neither allows nor forbids an anomaly
+	ReasonUndecided       Reason = "undecided"        // a checker could not decide, or none ran
+	ReasonInterrupted     Reason = "interrupted"      // the run ended early
+	ReasonNotRecovered    Reason = "not-recovered"    // the cluster was still unhealthy after the faults
+	ReasonMissingEvidence Reason = "missing-evidence" // a final read, replica scan or note is missing
+	ReasonTooLittleLoad   Reason = "too-little-load"  // too few operations ran or succeeded
+	ReasonNoFaultEffect   Reason = "no-fault-effect"  // faults had no effect, or met no load
+)
+
+// ReasonUnsupported is the reason for an error: the environment is unavailable on this machine, or
+// cannot run the experiment.
+const ReasonUnsupported Reason = "unsupported"

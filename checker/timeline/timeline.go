@@ -1,0 +1,164 @@
+// Package timeline answers which faults were active when, and on which nodes. Queries select faults
+// by their recorded traits and harm, never by name. The package does not decide what a fault excuses.
+//
+// All times are nanoseconds since the start of the run.
+package timeline
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/histories"
+)
+
+// CatchUpGrace is the longest time that a replica may need to catch up after a fault is healed.
+const CatchUpGrace = int64(10 * time.Second)
+
+// Interval is a time span that includes both ends. A fault is active in it if the fault starts at or
+// before To and ends at or after From.
+type Interval struct{ From, To int64 }
+
+// Between returns the interval from one time to another.
+func Between(from, to int64) Interval { return Interval{from, to} }
+
+// At returns the interval of one instant.
+func At(t int64) Interval { return Interval{t, t} }
+
+// Since returns the interval from t to the end of the run.
+func Since(t int64) Interval { return Interval{t, histories.Never} }
+
+// Until returns the interval from the start of the run to t.
+func Until(t int64) Interval { return Interval{0, t} }
+
+// Ever returns the interval of the whole run.
+func Ever() Interval { return Since(0) }
+
+// Timeline is an immutable list of faults in injection order. The zero value is empty. Queries do
+// not allocate, and return pointers into Events.Strikes, which callers must not change.
+type Timeline struct {
+	events *histories.Events
+	faults []fault
+}
+
+type fault struct {
+	Interval
+	strike *histories.Strike
+}
+
+// Of returns the timeline of the faults that were injected.
+func Of(e *histories.Events) Timeline {
+	return Attempts(e).Where(func(s *histories.Strike) bool { return !s.Missed })
+}
+
+// Attempts returns the timeline of all recorded faults, including those that were skipped.
+func Attempts(e *histories.Events) Timeline {
+	t := Timeline{e, make([]fault, len(e.Strikes))}
+	for i := range e.Strikes {
+		s := &e.Strikes[i]
+		t.faults[i] = fault{Interval{s.From, s.To}, s}
+	}
+	return t
+}
+
+// Where returns a copy with only the faults that pass all filters.
+func (t Timeline) Where(filters ...Filter) Timeline {
+	t.faults = slices.DeleteFunc(slices.Clone(t.faults), func(f fault) bool { return !f.passes(filters) })
+	return t
+}
+
+// UntilHealed returns a copy in which every fault without a recorded heal lasts to the end of the
+// run. By default, a one-shot fault without a heal ends when it starts.
+func (t Timeline) UntilHealed() Timeline {
+	t.faults = slices.Clone(t.faults)
+	for i := range t.faults {
+		if f := &t.faults[i]; !f.strike.Healed() {
+			f.To = histories.Never
+		}
+	}
+	return t
+}
+
+// All yields the faults that were active in an interval and pass all filters.
+func (t Timeline) All(during Interval, filters ...Filter) iter.Seq[*histories.Strike] {
+	return func(yield func(*histories.Strike) bool) {
+		for _, f := range t.faults {
+			if f.overlaps(during) && f.passes(filters) && !yield(f.strike) {
+				return
+			}
+		}
+	}
+}
+
+// First returns the first fault that All yields, or nil.
+func (t Timeline) First(during Interval, filters ...Filter) *histories.Strike {
+	for s := range t.All(during, filters...) {
+		return s
+	}
+	return nil
+}
+
+// Last returns the last fault that All yields, or nil.
+func (t Timeline) Last(during Interval, filters ...Filter) *histories.Strike {
+	for _, f := range slices.Backward(t.faults) {
+		if f.overlaps(during) && f.passes(filters) {
+			return f.strike
+		}
+	}
+	return nil
+}
+
+// Any reports whether All yields a fault.
+func (t Timeline) Any(during Interval, filters ...Filter) bool {
+	return t.First(during, filters...) != nil
+}
+
+// Count returns the number of faults that All yields.
+func (t Timeline) Count(during Interval, filters ...Filter) (n int) {
+	for range t.All(during, filters...) {
+		n++
+	}
+	return n
+}
+
+// Throughout reports whether a single fault that passes all filters covered the whole interval.
+func (t Timeline) Throughout(during Interval, filters ...Filter) bool {
+	return t.Any(Interval{From: during.To, To: during.From}, filters...)
+}
+
+// Separated reports whether a fault certainly kept two nodes from communicating for a whole interval.
+func (t Timeline) Separated(a, b string, during Interval) bool {
+	return t.Any(Ever(), func(s *histories.Strike) bool { return s.Parts(a, b, during.From, during.To) })
+}
+
+// LastAffecting returns the last fault that passes all filters and may have affected a node in an
+// interval, or nil. Unlike in other queries, corruption lasts until the node's disk is replaced.
+func (t Timeline) LastAffecting(node string, during Interval, filters ...Filter) *histories.Strike {
+	for _, f := range slices.Backward(t.faults) {
+		s := f.strike
+		if f.From > during.To || !slices.Contains(s.Nodes, node) || !f.passes(filters) {
+			continue
+		}
+		corrupt := s.Harm == histories.HarmBits && t.events.BitsOf(s, node) >= during.From
+		if corrupt || !s.Healed() || f.To >= during.From {
+			return s
+		}
+	}
+	return nil
+}
+
+// LastDamage is LastAffecting for the faults that Damaging selects.
+func (t Timeline) LastDamage(node string, during Interval, harms ...histories.Harm) *histories.Strike {
+	return t.LastAffecting(node, during, Damaging(harms...))
+}
+
+func (f fault) overlaps(during Interval) bool { return f.From <= during.To && f.To >= during.From }
+
+func (f fault) passes(filters []Filter) bool {
+	for _, filter := range filters {
+		if !filter(f.strike) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,26 @@
+package histories
+
+// Code identifies the error of a client operation. It is one of the constants below, or the name
+// that the system's protocol gives the error, such as NOT_ENOUGH_REPLICAS.
+type Code string
+
+// Codes that checkers and workloads act on. Those in capitals are Kafka protocol errors.
+const (
+	CodeOther         Code = "other"         // the error has no specific code
+	CodeContradiction Code = "contradiction" // the response cannot be true
+	CodePastEnd       Code = "past-end"      // the node claims that the log ends before the requested offset
+	CodeLogTruncated  Code = "log-truncated" // the last message that the consumer read is no longer in the log
+
+	CodeStorageError       Code = "KAFKA_STORAGE_ERROR"          // the node reports a disk failure
+	CodeOutOfOrderSequence Code = "OUT_OF_ORDER_SEQUENCE_NUMBER" // the batch does not follow the producer's previous one
+	CodeOffsetNotAvailable Code = "OFFSET_NOT_AVAILABLE"         // the replica expects to serve the offset soon
+)
+
+// ErrorCode returns the code of a client operation's error, or "" if there was no error. Use it
+// instead of Op.Code: it also works for histories before format 4.
+func (op *Op) ErrorCode() Code {
+	if op.Code != "" || op.Err == "" {
+		return op.Code
+	}
+	return legacyCode(op.Err)
+}

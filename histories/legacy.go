@@ -1,0 +1,206 @@
+package histories
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// This file reads ops that lack the fields of the current format: those of older histories, and those
+// of extensions that were written before the fields existed. It is the only code that may interpret
+// a fault's name or the text of an error. Its tables are closed: new faults and errors record fields.
+//
+// Format 1 has no events at all. Formats 2 and 3 have no traits, outcomes or error codes.
+
+// Phrases that stand for a field if that field is not set.
+const (
+	// NoChange, at the start of a fault's error, stands for OutcomeRejected.
+	NoChange = "no change"
+	// MayBeOut, in a fault's effect, stands for OutcomeIndeterminate.
+	MayBeOut = "may be out of"
+	// Contradiction, in Op.Err, stands for CodeContradiction.
+	Contradiction = "the answer contradicts itself"
+	// PastEnd, in Op.Err, stands for CodePastEnd.
+	PastEnd = "past the end of the log"
+)
+
+// legacyFaults describes the built-in faults of formats 1 to 3. Only format 1 needs harm and
+// instant, so faults that were added later have neither.
+var legacyFaults = map[string]struct {
+	traits  Traits
+	harm    Harm
+	instant bool
+}{
+	"kill":       {traits: Crashes},
+	"pause":      {traits: Freezes},
+	"power":      {traits: Crashes, harm: HarmUnsynced},
+	"restart":    {traits: Restarts | StopsCleanly, instant: true},
+	"corrupt":    {harm: HarmBits, instant: true},
+	"fsync":      {harm: HarmWrites},
+	"full":       {harm: HarmWrites},
+	"unreadable": {traits: FailsReads},
+	"slowdisk":   {traits: DelaysDisk},
+	"wipe":       {traits: Crashes, harm: HarmDisk},
+	"repair":     {traits: Crashes | Repairs},
+	"loss":       {traits: DropsPackets},
+	"partition":  {traits: CutsNetwork},
+	"slow":       {traits: DelaysNetwork},
+	"hold":       {traits: DelaysNetwork | SelectsMessages},
+	"drop":       {traits: DropsPackets | SelectsMessages},
+	"promote":    {traits: Promotes, harm: HarmLeadership, instant: true},
+	"transfer":   {instant: true},
+	"remove":     {traits: RemovesMember},
+	"add":        {traits: Crashes | RemovesMember},
+	"configure":  {traits: ChangesConfig},
+	"elect":      {traits: ElectsPreferred},
+}
+
+// legacyVariants has the traits that a variant added to any fault.
+var legacyVariants = map[string]Traits{
+	"oneway":       CutsOneWay,
+	"ring":         CutsOtherLinks,
+	"with-clients": CutsClients,
+	"rare":         SelectsRare,
+	"hang":         HangsDisk,
+	"backup":       RestoresBackup,
+}
+
+func legacyTraits(name, role, shape string) Traits {
+	traits := legacyFaults[name].traits
+	for variant := range strings.SplitSeq(shape, "/") {
+		traits |= legacyVariants[variant]
+	}
+	if name == "corrupt" && shape == "state" {
+		traits |= LosesMetadata
+	}
+	if role == "leader" || role == "@led" {
+		traits |= TargetsLeader
+	}
+	return cmp.Or(traits, Unclassified)
+}
+
+func legacyCode(err string) Code {
+	for _, known := range [...]struct {
+		phrase string
+		code   Code
+	}{
+		{Contradiction, CodeContradiction},
+		{PastEnd, CodePastEnd},
+		{"LOG_TRUNCATED", CodeLogTruncated},
+		{"KAFKA_STORAGE_ERROR", CodeStorageError},
+		{"OUT_OF_ORDER_SEQUENCE_NUMBER", CodeOutOfOrderSequence},
+		{"OFFSET_NOT_AVAILABLE", CodeOffsetNotAvailable},
+	} {
+		if strings.Contains(err, known.phrase) {
+			return known.code
+		}
+	}
+	return CodeOther
+}
+
+func legacyOutcome(s *Strike) Outcome {
+	switch {
+	case strings.Contains(s.Effect, MayBeOut):
+		return OutcomeIndeterminate
+	case s.Effect == "" && strings.HasPrefix(s.Err, NoChange):
+		return OutcomeRejected
+	case describesEffect(s.Effect, s.Nodes):
+		return OutcomeEffective
+	case s.Missed:
+		return OutcomeSkipped
+	}
+	return OutcomeNoEffect
+}
+
+// describesEffect reports whether effect says more than "0 packets dropped" or "n1: nothing".
+func describesEffect(effect string, nodes []string) bool {
+	for ofNode := range strings.SplitSeq(effect, "; ") {
+		if node, rest, ok := strings.Cut(ofNode, ": "); ok && slices.Contains(nodes, node) {
+			ofNode = rest
+		}
+		for item := range strings.SplitSeq(ofNode, ", ") {
+			switch word, _, _ := strings.Cut(strings.TrimSpace(item), " "); word {
+			case "", "0", "no", "none", "nothing":
+			default:
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// event returns the event of a nemesis op, with the fields filled in that its format lacks.
+func event(op *Op) (e Event) {
+	promote := op.F == Note && op.Fault == NotePromote
+	switch {
+	case op.Event != nil:
+		e = *op.Event
+	case promote && op.Effect != "":
+		e.Promote = format1Promote(op.Effect)
+	case promote && strings.Contains(op.Err, "not safe"):
+		e.Cause = CauseUnsafe
+	}
+	if op.F != Inject {
+		return e
+	}
+	if e.Traits == 0 {
+		name, role, shape := SplitFault(op.Fault)
+		e.Traits = legacyTraits(name, role, shape)
+		if known := legacyFaults[name]; e.Harm == "" {
+			e.Harm, e.Instant = known.harm, e.Instant || known.instant
+		}
+	}
+	e.Harm = cmp.Or(e.Harm, HarmNone)
+	return e
+}
+
+// format1Promote reads "epoch 3, leader n2, safe". What cannot be read may have been forced.
+func format1Promote(text string) *Promote {
+	var p Promote
+	_, _ = fmt.Sscanf(text, "epoch %d,", &p.Epoch)
+	p.Safe = strings.HasSuffix(text, ", safe")
+	p.Forced = !p.Safe && !strings.HasSuffix(text, ", unsafe")
+	return &p
+}
+
+// format1Heal ends the earliest open strike with the heal's fault and nodes, or else the earliest
+// with its fault. A heal without a fault ends all.
+func (r *EventReader) format1Heal(op *Op) {
+	if op.Fault == "" {
+		for len(r.open) > 0 {
+			r.end(0, op)
+		}
+		return
+	}
+	nodes := nodesOf(op)
+	if !r.endFirst(op, func(s *Strike) bool { return s.Fault == op.Fault && slices.Equal(s.Nodes, nodes) }) {
+		r.endFirst(op, func(s *Strike) bool { return s.Fault == op.Fault })
+	}
+}
+
+// Older runs describe a failed recovery in one sentence: "not well after 1m0s: group 0:
+// n1 does not answer (its reason); group 1: nobody leads".
+var (
+	olderGroup = regexp.MustCompile(`(?:^|[;:] )group (\d{1,9}): `)
+	olderNode  = regexp.MustCompile(`^(\S+) (does not answer|\(\S+\) has not caught up)(.*)`)
+)
+
+// olderUnwell translates that sentence into notes.
+func olderUnwell(text string) (all []Noted) {
+	reasons := olderGroup.Split(text, -1)[1:]
+	for i, m := range olderGroup.FindAllStringSubmatch(text, -1) {
+		group, _ := strconv.Atoi(m[1]) // nine digits always fit
+		n := Noted{Note: NoteUnwell, Part: int32(group), Err: reasons[i]}
+		if node := olderNode.FindStringSubmatch(n.Err); node != nil {
+			n.Note, n.Nodes, n.Err = NoteLags, node[1:2], node[3]
+			if node[2] == "does not answer" {
+				n.Note = NoteAway
+			}
+		}
+		all = append(all, n)
+	}
+	return all
+}

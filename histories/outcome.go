@@ -1,0 +1,33 @@
+package histories
+
+// Outcome is the result of one fault injection.
+type Outcome string
+
+// The zero Outcome means "not recorded", as in histories before format 4.
+const (
+	OutcomeEffective Outcome = "effective" // the fault had a measured effect
+	OutcomeNoEffect  Outcome = "no-effect" // it was injected, but no effect was measured
+	OutcomeSkipped   Outcome = "skipped"   // it was not injected
+	OutcomeRejected  Outcome = "rejected"  // the system rejected the request, so nothing changed
+	// OutcomeIndeterminate means that the nodes may or may not have been removed from their group.
+	// Such an injection destroys no data.
+	OutcomeIndeterminate Outcome = "indeterminate"
+)
+
+var outcomes = [...]Outcome{OutcomeEffective, OutcomeNoEffect, OutcomeSkipped, OutcomeRejected, OutcomeIndeterminate}
+
+// Refused reports whether the system rejected the fault's request.
+func (s *Strike) Refused() bool { return s.outcome() == OutcomeRejected }
+
+// Felt reports whether the fault had a measured effect, or may have changed a group's members.
+func (s *Strike) Felt() bool {
+	o := s.outcome()
+	return o == OutcomeEffective || o == OutcomeIndeterminate
+}
+
+func (s *Strike) outcome() Outcome {
+	if s.Outcome == "" { // a literal that was written before the field existed
+		return legacyOutcome(s)
+	}
+	return s.Outcome
+}

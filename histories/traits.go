@@ -1,0 +1,115 @@
+package histories
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Traits is a set of facts about what a fault does. Each injection records its traits and its Harm,
+// and checkers use only those: a fault's name is a label for people.
+type Traits uint32
+
+// The zero Traits means "not recorded", as in histories before format 4.
+const (
+	Unclassified Traits = 1 << iota // none of the other traits is known to apply
+
+	Crashes      // the process ends abruptly and stays down until the heal
+	Restarts     // the process is ended and started again
+	StopsCleanly // the process gets the time to shut down by itself (SIGTERM)
+	Freezes      // the process is paused until the heal
+
+	CutsNetwork     // links between nodes are cut: a network partition
+	CutsOtherLinks  // links are also cut between nodes that the injection does not list
+	CutsOneWay      // the links are cut in one direction only
+	CutsClients     // clients may be unable to reach any node, listed or not
+	DelaysNetwork   // packets or messages arrive late
+	DropsPackets    // some packets or messages are dropped
+	SelectsMessages // only one type of protocol message is affected
+	SelectsRare     // only messages that are not sent during steady operation are affected
+
+	DelaysDisk     // disk writes or syncs take longer
+	HangsDisk      // no sync completes before the heal
+	FailsReads     // the disk fails reads but not writes, so no data is lost
+	LosesMetadata  // a state file is deleted, and the log stays intact
+	RestoresBackup // the disk is replaced with an older copy
+	Repairs        // the harness wipes a node to repair earlier corruption
+
+	Promotes        // an operator promotes a leader, possibly by force
+	ElectsPreferred // an operator requests a preferred leader election
+	RemovesMember   // the node is removed from its replication group
+	ChangesConfig   // only a topic's settings change; no node is disturbed
+
+	TargetsLeader // the node was chosen because it was a leader
+
+	allTraits = 1<<iota - 1
+)
+
+// traitNames has the JSON names of the traits, in the order of their bits.
+var traitNames = [...]string{
+	"unclassified",
+	"crashes", "restarts", "stops-cleanly", "freezes",
+	"cuts-network", "cuts-other-links", "cuts-one-way", "cuts-clients",
+	"delays-network", "drops-packets", "selects-messages", "selects-rare",
+	"delays-disk", "hangs-disk", "fails-reads", "loses-metadata", "restores-backup", "repairs",
+	"promotes", "elects-preferred", "removes-member", "changes-config",
+	"targets-leader",
+}
+
+// Has reports whether t includes at least one of the given traits.
+func (t Traits) Has(anyOf Traits) bool { return t&anyOf != 0 }
+
+// Known reports whether t can be recorded.
+func (t Traits) Known() bool { return t&^allTraits == 0 }
+
+// String returns the names of the traits, separated by commas.
+func (t Traits) String() string {
+	var names []string
+	for i, name := range traitNames {
+		if t.Has(1 << i) {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, ",")
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (t Traits) MarshalText() ([]byte, error) { return []byte(t.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler. An unknown trait is an error, because ignoring
+// it could change the verdict.
+func (t *Traits) UnmarshalText(b []byte) error {
+	*t = 0
+	if len(b) == 0 {
+		return nil
+	}
+	for name := range strings.SplitSeq(string(b), ",") {
+		i := slices.Index(traitNames[:], name)
+		if i < 0 {
+			return fmt.Errorf("unknown trait %q (want one of %q)", name, traitNames)
+		}
+		*t |= 1 << i
+	}
+	return nil
+}
+
+// Has reports whether the fault has at least one of the given traits.
+func (s *Strike) Has(anyOf Traits) bool {
+	if s.Traits == 0 { // a literal that was written before the field existed
+		return legacyTraits(s.Name, s.Role, s.Shape).Has(anyOf)
+	}
+	return s.Traits.Has(anyOf)
+}
+
+// FailsReads reports whether the fault fails disk reads. Unlike a failed sync, that loses no data.
+func (s *Strike) FailsReads() bool { return s.Has(FailsReads) }
+
+// CutsClients reports whether the fault may keep clients from reaching any node.
+func (s *Strike) CutsClients() bool { return s.Has(CutsClients) }
+
+// Stops reports whether the nodes are down or paused until the heal, and then return with all their
+// synced data. A node that is only slow or partitioned may keep responding.
+func (s *Strike) Stops() bool {
+	intact := s.Harm == "" || s.Harm == HarmNone || s.Harm == HarmUnsynced
+	return intact && s.Has(Crashes|StopsCleanly|Freezes) && !s.Has(Restarts)
+}
