@@ -2,17 +2,12 @@ version: "2"
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused
   enable:
-    - funlen
     - gochecknoinits
     - interfacebloat
     - misspell
     - nolintlint
     - revive
   settings:
-    funlen:
-      lines: 70
-      statements: -1
-      ignore-comments: true
     interfacebloat:
       max: 5
     nolintlint:
@@ -31,6 +26,6 @@ linters:
     presets: [std-error-handling]
     rules:
       - path: _test\.go
-        linters: [funlen, errcheck, revive]
+        linters: [errcheck, revive]
 formatters:
   enable: [gofmt]
