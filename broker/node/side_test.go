@@ -37,6 +37,7 @@ type sideCluster struct {
 	nodes map[int32]*Node
 	disks map[int32]*vfs.Disk
 	dials atomic.Int64
+	opens uint64 // gives each start of a node its own seed
 }
 
 // withSide runs f with a cluster. Its setup is a mode, and options; offsets=side is the default.
@@ -73,7 +74,9 @@ func (c *sideCluster) open(id int32) (*Node, error) {
 		c.dials.Add(1)
 		return host.Dial(ctx, network, addr)
 	}
-	return New(cfg, Env{FS: c.disks[id], Listen: host.Listen, Dial: dial, Rand: rand.New(rand.NewPCG(uint64(id), uint64(time.Now().UnixNano()))), Logger: slog.New(slog.DiscardHandler)})
+	c.opens++
+	random := rand.New(rand.NewPCG(uint64(id), c.opens))
+	return New(cfg, Env{FS: c.disks[id], Listen: host.Listen, Dial: dial, Rand: random, Logger: slog.New(slog.DiscardHandler)})
 }
 
 func (c *sideCluster) start(ids ...int32) {
