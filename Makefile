@@ -1,5 +1,4 @@
-# Every target works from a clean clone with Go alone; `test` also runs the Docker tests where an engine answers,
-# and fails without one when CI=true.
+# `build`, `demo`, `check` and `test` need only Go. CONTRIBUTING.md lists the tools that `integration` uses.
 GO         ?= go
 LINT        = "$(CURDIR)/bin/golangci-lint"
 VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
@@ -13,35 +12,46 @@ FINDINGS   ?= *
 export CGO_ENABLED ?= 0
 export GOFLAGS     := $(GOFLAGS) -trimpath -vet=off
 
-.PHONY: all build check test systems race linter lint matrix table findings findings-sample clients bench peers fuzz mutants mutants-sample clean
+.PHONY: all build demo check test integration systems race linter lint matrix table findings findings-sample
+.PHONY: clients bench peers fuzz mutants mutants-sample clean
 
 all: build test lint
 
 build:
 	$(GO) build -v -ldflags "-s -w -X github.com/assay-project/assay/cli.version=$(VERSION)" -o bin/assay ./cmd/assay
 
-# A first look. These packages need little beyond what the build has compiled. The run is the README's first, which has
-# to lose messages (exit code 4), and its twin, which must not.
-FIRST = bin/assay run --nodes 2 --clients 40 --nemesis slow:follower,wipe:leader,promote --seed 7 --store bin/check
-check: build
-	$(GO) test -short ./histories ./checker/delivery ./checker/order ./checker/judge ./report ./nemesis
-	rm -rf bin/check
-	$(FIRST) --set replication=async; test $$? = 4
-	$(FIRST) --set replication=sync
+# The README's first experiment, which must lose messages, and its safe twin, which must not.
+demo: build
+	@rm -rf bin/demo
+	@ci/demo.sh bin/assay bin/demo
 
-# The race detector makes a test eight times as slow. So only packages whose goroutines share memory are tested with it, and
-# their longest tests are shorter then. The second line tests these in full, with all judges and whole runs.
-# The longest begin first. Real systems come last, when the machine is quiet: they run in real time.
-# Go hides why a test was skipped; untested.sh says it last, so that nobody overlooks it.
+# The demo, and the tests of a few central packages.
+check: demo
+	$(GO) test ./histories ./checker/delivery ./checker/order ./checker/judge ./report ./nemesis
+
+# `test` and `integration` use the same flags, so Go's result cache skips a package that is the same in both.
+TEST = $(GO) test -timeout 20m
+
+# The fast suite. Compiling and linking are much of its cost, and are cheaper with less garbage collection.
+test: build
+	GOGC=$${GOGC:-400} $(TEST) ./...
+	@ci/untested.sh test
+
+# These targets include the integration tests, and run sweeps at full size: see internal/trials.
+integration systems race clients bench fuzz: export ASSAY_INTEGRATION = 1
+
+# The race detector makes tests eight times slower. So the first pass leaves out the PLAIN packages, whose goroutines
+# share little memory, and shortens the longest tests. The second pass runs both in full, the LONG packages first.
+# Real systems run in real time, so they come last, when the machine is quiet.
 PLAIN = assaytest|checker|ci|cli|docs|experiment|harness/cluster/docker|internal/archtest|internal/forge|masterslave/protocol
 LONG  = ./harness/cluster/docker ./experiment ./ci/e2e ./cli ./ci/outside ./ci/mutants ./ci/released
-test: build
+integration: build
 	$(RACE) -p 4 -skip '^TestReal' $$($(GO) list ./... | grep -vE '/($(PLAIN))(/|$$)')
-	$(GO) test -p 3 -timeout 20m $(LONG) $$($(GO) list ./... | grep -E '/(broker|cluster/sim|osproc|$(PLAIN))(/|$$)')
+	$(TEST) -p 3 $(LONG) $$($(GO) list ./... | grep -E '/(broker|cluster/sim|osproc|$(PLAIN))(/|$$)')
 	cd ci/kubernetes && $(GO) test ./...
 	cd ci/browser && $(GO) test -count=1 ./...
 	$(GO) test -p 2 -run '^TestReal' -skip '^TestRealGroup' ./harness/target/kafka ./harness/target/rocketmq
-	@ci/untested.sh
+	@ci/untested.sh integration
 
 # Every real system, once with a setting that loses messages, and consumer groups.
 # Redis and RabbitMQ have to be installed.

@@ -1,7 +1,24 @@
 #!/usr/bin/env bash
-# Says which tests a machine cannot run, because go test shows no reason for a skip. In CI those tests have failed before.
+# Lists what a test suite left out, because go test does not show skipped tests.
+# usage: ci/untested.sh test|integration
 set -u
 untested() { echo "NOT TESTED: $1" >&2; }
+
+missing=$(bin/assay version --replay | sed -n 's/^missing: //p')
+[ -z "$missing" ] || untested "byte-identical replay, and the output that the manual quotes: $missing"
+
+if [ "${1-}" = test ]; then
+	cat <<END
+The fast suite passed. Left to make integration:
+  the race detector; Docker, Linux namespaces and FUSE; real systems and clients; the browser;
+  packaging, Kubernetes and upgrades; mutant builds; the manual's output beyond the README;
+  long runs and full-size seed sweeps.
+go test -v PACKAGE names each skipped test and the reason.
+END
+	exit
+fi
+
+# With CI=true, a test whose tool is missing has already failed.
 docker info >/dev/null 2>&1 || untested "everything in containers (harness/cluster/docker): no Docker engine answers"
 bin/assay version --env | grep -qx "linux: yes" || untested "everything in --env linux, and so the real systems: bin/assay version --env says why"
 command -v iptables-save >/dev/null || untested "that the host's firewall stays as it was: iptables-save is not installed"
@@ -14,7 +31,5 @@ command -v mvn >/dev/null || untested "Kafka, RocketMQ, and Kafka's Java client 
 command -v npm >/dev/null || untested "kafkajs as a client (ci/e2e, ci/outside): Node.js or npm is not installed"
 python3 -m pip --version >/dev/null 2>&1 || untested "clients from PyPI (ci/e2e, ci/outside): Python or pip is not installed"
 /usr/bin/python3 -c 'import confluent_kafka' 2>/dev/null || untested "Debian's confluent-kafka as a client (ci/e2e): it is not installed"
-go test ./checker/models -run '^TestKnownVerdicts$' -v | grep -q -e '--- SKIP' && untested "the known verdicts of Jepsen's, Knossos's and Elle's histories (checker/models): ASSAY_GROUNDTRUTH names no folder"
-missing=$(bin/assay version --replay | sed -n 's/^missing: //p')
-[ -z "$missing" ] || untested "that simulations are replayed byte for byte: $missing"
+ASSAY_INTEGRATION=1 go test ./checker/models -run '^TestKnownVerdicts$' -v | grep -q -e '--- SKIP' && untested "the known verdicts of Jepsen's, Knossos's and Elle's histories (checker/models): ASSAY_GROUNDTRUTH names no folder"
 [ -n "$missing" ] || [ -w /proc/sys/kernel/ns_last_pid ] || untested "that a replay does not depend on the number of its process: /proc/sys/kernel/ns_last_pid cannot be written"

@@ -20,4 +20,5 @@ jobs:
         with:
           go-version-file: go.mod
           cache-dependency-path: "**/go.sum"
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run # it installs packages
+      - name: Demo, fast tests, integration tests and lint
+        run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run # it installs packages

@@ -46,7 +46,7 @@ jobs:
           path: night
           retention-days: 3
 
-  tests: # all with the race detector, and every fuzz target
+  tests: # both suites with the race detector, every fuzz target, and every Kafka client
     runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:

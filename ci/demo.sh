@@ -1,0 +1,42 @@
+#!/bin/sh
+# Runs the README's first experiment and its safe twin, and fails unless both behave as described.
+# usage: ci/demo.sh ASSAY DIR
+set -eu
+assay=$1 dir=$2
+mkdir -p "$dir"
+
+fail() {
+	echo "demo failed: $1" >&2
+	exit 1
+}
+
+# run REPLICATION EXIT PATTERN... expects the exit code, and a line of output for each pattern.
+# It sets report to the path of the run's HTML report.
+run() {
+	replication=$1 want=$2 output=$dir/$1.txt status=0
+	shift 2
+	flags="--nodes 2 --clients 40 --set replication=$replication --nemesis slow:follower,wipe:leader,promote --seed 7"
+	printf '\n$ assay run %s\n' "$flags"
+	"$assay" run $flags --keep always --store "$dir" >"$output" || status=$?
+	cat "$output"
+	[ "$status" = "$want" ] || fail "replication=$replication exited with $status (want $want)"
+	for pattern; do
+		grep -q "$pattern" "$output" || fail "replication=$replication printed no line that matches $pattern"
+	done
+	report=$(sed -n 's/^report: //p' "$output")
+	[ -s "$report" ] || fail "replication=$replication wrote no HTML report"
+}
+
+# The number of lost messages is not checked: it can vary where simulations are not byte-exact.
+run async 4 '^PERMITTED .* lost-write' '^Cause: never-copied'
+lossy=$report
+run sync 0 '^VALID '
+
+cat <<END
+
+Both runs behaved as described. Open their reports in a browser:
+  replication=async lost acknowledged messages, which it permits:
+    $lossy
+  replication=sync lost none:
+    $report
+END
