@@ -68,10 +68,13 @@ func TestStrike(t *testing.T) {
 	)).Strikes
 	require.Equal(t, []Strike{
 		{Fault: "partition:minority/oneway", Name: "partition", Role: "minority", Shape: "oneway", Nodes: []string{"n1", "n2"}, Harm: HarmNone, Number: 7,
-			Inject: 0, Heal: 2, From: 1e9, To: 3e9, Effect: "9 packets dropped"},
-		{Fault: "corrupt", Name: "corrupt", Role: "one", Nodes: []string{"n3"}, Harm: HarmBits, Instant: true, Number: 8, Inject: 1, Heal: Unset, From: 2e9, To: 2e9},
-		{Fault: "pause", Name: "pause", Role: "one", Nodes: []string{"n3"}, Harm: HarmNone, Number: 9, Inject: 3, Heal: 4, From: 4e9, To: 5e9, Err: "no such process"},
-		{Fault: "kill", Name: "kill", Role: "one", Harm: HarmNone, Number: 10, Inject: 5, Heal: Unset, From: 6e9, To: Never},
+			Inject: 0, Heal: 2, From: 1e9, To: 3e9, Effect: "9 packets dropped", Traits: CutsNetwork | CutsOneWay, Outcome: OutcomeEffective},
+		{Fault: "corrupt", Name: "corrupt", Role: "one", Nodes: []string{"n3"}, Harm: HarmBits, Instant: true, Number: 8,
+			Traits: Unclassified, Outcome: OutcomeNoEffect, Inject: 1, Heal: Unset, From: 2e9, To: 2e9},
+		{Fault: "pause", Name: "pause", Role: "one", Nodes: []string{"n3"}, Harm: HarmNone, Number: 9,
+			Traits: Freezes, Outcome: OutcomeNoEffect, Inject: 3, Heal: 4, From: 4e9, To: 5e9, Err: "no such process"},
+		{Fault: "kill", Name: "kill", Role: "one", Harm: HarmNone, Number: 10,
+			Traits: Crashes, Outcome: OutcomeNoEffect, Inject: 5, Heal: Unset, From: 6e9, To: Never},
 	}, got)
 	require.True(t, got[0].Healed())
 	require.False(t, got[1].Healed())

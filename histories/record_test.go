@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/assay-project/assay/histories"
 )
 
 func TestRecorder(t *testing.T) {
@@ -78,7 +76,7 @@ func TestRecorderOfEvents(t *testing.T) {
 	require.Equal(t, read, r.History(), "memory and file are the same")
 	require.Equal(t, EventsOf(read), EventsOf(r.History()))
 	require.Equal(t, []Strike{{
-		Fault: "wipe:leader", Name: "wipe", Role: "leader", Traits: histories.Crashes | histories.TargetsLeader, Outcome: histories.OutcomeNoEffect,
+		Fault: "wipe:leader", Name: "wipe", Role: "leader", Traits: Crashes | TargetsLeader, Outcome: OutcomeNoEffect,
 		Nodes: []string{"n4"}, Harm: HarmDisk, Number: 1, Inject: 1, Heal: 3, From: 2e9, To: 4e9,
 	}}, EventsOf(read).Strikes)
 }

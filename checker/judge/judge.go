@@ -236,7 +236,7 @@ func (j *Judgement) sort(permits *permits) (excluded bool) {
 			at[k] = len(j.Anomalies)
 			j.Anomalies = append(j.Anomalies, AnomalySummary{
 				Class: a.Class, Permitted: r.permitted, Doubtful: r.doubtful, Witnesses: append([]int64{}, a.Witnesses...),
-				Explanation: r.sentence(a.Explanation), Why: r.why,
+				Explanation: r.sentence(a.Explanation), Why: r.why, FollowsLoss: slices.Contains(permits.follow, a.Class),
 			})
 		}
 		j.Anomalies[at[k]].Count++

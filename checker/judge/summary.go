@@ -64,6 +64,8 @@ type AnomalySummary struct {
 	Why         string        `json:"-"` // the contract's reason alone, which Explanation has at its end
 	// Follows is the class to read first: a more serious one about the same messages. Empty: none.
 	Follows checker.Class `json:"follows,omitempty"`
+	// FollowsLoss reports that a checker declares this class a possible consequence of a loss.
+	FollowsLoss bool `json:"-"`
 	// Doubtful limits Permitted: they are not excluded, but only a doubtful permit covers them. That
 	// makes the verdict unknown.
 	Doubtful bool `json:"doubtful,omitempty"`
@@ -164,4 +166,6 @@ type Covered struct {
 	// States are those of the protocol that the nodes' event logs show, each with the faults that
 	// were on then.
 	States map[string][]string `json:"states"`
+	// Rules says how often each invariant applied.
+	Rules []checker.RuleCount `json:"rules,omitempty"`
 }
