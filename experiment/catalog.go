@@ -80,6 +80,15 @@ type Environment struct {
 	Left func(ctx context.Context, opts CleanOptions) ([]Leftover, error)
 }
 
+// reachable returns an error if the environment cannot be used now. Cancellation of ctx is ignored,
+// so that an interrupt is not reported as a missing environment.
+func (e Environment) reachable(ctx context.Context) error {
+	if e.Available == nil {
+		return nil
+	}
+	return e.Available(context.WithoutCancel(ctx))
+}
+
 // ClusterConfig is the input of Environment.New.
 type ClusterConfig struct {
 	Target *target.Target
@@ -109,174 +118,51 @@ type Leftover struct {
 	Kept bool // not removed: its run is going on, or was started elsewhere
 }
 
-// Entry is a name with its description, as `assay list` prints it.
-type Entry struct{ Name, Doc string }
+// Default returns the experiment of `run` without flags in a program with this catalog. Where the
+// catalog lacks a part of the package's Default, its own first part takes the place.
+func (c Catalog) Default() Spec {
+	s := Default()
+	if _, err := c.environment(s.Env); err != nil && len(c.Environments) > 0 {
+		s.Env = c.Environments[0].Name
+	}
+	if _, err := c.target(s.Target); err != nil && len(c.Targets) > 0 {
+		s.Target = c.Targets[0].Name
+	}
+	if _, err := c.workload(s.Workload); err != nil && len(c.Workloads) > 0 {
+		s.Workload = c.Workloads[0].Name
+	}
+	return s
+}
+
+// ModeOf returns the mode of a spec. If the spec names none, it is the first mode of the target, or
+// "" if the catalog lacks the target.
+func (c Catalog) ModeOf(s *Spec) string {
+	name, _, _ := strings.Cut(s.Target, "@")
+	t, err := c.target(name)
+	if s.Mode != "" || err != nil || len(t.Modes) == 0 {
+		return s.Mode
+	}
+	return t.Modes[0].Name
+}
+
+// pins reports whether the user chose a setting: it is in Pinned, or differs from the default.
+func (s *Spec) pins(c Catalog, setting string) bool {
+	d := c.Default()
+	return slices.Contains(s.Pinned, setting) || map[string]bool{
+		settingEnv:      s.Env != d.Env,
+		settingWorkload: s.Workload != d.Workload,
+		settingNodes:    s.Nodes != d.Nodes,
+		settingRate:     s.Rate != d.Rate,
+		settingClients:  s.Clients != d.Clients,
+		settingInterval: s.Interval != d.Interval,
+	}[setting]
+}
 
 // IsVirtual reports whether an environment runs in a synctest bubble. It is false for an unknown
 // environment.
 func (c Catalog) IsVirtual(env string) bool {
 	e, err := c.environment(env)
 	return err == nil && e.Virtual
-}
-
-// EnvironmentNames returns the names of the environments.
-func (c Catalog) EnvironmentNames() []string {
-	return each(c.Environments, func(e Environment) string { return e.Name })
-}
-
-// EnvironmentEntries lists the environments with their descriptions.
-func (c Catalog) EnvironmentEntries() []Entry {
-	return each(c.Environments, func(e Environment) Entry { return Entry{e.Name, e.Doc} })
-}
-
-// For returns the catalog with only one target, and the workloads that its clients can do. Its
-// lists then have only what goes with that target.
-func (c Catalog) For(name string) (Catalog, error) {
-	t, err := c.target(name)
-	if err != nil {
-		return c, err
-	}
-	c.Targets = []*target.Target{t}
-	all := c
-	c.Workloads = slices.DeleteFunc(slices.Clone(c.Workloads), func(w Workload) bool {
-		return !slices.ContainsFunc(t.Modes, func(m target.Mode) bool { return all.workloadFor(t, m.Name, w.Name) == w.Name })
-	})
-	return c, nil
-}
-
-// Modes lists the modes of all targets. The description names the target, except for the first one.
-func (c Catalog) Modes() []Entry {
-	var all []Entry
-	for i, t := range c.Targets {
-		for _, m := range t.Modes {
-			doc := m.Doc
-			if i > 0 {
-				doc = fmt.Sprintf("target %s: %s", t.Name, doc)
-			}
-			all = append(all, Entry{m.Name, doc})
-		}
-	}
-	return all
-}
-
-// WorkloadEntries lists the workloads.
-func (c Catalog) WorkloadEntries() []Entry {
-	return each(c.Workloads, func(w Workload) Entry { return Entry{w.Name, w.Doc} })
-}
-
-// TargetEntries lists the targets, which are the systems that can be tested.
-func (c Catalog) TargetEntries() []Entry {
-	return each(c.Targets, func(t *target.Target) Entry { return Entry{t.Name, t.Doc} })
-}
-
-// Options lists the keys of --set, sorted by name: the options of the targets, and those of the
-// workloads and environments that no target has.
-func (c Catalog) Options() []harness.Option {
-	var all []harness.Option
-	for _, t := range c.Targets {
-		for _, o := range t.Options {
-			if len(o.Modes) == 0 {
-				o.Modes = each(t.Modes, func(m target.Mode) string { return m.Name })
-			}
-			all = append(all, o)
-		}
-	}
-	add := func(options []harness.Option, of ...string) {
-		for _, o := range options {
-			if slices.ContainsFunc(all, func(known harness.Option) bool { return known.Name == o.Name }) {
-				continue
-			}
-			if len(c.Targets) == 1 && c.Targets[0].Only[o.Name] != "" {
-				o.Default, o.Allowed = c.Targets[0].Only[o.Name], ""
-				o.Values = []string{o.Default}
-			}
-			o.Modes = of
-			all = append(all, o)
-		}
-	}
-	for _, w := range c.Workloads {
-		add(w.Options, "workload "+w.Name)
-	}
-	for _, e := range c.Environments {
-		for _, o := range e.Options {
-			add([]harness.Option{o}, each(c.environmentsWith(o.Name), func(name string) string { return "environment " + name })...)
-		}
-	}
-	slices.SortStableFunc(all, func(a, b harness.Option) int { return strings.Compare(a.Name, b.Name) })
-	return all
-}
-
-// FaultEntry is a fault with the environments in which it is possible.
-type FaultEntry struct {
-	nemesis.Info
-	Envs []string
-}
-
-// FaultEntries lists the faults. A fault is possible in an environment if at least one target
-// supports it there in at least one mode.
-func (c Catalog) FaultEntries() ([]FaultEntry, error) {
-	set, err := nemesis.NewSet(c.Faults...)
-	if err != nil {
-		return nil, err
-	}
-	clusters := make(map[string][]harness.Cluster)
-	for _, env := range c.Environments {
-		clusters[env.Name] = c.idleClusters(env)
-	}
-	var all []FaultEntry
-	for _, info := range set.Infos() {
-		faults, err := set.Faults(info.Name)
-		if err != nil {
-			return nil, err
-		}
-		entry := FaultEntry{Info: spellable(set, info)}
-		for _, env := range c.EnvironmentNames() {
-			if slices.ContainsFunc(clusters[env], func(cl harness.Cluster) bool { return faults[0].Supports(cl) == nil }) {
-				entry.Envs = append(entry.Envs, env)
-			}
-		}
-		all = append(all, entry)
-	}
-	return all, nil
-}
-
-// idleClusters are clusters of all targets and modes that live in an environment. What cannot be
-// made there (an environment that this machine lacks, a target that does not run in it) has no
-// abilities.
-func (c Catalog) idleClusters(env Environment) []harness.Cluster {
-	const nodes = 4 // enough for every role and shape
-	var all []harness.Cluster
-	for _, t := range c.Targets {
-		for _, m := range t.Modes {
-			p := prepared{env: env, envOptions: make(map[string]string), target: t, config: target.Config{Mode: m.Name, Nodes: nodesFor(t, m.Name, nodes)}}
-			for _, o := range env.Options {
-				p.envOptions[o.Name] = o.Default
-			}
-			var err error
-			if p.config.Options, err = t.Effective(p.config); err != nil {
-				continue
-			}
-			if cl, err := p.idleCluster(); err == nil {
-				all = append(all, cl)
-			}
-		}
-	}
-	return all
-}
-
-// spellable leaves what can be written: a role may be there only as the default of a fault without
-// one, and a shape may be combined.
-func spellable(set *nemesis.Set, info nemesis.Info) nemesis.Info {
-	can := func(text string) bool {
-		_, err := set.Parse(text)
-		return err == nil
-	}
-	info.Roles = slices.DeleteFunc(slices.Clone(info.Roles), func(role string) bool { return !can(info.Name + ":" + role) })
-	const withClients = "with-clients"
-	if can(info.Name + "/" + withClients) {
-		info.Shapes = append(slices.Clone(info.Shapes), withClients)
-	}
-	return info
 }
 
 // each returns what f makes of each element.

@@ -150,41 +150,6 @@ func (c Catalog) simChild(ctx context.Context, body json.RawMessage, _ func(json
 	return json.Marshal(out.childAnswer)
 }
 
-// cluster makes the cluster of a run, which is not started yet. The function closes what was opened
-// for it.
-func (p *prepared) cluster(run *histories.Run, trace bool) (harness.Cluster, func() error, error) {
-	c, closeIt, err := p.env.New(ClusterConfig{Target: p.target, Config: p.config, Options: p.envOptions, Seed: p.Seed, Run: run, Trace: trace})
-	if closeIt == nil {
-		closeIt = func() error { return nil }
-	}
-	if err == nil && c == nil {
-		err = fmt.Errorf("environment %s: its New returned no cluster", p.Env)
-	}
-	if err != nil {
-		return nil, nil, errors.Join(err, closeIt())
-	}
-	return c, closeIt, nil
-}
-
-// idleCluster is a cluster that is never started, to ask for its abilities.
-func (p *prepared) idleCluster() (c harness.Cluster, err error) {
-	defer harness.Guard("a part of the catalog", &err)
-	c, closeIt, err := p.cluster(nil, false)
-	if err != nil {
-		return nil, err
-	}
-	return c, closeIt()
-}
-
-// reachable says why the environment cannot be used now. A run that was interrupted already is none
-// of that.
-func (e Environment) reachable(ctx context.Context) error {
-	if e.Available == nil {
-		return nil
-	}
-	return e.Available(context.WithoutCancel(ctx))
-}
-
 // runID is the unique suffix of a run directory's name, by which its containers and processes are
 // known.
 func runID(run *histories.Run) string {

@@ -62,7 +62,7 @@ func (c Catalog) compare(spec Spec, all []Configuration) (*comparison, error) {
 	if len(all) < 2 || len(all) > len(Letters) {
 		return nil, fmt.Errorf("%d configurations (want 2 to %d, by several modes or by --set-a and --set-b)", len(all), len(Letters))
 	}
-	if err := spec.checkPlain(); err != nil {
+	if err := spec.checkLimits(); err != nil {
 		return nil, err
 	}
 	mode := spec.Mode

@@ -6,12 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -22,60 +18,6 @@ import (
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/workloads/log"
 )
-
-// EnvExternal is the environment of a cluster that runs already: see Remote.
-const EnvExternal = "external"
-
-// Remote says where the cluster of EnvExternal is. Stored runs do not have it: reading a file must
-// never lead to a connection, or to a program being run.
-//
-// When the context of such a run ends, only its load does. Recovery and final reads follow, so that
-// there is a verdict.
-type Remote struct {
-	Bootstrap    []string // host:port of some nodes
-	ClientConfig string   // file with TLS settings and credentials; empty: none
-	Topic        string   // an existing topic; empty: the run creates one
-	Operator     string   // program that breaks and heals the cluster; empty: none
-	// Seen gets a line for each change in the cluster, as it happens. It may be nil.
-	Seen func(line string)
-}
-
-// flags returns the flags of the command line that say the same.
-func (r *Remote) flags() (args []string) {
-	for _, f := range [][2]string{
-		{"bootstrap", strings.Join(r.Bootstrap, ",")}, {"client-config", r.ClientConfig}, {"topic", r.Topic}, {"operator", r.Operator},
-	} {
-		if f[1] != "" {
-			args = append(args, "--"+f[0], quote(f[1]))
-		}
-	}
-	return args
-}
-
-// resolve returns the remote for a target, with paths that hold in any directory.
-func (r *Remote) resolve() (to target.Remote, err error) {
-	if strings.Contains(strings.Join(r.Bootstrap, ","), "@") { // a password may have a comma, and no part may be repeated
-		return to, errors.New("--bootstrap has credentials (want host:port): they belong into the file of --client-config")
-	}
-	for _, address := range r.Bootstrap {
-		if _, rest, ok := strings.Cut(address, "://"); ok { // as in SASL_SSL://host:port
-			address = rest
-		}
-		address = strings.TrimSpace(address)
-		host, port, _ := net.SplitHostPort(address)
-		if n, _ := strconv.ParseUint(port, 10, 16); host == "" || n == 0 {
-			return to, fmt.Errorf("--bootstrap %q (want host:port, several separated by commas)", address)
-		}
-		to.Bootstrap = append(to.Bootstrap, address)
-	}
-	if to.Dir, err = os.Getwd(); err != nil {
-		return to, err
-	}
-	if to.Topic, to.ClientConfig = r.Topic, r.ClientConfig; r.ClientConfig != "" {
-		to.ClientConfig, err = filepath.Abs(r.ClientConfig)
-	}
-	return to, err
-}
 
 func externalEnvironment() Environment {
 	return Environment{

@@ -1,78 +1,37 @@
+// Defaults that depend on the target.
+
 package experiment
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 )
 
-// Names in Spec.Pinned of the settings that Fit may change, beside the number of nodes.
-const (
-	settingEnv      = "env"
-	settingWorkload = "workload"
-)
-
-// Fit returns a spec whose defaults fit its target. Running a spec does that, too.
-//
-// A target "name@version" becomes the name and the option version. If the target cannot have the
-// default number of nodes, workload or environment, it gets the first that it can have, unless
-// Pinned names the setting. Environments are tried in the order sim, linux, local, docker. The
-// error is only about the version: Validate finds all others.
-func (c Catalog) Fit(s Spec) (_ Spec, err error) {
+// fitDefaults replaces the default node count, workload and environment if the target does not
+// support them. Settings that the user chose stay.
+func (p *prepared) fitDefaults() (err error) {
 	defer harness.Guard("a part of the catalog", &err)
-	_, unknown := c.target(s.Target) // the name of a program's own target may have an @
-	if name, version, has := strings.Cut(s.Target, "@"); has && unknown != nil {
-		if s, err = c.withVersion(s, name, version); err != nil {
-			return s, err
-		}
+	c, mode := p.catalog, p.catalog.ModeOf(&p.Spec)
+	if !p.pins(c, settingNodes) {
+		p.Nodes = nodesFor(p.target, mode, p.Nodes)
 	}
-	t, err := c.target(s.Target)
-	if c.check() != nil || err != nil {
-		return s, nil
+	if !p.pins(c, settingWorkload) {
+		p.Workload = c.workloadFor(p.target, mode, p.Workload)
+		p.kind, _ = c.workload(p.Workload) // either lookUp has checked the name, or it is from c
 	}
-	d := c.Default()
-	open := func(setting string, byDefault bool) bool { return byDefault && !slices.Contains(s.Pinned, setting) }
-	if open(settingNodes, s.Nodes == d.Nodes) {
-		s.Nodes = nodesFor(t, c.ModeOf(&s), s.Nodes)
+	if !p.pins(c, settingEnv) && p.kind.New != nil {
+		p.Env = p.fittingEnvironment()
+		p.env, _ = c.environment(p.Env)
 	}
-	if open(settingWorkload, s.Workload == d.Workload) {
-		s.Workload = c.workloadFor(t, c.ModeOf(&s), s.Workload)
-	}
-	if open(settingEnv, s.Env == d.Env) {
-		s.Env = c.environmentFor(s)
-	}
-	return s, nil
+	return nil
 }
 
-// withVersion sets the target and its version.
-func (c Catalog) withVersion(s Spec, name, version string) (Spec, error) {
-	t, err := c.target(name)
-	if err != nil {
-		return s, err
-	}
-	if !slices.ContainsFunc(t.Options, func(o harness.Option) bool { return o.Name == target.OptVersion }) {
-		return s, fmt.Errorf("--target %s: target %s has no versions, so leave out @%s", s.Target, name, version)
-	}
-	if set, twice := s.Options[target.OptVersion]; twice && set != version {
-		return s, fmt.Errorf("--target %s and --set %s=%s: leave one out", s.Target, target.OptVersion, set)
-	}
-	s.Target, s.Options = name, with(s.Options, target.OptVersion, version)
-	return s, target.CheckVersion(version)
-}
-
-// with returns a copy of options with one more.
-func with(options map[string]string, key, value string) map[string]string {
-	all := maps.Collect(maps.All(options))
-	all[key] = value
-	return all
-}
-
-// nodesFor returns the wanted number of nodes or, if a mode cannot have it, one that it can have.
+// nodesFor returns the wanted node count if the mode supports it, and otherwise one that it does.
 func nodesFor(t *target.Target, mode string, wanted int) int {
 	sizes := []int{wanted}
 	if i := slices.IndexFunc(t.Modes, func(m target.Mode) bool { return m.Name == mode }); i >= 0 {
@@ -86,8 +45,8 @@ func nodesFor(t *target.Target, mode string, wanted int) int {
 	return wanted
 }
 
-// workloadFor returns the wanted workload or, if a target's clients lack its operations, the first
-// that they can do.
+// workloadFor returns the wanted workload if the target's clients support its operations, and
+// otherwise the first workload that they support.
 func (c Catalog) workloadFor(t *target.Target, mode, wanted string) string {
 	if t.FunctionsIn(mode) == nil {
 		return wanted
@@ -105,27 +64,33 @@ func (c Catalog) workloadFor(t *target.Target, mode, wanted string) string {
 	return wanted
 }
 
-// environmentFor returns the spec's environment or, if its target cannot run there, the first in
-// which it can. If this machine has none of those, it is one of them, whose error says what is
-// missing.
-func (c Catalog) environmentFor(s Spec) string {
-	var possible []string
-	s.Options = maps.Clone(s.Options) // a mistake in an environment's option is no reason to pass it over
-	maps.DeleteFunc(s.Options, func(key, _ string) bool { return c.environmentsWith(key) != nil })
-	for _, name := range []string{s.Env, EnvSim, EnvLinux, EnvLocal, EnvDocker} {
-		there := s
-		there.Env, there.Program = name, ""
-		p, err := c.choose(there)
-		if err == nil {
-			_, err = p.idleCluster()
-		}
-		if err != nil {
+// fittingEnvironment returns p.Env if the target runs there, and otherwise the first available
+// environment in which it does. Failing that, it prefers a suitable environment that is
+// unavailable, because its error names the missing prerequisite.
+func (p *prepared) fittingEnvironment() string {
+	var unavailable string
+	for _, name := range []string{p.Env, EnvSim, EnvLinux, EnvLocal, EnvDocker} {
+		env, err := p.catalog.environment(name)
+		if err != nil || !p.runsIn(env) {
 			continue
 		}
-		if name == s.Env || p.env.reachable(context.Background()) == nil {
+		if name == p.Env || env.reachable(context.Background()) == nil {
 			return name
 		}
-		possible = append(possible, name)
+		unavailable = cmp.Or(unavailable, name)
 	}
-	return append(possible, s.Env)[0]
+	return cmp.Or(unavailable, p.Env)
+}
+
+// runsIn reports whether env can create a cluster for the experiment. It ignores --program and
+// environment options: a mistake in those must be reported, not select another environment.
+func (p *prepared) runsIn(env Environment) bool {
+	trial := *p
+	trial.env, trial.Env, trial.Program, trial.Options = env, env.Name, "", maps.Clone(p.Options)
+	maps.DeleteFunc(trial.Options, func(key, _ string) bool { return p.catalog.environmentsWith(key) != nil })
+	if trial.configure() != nil {
+		return false
+	}
+	_, err := trial.idleCluster()
+	return err == nil
 }

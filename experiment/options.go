@@ -11,8 +11,8 @@ import (
 	"github.com/assay-project/assay/workloads/log"
 )
 
-// This file deals the keys of --set out. A key is the target's if the target lists it, else the
-// workload's, else an environment's. The target may take any other key: see Target.Passes.
+// A --set key belongs to the target if the target lists it, else to the workload, else to an
+// environment. The target may accept any other key: see Target.Passes.
 
 // ofTarget reports whether a key goes to the target.
 func (c Catalog) ofTarget(t *target.Target, w Workload, mode, key string) bool {
@@ -20,7 +20,7 @@ func (c Catalog) ofTarget(t *target.Target, w Workload, mode, key string) bool {
 		t.Passes != nil && !hasOption(w.Options, mode, key) && c.environmentsWith(key) == nil && t.Passes(mode, key)
 }
 
-// knows reports whether a key is of the target, the workload or any environment.
+// knows reports whether a key belongs to the target, the workload or any environment.
 func (c Catalog) knows(t *target.Target, w Workload, mode, key string) bool {
 	return c.ofTarget(t, w, mode, key) || hasOption(w.Options, mode, key) || c.environmentsWith(key) != nil
 }
@@ -39,7 +39,7 @@ func hasOption(all []harness.Option, mode, name string) bool {
 	return slices.ContainsFunc(all, func(o harness.Option) bool { return o.Name == name && o.In(mode) })
 }
 
-// setOptions deals the options out to target, workload and environment, and finds those in force.
+// setOptions assigns each option to its owner, and derives the effective options and guarantee.
 func (p *prepared) setOptions() error {
 	p.options = make(map[string]string)
 	for _, o := range p.kind.Options {
@@ -74,12 +74,12 @@ func (p *prepared) setOptions() error {
 	return err
 }
 
-// usesOptions reports whether the options that a run sets put those of the environment in force.
+// usesOptions reports whether a run with the given options enables the environment's options.
 func (e Environment) usesOptions(set map[string]string) bool {
 	return !e.OnDemand || slices.ContainsFunc(e.Options, func(o harness.Option) bool { _, is := set[o.Name]; return is })
 }
 
-// useEnvOptions puts the options of the environment in force.
+// useEnvOptions enables the environment's options.
 func (p *prepared) useEnvOptions() {
 	p.envOptions = make(map[string]string)
 	for _, o := range p.env.Options {
@@ -90,8 +90,8 @@ func (p *prepared) useEnvOptions() {
 	}
 }
 
-// setOption takes one option that was given. One of another environment is no error, so that an
-// experiment can move.
+// setOption applies one --set option. An option of another environment is only a warning, so that
+// an experiment can be repeated in any environment.
 func (p *prepared) setOption(key, value string) error {
 	others := slices.Concat(p.kind.Options, p.env.Options)
 	i := slices.IndexFunc(others, func(o harness.Option) bool { return o.Name == key && o.In(p.config.Mode) })
@@ -112,8 +112,8 @@ func (p *prepared) setOption(key, value string) error {
 	return nil
 }
 
-// turnOff sets the options of the workload log that have no effect with a cluster to what happens
-// instead, so that the manifest is true.
+// turnOff disables the log workload's features that the cluster does not support, so that the
+// manifest records the values in effect.
 func (p *prepared) turnOff(c harness.Cluster) {
 	off := func(key, value, why string) {
 		if given, is := p.asked.Options[key]; is && given != value {
@@ -132,7 +132,7 @@ func (p *prepared) turnOff(c harness.Cluster) {
 	}
 }
 
-// unknownOption is the error of a key that nobody has. A bad mode is the better reason.
+// unknownOption returns the error for an unknown key. An invalid mode takes precedence.
 func (p *prepared) unknownOption(key string) error {
 	if _, err := p.target.Effective(target.Config{Mode: p.config.Mode, Nodes: p.Nodes}); err != nil {
 		return err
@@ -140,7 +140,7 @@ func (p *prepared) unknownOption(key string) error {
 	return unknownOption(slices.Concat(p.target.Options, p.kind.Options, p.env.Options), p.config.Mode, key)
 }
 
-// unknownOption names the options that there are.
+// unknownOption returns an error that lists the valid options.
 func unknownOption(all []harness.Option, mode, key string) error {
 	var names []string
 	for _, o := range all {

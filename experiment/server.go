@@ -10,22 +10,6 @@ import (
 	"github.com/assay-project/assay/harness/target"
 )
 
-// needsServer reports whether the nodes run a program that the target's Server finds.
-func (p *prepared) needsServer() bool {
-	return p.target.Server != nil && !p.env.Virtual && !p.env.NoProgram
-}
-
-// checkProgram refuses a program that would not run.
-func (p *prepared) checkProgram() error {
-	switch {
-	case p.Program == "" || p.needsServer():
-		return nil
-	case p.target.Server == nil:
-		return fmt.Errorf("--program: target %s runs no program that could be named, so leave it out", p.target.Name)
-	}
-	return fmt.Errorf("--program: --env %s runs no program of this machine, so leave one of them out", p.Env)
-}
-
 // ready checks that the environment can be used, and fetches the program of the target.
 func (p *prepared) ready(ctx context.Context, hooks Hooks) error {
 	if err := p.env.reachable(ctx); err != nil {

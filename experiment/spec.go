@@ -11,19 +11,18 @@
 package experiment
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/reference"
+	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/workloads/log"
 )
 
@@ -31,6 +30,24 @@ import (
 const (
 	KeepOnFailure = "on-failure" // removed when the verdict is valid
 	KeepAlways    = "always"
+)
+
+// Settings that Spec.Pinned can name. Each has the name of its flag.
+const (
+	settingEnv      = "env"
+	settingWorkload = "workload"
+	settingNodes    = "nodes"
+	settingRate     = "rate"
+	settingClients  = "clients"
+	settingInterval = "interval"
+	settingTime     = "time"
+)
+
+// Limits of a Spec. Larger values are taken for typing errors.
+const (
+	maxRate    = 100_000
+	maxClients = 1000
+	maxTime    = 24 * time.Hour
 )
 
 // Spec describes an experiment, with the settings of `assay run`. Start from Default.
@@ -78,36 +95,9 @@ func Default() Spec {
 	}
 }
 
-// Default returns the experiment of `run` without flags in a program with this catalog. Where the
-// catalog lacks a part of the package's Default, its own first part takes the place.
-func (c Catalog) Default() Spec {
-	s := Default()
-	if _, err := c.environment(s.Env); err != nil && len(c.Environments) > 0 {
-		s.Env = c.Environments[0].Name
-	}
-	if _, err := c.target(s.Target); err != nil && len(c.Targets) > 0 {
-		s.Target = c.Targets[0].Name
-	}
-	if _, err := c.workload(s.Workload); err != nil && len(c.Workloads) > 0 {
-		s.Workload = c.Workloads[0].Name
-	}
-	return s
-}
-
 // DrawSeed returns a random seed. It has 32 bits, so that people can type it and every JSON reader
 // keeps it exact. It is never 0, which means that there is no seed.
 func DrawSeed() (uint64, error) { return 1 + rand.Uint64N(math.MaxUint32), nil }
-
-// ModeOf returns the mode of a spec. If the spec names none, it is the first mode of the target, or
-// "" if the catalog lacks the target.
-func (c Catalog) ModeOf(s *Spec) string {
-	name, _, _ := strings.Cut(s.Target, "@")
-	t, err := c.target(name)
-	if s.Mode != "" || err != nil || len(t.Modes) == 0 {
-		return s.Mode
-	}
-	return t.Modes[0].Name
-}
 
 // NemesisText is the value of --nemesis: the faults, or "none".
 func (s *Spec) NemesisText() string {
@@ -117,67 +107,33 @@ func (s *Spec) NemesisText() string {
 	return strings.Join(s.Nemesis, ",")
 }
 
-// command returns the command that runs the experiment again: the seed, and every flag that is not
-// at the default of the program with the catalog. extra are further flags, such as --seeds.
-func (s *Spec) command(c Catalog, extra ...string) string {
-	return s.commandOf(c, "run", extra...)
+// swarms reports whether the seed chooses the configuration and the load, as well as the faults.
+func (s *Spec) swarms() bool { return slices.Contains(s.Nemesis, nemesis.Swarm) }
+
+// checkLimits validates the settings that do not depend on a catalog.
+func (s *Spec) checkLimits() error {
+	switch {
+	case s.Time < time.Second || s.Time > maxTime:
+		return fmt.Errorf("--time %v (want 1s to %v)", s.Time, maxTime)
+	case s.Rate < 1 || s.Rate > maxRate:
+		return fmt.Errorf("--rate %d (want 1 to %d operations per second)", s.Rate, maxRate)
+	case s.Clients < 1 || s.Clients > maxClients:
+		return fmt.Errorf("--clients %d (want 1 to %d)", s.Clients, maxClients)
+	case s.Interval <= 0:
+		return fmt.Errorf("--interval %v (want a positive duration, such as 10s)", s.Interval)
+	case s.CheckTimeout <= 0:
+		return fmt.Errorf("--check-timeout %v (want a positive duration, such as 30s)", s.CheckTimeout)
+	case s.Keep != KeepOnFailure && s.Keep != KeepAlways:
+		return fmt.Errorf("--keep %q (want %s or %s)", s.Keep, KeepOnFailure, KeepAlways)
+	case s.Store == "":
+		return errors.New("--store is empty (want a directory, such as runs)")
+	}
+	return nil
 }
 
-// commandOf is command for another command with the flags of `assay run`.
-func (s *Spec) commandOf(c Catalog, name string, extra ...string) string {
-	d := c.Default()
-	args := []string{cmp.Or(c.Program, "assay"), name}
-	add := func(flag, value, byDefault string) {
-		if value != byDefault || s.swarms() && slices.Contains(s.Pinned, flag) {
-			args = append(args, "--"+flag, quote(value))
-		}
-	}
-	if s.Env == EnvExternal { // --bootstrap implies it, and has other defaults
-		d.Env, d.Rate, d.Clients, d.Interval = s.Env, 0, 0, 0
-	}
-	add("env", s.Env, d.Env)
-	name, options := s.Target, maps.Clone(s.Options)
-	if version := options[target.OptVersion]; target.CheckVersion(version) == nil {
-		name += "@" + version
-		delete(options, target.OptVersion)
-	}
-	add("target", name, d.Target)
-	args = append(args, s.Remote.flags()...)
-	add("program", s.Program, "")
-	add("mode", s.Mode, d.Mode)
-	for _, k := range slices.Sorted(maps.Keys(options)) {
-		args = append(args, "--set", quote(k+"="+s.Options[k]))
-	}
-	add("nodes", strconv.Itoa(s.Nodes), strconv.Itoa(d.Nodes))
-	add("workload", s.Workload, d.Workload)
-	add("nemesis", s.NemesisText(), d.NemesisText())
-	add("plan", s.Plan.File, "")
-	add("time", duration(s.Time), duration(d.Time))
-	add("rate", strconv.Itoa(s.Rate), strconv.Itoa(d.Rate))
-	add("clients", strconv.Itoa(s.Clients), strconv.Itoa(d.Clients))
-	add("interval", duration(s.Interval), duration(d.Interval))
-	add("check-timeout", duration(s.CheckTimeout), duration(d.CheckTimeout))
-	add("keep", s.Keep, d.Keep)
-	add("store", s.Store, d.Store)
-	args = append(args, "--seed", strconv.FormatUint(s.Seed, 10))
-	return strings.Join(append(args, extra...), " ")
-}
-
-// duration writes whole seconds as such: "90s" is what people type, not "1m30s".
-func duration(d time.Duration) string {
-	if d%time.Second == 0 {
-		return fmt.Sprintf("%ds", d/time.Second)
-	}
-	return d.String()
-}
-
-// quote makes s one word of a POSIX shell.
-func quote(s string) string {
-	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_=+,.:/@%", r)
-	}
-	if s != "" && !strings.ContainsFunc(s, func(r rune) bool { return !plain(r) }) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+// with returns a copy of options in which key has the given value.
+func with(options map[string]string, key, value string) map[string]string {
+	all := maps.Collect(maps.All(options))
+	all[key] = value
+	return all
 }

@@ -22,66 +22,37 @@ import (
 	"github.com/assay-project/assay/nemesis"
 )
 
-// Names of the settings that --nemesis swarm draws beside options: those of their flags.
-const (
-	settingNodes    = "nodes"
-	settingRate     = "rate"
-	settingClients  = "clients"
-	settingInterval = "interval"
-	settingTime     = "time"
-)
-
 // Drawable returns the flags that Spec.Pinned can name. --nemesis swarm draws their values if they
 // are not given, except for --time, which keeps its default.
 func Drawable() []string {
 	return []string{settingNodes, settingTime, settingRate, settingClients, settingInterval}
 }
 
-// swarms reports whether the seed draws the whole experiment.
-func (s *Spec) swarms() bool { return slices.Contains(s.Nemesis, nemesis.Swarm) }
-
-// pins reports whether a setting is not to be drawn: it is named in Pinned, or it is not what the
-// default is.
-func (s *Spec) pins(c Catalog, setting string) bool {
-	d := c.Default()
-	return slices.Contains(s.Pinned, setting) || map[string]bool{
-		settingNodes: s.Nodes != d.Nodes, settingRate: s.Rate != d.Rate, settingClients: s.Clients != d.Clients, settingInterval: s.Interval != d.Interval,
-	}[setting]
-}
-
-// drawSpec draws what a spec leaves open to the seed. The draw depends on the spec alone, so that
-// the process of a simulation draws what its parent drew. drawn are the names of what was drawn.
-func (c Catalog) drawSpec(s Spec) (out Spec, drawn []string, err error) {
+// drawSettings lets the seed choose the settings that a swarm spec leaves open. The choice depends
+// only on the spec, so a simulation's child process makes the same one as its parent.
+func (p *prepared) drawSettings() (err error) {
 	defer harness.Guard("a part of the catalog", &err)
-	if len(s.Nemesis) > 1 {
-		return s, nil, fmt.Errorf("--nemesis %s: %s draws the faults itself, so give it alone", s.NemesisText(), nemesis.Swarm)
+	p.asked = p.Spec
+	switch {
+	case !p.swarms():
+		return nil
+	case len(p.Nemesis) > 1:
+		return fmt.Errorf("--nemesis %s: %s draws the faults itself, so give it alone", p.NemesisText(), nemesis.Swarm)
+	case p.Plan.Plan != nil:
+		return nil // makePlan rejects any --nemesis together with a plan
 	}
-	if s.Plan.Plan != nil {
-		return s, nil, nil // the error is that of any other --nemesis beside a plan
-	}
-	t, err := c.target(s.Target)
-	if err != nil {
-		return s, nil, err
-	}
-	w, err := c.workload(s.Workload)
-	if err != nil {
-		return s, nil, err
-	}
-	env, err := c.environment(s.Env)
-	if err != nil {
-		return s, nil, err
-	}
-	d := drawing{catalog: c, spec: s, target: t, workload: w, options: maps.Clone(s.Options), mode: c.ModeOf(&s)}
-	if d.options == nil {
-		d.options = make(map[string]string)
+	d := drawing{
+		catalog: p.catalog, spec: p.Spec, target: p.target, workload: p.kind,
+		mode: p.catalog.ModeOf(&p.Spec), options: maps.Collect(maps.All(p.Options)),
 	}
 	if !d.setup() {
 		d.nodes()
 	}
-	d.set(env)
+	d.set(p.env)
 	d.load()
 	d.spec.Options = d.options
-	return d.spec, d.drawn, nil
+	p.Spec, p.drawn = d.spec, d.drawn
+	return nil
 }
 
 // drawing is one draw of an experiment.

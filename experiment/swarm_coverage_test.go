@@ -107,9 +107,10 @@ func TestSwarmDrawsWhereOffsetsAre(t *testing.T) {
 		for seed := range uint64(40) {
 			s := swarming(seed + 1)
 			s.Workload = workload
-			s, _, err := catalog.drawSpec(s)
+			p, err := catalog.lookUp(s)
 			require.NoError(t, err)
-			drawn[s.Options["offsets"]+" "+s.Options["reverse-sync"]] = true
+			require.NoError(t, p.drawSettings())
+			drawn[p.Options["offsets"]+" "+p.Options["reverse-sync"]] = true
 		}
 		require.Equal(t, want, slices.Sorted(maps.Keys(drawn)), workload)
 	}
@@ -128,10 +129,10 @@ func TestSwarmDrawsEverything(t *testing.T) {
 		for seed := uint64(1); seed <= seeds; seed++ {
 			s := swarming(seed)
 			s.Mode = mode.Name
-			s, _, err := catalog.drawSpec(s)
+			p, err := catalog.lookUp(s)
 			require.NoError(t, err)
-			p, err := catalog.choose(s)
-			require.NoError(t, err, "mode %s, seed %d", mode.Name, seed)
+			require.NoError(t, p.drawSettings())
+			require.NoError(t, p.configure(), "mode %s, seed %d", mode.Name, seed)
 			p.plan, err = p.swarmPlan(func(scene string) { scenes[scene] = scenes[scene] || seed <= battery })
 			require.NoError(t, err)
 			both.drew(t, p)

@@ -1,0 +1,62 @@
+// From the parts and settings of an experiment to its options, guarantee and workload.
+
+package experiment
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// configure derives the effective options, the guarantee and the workload. For an existing cluster,
+// it first reads that cluster's configuration.
+func (p *prepared) configure() (err error) {
+	defer harness.Guard("a part of the catalog", &err)
+	first := p.target.Modes[0].Name
+	p.config = target.Config{Mode: cmp.Or(p.Mode, first), Nodes: p.Nodes, Options: make(map[string]string)}
+	if p.Mode == first {
+		p.Mode, p.asked.Mode = "", "" // printed commands omit the default mode
+	}
+	if err := p.attach(); err != nil {
+		return err
+	}
+	if err := cmp.Or(p.setOptions(), p.checkProgram()); err != nil {
+		return err
+	}
+	return p.makeWorkload()
+}
+
+// checkProgram rejects a --program that would not be used.
+func (p *prepared) checkProgram() error {
+	switch {
+	case p.Program == "" || p.needsServer():
+		return nil
+	case p.target.Server == nil:
+		return fmt.Errorf("--program: target %s runs no program that could be named, so leave it out", p.target.Name)
+	}
+	return fmt.Errorf("--program: --env %s runs no program of this machine, so leave one of them out", p.Env)
+}
+
+// makeWorkload creates the workload, and rejects it if the target's clients lack one of its
+// operations.
+func (p *prepared) makeWorkload() (err error) {
+	can := p.target.FunctionsIn(p.config.Mode)
+	config := WorkloadConfig{Options: p.options, NoScans: !p.target.Scans(p.config), Functions: can}
+	if p.workload, err = p.kind.New(config); err != nil {
+		return err
+	}
+	if p.workload == nil {
+		return fmt.Errorf("workload %s: its New returned nothing", p.Workload)
+	}
+	for _, f := range p.workload.Functions() {
+		if can != nil && !slices.Contains(can, f.Name) {
+			return fmt.Errorf("workload %s needs the operation %q, and target %s has only %s: choose another --workload or --target",
+				p.Workload, f.Name, p.target.Name, strings.Join(can, ", "))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,105 @@
+// The fault plan of a configured experiment.
+
+package experiment
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/nemesis"
+)
+
+// makePlan generates the plan from the seed, or validates the plan that was given.
+func (p *prepared) makePlan() (harness.Plan, error) {
+	if p.Plan.Plan == nil && p.swarms() {
+		return p.swarmPlan(nil)
+	}
+	if p.Plan.Plan == nil {
+		return p.listPlan()
+	}
+	if len(p.Nemesis) > 0 {
+		return harness.Plan{}, errors.New("--plan and --nemesis: the plan already has the faults, so leave --nemesis out")
+	}
+	if err := p.faults.Check(*p.Plan.Plan, p.Time); err != nil {
+		return harness.Plan{}, fmt.Errorf("--plan %s: %w", p.Plan.File, err)
+	}
+	return *p.Plan.Plan, nil
+}
+
+// leastInterval is the shortest interval that "all" chooses automatically.
+const leastInterval = 4 * time.Second
+
+// listPlan generates the plan for a list of faults. With "all" and no --interval, the interval is
+// shortened until every fault fits into the run.
+func (p *prepared) listPlan() (harness.Plan, error) {
+	squeeze := slices.Contains(p.Nemesis, nemesis.All) && !p.pins(p.catalog, settingInterval)
+	if err := p.expandAll(); err != nil {
+		return harness.Plan{}, err
+	}
+	return p.drawPlan(squeeze)
+}
+
+// drawPlan generates the plan for p.Nemesis. With squeeze, it may shorten p.Interval.
+func (p *prepared) drawPlan(squeeze bool) (harness.Plan, error) {
+	cfg := nemesis.PlanConfig{Seed: p.Seed, Faults: p.Nemesis, Time: p.Time, Interval: p.Interval}
+	plan, err := p.faults.MakePlan(cfg)
+	for why := err; why != nil && squeeze && cfg.Interval > leastInterval; {
+		cfg.Interval -= time.Second
+		if plan, why = p.faults.MakePlan(cfg); why == nil {
+			p.Interval, err = cfg.Interval, nil
+		}
+	}
+	return plan, err
+}
+
+// expandAll replaces "all" with the faults that the cluster supports.
+func (p *prepared) expandAll() error {
+	if !slices.Contains(p.Nemesis, nemesis.All) {
+		return nil
+	}
+	c, err := p.idleCluster()
+	if err != nil {
+		return fmt.Errorf("--env %s: %w", p.Env, err)
+	}
+	p.Nemesis, err = p.faults.Expand(p.Nemesis, c)
+	return err
+}
+
+// adaptToCluster adjusts the plan and the options to the cluster's capabilities. It rejects a
+// target or a fault that the environment does not support.
+func (p *prepared) adaptToCluster() error {
+	c, err := p.idleCluster()
+	if err != nil {
+		return fmt.Errorf("--env %s: %w", p.Env, err)
+	}
+	if _, ok := harness.Can[harness.Simulator](c); !ok {
+		p.forTheMachine()
+	}
+	p.turnOff(c)
+	if len(p.plan.Strikes) == 0 {
+		return nil
+	}
+	n, err := p.faults.New(p.plan)
+	if err != nil {
+		return err
+	}
+	if n.Supports(c) != nil && p.envOptions == nil {
+		p.useEnvOptions()
+		if c, err = p.idleCluster(); err != nil {
+			return fmt.Errorf("--env %s: %w", p.Env, err)
+		}
+	}
+	if err := n.Supports(c); err != nil {
+		flags := "--env " + p.Env
+		if p.Target != p.catalog.Default().Target {
+			flags += " --target " + p.Target
+		}
+		return fmt.Errorf("--env %s: %w (%s list faults %s lists what it can do)",
+			p.Env, err, cmp.Or(p.catalog.Program, "assay"), flags)
+	}
+	return nil
+}

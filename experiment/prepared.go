@@ -1,0 +1,79 @@
+// The resolved form of a Spec. Catalog.prepare fills it in.
+
+package experiment
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/nemesis"
+)
+
+// prepared is a resolved Spec. Its fields are grouped by the step that sets them.
+type prepared struct {
+	Spec // the settings in effect, including those that swarm chose
+
+	// Set by lookUp. fitDefaults may replace env and kind.
+	catalog Catalog
+	env     Environment
+	target  *target.Target
+	kind    Workload
+	faults  *nemesis.Set
+
+	// Set by drawSettings.
+	asked Spec     // the spec before swarm's choices; it reproduces the experiment
+	drawn []string // names of the settings that swarm chose
+
+	// Set by configure.
+	config     target.Config     // the target's mode and effective options
+	options    map[string]string // effective options of target, workload and environment
+	envOptions map[string]string // nil: not in effect, see Environment.OnDemand
+	promise    contract.Promise
+	workload   harness.Workload
+
+	// Set by makePlan and adaptToCluster.
+	plan harness.Plan
+
+	warnings []string // from any step; shown with the verdict
+
+	// Set by callers, to choose how the experiment runs.
+	here     bool   // simulate in this process instead of a child process
+	abandon  bool   // stop the simulation as soon as its context ends
+	replayOf string // directory of the run that is replayed
+	draws    uint64 // seed of the Go runtime's random choices; 0: the run's seed
+}
+
+// needsServer reports whether the nodes run a program that the target's Server finds.
+func (p *prepared) needsServer() bool {
+	return p.target.Server != nil && !p.env.Virtual && !p.env.NoProgram
+}
+
+// cluster creates the cluster of a run without starting it. The returned function releases its
+// resources.
+func (p *prepared) cluster(run *histories.Run, trace bool) (harness.Cluster, func() error, error) {
+	c, closeIt, err := p.env.New(ClusterConfig{Target: p.target, Config: p.config, Options: p.envOptions, Seed: p.Seed, Run: run, Trace: trace})
+	if closeIt == nil {
+		closeIt = func() error { return nil }
+	}
+	if err == nil && c == nil {
+		err = fmt.Errorf("environment %s: its New returned no cluster", p.Env)
+	}
+	if err != nil {
+		return nil, nil, errors.Join(err, closeIt())
+	}
+	return c, closeIt, nil
+}
+
+// idleCluster returns a cluster that is never started, only asked for its capabilities.
+func (p *prepared) idleCluster() (c harness.Cluster, err error) {
+	defer harness.Guard("a part of the catalog", &err)
+	c, closeIt, err := p.cluster(nil, false)
+	if err != nil {
+		return nil, err
+	}
+	return c, closeIt()
+}
