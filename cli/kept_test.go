@@ -31,6 +31,7 @@ import (
 	"github.com/assay-project/assay/experiment/table"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/report"
+	"github.com/assay-project/assay/systems"
 	"github.com/assay-project/assay/userlog"
 )
 
@@ -93,12 +94,13 @@ func (k kept) broken(now kept) []string {
 // Kafka clients still works. New things are written to the list with -update, which removes none.
 func TestCommandLineIsKept(t *testing.T) {
 	now := make(kept)
-	commands(now, (&app{catalog: experiment.Standard()}).root())
+	commands(now, (&app{catalog: systems.Catalog()}).root())
 	for name, v := range jsonResults() {
 		fields(now, "json "+name, reflect.TypeOf(v), "json")
 	}
 	fields(now, "config", reflect.TypeFor[node.Config](), "yaml")
 	names(t, now)
+	targets(t, now)
 	for _, mode := range experiment.Standard().Modes() {
 		kafkaAPIs(t, now, mode.Name)
 	}
@@ -188,7 +190,7 @@ func kind(t reflect.Type) string {
 
 // names adds what the flags accept, and the exit codes.
 func names(t *testing.T, k kept) {
-	c := experiment.Standard()
+	c := systems.Catalog()
 	for what, entries := range map[string][]experiment.Entry{
 		"environment": c.EnvironmentEntries(), "target": c.TargetEntries(), "mode": c.Modes(), "workload": c.WorkloadEntries(),
 	} {
@@ -224,6 +226,33 @@ func names(t *testing.T, k kept) {
 		"valid": judge.ExitValid, "error": judge.ExitError, "unknown": judge.ExitUnknown, "invalid": judge.ExitInvalid, "permitted": judge.ExitPermitted,
 	} {
 		k.add("exit "+verdict, fmt.Sprint(code))
+	}
+}
+
+// targets adds the modes, option values and faults of each target. Targets share names such as
+// dledger and acks, so the catalog's lists alone would not show that one target has lost a name.
+func targets(t *testing.T, k kept) {
+	all := systems.Catalog()
+	for _, target := range all.Targets {
+		c, err := all.For(target.Name)
+		require.NoError(t, err)
+		prefix := "target " + target.Name
+		for _, mode := range target.Modes {
+			k.add(prefix+" modes", mode.Name)
+		}
+		for _, w := range c.Workloads {
+			k.add(prefix+" workloads", w.Name)
+		}
+		for _, o := range target.Options {
+			k.add(prefix+" option "+o.Name, o.Values...)
+		}
+		faults, err := c.FaultEntries()
+		require.NoError(t, err)
+		for _, f := range faults {
+			for _, env := range f.Envs {
+				k.add(prefix+" faults in "+env, f.Name)
+			}
+		}
 	}
 }
 
