@@ -29,6 +29,8 @@ type part struct {
 	sum        hash.Hash // over all that clients read
 }
 
+func newPart(start, end int64) *part { return &part{start: start, end: end, sum: sha256.New()} }
+
 // dump writes all that a client sees of a broker: a line for each topic and each partition. Two
 // dumps of the same messages are equal, whatever the version of the broker.
 func dump(ctx context.Context, addrs []string) (string, error) {
@@ -89,7 +91,9 @@ func offsets(ctx context.Context, admin *kadm.Client, topics kadm.TopicDetails) 
 		if parts[d.Topic] == nil {
 			parts[d.Topic] = make(map[int32]*part)
 		}
-		parts[d.Topic][d.Partition] = &part{start: start.Offset, end: end.Offset, epoch: epoch, sum: sha256.New()}
+		p := newPart(start.Offset, end.Offset)
+		p.epoch = epoch
+		parts[d.Topic][d.Partition] = p
 	})
 	return parts, err
 }

@@ -21,6 +21,7 @@ import (
 // What a fixture has beside n1.yaml and the data in n1.
 const (
 	dumpFile     = "dump"     // see dump
+	offsetsFile  = "offsets"  // see dumpOffsets; absent in releases without consumer groups
 	producerFile = "pid.json" // a producer
 )
 
@@ -41,7 +42,7 @@ listen: %[2]s
 peer: %[3]s
 nodes:
   - {id: 1, group: 0, kafka: "%[2]s", peer: "%[3]s"}
-options: {segment.bytes: "8192", retention.bytes: "30000"}
+options: {segment.bytes: "8192", retention.bytes: "30000", offsets.retention.minutes: "52560000"}
 `, mode, at[0], at[1])
 	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "n1.yaml"), []byte(config), 0o644)); err != nil {
 		return err
@@ -64,8 +65,16 @@ options: {segment.bytes: "8192", retention.bytes: "30000"}
 	if err != nil {
 		return err
 	}
+	committed, err := dumpOffsets(ctx, []string{s.kafka})
+	if err != nil {
+		return err
+	}
 	s.kill()
-	return errors.Join(os.Remove(filepath.Join(dir, "n1.log")), os.WriteFile(filepath.Join(dir, dumpFile), []byte(seen), 0o644))
+	return errors.Join(
+		os.Remove(filepath.Join(dir, "n1.log")),
+		os.WriteFile(filepath.Join(dir, dumpFile), []byte(seen), 0o644),
+		os.WriteFile(filepath.Join(dir, offsetsFile), []byte(committed), 0o644),
+	)
 }
 
 // settled returns the dump once it has been the same for some seconds: retention works in the
@@ -90,9 +99,24 @@ func settled(ctx context.Context, addrs []string) (string, error) {
 	return before, nil
 }
 
-// fill creates topics with different numbers of partitions, and writes to each with another codec.
-// One topic is deleted again.
+// fill writes the contents of a fixture. Compacted data comes first, so that retention removes the
+// segments that held it. The second group's offsets stay in the active segment.
 func fill(ctx context.Context, addrs []string) error {
+	if err := fillCompacted(ctx, addrs); err != nil {
+		return err
+	}
+	if err := commitOffsets(ctx, addrs, "early", compactedTopic); err != nil {
+		return err
+	}
+	if err := fillTopics(ctx, addrs); err != nil {
+		return err
+	}
+	return commitOffsets(ctx, addrs, "late", "plain")
+}
+
+// fillTopics creates topics with different numbers of partitions, and writes to each with another codec.
+// One topic is deleted again.
+func fillTopics(ctx context.Context, addrs []string) error {
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
 	random := rand.New(rand.NewPCG(1, 2))
 	for i, topic := range []string{"plain", "gz", "snap", "lz", "zs", "deleted"} {
@@ -149,6 +173,11 @@ func record(random *rand.Rand, k int) *kgo.Record {
 
 // create creates a topic as soon as the cluster can.
 func create(ctx context.Context, addrs []string, topic string, partitions int32) error {
+	return createWith(ctx, addrs, topic, partitions, nil)
+}
+
+// createWith is create with topic settings.
+func createWith(ctx context.Context, addrs []string, topic string, partitions int32, settings map[string]*string) error {
 	cl, err := connect(addrs)
 	if err != nil {
 		return err
@@ -157,7 +186,7 @@ func create(ctx context.Context, addrs []string, topic string, partitions int32)
 	return until(ctx, func() error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		r, err := kadm.NewClient(cl).CreateTopic(ctx, partitions, -1, nil, topic)
+		r, err := kadm.NewClient(cl).CreateTopic(ctx, partitions, -1, settings, topic)
 		if errors.Is(errors.Join(err, r.Err), kerr.TopicAlreadyExists) { // an answer was lost
 			return nil
 		}

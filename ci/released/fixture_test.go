@@ -108,7 +108,7 @@ func TestEveryReleasesDataOpens(t *testing.T) {
 	binary := today(t)
 	fixtures, err := filepath.Glob(filepath.Join("testdata", "nodes", "*.tar.gz"))
 	require.NoError(t, err)
-	require.GreaterOrEqual(t, len(fixtures), 4)
+	require.GreaterOrEqual(t, len(fixtures), 7)
 	for _, file := range fixtures {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".tar.gz"), func(t *testing.T) {
 			t.Parallel()
@@ -133,11 +133,29 @@ func opens(t *testing.T, binary, file string) {
 		got, err := dump(ctx, addrs)
 		require.NoError(t, err, "%s", s.lastWords())
 		require.Equal(t, withoutUnknownEpochs(string(want), string(want)), withoutUnknownEpochs(string(want), got))
+		if strings.Contains(string(want), "topic "+compactedTopic+" ") { // groups came with compaction
+			requireOffsets(t, ctx, addrs, filepath.Join(dir, offsetsFile))
+		}
 		require.NoError(t, s.stop())
 	}
 	require.NoError(t, s.start(binary))
 	require.NoError(t, until(ctx, func() error { return serving(ctx, addrs, 1) }))
 	goesOn(t, ctx, addrs, filepath.Join(dir, producerFile))
+}
+
+// requireOffsets waits until the coordinator has loaded exactly the offsets that a file lists.
+func requireOffsets(t *testing.T, ctx context.Context, addrs []string, file string) {
+	t.Helper()
+	want, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.NotEmpty(t, want)
+	require.NoError(t, until(ctx, func() error {
+		got, err := dumpOffsets(ctx, addrs)
+		if err == nil && got != string(want) {
+			return fmt.Errorf("the committed offsets are\n%swant\n%s", got, want)
+		}
+		return err
+	}))
 }
 
 // withoutUnknownEpochs takes from a dump where epoch 1 ends, in the lines in which the wanted dump

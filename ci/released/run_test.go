@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,7 @@ func TestEveryReleasesRunsAreRead(t *testing.T) {
 	binary := today(t)
 	runs, err := filepath.Glob(filepath.Join("testdata", "runs", "*.tar.gz"))
 	require.NoError(t, err)
-	require.NotEmpty(t, runs)
+	require.GreaterOrEqual(t, len(runs), 6)
 	for _, file := range runs {
 		dir := t.TempDir()
 		unpack(t, file, dir)
@@ -30,6 +31,7 @@ func TestEveryReleasesRunsAreRead(t *testing.T) {
 			Exit      int
 			Anomalies []struct {
 				Class     string
+				Count     int
 				Permitted bool
 			}
 		}
@@ -61,7 +63,18 @@ func TestEveryReleasesRunsAreRead(t *testing.T) {
 			require.Zero(t, exit)
 			require.NotEmpty(t, out)
 		}
-		out, _ = assay("run", "--plan", run, "--time", "20s", "--seed", "1")
-		require.Contains(t, out, "power")
+		var manifest struct {
+			Env  string
+			Plan struct{ Strikes []struct{ Fault string } }
+		}
+		b, err = os.ReadFile(filepath.Join(run, "manifest.json"))
+		require.NoError(t, err)
+		require.NoError(t, json.Unmarshal(b, &manifest))
+		if manifest.Env != "external" { // a drill has no plan: its faults were only observed
+			require.NotEmpty(t, manifest.Plan.Strikes)
+			out, _ = assay("run", "--json", "--plan", run, "--time", "20s", "--seed", "1")
+			name, _, _ := strings.Cut(manifest.Plan.Strikes[0].Fault, ":")
+			require.Contains(t, out, `"faults":[{"name":"`+name+`"`)
+		}
 	}
 }
