@@ -2,7 +2,6 @@ package experiment
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -180,7 +180,7 @@ func find[T any](all []T, what, wanted string, name func(T) string) (T, error) {
 		return all[i], nil
 	}
 	var none T
-	return none, fmt.Errorf("unknown %s %q (want %s)", what, wanted, harness.OneOf(each(all, name)))
+	return none, usage.Unknown(what, wanted, each(all, name))
 }
 
 func (c Catalog) target(name string) (*target.Target, error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/workloads/log"
 )
 
@@ -152,5 +153,5 @@ func unknownOption(all []harness.Option, mode, key string) error {
 		}
 	}
 	slices.Sort(names)
-	return fmt.Errorf("mode %s has no option %q (want %s)", mode, key, harness.OneOf(names))
+	return usage.BadName(key, names, "mode %s has no option %q", mode, key)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -63,7 +64,7 @@ func (p *prepared) expandAll() error {
 	}
 	c, err := p.idleCluster()
 	if err != nil {
-		return fmt.Errorf("--env %s: %w", p.Env, err)
+		return err
 	}
 	p.Nemesis, err = p.faults.Expand(p.Nemesis, c)
 	return err
@@ -74,7 +75,7 @@ func (p *prepared) expandAll() error {
 func (p *prepared) adaptToCluster() error {
 	c, err := p.idleCluster()
 	if err != nil {
-		return fmt.Errorf("--env %s: %w", p.Env, err)
+		return err
 	}
 	if _, ok := harness.Can[harness.Simulator](c); !ok {
 		p.forTheMachine()
@@ -90,7 +91,7 @@ func (p *prepared) adaptToCluster() error {
 	if n.Supports(c) != nil && p.envOptions == nil {
 		p.useEnvOptions()
 		if c, err = p.idleCluster(); err != nil {
-			return fmt.Errorf("--env %s: %w", p.Env, err)
+			return err
 		}
 	}
 	if err := n.Supports(c); err != nil {
@@ -98,8 +99,8 @@ func (p *prepared) adaptToCluster() error {
 		if p.Target != p.catalog.Default().Target {
 			flags += " --target " + p.Target
 		}
-		return fmt.Errorf("--env %s: %w (%s list faults %s lists what it can do)",
-			p.Env, err, cmp.Or(p.catalog.Program, "assay"), flags)
+		hint := fmt.Sprintf("%s list faults %s lists what it can do", cmp.Or(p.catalog.Program, "assay"), flags)
+		return &usage.EnvError{Env: p.Env, Err: err, Hint: hint}
 	}
 	return nil
 }

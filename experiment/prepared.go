@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -70,6 +71,11 @@ func (p *prepared) cluster(run *histories.Run, trace bool) (harness.Cluster, fun
 
 // idleCluster returns a cluster that is never started, only asked for its capabilities.
 func (p *prepared) idleCluster() (c harness.Cluster, err error) {
+	defer func() {
+		if err != nil {
+			err = &usage.EnvError{Env: p.Env, Err: err}
+		}
+	}()
 	defer harness.Guard("a part of the catalog", &err)
 	c, closeIt, err := p.cluster(nil, false)
 	if err != nil {

@@ -239,7 +239,7 @@ func (d *drawing) load() {
 func (p *prepared) swarmPlan(played func(scene string)) (harness.Plan, error) {
 	c, err := p.idleCluster()
 	if err != nil {
-		return harness.Plan{}, fmt.Errorf("--env %s: %w", p.Env, err)
+		return harness.Plan{}, err
 	}
 	return p.faults.SwarmPlan(nemesis.SwarmConfig{
 		Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Rate: p.Rate, Spares: p.spares(),
