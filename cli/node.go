@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/broker/node"
+	"github.com/assay-project/assay/internal/filelock"
 	"github.com/assay-project/assay/internal/osproc"
 )
 
@@ -138,4 +139,20 @@ func (a *app) node(ctx context.Context, config string, logText bool) (err error)
 		err = fmt.Errorf("stopping node %d: %w", cfg.ID, serr)
 	}
 	return err
+}
+
+// lockData keeps other nodes out of a data directory. A second node would recover, and so truncate,
+// the log that the first is writing.
+func lockData(dir string) (unlock func() error, err error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, fmt.Errorf("data: %w", err)
+	}
+	unlock, err = filelock.Try(dir)
+	if errors.Is(err, filelock.ErrLocked) {
+		return nil, fmt.Errorf("data: another process uses %s: give each node its own directory", dir)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("data: locking %s: %w", dir, err)
+	}
+	return unlock, nil
 }

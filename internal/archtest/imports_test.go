@@ -44,7 +44,7 @@ var layers = []layer{
 	{of: "report", may: []string{"checker", "histories", "=userlog"}, why: "a report shows what others decided", libs: true},
 
 	{of: "broker/replication/internal/world", may: []string{"broker", "internal/vfs", "internal/netsim", "internal/trials"}, why: "it is for tests", libs: true},
-	{of: "broker/bench", may: []string{"broker", "internal/exactproc", "internal/osproc"}, why: "it measures the broker, and judges nothing", libs: true},
+	{of: "broker/bench", may: []string{"broker", "internal/exactproc", "internal/launch", "internal/osproc"}, why: "it measures the broker, and judges nothing", libs: true},
 	{of: "broker", may: []string{"broker", "internal/vfs"}, why: "a broker that knows that it is judged can cheat", libs: true},
 	{of: "internal/vfs", may: nil, why: "the disk knows nobody", libs: true},
 	{of: "internal/powerfs", may: nil, why: "the disk knows nobody", libs: true},
@@ -60,6 +60,8 @@ var layers = []layer{
 	{of: "internal/exactproc", may: []string{"internal/osproc"}, why: "it knows processes only", libs: true},
 	{of: "internal/owner", may: []string{"internal/osproc"}, why: "it knows processes only", libs: true},
 	{of: "internal/program", may: nil, why: "it knows executables only", libs: true},
+	{of: "internal/filelock", may: nil, why: "it only locks files", libs: true},
+	{of: "internal/launch", may: []string{"internal/exactproc"}, why: "it runs any version of a node, so it imports none"},
 	{of: "internal/again", may: nil, why: "it knows go test only"},
 	{of: "internal/dockertest", may: []string{"internal"}, why: "it helps tests", libs: true},
 	{of: "internal/trials", may: nil, why: "it helps tests", libs: true},
@@ -73,7 +75,7 @@ var layers = []layer{
 	{of: "=harness/target", may: []string{"=harness", "checker/contract", "histories", "internal/vfs"}, why: "what a target is depends on no target", libs: true},
 	{of: "harness/target/reference/promise", may: []string{"=checker", "checker/contract", "checker/invariants", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, why: "a promise imports no code of the system that gave it", libs: true},
 	{of: "harness/target/internal/realtest", may: []string{"=assaytest", "=experiment", "checker", "=harness/target", "harness/cluster/linux", "internal/trials"}, why: "it is for tests", libs: true},
-	{of: "harness/target", may: []string{"=harness", "=harness/target", "=checker", "checker/contract", "checker/timeline", "histories", "broker"}, why: "a target knows no environment", libs: true},
+	{of: "harness/target", may: []string{"=harness", "=harness/target", "=checker", "checker/contract", "checker/timeline", "histories", "broker", "internal/filelock"}, why: "a target knows no environment", libs: true},
 	{of: "harness/cluster", may: []string{"=harness", "=harness/target", "histories", "internal"}, why: "an environment knows no target", libs: true},
 	{of: "workloads/internal", may: []string{"=harness", "checker", "histories"}, why: "what workloads share knows none of them", libs: true},
 	{of: "workloads", may: []string{"=harness", "checker", "histories"}, why: "a workload sees the system through harness interfaces", libs: true},
@@ -89,8 +91,8 @@ var layers = []layer{
 	{of: "cmd", may: []string{"cli", "systems"}, why: "a binary is one call of cli", libs: true},
 	{of: "ci/bench/large", may: []string{"=harness", "histories"}, why: "it rewrites the files of a run, and times the binary"},
 	{of: "ci/bench/peers", may: []string{"cli", "systems", "harness", "broker/bench", "broker/partitions"}, why: "it starts systems as a run does", libs: true},
-	{of: "ci/night", may: []string{"experiment/coverage"}, why: "it tests from outside, and lists the states that no run reached", libs: true},
-	{of: "ci", may: nil, why: "it tests from outside", libs: true},
+	{of: "ci/night", may: []string{"internal/filelock", "experiment/coverage"}, why: "it tests from outside, and lists the states that no run reached", libs: true},
+	{of: "ci", may: []string{"internal/launch"}, why: "it tests from outside", libs: true},
 	{of: "docs", may: []string{"assaytest", "experiment", "harness", "histories", "checker", "nemesis", "workloads", "cli", "cluster"}, why: "examples use what users may", libs: true},
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/filelock"
 )
 
 // Option returns the option target.OptVersion. standard is the newest version known to work.
@@ -97,13 +98,13 @@ func once(ctx context.Context, path string, progress io.Writer, build func(dir s
 	if err := os.MkdirAll(parent, 0o755); err != nil {
 		return fmt.Errorf("the directory for fetched servers: %w", err)
 	}
-	unlock, err := lock(ctx, filepath.Join(parent, "."+name+".lock"), func() {
+	unlock, err := filelock.Wait(ctx, filepath.Join(parent, "."+name+".lock"), func() {
 		fmt.Fprintf(progress, "waiting for another process that prepares %s\n", name)
 	})
 	if err != nil {
-		return err
+		return fmt.Errorf("the directory for fetched servers: %w", err)
 	}
-	defer unlock()
+	defer func() { _ = unlock() }() // at worst, the lock ends with the process
 	if exists(path) {
 		return nil
 	}

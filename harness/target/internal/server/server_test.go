@@ -238,13 +238,3 @@ func TestInstalledSaysItsVersion(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
-
-func TestAWaitForTheLockCanBeInterrupted(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "lock")
-	unlock, err := lock(t.Context(), path, func() { t.Error("nobody has it") })
-	require.NoError(t, err)
-	defer unlock()
-	ctx, cancel := context.WithCancel(t.Context())
-	_, err = lock(ctx, path, cancel)
-	require.ErrorIs(t, err, context.Canceled)
-}

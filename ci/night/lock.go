@@ -1,0 +1,31 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/assay-project/assay/internal/filelock"
+)
+
+// lockWait is how long a lock may outlive its process. A child that was just being started holds it
+// too, until it executes its program or dies.
+const lockWait = 5 * time.Second
+
+// lock keeps other processes out of the directory of a nightly run.
+func lock(dir string) (release func() error, err error) {
+	busy := fmt.Errorf("another process works on the night in %s: wait for it, or give another --out", dir)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), lockWait, busy)
+	defer cancel()
+	return filelock.Wait(ctx, dir, nil)
+}
+
+// lockFile waits for the lock on a file, which it creates if necessary.
+func lockFile(name string) (release func() error, err error) {
+	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		return nil, err
+	}
+	return filelock.Wait(context.Background(), name, nil)
+}
