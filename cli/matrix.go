@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/matrix"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/report"
 )
@@ -90,14 +92,6 @@ failed.`,
 	return cmd
 }
 
-// part reads --shard.
-func (f *matrixFlags) part() (i, n int, err error) {
-	if _, err := fmt.Sscanf(f.shard, "%d/%d", &i, &n); err != nil || f.shard != fmt.Sprintf("%d/%d", i, n) || i < 1 || i > n {
-		return 0, 0, fmt.Errorf("bad --shard %q (want i/n, from 1/n to n/n)", f.shard)
-	}
-	return i, n, nil
-}
-
 func (f *matrixFlags) check(environments []string) error {
 	switch {
 	case !slices.Contains(environments, f.env):
@@ -116,18 +110,18 @@ func (f *matrixFlags) check(environments []string) error {
 }
 
 func (a *app) matrix(ctx context.Context, f *matrixFlags) error {
-	i, n, err := f.part()
+	shard, err := series.ParseShard(f.shard)
 	if err = cmp.Or(err, f.check(a.catalog.EnvironmentNames())); err != nil {
 		return err
 	}
 	if len(f.targets) > 0 {
-		return a.table(ctx, f, i, n)
+		return a.table(ctx, f, shard)
 	}
 	rows, err := matrix.Rows(f.env)
 	if err != nil {
 		return err
 	}
-	if rows, err = matrix.Pick(rows, f.rows, i, n); err != nil {
+	if rows, err = matrix.Pick(rows, f.rows, shard); err != nil {
 		return err
 	}
 	goOnUnread()
@@ -139,25 +133,27 @@ func (a *app) matrix(ctx context.Context, f *matrixFlags) error {
 			}
 		}
 	} else if sum, err = a.runMatrix(ctx, f, rows); err == nil {
-		err = matrix.Keep(sum, f.store, i, n)
+		err = matrix.Save(sum, f.store, shard)
 	}
 	if err != nil {
 		return err
 	}
-	if f.junit != "" {
-		if err := writeJUnit(f.junit, sum); err != nil {
-			return fmt.Errorf("--junit: %w", err)
-		}
+	if err := f.writeJUnit(sum); err != nil {
+		return err
 	}
 	return a.answer(f.json, sum, sum.Exit(), func() error { return sum.Text(a.stdout) })
 }
 
-func writeJUnit(path string, sum *report.Matrix) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
+// writeJUnit writes the file that --junit names, if any.
+func (f *matrixFlags) writeJUnit(sum *report.Matrix) error {
+	if f.junit == "" {
+		return nil
 	}
-	return errors.Join(sum.JUnit(f), f.Close())
+	var b bytes.Buffer
+	if err := cmp.Or(sum.JUnit(&b), os.WriteFile(f.junit, b.Bytes(), 0o666)); err != nil {
+		return fmt.Errorf("--junit: %w", err)
+	}
+	return nil
 }
 
 // runMatrix runs rows and shows each as soon as those before it are shown.
@@ -170,7 +166,6 @@ func (a *app) runMatrix(ctx context.Context, f *matrixFlags, rows []matrix.Row) 
 	}
 	defer os.RemoveAll(dir) // binaries that can be built again
 	var unread error
-	show := inOrder(rows, func(r *report.MatrixRow) { unread = cmp.Or(unread, r.Text(a.stdout, a.term)) })
 	progress := a.newProgress(&runFlags{progress: f.progress}, len(rows), "rows")
 	defer progress.stop()
 	results, err := matrix.Run(ctx, a.catalog, rows, matrix.Options{
@@ -178,7 +173,7 @@ func (a *app) runMatrix(ctx context.Context, f *matrixFlags, rows []matrix.Row) 
 		Ended: func(r *report.MatrixRow) {
 			progress.finished(judge.Summary{Verdict: string(r.Status)})
 			if !f.json {
-				progress.beside(func() { show(r) })
+				progress.beside(func() { unread = cmp.Or(unread, r.Text(a.stdout, a.term)) })
 			}
 		},
 	})
@@ -187,14 +182,4 @@ func (a *app) runMatrix(ctx context.Context, f *matrixFlags, rows []matrix.Row) 
 	}
 	progress.stop()
 	return report.NewMatrix(f.env, results), unread
-}
-
-// inOrder returns a function that passes results on in the order of the rows.
-func inOrder(rows []matrix.Row, show func(*report.MatrixRow)) func(*report.MatrixRow) {
-	ended, next := make(map[string]*report.MatrixRow), 0
-	return func(r *report.MatrixRow) {
-		for ended[r.ID] = r; next < len(rows) && ended[rows[next].ID] != nil; next++ {
-			show(ended[rows[next].ID])
-		}
-	}
 }

@@ -3,15 +3,15 @@ package cli
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/experiment/table"
 )
 
-// table is `assay matrix --target`, for part i of n.
-func (a *app) table(ctx context.Context, f *matrixFlags, i, n int) error {
-	sheet, err := table.Choose(a.catalog, table.Choice{Targets: f.targets, Env: f.env, Rows: f.rows, Shard: i, Shards: n})
+// table is `assay matrix --target`.
+func (a *app) table(ctx context.Context, f *matrixFlags, shard series.Shard) error {
+	sheet, err := table.Choose(a.catalog, table.Choice{Targets: f.targets, Env: f.env, Rows: f.rows, Shard: shard})
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (a *app) table(ctx context.Context, f *matrixFlags, i, n int) error {
 	var t *table.Table
 	if len(f.merge) == 0 {
 		t = a.runTable(ctx, f, sheet, show)
-		err = sheet.Keep(t, f.store)
+		err = sheet.Save(t, f.store)
 	} else if t, err = sheet.Merge(f.merge); err == nil {
 		for i := range t.Rows {
 			show(&t.Rows[i])
@@ -40,10 +40,8 @@ func (a *app) table(ctx context.Context, f *matrixFlags, i, n int) error {
 		return err
 	}
 	sum := t.Matrix()
-	if f.junit != "" {
-		if err := writeJUnit(f.junit, sum); err != nil {
-			return fmt.Errorf("--junit: %w", err)
-		}
+	if err := f.writeJUnit(sum); err != nil {
+		return err
 	}
 	return a.answer(f.json, t, sum.Exit(), func() error { return t.Text(a.stdout) })
 }

@@ -134,7 +134,7 @@ func TestInterruptedComparison(t *testing.T) {
 }
 
 func TestJobsByDefault(t *testing.T) {
-	require.Equal(t, runtime.GOMAXPROCS(0), Seeds{N: 9}.in(Environment{Virtual: true}).Jobs)
-	require.Equal(t, 1, Seeds{N: 9}.in(Environment{}).Jobs, "runs in real time would slow each other")
-	require.Equal(t, 3, Seeds{N: 9, Jobs: 3}.in(Environment{}).Jobs)
+	require.Equal(t, runtime.GOMAXPROCS(0), Seeds{N: 9}.jobs(Environment{Virtual: true}))
+	require.Equal(t, 1, Seeds{N: 9}.jobs(Environment{}), "runs in real time would slow each other")
+	require.Equal(t, 3, Seeds{N: 9, Jobs: 3}.jobs(Environment{}))
 }

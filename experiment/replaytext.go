@@ -2,12 +2,13 @@ package experiment
 
 import (
 	"fmt"
-	"math"
 	"strings"
 	"text/tabwriter"
 
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // String describes the result in several lines, for a terminal.
@@ -19,7 +20,7 @@ func (r *Replay) String() string {
 		if n == 0 && r.Exact {
 			n = r.Asked.Tries
 		}
-		say("interrupted after %d of %s", r.Runs, counted(max(1, n), "replay", "replays"))
+		say("interrupted after %d of %s", r.Runs, text.Count(max(1, n), "replay"))
 	}
 	if r.Runs > 0 {
 		r.count(say)
@@ -70,7 +71,7 @@ func (r *Replay) count(say func(format string, args ...any)) {
 	case r.Settled:
 		say("not %s: the replays are the same as each other, and not as the run", what)
 	default:
-		say("not %s in %s", what, counted(r.Runs, "try", "tries"))
+		say("not %s in %s", what, text.CountOf(r.Runs, "try", "tries"))
 	}
 	if r.Until == 0 && (!r.Exact || r.Identical < r.Runs && (r.Asked.Runs > 0 || r.Identical == 0)) {
 		say("%s show what the run showed", Share(r.Same, r.Runs))
@@ -109,22 +110,11 @@ func excerptOf(line string) string {
 	return line
 }
 
-// counted says how many there are of something.
-func counted(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
-}
-
 // Share returns "k of n" with the 95 % confidence interval of the true share (Wilson 1927).
 func Share(k, n int) string {
 	if n < 2 {
 		return fmt.Sprintf("%d of %d", k, n)
 	}
-	const z = 1.96
-	p, m := float64(k)/float64(n), float64(n)
-	middle, half := p+z*z/(2*m), z*math.Sqrt(p*(1-p)/m+z*z/(4*m*m))
-	low, high := (middle-half)/(1+z*z/m), (middle+half)/(1+z*z/m)
-	return fmt.Sprintf("%d of %d (95 %% interval: %.0f to %.0f %%)", k, n, 100*max(0, low), 100*min(1, high))
+	low, high := series.Wilson(k, n)
+	return fmt.Sprintf("%d of %d (95 %% interval: %.0f to %.0f %%)", k, n, 100*low, 100*high)
 }

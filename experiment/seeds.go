@@ -6,10 +6,10 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/target"
 )
 
@@ -32,17 +32,12 @@ func (c Catalog) RunSeeds(ctx context.Context, spec Spec, seeds Seeds, hooks Hoo
 		return judge.Summary{}, err
 	}
 	start := time.Now()
-	all := make([]judge.Summary, seeds.N)
-	var turn sync.Mutex // orders Finished
-	done := inJobs(ctx, seeds.in(p.env), func(i int) {
-		all[i] = c.runSeed(ctx, p.asked, i, hooks).Summary
-		if hooks.Finished != nil {
-			turn.Lock()
-			defer turn.Unlock()
-			hooks.Finished(all[i])
-		}
-	})
-	sum := p.sum(all[:done], seeds)
+	pool := series.Pool[int, judge.Summary]{
+		Jobs:     seeds.jobs(p.env),
+		Run:      func(ctx context.Context, i int) judge.Summary { return c.runSeed(ctx, p.asked, i, hooks).Summary },
+		Finished: hooks.finished,
+	}
+	sum := p.sum(pool.Collect(ctx, series.Range(seeds.N)), seeds)
 	sum.WallMS = time.Since(start).Milliseconds()
 	return sum, nil
 }
@@ -54,13 +49,12 @@ func (s Seeds) check() error {
 	return nil
 }
 
-// in fills in the number of jobs for an environment.
-func (s Seeds) in(env Environment) Seeds {
+// jobs returns the number of concurrent runs in an environment.
+func (s Seeds) jobs(env Environment) int {
 	if s.Jobs == 0 && env.Virtual {
-		s.Jobs = runtime.GOMAXPROCS(0)
+		return runtime.GOMAXPROCS(0)
 	}
-	s.Jobs = max(s.Jobs, 1)
-	return s
+	return max(1, s.Jobs)
 }
 
 // flags are those of the command line.
@@ -71,23 +65,10 @@ func (s Seeds) flags() []string {
 	return []string{"--seeds", strconv.Itoa(s.N), "--jobs", strconv.Itoa(s.Jobs)}
 }
 
-// inJobs calls do with 0 to N-1 in this order, for as many at a time as there are jobs. Once ctx is
-// over it begins no more. It returns how many it began, when all of them have ended.
-func inJobs(ctx context.Context, s Seeds, do func(i int)) int {
-	jobs := make(chan struct{}, s.Jobs)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for i := range s.N {
-		jobs <- struct{}{}
-		if ctx.Err() != nil {
-			return i
-		}
-		wg.Go(func() {
-			defer func() { <-jobs }()
-			do(i)
-		})
+func (h Hooks) finished(_ int, s judge.Summary) {
+	if h.Finished != nil {
+		h.Finished(s)
 	}
-	return s.N
 }
 
 // runSeed runs the i-th seed. It does not fail: an error is a result with exit 1.
@@ -137,7 +118,9 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 	}
 	for i := range all {
 		s := &all[i]
-		one := judge.SeedSummary{Seed: s.Seed, Run: s.Run, Verdict: s.Verdict, Exit: s.Exit, Ops: s.Ops, Covered: s.Covered}
+		one := judge.SeedSummary{
+			Seed: s.Seed, Run: s.Run, Verdict: s.Verdict, Exit: s.Exit, Ops: s.Ops, Why: series.Reason(s), Covered: s.Covered,
+		}
 		for j := range s.Anomalies {
 			if !slices.Contains(one.Anomalies, s.Anomalies[j].Class) {
 				one.Anomalies = append(one.Anomalies, s.Anomalies[j].Class)

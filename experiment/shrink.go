@@ -10,13 +10,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // ShrinkOptions limit the search for a smaller run.
@@ -65,8 +66,8 @@ type Size struct {
 
 // String returns the size in one line.
 func (s Size) String() string {
-	return fmt.Sprintf("%s, %s (%d between the witnesses), %s, %s, %v", counted(s.Strikes, "strike", "strikes"), counted(s.Sends, "send", "sends"), s.Between,
-		counted(s.Clients, "client", "clients"), counted(s.Nodes, "node", "nodes"), s.Time)
+	return fmt.Sprintf("%s, %s (%d between the witnesses), %s, %s, %v", text.Count(s.Strikes, "strike"), text.Count(s.Sends, "send"), s.Between,
+		text.Count(s.Clients, "client"), text.Count(s.Nodes, "node"), s.Time)
 }
 
 // Shrunk is the result of Shrink: the smallest run that was found.
@@ -108,9 +109,9 @@ func (c Catalog) Shrink(ctx context.Context, path string, opts ShrinkOptions) (*
 		case ctx.Err() != nil:
 			return nil, errors.New("interrupted before there was a smaller run")
 		case broken != nil:
-			return nil, fmt.Errorf("no smaller run was found in %s, and the harness failed in at least one: %w", counted(out.Tries, "try", "tries"), *broken)
+			return nil, fmt.Errorf("no smaller run was found in %s, and the harness failed in at least one: %w", text.CountOf(out.Tries, "try", "tries"), *broken)
 		case searching.Err() != nil:
-			return nil, fmt.Errorf("no smaller run was found in %s before the time was up: give more with --within", counted(out.Tries, "try", "tries"))
+			return nil, fmt.Errorf("no smaller run was found in %s before the time was up: give more with --within", text.CountOf(out.Tries, "try", "tries"))
 		case !s.virtual:
 			return nil, fmt.Errorf("fewer than %d of %d runs with the plan of %s showed its failure again (%v): give more --runs, with --need 1",
 				out.Need, out.Runs, path, s.failure)
@@ -190,20 +191,20 @@ func (s *shrinker) elsewhere(first Spec) (command string, err error) {
 // rate repeats the smallest experiment in real time, side by side, and keeps none of the runs.
 func (s *shrinker) rate(ctx context.Context) (*Replay, error) {
 	r := &Replay{Asked: ReplayOptions{Runs: s.opts.Replay}, Inexact: s.catalog.Inexact(s.best.spec.Env)}
-	for r.Runs < s.opts.Replay {
-		n := min(s.opts.Jobs, s.opts.Replay-r.Runs)
-		found, err := s.attempts(ctx, s.best.spec, n)
-		if err = errors.Join(err, discard(found...)); err != nil {
-			return nil, err
+	for _, a := range s.repeat(s.best.spec).Results(ctx, series.Range(s.opts.Replay)) {
+		s.discard(a)
+		if !s.goesOn(ctx) {
+			break // an interrupted run is inconclusive
 		}
-		if r.Interrupted = ctx.Err() != nil; r.Interrupted {
-			break // runs that were broken off say nothing
+		r.Runs++
+		if a != nil {
+			r.Same++
 		}
-		r.Runs, r.Same = r.Runs+n, r.Same+len(found)
 	}
-	if r.Runs == 0 {
-		return nil, nil
+	if err := s.err(); err != nil || r.Runs == 0 {
+		return nil, err
 	}
+	r.Interrupted = r.Runs < s.opts.Replay
 	return r, nil
 }
 
@@ -277,7 +278,7 @@ type shrinker struct {
 	best    attempt
 	tries   atomic.Int64
 	broken  atomic.Pointer[error] // of the last run that the harness could not carry out
-	err     error                 // that ends the search
+	fatal   atomic.Pointer[error] // the first error that ends the search
 	// rejected has the experiments in real time that did not show the failure often enough. Given
 	// more and more chances, any of them would.
 	rejected map[string]bool
@@ -297,7 +298,7 @@ type attempt struct {
 // search tries smaller runs until none of them shows the failure any more, or ctx ends.
 func (s *shrinker) search(ctx context.Context) error {
 	if !s.begin(ctx) {
-		return s.err
+		return s.err()
 	}
 	// In real time, single operations and the luck of a seed do not come again.
 	passes := []func(context.Context) bool{
@@ -317,11 +318,25 @@ func (s *shrinker) search(ctx context.Context) error {
 			smaller = pass(ctx) || smaller
 		}
 	}
-	return s.err
+	return s.err()
+}
+
+// abort ends the search if err is not nil. Concurrent runs may call it.
+func (s *shrinker) abort(err error) {
+	if err != nil {
+		s.fatal.CompareAndSwap(nil, &err)
+	}
+}
+
+func (s *shrinker) err() error {
+	if err := s.fatal.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 func (s *shrinker) goesOn(ctx context.Context) bool {
-	return s.err == nil && ctx.Err() == nil
+	return s.err() == nil && ctx.Err() == nil
 }
 
 // begin finds a run whose plan is written out and that shows the failure: with the seed of the run,
@@ -349,33 +364,28 @@ func (s *shrinker) try(ctx context.Context, variants ...Spec) int {
 			open = append(open, i)
 		}
 	}
-	for batch := range slices.Chunk(open, max(1, s.opts.Jobs/s.opts.Need)) {
-		if !s.goesOn(ctx) {
-			break
-		}
-		found := make([]*attempt, len(batch))
-		errs := make([]error, len(batch))
-		var wg sync.WaitGroup
-		for i := range batch {
-			wg.Go(func() { found[i], errs[i] = s.often(ctx, variants[batch[i]]) })
-		}
-		wg.Wait()
-		s.err = errors.Join(append(errs, s.err)...)
-		for i, a := range found {
+	pool := series.Pool[int, *attempt]{
+		Jobs:    s.opts.Jobs / s.opts.Need,
+		Run:     func(ctx context.Context, i int) *attempt { return s.reproduce(ctx, variants[i]) },
+		Until:   func(a *attempt) bool { return a != nil },
+		Discard: s.discard,
+		Finished: func(i int, a *attempt) {
 			if a == nil && !s.virtual {
-				s.rejected[keyOf(&variants[batch[i]])] = true
+				s.rejected[keyOf(&variants[i])] = true
 			}
-		}
-		if first := slices.IndexFunc(found, func(a *attempt) bool { return a != nil }); first >= 0 {
-			s.err = errors.Join(s.err, discard(found[first+1:]...), discard(&s.best))
-			s.best = *found[first]
-			if s.opts.Smaller != nil {
-				s.opts.Smaller(s.best.size, int(s.tries.Load()))
-			}
-			return batch[first]
-		}
+		},
 	}
-	return -1
+	found := pool.Collect(ctx, series.Of(open))
+	last := len(found) - 1
+	if last < 0 || found[last] == nil {
+		return -1
+	}
+	s.discard(&s.best)
+	s.best = *found[last]
+	if s.opts.Smaller != nil {
+		s.opts.Smaller(s.best.size, int(s.tries.Load()))
+	}
+	return open[last]
 }
 
 // keyOf tells experiments apart.
@@ -384,43 +394,38 @@ func keyOf(spec *Spec) string {
 	return string(b)
 }
 
-// often returns a run of an experiment if enough of its runs show the failure, else nil. It makes
-// no more runs than the answer needs.
-func (s *shrinker) often(ctx context.Context, spec Spec) (*attempt, error) {
-	var found []*attempt
-	for left := s.opts.Runs; len(found) < s.opts.Need; {
-		missing := s.opts.Need - len(found)
-		if missing > left || ctx.Err() != nil {
-			return nil, discard(found...)
+// reproduce returns a failing run of an experiment if Need of at most Runs runs fail, and nil
+// otherwise. It starts no more runs than the answer needs.
+func (s *shrinker) reproduce(ctx context.Context, spec Spec) *attempt {
+	hits, misses := 0, 0
+	needed := func(i int) (int, bool) { return i, i < s.opts.Need+misses && s.err() == nil }
+	for _, a := range s.repeat(spec).Results(ctx, needed) {
+		if a == nil {
+			if misses++; misses > s.opts.Runs-s.opts.Need {
+				break
+			}
+		} else if hits++; hits == s.opts.Need {
+			return a
 		}
-		n := min(missing, s.opts.Jobs)
-		more, err := s.attempts(ctx, spec, n)
-		if found, left = append(found, more...), left-n; err != nil {
-			return nil, errors.Join(err, discard(found...))
-		}
+		s.discard(a)
 	}
-	return found[0], discard(found[1:]...)
+	return nil
 }
 
-// attempts makes n runs side by side, and returns those that show the failure.
-func (s *shrinker) attempts(ctx context.Context, spec Spec, n int) ([]*attempt, error) {
-	found, errs := make([]*attempt, n), make([]error, n)
-	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() { found[i], errs[i] = s.attempt(ctx, spec) })
-	}
-	wg.Wait()
-	return slices.DeleteFunc(found, func(a *attempt) bool { return a == nil }), errors.Join(errs...)
+// repeat returns a pool that runs one experiment repeatedly. A run without the failure is nil.
+func (s *shrinker) repeat(spec Spec) series.Pool[int, *attempt] {
+	return series.Pool[int, *attempt]{Jobs: s.opts.Jobs, Discard: s.discard, Run: func(ctx context.Context, _ int) *attempt {
+		a, err := s.attempt(ctx, spec)
+		s.abort(err)
+		return a
+	}}
 }
 
-// discard removes the runs that the search has made for some attempts, which may be nil.
-func discard(all ...*attempt) (err error) {
-	for _, a := range all {
-		if a != nil && a.run != nil {
-			err = errors.Join(err, os.RemoveAll(a.run.Dir()))
-		}
+// discard removes the run directory of an attempt, which may be nil.
+func (s *shrinker) discard(a *attempt) {
+	if a != nil && a.run != nil {
+		s.abort(os.RemoveAll(a.run.Dir()))
 	}
-	return err
 }
 
 // attempt makes one run; nil if it does not show the failure, or cannot be run.

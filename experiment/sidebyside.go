@@ -1,16 +1,16 @@
 package experiment
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/report"
 )
@@ -37,25 +37,26 @@ func (c Catalog) Compare(ctx context.Context, spec Spec, all []Configuration, se
 		return nil, err
 	}
 	start := time.Now()
-	var turn sync.Mutex // guards what the sides collect, and orders Finished
+	// All configurations run one seed before any runs the next, so that an interrupted comparison
+	// is still balanced.
 	n := len(together.sides)
-	// Seed by seed: what is there after an interruption can be compared.
-	inJobs(ctx, Seeds{N: seeds.N * n, Jobs: seeds.Jobs}.in(together.sides[0].env), func(i int) {
-		s := together.sides[i%n]
-		res := c.runSeed(ctx, s.spec, i/n, hooks)
-		turn.Lock()
-		defer turn.Unlock()
-		s.add(res)
-		if hooks.Finished != nil {
-			hooks.Finished(res.Summary)
-		}
-	})
+	pool := series.Pool[int, *Result]{
+		Jobs: seeds.jobs(together.sides[0].env),
+		Run: func(ctx context.Context, i int) *Result {
+			res := c.runSeed(ctx, together.sides[i%n].spec, i/n, hooks)
+			return &Result{Document: res.Document, Stats: res.Stats} // free the history: the result may have to wait
+		},
+		Finished: func(i int, res *Result) { hooks.finished(i, res.Summary) },
+	}
+	for i, res := range pool.Results(ctx, series.Range(seeds.N*n)) {
+		together.sides[i%n].add(res)
+	}
 	out := together.result(seeds)
 	out.WallMS = time.Since(start).Milliseconds()
 	return out, nil
 }
 
-// add takes the figures of a run, in any order.
+// add records the next run of the configuration.
 func (s *side) add(res *Result) {
 	s.runs = append(s.runs, res.Summary)
 	s.stats.Add(&res.Stats)
@@ -66,7 +67,6 @@ func (s *side) add(res *Result) {
 
 // column sums a side up. One seed has the summary of its run.
 func (s *side) column(seeds Seeds) report.Column {
-	slices.SortFunc(s.runs, func(a, b judge.Summary) int { return cmp.Compare(a.Seed, b.Seed) })
 	sum := s.sum(s.runs, seeds)
 	if seeds.N == 1 && len(s.runs) == 1 {
 		one := s.runs[0]
@@ -116,7 +116,7 @@ func (c *comparison) command(seeds Seeds) string {
 			modes = append(modes, config.Mode)
 		}
 		for _, k := range slices.Sorted(maps.Keys(config.Options)) {
-			extra = append(extra, "--set-"+Letters[i:i+1], quote(k+"="+config.Options[k]))
+			extra = append(extra, "--set-"+Letters[i:i+1], text.ShellWord(k+"="+config.Options[k]))
 		}
 	}
 	if len(modes) > 0 {

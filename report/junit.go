@@ -6,8 +6,14 @@ import (
 	"io"
 )
 
-// junitSuite is the form that CI systems read.
-type junitSuite struct {
+// JUnitSuites is the root of a JUnit XML document with several suites.
+type JUnitSuites struct {
+	XMLName xml.Name `xml:"testsuites"`
+	Suites  []JUnitSuite
+}
+
+// JUnitSuite is a test suite in JUnit XML. Set Name, and let Add fill the other fields.
+type JUnitSuite struct {
 	XMLName  xml.Name    `xml:"testsuite"`
 	Name     string      `xml:"name,attr"`
 	Tests    int         `xml:"tests,attr"`
@@ -18,40 +24,58 @@ type junitSuite struct {
 }
 
 type junitCase struct {
-	Name    string     `xml:"name,attr"`
-	Class   string     `xml:"classname,attr"`
-	Seconds string     `xml:"time,attr"`
-	Failure *junitText `xml:"failure"`
-	Error   *junitText `xml:"error"`
-	Skipped *junitText `xml:"skipped"`
+	Name    string       `xml:"name,attr"`
+	Class   string       `xml:"classname,attr"`
+	Seconds string       `xml:"time,attr,omitempty"`
+	Failure *JUnitReason `xml:"failure"`
+	Error   *JUnitReason `xml:"error"`
+	Skipped *JUnitReason `xml:"skipped"`
 }
 
-type junitText struct {
+// JUnitReason says why a test case did not pass.
+type JUnitReason struct {
 	Message string `xml:"message,attr"`
-	Text    string `xml:",chardata"`
+	Details string `xml:",chardata"`
 }
 
-// JUnit writes the matrix as JUnit XML. An unknown row is an error there, since it is no success.
-func (s *Matrix) JUnit(w io.Writer) error {
-	suite := junitSuite{Name: "assay matrix " + s.Env, Tests: len(s.Rows), Failures: s.Fail, Errors: s.Error + s.Unknown, Skipped: s.Unsupported + s.Todo}
-	for i := range s.Rows {
-		r := &s.Rows[i]
-		c := junitCase{Name: r.ID + " " + r.What, Class: suite.Name, Seconds: fmt.Sprintf("%.3f", float64(r.WallMS)/1000)}
-		text := &junitText{Message: string(r.Status) + ": " + r.Reason, Text: fmt.Sprintf("expected: %s\ngot: %s\nruns: %v\n", r.Expected, r.Got, r.Runs)}
-		switch r.Status {
-		case RowPass:
-		case RowFail:
-			c.Failure = text
-		case RowUnsupported, RowTodo:
-			c.Skipped = text
-		default:
-			c.Error = text
-		}
-		suite.Cases = append(suite.Cases, c)
+// Add adds a test case; seconds may be empty. An unknown result is an error, because JUnit has no
+// such status and it must not count as a success.
+func (s *JUnitSuite) Add(name, seconds string, status RowStatus, why JUnitReason) {
+	c := junitCase{Name: name, Class: s.Name, Seconds: seconds}
+	switch status {
+	case RowPass:
+	case RowFail:
+		c.Failure = &why
+		s.Failures++
+	case RowUnsupported, RowTodo:
+		c.Skipped = &why
+		s.Skipped++
+	default:
+		c.Error = &why
+		s.Errors++
 	}
-	text, err := xml.MarshalIndent(suite, "", " ")
+	s.Tests++
+	s.Cases = append(s.Cases, c)
+}
+
+// WriteJUnit writes a JUnit XML document.
+func WriteJUnit[T JUnitSuite | JUnitSuites](w io.Writer, root T) error {
+	b, err := xml.MarshalIndent(root, "", " ")
 	if err == nil {
-		_, err = fmt.Fprintf(w, "%s%s\n", xml.Header, text)
+		_, err = fmt.Fprintf(w, "%s%s\n", xml.Header, b)
 	}
 	return err
+}
+
+// JUnit writes the matrix as JUnit XML, with a test case for each row.
+func (s *Matrix) JUnit(w io.Writer) error {
+	suite := JUnitSuite{Name: "assay matrix " + s.Env}
+	for i := range s.Rows {
+		r := &s.Rows[i]
+		suite.Add(r.ID+" "+r.What, fmt.Sprintf("%.3f", float64(r.WallMS)/1000), r.Status, JUnitReason{
+			Message: string(r.Status) + ": " + r.Reason,
+			Details: fmt.Sprintf("expected: %s\ngot: %s\nruns: %v\n", r.Expected, r.Got, r.Runs),
+		})
+	}
+	return WriteJUnit(w, suite)
 }

@@ -1,29 +1,23 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/text"
 )
 
-// Exit codes of assay run that matter here; docs/guarantees.md has all.
-const (
-	exitValid     = 0
-	exitViolation = 3
-	exitPermitted = 4
-	exitHung      = -1 // none of assay's: the run was ended because it took too long
-)
+// exitHung replaces the exit code of a run that exceeded runLimit.
+const exitHung = -1
 
 // runLimit is how long one run may take. It usually takes a second.
 const runLimit = 3 * time.Minute
@@ -39,55 +33,34 @@ type outcome struct {
 	Seconds   float64  `json:"seconds"`
 }
 
-// summary is what is used here of the object that assay run --json prints.
-type summary struct {
-	Exit      int
-	Error     string
-	Unknown   []string
-	Reproduce string
-	Anomalies []struct {
-		Class     string
-		Permitted bool
-	}
-}
-
-// run judges one seed.
+// run runs one seed.
 func (b *built) run(ctx context.Context, flags []string, seed uint64) outcome {
-	ctx, cancel := context.WithTimeout(ctx, runLimit)
-	defer cancel()
-	args := append([]string{"run", "--json", "--store", filepath.Join(b.dir, "runs")}, flags...)
-	cmd := exec.CommandContext(ctx, b.binary, append(args, "--seed", strconv.FormatUint(seed, 10))...)
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	cmd := series.Command{Path: b.binary, Timeout: runLimit, Grace: time.Second}
+	store := filepath.Join(b.dir, "runs")
+	cmd.Args = slices.Concat([]string{"run", "--json", "--store", store}, flags, []string{"--seed", strconv.FormatUint(seed, 10)})
 	if b.chosen {
-		cmd.Env = append(os.Environ(), chooser+"="+b.ID)
+		cmd.Env = []string{chooser + "=" + b.ID}
 	}
 	start := time.Now()
-	err := cmd.Run()
-	o := outcome{Seed: seed, Exit: cmd.ProcessState.ExitCode(), Seconds: time.Since(start).Seconds()}
-	if ctx.Err() != nil {
-		o.Exit, o.Why = exitHung, fmt.Sprintf("ended after %v", time.Since(start).Round(time.Second))
-		return o
-	}
-	var s summary
-	if bad := json.Unmarshal(stdout.Bytes(), &s); bad != nil {
-		o.Exit, o.Why = 1, strings.TrimSpace(fmt.Sprint(errors.Join(err, bad), " ", lastLine(stderr.String())))
+	out := cmd.Run(ctx)
+	o := outcome{Seed: seed, Exit: out.Exit, Seconds: time.Since(start).Seconds()}
+	s, err := out.Summary()
+	if err != nil {
+		o.Exit, o.Why = judge.ExitError, out.Explain(err)
+		if out.TimedOut {
+			o.Exit = exitHung
+		}
 		return o
 	}
 	o.Reproduce, o.Why = s.Reproduce, cmp.Or(s.Error, strings.Join(s.Unknown, "; "))
 	for _, a := range s.Anomalies {
 		if a.Permitted {
-			o.Permitted = append(o.Permitted, a.Class)
+			o.Permitted = append(o.Permitted, string(a.Class))
 		} else {
-			o.Classes = append(o.Classes, a.Class)
+			o.Classes = append(o.Classes, string(a.Class))
 		}
 	}
 	return o
-}
-
-func lastLine(s string) string {
-	s = strings.TrimSpace(s)
-	return s[strings.LastIndex(s, "\n")+1:]
 }
 
 // battery is a set of runs that differ in their seeds.
@@ -118,44 +91,20 @@ func from(first uint64, n int) []uint64 {
 	return all
 }
 
-// meets runs the seeds in their order until one of them ends in a violation, which is the last
-// outcome then. Those that had begun before it are waited for, so that the answer does not depend
-// on their speed.
-func (b *built) meets(ctx context.Context, bat battery) []outcome {
-	return b.runs(ctx, bat, func(o outcome) bool { return o.Exit == exitViolation })
+// untilCaught runs the seeds up to and including the first, in seed order, with a violation.
+func (b *built) untilCaught(ctx context.Context, bat battery) []outcome {
+	return b.runs(ctx, bat, func(o outcome) bool { return o.Exit == judge.ExitInvalid })
 }
 
-// runs runs the seeds in their order up to the first whose outcome is the last that is wanted.
-func (b *built) runs(ctx context.Context, bat battery, last func(outcome) bool) []outcome {
-	var mu sync.Mutex // guards what follows
-	all := make([]outcome, len(bat.seeds))
-	next, end := 0, len(all)
-	take := func() (int, bool) {
-		mu.Lock()
-		defer mu.Unlock()
-		next++
-		return next - 1, next <= end && ctx.Err() == nil
-	}
-	var wg sync.WaitGroup
-	for range bat.jobs {
-		wg.Go(func() {
-			for i, ok := take(); ok; i, ok = take() {
-				o := b.run(ctx, bat.flags, bat.seeds[i])
-				mu.Lock()
-				if all[i] = o; last(o) {
-					end = min(end, i+1)
-				}
-				mu.Unlock()
-			}
-		})
-	}
-	wg.Wait()
-	return all[:end]
+// runs runs the seeds of a battery. until may be nil; see series.Pool.
+func (b *built) runs(ctx context.Context, bat battery, until func(outcome) bool) []outcome {
+	run := func(ctx context.Context, seed uint64) outcome { return b.run(ctx, bat.flags, seed) }
+	return series.Pool[uint64, outcome]{Jobs: bat.jobs, Run: run, Until: until}.Collect(ctx, series.Of(bat.seeds))
 }
 
 // caughtBy returns the violation that ends the outcomes, nil for none.
 func caughtBy(all []outcome) *outcome {
-	if len(all) > 0 && all[len(all)-1].Exit == exitViolation {
+	if len(all) > 0 && all[len(all)-1].Exit == judge.ExitInvalid {
 		return &all[len(all)-1]
 	}
 	return nil
@@ -177,7 +126,7 @@ func (b *built) own(ctx context.Context, jobs int) ([]outcome, error) {
 	if b.plan != "" {
 		flags = append(flags, "--plan", b.plan)
 	}
-	return b.meets(ctx, battery{flags: flags, seeds: from(first, ownTries), jobs: jobs}), nil
+	return b.untilCaught(ctx, battery{flags: flags, seeds: from(first, ownTries), jobs: jobs}), nil
 }
 
 // tests runs the tests that must fail, and returns the names of those that did.
@@ -185,6 +134,7 @@ func (b *built) tests(ctx context.Context, root string) (failed []string, err er
 	args := slices.Concat([]string{"test", "-vet=off"}, b.planted, b.Test)
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = root
+	cmd.Env = append(cmd.Environ(), "ASSAY_INTEGRATION=1") // any test may catch the mutant
 	out, err := cmd.CombinedOutput()
 	for line := range strings.Lines(string(out)) {
 		if name, ok := strings.CutPrefix(line, "--- FAIL: "); ok {
@@ -192,7 +142,7 @@ func (b *built) tests(ctx context.Context, root string) (failed []string, err er
 		}
 	}
 	if err != nil && len(failed) == 0 {
-		return nil, fmt.Errorf("its tests do not run: %w: %s", err, lastLine(string(out)))
+		return nil, fmt.Errorf("its tests do not run: %w: %s", err, text.LastLine(string(out)))
 	}
 	return failed, nil
 }

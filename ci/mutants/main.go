@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -16,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // tool is what the flags say.
@@ -127,17 +128,8 @@ func (p *picks) choose(all []*mutant, root string) ([]*mutant, error) {
 	if p.shard == "" {
 		return all, nil
 	}
-	var i, n int
-	if _, err := fmt.Sscanf(p.shard, "%d/%d", &i, &n); err != nil || i < 1 || i > n {
-		return nil, fmt.Errorf("bad -shard %q (want i/n, from 1/n to n/n)", p.shard)
-	}
-	var part []*mutant
-	for at, m := range all {
-		if at%n == i-1 {
-			part = append(part, m)
-		}
-	}
-	return part, nil
+	shard, err := series.ParseShard(p.shard)
+	return series.Select(shard, all), err
 }
 
 func matches(glob, id string) bool {
@@ -283,8 +275,7 @@ func (t *tool) tell(s score, stdout io.Writer) error {
 	fmt.Fprint(stdout, "\n", page.String())
 	var bad []error
 	if t.out != "" {
-		b, err := json.MarshalIndent(s, "", " ")
-		bad = append(bad, err, write(t.out+".json", append(b, '\n')), write(t.out+".md", []byte(page.String())))
+		bad = append(bad, series.WriteJSON(t.out+".json", s), write(t.out+".md", []byte(page.String())))
 	}
 	for _, r := range s.Results {
 		if r.Unexpected != "" {

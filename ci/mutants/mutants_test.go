@@ -21,6 +21,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -231,7 +232,7 @@ func TestScore(t *testing.T) {
 }
 
 func TestExplain(t *testing.T) {
-	own := []outcome{{Exit: exitPermitted, Permitted: []string{"lost-write"}}, {Exit: exitValid}}
+	own := []outcome{{Exit: judge.ExitPermitted, Permitted: []string{"lost-write"}}, {Exit: judge.ExitValid}}
 	r := result{How: missed, Own: own}
 	require.Contains(t, r.explain(&built{mutant: &mutant{}}).Unexpected, "its own run ends 1 valid, 1 permitted (lost-write): the judge is too kind")
 	r = result{How: byBattery}
@@ -248,8 +249,8 @@ func fakeAssay(t *testing.T, violations string) *built {
 	script := `#!/bin/sh
 for seed; do :; done
 case $seed in
-` + violations + `) echo '{"exit":3,"anomalies":[{"class":"lost-write"},{"class":"stall","permitted":true}]}'; exit 3;;
-*) echo '{"exit":0}';;
+` + violations + `) echo '{"verdict":"invalid","exit":3,"anomalies":[{"class":"lost-write"},{"class":"stall","permitted":true}]}'; exit 3;;
+*) echo '{"verdict":"valid","exit":0}';;
 esac
 `
 	require.NoError(t, os.WriteFile(b.binary, []byte(script), 0o755))
@@ -259,13 +260,13 @@ esac
 func TestBatteryEndsWithTheFirstViolation(t *testing.T) {
 	b := fakeAssay(t, "5|6|9")
 	for jobs := range 4 {
-		all := b.meets(t.Context(), battery{seeds: from(1, 40), jobs: jobs + 1})
+		all := b.untilCaught(t.Context(), battery{seeds: from(1, 40), jobs: jobs + 1})
 		require.Len(t, all, 5)
 		require.Equal(t, uint64(5), caughtBy(all).Seed)
 		require.Equal(t, []string{"lost-write"}, caughtBy(all).Classes)
 		require.Equal(t, []string{"stall"}, caughtBy(all).Permitted)
 	}
-	require.Nil(t, caughtBy(b.meets(t.Context(), battery{seeds: from(1, 4), jobs: 2})))
+	require.Nil(t, caughtBy(b.untilCaught(t.Context(), battery{seeds: from(1, 4), jobs: 2})))
 }
 
 func TestOwnRunStartsWithItsSeed(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/checker/judge"
 )
 
 // How a mutant ended.
@@ -62,7 +64,7 @@ func (t *tool) judge(ctx context.Context, b built) (r result) {
 		}
 		return r.explain(&b)
 	}
-	r.Battery = b.meets(ctx, t.batteryOf(b.mutant))
+	r.Battery = b.untilCaught(ctx, t.batteryOf(b.mutant))
 	if c := caughtBy(r.Battery); c != nil {
 		r.How, r.Seeds, r.Classes, r.Seed = byBattery, len(r.Battery), c.Classes, c.Seed
 		return r.explain(&b)
@@ -149,7 +151,7 @@ func (r *result) explain(b *built) result {
 
 // tooKind says whether every run ended valid or permitted.
 func tooKind(all []outcome) bool {
-	return !slices.ContainsFunc(all, func(o outcome) bool { return o.Exit != exitValid && o.Exit != exitPermitted })
+	return !slices.ContainsFunc(all, func(o outcome) bool { return o.Exit != judge.ExitValid && o.Exit != judge.ExitPermitted })
 }
 
 // endings counts outcomes: "38 valid, 2 permitted (lost-write)".
@@ -159,7 +161,7 @@ func endings(all []outcome) string {
 	for _, o := range all {
 		count[o.Exit]++
 		for _, c := range o.Permitted {
-			if o.Exit == exitPermitted && !slices.Contains(about[o.Exit], c) {
+			if o.Exit == judge.ExitPermitted && !slices.Contains(about[o.Exit], c) {
 				about[o.Exit] = append(about[o.Exit], c)
 			}
 		}
@@ -194,10 +196,10 @@ func (t *tool) control(ctx context.Context, plain *built, all []*mutant) (said s
 		if t.replay {
 			bat.seeds = noted(kinds[kind])
 		}
-		outcomes := plain.runs(ctx, bat, func(outcome) bool { return false })
+		outcomes := plain.runs(ctx, bat, nil)
 		var bad []uint64
 		for _, o := range outcomes {
-			if o.Exit == exitViolation {
+			if o.Exit == judge.ExitInvalid {
 				bad = append(bad, o.Seed)
 				t.broke = append(t.broke, strings.Join(append([]string{"run"}, bat.flags...), " ")+" --seed "+fmt.Sprint(o.Seed))
 			} else {

@@ -1,11 +1,12 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // seedsFile lists the seed that last caught each broker mutant, one "ID SEED" per line.
@@ -57,7 +58,7 @@ func writeSeeds(dir string, all []*mutant, results []result) error {
 			b = fmt.Appendln(b, m.ID, seed)
 		}
 	}
-	return os.WriteFile(filepath.Join(dir, seedsFile), b, 0o644)
+	return series.WriteFile(filepath.Join(dir, seedsFile), b)
 }
 
 // noteScores is writeSeeds for the score files that match a pattern.
@@ -68,13 +69,9 @@ func noteScores(dir string, all []*mutant, pattern string) error {
 	}
 	var results []result
 	for _, file := range files {
-		b, err := os.ReadFile(file)
-		if err != nil {
-			return err
-		}
 		var s score
-		if err := json.Unmarshal(b, &s); err != nil {
-			return fmt.Errorf("%s: %w", file, err)
+		if err := series.ReadJSON(file, &s); err != nil {
+			return err
 		}
 		results = append(results, s.Results...)
 	}

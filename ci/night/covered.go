@@ -5,15 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/coverage"
 )
-
-// had is what assay says that a seed has covered.
-type had struct {
-	Settings []string            `json:"settings"`
-	Faults   []string            `json:"faults"`
-	States   map[string][]string `json:"states"` // each with the faults that were on
-}
 
 // together is what one seed had at the same time. Fields that are empty stand for any.
 type together struct{ setting, fault, state string }
@@ -24,7 +18,7 @@ type tried struct {
 	settings, faults map[string]bool
 }
 
-func (t *tried) add(c *had) {
+func (t *tried) add(c *judge.Covered) {
 	if c == nil {
 		return
 	}

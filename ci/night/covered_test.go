@@ -5,18 +5,21 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
 )
 
 func TestNightSaysWhatItCovered(t *testing.T) {
 	it := item{ID: "swarm-isr-log-00000", Stage: stageSwarm, Args: []string{"run", "--mode", "isr", "--seeds", "2", "--seed", "1"}}
 	said := seedsOf(it.Args, 0)
-	for i, c := range []had{
+	for i, c := range []judge.Covered{
 		{Settings: []string{"acks=1", "nodes=3"}, Faults: []string{"kill", "wipe"}, States: map[string][]string{"a log is cut": {"kill"}}},
 		{Settings: []string{"acks=<all>", "nodes=3"}, Faults: []string{"kill"}, States: map[string][]string{"a topic is deleted": {}}},
 	} {
 		said["seeds"].([]object)[i]["covered"] = c
 	}
-	s := sum(&plan{Ended: true, Seeds: 2, Shards: 1}, results{it.ID: {Item: it, Outcomes: it.outcomes(&ending{stdout: []byte(said.String())})}})
+	s := sum(&plan{Ended: true, Seeds: 2, Shards: 1}, results{it.ID: {Item: it, Outcomes: it.outcomes(&series.Output{Stdout: []byte(said.String())})}})
 	c := s.table("isr").Coverage()
 	require.Equal(t, "2 seeds of the swarm had 3 settings and 2 faults, and 5 of their 6 pairs. They reached 2 states, and 2 of 12 combinations of all three.", c.Says)
 	require.Equal(t, gap{"a log is cut", 1, []string{"wipe"}, []string{"acks=<all>"}}, c.States[0])

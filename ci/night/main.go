@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 const usage = `Run the matrix, the swarm of all modes and the mutants, within a budget of time; docs/ci.md has more.
@@ -46,7 +48,7 @@ func main() {
 	stop()
 	if err != nil && !errors.Is(err, pflag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "nightly:", err)
-		exit = failed.exit()
+		exit = series.Error.Exit()
 	}
 	os.Exit(exit)
 }
@@ -118,10 +120,12 @@ func parse(args []string) (*options, error) {
 		return nil, err
 	}
 	o.given, o.dirs = fl.Changed, fl.Args()
-	p := &o.plan
-	if n, err := fmt.Sscanf(*shard+" ", "%d/%d ", &p.Shard, &p.Shards); n != 2 || err != nil || p.Shard < 1 || p.Shard > p.Shards {
-		return nil, fmt.Errorf("bad --shard %q (want i/n, from 1/n to n/n)", *shard)
+	part, err := series.ParseShard(*shard)
+	if err != nil {
+		return nil, err
 	}
+	p := &o.plan
+	p.Shard, p.Shards = part.Index, part.Count
 	switch {
 	case p.Budget <= 0 || p.Seeds < 0 || o.runner.jobs < 1:
 		return nil, errors.New("bad --budget, --jobs or --seeds (want a budget and jobs above 0, and no negative seeds)")
@@ -149,7 +153,7 @@ func (o *options) night(ctx context.Context, to store) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if p, err = o.begin(ctx); err == nil {
-			err = writeJSON(to.path("plan.json"), p)
+			err = series.WriteJSON(to.path("plan.json"), p)
 		}
 		done = make(results)
 	case err == nil && !o.resume:
@@ -170,7 +174,7 @@ func (o *options) night(ctx context.Context, to store) error {
 		it, ok := p.next(done)
 		if !ok {
 			p.Ended = true
-			return errors.Join(writeJSON(to.path("plan.json"), p), os.RemoveAll(o.runner.bin))
+			return errors.Join(series.WriteJSON(to.path("plan.json"), p), os.RemoveAll(o.runner.bin))
 		}
 		r, err := o.runner.do(ctx, to, &it)
 		if err != nil || ctx.Err() != nil { // it is done again by --resume
@@ -185,7 +189,7 @@ func (o *options) night(ctx context.Context, to store) error {
 func (o *options) begin(ctx context.Context) (*plan, error) {
 	p := o.plan
 	p.Begun, p.Lacks = time.Now().UTC().Truncate(time.Second), make(map[string]string)
-	if err := readJSON(o.past, &p.Past); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := series.ReadJSON(o.past, &p.Past); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	if err := exec.CommandContext(ctx, "docker", "info").Run(); err != nil {

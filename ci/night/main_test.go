@@ -14,6 +14,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // The tests start real processes: this test binary under the names of the programs that a night
@@ -141,7 +144,7 @@ func runOf(args []string, exit int, anomalies ...object) object {
 	seed, _ := strconv.ParseUint(it.value("--seed"), 10, 64)
 	o := object{
 		"run": filepath.Join(it.value("--store"), "20260301T030000Z-isr-log-7-1"), "seed": seed, "env": "sim", "mode": it.value("--mode"), "set": object{}, "workload": "log",
-		"nemesis": "swarm", "verdict": verdicts[exit].name, "exit": exit, "interrupted": false, "unknown": []string{}, "incomplete": []string{},
+		"nemesis": "swarm", "verdict": judge.VerdictName(exit), "exit": exit, "interrupted": false, "unknown": []string{}, "incomplete": []string{},
 		"reproduce": "assay run --seed 7", "anomalies": append([]object{}, anomalies...), "ops": object{"ok": 3729, "fail": 61}, "faults": []object{}, "virtual_ms": 61000, "wall_ms": 1190,
 	}
 	switch exit {
@@ -161,7 +164,7 @@ func seedsOf(args []string, exits ...int) object {
 		return runOf(args, exits[0])
 	}
 	var seeds, anomalies []object
-	worst := clean
+	worst := series.Pass
 	sum := runOf(args, 0)
 	for i := range n {
 		exit, classes := 0, []string{}
@@ -173,12 +176,15 @@ func seedsOf(args []string, exits ...int) object {
 			a := anomaly("lost-write", exit == 4)
 			anomalies = append(anomalies, a.with("explanation", fmt.Sprintf("seed %d: %s", sum["seed"].(uint64)+uint64(i), a["explanation"])))
 		}
-		if k := verdicts[exit].kind; k.rank() > worst.rank() {
+		if k := series.OutcomeOf(exit); k.Severity() > worst.Severity() {
 			worst = k
 			sum = runOf(args, exit)
 		}
 		seed := sum["seed"].(uint64) + uint64(i)
-		seeds = append(seeds, object{"seed": seed, "run": fmt.Sprintf("%s/%d", it.value("--store"), seed), "verdict": verdicts[exit].name, "exit": exit, "anomalies": classes})
+		seeds = append(seeds, object{"seed": seed, "run": fmt.Sprintf("%s/%d", it.value("--store"), seed), "verdict": judge.VerdictName(exit), "exit": exit, "anomalies": classes})
+		if exit == judge.ExitInvalid {
+			seeds[i]["why"] = "message 17 is lost"
+		}
 	}
 	return sum.with("run", "", "seeds", seeds, "anomalies", append([]object{}, anomalies...))
 }

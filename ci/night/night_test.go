@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // start prepares a night with little to do: 16 parts of the matrix and 8 batches of seeds.
@@ -190,21 +192,21 @@ func TestShardsAndMerge(t *testing.T) {
 	p, _, err := store(shards[2]).load()
 	require.NoError(t, err)
 	p.Past.Failed = []failure{{Args: strings.Fields("run --seed 7")}}
-	require.NoError(t, writeJSON(filepath.Join(shards[2], "plan.json"), p))
+	require.NoError(t, series.WriteJSON(filepath.Join(shards[2], "plan.json"), p))
 	require.Equal(t, 2, finished(t, start(ctx, bin, dir, shards...)), "nobody ran what only one shard knew of")
 	page, err = os.ReadFile(filepath.Join(dir, "out", "summary.md"))
 	require.NoError(t, err)
 	require.Contains(t, string(page), "- shard 2/3 knew of other earlier failures than the first one (give all the same --past)\n")
 	require.Contains(t, string(page), "- seeds that failed before: 1 of 1 parts (")
 	p.Commit = "abc1234"
-	require.NoError(t, writeJSON(filepath.Join(shards[2], "plan.json"), p))
+	require.NoError(t, series.WriteJSON(filepath.Join(shards[2], "plan.json"), p))
 	require.Equal(t, 1, finished(t, start(ctx, bin, dir, shards...)), "the shards tested different versions")
 }
 
 // One night with all kinds of results, as people and machines read it.
 func TestPages(t *testing.T) {
 	dir := store(t.TempDir())
-	_, done := red(broken, clean)
+	_, done := red(series.Fail, series.Pass)
 	run := dir.path("runs", "swarm-isr-log-00000", "a run")
 	require.NoError(t, os.MkdirAll(run, 0o755))
 	r := done["swarm-isr-log-00000"]
@@ -212,8 +214,8 @@ func TestPages(t *testing.T) {
 	again := r.Outcomes[0]
 	again.ID, again.Name = "swarm-isr-log-00000.4", "seed 4"
 	r.Outcomes = append(r.Outcomes, again,
-		outcome{ID: "a", Name: "seed 5", Mode: "isr", Kind: unknown, Why: "idle"}, outcome{ID: "b", Name: "seed 6", Mode: "isr", Kind: clean},
-		outcome{ID: "c", Name: "VRF-15", Mode: "isr", Kind: skipped, Why: "no frozen process in sim"}, outcome{ID: "d", Name: "VRF-16", Mode: "isr", Kind: skipped, Why: "no frozen process in sim"})
+		outcome{ID: "a", Name: "seed 5", Mode: "isr", Kind: series.Inconclusive, Why: "idle"}, outcome{ID: "b", Name: "seed 6", Mode: "isr", Kind: series.Pass},
+		outcome{ID: "c", Name: "VRF-15", Mode: "isr", Kind: series.Skipped, Why: "no frozen process in sim"}, outcome{ID: "d", Name: "VRF-16", Mode: "isr", Kind: series.Skipped, Why: "no frozen process in sim"})
 	require.NoError(t, dir.finish(&r))
 	done[r.Item.ID] = r
 	s := sum(&plan{Begun: time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC), Budget: time.Hour, Shards: 1, Ended: true, Commit: "abc1234"}, done)
@@ -241,7 +243,7 @@ func TestPages(t *testing.T) {
 // The runs of what is as expected are removed, and those that are kept are bounded.
 func TestRunsThatAreKept(t *testing.T) {
 	dir := store(t.TempDir())
-	keeps := func(id string, kinds ...kind) []string {
+	keeps := func(id string, kinds ...series.Outcome) []string {
 		r := result{Item: item{ID: id, Stage: stageSwarm}}
 		for i, k := range kinds {
 			run := dir.path("runs", id, strconv.Itoa(i))
@@ -256,12 +258,12 @@ func TestRunsThatAreKept(t *testing.T) {
 		}
 		return left
 	}
-	require.Equal(t, []string{"2", "3", "4"}, keeps("a", clean, permitted, unknown, broken, failed))
-	require.Len(t, keeps("b", slices.Repeat([]kind{broken}, 200)...), mostRuns-3)
-	require.Empty(t, keeps("c", broken))
+	require.Equal(t, []string{"2", "3", "4"}, keeps("a", series.Pass, series.Permitted, series.Inconclusive, series.Fail, series.Error))
+	require.Len(t, keeps("b", slices.Repeat([]series.Outcome{series.Fail}, 200)...), mostRuns-3)
+	require.Empty(t, keeps("c", series.Fail))
 
 	for i := range mostLeft + 1 { // commands that failed without naming a run
-		r := result{Item: item{ID: fmt.Sprint("hung", i), Stage: stageSwarm}, Outcomes: []outcome{{Kind: failed}}}
+		r := result{Item: item{ID: fmt.Sprint("hung", i), Stage: stageSwarm}, Outcomes: []outcome{{Kind: series.Error}}}
 		require.NoError(t, os.MkdirAll(dir.path("runs", r.Item.ID, "half a run"), 0o755))
 		require.NoError(t, dir.finish(&r))
 		require.Equal(t, i < mostLeft, r.Outcomes[0].Left != "")
@@ -270,10 +272,10 @@ func TestRunsThatAreKept(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, left, mostLeft)
 
-	require.NoError(t, writeJSON(dir.path("plan.json"), &plan{Shard: 1, Shards: 2}))
+	require.NoError(t, series.WriteJSON(dir.path("plan.json"), &plan{Shard: 1, Shards: 2}))
 	other := store(t.TempDir())
 	require.NoError(t, os.CopyFS(string(other), os.DirFS(string(dir))))
-	require.NoError(t, writeJSON(other.path("plan.json"), &plan{Shard: 2, Shards: 2}))
+	require.NoError(t, series.WriteJSON(other.path("plan.json"), &plan{Shard: 2, Shards: 2}))
 	merged := store(t.TempDir())
 	require.NoError(t, merged.merge([]string{string(dir), string(other)}))
 	runs, rest := merged.room("")

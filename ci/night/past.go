@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"slices"
 	"time"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // past is what nights leave to the next one, in a file that a cache, an artifact or a branch
@@ -27,11 +29,11 @@ type failure struct {
 
 // trend is a night as later ones remember it.
 type trend struct {
-	Begun   time.Time    `json:"begun"`
-	Commit  string       `json:"commit"`
-	Exit    int          `json:"exit"`
-	Minutes int          `json:"minutes"` // of all shards
-	Counts  map[kind]int `json:"counts"`
+	Begun   time.Time              `json:"begun"`
+	Commit  string                 `json:"commit"`
+	Exit    int                    `json:"exit"`
+	Minutes int                    `json:"minutes"` // of all shards
+	Counts  map[series.Outcome]int `json:"counts"`
 }
 
 const (
@@ -54,12 +56,12 @@ func (p *past) add(night *plan, done results, tonight *trend) {
 			continue
 		}
 		f.Tried = night.Begun
-		if !slices.ContainsFunc(r.Outcomes, func(o outcome) bool { return o.Kind != skipped }) {
+		if !slices.ContainsFunc(r.Outcomes, func(o outcome) bool { return o.Kind != series.Skipped }) {
 			f.Refused++
 			continue
 		}
 		f.Refused = 0
-		if f.Clean++; slices.ContainsFunc(r.Outcomes, func(o outcome) bool { return o.Kind.rank() >= unknown.rank() }) {
+		if f.Clean++; slices.ContainsFunc(r.Outcomes, func(o outcome) bool { return o.Kind.AtLeast(series.Inconclusive) }) {
 			f.Clean = 0
 		}
 	}
@@ -120,12 +122,12 @@ func remember(file string, night *plan, done results, tonight *trend) (all past,
 		return past{}, err
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	switch err := readJSON(file, &all); {
+	switch err := series.ReadJSON(file, &all); {
 	case errors.Is(err, fs.ErrNotExist):
 		all = night.Past
 	case err != nil:
 		return past{}, err
 	}
 	all.add(night, done, tonight)
-	return all, writeJSON(file, &all)
+	return all, series.WriteJSON(file, &all)
 }

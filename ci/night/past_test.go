@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 var firstNight = time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
@@ -36,11 +38,11 @@ func TestFailuresBeginTheNextNights(t *testing.T) {
 		first, ok := p.next(results{})
 		require.True(t, ok)
 		require.Equal(t, o.Again, first.Args)
-		tonight := results{first.ID: {Item: first, Outcomes: []outcome{{Kind: clean}}}}
+		tonight := results{first.ID: {Item: first, Outcomes: []outcome{{Kind: series.Pass}}}}
 		if day == 3 { // it was only lucky
-			tonight[first.ID].Outcomes[0].Kind = broken
+			tonight[first.ID].Outcomes[0].Kind = series.Fail
 			require.Zero(t, p.left(tonight).Failed[0].Clean)
-			tonight[first.ID].Outcomes[0].Kind = clean
+			tonight[first.ID].Outcomes[0].Kind = series.Pass
 		}
 		left = p.left(tonight)
 		require.Len(t, left.Nights, day+2)
@@ -53,7 +55,7 @@ func seeds(class string, from, n int) results {
 	r := result{Item: item{ID: "swarm-isr-log-00000", Stage: stageSwarm, Args: strings.Fields("run --mode isr")}}
 	for i := range n {
 		again := fmt.Sprintf("run --mode isr --seed %d", from+i)
-		r.Outcomes = append(r.Outcomes, outcome{ID: again, Mode: "isr", Kind: broken, Classes: []string{class}, Again: strings.Fields(again)})
+		r.Outcomes = append(r.Outcomes, outcome{ID: again, Mode: "isr", Kind: series.Fail, Classes: []string{class}, Again: strings.Fields(again)})
 	}
 	return results{r.Item.ID: r}
 }
@@ -102,7 +104,7 @@ func TestNightsAreAddedInAnyOrder(t *testing.T) {
 
 	tried := night(2, all)
 	it := all.Failed[0].item()
-	clean := results{it.ID: {Item: it, Outcomes: []outcome{{Kind: clean}}}}
+	clean := results{it.ID: {Item: it, Outcomes: []outcome{{Kind: series.Pass}}}}
 	require.Equal(t, 1, add(tried, clean).Failed[0].Clean)
 	require.Equal(t, 1, add(tried, clean).Failed[0].Clean, "the same night counts once")
 	require.NoError(t, os.Remove(file))
@@ -119,7 +121,7 @@ func TestKnownFailuresThatCannotRun(t *testing.T) {
 	require.True(t, ok)
 	require.Equal(t, gone.Args, it.Args)
 
-	e := ending{exit: 1, how: "exit status 1", stderr: "seed 7\nassay: mode isr has no option \"gone.option\"\n", stdout: []byte(runOf(it.Args, 1).with("run", "", "error", "mode isr has no option").String())}
+	e := series.Output{Exit: 1, Status: "exit status 1", Stderr: "seed 7\nassay: mode isr has no option \"gone.option\"\n", Stdout: []byte(runOf(it.Args, 1).with("run", "", "error", "mode isr has no option").String())}
 	done := results{it.ID: {Item: it, Outcomes: it.outcomes(&e)}}
 	s := sum(p, done)
 	require.Equal(t, 2, s.Exit, "nothing ran")
@@ -134,8 +136,8 @@ func TestKnownFailuresThatCannotRun(t *testing.T) {
 	require.Equal(t, []failure{container}, left.Failed, "what is refused for so long will not come back")
 
 	row := item{ID: "known", Stage: stageKnown, Args: strings.Fields("matrix --env sim --rows gone --seeds 1 --seed 7")}
-	refuses := ending{exit: 1, how: "exit status 1", stderr: "assay: no row of the matrix matches \"gone\"\n"}
-	require.Equal(t, skipped, row.outcomes(&refuses)[0].Kind)
+	refuses := series.Output{Exit: 1, Status: "exit status 1", Stderr: "assay: no row of the matrix matches \"gone\"\n"}
+	require.Equal(t, series.Skipped, row.outcomes(&refuses)[0].Kind)
 	row.Stage = stageSim
-	require.Equal(t, failed, row.outcomes(&refuses)[0].Kind, "tonight's own commands have to work")
+	require.Equal(t, series.Error, row.outcomes(&refuses)[0].Kind, "tonight's own commands have to work")
 }

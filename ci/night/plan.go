@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // fullNight is the budget that everything fits into, on two processors.
@@ -119,7 +121,7 @@ func (p *plan) cannot(it *item) string {
 }
 
 // mine says whether this shard does the i-th part of something, counted from 0.
-func (p *plan) mine(i int) bool { return p.Shard == 0 || i%p.Shards == p.Shard-1 }
+func (p *plan) mine(i int) bool { return series.Shard{Index: p.Shard, Count: p.Shards}.Owns(i) }
 
 // drawn returns 0 to n-1 in an order that the seed draws: short nights reach another part each
 // time.

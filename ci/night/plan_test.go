@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // simulate does a night on paper: every item of a stage takes so long.
@@ -19,7 +21,7 @@ func simulate(p *plan, takes map[string]time.Duration) results {
 			p.Ended = true
 			return done
 		}
-		done[it.ID] = result{Item: it, Seconds: takes[it.Stage].Seconds(), Outcomes: []outcome{{ID: it.ID + ".1", Kind: clean, Mode: it.mode()}}}
+		done[it.ID] = result{Item: it, Seconds: takes[it.Stage].Seconds(), Outcomes: []outcome{{ID: it.ID + ".1", Kind: series.Pass, Mode: it.mode()}}}
 	}
 }
 
@@ -97,8 +99,8 @@ func TestShardsDivideTheNight(t *testing.T) {
 }
 
 // red is a night with one seed that broke a contract, and further tries of it.
-func red(kinds ...kind) (*outcome, results) {
-	o := outcome{ID: "swarm-isr-log-00000.3", Name: "seed 3", Mode: "isr", Kind: broken, Classes: []string{"lost-write"}, Again: strings.Fields("run --mode isr --seed 3")}
+func red(kinds ...series.Outcome) (*outcome, results) {
+	o := outcome{ID: "swarm-isr-log-00000.3", Name: "seed 3", Mode: "isr", Kind: series.Fail, Classes: []string{"lost-write"}, Again: strings.Fields("run --mode isr --seed 3")}
 	done := results{"swarm-isr-log-00000": {Item: item{ID: "swarm-isr-log-00000", Stage: stageSwarm, Args: o.Again}, Outcomes: []outcome{o}}}
 	for i, k := range kinds {
 		id := tryID(o.ID, i)
@@ -115,18 +117,18 @@ func TestTriesGiveARateAndNoPardon(t *testing.T) {
 	for try := range tries {
 		it := slices.Collect(again(p, done))[try]
 		require.Equal(t, o.Again, it.Args)
-		done[it.ID] = result{Item: it, Outcomes: []outcome{{Kind: clean}}}
+		done[it.ID] = result{Item: it, Outcomes: []outcome{{Kind: series.Pass}}}
 	}
 	s := sum(p, done)
 	require.Equal(t, 3, s.Exit)
 	require.Equal(t, "0 of 10 tries (95 % interval: 0 to 28 %)", s.Found[0].Rate)
 
-	_, done = red(broken, clean, permitted, broken, failed, unknown)
+	_, done = red(series.Fail, series.Pass, series.Permitted, series.Fail, series.Error, series.Inconclusive)
 	s = sum(p, done)
 	require.Equal(t, 3, s.Exit, "that a further try failed takes nothing back either")
 	require.Equal(t, "2 of 4 tries (95 % interval: 15 to 85 %)", s.Found[0].Rate, "tries without a verdict do not count")
 
-	o, done = red(broken, broken)
+	o, done = red(series.Fail, series.Fail)
 	done[tryID(o.ID, 1)].Outcomes[0].Classes = []string{"stall"}
 	require.Equal(t, "1 of 2 tries (95 % interval: 9 to 91 %); 1 showed something else", done.rate(o))
 }
@@ -138,7 +140,7 @@ func TestWilson(t *testing.T) {
 		k, n      int
 		low, high float64
 	}{{81, 263, 0.2553, 0.3662}, {15, 148, 0.0624, 0.1605}, {0, 20, 0, 0.1611}, {1, 29, 0.0061, 0.1718}} {
-		low, high := wilson(c.k, c.n)
+		low, high := series.Wilson(c.k, c.n)
 		require.LessOrEqual(t, math.Abs(low-c.low), 0.00005, c)
 		require.LessOrEqual(t, math.Abs(high-c.high), 0.00005, c)
 	}

@@ -1,65 +1,38 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/text"
 )
 
-// ending is how a command came to its end.
-type ending struct {
-	exit   int    // -1: it did not exit by itself
-	how    string // "exit status 3", "signal: killed", "no end after 30m0s"
-	stdout []byte // of the tool of the mutants: the file with the score
-	stderr string
-}
-
-// decode reads the one object that the command printed.
-func (e *ending) decode(v any) error {
-	if len(bytes.TrimSpace(e.stdout)) == 0 {
-		return fmt.Errorf("%s without a result", e.how)
+// outcomes interprets the output of an item. If the exit code and the result disagree, or the
+// result contradicts itself, the only outcome is a harness error.
+func (it *item) outcomes(e *series.Output) []outcome {
+	read := it.readRun
+	switch {
+	case it.Stage == stageMutants:
+		read = readScore
+	case it.Args[0] == "matrix":
+		read = it.readMatrix
 	}
-	if err := json.Unmarshal(e.stdout, v); err != nil {
-		return fmt.Errorf("%s without a whole result: %w", e.how, err)
-	}
-	return nil
-}
-
-// outcomes says what came of an item.
-//
-// Only a command that says twice what it found, by its exit code and by a whole and consistent
-// object, is believed. Everything else is a failure of the harness: it is neither a broken contract
-// nor clean, whatever one half of it says.
-func (it *item) outcomes(e *ending) []outcome {
-	var all []outcome
-	err := errors.New(e.how)
-	if e.exit >= 0 {
-		switch {
-		case it.Stage == stageMutants:
-			all, err = readScore(e)
-		case it.Args[0] == "matrix":
-			all, err = it.readMatrix(e)
-		default:
-			all, err = it.readRun(e)
-		}
-	}
+	all, err := read(e)
 	if err != nil {
-		why := err.Error()
-		if said := lastLine(e.stderr); !strings.Contains(said, why) {
-			why = strings.TrimSuffix(why+": "+said, ": ")
-		}
-		all = []outcome{{Name: "the command", Mode: it.mode(), Kind: failed, Why: why}}
+		o := outcome{Name: "the command", Mode: it.mode(), Kind: series.Error, Why: e.Explain(err)}
 		switch {
-		case errors.As(err, new(refused)) && it.Stage == stageKnown: // an option or a row of earlier nights that is gone
-			all[0].Kind, all[0].Why = skipped, "assay "+strings.Join(it.Args, " ")+": "+lastLine(e.stderr)
+		case errors.As(err, new(*series.RejectedError)) && it.Stage == stageKnown: // its option or row no longer exists
+			o.Kind, o.Why = series.Skipped, "assay "+strings.Join(it.Args, " ")+": "+text.LastLine(e.Stderr)
 		case it.Stage != stageMutants:
-			all[0].Again = it.Args
+			o.Again = it.Args
 		}
+		all = []outcome{o}
 	}
 	for i := range all {
 		all[i].ID = fmt.Sprintf("%s.%d", it.ID, i+1)
@@ -67,116 +40,66 @@ func (it *item) outcomes(e *ending) []outcome {
 	return all
 }
 
-// refused is the error of a command that assay refused before it ran anything.
-type refused struct{ error }
-
-func lastLine(s string) string {
-	s = strings.TrimSpace(s)
-	return s[strings.LastIndex(s, "\n")+1:]
-}
-
-// verdicts are the exit codes of assay run, and what they mean here.
-var verdicts = [...]struct {
-	name string
-	kind kind
-}{{"valid", clean}, {"error", failed}, {"unknown", unknown}, {"invalid", broken}, {"permitted", permitted}}
-
-// runObject is what is used here of the object of assay run.
-type runObject struct {
-	verdict
-	Seed      *uint64
-	Error     string
-	Unknown   []string
-	Anomalies []struct {
-		Class, Explanation string
-		Permitted          bool
-	}
-	Seeds []struct {
-		verdict
-		Seed      uint64
-		Anomalies []string
-		Covered   *had
-	}
-}
-
-// verdict is that of one seed, or of several.
-type verdict struct {
-	Run     string
-	Verdict string
-	Exit    *int
-}
-
-// check returns the kind of a verdict that agrees with itself.
-func (v *verdict) check(anomalies int) (kind, error) {
-	switch {
-	case v.Exit == nil || *v.Exit < 0 || *v.Exit >= len(verdicts) || verdicts[*v.Exit].name != v.Verdict:
-		return failed, fmt.Errorf("its object has no verdict that goes with its exit code: %q", v.Verdict)
-	case *v.Exit == 0 && anomalies > 0, *v.Exit >= 3 && anomalies == 0:
-		return failed, fmt.Errorf("its object says %s with %d anomalies", v.Verdict, anomalies)
-	}
-	return verdicts[*v.Exit].kind, nil
-}
-
-func (it *item) readRun(e *ending) ([]outcome, error) {
-	var o runObject
-	if err := e.decode(&o); err != nil {
+// readRun returns an outcome for each seed of `assay run`.
+func (it *item) readRun(e *series.Output) ([]outcome, error) {
+	s, err := e.Summary()
+	if err = cmp.Or(err, checkVerdict(s.Verdict, s.Exit, len(s.Anomalies))); err != nil {
 		return nil, err
 	}
-	k, err := o.check(len(o.Anomalies))
+	k := series.OutcomeOf(s.Exit)
+	violated := slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool { return !a.Permitted })
 	switch {
-	case err != nil:
-		return nil, err
-	case *o.Exit != e.exit:
-		return nil, fmt.Errorf("%s, but its object says %s", e.how, o.Verdict)
-	case k == failed && o.Run == "" && len(o.Seeds) == 0: // it was called wrongly
-		return nil, refused{errors.New(cmp.Or(o.Error, "an error without a reason"))}
-	case o.Seed == nil || strconv.FormatUint(*o.Seed, 10) != it.value("--seed"):
-		return nil, errors.New("its object is about another seed")
-	case k != failed && (k == broken) != (len(o.excluded()) > 0):
-		return nil, fmt.Errorf("its object says %s, and its anomalies say something else", o.Verdict)
+	case strconv.FormatUint(s.Seed, 10) != it.value("--seed"):
+		return nil, errors.New("the result is for another seed")
+	case k != series.Error && (k == series.Fail) != violated:
+		return nil, fmt.Errorf("the verdict %s contradicts the anomalies", s.Verdict)
 	case it.value("--seeds") != "":
-		return it.readSeeds(&o)
+		return it.readSeeds(&s)
 	}
-	one := outcome{Name: "seed " + it.value("--seed"), Mode: it.mode(), Kind: k, Why: cmp.Or(o.Error, strings.Join(o.Unknown, "; "), cmp.Or(o.excluded()...)), Runs: some(o.Run), Again: it.Args}
-	for _, a := range o.Anomalies {
-		one.Classes = append(one.Classes, a.Class)
+	o := outcome{Name: "seed " + it.value("--seed"), Mode: it.mode(), Kind: k, Why: series.Reason(&s), Runs: some(s.Run), Again: it.Args}
+	for i := range s.Anomalies {
+		o.Classes = append(o.Classes, string(s.Anomalies[i].Class))
 	}
-	return []outcome{one}, nil
+	return []outcome{o}, nil
 }
 
-// excluded returns the explanations of the anomalies that the contract excludes.
-func (o *runObject) excluded() (all []string) {
-	for _, a := range o.Anomalies {
-		if !a.Permitted {
-			all = append(all, a.Explanation)
-		}
+// checkVerdict rejects a verdict that contradicts its exit code or its number of anomalies.
+func checkVerdict(verdict string, exit, anomalies int) error {
+	needsAnomaly := exit == judge.ExitInvalid || exit == judge.ExitPermitted
+	switch {
+	case verdict != judge.VerdictName(exit), exit == judge.ExitValid && anomalies > 0, needsAnomaly && anomalies == 0:
+		return fmt.Errorf("the result has verdict %q with exit code %d and %d anomalies", verdict, exit, anomalies)
+	default:
+		return nil
 	}
-	return all
 }
 
-// readSeeds returns an outcome for each seed that was asked for.
-func (it *item) readSeeds(o *runObject) ([]outcome, error) {
-	if strconv.Itoa(len(o.Seeds)) != it.value("--seeds") {
-		return nil, fmt.Errorf("its object has %d seeds of %s", len(o.Seeds), it.value("--seeds"))
+// readSeeds is readRun for a command with --seeds.
+func (it *item) readSeeds(sum *judge.Summary) ([]outcome, error) {
+	if strconv.Itoa(len(sum.Seeds)) != it.value("--seeds") {
+		return nil, fmt.Errorf("the result has %d of %s seeds", len(sum.Seeds), it.value("--seeds"))
 	}
 	var all []outcome
-	worst := clean
-	for i, s := range o.Seeds {
-		k, err := s.check(len(s.Anomalies))
-		if err == nil && s.Seed != *o.Seed+uint64(i) {
-			err = fmt.Errorf("seed %d is missing", *o.Seed+uint64(i))
+	worst := judge.ExitValid
+	for i, s := range sum.Seeds {
+		if want := sum.Seed + uint64(i); s.Seed != want {
+			return nil, fmt.Errorf("seed %d is missing", want)
 		}
-		if err != nil {
+		if err := checkVerdict(s.Verdict, s.Exit, len(s.Anomalies)); err != nil {
 			return nil, err
 		}
-		worst = worst.or(k)
-		all = append(all, outcome{
-			Name: fmt.Sprintf("seed %d", s.Seed), Mode: it.mode(), Kind: k, Why: o.about(s.Seed), Classes: s.Anomalies, Runs: some(s.Run), Again: it.alone(s.Seed),
-			Covered: s.Covered,
-		})
+		worst = judge.WorseExit(worst, s.Exit)
+		o := outcome{
+			Name: fmt.Sprintf("seed %d", s.Seed), Mode: it.mode(), Kind: series.OutcomeOf(s.Exit), Why: s.Why,
+			Runs: some(s.Run), Again: it.alone(s.Seed), Covered: s.Covered,
+		}
+		for _, class := range s.Anomalies {
+			o.Classes = append(o.Classes, string(class))
+		}
+		all = append(all, o)
 	}
-	if worst != verdicts[*o.Exit].kind {
-		return nil, fmt.Errorf("its object says %s, and one of its seeds is %s", o.Verdict, worst)
+	if worst != sum.Exit {
+		return nil, fmt.Errorf("the verdict is %s, but the worst seed is %s", sum.Verdict, judge.VerdictName(worst))
 	}
 	return all, nil
 }
@@ -188,17 +111,6 @@ func (it *item) alone(seed uint64) []string {
 	args = slices.Delete(args, i, i+2)
 	args[slices.Index(args, "--seed")+1] = strconv.FormatUint(seed, 10)
 	return args
-}
-
-// about returns what the object of several seeds says about one. It explains the first of each
-// kind.
-func (o *runObject) about(seed uint64) string {
-	for _, text := range slices.Concat([]string{o.Error}, o.Unknown, o.excluded()) {
-		if why, ok := strings.CutPrefix(text, fmt.Sprintf("seed %d: ", seed)); ok {
-			return why
-		}
-	}
-	return ""
 }
 
 func some(run string) []string {

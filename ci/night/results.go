@@ -6,64 +6,24 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
 )
-
-// kind says what a seed, a row or a command came to.
-type kind string
-
-// The kinds, the worst one last. Whatever is none of them counts as failed.
-const (
-	clean     kind = "clean"     // as it has to be
-	skipped   kind = "skipped"   // assay cannot run it here, or not yet, and says why
-	permitted kind = "permitted" // anomalies that the configuration never promised to prevent
-	unknown   kind = "unknown"   // nothing can be concluded
-	broken    kind = "broken"    // a contract was broken
-	failed    kind = "failed"    // the harness failed: nothing is said about the broker
-)
-
-func (k kind) rank() int {
-	if i := slices.Index([]kind{clean, skipped, permitted, unknown, broken}, k); i >= 0 {
-		return i
-	}
-	return 5
-}
-
-// exit is the exit code of a night of which this is the worst.
-func (k kind) exit() int {
-	switch k {
-	case clean, skipped, permitted:
-		return 0
-	case unknown:
-		return 2
-	case broken:
-		return 3
-	}
-	return 1
-}
-
-// or returns the worse one of two kinds.
-func (k kind) or(other kind) kind {
-	if other.rank() > k.rank() {
-		return other
-	}
-	return k
-}
-
-func (k kind) red() bool { return k.rank() >= broken.rank() }
 
 // outcome is what became of one seed, row or mutant; or of a command that said nothing usable.
 type outcome struct {
-	ID      string   `json:"id"`   // unique in the night
-	Name    string   `json:"name"` // for people: "seed 17", "VMS-04"
-	Mode    string   `json:"mode,omitempty"`
-	Kind    kind     `json:"kind"`
-	Why     string   `json:"why,omitempty"`
-	Classes []string `json:"classes,omitempty"` // of anomalies
-	Runs    []string `json:"runs,omitempty"`    // directories that are kept, from that of the night
-	Left    string   `json:"left,omitempty"`    // that of everything that its command left, if it named no run
-	Again   []string `json:"again,omitempty"`   // arguments of assay that try it again
+	ID      string         `json:"id"`   // unique in the night
+	Name    string         `json:"name"` // for people: "seed 17", "VMS-04"
+	Mode    string         `json:"mode,omitempty"`
+	Kind    series.Outcome `json:"kind"`
+	Why     string         `json:"why,omitempty"`
+	Classes []string       `json:"classes,omitempty"` // of anomalies
+	Runs    []string       `json:"runs,omitempty"`    // directories that are kept, from that of the night
+	Left    string         `json:"left,omitempty"`    // that of everything that its command left, if it named no run
+	Again   []string       `json:"again,omitempty"`   // arguments of assay that try it again
 
-	Covered *had `json:"covered,omitempty"` // by a seed of the swarm
+	Covered *judge.Covered `json:"covered,omitempty"` // by a seed of the swarm
 }
 
 // command is what shows an outcome again.
@@ -123,7 +83,7 @@ func (r results) mean(s *stage) time.Duration {
 
 // red returns what a night has to tell, the worst first. A second try of something is no news.
 func (r results) red() []outcome {
-	return r.that(func(o *outcome) bool { return o.Kind.red() })
+	return r.that(func(o *outcome) bool { return o.Kind.AtLeast(series.Fail) })
 }
 
 // that returns the outcomes for which want says so, the worst first.
@@ -137,7 +97,7 @@ func (r results) that(want func(*outcome) bool) []outcome {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b outcome) int {
-		return cmp.Or(cmp.Compare(b.Kind.rank(), a.Kind.rank()), strings.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(b.Kind.Severity(), a.Kind.Severity()), strings.Compare(a.ID, b.ID))
 	})
 	return all
 }

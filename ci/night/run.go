@@ -9,11 +9,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // runner starts the commands of items.
@@ -40,7 +41,7 @@ func (r *runner) own(dir string) error {
 		}
 		b, err := os.ReadFile(from) // another file system
 		if err == nil {
-			err = errors.Join(writeFile(to, b), os.Chmod(to, 0o755))
+			err = errors.Join(series.WriteFile(to, b), os.Chmod(to, 0o755))
 		}
 		if err != nil {
 			return err
@@ -60,7 +61,7 @@ func (r *runner) lacks(ctx context.Context, env string) string {
 	defer os.RemoveAll(store)
 	e := r.run(ctx, &item{Args: []string{"run", "--env", env, "--time", "1s"}}, store, 5*time.Minute)
 	var answer struct{ Error, Run string }
-	if json.Unmarshal(e.stdout, &answer) != nil || answer.Run != "" || !strings.HasPrefix(answer.Error, "--env "+env+": ") {
+	if json.Unmarshal(e.Stdout, &answer) != nil || answer.Run != "" || !strings.HasPrefix(answer.Error, "--env "+env+": ") {
 		return ""
 	}
 	return answer.Error
@@ -76,36 +77,16 @@ func (r *runner) commit(ctx context.Context) string {
 
 // run runs an item's command until it ends, hangs or ctx is over. What it stores goes to a
 // directory.
-func (r *runner) run(ctx context.Context, it *item, store string, limit time.Duration) ending {
+func (r *runner) run(ctx context.Context, it *item, store string, limit time.Duration) series.Output {
 	program, args := "assay", slices.Concat(it.Args, []string{"--json", "--jobs", strconv.Itoa(r.jobs), "--store", store})
 	score := filepath.Join(store, "score")
 	if it.Stage == stageMutants {
 		program, args = "mutants", slices.Concat(it.Args, []string{"-jobs", strconv.Itoa(r.jobs), "-out", score})
 	}
-	inTime, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	cmd := exec.CommandContext(inTime, filepath.Join(r.bin, program), args...)
-	cmd.Dir = r.source
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = r.grace
-	cmd.SysProcAttr = ownGroup()
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	runtime.LockOSThread() // the child dies with the thread that started it
-	defer runtime.UnlockOSThread()
-	err := cmd.Run()
-	if cmd.Process != nil && inTime.Err() != nil {
-		killGroup(cmd.Process.Pid)
-	}
-	e := ending{exit: -1, how: fmt.Sprint(err), stdout: stdout.Bytes(), stderr: stderr.String()}
-	switch {
-	case errors.Is(inTime.Err(), context.DeadlineExceeded):
-		e.how = fmt.Sprintf("no end after %v", limit)
-	case cmd.ProcessState != nil:
-		e.exit, e.how = cmd.ProcessState.ExitCode(), cmd.ProcessState.String()
-	}
+	cmd := series.Command{Path: filepath.Join(r.bin, program), Args: args, Dir: r.source, Timeout: limit, Grace: r.grace, Isolate: true}
+	e := cmd.Run(ctx)
 	if it.Stage == stageMutants {
-		e.stdout, _ = os.ReadFile(score + ".json") // without one there is no score, which is said then
+		e.Stdout, _ = os.ReadFile(score + ".json") // Decode reports a missing score
 	}
 	return e
 }
@@ -121,12 +102,12 @@ func (r *runner) do(ctx context.Context, to store, it *item) (*result, error) {
 	if ctx.Err() != nil {
 		return nil, nil
 	}
-	if e.exit < 0 && it.value("--env") == "docker" {
+	if e.Exit < 0 && it.value("--env") == "docker" {
 		r.clean(ctx)
 	}
 	res := &result{Item: *it, Seconds: time.Since(start).Seconds(), Outcomes: it.outcomes(&e)}
-	if slices.ContainsFunc(res.Outcomes, func(o outcome) bool { return o.Kind == failed }) {
-		res.Log = e.stderr[max(0, len(e.stderr)-4000):]
+	if slices.ContainsFunc(res.Outcomes, func(o outcome) bool { return o.Kind == series.Error }) {
+		res.Log = e.Stderr[max(0, len(e.Stderr)-4000):]
 	}
 	return res, to.finish(res)
 }
@@ -141,14 +122,14 @@ func (r *runner) clean(ctx context.Context) {
 
 // says counts the outcomes: "19 clean, 1 broken".
 func (r *result) says() string {
-	counts := make(map[kind]int)
+	counts := make(map[series.Outcome]int)
 	for _, o := range r.Outcomes {
 		counts[o.Kind]++
 	}
 	var all []string
-	for _, k := range []kind{clean, skipped, permitted, unknown, broken, failed} {
+	for _, k := range []series.Outcome{series.Pass, series.Skipped, series.Permitted, series.Inconclusive, series.Fail, series.Error} {
 		if counts[k] > 0 {
-			all = append(all, fmt.Sprintf("%d %s", counts[k], k.says()))
+			all = append(all, fmt.Sprintf("%d %s", counts[k], label(k)))
 		}
 	}
 	return strings.Join(all, ", ")

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // store is the directory of a night, an absolute path:
@@ -28,56 +29,16 @@ func (s store) path(parts ...string) string {
 	return filepath.Join(append([]string{string(s)}, parts...)...)
 }
 
-// writeFile replaces a file as a whole: a reader finds the old one or the new one, also after a
-// crash at any time.
-func writeFile(file string, b []byte) error {
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(filepath.Dir(file), ".new-*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), file)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
-}
-
-func writeJSON(file string, v any) error {
-	b, err := json.MarshalIndent(v, "", " ")
-	if err != nil {
-		return err
-	}
-	return writeFile(file, append(b, '\n'))
-}
-
-func readJSON(file string, v any) error {
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(b, v); err != nil {
-		return fmt.Errorf("%s: %w", file, err)
-	}
-	return nil
-}
-
 // load reads a night. Without one the error is fs.ErrNotExist.
 func (s store) load() (*plan, results, error) {
 	p, done := new(plan), make(results)
-	if err := readJSON(s.path("plan.json"), p); err != nil {
+	if err := series.ReadJSON(s.path("plan.json"), p); err != nil {
 		return nil, nil, err
 	}
 	files, err := filepath.Glob(s.path("results", "*.json"))
 	for _, file := range files {
 		var r result
-		err = errors.Join(err, readJSON(file, &r))
+		err = errors.Join(err, series.ReadJSON(file, &r))
 		done[r.Item.ID] = r
 	}
 	return p, done, err
@@ -112,10 +73,10 @@ func (s store) finish(r *result) error {
 		o := &r.Outcomes[i]
 		runs := o.Runs
 		o.Runs = nil
-		if o.Kind.rank() < unknown.rank() || r.Item.Stage == stageAgain {
+		if !o.Kind.AtLeast(series.Inconclusive) || r.Item.Stage == stageAgain {
 			continue
 		}
-		if len(runs) == 0 && o.Kind == failed && left > 0 && len(r.Outcomes) == 1 {
+		if len(runs) == 0 && o.Kind == series.Error && left > 0 && len(r.Outcomes) == 1 {
 			o.Left = path.Join("left", r.Item.ID)
 			err := errors.Join(os.MkdirAll(s.path("left"), 0o755), os.RemoveAll(s.path(o.Left)), os.Rename(mine, s.path(o.Left)))
 			if err != nil {
@@ -133,7 +94,7 @@ func (s store) finish(r *result) error {
 			return err
 		}
 	}
-	return writeJSON(s.path("results", r.Item.ID+".json"), r)
+	return series.WriteJSON(s.path("results", r.Item.ID+".json"), r)
 }
 
 // removeOthers removes what is in a directory, except for some paths below it.
@@ -202,7 +163,7 @@ func (s store) merge(dirs []string) error {
 		}
 	}
 	whole.Ended = len(whole.Absent) == 0
-	return writeJSON(s.path("plan.json"), whole)
+	return series.WriteJSON(s.path("plan.json"), whole)
 }
 
 // take copies the results of a shard, and its runs as far as there is room.
@@ -240,7 +201,7 @@ func (s store) take(from store, done results) error {
 				return err
 			}
 		}
-		if err := writeJSON(s.path("results", id+".json"), r); err != nil {
+		if err := series.WriteJSON(s.path("results", id+".json"), r); err != nil {
 			return err
 		}
 	}

@@ -2,16 +2,17 @@ package main
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // summary is a night for people. It is made of the night's files alone.
 type summary struct {
 	Plan    *plan
-	Verdict kind
+	Verdict series.Outcome
 	Exit    int
 	Took    time.Duration // of all shards together
 	Tables  []*table
@@ -31,14 +32,14 @@ type table struct {
 // line counts outcomes.
 type line struct {
 	What   string
-	Counts map[kind]int
+	Counts map[series.Outcome]int
 	all    []outcome
 }
 
 // N returns how many outcomes are of a kind, "ran" for all that ran.
-func (l *line) N(k kind) int {
+func (l *line) N(k series.Outcome) int {
 	if k == "ran" {
-		return len(l.all) - l.Counts[skipped]
+		return len(l.all) - l.Counts[series.Skipped]
 	}
 	return l.Counts[k]
 }
@@ -53,8 +54,8 @@ type finding struct {
 
 // sum sums a night up.
 func sum(p *plan, done results) *summary {
-	s := &summary{Plan: p, Verdict: clean, Took: done.took(""), LeftOut: append(slices.Clone(p.Absent), p.leftOut(done)...)}
-	s.Tonight = trend{Begun: p.Begun, Commit: p.Commit, Minutes: int(s.Took.Minutes()), Counts: make(map[kind]int)}
+	s := &summary{Plan: p, Verdict: series.Pass, Took: done.took(""), LeftOut: append(slices.Clone(p.Absent), p.leftOut(done)...)}
+	s.Tonight = trend{Begun: p.Begun, Commit: p.Commit, Minutes: int(s.Took.Minutes()), Counts: make(map[series.Outcome]int)}
 	for _, id := range done.ids() {
 		r := done[id]
 		if r.Item.Stage == stageAgain {
@@ -64,22 +65,22 @@ func sum(p *plan, done results) *summary {
 		for _, o := range r.Outcomes {
 			s.table(o.Mode).line(what).add(o)
 			s.table(o.Mode).tried.add(o.Covered)
-			if o.Kind == skipped {
+			if o.Kind == series.Skipped {
 				s.skip(what+": "+o.Why, o.Name)
 			}
 			s.Tonight.Counts[o.Kind]++
-			s.Verdict = s.Verdict.or(o.Kind)
-			if o.Kind.rank() >= unknown.rank() {
+			s.Verdict = s.Verdict.Worse(o.Kind)
+			if o.Kind.AtLeast(series.Inconclusive) {
 				s.find(&finding{outcome: o, What: what, Rate: done.rate(&o)})
 			}
 		}
 	}
 	if s.Tonight.ran() == 0 || !p.Ended {
-		s.Verdict = s.Verdict.or(unknown) // what was not run may be broken
+		s.Verdict = s.Verdict.Worse(series.Inconclusive) // what was not run may be broken
 	}
-	slices.SortStableFunc(s.Found, func(a, b *finding) int { return b.Kind.rank() - a.Kind.rank() })
+	slices.SortStableFunc(s.Found, func(a, b *finding) int { return b.Kind.Severity() - a.Kind.Severity() })
 	slices.SortFunc(s.Tables, func(a, b *table) int { return strings.Compare(a.Mode, b.Mode) })
-	s.Exit = s.Verdict.exit()
+	s.Exit = s.Verdict.Exit()
 	s.Tonight.Exit = s.Exit
 	s.Nights = []trend{s.Tonight}
 	return s
@@ -116,7 +117,7 @@ func (s *summary) table(mode string) *table {
 }
 
 func (t *table) line(what string) *line {
-	return entry(&t.Lines, func(l *line) bool { return l.What == what }, &line{What: what, Counts: make(map[kind]int)})
+	return entry(&t.Lines, func(l *line) bool { return l.What == what }, &line{What: what, Counts: make(map[series.Outcome]int)})
 }
 
 // entry returns the first entry of a list that is wanted. If there is none, it adds the fresh one.
@@ -141,7 +142,7 @@ func (r results) rate(o *outcome) string {
 		if !ok {
 			continue
 		}
-		worst := slices.MaxFunc(append([]outcome{{Kind: clean}}, again.Outcomes...), func(a, b outcome) int { return a.Kind.rank() - b.Kind.rank() })
+		worst := slices.MaxFunc(append([]outcome{{Kind: series.Pass}}, again.Outcomes...), func(a, b outcome) int { return a.Kind.Severity() - b.Kind.Severity() })
 		switch {
 		case worst.Kind == o.Kind && o.shares(&worst):
 			same++
@@ -149,14 +150,14 @@ func (r results) rate(o *outcome) string {
 		case worst.Kind == o.Kind:
 			others++
 			n++
-		case worst.Kind == clean || worst.Kind == permitted || o.Kind == failed:
+		case worst.Kind == series.Pass || worst.Kind == series.Permitted || o.Kind == series.Error:
 			n++
 		} // any other try said nothing about the broker
 	}
 	if n == 0 {
 		return ""
 	}
-	low, high := wilson(same, n)
+	low, high := series.Wilson(same, n)
 	text := fmt.Sprintf("%d of %d tries (95 %% interval: %.0f to %.0f %%)", same, n, 100*low, 100*high)
 	if others > 0 {
 		text += fmt.Sprintf("; %d showed something else", others)
@@ -168,13 +169,4 @@ func (r results) rate(o *outcome) string {
 // says all.
 func (o *outcome) shares(again *outcome) bool {
 	return len(o.Classes) == 0 || slices.ContainsFunc(again.Classes, func(c string) bool { return slices.Contains(o.Classes, c) })
-}
-
-// wilson returns the 95 % interval of a share of which k in n were seen: E. B. Wilson, "Probable
-// inference, the law of succession, and statistical inference", 1927, doi:10.2307/2276774.
-func wilson(k, n int) (low, high float64) {
-	const z = 1.959964
-	p, m := float64(k)/float64(n), float64(n)
-	middle, half := p+z*z/(2*m), z*math.Sqrt(p*(1-p)/m+z*z/(4*m*m))
-	return max(0, (middle-half)/(1+z*z/m)), min(1, (middle+half)/(1+z*z/m))
 }

@@ -77,16 +77,16 @@ func TestPick(t *testing.T) {
 
 // program answers as assay does. The version of the target says what its runs show.
 const program = `#!/bin/sh
-lost() { echo '{"run":"r","exit":'$1',"ops":{"ok":1},"faults":[{"name":"kill","nodes":["n1"],"at_ms":1200}],
-	"anomalies":[{"class":"lost-write","count":8,"permitted":'$2',"explanation":"gone"}]}'; exit; }
+lost() { echo '{"run":"r","exit":'$1',"verdict":"'$3'","ops":{"ok":1},"faults":[{"name":"kill","nodes":["n1"],"at_ms":1200}],
+	"anomalies":[{"class":"lost-write","count":8,"permitted":'$2',"explanation":"gone"}]}'; exit $1; }
 case ${6#*@} in
-always) lost 3 false ;;
-most) [ $4 = 4 ] || lost 3 false ;;
-half) [ $(($4 % 2)) = 1 ] || lost 3 false ;;
-permitted) lost 4 true ;;
-idle) echo '{"exit":2,"unknown":["idle"]}'; exit ;;
+always) lost 3 false invalid ;;
+most) [ $4 = 4 ] || lost 3 false invalid ;;
+half) [ $(($4 % 2)) = 1 ] || lost 3 false invalid ;;
+permitted) lost 4 true permitted ;;
+idle) echo '{"exit":2,"verdict":"unknown","unknown":["idle"]}'; exit 2 ;;
 esac
-echo '{"ops":{"ok":1}}'
+echo '{"exit":0,"verdict":"valid","ops":{"ok":1}}'
 `
 
 func TestMeasure(t *testing.T) {
@@ -121,10 +121,10 @@ func TestMeasure(t *testing.T) {
 	o.Side, o.Seeds, o.Jobs = SideBad, 1, 1
 	require.Equal(t, "half: loss in 1 of 2", measure("half", "absent").Rates(f.Symptom))
 
-	series, err := f.Series(SideFixed, o)
+	side, err := f.Series(SideFixed, o)
 	require.NoError(t, err)
 	plan := filepath.Join(dir, "plans", "mine-fixed.yaml")
-	require.Equal(t, []string{"--target", "sys@absent", "--store", dir, "--time", "5s", "--set", "a=b", "--plan", plan}, series.Flags)
+	require.Equal(t, []string{"--target", "sys@absent", "--store", dir, "--time", "5s", "--set", "a=b", "--plan", plan}, side.Flags)
 	text, err := os.ReadFile(plan)
 	require.NoError(t, err)
 	require.Equal(t, "strikes: [{fault: kill, at: 1s}]\n", string(text))

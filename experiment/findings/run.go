@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +13,8 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/fixed"
+	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // The sides of a finding.
@@ -22,9 +23,9 @@ const (
 	SideFixed = "fixed"
 )
 
-// patience is how many runs a bad side gets to show the finding at all. It shows in 8 of 10, so
+// badTries is how many runs a bad side gets to show the finding at all. It shows in 8 of 10, so
 // one run would often miss it.
-const patience = 3
+const badTries = 3
 
 // Options say how findings are run.
 type Options struct {
@@ -86,13 +87,7 @@ func writePlan(file string, plan *yaml.Node) error {
 	if err != nil {
 		return err
 	}
-	if old, err := os.ReadFile(file); err == nil && slices.Equal(old, text) {
-		return nil // another process may be reading it
-	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		return err
-	}
-	return os.WriteFile(file, text, 0o644)
+	return series.WriteFile(file, text)
 }
 
 // Measure runs the sides of a finding. When ctx ends, the result is what was found by then.
@@ -122,27 +117,27 @@ func (f *Finding) Measure(ctx context.Context, o *Options) *Result {
 }
 
 func (f *Finding) measure(ctx context.Context, side string, o *Options, r *Result) (*fixed.Side, error) {
-	series, err := f.Series(side, o)
+	exp, err := f.Series(side, o)
 	if err != nil {
 		return nil, err
 	}
 	target, tries := f.Fixed.Target, 0
 	if side == SideBad {
-		target, tries = f.Bad.Target, patience
+		target, tries = f.Bad.Target, badTries
 	}
 	if err := o.Fetch(ctx, target); err != nil {
 		return nil, err
 	}
-	series.Ended = func(s *fixed.Side) {
-		o.Progress(fmt.Sprintf("%s, %s: %d of %d runs, %d show it", f.Name, series.Ref, s.Telling(), o.Seeds, s.Failed))
+	exp.Ended = func(s *fixed.Side) {
+		o.Progress(fmt.Sprintf("%s, %s: %d of %d runs, %d show it", f.Name, exp.Ref, s.Conclusive(), o.Seeds, s.Failed))
 	}
-	series.Ended(&fixed.Side{})
-	runs, first, err := series.Measure(ctx, o.Seed, o.Seeds, tries)
+	exp.Ended(&fixed.Side{})
+	runs, first, err := exp.Measure(ctx, o.Seed, o.Seeds, tries)
 	if err != nil {
 		return nil, err
 	}
 	if first != nil && len(r.Story) == 0 {
-		r.Story = story(first, &series.Failure)
+		r.Story = story(first, &exp.Failure)
 	}
 	return &runs, nil
 }
@@ -153,12 +148,12 @@ func (r *Result) verdict(seeds int) (exit int, why string) {
 		return judge.ExitInvalid, fmt.Sprintf("%s shows it too, in %s", r.Fixed.Ref, r.Fixed.Failures[0].Run)
 	}
 	for _, s := range []*fixed.Side{r.Bad, r.Fixed} {
-		if s != nil && s.Telling() < seeds {
+		if s != nil && s.Conclusive() < seeds {
 			return judge.ExitUnknown, fmt.Sprintf("%d runs of %s say nothing, such as %s", s.Silent, s.Ref, s.SilentWhy)
 		}
 	}
 	if least := max(1, seeds*8/10); r.Bad != nil && r.Bad.Failed < least {
-		return judge.ExitInvalid, fmt.Sprintf("%s should show it in at least %d of %d runs", r.Bad.Ref, least, r.Bad.Telling())
+		return judge.ExitInvalid, fmt.Sprintf("%s should show it in at least %d of %d runs", r.Bad.Ref, least, r.Bad.Conclusive())
 	}
 	return judge.ExitValid, ""
 }
@@ -192,7 +187,7 @@ func (r *Result) Rates(symptom string) string {
 		if len(sides) == 0 {
 			what = symptom + " in "
 		}
-		sides = append(sides, fmt.Sprintf("%s: %s%d of %d", s.Ref, what, s.Failed, s.Telling()))
+		sides = append(sides, fmt.Sprintf("%s: %s%d of %d", s.Ref, what, s.Failed, s.Conclusive()))
 	}
 	text := strings.Join(sides, "; ")
 	if r.Chance > 0 && r.Chance <= 0.5 {
@@ -201,15 +196,11 @@ func (r *Result) Rates(symptom string) string {
 	return text
 }
 
-// rounded writes a number from 1 upwards with two digits that count, and with commas.
+// rounded formats a number of at least 1 with two significant digits.
 func rounded(x float64) string {
 	unit := math.Pow(10, max(0, math.Floor(math.Log10(x))-1))
 	if x >= 1e12 {
 		return fmt.Sprintf("%.1e", x)
 	}
-	digits := fmt.Sprintf("%.0f", math.Round(x/unit)*unit)
-	for i := len(digits) - 3; i > 0; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
+	return text.Thousands(int64(math.Round(x/unit) * unit))
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // Search looks for the version of a system with which a failure goes away, or appears. It assumes
@@ -107,17 +108,17 @@ func (s *search) run(ctx context.Context) error {
 	switch outcome, err := s.probe(ctx, ends[1-bad]); {
 	case err != nil:
 		return err
-	case outcome == Failed:
+	case outcome == series.Fail:
 		return s.giveUp(judge.ExitInvalid, "both %s and %s fail: try a wider range", ends[0].Ref, ends[1].Ref)
-	case outcome == Nothing:
+	case outcome == series.Inconclusive:
 		return s.silent(ends[1-bad])
 	}
 	for len(versions) > 2 && ctx.Err() == nil {
 		middle := len(versions) / 2
 		switch outcome := s.try(ctx, versions[middle]); {
-		case outcome == Nothing:
+		case outcome == series.Inconclusive:
 			versions = slices.Delete(versions, middle, middle+1)
-		case (outcome == Failed) == (bad == 0): // as the oldest
+		case (outcome == series.Fail) == (bad == 0): // as the oldest
 			versions = versions[middle:]
 		default:
 			versions = versions[:middle+1]
@@ -150,10 +151,10 @@ func (s *search) side(of Series) *Side {
 
 // runs makes runs of a series, with the seeds after the first skip. more says whether run i is
 // needed.
-func (s *search) runs(ctx context.Context, of Series, skip int, more func(i int) bool, add func(Outcome) bool) error {
+func (s *search) runs(ctx context.Context, of Series, skip int, more func(i int) bool, add func(series.Outcome) bool) error {
 	first := s.Search.Seed + uint64(skip)
 	seed := func(i int) (uint64, bool) { return first + uint64(i), more(i) }
-	err := of.run(ctx, s.side(of), seed, func(r *ran) bool {
+	err := of.run(ctx, s.side(of), seed, func(r *seedResult) bool {
 		s.Runs++
 		return add(r.outcome)
 	})
@@ -170,7 +171,7 @@ func (s *search) silent(of Series) error {
 func (s *search) badEnd(ctx context.Context, ends [2]Series) (int, error) {
 	var tallies [2]Tally
 	for end := 0; s.Runs < s.rule.BadRuns(s.MaxRuns); end = 1 - end {
-		err := s.runs(ctx, ends[end], tallies[end].Runs, func(i int) bool { return i == 0 }, func(o Outcome) bool {
+		err := s.runs(ctx, ends[end], tallies[end].Runs, func(i int) bool { return i == 0 }, func(o series.Outcome) bool {
 			tallies[end].add(0, o)
 			return false
 		})
@@ -198,37 +199,37 @@ func (s *search) measure(ctx context.Context, bad Series) error {
 	case t.Bad.silent():
 		return s.silent(bad)
 	case t.Needed == 0:
-		return s.giveUp(judge.ExitUnknown, "%s failed in %d of %d runs, and %d failures are needed: give more --max-runs", bad.Ref, len(t.Bad.Failed), t.Bad.telling(), t.Failures)
+		return s.giveUp(judge.ExitUnknown, "%s failed in %d of %d runs, and %d failures are needed: give more --max-runs", bad.Ref, len(t.Bad.Failed), t.Bad.conclusive(), t.Failures)
 	}
-	s.Say(fmt.Sprintf("%s is bad: it failed in %d of %d runs; a good version needs %d clean runs", bad.Ref, len(t.Bad.Failed), t.Bad.telling(), t.Needed))
+	s.Say(fmt.Sprintf("%s is bad: it failed in %d of %d runs; a good version needs %d clean runs", bad.Ref, len(t.Bad.Failed), t.Bad.conclusive(), t.Needed))
 	return nil
 }
 
 // probe runs a version until it fails, or has enough clean runs.
-func (s *search) probe(ctx context.Context, of Series) (Outcome, error) {
+func (s *search) probe(ctx context.Context, of Series) (series.Outcome, error) {
 	t := &Trial{Rule: s.rule, Needed: s.needed, most: s.MaxRuns}
 	err := s.runs(ctx, of, s.Runs, func(i int) bool { _, ok := t.GoodSeed(i); return ok }, t.AddGood)
 	switch {
 	case err != nil:
-		return Nothing, err
+		return series.Inconclusive, err
 	case len(t.Good.Failed) > 0:
 		s.Say(fmt.Sprintf("%s is bad: run %d failed", of.Ref, t.Good.Runs))
-		return Failed, nil
+		return series.Fail, nil
 	case t.Fixed():
-		s.Say(fmt.Sprintf("%s is good: none of %d runs failed", of.Ref, t.Good.telling()))
-		return Clean, nil
+		s.Say(fmt.Sprintf("%s is good: none of %d runs failed", of.Ref, t.Good.conclusive()))
+		return series.Pass, nil
 	}
-	return Nothing, nil
+	return series.Inconclusive, nil
 }
 
 // try is probe for a version that may be left out.
-func (s *search) try(ctx context.Context, version string) Outcome {
+func (s *search) try(ctx context.Context, version string) series.Outcome {
 	of, err := s.Series(ctx, version)
-	outcome := Nothing
+	outcome := series.Inconclusive
 	if err == nil {
 		outcome, err = s.probe(ctx, of)
 	}
-	if outcome == Nothing && ctx.Err() == nil {
+	if outcome == series.Inconclusive && ctx.Err() == nil {
 		if err == nil {
 			err = fmt.Errorf("its runs say nothing, such as %s", s.side(of).SilentWhy)
 		}

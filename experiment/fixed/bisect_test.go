@@ -19,9 +19,10 @@ import (
 // script answers `run --json --seed N KIND` as assay does. The kind says which seeds fail.
 const script = `#!/bin/sh
 case $5$(($4 % 2)) in
-b?|h0) echo '{"seed":'$4',"exit":3,"ops":{"ok":1},"anomalies":[{"class":"lost-write"}]}' ;;
-u?|s0) echo '{"seed":'$4',"exit":2,"unknown":["idle"]}' ;;
-*) echo '{"seed":'$4',"ops":{"ok":1}}' ;;
+b?|h0) echo '{"seed":'$4',"verdict":"invalid","exit":3,"ops":{"ok":1},"anomalies":[{"class":"lost-write"}]}'; exit 3 ;;
+u?|s0) echo '{"seed":'$4',"verdict":"unknown","exit":2,"unknown":["idle"]}'; exit 2 ;;
+c?) echo '{"verdict":"valid","exit":0,"ops":{"ok":1}}'; exit 2 ;;
+*) echo '{"seed":'$4',"verdict":"valid","exit":0,"ops":{"ok":1}}' ;;
 esac
 `
 
@@ -127,6 +128,12 @@ func TestMeasure(t *testing.T) {
 		require.Equal(t, []int{c.runs, c.silent, c.failed}, []int{got.Runs, got.Silent, got.Failed}, "%+v", c)
 		require.Equal(t, c.failed > 0, story != nil)
 	}
+}
+
+func TestCrashAfterTheResultIsNotAPass(t *testing.T) {
+	got, _, err := fake(t)("v1", "c").Measure(t.Context(), 1, 3, 0)
+	require.ErrorContains(t, err, `v1: exit status 2, but the result has verdict "valid"`)
+	require.Zero(t, got.Runs)
 }
 
 func TestChance(t *testing.T) {

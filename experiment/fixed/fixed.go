@@ -108,7 +108,7 @@ func (t *test) run(ctx context.Context, b *builder) error {
 		t.Progress(fmt.Sprintf("bad side: %d of %d failures in %d runs", len(t.trial.Bad.Failed), t.trial.Failures, t.trial.Bad.Runs))
 	}
 	show()
-	err = runSide(ctx, queue{t.Jobs, sides[0].run}, bad, t.trial.BadSeed, func(r *ran) bool {
+	err = t.series(sides[0]).run(ctx, bad, t.trial.BadSeed, func(r *seedResult) bool {
 		defer show()
 		return t.trial.AddBad(r.outcome)
 	})
@@ -125,7 +125,7 @@ func (t *test) run(ctx context.Context, b *builder) error {
 		t.Progress(fmt.Sprintf("good side: %d of %d runs", t.trial.Good.Runs, t.trial.Needed+len(t.trial.Bad.Failed)))
 	}
 	show()
-	err = runSide(ctx, queue{t.Jobs, sides[1].run}, good, t.trial.GoodSeed, func(r *ran) bool {
+	err = t.series(sides[1]).run(ctx, good, t.trial.GoodSeed, func(r *seedResult) bool {
 		defer show()
 		return t.trial.AddGood(r.outcome)
 	})
@@ -136,19 +136,21 @@ func (t *test) run(ctx context.Context, b *builder) error {
 	return nil
 }
 
+func (t *test) series(p program) Series {
+	return Series{Ref: p.flag, Program: p.path, Flags: t.Flags, Failure: t.Failure, Jobs: t.Jobs}
+}
+
 // sides finds the programs of both sides, and then builds what has to be built.
-func (t *test) sides(ctx context.Context, b *builder) (sides [2]side, err error) {
+func (t *test) sides(ctx context.Context, b *builder) (sides [2]program, err error) {
 	refs := [2]struct{ flag, ref string }{{"--bad", t.Bad}, {"--good", t.Good}}
 	for i, r := range refs {
-		p, err := findProgram(ctx, r.flag, r.ref)
-		if err != nil {
+		if sides[i], err = findProgram(ctx, r.flag, r.ref); err != nil {
 			return sides, err
 		}
-		sides[i] = side{program: p, flags: t.Flags, failure: &t.Failure}
 	}
 	for i := range sides {
 		t.Progress("building " + refs[i].ref)
-		if err := b.complete(ctx, &sides[i].program); err != nil {
+		if err := b.complete(ctx, &sides[i]); err != nil {
 			return sides, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/trials"
 )
@@ -165,32 +166,6 @@ func TestWhatCannotBeTried(t *testing.T) {
 	require.ErrorContains(t, err, "to build a git revision, git must be installed")
 }
 
-// What is counted does not depend on how fast runs are: the first ones here are the last to end.
-func TestQueue(t *testing.T) {
-	const jobs = 4
-	ended := make([]chan struct{}, 100)
-	for i := range ended {
-		ended[i] = make(chan struct{})
-	}
-	q := queue{jobs, func(ctx context.Context, number int, seed uint64) ran {
-		defer close(ended[number])
-		if number%jobs != jobs-1 {
-			select {
-			case <-ended[number+1]:
-			case <-ctx.Done():
-			}
-		}
-		return ran{number: number, summary: judge.Summary{Seed: seed}}
-	}}
-	seed := func(i int) (uint64, bool) { return uint64(10 + i), i < 50 }
-	var got []uint64
-	require.NoError(t, q.all(t.Context(), seed, func(r *ran) bool {
-		got = append(got, r.summary.Seed)
-		return len(got) < 7
-	}))
-	require.Equal(t, []uint64{10, 11, 12, 13, 14, 15, 16}, got)
-}
-
 func TestFailure(t *testing.T) {
 	lost := judge.AnomalySummary{Class: checker.LostWrite}
 	permitted := judge.AnomalySummary{Class: checker.LostWrite, Permitted: true}
@@ -198,21 +173,21 @@ func TestFailure(t *testing.T) {
 	for _, c := range []struct {
 		exit           int
 		found          []judge.AnomalySummary
-		all, one, both Outcome
+		all, one, both series.Outcome
 	}{
-		{judge.ExitValid, nil, Clean, Clean, Clean},
-		{judge.ExitError, []judge.AnomalySummary{lost}, Nothing, Nothing, Nothing},
-		{judge.ExitUnknown, nil, Nothing, Nothing, Nothing},
-		{judge.ExitUnknown, []judge.AnomalySummary{permitted}, Nothing, Nothing, Failed},
-		{judge.ExitInvalid, []judge.AnomalySummary{{Class: checker.Phantom}}, Failed, Clean, Clean},
-		{judge.ExitInvalid, []judge.AnomalySummary{{Class: checker.Stall}}, Failed, Nothing, Failed},
-		{judge.ExitInvalid, []judge.AnomalySummary{lost}, Failed, Failed, Failed},
-		{judge.ExitPermitted, []judge.AnomalySummary{permitted}, Clean, Clean, Failed},
+		{judge.ExitValid, nil, series.Pass, series.Pass, series.Pass},
+		{judge.ExitError, []judge.AnomalySummary{lost}, series.Inconclusive, series.Inconclusive, series.Inconclusive},
+		{judge.ExitUnknown, nil, series.Inconclusive, series.Inconclusive, series.Inconclusive},
+		{judge.ExitUnknown, []judge.AnomalySummary{permitted}, series.Inconclusive, series.Inconclusive, series.Fail},
+		{judge.ExitInvalid, []judge.AnomalySummary{{Class: checker.Phantom}}, series.Fail, series.Pass, series.Pass},
+		{judge.ExitInvalid, []judge.AnomalySummary{{Class: checker.Stall}}, series.Fail, series.Inconclusive, series.Fail},
+		{judge.ExitInvalid, []judge.AnomalySummary{lost}, series.Fail, series.Fail, series.Fail},
+		{judge.ExitPermitted, []judge.AnomalySummary{permitted}, series.Pass, series.Pass, series.Fail},
 	} {
 		s := judge.Summary{Exit: c.exit, Anomalies: c.found, Ops: histories.OpCounts{OK: 1}}
-		require.Equal(t, []Outcome{c.all, c.one, c.both}, []Outcome{all.of(&s), one.of(&s), both.of(&s)}, "%+v", s)
+		require.Equal(t, []series.Outcome{c.all, c.one, c.both}, []series.Outcome{all.of(&s), one.of(&s), both.of(&s)}, "%+v", s)
 	}
-	require.Equal(t, Nothing, one.of(&judge.Summary{Exit: judge.ExitInvalid, Anomalies: []judge.AnomalySummary{{Class: checker.Phantom}}}), "nothing worked")
+	require.Equal(t, series.Inconclusive, one.of(&judge.Summary{Exit: judge.ExitInvalid, Anomalies: []judge.AnomalySummary{{Class: checker.Phantom}}}), "nothing worked")
 	require.Equal(t, "stall or lost-write, permitted or not", both.String())
 }
 
@@ -221,9 +196,9 @@ func TestTooRare(t *testing.T) {
 	trial, err := NewTrial(rule(t, 0.99), 1, 300)
 	require.NoError(t, err)
 	for more, i := true, 0; more; i++ {
-		outcome := Clean
+		outcome := series.Pass
 		if i == 10 || i == 20 {
-			outcome = Failed
+			outcome = series.Fail
 		}
 		more = trial.AddBad(outcome)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // The verdicts of a test.
@@ -67,8 +68,8 @@ type Shown struct {
 
 func newSide(ref string) Side { return Side{Ref: ref, Failures: []Failing{}, Anomalies: []Shown{}} }
 
-// Telling returns how many runs say something.
-func (s *Side) Telling() int { return s.Runs - s.Silent }
+// Conclusive returns the number of conclusive runs.
+func (s *Side) Conclusive() int { return s.Runs - s.Silent }
 
 func newResult(o *Options) *Result {
 	return &Result{Confidence: o.Confidence, Failure: o.Failure.String(), Seed: o.Seed, Bad: newSide(o.Bad), Good: newSide(o.Good)}
@@ -82,7 +83,7 @@ func FailedResult(o *Options, message string) *Result {
 }
 
 // add takes the next run, and reports whether it is worth keeping.
-func (s *Side) add(r *ran) bool {
+func (s *Side) add(r *seedResult) bool {
 	s.Runs++
 	for i := range r.summary.Anomalies {
 		a := &r.summary.Anomalies[i]
@@ -95,18 +96,18 @@ func (s *Side) add(r *ran) bool {
 		s.Anomalies[at].Runs++
 	}
 	switch r.outcome {
-	case Failed:
+	case series.Fail:
 		s.Failed++
 		s.Failures = append(s.Failures, Failing{Seed: r.summary.Seed, Run: r.summary.Run, Reproduce: r.summary.Reproduce})
-	case Nothing:
+	case series.Inconclusive:
 		s.Silent++
 		if s.SilentWhy == "" {
 			why := strings.TrimPrefix(strings.Join(append([]string{r.summary.Error}, r.summary.Unknown...), "; "), "; ")
 			s.SilentWhy = fmt.Sprintf("seed %d: %s", r.summary.Seed, cmp.Or(why, "the cluster did not work"))
 		}
-	case Clean:
+	default:
 	}
-	return r.outcome == Failed || r.summary.Exit == judge.ExitInvalid
+	return r.outcome == series.Fail || r.summary.Exit == judge.ExitInvalid
 }
 
 // String returns in one line how often the program failed, and which anomalies it had.
@@ -115,7 +116,7 @@ func (s *Side) String() string {
 	if s.Commit != "" && s.Commit != s.Ref {
 		name += " (" + s.Commit + ")"
 	}
-	text := fmt.Sprintf("%s: failed in %s", name, experiment.Share(s.Failed, s.Telling()))
+	text := fmt.Sprintf("%s: failed in %s", name, experiment.Share(s.Failed, s.Conclusive()))
 	if s.Silent > 0 {
 		text += fmt.Sprintf("; %d more say nothing, such as %s", s.Silent, s.SilentWhy)
 	}
@@ -149,17 +150,17 @@ func (r *Result) conclude(t *Trial) {
 	case len(good.Failed) > 0:
 		say(VerdictNotFixed, judge.ExitInvalid, "seed %d still fails", good.Failed[0])
 	case t.Fixed():
-		r.Good.Below = t.below(t.fresh.telling())
+		r.Good.Below = t.below(t.fresh.conclusive())
 		say(VerdictFixed, judge.ExitValid, "none of %d runs failed; whatever is left of the failure shows in less than %s of the runs", good.Runs-good.Silent, percent(r.Good.Below))
 	case r.Interrupted:
 		cannot("interrupted after %d runs", bad.Runs+good.Runs)
 	case bad.silent():
 		cannot("%d of %d runs of the bad side say nothing, such as %s", bad.Silent, bad.Runs, r.Bad.SilentWhy)
 	case len(bad.Failed) == 0:
-		r.Bad.Below = t.below(bad.telling())
-		cannot("the bad side never failed in %d runs, so that it fails in less than %s of them: give other faults, more --time, or more --max-runs", bad.telling(), percent(r.Bad.Below))
+		r.Bad.Below = t.below(bad.conclusive())
+		cannot("the bad side never failed in %d runs, so that it fails in less than %s of them: give other faults, more --time, or more --max-runs", bad.conclusive(), percent(r.Bad.Below))
 	case t.Needed == 0:
-		cannot("the bad side failed in %d of %d runs, and %d failures are needed: --max-runs %d is probably enough", len(bad.Failed), bad.telling(), t.Failures, t.enough())
+		cannot("the bad side failed in %d of %d runs, and %d failures are needed: --max-runs %d is probably enough", len(bad.Failed), bad.conclusive(), t.Failures, t.enough())
 	default:
 		cannot("%d of %d runs of the good side say nothing, such as %s", good.Silent, good.Runs, r.Good.SilentWhy)
 	}
@@ -168,7 +169,7 @@ func (r *Result) conclude(t *Trial) {
 // enough estimates how many runs an answer takes where the bad side failed too rarely, and half as
 // many again.
 func (t *Trial) enough() int {
-	bad := float64(t.Failures*t.Bad.telling()) / float64(len(t.Bad.Failed))
+	bad := float64(t.Failures*t.Bad.conclusive()) / float64(len(t.Bad.Failed))
 	all := 1.5 * (bad + float64(t.Failures+t.CleanRuns(int(bad))))
 	round := math.Pow(10, math.Floor(math.Log10(all))-1)
 	return int(math.Ceil(all/round) * round)

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 func rule(t testing.TB, confidence float64) Rule {
@@ -68,7 +70,7 @@ func TestRule(t *testing.T) {
 }
 
 // world is where simulated tests take place: it says whether a run fails.
-type world func(r *rand.Rand, good bool, seed uint64) Outcome
+type world func(r *rand.Rand, good bool, seed uint64) series.Outcome
 
 // beginning is a test without any run yet.
 func beginning(t testing.TB) Trial {
@@ -98,11 +100,11 @@ func try(trial Trial, draw *rand.Rand, w world) *Trial {
 }
 
 // often is a run that fails at a rate.
-func often(r *rand.Rand, rate float64) Outcome {
+func often(r *rand.Rand, rate float64) series.Outcome {
 	if r.Float64() < rate {
-		return Failed
+		return series.Fail
 	}
-	return Clean
+	return series.Pass
 }
 
 // ofSeed is a number from 0 to 1 that a seed always has (SplitMix64).
@@ -116,27 +118,27 @@ func ofSeed(seed uint64) float64 {
 // unfixed are worlds in which the good side fails as often as the bad one.
 func unfixed(rate float64) map[string]world {
 	return map[string]world{
-		"by chance": func(r *rand.Rand, _ bool, _ uint64) Outcome { return often(r, rate) },
-		"in some seeds more than in others": func(r *rand.Rand, _ bool, seed uint64) Outcome {
+		"by chance": func(r *rand.Rand, _ bool, _ uint64) series.Outcome { return often(r, rate) },
+		"in some seeds more than in others": func(r *rand.Rand, _ bool, seed uint64) series.Outcome {
 			if ofSeed(seed) < 0.5 {
 				return often(r, max(0, 2*rate-1))
 			}
 			return often(r, min(1, 2*rate))
 		},
 		// What failed before is clean now, where that can be.
-		"in other seeds than before": func(_ *rand.Rand, good bool, seed uint64) Outcome {
+		"in other seeds than before": func(_ *rand.Rand, good bool, seed uint64) series.Outcome {
 			at := ofSeed(seed)
 			if good {
 				at = 1 - at
 			}
 			if at < rate {
-				return Failed
+				return series.Fail
 			}
-			return Clean
+			return series.Pass
 		},
-		"beside runs that say nothing": func(r *rand.Rand, _ bool, _ uint64) Outcome {
+		"beside runs that say nothing": func(r *rand.Rand, _ bool, _ uint64) series.Outcome {
 			if r.Float64() < 0.2 {
-				return Nothing
+				return series.Inconclusive
 			}
 			return often(r, rate)
 		},
@@ -170,9 +172,9 @@ func TestFixedTakesFewRuns(t *testing.T) {
 	for _, rate := range []float64{0.02, 0.05, 0.1, 0.2, 0.35, 0.5, 0.7, 0.9} {
 		bad, good := 0, 0
 		for range experiments {
-			trial := try(begin, draw, func(r *rand.Rand, good bool, _ uint64) Outcome {
+			trial := try(begin, draw, func(r *rand.Rand, good bool, _ uint64) series.Outcome {
 				if good {
-					return Clean
+					return series.Pass
 				}
 				return often(r, rate)
 			})
@@ -189,12 +191,12 @@ func TestFixedTakesFewRuns(t *testing.T) {
 // A side whose runs say nothing is given up, and nothing is said to be fixed.
 func TestSilentSides(t *testing.T) {
 	begin, draw := beginning(t), rand.New(rand.NewPCG(5, 6))
-	trial := try(begin, draw, func(*rand.Rand, bool, uint64) Outcome { return Nothing })
+	trial := try(begin, draw, func(*rand.Rand, bool, uint64) series.Outcome { return series.Inconclusive })
 	require.Equal(t, tooSilent, trial.Bad.Runs)
 	require.Zero(t, trial.Needed)
-	trial = try(begin, draw, func(r *rand.Rand, good bool, _ uint64) Outcome {
+	trial = try(begin, draw, func(r *rand.Rand, good bool, _ uint64) series.Outcome {
 		if good {
-			return Nothing
+			return series.Inconclusive
 		}
 		return often(r, 0.5)
 	})
@@ -206,7 +208,7 @@ func TestSilentSides(t *testing.T) {
 func TestSeeds(t *testing.T) {
 	trial, err := NewTrial(rule(t, 0.95), 100, 40)
 	require.NoError(t, err)
-	for i, o := range []Outcome{Clean, Failed, Nothing, Failed, Clean, Failed} {
+	for i, o := range []series.Outcome{series.Pass, series.Fail, series.Inconclusive, series.Fail, series.Pass, series.Fail} {
 		seed, ok := trial.BadSeed(i)
 		require.True(t, ok)
 		require.Equal(t, uint64(100+i), seed)
@@ -218,9 +220,9 @@ func TestSeeds(t *testing.T) {
 		seed, ok := trial.GoodSeed(i)
 		require.True(t, ok)
 		met = append(met, seed)
-		outcome := Clean
+		outcome := series.Pass
 		if i == 3 {
-			outcome = Nothing
+			outcome = series.Inconclusive
 		}
 		if !trial.AddGood(outcome) {
 			break
@@ -238,7 +240,7 @@ func TestMostRuns(t *testing.T) {
 	require.NoError(t, err)
 	n := 0
 	for more := true; more; n++ {
-		more = trial.AddBad(Clean)
+		more = trial.AddBad(series.Pass)
 	}
 	require.Equal(t, r.BadRuns(100), n)
 	require.Zero(t, trial.Needed)

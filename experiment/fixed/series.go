@@ -1,10 +1,18 @@
 package fixed
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // Series is one experiment, run with one seed after the other.
@@ -18,58 +26,85 @@ type Series struct {
 	Ended func(*Side)
 }
 
-// Measure makes runs from the seed first upwards, until n have said something, or as many and two
-// more have said nothing. While none has failed, it goes on up to patience runs. When ctx ends, the
-// result is what was found by then. story is the first run that failed, or nil.
-func (s Series) Measure(ctx context.Context, first uint64, n, patience int) (to Side, story *judge.Summary, err error) {
+// Measure runs seeds from first upwards, until n runs were conclusive or n+2 were inconclusive. If
+// none has failed, it continues up to maxRuns conclusive runs. When ctx ends, it returns the result
+// so far. example is the first failing run, or nil.
+func (s Series) Measure(ctx context.Context, first uint64, n, maxRuns int) (to Side, example *judge.Summary, err error) {
 	to = newSide(s.Ref)
 	seed := func(i int) (uint64, bool) {
 		wanted := n
-		if to.Failed == 0 && to.Telling() >= n {
-			wanted = max(n, patience)
+		if to.Failed == 0 && to.Conclusive() >= n {
+			wanted = max(n, maxRuns)
 		}
 		return first + uint64(i), i < wanted+to.Silent
 	}
-	err = s.run(ctx, &to, seed, func(r *ran) bool {
-		if r.outcome == Failed && story == nil {
-			story = &r.summary
+	err = s.run(ctx, &to, seed, func(r *seedResult) bool {
+		if r.outcome == series.Fail && example == nil {
+			example = &r.summary
 		}
 		return to.Silent < n+2
 	})
-	return to, story, err
+	return to, example, err
 }
 
-// run makes runs until add wants no more, or there is no seed. Those are kept in which a contract
-// was broken or the failure showed.
-func (s Series) run(ctx context.Context, to *Side, seed func(int) (uint64, bool), add func(*ran) bool) error {
-	one := side{program: program{flag: s.Ref, path: s.Program}, flags: s.Flags, failure: &s.Failure}
-	return runSide(ctx, queue{s.Jobs, one.run}, to, seed, func(r *ran) bool {
-		if s.Ended != nil {
-			defer s.Ended(to)
+// run adds runs to a side in seed order, until more returns false, the seeds run out or ctx ends.
+// It keeps only the directories of counted runs that show the failure or violate a guarantee.
+func (s Series) run(ctx context.Context, to *Side, seeds series.Inputs[uint64], more func(*seedResult) bool) (err error) {
+	remove := func(r *seedResult) {
+		if _, gone := histories.OpenRun(r.summary.Run); r.summary.Run != "" && gone == nil {
+			err = errors.Join(err, os.RemoveAll(r.summary.Run))
 		}
-		return add(r)
-	})
-}
-
-// runSide makes the runs of a queue, and removes those that are not worth keeping.
-func runSide(ctx context.Context, q queue, to *Side, seed func(int) (uint64, bool), add func(*ran) bool) error {
-	var left error
-	err := q.all(ctx, seed, func(r *ran) bool {
+	}
+	pool := series.Pool[uint64, *seedResult]{Jobs: s.Jobs, Run: s.runSeed, Discard: remove}
+	for _, r := range pool.Results(ctx, seeds) {
+		if ctx.Err() != nil {
+			remove(r)
+			break
+		}
+		if r.err != nil {
+			err = errors.Join(r.err, err)
+			break
+		}
 		if !to.add(r) {
-			left = errors.Join(left, r.remove())
+			remove(r)
 		}
-		return add(r)
-	})
-	return errors.Join(err, left)
+		if s.Ended != nil {
+			s.Ended(to)
+		}
+		if !more(r) {
+			break
+		}
+	}
+	return err
+}
+
+// seedResult is the result of one run.
+type seedResult struct {
+	summary judge.Summary
+	outcome series.Outcome
+	err     error // the program gave no usable result, which ends the series
+}
+
+func (s Series) runSeed(ctx context.Context, seed uint64) *seedResult {
+	args := slices.Concat([]string{"run", "--json", "--seed", strconv.FormatUint(seed, 10)}, s.Flags)
+	out := series.Command{Path: s.Program, Args: args}.Run(ctx)
+	summary, err := out.Summary()
+	switch {
+	case err != nil && summary.Verdict == "":
+		err = fmt.Errorf("%s: run --json printed no result: %s", s.Ref, cmp.Or(text.LastLine(out.Stderr), err.Error()))
+	case err != nil:
+		err = fmt.Errorf("%s: %w", s.Ref, err)
+	}
+	return &seedResult{summary, s.Failure.of(&summary), err}
 }
 
 // Chance returns how likely it is that so many of the failures of two sides, or more, are those of
 // the bad one, if both fail equally often. That is Fisher's exact test, one-sided.
 func Chance(bad, good *Side) float64 {
-	runs, failures := bad.Telling()+good.Telling(), bad.Failed+good.Failed
+	runs, failures := bad.Conclusive()+good.Conclusive(), bad.Failed+good.Failed
 	p := 0.0
 	for k := bad.Failed; k <= failures; k++ {
-		p += choose(bad.Telling(), k) * choose(good.Telling(), failures-k) / choose(runs, failures)
+		p += choose(bad.Conclusive(), k) * choose(good.Conclusive(), failures-k) / choose(runs, failures)
 	}
 	return min(p, 1)
 }

@@ -1,15 +1,9 @@
 package fixed
 
-import "fmt"
+import (
+	"fmt"
 
-// Outcome is the result of one run.
-type Outcome uint8
-
-// The outcomes of a run.
-const (
-	Nothing Outcome = iota // the harness failed, or nothing can be concluded from the run
-	Clean                  // the failure did not show
-	Failed                 // it did
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // tooSilent is how many more runs may say nothing than say something before a side is given up.
@@ -18,24 +12,24 @@ const tooSilent = 10
 // Tally counts the runs of one program.
 type Tally struct {
 	Runs   int
-	Silent int      // of Runs: those with outcome Nothing
+	Silent int      // of Runs: the inconclusive ones
 	Failed []uint64 // the seeds that failed
 }
 
-// telling is how many runs say something.
-func (t *Tally) telling() int { return t.Runs - t.Silent }
+// conclusive is how many runs say something.
+func (t *Tally) conclusive() int { return t.Runs - t.Silent }
 
 // silent reports whether a side is given up because its runs say nothing.
-func (t *Tally) silent() bool { return t.Silent >= t.telling()+tooSilent }
+func (t *Tally) silent() bool { return t.Silent >= t.conclusive()+tooSilent }
 
-func (t *Tally) add(seed uint64, o Outcome) {
+func (t *Tally) add(seed uint64, o series.Outcome) {
 	t.Runs++
 	switch o {
-	case Nothing:
+	case series.Inconclusive:
 		t.Silent++
-	case Failed:
+	case series.Fail:
 		t.Failed = append(t.Failed, seed)
-	case Clean:
+	default:
 	}
 }
 
@@ -74,10 +68,10 @@ func (t *Trial) BadSeed(i int) (uint64, bool) {
 
 // AddBad adds the outcome of the next run of the bad side. It reports whether another run is
 // needed.
-func (t *Trial) AddBad(o Outcome) bool {
+func (t *Trial) AddBad(o series.Outcome) bool {
 	t.Bad.add(t.first+uint64(t.Bad.Runs), o)
 	if len(t.Bad.Failed) == t.Failures {
-		t.Needed = t.CleanRuns(t.Bad.telling())
+		t.Needed = t.CleanRuns(t.Bad.conclusive())
 		return false
 	}
 	_, more := t.BadSeed(t.Bad.Runs)
@@ -85,7 +79,7 @@ func (t *Trial) AddBad(o Outcome) bool {
 }
 
 // GoodSeed returns the seed of run i of the good side; false: the run is not needed so far. Each
-// run with outcome Nothing needs one more run.
+// inconclusive run needs one more run.
 func (t *Trial) GoodSeed(i int) (uint64, bool) {
 	if i < len(t.Bad.Failed) {
 		return t.Bad.Failed[i], true
@@ -96,17 +90,17 @@ func (t *Trial) GoodSeed(i int) (uint64, bool) {
 }
 
 // AddGood is AddBad for the good side.
-func (t *Trial) AddGood(o Outcome) bool {
+func (t *Trial) AddGood(o series.Outcome) bool {
 	seed, _ := t.GoodSeed(t.Good.Runs)
 	if t.Good.Runs >= len(t.Bad.Failed) {
 		t.fresh.add(seed, o)
 	}
 	t.Good.add(seed, o)
 	_, more := t.GoodSeed(t.Good.Runs)
-	return more && o != Failed && !t.Good.silent()
+	return more && o != series.Fail && !t.Good.silent()
 }
 
 // Fixed reports whether the good side has all the clean runs that it needs.
 func (t *Trial) Fixed() bool {
-	return t.Needed > 0 && len(t.Good.Failed) == 0 && t.fresh.telling() >= t.Needed
+	return t.Needed > 0 && len(t.Good.Failed) == 0 && t.fresh.conclusive() >= t.Needed
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )
@@ -77,10 +78,10 @@ func (c *Condition) String() string { return c.text }
 
 // holds compares the figure of a run. The text says what it is. A run without the figure shows
 // nothing.
-func (c *Condition) holds(r *experiment.Result) (answer, string) {
+func (c *Condition) holds(r *experiment.Result) (series.Outcome, string) {
 	got, ok := c.measure(r)
 	if !ok {
-		return nothing, fmt.Sprintf("%s: the run has no such figure", c.text)
+		return series.Inconclusive, fmt.Sprintf("%s: the run has no such figure", c.text)
 	}
 	order := cmp.Compare(got, c.Value)
 	holds := map[string]bool{"<": order < 0, "<=": order <= 0, "=": order == 0, ">=": order >= 0, ">": order > 0}[c.Op]
@@ -89,9 +90,9 @@ func (c *Condition) holds(r *experiment.Result) (answer, string) {
 		value = (time.Duration(got) * time.Millisecond).String()
 	}
 	if !holds {
-		return refuted, fmt.Sprintf("%s, and it is %s", c.text, value)
+		return series.Fail, fmt.Sprintf("%s, and it is %s", c.text, value)
 	}
-	return shown, ""
+	return series.Pass, ""
 }
 
 func (c *Condition) measure(r *experiment.Result) (float64, bool) {
@@ -119,7 +120,7 @@ func (c *Condition) measure(r *experiment.Result) (float64, bool) {
 	case "truncations told":
 		n := 0
 		for _, op := range r.Recorded().Walk() {
-			if op != nil && op.F == histories.Poll && op.Type == histories.Fail && strings.Contains(op.Err, truncated) {
+			if op != nil && op.F == histories.Poll && op.Type == histories.Fail && op.ErrorCode() == histories.CodeLogTruncated {
 				n++
 			}
 		}
@@ -132,9 +133,6 @@ func (c *Condition) measure(r *experiment.Result) (float64, bool) {
 	}
 	return 0, false
 }
-
-// truncated is in the error of such a poll.
-const truncated = "LOG_TRUNCATED"
 
 // sends counts the sends of the load that ended in a way. With a fault, it counts those that began
 // and were answered while the fault was on. false: none began, so that no count of them says

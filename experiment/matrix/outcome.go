@@ -8,67 +8,57 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/report"
 )
 
-// answer is what one run says of a case.
-type answer uint8
-
-const (
-	nothing answer = iota // it showed nothing, for or against: another seed may
-	shown                 // what the case says
-	refuted               // the contrary
-	failed                // the harness failed
-	stopped               // it was interrupted, or a checker could not decide
-)
-
 // read compares a run with what the case expects. The text says why, in a few words.
-func (c *Case) read(r *experiment.Result) (answer, string) {
+func (c *Case) read(r *experiment.Result) (series.Outcome, string) {
 	s := &r.Summary
 	switch {
 	case s.Exit == judge.ExitError:
-		return failed, s.Error
+		return series.Error, s.Error
 	case s.Interrupted:
-		return stopped, "interrupted"
+		return series.Aborted, "interrupted"
 	}
-	if a, why := c.unexpected(s); a != shown {
+	if a, why := c.unexpected(s); a != series.Pass {
 		return a, why
 	}
 	if s.Exit == judge.ExitUnknown && !c.Unknown {
 		why := strings.Join(s.Unknown, "; ")
 		if s.Ops.OK > 0 && slices.ContainsFunc(r.Checkers, func(n report.CheckerNote) bool { return n.Verdict == checker.Unknown }) {
-			return stopped, why // there was something to judge
+			return series.Aborted, why // there was something to judge
 		}
-		return nothing, why
+		return series.Inconclusive, why
 	}
 	if c.Unknown && s.Exit != judge.ExitUnknown {
-		return refuted, "the verdict is " + s.Verdict
+		return series.Fail, "the verdict is " + s.Verdict
 	}
 	if why := c.missed(r); why != "" {
-		return nothing, why
+		return series.Inconclusive, why
 	}
 	if c.Mutant != "" && s.Exit != judge.ExitInvalid {
-		return nothing, "the verdict is " + s.Verdict
+		return series.Inconclusive, "the verdict is " + s.Verdict
 	}
 	for _, class := range c.Must {
 		if !slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool { return a.Class == class }) {
-			return nothing, "no " + string(class)
+			return series.Inconclusive, "no " + string(class)
 		}
 	}
 	for i := range c.Needs {
-		if a, why := c.Needs[i].holds(r); a != shown {
-			return nothing, why
+		if a, why := c.Needs[i].holds(r); a != series.Pass {
+			return series.Inconclusive, why
 		}
 	}
 	for i := range c.Availability {
 		switch a, why := c.Availability[i].holds(r); {
-		case a == refuted && c.finds():
-			return nothing, why
-		case a != shown:
+		case a == series.Fail && c.finds():
+			return series.Inconclusive, why
+		case a != series.Pass:
 			return a, why
 		}
 	}
-	return shown, ""
+	return series.Pass, ""
 }
 
 // missed names a strike of the case's plan that did not happen, or did nothing. Without it, silence
@@ -88,21 +78,21 @@ func (c *Case) missed(r *experiment.Result) string {
 }
 
 // unexpected looks for anomalies that may not be there. With a planted bug any may.
-func (c *Case) unexpected(s *judge.Summary) (answer, string) {
+func (c *Case) unexpected(s *judge.Summary) (series.Outcome, string) {
 	if c.Mutant != "" {
-		return shown, ""
+		return series.Pass, ""
 	}
 	for i := range s.Anomalies {
 		a := &s.Anomalies[i]
 		if !a.Permitted {
-			return refuted, fmt.Sprintf("%d %s, which the contract excludes", a.Count, a.Class)
+			return series.Fail, fmt.Sprintf("%d %s, which the contract excludes", a.Count, a.Class)
 		}
 		chance := s.Env == experiment.EnvLinux && slices.Contains(byChance[:], a.Class) && c.allows(checker.LostWrite)
 		if slices.Contains(c.MustNot, a.Class) || !c.allows(a.Class) && !c.allows(a.Follows) && !chance {
-			return refuted, fmt.Sprintf("%d %s", a.Count, a.Class)
+			return series.Fail, fmt.Sprintf("%d %s", a.Count, a.Class)
 		}
 	}
-	return shown, ""
+	return series.Pass, ""
 }
 
 // implied are classes that the loss of a message causes for the same or for later messages.

@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 	"github.com/assay-project/assay/report"
@@ -41,28 +42,28 @@ func TestRead(t *testing.T) {
 		name string
 		c    Case
 		r    *experiment.Result
-		want answer
+		want series.Outcome
 	}{
-		{"nothing wrong", silent, came(judge.ExitValid), shown},
-		{"idle", silent, came(judge.ExitUnknown), nothing},
-		{"a checker out of time", silent, undecided, stopped},
-		{"interrupted", silent, interrupted, stopped},
-		{"the harness failed", silent, came(judge.ExitError), failed},
-		{"permitted by the contract, not by the row", silent, came(judge.ExitPermitted, "lost-write"), refuted},
-		{"permitted by both", may, came(judge.ExitPermitted, "duplicate"), shown},
-		{"another class", may, came(judge.ExitPermitted, "duplicate", "stall"), refuted},
-		{"the contract is broken", may, came(judge.ExitInvalid, "!duplicate"), refuted},
-		{"found", finds, came(judge.ExitPermitted, "lost-write"), shown},
-		{"found with what follows", finds, came(judge.ExitPermitted, "lost-write", "rolled-back-read"), shown},
-		{"found with what follows, and must not", strict, came(judge.ExitPermitted, "lost-write", "rolled-back-read"), refuted},
-		{"found with another class", finds, came(judge.ExitPermitted, "lost-write", "duplicate"), refuted},
-		{"not found", finds, came(judge.ExitValid), nothing},
-		{"found, and it is excluded", finds, came(judge.ExitInvalid, "!lost-write"), refuted},
-		{"the bug shows", planted, came(judge.ExitInvalid, "!invariant", "lost-write"), shown},
-		{"the bug shows, but otherwise", planted, came(judge.ExitInvalid, "!invariant"), nothing},
-		{"the bug does not show", planted, came(judge.ExitPermitted, "lost-write"), nothing},
-		{"nothing is promised", Case{Unknown: true}, came(judge.ExitUnknown), shown},
-		{"something is promised", Case{Unknown: true}, came(judge.ExitValid), refuted},
+		{"nothing wrong", silent, came(judge.ExitValid), series.Pass},
+		{"idle", silent, came(judge.ExitUnknown), series.Inconclusive},
+		{"a checker out of time", silent, undecided, series.Aborted},
+		{"interrupted", silent, interrupted, series.Aborted},
+		{"the harness failed", silent, came(judge.ExitError), series.Error},
+		{"permitted by the contract, not by the row", silent, came(judge.ExitPermitted, "lost-write"), series.Fail},
+		{"permitted by both", may, came(judge.ExitPermitted, "duplicate"), series.Pass},
+		{"another class", may, came(judge.ExitPermitted, "duplicate", "stall"), series.Fail},
+		{"the contract is broken", may, came(judge.ExitInvalid, "!duplicate"), series.Fail},
+		{"found", finds, came(judge.ExitPermitted, "lost-write"), series.Pass},
+		{"found with what follows", finds, came(judge.ExitPermitted, "lost-write", "rolled-back-read"), series.Pass},
+		{"found with what follows, and must not", strict, came(judge.ExitPermitted, "lost-write", "rolled-back-read"), series.Fail},
+		{"found with another class", finds, came(judge.ExitPermitted, "lost-write", "duplicate"), series.Fail},
+		{"not found", finds, came(judge.ExitValid), series.Inconclusive},
+		{"found, and it is excluded", finds, came(judge.ExitInvalid, "!lost-write"), series.Fail},
+		{"the bug shows", planted, came(judge.ExitInvalid, "!invariant", "lost-write"), series.Pass},
+		{"the bug shows, but otherwise", planted, came(judge.ExitInvalid, "!invariant"), series.Inconclusive},
+		{"the bug does not show", planted, came(judge.ExitPermitted, "lost-write"), series.Inconclusive},
+		{"nothing is promised", Case{Unknown: true}, came(judge.ExitUnknown), series.Pass},
+		{"something is promised", Case{Unknown: true}, came(judge.ExitValid), series.Fail},
 	} {
 		got, why := c.c.read(c.r)
 		require.Equal(t, c.want, got, "%s: %s", c.name, why)
@@ -100,10 +101,10 @@ func TestNeeds(t *testing.T) {
 	r.History = history()
 	c := Case{MustNot: []checker.Class{checker.LostWrite}, Needs: []Condition{condition(t, "weak > 0")}}
 	got, _ := c.read(r)
-	require.Equal(t, shown, got)
+	require.Equal(t, series.Pass, got)
 	c.Needs = append(c.Needs, condition(t, "unanswered > 0"))
 	got, why := c.read(r)
-	require.Equal(t, nothing, got)
+	require.Equal(t, series.Inconclusive, got)
 	require.Equal(t, "unanswered > 0, and it is 0", why)
 	require.Equal(t, "no lost-write; in runs with weak > 0; in runs with unanswered > 0", c.expected())
 }
@@ -113,27 +114,27 @@ func TestConditions(t *testing.T) {
 	r.History = history()
 	r.Stats = report.Measure(r.History)
 	r.Checkers = []report.CheckerNote{{Figures: map[string]float64{"weak_lost": 3}}}
-	for text, want := range map[string]answer{
-		"acknowledged = 4":                            shown,
-		"acknowledged > 4":                            refuted,
-		"acknowledged = 1 during partition":           shown,
-		"acknowledged = 0 during partition after 2s":  shown,
-		"weak = 1 during partition:follower after 2s": shown,
-		"weak = 1 during partition:leader":            nothing,
-		"refused >= 1":                                shown,
-		"unanswered <= 0":                             shown,
-		"weak_lost > 2":                               shown,
-		"weak_lost < 3":                               refuted,
-		"no_such_figure = 0":                          nothing,
-		"longest gap >= 4s":                           shown,
-		"longest partition gap < 4s":                  refuted,
-		"acknowledged = 0 during kill":                nothing, // it would hold whatever happened
+	for text, want := range map[string]series.Outcome{
+		"acknowledged = 4":                            series.Pass,
+		"acknowledged > 4":                            series.Fail,
+		"acknowledged = 1 during partition":           series.Pass,
+		"acknowledged = 0 during partition after 2s":  series.Pass,
+		"weak = 1 during partition:follower after 2s": series.Pass,
+		"weak = 1 during partition:leader":            series.Inconclusive,
+		"refused >= 1":                                series.Pass,
+		"unanswered <= 0":                             series.Pass,
+		"weak_lost > 2":                               series.Pass,
+		"weak_lost < 3":                               series.Fail,
+		"no_such_figure = 0":                          series.Inconclusive,
+		"longest gap >= 4s":                           series.Pass,
+		"longest partition gap < 4s":                  series.Fail,
+		"acknowledged = 0 during kill":                series.Inconclusive,
 
-		"acknowledged by struck nodes = 0 during partition":  shown,
-		"weak by struck nodes = 1 during partition":          shown,
-		"refused by struck nodes = 0 during partition":       shown,
-		"weak by struck nodes = 0 during partition":          refuted,
-		"weak by struck nodes = 0 during partition after 4s": nothing, // it was asked before
+		"acknowledged by struck nodes = 0 during partition":  series.Pass,
+		"weak by struck nodes = 1 during partition":          series.Pass,
+		"refused by struck nodes = 0 during partition":       series.Pass,
+		"weak by struck nodes = 0 during partition":          series.Fail,
+		"weak by struck nodes = 0 during partition after 4s": series.Inconclusive,
 	} {
 		c := condition(t, text)
 		got, why := c.holds(r)
@@ -149,13 +150,13 @@ func TestWhatALossBringsByChance(t *testing.T) {
 		env       string
 		row       Case
 		permitted bool
-		want      answer
+		want      series.Outcome
 	}{
-		{experiment.EnvLinux, Case{Must: loss}, true, shown},
-		{experiment.EnvSim, Case{Must: loss}, true, refuted},
-		{experiment.EnvLinux, Case{Must: loss}, false, refuted},
-		{experiment.EnvLinux, Case{Must: loss, MustNot: twice}, true, refuted},
-		{experiment.EnvLinux, Case{MustNot: loss}, true, refuted},
+		{experiment.EnvLinux, Case{Must: loss}, true, series.Pass},
+		{experiment.EnvSim, Case{Must: loss}, true, series.Fail},
+		{experiment.EnvLinux, Case{Must: loss}, false, series.Fail},
+		{experiment.EnvLinux, Case{Must: loss, MustNot: twice}, true, series.Fail},
+		{experiment.EnvLinux, Case{MustNot: loss}, true, series.Fail},
 	} {
 		got, _ := c.row.unexpected(&judge.Summary{Env: c.env, Anomalies: []judge.AnomalySummary{{Class: checker.Duplicate, Permitted: c.permitted}}})
 		require.Equal(t, c.want, got, "%+v", c)

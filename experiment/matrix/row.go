@@ -20,6 +20,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 )
 
@@ -78,7 +79,9 @@ const defaultSeeds = 10
 func (c *Case) finds() bool { return len(c.Must) > 0 || c.Unknown }
 
 // expects reports whether a run with that answer needs no look: a search may miss many times.
-func (c *Case) expects(a answer) bool { return a == shown || a == nothing && c.finds() }
+func (c *Case) expects(a series.Outcome) bool {
+	return a == series.Pass || a == series.Inconclusive && c.finds()
+}
 
 // file is matrix.yaml. What a row says holds for all its cases.
 type file struct {

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 )
 
@@ -96,12 +97,10 @@ func TestPick(t *testing.T) {
 		}
 		return all
 	}
-	require.Equal(t, []string{"VMS-01", "VMS-02", "VMS-03"}, ids(Pick(rows, "VMS-*", 1, 1)))
-	require.Equal(t, []string{"VMS-02", "VMS-03"}, ids(Pick(rows, "", 2, 2)))
-	_, err := Pick(rows, "X*", 1, 1)
+	require.Equal(t, []string{"VMS-01", "VMS-02", "VMS-03"}, ids(Pick(rows, "VMS-*", series.Shard{Index: 1, Count: 1})))
+	require.Equal(t, []string{"VMS-02", "VMS-03"}, ids(Pick(rows, "", series.Shard{Index: 2, Count: 2})))
+	_, err := Pick(rows, "X*", series.Shard{Index: 1, Count: 1})
 	require.ErrorContains(t, err, "no row")
-	_, err = Pick(rows, "[", 1, 1)
-	require.Error(t, err)
-	_, err = Pick(rows, "", 3, 2)
+	_, err = Pick(rows, "[", series.Shard{Index: 1, Count: 1})
 	require.Error(t, err)
 }

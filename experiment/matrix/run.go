@@ -9,17 +9,16 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/report"
 )
 
-// idleSeeds is how many seeds may show nothing, beside as many as have to show something.
+// idleSeeds is how many inconclusive seeds a case may have, in addition to one per required seed.
 const idleSeeds = 3
 
 // Options say how to run a matrix.
@@ -32,7 +31,7 @@ type Options struct {
 	// Mutants builds brokers with planted bugs. If it is nil or returns ErrNoMutants, rows that
 	// need them are unsupported.
 	Mutants func(ctx context.Context, ids []string) (map[string]experiment.Build, error)
-	// Ended is called for each row, never twice at the same time. It may be nil.
+	// Ended is called for each row, in order. It may be nil.
 	Ended func(r *report.MatrixRow)
 	Hooks experiment.Hooks
 }
@@ -47,49 +46,36 @@ func Run(ctx context.Context, catalog experiment.Catalog, rows []Row, o Options)
 	if err := m.build(ctx, rows); err != nil {
 		return nil, err
 	}
-	all := make([]progress, len(rows))
-	var jobs errgroup.Group
-	jobs.SetLimit(max(1, o.Jobs))
+	var jobs []job
 	for i := range rows {
-		p := &all[i]
-		p.row, p.parts = &rows[i], make([]report.MatrixRow, max(1, len(rows[i].Cases)))
-		p.left = len(p.parts)
-		for j := range p.parts {
-			jobs.Go(func() error {
-				m.step(ctx, p, j)
-				return nil
-			})
+		for j := range max(1, len(rows[i].Cases)) {
+			jobs = append(jobs, job{&rows[i], j})
 		}
 	}
-	_ = jobs.Wait() // no case returns an error
-	results := make([]report.MatrixRow, len(rows))
-	for i := range all {
-		results[i] = all[i].result
+	// Every case needs a result, so an interruption stops the cases and not the pool.
+	pool := series.Pool[job, report.MatrixRow]{
+		Jobs: o.Jobs,
+		Run:  func(_ context.Context, j job) report.MatrixRow { return m.runCase(ctx, j) },
+	}
+	results := make([]report.MatrixRow, 0, len(rows))
+	var cases []report.MatrixRow // of the current row
+	for j, result := range pool.Results(context.WithoutCancel(ctx), series.Of(jobs)) {
+		if cases = append(cases, result); len(cases) < len(j.row.Cases) {
+			continue
+		}
+		row := sum(j.row, cases)
+		results, cases = append(results, row), nil
+		if o.Ended != nil {
+			o.Ended(&row)
+		}
 	}
 	return results, nil
 }
 
-// progress is how far a row has come.
-type progress struct {
-	row    *Row
-	parts  []report.MatrixRow // by case
-	left   int                // cases that have not ended
-	result report.MatrixRow
-}
-
-// step runs a case of a row, and sums the row up after its last one.
-func (m *runner) step(ctx context.Context, p *progress, i int) {
-	part := m.one(ctx, p.row, i)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	p.parts[i] = part
-	if p.left--; p.left > 0 {
-		return
-	}
-	p.result = sum(p.row, p.parts)
-	if m.Ended != nil {
-		m.Ended(&p.result)
-	}
+// job is one case of a row.
+type job struct {
+	row   *Row
+	index int
 }
 
 // runner runs cases.
@@ -98,7 +84,6 @@ type runner struct {
 	catalog  experiment.Catalog
 	builds   map[string]experiment.Build // by mutant
 	noBuilds error                       // why there are none
-	mu       sync.Mutex                  // guards every progress, and orders Ended
 }
 
 // build builds the mutants that the rows name.
@@ -123,14 +108,12 @@ func (m *runner) build(ctx context.Context, rows []Row) error {
 	return m.noBuilds
 }
 
-// one runs a case of a row.
-func (m *runner) one(ctx context.Context, row *Row, i int) report.MatrixRow {
-	if row.Todo != "" {
-		return report.MatrixRow{Status: report.RowTodo, Reason: row.Todo}
+func (m *runner) runCase(ctx context.Context, j job) report.MatrixRow {
+	if j.row.Todo != "" {
+		return report.MatrixRow{Status: report.RowTodo, Reason: j.row.Todo}
 	}
-	c := &row.Cases[i]
 	start := time.Now()
-	r := m.search(ctx, c)
+	r := m.search(ctx, &j.row.Cases[j.index])
 	r.WallMS = time.Since(start).Milliseconds()
 	return r
 }
@@ -140,7 +123,7 @@ func (m *runner) search(ctx context.Context, c *Case) report.MatrixRow {
 	if ctx.Err() != nil {
 		return ended(report.MatrixRow{}, report.RowUnknown, "interrupted")
 	}
-	if why := m.cannot(c); why != "" {
+	if why := m.unsupported(c); why != "" {
 		return report.MatrixRow{Status: report.RowUnsupported, Reason: why}
 	}
 	want, bound := m.bounds(c)
@@ -151,41 +134,41 @@ func (m *runner) search(ctx context.Context, c *Case) report.MatrixRow {
 			return ended(r, report.RowUnknown, "interrupted")
 		}
 		seed := m.Seed + uint64(n)
-		if c.finds() { // whether it is found within the bound is to be no chance
+		if c.finds() { // fixed seeds, so that finding the anomaly does not depend on luck
 			seed = 1 + uint64(n)
 		}
 		a, run, why := m.try(ctx, c, seed)
 		r.Seeds++
-		if run != "" { // the one before it showed nothing, too, and one of these is enough
-			if err := forget(&r); err != nil {
+		if run != "" { // keep only the latest unexpected run
+			if err := removeRuns(&r); err != nil {
 				return ended(r, report.RowError, err.Error())
 			}
 			r.Runs = []string{run}
 		}
 		switch a {
-		case shown:
+		case series.Pass:
 			if showed++; showed < want {
 				continue
 			}
 			if c.finds() {
 				r.FoundAfter = r.Seeds
 			}
-			if err := forget(&r); err != nil {
+			if err := removeRuns(&r); err != nil {
 				return ended(r, report.RowError, err.Error())
 			}
 			return r
-		case nothing:
+		case series.Inconclusive:
 			last = why
 		default:
 			r.FailedSeed = seed
-			return ended(r, statusOf[a], fmt.Sprintf("seed %d: %s", seed, why))
+			return ended(r, a.Status(), fmt.Sprintf("seed %d: %s", seed, why))
 		}
 	}
 	return ended(r, report.RowFail, fmt.Sprintf("%d of %d seeds showed nothing; the last one: %s", r.Seeds-showed, r.Seeds, last))
 }
 
-// forget removes the runs that a case has kept.
-func forget(r *report.MatrixRow) error {
+// removeRuns removes the runs that a case has kept.
+func removeRuns(r *report.MatrixRow) error {
 	var errs []error
 	for _, run := range r.Runs {
 		errs = append(errs, os.RemoveAll(run))
@@ -194,11 +177,8 @@ func forget(r *report.MatrixRow) error {
 	return errors.Join(errs...)
 }
 
-// statusOf is the status of a row by an answer that ends it.
-var statusOf = [...]report.RowStatus{refuted: report.RowFail, failed: report.RowError, stopped: report.RowUnknown}
-
-// cannot says why the case cannot be run here; "": it can.
-func (m *runner) cannot(c *Case) string {
+// unsupported says why the case cannot be run here; "": it can.
+func (m *runner) unsupported(c *Case) string {
 	if c.Unsupported != "" {
 		return c.Unsupported
 	}
@@ -226,7 +206,7 @@ func (m *runner) bounds(c *Case) (want, bound int) {
 }
 
 // try runs one seed. The run's directory is kept where it is not as expected.
-func (m *runner) try(ctx context.Context, c *Case, seed uint64) (a answer, run, why string) {
+func (m *runner) try(ctx context.Context, c *Case, seed uint64) (a series.Outcome, run, why string) {
 	hooks := m.Hooks
 	if c.Mutant != "" {
 		build := m.builds[c.Mutant]
@@ -234,7 +214,7 @@ func (m *runner) try(ctx context.Context, c *Case, seed uint64) (a answer, run, 
 	}
 	spec, err := m.spec(c, seed)
 	if err != nil {
-		return failed, "", err.Error()
+		return series.Error, "", err.Error()
 	}
 	hooks.Removing = func(res *experiment.Result) error { // a valid run may be what is not expected
 		if a, why := c.read(res); !c.expects(a) {
@@ -244,13 +224,13 @@ func (m *runner) try(ctx context.Context, c *Case, seed uint64) (a answer, run, 
 	}
 	res, err := m.catalog.Run(ctx, spec, hooks)
 	if res == nil {
-		return failed, "", err.Error()
+		return series.Error, "", err.Error()
 	}
 	if a, why = c.read(res); !c.expects(a) {
 		return a, res.Summary.Run, why
 	}
 	if err := os.RemoveAll(res.Summary.Run); err != nil { // without an anomaly it is gone already
-		return failed, res.Summary.Run, err.Error()
+		return series.Error, res.Summary.Run, err.Error()
 	}
 	return a, "", why
 }
@@ -299,7 +279,7 @@ func sum(row *Row, parts []report.MatrixRow) report.MatrixRow {
 		if len(row.Cases) > i && row.Cases[i].Name != "" {
 			name = row.Cases[i].Name + ": "
 		}
-		got = append(got, name+cameTo(p))
+		got = append(got, name+describe(p))
 		if p.Reason != "" && !slices.Contains(reasons, name+p.Reason) {
 			reasons = append(reasons, name+p.Reason)
 		}
@@ -308,26 +288,19 @@ func sum(row *Row, parts []report.MatrixRow) report.MatrixRow {
 	return r
 }
 
-func cameTo(r *report.MatrixRow) string {
+func describe(r *report.MatrixRow) string {
 	switch {
 	case r.Status != report.RowPass:
 		return string(r.Status)
 	case r.FoundAfter > 0:
-		return fmt.Sprintf("found after %s", count(r.FoundAfter, "seed"))
+		return fmt.Sprintf("found after %s", text.Count(r.FoundAfter, "seed"))
 	}
-	return "as expected in " + count(r.Seeds, "seed")
+	return "as expected in " + text.Count(r.Seeds, "seed")
 }
 
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
-}
-
-// Pick returns the rows whose ids match a pattern, such as VMS-*. Of these, it returns only part i
-// of n, counted from 1. An empty pattern matches all rows.
-func Pick(rows []Row, pattern string, i, n int) ([]Row, error) {
+// Pick returns the rows whose ids match a pattern, such as VMS-*, and of these only the rows of one
+// shard. An empty pattern matches all rows.
+func Pick(rows []Row, pattern string, shard series.Shard) ([]Row, error) {
 	if pattern != "" {
 		var all []Row
 		for _, r := range rows {
@@ -343,14 +316,5 @@ func Pick(rows []Row, pattern string, i, n int) ([]Row, error) {
 			return nil, fmt.Errorf("no row of the matrix matches %q (want an id or a pattern, such as VMS-04 or VKF-*)", pattern)
 		}
 	}
-	if i < 1 || i > n {
-		return nil, fmt.Errorf("there is no part %d of %d (want 1/%d to %d/%d)", i, n, n, n, n)
-	}
-	var part []Row
-	for at := range rows {
-		if at%n == i-1 {
-			part = append(part, rows[at])
-		}
-	}
-	return part, nil
+	return series.Select(shard, rows), nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/report"
 )
@@ -61,7 +62,7 @@ func TestRun(t *testing.T) {
 
 	sum := report.NewMatrix("sim", results)
 	require.Equal(t, 1, sum.Exit())
-	require.NoError(t, Keep(sum, store, 1, 2))
+	require.NoError(t, Save(sum, store, series.Shard{Index: 1, Count: 2}))
 	merged, err := Merge([]string{store}, "sim", append(rows, Row{ID: "T-9", What: "another part has it"}))
 	require.NoError(t, err)
 	require.Equal(t, results, merged.Rows[:8])
@@ -70,7 +71,7 @@ func TestRun(t *testing.T) {
 	require.ErrorContains(t, err, "matrix-")
 	_, err = Merge([]string{store}, "docker", rows)
 	require.Error(t, err)
-	require.NoError(t, Keep(sum, store, 1, 1))
+	require.NoError(t, Save(sum, store, series.Shard{Index: 1, Count: 1}))
 	_, err = Merge([]string{store}, "sim", rows)
 	require.ErrorContains(t, err, "different runs", "an old result stands for no missing part")
 

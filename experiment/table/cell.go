@@ -213,7 +213,7 @@ func span(run *recorded.Run) (first, from, to int64, err error) {
 	}
 	for i := range strikes {
 		// A slow disk delays nothing in a system that does not flush.
-		if s := &strikes[i]; s.Missed || !s.Felt() && s.Name != "slowdisk" {
+		if s := &strikes[i]; s.Missed || !s.Felt() && !s.Has(histories.DelaysDisk) {
 			return 0, 0, 0, fmt.Errorf("the strike %s missed: %s", s.Fault, s.Effect+s.Err)
 		}
 	}

@@ -2,15 +2,12 @@ package table
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/report"
 )
@@ -25,7 +22,7 @@ const (
 	Alone   Status = "alone"   // only one system was asked for
 	Differ  Status = "differ"  // in a way that no limit states, or a system broke its promise
 	Unknown Status = "unknown" // a cell is not measured
-	Failed  Status = "error"   // the harness failed
+	Error   Status = "error"   // the harness failed
 )
 
 // Table is the object of `assay matrix --target ... --json`.
@@ -46,15 +43,15 @@ func (r *row) compare(cells []Cell) Row {
 	out := Row{ID: r.id, Cells: cells}
 	limits, unstated := r.differences(cells)
 	for i := range cells {
-		if c := &cells[i]; c.Service == NotMeasured && out.Status != Failed {
+		if c := &cells[i]; c.Service == NotMeasured && out.Status != Error {
 			out.Status, out.Reason = Unknown, c.Target+": "+c.Reason
 			if c.Verdict == judge.VerdictName(judge.ExitError) {
-				out.Status = Failed
+				out.Status = Error
 			}
 		}
 	}
 	switch {
-	case len(unstated) > 0 && out.Status != Failed:
+	case len(unstated) > 0 && out.Status != Error:
 		out.Status, out.Reason = Differ, strings.Join(unstated, "; ")
 	case out.Status != "":
 	case len(cells) == 1 && len(limits) == 0:
@@ -106,7 +103,7 @@ func (r *row) differences(cells []Cell) (limits []*limit, unstated []string) {
 
 // Matrix returns the rows as those of a matrix, which has the exit code and writes JUnit XML.
 func (t *Table) Matrix() *report.Matrix {
-	worse := map[Status]report.RowStatus{Differ: report.RowFail, Unknown: report.RowUnknown, Failed: report.RowError}
+	worse := map[Status]report.RowStatus{Differ: report.RowFail, Unknown: report.RowUnknown, Error: report.RowError}
 	var rows []report.MatrixRow
 	for _, r := range t.Rows {
 		rows = append(rows, report.MatrixRow{
@@ -116,20 +113,10 @@ func (t *Table) Matrix() *report.Matrix {
 	return report.NewMatrix("table", rows)
 }
 
-// filePattern matches the names of Keep.
-const filePattern = "table-*.json"
+// Save writes a result into a directory, where Merge finds it.
+func (s *Sheet) Save(t *Table, dir string) error { return s.choice.Shard.Save(dir, "table", t) }
 
-// Keep writes a result into a directory, where Merge finds it.
-func (s *Sheet) Keep(t *Table, dir string) error {
-	b, err := json.MarshalIndent(t, "", " ")
-	if err = cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
-		return err
-	}
-	name := fmt.Sprintf("table-%dof%d.json", max(1, s.choice.Shard), max(1, s.choice.Shards))
-	return os.WriteFile(filepath.Join(dir, name), append(b, '\n'), 0o644)
-}
-
-// Merge fills the rows from the results that Keep wrote, cell by cell, and compares them anew. Of
+// Merge fills the rows from the results that Save wrote, cell by cell, and compares them anew. Of
 // several results for a cell, the worst one counts. Those of other options or plans do not count.
 func (s *Sheet) Merge(dirs []string) (*Table, error) {
 	stored, err := storedCells(dirs)
@@ -158,22 +145,12 @@ func (s *Sheet) Merge(dirs []string) (*Table, error) {
 
 // storedCells reads the cells in some directories, by the id of their row.
 func storedCells(dirs []string) (map[string][]Cell, error) {
+	shards, err := series.Load[Table](dirs, "table", "assay matrix --target")
 	cells := make(map[string][]Cell)
-	for _, dir := range dirs {
-		files, err := filepath.Glob(filepath.Join(dir, filePattern))
-		if len(files) == 0 {
-			return nil, errors.Join(fmt.Errorf("%s has no %s (want the --store of assay matrix --target)", dir, filePattern), err)
-		}
-		for _, file := range files {
-			var t Table
-			b, err := os.ReadFile(file)
-			if err = cmp.Or(err, json.Unmarshal(b, &t)); err != nil {
-				return nil, fmt.Errorf("%s: %w", file, err)
-			}
-			for _, r := range t.Rows {
-				cells[r.ID] = append(cells[r.ID], r.Cells...)
-			}
+	for _, s := range shards {
+		for _, r := range s.Result.Rows {
+			cells[r.ID] = append(cells[r.ID], r.Cells...)
 		}
 	}
-	return cells, nil
+	return cells, err
 }

@@ -21,6 +21,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/reference"
 )
@@ -128,11 +129,10 @@ func read(b []byte) ([]row, error) {
 
 // Choice says which cells of the table are wanted.
 type Choice struct {
-	Targets []string // as NAME or NAME@VERSION
-	Env     string   // of the reference broker; real systems run in linux
-	Rows    string   // a pattern of ids, such as isr-*; "": all
-	// Of these rows, only part Shard of Shards is wanted, counted from 1. 0: all.
-	Shard, Shards int
+	Targets []string     // as NAME or NAME@VERSION
+	Env     string       // of the reference broker; real systems run in linux
+	Rows    string       // a pattern of ids, such as isr-*; "": all
+	Shard   series.Shard // of the matching rows
 }
 
 // pick returns the rows in which one of the targets has a cell.
@@ -166,13 +166,7 @@ func (c *Choice) pick(all []row) ([]row, error) {
 	if len(rows) == 0 {
 		return nil, fmt.Errorf("no row of these targets matches %q (want an id or a pattern, such as isr-alone-split or ms-*)", c.Rows)
 	}
-	var part []row
-	for i := range rows {
-		if c.Shards == 0 || i%c.Shards == c.Shard-1 {
-			part = append(part, rows[i])
-		}
-	}
-	return part, nil
+	return series.Select(c.Shard, rows), nil
 }
 
 // specs returns the experiments of a row's cells, that of the real system first.

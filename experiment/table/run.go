@@ -8,13 +8,11 @@ import (
 	"os"
 	"runtime"
 	"strings"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // Options say how to measure.
@@ -61,23 +59,15 @@ func (s *Sheet) Len() int { return len(s.rows) }
 
 // Run measures the rows. When ctx ends, the remaining cells are not measured.
 func (s *Sheet) Run(ctx context.Context, o Options) *Table {
+	// Every row needs a result, so an interruption stops the cells and not the pool.
+	pool := series.Pool[int, Row]{Jobs: o.Jobs, Run: func(_ context.Context, i int) Row { return s.fill(ctx, &s.rows[i], &o) }}
 	t := &Table{Rows: make([]Row, len(s.rows))}
-	var turn sync.Mutex // guards t and shown, and orders Ended
-	shown := 0
-	var jobs errgroup.Group
-	jobs.SetLimit(max(1, o.Jobs))
-	for i := range s.rows {
-		jobs.Go(func() error {
-			r := s.fill(ctx, &s.rows[i], &o)
-			turn.Lock()
-			defer turn.Unlock()
-			for t.Rows[i] = r; o.Ended != nil && shown < len(t.Rows) && t.Rows[shown].ID != ""; shown++ {
-				o.Ended(&t.Rows[shown])
-			}
-			return nil
-		})
+	for i, r := range pool.Results(context.WithoutCancel(ctx), series.Range(len(s.rows))) {
+		t.Rows[i] = r
+		if o.Ended != nil {
+			o.Ended(&t.Rows[i])
+		}
 	}
-	_ = jobs.Wait() // no row returns an error
 	return t
 }
 
@@ -90,7 +80,7 @@ func (s *Sheet) fill(ctx context.Context, r *row, o *Options) Row {
 	out := r.compare(cells)
 	if out.Status == Agree || out.Status == Alone {
 		for i := range cells {
-			cells[i].forget()
+			cells[i].removeRun()
 		}
 	}
 	return out
@@ -119,7 +109,7 @@ func (s *Sheet) cell(ctx context.Context, spec experiment.Spec, tries int, o *Op
 		if n == 0 || c.worse(&worst) {
 			c, worst = worst, c
 		}
-		c.forget()
+		c.removeRun()
 		worst.Seeds = n + 1
 	}
 	return worst
@@ -131,8 +121,8 @@ func blank(spec *experiment.Spec, why string) Cell {
 	return Cell{Target: name, Version: version, Env: spec.Env, Setup: setup(spec), Reason: why}
 }
 
-// forget removes the run of a cell. If that fails, the cell goes on naming it.
-func (c *Cell) forget() {
+// removeRun removes the run of a cell. If that fails, the cell goes on naming it.
+func (c *Cell) removeRun() {
 	if os.RemoveAll(c.Run) == nil {
 		c.Run = ""
 	}

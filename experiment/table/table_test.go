@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/cluster/sim"
 )
 
@@ -56,7 +57,7 @@ func TestCompare(t *testing.T) {
 		{Cell{Service: Stops, Verdict: "invalid"}, Cell{Service: Stops}, Differ, "kafka broke its promise", 3},
 		{Cell{Reason: "no time"}, Cell{Service: Stops, Verdict: "invalid"}, Differ, "reference broke its promise", 3},
 		{Cell{Reason: "no time"}, Cell{Service: Stops}, Unknown, "kafka: no time", 2},
-		{Cell{Reason: "no Java", Verdict: "error"}, Cell{Reason: "interrupted"}, Failed, "kafka: no Java", 1},
+		{Cell{Reason: "no Java", Verdict: "error"}, Cell{Reason: "interrupted"}, Error, "kafka: no Java", 1},
 	} {
 		c.real.Target, c.ours.Target = "kafka", "reference"
 		got := r.compare([]Cell{c.real, c.ours})
@@ -109,7 +110,7 @@ func TestMergeJoinsCells(t *testing.T) {
 		c, dir := blank(&specs[side], ""), t.TempDir()
 		c.Service, c.Seeds = Stops, 1
 		change(&c)
-		require.NoError(t, s.Keep(&Table{Rows: []Row{{ID: "p-l-a", Cells: []Cell{c}}}}, dir))
+		require.NoError(t, s.Save(&Table{Rows: []Row{{ID: "p-l-a", Cells: []Cell{c}}}}, dir))
 		return dir
 	}
 	theirs, ours := piece(0, func(*Cell) {}), piece(1, func(*Cell) {})
@@ -138,7 +139,7 @@ func TestChoose(t *testing.T) {
 	}
 	require.Equal(t, 49, n(Choice{Targets: []string{"reference"}}))
 	require.Equal(t, 21, n(Choice{Targets: []string{"kafka", "reference"}}))
-	require.Equal(t, 2, n(Choice{Targets: []string{"rocketmq"}, Rows: "*-power", Shard: 2, Shards: 2}))
+	require.Equal(t, 2, n(Choice{Targets: []string{"rocketmq"}, Rows: "*-power", Shard: series.Shard{Index: 2, Count: 2}}))
 	for want, c := range map[string]Choice{
 		`no target "nats" (want kafka, rocketmq or reference)`: {Targets: []string{"nats"}},
 		"names kafka twice": {Targets: []string{"kafka", "kafka@3.9.1"}},

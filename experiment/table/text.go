@@ -73,7 +73,7 @@ func (t *Table) Text(w io.Writer) error {
 		n[t.Rows[i].Status]++
 	}
 	var counts []string
-	for _, s := range []Status{Agree, Limit, Alone, Differ, Unknown, Failed} {
+	for _, s := range []Status{Agree, Limit, Alone, Differ, Unknown, Error} {
 		if n[s] > 0 {
 			counts = append(counts, fmt.Sprintf(", %s: %d", s, n[s]))
 		}

@@ -28,7 +28,7 @@ func main() {
 		exit, class, permitted = 4, "duplicate", "true"
 	}
 	if exit == 0 {
-		fmt.Printf(`{"seed":%d,"run":"removed","ops":{"ok":1}}`, seed)
+		fmt.Printf(`{"seed":%d,"run":"removed","verdict":"valid","exit":0,"ops":{"ok":1}}`, seed)
 		return
 	}
 	dir := filepath.Join("runs", strconv.Itoa(seed))
@@ -38,6 +38,7 @@ func main() {
 	if err := os.WriteFile(filepath.Join(dir, "manifest.json"), []byte("{}"), 0o644); err != nil {
 		panic(err)
 	}
-	fmt.Printf(`{"seed":%d,"run":%q,"exit":%d,"ops":{"ok":1},"anomalies":[{"class":%q,"permitted":%s}]}`, seed, dir, exit, class, permitted)
+	fmt.Printf(`{"seed":%d,"run":%q,"verdict":%q,"exit":%d,"ops":{"ok":1},"anomalies":[{"class":%q,"permitted":%s}]}`,
+		seed, dir, map[int]string{3: "invalid", 4: "permitted"}[exit], exit, class, permitted)
 	os.Exit(exit)
 }
