@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/report"
 )
 
 func (a *app) contractCommand() *cobra.Command {
@@ -75,7 +74,7 @@ func risksText(r *experiment.Risks) string {
 			loses = "perhaps " + loses
 		}
 		b.WriteString("\n" + indented(0, strings.ToUpper(risk.When[:1])+risk.When[1:]+": "+loses+"."))
-		b.WriteString(labelled("why", report.WithoutRows(risk.Why)) + "  " + risk.Command + "\n")
+		b.WriteString(labelled("why", risk.Reason) + "  " + risk.Command + "\n")
 	}
 	return b.String()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/matrix"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 //go:embed explain.yaml
@@ -110,7 +111,8 @@ func (a *app) explainTerm(all []explained, word string) error {
 		for i := range all {
 			ids = append(ids, all[i].id)
 		}
-		return misspelt{fmt.Errorf("unknown id %q (want one that %s explain lists)", word, a.program()), id, ids}
+		err := fmt.Errorf("unknown id %q (want one that %s explain lists)", word, a.program())
+		return &usage.NameError{Name: id, Valid: ids, Err: err}
 	}
 	e := &all[i]
 	text := fmt.Sprintf("%s, %s:\n%s", e.id, e.kind, hanging("  ", e.text))

@@ -10,42 +10,32 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/text"
+	"github.com/assay-project/assay/internal/usage"
 )
 
-// This file adds to an error what its user probably meant. Errors about names have one form in all
-// packages, `unknown mode "isrr" (want dledger or isr)`, so the names are taken from there. That
-// serves the parts of other programs, too.
+// This file adds to an error what the user probably meant.
 
-// choice matches a bad name, and the names that were wanted.
+// choice finds the bad name and the valid names in an error that is not a usage.NameError, such as
+// one from an extension: `unknown mode "isrr" (want dledger or isr)`.
 var choice = regexp.MustCompile(`"([^"]+)"[^"]*\(want (?:one of )?([\w.:/@-]+(?:(?:, | or )[\w.:/@-]+)*)[),;]`)
 
-// misspelt is an error about a name, whose alternatives are too many for its text.
-type misspelt struct {
-	error
-	name  string
-	among []string
-}
-
-func (m misspelt) Unwrap() error { return m.error }
-
-// hinted returns an error of a command as one line, with what was probably meant.
-func hinted(cmd *cobra.Command, err error) string {
-	message := oneLine(err)
-	name, among := badName(cmd, err, message)
+// hinted adds to a command's error what the user probably meant.
+func hinted(cmd *cobra.Command, err error) error {
+	name, among := badName(cmd, err)
 	if way := wayOf(name, among); way != "" {
-		return message + "; " + way
+		return fmt.Errorf("%w; %s", err, way)
 	}
 	if near := nearest(name, among); len(near) > 0 {
-		return fmt.Sprintf("%s; did you mean %s?", message, harness.OneOf(near))
+		return fmt.Errorf("%w; did you mean %s?", err, text.Or(near))
 	}
-	return message
+	return err
 }
 
 // badName returns the name that an error is about, and the names that there are.
-func badName(cmd *cobra.Command, err error, message string) (name string, among []string) {
-	if m, ok := errors.AsType[misspelt](err); ok {
-		return m.name, m.among
+func badName(cmd *cobra.Command, err error) (name string, among []string) {
+	if m, ok := errors.AsType[*usage.NameError](err); ok {
+		return m.Name, m.Valid
 	}
 	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
 		for _, c := range cmd.Commands() {
@@ -66,7 +56,7 @@ func badName(cmd *cobra.Command, err error, message string) (name string, among 
 		}
 		return "--" + flag.GetSpecifiedName(), among
 	}
-	if m := choice.FindStringSubmatch(message); m != nil {
+	if m := choice.FindStringSubmatch(oneLine(err)); m != nil {
 		return m[1], strings.Split(strings.ReplaceAll(m[2], " or ", ", "), ", ")
 	}
 	return "", nil

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,9 +36,10 @@ func (a *app) answer(asJSON bool, v any, exit int, text func() error) error {
 
 // printError writes the object of a command that failed before there was a result, if --json asks
 // for it; commands without one print nothing.
-func (a *app) printError(args []string, message string) error {
-	s := a.asked(args)
-	s.Fail(errors.New(message))
+func (a *app) printError(args []string, failure error) error {
+	s, message := a.asked(args), oneLine(failure)
+	s.Fail(failure)
+	s.Error = message
 	s = complete(s)
 	command := slices.IndexFunc(args, func(arg string) bool { return !strings.HasPrefix(arg, "-") })
 	switch {

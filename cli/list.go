@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/report"
 )
@@ -40,7 +41,8 @@ func (a *app) listCommand() *cobra.Command {
   assay list plans                 scripted faults, and how to run them`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 || len(args) == 1 && !slices.Contains(listNames[:], args[0]) {
-				return misspelt{fmt.Errorf("list needs one of %s (see assay list --help)", harness.OneOf(listNames[:])), args[0], listNames[:]}
+				err := fmt.Errorf("list needs one of %s (see assay list --help)", harness.OneOf(listNames[:]))
+				return &usage.NameError{Name: args[0], Valid: listNames[:], Err: err}
 			}
 			return nil
 		},

@@ -119,9 +119,9 @@ func (a *app) main(ctx context.Context, args []string) int {
 	case errors.As(err, &code):
 		return int(code)
 	}
-	message := hinted(cmd, err)
-	err = a.printError(args, message)
-	a.complain(message)
+	failure := hinted(cmd, err)
+	err = a.printError(args, failure)
+	a.complain(oneLine(failure))
 	if err != nil {
 		a.complain(oneLine(err))
 	}

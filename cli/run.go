@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/experiment/keep"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/report"
 )
@@ -153,7 +154,7 @@ func (f *runFlags) finish(catalog experiment.Catalog) error {
 	if f.spec.Plan.File != "" {
 		path := f.spec.Plan.File
 		if f.spec.Plan, err = catalog.ReadPlan(path); errors.Is(err, os.ErrNotExist) {
-			return misspelt{err, strings.TrimSuffix(filepath.Base(path), ".yaml"), plans.Names()}
+			return &usage.NameError{Name: strings.TrimSuffix(filepath.Base(path), ".yaml"), Valid: plans.Names(), Err: err}
 		}
 	}
 	return cmp.Or(err, f.readKeep())

@@ -93,7 +93,7 @@ func (a *app) supervise(child *exec.Cmd, clean func(context.Context) error) int 
 	if err := clean(context.Background()); err != nil {
 		message = fmt.Sprintf("the run ended early (%v), and parts of its cluster may be left: %v; %s clean removes them", child.ProcessState, oneLine(err), a.program())
 	}
-	if err := a.printError(child.Args[1:], message); err != nil {
+	if err := a.printError(child.Args[1:], errors.New(message)); err != nil {
 		message += "; and its result could not be written: " + oneLine(err)
 	}
 	a.complain(message)

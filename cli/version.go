@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 func (a *app) versionCommand() *cobra.Command {
@@ -56,7 +58,10 @@ func (a *app) printEnvironments(ctx context.Context) error {
 		}
 		if err != nil {
 			fmt.Fprintf(a.stdout, "%s: no\n", env.Name)
-			a.explain(strings.TrimPrefix(oneLine(err), "--env "+env.Name+": "))
+			if unavailable, ok := errors.AsType[*usage.EnvError](err); ok {
+				err = unavailable.Err
+			}
+			a.explain(oneLine(err))
 			continue
 		}
 		for _, f := range faults {

@@ -3,7 +3,6 @@ package experiment
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -29,7 +28,7 @@ func withImpossible(judging func(contract.Terms) judge.Rules) func(contract.Term
 // same class of anomaly breaks the same rule, and the contract gives the same answer.
 type Failure struct {
 	Class     checker.Class `json:"class"`
-	Rule      string        `json:"rule,omitempty"` // of the nodes' events: "rule 4, ..."
+	Rule      string        `json:"rule,omitempty"` // the violated invariant, such as "leader-completeness"
 	Permitted bool          `json:"permitted"`
 	Why       string        `json:"why,omitempty"` // the contract's reason
 }
@@ -51,10 +50,7 @@ func (f Failure) String() string {
 
 func failureOf(f *report.Finding) Failure {
 	failure := Failure{Class: f.Class, Permitted: f.Permitted}
-	failure.Why, _, _ = strings.Cut(f.Why, " [") // the nodes and times of this run
-	if f.Class == checker.Invariant {
-		failure.Rule, _, _ = strings.Cut(f.Explanation, ": ")
-	}
+	failure.Rule, failure.Why = f.Identity()
 	return failure
 }
 
@@ -75,10 +71,15 @@ func failureIn(d *report.Document) (Failure, bool) {
 
 // currentVerdict returns the verdict of a run, for comparing its failure with that of new runs. A
 // permitted one is judged again, because another version may have given the reason in other words.
+// So is one that was stored before invariants had names.
 func (c Catalog) currentVerdict(ctx context.Context, path string) (*report.Document, error) {
 	d, err := c.ReadVerdict(ctx, path, JudgeOptions{})
-	if err != nil || d.Summary.Exit != judge.ExitPermitted {
-		return d, err
+	if err != nil {
+		return nil, err
+	}
+	unnamed := slices.ContainsFunc(d.Findings, func(f report.Finding) bool { return f.Class == checker.Invariant && f.Rule == "" })
+	if d.Summary.Exit != judge.ExitPermitted && !unnamed {
+		return d, nil
 	}
 	if res, err := c.Judge(ctx, path, JudgeOptions{}); err == nil { // a replay reports a damaged history
 		d = &res.Document

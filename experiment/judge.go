@@ -296,10 +296,8 @@ func findings(j *judge.Judgement) []report.Finding {
 	var all []report.Finding
 	for _, a := range j.Report.Anomalies() {
 		f := report.Finding{Anomaly: a}
-		if f.Permitted, f.Why = j.Permits(&a); !f.Permitted {
-			f.Doubtful, f.Why = j.Doubts(&a)
-			f.Permitted = f.Doubtful
-		}
+		f.Exemption, f.Permitted, f.Doubtful = j.Exemption(&a)
+		f.Why = f.Exemption.String()
 		k := kind{a.Class, f.Permitted, f.Doubtful}
 		if listed[k]++; listed[k] <= maxFindings {
 			all = append(all, f)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/linux"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // EnvLinux is the environment of processes in Linux namespaces, with every fault.
@@ -65,7 +66,7 @@ func linuxEnvironment() Environment {
 		}),
 		Available: func(ctx context.Context) error {
 			if err := linux.Available(ctx); err != nil {
-				return fmt.Errorf("--env linux: %w", err)
+				return &usage.EnvError{Env: EnvLinux, Err: err}
 			}
 			return nil
 		},

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/workloads/group"
 	"github.com/assay-project/assay/workloads/keyed"
@@ -138,7 +139,7 @@ func dockerEnvironment() Environment {
 		}),
 		Available: func(ctx context.Context) error {
 			if err := docker.Available(ctx); err != nil {
-				return fmt.Errorf("--env docker: %w (--env sim needs none)", err)
+				return &usage.EnvError{Env: EnvDocker, Err: err, Hint: "--env sim needs none"}
 			}
 			return nil
 		},

@@ -3,6 +3,8 @@ package harness
 import (
 	"fmt"
 	"slices"
+
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // Option describes a key of --set.
@@ -36,5 +38,5 @@ func (o Option) Check(value string) error {
 	if len(o.Values) == 0 || slices.Contains(o.Values, value) {
 		return nil
 	}
-	return fmt.Errorf("bad option %s=%q (want %s)", o.Name, value, o.What())
+	return &usage.NameError{Name: value, Valid: o.Values, Err: fmt.Errorf("bad option %s=%q (want %s)", o.Name, value, o.What())}
 }

@@ -53,7 +53,7 @@ func (f *configure) Supports(c harness.Cluster) error {
 // then. Other settings have no victims.
 func (f *configure) Draw(_ context.Context, c harness.Cluster, _ harness.Strike) ([]harness.NodeID, error) {
 	switch {
-	case f.Nodes.active(f.Spec.Name) > 0:
+	case slices.ContainsFunc(f.Nodes.active(), (*Kind).configures):
 		return nil, fmt.Errorf("%w: another setting is changed at the moment", harness.ErrNotNow)
 	case f.Spec.Shape == shapeQuorum:
 		return struck(c), nil
@@ -150,7 +150,7 @@ func (f *configure) verify(ctx context.Context, c harness.Cluster, set changed) 
 		if lost == nil || f.Nodes.harmed() != set.harms {
 			return shown, nil
 		}
-		if f.Nodes.active("") > 1 || !well(ctx, c) {
+		if len(f.Nodes.active()) > 1 || !well(ctx, c) {
 			since = time.Now()
 		}
 		if time.Since(since) >= spread {

@@ -44,10 +44,15 @@ func (v Victims) Name() string { return v.Spec.Text }
 // of a cluster can have the role. A fault that needs an ability first checks it with harness.Can,
 // and returns Unsupported if it is missing.
 func (v Victims) Supports(c harness.Cluster) error {
-	if r, ok := harness.Can[harness.Refuser](c); ok {
-		if why := r.Refuses(v.Spec.Name, v.Spec.Shape); why != nil {
-			return fmt.Errorf("fault %s: %w: %w", v.Spec, harness.ErrUnsupported, why)
-		}
+	var why error
+	if r, ok := harness.Can[harness.TraitRefuser](c); ok {
+		why = r.RefusesTraits(v.Spec.traits)
+	}
+	if r, ok := harness.Can[harness.Refuser](c); ok && why == nil {
+		why = r.Refuses(v.Spec.Name, v.Spec.Shape)
+	}
+	if why != nil {
+		return fmt.Errorf("fault %s: %w: %w", v.Spec, harness.ErrUnsupported, why)
 	}
 	return supportsRole(c, v.Spec)
 }

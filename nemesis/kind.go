@@ -99,6 +99,14 @@ func (k *Kind) damages() bool {
 	return k.Harm == histories.HarmDisk || k.Harm == histories.HarmUnsynced || k.Harm == histories.HarmMembers
 }
 
+// configures reports whether the fault changes a topic's settings.
+func (k *Kind) configures() bool { return k.Traits.Has(histories.ChangesConfig) }
+
+// reassigns reports whether the fault moves replicas between the members of a group.
+func (k *Kind) reassigns() bool {
+	return k.Harm == histories.HarmMembers && !k.Traits.Has(histories.RemovesMember)
+}
+
 // instant reports whether a strike is over when it has happened, even if no heal was recorded.
 func (k *Kind) instant() bool {
 	return k.Restarts || k.Kind == Instant && !k.Downs

@@ -22,7 +22,7 @@ type Nodes struct {
 
 	mu     sync.Mutex // guards what follows; held for map accesses only
 	state  map[harness.NodeID]condition
-	on     []string           // the kinds of the strikes that are on
+	on     []*Kind            // the kinds of the strikes that are on
 	harms  int                // how often a strike with a harm has begun or ended
 	doubts map[[2]string]bool // names and values of settings whose requests may still take effect
 }
@@ -161,14 +161,11 @@ func (t *Nodes) of(n harness.NodeID) condition {
 	return t.state[n]
 }
 
-// active returns how many strikes of a kind are on; without a name, of all kinds.
-func (t *Nodes) active(name string) int {
+// active returns the kind of each fault that is active.
+func (t *Nodes) active() []*Kind {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if name == "" {
-		return len(t.on)
-	}
-	return len(t.on) - len(without(t.on, name))
+	return slices.Clone(t.on)
 }
 
 // harmed returns a number that changes whenever a strike with a harm begins or ends.
@@ -186,8 +183,8 @@ func (t *Nodes) count(k *Kind, begins bool) {
 		t.harms++
 	}
 	if begins {
-		t.on = append(t.on, k.Name)
-	} else if i := slices.Index(t.on, k.Name); i >= 0 {
+		t.on = append(t.on, k)
+	} else if i := slices.Index(t.on, k); i >= 0 {
 		t.on = slices.Delete(t.on, i, i+1)
 	}
 }

@@ -37,7 +37,7 @@ func (f *reassign) Supports(c harness.Cluster) error {
 
 // Draw implements harness.Fault. The victims are the nodes without replicas, in their order.
 func (f *reassign) Draw(ctx context.Context, c harness.Cluster, at harness.Strike) ([]harness.NodeID, error) {
-	if f.Nodes.active(f.Spec.Name) > 0 {
+	if slices.ContainsFunc(f.Nodes.active(), (*Kind).reassigns) {
 		return nil, fmt.Errorf("%w: the partitions are being moved already", harness.ErrNotNow)
 	}
 	nodes, err := f.Victims.Draw(ctx, c, at)

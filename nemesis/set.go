@@ -80,6 +80,7 @@ func (s *Set) build(text string, nodes *Nodes) (built, error) {
 	if err != nil {
 		return built{}, err
 	}
+	spec.traits = k.traits(spec)
 	fault := k.Build(spec, nodes)
 	if fault == nil {
 		return built{}, fmt.Errorf("fault %q: its Build returned nothing", text)

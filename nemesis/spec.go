@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // The roles. They say which nodes a fault strikes. Each strike draws its victims again.
@@ -95,6 +97,8 @@ type Spec struct {
 
 	// awake: the victims need a process that answers. Parse sets it.
 	awake bool
+	// traits are set in the Spec that Kind.Build gets.
+	traits histories.Traits
 }
 
 // String returns the fault as written.
@@ -119,7 +123,7 @@ func (s *Set) Parse(text string) (Spec, error) {
 	}
 	if hasRole {
 		if !slices.Contains(k.Roles, role) || role == roleGreatest {
-			return Spec{}, fmt.Errorf("fault %q: unknown role %q of %s (want %s)", text, role, name, harness.OneOf(without(k.Roles, roleGreatest)))
+			return Spec{}, usage.BadName(role, without(k.Roles, roleGreatest), "fault %q: unknown role %q of %s", text, role, name)
 		}
 		spec.Role = role
 	}
@@ -143,7 +147,7 @@ func (s *Spec) checkMoment(k *Kind, more bool) error {
 	case more:
 		return fmt.Errorf("fault %q: remove what is between the name and @ (it strikes the node at that moment)", s.Text)
 	case !slices.Contains(k.Moments, s.Moment):
-		return fmt.Errorf("fault %q: unknown moment %q (want %s)", s.Text, s.Moment, harness.OneOf(names(k.Moments)))
+		return fmt.Errorf("fault %q: %w", s.Text, usage.Unknown("moment", string(s.Moment), names(k.Moments)))
 	}
 	return nil
 }
@@ -164,7 +168,8 @@ func (s *Set) whoHasShapes() string {
 func (s *Spec) parseShape(k *Kind, parts []string) error {
 	if parts[0] != withClients || !k.Clients {
 		if !slices.Contains(k.Shapes, parts[0]) {
-			return fmt.Errorf("fault %q: unknown shape %q (want %s%s)", s.Text, parts[0], strings.Join(k.Shapes, ", "), k.alsoClients())
+			err := fmt.Errorf("fault %q: unknown shape %q (want %s%s)", s.Text, parts[0], strings.Join(k.Shapes, ", "), k.alsoClients())
+			return &usage.NameError{Name: parts[0], Valid: k.Shapes, Err: err}
 		}
 		s.Shape = parts[0]
 		parts = parts[1:]

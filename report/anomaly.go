@@ -28,7 +28,7 @@ func AnomalyText(w io.Writer, d *Document, h histories.Reader, n int, term Termi
 	p.line("%s %d of %d, %s", p.style.bold(string(f.Class)), n, len(d.Findings), p.style.permitted(f.Permitted, f.Doubtful))
 	p.paragraph(0, f.Explanation)
 	if f.Why != "" {
-		p.paragraph(0, "contract: "+WithoutRows(f.Why))
+		p.paragraph(0, "contract: "+exemptionText(f.Exemption, f.Why))
 	}
 	if f.Part >= 0 {
 		p.item(0, fmt.Sprintf("partition %d%s%s", f.Part, listed("values", f.Values), listed("offsets", f.Offsets)))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 )
@@ -40,7 +41,8 @@ type Column struct {
 	Target string `json:"target"`
 	// Why is the contract's reason to permit the first anomaly of the weightiest class; "" unless
 	// the verdict is permitted.
-	Why string `json:"why,omitempty"`
+	Why       string             `json:"why,omitempty"`
+	exemption contract.Exemption // Why, as data
 
 	// What follows counts messages.
 	Acked     int64 `json:"acked"` // as the configuration promises
@@ -77,7 +79,8 @@ func NewColumn(name string, s judge.Summary, st *Stats) Column {
 		Name: name, Summary: s, Acked: st.Acked, Weak: st.Weak, Gaps: []PartitionGap{}, Functions: []FunctionColumn{},
 	}
 	if s.Exit == judge.ExitPermitted {
-		c.Why = ordered(s.Anomalies)[0].Why
+		first := ordered(s.Anomalies)[0]
+		c.Why, c.exemption = first.Why, first.Exemption
 	}
 	c.Lost, c.Duplicate = c.counted(checker.LostWrite), c.counted(checker.Duplicate)
 	for _, p := range st.Parts {

@@ -106,7 +106,7 @@ func (p *printer) basis(c *Comparison, col *Column) {
 		text = "no anomaly"
 	case col.Verdict == "permitted" && col.Why != "":
 		first := ordered(col.Anomalies)[0]
-		text = fmt.Sprintf("%s x %s: %s", first.Class, group(first.Count), WithoutRows(col.Why))
+		text = fmt.Sprintf("%s x %s: %s", first.Class, group(first.Count), exemptionText(col.exemption, col.Why))
 	}
 	p.item(2, fmt.Sprintf("%s: %s, %s", col.Name, col.Verdict, text))
 	if len(col.Causes) > 0 {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 )
 
@@ -41,6 +42,8 @@ type Finding struct {
 	checker.Anomaly
 	Permitted bool   `json:"permitted"`
 	Why       string `json:"why,omitempty"` // the contract's reason, one sentence
+	// Exemption is Why, as data. Verdicts stored before format 4 lack it.
+	Exemption contract.Exemption `json:"exemption,omitzero"`
 	// Doubtful limits Permitted: see judge.AnomalySummary.
 	Doubtful bool `json:"doubtful,omitempty"`
 }

@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -92,9 +91,3 @@ func clean(s string) string {
 		return r
 	}, s)
 }
-
-// rowIDs matches the ids of rows of the matrix that a sentence ends with, or that stand before one.
-var rowIDs = regexp.MustCompile(` \(V[A-Z]{2}-\d+(, V[A-Z]{2}-\d+)*\)|\bV[A-Z]{2}-\d+[.,] `)
-
-// WithoutRows leaves the ids of rows out of a text: they are for --json.
-func WithoutRows(text string) string { return rowIDs.ReplaceAllString(text, "") }

@@ -65,7 +65,7 @@ func (p *page) article(of findingGroup) g.Node {
 	}
 	var why, folded g.Node
 	if len(of.Findings) > 0 && of.Findings[0].Why != "" {
-		why = h.P(h.Class("why"), g.Text("Contract: "+WithoutRows(of.Findings[0].Why)))
+		why = h.P(h.Class("why"), g.Text("Contract: "+exemptionText(of.Findings[0].Exemption, of.Findings[0].Why)))
 	}
 	shown, more := g.Map(of.Findings, p.finding), int(of.Count)-len(of.Findings)
 	if n := len(shown) - maxPageOpen; n > 1 {

@@ -130,7 +130,7 @@ func (p *printer) unknown(s *judge.Summary) {
 		p.section("Not decided")
 	}
 	for _, reason := range reasons {
-		p.item(2, WithoutRows(reason))
+		p.item(2, reason)
 	}
 }
 
@@ -170,16 +170,16 @@ func (p *printer) anomalies(d *Document) {
 		if explained++; explained > maxExplained {
 			continue
 		}
-		explanation, why := WithoutRows(a.Explanation), ""
+		explanation, why := a.Explanation, ""
 		if _, f := d.first(&a); f != nil {
-			explanation, why = f.Explanation, f.Why
+			explanation, why = f.Explanation, exemptionText(f.Exemption, f.Why)
 		}
 		if caused(&d.Summary, a.Class) {
-			explanation, why = "", cmp.Or(whyOfCause(d, &a), why, a.Why)
+			explanation, why = "", cmp.Or(whyOfCause(d, &a), why, exemptionText(a.Exemption, a.Why))
 		}
 		p.paragraph(4, explanation)
 		if why != "" {
-			p.paragraph(4, "contract: "+WithoutRows(why))
+			p.paragraph(4, "contract: "+why)
 		}
 	}
 }
@@ -194,7 +194,7 @@ func caused(s *judge.Summary, class checker.Class) bool {
 func whyOfCause(d *Document, a *judge.AnomalySummary) string {
 	for i := range d.Findings {
 		if f := &d.Findings[i]; f.isOf(a) && len(f.Values) > 0 && slices.Contains(d.Summary.Causes[0].Values, f.Values[0]) {
-			return f.Why
+			return exemptionText(f.Exemption, f.Why)
 		}
 	}
 	return ""

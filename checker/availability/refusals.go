@@ -3,10 +3,10 @@ package availability
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -73,9 +73,7 @@ func (j *judge) refusals() {
 
 // unreadable reports whether reads of a node's disk failed within a time.
 func (j *judge) unreadable(node string, from, to int64) bool {
-	return slices.ContainsFunc(j.v.Strikes, func(k histories.Strike) bool {
-		return k.FailsReads() && k.From <= to && k.To >= from && slices.Contains(k.Nodes, node)
-	})
+	return j.v.Timeline.Any(timeline.Between(from, to), timeline.On(node), timeline.With(histories.FailsReads))
 }
 
 // refused reports a row that is over, if it was too long.
@@ -90,9 +88,6 @@ func (j *judge) refused(part int32, r *refusal) {
 	})
 }
 
-// notYet is the error of the Kafka protocol for a replica that can answer soon.
-const notYet = "OFFSET_NOT_AVAILABLE"
-
 // putOff judges the scans after the recovery: a node that was found well does not put them off for
 // longer than the budget. Other refusals may mean that the system lets nobody read that replica.
 func (j *judge) putOff(recovery *histories.Noted) {
@@ -106,15 +101,15 @@ func (j *judge) putOff(recovery *histories.Noted) {
 		}
 		first, waits := since[done.Node]
 		switch {
-		case !strings.Contains(done.Err, notYet):
+		case done.ErrorCode() != histories.CodeOffsetNotAvailable:
 			delete(since, done.Node)
 		case !waits:
 			since[done.Node] = polled{inv.Index, done.Index, done.Time}
-		case inv.Time-first.at > j.budget && len(j.v.Between(first.at, done.Time)) == 0:
+		case inv.Time-first.at > j.budget && !j.v.Timeline.Any(timeline.Between(first.at, done.Time)):
 			j.set.Add(checker.Anomaly{
 				Class: checker.Stall, Part: inv.Part, Witnesses: []int64{first.invoke, first.done, inv.Index, done.Index},
 				Explanation: fmt.Sprintf("%s was well after the faults, but put off every scan from %s to %s (%s)",
-					done.Node, histories.Seconds(first.at), histories.Seconds(done.Time), notYet),
+					done.Node, histories.Seconds(first.at), histories.Seconds(done.Time), done.ErrorCode()),
 			})
 			return
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -145,12 +146,12 @@ func (j *judge) misled(p *part, w Span) (span Span) {
 	}
 	for _, i := range p.Reads {
 		r := &j.v.Reads[i]
-		cuts := func(k histories.Strike) bool { return !k.Stops() && k.Parts(former, r.Node, r.Call, r.Return) }
+		cuts := func(k *histories.Strike) bool { return !k.Stops() && k.Parts(former, r.Node, r.Call, r.Return) }
 		switch {
 		case r.F != histories.Poll || r.Node == former || r.Return < w.From-settled || r.Return > w.Until:
 		case r.Return <= w.From, next != "" && r.Node != next:
 			return Span{}
-		case slices.ContainsFunc(j.v.Strikes, cuts):
+		case j.v.Timeline.Any(timeline.Ever(), cuts):
 			next, span = r.Node, Span{cmp.Or(span.From, r.Return), max(span.Until, r.Return)}
 		}
 	}

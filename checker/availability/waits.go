@@ -3,10 +3,10 @@ package availability
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -43,7 +43,7 @@ func (j *judge) waits(p *part, w Span) bool {
 			waited := Span{tried[1].Call, min(tried[n-1].Return, w.Until)}
 			return j.exceeds(p, tried, waited, int64(j.cfg.Follower), leader+" may wait for a follower after "+strike.String())
 		}
-	case leader != "" && strike.Stops() && len(j.v.Between(w.From-settled, w.Until)) == 1:
+	case leader != "" && strike.Stops() && j.v.Timeline.Count(timeline.Between(w.From-settled, w.Until)) == 1:
 		// Clients wait for a dead leader until their own timeout, so only new tries count.
 		if tried = slices.DeleteFunc(tried, acknowledged); len(tried) >= minAttempts {
 			waited := Span{tried[0].Call, tried[len(tried)-1].Call}
@@ -57,18 +57,17 @@ func (j *judge) waits(p *part, w Span) bool {
 // Otherwise it returns nil: then the majority may be missing that has to decide on a new leader, or
 // on going on without a follower.
 func (j *judge) single(w Span) *histories.Strike {
-	on := j.v.Between(w.From, w.Until)
-	if len(on) != 1 || len(on[0].Nodes) != 1 || strings.Contains(on[0].Shape, "ring") {
+	faults, during := j.v.Timeline, timeline.Between(w.From, w.Until)
+	only := faults.First(during)
+	if faults.Count(during) != 1 || len(only.Nodes) != 1 || only.Has(histories.CutsOtherLinks) {
 		return nil
 	}
-	for _, s := range j.v.Between(0, w.Until) {
-		lasts := s.Harm == histories.HarmBits || s.Harm == histories.HarmMembers
-		lately := (s.Harm == histories.HarmDisk || s.Harm == histories.HarmWrites) && s.To > w.From-refilled
-		if s.Inject != on[0].Inject && (lasts || lately) {
-			return nil
-		}
+	others, recently := timeline.Except(only), timeline.Between(w.From-refilled+1, w.Until)
+	if faults.Any(timeline.Until(w.Until), others, timeline.Harming(histories.HarmBits, histories.HarmMembers)) ||
+		faults.Any(recently, others, timeline.Harming(histories.HarmDisk, histories.HarmWrites)) {
+		return nil
 	}
-	return &on[0]
+	return only
 }
 
 // exceeds reports a stall if more of a time is not excused than a bound, in ns.

@@ -43,7 +43,7 @@ func (k Contract) Permissions() []Permission {
 	var all []Permission
 	for _, p := range k.permits[:len(k.permits)-len(k.older)] {
 		span := Span{Group: p.Group, From: p.From, Until: p.Until, Ends: true, Excuse: p.Excuse}
-		all = append(all, Permission{Span: span, Class: p.Class, UpTo: p.UpTo, Reason: p.Reason})
+		all = append(all, Permission{Span: span, Class: p.Class, UpTo: p.UpTo, Rows: p.Rows, Reason: p.Reason})
 	}
 	return append(all, k.older...)
 }

@@ -79,13 +79,6 @@ type Promotion struct {
 	Older bool
 }
 
-// Strikes with these roles hit a leader, whatever the notes say: a promote whose last answer was
-// lost has no note. A name after @ is the moment that the strike waited for.
-const (
-	roleLeader = "leader"
-	roleLed    = "@led"
-)
-
 // promoteTime bounds a promote after the load, with all its tries.
 const promoteTime = int64(30e9)
 
@@ -97,9 +90,9 @@ func FactsOf(e *histories.Events) Facts {
 	for i := range e.Strikes {
 		s := &e.Strikes[i]
 		r.facts.Strikes = append(r.facts.Strikes, Strike{
-			From: s.From, Until: healed(s), Nodes: s.Nodes, Clean: s.Name == "restart",
+			From: s.From, Until: healed(s), Nodes: s.Nodes, Clean: s.Has(histories.StopsCleanly),
 			Halfway: s.Harm == histories.HarmLeadership && s.Err != "" && !s.Missed,
-			Spares:  s.Harm == histories.HarmLeadership || s.Harm == histories.HarmNone && !s.Instant && s.Name != "kill",
+			Spares:  sparesProcess(s),
 		})
 		r.facts.Operated = r.facts.Operated || s.Harm == histories.HarmLeadership && !s.Missed
 	}
@@ -115,6 +108,14 @@ func FactsOf(e *histories.Events) Facts {
 		r.strike(e, next)
 	}
 	return r.facts
+}
+
+// sparesProcess reports whether a fault certainly ends no process.
+func sparesProcess(s *histories.Strike) bool {
+	if s.Has(histories.Crashes | histories.Restarts | histories.StopsCleanly) {
+		return false
+	}
+	return s.Harm == histories.HarmLeadership || s.Harm == histories.HarmNone && !s.Instant
 }
 
 // healed returns when a strike was healed, ns; math.MaxInt64 if it was not.
@@ -166,10 +167,11 @@ func (r *reader) strike(e *histories.Events, i int) {
 	r.damage(e, s)
 }
 
-// led reports whether a node of a strike may have led a group.
+// led reports whether a node of a strike may have led a group. The notes alone cannot rule that out:
+// a promotion whose last response was lost has no note.
 func (r *reader) led(s *histories.Strike, node string, group int) bool {
 	leader, known := r.leader[group]
-	return !known || leader == node || s.Role == roleLeader || s.Role == roleLed
+	return !known || leader == node || s.Has(histories.TargetsLeader)
 }
 
 // damage notes what a strike did to each node, in each of its groups.

@@ -21,6 +21,7 @@ type Permit struct {
 	Group       int    // AnyGroup: every group
 	From, Until int64  // ns since the start of the run; histories.Never: to its end
 	Reason      string // one sentence for people
+	Rows        string // the rows of the verification matrix that test it; may be empty
 
 	// UpTo limits the permit to messages with this acknowledgement or a weaker one. 0: all messages.
 	UpTo Ack
@@ -42,7 +43,9 @@ func Permits(class checker.Class, reason string, spans []Span) []Permit {
 }
 
 // String returns the reason, with group and time: "there is one copy [group 0, 13.0s to 17.2s]".
-func (p *Permit) String() string {
+func (p *Permit) String() string { return p.exemption().String() }
+
+func (p *Permit) exemption() Exemption {
 	where, until := "all groups", "the end"
 	if p.Group != AnyGroup {
 		where = fmt.Sprintf("group %d", p.Group)
@@ -50,7 +53,7 @@ func (p *Permit) String() string {
 	if p.Until != histories.Never {
 		until = histories.Seconds(p.Until)
 	}
-	return fmt.Sprintf("%s [%s, %s to %s]", p.Reason, where, histories.Seconds(p.From), until)
+	return Exemption{Reason: p.Reason, Rows: p.Rows, Scope: fmt.Sprintf("%s, %s to %s", where, histories.Seconds(p.From), until)}
 }
 
 // Ack is the strength of a message's acknowledgement, from weakest to strongest.
@@ -109,23 +112,34 @@ func (k Contract) List() []Permit { return slices.Clone(k.permits) }
 
 // Permits reports whether a class of anomalies is permitted anywhere in the run, and why.
 func (k Contract) Permits(class checker.Class) (bool, string) {
+	ok, why := k.anywhere(class)
+	return ok, why.String()
+}
+
+func (k Contract) anywhere(class checker.Class) (bool, Exemption) {
 	if i := slices.IndexFunc(k.permits, func(p Permit) bool { return p.Class == class && !p.Doubtful }); i >= 0 {
-		return true, k.permits[i].Reason
+		return true, Exemption{Reason: k.permits[i].Reason, Rows: k.permits[i].Rows}
 	}
-	return false, ""
+	return false, Exemption{}
 }
 
 // Covers reports whether one anomaly is permitted, and why. Doubtful permits do not count.
 func (k Contract) Covers(class checker.Class, c Case) (bool, string) {
+	ok, why := k.Exempts(class, c)
+	return ok, why.String()
+}
+
+// Exempts is like Covers, but returns the reason as data.
+func (k Contract) Exempts(class checker.Class, c Case) (bool, Exemption) {
 	if c.Gone != nil {
 		c.Began, c.Ack = c.Gone.Sent, c.Gone.Ack
 	}
 	for i := range k.permits {
 		if p := &k.permits[i]; p.Class == class && !p.Doubtful && p.covers(&c) {
-			return true, p.String()
+			return true, p.exemption()
 		}
 	}
-	return false, ""
+	return false, Exemption{}
 }
 
 // DivergencePermitted reports whether a replica of a group may stay refused by its leader, so that

@@ -25,6 +25,8 @@ type Risk struct {
 	// Loses says what may be lost; "": nothing. Why is the promise's reason.
 	Loses string `json:"loses"`
 	Why   string `json:"why,omitempty"`
+	// Reason is Why without the rows of the verification matrix.
+	Reason string `json:"-"`
 	// Doubtful: the system neither permits nor excludes that loss.
 	Doubtful bool `json:"doubtful,omitempty"`
 }
@@ -50,12 +52,12 @@ func (p Promise) Risks(brokers int) []Risk {
 	ask := func(id, when, loses string, a *accident) {
 		r := Risk{Accident: id, When: when}
 		contract, _ := p.After(a.Facts)
-		permitted, why := contract.Permits(checker.LostWrite)
+		permitted, why := contract.anywhere(checker.LostWrite)
 		if !permitted {
-			r.Doubtful, why = contract.Doubts().Permits(checker.LostWrite)
+			r.Doubtful, why = contract.Doubts().anywhere(checker.LostWrite)
 		}
 		if permitted || r.Doubtful {
-			r.Loses, r.Why = loses, why
+			r.Loses, r.Why, r.Reason = loses, why.String(), why.Reason
 		}
 		all = append(all, r)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -16,9 +17,6 @@ const aftermath = int64(2e9)
 
 // handover is the longest time between a promote's effect and its note.
 const handover = int64(5e9)
-
-// catchUp is how long a node may need to catch up after a fault.
-const catchUp = int64(10e9)
 
 // Outage is what a strike did to one replication group.
 type Outage struct {
@@ -108,7 +106,7 @@ func (p Promise) silences(e *histories.Events) []Span {
 		if s.Harm == histories.HarmBits {
 			until = max(until, e.BitsUntil(s))
 		}
-		if (s.Harm == histories.HarmWrites || s.Shape == "hang") && p.Endures > 0 {
+		if (s.Harm == histories.HarmWrites || s.Has(histories.HangsDisk)) && p.Endures > 0 {
 			spans = append(spans, Span{Group: AnyGroup, From: s.From, Until: s.From + int64(p.Endures)})
 		}
 		helper := (p.NeedsHelpers || p.Silences == nil) && outside(groups, s.Nodes)
@@ -143,7 +141,7 @@ func (p Promise) silences(e *histories.Events) []Span {
 
 // tookNothing reports whether a strike waited for rare messages, and none came.
 func tookNothing(s histories.Strike) bool {
-	return s.Shape == "rare" && s.Healed() && s.Err == "" && !s.Felt()
+	return s.Has(histories.SelectsRare) && s.Healed() && s.Err == "" && !s.Felt()
 }
 
 // outside reports whether one of the nodes is in no group.
@@ -172,7 +170,7 @@ func pieces(e *histories.Events, struck []histories.Strike, s *histories.Strike)
 	cuts := []int64{s.From, s.To}
 	for i := range struck {
 		x := &struck[i]
-		at := []int64{x.From, x.To, min(x.To, math.MaxInt64-catchUp) + catchUp}
+		at := []int64{x.From, x.To, min(x.To, math.MaxInt64-timeline.CatchUpGrace) + timeline.CatchUpGrace}
 		for _, n := range x.Nodes {
 			at = append(at, lacks(e, x, n))
 		}
@@ -224,7 +222,7 @@ func outage(e *histories.Events, struck []histories.Strike, s *histories.Strike,
 		o.Led = o.Led || in(n) && mayLead(e, group, n, s)
 	}
 	hit, lately := make(map[string]bool), make(map[string]bool)
-	since := unquiet(struck, s) - catchUp
+	since := unquiet(struck, s) - timeline.CatchUpGrace
 	for i := range e.Notes {
 		if n := &e.Notes[i]; n.Note == histories.NoteWell && n.Time <= s.From {
 			since = max(since, n.Time)
@@ -247,13 +245,13 @@ func outage(e *histories.Events, struck []histories.Strike, s *histories.Strike,
 	return o, true
 }
 
-// unquiet returns since when a strike's nodes have been struck with no pause of catchUp, which
-// others would need to catch up from them.
+// unquiet returns since when a strike's nodes have been struck with no pause long enough for
+// others to catch up from them.
 func unquiet(struck []histories.Strike, s *histories.Strike) int64 {
 	since := s.From
 	for i := len(struck) - 1; i >= 0; i-- {
 		x := &struck[i]
-		if x.From < since && x.To >= since-catchUp && slices.ContainsFunc(x.Nodes, func(n string) bool { return slices.Contains(s.Nodes, n) }) {
+		if x.From < since && x.To >= since-timeline.CatchUpGrace && timeline.On(s.Nodes...)(x) {
 			since, i = x.From, len(struck)
 		}
 	}

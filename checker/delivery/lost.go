@@ -8,6 +8,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -133,7 +134,7 @@ func (j *judge) lostWrite(p *recorded.Part, s, last int32) {
 // faults names the faults that were on within [since, until], and makes their injections witnesses
 // of a.
 func (j *judge) faults(a *checker.Anomaly, since, until int64) string {
-	faults := j.v.Between(since, until)
+	faults := slices.Collect(j.v.Timeline.All(timeline.Between(since, until)))
 	if len(faults) == 0 {
 		return "; no fault between"
 	}

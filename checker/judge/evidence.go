@@ -28,6 +28,7 @@ type evidence struct {
 	acked   map[int32]int64                // partition -> sends that were acknowledged, where the ends matter
 	sends   bool                           // there were any sends, and the ends matter
 	faults  []FaultRecord
+	reasons []Reason // collected by coded
 }
 
 // collect reads the evidence from a history.
@@ -118,18 +119,18 @@ func (ev *evidence) missing(interrupted bool) []string {
 
 // emptiness returns why a run without anomalies proves nothing.
 func (ev *evidence) emptiness(in *Input, interrupted bool) []string {
-	reasons := append(ev.idle(), ev.partitions("no final read by a client of partition %s, only the scan of its leader", func(p *recorded.Part) bool {
+	unread := ev.partitions("no final read by a client of partition %s, only the scan of its leader", func(p *recorded.Part) bool {
 		return ev.acked[p.ID] > 0 && p.Truth.Known && !p.Truth.Client
-	})...)
+	})
+	reasons := append(ev.coded(ReasonTooLittleLoad, ev.idle()...), ev.coded(ReasonMissingEvidence, unread...)...)
 	if !interrupted && in.Expected != nil {
 		reasons = append(reasons, ev.lacking(in)...)
 	}
-	if in.Swarm {
-		reasons = append(reasons, idleSwarm(ev.run.Events)...)
-	} else {
-		reasons = append(reasons, idleFaults(ev.run.Events.Strikes, in.Faults)...)
+	ineffective := idleSwarm(ev.run.Events)
+	if !in.Swarm {
+		ineffective = idleFaults(ev.run.Events.Strikes, in.Faults)
 	}
-	return append(reasons, ev.unmet()...)
+	return append(reasons, ev.coded(ReasonNoFaultEffect, append(ineffective, ev.unmet()...)...)...)
 }
 
 // idle says that nothing was tried, or nearly nothing acknowledged.

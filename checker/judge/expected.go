@@ -43,19 +43,20 @@ func (ev *evidence) lacking(in *Input) []string {
 		}
 	}
 	if !ev.sends {
-		return reasons // a workload without sends needs neither partitions nor replicas
+		return ev.coded(ReasonTooLittleLoad, reasons...) // a workload without sends needs neither partitions nor replicas
 	}
 	if ids, should := ev.unused(in.Expected); len(ids) > 0 && should {
 		reasons = append(reasons, fmt.Sprintf("nothing was sent to partition %s", list(ids)))
 	}
-	reasons = slices.Concat(reasons, ev.unread(in.Expected), ev.weakly())
+	reasons = append(reasons, ev.weakly()...)
 	if polls := ev.by[histories.Poll]; polls != nil && polls.OK > 0 && !ev.found {
 		reasons = append(reasons, fmt.Sprintf("none of %d polls returned a message", polls.OK))
 	}
+	missing := ev.unread(in.Expected)
 	if !in.NoScans {
-		reasons = append(reasons, ev.unknownReplicas(in)...)
+		missing = append(missing, ev.unknownReplicas(in)...)
 	}
-	return reasons
+	return append(ev.coded(ReasonTooLittleLoad, reasons...), ev.coded(ReasonMissingEvidence, missing...)...)
 }
 
 // unread names the partitions without an acknowledged message whose end is not known: messages in

@@ -11,7 +11,7 @@ import (
 
 // ofGroup decides about an anomaly of a consumer group's coordinator. first is the time of the
 // first op that it names. See contract.Offsets.
-func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (bool, string) {
+func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (bool, exemption) {
 	class := a.Class
 	if ok, why := p.covers(class, c); ok {
 		return true, why
@@ -30,7 +30,7 @@ func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (boo
 				}
 			}
 		}
-		return false, ""
+		return false, exemption{}
 	}
 	if class == checker.Reprocessed {
 		c.Began = first
@@ -42,18 +42,18 @@ func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (boo
 		return p.beside(class, anywhere)
 	}
 	if !p.promise.Offsets.InLog {
-		return false, ""
+		return false, exemption{}
 	}
 	anywhere.Ack = contract.AckFull
 	ok, why := log.lostOffsets(a, anywhere)
 	if ok {
-		why = p.following() + why
+		why = p.following(why)
 	}
 	return ok, why
 }
 
 // beside decides about offsets that are beside the log.
-func (p *permits) beside(class checker.Class, c contract.Case) (bool, string) {
+func (p *permits) beside(class checker.Class, c contract.Case) (bool, exemption) {
 	if class == checker.Reprocessed {
 		class = checker.OffsetRegress
 	}
@@ -67,16 +67,19 @@ func (p *permits) beside(class checker.Class, c contract.Case) (bool, string) {
 			continue
 		}
 		if before != "" && done.Node != before {
-			return true, fmt.Sprintf("offsets beside the log are copied only every few seconds, and %s took the group over from %s", done.Node, before)
+			return true, exemption{
+				Reason: "offsets beside the log are copied only every few seconds, and the coordinator changed",
+				Scope:  fmt.Sprintf("%s took the group over from %s", done.Node, before),
+			}
 		}
 		before = done.Node
 	}
-	return false, ""
+	return false, exemption{}
 }
 
 // lostOffsets reports whether the topic of offsets may have lost what it stored during a case. A
 // partition that has lost its whole log may be a new one, for which the group has no offset.
-func (p *permits) lostOffsets(a *checker.Anomaly, c contract.Case) (bool, string) {
+func (p *permits) lostOffsets(a *checker.Anomaly, c contract.Case) (bool, exemption) {
 	if p.losses == nil {
 		return p.covers(checker.LostWrite, c)
 	}
@@ -86,13 +89,13 @@ func (p *permits) lostOffsets(a *checker.Anomaly, c contract.Case) (bool, string
 		// Without members and offsets a group may be removed, and counts its generations anew.
 		anew = anew || a.Class == checker.TwoOwners && l.Offsets && l.Full && l.First == 0 && !p.commits(l.At, c.Began)
 		if c.Seen >= max(l.From, l.At) && (anew || l.Offsets && c.Began <= l.Until) {
-			return true, l.Why
+			return true, exemptionOf(l)
 		}
 	}
 	if p.doubts != nil {
-		return p.doubts.Covers(checker.LostWrite, c)
+		return p.doubts.Exempts(checker.LostWrite, c)
 	}
-	return false, ""
+	return false, exemption{}
 }
 
 // commits reports whether a group's commit was acknowledged within a time.

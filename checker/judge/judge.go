@@ -82,6 +82,7 @@ type Judgement struct {
 	Interrupted bool
 	Error       string   // of the harness, in one line; empty: none
 	Unknown     []string // why nothing can be concluded; empty unless the verdict is unknown
+	Reasons     []Reason // the distinct codes of Unknown, or the code of Error
 	Incomplete  []string // what could not be judged beside another verdict
 	Anomalies   []AnomalySummary
 	Ops         histories.OpCounts // of the load, not of the final reads
@@ -97,12 +98,22 @@ type Judgement struct {
 
 // Permits reports whether one anomaly of the Report is permitted, and why. The Judgement must come
 // from Judge.
-func (j *Judgement) Permits(a *checker.Anomaly) (bool, string) { return j.permits.anomaly(a) }
+func (j *Judgement) Permits(a *checker.Anomaly) (bool, string) {
+	ok, why := j.permits.anomaly(a)
+	return ok, why.String()
+}
+
+// Exemption combines Permits and Doubts, and returns the reason as data. As in AnomalySummary,
+// doubtful implies permitted.
+func (j *Judgement) Exemption(a *checker.Anomaly) (why contract.Exemption, permitted, doubtful bool) {
+	r := j.permits.rule(a)
+	return r.why, r.permitted, r.doubtful
+}
 
 // Doubts reports whether one anomaly of the Report is covered only by a doubtful permit, and why.
 func (j *Judgement) Doubts(a *checker.Anomaly) (bool, string) {
 	if r := j.permits.rule(a); r.doubtful {
-		return true, r.why
+		return true, r.why.String()
 	}
 	return false, ""
 }
@@ -116,7 +127,7 @@ func (j *Judgement) Fill(s *Summary) {
 	s.Error, s.Unknown, s.Incomplete = j.Error, append([]string{}, j.Unknown...), append([]string{}, j.Incomplete...)
 	s.Anomalies = append([]AnomalySummary{}, j.Anomalies...)
 	s.Ops, s.Ladder, s.CheckMS = j.Ops, j.Ladder, j.CheckTime.Milliseconds()
-	s.Faults = append([]FaultRecord{}, j.Faults...)
+	s.Faults, s.Reasons = append([]FaultRecord{}, j.Faults...), slices.Clone(j.Reasons)
 }
 
 // Judge runs the checkers on a history, and decides the verdict under the contract. The exit code
@@ -169,7 +180,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 	j.Exit = ExitValid
 	switch {
 	case in.Err != nil:
-		j.Exit, j.Error = ExitError, OneLine(in.Err)
+		j.Exit, j.Error, j.Reasons = ExitError, OneLine(in.Err), reasonsOf(in.Err)
 		if ev.invoked == 0 {
 			reasons = nil // nothing was tried, so other reasons add nothing
 		}
@@ -183,7 +194,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 		j.Exit = ExitUnknown
 	}
 	if j.Exit == ExitUnknown {
-		j.Unknown = reasons
+		j.Unknown, j.Reasons = reasons, ev.reasons
 		reasons = nil
 	}
 	j.Incomplete = append(reasons, ev.beside(&in, rules.Checkers)...)
@@ -198,10 +209,10 @@ func (j *Judgement) gaps(ev *evidence, in *Input) (undecided, empty []string) {
 			undecided = append(undecided, fmt.Sprintf("%d %s may or may not be permitted: %s", a.Count, a.Class, a.Why))
 		}
 	}
-	undecided = append(undecided, j.undecided(ev)...)
+	undecided = append(ev.coded(ReasonUnspecified, undecided...), j.undecided(ev)...)
 	empty = ev.emptiness(in, j.Interrupted)
 	if !j.Interrupted && !in.NoScans {
-		unscanned := ev.unscanned(in.Promise.Groups)
+		unscanned := ev.coded(ReasonMissingEvidence, ev.unscanned(in.Promise.Groups)...)
 		if ev.unwell() == "" { // or else a node may be away, as the contract permits
 			undecided = append(undecided, unscanned...)
 		} else {
@@ -209,7 +220,7 @@ func (j *Judgement) gaps(ev *evidence, in *Input) (undecided, empty []string) {
 		}
 	}
 	if !j.Interrupted && in.Expected != nil {
-		undecided = append(undecided, ev.unnoted(in)...)
+		undecided = append(undecided, ev.coded(ReasonMissingEvidence, ev.unnoted(in)...)...)
 	}
 	return undecided, empty
 }
@@ -236,7 +247,8 @@ func (j *Judgement) sort(permits *permits) (excluded bool) {
 			at[k] = len(j.Anomalies)
 			j.Anomalies = append(j.Anomalies, AnomalySummary{
 				Class: a.Class, Permitted: r.permitted, Doubtful: r.doubtful, Witnesses: append([]int64{}, a.Witnesses...),
-				Explanation: r.sentence(a.Explanation), Why: r.why, FollowsLoss: slices.Contains(permits.follow, a.Class),
+				Explanation: r.sentence(a.Explanation), Why: r.why.String(), Exemption: r.why,
+				FollowsLoss: slices.Contains(permits.follow, a.Class),
 			})
 		}
 		j.Anomalies[at[k]].Count++
@@ -259,7 +271,7 @@ func (j *Judgement) sort(permits *permits) (excluded bool) {
 
 func (r ruling) sentence(explanation string) string {
 	switch {
-	case r.why == "":
+	case r.why == exemption{}:
 		return explanation
 	case r.doubtful:
 		return fmt.Sprintf("%s. In doubt: %s", explanation, r.why)
@@ -278,11 +290,12 @@ func (j *Judgement) undecided(ev *evidence) []string {
 	if len(j.Report.Results) == 0 {
 		reasons = append(reasons, "no checker judged the history")
 	}
+	reasons = ev.coded(ReasonUndecided, reasons...)
 	if j.Interrupted {
-		reasons = append(reasons, "the run was interrupted")
+		reasons = append(reasons, ev.coded(ReasonInterrupted, "the run was interrupted")...)
 	}
 	if ev.unwell() != "" && j.Report.Count(checker.Stall) == 0 {
-		reasons = append(reasons, "the cluster was not well again after the faults: "+ev.unwell())
+		reasons = append(reasons, ev.coded(ReasonNotRecovered, "the cluster was not well again after the faults: "+ev.unwell())...)
 	}
-	return append(reasons, ev.missing(j.Interrupted)...)
+	return append(reasons, ev.coded(ReasonMissingEvidence, ev.missing(j.Interrupted)...)...)
 }

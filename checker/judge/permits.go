@@ -46,11 +46,13 @@ func newPermits(run *recorded.Run, promise *contract.Promise, j *Judgement) *per
 	return p
 }
 
+type exemption = contract.Exemption
+
 // ruling is the word of the contract on one anomaly.
 type ruling struct {
 	permitted bool
 	doubtful  bool // only a doubtful permit covers it
-	why       string
+	why       exemption
 }
 
 // rule decides about a.
@@ -67,18 +69,18 @@ func (p *permits) rule(a *checker.Anomaly) ruling {
 }
 
 // covers reports whether a permit covers a case, and why.
-func (p *permits) covers(class checker.Class, c contract.Case) (bool, string) {
-	if ok, why := p.contract.Covers(class, c); ok || p.doubts == nil {
+func (p *permits) covers(class checker.Class, c contract.Case) (bool, exemption) {
+	if ok, why := p.contract.Exempts(class, c); ok || p.doubts == nil {
 		return ok, why
 	}
-	return p.doubts.Covers(class, c)
+	return p.doubts.Exempts(class, c)
 }
 
 // anomaly reports whether a is permitted, and why.
-func (p *permits) anomaly(a *checker.Anomaly) (bool, string) {
+func (p *permits) anomaly(a *checker.Anomaly) (bool, exemption) {
 	if p.load != nil {
 		if why := p.load(a); why != "" {
-			return true, why
+			return true, exemption{Reason: why}
 		}
 	}
 	c, first := p.caseOf(a)
@@ -88,7 +90,7 @@ func (p *permits) anomaly(a *checker.Anomaly) (bool, string) {
 	case slices.Contains([]checker.Class{checker.OffsetRegress, checker.Reprocessed, checker.TwoOwners, checker.StaleCommit, checker.StuckGroup}, a.Class):
 		return p.ofGroup(a, c, first)
 	case p.impossible(a):
-		return false, ""
+		return false, exemption{}
 	case a.Class == checker.LostWrite, a.Class == checker.RolledBackRead:
 		return p.lost(a, c)
 	}
@@ -100,9 +102,9 @@ func (p *permits) anomaly(a *checker.Anomaly) (bool, string) {
 		c.Seen += checker.Fenced // it may have been stored only after its client had gone on
 	}
 	if ok, why := p.lost(a, c); ok {
-		return true, p.following() + why
+		return true, p.following(why)
 	}
-	return false, ""
+	return false, exemption{}
 }
 
 // inDoubt reports whether the sender of a message never learnt what became of it.
@@ -111,12 +113,14 @@ func (p *permits) inDoubt(value int64) bool {
 	return s >= 0 && p.run.Sends[s].Type == histories.Info
 }
 
-// following starts the reason of an anomaly that a loss explains.
-func (p *permits) following() string {
+// following returns the exemption of an anomaly that follows from an exempted loss.
+func (p *permits) following(loss exemption) exemption {
+	prefix := "it follows from a permitted loss: "
 	if p.doubts != nil {
-		return "it follows from a loss: "
+		prefix = "it follows from a loss: "
 	}
-	return "it follows from a permitted loss: "
+	loss.Reason = prefix + loss.Reason
+	return loss
 }
 
 // caseOf returns what the contract has to know of a, and the time of the first op that a names. An
@@ -179,7 +183,7 @@ func (p *permits) send(a *checker.Anomaly) *recorded.Send {
 }
 
 // lost reports whether a permitted loss explains a, and why that loss is permitted.
-func (p *permits) lost(a *checker.Anomaly, c contract.Case) (bool, string) {
+func (p *permits) lost(a *checker.Anomaly, c contract.Case) (bool, exemption) {
 	if p.losses == nil {
 		ok, why := p.covers(checker.LostWrite, c)
 		if !ok && a.Class != checker.LostWrite && c.Ack == contract.AckNone {
@@ -189,13 +193,13 @@ func (p *permits) lost(a *checker.Anomaly, c contract.Case) (bool, string) {
 	}
 	for i := range p.losses {
 		if l := &p.losses[i]; c.Seen >= max(l.From, l.At) && p.explains(l, a, c.Ack) {
-			return true, l.Why
+			return true, exemptionOf(l)
 		}
 	}
 	if p.doubts != nil {
-		return p.doubts.Covers(checker.LostWrite, c)
+		return p.doubts.Exempts(checker.LostWrite, c)
 	}
-	return false, ""
+	return false, exemption{}
 }
 
 // explains reports whether a is about the messages of a loss, or about their offsets.
@@ -256,10 +260,8 @@ func (p *permits) impossible(a *checker.Anomaly) bool {
 		return !slices.ContainsFunc(p.run.Events.Notes, func(n histories.Noted) bool {
 			return n.Note == histories.NotePanic && slices.Contains(a.Witnesses, n.Index)
 		})
-	case checker.UncommittedRead: // one answer contradicts itself, unless two answers state two ends
-		return len(a.Values) > 0 || len(a.Offsets) != 2
-	case checker.NonmonotonicPoll: // one answer shows one log
-		return len(a.Offsets) > 1
+	case checker.UncommittedRead, checker.NonmonotonicPoll:
+		return kindOf(a) == checker.WithinResponse
 	case checker.ReplicaDivergence: // a loss leaves a replica with other messages or more, never with less
 		return p.short(a) && !p.refused[p.group(a.Part)] && !p.promise.Holes
 	}

@@ -1,5 +1,12 @@
 package judge
 
+import (
+	"errors"
+	"slices"
+
+	"github.com/assay-project/assay/internal/usage"
+)
+
 // Reason is a code for why a run has no conclusive verdict.
 type Reason string
 
@@ -17,3 +24,19 @@ const (
 // ReasonUnsupported is the reason for an error: the environment is unavailable on this machine, or
 // cannot run the experiment.
 const ReasonUnsupported Reason = "unsupported"
+
+// coded records the code of some sentences, if there are any, and returns the sentences.
+func (ev *evidence) coded(code Reason, sentences ...string) []string {
+	if len(sentences) > 0 && !slices.Contains(ev.reasons, code) {
+		ev.reasons = append(ev.reasons, code)
+	}
+	return sentences
+}
+
+// reasonsOf returns the code of an error, if it has one.
+func reasonsOf(err error) []Reason {
+	if _, ok := errors.AsType[*usage.EnvError](err); ok {
+		return []Reason{ReasonUnsupported}
+	}
+	return nil
+}

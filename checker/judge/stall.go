@@ -10,7 +10,7 @@ import (
 
 // stall decides whether a stall is permitted. If the cluster did not recover, each group needs an
 // excuse, and a member that is away is excused only for its recorded cause.
-func (p *permits) stall(a *checker.Anomaly, c contract.Case) (ok bool, why string) {
+func (p *permits) stall(a *checker.Anomaly, c contract.Case) (ok bool, why exemption) {
 	c.Stall = true
 	unwell := p.run.Events.Unwell()
 	if len(unwell) == 0 || !slices.Contains(a.Witnesses, p.run.Events.Recovery().Index) {
@@ -24,7 +24,7 @@ func (p *permits) stall(a *checker.Anomaly, c contract.Case) (ok bool, why strin
 			ok, why = p.excused(c, downs(unwell, c.Group, histories.NoteLags))
 		}
 		if !ok {
-			return false, ""
+			return false, exemption{}
 		}
 	}
 	return ok, why
@@ -41,11 +41,11 @@ func downs(notes []histories.Noted, group int, kind string) (all []contract.Down
 }
 
 // excused reports whether there are such members, and each of them is excused.
-func (p *permits) excused(c contract.Case, all []contract.Down) (ok bool, why string) {
+func (p *permits) excused(c contract.Case, all []contract.Down) (ok bool, why exemption) {
 	for i := range all {
 		c.Down = &all[i]
 		if ok, why = p.covers(checker.Stall, c); !ok {
-			return false, ""
+			return false, exemption{}
 		}
 	}
 	return ok, why

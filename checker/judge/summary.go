@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -56,12 +57,13 @@ func ms(ns int64) int64 { return ns / int64(time.Millisecond) }
 
 // AnomalySummary sums up the anomalies of one class.
 type AnomalySummary struct {
-	Class       checker.Class `json:"class"`
-	Count       int64         `json:"count"`
-	Permitted   bool          `json:"permitted"`
-	Witnesses   []int64       `json:"witnesses"` // op indexes of the first one
-	Explanation string        `json:"explanation"`
-	Why         string        `json:"-"` // the contract's reason alone, which Explanation has at its end
+	Class       checker.Class      `json:"class"`
+	Count       int64              `json:"count"`
+	Permitted   bool               `json:"permitted"`
+	Witnesses   []int64            `json:"witnesses"` // op indexes of the first one
+	Explanation string             `json:"explanation"`
+	Why         string             `json:"-"` // the contract's reason alone, which Explanation has at its end
+	Exemption   contract.Exemption `json:"-"` // Why, as data
 	// Follows is the class to read first: a more serious one about the same messages. Empty: none.
 	Follows checker.Class `json:"follows,omitempty"`
 	// FollowsLoss reports that a checker declares this class a possible consequence of a loss.
@@ -143,7 +145,7 @@ func (s *Summary) Fail(err error) {
 	if s.Error != "" {
 		err = fmt.Errorf("%s; %w", s.Error, err) // what failed first comes first
 	}
-	s.Exit, s.Verdict, s.Error = ExitError, VerdictName(ExitError), OneLine(err)
+	s.Exit, s.Verdict, s.Error, s.Reasons = ExitError, VerdictName(ExitError), OneLine(err), reasonsOf(err)
 	s.Unknown, s.Incomplete = []string{}, append(append([]string{}, s.Unknown...), s.Incomplete...)
 }
 

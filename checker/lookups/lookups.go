@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -144,9 +145,8 @@ func (j *judge) part(p *recorded.Part) {
 // forgets reports whether the node that answered may have removed more than any log in the end
 // shows: retention is on, and its disk was damaged afterwards.
 func (j *judge) forgets(l *recorded.List) bool {
-	return j.cfg.Removes && slices.ContainsFunc(j.v.Between(l.Call, recorded.Never), func(k histories.Strike) bool {
-		return slices.Contains(k.Nodes, l.Node) && (k.Harm == histories.HarmDisk || k.Harm == histories.HarmBits || k.Harm == histories.HarmUnsynced)
-	})
+	destroys := timeline.Harming(histories.HarmDisk, histories.HarmBits, histories.HarmUnsynced)
+	return j.cfg.Removes && j.v.Timeline.Any(timeline.Since(l.Call), timeline.On(l.Node), destroys)
 }
 
 // stored returns the acknowledged messages of p that are not lost, in the order of their

@@ -15,7 +15,7 @@ const maxAbove = 100
 
 // above reports the messages that r returned from above the committed end that it states.
 func (j *judge) above(r *recorded.Read) {
-	a := checker.Anomaly{Class: checker.UncommittedRead, Part: r.Part, Witnesses: []int64{r.Invoke, r.Done}}
+	a := checker.Anomaly{Class: checker.UncommittedRead, Kind: checker.WithinResponse, Part: r.Part, Witnesses: []int64{r.Invoke, r.Done}}
 	n := 0
 	for _, m := range r.Msgs {
 		if m.Offset < r.HW {
@@ -43,7 +43,7 @@ const maxBarren = 3
 
 // withheld reports polls that returned nothing from below the committed end that they state.
 func (j *judge) withheld(p *recorded.Part, polls []int32) {
-	a := checker.Anomaly{Class: checker.UncommittedRead, Part: p.ID}
+	a := checker.Anomaly{Class: checker.UncommittedRead, Kind: checker.WithinResponse, Part: p.ID}
 	for _, i := range polls {
 		a.Witnesses = append(a.Witnesses, j.v.Reads[i].Invoke, j.v.Reads[i].Done)
 	}
@@ -98,7 +98,8 @@ func (j *judge) falls(nodes map[string]*tenure, i int32) {
 	}
 	was := &reads[t.most[before-1]]
 	j.set.Add(checker.Anomaly{
-		Class: checker.UncommittedRead, Part: r.Part, Offsets: []int64{was.HW, r.HW}, Witnesses: []int64{was.Invoke, was.Done, r.Invoke, r.Done},
+		Class: checker.UncommittedRead, Kind: checker.AcrossResponses, Part: r.Part,
+		Offsets: []int64{was.HW, r.HW}, Witnesses: []int64{was.Invoke, was.Done, r.Invoke, r.Done},
 		Explanation: fmt.Sprintf("%s stated %d as the committed end of partition %d at %s, and only %d at %s, though no other node became leader in between",
 			r.Node, was.HW, r.Part, histories.Seconds(was.Return), r.HW, histories.Seconds(r.Return)),
 	})

@@ -192,10 +192,12 @@ func (j *judge) backwards(r *recorded.Read, k int) {
 		Witnesses: []int64{r.Invoke, r.Done},
 	}
 	if k == 0 {
+		a.Kind = checker.AcrossResponses
 		a.Explanation = fmt.Sprintf("process %d asked partition %d for offset %d and up, and got message %d at offset %d",
 			r.Proc, r.Part, r.From, m.Value, m.Offset)
 	} else {
 		prev := r.Msgs[k-1]
+		a.Kind = checker.WithinResponse
 		a.Values, a.Offsets = []int64{prev.Value, m.Value}, []int64{prev.Offset, m.Offset}
 		a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d, and got message %d at offset %d before message %d at offset %d",
 			r.Proc, r.Part, r.From, prev.Value, prev.Offset, m.Value, m.Offset)

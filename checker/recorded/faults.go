@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -30,16 +31,14 @@ func OrSystem(node string) string { return cmp.Or(node, "the system") }
 // Damaged reports whether a strike of one of the harms hit a replica of p. Failed reads damage
 // nothing.
 func (v *Run) Damaged(p *Part, harms ...histories.Harm) bool {
-	return slices.ContainsFunc(v.Strikes, func(s histories.Strike) bool {
-		return slices.Contains(harms, s.Harm) && !s.FailsReads() && v.Hit(p, &s)
-	})
+	return v.Timeline.Any(timeline.Ever(), timeline.Damaging(harms...), func(s *histories.Strike) bool { return v.Hit(p, s) })
 }
 
 // Hit reports whether a strike hit a node that may have a replica of p. Any node may where nobody
 // said who has one, and a strike without nodes may have hit all.
 func (v *Run) Hit(p *Part, s *histories.Strike) bool {
 	members := v.Members(p)
-	return len(s.Nodes) == 0 || len(members) == 0 || slices.ContainsFunc(s.Nodes, func(n string) bool { return slices.Contains(members, n) })
+	return len(s.Nodes) == 0 || len(members) == 0 || timeline.On(members...)(s)
 }
 
 // Unreadable returns the leader of p if a flipped bit in its log kept everybody from reading p to
@@ -73,9 +72,8 @@ func (v *Run) StandIn(p *Part) (node string) {
 // Flipped reports whether a bit of the log of a node flipped and is still there, so that the node
 // may refuse to be scanned.
 func (v *Run) Flipped(node string) bool {
-	return node != "" && slices.ContainsFunc(v.Strikes, func(s histories.Strike) bool {
-		return s.Harm == histories.HarmBits && slices.Contains(s.Nodes, node) && v.Events.BitsOf(&s, node) == histories.Never
-	})
+	unrepaired := func(s *histories.Strike) bool { return v.Events.BitsOf(s, node) == Never }
+	return node != "" && v.Timeline.Any(timeline.Ever(), timeline.Harming(histories.HarmBits), timeline.On(node), unrepaired)
 }
 
 // Elsewhere reports whether p, though it is Unreadable, has kept everything that anybody knew of:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -33,8 +34,7 @@ func (j *judge) untouched(p *recorded.Part, lead string) bool {
 			return false
 		}
 	}
-	for i := range j.v.Strikes {
-		s := &j.v.Strikes[i]
+	for s := range j.v.Timeline.All(timeline.Ever()) {
 		if s.Harm == histories.HarmNone || !j.v.Hit(p, s) {
 			continue
 		}

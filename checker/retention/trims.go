@@ -7,6 +7,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -49,12 +50,14 @@ func (c *retention) trims(set *finding.Set) trims {
 			if by == nil || by.Node != done.Node {
 				led[inv.Part] = new(*done)
 			}
-		case inv.F == histories.Trim && knows && done.Start < last.start && !slices.ContainsFunc(c.v.Between(c.since(last.inv), done.Time), harms):
-			set.Add(checker.Anomaly{
-				Class: checker.Invariant, Part: inv.Part, Witnesses: slices.Compact([]int64{last.done.Index, done.Index}),
-				Explanation: fmt.Sprintf("an acknowledged start stays: at %s %s said that partition %d begins at offset %d, but a trim to offset %d was acknowledged at %s",
-					histories.Seconds(done.Time), done.Node, inv.Part, done.Start, last.start, histories.Seconds(last.done.Time)),
-			})
+		case inv.F == histories.Trim && knows && done.Start < last.start &&
+			!c.v.Timeline.Any(timeline.Between(c.since(last.inv), done.Time), harms):
+			set.Add(finding.Violation(checker.Anomaly{
+				Rule: "delete-records-durable", Statement: "an acknowledged start stays",
+				At: done.Time, Node: done.Node, Part: inv.Part, Witnesses: slices.Compact([]int64{last.done.Index, done.Index}),
+				Detail: fmt.Sprintf("%s said that partition %d begins at offset %d, but a trim to offset %d was acknowledged at %s",
+					done.Node, inv.Part, done.Start, last.start, histories.Seconds(last.done.Time)),
+			}))
 		}
 	}
 	return asked
@@ -64,7 +67,7 @@ func (c *retention) trims(set *finding.Set) trims {
 // some fault still acknowledges, if it does so alone.
 func (c *retention) since(trim *histories.Op) int64 {
 	since := trim.Time
-	for _, k := range c.v.Between(trim.Time-checker.Fenced, trim.Time) {
+	for k := range c.v.Timeline.All(timeline.Between(trim.Time-checker.Fenced, trim.Time)) {
 		since = min(since, k.From)
 	}
 	return since
@@ -91,4 +94,4 @@ func (c *retention) survivors() func(send *histories.Op) bool {
 	}
 }
 
-func harms(s histories.Strike) bool { return s.Harm != histories.HarmNone }
+func harms(s *histories.Strike) bool { return s.Harm != histories.HarmNone }

@@ -3,7 +3,6 @@ package group
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/assay-project/assay/harness"
@@ -216,7 +215,7 @@ func (m *member) poll(ctx context.Context, part int32, p *place) []histories.Mes
 		}
 		return op.Msgs
 	}
-	if strings.Contains(op.Err, histories.PastEnd) {
+	if op.ErrorCode() == histories.CodePastEnd {
 		p.pastEnd++
 	}
 	if p.pastEnd >= pastEnds {

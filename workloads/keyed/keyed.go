@@ -157,9 +157,9 @@ func permits(a *checker.Anomaly) string {
 	case !keys.Apart(a):
 		return ""
 	case a.Class == checker.NonmonotonicKey:
-		return "the producer sent the key to another partition, and only messages of one partition have an order (VMS-20)"
+		return "the producer sent the key to another partition, and only messages of one partition have an order" // VMS-20
 	case a.Class == checker.Duplicate:
-		return "the producer sent a message in doubt again to another partition, which cannot recognise it (VMS-15)"
+		return "the producer sent a message in doubt again to another partition, which cannot recognise it" // VMS-15
 	}
 	return ""
 }

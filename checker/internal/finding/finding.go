@@ -125,5 +125,12 @@ func About(class checker.Class, s *recorded.Send, witnesses ...int64) checker.An
 	return a
 }
 
+// Violation completes an anomaly that has Rule, Statement, At and Detail with its class and
+// explanation.
+func Violation(a checker.Anomaly) checker.Anomaly {
+	a.Class, a.Explanation = checker.Invariant, a.Statement+": at "+histories.Seconds(a.At)+" "+a.Detail
+	return a
+}
+
 // Unknown returns the result of a checker that could judge nothing.
 func Unknown(reason string) checker.Result { return checker.Result{Reason: reason} }

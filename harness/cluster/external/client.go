@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/assay-project/assay/harness"
@@ -126,7 +125,7 @@ func (c *client) readOwn(ctx context.Context, op histories.Op) (histories.Op, er
 	ask := op
 	for ask.From += base; ; {
 		got, err := c.read(ctx, ask)
-		if err != nil && op.F == histories.Final && ask.From == base && strings.Contains(err.Error(), histories.PastEnd) {
+		if op.F == histories.Final && ask.From == base && harness.CodeOf(err) == histories.CodePastEnd {
 			break // the partition is shorter than before the run, so it has none of the run's offsets
 		}
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 )
 
 // How long the surveys may take to show what the hook has done.
@@ -39,23 +40,34 @@ type faults struct {
 }
 
 var (
-	_ harness.Killer  = (*faults)(nil)
-	_ harness.Pauser  = (*faults)(nil)
-	_ harness.Network = (*faults)(nil)
-	_ harness.Refuser = (*faults)(nil)
+	_ harness.Killer       = (*faults)(nil)
+	_ harness.Pauser       = (*faults)(nil)
+	_ harness.Network      = (*faults)(nil)
+	_ harness.TraitRefuser = (*faults)(nil)
 )
 
 func newFaults(h *Hook, w *watch, log *slog.Logger) *faults {
 	return &faults{hook: h, watch: w, log: log, paused: make(map[harness.NodeID]int)}
 }
 
-// Refuses implements harness.Refuser.
-func (f *faults) Refuses(fault, shape string) error {
-	needs := map[string][]string{
-		"kill": {verbKill, verbStart}, "restart": {verbStop, verbStart}, "pause": {verbPause, verbResume}, "partition": {verbSplit, verbHeal},
-	}[fault]
+// RefusesTraits implements harness.TraitRefuser.
+func (f *faults) RefusesTraits(traits histories.Traits) error {
+	var needs []string
+	for _, verbs := range []struct {
+		trait        histories.Traits
+		inject, heal string
+	}{
+		{histories.Crashes, verbKill, verbStart},
+		{histories.StopsCleanly, verbStop, verbStart},
+		{histories.Freezes, verbPause, verbResume},
+		{histories.CutsNetwork, verbSplit, verbHeal},
+	} {
+		if traits.Has(verbs.trait) {
+			needs = append(needs, verbs.inject, verbs.heal)
+		}
+	}
 	switch {
-	case fault == "loss" || fault == "slow" || shape == "oneway":
+	case traits.Has(histories.DropsPackets | histories.DelaysNetwork | histories.CutsOneWay):
 		return errors.New("a hook has no verb for it")
 	case f.hook == nil:
 		return errors.New("a cluster that runs already has faults only through a hook: give --operator, or break it by hand under --nemesis none")

@@ -200,10 +200,10 @@ func (w *watch) take(view target.View, asked time.Time) {
 	}
 	if w.moves > before.moves && !hooked && !explained {
 		w.number++
-		op := histories.NewInject(seenMove, histories.Event{Strike: w.number, Harm: histories.HarmLeadership, Instant: true})
+		op := observedFault(seenMove, histories.Event{Strike: w.number, Harm: histories.HarmLeadership, Instant: true})
 		op.Effect = "seen: " + w.since(before)
 		w.write(op)
-		w.write(histories.NewHeal(seenMove, w.number))
+		w.write(observedHeal(seenMove, w.number))
 	}
 }
 
@@ -303,7 +303,7 @@ func (w *watch) follow(n harness.NodeID, hooked bool, before tally) bool {
 		return now != ""
 	}
 	if was != "" {
-		op := histories.NewHeal(was, s.number, string(n))
+		op := observedHeal(was, s.number, string(n))
 		op.Effect = strings.TrimSuffix(seenText(was)+", "+w.since(s.since), ", ")
 		w.write(op)
 	}
@@ -317,11 +317,24 @@ func (w *watch) follow(n harness.NodeID, hooked bool, before tally) bool {
 		if now == seenOutage {
 			event.Harm = histories.HarmDisk
 		}
-		op := histories.NewInject(now, event, string(n))
+		op := observedFault(now, event, string(n))
 		op.Effect = seenText(now)
 		w.write(op)
 	}
 	return true
+}
+
+// observedFault returns the injection of a fault of which only the symptom is known.
+func observedFault(name string, e histories.Event, nodes ...string) histories.Op {
+	e.Traits, e.Outcome = histories.Unclassified, histories.OutcomeEffective
+	return histories.NewInject(name, e, nodes...)
+}
+
+// observedHeal returns the op that ends an observedFault.
+func observedHeal(name string, number int, nodes ...string) histories.Op {
+	op := histories.NewHeal(name, number, nodes...)
+	op.Event.Outcome = histories.OutcomeEffective
+	return op
 }
 
 func seenText(kind string) string {

@@ -24,8 +24,8 @@ import (
 // Nothing there says that a read is fresh, and none is required to be.
 
 const (
-	// returns is how long a node may need after a fault until it is in sync again.
-	returns = 30 * time.Second
+	// rejoinTime is how long a node may need after a fault until it is in sync again.
+	rejoinTime = 30 * time.Second
 	// electsController is how long the controllers may need to replace the active one.
 	electsController = 5 * time.Second
 	// rebalances is the earliest time of a run at which Kafka moves leaders by itself: five minutes
@@ -42,7 +42,7 @@ func (s *settings) promise() contract.Promise {
 			f = lingering(f)
 			return append(f.StrikeSpans(), contract.Span{Group: contract.AnyGroup, From: int64(rebalances), Until: histories.Never})
 		},
-		Silences: s.silences, NeedsHelpers: true, Replaces: max(s.session, s.lag) + electsController, Restarts: returns,
+		Silences: s.silences, NeedsHelpers: true, Replaces: max(s.session, s.lag) + electsController, Restarts: rejoinTime,
 		Unflushed: 30 * time.Second, // Linux's vm.dirty_expire_centisecs
 	}
 	if s.client.Acks == -1 {
@@ -63,7 +63,7 @@ func (s *settings) permits(f contract.Facts) []contract.Permit {
 func lingering(f contract.Facts) contract.Facts {
 	f.Strikes = slices.Clone(f.Strikes)
 	for i := range f.Strikes {
-		f.Strikes[i].Until += min(int64(returns), histories.Never-f.Strikes[i].Until)
+		f.Strikes[i].Until += min(int64(rejoinTime), histories.Never-f.Strikes[i].Until)
 	}
 	return f
 }
@@ -124,7 +124,7 @@ func struckBy(f *contract.Facts, d *contract.Damage, is func(x contract.Strike, 
 		for _, n := range x.Nodes {
 			// A node that was damaged is back only when it was seen to catch up.
 			behind := slices.ContainsFunc(f.Damages, func(o contract.Damage) bool { return o.Node == n && o.From == x.From && o.Until >= d.From })
-			if x.From <= max(d.Bad(), d.Until) && (behind || x.Until >= d.From-int64(returns)) && is(x, n) {
+			if x.From <= max(d.Bad(), d.Until) && (behind || x.Until >= d.From-int64(rejoinTime)) && is(x, n) {
 				nodes[n] = true
 			}
 		}
@@ -188,7 +188,7 @@ func (s *settings) repeats(f contract.Facts) []contract.Permit {
 // silences reports whether a fault may stop all acknowledgements of a partition. If it only stops
 // nodes, it may when too few replicas or controllers are left, or perhaps none that is in sync.
 func (s *settings) silences(o contract.Outage) bool {
-	stops := slices.Contains([]string{"kill", "pause", "power", "restart"}, o.Strike.Name)
+	stops := o.Strike.Stops() || o.Strike.Has(histories.Restarts) && o.Strike.Harm == histories.HarmNone
 	return !stops || o.Lately >= s.replicas || s.replicas-o.Struck < s.inSync || s.controllers == 0 && s.brokers-o.Struck <= s.brokers/2
 }
 

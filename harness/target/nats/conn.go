@@ -16,6 +16,7 @@ import (
 
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/wire"
+	"github.com/assay-project/assay/histories"
 )
 
 // This file speaks the client protocol:
@@ -220,6 +221,11 @@ type refusal struct {
 }
 
 func (r *refusal) Error() string { return fmt.Sprintf("%s (%d)", r.Description, r.Code) }
+
+// ErrorCode returns the JetStream error number, for harness.CodeOf.
+func (r *refusal) ErrorCode() histories.Code {
+	return histories.Code(fmt.Sprintf("jetstream-%d", r.Code))
+}
 
 // Codes of refusals.
 const (

@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/wire"
+	"github.com/assay-project/assay/histories"
 )
 
 // This file speaks RESP2: https://redis.io/docs/latest/develop/reference/protocol-spec/
@@ -45,11 +46,16 @@ type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
+// ErrorCode returns the error prefix, such as READONLY, for harness.CodeOf.
+func (r refusal) ErrorCode() histories.Code {
+	prefix, _, _ := strings.Cut(string(r), " ")
+	return histories.Code(prefix)
+}
+
 // early reports whether the server refuses so before it runs a command (processCommand in
 // src/server.c). A script may be refused at its first write instead, which is its only one.
 func (r refusal) early() bool {
-	code, _, _ := strings.Cut(string(r), " ")
-	return slices.Contains([]string{"READONLY", "LOADING", "MASTERDOWN", "NOREPLICAS", "MISCONF", "OOM", "BUSY"}, code)
+	return slices.Contains([]histories.Code{"READONLY", "LOADING", "MASTERDOWN", "NOREPLICAS", "MISCONF", "OOM", "BUSY"}, r.ErrorCode())
 }
 
 // do sends one command, and returns its answer. Words are []byte, or are printed.

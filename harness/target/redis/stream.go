@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
 )
@@ -72,7 +73,7 @@ func checkLag(group reply, length int64) error {
 	}
 	delivered, err := count(fields["last-delivered-id"])
 	if lag := fields["lag"]; err == nil && !lag.null && lag.number != length-delivered {
-		return fmt.Errorf("%s: the group's lag is %d, but it has read %d of %d messages", histories.Contradiction, lag.number, delivered, length)
+		return fmt.Errorf("%w: the group's lag is %d, but it has read %d of %d messages", harness.ErrContradiction, lag.number, delivered, length)
 	}
 	return err
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 )
 
 // This file speaks RocketMQ's remoting protocol. A frame is:
@@ -96,6 +97,11 @@ type refusal struct {
 }
 
 func (r refusal) Error() string { return fmt.Sprintf("code %d: %.200s", r.code, r.remark) }
+
+// ErrorCode returns the response code, for harness.CodeOf.
+func (r refusal) ErrorCode() histories.Code {
+	return histories.Code(fmt.Sprintf("rocketmq-%d", r.code))
+}
 
 // refused reports whether err is a refusal with one of the codes.
 func refused(err error, codes ...int) bool {

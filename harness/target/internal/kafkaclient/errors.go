@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/assay-project/assay/histories"
 )
 
 // badSequence says whether the broker and the client no longer agree on the producer's numbers.
@@ -41,6 +43,9 @@ type answerError struct {
 
 // Error implements error.
 func (e *answerError) Error() string { return e.code.Message + ": " + e.text }
+
+// ErrorCode returns the name of the error in the Kafka protocol, for harness.CodeOf.
+func (e *answerError) ErrorCode() histories.Code { return histories.Code(e.code.Message) }
 
 // Unwrap makes errors.Is work with the errors of package kerr.
 func (e *answerError) Unwrap() error { return e.code }

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness"
@@ -271,7 +270,7 @@ func (p *producer) identify(ctx context.Context, c *Client, broker int32) error 
 	}
 	resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, c.link.Broker(int(broker)))
 	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
+		err = Refusal(resp.ErrorCode, nil)
 	}
 	if err != nil {
 		return notApplied("asking n%d for a producer id: %w", broker, err)

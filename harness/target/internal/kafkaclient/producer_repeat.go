@@ -94,18 +94,17 @@ func (a *attempts) add(got stored, err error) {
 // result returns the error of the op. Its class is taken over all attempts: ok if the last one was
 // acknowledged; fail only if each was refused; weak if none is unclear and one was weak; else info.
 //
-// If an earlier attempt may be stored, the text has "it may have been stored: " before the error of
-// the last one. That is how a history shows that a broker refused a repeat.
+// The code is always that of the last attempt, so a history shows when a broker rejected a retry.
 func (a *attempts) result() error {
-	// The class of the last attempt is not that of all, so only its text is kept.
+	// The class of the last attempt is not that of all, so only its text and code are kept.
 	const repeated = "it may have been stored: "
 	switch {
 	case a.last == nil || errors.Is(a.last, ErrNoAck):
 		return a.last
 	case a.unclear:
-		return errors.New(repeated + a.last.Error())
+		return harness.WithCode(errors.New(repeated+a.last.Error()), harness.CodeOf(a.last))
 	case a.weak != nil && !errors.Is(a.last, harness.ErrWeak):
-		return fmt.Errorf("%w; sent again, though %s", a.weak, repeated+a.last.Error())
+		return harness.WithCode(fmt.Errorf("%w; sent again, though %s", a.weak, repeated+a.last.Error()), harness.CodeOf(a.last))
 	}
 	return a.last
 }

@@ -49,7 +49,7 @@ type stand struct {
 }
 
 // errTruncated is what a broker tells a reader whose last message is not in the log any more.
-var errTruncated = errors.New("LOG_TRUNCATED")
+var errTruncated = harness.WithCode(errors.New("LOG_TRUNCATED"), histories.CodeLogTruncated)
 
 // do returns the messages from f.from on and the high watermark. Its errors are ErrNotApplied: a
 // read that failed changed nothing.
@@ -251,7 +251,8 @@ func (c *Client) doFromStart(ctx context.Context, f *fetch, op *histories.Op) ([
 	case no == nil && start <= f.from && c.onlyTheEpoch(ctx, f):
 		return nil, histories.Unset, fmt.Errorf("%w (it does not know the epoch of the message before)", err)
 	case no == nil && start <= f.from:
-		return nil, histories.Unset, fmt.Errorf("%w (%s, which begins at %d)", err, histories.PastEnd, start)
+		err = fmt.Errorf("%w (past the end of the log, which begins at %d)", err, start)
+		return nil, histories.Unset, harness.WithCode(err, histories.CodePastEnd)
 	case no != nil || follows:
 		return nil, histories.Unset, err
 	}

@@ -345,10 +345,10 @@ func (c *Config) linearReads() bool {
 // permits applies the rules of the mode.
 func (c *Config) permits(f contract.Facts) (all []contract.Permit) {
 	for _, r := range rulesOf(c.Mode) {
-		spans, reason := r.spans(&conditions{Config: c, Facts: &f}), r.Reason+" ("+r.Rows+")"
+		spans := r.spans(&conditions{Config: c, Facts: &f})
 		for _, class := range r.Permits {
-			for _, p := range contract.Permits(class, reason, spans) {
-				p.UpTo = r.UpTo
+			for _, p := range contract.Permits(class, r.Reason, spans) {
+				p.UpTo, p.Rows = r.UpTo, r.Rows
 				all = append(all, p)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -142,7 +143,7 @@ func (c *conditions) misjudged(d *contract.Damage) bool {
 // that left an ISR too small to commit stay eligible until their process ends (KIP-966).
 func (c *conditions) replaced(d *contract.Damage) bool {
 	return c.Eligible && !c.Unclean && c.inSync() > 1 && d.Harm == histories.HarmUnsynced && !slices.ContainsFunc(c.Strikes, func(s contract.Strike) bool {
-		return !s.Spares && s.From <= d.Bad() && s.Until >= d.From-int64(returns) && slices.ContainsFunc(s.Nodes, func(n string) bool { return n != d.Node })
+		return !s.Spares && s.From <= d.Bad() && s.Until >= d.From-timeline.CatchUpGrace && slices.ContainsFunc(s.Nodes, func(n string) bool { return n != d.Node })
 	})
 }
 
@@ -156,7 +157,7 @@ func (c *conditions) away(d *contract.Damage) map[string]bool {
 		}
 	}
 	for _, s := range c.Strikes {
-		if s.From > d.Bad() || s.Until < d.From-int64(returns) {
+		if s.From > d.Bad() || s.Until < d.From-timeline.CatchUpGrace {
 			continue
 		}
 		for _, n := range s.Nodes {
@@ -257,9 +258,6 @@ func (c *conditions) lastInSync(d *contract.Damage) bool {
 	return c.mayBeLast(d) || c.sound(d) < max(c.inSync(), c.deciders())
 }
 
-// returns is how long a follower may need to be in sync again after a fault, at most.
-const returns = 10 * time.Second
-
 // silencesInSync reports whether a fault may stop all acknowledgements: too few controllers or
 // replicas in sync are left, or clients may not reach the leader. A failover, or shrinking the ISR,
 // must fit into the usual time limit. But nobody can replace the last replica in sync. A node may
@@ -269,6 +267,6 @@ func (c *Config) silencesInSync(o contract.Outage) bool {
 	last := !c.Unclean && (o.Lately >= o.Members || o.Again || c.Alone && (o.Lately > 1 || o.Handed))
 	// As in Kafka, a leader that waits for its disk keeps its place. Any node may lead a partition,
 	// whatever o.Led says of the group.
-	waits := o.Strike.Shape == "hang" || o.Strike.Name == "slowdisk" && c.Flush == Sync
+	waits := o.Strike.Has(histories.HangsDisk) || o.Strike.Has(histories.DelaysDisk) && c.Flush == Sync
 	return last || waits || o.Strike.CutsClients() || o.Strike.Harm == histories.HarmLeadership || o.Members-o.Struck < max(c.inSync(), c.deciders())
 }

@@ -214,7 +214,7 @@ func TestCells(t *testing.T) {
 		got := after(c.cfg, c.facts)
 		require.ElementsMatch(t, c.permits, classes(got), c.what)
 		for _, p := range got.List() {
-			require.Regexp(t, `^\w.* \(VMS-\d\d(, VMS-\d\d)*\)$`, p.Reason)
+			require.Regexp(t, `^\w.* \(VMS-\d\d(, VMS-\d\d)*\)$`, contract.Exemption{Reason: p.Reason, Rows: p.Rows}.String())
 			ok, why := got.Permits(p.Class)
 			require.True(t, ok)
 			require.Contains(t, why, "VMS-")

@@ -25,9 +25,12 @@ func (c *Config) sidePermits(f *contract.Facts) (all []contract.Permit) {
 			spans = append(spans, s)
 		}
 	}
-	const reason = "offsets beside the log are written and copied only every few seconds, and the coordinator has failed or changed (VMS-17, VRF-20)"
+	const reason = "offsets beside the log are written and copied only every few seconds, and the coordinator has failed or changed"
 	for _, class := range []checker.Class{checker.OffsetRegress, checker.TwoOwners, checker.StaleCommit} {
 		all = append(all, contract.Permits(class, reason, spans)...)
+	}
+	for i := range all {
+		all[i].Rows = "VMS-17, VRF-20"
 	}
 	return all
 }

@@ -1,0 +1,41 @@
+package report
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+)
+
+// This file reads verdicts that were stored before format 4, and findings of checkers that set no
+// Anomaly.Rule. Those have only sentences.
+
+// rowIDs matches the IDs of matrix rows at the end of a sentence, or before one.
+var rowIDs = regexp.MustCompile(` \(V[A-Z]{2}-\d+(, V[A-Z]{2}-\d+)*\)|\bV[A-Z]{2}-\d+[.,] `)
+
+// WithoutRows removes the IDs of matrix rows from a text that does not have them in a separate field.
+func WithoutRows(s string) string { return rowIDs.ReplaceAllString(s, "") }
+
+// exemptionText formats an exemption without its matrix rows, which only --json shows. why is the
+// same exemption as a sentence.
+func exemptionText(e contract.Exemption, why string) string {
+	if e.Reason == "" {
+		return WithoutRows(why)
+	}
+	e.Rows = ""
+	return e.String()
+}
+
+// Identity returns the violated rule and the exemption's reason, without the nodes and times of the
+// run. Either may be empty.
+func (f *Finding) Identity() (rule, reason string) {
+	rule, reason = f.Rule, contract.Exemption{Reason: f.Exemption.Reason, Rows: f.Exemption.Rows}.String()
+	if rule == "" && f.Class == checker.Invariant {
+		rule, _, _ = strings.Cut(f.Explanation, ": ")
+	}
+	if reason == "" {
+		reason, _, _ = strings.Cut(f.Why, " [")
+	}
+	return rule, reason
+}
