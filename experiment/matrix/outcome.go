@@ -87,25 +87,32 @@ func (c *Case) unexpected(s *judge.Summary) (series.Outcome, string) {
 		if !a.Permitted {
 			return series.Fail, fmt.Sprintf("%d %s, which the contract excludes", a.Count, a.Class)
 		}
-		chance := s.Env == experiment.EnvLinux && slices.Contains(byChance[:], a.Class) && c.allows(checker.LostWrite)
-		if slices.Contains(c.MustNot, a.Class) || !c.allows(a.Class) && !c.allows(a.Follows) && !chance {
+		if slices.Contains(c.MustNot, a.Class) || !c.allows(s, a) {
 			return series.Fail, fmt.Sprintf("%d %s", a.Count, a.Class)
 		}
 	}
 	return series.Pass, ""
 }
 
-// implied are classes that the loss of a message causes for the same or for later messages.
-var implied = [...]checker.Class{
-	checker.Nonlinearizable, checker.InconsistentOffsets, checker.RolledBackRead, checker.PollSkip, checker.NonmonotonicPoll, checker.ReplicaDivergence,
-	checker.WrongListOffset,
-}
+// occasional are the classes that a loss causes only in some runs: a lost message is retried, or is
+// missing from a topic that is deleted before the final reads. Outside the linux environment, a row
+// must list them.
+var occasional = [...]checker.Class{checker.Duplicate, checker.NonmonotonicSend, checker.StaleRead}
 
-// byChance are classes that a loss causes in some runs: a lost message is sent again, or is missed
-// in a topic that is deleted before the final reads. Outside linux, the row has to list them.
-var byChance = [...]checker.Class{checker.Duplicate, checker.NonmonotonicSend, checker.StaleRead}
-
-func (c *Case) allows(class checker.Class) bool {
-	listed := slices.Concat(c.Must, c.May)
-	return slices.Contains(listed, class) || slices.Contains(listed, checker.LostWrite) && slices.Contains(implied[:], class)
+// allows reports whether the case tolerates a permitted anomaly of a run. It must list the class,
+// or the more serious class that the anomaly repeats. Listing lost-write also allows the classes
+// that the judge treats as consequences of a loss.
+func (c *Case) allows(s *judge.Summary, a *judge.AnomalySummary) bool {
+	allowed := slices.Concat(c.Must, c.May)
+	if slices.Contains(allowed, checker.LostWrite) {
+		if s.Env == experiment.EnvLinux && slices.Contains(occasional[:], a.Class) {
+			return true
+		}
+		for i := range s.Anomalies {
+			if b := &s.Anomalies[i]; b.FollowsLoss && !slices.Contains(occasional[:], b.Class) {
+				allowed = append(allowed, b.Class)
+			}
+		}
+	}
+	return slices.Contains(allowed, a.Class) || slices.Contains(allowed, a.Follows)
 }

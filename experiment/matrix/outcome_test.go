@@ -17,13 +17,16 @@ import (
 )
 
 // came is a run with a verdict, and anomalies that are permitted, or excluded where a "!" is
-// before.
+// before. A trailing "*" marks a class that the judge treats as a consequence of a loss.
 func came(exit int, classes ...string) *experiment.Result {
 	var r experiment.Result
 	r.Summary.Exit, r.Summary.Verdict, r.Summary.Ops.OK = exit, judge.VerdictName(exit), 100
 	for _, class := range classes {
 		name, excluded := strings.CutPrefix(class, "!")
-		r.Summary.Anomalies = append(r.Summary.Anomalies, judge.AnomalySummary{Class: checker.Class(name), Count: 1, Permitted: !excluded})
+		name, follows := strings.CutSuffix(name, "*")
+		r.Summary.Anomalies = append(r.Summary.Anomalies, judge.AnomalySummary{
+			Class: checker.Class(name), Count: 1, Permitted: !excluded, FollowsLoss: follows,
+		})
 	}
 	return &r
 }
@@ -54,9 +57,12 @@ func TestRead(t *testing.T) {
 		{"another class", may, came(judge.ExitPermitted, "duplicate", "stall"), series.Fail},
 		{"the contract is broken", may, came(judge.ExitInvalid, "!duplicate"), series.Fail},
 		{"found", finds, came(judge.ExitPermitted, "lost-write"), series.Pass},
-		{"found with what follows", finds, came(judge.ExitPermitted, "lost-write", "rolled-back-read"), series.Pass},
-		{"found with what follows, and must not", strict, came(judge.ExitPermitted, "lost-write", "rolled-back-read"), series.Fail},
+		{"found with what follows", finds, came(judge.ExitPermitted, "lost-write", "rolled-back-read*"), series.Pass},
+		{"found with what follows, and must not", strict, came(judge.ExitPermitted, "lost-write", "rolled-back-read*"), series.Fail},
 		{"found with another class", finds, came(judge.ExitPermitted, "lost-write", "duplicate"), series.Fail},
+		{"a consequence that a custom checker declares", finds, came(judge.ExitPermitted, "lost-write", "custom*"), series.Pass},
+		{"an occasional consequence must be listed", finds, came(judge.ExitPermitted, "lost-write", "stale-read*"), series.Fail},
+		{"a consequence in a row without a loss", may, came(judge.ExitPermitted, "poll-skip*"), series.Fail},
 		{"not found", finds, came(judge.ExitValid), series.Inconclusive},
 		{"found, and it is excluded", finds, came(judge.ExitInvalid, "!lost-write"), series.Fail},
 		{"the bug shows", planted, came(judge.ExitInvalid, "!invariant", "lost-write"), series.Pass},

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/text"
+	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/report"
 )
 
@@ -190,8 +191,10 @@ func (m *runner) unsupported(c *Case) string {
 	}
 	if spec, err := m.spec(c, m.Seed); err == nil {
 		if err := m.catalog.Validate(spec); errors.Is(err, harness.ErrUnsupported) {
-			why, _, _ := strings.Cut(err.Error(), " (") // where to read what there is
-			return strings.TrimPrefix(why, "--env "+m.Env+": ")
+			if env, ok := errors.AsType[*usage.EnvError](err); ok {
+				err = env.Err
+			}
+			return err.Error()
 		}
 	}
 	return ""
