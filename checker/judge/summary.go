@@ -156,7 +156,7 @@ type SeedSummary struct {
 	Verdict   string             `json:"verdict"`
 	Exit      int                `json:"exit"`
 	Ops       histories.OpCounts `json:"ops"`
-	Why       string             `json:"why,omitempty"` // the error, or why the verdict is unknown
+	Why       string             `json:"why,omitempty"` // the error, why the verdict is unknown, or the first violation
 	Anomalies []checker.Class    `json:"anomalies"`
 	Covered   *Covered           `json:"covered,omitempty"`
 }

@@ -62,7 +62,7 @@ func standIn(args []string) {
 		panic("nothing is planted as " + name)
 	}
 	if it := (item{Args: args}); args[0] == "run" && it.value("--env") == stageLinux {
-		fmt.Println(cmp.Or(os.Getenv(probed), `{"exit":1,"error":"--env linux: there is no /dev/fuse"}`))
+		fmt.Println(cmp.Or(os.Getenv(probed), `{"exit":1,"reasons":["unsupported"],"error":"--env linux: there is no /dev/fuse"}`))
 		os.Exit(1)
 	}
 	calls := noted(args)

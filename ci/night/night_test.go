@@ -48,7 +48,8 @@ func calls(t *testing.T, dir string) []string {
 func TestMatrixInLinux(t *testing.T) {
 	const sentence = "- matrix in linux: 16 of 16 parts (--env linux: there is no /dev/fuse)\n"
 	for answer, runs := range map[string]bool{
-		"": false, `{"exit":0}`: true, `{"exit":1,"error":"--env linux: a node ended","run":"runs/1"}`: true, "panic": true,
+		"": false, `{"exit":0}`: true, `{"exit":1,"error":"--env linux: no reason code"}`: true,
+		`{"exit":1,"reasons":["unsupported"],"error":"--env linux: a node ended","run":"runs/1"}`: true, "panic": true,
 	} {
 		dir := t.TempDir()
 		night := start(t.Context(), programs(t), dir)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/report"
 )
 
@@ -19,16 +20,17 @@ var templates embed.FS
 // words are what templates call.
 func words() map[string]any {
 	return map[string]any{
-		"cell":  func(s string) string { return strings.NewReplacer("|", "\\|", "\n", " ", "<", "&lt;").Replace(s) },
-		"join":  func(all []string) string { return strings.Join(all, ", ") },
-		"list":  func(all []string) string { return strings.Join(all, "; ") },
-		"says":  label,
-		"round": func(d time.Duration) time.Duration { return d.Round(time.Second) },
-		"first": func(n int, all []*finding) []*finding { return all[:min(n, len(all))] },
-		"by":    func(f *finding) string { return f.command() },
-		"ran":   trend.ran,
-		"count": func(t trend, k series.Outcome) int { return t.Counts[k] },
-		"exit":  func(exit int) string { return label(series.OutcomeOf(exit)) },
+		"cell":   func(s string) string { return strings.NewReplacer("|", "\\|", "\n", " ", "<", "&lt;").Replace(s) },
+		"join":   func(all []string) string { return strings.Join(all, ", ") },
+		"list":   func(all []string) string { return strings.Join(all, "; ") },
+		"number": text.Thousands[int],
+		"says":   label,
+		"round":  func(d time.Duration) time.Duration { return d.Round(time.Second) },
+		"first":  func(n int, all []*finding) []*finding { return all[:min(n, len(all))] },
+		"by":     func(f *finding) string { return f.command() },
+		"ran":    trend.ran,
+		"count":  func(t trend, k series.Outcome) int { return t.Counts[k] },
+		"exit":   func(exit int) string { return label(series.OutcomeOf(exit)) },
 	}
 }
 
@@ -63,11 +65,11 @@ func (s *summary) write(to store) (markdown string, err error) {
 	if err != nil {
 		return "", err
 	}
-	var text, html, junit bytes.Buffer
-	if err := errors.Join(md.Execute(&text, s), page.Execute(&html, s), report.WriteJUnit(&junit, s.junit())); err != nil {
+	var plain, html, junit bytes.Buffer
+	if err := errors.Join(md.Execute(&plain, s), page.Execute(&html, s), report.WriteJUnit(&junit, s.junit())); err != nil {
 		return "", err
 	}
-	return text.String(), errors.Join(series.WriteFile(to.path("summary.md"), text.Bytes()),
+	return plain.String(), errors.Join(series.WriteFile(to.path("summary.md"), plain.Bytes()),
 		series.WriteFile(to.path("index.html"), html.Bytes()), series.WriteFile(to.path("junit.xml"), junit.Bytes()))
 }
 

@@ -44,10 +44,11 @@ func (o *outcome) like(p *outcome) bool { return o.looks() == p.looks() }
 
 // result is what became of an item.
 type result struct {
-	Item     item      `json:"item"`
-	Seconds  float64   `json:"seconds"`
-	Log      string    `json:"log,omitempty"` // the end of what a command wrote that failed
-	Outcomes []outcome `json:"outcomes"`
+	Item     item       `json:"item"`
+	Seconds  float64    `json:"seconds"`
+	Log      string     `json:"log,omitempty"` // the end of what a command wrote that failed
+	Outcomes []outcome  `json:"outcomes"`
+	Rules    ruleCounts `json:"rules,omitempty"` // summed over its seeds
 }
 
 // results are those of a night, by the ids of their items.

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
 )
 
@@ -60,11 +60,10 @@ func (r *runner) lacks(ctx context.Context, env string) string {
 	}
 	defer os.RemoveAll(store)
 	e := r.run(ctx, &item{Args: []string{"run", "--env", env, "--time", "1s"}}, store, 5*time.Minute)
-	var answer struct{ Error, Run string }
-	if json.Unmarshal(e.Stdout, &answer) != nil || answer.Run != "" || !strings.HasPrefix(answer.Error, "--env "+env+": ") {
-		return ""
+	if s, _ := e.Summary(); s.Run == "" && slices.Contains(s.Reasons, judge.ReasonUnsupported) {
+		return s.Error
 	}
-	return answer.Error
+	return ""
 }
 
 // commit returns that of the sources, "" without a repository.

@@ -17,7 +17,9 @@ type summary struct {
 	Took    time.Duration // of all shards together
 	Tables  []*table
 	Found   []*finding // what somebody has to look at
+	Rules   ruleCounts // of all modes
 	LeftOut []string
+	skips   map[string]int // index in LeftOut, by reason
 	Tonight trend
 	Nights  []trend // the last ones, this one included
 }
@@ -26,6 +28,7 @@ type summary struct {
 type table struct {
 	Mode  string
 	Lines []*line
+	Rules ruleCounts
 	tried tried
 }
 
@@ -55,11 +58,16 @@ type finding struct {
 // sum sums a night up.
 func sum(p *plan, done results) *summary {
 	s := &summary{Plan: p, Verdict: series.Pass, Took: done.took(""), LeftOut: append(slices.Clone(p.Absent), p.leftOut(done)...)}
+	s.skips = make(map[string]int)
 	s.Tonight = trend{Begun: p.Begun, Commit: p.Commit, Minutes: int(s.Took.Minutes()), Counts: make(map[series.Outcome]int)}
 	for _, id := range done.ids() {
 		r := done[id]
 		if r.Item.Stage == stageAgain {
 			continue // whatever comes of it, the first failure stays
+		}
+		for _, c := range r.Rules {
+			s.Rules.add(c.RuleCount)
+			s.table(r.Item.mode()).Rules.add(c.RuleCount)
 		}
 		what := r.Item.what()
 		for _, o := range r.Outcomes {
@@ -95,12 +103,12 @@ func (s *summary) find(f *finding) {
 
 // skip lists a row or a mutant that did not run with the others that have the same reason.
 func (s *summary) skip(why, name string) {
-	why += ": "
-	if i := slices.IndexFunc(s.LeftOut, func(l string) bool { return strings.HasPrefix(l, why) }); i >= 0 {
+	if i, ok := s.skips[why]; ok {
 		s.LeftOut[i] += ", " + name
 		return
 	}
-	s.LeftOut = append(s.LeftOut, why+name)
+	s.skips[why] = len(s.LeftOut)
+	s.LeftOut = append(s.LeftOut, why+": "+name)
 }
 
 // what names the kind of work, for the lines of a table.

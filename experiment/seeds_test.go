@@ -1,0 +1,23 @@
+package experiment
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+)
+
+func TestEachSeedKeepsItsReason(t *testing.T) {
+	allowed := judge.AnomalySummary{Permitted: true, Explanation: "allowed"}
+	sum := sumUp(&Spec{}, []judge.Summary{
+		{Exit: judge.ExitPermitted, Anomalies: []judge.AnomalySummary{allowed}},
+		{Exit: judge.ExitError, Error: "no space"},
+		{Exit: judge.ExitUnknown, Unknown: []string{"idle", "no effect"}},
+		{Exit: judge.ExitUnknown, Unknown: []string{"idle"}},
+		{Exit: judge.ExitInvalid, Anomalies: []judge.AnomalySummary{allowed, {Explanation: "lost"}}},
+	}, "")
+	for i, want := range []string{"", "no space", "idle; no effect", "idle", "lost"} {
+		require.Equal(t, want, sum.Seeds[i].Why)
+	}
+}
