@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 func spec(t *testing.T) experiment.Spec {
@@ -103,6 +104,7 @@ func TestSeeds(t *testing.T) {
 // TestReplays: a run that failed in a test fails there again, in a process of its own and exactly
 // from then on. The test runs itself once more for each.
 func TestReplays(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	const role = "ASSAY_TEST_REPLAYS" // of the environment only what is meant for assay reaches a simulation
 	if dir := os.Getenv(role); dir != "" {
 		t.Run("of a (sub) test", func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // loses runs a command of `assay contract` with a seed, and reports whether it lost messages.
@@ -30,6 +31,7 @@ func loses(t *testing.T, command string, seed int) bool {
 // order: L loses, - loses nothing, and ? may lose, but only together with something that the
 // command does not do.
 func TestContractIsWhatRunsShow(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	for flags, want := range map[string]string{
 		"--mode isr --set min.insync.replicas=1":                        "--L-L",
 		"--mode isr --set min.insync.replicas=2 --set flush.messages=1": "-----",

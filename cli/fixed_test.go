@@ -13,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/fixed"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // brokerWith makes an executable that is assay with other options of the broker.
@@ -26,6 +27,7 @@ func brokerWith(t *testing.T, name, options string) {
 
 // TestFixed: replication that waits for a second copy mends the losses of one that does not.
 func TestFixed(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	plan, err := filepath.Abs("../histories/corpus/found/master-slave-permitted-lost-write-20")
 	require.NoError(t, err)
 	t.Chdir(t.TempDir())

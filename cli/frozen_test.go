@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // frozenTestEnv makes a simulation of this test binary stand still; see TestMain.
@@ -25,6 +26,7 @@ func frozen(context.Context, json.RawMessage, func(json.RawMessage)) (json.RawMe
 // TestFrozenSimulation: a simulation whose time stands still is given up after 10 s. That is an
 // error of the harness, and the stacks of all goroutines are on standard error.
 func TestFrozenSimulation(t *testing.T) {
+	trials.Integration(t, "waits for a real timeout")
 	t.Chdir(t.TempDir())
 	t.Setenv(frozenTestEnv, "1")
 	r := runCLI(t, "run", "--time", "3s", "--seed", "1", "--json")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // Each mode has another protocol. The group must outlast its coordinator.
@@ -33,6 +34,7 @@ func TestGroupOutlastsItsCoordinator(t *testing.T) {
 // A client that commits before it processes skips messages. That run is told, made again, and made
 // smaller.
 func TestGroupSkipsWithEarlyCommits(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	t.Chdir(t.TempDir())
 	flags := strings.Fields("--workload group --nodes 2 --set churn=2s --nemesis kill:follower --time 8s --interval 3s --rate 40 --seed 1")
 	require.Zero(t, runJSON(t, flags...).Exit, "the good twin")

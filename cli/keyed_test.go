@@ -7,10 +7,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestKeyedRows runs the commands in the table of docs/running.md.
 func TestKeyedRows(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	b, err := os.ReadFile("../docs/running.md")
 	require.NoError(t, err)
 	rows := regexp.MustCompile("(?m)^\\| `(--[^`]*)` \\| (valid|permitted)(?:: `([a-z-]+)`)? \\|$").FindAllStringSubmatch(string(b), -1)

@@ -7,10 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestReplaysAndShrinksExactly: a run that loses messages is made again, and then smaller.
 func TestReplaysAndShrinksExactly(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	if why := sim.Repeatable().Why; why != "" {
 		t.Skipf("NOBODY TESTED WHETHER A RUN IS MADE AGAIN, AS THEY ARE NOT BYTE-IDENTICAL HERE: %s", why)
 	}

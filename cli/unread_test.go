@@ -26,7 +26,7 @@ func TestNobodyReadsOn(t *testing.T) {
 				dockertest.Need(t)
 			}
 			dir := t.TempDir()
-			cmd := exec.Command(os.Args[0], "run", "--env", env, "--nodes", "2", "--time", "2s", "--store", dir)
+			cmd := exec.Command(os.Args[0], "run", "--env", env, "--nodes", "2", "--time", "2s", "--seed", "1", "--store", dir)
 			cmd.Env = append(os.Environ(), commandTestEnv+"="+filepath.Join(dir, "no fuse"))
 			var stderr bytes.Buffer
 			cmd.Stderr = &stderr

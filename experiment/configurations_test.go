@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/report"
 )
 
@@ -24,6 +25,7 @@ func bothModes() []Configuration {
 // TestCompare: a leader that loses power loses what it alone had where it stays the leader, and
 // nothing where a majority has what is acknowledged. Both meet the same faults.
 func TestCompare(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	spec := Default()
 	spec.Nemesis, spec.Time, spec.Seed, spec.Keep, spec.Store = []string{"power:leader"}, 20*time.Second, 7, KeepAlways, t.TempDir()
 	c, err := Standard().Compare(t.Context(), spec, bothModes(), Seeds{N: 2, Jobs: 2}, Hooks{})

@@ -24,6 +24,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // needExact skips a test where this machine does not give the same bytes.
@@ -37,6 +38,7 @@ func needExact(t *testing.T) {
 // A process writes its own number here and there, whose length must move nothing that lies in its
 // memory behind that.
 func TestProcessNumbersExactly(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	needExact(t)
 	for seed := uint64(1); seed < 9; seed++ {
 		s := Default()
@@ -62,6 +64,7 @@ func numberFrom(t *testing.T, last string) {
 // Runs give the same bytes five times of five: in peace, and on a busy machine, with a larger
 // environment and another home.
 func TestReplayedExactly(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	needExact(t)
 	async := map[string]string{"replication": "async"}
 	fiveOfFive := func(name, run string) {
@@ -144,6 +147,7 @@ func TestTracedExactly(t *testing.T) {
 }
 
 func TestStoppedExactly(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	needExact(t)
 	for _, seed := range []uint64{3, 4} {
 		s := lossy(t)
@@ -161,6 +165,7 @@ func TestStoppedExactly(t *testing.T) {
 // What was recorded before somebody interrupted or killed a run is repeated, and the rest is
 // nothing to compare with.
 func TestEndedExactly(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	needExact(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -206,6 +211,7 @@ func TestEndedExactly(t *testing.T) {
 // A plan that is taken from a run does the same as the seed that drew it, so a failure is there
 // before anything is left out.
 func TestPlanOfARunExactly(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	needExact(t)
 	for seed := range uint64(3) {
 		swarm := Default()
@@ -227,6 +233,7 @@ func TestPlanOfARunExactly(t *testing.T) {
 // Where the same bytes are out of reach, each replay takes a course of its own: one that was
 // repeated would count as many.
 func TestAnotherBuildReplayedExactly(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	needExact(t)
 	res := recordLossy(t)
 	changeHistory(t, res.Summary.Run)
@@ -249,6 +256,7 @@ func TestAnotherBuildReplayedExactly(t *testing.T) {
 
 // A replay that differs says where first: here in a history that somebody changed.
 func TestDifferenceExactly(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	needExact(t)
 	res := recordLossy(t)
 	line, at := changeHistory(t, res.Summary.Run)
@@ -287,6 +295,7 @@ func TestHashedExactly(t *testing.T) {
 // A run of 20 seconds that loses messages becomes one that a person can follow. The search ends
 // long before its time is up.
 func TestShrinksExactly(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	res := recordLossy(t)
 	want, ok := failureIn(&res.Document)
 	require.True(t, ok)

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // lossy is an experiment that loses messages, as its configuration permits.
@@ -72,6 +73,7 @@ func changeRecording(t *testing.T, dir string, change func(*histories.Run, *harn
 // Wherever a replay is not the same, it is said how often it shows the same. The last one is kept,
 // and the one that differs first, as runs like any other.
 func TestReplayThatDiffers(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	res := recordLossy(t)
 	changeHistory(t, res.Summary.Run)
 	store := t.TempDir()

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -120,6 +121,7 @@ func TestSwarmDrawsWhereOffsetsAre(t *testing.T) {
 // every pair of settings and faults that can be. The first 40 seeds, which planted bugs meet, play
 // nearly every scene. Nothing is run.
 func TestSwarmDrawsEverything(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	const seeds, battery = 2000, 40
 	catalog, unused := Standard(), leftOut()
 	var never []string

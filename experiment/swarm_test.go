@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -44,7 +45,7 @@ func TestParentAndChildDrawTheSame(t *testing.T) {
 func TestSwarmDrawsForEveryWorkload(t *testing.T) {
 	for _, workload := range Standard().WorkloadEntries() {
 		for _, mode := range Standard().Modes() {
-			for seed := range uint64(80) {
+			for seed := range trials.Size[uint64](8, 80) {
 				s := swarming(seed)
 				s.Workload, s.Mode = workload.Name, mode.Name
 				_, err := Standard().prepare(s)
@@ -251,6 +252,7 @@ func TestRareFeatureGetsItsScene(t *testing.T) {
 // is caught in a write ends that write afterwards, in its old term. A plain pause does that only by
 // chance.
 func TestPausedWriterWakesAsLeader(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	const seeds = 8
 	caught := func(fault string) (n int) {
 		for seed := range uint64(seeds) {

@@ -20,6 +20,11 @@ const module = "github.com/assay-project/assay/"
 // Every mode of every target runs with no flag but its name.
 func TestDefaultsFitEveryTarget(t *testing.T) {
 	c := systems.Catalog()
+	if !trials.Full() { // choosing an environment would probe for namespaces and Docker
+		for i := range c.Environments {
+			c.Environments[i].Available = nil
+		}
+	}
 	for _, target := range c.Targets {
 		for _, mode := range target.Modes {
 			s := c.Default()

@@ -17,6 +17,8 @@ import (
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 func checkTexts(t testing.TB, opts Options, sent, read string) (*Result, error) {
@@ -159,6 +161,7 @@ func TestPrefixesAreInnocent(t *testing.T) {
 
 // The end of the buffer may fall on any byte of a row.
 func TestEveryBoundary(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	const buffer = 256 << 10
 	for _, c := range []struct{ head, rows string }{
 		{`{"id":"a","note":"%s"}` + "\n", `{"id":"b","note":"x\"y", "n":12}` + "\r\n[12:00] WARN\n" + `{"id":"c"}` + "\n"},

@@ -234,10 +234,14 @@ func headScript(m *machine) {
 func TestCrashAfterEveryOperation(t *testing.T) { crashEverywhere(t, tinySegments, script) }
 
 // The same while the log loses its start, or is begun anew.
-func TestCrashAtTheStart(t *testing.T) { crashEverywhere(t, tinySegments, headScript) }
+func TestCrashAtTheStart(t *testing.T) {
+	trials.Integration(t, "long sweep")
+	crashEverywhere(t, tinySegments, headScript)
+}
 
 // The same while segments begin before the previous ones are durable.
 func TestCrashWithEarlySegments(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	crashEverywhere(t, alwaysEarly(tinySegments), script)
 	crashEverywhere(t, alwaysEarly(tinySegments), headScript)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 var all = flag.Bool("all", false, "run every row of testdata/losses.txt")
@@ -65,6 +66,7 @@ func anomalous(t *testing.T, spec experiment.Spec) *experiment.Result {
 }
 
 func TestCausesThatAreForced(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	table, err := os.ReadFile("testdata/losses.txt")
 	require.NoError(t, err)
 	for i, line := range strings.Split(strings.TrimSpace(string(table)), "\n") {

@@ -136,6 +136,7 @@ func TestEveryPatchCompiles(t *testing.T) {
 }
 
 func TestCompilerSeesErrors(t *testing.T) {
+	trials.Integration(t, "type-checks a mutant")
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	require.NoError(t, err)
 	c := newCompiler(t, root, []string{"./ci/mutants"})

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // listed is a package as go list describes it.
@@ -72,6 +74,7 @@ func checkForWasip1(t *testing.T, patterns ...string) error {
 // Nothing that runs in the simulation may reach around what it is handed, and wasip1 has little to
 // reach for.
 func TestSimulatedCodeFitsWasip1(t *testing.T) {
+	trials.Integration(t, "type-checks all dependencies for another platform")
 	require.NoError(t, checkForWasip1(t,
 		"./broker/...", "./histories/...", "./checker/...", "./workloads/...", "./nemesis/...", "./harness", "./harness/cluster/sim"))
 	require.ErrorContains(t, checkForWasip1(t, "./internal/archtest/testdata/flock"), "undefined: syscall.Flock", "it can fail")

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // changed is what to do when these tests fail with a new version of Go.
@@ -42,6 +44,7 @@ func output(t *testing.T, exe string, seed uint64, with Layers, args ...string) 
 }
 
 func TestTheRuntimeIsSeededFromItsAuxiliaryVectorAlone(t *testing.T) {
+	trials.Integration(t, "starts many processes")
 	exe := draws(t)
 	first, _, _ := output(t, exe, 1, Available())
 	for range 5 {
@@ -55,6 +58,7 @@ func TestTheRuntimeIsSeededFromItsAuxiliaryVectorAlone(t *testing.T) {
 }
 
 func TestAlignForgetsWhatWasDrawn(t *testing.T) {
+	trials.Integration(t, "starts many processes")
 	exe := draws(t)
 	few, _, _ := output(t, exe, 1, Available(), "3", "align")
 	many, _, _ := output(t, exe, 1, Available(), "500", "align")

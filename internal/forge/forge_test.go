@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 var (
@@ -156,6 +158,7 @@ func anywhere(runs map[string]*run, ways []way, n int, seed uint64) (all []forge
 // Every way to forge, in every recorded run that it fits: the verdict is what the forger knows that
 // it must be.
 func TestForged(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	runs := bases(t, rows(t, "runs.tsv"))
 	fits := make(map[string]bool)
 	n := judgeAll(t, runs, everywhere(runs, ways()), func(g *forgery, why string) {
@@ -182,7 +185,7 @@ func TestForgedAtRandom(t *testing.T) {
 		return n
 	}
 	runs := bases(t, rows(t, "runs.tsv"))
-	all := anywhere(runs, ways(), number("ASSAY_FORGE", drawn), uint64(number("ASSAY_FORGE_SEED", 1)))
+	all := anywhere(runs, ways(), number("ASSAY_FORGE", trials.Size(100, drawn)), uint64(number("ASSAY_FORGE_SEED", 1)))
 	judgeAll(t, runs, all, func(g *forgery, why string) {
 		if why != "" {
 			t.Errorf("%s: %s", g, why)

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
 )
 
 const hello = "github.com/assay-project/assay/internal/program/testdata/hello"
@@ -110,6 +112,7 @@ func TestSource(t *testing.T) {
 }
 
 func TestBuildID(t *testing.T) {
+	trials.Integration(t, "compiles go tool buildid")
 	out, err := exec.Command("go", "tool", "buildid", os.Args[0]).Output()
 	require.NoError(t, err)
 	require.Equal(t, strings.TrimSpace(string(out)), BuildID())

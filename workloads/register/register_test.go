@@ -21,6 +21,7 @@ import (
 	"github.com/assay-project/assay/harness/fakecluster"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/workloads/register"
 )
 
@@ -188,6 +189,7 @@ func TestVerdictsAreThoseOfPorcupine(t *testing.T) {
 }
 
 func TestManyOpsInDoubtAreDecided(t *testing.T) {
+	trials.Integration(t, "long linearizability search")
 	res := check(t, true, random(rand.New(rand.NewPCG(1, 0)), 600, 0)) // a hundred in doubt, in one register
 	require.Equal(t, checker.Valid, res.Verdict, res.Reason)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/broker/replication"
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // controlled is mode master-slave with failover=controller.
@@ -39,6 +40,7 @@ func controlled(options map[string]string) worlds.Mode {
 }
 
 func TestFailoverWorld(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	worlds.Test(t, controlled(map[string]string{"all-ack": "true", "min-in-sync": "2", "flush": "sync"}))
 }
 

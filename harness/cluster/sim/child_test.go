@@ -17,6 +17,7 @@ import (
 
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/exactproc"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestMain makes the test binary a program that Spawn can start again.
@@ -193,6 +194,7 @@ func TestChildReturnsMessagesAndResult(t *testing.T) {
 }
 
 func TestEveryEndOfTheChildWithoutAResultIsAnError(t *testing.T) {
+	trials.Integration(t, "waits for a real timeout")
 	for _, c := range []struct{ handler, want, stderr string }{
 		{"error", "no such luck", ""},
 		{"no such handler", `unknown handler "no such handler"`, ""},
@@ -215,6 +217,7 @@ func TestEveryEndOfTheChildWithoutAResultIsAnError(t *testing.T) {
 
 // A loop in a node's code is a finding about the system, and no failure of the simulation.
 func TestLoopOfANode(t *testing.T) {
+	trials.Integration(t, "waits for a real timeout")
 	_, err := Spawn(t.Context(), Request{Handler: "node spins", Stall: time.Second}, nil)
 	node, ok := errors.AsType[*PanicError](err)
 	require.True(t, ok, "%v", err)

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/netsim"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 const topic = "t"
@@ -202,6 +203,7 @@ func TestClientWithoutATopic(t *testing.T) {
 
 // TestLargeGroup: a leader has room for the connections of every follower and of whoever asks it.
 func TestLargeGroup(t *testing.T) {
+	trials.Integration(t, "long simulation")
 	inBubbleWith(t, specOf(64), func(w world) {
 		g, ok := harness.Can[harness.Groups](w.Cluster)
 		require.True(t, ok)

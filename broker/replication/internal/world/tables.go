@@ -45,8 +45,11 @@ func Test(t *testing.T, m Mode) {
 
 // Survive runs only the random tests.
 func Survive(t *testing.T, m Mode) {
-	for _, c := range m.Cases {
+	for i, c := range m.Cases {
 		t.Run("survives/"+c.Name, func(t *testing.T) {
+			if i > 0 {
+				trials.Integration(t, "random faults in further configurations")
+			}
 			acked, read := 0, 0
 			for seed := range trials.Seeds(1) {
 				t.Run(strconv.Itoa(seed), func(t *testing.T) {
