@@ -66,7 +66,8 @@ type Size struct {
 
 // String returns the size in one line.
 func (s Size) String() string {
-	return fmt.Sprintf("%s, %s (%d between the witnesses), %s, %s, %v", text.Count(s.Strikes, "strike"), text.Count(s.Sends, "send"), s.Between,
+	return fmt.Sprintf("%s, %s (%d between the witnesses), %s, %s, %v",
+		text.Count(s.Strikes, "strike"), text.Count(s.Sends, "send"), s.Between,
 		text.Count(s.Clients, "client"), text.Count(s.Nodes, "node"), s.Time)
 }
 
@@ -109,14 +110,17 @@ func (c Catalog) Shrink(ctx context.Context, path string, opts ShrinkOptions) (*
 		case ctx.Err() != nil:
 			return nil, errors.New("interrupted before there was a smaller run")
 		case broken != nil:
-			return nil, fmt.Errorf("no smaller run was found in %s, and the harness failed in at least one: %w", text.CountOf(out.Tries, "try", "tries"), *broken)
+			return nil, fmt.Errorf("no smaller run was found in %s, and the harness failed in at least one: %w",
+				text.CountOf(out.Tries, "try", "tries"), *broken)
 		case searching.Err() != nil:
-			return nil, fmt.Errorf("no smaller run was found in %s before the time was up: give more with --within", text.CountOf(out.Tries, "try", "tries"))
+			return nil, fmt.Errorf("no smaller run was found in %s before the time was up: give more with --within",
+				text.CountOf(out.Tries, "try", "tries"))
 		case !s.virtual:
 			return nil, fmt.Errorf("fewer than %d of %d runs with the plan of %s showed its failure again (%v): give more --runs, with --need 1",
 				out.Need, out.Runs, path, s.failure)
 		}
-		return nil, fmt.Errorf("none of %d runs with the plan of %s showed its failure again (%v): assay replay tells how often the run itself does", out.Tries, path, s.failure)
+		return nil, fmt.Errorf("none of %d runs with the plan of %s showed its failure again (%v): assay replay tells how often the run itself does",
+			out.Tries, path, s.failure)
 	}
 	out.Result, out.After = s.best.res, s.best.size
 	if err = errors.Join(err, s.best.res.keep(s.best.run, s.best.manifest)); err != nil {
@@ -236,10 +240,12 @@ func recordedSpec(path string) (run *histories.Run, m *harness.Manifest, spec Sp
 		return nil, nil, spec, err
 	}
 	if m == nil {
-		return nil, nil, spec, fmt.Errorf("%s has no %s, which says what was run: it can be judged again, but not run again", path, histories.ManifestFile)
+		return nil, nil, spec, fmt.Errorf("%s has no %s, which says what was run: it can be judged again, but not run again",
+			path, histories.ManifestFile)
 	}
 	if m.Recording.Spec == nil {
-		return nil, nil, spec, fmt.Errorf("an older version made %s, which cannot be replayed: run the experiment again with the command in its manifest", path)
+		return nil, nil, spec, fmt.Errorf("an older version made %s, which cannot be replayed: run the experiment again with the command in its manifest",
+			path)
 	}
 	if err := json.Unmarshal(m.Recording.Spec, &spec); err != nil {
 		return nil, nil, spec, fmt.Errorf("%s: its experiment cannot be read: %w", run.Path(histories.ManifestFile), err)

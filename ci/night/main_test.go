@@ -176,7 +176,7 @@ func seedsOf(args []string, exits ...int) object {
 			a := anomaly("lost-write", exit == 4)
 			anomalies = append(anomalies, a.with("explanation", fmt.Sprintf("seed %d: %s", sum["seed"].(uint64)+uint64(i), a["explanation"])))
 		}
-		if k := series.OutcomeOf(exit); k.Severity() > worst.Severity() {
+		if k := series.OutcomeOf(exit); k.Compare(worst) > 0 {
 			worst = k
 			sum = runOf(args, exit)
 		}

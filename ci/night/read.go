@@ -56,7 +56,10 @@ func (it *item) readRun(e *series.Output) ([]outcome, error) {
 	case it.value("--seeds") != "":
 		return it.readSeeds(&s)
 	}
-	o := outcome{Name: "seed " + it.value("--seed"), Mode: it.mode(), Kind: k, Why: series.Reason(&s), Runs: some(s.Run), Again: it.Args}
+	o := outcome{
+		Name: "seed " + it.value("--seed"), Mode: it.mode(), Kind: k,
+		Why: series.Reason(&s), Runs: some(s.Run), Again: it.Args,
+	}
 	for i := range s.Anomalies {
 		o.Classes = append(o.Classes, string(s.Anomalies[i].Class))
 	}
@@ -66,12 +69,11 @@ func (it *item) readRun(e *series.Output) ([]outcome, error) {
 // checkVerdict rejects a verdict that contradicts its exit code or its number of anomalies.
 func checkVerdict(verdict string, exit, anomalies int) error {
 	needsAnomaly := exit == judge.ExitInvalid || exit == judge.ExitPermitted
-	switch {
-	case verdict != judge.VerdictName(exit), exit == judge.ExitValid && anomalies > 0, needsAnomaly && anomalies == 0:
+	wrongCount := exit == judge.ExitValid && anomalies > 0 || needsAnomaly && anomalies == 0
+	if wrongCount || verdict != judge.VerdictName(exit) {
 		return fmt.Errorf("the result has verdict %q with exit code %d and %d anomalies", verdict, exit, anomalies)
-	default:
-		return nil
 	}
+	return nil
 }
 
 // readSeeds is readRun for a command with --seeds.

@@ -34,7 +34,10 @@ func (it *item) readMatrix(e *series.Output) ([]outcome, error) {
 	}
 	var all []outcome
 	for _, row := range m.Rows {
-		o := outcome{Name: row.ID, Mode: modeOfRow(row.ID), Kind: cmp.Or(kinds[row.Status], series.Error), Why: row.Reason, Runs: row.Runs}
+		o := outcome{
+			Name: row.ID, Mode: modeOfRow(row.ID), Kind: cmp.Or(kinds[row.Status], series.Error),
+			Why: row.Reason, Runs: row.Runs,
+		}
 		if o.Kind.AtLeast(series.Fail) {
 			o.Why = strings.Trim(fmt.Sprintf("%s: expected %s, got %s; %s", row.What, row.Expected, row.Got, row.Reason), " ;")
 			seeds, seed := it.value("--seeds"), it.value("--seed")
@@ -81,7 +84,10 @@ func readScore(e *series.Output) ([]outcome, error) {
 	for _, v := range s.Violations {
 		args := strings.Fields(v)
 		it := item{Args: args}
-		all = append(all, outcome{Name: "seed " + it.value("--seed"), Mode: it.mode(), Kind: series.Fail, Why: "the broker without a bug breaks its contract in the battery of the mutants", Again: args})
+		all = append(all, outcome{
+			Name: "seed " + it.value("--seed"), Mode: it.mode(), Kind: series.Fail,
+			Why: "the broker without a bug breaks its contract in the battery of the mutants", Again: args,
+		})
 	}
 	for _, r := range s.Results {
 		o := outcome{Name: r.ID, Mode: "mutants", Kind: series.Pass}

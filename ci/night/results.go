@@ -98,7 +98,7 @@ func (r results) that(want func(*outcome) bool) []outcome {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b outcome) int {
-		return cmp.Or(cmp.Compare(b.Kind.Severity(), a.Kind.Severity()), strings.Compare(a.ID, b.ID))
+		return cmp.Or(b.Kind.Compare(a.Kind), strings.Compare(a.ID, b.ID))
 	})
 	return all
 }

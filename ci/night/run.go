@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -82,7 +83,10 @@ func (r *runner) run(ctx context.Context, it *item, store string, limit time.Dur
 	if it.Stage == stageMutants {
 		program, args = "mutants", slices.Concat(it.Args, []string{"-jobs", strconv.Itoa(r.jobs), "-out", score})
 	}
-	cmd := series.Command{Path: filepath.Join(r.bin, program), Args: args, Dir: r.source, Timeout: limit, Grace: r.grace, Isolate: true}
+	cmd := series.Command{
+		Path: filepath.Join(r.bin, program), Args: args, Dir: r.source,
+		Timeout: limit, Grace: r.grace, Isolate: true,
+	}
 	e := cmd.Run(ctx)
 	if it.Stage == stageMutants {
 		e.Stdout, _ = os.ReadFile(score + ".json") // Decode reports a missing score
@@ -126,10 +130,8 @@ func (r *result) says() string {
 		counts[o.Kind]++
 	}
 	var all []string
-	for _, k := range []series.Outcome{series.Pass, series.Skipped, series.Permitted, series.Inconclusive, series.Fail, series.Error} {
-		if counts[k] > 0 {
-			all = append(all, fmt.Sprintf("%d %s", counts[k], label(k)))
-		}
+	for _, k := range slices.SortedFunc(maps.Keys(counts), series.Outcome.Compare) {
+		all = append(all, fmt.Sprintf("%d %s", counts[k], label(k)))
 	}
 	return strings.Join(all, ", ")
 }

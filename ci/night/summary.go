@@ -86,7 +86,7 @@ func sum(p *plan, done results) *summary {
 	if s.Tonight.ran() == 0 || !p.Ended {
 		s.Verdict = s.Verdict.Worse(series.Inconclusive) // what was not run may be broken
 	}
-	slices.SortStableFunc(s.Found, func(a, b *finding) int { return b.Kind.Severity() - a.Kind.Severity() })
+	slices.SortStableFunc(s.Found, func(a, b *finding) int { return b.Kind.Compare(a.Kind) })
 	slices.SortFunc(s.Tables, func(a, b *table) int { return strings.Compare(a.Mode, b.Mode) })
 	s.Exit = s.Verdict.Exit()
 	s.Tonight.Exit = s.Exit
@@ -150,7 +150,8 @@ func (r results) rate(o *outcome) string {
 		if !ok {
 			continue
 		}
-		worst := slices.MaxFunc(append([]outcome{{Kind: series.Pass}}, again.Outcomes...), func(a, b outcome) int { return a.Kind.Severity() - b.Kind.Severity() })
+		worst := slices.MaxFunc(append([]outcome{{Kind: series.Pass}}, again.Outcomes...),
+			func(a, b outcome) int { return a.Kind.Compare(b.Kind) })
 		switch {
 		case worst.Kind == o.Kind && o.shares(&worst):
 			same++

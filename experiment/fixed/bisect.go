@@ -182,7 +182,8 @@ func (s *search) badEnd(ctx context.Context, ends [2]Series) (int, error) {
 			return end, s.silent(ends[end])
 		}
 	}
-	return 0, s.giveUp(judge.ExitUnknown, "neither %s nor %s failed in %d runs: give other faults, more --time, or more --max-runs", ends[0].Ref, ends[1].Ref, s.Runs)
+	return 0, s.giveUp(judge.ExitUnknown, "neither %s nor %s failed in %d runs: give other faults, more --time, or more --max-runs",
+		ends[0].Ref, ends[1].Ref, s.Runs)
 }
 
 // measure finds how many clean runs make a version good.
@@ -199,9 +200,11 @@ func (s *search) measure(ctx context.Context, bad Series) error {
 	case t.Bad.silent():
 		return s.silent(bad)
 	case t.Needed == 0:
-		return s.giveUp(judge.ExitUnknown, "%s failed in %d of %d runs, and %d failures are needed: give more --max-runs", bad.Ref, len(t.Bad.Failed), t.Bad.conclusive(), t.Failures)
+		return s.giveUp(judge.ExitUnknown, "%s failed in %d of %d runs, and %d failures are needed: give more --max-runs",
+			bad.Ref, len(t.Bad.Failed), t.Bad.conclusive(), t.Failures)
 	}
-	s.Say(fmt.Sprintf("%s is bad: it failed in %d of %d runs; a good version needs %d clean runs", bad.Ref, len(t.Bad.Failed), t.Bad.conclusive(), t.Needed))
+	s.Say(fmt.Sprintf("%s is bad: it failed in %d of %d runs; a good version needs %d clean runs",
+		bad.Ref, len(t.Bad.Failed), t.Bad.conclusive(), t.Needed))
 	return nil
 }
 

@@ -151,16 +151,19 @@ func (r *Result) conclude(t *Trial) {
 		say(VerdictNotFixed, judge.ExitInvalid, "seed %d still fails", good.Failed[0])
 	case t.Fixed():
 		r.Good.Below = t.below(t.fresh.conclusive())
-		say(VerdictFixed, judge.ExitValid, "none of %d runs failed; whatever is left of the failure shows in less than %s of the runs", good.Runs-good.Silent, percent(r.Good.Below))
+		say(VerdictFixed, judge.ExitValid, "none of %d runs failed; whatever is left of the failure shows in less than %s of the runs",
+			good.Runs-good.Silent, percent(r.Good.Below))
 	case r.Interrupted:
 		cannot("interrupted after %d runs", bad.Runs+good.Runs)
 	case bad.silent():
 		cannot("%d of %d runs of the bad side say nothing, such as %s", bad.Silent, bad.Runs, r.Bad.SilentWhy)
 	case len(bad.Failed) == 0:
 		r.Bad.Below = t.below(bad.conclusive())
-		cannot("the bad side never failed in %d runs, so that it fails in less than %s of them: give other faults, more --time, or more --max-runs", bad.conclusive(), percent(r.Bad.Below))
+		cannot("the bad side never failed in %d runs, so that it fails in less than %s of them: give other faults, more --time, or more --max-runs",
+			bad.conclusive(), percent(r.Bad.Below))
 	case t.Needed == 0:
-		cannot("the bad side failed in %d of %d runs, and %d failures are needed: --max-runs %d is probably enough", len(bad.Failed), bad.conclusive(), t.Failures, t.enough())
+		cannot("the bad side failed in %d of %d runs, and %d failures are needed: --max-runs %d is probably enough",
+			len(bad.Failed), bad.conclusive(), t.Failures, t.enough())
 	default:
 		cannot("%d of %d runs of the good side say nothing, such as %s", good.Silent, good.Runs, r.Good.SilentWhy)
 	}

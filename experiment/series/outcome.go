@@ -69,8 +69,10 @@ func (o Outcome) Status() report.RowStatus {
 	}
 }
 
-// Severity orders outcomes: the worse one has the higher number.
-func (o Outcome) Severity() int {
+// Compare orders outcomes from best to worst.
+func (o Outcome) Compare(other Outcome) int { return o.severity() - other.severity() }
+
+func (o Outcome) severity() int {
 	order := []Outcome{Pass, Skipped, Permitted, Inconclusive, Aborted, Fail}
 	if i := slices.Index(order, o); i >= 0 {
 		return i
@@ -79,7 +81,7 @@ func (o Outcome) Severity() int {
 }
 
 // AtLeast reports whether o is as bad as other, or worse.
-func (o Outcome) AtLeast(other Outcome) bool { return o.Severity() >= other.Severity() }
+func (o Outcome) AtLeast(other Outcome) bool { return o.Compare(other) >= 0 }
 
 // Worse returns the worse of two outcomes.
 func (o Outcome) Worse(other Outcome) Outcome {
