@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestMain lets the processes of simulations be this program.
@@ -86,6 +87,7 @@ func TestRunKeepsOnlyRunsThatNeedALook(t *testing.T) {
 
 // A level that waits for more acknowledges less.
 func TestThroughput(t *testing.T) {
+	trials.Integration(t, "measures throughput in real time")
 	s, err := Choose(experiment.Standard(), Choice{Targets: []string{"reference"}, Env: "sim", Rows: "ms-[af]*-load"})
 	require.NoError(t, err)
 	rows := s.Run(t.Context(), Options{Seed: 1, Store: t.TempDir()}).Rows
