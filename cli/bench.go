@@ -14,8 +14,8 @@ import (
 
 	"github.com/assay-project/assay/broker/bench"
 	"github.com/assay-project/assay/broker/node"
-	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/program"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // benchResult is the object of `assay bench NAME --json`.
@@ -138,7 +138,7 @@ func (a *app) benchFloorCommand() *cobra.Command {
 func (f *benchFlags) check() error {
 	for i, m := range f.modes {
 		if !slices.Contains(bench.Modes(), m) {
-			return fmt.Errorf("unknown mode %q (want %s)", m, harness.OneOf(bench.Modes()))
+			return usage.Unknown("mode", m, bench.Modes())
 		}
 		if slices.Contains(f.modes[:i], m) {
 			return fmt.Errorf("--mode names %s twice: leave one out", m)

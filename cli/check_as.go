@@ -127,11 +127,11 @@ func (a *app) readForeign(path string, notOwn error) (*jepsen.History, error) {
 	case notOwn != nil && (!errors.As(err, &atLine) || atLine.Line == 1 && !errors.Is(notOwn, histories.ErrForeign)):
 		return nil, notOwn
 	case errors.Is(err, jepsen.ErrNoHistory):
+		var guess interface{ GuessedFormat() string }
 		if own, _, why := histories.Read(bytes.NewReader(data)); len(own) > 0 {
 			return nil, fmt.Errorf("%s is a history of assay's own: give its file, without --as", path)
-		} else if errors.Is(why, histories.ErrForeign) {
-			_, looks, _ := strings.Cut(why.Error(), histories.ErrForeign.Error())
-			err = fmt.Errorf("%w%s", err, looks)
+		} else if errors.As(why, &guess) {
+			err = fmt.Errorf("%w: it looks like %s", err, guess.GuessedFormat())
 		}
 	}
 	return nil, fmt.Errorf("%s: %w", path, err)

@@ -12,8 +12,8 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/fixed"
-	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/program"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // fixedFlags are the flags of `assay fixed`.
@@ -88,7 +88,7 @@ func parseClasses(words []string) (classes []checker.Class, err error) {
 	for _, class := range words {
 		class = strings.TrimSpace(class)
 		if program.Source() == program.Assay && !slices.Contains(checker.Classes(), class) { // other programs may have their own
-			return nil, fmt.Errorf("--class: unknown class %q (want %s)", class, harness.OneOf(checker.Classes()))
+			return nil, usage.BadName(class, checker.Classes(), "--class: unknown class %q", class)
 		}
 		classes = append(classes, checker.Class(class))
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/experiment/matrix"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/report"
 )
 
@@ -95,7 +96,7 @@ failed.`,
 func (f *matrixFlags) check(environments []string) error {
 	switch {
 	case !slices.Contains(environments, f.env):
-		return fmt.Errorf("unknown environment %q (want %s)", f.env, harness.OneOf(environments))
+		return usage.Unknown("environment", f.env, environments)
 	case f.seeds < 1:
 		return fmt.Errorf("--seeds %d (want at least 1)", f.seeds)
 	case f.jobs < 1:

@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // The keys of JudgeOptions.Assume beside the options.
@@ -104,7 +105,7 @@ func (a *assumption) take(c Catalog, w Workload, key, value string) error {
 		}
 	case !c.ofTarget(a.target, w, a.config.Mode, key):
 		c.Targets = []*target.Target{a.target}
-		return fmt.Errorf("unknown key %q (want %s)", key, harness.OneOf(c.Assumptions()))
+		return usage.Unknown("key", key, c.Assumptions())
 	}
 	a.config.Options[key] = value
 	return nil

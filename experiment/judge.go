@@ -169,7 +169,7 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	j := judge.Judge(ctx, ji)
 	j.Fill(&res.Summary)
 	if m := in.manifest; m != nil && m.Nodes > 0 && res.Summary.Exit == judge.ExitValid {
-		res.Summary.NotPromised = notPromised(&ji.Promise, m.Nodes)
+		res.Summary.NotPromised = c.notPromised(&ji.Promise, m.Nodes)
 	}
 	if ji.Swarm {
 		res.Summary.Covered = covered(in.manifest, run)

@@ -17,6 +17,8 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/workloads/log"
 )
 
@@ -65,20 +67,30 @@ func (c Catalog) Risks(s Spec) (*Risks, error) {
 
 // accidentFlags returns what lets an accident happen to a group of so many nodes: a fault, or else
 // the name of a plan.
-func accidentFlags(accident string, nodes int) (fault, plan string) {
+func (c Catalog) accidentFlags(accident string, nodes int) (fault, plan string) {
 	switch {
 	case accident == contract.AllLosePower:
-		return "power:all", ""
+		return c.crashFault(histories.HarmUnsynced) + ":all", ""
 	case accident == contract.LeaderLosesPower:
-		return "power:leader", ""
+		return c.crashFault(histories.HarmUnsynced) + ":leader", ""
 	case accident == contract.LeaderAlone:
 		return "", fmt.Sprintf("%s-of-%d", accident, min(nodes, 3))
 	case nodes == 1 && accident == contract.LeaderDies:
-		return "kill", ""
+		return c.crashFault(histories.HarmNone), ""
 	case nodes == 1:
-		return "wipe", ""
+		return c.crashFault(histories.HarmDisk), ""
 	}
 	return "", accident
+}
+
+// crashFault returns the name of the first fault that only crashes a node, with the given harm. If
+// the catalog has none, it names the built-in one.
+func (c Catalog) crashFault(harm histories.Harm) string {
+	kinds := slices.Concat(c.Faults, nemesis.Stock())
+	return kinds[slices.IndexFunc(kinds, func(k nemesis.Kind) bool {
+		crashes := k.Downs && !k.Restarts && !k.Freezes
+		return crashes && k.Harm == harm && k.Traits&^histories.Crashes == 0
+	})].Name
 }
 
 // showing returns the command that lets an accident happen to the configuration, in an environment.
@@ -86,7 +98,7 @@ func (p *prepared) showing(accident, env string) string {
 	s := p.Spec
 	s.Env, s.Options = env, maps.Clone(s.Options)
 	groups := max(p.promise.Groups, 1)
-	fault, plan := accidentFlags(accident, s.Nodes/groups)
+	fault, plan := p.catalog.accidentFlags(accident, s.Nodes/groups)
 	if s.Plan.File, s.Clients = plan, 40; fault != "" { // many clients keep something in flight
 		s.Nemesis = []string{fault}
 	} else if s.Time = 25 * time.Second; s.Workload == log.Name { // a plan's roles need one leader
@@ -127,14 +139,14 @@ func withEnv(s Spec, env string) Spec {
 }
 
 // notPromised returns the accidents that a promise does not cover, for a run that was valid.
-func notPromised(p *contract.Promise, nodes int) []judge.NotPromised {
+func (c Catalog) notPromised(p *contract.Promise, nodes int) []judge.NotPromised {
 	all := []judge.NotPromised{}
 	for _, r := range p.Risks(nodes) {
 		if r.Loses == "" {
 			continue
 		}
 		try := "--nemesis "
-		fault, plan := accidentFlags(r.Accident, nodes/max(p.Groups, 1))
+		fault, plan := c.accidentFlags(r.Accident, nodes/max(p.Groups, 1))
 		if fault == "" {
 			try = "--plan "
 		}

@@ -87,4 +87,13 @@ func foreign(line []byte) error {
 	return looksLike(fmt.Sprintf("JSON Lines of another program, with the keys %.100s", strings.Join(keys, ", ")))
 }
 
-func looksLike(what string) error { return fmt.Errorf("%w: it looks like %s", ErrForeign, what) }
+func looksLike(what string) error { return fmt.Errorf("%w: %w", ErrForeign, guessedFormat(what)) }
+
+// guessedFormat is the part of an ErrForeign that says what the file is instead.
+type guessedFormat string
+
+// Error implements error.
+func (g guessedFormat) Error() string { return "it looks like " + g.GuessedFormat() }
+
+// GuessedFormat lets callers find the guess with errors.As.
+func (g guessedFormat) GuessedFormat() string { return string(g) }

@@ -82,6 +82,8 @@ func legacyTraits(name, role, shape string) Traits {
 	return cmp.Or(traits, Unclassified)
 }
 
+func legacyHarm(name string) Harm { return legacyFaults[name].harm }
+
 func legacyCode(err string) Code {
 	for _, known := range [...]struct {
 		phrase string

@@ -110,6 +110,10 @@ func (s *Strike) CutsClients() bool { return s.Has(CutsClients) }
 // Stops reports whether the nodes are down or paused until the heal, and then return with all their
 // synced data. A node that is only slow or partitioned may keep responding.
 func (s *Strike) Stops() bool {
-	intact := s.Harm == "" || s.Harm == HarmNone || s.Harm == HarmUnsynced
+	harm := s.Harm
+	if harm == "" && s.Traits == 0 {
+		harm = legacyHarm(s.Name)
+	}
+	intact := harm == "" || harm == HarmNone || harm == HarmUnsynced
 	return intact && s.Has(Crashes|StopsCleanly|Freezes) && !s.Has(Restarts)
 }

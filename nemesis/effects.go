@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -148,4 +149,22 @@ func saying(effect harness.Effect, said ...string) harness.Effect {
 		effect.Text = and(effect.Text, more)
 	}
 	return effect
+}
+
+// describeEffect puts the text and the outcome of an effect into the op of its heal.
+func describeEffect(heal *histories.Op, effect harness.Effect) {
+	if effect.Count > 0 {
+		heal.Effect = cmp.Or(effect.Text, fmt.Sprint(effect.Count))
+	} else {
+		heal.Err = cmp.Or(heal.Err, effect.Text)
+	}
+	if effect.Outcome == "" {
+		// A fault may use the phrases histories.NoChange and MayBeOut, which the history reader knows.
+		injection := histories.NewInject(heal.Fault, histories.Event{Strike: heal.Event.Strike})
+		effect.Outcome = histories.EventsOf(histories.History{injection, *heal}).Strikes[0].Outcome
+		if effect.Outcome == histories.OutcomeNoEffect && effect.Count > 0 {
+			effect.Outcome = histories.OutcomeEffective
+		}
+	}
+	heal.Event.Outcome = effect.Outcome
 }

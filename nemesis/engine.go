@@ -524,30 +524,10 @@ func (r *strike) heal(ctx context.Context, undo harness.Undo) error {
 		op.Err = herr.Error()
 		herr = fmt.Errorf("fault %s on %s was not healed: %w", r.at.Fault, join(r.nodes), herr)
 	}
-	if effect.Count > 0 {
-		op.Effect = cmp.Or(effect.Text, fmt.Sprint(effect.Count))
-	} else if op.Err == "" {
-		op.Err = effect.Text
-	}
-	op.Event.Outcome = outcomeOf(effect, op)
+	describeEffect(&op, effect)
 	r.n.nodes.end(r.kind, r.number, r.nodes)
 	_, err := r.s.Record(op)
 	return errors.Join(herr, err)
-}
-
-// outcomeOf returns the outcome that a heal records for an effect.
-func outcomeOf(effect harness.Effect, heal histories.Op) histories.Outcome {
-	if effect.Outcome != "" {
-		return effect.Outcome
-	}
-	// A fault may state its outcome with histories.NoChange or histories.MayBeOut instead. The history
-	// reader knows those phrases.
-	injection := histories.NewInject(heal.Fault, histories.Event{Strike: heal.Event.Strike})
-	stated := histories.EventsOf(histories.History{injection, heal}).Strikes[0].Outcome
-	if stated == histories.OutcomeNoEffect && effect.Count > 0 {
-		return histories.OutcomeEffective
-	}
-	return stated
 }
 
 // awaitStart waits until the victims of a harness.SlowStarter answer again, or have had their time.

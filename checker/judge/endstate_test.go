@@ -96,6 +96,7 @@ func TestOneEndState(t *testing.T) {
 	require.Equal(t, judge.ExitUnknown, got.Exit)
 	require.Empty(t, got.Anomalies)
 	require.Contains(t, got.Unknown, "no final read of partition 0")
+	require.Contains(t, got.Reasons, judge.ReasonMissingEvidence)
 }
 
 // A leader without enough followers keeps an old high watermark. What its log still holds is not

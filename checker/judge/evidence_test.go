@@ -142,6 +142,7 @@ func TestEvidenceByDefault(t *testing.T) {
 	b.h = b.h[2:]
 	got = judge.Judge(t.Context(), judge.Input{History: b.renumbered(), Rules: none})
 	require.Equal(t, []string{"idle: no operation was invoked"}, got.Unknown)
+	require.Equal(t, []judge.Reason{judge.ReasonTooLittleLoad}, got.Reasons)
 
 	// Who needs nothing acknowledged says so.
 	b = &book{}
@@ -158,6 +159,7 @@ func TestNoRules(t *testing.T) {
 		got := judge.Judge(t.Context(), judge.Input{History: good().h, Rules: none})
 		require.Equal(t, judge.ExitUnknown, got.Exit)
 		require.Contains(t, got.Unknown, "no checker judged the history")
+		require.Contains(t, got.Reasons, judge.ReasonUndecided)
 	}
 }
 

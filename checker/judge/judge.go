@@ -128,6 +128,10 @@ func (j *Judgement) Fill(s *Summary) {
 	s.Anomalies = append([]AnomalySummary{}, j.Anomalies...)
 	s.Ops, s.Ladder, s.CheckMS = j.Ops, j.Ladder, j.CheckTime.Milliseconds()
 	s.Faults, s.Reasons = append([]FaultRecord{}, j.Faults...), slices.Clone(j.Reasons)
+	s.Rules = nil
+	for i := range j.Report.Results {
+		s.Rules = append(s.Rules, j.Report.Results[i].Result.Rules...)
+	}
 }
 
 // Judge runs the checkers on a history, and decides the verdict under the contract. The exit code

@@ -326,3 +326,14 @@ func TestMixed(t *testing.T) {
 	require.EqualValues(t, 8, got.Anomalies[0].Count, "what is not listed counts as the worse kind")
 	require.EqualValues(t, 2, got.Anomalies[1].Count)
 }
+
+// The kind decides whether a loss can excuse an anomaly, however many offsets the anomaly lists.
+func TestKindDecides(t *testing.T) {
+	for _, class := range []checker.Class{checker.UncommittedRead, checker.NonmonotonicPoll} {
+		allows := contract.Promise{Permitted: contract.Anytime("allowed", class)}
+		for _, offsets := range [][]int64{{1}, {2, 1}} {
+			require.True(t, ruled(allows, nil, checker.Anomaly{Class: class, Kind: checker.AcrossResponses, Offsets: offsets}))
+			require.False(t, ruled(allows, nil, checker.Anomaly{Class: class, Kind: checker.WithinResponse, Offsets: offsets}))
+		}
+	}
+}

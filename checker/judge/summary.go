@@ -109,35 +109,36 @@ func CompareAnomalies(a, b AnomalySummary) int {
 
 // Summary is the JSON object of `assay run --json`.
 type Summary struct {
-	Run         string             `json:"run"`
-	Seed        uint64             `json:"seed"`
-	Env         string             `json:"env"`
-	Target      string             `json:"target"`
-	Version     string             `json:"version,omitempty"` // of the target's system, if it has versions
-	Mode        string             `json:"mode"`
-	Set         map[string]string  `json:"set"` // the options that were given; all others have their defaults
-	Workload    string             `json:"workload"`
-	Nemesis     string             `json:"nemesis"`
-	Verdict     string             `json:"verdict"`
-	Exit        int                `json:"exit"`
-	Interrupted bool               `json:"interrupted"`
-	Error       string             `json:"error,omitempty"`   // of the harness
-	Unknown     []string           `json:"unknown"`           // empty unless the verdict is unknown
-	Incomplete  []string           `json:"incomplete"`        // what could not be judged beside another verdict
-	Reasons     []Reason           `json:"reasons,omitempty"` // the distinct codes of Unknown, or the code of Error
-	Reproduce   string             `json:"reproduce"`
-	Inexact     string             `json:"inexact,omitempty"` // why Reproduce gives another run each time; empty: it is exact
-	Anomalies   []AnomalySummary   `json:"anomalies"`
-	Causes      []Cause            `json:"causes,omitempty"`      // of the anomalies; the one that decides the verdict first
-	NotPromised []NotPromised      `json:"not_promised,omitzero"` // only of a valid run
-	Ops         histories.OpCounts `json:"ops"`
-	Ladder      []Rung             `json:"ladder,omitempty"` // of messages, by what their producers asked for; only where that differs
-	Faults      []FaultRecord      `json:"faults"`
-	Covered     *Covered           `json:"covered,omitempty"` // only with --nemesis swarm
-	VirtualMS   int64              `json:"virtual_ms"`
-	WallMS      int64              `json:"wall_ms"`
-	CheckMS     int64              `json:"check_ms"`
-	Seeds       []SeedSummary      `json:"seeds,omitempty"`
+	Run         string              `json:"run"`
+	Seed        uint64              `json:"seed"`
+	Env         string              `json:"env"`
+	Target      string              `json:"target"`
+	Version     string              `json:"version,omitempty"` // of the target's system, if it has versions
+	Mode        string              `json:"mode"`
+	Set         map[string]string   `json:"set"` // the options that were given; all others have their defaults
+	Workload    string              `json:"workload"`
+	Nemesis     string              `json:"nemesis"`
+	Verdict     string              `json:"verdict"`
+	Exit        int                 `json:"exit"`
+	Interrupted bool                `json:"interrupted"`
+	Error       string              `json:"error,omitempty"`   // of the harness
+	Unknown     []string            `json:"unknown"`           // empty unless the verdict is unknown
+	Incomplete  []string            `json:"incomplete"`        // what could not be judged beside another verdict
+	Reasons     []Reason            `json:"reasons,omitempty"` // the distinct codes of Unknown, or the code of Error
+	Reproduce   string              `json:"reproduce"`
+	Inexact     string              `json:"inexact,omitempty"` // why Reproduce gives another run each time; empty: it is exact
+	Anomalies   []AnomalySummary    `json:"anomalies"`
+	Causes      []Cause             `json:"causes,omitempty"`      // of the anomalies; the one that decides the verdict first
+	NotPromised []NotPromised       `json:"not_promised,omitzero"` // only of a valid run
+	Ops         histories.OpCounts  `json:"ops"`
+	Ladder      []Rung              `json:"ladder,omitempty"` // of messages, by what their producers asked for; only where that differs
+	Faults      []FaultRecord       `json:"faults"`
+	Covered     *Covered            `json:"covered,omitempty"` // only with --nemesis swarm
+	Rules       []checker.RuleCount `json:"rules,omitempty"`   // how often each invariant applied
+	VirtualMS   int64               `json:"virtual_ms"`
+	WallMS      int64               `json:"wall_ms"`
+	CheckMS     int64               `json:"check_ms"`
+	Seeds       []SeedSummary       `json:"seeds,omitempty"`
 }
 
 // Fail sets the verdict to an error of the harness. It replaces the verdict so far.

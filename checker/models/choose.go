@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/histories/jepsen"
+	"github.com/assay-project/assay/internal/text"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // harmless reports whether a function changes no data in any workload.
@@ -30,11 +32,11 @@ func choose(h *jepsen.History, opts Options) (model, error) {
 	if name == "" {
 		switch fit := fitting(h); len(fit) {
 		case 0:
-			return model{}, fmt.Errorf("no model fits the functions %.200s with such values: name one with --as %s", strings.Join(functionsOf(h), ", "), oneOf(Names()))
+			return model{}, fmt.Errorf("no model fits the functions %.200s with such values: name one with --as %s", strings.Join(functionsOf(h), ", "), text.Or(Names()))
 		case 1:
 			name = fit[0]
 		default:
-			return model{}, fmt.Errorf("several models fit: choose one with --as %s", oneOf(fit))
+			return model{}, fmt.Errorf("several models fit: choose one with --as %s", text.Or(fit))
 		}
 	}
 	if opts.Initial != "" && !strings.HasSuffix(name, "register") && name != "counter" && name != "bank" {
@@ -47,21 +49,13 @@ func unknownModel(name string) error {
 	if slices.Contains([]string{"list-append", "rw-register", "long-fork", "txn", "comments"}, name) {
 		return errors.New(name + " is a test of transactions, and assay judges none: use Elle or Jepsen")
 	}
-	return fmt.Errorf("unknown model %q (want %s)", name, oneOf(Names()))
-}
-
-func oneOf(names []string) string {
-	last := len(names) - 1
-	if last == 0 {
-		return names[0]
-	}
-	return strings.Join(names[:last], ", ") + " or " + names[last]
+	return usage.Unknown("model", name, Names())
 }
 
 // instead ends an error with the models that fit, if any do.
 func instead(h *jepsen.History) string {
 	if fit := fitting(h); len(fit) > 0 {
-		return " (want --as " + oneOf(fit) + ")"
+		return " (want --as " + text.Or(fit) + ")"
 	}
 	return ""
 }

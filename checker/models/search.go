@@ -25,6 +25,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories/jepsen"
+	"github.com/assay-project/assay/internal/text"
 )
 
 const (
@@ -374,9 +375,9 @@ func (s *search) report(m *machine) {
 			witnesses = append(witnesses, p.op)
 		}
 	}
-	text := "no order of the ops explains %s, the %s: in any order of those before and beside it, it finds %s"
+	sentence := "no order of the ops explains %s, the %s: in any order of those before and beside it, it finds %s"
 	what := strings.TrimSuffix(fmt.Sprintf("%s %s", stuck.F, argument(stuck).Short()), " nil")
-	s.j.found(checker.Nonlinearizable, "", witnesses, text, stuck, what, oneOf(states))
+	s.j.found(checker.Nonlinearizable, "", witnesses, sentence, stuck, what, text.Or(states))
 }
 
 // argument returns the value that an op stored, or else the one that it returned.

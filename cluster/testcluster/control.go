@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // mostRequest is the limit of a line on the control socket.
@@ -142,7 +142,7 @@ func (c *Cluster) do(ctx context.Context, line []byte) (reply Reply, stop bool) 
 	case err != nil:
 		err = fmt.Errorf(`%w (want one object on a line, such as {"do":"kill","nodes":["n1"]})`, err)
 	case actions[r.Do] == nil:
-		err = fmt.Errorf("unknown request %q (want %s)", r.Do, harness.OneOf(slices.Sorted(maps.Keys(actions))))
+		err = usage.Unknown("request", r.Do, slices.Sorted(maps.Keys(actions)))
 	default:
 		stop = r.Do == "stop"
 		err = actions[r.Do](ctx, &r, &reply)

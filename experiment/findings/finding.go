@@ -22,7 +22,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 //go:embed known
@@ -163,7 +163,7 @@ func named(all []Finding, word string) (found []Finding, err error) {
 	case len(found) > 0:
 		return found, nil
 	case len(near) > 0:
-		return nil, fmt.Errorf("unknown finding %q (want %s)", word, harness.OneOf(near))
+		return nil, usage.Unknown("finding", word, near)
 	}
 	return nil, fmt.Errorf("unknown finding %q (want a name that assay findings lists, a pattern such as 'nats-*', or a .yaml file)", word)
 }
@@ -214,7 +214,7 @@ func (f *Finding) check() error {
 	}
 	for _, class := range f.Shows {
 		if !slices.Contains(checker.Classes(), string(class)) {
-			return fmt.Errorf("shows: unknown class %q (want %s)", class, harness.OneOf(checker.Classes()))
+			return usage.BadName(string(class), checker.Classes(), "shows: unknown class %q", class)
 		}
 	}
 	if f.Tried == "" && f.Bad.String() == f.Fixed.String() {

@@ -21,7 +21,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/experiment/series"
-	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // Row is one row of the matrix.
@@ -218,7 +218,7 @@ func (r *Row) check() error {
 func (c *Case) check() error {
 	for _, class := range slices.Concat(c.Must, c.May, c.MustNot) {
 		if class.Weight() == checker.Class("").Weight() {
-			return fmt.Errorf("unknown class %q (want %s)", class, harness.OneOf(checker.Classes()))
+			return usage.Unknown("class", string(class), checker.Classes())
 		}
 	}
 	for _, class := range c.MustNot {

@@ -24,6 +24,7 @@ import (
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/reference"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 //go:embed table.yaml
@@ -145,7 +146,7 @@ func (c *Choice) pick(all []row) ([]row, error) {
 	for _, t := range c.Targets {
 		name, _, _ := strings.Cut(t, "@")
 		if !slices.Contains(known, name) {
-			return nil, fmt.Errorf("the table has no target %q (want %s)", name, harness.OneOf(known))
+			return nil, usage.BadName(name, known, "the table has no target %q", name)
 		}
 		if slices.Contains(seen, name) {
 			return nil, fmt.Errorf("--target names %s twice (want one version of it)", name)

@@ -130,3 +130,12 @@ func TestHarmIsRecorded(t *testing.T) {
 		require.True(t, caughtUp, "%v", s.Nodes)
 	}
 }
+
+// The kind declares no traits, but Downs implies a crash. So the guarantee allows the same loss of
+// consumer offsets as after kill.
+func TestIsCheckedLikeKill(t *testing.T) {
+	s := spec("recrash:leader")
+	s.Workload, s.Options = "group", map[string]string{"offsets": "side"}
+	res := assaytest.Run(t, s, assaytest.With(catalog(recrash.Kind())), assaytest.AllowPermitted())
+	require.Equal(t, judge.ExitPermitted, res.Summary.Exit, res.Why())
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // maxNodes bounds a cluster; more than this is a typing error, and every node costs memory.
@@ -39,7 +40,7 @@ type Settings struct {
 func (s Spec) Settings() (Settings, error) {
 	i := slices.Index(modeNames(), s.Mode)
 	if i < 0 {
-		return Settings{}, fmt.Errorf("unknown mode %q (want %s)", s.Mode, harness.OneOf(modeNames()))
+		return Settings{}, usage.Unknown("mode", s.Mode, modeNames())
 	}
 	m := modes()[i]
 	if s.Nodes < 1 || s.Nodes > maxNodes {
