@@ -7,9 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
-	"unicode/utf16"
+	"unicode"
 
 	"github.com/assay-project/assay/harness/target/internal/saved"
 )
@@ -39,30 +38,20 @@ func readProperties(path, dir string) (*properties, error) {
 	return p, p.parse(b)
 }
 
-// parse follows java.util.Properties.load. It is stricter about lines that are no setting: such a
-// line is often the rest of sasl.jaas.config, after a line that lacks its backslash.
+// parse is stricter than Java about lines that are not settings. Such a line is often the rest of
+// sasl.jaas.config, after a line that lacks its backslash.
 func (p *properties) parse(b []byte) error {
-	setting := regexp.MustCompile(`^([A-Za-z][\w.-]*)(?:\s*[=:]\s*|\s+|$)(.*)$`)
-	lines := regexp.MustCompile(`\r\n|\r|\n`).Split(saved.Text(b), -1)
-	for i := 0; i < len(lines); i++ {
-		first, line := i+1, strings.TrimSpace(lines[i])
-		if line == "" || strings.ContainsRune("#![", rune(line[0])) { // [default] heads some files
-			continue
-		}
-		for saved.Continues(line) && !isPlain(line) {
-			if line = line[:len(line)-1]; i+1 < len(lines) {
-				i++
-				line += strings.TrimSpace(lines[i])
-			}
-		}
-		m := setting.FindStringSubmatch(line)
+	validKey := regexp.MustCompile(`^[A-Za-z][\w.-]*$`)
+	for _, entry := range saved.Properties(b, clientContinuation) {
 		switch {
-		case m == nil:
-			return p.errorf("line %d is no setting (want key=value)", first)
-		case m[1] == "username" || m[1] == "password":
-			return p.errorf("line %d is a part of sasl.jaas.config: end the line before it with a backslash", first)
+		case strings.HasPrefix(entry.Key, "["): // some files start with [default]
+		case !validKey.MatchString(entry.Key):
+			return p.errorf("line %d is no setting (want key=value)", entry.Line)
+		case entry.Key == "username" || entry.Key == "password":
+			return p.errorf("line %d is a part of sasl.jaas.config: end the line before it with a backslash", entry.Line)
+		default:
+			p.values[entry.Key] = strings.TrimRightFunc(entry.Raw, unicode.IsSpace)
 		}
-		p.values[m[1]] = m[2]
 	}
 	p.unquote()
 	return nil
@@ -80,8 +69,12 @@ func (p *properties) unquote() {
 	}
 }
 
-// isPlain reports whether a line has librdkafka's password, which may end with a backslash.
-func isPlain(line string) bool { return strings.HasPrefix(line, "sasl.password") }
+// clientContinuation tolerates spaces after the backslash. It never continues librdkafka's
+// sasl.password, which may end with a backslash.
+func clientContinuation(line string) (head string, continues bool) {
+	head, continues = saved.Backslash(strings.TrimSpace(line))
+	return head, continues && !strings.HasPrefix(line, "sasl.password")
+}
 
 func (p *properties) errorf(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", p.path, fmt.Errorf(format, args...))
@@ -91,22 +84,7 @@ func (p *properties) errorf(format string, args ...any) error {
 func (p *properties) plain(key string) string { return p.values[key] }
 
 // java returns the value of a key as Java's clients read it.
-func (p *properties) java(key string) string {
-	var units []uint16
-	for _, part := range regexp.MustCompile(`(?s)\\u[0-9a-fA-F]{4}|\\.|[^\\]+`).FindAllString(p.values[key], -1) {
-		escaped, is := strings.CutPrefix(part, `\`)
-		if is && len(escaped) == 5 {
-			unit, _ := strconv.ParseUint(escaped[1:], 16, 16) // the expression has checked it
-			units = append(units, uint16(unit))
-			continue
-		}
-		if control, ok := map[string]string{"t": "\t", "n": "\n", "r": "\r", "f": "\f"}[escaped]; is && ok {
-			escaped = control
-		}
-		units = append(units, utf16.Encode([]rune(escaped))...)
-	}
-	return strings.TrimSpace(string(utf16.Decode(units)))
-}
+func (p *properties) java(key string) string { return strings.TrimSpace(saved.Unescape(p.values[key])) }
 
 // locate returns the path of a file that a setting names. A relative one counts from the working
 // directory, as for Kafka's own tools, or else from the directory of the properties.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/saved"
 )
 
 const (
@@ -178,13 +179,11 @@ func (c *conn) get(ctx context.Context, q command, into any) error {
 	return json.Unmarshal(a.body, into)
 }
 
-// properties reads lines of the form key=value.
+// properties reads settings without escapes, as a broker reports them and as tools.yml has them.
 func properties(text string) fields {
 	all := make(fields)
-	for line := range strings.Lines(text) {
-		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok {
-			all[key] = value
-		}
+	for _, p := range saved.Properties([]byte(text), saved.SingleLine) {
+		all[p.Key] = strings.TrimSpace(p.Raw)
 	}
 	return all
 }

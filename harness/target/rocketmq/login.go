@@ -20,7 +20,8 @@ const (
 	tlsCert, tlsKey      = "tls.client.certPath", "tls.client.keyPath"
 )
 
-var setting = regexp.MustCompile(`(?m)^\s*(accessKey|secretKey|tls\.[.A-Za-z]+)\s*[:=][ \t]*["']?(.*?)["']?\s*$`)
+// outerQuotes matches the quotes around a YAML value.
+var outerQuotes = regexp.MustCompile(`^["']|["']$`)
 
 // login reads the user's file. It has keys as in RocketMQ's tools.yml, settings as in its
 // tls.properties, or both.
@@ -33,9 +34,9 @@ func login(r target.Remote) (dialer, error) {
 	if err != nil {
 		return d, fmt.Errorf("--client-config: %w", err)
 	}
-	keys := make(fields)
-	for _, m := range setting.FindAllStringSubmatch(saved.Text(text), -1) {
-		keys[m[1]] = m[2]
+	keys := properties(string(text))
+	for key, value := range keys {
+		keys[key] = outerQuotes.ReplaceAllString(value, "")
 	}
 	d.accessKey, d.secretKey = keys["accessKey"], keys["secretKey"]
 	// Java's clients get tls.enable on their command line, so their files may lack it.

@@ -1,5 +1,5 @@
-// Package saved reads users' files: text as their editors save it, and PEM for TLS. It knows no
-// system's format.
+// Package saved reads users' files: text in common encodings, Java properties, and PEM for TLS. It
+// knows no system's settings.
 package saved
 
 import (

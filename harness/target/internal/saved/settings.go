@@ -3,10 +3,10 @@ package saved
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
@@ -25,37 +25,23 @@ type setting struct {
 	differs      string // where an earlier file has another value
 }
 
-// ReadSettings reads files. Of equal keys in a file the last one counts, as in Java. It leaves out
-// lines that are no setting, as Java in effect does.
+// ReadSettings reads properties files. If a file repeats a key, the last value counts, as in Java.
 func ReadSettings(files []target.UserFile) *Settings {
 	s := &Settings{values: map[string]setting{}}
-	form := regexp.MustCompile(`^([A-Za-z][\w.-]*)(?:\s*[=:]\s*|\s+)(.*)$`)
 	for _, f := range files {
 		earlier := maps.Clone(s.values)
-		lines := regexp.MustCompile(`\r\n|\r|\n`).Split(Text(f.Text), -1)
-		for i := 0; i < len(lines); i++ {
-			where, line := fmt.Sprintf("%s, line %d", f.Path, i+1), strings.TrimSpace(lines[i])
-			if line == "" || line[0] == '#' || line[0] == '!' {
-				continue
+		for _, p := range Properties(f.Text, Backslash) {
+			exact, old := Unescape(p.Raw), earlier[p.Key]
+			value := strings.TrimRightFunc(exact, unicode.IsSpace)
+			if !strings.EqualFold(old.value, value) {
+				old.differs = old.where
 			}
-			for ; Continues(line) && i+1 < len(lines); i++ {
-				line = line[:len(line)-1] + strings.TrimSpace(lines[i+1])
-			}
-			if m := form.FindStringSubmatch(line); m != nil {
-				old := earlier[m[1]]
-				if !strings.EqualFold(old.value, m[2]) {
-					old.differs = old.where
-				}
-				s.values[m[1]] = setting{m[2], where, strings.TrimRight(lines[i], " \t") != lines[i], old.differs}
-			}
+			where := fmt.Sprintf("%s, line %d", f.Path, p.Line)
+			s.values[p.Key] = setting{value: value, where: where, padded: value != exact, differs: old.differs}
 		}
 	}
 	return s
 }
-
-// Continues reports whether a line of properties goes on: it ends with an odd number of
-// backslashes.
-func Continues(line string) bool { return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1 }
 
 // Has reports whether any of some keys is set.
 func (s *Settings) Has(keys ...string) bool {

@@ -1,0 +1,38 @@
+package saved
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/harness/target"
+)
+
+func TestPropertiesFollowJava(t *testing.T) {
+	for file, want := range map[string][]Property{
+		"a=1\r\n b : 2\rc\t3\nd":     {{"a", "1", 1}, {"b", "2", 2}, {"c", "3", 3}, {"d", "", 4}},
+		"# x \\\n! y\n\na = =1 # z ": {{"a", "=1 # z ", 4}},
+		"a=1,\\\n  #2\\\n\nb=3\\":    {{"a", "1,#2", 1}, {"b", "3", 4}},
+		"a=1\\\\\nb=2\\ \nc=3":       {{"a", `1\`, 1}, {"b", "2 ", 2}, {"c", "3", 3}},
+		"a\\\n b=1":                  {{"ab", "1", 1}},
+		`a\=\ b=\t\:\ud83d\ude00`:    {{"a= b", "\t:\U0001F600", 1}},
+		"\ufeffa=ä":                  {{"a", "ä", 1}},
+		"a=\xe4":                     {{"a", "ä", 1}},
+		"\xff\xfea\x00=\x00\xe4\x00": {{"a", "ä", 1}},
+	} {
+		got := Properties([]byte(file), Backslash)
+		for i := range got {
+			got[i].Raw = Unescape(got[i].Raw)
+		}
+		require.Equal(t, want, got, "%q", file)
+	}
+	require.Equal(t, []Property{{"a", `1\`, 1}, {"b", "2", 2}}, Properties([]byte("a=1\\\nb=2"), SingleLine))
+}
+
+// A broker does not continue a line after "\ ", so the setting on the next line is in effect.
+func TestSettingAfterEscapedSpace(t *testing.T) {
+	s := ReadSettings([]target.UserFile{{Path: "f", Text: []byte("log.dirs=C:\\ \nunclean=tru\\u0065\n")}})
+	require.Equal(t, "true", s.Word("unclean", "false", "true"))
+	s.Number("unclean", 1)
+	require.ErrorContains(t, s.Err(), "f, line 2: ")
+}
