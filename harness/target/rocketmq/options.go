@@ -111,6 +111,9 @@ func before5(options fields) bool {
 }
 
 func configure(c target.Config) (map[string]string, error) {
+	if c.Nodes < 1 {
+		return nil, fmt.Errorf("bad number of nodes %d (want 1 or more)", c.Nodes)
+	}
 	all := make(fields)
 	for _, o := range options() {
 		if o.In(c.Mode) {

@@ -55,3 +55,8 @@ func TestPassedProperties(t *testing.T) {
 	require.NoError(t, checkTaken(c, fields{"slaveTimeout": "500.0"}))
 	require.ErrorContains(t, checkTaken(c, fields{"slaveTimeout": "3000"}), "has not taken slaveTimeout=500")
 }
+
+func TestNoNodes(t *testing.T) {
+	_, err := Target().Effective(target.Config{Mode: modeMasterSlave})
+	require.ErrorContains(t, err, "bad number of nodes 0")
+}
