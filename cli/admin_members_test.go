@@ -14,14 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/assay-project/assay/broker/bench"
+	"github.com/assay-project/assay/internal/launch"
 )
 
 // threeNodes runs a cluster whose leaders are elected. It returns the configuration file of its
 // first node, and what stops each node.
 func threeNodes(t *testing.T, mode string) (config string, stop []func()) {
 	t.Helper()
-	addrs, err := bench.FreeAddresses(6)
+	addrs, err := launch.FreeAddresses(6)
 	require.NoError(t, err)
 	dir := t.TempDir()
 	var nodes strings.Builder

@@ -22,13 +22,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/assay-project/assay/broker/bench"
 	"github.com/assay-project/assay/broker/node"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/fixed"
 	"github.com/assay-project/assay/experiment/table"
+	"github.com/assay-project/assay/internal/launch"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/systems"
@@ -258,7 +258,7 @@ func targets(t *testing.T, k kept) {
 
 // kafkaAPIs adds the Kafka APIs of a node, with their versions.
 func kafkaAPIs(t *testing.T, k kept, mode string) {
-	addrs, err := bench.FreeAddresses(2)
+	addrs, err := launch.FreeAddresses(2)
 	require.NoError(t, err)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "n1.yaml")

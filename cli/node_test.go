@@ -14,16 +14,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/broker/bench"
 	"github.com/assay-project/assay/broker/replication/masterslave"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
+	"github.com/assay-project/assay/internal/launch"
 )
 
 // writeConfig writes the configuration of a cluster of one node and returns the file and the node's
 // peer address.
 func writeConfig(t *testing.T) (file, peer string) {
 	t.Helper()
-	addrs, err := bench.FreeAddresses(2)
+	addrs, err := launch.FreeAddresses(2)
 	require.NoError(t, err)
 	dir := t.TempDir()
 	file = filepath.Join(dir, "n1.yaml")

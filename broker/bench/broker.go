@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/assay-project/assay/broker/node"
+	"github.com/assay-project/assay/internal/launch"
 )
 
 const (
@@ -28,7 +28,8 @@ const (
 // Broker is a running cluster of three nodes of the reference broker. It has one topic with one
 // partition.
 type Broker struct {
-	processes
+	launch.Nodes
+	program string // runs the nodes
 
 	mu     sync.Mutex // guards what follows; held while somebody looks for a leader
 	leader string     // address of the partition's last known leader
@@ -39,14 +40,16 @@ type Broker struct {
 func StartBroker(ctx context.Context, program, dir, mode string, options map[string]string) (_ *Broker, err error) {
 	ctx, cancel := context.WithTimeout(ctx, benchTimeout)
 	defer cancel()
-	nodes, err := newNodes(program, dir, benchNodes, node.Config{Mode: mode, Options: options})
+	nodes, err := newNodes(dir, benchNodes, mode, options)
 	if err != nil {
 		return nil, err
 	}
-	if err := nodes.start(); err != nil {
-		return nil, err
+	for _, n := range nodes {
+		if err := n.Serve(program); err != nil {
+			return nil, errors.Join(err, nodes.Close())
+		}
 	}
-	b := &Broker{processes: nodes}
+	b := &Broker{Nodes: nodes, program: program}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, b.Close())
@@ -57,10 +60,10 @@ func StartBroker(ctx context.Context, program, dir, mode string, options map[str
 		return nil, err
 	}
 	defer cl.Close()
-	if err := await(ctx, nodes, func() error { return createTopic(ctx, cl, 1) }); err != nil {
+	if err := launch.Await(ctx, nodes, func() error { return createTopic(ctx, cl, 1) }); err != nil {
 		return nil, fmt.Errorf("create a topic: %w", err)
 	}
-	return b, await(ctx, nodes, func() error { return b.ready(ctx) })
+	return b, launch.Await(ctx, nodes, func() error { return b.ready(ctx) })
 }
 
 // createTopic creates the topic, if there is none.
@@ -93,12 +96,12 @@ func partitionOf(ctx context.Context, cl *kgo.Client) (p kmsg.MetadataResponseTo
 }
 
 // leads asks a client's nodes who leads the partition.
-func (b *Broker) leads(ctx context.Context, cl *kgo.Client) (*process, error) {
+func (b *Broker) leads(ctx context.Context, cl *kgo.Client) (*launch.Node, error) {
 	p, err := partitionOf(ctx, cl)
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range b.processes {
+	for _, n := range b.Nodes {
 		if n.ID == p.Leader {
 			return n, nil
 		}
@@ -125,12 +128,12 @@ func (b *Broker) look(ctx context.Context, known string) error {
 	if b.leader != known {
 		return nil
 	}
-	cl, err := client(b.processes...)
+	cl, err := client(b.Nodes...)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	return await(ctx, b.processes, func() error {
+	return launch.Await(ctx, b.Nodes, func() error {
 		n, err := b.leads(ctx, cl)
 		if err == nil {
 			b.leader = n.Kafka
@@ -178,7 +181,7 @@ func (b *Broker) Connect(ctx context.Context, records, size int) (Conn, error) {
 func (b *Broker) dial(ctx context.Context, records, size int) (*brokerConn, error) {
 	c := &brokerConn{b: b}
 	if err := c.reach(ctx); err != nil {
-		return nil, errors.Join(err, b.alive())
+		return nil, errors.Join(err, b.Crashed())
 	}
 	c.request = produceBytes(benchTopic, records, size)
 	return c, nil
@@ -214,7 +217,7 @@ func (c *brokerConn) Send() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), benchTimeout)
 	defer cancel()
-	return await(ctx, c.b.processes, func() error {
+	return launch.Await(ctx, c.b.Nodes, func() error {
 		if err := c.b.look(ctx, c.leader); err != nil {
 			return err
 		}

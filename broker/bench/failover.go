@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/assay-project/assay/internal/launch"
 )
 
 const (
@@ -32,7 +34,8 @@ func Failover(ctx context.Context, program, dir, mode string, kills int) (gaps [
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, b.Close()) }()
-	producer, err := kgo.NewClient(seeds(b.processes), kgo.MetadataMinAge(metadataAge), kgo.DefaultProduceTopic(benchTopic))
+	producer, err := kgo.NewClient(kgo.SeedBrokers(b.Bootstrap()...),
+		kgo.MetadataMinAge(metadataAge), kgo.DefaultProduceTopic(benchTopic))
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +63,7 @@ func (b *Broker) killLeader(ctx context.Context, producer *kgo.Client) (time.Dur
 	}
 	killed := make(chan struct{})
 	go func() { // in the middle of a request
-		leader.kill()
+		leader.Kill()
 		close(killed)
 	}()
 	gap, err := write(ctx, producer, time.Now().Add(steadyTime))
@@ -68,7 +71,7 @@ func (b *Broker) killLeader(ctx context.Context, producer *kgo.Client) (time.Dur
 	if err != nil {
 		return 0, fmt.Errorf("write after the kill of node %d: %w", leader.ID, err)
 	}
-	if err := leader.start(); err != nil {
+	if err := leader.Serve(b.program); err != nil {
 		return 0, err
 	}
 	own, err := client(leader)
@@ -76,9 +79,9 @@ func (b *Broker) killLeader(ctx context.Context, producer *kgo.Client) (time.Dur
 		return 0, err
 	}
 	defer own.Close()
-	return gap, await(ctx, b.processes, func() error {
+	return gap, launch.Await(ctx, b.Nodes, func() error {
 		p, err := partitionOf(ctx, own)
-		if err == nil && len(p.ISR) < len(b.processes) {
+		if err == nil && len(p.ISR) < len(b.Nodes) {
 			err = fmt.Errorf("only nodes %v are in sync", p.ISR)
 		}
 		return err

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/assay-project/assay/broker/replication"
+	"github.com/assay-project/assay/internal/launch"
 )
 
 // The floor is about the least that a replicated log must do: one leader and two followers, each a
@@ -23,14 +23,14 @@ import (
 // Floor is a running floor: see the package comment.
 type Floor struct {
 	leader string // its address
-	processes
+	launch.Nodes
 }
 
 // StartFloor starts a floor with its files in dir. It acknowledges a request when this many of its
 // three replicas have it. With sync, they must have it on disk. program must run a FloorNode when
 // called with FloorNode.Args.
 func StartFloor(program, dir string, sync bool, copies int) (_ *Floor, err error) {
-	addrs, err := FreeAddresses(floorReplicas)
+	addrs, err := launch.FreeAddresses(floorReplicas)
 	if err != nil {
 		return nil, err
 	}
@@ -40,10 +40,10 @@ func StartFloor(program, dir string, sync bool, copies int) (_ *Floor, err error
 		if i == 0 {
 			n.Followers = addrs[1:]
 		}
-		f.processes = append(f.processes, &process{Member: replication.Member{ID: int32(i + 1)}, command: append([]string{program}, n.Args()...)})
-	}
-	if err := f.start(); err != nil {
-		return nil, err
+		f.Nodes = append(f.Nodes, &launch.Node{Process: launch.Process{Name: fmt.Sprintf("n%d", i+1)}})
+		if err := f.Nodes[i].Start(program, n.Args()...); err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
 	}
 	return f, nil
 }
@@ -67,7 +67,7 @@ type floorConn struct {
 func (f *Floor) Connect(ctx context.Context, records, size int) (Conn, error) {
 	c, err := dialSoon(ctx, f.leader)
 	if err != nil {
-		return nil, fmt.Errorf("reach the floor: %w", errors.Join(err, f.alive()))
+		return nil, fmt.Errorf("reach the floor: %w", errors.Join(err, f.Crashed()))
 	}
 	return FloorClient(c, records, size), nil
 }
@@ -96,7 +96,7 @@ func dialSoon(ctx context.Context, addr string) (c net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
 	var d net.Dialer
-	err = await(ctx, nil, func() (err error) {
+	err = launch.Await(ctx, nil, func() (err error) {
 		c, err = d.DialContext(ctx, "tcp", addr)
 		return err
 	})

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strconv"
+	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -14,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/broker/node"
+	"github.com/assay-project/assay/internal/launch"
 	"github.com/assay-project/assay/internal/osproc"
 )
 
@@ -39,19 +42,19 @@ func Recovery(ctx context.Context, program, dir string, l Log) (starts []Start, 
 	if err != nil {
 		return nil, err
 	}
-	defer n.kill()
+	defer n.Kill()
 	for _, how := range []struct {
-		after  string
-		signal syscall.Signal
-	}{{"stop", syscall.SIGTERM}, {"kill", syscall.SIGKILL}} {
-		if err := n.end(how.signal); err != nil {
+		after string
+		end   func() error
+	}{{"stop", n.Stop}, {"kill", launch.Nodes{n}.Close}} {
+		if err := how.end(); err != nil {
 			return starts, err
 		}
-		took, err := n.restart(ctx)
+		took, err := restart(ctx, n, program)
 		if err != nil {
 			return starts, fmt.Errorf("start after a %s: %w", how.after, err)
 		}
-		resident, err := n.resident()
+		resident, err := residentBytes(n)
 		if err != nil {
 			return starts, err
 		}
@@ -68,20 +71,20 @@ func Waiting(ctx context.Context, program, dir string, consumers int, d time.Dur
 	if err != nil {
 		return 0, err
 	}
-	defer n.kill()
+	defer n.Kill()
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	errs := make([]error, consumers)
 	for i := range consumers {
-		wg.Go(func() { errs[i] = n.wait(ctx, int32(i)) })
+		wg.Go(func() { errs[i] = wait(ctx, n, int32(i)) })
 	}
 	time.Sleep(2 * time.Second) // until all have connected
-	before, known := osproc.CPUTime(n.cmd.Process.Pid)
+	before, known := osproc.CPUTime(n.PID())
 	time.Sleep(d)
-	after, _ := osproc.CPUTime(n.cmd.Process.Pid)
+	after, _ := osproc.CPUTime(n.PID())
 	cancel()
 	wg.Wait()
-	if err := cmp.Or(cmp.Or(errs...), processes{n}.alive()); err != nil {
+	if err := cmp.Or(cmp.Or(errs...), n.Crashed()); err != nil {
 		return 0, err // the other consumers say the same
 	}
 	if !known {
@@ -91,24 +94,24 @@ func Waiting(ctx context.Context, program, dir string, consumers int, d time.Dur
 }
 
 // alone starts a cluster of one node, and writes a log.
-func alone(ctx context.Context, program, dir string, l Log) (*process, error) {
-	nodes, err := newNodes(program, dir, 1, node.Config{Mode: node.ModeMasterSlave})
+func alone(ctx context.Context, program, dir string, l Log) (*launch.Node, error) {
+	nodes, err := newNodes(dir, 1, node.ModeMasterSlave, nil)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := nodes[0].restart(ctx); err != nil {
+	if _, err := restart(ctx, nodes[0], program); err != nil {
 		return nil, errors.Join(err, nodes.Close())
 	}
-	if err := nodes[0].fill(ctx, l); err != nil {
+	if err := fill(ctx, nodes[0], l); err != nil {
 		return nil, errors.Join(fmt.Errorf("write the log: %w", err), nodes.Close())
 	}
 	return nodes[0], nil
 }
 
 // restart starts the node, and returns how long it took until that led and served.
-func (p *process) restart(ctx context.Context) (time.Duration, error) {
+func restart(ctx context.Context, p *launch.Node, program string) (time.Duration, error) {
 	begin := time.Now()
-	if err := p.start(); err != nil {
+	if err := p.Serve(program); err != nil {
 		return 0, err
 	}
 	cl, err := client(p)
@@ -116,7 +119,7 @@ func (p *process) restart(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	defer cl.Close()
-	err = await(ctx, processes{p}, func() error {
+	err = launch.Await(ctx, launch.Nodes{p}, func() error {
 		resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl.Broker(1))
 		if err != nil {
 			return err
@@ -149,7 +152,7 @@ func listed(ctx context.Context, cl *kgo.Client) error {
 }
 
 // fill makes the topic and writes the log: each request has a batch for every partition.
-func (p *process) fill(ctx context.Context, l Log) error {
+func fill(ctx context.Context, p *launch.Node, l Log) error {
 	cl, err := client(p)
 	if err != nil {
 		return err
@@ -175,7 +178,7 @@ func (p *process) fill(ctx context.Context, l Log) error {
 }
 
 // wait is a consumer that waits for a message of a partition until ctx ends.
-func (p *process) wait(ctx context.Context, partition int32) error {
+func wait(ctx context.Context, p *launch.Node, partition int32) error {
 	cl, err := client(p)
 	if err != nil {
 		return err
@@ -200,4 +203,15 @@ func (p *process) wait(ctx context.Context, partition int32) error {
 			return fmt.Errorf("consumer of partition %d: %w", partition, err)
 		}
 	}
+}
+
+// residentBytes returns the resident memory of a node.
+func residentBytes(p *launch.Node) (int64, error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(b), "VmRSS:")
+	kilobytes, err := strconv.ParseInt(strings.Fields(rest + " ?")[0], 10, 64)
+	return kilobytes << 10, err
 }

@@ -72,7 +72,7 @@ func TestSaramaAdmin(t *testing.T) {
 	}, 30*time.Second, 50*time.Millisecond)
 
 	require.Eventually(t, func() bool { // it may not have heard yet that it is in sync
-		_, err := c.run("admin", "transfer", "--config", c.configs[0], "--node", "1")
+		_, err := c.run("admin", "transfer", "--config", c.nodes[0].Config(), "--node", "1")
 		return err == nil && first().Leader == 1
 	}, 10*time.Second, 20*time.Millisecond)
 	elected, err := admin.ElectLeaders(sarama.PreferredElection, map[string][]int32{topic: {0}})

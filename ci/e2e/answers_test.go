@@ -26,9 +26,7 @@ func TestAnswers(t *testing.T) {
 	trials.Integration(t, "needs real Kafka clients")
 	const file = "testdata/kafka-answers.txt"
 	if *withKafka {
-		jars, _ := installJava(t)
-		require.NotEmpty(t, jars)
-		says := interview(t, startKafka(t, jars, 1))
+		says := interview(t, startKafka(t, 1))
 		if *update {
 			require.NoError(t, os.WriteFile(file, []byte(says), 0o644))
 		}

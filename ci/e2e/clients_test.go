@@ -36,7 +36,7 @@ func TestClients(t *testing.T) {
 			}
 			var c *processes
 			if mode == kafka {
-				c = startKafka(t, jars, 3)
+				c = startKafka(t, 3)
 			} else {
 				c = startProcesses(t, 3, mode, options[mode]+", "+groupOptions)
 			}

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"bytes"
 	"errors"
 	"os/exec"
 	"testing"
@@ -21,8 +20,8 @@ func TestFailedDiskEndsTheNode(t *testing.T) {
 
 	// A file may not grow beyond a few frames from now on, as if the disk were full.
 	limit := unix.Rlimit{Cur: 1 << 10, Max: 1 << 10}
-	node := c.procs[0]
-	require.NoError(t, unix.Prlimit(node.Process.Pid, unix.RLIMIT_FSIZE, &limit, nil))
+	node := c.nodes[0]
+	require.NoError(t, unix.Prlimit(node.PID(), unix.RLIMIT_FSIZE, &limit, nil))
 	cl, err := kgo.NewClient(kgo.SeedBrokers(c.kafka...), kgo.RecordDeliveryTimeout(3*time.Second), kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	require.NoError(t, err)
 	defer cl.Close()
@@ -32,7 +31,7 @@ func TestFailedDiskEndsTheNode(t *testing.T) {
 	var exit *exec.ExitError
 	require.True(t, errors.As(node.Wait(), &exit))
 	require.Equal(t, 1, exit.ExitCode())
-	require.Contains(t, node.Stderr.(*bytes.Buffer).String(), "assay: node 1: its disk has failed")
+	require.Contains(t, node.Output(), "assay: node 1: its disk has failed")
 
 	c.start(0)
 	require.Equal(t, []string{"before"}, consumeFranz(t, c, topic, 1))

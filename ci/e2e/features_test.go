@@ -24,7 +24,7 @@ func TestGroupFeatures(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			var c *processes
 			if mode == kafka {
-				c = startKafka(t, jars, 1)
+				c = startKafka(t, 1)
 			} else {
 				c = startProcesses(t, 1, mode, groupOptions)
 			}

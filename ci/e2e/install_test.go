@@ -17,7 +17,7 @@ import (
 // sources are the client programs and their lock files.
 const sources = "clients"
 
-// jvm is how Java's programs and Kafka itself start fast.
+// jvm starts the Java clients quickly.
 var jvm = []string{"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp"}
 
 // installPrograms returns all clients that this machine can run. What is missing is said, and is a

@@ -110,7 +110,7 @@ func (s *suite) handOver() {
 	s.t.Helper()
 	for i := range 3 {
 		require.True(s.t, until(time.Minute, func() bool { // a node that is not in sync yet is passed over
-			_, _ = s.processes.run("admin", "transfer", "--config", s.configs[0], "--node", fmt.Sprint(i+1))
+			_, _ = s.processes.run("admin", "transfer", "--config", s.nodes[0].Config(), "--node", fmt.Sprint(i+1))
 			return s.partition("leaders").Leader == int32(i+1)
 		}), "node %d does not lead", i+1)
 	}
@@ -144,7 +144,7 @@ func (s *suite) depose(topic string, end func(int)) int {
 	dead := int(leader) - 1
 	end(dead)
 	if s.mode == "master-slave" { // an operator says who leads
-		next := s.configs[(dead+1)%3]
+		next := s.nodes[(dead+1)%3].Config()
 		require.True(s.t, until(30*time.Second, func() bool {
 			_, err := s.processes.run("admin", "promote", "--config", next, "--group", "0")
 			return err == nil

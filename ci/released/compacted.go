@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/assay-project/assay/internal/launch"
 )
 
 // This file adds the two kinds of compacted data to a fixture: a compacted topic and consumer
@@ -40,7 +42,7 @@ func fillCompacted(ctx context.Context, addrs []string) error {
 			return err
 		}
 	}
-	return until(ctx, func() error {
+	return launch.Await(ctx, nil, func() error {
 		p := newPart(0, records)
 		if err := read(ctx, addrs, map[string]map[int32]*part{compactedTopic: {0: p}}); err != nil {
 			return err
@@ -62,7 +64,7 @@ func commitOffsets(ctx context.Context, addrs []string, group, topic string) err
 	for _, at := range []int64{3, 11, 17} {
 		var offsets kadm.Offsets
 		offsets.Add(kadm.Offset{Topic: topic, At: at, LeaderEpoch: 1, Metadata: fmt.Sprint("commit-", at)})
-		if err := until(ctx, func() error { return kadm.NewClient(cl).CommitAllOffsets(ctx, group, offsets) }); err != nil {
+		if err := launch.Await(ctx, nil, func() error { return kadm.NewClient(cl).CommitAllOffsets(ctx, group, offsets) }); err != nil {
 			return fmt.Errorf("group %s: %w", group, err)
 		}
 	}

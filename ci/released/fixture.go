@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/assay-project/assay/internal/launch"
 )
 
 // What a fixture has beside n1.yaml and the data in n1.
@@ -30,48 +32,32 @@ const (
 func makeFixture(ctx context.Context, binary, dir, mode string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	at, err := addresses(2)
+	const options = `options: {segment.bytes: "8192", retention.bytes: "30000", offsets.retention.minutes: "52560000"}`
+	nodes, err := launch.Configure(dir, 1, fmt.Sprintf("cluster: kept\nmode: %s\n%s", mode, options))
 	if err != nil {
 		return err
 	}
-	config := fmt.Sprintf(`cluster: kept
-id: 1
-mode: %[1]s
-data: n1
-listen: %[2]s
-peer: %[3]s
-nodes:
-  - {id: 1, group: 0, kafka: "%[2]s", peer: "%[3]s"}
-options: {segment.bytes: "8192", retention.bytes: "30000", offsets.retention.minutes: "52560000"}
-`, mode, at[0], at[1])
-	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "n1.yaml"), []byte(config), 0o644)); err != nil {
+	s := nodes[0]
+	defer s.Kill()
+	if err := s.Serve(binary); err != nil {
 		return err
 	}
-	s, err := newServer(dir, "n1")
+	if err := fill(ctx, []string{s.Kafka}); err != nil {
+		return fmt.Errorf("%w; the node's output:\n%s", err, s.Output())
+	}
+	if err := beginProducer(ctx, []string{s.Kafka}, filepath.Join(dir, producerFile)); err != nil {
+		return err
+	}
+	seen, err := settled(ctx, []string{s.Kafka})
 	if err != nil {
 		return err
 	}
-	defer s.kill()
-	if err := s.start(binary); err != nil {
-		return err
-	}
-	if err := fill(ctx, []string{s.kafka}); err != nil {
-		return fmt.Errorf("%w; the log of the node ends with\n%s", err, s.lastWords())
-	}
-	if err := beginProducer(ctx, []string{s.kafka}, filepath.Join(dir, producerFile)); err != nil {
-		return err
-	}
-	seen, err := settled(ctx, []string{s.kafka})
+	committed, err := dumpOffsets(ctx, []string{s.Kafka})
 	if err != nil {
 		return err
 	}
-	committed, err := dumpOffsets(ctx, []string{s.kafka})
-	if err != nil {
-		return err
-	}
-	s.kill()
+	s.Kill()
 	return errors.Join(
-		os.Remove(filepath.Join(dir, "n1.log")),
 		os.WriteFile(filepath.Join(dir, dumpFile), []byte(seen), 0o644),
 		os.WriteFile(filepath.Join(dir, offsetsFile), []byte(committed), 0o644),
 	)
@@ -183,7 +169,7 @@ func createWith(ctx context.Context, addrs []string, topic string, partitions in
 		return err
 	}
 	defer cl.Close()
-	return until(ctx, func() error {
+	return launch.Await(ctx, nil, func() error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		r, err := kadm.NewClient(cl).CreateTopic(ctx, partitions, -1, settings, topic)

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	_ "github.com/assay-project/assay/cli" // go test would not see a change of what today builds
+	"github.com/assay-project/assay/internal/launch"
 )
 
 // today builds this tree.
@@ -71,15 +71,19 @@ func serving(ctx context.Context, addrs []string, topics int) error {
 	return errors.Join(err, ends.Error())
 }
 
-// exited reports whether the process has ended by itself.
-func (s *server) exited() bool { return len(s.ended) > 0 }
-
-// stop is a clean stop.
-func (s *server) stop() error {
-	if err := s.end(syscall.SIGTERM); err != nil {
-		return fmt.Errorf("%s did not stop cleanly: %w; its log ends with\n%s", s.name, err, s.lastWords())
+// fixtureNode returns the node of a fixture, without starting it.
+func fixtureNode(dir string) (*launch.Node, error) {
+	n := &launch.Node{Process: launch.Process{Name: "n1", Dir: dir}}
+	config, err := os.ReadFile(n.Config())
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	listen := regexp.MustCompile(`(?m)^listen: "?([^"\s]+)`).FindSubmatch(config)
+	if listen == nil {
+		return nil, fmt.Errorf("%s has no line `listen: HOST:PORT`", n.Config())
+	}
+	n.Kafka = string(listen[1])
+	return n, nil
 }
 
 // move gives a fixture free addresses in place of those with which it was made.
@@ -91,7 +95,7 @@ func move(t *testing.T, dir string) {
 	moved := make(map[string]string)
 	text := regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllStringFunc(string(config), func(old string) string {
 		if moved[old] == "" {
-			free, err := addresses(1)
+			free, err := launch.FreeAddresses(1)
 			require.NoError(t, err)
 			moved[old] = free[0]
 		}
@@ -123,23 +127,23 @@ func opens(t *testing.T, binary, file string) {
 	move(t, dir)
 	want, err := os.ReadFile(filepath.Join(dir, dumpFile))
 	require.NoError(t, err)
-	s, err := newServer(dir, "n1")
+	s, err := fixtureNode(dir)
 	require.NoError(t, err)
-	t.Cleanup(s.kill)
-	ctx, addrs := within(t, time.Minute), []string{s.kafka}
+	t.Cleanup(s.Kill)
+	ctx, addrs := within(t, time.Minute), []string{s.Kafka}
 	for range 2 {
-		require.NoError(t, s.start(binary))
-		require.NoError(t, until(ctx, func() error { return serving(ctx, addrs, strings.Count(string(want), "topic ")) }), "%s", s.lastWords())
+		require.NoError(t, s.Serve(binary))
+		require.NoError(t, launch.Await(ctx, nil, func() error { return serving(ctx, addrs, strings.Count(string(want), "topic ")) }), "%s", s.Output())
 		got, err := dump(ctx, addrs)
-		require.NoError(t, err, "%s", s.lastWords())
+		require.NoError(t, err, "%s", s.Output())
 		require.Equal(t, withoutUnknownEpochs(string(want), string(want)), withoutUnknownEpochs(string(want), got))
 		if strings.Contains(string(want), "topic "+compactedTopic+" ") { // groups came with compaction
 			requireOffsets(t, ctx, addrs, filepath.Join(dir, offsetsFile))
 		}
-		require.NoError(t, s.stop())
+		require.NoError(t, s.Stop())
 	}
-	require.NoError(t, s.start(binary))
-	require.NoError(t, until(ctx, func() error { return serving(ctx, addrs, 1) }))
+	require.NoError(t, s.Serve(binary))
+	require.NoError(t, launch.Await(ctx, nil, func() error { return serving(ctx, addrs, 1) }))
 	goesOn(t, ctx, addrs, filepath.Join(dir, producerFile))
 }
 
@@ -149,7 +153,7 @@ func requireOffsets(t *testing.T, ctx context.Context, addrs []string, file stri
 	want, err := os.ReadFile(file)
 	require.NoError(t, err)
 	require.NotEmpty(t, want)
-	require.NoError(t, until(ctx, func() error {
+	require.NoError(t, launch.Await(ctx, nil, func() error {
 		got, err := dumpOffsets(ctx, addrs)
 		if err == nil && got != string(want) {
 			return fmt.Errorf("the committed offsets are\n%swant\n%s", got, want)

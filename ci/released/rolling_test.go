@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -19,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/assay-project/assay/internal/launch"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -51,35 +51,20 @@ func release(t *testing.T, commit string) string {
 type cluster struct {
 	t       *testing.T
 	mode    string
-	servers []*server
+	servers launch.Nodes
 	addrs   []string // for clients
 }
 
 func newCluster(t *testing.T, mode, options string) *cluster {
-	const n = 3
-	dir := t.TempDir()
-	at, err := addresses(2 * n)
+	nodes, err := launch.Configure(t.TempDir(), 3, fmt.Sprintf("cluster: rolling\nmode: %s\noptions: {%s}", mode, options))
 	require.NoError(t, err)
-	var members strings.Builder
-	for i := range n {
-		fmt.Fprintf(&members, "  - {id: %d, group: 0, kafka: %q, peer: %q}\n", i+1, at[i], at[n+i])
-	}
-	c := &cluster{t: t, mode: mode, addrs: at[:n]}
-	for i := range n {
-		name := fmt.Sprintf("n%d", i+1)
-		config := fmt.Sprintf("cluster: rolling\nid: %d\nmode: %s\ndata: %s\nlisten: %s\npeer: %s\nnodes:\n%soptions: {%s}\n", i+1, mode, name, at[i], at[n+i], members.String(), options)
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name+".yaml"), []byte(config), 0o644))
-		s, err := newServer(dir, name)
-		require.NoError(t, err)
-		c.servers = append(c.servers, s)
-		t.Cleanup(s.kill)
-	}
-	return c
+	t.Cleanup(func() { require.NoError(t, nodes.Close()) })
+	return &cluster{t: t, mode: mode, servers: nodes, addrs: nodes.Bootstrap()}
 }
 
 // admin runs `assay admin` of a version, and returns what it prints.
 func (c *cluster) admin(binary, command string, args ...string) (string, error) {
-	args = append([]string{"admin", command, "--config", filepath.Join(c.servers[0].dir, "n1.yaml")}, args...)
+	args = append([]string{"admin", command, "--config", c.servers[0].Config()}, args...)
 	out, err := exec.CommandContext(c.t.Context(), binary, args...).CombinedOutput()
 	return string(out), err
 }
@@ -87,7 +72,7 @@ func (c *cluster) admin(binary, command string, args ...string) (string, error) 
 // whole waits until every replica has everything, so that the next node may stop.
 func (c *cluster) whole(binary string) {
 	c.t.Helper()
-	require.NoError(c.t, until(within(c.t, time.Minute), func() error {
+	require.NoError(c.t, launch.Await(within(c.t, time.Minute), nil, func() error {
 		if err := serving(c.t.Context(), c.addrs, 1); err != nil {
 			return err
 		}
@@ -136,7 +121,7 @@ func behind(mode, status string) error {
 func (c *cluster) logs() string {
 	var b strings.Builder
 	for _, s := range c.servers {
-		fmt.Fprintf(&b, "%s:\n%s", s.name, s.lastWords())
+		fmt.Fprintf(&b, "%s:\n%s", s.Name, s.Output())
 	}
 	return b.String()
 }
@@ -156,7 +141,7 @@ func (c *cluster) replace(i int, binary string) {
 			// Right after the first start, it may still be joining, with a log that is short enough
 			// to pass for whole.
 			early := regexp.MustCompile(`has more history|has not caught up`)
-			require.NoError(c.t, until(within(c.t, time.Minute), func() error {
+			require.NoError(c.t, launch.Await(within(c.t, time.Minute), nil, func() error {
 				if out, err = c.admin(binary, "promote", "--node", next); early.MatchString(out) {
 					return errors.New(out)
 				}
@@ -166,8 +151,8 @@ func (c *cluster) replace(i int, binary string) {
 			require.Contains(c.t, out, "(safe)")
 		}
 	}
-	require.NoError(c.t, c.servers[i].stop())
-	require.NoError(c.t, c.servers[i].start(binary))
+	require.NoError(c.t, c.servers[i].Stop())
+	require.NoError(c.t, c.servers[i].Serve(binary))
 }
 
 // load writes to every partition of a topic, one message after another, with an idempotent producer
@@ -275,7 +260,7 @@ func (c *cluster) operate(binary, tag string) {
 			require.NoError(c.t, altered[0].Err)
 		}
 		if c.mode != "master-slave" { // there, replace promotes
-			require.NoError(c.t, until(ctx, func() error { // it may not be in sync yet
+			require.NoError(c.t, launch.Await(ctx, nil, func() error { // it may not be in sync yet
 				out, err := c.admin(binary, "transfer", "--node", strconv.Itoa(i+1))
 				if err != nil && !strings.Contains(out, "leads already") {
 					return fmt.Errorf("%w: %s", err, out)
@@ -284,7 +269,7 @@ func (c *cluster) operate(binary, tag string) {
 			}))
 		}
 		for _, other := range c.addrs {
-			require.NoError(c.t, until(ctx, func() error { return sees(ctx, other, topic, c.mode == "isr", value) }), "%s", c.logs())
+			require.NoError(c.t, launch.Await(ctx, nil, func() error { return sees(ctx, other, topic, c.mode == "isr", value) }), "%s", c.logs())
 		}
 	}
 }
@@ -344,7 +329,7 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			c := newCluster(t, mode, options)
 			for _, s := range c.servers {
-				require.NoError(t, s.start(old))
+				require.NoError(t, s.Serve(old))
 			}
 			l := c.load()
 			c.whole(old)
@@ -381,45 +366,45 @@ func TestDowngrade(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, filepath.Join("testdata", "nodes", previous+"-"+mode+".tar.gz"), dir)
 			move(t, dir)
-			s, err := newServer(dir, "n1")
+			s, err := fixtureNode(dir)
 			require.NoError(t, err)
-			t.Cleanup(s.kill)
-			ctx, addrs := within(t, time.Minute), []string{s.kafka}
+			t.Cleanup(s.Kill)
+			ctx, addrs := within(t, time.Minute), []string{s.Kafka}
 			// up starts a version and returns what it has. A version that refuses the disk ends.
 			up := func(binary string) (string, error) {
-				require.NoError(t, s.start(binary))
-				err := until(ctx, func() error {
-					if s.exited() {
+				require.NoError(t, s.Serve(binary))
+				err := launch.Await(ctx, nil, func() error {
+					if s.Crashed() != nil {
 						return nil
 					}
 					return serving(ctx, addrs, 6)
 				})
-				require.NoError(t, err, "%s", s.lastWords())
-				if s.exited() {
-					return "", s.end(os.Kill)
+				require.NoError(t, err, "%s", s.Output())
+				if s.Crashed() != nil {
+					return "", s.Wait()
 				}
 				seen, err := dump(ctx, addrs)
-				require.NoError(t, err, "%s", s.lastWords())
+				require.NoError(t, err, "%s", s.Output())
 				return seen, nil
 			}
 			_, err = up(current)
 			require.NoError(t, err)
 			goesOn(t, ctx, addrs, filepath.Join(dir, producerFile))
 			require.NoError(t, configure(ctx, addrs, "set"))
-			require.NoError(t, until(ctx, func() error { return serving(ctx, addrs, 7) }))
+			require.NoError(t, launch.Await(ctx, nil, func() error { return serving(ctx, addrs, 7) }))
 			want, err := dump(ctx, addrs)
 			require.NoError(t, err)
-			require.NoError(t, s.stop())
+			require.NoError(t, s.Stop())
 
 			got, err := up(old)
 			if err == nil {
 				require.Equal(t, epochs.ReplaceAllString(want, ""), epochs.ReplaceAllString(got, ""))
-				require.NoError(t, s.stop())
+				require.NoError(t, s.Stop())
 			} else {
-				t.Logf("refused (%v):\n%s", err, s.lastWords())
+				t.Logf("refused (%v):\n%s", err, s.Output())
 			}
 			got, err = up(current)
-			require.NoError(t, err, "%s", s.lastWords())
+			require.NoError(t, err, "%s", s.Output())
 			require.Equal(t, epochs.ReplaceAllString(want, ""), epochs.ReplaceAllString(got, ""))
 		})
 	}

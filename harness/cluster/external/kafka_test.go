@@ -24,10 +24,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/assay-project/assay/broker/bench"
 	"github.com/assay-project/assay/cli"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/target/kafka"
+	"github.com/assay-project/assay/internal/launch"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -73,7 +73,7 @@ func startBrokers(t *testing.T) *brokers {
 	b := &brokers{t: t, dir: t.TempDir()}
 	certified := httptest.NewTLSServer(nil) // for its certificate, which names 127.0.0.1
 	certified.Close()
-	addrs, err := bench.FreeAddresses(6)
+	addrs, err := launch.FreeAddresses(6)
 	require.NoError(t, err)
 	var nodes strings.Builder
 	for i := range 3 {
