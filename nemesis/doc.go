@@ -16,7 +16,9 @@
 // The files: kind.go and set.go say what can be chosen, stock.go lists the stock faults, spec.go
 // reads faults as text, draw.go and groups.go find the victims, nodes.go tracks who is down or
 // damaged, plan.go makes plans, and engine.go and catchup.go run them. swarm.go draws plans from
-// scenes.go and aimed.go. Each family of faults has a file: process.go (kill, power, restart,
+// the scenarios in package scenarios, and package planfile parses the plan format.
+//
+// Each family of faults has a file: process.go (kill, power, restart,
 // pause), wipe.go with succession.go, promote.go, members.go (add, remove), reassign.go,
 // configure.go, partition.go, links.go (slow, loss), messages.go (hold, drop), disk.go (fsync,
 // full, slowdisk), corrupt.go.

@@ -65,7 +65,9 @@ func TestWrittenPlanRefused(t *testing.T) {
 		"strikes: [kill]": "bad value kill (want keys and values)",
 		"strikes: [{fault: kill, at: 1s, for: 1s}, {fault: kill, after: 1, at: 59s, for: 1s}]": "want at least --time 1m1s",
 		"kill: [": "neither JSON nor YAML",
-		"seed: 1": "it has no strikes",
+		"strikes:\n- {fault: kill, for: lag}\n- {fault: kil, for: lag}": "line 3: strike 2: ",
+		"strikes:\n- {fault: kill, for: 0 lag}":                         "line 2: strike 1 (kill) has at 0s and for 0s",
+		"seed: 1":                                                       "it has no strikes",
 	} {
 		_, err := stock(t).ReadPlan(strings.NewReader(text), time.Minute)
 		require.ErrorIs(t, err, nemesis.ErrPlan, text)

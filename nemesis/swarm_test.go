@@ -2,7 +2,6 @@ package nemesis
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/fakecluster"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/nemesis/scenarios"
 )
 
 // simulated is a cluster whose hardware can be chosen.
@@ -170,10 +170,10 @@ func TestSwarmNeedsRoomAndFaults(t *testing.T) {
 	_, err = set.SwarmPlan(SwarmConfig{Cluster: c, Time: time.Second})
 	require.ErrorContains(t, err, "--time 1s is too short")
 	for seed := range uint64(50) {
-		p, err := set.SwarmPlan(SwarmConfig{Seed: seed, Cluster: c, Time: swarmLeast})
+		p, err := set.SwarmPlan(SwarmConfig{Seed: seed, Cluster: c, Time: minSwarmTime})
 		require.NoError(t, err)
 		require.NotEmpty(t, p.Strikes)
-		require.NoError(t, set.Check(p, swarmLeast))
+		require.NoError(t, set.Check(p, minSwarmTime))
 	}
 	spared, err := set.SwarmPlan(SwarmConfig{Cluster: c, Time: time.Minute, Spares: func(histories.Harm, bool) bool { return true }})
 	require.NoError(t, err)
@@ -184,12 +184,13 @@ func TestSwarmNeedsRoomAndFaults(t *testing.T) {
 	require.ErrorContains(t, err, "supports no fault")
 }
 
-func TestScenesAreSpelledRight(t *testing.T) {
+func TestScenariosAreSpelledRight(t *testing.T) {
 	set, err := NewSet(Stock()...)
 	require.NoError(t, err)
-	for _, r := range slices.Concat(generalScenes(), aimedScenes()) {
-		for _, b := range slices.Concat(r.scenes...) {
-			_, err := set.Faults(b.fault)
+	for _, f := range scenarios.All() {
+		require.NoError(t, set.Check(f.Plan(harness.Timeouts{}), time.Minute), f.Name)
+		for _, s := range stepsOf(f, harness.Timeouts{}) {
+			_, err := set.Faults(s.fault)
 			require.NoError(t, err)
 		}
 	}

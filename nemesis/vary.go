@@ -7,129 +7,128 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/nemesis/planfile"
 )
 
-// This file varies scenes, and makes some up. Each was written for a bug that somebody has thought
-// of, and the next bug needs nearly the same.
+// This file adds random variations to swarm plans. A scenario is written for a known bug, and an
+// unknown bug often needs a slightly different schedule.
 
-// Shares of the scenes that have another fault in one place, of the starts of a node after which it
-// is struck again, and of the steps with an ambush.
 const (
-	recastShare = 0.2
-	repeatShare = 0.2
-	ambushShare = 0.5
+	substituteShare = 0.2 // of scenarios: one outage is replaced by another kind
+	restartShare    = 0.2 // of node starts: another restart follows
+	triggeredShare  = 0.5 // of episodes that are not targeted: a triggered fault is added
 )
 
-// absences keep a node away, and are written with its role in the place of %s. A node that comes
-// back has kept its memory and its connections, or only its memory, or only its disk.
-func absences() []string {
-	return []string{"pause:%s", "partition:%s/alone", "kill:%s", "restart:%s", "power:%s"}
+// outages returns the faults that make a node unavailable. They differ in whether the node keeps
+// its connections, its memory and its unflushed data.
+func outages(role string) []string {
+	return []string{"pause:" + role, "partition:" + role + "/alone", "kill:" + role, "restart:" + role, "power:" + role}
 }
 
-// recast returns the scene, or now and then one in which a node is away in another way.
-func (d *swarmDraw) recast(sc scene) scene {
-	if d.whim.Float64() >= recastShare {
-		return sc
+// substituteOutage returns the steps, sometimes with one outage replaced by another kind.
+func (b *swarmBuilder) substituteOutage(steps []step) []step {
+	if b.variation.Float64() >= substituteShare {
+		return steps
 	}
-	for _, i := range d.whim.Perm(len(sc)) {
+	for _, i := range b.variation.Perm(len(steps)) {
 		for _, role := range []string{RoleLeader, RoleFollower} {
-			ways := absences()
-			for j := range ways {
-				ways[j] = strings.Replace(ways[j], "%s", role, 1)
-			}
-			if !slices.Contains(ways, sc[i].fault) {
+			others := outages(role)
+			if !slices.Contains(others, steps[i].fault) {
 				continue
 			}
-			if ways = slices.DeleteFunc(ways, func(f string) bool { return f == sc[i].fault || !d.supports(f) }); len(ways) > 0 {
-				sc = slices.Clone(sc)
-				sc[i].fault = ways[d.whim.IntN(len(ways))]
-				return sc
+			others = slices.DeleteFunc(others, func(f string) bool { return f == steps[i].fault || !b.allows(f) })
+			if len(others) > 0 {
+				steps = slices.Clone(steps)
+				steps[i].fault = others[b.variation.IntN(len(others))]
+				return steps
 			}
 		}
 	}
-	return sc
+	return steps
 }
 
-// seldom reports whether few scenes have a kind of fault, though it reaches much code of its own.
-func seldom(k *Kind) bool {
+// pairable reports whether a fault kind is used in fault pairs: it exercises much code of its own,
+// but few scenarios contain it.
+func pairable(k *Kind) bool {
 	harms := []histories.Harm{histories.HarmMembers, histories.HarmWrites, histories.HarmBits, histories.HarmDisk}
-	return slices.Contains(harms, k.Harm) || k.Name == "configure" || k.Name == "elect"
+	return slices.Contains(harms, k.Harm) || k.Traits.Has(histories.ChangesConfig|histories.ElectsPreferred)
 }
 
-// meeting makes a scene up: a seldom fault meets the absence of a node, or another of the seed's
-// faults. That comes before it, soon after it, or about its heal. It returns how long the fault
-// lasts.
-func (d *swarmDraw) meeting(at time.Duration) time.Duration {
+// addPair adds a fault pair: a membership, configuration or disk fault, and an outage or another of
+// the seed's faults. The second fault starts before the first, soon after it, or around its heal.
+// addPair returns the time until the first fault is healed.
+func (b *swarmBuilder) addPair(at time.Duration) time.Duration {
 	const s = time.Second
-	spellings := d.seldom[d.rng.IntN(len(d.seldom))]
-	fault, lasts := spellings[d.rng.IntN(len(spellings))], between(d.rng, s, 5*s)
-	role := []string{RoleLeader, RoleFollower, RoleFollower}[d.rng.IntN(3)]
-	absence := strings.Replace(absences()[d.rng.IntN(len(absences()))], "%s", role, 1)
-	if d.rng.IntN(3) == 0 {
-		absence = d.faults[d.rng.IntN(len(d.faults))]
+	variants := b.pairable[b.rng.IntN(len(b.pairable))]
+	fault, lasts := variants[b.rng.IntN(len(variants))], between(b.rng, s, 5*s)
+	role := []string{RoleLeader, RoleFollower, RoleFollower}[b.rng.IntN(3)]
+	outage := outages(role)[b.rng.IntN(len(outages(role)))]
+	if b.rng.IntN(3) == 0 {
+		outage = b.faults[b.rng.IntN(len(b.faults))]
 	}
-	gap, away := harness.LogUniform(d.rng, 10*time.Millisecond, 2*s), harness.LogUniform(d.rng, s/2, 4*s)
-	begins, goes := at, at+gap
-	switch d.rng.IntN(3) {
+	gap, outageLasts := harness.LogUniform(b.rng, 10*time.Millisecond, 2*s), harness.LogUniform(b.rng, s/2, 4*s)
+	begins, outageAt := at, at+gap
+	switch b.rng.IntN(3) {
 	case 0:
-		begins, goes, away = at+gap, at, away+gap
+		begins, outageAt, outageLasts = at+gap, at, outageLasts+gap
 	case 1:
-		goes += lasts - s/5
+		outageAt += lasts - s/5
 	}
-	strikes := []beat{{fault, begins, lasts}, {absence, goes, away}}
-	if goes < begins {
-		slices.Reverse(strikes)
+	steps := []step{{fault, begins, lasts}, {outage, outageAt, outageLasts}}
+	if outageAt < begins {
+		slices.Reverse(steps)
 	}
-	for _, b := range strikes {
-		if d.supports(b.fault) {
-			d.strike(b.fault, b.at, b.lasts)
+	for _, each := range steps {
+		if b.allows(each.fault) {
+			b.addFault(each.fault, each.at, each.lasts)
 		}
 	}
 	return begins + lasts - at
 }
 
-// ambush adds, now and then, a strike at a rare step that one of the strikes from one on sets off:
-// by its beginning, or by its heal.
-func (d *swarmDraw) ambush(from int) {
-	strikes := d.plan.Strikes[from:]
-	if len(strikes) == 0 || len(d.ambushes) == 0 || d.whim.Float64() >= ambushShare {
+// addTriggered sometimes adds a fault that waits for a rare protocol event. It is armed at the
+// start or the heal of one of plan.Strikes[from:].
+func (b *swarmBuilder) addTriggered(from int) {
+	strikes := b.plan.Strikes[from:]
+	if len(strikes) == 0 || len(b.triggered) == 0 || b.variation.Float64() >= triggeredShare {
 		return
 	}
-	s := strikes[d.whim.IntN(len(strikes))]
-	fault, at := d.ambushes[d.whim.IntN(len(d.ambushes))], s.At+time.Duration(d.whim.IntN(2))*s.For
-	lasts := harness.LogUniform(d.whim, 100*time.Millisecond, 3*time.Second)
-	if !strings.Contains(fault, "@") { // it does not wait for the step
+	s := strikes[b.variation.IntN(len(strikes))]
+	fault, at := b.triggered[b.variation.IntN(len(b.triggered))], s.At+time.Duration(b.variation.IntN(2))*s.For
+	lasts := harness.LogUniform(b.variation, 100*time.Millisecond, 3*time.Second)
+	if !strings.Contains(fault, "@") { // hold and drop have no trigger
 		lasts = ambushTime
 	}
-	if at+ambushTime+lasts < d.cfg.Time-tail {
-		add(d.plan, d.whim, fault, at, lasts)
-		d.healed = max(d.healed, at+lasts)
+	if at+ambushTime+lasts < b.cfg.Time-tail {
+		add(b.plan, b.variation, fault, at, lasts)
+		b.healed = max(b.healed, at+lasts)
 	}
 }
 
-// repeat strikes again, now and then, at nodes that the strikes from one on have just started, and
-// at leaders that they have just cut off. What a node learns at its start must survive its next
-// one, and so must its doubts. What a leader has alone must not pass for committed afterwards.
-func (d *swarmDraw) repeat(from int) {
+// addRestarts sometimes restarts a node that one of plan.Strikes[from:] has just started, or a
+// leader that it has just isolated. The results of a recovery must survive the next restart, and a
+// leader's unreplicated entries must not appear committed afterwards.
+func (b *swarmBuilder) addRestarts(from int) {
 	const ms = time.Millisecond
-	for _, s := range d.plan.Strikes[from:] {
-		spec, k, err := d.set.parse(s.Fault)
-		elects := has[harness.Transferrer](d.cfg.Cluster)
-		starts, cuts := err == nil && k.Downs && spec.Moment == "" && k.Name != "add", elects && s.Fault == "partition:leader/alone"
-		if !starts && !cuts || d.whim.Float64() >= repeatShare {
+	for _, s := range b.plan.Strikes[from:] {
+		spec, k, err := b.set.parse(s.Fault)
+		elects := slices.Contains(b.features, planfile.Elections)
+		restarts := err == nil && k.Downs && spec.Moment == "" && !k.Traits.Has(histories.RemovesMember)
+		isolates := elects && s.Fault == "partition:leader/alone"
+		if !restarts && !isolates || b.variation.Float64() >= restartShare {
 			continue
 		}
-		role, at := spec.Role, s.At+s.For+harness.LogUniform(d.whim, 20*ms, time.Second)
-		if cuts {
-			at = s.At + between(d.whim, 50*ms, 200*ms) // before it steps down
-		} else if role == RoleLeader && (elects || k.Name == "wipe") {
-			role = RoleFollower // another one leads by now
+		role, at := spec.Role, s.At+s.For+harness.LogUniform(b.variation, 20*ms, time.Second)
+		if isolates {
+			at = s.At + between(b.variation, 50*ms, 200*ms) // before it steps down
+		} else if role == RoleLeader && (elects || k.Harm == histories.HarmDisk) {
+			role = RoleFollower // the leader has been replaced by then
 		}
-		fault := []string{"restart:", "restart:", "kill:", "power:"}[d.whim.IntN(4)] + role
-		if lasts := 100 * ms; d.supports(fault) && at+lasts < d.cfg.Time-tail-downMin {
-			add(d.plan, d.whim, fault, at, lasts)
-			d.plan.Strikes[len(d.plan.Strikes)-1].Pick = s.Pick // mostly the same node
-			d.healed = max(d.healed, at+lasts)
+		fault := []string{"restart:", "restart:", "kill:", "power:"}[b.variation.IntN(4)] + role
+		if lasts := 100 * ms; b.allows(fault) && at+lasts < b.cfg.Time-tail-downMin {
+			add(b.plan, b.variation, fault, at, lasts)
+			b.plan.Strikes[len(b.plan.Strikes)-1].Pick = s.Pick // mostly the same node
+			b.healed = max(b.healed, at+lasts)
 		}
 	}
 }

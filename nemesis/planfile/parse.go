@@ -1,0 +1,226 @@
+package planfile
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/assay-project/assay/harness"
+)
+
+var errNoStrikes = errors.New("it has no strikes")
+
+// Parse reads one plan: JSON as stored in a manifest, or JSON or YAML with the keys of
+// docs/faults.md.
+func Parse(b []byte) (*File, error) {
+	if bytes.HasPrefix(bytes.TrimSpace(b), []byte("{")) {
+		if f, err := parseStored(b); err == nil || !json.Valid(b) {
+			return f, err
+		}
+	}
+	all, err := ParseAll(b)
+	switch {
+	case len(all) == 0:
+		return nil, cmp.Or(err, errNoStrikes)
+	case len(all) > 1 && all[0].Name != "":
+		return nil, fmt.Errorf("it has %d scenarios (want one; --plan takes a built-in scenario by its name)", len(all))
+	}
+	return all[0], nil // as with yaml.Unmarshal, later documents are ignored
+}
+
+// ParseAll reads a YAML stream with one plan in each document. With an error, it returns the plans
+// that precede the error.
+func ParseAll(b []byte) (all []*File, err error) {
+	d := yaml.NewDecoder(bytes.NewReader(b))
+	for {
+		var doc yaml.Node
+		if err := d.Decode(&doc); errors.Is(err, io.EOF) {
+			return all, nil
+		} else if err != nil {
+			return all, fmt.Errorf("it is neither JSON nor YAML: %w", err)
+		}
+		if doc.Content[0].ShortTag() == "!!null" {
+			return all, errNoStrikes
+		}
+		f := &File{Swarm: Swarm{Weight: 1}, defaults: harness.Timeouts{Election: defaultElection, Lag: defaultLag}}
+		if err := eachKey(doc.Content[0], f.set); err != nil {
+			return all, err
+		}
+		if f.plan.Strikes == nil {
+			return all, errNoStrikes
+		}
+		all = append(all, f)
+	}
+}
+
+func parseStored(b []byte) (*File, error) {
+	var f File
+	if err := decodeJSON(b, &f.plan); err != nil {
+		return nil, err
+	}
+	if f.plan.Strikes == nil { // a run without faults stores an empty list
+		return nil, errNoStrikes
+	}
+	return &f, nil
+}
+
+// set reads one top-level key.
+func (f *File) set(key string, n *yaml.Node) (err error) {
+	switch key {
+	case "strikes":
+		return f.setStrikes(n)
+	case "load":
+		return eachEntry(n, f.addWindow)
+	case "default_timeouts":
+		return eachKey(n, f.setDefault)
+	case "name":
+		if f.Name = n.Value; !validName.MatchString(f.Name) {
+			return fmt.Errorf("bad value %q (want up to 80 letters, digits, dots, hyphens and underscores)", f.Name)
+		}
+	case "why":
+		return decode(n, &f.Why, "a sentence")
+	case "needs":
+		return f.addNeeds(n)
+	case "weight":
+		if f.Swarm.Weight, err = strconv.Atoi(n.Value); err != nil || f.Swarm.Weight < 1 {
+			return fmt.Errorf("bad value %q (want a whole number, at least 1)", n.Value)
+		}
+	case "boost":
+		f.Swarm.Boost, err = parseFeature(n)
+	case "targeted":
+		return decode(n, &f.Swarm.Targeted, "true or false")
+	case "lossy":
+		return decode(n, &f.Swarm.Lossy, "true or false")
+	case "settle":
+		f.Swarm.Settle, err = parseFixed(n)
+	default:
+		return setStored(&f.plan, key, n)
+	}
+	return err
+}
+
+var validName = regexp.MustCompile(`^[\pL\d._-]{1,80}$`)
+
+func (f *File) setDefault(key string, n *yaml.Node) (err error) {
+	switch key {
+	case election:
+		f.defaults.Election, err = parseFixed(n)
+	case lag:
+		f.defaults.Lag, err = parseFixed(n)
+	default:
+		err = fmt.Errorf("unknown timeout (want %s or %s)", election, lag)
+	}
+	return err
+}
+
+func parseFixed(n *yaml.Node) (time.Duration, error) {
+	d, err := time.ParseDuration(n.Value)
+	if err != nil || d <= 0 {
+		return 0, fmt.Errorf("bad time %s (want a positive time, such as 2s)", n.Value)
+	}
+	return d, nil
+}
+
+// addNeeds reads a feature or a list of features.
+func (f *File) addNeeds(n *yaml.Node) error {
+	return eachEntry(asList(n), func(n *yaml.Node) error {
+		feature, err := parseFeature(n)
+		f.Needs = append(f.Needs, feature)
+		return err
+	})
+}
+
+func parseFeature(n *yaml.Node) (harness.Feature, error) {
+	var names []string
+	for _, known := range knownFeatures() {
+		if string(known) == n.Value {
+			return known, nil
+		}
+		names = append(names, string(known))
+	}
+	return "", fmt.Errorf("unknown feature %q (want %s)", n.Value, harness.OneOf(names))
+}
+
+func (f *File) setStrikes(n *yaml.Node) error {
+	if n.Kind == yaml.SequenceNode {
+		f.plan.Strikes = []harness.Strike{} // an empty list is a valid plan
+	}
+	return eachEntry(n, f.addStrike)
+}
+
+func (f *File) addStrike(entry *yaml.Node) error {
+	s := harness.Strike{ID: len(f.strikes) + 1}
+	t, err := parseEntry(entry, func(key string, n *yaml.Node) (err error) {
+		switch {
+		case key == "nodes" || key == "to":
+			err = setStored(&s, key, asList(n))
+		case key == "when" && isString(n):
+			s.When, err = parseTrigger(n.Value)
+		case key == "until" && isString(n):
+			s.Until, err = parseTrigger(n.Value)
+		default:
+			err = setStored(&s, key, n)
+		}
+		return err
+	})
+	f.plan.Strikes, f.strikes = append(f.plan.Strikes, s), append(f.strikes, t.or(s.At, s.For))
+	return err
+}
+
+func (f *File) addWindow(entry *yaml.Node) error {
+	var w harness.Window
+	t, err := parseEntry(entry, func(key string, n *yaml.Node) error { return setStored(&w, key, n) })
+	f.plan.Load, f.load = append(f.plan.Load, w), append(f.load, t.or(w.At, w.For))
+	return err
+}
+
+// parseEntry reads the keys at and for of a list entry, and passes the remaining keys to other.
+func parseEntry(entry *yaml.Node, other func(key string, n *yaml.Node) error) (timing, error) {
+	t := timing{line: entry.Line}
+	err := eachKey(entry, func(key string, n *yaml.Node) (err error) {
+		switch key {
+		case "at":
+			t.at, err = parseDuration(n.Value)
+		case "for":
+			t.length, err = parseDuration(n.Value)
+		default:
+			err = other(key, n)
+		}
+		return err
+	})
+	return t, err
+}
+
+// or fills in the times of an entry that uses the stored keys at_ns and for_ns.
+func (t timing) or(at, length time.Duration) timing {
+	return timing{t.line, cmp.Or(t.at, duration{fixed: at}), cmp.Or(t.length, duration{fixed: length})}
+}
+
+// parseTrigger reads the short form of when and until, such as "led n1 20ms".
+func parseTrigger(text string) (w *harness.When, err error) {
+	words := strings.Fields(text)
+	if len(words) < 2 || len(words) > 3 {
+		return nil, fmt.Errorf("bad value %q (want a moment and a node, as in \"led n1\")", text)
+	}
+	w = &harness.When{Moment: harness.Moment(words[0]), Node: harness.NodeID(words[1])}
+	if len(words) == 2 {
+		return w, nil
+	}
+	if w.Later, err = time.ParseDuration(words[2]); err != nil {
+		w.Behind, err = strconv.ParseInt(words[2], 10, 64)
+	}
+	if err != nil || w.Behind != 0 && w.Moment != harness.MomentLags {
+		return nil, fmt.Errorf("bad value %q (want a time at the end, as in \"led n1 20ms\", or after %s a number of bytes)",
+			text, harness.MomentLags)
+	}
+	return w, nil
+}

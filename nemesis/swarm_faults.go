@@ -1,0 +1,169 @@
+package nemesis
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+)
+
+// This file decides which faults the swarm plan of a seed may contain.
+
+// chooseFaults chooses the seed's faults, and then the scenarios that it can run with them.
+func (b *swarmBuilder) chooseFaults() error {
+	enabled := make(map[string]bool)
+	kinds := slices.DeleteFunc(slices.Clone(b.set.kinds), func(k Kind) bool { return k.ByName })
+	for i := range kinds {
+		k := &kinds[i]
+		if pairable(k) && len(b.variantsOf(k)) > 0 {
+			b.pairable = append(b.pairable, b.variantsOf(k))
+		}
+		if enabled[k.Name] = Even(b.cfg.Seed, "fault "+k.Name) < share(k); enabled[k.Name] {
+			variants := b.variantsOf(k)
+			b.rng.Shuffle(len(variants), func(i, j int) { variants[i], variants[j] = variants[j], variants[i] })
+			variants = distinct(variants)
+			b.faults = append(b.faults, variants[:min(1+b.rng.IntN(3), len(variants))]...)
+		}
+		text := k.Name + "@" + string(harness.MomentRare)
+		if (enabled[k.Name] || k.Harm != histories.HarmWrites) && b.allows(text) {
+			b.triggered = append(b.triggered, text)
+		}
+	}
+	for _, text := range []string{"drop:all/" + harness.KindRare, "hold:all/" + harness.KindRare} {
+		if b.allows(text) {
+			b.triggered = append(b.triggered, text, text)
+		}
+	}
+	if len(b.faults) == 0 {
+		var all []string
+		for i := range kinds {
+			all = append(all, b.variantsOf(&kinds[i])...)
+		}
+		switch {
+		case len(all) > 0:
+			b.faults = []string{all[b.rng.IntN(len(all))]}
+		case b.cfg.Spares != nil:
+			b.cfg.Spares = nil // faults that may lose data are better than none
+			return b.chooseFaults()
+		default:
+			return errors.New("--nemesis " + Swarm + ": this cluster supports no fault (choose another --env, or --nemesis none)")
+		}
+	}
+	b.chooseScenarios(enabled)
+	return nil
+}
+
+// share returns the share of seeds that enable a fault kind. Most seeds should have healthy disks,
+// because a broker that has marked its disk as failed shows no other bug.
+func share(k *Kind) float64 {
+	switch {
+	case k.Traits.Has(histories.ChangesConfig): // it shows little without the other faults of a scenario
+		return 0.2
+	case k.Traits.Has(histories.FailsReads): // most nodes read only when they start, or serve one that lags
+		return 0.2
+	case k.Harm == histories.HarmDisk, k.Harm == histories.HarmWrites, k.Harm == histories.HarmBits:
+		return 0.4
+	default:
+		return 0.6
+	}
+}
+
+// forcedShare is the share of seeds with forced promotions. They may lose acknowledged messages,
+// which hides real bugs.
+const forcedShare = 0.1
+
+// variantsOf returns the allowed variants of a fault kind. Single-node variants are repeated: they
+// find more bugs, because the other nodes keep running.
+func (b *swarmBuilder) variantsOf(k *Kind) []string {
+	breaks := k.Harm == histories.HarmDisk || k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites
+	shapes := []string{""}
+	for _, s := range without(k.Shapes, shapeFlush, shapeElection, shapeLate, shapeBackup, shapeAnytime, shapeWriting) {
+		shapes = append(shapes, "/"+s)
+		if k.Clients {
+			shapes = append(shapes, "/"+s+"/"+withClients)
+		}
+	}
+	var all []string
+	for _, role := range k.Roles {
+		if breaks && (role == RoleMajority || role == RoleAll || role == RoleInSync) {
+			continue // with no intact replica there is nothing to check
+		}
+		if role == RoleCoordinator {
+			continue // see redirect
+		}
+		for _, shape := range shapes {
+			text := k.Name + ":" + role + shape
+			if role == k.Roles[0] {
+				text = k.Name + shape
+			}
+			if b.allows(text) {
+				all = append(all, slices.Repeat([]string{text}, weight(role))...)
+			}
+		}
+	}
+	for _, m := range k.Moments {
+		// The other triggers fire only when a scenario causes them.
+		if text := k.Name + "@" + string(m); slices.Contains(harness.Moments(), m) && b.allows(text) {
+			all = append(all, text)
+		}
+	}
+	return all
+}
+
+// weight returns the relative frequency of a role.
+func weight(role string) int {
+	switch role {
+	case RoleLeader, RoleFollower:
+		return 4
+	case RoleOne:
+		return 2
+	default:
+		return 1
+	}
+}
+
+// allows reports whether the seed's plan may contain a fault.
+func (b *swarmBuilder) allows(text string) bool {
+	spec, k, err := b.set.parse(text)
+	return err == nil && !b.avoids(spec, k) && b.available(spec, k)
+}
+
+// avoids reports whether the seed avoids a fault because the target may lose data under it.
+func (b *swarmBuilder) avoids(spec Spec, k *Kind) bool {
+	return b.cfg.Spares != nil && b.cfg.Spares(k.Harm, spec.Role != RoleFollower)
+}
+
+// available reports whether the cluster supports a fault and swarm uses it there.
+func (b *swarmBuilder) available(spec Spec, k *Kind) bool {
+	if spec.Role == RoleHelper || spec.Role == RoleEverything || spec.Role == RoleController && has[harness.Helped](b.cfg.Cluster) {
+		return false // auxiliary nodes get faults only on request
+	}
+	if k.Traits.Has(histories.Promotes) && spec.Role == RoleFollower && Even(b.cfg.Seed, "forced") >= forcedShare {
+		return false
+	}
+	if spec.Moment == harness.MomentRecorded && has[harness.Partitioned](b.cfg.Cluster) {
+		return false // replicas record no roles there, so the trigger would never fire
+	}
+	if _, asked := b.supported[spec.Text]; !asked {
+		faults, err := b.set.Faults(spec.Text)
+		b.supported[spec.Text] = err == nil && faults[0].Supports(b.cfg.Cluster) == nil
+	}
+	return b.supported[spec.Text]
+}
+
+// coordinatorShare is the share of seeds with a consumer group that inject faults into its
+// coordinator.
+const coordinatorShare = 0.6
+
+// redirect turns a leader's fault into a coordinator's fault in those seeds.
+func (b *swarmBuilder) redirect(fault string) string {
+	if !b.cfg.Consumers || Even(b.cfg.Seed, "coordinator") >= coordinatorShare {
+		return fault
+	}
+	if other := strings.Replace(fault, ":"+RoleLeader, ":"+RoleCoordinator, 1); b.allows(other) {
+		return other
+	}
+	return fault
+}
