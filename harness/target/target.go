@@ -40,6 +40,10 @@ type Target struct {
 	// `assay check` may call it long after the run, so it must not depend on the code of the
 	// system.
 	Promise func(c Config) (contract.Promise, error)
+	// Timeouts returns the timeouts of a configuration, to which plans and scenarios scale their
+	// times. c has the options in force. nil, or a zero timeout: the plan's default applies. A
+	// positive Election also tells --nemesis swarm that the system elects its leaders.
+	Timeouts func(c Config) harness.Timeouts
 	// Functions are the ops (Op.F) that its clients can do. assay rejects workloads with others
 	// before the run. nil: unknown, so none is rejected.
 	Functions []string

@@ -2,7 +2,6 @@ package etcd
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/assay-project/assay/checker"
@@ -18,10 +17,6 @@ const requestTime = 5 * time.Second
 // promise follows https://etcd.io/docs/v3.6/learning/api_guarantees/: "etcd ensures durability and
 // strict serializability for all KV api calls". Serializable reads and watches may be stale.
 func promise(c target.Config) (contract.Promise, error) {
-	election := time.Second
-	if ms, err := strconv.Atoi(c.Options[optElection]); err == nil {
-		election = time.Duration(ms) * time.Millisecond
-	}
 	rules := []contract.Rule{contract.Majority(contract.Flushed), stopped, contract.Doubtful(panics)}
 	if c.Options[optNoFsync] == "true" {
 		rules = append(rules, unsynced)
@@ -29,7 +24,7 @@ func promise(c target.Config) (contract.Promise, error) {
 	return contract.Promise{
 		Groups: 1, Copies: c.Nodes/2 + 1, Holes: true, Permitted: contract.All(rules...),
 		// A follower waits up to two timeouts, and a vote may be split.
-		Replaces:    4*election + requestTime,
+		Replaces:    4*electionTimeout(c) + requestTime,
 		LinearReads: func(contract.Facts) bool { return !readsAlone(c) },
 		Silences:    func(o contract.Outage) bool { return !o.Strike.Stops() || 2*o.Lately >= o.Members },
 	}, nil

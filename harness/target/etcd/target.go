@@ -41,6 +41,7 @@ func Target() *target.Target {
 		Passes:    passes,
 		Server:    server.Module{Name: "etcd", Package: "go.etcd.io/etcd/server/v3", Default: version, Bytes: 60 << 20},
 		New:       newSystem,
+		Timeouts:  timeouts,
 		Promise:   promise,
 	}
 	t.Configure = func(c target.Config) (map[string]string, error) { return passed.Check(t, c, plainValue) }

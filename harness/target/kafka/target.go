@@ -26,6 +26,7 @@ func Target() *target.Target {
 		Configure:    configure,
 		Server:       jars(),
 		New:          newSystem,
+		Timeouts:     timeouts,
 		Attach:       attach,
 		ReadSettings: readSettings,
 		Functions: append([]string{

@@ -2,7 +2,6 @@ package nats
 
 import (
 	"strconv"
-	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -12,7 +11,7 @@ import (
 
 // replaces is two rounds of an election: a follower waits up to 9 s for its leader, and a vote may
 // be split (server/raft.go).
-const replaces = 18 * time.Second
+const replaces = 2 * maxElectionTimeout
 
 // promise follows https://docs.nats.io/nats-concepts/jetstream, "Persistent and Consistent
 // distributed storage". Writes are linearizable, and reads are not. A majority has a message when

@@ -50,6 +50,7 @@ func Target() *target.Target {
 		Configure: func(c target.Config) (map[string]string, error) { return passed.Check(Target(), c, confValue) },
 		Server:    installation(),
 		New:       newSystem,
+		Timeouts:  timeouts,
 		Promise:   promise,
 	}
 }

@@ -29,7 +29,8 @@ func Target() *target.Target {
 			}
 			return s.Effective(), nil
 		},
-		New: newSystem,
+		New:      newSystem,
+		Timeouts: timeouts,
 		Functions: append([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
 			histories.Trim,

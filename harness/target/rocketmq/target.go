@@ -42,6 +42,7 @@ func Target() *target.Target {
 			histories.Join, histories.Heartbeat, histories.Leave, histories.Commit, histories.Committed,
 		},
 		New:          newSystem,
+		Timeouts:     timeouts,
 		Promise:      promise,
 		Attach:       attach,
 		ReadSettings: readSettings,

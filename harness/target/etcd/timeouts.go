@@ -1,0 +1,19 @@
+package etcd
+
+import (
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/passed"
+)
+
+func electionTimeout(c target.Config) time.Duration {
+	return passed.Duration(c.Options[optElection], time.Millisecond, time.Second)
+}
+
+// timeouts implements target.Target.Timeouts. A follower campaigns after one to two election
+// timeouts.
+func timeouts(c target.Config) harness.Timeouts {
+	return harness.Timeouts{Election: 2 * electionTimeout(c)}
+}

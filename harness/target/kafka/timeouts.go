@@ -1,0 +1,18 @@
+package kafka
+
+import (
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/passed"
+)
+
+// timeouts implements target.Target.Timeouts. The broker settings of an existing cluster are not
+// among the options, so its timeouts are not stated.
+func timeouts(c target.Config) harness.Timeouts {
+	return harness.Timeouts{
+		Election: passed.Duration(c.Options[optSession], time.Millisecond, 0),
+		Lag:      passed.Duration(c.Options[optLag], time.Millisecond, 0),
+	}
+}

@@ -1,0 +1,15 @@
+package nats
+
+import (
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// maxElectionTimeout is the longest time that a follower waits for its leader. It is a constant of
+// nats-server (server/raft.go).
+const maxElectionTimeout = 9 * time.Second
+
+// timeouts implements target.Target.Timeouts.
+func timeouts(target.Config) harness.Timeouts { return harness.Timeouts{Election: maxElectionTimeout} }

@@ -1,0 +1,15 @@
+package redis
+
+import (
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// timeouts implements target.Target.Timeouts. There are no elections, and a write waits for
+// replicas only in WAIT or WAITAOF.
+func timeouts(c target.Config) harness.Timeouts {
+	if number(c.Options, optWait) > 0 || number(c.Options, optWaitAOF) > 1 {
+		return harness.Timeouts{Lag: waitTime}
+	}
+	return harness.Timeouts{}
+}

@@ -1,0 +1,35 @@
+package rocketmq
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// Times that no broker property changes.
+const (
+	dledgerElection = 7 * time.Second // three missed heartbeats of 2 s, and up to 1 s until the vote
+	controllerScan  = 5 * time.Second // the controller's scanNotActiveBrokerInterval
+)
+
+// timeouts implements target.Target.Timeouts. The defaults are those of BrokerConfig and
+// MessageStoreConfig.
+func timeouts(c target.Config) harness.Timeouts {
+	millis := func(key string, systemDefault int) time.Duration {
+		return time.Duration(cmp.Or(count(c.Options, key), systemDefault)) * time.Millisecond
+	}
+	switch {
+	case c.Mode == modeDLedger:
+		return harness.Timeouts{Election: dledgerElection}
+	case c.Mode == modeController:
+		return harness.Timeouts{
+			Election: millis("controllerHeartBeatTimeoutMills", 10_000) + controllerScan,
+			Lag:      millis("haMaxTimeSlaveNotCatchup", 15_000),
+		}
+	case c.Options[optRole] == asyncMaster:
+		return harness.Timeouts{}
+	}
+	return harness.Timeouts{Lag: millis("slaveTimeout", 3000)}
+}
