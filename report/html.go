@@ -240,12 +240,16 @@ func (p *page) operationSection() g.Node {
 }
 
 func (p *page) faultSection() g.Node {
-	const layout = columns("rlllrrrl")
 	faults := p.Summary.Faults
+	layout, headings := columns("rlllrrrl"), []string{"#", "fault", "target", "nodes", "at", "lasted", "ok / tried", "effect"}
+	if len(scenarioStarts(faults)) > 0 {
+		layout, headings = layout+"l", append(headings, "scenario")
+	}
 	var rows g.Group
 	for i := range faults[:min(len(faults), maxPageFaults)] {
 		f := &faults[i]
-		cells := layout.cells(h.Td, append([]string{strconv.Itoa(i + 1)}, faultRow(f)...))
+		texts := slices.Concat([]string{strconv.Itoa(i + 1)}, faultRow(f), []string{clean(f.Scenario)})
+		cells := layout.cells(h.Td, texts[:len(headings)])
 		rows = append(rows, h.Tr(h.ID(numbered("fault", i+1)), g.If(f.Effect == "", h.Class("none")), cells))
 	}
 	hits := byNode(faults, p.run.Events)
@@ -253,7 +257,7 @@ func (p *page) faultSection() g.Node {
 		g.If(len(hits) > 0, columns("hl").plain(append([][]string{{"node", "what hit it"}}, hits...))),
 		h.Details(g.If(len(rows) <= maxOpenFaults, g.Attr("open")),
 			h.Summary(g.Textf("All %d in order", len(rows))),
-			layout.table([]string{"#", "fault", "target", "nodes", "at", "lasted", "ok / tried", "effect"}, h.TBody(rows))))
+			layout.table(headings, h.TBody(rows))))
 }
 
 func (p *page) checkerSection() g.Node {

@@ -148,6 +148,9 @@ func describeNemesis(op *histories.Op) string {
 	if op.F == histories.Note && op.Fault == histories.NoteLeader {
 		text += fmt.Sprintf(" of partition %d", op.Part)
 	}
+	if op.Event != nil {
+		text += scenarioSuffix(op.Event.Scenario)
+	}
 	if op.Effect != "" {
 		text += ": " + op.Effect
 	}
