@@ -1,7 +1,6 @@
 package experiment
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -14,53 +13,9 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/nemesis"
-	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/report/topology"
 )
-
-// ReadPlan reads a schedule of faults from a plan file, a manifest or a run directory. If the path
-// does not exist, it may name a built-in plan: see plans.Read.
-func (c Catalog) ReadPlan(path string) (PlanFile, error) {
-	set, err := nemesis.NewSet(c.Faults...)
-	if err != nil {
-		return PlanFile{}, err
-	}
-	file := path
-	var timed *harness.Plan
-	if run, err := histories.OpenRun(path); err == nil {
-		file = run.Path(histories.ManifestFile)
-		if timed, err = timedPlan(set, run); err != nil {
-			return PlanFile{}, fmt.Errorf("--plan: %w", err)
-		}
-	}
-	b, err := os.ReadFile(file)
-	if errors.Is(err, os.ErrNotExist) {
-		if stock, serr := plans.Read(path); serr == nil {
-			b, err = stock, nil
-		}
-	}
-	if err != nil {
-		return PlanFile{}, fmt.Errorf("--plan: %w (want a file, a run directory, or a built-in plan; assay list plans --all has these)", err)
-	}
-	var manifest struct {
-		Plan json.RawMessage `json:"plan"`
-		Env  string          `json:"env"`
-	}
-	if json.Unmarshal(b, &manifest) == nil && manifest.Plan != nil {
-		if err := checkFormat(b); err != nil {
-			return PlanFile{}, fmt.Errorf("--plan: %s %w", file, err)
-		}
-		b = manifest.Plan
-	}
-	// Whether it fits into the load is for Validate to say, which knows the load.
-	plan, err := set.ReadPlan(bytes.NewReader(b), maxTime)
-	if err != nil {
-		return PlanFile{}, fmt.Errorf("--plan %s: %w", path, err)
-	}
-	return PlanFile{File: path, Env: manifest.Env, Plan: &plan, Timed: timed}, nil
-}
 
 // open finds what path is: a run directory, the history of a run directory, or a bare history
 // without a manifest (run is nil). It refuses a run of a later format, whose history may mean

@@ -25,10 +25,11 @@ func (p *prepared) makePlan() (harness.Plan, error) {
 	if len(p.Nemesis) > 0 {
 		return harness.Plan{}, errors.New("--plan and --nemesis: the plan already has the faults, so leave --nemesis out")
 	}
-	if err := p.faults.Check(*p.Plan.Plan, p.Time); err != nil {
+	plan, err := p.givenPlan()
+	if err = cmp.Or(err, p.faults.Check(plan, p.Time)); err != nil {
 		return harness.Plan{}, fmt.Errorf("--plan %s: %w", p.Plan.File, err)
 	}
-	return *p.Plan.Plan, nil
+	return plan, nil
 }
 
 // leastInterval is the shortest interval that "all" chooses automatically.

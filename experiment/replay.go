@@ -96,6 +96,9 @@ func (c Catalog) Replay(ctx context.Context, path string, opts ReplayOptions) (*
 	if !begun {
 		return nil, fmt.Errorf("%s ended before it recorded anything, so a replay cannot be compared with it; run the experiment again: %s", path, m.Reproduce)
 	}
+	if spec.swarms() && !p.env.Virtual {
+		p.plan = m.Plan // another version may have scaled the seed's scenarios differently
+	}
 	p.replayOf, p.abandon, p.draws = run.Dir(), true, m.Recording.Draws
 	r := &replayer{Replay: Replay{Asked: opts}, p: p, run: run, manifest: m}
 	r.Exact = p.env.Virtual

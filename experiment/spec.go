@@ -85,6 +85,11 @@ type PlanFile struct {
 	// Timed has the strikes for an environment that sees no moments of nodes: they come at the times
 	// at which they came in the run. nil: the plan waits for no moment, or is not that of a run.
 	Timed *harness.Plan `json:"timed,omitempty"`
+	// Scenario is the name of a built-in scenario. Source is the content of a plan file that has
+	// relative times or needs features. If either is set, a run resolves it for its target, and Plan
+	// only shows the default times. Clear both to run a modified Plan.
+	Scenario string `json:"scenario,omitempty"`
+	Source   string `json:"source,omitempty"` // in base64, because the file may be UTF-16
 }
 
 // Default returns the experiment of `assay run` without flags, with seed 0.

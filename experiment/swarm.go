@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/experiment/coverage"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/nemesis"
 )
@@ -236,21 +237,27 @@ func (d *drawing) load() {
 
 // swarmPlan draws the faults, for a cluster of the spec that was drawn.
 // played is nemesis.SwarmConfig.Played.
-func (p *prepared) swarmPlan(played func(scene string)) (harness.Plan, error) {
+func (p *prepared) swarmPlan(played func(scenario string)) (harness.Plan, error) {
 	c, err := p.idleCluster()
 	if err != nil {
 		return harness.Plan{}, err
 	}
+	// The scenarios' default times were written for the reference broker. Swarm varies its timeouts
+	// against these fixed times, and recorded seeds depend on them.
+	var timeouts harness.Timeouts
+	if p.target.Name != reference.Name {
+		if timeouts, err = p.timeouts(); err != nil {
+			return harness.Plan{}, err
+		}
+	}
 	return p.faults.SwarmPlan(nemesis.SwarmConfig{
 		Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Rate: p.Rate, Spares: p.spares(),
-		Played: played, Consumers: p.Workload == histories.ConsumerGroup,
+		Played: played, Consumers: p.Workload == histories.ConsumerGroup, Timeouts: timeouts,
 	})
 }
 
-// spares says what the faults of a seed are not to destroy: in three of four seeds that of which
-// the configuration does not promise that acknowledged messages survive it. A run in which
-// everything is permitted finds nothing, and the same configuration promises much under all other
-// faults.
+// spares returns nemesis.SwarmConfig.Spares. Three of four seeds avoid the faults under which the
+// configuration may lose acknowledged messages, because a run that allows every loss finds no bug.
 func (p *prepared) spares() func(harm histories.Harm, leader bool) bool {
 	if nemesis.Even(p.Seed, "spares") >= 0.75 {
 		return nil
@@ -273,7 +280,7 @@ func (p *prepared) spares() func(harm histories.Harm, leader bool) bool {
 		}
 		return false
 	}
-	known := map[bool]map[histories.Harm]bool{false: {}, true: {}} // it is asked for each strike of each scene
+	known := map[bool]map[histories.Harm]bool{false: {}, true: {}} // a cache: every step of every scenario asks
 	return func(harm histories.Harm, leader bool) bool {
 		if _, asked := known[leader][harm]; !asked {
 			known[leader][harm] = spares(harm, leader)

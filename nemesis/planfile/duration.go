@@ -20,6 +20,7 @@ const (
 
 // duration is a fixed time plus multiples of the target's timeouts, as in "1.5 lag + 200ms".
 type duration struct {
+	text          string // as written
 	fixed         time.Duration
 	election, lag float64
 }
@@ -29,9 +30,9 @@ var multiple = regexp.MustCompile(`^(?:(\d*\.?\d+) ?\*? ?)?([a-zA-Z][\w.-]{2,})$
 
 func parseDuration(text string) (duration, error) {
 	if fixed, err := time.ParseDuration(text); err == nil {
-		return duration{fixed: fixed}, nil
+		return duration{text: text, fixed: fixed}, nil
 	}
-	var d duration
+	d := duration{text: text}
 	for term := range strings.SplitSeq(text, "+") {
 		if err := d.add(strings.Join(strings.Fields(term), " ")); err != nil {
 			return duration{}, fmt.Errorf("bad time %s (%w)", text, err)

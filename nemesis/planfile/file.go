@@ -61,6 +61,14 @@ func (f *File) Plan(t harness.Timeouts) harness.Plan {
 	return p
 }
 
+// Steps describes each strike with its times as written, such as "kill at 1s for 2 election".
+func (f *File) Steps() (all []string) {
+	for i, e := range f.strikes {
+		all = append(all, fmt.Sprintf("%s at %s for %s", f.plan.Strikes[i].Fault, e.at.text, e.length.text))
+	}
+	return all
+}
+
 // Assumed lists the defaults on which the result of Plan depends, such as "election = 1s".
 func (f *File) Assumed(t harness.Timeouts) (all []string) {
 	var usesElection, usesLag bool

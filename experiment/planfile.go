@@ -1,0 +1,131 @@
+// Reading the argument of --plan, and resolving it for the target of a run.
+
+package experiment
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/nemesis"
+	"github.com/assay-project/assay/nemesis/planfile"
+	"github.com/assay-project/assay/nemesis/plans"
+	"github.com/assay-project/assay/nemesis/scenarios"
+)
+
+// ReadPlan reads a schedule of faults from a plan file, a manifest or a run directory. If the path
+// does not exist, it may name a built-in plan or scenario.
+func (c Catalog) ReadPlan(path string) (PlanFile, error) {
+	set, err := nemesis.NewSet(c.Faults...)
+	if err != nil {
+		return PlanFile{}, err
+	}
+	file := path
+	var timed *harness.Plan
+	if run, err := histories.OpenRun(path); err == nil {
+		file = run.Path(histories.ManifestFile)
+		if timed, err = timedPlan(set, run); err != nil {
+			return PlanFile{}, fmt.Errorf("--plan: %w", err)
+		}
+	}
+	b, err := os.ReadFile(file)
+	if errors.Is(err, os.ErrNotExist) {
+		if stock, serr := plans.Read(path); serr == nil {
+			b, err = stock, nil
+		} else if s := scenarios.Find(path); s != nil {
+			plan := scenarios.Standalone(s, harness.Timeouts{}, 0)
+			return PlanFile{File: path, Plan: &plan, Scenario: s.Name}, nil
+		}
+	}
+	if err != nil {
+		return PlanFile{}, fmt.Errorf("--plan: %w (want a file, a run directory, or a built-in plan; "+
+			"assay list plans --all and assay list scenarios have these)", err)
+	}
+	var manifest struct {
+		Plan json.RawMessage `json:"plan"`
+		Env  string          `json:"env"`
+	}
+	if json.Unmarshal(b, &manifest) == nil && manifest.Plan != nil {
+		if err := checkFormat(b); err != nil {
+			return PlanFile{}, fmt.Errorf("--plan: %s %w", file, err)
+		}
+		b = manifest.Plan
+	}
+	// Whether it fits into the load is for Validate to say, which knows the load.
+	plan, err := set.ReadPlan(bytes.NewReader(b), maxTime)
+	if err != nil {
+		return PlanFile{}, fmt.Errorf("--plan %s: %w", path, err)
+	}
+	read := PlanFile{File: path, Env: manifest.Env, Plan: &plan, Timed: timed}
+	if parsed, err := planfile.Parse(b); err == nil && parsed.DependsOnTarget() {
+		read.Source = base64.StdEncoding.EncodeToString(b)
+	}
+	return read, nil
+}
+
+// timeouts returns the timeouts that the target states for the options in force.
+func (p *prepared) timeouts() (t harness.Timeouts, err error) {
+	if p.target.Timeouts == nil {
+		return t, nil
+	}
+	defer harness.Guard("the timeouts of target "+p.target.Name, &err)
+	t = p.target.Timeouts(p.config)
+	return harness.Timeouts{Election: max(t.Election, 0), Lag: max(t.Lag, 0)}, nil
+}
+
+// unresolved returns the scenario or file behind the plan, or nil if the plan is the same for all
+// targets.
+func (f *PlanFile) unresolved() (*planfile.File, error) {
+	if f.Scenario != "" {
+		if s := scenarios.Find(f.Scenario); s != nil {
+			return s, nil
+		}
+		return nil, fmt.Errorf("unknown scenario %q (see assay list scenarios)", f.Scenario)
+	}
+	b, err := base64.StdEncoding.DecodeString(f.Source)
+	if err != nil || len(b) == 0 {
+		return nil, err
+	}
+	return planfile.Parse(b)
+}
+
+// givenPlan returns the plan of --plan, with its relative times resolved for the target.
+func (p *prepared) givenPlan() (harness.Plan, error) {
+	file, err := p.Plan.unresolved()
+	if file == nil {
+		return *p.Plan.Plan, err
+	}
+	timeouts, err := p.timeouts()
+	if err != nil {
+		return harness.Plan{}, err
+	}
+	plan := file.Plan(timeouts)
+	if p.Plan.Scenario != "" {
+		plan = scenarios.Standalone(file, timeouts, p.Seed)
+	}
+	slices.SortStableFunc(plan.Strikes, func(a, b harness.Strike) int { return cmp.Compare(a.At, b.At) })
+	return plan, p.warnOfMismatch(file, timeouts)
+}
+
+// warnOfMismatch warns if the run may not test what the plan was written for. That is not an error:
+// the same plan without the feature is a useful control.
+func (p *prepared) warnOfMismatch(file *planfile.File, timeouts harness.Timeouts) error {
+	c, err := p.idleCluster()
+	if err != nil {
+		return err
+	}
+	for _, feature := range file.Missing(planfile.FeaturesOf(c, timeouts)...) {
+		p.warnings = append(p.warnings, fmt.Sprintf("the plan needs the feature %q, which this configuration does not state", feature))
+	}
+	for _, assumed := range file.Assumed(timeouts) {
+		p.warnings = append(p.warnings, "the plan used its default "+assumed+", because this configuration states no such timeout")
+	}
+	return nil
+}
