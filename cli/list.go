@@ -14,11 +14,12 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis/plans"
+	"github.com/assay-project/assay/nemesis/scenarios"
 	"github.com/assay-project/assay/report"
 )
 
 // listNames are what `assay list` knows, in the order of its help.
-var listNames = [...]string{"modes", "faults", "workloads", "options", "plans", "targets", "environments"}
+var listNames = [...]string{"modes", "faults", "workloads", "options", "plans", "scenarios", "targets", "environments"}
 
 // listFlags are the flags of `assay list`.
 type listFlags struct {
@@ -30,15 +31,16 @@ type listFlags struct {
 func (a *app) listCommand() *cobra.Command {
 	var f listFlags
 	cmd := &cobra.Command{
-		Use:       "list [modes|faults|workloads|options|plans|targets|environments]",
-		Short:     "List modes, faults, workloads, options, plans, targets or environments",
+		Use:       "list [modes|faults|workloads|options|plans|scenarios|targets|environments]",
+		Short:     "List modes, faults, workloads, options, plans, scenarios, targets or environments",
 		ValidArgs: listNames[:],
 		Example: `  assay list                       the names that a first run needs
   assay list faults --all          all faults, with their roles and shapes
   assay list faults --env docker   the faults that are possible in containers
   assay list options --mode isr    the keys of --set in one mode
   assay list targets               the systems, and whether they are here
-  assay list plans                 scripted faults, and how to run them`,
+  assay list plans                 scripted faults, and how to run them
+  assay list scenarios --all       the scenarios of swarm, with their steps`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 || len(args) == 1 && !slices.Contains(listNames[:], args[0]) {
 				err := fmt.Errorf("list needs one of %s (see assay list --help)", harness.OneOf(listNames[:]))
@@ -109,6 +111,8 @@ func (a *app) list(ctx context.Context, what string, f *listFlags) error {
 		return a.overview(c, f)
 	case "plans":
 		return a.listPlans(f)
+	case "scenarios":
+		return a.listScenarios(f)
 	case "environments":
 		return a.listEntries(c.EnvironmentEntries())
 	case "workloads":
@@ -223,6 +227,29 @@ func (a *app) listPlans(f *listFlags) error {
 		}
 	}
 	return err
+}
+
+// listScenarios describes the built-in scenarios. With --all it includes their steps.
+func (a *app) listScenarios(f *listFlags) error {
+	for _, s := range scenarios.All() {
+		fmt.Fprintln(a.stdout, s.Name)
+		a.explain(s.Why)
+		var needs []string
+		for _, feature := range s.Needs {
+			needs = append(needs, string(feature))
+		}
+		if len(needs) > 0 {
+			a.explain("Needs: " + strings.Join(needs, ", "))
+		}
+		if f.all {
+			fmt.Fprintln(a.stdout, "    - "+strings.Join(s.Steps(), "\n    - "))
+		}
+	}
+	how := "--nemesis swarm chooses among these scenarios, and --plan NAME runs one."
+	if !f.all {
+		how += " --all lists their steps."
+	}
+	return a.printf("\n%s", hanging("", how))
 }
 
 // listFaults describes the faults: their kind, their environments, what they do, and what may

@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis/plans"
+	"github.com/assay-project/assay/nemesis/scenarios"
 	"github.com/assay-project/assay/report"
 )
 
@@ -122,7 +123,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.IntVar(&s.Nodes, "nodes", s.Nodes, "number of broker nodes")
 	fl.StringVar(&s.Workload, "workload", s.Workload, "operations of the clients; see assay list workloads")
 	fl.StringSliceVar(&f.nemesis, "nemesis", []string{"none"}, "faults separated by commas, or none; all: every possible fault; swarm: the seed draws faults, configuration and load; see assay list faults")
-	fl.StringVar(&s.Plan.File, "plan", "", "schedule of faults: a plan file, a manifest.json, a run directory, or the name of a built-in plan, such as figure-8")
+	fl.StringVar(&s.Plan.File, "plan", "", "schedule of faults: a plan file, a manifest.json, a run directory, or the name of a built-in plan or scenario, such as figure-8")
 	fl.DurationVar(&s.Time, "time", s.Time, "duration of load and faults; set-up, recovery and final reads take extra time")
 	fl.IntVar(&s.Rate, "rate", s.Rate, "operations per second, half of them sends, half reads")
 	fl.IntVar(&s.Clients, "clients", s.Clients, "number of clients")
@@ -154,7 +155,8 @@ func (f *runFlags) finish(catalog experiment.Catalog) error {
 	if f.spec.Plan.File != "" {
 		path := f.spec.Plan.File
 		if f.spec.Plan, err = catalog.ReadPlan(path); errors.Is(err, os.ErrNotExist) {
-			return &usage.NameError{Name: strings.TrimSuffix(filepath.Base(path), ".yaml"), Valid: plans.Names(), Err: err}
+			known := append(plans.Names(), scenarios.Names()...)
+			return &usage.NameError{Name: strings.TrimSuffix(filepath.Base(path), ".yaml"), Valid: known, Err: err}
 		}
 	}
 	return cmp.Or(err, f.readKeep())

@@ -329,6 +329,7 @@ func (p *printer) faults(s *judge.Summary) {
 			names[i] = fmt.Sprint(counts[name], " ", name)
 		}
 		rows = append(rows, []string{"in all", clean(strings.Join(names, ", ")) + "; --json lists them"})
+		rows = append(rows, scenarioRows(s.Faults)...)
 	}
 	p.indented(rows, 2)
 }
@@ -346,7 +347,7 @@ func faultText(f *judge.FaultRecord) string {
 	case f.HealedMS > f.AtMS:
 		text += " for " + lasted(f)
 	}
-	return clean(text + ": " + effectText(f))
+	return clean(text + scenarioSuffix(f.Scenario) + ": " + effectText(f))
 }
 
 // faultRow has a fault's name, target, nodes, time, length, ok of tried ops, and effect.
