@@ -7,9 +7,9 @@ import (
 	"bytes"
 	"crypto/rand"
 	"fmt"
-	"io"
 	"net"
-	"strconv"
+
+	"github.com/assay-project/assay/harness/target/nats/natswire"
 )
 
 // natsStream is the stream, and the subject, that the target makes for a first partition.
@@ -20,64 +20,36 @@ func natsProtocol() protocol { return protocol{produce: natsPublishing, consume:
 // natsConn is a connection that has subscribed to an inbox of its own.
 type natsConn struct {
 	net.Conn
-	in    *bufio.Reader
-	inbox string
+	frames natswire.Reader
+	inbox  string
 }
 
 func newNATSConn(conn net.Conn) (*natsConn, error) {
-	c := &natsConn{Conn: conn, in: bufio.NewReaderSize(conn, 64<<10), inbox: "_INBOX." + rand.Text()}
+	frames := natswire.Reader{In: bufio.NewReaderSize(conn, 64<<10), Out: conn}
+	c := &natsConn{Conn: conn, frames: frames, inbox: "_INBOX." + rand.Text()}
 	_, err := fmt.Fprintf(c, "CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true}\r\nSUB %s 1\r\n", c.inbox)
 	return c, err
 }
 
 // request returns a message whose answers come to the inbox.
 func (c *natsConn) request(subject string, body []byte) []byte {
-	return fmt.Appendf(nil, "PUB %s %s %d\r\n%s\r\n", subject, c.inbox, len(body), body)
+	return natswire.AppendPublish(nil, subject, c.inbox, "", body)
 }
 
-// next returns the next message, which is valid until the next call. An error of JetStream and a
-// status of the server are errors.
-func (c *natsConn) next() ([]byte, error) {
-	for {
-		line, err := c.in.ReadSlice('\n')
-		if err != nil {
-			return nil, err
-		}
-		switch word, _, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")); string(word) {
-		case "PING":
-			if _, err := io.WriteString(c, "PONG\r\n"); err != nil {
-				return nil, err
-			}
-		case "-ERR":
-			return nil, fmt.Errorf("the server says %q", line)
-		case "MSG", "HMSG":
-			return c.body(bytes.TrimSpace(line[bytes.LastIndexByte(line, ' '):]))
-		}
+// next reads one message. A JetStream error and a server status are errors.
+func (c *natsConn) next() error {
+	m, err := c.frames.Next()
+	if len(m.Status) > 0 || bytes.HasPrefix(m.Data, []byte("{")) && bytes.Contains(m.Data, []byte(`"error"`)) {
+		return fmt.Errorf("server error: %s%s", m.Status, m.Data)
 	}
-}
-
-// body reads a message whose size is given in decimal.
-func (c *natsConn) body(size []byte) ([]byte, error) {
-	n, err := strconv.ParseUint(string(size), 10, 16)
-	if err != nil {
-		return nil, fmt.Errorf("the size of a message: %w", err)
-	}
-	body, err := c.in.Peek(int(n) + len("\r\n"))
-	if err != nil {
-		return nil, err
-	}
-	_, _ = c.in.Discard(len(body)) // they are buffered
-	if bytes.HasPrefix(body, []byte("NATS/1.0 ")) || bytes.HasPrefix(body, []byte("{")) && bytes.Contains(body, []byte(`"error"`)) {
-		return nil, fmt.Errorf("the server says %q", body)
-	}
-	return body[:n], nil
+	return err
 }
 
 // exchange sends bytes, and reads so many answers.
 func (c *natsConn) exchange(request []byte, answers int) (int, error) {
 	_, err := c.Write(request)
 	for i := 0; i < answers && err == nil; i++ {
-		_, err = c.next()
+		err = c.next()
 	}
 	return answers, err
 }

@@ -9,30 +9,25 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"net"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/wire"
+	"github.com/assay-project/assay/harness/target/nats/natswire"
 	"github.com/assay-project/assay/histories"
 )
 
-// This file speaks the client protocol:
-// https://docs.nats.io/reference/reference-protocols/nats-protocol
-
-const (
-	// greetTime bounds the opening of a connection. A frozen server accepts it, and says nothing.
-	greetTime = 2 * time.Second
-	// mostBytes bounds a message that a server announces. No max_payload is greater.
-	mostBytes = 128 << 20
-)
+// greetTime bounds the opening of a connection. A frozen server accepts it, but never responds.
+const greetTime = 2 * time.Second
 
 // conn is a connection to one server. It has no goroutine: it reads only while it awaits an answer.
 type conn struct {
 	*wire.Conn
-	hello struct {
+	frames natswire.Reader
+	hello  struct {
 		greeting
 		Others []string `json:"connect_urls"` // the addresses of the cluster's servers
 	}
@@ -69,7 +64,8 @@ func connect(ctx context.Context, dial target.DialFunc, address string, l login)
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{Conn: wire.New(raw), inbox: "_INBOX." + rand.Text() + "."}
+	c := &conn{inbox: "_INBOX." + rand.Text() + "."}
+	c.use(raw)
 	if err := c.Exchange(ctx, func() error { return c.greet(address, &l) }); err != nil {
 		_ = raw.Close()
 		return nil, fmt.Errorf("%s: %w", address, err)
@@ -78,15 +74,15 @@ func connect(ctx context.Context, dial target.DialFunc, address string, l login)
 }
 
 func (c *conn) greet(address string, l *login) error {
-	line, err := c.line()
+	line, err := c.frames.Line()
 	if err != nil {
 		return err
 	}
-	if text, ok := strings.CutPrefix(line, "INFO "); !ok || json.Unmarshal([]byte(text), &c.hello) != nil {
+	if text, ok := bytes.CutPrefix(line, []byte("INFO ")); !ok || json.Unmarshal(text, &c.hello) != nil {
 		return errors.New("it does not greet like a NATS server")
 	}
 	if l.secure || c.hello.TLS {
-		c.Conn = wire.New(tls.Client(c.Conn.Conn, l.tls(address)))
+		c.use(tls.Client(c.Conn.Conn, l.tls(address)))
 	}
 	hello, err := json.Marshal(map[string]any{
 		"name": "assay", "verbose": false, "headers": true, "no_responders": true, "user": l.user, "pass": l.password, "auth_token": l.token,
@@ -97,68 +93,22 @@ func (c *conn) greet(address string, l *login) error {
 	if _, err := fmt.Fprintf(c, "CONNECT %s\r\nSUB %s* 1\r\nPING\r\n", hello, c.inbox); err != nil {
 		return err
 	}
-	for line != "PONG" && err == nil {
-		line, err = c.line()
+	for string(line) != "PONG" && err == nil {
+		line, err = c.frames.Line()
 	}
 	return err
 }
 
-// line returns the next line. It answers PING, and returns -ERR as an error.
-func (c *conn) line() (string, error) {
-	for {
-		raw, err := c.In.ReadString('\n')
-		if err != nil {
-			return "", err
-		}
-		line := strings.TrimSpace(raw)
-		if why, ok := strings.CutPrefix(line, "-ERR "); ok {
-			return "", errors.New(strings.Trim(why, "'"))
-		}
-		if line != "PING" {
-			return line, nil
-		}
-		if _, err := io.WriteString(c, "PONG\r\n"); err != nil {
-			return "", err
-		}
-	}
+// use switches the connection to a transport.
+func (c *conn) use(transport net.Conn) {
+	c.Conn = wire.New(transport)
+	c.frames = natswire.Reader{In: c.In, Out: transport}
 }
 
-// read returns the next message:
-//
-//	MSG  subject sid [reply] size          \r\n data \r\n
-//	HMSG subject sid [reply] header size   \r\n NATS/1.0 status \r\n ... data \r\n
-func (c *conn) read() (m message, err error) {
-	var line string
-	for !strings.HasPrefix(line, "MSG ") && !strings.HasPrefix(line, "HMSG ") { // INFO may come at any time
-		if line, err = c.line(); err != nil {
-			return m, err
-		}
-	}
-	words, numbers := strings.Fields(line), 1
-	if words[0] == "HMSG" {
-		numbers = 2
-	}
-	if len(words) < 3+numbers {
-		return m, fmt.Errorf("bad line %q", line)
-	}
-	size, err := strconv.Atoi(words[len(words)-1])
-	header := 0
-	if numbers == 2 && err == nil {
-		header, err = strconv.Atoi(words[len(words)-2])
-	}
-	if err != nil || header < 0 || header > size || size > mostBytes {
-		return m, fmt.Errorf("bad line %q", line)
-	}
-	body := make([]byte, size+len("\r\n"))
-	if _, err := io.ReadFull(c.In, body); err != nil {
-		return m, err
-	}
-	status, _, _ := bytes.Cut(bytes.TrimPrefix(body[:header], []byte("NATS/1.0")), []byte("\r\n"))
-	m = message{subject: words[1], status: string(bytes.TrimSpace(status)), data: body[header:size]}
-	if len(words) > 3+numbers {
-		m.reply = words[3]
-	}
-	return m, nil
+// read returns the next message.
+func (c *conn) read() (message, error) {
+	m, err := c.frames.Next()
+	return message{subject: string(m.Subject), reply: string(m.Reply), status: string(m.Status), data: bytes.Clone(m.Data)}, err
 }
 
 // publish sends requests, each with a reply subject of its own, and returns those subjects.
@@ -168,12 +118,7 @@ func (c *conn) publish(requests ...request) ([]string, error) {
 	for i, r := range requests {
 		c.asked++
 		replies[i] = c.inbox + strconv.Itoa(c.asked)
-		if r.header == "" {
-			out = fmt.Appendf(out, "PUB %s %s %d\r\n%s\r\n", r.subject, replies[i], len(r.data), r.data)
-			continue
-		}
-		header := "NATS/1.0\r\n" + r.header + "\r\n\r\n"
-		out = fmt.Appendf(out, "HPUB %s %s %d %d\r\n%s%s\r\n", r.subject, replies[i], len(header), len(header)+len(r.data), header, r.data)
+		out = natswire.AppendPublish(out, r.subject, replies[i], r.header, r.data)
 	}
 	_, err := c.Write(out)
 	return replies, err

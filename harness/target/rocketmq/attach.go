@@ -15,6 +15,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/rocketmq/remoting"
 )
 
 // This file uses a cluster that runs already. It changes nothing there but the run's topic.
@@ -93,7 +94,7 @@ func (a *attached) lookUp(ctx context.Context, q command, into any) (err error) 
 	for _, address := range a.remote.Bootstrap {
 		var answer *command
 		if answer, err = a.call(ctx, address, q); err == nil {
-			return json.Unmarshal(bareKey.ReplaceAll(answer.body, []byte(`$1"$2":`)), into)
+			return json.Unmarshal(bareKey.ReplaceAll(answer.Body, []byte(`$1"$2":`)), into)
 		}
 		if err = fmt.Errorf("name server %s: %w", address, err); refused(err, codeNoTopic) {
 			break
@@ -338,7 +339,7 @@ func (a *attached) remove(ctx context.Context) error {
 
 func (a *attached) removeAt(ctx context.Context, address string) error {
 	// A broker notes how far the run has pulled, and drops that only with a committed offset.
-	commit := fields{"consumerGroup": consumerGroup, "topic": a.remote.Topic, "queueId": "0", "commitOffset": "0"}
+	commit := fields{"consumerGroup": remoting.ToolsGroup, "topic": a.remote.Topic, "queueId": "0", "commitOffset": "0"}
 	if a.keepsPulls(ctx, address) {
 		_, _ = a.call(ctx, address, command{Code: reqCommit, Fields: commit}) // the topic goes anyway
 	}
@@ -357,5 +358,5 @@ func (a *attached) removeAt(ctx context.Context, address string) error {
 // an offset of a topic that it does not have.
 func (a *attached) keepsPulls(ctx context.Context, address string) bool {
 	config, err := a.call(ctx, address, command{Code: reqConfig})
-	return err == nil && properties(string(config.body))[keyControllerMode] != ""
+	return err == nil && properties(string(config.Body))[keyControllerMode] != ""
 }

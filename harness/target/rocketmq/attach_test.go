@@ -22,8 +22,8 @@ func running() (*fakeNet, target.Remote) {
 	f.servers["n1"].config[optInSync] = "1"
 	f.servers["n2"].config[keyControllerMode] = "false"
 	f.servers["s1"] = &fakeServer{answers: map[int]*command{
-		reqClusterInfo: {body: []byte(`{"brokerAddrTable":{"a":{"brokerAddrs":{0:"n1:10911",1:"n2:10911"},"cluster":"c"}}}`)},
-		reqRoute:       {body: []byte(`{"brokerDatas":[{"brokerAddrs":{0:"n1:10911"}}],"queueDatas":[{"brokerName":"a","readQueueNums":4,"writeQueueNums":2}]}`)},
+		reqClusterInfo: {Body: []byte(`{"brokerAddrTable":{"a":{"brokerAddrs":{0:"n1:10911",1:"n2:10911"},"cluster":"c"}}}`)},
+		reqRoute:       {Body: []byte(`{"brokerDatas":[{"brokerAddrs":{0:"n1:10911"}}],"queueDatas":[{"brokerName":"a","readQueueNums":4,"writeQueueNums":2}]}`)},
 	}}
 	return f, target.Remote{Bootstrap: []string{"gone:9876", "s1:9876"}, Topic: "assay-x", Dial: f.dial}
 }

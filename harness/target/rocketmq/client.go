@@ -7,20 +7,14 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/rocketmq/remoting"
 	"github.com/assay-project/assay/histories"
 )
 
-const (
-	// consumerGroup exists on every broker, so a pull creates none.
-	consumerGroup = "TOOLS_CONSUMER"
-	// pullSize is the most messages that a broker returns by default.
-	pullSize = 32
-	// withSubscription says that a pull carries its filter, so the consumer need not register.
-	withSubscription = "4"
-)
+// pullSize is the most messages that a broker returns by default.
+const pullSize = 32
 
 // client does the ops of one process. It never sends a message again.
 type client struct {
@@ -100,23 +94,13 @@ func (c *client) call(ctx context.Context, node string, q command) (*command, er
 }
 
 func (c *client) send(ctx context.Context, q queue, op *histories.Op) error {
-	request := command{Code: reqSend, body: bodyOf(op.Value, op.Bytes)}
+	request := remoting.Send(q.topic, q.id, bodyOf(op.Value, op.Bytes))
 	if len(op.Msgs) > 0 {
-		request = command{Code: reqSendBatch, body: batchOf(op.Sent(), op.Bytes)}
-	}
-	request.Fields = fields{ // SendMessageRequestHeaderV2.java
-		"a": "assay",                                       // producer group
-		"b": q.topic,                                       // topic
-		"c": q.topic,                                       // template of a missing topic: none is created
-		"d": "1",                                           // and its queues
-		"e": strconv.Itoa(q.id),                            // queue
-		"f": "0",                                           // system flags
-		"g": strconv.FormatInt(time.Now().UnixMilli(), 10), // time
-		"h": "0",                                           // flag
-		"i": "WAIT\x01true\x02",                            // properties: wait for flush and slaves
-		"j": "0",                                           // times consumed before
-		"k": "false",                                       // unit mode: optional, but 5.2.0 fails without it
-		"m": strconv.FormatBool(len(op.Msgs) > 0),          // batch
+		var bodies [][]byte
+		for _, value := range op.Sent() {
+			bodies = append(bodies, bodyOf(value, op.Bytes))
+		}
+		request = remoting.SendBatch(q.topic, q.id, bodies)
 	}
 	a, err := c.call(ctx, op.Node, request)
 	if err = classify(err, c.cluster.mode); err != nil && !errors.Is(err, harness.ErrWeak) {
@@ -189,7 +173,7 @@ func (c *client) hasWholeLog(ctx context.Context, node string) error {
 	var info struct{ Table fields }
 	a, err := c.call(ctx, node, command{Code: reqRuntimeInfo})
 	if err == nil {
-		err = json.Unmarshal(a.body, &info)
+		err = json.Unmarshal(a.Body, &info)
 	}
 	if start := info.Table["commitLogMinOffset"]; err == nil && start != "0" {
 		err = fmt.Errorf("its log begins at byte %s, so it cannot be compared", start)
@@ -224,7 +208,7 @@ func (c *client) pull(ctx context.Context, q queue, op *histories.Op, at int64) 
 	if got.next, err = number(a.Fields, "nextBeginOffset"); err != nil {
 		return got, err
 	}
-	if got.messages = decode(a.body, at, got.next); len(got.messages) > 0 {
+	if got.messages = decode(a.Body, at, got.next); len(got.messages) > 0 {
 		// The broker notes the end before it reads, and may find more by then.
 		got.end = max(got.end, got.messages[len(got.messages)-1].Offset+1)
 	}
@@ -246,11 +230,4 @@ func (q queue) end() command {
 }
 
 // pull returns the request for the messages of a queue from an offset on.
-func (q queue) pull(at int64) command {
-	return command{Code: reqPull, Fields: fields{
-		"consumerGroup": consumerGroup, "topic": q.topic, "queueId": strconv.Itoa(q.id),
-		"queueOffset": strconv.FormatInt(at, 10), "maxMsgNums": strconv.Itoa(pullSize),
-		"sysFlag": withSubscription, "subscription": "*", "subVersion": "0", "expressionType": "TAG",
-		"commitOffset": "0", "suspendTimeoutMillis": "0",
-	}}
-}
+func (q queue) pull(at int64) command { return remoting.Pull(q.topic, q.id, at, pullSize) }

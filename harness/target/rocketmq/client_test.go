@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/rocketmq/remoting"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 )
@@ -67,7 +68,7 @@ func TestRepliesToSends(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			op := histories.New(histories.Invoke, 0, histories.Send)
 			op.Msgs = []histories.Message{{Value: 1}, {Value: 2}}
-			op, err := invoke(t, c.mode, op, reqSendBatch, c.answer)
+			op, err := invoke(t, c.mode, op, remoting.CodeSendBatch, c.answer)
 			require.Equal(t, c.want, typeOf(err), "%v", err)
 			if c.want == histories.OK || c.want == histories.Weak {
 				require.Equal(t, histtest.Msgs(7, 1, 2), op.Msgs)
@@ -80,22 +81,22 @@ func TestPolls(t *testing.T) {
 	ends := fields{"minOffset": "0", "maxOffset": "5", "nextBeginOffset": "3"}
 	op := histories.New(histories.Invoke, 0, histories.Poll)
 	op.From = 3
-	got, err := invoke(t, modeMasterSlave, op, reqPull, &command{Fields: ends, body: slices.Concat(stored("10  "), stored("11"), stored("12"))})
+	got, err := invoke(t, modeMasterSlave, op, remoting.CodePull, &command{Fields: ends, Body: slices.Concat(stored("10  "), stored("11"), stored("12"))})
 	require.NoError(t, err)
 	require.Equal(t, histtest.Msgs(3, 10, 11, 12), got.Msgs)
 	require.EqualValues(t, 6, got.HW, "a message arrived during the pull")
 
-	_, err = invoke(t, modeMasterSlave, op, reqPull, &command{Code: codePullNotFound, Fields: ends})
+	_, err = invoke(t, modeMasterSlave, op, remoting.CodePull, &command{Code: codePullNotFound, Fields: ends})
 	require.ErrorContains(t, err, "no message at offset 3", "that is not the end of the queue")
 
 	op.From = 9
-	got, err = invoke(t, modeMasterSlave, op, reqPull, &command{Code: codePullMoved, Fields: ends})
+	got, err = invoke(t, modeMasterSlave, op, remoting.CodePull, &command{Code: codePullMoved, Fields: ends})
 	require.NoError(t, err)
 	require.Empty(t, got.Msgs)
 	require.EqualValues(t, 5, got.HW)
 
 	op.F, op.From = histories.Scan, 0
-	_, err = invoke(t, modeMasterSlave, op, reqPull, &command{Code: codePullMoved, Fields: fields{"minOffset": "2", "maxOffset": "5", "nextBeginOffset": "2"}})
+	_, err = invoke(t, modeMasterSlave, op, remoting.CodePull, &command{Code: codePullMoved, Fields: fields{"minOffset": "2", "maxOffset": "5", "nextBeginOffset": "2"}})
 	require.ErrorContains(t, err, "begins at byte 4096")
 }
 
@@ -121,7 +122,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte("\x00\x00\x00\x06\x00\x00\x00\x02{}"))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		require.LessOrEqual(t, len(decode(p, 0, 9)), len(p)/atBodySize+1)
-		_, _ = readFrame(bytes.NewReader(p))
+		_, _ = remoting.Read(bytes.NewReader(p), new([]byte))
 	})
 }
 
@@ -145,7 +146,7 @@ func TestAScanEndsWhereItsQueuePointsAtNothing(t *testing.T) {
 	for f, ends := range map[string]bool{histories.Scan: true, histories.Final: false} {
 		op := histories.New(histories.Invoke, 0, f)
 		op.Node, op.From = "n1", 50
-		got, err := invoke(t, modeDLedger, op, reqPull, answer)
+		got, err := invoke(t, modeDLedger, op, remoting.CodePull, answer)
 		require.Equal(t, ends, err == nil && got.HW == 50, "%s: %v", f, err)
 	}
 }
@@ -153,12 +154,12 @@ func TestAScanEndsWhereItsQueuePointsAtNothing(t *testing.T) {
 // RocketMQ 5.2.0 answers a send without this optional field with a NullPointerException.
 func TestASendNamesItsUnitMode(t *testing.T) {
 	f := newFakeNet(0)
-	f.servers["n1"].answers[reqSendBatch] = &command{Fields: fields{"queueOffset": "0"}}
+	f.servers["n1"].answers[remoting.CodeSendBatch] = &command{Fields: fields{"queueOffset": "0"}}
 	s, err := f.system(modeMasterSlave)
 	require.NoError(t, err)
 	require.NoError(t, s.Ready(t.Context()))
 	f.with("n1", func(n1 *fakeServer) {
-		i := slices.IndexFunc(n1.got, func(q command) bool { return q.Code == reqSendBatch })
+		i := slices.IndexFunc(n1.got, func(q command) bool { return q.Code == remoting.CodeSendBatch })
 		require.GreaterOrEqual(t, i, 0)
 		require.Equal(t, "false", n1.got[i].Fields["k"])
 	})

@@ -140,7 +140,7 @@ func describe(ctx context.Context, c *conn) (b broker, err error) {
 	if err != nil {
 		return b, err
 	}
-	b.config = properties(string(a.body))
+	b.config = properties(string(a.Body))
 	switch from, _ := number(b.config, keyAcceptFrom); { // 0 if it is missing
 	case b.config[optRole] == "SLAVE" || b.config["brokerId"] != "0":
 		b.role = harness.RoleFollower
@@ -176,7 +176,7 @@ func (c *conn) get(ctx context.Context, q command, into any) error {
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(a.body, into)
+	return json.Unmarshal(a.Body, into)
 }
 
 // properties reads settings without escapes, as a broker reports them and as tools.yml has them.

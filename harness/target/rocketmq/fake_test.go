@@ -17,6 +17,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/rocketmq/remoting"
 )
 
 // fakeServer is a broker or a name server in memory.
@@ -74,7 +75,7 @@ func (f *fakeNet) dial(_ context.Context, _, address string) (net.Conn, error) {
 
 func (f *fakeNet) serve(s *fakeServer, far io.ReadWriter) {
 	for {
-		q, err := readFrame(far)
+		q, err := remoting.Read(far, new([]byte))
 		if err != nil {
 			return
 		}
@@ -87,7 +88,7 @@ func (f *fakeNet) serve(s *fakeServer, far io.ReadWriter) {
 		}
 		reply := *a
 		reply.Flag, reply.Opaque = flagResponse, q.Opaque
-		_ = writeFrame(far, &reply) // the next read fails too
+		_, _ = far.Write(reply.Frame()) // the next read fails too
 	}
 }
 
@@ -105,14 +106,14 @@ func (f *fakeNet) answer(s *fakeServer, q *command) (a *command, frozen bool) {
 	switch q.Code {
 	case reqConfig:
 		for key, value := range s.config {
-			a.body = fmt.Appendf(a.body, "%s=%s\n", key, value)
+			a.Body = fmt.Appendf(a.Body, "%s=%s\n", key, value)
 		}
 	case reqUpdateConfig:
-		maps.Copy(s.config, properties(string(q.body)))
+		maps.Copy(s.config, properties(string(q.Body)))
 	case reqRuntimeInfo:
-		a.body = fmt.Appendf(nil, `{"table":{"commitLogMinOffset":"4096","commitLogMaxOffset":"%d"}}`, s.end)
+		a.Body = fmt.Appendf(nil, `{"table":{"commitLogMinOffset":"4096","commitLogMaxOffset":"%d"}}`, s.end)
 	case reqEpochs:
-		a.body = fmt.Appendf(nil, `{"epochList":[{"epoch":1},{"epoch":%s}]}`, s.config["epoch"])
+		a.Body = fmt.Appendf(nil, `{"epochList":[{"epoch":1},{"epoch":%s}]}`, s.config["epoch"])
 	case reqMaxOffset:
 		a.Fields = fields{"offset": strconv.FormatInt(s.shown, 10)}
 	}

@@ -67,7 +67,7 @@ func (c *client) rebalance(ctx context.Context, topic string, op *histories.Op) 
 		"subscriptionDataSet": []object{{"topic": topic, "subString": "*", "subVersion": 0}},
 	}}})
 	if err == nil {
-		_, err = c.call(ctx, op.Node, command{Code: reqHeartbeat, body: beat})
+		_, err = c.call(ctx, op.Node, command{Code: reqHeartbeat, Body: beat})
 	}
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (c *client) rebalance(ctx context.Context, topic string, op *histories.Op) 
 	var list struct{ ConsumerIDList []string }
 	a, err := c.call(ctx, op.Node, command{Code: reqConsumers, Fields: fields{"consumerGroup": topic}})
 	if err == nil {
-		err = json.Unmarshal(a.body, &list)
+		err = json.Unmarshal(a.Body, &list)
 	}
 	if err != nil { // no refusal: the heartbeat has registered the member
 		return errors.New("asking for the members: " + err.Error())

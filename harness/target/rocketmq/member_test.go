@@ -12,7 +12,7 @@ import (
 
 func TestRepliesToAMember(t *testing.T) {
 	const none = histories.Unset
-	members := func(list string) *command { return &command{body: []byte(`{"consumerIdList":[` + list + `]}`)} }
+	members := func(list string) *command { return &command{Body: []byte(`{"consumerIdList":[` + list + `]}`)} }
 	for name, c := range map[string]struct {
 		f      string
 		code   int

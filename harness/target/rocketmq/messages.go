@@ -20,20 +20,6 @@ func bodyOf(value, size int64) []byte {
 	return append(body, bytes.Repeat([]byte{' '}, max(0, int(size)-len(body)))...)
 }
 
-// batchOf returns the body of a send of several messages. Each one is:
-//
-//	size (4) | magic, CRC, flag: 0 (12) | size of body (4) | body | size of properties: 0 (2)
-func batchOf(values []int64, size int64) (batch []byte) {
-	for _, v := range values {
-		body := bodyOf(v, size)
-		batch = binary.BigEndian.AppendUint32(batch, uint32(22+len(body)))
-		batch = append(batch, make([]byte, 12)...)
-		batch = binary.BigEndian.AppendUint32(batch, uint32(len(body)))
-		batch = append(append(batch, body...), 0, 0)
-	}
-	return batch
-}
-
 // Places in a stored message:
 //
 //	size (4) | magic (4) | CRC of body (4) | queue, flag (8) | offset (8) | position (8) |

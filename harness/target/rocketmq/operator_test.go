@@ -66,7 +66,7 @@ func TestASlaveWithoutACommonEpochIsStuck(t *testing.T) {
 			f := newFakeNet(100, 90)
 			for n, list := range map[string]string{"n1": c.master, "n2": c.slave} {
 				f.servers[n].config[keyControllerMode] = "true"
-				f.servers[n].answers[reqEpochs] = &command{body: []byte(`{"epochList":[` + list + `]}`)}
+				f.servers[n].answers[reqEpochs] = &command{Body: []byte(`{"epochList":[` + list + `]}`)}
 			}
 			s, err := f.system(modeController)
 			require.NoError(t, err)

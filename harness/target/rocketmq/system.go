@@ -105,7 +105,7 @@ func (s *system) assign(master harness.NodeID, emptied []harness.NodeID) (epoch 
 
 // update changes a property of a running broker, until its next start.
 func (s *system) update(ctx context.Context, n harness.NodeID, key, value string) error {
-	_, err := s.call(ctx, s.address(n), command{Code: reqUpdateConfig, body: []byte(key + "=" + value + "\n")})
+	_, err := s.call(ctx, s.address(n), command{Code: reqUpdateConfig, Body: []byte(key + "=" + value + "\n")})
 	return err
 }
 
@@ -205,7 +205,7 @@ func (c controlled) allInSync(ctx context.Context) error {
 	var sets struct {
 		ReplicasInfoTable map[string]struct{ InSyncReplicas []struct{} }
 	}
-	if err := open.get(ctx, command{Code: reqSyncStateSet, body: []byte(`["` + groupName + `"]`)}, &sets); err != nil {
+	if err := open.get(ctx, command{Code: reqSyncStateSet, Body: []byte(`["` + groupName + `"]`)}, &sets); err != nil {
 		return fmt.Errorf("%s: %w", n, err)
 	}
 	if in := len(sets.ReplicasInfoTable[groupName].InSyncReplicas); in < c.config.Nodes {

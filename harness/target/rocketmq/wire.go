@@ -6,11 +6,8 @@ import (
 	"crypto/sha1" //nolint:gosec // RocketMQ signs requests with it
 	"crypto/tls"
 	"encoding/base64"
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"slices"
@@ -19,16 +16,12 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/rocketmq/remoting"
 	"github.com/assay-project/assay/histories"
 )
 
-// This file speaks RocketMQ's remoting protocol. A frame is:
-//
-//	length of the rest (4) | 0: JSON (1) | length of the header (3) | header | body
-
 // Request codes, from RequestCode.java.
 const (
-	reqPull         = 11
 	reqCommitted    = 14
 	reqCommit       = 15
 	reqCreateTopic  = 17
@@ -43,8 +36,6 @@ const (
 	reqClusterInfo  = 106
 	reqDeleteTopic  = 215
 	reqDeleteRoute  = 216
-	reqSend         = 310
-	reqSendBatch    = 320
 	reqControllers  = 1005
 	reqSyncStateSet = 1006
 	reqEpochs       = 1007
@@ -69,26 +60,11 @@ const (
 	codeNoGroup      = 26
 )
 
-const (
-	// clientVersion is an ordinal of MQVersion.java.
-	clientVersion = 401
-	flagResponse  = 1
-	maxFrame      = 64 << 20
-)
+const flagResponse = 1
 
 type fields = map[string]string
 
-// command is a request or a response.
-type command struct {
-	Code     int    `json:"code"`
-	Flag     int    `json:"flag"`
-	Language string `json:"language"`
-	Opaque   int32  `json:"opaque"` // pairs a response with its request
-	Version  int    `json:"version"`
-	Remark   string `json:"remark,omitempty"`
-	Fields   fields `json:"extFields,omitempty"`
-	body     []byte
-}
+type command = remoting.Command
 
 // refusal is a response with another code than codeOK.
 type refusal struct {
@@ -170,7 +146,7 @@ func (d dialer) sign(q *command) fields {
 	for _, key := range slices.Sorted(maps.Keys(signed)) {
 		mac.Write([]byte(signed[key]))
 	}
-	mac.Write(q.body)
+	mac.Write(q.Body)
 	signed["Signature"] = base64.StdEncoding.EncodeToString(mac.Sum(nil))
 	return signed
 }
@@ -183,15 +159,15 @@ func (c *conn) call(ctx context.Context, q command) (*command, error) {
 	}
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
 	c.opaque++
-	q.Language, q.Version, q.Opaque = "GO", clientVersion, c.opaque
+	q.Opaque = c.opaque
 	if c.from.accessKey != "" {
 		q.Fields = c.from.sign(&q)
 	}
-	if err := writeFrame(c, &q); err != nil {
+	if _, err := c.Write(q.Frame()); err != nil {
 		return nil, err
 	}
 	for {
-		a, err := readFrame(c)
+		a, err := remoting.Read(c, new([]byte))
 		switch {
 		case err != nil:
 			return nil, err
@@ -205,34 +181,6 @@ func (c *conn) call(ctx context.Context, q command) (*command, error) {
 			return a, nil
 		}
 	}
-}
-
-func writeFrame(w io.Writer, c *command) error {
-	head, err := json.Marshal(c)
-	if err != nil {
-		return err
-	}
-	frame := binary.BigEndian.AppendUint32(nil, uint32(4+len(head)+len(c.body)))
-	frame = binary.BigEndian.AppendUint32(frame, uint32(len(head)))
-	_, err = w.Write(slices.Concat(frame, head, c.body))
-	return err
-}
-
-func readFrame(r io.Reader) (*command, error) {
-	var sizes [8]byte
-	if _, err := io.ReadFull(r, sizes[:]); err != nil {
-		return nil, err
-	}
-	all, head := int64(binary.BigEndian.Uint32(sizes[:])), int64(binary.BigEndian.Uint32(sizes[4:]))
-	if head > all-4 || head >= 1<<24 || all > maxFrame {
-		return nil, fmt.Errorf("an answer begins with %x (want a frame of RocketMQ with a JSON header)", sizes)
-	}
-	rest := make([]byte, all-4)
-	if _, err := io.ReadFull(r, rest); err != nil {
-		return nil, err
-	}
-	c := &command{body: rest[head:]}
-	return c, json.Unmarshal(rest[:head], c)
 }
 
 // number returns a field that is a number and not negative.
