@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/invariants"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/matrix"
 	"github.com/assay-project/assay/internal/usage"
@@ -23,6 +24,8 @@ var explainYAML string
 type explained struct {
 	id, kind, text string
 	more           []string // paragraphs
+	alias          string   // another id, or ""
+	items          []string // a list after the paragraphs
 	command        string   // that shows it, without the program
 }
 
@@ -32,7 +35,8 @@ func (a *app) explainCommand() *cobra.Command {
 		Short: "Say what an anomaly, a cause, a rule or a row of the matrix means",
 		Example: `  assay explain lost-write     a class of anomalies
   assay explain never-copied   a cause
-  assay explain rule 5         a rule of replication
+  assay explain log-matching   a rule of replication
+  assay explain rule 3         the same rule, by its number
   assay explain VMS-04         a row of the matrix, as --json names it
   assay explain                all ids`,
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -50,13 +54,7 @@ func (a *app) explainCommand() *cobra.Command {
 
 // terms returns all that can be explained, kind by kind.
 func terms() ([]explained, error) {
-	var table struct {
-		Classes map[string]string
-		Rules   []struct {
-			Numbers []int
-			Holds   string
-		}
-	}
+	var table struct{ Classes map[string]string }
 	if err := yaml.Unmarshal([]byte(explainYAML), &table); err != nil {
 		return nil, fmt.Errorf("the table of explain: %w", err)
 	}
@@ -67,16 +65,9 @@ func terms() ([]explained, error) {
 	for _, m := range cause.Meanings() {
 		all = append(all, explained{id: m.Name, kind: "a cause", text: m.Text})
 	}
-	rules := make(map[int]string)
-	for _, r := range table.Rules {
-		for _, n := range r.Numbers {
-			rules[n] = r.Holds
-		}
-	}
-	for _, n := range slices.Sorted(maps.Keys(rules)) {
-		all = append(all, explained{id: fmt.Sprint("rule-", n), kind: "a rule of replication", text: rules[n], more: []string{
-			"assay checks it against the nodes' event logs. A breach is an anomaly of the class invariant, even if no client lost anything.",
-		}})
+	rules := invariants.Catalog()
+	for i := range rules {
+		all = append(all, explainRule(&rules[i]))
 	}
 	rows, err := matrix.Rows(experiment.EnvSim)
 	for i := range rows {
@@ -88,6 +79,24 @@ func terms() ([]explained, error) {
 		all = append(all, one)
 	}
 	return all, err
+}
+
+func explainRule(d *invariants.Definition) explained {
+	e := explained{id: d.Name, alias: fmt.Sprint("rule-", d.Number), kind: "a rule of replication", text: d.Description()}
+	how := "assay checks it against the nodes' event logs. A violation is an anomaly of the invariant class, " +
+		"even if no client lost anything."
+	if d.Timed {
+		how += " The rule is timing-based: it assumes that a node without a fault reacts in time."
+	}
+	modes := strings.Join(d.Modes.Names(), ", ")
+	e.more = []string{how, fmt.Sprintf("Modes: %s. Evidence: %s. Source: %s.", modes, d.Needs, d.Source)}
+	if len(d.Exemptions) > 0 {
+		e.more = append(e.more, "Exemptions:")
+	}
+	for _, x := range d.Exemptions {
+		e.items = append(e.items, x.Name+": "+x.When)
+	}
+	return e
 }
 
 // termsText lists the ids by their kind.
@@ -105,7 +114,9 @@ func termsText(all []explained) string {
 
 func (a *app) explainTerm(all []explained, word string) error {
 	id := strings.ReplaceAll(strings.Trim(word, "(),. "), " ", "-")
-	i := slices.IndexFunc(all, func(e explained) bool { return strings.EqualFold(e.id, id) || e.id == "rule-"+id })
+	i := slices.IndexFunc(all, func(e explained) bool {
+		return strings.EqualFold(e.id, id) || e.alias == "rule-"+strings.TrimPrefix(strings.ToLower(id), "rule-")
+	})
 	if i < 0 {
 		var ids []string
 		for i := range all {
@@ -115,11 +126,18 @@ func (a *app) explainTerm(all []explained, word string) error {
 		return &usage.NameError{Name: id, Valid: ids, Err: err}
 	}
 	e := &all[i]
-	text := fmt.Sprintf("%s, %s:\n%s", e.id, e.kind, hanging("  ", e.text))
+	title := e.id
+	if e.alias != "" {
+		title += " (" + e.alias + ")"
+	}
+	text := fmt.Sprintf("%s, %s:\n%s", title, e.kind, hanging("  ", e.text))
 	for _, more := range e.more {
 		if more != "" {
 			text += "\n" + hanging("  ", more)
 		}
+	}
+	for _, item := range e.items {
+		text += hanging("  - ", item)
 	}
 	if e.command != "" {
 		text += fmt.Sprintf("\nto see it: %s %s\n", a.program(), e.command)

@@ -86,7 +86,8 @@ func (f *forger) cut(node string, entries int) {
 // reopen starts a node again with that much of its log.
 func (f *forger) reopen(node string, epoch int64, entries int) {
 	f.logs[node] = f.logs[node][:entries:entries]
-	f.add(node, histories.NodeEvent{Kind: histories.NodeOpened, Epoch: epoch, Leading: node == "n1", End: f.end(node), Chain: f.chain(node)})
+	f.add(node, histories.NodeEvent{Kind: histories.NodeOpened, Epoch: epoch, Leading: node == "n1",
+		End: f.end(node), Chain: f.chain(node)})
 }
 
 // lead records an epoch on nodes, and lets the first of them lead it.
@@ -152,23 +153,29 @@ func (f *forger) promoted(epoch int64, safe bool, node string) {
 	f.log(histories.NewPromoteNote(0, node, histories.Promote{Epoch: epoch, Safe: safe, Forced: !safe}, held...))
 }
 
-var both = invariants.Copies{Nodes: 2, Durable: true}
+var both = invariants.Quorum{Size: 2, Flushed: true}
 
 // names is true for the node at index epoch mod 3.
 func names(epoch int64, node string) bool { return node == fmt.Sprintf("n%d", epoch%3+1) }
 
-// kept is the rule about losses in mode master-slave.
-func kept(copies invariants.Copies, lossy bool) invariants.Rule {
-	return invariants.Kept(invariants.Losses{Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(copies, lossy)})
+// masterSlave is the loss policy of master-slave mode.
+func masterSlave(copies invariants.Quorum, lossy bool) invariants.LossPolicy {
+	return invariants.LossPolicy{Unclean: invariants.ForcedPromotion(), Undetected: invariants.LeaderLostTail(copies, lossy)}
 }
 
 func rules() []invariants.Rule {
 	return []invariants.Rule{
-		invariants.OneLeader(names), invariants.Promise(), invariants.EqualLogs(false), invariants.Committed(both), kept(both, false), invariants.Best(),
-		invariants.Failed(), invariants.Visible(), invariants.Producers(), invariants.Ahead(), invariants.Restart(), invariants.Acknowledged(),
-		invariants.Offsets(), invariants.Cut(), invariants.Safe(both), invariants.Begins(), invariants.Joined(), invariants.Follows(), invariants.Refused(both), invariants.Serves(names),
-		invariants.Deleted(), invariants.Left(both), invariants.Names(),
-		invariants.Lost(), invariants.Stops(), invariants.Removed(), invariants.Returns(time.Second),
+		invariants.ElectionSafetyByOwner(names), invariants.EpochMonotonic(), invariants.LogMatching(false),
+		invariants.CommitQuorum(both), invariants.LeaderCompleteness(), invariants.RecoveryPicksBestLog(),
+		invariants.FailStop(), invariants.NoDirtyReads(false), invariants.ProducerSequence(),
+		invariants.FlushBeforeReplicate(), invariants.LogRecovery(), invariants.AckAfterCommit(),
+		invariants.ContiguousOffsets(), invariants.TruncateOnlyDivergent(), invariants.SafePromotion(both),
+		invariants.EpochStartsOnce(), invariants.RejoinAfterCatchUp(),
+		invariants.FollowerReadsMatchLeader(), invariants.PromotionRejectionJustified(both),
+		invariants.CommitBeforeServing(names), invariants.TopicDeletionRequested(),
+		invariants.RejectedPromotionKeepsLeader(both), invariants.MetadataConverges(),
+		invariants.DataLossDetected(false), invariants.DivergedLeaderStepsDown(),
+		invariants.RetentionOnlyCommitted(), invariants.RestartedLeaderChecksEpoch(time.Second),
 	}
 }
 

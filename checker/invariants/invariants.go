@@ -1,69 +1,50 @@
-// Package invariants checks the nodes' own event logs against rules of replication. It replays the
-// events of all nodes in one order. So it knows at each moment what is on each disk, and can check
-// every decision of a node. Other checkers know only what clients saw.
+// Package invariants checks the nodes' event logs against the rules of their replication protocol.
+// Other checkers know only what clients saw. This one replays all events in order (package replay),
+// so it can compare each decision of a node with the contents of every disk at that moment.
 //
-// The target lists the rules that hold in its mode. A broken rule is always a bug of the system,
-// even if no client noticed it: no configuration permits it. The rules take into account what
-// faults destroyed.
+// A target selects the rules of its mode. A violation is always a bug in the system, even if no
+// client noticed it. The effects of faults are covered by each rule's named exemptions.
+//
+// Safety rules are in common.go, storage.go, loss.go, raft.go, isr.go, masterslave.go, promotion.go
+// and completeness.go. Rules that rest on a time limit are in timed.go and liveness.go. Only the
+// state*.go files update the state that rules share, so any subset of the rules can run in any
+// order. "Epoch" means Kafka's leader epoch and Raft's term.
 package invariants
 
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
 )
 
-// Rule is a rule of replication. The functions of this package return them.
-type Rule struct {
-	Number int    // in docs/anomalies.md
-	Name   string // what has to be true
-	on     []histories.NodeEventKind
-	// broken returns what is wrong with an event, "" for nothing. The state is as of after the event.
-	broken func(s *state, n *node, e *histories.NodeEvent) string
-	// refused returns what is wrong with the refusal of a promote, "" for nothing. nil: the rule is
-	// not about that.
-	refused func(s *state, g *group, p *histories.Noted) string
-	// promoted is the same for a promote that has reported success.
-	promoted func(s *state, g *group, p *histories.Noted) string
-	// answered returns what is wrong with an answer to a consumer, "" for nothing, as of its
-	// arrival. nil: the rule is not about that.
-	answered func(s *state, n *node, r *read) string
-	// ended is called for each group after the last event. nil: the rule needs no such call.
-	ended func(s *state, g *group)
+// Config describes the system whose events are checked.
+type Config struct {
+	PerPartition bool // each partition has its own log; otherwise a group's partitions share one
+	Losses       LossPolicy
+	Timing       Timing // the zero value means DefaultTiming
 }
 
-// listed is how many violations of one rule are explained. All are counted.
-const listed = 50
-
-// New returns a checker of node events by some rules. Its history tells it the faults and, if
-// events is nil, the events.
-func New(events []histories.NodeEvent, rules ...Rule) checker.Checker {
-	return &invariants{events: events, rules: rules}
-}
-
-// NewPerPartition returns a checker of the events of nodes that have a log for each partition.
-func NewPerPartition(events []histories.NodeEvent, rules ...Rule) checker.Checker {
-	return &invariants{events: events, rules: rules, apart: true}
+// New returns a checker that applies rules to node events. It takes the faults from the history,
+// and also the events if events is nil.
+func New(events []histories.NodeEvent, config Config, rules ...Rule) checker.Checker {
+	config.Timing = cmp.Or(config.Timing, DefaultTiming())
+	return &invariants{events: events, config: config, rules: rules}
 }
 
 type invariants struct {
 	events []histories.NodeEvent
+	config Config
 	rules  []Rule
-	apart  bool // each partition has a log of its own
 }
 
 // Name implements checker.Checker.
 func (c *invariants) Name() string { return "invariants" }
-
-// checkEvery is after how many events the context is looked at.
-const checkEvery = 1 << 14
 
 // Check implements checker.Checker.
 func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Result {
@@ -74,200 +55,117 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 	if run.NodeLog().Len() == 0 {
 		return finding.Unknown("the nodes' event log is empty")
 	}
-	s := newState(run)
-	if slices.ContainsFunc(c.rules, func(r Rule) bool { return r.answered != nil }) {
-		s.reads = readsOf(run, slices.ContainsFunc(c.rules, func(r Rule) bool { return r.Number == numberAsks }))
+	var needs Evidence
+	for i := range c.rules {
+		needs |= c.rules[i].Needs
 	}
-	j := &judge{rules: c.rules, counts: make([]int, len(c.rules))}
-	for _, events := range s.survey(run, c.apart) {
-		if j.replay(ctx, s.anew(), events) != nil {
+	facts, results := newRunFacts(run, c.config, needs), newTally(c.rules)
+	logs := []replay.Events{replay.EventsOf(run.NodeLog())}
+	if c.config.PerPartition {
+		logs, facts.topics = replay.ByPartition(run.NodeLog())
+	}
+	allowed := make(allowedLosses)
+	for _, events := range logs {
+		if newPass(newState(facts, allowed, events), results).run(ctx, events) != nil {
 			return finding.Unknown("out of time")
 		}
 	}
-	res := j.result(run)
-	if slices.ContainsFunc(c.rules, func(r Rule) bool { return r.Number == numberKept }) {
-		res.Losses = s.allowed(run)
+	result := results.result(run)
+	if results.decidesLosses() {
+		result.Losses = allowed.list(run, facts.topics)
 	}
-	return res
+	return result
 }
 
-// events are the events of the nodes, or those about one partition's log, from one of them on.
-type events struct {
-	log  *recorded.NodeLog
-	at   []int32 // their positions in log; nil: all are meant
-	from int
+// pass applies the rules to one sequence of events.
+type pass struct {
+	state      *state
+	rules      tally
+	byKind     [histories.NodeShows + 1][]boundCheck
+	promotions []histories.Noted // those that are still to be checked
+	reads      readQueue
 }
 
-func (v events) end() int { return cmp.Or(len(v.at), v.log.Len()) }
-
-// all goes through the events. Each is valid for its turn only.
-func (v events) all(yield func(int, *histories.NodeEvent) bool) {
-	get := v.log.Cursor()
-	for i, end := v.from, v.end(); i < end; i++ {
-		var e *histories.NodeEvent
-		if v.at == nil {
-			e = get(i)
-		} else if e = get(int(v.at[i])); e.Makes != 0 {
-			e = new(*e)
-			e.Topic = 0 // the first entry has no messages
-		}
-		if !yield(i, e) {
-			return
-		}
-	}
+// boundCheck is a rule's event check, with the memory that it has in one pass.
+type boundCheck struct {
+	rule  *ruleTally
+	check eventCheck
 }
 
-// survey notes which topics were made. It returns the events, divided by the log that they are
-// about if each partition has its own.
-func (s *state) survey(run *recorded.Run, apart bool) (logs []events) {
-	log, known := run.NodeLog(), make(map[place]int)
-	if !apart {
-		logs = []events{{log: log}}
-	}
-	for i, e := range log.All() {
-		if e.Makes != 0 && !slices.ContainsFunc(s.topics, func(t *histories.NodeEvent) bool { return t.Makes == e.Makes }) {
-			s.topics = append(s.topics, new(*e))
-			if name := run.Topics[0]; s.configured == 0 && (name == "" || name == e.Name) {
-				s.configured = e.Makes
-			}
+func newPass(s *state, rules tally) *pass {
+	p := &pass{state: s, rules: rules, promotions: slices.Concat(s.rejections, s.promotions), reads: newReadQueue(s.reads)}
+	slices.SortFunc(p.promotions, func(a, b histories.Noted) int { return cmp.Compare(a.Index, b.Index) })
+	for _, r := range rules {
+		check := r.check
+		if r.newCheck != nil {
+			check = r.newCheck()
 		}
-		if apart && e.Topic != 0 { // or else the topic was deleted meanwhile
-			at := place{e.Topic, e.Part, 0}
-			k, ok := known[at]
-			if !ok {
-				k, known[at], logs = len(logs), len(logs), append(logs, events{log: log})
-			}
-			logs[k].at = append(logs[k].at, int32(i))
+		for _, kind := range r.on {
+			p.byKind[kind] = append(p.byKind[kind], boundCheck{r, check})
 		}
 	}
-	return logs
+	return p
 }
 
-// judge is one check.
-type judge struct {
-	rules  []Rule
-	counts []int // of breaches, by rule
-	found  []breach
-	set    finding.Set
-}
+// pollContextEvery is the number of events between two checks for cancellation.
+const pollContextEvery = 1 << 14
 
-// breach is a rule that was broken.
-type breach struct {
-	event *histories.NodeEvent
-	text  string
-	ops   []int64 // the answer to a client that it is about; empty: none is known
-}
-
-// note takes what a rule says of an event. An empty why means that the rule holds.
-func (j *judge) note(rule int, why string, e *histories.NodeEvent, ops ...int64) {
-	if why == "" {
-		return
-	}
-	j.set.Count(checker.Invariant, -1)
-	if j.counts[rule]++; j.counts[rule] <= listed {
-		r := &j.rules[rule]
-		j.found = append(j.found, breach{new(*e), fmt.Sprintf("rule %d, %s: at %s %s", r.Number, r.Name, histories.Seconds(e.Time), why), append([]int64{}, ops...)})
-	}
-}
-
-// replay checks the events of some nodes against the rules. The error is that of the context.
-func (j *judge) replay(ctx context.Context, s *state, events events) error {
-	var by [histories.NodeShows + 1][]int // rules by the events that they are about
-	for i := range j.rules {
-		for _, k := range j.rules[i].on {
-			by[k] = append(by[k], i)
-		}
-	}
-	promotes := slices.Concat(s.refusals, s.promotes)
-	slices.SortFunc(promotes, func(a, b histories.Noted) int { return cmp.Compare(a.Index, b.Index) })
-	s.rest = events
-	for i, e := range events.all {
-		if i%checkEvery == 0 && ctx.Err() != nil {
+// run replays and checks the events. It fails only if the context ends.
+func (p *pass) run(ctx context.Context, events replay.Events) error {
+	s := p.state
+	for i, e := range events.All {
+		if i%pollContextEvery == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		promotes = j.promotes(s, promotes, e.Time)
-		j.answers(s, e.Time)
-		s.rest.from = i + 1
+		p.checkPromotions(e.Time)
+		p.checkReads(e.Time)
+		s.upcoming = events.Skip(i + 1)
 		n := s.apply(e)
-		for _, r := range by[e.Kind] {
-			j.note(r, j.rules[r].broken(s, n, e), e)
+		if n == nil {
+			continue
 		}
-	}
-	j.promotes(s, promotes, histories.Never)
-	for i := range j.rules {
-		for _, g := range s.groups {
-			if ended := j.rules[i].ended; ended != nil {
-				ended(s, g)
+		for _, c := range p.byKind[e.Kind] {
+			if c.rule.hasEvidence(n.group) {
+				c.rule.record(c.check(s, n, e), e)
 			}
 		}
 	}
-	j.answers(s, histories.Never)
+	p.checkPromotions(histories.Never)
+	p.checkReads(histories.Never)
+	for _, g := range s.groups {
+		s.closeLedger(g)
+		for _, r := range p.rules {
+			if r.hasEvidence(g) && r.checkEnd != nil {
+				r.record(r.checkEnd(s), &histories.NodeEvent{})
+			}
+		}
+	}
 	return nil
 }
 
-// promotes judges the promotes that ended before a time, by what the nodes have at the moment. It
-// returns the later ones.
-func (j *judge) promotes(s *state, all []histories.Noted, until int64) []histories.Noted {
-	for ; len(all) > 0 && all[0].Time < until; all = all[1:] {
-		for i := range j.rules {
-			judged := j.rules[i].refused
-			if all[0].Promote != nil {
-				judged = j.rules[i].promoted
-			}
-			if g := s.groups[all[0].Part]; judged != nil && g != nil {
-				j.note(i, judged(s, g, &all[0]), &histories.NodeEvent{Time: all[0].Time})
-			}
-		}
-	}
-	return all
-}
-
-// answers judges what consumers were told before a time, by what the nodes have at the moment.
-func (j *judge) answers(s *state, until int64) {
-	for r := range s.reads.until(s, until) {
-		for i := range j.rules {
-			if n, answered := s.nodes[r.node], j.rules[i].answered; answered != nil && n != nil && n.group != nil {
-				j.note(i, answered(s, n, r), &histories.NodeEvent{Time: r.told}, r.index)
+// checkPromotions checks the promotions that ended before a time against the current state.
+func (p *pass) checkPromotions(before int64) {
+	for ; len(p.promotions) > 0 && p.promotions[0].Time < before; p.promotions = p.promotions[1:] {
+		note := &p.promotions[0]
+		g := p.state.groups[note.Part]
+		for _, r := range p.rules {
+			if r.checkPromotion != nil && g != nil && r.hasEvidence(g) {
+				r.record(r.checkPromotion(p.state, g, note), &histories.NodeEvent{Time: note.Time, Node: note.Node()})
 			}
 		}
 	}
 }
 
-// result lists the breaches in the order of time. If a breach is about an answer to a client, the
-// op that got the answer is its witness.
-func (j *judge) result(run *recorded.Run) checker.Result {
-	if len(j.found) == 0 {
-		return j.set.Result()
-	}
-	for _, op := range run.Walk() {
-		if op == nil || op.Type != histories.OK || op.F != histories.Send && op.F != histories.Poll && op.F != histories.Final {
-			continue
-		}
-		for i := range j.found {
-			if b := &j.found[i]; len(b.ops) == 0 && b.answeredBy(op) {
-				b.ops = []int64{op.Index}
+// checkReads checks the responses that clients received before a time against the current state.
+func (p *pass) checkReads(before int64) {
+	done := p.reads.advance(p.state, before)
+	for i := range done {
+		q := &done[i]
+		n := p.state.nodes[q.node]
+		for _, r := range p.rules {
+			if r.checkRead != nil && n != nil && r.hasEvidence(n.group) {
+				r.record(r.checkRead(p.state, n, q), &histories.NodeEvent{Time: q.completed, Node: q.node}, q.index)
 			}
 		}
 	}
-	slices.SortStableFunc(j.found, func(a, b breach) int { return cmp.Compare(a.event.Time, b.event.Time) })
-	for _, b := range j.found {
-		j.set.List(checker.Anomaly{Class: checker.Invariant, Part: -1, Witnesses: b.ops, Explanation: b.text})
-	}
-	return j.set.Result()
-}
-
-// answeredBy reports whether op is the client's side of the answer that the breach is about: the
-// first one after it with that offset from that node.
-func (b *breach) answeredBy(op *histories.Op) bool {
-	e := b.event
-	if e.Kind == histories.NodeAcknowledged && e.Topic == 0 || op.Time < e.Time || !strings.EqualFold(op.Node, e.Node) {
-		return false
-	}
-	switch e.Kind {
-	case histories.NodeAcknowledged:
-		return op.F == histories.Send && (op.Offset == e.Offset || len(op.Msgs) > 0 && op.Msgs[0].Offset == e.Offset)
-	case histories.NodeServed:
-		return op.F != histories.Send && slices.ContainsFunc(op.Msgs, func(m histories.Message) bool { return m.Offset == e.Offset })
-	}
-	return false
 }

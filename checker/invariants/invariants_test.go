@@ -11,10 +11,12 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-func TestRules(t *testing.T) { stories(t, "rules", run, judgedBy(t, rules()...)) }
+func TestRules(t *testing.T) {
+	stories(t, "rules", run, checkedWith(t, masterSlave(both, false), rules()...))
+}
 
-func TestNothingKept(t *testing.T) {
-	r := invariants.New(nil, rules()...).Check(context.Background(), histories.History{})
+func TestEmptyEventLog(t *testing.T) {
+	r := invariants.New(nil, invariants.Config{}, rules()...).Check(context.Background(), histories.History{})
 	require.Equal(t, checker.Unknown, r.Verdict)
 }
 
@@ -28,6 +30,6 @@ func TestDeletedAfterARefusal(t *testing.T) {
 		f.asksTo(do, true)
 		f.ops[len(f.ops)-1].Type = histories.Fail
 		f.topic(0, 8, "n1")
-		require.Len(t, invariants.New(f.events, invariants.Deleted()).Check(t.Context(), f.ops).Anomalies, want, do)
+		require.Len(t, f.check(t, invariants.TopicDeletionRequested()).Anomalies, want, do)
 	}
 }

@@ -54,12 +54,12 @@ func (f *forger) rejoin() {
 	f.log(f.heal)
 }
 
-// TestAsks: a leader that nobody can have told that it still leads answers no consumer.
-func TestAsks(t *testing.T) {
+// A leader that cannot reach a majority serves no reads.
+func TestReadConfirmsLeadership(t *testing.T) {
 	stories(t, "reads", elect, func(f *forger, with string) checker.Result {
 		lease, err := time.ParseDuration(cmp.Or(with, "0s"))
 		require.NoError(t, err)
-		r := invariants.New(f.events, invariants.Asks(lease)).Check(t.Context(), f.ops)
+		r := f.check(t, invariants.ReadConfirmsLeadership(lease))
 		for _, a := range r.Anomalies {
 			op := f.ops[a.Witnesses[0]]
 			answer := map[string]histories.Type{histories.Poll: histories.OK, histories.Send: histories.Fail}
@@ -70,8 +70,8 @@ func TestAsks(t *testing.T) {
 	})
 }
 
-func TestGaps(t *testing.T) {
-	stories(t, "gaps", elect, func(f *forger, _ string) checker.Result {
-		return invariants.New(f.events, invariants.Gaps(1)).Check(t.Context(), f.ops)
+func TestSequenceErrorConfirmsLeadership(t *testing.T) {
+	stories(t, "sequence-error", elect, func(f *forger, _ string) checker.Result {
+		return f.check(t, invariants.SequenceErrorConfirmsLeadership(1))
 	})
 }

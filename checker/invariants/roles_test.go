@@ -7,6 +7,7 @@ import (
 )
 
 func TestRoles(t *testing.T) {
-	stories(t, "roles", run, judgedBy(t,
-		invariants.Promoted(), invariants.Writes(), invariants.ServesInSync(), invariants.Follows(), invariants.Acknowledged(), invariants.Refused(both)))
+	stories(t, "roles", run, checkedBy(t,
+		invariants.PromotionTakesEffect(), invariants.OnlyLeaderWrites(), invariants.OnlyISRServes(),
+		invariants.FollowerReadsMatchLeader(), invariants.AckAfterCommit(), invariants.PromotionRejectionJustified(both)))
 }

@@ -149,10 +149,12 @@ func (f *forger) verbs() map[string]any {
 	return map[string]any{
 		"wait": func(d time.Duration) { f.now += int64(d) },
 		// Logs.
-		"append": f.append, "batch": f.batch, "flush": f.flush, "commit": f.commit, "cut": f.cut, "reopen": f.reopen, "topic": f.topic,
+		"append": f.append, "batch": f.batch, "flush": f.flush, "commit": f.commit, "cut": f.cut,
+		"reopen": f.reopen, "topic": f.topic,
 		"copy": func(to, from string, entries int) { f.logs[to] = slices.Clone(f.logs[from][:entries]) },
 		// Leaders.
-		"lead": f.lead, "led": f.led, "vote": f.vote, "change": f.change, "record": f.record, "refuse": f.refuse, "halfway": f.halfway,
+		"lead": f.lead, "led": f.led, "vote": f.vote, "change": f.change, "record": f.record,
+		"refuse": f.refuse, "halfway": f.halfway,
 		"promoted":    func(epoch int64, node string) { f.promoted(epoch, true, node) },
 		"forced":      func(epoch int64, node string) { f.promoted(epoch, false, node) },
 		"forced-to":   func(epoch int64, node string, answered ...string) { f.forced(epoch, node, true, answered...) },
@@ -181,13 +183,19 @@ func (f *forger) verbs() map[string]any {
 		"unanswered": func(do string) { f.asksTo(do, false) },
 		// Longer episodes.
 		"uncut": f.uncut, "lose": f.lose, "overwrite": f.overwrite, "longer": f.longer, "stale": f.stale, "other": f.other,
-		"alone": f.alone, "commit-alone": f.commitAlone, "acknowledge-alone": f.acknowledgeAlone, "back": f.back, "long-alone": f.longAlone,
+		"alone": f.alone, "commit-alone": f.commitAlone, "acknowledge-alone": f.acknowledgeAlone,
+		"back": f.back, "long-alone": f.longAlone,
 	}
 }
 
-// judgedBy returns the check of stories by some rules.
-func judgedBy(t *testing.T, rules ...invariants.Rule) func(*forger, string) checker.Result {
+// checkedWith is like checkedBy under a loss policy.
+func checkedWith(t *testing.T, losses invariants.LossPolicy, rules ...invariants.Rule) func(*forger, string) checker.Result {
+	return func(f *forger, _ string) checker.Result { return f.checkWith(t, losses, rules...) }
+}
+
+// checkedBy returns a function that checks a story by some rules.
+func checkedBy(t *testing.T, rules ...invariants.Rule) func(*forger, string) checker.Result {
 	return func(f *forger, _ string) checker.Result {
-		return invariants.New(f.events, rules...).Check(t.Context(), f.ops)
+		return f.check(t, rules...)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // startRound is how long a restarted leader of mode master-slave waits for its peers, at least.
 const startRound = time.Second
 
-// invariants returns the judge of the nodes' event logs. docs/anomalies.md lists the rules.
+// invariants returns the checker of the nodes' event logs. docs/anomalies.md lists the rules.
 func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 	switch c.Mode {
 	case DLedger:
@@ -21,94 +21,130 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 	case ISR:
 		return c.partitioned(events)
 	}
-	copies := invariants.Copies{Nodes: c.storedCopies(), Durable: c.Flush == Sync, Leader: c.Flush == Leader, Alone: c.OnTimeout == Degrade}
+	copies := invariants.Quorum{
+		Size: c.storedCopies(), Flushed: c.Flush == Sync, LeaderFlushed: c.Flush == Leader,
+		Degrades: c.OnTimeout == Degrade,
+	}
 	// Without flush=sync, a leader goes on after a power loss without its unflushed data.
 	lossy := c.Flush != Sync
-	losses := invariants.Losses{Exposure: c.exposure(), Commits: c.committing().exposure(), Chosen: invariants.ForcedPromote(), Unaware: invariants.LeadsOn(copies, lossy)}
+	losses := invariants.LossPolicy{
+		Messages: c.exposure(), Offsets: c.committing().exposure(),
+		Unclean: invariants.ForcedPromotion(), Undetected: invariants.LeaderLostTail(copies, lossy),
+	}
 	rules := []invariants.Rule{
-		invariants.OneLeader(c.names), invariants.Promise(), invariants.EqualLogs(lossy), invariants.Committed(copies), invariants.Kept(losses), invariants.Best(),
-		invariants.Failed(), invariants.Producers(), invariants.Restart(), invariants.Acknowledged(), invariants.Offsets(), invariants.Cut(),
-		invariants.Safe(copies), invariants.Begins(), invariants.Joined(), invariants.Follows(), invariants.Refused(copies), invariants.Serves(c.names),
-		invariants.Deleted(), invariants.Left(copies), invariants.Names(), invariants.Lost(), invariants.Removed(), invariants.Returns(startRound),
-		invariants.Doubts(copies.Durable), invariants.Confirmed(copies.Durable), invariants.Gaps(copies.Nodes - 1), invariants.Promoted(), invariants.Writes(),
-		invariants.Anew(), invariants.Shows(),
+		invariants.ElectionSafetyByOwner(c.names), invariants.EpochMonotonic(),
+		invariants.LogMatching(lossy), invariants.CommitQuorum(copies),
+		invariants.LeaderCompleteness(), invariants.RecoveryPicksBestLog(), invariants.FailStop(),
+		invariants.ProducerSequence(), invariants.LogRecovery(), invariants.AckAfterCommit(),
+		invariants.ContiguousOffsets(), invariants.TruncateOnlyDivergent(),
+		invariants.SafePromotion(copies), invariants.EpochStartsOnce(),
+		invariants.RejoinAfterCatchUp(), invariants.FollowerReadsMatchLeader(),
+		invariants.PromotionRejectionJustified(copies), invariants.CommitBeforeServing(c.names),
+		invariants.TopicDeletionRequested(), invariants.RejectedPromotionKeepsLeader(copies),
+		invariants.MetadataConverges(), invariants.DataLossDetected(false),
+		invariants.RetentionOnlyCommitted(), invariants.RestartedLeaderChecksEpoch(startRound),
+		invariants.CompletenessClaimAfterLoss(copies.Flushed),
+		invariants.ReplicaAckTruthful(copies.Flushed),
+		invariants.SequenceErrorConfirmsLeadership(copies.Size - 1),
+		invariants.PromotionTakesEffect(), invariants.OnlyLeaderWrites(),
+		invariants.ResetKeepsCommitted(), invariants.HighWatermarkMonotonic(),
 	}
 	if c.Flush == Sync {
-		rules = append(rules, invariants.Ahead(), invariants.Stops())
+		rules = append(rules, invariants.FlushBeforeReplicate(), invariants.DivergedLeaderStepsDown())
 	} else {
-		rules = append(rules, invariants.Proves(copies.Nodes))
+		rules = append(rules, invariants.CompletenessClaimAfterPowerLoss(copies.Size))
 	}
 	if c.Replication == Sync && c.OnTimeout != Weak {
-		rules = append(rules, invariants.Waits(c.Timeout), invariants.Back(copies, c.Timeout))
+		rules = append(rules, invariants.DegradeAfterTimeout(c.Timeout),
+			invariants.DegradedModeEnds(copies, c.Timeout))
 		if c.Acks == "all" && !c.Ladder { // only a producer that waits has a timeout
-			rules = append(rules, invariants.Acts(c.Timeout))
+			rules = append(rules, invariants.LagTimeoutEnforced(c.Timeout))
 		}
 	}
 	switch {
 	case c.Visible == Replicated:
-		rules = append(rules, invariants.Visible(), invariants.StillShows(c.names))
+		rules = append(rules, invariants.NoDirtyReads(false), invariants.HighWatermarkMonotonicOnFollowers(c.names))
 	case c.Flush != Async:
-		rules = append(rules, invariants.VisibleFlushed())
+		rules = append(rules, invariants.NoDirtyReads(true))
 	}
-	return invariants.New(events, rules...)
+	return invariants.New(events, invariants.Config{Losses: losses}, rules...)
 }
 
-// elected returns the judge of the event logs of nodes that elect their leader.
+// elected returns the checker of the event logs of nodes that elect their leader.
 func (c *Config) elected(events []histories.NodeEvent) checker.Checker {
 	durable := c.Flush == Sync
-	losses := invariants.Losses{Chosen: invariants.GoesOnAlone(), Unaware: invariants.ForgetfulVoter(!durable)}
+	losses := invariants.LossPolicy{
+		Unclean: invariants.ForcedQuorum(), Undetected: invariants.VoterLostEntries(!durable),
+	}
 	rules := []invariants.Rule{
-		invariants.OneElected(), invariants.OneVote(), invariants.Elected(), invariants.EqualLogs(false), invariants.Agreed(durable),
-		invariants.Kept(losses), invariants.Best(), invariants.Stays(losses), invariants.UpToDate(),
-		invariants.Failed(), invariants.Producers(), invariants.Acknowledged(), invariants.Offsets(), invariants.Visible(), invariants.Whole(),
-		invariants.OneChange(durable), invariants.Restart(), invariants.Confirmed(durable), invariants.Anew(), invariants.Shows(),
+		invariants.ElectionSafety(), invariants.OneVotePerTerm(), invariants.ElectionQuorum(),
+		invariants.LogMatching(false), invariants.CommitQuorumMajority(durable),
+		invariants.LeaderCompleteness(), invariants.RecoveryPicksBestLog(),
+		invariants.CommittedNeverTruncated(), invariants.ElectionRestriction(),
+		invariants.FailStop(), invariants.ProducerSequence(), invariants.AckAfterCommit(),
+		invariants.ContiguousOffsets(), invariants.NoDirtyReads(false),
+		invariants.DataLossDetected(true), invariants.SingleMembershipChange(durable),
+		invariants.LogRecovery(), invariants.ReplicaAckTruthful(durable),
+		invariants.ResetKeepsCommitted(), invariants.HighWatermarkMonotonic(),
 	}
 	switch {
 	case c.FollowerReads, c.Read == Local:
 	case c.Read == Lease:
-		rules = append(rules, invariants.Asks(c.Heartbeat))
+		rules = append(rules, invariants.ReadConfirmsLeadership(c.Heartbeat))
 	default:
-		rules = append(rules, invariants.Asks(0))
+		rules = append(rules, invariants.ReadConfirmsLeadership(0))
 	}
-	return invariants.New(events, rules...)
+	return invariants.New(events, invariants.Config{Losses: losses}, rules...)
 }
 
-// partitioned returns the judge of the event logs of nodes with replicas in sync.
+// partitioned returns the checker of the event logs of nodes with an ISR.
 func (c *Config) partitioned(events []histories.NodeEvent) checker.Checker {
 	durable, eligible := c.Flush == Sync, 0
 	if c.Eligible {
 		eligible = c.inSync()
 	}
-	losses := invariants.Losses{Exposure: c.exposure(), Commits: c.committing().exposure(), Chosen: invariants.OutOfSync(c.Unclean), Unaware: invariants.LastInSync(!durable, eligible)}
+	losses := invariants.LossPolicy{
+		Messages: c.exposure(), Offsets: c.committing().exposure(),
+		Unclean:    invariants.ElectedOutsideISR(c.Unclean),
+		Undetected: invariants.LastReplicaStanding(!durable, eligible),
+	}
 	for id := 1; id <= c.Nodes+c.Controllers; id++ {
 		if name := "n" + strconv.Itoa(id); c.decides(name) {
 			losses.Controllers = append(losses.Controllers, name)
 		}
 	}
 	rules := []invariants.Rule{
-		invariants.OneElected(), invariants.Decided(), invariants.CatchesUp(), invariants.Joins(), invariants.EqualLogs(false), invariants.Kept(losses), invariants.Best(),
-		invariants.Cut(), invariants.Failed(), invariants.Producers(), invariants.Offsets(), invariants.Acknowledged(), invariants.Visible(), invariants.Removed(), invariants.Restart(),
-		invariants.Confirmed(durable), invariants.Writes(), invariants.ServesInSync(), invariants.Anew(), invariants.Shows(),
+		invariants.ElectionSafety(), invariants.ISRConsistency(),
+		invariants.ISRConsistencyOnExpand(), invariants.ISRExpandRequested(),
+		invariants.LogMatching(false), invariants.LeaderCompleteness(),
+		invariants.RecoveryPicksBestLog(), invariants.TruncateOnlyDivergent(),
+		invariants.FailStop(), invariants.ProducerSequence(), invariants.ContiguousOffsets(),
+		invariants.AckAfterCommit(), invariants.NoDirtyReads(false),
+		invariants.RetentionOnlyCommitted(), invariants.LogRecovery(),
+		invariants.ReplicaAckTruthful(durable), invariants.OnlyLeaderWrites(),
+		invariants.OnlyISRServes(), invariants.ResetKeepsCommitted(), invariants.HighWatermarkMonotonic(),
 	}
-	if c.Visible != Appended { // there the leader counts nobody else
-		rules = append(rules, invariants.Counted(), invariants.Withdraws(), invariants.AllInSync(c.inSync(), durable), invariants.Configured(), invariants.Electable(), invariants.Clean())
-		rules = append(rules, invariants.Acts(c.Lag*3/2)) // a leader looks twice in that time
+	if c.Visible != Appended { // otherwise commits wait for no follower
+		rules = append(rules, invariants.MaximalISR(), invariants.MaximalISROnWithdrawal(),
+			invariants.CommitQuorumISR(c.inSync(), durable), invariants.TopicConfigEnforced(),
+			invariants.CandidateCompleteness(), invariants.CompletenessClaimISR())
+		rules = append(rules, invariants.LagTimeoutEnforced(c.Lag*3/2)) // a leader looks twice in that time
 	}
 	if !c.Alone {
-		rules = append(rules, invariants.Leaves(c.inSync()))
+		rules = append(rules, invariants.ISRShrinkJustified(c.inSync()))
 	}
-	return invariants.NewPerPartition(events, rules...)
+	return invariants.New(events, invariants.Config{PerPartition: true, Losses: losses}, rules...)
 }
 
-// exposure says who hears of a message before it has its copies.
+// exposure says which clients learn of a message before it is fully replicated.
 func (c *Config) exposure() invariants.Exposure {
 	switch {
 	case c.Mode == ISR && c.Visible == Appended:
-		return invariants.Uncopied
+		return invariants.CommittedEarly
 	case c.Acks != "all":
-		return invariants.Promised
+		return invariants.AckedEarly
 	case c.Ladder, c.Visible == Appended, c.degrades():
-		return invariants.Shown
+		return invariants.VisibleEarly
 	}
 	return invariants.Hidden
 }

@@ -1,0 +1,216 @@
+package invariants
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/timeline"
+)
+
+// LossPolicy says how a configuration may lose a message that some disk still has. The zero value
+// allows no such loss.
+type LossPolicy struct {
+	Messages   Exposure
+	Offsets    Exposure // of consumer groups, which does not depend on the producers' acks
+	Unclean    UncleanElection
+	Undetected UndetectedLoss
+	// Controllers are the nodes that store the list of topics, if each partition has its own log.
+	Controllers []string
+}
+
+// Exposure says which clients learn of a message before it is fully replicated.
+type Exposure uint8
+
+// Values of Exposure.
+const (
+	Hidden         Exposure = iota // none
+	VisibleEarly                   // consumers, or producers that are told that it has fewer copies
+	AckedEarly                     // every producer
+	CommittedEarly                 // every producer, and commits wait for no follower either
+)
+
+// UncleanElection recognizes a new leader for which an operator or a setting accepted data loss.
+// It returns nil for a regular election.
+type UncleanElection func(s *state, n *node, e *event) *uncleanElection
+
+// UndetectedLoss returns why leader n cannot know that it lacks an entry that t committed, or nil.
+type UndetectedLoss func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason
+
+// uncleanElection is a decision to continue with a log that may lack committed entries.
+type uncleanElection struct {
+	reason *lossReason
+	id     any // the note, entry or epoch behind the decision, which covers only one term
+	// offered returns the last entry of a node that responded, and picked is that of the winner.
+	// offered is nil unless the system had to pick the best log.
+	offered func(*node) *replay.Entry
+	picked  *replay.Entry
+}
+
+// alreadyUsed reports whether an earlier term began with the same decision.
+func (g *group) alreadyUsed(id any) bool {
+	return slices.ContainsFunc(g.unclean, func(t *term) bool { return t.election.id == id })
+}
+
+// ForcedPromotion recognizes a promotion that an operator forced.
+func ForcedPromotion() UncleanElection {
+	return func(s *state, n *node, e *event) *uncleanElection {
+		p := s.promotionOf(n.group, e)
+		if p == nil || !p.Promote.Forced || n.group.alreadyUsed(p) {
+			return nil
+		}
+		u := &uncleanElection{id: p, reason: forcedPromotion.electing(n, e.Time)}
+		if own := n.promises[e.Epoch]; !p.Promote.Named && own != nil && n.Opened <= own.at {
+			u.picked = n.lastBefore(e.Epoch)
+			u.offered = func(peer *node) *replay.Entry {
+				if q := peer.responseTo(p); q != nil && (!q.joining || q.idle) {
+					return q.log.Last()
+				}
+				return nil
+			}
+		}
+		return u
+	}
+}
+
+// ForcedQuorum recognizes a Raft member that an operator turned into a single-node quorum. It
+// begins an epoch with a membership entry that lists only itself.
+func ForcedQuorum() UncleanElection {
+	return func(s *state, n *node, e *event) *uncleanElection {
+		config := n.Log.Last().Config()
+		if config == nil || !slices.Equal(config.Voters, []string{n.Node}) || n.group.alreadyUsed(config) {
+			return nil
+		}
+		before := n.Log.At(config.From)
+		if before == nil || before.Epoch == config.Epoch {
+			return nil // the other members were removed one by one
+		}
+		u := &uncleanElection{id: config, picked: before, reason: forcedQuorum.electing(n, config.Time)}
+		now := e.Time
+		u.offered = func(peer *node) *replay.Entry {
+			if old := before.Config(); old == nil || !slices.Contains(old.Voters, peer.Node) {
+				return nil
+			}
+			return s.intactTail(peer, now)
+		}
+		return u
+	}
+}
+
+// ElectedOutsideISR recognizes an unclean leader election, if that is enabled, and any election
+// after an unsafe recovery. Recovered controllers may have a stale ISR until all replicas are in
+// sync again.
+func ElectedOutsideISR(uncleanEnabled bool) UncleanElection {
+	return func(s *state, n *node, e *event) *uncleanElection {
+		a, g, now := n.Assignment, n.group, e.Time
+		if a == nil {
+			return nil
+		}
+		if uncleanEnabled && a.Unclean > 0 && !g.alreadyUsed(a.Unclean) {
+			return &uncleanElection{id: a.Unclean, reason: uncleanLeader.electing(n, now)}
+		}
+		p := s.lastForced(g.fullISRAt, now)
+		if p == nil && a.Unclean > 0 { // the operator logs its elections after the last partition's
+			p = s.lastForced(g.fullISRAt, now+s.CatchUpGrace)
+		}
+		if p == nil {
+			return nil
+		}
+		u := &uncleanElection{reason: unsafeRecovery.electing(n, now)}
+		sameElection := a.Unclean == e.Epoch && p.Promote.Epoch == e.Epoch && p.Node() == n.Node
+		if sameElection && max(now-p.Time, p.Time-now) < s.OperatorLogDelay {
+			u.picked = n.Log.Last()
+			u.offered = func(peer *node) *replay.Entry { return s.intactTail(peer, now) }
+		}
+		return u
+	}
+}
+
+// intactTail returns a node's last entry, or nil if its log may have changed since its start.
+func (s *state) intactTail(n *node, now int64) *replay.Entry {
+	if n.DiskFailed || n.fullyExpired() || s.reassigned(n, now) || s.suffered(n, n.Opened+1, now, destructive()...) {
+		return nil
+	}
+	return n.Log.Last()
+}
+
+// LeaderLostTail allows a leader to restart without its unflushed records and remain leader, if
+// replicas acknowledge before they flush. It also allows corruption that looks like a torn write,
+// if a whole quorum of copies was damaged.
+func LeaderLostTail(quorum Quorum, acksUnflushed bool) UndetectedLoss {
+	return func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason {
+		remainedLeader := n == t.leader && n.Epoch == t.epoch
+		if acksUnflushed && remainedLeader && n.recovery.checkpoint == 0 {
+			if k := s.damageToCopy(n, x, now, destructive()...); k != nil && k.Harm != wipe {
+				return leaderLostTail.after(k)
+			}
+		}
+		corrupted := s.damagedCopies(n.group.nodes, x, now, corruption)
+		damaged := s.damagedCopies(n.group.nodes, x, now, destroysAcked(acksUnflushed)...)
+		if corrupted > 0 && damaged >= quorum.Size {
+			return undetectedCorruption.because("")
+		}
+		return nil
+	}
+}
+
+// VoterLostEntries allows a Raft leader to lack an entry that its voters acknowledged and then
+// lost: a majority with their disks, or one in a power loss if replicas acknowledge before they
+// flush. The exemption ends when a majority has the entry again.
+func VoterLostEntries(acksUnflushed bool) UndetectedLoss {
+	return func(s *state, t *term, n *node, x *replay.Entry, now int64) (reason *lossReason) {
+		intact := func(m *node) bool {
+			return m.Covers(x) && !s.damagedSince(m, m.Opened, now, destroysAcked(acksUnflushed)...)
+		}
+		for voters := range configurations(t.committed, x.End) {
+			members := slices.DeleteFunc(slices.Clone(n.group.nodes), func(m *node) bool { return !m.among(voters) })
+			switch {
+			case count(members, intact) >= majority(voters):
+				return nil
+			case s.damagedCopies(members, x, now, wipe, corruption) >= majority(voters):
+				reason = majorityLostDisks.because("")
+			case acksUnflushed && s.damagedCopies(members, x, now, powerLoss, corruption) > 0:
+				reason = voterLostTail.because("")
+			}
+		}
+		return reason
+	}
+}
+
+// LastReplicaStanding allows the last in-sync replica to lead again without the records that it
+// lost to corruption or, if replicas acknowledge before they flush, in a power loss (KIP-966).
+// eligible is the number of replicas that stay in sync or eligible, or 0 without that feature. A
+// power loss counts only if that many of the possible candidates were restarted.
+func LastReplicaStanding(acksUnflushed bool, eligible int) UndetectedLoss {
+	return func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason {
+		g := n.group
+		k := s.faults.LastDamage(n.Node, timeline.Between(max(x.Time, g.fullISRAt), now), destructive()...)
+		if k == nil || n.Assignment == nil {
+			return nil
+		}
+		if undetectable := k.Harm == corruption || acksUnflushed && k.Harm != wipe; !undetectable {
+			return nil
+		}
+		onlyFault := !s.faults.Any(timeline.Between(min(t.lastCommit, k.From)-s.CatchUpGrace, now), timeline.Except(k))
+		restarted := 1
+		for _, peer := range g.nodes {
+			if peer == n {
+				continue
+			}
+			counted := slices.Contains(t.counted, peer.Node)
+			undisturbed := onlyFault && counted && !slices.Contains(k.Nodes, peer.Node)
+			if peer.Log.Has(x) && (undisturbed || n.Assignment.InSync(peer.Node)) {
+				return nil // n was not the last one
+			}
+			// A leader counts a replica until it learns of its restart, and only then proposes it.
+			restartedSince := peer.Opened > x.Time || peer.restarted() && peer.lastProposed < peer.Opened
+			candidate := counted || peer.lastProposed >= x.Time
+			if candidate && (restartedSince || s.logMayBeGone(peer, now)) {
+				restarted++
+			}
+		}
+		if k.Harm == powerLoss && restarted < eligible {
+			return nil
+		}
+		return lastReplicaLostTail.after(k)
+	}
+}

@@ -1,0 +1,165 @@
+package invariants
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
+)
+
+// Definition describes a rule. Reports, `assay explain` and the manual all take their text from it.
+type Definition struct {
+	Name       string // such as "leader-completeness"
+	Number     int    // an alias of the name
+	Statement  string // what must hold, as a clause that can follow "the rule that"
+	Notes      string // further sentences of the description, if any
+	Source     string // where the requirement comes from
+	Modes      Modes  // the reference broker's modes that use the rule
+	Timed      bool   // it rests on a time limit, and is not a pure safety property
+	Needs      Evidence
+	Exemptions []Exemption
+}
+
+// Description returns the statement and the notes as sentences.
+func (d *Definition) Description() string {
+	return strings.TrimSpace(strings.ToUpper(d.Statement[:1]) + d.Statement[1:] + ". " + d.Notes)
+}
+
+// Exemption is a circumstance in which a rule need not hold.
+type Exemption struct {
+	Name string // unique within the rule
+	When string // a clause that can follow "if"
+}
+
+// Sources that several rules share.
+const (
+	raftProperties  = "Raft paper, figure 3"
+	brokerDesign    = "docs/broker.md"
+	masterSlaveSpec = "broker/replication/masterslave/README.md"
+)
+
+// Modes is a set of replication modes.
+type Modes uint8
+
+// Replication modes.
+const (
+	MasterSlave Modes = 1 << iota // an operator promotes the leader
+	Raft                          // the members elect the leader
+	ISR                           // a controller elects the leader from the in-sync replicas
+
+	AllModes = MasterSlave | Raft | ISR
+)
+
+// Names returns the modes as --mode spells them.
+func (m Modes) Names() []string { return bitNames(uint(m), "master-slave", "dledger", "isr") }
+
+// Evidence is a set of records that a rule needs. A rule is not checked without them.
+type Evidence uint8
+
+// Kinds of evidence. Roles, ISRChanges and LogContents need a complete event log of each replica.
+const (
+	LeaderTerms    Evidence = 1 << iota // the leaders of some epochs
+	Roles                               // every restart, vote and change of role
+	ISRChanges                          // every ISR change that a node requested or received
+	LogContents                         // every append, flush, truncation and commit
+	OperatorLog                         // the history's promotions and topic changes
+	ClientReads                         // the history's responses to consumers
+	SequenceErrors                      // the history's out-of-order errors to producers
+
+	needsEventLogs = Roles | ISRChanges | LogContents
+)
+
+// String lists the kinds of evidence.
+func (e Evidence) String() string {
+	return text.And(bitNames(uint(e),
+		"leader terms", "role changes", "ISR changes", "log contents", "operator actions", "client reads", "sequence errors"))
+}
+
+func bitNames(set uint, names ...string) (present []string) {
+	for i, name := range names {
+		if set&(1<<i) != 0 {
+			present = append(present, name)
+		}
+	}
+	return present
+}
+
+// Rule is a definition with a check. A definition may have several checks, for different protocols
+// or clauses; their counts are added up. A check must not change the state that it is given.
+type Rule struct {
+	Definition
+	on       kinds
+	check    eventCheck
+	newCheck func() eventCheck // replaces check; see withMemory
+
+	checkPromotion func(s *state, g *group, p *histories.Noted) outcome // when it succeeds or is rejected
+	checkRead      func(s *state, n *node, q *read) outcome             // when the client has the response
+	checkEnd       func(s *state) outcome                               // after a group's last event
+}
+
+type (
+	event = histories.NodeEvent
+	kinds = []histories.NodeEventKind
+	// eventCheck checks an event of node n. The state already includes the event.
+	eventCheck func(s *state, n *node, e *event) outcome
+)
+
+// define returns a rule that is checked on some kinds of events.
+func define(d Definition, on ...histories.NodeEventKind) Rule { return Rule{Definition: d, on: on} }
+
+// withMemory gives a check a private map, which is empty at the start of each pass.
+func withMemory[K comparable, V any](check func(memory map[K]V, s *state, n *node, e *event) outcome) func() eventCheck {
+	return func() eventCheck {
+		memory := make(map[K]V)
+		return func(s *state, n *node, e *event) outcome { return check(memory, s, n, e) }
+	}
+}
+
+// unless declares an exemption, and returns the outcome that the check reports when it applies.
+// Where that is cheap, test an exemption before the rule's condition: the counts then reveal an
+// exemption that disables the rule.
+func (r *Rule) unless(name, when string) outcome {
+	r.Exemptions = append(r.Exemptions, Exemption{name, when})
+	return outcome{statusExempt, name}
+}
+
+// status orders outcomes from the weakest to the strongest.
+type status uint8
+
+const (
+	statusSkipped status = iota // the rule says nothing about this case
+	statusHolds
+	statusExempt
+	statusViolated
+)
+
+// outcome is the result of one check.
+type outcome struct {
+	status status
+	text   string // the name of the exemption, or the description of the violation
+}
+
+func skipped() outcome { return outcome{} }
+
+func holds() outcome { return outcome{status: statusHolds} }
+
+func violated(format string, args ...any) outcome {
+	return outcome{statusViolated, fmt.Sprintf(format, args...)}
+}
+
+// and returns the stronger of two outcomes, or the first if they are equally strong.
+func (o outcome) and(other outcome) outcome {
+	if other.status > o.status {
+		return other
+	}
+	return o
+}
+
+// forAll checks each item, and returns the strongest outcome.
+func forAll[T any](items []T, check func(T) outcome) (result outcome) {
+	for _, item := range items {
+		result = result.and(check(item))
+	}
+	return result
+}

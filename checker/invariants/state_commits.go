@@ -1,0 +1,245 @@
+package invariants
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/histories"
+)
+
+// This file keeps the ledger: which entries each leader committed, and which of them later leaders
+// lack. It asks the LossPolicy about each loss once; the rules only read the result.
+
+// ledger has the commits and losses of a group.
+type ledger struct {
+	terms      []*term // in the order in which they began
+	unclean    []*term // those that began with an unclean election
+	unsettled  []*term // those with commits that no later leader has committed too
+	active     *term   // the one that began or committed last
+	lastActive int64   // time of that event
+	fullISRAt  int64   // the last time at which every replica was known to be in sync
+
+	marks  []entryMarks            // by entry ID
+	lostBy map[*replay.Entry]*term // lost entries, with the term that had committed them
+}
+
+type entryMarks struct {
+	replicated bool // it was committed with all required copies
+	skipped    bool // a new leader lacked it before it was replicated
+}
+
+// term is one period of leadership in the ledger. Unlike a replay.Term, it also begins when a node
+// commits in an epoch that it has not announced.
+type term struct {
+	leader     *node
+	epoch      int64
+	began      int64            // time
+	succeeded  int64            // time at which the group's next term began; 0: none has
+	log        replay.Log       // the leader's log when it began
+	firstEntry int              // the lowest ID that an entry of this term can have
+	election   *uncleanElection // nil for a regular election
+	stale      bool             // a later epoch already had commits when it began
+	committed  replay.Log       // its replicated entries that no later leader has lost
+	counted    []string         // the replicas that its last commit counted, if the leader reports them
+	lastCommit int64            // time
+}
+
+// loss is a committed entry that a leader lacks. It stands for the entries after it too.
+type loss struct {
+	entry       *replay.Entry
+	committedIn *term
+	reason      *lossReason // nil: nothing allows the loss
+}
+
+func (l *ledger) replicated(x *replay.Entry) bool { return l.marks[x.ID()].replicated }
+
+func (l *ledger) isLost(x *replay.Entry) bool { return l.lostBy[x] != nil }
+
+func (l *ledger) newestTerm() *term { return l.terms[len(l.terms)-1] }
+
+func (s *state) trackCommits(n *node, e *event) {
+	g := n.group
+	for len(g.marks) < g.EntryCount() {
+		g.marks = append(g.marks, entryMarks{})
+	}
+	elected := e.Kind == histories.NodeLed
+	if !elected && e.Kind != histories.NodeCommitted && e.Kind != histories.NodeInStep {
+		return
+	}
+	if elected || n.commits == nil || n.commits.epoch != e.Epoch {
+		s.beginTerm(n, e)
+	}
+	t := n.commits
+	g.active, g.lastActive, s.lost = t, e.Time, s.lost[:0]
+	switch {
+	case s.policy.Messages == CommittedEarly:
+		g.fullISRAt = max(g.fullISRAt, s.lastFullyReplicated(t, e.Time))
+	case !elected && !e.Alone:
+		s.commit(t, e)
+	}
+	for _, earlier := range g.unsettled {
+		// A deposed leader that still commits need not have its successor's entries.
+		if earlier != t && (earlier.epoch <= t.epoch || elected) {
+			t.stale = t.stale || earlier.epoch > t.epoch
+			s.recordLoss(earlier, t, e.Time)
+		}
+	}
+	g.unsettled = slices.DeleteFunc(g.unsettled, func(earlier *term) bool { return earlier != t && t.inherits(earlier) })
+}
+
+// inherits reports whether t has taken over all commits of another term. That needs a commit of its
+// own even if retention has removed them, because a later loss may free their offsets again.
+func (t *term) inherits(earlier *term) bool {
+	x := earlier.committed.Last()
+	return x == nil || t.committed.Has(x) || x.End <= t.leader.Start && len(t.committed) > 0
+}
+
+func (s *state) beginTerm(n *node, e *event) {
+	g := n.group
+	t := &term{leader: n, epoch: e.Epoch, began: e.Time, log: n.Log, firstEntry: g.EntryCount()}
+	if s.policy.Unclean != nil {
+		t.election = s.policy.Unclean(s, n, e)
+	}
+	if t.election != nil {
+		g.unclean = append(g.unclean, t)
+	}
+	if len(g.terms) > 0 {
+		g.newestTerm().succeeded = e.Time
+	}
+	g.terms, n.commits = append(g.terms, t), t
+	for _, peer := range g.nodes {
+		for _, x := range slices.Backward(peer.Log) {
+			if g.replicated(x) || n.Covers(x) {
+				break
+			}
+			g.marks[x.ID()].skipped = true
+		}
+	}
+}
+
+// commit records that the leader's log is replicated up to the end of an event.
+func (s *state) commit(t *term, e *event) {
+	g := t.leader.group
+	t.committed, t.counted, t.lastCommit = t.leader.Log.UpTo(e.End), replay.Voters(e), e.Time
+	for _, x := range slices.Backward(t.committed) {
+		if by := g.lostBy[x]; g.replicated(x) && (by == nil || by == t) {
+			break
+		}
+		g.marks[x.ID()].replicated = true
+		delete(g.lostBy, x) // a forced promotion can bring an older log back
+	}
+	if s.commitShowsFullISR(t) {
+		g.fullISRAt = e.Time
+	}
+	if !slices.Contains(g.unsettled, t) {
+		g.unsettled = append(g.unsettled, t)
+	}
+}
+
+// commitShowsFullISR reports whether the last commit proves that all replicas are in sync. A leader
+// that was paused counts old responses, although it may be deposed or a follower has lost data.
+func (s *state) commitShowsFullISR(t *term) bool {
+	g, x := t.leader.group, t.committed.Last()
+	if t.counted == nil || g.newestTerm().epoch > t.epoch {
+		return false
+	}
+	return !slices.ContainsFunc(g.nodes, func(n *node) bool {
+		if slices.Contains(t.counted, n.Node) {
+			return x != nil && n.Lacks(x)
+		}
+		return !s.reassigned(n, t.lastCommit)
+	})
+}
+
+// lastFullyReplicated returns when the leader wrote the last entry that all replicas have, or 0
+// unless all are in sync. It replaces commitShowsFullISR where commits wait for no follower.
+func (s *state) lastFullyReplicated(t *term, now int64) int64 {
+	n, at := t.leader, now
+	if !n.assignedIn(t.epoch) || n.group.newestTerm() != t {
+		return 0
+	}
+	for _, peer := range n.group.nodes {
+		x, inSync := peer.Log.Last(), n.Assignment.InSync(peer.Node)
+		if !inSync && s.reassigned(peer, now) {
+			continue
+		}
+		if !inSync || x == nil || !n.Log.Has(x) {
+			return 0
+		}
+		at = min(at, x.Time)
+	}
+	return at
+}
+
+// recordLoss removes from the commits of t the entries that the leader of next lacks.
+func (s *state) recordLoss(t, next *term, now int64) {
+	n, g := next.leader, next.leader.group
+	kept := sort.Search(len(t.committed), func(i int) bool { return !n.Covers(t.committed[i]) })
+	gone := t.committed[kept:]
+	gone = gone[sort.Search(len(gone), func(i int) bool { return !g.isLost(gone[i]) }):]
+	if len(gone) == 0 {
+		t.committed = t.committed[:kept]
+		return
+	}
+	first := gone.Last()
+	if retained := gone.After(n.Start); len(retained) > 0 {
+		first = retained[0]
+	}
+	reason := s.explainLoss(t, next, first, now)
+	s.lost = append(s.lost, loss{first, t, reason})
+	if reason == nil && t.epoch > next.epoch {
+		return // next is already deposed, so nothing is lost yet
+	}
+	t.committed = t.committed[:kept]
+	if kept == 0 && next.election == nil {
+		g.unclean = nil // the group starts from scratch, and reuses its epochs
+	}
+	for _, x := range gone {
+		g.lostBy[x] = t
+		if reason != nil {
+			s.allowed.add(g, x, reason, g.visibleFrom(x, t), true)
+		}
+	}
+}
+
+// closeLedger records the losses that show only at the end of the run: those of a topic that had
+// to be recreated, and of entries that were never replicated.
+func (s *state) closeLedger(g *group) {
+	s.lost = s.lost[:0]
+	if g.active == nil || g.partial {
+		return
+	}
+	if reason := s.explainRecreation(g); reason != nil {
+		s.lost = append(s.lost, loss{reason: reason})
+		for x := range g.Entries {
+			s.allowed.add(g, x, reason, g.lastActive, true)
+		}
+		return
+	}
+	reason := neverReplicated.because("")
+	for x := range g.Entries {
+		dropped := g.marks[x.ID()].skipped || !g.replicated(x) && !g.active.leader.Covers(x)
+		if !dropped || !x.IsBatch() {
+			continue
+		}
+		exposure := s.policy.Messages
+		if s.topics.ByID(x.Topic).HoldsOffsets() {
+			exposure = s.policy.Offsets
+		}
+		if t := g.termOf(x); exposure != Hidden && t != nil && s.failoverExpected(x, t) {
+			s.lost = append(s.lost[:0], loss{reason: reason})
+			s.allowed.add(g, x, reason, g.visibleFrom(x, t), exposure != VisibleEarly)
+		}
+	}
+}
+
+// termOf returns the term in which an entry was written, or nil.
+func (l *ledger) termOf(x *replay.Entry) *term {
+	for _, t := range slices.Backward(l.terms) {
+		if t.leader.Replica == x.Writer && t.firstEntry <= x.ID() {
+			return t
+		}
+	}
+	return nil
+}

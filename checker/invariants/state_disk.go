@@ -1,0 +1,140 @@
+package invariants
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+// This file tracks what each node lost in its restarts, and whether it can know that.
+
+// diskHistory is the history of a node's log across restarts.
+type diskHistory struct {
+	lastAppend int64   // time
+	resetAt    int64   // position of the last log reset; 0: none
+	flushes    []flush // since the last start
+	recovery   recovery
+	// lostTail has the entries that were missing after the last restart that lost any.
+	// lostFlushedTail has those of them that had been flushed.
+	lostTail, lostFlushedTail replay.Log
+	actions                   int // appends and changes of role since the last start
+}
+
+// flush says up to which position a log was durable at a time.
+type flush struct{ at, end int64 }
+
+// recovery compares a log before and after the node's last start.
+type recovery struct {
+	prevStart    int64 // time of the start before; 0: none
+	end, durable int64 // positions before the start
+	kept         int64 // position up to which the log is unchanged
+	// checkpoint is the flushed position that the node had recorded, if the log now ends before it
+	// and the node must notice that. Otherwise it is 0.
+	checkpoint int64
+	altered    bool // the log has entries that the node did not write there
+	disposable bool // the log had only the creation of its topic, or the topic was being deleted
+}
+
+func (n *node) restarted() bool { return n.recovery.prevStart != 0 }
+
+func (s *state) trackDisk(n *node, e *event) {
+	switch e.Kind {
+	case histories.NodeOpened:
+		s.trackRecovery(n, e)
+	case histories.NodeAppended:
+		n.lastAppend = e.Time
+		n.actions++
+		if len(n.Dropped) > 0 {
+			n.truncateFlushes(e.From)
+		}
+	case histories.NodeFlushed:
+		if k := len(n.flushes); k == 0 || n.flushes[k-1].end < n.Durable {
+			n.flushes = append(n.flushes, flush{e.Time, n.Durable})
+		}
+	case histories.NodeCut:
+		n.truncateFlushes(e.End)
+	case histories.NodeBegun:
+		n.resetAt, n.flushes = e.End, nil
+	case histories.NodeRecorded:
+		n.actions++
+	case histories.NodeLed:
+		n.actions++
+		if p := s.promotionOf(n.group, e); p != nil && p.Promote.Forced {
+			n.lostTail, n.lostFlushedTail = nil, nil // the operator has accepted the loss
+		}
+	}
+}
+
+func (n *node) truncateFlushes(end int64) {
+	for i := range n.flushes {
+		n.flushes[i].end = min(n.flushes[i].end, end)
+	}
+}
+
+func (s *state) trackRecovery(n *node, e *event) {
+	old := n.Prev.Log
+	r := recovery{prevStart: n.Prev.Opened, end: old.End(), durable: n.Prev.Durable}
+	lostPower := s.suffered(n, r.prevStart, e.Time, powerLoss)
+	if justReset := n.resetAt > 0 && r.end == n.resetAt; justReset && lostPower {
+		old, r.end, r.durable = nil, 0, 0 // the power loss may undo the reset
+	}
+	if len(old) > 0 && old[0].From == 0 && old[0].Creates != 0 {
+		r.disposable = len(old) == 1 || s.deletionRequested(old[0], e.Time)
+	}
+	r.kept = old.CommonPrefix(n.Log).End()
+
+	// Truncated entries may return after a power loss, or after a failed write that partly reached the
+	// disk. They never replace entries that were written after the truncation.
+	unknownTail := n.Log.End() != e.End || len(n.Log) > 0 && n.Log.Last().Chain != e.Chain
+	overwritten := r.kept < min(r.end, e.End)
+	resurrected := n.Resurrected && !n.Prev.DiskFailed && !lostPower
+	r.altered = unknownTail || overwritten || resurrected
+
+	if r.kept < r.end {
+		n.lostTail = old.After(r.kept)
+		n.lostFlushedTail = n.lostTail.UpTo(r.durable)
+		if epoch := old.Last().Epoch; n.group.WriterOf(epoch) == n.Replica {
+			n.group.tornEpochs[epoch] = true
+		}
+	}
+	if checkpoint := s.checkpoint(n, e.Time); r.kept < checkpoint && !e.Joining && s.checkpointSurvived(n, e.Time) {
+		r.checkpoint = checkpoint
+	}
+	n.recovery, n.flushes, n.actions = r, nil, 0
+}
+
+// checkpoint returns the position up to which a restarting node must know that its log was flushed.
+func (s *state) checkpoint(n *node, now int64) int64 {
+	unhandledLoss := n.recovery.checkpoint > 0 && n.actions == 0 // it exited before it could react
+	if unhandledLoss && !s.damagedSince(n, n.Prev.Opened, now, corruption) {
+		return n.recovery.checkpoint
+	}
+	// The last flush may have been interrupted, and the one before it need not update the record.
+	if len(n.flushes) < 2 {
+		return 0
+	}
+	recordedBy := n.flushes[len(n.flushes)-2].at - s.CheckpointLag
+	for _, f := range slices.Backward(n.flushes) {
+		if f.at <= recordedBy {
+			return f.end
+		}
+	}
+	return 0
+}
+
+// checkpointSurvived reports whether a restarting node can still tell how far it had flushed.
+func (s *state) checkpointSurvived(n *node, now int64) bool {
+	damage := s.faults.LastDamage(n.Node, timeline.Between(n.Prev.Opened, now), wipe, powerLoss, diskFailure)
+	if n.Prev.DiskFailed || damage != nil {
+		return false
+	}
+	backup := s.restoredBackup(n, now)
+	if backup == nil {
+		return true
+	}
+	// Only peers that saw the node run can recognize a backup, and another fault may hide them.
+	disturbing := timeline.Not(timeline.With(histories.ChangesConfig))
+	return len(backup.Nodes) == 1 && !s.faults.Any(timeline.Between(backup.From, now), timeline.Except(backup), injected, disturbing)
+}
