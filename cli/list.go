@@ -15,7 +15,6 @@ import (
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/nemesis/scenarios"
-	"github.com/assay-project/assay/report"
 )
 
 // listNames are what `assay list` knows, in the order of its help.
@@ -69,7 +68,7 @@ func (a *app) listCommand() *cobra.Command {
 // knownEnvironment returns an error if there is no environment of that name. "" is no error.
 func (a *app) knownEnvironment(env string) error {
 	if names := a.catalog.EnvironmentNames(); env != "" && !slices.Contains(names, env) {
-		return fmt.Errorf("unknown environment %q (want %s)", env, harness.OneOf(names))
+		return usage.Unknown("environment", env, names)
 	}
 	return nil
 }
@@ -90,7 +89,7 @@ func (a *app) listed(f *listFlags) (experiment.Catalog, error) {
 	for _, m := range c.Modes() {
 		names = append(names, m.Name)
 	}
-	return c, fmt.Errorf("unknown mode %q (want %s)", f.mode, harness.OneOf(names))
+	return c, usage.Unknown("mode", f.mode, names)
 }
 
 func (a *app) list(ctx context.Context, what string, f *listFlags) error {
@@ -221,7 +220,7 @@ func (a *app) listPlans(f *listFlags) error {
 	all, err := listedPlans(f)
 	for _, p := range all {
 		fmt.Fprintln(a.stdout, p.Name)
-		a.explain(report.WithoutRows(p.Doc))
+		a.explain(p.Doc)
 		for _, command := range p.Commands {
 			fmt.Fprintln(a.stdout, "    $ "+command)
 		}

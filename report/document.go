@@ -149,11 +149,19 @@ func faultClause(s *judge.Summary) string {
 
 // classList lists the classes with their counts: those that decide the verdict.
 func classList(s *judge.Summary, permitted bool) string {
+	return strings.Join(classCounts(s, permitted), ", ")
+}
+
+// classCounts returns the items of classList. There is at least one.
+func classCounts(s *judge.Summary, permitted bool) []string {
 	var all []string
 	for _, a := range ordered(s.Anomalies) {
 		if a.Permitted == permitted {
 			all = append(all, group(a.Count)+" "+string(a.Class))
 		}
 	}
-	return cmp.Or(strings.Join(all, ", "), "anomalies")
+	if all == nil {
+		return []string{"anomalies"}
+	}
+	return all
 }

@@ -11,17 +11,14 @@ import (
 // This file reads verdicts that were stored before format 4, and findings of checkers that set no
 // Anomaly.Rule. Those have only sentences.
 
-// rowIDs matches the IDs of matrix rows at the end of a sentence, or before one.
-var rowIDs = regexp.MustCompile(` \(V[A-Z]{2}-\d+(, V[A-Z]{2}-\d+)*\)|\bV[A-Z]{2}-\d+[.,] `)
-
-// WithoutRows removes the IDs of matrix rows from a text that does not have them in a separate field.
-func WithoutRows(s string) string { return rowIDs.ReplaceAllString(s, "") }
+// rowIDs matches the IDs of matrix rows in an exemption.
+var rowIDs = regexp.MustCompile(` \(V[A-Z]{2}-\d+(, V[A-Z]{2}-\d+)*\)`)
 
 // exemptionText formats an exemption without its matrix rows, which only --json shows. why is the
 // same exemption as a sentence.
 func exemptionText(e contract.Exemption, why string) string {
 	if e.Reason == "" {
-		return WithoutRows(why)
+		return rowIDs.ReplaceAllString(why, "")
 	}
 	e.Rows = ""
 	return e.String()

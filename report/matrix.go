@@ -98,7 +98,7 @@ func (r *MatrixRow) Text(w io.Writer, term Terminal) error {
 		p.item(indent, "expected: "+r.Expected)
 		p.item(indent, fmt.Sprintf("got: %s (%s, %.1f s)", r.Got, count(int64(r.Seeds), "seed"), float64(r.WallMS)/1000))
 	}
-	p.item(indent, WithoutRows(r.Reason))
+	p.item(indent, r.Reason)
 	for _, run := range r.Runs {
 		p.line("%*srun: %s", indent, "", clean(run))
 	}

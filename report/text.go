@@ -108,7 +108,7 @@ func classTexts(s *judge.Summary) []string {
 	case s.Mode == "": // it has no manifest
 		tail = "; no contract permits that"
 	}
-	all := strings.Split(classList(s, permitted), ", ")
+	all := classCounts(s, permitted)
 	texts := []string{strings.Join(all, ", ") + tail}
 	for n := len(all) - 1; n > 0; n-- {
 		texts = append(texts, strings.Join(all[:n], ", ")+" and more"+tail)

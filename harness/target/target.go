@@ -19,6 +19,7 @@ import (
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 // Target is a system that can be tested. Name, Modes, New and Promise are required.
@@ -130,7 +131,7 @@ func (t *Target) CheckMode(name string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("unknown mode %q of target %s (want %s)", name, t.Name, harness.OneOf(names))
+	return usage.BadName(name, names, "unknown mode %q of target %s", name, t.Name)
 }
 
 // Effective checks a configuration, and returns the options in force.

@@ -1,6 +1,7 @@
 # A node loses its disk while another one stands still, and then the leader is gone. If it came back under its old name, it
 # would elect a leader together with the one that never had the latest messages. So the others refuse it, and it joins as a
-# new member when a majority is there again (VRF-10).
+# new member when a majority is there again.
+# Matrix rows: VRF-10
 #
 # assay run --mode dledger --time 20s --seed 1 --plan nemesis/plans/emptied-voter.yaml
 strikes:

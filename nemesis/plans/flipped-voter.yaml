@@ -1,5 +1,6 @@
 # As damaged-voter, but some bits of the log of n2 are flipped. Only n2 has the latest messages when the leader dies, so it could
-# lead. It has to find the damage first (VRF-14).
+# lead. It has to find the damage first.
+# Matrix rows: VRF-14
 #
 # assay run --mode dledger --time 20s --clients 40 --seed 1 --plan nemesis/plans/flipped-voter.yaml
 strikes:

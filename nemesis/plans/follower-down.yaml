@@ -1,4 +1,5 @@
-# The only follower is down for a while (VMS-14).
+# The only follower is down for a while.
+# Matrix rows: VMS-14
 #
 # assay run --nodes 2 --time 20s --seed 1 --set replication=sync --set replication.timeout.ms=500 --plan nemesis/plans/follower-down.yaml
 strikes:

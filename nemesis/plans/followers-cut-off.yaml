@@ -1,5 +1,5 @@
-# The only follower is cut off for a while. The leader goes on storing messages, and says that they are on too few copies
-# (VMS-12).
+# The only follower is cut off for a while. The leader goes on storing messages, and says that they are on too few copies.
+# Matrix rows: VMS-12
 #
 # assay run --nodes 2 --time 20s --seed 1 --set replication=sync --set replication.timeout.ms=500 --plan nemesis/plans/followers-cut-off.yaml
 strikes:

@@ -1,4 +1,5 @@
-# A leader goes away, and stays away for longer than the others may need to replace it (VRF-01, VCT-01, VKF-01).
+# A leader goes away, and stays away for longer than the others may need to replace it.
+# Matrix rows: VRF-01, VCT-01, VKF-01
 #
 # assay run --mode dledger --time 20s --seed 1 --plan nemesis/plans/leader-down.yaml
 # assay run --mode isr --time 20s --seed 1 --set min.insync.replicas=2 --plan nemesis/plans/leader-down.yaml

@@ -1,6 +1,7 @@
 # RocketMQ's controller makes a new master the only member of its SyncStateSet, until others have caught up. What it
-# acknowledges until then is on one disk, and lost with that (VCT-03). With min-in-sync=2 it refuses writes for that long
-# (VCT-04). Kafka's controller keeps those in sync that were, so that the same loses nothing.
+# acknowledges until then is on one disk, and lost with that. With min-in-sync=2 it refuses writes for that long.
+# Kafka's controller keeps those in sync that were, so that the same loses nothing.
+# Matrix rows: VCT-03, VCT-04
 #
 # assay run --mode master-slave --time 15s --seed 1 --set failover=controller --set all-ack=true --plan nemesis/plans/new-master-alone.yaml (exit 4)
 # assay run --mode master-slave --time 15s --seed 1 --set failover=controller --set all-ack=true --set min-in-sync=2 --plan nemesis/plans/new-master-alone.yaml

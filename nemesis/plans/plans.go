@@ -62,6 +62,9 @@ func All() ([]Plan, error) {
 				break
 			}
 			text = strings.TrimSpace(text)
+			if strings.HasPrefix(text, "Matrix rows: ") { // only for readers of the file
+				continue
+			}
 			if !strings.HasPrefix(text, "assay ") {
 				doc = append(doc, text)
 				continue

@@ -1,4 +1,5 @@
-# Two of three replicas are down for a while, and the controllers are not (VKF-14).
+# Two of three replicas are down for a while, and the controllers are not.
+# Matrix rows: VKF-14
 #
 # assay run --mode isr --time 20s --seed 1 --set min.insync.replicas=2 --set controllers=3 --plan nemesis/plans/two-followers-down.yaml
 strikes:

@@ -1,7 +1,8 @@
-# Two leaders change the members of a group of four, and neither knows of the other's change (VRF-12). n1 takes n4 out, which
+# Two leaders change the members of a group of four, and neither knows of the other's change. n1 takes n4 out, which
 # nobody else learns: for n1, two of n1, n2 and n3 are a majority now. n2 leads next, and takes n3 out: two of n1, n2 and n4.
 # Then n1 and n3 are cut off from n2 and n4, and both pairs could commit. So n2 may change nothing before an entry of its own
 # term is committed (Ongaro, bug in single-server membership changes, raft-dev, 2015).
+# Matrix rows: VRF-12
 #
 # assay run --mode dledger --nodes 4 --time 20s --clients 40 --seed 1 --plan nemesis/plans/two-majorities.yaml
 strikes:

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/netsim"
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -576,8 +577,8 @@ func TestManyDeaths(t *testing.T) {
 
 func TestNumbersForPeople(t *testing.T) {
 	for n, want := range map[int64]string{0: "0", 7: "7", 999: "999", 1000: "1,000", 18432: "18,432", 1234567: "1,234,567"} {
-		require.Equal(t, want, thousands(n))
+		require.Equal(t, want, text.Thousands(n))
 	}
-	require.Equal(t, "1 file", count(1, "file"))
-	require.Equal(t, "0 files", count(0, "file"))
+	require.Equal(t, "1 file", text.Count(1, "file"))
+	require.Equal(t, "0 files", text.Count(0, "file"))
 }

@@ -8,12 +8,12 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/netsim"
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -78,11 +78,11 @@ func (c *Cluster) CutPower(ctx context.Context, n harness.NodeID) (harness.Effec
 			}
 		}
 		r := m.crash(vfs.PowerLoss, "without power")
-		text := fmt.Sprintf("%s lost power and %s of %s unsynced bytes in %s", n, thousands(r.LostBytes), thousands(r.UnsyncedBytes), count(files, "file"))
+		summary := fmt.Sprintf("%s lost power and %s of %s unsynced bytes in %s", n, text.Thousands(r.LostBytes), text.Thousands(r.UnsyncedBytes), text.Count(files, "file"))
 		if r.LostEntries > 0 {
-			text += fmt.Sprintf(", and %s of its directory", count(int(r.LostEntries), "change"))
+			summary += fmt.Sprintf(", and %s of its directory", text.Count(r.LostEntries, "change"))
 		}
-		return harness.Effect{Count: 1, Text: text}
+		return harness.Effect{Count: 1, Text: summary}
 	})
 }
 
@@ -108,7 +108,7 @@ func (c *Cluster) Wipe(ctx context.Context, n harness.NodeID) (harness.Effect, e
 			return harness.Effect{}, nil
 		}
 	}
-	return harness.Effect{Count: 1, Text: fmt.Sprintf("%s %s, its disk with %s bytes in %s deleted", n, how, thousands(r.LostBytes), count(int(r.LostEntries), "file"))}, nil
+	return harness.Effect{Count: 1, Text: fmt.Sprintf("%s %s, its disk with %s bytes in %s deleted", n, how, text.Thousands(r.LostBytes), text.Count(r.LostEntries, "file"))}, nil
 }
 
 // Pause implements harness.Pauser. Network and disk stop, but timers go on. A node that dies
@@ -124,7 +124,7 @@ func (c *Cluster) Pause(ctx context.Context, n harness.NodeID) (harness.Undo, er
 			segments, ops := thaw(), disk.Counters().BlockedOps-before
 			e := harness.Effect{Count: segments + ops}
 			if e.Count > 0 {
-				e.Text = fmt.Sprintf("%s paused: %s and %s held back", n, count(int(segments), "segment"), count(int(ops), "disk operation"))
+				e.Text = fmt.Sprintf("%s paused: %s and %s held back", n, text.Count(segments, "segment"), text.Count(ops, "disk operation"))
 			}
 			return e, nil
 		}
@@ -175,10 +175,10 @@ func (c *Cluster) Shape(_ context.Context, rules []harness.Rule) (harness.Undo, 
 		e := harness.Effect{Count: n.Dropped + n.Delayed}
 		var parts []string
 		if n.Dropped > 0 {
-			parts = append(parts, count(int(n.Dropped), "segment")+" dropped")
+			parts = append(parts, text.Count(n.Dropped, "segment")+" dropped")
 		}
 		if n.Delayed > 0 {
-			parts = append(parts, count(int(n.Delayed), "segment")+" delayed")
+			parts = append(parts, text.Count(n.Delayed, "segment")+" delayed")
 		}
 		e.Text = strings.Join(parts, ", ")
 		return e, nil
@@ -202,10 +202,10 @@ func (c *Cluster) Intercept(_ context.Context, rules []harness.MessageRule) (har
 		n := undo()
 		e := harness.Effect{Count: n.Held + n.Dropped}
 		if n.Held > 0 {
-			e.Text = count(int(n.Held), "message") + " held back"
+			e.Text = text.Count(n.Held, "message") + " held back"
 		}
 		if n.Dropped > 0 {
-			e.Text = count(int(n.Dropped), "message") + " dropped, with its connection"
+			e.Text = text.Count(n.Dropped, "message") + " dropped, with its connection"
 		}
 		return e, nil
 	}, nil
@@ -295,7 +295,7 @@ func (c *Cluster) SlowDisk(ctx context.Context, n harness.NodeID, least, most ti
 		m.drive().SetSlow(left.least, left.most)
 		now := m.drive().Counters()
 		ops, took := now.SlowedOps-before.SlowedOps, (now.SlowedTime - before.SlowedTime).Round(time.Millisecond)
-		return harness.Effect{Count: ops, Text: fmt.Sprintf("%s of %s delayed by %v in all", count(int(ops), "disk operation"), n, took)}
+		return harness.Effect{Count: ops, Text: fmt.Sprintf("%s of %s delayed by %v in all", text.Count(ops, "disk operation"), n, took)}
 	})
 }
 
@@ -310,7 +310,7 @@ func (c *Cluster) HangDisk(_ context.Context, n harness.NodeID) (harness.Undo, e
 	return func(context.Context) (harness.Effect, error) {
 		end()
 		if hung := m.drive().Counters().HungSyncs - before; hung > 0 {
-			return harness.Effect{Count: hung, Text: fmt.Sprintf("%s of %s hung", count(int(hung), "sync"), n)}, nil
+			return harness.Effect{Count: hung, Text: fmt.Sprintf("%s of %s hung", text.Count(hung, "sync"), n)}, nil
 		}
 		return harness.Effect{}, nil
 	}, nil
@@ -333,7 +333,7 @@ func (c *Cluster) breakDisk(ctx context.Context, n harness.NodeID, f hardwareFau
 		m.failures[f.what]--
 		f.turn(m.drive(), m.failures[f.what] > 0)
 		failed := f.count(m.drive().Counters()) - f.count(before)
-		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s %s", count(int(failed), f.what), n, f.became)}
+		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s %s", text.Count(failed, f.what), n, f.became)}
 	})
 }
 
@@ -379,7 +379,7 @@ func (c *Cluster) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (h
 	}
 	if m.proc == nil {
 		if lost := m.drive().LoseEnd(tail.Name, lostLeast, lostMost, rng); lost > 0 {
-			return harness.Effect{Count: 1, Text: fmt.Sprintf("the last %s bytes of %s of %s lost", thousands(lost), tail.Name, n)}, nil
+			return harness.Effect{Count: 1, Text: fmt.Sprintf("the last %s bytes of %s of %s lost", text.Thousands(lost), tail.Name, n)}, nil
 		}
 	}
 	file, where := tail, "the tail"
@@ -397,11 +397,11 @@ func (c *Cluster) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (h
 		}
 		flipped++
 	}
-	text := fmt.Sprintf("bit %d of byte %s of %s (%s) of %s flipped", bit, thousands(off), file.Name, where, n)
+	summary := fmt.Sprintf("bit %d of byte %s of %s (%s) of %s flipped", bit, text.Thousands(off), file.Name, where, n)
 	if flipped > 1 {
-		text += fmt.Sprintf(", and one in each of the next %d pages", flipped-1)
+		summary += fmt.Sprintf(", and one in each of the next %d pages", flipped-1)
 	}
-	return harness.Effect{Count: flipped, Text: text}, nil
+	return harness.Effect{Count: flipped, Text: summary}, nil
 }
 
 // loseLog deletes the files of the log, and leaves all others.
@@ -412,7 +412,7 @@ func (m *machine) loseLog(files []vfs.FileStat) (harness.Effect, error) {
 		}
 	}
 	m.wiped.Store(true)
-	return harness.Effect{Count: int64(len(files)), Text: fmt.Sprintf("%s of the log of %s lost", count(len(files), "file"), m.id)}, nil
+	return harness.Effect{Count: int64(len(files)), Text: fmt.Sprintf("%s of the log of %s lost", text.Count(len(files), "file"), m.id)}, nil
 }
 
 // stateLoser is a cluster whose system says which files are its log.
@@ -469,24 +469,7 @@ func (c *Cluster) Backup(ctx context.Context, n harness.NodeID) (harness.Undo, e
 		m.drive().Restore(backup)
 		m.wiped.Store(true)
 		files := len(backup.Stat())
-		text := fmt.Sprintf("%s of %s restored as they were %v before", count(files, "file"), n, time.Since(made).Round(time.Millisecond))
-		return harness.Effect{Count: int64(files), Text: text}, nil
+		summary := fmt.Sprintf("%s of %s restored as they were %v before", text.Count(files, "file"), n, time.Since(made).Round(time.Millisecond))
+		return harness.Effect{Count: int64(files), Text: summary}, nil
 	}, nil
-}
-
-// count writes "1 file", "3 files".
-func count(n int, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return thousands(int64(n)) + " " + what
-}
-
-// thousands writes 18432 as 18,432. n is not negative.
-func thousands(n int64) string {
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
 }

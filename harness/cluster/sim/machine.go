@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/netsim"
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -285,7 +286,7 @@ func (m *machine) checkFlushed() {
 	}
 	for _, f := range m.drive().Stat() {
 		if sim.Log(f.Name) && f.Unsynced > 0 {
-			m.panicked(fmt.Sprintf("shut down, and left %s bytes of %s unsynced", thousands(f.Unsynced), f.Name))
+			m.panicked(fmt.Sprintf("shut down, and left %s bytes of %s unsynced", text.Thousands(f.Unsynced), f.Name))
 			return
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/machine"
 	"github.com/assay-project/assay/internal/powerfs"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // Disks implements harness.Disks, harness.SlowDisks and harness.Doubter. Its methods may be called
@@ -98,7 +99,7 @@ func (d *Disks) lasting(ctx context.Context, n harness.NodeID, f powerfs.Faults,
 func (d *Disks) FailSync(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
 	return d.lasting(ctx, n, powerfs.Faults{FailSync: true}, func(before, now powerfs.Counters) harness.Effect {
 		failed := now.FailedSyncs - before.FailedSyncs
-		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s failed", count(failed, "sync"), n)}
+		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s failed", text.Count(failed, "sync"), n)}
 	})
 }
 
@@ -106,7 +107,7 @@ func (d *Disks) FailSync(ctx context.Context, n harness.NodeID) (harness.Undo, e
 func (d *Disks) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
 	return d.lasting(ctx, n, powerfs.Faults{Full: true}, func(before, now powerfs.Counters) harness.Effect {
 		failed := now.FailedWrites - before.FailedWrites
-		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s refused", count(failed, "write"), n)}
+		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s refused", text.Count(failed, "write"), n)}
 	})
 }
 
@@ -114,7 +115,7 @@ func (d *Disks) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, error
 func (d *Disks) SlowDisk(ctx context.Context, n harness.NodeID, least, most time.Duration) (harness.Undo, error) {
 	return d.lasting(ctx, n, powerfs.Faults{SlowMin: least, SlowMax: most}, func(before, now powerfs.Counters) harness.Effect {
 		ops, took := now.SlowedOps-before.SlowedOps, (now.SlowedTime - before.SlowedTime).Round(time.Millisecond)
-		return harness.Effect{Count: ops, Text: fmt.Sprintf("%s of %s delayed by %v in all", count(ops, "disk operation"), n, took)}
+		return harness.Effect{Count: ops, Text: fmt.Sprintf("%s of %s delayed by %v in all", text.Count(ops, "disk operation"), n, took)}
 	})
 }
 
@@ -145,11 +146,11 @@ func (d *Disks) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (eff
 }
 
 func flipped(n harness.NodeID, file string, f powerfs.Flip) harness.Effect {
-	text := fmt.Sprintf("bit %d of byte %d of %s of %s flipped", f.Bit, f.Offset, file, n)
+	summary := fmt.Sprintf("bit %d of byte %d of %s of %s flipped", f.Bit, f.Offset, file, n)
 	if f.Pages > 1 {
-		text += fmt.Sprintf(", and one in each of the next %d pages", f.Pages-1)
+		summary += fmt.Sprintf(", and one in each of the next %d pages", f.Pages-1)
 	}
-	return harness.Effect{Count: int64(f.Pages), Text: text}
+	return harness.Effect{Count: int64(f.Pages), Text: summary}
 }
 
 // Flipped notes whether a node's disk has flipped bits. After a wipe it has none.
@@ -190,14 +191,14 @@ func (d *Disks) PowerLost(n harness.NodeID, r machine.Reply) harness.Effect {
 	if r.Blind != "" {
 		d.Doubt(n, fmt.Sprintf("%s lost power, and its disk cannot see calls of sync and syncfs here (%s)", n, r.Blind))
 	}
-	text := fmt.Sprintf("%s lost power and %d of %d unsynced bytes in %s", n, r.Loss.LostBytes, r.Loss.UnsyncedBytes, count(r.Loss.Files, "file"))
+	summary := fmt.Sprintf("%s lost power and %d of %d unsynced bytes in %s", n, r.Loss.LostBytes, r.Loss.UnsyncedBytes, text.Count(r.Loss.Files, "file"))
 	if r.Loss.LostEntries > 0 {
-		text += fmt.Sprintf(", and %s of its directories", count(r.Loss.LostEntries, "change"))
+		summary += fmt.Sprintf(", and %s of its directories", text.Count(r.Loss.LostEntries, "change"))
 	}
 	if r.Counters.SyncAlls > 0 {
-		text += fmt.Sprintf(" (it relies on sync or syncfs: the disk has obeyed %s)", count(r.Counters.SyncAlls, "call"))
+		summary += fmt.Sprintf(" (it relies on sync or syncfs: the disk has obeyed %s)", text.Count(r.Counters.SyncAlls, "call"))
 	}
-	return harness.Effect{Count: 1, Text: text}
+	return harness.Effect{Count: 1, Text: summary}
 }
 
 // Doubt notes why a loss may be the fault of a node's disk.
@@ -217,12 +218,4 @@ func (d *Disks) Doubts() (all []string) {
 		}
 	}
 	return all
-}
-
-// count writes "1 file", "3 files".
-func count(n int64, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return fmt.Sprintf("%d %s", n, what)
 }
