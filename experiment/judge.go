@@ -173,9 +173,6 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	}
 	if ji.Swarm {
 		res.Summary.Covered = covered(in.manifest, run)
-		for i := range j.Report.Results {
-			res.Summary.Covered.Rules = append(res.Summary.Covered.Rules, j.Report.Results[i].Result.Rules...)
-		}
 	}
 	res.Summary.Causes = cause.Of(run, &j, options)
 	res.Program = c.Program

@@ -131,6 +131,7 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 		sum.Exit = judge.WorseExit(sum.Exit, s.Exit)
 		sum.Interrupted = sum.Interrupted || s.Interrupted
 		sum.Ops.Add(s.Ops)
+		sum.Rules = series.AddRules(sum.Rules, s.Rules)
 		sum.VirtualMS += s.VirtualMS
 		sum.CheckMS += s.CheckMS
 		switch {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 )
 
@@ -20,4 +21,13 @@ func TestEachSeedKeepsItsReason(t *testing.T) {
 	for i, want := range []string{"", "no space", "idle; no effect", "idle", "lost"} {
 		require.Equal(t, want, sum.Seeds[i].Why)
 	}
+}
+
+func TestRuleCountsAreSummedOverSeeds(t *testing.T) {
+	counts := func(n int) []checker.RuleCount {
+		return []checker.RuleCount{{Rule: "a", Checked: 5 * n, Violated: n, Exempted: map[string]int{"used": n, "unused": 0}}}
+	}
+	seeds := []judge.Summary{{Rules: counts(1)}, {}, {Rules: counts(2)}}
+	require.Equal(t, counts(3), sumUp(&Spec{}, seeds, "").Rules)
+	require.Equal(t, counts(1), seeds[0].Rules, "the input is unchanged")
 }

@@ -169,6 +169,4 @@ type Covered struct {
 	// States are those of the protocol that the nodes' event logs show, each with the faults that
 	// were on then.
 	States map[string][]string `json:"states"`
-	// Rules says how often each invariant applied.
-	Rules []checker.RuleCount `json:"rules,omitempty"`
 }

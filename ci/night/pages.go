@@ -20,17 +20,18 @@ var templates embed.FS
 // words are what templates call.
 func words() map[string]any {
 	return map[string]any{
-		"cell":   func(s string) string { return strings.NewReplacer("|", "\\|", "\n", " ", "<", "&lt;").Replace(s) },
-		"join":   func(all []string) string { return strings.Join(all, ", ") },
-		"list":   func(all []string) string { return strings.Join(all, "; ") },
-		"number": text.Thousands[int],
-		"says":   label,
-		"round":  func(d time.Duration) time.Duration { return d.Round(time.Second) },
-		"first":  func(n int, all []*finding) []*finding { return all[:min(n, len(all))] },
-		"by":     func(f *finding) string { return f.command() },
-		"ran":    trend.ran,
-		"count":  func(t trend, k series.Outcome) int { return t.Counts[k] },
-		"exit":   func(exit int) string { return label(series.OutcomeOf(exit)) },
+		"cell":       func(s string) string { return strings.NewReplacer("|", "\\|", "\n", " ", "<", "&lt;").Replace(s) },
+		"join":       func(all []string) string { return strings.Join(all, ", ") },
+		"list":       func(all []string) string { return strings.Join(all, "; ") },
+		"number":     text.Thousands[int],
+		"exemptions": exemptions,
+		"says":       label,
+		"round":      func(d time.Duration) time.Duration { return d.Round(time.Second) },
+		"first":      func(n int, all []*finding) []*finding { return all[:min(n, len(all))] },
+		"by":         func(f *finding) string { return f.command() },
+		"ran":        trend.ran,
+		"count":      func(t trend, k series.Outcome) int { return t.Counts[k] },
+		"exit":       func(exit int) string { return label(series.OutcomeOf(exit)) },
 	}
 }
 

@@ -1,46 +1,33 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/invariants"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/internal/text"
 )
 
 // ruleCounts are the counts of each invariant, summed over seeds and ordered by rule number.
-type ruleCounts []ruleCount
+type ruleCounts []checker.RuleCount
 
-type ruleCount struct{ checker.RuleCount }
-
-func (all *ruleCounts) add(c checker.RuleCount) {
-	i, found := slices.BinarySearchFunc(*all, c, func(a ruleCount, b checker.RuleCount) int {
-		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Rule, b.Rule))
-	})
-	if !found {
-		*all = slices.Insert(*all, i, ruleCount{checker.RuleCount{Rule: c.Rule, Number: c.Number, Exempted: map[string]int{}}})
+// rules returns the counts of a swarm item. Other stages repeat seeds or run mutants.
+func (it *item) rules(e *series.Output) ruleCounts {
+	if s, err := e.Summary(); err == nil && it.Stage == stageSwarm {
+		return s.Rules
 	}
-	sum := &(*all)[i]
-	sum.Checked += c.Checked
-	sum.Violated += c.Violated
-	sum.Missing = cmp.Or(sum.Missing, c.Missing)
-	for name, n := range c.Exempted {
-		sum.Exempted[name] += n
-	}
+	return nil
 }
 
-// sumRules replaces the counts of each seed by their sum, which keeps the result files small.
-func (r *result) sumRules() {
-	for i := range r.Outcomes {
-		if covered := r.Outcomes[i].Covered; covered != nil {
-			for _, c := range covered.Rules {
-				r.Rules.add(c)
-			}
-			covered.Rules = nil
-		}
+// withCatalog adds a zero count for each rule that no seed's configuration enabled.
+func (all ruleCounts) withCatalog() ruleCounts {
+	for _, d := range invariants.Catalog() {
+		all = series.AddRules(all, []checker.RuleCount{{Rule: d.Name, Number: d.Number}})
 	}
+	return all
 }
 
 // Unchecked lists the rules that never decided a case.
@@ -69,8 +56,8 @@ func (all ruleCounts) UnusedExemptions() (names []string) {
 	return names
 }
 
-// Exemptions lists each exemption of the rule with its count.
-func (c ruleCount) Exemptions() (all []string) {
+// exemptions lists each exemption of a rule with its count.
+func exemptions(c checker.RuleCount) (all []string) {
 	for _, name := range slices.Sorted(maps.Keys(c.Exempted)) {
 		all = append(all, name+": "+text.Thousands(c.Exempted[name]))
 	}

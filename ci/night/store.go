@@ -66,7 +66,6 @@ func (s store) room(id string) (runs, left int) {
 
 // finish writes a result down. Of the runs it keeps those that somebody has to look at.
 func (s store) finish(r *result) error {
-	r.sumRules()
 	mine := s.path("runs", r.Item.ID)
 	room, left := s.room(r.Item.ID)
 	var keep []string

@@ -65,9 +65,9 @@ func sum(p *plan, done results) *summary {
 		if r.Item.Stage == stageAgain {
 			continue // whatever comes of it, the first failure stays
 		}
-		for _, c := range r.Rules {
-			s.Rules.add(c.RuleCount)
-			s.table(r.Item.mode()).Rules.add(c.RuleCount)
+		if len(r.Rules) > 0 {
+			t := s.table(r.Item.mode())
+			s.Rules, t.Rules = series.AddRules(s.Rules, r.Rules), series.AddRules(t.Rules, r.Rules)
 		}
 		what := r.Item.what()
 		for _, o := range r.Outcomes {
@@ -82,6 +82,9 @@ func sum(p *plan, done results) *summary {
 				s.find(&finding{outcome: o, What: what, Rate: done.rate(&o)})
 			}
 		}
+	}
+	if len(s.Rules) > 0 {
+		s.Rules = s.Rules.withCatalog()
 	}
 	if s.Tonight.ran() == 0 || !p.Ended {
 		s.Verdict = s.Verdict.Worse(series.Inconclusive) // what was not run may be broken

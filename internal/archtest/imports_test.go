@@ -84,7 +84,7 @@ var layers = []layer{
 	{of: "cluster/testcluster", may: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/cluster/sim", "internal/netsim"}, why: "it must stay light: users' tests import it", libs: true},
 	{of: "cluster", may: []string{"internal/again"}, why: "it must stay light: users' tests import it", libs: true},
 
-	{of: "experiment/series", may: []string{"checker/judge", "=report"}, why: "its callers decide what to run"},
+	{of: "experiment/series", may: []string{"=checker", "checker/judge", "=report"}, why: "its callers decide what to run"},
 	{of: "experiment", may: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/program"}, why: "it joins the parts, and no code of a system", libs: true},
 	{of: "assaytest", may: []string{"experiment", "checker/judge", "histories", "internal/again"}, why: "it stands on experiment", libs: true},
 	{of: "cli", may: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "userlog", "cluster/testcluster", "internal"}, why: "the command line stands on experiment", libs: true},
@@ -92,7 +92,7 @@ var layers = []layer{
 	{of: "cmd", may: []string{"cli", "systems"}, why: "a binary is one call of cli", libs: true},
 	{of: "ci/bench/large", may: []string{"=harness", "histories"}, why: "it rewrites the files of a run, and times the binary"},
 	{of: "ci/bench/peers", may: []string{"cli", "systems", "harness", "broker/bench", "broker/partitions"}, why: "it starts systems as a run does", libs: true},
-	{of: "ci/night", may: []string{"internal/filelock", "experiment/coverage", "experiment/series", "=checker", "checker/judge", "=report"}, why: "it runs assay as a subprocess, and decodes its results", libs: true},
+	{of: "ci/night", may: []string{"internal/filelock", "experiment/coverage", "experiment/series", "=checker", "checker/invariants", "checker/judge", "=report"}, why: "it runs assay as a subprocess, and decodes its results", libs: true},
 	{of: "ci/mutants", may: []string{"experiment/series", "checker/judge"}, why: "it runs assay as a subprocess, and decodes its results", libs: true},
 	{of: "ci", may: []string{"internal/launch"}, why: "it tests from outside", libs: true},
 	{of: "docs", may: []string{"assaytest", "experiment", "harness", "histories", "checker", "nemesis", "workloads", "cli", "cluster"}, why: "examples use what users may", libs: true},
