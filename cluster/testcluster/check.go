@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/text"
 )
 
 const (
@@ -165,7 +166,7 @@ func (k *check) hint(text string) {
 
 // when writes a moment with the last fault before it.
 func (k *check) when(m moment) string {
-	text := seconds(m.at)
+	text := text.Seconds(m.at, 3)
 	if i := sort.Search(len(k.faults), func(i int) bool { return k.faults[i].n > m.n }); i > 0 {
 		text += ", after " + k.faults[i-1].String()
 	}
@@ -182,9 +183,7 @@ func (k *check) since(m moment) string {
 	return ""
 }
 
-func (f fault) String() string { return f.what + " (" + seconds(f.at) + ")" }
-
-func seconds(d time.Duration) string { return fmt.Sprintf("%.3f s", d.Seconds()) }
+func (f fault) String() string { return f.what + " (" + text.Seconds(f.at, 3) + ")" }
 
 // givenUp names a message that has no acknowledgement, and is not stored.
 func (k *check) givenUp(m *message) {
@@ -192,10 +191,7 @@ func (k *check) givenUp(m *message) {
 		k.miss(m, nil, "it was sent at "+k.when(m.sent)+", and has no answer yet")
 		return
 	}
-	how, tries := "gave up after", strconv.Itoa(m.tries-m.open)+" tries"
-	if m.tries-m.open == 1 {
-		tries = "1 try"
-	}
+	how, tries := "gave up after", text.CountOf(m.tries-m.open, "try", "tries")
 	if m.open > 0 || time.Since(k.start)-m.ended.at < k.patience/2 { // it may still be trying
 		how = "has not got through in"
 	}
@@ -331,11 +327,11 @@ func (k *check) uncommitted(m *message, s *stored) string {
 		return k.unread(m, s)
 	case len(groups) == 0:
 		k.hint(fmt.Sprintf("No group reads topic %q. Name the topics to check, or report the handled messages.", m.topic))
-		return "a client read it at " + seconds(s.read.at) + ", and nothing says that it was handled"
+		return "a client read it at " + text.Seconds(s.read.at, 3) + ", and nothing says that it was handled"
 	}
 	for _, group := range groups {
 		if !k.passedSince(group, s) {
-			return fmt.Sprintf("a client read it at %s, and group %q never committed beyond it%s", seconds(s.read.at), group, k.since(s.read))
+			return fmt.Sprintf("a client read it at %s, and group %q never committed beyond it%s", text.Seconds(s.read.at, 3), group, k.since(s.read))
 		}
 	}
 	if s.reads < len(groups) { // a fetch does not name its group
@@ -357,10 +353,10 @@ func (k *check) unhandled(m *message) string {
 	s := m.acks[i]
 	for _, group := range k.groupsOf(m.topic) {
 		if c, ok := k.firstBeyond(group, s, s.read); ok {
-			return fmt.Sprintf("group %q committed offset %d at %s, but never handled it: the commit came before the work%s", group, c.offset, seconds(c.at), k.since(c.moment))
+			return fmt.Sprintf("group %q committed offset %d at %s, but never handled it: the commit came before the work%s", group, c.offset, text.Seconds(c.at, 3), k.since(c.moment))
 		}
 	}
-	return "a client read it at " + seconds(s.read.at) + ", and never handled it" + k.since(s.read)
+	return "a client read it at " + text.Seconds(s.read.at, 3) + ", and never handled it" + k.since(s.read)
 }
 
 // firstBeyond returns the first commit of a group beyond a copy, after a moment.

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/assay-project/assay/internal/text"
 )
 
 // SeedEnv is the environment variable with the seed of a test.
@@ -41,9 +43,9 @@ func Command(t testing.TB, seed uint64) string {
 
 // Flags returns what `go test` needs to run this test alone, from anywhere in its module.
 func Flags(t testing.TB) string {
-	flags, pkg := "-run "+quote(Pattern(t)), "."
+	flags, pkg := "-run "+text.ShellWord(Pattern(t)), "."
 	if _, ok := t.(*testing.B); ok {
-		flags = "-run '^$' -bench " + quote(Pattern(t))
+		flags = "-run '^$' -bench " + text.ShellWord(Pattern(t))
 	}
 	if build, ok := debug.ReadBuildInfo(); ok {
 		if path, ok := strings.CutSuffix(build.Path, ".test"); ok && path != "command-line-arguments" {
@@ -54,11 +56,9 @@ func Flags(t testing.TB) string {
 			case "-race":
 				flags += " -race"
 			case "-tags":
-				flags += " -tags " + quote(s.Value)
+				flags += " -tags " + text.ShellWord(s.Value)
 			}
 		}
 	}
 	return flags + " -count=1 " + pkg
 }
-
-func quote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }

@@ -5,10 +5,13 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/internal/text"
 )
 
 // results is what was measured.
@@ -62,7 +65,7 @@ func (r results) tell(w io.Writer, at point, took time.Duration) {
 		of := cell{at, s.name}
 		var rates string
 		for _, t := range r.turns[of] {
-			rates += fmt.Sprintf(" %9s", thousands(t.perSecond))
+			rates += fmt.Sprintf(" %9s", perSecond(t.perSecond))
 		}
 		if rates != "" {
 			fmt.Fprintf(w, "  %-12s%s %8.2f %8.2f %3.0f %%\n", s, rates,
@@ -108,7 +111,7 @@ func (r results) print(w io.Writer) {
 	head([]string{"after a start"}, brokers)
 	took, resident := []string{"first acknowledgement"}, []string{"memory of a node"}
 	for _, s := range brokers {
-		took = append(took, fmt.Sprintf("%.1f s", r.starts[s.name].took.Seconds()))
+		took = append(took, text.Seconds(r.starts[s.name].took, 1))
 		resident = append(resident, fmt.Sprintf("%d MB", r.starts[s.name].resident/1e6))
 	}
 	row(took...)
@@ -122,7 +125,7 @@ func (r results) figure(at point, s system) string {
 		return "-"
 	}
 	if s.floor == "" {
-		return thousands(rate)
+		return perSecond(rate)
 	}
 	ratio := func(to string) string {
 		if other := r.rate(cell{at, to}); other > 0 {
@@ -130,7 +133,7 @@ func (r results) figure(at point, s system) string {
 		}
 		return "-"
 	}
-	return fmt.Sprintf("%s (%s, %s)", thousands(rate), ratio(kafkaName), ratio(s.floor))
+	return fmt.Sprintf("%s (%s, %s)", perSecond(rate), ratio(kafkaName), ratio(s.floor))
 }
 
 // noise returns "~" if each of two cells has a turn that is faster than one of the other.
@@ -146,11 +149,5 @@ func (r results) noise(a, b cell) string {
 	return ""
 }
 
-// thousands returns a number with commas.
-func thousands(n float64) string {
-	text := fmt.Sprintf("%.0f", n)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
+// perSecond formats a rate as a whole number.
+func perSecond(rate float64) string { return text.Thousands(int64(math.Round(rate))) }

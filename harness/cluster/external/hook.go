@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/internal/text"
 )
 
 // The verbs of a hook: its first argument.
@@ -93,7 +95,7 @@ func (h *Hook) call(ctx context.Context, args ...string) (string, error) {
 		err = fmt.Errorf("it did not end in time: %w", ctx.Err())
 	}
 	if output != "" {
-		err = fmt.Errorf("%w: %.300s", err, output[strings.LastIndexByte(output, '\n')+1:])
+		err = fmt.Errorf("%w: %.300s", err, text.LastLine(output))
 	}
 	return output, fmt.Errorf("%s %s: %w", filepath.Base(h.Path), strings.Join(args, " "), err)
 }

@@ -2,7 +2,8 @@ package protocol
 
 import (
 	"fmt"
-	"strings"
+
+	"github.com/assay-project/assay/internal/text"
 )
 
 // WaitsFor returns why this node does not take part in its group yet, and which nodes it waits for.
@@ -50,19 +51,11 @@ func (s *State) silent() []int32 {
 
 // nodes writes "node 2" or "nodes 2 and 3".
 func nodes(ids []int32) string {
-	if len(ids) == 1 {
-		return fmt.Sprintf("node %d", ids[0])
-	}
 	words := make([]string, len(ids))
 	for i, id := range ids {
 		words[i] = fmt.Sprint(id)
 	}
-	return "nodes " + strings.Join(words[:max(0, len(words)-1)], ", ") + " and " + strings.Join(words[max(0, len(words)-1):], "")
+	return text.Plural(len(ids), "node ", "nodes ") + text.And(words)
 }
 
-func them(ids []int32) string {
-	if len(ids) == 1 {
-		return "it"
-	}
-	return "them"
-}
+func them(ids []int32) string { return text.Plural(len(ids), "it", "them") }
