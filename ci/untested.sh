@@ -6,6 +6,7 @@ untested() { echo "NOT TESTED: $1" >&2; }
 
 missing=$(bin/assay version --replay | sed -n 's/^missing: //p')
 [ -z "$missing" ] || untested "byte-identical replay, and the output that the manual quotes: $missing"
+[ "$(id -u)" = 0 ] || untested "that assay clean leaves the files of other users alone: it needs root"
 
 if [ "${1-}" = test ]; then
 	cat <<END

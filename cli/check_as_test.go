@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 const staleRegister = `; a stale read
@@ -144,6 +145,7 @@ func TestExportCSV(t *testing.T) {
 
 // What retention has removed looks lost in neither export.
 func TestExportAfterRetention(t *testing.T) {
+	trials.Integration(t, "long simulation")
 	store := t.TempDir()
 	made := runCLI(t, "run", "--set", "retention.bytes=8192", "--set", "segment.bytes=4096", "--time", "10s", "--seed", "1", "--keep", "always", "--store", store)
 	require.Zero(t, made.code, made.stderr)

@@ -27,6 +27,9 @@ func (l located) Locate(context.Context, target.Wanted) (target.Location, error)
 // withServers returns a program with targets that run only in containers.
 func withServers(out *bytes.Buffer) *app {
 	c := experiment.Standard()
+	for i := range c.Environments {
+		c.Environments[i].Available = nil // do not probe this machine
+	}
 	for name, server := range map[string]located{
 		"near":   {at: target.Location{Version: "1.0.0", Path: "/opt/near", From: "/opt/near"}},
 		"far":    {at: target.Location{Version: "2.0.0", From: "Maven Central", Bytes: 46 << 20}},

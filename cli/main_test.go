@@ -21,6 +21,7 @@ import (
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestMain: `run` spawns this test binary as the child of its simulations.
@@ -251,6 +252,9 @@ func TestBadInput(t *testing.T) {
 	inBadPlace(t)
 	for _, c := range badInputs {
 		t.Run(c.args, func(t *testing.T) {
+			if strings.Contains(c.want, "nor a git revision") {
+				trials.Integration(t, "needs git")
+			}
 			r := runCLI(t, strings.Split(c.args, " ")...)
 			require.Equal(t, 1, r.code)
 			require.Contains(t, r.stderr, c.want)

@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/broker/replication/masterslave"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 	"github.com/assay-project/assay/internal/launch"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // writeConfig writes the configuration of a cluster of one node and returns the file and the node's
@@ -134,6 +135,7 @@ func TestPromoteWithoutNodes(t *testing.T) {
 
 // TestBenchShape: the object that `assay bench --json` prints has fields that scripts rely on.
 func TestBenchShape(t *testing.T) {
+	trials.Integration(t, "measures throughput in real time")
 	r := runCLI(t, "bench", "broker", "--flush", "async", "--in-flight", "2", "--time", "300ms", "--dir", t.TempDir(), "--json")
 	require.Zero(t, r.code, r.stderr)
 	var got struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/cluster"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // hasty returns a client that waits for the leader alone.
@@ -113,6 +114,7 @@ func mistaken() map[string]func(t testing.TB) {
 }
 
 func TestHardCases(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	for _, all := range []map[string]func(testing.TB){hidden(), mistaken()} {
 		for want, test := range all {
 			virtual(t, want, func(t *testing.T) { require.Regexp(t, want, failure(t, test)) })

@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // What an acknowledgement with acks=1 promises is the leader's append: fewer copies than the
@@ -182,6 +183,7 @@ func TestUnwrittenReport(t *testing.T) {
 // TestNoAcksIsNoStall: with acks=0 nobody ever says that a send is stored, so that nobody does says
 // nothing about the system.
 func TestNoAcksIsNoStall(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	s := short(t)
 	s.Options = map[string]string{"acks": "0"}
 	s.Time = 15 * time.Second

@@ -196,6 +196,7 @@ func TestAllFaultsFit(t *testing.T) {
 }
 
 func TestJobsChangeNoResult(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
 	results := func(jobs int) []judge.SeedSummary {
 		s := swarming(1)
 		s.Store, s.Time, s.Rate = t.TempDir(), 10*time.Second, 30

@@ -116,6 +116,7 @@ func play(r *rand.Rand, offsets, asJSON bool) *played {
 // A broker without a fault is never accused, wherever its consumers are and whatever the files
 // have. Producers repeat sends that timed out, and some of those were stored all the same.
 func TestPrefixesAreInnocent(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		var logs [3][]string

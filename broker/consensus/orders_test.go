@@ -534,6 +534,7 @@ func TestServeWhileItCloses(t *testing.T) {
 // TestMembersComeAndGo: whatever happens to the nodes, what was acknowledged is there once, no disk
 // is blamed, and in the end all of them are members again.
 func TestMembersComeAndGo(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	total := 0
 	for seed := range trials.Seeds(12) {
 		n := 3 + 2*(seed%2)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/broker/kafka"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // many is a Produce request to so many partitions of topic t, with a batch of that size for each.
@@ -76,6 +77,7 @@ func TestRequestTooLargeIsAnswered(t *testing.T) {
 // Connections that announce much, and those that send a part of it, do not take more memory than
 // the server may use. Others are served meanwhile.
 func TestMemoryOfAllRequestsIsBounded(t *testing.T) {
+	trials.Integration(t, "allocates much memory")
 	for _, sent := range []int{0, 300 << 10, 5 << 20} {
 		w := loopback(t, 1, defaultConfig())
 		w.createTopic("t", 1)

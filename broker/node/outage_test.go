@@ -15,12 +15,14 @@ import (
 
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/internal/netsim"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
 // A producer with its own defaults collects messages while its node is down. It then sends all of
 // them at once: a batch for each of 24 partitions, in one request.
 func TestProducerAfterAnOutage(t *testing.T) {
+	trials.Integration(t, "long simulation")
 	for _, mode := range []string{ModeMasterSlave, ModeDLedger, ModeISR} {
 		t.Run(mode, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { afterAnOutage(t, mode) })

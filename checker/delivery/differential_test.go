@@ -228,7 +228,7 @@ func found(t testing.TB, h histories.History) checker.Result {
 
 func TestDeliveryFollowsItsDefinitions(t *testing.T) {
 	oracle.Differential[definitions]{
-		Runs: 12_000, ShortRuns: 8_000, Seed: 7, Judged: judged, All: noDefinition - 1,
+		Runs: 12_000, Seed: 7, Judged: judged, All: noDefinition - 1,
 		Check:   func(h histories.History) checker.Result { return found(t, h) },
 		Classes: []checker.Class{checker.LostWrite, checker.Unseen, checker.Duplicate, checker.Phantom, checker.AbortedRead, checker.InconsistentOffsets},
 	}.Test(t)

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/keys"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 const partsDrawn = 2
@@ -270,6 +271,7 @@ func TestKeysFollowTheirDefinitions(t *testing.T) {
 
 // Without any one of the definitions some history is judged differently.
 func TestEachDefinitionCounts(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	missed := definitions(0)
 	for seed := 0; missed != noDefinition-1 && seed < 20_000; seed++ {
 		h := rapid.Custom(draw).Example(seed)

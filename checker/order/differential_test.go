@@ -223,7 +223,7 @@ func (o *judging) read(r oracle.Read) {
 
 func TestOrderFollowsItsDefinitions(t *testing.T) {
 	oracle.Differential[definitions]{
-		Runs: 12_000, ShortRuns: 6_000, Seed: 9, Judged: judged, All: noDefinition - 1,
+		Runs: 12_000, Seed: 9, Judged: judged, All: noDefinition - 1,
 		Check:   func(h histories.History) checker.Result { return order.New().Check(t.Context(), h) },
 		Classes: []checker.Class{checker.NonmonotonicSend, checker.NonmonotonicPoll, checker.PollSkip, checker.UncommittedRead},
 	}.Test(t)

@@ -263,7 +263,7 @@ func (o *judging) excused(s *oracle.Sent) bool {
 
 func TestReplicasFollowTheirDefinitions(t *testing.T) {
 	oracle.Differential[definitions]{
-		Runs: 16_000, ShortRuns: 8_000, Seed: 11, Judged: judged, All: noDefinition - 1,
+		Runs: 16_000, Seed: 11, Judged: judged, All: noDefinition - 1,
 		Check: func(h histories.History) checker.Result {
 			return replicas.New(replicas.Config{Copies: 2}).Check(t.Context(), h)
 		},

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // start prepares a night with little to do: 16 parts of the matrix and 8 batches of seeds.
@@ -46,6 +47,7 @@ func calls(t *testing.T, dir string) []string {
 
 // Only a machine that lacks the environment leaves its column out. A run that fails there does not.
 func TestMatrixInLinux(t *testing.T) {
+	trials.Integration(t, "starts many processes")
 	const sentence = "- matrix in linux: 16 of 16 parts (--env linux: there is no /dev/fuse)\n"
 	for answer, runs := range map[string]bool{
 		"": false, `{"exit":0}`: true, `{"exit":1,"error":"--env linux: no reason code"}`: true,
@@ -65,6 +67,7 @@ func TestMatrixInLinux(t *testing.T) {
 // Whenever a night is killed, --resume does the rest: what was done stays, and only the command
 // that was cut off is called a second time.
 func TestResumeAfterKill(t *testing.T) {
+	trials.Integration(t, "starts many processes")
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	bin, whole := programs(t), t.TempDir()

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // simulate does a night on paper: every item of a stage takes so long.
@@ -44,6 +45,7 @@ func count(done results, stage string) int {
 }
 
 func TestFullNightLeavesNothingOut(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	p := &plan{Budget: fullNight, Shard: 1, Shards: 1, Seed: 20260301000000}
 	done := simulate(p, twoCores(p))
 	require.Empty(t, p.leftOut(done))

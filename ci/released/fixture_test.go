@@ -17,19 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	_ "github.com/assay-project/assay/cli" // go test would not see a change of what today builds
 	"github.com/assay-project/assay/internal/launch"
+	"github.com/assay-project/assay/internal/program/programtest"
 )
-
-// today builds this tree.
-func today(t *testing.T) string {
-	t.Helper()
-	root, err := moduleRoot()
-	require.NoError(t, err)
-	binary := filepath.Join(t.TempDir(), "assay")
-	require.NoError(t, build(t.Context(), root, binary))
-	return binary
-}
 
 func within(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -109,7 +99,7 @@ func move(t *testing.T, dir string) {
 // saw there. Its idempotent producer goes on where it was. The same holds after the next start,
 // which reads what this tree wrote.
 func TestEveryReleasesDataOpens(t *testing.T) {
-	binary := today(t)
+	binary := programtest.Assay(t)
 	fixtures, err := filepath.Glob(filepath.Join("testdata", "nodes", "*.tar.gz"))
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, len(fixtures), 7)

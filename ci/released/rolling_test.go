@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/assay-project/assay/internal/launch"
+	"github.com/assay-project/assay/internal/program/programtest"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -324,7 +325,7 @@ func sees(ctx context.Context, addr, topic string, configured bool, retention st
 // nodes of the old version restart.
 func TestRollingUpgrade(t *testing.T) {
 	trials.Integration(t, "builds an older release from git")
-	old, current := release(t, previous), today(t)
+	old, current := release(t, previous), programtest.Assay(t)
 	for mode, options := range map[string]string{"master-slave": `replication: sync, copies: "2"`, "dledger": "", "isr": `min.insync.replicas: "2"`} {
 		t.Run(mode, func(t *testing.T) {
 			c := newCluster(t, mode, options)
@@ -359,7 +360,7 @@ func TestRollingUpgrade(t *testing.T) {
 // it and leaves it as it is.
 func TestDowngrade(t *testing.T) {
 	trials.Integration(t, "builds an older release from git")
-	old, current := release(t, previous), today(t)
+	old, current := release(t, previous), programtest.Assay(t)
 	epochs := regexp.MustCompile(` epoch .*`) // releases answer differently for an empty log
 	for _, mode := range modes {
 		t.Run(mode, func(t *testing.T) {

@@ -10,12 +10,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/program/programtest"
 )
 
 // TestEveryReleasesRunsAreRead: `assay check` finds in the run of an older version what that
 // version found, and `assay show` and `assay run --plan` read it.
 func TestEveryReleasesRunsAreRead(t *testing.T) {
-	binary := today(t)
+	binary := programtest.Assay(t)
 	runs, err := filepath.Glob(filepath.Join("testdata", "runs", "*.tar.gz"))
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, len(runs), 6)

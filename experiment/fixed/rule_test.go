@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 func rule(t testing.TB, confidence float64) Rule {
@@ -147,6 +148,7 @@ func unfixed(rate float64) map[string]world {
 
 // The good side is not fixed, and "fixed" is said no more often than the confidence allows.
 func TestFixedIsRarelyWrong(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	// Of 20,000 tests, 200 may be wrong; 245 or more come of that by chance once in 1,000 times.
 	const experiments, most = 20_000, 245
 	begin := beginning(t)

@@ -29,6 +29,10 @@ func ownCache(t *testing.T) {
 	kept, err := exec.Command("go", "env", "GOCACHE").Output()
 	require.NoError(t, err)
 	t.Setenv("GOCACHE", string(kept[:len(kept)-1]))
+	// In a new home, the go command starts a telemetry process that races with the test's cleanup.
+	if config, err := os.UserConfigDir(); err == nil {
+		t.Setenv("XDG_CONFIG_HOME", config)
+	}
 	for _, name := range []string{"XDG_CACHE_HOME", "HOME", "LocalAppData"} { // wherever os.UserCacheDir looks
 		t.Setenv(name, t.TempDir())
 	}

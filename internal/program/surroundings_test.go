@@ -58,6 +58,7 @@ func TestBuildsWithFlagsForTests(t *testing.T) {
 	ownCache(t)
 	_, pkg := project(t)
 	t.Setenv("GOFLAGS", "-mod=mod -race -cover")
+	t.Setenv("CGO_ENABLED", "1") // go list rejects -race otherwise; nothing is compiled with it
 	requireNode(t, pkg)
 }
 

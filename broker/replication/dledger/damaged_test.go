@@ -8,11 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // A node goes on without every file that can be learnt again, or that nobody counts on. For the
 // others it refuses to start, and names them.
 func TestDamagedFiles(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	m := mode()
 	m.Options = map[string]string{"segment.bytes": "4096"}
 	refused := worlds.Damaged(t, m)

@@ -8,11 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
 // A full disk, or a process without file descriptors, is no failed disk, also while a log is cut.
 func TestShortages(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	m := mode()
 	m.Run(t, worlds.Case{Nodes: 3, Options: m.Options}, 1, func(w *worlds.World) { worlds.Shortages(w, nil) })
 	few := worlds.Case{Nodes: 3, Options: map[string]string{"segment.bytes": "4096", "retention.bytes": "8192"}}

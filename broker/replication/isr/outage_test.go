@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	worlds "github.com/assay-project/assay/broker/replication/internal/world"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // With the default options.
 func TestOutage(t *testing.T) {
+	trials.Integration(t, "long sweep")
 	m := mode()
 	m.Run(t, worlds.Case{Nodes: 3}, 1, worlds.Outage)
 }

@@ -16,9 +16,9 @@ import (
 // Differential compares a checker with its definitions on generated histories. D is a set of
 // definitions, with one bit for each.
 type Differential[D ~uint] struct {
-	Runs, ShortRuns int
-	Seed            uint64
-	Check           func(h histories.History) checker.Result
+	Runs  int // in the integration suite
+	Seed  uint64
+	Check func(h histories.History) checker.Result
 	// Judged finds the anomalies by the definitions alone, without some of them.
 	Judged  func(h histories.History, without D) Found
 	All     D               // leaving out any one of these has to change some result
@@ -27,9 +27,7 @@ type Differential[D ~uint] struct {
 
 // Test runs the comparison.
 func (d Differential[D]) Test(t *testing.T) {
-	if !trials.Full() {
-		d.Runs = d.ShortRuns
-	}
+	d.Runs = trials.Size(d.Runs/6, d.Runs)
 	r := rand.New(rand.NewPCG(d.Seed, d.Seed+1))
 	found, idle := make(map[checker.Class]int), d.All
 	for i := range d.Runs {
@@ -50,7 +48,9 @@ func (d Differential[D]) Test(t *testing.T) {
 			}
 		}
 	}
-	require.Zero(t, idle, "a definition that makes no difference: %b", idle)
+	if trials.Full() { // some definitions matter only in rare histories
+		require.Zero(t, idle, "a definition that makes no difference: %b", idle)
+	}
 	for _, c := range d.Classes {
 		require.Greater(t, found[c], d.Runs/500, "%s is too rare to say anything", c)
 	}
