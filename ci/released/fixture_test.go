@@ -121,9 +121,10 @@ func opens(t *testing.T, binary, file string) {
 	require.NoError(t, err)
 	t.Cleanup(s.Kill)
 	ctx, addrs := within(t, time.Minute), []string{s.Kafka}
+	ready := func() error { return serving(ctx, addrs, strings.Count(string(want), "topic ")) }
 	for range 2 {
 		require.NoError(t, s.Serve(binary))
-		require.NoError(t, launch.Await(ctx, nil, func() error { return serving(ctx, addrs, strings.Count(string(want), "topic ")) }), "%s", s.Output())
+		require.NoError(t, launch.Await(ctx, launch.Nodes{s}, ready), "%s", s.Output())
 		got, err := dump(ctx, addrs)
 		require.NoError(t, err, "%s", s.Output())
 		require.Equal(t, withoutUnknownEpochs(string(want), string(want)), withoutUnknownEpochs(string(want), got))

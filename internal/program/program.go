@@ -93,6 +93,12 @@ func Build(ctx context.Context, goos, goarch string) (string, error) {
 	return build(ctx, Source(), goos, goarch)
 }
 
+// BuildAssay builds cmd/assay for this machine, into the same cache as Build. Unlike Build, it does
+// so in the test of a main package too, where Source is that package.
+func BuildAssay(ctx context.Context) (string, error) {
+	return build(ctx, Assay, runtime.GOOS, runtime.GOARCH)
+}
+
 func build(ctx context.Context, pkg, goos, goarch string) (string, error) {
 	source, err := find(ctx, pkg)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // user's cache directory and linked again only after a change. The caller must not modify it.
 func Assay(t testing.TB) string {
 	t.Helper()
-	path, err := program.Own(t.Context())
+	path, err := program.BuildAssay(t.Context())
 	require.NoError(t, err)
 	trackSources(t)
 	return path
