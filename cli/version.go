@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -13,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/harness/cluster/sim"
-	"github.com/assay-project/assay/internal/usage"
 )
 
 func (a *app) versionCommand() *cobra.Command {
@@ -58,10 +56,8 @@ func (a *app) printEnvironments(ctx context.Context) error {
 		}
 		if err != nil {
 			fmt.Fprintf(a.stdout, "%s: no\n", env.Name)
-			if unavailable, ok := errors.AsType[*usage.EnvError](err); ok {
-				err = unavailable.Err
-			}
-			a.explain(oneLine(err))
+			// The heading names the environment. The error of a custom one need not be a usage.EnvError.
+			a.explain(strings.TrimPrefix(oneLine(err), "--env "+env.Name+": "))
 			continue
 		}
 		for _, f := range faults {

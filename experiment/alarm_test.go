@@ -318,7 +318,11 @@ var blanks = []struct {
 		f.h = slices.DeleteFunc(f.h, func(op histories.Op) bool { return op.F == histories.Scan || op.Fault == histories.NoteGroup })
 	}},
 	{"faults without effect", "had no effect", func(f *forged) {
-		f.each([]string{histories.Heal}, func(op *histories.Op) { op.Effect = "" })
+		f.each([]string{histories.Heal}, func(op *histories.Op) {
+			event := *op.Event
+			event.Outcome = histories.OutcomeNoEffect
+			op.Effect, op.Event = "", &event
+		})
 	}},
 	{"faults that never struck", "had no effect", func(f *forged) {
 		f.h = slices.DeleteFunc(f.h, func(op histories.Op) bool { return op.F == histories.Inject || op.F == histories.Heal })

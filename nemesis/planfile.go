@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/nemesis/planfile"
 )
 
@@ -106,7 +107,8 @@ func (s *Set) checkStrike(all []harness.Strike, i int) error {
 		return err
 	case begins(all, i) < 0:
 		return fmt.Errorf("it follows strike %d, which is missing or follows it", at.After)
-	case len(at.Nodes) > 0 && at.Fault == "promote:follower" && len(at.To) == 0: // the role says that it is forced
+	case len(at.Nodes) > 0 && k.Traits.Has(histories.Promotes) && spec.Role == RoleFollower && len(at.To) == 0:
+		// The role says that the promotion is forced.
 	case len(at.Nodes) > 0 && (spec.Moment != "" || strings.Contains(at.Fault, ":")):
 		return fmt.Errorf("%s names its victims, and so does the key nodes (want one of them)", at.Fault)
 	case at.Rush < 0 || at.Rush > time.Second: // the strike comes that much later, and no load's time allows for it

@@ -114,7 +114,8 @@ func (b *swarmBuilder) addRestarts(from int) {
 		spec, k, err := b.set.parse(s.Fault)
 		elects := slices.Contains(b.features, planfile.Elections)
 		restarts := err == nil && k.Downs && spec.Moment == "" && !k.Traits.Has(histories.RemovesMember)
-		isolates := elects && s.Fault == "partition:leader/alone"
+		cutsLeader := err == nil && k.traits(spec) == histories.CutsNetwork|histories.TargetsLeader
+		isolates := elects && cutsLeader && spec.Shape == shapeAlone
 		if !restarts && !isolates || b.variation.Float64() >= restartShare {
 			continue
 		}
