@@ -113,6 +113,8 @@ type Events struct {
 type EventReader struct {
 	events Events
 	open   []int // indexes of the strikes that were not healed, in the order of their injections
+
+	injected []Outcome // by strike: the outcome that its injection recorded, if any
 }
 
 // EventsOf reads the events of a history.
@@ -159,6 +161,7 @@ func (r *EventReader) inject(op *Op, e Event) {
 	}
 	r.open = append(r.open, len(r.events.Strikes))
 	r.events.Strikes = append(r.events.Strikes, s)
+	r.injected = append(r.injected, e.Outcome)
 }
 
 // heal ends the strike of the heal's number, and nothing if that was healed before.
@@ -183,10 +186,10 @@ func (r *EventReader) endFirst(op *Op, is func(*Strike) bool) bool {
 // end ends the strike at a place in open.
 func (r *EventReader) end(at int, op *Op) {
 	s := &r.events.Strikes[r.open[at]]
+	s.Heal, s.To, s.Outcome = op.Index, op.Time, r.injected[r.open[at]]
 	r.open = slices.Delete(r.open, at, at+1)
-	s.Heal, s.To, s.Outcome = op.Index, op.Time, ""
 	if op.Event != nil {
-		s.Apart, s.Outcome = op.Event.Apart, op.Event.Outcome
+		s.Apart, s.Outcome = op.Event.Apart, cmp.Or(op.Event.Outcome, s.Outcome)
 	}
 	s.Effect, s.Err = cmp.Or(op.Effect, s.Effect), cmp.Or(op.Err, s.Err)
 	if s.Outcome = s.outcome(); s.Outcome == OutcomeIndeterminate {

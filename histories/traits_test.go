@@ -45,6 +45,15 @@ func TestFieldsOverrideNamesAndText(t *testing.T) {
 	require.Equal(t, CodeOther, (&Op{Err: Contradiction, Code: CodeOther}).ErrorCode())
 }
 
+func TestHealKeepsTheOutcomeOfItsInjection(t *testing.T) {
+	for _, outcome := range outcomes {
+		h := History{NewInject("x", Event{Strike: 1, Harm: HarmDisk, Outcome: outcome}), NewHeal("x", 1)}
+		require.Equal(t, outcome, EventsOf(h).Strikes[0].Outcome)
+		h[1].Event.Outcome = OutcomeEffective
+		require.Equal(t, OutcomeEffective, EventsOf(h).Strikes[0].Outcome, "the heal's own outcome wins")
+	}
+}
+
 func TestLiteralsWithoutTheNewFields(t *testing.T) {
 	require.True(t, (&Strike{Name: "kill"}).Stops())
 	require.False(t, (&Strike{Name: "wipe"}).Stops())
