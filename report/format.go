@@ -3,38 +3,28 @@ package report
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/internal/text"
 )
 
 // group writes n with a comma between groups of three digits.
-func group(n int64) string {
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func group(n int64) string { return text.Thousands(n) }
 
 // count is group with a noun in the right number.
-func count(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return group(n) + " " + noun + "s"
-}
+func count(n int64, noun string) string { return text.Count(n, noun) }
 
 // seconds writes a moment or a length of the run, in seconds with two digits.
-func seconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
+func seconds(d time.Duration) string { return text.Seconds(d, 2) }
 
 // latency writes a duration with three significant digits in the unit that suits it.
 func latency(d time.Duration) string {
 	switch {
 	case d >= 10*time.Second:
-		return fmt.Sprintf("%.1f s", d.Seconds())
+		return text.Seconds(d, 1)
 	case d >= time.Second:
-		return fmt.Sprintf("%.2f s", d.Seconds())
+		return text.Seconds(d, 2)
 	case d >= 100*time.Millisecond:
 		return fmt.Sprintf("%.0f ms", float64(d)/1e6)
 	case d >= 10*time.Millisecond:
