@@ -38,22 +38,10 @@ func (a allowedLosses) add(g *group, x *replay.Entry, reason *lossReason, at int
 
 // list returns the losses in order of time, with the history's partition numbers. It is never nil.
 func (a allowedLosses) list(run *recorded.Run, topics replay.Topics) []checker.Loss {
-	firsts := run.Firsts
-	if run.Events.Interrupted() { // only the final reads name every partition
-		firsts = nil
-	}
+	partitions := replay.PartitionsOf(run, topics)
 	losses := []checker.Loss{}
 	for key, l := range a {
-		if topic := topics.ByID(key.partition.Topic); topic.ID != 0 {
-			l.Offsets = topic.HoldsOffsets()
-			bases := firsts[topic.Name]
-			if bases == nil && !l.Offsets {
-				bases = firsts[""] // the run has one topic
-			}
-			for _, base := range slices.Compact(slices.Sorted(slices.Values(bases))) {
-				l.Parts = append(l.Parts, base+key.partition.Part)
-			}
-		}
+		l.Parts, l.Offsets = partitions.Numbers(key.partition), topics.ByID(key.partition.Topic).HoldsOffsets()
 		losses = append(losses, l)
 	}
 	slices.SortFunc(losses, func(a, b checker.Loss) int {

@@ -50,6 +50,9 @@ func (x *Entry) Committed() bool { return x.bits&1 != 0 }
 // IsBatch reports whether the entry has messages.
 func (x *Entry) IsBatch() bool { return x.Topic != 0 }
 
+// Partition returns the topic partition of a batch.
+func (x *Entry) Partition() LogID { return LogID{x.Topic, x.Part} }
+
 // Config returns the last membership entry up to and including x, or nil. x may be nil.
 func (x *Entry) Config() *Entry {
 	if x == nil || x.Voters != nil {

@@ -84,6 +84,7 @@ func (r *Replica) applyRole(e *histories.NodeEvent) {
 		r.Epoch, r.Leading, r.Joining = e.Epoch, e.Leading, e.Joining
 		r.HighWatermark, r.Degraded = 0, false
 	case histories.NodeRecorded:
+		r.Group.Elects = r.Group.Elects || e.Vote > 0
 		r.Degraded = r.Degraded && e.Epoch <= r.Epoch
 		r.Epoch, r.Leading, r.Joining = e.Epoch, e.Leading, e.Joining
 	case histories.NodeLed:
@@ -148,6 +149,7 @@ func (r *Replica) assign(e *histories.NodeEvent) {
 	}
 	r.Epoch, r.Assignment = e.Epoch, a
 	g := r.Group
+	g.Elects = true
 	if old := g.byEpoch[a.Epoch]; old == nil || a.Version > old.Version {
 		g.byEpoch[a.Epoch] = a
 	}

@@ -52,6 +52,9 @@ func (s *State) Observe(o Observation) {
 		g.Assignments = append(g.Assignments, a)
 		g.byEpoch[epoch] = a
 	}
+	if len(o.EndOffsets) == 0 {
+		return // sorting would allocate
+	}
 	for _, node := range slices.Sorted(maps.Keys(o.EndOffsets)) {
 		r := g.replica(node)
 		r.observed = append(r.observed, endOffset{o.Time, o.EndOffsets[node]})

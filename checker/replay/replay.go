@@ -3,6 +3,7 @@
 //
 // The state has two layers. Leadership (roles, terms, ISR) is always tracked, and its size depends
 // only on the number of elections. Log contents are tracked on request, at 64 bytes per entry.
+// A Trace adds the lifetime of every copy, for causes and reports.
 //
 // There are two kinds of input. An event log is complete: it reports everything that a replica did
 // since it was opened. An Observation is a sample taken from outside, and says nothing about the
@@ -37,12 +38,14 @@ type LogID struct {
 
 // State is the state of all replicated logs after some input. It is not safe for concurrent use.
 type State struct {
-	Groups []*Group // in order of first appearance
-	Topics Topics
+	Groups   []*Group // in order of first appearance
+	Topics   Topics
+	Restarts []Restart // in order of time
 
 	detail       Detail
 	groups       map[LogID]*Group
-	shared       map[string]*Replica              // of the nodes that have one log for all partitions
+	shared       map[string]*Replica // of the nodes that have one log for all partitions
+	processes    map[string]*process
 	perPartition bool                             // some node has opened a log for a single partition
 	found        map[string][]histories.NodeEvent // NodeFound events that wait for their NodeOpened
 	capacity     int                              // see Reserve
@@ -55,6 +58,7 @@ type Group struct {
 	// Bootstraps counts how often a group with elected leaders started from empty disks. Its epochs
 	// start again each time.
 	Bootstraps int
+	Elects     bool    // votes or a controller choose the leaders, rather than an operator
 	Terms      []*Term // in the order in which they began
 	// Assignments are the controller's decisions with rising versions, each as it was first seen.
 	// Every observed ISR adds one too.
@@ -80,6 +84,7 @@ type Replica struct {
 	// Resurrected reports that the last restart brought back entries that had been truncated.
 	Resurrected bool
 
+	process  *process
 	past     []pastLog
 	flushed  []span      // flushed ranges beyond Durable
 	observed []endOffset // in order of time
@@ -102,10 +107,11 @@ type Snapshot struct {
 // New returns an empty state.
 func New(detail Detail) *State {
 	return &State{
-		detail: detail,
-		groups: make(map[LogID]*Group),
-		shared: make(map[string]*Replica),
-		found:  make(map[string][]histories.NodeEvent),
+		detail:    detail,
+		processes: make(map[string]*process),
+		groups:    make(map[LogID]*Group),
+		shared:    make(map[string]*Replica),
+		found:     make(map[string][]histories.NodeEvent),
 	}
 }
 
@@ -139,6 +145,7 @@ func (s *State) Apply(e *histories.NodeEvent) *Replica {
 	if s.detail == Contents && r.Complete {
 		s.applyContents(r, e)
 	}
+	s.trackProcess(r, e)
 	r.applyBounds(e)
 	r.applyRole(e)
 	return r
@@ -178,6 +185,8 @@ func (s *State) replicaOf(e *histories.NodeEvent) *Replica {
 		id.Part = e.Group
 	}
 	switch {
+	case e.Topic == 0 && s.perPartition:
+		return nil
 	case e.Kind == histories.NodeOpened:
 		r := s.group(id).replica(e.Node)
 		r.Complete = true
@@ -189,8 +198,6 @@ func (s *State) replicaOf(e *histories.NodeEvent) *Replica {
 		return r
 	case e.Kind == histories.NodeFound:
 		return s.groups[id].Replica(e.Node)
-	case e.Topic == 0 && s.perPartition:
-		return nil
 	}
 	return s.group(id).replica(e.Node)
 }

@@ -1,0 +1,150 @@
+package replay
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// Trace is a finished replay that also remembers the past, including the lifetime of every copy of
+// every entry. It costs about 80 bytes per copy, so build it only to explain an anomaly.
+type Trace struct {
+	*State
+	Partitions   Partitions
+	TopicChanges []*Entry // the first entry that creates each topic, and all that delete one, by time
+
+	newest map[*Group][]*Copy // by entry ID
+	pasts  map[*Replica]*Past
+}
+
+// Past has what happened to a replica. Each list is in order of time.
+type Past struct {
+	Starts      []int64       // times at which the log was opened
+	Assignments []*Assignment // all that it received
+
+	acks    []ack
+	live    []*Copy // its current copies, in log order
+	flushed int     // how many of them are durable
+}
+
+// ack is the acknowledgement of the batch that begins at an offset.
+type ack struct {
+	time, offset int64
+	partition    LogID
+}
+
+// TraceOf replays the event log of a run. It returns nil if there is none.
+func TraceOf(run *recorded.Run) *Trace {
+	if run.NodeLog().Len() == 0 {
+		return nil
+	}
+	t := &Trace{State: New(Contents), newest: make(map[*Group][]*Copy), pasts: make(map[*Replica]*Past)}
+	for r, e := range t.Walk(EventsOf(run.NodeLog())) {
+		t.track(r, e)
+	}
+	t.Partitions, t.TopicChanges = PartitionsOf(run, t.Topics), t.topicChanges()
+	return t
+}
+
+func (t *Trace) track(r *Replica, e *histories.NodeEvent) {
+	switch e.Kind {
+	case histories.NodeOpened:
+		t.Past(r).Starts = append(t.Past(r).Starts, e.Time)
+		t.trackCopies(r, e)
+	case histories.NodeAppended, histories.NodeFlushed, histories.NodeCut, histories.NodeRemoved, histories.NodeBegun:
+		t.trackCopies(r, e)
+	case histories.NodeAssigned:
+		t.Past(r).Assignments = append(t.Past(r).Assignments, r.Assignment)
+	case histories.NodeAcknowledged:
+		if past := t.Past(r); e.End == 0 { // otherwise it acknowledges a topic change
+			past.acks = append(past.acks, ack{e.Time, e.Offset, LogID{e.Topic, e.Part}})
+		}
+	}
+}
+
+func (t *Trace) topicChanges() (all []*Entry) {
+	for _, g := range t.Groups {
+		for x := range g.Entries {
+			if x.Deletes != 0 || x.Creates != 0 && x.Time == t.Topics.ByID(x.Creates).Created {
+				all = append(all, x)
+			}
+		}
+	}
+	slices.SortStableFunc(all, byAge)
+	return all
+}
+
+func byAge(x, y *Entry) int { return cmp.Or(cmp.Compare(x.Time, y.Time), cmp.Compare(x.ID(), y.ID())) }
+
+// Past returns the past of a replica. It is empty for nil.
+func (t *Trace) Past(r *Replica) *Past {
+	past := t.pasts[r]
+	if past == nil {
+		past = new(Past)
+		t.pasts[r] = past
+	}
+	return past
+}
+
+// Batches returns all batches that ever contained an offset of a history's partition, oldest first.
+func (t *Trace) Batches(part int32, offset int64) (all []*Entry) {
+	for _, g := range t.Groups {
+		for id := range g.batches {
+			if t.Partitions.Matches(part, id) {
+				all = slices.AppendSeq(all, g.BatchesWith(id.Topic, id.Part, offset))
+			}
+		}
+	}
+	slices.SortStableFunc(all, byAge)
+	return all
+}
+
+// Response is a node's statement to a client that a message is at an offset. Event logs have no
+// message values, so only a response can link a message to an entry.
+type Response struct {
+	Node     string
+	Part     int32 // as numbered in the history
+	Offset   int64
+	From, To int64 // times of the request and the response
+	Sent     int64 // time at which the message was first sent
+	Read     bool  // the node returned the message to a reader; otherwise it acknowledged the send
+}
+
+// AckOf returns the response to a send that has an offset.
+func AckOf(s *recorded.Send) Response {
+	return Response{Node: s.Node, Part: s.Part, Offset: s.Offset, From: s.Call, To: s.Return, Sent: s.Call}
+}
+
+// EntryOf returns the batch that a response refers to, or nil if the node had none that fits.
+func (t *Trace) EntryOf(r Response) (found *Entry) {
+	for _, x := range t.Batches(r.Part, r.Offset) {
+		switch c := t.CopyOn(r.Node, x, r.To); {
+		case c == nil || x.Time < r.Sent:
+		case r.Read:
+			if c.During(r.From, r.To) {
+				found = x
+			}
+		case found == nil || x.Writer.Node == r.Node: // a deposed leader may have fetched another batch since
+			found = x
+		}
+	}
+	return found
+}
+
+// AckTime returns when, between request and response, the node last logged an acknowledgement of
+// the partition's batch that begins at an offset.
+func (t *Trace) AckTime(r Response, firstOffset int64) (at int64, logged bool) {
+	for replica, past := range t.pasts {
+		if replica == nil || replica.Node != r.Node {
+			continue
+		}
+		for _, a := range during(past.acks, r.From, r.To, func(a ack) int64 { return a.time }) {
+			if a.offset == firstOffset && t.Partitions.Matches(r.Part, a.partition) {
+				at, logged = max(at, a.time), true
+			}
+		}
+	}
+	return at, logged
+}
