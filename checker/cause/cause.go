@@ -13,6 +13,8 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/timeline"
 )
 
 // Limits of what is told.
@@ -86,7 +88,8 @@ type inquiry struct {
 	listed   map[kind][]*checker.Anomaly
 	retained map[*checker.Anomaly]bool    // found by the checker of retention
 	excused  map[int64]bool               // messages whose loss the contract does not exclude
-	logs     *logs                        // nil without event logs
+	attempts timeline.Timeline            // all faults, including skipped ones
+	trace    *replay.Trace                // nil without event logs
 	scanned  map[int32]map[int64][]string // by partition and value: who has a lost message in the end
 	lost     bool                         // a loss has been told, so what can follow from one is not
 }
@@ -117,9 +120,7 @@ func (q *inquiry) sort() {
 			}
 		}
 	}
-	if q.run.NodeLog().Len() > 0 {
-		q.logs = replay(q.run.NodeLog())
-	}
+	q.trace, q.attempts = replay.TraceOf(q.run), timeline.Attempts(q.run.Events)
 }
 
 // causes returns the causes of the anomalies of one rank. What the records do not explain is told
@@ -220,7 +221,7 @@ func (q *inquiry) tell(a *checker.Anomaly, isExcluded bool) *story {
 	case checker.StaleRead, checker.WrongListOffset:
 		t = q.outdated(a)
 	}
-	if t == nil && q.logs != nil && q.mayFollow(a, isExcluded) {
+	if t == nil && q.trace != nil && q.mayFollow(a, isExcluded) {
 		t = q.traced(a)
 	}
 	switch {

@@ -99,6 +99,16 @@ func TestSentences(t *testing.T) {
 			s.strikes(2*time.Second, "power", histories.HarmUnsynced, "n1")
 			s.leads(3, "n1")
 		}, cause.NeverFlushed, gone + " at 1.0 s, lost power at 2.0 s before it was flushed (flush=async), and led again without it at 3.0 s, although n2 still had it."},
+		"a custom fault is described by what it does": {func(s *scene) {
+			s.stores(1, "n1")
+			s.acks()
+			s.strikes(2*time.Second, "unplug", histories.HarmUnsynced, "n1")
+			s.leads(3, "n1")
+		}, cause.NeverFlushed, "lost power at 2.0 s before it was flushed"},
+		"a violation without fields is quoted": {func(s *scene) {
+			s.acks()
+			s.found = []checker.Anomaly{{Class: checker.Invariant, Explanation: "my rule: at 3.0s n2 failed"}}
+		}, cause.AnsweredBeforeStored, "the first broken rule: my rule: at 3.0s n2 failed."},
 		"a power loss does not explain what was flushed": {func(s *scene) {
 			s.stores(1, "n1")
 			s.acks()
@@ -151,8 +161,8 @@ func TestSentences(t *testing.T) {
 		"the earliest broken rule is named": {func(s *scene) {
 			s.acks()
 			s.found = []checker.Anomaly{
-				{Class: checker.Invariant, Explanation: "rule 5, a leader has every committed entry: at 3.0s n2 began to lead"},
-				{Class: checker.Invariant, Explanation: "rule 4, what is committed has its copies: at 1.02s n1 committed position 100"},
+				{Class: checker.Invariant, At: 3e9, Statement: "a leader has every committed entry", Detail: "n2 began to lead"},
+				{Class: checker.Invariant, At: 1.02e9, Statement: "what is committed has its copies", Detail: "n1 committed position 100"},
 			}
 		}, cause.AnsweredBeforeStored, "at 1.0 s n1 committed position 100 (against the rule that what is committed has its copies)."},
 	} {

@@ -6,7 +6,10 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // This file has the causes that are not the loss of an entry.
@@ -36,7 +39,7 @@ func (q *inquiry) removed(a *checker.Anomaly) *story {
 	if s == nil || op == nil {
 		return nil
 	}
-	if q.logs != nil && q.entryOf(claim{s, histories.Send, s.Node, s.Offset, s.Call, s.Return}) == nil {
+	if q.trace != nil && q.trace.EntryOf(replay.AckOf(s)) == nil {
 		return nil // nothing shows that it was ever there
 	}
 	t := &story{name: RemovedByRetention, head: recorded.OrSystem(s.Node) + " acknowledged them", at: s.Return}
@@ -48,7 +51,7 @@ func (q *inquiry) removed(a *checker.Anomaly) *story {
 		}
 	}
 	t.clauses = []clause{{op.Time, fmt.Sprintf("by %s %s had moved the start of the log past them, which neither retention%s nor a trim allowed",
-		seconds(op.Time), recorded.OrSystem(op.Node), brackets(list(limits)))}}
+		seconds(op.Time), recorded.OrSystem(op.Node), brackets(text.And(limits)))}}
 	return t
 }
 
@@ -94,13 +97,13 @@ func (q *inquiry) repeated(a *checker.Anomaly) *story {
 		t.rest = ", the answer left that in doubt, and the next try was stored as well"
 		return t
 	}
-	if q.logs == nil {
+	if q.trace == nil {
 		return nil
 	}
-	var tries []*entry
+	var tries []*replay.Entry
 	for _, offset := range a.Offsets {
-		for _, x := range q.entriesAt(s.Part, offset) {
-			if x.Time >= s.Call && x.successor() == nil && !slices.Contains(tries, x) {
+		for _, x := range q.trace.Batches(s.Part, offset) {
+			if x.Time >= s.Call && q.firstTermWithout(x) == nil && !slices.Contains(tries, x) {
 				tries = append(tries, x)
 			}
 		}
@@ -108,7 +111,7 @@ func (q *inquiry) repeated(a *checker.Anomaly) *story {
 	if len(tries) < 2 {
 		return nil
 	}
-	slices.SortFunc(tries, func(x, y *entry) int { return int(x.Offset - y.Offset) })
+	slices.SortFunc(tries, func(x, y *replay.Entry) int { return int(x.Offset - y.Offset) })
 	x, y := tries[0], tries[1]
 	var why string
 	switch {
@@ -119,64 +122,45 @@ func (q *inquiry) repeated(a *checker.Anomaly) *story {
 	default:
 		return nil
 	}
-	t.head, t.at, t.until = x.Node+" stored them", x.Time, y.Time
-	t.rest = fmt.Sprintf(", and %s stored the producer's next try as well%s", y.Node, why)
-	t.names(x.Node, y.Node)
+	t.head, t.at, t.until = x.Writer.Node+" stored them", x.Time, y.Time
+	t.rest = fmt.Sprintf(", and %s stored the producer's next try as well%s", y.Writer.Node, why)
+	t.names(x.Writer.Node, y.Writer.Node)
 	return t
 }
 
 // outdated tells of an answer of a node that another one had replaced as the leader.
 func (q *inquiry) outdated(a *checker.Anomaly) *story {
 	op := q.lastAnswer(a, histories.Poll, histories.List)
-	if op == nil || q.logs == nil {
+	if op == nil || q.trace == nil {
 		return nil
 	}
-	g := q.logOf(op)
-	if g == nil {
+	r, request := q.replicaOf(op), q.run.Invocation(op.Index).Time
+	if r == nil {
 		return nil
 	}
-	var own, newest *term
-	for i := range g.terms {
-		if t := &g.terms[i]; t.Time <= op.Time && t.Node == op.Node {
-			own, newest = t, nil
-		} else if own != nil && t.Time <= q.run.Invocation(op.Index).Time && t.Epoch > own.Epoch && newest == nil {
-			newest = t
-		}
-	}
-	if newest == nil || g.follows(op.Node, own.Epoch, q.run.Invocation(op.Index).Time) {
+	own, successor := deposedBy(r, request, op.Time)
+	if successor == nil || q.fetchedAfter(own, request) {
 		return nil
 	}
-	t := &story{name: FormerLeader, head: op.Node + " still answered readers" + brackets(q.inForce(a.Part, op.Time, "read=local", "read=lease")), at: op.Time}
-	t.names(op.Node, newest.Node)
-	t.rest = fmt.Sprintf(", although %s had taken over at %s", newest.Node, seconds(newest.Time))
-	for i, k := range slices.Backward(q.run.Events.Strikes) {
-		if !k.Missed && k.From <= newest.Time && k.To >= newest.Time && k.Harm != histories.HarmLeadership && slices.Contains(k.Nodes, op.Node) {
-			t.rest += fmt.Sprintf(", after %s at %s", struck(&k, []string{op.Node}), seconds(k.From))
-			t.blames(i, &k)
-			break
-		}
+	setting := q.inForce(a.Part, op.Time, "read=local", "read=lease")
+	t := &story{name: FormerLeader, head: op.Node + " still answered readers" + brackets(setting), at: op.Time}
+	t.names(op.Node, successor.Leader.Node)
+	t.rest = fmt.Sprintf(", although %s had taken over at %s", successor.Leader.Node, seconds(successor.From))
+	notOperator := timeline.Not(timeline.Harming(histories.HarmLeadership))
+	if k := q.run.Timeline.Last(timeline.At(successor.From), timeline.On(op.Node), notOperator); k != nil {
+		t.rest += fmt.Sprintf(", after %s at %s", describeFault(k, []string{op.Node}), seconds(k.From))
+		q.blame(t, k)
 	}
 	return t
 }
 
-// logOf returns the log that an answer is from; nil if that is not known.
-func (q *inquiry) logOf(op *histories.Op) *replicated {
-	if id, ok := q.logs.groups[op.Node]; ok {
-		return q.logs.byID[id]
-	}
-	var found *replicated
-	for _, x := range q.entriesAt(op.Part, 0) {
-		if x.copyOf(op.Node, op.Time) != nil {
-			found = x.log
+// replicaOf returns the replica that a response came from, or nil if that is unknown.
+func (q *inquiry) replicaOf(op *histories.Op) *replay.Replica {
+	var id replay.LogID // in the latest incarnation of the topic that the node had messages of
+	for _, x := range q.trace.Batches(op.Part, 0) {
+		if q.trace.CopyOn(op.Node, x, op.Time) != nil {
+			id = x.Partition()
 		}
 	}
-	return found
-}
-
-// follows reports whether a node had copied an entry of a later epoch by a time. Then it knew of
-// the new leader, and answered as a follower.
-func (g *replicated) follows(node string, epoch, now int64) bool {
-	log := g.replicas[node].log
-	i, _ := slices.BinarySearchFunc(log, epoch+1, func(c *held, epoch int64) int { return int(c.Epoch - epoch) })
-	return i < len(log) && log[i].from <= now
+	return q.trace.ReplicaFor(op.Node, id)
 }

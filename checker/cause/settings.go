@@ -65,7 +65,7 @@ func (l *loss) weakAck() string {
 		if s := l.setting(l.at, "replication=async", "copies=1"); s != "" {
 			return s
 		}
-	case len(l.x.log.assigned) == 0:
+	case len(l.group.Assignments) == 0:
 		return "" // Raft waits for a majority whatever a producer asks for
 	}
 	return l.asked(l.claim.send.Acks)
@@ -74,17 +74,17 @@ func (l *loss) weakAck() string {
 // alone returns the setting that let a leader acknowledge without a copy, or else the one that
 // forbade it.
 func (l *loss) alone() string {
-	if len(l.x.log.replicas) == 1 {
+	if len(l.group.Replicas) == 1 {
 		return "there was no other replica"
 	}
 	if s := l.weakAck(); s != "" {
 		return s
 	}
-	for _, e := range slices.Backward(l.x.log.assigned) {
-		if e.Node != l.claim.node || e.Time > l.at {
+	for _, a := range slices.Backward(l.trace.Past(l.group.Replica(l.claim.Node)).Assignments) {
+		if a.Time > l.at {
 			continue
 		}
-		if s := l.setting(l.at, "min.insync.replicas=1", "min-in-sync=1"); s != "" && e.Voters == e.Node {
+		if s := l.setting(l.at, "min.insync.replicas=1", "min-in-sync=1"); s != "" && slices.Equal(a.ISR, []string{l.claim.Node}) {
 			return "no other replica was in sync, " + s
 		}
 		break
@@ -109,7 +109,7 @@ func (l *loss) weakFlush(node string) string {
 	default:
 		return "flush.messages=" + every
 	}
-	if node != l.claim.node {
+	if node != l.claim.Node {
 		return l.setting(l.at, "flush=async", "flush=leader")
 	}
 	return l.setting(l.at, "flush=async")
@@ -123,7 +123,7 @@ func (l *loss) flushing(node string) string {
 	if s := l.asked(l.claim.send.Acks); s != "" {
 		return s
 	}
-	if s := l.setting(l.at, "flush.messages=1", "flush=sync", "flush=leader"); s != "" && node == l.claim.node {
+	if s := l.setting(l.at, "flush.messages=1", "flush=sync", "flush=leader"); s != "" && node == l.claim.Node {
 		return "despite " + s
 	}
 	return ""

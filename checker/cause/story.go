@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // story is what happened to the message of one anomaly. Its sentence is head, the time at, the
@@ -36,15 +38,6 @@ func (t *story) names(nodes ...string) {
 			t.nodes = append(t.nodes, n)
 		}
 	}
-}
-
-// blames notes a strike that the story names, by its place among all strikes.
-func (t *story) blames(i int, k *histories.Strike) {
-	if !slices.Contains(t.faults, i) {
-		t.faults = append(t.faults, i)
-	}
-	t.until = max(t.until, k.From)
-	t.names(k.Nodes...)
 }
 
 // group is the stories that are told as one.
@@ -79,7 +72,7 @@ func (g *group) cause(class checker.Class, total int64, more bool) judge.Cause {
 	if counts && g.count < total {
 		subject += ", for example " + plural(g.count, "this one", "these %d")
 	}
-	words := g.head + " " + when(g.at, g.last) + g.timeline() + g.rest + g.aside + g.close
+	words := g.head + " " + when(g.at, g.last) + g.sequence() + g.rest + g.aside + g.close
 	if g.read > 0 {
 		words = strings.Replace(words, ", ", fmt.Sprintf(", readers saw %s, ", share(g.read, g.count)), 1)
 	}
@@ -115,12 +108,8 @@ func (g *group) subject(class checker.Class, n int64) (text string, counts bool)
 	return "Readers missed messages", false
 }
 
-func plural(n int64, one, many string) string {
-	if n == 1 {
-		return one
-	}
-	return fmt.Sprintf(many, n)
-}
+// plural formats n with many, or returns one if n is 1.
+func plural(n int64, one, many string) string { return text.Plural(n, one, fmt.Sprintf(many, n)) }
 
 func share(n, of int64) string {
 	if n == of {
@@ -130,7 +119,7 @@ func share(n, of int64) string {
 }
 
 // seconds writes a time in ns.
-func seconds(ns int64) string { return fmt.Sprintf("%.1f s", float64(ns)/1e9) }
+func seconds(ns int64) string { return text.Seconds(time.Duration(ns), 1) }
 
 // when writes a span of time in ns.
 func when(from, to int64) string {
@@ -138,14 +127,6 @@ func when(from, to int64) string {
 		return "at " + seconds(from)
 	}
 	return "from " + seconds(from) + " to " + seconds(to)
-}
-
-// list joins names: "n1, n2 and n3".
-func list(names []string) string {
-	if len(names) < 2 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
 }
 
 // clause is one thing that happened, at a time in ns.
@@ -163,8 +144,8 @@ func (t *story) key() string {
 	return key
 }
 
-// timeline continues a sentence with its clauses, in the order of their times.
-func (t *story) timeline() (text string) {
+// sequence continues a sentence with its clauses, in the order of their times.
+func (t *story) sequence() (words string) {
 	all := slices.Clone(t.clauses)
 	subject, _, _ := strings.Cut(t.head, " ") // is not repeated, as long as no other comes between
 	var before []string
@@ -176,12 +157,12 @@ func (t *story) timeline() (text string) {
 		}
 	}
 	if len(before) > 0 {
-		text, subject = " after "+list(before), ""
+		words, subject = " after "+text.And(before), ""
 	}
 	slices.SortStableFunc(all, func(a, b clause) int { return cmp.Compare(a.at, b.at) })
 	for i, c := range all {
-		if text += ", "; i == len(all)-1 {
-			text += "and "
+		if words += ", "; i == len(all)-1 {
+			words += "and "
 		}
 		if rest, ok := strings.CutPrefix(c.text, subject+"'s "); ok {
 			c.text, subject = "its "+rest, ""
@@ -190,11 +171,11 @@ func (t *story) timeline() (text string) {
 		} else {
 			subject = ""
 		}
-		if text += c.text; c.at != histories.Never {
+		if words += c.text; c.at != histories.Never {
 			t.until = max(t.until, c.at)
 		}
 	}
-	return text
+	return words
 }
 
 // brackets returns a setting as it follows a word.
@@ -212,38 +193,4 @@ func sentence(words string) string {
 		return words + "."
 	}
 	return strings.ToUpper(words[:1]) + words[1:] + "."
-}
-
-// struck says what a strike did to some nodes: "n2 was slowed".
-func struck(k *histories.Strike, nodes []string) string {
-	verb := " was "
-	if len(nodes) > 1 {
-		verb = " were "
-	}
-	who := cmp.Or(list(nodes), "the cluster")
-	switch k.Name {
-	case "power":
-		return who + " lost power"
-	case "promote", "transfer", "elect":
-		return "an operator asked for another leader"
-	case "corrupt", "wipe", "repair":
-		if len(nodes) > 0 {
-			return destroyed(k, nodes)
-		}
-	case "loss":
-		return who + " began to lose packets"
-	case "hold":
-		return "packets of " + who + " were held back"
-	case "slowdisk":
-		return "syncs of " + who + " were slowed"
-	case "fsync", "full":
-		return "disk writes of " + who + " began to fail"
-	case "unreadable":
-		return "disk reads of " + who + " began to fail"
-	case "kill", "restart", "partition", "slow":
-		return who + verb + k.Name + "ed"
-	case "pause", "remove":
-		return who + verb + k.Name + "d"
-	}
-	return "the fault " + k.Name + " struck " + who
 }

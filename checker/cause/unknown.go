@@ -1,16 +1,18 @@
 package cause
 
 import (
+	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // This file says what is known where the records prove no cause, and which rule was broken.
@@ -53,7 +55,7 @@ func (q *inquiry) known(a *checker.Anomaly) *story {
 
 // noMore ends a sentence without a cause.
 func (q *inquiry) noMore() string {
-	if q.logs == nil {
+	if q.trace == nil {
 		return "; the rest is not known without event logs of the nodes"
 	}
 	return "; the rest is not known"
@@ -63,16 +65,15 @@ func (q *inquiry) noMore() string {
 func (q *inquiry) faults(t *story, from, to int64) string {
 	var all []string
 	more, healed := int64(0), int64(0)
-	for i := range q.run.Events.Strikes {
-		switch k := &q.run.Events.Strikes[i]; {
-		case k.Missed || k.From > to:
+	for k := range q.run.Timeline.All(timeline.Until(to)) {
+		switch {
 		case k.To < from:
 			healed = max(healed, k.To)
 		case len(all) == mostFaults:
 			more++
 		default:
-			all = append(all, struck(k, k.Nodes)+" at "+seconds(k.From))
-			t.blames(i, k)
+			all = append(all, describeFault(k, k.Nodes)+" at "+seconds(k.From))
+			q.blame(t, k)
 		}
 	}
 	switch {
@@ -103,7 +104,7 @@ func (q *inquiry) inTheEnd(t *story, s *recorded.Send) string {
 	switch nodes := q.scanned[s.Part][s.Value]; {
 	case len(nodes) > 0:
 		t.names(nodes...)
-		return ", and in the end they are still in the log of " + list(nodes)
+		return ", and in the end they are still in the log of " + text.And(nodes)
 	case p.CompleteScans() == 0:
 		return ""
 	case p.CompleteScans() < len(q.run.Members(p)):
@@ -115,15 +116,16 @@ func (q *inquiry) inTheEnd(t *story, s *recorded.Send) string {
 // sampled says what the replicas lacked just before the first fault after an acknowledgement that
 // can destroy something. They may have got it in the moment between, so it proves no cause.
 func (q *inquiry) sampled(s *recorded.Send) string {
-	i := slices.IndexFunc(q.run.Strikes, func(k histories.Strike) bool { return k.From >= s.Return && k.Harm != histories.HarmNone })
-	if i < 0 || s.Offset == histories.Unset {
+	destructive := func(k *histories.Strike) bool { return k.From >= s.Return && k.Harm != histories.HarmNone }
+	k := q.run.Timeline.First(timeline.Ever(), destructive)
+	if k == nil || s.Offset == histories.Unset {
 		return ""
 	}
 	var facts, without []string
-	k, stored := &q.run.Strikes[i], false
-	sole := !slices.ContainsFunc(q.run.Strikes[:i], func(o histories.Strike) bool { // or else the offset may have another message
-		return o.To >= s.Return && slices.Contains(o.Nodes, s.Node)
-	})
+	stored := false
+	// After an earlier fault on the node, the offset may have another message.
+	earlier := func(o *histories.Strike) bool { return o.Inject < k.Inject }
+	sole := !q.run.Timeline.Any(timeline.Since(s.Return), timeline.On(s.Node), earlier)
 	for _, h := range k.Held {
 		switch {
 		case h.Part != s.Part:
@@ -136,12 +138,12 @@ func (q *inquiry) sampled(s *recorded.Send) string {
 		}
 	}
 	if len(without) > 0 {
-		facts = append(facts, list(without)+" lacked them")
+		facts = append(facts, text.And(without)+" lacked them")
 	}
 	if !stored || len(facts) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; just before %s %s", seconds(k.From), list(facts))
+	return fmt.Sprintf("; just before %s %s", seconds(k.From), text.And(facts))
 }
 
 // span returns the times of the first and the last witness of an anomaly, ns, and their nodes.
@@ -175,80 +177,85 @@ func (q *inquiry) unexplained(s *judge.AnomalySummary, a *checker.Anomaly) judge
 // harm a disk count too.
 func (q *inquiry) latestFaults(t *story, damage bool) string {
 	var all []string
-	until := t.until
-	for i := range slices.Backward(q.run.Events.Strikes) {
-		k := &q.run.Events.Strikes[i]
+	for _, k := range slices.Backward(slices.Collect(q.run.Timeline.All(timeline.Until(t.until)))) {
 		lasts := damage && k.Harm != histories.HarmNone && k.Harm != histories.HarmLeadership
-		if !k.Missed && k.From <= until && (k.To >= t.at || lasts) && len(all) < mostFaults {
-			all = append(all, struck(k, k.Nodes)+" at "+seconds(k.From))
-			t.blames(i, k)
+		if (k.To >= t.at || lasts) && len(all) < mostFaults {
+			all = append(all, describeFault(k, k.Nodes)+" at "+seconds(k.From))
+			q.blame(t, k)
 		}
 	}
 	if len(all) == 0 {
 		return "no fault was on then"
 	}
 	slices.Reverse(all)
-	return list(all)
+	return text.And(all)
 }
 
 // whole returns a cause whose sentence is about one anomaly.
-func (t *story) whole(class checker.Class, count int64, a *checker.Anomaly, text string) judge.Cause {
+func (t *story) whole(class checker.Class, count int64, a *checker.Anomaly, words string) judge.Cause {
 	slices.Sort(t.faults)
 	return judge.Cause{
-		Name: t.name, Text: text, Class: class, Count: count, Part: a.Part, Values: append([]int64{}, a.Values[:min(len(a.Values), mostValues)]...),
+		Name: t.name, Text: words, Class: class, Count: count, Part: a.Part, Values: append([]int64{}, a.Values[:min(len(a.Values), mostValues)]...),
 		Nodes: append([]string{}, t.nodes...), Faults: append([]int{}, t.faults...), FromMS: t.at / 1e6, ToMS: t.until / 1e6,
 	}
 }
 
-// breachWords takes apart what checkers say of an invariant: the rule, perhaps a time, and the act.
-var breachWords = regexp.MustCompile(`(?s)^(?:rule \d+, )?(.*?): (?:at ([\d.]+)s,? )?(.*)$`)
-
-// breach is a broken invariant.
-type breach struct {
+// violation is a violated invariant, with the clause that describes it.
+type violation struct {
 	*checker.Anomaly
 	at    int64 // ns
 	words string
 }
 
-func (q *inquiry) breachOf(a *checker.Anomaly) breach {
-	b := breach{a, q.span(a).until, a.Explanation}
-	m := breachWords.FindStringSubmatch(a.Explanation)
-	if m == nil {
-		return b
+// violationOf uses the anomaly's fields. If a checker sets none, it quotes the explanation, and
+// takes the time of the last witness.
+func (q *inquiry) violationOf(a *checker.Anomaly) violation {
+	// The explanation has whole milliseconds, and the cause must show the same time.
+	at := int64(time.Duration(a.At).Round(time.Millisecond))
+	v := violation{a, cmp.Or(at, q.span(a).until), a.Explanation}
+	if a.Statement == "" || a.Detail == "" {
+		return v
 	}
-	b.words = fmt.Sprintf("%s (against the rule that %s)", m[3], m[1])
-	if s, err := strconv.ParseFloat(m[2], 64); err == nil {
-		b.at = int64(s * 1e9)
-		b.words = "at " + seconds(b.at) + " " + b.words
+	v.words = fmt.Sprintf("%s (against the rule that %s)", a.Detail, a.Statement)
+	if a.At > 0 {
+		v.words = "at " + seconds(v.at) + " " + v.words
 	}
-	return b
+	return v
+}
+
+// mentionedNodes returns the cluster's nodes whose names occur in a text, so that the picture has a
+// row for each. It does not depend on the wording.
+func (q *inquiry) mentionedNodes(s string) (nodes []string) {
+	words := strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(" ,;:'", r) })
+	for _, members := range q.run.Events.Groups() {
+		for _, node := range members {
+			if slices.Contains(words, node) {
+				nodes = append(nodes, node)
+			}
+		}
+	}
+	return nodes
 }
 
 // withRule adds the first broken rule to the sentence of the first cause, or makes it a cause.
 func (q *inquiry) withRule(all []judge.Cause, broken []*checker.Anomaly) []judge.Cause {
-	first := q.breachOf(broken[0])
+	first := q.violationOf(broken[0])
 	for _, a := range broken[1:] {
-		if b := q.breachOf(a); b.at < first.at {
+		if b := q.violationOf(a); b.at < first.at {
 			first = b
 		}
 	}
 	t := q.span(first.Anomaly)
-	for _, members := range q.run.Events.Groups() {
-		for word := range strings.FieldsFuncSeq(first.words, func(r rune) bool { return strings.ContainsRune(" ,;:'", r) }) {
-			if slices.Contains(members, word) {
-				t.names(word)
-			}
-		}
-	}
+	t.names(q.mentionedNodes(first.words)...)
 	slices.Sort(t.nodes)
 	if len(all) > 0 && all[0].Name != NotKnown {
 		all[0].Text = strings.TrimSuffix(all[0].Text, ".") + "; the first broken rule: " + first.words + "."
 		return all
 	}
 	t.name, t.at, t.until = BrokenRule, first.at, first.at
-	text := "A rule was broken: " + first.words + "."
+	words := "A rule was broken: " + first.words + "."
 	if n := q.j.Report.Count(checker.Invariant); n > 1 {
-		text = fmt.Sprintf("Rules were broken %d times, and this was the first: %s.", n, first.words)
+		words = fmt.Sprintf("Rules were broken %d times, and this was the first: %s.", n, first.words)
 	}
-	return append([]judge.Cause{t.whole(checker.Invariant, int64(len(broken)), first.Anomaly, text)}, all...)
+	return append([]judge.Cause{t.whole(checker.Invariant, int64(len(broken)), first.Anomaly, words)}, all...)
 }

@@ -7,13 +7,12 @@ package impossible
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -36,9 +35,10 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 	for i := range j.v.Events.Notes {
 		switch n := &j.v.Events.Notes[i]; n.Note {
 		case histories.NotePanic:
-			j.report(-1, []int64{n.Index}, "no node panics: the last words of %s were: %s", n.Node(), n.Err)
+			// The note's time is when the panic was noticed, not when it happened.
+			j.report(violation{noPanic, -1, n.Node(), 0}, []int64{n.Index}, "the last words of %s were: %s", n.Node(), n.Err)
 		case histories.NoteContradiction:
-			j.report(n.Part, []int64{n.Index}, "no answer contradicts itself: at %s, by its own words, %s", histories.Seconds(n.Time), n.Err)
+			j.report(violation{consistentResponse, n.Part, n.Node(), n.Time}, []int64{n.Index}, "by its own words, %s", n.Err)
 		}
 	}
 	for inv, done := range j.v.Walk() {
@@ -47,20 +47,11 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 		case done.Type == histories.OK:
 			j.begins(inv, done)
 			j.looksUp(inv, done)
-		case strings.Contains(done.Err, histories.Contradiction):
-			j.report(inv.Part, []int64{inv.Index, done.Index}, "no answer contradicts itself: at %s the %s of process %d failed: %s",
-				histories.Seconds(done.Time), inv.F, inv.Process, done.Err)
-		case inv.F == histories.Poll && strings.Contains(done.Err, histories.PastEnd):
-			j.pastEnd(inv, done)
-		case strings.Contains(done.Err, storageError):
-			j.blames(inv, done)
-		case inv.F == histories.Send && done.Type == histories.Info && strings.Contains(done.Err, outOfOrder):
-			j.refused(j.v.SendOf(inv.Sent()[0]))
-		case inv.F == histories.Send && done.Type == histories.Fail && strings.Contains(done.Err, outOfOrder):
-			j.noGap(j.v.SendOf(inv.Sent()[0]))
+		default:
+			j.checkError(inv, done)
 		}
 	}
-	j.copies, j.highs = nil, nil // they are large in a long run
+	j.logs, j.highs = nil, nil // they are large in a long run
 	for _, p := range j.v.Parts {
 		j.ends(p, c.AcksShown)
 	}
@@ -74,41 +65,56 @@ type judge struct {
 	starts map[replica][]start
 	highs  map[*recorded.Part][]int64 // see highest
 	blamed map[replica]int64          // ns, when it first blamed a sound disk
-
-	copies map[copyID]reaches    // see replay
-	leads  map[copyID][]lead     // likewise; without a topic if the partitions share a log
-	made   []histories.NodeEvent // the entries that make topics
+	logs   *eventLogs                 // see replayed
 }
 
-// storageError is the error of the Kafka protocol for a disk that fails.
-const storageError = "KAFKA_STORAGE_ERROR"
+// checkError checks an op that did not succeed.
+func (j *judge) checkError(inv, done *histories.Op) {
+	switch code := done.ErrorCode(); {
+	case code == histories.CodeContradiction:
+		j.report(violation{consistentResponse, inv.Part, done.Node, done.Time}, []int64{inv.Index, done.Index},
+			"the %s of process %d failed: %s", inv.F, inv.Process, done.Err)
+	case code == histories.CodePastEnd && inv.F == histories.Poll:
+		j.pastEnd(inv, done)
+	case code == histories.CodeStorageError:
+		j.checkStorageError(inv, done)
+	case code != histories.CodeOutOfOrderSequence || inv.F != histories.Send:
+	case done.Type == histories.Info:
+		j.refused(j.v.SendOf(inv.Sent()[0]))
+	case done.Type == histories.Fail:
+		j.noGap(j.v.SendOf(inv.Sent()[0]))
+	}
+}
 
-// blames judges an answer that blames the disk. Only in a simulation, which has event logs, disks
-// are known to be sound. One such answer may have met a log that was being closed or cut, and so
-// may another one after a fault. After a lost disk or a promote, a node may be told to give up what
-// is committed. Then it stops, and answers writes as if its disk had failed.
-func (j *judge) blames(inv, done *histories.Op) {
-	at, strikes := replica{done.Node, inv.Part}, j.v.Between(0, done.Time)
-	if j.v.NodeLog() == nil || j.over(done) || slices.ContainsFunc(strikes, func(k histories.Strike) bool {
-		if k.FailsReads() {
-			return k.To >= inv.Time-checker.Fenced && slices.Contains(k.Nodes, done.Node)
-		}
-		stops := inv.F != histories.Poll && (k.Harm == histories.HarmDisk || k.Name == "promote")
-		return stops || k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites || k.To >= inv.Time && slices.Contains(k.Nodes, done.Node)
-	}) {
+// checkStorageError reports repeated storage errors from an intact disk. Disks are known to be intact
+// only in a simulation, which has event logs. A single error proves nothing: the request may have
+// met a log that was being closed or truncated.
+func (j *judge) checkStorageError(inv, done *histories.Op) {
+	explains := func(k *histories.Strike) bool { return explainsStorageError(k, inv, done.Node) }
+	if j.v.NodeLog() == nil || j.over(done) || j.v.Timeline.Any(timeline.Until(done.Time), explains) {
 		return
 	}
+	at := replica{done.Node, inv.Part}
 	switch first := j.blamed[at]; {
 	case first == 0 || done.Time-first > checker.Fenced:
 		j.blamed[at] = done.Time
 	case inv.Time > first+soon:
-		j.report(inv.Part, []int64{inv.Index, done.Index}, "a sound disk is not blamed: at %s and again at %s %s answered for partition %d: %s",
-			histories.Seconds(first), histories.Seconds(done.Time), recorded.OrSystem(done.Node), inv.Part, done.Err)
+		j.report(violation{storageErrorJustified, inv.Part, done.Node, first}, []int64{inv.Index, done.Index},
+			"%s answered for partition %d, and again at %s: %s",
+			recorded.OrSystem(done.Node), inv.Part, histories.Seconds(done.Time), done.Err)
 		delete(j.blamed, at)
 	}
 }
 
-// report adds an anomaly. Its text is the rule, a colon, and what broke it.
-func (j *judge) report(part int32, witnesses []int64, format string, args ...any) {
-	j.set.Add(checker.Anomaly{Class: checker.Invariant, Part: part, Witnesses: witnesses, Explanation: fmt.Sprintf(format, args...)})
+// explainsStorageError reports whether a fault can make a node fail a request with a storage error.
+func explainsStorageError(k *histories.Strike, inv *histories.Op, node string) bool {
+	switch {
+	case k.FailsReads():
+		return k.To >= inv.Time-checker.Fenced && slices.Contains(k.Nodes, node)
+	case k.Harm == histories.HarmBits || k.Harm == histories.HarmWrites:
+		return true
+	case inv.F != histories.Poll && (k.Harm == histories.HarmDisk || k.Has(histories.Promotes)):
+		return true // a node that is told to truncate committed entries stops accepting writes
+	}
+	return k.To >= inv.Time && slices.Contains(k.Nodes, node)
 }

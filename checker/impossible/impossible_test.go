@@ -1,6 +1,8 @@
 package impossible_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,13 +26,17 @@ func found(t *testing.T, c impossible.Checker, h histories.Reader, text, name st
 	require.Len(t, res.Anomalies, 1, name)
 	require.Equal(t, checker.Invariant, res.Anomalies[0].Class, name)
 	require.Contains(t, res.Anomalies[0].Explanation, text, name)
+	a := res.Anomalies[0]
+	require.NotEmpty(t, a.Rule, name)
+	require.Equal(t, a.Rule != "no-panic", strings.HasPrefix(a.Explanation, a.Statement+": at "+histories.Seconds(a.At)), name)
+	require.True(t, a.Detail != "" && strings.HasSuffix(a.Explanation, a.Detail), name)
 }
 
 func TestRecorded(t *testing.T) {
 	for note, text := range map[string]string{histories.NotePanic: "of n1 were: why", histories.NoteContradiction: "own words, why", histories.NoteRefused: ""} {
 		b, op := histtest.New(), histories.NewNote(note, "n1")
 		op.Err = "why"
-		b.Did(op)
+		b.At(time.Second).Did(op)
 		found(t, impossible.Checker{}, b.History(), text, note)
 	}
 	for why, text := range map[string]string{histories.Contradiction + ": a short batch": "a short batch", "no answer": ""} {
@@ -204,6 +210,7 @@ func TestAFormerLeaderStatesNoEnd(t *testing.T) {
 		b.Send(1, 0, 10).On("n1").OK(0)
 		b.At(5*time.Second).List(2, 0, histories.Latest).On("n1").OK(1)
 		b.Whole(0, 10)
+		c.events = slices.Insert(c.events, 0, event{Kind: histories.NodeOpened, Topic: c.events[0].Topic})
 		for i := range c.events {
 			c.events[i].Node = "n1"
 		}

@@ -11,12 +11,11 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
 const (
-	// outOfOrder is the error of the Kafka protocol for a gap in a producer's sequence numbers.
-	outOfOrder = "OUT_OF_ORDER_SEQUENCE_NUMBER"
 	// remembered is how many of a producer's last batches a partition has to recognise.
 	remembered = 5
 	// soon is too short for a replaced leader to learn of that, catch up and lead again, in ns.
@@ -40,7 +39,7 @@ func (j *judge) kept(i int32) bool {
 // node showed the message itself, and no fault has touched its disk since. Or it acknowledged the
 // next message of the final log, and cannot have been a replaced leader until then.
 func (j *judge) had(node string, m shown, at int64) bool {
-	harmed := slices.ContainsFunc(j.v.Between(m.Call, at), func(s histories.Strike) bool {
+	harmed := j.v.Timeline.Any(timeline.Between(m.Call, at), func(s *histories.Strike) bool {
 		return s.Harm != histories.HarmNone && s.Harm != histories.HarmLeadership && slices.Contains(s.Nodes, node)
 	})
 	if node == "" || m.by == node && !harmed {
@@ -57,7 +56,8 @@ func (j *judge) had(node string, m shown, at int64) bool {
 // followed reports whether a node knew that it did not lead when another one showed a message: no
 // fault can have kept that from it. If it leads later, it has taken over.
 func (j *judge) followed(node string, m shown) bool {
-	return m.by != node && m.by == m.Node && !slices.ContainsFunc(j.v.Between(m.Call-checker.Fenced, j.v.Op(m.known).Time), func(s histories.Strike) bool {
+	during := timeline.Between(m.Call-checker.Fenced, j.v.Op(m.known).Time)
+	return m.by != node && m.by == m.Node && !j.v.Timeline.Any(during, func(s *histories.Strike) bool {
 		return !s.Stops() || slices.Contains(s.Nodes, node)
 	})
 }
@@ -76,9 +76,10 @@ func (j *judge) refused(i int32) {
 	}
 	// A batch that was acknowledged after the refusal may have been stored after it, too.
 	if b := &j.v.Sends[before]; b.Full() && b.Done < s.Done && j.had(s.Node, shown{b, b.Node, b.Done}, s.Return) {
-		j.report(s.Part, []int64{b.Invoke, b.Done, s.Invoke, s.Done},
-			"a leader recognises the retry of a stored batch: at %s %s refused message %d of partition %d as out of order, though the log has it, and its producer's batch before it was acknowledged at offset %d",
-			histories.Seconds(s.Return), s.Node, s.Value, s.Part, b.Offset)
+		j.report(violation{retryRecognized, s.Part, s.Node, s.Return}, []int64{b.Invoke, b.Done, s.Invoke, s.Done},
+			"%s refused message %d of partition %d as out of order, "+
+				"though the log has it, and its producer's batch before it was acknowledged at offset %d",
+			s.Node, s.Value, s.Part, b.Offset)
 	}
 }
 
@@ -98,9 +99,10 @@ func (j *judge) noGap(i int32) {
 		}
 		m := shown{b, b.Node, b.Done}
 		if b.Seq == s.Seq-1 && b.Full() && j.kept(before) && j.had(s.Node, m, s.Call) && j.had(s.Node, m, s.Return) {
-			j.report(s.Part, []int64{b.Invoke, b.Done, s.Invoke, s.Done},
-				"a leader reports only gaps that there are: at %s %s refused message %d of partition %d as out of order, though its producer's batch just before it was acknowledged at offset %d",
-				histories.Seconds(s.Return), s.Node, s.Value, s.Part, b.Offset)
+			j.report(violation{sequenceGapJustified, s.Part, s.Node, s.Return}, []int64{b.Invoke, b.Done, s.Invoke, s.Done},
+				"%s refused message %d of partition %d as out of order, "+
+					"though its producer's batch just before it was acknowledged at offset %d",
+				s.Node, s.Value, s.Part, b.Offset)
 		}
 		return
 	}
@@ -154,9 +156,10 @@ func (j *judge) ends(p *recorded.Part, acksShown bool) {
 		}
 		for _, m := range []shown{highest[l.Node], top} {
 			if m.Send != nil && l.Offset <= m.Offset && j.had(l.Node, m, l.Return) {
-				j.report(p.ID, []int64{m.Invoke, m.known, l.Invoke, l.Done},
-					"a leader's latest offset covers what clients were shown: at %s %s stated %d as the end of partition %d, though it had message %d at offset %d, which %s had acknowledged or served before",
-					histories.Seconds(l.Return), l.Node, l.Offset, p.ID, m.Value, m.Offset, recorded.OrSystem(m.by))
+				j.report(violation{latestOffsetComplete, p.ID, l.Node, l.Return}, []int64{m.Invoke, m.known, l.Invoke, l.Done},
+					"%s stated %d as the end of partition %d, "+
+						"though it had message %d at offset %d, which %s had acknowledged or served before",
+					l.Node, l.Offset, p.ID, m.Value, m.Offset, recorded.OrSystem(m.by))
 				break
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -19,18 +20,20 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 	if j.over(done) {
 		return
 	}
-	if j.follows(inv, done) {
-		j.report(inv.Part, []int64{inv.Index, done.Index}, "only a leader knows where a partition ends: at %s %s, which did not lead, refused offset %d of partition %d as past the end",
-			histories.Seconds(done.Time), done.Node, inv.From, inv.Part)
+	if j.wasFollower(inv, done) {
+		j.report(violation{endOffsetFromLeader, inv.Part, done.Node, done.Time}, []int64{inv.Index, done.Index},
+			"%s, which did not lead, refused offset %d of partition %d as past the end",
+			done.Node, inv.From, inv.Part)
 		return
 	}
-	if j.holds(inv, done) {
-		j.report(inv.Part, []int64{inv.Index, done.Index}, "an offset that exists is not out of range: at %s %s refused offset %d of partition %d as past the end, though its own log reached that far",
-			histories.Seconds(done.Time), done.Node, inv.From, inv.Part)
+	if j.logReached(inv, done) {
+		j.report(violation{offsetInRange, inv.Part, done.Node, done.Time}, []int64{inv.Index, done.Index},
+			"%s refused offset %d of partition %d as past the end, though its own log reached that far",
+			done.Node, inv.From, inv.Part)
 		return
 	}
 	p, quiet := j.v.Part(inv.Part), int64(0)
-	for _, k := range j.v.Between(0, done.Time) {
+	for k := range j.v.Timeline.All(timeline.Until(done.Time)) {
 		quiet = max(quiet, min(k.To, done.Time)+checker.Fenced)
 	}
 	first, _ := slices.BinarySearch(j.highest(p), inv.From-1)
@@ -42,9 +45,9 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 		if s.Offset < inv.From-1 || s.Call < quiet || !s.Full() || !j.kept(i) {
 			continue
 		}
-		j.report(p.ID, []int64{s.Invoke, s.Done, inv.Index, done.Index},
-			"an offset that exists is not out of range: at %s %s refused offset %d of partition %d as past the end, though message %d had been acknowledged at offset %d",
-			histories.Seconds(done.Time), done.Node, inv.From, p.ID, s.Value, s.Offset)
+		j.report(violation{offsetInRange, p.ID, done.Node, done.Time}, []int64{s.Invoke, s.Done, inv.Index, done.Index},
+			"%s refused offset %d of partition %d as past the end, though message %d had been acknowledged at offset %d",
+			done.Node, inv.From, p.ID, s.Value, s.Offset)
 		return
 	}
 }
@@ -52,9 +55,10 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 // looksUp judges the answer to a look-up of the end. A consumer that got it from a follower would
 // go back to messages that it has read.
 func (j *judge) looksUp(inv, done *histories.Op) {
-	if inv.F == histories.List && inv.Stamp == histories.Latest && done.Node != "" && j.follows(inv, done) {
-		j.report(inv.Part, []int64{inv.Index, done.Index}, "only a leader knows where a partition ends: at %s %s, which did not lead, stated %d as the end of partition %d",
-			histories.Seconds(done.Time), done.Node, done.Offset, inv.Part)
+	if inv.F == histories.List && inv.Stamp == histories.Latest && done.Node != "" && j.wasFollower(inv, done) {
+		j.report(violation{endOffsetFromLeader, inv.Part, done.Node, done.Time}, []int64{inv.Index, done.Index},
+			"%s, which did not lead, stated %d as the end of partition %d",
+			done.Node, done.Offset, inv.Part)
 	}
 }
 
@@ -97,9 +101,9 @@ func (j *judge) begins(inv, done *histories.Op) {
 	i := sort.Search(len(all), func(i int) bool { return all[i].index > inv.Index }) - 1
 	if i >= 0 && offset < all[i].offset && !j.over(done) {
 		if was := all[i]; !j.forgets(done.Node, was.time, done.Time) {
-			j.report(inv.Part, []int64{was.index, inv.Index, done.Index},
-				"the start of a log never falls: at %s %s had offset %d of partition %d, which began at offset %d by its answer at %s",
-				histories.Seconds(done.Time), done.Node, offset, inv.Part, was.offset, histories.Seconds(was.time))
+			j.report(violation{logStartMonotonic, inv.Part, done.Node, done.Time}, []int64{was.index, inv.Index, done.Index},
+				"%s had offset %d of partition %d, which began at offset %d by its answer at %s",
+				done.Node, offset, inv.Part, was.offset, histories.Seconds(was.time))
 		}
 		all = nil
 	}
@@ -113,7 +117,7 @@ func (j *judge) begins(inv, done *histories.Op) {
 // its log was replaced, or opened again after a fault that destroys data or came before the start
 // was saved.
 func (j *judge) forgets(node string, stated, now int64) bool {
-	harmed := slices.ContainsFunc(j.v.Between(0, now), func(k histories.Strike) bool {
+	harmed := j.v.Timeline.Any(timeline.Until(now), func(k *histories.Strike) bool {
 		if k.Harm == histories.HarmNone || k.Harm == histories.HarmLeadership {
 			return k.From <= stated+checker.Fenced && k.To >= stated-checker.Fenced && slices.Contains(k.Nodes, node)
 		}

@@ -6,97 +6,57 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
+	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
 )
 
-// offsetsTopic is the only compacted topic of a run. Its segments go whatever their age, and the
-// last record of each key stays.
-const offsetsTopic = "__consumer_offsets"
-
-// logID names a replicated log: that of a group or, where each partition has its own, that one.
-type logID struct {
-	topic uint64
-	part  int32 // without a topic: the group
-}
-
-// replica is one node's copy of a log.
-type replica struct {
-	node string
-	log  logID
-}
-
-// disks is what the nodes' events say that their logs hold.
-type disks struct {
-	shared  map[string]logID                   // of the nodes that keep all partitions in one log
-	entries map[replica][]*histories.NodeEvent // since the last removal, without gaps
-	written map[uint64]int64                   // by chain: when the first node appended the entry, ns
-	longest map[logID]int64                    // the highest end that any replica has had
-	exempt  map[uint64]bool                    // topics that are deleted, or compacted
-}
-
-// segments judges each removal in the nodes' event logs by the real sizes and times of the entries.
-// What clients sent gives only a generous bound of those.
+// segments checks each removal in the event logs against the real sizes and ages of the entries. The
+// history gives only loose bounds for those.
 func (c *retention) segments(set *finding.Set, asked trims) {
-	d := disks{
-		shared: make(map[string]logID), entries: make(map[replica][]*histories.NodeEvent),
-		written: make(map[uint64]int64), longest: make(map[logID]int64), exempt: make(map[uint64]bool),
+	state := replay.New(replay.Contents)
+	longest := make(map[*replay.Group]int64) // the highest end that any replica has had
+	deleted := make(map[uint64]bool)         // by topic
+	// The offsets topic is compacted, so its segments are removed at any age.
+	retained := func(x *replay.Entry) bool {
+		return x.Last > 0 && !deleted[x.Topic] && !state.Topics.ByID(x.Topic).HoldsOffsets()
 	}
-	for _, e := range c.v.NodeLog().All(histories.NodeOpened, histories.NodeAppended, histories.NodeRemoved) {
-		if e.Kind == histories.NodeOpened && e.Topic == 0 {
-			d.shared[e.Node] = logID{part: e.Group}
-		}
-		if e.Kind == histories.NodeOpened {
+	for _, e := range c.v.NodeLog().All(histories.NodeOpened, histories.NodeFound, histories.NodeAppended,
+		histories.NodeCut, histories.NodeBegun, histories.NodeRemoved) {
+		r := state.Apply(e)
+		if r == nil {
 			continue
 		}
-		id, ok := d.shared[e.Node]
-		if !ok {
-			id = logID{e.Topic, e.Part}
+		longest[r.Group] = max(longest[r.Group], r.End)
+		if e.Deletes != 0 {
+			deleted[e.Deletes] = true
 		}
-		r := replica{e.Node, id}
-		if e.Kind == histories.NodeAppended {
-			d.append(r, new(*e))
-			continue
-		}
-		x := d.remove(r, e)
+		x := lastRemoved(r, e, retained)
 		if x == nil {
 			continue
 		}
-		age, behind := e.Time-d.written[x.Chain], d.longest[id]-x.End
+		age, behind := e.Time-x.Time, longest[r.Group]-x.End
 		if !c.allows(age, behind) && x.Last >= asked.by(x.Part, e.Time) {
-			set.Add(checker.Anomaly{
-				Class: checker.Invariant, Part: -1, Witnesses: []int64{},
-				Explanation: fmt.Sprintf("retention removes only what is old enough or has enough behind it: at %s %s removed offset %d of partition %d, which was %s old and had %d bytes behind it",
-					histories.Seconds(e.Time), e.Node, x.Last, x.Part, histories.Seconds(age), behind),
-			})
+			set.Add(finding.Violation(checker.Anomaly{
+				Rule: "retention-limits", Statement: "retention removes only what is old enough or has enough behind it",
+				Part: -1, Witnesses: []int64{}, At: e.Time, Node: e.Node,
+				Detail: fmt.Sprintf("%s removed offset %d of partition %d, which was %s old and had %d bytes behind it",
+					e.Node, x.Last, x.Part, histories.Seconds(age), behind),
+			}))
 		}
 	}
 }
 
-func (d *disks) append(r replica, e *histories.NodeEvent) {
-	log := d.entries[r]
-	for len(log) > 0 && log[len(log)-1].End != e.From { // it was cut, or begins elsewhere
-		log = log[:len(log)-1]
+// lastRemoved returns the last matching entry that an event removed from the start of a log. It
+// returns nil if there is none, or if the removed entries are unknown.
+func lastRemoved(r *replay.Replica, e *histories.NodeEvent, matches func(*replay.Entry) bool) *replay.Entry {
+	if e.Kind != histories.NodeRemoved {
+		return nil
 	}
-	d.entries[r], d.longest[r.log] = append(log, e), max(d.longest[r.log], e.End)
-	if _, ok := d.written[e.Chain]; !ok {
-		d.written[e.Chain] = e.Time
+	if x := r.Log.At(e.End); x == nil || x.Chain != e.Chain {
+		return nil
 	}
-	if e.Deletes != 0 {
-		d.exempt[e.Deletes] = true
-	}
-	if e.Makes != 0 && e.Name == offsetsTopic {
-		d.exempt[e.Makes] = true
-	}
-}
-
-// remove returns the last batch that a removal takes from a topic that is not exempt; nil if there
-// is none, or the entries are not known.
-func (d *disks) remove(r replica, e *histories.NodeEvent) *histories.NodeEvent {
-	log := d.entries[r]
-	n := 1 + slices.IndexFunc(log, func(x *histories.NodeEvent) bool { return x.End == e.End && x.Chain == e.Chain })
-	d.entries[r] = log[n:]
-	for _, x := range slices.Backward(log[:n]) {
-		if x.Last > 0 && !d.exempt[x.Topic] {
+	for _, x := range slices.Backward(r.Log.UpTo(e.End).After(r.Prev.Start)) {
+		if matches(x) {
 			return x
 		}
 	}

@@ -1,0 +1,62 @@
+// This file has the questions that only complete event logs can answer. Without them the answer is
+// always "no", so a missing observation never proves a violation.
+
+package impossible
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/histories"
+)
+
+// eventLogs is the replayed state of the nodes.
+type eventLogs struct {
+	*replay.State
+	partitions replay.Partitions
+	ends       replay.KnownEnds
+}
+
+// replayed replays the event logs on first use. It returns nil if the run has none.
+func (j *judge) replayed() *eventLogs {
+	if j.logs != nil || j.v.NodeLog() == nil {
+		return j.logs
+	}
+	state, ends := replay.New(replay.Leadership), make(replay.KnownEnds)
+	for _, e := range j.v.NodeLog().All(histories.NodeOpened, histories.NodeCut, histories.NodeBegun, histories.NodeAppended,
+		histories.NodeLed, histories.NodeAssigned, histories.NodeAcknowledged, histories.NodeServed) {
+		if r := state.Apply(e); r != nil {
+			ends.Track(r, e)
+		}
+	}
+	j.logs = &eventLogs{state, replay.PartitionsOf(j.v, state.Topics), ends}
+	return j.logs
+}
+
+// logReached reports whether the responding node knew, from the request to the response, that its log
+// reached the offset of a poll. No fault then excuses rejecting that offset.
+func (j *judge) logReached(inv, done *histories.Op) bool {
+	logs := j.replayed()
+	if logs == nil {
+		return false
+	}
+	id, ok := logs.partitions.Exact(inv.Part)
+	return ok && logs.ends.Min(logs.ReplicaFor(done.Node, id), id, inv.Time, done.Time) >= max(inv.From, 1)
+}
+
+// wasFollower reports whether the responding node knew, from the request to the response, that it did
+// not lead the partition. A deposed leader counts as a leader until it learns of its successor.
+func (j *judge) wasFollower(inv, done *histories.Op) bool {
+	logs := j.replayed()
+	if logs == nil {
+		return false
+	}
+	led := func(t *replay.Term) bool {
+		return t.From <= done.Time && t.Resigned >= inv.Time && t.Leader.Node == done.Node
+	}
+	id, exact := logs.partitions.Exact(inv.Part)
+	return !slices.ContainsFunc(logs.Groups, func(g *replay.Group) bool {
+		mayStore := !exact || g.ID == id || g.ID.Topic == 0
+		return mayStore && slices.ContainsFunc(g.Terms, led)
+	})
+}
