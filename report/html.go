@@ -16,6 +16,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report/topology"
 )
@@ -59,6 +60,7 @@ type page struct {
 	groups  []findingGroup
 	stories []*story // of the first causes
 	notes   []string
+	trace   *replay.Trace // only while the stories are built
 }
 
 // HTML writes the run as one page without external resources. Text from the system under test is
@@ -79,6 +81,7 @@ func HTML(w io.Writer, d *Document, history histories.Reader, f Figures) error {
 	for i := range d.Summary.Causes[:min(len(d.Summary.Causes), maxStories)] {
 		p.stories = append(p.stories, p.storyOf(&d.Summary.Causes[i]))
 	}
+	p.trace = nil
 	p.notes = slices.Concat(d.Summary.Unknown, d.Summary.Incomplete, notes(d))
 	if len(p.Picture) > maxPicture {
 		p.notes = append(p.notes, fmt.Sprintf("Porcupine's picture has %d MB and is left out.", len(p.Picture)>>20))

@@ -75,7 +75,7 @@ func (p *page) storyRemark(s *story) string {
 	if len(s.slots) > 0 {
 		names := make([]string, len(s.slots))
 		for i, slot := range s.slots {
-			names[i] = fmt.Sprintf("message %d at %d", slot.value, slot.offset)
+			names[i] = fmt.Sprintf("message %d at %d", slot.value, slot.Offset)
 		}
 		text = "A box is an offset: " + strings.Join(names, ", ") + ". "
 		if !s.byNodes {
@@ -124,12 +124,12 @@ func (s *story) cell(i, n int) g.Node {
 	}
 	var boxes g.Group
 	for j, state := range has.slots {
-		if m.at < s.slots[j].sent || state == unrecorded {
+		if m.at < s.slots[j].Sent || state == unrecorded {
 			continue
 		}
 		words := presenceWords[state]
-		label := fmt.Sprintf("%s, message %d at offset %d: %s", node, s.slots[j].value, s.slots[j].offset, words.text)
-		boxes = append(boxes, h.B(h.Class("box "+words.class), h.Role("img"), h.Aria("label", label), h.Title(label), g.Textf("%d", s.slots[j].offset)))
+		label := fmt.Sprintf("%s, message %d at offset %d: %s", node, s.slots[j].value, s.slots[j].Offset, words.text)
+		boxes = append(boxes, h.B(h.Class("box "+words.class), h.Role("img"), h.Aria("label", label), h.Title(label), g.Textf("%d", s.slots[j].Offset)))
 	}
 	class, text := "cell", has.text
 	if text == "" && len(s.slots) > 0 {
@@ -162,7 +162,7 @@ func (s *story) key() g.Node {
 	for i := range s.moments {
 		for _, has := range s.moments[i].has {
 			for j, state := range has.slots {
-				used[state] = used[state] || s.moments[i].at >= s.slots[j].sent
+				used[state] = used[state] || s.moments[i].at >= s.slots[j].Sent
 			}
 		}
 	}

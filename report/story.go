@@ -75,13 +75,12 @@ func (p *page) storyOf(c *judge.Cause) *story {
 		s.moments = nil
 		return s
 	}
-	logs := logEvents(p.run, c.Part)
-	s.byNodes = len(logs) > 0
 	s.moments = append(s.moments, moment{at: p.run.End(), title: "in the end", end: true})
-	if s.byNodes {
-		s.replay(logs, p.run.Strikes)
+	if id, ok := p.partitionOf(s); ok {
+		s.byNodes = true
+		p.fillFromTrace(s, id)
 	} else {
-		s.recall(p.run)
+		s.fillFromHistory(p.run)
 	}
 	return s
 }
@@ -111,7 +110,7 @@ func (p *page) addSends(s *story) {
 			s.slots = append(s.slots, where)
 		}
 	}
-	slices.SortStableFunc(s.slots, func(a, b slot) int { return cmp.Compare(a.offset, b.offset) })
+	slices.SortStableFunc(s.slots, func(a, b slot) int { return cmp.Compare(a.Offset, b.Offset) })
 	outcome := map[histories.Type]string{histories.OK: "acknowledged", histories.Weak: "acknowledged weakly", histories.Fail: "refused"}
 	for _, x := range s.sends {
 		last := x.last()

@@ -91,6 +91,19 @@ func TestWhoHadWhat(t *testing.T) {
 	}
 }
 
+func TestStoryShowsTheTopicThatHadTheMessage(t *testing.T) {
+	all := events(t, "1 n1 opened 0 0", "101 n1 appended 0 10 0 c1", "2500 n1 opened 0 0", "3010 n1 appended 0 10 0 c2")
+	all[3].Topic++ // recreated after the wipe
+	lines := told(neverCopied(), histories.HarmDisk, all)
+	require.Contains(t, lines[0], "unflushed")
+	require.Contains(t, lines[len(lines)-1], "gone")
+}
+
+func TestAnOlderBatchIsNotTheMessage(t *testing.T) {
+	all := events(t, "1 n1 opened 0 0", "50 n1 appended 0 10 0 c1", "3010 n1 appended 0 10 0 c2")
+	require.Contains(t, told(neverCopied(), histories.HarmNone, all)[0], "replaced")
+}
+
 func TestWithoutEventsNothingIsGuessed(t *testing.T) {
 	lines := strings.ReplaceAll(strings.Join(told(neverCopied(), histories.HarmDisk, nil), "\n"), "leads ", "")
 	require.Equal(t, "102 send 4 | unrecorded | unrecorded\n1000 wipe n1 | wipe unrecorded | unrecorded\n4030 in the end | replaced | unrecorded", lines)

@@ -1,17 +1,15 @@
-// Package coverage says which states of a replication protocol a run has reached, by the event logs
-// of its nodes. It judges nothing: a bug can only show in a state that some run reaches.
-//
-// The states do not guide which seeds are run: a search that varied those which reached something
-// new caught 31 of 40 planted bugs, where plain seeds caught 30 with less processor time.
+// Package coverage reports which states of a replication protocol a run reached, according to the
+// event logs of its nodes. It affects neither the verdict nor the choice of seeds.
 package coverage
 
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -51,34 +49,41 @@ func States() []string {
 	}
 }
 
-// after is how long after its heal a fault still counts for a state: a node that returns needs some
-// time to notice what it has missed.
-const after = 2 * time.Second
+// faultWindow is how long after its heal a fault is still associated with a state, in ns. A node that
+// returns needs some time to notice that it is behind.
+const faultWindow = int64(2 * time.Second)
 
-// Reached returns the states of a run. Each has the sorted names of the faults that were on
-// when it was reached, or had just been healed.
+// Reached returns the states of a run. Each has the sorted names of the faults that were active or
+// recently healed when the state was reached.
 func Reached(run *recorded.Run) map[string][]string {
-	w := walk{
-		logs: make(map[place]*replica), groups: make(map[place]*group), acked: make(map[batch]bool),
-		strikes: run.Strikes, reached: make(map[string]map[string]bool),
+	c := collector{
+		faults:   run.Timeline,
+		reached:  make(map[string]map[string]bool),
+		replicas: make(map[*replay.Replica]*replicaMarks),
+		groups:   make(map[*replay.Group]*groupMarks),
+		acked:    make(map[batch]bool),
 	}
-	for _, e := range run.NodeLog().All() {
-		w.take(e)
+	for r, e := range replay.New(replay.Leadership).Walk(replay.EventsOf(run.NodeLog())) {
+		c.now = e.Time
+		c.diskEvent(r, e)
+		c.leaderEvent(r, e)
 	}
 	all := make(map[string][]string)
-	for state, faults := range w.reached {
+	for state, faults := range c.reached {
 		all[state] = slices.AppendSeq([]string{}, maps.Keys(faults))
 		slices.Sort(all[state])
 	}
 	return all
 }
 
-// place names a node's log or, without a node, the log that a group replicates.
-type place struct {
-	node  string
-	group int32
-	topic uint64 // 0, as part: the nodes have one log for all partitions
-	part  int32
+// collector collects the states of one run.
+type collector struct {
+	faults   timeline.Timeline
+	now      int64
+	reached  map[string]map[string]bool // fault names by state
+	replicas map[*replay.Replica]*replicaMarks
+	groups   map[*replay.Group]*groupMarks
+	acked    map[batch]bool
 }
 
 type batch struct {
@@ -87,142 +92,124 @@ type batch struct {
 	offset int64
 }
 
-// replica is what a node has said of one log.
-type replica struct {
-	group    int32
-	end      int64
-	leads    int64 // the last epoch that it has led, until it appends an entry of another one
-	led      bool
-	cut      bool // since it led last
-	lost     bool // likewise
-	justCut  bool // and nothing was appended since
-	inSync   int
-	assigned int64 // version
+// replicaMarks remembers the first step of the states that take two.
+type replicaMarks struct {
+	truncated, lost bool              // since the replica last became the leader
+	justTruncated   bool              // and nothing was appended since
+	newest          replay.Assignment // the one with the highest version that it received
 }
 
-// group is what the nodes have said of a log that they replicate.
-type group struct {
-	leader    string
-	epoch     int64
-	committed bool // in that epoch
+// groupMarks is like replicaMarks for a whole group.
+type groupMarks struct {
+	newest    *replay.Term // the first term of the highest epoch
+	committed bool         // in that epoch
 	voters    string
 }
 
-// walk goes through the events of a run.
-type walk struct {
-	apart   bool // each partition has its own log
-	logs    map[place]*replica
-	groups  map[place]*group
-	acked   map[batch]bool
-	strikes []histories.Strike
-	now     int64
-	reached map[string]map[string]bool
+func marksOf[K comparable, V any](m map[K]*V, key K) *V {
+	if m[key] == nil {
+		m[key] = new(V)
+	}
+	return m[key]
 }
 
-// note notes a state, if it is so.
-func (w *walk) note(state string, so bool) {
-	if !so {
+// note records a state if it was reached.
+func (c *collector) note(state string, reached bool) {
+	if !reached {
 		return
 	}
-	if w.reached[state] == nil {
-		w.reached[state] = make(map[string]bool)
+	if c.reached[state] == nil {
+		c.reached[state] = make(map[string]bool)
 	}
-	for i := range w.strikes {
-		if s := &w.strikes[i]; !s.Missed && s.From <= w.now && w.now-int64(after) <= s.To {
-			w.reached[state][s.Name] = true
-		}
+	for s := range c.faults.All(timeline.Between(c.now-faultWindow, c.now)) {
+		c.reached[state][s.Name] = true
 	}
 }
 
-func entry[V any](m map[place]*V, at place) *V {
-	if m[at] == nil {
-		m[at] = new(V)
+func (c *collector) diskEvent(r *replay.Replica, e *histories.NodeEvent) {
+	switch shorter := r.End < r.Prev.End; {
+	case e.Kind == histories.NodeOpened && shorter:
+		c.note(lostLog, r.End == 0)
+		c.note(lostTail, r.End > 0)
+		marksOf(c.replicas, r).lost = true
+	case e.Kind == histories.NodeCut && shorter:
+		m := marksOf(c.replicas, r)
+		c.note(cut, true)
+		c.note(cutTwice, m.justTruncated)
+		m.truncated, m.justTruncated = true, true
+	case e.Kind == histories.NodeAppended:
+		c.appended(r, e)
 	}
-	return m[at]
+	c.note(begun, e.Kind == histories.NodeBegun)
+	c.note(removed, e.Kind == histories.NodeRemoved)
+	c.note(diskFailed, e.Kind == histories.NodeFailed)
 }
 
-func (w *walk) take(e *histories.NodeEvent) {
-	at := place{node: e.Node}
-	if w.apart = w.apart || e.Kind == histories.NodeOpened && e.Topic != 0; w.apart {
-		at.topic, at.part = e.Topic, e.Part
+func (c *collector) appended(r *replay.Replica, e *histories.NodeEvent) {
+	m := marksOf(c.replicas, r)
+	m.justTruncated = false
+	c.note(deleted, e.Deletes != 0)
+	// After a restart or a truncation, a former leader may fetch entries of its own epoch.
+	if t := r.Term; t == nil || t.Epoch != e.Epoch || r.Opened > t.From || m.truncated {
+		return
 	}
-	r := entry(w.logs, at)
-	if e.Kind == histories.NodeOpened && !w.apart {
-		r.group = e.Group
-	}
-	w.now, at.node, at.group = e.Time, "", r.group
-	g := entry(w.groups, at)
-	w.ofDisk(e, r, g)
-	w.ofLeader(e, r, g)
-}
-
-func (w *walk) ofDisk(e *histories.NodeEvent, r *replica, g *group) {
-	switch e.Kind {
-	case histories.NodeOpened:
-		w.note(lostLog, r.end > 0 && e.End == 0)
-		w.note(lostTail, r.end > e.End && e.End > 0)
-		r.lost, r.end, r.leads = r.lost || r.end > e.End, e.End, 0
-	case histories.NodeAppended:
-		if e.Epoch != r.leads {
-			r.leads = 0
-		}
-		w.note(twoLeaders, r.leads > 0 && r.leads < g.epoch)
-		w.note(deleted, e.Deletes != 0)
-		if e.Voters != "" && r.leads > 0 {
-			w.note(members, g.voters != "" && g.voters != e.Voters)
-			g.voters = e.Voters
-		}
-		r.end, r.justCut = e.End, false
-	case histories.NodeCut:
-		if e.End < r.end {
-			w.note(cut, true)
-			w.note(cutTwice, r.justCut)
-			r.end, r.cut, r.justCut, r.leads = e.End, true, true, 0
-		}
-	case histories.NodeBegun:
-		w.note(begun, true)
-		r.end = e.End
-	case histories.NodeRemoved:
-		w.note(removed, true)
-	case histories.NodeFailed:
-		w.note(diskFailed, true)
+	g := marksOf(c.groups, r.Group)
+	c.note(twoLeaders, e.Epoch < g.newest.Epoch)
+	if e.Voters != "" {
+		c.note(members, g.voters != "" && g.voters != e.Voters)
+		g.voters = e.Voters
 	}
 }
 
-func (w *walk) ofLeader(e *histories.NodeEvent, r *replica, g *group) {
+func (c *collector) leaderEvent(r *replay.Replica, e *histories.NodeEvent) {
 	switch e.Kind {
 	case histories.NodeLed:
-		if e.Epoch > g.epoch || g.leader == "" {
-			w.note(newLeader, g.leader != "" && g.leader != e.Node)
-			w.note(leadsAgain, r.led && g.leader != e.Node)
-			w.note(emptyEpoch, g.leader != "" && !g.committed)
-			g.leader, g.epoch, g.committed = e.Node, e.Epoch, false
-		}
-		w.note(leadsAfterCut, r.cut)
-		w.note(leadsAfterLoss, r.lost)
-		r.leads, r.led, r.cut, r.lost = e.Epoch, true, false, false
+		c.termBegan(r)
+	case histories.NodeAssigned:
+		c.assigned(r)
 	case histories.NodeCommitted:
-		g.committed = g.committed || e.Epoch == g.epoch
-		w.note(alone, e.Alone)
+		if g := marksOf(c.groups, r.Group); g.newest != nil && e.Epoch == g.newest.Epoch {
+			g.committed = true
+		}
+		c.note(alone, e.Alone)
 	case histories.NodeAcknowledged:
 		if b := (batch{e.Topic, e.Part, e.Offset}); e.Topic != 0 {
-			w.note(repeated, w.acked[b])
-			w.acked[b] = true
+			c.note(repeated, c.acked[b])
+			c.acked[b] = true
 		}
 	case histories.NodeOutOfStep:
-		w.note(outOfStep, true)
+		c.note(outOfStep, true)
 	case histories.NodeAsked:
-		w.note(withdrawn, e.Voters == "")
-	case histories.NodeAssigned:
-		if e.Version < r.assigned {
+		c.note(withdrawn, e.Voters == "")
+	}
+}
+
+func (c *collector) termBegan(r *replay.Replica) {
+	m, g := marksOf(c.replicas, r), marksOf(c.groups, r.Group)
+	c.note(leadsAfterCut, m.truncated)
+	c.note(leadsAfterLoss, m.lost)
+	m.truncated, m.lost = false, false
+	if old := g.newest; old != nil {
+		if r.Term.Epoch <= old.Epoch {
 			return
 		}
-		n := len(strings.FieldsFunc(e.Voters, func(c rune) bool { return c == ',' }))
-		w.note(shrunk, n < r.inSync)
-		w.note(grown, r.inSync > 0 && n > r.inSync)
-		w.note(lastInSync, n == 1 && r.inSync > 1)
-		w.note(leaderless, e.Leader < 0)
-		w.note(unclean, e.Unclean > 0 && e.Unclean == e.Epoch)
-		r.inSync, r.assigned = n, e.Version
+		c.note(newLeader, old.Leader != r)
+		c.note(leadsAgain, old.Leader != r && r.Prev.Term != nil)
+		c.note(emptyEpoch, !g.committed)
 	}
+	g.newest, g.committed = r.Term, false
+}
+
+func (c *collector) assigned(r *replay.Replica) {
+	m, a := marksOf(c.replicas, r), r.Assignment
+	if a.Version < m.newest.Version {
+		return
+	}
+	before, after := len(m.newest.ISR), len(a.ISR)
+	c.note(shrunk, after < before)
+	c.note(grown, before > 0 && after > before)
+	c.note(lastInSync, after == 1 && before > 1)
+	c.note(leaderless, a.Leaderless)
+	c.note(unclean, a.Unclean > 0 && a.Unclean == a.Epoch)
+	m.newest = *a
 }

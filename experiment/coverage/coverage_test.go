@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	h "github.com/assay-project/assay/histories"
 )
 
@@ -16,7 +17,7 @@ type events = []h.NodeEvent
 
 func reached(all events, strikes []h.Strike) map[string][]string {
 	run := recorded.Of(h.History{}).WithNodes(all)
-	run.Strikes = strikes
+	run.Timeline = timeline.Of(&h.Events{Strikes: strikes})
 	return Reached(run)
 }
 

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -14,14 +16,14 @@ import (
 const lasting = int64(10 * time.Second)
 
 // explain names the fault or the promote after which each leadership but the first one began.
-func explain(led []Leadership, ev *histories.Events, group int) {
+func explain(led []Leadership, run *recorded.Run, group int) {
 	for i := 1; i < len(led); i++ {
 		now := &led[i]
-		s := strikeBefore(ev, &led[i-1], now)
+		s := strikeBefore(run.Timeline, &led[i-1], now)
 		if s != nil {
 			now.After = s.String()
 		}
-		promote := promoteOf(ev, now, group)
+		promote := promoteOf(run.Events, now, group)
 		switch {
 		case promote == nil:
 		case promote.Promote.Forced:
@@ -45,13 +47,9 @@ func promoteOf(ev *histories.Events, l *Leadership, group int) *histories.Noted 
 
 // strikeBefore returns the latest strike that may be why the leadership passed on: one at the old
 // leader if there is one, or else one at the new leader, or else any. nil: there is none.
-func strikeBefore(ev *histories.Events, before, now *Leadership) *histories.Strike {
+func strikeBefore(faults timeline.Timeline, before, now *Leadership) *histories.Strike {
 	var of [3]*histories.Strike
-	for i := range ev.Strikes {
-		s := &ev.Strikes[i]
-		if s.Missed || s.From > now.From || s.To != histories.Never && s.To+lasting < now.From {
-			continue
-		}
+	for s := range faults.All(timeline.Between(now.From-lasting, now.From)) {
 		switch {
 		case slices.Contains(s.Nodes, before.Node) && s.From >= before.From || s.Harm == histories.HarmLeadership:
 			of[0] = s

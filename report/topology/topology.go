@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -63,35 +64,38 @@ type Replica struct {
 // Of returns the topology of a run. Without node events, changes of leaders are known from what
 // clients were answered, so each is seen with the new leader's first answer.
 func Of(run *recorded.Run) *Topology {
-	ev, ends := run.Events, endsOf(run)
-	told := listen(run.NodeLog(), ev, run.End())
-	members := ev.Groups()
-	t := &Topology{Groups: max(len(members), told.groups, 1), End: run.End(), ByNodes: len(told.logs) > 0}
-	var answers map[int32]*leaders
-	if !t.ByNodes {
-		answers = answered(run, t.Groups)
+	state := replayLeadership(run)
+	t := &Topology{Groups: max(len(run.Events.Groups()), 1), End: run.End()}
+	for _, g := range state.Groups {
+		t.ByNodes = t.ByNodes || hasLeadership(g)
+		if g.ID.Topic == 0 {
+			t.Groups = max(t.Groups, int(g.ID.Part)+1)
+		}
 	}
-	topics := told.topics(run)
-	logs := make(map[int32]*leaders)
+	if !t.ByNodes {
+		observeLeaders(run, state, t.Groups)
+	}
+	t.fill(run, state)
+	return t
+}
+
+// fill adds the partitions and nodes. The state may come from event logs or from observations.
+func (t *Topology) fill(run *recorded.Run, state *replay.State) {
+	ev, ends, members := run.Events, endsOf(run), run.Events.Groups()
+	isr := make(map[int32]*replay.Assignment)
 	for _, part := range alive(run) {
 		p := Partition{Number: part, Topic: run.Topics[part], Group: histories.GroupOf(part, t.Groups)}
-		log := answers[part]
-		if t.ByNodes {
-			log = told.log(part, p.Group, topics)
-		}
-		if log != nil {
-			p.Leaders = closed(log.led, t.End)
-			explain(p.Leaders, ev, p.Group)
-		}
-		logs[part] = log
+		logs := logsOf(run, state, &p)
+		p.Leaders, isr[part] = leaderships(run, state, logs), finalISR(logs)
+		explain(p.Leaders, run, p.Group)
 		t.Partitions = append(t.Partitions, p)
 	}
-	t.Nodes = t.nodes(members, ends, told)
+	t.Nodes = t.nodes(members, ends, state)
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		lead := cmp.Or(ev.Leader(p.Number), p.last(t.End))
 		for _, n := range t.Nodes {
-			replica := Replica{Role: role(n, lead, members[p.Group], logs[p.Number]), End: histories.Unset}
+			replica := Replica{Role: role(n, lead, members[p.Group], isr[p.Number]), End: histories.Unset}
 			if end, ok := ends[copyOf{p.Number, n}]; ok {
 				replica.End = end
 			}
@@ -101,7 +105,6 @@ func Of(run *recorded.Run) *Topology {
 			p.Replicas = append(p.Replicas, replica)
 		}
 	}
-	return t
 }
 
 // copyOf is a replica of a partition.
@@ -146,14 +149,14 @@ func (p *Partition) last(end int64) string {
 	return ""
 }
 
-// role returns what a node is for a partition that lead leads. log may be nil.
-func role(node, lead string, members []string, log *leaders) Role {
+// role returns what a node is for a partition that lead leads. isr may be nil.
+func role(node, lead string, members []string, isr *replay.Assignment) Role {
 	switch {
 	case node == lead:
 		return Leader
-	case log != nil && log.synced != nil && slices.Contains(log.synced, node):
+	case isr != nil && isr.InSync(node):
 		return InSync
-	case log != nil && log.synced != nil:
+	case isr != nil:
 		return NotInSync
 	case slices.Contains(members, node):
 		return Follower
@@ -163,17 +166,8 @@ func role(node, lead string, members []string, log *leaders) Role {
 	return Unknown
 }
 
-// closed returns the leaderships with those that last to the end of the run cut there.
-func closed(all []Leadership, end int64) []Leadership {
-	all = slices.Clone(all)
-	for i := range all {
-		all[i].To = min(all[i].To, end)
-	}
-	return slices.DeleteFunc(all, func(l Leadership) bool { return l.From > l.To })
-}
-
 // nodes returns all nodes that have replicas, in the order of their numbers.
-func (t *Topology) nodes(members map[int][]string, ends map[copyOf]int64, told *told) []string {
+func (t *Topology) nodes(members map[int][]string, ends map[copyOf]int64, state *replay.State) []string {
 	all := make(map[string]bool)
 	for _, group := range members {
 		for _, n := range group {
@@ -183,9 +177,11 @@ func (t *Topology) nodes(members map[int][]string, ends map[copyOf]int64, told *
 	for at := range ends {
 		all[at.node] = true
 	}
-	for n, p := range told.nodes {
-		if len(p.opened) > 0 { // else it is a controller
-			all[n] = true
+	for _, g := range state.Groups {
+		for _, r := range g.Replicas {
+			if r.Complete { // a controller opens no log
+				all[r.Node] = true
+			}
 		}
 	}
 	for i := range t.Partitions {

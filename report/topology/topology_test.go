@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 )
@@ -83,11 +84,12 @@ func TestSteppedDown(t *testing.T) {
 }
 
 // TestPartitionsOfTheirOwn: controllers assign leaders, and say who is in sync. The topics of the
-// nodes are matched with those of the history by what was acknowledged.
+// nodes are matched with those of the history by name and index.
 func TestPartitionsOfTheirOwn(t *testing.T) {
 	h := histtest.New()
 	h.Did(histories.NewGroupNote(0, "n1", "n2", "n3"))
 	h.At(2*s).Send(0, 4, 100).On("n2").OK(7)
+	h.Poll(1, 3, 0).Fail()
 	h.At(10*s).Leader(3, "n1")
 	h.Leader(4, "n2")
 	h.Replica("n2", 4, 1, 2, 3)
@@ -111,7 +113,7 @@ func TestPartitionsOfTheirOwn(t *testing.T) {
 	require.Len(t, top.Rows(), 2)
 }
 
-// TestTwoTopicsClaimOnePartition: the topic with more matching answers counts, every time.
+// TestTwoTopicsClaimOnePartition: without creation times, the later topic counts, every time.
 func TestTwoTopicsClaimOnePartition(t *testing.T) {
 	h := histtest.New()
 	var events []histories.NodeEvent
@@ -167,4 +169,35 @@ func TestRows(t *testing.T) {
 	require.Equal(t, []int32{0, 2}, rows[0].Parts)
 	require.Len(t, top.Changes(), 2)
 	require.Equal(t, []string{"n1", "n2"}, top.Nodes)
+}
+
+// A topic that is lost and recreated keeps its partition numbers, so both logs count. One that was
+// replaced before the first acknowledgement does not.
+func TestRecreatedTopic(t *testing.T) {
+	var events []histories.NodeEvent
+	for i, at := range []float64{0.5, 1, 6} {
+		topic, node := uint64(i+1), []string{"n3", "n1", "n2"}[i]
+		creates := func(e *histories.NodeEvent) { e.Makes, e.Name = topic, "log" }
+		events = append(events,
+			event(at, node, histories.NodeAppended, of(topic, 0), creates), event(at, node, histories.NodeLed, of(topic, 0)))
+	}
+	require.Equal(t, []Leadership{
+		{Node: "n1", From: int64(s), To: int64(6 * s)},
+		{Node: "n2", From: int64(6 * s), To: int64(10 * s), After: "kill n1 at 5.0s"},
+	}, Of(recorded.Of(killed().History()).WithNodes(events)).Partitions[0].Leaders)
+}
+
+// Samples of the leader and the ISR are enough, even if each lacks some fields.
+func TestPartialObservations(t *testing.T) {
+	run, state, log := recorded.Of(killed().History()), replay.New(replay.Leadership), replay.ObservedLog(0)
+	state.Observe(replay.Observation{Time: int64(s), Log: log, Leader: "n1"})
+	state.Observe(replay.Observation{Time: int64(6 * s), Log: log, Leader: "n2", Epoch: new(int64(4))})
+	state.Observe(replay.Observation{Time: int64(7 * s), Log: log, ISR: []string{"n2"}})
+	top := &Topology{Groups: 1, End: run.End()}
+	top.fill(run, state)
+	require.Equal(t, []Leadership{
+		{Node: "n1", From: int64(s), To: int64(6 * s)},
+		{Node: "n2", Epoch: 4, From: int64(6 * s), To: int64(10 * s), After: "kill n1 at 5.0s"},
+	}, top.Partitions[0].Leaders)
+	require.Equal(t, []Replica{{NotInSync, histories.Unset}, {Leader, histories.Unset}}, top.Partitions[0].Replicas)
 }
