@@ -103,8 +103,12 @@ func TestSentences(t *testing.T) {
 			s.stores(1, "n1")
 			s.acks()
 			s.strikes(2*time.Second, "unplug", histories.HarmUnsynced, "n1")
+			s.History()[len(s.History())-2].Event.Traits = histories.Crashes
 			s.leads(3, "n1")
 		}, cause.NeverFlushed, "lost power at 2.0 s before it was flushed"},
+		"a fault without traits is only named": {func(s *scene) {
+			s.strikes(2*time.Second, "outage", histories.HarmDisk, "n1")
+		}, cause.NotKnown, "the fault outage struck n1"},
 		"a violation without fields is quoted": {func(s *scene) {
 			s.acks()
 			s.found = []checker.Anomaly{{Class: checker.Invariant, Explanation: "my rule: at 3.0s n2 failed"}}

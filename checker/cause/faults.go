@@ -16,15 +16,16 @@ import (
 func describeFault(k *histories.Strike, nodes []string) string {
 	subject := cmp.Or(text.And(nodes), "the cluster")
 	was := subject + text.Plural(max(len(nodes), 1), " was ", " were ")
-	wipes := k.Harm == histories.HarmDisk && !k.Has(histories.RemovesMember)
+	// A harm is only what a fault can destroy. Without a crash, it proves no power loss or wipe.
+	wipes := k.Harm == histories.HarmDisk && k.Has(histories.Crashes) && !k.Has(histories.RemovesMember)
 	switch {
-	case k.Harm == histories.HarmUnsynced:
+	case k.Harm == histories.HarmUnsynced && k.Has(histories.Crashes):
 		return subject + " lost power"
 	case k.Harm == histories.HarmLeadership:
 		return "an operator asked for another leader"
 	case (wipes || k.Harm == histories.HarmBits) && len(nodes) > 0:
 		return describeDamage(k, nodes)
-	case k.Harm == histories.HarmDisk: // the crash is only a part of it
+	case k.Harm == histories.HarmDisk: // "killed" or "removed" would hide the lost disk
 	case k.FailsReads():
 		return "disk reads of " + subject + " began to fail"
 	case k.Harm == histories.HarmWrites:
