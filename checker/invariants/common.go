@@ -142,7 +142,7 @@ func commitQuorum() Rule {
 		Statement: "a leader commits an entry only when the required replicas have it",
 		Notes: "Those are the configured number, a majority, or the whole ISR with at least min.insync.replicas members. " +
 			"With flush=sync they must have flushed it. A leader's commit position never decreases.",
-		Source: "Raft paper, sections 5.3 and 5.4.2",
+		Source: "Raft sections 5.3 and 5.4.2",
 	}, histories.NodeCommitted)
 }
 
@@ -165,7 +165,7 @@ func ReplicaAckTruthful(flushed bool) Rule {
 		Name: "replica-ack-truthful", Number: 44, Modes: AllModes, Needs: LogContents | Roles,
 		Statement: "a follower acknowledges, and its leader counts, only entries that the follower has stored",
 		Notes:     "With flush=sync it must have flushed them. A sample of the acknowledgements is checked.",
-		Source:    "Raft paper, figure 2 (matchIndex)",
+		Source:    "Raft figure 2 (matchIndex)",
 	}, histories.NodeCounted)
 	expired := r.unlessExpired()
 	r.check = func(s *state, n *node, e *event) outcome {
@@ -337,7 +337,7 @@ func ResetKeepsCommitted() Rule {
 	r := define(Definition{
 		Name: "reset-keeps-committed", Number: 50, Modes: AllModes, Needs: LogContents | Roles,
 		Statement: "a follower that resets its log or installs a snapshot discards no committed entry after the new start",
-		Source:    "Raft paper, section 7",
+		Source:    "Raft section 7",
 	}, histories.NodeBegun)
 	damaged := r.unlessDiskDamaged()
 	lostTail := r.unless("lost-tail", "a partition's log lost its tail in a restart, so it may end before its start offset")

@@ -11,7 +11,7 @@ import (
 	"github.com/assay-project/assay/internal/text"
 )
 
-// This file has the rules of Raft. "Raft paper" is Ongaro and Ousterhout, In Search of an
+// This file has the rules of Raft. Sources refer to Ongaro and Ousterhout, In Search of an
 // Understandable Consensus Algorithm (extended version).
 
 // OneVotePerTerm returns rule 29.
@@ -19,7 +19,7 @@ func OneVotePerTerm() Rule {
 	r := define(Definition{
 		Name: "one-vote-per-term", Number: 29, Modes: Raft, Needs: Roles,
 		Statement: "a node votes for at most one candidate in an epoch, and never forgets its epoch or its vote",
-		Source:    "Raft paper, section 5.2",
+		Source:    "Raft section 5.2",
 	}, histories.NodeOpened, histories.NodeRecorded)
 	newMember := r.unless("new-member", "the node started with an empty disk, and so has a new identity")
 	restored := r.unless("restored-backup", "a fault replaced the node's disk with a backup")
@@ -54,7 +54,7 @@ func ElectionRestriction() Rule {
 	r := define(Definition{
 		Name: "election-restriction", Number: 51, Modes: Raft, Needs: LogContents | Roles,
 		Statement: "a node votes only for a candidate whose log is at least as up to date as its own",
-		Source:    "Raft paper, section 5.4.1",
+		Source:    "Raft section 5.4.1",
 	}, histories.NodeRecorded)
 	snapshot := r.unless("only-snapshot", "the voter has only a snapshot, which was committed without it")
 	type nodeEpoch struct {
@@ -94,7 +94,7 @@ func ElectionQuorum() Rule {
 	r := define(Definition{
 		Name: "election-quorum", Number: 31, Modes: Raft, Needs: LogContents | Roles,
 		Statement: "a leader has the durable votes of a majority of the members",
-		Source:    "Raft paper, section 5.2",
+		Source:    "Raft section 5.2",
 	}, histories.NodeLed)
 	r.check = func(_ *state, n *node, e *event) outcome {
 		var votes, quorum int
@@ -202,7 +202,7 @@ func ReadConfirmsLeadership(lease time.Duration) Rule {
 		Name: "read-confirms-leadership", Number: 33, Modes: Raft, Needs: LogContents | Roles | ClientReads | SequenceErrors,
 		Statement: "a leader serves a read only after a majority has confirmed that it still leads, or within its lease",
 		Notes:     "The same holds when it rejects a batch as out of order.",
-		Source:    "Raft paper, section 8",
+		Source:    "Raft section 8",
 	})
 	reconfigured := r.unless("membership-changed", "the membership changed during the request")
 	r.checkRead = func(s *state, n *node, q *read) outcome {

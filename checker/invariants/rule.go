@@ -34,7 +34,7 @@ type Exemption struct {
 
 // Sources that several rules share.
 const (
-	raftProperties  = "Raft paper, figure 3"
+	raftProperties  = "Raft figure 3"
 	brokerDesign    = "docs/broker.md"
 	masterSlaveSpec = "broker/replication/masterslave/README.md"
 )

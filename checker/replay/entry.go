@@ -61,8 +61,8 @@ func (x *Entry) Config() *Entry {
 	return x.PrevConfig
 }
 
-// Newer reports whether a log that ends with x is more up to date than one that ends with y (Raft,
-// section 5.4.1). Nil stands for an empty log.
+// Newer reports whether a log that ends with x is more up to date than one that ends with y
+// (Raft section 5.4.1). Nil stands for an empty log.
 func (x *Entry) Newer(y *Entry) bool {
 	switch {
 	case x == nil || y == nil:
