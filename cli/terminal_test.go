@@ -68,7 +68,7 @@ func TestListIsShort(t *testing.T) {
 
 func TestExplain(t *testing.T) {
 	ids := checker.Classes()
-	_, rules, _ := strings.Cut(readPage(t, "../docs/anomalies.md"), "| rule | what must hold")
+	_, rules, _ := strings.Cut(readPage(t, "../docs/anomalies.md"), "| Number | Rule |")
 	for _, m := range regexp.MustCompile(`(?m)^\| ([\d, ]+) \|`).FindAllStringSubmatch(rules, -1) {
 		ids = append(ids, strings.Split(m[1], ", ")...)
 	}
@@ -87,7 +87,12 @@ func TestExplain(t *testing.T) {
 	t.Chdir(t.TempDir()) // no repository is near
 	require.Contains(t, runCLI(t, "explain", "vms-04").stdout, "takes with it what nobody had copied\n\n  Async copies")
 	require.Contains(t, runCLI(t, "explain", "never", "copied").stdout, "never-copied, a cause:\n  Only one node")
-	require.Contains(t, runCLI(t, "explain", "rule", "8").stdout, "Nothing is written after the disk refused")
+	require.Contains(t, runCLI(t, "explain", "rule", "8").stdout, "A node appends nothing after a write or a sync has failed")
+	byName := runCLI(t, "explain", "leader-completeness").stdout
+	require.Contains(t, byName, "- unclean-election: ")
+	for _, alias := range []string{"5", "rule-5", "Rule 5,"} {
+		require.Equal(t, byName, runCLI(t, "explain", alias).stdout)
+	}
 }
 
 func TestNearest(t *testing.T) {
