@@ -92,6 +92,9 @@ func (p *prepared) sum(all []judge.Summary, asked Seeds) judge.Summary {
 		sum.Interrupted = true
 		sum.Unknown = append(sum.Unknown, fmt.Sprintf("interrupted: %d of %d seeds were run", len(all), asked.N))
 		settle(&sum, judge.ExitUnknown)
+		if sum.Exit == judge.ExitUnknown {
+			addReasons(&sum, judge.ReasonInterrupted)
+		}
 	}
 	if sum.Exit == judge.ExitValid && !p.asked.swarms() { // there each seed has its own configuration
 		sum.NotPromised = all[0].NotPromised
@@ -146,7 +149,21 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 	slices.SortStableFunc(sum.Anomalies, judge.CompareAnomalies)
 	settle(&sum, sum.Exit)
 	sum.Causes = firstCause(all, sum.Exit)
+	for i := range all {
+		if all[i].Exit == sum.Exit {
+			addReasons(&sum, all[i].Reasons...)
+		}
+	}
 	return sum
+}
+
+// addReasons adds the codes that a summary does not have yet.
+func addReasons(sum *judge.Summary, reasons ...judge.Reason) {
+	for _, r := range reasons {
+		if !slices.Contains(sum.Reasons, r) {
+			sum.Reasons = append(sum.Reasons, r)
+		}
+	}
 }
 
 // firstCause returns the first cause of the first seed with the verdict of all, if there is one.

@@ -23,6 +23,14 @@ func TestEachSeedKeepsItsReason(t *testing.T) {
 	}
 }
 
+func TestReasonCodesAreMergedOverSeeds(t *testing.T) {
+	both := []judge.Reason{judge.ReasonNoFaultEffect, judge.ReasonTooLittleLoad}
+	seeds := []judge.Summary{{Exit: judge.ExitUnknown, Reasons: both[:1]}, {}, {Exit: judge.ExitUnknown, Reasons: both}}
+	require.Equal(t, both, sumUp(&Spec{}, seeds, "").Reasons)
+	seeds[1].Exit = judge.ExitInvalid
+	require.Empty(t, sumUp(&Spec{}, seeds, "").Reasons, "the verdict is conclusive")
+}
+
 func TestRuleCountsAreSummedOverSeeds(t *testing.T) {
 	counts := func(n int) []checker.RuleCount {
 		return []checker.RuleCount{{Rule: "a", Checked: 5 * n, Violated: n, Exempted: map[string]int{"used": n, "unused": 0}}}
