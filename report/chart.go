@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // The charts are drawn in a box of chartW by chartH units that the page stretches to its width, so
@@ -219,7 +220,7 @@ func throughputChart(st *Stats) chart {
 		}
 	}
 	for n := int64(0); n <= top; n += step {
-		c.YTicks = append(c.YTicks, tick{At: 100 * float64(n) / float64(top), Label: group(n)})
+		c.YTicks = append(c.YTicks, tick{At: 100 * float64(n) / float64(top), Label: text.Thousands(n)})
 	}
 	return c
 }

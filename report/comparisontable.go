@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // maxPartitionRows bounds how many partitions have a row of their own.
@@ -78,25 +79,25 @@ func (c *Comparison) rows() []comparisonRow {
 	var rows []comparisonRow
 	if c.any(func(col *Column) int64 { return col.Acked + col.Weak }) {
 		rows = append(rows, comparisonRow{label: "Messages"},
-			c.row("  acknowledged", func(col *Column) string { return group(col.Acked) }),
-			c.ranked("  lost", 0, func(col *Column) int64 { return col.Lost }, group),
-			c.ranked("  stored twice", 0, func(col *Column) int64 { return col.Duplicate }, group),
-			c.row("  acknowledged weakly", func(col *Column) string { return group(col.Weak) }))
+			c.row("  acknowledged", func(col *Column) string { return text.Thousands(col.Acked) }),
+			c.ranked("  lost", 0, func(col *Column) int64 { return col.Lost }, text.Thousands[int64]),
+			c.ranked("  stored twice", 0, func(col *Column) int64 { return col.Duplicate }, text.Thousands[int64]),
+			c.row("  acknowledged weakly", func(col *Column) string { return text.Thousands(col.Weak) }))
 		if c.any(func(col *Column) int64 { return col.WeakLost }) {
-			rows = append(rows, c.row("    lost of these", func(col *Column) string { return group(col.WeakLost) }))
+			rows = append(rows, c.row("    lost of these", func(col *Column) string { return text.Thousands(col.WeakLost) }))
 		}
 	}
 	if others := c.others(); len(others) > 0 {
 		rows = append(rows, comparisonRow{label: "Other anomalies"})
 		for _, class := range others {
-			rows = append(rows, c.ranked("  "+string(class), 0, func(col *Column) int64 { return col.counted(class) }, group))
+			rows = append(rows, c.ranked("  "+string(class), 0, func(col *Column) int64 { return col.counted(class) }, text.Thousands[int64]))
 		}
 	}
 	rows = append(rows, comparisonRow{label: "Operations"},
-		c.row("  ok", func(col *Column) string { return group(col.Ops.OK) }),
-		c.row("  refused", func(col *Column) string { return group(col.Ops.Fail) }),
-		c.row("  in doubt", func(col *Column) string { return group(col.Ops.Info) }),
-		c.row("  never sent", func(col *Column) string { return group(col.Ops.Starved) }))
+		c.row("  ok", func(col *Column) string { return text.Thousands(col.Ops.OK) }),
+		c.row("  refused", func(col *Column) string { return text.Thousands(col.Ops.Fail) }),
+		c.row("  in doubt", func(col *Column) string { return text.Thousands(col.Ops.Info) }),
+		c.row("  never sent", func(col *Column) string { return text.Thousands(col.Ops.Starved) }))
 	return append(rows, c.service()...)
 }
 

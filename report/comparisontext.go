@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // ComparisonText writes a comparison for a terminal: first what was lost and what stopped, then a
@@ -52,12 +53,12 @@ func (c *Comparison) losses() string {
 	}
 	what := " acknowledged messages" // said once
 	return c.each(func(col *Column) string {
-		text := fmt.Sprintf("lost %s of %s%s", orNone(col.Lost), group(col.Acked), what)
+		phrase := fmt.Sprintf("lost %s of %s%s", orNone(col.Lost), text.Thousands(col.Acked), what)
 		what = ""
 		if col.WeakLost > 0 {
-			text += fmt.Sprintf(", and %s of %s that were acknowledged weakly", group(col.WeakLost), group(col.Weak))
+			phrase += fmt.Sprintf(", and %s of %s that were acknowledged weakly", text.Thousands(col.WeakLost), text.Thousands(col.Weak))
 		}
-		return text
+		return phrase
 	})
 }
 
@@ -73,7 +74,7 @@ func orNone(n int64) string {
 	if n == 0 {
 		return "none"
 	}
-	return group(n)
+	return text.Thousands(n)
 }
 
 // stops says how long each did not serve, by what the load does first: send, if it sends.
@@ -100,15 +101,15 @@ func (c *Comparison) conditions() string {
 
 // basis says in a few words what the verdict of a column rests on, and where to look.
 func (p *printer) basis(c *Comparison, col *Column) {
-	text := headline(&col.Summary)
+	phrase := headline(&col.Summary)
 	switch {
 	case col.Verdict == "valid":
-		text = "no anomaly"
+		phrase = "no anomaly"
 	case col.Verdict == "permitted" && col.Why != "":
 		first := ordered(col.Anomalies)[0]
-		text = fmt.Sprintf("%s x %s: %s", first.Class, group(first.Count), exemptionText(col.exemption, col.Why))
+		phrase = fmt.Sprintf("%s x %s: %s", first.Class, text.Thousands(first.Count), exemptionText(col.exemption, col.Why))
 	}
-	p.item(2, fmt.Sprintf("%s: %s, %s", col.Name, col.Verdict, text))
+	p.item(2, fmt.Sprintf("%s: %s, %s", col.Name, col.Verdict, phrase))
 	if len(col.Causes) > 0 {
 		p.paragraph(4, col.Causes[0].Text)
 	}

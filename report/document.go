@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // Document has everything about a judged run, except its history. verdict.json holds it.
@@ -93,7 +94,7 @@ func ordered(all []judge.AnomalySummary) []judge.AnomalySummary {
 func headline(s *judge.Summary) string {
 	switch s.Verdict {
 	case "valid":
-		text := "no anomaly in " + count(s.Ops.OK, "acknowledged operation") + faultClause(s)
+		text := "no anomaly in " + text.Count(s.Ops.OK, "acknowledged operation") + faultClause(s)
 		if overloaded(s, nil) {
 			text += ", but " + percentage(droppedPart(&s.Ops)) + " of the load was never sent"
 		}
@@ -140,9 +141,9 @@ func faultClause(s *judge.Summary) string {
 			felt++
 		}
 	}
-	clause := " under " + count(int64(len(s.Faults)), "fault")
+	clause := " under " + text.Count(int64(len(s.Faults)), "fault")
 	if felt < len(s.Faults) {
-		clause += ", " + group(int64(felt)) + " of them with an effect"
+		clause += ", " + text.Thousands(int64(felt)) + " of them with an effect"
 	}
 	return clause
 }
@@ -157,7 +158,7 @@ func classCounts(s *judge.Summary, permitted bool) []string {
 	var all []string
 	for _, a := range ordered(s.Anomalies) {
 		if a.Permitted == permitted {
-			all = append(all, group(a.Count)+" "+string(a.Class))
+			all = append(all, text.Thousands(a.Count)+" "+string(a.Class))
 		}
 	}
 	if all == nil {

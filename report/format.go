@@ -9,12 +9,6 @@ import (
 	"github.com/assay-project/assay/internal/text"
 )
 
-// group writes n with a comma between groups of three digits.
-func group(n int64) string { return text.Thousands(n) }
-
-// count is group with a noun in the right number.
-func count(n int64, noun string) string { return text.Count(n, noun) }
-
 // seconds writes a moment or a length of the run, in seconds with two digits.
 func seconds(d time.Duration) string { return text.Seconds(d, 2) }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/report/topology"
 )
 
@@ -182,9 +183,9 @@ func definitions(class string, all []Setting) g.Node {
 func facts(s *judge.Summary) []Setting {
 	all := []Setting{
 		{"target", system(s)}, {"environment", s.Env}, {"mode", s.Mode}, {"workload", s.Workload}, {"nemesis", s.Nemesis}, {"seed", fmt.Sprint(s.Seed)},
-		{"ok / weak / info / fail", fmt.Sprintf("%s / %s / %s / %s", group(s.Ops.OK), group(s.Ops.Weak), group(s.Ops.Info), group(s.Ops.Fail))},
+		{"ok / weak / info / fail", fmt.Sprintf("%s / %s / %s / %s", text.Thousands(s.Ops.OK), text.Thousands(s.Ops.Weak), text.Thousands(s.Ops.Info), text.Thousands(s.Ops.Fail))},
 		{"never sent", neverSent(&s.Ops)},
-		{"faults", group(int64(len(s.Faults)))}, {"virtual time", seconds(ms(s.VirtualMS))}, {"wall time", seconds(ms(s.WallMS))},
+		{"faults", text.Thousands(int64(len(s.Faults)))}, {"virtual time", seconds(ms(s.VirtualMS))}, {"wall time", seconds(ms(s.WallMS))},
 		{"judged in", seconds(ms(s.CheckMS))}, {"run", s.Run},
 	}
 	return slices.DeleteFunc(all, func(f Setting) bool { return f.Value == "" })

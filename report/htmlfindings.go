@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // What the page shows of anomalies at most.
@@ -72,7 +73,7 @@ func (p *page) article(of findingGroup) g.Node {
 		shown, folded = shown[:maxPageOpen], h.Details(h.Summary(h.Class("more"), g.Textf("%d more", n)), shown[maxPageOpen:])
 	}
 	return h.Article(h.Class(class),
-		h.H3(g.Textf("%s ", of.Class), h.Span(h.Class("n"), g.Text(group(of.Count))), g.Text(" "), h.Span(h.Class("tag"), g.Text(tag))),
+		h.H3(g.Textf("%s ", of.Class), h.Span(h.Class("n"), g.Text(text.Thousands(of.Count))), g.Text(" "), h.Span(h.Class("tag"), g.Text(tag))),
 		why, shown, folded,
 		g.If(more > 0, remark(g.Textf("%d more of this class in verdict.json.", more))))
 }

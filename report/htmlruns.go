@@ -13,6 +13,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // runsPerPage keeps the list quick in a browser, however many runs there are.
@@ -92,11 +93,11 @@ func RunsHTML(w io.Writer, dir string, runs []RunLine, query url.Values) error {
 	page, _ := strconv.Atoi(query.Get("page")) // anything else is the first one
 	page = min(max(page, 1), pages)
 	paging := h.P(h.Class("key"),
-		g.Textf("%s of %s, page %d of %d", group(int64(len(shown))), count(int64(len(runs)), "run"), page, pages),
+		g.Textf("%s of %s, page %d of %d", text.Thousands(int64(len(shown))), text.Count(int64(len(runs)), "run"), page, pages),
 		g.If(page > 1, to("Newer", filter, page-1)), g.If(page < pages, to("Older", filter, page+1)))
 	return write(w, frame("assay: runs in "+dir,
 		h.Header(h.H1(g.Text("Runs in "+dir)), h.P(h.Class("key"), to("all", "", 1), g.Map(listedVerdicts[:], func(v string) g.Node {
-			return g.If(counts[v] > 0, to(group(counts[v])+" "+v, v, 1))
+			return g.If(counts[v] > 0, to(text.Thousands(counts[v])+" "+v, v, 1))
 		}))),
 		h.Main(h.Section(
 			h.Form(h.Class("filter"), h.Role("search"),

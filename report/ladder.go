@@ -7,6 +7,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // ladderRows is a table of what became of messages by the acknowledgement that their producers
@@ -19,7 +20,7 @@ func ladderRows(s *judge.Summary) [][]string {
 	names := map[string]string{histories.AcksAlone: "acks=all, by its leader alone"}
 	for i := range s.Ladder {
 		r := &s.Ladder[i]
-		row := []string{cmp.Or(names[r.Acks], "acks="+r.Acks), group(r.Sent), group(r.Acknowledged), group(r.Lost), group(r.Refused), group(r.Gone), "-", "-"}
+		row := []string{cmp.Or(names[r.Acks], "acks="+r.Acks), text.Thousands(r.Sent), text.Thousands(r.Acknowledged), text.Thousands(r.Lost), text.Thousands(r.Refused), text.Thousands(r.Gone), "-", "-"}
 		if r.Acknowledged > 0 {
 			row[6], row[7] = latency(time.Duration(r.P50US)*time.Microsecond), latency(time.Duration(r.P99US)*time.Microsecond)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // ErrNoMessage is returned by Life when no op of the history sent or saw the message.
@@ -209,7 +210,7 @@ func (l *MessageLife) judge(end judge.Fate) string {
 		fate += "; no final read tells of it"
 	}
 	if read > 0 {
-		fate += fmt.Sprintf("; %s under load saw it", count(int64(read), "read"))
+		fate += fmt.Sprintf("; %s under load saw it", text.Count(int64(read), "read"))
 	}
 	if len(on) > 0 {
 		fate += "; on the disk of " + strings.Join(on, ", ")
@@ -250,7 +251,7 @@ func (l *MessageLife) judgeStored(run *recorded.Run) string {
 			last = fmt.Sprintf("; the last read of the register, at %s, found %s", histories.Seconds(op.Time), got(op))
 		}
 	}
-	return fmt.Sprintf("%s; %s returned it%s.", fate, count(read, "read"), last)
+	return fmt.Sprintf("%s; %s returned it%s.", fate, text.Count(read, "read"), last)
 }
 
 // others says how else the message was sent; empty: it was not.

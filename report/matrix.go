@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // RowStatus is what became of a row of the matrix.
@@ -96,7 +97,7 @@ func (r *MatrixRow) Text(w io.Writer, term Terminal) error {
 	p.line("%s %s", p.style.verdict(cmp.Or(verdict, "unknown"), status), strings.Join(claim, "\n"+strings.Repeat(" ", indent)))
 	if r.Status != RowUnsupported && r.Status != RowTodo {
 		p.item(indent, "expected: "+r.Expected)
-		p.item(indent, fmt.Sprintf("got: %s (%s, %.1f s)", r.Got, count(int64(r.Seeds), "seed"), float64(r.WallMS)/1000))
+		p.item(indent, fmt.Sprintf("got: %s (%s, %.1f s)", r.Got, text.Count(int64(r.Seeds), "seed"), float64(r.WallMS)/1000))
 	}
 	p.item(indent, r.Reason)
 	for _, run := range r.Runs {
@@ -113,6 +114,6 @@ func (s *Matrix) Text(w io.Writer) error {
 	p := newPrinter(Terminal{})
 	p.line("")
 	p.paragraph(0, fmt.Sprintf("%s: %d pass, %d fail, %d unknown, %d error; %d unsupported in %s, %d todo",
-		count(int64(len(s.Rows)), "row"), s.Pass, s.Fail, s.Unknown, s.Error, s.Unsupported, s.Env, s.Todo))
+		text.Count(int64(len(s.Rows)), "row"), s.Pass, s.Fail, s.Unknown, s.Error, s.Unsupported, s.Env, s.Todo))
 	return p.flush(w)
 }

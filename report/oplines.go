@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // maxShownMsgs bounds how many messages of a read are written out.
@@ -197,7 +198,7 @@ func read(op *histories.Op, about subject) string {
 	if n == 0 {
 		return "nothing" + highWater(op)
 	}
-	text := fmt.Sprintf("%s, offsets %d to %d", count(int64(n), "message"), op.Msgs[0].Offset, op.Msgs[n-1].Offset)
+	text := fmt.Sprintf("%s, offsets %d to %d", text.Count(int64(n), "message"), op.Msgs[0].Offset, op.Msgs[n-1].Offset)
 	from := max(0, min(whereabouts(op.Msgs, about)-maxShownMsgs/2, n-maxShownMsgs))
 	to := min(n, from+maxShownMsgs)
 	shown := make([]string, 0, maxShownMsgs)

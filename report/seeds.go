@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // maxSeedLines bounds how many seeds that are not valid are listed.
@@ -23,10 +24,10 @@ func SeedsText(w io.Writer, s *judge.Summary, term Terminal) error {
 	var tally []string
 	for _, v := range []string{"valid", "permitted", "unknown", "invalid", "error"} {
 		if n := byVerdict[v]; n > 0 {
-			tally = append(tally, group(n)+" "+v)
+			tally = append(tally, text.Thousands(n)+" "+v)
 		}
 	}
-	p.paragraph(0, count(int64(len(s.Seeds)), "seed")+": "+strings.Join(tally, ", "))
+	p.paragraph(0, text.Count(int64(len(s.Seeds)), "seed")+": "+strings.Join(tally, ", "))
 	p.paragraph(0, Tally(s))
 	p.times(s)
 	for _, note := range notes(&Document{Summary: *s}) {

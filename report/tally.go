@@ -5,6 +5,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // muchDropped is the part of the load, of 1, from which on a run that never sent it was not the one
@@ -14,11 +15,11 @@ const muchDropped = 0.1
 // Tally counts the operations of a run and its faults, in one line.
 func Tally(s *judge.Summary) string {
 	o := &s.Ops
-	text := fmt.Sprintf("%s ok, %s weak, %s info, %s fail", group(o.OK), group(o.Weak), group(o.Info), group(o.Fail))
+	phrase := fmt.Sprintf("%s ok, %s weak, %s info, %s fail", text.Thousands(o.OK), text.Thousands(o.Weak), text.Thousands(o.Info), text.Thousands(o.Fail))
 	if o.Starved > 0 {
-		text += ", " + group(o.Starved) + " never sent"
+		phrase += ", " + text.Thousands(o.Starved) + " never sent"
 	}
-	return text + faultClause(s)
+	return phrase + faultClause(s)
 }
 
 // droppedPart is the part of the load, of 1, that was due while every client was busy, and was
@@ -36,7 +37,7 @@ func dropped(o *histories.OpCounts) string {
 		return ""
 	}
 	return fmt.Sprintf("%s of %s operations (%s) were never sent: every client was busy when they were due",
-		group(o.Starved), group(o.Starved+o.Total()), percentage(droppedPart(o)))
+		text.Thousands(o.Starved), text.Thousands(o.Starved+o.Total()), percentage(droppedPart(o)))
 }
 
 // neverSent is the figure of dropped; "" when everything was sent.
@@ -44,7 +45,7 @@ func neverSent(o *histories.OpCounts) string {
 	if o.Starved == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s (%s)", group(o.Starved), percentage(droppedPart(o)))
+	return fmt.Sprintf("%s (%s)", text.Thousands(o.Starved), percentage(droppedPart(o)))
 }
 
 // overloaded reports whether much of the load was never sent for want of clients. Under faults,

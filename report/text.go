@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // How much a terminal shows. The rest is in the report and in --json.
@@ -82,9 +83,9 @@ func verdictTexts(s *judge.Summary, st *Stats) []string {
 		return []string{headline(s)}
 	}
 	var texts []string
-	switch acked := "no anomaly in " + count(s.Ops.OK, "acknowledged operation"); s.Verdict {
+	switch acked := "no anomaly in " + text.Count(s.Ops.OK, "acknowledged operation"); s.Verdict {
 	case "valid":
-		texts = []string{acked + faultClause(s), "no anomaly in " + count(s.Ops.OK, "operation") + faultClause(s), "no anomaly" + faultClause(s)}
+		texts = []string{acked + faultClause(s), "no anomaly in " + text.Count(s.Ops.OK, "operation") + faultClause(s), "no anomaly" + faultClause(s)}
 		if overloaded(s, st) {
 			but := ", but " + percentage(droppedPart(&s.Ops)) + " of the load was never sent"
 			texts = []string{acked + but, "no anomaly" + but}
@@ -157,7 +158,7 @@ func (p *printer) anomalies(d *Document) {
 	for _, a := range ordered(d.Summary.Anomalies) {
 		follows := above[a.Follows]
 		above[a.Class] = true
-		line := fmt.Sprintf("  %s x %s, %s", p.style.bold(string(a.Class)), group(a.Count), p.style.permitted(a.Permitted, a.Doubtful))
+		line := fmt.Sprintf("  %s x %s, %s", p.style.bold(string(a.Class)), text.Thousands(a.Count), p.style.permitted(a.Permitted, a.Doubtful))
 		if follows {
 			p.line("%s; follows from above", line)
 			continue
@@ -250,7 +251,7 @@ func functionRows(title string, st *Stats) [][]string {
 	rows := [][]string{{title, "ok", "weak", "info", "fail", "p50", "p90", "p99", "max"}}
 	for i := range st.Functions {
 		f := &st.Functions[i]
-		row := []string{f.F, group(f.Ops.OK), group(f.Ops.Weak), group(f.Ops.Info), group(f.Ops.Fail), "-", "-", "-", "-"}
+		row := []string{f.F, text.Thousands(f.Ops.OK), text.Thousands(f.Ops.Weak), text.Thousands(f.Ops.Info), text.Thousands(f.Ops.Fail), "-", "-", "-", "-"}
 		if q := f.Latency; f.Ops.OK+f.Ops.Weak > 0 {
 			row = append(row[:5], latency(q.P50), latency(q.P90), latency(q.P99), latency(q.Max))
 		}
@@ -300,7 +301,7 @@ func (p *printer) partitions(all []PartGap, together time.Duration) {
 func (p *printer) staleness(checkers []CheckerNote) {
 	for i := range checkers {
 		if behind, missed := checkers[i].Figures["stalest_poll_ms"], checkers[i].Figures["stalest_poll_messages"]; behind > 0 {
-			p.item(2, fmt.Sprintf("the stalest poll missed %s acknowledged up to %s before it", count(int64(missed), "message"), latency(time.Duration(behind*1e6))))
+			p.item(2, fmt.Sprintf("the stalest poll missed %s acknowledged up to %s before it", text.Count(int64(missed), "message"), latency(time.Duration(behind*1e6))))
 		}
 		if wait := checkers[i].Figures["longest_key_wait_ms"]; wait > 0 {
 			p.item(2, "longest time until a message with a key was acknowledged, with all its tries: "+latency(time.Duration(wait*1e6)))
@@ -354,7 +355,7 @@ func faultText(f *judge.FaultRecord) string {
 func faultRow(f *judge.FaultRecord) []string {
 	return []string{
 		f.Name, cmp.Or(f.Target, "-"), cmp.Or(nodeList(f.Nodes), "-"), seconds(ms(f.AtMS)), lasted(f),
-		group(f.OK) + "/" + group(f.Tried), clean(effectText(f)),
+		text.Thousands(f.OK) + "/" + text.Thousands(f.Tried), clean(effectText(f)),
 	}
 }
 

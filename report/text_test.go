@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // update rewrites the golden texts: go test ./report -update
@@ -442,10 +443,10 @@ func TestMeasureLoadOfAnyWorkload(t *testing.T) {
 }
 
 func TestFormats(t *testing.T) {
-	require.Equal(t, "-1,234,567", group(-1234567))
-	require.Equal(t, "999", group(999))
-	require.Equal(t, "1 fault", count(1, "fault"))
-	require.Equal(t, "0 faults", count(0, "fault"))
+	require.Equal(t, "-1,234,567", text.Thousands(-1234567))
+	require.Equal(t, "999", text.Thousands(999))
+	require.Equal(t, "1 fault", text.Count(1, "fault"))
+	require.Equal(t, "0 faults", text.Count(0, "fault"))
 	for d, want := range map[time.Duration]string{
 		850 * time.Microsecond: "850 us", 1234 * time.Microsecond: "1.23 ms", 45678 * time.Microsecond: "45.7 ms", 456 * time.Millisecond: "456 ms",
 		1500 * time.Millisecond: "1.50 s", 61 * time.Second: "61.0 s",

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/report/topology"
 )
 
@@ -50,7 +51,7 @@ const (
 
 // layout says which node has replicas of what.
 func layout(t *topology.Topology) string {
-	text := count(int64(len(t.Nodes)), "node") + ", " + count(int64(len(t.Partitions)), "partition")
+	text := text.Count(int64(len(t.Nodes)), "node") + ", " + text.Count(int64(len(t.Partitions)), "partition")
 	if t.Groups > 1 {
 		return text + fmt.Sprintf(", %d replication groups: partition p is in group p mod %d.", t.Groups, t.Groups)
 	}
@@ -122,7 +123,7 @@ func replicaCells(p *topology.Partition) []string {
 		case r.End == histories.Unset:
 			cells[i] = roles[r.Role] + "?"
 		case r.End < most:
-			cells[i] = fmt.Sprintf("%s%d, %s behind", roles[r.Role], r.End, group(most-r.End))
+			cells[i] = fmt.Sprintf("%s%d, %s behind", roles[r.Role], r.End, text.Thousands(most-r.End))
 		default:
 			cells[i] = fmt.Sprintf("%s%d", roles[r.Role], r.End)
 		}
@@ -136,7 +137,7 @@ func changeTable(changes []topology.Change) [][]string {
 	for i := range changes {
 		if left := len(changes) - maxChanges; left > 0 && i >= maxChanges/2 && i < maxChanges/2+left {
 			if i == maxChanges/2 {
-				rows = append(rows, []string{"...", fmt.Sprintf("%s more", count(int64(left), "change")), "", "", "", ""})
+				rows = append(rows, []string{"...", fmt.Sprintf("%s more", text.Count(int64(left), "change")), "", "", "", ""})
 			}
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/userlog"
 )
 
@@ -35,7 +36,7 @@ func logsHeadline(r *userlog.Result) string {
 	var parts []string
 	for _, k := range userlog.Kinds() {
 		if name, _ := kindWords(k); r.List(k).Count > 0 && k != userlog.Recovered {
-			parts = append(parts, group(r.List(k).Count)+" "+name)
+			parts = append(parts, text.Thousands(r.List(k).Count)+" "+name)
 		}
 	}
 	switch {
@@ -46,7 +47,7 @@ func logsHeadline(r *userlog.Result) string {
 	case r.Lost.Count == 0 && r.NotReadYet.Count == 0:
 		parts = append([]string{"nothing lost"}, parts...)
 	}
-	return fmt.Sprintf("%s; %s sent, %s acknowledged, %s read", strings.Join(parts, ", "), count(r.Sent, "message"), group(r.Acknowledged), group(r.Read))
+	return fmt.Sprintf("%s; %s sent, %s acknowledged, %s read", strings.Join(parts, ", "), text.Count(r.Sent, "message"), text.Thousands(r.Acknowledged), text.Thousands(r.Read))
 }
 
 // Logs writes what was found in a user's logs, for a terminal. It begins with how the files
@@ -65,7 +66,7 @@ func Logs(w io.Writer, r *userlog.Result, term Terminal) error {
 			continue
 		}
 		name, meaning := kindWords(k)
-		p.section(strings.Join(Wrap(fmt.Sprintf("%s %s: %s", group(list.Count), name, meaning), p.textWidth()), "\n"))
+		p.section(strings.Join(Wrap(fmt.Sprintf("%s %s: %s", text.Thousands(list.Count), name, meaning), p.textWidth()), "\n"))
 		shown := largest(rangesOf(r, k), maxRangeLines)
 		for i := range shown {
 			for j, line := range Wrap(clean(rangeSentence(&shown[i], clock)), p.textWidth()-4) {
@@ -73,7 +74,7 @@ func Logs(w io.Writer, r *userlog.Result, term Terminal) error {
 			}
 		}
 		if more := list.Ranges - int64(len(shown)); more > 0 {
-			p.paragraph(2, fmt.Sprintf("and %s more; --json lists the ids, and --html FILE draws them", count(more, "range")))
+			p.paragraph(2, fmt.Sprintf("and %s more; --json lists the ids, and --html FILE draws them", text.Count(more, "range")))
 		}
 	}
 	if len(r.Groups) > 1 {
@@ -115,9 +116,9 @@ func groupRows(r *userlog.Result) [][]string {
 		rows[0] = append(rows[0], name)
 	}
 	for _, g := range r.Groups {
-		row := []string{clean(g.Name), group(g.Read)}
+		row := []string{clean(g.Name), text.Thousands(g.Read)}
 		for _, k := range kinds {
-			row = append(row, group(g.Counts[k]))
+			row = append(row, text.Thousands(g.Counts[k]))
 		}
 		rows = append(rows, row)
 	}
@@ -135,9 +136,9 @@ func clockOf(r *userlog.Result) string {
 // rangeSentence is like "15 messages, order-4711 to order-4725, sent between 14:03:07 and 14:03:09
 // to partition 2".
 func rangeSentence(x *userlog.Range, clock string) string {
-	text := x.First
+	phrase := x.First
 	if x.Count > 1 {
-		text = fmt.Sprintf("%s, %s to %s", count(x.Count, "message"), x.First, x.Last)
+		phrase = fmt.Sprintf("%s, %s to %s", text.Count(x.Count, "message"), x.First, x.Last)
 	}
 	read := x.Kind == userlog.Unexpected || x.Kind == userlog.Duplicate || x.Kind == userlog.Reordered
 	verb, direction := map[bool]string{false: "sent", true: "read"}, map[bool]string{false: " to ", true: " from "}
@@ -154,16 +155,16 @@ func rangeSentence(x *userlog.Range, clock string) string {
 	} else if where != "" {
 		when += direction[read] + where
 	}
-	text += when + detailsOf(x)
+	phrase += when + detailsOf(x)
 	if x.Group != "" {
-		text = "group " + x.Group + ": " + text
+		phrase = "group " + x.Group + ": " + phrase
 	}
 	for _, more := range []string{nearness(x), causeSentence(x)} {
 		if more != "" {
-			text += "; " + more
+			phrase += "; " + more
 		}
 	}
-	return text
+	return phrase
 }
 
 func whereOf(x *userlog.Range) string {
@@ -195,7 +196,7 @@ func nearness(x *userlog.Range) string {
 	if x.Near == nil {
 		return ""
 	}
-	whole := func(d time.Duration) string { return group(max(int64(math.Ceil(d.Seconds())), 1)) + " s" }
+	whole := func(d time.Duration) string { return text.Thousands(max(int64(math.Ceil(d.Seconds())), 1)) + " s" }
 	all, before, after := "", x.Near.Time.Sub(x.From), x.To.Sub(x.Near.Time)
 	if x.Count > 1 {
 		all = "all "

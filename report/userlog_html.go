@@ -9,6 +9,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/userlog"
 )
 
@@ -43,10 +44,10 @@ func kindSection(r *userlog.Result, k userlog.Kind) g.Node {
 	}
 	open, rest := all[:min(len(all), maxOpenRanges)], all[min(len(all), maxOpenRanges):]
 	name, meaning := kindWords(k)
-	return section(fmt.Sprintf("%s %s: %s", group(list.Count), name, meaning),
+	return section(fmt.Sprintf("%s %s: %s", text.Thousands(list.Count), name, meaning),
 		noteList(open),
-		g.If(len(rest) > 0, h.Details(h.Summary(g.Text(count(int64(len(rest)), "more range"))), noteList(rest))),
-		g.If(list.Ranges > int64(len(all)), remark(g.Textf("%s are left out.", count(list.Ranges-int64(len(all)), "range")))))
+		g.If(len(rest) > 0, h.Details(h.Summary(g.Text(text.Count(int64(len(rest)), "more range"))), noteList(rest))),
+		g.If(list.Ranges > int64(len(all)), remark(g.Textf("%s are left out.", text.Count(list.Ranges-int64(len(all)), "range")))))
 }
 
 // logsTimeline has a row of bars for the sent messages and for each kind, with the events across.
@@ -58,7 +59,7 @@ func logsTimeline(r *userlog.Result) g.Node {
 	}
 	label := func(part float64) string {
 		if t.From.IsZero() {
-			return "line " + group(1+int64(part*float64(t.Lines-1)))
+			return "line " + text.Thousands(1+int64(part*float64(t.Lines-1)))
 		}
 		return t.From.Add(time.Duration(part * float64(length))).Format(clock)
 	}
@@ -75,7 +76,7 @@ func logsTimeline(r *userlog.Result) g.Node {
 		legend = append(legend, listItem(text))
 	}
 	bars := func(name, colour string, counts []int64) g.Node {
-		return chartRow(fmt.Sprintf("%s (%s)", name, group(slices.Max(counts))), "plot bins "+colour, binBars(counts, label), lines)
+		return chartRow(fmt.Sprintf("%s (%s)", name, text.Thousands(slices.Max(counts))), "plot bins "+colour, binBars(counts, label), lines)
 	}
 	rows := g.Group{g.If(marks != nil, chartRow("events", "marks", marks)), bars("sent", "ok", t.Sent)}
 	colours := []string{"fail", "f1", "weak", "info", "f3", "f2", "f0"}
@@ -101,7 +102,7 @@ func binBars(counts []int64, label func(part float64) string) (bars g.Group) {
 	for i, c := range counts {
 		if c > 0 {
 			style := fmt.Sprintf("left:%.3f%%;width:%.3f%%;height:%.1f%%", 100*float64(i)/n, 100/n, max(100*float64(c)/float64(most), 6))
-			bars = append(bars, h.I(h.Style(style), h.Title(count(c, "message")+" from "+label(float64(i)/n))))
+			bars = append(bars, h.I(h.Style(style), h.Title(text.Count(c, "message")+" from "+label(float64(i)/n))))
 		}
 	}
 	return bars

@@ -27,7 +27,7 @@ import (
 type Config struct {
 	PerPartition bool // each partition has its own log; otherwise a group's partitions share one
 	Losses       LossPolicy
-	Timing       Timing // the zero value means DefaultTiming
+	Timing       Timing // zero means DefaultTiming; otherwise every period must be set
 }
 
 // New returns a checker that applies rules to node events. It takes the faults from the history,
