@@ -71,21 +71,19 @@ func LogMatching(replicatesUnflushed bool) Rule {
 	}, histories.NodeAppended)
 	torn := r.unless("leader-lost-tail", "the epoch's leader restarted without unflushed or corrupted entries")
 	r.check = func(s *state, n *node, e *event) outcome {
-		g := n.group
-		return forAll(g.nodes, func(peer *node) outcome {
-			if peer == n {
-				return skipped()
-			}
+		g, result := n.group, skipped()
+		for _, peer := range g.nodes {
 			switch x := peer.Log.At(e.End); {
-			case x == nil || x.Epoch != e.Epoch:
-				return skipped()
+			case peer == n || x == nil || x.Epoch != e.Epoch:
 			case x.Chain == e.Chain:
-				return holds()
+				result = result.and(holds())
 			case g.tornEpochs[e.Epoch] && (replicatesUnflushed || s.anySuffered(g, 0, e.Time, corruption)):
-				return torn
+				result = torn
+			default:
+				return violated("%s and %s have different entries of epoch %d at position %d", n.Node, peer.Node, e.Epoch, e.From)
 			}
-			return violated("%s and %s have different entries of epoch %d at position %d", n.Node, peer.Node, e.Epoch, e.From)
-		})
+		}
+		return result
 	}
 	return r
 }

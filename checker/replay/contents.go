@@ -76,8 +76,8 @@ func (s *State) applyContents(r *Replica, e *histories.NodeEvent) {
 }
 
 // takeFound returns and forgets the entries that a replica found while it opened its log.
-func (s *State) takeFound(r *Replica) (found []histories.NodeEvent) {
-	var others []histories.NodeEvent
+func (s *State) takeFound(r *Replica) (found []*histories.NodeEvent) {
+	var others []*histories.NodeEvent
 	for _, e := range s.found[r.Node] {
 		if id := r.Group.ID; id.Topic == 0 || id == (LogID{e.Topic, e.Part}) {
 			found = append(found, e)
@@ -126,7 +126,7 @@ func (r *Replica) flush(s span) {
 }
 
 // recover replaces the log by the one that the node found on its disk at a start.
-func (r *Replica) recover(e *histories.NodeEvent, found []histories.NodeEvent) {
+func (r *Replica) recover(e *histories.NodeEvent, found []*histories.NodeEvent) {
 	r.Resurrected = false
 	if e.End > r.Log.End() { // a power loss can undo a truncation
 		if log := r.pastPrefix(e); log != nil {
@@ -135,8 +135,8 @@ func (r *Replica) recover(e *histories.NodeEvent, found []histories.NodeEvent) {
 	}
 	if len(found) > 0 && r.Log.prefix(e) == nil {
 		r.truncate(found[0].From)
-		for i := range found {
-			r.append(&found[i])
+		for _, entry := range found {
+			r.append(entry)
 		}
 	} else {
 		r.truncate(e.End)

@@ -46,9 +46,9 @@ type State struct {
 	groups       map[LogID]*Group
 	shared       map[string]*Replica // of the nodes that have one log for all partitions
 	processes    map[string]*process
-	perPartition bool                             // some node has opened a log for a single partition
-	found        map[string][]histories.NodeEvent // NodeFound events that wait for their NodeOpened
-	capacity     int                              // see Reserve
+	perPartition bool                              // some node has opened a log for a single partition
+	found        map[string][]*histories.NodeEvent // NodeFound events that wait for their NodeOpened
+	capacity     int                               // see Reserve
 }
 
 // Group is a replicated log with its replicas.
@@ -111,7 +111,7 @@ func New(detail Detail) *State {
 		processes: make(map[string]*process),
 		groups:    make(map[LogID]*Group),
 		shared:    make(map[string]*Replica),
-		found:     make(map[string][]histories.NodeEvent),
+		found:     make(map[string][]*histories.NodeEvent),
 	}
 }
 
@@ -132,7 +132,7 @@ func (s *State) Walk(events Events) iter.Seq2[*Replica, *histories.NodeEvent] {
 func (s *State) Apply(e *histories.NodeEvent) *Replica {
 	s.Topics.add(e)
 	if e.Kind == histories.NodeFound && s.detail == Contents {
-		s.found[e.Node] = append(s.found[e.Node], *e)
+		s.found[e.Node] = append(s.found[e.Node], new(*e))
 	}
 	r := s.replicaOf(e)
 	if r == nil {
