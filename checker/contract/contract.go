@@ -33,6 +33,9 @@ type Promise struct {
 	// Permitted returns the anomalies that are permitted after the faults; nil: none. If Invariants
 	// decide about lost messages, permits for those do not count.
 	Permitted Rule
+	// Assumed names the settings whose values were neither read from the system nor stated by the
+	// user. A permit that rests on one of them is doubtful. See Through.
+	Assumed []string
 	// Resends: a producer sends a message again if the answer is lost. So a permitted loss may store
 	// it twice.
 	Resends bool
@@ -144,9 +147,12 @@ func (p Promise) After(f Facts) (Contract, Terms) {
 	}
 	var k Contract
 	if p.Permitted != nil {
-		k.permits = p.Permitted(f)
+		k.permits = slices.Clone(p.Permitted(f))
 	}
-	k.permits = append(slices.Clip(k.permits), Doubtful(doubted)(f)...)
+	for i := range k.permits {
+		k.permits[i].doubtAssumed(p.Assumed)
+	}
+	k.permits = append(k.permits, Doubtful(doubted)(f)...)
 	if p.Permits != nil {
 		k.older = p.Permits(f)
 		for _, old := range k.older {

@@ -29,8 +29,11 @@ type Permit struct {
 	Excuse Excuse
 	// Doubtful: nobody knows whether the anomaly is permitted. See Doubtful.
 	Doubtful bool
+	// Mechanism limits a permitted loss to the messages that it can reach. See Through.
+	Mechanism Mechanism
 
-	ends bool // Until bounds when an anomaly is seen: see Span.Ends
+	settings string // names of the settings that it rests on, separated by spaces: Permit is comparable
+	ends     bool   // Until bounds when an anomaly is seen: see Span.Ends
 }
 
 // Permits returns a permit for a class in each of the spans.

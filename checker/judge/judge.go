@@ -87,6 +87,7 @@ type Judgement struct {
 	Anomalies   []AnomalySummary
 	Ops         histories.OpCounts // of the load, not of the final reads
 	Ladder      []Rung             // see Summary
+	Strength    Strength
 	Faults      []FaultRecord
 	Contract    contract.Contract
 	Report      checker.Report
@@ -128,6 +129,10 @@ func (j *Judgement) Fill(s *Summary) {
 	s.Anomalies = append([]AnomalySummary{}, j.Anomalies...)
 	s.Ops, s.Ladder, s.CheckMS = j.Ops, j.Ladder, j.CheckTime.Milliseconds()
 	s.Faults, s.Reasons = append([]FaultRecord{}, j.Faults...), slices.Clone(j.Reasons)
+	s.Strength, s.Protected = j.Strength, nil
+	if n := j.Strength.Acknowledged; n > 0 {
+		s.Protected = new(float64(j.Strength.Protected) / float64(n))
+	}
 	s.Rules = nil
 	for i := range j.Report.Results {
 		s.Rules = append(s.Rules, j.Report.Results[i].Result.Rules...)

@@ -40,7 +40,7 @@ func newPermits(run *recorded.Run, promise *contract.Promise, j *Judgement) *per
 		}
 	}
 	if p.offsets = j.Contract; promise.Offsets.Log != nil {
-		p.offsets, _ = contract.Promise{Permitted: promise.Offsets.Log}.After(contract.FactsOf(run.Events))
+		p.offsets, _ = contract.Promise{Permitted: promise.Offsets.Log, Assumed: promise.Assumed}.After(contract.FactsOf(run.Events))
 	}
 	p.refused = p.refusals(j.Report.Anomalies())
 	return p

@@ -86,6 +86,22 @@ type Cause struct {
 	Faults []int         `json:"faults"` // places in Summary.Faults, from 0
 	FromMS int64         `json:"from_ms"`
 	ToMS   int64         `json:"to_ms"`
+	// Remedy is the setting that would have prevented it, as NAME=VALUE; empty if none is known.
+	Remedy string `json:"remedy,omitempty"`
+	// LogLine is a line in the server log of LogNode that shows it; empty if there is none.
+	LogLine string `json:"log_line,omitempty"`
+	LogNode string `json:"log_node,omitempty"`
+}
+
+// Strength says how much a verdict proves about acknowledged writes.
+type Strength struct {
+	Acknowledged int64 `json:"acknowledged"`
+	// Protected counts those whose loss would have been a violation.
+	Protected int64 `json:"protected"`
+	// Unread counts those that no final read covers. They are not protected.
+	Unread int64 `json:"unread"`
+	// LostInDoubt counts those that are proven lost, where it is unknown whether that is permitted.
+	LostInDoubt int64 `json:"lost_in_doubt"`
 }
 
 // NotPromised is a common accident in which the configuration may lose acknowledged messages.
@@ -131,7 +147,9 @@ type Summary struct {
 	Causes      []Cause             `json:"causes,omitempty"`      // of the anomalies; the one that decides the verdict first
 	NotPromised []NotPromised       `json:"not_promised,omitzero"` // only of a valid run
 	Ops         histories.OpCounts  `json:"ops"`
-	Ladder      []Rung              `json:"ladder,omitempty"` // of messages, by what their producers asked for; only where that differs
+	Protected   *float64            `json:"protected,omitempty"` // share of acknowledged writes, 0 to 1; nil without any
+	Strength    Strength            `json:"strength,omitzero"`   // the counts behind Protected
+	Ladder      []Rung              `json:"ladder,omitempty"`    // of messages, by what their producers asked for; only where that differs
 	Faults      []FaultRecord       `json:"faults"`
 	Covered     *Covered            `json:"covered,omitempty"` // only with --nemesis swarm
 	Rules       []checker.RuleCount `json:"rules,omitempty"`   // how often each invariant applied
