@@ -79,6 +79,8 @@ type Effect struct {
 	// Outcome is set if the system rejected the fault, or if its result is indeterminate. If it is
 	// empty, Count decides.
 	Outcome histories.Outcome
+	// Dropped is what a power loss destroyed. nil: not measured.
+	Dropped *histories.Dropped
 }
 
 // Undo ends a lasting fault and returns its effect. It must be called exactly once.

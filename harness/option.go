@@ -12,6 +12,8 @@ type Option struct {
 	Name    string   `json:"name"`
 	Modes   []string `json:"modes"` // that know it; nil: all
 	Default string   `json:"default"`
+	// VendorDefault is the system's own default, if it differs from Default.
+	VendorDefault string `json:"vendor_default,omitempty"`
 	// Values are all valid values, if they can be listed. assay rejects others before the run. nil:
 	// the target or workload checks the value.
 	Values  []string `json:"values,omitempty"`

@@ -76,7 +76,14 @@ func (d *decoder) eventValue(to any) error {
 			{"strike", bounded{"strike", 0, &e.Strike}}, {"harm", &e.Harm}, {"instant", &e.Instant},
 			{"promote", &e.Promote}, {"held", &e.Held}, {"load", &e.Load}, {"apart", &e.Apart}, {"cause", (*string)(&e.Cause)},
 			{"setting", &e.Setting}, {"traits", &e.Traits}, {"scenario", &e.Scenario}, {"outcome", (*string)(&e.Outcome)},
+			{"dropped", &e.Dropped}, {"observations", &e.Observations}, {"settings", &e.Settings},
 		})
+	case **Dropped:
+		return standard(d, to)
+	case *[]Observation:
+		return standard(d, to)
+	case *[]EffectiveSetting:
+		return standard(d, to)
 	case *Traits:
 		names, err := d.text()
 		if err != nil {
@@ -103,6 +110,22 @@ func (d *decoder) eventValue(to any) error {
 		})
 	}
 	return d.errorf("unknown key")
+}
+
+// standard decodes the next object or array with encoding/json, which is fast enough for rare keys.
+func standard[T any](d *decoder, to *T) error {
+	if c := d.peek(); c != '{' && c != '[' {
+		return d.errorf("want an object or an array")
+	}
+	var value T
+	dec := json.NewDecoder(bytes.NewReader(d.line[d.at:]))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(&value); err != nil {
+		return d.errorf("%v", err)
+	}
+	d.at += int(dec.InputOffset())
+	*to = value
+	return nil
 }
 
 // fresh sets *to to a new value, and returns that.

@@ -116,6 +116,12 @@ type Event struct {
 	Cause Cause `json:"cause,omitempty"`
 	// Setting is what a NoteSetting states, as name=value.
 	Setting string `json:"setting,omitempty"`
+	// Dropped, with a heal, is what its power loss destroyed. nil: not measured.
+	Dropped *Dropped `json:"dropped,omitempty"`
+
+	// The remaining fields belong to a NoteObserved.
+	Observations []Observation      `json:"observations,omitempty"`
+	Settings     []EffectiveSetting `json:"settings,omitempty"`
 }
 
 // Apart is a time in which the nodes of a strike were certainly cut off from the others: no message

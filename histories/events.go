@@ -51,6 +51,7 @@ type Strike struct {
 	Unclear  bool     // it is in doubt whether it took nodes out of their group
 	Held     []Held   // what replicas had just before it; nil: not recorded
 	Apart    *Apart   // which nodes it separated; nil: not recorded
+	Dropped  *Dropped // what its power loss destroyed; nil: not measured
 }
 
 // Healed reports whether a heal was recorded.
@@ -106,6 +107,10 @@ func (n *Noted) Node() string { return strings.Join(n.Nodes, ",") }
 type Events struct {
 	Strikes []Strike // in the order of their injections
 	Notes   []Noted  // in their order
+
+	// The remaining fields collect the NoteObserved notes.
+	Observations map[int32][]Observation     // by partition, in order of Answered
+	Settings     map[string]EffectiveSetting // by name
 }
 
 // EventReader collects the Events of a history from its ops, one after the other. It skips the ops
@@ -141,6 +146,10 @@ func (r *EventReader) Add(op *Op) {
 	case Heal:
 		r.heal(op, e)
 	case Note:
+		if op.Fault == NoteObserved {
+			r.events.addEvidence(&e)
+			return
+		}
 		r.events.Notes = append(r.events.Notes, Noted{
 			Note: op.Fault, Index: op.Index, Time: op.Time, Part: op.Part, Nodes: nodesOf(op), Promote: e.Promote, Held: e.Held, Load: e.Load,
 			Err: op.Err, Cause: e.Cause, Setting: e.Setting,
@@ -190,6 +199,7 @@ func (r *EventReader) end(at int, op *Op) {
 	r.open = slices.Delete(r.open, at, at+1)
 	if op.Event != nil {
 		s.Apart, s.Outcome = op.Event.Apart, cmp.Or(op.Event.Outcome, s.Outcome)
+		s.Dropped = op.Event.Dropped
 	}
 	s.Effect, s.Err = cmp.Or(op.Effect, s.Effect), cmp.Or(op.Err, s.Err)
 	if s.Outcome = s.outcome(); s.Outcome == OutcomeIndeterminate {

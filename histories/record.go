@@ -107,3 +107,10 @@ func (r *Recorder) History() History {
 	defer r.mu.Unlock()
 	return slices.Concat(r.kept...)
 }
+
+// Now returns the time that an op would get now, in ns.
+func (r *Recorder) Now() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return max(int64(r.clock()), r.valid.last)
+}

@@ -85,6 +85,9 @@ func checkEvent(op *Op) error {
 	case e.Strike < 0 || e.Strike > math.MaxInt32:
 		return invalidf("op %d: strike %d out of range", op.Index, e.Strike)
 	}
+	if err := e.checkEvidence(); err != nil {
+		return invalidf("op %d: %v", op.Index, err)
+	}
 	for i := range e.Held {
 		if err := e.Held[i].check(); err != nil {
 			return invalidf("op %d: %v", op.Index, err)

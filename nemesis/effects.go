@@ -43,6 +43,11 @@ func combine(nodes []harness.NodeID, effects []harness.Effect) harness.Effect {
 	var sum harness.Effect
 	for i, e := range effects {
 		sum.Count += e.Count
+		if e.Dropped != nil {
+			sum.Dropped = cmp.Or(sum.Dropped, &histories.Dropped{})
+			sum.Dropped.Nodes = append(sum.Dropped.Nodes, e.Dropped.Nodes...)
+			sum.Dropped.Files = append(sum.Dropped.Files, e.Dropped.Files...)
+		}
 		if i == 0 || e.Outcome == histories.OutcomeIndeterminate {
 			sum.Outcome = e.Outcome
 		} else if sum.Outcome != e.Outcome && sum.Outcome != histories.OutcomeIndeterminate {
@@ -166,5 +171,5 @@ func describeEffect(heal *histories.Op, effect harness.Effect) {
 			effect.Outcome = histories.OutcomeEffective
 		}
 	}
-	heal.Event.Outcome = effect.Outcome
+	heal.Event.Outcome, heal.Event.Dropped = effect.Outcome, effect.Dropped
 }

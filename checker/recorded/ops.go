@@ -68,7 +68,9 @@ func (v *Run) read() *histories.Events {
 		if op.Process == histories.NemesisProcess {
 			op = v.at(i)
 			events.Add(op)
-			v.Nemesis = append(v.Nemesis, op)
+			if op.F != histories.Note || op.Fault != histories.NoteObserved {
+				v.Nemesis = append(v.Nemesis, op)
+			}
 			continue
 		}
 		if op.Type == histories.Invoke {

@@ -174,7 +174,7 @@ type Run struct {
 	// Firsts has by topic the number of its first partition: the least of all, and then that of each
 	// time that it was made or deleted.
 	Firsts map[string][]int32
-	// Nemesis are the ops of the nemesis and the harness, from which Events were read.
+	// Nemesis are the ops of the nemesis and the harness, without observations: Events has those.
 	Nemesis []*histories.Op
 	// Nodes are the events in the nodes' own logs; nil without event logs, and if they are packed.
 	// NodeLog has both kinds.

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"sort"
+
+	"github.com/assay-project/assay/histories"
 )
 
 // Unknown stands for an epoch, an offset or a version that was not observed.
@@ -59,6 +61,65 @@ func (s *State) Observe(o Observation) {
 		r := g.replica(node)
 		r.observed = append(r.observed, endOffset{o.Time, o.EndOffsets[node]})
 	}
+}
+
+// Observed returns the state that a history's observations show. A partition's group is that of
+// ObservedLog. Each sample counts at the time of its answer. Lower bounds of log ends are omitted,
+// and so are terms whose leader is unknown: see TermStarts.
+func Observed(events *histories.Events) *State {
+	s := New(Leadership)
+	for _, part := range slices.Sorted(maps.Keys(events.Observations)) {
+		for i := range events.Observations[part] {
+			s.observeRecorded(&events.Observations[part][i])
+		}
+		starts := TermStarts(events.Observations[part])
+		for _, t := range s.group(ObservedLog(part)).Terms {
+			if i := slices.IndexFunc(starts, func(s histories.TermStart) bool { return s.Epoch == t.Epoch }); i >= 0 {
+				t.StartOffset = starts[i].Start
+			}
+		}
+	}
+	return s
+}
+
+func (s *State) observeRecorded(o *histories.Observation) {
+	g := s.group(ObservedLog(o.Part))
+	sample := Observation{Time: o.Answered, Log: g.ID, Leader: o.Leader, Epoch: o.Epoch, ISR: o.ISR}
+	sample.EndOffsets = make(map[string]int64)
+	for _, l := range o.Logs {
+		if !l.AtLeast {
+			sample.EndOffsets[l.Node] = l.End
+		}
+	}
+	for _, node := range o.Replicas {
+		g.replica(node)
+	}
+	before := g.Assignment()
+	if s.Observe(sample); g.Assignment() != before {
+		g.Assignment().Leaderless = o.Leaderless
+	}
+}
+
+// TermStarts returns the terms in a partition's observations whose first offset is known, in order of
+// first appearance. A term without a leader gets the node that was seen to lead its epoch, if any.
+func TermStarts(observations []histories.Observation) (terms []histories.TermStart) {
+	leaders, seen := make(map[int64]string), make(map[[2]int64]bool)
+	for _, o := range observations {
+		if o.Epoch != nil && o.Leader != "" {
+			leaders[*o.Epoch] = o.Leader
+		}
+		for _, t := range o.Terms {
+			if key := [2]int64{t.Epoch, t.Start}; !seen[key] {
+				seen[key], terms = true, append(terms, t)
+			}
+		}
+	}
+	for i, t := range terms {
+		if t.Leader == "" {
+			terms[i].Leader = leaders[t.Epoch]
+		}
+	}
+	return terms
 }
 
 // observedTerm returns the term that a sample shows, and begins it if it is new. Without an epoch,

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 )
 
 // Remote says how to reach a cluster that runs already, and which topic a run uses there.
@@ -25,7 +26,7 @@ type Remote struct {
 	Dial       DialFunc
 }
 
-// Attached is a target's access to a cluster that runs already. All fields are required.
+// Attached is a target's access to a cluster that runs already. All fields but Observe are required.
 //
 // A run calls Inspect and Prepare, and then uses Open and Survey concurrently. Remove may be called
 // instead of all that, by another process, and with a Config that has only its mode.
@@ -41,6 +42,8 @@ type Attached struct {
 	// Survey asks every node, and returns within about three seconds. It is called several times a
 	// second, by one goroutine.
 	Survey func(ctx context.Context) View
+	// Observe is harness.PartitionObserver for the topic, in the topic's own offsets. It may be nil.
+	Observe func(ctx context.Context) []histories.Observation
 	// Remove deletes the topic. That it does not exist is no error. It is never called for the user's.
 	Remove func(ctx context.Context) error
 	// Close releases the connections.
@@ -57,6 +60,8 @@ type Found struct {
 	// Target.Options, or pass.
 	Options    map[string]string
 	Partitions int // that the run uses
+	// Sources says how the system's settings among Options are known.
+	Sources map[string]histories.Source
 	// Ends has, for each partition of an existing topic, the offset after its last message.
 	Ends []int64
 	// Notes are for whoever reads the verdict, one sentence each.

@@ -303,6 +303,9 @@ type System struct {
 	// Wiped is called when a fault has deleted a node's disk, before the node starts again. It must
 	// not block. nil: the node needs no help to return.
 	Wiped func(n harness.NodeID)
+	// FileParts maps a file, by its path relative to a node's disk, to the partitions whose messages
+	// it holds: see histories.DroppedFile. nil: any file may matter to any partition.
+	FileParts func(path string) (parts []int32, unrelated bool)
 	// StartTime is how long a node may take from its start until it serves. The limits of a run grow
 	// with it, and a node that was started again is not struck until the operator's State says that
 	// it is up. 0: a node serves when it listens, within 30 s.

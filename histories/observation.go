@@ -1,0 +1,149 @@
+package histories
+
+import (
+	"fmt"
+	"slices"
+)
+
+// NoteObserved records evidence that was collected from outside the nodes. Its event has
+// Observations or Settings. Events lists these separately, and not among Notes.
+const NoteObserved = "observed"
+
+// Observation is a sample of one partition, in the partition numbers and offsets of the run. Each
+// value was read at some time from Asked to Answered, and not all at the same time. An empty or nil
+// field was not observed, which proves nothing.
+type Observation struct {
+	Part     int32 `json:"part"`
+	Asked    int64 `json:"asked"`    // ns since the start of the run
+	Answered int64 `json:"answered"` // ns
+	// Leader may be out of date if only an isolated node answered: compare the epochs.
+	Leader     string `json:"leader,omitempty"`
+	Leaderless bool   `json:"leaderless,omitempty"` // the system said that there is no leader
+	Epoch      *int64 `json:"epoch,omitempty"`      // the leader epoch, or Raft term
+	// Terms are the leader terms whose first offset is known, oldest first. The history omits those
+	// that it already has.
+	Terms    []TermStart  `json:"terms,omitempty"`
+	Replicas []string     `json:"replicas,omitempty"` // the assigned replicas
+	ISR      []string     `json:"isr,omitzero"`       // an ISR that was seen to be empty is not nil
+	Logs     []ReplicaLog `json:"logs,omitempty"`     // of the replicas that answered
+}
+
+// TermStart says where a leader term began: its leader had no message at Start or beyond.
+type TermStart struct {
+	Epoch  int64  `json:"epoch"`
+	Start  int64  `json:"start"`
+	Leader string `json:"leader,omitempty"`
+}
+
+// ReplicaLog is the observed extent of one replica's log.
+type ReplicaLog struct {
+	Node string `json:"node"`
+	End  int64  `json:"end"` // the offset after its last message
+	// AtLeast marks End as a lower bound: it does not show that the replica lacks anything.
+	AtLeast bool `json:"at_least,omitempty"`
+	// Epoch is the leader epoch of its last entry, or a later one whose leader's log it is a prefix
+	// of. Without it, a replica may have other messages than the leader at the same offsets.
+	Epoch   *int64 `json:"epoch,omitempty"`
+	Start   *int64 `json:"start,omitempty"`   // the log start offset
+	Flushed *int64 `json:"flushed,omitempty"` // all messages below this offset are on disk
+}
+
+// Log returns the log of a node, or nil if it was not observed.
+func (o *Observation) Log(node string) *ReplicaLog {
+	if i := slices.IndexFunc(o.Logs, func(l ReplicaLog) bool { return l.Node == node }); i >= 0 {
+		return &o.Logs[i]
+	}
+	return nil
+}
+
+// Source says how the value of a setting is known.
+type Source string
+
+// Sources of a setting.
+const (
+	SourceRead    Source = "read"    // the system reported it
+	SourceStated  Source = "stated"  // the user stated it, or assay configured it
+	SourceAssumed Source = "assumed" // neither: the value is a guess
+)
+
+// EffectiveSetting is the value of a setting when the load began.
+type EffectiveSetting struct {
+	Name   string `json:"name"` // as in --set
+	Value  string `json:"value"`
+	Source Source `json:"source"`
+}
+
+// Dropped is the unflushed data that a power loss destroyed.
+type Dropped struct {
+	// Nodes are those whose disks were measured. One that has no entry in Files lost nothing.
+	Nodes []string      `json:"nodes,omitempty"`
+	Files []DroppedFile `json:"files,omitempty"`
+}
+
+// DroppedFile is a file that a power loss changed.
+type DroppedFile struct {
+	Node  string `json:"node"`
+	Path  string `json:"path"`  // relative to the node's disk
+	Bytes int64  `json:"bytes"` // may be 0 if only a directory entry was lost
+	// Parts are the partitions whose messages the file holds. If it is empty, the file may matter to
+	// any partition, unless it is Unrelated.
+	Parts     []int32 `json:"parts,omitempty"`
+	Unrelated bool    `json:"unrelated,omitempty"` // no message depends on the file
+}
+
+// Of returns the changed files of a node that may matter to a partition, and whether the node's disk
+// was measured. d may be nil.
+func (d *Dropped) Of(node string, part int32) (files []DroppedFile, measured bool) {
+	if d == nil {
+		return nil, false
+	}
+	for _, f := range d.Files {
+		if f.Node == node && !f.Unrelated && (len(f.Parts) == 0 || slices.Contains(f.Parts, part)) {
+			files = append(files, f)
+		}
+	}
+	return files, slices.Contains(d.Nodes, node)
+}
+
+// NewObservedNote returns the note that records the evidence in e.
+func NewObservedNote(e Event) Op {
+	op := NewNote(NoteObserved)
+	op.Event = &e
+	return op
+}
+
+// Assumed reports whether the value of a setting was recorded as a guess.
+func (e *Events) Assumed(name string) bool { return e.Settings[name].Source == SourceAssumed }
+
+// addEvidence collects the contents of a NoteObserved.
+func (e *Events) addEvidence(from *Event) {
+	if e.Observations == nil {
+		e.Observations, e.Settings = make(map[int32][]Observation), make(map[string]EffectiveSetting)
+	}
+	for _, o := range from.Observations {
+		all := e.Observations[o.Part]
+		at := len(all)
+		for at > 0 && all[at-1].Answered > o.Answered {
+			at--
+		}
+		e.Observations[o.Part] = slices.Insert(all, at, o)
+	}
+	for _, s := range from.Settings {
+		e.Settings[s.Name] = s
+	}
+}
+
+// checkEvidence returns an error if the evidence in e is malformed.
+func (e *Event) checkEvidence() error {
+	for _, o := range e.Observations {
+		if o.Part < 0 || o.Asked < 0 || o.Answered < o.Asked {
+			return fmt.Errorf("invalid observation of partition %d from %d to %d", o.Part, o.Asked, o.Answered)
+		}
+	}
+	for _, s := range e.Settings {
+		if s.Source != SourceRead && s.Source != SourceStated && s.Source != SourceAssumed {
+			return fmt.Errorf("unknown source %q of setting %s (want read, stated or assumed)", s.Source, s.Name)
+		}
+	}
+	return nil
+}
