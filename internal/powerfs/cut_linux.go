@@ -36,6 +36,7 @@ func (d *Disk) Cut(seed uint64) (Loss, error) {
 		shares := []float64{0.5, 0.97, c.rng.Float64()}
 		c.data, c.entries = shares[c.rng.IntN(3)], shares[c.rng.IntN(3)]
 	}
+	c.loss.Dropped = map[string]int64{}
 	c.replayJournal()
 	err := c.restoreAll()
 	d.moved, d.doomed, d.off = nil, false, make(chan struct{})
@@ -81,9 +82,11 @@ func (c *cut) part(n int64, share float64) int64 {
 // restoreAll makes inodes and Tree what the medium holds.
 func (c *cut) restoreAll() error {
 	ids := slices.Sorted(maps.Keys(c.inodes))
-	named := map[*inode]bool{}
+	paths := map[*inode][]string{}
+	for path, n := range c.filesByPath() {
+		paths[n] = append(paths[n], path)
+	}
 	for _, n := range c.inodes {
-		named[n] = n.links > 0
 		n.links, n.named = 0, nil
 		clear(n.names)
 		clear(n.pending)
@@ -92,20 +95,12 @@ func (c *cut) restoreAll() error {
 	if err := errors.Join(c.clearTree(), c.restoreNames(c.root)); err != nil {
 		return err
 	}
+	after := c.filesByPath()
 	for _, id := range ids {
 		n := c.inodes[id]
 		if n.is(syscall.S_IFREG) {
-			unsynced, lost, err := c.restore(n)
-			if err != nil {
+			if err := c.restoreAndCount(n, paths[n], after); err != nil {
 				return err
-			}
-			if n.links == 0 {
-				lost = unsynced
-			}
-			if named[n] && unsynced > 0 {
-				c.loss.Files++
-				c.loss.UnsyncedBytes += unsynced
-				c.loss.LostBytes += lost
 			}
 		}
 		if n.links == 0 {
@@ -113,6 +108,31 @@ func (c *cut) restoreAll() error {
 		}
 	}
 	return nil
+}
+
+// restoreAndCount restores a file and records its loss. paths are its names before the power loss,
+// and after has the files that survive.
+func (c *cut) restoreAndCount(n *inode, paths []string, after map[string]*inode) error {
+	written := min(n.size, n.extent)
+	unsynced, lost, err := c.restore(n)
+	if n.links == 0 {
+		lost = unsynced
+	}
+	if len(paths) > 0 && unsynced > 0 {
+		c.loss.Files++
+		c.loss.UnsyncedBytes += unsynced
+		c.loss.LostBytes += lost
+	}
+	for _, path := range paths {
+		dropped := lost
+		if after[path] != n {
+			dropped = written
+		}
+		if dropped > 0 {
+			c.loss.Dropped[path] = dropped
+		}
+	}
+	return err
 }
 
 func (c *cut) restoreNames(dir *inode) error {

@@ -194,14 +194,22 @@ func (d *Disk) Files() []File {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var files []File
+	for path, n := range d.filesByPath() {
+		files = append(files, File{Path: path, Size: n.size, Modified: n.mtime})
+	}
+	slices.SortFunc(files, func(a, b File) int { return cmp.Compare(a.Path, b.Path) })
+	return files
+}
+
+func (d *Disk) filesByPath() map[string]*inode {
+	files := map[string]*inode{}
 	for _, dir := range d.inodes {
 		for name, k := range dir.names {
 			if k.is(syscall.S_IFREG) {
-				files = append(files, File{Path: filepath.Join(dir.path(), name), Size: k.size, Modified: k.mtime})
+				files[filepath.Join(dir.path(), name)] = k.inode
 			}
 		}
 	}
-	slices.SortFunc(files, func(a, b File) int { return cmp.Compare(a.Path, b.Path) })
 	return files
 }
 

@@ -142,7 +142,11 @@ func TestCutsDiffer(t *testing.T) {
 			loss, err := d.Cut(seed)
 			require.NoError(t, err)
 			got := contents(t, d)["f"]
-			require.Equal(t, Loss{Files: 1, UnsyncedBytes: int64(len(text) - synced), LostBytes: int64(len(text) - strings.Count(got, "x"))}, loss)
+			want := Loss{Files: 1, UnsyncedBytes: int64(len(text) - synced), Dropped: map[string]int64{}}
+			if want.LostBytes = int64(len(text) - strings.Count(got, "x")); want.LostBytes > 0 {
+				want.Dropped["f"] = want.LostBytes
+			}
+			require.Equal(t, want, loss)
 			switch {
 			case strings.Contains(got, "\x00x"):
 				seen["hole"]++
@@ -301,4 +305,18 @@ func TestALostTruncationBringsBackTheWholeFile(t *testing.T) {
 		seen[afterCut(t, d, seed)["f"]] = true
 	}
 	assert.Equal(t, map[string]bool{"old text": true, "": true, "new": true}, seen)
+}
+
+func TestCutReportsDroppedBytesPerFile(t *testing.T) {
+	d := stepped(t, t.TempDir(), Options{POSIX: true})
+	for _, path := range []string{"log/appended", "intact", "replaced"} {
+		require.NoError(t, d.Put(path, []byte("old")))
+	}
+	require.NoError(t, d.write(d.root.child("log").child("appended"), []byte("er"), 3))
+	require.NoError(t, d.sync(newFile(t, d, "unlinked", "synced")))
+	require.NoError(t, d.sync(newFile(t, d, "temp", "text")))
+	require.NoError(t, d.rename(d.root, "temp", d.root, "replaced", 0))
+	loss, err := d.Cut(worst)
+	require.NoError(t, err)
+	assert.Equal(t, map[string]int64{"log/appended": 2, "unlinked": 6, "replaced": 4}, loss.Dropped)
 }

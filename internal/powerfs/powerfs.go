@@ -71,6 +71,9 @@ type Loss struct {
 	LostBytes     int64 // lost bytes of these
 	Files         int64 // files with unsynced bytes
 	LostEntries   int64 // undone changes of names and sizes
+	// Dropped has the bytes that each file lost, by its path before the power loss. A file that is no
+	// longer at that path counts in full, even if its data was synced. Intact files are omitted.
+	Dropped map[string]int64 `json:",omitempty"`
 }
 
 // File describes a regular file, as a process sees it.
