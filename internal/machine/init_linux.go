@@ -75,6 +75,7 @@ func Init() (Exit, error) {
 		}
 		_ = unix.Kill(-1, unix.SIGKILL) // the Machine is gone
 	}()
+	go forwardMappedWrites(s.Mount)
 	exit, err := reap(pid)
 	_ = unix.Kill(-1, unix.SIGKILL) // there may be nobody
 	_, _ = reap(0)                  // it ends when there is nobody

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -123,4 +124,16 @@ func syncDisk(disk string) error {
 	}
 	awaitWrites(disk)
 	return unix.IoctlSetInt(fd, powerfs.SyncIoctl, 0)
+}
+
+// forwardMappedWrites makes the kernel send pages that were changed through mmap to the disk once a
+// second, until the process exits. That makes nothing durable, but starts the disk's writeback timer.
+// Otherwise the host's vm.dirty_expire_centisecs would decide what a power loss drops.
+func forwardMappedWrites(disk string) {
+	for range time.Tick(time.Second) {
+		if fd, err := unix.Open(disk, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0); err == nil {
+			_ = unix.Syncfs(fd) // the program's own sync reports any error
+			_ = unix.Close(fd)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package powerfs
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"iter"
@@ -91,14 +92,15 @@ func (d *Disk) closeFiles() {
 }
 
 // release is the last close of one open file.
-func (d *Disk) release(n *inode) {
+func (d *Disk) release(n *inode) (err error) {
 	if n.emptied && n.size > 0 && !d.doomed {
 		n.emptied = false
-		d.replacing(n)
+		err = d.replacing(n)
 	}
 	if n.opens--; n.opens <= 0 {
 		n.close()
 	}
+	return err
 }
 
 // read returns the part of buf that the file fills.
@@ -167,13 +169,31 @@ func (d *Disk) change(n *inode, from, to int64, do func() error) error {
 	return err
 }
 
-// room fails if the disk is full and the file would need room up to end.
-func (d *Disk) room(n *inode, end int64) error {
-	if d.faults.Full && end > max(n.size, n.allocated) {
-		d.counters.FailedWrites++
-		return syscall.ENOSPC
+// space returns how many bytes at the start of [off, end) can be written, and ENOSPC if none can.
+func (d *Disk) space(n *inode, off, end int64) (fits int64, err error) {
+	if !d.faults.Full {
+		return end - off, nil
 	}
-	return nil
+	if err := d.open(n); err != nil {
+		return 0, err
+	}
+	// The flat file has the same holes, except where fallocate has reserved space.
+	limit := max(off, n.allocated)
+	if from := limit / sectorSize * sectorSize; from < n.size {
+		hole, err := n.file.Seek(from, unix.SEEK_HOLE)
+		if err != nil {
+			return 0, err
+		}
+		limit = max(limit, (hole+sectorSize-1)/sectorSize*sectorSize)
+	}
+	if limit >= end {
+		return end - off, nil
+	}
+	d.counters.FailedWrites++
+	if limit == off {
+		return 0, syscall.ENOSPC
+	}
+	return limit - off, nil
 }
 
 func (d *Disk) write(n *inode, data []byte, off int64) error {
@@ -202,7 +222,7 @@ func (d *Disk) truncate(n *inode, size int64) error {
 		e := &entry{file: n, size: size, shrink: size < n.size, after: []*entry{n.resized}}
 		d.log(e)
 		if e.shrink {
-			n.allocated, n.emptied = 0, size == 0
+			n.allocated, n.emptied = min(n.allocated, size), size == 0
 		}
 		n.size, n.resized = size, e
 		return nil
@@ -216,8 +236,8 @@ func (d *Disk) allocate(n *inode, mode uint32, off, end int64) error {
 		return syscall.EOPNOTSUPP
 	}
 	if mode&unix.FALLOC_FL_PUNCH_HOLE == 0 {
-		if err := d.room(n, end); err != nil {
-			return err
+		if fits, err := d.space(n, off, end); off+fits < end {
+			return cmp.Or[error](err, syscall.ENOSPC)
 		}
 		n.allocated = max(n.allocated, end)
 	}
@@ -251,12 +271,26 @@ func (n *inode) store(size int64, shrink bool) {
 	}
 }
 
+// needsJournal reports whether the file's data depends on uncommitted metadata: its name, its size or
+// a new block. A page that is all zeros on the medium counts as a new block.
+func (n *inode) needsJournal() bool {
+	if !n.named.committed() || !n.resized.committed() || n.size != n.stored {
+		return true
+	}
+	for p := range n.dirty.all() {
+		if n.old[p] == nil {
+			return true
+		}
+	}
+	return false
+}
+
 // writeBack makes the dirty pages and the size of a file durable.
 func (d *Disk) writeBack(n *inode) {
-	n.resized.commit()
-	if !d.opts.POSIX { // the new size goes through the journal, behind all that is in it
+	if !d.opts.POSIX && n.needsJournal() {
 		d.commitAll()
 	}
+	n.resized.commit()
 	maps.DeleteFunc(n.old, func(p int64, _ []byte) bool { return !n.failed.has(p) })
 	if len(n.old) == 0 && n.failed.len() == 0 {
 		n.old, n.failed = nil, nil // maps never shrink

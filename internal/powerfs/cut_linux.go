@@ -212,7 +212,7 @@ func (c *cut) restore(n *inode) (unsynced, lost int64, err error) {
 	}
 	err = n.file.Truncate(size)
 	c.clean(n)
-	n.content = content{file: n.file, size: size, stored: size, extent: min(size, n.extent)}
+	n.content = content{file: n.file, size: size, stored: size, extent: min(size, n.extent), allocated: min(size, n.allocated)}
 	return unsynced, lost, err
 }
 

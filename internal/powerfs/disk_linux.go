@@ -18,6 +18,7 @@ import (
 const (
 	journalAge = 5 * time.Second      // ext4's commit interval
 	dirtyLimit = 256 << 20 / pageSize // pages of a disk that may wait to be written back
+	maxOrdered = 16 << 20 / pageSize  // pages in one journal entry; a larger file is written back
 	slowWrites = 20                   // a slow disk delays a sync so many times longer than a write
 	tickEvery  = 250 * time.Millisecond
 )
@@ -159,7 +160,12 @@ func (d *Disk) delay(part time.Duration) {
 }
 
 // sync is fsync of a file or a directory, or syncfs if n is nil.
-func (d *Disk) sync(n *inode) error {
+func (d *Disk) sync(n *inode) error { return d.flush(n, false) }
+
+// datasync is fdatasync. Unlike fsync, it does not commit the journal for a new modification time.
+func (d *Disk) datasync(n *inode) error { return d.flush(n, n.is(syscall.S_IFREG)) }
+
+func (d *Disk) flush(n *inode, dataOnly bool) error {
 	d.delay(1)
 	if d.isOff() {
 		return syscall.EIO
@@ -179,7 +185,7 @@ func (d *Disk) sync(n *inode) error {
 	case d.faults.FailSync:
 		d.counters.FailedSyncs++
 		return syscall.EIO
-	case n == nil || !d.opts.POSIX:
+	case n == nil || !d.opts.POSIX && !dataOnly:
 		d.commitAll()
 	default:
 		for _, e := range n.pending {

@@ -73,12 +73,37 @@ func TestWhatEachDiskForgives(t *testing.T) {
 		"no fsync after truncation and close": {func(t *testing.T, d *Disk, f *inode) {
 			require.NoError(t, d.truncate(f, 0))
 			require.NoError(t, d.write(f, []byte("new"), 0))
-			d.release(f)
+			require.NoError(t, d.release(f))
+		}, files{"f": "old"}, files{"f": "old"}},
+		"a journal commit after truncation and close": {func(t *testing.T, d *Disk, f *inode) {
+			require.NoError(t, errors.Join(d.truncate(f, 0), d.write(f, []byte("new"), 0), d.release(f)))
+			require.NoError(t, errors.Join(d.write(f, []byte("later"), 0), d.sync(d.root)))
 		}, files{"f": "new"}, files{"f": "old"}},
+		"two replacing renames": {func(t *testing.T, d *Disk, _ *inode) {
+			for _, text := range []string{"first", "second"} {
+				newFile(t, d, "g", text)
+				require.NoError(t, d.rename(d.root, "g", d.root, "f", 0))
+			}
+		}, files{"f": "old"}, files{"f": "old"}},
+		"fdatasync of an overwrite saves no other name": {func(t *testing.T, d *Disk, f *inode) {
+			newFile(t, d, "g", "new")
+			require.NoError(t, errors.Join(d.write(f, []byte("new"), 0), d.datasync(f)))
+		}, files{"f": "new"}, files{"f": "new"}},
+		"fsync of an overwrite": {func(t *testing.T, d *Disk, f *inode) {
+			newFile(t, d, "g", "new")
+			require.NoError(t, errors.Join(d.write(f, []byte("new"), 0), d.sync(f)))
+		}, files{"f": "new", "g": ""}, files{"f": "new"}},
+		"fdatasync of an append": {func(t *testing.T, d *Disk, f *inode) {
+			newFile(t, d, "g", "new")
+			require.NoError(t, errors.Join(d.write(f, []byte("er"), 3), d.datasync(f)))
+		}, files{"f": "older", "g": ""}, files{"f": "older"}},
+		"fdatasync of a directory": {func(t *testing.T, d *Disk, _ *inode) {
+			require.NoError(t, errors.Join(d.rename(d.root, "f", d.root, "g", 0), d.datasync(d.root)))
+		}, files{"g": "old"}, files{"g": "old"}},
 		"a truncated file that only the power loss closes": {func(t *testing.T, d *Disk, f *inode) {
 			require.NoError(t, errors.Join(d.truncate(f, 0), d.write(f, []byte("new"), 0)))
 			d.Doom()
-			d.release(f)
+			require.NoError(t, d.release(f))
 		}, files{"f": "old"}, files{"f": "old"}},
 		"no fsync after a deletion": {func(t *testing.T, d *Disk, _ *inode) {
 			require.NoError(t, d.remove(d.root, "f"))
@@ -167,13 +192,41 @@ func TestCutsDiffer(t *testing.T) {
 
 func TestAFullDiskHasRoomOnlyInWhatFilesHave(t *testing.T) {
 	d := stepped(t, t.TempDir(), Options{})
-	n := newFile(t, d, "f", "text")
-	require.NoError(t, d.allocate(n, unix.FALLOC_FL_KEEP_SIZE, 0, 100))
+	const hole = 1 << 20
+	plain, reserved, sparse := newFile(t, d, "f", "text"), newFile(t, d, "g", "text"), newFile(t, d, "h", "text")
+	require.NoError(t, d.allocate(reserved, unix.FALLOC_FL_KEEP_SIZE, 0, hole))
+	require.NoError(t, d.truncate(sparse, 2*hole))
 	d.SetFaults(Faults{Full: true})
-	assert.NoError(t, d.room(n, 100))
-	assert.ErrorIs(t, d.room(n, 101), syscall.ENOSPC)
-	assert.ErrorIs(t, d.allocate(n, 0, 0, 101), syscall.ENOSPC)
-	assert.Equal(t, Counters{FailedWrites: 2}, d.Counters())
+	for name, c := range map[string]struct {
+		file           *inode
+		off, end, fits int64
+	}{
+		"overwrite":             {sparse, 0, 4, 4},
+		"hole":                  {sparse, hole, hole + 1, 0},
+		"short append":          {plain, 4, pageSize, sectorSize - 4},
+		"after the last sector": {plain, sectorSize, pageSize, 0},
+		"preallocated":          {reserved, 0, hole, hole},
+		"partly preallocated":   {reserved, hole - 1, hole + 1, 1},
+	} {
+		fits, err := d.space(c.file, c.off, c.end)
+		assert.Equal(t, c.fits, fits, name)
+		assert.Equal(t, c.fits == 0, errors.Is(err, syscall.ENOSPC), name)
+	}
+	assert.ErrorIs(t, d.allocate(reserved, 0, 0, hole+1), syscall.ENOSPC)
+	assert.Equal(t, Counters{FailedWrites: 5}, d.Counters())
+}
+
+func TestReplacingRenamesLeaveOneCompleteVersion(t *testing.T) {
+	d, seen := stepped(t, t.TempDir(), Options{}), map[string]bool{}
+	for seed := range uint64(60) {
+		require.NoError(t, errors.Join(d.Wipe(), d.Put("f", []byte("old"))))
+		for _, text := range []string{"first", "second"} {
+			newFile(t, d, "g", text)
+			require.NoError(t, d.rename(d.root, "g", d.root, "f", 0))
+		}
+		seen[afterCut(t, d, seed)["f"]] = true
+	}
+	assert.Equal(t, map[string]bool{"old": true, "first": true, "second": true}, seen)
 }
 
 func TestASlowSyncEndsWhenThePowerGoesOff(t *testing.T) {

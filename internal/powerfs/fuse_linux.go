@@ -311,10 +311,7 @@ func (s *server) open(id uint64, out *fuse.OpenOut) fuse.Status {
 func (s *server) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status { return fuse.ENOSYS }
 
 func (s *server) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
-	s.with(in.NodeId, func(n *inode) error {
-		s.d.release(n)
-		return nil
-	})
+	s.with(in.NodeId, s.d.release)
 }
 
 func (s *server) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
@@ -326,16 +323,19 @@ func (s *server) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.Read
 }
 
 func (s *server) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
-	return uint32(len(data)), s.with(in.NodeId, func(n *inode) error {
+	status := s.with(in.NodeId, func(n *inode) error {
 		// A write from the page cache is that of a mapped file, and the program thinks it done.
 		if in.WriteFlags&fuse.WRITE_CACHE == 0 {
 			s.d.delay(slowWrites)
-			if err := s.d.room(n, int64(in.Offset)+int64(len(data))); err != nil {
+			fits, err := s.d.space(n, int64(in.Offset), int64(in.Offset)+int64(len(data)))
+			if err != nil {
 				return err
 			}
+			data = data[:fits]
 		}
 		return s.d.write(n, data, int64(in.Offset))
 	})
+	return uint32(len(data)), status
 }
 
 func (s *server) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
@@ -345,6 +345,10 @@ func (s *server) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status 
 }
 
 func (s *server) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+	const dataOnly = 1 // FUSE_FSYNC_FDATASYNC
+	if in.FsyncFlags&dataOnly != 0 {
+		return s.with(in.NodeId, s.d.datasync)
+	}
 	return s.with(in.NodeId, s.d.sync)
 }
 

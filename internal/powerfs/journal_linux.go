@@ -1,6 +1,7 @@
 package powerfs
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -17,6 +18,8 @@ type entry struct {
 	file   *inode // whose size changes
 	size   int64
 	shrink bool
+	// ordered has the pages of file that become durable with the entry, as in ext4's data=ordered.
+	ordered map[int64][]byte
 }
 
 // binding says what a name in a directory refers to: nothing, if node is nil.
@@ -49,6 +52,7 @@ func (e *entry) commit() {
 	}
 	if e.file != nil {
 		e.file.store(e.size, e.shrink)
+		maps.Copy(e.file.old, e.ordered)
 	}
 	*e = entry{done: true} // inodes still point to it, and it must not keep others alive
 }

@@ -126,7 +126,7 @@ func TestAFileKeepsWhatWasSyncedAndInventsNothing(t *testing.T) {
 				m.changed(now, from, to)
 			},
 			"sync": func(t *rapid.T) {
-				require.NoError(t, d.sync(n))
+				require.NoError(t, d.flush(n, rapid.Bool().Draw(t, "data only")))
 				if len(m.failed) == 0 {
 					m.settle(m.now)
 					require.Empty(t, n.old, "memory for what is synced")
@@ -150,7 +150,8 @@ func TestAFileKeepsWhatWasSyncedAndInventsNothing(t *testing.T) {
 				maps.Copy(m.failed, m.dirty)
 				m.appends = false
 			},
-			"commit": func(t *rapid.T) { d.commitUntil(time.Now()) },
+			"replace": func(t *rapid.T) { require.NoError(t, d.replacing(n)) },
+			"commit":  func(t *rapid.T) { d.commitUntil(time.Now()) },
 			"cut": func(t *rapid.T) {
 				loss, err := d.Cut(rapid.Uint64().Draw(t, "seed"))
 				require.NoError(t, err)

@@ -236,7 +236,8 @@ func TestProgramsSeeTheFaults(t *testing.T) {
 		f, began := openFile(t, "f", 0), time.Now()
 		_, err := f.WriteString("new")
 		assert.NoError(t, err)
-		_, err = f.WriteString("er")
+		n, err := f.WriteString(strings.Repeat("x", pageSize))
+		assert.Equal(t, sectorSize-3, n, "a short write, and then a failed one")
 		assert.ErrorIs(t, err, syscall.ENOSPC)
 		assert.ErrorIs(t, f.Sync(), syscall.EIO)
 		assert.ErrorIs(t, syncAll(), syscall.EIO)
@@ -249,8 +250,8 @@ func TestProgramsSeeTheFaults(t *testing.T) {
 	if d == nil {
 		return
 	}
-	assert.Equal(t, Counters{FailedSyncs: 2, FailedWrites: 1, SyncAlls: 1, SlowedOps: 4, SlowedTime: 2*slow + 2*slow/slowWrites}, d.Counters())
-	assert.Equal(t, map[string]string{"f": "new", "mapped": "text"}, contents(t, d))
+	assert.Equal(t, Counters{FailedSyncs: 2, FailedWrites: 2, SyncAlls: 1, SlowedOps: 5, SlowedTime: 2*slow + 3*slow/slowWrites}, d.Counters())
+	assert.Equal(t, map[string]string{"f": "new" + strings.Repeat("x", sectorSize-3), "mapped": "text"}, contents(t, d))
 	assert.Equal(t, map[string]string{"f": "old"}, afterCut(t, d, worst))
 }
 

@@ -163,7 +163,9 @@ func (d *Disk) rename(from *inode, name string, to *inode, as string, flags uint
 	}
 	if flags&unix.RENAME_EXCHANGE == 0 {
 		if other != nil && n.is(syscall.S_IFREG) {
-			d.replacing(n)
+			if err := d.replacing(n); err != nil {
+				return err
+			}
 		}
 		other = nil
 	}
@@ -171,12 +173,32 @@ func (d *Disk) rename(from *inode, name string, to *inode, as string, flags uint
 	return nil
 }
 
-// replacing is called when a file takes the place of older content. Many programs forget the fsync
-// there, and ext4 forgives them.
-func (d *Disk) replacing(n *inode) {
-	if !d.opts.POSIX && !d.isOff() && d.dirty[n] {
-		d.writeBack(n)
+// replacing models ext4's auto_da_alloc for a file that replaces older content. It ties the file's
+// current data to a journal entry, but does not commit the journal.
+func (d *Disk) replacing(n *inode) error {
+	if d.opts.POSIX || d.isOff() || !d.dirty[n] {
+		return nil
 	}
+	if n.dirty.len() > maxOrdered {
+		d.writeBack(n)
+		return nil
+	}
+	e := &entry{file: n, size: n.size, ordered: map[int64][]byte{}}
+	for p := range n.dirty.all() {
+		data, err := d.page(n, p)
+		if err != nil {
+			return err
+		}
+		if p*pageSize < n.size {
+			e.ordered[p] = data
+		}
+	}
+	d.log(e)
+	n.resized = e
+	if n.opens == 0 {
+		n.close()
+	}
+	return nil
 }
 
 // free forgets an inode.

@@ -6,7 +6,7 @@
 // sizes wait in one journal. So memory grows with what is not synced, not with the data. The disk
 // never calls a real fsync: it does not survive a power loss of the host.
 //
-// A page survives in its oldest or its newest version, never in one in between. Modes, owners and
+// A page survives in its durable or its newest version, never in one in between. Modes, owners and
 // times are durable at once. O_DIRECT makes nothing durable, as on a drive with a volatile cache.
 // There are no extended attributes.
 //
@@ -36,9 +36,10 @@ type Options struct {
 	// and that of a directory its entries. Any subset of the rest may survive, and lost pages may
 	// read as zeros.
 	//
-	// Otherwise the disk behaves as ext4 with its defaults. Every fsync covers all changes of names
-	// and sizes, and these survive in their order. Appended data survives as a prefix. A file that
-	// replaces another by rename, or by truncation and close, is written first (auto_da_alloc).
+	// Otherwise the disk behaves like ext4 with its defaults. Changes of names and sizes survive in
+	// order, and a sync that needs one of them commits them all. The fdatasync of an overwrite needs
+	// none. Appended data survives as a prefix. If a file replaces another by rename, or by truncation
+	// and close, its data becomes durable with the next journal commit (auto_da_alloc).
 	POSIX bool
 	// Writeback is the age at which changes become durable by themselves. The journal of ext4 waits
 	// 5 s at most. 0 means never, unless more than 256 MiB are waiting.
@@ -50,7 +51,8 @@ type Faults struct {
 	// FailSync makes every sync fail with EIO. As on Linux, its pages then count as clean: no later
 	// sync makes them durable, unless they are written again.
 	FailSync bool
-	// Full refuses to extend or allocate a file, with ENOSPC. Writes to mapped files succeed.
+	// Full allocates no space. A write stops at a hole or after the file's last sector, and fails with
+	// ENOSPC if it has written nothing. Writes to mapped files succeed.
 	Full bool
 	// Each sync takes between SlowMin and SlowMax longer, and each write a twentieth of that.
 	SlowMin, SlowMax time.Duration

@@ -93,6 +93,7 @@ func (d *Disk) loadPath(path string, seen map[uint64]*inode) (*inode, error) {
 	case syscall.S_IFREG:
 		seen[st.Ino] = n
 		n.size, n.stored, n.extent = st.Size, st.Size, st.Size
+		n.allocated = st.Size // the Tree does not show which holes were preallocated
 		err = os.Link(path, d.flat(n))
 	case syscall.S_IFLNK:
 		n.target, err = os.Readlink(path)

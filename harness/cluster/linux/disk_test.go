@@ -149,3 +149,12 @@ func TestCorruptTellsWhatItDid(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, reply.Flip)
 }
+
+func TestMappedWritesReachTheDiskWithoutASync(t *testing.T) {
+	r := startRig(t, 1)
+	require.Empty(t, r.ask("n1", "write f data closed"))
+	require.Eventually(t, func() bool {
+		data, _ := os.ReadFile(r.cfg.Dir + "/n1/tree/f")
+		return string(data) == "data"
+	}, patient, 20*time.Millisecond)
+}
