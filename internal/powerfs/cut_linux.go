@@ -96,6 +96,11 @@ func (c *cut) restoreAll() error {
 		return err
 	}
 	after := c.filesByPath()
+	for path, n := range after {
+		if !slices.Contains(paths[n], path) { // its deletion or rename was rolled back
+			c.loss.Dropped[path] = 0
+		}
+	}
 	for _, id := range ids {
 		n := c.inodes[id]
 		if n.is(syscall.S_IFREG) {
@@ -113,7 +118,7 @@ func (c *cut) restoreAll() error {
 // restoreAndCount restores a file and records its loss. paths are its names before the power loss,
 // and after has the files that survive.
 func (c *cut) restoreAndCount(n *inode, paths []string, after map[string]*inode) error {
-	written := min(n.size, n.extent)
+	size, written := n.size, min(n.size, n.extent)
 	unsynced, lost, err := c.restore(n)
 	if n.links == 0 {
 		lost = unsynced
@@ -124,12 +129,10 @@ func (c *cut) restoreAndCount(n *inode, paths []string, after map[string]*inode)
 		c.loss.LostBytes += lost
 	}
 	for _, path := range paths {
-		dropped := lost
 		if after[path] != n {
-			dropped = written
-		}
-		if dropped > 0 {
-			c.loss.Dropped[path] = dropped
+			c.loss.Dropped[path] = written
+		} else if lost > 0 || n.size != size {
+			c.loss.Dropped[path] = lost
 		}
 	}
 	return err

@@ -362,14 +362,15 @@ func TestALostTruncationBringsBackTheWholeFile(t *testing.T) {
 
 func TestCutReportsDroppedBytesPerFile(t *testing.T) {
 	d := stepped(t, t.TempDir(), Options{POSIX: true})
-	for _, path := range []string{"log/appended", "intact", "replaced"} {
+	for _, path := range []string{"log/appended", "intact", "replaced", "deleted"} {
 		require.NoError(t, d.Put(path, []byte("old")))
 	}
 	require.NoError(t, d.write(d.root.child("log").child("appended"), []byte("er"), 3))
 	require.NoError(t, d.sync(newFile(t, d, "unlinked", "synced")))
 	require.NoError(t, d.sync(newFile(t, d, "temp", "text")))
 	require.NoError(t, d.rename(d.root, "temp", d.root, "replaced", 0))
+	require.NoError(t, d.remove(d.root, "deleted"))
 	loss, err := d.Cut(worst)
 	require.NoError(t, err)
-	assert.Equal(t, map[string]int64{"log/appended": 2, "unlinked": 6, "replaced": 4}, loss.Dropped)
+	assert.Equal(t, map[string]int64{"log/appended": 2, "unlinked": 6, "replaced": 4, "deleted": 0}, loss.Dropped)
 }

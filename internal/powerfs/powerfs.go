@@ -74,7 +74,8 @@ type Loss struct {
 	Files         int64 // files with unsynced bytes
 	LostEntries   int64 // undone changes of names and sizes
 	// Dropped has the bytes that each file lost, by its path before the power loss. A file that is no
-	// longer at that path counts in full, even if its data was synced. Intact files are omitted.
+	// longer at that path counts in full, even if its data was synced. The value is 0 if only a name or
+	// a size was rolled back. Unchanged files are omitted.
 	Dropped map[string]int64 `json:",omitempty"`
 }
 

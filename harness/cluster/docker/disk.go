@@ -270,6 +270,6 @@ func (d *drives) kill(ctx context.Context, e *engine, n *node) (harness.Effect, 
 func (d *drives) CutPower(ctx context.Context, id harness.NodeID) (harness.Effect, error) {
 	return d.c.strike(ctx, id, func(ctx context.Context, e *engine, n *node) (harness.Effect, error) {
 		r, err := d.end(ctx, e, n, d.Power(id, d.cfg.Seed, n.host), "it lost power")
-		return d.PowerLost(id, r), err
+		return d.PowerLost(id, r, d.c.sys), err
 	})
 }

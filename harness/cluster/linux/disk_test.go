@@ -158,3 +158,13 @@ func TestMappedWritesReachTheDiskWithoutASync(t *testing.T) {
 		return string(data) == "data"
 	}, patient, 20*time.Millisecond)
 }
+
+func TestPowerLossReportsDroppedFiles(t *testing.T) {
+	r := startRig(t, 1)
+	r.sys.FileParts = func(string) ([]int32, bool) { return []int32{7}, false }
+	require.Empty(t, r.ask("n1", "write intact data fsync")+r.ask("n1", "write f old fsync")+r.ask("n1", "write f data never"))
+	effect, err := r.CutPower(t.Context(), "n1")
+	require.NoError(t, err)
+	files := []histories.DroppedFile{{Node: "n1", Path: "f", Bytes: 4, Parts: []int32{7}}}
+	require.Equal(t, &histories.Dropped{Nodes: []string{"n1"}, Files: files}, effect.Dropped)
+}

@@ -59,6 +59,6 @@ func (c *Cluster) CutPower(ctx context.Context, id harness.NodeID) (harness.Effe
 		}
 		r, err := c.Strike(ctx, n, c.disks.Power(id, c.cfg.Seed, n.Number))
 		r.Blind = p.Blind
-		return c.disks.PowerLost(id, r), err
+		return c.disks.PowerLost(id, r, c.sys), err
 	})
 }

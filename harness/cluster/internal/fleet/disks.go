@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/machine"
 	"github.com/assay-project/assay/internal/powerfs"
@@ -184,7 +185,7 @@ func (d *Disks) Power(n harness.NodeID, seed uint64, number int) machine.Request
 
 // PowerLost returns the effect of such a request. A power loss is an effect even if everything was
 // on the disk. It is in doubt if the disk could not hear of all syncs.
-func (d *Disks) PowerLost(n harness.NodeID, r machine.Reply) harness.Effect {
+func (d *Disks) PowerLost(n harness.NodeID, r machine.Reply, sys *target.System) harness.Effect {
 	if !r.Hit {
 		return harness.Effect{}
 	}
@@ -198,7 +199,20 @@ func (d *Disks) PowerLost(n harness.NodeID, r machine.Reply) harness.Effect {
 	if r.Counters.SyncAlls > 0 {
 		summary += fmt.Sprintf(" (it relies on sync or syncfs: the disk has obeyed %s)", text.Count(r.Counters.SyncAlls, "call"))
 	}
-	return harness.Effect{Count: 1, Text: summary}
+	return harness.Effect{Count: 1, Text: summary, Dropped: dropped(n, r.Loss, sys)}
+}
+
+// dropped lists the files that a power loss changed, with their partitions.
+func dropped(n harness.NodeID, loss powerfs.Loss, sys *target.System) *histories.Dropped {
+	all := &histories.Dropped{Nodes: []string{string(n)}}
+	for _, path := range slices.Sorted(maps.Keys(loss.Dropped)) {
+		file := histories.DroppedFile{Node: string(n), Path: path, Bytes: loss.Dropped[path]}
+		if sys.FileParts != nil {
+			file.Parts, file.Unrelated = sys.FileParts(path)
+		}
+		all.Files = append(all.Files, file)
+	}
+	return all
 }
 
 // Doubt notes why a loss may be the fault of a node's disk.
