@@ -171,13 +171,16 @@ func unproven(rule contract.Rule) contract.Rule {
 	}
 }
 
+// unobserved is why an existing cluster may be unavailable.
+const unobserved = "others run this cluster, and assay does not see all that they do to it"
+
 // outages permits that a cluster does not serve, and that any of its nodes stays away.
 func outages(f contract.Facts) []contract.Permit {
-	const why = "others run this cluster, and assay does not see all that they do to it"
-	all := contract.Anytime(why, checker.Stall, checker.Unseen)(f)
+	all := contract.Anytime(unobserved, checker.Stall)(f)
 	for _, n := range f.Members[0] {
 		all = append(all, contract.Permit{
-			Class: checker.Stall, Group: contract.AnyGroup, Until: histories.Never, Reason: why, Excuse: contract.Excuse{Node: n, Lasts: true},
+			Class: checker.Stall, Group: contract.AnyGroup, Until: histories.Never, Reason: unobserved,
+			Excuse: contract.Excuse{Node: n, Lasts: true},
 		})
 	}
 	return all

@@ -146,7 +146,7 @@ type stored struct {
 func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	run := in.run
 	res := &Result{History: in.history, run: run}
-	ji, err := c.rulesFor(in.manifest, in.Assume)
+	ji, err := c.rulesForRun(in.manifest, in.Assume, run)
 	if err != nil {
 		return nil, err
 	}

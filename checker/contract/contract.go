@@ -106,6 +106,11 @@ type Retention struct {
 	// Repeats is how often a message may be stored again; negative: any number of times. It counts
 	// only without event logs, which tell what was stored.
 	Repeats int
+	// Verify requires that reads confirmed each acknowledged message before it was removed.
+	Verify bool
+	// Doubt says why a removal beyond these limits may be legitimate. If it is set, such a removal
+	// makes the verdict unknown instead of invalid.
+	Doubt string
 }
 
 // Terms is the part of a promise that checkers need, after what happened.

@@ -31,6 +31,8 @@ type retention struct {
 	stored []*log // by group; nil until appended needs it
 	// unbounded says that only repeats explain a start, and that their number is not known.
 	unbounded bool
+	lost      map[int32]bool // by index of Send: reported as removed too early
+	doubted   map[int32]bool // by partition: reported as undecided
 }
 
 // Name implements checker.Checker.
@@ -39,6 +41,7 @@ func (*retention) Name() string { return "retention" }
 // Check implements checker.Checker. It judges the run that New was given.
 func (c *retention) Check(context.Context, histories.Reader) checker.Result {
 	var set finding.Set
+	c.lost, c.doubted = make(map[int32]bool), make(map[int32]bool)
 	logs, asked := c.logs(), c.trims(&set)
 	type key struct {
 		part    int32
@@ -60,6 +63,11 @@ func (c *retention) Check(context.Context, histories.Reader) checker.Result {
 		}
 	}
 	c.segments(&set, asked)
+	if c.rule.Verify {
+		for _, p := range c.v.Parts {
+			c.verifyRemoved(&set, p)
+		}
+	}
 	if c.unbounded {
 		set.Undecided("more was removed than the sends explain, and without event logs nobody knows how often they were stored")
 	}
@@ -82,7 +90,7 @@ type stated struct {
 // only for what it acknowledged itself: a replaced leader may have another log.
 func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 	p, f := c.v.Part(at.inv.Part), at.inv.F
-	if p == nil || p.Over.Is() && p.Over.Index < at.done.Index {
+	if p == nil || c.doubted[p.ID] || p.Over.Is() && p.Over.Index < at.done.Index {
 		return
 	}
 	for _, i := range p.Sends {
@@ -101,6 +109,10 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 		case c.rule.Repeats < 0 && c.rule.Bytes >= 0 && c.v.NodeLog().Len() == 0:
 			c.unbounded = true
 			return
+		case c.rule.Doubt != "":
+			c.doubted[p.ID] = true
+			set.Undecided(fmt.Sprintf("the messages of partition %d below offset %d were removed: %s", p.ID, at.start, c.rule.Doubt))
+			return
 		}
 		class := classOf(f)
 		set.Add(checker.Anomaly{
@@ -111,6 +123,7 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 		if class != checker.LostWrite {
 			return
 		}
+		c.lost[i] = true
 	}
 }
 

@@ -26,7 +26,8 @@ type Remote struct {
 	Dial       DialFunc
 }
 
-// Attached is a target's access to a cluster that runs already. All fields but Observe are required.
+// Attached is a target's access to a cluster that runs already. Only Observe and Settings are
+// optional.
 //
 // A run calls Inspect and Prepare, and then uses Open and Survey concurrently. Remove may be called
 // instead of all that, by another process, and with a Config that has only its mode.
@@ -44,6 +45,9 @@ type Attached struct {
 	Survey func(ctx context.Context) View
 	// Observe is harness.PartitionObserver for the topic, in the topic's own offsets. It may be nil.
 	Observe func(ctx context.Context) []histories.Observation
+	// Settings reads the current values of the topic's settings among Found.Options, and omits those
+	// that it may not read. It is called after Prepare, and its values replace those from Inspect.
+	Settings func(ctx context.Context) (map[string]string, error)
 	// Remove deletes the topic. That it does not exist is no error. It is never called for the user's.
 	Remove func(ctx context.Context) error
 	// Close releases the connections.

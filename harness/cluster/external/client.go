@@ -11,11 +11,20 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
+// bases has, for each partition of the user's topic, the offset that is the run's offset 0. It is
+// nil for a fresh topic, in which any message that the run has not sent is a phantom.
+type bases []int64
+
+func (b bases) of(part int32) int64 {
+	if int(part) >= len(b) {
+		return 0
+	}
+	return b[part]
+}
+
 // messages is what all clients of a run know of the messages in its topic.
 type messages struct {
-	// bases has, for each partition of the user's topic, the offset that is the run's offset 0. nil:
-	// the topic is fresh, so whatever the run has not sent is a phantom.
-	bases []int64
+	bases bases
 	watch *watch
 
 	mu    sync.Mutex      // guards the rest; held for map accesses only
@@ -25,13 +34,6 @@ type messages struct {
 
 func newMessages(bases []int64, w *watch) *messages {
 	return &messages{bases: bases, watch: w, sent: make(map[int64]bool), acked: make(map[int32]int64)}
-}
-
-func (m *messages) base(part int32) int64 {
-	if int(part) >= len(m.bases) {
-		return 0
-	}
-	return m.bases[part]
 }
 
 // own returns those of some messages that this run has sent, with the run's offsets.
@@ -50,6 +52,7 @@ func (m *messages) own(all []histories.Message, base int64) []histories.Message 
 type client struct {
 	harness.Client
 	*messages
+	observer *observer
 }
 
 // Invoke implements harness.Client.
@@ -90,7 +93,7 @@ func (c *client) send(ctx context.Context, op histories.Op) (histories.Op, error
 		return got, err
 	}
 	if c.bases != nil {
-		base := c.base(op.Part)
+		base := c.bases.of(op.Part)
 		if first < base {
 			return got, fmt.Errorf("stored at offset %d, though the partition ended at %d before the run", first, base)
 		}
@@ -107,12 +110,11 @@ func (c *client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	return got, err
 }
 
-// read refuses an answer that lacks the run's first messages. The cluster's retention or its
-// operator may have removed them, and that is no loss.
+// read reads in the topic's own offsets, and reports the log start offset to the observer.
 func (c *client) read(ctx context.Context, op histories.Op) (histories.Op, error) {
 	got, err := c.Client.Invoke(ctx, op)
-	if err == nil && got.Start > c.base(op.Part) {
-		err = fmt.Errorf("partition %d begins at offset %d by now: retention or an operator has removed messages of this run", op.Part, got.Start)
+	if err == nil {
+		c.observer.sawStart(ctx, op.Part, got.Start)
 	}
 	return got, err
 }
@@ -121,7 +123,7 @@ func (c *client) read(ctx context.Context, op histories.Op) (histories.Op, error
 // read to the end. The end of the partition says nothing about the run's messages, so a poll states
 // none, and a final read states the end of those.
 func (c *client) readOwn(ctx context.Context, op histories.Op) (histories.Op, error) {
-	base, end := c.base(op.Part), int64(histories.Unset)
+	base, end := c.bases.of(op.Part), int64(histories.Unset)
 	ask := op
 	for ask.From += base; ; {
 		got, err := c.read(ctx, ask)
@@ -134,6 +136,9 @@ func (c *client) readOwn(ctx context.Context, op histories.Op) (histories.Op, er
 		if end == histories.Unset {
 			end = got.HW // the others write on
 		}
+		if got.Start > ask.From { // all messages read so far have been removed
+			ask.From, op.Start, op.Msgs = got.Start, got.Start-base, nil
+		}
 		if n := len(got.Msgs); n > 0 {
 			ask.From = got.Msgs[n-1].Offset + 1
 		} else if ask.From < min(end, got.HW) {
@@ -145,7 +150,7 @@ func (c *client) readOwn(ctx context.Context, op histories.Op) (histories.Op, er
 		}
 	}
 	if op.F == histories.Final {
-		op.HW = op.From
+		op.HW = max(op.From, op.Start)
 		if n := len(op.Msgs); n > 0 {
 			op.HW = op.Msgs[n-1].Offset + 1
 		}

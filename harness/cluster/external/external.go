@@ -53,6 +53,7 @@ type Cluster struct {
 	watch    *watch
 	faults   *faults
 	messages *messages
+	observer *observer
 
 	mu       sync.Mutex // guards attached; held for its access only
 	attached *target.Attached
@@ -71,7 +72,7 @@ func New(cfg Config) *Cluster {
 	cfg.name()
 	w := newWatch(cfg.Found.Nodes, cfg.Seen)
 	w.unforced = cfg.Found.Unforced
-	return &Cluster{cfg: cfg, watch: w, faults: newFaults(cfg.Hook, w, cfg.Logger)}
+	return &Cluster{cfg: cfg, watch: w, faults: newFaults(cfg.Hook, w, cfg.Logger), observer: &observer{watch: w}}
 }
 
 // name gives the run a fresh topic unless it has the user's: assay-USER-HOST-DATE-TIME-RUN.
@@ -142,7 +143,7 @@ func (c *Cluster) Nodes() []harness.NodeID { return slices.Clone(c.cfg.Found.Nod
 
 // Parts implements harness.Composed. The target's operator is not among them: nothing may move
 // leaders or change settings in somebody's cluster.
-func (c *Cluster) Parts() []any { return []any{c.watch, c.faults} }
+func (c *Cluster) Parts() []any { return []any{c.watch, c.faults, c.observer} }
 
 // Start implements harness.Cluster. It writes the run's record first, and then creates the topic.
 func (c *Cluster) Start(ctx context.Context) error {
@@ -170,6 +171,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	if err := a.Prepare(ctx); err != nil {
 		return err
 	}
+	c.observer.start(ctx, a, &found)
 	c.messages = newMessages(found.Ends, c.watch)
 	c.watch.intro = fmt.Sprintf("topic %s, partitions: %d, nodes: %s", r.Topic, found.Partitions, list(found.Nodes))
 	if r.Existing {
@@ -191,7 +193,7 @@ func (c *Cluster) Open(ctx context.Context, process int) (harness.Client, error)
 	if err != nil {
 		return nil, err
 	}
-	return &client{inner, c.messages}, nil
+	return &client{inner, c.messages, c.observer}, nil
 }
 
 // Stop implements harness.Cluster. It heals what the hook has broken, and disconnects.

@@ -174,7 +174,7 @@ func TestWhatOnlyLooksLost(t *testing.T) {
 	f.with(func() { f.hidden = 0 })
 	require.NoError(t, final(t, c))
 	f.with(func() { f.start = 1 })
-	require.ErrorContains(t, final(t, c), "retention or an operator")
+	require.NoError(t, final(t, c), "the retention checker decides whether the removal was allowed")
 }
 
 func TestAnOvertakenAnswerHidesNoAcknowledgement(t *testing.T) {

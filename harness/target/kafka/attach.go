@@ -32,10 +32,6 @@ const (
 	createTime       = 30 * time.Second
 )
 
-// clientOptions and topicOptions are all that can be set there: brokers stay as they are.
-func clientOptions() []string { return []string{optAcks, optIdempotence, optLinger, optRetries} }
-func topicOptions() []string  { return []string{optReplicas, optInSync, optUnclean, optFlush} }
-
 // attached is one use of a cluster that runs already.
 type attached struct {
 	*operator
@@ -73,7 +69,8 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 	return &target.Attached{
 		Inspect: func(ctx context.Context) (target.Found, error) { return a.inspect(ctx, p) },
 		Prepare: a.prepare, Survey: a.survey, Remove: a.remove,
-		Open: func(ctx context.Context, process int) (harness.Client, error) { return a.open(ctx, process, r.Dial) },
+		Settings: a.readTopicSettings,
+		Open:     func(ctx context.Context, process int) (harness.Client, error) { return a.open(ctx, process, r.Dial) },
 		Close: func() {
 			if _ = a.close(); a.admin != nil { // it returns no error
 				a.admin.Close()
@@ -141,59 +138,7 @@ func (a *attached) inspect(ctx context.Context, p *properties) (found target.Fou
 	if acks := p.java(optAcks); acks != "" && a.given[optAcks] == "" && acks != "all" && acks != "-1" {
 		found.Notes = append(found.Notes, "this run has acks=all: --client-config is only read for TLS and SASL, and --set acks changes that")
 	}
-	return found, a.settle(ctx, &found, real)
-}
-
-// settle finds the options in force, from the topic's real settings. What the user may not read is
-// as the user says, or else the weakest.
-func (a *attached) settle(ctx context.Context, found *target.Found, real map[string]string) error {
-	options := maps.Collect(maps.All(a.given))
-	var hidden []string
-	for _, key := range topicOptions() {
-		has, known := real[key]
-		switch want := options[key]; {
-		case !known && want == "":
-			has = map[string]string{optReplicas: "1", optInSync: "1", optUnclean: "true", optFlush: neverFlush}[key]
-			hidden = append(hidden, key+"="+has)
-		case !known:
-			has = want
-		case want != "" && want != has && want != auto:
-			return fmt.Errorf("topic %s has %s=%s, and assay does not change that: leave --set %s out", a.remote.Topic, key, has, key)
-		}
-		options[key] = has
-	}
-	if len(hidden) > 0 {
-		found.Notes = append(found.Notes, fmt.Sprintf("the cluster does not tell these settings (that needs the right DescribeConfigs), so the weakest are assumed unless --set states them: %v", hidden))
-	} else if options[optReplicas] == "1" && len(found.Nodes) > 1 && a.given[optReplicas] == "" && !a.remote.Existing {
-		found.Notes = append(found.Notes, "the topic has one replica, as the cluster's default is: --set replication.factor asks for more")
-	}
-	options[optEligible] = a.eligible(ctx)
-	s, err := parse(target.Config{Nodes: len(found.Nodes), Options: options})
-	if err != nil {
-		return err
-	}
-	if a.given[optIdempotence] == "true" && !s.client.Idempotence || s.all[optAcks] == ladder && s.client.Retries > 0 {
-		return fmt.Errorf("option %s=%s does not go with %s=true, nor %s with %s", optAcks, s.all[optAcks], optIdempotence, ladder, optRetries)
-	}
-	for _, key := range clientOptions() {
-		options[key] = s.all[key]
-	}
-	options[optIdempotence] = strconv.FormatBool(s.client.Idempotence)
-	a.config.Options, found.Options = s.client, options
-	return nil
-}
-
-// eligible returns whether the cluster has eligible leader replicas, as the value of its option.
-func (a *attached) eligible(ctx context.Context) string {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "assay", "1"
-	resp, err := req.RequestWith(ctx, a.at(a.brokers[0]))
-	if err == nil && slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
-		return f.Name == optEligible && f.MaxVersionLevel > 0
-	}) {
-		return "1"
-	}
-	return "0" // which promises less
+	return found, a.resolve(ctx, &found, real)
 }
 
 // describeFresh returns the settings that the topic would get. The controller only validates it.
@@ -273,19 +218,11 @@ func (a *attached) describeExisting(ctx context.Context, found *target.Found) (m
 	for i := range t.Partitions {
 		replicas = min(replicas, len(t.Partitions[i].Replicas))
 	}
-	real := map[string]string{optReplicas: strconv.Itoa(replicas)}
-	req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name}}}
-	resp, err := req.RequestWith(ctx, a.admin)
+	real, err := a.readTopicSettings(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("asking for the settings of topic %s: %w", name, err)
+		return nil, err
 	}
-	for _, r := range resp.Resources {
-		for _, c := range r.Configs { // none without the right to read them
-			if c.Value != nil {
-				real[c.Name] = *c.Value
-			}
-		}
-	}
+	real[optReplicas] = strconv.Itoa(replicas)
 	found.Ends, err = a.ends(ctx, found.Partitions)
 	return real, err
 }

@@ -45,7 +45,11 @@ func Target() *target.Target {
 				err = fmt.Errorf("option %s=%s needs the workload log with batch=1", optProducer, s.all[optProducer])
 			}
 			s.inSync = min(s.inSync, s.replicas) // as Partition.effectiveMinIsr does; a running cluster may have more
-			return s.promise(), err
+			promise := s.promise()
+			if retention, ok := s.topicRetention(); ok {
+				promise.Retention = retention
+			}
+			return promise, err
 		},
 	}
 }

@@ -89,6 +89,9 @@ func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) 
 	if resp.ErrorCode != 0 {
 		return nil, codeError(resp.ErrorCode, nil)
 	}
+	if len(resp.Topics) == 0 && resp.ThrottleMillis > 0 { // how Kafka enforces a fetch quota (KIP-219)
+		return nil, fmt.Errorf("throttled for %d ms", resp.ThrottleMillis)
+	}
 	same := func(a kmsg.FetchResponseTopicPartition, q kmsg.FetchRequestTopicPartition) bool {
 		return a.Partition == q.Partition
 	}

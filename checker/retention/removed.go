@@ -1,0 +1,91 @@
+package retention
+
+import (
+	"fmt"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/finding"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
+)
+
+// claim is a response that placed a message at an offset.
+type claim struct {
+	value        int64
+	invoke, done int64 // indexes of the operation
+}
+
+// prefix is what clients saw of a partition below its final log start offset.
+type prefix struct {
+	read  map[int64]claim // by offset: the read that was invoked last
+	acked map[int64]claim // by offset: the last acknowledgement
+	// misplaced has the values that were read although they were never sent, were rejected, or were
+	// acknowledged at another offset.
+	misplaced map[int64]bool
+}
+
+func prefixOf(v *recorded.Run, p *recorded.Part, start int64) prefix {
+	x := prefix{read: make(map[int64]claim), acked: make(map[int64]claim), misplaced: make(map[int64]bool)}
+	for _, i := range p.Sends {
+		if s := &v.Sends[i]; s.Type == histories.OK && s.Offset < start {
+			x.acked[s.Offset] = claim{s.Value, s.Invoke, s.Done}
+		}
+	}
+	for _, i := range p.Reads {
+		r := &v.Reads[i]
+		for _, m := range r.Msgs {
+			if m.Offset < start && r.Invoke >= x.read[m.Offset].invoke {
+				x.read[m.Offset] = claim{m.Value, r.Invoke, r.Done}
+			}
+			if misplaced(v, p, m, start) {
+				x.misplaced[m.Value] = true
+			}
+		}
+	}
+	return x
+}
+
+// misplaced reports whether a message was read where it does not belong, and the log start offset
+// hides that from the other checkers.
+func misplaced(v *recorded.Run, p *recorded.Part, m histories.Message, start int64) bool {
+	i := v.SendOf(m.Value)
+	if i < 0 || v.Sends[i].Part != p.ID || v.Sends[i].Type == histories.Fail {
+		return m.Offset < start
+	}
+	acked := v.Sends[i].Offset
+	return acked != histories.Unset && acked != m.Offset && min(acked, m.Offset) < start
+}
+
+// verifyRemoved checks the messages below the final log start offset against earlier reads, so that
+// their removal does not hide a loss. A message is lost if a later read found another at its offset.
+// If no read confirms it, the result is undecided.
+func (c *retention) verifyRemoved(set *finding.Set, p *recorded.Part) {
+	start := c.v.StartOf(p)
+	if start == 0 {
+		return
+	}
+	x := prefixOf(c.v, p, start)
+	unconfirmed := len(x.misplaced)
+	for _, i := range p.Sends {
+		s := &c.v.Sends[i]
+		if s.Type != histories.OK || s.Offset == histories.Unset || s.Offset >= start || c.lost[i] || x.misplaced[s.Value] {
+			continue
+		}
+		read, wasRead := x.read[s.Offset]
+		switch last := x.acked[s.Offset]; {
+		case wasRead && read.value != s.Value && read.invoke > s.Done:
+			a := finding.About(checker.LostWrite, s, read.invoke, read.done)
+			a.Explanation = fmt.Sprintf("message %d was acknowledged at offset %d of partition %d at %s, "+
+				"but message %d had replaced it before retention removed that offset",
+				s.Value, s.Offset, p.ID, histories.Seconds(s.Return), read.value)
+			set.Add(a)
+		case !wasRead, read.value != s.Value, last.value != s.Value && last.done > read.invoke:
+			unconfirmed++
+		}
+	}
+	if unconfirmed > 0 {
+		set.Undecided(fmt.Sprintf("partition %d starts at offset %d, and earlier reads do not confirm %s below it",
+			p.ID, start, text.Count(unconfirmed, "message")))
+	}
+}
