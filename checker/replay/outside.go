@@ -1,0 +1,201 @@
+package replay
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+// The schedule of the harness's sampler, in ns.
+const (
+	sampleTick  = int64(250 * time.Millisecond) // during and after faults
+	calmTick    = int64(time.Second)
+	settleTime  = int64(5 * time.Second)
+	sampleAhead = int64(100 * time.Millisecond) // before a fault
+)
+
+// Outside returns the history of a run, with the evidence that an outside observer would have
+// collected. It derives that from the event log, so a simulation can be checked both ways without
+// being disturbed. All ops keep their indexes. Topics that clients recreate are not observed.
+func Outside(run *recorded.Run) histories.History {
+	o := &outsider{run: run, state: New(Contents), ends: make(map[entryOfPart]int64), reported: make(map[termOfPart]bool)}
+	o.partitions = PartitionsOf(run, TopicsOf(run.NodeLog()))
+	times, disks := sampleTimes(run), newDiskMeter(run)
+	sampleBefore := func(limit int64) {
+		for ; len(times) > 0 && times[0] < limit; times = times[1:] {
+			o.sample(times[0])
+		}
+	}
+	for _, e := range run.NodeLog().All() {
+		sampleBefore(e.Time)
+		disks.advance(o.state, e.Time)
+		if r := o.state.Apply(e); r != nil && e.Kind == histories.NodeOpened {
+			disks.reopened(r)
+		}
+	}
+	sampleBefore(histories.Never)
+
+	h, dropped := make(histories.History, 0, run.Len()+1), disks.byHeal(o.partitions)
+	for op := range run.Ops() {
+		h = append(h, *op)
+		if d := dropped[op.Index]; d != nil && op.Event != nil {
+			event := *op.Event
+			event.Dropped, h[len(h)-1].Event = d, &event
+		}
+	}
+	note := histories.NewObservedNote(histories.Event{Observations: o.samples})
+	note.Index, note.Time = int64(len(h)), run.End()
+	return append(h, note)
+}
+
+func sampleTimes(run *recorded.Run) []int64 {
+	times := []int64{run.End()}
+	for t := run.LoadFrom; t < run.End(); t += sampleTick {
+		if (t-run.LoadFrom)%calmTick == 0 || run.Timeline.Any(timeline.Between(t-settleTime, t)) {
+			times = append(times, t)
+		}
+	}
+	for i := range run.Strikes {
+		s := &run.Strikes[i]
+		times = append(times, max(s.From-sampleAhead, 0), min(s.To, run.End()-1)+1)
+	}
+	slices.Sort(times)
+	return slices.Compact(times)
+}
+
+type entryOfPart struct {
+	*Entry
+	part int32
+}
+
+type termOfPart struct {
+	*Term
+	part int32
+}
+
+// outsider samples a replayed state.
+type outsider struct {
+	run        *recorded.Run
+	state      *State
+	partitions Partitions
+	samples    []histories.Observation
+	ends       map[entryOfPart]int64 // cache of endOffset
+	reported   map[termOfPart]bool
+}
+
+func (o *outsider) sample(now int64) {
+	stops := func(s *histories.Strike) bool {
+		return s.Traits.Has(histories.Crashes | histories.Restarts | histories.StopsCleanly | histories.Freezes)
+	}
+	silent := func(r *Replica) bool {
+		// After a crash, the replayed log is out of date until the node has opened it again.
+		notBack := func(s *histories.Strike) bool {
+			return s.To >= now || !s.Traits.Has(histories.Freezes) && r.Opened < s.From
+		}
+		return !r.Complete || o.run.Timeline.Any(timeline.Until(now), timeline.On(r.Node), stops, notBack)
+	}
+	for _, part := range slices.Sorted(maps.Keys(o.run.Topics)) {
+		g, firsts := o.groupOf(part), o.run.Firsts[o.run.Topics[part]]
+		if g == nil || slices.Min(firsts) != slices.Max(firsts) {
+			continue
+		}
+		if up := slices.DeleteFunc(slices.Clone(g.Replicas), silent); len(up) > 0 {
+			o.samples = append(o.samples, o.observe(part, up, now))
+		}
+	}
+}
+
+// groupOf returns the latest log that stores a partition, or nil.
+func (o *outsider) groupOf(part int32) *Group {
+	for _, g := range slices.Backward(o.state.Groups) {
+		if o.partitions.stores(g, part) && len(g.Terms) > 0 {
+			return g
+		}
+	}
+	return nil
+}
+
+// stores reports whether a log has the messages of a partition.
+func (p Partitions) stores(g *Group, part int32) bool {
+	if g.ID.Topic == 0 {
+		return int(g.ID.Part) == histories.GroupOf(part, len(p.run.Events.Groups()))
+	}
+	return p.topics.ByID(g.ID.Topic).ID != 0 && p.Matches(part, g.ID)
+}
+
+// observe returns what the replicas that answer would say about a partition.
+func (o *outsider) observe(part int32, up []*Replica, now int64) histories.Observation {
+	seen := histories.Observation{Part: part, Asked: now, Answered: now, Replicas: up[0].Group.Nodes()}
+	var term *Term
+	var assigned *Assignment
+	for _, r := range up {
+		if t := r.Term; t != nil && t.Until == histories.Never && (term == nil || t.Epoch > term.Epoch) {
+			term = t
+		}
+		if a := r.Assignment; a != nil && (assigned == nil || a.Version > assigned.Version) {
+			assigned = a
+		}
+		if end := o.endOffset(r.Log, r.End, part); end != Unknown {
+			l := histories.ReplicaLog{Node: r.Node, End: end}
+			if last := r.Log.Last(); last != nil {
+				l.Epoch = new(last.Epoch)
+			}
+			seen.Logs = append(seen.Logs, l)
+		}
+	}
+	if assigned != nil {
+		seen.Leader, seen.Leaderless, seen.Epoch = assigned.Leader, assigned.Leaderless, new(assigned.Epoch)
+		seen.ISR = append([]string{}, assigned.ISR...)
+	}
+	if term != nil && (assigned == nil || assigned.Epoch == term.Epoch) {
+		seen.Leader, seen.Epoch, seen.Terms = term.Leader.Node, new(term.Epoch), o.newTerms(term, part)
+	}
+	return seen
+}
+
+// newTerms returns the unreported terms that a leader knows: its own, and those with entries in its
+// log.
+func (o *outsider) newTerms(current *Term, part int32) (terms []histories.TermStart) {
+	if o.reported[termOfPart{current, part}] {
+		return nil
+	}
+	for _, t := range current.Leader.Group.Terms {
+		later := current.Log.After(t.End)
+		inLog := len(later) > 0 && later[0].Epoch == t.Epoch && later[0].Writer == t.Leader
+		if t != current && !inLog || o.reported[termOfPart{t, part}] {
+			continue
+		}
+		o.reported[termOfPart{t, part}] = true
+		if start := o.endOffset(t.Log, t.End, part); start != Unknown {
+			terms = append(terms, histories.TermStart{Epoch: t.Epoch, Start: start, Leader: t.Leader.Node})
+		}
+	}
+	return terms
+}
+
+// endOffset returns a partition's log end offset in a log that reaches a position. It is Unknown if
+// the event log lacks entries that could matter.
+func (o *outsider) endOffset(log Log, position int64, part int32) (end int64) {
+	if log.End() < position {
+		return Unknown
+	}
+	if len(log) > 0 && log[0].From > 0 {
+		end = Unknown
+	}
+	for _, x := range slices.Backward(log) {
+		if cached, ok := o.ends[entryOfPart{x, part}]; ok {
+			end = cached
+			break
+		}
+		if x.IsBatch() && o.partitions.Matches(part, x.Partition()) {
+			end = x.Last + 1
+			break
+		}
+	}
+	o.ends[entryOfPart{log.Last(), part}] = end
+	return end
+}

@@ -1,0 +1,72 @@
+package replay
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+// diskMeter derives from an event log what each power loss dropped. Each log counts as one file.
+type diskMeter struct {
+	upcoming []*histories.Strike
+	struck   []struckLog
+}
+
+// struckLog is a log whose node lost power.
+type struckLog struct {
+	strike   *histories.Strike
+	replica  *Replica
+	bytes    int64 // the unflushed bytes, until the restart shows how many were dropped
+	reopened bool
+}
+
+func newDiskMeter(run *recorded.Run) *diskMeter {
+	return &diskMeter{upcoming: slices.Collect(run.Timeline.All(timeline.Ever(), timeline.Harming(histories.HarmUnsynced)))}
+}
+
+// advance notes the logs that lost power before a time.
+func (m *diskMeter) advance(state *State, now int64) {
+	for ; len(m.upcoming) > 0 && m.upcoming[0].From < now; m.upcoming = m.upcoming[1:] {
+		for _, g := range state.Groups {
+			for _, r := range g.Replicas {
+				if slices.Contains(m.upcoming[0].Nodes, r.Node) {
+					m.struck = append(m.struck, struckLog{strike: m.upcoming[0], replica: r, bytes: max(r.End-r.Durable, 0)})
+				}
+			}
+		}
+	}
+}
+
+func (m *diskMeter) reopened(r *Replica) {
+	for i := range m.struck {
+		if l := &m.struck[i]; l.replica == r && !l.reopened {
+			l.reopened, l.bytes = true, max(r.Prev.End-r.Prev.Log.CommonPrefix(r.Log).End(), 0)
+		}
+	}
+}
+
+// byHeal returns the measurements by the index of each fault's heal.
+func (m *diskMeter) byHeal(p Partitions) map[int64]*histories.Dropped {
+	all := make(map[int64]*histories.Dropped)
+	for _, l := range m.struck {
+		if all[l.strike.Heal] == nil {
+			all[l.strike.Heal] = new(histories.Dropped)
+		}
+		d, g, node := all[l.strike.Heal], l.replica.Group, l.replica.Node
+		if !slices.Contains(d.Nodes, node) {
+			d.Nodes = append(d.Nodes, node)
+		}
+		if l.reopened && l.bytes == 0 {
+			continue
+		}
+		parts := slices.DeleteFunc(slices.Sorted(maps.Keys(p.run.Topics)), func(part int32) bool { return !p.stores(g, part) })
+		d.Files = append(d.Files, histories.DroppedFile{
+			Node: node, Path: fmt.Sprintf("log-%x-%d", g.ID.Topic, g.ID.Part), Bytes: l.bytes, Parts: parts,
+		})
+	}
+	return all
+}
