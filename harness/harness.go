@@ -544,6 +544,9 @@ type Stage struct {
 	Restore func(ctx context.Context) error
 	// Rush starts several ops at once, which follow from a seed. It does not wait for them.
 	Rush func(seed uint64)
+	// Observe requests a sample of the partitions, and does not wait for it. returning are stopped
+	// nodes that are about to answer again. nil: the cluster is not observed.
+	Observe func(returning ...NodeID)
 	// Owes reports whether a partition has acknowledged no send for longer than a time, beside what
 	// the faults excuse, and has no excuse now. Look watches the nodes for CalmLook, while no fault is
 	// on. Both are nil without Test.Owed.

@@ -117,7 +117,11 @@ func (l *load) startNemesis(ctx context.Context) {
 
 // stage is what an operator acts on. The nemesis gets more.
 func (r *run) stage() Stage {
-	return Stage{Cluster: r.t.Cluster, Record: r.record, Logger: r.t.Logger}
+	s := Stage{Cluster: r.t.Cluster, Record: r.record, Logger: r.t.Logger}
+	if r.sampler != nil {
+		s.Observe = r.sampler.request
+	}
+	return s
 }
 
 func runNemesis(ctx context.Context, n Nemesis, s Stage) (err error) {
@@ -353,6 +357,7 @@ func (l *load) complete(c completion) {
 		l.silences.ended(c.op.Part)
 	}
 	l.gen.Observe(Context{Now: time.Since(l.start), Process: c.op.Process}, c.op)
+	l.r.sampler.use(c.op.Part)
 }
 
 // drain waits for open ops, at most as long as one may take; then it ends their contexts. What does

@@ -25,6 +25,7 @@ func (r *run) record(op histories.Op) (histories.Op, error) {
 	if err != nil {
 		return op, err
 	}
+	r.sampler.follow(op)
 	r.notes.mu.Lock()
 	defer r.notes.mu.Unlock()
 	r.notes.ops = append(r.notes.ops, op)

@@ -12,6 +12,7 @@ type PartitionObserver interface {
 	// ObservePartitions returns what the nodes say about the partitions of the run. It must ask
 	// anew, ask the nodes in parallel, skip those in Silent(ctx), and return what it has when ctx
 	// ends. It omits what it does not know. The harness sets Asked and Answered. Calls may overlap.
+	// A single observation whose Part is histories.Unset applies to all partitions.
 	ObservePartitions(ctx context.Context) []histories.Observation
 }
 

@@ -49,6 +49,7 @@ type run struct {
 	load  *load
 	next  int // the first process number that was not used yet
 
+	sampler   *sampler            // nil: the cluster is not observed
 	functions map[string]Function // of the workload, by name
 	unstarted bool                // starting the cluster or setting it up returned an error
 }
@@ -58,8 +59,9 @@ func (r *run) phases(ctx context.Context) error {
 	if err := r.inTurn(ctx, r.start); err != nil || r.ex.Interrupted {
 		return err
 	}
+	r.sampler = newSampler(r.t)
 	return r.watched(ctx, func(ctx context.Context) error {
-		return r.inTurn(ctx, r.setUp, r.act)
+		return r.inTurn(ctx, r.setUp, r.noteSettings, r.actObserved)
 	})
 }
 

@@ -100,7 +100,11 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 		strikes.Go(func() {
 			defer begun[at.ID].give() // whatever happened to it
 			if at.After != 0 {
-				if !begun[at.After].await(ctx) || !harness.Sleep(ctx, at.At) {
+				if !begun[at.After].await(ctx) {
+					return
+				}
+				defer observeBefore(s, at.At)()
+				if !harness.Sleep(ctx, at.At) {
 					return
 				}
 				at.At = time.Since(s.Start)
@@ -514,6 +518,9 @@ func (r *strike) heal(ctx context.Context, undo harness.Undo) error {
 	op.Event.Apart = r.apart
 	var effect harness.Effect
 	var herr error
+	if r.s.Observe != nil && r.kind.Downs {
+		r.s.Observe(r.nodes...)
+	}
 	if undo != nil {
 		effect, herr = undo(hctx)
 	}

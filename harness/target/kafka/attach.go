@@ -68,7 +68,7 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 	}, func() []string { return a.addresses })
 	return &target.Attached{
 		Inspect: func(ctx context.Context) (target.Found, error) { return a.inspect(ctx, p) },
-		Prepare: a.prepare, Survey: a.survey, Remove: a.remove,
+		Prepare: a.prepare, Survey: a.survey, Observe: a.ObservePartitions, Remove: a.remove,
 		Settings: a.readTopicSettings,
 		Open:     func(ctx context.Context, process int) (harness.Client, error) { return a.open(ctx, process, r.Dial) },
 		Close: func() {

@@ -39,6 +39,7 @@ type operator struct {
 	everywhere bool
 	// fetchGap is how far behind its leader a follower is that keeps up.
 	fetchGap time.Duration
+	seen     sightings
 
 	mu     sync.Mutex // guards the rest; held for its access only
 	addrs  map[harness.NodeID]string
@@ -50,8 +51,9 @@ type operator struct {
 // link names a connection that is kept. Kafka answers in order, so requests that wait for a
 // controller have a connection of their own.
 type link struct {
-	addr  string // empty: any broker
-	waits bool
+	addr     string // empty: any broker
+	waits    bool
+	observes bool // see observing
 }
 
 // newOperator returns an operator. It connects to nobody yet.

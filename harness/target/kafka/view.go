@@ -36,8 +36,9 @@ func (p place) String() string { return fmt.Sprintf("%s-%d", p.topic, p.index) }
 type partition struct {
 	kmsg.MetadataResponseTopicPartition
 	place
-	number int32 // within the run
-	living bool  // nobody has asked for its topic to be deleted
+	topicID [16]byte
+	number  int32 // within the run
+	living  bool  // nobody has asked for its topic to be deleted
 }
 
 func (p *partition) leader() harness.NodeID {
@@ -74,10 +75,14 @@ func (o *operator) look(ctx context.Context) *view {
 	if slices.ContainsFunc(o.brokers, func(n harness.NodeID) bool { return o.at(n).addr == "" }) {
 		_, _ = o.discover(ctx) // who stays unknown is missing in the view
 	}
-	topics := o.config.Topics
-	v := &view{everywhere: o.everywhere, brokers: askEach(o, o.brokers, func(b broker) (*kmsg.MetadataResponse, error) {
-		return metadata(ctx, b, topics.WithOffsets())
-	})}
+	return o.merge(askEach(o, o.brokers, func(b broker) (*kmsg.MetadataResponse, error) {
+		return metadata(ctx, b, o.config.Topics.WithOffsets())
+	}))
+}
+
+// merge returns the latest state of each partition in the brokers' metadata.
+func (o *operator) merge(answers map[harness.NodeID]*kmsg.MetadataResponse) *view {
+	topics, v := o.config.Topics, &view{everywhere: o.everywhere, brokers: answers}
 	living := topics.Living()
 	latest := make(map[int32]*partition)
 	for _, n := range v.answered() {
@@ -92,6 +97,7 @@ func (o *operator) look(ctx context.Context) *view {
 					continue
 				}
 				p := &partition{MetadataResponseTopicPartition: said, place: place{*t.Topic, said.Partition}, number: number}
+				p.topicID = t.TopicID
 				p.living = t.IsInternal || slices.ContainsFunc(living, func(l harness.Topic) bool { return l.First == number-said.Partition })
 				if old := latest[number]; old == nil || p.LeaderEpoch > old.LeaderEpoch || p.LeaderEpoch == old.LeaderEpoch && p.leader() == n {
 					latest[number] = p
@@ -143,15 +149,20 @@ func (o *operator) measure(ctx context.Context) (*view, error) {
 // ends asks a broker where its logs end. Those that it does not have in the latest epoch are
 // missing.
 func (v *view) ends(ctx context.Context, b broker) (map[place]int64, error) {
+	return listOffsets(ctx, b, v.logs(), histories.Latest)
+}
+
+// listOffsets asks a broker for the latest or earliest offsets of its own replicas.
+func listOffsets(ctx context.Context, b broker, parts []*partition, which int64) (map[place]int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -2 // Kafka's id for debugging: followers answer too, with the end of the log
-	for _, p := range v.logs() {
+	for _, p := range parts {
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.topic {
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.topic})
 		}
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
-			Partition: p.index, CurrentLeaderEpoch: p.LeaderEpoch, Timestamp: histories.Latest,
+			Partition: p.index, CurrentLeaderEpoch: p.LeaderEpoch, Timestamp: which,
 		})
 	}
 	resp, err := req.RequestWith(ctx, b)
