@@ -90,7 +90,7 @@ func (f *disk) inject(ctx context.Context, s harness.Stage, nodes []harness.Node
 // again: also while the other strike has it take part again.
 func (f *disk) restart(ctx context.Context, s harness.Stage, nodes []harness.NodeID) (string, error) {
 	// It has its own time: the disk's heal may have waited long for a node that was being stopped.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healTime+harness.StartTimeOf(s.Cluster))
 	defer cancel()
 	busy := func(n harness.NodeID) bool { return f.Nodes.Frozen(n) || f.Nodes.Down(n) }
 	for start := time.Now(); slices.ContainsFunc(nodes, busy) && time.Since(start) < admitTime+patience; {
@@ -101,7 +101,12 @@ func (f *disk) restart(ctx context.Context, s harness.Stage, nodes []harness.Nod
 	text := ""
 	var started []harness.NodeID
 	err := f.Nodes.restarting(ctx, nodes, func(free []harness.NodeID) (err error) {
+		hung, err := Each(free, func(n harness.NodeID) (harness.Effect, error) { return f.restartIfHung(ctx, s.Cluster, n) })
+		if err != nil {
+			return err
+		}
 		started, text, err = restartFailed(ctx, s.Cluster, free)
+		text = and(hung.Text, text)
 		return err
 	})
 	if err != nil {
@@ -109,6 +114,34 @@ func (f *disk) restart(ctx context.Context, s harness.Stage, nodes []harness.Nod
 	}
 	said, err := f.rejoin(ctx, s, started)
 	return and(text, said), err
+}
+
+// hungTime is how long a server may be unresponsive after a disk fault before it is restarted.
+const hungTime = 10 * time.Second
+
+// restartIfHung waits until a node responds or has failed, and restarts it if it does neither. A real
+// server may still be exiting at the heal, or may have stopped its service without exiting. A
+// simulated node reports a failure at once.
+func (f *disk) restartIfHung(ctx context.Context, c harness.Cluster, n harness.NodeID) (harness.Effect, error) {
+	k, ok := harness.Can[harness.Killer](c)
+	if !ok || has[harness.Simulator](c) {
+		return harness.Effect{}, nil
+	}
+	known := func(s harness.NodeState) bool { return s.Up || s.Role == harness.RoleFailed }
+	for start := time.Now(); time.Since(start) < hungTime; {
+		states, err := statesOf(ctx, c, n)
+		if len(states) == 0 || slices.ContainsFunc(states, known) || f.Nodes.Frozen(n) {
+			return harness.Effect{}, err
+		}
+		if !harness.Sleep(ctx, drawRetry) {
+			return harness.Effect{}, ctx.Err()
+		}
+	}
+	if _, err := k.Shutdown(ctx, n); err != nil {
+		return harness.Effect{}, err
+	}
+	refused, err := Boot(ctx, c, []harness.NodeID{n})
+	return harness.Effect{Text: and(fmt.Sprintf("restarted %s, which had stopped responding", n), refused)}, err
 }
 
 // restartFailed restarts those of the nodes whose disk failed, says which, and returns those that

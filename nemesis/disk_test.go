@@ -43,6 +43,30 @@ func TestFailedNodeIsRestarted(t *testing.T) {
 	})
 }
 
+func TestUnresponsiveNodeIsRestartedUnlessItRecovers(t *testing.T) {
+	for later, want := range map[string]int{"exits": 1, "hangs": 1, "recovers": 0} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			c := started(t, fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
+				switch age := time.Since(start); {
+				case s.Node != "n2" || age < 2*time.Second:
+				case age < 5*time.Second || later == "hangs":
+					s.Up = false
+				case later == "exits":
+					s.Up, s.Role = false, harness.RoleFailed
+				}
+				return s
+			}}, 3)
+			if later == "exits" {
+				time.AfterFunc(4*time.Second, func() { _, _ = c.Kill(t.Context(), "n2") })
+			}
+			_, err := stage(t.Context(), t, c, strike("full:all", time.Second, 2*time.Second))
+			require.NoError(t, err)
+			require.Equal(t, want, boots(c), "%s: %v", later, c.Calls())
+		})
+	}
+}
+
 // A frozen node does not tell that its disk has failed: it is asked when it goes on.
 func TestFailedNodeThatIsFrozen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
