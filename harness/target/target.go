@@ -310,6 +310,9 @@ type System struct {
 	// with it, and a node that was started again is not struck until the operator's State says that
 	// it is up. 0: a node serves when it listens, within 30 s.
 	StartTime time.Duration
+	// FormTime is how long new nodes that listen may take to become Ready. After that, an environment
+	// that runs in real time starts them again with empty disks, a few times. 0: it never does.
+	FormTime time.Duration
 	// Isolated: a node connects to addresses that nobody gave it. So it runs only where it has a
 	// network of its own, and never in the environment local.
 	Isolated bool

@@ -140,7 +140,8 @@ func (c *Cluster) start(ctx context.Context) error {
 		return err
 	}
 	c.logger.Debug("all containers run", "took", time.Since(begin))
-	if err := c.sys.Await(ctx, fleet.ReadyPoll); err != nil {
+	ready := func(ctx context.Context) error { return c.sys.Await(ctx, fleet.ReadyPoll) }
+	if err := fleet.Form(ctx, c.sys, c, c.logger, ready); err != nil {
 		return fmt.Errorf("the containers run, but the cluster does not serve: %w", err)
 	}
 	c.logger.Info("the cluster is ready", "env", "docker", "run", c.runID, "nodes", len(c.nodes), "took", time.Since(begin))

@@ -120,6 +120,16 @@ func (f *Processes) Launch(ctx context.Context) error {
 	if err := os.MkdirAll(f.LogDir, 0o755); err != nil {
 		return fmt.Errorf("create the directory of the nodes' logs: %w", err)
 	}
+	if err := f.bootAll(ctx); err != nil {
+		return err
+	}
+	return Form(ctx, f.sys, f, f.Logger, func(ctx context.Context) error {
+		return needing(ctx, f.Members, func(ctx context.Context) error { return f.sys.Await(ctx, ReadyPoll) })
+	})
+}
+
+// bootAll starts all nodes in parallel, and returns when they listen or the first one fails.
+func (f *Processes) bootAll(ctx context.Context) error {
 	begin := time.Now()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -135,7 +145,7 @@ func (f *Processes) Launch(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	f.Logger.Info("the nodes listen", "took", time.Since(begin))
-	return needing(ctx, f.Members, func(ctx context.Context) error { return f.sys.Await(ctx, ReadyPoll) })
+	return nil
 }
 
 // needing calls wait, which is in vain as soon as one of some nodes ends by itself.
