@@ -9,21 +9,16 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"sync"
-	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 )
 
 // This file uses a cluster that runs already, through its client port alone. It sends only requests
 // about the run's own streams, TOPIC-0, TOPIC-1, ..., and asks once for the account's limits.
 
-const (
-	usualReplicas, usualPartitions = 3, 3
-	// tellTime is how long a survey waits for the leaders. A stream without one gives no answer.
-	tellTime = time.Second
-)
+const usualReplicas, usualPartitions = 3, 3
 
 // attached is one use of a cluster that runs already.
 type attached struct {
@@ -34,7 +29,8 @@ type attached struct {
 	// Inspect sets the rest.
 	addrs      map[harness.NodeID]string
 	partitions int32
-	watchers   []*conn // of the surveys, in the order of the nodes; nil: not connected
+	// Surveys and observations have separate connections, so that neither delays the other.
+	watchers, observers []*poller
 }
 
 // attach is target.Target.Attach.
@@ -52,12 +48,11 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 	a.system = &system{dial: r.Dial, login: l, prefix: r.Topic + "-", addr: func(n harness.NodeID, _ string) string { return a.addrs[n] }}
 	return &target.Attached{
 		Inspect: a.inspect, Prepare: a.prepare, Survey: a.watch, Remove: a.remove,
-		Open: func(ctx context.Context, process int) (harness.Client, error) { return a.open(ctx, process, r.Dial) },
+		Open:    func(ctx context.Context, process int) (harness.Client, error) { return a.open(ctx, process, r.Dial) },
+		Observe: a.observe,
 		Close: func() {
-			for _, c := range a.watchers {
-				if c != nil {
-					_ = c.Close()
-				}
+			for _, p := range slices.Concat(a.watchers, a.observers) {
+				p.close()
 			}
 		},
 	}, nil
@@ -89,7 +84,7 @@ func (a *attached) discover(ctx context.Context) (first greeting, silent []error
 		}
 	}
 	a.nodes = slices.Sorted(maps.Keys(a.addrs))
-	a.watchers = make([]*conn, len(a.nodes))
+	a.watchers, a.observers = newPollers(a.nodes), newPollers(a.nodes)
 	return first, silent
 }
 
@@ -114,7 +109,9 @@ func (a *attached) inspect(ctx context.Context) (found target.Found, err error) 
 	for _, n := range a.nodes {
 		found.Addrs = append(found.Addrs, a.addrs[n])
 	}
+	found.Sources = map[string]histories.Source{optReplicas: histories.SourceStated, optSync: histories.SourceStated}
 	if a.given[optSync] == "" {
+		found.Sources[optSync] = histories.SourceAssumed
 		found.Notes = append(found.Notes, "clients cannot see sync_interval, so the verdict assumes its default; if the servers have another, say so with --set")
 	}
 	if len(silent) > 0 {
@@ -160,53 +157,6 @@ func (a *attached) prepare(ctx context.Context) error {
 		}
 	}
 	return createWorkers(ctx, c, a.stream(0))
-}
-
-// watch is target.Attached.Survey.
-func (a *attached) watch(ctx context.Context) target.View {
-	told, up := make([][]streamInfo, len(a.nodes)), make([]bool, len(a.nodes))
-	var wg sync.WaitGroup
-	for i := range a.nodes {
-		wg.Go(func() { told[i], up[i] = a.askThrough(ctx, i) })
-	}
-	wg.Wait()
-	view, ends := target.View{Partitions: make(map[int32]harness.Partition)}, make(map[int]int64)
-	for i, n := range a.nodes {
-		if up[i] {
-			view.Up = append(view.Up, n)
-		}
-		for part, is := range told[i] {
-			if is.Cluster.Leader != "" && is.State.Last >= ends[part] { // a former leader has less
-				view.Partitions[int32(part)], ends[part] = a.partition(&is), is.State.Last
-			}
-		}
-	}
-	return view
-}
-
-// askThrough asks the leaders about their streams, through the i-th node. It keeps the connection:
-// a new one several times a second would fill the server's log.
-func (a *attached) askThrough(ctx context.Context, i int) (told []streamInfo, up bool) {
-	if c := a.watchers[i]; c != nil {
-		requests := make([]request, a.partitions)
-		for part := range a.partitions {
-			requests[part] = api("STREAM.INFO."+a.stream(part), nil)
-		}
-		within, cancel := context.WithTimeout(ctx, tellTime)
-		defer cancel()
-		answers, err := c.askAll(within, requests...)
-		told = make([]streamInfo, len(answers))
-		for part := range answers {
-			_ = answers[part].decode(&told[part]) // then it names no leader
-		}
-		if err == nil {
-			return told, true
-		}
-		_ = c.Close()
-	}
-	var err error
-	a.watchers[i], err = a.connect(ctx, a.dial, a.nodes[i])
-	return told, err == nil
 }
 
 // remove is target.Attached.Remove. It deletes the last stream first, so that those which are left

@@ -40,11 +40,12 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (_ histories.Op, e
 			return op, wire.NotApplied(err)
 		}
 	}
-	if op.F != histories.Scan {
-		op.Node = string(c.node)
-	}
 	if err = c.do(ctx, &op); c.gone(ctx, &op, err) {
 		err = nil
+	}
+	// Any server forwards requests to the leader, so the connection does not tell who served one.
+	if op.Node == "" && (err != nil || len(c.nodes) == 1) {
+		op.Node = string(c.node)
 	}
 	// After a refusal the connection is sound, but its server may be cut off from the leader.
 	if err != nil && !errors.Is(err, errOtherValue) || ctx.Err() != nil {

@@ -197,6 +197,10 @@ func (m *message) decode(to any) error {
 	case strings.HasPrefix(m.status, "503"):
 		return errNoResponders
 	case m.status != "":
+		var body struct{ Error *refusal } // status 429 carries a JetStream error
+		if json.Unmarshal(m.data, &body) == nil && body.Error != nil {
+			return body.Error
+		}
 		return errors.New(m.status)
 	case to == nil:
 		return nil

@@ -97,7 +97,31 @@ func TestRepliesToASend(t *testing.T) {
 		require.Equal(t, want, targettest.Type(err), "%s: %v", answer, err)
 		if err == nil {
 			require.EqualValues(t, 4, got.Offset)
+			require.Empty(t, got.Node, "the connected server need not be the leader")
 		}
+	}
+}
+
+func TestStatus429FailsOnlyWithItsErrorCode(t *testing.T) {
+	const header = "NATS/1.0 429 Too Many Requests\r\n\r\n"
+	for body, want := range map[string]histories.Type{refusal(10167): histories.Fail, "": histories.Info, `{"seq":5}`: histories.Info} {
+		_, err := client(t, func(_, reply, _ string) string {
+			return fmt.Sprintf("HMSG %s 1 %d %d\r\n%s\r\n", reply, len(header), len(header+body), header+body)
+		}).Invoke(t.Context(), targettest.Op(histories.Send))
+		require.Equal(t, want, targettest.Type(err), body)
+	}
+}
+
+// A deposed leader can reply with its own last sequence and its successor's name.
+func TestPollAcceptsTheEndOnlyFromTheLeader(t *testing.T) {
+	for peers, accepted := range map[string]bool{`{"name":"n1"},{"name":"n2"}`: true, `{"name":"n1"},{"name":"n3"}`: false, ``: false} {
+		op := targettest.Op(histories.Poll)
+		op.From = 129
+		got, err := client(t, func(_, reply, _ string) string {
+			return msg(reply, `{"config":{"num_replicas":3},"state":{"last_seq":35},"cluster":{"leader":"n3","replicas":[`+peers+`]}}`)
+		}).Invoke(t.Context(), op)
+		require.Equal(t, accepted, err == nil, peers)
+		require.Equal(t, accepted, got.Node == "n3" && got.HW == 35, peers)
 	}
 }
 
@@ -269,6 +293,13 @@ func TestNodeHasCaughtUpOnlyWithEverything(t *testing.T) {
 	}
 }
 
+// inTurn damages n1, and then n2 after n1 has caught up.
+func inTurn(harm histories.Harm) contract.Facts {
+	f := targettest.Struck(harm, "n1")
+	f.Damages = append(f.Damages, contract.Damage{Harm: harm, Node: "n2", From: 10e9, Over: 11e9, Until: 12e9})
+	return f
+}
+
 func TestPromise(t *testing.T) {
 	for i, c := range []struct {
 		sync  string
@@ -278,7 +309,11 @@ func TestPromise(t *testing.T) {
 		{"2m", targettest.Struck(histories.HarmUnsynced, "n2"), targettest.Permitted},
 		{"2m", targettest.Struck(histories.HarmNone, "n1", "n2", "n3"), targettest.Excluded},
 		{"always", targettest.Struck(histories.HarmUnsynced, "n1", "n2", "n3"), targettest.Excluded},
-		{"always", targettest.Struck(histories.HarmDisk, "n2"), targettest.Doubted},
+		{"always", targettest.Struck(histories.HarmDisk, "n2"), targettest.Excluded},
+		{"always", targettest.Struck(histories.HarmBits, "n1"), targettest.Excluded},
+		{"always", targettest.Struck(histories.HarmWrites, "n1", "n2"), targettest.Excluded},
+		{"always", inTurn(histories.HarmDisk), targettest.Excluded},
+		{"always", inTurn(histories.HarmBits), targettest.Doubted},
 		{"always", targettest.Struck(histories.HarmDisk, "n1", "n2"), targettest.Permitted},
 	} {
 		require.Equal(t, c.want, targettest.Loss(t, nats.Target(), map[string]string{"sync_interval": c.sync}, c.facts), i)
@@ -363,6 +398,10 @@ func TestAttachTouchesOnlyItsOwnStreams(t *testing.T) {
 	require.Equal(t, 2+found.Partitions, count())
 	require.Equal(t, found.Nodes, a.Survey(t.Context()).Up)
 	require.Equal(t, []harness.NodeID{"b", "a"}, a.Survey(t.Context()).Partitions[2].InSync)
+	require.Equal(t, histories.Observation{
+		Part: 2, Leader: "b", Replicas: []string{"a", "b"}, ISR: []string{"a", "b"}, Logs: []histories.ReplicaLog{{Node: "b", AtLeast: true}},
+	}, a.Observe(t.Context())[2])
+	require.Equal(t, histories.SourceAssumed, found.Sources["sync_interval"])
 
 	require.NoError(t, attach().Remove(t.Context()))
 	require.Equal(t, 2, count())

@@ -2,11 +2,9 @@ package nats
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,11 +16,10 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 )
 
 const (
-	// lookTime bounds the question to one node.
-	lookTime = 2 * time.Second
 	// createTime bounds one try to create a stream.
 	createTime = 10 * time.Second
 	// workers is the consumer of a queue. It delivers a message again after ackWait.
@@ -39,9 +36,10 @@ type system struct {
 	replicas int    // of each stream
 	puts     string // the option put
 
-	turn    atomic.Int64       // connections go to the nodes in turn
-	surveys singleflight.Group // the states of all nodes come from one survey
-	names   sync.Map           // harness.NodeID by server_name
+	turn       atomic.Int64       // connections go to the nodes in turn
+	surveys    singleflight.Group // the states of all nodes come from one survey
+	names      sync.Map           // harness.NodeID by server_name
+	raftGroups sync.Map           // partition (int32) by the name of its Raft group
 }
 
 var (
@@ -53,6 +51,13 @@ var (
 
 // stream returns the name of a partition's stream, which is its subject too.
 func (s *system) stream(part int32) string { return s.prefix + strconv.Itoa(int(part)) }
+
+// partitionOf returns the partition of a stream. ok is false if the stream is not one of the run's.
+func (s *system) partitionOf(stream string) (part int32, ok bool) {
+	suffix, ok := strings.CutPrefix(stream, s.prefix)
+	number, err := strconv.ParseUint(suffix, 10, 31)
+	return int32(number), ok && err == nil
+}
 
 // nodeOf returns the node that has a server_name.
 func (s *system) nodeOf(server string) harness.NodeID {
@@ -83,116 +88,6 @@ func (s *system) connectAny(ctx context.Context, dial target.DialFunc) (c *conn,
 	return c, n, err
 }
 
-// group is a Raft group, as one of its members sees it. Only its leader knows the replicas' state.
-type group struct {
-	Leader   string
-	Size     int `json:"cluster_size"`
-	Replicas []replica
-}
-
-// replica is a follower, as its leader sees it.
-type replica struct {
-	Name             string
-	Current, Offline bool
-	Active           time.Duration // since the leader has heard from it; 0: never
-	Lag              int64         // entries
-}
-
-// follows reports whether a replica keeps up. Under load it is often not current, because an entry
-// is on its way.
-func (r *replica) follows() bool {
-	const heard, onTheWay = 3 * time.Second, 100
-	return !r.Offline && (r.Current || r.Active > 0 && r.Active < heard && r.Lag < onTheWay)
-}
-
-// streamInfo is one server's replica of a stream.
-type streamInfo struct {
-	Name    string
-	Cluster group
-	State   struct {
-		Last int64 `json:"last_seq"`
-	}
-}
-
-// view is what one node says.
-type view struct {
-	err     error // it has not answered
-	meta    group // the metadata's group
-	streams map[string]streamInfo
-}
-
-// monitor asks a node's monitoring port about its own replicas.
-func (s *system) monitor(ctx context.Context, n harness.NodeID) view {
-	ask, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.addr(n, portMonitor)+"/jsz?accounts=true&streams=true", nil)
-	if err != nil {
-		return view{err: err}
-	}
-	answer, err := (&http.Transport{DialContext: s.dial, DisableKeepAlives: true}).RoundTrip(ask)
-	if err != nil {
-		return view{err: err}
-	}
-	defer answer.Body.Close()
-	var jsz struct {
-		Disabled bool
-		Meta     group `json:"meta_cluster"`
-		Accounts []struct {
-			Streams []streamInfo `json:"stream_detail"`
-		} `json:"account_details"`
-	}
-	if err := json.NewDecoder(answer.Body).Decode(&jsz); err != nil {
-		return view{err: fmt.Errorf("its monitor says %s: %w", answer.Status, err)}
-	}
-	if jsz.Disabled {
-		return view{err: errors.New("its JetStream is off")}
-	}
-	v := view{meta: jsz.Meta, streams: make(map[string]streamInfo)}
-	if len(s.nodes) == 1 { // a server without a cluster has no groups
-		v.meta = group{Leader: string(n), Size: 1}
-	}
-	for _, a := range jsz.Accounts {
-		for _, is := range a.Streams {
-			v.streams[is.Name] = is
-		}
-	}
-	return v
-}
-
-// survey is what all nodes say.
-type survey struct {
-	views map[harness.NodeID]view
-	// streams are all that some node has, each as its leader describes it. Without a leader, it is
-	// the zero value.
-	streams map[string]streamInfo
-}
-
-// survey asks all nodes at once. It ends before ctx does, with the answers that have come.
-func (s *system) survey(ctx context.Context) survey {
-	within := lookTime
-	if deadline, ok := ctx.Deadline(); ok {
-		within = min(within, time.Until(deadline)*4/5)
-	}
-	ctx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	views := make([]view, len(s.nodes))
-	var wg sync.WaitGroup
-	for i, n := range s.nodes {
-		wg.Go(func() { views[i] = s.monitor(ctx, n) })
-	}
-	wg.Wait()
-	all := survey{views: make(map[harness.NodeID]view), streams: make(map[string]streamInfo)}
-	for i, n := range s.nodes {
-		all.views[n] = views[i]
-		for name, is := range views[i].streams {
-			best := all.streams[name]
-			if s.nodeOf(is.Cluster.Leader) == n && is.State.Last >= best.State.Last { // a former leader has less
-				best = is
-			}
-			all.streams[name] = best
-		}
-	}
-	return all
-}
-
 // partition returns the replicas of a stream that its leader describes.
 func (s *system) partition(is *streamInfo) (p harness.Partition) {
 	if is.Cluster.Leader == "" {
@@ -214,8 +109,8 @@ func (s *system) partition(is *streamInfo) (p harness.Partition) {
 func (s *system) Partitions(ctx context.Context) (map[int32]harness.Partition, error) {
 	all := make(map[int32]harness.Partition)
 	for name, is := range s.survey(ctx).streams {
-		if part, err := strconv.ParseInt(strings.TrimPrefix(name, s.prefix), 10, 32); err == nil {
-			all[int32(part)] = s.partition(&is)
+		if part, ok := s.partitionOf(name); ok {
+			all[part] = s.partition(&is)
 		}
 	}
 	return all, nil
@@ -226,9 +121,12 @@ func (s *system) Groups() [][]harness.NodeID { return [][]harness.NodeID{s.nodes
 
 // State implements harness.Groups. The leader of the metadata counts as the group's leader.
 func (s *system) State(ctx context.Context, _ int, n harness.NodeID) (harness.NodeState, error) {
-	shared, _, _ := s.surveys.Do("", func() (any, error) { return s.survey(ctx), nil })
+	shared, _, _ := s.surveys.Do("", func() (any, error) { return s.survey(ctx, s.checkStorage), nil })
 	all := shared.(survey) //nolint:forcetypeassert // nothing else is shared
 	own := all.views[n]
+	if errors.Is(own.err, errStorageFailed) {
+		return harness.NodeState{Up: true, Role: harness.RoleFailed, Cause: histories.CauseDisk, Detail: own.err.Error()}, nil
+	}
 	if own.err != nil {
 		return harness.NodeState{Detail: own.err.Error()}, nil
 	}
@@ -269,8 +167,10 @@ func (s *system) ready(ctx context.Context) error {
 		switch v := views[n]; {
 		case v.err != nil:
 			return fmt.Errorf("%s: %w", n, v.err)
-		case v.meta.Leader == "" || v.meta.Size != len(s.nodes):
-			return fmt.Errorf("%s knows %d nodes, and the leader %q", n, v.meta.Size, v.meta.Leader)
+		case v.meta.Leader == "":
+			return fmt.Errorf("%s knows no metadata leader", n)
+		case v.meta.Size != len(s.nodes):
+			return fmt.Errorf("%s counts %d members of the metadata group instead of %d", n, v.meta.Size, len(s.nodes))
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/assay-project/assay/checker"
@@ -22,9 +23,13 @@ func promise(c target.Config) (contract.Promise, error) {
 		replicas = c.Nodes
 	}
 	copies := replicas/2 + 1
-	rules := []contract.Rule{contract.Copies(copies, contract.Flushed), contract.Doubtful(damaged)}
+	rules := []contract.Rule{
+		contract.Copies(copies, contract.Flushed).Through(contract.Corruption),
+		contract.Doubtful(damagedQuorum(copies)).Through(contract.Corruption),
+		contract.Doubtful(damagedReplica),
+	}
 	if c.Options[optSync] != always {
-		rules = append(rules, unsynced)
+		rules = append(rules, unsynced(replicas))
 	}
 	return contract.Promise{
 		Groups: 1, Copies: copies, Replaces: replaces, Holes: true, Permitted: contract.All(rules...),
@@ -32,26 +37,61 @@ func promise(c target.Config) (contract.Promise, error) {
 	}, nil
 }
 
-// unsynced is the section "Syncing data to disk": one power loss is enough to lose a message, and
-// "stream state could diverge". A stream that was not synced yet may be gone as a whole.
-func unsynced(f contract.Facts) []contract.Permit {
+// unsynced follows the section "Syncing data to disk". A single replica loses its unflushed tail.
+// With more, one power loss is enough to lose a message, and "stream state could diverge".
+func unsynced(replicas int) contract.Rule {
+	const why = "a server lost power, and syncs only once in each sync_interval"
 	power := func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced }
-	return diverges(&f, power, "a server lost power, and syncs only once in each sync_interval")
+	return func(f contract.Facts) []contract.Permit {
+		if replicas > 1 {
+			return contract.Through(contract.Corruption, divergence(&f, power, why), optSync)
+		}
+		tail := contract.Permits(checker.LostWrite, why, f.DamageSpans(power))
+		others := lasting(&f, power, why, checker.Duplicate, checker.Stall)
+		return contract.Through(contract.UnflushedData, append(tail, others...), optSync)
+	}
 }
 
-// damaged is what the documentation leaves open: what a server does that returns with an empty or
-// damaged disk, or whose disk refuses writes.
-func damaged(f contract.Facts) []contract.Permit {
-	broken := func(d *contract.Damage) bool { return d.Harm != histories.HarmUnsynced }
-	return diverges(&f, broken, "the documentation of NATS does not say what a server does with an empty, damaged or failing disk")
+// damagedReplica covers a server with an empty, corrupt or failing disk. "Disaster Recovery" promises
+// to rebuild its replicas only after a peer-remove, which assay does not perform. The intact quorum
+// must still keep every message.
+func damagedReplica(f contract.Facts) []contract.Permit {
+	const why = "NATS promises to repair a replica on an empty, corrupt or failing disk only after a peer-remove"
+	damaged := func(d *contract.Damage) bool { return d.Harm != histories.HarmUnsynced }
+	return lasting(&f, damaged, why, checker.ReplicaDivergence, checker.Stall)
 }
 
-// diverges permits that the replicas of a stream differ from a damage on. Nothing repairs that. So
-// a later message may miss a replica, and be lost when that replica leads. A consumer may forget
-// what it has delivered.
-func diverges(f *contract.Facts, is func(*contract.Damage) bool, why string) (all []contract.Permit) {
+// damagedQuorum covers the time after a quorum of replicas was damaged at once. Catching up does not
+// repair corrupt messages, so corruption counts until the disk is replaced.
+func damagedQuorum(quorum int) contract.Rule {
+	const why = "a quorum of replicas had empty or corrupt disks, and NATS does not document what follows"
+	destroys := contract.Flushed.Destroys
+	return func(f contract.Facts) []contract.Permit {
+		completesQuorum := func(d *contract.Damage) bool {
+			var nodes []string
+			for i := range f.Damages {
+				o := &f.Damages[i]
+				if destroys(o) && o.From <= d.From && d.From <= max(o.Until, o.Bad()) && !slices.Contains(nodes, o.Node) {
+					nodes = append(nodes, o.Node)
+				}
+			}
+			return destroys(d) && len(nodes) >= quorum
+		}
+		return divergence(&f, completesQuorum, why)
+	}
+}
+
+// divergence permits the consequences of replicas that differ. Nothing repairs them, so a later
+// message may miss a replica and be lost when that replica leads. A consumer may forget what it has
+// delivered.
+func divergence(f *contract.Facts, is func(*contract.Damage) bool, why string) []contract.Permit {
+	return lasting(f, is, why, checker.LostWrite, checker.Duplicate, checker.ReplicaDivergence, checker.WeakAckLie, checker.Stall)
+}
+
+// lasting permits classes of anomalies from each matching damage on.
+func lasting(f *contract.Facts, is func(*contract.Damage) bool, why string, classes ...checker.Class) (all []contract.Permit) {
 	after := f.Stalls(is, contract.Excuse{Lasts: true}, is)
-	for _, class := range []checker.Class{checker.LostWrite, checker.Duplicate, checker.ReplicaDivergence, checker.WeakAckLie, checker.Stall} {
+	for _, class := range classes {
 		all = append(all, contract.Permits(class, why, after)...)
 	}
 	return all

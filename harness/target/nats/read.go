@@ -26,10 +26,10 @@ const (
 	settleTime, settlePoll = 5 * time.Second, 200 * time.Millisecond
 )
 
-// info asks the leader of a stream about it.
+// info asks the leader of a stream about it. A reply from another replica is an error.
 func (c *conn) info(ctx context.Context, stream string) (is streamInfo, err error) {
-	if err = c.ask(ctx, api("STREAM.INFO."+stream, nil), &is); err == nil && is.Cluster.Leader == "" {
-		err = errors.New("the stream has no leader")
+	if err = c.ask(ctx, api("STREAM.INFO."+stream, nil), &is); err == nil && !is.fromLeader() {
+		err = errors.New("the reply is not from the stream's leader")
 	}
 	return is, err
 }
@@ -61,6 +61,9 @@ func (c *client) read(ctx context.Context, op *histories.Op, most int64) error {
 			err = fmt.Errorf("message %d is the answer to a request from %d on", m.Seq, at+1)
 		default:
 			op.Msgs = append(op.Msgs, histories.Message{Offset: m.Seq - 1, Value: m.value()})
+			if m.Seq > op.HW && op.F == histories.Poll {
+				op.Node = "" // the message may be from a newer leader than the one that reported the end
+			}
 			at, op.HW = m.Seq, max(op.HW, m.Seq)
 		}
 	}

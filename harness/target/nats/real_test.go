@@ -22,3 +22,11 @@ func TestRealNATSLosesOnlyWithoutSyncs(t *testing.T) {
 	sys.Spec.Nodes, sys.Spec.Plan.Plan.Strikes[0].Fault = 3, "power"
 	require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"sync_interval": "always"}).Exit)
 }
+
+// A server with a full disk disables JetStream and keeps running, so the heal must restart it.
+func TestRealNATSRecoversFromAFullDisk(t *testing.T) {
+	sys := realtest.Need(t, nats.Target())
+	sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = 4*time.Second, 100, 3
+	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "full", At: time.Second, For: 2 * time.Second}}}
+	require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"sync_interval": "always"}).Exit)
+}

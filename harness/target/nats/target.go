@@ -105,11 +105,13 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	s := &system{nodes: target.NodeNames(c.Nodes), addr: at.Addr, dial: at.Dial, prefix: "assay-", replicas: c.Nodes}
 	s.puts = c.Options[optPut]
 	return &target.System{
-		Nodes:    s.nodes,
-		Ports:    []target.Port{{Name: portClient, Number: 4222}, {Name: portRoutes, Number: 6222}, {Name: portMonitor, Number: 8222}},
-		Open:     s.open,
-		Ready:    s.ready,
-		Operator: s,
+		Nodes:     s.nodes,
+		Ports:     []target.Port{{Name: portClient, Number: 4222}, {Name: portRoutes, Number: 6222}, {Name: portMonitor, Number: 8222}},
+		Open:      s.open,
+		Ready:     s.ready,
+		Operator:  s,
+		FormTime:  formTime,
+		FileParts: s.fileParts,
 		Process: func(n harness.NodeID) (target.Process, error) {
 			return target.Process{
 				Program: c.Program, Args: []string{"-c", "nats.conf"}, Log: isLog,
