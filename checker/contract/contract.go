@@ -33,8 +33,7 @@ type Promise struct {
 	// Permitted returns the anomalies that are permitted after the faults; nil: none. If Invariants
 	// decide about lost messages, permits for those do not count.
 	Permitted Rule
-	// Assumed names the settings whose values were neither read from the system nor stated by the
-	// user. A permit that rests on one of them is doubtful. See Through.
+	// Assumed adds to Facts.Assumed.
 	Assumed []string
 	// Resends: a producer sends a message again if the answer is lost. So a permitted loss may store
 	// it twice.
@@ -151,11 +150,12 @@ func (p Promise) After(f Facts) (Contract, Terms) {
 		t.TwoLeaders = p.TwoLeaders(f)
 	}
 	var k Contract
+	f.Assumed = slices.Concat(f.Assumed, p.Assumed)
 	if p.Permitted != nil {
 		k.permits = slices.Clone(p.Permitted(f))
 	}
 	for i := range k.permits {
-		k.permits[i].doubtAssumed(p.Assumed)
+		k.permits[i].doubtAssumed(f.Assumed)
 	}
 	k.permits = append(k.permits, Doubtful(doubted)(f)...)
 	if p.Permits != nil {

@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"maps"
 	"math"
 	"slices"
 
@@ -18,6 +19,11 @@ type Facts struct {
 	Operated bool
 	// Doubts say why the environment may have destroyed more than Damages have.
 	Doubts []string
+	// Observations are the samples of each partition, oldest first.
+	Observations map[int32][]histories.Observation
+	// Assumed names the settings whose values were neither read from the system nor stated by the
+	// user. A permit that rests on one of them is doubtful. See Through.
+	Assumed []string
 }
 
 // Damage is a fault that may have destroyed a node's data, stopped it for good, or removed it.
@@ -86,7 +92,12 @@ const promoteTime = int64(30e9)
 // may have been in any group, and may have led it.
 func FactsOf(e *histories.Events) Facts {
 	r := reader{group: make(map[string][]int), leader: make(map[int]string)}
-	r.facts.Members = e.Groups()
+	r.facts.Members, r.facts.Observations = e.Groups(), e.Observations
+	for _, name := range slices.Sorted(maps.Keys(e.Settings)) {
+		if e.Assumed(name) {
+			r.facts.Assumed = append(r.facts.Assumed, name)
+		}
+	}
 	for i := range e.Strikes {
 		s := &e.Strikes[i]
 		r.facts.Strikes = append(r.facts.Strikes, Strike{

@@ -47,3 +47,14 @@ func (p *Permit) doubtAssumed(assumed []string) {
 		}
 	}
 }
+
+// Spare records partitions that the permit's mechanism was observed not to reach. Their acknowledged
+// messages are not covered.
+func (p *Permit) Spare(parts []int32) {
+	if len(parts) > 0 {
+		p.spared = &parts
+	}
+}
+
+// Spares reports whether Spare has recorded a partition.
+func (p *Permit) Spares(part int32) bool { return p.spared != nil && slices.Contains(*p.spared, part) }

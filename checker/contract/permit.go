@@ -25,6 +25,8 @@ type Permit struct {
 
 	// UpTo limits the permit to messages with this acknowledgement or a weaker one. 0: all messages.
 	UpTo Ack
+	// Since limits a permitted loss to writes that were acknowledged at this time (ns) or later.
+	Since int64
 	// Excuse limits a permitted stall to one damaged node. The zero value: any stall.
 	Excuse Excuse
 	// Doubtful: nobody knows whether the anomaly is permitted. See Doubtful.
@@ -32,8 +34,9 @@ type Permit struct {
 	// Mechanism limits a permitted loss to the messages that it can reach. See Through.
 	Mechanism Mechanism
 
-	settings string // names of the settings that it rests on, separated by spaces: Permit is comparable
-	ends     bool   // Until bounds when an anomaly is seen: see Span.Ends
+	spared   *[]int32 // see Spare
+	settings string   // names of the settings that it rests on, separated by spaces: Permit is comparable
+	ends     bool     // Until bounds when an anomaly is seen: see Span.Ends
 }
 
 // Permits returns a permit for a class in each of the spans.
@@ -89,6 +92,7 @@ type Case struct {
 	Began int64 // ns; see Permit
 	Seen  int64 // when the last op that proves it ended, ns
 	Ack   Ack   // of the message that it is about
+	Acked int64 // when that message was acknowledged, ns; 0: unknown, or never
 	// Stall: the anomaly is a stalled group. Down is a member that is away; nil: none is known.
 	Stall bool
 	Down  *Down
@@ -100,6 +104,7 @@ type Case struct {
 // covers reports whether the permit is about an anomaly.
 func (p *Permit) covers(c *Case) bool {
 	return (p.Group == c.Group || p.Group == AnyGroup || c.Group == AnyGroup) && c.Seen >= p.From && c.Began <= p.Until &&
+		(c.Acked == 0 || c.Acked >= p.Since) &&
 		(p.UpTo == 0 || c.Ack <= p.UpTo) && (!c.Stall && !p.ends || c.Seen <= p.Until) && (!c.Stall || p.Excuse.excuses(c.Down))
 }
 
@@ -134,11 +139,16 @@ func (k Contract) Covers(class checker.Class, c Case) (bool, string) {
 
 // Exempts is like Covers, but returns the reason as data.
 func (k Contract) Exempts(class checker.Class, c Case) (bool, Exemption) {
+	return k.ExemptsIf(class, c, func(*Permit) bool { return true })
+}
+
+// ExemptsIf is like Exempts, but counts only the permits whose mechanism reaches the anomaly.
+func (k Contract) ExemptsIf(class checker.Class, c Case, reaches func(*Permit) bool) (bool, Exemption) {
 	if c.Gone != nil {
 		c.Began, c.Ack = c.Gone.Sent, c.Gone.Ack
 	}
 	for i := range k.permits {
-		if p := &k.permits[i]; p.Class == class && !p.Doubtful && p.covers(&c) {
+		if p := &k.permits[i]; p.Class == class && !p.Doubtful && p.covers(&c) && reaches(p) {
 			return true, p.exemption()
 		}
 	}

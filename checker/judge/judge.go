@@ -100,8 +100,10 @@ type Judgement struct {
 // Permits reports whether one anomaly of the Report is permitted, and why. The Judgement must come
 // from Judge.
 func (j *Judgement) Permits(a *checker.Anomaly) (bool, string) {
-	ok, why := j.permits.anomaly(a)
-	return ok, why.String()
+	if r := j.permits.rule(a); r.permitted && !r.doubtful {
+		return true, r.why.String()
+	}
+	return false, ""
 }
 
 // Exemption combines Permits and Doubts, and returns the reason as data. As in AnomalySummary,
@@ -184,6 +186,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 	permits := newPermits(run, &in.Promise, &j)
 	permits.load = rules.Permits
 	excluded := j.sort(permits)
+	j.Strength = j.strength()
 	undecided, empty := j.gaps(&ev, &in)
 	reasons := append(append([]string{}, undecided...), empty...)
 	j.Exit = ExitValid
@@ -280,6 +283,8 @@ func (j *Judgement) sort(permits *permits) (excluded bool) {
 
 func (r ruling) sentence(explanation string) string {
 	switch {
+	case r.denied != "":
+		return fmt.Sprintf("%s. No exemption applies: %s", explanation, r.denied)
 	case r.why == exemption{}:
 		return explanation
 	case r.doubtful:

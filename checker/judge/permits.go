@@ -14,7 +14,9 @@ import (
 //
 // Lost messages are judged once. With event logs, the invariants know what each disk held, and list
 // the losses that are allowed (checker.Result.Losses). Without them, the contract permits losses by
-// group and time. A permitted loss also permits what follows from it: other messages take the lost
+// group and time, as far as their mechanisms reach.
+//
+// A permitted loss also permits what follows from it: other messages take the lost
 // offsets, and readers see two versions of the log. For all other classes the contract decides.
 type permits struct {
 	run      *recorded.Run
@@ -27,10 +29,13 @@ type permits struct {
 	follow   []checker.Class                 // may follow from a loss, by the word of a checker
 	ends     map[int32]map[int64][]int64     // see places; filled when first asked for
 	refused  map[int]bool                    // groups with a replica that its leader may refuse
+	reach    *reach
+	loss     *loss // of the message in question; nil for other anomalies
 }
 
 func newPermits(run *recorded.Run, promise *contract.Promise, j *Judgement) *permits {
 	p := &permits{run: run, promise: promise, contract: &j.Contract, ends: make(map[int32]map[int64][]int64)}
+	p.reach = newReach(run)
 	for i, c := range j.Checkers {
 		if f, ok := c.(checker.Follower); ok {
 			p.follow = append(p.follow, f.FollowsLoss()...)
@@ -53,27 +58,36 @@ type ruling struct {
 	permitted bool
 	doubtful  bool // only a doubtful permit covers it
 	why       exemption
+	denied    string // why a permit for its class and time does not reach it
 }
 
 // rule decides about a.
 func (p *permits) rule(a *checker.Anomaly) ruling {
-	ok, why := p.anomaly(a)
-	doubts := p.contract.Doubts()
-	if ok || len(doubts.List()) == 0 {
-		return ruling{permitted: ok, why: why}
+	q := *p
+	if s := p.send(a); a.Class == checker.LostWrite && s != nil && s.Type == histories.OK {
+		q.loss = &loss{reach: p.reach, send: p.run.SendOf(s.Value)}
 	}
-	doubting := *p
-	doubting.doubts = &doubts
-	ok, why = doubting.anomaly(a)
-	return ruling{ok, ok, why}
+	var r ruling
+	if r.permitted, r.why = q.anomaly(a); r.permitted {
+		return r
+	}
+	if doubts := p.contract.Doubts(); len(doubts.List()) > 0 {
+		q.doubts = &doubts
+		r.permitted, r.why = q.anomaly(a)
+		r.doubtful = r.permitted
+	}
+	if !r.permitted && q.loss != nil {
+		r.denied = q.loss.denied
+	}
+	return r
 }
 
 // covers reports whether a permit covers a case, and why.
 func (p *permits) covers(class checker.Class, c contract.Case) (bool, exemption) {
-	if ok, why := p.contract.Exempts(class, c); ok || p.doubts == nil {
+	if ok, why := p.contract.ExemptsIf(class, c, p.loss.within); ok || p.doubts == nil {
 		return ok, why
 	}
-	return p.doubts.Exempts(class, c)
+	return p.doubts.ExemptsIf(class, c, p.loss.within)
 }
 
 // anomaly reports whether a is permitted, and why.
@@ -92,6 +106,7 @@ func (p *permits) anomaly(a *checker.Anomaly) (bool, exemption) {
 	case p.impossible(a):
 		return false, exemption{}
 	case a.Class == checker.LostWrite, a.Class == checker.RolledBackRead:
+		c.Acked = p.ackedAt(a)
 		return p.lost(a, c)
 	}
 	if ok, why := p.covers(a.Class, c); ok || !p.follows(a) {
@@ -159,11 +174,29 @@ func (p *permits) caseOf(a *checker.Anomaly) (c contract.Case, first int64) {
 func (p *permits) written(a *checker.Anomaly, value int64) *histories.Op {
 	for _, w := range a.Witnesses {
 		op := p.run.Op(w)
-		if op != nil && op.Type == histories.Invoke && op.Value == value && slices.Contains([]string{histories.Enqueue, histories.Put, histories.CAS}, op.F) {
+		if op != nil && op.Type == histories.Invoke && op.Value == value && isWrite(op) {
 			return op
 		}
 	}
 	return nil
+}
+
+// isWrite reports whether an op writes to a queue or a register.
+func isWrite(op *histories.Op) bool {
+	return op.F == histories.Enqueue || op.F == histories.Put || op.F == histories.CAS
+}
+
+// ackedAt returns when the write that a is about was acknowledged, or 0.
+func (p *permits) ackedAt(a *checker.Anomaly) int64 {
+	if s := p.send(a); s != nil && s.Type == histories.OK {
+		return s.Return
+	}
+	for _, w := range a.Witnesses {
+		if op := p.run.Op(w); op != nil && op.Type == histories.OK && isWrite(op) && slices.Contains(a.Values, op.Value) {
+			return op.Time
+		}
+	}
+	return 0
 }
 
 // group returns the replication group of a partition.

@@ -12,7 +12,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// This file says what a configuration promises. It depends only on options. Its sources:
+// This file says what a configuration promises. Its sources:
 //
 //   - https://kafka.apache.org/documentation/#replication: "a committed message will not be lost,
 //     as long as there is at least one in sync replica alive, at all times". Kafka "will remain
@@ -73,19 +73,29 @@ func doubtful(f contract.Facts, permits []contract.Permit) []contract.Permit {
 	return contract.Doubtful(func(contract.Facts) []contract.Permit { return permits })(f)
 }
 
-// failovers permits the losses that a change of the leader alone can cause.
-func (s *settings) failovers(f contract.Facts) []contract.Permit {
-	f = lingering(f)
-	switch {
-	case s.unclean():
-		const reason = "with unclean.leader.election.enable, a replica may lead that lacks messages"
-		return append(contract.Permits(checker.LostWrite, reason, f.StrikeSpans()), doubtful(f, contract.Permits(checker.LostWrite, reason, contract.Always()))...)
-	case s.all[optAcks] == ladder:
-		return contract.OnFailover(contract.AckLeader)(f)
-	case s.client.Acks != -1:
-		return contract.OnFailover(contract.AckFull)(f)
+// failovers permits the losses that a leader change alone can cause. That needs a second replica,
+// which a reassignment also provides.
+func (s *settings) failovers(f contract.Facts) (all []contract.Permit) {
+	if s.brokers < 2 || s.replicas < 2 && !f.Operated && !slices.Contains(f.Assumed, optReplicas) {
+		return nil
 	}
-	return nil
+	slow := lingering(f)
+	if s.unclean() {
+		const reason = "with unclean.leader.election.enable, a replica may lead that lacks messages"
+		all = contract.Permits(checker.LostWrite, reason, slow.StrikeSpans())
+		all = append(all, doubtful(f, contract.Permits(checker.LostWrite, reason, contract.Always()))...)
+		all = contract.Through(contract.UncleanElection, all, optUnclean)
+		for i := range all {
+			all[i].Spare(cleanlyLed(&f, all[i].From-maxSampleGap, all[i].Until))
+		}
+	}
+	switch {
+	case s.all[optAcks] == ladder:
+		all = append(all, contract.OnFailover(contract.AckLeader).Through(contract.Failover)(slow)...)
+	case s.client.Acks != -1:
+		all = append(all, contract.OnFailover(contract.AckFull).Through(contract.Failover)(slow)...)
+	}
+	return all
 }
 
 // destroys reports whether a damage can take from a broker what it has confirmed.
@@ -100,9 +110,10 @@ func (s *settings) destroys(d *contract.Damage) bool {
 // again, and the others give up what it lacks. With eligible leader replicas, one of those leads
 // instead, unless min.insync.replicas brokers have ended without a clean shutdown.
 //
-// The history does not say who was in sync. If no other fault explains why a damaged replica was
-// the last one, a slow machine still may, so the permit is doubtful.
-func (s *settings) lastCopies(f contract.Facts) []contract.Permit {
+// A partition is not covered if an undamaged replica was seen in its ISR throughout. If neither an
+// observation nor another fault shows that the damaged replica was the last one, a slow machine may
+// still have made it so, and the permit is doubtful.
+func (s *settings) lastCopies(f contract.Facts) (all []contract.Permit) {
 	const reason = "the last replica in sync may have lost what it had confirmed"
 	exposed := func(d *contract.Damage) bool {
 		ended := struckBy(&f, d, func(x contract.Strike, n string) bool { return s.isBroker(n) && (!x.Spares || n == d.Node) })
@@ -111,9 +122,28 @@ func (s *settings) lastCopies(f contract.Facts) []contract.Permit {
 	last := func(d *contract.Damage) bool {
 		// Another fault of the same node may have kept all followers from it.
 		away := struckBy(&f, d, func(x contract.Strike, n string) bool { return s.isBroker(n) && (n != d.Node || x.From != d.From) })
-		return exposed(d) && (slices.Contains(away, d.Node) || len(away) >= s.replicas-1)
+		return slices.Contains(away, d.Node) || len(away) >= s.replicas-1 || seenAlone(&f, d)
 	}
-	return append(contract.Permits(checker.LostWrite, reason, f.DamageSpans(last)), doubtful(f, contract.Permits(checker.LostWrite, reason, f.DamageSpans(exposed)))...)
+	for i := range f.Damages {
+		d := &f.Damages[i]
+		sole := s.destroys(d) && s.replicas == 1
+		if !exposed(d) && !sole {
+			continue
+		}
+		permits := contract.Permits(checker.LostWrite, reason, f.DamageSpans(func(o *contract.Damage) bool { return o == d }))
+		permits[0].Doubtful = !last(d)
+		permits[0].Spare(s.outlasting(&f, d))
+		switch d.Harm {
+		case histories.HarmDisk:
+			permits = contract.Through(contract.LostDisk, permits, optReplicas, optInSync)
+		case histories.HarmBits:
+			permits = contract.Through(contract.Corruption, permits, optReplicas, optInSync)
+		default:
+			permits = contract.Through(contract.UnflushedData, permits, optReplicas, optInSync, optFlush)
+		}
+		all = append(all, permits...)
+	}
+	return all
 }
 
 // struckBy returns the nodes of matching strikes that may not be over for them while a damage
@@ -149,7 +179,7 @@ func (s *settings) controllersLost(f contract.Facts) (all []contract.Permit) {
 		all = append(all, contract.Permits(class, "a majority of the controllers lost their disks", lasting(majority))...)
 		all = append(all, doubtful(f, contract.Permits(class, "a controller voted although it had lost its disk", lasting(some)))...)
 	}
-	return all
+	return contract.Through(contract.LostDisk, all)
 }
 
 // badDisks permits what disks cause that fail. A broker ends when it cannot write. It serves and
@@ -166,7 +196,7 @@ func (s *settings) badDisks(f contract.Facts) []contract.Permit {
 	} {
 		all = append(all, doubtful(f, contract.Permits(class, "a broker does not check or repair its log while it runs", flipped))...)
 	}
-	return all
+	return contract.Through(contract.Corruption, all)
 }
 
 // lasting lets spans go on to the end of the run.

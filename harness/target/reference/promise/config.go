@@ -348,7 +348,7 @@ func (c *Config) permits(f contract.Facts) (all []contract.Permit) {
 		spans := r.spans(&conditions{Config: c, Facts: &f})
 		for _, class := range r.Permits {
 			for _, p := range contract.Permits(class, r.Reason, spans) {
-				p.UpTo, p.Rows = r.UpTo, r.Rows
+				p.UpTo, p.Rows, p.Mechanism = r.UpTo, r.Rows, r.mechanism
 				all = append(all, p)
 			}
 		}

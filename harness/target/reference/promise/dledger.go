@@ -31,6 +31,8 @@ func ElectedRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
 		{
+			mechanism: contract.UnflushedData,
+
 			Rows: "VRF-03, VRF-04", When: "flush=async, and a node loses power, or a bit flips in its log",
 			Reason:  "a node that has lost what it confirmed elects a leader without it, together with nodes that never had it",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
@@ -39,6 +41,8 @@ func ElectedRules() []Rule {
 		},
 		unborn("VRF-03, VRF-04", func(c *conditions, d *contract.Damage) bool { return c.forgets(d) }),
 		{
+			mechanism: contract.LostDisk,
+
 			Rows: "VRF-10, VRF-18", When: "as many nodes as a majority lose their disks, or have flipped bits, before one of them has caught up",
 			Reason:  "perhaps no disk is left that had the message, and an operator lets the other nodes go on without it",
 			Permits: loss, spans: func(c *conditions) []contract.Span { return c.DamageSpans(c.majorityLost) },

@@ -29,6 +29,8 @@ func InSyncRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
 		{
+			mechanism: contract.Failover,
+
 			Rows: "VKF-02, VKF-03, VKF-11, VCT-05", When: "acks=1 or 0, or all-ack=false, and a fault",
 			Reason:  "only the leader has what it acknowledged, and another node is elected that never had it",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
@@ -39,6 +41,8 @@ func InSyncRules() []Rule {
 			},
 		},
 		{
+			mechanism: contract.UnflushedData,
+
 			Rows: "VKF-06, VKF-08", When: "copies are not flushed (flush.messages), a node loses power, or a bit flips, and other faults struck shortly before. Not with eligible.leader.replicas.enable=true and min.insync.replicas=2 or more, if no other node's process ended",
 			Reason:  "a replica that has lost what it confirmed leads as the last one in sync, and the others give up what it lacks",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
@@ -46,6 +50,8 @@ func InSyncRules() []Rule {
 			},
 		},
 		{
+			mechanism: contract.LostDisk,
+
 			Rows: "VKF-04, VCT-02, VCT-03", When: "as many nodes as min.insync.replicas, or a majority of the controllers, lose their disks, or have flipped bits, before one of them has caught up, and other nodes were struck shortly before",
 			Reason:  "perhaps no other replica had the message, or nobody knows which one has it",
 			Permits: loss, spans: func(c *conditions) []contract.Span { return c.DamageSpans(c.nobodyHas) },
@@ -58,6 +64,8 @@ func InSyncRules() []Rule {
 			},
 		},
 		{
+			mechanism: contract.UncleanElection,
+
 			Rows: "VKF-10, VCT-06", When: "unclean.leader.election.enable=true, or unclean=true, and a fault",
 			Reason:  "if no replica in sync is up, one leads that lacks messages",
 			Permits: loss, spans: func(c *conditions) []contract.Span {

@@ -23,6 +23,8 @@ type Rule struct {
 	Permits []checker.Class
 	UpTo    contract.Ack // see contract.Permit
 
+	mechanism contract.Mechanism // of a permitted loss
+
 	// spans are where and when the conditions held; none: they did not.
 	spans func(c *conditions) []contract.Span
 }
@@ -42,6 +44,8 @@ func Rules() []Rule {
 // followers are back, so the losses of replication=async apply. events are the other rules.
 func aloneRule(events []Rule) Rule {
 	return Rule{
+		mechanism: contract.LostDisk,
+
 		Rows: "VMS-10, VMS-12", UpTo: contract.AckAlone,
 		When:    "on-timeout=degrade: a promote that moved the leadership, and whatever permits `lost-write` with replication=async. Only for messages that a degraded leader acknowledged",
 		Reason:  "a degraded leader acknowledges with its own copy alone, and says so",
@@ -66,6 +70,8 @@ func aloneRule(events []Rule) Rule {
 func powerRules() []Rule {
 	return []Rule{
 		{
+			mechanism: contract.UnflushedData,
+
 			Rows: "VMS-02, VMS-08, VMS-09", When: "a leader loses power, and a strong acknowledgement does not wait for its flush",
 			Reason:  "the leader returned from a power loss without its unflushed tail and went on as leader",
 			Permits: []checker.Class{checker.LostWrite}, spans: func(c *conditions) []contract.Span {
@@ -140,6 +146,8 @@ func copyRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
 		{
+			mechanism: contract.UncleanElection,
+
 			Rows: "VMS-04, VMS-07, VMS-13", When: "a forced promote",
 			Reason:  "an operator forced a promote that may leave acknowledged messages behind",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
@@ -147,11 +155,15 @@ func copyRules() []Rule {
 			},
 		},
 		{
+			mechanism: contract.LostDisk,
+
 			Rows: "VMS-04, VMS-09", When: "every disk of a group is lost before one of its nodes has caught up",
 			Reason:  "no disk is left that had the message",
 			Permits: loss, spans: (*conditions).emptied,
 		},
 		{
+			mechanism: contract.LostDisk,
+
 			Rows: "VMS-04, VMS-08", When: "the leader's disk is lost before the other copies have caught up from a power loss (flush=async or leader)",
 			Reason:  "a power loss took the other copies of the message, and then the leader's disk was lost with the last one",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
@@ -161,6 +173,8 @@ func copyRules() []Rule {
 			},
 		},
 		{
+			mechanism: contract.Failover,
+
 			Rows: "VMS-13", When: "acks=1, and a promote that moved the leadership",
 			Reason:  "acks=1 waits only for the leader's append, and a promote is safe only for acks=all",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
@@ -168,6 +182,8 @@ func copyRules() []Rule {
 			},
 		},
 		{
+			mechanism: contract.UncleanElection,
+
 			Rows: "VMS-13", When: "one copy is enough for an acknowledgement, and a promote reached no node that knew of the promote before it",
 			Reason:  "two nodes led at the same time, and the one with the lower epoch gives up what it alone has",
 			Permits: loss, spans: (*conditions).overtaken,
@@ -179,6 +195,8 @@ func copyRules() []Rule {
 func otherRules() []Rule {
 	return []Rule{
 		{
+			mechanism: contract.LostDisk,
+
 			Rows: "VMS-02, VMS-08", When: "a bit flips in a leader's log, and no other required copy is sound, or a strong acknowledgement does not wait for its flush",
 			Reason:  "a flipped bit at the end of a log looks like a torn write, so the leader goes on without that end",
 			Permits: []checker.Class{checker.LostWrite}, spans: (*conditions).flipped,

@@ -1,0 +1,174 @@
+package judge
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// Reasons why a mechanism cannot have lost a message.
+const (
+	goneEarlier   = "it was gone before the fault began"
+	isrIntact     = "an undamaged in-sync replica was seen to lead the partition"
+	belowSurvivor = "a later message of the same term survived"
+	sameLeader    = "the leader that acknowledged it was still leading when it was gone"
+	replicated    = "every node that can have led afterwards was seen to hold it"
+	onDisk        = "it was on disk at the power loss"
+)
+
+// reach decides which messages a contract.Mechanism can lose. It rules a loss out only by positive
+// evidence, from clients or from observations.
+type reach struct {
+	run  *recorded.Run
+	logs map[int32]*logEvidence // filled on demand
+	// lag is how much later than its start a fault may have been recorded. It is 0 unless some faults
+	// were only detected by their symptoms.
+	lag        int64
+	promotions []int64 // times
+}
+
+func newReach(run *recorded.Run) *reach {
+	r := &reach{run: run, logs: make(map[int32]*logEvidence)}
+	for i := range run.Strikes {
+		if run.Strikes[i].Has(histories.Unclassified) {
+			r.lag = checker.Fenced
+		}
+	}
+	for i := range run.Events.Notes {
+		if n := &run.Events.Notes[i]; n.Note == histories.NotePromote {
+			r.promotions = append(r.promotions, n.Time)
+		}
+	}
+	return r
+}
+
+// loss is the actual or supposed loss of one acknowledged message. A supposed loss takes the rest of
+// its term with it, and is noticed by the final read.
+type loss struct {
+	*reach
+	send   int32  // index into Run.Sends
+	denied string // why the first permit that was asked does not reach it
+
+	// examine sets the rest.
+	log        *logEvidence
+	goneBy     int64
+	notTail    string // why it was not the tail of a term; empty if it may have been
+	everywhere bool   // every replica was seen to hold it
+}
+
+// within reports whether a permit's mechanism can have caused the loss. l may be nil.
+func (l *loss) within(p *contract.Permit) bool {
+	if l == nil || p.Mechanism == "" {
+		return true
+	}
+	why := l.beyond(p)
+	if l.denied == "" {
+		l.denied = why
+	}
+	return why == ""
+}
+
+// beyond returns why a permit's mechanism cannot have caused the loss, or "" if it can.
+func (l *loss) beyond(p *contract.Permit) string {
+	m := &l.run.Sends[l.send]
+	if p.Spares(m.Part) {
+		return isrIntact
+	}
+	if l.log == nil {
+		l.examine(m)
+	}
+	if l.goneBy < p.From-l.lag {
+		return goneEarlier
+	}
+	switch p.Mechanism {
+	case contract.Failover, contract.UncleanElection:
+		if l.notTail == "" && (l.everywhere || l.log.heldBySuccessors(m, p.Mechanism == contract.Failover)) {
+			return replicated
+		}
+	case contract.UnflushedData:
+		if l.notTail == "" && l.flushed(m, p) {
+			return onDisk
+		}
+	case contract.LostDisk:
+	default:
+		return ""
+	}
+	return l.notTail
+}
+
+// examine collects the evidence that does not depend on the permit.
+func (l *loss) examine(m *recorded.Send) {
+	if l.logs[m.Part] == nil {
+		l.logs[m.Part] = newLogEvidence(l.reach, l.run.Part(m.Part))
+	}
+	l.log = l.logs[m.Part]
+	gone, actual := l.log.finalRead(), l.run.Lost(l.send)
+	if actual {
+		gone = l.log.firstAbsence(m)
+	}
+	l.goneBy, l.everywhere = gone.at, l.log.heldEverywhere(m)
+	switch {
+	case actual && l.log.outlived(m):
+		l.notTail = belowSurvivor
+	case gone.node == m.Node && l.log.ledThroughout(m.Node, m.Call, gone.at):
+		l.notTail = sameLeader
+	}
+}
+
+// flushed reports whether a permit is for a power loss, and no damage up to the permit's end can have
+// dropped m.
+func (l *loss) flushed(m *recorded.Send, p *contract.Permit) bool {
+	powerLoss := false
+	for i := range l.run.Strikes {
+		s := &l.run.Strikes[i]
+		if !damages(s) || s.From > p.Until || s.To < min(m.Call, p.From) {
+			continue
+		}
+		if s.Harm != histories.HarmUnsynced || !every(s.Nodes, func(node string) bool { return l.log.onDisk(m, s, node) }) {
+			return false
+		}
+		powerLoss = powerLoss || s.From == p.From
+	}
+	return powerLoss
+}
+
+// damages reports whether a fault can remove data from a node.
+func damages(s *histories.Strike) bool {
+	return s.Harm != histories.HarmNone && s.Harm != histories.HarmLeadership
+}
+
+// damagedSince reports whether a node may have lost data at or after a time. A flipped bit can take
+// effect at any later restart.
+func (r *reach) damagedSince(node string, from int64) bool {
+	for i := range r.run.Strikes {
+		if s := &r.run.Strikes[i]; (s.To >= from || s.Harm == histories.HarmBits) && damages(s) && slices.Contains(s.Nodes, node) {
+			return true
+		}
+	}
+	return false
+}
+
+// undisturbed reports whether no fault or operator can have deposed or restarted a leader within a
+// time: at most, other nodes were down already.
+func (r *reach) undisturbed(leader string, from, to int64) bool {
+	settled := from - checker.Fenced
+	for i := range r.run.Strikes {
+		s := &r.run.Strikes[i]
+		if s.From-r.lag > to || s.To < settled {
+			continue
+		}
+		down := s.Stops() && s.Harm == histories.HarmNone || s.Has(histories.Unclassified) && s.Harm == histories.HarmDisk
+		if !down || s.From-r.lag >= from || len(s.Nodes) == 0 || slices.Contains(s.Nodes, leader) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(r.promotions, func(at int64) bool { return at >= settled && at-checker.Fenced <= to })
+}
+
+// every reports whether there are nodes, and all of them match.
+func every(nodes []string, match func(string) bool) bool {
+	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n string) bool { return !match(n) })
+}

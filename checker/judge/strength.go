@@ -1,0 +1,92 @@
+package judge
+
+import (
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/histories"
+)
+
+// strength asks, for each acknowledged write, how its loss would have been judged.
+func (j *Judgement) strength() (s Strength) {
+	for i := range j.Anomalies {
+		if a := &j.Anomalies[i]; a.Class == checker.LostWrite && a.Doubtful {
+			s.LostInDoubt += a.Count
+		}
+	}
+	p := *j.permits
+	p.doubts = new(p.contract.Doubts())
+	if len(p.run.Sends) > 0 {
+		p.countSends(&s)
+	} else {
+		p.countWrites(&s, &j.Report)
+	}
+	return s
+}
+
+// count adds one acknowledged write, whose loss would be the anomaly a.
+func (p *permits) count(s *Strength, readBack bool, a *checker.Anomaly, c contract.Case) {
+	s.Acknowledged++
+	if !readBack {
+		s.Unread++
+	} else if exempt, _ := p.lost(a, c); !exempt && (p.load == nil || p.load(a) == "") {
+		s.Protected++
+	}
+}
+
+// countSends counts the messages of a log. They are read back by the final read of their partition.
+func (p *permits) countSends(s *Strength) {
+	a := checker.Anomaly{Class: checker.LostWrite, Values: []int64{0}, Offsets: []int64{0}}
+	p.loss = new(loss)
+	for _, part := range p.run.Parts {
+		for _, i := range part.Sends {
+			m := &p.run.Sends[i]
+			if m.Type != histories.OK {
+				continue
+			}
+			a.Part, a.Values[0], a.Offsets[0] = m.Part, m.Value, m.Offset
+			*p.loss = loss{reach: p.reach, send: i}
+			c := contract.Case{Group: p.group(m.Part), Began: m.Call, Acked: m.Return, Ack: contract.AckOf(m.Acks)}
+			c.Seen = max(part.Asked.To, part.Truth.At)
+			p.count(s, part.Truth.Known && m.Done < part.Truth.Began && !m.Removed, &a, c)
+		}
+	}
+}
+
+// countWrites counts the writes to queues and registers. One is read back if an operation returned
+// its value, or a checker missed it. None is if a checker could not decide.
+func (p *permits) countWrites(s *Strength, report *checker.Report) {
+	type write struct{ value, call, acked int64 }
+	var writes []write
+	checked, end, spare := make(map[int64]bool), int64(0), int64(0)
+	for inv, done := range p.run.Walk() {
+		if inv.F == histories.Dequeue && (done == nil || done.Type == histories.Info) {
+			spare++
+		}
+		if done == nil || done.Type != histories.OK && done.Type != histories.Weak {
+			continue
+		}
+		end = max(end, done.Time)
+		switch inv.F {
+		case histories.Dequeue, histories.Get:
+			checked[done.Value] = true
+		case histories.CAS:
+			checked[inv.From] = true
+		}
+		if done.Type == histories.OK && isWrite(inv) {
+			writes = append(writes, write{inv.Value, inv.Time, done.Time})
+		}
+	}
+	for _, a := range report.Anomalies() {
+		if a.Class == checker.LostWrite && len(a.Values) > 0 {
+			checked[a.Values[0]] = true
+		}
+	}
+	decided := len(report.Reasons()) == 0
+	a := checker.Anomaly{Class: checker.LostWrite, Values: []int64{0}}
+	for _, w := range writes {
+		a.Values[0] = w.value
+		p.count(s, decided && checked[w.value], &a, contract.Case{Began: w.call, Acked: w.acked, Seen: end, Ack: contract.AckFull})
+	}
+	// Each dequeue with an unknown outcome explains one missing message.
+	s.Protected = max(0, min(s.Protected, s.Acknowledged-spare))
+}
