@@ -197,6 +197,9 @@ func (d *drawing) set(env Environment) {
 // fit adds those of the wanted options that go with each other and with what was given. Which ones
 // give way is drawn, too.
 func (d *drawing) fit(wanted map[string]string) {
+	if confined(d.target, d.spec.Seed) && d.survivesFaults(nil) {
+		maps.DeleteFunc(wanted, func(name, value string) bool { return !d.survivesFaults(map[string]string{name: value}) })
+	}
 	names := slices.Sorted(maps.Keys(wanted))
 	if d.valid(wanted) != nil {
 		rng := rand.New(rand.NewPCG(d.spec.Seed, 0x666974))
@@ -250,10 +253,14 @@ func (p *prepared) swarmPlan(played func(scenario string)) (harness.Plan, error)
 			return harness.Plan{}, err
 		}
 	}
-	return p.faults.SwarmPlan(nemesis.SwarmConfig{
+	plan, err := p.faults.SwarmPlan(nemesis.SwarmConfig{
 		Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Rate: p.Rate, Spares: p.spares(),
 		Played: played, Consumers: p.Workload == histories.ConsumerGroup, Timeouts: timeouts,
 	})
+	if err == nil && confined(p.target, p.Seed) {
+		plan.Strikes = p.newForecast(c).confine(plan.Strikes)
+	}
+	return plan, err
 }
 
 // spares returns nemesis.SwarmConfig.Spares. Three of four seeds avoid the faults under which the

@@ -1,0 +1,16 @@
+package experiment
+
+import "github.com/assay-project/assay/harness"
+
+// Forecast returns the plan of a spec, and whether it stays within the target's guarantee.
+func (c Catalog) Forecast(s Spec) (plan harness.Plan, within bool, err error) {
+	p, err := c.prepare(s)
+	if err != nil {
+		return plan, false, err
+	}
+	idle, err := p.idleCluster()
+	if err != nil {
+		return plan, false, err
+	}
+	return p.plan, p.newForecast(idle).withinGuarantee(p.plan.Strikes), nil
+}

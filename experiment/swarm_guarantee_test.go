@@ -1,0 +1,85 @@
+//go:build linux
+
+package experiment_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/trials"
+	"github.com/assay-project/assay/nemesis"
+	"github.com/assay-project/assay/systems"
+)
+
+func realSpec(target, mode, options string) experiment.Spec {
+	s := experiment.Default()
+	s.Env, s.Target, s.Mode, s.Options = experiment.EnvLinux, target, mode, map[string]string{}
+	for option := range strings.FieldsSeq(options) {
+		name, value, _ := strings.Cut(option, "=")
+		s.Options[name] = value
+	}
+	if mode == "quorum" {
+		s.Workload = "queue"
+	}
+	return s
+}
+
+func TestSwarmPlansStayWithinTheGuarantee(t *testing.T) {
+	catalog, seeds := systems.Catalog(), trials.Size(20, 200)
+	for _, s := range []experiment.Spec{
+		realSpec("kafka", "kraft", "acks=all min.insync.replicas=2 unclean.leader.election.enable=false"),
+		realSpec("kafka", "kraft", ""), // swarm chooses the options too
+		realSpec("rocketmq", "master-slave", "brokerRole=SYNC_MASTER flushDiskType=SYNC_FLUSH"),
+		realSpec("rocketmq", "dledger", ""),
+		realSpec("rocketmq", "controller", "allAckInSyncStateSet=true minInSyncReplicas=2 flushDiskType=SYNC_FLUSH"),
+		realSpec("nats", "jetstream", "sync_interval=always"),
+		realSpec("redis", "replication", "appendfsync=always wait=1"),
+		realSpec("redis", "stream", "appendfsync=always wait=1"),
+		realSpec("etcd", "raft", ""),
+		realSpec("rabbitmq", "quorum", ""),
+		realSpec("rabbitmq", "stream", ""),
+	} {
+		t.Run(s.Target+"/"+s.Mode, func(t *testing.T) {
+			within, strikes, kinds := 0, 0, map[string]int{}
+			for seed := range seeds {
+				s.Nemesis, s.Seed = []string{nemesis.Swarm}, uint64(seed)
+				plan, ok, err := catalog.Forecast(s)
+				require.NoError(t, err)
+				require.NotEmpty(t, plan.Strikes)
+				if !ok {
+					continue
+				}
+				within, strikes = within+1, strikes+len(plan.Strikes)
+				for _, strike := range plan.Strikes {
+					kinds[strike.Fault[:strings.IndexAny(strike.Fault+":", ":/@")]]++
+				}
+			}
+			t.Logf("%d of %d plans, with %d faults: %v", within, seeds, strikes, kinds)
+			assert.GreaterOrEqual(t, 4*within, 3*seeds)
+			assert.GreaterOrEqual(t, strikes, 5*within, "slow targets have time for few scenarios")
+			for _, kind := range []string{"kill", "pause", "partition"} {
+				assert.GreaterOrEqual(t, kinds[kind], within/4, kind)
+			}
+		})
+	}
+}
+
+func TestForecastConsidersTheWholePlan(t *testing.T) {
+	for gap, want := range map[time.Duration]bool{time.Second: false, 30 * time.Second: true} {
+		s := realSpec("etcd", "raft", "")
+		s.Nodes, s.Nemesis = 3, nil
+		s.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{
+			{ID: 1, Fault: "wipe", At: time.Second, For: time.Second},
+			{ID: 2, Fault: "wipe", At: time.Second + gap, For: time.Second},
+		}}
+		_, within, err := systems.Catalog().Forecast(s)
+		require.NoError(t, err)
+		assert.Equal(t, want, within, "two of three disks are lost %v apart", gap)
+	}
+}
