@@ -160,7 +160,8 @@ func (m Maven) download(ctx context.Context, dir, version string) (string, error
 	}
 	jars := filepath.Join(dir, "jars")
 	// -U: mvn would otherwise remember for a day that it once found nothing.
-	cmd := tool(ctx, dir, "mvn", "-q", "-B", "-U", "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory="+jars)
+	// -C: Maven 3 would otherwise accept a download with a wrong checksum.
+	cmd := tool(ctx, dir, "mvn", "-q", "-B", "-U", "-C", "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory="+jars)
 	if err := runTool(ctx, cmd); err != nil {
 		return "", err
 	}

@@ -238,3 +238,11 @@ func TestInstalledSaysItsVersion(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
+
+func TestMavenRejectsAWrongChecksum(t *testing.T) {
+	m := newMachine(t)
+	m.java("17")
+	m.tool("mvn", `case " $* " in *" -C "*) echo '[ERROR] Checksum validation failed'; exit 1; esac`+"\n"+mvnCopies)
+	_, err := broker().Fetch(t.Context(), target.Wanted{}, io.Discard)
+	require.ErrorContains(t, err, "Checksum validation failed")
+}
