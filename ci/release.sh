@@ -20,6 +20,27 @@ if ! grep -q '[^[:space:]]' "$out/notes.txt"; then
 	exit 1
 fi
 
+# Prints the licences and notices of Go and of each module that is linked into a binary.
+licenses() {
+	local goroot module dir file files
+	goroot=$(go env GOROOT)
+	echo "assay includes the software below. The source of each module is available with: go mod download MODULE@VERSION"
+	printf '\n==== Go\n\n'
+	cat "$goroot/LICENSE" 2>/dev/null || echo "https://go.dev/LICENSE" # some distributions move the file
+	go version -m "$1" | awk '$1 == "dep" { print $2 }' | xargs go list -m -f '{{.Path}}@{{.Version}} {{.Dir}}' |
+		while read -r module dir; do
+			files=$(find "$dir" -type f \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) ! -name '*.go' | sort)
+			if [ -z "$files" ]; then
+				echo "$module has no licence file" >&2
+				exit 1
+			fi
+			while read -r file; do
+				printf '\n==== %s: %s\n\n' "$module" "${file#"$dir"/}"
+				cat "$file"
+			done <<<"$files"
+		done
+}
+
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cp LICENSE "$work"
@@ -27,7 +48,8 @@ for platform in "$@"; do
 	archive=assay_${version#v}_${platform/\//_}.tar.gz
 	CGO_ENABLED=0 GOOS=${platform%/*} GOARCH=${platform#*/} go build -trimpath \
 		-ldflags "-s -w -X github.com/assay-project/assay/cli.version=$version" -o "$work/assay" ./cmd/assay
-	tar -czf "$out/$archive" -C "$work" assay LICENSE
+	licenses "$work/assay" >"$work/THIRD_PARTY_LICENSES"
+	tar -czf "$out/$archive" -C "$work" assay LICENSE THIRD_PARTY_LICENSES
 	echo "$archive"
 done
 cd "$out"

@@ -18,7 +18,7 @@ jobs:
           fetch-depth: 0 # the version of a build is made of the tags
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
           cache-dependency-path: "**/go.sum"
       - name: Demo, fast tests, integration tests and lint
         run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run # it installs packages

@@ -24,7 +24,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - name: What earlier nights left
         uses: actions/cache/restore@v5
@@ -53,7 +53,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
           cache-dependency-path: "**/go.sum"
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run race fuzz clients # it installs packages
 
@@ -68,7 +68,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - if: matrix.system == 'rabbitmq' || matrix.system == 'redis'
         run: sudo apt-get update && sudo apt-get install -y ${{ matrix.system }}-server
@@ -88,7 +88,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - run: make table
       - name: Summary, if the page is new
@@ -112,7 +112,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
       - uses: actions/download-artifact@v7
         with:
           pattern: shard-*
@@ -124,7 +124,9 @@ jobs:
           key: nightly-past-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: nightly-past-
       - name: Merge
-        run: ci/nightly --merge shards/* --out night
+        run: | # download-artifact creates no subdirectory if only one artifact matches
+          if [ -f shards/plan.json ]; then set -- shards; else set -- shards/*; fi
+          ci/nightly --merge "$@" --out night
       - name: Summary
         if: always()
         run: cat night/summary.md >> "$GITHUB_STEP_SUMMARY"

@@ -105,6 +105,11 @@ func TestRelease(t *testing.T) {
 
 	unpacked, err := exec.CommandContext(t.Context(), "tar", "-xzf", filepath.Join(out, archive), "-C", out).CombinedOutput()
 	require.NoError(t, err, string(unpacked))
+	licenses, err := os.ReadFile(filepath.Join(out, "THIRD_PARTY_LICENSES"))
+	require.NoError(t, err)
+	for _, want := range []string{"==== github.com/hashicorp/raft@", "Mozilla Public License", ": NOTICE"} {
+		require.True(t, strings.Contains(string(licenses), want), want)
+	}
 	exit, version, _ := binary(filepath.Join(out, "assay")).run(t, "version")
 	require.Zero(t, exit)
 	require.Contains(t, version, "assay "+tag+" ")
