@@ -7,6 +7,7 @@ import "slices"
 // of the load, Topics) do not change.
 func (s *Stats) Add(o *Stats) {
 	s.Acked, s.Weak = s.Acked+o.Acked, s.Weak+o.Weak
+	s.probes += o.probes
 	for i := range o.Functions {
 		f := &o.Functions[i]
 		at := slices.IndexFunc(s.Functions, func(g FunctionStats) bool { return g.F == f.F })
@@ -16,6 +17,9 @@ func (s *Stats) Add(o *Stats) {
 		}
 		g := &s.Functions[at]
 		g.Ops.Add(f.Ops)
+		for code, n := range f.Errors {
+			g.countError(code, n)
+		}
 		g.Gap = longer(g.Gap, f.Gap)
 		g.latencies.Merge(f.latencies) // drops nothing: all have one range
 		g.Latency = quantiles(g.latencies)

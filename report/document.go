@@ -107,6 +107,9 @@ func headline(s *judge.Summary) string {
 		}
 		return classList(s, false) + "; the contract of this configuration excludes that"
 	case "unknown":
+		if loss := provenLoss(s); loss != "" {
+			return loss
+		}
 		if s.Interrupted {
 			return "the run was interrupted, so nothing can be concluded"
 		}

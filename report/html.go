@@ -74,7 +74,7 @@ func HTML(w io.Writer, d *Document, history histories.Reader, f Figures) error {
 	if p.Topology == nil {
 		p.Topology = &topology.Topology{}
 	}
-	p.groups = findingGroups(d, p.run)
+	p.groups, p.ops = findingGroups(d, p.run), int(p.Stats.probes)
 	for i := range p.Stats.Functions {
 		n := &p.Stats.Functions[i].Ops
 		p.ops += int(n.OK + n.Weak + n.Info + n.Fail)
@@ -117,12 +117,13 @@ func (p *page) whole(told []byte) g.Node {
 	if s.Interrupted {
 		exit += ", interrupted"
 	}
+	strength := g.If(s.Strength.Acknowledged > 0, h.P(g.Text(strengthText(s))))
 	top, about := header(s.Verdict, exit, headline(s), g.Group{
-		g.If(len(s.NotPromised) > 0, h.P(g.Text(notPromised(s)))), definitions("facts", facts(s)),
+		strength, g.If(len(s.NotPromised) > 0, h.P(g.Text(notPromised(s)))), definitions("facts", facts(s, p.Stats.probes)),
 	}), g.Node(nil)
 	if len(s.Causes) > 0 {
-		top = header(s.Verdict, exit, s.Causes[0].Text, remark(g.Text(headline(s))))
-		about = g.Group{p.causeSections(), section("The run", definitions("facts", facts(s)))}
+		top = header(s.Verdict, exit, s.Causes[0].Text, g.Group{causeDetails(&s.Causes[0]), remark(g.Text(headline(s))), strength})
+		about = g.Group{p.causeSections(), section("The run", definitions("facts", facts(s, p.Stats.probes)))}
 	}
 	return frame(fmt.Sprintf("assay: %s, %s %s, seed %d", s.Verdict, strings.TrimSpace(system(s)+" "+s.Mode), s.Workload, s.Seed),
 		top,
@@ -180,10 +181,11 @@ func definitions(class string, all []Setting) g.Node {
 	}))
 }
 
-func facts(s *judge.Summary) []Setting {
+// facts lists the key figures of a run. probes is the number of rejected polls that are no failures.
+func facts(s *judge.Summary, probes int64) []Setting {
 	all := []Setting{
 		{"target", system(s)}, {"environment", s.Env}, {"mode", s.Mode}, {"workload", s.Workload}, {"nemesis", s.Nemesis}, {"seed", fmt.Sprint(s.Seed)},
-		{"ok / weak / info / fail", fmt.Sprintf("%s / %s / %s / %s", text.Thousands(s.Ops.OK), text.Thousands(s.Ops.Weak), text.Thousands(s.Ops.Info), text.Thousands(s.Ops.Fail))},
+		{"ok / weak / info / fail", fmt.Sprintf("%s / %s / %s / %s", text.Thousands(s.Ops.OK), text.Thousands(s.Ops.Weak), text.Thousands(s.Ops.Info), text.Thousands(s.Ops.Fail-probes))},
 		{"never sent", neverSent(&s.Ops)},
 		{"faults", text.Thousands(int64(len(s.Faults)))}, {"virtual time", seconds(ms(s.VirtualMS))}, {"wall time", seconds(ms(s.WallMS))},
 		{"judged in", seconds(ms(s.CheckMS))}, {"run", s.Run},
@@ -229,6 +231,12 @@ func (c columns) cells(cell func(...g.Node) g.Node, row []string) (all g.Group) 
 func (p *page) operationSection() g.Node {
 	st := p.Stats
 	content := g.Group{columns("hr").plain(functionRows("", st))}
+	for _, line := range errorLines(st.Functions) {
+		content = append(content, h.P(g.Text(line)))
+	}
+	if st.probes > 0 {
+		content = append(content, remark(g.Textf("Not counted: %s past the log end.", text.Count(st.probes, "deliberate poll"))))
+	}
 	if st.Topics != "" {
 		content = append(content, h.P(g.Text(strings.ToUpper(st.Topics[:1])+st.Topics[1:]+".")))
 	}

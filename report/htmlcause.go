@@ -10,6 +10,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -30,9 +31,9 @@ func (p *page) causeSections() g.Node {
 	var others g.Group
 	for i := 1; i < len(causes); i++ {
 		if i < len(p.stories) && len(p.stories[i].moments) > 0 {
-			others = append(others, h.Details(h.Summary(g.Text(causes[i].Text)), p.storyPicture(p.stories[i])))
+			others = append(others, h.Details(h.Summary(g.Text(causes[i].Text)), causeDetails(&causes[i]), p.storyPicture(p.stories[i])))
 		} else {
-			others = append(others, h.P(g.Text(causes[i].Text)))
+			others = append(others, h.P(g.Text(causes[i].Text)), causeDetails(&causes[i]))
 		}
 	}
 	first := p.stories[0]
@@ -43,6 +44,14 @@ func (p *page) causeSections() g.Node {
 	return g.Group{
 		g.If(len(first.moments) > 0, section(title, h.ID("cause"), p.storyPicture(first))),
 		g.If(len(others) > 0, section("Other causes", others)),
+	}
+}
+
+// causeDetails has the remedy and the server's log line, if a cause has them.
+func causeDetails(c *judge.Cause) g.Node {
+	return g.Group{
+		g.If(c.Remedy != "", h.P(g.Text("Would have prevented it: "), h.B(g.Text(c.Remedy)))),
+		g.If(c.LogLine != "", h.Pre(h.Class("cmd"), g.Text(c.LogNode+" logged: "+c.LogLine))),
 	}
 }
 

@@ -14,7 +14,9 @@ func notPromised(s *judge.Summary) string {
 	}
 	all := make([]string, len(s.NotPromised))
 	for i, n := range s.NotPromised {
-		all[i] = n.When + " (try " + n.Try + ")"
+		if all[i] = n.When; n.Try != "" {
+			all[i] += " (try " + n.Try + ")"
+		}
 	}
 	return "not promised here: " + strings.Join(all, "; ")
 }

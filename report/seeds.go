@@ -41,6 +41,7 @@ func SeedsText(w io.Writer, s *judge.Summary, term Terminal) error {
 	p.again(s)
 	p.gap()
 	p.paragraph(0, notPromised(s))
+	p.paragraph(0, strengthText(s))
 	p.verdict(s, nil)
 	return p.flush(w)
 }

@@ -31,6 +31,8 @@ type FunctionStats struct {
 	// Gap is the longest time within the load without an ok; zero for functions that are not of the
 	// load, or come now and then only.
 	Gap Gap `json:"gap"`
+	// Errors counts the operations that ended with an error, by its code.
+	Errors map[histories.Code]int64 `json:"errors,omitempty"`
 	// latencies are all of them in us, for Stats.Add.
 	latencies *hdrhistogram.Histogram
 	// Seconds are the latencies of the ops answered in each second of the load, as long as
@@ -69,6 +71,9 @@ type Stats struct {
 	// Parts are the partitions that were there during the whole load, by number.
 	Parts []PartGap
 
+	// probes counts the polls that asked for an offset past the log end on purpose, and were rejected.
+	// They are not in Functions or Seconds.
+	probes int64
 	// fastest and slowest are the extreme latencies of the load's completions, of any type.
 	fastest, slowest time.Duration
 }
@@ -85,6 +90,7 @@ func Measure(h histories.Reader) Stats {
 	m := measure{run: run, topics: make(topicLives), functions: make(map[string]*functionAcc), parts: make(map[int32]*silence), stats: Stats{
 		LoadFrom: time.Duration(run.LoadFrom), LoadTo: time.Duration(run.LoadTo), End: time.Duration(run.End()), fastest: maxLatency,
 	}}
+	m.ends = make(map[int32]int64)
 	for inv, done := range run.Walk() {
 		m.add(inv, done)
 	}
@@ -116,7 +122,8 @@ type measure struct {
 	functions map[string]*functionAcc
 	topics    topicLives
 	parts     map[int32]*silence
-	second    int // that is being filled
+	ends      map[int32]int64 // by partition: the highest log end that clients have seen
+	second    int             // that is being filled
 }
 
 func (m *measure) add(inv, done *histories.Op) {
@@ -137,7 +144,14 @@ func (m *measure) add(inv, done *histories.Op) {
 		f.Ops.Info++
 		return
 	}
+	if m.probesPastEnd(inv, done) {
+		m.stats.probes++
+		return
+	}
 	f.Ops.Count(done.Type)
+	if code := done.ErrorCode(); code != "" {
+		f.countError(code, 1)
+	}
 	took := time.Duration(done.Time - inv.Time)
 	answered := done.Type == histories.OK || done.Type == histories.Weak
 	if answered {
@@ -156,6 +170,19 @@ func (m *measure) add(inv, done *histories.Op) {
 	if answered {
 		f.answered = append(f.answered, took)
 	}
+}
+
+// probesPastEnd reports whether a poll was rightly rejected, because it asked for an offset beyond
+// all that clients had seen. It must be called for every completion, in order.
+func (m *measure) probesPastEnd(inv, done *histories.Op) bool {
+	if done.Type == histories.OK && (inv.F == histories.Send || inv.F == histories.Poll) {
+		last := done.Offset
+		if n := len(done.Msgs); n > 0 {
+			last = done.Msgs[n-1].Offset
+		}
+		m.ends[inv.Part] = max(m.ends[inv.Part], last+1)
+	}
+	return inv.F == histories.Poll && done.ErrorCode() == histories.CodePastEnd && inv.From > m.ends[inv.Part]
 }
 
 // sent counts the messages of a send, and notes when its partition served. done may be nil.

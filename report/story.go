@@ -53,6 +53,7 @@ type moment struct {
 	node  string        // whose step it is; empty: nobody's, or that of the fault's nodes
 	op    *histories.Op // of a client
 	acked bool          // the node acknowledged a named send
+	leads bool          // the node became the leader
 	fault *struck
 	held  []histories.Held // what the history says that replicas had then
 	end   bool
@@ -182,7 +183,7 @@ func (p *page) addLeaders(s *story) {
 		if l.Node == before.Node && !slices.ContainsFunc(s.faults, between) || l.From < int64(ms(s.FromMS)) || l.From > int64(ms(s.ToMS))+slack {
 			continue
 		}
-		m := moment{at: l.From, node: l.Node, title: l.Node + " leads", text: "in place of " + before.Node}
+		m := moment{at: l.From, node: l.Node, leads: true, title: l.Node + " leads", text: "in place of " + before.Node}
 		if l.Node == before.Node {
 			m.text = "again"
 		}

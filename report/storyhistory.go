@@ -6,6 +6,8 @@ package report
 import (
 	"fmt"
 	"slices"
+	"sort"
+	"time"
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
@@ -73,6 +75,9 @@ func (s *story) fillFromHistory(run *recorded.Run) {
 					}
 				}
 			}
+			if h.text == "" && (m.fault != nil || m.leads) {
+				s.sampled(run.Events.Observations[s.Part], m, node, &h)
+			}
 			if m.acked && m.node == node {
 				h.text = "acknowledged it"
 			}
@@ -80,6 +85,39 @@ func (s *story) fillFromHistory(run *recorded.Run) {
 				s.scanned(run, node, &h)
 			}
 			m.has = append(m.has, h)
+		}
+	}
+}
+
+// sampled fills in a node's log end from the last observation before a fault, or from the first one
+// of a new leader.
+func (s *story) sampled(all []histories.Observation, m *moment, node string, h *holding) {
+	i := sort.Search(len(all), func(i int) bool { return all[i].Answered >= m.at })
+	if !m.leads {
+		i--
+	}
+	if i < 0 || i == len(all) || all[i].Log(node) == nil {
+		return
+	}
+	o := &all[i]
+	end, exact := o.Log(node).End, !o.Log(node).AtLeast
+	h.text = fmt.Sprintf("log end %d at %s", end, seconds(time.Duration(o.Answered)))
+	if !exact {
+		h.text = fmt.Sprintf("log end at least %d at %s", end, seconds(time.Duration(o.Answered)))
+	}
+	if n := len(o.Terms); m.leads && node == m.node && n > 0 && o.Terms[n-1].Leader == node {
+		end, exact = o.Terms[n-1].Start, true
+		h.text = fmt.Sprintf("its term starts at offset %d", end)
+	}
+	// After a change of leader, an offset may hold another message.
+	sameTerm := !slices.ContainsFunc(s.moments, func(other moment) bool { return other.leads && other.at <= m.at })
+	for j, slot := range s.slots {
+		switch {
+		case o.Asked < slot.To: // the sample is older than the message
+		case slot.Offset >= end && exact:
+			h.slots[j] = absent
+		case slot.Offset < end && sameTerm && (slot.Node == "" || o.Leader == slot.Node):
+			h.slots[j] = present
 		}
 	}
 }

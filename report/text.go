@@ -46,6 +46,7 @@ func Text(w io.Writer, d *Document, st *Stats, term Terminal) error {
 	p.again(s)
 	p.gap()
 	p.paragraph(0, notPromised(s))
+	p.paragraph(0, strengthText(s))
 	p.verdict(s, st)
 	return p.flush(w)
 }
@@ -79,7 +80,7 @@ func (p *printer) verdict(s *judge.Summary, st *Stats) {
 
 // verdictTexts returns what the last line may say, from the longest to the shortest.
 func verdictTexts(s *judge.Summary, st *Stats) []string {
-	if s.Interrupted && s.Verdict == "unknown" {
+	if s.Verdict == "unknown" && (s.Interrupted || provenLoss(s) != "") {
 		return []string{headline(s)}
 	}
 	var texts []string
@@ -141,6 +142,12 @@ func (p *printer) causes(s *judge.Summary) {
 	for i := range all[:min(len(all), maxCauses)] {
 		p.section("Cause: " + clean(all[i].Name))
 		p.paragraph(2, all[i].Text)
+		if c := &all[i]; c.LogLine != "" {
+			p.item(2, c.LogNode+" logged: "+c.LogLine)
+		}
+		if remedy := all[i].Remedy; remedy != "" {
+			p.item(2, "would have prevented it: "+remedy)
+		}
 	}
 	if len(all) > maxCauses {
 		p.line("  and %d more, in the report", len(all)-maxCauses)
@@ -210,6 +217,9 @@ func (p *printer) operations(d *Document, st *Stats) {
 		rows[i] = slices.Delete(rows[i], 6, 7) // p90
 	}
 	p.indented(rows, 1)
+	for _, line := range errorLines(shown.Functions) {
+		p.item(2, line)
+	}
 	p.gaps(st)
 	p.staleness(d.Checkers)
 }

@@ -1,0 +1,47 @@
+package report
+
+import (
+	"fmt"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/text"
+)
+
+// strengthText says how much the verdict proves. It is empty if no write was acknowledged.
+func strengthText(s *judge.Summary) string {
+	n := s.Strength
+	if n.Acknowledged == 0 {
+		return ""
+	}
+	all := text.Count(n.Acknowledged, "acknowledged message")
+	line := fmt.Sprintf("a loss of %s of the %s would have been a violation", text.Thousands(n.Protected), all)
+	switch n.Protected {
+	case 0:
+		line = "no loss among the " + all + " would have been a violation"
+	case n.Acknowledged:
+		line = "a loss of any of the " + all + " would have been a violation"
+	}
+	if n.Unread > 0 {
+		line += "; " + text.CountOf(n.Unread, "was", "were") + " never read back"
+	}
+	return "strength: " + line
+}
+
+// provenLoss is the headline of an unknown verdict with lost messages. It is empty without any.
+func provenLoss(s *judge.Summary) string {
+	var lost int64
+	open := "the rest is undecided"
+	for i := range s.Anomalies {
+		if a := &s.Anomalies[i]; a.Class == checker.LostWrite {
+			lost += a.Count
+			if a.Doubtful {
+				open = "only the blame is unknown"
+			}
+		}
+	}
+	if lost == 0 {
+		return ""
+	}
+	return text.CountOf(lost, "message was", "messages were") + " lost; " + open
+}
