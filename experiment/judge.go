@@ -114,7 +114,7 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 	if err := cmp.Or(read.historyErr, read.nodesErr); err != nil {
 		return nil, err
 	}
-	res, err := c.judge(ctx, stored{manifest: manifest, records: read, JudgeOptions: opts})
+	res, err := c.judge(ctx, stored{dir: run, manifest: manifest, records: read, JudgeOptions: opts})
 	if err != nil {
 		return nil, err
 	}
@@ -135,6 +135,7 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 
 // stored is what is known about a run when it is judged.
 type stored struct {
+	dir      *histories.Run    // nil for a bare history
 	manifest *harness.Manifest // nil: unknown
 	records
 	JudgeOptions
@@ -151,9 +152,7 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 		return nil, err
 	}
 	ji.History, ji.NodeEvents, ji.Err, ji.Interrupted = run, run.Nodes, in.err, in.interrupted
-	options := in.Assume
 	if m := in.manifest; m != nil {
-		options = m.Options
 		ji.Faults, ji.Timeout, ji.Expected = m.Nemesis, m.Load.CheckTimeout, expected(m)
 		ji.Swarm = slices.Contains(m.Nemesis, nemesis.Swarm)
 		res.Summary = summaryOf(m)
@@ -169,12 +168,12 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	j := judge.Judge(ctx, ji)
 	j.Fill(&res.Summary)
 	if m := in.manifest; m != nil && m.Nodes > 0 && res.Summary.Exit == judge.ExitValid {
-		res.Summary.NotPromised = c.notPromised(&ji.Promise, m.Nodes)
+		res.Summary.NotPromised = c.notPromised(&ji.Promise, m)
 	}
 	if ji.Swarm {
 		res.Summary.Covered = covered(in.manifest, run)
 	}
-	res.Summary.Causes = cause.Of(run, &j, options)
+	res.Summary.Causes = cause.Explain(run, &j, c.systemOf(&in, &ji.Promise))
 	res.Program = c.Program
 	res.Findings = findings(&j)
 	res.Checkers = checkerNotes(&j.Report)

@@ -139,20 +139,41 @@ func withEnv(s Spec, env string) Spec {
 }
 
 // notPromised returns the accidents that a promise does not cover, for a run that was valid.
-func (c Catalog) notPromised(p *contract.Promise, nodes int) []judge.NotPromised {
+func (c Catalog) notPromised(p *contract.Promise, m *harness.Manifest) []judge.NotPromised {
 	all := []judge.NotPromised{}
-	for _, r := range p.Risks(nodes) {
+	for _, r := range p.Risks(m.Nodes) {
 		if r.Loses == "" {
 			continue
 		}
 		try := "--nemesis "
-		fault, plan := c.accidentFlags(r.Accident, nodes/max(p.Groups, 1))
+		fault, plan := c.accidentFlags(r.Accident, m.Nodes/max(p.Groups, 1))
 		if fault == "" {
 			try = "--plan "
 		}
-		all = append(all, judge.NotPromised{Accident: r.Accident, When: r.When, Try: try + fault + plan})
+		risk := judge.NotPromised{Accident: r.Accident, When: r.When}
+		if c.canInject(m, fault, plan) {
+			risk.Try = try + fault + plan
+		}
+		all = append(all, risk)
 	}
 	return all
+}
+
+// canInject reports whether the environment of a run supports a fault, or else a built-in plan.
+func (c Catalog) canInject(m *harness.Manifest, fault, plan string) bool {
+	if m.Env == EnvSim || m.Env == EnvExternal { // validation would connect to an external cluster
+		return m.Env == EnvSim
+	}
+	s := c.Default()
+	s.Env, s.Target, s.Mode, s.Nodes, s.Workload = m.Env, m.Target, m.Mode, m.Nodes, m.Workload
+	s.Options, s.Pinned = maps.Clone(m.Options), []string{settingEnv, settingNodes}
+	var err error
+	if fault != "" {
+		s.Nemesis = []string{fault}
+	} else {
+		s.Plan, err = c.ReadPlan(plan)
+	}
+	return err == nil && c.Validate(s) == nil
 }
 
 // ReadSettings completes a spec from the configuration files of a real system, such as Kafka's

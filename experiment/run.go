@@ -164,7 +164,8 @@ func (p *prepared) judged(ctx context.Context, run *histories.Run, m *harness.Ma
 	out.err = errors.Join(out.err, read.historyErr, read.nodesErr)
 	// An interrupted run is judged all the same: its context is over, the judges have their own
 	// bound.
-	res, err := p.catalog.judge(context.WithoutCancel(ctx), stored{manifest: m, records: read, err: out.err, interrupted: out.Interrupted})
+	in := stored{dir: run, manifest: m, records: read, err: out.err, interrupted: out.Interrupted}
+	res, err := p.catalog.judge(context.WithoutCancel(ctx), in)
 	if err != nil {
 		return nil, errors.Join(out.err, err)
 	}

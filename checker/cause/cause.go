@@ -1,8 +1,8 @@
 // Package cause says in one sentence why the anomalies of a judged run happened.
 //
-// It goes by what was recorded: the nodes' event logs, the faults, and what clients saw. It never
-// takes the contract's excuse for a cause, and never guesses: where the records prove none, the
-// name is NotKnown. It has no say in the verdict.
+// It goes by what was recorded: the nodes' event logs or observations, the faults, and what clients
+// saw. It never takes the contract's excuse for a cause, and never guesses: where the records
+// prove none, the name is NotKnown. It has no say in the verdict.
 package cause
 
 import (
@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
@@ -27,6 +28,29 @@ const (
 // least one if there is an anomaly. j must come from judge.Judge, and run must have its node
 // events. options are the settings in force, which only add to a sentence; nil: unknown.
 func Of(run *recorded.Run, j *judge.Judgement, options map[string]string) (causes []judge.Cause) {
+	return Explain(run, j, System{Options: options})
+}
+
+// System describes the system under test. Every field is optional.
+type System struct {
+	Options  map[string]string // the settings in force
+	Copies   int               // how many replicas a full acknowledgement waits for, at least
+	Remedies contract.Remedies
+	// Quote returns the line of a server's log that shows a new leader's state, or "".
+	Quote func(LogSpan) string
+}
+
+// LogSpan is the part of a server's log in which it became the leader of a partition.
+type LogSpan struct {
+	Node      string
+	Part      int32
+	From, To  int64 // ns since the start of the run
+	Recovered bool  // the node restarted from a disk that had lost data
+}
+
+// Explain is Of with more knowledge of the system. For a run without event logs, it names more
+// causes, and adds remedies and server log lines.
+func Explain(run *recorded.Run, j *judge.Judgement, system System) (causes []judge.Cause) {
 	if len(j.Anomalies) == 0 {
 		return nil
 	}
@@ -40,7 +64,8 @@ func Of(run *recorded.Run, j *judge.Judgement, options map[string]string) (cause
 		}
 	}()
 	q := &inquiry{
-		run: run, j: j, options: options, listed: make(map[kind][]*checker.Anomaly),
+		run: run, j: j, system: system, options: system.Options,
+		views: make(map[int32]*partitionView), listed: make(map[kind][]*checker.Anomaly),
 		retained: make(map[*checker.Anomaly]bool), excused: make(map[int64]bool), scanned: make(map[int32]map[int64][]string),
 	}
 	q.sort()
@@ -84,6 +109,9 @@ type kind struct {
 type inquiry struct {
 	run      *recorded.Run
 	j        *judge.Judgement
+	system   System
+	views    map[int32]*partitionView // built on demand, like queue
+	queue    map[int64]*queued
 	options  map[string]string
 	listed   map[kind][]*checker.Anomaly
 	retained map[*checker.Anomaly]bool    // found by the checker of retention
@@ -194,7 +222,13 @@ func (q *inquiry) explain(s *judge.AnomalySummary, list []*checker.Anomaly) []ju
 			continue
 		}
 		q.lost = q.lost || g.loss
-		all = append(all, g.cause(s.Class, total[g.name], s.Count > int64(len(list))))
+		c := g.cause(s.Class, total[g.name], s.Count > int64(len(list)))
+		if g.logSpan.Node != "" && q.system.Quote != nil {
+			if c.LogLine = q.system.Quote(g.logSpan); c.LogLine != "" {
+				c.LogNode = g.logSpan.Node
+			}
+		}
+		all = append(all, c)
 	}
 	return all
 }
@@ -223,6 +257,9 @@ func (q *inquiry) tell(a *checker.Anomaly, isExcluded bool) *story {
 	}
 	if t == nil && q.trace != nil && q.mayFollow(a, isExcluded) {
 		t = q.traced(a)
+	}
+	if q.trace == nil && a.Class == checker.LostWrite && !q.retained[a] {
+		t = q.observed(a)
 	}
 	switch {
 	case t != nil && t.loss && q.lost && a.Class != checker.LostWrite:

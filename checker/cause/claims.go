@@ -83,6 +83,7 @@ func (q *inquiry) traced(a *checker.Anomaly) *story {
 			continue
 		}
 		l := &loss{inquiry: q, claim: c, x: x, group: x.Writer.Group, story: &story{loss: true}}
+		l.quorum = len(l.group.Assignments) == 0
 		l.at, l.logged = q.claimTime(c, x)
 		if l.explain(a.Class == checker.LostWrite && !q.retained[a]) {
 			return l.story

@@ -20,6 +20,7 @@ type loss struct {
 	claim  claim
 	x      *replay.Entry
 	group  *replay.Group // of x
+	quorum bool          // a majority acknowledges, whatever the producer asks for
 	logged bool          // the event log has the time of the acknowledgement
 	fates  []fate
 	next   *replay.Term // the first leader without it; nil: there is none

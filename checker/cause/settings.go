@@ -65,7 +65,7 @@ func (l *loss) weakAck() string {
 		if s := l.setting(l.at, "replication=async", "copies=1"); s != "" {
 			return s
 		}
-	case len(l.group.Assignments) == 0:
+	case l.quorum:
 		return "" // Raft waits for a majority whatever a producer asks for
 	}
 	return l.asked(l.claim.send.Acks)

@@ -29,6 +29,8 @@ type story struct {
 	seen       bool     // a reader had seen it, which the sentence is to say
 	nodes      []string
 	faults     []int
+	remedy     string  // the settings that would have prevented it
+	logSpan    LogSpan // where a server may have logged it
 }
 
 // names notes nodes that the story names.
@@ -83,7 +85,7 @@ func (g *group) cause(class checker.Class, total int64, more bool) judge.Cause {
 	return judge.Cause{
 		Name: g.name, Text: subject + ": " + words + ".", Class: class, Count: total, Part: g.part,
 		Values: append([]int64{}, g.values...), Nodes: append([]string{}, g.nodes...), Faults: append([]int{}, g.faults...),
-		FromMS: g.at / 1e6, ToMS: max(g.last, g.until) / 1e6,
+		FromMS: g.at / 1e6, ToMS: max(g.last, g.until) / 1e6, Remedy: g.remedy,
 	}
 }
 
@@ -137,7 +139,7 @@ type clause struct {
 
 // key is equal for stories that are told as one.
 func (t *story) key() string {
-	key := t.name + t.head + t.rest
+	key := t.name + t.head + t.rest + t.remedy
 	for _, c := range slices.Concat(t.context, t.clauses) {
 		key += c.text
 	}

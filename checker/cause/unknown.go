@@ -116,8 +116,8 @@ func (q *inquiry) inTheEnd(t *story, s *recorded.Send) string {
 // sampled says what the replicas lacked just before the first fault after an acknowledgement that
 // can destroy something. They may have got it in the moment between, so it proves no cause.
 func (q *inquiry) sampled(s *recorded.Send) string {
-	destructive := func(k *histories.Strike) bool { return k.From >= s.Return && k.Harm != histories.HarmNone }
-	k := q.run.Timeline.First(timeline.Ever(), destructive)
+	harmful := func(k *histories.Strike) bool { return k.From >= s.Return && k.Harm != histories.HarmNone }
+	k := q.run.Timeline.First(timeline.Ever(), harmful)
 	if k == nil || s.Offset == histories.Unset {
 		return ""
 	}

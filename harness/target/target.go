@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -72,6 +73,12 @@ type Target struct {
 	// ReadSettings reads the system's own configuration files, for `assay contract`. version is that
 	// which the user names, or empty. nil: it cannot.
 	ReadSettings func(files []UserFile, version string) (*Settings, error)
+	// Remedies returns the settings that prevent losses. c has the options in force. nil: reports
+	// suggest none.
+	Remedies func(c Config) contract.Remedies
+	// LogPatterns matches the server log lines that a report may quote, the most informative first.
+	// A line needs a time of day (15:04:05.000) near its start. nil: reports quote none.
+	LogPatterns func(q LogQuery) []*regexp.Regexp
 }
 
 // Mode is one way in which a system replicates.

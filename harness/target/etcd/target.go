@@ -33,16 +33,18 @@ const (
 // Target returns etcd as a target.
 func Target() *target.Target {
 	t := &target.Target{
-		Name:      "etcd",
-		Doc:       "etcd: registers, and logs that transactions append to",
-		Modes:     []target.Mode{{Name: "raft", Doc: "all members are one Raft group", Sizes: []int{3, 3, 3, 5}}},
-		Options:   options(),
-		Functions: []string{histories.Send, histories.Poll, histories.Final, histories.Scan, histories.Get, histories.Put, histories.CAS},
-		Passes:    passes,
-		Server:    server.Module{Name: "etcd", Package: "go.etcd.io/etcd/server/v3", Default: version, Bytes: 60 << 20},
-		New:       newSystem,
-		Timeouts:  timeouts,
-		Promise:   promise,
+		Name:        "etcd",
+		Doc:         "etcd: registers, and logs that transactions append to",
+		Modes:       []target.Mode{{Name: "raft", Doc: "all members are one Raft group", Sizes: []int{3, 3, 3, 5}}},
+		Options:     options(),
+		Functions:   []string{histories.Send, histories.Poll, histories.Final, histories.Scan, histories.Get, histories.Put, histories.CAS},
+		Passes:      passes,
+		Server:      server.Module{Name: "etcd", Package: "go.etcd.io/etcd/server/v3", Default: version, Bytes: 60 << 20},
+		New:         newSystem,
+		Timeouts:    timeouts,
+		Remedies:    remedies,
+		LogPatterns: logPatterns,
+		Promise:     promise,
 	}
 	t.Configure = func(c target.Config) (map[string]string, error) { return passed.Check(t, c, plainValue) }
 	return t

@@ -36,6 +36,8 @@ func Target() *target.Target {
 			s, _ := parse(c) // Configure reports the error
 			return s.replicas < s.brokers
 		},
+		Remedies:    remedies,
+		LogPatterns: logPatterns,
 		Promise: func(c target.Config) (contract.Promise, error) {
 			s, err := parse(c)
 			if c.Options["protocol"] == histories.ProtocolConsumer && !s.since(4, 0) { // the workload's option

@@ -44,13 +44,15 @@ func Target() *target.Target {
 			histories.Send, histories.Poll, histories.Final, histories.Scan,
 			histories.Enqueue, histories.Dequeue, histories.Get, histories.Put, histories.CAS,
 		},
-		Only:     map[string]string{"batch": "1"},
-		Passes:   passes,
-		Server:   server.Module{Name: "nats-server", Package: "github.com/nats-io/nats-server/v2", Default: version, Bytes: 50 << 20},
-		New:      newSystem,
-		Timeouts: timeouts,
-		Promise:  promise,
-		Attach:   attach,
+		Only:        map[string]string{"batch": "1"},
+		Passes:      passes,
+		Server:      server.Module{Name: "nats-server", Package: "github.com/nats-io/nats-server/v2", Default: version, Bytes: 50 << 20},
+		New:         newSystem,
+		Timeouts:    timeouts,
+		Remedies:    remedies,
+		LogPatterns: logPatterns,
+		Promise:     promise,
+		Attach:      attach,
 	}
 	t.Configure = func(c target.Config) (map[string]string, error) { return configure(t, c) }
 	return t

@@ -43,6 +43,8 @@ func Target() *target.Target {
 		},
 		New:          newSystem,
 		Timeouts:     timeouts,
+		Remedies:     remedies,
+		LogPatterns:  logPatterns,
 		Promise:      promise,
 		Attach:       attach,
 		ReadSettings: readSettings,

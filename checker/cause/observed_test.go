@@ -1,0 +1,97 @@
+package cause_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
+)
+
+// observes records the leader, which is alone in the ISR, and the log end of n2.
+func (s *scene) observes(at time.Duration, leader string, end int64, terms ...histories.TermStart) {
+	o := histories.Observation{
+		Asked: int64(at), Answered: int64(at), Leader: leader, Terms: terms, ISR: []string{leader},
+		Logs: []histories.ReplicaLog{{Node: "n2", End: end}},
+	}
+	s.At(at).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
+}
+
+// failover is a fault on n1, after which a leader starts from offset 0.
+type failover struct {
+	fault       string
+	harm        histories.Harm
+	dropped     *histories.Dropped
+	followerEnd int64 // of n2 after the fault; -1: not observed
+	leader      string
+	survivor    bool // n1 acknowledges another message, which is not lost
+	options     map[string]string
+}
+
+func (f failover) explain(t *testing.T) judge.Cause {
+	t.Helper()
+	s, final := newScene(), []int64{}
+	if f.survivor {
+		s.Send(0, 0, 8).On("n1").OK(1)
+		s.Send(1, 0, 9).Info()
+		final = []int64{9, 8}
+	}
+	s.strikes(2*time.Second, f.fault, f.harm, "n1")
+	s.History()[len(s.History())-1].Event.Dropped = f.dropped
+	if f.followerEnd >= 0 {
+		s.observes(3*time.Second, "n1", f.followerEnd)
+	}
+	s.observes(4*time.Second, f.leader, 0, histories.TermStart{Epoch: 2, Leader: f.leader})
+	s.events = nil
+	run, j := s.judged(t, final...)
+	return cause.Explain(run, j, cause.System{
+		Options: f.options,
+		Remedies: contract.Remedies{
+			Flush: []string{"sync=always"}, Ack: []string{"wait=1"}, MinISR: []string{"isr=2"}, Election: []string{"unclean=false"},
+		},
+		Quote: func(span cause.LogSpan) string { return "line of " + span.Node },
+	})[0]
+}
+
+func TestCausesWithoutEventLogs(t *testing.T) {
+	kill := failover{fault: "kill", harm: histories.HarmNone, leader: "n2", options: map[string]string{"wait": "0", "isr": "2"}}
+	wipe := failover{fault: "wipe", harm: histories.HarmDisk, leader: "n2", options: map[string]string{"wait": "1", "isr": "1"}}
+	power := failover{fault: "power", harm: histories.HarmUnsynced, leader: "n1", options: map[string]string{"sync": "2m"}}
+	same := func(*failover) {}
+	for name, c := range map[string]struct {
+		base               failover
+		change             func(*failover)
+		name, remedy, text string
+	}{
+		"a follower lags": {kill, same, cause.CutOff, "wait=1",
+			"n1 acknowledged it (wait=0) at 1.0 s, was killed at 2.0 s, and n2, elected by 4.0 s, never had it."},
+		"an unclean election": {kill, func(f *failover) { f.options = map[string]string{"unclean": "true"} },
+			cause.CutOff, "unclean=false", "elected uncleanly (unclean=true)"},
+		"the new leader was seen with it": {kill, func(f *failover) { f.followerEnd = 1 }, cause.NotKnown, "", "not known"},
+		"a later message survived":        {kill, func(f *failover) { f.survivor = true }, cause.NotKnown, "", "not known"},
+		"a kill destroys nothing":         {kill, func(f *failover) { f.leader = "n1" }, cause.NotKnown, "", "not known"},
+
+		"the only copy is wiped":        {wipe, same, cause.NeverCopied, "isr=2", "its disk was wiped at 2.0 s"},
+		"the remedy is in force":        {wipe, func(f *failover) { f.options = map[string]string{"isr": "2"} }, cause.NeverCopied, "", "alone"},
+		"the follower was not observed": {wipe, func(f *failover) { f.leader, f.followerEnd = "n1", -1 }, cause.NotKnown, "", "not known"},
+
+		"a power loss": {power, same, cause.NeverFlushed, "sync=always", "lost power at 2.0 s before it was flushed (sync=2m)"},
+		"the disk lost nothing": {power, func(f *failover) { f.dropped = &histories.Dropped{Nodes: []string{"n1"}} },
+			cause.NotKnown, "", "not known"},
+		"every write is flushed": {power, func(f *failover) { f.options = map[string]string{"sync": "always"} },
+			cause.NotKnown, "", "not known"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.change(&c.base)
+			got := c.base.explain(t)
+			require.Contains(t, got.Text, c.text)
+			require.Equal(t, c.name, got.Name)
+			require.Equal(t, c.remedy, got.Remedy)
+			require.Equal(t, c.name != cause.NotKnown, got.LogLine == "line of "+c.base.leader)
+		})
+	}
+}

@@ -1,0 +1,44 @@
+package experiment
+
+import (
+	"os"
+	"time"
+
+	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// systemOf returns what the search for causes needs to know about the system of a run.
+func (c Catalog) systemOf(in *stored, promise *contract.Promise) cause.System {
+	m := in.manifest
+	if m == nil {
+		return cause.System{Options: in.Assume}
+	}
+	system := cause.System{Options: m.Options, Copies: promise.Copies}
+	t, err := c.target(m.Target)
+	if err != nil {
+		return system
+	}
+	if t.Remedies != nil {
+		system.Remedies = t.Remedies(target.Config{Mode: m.Mode, Nodes: m.Nodes, Options: m.Options})
+	}
+	if t.LogPatterns == nil || in.dir == nil {
+		return system
+	}
+	system.Quote = func(span cause.LogSpan) string {
+		log, err := os.Open(in.dir.NodeLog(span.Node))
+		if err != nil {
+			return "" // not every environment has the servers' logs
+		}
+		defer log.Close()
+		query := target.LogQuery{Part: span.Part, Topic: in.run.Topics[span.Part], Index: span.Part, Recovered: span.Recovered}
+		for _, first := range in.run.Firsts[query.Topic] {
+			if first <= span.Part {
+				query.Index = min(query.Index, span.Part-first)
+			}
+		}
+		return findLogLine(log, t.LogPatterns(query), m.Start, time.Duration(span.From), time.Duration(span.To))
+	}
+	return system
+}

@@ -1,0 +1,28 @@
+package nats
+
+import (
+	"fmt"
+	"regexp"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// remedies is target.Target.Remedies.
+func remedies(target.Config) contract.Remedies {
+	return contract.Remedies{Flush: []string{optSync + "=" + always}}
+}
+
+// logPatterns is target.Target.LogPatterns.
+func logPatterns(q target.LogQuery) []*regexp.Regexp {
+	stream := fmt.Sprintf(`\bassay-%d\b`, q.Part)
+	elected := regexp.MustCompile(`new stream leader for .*` + stream)
+	if !q.Recovered {
+		return []*regexp.Regexp{elected}
+	}
+	return []*regexp.Regexp{
+		regexp.MustCompile(`[Ss]tream metafile .*` + stream),
+		regexp.MustCompile(`Restored \S+ messages for stream .*` + stream),
+		elected,
+	}
+}

@@ -1,0 +1,31 @@
+package redis
+
+import (
+	"regexp"
+	"strconv"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// remedies is target.Target.Remedies.
+func remedies(c target.Config) contract.Remedies {
+	r := contract.Remedies{
+		Flush:           []string{optAppendOnly + "=yes", optFsync + "=" + always},
+		LeaderFlushOnly: true,
+		InMemory:        c.Options[optAppendOnly] == "no",
+	}
+	if synced, _ := strconv.Atoi(c.Options[optWaitAOF]); c.Options[optWait] == "0" && synced < 2 && c.Nodes > 1 {
+		r.Ack = []string{optWait + "=" + strconv.Itoa(c.Nodes-1)}
+	}
+	return r
+}
+
+// logPatterns is target.Target.LogPatterns.
+func logPatterns(target.LogQuery) []*regexp.Regexp {
+	return []*regexp.Regexp{
+		regexp.MustCompile(`Truncating the AOF`),
+		regexp.MustCompile(`MASTER MODE enabled`),
+		regexp.MustCompile(`DB loaded from`),
+	}
+}

@@ -1,0 +1,39 @@
+package rocketmq
+
+import (
+	"regexp"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// remedies is target.Target.Remedies.
+func remedies(c target.Config) contract.Remedies {
+	if c.Mode == modeDLedger {
+		return contract.Remedies{} // it always waits for a majority, and never for a flush
+	}
+	r := contract.Remedies{Flush: []string{optFlush + "=" + syncFlush}, LeaderFlushOnly: true}
+	alone := count(c.Options, optInSync) < 2
+	if c.Mode == modeMasterSlave {
+		r.Ack = []string{optRole + "=" + syncMaster}
+		if alone && !before5(c.Options) {
+			r.Ack = append(r.Ack, optInSync+"=2")
+		}
+		return r
+	}
+	r.Ack, r.Election = []string{optAllAck + "=true"}, []string{optUnclean + "=false"}
+	if count(c.Options, optMinInSync) < 2 {
+		r.MinISR = []string{optMinInSync + "=2"}
+	}
+	return r
+}
+
+// logPatterns is target.Target.LogPatterns.
+func logPatterns(q target.LogQuery) []*regexp.Regexp {
+	elected := regexp.MustCompile(`Change ha to master success|\[ChangeRoleToLeader\]`)
+	loaded := regexp.MustCompile(`recover end, and the max phy offset`) // a promotion restarts a slave, too
+	if q.Recovered {
+		return []*regexp.Regexp{loaded, elected}
+	}
+	return []*regexp.Regexp{elected, loaded}
+}
