@@ -55,15 +55,20 @@ func home(found string) (dir, version string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	above := filepath.Dir(filepath.Dir(file))
-	if own, err := filepath.EvalSymlinks(filepath.Join(filepath.Dir(file), program)); err == nil {
-		above = filepath.Dir(filepath.Dir(own))
+	bin := filepath.Dir(file)
+	// Debian links its wrapper. Team RabbitMQ's packages copy theirs to /usr/sbin.
+	for _, candidate := range []string{filepath.Join(bin, program), file, filepath.Join(bin, "../lib/rabbitmq/bin", program)} {
+		own, err := filepath.EvalSymlinks(candidate)
+		if err != nil {
+			continue
+		}
+		dir = filepath.Dir(filepath.Dir(own))
+		entries, _ := filepath.Glob(filepath.Join(dir, "plugins", "rabbit_common-*")) // the pattern is valid
+		if len(entries) > 0 {
+			return dir, strings.TrimSuffix(strings.TrimPrefix(filepath.Base(entries[0]), "rabbit_common-"), ".ez"), nil
+		}
 	}
-	entries, _ := filepath.Glob(filepath.Join(above, "plugins", "rabbit_common-*")) // the pattern is valid
-	if len(entries) == 0 {
-		return "", "", fmt.Errorf("%s is not part of an installation of RabbitMQ: %s has no plugins/rabbit_common", found, above)
-	}
-	return above, strings.TrimSuffix(strings.TrimPrefix(filepath.Base(entries[0]), "rabbit_common-"), ".ez"), nil
+	return "", "", fmt.Errorf("%s is not part of an installation of RabbitMQ: %s has no plugins/rabbit_common", found, dir)
 }
 
 func (s *system) process(n harness.NodeID) (target.Process, error) {
