@@ -9,6 +9,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/rocketmq/remoting"
+	"github.com/assay-project/assay/histories"
 )
 
 // This file uses a cluster that runs already. It changes nothing there but the run's topic.
@@ -35,7 +37,6 @@ type attached struct {
 	remote   target.Remote
 	given    fields
 	addrs    map[harness.NodeID]string
-	names    []string // of the groups
 	topic    harness.Topic
 
 	// Only survey uses these.
@@ -60,8 +61,9 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 	a := &attached{remote: r, given: c.Options, ends: make(map[int]int64), inSync: make(map[harness.NodeID]time.Time)}
 	a.cluster = newCluster(d, c.Mode, nil, func(n harness.NodeID) string { return a.addrs[n] })
 	a.length = a.messagesAt
+	a.controllerAddress = func(n harness.NodeID) string { return string(n) }
 	return &target.Attached{
-		Inspect: a.inspect, Prepare: a.prepare, Survey: a.survey, Remove: a.remove, Close: func() {},
+		Inspect: a.inspect, Prepare: a.prepare, Survey: a.survey, Observe: a.ObservePartitions, Remove: a.remove, Close: func() {},
 		Open: func(ctx context.Context, process int) (harness.Client, error) { return a.client(ctx, process, r.Dial) },
 	}, nil
 }
@@ -73,11 +75,7 @@ func (a *attached) messagesAt(ctx context.Context, open *conn, n harness.NodeID)
 	group := slices.IndexFunc(a.groups, func(members []harness.NodeID) bool { return slices.Contains(members, n) })
 	queues := a.queues(group)
 	for _, q := range queues[:min(len(queues), fewestPartitions)] {
-		answer, err := open.call(ctx, q.end())
-		if err != nil {
-			return 0, err
-		}
-		end, err := number(answer.Fields, "offset")
+		end, err := open.queueEnd(ctx, q)
 		if err != nil {
 			return 0, err
 		}
@@ -185,7 +183,7 @@ func (a *attached) inspect(ctx context.Context) (found target.Found, err error) 
 
 // describeGroups asks all brokers, and notes the settings of the masters.
 func (a *attached) describeGroups(ctx context.Context, found *target.Found) error {
-	var places []string
+	var places, sizes []string
 	for group, members := range a.groups {
 		brokers := a.askAll(ctx, group, false)
 		for _, b := range brokers {
@@ -202,7 +200,10 @@ func (a *attached) describeGroups(ctx context.Context, found *target.Found) erro
 		if i < 0 {
 			return fmt.Errorf("%s has no master", a.names[group])
 		}
-		options, err := a.settings(brokers[i].config)
+		if group == 0 && a.mode == modeController {
+			a.findControllers(ctx, brokers[i].config)
+		}
+		options, sources, err := a.settings(a.reportedSettings(ctx, brokers[i].config))
 		if err != nil {
 			return fmt.Errorf("%s %w", a.names[group], err)
 		}
@@ -210,16 +211,34 @@ func (a *attached) describeGroups(ctx context.Context, found *target.Found) erro
 			return fmt.Errorf("%s and %s have different settings: create a topic in one, and name it with --topic", a.names[0], a.names[group])
 		}
 		found.Options, found.Nodes = options, append(found.Nodes, members...)
+		found.Sources, sizes = sources, append(sizes, strconv.Itoa(len(members)))
+	}
+	if len(sizes) > 1 {
+		found.Options[keyGroupSizes] = strings.Join(sizes, ",")
 	}
 	found.Notes = []string{strings.Join(places, ", ")}
-	if a.mode == modeController && a.given[optUnclean] == "" {
+	if found.Sources[optUnclean] == histories.SourceAssumed {
 		found.Notes = append(found.Notes, "the controllers are taken to have "+optUnclean+"=false; if not, say so with --set")
 	}
 	return nil
 }
 
-// settings returns the options that describe a master's configuration.
-func (a *attached) settings(config fields) (fields, error) {
+// findControllers takes the controllers from a master's configuration, and names them by address.
+// Clients often cannot reach them: then they are not asked again.
+func (a *attached) findControllers(ctx context.Context, master fields) {
+	a.controllers = nil
+	for address := range strings.FieldsSeq(strings.ReplaceAll(master["controllerAddr"], ";", " ")) {
+		a.controllers = append(a.controllers, harness.NodeID(address))
+	}
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	if a.activeController(ctx) == "" {
+		a.controllers = nil
+	}
+}
+
+// settings returns the options that describe a master's configuration, and how each is known.
+func (a *attached) settings(config fields) (fields, map[string]histories.Source, error) {
 	mode := modeMasterSlave
 	if config[keyDLedger] == "true" {
 		mode = modeDLedger
@@ -227,21 +246,27 @@ func (a *attached) settings(config fields) (fields, error) {
 		mode = modeController
 	}
 	if mode != a.mode {
-		return nil, fmt.Errorf("runs in another mode: add --mode %s", mode)
+		return nil, nil, fmt.Errorf("runs in another mode: add --mode %s", mode)
 	}
 	if config["transientStorePoolEnable"] == "true" {
-		return nil, errors.New("has transientStorePoolEnable=true, for which assay knows no promise")
+		return nil, nil, errors.New("has transientStorePoolEnable=true, for which assay knows no promise")
 	}
-	all := make(fields)
-	for _, o := range options() {
-		if o.In(mode) && o.Name != target.OptVersion && o.Name != optControllers {
-			all[o.Name] = cmp.Or(a.given[o.Name], config[o.Name], o.Default)
+	all, sources := fields{optReadFrom: declared(optReadFrom).Default}, make(map[string]histories.Source)
+	for _, o := range durabilityOptions(mode) {
+		all[o.Name] = cmp.Or(a.given[o.Name], config[o.Name], o.Default)
+		switch {
+		case a.given[o.Name] != "":
+			sources[o.Name] = histories.SourceStated
+		case config[o.Name] != "", o.Name == optInSync: // RocketMQ 4 lacks it, and always counts two
+			sources[o.Name] = histories.SourceRead
+		default:
+			sources[o.Name] = histories.SourceAssumed
 		}
 	}
 	if mode == modeMasterSlave && config["enableSlaveActingMaster"] == "true" && config["enableAutoInSyncReplicas"] == "true" {
 		all[optInSync] = config[optMinInSync] // it may go down to that
 	}
-	return all, nil
+	return all, sources, nil
 }
 
 func (a *attached) queueEnds(ctx context.Context) (ends []int64, err error) {

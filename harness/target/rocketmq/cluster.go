@@ -38,7 +38,13 @@ type cluster struct {
 	dialer
 	mode    string
 	groups  [][]harness.NodeID
+	names   []string // of the groups
 	address func(n harness.NodeID) string
+	// controllers is empty except in controller mode.
+	controllers       []harness.NodeID
+	controllerAddress func(n harness.NodeID) string
+	// termOf returns the leader term that a broker's log belongs to, or nil if it is unknown.
+	termOf func(ctx context.Context, open *conn, b broker) *term
 	// length returns how much a broker has, in any unit.
 	length func(ctx context.Context, open *conn, n harness.NodeID) (int64, error)
 
@@ -51,6 +57,7 @@ type cluster struct {
 	// starting are the brokers that have not answered since they were last started.
 	starting map[harness.NodeID]bool
 	unshown  map[harness.NodeID]stuck
+	starts   map[termInQueue]int64 // first offsets that were found
 }
 
 // stuck says since when a slave has had a log of some length, and other queues or epochs than its
@@ -76,6 +83,7 @@ func newCluster(d dialer, mode string, groups [][]harness.NodeID, address func(h
 	return &cluster{
 		dialer: d, mode: mode, groups: groups, address: address, length: logLength, searching: make(chan struct{}, 1),
 		masters: make(map[int]found), starting: make(map[harness.NodeID]bool), unshown: make(map[harness.NodeID]stuck),
+		termOf: controllerTerm, starts: make(map[termInQueue]int64),
 	}
 }
 
@@ -168,6 +176,15 @@ func logLength(ctx context.Context, c *conn, _ harness.NodeID) (int64, error) {
 		return 0, err
 	}
 	return number(info.Table, "commitLogMaxOffset")
+}
+
+// queueEnd returns the offset after the last message in a consume queue.
+func (c *conn) queueEnd(ctx context.Context, q queue) (int64, error) {
+	response, err := c.call(ctx, q.end())
+	if err != nil {
+		return 0, err
+	}
+	return number(response.Fields, "offset")
 }
 
 // get does a request, and decodes the JSON in the body of its answer.

@@ -3,6 +3,7 @@ package rocketmq
 import (
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -27,6 +28,7 @@ type fakeServer struct {
 	shown        int64            // the end of each of its queues
 	down, frozen bool             //
 	answers      map[int]*command // by request code; they replace the usual ones. nil: it hangs up.
+	log          []dledgerEntry   // the commit log, which is also the content of each queue
 	got          []command
 }
 
@@ -116,6 +118,18 @@ func (f *fakeNet) answer(s *fakeServer, q *command) (a *command, frozen bool) {
 		a.Body = fmt.Appendf(nil, `{"epochList":[{"epoch":1},{"epoch":%s}]}`, s.config["epoch"])
 	case reqMaxOffset:
 		a.Fields = fields{"offset": strconv.FormatInt(s.shown, 10)}
+		if q.Fields["topic"] == warmTopic {
+			a.Fields["offset"] = "0"
+		}
+	case remoting.CodePull:
+		if at := count(q.Fields, "queueOffset"); at < len(s.log) {
+			a.Body = s.log[at].Body
+		}
+	case reqDLedgerGet:
+		var request struct{ BeginIndex int }
+		if json.Unmarshal(q.Body, &request) == nil && request.BeginIndex < len(s.log) {
+			a.Body, _ = json.Marshal(map[string]any{"entries": s.log[request.BeginIndex:][:1]})
+		}
 	}
 	return a, false
 }

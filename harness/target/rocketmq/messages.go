@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
+	"net"
 	"strconv"
 
 	"github.com/assay-project/assay/histories"
@@ -29,7 +30,10 @@ const (
 	atMagic    = 4
 	atCRC      = 8
 	atOffset   = 20
+	atPosition = 28
 	atFlags    = 36
+	atSent     = 40
+	atBroker   = 64 // with a sender of IPv4
 	atBodySize = 84 // with two addresses of IPv4
 
 	magicV1, magicV2       = 0xdaa320a7, 0xdaa320ab // V2 is for long names of topics
@@ -56,6 +60,29 @@ func decode(p []byte, from, next int64) (all []histories.Message) {
 		all, p, from = append(all, m), p[size:], m.Offset+1
 	}
 	return all
+}
+
+// origin says where and when a message entered the log.
+type origin struct {
+	offset, position int64  // in its queue, and in the commit log
+	sent             int64  // ms since 1970, by the producer's clock
+	broker           net.IP // the master that stored it
+}
+
+// originOf returns the origin of the message at the start of p, if that is intact.
+func originOf(p []byte) (origin, bool) {
+	if _, size := first(p); size == 0 {
+		return origin{}, false
+	}
+	flags, host, length := binary.BigEndian.Uint32(p[atFlags:]), p[atBroker:], net.IPv4len
+	if flags&senderIPv6 != 0 {
+		host = host[moreForIPv6:]
+	}
+	if flags&brokerIPv6 != 0 {
+		length = net.IPv6len
+	}
+	field := func(at int) int64 { return int64(binary.BigEndian.Uint64(p[at:])) }
+	return origin{offset: field(atOffset), position: field(atPosition), sent: field(atSent), broker: host[:length]}, true
 }
 
 // first returns the body and the size of the message at the start of p; 0 if there is none, or its

@@ -113,26 +113,21 @@ func (s *system) launch(n harness.NodeID, data string) launch {
 	assigned := s.assigned
 	s.mu.Unlock()
 	l.main, l.conf = brokerMain, s.brokerConf(n, assigned)
-	l.conf["storePathRootDir"] = path.Join(data, "store-"+strconv.FormatInt(assigned.stores[n], 10))
-	l.conf["storePathCommitLog"] = path.Join(l.conf["storePathRootDir"], "commitlog")
+	l.conf[keyStore] = path.Join(data, assigned.store(n))
+	l.conf["storePathCommitLog"] = path.Join(l.conf[keyStore], "commitlog")
 	return l
 }
 
 // smallBroker has the properties that make a broker cheap, and quick to notice others.
 func smallBroker() fields {
-	return fields{
-		"mappedFileSizeCommitLog": "134217728", "mappedFileSizeConsumeQueue": "600000", "maxHashSlotNum": "50000", "maxIndexNum": "200000",
-		"timerWheelEnable": "false", "enableCompaction": "false", "autoCreateTopicEnable": "false",
-		"pullMessageThreadPoolNums": "4", "adminBrokerThreadPoolNums": "4", "serverWorkerThreads": "2", "serverSelectorThreads": "1", "reviveQueueNum": "1",
-		"cleanFileForciblyEnable": "false", "diskMaxUsedSpaceRatio": "95", // other files on the disk must not cost messages
-		"registerNameServerPeriod": "10000",
-		"haSendHeartbeatInterval":  "1000", // tells a slave which messages it may show
-		"channelExpiredTimeout":    "6000", // until a silent consumer is dropped; it is checked every 10 s
-		// After a power loss a queue may begin with an empty entry. With true, a pull of it is never
-		// answered, and nobody could tell what else is lost.
-		"transferMsgByHeap": "false",
-		"slaveReadEnable":   "true",
+	conf := fields{
+		"mappedFileSizeConsumeQueue": "600000", "maxHashSlotNum": "50000", "maxIndexNum": "200000", "reviveQueueNum": "1",
+		"pullMessageThreadPoolNums": "4", "adminBrokerThreadPoolNums": "4", "serverWorkerThreads": "2", "serverSelectorThreads": "1",
 	}
+	for _, o := range tuning() {
+		conf[o.Name] = o.Default
+	}
+	return conf
 }
 
 func (s *system) brokerConf(n harness.NodeID, assigned roles) fields {

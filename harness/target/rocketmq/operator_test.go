@@ -40,7 +40,7 @@ func TestQueuesThatNeverMendAreLeftToScans(t *testing.T) {
 		f.servers["n1"].shown = 5
 		s, err := f.system(modeDLedger)
 		require.NoError(t, err)
-		c := s.Operator.(*cluster)
+		c := s.Operator.(*system)
 		require.NoError(t, c.CreateTopic(t.Context(), harness.Topic{Name: "log", Partitions: 1}))
 		for _, want := range []bool{false, false, true} {
 			state, err := c.State(t.Context(), 0, "n2")

@@ -31,7 +31,11 @@ const (
 	optReadFrom    = "read-from"
 
 	keyControllerMode = "enableControllerMode"
+	keyStore          = "storePathRootDir"
 	keyDLedger        = "enableDLegerCommitLog"
+	// keyGroupSizes records the number of brokers in each group of an existing cluster that has
+	// several groups, separated by commas.
+	keyGroupSizes = "brokersPerGroup"
 
 	syncMaster, asyncMaster = "SYNC_MASTER", "ASYNC_MASTER"
 	syncFlush, asyncFlush   = "SYNC_FLUSH", "ASYNC_FLUSH"
@@ -40,29 +44,63 @@ const (
 func options() []harness.Option {
 	slaves, controller := []string{modeMasterSlave, modeController}, []string{modeController}
 	const upToNodes = "1 to the number of brokers"
-	return []harness.Option{
+	return append([]harness.Option{
 		server.Option(defaultVersion),
 		{
-			Name: optRole, Modes: []string{modeMasterSlave}, Default: syncMaster, Values: []string{syncMaster, asyncMaster},
-			Swarm: []string{syncMaster, syncMaster, asyncMaster}, Doc: "whether the master waits for slaves",
+			Name: optRole, Modes: []string{modeMasterSlave}, Default: syncMaster, VendorDefault: asyncMaster,
+			Values: []string{syncMaster, asyncMaster}, Swarm: []string{syncMaster, syncMaster, asyncMaster},
+			Doc: "whether the master waits for slaves (RocketMQ's own default is ASYNC_MASTER)",
 		},
 		{
 			Name: optFlush, Modes: slaves, Default: asyncFlush, Values: []string{asyncFlush, syncFlush},
 			Swarm: []string{asyncFlush, syncFlush}, Doc: "whether the master waits for its disk",
 		},
 		{
-			Name: optInSync, Modes: slaves, Default: "2", Allowed: upToNodes,
+			Name: optInSync, Modes: slaves, Default: "2", VendorDefault: "1", Allowed: upToNodes,
 			Doc: "copies that an acknowledgement waits for, with the master's (RocketMQ 5's own default is 1; RocketMQ 4 has only 2)",
 		},
 		{
-			Name: optAllAck, Modes: controller, Default: "true", Values: []string{"true", "false"}, Swarm: []string{"true", "true", "false"},
+			Name: optAllAck, Modes: controller, Default: "true", VendorDefault: "false",
+			Values: []string{"true", "false"}, Swarm: []string{"true", "true", "false"},
 			Doc: "wait for the whole SyncStateSet, and not for inSyncReplicas (RocketMQ's own default is false)",
 		},
 		{Name: optMinInSync, Modes: controller, Default: "1", Allowed: upToNodes, Swarm: []string{"1", "2"}, Doc: "sends are refused while the SyncStateSet is smaller"},
 		{Name: optUnclean, Modes: controller, Default: "false", Values: []string{"true", "false"}, Doc: "a broker outside the SyncStateSet may be elected"},
 		{Name: optControllers, Modes: controller, Default: "1", Values: []string{"1", "3"}, Doc: "name servers with a controller: c1, c2, c3"},
 		{Name: optReadFrom, Default: "leader", Values: []string{"leader", "follower"}, Doc: "which brokers consumers ask"},
+	}, tuning()...)
+}
+
+// tuning returns the other broker properties in which assay departs from RocketMQ's behaviour.
+func tuning() []harness.Option {
+	const boolean, millis = "true or false", "milliseconds"
+	option := func(name, value, vendor, allowed, doc string) harness.Option {
+		return harness.Option{Name: name, Default: value, VendorDefault: vendor, Allowed: allowed, Doc: doc}
 	}
+	return []harness.Option{
+		option("slaveReadEnable", "true", "false", "true", "slaves serve pulls; replica scans require it"),
+		option("haSendHeartbeatInterval", "1000", "5000", millis, "how often an idle master tells its slaves what is confirmed"),
+		option("registerNameServerPeriod", "10000", "30000", millis, "how often a broker registers with the name servers"),
+		option("channelExpiredTimeout", "6000", "120000", millis, "session timeout of consumers"),
+		option("mappedFileSizeCommitLog", "134217728", "1073741824", "bytes", "size of a commit log file"),
+		option("transferMsgByHeap", "false", "true", boolean, "copy pulled messages; a pull may then hang after a power loss"),
+		option("timerWheelEnable", "false", "true", boolean, "support timer messages"),
+		option("enableCompaction", "false", "true", boolean, "support compacted topics"),
+		option("autoCreateTopicEnable", "false", "true", boolean, "create a topic at its first send"),
+		option("cleanFileForciblyEnable", "false", "true", boolean, "delete unexpired messages when the disk fills up"),
+		option("diskMaxUsedSpaceRatio", "95", "75", "percent", "disk usage at which expired files are deleted at once"),
+	}
+}
+
+// tuned reports whether a property is in tuning, and has another value than assay's default.
+func tuned(key, value string) bool {
+	return slices.ContainsFunc(tuning(), func(o harness.Option) bool { return o.Name == key && o.Default != value })
+}
+
+// durabilityOptions returns the options of a mode on which its guarantee depends.
+func durabilityOptions(mode string) []harness.Option {
+	names := []string{optRole, optFlush, optInSync, optMinInSync, optAllAck, optUnclean}
+	return slices.DeleteFunc(options(), func(o harness.Option) bool { return !o.In(mode) || !slices.Contains(names, o.Name) })
 }
 
 var (
@@ -72,7 +110,8 @@ var (
 	// These say where a node is and what its role is, or keep messages in ways that the promise
 	// does not describe.
 	reserved = regexp.MustCompile(`Path|Addr|[pP]ort$|^dLeger|^broker(Id|IP.|Name|ClusterName|Permission)$|^(` + strings.Join([]string{
-		keyControllerMode, keyDLedger, keyAcceptFrom, "totalReplicas", "slaveReadEnable", "rocketmqHome", "duplicationEnable", "asyncLearner",
+		keyControllerMode, keyDLedger, keyAcceptFrom, keyGroupSizes,
+		"totalReplicas", "slaveReadEnable", "rocketmqHome", "duplicationEnable", "asyncLearner",
 		"transientStorePoolEnable", "enableSlaveActingMaster", "syncFromLastFile", "fileReservedTime", "readUnCommitted",
 	}, "|") + `)$`)
 )
@@ -93,7 +132,7 @@ func declared(key string) *harness.Option {
 // passed returns the properties that go to the brokers as they are.
 func passed(c target.Config) fields {
 	all := maps.Clone(c.Options)
-	maps.DeleteFunc(all, func(key, _ string) bool { return !passes(c.Mode, key) })
+	maps.DeleteFunc(all, func(key, value string) bool { return !passes(c.Mode, key) && !tuned(key, value) })
 	return all
 }
 
@@ -148,7 +187,7 @@ func checkOption(c target.Config, key string) error {
 		if n := count(c.Options, key); n < 1 || n > c.Nodes || strconv.Itoa(n) != value {
 			return fmt.Errorf("bad option %s=%q (want 1 to %d, the number of brokers)", key, value, c.Nodes)
 		}
-	case o != nil:
+	case o != nil && !tuned(key, value):
 		return o.Check(value)
 	case reserved.MatchString(key):
 		return fmt.Errorf("option %s cannot be set: assay sets it, or cannot judge what it does", key)

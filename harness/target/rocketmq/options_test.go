@@ -21,6 +21,8 @@ func TestRefusedOptions(t *testing.T) {
 		`no option "acks"`:         {Mode: modeMasterSlave, Options: fields{"acks": "1"}},
 		"namesrvAddr cannot":       {Mode: modeMasterSlave, Options: fields{"namesrvAddr": "n1:1"}},
 		"want letters, digits":     {Mode: modeMasterSlave, Options: fields{"slaveTimeout": "1\nbrokerId=0"}},
+		"slaveReadEnable cannot":   {Mode: modeMasterSlave, Options: fields{"slaveReadEnable": "false"}},
+		"option timerWheelEnable":  {Mode: modeMasterSlave, Options: fields{"timerWheelEnable": "true\nbrokerId=0"}},
 		"has no controller":        {Mode: modeController, Options: fields{target.OptVersion: "4.9.7"}},
 		"waits for one slave":      {Mode: modeMasterSlave, Options: fields{target.OptVersion: "4.9.7", optInSync: "1"}},
 	} {
@@ -54,6 +56,25 @@ func TestPassedProperties(t *testing.T) {
 	require.Contains(t, string(n1.Files["/etc/rocketmq/conf/node.conf"]), "\nslaveTimeout=500\n")
 	require.NoError(t, checkTaken(c, fields{"slaveTimeout": "500.0"}))
 	require.ErrorContains(t, checkTaken(c, fields{"slaveTimeout": "3000"}), "has not taken slaveTimeout=500")
+}
+
+func TestVendorDefaultsCanBeRestored(t *testing.T) {
+	c := target.Config{Mode: modeMasterSlave, Nodes: 2, Options: fields{}}
+	for _, o := range options() {
+		if o.VendorDefault != "" && o.In(c.Mode) && o.Name != "slaveReadEnable" {
+			c.Options[o.Name] = o.VendorDefault
+		}
+	}
+	want := c.Options
+	require.Subset(t, want, fields{optRole: asyncMaster, optInSync: "1", "haSendHeartbeatInterval": "5000"})
+	var err error
+	c.Options, err = Target().Effective(c)
+	require.NoError(t, err)
+	s, err := Target().System(c, target.Place{Addr: func(n harness.NodeID, _ string) string { return string(n) + ":1" }})
+	require.NoError(t, err)
+	n1, err := s.Container("n1")
+	require.NoError(t, err)
+	require.Subset(t, properties(string(n1.Files["/etc/rocketmq/conf/node.conf"])), want)
 }
 
 func TestNoNodes(t *testing.T) {

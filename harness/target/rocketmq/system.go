@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/harness"
@@ -24,6 +25,9 @@ const (
 	groupName      = "g0"
 )
 
+// warmTopic gets the messages that are sent before the load.
+const warmTopic = "warm"
+
 // startTime is how long a JVM may take to start on a busy machine.
 const startTime = 150 * time.Second
 
@@ -35,15 +39,20 @@ type system struct {
 	at          target.Place
 	nameServers []harness.NodeID
 
-	assigned roles // guarded by cluster.mu
+	assigned roles                // guarded by cluster.mu
+	raftTerm atomic.Pointer[term] // the last one that dledgerTerm found
 }
 
 // roles is what the operator has written into the brokers' files.
 type roles struct {
 	master harness.NodeID // in mode master-slave
 	epoch  int64
+	since  int64                    // when the epoch began, ms since 1970
 	stores map[harness.NodeID]int64 // the epoch in which a broker last got an empty store
 }
+
+// store returns the name of a broker's data directory.
+func (r roles) store(n harness.NodeID) string { return "store-" + strconv.FormatInt(r.stores[n], 10) }
 
 func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	if err := checkPassed(c); err != nil {
@@ -52,21 +61,29 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	brokers := target.NodeNames(c.Nodes)
 	s := &system{config: c, at: at, nameServers: []harness.NodeID{"s1"}, assigned: roles{master: brokers[0]}}
 	s.cluster = newCluster(dialer{dial: at.Dial}, c.Mode, [][]harness.NodeID{brokers}, s.firstPort)
+	s.names = []string{groupName}
 	described := &target.System{
 		Ports: []target.Port{{Name: portBroker, Number: 10911}, {Name: portHA, Number: 10912}, {Name: portDLedger, Number: 40911}},
-		Open:  s.client, Ready: s.ready, Operator: s.cluster, Process: s.process, Container: s.container,
-		StartTime: startTime,
-		Isolated:  true, // a name server connects to the first address of its machine
+		Open:  s.client, Ready: s.ready, Operator: s, Process: s.process, Container: s.container,
+		StartTime: startTime, FileParts: s.fileParts,
+		Isolated: true, // a name server connects to the first address of its machine
 	}
-	switch {
-	case c.Mode == modeController:
+	switch c.Mode {
+	case modeController:
 		s.nameServers = nil
 		for i := range count(c.Options, optControllers) {
 			s.nameServers = append(s.nameServers, harness.NodeID("c"+strconv.Itoa(i+1)))
 		}
+		s.controllers = s.nameServers
+		s.controllerAddress = func(n harness.NodeID) string { return at.Addr(n, portController) }
 		described.Operator = controlled{s}
-	case c.Mode == modeMasterSlave && at.Restart != nil:
-		described.Operator = promoter{s, make(chan struct{}, 1)}
+	case modeDLedger:
+		s.termOf = s.dledgerTerm
+	default:
+		s.termOf = s.assignedTerm
+		if at.Restart != nil {
+			described.Operator = promoter{s, make(chan struct{}, 1)}
+		}
 	}
 	described.Nodes = slices.Concat(brokers, s.nameServers)
 	for _, n := range s.nameServers {
@@ -94,7 +111,7 @@ func (s *system) roles() roles {
 func (s *system) assign(master harness.NodeID, emptied []harness.NodeID) (epoch int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next := roles{master: master, epoch: s.assigned.epoch + 1, stores: make(map[harness.NodeID]int64)}
+	next := roles{master: master, epoch: s.assigned.epoch + 1, since: time.Now().UnixMilli(), stores: make(map[harness.NodeID]int64)}
 	maps.Copy(next.stores, s.assigned.stores)
 	for _, n := range emptied {
 		next.stores[n] = next.epoch
@@ -146,7 +163,7 @@ func (s *system) ready(ctx context.Context) error {
 func (s *system) warm(ctx context.Context, master broker, brokers []broker) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*adminTimeout)
 	defer cancel()
-	topic := harness.Topic{Name: "warm", Partitions: 1}
+	topic := harness.Topic{Name: warmTopic, Partitions: 1}
 	c := s.newClient(s.dial)
 	defer c.Close()
 	poll := histories.Op{F: histories.Poll, Node: string(master.node)}
@@ -166,50 +183,6 @@ func (s *system) warm(ctx context.Context, master broker, brokers []broker) erro
 	send := histories.Op{F: histories.Send, Node: string(master.node), Msgs: make([]histories.Message, 2)}
 	if err := c.do(ctx, s.queueIn(topic, 0), &send); err != nil {
 		return fmt.Errorf("the first send to %s: %w", master.node, err)
-	}
-	return nil
-}
-
-// controlled is the operator of mode controller.
-type controlled struct{ *system }
-
-var _ harness.Controlled = controlled{}
-
-// Controller implements harness.Controlled.
-func (c controlled) Controller(ctx context.Context) (harness.NodeID, error) {
-	for _, n := range c.nameServers {
-		asked, cancel := context.WithTimeout(ctx, askTimeout)
-		a, err := c.call(asked, c.at.Addr(n, portController), command{Code: reqControllers})
-		cancel()
-		if err == nil && a.Fields["isLeader"] == "true" {
-			return n, nil
-		}
-	}
-	return "", ctx.Err()
-}
-
-// allInSync returns an error unless every broker is in the controller's SyncStateSet. It elects no
-// other.
-func (c controlled) allInSync(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*adminTimeout)
-	defer cancel()
-	n, err := c.Controller(ctx)
-	if n == "" {
-		return errors.Join(errors.New("no controller is active"), err)
-	}
-	open, err := c.open(ctx, c.at.Addr(n, portController))
-	if err != nil {
-		return err
-	}
-	defer open.Close()
-	var sets struct {
-		ReplicasInfoTable map[string]struct{ InSyncReplicas []struct{} }
-	}
-	if err := open.get(ctx, command{Code: reqSyncStateSet, Body: []byte(`["` + groupName + `"]`)}, &sets); err != nil {
-		return fmt.Errorf("%s: %w", n, err)
-	}
-	if in := len(sets.ReplicasInfoTable[groupName].InSyncReplicas); in < c.config.Nodes {
-		return fmt.Errorf("%d of %d brokers are in the SyncStateSet", in, c.config.Nodes)
 	}
 	return nil
 }

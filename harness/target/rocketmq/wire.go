@@ -39,6 +39,9 @@ const (
 	reqControllers  = 1005
 	reqSyncStateSet = 1006
 	reqEpochs       = 1007
+
+	reqControllerConfig = 1010
+	reqDLedgerGet       = 50002 // DLedgerRequestCode.java
 )
 
 // Response codes, from ResponseCode.java.
