@@ -52,7 +52,7 @@ func TestUsersFiles(t *testing.T) {
 		{"brokerRole=SYNC_MASTER\nflushdisktype=SYNC_FLUSH\n", "rocketmq master-slave -LLLL", "ignores flushdisktype"},
 		{"brokerRole=SYNC_MASTER\ninSyncReplicas=2\nflushDiskType=SYNC_FLUSH\n", "rocketmq master-slave -----", ""},
 		{"brokerRole=SYNC_MASTER\ninSyncReplicas=2\nenableAutoInSyncReplicas=true\n", "rocketmq master-slave -LLLL", "waits for only"},
-		{"enableDLegerCommitLog=true\ndLegerPeers=n0-a:1;n1-b:1;n2-c:1\nflushDiskType=SYNC_FLUSH\n", "rocketmq dledger -???L", "DLedger ignores"},
+		{"enableDLegerCommitLog=true\ndLegerPeers=n0-a:1;n1-b:1;n2-c:1\nflushDiskType=SYNC_FLUSH\n", "rocketmq dledger --?-L", "DLedger ignores"},
 		{"enableControllerMode=true\n", "rocketmq controller LLLLL", "controller's file"},
 	} {
 		r, err := risksOf(t, c.text)

@@ -7,6 +7,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/exempt"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -17,7 +18,7 @@ const requestTime = 5 * time.Second
 // promise follows https://etcd.io/docs/v3.6/learning/api_guarantees/: "etcd ensures durability and
 // strict serializability for all KV api calls". Serializable reads and watches may be stale.
 func promise(c target.Config) (contract.Promise, error) {
-	rules := []contract.Rule{contract.Majority(contract.Flushed), stopped, contract.Doubtful(panics)}
+	rules := []contract.Rule{exempt.ByHarm(contract.Majority(contract.Flushed)), stopped, contract.Doubtful(panics)}
 	if c.Options[optNoFsync] == "true" {
 		rules = append(rules, unsynced)
 	}
@@ -38,7 +39,8 @@ func unsynced(f contract.Facts) (all []contract.Permit) {
 	for _, class := range []checker.Class{checker.LostWrite, checker.ReplicaDivergence, checker.WeakAckLie, checker.Stall, checker.Invariant} {
 		all = append(all, contract.Permits(class, "a member lost power, and never syncs", after)...)
 	}
-	return all
+	// The database reuses its pages, so unordered writes can also damage old keys.
+	return contract.Through(contract.Corruption, all, optNoFsync)
 }
 
 // stopped permits that a member with an empty or damaged disk stays away: it must be replaced

@@ -4,6 +4,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/exempt"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -20,7 +21,9 @@ func promise(c target.Config) (contract.Promise, error) {
 	}
 	return contract.Promise{
 		Groups: 1, Copies: c.Nodes/2 + 1, Restarts: startTime,
-		Permitted: contract.All(contract.Majority(storage), replaced, contract.Doubtful(contract.All(undocumented, contract.WipedVoters(storage)))),
+		Permitted: contract.All(
+			exempt.ByHarm(contract.Majority(storage)), exempt.LaggingVoters(storage), replaced, contract.Doubtful(undocumented),
+		),
 	}, nil
 }
 

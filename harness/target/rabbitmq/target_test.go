@@ -201,10 +201,10 @@ func TestPromise(t *testing.T) {
 		want  string
 	}{
 		{rabbitmq.ModeQuorum, histories.HarmUnsynced, 3, excluded},
-		{rabbitmq.ModeQuorum, histories.HarmDisk, 1, doubted},
+		{rabbitmq.ModeQuorum, histories.HarmDisk, 1, excluded},
 		{rabbitmq.ModeQuorum, histories.HarmDisk, 2, permitted},
 		{rabbitmq.ModeStream, histories.HarmUnsynced, 0, excluded},
-		{rabbitmq.ModeStream, histories.HarmUnsynced, 1, doubted},
+		{rabbitmq.ModeStream, histories.HarmUnsynced, 1, excluded},
 		{rabbitmq.ModeStream, histories.HarmUnsynced, 2, permitted},
 	} {
 		facts := contract.Facts{Members: map[int][]string{0: {"n1", "n2", "n3"}}}

@@ -76,6 +76,22 @@ func TestAttachToTheUsersTopic(t *testing.T) {
 	require.Empty(t, changes(t, f, "n1"))
 }
 
+func TestAttachCountsCopiesWithinAGroup(t *testing.T) {
+	const groups = `{"brokerAddrTable":{"a":{"brokerAddrs":{0:"n1",1:"n2",2:"n3"}},"b":{"brokerAddrs":{0:"n4",1:"n5",2:"n6"}}}}`
+	f := newFakeNet(0, 0, 0, 0, 0, 0)
+	f.servers["n1"].config[keyDLedger] = "true"
+	f.servers["n4"].config = f.servers["n1"].config
+	f.servers["s1"] = &fakeServer{answers: map[int]*command{reqClusterInfo: {Body: []byte(groups)}}}
+	a, err := attach(t.Context(), target.Config{Mode: modeDLedger}, target.Remote{Bootstrap: []string{"s1"}, Dial: f.dial})
+	require.NoError(t, err)
+	found, err := a.Inspect(t.Context())
+	require.NoError(t, err)
+	require.Len(t, found.Nodes, 6)
+	p, err := promise(target.Config{Mode: modeDLedger, Nodes: 6, Options: found.Options})
+	require.NoError(t, err)
+	require.Equal(t, 2, p.Copies)
+}
+
 func TestAttachSaysWhatIsWrong(t *testing.T) {
 	f, r := running()
 	_, err := attach(t.Context(), target.Config{Mode: modeMasterSlave, Options: fields{optInSync: "2"}}, r)

@@ -1,12 +1,16 @@
 package rocketmq
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/exempt"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -34,26 +38,34 @@ type terms struct {
 }
 
 func promise(c target.Config) (contract.Promise, error) {
-	t := terms{nodes: c.Nodes, copies: count(c.Options, optInSync), master: contract.Cached}
+	sizes, err := groupSizes(c)
+	if err != nil {
+		return contract.Promise{}, err
+	}
+	t := terms{nodes: slices.Max(sizes), copies: count(c.Options, optInSync), master: contract.Cached}
 	if c.Options[optFlush] == syncFlush {
 		t.master = contract.Flushed
 	}
 	var rule contract.Rule
 	switch c.Mode {
 	case modeDLedger: // it flushes in the background, whatever flushDiskType says
-		t.copies = c.Nodes/2 + 1
-		rule = contract.All(contract.Majority(contract.Cached), contract.Doubtful(afterDamage))
+		t.copies = slices.Min(sizes)/2 + 1
+		majority := exempt.ByHarm(contract.Copies(t.copies, contract.Cached))
+		rule = contract.All(onBrokers(majority, exempt.LaggingVoters(contract.Cached)), contract.Doubtful(afterDamage))
 	case modeController:
 		allAck := c.Options[optAllAck] == "true"
 		if allAck {
 			t.copies = count(c.Options, optMinInSync)
 		}
-		rule = contract.All(t.elections(allAck, c.Options[optUnclean] == "true"), contract.Copies(t.copies, t.master), contract.Doubtful(afterDamage))
+		rule = contract.All(
+			t.elections(allAck, c.Options[optUnclean] == "true"), onBrokers(exempt.ByHarm(t.electedDamaged, optFlush)),
+			contract.Doubtful(contract.All(damagedController, afterDamage)),
+		)
 	default:
 		if c.Options[optRole] == asyncMaster {
 			t.copies = 1
 		}
-		rule = contract.All(t.damagedMaster, t.promotes, contract.Doubtful(t.tornQueues))
+		rule = onBrokers(exempt.ByHarm(t.damagedMaster, optFlush), t.promotes, contract.Doubtful(t.tornQueues))
 		if c.Options[target.OptVersion] == "" { // a cluster that runs already
 			rule = anyMayLead(rule)
 		}
@@ -63,6 +75,33 @@ func promise(c target.Config) (contract.Promise, error) {
 		p.Unflushed = 10 * time.Second // flushCommitLogThoroughInterval; a busy master flushes twice a second
 	}
 	return p, nil
+}
+
+// groupSizes returns the number of brokers in each group. Copies count only within a group.
+func groupSizes(c target.Config) (sizes []int, err error) {
+	recorded := c.Options[keyGroupSizes]
+	if recorded == "" {
+		return []int{c.Nodes}, nil
+	}
+	for size := range strings.SplitSeq(recorded, ",") {
+		n, err := strconv.Atoi(size)
+		if err != nil || n < 1 {
+			return nil, fmt.Errorf("bad option %s=%q (want positive numbers)", keyGroupSizes, recorded)
+		}
+		sizes = append(sizes, n)
+	}
+	return sizes, nil
+}
+
+// isBroker tells brokers (n1) from name servers (s1) and controllers (c1), which hold no messages.
+func isBroker(node string) bool { return strings.HasPrefix(node, "n") }
+
+// onBrokers applies rules to the damage of brokers only.
+func onBrokers(rules ...contract.Rule) contract.Rule {
+	return func(f contract.Facts) []contract.Permit {
+		f.Damages = slices.DeleteFunc(slices.Clone(f.Damages), func(d contract.Damage) bool { return !isBroker(d.Node) })
+		return contract.All(rules...)(f)
+	}
 }
 
 // offsets is the rule for consumer groups, which are promised each message at least once:
@@ -123,55 +162,108 @@ func (t terms) tornQueues(f contract.Facts) []contract.Permit {
 
 // promotes is the rule for a slave that an operator makes the master.
 func (t terms) promotes(f contract.Facts) []contract.Permit {
-	// incomplete: the slave may have lost messages, or confirmed some that it never got.
+	// A slave that was ahead of its damaged master confirms messages that it never receives.
+	diverged := func(p *contract.Promotion) bool {
+		return (p.Moved || !p.Safe) && slices.ContainsFunc(f.Damages, func(d contract.Damage) bool {
+			return d.From <= p.Done && (returned(&f, &d) || d.Node == p.Leader && d.Harm == histories.HarmBits)
+		})
+	}
+	// The slave lost its log, or a forced promotion emptied it, and it has not caught up since.
 	incomplete := func(p *contract.Promotion) bool {
 		damaged := func(d contract.Damage) bool {
-			return d.From <= p.Done && (d.Node == p.Leader && contract.Cached.Destroys(&d) || returned(&f, &d))
+			return d.Node == p.Leader && d.From <= p.Done && d.Until >= p.From && contract.Cached.Destroys(&d)
 		}
-		emptied := func(o contract.Promotion) bool { return o.Done < p.Done && !o.Safe }
-		return (p.Moved || !p.Safe) && (slices.ContainsFunc(f.Damages, damaged) || slices.ContainsFunc(f.Promotions, emptied))
+		emptied := func(o contract.Promotion) bool {
+			return o.Done < p.Done && !o.Safe && !caughtUp(&f, p.Leader, o.Done, p.From)
+		}
+		return !p.Safe && (slices.ContainsFunc(f.Damages, damaged) || slices.ContainsFunc(f.Promotions, emptied))
 	}
 	unsafe := func(p *contract.Promotion) bool { return !p.Safe }
 	lagging := func(p *contract.Promotion) bool { return !p.Safe && t.copies < t.nodes }
-	return slices.Concat(
-		contract.Permits(checker.LostWrite, "an acknowledgement does not wait for the slave that was promoted", f.PromoteSpans(lagging)),
-		contract.Permits(checker.LostWrite, "a slave was promoted that had lost or dropped its log before", f.PromoteSpans(incomplete)),
+	lost := func(is func(*contract.Promotion) bool, reason string) []contract.Permit {
+		return contract.Permits(checker.LostWrite, reason, f.PromoteSpans(is))
+	}
+	unreplicated := slices.Concat(
+		lost(lagging, "an acknowledgement does not wait for the slave that was promoted"),
 		contract.Permits(checker.RolledBackRead, "a master shows messages before a slave has them", f.PromoteSpans(unsafe)),
+	)
+	return slices.Concat(
+		contract.Through(contract.Failover, unreplicated, optRole, optInSync),
+		contract.Through(contract.LostDisk, lost(incomplete, "a slave was promoted that had lost or dropped its log before")),
+		contract.Through(contract.Corruption, lost(diverged, "a slave was promoted whose log may differ from its master's")),
 	)
 }
 
 // elections is the rule for a master that a controller elects. Any fault may cause an election.
 func (t terms) elections(allAck, unclean bool) contract.Rule {
-	return func(f contract.Facts) []contract.Permit {
-		switch {
-		case unclean:
-			return lasting(f.StrikeSpans(), "a broker outside the SyncStateSet may be elected", checker.LostWrite)
-		case allAck:
-			return nil
-		case t.copies < t.nodes:
-			return lasting(f.StrikeSpans(), "without allAckInSyncStateSet, the elected slave may lack acknowledged messages", checker.LostWrite)
-		}
-		return lasting(f.StrikeSpans(), "without allAckInSyncStateSet, a master shows messages before its slaves have them", checker.RolledBackRead)
+	afterFaults := func(class checker.Class, reason string) contract.Rule {
+		return func(f contract.Facts) []contract.Permit { return lasting(f.StrikeSpans(), reason, class) }
 	}
+	switch {
+	case unclean:
+		const reason = "a broker outside the SyncStateSet may be elected"
+		return afterFaults(checker.LostWrite, reason).Through(contract.UncleanElection, optUnclean)
+	case allAck:
+		return contract.All()
+	case t.copies < t.nodes:
+		const reason = "without allAckInSyncStateSet, the elected slave may lack acknowledged messages"
+		return afterFaults(checker.LostWrite, reason).Through(contract.Failover, optAllAck, optInSync)
+	}
+	const reason = "without allAckInSyncStateSet, a master shows messages before its slaves have them"
+	return afterFaults(checker.RolledBackRead, reason).Through(contract.Failover, optAllAck)
 }
 
-// afterDamage is the rule of modes with elections for a node that comes back with less than it had
-// confirmed.
+// electedDamaged is the rule for a broker that loses data and stays in the SyncStateSet. If it
+// becomes the master before it has caught up, the others truncate what it lacks. The loss is
+// doubtful if the acknowledgement counted a copy that was not destroyed.
+func (t terms) electedDamaged(f contract.Facts) []contract.Permit {
+	elected := func(d *contract.Damage) bool {
+		return contract.Cached.Destroys(d) && mayHaveLed(&f, d, max(d.Until, d.Bad()))
+	}
+	last := func(d *contract.Damage) bool {
+		return elected(d) && t.master.Destroys(d) && len(f.Beside(d, t.master.Destroys)) >= t.copies
+	}
+	const reason = "as many nodes were damaged as an acknowledgement waits for"
+	all := contract.Permits(checker.LostWrite, reason, f.DamageSpans(last))
+	for _, p := range contract.Permits(checker.LostWrite, undocumentedDamage, f.DamageSpans(elected)) {
+		p.Doubtful = true
+		all = append(all, p)
+	}
+	return all
+}
+
+// damagedController is the rule for a controller that may have forgotten the SyncStateSet.
+func damagedController(f contract.Facts) []contract.Permit {
+	const reason = "RocketMQ does not say which broker is elected after a controller has lost data"
+	spans := f.DamageSpans(func(d *contract.Damage) bool { return !isBroker(d.Node) && contract.Cached.Destroys(d) })
+	return contract.Through(contract.UncleanElection, lasting(spans, reason, checker.LostWrite))
+}
+
+const undocumentedDamage = "RocketMQ does not say what follows when a node has lost data that it confirmed"
+
+// afterDamage is the rule of modes with elections for a replica that comes back with less than it had
+// confirmed. It covers no lost write.
 func afterDamage(f contract.Facts) []contract.Permit {
-	const reason = "RocketMQ does not say what follows when a node has lost data that it confirmed"
+	spans := f.DamageSpans(contract.Cached.Destroys)
 	return slices.Concat(
-		lasting(f.DamageSpans(contract.Cached.Destroys), reason, checker.LostWrite, checker.ReplicaDivergence, checker.WeakAckLie, checker.Unseen),
-		stalls(&f, contract.Cached.Destroys, reason),
+		lasting(spans, undocumentedDamage, checker.ReplicaDivergence, checker.WeakAckLie, checker.Unseen),
+		stalls(&f, contract.Cached.Destroys, undocumentedDamage),
 	)
 }
 
-// badDisks is the rule for flipped bits, and for disks that fail or are full.
+// badDisks is the rule for flipped bits, and for disks that fail or are full. No broker repairs its
+// log from another, but only the log of a master decides what is lost.
 func badDisks(f contract.Facts) []contract.Permit {
 	const reason = "RocketMQ does not say what follows from a damaged, failing or full disk"
 	bad := func(d *contract.Damage) bool { return d.Harm == histories.HarmBits || d.Harm == histories.HarmWrites }
-	return append(stalls(&f, bad, reason), lasting(f.DamageSpans(bad), reason,
-		checker.LostWrite, checker.Unseen, checker.Phantom, checker.Duplicate, checker.InconsistentOffsets, checker.PollSkip,
-		checker.ReplicaDivergence, checker.WeakAckLie, checker.SkippedMessage, checker.PhantomOffset)...)
+	led := func(d *contract.Damage) bool { return bad(d) && isBroker(d.Node) && mayHaveLed(&f, d, histories.Never) }
+	return slices.Concat(
+		stalls(&f, bad, reason),
+		contract.Through(contract.Corruption, lasting(f.DamageSpans(led), reason, checker.LostWrite)),
+		lasting(f.DamageSpans(bad), reason,
+			checker.Unseen, checker.Phantom, checker.Duplicate, checker.InconsistentOffsets, checker.PollSkip,
+			checker.ReplicaDivergence, checker.WeakAckLie, checker.SkippedMessage, checker.PhantomOffset),
+	)
 }
 
 // stalls permits that any member of a damaged node's group stays away or behind.

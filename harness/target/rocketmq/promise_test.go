@@ -33,6 +33,23 @@ func TestPromise(t *testing.T) {
 	wiped := func(n string) contract.Facts {
 		return contract.Facts{Damages: damage(histories.HarmDisk, n), Promotions: forced.Promotions}
 	}
+	// led adds samples: n1 leads epoch 1 before the damage, and next leads an epoch after it.
+	led := func(f contract.Facts, next string, epoch int64) contract.Facts {
+		f.Observations = map[int32][]histories.Observation{0: {
+			{Asked: 8, Answered: 9, Leader: "n1", Epoch: new(int64(1)), Replicas: []string{"n1", "n2"}},
+			{Asked: 31, Answered: 32, Leader: next, Epoch: &epoch},
+		}}
+		return f
+	}
+	// back forces n1 to lead again, after it was seen with some of n2's 9 messages.
+	back := func(end int64) contract.Facts {
+		logs := []histories.ReplicaLog{{Node: "n1", End: end, Epoch: new(int64(1))}, {Node: "n2", End: 9}}
+		return contract.Facts{
+			Promotions:   []contract.Promotion{forced.Promotions[0], {Leader: "n1", Forced: true, Moved: true, From: 30, Done: 35}},
+			Observations: map[int32][]histories.Observation{0: {{Asked: 20, Answered: 21, Leader: "n2", Logs: logs}}},
+		}
+	}
+	flipped := contract.Facts{Damages: damage(histories.HarmBits, "n2")}
 	for name, c := range map[string]struct {
 		mode    string
 		nodes   int
@@ -57,7 +74,7 @@ func TestPromise(t *testing.T) {
 		"the slave may have more then":     {ms, 2, fields{optFlush: syncFlush}, power("n1", "n2"), checker.ReplicaDivergence, permitted},
 		"DLedger, a kill":                  {modeDLedger, 3, nil, kill, lost, excluded},
 		"DLedger, a phantom":               {modeDLedger, 3, nil, kill, checker.Phantom, excluded},
-		"DLedger, one node forgets":        {modeDLedger, 3, nil, power("n2"), lost, doubted},
+		"DLedger, one node forgets":        {modeDLedger, 3, nil, power("n2"), lost, excluded},
 		"DLedger, a majority forgets":      {modeDLedger, 3, nil, power("n1", "n2"), lost, permitted},
 		"controller, all acknowledge":      {modeController, 3, nil, kill, lost, excluded},
 		"controller, two of three do":      {modeController, 3, fields{optAllAck: "false"}, kill, lost, permitted},
@@ -65,6 +82,16 @@ func TestPromise(t *testing.T) {
 		"controller, unclean":              {modeController, 2, fields{optUnclean: "true"}, kill, lost, permitted},
 		"controller, the only one in sync": {modeController, 2, nil, power("n1"), lost, permitted},
 		"controller, one of two in sync":   {modeController, 2, fields{optMinInSync: "2"}, power("n1"), lost, doubted},
+		"controller, the slave took over":  {modeController, 2, nil, led(power("n1"), "n2", 2), lost, excluded},
+		"controller, the master returned":  {modeController, 2, nil, led(power("n1"), "n1", 2), lost, permitted},
+		"controller, an epoch was missed":  {modeController, 2, nil, led(power("n1"), "n2", 3), lost, permitted},
+		"controller, a slave forgets":      {modeController, 2, nil, led(power("n2"), "n1", 1), lost, excluded},
+		"a controller is not a copy":       {modeController, 2, nil, power("c1"), lost, doubted},
+		"a name server is not a copy":      {modeDLedger, 3, nil, power("n1", "s1"), lost, excluded},
+		"an emptied slave is promoted":     {ms, 2, nil, back(4), lost, permitted},
+		"after it has caught up":           {ms, 2, nil, back(9), lost, excluded},
+		"a corrupt slave never leads":      {modeDLedger, 3, nil, led(flipped, "n1", 1), lost, excluded},
+		"a corrupt slave is elected":       {modeDLedger, 3, nil, led(flipped, "n2", 2), lost, doubted},
 		"an offset may go back":            {modeDLedger, 3, nil, contract.Facts{}, checker.OffsetRegress, permitted},
 		"but not past a message":           {modeDLedger, 3, nil, kill, checker.SkippedMessage, excluded},
 		"a flipped bit":                    {ms, 2, nil, contract.Facts{Damages: damage(histories.HarmBits, "n2")}, checker.Phantom, doubted},

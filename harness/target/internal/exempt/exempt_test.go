@@ -1,0 +1,41 @@
+package exempt_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target/internal/exempt"
+	"github.com/assay-project/assay/histories"
+)
+
+func damaged(harm histories.Harm) contract.Facts {
+	return contract.Facts{
+		Strikes: []contract.Strike{{From: 90e9, Until: 91e9, Nodes: []string{"n1"}}},
+		Damages: []contract.Damage{{Harm: harm, Node: "n1", From: 90e9, Over: 91e9, Until: 92e9}},
+	}
+}
+
+func TestByHarm(t *testing.T) {
+	for harm, want := range map[histories.Harm]contract.Mechanism{
+		histories.HarmBits: contract.Corruption, histories.HarmDisk: contract.LostDisk, histories.HarmUnsynced: contract.UnflushedData,
+	} {
+		require.Equal(t, want, exempt.ByHarm(contract.OneCopy(contract.Cached))(damaged(harm))[0].Mechanism)
+	}
+}
+
+func TestLaggingVotersReachOnlyWritesSinceTheOtherFault(t *testing.T) {
+	doubted := func(healed, acked int64) bool {
+		f := damaged(histories.HarmDisk)
+		f.Strikes = slices.Insert(f.Strikes, 0, contract.Strike{From: 20e9, Until: healed, Nodes: []string{"n3"}})
+		k, _ := contract.Promise{Permitted: exempt.LaggingVoters(contract.Flushed)}.After(f)
+		ok, _ := k.Doubts().Covers(checker.LostWrite, contract.Case{Began: acked, Acked: acked, Seen: 200e9})
+		return ok
+	}
+	require.True(t, doubted(91e9, 25e9))
+	require.False(t, doubted(91e9, 10e9), "n3 had the write")
+	require.False(t, doubted(30e9, 25e9), "n3 had time to catch up")
+}
