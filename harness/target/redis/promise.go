@@ -2,10 +2,12 @@ package redis
 
 import (
 	"slices"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/exempt"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -14,7 +16,7 @@ import (
 // back with. So a write is as safe as the master's own copy, however many replicas have it.
 func promise(c target.Config) (contract.Promise, error) {
 	wait, synced := number(c.Options, optWait), number(c.Options, optWaitAOF)
-	rules := []contract.Rule{forced, wiped, unreadable}
+	rules := []contract.Rule{forced, exempt.ByHarm(wiped), unreadable}
 	switch {
 	case c.Options[optAppendOnly] == "yes" && c.Options[optFsync] == always:
 	case synced > 0: // others can read a write before it is synced
@@ -37,7 +39,8 @@ func unsafe(p *contract.Promotion) bool { return !p.Safe }
 // forced is from WAIT: a failover is "a best-effort attempt so it is possible to still lose a write
 // synchronously replicated to multiple" replicas.
 func forced(f contract.Facts) []contract.Permit {
-	return contract.Permits(checker.LostWrite, "a replica was promoted that may have lacked it", f.PromoteSpans(unsafe))
+	const reason = "a replica was promoted that may have lacked it"
+	return contract.Through(contract.UncleanElection, contract.Permits(checker.LostWrite, reason, f.PromoteSpans(unsafe)))
 }
 
 // wiped is the section "Safety of replication when master has persistence turned off".
@@ -47,24 +50,58 @@ func wiped(f contract.Facts) []contract.Permit {
 	}))
 }
 
-// crashed returns the rule of a master that answers before it has synced. A power loss takes the
-// last writes. So does the end of the process: without an append-only file, and with
-// appendfsync=everysec, which puts writes off while a sync is under way (src/aof.c).
+// maxBuffered bounds how long appendfsync=everysec keeps a write in memory during a sync: 2 s in
+// src/aof.c, plus a margin for a busy machine.
+const maxBuffered = int64(5 * time.Second)
+
+// crashed returns the rule of a master that responds before it has synced. A power loss takes the
+// unsynced writes, and the end of the process takes those that were only in its memory.
 func crashed(c target.Config, class checker.Class) contract.Rule {
+	const reason = "the master came back without its last writes, and replicas copy their master"
 	return func(f contract.Facts) []contract.Permit {
-		spans := f.DamageSpans(func(d *contract.Damage) bool { return d.Led && d.Harm == histories.HarmUnsynced })
-		masters := []string{string(target.NodeName(1))}
-		for _, p := range f.Promotions {
-			masters = append(masters, p.Leader)
-		}
-		written := c.Options[optAppendOnly] == "yes" && c.Options[optFsync] != everySecond
-		for i, span := range f.StrikeSpans() {
-			if s := &f.Strikes[i]; !written && !s.Spares && slices.ContainsFunc(s.Nodes, func(n string) bool { return slices.Contains(masters, n) }) {
-				spans = append(spans, span)
+		power := f.DamageSpans(func(d *contract.Damage) bool { return d.Led && d.Harm == histories.HarmUnsynced })
+		all := contract.Through(contract.UnflushedData, contract.Permits(class, reason, power), optFsync)
+		// The files that a power loss dropped say nothing about memory, so this is not UnflushedData.
+		for i, p := range contract.Through(contract.LostDisk, contract.Permits(class, reason, f.StrikeSpans()), optFsync) {
+			s := &f.Strikes[i]
+			if p.Since = bufferedSince(c, &f, s); p.Since != histories.Never && endsMaster(&f, s) {
+				all = append(all, p)
 			}
 		}
-		return contract.Permits(class, "the master came back without its last writes, and replicas copy their master", spans)
+		return all
 	}
+}
+
+// bufferedSince returns from when on writes may have been only in the memory of a fault's nodes, or
+// histories.Never.
+func bufferedSince(c target.Config, f *contract.Facts, s *contract.Strike) int64 {
+	switch {
+	case c.Options[optAppendOnly] != "yes":
+		return 0
+	case c.Options[optFsync] == everySecond:
+		return exempt.DisturbedSince(f, s.From) - maxBuffered
+	}
+	// If appending fails, Redis responds anyway and retries later (flushAppendOnlyFile).
+	failing := func(d *contract.Damage) bool {
+		return d.Harm == histories.HarmWrites && slices.Contains(s.Nodes, d.Node)
+	}
+	for _, span := range f.DamageSpans(failing) {
+		if span.From != s.From && span.From <= s.Until && s.From <= span.Until {
+			return span.From
+		}
+	}
+	return histories.Never
+}
+
+// endsMaster reports whether a fault may have ended the process of the master of that time.
+func endsMaster(f *contract.Facts, s *contract.Strike) bool {
+	led := slices.Contains(s.Nodes, string(target.NodeName(1)))
+	for _, p := range f.Promotions {
+		if p.From <= s.Until {
+			led = slices.Contains(s.Nodes, p.Leader) || led && p.Done >= s.From
+		}
+	}
+	return !s.Spares && (led || s.Led)
 }
 
 // unreadable is the section "What should I do if my AOF gets corrupted?". Redis does not start with

@@ -23,3 +23,14 @@ func TestRealRedisLosesOnlyWithoutSyncs(t *testing.T) {
 		require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"appendfsync": "always"}).Exit)
 	}
 }
+
+// Redis acknowledges the write that finds the disk full, unless appendfsync=always.
+func TestRealRedisLosesTheWriteThatFoundTheDiskFull(t *testing.T) {
+	sys := realtest.Want(t, redis.Target())
+	sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = 4*time.Second, 200, 1
+	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{
+		{ID: 1, Fault: "full", At: time.Second, For: 2 * time.Second},
+		{ID: 2, Fault: "kill", At: 2 * time.Second, For: 1500 * time.Millisecond},
+	}}
+	sys.Loses(checker.LostWrite, 3, map[string]string{"appendfsync": "no"})
+}

@@ -1,0 +1,42 @@
+package redis_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/redis"
+	"github.com/assay-project/assay/histories"
+)
+
+// The disk of the master n1 is full from 20 s to 23 s.
+func TestKillLosesOnlyBufferedWrites(t *testing.T) {
+	for name, c := range map[string]struct {
+		fsync, killed   string
+		killedAt, acked int64
+		permitted       bool
+	}{
+		"a write to the full disk":  {"no", "n1", 21e9, 20.1e9, true},
+		"an earlier write":          {"no", "n1", 21e9, 19.9e9, false},
+		"a replica is killed":       {"no", "n2", 21e9, 20.1e9, false},
+		"the kill comes much later": {"no", "n1", 90e9, 20.1e9, false},
+		"always exits instead":      {"always", "n1", 21e9, 20.1e9, false},
+		"everysec, a recent write":  {"everysec", "n1", 90e9, 89e9, true},
+		"everysec, an old write":    {"everysec", "n1", 90e9, 70e9, false},
+	} {
+		p, err := redis.Target().Promise(target.Config{Options: map[string]string{"appendonly": "yes", "appendfsync": c.fsync}})
+		require.NoError(t, err)
+		k, _ := p.After(contract.Facts{
+			Strikes: []contract.Strike{
+				{From: 20e9, Until: 23e9, Nodes: []string{"n1"}},
+				{From: c.killedAt, Until: c.killedAt + 3e9, Nodes: []string{c.killed}},
+			},
+			Damages: []contract.Damage{{Harm: histories.HarmWrites, Node: "n1", Led: true, From: 20e9, Over: 23e9, Until: 25e9}},
+		})
+		got, _ := k.Covers(checker.LostWrite, contract.Case{Began: c.acked, Acked: c.acked, Seen: 200e9, Ack: contract.AckFull})
+		require.Equal(t, c.permitted, got, name)
+	}
+}
