@@ -297,6 +297,6 @@ func (p *page) replicaSection() g.Node {
 		left.table(rows[0], h.TBody(left.rows(rows[1:])), h.TFoot(left.rows(leadCounts(t)))),
 		remark(g.Text(replicaKey)),
 		g.If(len(changes) > 1, h.Details(
-			h.Summary(g.Text("Changes of leaders")), left.plain(changes), remark(g.If(!t.ByNodes, g.Text(byAnswers))))),
+			h.Summary(g.Text("Changes of leaders")), left.plain(changes), remark(g.If(!t.ByNodes, g.Text(leaderSource(t)))))),
 		g.If(more > 0, remark(g.Textf("%d more rows of leaders are left out above.", more))))
 }

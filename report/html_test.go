@@ -25,6 +25,9 @@ func TestHTMLEscapes(t *testing.T) {
 	for i := range h {
 		h[i].Err, h[i].Node, h[i].Fault, h[i].Effect = attack, attack, attack, attack
 	}
+	seen := histories.NewObservedNote(histories.Event{Observations: []histories.Observation{{Leader: attack}}})
+	seen.Index, seen.Time = int64(len(h)), h[len(h)-1].Time
+	h = append(h, seen)
 	d := permitted()
 	d.Findings[0].Explanation, d.Findings[0].Why, d.Summary.Anomalies[0].Explanation = attack, attack, attack
 	d.Findings[0].Class, d.Summary.Anomalies[0].Class = attack, attack

@@ -92,7 +92,7 @@ func (p *page) storyRemark(s *story) string {
 		}
 	}
 	if len(s.leaders) > 0 && !p.Topology.ByNodes {
-		text += "Who led is known only from answers and promotes. "
+		text += leaderSource(p.Topology) + " "
 	}
 	return text
 }

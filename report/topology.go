@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -37,23 +38,51 @@ func TopologyText(w io.Writer, t *topology.Topology, term Terminal) error {
 		p.table(rows, len(rows[0]))
 		if !t.ByNodes {
 			p.line("")
-			p.paragraph(0, byAnswers)
+			p.paragraph(0, leaderSource(t))
 		}
+	}
+	if len(t.ISRChanges) > 0 {
+		p.section("In-sync replicas, as observed")
+		rows := isrTable(t.ISRChanges)
+		p.table(rows, len(rows[0]))
 	}
 	return p.flush(w)
 }
 
-// What the tables need to be understood.
-const (
-	replicaKey = "A number is the offset at which the log of the replica ends; ? means that nobody recorded it."
-	byAnswers  = "The nodes kept no record of it, so a change is seen with a promote, or with the new leader's first answer to a send. How long nobody led is not known."
-)
+// isrTable has a row for each change of the ISR, or for the first and the last ones of many.
+func isrTable(changes []topology.ISRChange) [][]string {
+	rows := [][]string{{"at", "partitions", "ISR"}}
+	for _, c := range changes {
+		rows = append(rows, []string{seconds(time.Duration(c.Time)), partsText(c.Parts), cmp.Or(strings.Join(c.ISR, ", "), "empty")})
+	}
+	if omitted := len(changes) - maxChanges; omitted > 0 {
+		gap := []string{"...", text.Count(int64(omitted), "change") + " more", ""}
+		rows = slices.Replace(rows, 1+maxChanges/2, 1+maxChanges/2+omitted, gap)
+	}
+	return rows
+}
+
+// leaderSource says how the leaders of a run without event logs are known.
+func leaderSource(t *topology.Topology) string {
+	if t.Sampled {
+		return "Leaders were sampled: each time is when a change was first seen, and short terms may be missing."
+	}
+	return "Leaders were recorded only at the start, at promotions and after the recovery. Elections in between are missing."
+}
+
+// replicaKey explains the table of replicas.
+const replicaKey = "A number is the offset at which the log of the replica ends; ? means that nobody recorded it."
 
 // layout says which node has replicas of what.
 func layout(t *topology.Topology) string {
 	text := text.Count(int64(len(t.Nodes)), "node") + ", " + text.Count(int64(len(t.Partitions)), "partition")
 	if t.Groups > 1 {
 		return text + fmt.Sprintf(", %d replication groups: partition p is in group p mod %d.", t.Groups, t.Groups)
+	}
+	for i := range t.Partitions {
+		if slices.ContainsFunc(t.Partitions[i].Replicas, func(r topology.Replica) bool { return r.Role == topology.None }) {
+			return text + "."
+		}
 	}
 	return text + ": every node has a replica of each."
 }

@@ -69,7 +69,9 @@ func TestTopologyOfNothing(t *testing.T) {
 func TestManyChangesAreShortened(t *testing.T) {
 	h := histtest.New()
 	for i := range int64(100) {
-		h.At(0).Send(int(i), 0, i).On([]string{"n1", "n2"}[i%2]).OK(i)
+		h.At(0).Send(int(i), 0, i).OK(i)
+		seen := histories.Observation{Answered: i, Leader: []string{"n1", "n2"}[i%2]}
+		h.Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{seen}}))
 	}
 	var b bytes.Buffer
 	require.NoError(t, TopologyText(&b, topology.Of(recorded.Of(h.History())), Terminal{}))

@@ -21,7 +21,9 @@ type Topology struct {
 	Groups     int         // replication groups; partition p is in group p mod Groups
 	Partitions []Partition // that there were in the end, by number
 	End        int64       // ns: the last op
-	ByNodes    bool        // the nodes themselves say who led; else only clients' answers do
+	ByNodes    bool        // the leaders come from the nodes' event logs
+	Sampled    bool        // they come from observations; with neither, from the harness's notes
+	ISRChanges []ISRChange // observed ones only
 }
 
 // Partition is one partition with its leaders and replicas.
@@ -48,7 +50,7 @@ type Role uint8
 // The roles.
 const (
 	Unknown   Role = iota // nobody recorded whether it has a replica
-	None                  // it is in another replication group
+	None                  // it has no replica
 	Leader                //
 	Follower              // of a group; whether it has everything is seen from its end
 	InSync                // a follower that the controllers count as in sync
@@ -61,8 +63,7 @@ type Replica struct {
 	End  int64 // the offset at which its log ends; histories.Unset: it was not read
 }
 
-// Of returns the topology of a run. Without node events, changes of leaders are known from what
-// clients were answered, so each is seen with the new leader's first answer.
+// Of returns the topology of a run.
 func Of(run *recorded.Run) *Topology {
 	state := replayLeadership(run)
 	t := &Topology{Groups: max(len(run.Events.Groups()), 1), End: run.End()}
@@ -72,10 +73,16 @@ func Of(run *recorded.Run) *Topology {
 			t.Groups = max(t.Groups, int(g.ID.Part)+1)
 		}
 	}
-	if !t.ByNodes {
-		observeLeaders(run, state, t.Groups)
+	observed := replay.Observed(run.Events)
+	switch {
+	case t.ByNodes:
+	case slices.ContainsFunc(observed.Groups, hasLeadership):
+		state, t.Sampled = observed, true
+	default:
+		notedLeaders(run, state, t.Groups)
 	}
 	t.fill(run, state)
+	t.ISRChanges = isrChanges(observed, t.Partitions)
 	return t
 }
 
@@ -96,6 +103,9 @@ func (t *Topology) fill(run *recorded.Run, state *replay.State) {
 		lead := cmp.Or(ev.Leader(p.Number), p.last(t.End))
 		for _, n := range t.Nodes {
 			replica := Replica{Role: role(n, lead, members[p.Group], isr[p.Number]), End: histories.Unset}
+			if assigned := lastSample(ev, p.Number).Replicas; assigned != nil && !slices.Contains(assigned, n) && n != lead {
+				replica.Role = None
+			}
 			if end, ok := ends[copyOf{p.Number, n}]; ok {
 				replica.End = end
 			}
@@ -113,9 +123,14 @@ type copyOf struct {
 	node string
 }
 
-// endsOf returns where the log of each scanned replica ends.
+// endsOf returns where the log of each replica ends, by its scan or else by the last sample.
 func endsOf(run *recorded.Run) map[copyOf]int64 {
 	ends := make(map[copyOf]int64)
+	for part := range run.Events.Observations {
+		for _, l := range lastSample(run.Events, part).Logs {
+			ends[copyOf{part, l.Node}] = l.End
+		}
+	}
 	for i := range run.Reads {
 		if r := &run.Reads[i]; r.F == histories.Scan {
 			ends[copyOf{r.Part, r.Node}] = r.HW
@@ -179,7 +194,7 @@ func (t *Topology) nodes(members map[int][]string, ends map[copyOf]int64, state 
 	}
 	for _, g := range state.Groups {
 		for _, r := range g.Replicas {
-			if r.Complete { // a controller opens no log
+			if r.Complete || t.Sampled { // a controller opens no log
 				all[r.Node] = true
 			}
 		}

@@ -127,7 +127,7 @@ func TestTwoTopicsClaimOnePartition(t *testing.T) {
 	}
 }
 
-// TestAnswers: without a word of the nodes, who acknowledges leads. A leader that an operator has
+// TestAnswers: without event logs or samples, the notes say who leads. A leader that an operator has
 // replaced may still answer.
 func TestAnswers(t *testing.T) {
 	h := killed().History()
@@ -136,6 +136,7 @@ func TestAnswers(t *testing.T) {
 	require.Equal(t, "n2", led[1].Node)
 
 	b := histtest.New()
+	b.Did(histories.NewGroupNote(0, "n1", "n2"))
 	b.Send(0, 0, 100).On("n1").OK(0)
 	b.At(2 * s).Did(histories.NewPromoteNote(0, "n2", histories.Promote{Epoch: 4, Forced: true}))
 	b.Send(1, 0, 101).On("n1").OK(1)
@@ -160,7 +161,8 @@ func TestDeletedTopics(t *testing.T) {
 func TestRows(t *testing.T) {
 	h := histtest.New()
 	for part := range int32(3) {
-		h.Send(int(part), part, int64(part)).On([]string{"n1", "n2", "n1"}[part]).OK(0)
+		h.Send(int(part), part, int64(part)).OK(0)
+		sample(h, histories.Observation{Part: part, Leader: []string{"n1", "n2", "n1"}[part]})
 	}
 	h.At(10*s).Send(9, 0, 9).On("n1").OK(1)
 	top := Of(recorded.Of(h.History()))
@@ -200,4 +202,30 @@ func TestPartialObservations(t *testing.T) {
 		{Node: "n2", Epoch: 4, From: int64(6 * s), To: int64(10 * s), After: "kill n1 at 5.0s"},
 	}, top.Partitions[0].Leaders)
 	require.Equal(t, []Replica{{NotInSync, histories.Unset}, {Leader, histories.Unset}}, top.Partitions[0].Replicas)
+}
+
+func sample(h *histtest.Builder, all ...histories.Observation) {
+	h.Did(histories.NewObservedNote(histories.Event{Observations: all}))
+}
+
+// In NATS and etcd any node responds, and forwards the request to the leader.
+func TestRespondingNodeIsNotTheLeader(t *testing.T) {
+	h, nodes := histtest.New(), []string{"n2", "n1", "n3"}
+	h.Did(histories.NewGroupNote(0, "n2", "n1", "n3", "n4"))
+	for i := range int64(9) {
+		h.At(time.Duration(i)*s).Send(0, 0, i).On(nodes[(i+1)%3]).OK(i)
+	}
+	led := Of(recorded.Of(h.History())).Partitions[0].Leaders
+	require.Len(t, led, 1)
+	require.Equal(t, "n2", led[0].Node)
+
+	sample(h,
+		histories.Observation{Answered: 1, Leader: "n2", ISR: nodes},
+		histories.Observation{Answered: 2, Leader: "n2", ISR: nodes},
+		histories.Observation{Answered: 3, Leader: "n3", ISR: nodes[1:], Replicas: nodes, Logs: []histories.ReplicaLog{{Node: "n3", End: 9}}},
+	)
+	top := Of(recorded.Of(h.History()))
+	require.Equal(t, []Leadership{{Node: "n2", From: 1, To: 3}, {Node: "n3", From: 3, To: top.End}}, top.Partitions[0].Leaders)
+	require.Equal(t, []Replica{{InSync, -1}, {NotInSync, -1}, {Leader, 9}, {None, -1}}, top.Partitions[0].Replicas)
+	require.Equal(t, []ISRChange{{1, []int32{0}, []string{"n1", "n2", "n3"}}, {3, []int32{0}, nodes[1:]}}, top.ISRChanges)
 }

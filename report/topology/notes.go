@@ -6,18 +6,24 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// observer turns client responses and operator notes into observations of leaders.
+// observer turns the harness's notes into observations of leaders.
 type observer struct {
 	state    *replay.State
 	groups   int
 	promoted map[int]*histories.Noted // the latest promotion in each replication group
 }
 
-// observeLeaders infers the leaders of a run without event logs: a node that acknowledges a send
-// leads. After a promotion, acknowledgements no longer count: the deposed leader may still respond.
-func observeLeaders(run *recorded.Run, state *replay.State, groups int) {
+// notedLeaders finds the leaders of a run that has neither event logs nor samples. A response alone
+// shows no leader, because nodes may forward requests. It only confirms that the noted leader of a
+// replication group also leads that partition.
+func notedLeaders(run *recorded.Run, state *replay.State, groups int) {
 	o := &observer{state, groups, make(map[int]*histories.Noted)}
-	notes := run.Events.Notes
+	notes, first := run.Events.Notes, make(map[int]string)
+	for i := range notes {
+		if n := &notes[i]; n.Note == histories.NoteGroup {
+			first[int(n.Part)] = run.Events.LeaderAt(int(n.Part), n.Index+1)
+		}
+	}
 	noteUntil := func(index int64) {
 		for ; len(notes) > 0 && notes[0].Index <= index; notes = notes[1:] {
 			o.note(&notes[0])
@@ -26,7 +32,8 @@ func observeLeaders(run *recorded.Run, state *replay.State, groups int) {
 	for i := range run.Sends {
 		if send := &run.Sends[i]; send.Type == histories.OK && send.Node != "" {
 			noteUntil(send.Done)
-			if !o.applyPromotion(send.Part) {
+			unknown := !o.applyPromotion(send.Part) && state.Group(replay.ObservedLog(send.Part)) == nil
+			if unknown && send.Node == first[histories.GroupOf(send.Part, groups)] {
 				o.leads(send.Node, send.Part, send.Return)
 			}
 		}
