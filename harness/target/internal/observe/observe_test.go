@@ -1,0 +1,27 @@
+package observe
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+)
+
+func TestLeaderIgnoresDeposedSilentAndHangingNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		claims := map[harness.NodeID]Claim{"old": {true, 1}, "new": {true, 2}, "candidate": {false, 3}, "silent": {true, 4}}
+		ctx, start := harness.WithSilent(t.Context(), []harness.NodeID{"silent"}), time.Now()
+		seen := Leader(ctx, []harness.NodeID{"hanging", "new", "old", "candidate", "silent"}, func(n harness.NodeID) (Claim, error) {
+			if n == "hanging" {
+				<-ctx.Done()
+			}
+			return claims[n], nil
+		})
+		require.Equal(t, []histories.Observation{{Part: histories.Unset, Leader: "new", Epoch: new(int64(2))}}, seen)
+		require.Equal(t, grace, time.Since(start))
+	})
+}
