@@ -1,0 +1,111 @@
+package kafka
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/delivery"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
+)
+
+func TestLossesUnderAnObservedISR(t *testing.T) {
+	const unclean = optUnclean + "=true"
+	for _, c := range []struct {
+		set, faults   string
+		before, after string // the ISR around the last fault, leader first; empty: not observed
+		assumed       string
+		want          string
+	}{
+		{"", "wipe:n1", "n1,n2,n3", "n2,n3", "", "invalid"},
+		{"", "wipe:n1", "n1,n2,n3", "", "", "unknown"},
+		{"", "wipe:n1", "n1,n2,n3", "n1,n2,n3", "", "unknown"},
+		{"", "power:n1", "n1", "n1", "", "permitted"},
+		{"", "power:n1", "n1", "n1", optFlush, "unknown"},
+		{"", "pause:n2,n3 power:n1", "n1,n2", "n2", "", "invalid"},
+		{"", "power:n1,n2,n3", "n1,n2,n3", "n2,n3", "", "permitted"},
+		{unclean, "kill:n1", "n1,n2,n3", "n2,n3", "", "invalid"},
+		{unclean, "kill:n1", "n1", "n2", "", "permitted"},
+		{unclean, "kill:n1", "n1", "n2", optUnclean, "unknown"},
+		{unclean + " acks=1", "kill:n1", "n1", "n2", optUnclean, "permitted"},
+		{unclean + " acks=1 replication.factor=1", "kill:n1", "", "", optUnclean, "invalid"},
+	} {
+		f, last := factsOf(c.faults)
+		f.Assumed, f.Observations = []string{c.assumed}, make(map[int32][]histories.Observation)
+		for at := int64(0); at < 2*last; at += int64(time.Second) {
+			list := c.before
+			if at > last {
+				list = c.after
+			}
+			if isr := strings.Split(list, ","); list != "" {
+				f.Observations[0] = append(f.Observations[0], histories.Observation{Asked: at, Answered: at, Leader: isr[0], ISR: isr})
+			}
+		}
+		k, _ := promiseOf(t, c.set).After(f)
+		got, loss := "invalid", contract.Case{Began: last, Seen: 2 * last, Ack: contract.AckFull}
+		reaches := func(p *contract.Permit) bool { return !p.Spares(0) }
+		if ok, _ := k.ExemptsIf(checker.LostWrite, loss, reaches); ok {
+			got = "permitted"
+		} else if ok, _ := k.Doubts().ExemptsIf(checker.LostWrite, loss, reaches); ok {
+			got = "unknown"
+		}
+		require.Equal(t, c.want, got, "%+v", c)
+	}
+}
+
+// rollingKills returns a history with ten sends a second, in which the leader is killed every five
+// seconds. The brokers acknowledge every message, and store those that keeps accepts.
+func rollingKills(keeps func(value int64) bool) (h histories.History) {
+	now := int64(0)
+	add := func(op histories.Op) {
+		op.Index, op.Time = int64(len(h)), now
+		h, now = append(h, op), now+int64(50*time.Millisecond)
+	}
+	final := histories.New(histories.OK, 2, histories.Final)
+	for term, leader := range []string{"n1", "n2", "n3", "n1"} {
+		for i := range 50 {
+			send := histories.New(histories.Invoke, 1, histories.Send)
+			send.Value = int64(50*term + i)
+			add(send)
+			send.Type, send.Node, send.Offset = histories.OK, leader, int64(len(final.Msgs))
+			if add(send); keeps(send.Value) {
+				final.Msgs = append(final.Msgs, histories.Message{Offset: send.Offset, Value: send.Value})
+			}
+		}
+		if term < 3 {
+			add(histories.NewInject("kill", histories.Event{Strike: term + 1, Harm: histories.HarmNone}, leader))
+			add(histories.NewHeal("kill", term+1, leader))
+		}
+	}
+	read := histories.New(histories.Invoke, 2, histories.Final)
+	read.From, final.From, final.Node, final.HW = 0, 0, "n1", int64(len(final.Msgs))
+	add(read)
+	add(final)
+	return h
+}
+
+func TestRollingKillsExcuseOnlyTails(t *testing.T) {
+	tails := func(v int64) bool { return v != 49 && v != 99 }
+	for name, c := range map[string]struct {
+		set   string
+		keeps func(int64) bool
+		want  string
+	}{
+		"the old leaders lose their tails": {"acks=1", tails, "permitted"},
+		"nothing is stored":                {"acks=1", func(int64) bool { return false }, "invalid"},
+		"a new leader drops a write":       {"acks=1", func(v int64) bool { return v != 50 }, "invalid"},
+		"there is no second replica":       {"acks=1 replication.factor=1 " + optUnclean + "=true", tails, "invalid"},
+	} {
+		j := judge.Judge(t.Context(), judge.Input{
+			History: rollingKills(c.keeps), Promise: promiseOf(t, c.set), NoScans: true,
+			Rules: func(contract.Terms) judge.Rules { return judge.Rules{Checkers: []checker.Checker{delivery.New()}} },
+		})
+		require.Equal(t, c.want, j.Verdict(), "%s: %+v", name, j.Anomalies)
+		require.Equal(t, checker.LostWrite, j.Anomalies[0].Class, name)
+	}
+}
