@@ -14,3 +14,12 @@ func (c Catalog) Forecast(s Spec) (plan harness.Plan, within bool, err error) {
 	}
 	return p.plan, p.newForecast(idle).withinGuarantee(p.plan.Strikes), nil
 }
+
+// OverridesNote returns what a run of the spec prints about the vendor's defaults.
+func (c Catalog) OverridesNote(s Spec) (string, error) {
+	p, err := c.prepare(s)
+	if err != nil {
+		return "", err
+	}
+	return p.overridesNote(), nil
+}

@@ -173,6 +173,9 @@ func (p *prepared) judged(ctx context.Context, run *histories.Run, m *harness.Ma
 	s.Set = p.Options
 	s.Run, s.VirtualMS, s.WallMS = run.Dir(), out.Took.Milliseconds(), out.wall.Milliseconds()
 	res.Warnings = append(res.Warnings, p.warnings...)
+	if note := p.overridesNote(); note != "" {
+		res.Warnings = append(res.Warnings, note)
+	}
 	if out.Leftover != "" {
 		res.Warnings = append(res.Warnings, "the verdict stands, but something of the cluster is left (assay clean removes it): "+judge.OneLine(errors.New(out.Leftover)))
 	}

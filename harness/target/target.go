@@ -32,6 +32,10 @@ type Target struct {
 	Modes []Mode
 	// Options are the keys of --set for the system.
 	Options []harness.Option
+	// Overrides returns the settings outside Options that the target changes, each with its Name,
+	// Default and VendorDefault. c has the options in force. Each run prints these settings, and the
+	// Options that have a VendorDefault. nil: not stated.
+	Overrides func(c Config) []harness.Option
 	// Configure checks a configuration, and returns the options in force: those given, and the
 	// defaults of all others. nil: only Option.Values are checked.
 	Configure func(c Config) (map[string]string, error)

@@ -39,6 +39,7 @@ func Target() *target.Target {
 		Options:     options(),
 		Functions:   []string{histories.Send, histories.Poll, histories.Final, histories.Scan, histories.Get, histories.Put, histories.CAS},
 		Passes:      passes,
+		Overrides:   func(target.Config) []harness.Option { return nil },
 		Server:      server.Module{Name: "etcd", Package: "go.etcd.io/etcd/server/v3", Default: version, Bytes: 60 << 20},
 		New:         newSystem,
 		Timeouts:    timeouts,

@@ -14,19 +14,6 @@ import (
 
 var _ harness.Coordinated = (*system)(nil)
 
-// groupProperties returns the brokers' properties for consumer groups. The topic of offsets takes
-// the brokers' defaults, so these make it as durable as the run's own topic.
-func (s *settings) groupProperties() map[string]string {
-	session, beat := s.all[optGroupSession], strconv.FormatInt(s.groupSession.Milliseconds()/6, 10)
-	return map[string]string{
-		"offsets.topic.replication.factor": strconv.Itoa(s.replicas), "offsets.topic.num.partitions": "1",
-		optInSync: s.all[optInSync], optUnclean: s.all[optUnclean], "log.flush.interval.messages": s.all[optFlush],
-		optGroupSession: session, "group.consumer.min.session.timeout.ms": session, "group.min.session.timeout.ms": session,
-		"group.consumer.heartbeat.interval.ms": beat, "group.consumer.min.heartbeat.interval.ms": beat,
-		"group.initial.rebalance.delay.ms": "100",
-	}
-}
-
 // Coordinator implements harness.Coordinated. It is the leader of the one partition of offsets.
 func (s *system) Coordinator(ctx context.Context) (harness.NodeID, error) {
 	if p := s.look(ctx).offsets; p != nil {

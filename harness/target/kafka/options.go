@@ -54,7 +54,10 @@ func options() []harness.Option {
 			Name: optAcks, Default: "all", Values: []string{"all", "1", "0", ladder}, Swarm: []string{"all", "all", "all", "1"},
 			Doc: "who has a message before it is acknowledged: the replicas in sync, the leader, nobody; ladder: these three, by producer",
 		},
-		{Name: optSession, Default: "3000", Allowed: "100 or more", Doc: "until a silent broker loses its leaderships; Kafka's default is 9000"},
+		{
+			Name: optSession, Default: "3000", VendorDefault: "9000", Allowed: "100 or more",
+			Doc: "until a silent broker loses its leaderships; Kafka's default is 9000",
+		},
 		{
 			Name: optControllers, Default: "0", Values: []string{"0", "1", "3", "5"}, Swarm: []string{"0", "0", "1"},
 			Doc: "further nodes that are only controllers; 0: every broker is one too",
@@ -69,16 +72,22 @@ func options() []harness.Option {
 		{Name: optLinger, Default: "0", Allowed: "0 to 200", Doc: "how long a producer waits for batches of other partitions"},
 		{Name: optInSync, Default: "1", Allowed: "1 to " + optReplicas, Swarm: []string{"1", "2", "2"}, Doc: "with fewer replicas in sync, acks=all is refused"},
 		{
-			Name: optFetch, Default: auto, Allowed: "1 or more, or auto",
+			Name: optFetch, Default: auto, VendorDefault: "1", Allowed: "1 or more, or auto",
 			Doc: "a follower's fetch waits half a second for this much; auto: Kafka's 1, but 1048576 with acks=1 or 0, so that followers lag on a fast machine too",
 		},
-		{Name: optLag, Default: "4000", Allowed: "500 or more", Doc: "until a slow follower is not in sync any more; Kafka's default is 30000"},
+		{
+			Name: optLag, Default: "4000", VendorDefault: "30000", Allowed: "500 or more",
+			Doc: "until a slow follower is not in sync any more; Kafka's default is 30000",
+		},
 		{
 			Name: optProducer, Default: ownProducer, Allowed: ownProducer + ", or " + javaAt + "VERSION",
 			Doc: "who sends: assay's own client, or Apache's Java producer, which needs batch=1",
 		},
 		{Name: optReplicas, Default: auto, Allowed: "1 to the number of brokers, or auto", Doc: "replicas of each partition; auto: one on each broker"},
-		{Name: optRetries, Default: "0", Allowed: "0 to 1000", Swarm: []string{"0", "0", "0", "5"}, Doc: "how often a producer repeats a send that was refused or not answered"},
+		{
+			Name: optRetries, Default: "0", VendorDefault: "2147483647", Allowed: "0 to 1000", Swarm: []string{"0", "0", "0", "5"},
+			Doc: "how often a producer repeats a send that was refused or not answered",
+		},
 		{Name: optUnclean, Default: "false", Values: yesNo, Swarm: []string{"false", "false", "false", "true"}, Doc: "a replica that is not in sync may lead, if no other can"},
 	}
 }

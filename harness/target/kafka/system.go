@@ -162,19 +162,18 @@ func (s *system) properties(n harness.NodeID, data string) []byte {
 		"node.id": string(n[1:]), "process.roles": strings.Join(roles, ","), "listeners": strings.Join(listeners, ","),
 		"controller.quorum.voters": strings.Join(quorum, ","), "controller.listener.names": "CONTROLLER", "log.dirs": data,
 		optSession: s.settings.all[optSession], optLag: s.settings.all[optLag], optFetch: s.settings.all[optFetch],
-		"broker.heartbeat.interval.ms": strconv.FormatInt(min(s.settings.session.Milliseconds()/6, 2000), 10),
-		"auto.create.topics.enable":    "false",
-		// By default a broker ends if it reaches no controller for a minute, as during a long fault.
-		"initial.broker.registration.timeout.ms": "86400000",
-		// Several nodes share this machine.
-		"num.network.threads": "1", "num.io.threads": "4", "log.cleaner.dedupe.buffer.size": "4194304",
+		// The offsets topic takes the brokers' defaults, so these make it as durable as the run's topic.
+		optInSync: s.settings.all[optInSync], optUnclean: s.settings.all[optUnclean],
+		"log.flush.interval.messages": s.settings.all[optFlush],
 	}
 	if s.relays != nil && slices.Contains(s.brokers, n) {
 		all["listeners"] += ",JAVA://" + s.place.Addr(n, portJava)
 		all["advertised.listeners"] = listeners[0] + ",JAVA://" + s.relays.of[n].Addr().String()
 		all["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,JAVA:PLAINTEXT"
 	}
-	maps.Copy(all, s.settings.groupProperties())
+	for _, o := range append(s.settings.brokerOverrides(), s.settings.groupOverrides()...) {
+		all[o.Name] = o.Default
+	}
 	maps.Copy(all, s.settings.passed)
 	var b []byte
 	for _, key := range slices.Sorted(maps.Keys(all)) {

@@ -23,6 +23,7 @@ func Target() *target.Target {
 		Modes:        []target.Mode{{Name: "kraft", Doc: "replicas in sync, and a quorum of controllers", Sizes: []int{3}}},
 		Options:      options(),
 		Passes:       func(_, key string) bool { return property.MatchString(key) },
+		Overrides:    overrides,
 		Configure:    configure,
 		Server:       jars(),
 		New:          newSystem,

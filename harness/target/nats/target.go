@@ -46,6 +46,7 @@ func Target() *target.Target {
 		},
 		Only:        map[string]string{"batch": "1"},
 		Passes:      passes,
+		Overrides:   overrides,
 		Server:      server.Module{Name: "nats-server", Package: "github.com/nats-io/nats-server/v2", Default: version, Bytes: 50 << 20},
 		New:         newSystem,
 		Timeouts:    timeouts,

@@ -136,7 +136,7 @@ func (s *system) CreateTopic(ctx context.Context, t harness.Topic) error {
 	args := amqp.Table{"x-queue-type": s.cfg.Mode, "x-initial-cluster-size": int32(len(s.nodes))}
 	if s.cfg.Mode == ModeQuorum {
 		// By default, RabbitMQ 4 drops a message after 20 deliveries. Clients that time out cause those.
-		args = amqp.Table{"x-queue-type": s.cfg.Mode, "x-quorum-initial-group-size": int32(len(s.nodes)), "x-delivery-limit": int32(1 << 30)}
+		args = amqp.Table{"x-queue-type": s.cfg.Mode, "x-quorum-initial-group-size": int32(len(s.nodes)), "x-delivery-limit": int32(deliveryLimit)}
 	}
 	c := &client{system: s, dial: s.at.Dial}
 	defer c.Close()

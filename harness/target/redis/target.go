@@ -49,6 +49,7 @@ func Target() *target.Target {
 			histories.Enqueue, histories.Dequeue, histories.Get, histories.Put, histories.CAS,
 		},
 		Passes:      passes,
+		Overrides:   overrides,
 		Server:      server.Conda{Installed: server.Installed{Name: "redis-server", Install: "apt-get install redis-server, or brew install redis"}, Bytes: 15 << 20},
 		New:         newSystem,
 		Timeouts:    timeouts,
@@ -63,7 +64,7 @@ func Target() *target.Target {
 func options() []harness.Option {
 	return []harness.Option{
 		server.Option(version),
-		{Name: optAppendOnly, Default: "yes", Values: []string{"yes", "no"}, Doc: "nodes log every write to a file"},
+		{Name: optAppendOnly, Default: "yes", VendorDefault: "no", Values: []string{"yes", "no"}, Doc: "nodes log every write to a file"},
 		{Name: optFsync, Default: everySecond, Values: []string{always, everySecond, "no"}, Swarm: []string{always, always, everySecond}, Doc: "when that file is synced"},
 		{Name: optWait, Default: "0", Allowed: "0 to the number of replicas", Swarm: []string{"0", "1"}, Doc: "replicas that WAIT waits for, after each write"},
 		{Name: optWaitAOF, Default: "0", Allowed: "0 to the number of nodes", Doc: "nodes whose sync WAITAOF waits for, with the master; from Redis 7.2 on"},
@@ -150,10 +151,12 @@ func (s *system) directives(n harness.NodeID, dir string, values map[string]stri
 		return nil, fmt.Errorf("%s needs Redis 7.2 or newer, and this is %s: name another with --program", optWaitAOF, values[target.OptVersion])
 	}
 	host, port, err := net.SplitHostPort(s.at.Addr(n, portName))
-	// Protected mode refuses all but 127.0.0.1. A master would wait 5 s before each full sync.
 	all := []string{
-		"--bind", host, "--port", port, "--dir", dir, "--protected-mode", "no", "--repl-diskless-sync-delay", "0",
+		"--bind", host, "--port", port, "--dir", dir,
 		"--" + optAppendOnly, values[optAppendOnly], "--" + optFsync, values[optFsync],
+	}
+	for _, o := range overrides(target.Config{}) {
+		all = append(all, "--"+o.Name, o.Default)
 	}
 	for _, key := range passed.Of(options(), values) {
 		all = append(all, "--"+key, values[key])

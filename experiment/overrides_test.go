@@ -1,0 +1,41 @@
+//go:build linux
+
+package experiment_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/systems"
+)
+
+func TestRunsStateDeparturesFromVendorDefaults(t *testing.T) {
+	group := realSpec("kafka", "kraft", "")
+	group.Workload = "group"
+	for _, c := range []struct {
+		spec       experiment.Spec
+		has, lacks string
+	}{
+		{realSpec("kafka", "kraft", ""), "num.network.threads=1 (3)", "replica.fetch.min.bytes"},
+		{realSpec("kafka", "kraft", "acks=1"), "replica.fetch.min.bytes=1048576 (1)", "offsets.topic"},
+		{realSpec("kafka", "kraft", "num.network.threads=3"), "retries=0 (2147483647)", "num.network.threads"},
+		{group, "offsets.topic.num.partitions=1 (50)", "offsets.topic.replication.factor"},
+		{realSpec("rocketmq", "master-slave", ""), "brokerRole=SYNC_MASTER (ASYNC_MASTER)", "allAckInSyncStateSet"},
+		{realSpec("nats", "jetstream", ""), "num_replicas=3 (1)", "sync_interval"},
+		{realSpec("redis", "replication", ""), "appendonly=yes (no)", "appendfsync"},
+		{realSpec("rabbitmq", "quorum", ""), "x-delivery-limit=", "x-quorum-initial-group-size"},
+		{realSpec("etcd", "raft", ""), "none of etcd's defaults", "="},
+	} {
+		c.spec.Nodes, c.spec.Nemesis = 3, nil
+		note, err := systems.Catalog().OverridesNote(c.spec)
+		require.NoError(t, err)
+		assert.Contains(t, note, c.has)
+		assert.NotContains(t, note, c.lacks)
+	}
+	note, err := systems.Catalog().OverridesNote(experiment.Default())
+	require.NoError(t, err)
+	assert.Empty(t, note, "the reference broker has no vendor")
+}

@@ -1,0 +1,51 @@
+package kafka
+
+import (
+	"strconv"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// overrides implements target.Target.Overrides.
+func overrides(c target.Config) []harness.Option {
+	s, _ := parse(c) // Configure reports the error
+	all := append(s.brokerOverrides(), harness.Option{Name: optReplicas, Default: strconv.Itoa(s.replicas), VendorDefault: "1"})
+	if s.since(4, 0) {
+		all = append(all, harness.Option{Name: optLinger, Default: s.all[optLinger], VendorDefault: "5"})
+	}
+	if c.Options["protocol"] != "" { // only the group workload has this option
+		all = append(all, s.groupOverrides()...)
+	}
+	return all
+}
+
+// brokerOverrides returns the broker properties that differ from Kafka's defaults.
+func (s *settings) brokerOverrides() []harness.Option {
+	heartbeat := strconv.FormatInt(min(s.session.Milliseconds()/6, 2000), 10)
+	return []harness.Option{
+		{Name: "broker.heartbeat.interval.ms", Default: heartbeat, VendorDefault: "2000"},
+		{Name: "auto.create.topics.enable", Default: "false", VendorDefault: "true"},
+		// A broker exits if it reaches no controller in this time, as during a long fault.
+		{Name: "initial.broker.registration.timeout.ms", Default: "86400000", VendorDefault: "60000"},
+		// Several nodes share this machine.
+		{Name: "num.network.threads", Default: "1", VendorDefault: "3"},
+		{Name: "num.io.threads", Default: "4", VendorDefault: "8"},
+		{Name: "log.cleaner.dedupe.buffer.size", Default: "4194304", VendorDefault: "134217728"},
+	}
+}
+
+// groupOverrides is like brokerOverrides, for the properties that affect only consumer groups.
+func (s *settings) groupOverrides() []harness.Option {
+	session, heartbeat := s.all[optGroupSession], strconv.FormatInt(s.groupSession.Milliseconds()/6, 10)
+	return []harness.Option{
+		{Name: "offsets.topic.replication.factor", Default: strconv.Itoa(s.replicas), VendorDefault: "3"},
+		{Name: "offsets.topic.num.partitions", Default: "1", VendorDefault: "50"},
+		{Name: optGroupSession, Default: session, VendorDefault: "45000"},
+		{Name: "group.consumer.min.session.timeout.ms", Default: session, VendorDefault: "45000"},
+		{Name: "group.min.session.timeout.ms", Default: session, VendorDefault: "6000"},
+		{Name: "group.consumer.heartbeat.interval.ms", Default: heartbeat, VendorDefault: "5000"},
+		{Name: "group.consumer.min.heartbeat.interval.ms", Default: heartbeat, VendorDefault: "5000"},
+		{Name: "group.initial.rebalance.delay.ms", Default: "100", VendorDefault: "3000"},
+	}
+}

@@ -1,0 +1,17 @@
+package nats
+
+import (
+	"strconv"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// overrides implements target.Target.Overrides. They are settings of streams and of the queue
+// workload's consumer; the server keeps its defaults.
+func overrides(c target.Config) []harness.Option {
+	return []harness.Option{
+		{Name: optReplicas, Default: strconv.Itoa(c.Nodes), VendorDefault: "1"},
+		{Name: "ack_wait", Default: ackWait.String(), VendorDefault: "30s"},
+	}
+}
