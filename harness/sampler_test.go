@@ -74,7 +74,8 @@ func TestHangingObserverDelaysNoFault(t *testing.T) {
 		}))
 		require.NoError(t, r.err)
 		const firstSample = 2000
-		require.Equal(t, ms(observedRun(t, 12*time.Second).strikes()[0].From)+firstSample, ms(r.strikes()[0].From))
+		unobserved := observedRun(t, 12*time.Second)
+		require.Equal(t, ms(unobserved.strikes()[0].From)+firstSample, ms(r.strikes()[0].From))
 		require.Len(t, histories.EventsOf(r.h).Observations, 2, "the sample applies to both partitions")
 	})
 }
