@@ -81,6 +81,14 @@ func (o *operator) ObservePartitions(ctx context.Context) (all []histories.Obser
 	// The other requests name the topic, and a deleted topic's name may be in use again.
 	v.parts = slices.DeleteFunc(v.parts, func(p *partition) bool { return !p.living || p.Partition < 0 })
 	logs := observe.Each(ctx, v.answered(), func(n harness.NodeID) (brokerLogs, error) { return o.askLogs(lasting, v, n) })
+	// A new leader needs further round trips. It is asked alone, or it would count as a slow node.
+	for n, known := range logs {
+		led := slices.DeleteFunc(slices.Clone(v.parts), func(p *partition) bool { return p.leader() != n })
+		known.terms = observe.Each(ctx, []harness.NodeID{n}, func(harness.NodeID) (map[place][]histories.TermStart, error) {
+			return o.seen.askTerms(lasting, o.observing(n), led), nil
+		})[n]
+		logs[n] = known
+	}
 	for _, p := range v.parts {
 		all = append(all, o.seen.observation(p, logs, asked))
 	}
@@ -98,7 +106,6 @@ func (o *operator) askLogs(ctx context.Context, v *view, n harness.NodeID) (logs
 	if len(logs.ends) > 0 {
 		logs.starts, _ = listOffsets(ctx, b, hosted, histories.Earliest)
 	}
-	logs.terms = o.seen.askTerms(ctx, b, slices.DeleteFunc(hosted, func(p *partition) bool { return p.leader() != n }))
 	return logs, nil
 }
 
