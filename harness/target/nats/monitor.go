@@ -112,9 +112,6 @@ func (s *system) get(ctx context.Context, n harness.NodeID, path string, to any)
 
 // monitor asks a node about its own replicas.
 func (s *system) monitor(ctx context.Context, n harness.NodeID) view {
-	if slices.Contains(harness.Silent(ctx), n) {
-		return view{err: errors.New("it is down or paused")}
-	}
 	var jsz struct {
 		Disabled bool
 		Config   syncConfig
@@ -196,10 +193,18 @@ func (s *system) survey(ctx context.Context, details ...func(context.Context, ha
 		})
 	}
 	wg.Wait()
-	all := survey{views: make(map[harness.NodeID]view), streams: make(map[string]streamInfo)}
+	byNode := make(map[harness.NodeID]view)
 	for i, n := range s.nodes {
-		all.views[n] = views[i]
-		for name, is := range views[i].streams {
+		byNode[n] = views[i]
+	}
+	return s.combine(byNode)
+}
+
+// combine finds the leader's description of each stream among the views.
+func (s *system) combine(views map[harness.NodeID]view) survey {
+	all := survey{views: views, streams: make(map[string]streamInfo)}
+	for _, n := range s.nodes {
+		for name, is := range views[n].streams {
 			best := all.streams[name]
 			if s.leads(n, &is) && is.State.Last >= best.State.Last { // a former leader has less
 				best = is

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/internal/observe"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -19,7 +20,15 @@ var (
 // ObservePartitions implements harness.PartitionObserver. A replica's end is the last sequence that
 // it has applied; its Raft log may hold more. NATS does not expose the first sequence of a term.
 func (s *system) ObservePartitions(ctx context.Context) (observed []histories.Observation) {
-	all := s.survey(ctx, s.readRaft)
+	ctx, cancel := context.WithTimeout(ctx, surveyTime)
+	defer cancel()
+	all := s.combine(observe.Each(ctx, s.nodes, func(n harness.NodeID) (view, error) {
+		v := s.monitor(ctx, n)
+		if v.err == nil {
+			s.readRaft(ctx, n, &v)
+		}
+		return v, v.err
+	}))
 	for _, name := range slices.Sorted(maps.Keys(all.streams)) {
 		part, ok := s.partitionOf(name)
 		if !ok {
