@@ -101,6 +101,8 @@ type ClusterConfig struct {
 	Run *histories.Run
 	// Trace asks for more detailed logs of the nodes. It must not change what the nodes do.
 	Trace bool
+
+	warn func(text string) // adds a warning to the result; may be nil
 }
 
 // CleanOptions say what Environment.Clean removes.

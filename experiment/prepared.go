@@ -56,7 +56,10 @@ func (p *prepared) needsServer() bool {
 // cluster creates the cluster of a run without starting it. The returned function releases its
 // resources.
 func (p *prepared) cluster(run *histories.Run, trace bool) (harness.Cluster, func() error, error) {
-	c, closeIt, err := p.env.New(ClusterConfig{Target: p.target, Config: p.config, Options: p.envOptions, Seed: p.Seed, Run: run, Trace: trace})
+	c, closeIt, err := p.env.New(ClusterConfig{
+		Target: p.target, Config: p.config, Options: p.envOptions, Seed: p.Seed, Run: run, Trace: trace,
+		warn: func(text string) { p.warnings = append(p.warnings, text) },
+	})
 	if closeIt == nil {
 		closeIt = func() error { return nil }
 	}

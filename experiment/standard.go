@@ -191,6 +191,15 @@ func localEnvironment() Environment {
 	}
 }
 
+// forwardWarning shows the log attribute "warning" with the verdict. An environment may use that
+// attribute only from the goroutine that starts the cluster.
+func (c *ClusterConfig) forwardWarning(_ []string, a slog.Attr) slog.Attr {
+	if a.Key == "warning" && c.warn != nil {
+		c.warn(a.Value.String())
+	}
+	return a
+}
+
 // realCluster returns the New of an environment in real time. build gets the ID of the run, the
 // directory for the nodes' logs, and the log of the environment.
 func realCluster(build func(c ClusterConfig, id, logs string, log *slog.Logger) (harness.Cluster, error)) func(ClusterConfig) (harness.Cluster, func() error, error) {
@@ -203,7 +212,7 @@ func realCluster(build func(c ClusterConfig, id, logs string, log *slog.Logger) 
 		if err != nil {
 			return nil, nil, fmt.Errorf("the log of the environment: %w", err)
 		}
-		log := slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		log := slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: c.forwardWarning}))
 		cluster, err := build(c, runID(c.Run), c.Run.NodesDir(), log)
 		return cluster, f.Close, err
 	}

@@ -40,7 +40,8 @@ func Form(ctx context.Context, sys *target.System, nodes Resetter, log *slog.Log
 		if attempt == formAttempts {
 			return fmt.Errorf("no cluster formed in %d attempts (%v): %w", attempt, time.Since(start).Round(time.Second), err)
 		}
-		log.Warn("no cluster formed; restarting all nodes with empty disks", "attempt", attempt, "after", limit, "err", err)
+		warning := fmt.Sprintf("no cluster formed within %v, so all nodes were restarted with empty disks (%v)", limit, err)
+		log.Warn("retrying the start", "attempt", attempt, "warning", warning) // shown with the verdict
 		if err := reset(ctx, nodes, sys.Nodes); err != nil {
 			return fmt.Errorf("restart the cluster: %w", err)
 		}
