@@ -1,0 +1,14 @@
+title: sync_interval=always does not sync the directory of a new block
+kind: bug
+run: --nodes 1 --time 2s --rate 60 --set sync_interval=always --set disk.writeback=never
+plan:
+  strikes: [{fault: "power:all", at: 1500ms, for: 100ms}]
+shows: [lost-write]
+symptom: messages lost
+bad: {target: nats@2.15.3, label: disk=posix, run: --set disk=posix, seen: 9/10}
+fixed: {target: nats@2.15.3, label: disk=ext4, run: --set disk=ext4, seen: 0/10}
+why: >-
+  The server syncs each message block, but not the directory in which it created the block. POSIX
+  allows a power loss to remove such a file. ext4 keeps it, because the sync commits the journal.
+taught: >-
+  A new file is durable only after its directory is synced.
