@@ -126,6 +126,7 @@ func (f *fakeNet) answer(s *fakeServer, q *command) (a *command, frozen bool) {
 			a.Body = s.log[at].Body
 		}
 	case reqDLedgerGet:
+		a.Code = codeDLedger
 		var request struct{ BeginIndex int }
 		if json.Unmarshal(q.Body, &request) == nil && request.BeginIndex < len(s.log) {
 			a.Body, _ = json.Marshal(map[string]any{"entries": s.log[request.BeginIndex:][:1]})

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/internal/observe"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -53,9 +54,7 @@ func (c *cluster) ObservePartitions(ctx context.Context) (all []histories.Observ
 			q := c.queueIn(t, i)
 			o := observation(q, replicas[q.group])
 			o.Part = t.First + int32(i)
-			for _, n := range c.groups[q.group] {
-				o.Replicas = append(o.Replicas, string(n))
-			}
+			o.Replicas = observe.Names(c.groups[q.group])
 			if set, ok := sets[c.names[q.group]]; ok {
 				c.addSyncState(&o, set)
 			}
@@ -158,7 +157,7 @@ func (c *cluster) fileParts(file string) (parts []int32, unrelated bool) {
 	_, inQueues, isQueue := strings.Cut(file, "/consumequeue/")
 	if !isQueue {
 		keyIndex, _ := path.Match("store-*/index/*", file) // it serves only look-ups by key
-		return nil, keyIndex || strings.HasPrefix(file, "logs/")
+		return nil, keyIndex || strings.HasPrefix(file, "logs/") || path.Ext(file) == ".so"
 	}
 	for _, t := range c.made() {
 		for i := range t.Partitions {

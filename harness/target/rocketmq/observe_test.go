@@ -144,6 +144,7 @@ func TestFileParts(t *testing.T) {
 		"store-0/consumequeue/log-2/0/000": "[] true",
 		"store-0/index/2026":               "[] true",
 		"store-0/dledger-n1/index/000":     "[] false",
+		"librocksdbjni1.so":                "[] true",
 		"store-0/commitlog/000":            "[] false",
 	} {
 		require.Equal(t, want, fmt.Sprint(s.FileParts(file)), file)

@@ -98,8 +98,12 @@ func (s *system) dledgerTerm(ctx context.Context, toBroker *conn, b broker) *ter
 // entry reads one entry from the DLedger port of a leader.
 func (c *conn) entry(ctx context.Context, n harness.NodeID, index int64) (dledgerEntry, error) {
 	request, _ := json.Marshal(map[string]any{"group": groupName, "remoteId": n, "beginIndex": index}) // cannot fail
+	frame, err := c.call(ctx, command{Code: reqDLedgerGet, Body: request})
+	if err != nil && !refused(err, codeDLedger) {
+		return dledgerEntry{}, err
+	}
 	var response struct{ Entries []dledgerEntry }
-	if err := c.get(ctx, command{Code: reqDLedgerGet, Body: request}, &response); err != nil {
+	if err := json.Unmarshal(frame.Body, &response); err != nil {
 		return dledgerEntry{}, err
 	}
 	if len(response.Entries) == 0 {

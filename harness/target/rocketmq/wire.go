@@ -61,6 +61,8 @@ const (
 	codePullMoved    = 21
 	codeNoOffset     = 22
 	codeNoGroup      = 26
+
+	codeDLedger = 200 // of every response from DLedger, which has its own status in the body
 )
 
 const flagResponse = 1
