@@ -28,7 +28,7 @@ func TestOutsideViewAgreesWithEventLogs(t *testing.T) {
 		spec.Mode, spec.Time, spec.Rate = modes[(i+1)%len(modes)], 30*time.Second, 50
 		t.Run(fmt.Sprintf("%s-%d", spec.Mode, spec.Seed), func(t *testing.T) {
 			t.Parallel()
-			spec.Store = t.TempDir()
+			spec.Store, spec.Keep = t.TempDir(), KeepAlways
 			inside, err := Standard().Run(t.Context(), spec, Hooks{})
 			require.NoError(t, err)
 			checkFromOutside(t, inside)

@@ -28,6 +28,7 @@ type ack struct {
 	*recorded.Send
 	survived bool  // at that offset
 	outlived bool  // by a later message of its term
+	lowest   int64 // offset of this ack and all later ones
 	handover int64 // when another node next acknowledged a send
 }
 
@@ -59,7 +60,8 @@ func newLogEvidence(r *reach, p *recorded.Part) *logEvidence {
 	}
 	for _, i := range p.Sends {
 		if s := &r.run.Sends[i]; s.Type == histories.OK && s.Offset != histories.Unset {
-			e.acks = append(e.acks, ack{Send: s, survived: r.run.InTruth(i) && !r.run.Moved(i), handover: histories.Never})
+			survived := r.run.InTruth(i) && !r.run.Moved(i)
+			e.acks = append(e.acks, ack{Send: s, survived: survived, lowest: s.Offset, handover: histories.Never})
 		}
 	}
 	e.linkAcks()
@@ -71,7 +73,7 @@ func (e *logEvidence) linkAcks() {
 	highest, latest := int64(-1), int64(-1) // offset and invocation of the survivors in the rest of the term
 	for i := len(e.acks) - 2; i >= 0; i-- {
 		a, next := &e.acks[i], &e.acks[i+1]
-		a.handover = next.handover
+		a.handover, a.lowest = next.handover, min(a.lowest, next.lowest)
 		if a.Node != next.Node {
 			a.handover = next.Return
 		}
@@ -137,8 +139,11 @@ func (e *logEvidence) firstAbsence(m *recorded.Send) absence {
 		present = max(present, served.Get(m.Value))
 	}
 	for _, a := range e.acksFrom(present) {
+		if a.lowest > m.Offset || a.Return >= first.at {
+			break
+		}
 		// A deposed leader also assigns low offsets, but its messages do not survive.
-		if a.Call > present && a.Offset <= m.Offset && (a.survived || a.Node == m.Node && a.Node != "") && a.Return < first.at {
+		if a.Call > present && a.Offset <= m.Offset && (a.survived || a.Node == m.Node && a.Node != "") {
 			first = absence{a.Return, a.Node}
 			break
 		}
@@ -146,7 +151,7 @@ func (e *logEvidence) firstAbsence(m *recorded.Send) absence {
 	reads := e.part.Reads
 	for _, i := range reads[sort.Search(len(reads), func(i int) bool { return e.run.Reads[reads[i]].Return > present }):] {
 		r := &e.run.Reads[i]
-		if r.Return >= first.at {
+		if r.Return >= first.at || m.Offset >= e.end {
 			break
 		}
 		if r.Call > present && e.skips(r, m) {

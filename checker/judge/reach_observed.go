@@ -200,5 +200,7 @@ func (e *logEvidence) onDisk(m *recorded.Send, s *histories.Strike, node string)
 			return true
 		}
 	}
-	return slices.ContainsFunc(s.Held, func(h histories.Held) bool { return h.Node == node && h.Part == m.Part && h.Flushed > m.Offset })
+	return slices.ContainsFunc(s.Held, func(h histories.Held) bool {
+		return h.Node == node && h.Part == m.Part && h.Flushed > m.Offset
+	})
 }
