@@ -20,11 +20,13 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/external"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/kafka"
 	"github.com/assay-project/assay/histories"
 )
 
 const (
 	partitions = 2
+	unclean    = "unclean.leader.election.enable"
 	foreign    = 7 // the value of other writers' messages
 )
 
@@ -37,6 +39,7 @@ type fake struct {
 	seen  chan string
 
 	copies string // its option; "leader": it acknowledges before a follower has a message
+	kafka  bool   // it has Kafka's guarantee instead, with unclean elections assumed
 
 	mu      sync.Mutex
 	topics  []string // that exist
@@ -105,12 +108,16 @@ func (f *fake) lose() {
 
 func (f *fake) target() *target.Target {
 	return &target.Target{
-		Name: "fake", Modes: []target.Mode{{Name: "one"}}, Options: []harness.Option{{Name: "copies", Default: "1"}}, Only: map[string]string{"deaths": "0"},
+		Name: "fake", Modes: []target.Mode{{Name: "one"}}, Options: []harness.Option{{Name: "copies", Default: "1"}, {Name: unclean, Default: "false"}},
+		Only: map[string]string{"deaths": "0"},
 		New: func(target.Config, target.Place) (*target.System, error) {
 			return nil, errors.New("it only runs already")
 		},
 		Attach: f.attach,
 		Promise: func(c target.Config) (contract.Promise, error) {
+			if f.kafka {
+				return kafka.Target().Promise(c)
+			}
 			if c.Options["copies"] == "leader" {
 				return contract.Promise{Groups: 1, Permitted: contract.OnFailover(contract.AckFull)}, nil
 			}
@@ -124,6 +131,9 @@ func (f *fake) attach(_ context.Context, _ target.Config, r target.Remote) (*tar
 	return &target.Attached{
 		Inspect: func(context.Context) (found target.Found, err error) {
 			found = target.Found{Nodes: f.nodes, Options: map[string]string{"copies": cmp.Or(f.copies, "2")}, Partitions: partitions}
+			if f.kafka {
+				found.Options[unclean], found.Sources = "true", map[string]histories.Source{unclean: histories.SourceAssumed}
+			}
 			if r.Existing {
 				f.with(func() { found.Ends = []int64{int64(len(f.logs[0])), int64(len(f.logs[1]))} })
 			}

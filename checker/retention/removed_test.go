@@ -1,0 +1,54 @@
+package retention_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/retention"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+// In each case, messages 10 and 11 are acknowledged at offsets 0 and 1, and all is removed later.
+func TestRemovedMessagesAreVerified(t *testing.T) {
+	poll := func(b *histtest.Builder, values ...int64) { from(b.Poll(2, 0, 0), 0, values...) }
+	replace := func(b *histtest.Builder) { poll(b, 10, 11); b.Send(1, 0, 12).OK(1) }
+	for name, c := range map[string]struct {
+		build func(*histtest.Builder)
+		want  checker.Verdict
+	}{
+		"read":               {func(b *histtest.Builder) { poll(b, 10, 11) }, checker.Valid},
+		"never read":         {func(b *histtest.Builder) { poll(b, 10) }, checker.Unknown},
+		"duplicated":         {func(b *histtest.Builder) { poll(b, 10, 11, 11) }, checker.Unknown},
+		"phantom":            {func(b *histtest.Builder) { poll(b, 10, 11, 99) }, checker.Unknown},
+		"acknowledged twice": {replace, checker.Unknown},
+		"replaced":           {func(b *histtest.Builder) { replace(b); poll(b, 10, 12) }, checker.Invalid},
+	} {
+		b := histtest.New()
+		aged(b, 2)
+		c.build(b)
+		from(b.Final(3, 0, 0), 3)
+		run := recorded.Of(b.History())
+		res := retention.New(run, contract.Retention{Removes: true, Verify: true}, 1).Check(t.Context(), run)
+		require.Equal(t, c.want, res.Verdict, name)
+		if c.want == checker.Invalid {
+			require.Len(t, res.Anomalies, 1)
+			require.Equal(t, []int64{11}, res.Anomalies[0].Values)
+		}
+	}
+}
+
+func TestDoubtMakesAnEarlyRemovalUndecided(t *testing.T) {
+	b := histtest.New()
+	aged(b, 2)
+	from(b.Final(3, 0, 0), 1, 11)
+	run := recorded.Of(b.History())
+	for doubt, want := range map[string]checker.Verdict{"": checker.Invalid, "the topic is shared": checker.Unknown} {
+		res := retention.New(run, contract.Retention{Removes: true, Bytes: -1, Age: -1, Doubt: doubt}, 1).Check(t.Context(), run)
+		require.Equal(t, want, res.Verdict)
+		require.Contains(t, res.Reason, doubt)
+	}
+}
