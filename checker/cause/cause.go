@@ -110,8 +110,8 @@ type inquiry struct {
 	run      *recorded.Run
 	j        *judge.Judgement
 	system   System
-	views    map[int32]*partitionView // built on demand, like queue
-	queue    map[int64]*queued
+	views    map[int32]*partitionView // built on demand, like writes
+	writes   map[int64]*write
 	options  map[string]string
 	listed   map[kind][]*checker.Anomaly
 	retained map[*checker.Anomaly]bool    // found by the checker of retention
@@ -259,7 +259,9 @@ func (q *inquiry) tell(a *checker.Anomaly, isExcluded bool) *story {
 		t = q.traced(a)
 	}
 	if q.trace == nil && a.Class == checker.LostWrite && !q.retained[a] {
-		t = q.observed(a)
+		if t = q.observed(a); t != nil && isExcluded {
+			t.remedy = "" // the settings in force should have prevented it
+		}
 	}
 	switch {
 	case t != nil && t.loss && q.lost && a.Class != checker.LostWrite:

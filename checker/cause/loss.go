@@ -229,7 +229,9 @@ func (l *loss) rise() (how string, chosen bool) {
 	}):
 		return "promoted by force", true
 	case t.Unclean:
-		return "elected uncleanly" + brackets(allowed), true
+		// The election of the last known leader (KIP-966) is reported as unclean, but nobody chose it.
+		disabled := l.setting(t.From, "unclean.leader.election.enable=false") != ""
+		return "elected uncleanly" + brackets(allowed), !disabled
 	case l.group.Elects:
 		return elected, false
 	}

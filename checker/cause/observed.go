@@ -32,7 +32,7 @@ type observedLoss struct {
 func (q *inquiry) observed(a *checker.Anomaly) *story {
 	s := q.sendOf(a)
 	if s == nil {
-		return q.lostFromQueue(a)
+		return q.lostEverywhere(a, histories.Never)
 	}
 	view := q.viewOf(s.Part)
 	if s = view.attributed(s, q.run.Timeline); s.Offset == histories.Unset || s.Node == "" {
@@ -43,7 +43,14 @@ func (q *inquiry) observed(a *checker.Anomaly) *story {
 		quorum: q.options["min.insync.replicas"] == "",
 	}}
 	l.claim.Node = s.Node
+	if view.refutesAck(s, q.run.Timeline) {
+		return nil
+	}
+	replicated := s.Full() && q.system.Copies > 1
 	if l.end = l.view.rollback(s, q.run.Timeline); l.end == nil {
+		if replicated {
+			return q.lostEverywhere(a, histories.Never)
+		}
 		return nil
 	}
 	if q.run.Timeline.Any(l.window(), timeline.On(l.end.leader), opaque, startedSince(s)) {
@@ -51,6 +58,9 @@ func (q *inquiry) observed(a *checker.Anomaly) *story {
 	}
 	l.gather()
 	if l.name = l.commonCause(); l.name == NotKnown {
+		if replicated && !l.forced() && !l.unclean {
+			return q.lostEverywhere(a, l.end.to)
+		}
 		return nil
 	}
 	l.describe()
@@ -85,6 +95,8 @@ func (l *observedLoss) gather() {
 			l.minCopies = max(2, l.minCopies)
 		}
 	}
+	reached := slices.DeleteFunc(slices.Clone(l.replicas), func(r replica) bool { return r.lacked })
+	l.minCopies = min(l.minCopies, len(reached)) // evidence outranks the guarantee
 }
 
 func (l *observedLoss) forced() bool { return l.promotion != nil && l.promotion.Promote.Forced }
@@ -154,7 +166,8 @@ func (l *observedLoss) damagedWhileAway() bool {
 	return !slices.ContainsFunc(l.view.samplesFrom(from), func(o histories.Observation) bool {
 		own, leader := o.Log(writer), o.Log(o.Leader)
 		follows := slices.Contains(o.ISR, writer) || own != nil && leader != nil && own.End == leader.End
-		return o.Answered < k.From && o.Leader != writer && follows
+		return o.Answered < k.From && o.Leader != writer && follows &&
+			!l.run.Timeline.Any(timeline.At(o.Asked), timeline.On(writer))
 	})
 }
 

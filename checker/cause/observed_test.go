@@ -28,6 +28,8 @@ type failover struct {
 	dropped     *histories.Dropped
 	followerEnd int64 // of n2 after the fault; -1: not observed
 	leader      string
+	unstored    bool // n1 is seen without the message before the fault
+	violation   bool // the guarantee forbids the loss
 	survivor    bool // n1 acknowledges another message, which is not lost
 	options     map[string]string
 }
@@ -40,6 +42,10 @@ func (f failover) explain(t *testing.T) judge.Cause {
 		s.Send(1, 0, 9).Info()
 		final = []int64{9, 8}
 	}
+	if f.unstored {
+		o := histories.Observation{Asked: 15e8, Answered: 15e8, Leader: "n1", Logs: []histories.ReplicaLog{{Node: "n1"}}}
+		s.At(1500 * time.Millisecond).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
+	}
 	s.strikes(2*time.Second, f.fault, f.harm, "n1")
 	s.History()[len(s.History())-1].Event.Dropped = f.dropped
 	if f.followerEnd >= 0 {
@@ -48,6 +54,9 @@ func (f failover) explain(t *testing.T) judge.Cause {
 	s.observes(4*time.Second, f.leader, 0, histories.TermStart{Epoch: 2, Leader: f.leader})
 	s.events = nil
 	run, j := s.judged(t, final...)
+	for i := range j.Anomalies {
+		j.Anomalies[i].Permitted = !f.violation
+	}
 	return cause.Explain(run, j, cause.System{
 		Options: f.options,
 		Remedies: contract.Remedies{
@@ -55,6 +64,22 @@ func (f failover) explain(t *testing.T) judge.Cause {
 		},
 		Quote: func(span cause.LogSpan) string { return "line of " + span.Node },
 	})[0]
+}
+
+func TestPowerLossAfterWhichNoNodeLeads(t *testing.T) {
+	files := []histories.DroppedFile{{Node: "n1", Bytes: 100}, {Node: "n2", Bytes: 100}}
+	for damaged, want := range map[int]string{1: cause.NotKnown, 2: cause.NeverFlushed} {
+		s := newScene()
+		s.At(2 * time.Second).Did(histories.NewInject("power", histories.Event{Strike: 1, Harm: histories.HarmUnsynced}, "n1", "n2"))
+		heal := histories.NewHeal("power", 1, "n1", "n2")
+		heal.Event.Dropped = &histories.Dropped{Nodes: []string{"n1", "n2"}, Files: files[:damaged]}
+		s.At(3 * time.Second).Did(heal)
+		s.events = nil
+		run, j := s.judged(t)
+		system := cause.System{Options: map[string]string{"sync": "2m"}, Copies: 2}
+		system.Remedies.Flush = []string{"sync=always"}
+		require.Equal(t, want, cause.Explain(run, j, system)[0].Name)
+	}
 }
 
 func TestCausesWithoutEventLogs(t *testing.T) {
@@ -73,6 +98,8 @@ func TestCausesWithoutEventLogs(t *testing.T) {
 			cause.CutOff, "unclean=false", "elected uncleanly (unclean=true)"},
 		"the new leader was seen with it": {kill, func(f *failover) { f.followerEnd = 1 }, cause.NotKnown, "", "not known"},
 		"a later message survived":        {kill, func(f *failover) { f.survivor = true }, cause.NotKnown, "", "not known"},
+		"the leader never stored it":      {kill, func(f *failover) { f.unstored = true }, cause.NotKnown, "", "not known"},
+		"a violation has no remedy":       {kill, func(f *failover) { f.violation = true }, cause.CutOff, "", "never had it"},
 		"a kill destroys nothing":         {kill, func(f *failover) { f.leader = "n1" }, cause.NotKnown, "", "not known"},
 
 		"the only copy is wiped":        {wipe, same, cause.NeverCopied, "isr=2", "its disk was wiped at 2.0 s"},

@@ -23,6 +23,7 @@ const (
 type replica struct {
 	node     string
 	possible []outcome
+	lacked   bool              // evidence shows that the message never reached it
 	damage   *histories.Strike // the first fault that can have destroyed its copy, or nil
 }
 
@@ -52,12 +53,20 @@ func (l *observedLoss) replicaOf(node string) replica {
 	case had || node == l.send.Node:
 		r.exclude(neverHad)
 	case lacked || l.unreachable(node):
-		r.possible = []outcome{neverHad}
+		r.possible, r.lacked = []outcome{neverHad}, true
+	case l.waitedFor(node):
+		r.exclude(neverHad)
 	}
 	if node == l.end.leader {
 		r.exclude(kept)
 	}
 	return r
+}
+
+// waitedFor reports whether the acknowledgement waited for the whole ISR, with a node in it.
+func (l *observedLoss) waitedFor(node string) bool {
+	before, after := l.view.isrAround(l.send.Node, l.send.Return)
+	return !l.quorum && l.send.Full() && l.ackSetting() == "" && slices.Contains(before, node) && slices.Contains(after, node)
 }
 
 // effectOf returns what a fault can have done to a node's copy, and whether it certainly did.

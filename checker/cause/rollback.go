@@ -23,8 +23,9 @@ type leaderEnd struct {
 // ack is an acknowledged message in the list of its leader.
 type ack struct {
 	*recorded.Send
-	tail     *recorded.Send // the first of the consecutive lost messages that include it; nil if it survived
-	survivor int64          // the highest offset that survived in the list so far, or -1
+	tail      *recorded.Send // the first of the consecutive lost messages that include it; nil if it survived
+	firstLost *recorded.Send // like tail, but whatever their offsets
+	survivor  int64          // the highest offset that survived in the list so far, or -1
 }
 
 // partitionView is what clients and observations show of one partition.
@@ -107,9 +108,9 @@ func (v *partitionView) addAcks(run *recorded.Run, p *recorded.Part) {
 		if list := v.acks[s.Node]; len(list) > 0 {
 			previous = list[len(list)-1]
 		}
-		a := ack{s, s, previous.survivor}
+		a := ack{s, s, cmp.Or(previous.firstLost, s), previous.survivor}
 		if end.survives {
-			a.tail, a.survivor = nil, max(a.survivor, s.Offset)
+			a.tail, a.firstLost, a.survivor = nil, nil, max(a.survivor, s.Offset)
 		} else if previous.tail != nil && (s.Offset == previous.Offset+1 || s.Call < previous.Return) {
 			a.tail = previous.tail
 		}
@@ -142,6 +143,24 @@ func (v *partitionView) attributed(s *recorded.Send, faults timeline.Timeline) *
 func (v *partitionView) acksUntil(node string, at int64) []ack {
 	list := v.acks[node]
 	return list[:sort.Search(len(list), func(i int) bool { return list[i].Return > at })]
+}
+
+// refutesAck reports whether a leader was seen without a message that it had acknowledged, before any
+// fault on it. No later fault is then the cause. Its last messages before a fault may not have been
+// sampled, so the first one that it lost in a row counts too.
+func (v *partitionView) refutesAck(s *recorded.Send, faults timeline.Timeline) bool {
+	list := v.acksUntil(s.Node, s.Return)
+	for _, m := range []*recorded.Send{s, cmp.Or(list[len(list)-1].firstLost, s)} {
+		for _, o := range v.samplesFrom(m.Return) {
+			if o.Leader != m.Node || faults.Any(timeline.Between(m.Call, o.Answered), timeline.On(m.Node)) {
+				break
+			}
+			if log := o.Log(m.Node); log != nil && !log.AtLeast && o.Asked > m.Return && log.End <= m.Offset {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // rollback returns the first evidence that a leader continued the log from below a lost message, or
