@@ -53,7 +53,7 @@ func TestLossWithUnknownBlame(t *testing.T) {
 	}, nil)
 	require.Regexp(t, `UNKNOWN \(exit 2\): 150 messages were lost; only the blame is unknown$`, plain)
 	for _, output := range []string{plain, page} {
-		require.Contains(t, output, "a loss of 2,871 of the 2,904 acknowledged messages would have been a violation")
+		require.Contains(t, output, "a loss of 2,871 of these 2,904 messages would have been a violation")
 		require.Contains(t, output, "acks=all")
 	}
 	require.Contains(t, plain, "n2 logged: <i>")

@@ -96,6 +96,9 @@ func (s *story) sampled(all []histories.Observation, m *moment, node string, h *
 	if !m.leads {
 		i--
 	}
+	for m.leads && i+1 < len(all) && all[i].Log(m.node) == nil && all[i+1].Leader == m.node {
+		i++ // the new leader had not answered yet
+	}
 	if i < 0 || i == len(all) || all[i].Log(node) == nil {
 		return
 	}
@@ -110,7 +113,11 @@ func (s *story) sampled(all []histories.Observation, m *moment, node string, h *
 		h.text = fmt.Sprintf("its term starts at offset %d", end)
 	}
 	// After a change of leader, an offset may hold another message.
-	sameTerm := !slices.ContainsFunc(s.moments, func(other moment) bool { return other.leads && other.at <= m.at })
+	var lastAck int64
+	for _, slot := range s.slots {
+		lastAck = max(lastAck, slot.To)
+	}
+	sameTerm := !slices.ContainsFunc(s.moments, func(other moment) bool { return other.leads && lastAck < other.at && other.at <= m.at })
 	for j, slot := range s.slots {
 		switch {
 		case o.Asked < slot.To: // the sample is older than the message

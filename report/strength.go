@@ -14,13 +14,13 @@ func strengthText(s *judge.Summary) string {
 	if n.Acknowledged == 0 {
 		return ""
 	}
-	all := text.Count(n.Acknowledged, "acknowledged message")
-	line := fmt.Sprintf("a loss of %s of the %s would have been a violation", text.Thousands(n.Protected), all)
+	all := text.Plural(n.Acknowledged, "this ", "these ") + text.Count(n.Acknowledged, "message")
+	line := fmt.Sprintf("a loss of %s of %s would have been a violation", text.Thousands(n.Protected), all)
 	switch n.Protected {
 	case 0:
-		line = "no loss among the " + all + " would have been a violation"
+		line = "no loss of " + all + " would have been a violation"
 	case n.Acknowledged:
-		line = "a loss of any of the " + all + " would have been a violation"
+		line = "a loss of any of " + all + " would have been a violation"
 	}
 	if n.Unread > 0 {
 		line += "; " + text.CountOf(n.Unread, "was", "were") + " never read back"

@@ -129,12 +129,15 @@ func (l *observedLoss) sampledOn(r *replica) (had, lacked bool) {
 	if r.damage != nil {
 		until = min(until, r.damage.From)
 	}
+	if l.stop != nil && l.end.leader == s.Node { // its followers may truncate as soon as it is back
+		until = min(until, l.stop.To)
+	}
 	see := func(at, end int64) {
 		had = had || end > s.Offset
 		lacked = lacked || end <= s.Offset && l.stop != nil && at > l.stop.From
 	}
 	for _, o := range l.view.samplesFrom(s.Return) {
-		if o.Answered > until || o.Leader != "" && o.Leader != s.Node {
+		if o.Answered >= until || o.Leader != "" && o.Leader != s.Node {
 			break
 		}
 		if log := o.Log(r.node); log != nil && o.Asked >= s.Return && (!log.AtLeast || log.End > s.Offset) {
@@ -165,14 +168,15 @@ func (v *partitionView) samplesFrom(at int64) []histories.Observation {
 // isrAround returns the last ISR that a leader was seen with before a time, and the first one after
 // it in the same term. Each is nil if it was not observed.
 func (v *partitionView) isrAround(leader string, at int64) (before, after []string) {
+	var epoch *int64
 	later := v.samplesFrom(at)
 	for _, o := range slices.Backward(v.samples[:len(v.samples)-len(later)]) {
 		if o.Leader == leader && o.ISR != nil {
-			before = o.ISR
+			before, epoch = o.ISR, o.Epoch
 			break
 		}
 	}
-	if len(later) > 0 && later[0].Leader == leader {
+	if len(later) > 0 && later[0].Leader == leader && (epoch == nil || later[0].Epoch == nil || *later[0].Epoch == *epoch) {
 		after = later[0].ISR
 	}
 	return before, after
