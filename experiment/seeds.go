@@ -102,6 +102,18 @@ func (p *prepared) sum(all []judge.Summary, asked Seeds) judge.Summary {
 	return sum
 }
 
+// addStrength adds the strength of one seed's verdict to a sum.
+func addStrength(sum *judge.Summary, one judge.Strength) {
+	total := &sum.Strength
+	total.Acknowledged += one.Acknowledged
+	total.Protected += one.Protected
+	total.Unread += one.Unread
+	total.LostInDoubt += one.LostInDoubt
+	if total.Acknowledged > 0 {
+		sum.Protected = new(float64(total.Protected) / float64(total.Acknowledged))
+	}
+}
+
 // sumUp adds summaries up: counts are added, the exit is the worst.
 func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 	sum := judge.Summary{
@@ -134,6 +146,7 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 		sum.Exit = judge.WorseExit(sum.Exit, s.Exit)
 		sum.Interrupted = sum.Interrupted || s.Interrupted
 		sum.Ops.Add(s.Ops)
+		addStrength(&sum, s.Strength)
 		sum.Rules = series.AddRules(sum.Rules, s.Rules)
 		sum.VirtualMS += s.VirtualMS
 		sum.CheckMS += s.CheckMS
