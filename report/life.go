@@ -66,7 +66,7 @@ func Life(h histories.Reader, value int64) (*MessageLife, error) {
 	for op := range run.Ops() {
 		switch {
 		case op.Process == histories.NemesisProcess:
-			if op.Index > first && op.Index < last {
+			if op.Index > first && op.Index < last && op.Fault != histories.NoteObserved {
 				l.add(LifeLine{Op: *op, Fault: true})
 			}
 		case l.again(op):

@@ -1,0 +1,16 @@
+package rabbitmq_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/harness"
+)
+
+func TestObservedLeaderHasTheHighestEpoch(t *testing.T) {
+	s, _ := fake(t, []string{"0 leader 1 9", "0 leader 2 9", "0 follower 3 9"}, nil)
+	seen := s.Operator.(harness.PartitionObserver).ObservePartitions(t.Context())
+	require.Equal(t, "n2", seen[0].Leader)
+	require.Empty(t, seen[0].Logs)
+}
