@@ -23,3 +23,12 @@ func (c Catalog) OverridesNote(s Spec) (string, error) {
 	}
 	return p.overridesNote(), nil
 }
+
+// EffectiveOptions returns the options of a spec, including those that its seed chooses.
+func (c Catalog) EffectiveOptions(s Spec) (map[string]string, error) {
+	p, err := c.prepare(s)
+	if err != nil {
+		return nil, err
+	}
+	return p.options, nil
+}

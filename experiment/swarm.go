@@ -21,6 +21,7 @@ import (
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/nemesis"
+	"github.com/assay-project/assay/workloads/log"
 )
 
 // Drawable returns the flags that Spec.Pinned can name. --nemesis swarm draws their values if they
@@ -182,6 +183,9 @@ func (d *drawing) set(env Environment) {
 		if _, twice := wanted[o.Name]; !given && !limited && !twice && o.In(d.mode) && len(o.Swarm) > 0 {
 			wanted[o.Name] = pick(d, "option "+o.Name, o.Swarm...)
 		}
+	}
+	if _, drawn := wanted[log.OptRemake]; drawn && confined(d.target, d.spec.Seed) {
+		wanted[log.OptRemake] = "never" // a deleted topic has no final read that could show a loss
 	}
 	d.fit(wanted)
 	clear(wanted)

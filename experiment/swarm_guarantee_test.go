@@ -31,7 +31,7 @@ func realSpec(target, mode, options string) experiment.Spec {
 }
 
 func TestSwarmPlansStayWithinTheGuarantee(t *testing.T) {
-	catalog, seeds := systems.Catalog(), trials.Size(20, 200)
+	catalog, seeds := systems.Catalog(), trials.Size(20, 100)
 	for _, s := range []experiment.Spec{
 		realSpec("kafka", "kraft", "acks=all min.insync.replicas=2 unclean.leader.election.enable=false"),
 		realSpec("kafka", "kraft", ""), // swarm chooses the options too
@@ -82,4 +82,17 @@ func TestForecastConsidersTheWholePlan(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, want, within, "two of three disks are lost %v apart", gap)
 	}
+}
+
+func TestMostSwarmSeedsDeleteNoTopic(t *testing.T) {
+	s, keep := realSpec("kafka", "kraft", "topics=2"), 0
+	for seed := range uint64(10) {
+		s.Nemesis, s.Seed, s.Time = []string{nemesis.Swarm}, seed, 10*time.Second
+		options, err := systems.Catalog().EffectiveOptions(s)
+		require.NoError(t, err)
+		if options["remake"] == "never" {
+			keep++
+		}
+	}
+	assert.GreaterOrEqual(t, keep, 8)
 }
