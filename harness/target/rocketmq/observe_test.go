@@ -98,6 +98,15 @@ func TestObserverIgnoresACorruptConsumeQueue(t *testing.T) {
 	require.Empty(t, observeOne(t, s).Terms)
 }
 
+func TestObserverOmitsAReusedRaftTerm(t *testing.T) {
+	f, s := afterFailover(t, modeDLedger)
+	f.with("n1", func(n1 *fakeServer) { n1.write(7, 1, 1, time.Now()) })
+	o := observeOne(t, s)
+	require.Equal(t, "n1", o.Leader)
+	require.Nil(t, o.Epoch)
+	require.Empty(t, o.Terms)
+}
+
 func TestControllerOverridesADeposedMaster(t *testing.T) {
 	f, s := afterFailover(t, modeController)
 	f.with("c1", func(c1 *fakeServer) { *c1 = *fakeController("n2:1", 3) })

@@ -58,7 +58,8 @@ func promise(c target.Config) (contract.Promise, error) {
 			t.copies = count(c.Options, optMinInSync)
 		}
 		rule = contract.All(
-			t.elections(allAck, c.Options[optUnclean] == "true"), onBrokers(exempt.ByHarm(t.electedDamaged, optFlush)),
+			uncleanElections(c.Options[optUnclean] == "true"), t.elections(allAck),
+			onBrokers(exempt.ByHarm(t.electedDamaged, optFlush)),
 			contract.Doubtful(contract.All(damagedController, afterDamage)),
 		)
 	default:
@@ -195,14 +196,11 @@ func (t terms) promotes(f contract.Facts) []contract.Permit {
 }
 
 // elections is the rule for a master that a controller elects. Any fault may cause an election.
-func (t terms) elections(allAck, unclean bool) contract.Rule {
+func (t terms) elections(allAck bool) contract.Rule {
 	afterFaults := func(class checker.Class, reason string) contract.Rule {
 		return func(f contract.Facts) []contract.Permit { return lasting(f.StrikeSpans(), reason, class) }
 	}
 	switch {
-	case unclean:
-		const reason = "a broker outside the SyncStateSet may be elected"
-		return afterFaults(checker.LostWrite, reason).Through(contract.UncleanElection, optUnclean)
 	case allAck:
 		return contract.All()
 	case t.copies < t.nodes:
@@ -211,6 +209,18 @@ func (t terms) elections(allAck, unclean bool) contract.Rule {
 	}
 	const reason = "without allAckInSyncStateSet, a master shows messages before its slaves have them"
 	return afterFaults(checker.RolledBackRead, reason).Through(contract.Failover, optAllAck)
+}
+
+// uncleanElections is the rule for enableElectUncleanMaster. If the setting was only assumed, it may
+// be enabled, and the permits are doubtful.
+func uncleanElections(enabled bool) contract.Rule {
+	return func(f contract.Facts) []contract.Permit {
+		if !enabled && !slices.Contains(f.Assumed, optUnclean) {
+			return nil
+		}
+		permits := lasting(f.StrikeSpans(), "a broker outside the SyncStateSet may be elected", checker.LostWrite)
+		return contract.Through(contract.UncleanElection, permits, optUnclean)
+	}
 }
 
 // electedDamaged is the rule for a broker that loses data and stays in the SyncStateSet. If it

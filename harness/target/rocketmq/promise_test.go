@@ -49,6 +49,7 @@ func TestPromise(t *testing.T) {
 			Observations: map[int32][]histories.Observation{0: {{Asked: 20, Answered: 21, Leader: "n2", Logs: logs}}},
 		}
 	}
+	assumed := contract.Facts{Strikes: kill.Strikes, Assumed: []string{optUnclean}}
 	flipped := contract.Facts{Damages: damage(histories.HarmBits, "n2")}
 	for name, c := range map[string]struct {
 		mode    string
@@ -86,6 +87,7 @@ func TestPromise(t *testing.T) {
 		"controller, the master returned":  {modeController, 2, nil, led(power("n1"), "n1", 2), lost, permitted},
 		"controller, an epoch was missed":  {modeController, 2, nil, led(power("n1"), "n2", 3), lost, permitted},
 		"controller, a slave forgets":      {modeController, 2, nil, led(power("n2"), "n1", 1), lost, excluded},
+		"controller, assumed to be clean":  {modeController, 2, nil, assumed, lost, doubted},
 		"a controller is not a copy":       {modeController, 2, nil, power("c1"), lost, doubted},
 		"a name server is not a copy":      {modeDLedger, 3, nil, power("n1", "s1"), lost, excluded},
 		"an emptied slave is promoted":     {ms, 2, nil, back(4), lost, permitted},

@@ -39,8 +39,8 @@ type system struct {
 	at          target.Place
 	nameServers []harness.NodeID
 
-	assigned roles                // guarded by cluster.mu
-	raftTerm atomic.Pointer[term] // the last one that dledgerTerm found
+	assigned    roles                        // guarded by cluster.mu
+	firstOfTerm atomic.Pointer[dledgerEntry] // of the last term that dledgerTerm found
 }
 
 // roles is what the operator has written into the brokers' files.

@@ -57,6 +57,12 @@ type dledgerEntry struct {
 	Body      []byte
 }
 
+// writtenBy reports whether a broker was the leader that appended the entry.
+func (e dledgerEntry) writtenBy(b broker) bool {
+	from, ok := originOf(e.Body)
+	return ok && from.broker.Equal(net.ParseIP(b.config["brokerIP1"]))
+}
+
 // dledgerTerm returns the Raft term of a leader's last indexed message, if the leader wrote it.
 // DLedger has no request for the current term, and only a leader serves entries.
 func (s *system) dledgerTerm(ctx context.Context, toBroker *conn, b broker) *term {
@@ -74,25 +80,28 @@ func (s *system) dledgerTerm(ctx context.Context, toBroker *conn, b broker) *ter
 	defer open.Close()
 	index := warmUp + b.end - 1
 	last, err := open.entry(ctx, b.node, index)
-	if from, ok := originOf(last.Body); err != nil || !ok || !from.broker.Equal(net.ParseIP(b.config["brokerIP1"])) {
+	if err != nil || !last.writtenBy(b) {
 		return nil
 	}
-	if known := s.raftTerm.Load(); known != nil && known.epoch == last.Term {
-		return known
-	}
-	found := &term{epoch: last.Term, position: last.Pos}
-	_, err = search(index, func(i int64) (bool, error) {
-		e, err := open.entry(ctx, b.node, i)
-		if e.Term == last.Term {
-			found.position = min(found.position, e.Pos)
+	first := s.firstOfTerm.Load()
+	if first == nil || first.Term != last.Term {
+		first = &last
+		_, err = search(index, func(i int64) (bool, error) {
+			e, err := open.entry(ctx, b.node, i)
+			if e.Term == last.Term && e.Pos < first.Pos {
+				first = &e
+			}
+			return e.Term == last.Term, err
+		})
+		if err != nil {
+			return nil
 		}
-		return e.Term == last.Term, err
-	})
-	if err != nil {
+		s.firstOfTerm.Store(first)
+	}
+	if !first.writtenBy(b) { // after a power loss, DLedger can elect a second leader in the same term
 		return nil
 	}
-	s.raftTerm.Store(found)
-	return found
+	return &term{epoch: first.Term, position: first.Pos}
 }
 
 // entry reads one entry from the DLedger port of a leader.
