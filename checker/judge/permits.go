@@ -7,6 +7,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/retention"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -65,7 +66,7 @@ type ruling struct {
 func (p *permits) rule(a *checker.Anomaly) ruling {
 	q := *p
 	if s := p.send(a); a.Class == checker.LostWrite && s != nil && s.Type == histories.OK {
-		q.loss = &loss{reach: p.reach, send: p.run.SendOf(s.Value)}
+		q.loss = &loss{reach: p.reach, send: p.run.SendOf(s.Value), head: a.Kind == retention.Premature}
 	}
 	var r ruling
 	if r.permitted, r.why = q.anomaly(a); r.permitted {

@@ -14,6 +14,7 @@ const (
 	goneEarlier   = "it was gone before the fault began"
 	isrIntact     = "an undamaged in-sync replica was seen to lead the partition"
 	belowSurvivor = "a later message of the same term survived"
+	belowStart    = "it was removed from the start of the log, not from its end"
 	sameLeader    = "the leader that acknowledged it was still leading when it was gone"
 	replicated    = "every node that can have led afterwards was seen to hold it"
 	onDisk        = "it was on disk at the power loss"
@@ -50,6 +51,7 @@ func newReach(run *recorded.Run) *reach {
 type loss struct {
 	*reach
 	send   int32  // index into Run.Sends
+	head   bool   // it was removed from the start of the log
 	denied string // why the first permit that was asked does not reach it
 
 	// examine sets the rest.
@@ -111,6 +113,8 @@ func (l *loss) examine(m *recorded.Send) {
 	}
 	l.goneBy, l.everywhere = gone.at, l.log.heldEverywhere(m)
 	switch {
+	case l.head:
+		l.notTail = belowStart
 	case actual && l.log.outlived(m):
 		l.notTail = belowSurvivor
 	case gone.node == m.Node && l.log.ledThroughout(m.Node, m.Call, gone.at):

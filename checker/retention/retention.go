@@ -18,6 +18,10 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
+// Premature is the kind of a lost write that the log start offset passed too early. The truncation of
+// a log's tail cannot explain it.
+const Premature checker.Kind = "premature-removal"
+
 // New returns the checker of a run, which must not be a Retained one. groups is the number of
 // replication groups. Each group has one log.
 func New(whole *recorded.Run, rule contract.Retention, groups int) checker.Checker {
@@ -93,6 +97,7 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 	if p == nil || c.doubted[p.ID] || p.Over.Is() && p.Over.Index < at.done.Index {
 		return
 	}
+	expired := int64(histories.Unset) // the highest offset so far that retention may have removed
 	for _, i := range p.Sends {
 		s := &c.v.Sends[i]
 		switch {
@@ -102,9 +107,9 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 			continue
 		case (f == histories.Poll || f == histories.List || f == histories.Trim) && s.Node != "" && s.Node != at.done.Node:
 			continue
-		case c.allows(at.done.Time-s.Call, l.between(s.Call, at.done.Time)):
-			continue
-		case c.allows(at.done.Time-s.Call, c.withRepeats(l, p.ID, s.Call, at.done.Time)):
+		case c.allows(at.done.Time-s.Call, l.between(s.Call, at.done.Time)),
+			c.allows(at.done.Time-s.Call, c.withRepeats(l, p.ID, s.Call, at.done.Time)):
+			expired = max(expired, s.Offset)
 			continue
 		case c.rule.Repeats < 0 && c.rule.Bytes >= 0 && c.v.NodeLog().Len() == 0:
 			c.unbounded = true
@@ -115,8 +120,13 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 			return
 		}
 		class := classOf(f)
+		var kind checker.Kind
+		if class == checker.LostWrite && s.Offset > expired { // otherwise another leader's log may have expired there
+			kind = Premature
+		}
 		set.Add(checker.Anomaly{
-			Class: class, Part: p.ID, Values: []int64{s.Value}, Offsets: []int64{s.Offset}, Witnesses: []int64{s.Invoke, s.Done, at.inv.Index, at.done.Index},
+			Class: class, Kind: kind,
+			Part: p.ID, Values: []int64{s.Value}, Offsets: []int64{s.Offset}, Witnesses: []int64{s.Invoke, s.Done, at.inv.Index, at.done.Index},
 			Explanation: fmt.Sprintf("%s said at %s that partition %d begins at offset %d, but retention must still keep message %d, acknowledged at offset %d at %s",
 				recorded.OrSystem(at.done.Node), histories.Seconds(at.done.Time), p.ID, at.start, s.Value, s.Offset, histories.Seconds(s.Return)),
 		})

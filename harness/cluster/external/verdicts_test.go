@@ -143,6 +143,13 @@ func TestLogStartAdvances(t *testing.T) {
 		},
 		"shared topic":                  {topic: "orders", exit: judge.ExitUnknown, says: "other clients of this topic"},
 		"shared topic, short retention": {topic: "orders", proxy: misbehaviour{settings: short}, exit: judge.ExitValid},
+		"after a kill with acks=1": {
+			act: func(d *drill) {
+				d.failover()
+				d.removeHead()
+			},
+			options: settings{"acks": "1"}, exit: judge.ExitInvalid,
+		},
 		"retention is shortened": {
 			act:  func(d *drill) { d.with(func() { d.settings, d.logStart = short, 5 }) },
 			exit: judge.ExitUnknown, says: "retention.ms changed from -1 to 1",
