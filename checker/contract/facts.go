@@ -42,6 +42,8 @@ type Damage struct {
 	// Flushed has, for each partition, the offset up to which the node had flushed just before the
 	// strike. Unknown partitions are missing.
 	Flushed map[int32]int64
+	// Dropped is what a power loss was measured to destroy. nil: not measured.
+	Dropped *histories.Dropped
 }
 
 // Bad returns when (ns) the node's disk was good again: at the heal or, for flipped bits, when it
@@ -213,7 +215,7 @@ func (r *reader) damage(e *histories.Events, s *histories.Strike) {
 		for _, g := range groups {
 			r.facts.Damages = append(r.facts.Damages, Damage{
 				Harm: s.Harm, Node: n, Group: g, Led: r.led(s, n, g), From: s.From, Over: healed(s), Until: math.MaxInt64, Mended: mended, Flushed: flushed,
-				Unclear: s.Unclear,
+				Unclear: s.Unclear, Dropped: s.Dropped,
 			})
 		}
 	}

@@ -301,12 +301,19 @@ func inTurn(harm histories.Harm) contract.Facts {
 }
 
 func TestPromise(t *testing.T) {
+	dropped := func(files ...histories.DroppedFile) contract.Facts {
+		f := targettest.Struck(histories.HarmUnsynced, "n2")
+		f.Damages[0].Dropped = &histories.Dropped{Nodes: []string{"n2"}, Files: files}
+		return f
+	}
 	for i, c := range []struct {
 		sync  string
 		facts contract.Facts
 		want  string
 	}{
 		{"2m", targettest.Struck(histories.HarmUnsynced, "n2"), targettest.Permitted},
+		{"2m", dropped(histories.DroppedFile{Node: "n2", Bytes: 1}), targettest.Permitted},
+		{"2m", dropped(), targettest.Excluded},
 		{"2m", targettest.Struck(histories.HarmNone, "n1", "n2", "n3"), targettest.Excluded},
 		{"always", targettest.Struck(histories.HarmUnsynced, "n1", "n2", "n3"), targettest.Excluded},
 		{"always", targettest.Struck(histories.HarmDisk, "n2"), targettest.Excluded},

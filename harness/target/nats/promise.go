@@ -41,7 +41,7 @@ func promise(c target.Config) (contract.Promise, error) {
 // With more, one power loss is enough to lose a message, and "stream state could diverge".
 func unsynced(replicas int) contract.Rule {
 	const why = "a server lost power, and syncs only once in each sync_interval"
-	power := func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced }
+	power := func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced && !droppedNothing(d) }
 	return func(f contract.Facts) []contract.Permit {
 		if replicas > 1 {
 			return contract.Through(contract.Corruption, divergence(&f, power, why), optSync)
@@ -50,6 +50,12 @@ func unsynced(replicas int) contract.Rule {
 		others := lasting(&f, power, why, checker.Duplicate, checker.Stall)
 		return contract.Through(contract.UnflushedData, append(tail, others...), optSync)
 	}
+}
+
+// droppedNothing reports whether a node's disk was measured to be unchanged by a power loss.
+func droppedNothing(d *contract.Damage) bool {
+	onNode := func(f histories.DroppedFile) bool { return f.Node == d.Node }
+	return d.Dropped != nil && slices.Contains(d.Dropped.Nodes, d.Node) && !slices.ContainsFunc(d.Dropped.Files, onNode)
 }
 
 // damagedReplica covers a server with an empty, corrupt or failing disk. "Disaster Recovery" promises
