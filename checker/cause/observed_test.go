@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
@@ -64,6 +65,16 @@ func (f failover) explain(t *testing.T) judge.Cause {
 		},
 		Quote: func(span cause.LogSpan) string { return "line of " + span.Node },
 	})[0]
+}
+
+func TestAStallNamesTheBrokersError(t *testing.T) {
+	s := newScene()
+	s.Batch(0, 0, 8, 9).Fail()
+	failed := &s.History()[len(s.History())-1]
+	failed.Code = "NOT_ENOUGH_REPLICAS"
+	s.found = []checker.Anomaly{{Class: checker.Stall, Explanation: "no progress", Witnesses: []int64{failed.Index}}}
+	run, j := s.judged(t, 7)
+	require.Contains(t, cause.Of(run, j, nil)[0].Text, "1 send failed with NOT_ENOUGH_REPLICAS")
 }
 
 func TestPowerLossAfterWhichNoNodeLeads(t *testing.T) {

@@ -167,10 +167,36 @@ func (q *inquiry) unexplained(s *judge.AnomalySummary, a *checker.Anomaly) judge
 	t := q.span(a)
 	t.name = NotKnown
 	words := a.Explanation
+	if s.Class == checker.Stall {
+		words += q.rejections(a.Part, t.at, t.until)
+	}
 	if t.until > 0 && len(q.run.Strikes) > 0 {
 		words += "; " + q.latestFaults(t, s.Class == checker.Stall || s.Class == checker.ReplicaDivergence)
 	}
 	return t.whole(s.Class, s.Count, a, sentence(words+q.noMore()))
+}
+
+// rejections names the most frequent error code of the sends to a partition within a time, ns. It
+// returns "" if no error has a code.
+func (q *inquiry) rejections(part int32, from, to int64) string {
+	counts, commonest := make(map[histories.Code]int), histories.Code("")
+	previous := int64(histories.Unset)
+	for i := range q.run.Sends {
+		s := &q.run.Sends[i]
+		if s.Part != part || s.Type == histories.OK || s.Return < from || s.Return > to || s.Done == previous {
+			continue
+		}
+		previous = s.Done // a batch counts once
+		if code := q.run.Op(s.Done).ErrorCode(); code != "" && code != histories.CodeOther {
+			if counts[code]++; counts[code] > counts[commonest] {
+				commonest = code
+			}
+		}
+	}
+	if commonest == "" {
+		return ""
+	}
+	return fmt.Sprintf("; %s failed with %s", text.Count(counts[commonest], "send"), commonest)
 }
 
 // latestFaults names the last faults that were on during a story. With damage, earlier ones that
