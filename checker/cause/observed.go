@@ -75,7 +75,13 @@ func (l *observedLoss) window() timeline.Interval {
 
 func (l *observedLoss) gather() {
 	s, leader := l.send, l.end.leader
-	l.stop = l.run.Timeline.First(l.window(), timeline.On(s.Node), timeline.With(histories.Crashes), startedSince(s))
+	// A crash after which the writer went on acknowledging did not end the replication.
+	acks := l.view.acksUntil(s.Node, max(s.Return, l.end.from))
+	lastTerm := timeline.Between(acks[len(acks)-1].Return, l.window().To)
+	if leader == s.Node {
+		lastTerm.From = min(lastTerm.From, l.end.from-noted) // its latest acknowledgements may be of the new term
+	}
+	l.stop = l.run.Timeline.First(lastTerm, timeline.On(s.Node), timeline.With(histories.Crashes), startedSince(s))
 	for i := range l.run.Events.Notes {
 		n := &l.run.Events.Notes[i]
 		if n.Promote != nil && n.Node() == leader && n.Time >= min(s.Call, l.end.from-noted) && n.Time <= l.end.to+noted {

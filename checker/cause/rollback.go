@@ -206,6 +206,7 @@ const injectionDelay = int64(250e6)
 // startedSince selects the faults that may have taken effect after a message was sent.
 func startedSince(s *recorded.Send) timeline.Filter {
 	return func(k *histories.Strike) bool {
-		return k.From+injectionDelay >= s.Call || k.Harm == histories.HarmWrites || k.Harm == histories.HarmMembers
+		retried := k.To < s.Return // the send outlasted the fault
+		return !retried && k.From+injectionDelay >= s.Call || k.Harm == histories.HarmWrites || k.Harm == histories.HarmMembers
 	}
 }
