@@ -20,7 +20,9 @@ import (
 // observations. ASSAY_SEEDS sets the number of runs.
 func TestOutsideViewAgreesWithEventLogs(t *testing.T) {
 	t.Run("known loss", func(t *testing.T) {
-		require.Equal(t, judge.ExitPermitted, checkFromOutside(t, recordLossy(t)).Summary.Exit)
+		got := checkFromOutside(t, recordLossy(t)).Summary
+		require.Equal(t, judge.ExitPermitted, got.Exit)
+		require.NotEqual(t, unknownCause, got.Causes[0].Name)
 	})
 	modes := []string{"master-slave", "isr", "dledger"}
 	for i := range trials.Seeds(6) {

@@ -67,6 +67,8 @@ func (p *permits) rule(a *checker.Anomaly) ruling {
 	q := *p
 	if s := p.send(a); a.Class == checker.LostWrite && s != nil && s.Type == histories.OK {
 		q.loss = &loss{reach: p.reach, send: p.run.SendOf(s.Value), head: a.Kind == retention.Premature}
+	} else if a.Class == checker.LostWrite {
+		q.loss = &loss{reach: p.reach, send: noSend}
 	}
 	var r ruling
 	if r.permitted, r.why = q.anomaly(a); r.permitted {

@@ -14,7 +14,7 @@ const (
 	goneEarlier   = "it was gone before the fault began"
 	isrIntact     = "an undamaged in-sync replica was seen to lead the partition"
 	belowSurvivor = "a later message of the same term survived"
-	belowStart    = "it was removed from the start of the log, not from its end"
+	belowStart    = "the log lost its head, not its tail"
 	sameLeader    = "the leader that acknowledged it was still leading when it was gone"
 	replicated    = "every node that can have led afterwards was seen to hold it"
 	onDisk        = "it was on disk at the power loss"
@@ -46,12 +46,15 @@ func newReach(run *recorded.Run) *reach {
 	return r
 }
 
+// noSend stands for a write to a queue or a register, which has no place in a log.
+const noSend = -1
+
 // loss is the actual or supposed loss of one acknowledged message. A supposed loss takes the rest of
 // its term with it, and is noticed by the final read.
 type loss struct {
 	*reach
-	send   int32  // index into Run.Sends
-	head   bool   // it was removed from the start of the log
+	send   int32  // index into Run.Sends, or noSend
+	head   bool   // the log start moved past it
 	denied string // why the first permit that was asked does not reach it
 
 	// examine sets the rest.
@@ -75,6 +78,12 @@ func (l *loss) within(p *contract.Permit) bool {
 
 // beyond returns why a permit's mechanism cannot have caused the loss, or "" if it can.
 func (l *loss) beyond(p *contract.Permit) string {
+	if l.send == noSend {
+		if p.Mechanism == contract.UnflushedData && l.flushed(p, 0, droppedNothing) {
+			return onDisk
+		}
+		return ""
+	}
 	m := &l.run.Sends[l.send]
 	if p.Spares(m.Part) {
 		return isrIntact
@@ -91,7 +100,8 @@ func (l *loss) beyond(p *contract.Permit) string {
 			return replicated
 		}
 	case contract.UnflushedData:
-		if l.notTail == "" && l.flushed(m, p) {
+		kept := func(s *histories.Strike, node string) bool { return l.log.onDisk(m, s, node) }
+		if l.notTail == "" && l.flushed(p, m.Call, kept) {
 			return onDisk
 		}
 	case contract.LostDisk:
@@ -123,20 +133,26 @@ func (l *loss) examine(m *recorded.Send) {
 }
 
 // flushed reports whether a permit is for a power loss, and no damage up to the permit's end can have
-// dropped m.
-func (l *loss) flushed(m *recorded.Send, p *contract.Permit) bool {
+// dropped a write that was sent at a time.
+func (l *loss) flushed(p *contract.Permit, sent int64, kept func(s *histories.Strike, node string) bool) bool {
 	powerLoss := false
 	for i := range l.run.Strikes {
 		s := &l.run.Strikes[i]
-		if !damages(s) || s.From > p.Until || s.To < min(m.Call, p.From) {
+		if !damages(s) || s.From > p.Until || s.To < min(sent, p.From) {
 			continue
 		}
-		if s.Harm != histories.HarmUnsynced || !every(s.Nodes, func(node string) bool { return l.log.onDisk(m, s, node) }) {
+		if s.Harm != histories.HarmUnsynced || !every(s.Nodes, func(node string) bool { return kept(s, node) }) {
 			return false
 		}
 		powerLoss = powerLoss || s.From == p.From
 	}
 	return powerLoss
+}
+
+// droppedNothing reports whether a power loss was measured to leave a node's disk unchanged.
+func droppedNothing(s *histories.Strike, node string) bool {
+	return s.Dropped != nil && slices.Contains(s.Dropped.Nodes, node) &&
+		!slices.ContainsFunc(s.Dropped.Files, func(f histories.DroppedFile) bool { return f.Node == node })
 }
 
 // damages reports whether a fault can remove data from a node.

@@ -16,8 +16,9 @@ import (
 // drill builds a history of one partition on n1, n2 and n3, in which time can pass.
 type drill struct {
 	book
-	pauses map[int]time.Duration // before the op with that index
-	faults int
+	pauses    map[int]time.Duration // before the op with that index
+	faults    int
+	retention contract.Retention
 }
 
 func newDrill() *drill {
@@ -98,7 +99,8 @@ func (d *drill) judge(m contract.Mechanism, assumed ...string) judge.Judgement {
 	rule := func(f contract.Facts) []contract.Permit {
 		return contract.Through(m, contract.Permits(checker.LostWrite, "a fault", f.StrikeSpans()), "unsafe")
 	}
-	return judged(judge.Input{History: d.h, NoScans: true, Promise: contract.Promise{Permitted: rule, Assumed: assumed}}, delivery.New())
+	guarantee := contract.Promise{Permitted: rule, Assumed: assumed, Retention: d.retention}
+	return judged(judge.Input{History: d.h, NoScans: true, Promise: guarantee}, delivery.New())
 }
 
 func worstLoss(t *testing.T, j judge.Judgement) judge.AnomalySummary {
@@ -142,6 +144,8 @@ func TestExemptionsCoverOnlyWhatTheyReach(t *testing.T) {
 	}
 	polled := func() *drill { return twoSent().serve(histories.Poll, "n2", 1, 2) }
 	three := func() *drill { return twoSent().ack("n1", 2, 3) }
+	headless := twoSent().kill("n1").end("n2", 0, 2)
+	headless.h[len(headless.h)-1].Start, headless.retention = 1, contract.Retention{Removes: true, Bytes: -1, Age: time.Hour}
 	const early, held = "gone before the fault", "seen to hold it"
 	for name, c := range map[string]struct {
 		mechanism contract.Mechanism
@@ -161,6 +165,7 @@ func TestExemptionsCoverOnlyWhatTheyReach(t *testing.T) {
 		"unobserved term": {contract.Failover, held, polled().failover(), polled().kill("n1").see("n2", 3).end("n2", 1)},
 		"holder wiped": {contract.Failover, held,
 			polled().kill("n2").failover(), polled().fault("wipe", "n2", histories.Event{Harm: histories.HarmDisk}).failover()},
+		"log start":       {contract.Failover, "its head", headless, twoSent().failover()},
 		"term start":      {contract.Failover, held, startsAt(2), startsAt(1)},
 		"flushed":         {contract.UnflushedData, "on disk", flushed(2), flushed(1)},
 		"nothing dropped": {contract.UnflushedData, "on disk", dropped(1), dropped(0)},
@@ -182,6 +187,20 @@ func TestAssumedSettingsPermitNothing(t *testing.T) {
 	require.Equal(t, judge.ExitUnknown, j.Exit)
 	require.Contains(t, j.Unknown[0], "--set unsafe=")
 	require.EqualValues(t, 1, j.Strength.LostInDoubt)
+}
+
+func TestPowerLossThatDroppedNothingReachesNoQueue(t *testing.T) {
+	for protected, files := range [][]histories.DroppedFile{{{Node: "n1", Bytes: 9}}, nil} {
+		d, dropped := newDrill(), &histories.Dropped{Nodes: []string{"n1"}, Files: files}
+		d.op(histories.OK, 1, histories.Enqueue, func(op *histories.Op) { op.Value = 1 })
+		d.fault("power", "n1", histories.Event{Harm: histories.HarmUnsynced, Dropped: dropped})
+		d.op(histories.OK, 1, histories.Dequeue, func(*histories.Op) {})
+		guarantee := contract.Promise{Permitted: contract.OneCopy(contract.Cached).Through(contract.UnflushedData)}
+		lost := says{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{anomaly(checker.LostWrite, []int64{1}, nil)}}
+		j := judged(judge.Input{History: d.h, Promise: guarantee}, lost)
+		require.Equal(t, files != nil, worstLoss(t, j).Permitted)
+		require.EqualValues(t, protected, j.Strength.Protected)
+	}
 }
 
 func TestStrength(t *testing.T) {

@@ -81,6 +81,7 @@ func (p *permits) countWrites(s *Strength, report *checker.Report) {
 			checked[a.Values[0]] = true
 		}
 	}
+	p.loss = &loss{reach: p.reach, send: noSend}
 	decided := len(report.Reasons()) == 0
 	a := checker.Anomaly{Class: checker.LostWrite, Values: []int64{0}}
 	for _, w := range writes {

@@ -13,6 +13,11 @@ import (
 // maxSampleGap is the longest time between two samples that counts as continuous observation.
 const maxSampleGap = int64(3 * time.Second)
 
+// continuous reports whether two samples are close, or show that no election lies between them.
+func continuous(a, b *histories.Observation) bool {
+	return b.Asked-a.Answered <= maxSampleGap || a.Epoch != nil && b.Epoch != nil && *a.Epoch == *b.Epoch
+}
+
 // isrDuring returns the samples with an ISR from the last one before a time to the first one after
 // it, or to the last one if until is histories.Never. It returns nil if they leave a gap.
 func isrDuring(all []histories.Observation, from, until int64) (samples []*histories.Observation) {
@@ -23,7 +28,7 @@ func isrDuring(all []histories.Observation, from, until int64) (samples []*histo
 			continue
 		case o.Answered <= from:
 			samples = samples[:0]
-		case len(samples) == 0 || o.Asked-samples[len(samples)-1].Answered > maxSampleGap:
+		case len(samples) == 0 || !continuous(samples[len(samples)-1], o):
 			return nil
 		}
 		if samples = append(samples, o); o.Asked > until {

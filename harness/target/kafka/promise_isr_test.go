@@ -58,6 +58,15 @@ func TestLossesUnderAnObservedISR(t *testing.T) {
 	}
 }
 
+func TestSparseSamplesCountWithinOneEpoch(t *testing.T) {
+	const later = int64(time.Minute)
+	for epoch, want := range map[int64]int{1: 2, 3: 0} {
+		isr := []string{"n1", "n2"}
+		samples := []histories.Observation{{ISR: isr, Epoch: new(int64(1))}, {Asked: later, Answered: later, ISR: isr, Epoch: &epoch}}
+		require.Len(t, isrDuring(samples, 1, 2), want)
+	}
+}
+
 // rollingKills returns a history with ten sends a second, in which the leader is killed every five
 // seconds. The brokers acknowledge every message, and store those that keeps accepts.
 func rollingKills(keeps func(value int64) bool) (h histories.History) {
