@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -20,9 +21,22 @@ import (
 // observations. ASSAY_SEEDS sets the number of runs.
 func TestOutsideViewAgreesWithEventLogs(t *testing.T) {
 	t.Run("known loss", func(t *testing.T) {
-		got := checkFromOutside(t, recordLossy(t)).Summary
+		inside := recordLossy(t)
+		got := checkFromOutside(t, inside).Summary
 		require.Equal(t, judge.ExitPermitted, got.Exit)
 		require.NotEqual(t, unknownCause, got.Causes[0].Name)
+		require.Equal(t, inside.Summary.Causes[0].Name, got.Causes[0].Name)
+
+		// The faults cannot reach the first message, which was replicated long before them.
+		forged, first := slices.Clone(replay.Outside(inside.Recorded())), inside.Recorded().Sends[0].Value
+		for i := range forged {
+			if op := &forged[i]; op.F == histories.Final || op.F == histories.Scan {
+				op.Msgs = slices.DeleteFunc(slices.Clone(op.Msgs), func(m histories.Message) bool { return m.Value == first })
+			}
+		}
+		worst := judgeAs(t, inside, forged).Summary.Anomalies[0]
+		require.Equal(t, checker.LostWrite, worst.Class)
+		require.False(t, worst.Permitted, worst.Explanation)
 	})
 	modes := []string{"master-slave", "isr", "dledger"}
 	for i := range trials.Seeds(6) {
@@ -38,17 +52,24 @@ func TestOutsideViewAgreesWithEventLogs(t *testing.T) {
 	}
 }
 
-// checkFromOutside judges a run again with observations in place of its event logs, and compares.
-func checkFromOutside(t *testing.T, inside *Result) *Result {
+// judgeAs judges a history with the manifest of a run, and without its event logs.
+func judgeAs(t *testing.T, inside *Result, h histories.History) *Result {
 	t.Helper()
 	dir, _, err := open(inside.Summary.Run)
 	require.NoError(t, err)
 	manifest, err := readManifest(dir)
 	require.NoError(t, err)
-	run := recorded.Of(replay.Outside(inside.Recorded()))
+	run := recorded.Of(h)
 	require.NotEmpty(t, run.Events.Observations)
 	outside, err := Standard().judge(t.Context(), stored{manifest: manifest, records: records{run: run}})
 	require.NoError(t, err)
+	return outside
+}
+
+// checkFromOutside judges a run again with observations in place of its event logs, and compares.
+func checkFromOutside(t *testing.T, inside *Result) *Result {
+	t.Helper()
+	outside := judgeAs(t, inside, replay.Outside(inside.Recorded()))
 	t.Logf("%s with event logs, %s without: %+v", inside.Summary.Verdict, outside.Summary.Verdict, outside.Summary.Strength)
 
 	if outside.Summary.Exit == judge.ExitInvalid {

@@ -17,7 +17,9 @@ const (
 	belowStart    = "the log lost its head, not its tail"
 	sameLeader    = "the leader that acknowledged it was still leading when it was gone"
 	replicated    = "every node that can have led afterwards was seen to hold it"
-	onDisk        = "it was on disk at the power loss"
+	// tooLong only raises a doubt: recovery may discard more than was dropped, after a hole in a file.
+	tooLong = "more data is missing than the power loss dropped"
+	onDisk  = "it was on disk at the power loss"
 )
 
 // reach decides which messages a contract.Mechanism can lose. It rules a loss out only by positive
@@ -70,7 +72,7 @@ func (l *loss) within(p *contract.Permit) bool {
 		return true
 	}
 	why := l.beyond(p)
-	if l.denied == "" {
+	if l.denied == "" || why == tooLong {
 		l.denied = why
 	}
 	return why == ""
@@ -103,6 +105,9 @@ func (l *loss) beyond(p *contract.Permit) string {
 		kept := func(s *histories.Strike, node string) bool { return l.log.onDisk(m, s, node) }
 		if l.notTail == "" && l.flushed(p, m.Call, kept) {
 			return onDisk
+		}
+		if l.notTail == "" && l.run.Lost(l.send) && l.exceedsDropped(m, p) {
+			return tooLong
 		}
 	case contract.LostDisk:
 	default:
@@ -147,6 +152,19 @@ func (l *loss) flushed(p *contract.Permit, sent int64, kept func(s *histories.St
 		powerLoss = powerLoss || s.From == p.From
 	}
 	return powerLoss
+}
+
+// exceedsDropped reports whether the messages that were lost after m, up to a permit's power loss, take
+// more bytes than all nodes together were measured to drop.
+func (l *loss) exceedsDropped(m *recorded.Send, p *contract.Permit) bool {
+	missing := l.log.lostBytesFrom(m.Return+1) - l.log.lostBytesFrom(p.From)
+	return l.flushed(p, m.Call, func(s *histories.Strike, node string) bool {
+		files, measured := s.Dropped.Of(node, m.Part)
+		for _, f := range files {
+			missing -= f.Bytes
+		}
+		return measured && missing > 0
+	})
 }
 
 // droppedNothing reports whether a power loss was measured to leave a node's disk unchanged.

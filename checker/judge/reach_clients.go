@@ -12,6 +12,9 @@ import (
 // the same term.
 const termGap = int64(1e9)
 
+// minStoredBytes is the least that a message takes in a log.
+const minStoredBytes = 24
+
 // logEvidence is what clients and observers saw of one partition. This file has the clients' part.
 type logEvidence struct {
 	*reach
@@ -26,10 +29,11 @@ type logEvidence struct {
 // ack is a send that was acknowledged with an offset.
 type ack struct {
 	*recorded.Send
-	survived bool  // at that offset
-	outlived bool  // by a later message of its term
-	lowest   int64 // offset of this ack and all later ones
-	handover int64 // when another node next acknowledged a send
+	survived  bool  // at that offset
+	outlived  bool  // by a later message of its term
+	lowest    int64 // offset of this ack and all later ones
+	lostBytes int64 // least size of the lost messages among this ack and all later ones
+	handover  int64 // when another node next acknowledged a send
 }
 
 // absence is a response that shows a message to be gone.
@@ -62,6 +66,9 @@ func newLogEvidence(r *reach, p *recorded.Part) *logEvidence {
 		if s := &r.run.Sends[i]; s.Type == histories.OK && s.Offset != histories.Unset {
 			survived := r.run.InTruth(i) && !r.run.Moved(i)
 			e.acks = append(e.acks, ack{Send: s, survived: survived, lowest: s.Offset, handover: histories.Never})
+			if r.run.Lost(i) {
+				e.acks[len(e.acks)-1].lostBytes = max(minStoredBytes, r.run.Op(s.Invoke).Bytes)
+			}
 		}
 	}
 	e.linkAcks()
@@ -74,6 +81,7 @@ func (e *logEvidence) linkAcks() {
 	for i := len(e.acks) - 2; i >= 0; i-- {
 		a, next := &e.acks[i], &e.acks[i+1]
 		a.handover, a.lowest = next.handover, min(a.lowest, next.lowest)
+		a.lostBytes += next.lostBytes
 		if a.Node != next.Node {
 			a.handover = next.Return
 		}
@@ -101,6 +109,14 @@ func (e *logEvidence) sameTerm(a, b *ack) bool {
 // acksFrom returns the acks that completed at or after a time.
 func (e *logEvidence) acksFrom(t int64) []ack {
 	return e.acks[sort.Search(len(e.acks), func(i int) bool { return e.acks[i].Return >= t }):]
+}
+
+// lostBytesFrom returns the least size of the lost messages that were acknowledged at or after a time.
+func (e *logEvidence) lostBytesFrom(t int64) int64 {
+	if acks := e.acksFrom(t); len(acks) > 0 {
+		return acks[0].lostBytes
+	}
+	return 0
 }
 
 // outlived reports whether a later message of m's term survived.

@@ -203,6 +203,16 @@ func TestPowerLossThatDroppedNothingReachesNoQueue(t *testing.T) {
 	}
 }
 
+func TestDroppedBytesBoundALoss(t *testing.T) {
+	for bytes, want := range map[int64]int{30: judge.ExitUnknown, 300: judge.ExitPermitted} {
+		dropped := &histories.Dropped{Nodes: []string{"n1"}, Files: []histories.DroppedFile{{Node: "n1", Bytes: bytes}}}
+		d := twoSent().ack("n1", 2, 3, 4, 5).fault("power", "n1", histories.Event{Harm: histories.HarmUnsynced, Dropped: dropped})
+		j := d.end("n1").judge(contract.UnflushedData)
+		require.Equal(t, want, j.Exit, j.Unknown)
+		require.Zero(t, j.Strength.Protected)
+	}
+}
+
 func TestStrength(t *testing.T) {
 	// Only message 2 was the unreplicated tail.
 	j := twoSent().see("n1", 1, 2, 1, 1).kill("n1").ack("n2", 2, 3, 4).end("n2", 1, 2, 3, 4).judge(contract.Failover)

@@ -28,7 +28,7 @@ func (p *permits) count(s *Strength, readBack bool, a *checker.Anomaly, c contra
 	s.Acknowledged++
 	if !readBack {
 		s.Unread++
-	} else if exempt, _ := p.lost(a, c); !exempt && (p.load == nil || p.load(a) == "") {
+	} else if exempt, _ := p.lost(a, c); !exempt && p.loss.denied != tooLong && (p.load == nil || p.load(a) == "") {
 		s.Protected++
 	}
 }
@@ -88,6 +88,6 @@ func (p *permits) countWrites(s *Strength, report *checker.Report) {
 		a.Values[0] = w.value
 		p.count(s, decided && checked[w.value], &a, contract.Case{Began: w.call, Acked: w.acked, Seen: end, Ack: contract.AckFull})
 	}
-	// Each dequeue with an unknown outcome explains one missing message.
-	s.Protected = max(0, min(s.Protected, s.Acknowledged-spare))
+	// A dequeue with an unknown outcome explains one missing message, which may be a protected one.
+	s.Protected = max(0, s.Protected-max(0, spare-s.Unread))
 }

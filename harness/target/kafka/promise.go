@@ -122,7 +122,7 @@ func (s *settings) lastCopies(f contract.Facts) (all []contract.Permit) {
 	last := func(d *contract.Damage) bool {
 		// Another fault of the same node may have kept all followers from it.
 		away := struckBy(&f, d, func(x contract.Strike, n string) bool { return s.isBroker(n) && (n != d.Node || x.From != d.From) })
-		return slices.Contains(away, d.Node) || len(away) >= s.replicas-1 || seenAlone(&f, d)
+		return slices.Contains(away, d.Node) || len(away) >= s.replicas-1
 	}
 	for i := range f.Damages {
 		d := &f.Damages[i]
@@ -132,7 +132,14 @@ func (s *settings) lastCopies(f contract.Facts) (all []contract.Permit) {
 		}
 		permits := contract.Permits(checker.LostWrite, reason, f.DamageSpans(func(o *contract.Damage) bool { return o == d }))
 		permits[0].Doubtful = !last(d)
-		permits[0].Spare(s.outlasting(&f, d))
+		intact := s.outlasting(&f, d)
+		permits[0].Spare(intact)
+		if others := notAlone(&f, d); permits[0].Doubtful && len(others) < len(f.Observations) {
+			seen := permits[0]
+			seen.Doubtful = false
+			seen.Spare(append(others, intact...))
+			permits = append(permits, seen)
+		}
 		switch d.Harm {
 		case histories.HarmDisk:
 			permits = contract.Through(contract.LostDisk, permits, optReplicas, optInSync)

@@ -58,20 +58,21 @@ func (s *settings) outlasting(f *contract.Facts, d *contract.Damage) (parts []in
 	return parts
 }
 
-// seenAlone reports whether a broker was the whole ISR of a partition when it was damaged.
-func seenAlone(f *contract.Facts, d *contract.Damage) bool {
-	for _, all := range f.Observations {
-		for _, o := range slices.Backward(all) {
-			if o.Answered > d.From || o.ISR == nil {
-				continue
+// notAlone returns the observed partitions of which a broker was not seen to be the whole ISR when it
+// was damaged.
+func notAlone(f *contract.Facts, d *contract.Damage) (parts []int32) {
+	for part, all := range f.Observations {
+		alone := false
+		for i := range all {
+			if o := &all[i]; o.Answered <= d.From && o.ISR != nil {
+				alone = d.From-o.Answered <= maxSampleGap && slices.Equal(o.ISR, []string{d.Node})
 			}
-			if d.From-o.Answered <= maxSampleGap && slices.Equal(o.ISR, []string{d.Node}) {
-				return true
-			}
-			break
+		}
+		if !alone {
+			parts = append(parts, part)
 		}
 	}
-	return false
+	return parts
 }
 
 // cleanlyLed returns the partitions that had no unclean election within a time: their ISR kept two

@@ -46,6 +46,7 @@ func TestLossesUnderAnObservedISR(t *testing.T) {
 				f.Observations[0] = append(f.Observations[0], histories.Observation{Asked: at, Answered: at, Leader: isr[0], ISR: isr})
 			}
 		}
+		f.Observations[1] = []histories.Observation{{Asked: last, Answered: last, ISR: []string{"n1"}}} // must not matter
 		k, _ := promiseOf(t, c.set).After(f)
 		got, loss := "invalid", contract.Case{Began: last, Seen: 2 * last, Ack: contract.AckFull}
 		reaches := func(p *contract.Permit) bool { return !p.Spares(0) }
