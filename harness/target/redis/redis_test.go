@@ -199,5 +199,6 @@ func TestOptions(t *testing.T) {
 	s, _ := fake(t, map[string]string{"repl-timeout": "5"}, nil)
 	p, err := s.Process("n1")
 	require.NoError(t, err)
-	require.Contains(t, strings.Join(p.Args, " "), "--appendfsync everysec --repl-timeout 5")
+	require.Contains(t, strings.Join(p.Args, " "), "--appendfsync everysec")
+	require.Equal(t, []string{"--repl-timeout", "5"}, p.Args[len(p.Args)-2:], "the user's settings come last, so they win")
 }
