@@ -27,7 +27,8 @@ const (
 // await waits until a strike is due. It returns harness.ErrNotNow if the strike is left out.
 func (c *crew) await(ctx context.Context, at *harness.Strike) (err error) {
 	defer harness.Guard("asking whether the cluster has recovered", &err)
-	defer observeBefore(c.s, at.At-time.Since(c.s.Start))()
+	cancelSample := observeBefore(c.s, at.At-time.Since(c.s.Start))
+	defer cancelSample()
 	patient := c.n.plan.Patient && c.s.Owes != nil
 	if patient && (at.Calm || c.recovering) && harness.Sleep(ctx, at.At-harness.CalmLook-time.Since(c.s.Start)) && len(c.n.Now()) == 0 {
 		h, err := c.s.Look(ctx)
