@@ -104,7 +104,6 @@ func TestSeeds(t *testing.T) {
 // TestReplays: a run that failed in a test fails there again, in a process of its own and exactly
 // from then on. The test runs itself once more for each.
 func TestReplays(t *testing.T) {
-	trials.Integration(t, "runs many simulations")
 	const role = "ASSAY_TEST_REPLAYS" // of the environment only what is meant for assay reaches a simulation
 	if dir := os.Getenv(role); dir != "" {
 		t.Run("of a (sub) test", func(t *testing.T) {
@@ -114,6 +113,7 @@ func TestReplays(t *testing.T) {
 		})
 		return
 	}
+	trials.Integration(t, "runs many simulations") // not earlier: a simulation's process would skip itself
 	dir := t.TempDir()
 	run := func(env ...string) string {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestReplays$", "-test.v")

@@ -16,7 +16,6 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/cluster/linux"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/internal/trials"
 )
 
 // TestMain: with --env local, the nodes are processes of this test binary.
@@ -82,7 +81,6 @@ func TestProcesses(t *testing.T) {
 
 // The same processes, unchanged, with a network that splits and disks that lose power.
 func TestLinux(t *testing.T) {
-	trials.Integration(t, "needs Linux namespaces")
 	if err := linux.Available(t.Context()); err != nil {
 		require.NotEqual(t, "true", os.Getenv("CI"), err)
 		t.Skipf("NOBODY TESTED THE EXAMPLE IN LINUX: %v", err)
