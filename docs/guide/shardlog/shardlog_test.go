@@ -81,6 +81,9 @@ func TestProcesses(t *testing.T) {
 
 // The same processes, unchanged, with a network that splits and disks that lose power.
 func TestLinux(t *testing.T) {
+	if os.Getenv("ASSAY_INTEGRATION") == "" {
+		t.Skip("needs Linux namespaces: make integration runs it")
+	}
 	if err := linux.Available(t.Context()); err != nil {
 		require.NotEqual(t, "true", os.Getenv("CI"), err)
 		t.Skipf("NOBODY TESTED THE EXAMPLE IN LINUX: %v", err)
