@@ -132,7 +132,10 @@ func (l *observedLoss) commonCause() string {
 	names := make(map[string]bool)
 	for t := range tallies {
 		if len(l.replicas)-t.count[neverHad] >= l.minCopies {
-			names[l.causeOf(t)] = true
+			names[l.causeOf(t, l.unclean)] = true
+			if l.uncleanSetting() != "" { // the new leader may have left the ISR after the last sample
+				names[l.causeOf(t, true)] = true
+			}
 		}
 	}
 	if len(names) != 1 || names[NeverFlushed] && !l.provenUnflushed() {
@@ -142,9 +145,9 @@ func (l *observedLoss) commonCause() string {
 }
 
 // causeOf names a combination by the rules that loss.succeeded applies to event logs.
-func (l *observedLoss) causeOf(t tally) string {
+func (l *observedLoss) causeOf(t tally, unclean bool) string {
 	copies, left := len(l.replicas)-t.count[neverHad], t.count[kept]
-	discarded := left > 0 && (l.forced() || l.unclean)
+	discarded := left > 0 && (l.forced() || unclean)
 	switch {
 	case t.leader == dropped && !discarded:
 		return NeverFlushed

@@ -117,7 +117,11 @@ func TestCausesWithoutEventLogs(t *testing.T) {
 		"the remedy is in force":        {wipe, func(f *failover) { f.options = map[string]string{"isr": "2"} }, cause.NeverCopied, "", "alone"},
 		"the follower was not observed": {wipe, func(f *failover) { f.leader, f.followerEnd = "n1", -1 }, cause.NotKnown, "", "not known"},
 
-		"a power loss": {power, same, cause.NeverFlushed, "sync=always", "lost power at 2.0 s before it was flushed (sync=2m)"},
+		"a power loss":       {power, same, cause.NeverFlushed, "sync=always", "lost power at 2.0 s before it was flushed (sync=2m)"},
+		"a follower kept it": {power, func(f *failover) { f.followerEnd = 1 }, cause.NeverFlushed, "sync=always", "lost power"},
+		"a follower kept it, and the election may have been unclean": {power, func(f *failover) {
+			f.followerEnd, f.options = 1, map[string]string{"sync": "2m", "unclean": "true"}
+		}, cause.NotKnown, "", "not known"},
 		"the disk lost nothing": {power, func(f *failover) { f.dropped = &histories.Dropped{Nodes: []string{"n1"}} },
 			cause.NotKnown, "", "not known"},
 		"every write is flushed": {power, func(f *failover) { f.options = map[string]string{"sync": "always"} },
