@@ -137,3 +137,24 @@ func TestCausesWithoutEventLogs(t *testing.T) {
 		})
 	}
 }
+
+// Metadata names a crashed leader until the next election, even after that node has restarted.
+func TestARestartedLeaderLedAgainOnlyInANewEpoch(t *testing.T) {
+	for epoch, want := range map[int64]string{1: cause.NeverCopied, 2: cause.NeverFlushed} {
+		s := newScene()
+		sample := func(at time.Duration, epoch int64, logs ...histories.ReplicaLog) {
+			o := histories.Observation{Asked: int64(at), Answered: int64(at), Leader: "n1", Epoch: &epoch, Logs: logs}
+			s.At(at).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
+		}
+		sample(1500*time.Millisecond, 1)
+		s.strikes(2*time.Second, "power", histories.HarmUnsynced, "n1")
+		s.History()[len(s.History())-1].Event.Dropped = &histories.Dropped{
+			Nodes: []string{"n1"}, Files: []histories.DroppedFile{{Node: "n1", Bytes: 100, Parts: []int32{0}}},
+		}
+		sample(4*time.Second, epoch, histories.ReplicaLog{Node: "n1"})
+		s.observes(5*time.Second, "n2", 0, histories.TermStart{Epoch: 3, Leader: "n2"})
+		s.events = nil
+		run, j := s.judged(t)
+		require.Equal(t, want, cause.Explain(run, j, cause.System{})[0].Name, "epoch %d", epoch)
+	}
+}

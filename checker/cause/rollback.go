@@ -16,8 +16,9 @@ import (
 type leaderEnd struct {
 	leader   string
 	offset   int64
-	from, to int64 // ns: when the evidence was requested and received
-	survives bool  // the final log continues from here
+	from, to int64  // ns: when the evidence was requested and received
+	survives bool   // the final log continues from here
+	epoch    *int64 // of a sample, in which only metadata names the leader
 }
 
 // ack is an acknowledged message in the list of its leader.
@@ -46,7 +47,7 @@ func (q *inquiry) viewOf(part int32) *partitionView {
 	v.addAcks(q.run, p)
 	for _, c := range p.Truth.Chains {
 		if r := &q.run.Reads[c.Reads[0]]; cmp.Or(p.Leader, r.Node) != "" {
-			v.ends = append(v.ends, leaderEnd{cmp.Or(p.Leader, r.Node), c.End, r.Call, r.Return, true})
+			v.ends = append(v.ends, leaderEnd{leader: cmp.Or(p.Leader, r.Node), offset: c.End, from: r.Call, to: r.Return, survives: true})
 		}
 	}
 	slices.SortStableFunc(v.ends, func(a, b leaderEnd) int { return cmp.Compare(a.to, b.to) })
@@ -78,7 +79,7 @@ func (v *partitionView) addObservations() {
 			newest = *o.Epoch
 		}
 		if log := o.Log(o.Leader); log != nil && !log.AtLeast {
-			v.ends = append(v.ends, leaderEnd{leader: o.Leader, offset: log.End, from: o.Asked, to: o.Answered})
+			v.ends = append(v.ends, leaderEnd{leader: o.Leader, offset: log.End, from: o.Asked, to: o.Answered, epoch: o.Epoch})
 		}
 	}
 }
@@ -98,7 +99,7 @@ func (v *partitionView) addAcks(run *recorded.Run, p *recorded.Part) {
 		if s.Offset == histories.Unset || s.Node == "" {
 			continue
 		}
-		end := leaderEnd{s.Node, s.Offset, s.Call, s.Return, run.InTruth(i) && !run.Moved(i)}
+		end := leaderEnd{leader: s.Node, offset: s.Offset, from: s.Call, to: s.Return, survives: run.InTruth(i) && !run.Moved(i)}
 		for end.survives && indeterminate[end.offset-1] {
 			end.offset--
 		}
@@ -177,7 +178,7 @@ func (v *partitionView) rollback(s *recorded.Send, faults timeline.Timeline) *le
 		case e.offset > s.Offset:
 			continue
 		case e.leader == s.Node:
-			if stop == nil || e.from <= s.Return || e.to < stop.From {
+			if stop == nil || e.from <= s.Return || e.to < stop.From || v.epochSeenBefore(e.epoch, stop.From) {
 				continue
 			}
 			until = stop.From
@@ -189,6 +190,17 @@ func (v *partitionView) rollback(s *recorded.Send, faults timeline.Timeline) *le
 		}
 	}
 	return nil
+}
+
+// epochSeenBefore reports whether an epoch was observed before a time. Metadata from before a crash
+// names the old leader until the next election, so it does not show that the node led again.
+func (v *partitionView) epochSeenBefore(epoch *int64, at int64) bool {
+	for _, o := range slices.Backward(v.samples[:len(v.samples)-len(v.samplesFrom(at))]) {
+		if o.Epoch != nil {
+			return epoch != nil && *epoch <= *o.Epoch
+		}
+	}
+	return false
 }
 
 // endsProcess selects the faults after which a node may have to load its log again.
