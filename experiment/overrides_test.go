@@ -24,6 +24,7 @@ func TestRunsStateDeparturesFromVendorDefaults(t *testing.T) {
 		{realSpec("kafka", "kraft", "num.network.threads=3"), "retries=0 (2147483647)", "num.network.threads"},
 		{group, "offsets.topic.num.partitions=1 (50)", "offsets.topic.replication.factor"},
 		{realSpec("rocketmq", "master-slave", ""), "brokerRole=SYNC_MASTER (ASYNC_MASTER)", "allAckInSyncStateSet"},
+		{realSpec("rocketmq", "dledger", "maxIndexNum=9000"), "mappedFileSizeConsumeQueue=600000 (6000000)", "maxIndexNum"},
 		{realSpec("nats", "jetstream", ""), "num_replicas=3 (1)", "sync_interval"},
 		{realSpec("redis", "replication", ""), "appendonly=yes (no)", "appendfsync"},
 		{realSpec("rabbitmq", "quorum", ""), "x-delivery-limit=", "x-quorum-initial-group-size"},

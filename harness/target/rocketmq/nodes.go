@@ -120,11 +120,8 @@ func (s *system) launch(n harness.NodeID, data string) launch {
 
 // smallBroker has the properties that make a broker cheap, and quick to notice others.
 func smallBroker() fields {
-	conf := fields{
-		"mappedFileSizeConsumeQueue": "600000", "maxHashSlotNum": "50000", "maxIndexNum": "200000", "reviveQueueNum": "1",
-		"pullMessageThreadPoolNums": "4", "adminBrokerThreadPoolNums": "4", "serverWorkerThreads": "2", "serverSelectorThreads": "1",
-	}
-	for _, o := range tuning() {
+	conf := fields{}
+	for _, o := range append(overrides(target.Config{}), tuning()...) {
 		conf[o.Name] = o.Default
 	}
 	return conf

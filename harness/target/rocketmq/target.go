@@ -36,6 +36,7 @@ func Target() *target.Target {
 		},
 		Options:   options(),
 		Configure: configure,
+		Overrides: overrides,
 		Passes:    passes,
 		Functions: []string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan,

@@ -1,0 +1,21 @@
+package rocketmq
+
+import (
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// overrides implements target.Target.Overrides. Several brokers share this machine, so their files
+// and thread pools are smaller.
+func overrides(target.Config) []harness.Option {
+	return []harness.Option{
+		{Name: "mappedFileSizeConsumeQueue", Default: "600000", VendorDefault: "6000000"},
+		{Name: "maxHashSlotNum", Default: "50000", VendorDefault: "5000000"},
+		{Name: "maxIndexNum", Default: "200000", VendorDefault: "20000000"},
+		{Name: "reviveQueueNum", Default: "1", VendorDefault: "8"},
+		{Name: "pullMessageThreadPoolNums", Default: "4", VendorDefault: "16 + 2 per core"},
+		{Name: "adminBrokerThreadPoolNums", Default: "4", VendorDefault: "16"},
+		{Name: "serverWorkerThreads", Default: "2", VendorDefault: "8"},
+		{Name: "serverSelectorThreads", Default: "1", VendorDefault: "3"},
+	}
+}
