@@ -43,7 +43,8 @@ func (f *foreign) Fetch(_ context.Context, w target.Wanted, progress io.Writer) 
 	if w.Version == "9.9.9" {
 		return target.Location{}, errors.New("no network")
 	}
-	return target.Location{Version: cmp.Or(w.Version, "1.5.0"), Path: cmp.Or(w.Program, "/opt/pair")}, nil
+	path := cmp.Or(w.Program, "/opt/pair")
+	return target.Location{Version: cmp.Or(w.Version, "1.5.0"), Path: path, From: path, Cached: w.Program == ""}, nil
 }
 
 func newForeign() *foreign {

@@ -39,6 +39,9 @@ type prepared struct {
 	// Set by makePlan and adaptToCluster.
 	plan harness.Plan
 
+	// Set by fetch.
+	server target.Location
+
 	warnings []string // from any step; shown with the verdict
 
 	// Set by callers, to choose how the experiment runs.

@@ -45,8 +45,8 @@ type Hooks struct {
 	// them. nil: this build.
 	Build *Build
 	// Stderr gets the error output of the child processes of simulations, such as the stacks of one
-	// that hangs, and the progress of fetching a server. nil: it is dropped.
-	// With several runs at a time, several goroutines write to it.
+	// that hangs, the progress of fetching a server, and the warnings of RunSeeds and Compare.
+	// nil: it is dropped. With several runs at a time, several goroutines write to it.
 	Stderr io.Writer
 	// Version is the version of the program, and Command its command line, for the manifest.
 	Version string
@@ -317,6 +317,7 @@ func (p *prepared) execute(ctx context.Context, run *histories.Run, c harness.Cl
 	start := time.Now()
 	rec := histories.NewRecorder(file, func() time.Duration { return time.Since(start) })
 	out.Execution, out.err = p.test(ctx, c, rec, log)
+	out.err = p.withCacheHint(out)
 	return out
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 )
 
 // ready checks that the environment can be used, and fetches the program of the target.
@@ -40,6 +41,15 @@ func (p *prepared) fetch(ctx context.Context, hooks Hooks) (err error) {
 		found.here, found.abandon, found.replayOf, found.draws = p.here, p.abandon, p.replayOf, p.draws
 		*p = *found
 	}
-	p.asked.Options, p.config.Program = spec.Options, at.Path
+	p.asked.Options, p.config.Program, p.server = spec.Options, at.Path, at
 	return nil
+}
+
+// withCacheHint returns the error of a run. If a fetched server failed before the first operation,
+// it names the cache entry: a damaged one would fail every later run too.
+func (p *prepared) withCacheHint(out outcome) error {
+	if out.err == nil || !p.server.Cached || out.Interrupted || out.Ops != (histories.OpCounts{}) {
+		return out.err
+	}
+	return fmt.Errorf("%w (if the cached server is damaged, delete %s to fetch it again)", out.err, p.server.From)
 }

@@ -44,6 +44,7 @@ type Location struct {
 	Path    string // what the target needs to start it; empty: it is not here
 	From    string // for people: where it was found, or would be fetched from
 	Bytes   int64  // about how much would be fetched; 0: unknown, or nothing
+	Cached  bool   // From is an entry of assay's cache, which is fetched again if it is deleted
 }
 
 // Published is an optional ability of a Server: it can list the versions of its system.

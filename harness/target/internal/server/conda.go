@@ -49,7 +49,7 @@ func (c Conda) locate(ctx context.Context, w target.Wanted) (at target.Location,
 
 // in returns the location of the program in a conda environment.
 func (c Conda) in(dir, version string) target.Location {
-	return target.Location{Version: version, Path: filepath.Join(dir, "bin", c.Name), From: dir}
+	return target.Location{Version: version, Path: filepath.Join(dir, "bin", c.Name), From: dir, Cached: true}
 }
 
 // Fetch implements target.Server.

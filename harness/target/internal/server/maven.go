@@ -131,7 +131,7 @@ func (m Maven) Fetch(ctx context.Context, w target.Wanted, progress io.Writer) (
 		if err != nil {
 			return at, fmt.Errorf("cannot fetch %s %s: check the version and the network, or name an installation with --program (%w)", m.Name, at.Version, err)
 		}
-		at = target.Location{Version: at.Version, Path: path, From: path}
+		at = target.Location{Version: at.Version, Path: path, From: path, Cached: true}
 	}
 	if err := m.archive(ctx, at, progress); err != nil {
 		if ctx.Err() != nil {

@@ -70,7 +70,7 @@ func (m Module) Fetch(ctx context.Context, w target.Wanted, progress io.Writer) 
 	if err != nil {
 		return at, fmt.Errorf("cannot build %s %s: check the version and the network, or name the executable with --program (%w)", m.Name, at.Version, err)
 	}
-	return target.Location{Version: at.Version, Path: path, From: path}, nil
+	return target.Location{Version: at.Version, Path: path, From: path, Cached: true}, nil
 }
 
 // build builds the program in a module of its own: `go install` refuses modules that replace

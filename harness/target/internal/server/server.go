@@ -76,7 +76,7 @@ func inCache(name, version string, missing target.Location) (at target.Location,
 		return at, "", err
 	}
 	if exists(path) {
-		return target.Location{Version: version, Path: path, From: path}, path, nil
+		return target.Location{Version: version, Path: path, From: path, Cached: true}, path, nil
 	}
 	missing.Version = version
 	return missing, path, nil

@@ -246,3 +246,15 @@ func TestMavenRejectsAWrongChecksum(t *testing.T) {
 	_, err := broker().Fetch(t.Context(), target.Wanted{}, io.Discard)
 	require.ErrorContains(t, err, "Checksum validation failed")
 }
+
+func TestFetchedServerIsMarkedAsCached(t *testing.T) {
+	m := newMachine(t)
+	m.java("17")
+	m.tool("mvn", mvnCopies)
+	for _, when := range []string{"just fetched", "found in the cache"} {
+		at, err := broker().Fetch(t.Context(), target.Wanted{}, io.Discard)
+		require.NoError(t, err)
+		require.True(t, at.Cached, when)
+		require.DirExists(t, at.From)
+	}
+}
