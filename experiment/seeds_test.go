@@ -39,3 +39,15 @@ func TestRuleCountsAreSummedOverSeeds(t *testing.T) {
 	require.Equal(t, counts(3), sumUp(&Spec{}, seeds, "").Rules)
 	require.Equal(t, counts(1), seeds[0].Rules, "the input is unchanged")
 }
+
+func TestStrengthOfSeedsIsWeightedByMessages(t *testing.T) {
+	spec := Default()
+	sum := sumUp(&spec, []judge.Summary{
+		{Strength: judge.Strength{Acknowledged: 10, Protected: 7, Unread: 1, LostInDoubt: 2}},
+		{Strength: judge.Strength{Acknowledged: 90, Protected: 18, Unread: 30, LostInDoubt: 4}},
+		{Exit: judge.ExitError},
+	}, "")
+	require.Equal(t, judge.Strength{Acknowledged: 100, Protected: 25, Unread: 31, LostInDoubt: 6}, sum.Strength)
+	require.Equal(t, new(0.25), sum.Protected)
+	require.Nil(t, sumUp(&spec, []judge.Summary{{}}, "").Protected, "nothing was acknowledged")
+}
