@@ -121,7 +121,7 @@ func (a *app) compare(ctx context.Context, f *runFlags, all []experiment.Configu
 	progress := a.newProgress(f, f.seeds*len(all), "runs")
 	defer progress.stop()
 	hooks := a.hooks()
-	hooks.Finished = progress.finished
+	hooks.Finished, hooks.Stderr = progress.finished, progress.writer(a.stderr)
 	c, err := a.catalog.Compare(ctx, f.spec, all, experiment.Seeds{N: f.seeds, Jobs: f.jobs}, hooks)
 	progress.stop()
 	if err != nil {

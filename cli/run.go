@@ -264,9 +264,17 @@ func (a *app) printSeed(f *runFlags) {
 // result prints what came of a run.
 func (a *app) result(f *runFlags, res *experiment.Result) error {
 	if f.json {
+		a.printWarnings(res)
 		return a.printJSON(complete(res.Summary))
 	}
 	return report.Text(a.stdout, &res.Document, &res.Stats, a.term)
+}
+
+// printWarnings writes a result's warnings to standard error, because its JSON omits them.
+func (a *app) printWarnings(res *experiment.Result) {
+	for _, w := range res.Warnings {
+		fmt.Fprint(a.stderr, fitted("note: "+w+"\n"))
+	}
 }
 
 // failed says that the harness failed, and where what there is of the run was left.
@@ -283,7 +291,7 @@ func (a *app) failed(f *runFlags, res *experiment.Result, err error) error {
 
 func (a *app) runSeeds(ctx context.Context, f *runFlags, p *progress) error {
 	hooks := a.hooks()
-	hooks.Finished = p.finished
+	hooks.Finished, hooks.Stderr = p.finished, p.writer(a.stderr)
 	sum, err := a.catalog.RunSeeds(ctx, f.spec, experiment.Seeds{N: f.seeds, Jobs: f.jobs}, hooks)
 	p.stop()
 	if err != nil {

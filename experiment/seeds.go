@@ -32,9 +32,14 @@ func (c Catalog) RunSeeds(ctx context.Context, spec Spec, seeds Seeds, hooks Hoo
 		return judge.Summary{}, err
 	}
 	start := time.Now()
+	warnings := warningLog{out: hooks.Stderr}
 	pool := series.Pool[int, judge.Summary]{
-		Jobs:     seeds.jobs(p.env),
-		Run:      func(ctx context.Context, i int) judge.Summary { return c.runSeed(ctx, p.asked, i, hooks).Summary },
+		Jobs: seeds.jobs(p.env),
+		Run: func(ctx context.Context, i int) judge.Summary {
+			res := c.runSeed(ctx, p.asked, i, hooks)
+			warnings.print("", res.Warnings)
+			return res.Summary
+		},
 		Finished: hooks.finished,
 	}
 	sum := p.sum(pool.Collect(ctx, series.Range(seeds.N)), seeds)

@@ -2,6 +2,7 @@ package experiment
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -40,10 +41,12 @@ func (c Catalog) Compare(ctx context.Context, spec Spec, all []Configuration, se
 	// All configurations run one seed before any runs the next, so that an interrupted comparison
 	// is still balanced.
 	n := len(together.sides)
+	warnings := warningLog{out: hooks.Stderr}
 	pool := series.Pool[int, *Result]{
 		Jobs: seeds.jobs(together.sides[0].env),
 		Run: func(ctx context.Context, i int) *Result {
 			res := c.runSeed(ctx, together.sides[i%n].spec, i/n, hooks)
+			warnings.print(fmt.Sprintf("configuration %d: ", i%n+1), res.Warnings)
 			return &Result{Document: res.Document, Stats: res.Stats} // free the history: the result may have to wait
 		},
 		Finished: func(i int, res *Result) { hooks.finished(i, res.Summary) },
