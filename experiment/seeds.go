@@ -113,6 +113,7 @@ func addStrength(sum *judge.Summary, one judge.Strength) {
 	total.Acknowledged += one.Acknowledged
 	total.Protected += one.Protected
 	total.Unread += one.Unread
+	total.Removed += one.Removed
 	total.LostInDoubt += one.LostInDoubt
 	if total.Acknowledged > 0 {
 		sum.Protected = new(float64(total.Protected) / float64(total.Acknowledged))

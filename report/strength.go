@@ -22,6 +22,9 @@ func strengthText(s *judge.Summary) string {
 	case n.Acknowledged:
 		line = "a loss of any of " + all + " would have been a violation"
 	}
+	if n.Removed > 0 {
+		line += "; " + text.CountOf(n.Removed, "was", "were") + " removed by retention"
+	}
 	if n.Unread > 0 {
 		line += "; " + text.CountOf(n.Unread, "was", "were") + " never read back"
 	}

@@ -18,6 +18,9 @@ const (
 	UncleanElection Mechanism = "unclean-election"
 	// UnflushedData loses the tail of a log that was not on disk at a crash or power loss.
 	UnflushedData Mechanism = "unflushed-data"
+	// UnflushedReplica is a replica that rejoins without its unflushed data and is never repaired. It
+	// can lose that data and any later message of the same partitions, also from the middle of a log.
+	UnflushedReplica Mechanism = "unflushed-replica"
 	// LostDisk loses a tail of any length, up to the whole log.
 	LostDisk Mechanism = "lost-disk"
 	// Corruption can lose any message, also from the middle of a log.

@@ -82,8 +82,8 @@ func (p *permits) rule(a *checker.Anomaly) ruling {
 	if !r.permitted && q.loss != nil {
 		r.denied = q.loss.denied
 	}
-	if r.denied == tooLong {
-		return ruling{permitted: true, doubtful: true, why: exemption{Reason: tooLong}}
+	if onlyDoubts(r.denied) {
+		return ruling{permitted: true, doubtful: true, why: exemption{Reason: r.denied}}
 	}
 	return r
 }

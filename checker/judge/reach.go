@@ -17,10 +17,18 @@ const (
 	belowStart    = "the log lost its head, not its tail"
 	sameLeader    = "the leader that acknowledged it was still leading when it was gone"
 	replicated    = "every node that can have led afterwards was seen to hold it"
-	// tooLong only raises a doubt: recovery may discard more than was dropped, after a hole in a file.
-	tooLong = "more data is missing than the power loss dropped"
-	onDisk  = "it was on disk at the power loss"
+	onDisk        = "it was on disk at the power loss"
 )
+
+// Reasons that only raise a doubt. Recovery may discard more than was dropped, after a hole in a
+// file, and a replica with a hole may lead.
+const (
+	tooLong        = "more data is missing than the power loss dropped"
+	tooOld         = "more data was acknowledged after it than the power loss dropped on any node"
+	majorityIntact = "a majority of replicas was seen to hold it, and none of them was damaged"
+)
+
+func onlyDoubts(why string) bool { return why == tooLong || why == tooOld || why == majorityIntact }
 
 // reach decides which messages a contract.Mechanism can lose. It rules a loss out only by positive
 // evidence, from clients or from observations.
@@ -72,7 +80,7 @@ func (l *loss) within(p *contract.Permit) bool {
 		return true
 	}
 	why := l.beyond(p)
-	if l.denied == "" || why == tooLong {
+	if l.denied == "" || onlyDoubts(why) {
 		l.denied = why
 	}
 	return why == ""
@@ -109,11 +117,42 @@ func (l *loss) beyond(p *contract.Permit) string {
 		if l.notTail == "" && l.run.Lost(l.send) && l.exceedsDropped(m, p) {
 			return tooLong
 		}
+	case contract.UnflushedReplica:
+		return l.beyondReplica(m, p)
 	case contract.LostDisk:
 	default:
 		return ""
 	}
 	return l.notTail
+}
+
+// beyondReplica is beyond for contract.UnflushedReplica. Such a permit lasts, so only the power loss
+// at its start counts: any other damage needs a permit of its own.
+func (l *loss) beyondReplica(m *recorded.Send, p *contract.Permit) string {
+	later := l.log.ackedBytesFrom(m.Return+1) - l.log.ackedBytesFrom(p.From)
+	struck, flushed, old := false, true, true
+	for i := range l.run.Strikes {
+		s := &l.run.Strikes[i]
+		if s.From != p.From || s.Harm != histories.HarmUnsynced {
+			continue
+		}
+		for _, node := range s.Nodes {
+			if struck = true; !l.log.onDisk(m, s, node) {
+				bytes, measured := droppedBytes(s, node, m.Part)
+				flushed, old = false, old && measured && later > bytes
+			}
+		}
+	}
+	switch {
+	case !struck:
+	case flushed:
+		return onDisk
+	case old:
+		return tooOld
+	case l.log.heldByMajority(m, p.From):
+		return majorityIntact
+	}
+	return ""
 }
 
 // examine collects the evidence that does not depend on the permit.
@@ -159,12 +198,19 @@ func (l *loss) flushed(p *contract.Permit, sent int64, kept func(s *histories.St
 func (l *loss) exceedsDropped(m *recorded.Send, p *contract.Permit) bool {
 	missing := l.log.lostBytesFrom(m.Return+1) - l.log.lostBytesFrom(p.From)
 	return l.flushed(p, m.Call, func(s *histories.Strike, node string) bool {
-		files, measured := s.Dropped.Of(node, m.Part)
-		for _, f := range files {
-			missing -= f.Bytes
-		}
+		bytes, measured := droppedBytes(s, node, m.Part)
+		missing -= bytes
 		return measured && missing > 0
 	})
+}
+
+// droppedBytes returns how much a power loss took from the files that may matter to a partition.
+func droppedBytes(s *histories.Strike, node string, part int32) (bytes int64, measured bool) {
+	files, measured := s.Dropped.Of(node, part)
+	for _, f := range files {
+		bytes += f.Bytes
+	}
+	return bytes, measured
 }
 
 // droppedNothing reports whether a power loss was measured to leave a node's disk unchanged.

@@ -32,7 +32,8 @@ type ack struct {
 	survived  bool  // at that offset
 	outlived  bool  // by a later message of its term
 	lowest    int64 // offset of this ack and all later ones
-	lostBytes int64 // least size of the lost messages among this ack and all later ones
+	bytes     int64 // least size of this message and all later ones
+	lostBytes int64 // the part of bytes that was lost
 	handover  int64 // when another node next acknowledged a send
 }
 
@@ -65,9 +66,10 @@ func newLogEvidence(r *reach, p *recorded.Part) *logEvidence {
 	for _, i := range p.Sends {
 		if s := &r.run.Sends[i]; s.Type == histories.OK && s.Offset != histories.Unset {
 			survived := r.run.InTruth(i) && !r.run.Moved(i)
-			e.acks = append(e.acks, ack{Send: s, survived: survived, lowest: s.Offset, handover: histories.Never})
+			size := max(minStoredBytes, r.run.Op(s.Invoke).Bytes)
+			e.acks = append(e.acks, ack{Send: s, survived: survived, lowest: s.Offset, bytes: size, handover: histories.Never})
 			if r.run.Lost(i) {
-				e.acks[len(e.acks)-1].lostBytes = max(minStoredBytes, r.run.Op(s.Invoke).Bytes)
+				e.acks[len(e.acks)-1].lostBytes = size
 			}
 		}
 	}
@@ -81,6 +83,7 @@ func (e *logEvidence) linkAcks() {
 	for i := len(e.acks) - 2; i >= 0; i-- {
 		a, next := &e.acks[i], &e.acks[i+1]
 		a.handover, a.lowest = next.handover, min(a.lowest, next.lowest)
+		a.bytes += next.bytes
 		a.lostBytes += next.lostBytes
 		if a.Node != next.Node {
 			a.handover = next.Return
@@ -109,6 +112,14 @@ func (e *logEvidence) sameTerm(a, b *ack) bool {
 // acksFrom returns the acks that completed at or after a time.
 func (e *logEvidence) acksFrom(t int64) []ack {
 	return e.acks[sort.Search(len(e.acks), func(i int) bool { return e.acks[i].Return >= t }):]
+}
+
+// ackedBytesFrom returns the least size of the messages that were acknowledged at or after a time.
+func (e *logEvidence) ackedBytesFrom(t int64) int64 {
+	if acks := e.acksFrom(t); len(acks) > 0 {
+		return acks[0].bytes
+	}
+	return 0
 }
 
 // lostBytesFrom returns the least size of the lost messages that were acknowledged at or after a time.

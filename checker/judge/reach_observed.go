@@ -148,6 +148,17 @@ func (e *logEvidence) heldEverywhere(m *recorded.Send) bool {
 	return len(e.replicas) == 1 || every(e.replicas, func(node string) bool { return e.holds(node, m) })
 }
 
+// heldByMajority reports whether m was acknowledged before a time, and most replicas hold it.
+func (e *logEvidence) heldByMajority(m *recorded.Send, before int64) bool {
+	holders := 0
+	for _, node := range e.replicas {
+		if e.holds(node, m) {
+			holders++
+		}
+	}
+	return m.Return < before && 2*holders > len(e.replicas)
+}
+
 // heldBySuccessors reports whether every later term was observed, and its leader had m. After a
 // clean election, a term that starts above m shows that too.
 func (e *logEvidence) heldBySuccessors(m *recorded.Send, clean bool) bool {

@@ -213,6 +213,47 @@ func TestDroppedBytesBoundALoss(t *testing.T) {
 	}
 }
 
+func TestUnflushedReplica(t *testing.T) {
+	power := func(d *drill, part int32, bytes int64) *drill {
+		files := []histories.DroppedFile{{Node: "n1", Bytes: bytes, Parts: []int32{part}}}
+		dropped := &histories.Dropped{Nodes: []string{"n1"}, Files: files}
+		return d.fault("power", "n1", histories.Event{Harm: histories.HarmUnsynced, Dropped: dropped})
+	}
+	four := func() *drill { return twoSent().ack("n1", 2, 3, 4) }
+	for name, c := range map[string]struct {
+		*drill
+		exit int
+	}{
+		"dropped":           {power(four(), 0, 300), judge.ExitPermitted},
+		"not measured":      {four().fault("power", "n1", histories.Event{Harm: histories.HarmUnsynced}), judge.ExitPermitted},
+		"other partition":   {power(four(), 1, 300), judge.ExitInvalid},
+		"second power loss": {power(power(four(), 1, 300), 0, 300), judge.ExitPermitted},
+		"before the tail":   {power(four(), 0, 30), judge.ExitUnknown},
+		"intact majority":   {power(four().see("n1", 1, 4, 4, 4), 0, 300), judge.ExitUnknown},
+		"intact minority":   {power(four().see("n1", 1, 4, 4, 1), 0, 300), judge.ExitPermitted},
+		"sent later":        {power(newDrill().ack("n1", 0, 1), 0, 1).ack("n2", 1, 2, 3, 4), judge.ExitPermitted},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := c.end("n1", 1, 0, 3, 4).judge(contract.UnflushedReplica)
+			loss := worstLoss(t, j)
+			require.Equal(t, c.exit != judge.ExitInvalid, loss.Permitted, loss.Explanation)
+			require.Equal(t, c.exit == judge.ExitUnknown, loss.Doubtful, loss.Explanation)
+			require.Equal(t, c.exit == judge.ExitInvalid, j.Strength.Protected == 4)
+		})
+	}
+}
+
+func TestStrengthTellsRetentionFromLoss(t *testing.T) {
+	for age, want := range map[time.Duration]judge.Strength{
+		time.Millisecond: {Acknowledged: 2, Protected: 1, Removed: 1},
+		time.Hour:        {Acknowledged: 2, Protected: 2},
+	} {
+		d := twoSent().wait().end("n1", 0, 2)
+		d.h[len(d.h)-1].Start, d.retention = 1, contract.Retention{Removes: true, Bytes: -1, Age: age}
+		require.Equal(t, want, d.judge(contract.Failover).Strength, age)
+	}
+}
+
 func TestStrength(t *testing.T) {
 	// Only message 2 was the unreplicated tail.
 	j := twoSent().see("n1", 1, 2, 1, 1).kill("n1").ack("n2", 2, 3, 4).end("n2", 1, 2, 3, 4).judge(contract.Failover)

@@ -3,6 +3,7 @@ package judge
 import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/retention"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -16,7 +17,7 @@ func (j *Judgement) strength() (s Strength) {
 	p := *j.permits
 	p.doubts = new(p.contract.Doubts())
 	if len(p.run.Sends) > 0 {
-		p.countSends(&s)
+		p.countSends(&s, &j.Report)
 	} else {
 		p.countWrites(&s, &j.Report)
 	}
@@ -28,13 +29,19 @@ func (p *permits) count(s *Strength, readBack bool, a *checker.Anomaly, c contra
 	s.Acknowledged++
 	if !readBack {
 		s.Unread++
-	} else if exempt, _ := p.lost(a, c); !exempt && p.loss.denied != tooLong && (p.load == nil || p.load(a) == "") {
+	} else if exempt, _ := p.lost(a, c); !exempt && !onlyDoubts(p.loss.denied) && (p.load == nil || p.load(a) == "") {
 		s.Protected++
 	}
 }
 
 // countSends counts the messages of a log. They are read back by the final read of their partition.
-func (p *permits) countSends(s *Strength) {
+func (p *permits) countSends(s *Strength, report *checker.Report) {
+	lost := make(map[int64]checker.Kind) // by value
+	for _, a := range report.Anomalies() {
+		if a.Class == checker.LostWrite && len(a.Values) > 0 {
+			lost[a.Values[0]] = a.Kind
+		}
+	}
 	a := checker.Anomaly{Class: checker.LostWrite, Values: []int64{0}, Offsets: []int64{0}}
 	p.loss = new(loss)
 	for _, part := range p.run.Parts {
@@ -43,11 +50,17 @@ func (p *permits) countSends(s *Strength) {
 			if m.Type != histories.OK {
 				continue
 			}
+			kind, isLost := lost[m.Value]
+			if m.Removed && !isLost {
+				s.Acknowledged++
+				s.Removed++
+				continue
+			}
 			a.Part, a.Values[0], a.Offsets[0] = m.Part, m.Value, m.Offset
-			*p.loss = loss{reach: p.reach, send: i}
+			*p.loss = loss{reach: p.reach, send: i, head: kind == retention.Premature}
 			c := contract.Case{Group: p.group(m.Part), Began: m.Call, Acked: m.Return, Ack: contract.AckOf(m.Acks)}
 			c.Seen = max(part.Asked.To, part.Truth.At)
-			p.count(s, part.Truth.Known && m.Done < part.Truth.Began && !m.Removed, &a, c)
+			p.count(s, part.Truth.Known && m.Done < part.Truth.Began, &a, c)
 		}
 	}
 }

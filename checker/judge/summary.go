@@ -100,6 +100,8 @@ type Strength struct {
 	Protected int64 `json:"protected"`
 	// Unread counts those that no final read covers. They are not protected.
 	Unread int64 `json:"unread"`
+	// Removed counts those that retention or a client's request removed. They are not protected.
+	Removed int64 `json:"removed"`
 	// LostInDoubt counts those that are proven lost, where it is unknown whether that is permitted.
 	LostInDoubt int64 `json:"lost_in_doubt"`
 }

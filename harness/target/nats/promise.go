@@ -44,7 +44,7 @@ func unsynced(replicas int) contract.Rule {
 	power := func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced && !droppedNothing(d) }
 	return func(f contract.Facts) []contract.Permit {
 		if replicas > 1 {
-			return contract.Through(contract.Corruption, divergence(&f, power, why), optSync)
+			return contract.Through(contract.UnflushedReplica, divergence(&f, power, why), optSync)
 		}
 		tail := contract.Permits(checker.LostWrite, why, f.DamageSpans(power))
 		others := lasting(&f, power, why, checker.Duplicate, checker.Stall)
