@@ -65,6 +65,7 @@ func crashed(c target.Config, class checker.Class) contract.Rule {
 		for i, p := range contract.Through(contract.LostDisk, contract.Permits(class, reason, f.StrikeSpans()), optFsync) {
 			s := &f.Strikes[i]
 			if p.Since = bufferedSince(c, &f, s); p.Since != histories.Never && endsMaster(&f, s) {
+				p.Doubtful = failsDisk(&f, s)
 				all = append(all, p)
 			}
 		}
@@ -91,6 +92,12 @@ func bufferedSince(c target.Config, f *contract.Facts, s *contract.Strike) int64
 		}
 	}
 	return histories.Never
+}
+
+// failsDisk reports whether a fault makes disk operations fail. Redis usually survives that with its
+// memory intact, and the history does not say whether it had to be restarted.
+func failsDisk(f *contract.Facts, s *contract.Strike) bool {
+	return slices.ContainsFunc(f.Damages, func(d contract.Damage) bool { return d.Harm == histories.HarmWrites && d.From == s.From })
 }
 
 // endsMaster reports whether a fault may have ended the process of the master of that time.

@@ -19,13 +19,14 @@ func TestKillLosesOnlyBufferedWrites(t *testing.T) {
 		killedAt, acked int64
 		permitted       bool
 	}{
-		"a write to the full disk":  {"no", "n1", 21e9, 20.1e9, true},
-		"an earlier write":          {"no", "n1", 21e9, 19.9e9, false},
-		"a replica is killed":       {"no", "n2", 21e9, 20.1e9, false},
-		"the kill comes much later": {"no", "n1", 90e9, 20.1e9, false},
-		"always exits instead":      {"always", "n1", 21e9, 20.1e9, false},
-		"everysec, a recent write":  {"everysec", "n1", 90e9, 89e9, true},
-		"everysec, an old write":    {"everysec", "n1", 90e9, 70e9, false},
+		"a write to the full disk":    {"no", "n1", 21e9, 20.1e9, true},
+		"an earlier write":            {"no", "n1", 21e9, 19.9e9, false},
+		"a replica is killed":         {"no", "n2", 21e9, 20.1e9, false},
+		"the kill comes much later":   {"no", "n1", 90e9, 20.1e9, false},
+		"always exits instead":        {"always", "n1", 21e9, 20.1e9, false},
+		"everysec, a recent write":    {"everysec", "n1", 90e9, 89e9, true},
+		"everysec, a full disk alone": {"everysec", "n2", 90e9, 20.1e9, false},
+		"everysec, an old write":      {"everysec", "n1", 90e9, 70e9, false},
 	} {
 		p, err := redis.Target().Promise(target.Config{Options: map[string]string{"appendonly": "yes", "appendfsync": c.fsync}})
 		require.NoError(t, err)
