@@ -1,0 +1,187 @@
+package configfile
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// services returns the services of a Compose file. Version 1 has them at the top level.
+func services(doc *node) []*node {
+	if all := doc.get("services").children(); all != nil {
+		return all
+	}
+	if slices.ContainsFunc(doc.fields, func(f *node) bool { return !isComplete(f) }) ||
+		!slices.ContainsFunc(doc.fields, func(f *node) bool { return f.get("environment") != nil }) {
+		return nil
+	}
+	return doc.fields
+}
+
+// isComplete reports whether a service can run without another file.
+func isComplete(service *node) bool {
+	return service.text("image") != "" || service.get("build") != nil || service.get("extends") != nil
+}
+
+// overrides reports whether top modifies base, instead of being another deployment of that name.
+func overrides(top, base *node) bool {
+	partial := func(n *node) bool { return !isComplete(n) || strings.Contains(filepath.Base(n.At.File), "override") }
+	return top.key == base.key && partial(top) && !partial(base)
+}
+
+// readCompose reads all services. Each override is applied to its base alone, since two of them may
+// be for different deployments.
+func (l *loader) readCompose() {
+	var all []*node
+	var gaps []Gap
+	for _, doc := range l.compose {
+		all = append(all, l.project(doc, &gaps)...)
+	}
+	for _, service := range all {
+		if slices.ContainsFunc(all, func(base *node) bool { return overrides(service, base) }) {
+			continue
+		}
+		tops := slices.DeleteFunc(slices.Clone(all), func(top *node) bool { return !overrides(top, service) })
+		if len(tops) == 0 {
+			l.addService(slices.Concat(gaps, l.unreadOverride(service)), service)
+		}
+		for _, top := range tops {
+			l.addService(gaps, service, top)
+		}
+	}
+}
+
+// project returns the services of a file and of those that it includes.
+func (l *loader) project(doc *node, gaps *[]Gap) []*node {
+	all := slices.Clone(services(doc))
+	for _, include := range doc.get("include").list() {
+		for _, file := range cmp.Or(include.get("path"), include).list() {
+			src, ok := l.include(file.At, file.Text)
+			if !ok {
+				*gaps = append(*gaps, Gap{"include " + file.Text, file.At})
+			} else if !slices.Contains(l.given, src) {
+				for _, included := range l.parseYAML(src) {
+					all = append(all, l.project(included, gaps)...)
+				}
+			}
+		}
+	}
+	return all
+}
+
+// unreadOverride returns a Gap if Compose applies an override file that the user did not give.
+func (l *loader) unreadOverride(service *node) []Gap {
+	stem := strings.TrimSuffix(filepath.Base(service.At.File), filepath.Ext(service.At.File))
+	for _, name := range []string{stem + ".override.yml", stem + ".override.yaml"} {
+		if src, ok := l.open(service.At, name); ok && l.findService(src, service.key) != nil {
+			return []Gap{{name, service.At}}
+		}
+	}
+	return nil
+}
+
+func (l *loader) findService(src source, name string) *node {
+	for _, doc := range l.parseYAML(src) {
+		if service := cmp.Or(doc.get("services"), doc).get(name); service != nil {
+			return service
+		}
+	}
+	return nil
+}
+
+// service accumulates the layers of a Compose service.
+type service struct {
+	container
+	variables        *expander
+	fromFiles        []entry
+	entrypoint, args *node
+}
+
+func (l *loader) addService(gaps []Gap, layers ...*node) {
+	var variables []entry
+	if src, ok := l.open(layers[0].At, ".env"); ok {
+		variables = l.envFile(src)
+	}
+	s := &service{variables: l.expander(shellSyntax, append(variables, l.givenVariables()...))}
+	s.Gaps = slices.Clone(gaps)
+	for _, layer := range layers {
+		s.Name, s.At, s.Files = layer.key, layer.At, append(s.Files, layer.At.File)
+		l.applyService(s, layer)
+	}
+	if s.facts == nil {
+		s.facts = []entry{fact(KeyInstances, "1", s.At)}
+	}
+	s.env, s.command = append(s.fromFiles, s.env...), words(s.entrypoint, s.args)
+	l.addContainer(&s.container)
+}
+
+func (l *loader) applyService(s *service, layer *node) {
+	layer = s.variables.interpolate(layer)
+	if extends := layer.get("extends"); extends != nil {
+		name := cmp.Or(extends.text("service"), extends.Text)
+		src, _ := l.open(extends.At, cmp.Or(extends.text("file"), filepath.Base(extends.At.File)))
+		if base := l.findService(src, name); base != nil {
+			l.applyService(s, base)
+		} else {
+			s.Gaps = append(s.Gaps, Gap{"the extended service " + name, extends.At})
+		}
+	}
+	if image := layer.get("image"); image != nil {
+		s.image = image.Value
+	}
+	s.entrypoint, s.args = cmp.Or(layer.get("entrypoint"), s.entrypoint), cmp.Or(layer.get("command"), s.args)
+	s.facts = append(s.facts, cmp.Or(layer.get("deploy", "replicas"), layer.get("scale")).as(KeyInstances)...)
+	for _, file := range layer.get("env_file").list() {
+		name := cmp.Or(file.text("path"), file.Text)
+		if src, ok := l.include(file.At, name); ok {
+			s.fromFiles = append(s.fromFiles, l.envFile(src)...)
+		} else {
+			s.Gaps = append(s.Gaps, Gap{"env_file " + name, file.At})
+		}
+	}
+	if env := layer.get("environment"); env != nil {
+		s.setEnvironment(env)
+	}
+	for _, volume := range slices.Concat(layer.get("volumes").list(), layer.get("configs").list()) {
+		parts := append(strings.Split(volume.Text, ":"), "")
+		from, to := cmp.Or(volume.text("source"), parts[0]), cmp.Or(volume.text("target"), parts[1])
+		s.mounts = append(s.mounts, mount{to, volume.At, func(relative string) (source, bool) {
+			return l.include(volume.At, filepath.Join(from, relative))
+		}})
+	}
+}
+
+func (s *service) setEnvironment(env *node) {
+	if env.replaces {
+		s.env = nil
+	}
+	for _, n := range slices.Concat(env.fields, env.items) {
+		e, hasValue := n.entry, n.scalar
+		if e.key == "" {
+			e, hasValue = assignment(n.Value), strings.Contains(n.Text, "=")
+		}
+		if !hasValue && n.replaces {
+			s.env = slices.DeleteFunc(s.env, func(old entry) bool { return old.key == e.key })
+			continue
+		}
+		if !hasValue { // passed through from the shell
+			e.Value = s.variables.expand(Value{Text: "${" + e.key + "}", At: e.At})
+		}
+		s.env = append(s.env, e)
+	}
+}
+
+// interpolate returns a copy of n with all values expanded.
+func (x *expander) interpolate(n *node) *node {
+	c := *n
+	c.Value, c.literal = x.expand(n.Value), x.expand(Value{Text: n.literal, At: n.At}).Text
+	c.fields, c.items = nil, nil
+	for _, f := range n.fields {
+		c.fields = append(c.fields, x.interpolate(f))
+	}
+	for _, item := range n.items {
+		c.items = append(c.items, x.interpolate(item))
+	}
+	return &c
+}

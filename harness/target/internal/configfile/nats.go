@@ -1,0 +1,136 @@
+package configfile
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const maxVariableNodes = 1000 // bounds the growth of maps that repeat each other
+
+var (
+	natsContent = regexp.MustCompile(`(?im)^[\s{]*"?(jetstream\b[^.]|(cluster|leafnodes|gateway|authorization|accounts)"?[\s:=]*\{|` +
+		`(server_name|http_port|max_payload)"?\s*[:=])`)
+	natsName      = regexp.MustCompile(`nats.*\.conf`)
+	natsSpace     = regexp.MustCompile(`^(?:[\s\p{Zs},;]+|(?:#|//).*)*`)
+	natsKey       = regexp.MustCompile(`^(?:"[^"\n]*"|'[^'\n]*'|[^\s:={}\[\]]+)`)
+	natsSeparator = regexp.MustCompile(`^\s*[:=]?`)
+	natsScalar    = regexp.MustCompile(`^(?:"(?:[^"\\]|\\.)*"|'[^']*'|\((?s:.*?)\n\s*\)|\{\{.*?\}\}|\$\{.*?\}|[^\s,;{}\["'\]][^\s,;}\]]*)`)
+	jetStreamFlag = regexp.MustCompile(`^--?(js|jetstream)$`)
+)
+
+func isNATS(src source) bool {
+	return natsContent.MatchString(src.text) || natsName.MatchString(src.name) && anyDirective.MatchString(src.text)
+}
+
+// natsParser parses the format of nats-server. The server's own parser does not fit: it takes
+// variables from this process's environment, and fails if one or an included file is missing.
+type natsParser struct {
+	*loader
+	scope *Scope
+	src   source // text is what remains to be parsed
+	line  int
+	maps  []*node // the enclosing ones, whose keys are variables
+}
+
+// natsConf returns the settings of a nats.conf and its includes, and adds its gaps to s. A jetstream
+// block, even an empty one, sets "jetstream" to the value of its key "enabled", or to "enabled".
+func (l *loader) natsConf(src source, s *Scope) []entry {
+	root := &node{}
+	(&natsParser{loader: l, scope: s, src: src, line: 1}).file(root)
+	all := root.flatten("")
+	for i := range all {
+		all[i].key = strings.ToLower(all[i].key)
+	}
+	for _, f := range root.fields {
+		if strings.EqualFold(f.key, "jetstream") && !f.scalar {
+			all = slices.Concat(all, []entry{fact("jetstream", "enabled", f.At)},
+				renamed(all, "jetstream.enable", "jetstream"), renamed(all, "jetstream.enabled", "jetstream"))
+		}
+	}
+	if name, _ := last(all, "server_name"); name.Unresolved == "" {
+		s.Name = cmp.Or(s.Name, name.Text)
+	}
+	return all
+}
+
+func (p *natsParser) take(pattern *regexp.Regexp) string {
+	token := pattern.FindString(p.src.text)
+	p.src.text, p.line = p.src.text[len(token):], p.line+strings.Count(token, "\n")
+	return token
+}
+
+// accept consumes space and comments, and then a token if it is next. "" is the end of the file.
+func (p *natsParser) accept(token string) (found bool) {
+	if p.take(natsSpace); token == "" {
+		return p.src.text == ""
+	}
+	p.src.text, found = strings.CutPrefix(p.src.text, token)
+	return found
+}
+
+func (p *natsParser) file(into *node) {
+	if p.accept("{") {
+		p.fields(into, "}")
+	}
+	p.fields(into, "")
+}
+
+func (p *natsParser) fields(into *node, end string) {
+	p.maps = append(p.maps, into)
+	for p.err == nil && !p.accept(end) {
+		at, key := p.src.at(p.line), strings.Trim(p.take(natsKey), `"'`)
+		if key == "" {
+			p.fail(at, "not valid NATS configuration (want a key, or a brace that matches)")
+		}
+		p.take(natsSeparator)
+		value := p.value(len(p.maps))
+		if value.key, value.At = key, at; key != "include" {
+			into.fields = append(slices.DeleteFunc(into.fields, func(f *node) bool { return f.key == key }), value)
+		} else if src, ok := p.include(at, value.Text); ok {
+			(&natsParser{loader: p.loader, scope: p.scope, src: src, line: 1}).file(into)
+		} else {
+			p.scope.Gaps = append(p.scope.Gaps, Gap{"include " + value.Text, at})
+		}
+	}
+	p.maps = p.maps[:len(p.maps)-1]
+}
+
+func (p *natsParser) value(depth int) *node {
+	p.take(natsSpace)
+	n := &node{entry: fact("", "", p.src.at(p.line))}
+	switch token := p.take(natsScalar); {
+	case depth > maxDepth:
+		p.fail(n.At, "more than %d levels of nesting", maxDepth)
+	case strings.HasPrefix(token, "$"):
+		name := strings.Trim(token, "${}")
+		for _, m := range slices.Backward(p.maps) {
+			if defined := m.get(name); defined != nil && defined.size() <= maxVariableNodes {
+				*n = *defined
+				return n
+			}
+		}
+		n.Text, n.Unresolved, n.scalar = token, name, true
+	case token != "":
+		n.Text, n.scalar = strings.Trim(token, `"'`), true
+	case p.accept("{"):
+		p.fields(n, "}")
+	case p.accept("["):
+		for p.err == nil && !p.accept("]") {
+			n.items = append(n.items, p.value(depth+1))
+		}
+	default:
+		p.fail(n.At, "not valid NATS configuration (want a value)")
+	}
+	return n
+}
+
+func (l *loader) addNATSContainer(c *container, facts []entry) {
+	all := l.natsConf(c.configFile(confFile, "nats-server.conf"), &c.Scope)
+	if c.runs(jetStreamFlag) {
+		all = append(all, fact("jetstream", "enabled", c.command[0].At))
+	}
+	options := flags(c.command)
+	l.add(c.of(NATS, Broker), all, renamed(options, "routes", "cluster.routes"), renamed(options, "cluster", "cluster.listen"), facts)
+}

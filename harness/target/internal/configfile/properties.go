@@ -1,0 +1,147 @@
+package configfile
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/assay-project/assay/harness/target/internal/saved"
+)
+
+const (
+	keyRoles     = "process.roles"
+	keyZooKeeper = "zookeeper.connect"
+	keyAcks      = "acks"
+)
+
+// The keys that identify what a file configures.
+var (
+	kafkaBrokerKey = regexp.MustCompile(`^((broker|node)\.id|process\.roles|log\.dirs?|(advertised\.)?listeners|zookeeper\.connect|` +
+		`num\.partitions|(default|offsets\.topic|transaction\.state\.log)\.replication\.factor|min\.insync\.replicas|` +
+		`unclean\.leader\.election\.enable|log\.(flush|retention)\..*|controller\.quorum\..*|auto\.create\.topics\.enable)$`)
+	kafkaClientKey   = regexp.MustCompile(`^(bootstrap\.servers?|group\.id)$`)
+	kafkaProducerKey = regexp.MustCompile(`^((request\.required\.)?acks|enable\.idempotence|(key|value)\.serializer|linger\.ms|transactional\.id)$`)
+	kafkaServerKey   = regexp.MustCompile(`^((broker|node)\.id|process\.roles|log\.dirs?|default\.replication\.factor|min\.insync\.replicas|unclean\..*)$`)
+	rocketBrokerKey  = regexp.MustCompile(`^(broker(Name|Id|ClusterName|Role|IP1)|flushDiskType|(in|minIn)SyncReplicas|totalReplicas|` +
+		`allAckInSyncStateSet|enable(ControllerMode|DLegerCommitLog|AutoInSyncReplicas)|transientStorePoolEnable)$`)
+	rocketControllerKey = regexp.MustCompile(`^(controllerDLeger.*|enableElectUncleanMaster|enableControllerInNamesrv|jRaft.*|controllerType)$`)
+	prefixedAcks        = regexp.MustCompile(`(?i)^(.+?)[._]((request[._-]?)?required[._-]?)?acks([._-]?config)?$`)
+	// dumpHeader starts the settings of one process in the output of mqadmin or in a Java log.
+	dumpHeader = regexp.MustCompile(`(?m)^={4,}.*={4,}\s*$|^[^#\n]*\w+Config values: *$`)
+)
+
+func properties(src source) (all []entry) {
+	for _, p := range saved.Properties([]byte(src.text), saved.Backslash) {
+		exact := saved.Unescape(p.Raw)
+		text := strings.TrimRightFunc(exact, unicode.IsSpace)
+		all = append(all, entry{p.Key, Value{Text: text, At: src.at(p.Line), Padded: text != exact}})
+	}
+	return all
+}
+
+// split cuts a source before each match of a separator.
+func (s source) split(separator *regexp.Regexp) (parts []source) {
+	text, start := s.text, 0
+	for _, match := range append(separator.FindAllStringIndex(text, -1), []int{len(text)}) {
+		s.text, start = text[start:match[0]], match[0]
+		if parts = append(parts, s); !s.inline {
+			s.offset += strings.Count(s.text, "\n")
+		}
+	}
+	return parts
+}
+
+// readFlatFiles reads the files that stand alone, unless another file includes them.
+func (l *loader) readFlatFiles() {
+	kept := l.scopes
+	found := make([][]Scope, len(l.flat))
+	for i, src := range l.flat {
+		if l.scopes = nil; !l.isPart(src) {
+			l.readFlat(src)
+		}
+		found[i] = l.scopes
+	}
+	for i, src := range l.flat {
+		if !l.isPart(src) {
+			kept = append(kept, found[i]...)
+		}
+	}
+	l.scopes = kept
+}
+
+func (l *loader) readFlat(src source) {
+	s := Scope{Kind: Broker, At: src.at(1)}
+	entries := properties(src)
+	java := hasKey(entries, kafkaBrokerKey) || hasKey(entries, kafkaProducerKey) || hasKey(entries, rocketBrokerKey)
+	switch {
+	case !java && isNATS(src):
+		entries = l.natsConf(src, &s)
+		s.System = NATS
+		l.add(s, entries)
+	case !java && isRedis(src):
+		entries = l.redisConf(src, &s)
+		s.System = Redis
+		l.add(s, entries)
+	case !java && isEnvFile(src):
+		l.addContainer(&container{Scope: s, env: l.envFile(src)})
+	default:
+		for _, part := range src.split(dumpHeader) {
+			l.addProperties(Scope{At: part.at(1)}, l.expandAll(properties(part), shellSyntax, l.givenVariables()))
+		}
+	}
+}
+
+func (s Scope) of(system System, kind Kind) Scope {
+	s.System, s.Kind = system, kind
+	return s
+}
+
+func (s Scope) named(name string) Scope {
+	s.Name = name
+	return s
+}
+
+// addProperties adds what settings with native keys configure.
+func (l *loader) addProperties(s Scope, entries []entry) {
+	text := func(key string) string {
+		v, _ := last(entries, key)
+		return v.Text
+	}
+	switch {
+	case hasKey(entries, rocketBrokerKey) || text("namesrvAddr") != "" && !hasKey(entries, rocketControllerKey):
+		l.add(s.of(RocketMQ, Broker).named(cmp.Or(s.Name, text("brokerName"))), entries)
+	case hasKey(entries, rocketControllerKey):
+		l.add(s.of(RocketMQ, Controller), entries)
+	case text(KeyReplicationFactor) != "" && !hasKey(slices.DeleteFunc(slices.Clone(entries), isTopicSetting), kafkaBrokerKey):
+		l.add(s.of(Kafka, Topic), entries, under(entries, "topic."))
+	case isKafkaBroker(entries):
+		l.add(s.of(Kafka, Broker).named(cmp.Or(s.Name, text("node.id"), text("broker.id"))), entries)
+	}
+	if hasKey(entries, kafkaProducerKey) || text("bootstrap.servers") != "" && text("group.id") == "" && !isKafkaBroker(entries) {
+		l.add(s.of(Kafka, Producer), renamed(entries, "request.required.acks", keyAcks), entries)
+	}
+	l.addOtherProducers(s, entries)
+}
+
+func isTopicSetting(e entry) bool {
+	return e.key == "min.insync.replicas" || e.key == "unclean.leader.election.enable"
+}
+
+// isKafkaBroker tells a broker from Kafka Connect and other clients that also have listeners.
+func isKafkaBroker(entries []entry) bool {
+	return hasKey(entries, kafkaServerKey) || hasKey(entries, kafkaBrokerKey) && !hasKey(entries, kafkaClientKey)
+}
+
+// addOtherProducers adds a producer for each key that ends in acks. Kafka Connect, Quarkus, Micronaut
+// and many applications put the client's settings under a prefix of their own.
+func (l *loader) addOtherProducers(s Scope, entries []entry) {
+	done := map[string]bool{"request.required.acks": true, "offsets.commit.required.acks": true}
+	for _, e := range entries {
+		if match := prefixedAcks.FindStringSubmatch(e.key); match != nil && !done[e.key] {
+			done[e.key] = true
+			l.add(s.of(Kafka, Producer).named(strings.TrimSpace(s.Name+" "+match[1])), renamed(entries, e.key, keyAcks))
+		}
+	}
+}

@@ -1,0 +1,297 @@
+package configfile
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/saved"
+)
+
+const (
+	maxIncludeBytes = 1 << 20
+	maxIncludes     = 1000 // also ends cycles
+	maxDepth        = 100  // of nested maps and placeholders
+)
+
+// Read returns the scopes of one system. It also reads the files that the given ones refer to, but
+// never the environment of this process, which need not be the server's.
+//
+// It returns target.ErrOtherSystem if there is no such scope, and otherwise an error for a file that
+// contributes nothing.
+func Read(files []target.UserFile, system System) ([]Scope, error) {
+	l := &loader{included: map[string]bool{}, consumed: map[Position]bool{}, supplies: map[string]bool{}}
+	for _, f := range files {
+		l.given = append(l.given, newSource(f.Path, f.Text))
+	}
+	if l.load(); l.err != nil {
+		return nil, l.err
+	}
+	scopes := slices.DeleteFunc(l.scopes, func(s Scope) bool { return s.System != system })
+	if len(scopes) == 0 {
+		return nil, target.ErrOtherSystem
+	}
+	for _, src := range l.given {
+		uses := func(s Scope) bool { return slices.Contains(s.Files, src.path) }
+		if !l.isPart(src) && !slices.ContainsFunc(scopes, uses) {
+			return nil, fmt.Errorf("%s has no setting of a %s broker, topic or producer: leave it out", src.path, system)
+		}
+		l.reportUnread(src, system, scopes)
+	}
+	return scopes, nil
+}
+
+// source is a file, or a file embedded in a YAML value.
+type source struct {
+	path, name string // name is the base name, or the key of an embedded file
+	text       string // with LF line ends
+	offset     int    // the number of lines of path before text
+	owner      string // identifies the ConfigMap of an embedded file
+	inline     bool   // text is a quoted YAML value, so all of it has one position
+}
+
+func newSource(path string, content []byte) source {
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(saved.Text(content))
+	return source{path: path, name: filepath.Base(path), text: strings.TrimSuffix(text, "\x1a")}
+}
+
+func (s source) id() string { return fmt.Sprint(s.path, ":", s.offset, ":", s.name) }
+
+func (s source) at(line int) Position {
+	if s.inline {
+		line = 1
+	}
+	return Position{s.path, s.offset + line}
+}
+
+// entry is one assignment. In a list of entries, the last one for a key wins.
+type entry struct {
+	key string
+	Value
+}
+
+func fact(key, text string, at Position) entry { return entry{key, Value{Text: text, At: at}} }
+
+func last(entries []entry, key string) (Value, bool) {
+	for _, e := range slices.Backward(entries) {
+		if e.key == key {
+			return e.Value, true
+		}
+	}
+	return Value{}, false
+}
+
+// under returns the entries below some prefixes, without the prefix. Later prefixes win.
+func under(entries []entry, prefixes ...string) (found []entry) {
+	for _, prefix := range prefixes {
+		for _, e := range entries {
+			if key, ok := strings.CutPrefix(e.key, prefix); ok {
+				found = append(found, entry{key, e.Value})
+			}
+		}
+	}
+	return found
+}
+
+// renamed returns the entries for the key from, with the key to.
+func renamed(entries []entry, from, to string) (found []entry) {
+	for _, e := range entries {
+		if e.key == from {
+			found = append(found, entry{to, e.Value})
+		}
+	}
+	return found
+}
+
+func hasKey(entries []entry, pattern *regexp.Regexp) bool {
+	return slices.ContainsFunc(entries, func(e entry) bool { return pattern.MatchString(e.key) })
+}
+
+// loader is the state of one Read.
+type loader struct {
+	given    []source
+	scopes   []Scope
+	included map[string]bool   // sources that are part of another one, by id
+	consumed map[Position]bool // lines whose setting is accounted for
+	supplies map[string]bool   // files that define a variable of another one
+	opened   int
+	err      error // the first one
+
+	// Documents of these formats depend on each other, so they are collected before they are read.
+	compose, resources, charts []*node
+	applications, flat, output []source
+}
+
+func (l *loader) fail(at Position, format string, args ...any) {
+	l.err = cmp.Or(l.err, fmt.Errorf("%s: %s", at, fmt.Sprintf(format, args...)))
+}
+
+// isPart reports whether a source serves another one, and so describes no scope of its own.
+func (l *loader) isPart(src source) bool {
+	return l.included[src.id()] || l.supplies[src.path] && isEnvFile(src)
+}
+
+func (l *loader) load() {
+	for _, src := range l.given {
+		l.classify(src)
+	}
+	l.readCompose()
+	l.readResources()
+	l.readCharts()
+	l.readApplications()
+	l.readFlatFiles()
+	l.readToolOutput()
+}
+
+var (
+	yamlName   = regexp.MustCompile(`(?i)\.(ya?ml|json)$`)
+	yamlNested = regexp.MustCompile(`(?m)^[\w.-]+:[ \t]*(#.*)?\n(\s*#.*\n)*\s* [\w."-]+:\s|^\s*"?apiVersion"?:`)
+)
+
+func isYAML(src source) bool {
+	return yamlName.MatchString(src.name) || filepath.Ext(src.name) != ".properties" && yamlNested.MatchString(src.text)
+}
+
+// classify queues a source for the reader of its format.
+func (l *loader) classify(src source) {
+	switch {
+	case strings.ContainsRune(src.text, 0):
+		l.fail(src.at(1), "not a text file (want UTF-8, or UTF-16 with a byte order mark)")
+	case toolOutput.MatchString(src.text) && !yamlName.MatchString(src.name):
+		l.output = append(l.output, src)
+	case isYAML(src):
+		l.classifyYAML(src)
+	case springName.MatchString(src.name) || hasKey(properties(src), springKey):
+		l.applications = append(l.applications, src)
+	default:
+		l.flat = append(l.flat, src)
+	}
+}
+
+func (l *loader) classifyYAML(src source) {
+	application := false
+	for _, doc := range l.parseYAML(src) {
+		switch {
+		case doc.get("kind") != nil:
+			l.addResource(doc)
+		case springName.MatchString(src.name) || hasKey(doc.flatten(""), springKey):
+			application = true
+		case services(doc) != nil || doc.get("include") != nil:
+			l.compose = append(l.compose, doc)
+		default:
+			l.charts = append(l.charts, doc)
+		}
+	}
+	if application {
+		l.applications = append(l.applications, src)
+	}
+}
+
+var template = regexp.MustCompile(`\$\{[\w.-]*|\$\(\w*|\{\{|<%|^@[\w.-]+@$`)
+
+// add adds a scope with its layers of settings, lowest precedence first.
+func (l *loader) add(s Scope, layers ...[]entry) {
+	s.Values, s.Files = map[string]Value{}, append([]string{s.At.File}, s.Files...)
+	l.apply(&s, slices.Concat(layers...))
+	if s.Values[KeyReplicationFactor].Text == "-1" { // asks for the broker's default
+		delete(s.Values, KeyReplicationFactor)
+	}
+	if s.Kind == Broker && s.Values[keyRoles].Text == string(Controller) {
+		s.Kind = Controller
+	}
+	l.scopes = append(l.scopes, s)
+}
+
+func (l *loader) apply(s *Scope, entries []entry) {
+	for _, e := range entries {
+		if start := template.FindString(e.Text); start != "" && e.Unresolved == "" {
+			e.Unresolved = cmp.Or(strings.Trim(start, "${(<%@"), templateExpression)
+		}
+		s.Values[e.key], l.consumed[e.At] = e.Value, true
+		if !slices.Contains(s.Files, e.At.File) {
+			s.Files = append(s.Files, e.At.File)
+		}
+	}
+}
+
+// open returns the file that a file refers to by name. It reports false if that cannot be read.
+func (l *loader) open(from Position, name string) (source, bool) {
+	path := name
+	if !filepath.IsAbs(name) {
+		path = filepath.Join(filepath.Dir(from.File), name)
+	}
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || l.err != nil {
+		return source{}, false
+	}
+	if l.opened++; l.opened > maxIncludes {
+		l.fail(from, "more than %d included files: check whether %s includes itself", maxIncludes, name)
+		return source{}, false
+	}
+	for _, src := range l.given {
+		if other, err := os.Stat(src.path); err == nil && os.SameFile(info, other) {
+			return src, true
+		}
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return source{}, false
+	}
+	defer f.Close()
+	content, err := io.ReadAll(io.LimitReader(f, maxIncludeBytes+1))
+	return newSource(path, content), err == nil && len(content) <= maxIncludeBytes
+}
+
+// include is open for a file that becomes part of the referring one. If the path exists only on the
+// server, a given file with the same base name stands in for it.
+func (l *loader) include(from Position, name string) (source, bool) {
+	src, ok := l.open(from, name)
+	if !ok {
+		same := slices.DeleteFunc(slices.Clone(l.given), func(s source) bool {
+			return s.name != filepath.Base(name) || s.path == from.File
+		})
+		if len(same) == 1 {
+			src, ok = l.open(Position{same[0].path, 1}, same[0].name)
+		}
+	}
+	if ok {
+		l.included[src.id()] = true
+	}
+	return src, ok
+}
+
+var (
+	kafkaAssignment = regexp.MustCompile(`(?i)(?:^|[^a-z])(min.?in.?sync.?replicas|default.?replication.?factor|` +
+		`unclean.?leader.?election.?enable|acks)["'\]]*\s*(?:[=:]\s*["']?[\w$-]|$)`)
+	comment = regexp.MustCompile(`(^|\s)#.*|^\s*!.*`)
+)
+
+// reportUnread verifies the readers against the whole file. A deciding Kafka setting that none of
+// them consumed, because it is in an unknown place, becomes a Gap.
+func (l *loader) reportUnread(src source, system System, scopes []Scope) {
+	if system != Kafka {
+		return
+	}
+	reported := map[string]bool{}
+	for i, line := range strings.Split(src.text, "\n") {
+		if l.consumed[src.at(i+1)] {
+			continue
+		}
+		match := kafkaAssignment.FindStringSubmatch(comment.ReplaceAllString(line, ""))
+		if match == nil || reported[match[1]] {
+			continue
+		}
+		reported[match[1]] = true
+		for j := range scopes {
+			if s := &scopes[j]; l.isPart(src) || slices.Contains(s.Files, src.path) {
+				s.Gaps = append(slices.Clip(s.Gaps), Gap{"the setting " + match[1], src.at(i + 1)})
+			}
+		}
+	}
+}

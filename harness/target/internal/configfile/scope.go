@@ -1,0 +1,108 @@
+// Package configfile reads configuration where users keep it: properties, Spring, Compose and .env
+// files, Kubernetes and Strimzi resources, Helm values, the output of Kafka's tools, redis.conf and
+// nats.conf. It reports what is set, for what and where. It knows no defaults and no guarantees.
+//
+// These files contain secrets. Errors quote no values, and callers must print only the values of
+// keys that they know.
+package configfile
+
+import "fmt"
+
+// System names the software that a Scope configures. It equals the name of the target.
+type System string
+
+// The systems whose files are recognized.
+const (
+	Kafka    System = "kafka"
+	RocketMQ System = "rocketmq"
+	Redis    System = "redis"
+	NATS     System = "nats"
+)
+
+// Kind is what a Scope configures.
+type Kind string
+
+// The kinds of scope.
+const (
+	Broker     Kind = "broker"     // any server that stores messages; it may also be a controller
+	Controller Kind = "controller" // a dedicated controller
+	Topic      Kind = "topic"
+	Producer   Kind = "producer"
+)
+
+// Keys for facts that the system itself has no setting for.
+const (
+	// KeyReplicationFactor is a Topic's number of replicas. It is absent if the broker's default
+	// applies.
+	KeyReplicationFactor = "replication.factor"
+	// KeyISR is the size of the smallest ISR among a Topic's partitions.
+	KeyISR = "assay.isr"
+	// KeyVersion is the version of a server, such as "3.9" or "3.9.1". A version of Confluent
+	// Platform is converted to that of Kafka.
+	KeyVersion = "assay.version"
+	// KeyInstances is the number of servers that a Scope stands for. It is absent if unknown.
+	KeyInstances = "assay.instances"
+	// KeyEphemeral is "true" if a server's storage is declared to be deleted with its pod.
+	KeyEphemeral = "assay.ephemeral"
+	// KeyMetadataVersion is Strimzi's metadataVersion, such as "3.9-IV0".
+	KeyMetadataVersion = "metadata.version"
+)
+
+// Position is a line of a file.
+type Position struct {
+	File string
+	Line int // from 1
+}
+
+func (p Position) String() string { return fmt.Sprintf("%s, line %d", p.File, p.Line) }
+
+// Value is the value of a setting.
+type Value struct {
+	Text string // without quotes and surrounding space, and with placeholders replaced
+	At   Position
+	// Unresolved names a placeholder that the files give no value. If it is set, Text is unusable.
+	Unresolved string
+	// Assumed names a placeholder whose default was used. The environment may override it.
+	Assumed string
+	Padded  bool // white space follows the value in a properties file; Java keeps it
+	Default bool // the value is a default of the server, framework or chart
+}
+
+// Gap is a source of settings that could not be read, such as a missing include. It may override
+// any setting of its Scope.
+type Gap struct {
+	What string // a noun phrase, such as "env_file kafka.env"
+	At   Position
+}
+
+func (g Gap) String() string { return fmt.Sprintf("%s: %s was not read", g.At, g.What) }
+
+// Scope is the configuration of one server, topic or producer. Layers that belong together, such as
+// a Spring profile and its base, are already merged. Different scopes must not be merged.
+type Scope struct {
+	System  System
+	Kind    Kind
+	Name    string // of the service, node, pool, topic or binding; empty if it has none
+	Profile string // the Spring profile; empty for the default
+	Cluster string // the Strimzi cluster; empty if unknown
+	At      Position
+	// Values has the system's own keys, such as "min.insync.replicas". Keys of Redis and NATS are in
+	// lower case, and nested keys of NATS are joined with dots. Items of a list are joined with commas.
+	Values map[string]Value
+	Gaps   []Gap
+	Files  []string // the files that contributed to the scope
+
+	ignored []string // notes on variables that the container image does not pass to the server
+}
+
+// String names the scope for users, such as "topic orders (topic.yaml)".
+func (s Scope) String() string {
+	name := string(s.Kind)
+	if s.Name != "" {
+		name += " " + s.Name
+	}
+	if s.Profile != "" {
+		name += " in profile " + s.Profile
+	}
+	return name + " (" + s.At.File + ")"
+}

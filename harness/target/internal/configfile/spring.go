@@ -1,0 +1,170 @@
+package configfile
+
+import (
+	"cmp"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	springName       = regexp.MustCompile(`^(?:application|bootstrap)(?:-(.+))?\.(?:properties|ya?ml)$`)
+	springKey        = regexp.MustCompile(`^spring\.`)
+	springSeparator  = regexp.MustCompile(`(?m)^[#!]---[ \t]*$`)
+	mavenPlaceholder = regexp.MustCompile(`([:-] +)(@[\w.-]+@)`)
+	listIndex        = regexp.MustCompile(`\.\d+$`)
+)
+
+// document is one layer of a Spring application's configuration.
+type document struct {
+	at       Position
+	profiles []string // any of which activates it; nil if it is always active
+	entries  []entry
+	gaps     []Gap
+}
+
+// relaxed converts keys to one form of Spring's relaxed binding: lower case, separated only by dots.
+func relaxed(entries []entry) (all []entry) {
+	separators := strings.NewReplacer(".[", ".", "[", ".", "]", "", "-", "", "_", "")
+	for _, e := range entries {
+		if !strings.Contains(e.key, ".") {
+			e.key = strings.ReplaceAll(e.key, "_", ".")
+		}
+		all = append(all, entry{strings.ToLower(separators.Replace(e.key)), e.Value})
+	}
+	return all
+}
+
+// listValues returns the items of list properties.
+func listValues(entries []entry, keys ...string) (all []Value) {
+	for _, e := range entries {
+		if slices.Contains(keys, listIndex.ReplaceAllString(e.key, "")) {
+			for item := range strings.SplitSeq(e.Text, ",") {
+				all = append(all, Value{Text: strings.TrimSpace(item), At: e.At})
+			}
+		}
+	}
+	return all
+}
+
+// readApplications reads Spring configuration. The application* files of one directory or ConfigMap
+// are one application, and any other file is one of its own.
+func (l *loader) readApplications() {
+	var order []string
+	groups := map[string][]source{}
+	for _, src := range l.applications {
+		key := src.id()
+		if springName.MatchString(src.name) {
+			key = cmp.Or(src.owner, filepath.Dir(src.path))
+		}
+		if groups[key] == nil {
+			order = append(order, key)
+		}
+		groups[key] = append(groups[key], src)
+	}
+	for _, key := range order {
+		if files := groups[key]; len(files) > 1 || !l.included[files[0].id()] {
+			l.addProfiles(l.applicationDocuments(files))
+		}
+	}
+}
+
+// applicationDocuments returns an application's documents, lowest precedence first. Like Spring, it
+// also loads the base file and the files of the active profiles.
+func (l *loader) applicationDocuments(files []source) (docs []document) {
+	load := func(stem string) {
+		if files[0].owner != "" || !springName.MatchString(files[0].name) {
+			return
+		}
+		for _, extension := range []string{".yaml", ".yml", ".properties"} {
+			if src, ok := l.open(files[0].at(1), stem+extension); ok && !slices.Contains(files, src) {
+				files = append(files, src)
+			}
+		}
+	}
+	load("application")
+	for _, src := range files {
+		for _, doc := range l.documents(src, nil) {
+			entries := l.expandAll(doc.entries, springSyntax, l.givenVariables())
+			for _, profile := range listValues(entries, "spring.profiles.active", "spring.profiles.include") {
+				load("application-" + profile.Text)
+			}
+		}
+	}
+	slices.SortStableFunc(files, func(a, b source) int { // .properties wins over .yml
+		return cmp.Or(len(fileProfile(a))-len(fileProfile(b)), cmp.Compare(filepath.Ext(b.name), filepath.Ext(a.name)))
+	})
+	for _, src := range files {
+		docs = append(docs, l.documents(src, fileProfile(src))...)
+	}
+	return docs
+}
+
+func fileProfile(src source) []string {
+	if m := springName.FindStringSubmatch(src.name); m != nil && m[1] != "" {
+		return m[1:]
+	}
+	return nil
+}
+
+// documents returns the documents of a file, each followed by those that it imports.
+func (l *loader) documents(src source, profiles []string) (docs []document) {
+	var parts []document
+	if isYAML(src) {
+		for _, doc := range l.parseYAML(src) {
+			parts = append(parts, document{at: doc.At, entries: relaxed(doc.flatten(""))})
+		}
+	} else {
+		for _, part := range src.split(springSeparator) {
+			parts = append(parts, document{at: part.at(1), entries: relaxed(properties(part))})
+		}
+	}
+	for _, doc := range parts {
+		// An expression such as "a & !b" counts as a profile of its own.
+		for _, p := range listValues(doc.entries, "spring.config.activate.onprofile", "spring.profiles", "spring.config.activate.oncloudplatform") {
+			doc.profiles = append(doc.profiles, p.Text)
+		}
+		if doc.profiles == nil {
+			doc.profiles = profiles
+		}
+		var imported []document
+		for _, location := range listValues(doc.entries, "spring.config.import") {
+			name, _, _ := strings.Cut(strings.TrimPrefix(location.Text, "optional:"), "[")
+			name = strings.TrimPrefix(strings.TrimPrefix(strings.TrimPrefix(name, "file:"), "classpath:/"), "classpath:")
+			if file, ok := l.include(location.At, name); ok {
+				imported = append(imported, l.documents(file, doc.profiles)...)
+			} else {
+				name, _, _ = strings.Cut(name, ":") // the rest of a URL may have a password
+				doc.gaps = append(doc.gaps, Gap{"spring.config.import " + name, location.At})
+			}
+		}
+		docs = append(append(docs, doc), imported...)
+	}
+	return docs
+}
+
+// addProfiles adds the scopes of the default profile and of each other one.
+func (l *loader) addProfiles(docs []document) {
+	profiles := []string{""}
+	for _, doc := range docs {
+		profiles = append(profiles, doc.profiles...)
+	}
+	slices.Sort(profiles)
+	variables := l.givenVariables()
+	for _, profile := range slices.Compact(profiles) {
+		s := Scope{Profile: profile}
+		var entries []entry
+		for _, doc := range docs {
+			own := slices.Contains(doc.profiles, profile)
+			if doc.profiles != nil && !own {
+				continue
+			}
+			if own || s.At.File == "" {
+				s.At = doc.at
+			}
+			entries, s.Gaps, s.Files = append(entries, doc.entries...), append(s.Gaps, doc.gaps...), append(s.Files, doc.at.File)
+		}
+		l.addApplication(s, l.expandAll(entries, springSyntax, slices.Concat(entries, variables)))
+	}
+}

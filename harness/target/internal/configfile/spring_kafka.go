@@ -1,0 +1,109 @@
+package configfile
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const cloudStream = "spring.cloud.stream."
+
+// springProducerKey matches the keys that addApplication knows the precedence of.
+var springProducerKey = regexp.MustCompile(`^spring\.(kafka\.(producer\.|properties\.|producer\.properties\.)acks$|` +
+	`cloud\.stream\.(binders\.|kafka\.(binder|bindings|default)\.))`)
+
+// addApplication adds the producers and topics of an application, from entries with relaxed keys.
+func (l *loader) addApplication(s Scope, entries []entry) {
+	if stream := under(entries, cloudStream); usesKafkaBinder(entries) {
+		binders := segments(under(stream, "binders."))
+		for _, name := range binders {
+			if kind, set := last(stream, "binders."+name+".type"); !set || kind.Text == string(Kafka) {
+				l.addBinder(s.named("binder "+name), slices.Concat(entries, under(stream, "binders."+name+".environment.")))
+			}
+		}
+		if binders == nil {
+			l.addBinder(s.named(cmp.Or(s.Name, "of Spring Cloud Stream")), entries)
+		}
+	}
+	if producer := bootProducer(entries); hasKey(producer, kafkaProducerKey) || producer != nil && !usesKafkaBinder(entries) {
+		l.add(s.of(Kafka, Producer), producer)
+	}
+	streams := slices.Concat(renamed(entries, "spring.kafka.streams.replicationfactor", KeyReplicationFactor),
+		renamed(entries, "spring.kafka.streams.properties.replication.factor", KeyReplicationFactor))
+	if streams != nil {
+		l.add(s.of(Kafka, Topic).named("of Kafka Streams"), streams, under(entries, "spring.kafka.streams.properties.topic."))
+	}
+	if acks := renamed(entries, keyAcks, keyAcks); acks != nil {
+		l.add(s.of(Kafka, Producer), acks)
+	}
+	// Spring has no spring.kafka.acks, but applications read such keys themselves.
+	l.addOtherProducers(s, slices.DeleteFunc(slices.Clone(entries), func(e entry) bool { return springProducerKey.MatchString(e.key) }))
+}
+
+// bootProducer returns the settings of Spring Boot's producer, lowest precedence first.
+func bootProducer(entries []entry) []entry {
+	return slices.Concat(renamed(entries, "spring.kafka.bootstrapservers", "bootstrap.servers"),
+		under(entries, "spring.kafka.properties.", "spring.kafka.producer.", "spring.kafka.producer.properties."))
+}
+
+func usesKafkaBinder(entries []entry) bool {
+	stream := under(entries, cloudStream)
+	return under(stream, "kafka.binder.", "kafka.bindings.", "kafka.default.", "binders.") != nil ||
+		under(stream, "bindings.") != nil && under(entries, "spring.kafka.") != nil && under(stream, "kafka.streams.") == nil
+}
+
+// segments returns the distinct first parts of the keys.
+func segments(entries []entry) (names []string) {
+	for _, e := range entries {
+		name, _, _ := strings.Cut(e.key, ".")
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// addBinder adds the producers and topics of one Kafka binder of Spring Cloud Stream.
+func (l *loader) addBinder(s Scope, entries []entry) {
+	kafka := under(entries, cloudStream+"kafka.")
+	// Unlike Kafka's client, the binder defaults to acks=1.
+	producer := slices.Concat([]entry{{keyAcks, Value{Text: "1", At: under(entries, cloudStream)[0].At, Default: true}}},
+		renamed(kafka, "binder.requiredacks", keyAcks), renamed(kafka, "binder.required.acks", keyAcks), bootProducer(entries),
+		under(kafka, "binder.configuration.", "binder.producerproperties.", "default.producer.configuration."))
+	if _, set := last(kafka, "binder.transaction.transactionidprefix"); set {
+		l.add(s.of(Kafka, Producer), producer, under(kafka, "binder.transaction.producer.configuration."))
+	} else {
+		l.addBindings(s, entries, producer)
+	}
+	topic := func(prefix string) []entry {
+		return slices.Concat(renamed(kafka, prefix+"topic.replicationfactor", KeyReplicationFactor), under(kafka, prefix+"topic.properties."))
+	}
+	defaults := slices.Concat(renamed(kafka, "binder.replicationfactor", KeyReplicationFactor), topic("default.producer."))
+	if defaults != nil {
+		l.add(s.of(Kafka, Topic), defaults)
+	}
+	for _, name := range segments(under(kafka, "bindings.")) {
+		if own := slices.Concat(topic("bindings."+name+".consumer."), topic("bindings."+name+".producer.")); own != nil {
+			destination, _ := last(entries, cloudStream+"bindings."+name+".destination")
+			l.add(s.of(Kafka, Topic).named(cmp.Or(destination.Text, name)), defaults, own)
+		}
+	}
+}
+
+var inputBinding = regexp.MustCompile(`in\d+$|input$`)
+
+// addBindings adds a producer for each binding with settings of its own, and one for all others.
+func (l *loader) addBindings(s Scope, entries, producer []entry) {
+	configured, others := false, false
+	for _, name := range segments(under(entries, cloudStream+"bindings.", cloudStream+"kafka.bindings.")) {
+		if own := under(entries, cloudStream+"kafka.bindings."+name+".producer.configuration."); own != nil {
+			l.add(s.of(Kafka, Producer).named(name), producer, own)
+			configured = true
+		} else if !inputBinding.MatchString(name) {
+			others = true
+		}
+	}
+	if others || !configured {
+		l.add(s.of(Kafka, Producer), producer)
+	}
+}

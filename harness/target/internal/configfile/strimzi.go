@@ -1,0 +1,74 @@
+package configfile
+
+import (
+	"cmp"
+	"slices"
+)
+
+func clusterOf(r *node) string { return r.text("metadata", "labels", "strimzi.io/cluster") }
+
+// clustersOf returns the Kafka resources that a node pool may belong to.
+func (l *loader) clustersOf(pool *node) []*node {
+	return l.related(pool, "Kafka", func(k *node) bool { return clusterOf(pool) == "" || k.text("metadata", "name") == clusterOf(pool) })
+}
+
+// addKafkaResource adds the brokers of a Kafka resource, unless node pools define them.
+func (l *loader) addKafkaResource(s Scope, r *node) {
+	for _, pool := range l.resources {
+		if pool.text("kind") == "KafkaNodePool" && slices.Contains(l.clustersOf(pool), r) &&
+			slices.ContainsFunc(pool.get("spec", "roles").list(), func(role *node) bool { return role.Text == string(Broker) }) {
+			return
+		}
+	}
+	s.Cluster = s.Name
+	l.add(s, clusterSettings(r), poolSettings(cmp.Or(r.get("spec", "kafka"), r.get("spec"))))
+}
+
+func (l *loader) addNodePool(s Scope, pool *node) {
+	clusters := l.clustersOf(pool)
+	for _, r := range clusters {
+		s.Cluster, s.Files = r.text("metadata", "name"), []string{r.At.File}
+		l.add(s, clusterSettings(r), poolSettings(pool.get("spec")))
+	}
+	if clusters == nil {
+		s.Gaps = []Gap{{"the Kafka resource of node pool " + s.Name, s.At}}
+		l.add(s, poolSettings(pool.get("spec")))
+	}
+}
+
+// clusterSettings reads a Kafka resource of Strimzi, or of Confluent for Kubernetes.
+func clusterSettings(r *node) []entry {
+	spec := r.get("spec")
+	all := slices.Concat(
+		spec.get("kafka", "config").settings(),
+		spec.get("configOverrides", "server").settings(),
+		imageVersion(cmp.Or(spec.get("kafka", "image"), spec.get("image", "application"), &node{}).Value),
+		cmp.Or(r.get("status", "kafkaVersion"), spec.get("kafka", "version")).as(KeyVersion),
+		cmp.Or(r.get("status", "kafkaMetadataVersion"), spec.get("kafka", "metadataVersion")).as(KeyMetadataVersion))
+	zookeeper := cmp.Or(spec.get("zookeeper"), spec.get("dependencies", "zookeeper"))
+	if zookeeper != nil && r.text("metadata", "annotations", "strimzi.io/kraft") != "enabled" {
+		all = append(all, fact(keyZooKeeper, "zookeeper", zookeeper.At))
+	}
+	return all
+}
+
+func poolSettings(spec *node) []entry {
+	all := slices.Concat(spec.get("replicas").as(KeyInstances), spec.get("roles").flatten(keyRoles))
+	for _, volume := range slices.Concat(spec.get("storage").list(), spec.get("storage", "volumes").list()) {
+		if kind := volume.get("type"); kind.text() == "ephemeral" {
+			all = append(all, fact(KeyEphemeral, "true", kind.At))
+		}
+	}
+	return all
+}
+
+// addTopic adds a topic as operators and charts declare it.
+func (l *loader) addTopic(s Scope, spec *node, defaults []entry) {
+	for _, f := range spec.children() {
+		if key := letters(f.key); key == "replicas" || key == "replicationfactor" {
+			defaults = slices.Concat(defaults, f.as(KeyReplicationFactor))
+		}
+	}
+	s.Name = cmp.Or(spec.text("topicName"), spec.text("name"), s.Name)
+	l.add(s.of(Kafka, Topic), defaults, spec.get("config").settings(), spec.get("configs").settings())
+}
