@@ -3,13 +3,17 @@ package configfile
 import (
 	"cmp"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
 
+var composeSection = regexp.MustCompile(`^(version|name|include|services|networks|volumes|configs|secrets|x-.*)$`)
+
 // services returns the services of a Compose file. Version 1 has them at the top level.
 func services(doc *node) []*node {
-	if all := doc.get("services").children(); all != nil {
+	foreign := slices.ContainsFunc(doc.fields, func(f *node) bool { return !composeSection.MatchString(f.key) })
+	if all := doc.get("services").children(); all != nil && (!foreign || slices.ContainsFunc(all, isComplete)) {
 		return all
 	}
 	if slices.ContainsFunc(doc.fields, func(f *node) bool { return !isComplete(f) }) ||

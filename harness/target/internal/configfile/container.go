@@ -33,8 +33,9 @@ var (
 	kafkaToolImage  = regexp.MustCompile(`zookeeper|connect|registry|rest|exporter|manager|-ui$|kafdrop|ksql|console|control-center`)
 	plainEnvImage   = regexp.MustCompile(`(^|/)(apache|confluentinc|wurstmeister)/`)
 	versionedImage  = regexp.MustCompile(`(^|/)(apache|bitnami\w*|wurstmeister|strimzi|ubuntu)/|(^|/)(redis|nats|rocketmq):`)
-	imageTag        = regexp.MustCompile(`:(?:2\.1[0-3]-|[\w.]+-kafka-|v)??((\d+)\.(\d+)(?:\.\d+)?)(?:[-_.](?:[a-jl-z]|\d+-|\d+\.04)[\w.-]*|-\d+)?(?:@.*)?$`)
+	imageTag        = regexp.MustCompile(`^[^:@]*:(?:2\.1[0-3]-|[\w.]+-kafka-|v)?((\d\d?)(?:\.(\d+))?(?:\.\d+)?)(?:$|[-_.@])`)
 	serverCommand   = regexp.MustCompile(`kafka-server-start|docker/run|start-kafka|/run\.sh`)
+	kafkaTool       = regexp.MustCompile(`kafka-(topics|configs|acls|console-\w+)(\.sh)?$`)
 	commandWord     = regexp.MustCompile(`""|''|[;&|]+|[^\s"'\\;&|]+`)
 	kafkaConfigFile = regexp.MustCompile(`(server|broker|controller|kafka)[\w.-]*\.properties$`)
 	confFile        = regexp.MustCompile(`\.(conf|properties)$`)
@@ -50,7 +51,7 @@ func imageName(image string) string {
 
 // imageVersion returns the KeyVersion of an image whose tags are known to be versions of the server.
 func imageVersion(image Value) []entry {
-	m := imageTag.FindStringSubmatch(image.Text)
+	m := imageTag.FindStringSubmatch(path.Base(image.Text))
 	switch name := imageName(image.Text); {
 	case m == nil:
 		return nil
@@ -69,7 +70,9 @@ func imageVersion(image Value) []entry {
 		}
 		image.Text = fmt.Sprintf("%d.%d", major, minor)
 	case versionedImage.MatchString(image.Text):
-		image.Text = m[1]
+		if image.Text = m[1]; m[3] == "" { // the oldest release that the tag can mean
+			image.Text += ".0"
+		}
 	default:
 		return nil
 	}
@@ -218,6 +221,7 @@ func (l *loader) kafkaVariables(env []entry, image string) (settings []entry, ig
 	dots := strings.NewReplacer("___", "-", "__", "_", "_", ".")
 	plain := plainEnvImage.MatchString(image)
 	bitnami := !plain && (strings.Contains(image, "bitnami") || under(env, "KAFKA_CFG_") != nil)
+	var aliases []entry // they win
 	for _, e := range under(env, "KAFKA_") {
 		name, cfg := strings.CutPrefix(e.key, "CFG_")
 		key, want := dots.Replace(strings.ToLower(name)), "KAFKA_"
@@ -225,14 +229,16 @@ func (l *loader) kafkaVariables(env []entry, image string) (settings []entry, ig
 			want = "KAFKA_CFG_"
 		}
 		switch {
-		case cfg == bitnami || bitnami && bitnamiAlias.MatchString(key):
+		case bitnami && !cfg && bitnamiAlias.MatchString(key):
+			aliases = append(aliases, entry{key, e.Value})
+		case cfg == bitnami:
 			settings = append(settings, entry{key, e.Value})
 		case kafkaBrokerKey.MatchString(key) && (plain || strings.Contains(image, "bitnami")):
 			l.consumed[e.At] = true
 			ignored = append(ignored, fmt.Sprintf("%s: this image ignores KAFKA_%s (want %s%s)", e.At, e.key, want, name))
 		}
 	}
-	return settings, ignored
+	return append(settings, aliases...), ignored
 }
 
 // addCreatedTopics adds the topics of KAFKA_CREATE_TOPICS and of kafka-topics --create.
@@ -246,7 +252,7 @@ func (l *loader) addCreatedTopics(c *container) {
 	}
 	var starts []int
 	for i, word := range c.command {
-		if strings.Contains(word.Text, "kafka-topics") {
+		if kafkaTool.MatchString(word.Text) {
 			starts = append(starts, i)
 		}
 	}

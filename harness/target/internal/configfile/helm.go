@@ -44,6 +44,9 @@ func (l *loader) addChart(s Scope, chart *node) {
 		}
 		return
 	}
+	if cmp.Or(chart.get("flushDiskType"), chart.get("brokerRole")) != nil {
+		l.add(s.of(RocketMQ, Broker), chart.flatten(""))
+	}
 	if l.addChartTopics(s, chart); l.addChartServers(s, chart) {
 		l.addChartTopics(s, chart.get("provisioning"))
 		return
@@ -79,7 +82,8 @@ func chartSettings(values *node) (all []entry) {
 			all = append(all, f.as(f.key)...)
 		}
 		for _, key := range []string{"default.replication.factor", "offsets.topic.replication.factor",
-			"transaction.state.log.replication.factor", "transaction.state.log.min.isr", "log.flush.interval.messages", "log.flush.interval.ms"} {
+			"transaction.state.log.replication.factor", "transaction.state.log.min.isr",
+			"log.flush.interval.messages", "log.flush.interval.ms"} {
 			if letters(f.key) == letters(key) && f.Text != "" {
 				all = append(all, fact(key, strings.TrimPrefix(f.Text, "_"), f.At)) // "_" keeps Helm from printing 1e+04
 			}
@@ -88,7 +92,8 @@ func chartSettings(values *node) (all []entry) {
 	if config := values.get("config"); config != nil && config.scalar && config.Text != "" {
 		all = nil // a whole server.properties replaces the generated one
 	}
-	for _, key := range []string{"config", "configuration", "configurationOverrides", "overrideConfiguration", "extraConfig", "extraConfigYaml"} {
+	for _, key := range []string{"config", "configuration", "configurationOverrides",
+		"overrideConfiguration", "extraConfig", "extraConfigYaml"} {
 		all = append(all, values.get(key).settings()...)
 	}
 	return all

@@ -16,7 +16,8 @@ var (
 	natsSpace     = regexp.MustCompile(`^(?:[\s\p{Zs},;]+|(?:#|//).*)*`)
 	natsKey       = regexp.MustCompile(`^(?:"[^"\n]*"|'[^'\n]*'|[^\s:={}\[\]]+)`)
 	natsSeparator = regexp.MustCompile(`^\s*[:=]?`)
-	natsScalar    = regexp.MustCompile(`^(?:"(?:[^"\\]|\\.)*"|'[^']*'|\((?s:.*?)\n\s*\)|\{\{.*?\}\}|\$\{.*?\}|[^\s,;{}\["'\]][^\s,;}\]]*)`)
+	natsScalar    = regexp.MustCompile(`^(?:"(?:[^"\\]|\\.)*"|'[^']*'|\((?s:.*?)\n\s*\)|` +
+		`\{\{.*?\}\}|\$\{.*?\}|[^\s,;{}\["'\]][^\s,;}\]]*)`)
 	jetStreamFlag = regexp.MustCompile(`^--?(js|jetstream)$`)
 )
 

@@ -13,6 +13,7 @@ import (
 const (
 	keyRoles     = "process.roles"
 	keyZooKeeper = "zookeeper.connect"
+	keyMinISR    = "min.insync.replicas"
 	keyAcks      = "acks"
 )
 
@@ -22,12 +23,15 @@ var (
 		`num\.partitions|(default|offsets\.topic|transaction\.state\.log)\.replication\.factor|min\.insync\.replicas|` +
 		`unclean\.leader\.election\.enable|log\.(flush|retention)\..*|controller\.quorum\..*|auto\.create\.topics\.enable)$`)
 	kafkaClientKey   = regexp.MustCompile(`^(bootstrap\.servers?|group\.id)$`)
-	kafkaProducerKey = regexp.MustCompile(`^((request\.required\.)?acks|enable\.idempotence|(key|value)\.serializer|linger\.ms|transactional\.id)$`)
-	kafkaServerKey   = regexp.MustCompile(`^((broker|node)\.id|process\.roles|log\.dirs?|default\.replication\.factor|min\.insync\.replicas|unclean\..*)$`)
-	rocketBrokerKey  = regexp.MustCompile(`^(broker(Name|Id|ClusterName|Role|IP1)|flushDiskType|(in|minIn)SyncReplicas|totalReplicas|` +
+	kafkaProducerKey = regexp.MustCompile(`^((request\.required\.)?acks|enable\.idempotence|` +
+		`(key|value)\.serializer|linger\.ms|transactional\.id)$`)
+	kafkaServerKey = regexp.MustCompile(`^((broker|node)\.id|process\.roles|log\.dirs?|default\.replication\.factor|` +
+		`min\.insync\.replicas|unclean\..*)$`)
+	rocketBrokerKey = regexp.MustCompile(`^(broker(Name|Id|ClusterName|Role|IP1)|flushDiskType|(in|minIn)SyncReplicas|totalReplicas|` +
 		`allAckInSyncStateSet|enable(ControllerMode|DLegerCommitLog|AutoInSyncReplicas)|transientStorePoolEnable)$`)
-	rocketControllerKey = regexp.MustCompile(`^(controllerDLeger.*|enableElectUncleanMaster|enableControllerInNamesrv|jRaft.*|controllerType)$`)
-	prefixedAcks        = regexp.MustCompile(`(?i)^(.+?)[._]((request[._-]?)?required[._-]?)?acks([._-]?config)?$`)
+	rocketControllerKey = regexp.MustCompile(`^(controllerDLeger.*|enableElectUncleanMaster|` +
+		`enableControllerInNamesrv|jRaft.*|controllerType)$`)
+	prefixedAcks = regexp.MustCompile(`(?i)^(.+?)[._]((request[._-]?)?required[._-]?)?acks([._-]?config)?$`)
 	// dumpHeader starts the settings of one process in the output of mqadmin or in a Java log.
 	dumpHeader = regexp.MustCompile(`(?m)^={4,}.*={4,}\s*$|^[^#\n]*\w+Config values: *$`)
 )
@@ -58,13 +62,13 @@ func (l *loader) readFlatFiles() {
 	kept := l.scopes
 	found := make([][]Scope, len(l.flat))
 	for i, src := range l.flat {
-		if l.scopes = nil; !l.isPart(src) {
+		if l.scopes = nil; !l.included[src.id()] {
 			l.readFlat(src)
 		}
 		found[i] = l.scopes
 	}
 	for i, src := range l.flat {
-		if !l.isPart(src) {
+		if !l.included[src.id()] {
 			kept = append(kept, found[i]...)
 		}
 	}
@@ -85,7 +89,14 @@ func (l *loader) readFlat(src source) {
 		s.System = Redis
 		l.add(s, entries)
 	case !java && isEnvFile(src):
-		l.addContainer(&container{Scope: s, env: l.envFile(src)})
+		env := l.envFile(src)
+		if l.supplies[src.path] {
+			env = slices.DeleteFunc(env, func(e entry) bool { return l.consumed[e.At] })
+		}
+		// Compose passes no variable of its .env to a container, unless a service asks for it.
+		if !l.supplies[src.path] || l.compose == nil {
+			l.addContainer(&container{Scope: s, env: env})
+		}
 	default:
 		for _, part := range src.split(dumpHeader) {
 			l.addProperties(Scope{At: part.at(1)}, l.expandAll(properties(part), shellSyntax, l.givenVariables()))
@@ -126,7 +137,7 @@ func (l *loader) addProperties(s Scope, entries []entry) {
 }
 
 func isTopicSetting(e entry) bool {
-	return e.key == "min.insync.replicas" || e.key == "unclean.leader.election.enable"
+	return e.key == keyMinISR || e.key == "unclean.leader.election.enable"
 }
 
 // isKafkaBroker tells a broker from Kafka Connect and other clients that also have listeners.

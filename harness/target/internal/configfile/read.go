@@ -132,7 +132,7 @@ func (l *loader) fail(at Position, format string, args ...any) {
 	l.err = cmp.Or(l.err, fmt.Errorf("%s: %s", at, fmt.Sprintf(format, args...)))
 }
 
-// isPart reports whether a source serves another one, and so describes no scope of its own.
+// isPart reports whether a source serves another one.
 func (l *loader) isPart(src source) bool {
 	return l.included[src.id()] || l.supplies[src.path] && isEnvFile(src)
 }
@@ -165,7 +165,7 @@ func (l *loader) classify(src source) {
 		l.fail(src.at(1), "not a text file (want UTF-8, or UTF-16 with a byte order mark)")
 	case toolOutput.MatchString(src.text) && !yamlName.MatchString(src.name):
 		l.output = append(l.output, src)
-	case isYAML(src):
+	case isYAML(src) && (strings.HasSuffix(src.name, "ml") || !isNATS(src) || strings.Contains(src.text, "apiVersion")):
 		l.classifyYAML(src)
 	case springName.MatchString(src.name) || hasKey(properties(src), springKey):
 		l.applications = append(l.applications, src)

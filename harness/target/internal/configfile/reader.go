@@ -66,7 +66,8 @@ func (r *Reader) reject(key, want string) {
 	switch {
 	case !set || r.err != nil:
 	case v.Unresolved != "":
-		r.err = fmt.Errorf("%s: %s depends on %s, which has no value in these files: add a .env file that sets it, or give the rendered file",
+		r.err = fmt.Errorf("%s: %s depends on %s, which has no value in these files: "+
+			"add a .env file that sets it, or give the rendered file",
 			v.At, key, v.Unresolved)
 	case strings.Contains(v.Text, "#"):
 		r.err = fmt.Errorf("%s: %s=%.60q (want %s; a comment needs a line of its own)", v.At, key, v.Text, want)

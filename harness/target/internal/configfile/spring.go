@@ -65,7 +65,8 @@ func (l *loader) readApplications() {
 	}
 	for _, key := range order {
 		if files := groups[key]; len(files) > 1 || !l.included[files[0].id()] {
-			l.addProfiles(l.applicationDocuments(files))
+			hasBase := slices.ContainsFunc(files, func(src source) bool { return fileProfile(src) == nil })
+			l.addProfiles(l.applicationDocuments(files), hasBase)
 		}
 	}
 }
@@ -122,7 +123,8 @@ func (l *loader) documents(src source, profiles []string) (docs []document) {
 	}
 	for _, doc := range parts {
 		// An expression such as "a & !b" counts as a profile of its own.
-		for _, p := range listValues(doc.entries, "spring.config.activate.onprofile", "spring.profiles", "spring.config.activate.oncloudplatform") {
+		for _, p := range listValues(doc.entries, "spring.config.activate.onprofile",
+			"spring.profiles", "spring.config.activate.oncloudplatform") {
 			doc.profiles = append(doc.profiles, p.Text)
 		}
 		if doc.profiles == nil {
@@ -144,19 +146,39 @@ func (l *loader) documents(src source, profiles []string) (docs []document) {
 	return docs
 }
 
-// addProfiles adds the scopes of the default profile and of each other one.
-func (l *loader) addProfiles(docs []document) {
-	profiles := []string{""}
+// addProfiles adds the scopes of each profile, and of each list of profiles that the files activate
+// together.
+func (l *loader) addProfiles(docs []document, withDefault bool) {
+	var profiles []string
+	if withDefault {
+		profiles = []string{""}
+	}
 	for _, doc := range docs {
 		profiles = append(profiles, doc.profiles...)
+		for _, e := range l.expandAll(under(doc.entries, "spring.profiles."), springSyntax, nil) {
+			together := slices.Concat(doc.profiles, splitList(e.Text))
+			if group, ok := strings.CutPrefix(e.key, "group."); ok {
+				together = append([]string{group}, together...)
+			}
+			if len(together) > 1 {
+				profiles = append(profiles, strings.Join(together, ","))
+			}
+		}
 	}
 	slices.Sort(profiles)
 	variables := l.givenVariables()
 	for _, profile := range slices.Compact(profiles) {
 		s := Scope{Profile: profile}
 		var entries []entry
-		for _, doc := range docs {
-			own := slices.Contains(doc.profiles, profile)
+		rank := func(doc document) int {
+			return slices.IndexFunc(strings.Split(profile, ","), func(p string) bool { return slices.Contains(doc.profiles, p) })
+		}
+		layers := slices.Clone(docs)
+		if strings.Contains(profile, ",") { // the last profile wins
+			slices.SortStableFunc(layers, func(a, b document) int { return rank(a) - rank(b) })
+		}
+		for _, doc := range layers {
+			own := rank(doc) >= 0
 			if doc.profiles != nil && !own {
 				continue
 			}
@@ -165,6 +187,8 @@ func (l *loader) addProfiles(docs []document) {
 			}
 			entries, s.Gaps, s.Files = append(entries, doc.entries...), append(s.Gaps, doc.gaps...), append(s.Files, doc.at.File)
 		}
-		l.addApplication(s, l.expandAll(entries, springSyntax, slices.Concat(entries, variables)))
+		entries = l.expandAll(entries, springSyntax, slices.Concat(entries, variables))
+		l.addApplication(s, entries)
+		l.addOtherTopics(s, entries)
 	}
 }

@@ -29,11 +29,6 @@ func (l *loader) addApplication(s Scope, entries []entry) {
 	if producer := bootProducer(entries); hasKey(producer, kafkaProducerKey) || producer != nil && !usesKafkaBinder(entries) {
 		l.add(s.of(Kafka, Producer), producer)
 	}
-	streams := slices.Concat(renamed(entries, "spring.kafka.streams.replicationfactor", KeyReplicationFactor),
-		renamed(entries, "spring.kafka.streams.properties.replication.factor", KeyReplicationFactor))
-	if streams != nil {
-		l.add(s.of(Kafka, Topic).named("of Kafka Streams"), streams, under(entries, "spring.kafka.streams.properties.topic."))
-	}
 	if acks := renamed(entries, keyAcks, keyAcks); acks != nil {
 		l.add(s.of(Kafka, Producer), acks)
 	}
@@ -76,7 +71,8 @@ func (l *loader) addBinder(s Scope, entries []entry) {
 		l.addBindings(s, entries, producer)
 	}
 	topic := func(prefix string) []entry {
-		return slices.Concat(renamed(kafka, prefix+"topic.replicationfactor", KeyReplicationFactor), under(kafka, prefix+"topic.properties."))
+		return slices.Concat(renamed(kafka, prefix+"topic.replicationfactor", KeyReplicationFactor),
+			under(kafka, prefix+"topic.properties."))
 	}
 	defaults := slices.Concat(renamed(kafka, "binder.replicationfactor", KeyReplicationFactor), topic("default.producer."))
 	if defaults != nil {
@@ -97,7 +93,8 @@ func (l *loader) addBindings(s Scope, entries, producer []entry) {
 	configured, others := false, false
 	for _, name := range segments(under(entries, cloudStream+"bindings.", cloudStream+"kafka.bindings.")) {
 		if own := under(entries, cloudStream+"kafka.bindings."+name+".producer.configuration."); own != nil {
-			l.add(s.of(Kafka, Producer).named(name), producer, own)
+			destination, _ := last(entries, cloudStream+"bindings."+name+".destination")
+			l.add(s.of(Kafka, Producer).named(cmp.Or(destination.Text, name)), producer, own)
 			configured = true
 		} else if !inputBinding.MatchString(name) {
 			others = true
@@ -105,5 +102,31 @@ func (l *loader) addBindings(s Scope, entries, producer []entry) {
 	}
 	if others || !configured {
 		l.add(s.of(Kafka, Producer), producer)
+	}
+}
+
+var topicReplicas = regexp.MustCompile(`^(.*(?:kafka|topic).*?\.?)(replication\.?factor|replicas|replication)$`)
+
+// addOtherTopics adds the topics that Kafka Streams or the application creates, such as one with
+// app.topics.orders.replication-factor.
+func (l *loader) addOtherTopics(s Scope, entries []entry) {
+	done := map[string]bool{}
+	for _, e := range entries {
+		m := topicReplicas.FindStringSubmatch(e.key)
+		if m == nil || done[e.key] || springProducerKey.MatchString(e.key) || strings.HasSuffix(letters(e.key), "syncreplicas") {
+			continue
+		}
+		done[e.key] = true
+		settings := renamed(entries, e.key, KeyReplicationFactor)
+		for _, own := range under(entries, m[1], m[1]+"config.", m[1]+"configs.",
+			m[1]+"properties.", m[1]+"topic.", m[1]+"properties.topic.") {
+			if letters(own.key) == letters(keyMinISR) {
+				own.key = keyMinISR
+			}
+			if isTopicSetting(own) {
+				settings = append(settings, own)
+			}
+		}
+		l.add(s.of(Kafka, Topic).named(strings.TrimSuffix(m[1], ".")), settings)
 	}
 }
