@@ -56,9 +56,11 @@ type source struct {
 	inline     bool   // text is a quoted YAML value, so all of it has one position
 }
 
+var terminalCode = regexp.MustCompile(`\x1b\[[0-9;]*[mK]|\x1a$`)
+
 func newSource(path string, content []byte) source {
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(saved.Text(content))
-	return source{path: path, name: filepath.Base(path), text: strings.TrimSuffix(text, "\x1a")}
+	return source{path: path, name: filepath.Base(path), text: terminalCode.ReplaceAllString(text, "")}
 }
 
 func (s source) id() string { return fmt.Sprint(s.path, ":", s.offset, ":", s.name) }

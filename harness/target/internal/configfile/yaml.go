@@ -45,10 +45,29 @@ func (l *loader) parseYAML(src source) (docs []*node) {
 		case strings.Contains(err.Error(), "unknown anchor"): // its name may be an unquoted password
 			l.err = fmt.Errorf("%s is not valid YAML: a value that starts with * refers to no anchor", src.path)
 		default:
-			l.err = fmt.Errorf("%s is not valid YAML: %s", src.path, strings.TrimPrefix(err.Error(), "yaml: "))
+			l.err = fmt.Errorf("%s is not valid YAML: %s%s", src.path, strings.TrimPrefix(err.Error(), "yaml: "), syntaxHint(src))
 		}
 	}
 	return nil
+}
+
+// syntaxHint names a common result of pasting YAML, which the parser's errors do not explain.
+func syntaxHint(src source) string {
+	for i, line := range strings.Split(src.text, "\n") {
+		var cause string
+		switch line = strings.TrimLeft(line, " "); {
+		case strings.HasPrefix(line, "\t"):
+			cause = "is indented with a tab"
+		case strings.HasPrefix(line, "```"):
+			cause = "is a Markdown fence"
+		case strings.Contains(line, "\u00a0"):
+			cause = "has a no-break space"
+		default:
+			continue
+		}
+		return fmt.Sprintf(" (line %d %s)", src.at(i+1).Line, cause)
+	}
+	return ""
 }
 
 type converter struct {
