@@ -14,5 +14,51 @@ type UserFile struct {
 // Settings is the configuration that a system's own files describe.
 type Settings struct {
 	Config          // has every option that its promise depends on, because assay's defaults differ
-	Notes  []string // what the files leave open, and what was assumed instead
+	Notes  []string // remarks that belong to no single setting
+
+	Name     string    // the broker, topic or profile; may be empty if there is only one
+	Deciding []Setting // the settings from which Config was derived
+	// Exposed lists losses that no option can express. It maps a failure scenario, such as
+	// contract.LeaderDies, to the reason why acknowledged messages can be lost in it.
+	Exposed map[string]string
+	// Offsets marks the storage of committed consumer offsets, which is reported apart from messages.
+	Offsets bool
+
+	// Others are the remaining brokers, topics and profiles. Each is evaluated separately.
+	Others []Settings
+	// Unused are the paths of the files that contributed nothing, here or to Others.
+	Unused []string
+}
+
+// Origin says how the value of a Setting is known.
+type Origin string
+
+// The origins of a setting.
+const (
+	FromFile    Origin = "file"
+	FromDefault Origin = "default" // the vendor's
+	FromFlag    Origin = "flag"
+	Assumed     Origin = "assumed"
+)
+
+// OptNodes is the Setting.Option of the setting that determines Config.Nodes.
+const OptNodes = "nodes"
+
+// Setting is a setting that decides what can be lost, with its source.
+type Setting struct {
+	Name   string `json:"name"` // as the system spells it
+	Value  string `json:"value"`
+	Source Origin `json:"source"`
+	File   string `json:"file,omitempty"`
+	Line   int    `json:"line,omitempty"`
+	// Hint tells the user how to replace an assumption with a fact, usually with a flag.
+	Hint string `json:"hint,omitempty"`
+
+	// Option is the option that overrides the setting, or OptNodes. It is empty if none does.
+	Option string `json:"-"`
+	// Capped marks a replica count that the system limits to the number of nodes.
+	Capped bool `json:"-"`
+	// Alternatives are the other plausible readings of an assumption, each as the nodes and options
+	// that differ. An answer names the assumption if one of them changes it.
+	Alternatives []Config `json:"-"`
 }
