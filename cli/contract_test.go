@@ -10,8 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -80,4 +82,26 @@ func TestCheapValidSaysSo(t *testing.T) {
 	require.Contains(t, run("--json"), `"not_promised":[{"accident":"all-lose-power","when":"power loss of all","try":"--nemesis power:all"}]`)
 	require.NotContains(t, run("--set flush.messages=1"), "not promised")
 	require.Contains(t, run("--set flush.messages=1 --json"), `"not_promised":[]`)
+}
+
+func TestContractTextNamesSourcesAndAssumptions(t *testing.T) {
+	acks := target.Setting{Name: "acks", Value: "all", Source: target.Assumed, Option: "acks", Hint: "add the producer's file"}
+	factor := target.Setting{Name: "factor", Value: "1", Source: target.FromFile, File: "a.yml", Line: 7}
+	safe := experiment.Risk{Risk: contract.Risk{When: "one broker dies"}, Assumptions: []target.Setting{acks}}
+	lossy := experiment.Risk{Risk: contract.Risk{When: "a disk fails", Loses: "everything"}, Weakest: "topic b\x1b"}
+	text := risksText(&experiment.Risks{
+		Risks: []experiment.Risk{safe, lossy}, Offsets: []experiment.Risk{lossy},
+		Configurations: []experiment.Evaluated{
+			{Name: "topic a", Settings: []target.Setting{acks}}, {Name: lossy.Weakest}, {Offsets: true, Settings: []target.Setting{factor}},
+		},
+	})
+	for _, want := range []string{
+		"topic a: acks=all assumed add the producer's file",
+		"One broker dies: nothing, assuming acks=all (--set).",
+		"A disk fails: everything. weakest topic b",
+		"offsets can be lost? factor=1 a.yml, line 7 A disk fails: everything.",
+	} {
+		require.Contains(t, strings.Join(strings.Fields(text), " "), want)
+	}
+	require.NotContains(t, text, "\x1b")
 }

@@ -1,12 +1,8 @@
 package experiment
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -22,47 +18,60 @@ import (
 	"github.com/assay-project/assay/workloads/log"
 )
 
-// mostSettings is the limit of a broker's configuration file.
-const mostSettings = 1 << 20
-
 // Risks says what a configuration can lose. `assay contract --json` prints it.
 type Risks struct {
 	Target  string            `json:"target"`
 	Version string            `json:"version,omitempty"`
 	Mode    string            `json:"mode"`
 	Nodes   int               `json:"nodes"`
-	Set     map[string]string `json:"set"`   // the options that were given, or read from files
-	Notes   []string          `json:"notes"` // what the files do not say, and what was assumed
+	Set     map[string]string `json:"set"` // the options that were given, or read from files
+	Notes   []string          `json:"notes"`
 	Risks   []Risk            `json:"risks"`
+
+	// Catalog.Contract also sets these. Version, Mode, Nodes and Set describe the first configuration.
+	Configurations []Evaluated `json:"configurations,omitempty"` // messages before offsets, weakest first
+	Offsets        []Risk      `json:"offsets,omitempty"`        // the answers for committed consumer offsets
 }
 
-// Risk is the answer for one accident, with the command that lets it happen.
+// Risk is the answer for one failure scenario.
 type Risk struct {
 	contract.Risk
-	Command string `json:"command"`
+	Command string `json:"command"`           // injects the failure; empty if assay cannot reproduce the loss
+	Weakest string `json:"weakest,omitempty"` // the name of the configuration that loses data
+	// Assumptions are the assumed settings for which another plausible value changes the answer.
+	Assumptions []target.Setting `json:"assumptions,omitempty"`
 }
 
-// Risks asks the promise of a spec's configuration about common accidents. It runs nothing.
+// Risks evaluates the guarantee of a spec's configuration in common failure scenarios. It runs nothing.
 func (c Catalog) Risks(s Spec) (*Risks, error) {
-	here := s // to find an environment, Fit would start and probe each
+	p, err := c.chooseOffline(s)
+	if err != nil {
+		return nil, err
+	}
+	r := p.risksHeader(s)
+	for _, risk := range p.riskSet(nil) {
+		r.Risks = append(r.Risks, Risk{Risk: risk, Command: p.showing(risk.Accident, s.Env)})
+	}
+	return r, nil
+}
+
+// chooseOffline resolves a spec's configuration without probing any environment.
+func (c Catalog) chooseOffline(s Spec) (*prepared, error) {
+	here := s
 	here.Pinned = append(slices.Clip(s.Pinned), settingEnv)
 	fitted, err := c.Fit(here)
 	if err != nil {
 		return nil, err
 	}
 	fitted.Pinned = s.Pinned
-	p, err := c.choose(fitted)
-	if err != nil {
-		return nil, err
-	}
-	r := &Risks{
+	return c.choose(fitted)
+}
+
+func (p *prepared) risksHeader(s Spec) *Risks {
+	return &Risks{
 		Target: p.target.Name, Version: p.options[target.OptVersion], Mode: p.config.Mode, Nodes: p.Nodes,
 		Set: maps.Collect(maps.All(s.Options)), Notes: []string{},
 	}
-	for _, risk := range p.promise.Risks(p.Nodes) {
-		r.Risks = append(r.Risks, Risk{risk, p.showing(risk.Accident, s.Env)})
-	}
-	return r, nil
 }
 
 // accidentFlags returns what lets an accident happen to a group of so many nodes: a fault, or else
@@ -176,59 +185,52 @@ func (c Catalog) canInject(m *harness.Manifest, fault, plan string) bool {
 	return err == nil && c.Validate(s) == nil
 }
 
-// ReadSettings completes a spec from the configuration files of a real system, such as Kafka's
-// server.properties. What the spec says wins: its options, and the settings in Pinned. notes say
-// what the files leave open.
-func (c Catalog) ReadSettings(s Spec, paths []string) (_ Spec, notes []string, err error) {
-	defer harness.Guard("a part of the catalog", &err)
-	var files []target.UserFile
-	for _, path := range paths {
-		text, err := readSmall(path)
-		if err != nil {
-			return s, nil, err
-		}
-		files = append(files, target.UserFile{Path: path, Text: text})
-	}
-	name, version, _ := strings.Cut(s.Target, "@")
-	given := slices.Contains(s.Pinned, "target")
-	var readers []string
-	for _, t := range c.Targets {
-		if t.ReadSettings == nil || given && t.Name != name {
-			continue
-		}
-		readers = append(readers, t.Name)
-		found, err := t.ReadSettings(files, cmp.Or(version, s.Options[target.OptVersion]))
-		if errors.Is(err, target.ErrOtherSystem) {
-			continue
-		}
-		if err != nil {
-			return s, nil, err
-		}
-		if !given {
-			s.Target = t.Name
-		}
-		if !slices.Contains(s.Pinned, settingNodes) {
-			s.Nodes, s.Pinned = found.Nodes, append(slices.Clip(s.Pinned), settingNodes)
-		}
-		maps.Copy(found.Options, s.Options)
-		s.Mode, s.Options = cmp.Or(s.Mode, found.Mode), found.Options
-		return s, found.Notes, nil
-	}
-	if len(readers) == 0 {
-		return s, nil, fmt.Errorf("target %s cannot read configuration files: give its options with --set", name)
-	}
-	return s, nil, fmt.Errorf("%s has no setting of a broker of %s (want a file such as server.properties or broker.conf)", strings.Join(paths, ", "), harness.OneOf(readers))
+func failureScenarios() []string {
+	return []string{contract.LeaderDies, contract.LeaderLosesDisk, contract.LeaderAlone, contract.LeaderLosesPower, contract.AllLosePower}
 }
 
-func readSmall(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
+// riskSet has the answers of one configuration.
+type riskSet []contract.Risk
+
+// riskSet returns the answers of the guarantee, overridden by target.Settings.Exposed.
+func (p *prepared) riskSet(exposed map[string]string) riskSet {
+	all := p.promise.Risks(p.Nodes)
+	for i := range all {
+		r := &all[i]
+		reason := exposed[r.Accident]
+		if reason == "" && r.Loses == "" && p.promise.NoAcks {
+			reason = "producers do not wait for an acknowledgement"
+		}
+		if reason != "" {
+			r.Loses, r.Why, r.Reason, r.Doubtful = "messages that have no other copy", reason, reason, false
+		}
 	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, mostSettings+1))
-	if len(text) > mostSettings {
-		return nil, fmt.Errorf("%s has more than %d MiB, so it is no configuration file", path, mostSettings>>20)
+	return all
+}
+
+// of returns the answer for a failure scenario. A single replica has fewer scenarios: it is always
+// the only one in sync, and its power loss is that of all replicas.
+func (all riskSet) of(accident string) contract.Risk {
+	if i := slices.IndexFunc(all, func(r contract.Risk) bool { return r.Accident == accident }); i >= 0 {
+		return all[i]
 	}
-	return text, err
+	if accident == contract.LeaderAlone {
+		return all.of(contract.LeaderLosesDisk)
+	}
+	return all.of(contract.AllLosePower)
+}
+
+func (all riskSet) differs(other riskSet) bool {
+	return slices.ContainsFunc(all, func(r contract.Risk) bool { return riskSeverity(r) != riskSeverity(other.of(r.Accident)) })
+}
+
+// riskSeverity orders answers: no loss, a possible loss, an allowed loss.
+func riskSeverity(r contract.Risk) int {
+	switch {
+	case r.Loses == "":
+		return 0
+	case r.Doubtful:
+		return 1
+	}
+	return 2
 }

@@ -37,11 +37,12 @@ func risksOf(t *testing.T, texts string) (*experiment.Risks, error) {
 
 // The letters are the accidents in their order: L loses, ? perhaps, - nothing.
 func TestUsersFiles(t *testing.T) {
+	const waits = "brokerRole=SYNC_MASTER\ninSyncReplicas=2\n"
 	const three = "default.replication.factor=3\nmin.insync.replicas=2\n"
 	for _, c := range []struct{ text, want, note string }{
-		{"node.id=1\n", "kafka kraft -LL", "have one replica"},
-		{"node.id=1\noffsets.topic.replication.factor=3\n", "kafka kraft -LL", "have one replica"},
-		{three + nextFile + "min.insync.replicas=1\nmin.insync.replicas=2\nnode.id=2", "kafka kraft --L-L", ""},
+		{"node.id=1\n", "kafka kraft -LL", "replication.factor=1"},
+		{"node.id=1\noffsets.topic.replication.factor=3\n", "kafka kraft -LL", "replication.factor=1"},
+		{three + nextFile + "min.insync.replicas=1\nmin.insync.replicas=2\nnode.id=2", "kafka kraft -LL", "counts as 1"},
 		{"brokerRole=SYNC_MASTER\nflushDiskType=SYNC_FLUSH\ntransientStorePoolEnable=true", "rocketmq master-slave -LL--", ""},
 		{three, "kafka kraft --L-L", "acks=all"},
 		{"\ufeff# é\r\ndefault.replication.factor : 3 \r\nmin.insync.replicas \\\r\n 2\r\nlog.flush.interval.messages=1", "kafka kraft --L--", ""},
@@ -51,32 +52,32 @@ func TestUsersFiles(t *testing.T) {
 		{"brokerName=a\nflushDiskType = SYNC_FLUSH\n", "rocketmq master-slave -LL--", "--nodes"},
 		{"brokerRole=SYNC_MASTER\nflushdisktype=SYNC_FLUSH\n", "rocketmq master-slave -LLLL", "ignores flushdisktype"},
 		{"brokerRole=SYNC_MASTER\ninSyncReplicas=2\nflushDiskType=SYNC_FLUSH\n", "rocketmq master-slave -----", ""},
-		{"brokerRole=SYNC_MASTER\ninSyncReplicas=2\nenableAutoInSyncReplicas=true\n", "rocketmq master-slave -LLLL", "waits for only"},
+		{"brokerRole=SYNC_MASTER\ninSyncReplicas=2\nenableAutoInSyncReplicas=true\n", "rocketmq master-slave ---LL", "no effect"},
+		{waits + "enableAutoInSyncReplicas=true\nenableSlaveActingMaster=true", "rocketmq master-slave -LLLL", "waits for only"},
+		{waits + "duplicationEnable=true", "rocketmq master-slave -LLLL", "does not wait for any slave"},
+		{"brokerRole=SLAVE\nflushDiskType=SYNC_FLUSH" + nextFile + waits, "rocketmq master-slave ---LL", "SEND_OK"},
 		{"enableDLegerCommitLog=true\ndLegerPeers=n0-a:1;n1-b:1;n2-c:1\nflushDiskType=SYNC_FLUSH\n", "rocketmq dledger --?-L", "DLedger ignores"},
 		{"enableControllerMode=true\n", "rocketmq controller LLLLL", "controller's file"},
 	} {
 		r, err := risksOf(t, c.text)
 		require.NoError(t, err, c.text)
-		got := r.Target + " " + r.Mode + " "
+		got := r.Target + " " + r.Mode + " " + lossLetters(r.Risks)
 		for _, risk := range r.Risks {
-			got += map[[2]bool]string{{}: "-", {true, false}: "L", {true, true}: "?"}[[2]bool{risk.Loses != "", risk.Doubtful}]
 			require.Contains(t, risk.Command, "--target "+r.Target)
 		}
 		require.Equal(t, c.want, got, c.text)
 		require.Contains(t, strings.Join(r.Notes, "\n"), c.note, c.text)
 	}
 	for text, want := range map[string]string{
-		"":                                "has no setting of a broker of rocketmq or kafka",
+		"":                                "has no setting",
 		"#min.insync.replicas=2":          "has no setting",
 		"\nmin.insync.replicas=2 # !":     `line 2: min.insync.replicas="2 # !" (want a number from 1; a comment needs a line of its own)`,
 		"brokerRole=MASTER":               "want ASYNC_MASTER, SYNC_MASTER or SLAVE",
 		"flushDiskType=sync_flush":        "want ASYNC_FLUSH or SYNC_FLUSH; the broker ignores it otherwise",
 		"brokerName=a\ninSyncReplicas=2 ": `inSyncReplicas="2 " (want no space at its end`,
-		"brokerName=a\ntransientStorePoolEnable=true":                                      "a broker that dies loses",
-		"min.insync.replicas=1" + nextFile + three:                                         "the files differ in min.insync.replicas",
-		"brokerRole=SLAVE\nflushDiskType=SYNC_FLUSH" + nextFile + "brokerRole=SYNC_MASTER": "the files differ in brokerRole",
-		"brokerRole=SLAVE":             "give its master's",
-		strings.Repeat("#\n", 1<<19+1): "more than 1 MiB",
+		"brokerName=a\ntransientStorePoolEnable=true": "in the broker's own memory",
+		"brokerRole=SLAVE":                            "give its master's",
+		strings.Repeat("#\n", 1<<23+1):                "more than 16 MiB",
 	} {
 		_, err := risksOf(t, text)
 		require.ErrorContains(t, err, want)

@@ -39,11 +39,11 @@ func (p Promise) Risks(brokers int) []Risk {
 		group = append(group, fmt.Sprintf("n%d", i+1))
 	}
 	leader, others := group[:1], group[1:]
-	ahead, alone, unflushed := "what the next leader lacks", "what it acknowledged alone", "what was not flushed"
+	ahead, alone, unflushed := "messages that the next leader lacks", "messages that only the leader had", "unflushed messages"
 	if len(others) == 0 {
 		ahead = "everything"
 	} else if p.Copies > 1 {
-		alone = "what the others lack, or give up to follow it"
+		alone = "messages that the followers lack or truncate"
 	}
 	if p.Unflushed > 0 {
 		unflushed += fmt.Sprintf(", about the last %g s", p.Unflushed.Seconds())

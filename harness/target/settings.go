@@ -26,8 +26,6 @@ type Settings struct {
 
 	// Others are the remaining brokers, topics and profiles. Each is evaluated separately.
 	Others []Settings
-	// Unused are the paths of the files that contributed nothing, here or to Others.
-	Unused []string
 }
 
 // Origin says how the value of a Setting is known.

@@ -77,6 +77,9 @@ type Target struct {
 	// ReadSettings reads the system's own configuration files, for `assay contract`. version is that
 	// which the user names, or empty. nil: it cannot.
 	ReadSettings func(files []UserFile, version string) (*Settings, error)
+	// Assumptions returns the conditions of a configuration's guarantee that no file shows, for `assay
+	// contract`. It returns an error if the guarantee is unknown. It may be nil.
+	Assumptions func(Config) ([]Setting, error)
 	// Remedies returns the settings that prevent losses. c has the options in force. nil: reports
 	// suggest none.
 	Remedies func(c Config) contract.Remedies

@@ -81,7 +81,7 @@ func (s *settings) failovers(f contract.Facts) (all []contract.Permit) {
 	}
 	slow := lingering(f)
 	if s.unclean() {
-		const reason = "with unclean.leader.election.enable, a replica may lead that lacks messages"
+		const reason = "with unclean.leader.election.enable, a replica that lacks messages may become the leader"
 		all = contract.Permits(checker.LostWrite, reason, slow.StrikeSpans())
 		all = append(all, doubtful(f, contract.Permits(checker.LostWrite, reason, contract.Always()))...)
 		all = contract.Through(contract.UncleanElection, all, optUnclean)
@@ -114,7 +114,7 @@ func (s *settings) destroys(d *contract.Damage) bool {
 // observation nor another fault shows that the damaged replica was the last one, a slow machine may
 // still have made it so, and the permit is doubtful.
 func (s *settings) lastCopies(f contract.Facts) (all []contract.Permit) {
-	const reason = "the last replica in sync may have lost what it had confirmed"
+	const reason = "the last in-sync replica may have lost acknowledged messages"
 	exposed := func(d *contract.Damage) bool {
 		ended := struckBy(&f, d, func(x contract.Strike, n string) bool { return s.isBroker(n) && (!x.Spares || n == d.Node) })
 		return s.destroys(d) && (!s.eligible() || len(ended) >= s.inSync)

@@ -1,62 +1,264 @@
+// This file derives the effective settings of a topic from users' files. Defaults are those of
+// https://kafka.apache.org/documentation/#brokerconfigs.
+
 package kafka
 
 import (
 	"fmt"
-	"strconv"
+	"maps"
+	"slices"
 	"strings"
 
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/harness/target/internal/saved"
+	"github.com/assay-project/assay/harness/target/internal/configfile"
+	"github.com/assay-project/assay/harness/target/internal/derive"
 )
 
-// readSettings is target.Target.ReadSettings, for a server.properties. A producer's file may come
-// with it. Defaults are those of https://kafka.apache.org/documentation/#brokerconfigs.
-func readSettings(files []target.UserFile, version string) (*target.Settings, error) {
-	const replicasKey, flushKey = "default.replication.factor", "log.flush.interval.messages"
-	decisive := []string{replicasKey, optInSync, optUnclean, flushKey, optAcks}
-	file := saved.ReadSettings(files)
-	if !file.Has(append(decisive, "broker.id", "node.id", "process.roles", "log.dirs", "log.dir", "listeners", "zookeeper.connect", "num.partitions")...) {
-		return nil, target.ErrOtherSystem
-	}
-	file.Agree(decisive...)
-	replicas, inSync := file.Number(replicasKey, 1), file.Number(optInSync, 1)
-	s := &target.Settings{Notes: file.Misspelt(decisive...), Config: target.Config{Nodes: int(min(replicas, 1<<15)), Options: map[string]string{}}}
-	note := func(format string, args ...any) { s.Notes = append(s.Notes, fmt.Sprintf(format, args...)) }
-	if !file.Has(replicasKey) {
-		// Whoever asks for two replicas in sync creates topics with more than Kafka's default of one.
-		if inSync > 1 {
-			s.Nodes = int(min(max(inSync, file.Number("offsets.topic.replication.factor", 1), 3), 1<<15))
+const (
+	keyDefaultReplicas = "default.replication.factor"
+	keyOffsetsReplicas = "offsets.topic.replication.factor"
+	keyLogFlush        = "log.flush.interval.messages"
+	keyRoles           = "process.roles"
+	keyZooKeeper       = "zookeeper.connect"
+
+	oldestSupported = "3.9.1"
+)
+
+// writePath is a topic with the nodes whose settings apply to it.
+type writePath struct {
+	broker, controller, topic *party
+	versionFlag               string
+}
+
+func replicasRule(key, byDefault string) derive.Rule {
+	return derive.Rule{Key: key, Option: target.OptNodes, Default: byDefault, Plausible: []string{"1", "3"}}
+}
+
+func pathName(all ...*party) string {
+	var names []string
+	for _, p := range all {
+		if p.given() && !slices.Contains(names, p.label()) {
+			names = append(names, p.label())
 		}
-		note("%s is not set, so topics that name none have one replica; assumed here: %d (--nodes)", replicasKey, s.Nodes)
 	}
-	if inSync > int64(s.Nodes) {
-		note("%s=%d is more than the %d replicas; it counts as %[3]d", optInSync, inSync, s.Nodes)
-		inSync = int64(s.Nodes)
+	return strings.Join(names, "; ")
+}
+
+// messages returns the configurations under which a producer writes to the topic.
+func (w writePath) messages(producer *party) []*derive.Builder {
+	build := func(unknownReplicas string) *derive.Builder {
+		b := derive.New(pathName(w.topic, producer, w.broker, w.controller))
+		w.replicas(b, unknownReplicas)
+		useAcks(b, producer)
+		w.durability(b)
+		return b
 	}
-	s.Options[optInSync] = strconv.FormatInt(inSync, 10)
-	if file.Word(optUnclean, "false", "true") == "true" {
-		s.Options[optUnclean] = "true"
+	all := []*derive.Builder{build("1")}
+	if !w.controller.given() && !w.topic.has(optReplicas) {
+		// Nothing is known about replication, and one replica would hide the losses of a failover.
+		all = append(all, build("3"))
 	}
-	if file.Has(flushKey) {
-		s.Options[optFlush] = strconv.FormatInt(file.Number(flushKey, 1), 10)
+	return all
+}
+
+// offsets returns the configuration of the offsets topic. Its coordinator always writes with acks=all.
+func (w writePath) offsets() *derive.Builder {
+	b := derive.New(pathName(w.topic, w.broker, w.controller))
+	b.Offsets, b.Options[optAcks], b.Options[optReplicas] = true, "all", auto
+	key, owner := keyOffsetsReplicas, w.broker
+	if w.topic.has(optReplicas) {
+		key, owner = optReplicas, w.topic
 	}
-	if file.Has("log.flush.interval.ms") && s.Options[optFlush] != "1" {
-		note("log.flush.interval.ms may shorten the time that a power loss takes, but no acknowledgement waits for it")
+	s := b.Read(replicasRule(key, "3"), owner.Scope)
+	if s.Source == target.Assumed { // --nodes is only for messages
+		s.Hint = "add the output of kafka-topics --describe --topic " + consumerOffsets
 	}
-	if acks := file.Word(optAcks, "all", "-1", "1", "0"); acks == "1" || acks == "0" {
-		s.Options[optAcks] = acks
-	} else if !file.Has(optAcks) {
-		note("producers are assumed to ask for acks=all; add their file, or --set acks=1")
+	b.Use(s)
+	w.durability(b)
+	return b
+}
+
+func useAcks(b *derive.Builder, producer *party) {
+	rule := derive.Rule{
+		Key: optAcks, Option: optAcks, Default: "all", Words: []string{"all", "-1", "1", "0"}, Plausible: []string{"0", "1", "all"},
 	}
-	if strings.TrimSpace(file.Text("process.roles")) == "broker" {
-		s.Options[optControllers] = "1"
+	if producer.Values[optAcks].Unresolved == "" {
+		rule.Plausible = rule.Plausible[1:] // acks=0 is never a default
 	}
-	if file.Has("zookeeper.connect") && version == "" {
-		s.Options[target.OptVersion] = "3.9.1"
-		note("with ZooKeeper, it is older than 4.0; the commands run 3.9.1 with KRaft, which replicates alike")
-	} else if version == "" {
-		note("the version is assumed to be %s (--target kafka@VERSION)", newest)
+	s := b.Read(rule, producer.Scope)
+	if s.Source == target.FromDefault && !producer.has(optAcks) {
+		rule.Assume(&s, "the default depends on the client, and is 1 in Java clients before 3.0")
 	}
-	note("a topic may have settings of its own")
-	return s, file.Err()
+	if s.Value == "-1" {
+		s.Value = "all"
+	}
+	if b.Use(s) == "all" {
+		delete(b.Options, optAcks)
+	}
+}
+
+func (w writePath) replicas(b *derive.Builder, byDefault string) {
+	own, inherited := replicasRule(optReplicas, byDefault), replicasRule(keyDefaultReplicas, byDefault)
+	s := w.fromController(b, inherited)
+	if w.topic.given() && w.controller.given() {
+		b.Notef("only the topics in the files were evaluated; others get %s=%s", s.Name, s.Value)
+	}
+	if w.topic.has(optReplicas) {
+		b.Use(b.Read(own, w.topic.Scope))
+		return
+	}
+	if local := b.Read(inherited, w.broker.Scope); w.broker.given() && derive.Count(local.Value) < derive.Count(s.Value) {
+		b.Notef("automatically created topics may get the broker's %s=%s", local.Name, local.Value)
+		if w.broker.has(keyDefaultReplicas) {
+			s = local
+		}
+	}
+	if s.Source != target.Assumed {
+		s.Option = ""
+		s = target.Setting{Name: optReplicas, Value: b.Use(s), Option: target.OptNodes}
+		own.Assume(&s, "a topic can override the broker's defaults (add the output of kafka-topics --describe)")
+	}
+	b.Use(s)
+}
+
+// fromController reads a setting that the active controller decides, whatever the brokers have.
+func (w writePath) fromController(b *derive.Builder, rule derive.Rule) target.Setting {
+	s := b.Read(rule, w.controller.Scope)
+	if w.controller.brokerOnly() && s.Source != target.Assumed {
+		rule.Assume(&s, "the controller's file decides this setting and was not given")
+	}
+	if local := b.Read(rule, w.broker.Scope); w.broker.has(rule.Key) && local.Value != s.Value {
+		b.Notef("%s has %s=%s, but the controller decides it, and %s has %s",
+			w.broker.label(), rule.Key, local.Value, w.controller.label(), s.Value)
+	}
+	return s
+}
+
+// durability derives the settings that messages and offsets have in common.
+func (w writePath) durability(b *derive.Builder) {
+	use := func(rule derive.Rule, s target.Setting) string {
+		if len(w.topic.Gaps) > 0 && s.Source != target.Assumed { // the unread part may override the broker
+			rule.Assume(&s, w.topic.Gaps[0].String())
+		}
+		return b.Use(s)
+	}
+	inSync := derive.Rule{Key: optInSync, Option: optInSync, Default: "1", Capped: true, Plausible: []string{"1", "2"}}
+	use(inSync, w.minInSync(b, inSync, w.version(b)))
+
+	unclean := derive.Rule{Key: optUnclean, Option: optUnclean, Default: "false", Words: []string{"true", "false"}}
+	unclean.Plausible = unclean.Words
+	if w.topic.has(optUnclean) {
+		b.Use(b.Read(unclean, w.topic.Scope))
+	} else {
+		use(unclean, w.fromController(b, unclean))
+	}
+
+	flush := derive.Rule{Key: keyLogFlush, Option: optFlush, Default: neverFlush, Plausible: []string{neverFlush, "1"}}
+	owner := w.broker
+	if w.topic.has(optFlush) {
+		flush.Key, owner = optFlush, w.topic
+	}
+	if use(flush, b.Read(flush, owner.Scope)) != "1" && (w.broker.has("log.flush.interval.ms") || w.topic.has("flush.ms")) {
+		b.Notef("a flush interval in milliseconds can reduce the loss in a power failure, but acknowledgements do not wait for it")
+	}
+	if w.broker.brokerOnly() {
+		b.Options[optControllers] = "1"
+	}
+	if strings.Count(w.controller.Values["controller.quorum.voters"].Text, "@") == 1 && b.Nodes > 1 {
+		b.Notef("the cluster has a single controller; if its disk is lost, so is the metadata of all topics")
+	}
+	w.exposures(b)
+	// Printed commands omit these defaults, which are also assay's.
+	defaults := map[string]string{optUnclean: "false", optFlush: neverFlush, target.OptVersion: newest}
+	maps.DeleteFunc(b.Options, func(key, value string) bool { return defaults[key] == value })
+}
+
+// minInSync reads min.insync.replicas. With eligible leader replicas (ELR), the controller stores its
+// own value for the whole cluster: https://kafka.apache.org/42/operations/eligible-leader-replicas.
+func (w writePath) minInSync(b *derive.Builder, rule derive.Rule, elr bool) target.Setting {
+	local := b.Read(rule, w.broker.Scope)
+	switch {
+	case w.topic.has(optInSync):
+		return b.Read(rule, w.topic.Scope)
+	case !elr:
+		if other := b.Read(rule, w.controller.Scope); derive.Count(other.Value) < derive.Count(local.Value) {
+			b.Notef("if eligible leader replicas are enabled, the controller's %s=%s applies", optInSync, other.Value)
+		}
+		return local
+	}
+	s := w.fromController(b, rule)
+	if derive.Count(local.Value) < derive.Count(s.Value) {
+		rule.Assume(&s, "without eligible leader replicas, the broker's value applies instead of the controller's")
+	}
+	return s
+}
+
+// version derives the version, and reports whether it enables ELR by default.
+func (w writePath) version(b *derive.Builder) (elr bool) {
+	node, fallback := w.broker, newest
+	if !node.given() {
+		node = w.controller
+	}
+	if zk := node.Values[keyZooKeeper]; zk.Unresolved != "" || zk.Text != "" && zk.Text != "null" {
+		fallback = oldestSupported
+		b.Notef("a cluster with ZooKeeper is older than 4.0; the commands use KRaft, which replicates messages in the same way")
+	}
+	release := func(version string) *settings { return &settings{all: map[string]string{target.OptVersion: version}} }
+	older := target.Config{Options: release(oldestSupported).all}
+	version := b.Use(derive.Version(node.Scope, w.versionFlag, fallback, older))
+	if release(version).since(0, 11) && !release(version).since(3, 9) { // 0.11 disabled unclean elections
+		b.Options[target.OptVersion] = oldestSupported
+		b.Notef("Kafka %s is evaluated as %s, the oldest version that assay runs", version, oldestSupported)
+	}
+	elr = release(version).since(4, 1)
+	if metadata := node.Values[configfile.KeyMetadataVersion]; elr && metadata.Text != "" && !release(metadata.Text).since(4, 1) {
+		b.Use(derive.Fact(configfile.KeyMetadataVersion, metadata))
+		b.Options[optEligible], elr = "0", false
+	}
+	return elr
+}
+
+// exposures records losses that follow from the cluster's state or storage, and not from an option.
+func (w writePath) exposures(b *derive.Builder) {
+	if isr, known := w.topic.Values[configfile.KeyISR]; known && derive.Count(isr.Text) < b.Nodes {
+		if derive.Count(b.Use(derive.Fact("smallest ISR", isr))) <= 1 {
+			const reason = "a partition has no in-sync follower at present"
+			b.Exposed[contract.LeaderLosesDisk] = reason
+			if b.Options[optFlush] != "1" {
+				b.Exposed[contract.LeaderLosesPower] = reason
+			}
+		}
+	}
+	for _, node := range []*party{w.broker, w.controller} {
+		if storage := node.Values[configfile.KeyEphemeral]; storage.Text == "true" {
+			b.Use(derive.Fact("ephemeral storage", storage))
+			const reason = "ephemeral storage is deleted with its pod, including flushed data"
+			b.Exposed[contract.AllLosePower] = reason
+			if b.Nodes == 1 && node == w.broker {
+				b.Exposed[contract.LeaderDies] = reason
+			}
+			break
+		}
+	}
+}
+
+// guaranteeAssumptions is target.Target.Assumptions.
+func guaranteeAssumptions(c target.Config) ([]target.Setting, error) {
+	s, err := parse(c)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.since(5, 0):
+		return nil, fmt.Errorf("unknown Kafka version %s (want an Apache Kafka version up to 4.x; "+
+			"Confluent Platform 7.x is Kafka 3.x, and 8.x is 4.x)", s.all[target.OptVersion])
+	case s.all[optEligible] != auto || !s.eligible():
+		return nil, nil
+	}
+	return []target.Setting{{
+		Name: optEligible, Value: "1", Source: target.Assumed, Option: optEligible,
+		Hint: "eligible leader replicas (ELR) are on by default only in clusters created with 4.1 or later; " +
+			"for an upgraded cluster, use --set " + optEligible + "=0",
+		Alternatives: []target.Config{{Options: map[string]string{optEligible: "0"}}},
+	}}, nil
 }

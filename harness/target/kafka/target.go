@@ -30,6 +30,7 @@ func Target() *target.Target {
 		Timeouts:     timeouts,
 		Attach:       attach,
 		ReadSettings: readSettings,
+		Assumptions:  guaranteeAssumptions,
 		Functions: append([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
 		}, kafkaclient.GroupFunctions()...),

@@ -248,7 +248,7 @@ func (a *attached) settings(config fields) (fields, map[string]histories.Source,
 	if mode != a.mode {
 		return nil, nil, fmt.Errorf("runs in another mode: add --mode %s", mode)
 	}
-	if config["transientStorePoolEnable"] == "true" {
+	if config[keyPool] == "true" {
 		return nil, nil, errors.New("has transientStorePoolEnable=true, for which assay knows no promise")
 	}
 	all, sources := fields{optReadFrom: declared(optReadFrom).Default}, make(map[string]histories.Source)
@@ -263,8 +263,11 @@ func (a *attached) settings(config fields) (fields, map[string]histories.Source,
 			sources[o.Name] = histories.SourceAssumed
 		}
 	}
-	if mode == modeMasterSlave && config["enableSlaveActingMaster"] == "true" && config["enableAutoInSyncReplicas"] == "true" {
+	if mode == modeMasterSlave && config[keyActingMaster] == "true" && config[keyAutoInSync] == "true" {
 		all[optInSync] = config[optMinInSync] // it may go down to that
+	}
+	if config[keyDuplication] == "true" {
+		withoutSlaveAcks(mode, all)
 	}
 	return all, sources, nil
 }

@@ -147,3 +147,15 @@ func TestAttachWithTLS(t *testing.T) {
 		})
 	}
 }
+
+func TestAttachedMasterWithDuplicationWaitsForNoSlave(t *testing.T) {
+	a := &attached{}
+	a.mode = modeMasterSlave
+	for duplication, copies := range map[string]int{"false": 2, "true": 1} {
+		options, _, err := a.settings(fields{optRole: syncMaster, optInSync: "2", keyDuplication: duplication})
+		require.NoError(t, err)
+		p, err := promise(target.Config{Mode: a.mode, Nodes: 2, Options: options})
+		require.NoError(t, err)
+		require.Equal(t, copies, p.Copies)
+	}
+}

@@ -1,68 +1,219 @@
+// This file derives each master's settings from users' files. Defaults are those of the classes
+// MessageStoreConfig and ControllerConfig.
+
 package rocketmq
 
 import (
-	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/harness/target/internal/saved"
+	"github.com/assay-project/assay/harness/target/internal/configfile"
+	"github.com/assay-project/assay/harness/target/internal/derive"
 )
 
-// readSettings is target.Target.ReadSettings, for the broker.conf of a master. A controller's file
-// may come with it. Defaults are those of the classes MessageStoreConfig and ControllerConfig.
+const (
+	keyTotalReplicas = "totalReplicas"
+	keyAutoInSync    = "enableAutoInSyncReplicas"
+	keyActingMaster  = "enableSlaveActingMaster"
+	keyDuplication   = "duplicationEnable"
+	keyPeers         = "dLegerPeers"
+	keyPool          = "transientStorePoolEnable"
+
+	slaveRole = "SLAVE"
+)
+
+// readSettings is target.Target.ReadSettings. Each broker that can be a master is evaluated alone.
 func readSettings(files []target.UserFile, version string) (*target.Settings, error) {
-	const keyReplicas, keyDegrades, keyPeers = "totalReplicas", "enableAutoInSyncReplicas", "dLegerPeers"
-	const keyPool = "transientStorePoolEnable"
-	decisive := []string{optRole, optFlush, optInSync, optMinInSync, optAllAck, optUnclean, keyControllerMode, keyDLedger, keyDegrades, keyPool}
-	file := saved.ReadSettings(files)
-	if !file.Has(append(decisive, "brokerName", "brokerId", "brokerClusterName", "namesrvAddr")...) {
-		return nil, target.ErrOtherSystem
+	scopes, err := configfile.Read(files, configfile.RocketMQ)
+	if err != nil {
+		return nil, err
 	}
-	file.Agree(decisive...)
-	file.Unpadded(decisive...)
-	s := &target.Settings{Notes: file.Misspelt(decisive...), Config: target.Config{Mode: modeMasterSlave, Options: fields{}}}
-	note := func(format string, args ...any) { s.Notes = append(s.Notes, fmt.Sprintf(format, args...)) }
-	is := func(key string) bool { return file.Word(key, "false", "true") == "true" }
-	if is(keyDLedger) {
-		s.Mode, s.Nodes = modeDLedger, len(strings.FieldsFunc(file.Text(keyPeers), func(r rune) bool { return r == ';' || r == ' ' }))
-		if s.Nodes == 0 {
-			s.Nodes = 3
-			note("%s is not set; assumed here: 3 brokers (--nodes)", keyPeers)
+	var found []*derive.Builder
+	for i := range scopes {
+		scope := &scopes[i]
+		if mayBeMaster(*scope) {
+			m := masterFile{Builder: derive.New(scope.String()), scope: scope, all: scopes}
+			m.read(version)
+			found = append(found, m.Builder)
+		} else if scope.Kind == configfile.Broker && !slices.ContainsFunc(brokerGroup(scopes, scope), mayBeMaster) {
+			return nil, fmt.Errorf("%s is a slave: give its master's file, which decides what is acknowledged", scope)
 		}
-		if file.Word(optFlush, asyncFlush, syncFlush) == syncFlush {
-			note("DLedger ignores %s", optFlush)
+	}
+	if len(found) == 0 {
+		return nil, fmt.Errorf("%s is not a broker: add a master's broker.conf", scopes[0])
+	}
+	return derive.Join(found)
+}
+
+func mayBeMaster(s configfile.Scope) bool {
+	elected := strings.EqualFold(s.Values[keyDLedger].Text, "true") || strings.EqualFold(s.Values[keyControllerMode].Text, "true")
+	return s.Kind == configfile.Broker && (elected || s.Values[optRole].Text != slaveRole)
+}
+
+// brokerGroup returns the brokers that replicate the same log as the given one, including itself.
+func brokerGroup(all []configfile.Scope, of *configfile.Scope) []configfile.Scope {
+	return slices.DeleteFunc(slices.Clone(all), func(s configfile.Scope) bool {
+		return s.Kind != configfile.Broker || s.Values["brokerName"].Text != of.Values["brokerName"].Text
+	})
+}
+
+// masterFile derives the settings of one master.
+type masterFile struct {
+	*derive.Builder
+	scope *configfile.Scope
+	all   []configfile.Scope
+}
+
+func (m masterFile) read(versionFlag string) {
+	reader := m.scope.Reader()
+	reader.Unpadded(optRole, optFlush, optInSync, optMinInSync, optAllAck, optUnclean,
+		keyControllerMode, keyDLedger, keyAutoInSync, keyActingMaster, keyDuplication, keyPool)
+	m.Err = reader.Err()
+	version4 := target.Config{Options: fields{target.OptVersion: "4.9.7", optInSync: "2"}}
+	if m.Use(derive.Version(m.scope, versionFlag, defaultVersion, version4)) == defaultVersion {
+		delete(m.Options, target.OptVersion)
+	}
+	switch {
+	case m.enabled(keyDLedger):
+		m.dledger()
+		return
+	case m.enabled(keyControllerMode):
+		m.controlled()
+	default:
+		m.masterSlave()
+	}
+	if m.enabled(keyDuplication) {
+		m.Notef("with %s, a master does not wait for any slave", keyDuplication)
+		withoutSlaveAcks(m.Mode, m.Options)
+	}
+	flushes := []string{asyncFlush, syncFlush}
+	flush := derive.Rule{Key: optFlush, Option: optFlush, Default: asyncFlush, Words: flushes, Exact: true, Plausible: flushes}
+	if m.Use(m.Read(flush, m.scope)) == asyncFlush && m.enabled(keyPool) {
+		m.Exposed[contract.LeaderDies] = "with " + keyPool + ", acknowledged messages may be only in the broker's own memory"
+	}
+}
+
+// withoutSlaveAcks changes options so that an acknowledgement waits for no slave.
+func withoutSlaveAcks(mode string, options fields) {
+	switch mode {
+	case modeMasterSlave:
+		options[optRole] = asyncMaster
+	case modeController:
+		options[optAllAck], options[optInSync] = "false", "1"
+	}
+}
+
+// enabled reads a switch that is off by default, and records it if the file sets it.
+func (m masterFile) enabled(key string) bool {
+	s := m.Read(derive.Rule{Key: key, Default: "false", Words: []string{"false", "true"}}, m.scope)
+	return s.File != "" && m.Use(s) == "true"
+}
+
+func (m masterFile) copies(key, option string) target.Setting {
+	return m.Read(derive.Rule{Key: key, Option: option, Default: "1", Plausible: []string{"1", "2"}}, m.scope)
+}
+
+func (m masterFile) dledger() {
+	m.Mode = modeDLedger
+	peers := m.scope.Values[keyPeers]
+	s := derive.Fact("brokers in "+keyPeers, peers)
+	s.Option, s.Value = target.OptNodes, strconv.Itoa(len(strings.Fields(strings.ReplaceAll(peers.Text, ";", " "))))
+	if s.Value == "0" || peers.Unresolved != "" {
+		s.Value = "3"
+		derive.Rule{Option: target.OptNodes, Plausible: []string{"1"}}.Assume(&s, "the file does not list the peers")
+	}
+	m.Use(s)
+	if m.scope.Values[optFlush].Text == syncFlush {
+		m.Notef("DLedger ignores %s", optFlush)
+	}
+}
+
+func (m masterFile) controlled() {
+	m.Mode = modeController
+	inSync, least := m.Use(m.copies(optInSync, optInSync)), m.Use(m.copies(optMinInSync, optMinInSync))
+	m.groupSize(max(derive.Count(inSync), derive.Count(least)))
+	boolean := func(key string, weakestFirst ...string) derive.Rule {
+		return derive.Rule{Key: key, Option: key, Default: "false", Words: weakestFirst, Plausible: weakestFirst}
+	}
+	m.Use(m.Read(boolean(optAllAck, "false", "true"), m.scope))
+
+	// Any controller may be the active one, so the weakest counts.
+	rule := boolean(optUnclean, "true", "false")
+	unclean := m.Read(rule, m.scope)
+	rule.Assume(&unclean, "the controller's file decides this setting and was not given")
+	for i := range m.all {
+		if m.all[i].Kind == configfile.Controller {
+			if unclean = m.Read(rule, &m.all[i]); unclean.Value == "true" {
+				break
+			}
 		}
-		return s, file.Err()
 	}
-	inSync, least := file.Number(optInSync, 1), file.Number(optMinInSync, 1)
-	if is(keyDegrades) && least < inSync {
-		note("with %s, a master whose slaves lag waits for only %s=%d; that is what counts here", keyDegrades, optMinInSync, least)
-		inSync = least
+	m.Use(unclean)
+}
+
+func (m masterFile) masterSlave() {
+	m.Mode = modeMasterSlave
+	roles := []string{asyncMaster, syncMaster, slaveRole}
+	rule := derive.Rule{Key: optRole, Option: optRole, Default: asyncMaster, Words: roles, Exact: true, Plausible: roles[:2]}
+	role := m.Use(m.Read(rule, m.scope))
+	if before5(m.Options) {
+		m.groupSize(1)
+		return
 	}
-	if s.Nodes = int(min(file.Number(keyReplicas, max(2, inSync, least)), 1<<15)); !file.Has(keyReplicas) {
-		note("%s is not set; assumed here: a master and its slaves are %d (--nodes)", keyReplicas, s.Nodes)
+	inSync := m.copies(optInSync, optInSync)
+	m.groupSize(derive.Count(inSync.Value))
+	if role == syncMaster && inSync.Source == target.FromDefault {
+		m.Notef("in RocketMQ 5, a %s without %s=2 does not wait for any slave", syncMaster, optInSync)
 	}
-	s.Options[optFlush], s.Options[optInSync] = file.Name(optFlush, asyncFlush, syncFlush), strconv.FormatInt(inSync, 10)
-	if is(keyPool) && s.Options[optFlush] == asyncFlush && file.Err() == nil { // no promise covers that
-		return nil, fmt.Errorf("with %s and %s, a broker that dies loses what it has acknowledged from its own memory: leave the setting out to see the other answers", keyPool, asyncFlush)
-	}
-	if is(keyControllerMode) {
-		s.Mode = modeController
-		s.Options[optAllAck], s.Options[optMinInSync] = strconv.FormatBool(is(optAllAck)), strconv.FormatInt(least, 10)
-		if s.Options[optUnclean] = strconv.FormatBool(is(optUnclean)); !file.Has(optUnclean) {
-			note("%s is assumed to be false; add the controller's file", optUnclean)
+	if m.enabled(keyAutoInSync) {
+		if !m.enabled(keyActingMaster) {
+			m.Notef("%s has no effect without %s", keyAutoInSync, keyActingMaster)
+		} else if least := m.copies(optMinInSync, optInSync); derive.Count(least.Value) < derive.Count(inSync.Value) {
+			m.Notef("with %s, a master whose slaves lag waits for only %s=%s", keyAutoInSync, optMinInSync, least.Value)
+			inSync = least
 		}
-		return s, file.Err()
 	}
-	switch s.Options[optRole] = file.Name(optRole, asyncMaster, syncMaster, "SLAVE"); {
-	case s.Options[optRole] == "SLAVE":
-		return nil, errors.New("this is the file of a slave: give its master's, which decides what is acknowledged")
-	case before5(fields{target.OptVersion: version}):
-		delete(s.Options, optInSync)
-	case s.Options[optRole] == syncMaster && !file.Has(optInSync):
-		note("in RocketMQ 5, a %s without %s=2 waits for no slave; for version 4, give --target %s@4.9.7", syncMaster, optInSync, Name)
+	m.Use(inSync)
+}
+
+// groupSize derives the number of brokers in the master's group, which is at least needed.
+func (m masterFile) groupSize(needed int) {
+	rule := derive.Rule{Key: keyTotalReplicas, Option: target.OptNodes, Default: "1", Plausible: []string{"1", "3"}}
+	s := m.Read(rule, m.scope)
+	slaves := slices.DeleteFunc(brokerGroup(m.all, m.scope), mayBeMaster)
+	if s.Source != target.FromFile || derive.Count(s.Value) < max(needed, 1+len(slaves)) {
+		size := max(2, needed, 1+len(slaves), derive.Count(s.Value))
+		s = target.Setting{Name: "brokers in the group", Value: strconv.Itoa(size), Option: target.OptNodes}
+		if size == 1+len(slaves) {
+			s.Source, s.File, s.Line = target.FromFile, slaves[0].At.File, slaves[0].Values[optRole].At.Line
+		} else {
+			rule.Assume(&s, "the files do not say how many slaves the master has")
+		}
 	}
-	return s, file.Err()
+	m.Use(s)
+}
+
+// guaranteeAssumptions is target.Target.Assumptions.
+func guaranteeAssumptions(c target.Config) ([]target.Setting, error) {
+	unchecked := target.Config{Options: fields{optFlush: asyncFlush}}
+	withoutSlaveAcks(c.Mode, unchecked.Options)
+	hint := "producers must check the status: send() also returns normally with FLUSH_DISK_TIMEOUT, " +
+		"FLUSH_SLAVE_TIMEOUT and SLAVE_NOT_AVAILABLE"
+	if c.Mode == modeDLedger {
+		unchecked = target.Config{Nodes: 1} // only the leader is known to have the message
+	} else {
+		hint += "; for producers that do not, use"
+		for _, key := range []string{optRole, optAllAck, optInSync, optFlush} {
+			if value := unchecked.Options[key]; value != "" {
+				hint += " --set " + key + "=" + value
+			}
+		}
+	}
+	return []target.Setting{{
+		Name: "sendStatus", Value: "SEND_OK", Source: target.Assumed, Hint: hint, Alternatives: []target.Config{unchecked},
+	}}, nil
 }

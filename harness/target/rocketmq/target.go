@@ -49,6 +49,7 @@ func Target() *target.Target {
 		Promise:      promise,
 		Attach:       attach,
 		ReadSettings: readSettings,
+		Assumptions:  guaranteeAssumptions,
 		Server: server.Maven{
 			Name: Name, Default: defaultVersion, Artifacts: artifacts, Jar: "rocketmq-broker",
 			Home: "ROCKETMQ_HOME", Bytes: 94 << 20, Rehearse: rehearse,

@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/assay-project/assay/harness/target"
 )
 
 func TestPropertiesFollowJava(t *testing.T) {
@@ -31,8 +29,7 @@ func TestPropertiesFollowJava(t *testing.T) {
 
 // A broker does not continue a line after "\ ", so the setting on the next line is in effect.
 func TestSettingAfterEscapedSpace(t *testing.T) {
-	s := ReadSettings([]target.UserFile{{Path: "f", Text: []byte("log.dirs=C:\\ \nunclean=tru\\u0065\n")}})
-	require.Equal(t, "true", s.Word("unclean", "false", "true"))
-	s.Number("unclean", 1)
-	require.ErrorContains(t, s.Err(), "f, line 2: ")
+	all := Properties([]byte("log.dirs=C:\\ \nunclean=tru\\u0065\n"), Backslash)
+	require.Len(t, all, 2)
+	require.Equal(t, Property{"unclean", "true", 2}, Property{all[1].Key, Unescape(all[1].Raw), all[1].Line})
 }

@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// risksText is the report of `assay contract`.
+func risksText(r *experiment.Risks) string {
+	head := []string{strings.TrimSpace(r.Target + " " + r.Version), "mode " + r.Mode, fmt.Sprintf("nodes=%d", r.Nodes)}
+	for _, key := range slices.Sorted(maps.Keys(r.Set)) {
+		head = append(head, key+"="+r.Set[key])
+	}
+	var b strings.Builder
+	b.WriteString(indented(0, strings.Join(head, ", ")))
+	for _, note := range r.Notes {
+		b.WriteString(labelled("note", note))
+	}
+	messages := slices.DeleteFunc(slices.Clone(r.Configurations), func(e experiment.Evaluated) bool { return e.Offsets })
+	b.WriteString(configurationsText(messages, r.Risks))
+	b.WriteString("\nWhich acknowledged messages can be lost?\n")
+	for i := range r.Risks {
+		risk := &r.Risks[i]
+		b.WriteString("\n" + indented(0, riskSentence(risk)))
+		if len(messages) > 1 {
+			b.WriteString(labelled("weakest", risk.Weakest))
+		}
+		b.WriteString(labelled("why", risk.Reason))
+		if risk.Command != "" {
+			b.WriteString("  " + risk.Command + "\n")
+		}
+	}
+	if len(r.Offsets) > 0 {
+		b.WriteString(offsetRisksText(r, r.Configurations[len(messages):]))
+	}
+	// Names come from users' files, and must not control the terminal.
+	return strings.Map(func(c rune) rune {
+		if c != '\n' && unicode.IsControl(c) {
+			return unicode.ReplacementChar
+		}
+		return c
+	}, b.String())
+}
+
+// configurationsText lists the settings of the first configurations, and of those that an answer names.
+func configurationsText(all []experiment.Evaluated, risks []experiment.Risk) string {
+	const alwaysShown = 3
+	var b strings.Builder
+	var seen []target.Setting
+	omitted := 0
+	for i, e := range all {
+		if i >= alwaysShown && !slices.ContainsFunc(risks, func(r experiment.Risk) bool { return r.Weakest == e.Name }) {
+			omitted++
+		} else if len(e.Settings) > 0 {
+			b.WriteString("\n" + indented(0, "Deciding settings of "+cmp.Or(e.Name, "this configuration")+":"))
+			for _, s := range e.Settings {
+				if hasSetting(seen, s) {
+					s.Hint = ""
+				}
+				b.WriteString(settingLine(s))
+			}
+			seen = append(seen, e.Settings...)
+		}
+	}
+	if omitted > 0 {
+		fmt.Fprintf(&b, "\nOther configurations, none of them weaker: %d (--json lists them).\n", omitted)
+	}
+	return b.String()
+}
+
+func hasSetting(all []target.Setting, s target.Setting) bool {
+	return slices.ContainsFunc(all, func(o target.Setting) bool { return settingLine(o) == settingLine(s) })
+}
+
+func settingLine(s target.Setting) string {
+	source := map[target.Origin]string{
+		target.FromDefault: "vendor default", target.FromFlag: "command line", target.Assumed: "assumed",
+	}[s.Source]
+	if s.File != "" {
+		source = strings.TrimPrefix(fmt.Sprintf("%s; %s, line %d", source, s.File, s.Line), "; ")
+	}
+	if s.Value == strconv.FormatInt(math.MaxInt64, 10) {
+		s.Value = "never"
+	}
+	line := fmt.Sprintf("  %-38s  %s\n", s.Name+"="+s.Value, source)
+	if s.Hint != "" {
+		line += indented(6, s.Hint)
+	}
+	return line
+}
+
+// offsetRisksText reports the offsets topic, with the settings in which it differs from messages.
+func offsetRisksText(r *experiment.Risks, all []experiment.Evaluated) string {
+	var b strings.Builder
+	b.WriteString("\nWhich committed consumer offsets can be lost?\n\n")
+	for _, s := range all[0].Settings {
+		if !hasSetting(r.Configurations[0].Settings, s) {
+			b.WriteString(settingLine(s))
+		}
+	}
+	b.WriteString("\n")
+	for i := range r.Offsets {
+		b.WriteString(indented(0, riskSentence(&r.Offsets[i])))
+		if len(all) > 1 {
+			b.WriteString(labelled("weakest", r.Offsets[i].Weakest))
+		}
+	}
+	return b.String()
+}
+
+// riskSentence is one answer, with its assumptions and the flags that decide them.
+func riskSentence(r *experiment.Risk) string {
+	loses := cmp.Or(r.Loses, "nothing")
+	if r.Doubtful {
+		loses = "perhaps " + loses
+	}
+	var assumed []string
+	for _, s := range r.Assumptions {
+		flag, special := map[string]string{"": "", target.OptNodes: " (--nodes)", target.OptVersion: " (--target)"}[s.Option]
+		if !special {
+			flag = " (--set)"
+		}
+		assumed = append(assumed, s.Name+"="+s.Value+flag)
+	}
+	if len(assumed) > 0 {
+		loses += ", assuming " + strings.Join(assumed, ", ")
+	}
+	return failureTitle(r.Risk) + ": " + loses + "."
+}
+
+// failureTitle describes a failure scenario at the start of a sentence.
+func failureTitle(r contract.Risk) string {
+	switch r.Accident {
+	case contract.LeaderAlone:
+		return "The leader is the only in-sync replica, then loses its disk"
+	case contract.AllLosePower:
+		return "Power loss of all nodes"
+	}
+	return strings.ToUpper(r.When[:1]) + r.When[1:]
+}

@@ -1,0 +1,89 @@
+package experiment
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// maxConfigBytes limits a configuration file. The description of a large cluster's topics must fit.
+const maxConfigBytes = 16 << 20
+
+// ReadSettings completes a spec from the configuration files of a real system, such as Kafka's
+// server.properties. The spec's options and the settings in Pinned override the files. If the files
+// describe several configurations, it returns the weakest overall; Contract reports all of them.
+// notes include the assumptions.
+func (c Catalog) ReadSettings(s Spec, paths []string) (_ Spec, notes []string, err error) {
+	defer harness.Guard("a part of the catalog", &err)
+	if len(paths) == 0 {
+		return s, nil, errors.New("no configuration file was given")
+	}
+	all, err := c.candidates(s, paths)
+	if err != nil {
+		return s, nil, err
+	}
+	for _, k := range all {
+		for _, accident := range failureScenarios() {
+			if reason := k.Exposed[accident]; reason != "" && !k.Offsets {
+				return s, nil, fmt.Errorf("%s: no option describes this configuration: %s", k.Name, reason)
+			}
+		}
+	}
+	notes = candidateNotes(all)
+	for _, setting := range all[0].Deciding {
+		if setting.Source == target.Assumed {
+			notes = append(notes, fmt.Sprintf("%s=%s is assumed: %s", setting.Name, setting.Value, setting.Hint))
+		}
+	}
+	return all[0].spec, notes, nil
+}
+
+// readConfigFiles finds the target that recognizes the files. It returns the spec with that target.
+func (c Catalog) readConfigFiles(s Spec, paths []string) (_ Spec, _ *target.Settings, err error) {
+	var files []target.UserFile
+	for _, path := range paths {
+		text, err := readSmall(path)
+		if err != nil {
+			return s, nil, err
+		}
+		files = append(files, target.UserFile{Path: path, Text: text})
+	}
+	if s, err = c.splitVersion(s); err != nil {
+		return s, nil, err
+	}
+	var readers []string
+	for _, t := range c.Targets {
+		if t.ReadSettings == nil || slices.Contains(s.Pinned, "target") && t.Name != s.Target {
+			continue
+		}
+		readers = append(readers, t.Name)
+		if found, err := t.ReadSettings(files, s.Options[target.OptVersion]); !errors.Is(err, target.ErrOtherSystem) {
+			s.Target = t.Name
+			return s, found, err
+		}
+	}
+	if len(readers) == 0 {
+		return s, nil, fmt.Errorf("target %s cannot read configuration files: give its options with --set", s.Target)
+	}
+	return s, nil, fmt.Errorf("%s has no setting of %s (assay contract --help lists the supported files)",
+		strings.Join(paths, ", "), harness.OneOf(readers))
+}
+
+func readSmall(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxConfigBytes+1))
+	if len(text) > maxConfigBytes {
+		return nil, fmt.Errorf("%s has more than %d MiB, the limit for a configuration file", path, maxConfigBytes>>20)
+	}
+	return text, err
+}

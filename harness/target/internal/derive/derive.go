@@ -1,0 +1,158 @@
+// Package derive turns the scopes of configuration files into target.Settings. It records the source
+// of each value, and marks as assumed every value that the files do not establish.
+package derive
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/configfile"
+)
+
+// Rule describes a setting that decides what can be lost.
+type Rule struct {
+	Key     string
+	Option  string   // the option that overrides it, or target.OptNodes; may be empty
+	Default string   // the vendor's
+	Words   []string // the allowed values; nil means a positive number
+	Exact   bool     // the server ignores a word in the wrong case
+	Capped  bool     // see target.Setting
+	// Plausible are the values to try if the setting is uncertain, weakest first.
+	Plausible []string
+}
+
+// Assume marks a setting as an assumption. The hint gives the reason and names the deciding flag.
+func (r Rule) Assume(s *target.Setting, reason string) {
+	s.Source, s.Hint, s.Alternatives = target.Assumed, reason, nil
+	switch r.Option {
+	case "":
+	case target.OptNodes:
+		s.Hint += "; state it with --nodes N"
+		for _, value := range r.Plausible {
+			s.Alternatives = append(s.Alternatives, target.Config{Nodes: Count(value)})
+		}
+	default:
+		s.Hint += "; state it with --set " + r.Option + "=VALUE"
+		for _, value := range r.Plausible {
+			s.Alternatives = append(s.Alternatives, target.Config{Options: map[string]string{r.Option: value}})
+		}
+	}
+}
+
+// Count returns the value of a validated replica count.
+func Count(value string) int {
+	n, _ := strconv.ParseInt(value, 10, 16) // saturates
+	return int(n)
+}
+
+// Builder collects the settings of one configuration.
+type Builder struct {
+	target.Settings
+	Err error // the first invalid value
+}
+
+// New returns a Builder for the configuration with the given name.
+func New(name string) *Builder {
+	return &Builder{Settings: target.Settings{
+		Name: name, Config: target.Config{Options: map[string]string{}}, Exposed: map[string]string{},
+	}}
+}
+
+// Notef adds a note.
+func (b *Builder) Notef(format string, args ...any) {
+	b.Notes = append(b.Notes, fmt.Sprintf(format, args...))
+}
+
+// Read returns a setting of a scope, or its default. A scope without a position stands for a file
+// that was not given.
+func (b *Builder) Read(r Rule, scope *configfile.Scope) target.Setting {
+	s := target.Setting{Name: r.Key, Value: r.Default, Source: target.FromDefault, Option: r.Option, Capped: r.Capped}
+	value, set := scope.Values[r.Key]
+	s.File, s.Line = value.At.File, value.At.Line
+	if value.Unresolved != "" && r.Option != "" {
+		s.Value = r.Plausible[0]
+		r.Assume(&s, fmt.Sprintf("the placeholder %s has no value, so the weakest is used", value.Unresolved))
+		return s
+	}
+	reader := scope.Reader()
+	b.Notes = append(b.Notes, reader.Misspelt(r.Key)...)
+	switch {
+	case !set:
+	case r.Words == nil:
+		s.Value = strconv.FormatInt(reader.Number(r.Key, 1), 10)
+	case r.Exact:
+		s.Value = reader.Name(r.Key, r.Words...)
+	default:
+		s.Value = reader.Word(r.Key, r.Words...)
+	}
+	b.Err = cmp.Or(b.Err, reader.Err())
+	switch {
+	case !Given(scope):
+		r.Assume(&s, fmt.Sprintf("the %s's file was not given", scope.Kind))
+	case value.Assumed != "":
+		r.Assume(&s, "the environment may override the placeholder "+value.Assumed)
+	case len(scope.Gaps) > 0:
+		r.Assume(&s, scope.Gaps[0].String())
+	case set && !value.Default:
+		s.Source = target.FromFile
+	}
+	return s
+}
+
+// Use records a deciding setting, applies it to its option and returns its value.
+func (b *Builder) Use(s target.Setting) string {
+	b.Deciding = append(b.Deciding, s)
+	if s.Option == target.OptNodes {
+		b.Nodes = Count(s.Value)
+	} else if s.Option != "" {
+		b.Options[s.Option] = s.Value
+	}
+	return s.Value
+}
+
+// Given reports whether a scope comes from a file.
+func Given(scope *configfile.Scope) bool { return scope.At.File != "" }
+
+// Fact returns a value that a file states.
+func Fact(name string, v configfile.Value) target.Setting {
+	return target.Setting{Name: name, Value: v.Text, Source: target.FromFile, File: v.At.File, Line: v.At.Line}
+}
+
+// Version returns a server's version: from the flag, else from its file, else the fallback. If it is
+// uncertain, older is the alternative to try.
+func Version(scope *configfile.Scope, flag, fallback string, older target.Config) target.Setting {
+	value := scope.Values[configfile.KeyVersion]
+	s := Fact(target.OptVersion, value)
+	known := value.Text != "" && value.Unresolved == ""
+	switch {
+	case flag != "":
+		s = target.Setting{Name: target.OptVersion, Value: flag, Source: target.FromFlag}
+	case !known || value.Assumed != "":
+		s.Source, s.Alternatives = target.Assumed, []target.Config{older}
+		s.Hint = fmt.Sprintf("state it with --target %s@VERSION", scope.System)
+		if !known {
+			s.Value = fallback
+		}
+	}
+	if strings.Count(s.Value, ".") == 1 {
+		s.Value += ".0"
+	}
+	s.Option = target.OptVersion
+	return s
+}
+
+// Join returns the first configuration with the rest as its Others, or the first error.
+func Join(all []*Builder) (*target.Settings, error) {
+	if i := slices.IndexFunc(all, func(b *Builder) bool { return b.Err != nil }); i >= 0 {
+		return nil, all[i].Err
+	}
+	first := all[0].Settings
+	for _, b := range all[1:] {
+		first.Others = append(first.Others, b.Settings)
+	}
+	return &first, nil
+}
