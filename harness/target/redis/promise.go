@@ -39,13 +39,13 @@ func unsafe(p *contract.Promotion) bool { return !p.Safe }
 // forced is from WAIT: a failover is "a best-effort attempt so it is possible to still lose a write
 // synchronously replicated to multiple" replicas.
 func forced(f contract.Facts) []contract.Permit {
-	const reason = "a replica was promoted that may have lacked it"
+	const reason = "the promoted replica may have lacked the write"
 	return contract.Through(contract.UncleanElection, contract.Permits(checker.LostWrite, reason, f.PromoteSpans(unsafe)))
 }
 
 // wiped is the section "Safety of replication when master has persistence turned off".
 func wiped(f contract.Facts) []contract.Permit {
-	return contract.Permits(checker.LostWrite, "the master's disk lost it, and replicas copy their master", f.DamageSpans(func(d *contract.Damage) bool {
+	return contract.Permits(checker.LostWrite, "the master's disk lost the write, and replicas copy their master", f.DamageSpans(func(d *contract.Damage) bool {
 		return (d.Led || d.Harm == histories.HarmBits && f.LedLater(d)) && contract.Flushed.Destroys(d)
 	}))
 }

@@ -148,7 +148,7 @@ func (t terms) damagedMaster(f contract.Facts) []contract.Permit {
 	back := func(d *contract.Damage) bool { return returned(&f, d) }
 	lost := func(d *contract.Damage) bool { return back(d) && t.master.Destroys(d) }
 	return slices.Concat(
-		contract.Permits(checker.LostWrite, "the master came back without a part of its log, and takes nothing from its slaves", f.TailSpans(lost)),
+		contract.Permits(checker.LostWrite, "the master restarted without part of its log, and does not recover it from its slaves", f.TailSpans(lost)),
 		contract.Permits(checker.RolledBackRead, "a master or its slaves show messages that it has not flushed", f.TailSpans(back)),
 		lasting(f.DamageSpans(back), "a slave that has more than its master does not cut its log, and confirms what it never gets", checker.ReplicaDivergence, checker.WeakAckLie),
 	)

@@ -34,7 +34,7 @@ func ElectedRules() []Rule {
 			mechanism: contract.UnflushedData,
 
 			Rows: "VRF-03, VRF-04", When: "flush=async, and a node loses power, or a bit flips in its log",
-			Reason:  "a node that has lost what it confirmed elects a leader without it, together with nodes that never had it",
+			Reason:  "a node that lost acknowledged messages and nodes that never had them elect a leader that lacks them",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(c.forgets)
 			},

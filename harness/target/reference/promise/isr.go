@@ -44,7 +44,7 @@ func InSyncRules() []Rule {
 			mechanism: contract.UnflushedData,
 
 			Rows: "VKF-06, VKF-08", When: "copies are not flushed (flush.messages), a node loses power, or a bit flips, and other faults struck shortly before. Not with eligible.leader.replicas.enable=true and min.insync.replicas=2 or more, if no other node's process ended",
-			Reason:  "a replica that has lost what it confirmed leads as the last one in sync, and the others give up what it lacks",
+			Reason:  "the last in-sync replica loses records and becomes leader again; its followers then truncate those records",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(func(d *contract.Damage) bool { return c.forgets(d) && c.mayBeLast(d) && !c.replaced(d) })
 			},
@@ -53,7 +53,7 @@ func InSyncRules() []Rule {
 			mechanism: contract.LostDisk,
 
 			Rows: "VKF-04, VCT-02, VCT-03", When: "as many nodes as min.insync.replicas, or a majority of the controllers, lose their disks, or have flipped bits, before one of them has caught up, and other nodes were struck shortly before",
-			Reason:  "perhaps no other replica had the message, or nobody knows which one has it",
+			Reason:  "no other replica is known to have the message",
 			Permits: loss, spans: func(c *conditions) []contract.Span { return c.DamageSpans(c.nobodyHas) },
 		},
 		{
