@@ -149,8 +149,7 @@ func TestAttachWithTLS(t *testing.T) {
 }
 
 func TestAttachedMasterWithDuplicationWaitsForNoSlave(t *testing.T) {
-	a := &attached{}
-	a.mode = modeMasterSlave
+	a := &attached{cluster: &cluster{mode: modeMasterSlave}}
 	for duplication, copies := range map[string]int{"false": 2, "true": 1} {
 		options, _, err := a.settings(fields{optRole: syncMaster, optInSync: "2", keyDuplication: duplication})
 		require.NoError(t, err)
