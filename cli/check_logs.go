@@ -63,6 +63,7 @@ func (f *logFlags) bind(cmd *cobra.Command) {
 	s.StringVar(&f.SentColumns, "sent-columns", "", "--columns for --sent alone")
 	s.StringVar(&f.ReadColumns, "read-columns", "", "--columns for --read alone")
 	s.StringSliceVar(&f.Acked, "acked", nil, "the `VALUES` of the status that mean acknowledged (default: ok, true and the like)")
+	s.StringSliceVar(&f.Unacked, "unacked", nil, "`VALUES` of the status, or parts of a line, that mean not acknowledged")
 	s.StringVar(&f.Zone, "zone", "", "zone of times that name none, such as Europe/Berlin or +01:00 (default: the local one)")
 	s.StringVar(&f.Dates, "dates", "", "dmy or mdy, for dates like 01/02/2026")
 	s.BoolVar(&f.ReadToEnd, "read-to-end", false, "the consumers had read everything, so what is not read yet is lost")

@@ -22,10 +22,13 @@ type binding struct {
 	counted    bool                 // two messages may have the same id
 	clock      *table.Column        // the time of day, if of[roleTime] has only the date
 	tellers    []*teller
-	wasRead    *table.Column // in a file with one line for both sides of a message
-	needsDigit bool          // a word without a digit is no id
-	oneWord    bool          // a line with spaces is no id
-	bound      int           // how many columns were looked at
+	wasRead    *table.Column   // in a file with one line for both sides of a message
+	needsDigit bool            // a word without a digit is no id
+	oneWord    bool            // a line with spaces is no id
+	namedID    bool            // the name of the id column marks it as an id
+	rivals     []*table.Column // by the side's profiles; nil: this file lacks the column
+	step       *table.Column   // describes a line of a consumer's log
+	bound      int             // how many columns were looked at
 }
 
 // bind finds the roles by --columns and by the names of the columns, but for the id.
@@ -85,8 +88,9 @@ func (b *binding) give(r role, c *table.Column) {
 	case roleID, roleValue:
 		b.id, b.counted = append(b.id, c), r == roleValue
 	case roleStatus, roleError, roleEvent:
-		t := &teller{Column: c, role: r, seen: make(map[string]status)}
+		t := &teller{Column: c, role: r, seen: make(map[string]*statement)}
 		t.acks = b.share(c, func(cell string) bool { return t.understand([]byte(cell), nil) == acked }) > 0.5
+		t.fails = b.share(c, func(cell string) bool { return t.understand([]byte(cell), nil) == failed }) > 0
 		b.tellers = append(b.tellers, t)
 	}
 	b.of[r] = c
@@ -120,10 +124,32 @@ func (b *binding) bindNew() {
 	}
 	for _, c := range columns {
 		switch {
-		case b.side.isSent() && among(ackTimes+" publishedat ", c.Label):
-			b.tellers = append(b.tellers, &teller{Column: c, role: roleTime, acks: among(ackTimes, c.Label)})
+		case b.isSentFlag(c):
+			b.give(roleStatus, c)
+		case b.side.isSent() && (among(ackTimes+" publishedat ", c.Label) || among(sentMarks, c.Label) && b.of[roleStatus] == nil && c.Parent == nil):
+			b.tellers = append(b.tellers, &teller{Column: c, role: roleTime, acks: among(ackTimes, c.Label), seen: make(map[string]*statement)})
 		case plain(c.Label) == "date" && c != b.of[roleTime] && b.of[roleTime] != nil && b.all(b.of[roleTime], func(cell string) bool { return strings.Index(cell, ":") < 3 && strings.Contains(cell, ":") }):
 			b.of[roleTime], b.clock = c, b.of[roleTime]
+		}
+	}
+}
+
+// isSentFlag reports whether a column is a boolean like "published".
+func (b *binding) isSentFlag(c *table.Column) bool {
+	_, said := b.side.spec.names[roleStatus]
+	return b.side.isSent() && !said && among(sentFlags, c.Label) && !inPayload(c) &&
+		b.all(c, func(cell string) bool { return among(" true false t f yes no y n 0 1 ", cell) })
+}
+
+// dropNoiseRoles removes the roles of columns that only lines without an id have, such as the
+// status of a health check.
+func (b *binding) dropNoiseRoles() {
+	for _, r := range []role{roleStatus, roleGroup} {
+		c := b.of[r]
+		_, said := b.side.spec.names[r]
+		besideID := func(row []string) bool { return table.Cell(row, c) != "" && table.Cell(row, b.id[0]) != "" }
+		if c != nil && !said && len(b.distinct(c)) > 0 && !slices.ContainsFunc(b.t.Sample, besideID) {
+			b.of[r], b.tellers = nil, slices.DeleteFunc(b.tellers, func(t *teller) bool { return t.Column == c })
 		}
 	}
 }
@@ -134,6 +160,10 @@ func (b *binding) suits(r role, c *table.Column) bool {
 	case roleStatus, roleError:
 		return !inPayload(c) && (r == roleError || len(b.distinct(c)) == 0 || !b.all(c, func(cell string) bool { return cell[0] == '{' }))
 	case roleEvent:
+		technical := func(cell string) bool { return isEvent(cell) && !among(businessWords+unsentWords+"failed ", cell) }
+		if b.of[roleStatus] != nil && b.share(c, technical) == 0 {
+			return false
+		}
 		return !inPayload(c) && b.share(c, isEvent) > 0.3 && len(b.distinct(c)) < 50 && b.share(c, hasDigit) < 0.5
 	case roleTime:
 		return len(b.distinct(c)) == 0 || b.share(c, b.side.isTime) > 0.5 || b.all(c, func(cell string) bool { return strings.Count(cell, "-") == 2 })
@@ -194,15 +224,34 @@ func (b *binding) idOf(row [][]byte) []byte {
 
 // bindProse lets the words of a line of text tell what it is about, unless they are the message.
 func (b *binding) bindProse() {
-	if b.t.Sentence == nil || b.id[0].Label == table.Line || b.id[0] == b.t.Sentence {
+	if name, said := b.side.spec.names[roleEvent]; said && name == "" || b.id[0].Label == table.Line || b.id[0] == b.t.Sentence {
 		return
 	}
+	if b.t.Sentence == nil {
+		b.bindLogMessage()
+		return
+	}
+	b.step = b.find(table.Words)
 	for _, label := range []string{table.Words, table.Rest} {
 		if c := b.find(label); c != b.id[0] && c != b.id[0].Parent && c != b.of[roleKey] && (label == table.Words || b.side.isSent() && !b.all(c, func(cell string) bool { return cell[0] == '{' })) {
-			b.tellers = append(b.tellers, &teller{Column: c, role: roleEvent, prose: true, always: b.usualFailures(c), seen: make(map[string]status)})
+			b.tellers = append(b.tellers, &teller{Column: c, role: roleEvent, prose: true, always: b.usualFailures(c), seen: make(map[string]*statement)})
 		}
 	}
 }
+
+// bindLogMessage finds the text of a structured log's lines, such as "order published".
+func (b *binding) bindLogMessage() {
+	c := cmp.Or(b.of[roleEvent], b.find("msg"), b.find("message"), b.find("step"), b.find("stage"))
+	if c == nil || c == b.id[0] || c == b.id[0].Parent || inPayload(c) || b.share(c, hasDigit) > 0.5 {
+		return
+	}
+	b.step = c
+	if b.side.isSent() && !b.taken(c) && b.share(c, reportsSend) > 0.1 {
+		b.tellers = append(b.tellers, &teller{Column: c, role: roleEvent, prose: true, seen: make(map[string]*statement)})
+	}
+}
+
+func reportsSend(cell string) bool { return hasAny(sentVerbs, wordsOf(withoutNames(cell))) }
 
 // usualFailures returns the words of failure that nearly all lines have beside a word of success.
 func (b *binding) usualFailures(c *table.Column) []string {
@@ -222,10 +271,11 @@ func (b *binding) bindFilter() {
 		}
 		t.reads = !b.side.isSent()
 		share := b.share(t.Column, func(cell string) bool { return t.understand([]byte(cell), nil) != unknown })
-		t.filters = t.reads && share > 0.1 || t.prose && share > 0.5
+		t.filters = t.reads && share > 0.1 || t.prose && share > 0.5 || !t.reads && b.share(t.Column, reportsSend) > 0.1
 	}
 	const mostly = 0.8
 	id := b.id[0]
+	b.namedID = rank(id) <= rankOtherID
 	b.needsDigit = b.t.Sentence != nil && id.Label == "" && b.share(id, hasDigit) > mostly
 	// Beside the messages, a program may print banners.
 	sent := b.side.c.sent.first
@@ -281,7 +331,8 @@ func (b *binding) meanings(listedIsAcked bool) string {
 	var yes, no []string
 	for _, t := range b.tellers {
 		for _, text := range slices.Sorted(maps.Keys(t.seen)) {
-			switch s := t.seen[text]; {
+			switch s := t.seen[text].status; {
+			case t.role == roleTime:
 			case t.prose && s == failed:
 				no = append(no, fmt.Sprintf("%.30q", text))
 			case t.role == roleError || t.prose || s == received || s == unknown || t.role == roleEvent && s == listed && !listedIsAcked:

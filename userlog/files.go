@@ -1,6 +1,7 @@
 package userlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -32,6 +33,10 @@ type side struct {
 	origins []*origin
 	lines   *extsort.Sorter // records by the hash of their id
 	rows    int64
+
+	profiles []*profile // of the id, then of its rivals
+	wordings []*wording
+	byText   map[string]*wording
 }
 
 func (s *side) isSent() bool { return s.name == "sent" }
@@ -47,7 +52,7 @@ type file struct {
 
 // newSide finds the files of a side.
 func (c *check) newSide(name string, patterns []string, columns string) (s *side, err error) {
-	s = &side{c: c, name: name, lines: extsort.New(c.memory)}
+	s = &side{c: c, name: name, lines: extsort.New(c.memory), byText: make(map[string]*wording)}
 	if s.spec, err = parseSpec(columns); err != nil {
 		return nil, err
 	}
@@ -128,15 +133,11 @@ func (s *side) isTime(cell string) bool {
 	return !errors.Is(err, stamp.ErrNoTime)
 }
 
-// openTable opens a file. The closer is nil for standard input.
+// openTable opens a file. The closer is nil if that fails.
 func (c *check) openTable(path string, layout table.Layout) (*table.Table, io.Closer, error) {
-	if path == Stdin {
-		t, err := table.Open(c.Stdin, layout)
-		return t, nil, err
-	}
-	f, err := os.Open(path)
+	f, err := c.inputs.open(path)
 	if err != nil {
-		return nil, nil, errors.Unwrap(err)
+		return nil, nil, err
 	}
 	t, err := table.Open(f, layout)
 	return t, f, err
@@ -245,10 +246,9 @@ func (c *check) openFirst() error {
 	if c.read.first == nil {
 		return chooseID(c.sent.first, c.sent.first)
 	}
-	if err := chooseID(c.sent.first, c.read.first); err != nil {
+	if err := c.chooseIDs(); err != nil {
 		return err
 	}
-	numberPerProducer(c.sent.first, c.read.first)
 	c.sent.first.findRepeats()
 	if c.sent.files[0].twin == nil {
 		findPayload(c.sent.first, c.read.first)
@@ -323,6 +323,13 @@ func (s *side) prepare(f *file, other *side) error {
 			}
 		}
 	}
+	for _, p := range s.profiles {
+		f.rivals = append(f.rivals, f.find(p.Name))
+	}
+	for _, row := range f.t.Sample[len(f.t.Sample)/2:] {
+		f.idLength = cmp.Or(f.idLength, len(table.Cell(row, f.id[0])))
+	}
+	f.dropNoiseRoles()
 	f.bindProse()
 	f.bindFilter()
 	return nil

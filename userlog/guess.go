@@ -30,10 +30,46 @@ func (b *binding) candidates() (all []candidate) {
 		}
 	}
 	if all == nil && b.of[roleOffset] != nil { // then a message is its place
-		place := slices.DeleteFunc([]*table.Column{b.of[rolePartition], b.of[roleOffset]}, func(c *table.Column) bool { return c == nil })
-		all = append(all, candidate{place, rankOtherID, b.distinct(place...)})
+		all = append(all, b.place())
 	}
 	return all
+}
+
+// common counts the values that two candidates share.
+func (c candidate) common(other candidate) (n int) {
+	for v := range c.values {
+		n += int(bit(other.values[v]))
+	}
+	return n
+}
+
+// chooseIDs gives the first file of each side its id, and selects the rivals that verify it.
+func (c *check) chooseIDs() error {
+	sent, read := c.sent.first, c.read.first
+	x, y := sent.candidates(), read.candidates()
+	placed := sent.of[roleOffset] != nil && read.of[roleOffset] != nil && (sent.of[rolePartition] == nil) == (read.of[rolePartition] == nil)
+	switch {
+	case c.sentID != "":
+		sent.takeNamed(c.sentID)
+		read.takeNamed(c.readID)
+	case placed && sent.id == nil && read.id == nil && (sent.onlyPlaces(x) || read.onlyPlaces(y)):
+		sent.take(sent.place())
+		read.take(read.place())
+	default:
+		if err := chooseID(sent, read); err != nil {
+			return err
+		}
+	}
+	c.byPlace = slices.Contains(sent.id, sent.of[roleOffset])
+	numberPerProducer(sent, read)
+	c.sent.chooseRivals(x, y)
+	c.read.chooseRivals(y, x)
+	return nil
+}
+
+func (b *binding) takeNamed(name string) {
+	c := b.find(name)
+	b.take(candidate{columns: []*table.Column{c}, rank: rank(c)})
 }
 
 // pair is a choice of the id on two sides.
@@ -58,12 +94,7 @@ func chooseID(a, b *binding) error {
 	most, others := 0, b.candidates()
 	for _, x := range a.candidates() {
 		for _, y := range others {
-			p := pair{a: x, b: y}
-			for v := range x.values {
-				if y.values[v] {
-					p.common++
-				}
-			}
+			p := pair{x, y, x.common(y)}
 			pairs, most = append(pairs, p), max(most, p.common)
 		}
 	}
@@ -79,6 +110,7 @@ func chooseID(a, b *binding) error {
 	slices.SortStableFunc(pairs, func(p, q pair) int {
 		return cmp.Or(p.rank()-q.rank(), q.common-p.common, len(q.a.values)+len(q.b.values)-len(p.a.values)-len(p.b.values))
 	})
+	// If the samples already expose two row counters, no second pass is needed.
 	if p := pairs[0]; a.countsLines(p.a) && b.countsLines(p.b) {
 		if i := slices.IndexFunc(pairs, func(q pair) bool { return q.a.rank <= rankKey && disagree(a, b, p, q) }); i > 0 {
 			pairs = pairs[i : i+1]
@@ -86,7 +118,9 @@ func chooseID(a, b *binding) error {
 	}
 	best = pairs[0]
 	for _, p := range pairs[1:] {
-		asGood := p.rank() == best.rank() && 10*p.common > 9*best.common && p.common > 1 && a.t.Sentence == nil
+		asGood := p.rank() == best.rank() && 10*p.common > 9*best.common && p.common > 1 && a.t.Sentence == nil &&
+			len(p.a.values) >= len(best.a.values) && !b.countsLines(best.b) &&
+			a.numeric(p.a.columns[0]) == a.numeric(best.a.columns[0]) // otherIDs settles the other cases
 		numbers := p.a.rank == rankAny && a.numeric(p.a.columns[0]) && a.numeric(best.a.columns[0]) && !b.alike(p.b, best.b)
 		if asGood && !a.alike(p.a, best.a) && (p.common != best.common || numbers) {
 			return fmt.Errorf("which column identifies a message, %q or %q? Say it with --columns id=%s", best.a.columns[0].Name, p.a.columns[0].Name, best.a.columns[0].Name)
@@ -254,7 +288,7 @@ func (b *binding) isStatus(c *table.Column) bool {
 		return false
 	}
 	success := func(cell string) bool {
-		return statusOf(cell, false) == acked && (c.Label == "" || !among(" true yes y t ", cell))
+		return statusOf(cell, false) == acked && !hasDigit(cell) && (c.Label == "" || !among(" true yes y t ", cell))
 	}
 	return b.share(c, success) > 0 && b.all(c, func(cell string) bool { return len(cell) > 1 && statusOf(cell, false) < received })
 }

@@ -32,6 +32,7 @@ func (c *cursor) take(hash uint64) error {
 		if d.record(c.side, &c.records[len(c.records)-1]); len(c.records) > maxRepeats {
 			return fmt.Errorf("--%s: more than %d lines have the id %q (name a column that tells messages apart with --columns id=NAME)", c.name, maxRepeats, c.records[0].id)
 		}
+		c.records[len(c.records)-1].decodeEvidence(c.side, d)
 	}
 	return nil
 }
@@ -55,14 +56,17 @@ type matcher struct {
 	// The kinds and causes that were found for this id already, as bits: at all, and for one group.
 	told, toldGroup uint16
 	lastGroup       *group
-	matches         int64
-	twice           int64 // ids that were acknowledged several times, and are one message
-	repeats         int64 // ids that are the same for several messages
+	moreIgnored     bool  // check.ignored has a current record
+	unplaced        int64 // failed sends that may explain a read at an unknown offset
 }
 
 // match goes through all ids.
 func (c *check) match() error {
-	m := &matcher{check: c}
+	c.ignored.Sort()
+	m := &matcher{check: c, moreIgnored: c.ignored.Next()}
+	for _, f := range c.sent.files {
+		m.unplaced += f.failures * int64(bit(c.byPlace))
+	}
 	sent, read := &cursor{side: c.sent, more: c.sent.lines.Next()}, &cursor{side: c.read, more: c.read.lines.Next()}
 	for n, done := int64(1), 0; (sent.more || read.more) && !c.stopped(n); n++ {
 		hash := sent.lines.Key.Hi
@@ -72,18 +76,18 @@ func (c *check) match() error {
 		if err := cmp.Or(sent.take(hash), read.take(hash)); err != nil {
 			return err
 		}
+		m.countIgnored(hash, len(sent.records) > 0, len(read.records) > 0)
+		c.findConflicts(sent.records, read.records, hash)
 		m.divide(sent.records, read.records)
 		if done += len(sent.records) + len(read.records); done >= checkEvery {
 			c.Progress.Judged.Add(int64(done))
 			done = 0
 		}
 	}
+	m.countIgnored(math.MaxUint64, false, false)
+	c.ignored.Close()
 	c.sent.lines.Close()
 	c.read.lines.Close()
-	if m.matches == 0 && c.read.rows > 0 && c.ctx.Err() == nil {
-		return fmt.Errorf("no message that was read has an id that was sent: the sent ones are like %s, the read ones like %s (name the columns with --sent-columns id=NAME and --read-columns id=NAME; the read ones have %s)",
-			c.sent.first.example(), c.read.first.example(), c.read.first.columnNames())
-	}
 	if m.repeats > 0 {
 		c.note("Values that were acknowledged more than once (%d) count as several messages. Without offsets only their counts are compared, so it is unknown which of them is missing, or out of order.", m.repeats)
 	}
@@ -91,6 +95,16 @@ func (c *check) match() error {
 		c.note("Ids that were acknowledged more than once (%d) count as one message. If they are several, say --columns value=%s.", m.twice, c.sent.first.id[0].Name)
 	}
 	return nil
+}
+
+func (c *check) errNoMatch() error {
+	sent, read := c.sent.first, c.read.first
+	remedy := "name the columns with --sent-columns id=NAME and --read-columns id=NAME"
+	if sent.of[roleOffset] != nil && read.of[roleOffset] != nil {
+		remedy += ", or match by position with --columns id=partition+offset"
+	}
+	return fmt.Errorf("no message that was read has an id that was sent: the sent ones are like %s, the read ones like %s "+
+		"(%s; the read ones have %s)", sent.example(), read.example(), remedy, read.columnNames())
 }
 
 // example shows an id from the middle of a file's sample.
@@ -149,6 +163,16 @@ func (m *matcher) judge(sent, read []record) {
 		m.matches++
 	}
 	anyRead := len(read) > 0
+	switch {
+	case len(sent) > 0:
+		countOutcomes(sent, anyRead)
+	case read[0].substitute:
+		m.strays++
+		return
+	case m.unplaced > 0:
+		m.unplaced--
+		return
+	}
 	for _, g := range m.groups {
 		n := span(read, func(r record) bool { return r.origin.group != g })
 		if n > 0 || len(sent) > 0 && m.subscribes(g, sent[0].origin.topic) {
@@ -190,9 +214,11 @@ func (m *matcher) merge(sent []record) (spare int) {
 		}
 	}
 	several := len(m.messages) > 1 && (whole.origin.file.counted || slices.ContainsFunc(m.messages, func(msg message) bool {
-		return msg.origin.file != whole.origin.file && msg.offset != whole.offset && min(msg.offset, whole.offset) != noOffset
+		return msg.substitute ||
+			msg.origin.file != whole.origin.file && msg.offset != whole.offset && min(msg.offset, whole.offset) != noOffset
 	}))
 	if len(m.messages) > 1 {
+		m.overwritten += int64(bit(m.byPlace && differentSends(m.messages)))
 		// A line that was logged twice has the same offset.
 		slices.SortStableFunc(m.messages, func(a, b message) int { return comparePlaces(a.record, b.record) })
 		m.messages = slices.CompactFunc(m.messages, func(a, b message) bool { return samePlace(a.record, b.record) })
@@ -259,6 +285,9 @@ func (m *matcher) judgeGroup(g *group, read []record, spare int) {
 	if len(m.messages) == 0 {
 		m.find(g, Unexpected, "", &read[0])
 		return
+	}
+	if len(read) > 0 {
+		read = m.deliveries(read)
 	}
 	// copies are the different messages that the group got.
 	m.copies = m.copies[:0]
@@ -338,7 +367,7 @@ func (m *matcher) matchMany(g *group) {
 		for msg.offset != noOffset && j < len(copies) && copies[j].offset == msg.offset && !samePlace(copies[j], msg.record) {
 			j++
 		}
-		if j < len(copies) && samePlace(copies[j], msg.record) && len(left[pool(copies[j])]) > 0 {
+		if !m.shifted && j < len(copies) && samePlace(copies[j], msg.record) && len(left[pool(copies[j])]) > 0 {
 			m.pass(g, msg, copies[j])
 			placed, left[pool(copies[j])] = true, left[pool(copies[j])][1:]
 		} else {

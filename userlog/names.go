@@ -39,7 +39,7 @@ var roleNames = [roles]string{"id", "value", "status", "error", "time", "topic",
 var usualNames = [roles]string{
 	roleID:        " id seq seqno seqnum sequence sequenceno sequencenumber n no nr num number counter i ",
 	roleValue:     " value payload body message msg data content text val v record ",
-	roleStatus:    " ack acked acknowledged confirmed sendstatus ackstatus deliverystatus status result sendresult outcome success ok delivered state statuscode httpstatus httpcode responsecode returncode rc code ",
+	roleStatus:    " ack acked acknowledged confirmed sendstatus ackstatus deliverystatus publishstatus outboxstatus status result sendresult outcome success ok delivered state statuscode httpstatus httpcode responsecode returncode rc code ",
 	roleError:     " error err errorcode errormessage errormsg exception failure failed timedout ",
 	roleTime:      " ts timestamp time datetime createtime logappendtime tsms timems timestampms epochms epoch millis t at when createdat created date ",
 	roleTopic:     " topic topicname stream subject queue queuename channel destination ",
@@ -61,6 +61,9 @@ const (
 	readTimes  = " readat receivedat consumedat recvat readtime receivetime receivedtime consumetime readts recvts receivedts "
 	// readFlags say, in a file with one line for each message, whether it was read.
 	readFlags = " read received consumed wasread "
+	// sentFlags and sentMarks are the booleans and times that mark a row of an outbox table as sent.
+	sentFlags = " published ispublished sent issent wassent dispatched isdispatched processed isprocessed relayed produced "
+	sentMarks = " publishedat publishedon sentat senton dispatchedat processedat processedon relayedat "
 	// codes are statuses in which 0 means success.
 	codes = " rc returncode "
 	// flags are statuses in which 1 means yes.

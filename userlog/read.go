@@ -31,6 +31,14 @@ type stats struct {
 	keyed        bool  // some row has a key
 	explicit     bool  // its kind of file says of each acknowledgement so
 	noID, noTime miss
+	unchecked    miss     // messages without an id
+	failures     int64    // failed sends, with or without an id
+	assumed      int64    // rows that had this status
+	idLength     int      // of the latest id
+	wording      *wording // of the current row
+	stated       bool     // a column of the current row reports a send or a read
+	standIns     standIns
+	steps        map[string]*wording // caches stepOf
 	origins      map[string]*origin
 	buffer       []byte
 }
@@ -63,7 +71,7 @@ func (f *file) readRows() error {
 	}
 	for _, g := range sides {
 		g.times, g.before, g.origins = c.times, g.side.rows, make(map[string]*origin)
-		g.times.Dated = false
+		g.times.Dated, g.steps = false, make(map[string]*wording)
 		for _, row := range t.Sample { // a later date may show which number is the day
 			p := g.times
 			_, _ = p.Parse([]byte(table.Cell(row, g.of[roleTime])))
@@ -98,7 +106,7 @@ func (f *file) readRow() error {
 	case err != nil:
 		return err
 	case s == unknown:
-		f.noID.add(f.t.Line)
+		f.ignore()
 		return nil
 	case s == received && f.twin != nil:
 		return f.twin.add(s)
@@ -114,39 +122,6 @@ func (f *file) readRow() error {
 	return cmp.Or(err, f.add(s))
 }
 
-// status returns what the present row tells of; unknown: of no message.
-func (f *file) status() (status, error) {
-	s, row := listed, f.t.Row
-	if !f.side.isSent() {
-		s = received
-	}
-	if len(f.tellers) == 0 || len(f.idOf(row)) == 0 && f.twin == nil {
-		return s, nil
-	}
-	var said, silent, confirmed bool
-	for _, t := range f.tellers { // words come last
-		told, err := t.tell(row[t.Index], f.side.c.Acked)
-		switch {
-		case told == received && f.twin != nil:
-			return received, nil
-		case err != nil && !f.isRead():
-			return 0, err
-		case told == unknown:
-			silent = silent || t.filters || f.twin != nil && !t.prose // a commit, for example
-		case told < received && (!t.prose || !confirmed):
-			s, said = max(s, told), said || told != listed
-			confirmed = confirmed || told == acked && t.role == roleStatus
-		}
-	}
-	switch {
-	case silent && !said:
-		return unknown, nil
-	case confirmed && s == failed && !isNull(f.cell(roleOffset)):
-		return acked, nil // the error is of an earlier attempt
-	}
-	return s, nil
-}
-
 // isRead reports whether the present row of a file with both sides tells of a read.
 func (f *file) isRead() bool {
 	return f.twin != nil && statusOf(string(f.cell(roleEvent)), false) == received
@@ -160,15 +135,55 @@ func (f *file) cell(r role) []byte {
 	return nil
 }
 
+// ignore leaves out the current row. If it seems to have an id, that decision is verified later.
+func (f *file) ignore() {
+	f.noID.add(f.t.Line)
+	if f.wording == nil {
+		return
+	}
+	id, _ := canonical(f.idOf(f.t.Row)) // a rounded id matches nothing
+	if len(id) > 0 && max(len(id)-f.idLength, f.idLength-len(id)) <= 1 {
+		f.wording.ignored = true
+		f.side.c.ignored.Add(extsort.Key{Hi: xxhash.Sum64(id), Lo: uint64(f.wording.index)}, nil)
+	}
+}
+
+// identify reports whether a record has an id, and gives it a substitute if the reading allows.
+func (f *file) identify(r *record) bool {
+	if len(r.id) > 0 && (!f.needsDigit || hasDigit(string(r.id))) && (!f.oneWord || !slices.Contains(r.id, ' ')) {
+		f.idLength = len(r.id)
+		return true
+	}
+	id, isMessage := f.substitute()
+	switch {
+	case isMessage && id != nil && f.side.c.substitutes:
+		r.id, _ = canonical(id) // a rounded id matches nothing
+		r.substitute = true
+		return true
+	case isMessage && r.status != failed && r.status != attempt:
+		if f.unchecked.add(r.line); f.side.isSent() {
+			return false
+		}
+	}
+	f.noID.add(r.line)
+	return false
+}
+
 // add makes a record of the present row.
 func (f *file) add(s status) (err error) {
 	r := record{status: s, line: f.t.Line, row: f.rows}
 	if r.id, err = canonical(f.idOf(f.t.Row)); err != nil {
 		return fmt.Errorf("the id %s %w", f.idOf(f.t.Row), err)
 	}
-	if len(r.id) == 0 || f.needsDigit && !hasDigit(string(r.id)) || f.oneWord && slices.Contains(r.id, ' ') {
-		f.noID.add(r.line)
+	f.failures += int64(bit(s == failed))
+	if !f.identify(&r) {
 		return nil
+	}
+	if r.wording = f.wording; s == received {
+		r.wording = f.stepOf()
+	} else if s == assumed {
+		r.status = acked
+		f.assumed++
 	}
 	var ok bool
 	if r.offset, ok = parseOffset(f.cell(roleOffset)); !ok {
@@ -191,8 +206,9 @@ func (f *file) add(s status) (err error) {
 		return err
 	}
 	f.count(o, &r)
-	f.buffer = r.append(f.buffer[:0])
-	f.side.lines.Add(extsort.Key{Hi: xxhash.Sum64(r.id), Lo: uint64(f.side.rows)}, f.buffer)
+	hash := xxhash.Sum64(r.id)
+	f.buffer = f.appendFingerprints(r.appendEvidence(r.append(f.buffer[:0])), r.id, hash)
+	f.side.lines.Add(extsort.Key{Hi: hash, Lo: uint64(f.side.rows)}, f.buffer)
 	f.rows++
 	f.side.rows++
 	return nil

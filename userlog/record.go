@@ -52,6 +52,11 @@ type record struct {
 	offset int64
 	key    []byte
 	id     []byte
+
+	// Available only while the sides are matched:
+	wording      *wording // nil: none
+	substitute   bool     // the row lacks the id column
+	fingerprints []byte   // of the id's rivals
 }
 
 // noPosition is the position of a row whose place in the order is unknown.
@@ -84,6 +89,23 @@ func (r *record) append(b []byte) []byte {
 	}
 	b = append(append(b, byte(r.status), byte(len(r.key))), r.key...)
 	return append(append(b, byte(len(r.id))), r.id...)
+}
+
+// In the sort by id, a record is followed by:
+//
+//	wording's index (1) | substitute (1) | fingerprints (4 each)
+
+func (r *record) appendEvidence(b []byte) []byte {
+	if r.wording == nil {
+		return append(b, 0, bit(r.substitute))
+	}
+	return append(b, r.wording.index, bit(r.substitute))
+}
+
+func (r *record) decodeEvidence(s *side, b []byte) {
+	if r.substitute, r.fingerprints = b[1] == 1, b[2:]; b[0] > 0 {
+		r.wording = s.wordings[b[0]-1]
+	}
 }
 
 // decoder reads what this package has encoded.

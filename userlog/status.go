@@ -22,6 +22,7 @@ const (
 	// file say so of theirs.
 	listed  status = iota
 	attempt        // it is about to be sent
+	assumed        // counts as acked, without implying that the file marks each acknowledgement
 	acked
 	failed   // or timed out
 	received // the line tells of a read
@@ -34,7 +35,7 @@ const (
 	listedWords   = " sent send sends produce produced producer publish published publisher put write written wrote out tx enqueue enqueued s p w "
 	attemptWords  = " sending invoke invoked pending attempt attempted queued inflight start started try trying producing publishing "
 	ackedWords    = " ok okay ack acks acked acknowledged success successful successfully succeeded true yes y t confirm confirmed delivered persisted committed stored done accepted complete completed "
-	failedWords   = " false no not n f nok ko err nack nacked unacked unconfirmed unacknowledged timed unknown info weak lost dropped aborted cancelled canceled expired retry retrying retried possibly maybe doubt indeterminate ambiguous returned disconnected cannot unable "
+	failedWords   = " false no not n f nok ko err nack nacked unacked unconfirmed unacknowledged timed unknown info weak lost dropped aborted cancelled canceled expired retry retrying retried possibly maybe doubt indeterminate ambiguous returned disconnected cannot unable unsent skipped skipping "
 	failures      = "error fail timeout exception refus reject unavailable deadline"
 	receivedWords = " read reads recv rcv receive received consume consumed consumer poll polled get got fetch fetched dequeue dequeued in rx r c "
 	summaryWords  = " total progress far "
@@ -44,7 +45,10 @@ const (
 // statusOf returns what the words of a text say. prose is a part of a line of text, in which short
 // words and a log's level say nothing.
 func statusOf(text string, prose bool) status {
-	found := unknown
+	found := chineseStatus(text)
+	if found == failed {
+		return failed
+	}
 	words := wordsOf(text)
 	if whole := strings.Join(words, " "); whole == "record data" || whole == "records consumed" { // Kafka's VerifiableConsumer
 		return received
@@ -67,7 +71,7 @@ func statusOf(text string, prose bool) status {
 			s = received
 		case is(ackedWords):
 			s = acked
-		case is(attemptWords):
+		case is(attemptWords), !prose && is(unsentWords):
 			s = attempt
 		case !is(listedWords):
 			continue
@@ -83,7 +87,7 @@ func statusOf(text string, prose bool) status {
 // and not "payment_failed".
 func isEvent(cell string) bool {
 	return statusOf(cell, false) != unknown && !slices.ContainsFunc(wordsOf(cell), func(word string) bool {
-		return statusOf(word, false) == unknown && !strings.Contains(" message msg record records data delivery kafka to was event ", " "+word+" ")
+		return statusOf(word, false) == unknown && !hasWord(fillerWords, word)
 	})
 }
 
@@ -101,6 +105,10 @@ func wordsOf(text string) []string {
 
 // saysRead reports whether a text in a consumer's log tells of a message that it got.
 func saysRead(text string, prose bool) (says bool) {
+	says = chineseStatus(text) == received
+	if prose {
+		text = withoutNames(text)
+	}
 	for _, word := range wordsOf(text) {
 		if strings.Contains(summaryWords+"not never ", " "+word+" ") {
 			return false
@@ -131,47 +139,90 @@ type teller struct {
 	acks    bool     // it has a known word for an acknowledgement, so unknown words are none
 	strange string   // the last such word
 	always  []string // words of failure that nearly each line has, as in the name of a topic
-	seen    map[string]status
+	seen    map[string]*statement
+	fails   bool // it has a known word for a failure, so it overrules an error column
+	buffer  []byte
 }
 
 // maxStatuses bounds what a teller remembers.
 const maxStatuses = 1000
 
-// tell returns what a cell says.
-func (t *teller) tell(cell []byte, ackedAs []string) (status, error) {
-	if t.role == roleTime {
-		if isNull(cell) {
-			return attempt, nil
-		} else if !t.acks {
-			return listed, nil
-		}
-		return acked, nil
+// statement is the interpretation of a cell.
+type statement struct {
+	text    string // as --acked and --unacked name it
+	status  status
+	clarity clarity
+	empty   bool
+	named   bool     // by --acked or --unacked
+	sent    bool     // it has a verb like "sent"
+	past    bool     // it begins like "after a timeout"
+	wording *wording // nil until it decides a row
+}
+
+// tell interprets a cell.
+func (t *teller) tell(cell []byte, opts *Options) (*statement, error) {
+	switch {
+	case t.role == roleTime && !isNull(cell):
+		cell = append(t.buffer[:0], "set"...)
+		t.buffer = cell
+	case t.prose:
+		cell = appendWithoutNumbers(t.buffer[:0], cell)
+		t.buffer = cell
 	}
-	if t.prose { // its numbers differ from line to line
-		cell = bytes.Map(func(r rune) rune {
-			if r-'0' < 10 && r >= '0' {
-				return -1
-			}
-			return r
-		}, cell)
+	if st := t.seen[string(cell)]; st != nil {
+		return st, nil
 	}
-	s, ok := t.seen[string(cell)]
-	if !ok {
-		if s = t.understand(cell, ackedAs); s == unknown && t.role == roleStatus && t.acks {
-			s, t.strange = failed, string(cell)
-		} else if s == unknown && t.role == roleStatus {
-			return 0, fmt.Errorf("is %s %q an acknowledgement? Name the values that are with --acked, or say --columns status= if the column means something else", t.Name, cell)
+	st := t.interpret(cell, opts)
+	if st.status == unknown && t.role == roleStatus {
+		if !t.acks {
+			return nil, fmt.Errorf("is %s %q an acknowledgement? Name the values that are with --acked, "+
+				"or say --columns status= if the column means something else", t.Name, cell)
 		}
-		if len(t.seen) < maxStatuses {
-			t.seen[string(cell)] = s
-		}
+		st.status, t.strange = failed, string(cell)
 	}
-	return s, nil
+	if len(t.seen) < maxStatuses {
+		t.seen[string(cell)] = st
+	}
+	return st, nil
+}
+
+func (t *teller) interpret(cell []byte, opts *Options) *statement {
+	st := &statement{status: t.understand(cell, opts.Acked), empty: isNull(cell), clarity: likely}
+	// A flag's list of values cannot contain commas or quotes.
+	st.text = strings.Join(strings.FieldsFunc(string(cell), func(r rune) bool { return unicode.IsSpace(r) || r == ',' || r == '"' }), " ")
+	if st.empty {
+		st.text = "no " + t.Name
+	}
+	switch {
+	case t.reads:
+	case isListed(opts.Unacked, st.text, t.prose):
+		st.status, st.named = failed, true
+	case isListed(opts.Acked, st.text, t.prose):
+		st.status, st.named = acked, true
+		if plain := t.understand(cell, nil); t.role != roleStatus && plain != acked && plain != listed {
+			st.status = assumed // the other lines keep their meaning
+		}
+	case t.role == roleError, t.role == roleStatus && opts.Acked != nil, among(flags+codes+ackTimes, t.Label):
+		st.clarity = certain
+	case t.prose:
+		_, st.clarity = sentenceStatus(st.text)
+		words := wordsOf(st.text)
+		st.sent, st.past = reportsSend(st.text), hasAny(pastWords, words[:min(1, len(words))])
+	default:
+		st.clarity = clarityOf(wordsOf(st.text), st.status)
+	}
+	return st
 }
 
 func (t *teller) understand(cell []byte, ackedAs []string) status {
 	text := strings.TrimSuffix(string(norm.NFKC.Bytes(table.Uncoloured(cell))), ".0")
 	switch {
+	case t.role == roleTime && isNull(cell):
+		return attempt
+	case t.role == roleTime && t.acks:
+		return acked
+	case t.role == roleTime:
+		return listed
 	case t.reads:
 		if saysRead(text, t.prose) {
 			return received
@@ -195,12 +246,14 @@ func (t *teller) understand(cell []byte, ackedAs []string) status {
 		if slices.ContainsFunc(ackedAs, func(word string) bool { return strings.Contains(text, word) }) {
 			return acked
 		}
+		s, _ := sentenceStatus(text)
+		return s
 	case t.role == roleEvent:
 	case among(codes, t.Label) && text != "0" && isNumber(bytes.TrimPrefix(cell, []byte("-"))):
 		return failed
-	case among(flags, t.Label) && text == "1", among(codes, t.Label) && text == "0", len(text) == 3 && text[0] == '2' && isNumber(cell), text == "✓":
+	case among(flags+sentFlags, t.Label) && text == "1", among(codes, t.Label) && text == "0", len(text) == 3 && text[0] == '2' && isNumber(cell), text == "✓":
 		return acked
-	case among(flags, t.Label) && (text == "0" || text == "-1"), len(text) == 3 && text[0] > '2' && isNumber(cell), text == "✗":
+	case among(flags+sentFlags, t.Label) && (text == "0" || text == "-1"), len(text) == 3 && text[0] > '2' && isNumber(cell), text == "✗":
 		return failed
 	}
 	s := statusOf(text, t.prose)

@@ -93,6 +93,7 @@ func set(t *testing.T, o *Options, option string) {
 		"sent-columns": func() { o.SentColumns = value },
 		"read-columns": func() { o.ReadColumns = value },
 		"acked":        func() { o.Acked = strings.Split(value, ",") },
+		"unacked":      func() { o.Unacked = strings.Split(value, ",") },
 		"allow":        func() { o.Allow = strings.Split(value, ",") },
 		"dates":        func() { o.Dates = value },
 		"zone":         func() { o.Zone = value },

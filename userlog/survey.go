@@ -62,7 +62,7 @@ func (c *check) survey() error {
 	// A rotated file may have only attempts.
 	explicit := make(map[string]bool)
 	for _, f := range c.sent.files {
-		explicit[f.t.Format] = explicit[f.t.Format] || f.statuses[acked] > 0
+		explicit[f.t.Format] = explicit[f.t.Format] || f.statuses[acked] > f.assumed
 	}
 	for _, f := range c.sent.files {
 		f.explicit = explicit[f.t.Format] && (len(f.tellers) > 0 || f.of[roleOffset] != nil)

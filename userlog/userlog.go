@@ -8,7 +8,8 @@
 // The work has three steps, each over sorted records, so memory is bounded. Lines are sorted by id,
 // which brings the sends and reads of a message together (match.go). Reads are sorted by their
 // place in the file, to check their order (order.go). Findings are sorted into ranges
-// (findings.go).
+// (findings.go). If the input contradicts a guess about its columns or words, the steps are
+// repeated with another reading (verify.go).
 package userlog
 
 import (
@@ -45,6 +46,7 @@ type Options struct {
 	// all roles in their order as in "partition,offset,id", or the format of `kcat -f`.
 	SentColumns, ReadColumns string
 	Acked                    []string // the statuses that mean acknowledged; then no other does
+	Unacked                  []string // statuses, or parts of a line, that mean not acknowledged
 	Zone                     string   // of times that name none; "": the local one
 	Dates                    string   // "dmy" or "mdy", for dates like 01/02/2026
 
@@ -62,15 +64,19 @@ type Progress struct {
 	Judged atomic.Int64 // of those
 }
 
-// check is one call of Check.
+// check is one pass over the input.
 type check struct {
 	Options
+	reading
+	evidence
+	inputs *inputs
 	ctx    context.Context
 	times  stamp.Parser // what each file's parser begins with
 	sent   *side
 	read   *side
 	result *Result
 
+	byPlace  bool // the id is the partition and the offset
 	byTopic  bool // the sides have topics in common, so a topic is a part of a message's identity
 	groups   []*group
 	fronts   map[frontKey]*front
@@ -88,6 +94,7 @@ type check struct {
 	mixed   int64   // reordered ones without a partition
 
 	lanes, unread, findings *extsort.Sorter
+	ignored                 *extsort.Sorter // sent lines that seem to be no sends: the hash of the id, and the wording
 	scratch                 []byte
 }
 
@@ -95,13 +102,21 @@ type check struct {
 // million lines it needs a temporary file of about 100 bytes for each line.
 func Check(ctx context.Context, opts Options) (*Result, error) {
 	opts.memory, opts.Progress = cmp.Or(opts.memory, defaultMemory), cmp.Or(opts.Progress, new(Progress))
-	c := &check{Options: opts, ctx: ctx, result: newResult(), fronts: make(map[frontKey]*front)}
+	in := &inputs{stdin: opts.Stdin, pipes: make(map[string]*spool)}
+	defer in.close()
+	return verify(ctx, opts, in)
+}
+
+// runPass checks the input under one reading.
+func runPass(ctx context.Context, opts Options, in *inputs, r reading) (*check, error) {
+	c := &check{Options: opts, reading: r, inputs: in, ctx: ctx, result: newResult(), fronts: make(map[frontKey]*front)}
 	c.consumed, c.keys, c.slowest = make(map[string]bool), make(map[uint64]*keyFront), make(map[slowestKey]*front)
 	if err := c.configure(); err != nil {
 		return nil, err
 	}
 	c.lanes, c.unread, c.findings = extsort.New(c.memory), extsort.New(c.memory), extsort.New(c.memory)
-	sorters := []*extsort.Sorter{c.sent.lines, c.read.lines, c.lanes, c.unread, c.findings}
+	c.ignored = extsort.New(c.memory/8 + 1)
+	sorters := []*extsort.Sorter{c.ignored, c.sent.lines, c.read.lines, c.lanes, c.unread, c.findings}
 	defer func() {
 		c.sent.close()
 		c.read.close()
@@ -118,8 +133,7 @@ func Check(ctx context.Context, opts Options) (*Result, error) {
 			return nil, err
 		}
 	}
-	c.conclude()
-	return c.result, nil
+	return c, nil
 }
 
 // configure checks the options.

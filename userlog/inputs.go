@@ -1,0 +1,71 @@
+package userlog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+)
+
+// inputs opens files for several passes. Pipes can be read only once, so it copies them.
+type inputs struct {
+	stdin io.Reader
+	mu    sync.Mutex // guards pipes: both sides open files concurrently
+	pipes map[string]*spool
+}
+
+// spool copies a pipe to an unnamed temporary file while the first pass reads it.
+type spool struct {
+	io.ReadCloser
+	file *os.File
+	size int64
+	err  error // of the copy; it matters only if a second pass is needed
+}
+
+func (s *spool) Read(b []byte) (int, error) {
+	n, err := s.ReadCloser.Read(b)
+	if s.err == nil {
+		_, s.err = s.file.Write(b[:n])
+		s.size += int64(n)
+	}
+	return n, err
+}
+
+func (in *inputs) open(path string) (io.ReadCloser, error) {
+	in.mu.Lock()
+	s := in.pipes[path]
+	in.mu.Unlock()
+	if s != nil && s.err != nil {
+		return nil, fmt.Errorf("cannot keep a copy in TMPDIR: %w", s.err)
+	} else if s != nil {
+		return io.NopCloser(io.NewSectionReader(s.file, 0, s.size)), nil
+	}
+	s = &spool{ReadCloser: io.NopCloser(in.stdin)}
+	if path != Stdin {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, cmp.Or(errors.Unwrap(err), err)
+		}
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			return f, nil
+		}
+		s.ReadCloser = f
+	}
+	if s.file, s.err = os.CreateTemp("", "assay-input-"); s.err == nil {
+		s.err = os.Remove(s.file.Name())
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.pipes[path] = s
+	return s, nil
+}
+
+func (in *inputs) close() {
+	for _, s := range in.pipes {
+		if s.file != nil {
+			_ = s.file.Close() // the copy is no longer needed
+		}
+	}
+}

@@ -1,0 +1,198 @@
+package userlog
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+)
+
+// This file verifies how lines were interpreted. Lines with the same wording are assumed to mean
+// the same, so the fate of their messages is evidence for that meaning.
+
+// wording is the text that decided the status of some lines, without ids and numbers.
+type wording struct {
+	text    string
+	success string // the status beside an error with this text; empty: none
+	index   uint8
+	clarity clarity
+	ignored bool // its lines were not taken as sends
+
+	// Sent side: lines whose message has a more conclusive line, and the others by their fate.
+	superseded, read, unread int64
+	// Read side: lines, and the messages that they belong to.
+	lines, messages, lastMessage int64
+}
+
+// wordingOf returns the wording with a text. Beyond 254 wordings, the rest share one.
+func (s *side) wordingOf(text string, c clarity) *wording {
+	if len(s.wordings) >= math.MaxUint8-1 && s.byText[text] == nil {
+		text = "..."
+	}
+	w := s.byText[text]
+	if w == nil {
+		w = &wording{text: text, index: uint8(len(s.wordings) + 1), clarity: c}
+		s.byText[text], s.wordings = w, append(s.wordings, w)
+	}
+	w.clarity = max(w.clarity, c)
+	return w
+}
+
+func (w *wording) count(superseded, read bool) {
+	switch {
+	case w == nil:
+	case superseded:
+		w.superseded++
+	case read:
+		w.read++
+	default:
+		w.unread++
+	}
+}
+
+// countIgnored counts the ignored lines up to an id's hash. sent and read say which sides have it.
+func (m *matcher) countIgnored(hash uint64, sent, read bool) {
+	for ; m.moreIgnored && m.ignored.Key.Hi <= hash; m.moreIgnored = m.ignored.Next() {
+		same := m.ignored.Key.Hi == hash
+		m.sent.wordings[m.ignored.Key.Lo-1].count(same && sent, same && read)
+	}
+}
+
+// countOutcomes counts the unacknowledged lines of one id.
+func countOutcomes(sent []record, read bool) {
+	var acknowledged, hasFailed bool
+	for i := range sent {
+		acknowledged, hasFailed = acknowledged || sent[i].isAcked(), hasFailed || sent[i].status == failed
+	}
+	for i := range sent {
+		if r := &sent[i]; !r.isAcked() {
+			r.wording.count(acknowledged || hasFailed && r.status != failed, read)
+		}
+	}
+}
+
+// otherSends proposes to count ignored lines as sends if they are the only trace of messages that
+// were read. otherOutcomes then verifies their outcome.
+func (c *check) otherSends() []alternative {
+	sends := slices.DeleteFunc(slices.Clone(c.sent.wordings), func(w *wording) bool { return !w.ignored || w.read <= w.superseded })
+	if len(sends) == 0 {
+		return nil
+	}
+	allRead := slices.DeleteFunc(slices.Clone(sends), func(w *wording) bool { return w.unread > 0 })
+	a := outcomeAlternative(c.withOutcome(attempt, sends).withOutcome(listed, allRead), sends)
+	a.weigh = always(proven)
+	return []alternative{a}
+}
+
+// otherOutcomes proposes to count lines as acknowledged if they excuse a missing message, and
+// either their words are ambiguous or their other messages were mostly delivered.
+func (c *check) otherOutcomes() []alternative {
+	const many = 5
+	var suspects, harmless []*wording
+	for _, w := range c.sent.wordings {
+		delivered := w.clarity != certain && w.read > 1 && w.read >= w.unread
+		preliminary := w.superseded >= w.read+w.unread
+		if w.unread > 0 && !preliminary && (w.clarity == ambiguous || delivered) {
+			suspects = append(suspects, w)
+		} else if w.clarity == ambiguous && !preliminary && w.read >= many && c.outcomes[w.text] != assumed {
+			harmless = append(harmless, w)
+		}
+	}
+	if harmless != nil { // all of their messages were delivered
+		a := outcomeAlternative(c.withOutcome(assumed, harmless), harmless)
+		a.weigh = always(proven)
+		return []alternative{a}
+	}
+	if suspects == nil {
+		return nil
+	}
+	return []alternative{outcomeAlternative(c.withOutcome(assumed, suspects), suspects)}
+}
+
+func outcomeAlternative(r reading, wordings []*wording) alternative {
+	const most = 5
+	var texts, successes []string
+	for _, w := range wordings[:min(most, len(wordings))] {
+		texts, successes = append(texts, w.text), append(successes, cmp.Or(w.success, w.text))
+	}
+	list := shellWord(strings.Join(texts, ","))
+	return alternative{
+		reading: r, weigh: always(plausible), condition: "the lines with " + list + " are acknowledged sends",
+		remedy: "If they are, include " + shellWord(strings.Join(slices.Compact(successes), ",")) +
+			" in --acked; if not, use --unacked " + list,
+	}
+}
+
+// shellWord quotes a text from a file for use in a command.
+func shellWord(text string) string {
+	if text != "" && strings.Trim(strings.ToLower(text), "abcdefghijklmnopqrstuvwxyz0123456789_=.,+-") == "" {
+		return text
+	}
+	quoted := fmt.Sprintf("%q", text) // escapes control characters
+	return "'" + strings.ReplaceAll(quoted[1:len(quoted)-1], "'", `'\''`) + "'"
+}
+
+// stepOf returns the wording of the current row of a consumer's log: its verbs. Other words may
+// name the consumer or the content. It returns nil for a line that reports a redelivery.
+func (f *file) stepOf() *wording {
+	if f.step == nil {
+		return nil
+	}
+	f.buffer = appendWithoutNumbers(f.buffer[:0], f.t.Row[f.step.Index])
+	w, ok := f.steps[string(f.buffer)]
+	if ok {
+		return w
+	}
+	words := wordsOf(withoutNames(string(f.buffer)))
+	if !slices.ContainsFunc(words, func(word string) bool { return hasWord(repeatWords, word) }) {
+		verbs := slices.DeleteFunc(words, func(word string) bool {
+			return !strings.HasSuffix(word, "ed") && !strings.HasSuffix(word, "ing") && !hasWord(stepWords, word)
+		})
+		w = f.side.wordingOf(strings.Join(verbs, " "), likely)
+	}
+	if len(f.steps) < maxStatuses {
+		f.steps[string(f.buffer)] = w
+	}
+	return w
+}
+
+// deliveries reduces one group's lines about an id to one line per delivery.
+func (m *matcher) deliveries(read []record) []record {
+	m.delivered++
+	several := false
+	for i := range read {
+		if w := read[i].wording; w != nil {
+			w.lines, w.messages, w.lastMessage = w.lines+1, w.messages+int64(bit(w.lastMessage != m.delivered)), m.delivered
+			several = several || w != read[0].wording && read[i].origin.file == read[0].origin.file
+		}
+	}
+	if m.multiline += int64(bit(several)); !several || m.steps == nil {
+		return read
+	}
+	var counts [math.MaxUint8 + 1]int
+	var best record
+	for _, r := range read {
+		if w := r.wording; w != nil && (best.wording == nil || m.steps[w.text]) {
+			if counts[w.index]++; best.wording == nil || counts[w.index] > counts[best.wording.index] || !m.steps[best.wording.text] {
+				best = r
+			}
+		}
+	}
+	return slices.DeleteFunc(read, func(r record) bool { return r.wording != nil && r.wording != best.wording })
+}
+
+// otherSteps proposes that a consumer logs several steps of a delivery, if most messages have
+// differently worded lines.
+func (c *check) otherSteps() []alternative {
+	if c.steps != nil || 2*c.multiline <= c.delivered {
+		return nil
+	}
+	a := alternative{reading: c.reading, weigh: always(proven), condition: "a delivery has several lines"}
+	a.steps, a.remedy = make(map[string]bool), "To count each line as a read, use --read-columns event="
+	for i, w := range c.read.wordings {
+		// A later step that usually repeats belongs to the items of a message.
+		a.steps[w.text] = 2*w.messages > c.delivered && (i == 0 || 2*w.lines < 3*w.messages)
+	}
+	return []alternative{a}
+}
