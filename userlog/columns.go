@@ -125,6 +125,8 @@ func (b *binding) bindNew() {
 	for _, c := range columns {
 		switch {
 		case b.isSentFlag(c):
+			// Beside such a flag, a status like PAID is the application's.
+			b.tellers = slices.DeleteFunc(b.tellers, func(t *teller) bool { return t.role == roleStatus && !b.reportsOutcomes(t) })
 			b.give(roleStatus, c)
 		case b.side.isSent() && (among(ackTimes+" publishedat ", c.Label) || among(sentMarks, c.Label) && b.of[roleStatus] == nil && c.Parent == nil):
 			b.tellers = append(b.tellers, &teller{Column: c, role: roleTime, acks: among(ackTimes, c.Label), seen: make(map[string]*statement)})
@@ -266,7 +268,7 @@ func (b *binding) usualFailures(c *table.Column) []string {
 // lines say "received", the others tell of no read. Likewise for sends in lines of text.
 func (b *binding) bindFilter() {
 	for _, t := range b.tellers {
-		if t.role != roleEvent || t.Label == table.Rest {
+		if t.outcomes = b.reportsOutcomes(t); t.role != roleEvent || t.Label == table.Rest {
 			continue
 		}
 		t.reads = !b.side.isSent()

@@ -249,6 +249,7 @@ func (c *check) openFirst() error {
 	if err := c.chooseIDs(); err != nil {
 		return err
 	}
+	c.sent.first.counted = c.sent.first.counted || c.counted
 	c.sent.first.findRepeats()
 	if c.sent.files[0].twin == nil {
 		findPayload(c.sent.first, c.read.first)

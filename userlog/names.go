@@ -62,8 +62,9 @@ const (
 	// readFlags say, in a file with one line for each message, whether it was read.
 	readFlags = " read received consumed wasread "
 	// sentFlags and sentMarks are the booleans and times that mark a row of an outbox table as sent.
-	sentFlags = " published ispublished sent issent wassent dispatched isdispatched processed isprocessed relayed produced "
-	sentMarks = " publishedat publishedon sentat senton dispatchedat processedat processedon relayedat "
+	sentFlags = " published ispublished sent issent wassent dispatched isdispatched processed isprocessed relayed produced " +
+		"senttokafka publishedtokafka kafkasent "
+	sentMarks = " publishedat publishedon sentat senton dispatchedat processedat processedon relayedat producedat processeddate "
 	// codes are statuses in which 0 means success.
 	codes = " rc returncode "
 	// flags are statuses in which 1 means yes.

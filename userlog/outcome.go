@@ -119,6 +119,24 @@ func clarityOf(words []string, s status) clarity {
 	return likely
 }
 
+// isTechnical reports whether a text uses a messaging client's terms, outside of names.
+func isTechnical(text string) bool {
+	return slices.ContainsFunc(strings.Fields(text), func(token string) bool {
+		words := wordsOf(token)
+		return hasAny(sendWords+"exception ", words) || isEvent(token) && hasAny(" timeout timed nack nacked unavailable deadline ", words)
+	})
+}
+
+// reportsOutcomes reports whether a column has successes like "ok", so its failures are of sends.
+func (b *binding) reportsOutcomes(t *teller) bool {
+	words := " ok success ack acked acknowledged persisted true "
+	if !t.prose {
+		words += "sent published produced t "
+	}
+	return t.role == roleError || t.role == roleTime || among(flags+codes+sentFlags, t.Label) ||
+		b.share(t.Column, func(cell string) bool { return hasAny(words, wordsOf(cell)) || !t.prose && isNumber([]byte(cell)) }) > 0.3
+}
+
 // chineseStatus returns the outcome that a Chinese text reports. It has no spaces between words.
 func chineseStatus(text string) status {
 	for _, entry := range []struct {
@@ -219,8 +237,8 @@ func (f *file) resolve(o *rowOutcome) status {
 		return acked // only the broker knows an offset, but some clients print 0 after an error
 	case o.status == failed && o.reported && st.past:
 		return assumed
-	case o.status == failed && o.reported && !st.sent && c == likely && strings.Contains(st.text, " "):
-		c = ambiguous
+	case (o.status == failed || o.status == attempt) && (o.reported || placed) && !st.technical:
+		c = ambiguous // the row reports a send, and something else that may not concern it
 	case o.status == failed && o.success != nil, o.status == unknown && f.namedID && f.twin == nil:
 		c = ambiguous
 	}

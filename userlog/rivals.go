@@ -200,6 +200,13 @@ func (c *check) otherIDs() (all []alternative) {
 		a.remedy = fmt.Sprintf("Choose with %s or with %s", idFlags(c.sent.profiles[0].Name, c.read.profiles[0].Name), idFlags(a.sentID, a.readID))
 		all = append(all, a)
 	}
+	if c.sharedID() && c.sent.spec.names[roleID] == "" && len(c.sent.first.id) == 1 {
+		name := c.sent.first.id[0].Name
+		a := alternative{reading: c.reading, weigh: always(plausible), condition: fmt.Sprintf("several messages have the same %q", name)}
+		a.counted = true
+		a.remedy = fmt.Sprintf("If they do, use --sent-columns %s; if not, --sent-columns %s", shellWord("value="+name), shellWord("id="+name))
+		all = append(all, a)
+	}
 	return all
 }
 

@@ -132,16 +132,17 @@ func isSentence(cell string) bool {
 // teller is a column that says what a line is about.
 type teller struct {
 	*table.Column
-	role    role // roleStatus, roleError or roleEvent; roleTime: a time that only a finished send has
-	prose   bool
-	reads   bool     // it only tells whether a line is about a read
-	filters bool     // a line of which it says nothing is about no message
-	acks    bool     // it has a known word for an acknowledgement, so unknown words are none
-	strange string   // the last such word
-	always  []string // words of failure that nearly each line has, as in the name of a topic
-	seen    map[string]*statement
-	fails   bool // it has a known word for a failure, so it overrules an error column
-	buffer  []byte
+	role     role // roleStatus, roleError or roleEvent; roleTime: a time that only a finished send has
+	prose    bool
+	reads    bool     // it only tells whether a line is about a read
+	filters  bool     // a line of which it says nothing is about no message
+	acks     bool     // it has a known word for an acknowledgement, so unknown words are none
+	strange  string   // the last such word
+	always   []string // words of failure that nearly each line has, as in the name of a topic
+	seen     map[string]*statement
+	fails    bool // it has a known word for a failure, so it overrules an error column
+	outcomes bool // see reportsOutcomes
+	buffer   []byte
 }
 
 // maxStatuses bounds what a teller remembers.
@@ -149,14 +150,15 @@ const maxStatuses = 1000
 
 // statement is the interpretation of a cell.
 type statement struct {
-	text    string // as --acked and --unacked name it
-	status  status
-	clarity clarity
-	empty   bool
-	named   bool     // by --acked or --unacked
-	sent    bool     // it has a verb like "sent"
-	past    bool     // it begins like "after a timeout"
-	wording *wording // nil until it decides a row
+	text      string // as --acked and --unacked name it
+	status    status
+	clarity   clarity
+	empty     bool
+	named     bool     // by --acked or --unacked
+	sent      bool     // it has a verb like "sent"
+	past      bool     // it begins like "after a timeout"
+	technical bool     // it is about the send, not about the content
+	wording   *wording // nil until it decides a row
 }
 
 // tell interprets a cell.
@@ -207,10 +209,12 @@ func (t *teller) interpret(cell []byte, opts *Options) *statement {
 	case t.prose:
 		_, st.clarity = sentenceStatus(st.text)
 		words := wordsOf(st.text)
-		st.sent, st.past = reportsSend(st.text), hasAny(pastWords, words[:min(1, len(words))])
+		st.sent, st.past = reportsSend(st.text) && st.clarity != certain, hasAny(pastWords, words[:min(1, len(words))])
 	default:
 		st.clarity = clarityOf(wordsOf(st.text), st.status)
+		st.sent = st.status == listed && !st.empty && (t.role == roleTime || reportsSend(st.text))
 	}
+	st.technical = t.outcomes || !t.prose && st.clarity == certain || isTechnical(st.text)
 	return st
 }
 

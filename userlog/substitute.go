@@ -13,8 +13,8 @@ const logColumns = " level severity lvl logger msg message log event name "
 
 // standIns are the columns that help to identify a row without the id.
 type standIns struct {
-	ids, values, logs []*table.Column
-	seen              int // how many columns were classified
+	ids, values, words, logs []*table.Column
+	seen                     int // how many columns were classified
 }
 
 func (f *file) classifyStandIns() {
@@ -25,6 +25,8 @@ func (f *file) classifyStandIns() {
 		case among(logColumns, c.Label) && c.Parent == nil && c != f.id[0].Parent:
 			s.logs = append(s.logs, c)
 		case f.taken(c):
+		case c.Label == table.FirstNumber:
+			s.words = append(s.words, c)
 		case rank(c) <= rankOtherID && !slices.ContainsFunc(f.t.Sample, besideID):
 			s.ids = append(s.ids, c)
 		case c == f.id[0].Parent, among(usualNames[roleValue], c.Label):
@@ -44,6 +46,14 @@ func (f *file) firstCell(columns []*table.Column) []byte {
 	return nil
 }
 
+// resemblesID reports whether an unlabelled word has the form of the sample's ids.
+func (f *file) resemblesID(word []byte) bool {
+	return len(word) > 0 && !isNumber(word) && slices.ContainsFunc(f.t.Sample[:min(len(f.t.Sample), 100)], func(row []string) bool {
+		id := table.Cell(row, f.id[0])
+		return len(id) == len(word) && id[0] == word[0]
+	})
+}
+
 // substitute reports whether the current row, which has no id, is a message. It returns a
 // replacement for the id, or nil if there is none.
 func (f *file) substitute() (id []byte, isMessage bool) {
@@ -51,6 +61,9 @@ func (f *file) substitute() (id []byte, isMessage bool) {
 	key := f.cell(roleKey)
 	if id = f.firstCell(f.standIns.ids); id == nil {
 		id = f.firstCell(f.standIns.values)
+	}
+	if word := f.firstCell(f.standIns.words); id == nil && f.resemblesID(word) {
+		id = word
 	}
 	if id == nil && !isNull(key) {
 		id = slices.Concat(key, []byte(" (no value)"))

@@ -23,6 +23,7 @@ type reading struct {
 	outcomes       map[string]status // by wording
 	steps          map[string]bool   // wordings logged once per delivery; nil: each line is a delivery
 	substitutes    bool              // records without the id are matched by another column
+	counted        bool              // several messages may have the same id
 	shifted        bool              // the two sides have different offsets, as after mirroring
 }
 

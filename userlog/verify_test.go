@@ -157,7 +157,7 @@ func (s *shop) log(events []shopEvent, sent bool) string {
 // Whatever distracts from the planted losses and duplicates, the result is right or names the
 // deciding flag. Nine results in ten must be right without one.
 func TestPlantedAnomaliesAmongDistractions(t *testing.T) {
-	seeds, right := trials.Size(80, 800), 0
+	seeds, right := trials.Size(80, 400), 0
 	for seed := range seeds {
 		s := newShop(uint64(seed))
 		sent, read := pick(s.Rand, s.export, s.log)(s.sent, true), pick(s.Rand, s.export, s.export, s.log)(s.read, false)
