@@ -20,19 +20,23 @@ type delimited struct {
 	cells  [][]byte
 	stray  bool // one of cells begins with a quote that is a part of its text
 	joined []byte
+	digits int  // how many of the first columns have digits
+	labels bool // most lines have labelled values, as those of a log do
+	logged bool // most lines begin with a time and a log level
 }
 
 // asDelimited takes the file for cells between separators, if its first lines look so.
 func (t *Table) asDelimited(lines [][]byte) bool {
 	var best *delimited
 	bestScore, bestAt := 0, -1
+	labels, logged := t.labelled(lines), most(lines, t.noise.level.Match)
 	for _, sep := range []byte("\t,;| ") {
-		d := &delimited{Table: t, sep: sep}
+		d := &delimited{Table: t, sep: sep, labels: labels, logged: logged}
 		if at, score := d.fit(lines); score > bestScore {
 			best, bestScore, bestAt = d, score, at
 		}
 	}
-	if best == nil || best.header == nil && (t.labelled(lines) || t.layout.Prose && !startsWithCell(lines, best.sep)) {
+	if best == nil || best.header == nil && (labels || t.layout.Prose && !startsWithCell(lines, best.sep)) {
 		return false
 	}
 	for range bestAt + 1 {
@@ -53,6 +57,19 @@ func (t *Table) asDelimited(lines [][]byte) bool {
 	return true
 }
 
+// most reports whether more than half of the lines that are not empty have a property.
+func most(lines [][]byte, has func(line []byte) bool) bool {
+	balance := 0
+	for _, line := range lines {
+		if len(line) > 0 && has(line) {
+			balance++
+		} else if len(line) > 0 {
+			balance--
+		}
+	}
+	return balance > 0
+}
+
 // startsWithCell reports whether each time that begins a line is a cell of its own.
 func startsWithCell(lines [][]byte, sep byte) bool {
 	return !slices.ContainsFunc(lines, func(line []byte) bool {
@@ -62,13 +79,12 @@ func startsWithCell(lines [][]byte, sep byte) bool {
 	})
 }
 
-// fit finds the header and the width for a separator. It returns the line of the header, -1 for
-// none, and a score that is 0 if the separator does not fit.
+// fit finds the header and the width for a separator. It returns the last line above the rows, -1
+// for none, and a score that is 0 if the separator does not fit.
 func (d *delimited) fit(lines [][]byte) (at, score int) {
-	const titles = 30 // lines that may stand above a header
 	rows, widths, count := make([][]string, len(lines)), make(map[int]int), 0
 	for i, line := range lines {
-		remark := isRemark(line)
+		remark := isRemark(line) || !d.logged && d.noise.level.Match(line)
 		if remark && count == 0 && bytes.HasPrefix(line, []byte("# ")) && bytes.IndexByte(line[2:], d.sep) > 0 && d.sep != ' ' {
 			line, remark = line[2:], false // a header may be a comment
 		}
@@ -84,19 +100,15 @@ func (d *delimited) fit(lines [][]byte) (at, score int) {
 		}
 		count++
 	}
-	at = -1
-	for i, row := range rows[:min(len(rows), titles)] {
-		known := d.known(row, rows[i+1:])
-		if wide := (len(row) >= d.width-1 || known == 4*len(row)) && (len(row) > 1 || d.width == 1 && d.sep == '\t'); wide && known > score {
-			at, score = i, known
-		}
-	}
-	if at >= 0 {
+	if at, score = d.findHeader(lines, rows); at >= 0 {
 		d.header = rows[at]
 		for len(d.header) > 1 && d.header[len(d.header)-1] == "" {
 			d.header = d.header[:len(d.header)-1]
 		}
 		d.width = len(d.header)
+		if first := firstData(rows, at); first < at {
+			at = first - 1
+		}
 		return at, 1000 * score
 	}
 	if d.sep == ' ' || d.width < 2 || widths[d.width]*10 < count*8 && d.sep != '\t' || slices.ContainsFunc(rows, d.splitsText) {
@@ -124,7 +136,8 @@ func (d *delimited) known(row []string, below [][]string) (score int) {
 	below = slices.DeleteFunc(slices.Clone(below), func(r []string) bool { return strings.Join(r, "") == "" })
 	for i, cell := range row {
 		repeated := len(below) > 0 && i < len(below[0]) && below[0][i] == cell && !slices.Equal(row, below[0])
-		if cell != "" && (cell[0]-'0' < 10 || strings.ContainsAny(cell, "={") || repeated) || len(row) == 1 && strings.ContainsAny(cell, ",;:") {
+		value := cell != "" && (cell[0]-'0' < 10 || strings.ContainsAny(cell, "={") || strings.Contains(cell, ":[") || repeated)
+		if value || len(row) == 1 && strings.ContainsAny(cell, ",;:") {
 			return 0
 		}
 		if d.layout.Known(cell) {
@@ -214,7 +227,12 @@ func (d *delimited) row() (bool, error) {
 		if d.Line = d.in.lines; isRemark(line) {
 			continue
 		}
-		if !d.split(line) {
+		closed := d.split(line)
+		if closed && d.isStray(line) {
+			d.skip(line)
+			continue
+		}
+		if !closed {
 			if line, open, ok = d.continued(line); !ok {
 				return false, d.errorf("opens a quote that never ends")
 			}
@@ -226,17 +244,50 @@ func (d *delimited) row() (bool, error) {
 		switch {
 		case filled == 0, d.isHeader():
 			continue
-		case short && (open || len(d.cells) == 1), d.width > 1 && isTotal(d.cells[0]):
-			d.skip()
+		case d.width > 1 && isTotal(d.cells[0]):
+			d.skipNoise()
+			continue
+		case short && open && len(d.cells) > 1:
+			d.skipUnparsed()
+			continue
+		case short && len(d.cells) == 1:
+			d.skip(line)
 			continue
 		case filled > d.width:
 			if err := d.overflow(line); err != nil {
 				return false, err
 			}
 		}
+		if d.replays < 0 && !short {
+			for d.digits = 0; d.digits < d.width && hasDigit(string(d.cells[d.digits])); {
+				d.digits++
+			}
+		}
 		copy(d.Row[:d.width], d.cells)
 		return true, nil
 	}
+}
+
+// isStray reports whether a line, which was split into cells, is other output between the rows.
+func (d *delimited) isStray(line []byte) bool {
+	first := d.cells[0]
+	switch {
+	case d.width == 1: // any other text may be a message
+		return d.noise.is(line) && (d.noise.footer.Match(trim(line)) || d.header != nil && !isProse(d.header[0]))
+	case d.noise.block != noBlock && d.noise.is(line):
+		return true
+	case bytes.IndexByte(line, ' ') < 0:
+		return false
+	case len(d.cells) == d.width && d.sep != ' ' && len(first) > 0 && !contains(first, " "):
+		return false
+	case len(d.cells) == d.width && len(first) > 0 && (first[0]-'0' < 10 || first[0] == '['): // "14:03:07,250 WARN"
+		return !d.logged && bytes.IndexAny(d.cells[1], " ]") == 3 && d.noise.level.Match(line)
+	case contains(first, " ") && !hasDigit(string(line)) && (d.digits > 1 || d.digits > 0 && len(d.cells) < d.width):
+		return true
+	}
+	// An error message in the last column may quote a client's log.
+	prose := len(first) == 0 || d.sep == ' ' || contains(first, " ") && stamp.Prefix(first) < len(first)
+	return prose && d.noise.is(line) || !d.logged && contains(line, "INFO", "WARN", "ERROR", "DEBUG") && d.noise.level.Match(line)
 }
 
 // continued adds lines to one that ends within quotes, and splits the whole.

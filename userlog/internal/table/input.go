@@ -9,19 +9,21 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+	"golang.org/x/text/encoding/simplifiedchinese"
 	"golang.org/x/text/encoding/unicode"
 )
 
 // Sizes in bytes.
 const (
-	headSize = 256 << 10 // of what decides the format
+	headSize     = 256 << 10 // of what decides the format
+	encodingSize = 64 << 10  // of what decides the encoding
 	// MaxRecord is the length of the longest line or JSON value.
 	MaxRecord = 16 << 20
 )
 
-// decode unpacks r, and turns UTF-16 into UTF-8.
+// decode unpacks r, and turns UTF-16 and GBK into UTF-8.
 func decode(r io.Reader) (io.Reader, error) {
-	in := bufio.NewReader(r)
+	in := bufio.NewReaderSize(r, encodingSize)
 	head, _ := in.Peek(4) // the next read reports the error
 	is := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
 	var err error
@@ -38,7 +40,7 @@ func decode(r io.Reader) (io.Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("unpack it: %w", err)
 	}
-	return text(bufio.NewReader(r)), nil
+	return text(bufio.NewReaderSize(r, encodingSize)), nil
 }
 
 func text(in *bufio.Reader) io.Reader {
@@ -52,8 +54,20 @@ func text(in *bufio.Reader) io.Reader {
 	case string(head[:2]) == "\xfe\xff", head[0] == 0 && head[2] == 0 && head[1] != 0:
 		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewDecoder().Reader(in)
 	}
+	head, err := in.Peek(encodingSize)
+	if err != nil && !errors.Is(err, io.EOF) { // Peek has consumed the error
+		return failing{err}
+	}
+	if isGBK(head) {
+		return simplifiedchinese.GB18030.NewDecoder().Reader(in)
+	}
 	return in
 }
+
+// failing is a reader that returns an error.
+type failing struct{ err error }
+
+func (f failing) Read([]byte) (int, error) { return 0, f.err }
 
 // input is a buffer whose content can be parsed in place.
 type input struct {

@@ -16,6 +16,8 @@ const maxDepth = 64 // of objects and arrays
 type values struct {
 	*Table
 	inArray bool
+	array   bool           // the file begins with one
+	events  *verifiable    // nil: the file is not from Kafka's verifiable clients
 	wrapper *regexp.Regexp // finds the array within an object, whose rest is no row; nil: there is none
 }
 
@@ -38,8 +40,14 @@ func (t *Table) asJSON(lines [][]byte) bool {
 	if !array && (objects == 0 || objects*2 < count && first[0] != '{') && !bytes.HasPrefix(first, []byte(`{"`)) {
 		return false
 	}
-	v := &values{Table: t}
-	if at := bytes.Index(t.in.rest, first); !array && first[0] == '{' {
+	if !array && objects*2 < count && first[len(first)-1] == '}' && t.labelled(lines) {
+		return false // a log that begins with its configuration
+	}
+	v := &values{Table: t, array: array}
+	if isVerifiable(lines) {
+		v.events = &verifiable{Table: t}
+	}
+	if at := bytes.Index(t.in.rest, first); !array && first[0] == '{' && v.events == nil {
 		if start, key := wrappedArray(t.in.rest[at:]); start > 0 {
 			t.in.lines = int64(bytes.Count(t.in.rest[:at+start], []byte("\n")))
 			t.in.rest, v.inArray, v.wrapper = t.in.rest[at+start:], true, regexp.MustCompile(`"`+regexp.QuoteMeta(key)+`"\s*:\s*\[`)
@@ -77,7 +85,7 @@ func (v *values) row() (bool, error) {
 		switch c := in.rest[0]; {
 		case c == '\n':
 			in.lines++
-		case c <= ' ' || c == ',':
+		case c <= ' ' && v.noise.block != pythonFrame, c == ',':
 		case c == '[' && !v.inArray && (v.Format == "JSON array" || v.startsArray()):
 			v.inArray, v.Format = true, "JSON array"
 		case c == ']' && v.inArray && v.wrapper != nil:
@@ -88,13 +96,14 @@ func (v *values) row() (bool, error) {
 		case c == ']' && v.inArray:
 			v.inArray = false
 		case c == '{', v.inArray && c != '/' && c != '#':
+			v.noise.block = noBlock
 			if ok, err := v.value(); ok || err != nil {
 				return ok, err
 			}
 			continue
 		default:
 			if line, _, _ := in.line(); !isRemark(line) {
-				v.skip()
+				v.skip(line)
 			}
 			continue
 		}
@@ -106,7 +115,7 @@ func (v *values) row() (bool, error) {
 // startsArray tells an array from a line like "[main] WARN".
 func (v *values) startsArray() bool {
 	rest := bytes.TrimLeft(v.in.rest[1:], " \t\r\n")
-	return len(v.Sample) == 0 && v.replays < 0 && (len(rest) == 0 || bytes.IndexByte([]byte(`{["']-0123456789`), rest[0]) >= 0)
+	return v.array && len(v.Sample) == 0 && v.replays < 0 && (len(rest) == 0 || bytes.IndexByte([]byte(`{["']-0123456789`), rest[0]) >= 0)
 }
 
 // nextArray goes on in the array of the next object. It refuses an array with another name.
@@ -128,6 +137,11 @@ func (v *values) nextArray() error {
 
 // value parses a row. It reports false for one that it skips.
 func (v *values) value() (bool, error) {
+	if v.events != nil && v.in.rest[0] == '{' {
+		if consumed, row, err := v.events.summary(); consumed {
+			return row, err
+		}
+	}
 	for {
 		s := scanner{t: v.Table, b: v.in.rest}
 		var ok bool
@@ -153,7 +167,7 @@ func (v *values) value() (bool, error) {
 		clear(v.Row)
 		if !v.in.more() {
 			v.in.rest = nil
-			v.skip() // whoever wrote it was stopped
+			v.skipUnparsed() // whoever wrote it was stopped
 			return false, nil
 		}
 	}
@@ -173,7 +187,7 @@ func (v *values) torn() {
 	}
 	in.rest = in.rest[len(line):]
 	clear(v.Row)
-	v.skip()
+	v.skipUnparsed()
 }
 
 // scanner parses one value into the cells of a row. A method that reports false has stopped at what

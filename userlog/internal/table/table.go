@@ -1,5 +1,6 @@
 // Package table reads a file of unknown format as rows with named columns: CSV and its relatives,
-// JSON, and lines of text. It streams, and knows nothing of what the columns mean.
+// JSON, and lines of text. It streams. It knows the output of common tools and clients, and gives
+// each message a row, but leaves the choice of ids and outcomes to its caller.
 package table
 
 import (
@@ -10,12 +11,14 @@ import (
 	"io"
 	"slices"
 	"strconv"
-	"strings"
+
+	"github.com/assay-project/assay/userlog/internal/stamp"
 )
 
 // Bounds of the sample, and of the columns. Later columns are ignored, unless their names are
 // known.
 const (
+	headLines   = 200 // that decide the format
 	sampleRows  = 2000
 	sampleBytes = 8 << 20
 	maxColumns  = 500
@@ -57,10 +60,13 @@ type Table struct {
 	Sample   [][]string // the first rows; see Cell
 	// Row has the cells of the row that Next has found, by the index of their columns. They are
 	// valid until the next call. A cell that is missing or null is empty.
-	Row  [][]byte
-	Line int64 // where Row begins, from 1
+	Row   [][]byte
+	Line  int64 // where Row begins, from 1
+	Noise bool  // Row is a line of noise; see KeepNoise
 	// Skipped counts the lines that are neither rows nor comments, and FirstSkipped is the first.
 	Skipped, FirstSkipped int64
+	// Unparsed counts those of them that may be messages, and FirstUnparsed is the first.
+	Unparsed, FirstUnparsed int64
 
 	in      input
 	layout  Layout
@@ -72,6 +78,15 @@ type Table struct {
 	nested  []*Column
 	words   *lines // splits Sentence, if that is a cell
 	err     error
+
+	queues     queues
+	batch      func() (more bool) // fills the next row of a line with several messages; nil: none is left
+	shared     [][]byte           // the cells that those rows have in common
+	noise      noise
+	held       []heldLine
+	unheld     int64 // lines for which held had no room
+	keepsNoise bool
+	sampled    int // bytes in Sample and held
 }
 
 // Open finds out the format of a file, and reads the sample. Errors speak of the file as "it".
@@ -80,7 +95,8 @@ func Open(r io.Reader, layout Layout) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Table{in: input{from: r}, layout: layout, replays: -1}
+	t := &Table{in: input{from: r}, layout: layout, replays: -1, noise: newNoise()}
+	t.layout.Known = func(name string) bool { return layout.Known(name) || english(name) != name }
 	if t.in.more(); t.in.err != nil {
 		return nil, t.in.err
 	}
@@ -93,21 +109,21 @@ func Open(r io.Reader, layout Layout) (*Table, error) {
 	if err := t.choose(); err != nil {
 		return nil, err
 	}
-	for size := 0; len(t.Sample) < sampleRows && size < sampleBytes && t.read(); {
-		row := t.copyRow()
-		t.Sample, t.lines, size = append(t.Sample, row), append(t.lines, t.Line), size+len(strings.Join(row, ""))
+	for len(t.Sample) < sampleRows && t.sampled < sampleBytes && t.read() {
+		t.sample()
 	}
 	t.findSentence()
 	t.replays = 0
 	return t, t.err
 }
 
-func (t *Table) copyRow() []string {
+// sample adds the current row to the sample.
+func (t *Table) sample() {
 	row := make([]string, len(t.Row))
 	for i, cell := range t.Row {
-		row[i] = string(cell)
+		row[i], t.sampled = string(cell), t.sampled+len(cell)
 	}
-	return row
+	t.Sample, t.lines = append(t.Sample, row), append(t.lines, t.Line)
 }
 
 func (t *Table) loadRow(row []string) {
@@ -121,18 +137,26 @@ func (t *Table) loadRow(row []string) {
 
 // findSentence looks for a column of log lines, and splits those of the sample.
 func (t *Table) findSentence() {
-	if t.Sentence != nil || t.layout.IsSentence == nil {
+	if t.Sentence != nil || t.layout.IsSentence == nil || t.batch != nil {
 		return
 	}
 	head := t.Sample[:min(len(t.Sample), 100)]
 	for _, c := range t.Columns {
-		others := slices.DeleteFunc(slices.Clone(head), func(row []string) bool { return c.children == nil && t.layout.IsSentence(Cell(row, c)) })
+		others := slices.DeleteFunc(slices.Clone(head), func(row []string) bool {
+			cell := Cell(row, c)
+			return c.children == nil && (t.layout.IsSentence(cell) || contains([]byte(cell), sendResult, javaRecord, goRecord))
+		})
 		if 4*len(others) < len(head) {
 			t.Sentence, t.words = c, newLines(t)
-			for i, row := range t.Sample {
+			rows, numbers := t.Sample, t.lines
+			t.Sample, t.lines = nil, nil
+			for i, row := range rows {
 				t.loadRow(row)
+				t.Line = numbers[i]
 				t.expand()
-				t.Sample[i] = t.copyRow()
+				for t.sample(); t.batch != nil && t.read(); {
+					t.sample()
+				}
 			}
 			return
 		}
@@ -142,6 +166,7 @@ func (t *Table) findSentence() {
 // Close frees the buffers. Columns and the counts stay.
 func (t *Table) Close() {
 	t.in, t.parse, t.words, t.scratch, t.Row, t.Sample, t.lines = input{}, nil, nil, nil, nil, nil, nil
+	t.held, t.shared, t.batch, t.noise = nil, nil, nil, noise{}
 }
 
 // choose sets the format, by the first lines.
@@ -149,16 +174,31 @@ func (t *Table) choose() error {
 	if t.layout.Format != "" {
 		return t.asKcat(t.layout.Format)
 	}
-	var lines [][]byte
-	for line := range bytes.Lines(t.in.rest) {
-		if len(lines) < 200 && (t.in.ended || len(lines) == 0 || line[len(line)-1] == '\n') {
-			lines = append(lines, bytes.TrimRight(line, "\r\n"))
-		}
+	lines, count := t.head()
+	for count < headLines/10 && len(t.in.rest) < sampleBytes/2 && !t.in.ended {
+		t.in.more()
+		lines, count = t.head()
 	}
-	if !t.asJSON(lines) && !t.asDelimited(lines) {
+	if !t.asBlocks(lines) && !t.asConsole(lines) && !t.asJSON(lines) && !t.asDelimited(lines) {
 		t.asText()
 	}
 	return nil
+}
+
+// head returns the first lines, with nil for noise, and how many are not noise.
+func (t *Table) head() (lines [][]byte, count int) {
+	noise := t.noise // a copy, since the lines are read again
+	for line := range bytes.Lines(t.in.rest) {
+		if count == headLines || !t.in.ended && len(lines) > 0 && line[len(line)-1] != '\n' {
+			break
+		}
+		if line = bytes.TrimRight(line, "\r\n"); noise.is(line) {
+			lines = append(lines, nil)
+		} else {
+			lines, count = append(lines, line), count+1
+		}
+	}
+	return lines, count
 }
 
 // Cell returns a cell of a row of the sample.
@@ -171,6 +211,13 @@ func Cell(row []string, c *Column) string {
 
 // Next finds the next row, beginning with those of the sample. After false, see Err.
 func (t *Table) Next() bool {
+	t.Noise = t.keepsNoise && len(t.held) > 0 && (t.replays == len(t.Sample) || t.held[0].line < t.lines[t.replays])
+	if t.Noise {
+		clear(t.Row)
+		text := t.held[0].text
+		t.Row[t.Sentence.Index], t.Line, t.held = trim(text[stamp.Prefix(text):]), t.held[0].line, t.held[1:]
+		return true
+	}
 	if t.replays == len(t.Sample) {
 		return t.read()
 	}
@@ -189,6 +236,13 @@ func (t *Table) read() bool {
 		return false
 	}
 	clear(t.Row)
+	if t.batch != nil {
+		if copy(t.Row, t.shared); !t.batch() {
+			t.batch = nil
+		}
+		t.expandObjects()
+		return true
+	}
 	t.scratch = t.scratch[:0]
 	ok, err := t.parse()
 	if t.err = cmp.Or(t.in.err, err); !ok || t.err != nil {
@@ -198,11 +252,23 @@ func (t *Table) read() bool {
 	return true
 }
 
+// startBatch fills the current row with next, and further rows until it reports false.
+func (t *Table) startBatch(next func() (more bool)) {
+	if t.shared = append(t.shared[:0], t.Row...); next() {
+		t.batch = next
+	}
+}
+
 // expand fills the columns that are parts of a cell.
 func (t *Table) expand() {
 	if t.words != nil {
 		t.words.split(Uncoloured(t.Row[t.Sentence.Index]))
 	}
+	t.expandObjects()
+}
+
+// expandObjects fills the columns of JSON within cells, and completes the row.
+func (t *Table) expandObjects() {
 	for i := 0; t.replays < 0 && i < len(t.Row); i++ {
 		if c := t.Columns[i]; !c.objects && c.children == nil && bytes.HasPrefix(t.Row[i], []byte("{")) {
 			c.objects, t.nested = true, append(t.nested, c)
@@ -213,12 +279,9 @@ func (t *Table) expand() {
 			(&scanner{t: t, b: cell}).object(c, 1) // if it is no JSON after all, it is still a text
 		}
 	}
-}
-
-// skip counts the present line as one that is no row.
-func (t *Table) skip() {
-	t.Skipped++
-	t.FirstSkipped = cmp.Or(t.FirstSkipped, t.Line)
+	if t.queues.queue != nil {
+		t.queues.qualify(t)
+	}
 }
 
 func (t *Table) errorf(format string, args ...any) error {
@@ -227,7 +290,8 @@ func (t *Table) errorf(format string, args ...any) error {
 
 // add adds a column. An empty label gives it a number.
 func (t *Table) add(parent *Column, label string) *Column {
-	c := &Column{Index: len(t.Columns), Name: cmp.Or(label, strconv.Itoa(len(t.Columns)+1)), Label: label}
+	c := &Column{Index: len(t.Columns), Name: cmp.Or(label, strconv.Itoa(len(t.Columns)+1)), Label: english(label)}
+	t.queues.notice(c)
 	if parent != &t.root {
 		c.Parent, c.Name = parent, parent.Name+"."+label
 	}

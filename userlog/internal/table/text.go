@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/userlog/internal/stamp"
@@ -29,6 +30,7 @@ const maxWords = 8
 type lines struct {
 	*Table
 	place   *regexp.Regexp
+	console *console // nil: the lines have no separator of their own
 	known   map[string]bool
 	words   []byte
 	numbers [maxWords + 1]*Column
@@ -55,26 +57,23 @@ func (t *Table) column(label string) *Column {
 	return t.root.children[label]
 }
 
-func (t *Table) asText() {
+func (t *Table) asText() *lines {
 	l := newLines(t)
 	t.Format, t.parse, t.Sentence = "text", l.row, l.whole
+	return l
 }
 
 // labelled reports whether most lines have a value with a known label outside of JSON.
 func (t *Table) labelled(all [][]byte) bool {
-	l, count := newLines(&Table{layout: t.layout}), 0
-	for _, line := range all {
+	l := newLines(&Table{layout: t.layout})
+	return most(all, func(line []byte) bool {
 		line, _, _ = bytes.Cut(line, []byte("{"))
 		clear(l.Row)
-		l.split(line)
-		for _, c := range l.Columns[l.last.Index+1:] {
-			if c != l.time && l.Row[c.Index] != nil && l.isKnown([]byte(c.Label)) && !isProse(c.Label) {
-				count++
-				break
-			}
-		}
-	}
-	return 2*count > len(all)
+		l.split(trim(line))
+		return slices.ContainsFunc(l.Columns[l.last.Index+1:], func(c *Column) bool {
+			return c != l.time && l.Row[c.Index] != nil && l.isKnown([]byte(c.Label)) && !isProse(c.Label)
+		})
+	})
 }
 
 func (l *lines) isKnown(word []byte) bool {
@@ -98,10 +97,14 @@ func (l *lines) row() (bool, error) {
 			return false, nil
 		}
 		line = Uncoloured(line)
+		l.Noise = !l.layout.Prose && l.noise.is(line)
 		switch l.Line = l.in.lines; {
 		case isRemark(line):
-		case bytes.HasPrefix(line, []byte("Processed a total of ")): // Kafka's console consumer
-			l.skip()
+		case l.Noise && (!l.keepsNoise || isConsoleTotal(line)):
+			l.hold(line)
+		case l.console != nil:
+			l.split(trim(l.console.withTabs(l.Table, line)))
+			return true, nil
 		default:
 			l.split(trim(line))
 			return true, nil
@@ -109,8 +112,12 @@ func (l *lines) row() (bool, error) {
 	}
 }
 
-// Uncoloured returns a text without the colour codes of a terminal.
+// Uncoloured returns a text without the colour codes of a terminal, and with ordinary spaces for the
+// no-break spaces of a log that was copied from a web page.
 func Uncoloured(text []byte) []byte {
+	if bytes.IndexByte(text, 0xa0) >= 0 {
+		text = bytes.ReplaceAll(text, []byte("\u00a0"), []byte(" "))
+	}
 	if bytes.IndexByte(text, 0x1b) < 0 {
 		return text
 	}
@@ -123,6 +130,13 @@ func Uncoloured(text []byte) []byte {
 
 // split fills the cells from a line.
 func (l *lines) split(line []byte) {
+	if l.layout.Prose || !l.splitBatch(line) {
+		l.splitWords(line)
+	}
+}
+
+// splitWords fills the cells from a line about one message.
+func (l *lines) splitWords(line []byte) {
 	if n := stamp.Prefix(line); n > 0 {
 		if l.time == nil {
 			l.time = l.column("time")
@@ -130,7 +144,10 @@ func (l *lines) split(line []byte) {
 		l.set(l.time, line[:n])
 		line = trim(line[n:])
 	}
-	l.set(l.whole, line)
+	if l.set(l.whole, line); hasWide(line) {
+		line = withSpaces(line)
+	}
+	var level []byte // nil outside of the prefix of a log line
 	l.words = l.words[:0]
 	rest, before, n := []byte(nil), 0, 0
 	for len(line) > 0 {
@@ -138,12 +155,22 @@ func (l *lines) split(line []byte) {
 			rest, before = line, len(l.words)
 			break
 		}
+		if level != nil && startsLogger(line) {
+			n++
+			line, level, rest = l.endPrefix(line, level, n), nil, nil
+			continue
+		}
 		if after, ok := l.label(line); ok {
 			line = trim(after)
 			rest, before = line, len(l.words)
 			continue
 		}
 		word, after := cutWord(line)
+		if n < maxWords && isLevel(word) {
+			level = word
+		} else if level != nil && line[0]|' '-'a' < 26 && line[len(line)-len(after)-1] != ']' {
+			level = nil
+		}
 		if isQuoted(line) && l.Row[l.quoted.Index] != nil { // a later one may have labels
 			line = line[1:]
 			continue
@@ -151,6 +178,8 @@ func (l *lines) split(line []byte) {
 			l.set(l.quoted, word)
 		} else if i := bytes.IndexAny(word, "([/"); i >= 0 && l.startsLabel(line[bytes.IndexAny(line, "([/")+1:]) { // meta(partition=0
 			word, after = word[:i], line[bytes.IndexAny(line, "([/")+1:]
+		} else if end := pythonPrefix(word); n == 0 && end > 0 && line[0] == word[0] && l.startsLabel(line[end:]) {
+			word, after = word[:bytes.IndexByte(word, ':')], line[end:]
 		} else if key, value, ok := bytes.Cut(word, []byte(":")); ok && n == 0 && len(after) == 0 { // kcat -K:
 			n++
 			l.word(n, key)
@@ -229,13 +258,13 @@ func (l *lines) label(line []byte) (rest []byte, ok bool) {
 		line = line[1:]
 	}
 	end := 0
-	for end < len(line) && (line[end]|' '-'a' < 26 || line[end]-'0' < 10 || line[end] == '_' || line[end] == '.' || line[end] == '-') {
+	for end < len(line) && isNameByte(line[end]) {
 		end++
 	}
 	name, after := line[:end], line[end:]
 	spaced := bytes.TrimLeft(after, " ")
 	switch {
-	case len(spaced) == 0:
+	case len(spaced) == 0, spaced[0] == ':' && introduces(name, spaced[1:]):
 		return nil, false
 	case end > 0 && after[0] == '=' && name[0]-'0' >= 10:
 		after = after[1:]
@@ -263,6 +292,8 @@ func (l *lines) label(line []byte) (rest []byte, ok bool) {
 	l.set(l.child(&l.root, name), value)
 	return rest, true
 }
+
+func isNameByte(c byte) bool { return c|' '-'a' < 26 || c-'0' < 10 || c == '_' || c == '.' || c == '-' }
 
 // isValue reports whether the word after a known name and a space is its value. After most names it
 // must have a digit: "message sent" names no message.
@@ -333,7 +364,7 @@ func (t *Table) asKcat(format string) error {
 				if ok {
 					return true, nil
 				}
-				t.skip()
+				t.skip(whole)
 			}
 		}
 	}

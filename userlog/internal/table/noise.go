@@ -1,0 +1,157 @@
+package table
+
+import (
+	"bytes"
+	"cmp"
+	"regexp"
+	"slices"
+)
+
+// This file recognizes what runtimes, client libraries and tools print between the messages. Only
+// known forms are noise. Any other line is a row, or is counted as skipped.
+
+// block is a kind of noise that spans lines.
+type block uint8
+
+const (
+	noBlock     block = iota
+	configBlock       // follows Java's "ConsumerConfig values:"
+	goStack           // follows "goroutine 1 [running]:"
+	pythonFrame       // the source code that follows `File "app.py", line 5`
+)
+
+// noise classifies the lines of one file, in their order.
+type noise struct {
+	block      block
+	configured bool // a configBlock has begun; another thread's line may interrupt it
+
+	setting, frame, goFrame, exception, sending, ownLine, footer, level, total *regexp.Regexp
+}
+
+func newNoise() noise {
+	return noise{
+		setting:   regexp.MustCompile(`^(\S+ +\|\s+)?[a-z][a-z0-9._]* =( [^=]*)?$`),
+		frame:     regexp.MustCompile(`^(at \S*\.\S+\(.*\)( ~?\[.*]| in .*)?|at .*\.\w+:\d+:\d+\)?|\.\.\. \d+ (more|common frames omitted))$`),
+		goFrame:   regexp.MustCompile(`^([\w./-]+\.\S+\(.*\)|panic\(.*\)|\S+\.(go|s):\d+.*|created by .*)$`),
+		exception: regexp.MustCompile(`^(panic: |fatal error: |Caused by: |Suppressed: |Exception in thread |[\w.$]+(Exception|Error): )`),
+		sending:   regexp.MustCompile(`(?i)id[=:]|\b(sen[dt]|publish|deliver|produc(e|ed|ing)\b)`),
+		ownLine:   regexp.MustCompile(`Record\(|] (Sent|Produced|Published|Delivered|Received|Consumed) (message )?\S*[=\d]`),
+		footer:    regexp.MustCompile(`^(\(\d+ [\pL() ]+\)|\d+ rows? (in set|selected).*|Time: [\d.,]+ ms.*)$`),
+		level: regexp.MustCompile(`^\[?[\d/T -]*\d:\d\d:\d\d([.,]\d+)?[Z\d:+-]*]?( +\[.*])? +` +
+			`\[?(TRACE|DEBUG|INFO|WARN|WARNING|ERROR|FATAL)]? +[^ |,;]`),
+		total: regexp.MustCompile(`(?i)\b\d+ (messages|records|events|rows|bytes)\b`),
+	}
+}
+
+func hasPrefix(line []byte, prefixes ...string) bool {
+	for _, p := range prefixes {
+		if len(line) >= len(p) && line[0] == p[0] && string(line[:len(p)]) == p {
+			return true
+		}
+	}
+	return false
+}
+
+func contains(line []byte, parts ...string) bool {
+	return slices.ContainsFunc(parts, func(part string) bool { return bytes.Contains(line, []byte(part)) })
+}
+
+// is reports whether the next line is noise. It runs for each line of text, so a cheap test guards
+// each regular expression.
+func (n *noise) is(whole []byte) bool {
+	line := trim(whole)
+	if len(line) == 0 || n.continues(whole, line) {
+		return true
+	}
+	n.block = noBlock
+	space := bytes.IndexByte(line, ' ')
+	switch {
+	case space < 0 || line[0] == '{':
+		return false
+	case bytes.HasSuffix(line, []byte("Config values:")):
+		n.block, n.configured = configBlock, true
+	case hasPrefix(line, "goroutine ") && bytes.HasSuffix(line, []byte("]:")):
+		n.block = goStack
+	case hasPrefix(line, `File "`) && contains(line, `", line `):
+		n.block = pythonFrame
+	case hasPrefix(line, "at ", "... "):
+		return n.frame.Match(line)
+	case hasPrefix(line, "(", "Time: "), hasPrefix(line[space:], " row"):
+		return n.footer.Match(line)
+	case hasPrefix(line, "Traceback (most", "exit status ", "[signal SIG", "SLF4J", "log4j:",
+		"----- got message -----", "Processed a total of "):
+	case line[0] == '%' && line[2] == '|': // librdkafka
+	case hasPrefix(line, "panic: ", "fatal error: ", "Caused by: ", "Suppressed: ", "Exception in thread "),
+		bytes.HasSuffix(line[:space], []byte("Exception:")), bytes.HasSuffix(line[:space], []byte("Error:")):
+		return n.exception.Match(line) && !n.sending.Match(line) // else it may report a failed send
+	default:
+		return bytes.IndexByte(line, '[') >= 0 && contains(line, "[Producer clientId=", "[Consumer clientId=") && !n.ownLine.Match(line)
+	}
+	return true
+}
+
+// continues reports whether a line belongs to the current block. line is whole without indentation.
+func (n *noise) continues(whole, line []byte) bool {
+	switch {
+	case n.block == goStack:
+		return n.goFrame.Match(line)
+	case n.block == pythonFrame:
+		return hasPrefix(whole, "    ")
+	case n.block == configBlock, n.configured && whole[0] == '\t':
+		return n.setting.Match(line) && (bytes.ContainsAny(whole, ".") || contains(line, "acks =", "retries ="))
+	}
+	return false
+}
+
+// skip counts the current line as one that is no row. A line that resembles a message is also
+// counted as unparsed.
+func (t *Table) skip(line []byte) {
+	known := t.noise.is(line)
+	line = trim(line)
+	resembles := !known && (contains(line, `{"`) || !contains(line, " ") && hasDigit(string(line)) ||
+		t.layout.IsSentence != nil && t.layout.IsSentence(string(line)) && !t.noise.total.Match(line))
+	if resembles {
+		t.skipUnparsed()
+	} else {
+		t.skipNoise()
+	}
+}
+
+func (t *Table) skipNoise() {
+	t.Skipped, t.FirstSkipped = t.Skipped+1, cmp.Or(t.FirstSkipped, t.Line)
+}
+
+func (t *Table) skipUnparsed() {
+	t.skipNoise()
+	t.Unparsed, t.FirstUnparsed = t.Unparsed+1, cmp.Or(t.FirstUnparsed, t.Line)
+}
+
+// heldLine is a line of noise between the rows of the sample.
+type heldLine struct {
+	text []byte
+	line int64
+}
+
+// hold skips a line of noise, and saves it for KeepNoise while the sample is read.
+func (t *Table) hold(line []byte) {
+	if t.skipNoise(); t.replays >= 0 || isConsoleTotal(line) {
+		return
+	}
+	if t.sampled > 2*sampleBytes {
+		t.unheld++
+	} else {
+		t.held, t.sampled = append(t.held, heldLine{bytes.Clone(trim(line)), t.Line}), t.sampled+len(line)
+	}
+}
+
+// isConsoleTotal reports whether a line is the last one of Kafka's console consumer.
+func isConsoleTotal(line []byte) bool { return hasPrefix(line, "Processed a total of ") }
+
+// KeepNoise makes rows of the noise in a text, for a file whose lines are themselves the messages,
+// such as a log that was shipped through the broker. Call it before Next.
+func (t *Table) KeepNoise() {
+	if !t.keepsNoise {
+		t.keepsNoise, t.Skipped = true, t.Skipped-int64(len(t.held))
+		t.Unparsed, t.FirstUnparsed = t.Unparsed+t.unheld, cmp.Or(t.FirstUnparsed, t.FirstSkipped)
+	}
+}
