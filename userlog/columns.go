@@ -282,6 +282,9 @@ func (b *binding) bindFilter() {
 	// Beside the messages, a program may print banners.
 	sent := b.side.c.sent.first
 	b.oneWord = id.Label == table.Line && sent.share(sent.id[0], func(cell string) bool { return strings.Contains(cell, " ") }) == 0
+	if id.Label == table.Line && !b.oneWord {
+		b.t.KeepNoise()
+	}
 }
 
 func hasDigit(s string) bool { return strings.ContainsAny(s, "0123456789") }

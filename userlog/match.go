@@ -315,7 +315,7 @@ func (m *matcher) judgeGroup(g *group, read []record, spare int) {
 		}
 	}
 	m.pass(g, msg, first)
-	if !shared { // else it is unknown which consumer had it first
+	if !shared && !first.isRetry() { // else it is unknown which consumer had it first
 		m.keepInLane(msg, first)
 	}
 }
@@ -325,7 +325,10 @@ func (m *matcher) duplicates(g *group, spare int) {
 	slices.SortStableFunc(m.copies, comparePlaces)
 	kept := m.copies[:1]
 	for _, r := range m.copies[1:] {
-		if samePlace(r, kept[len(kept)-1]) {
+		if last := kept[len(kept)-1]; last.isRetry() && !r.isRetry() {
+			m.find(g, Duplicate, ByConsumer, last)
+			kept[len(kept)-1] = r
+		} else if samePlace(r, last) || r.isRetry() {
 			m.find(g, Duplicate, ByConsumer, r)
 		} else {
 			kept = append(kept, r)

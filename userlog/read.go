@@ -152,6 +152,7 @@ func (f *file) ignore() {
 func (f *file) identify(r *record) bool {
 	if len(r.id) > 0 && (!f.needsDigit || hasDigit(string(r.id))) && (!f.oneWord || !slices.Contains(r.id, ' ')) {
 		f.idLength = len(r.id)
+		r.substitute = f.t.Noise && r.status == received // it is a message only if it was sent
 		return true
 	}
 	id, isMessage := f.substitute()

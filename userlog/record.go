@@ -23,6 +23,7 @@ type origin struct {
 	// Known after all files were read:
 	order    order
 	ordered  bool           // its offsets are those of one partition
+	mixed    bool           // its rows are from the queues of several brokers
 	writer   int            // of sent rows: the same number for the same file and client
 	group    *group         // of read rows
 	stored   int64          // of sent rows: how many messages they acknowledge with an offset

@@ -23,6 +23,7 @@ func (c *check) survey() error {
 	if c.sent.rows == 0 {
 		return fmt.Errorf("--sent %s: no line has an id", strings.Join(c.Sent, " "))
 	}
+	c.alignQueues()
 	type writer struct {
 		file   *file
 		client string
@@ -57,7 +58,7 @@ func (c *check) survey() error {
 		c.note("The messages were sent to other topics than they were read from. They are compared by their ids alone.")
 	}
 	for _, o := range slices.Concat(c.sent.origins, c.read.origins) {
-		o.order, o.ordered = o.file.order(), o.partition != "" || o.isOnePartition()
+		o.order, o.ordered = o.file.order(), o.partition != "" || !o.mixed && o.isOnePartition()
 	}
 	// A rotated file may have only attempts.
 	explicit := make(map[string]bool)

@@ -84,6 +84,9 @@ func (c *check) frontOf(g *group, sent, read *origin) *front {
 
 // pass notes that a group has read a message.
 func (c *check) pass(g *group, msg *message, r *record) {
+	if r.isRetry() && msg.origin.partition == "" {
+		return // its queue is unknown
+	}
 	f, w := c.frontOf(g, msg.origin, r.origin), msg.origin.writer
 	offset := msg.offset
 	switch {

@@ -144,6 +144,10 @@ func (c *check) noteUnchecked() {
 		c.result.Exit = judge.WorseExit(c.result.Exit, judge.ExitUnknown)
 	}
 	for _, f := range c.sent.files {
+		if f.t.Unparsed > 0 {
+			unknown("%s: lines that cannot be parsed may be sends (%d, the first at line %d). Repair or remove them.",
+				f.name(), f.t.Unparsed, f.t.FirstUnparsed)
+		}
 		if f.unchecked.count > 0 {
 			unknown("%s: records without %s are unchecked (%d, the first at line %d). Name a column that all have with --columns id=NAME.",
 				f.name(), f.id[0].Name, f.unchecked.count, f.unchecked.line)

@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"encoding/binary"
 	"strings"
 	"unicode/utf8"
 
@@ -123,6 +124,9 @@ func cutWideLabel(line []byte) (name string, rest []byte) {
 
 // hasWide reports whether a line has a Chinese character or full-width punctuation.
 func hasWide(line []byte) bool {
+	for len(line) >= 8 && binary.LittleEndian.Uint64(line)&0x8080808080808080 == 0 { // ASCII
+		line = line[8:]
+	}
 	for _, c := range line {
 		if c >= 0xe3 && c <= 0xef {
 			return true

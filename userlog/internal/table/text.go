@@ -176,7 +176,7 @@ func (l *lines) splitWords(line []byte) {
 			continue
 		} else if isQuoted(line) {
 			l.set(l.quoted, word)
-		} else if i := bytes.IndexAny(word, "([/"); i >= 0 && l.startsLabel(line[bytes.IndexAny(line, "([/")+1:]) { // meta(partition=0
+		} else if i := slices.IndexFunc(word, opensLabel); i >= 0 && l.startsLabel(line[bytes.IndexAny(line, "([/")+1:]) { // meta(partition=0
 			word, after = word[:i], line[bytes.IndexAny(line, "([/")+1:]
 		} else if end := pythonPrefix(word); n == 0 && end > 0 && line[0] == word[0] && l.startsLabel(line[end:]) {
 			word, after = word[:bytes.IndexByte(word, ':')], line[end:]
@@ -211,7 +211,7 @@ func (l *lines) word(n int, word []byte) {
 		}
 		l.set(l.numbers[n], word)
 	}
-	if bytes.ContainsAny(word, "0123456789") {
+	if slices.ContainsFunc(word, isDigit) {
 		l.set(l.first, word)
 		l.Row[l.last.Index] = word
 	}
@@ -286,12 +286,17 @@ func (l *lines) label(line []byte) (rest []byte, ok bool) {
 			value, rest = after[:s.at], after[s.at:]
 		}
 	}
-	if end := bytes.IndexAny(value, ",;|"); end > 0 && value[0] != '{' && after[0] == value[0] && bytes.ContainsAny(value[end:], "=:") {
+	if end := slices.IndexFunc(value, endsValue); end > 0 && value[0] != '{' && after[0] == value[0] && bytes.ContainsAny(value[end:], "=:") {
 		value, rest = value[:end], after[end+1:] // id=5,offset=7
 	}
 	l.set(l.child(&l.root, name), value)
 	return rest, true
 }
+
+// These are faster than bytes.IndexAny for short words.
+func isDigit(c byte) bool    { return c-'0' < 10 }
+func opensLabel(c byte) bool { return c == '(' || c == '[' || c == '/' }
+func endsValue(c byte) bool  { return c == ',' || c == ';' || c == '|' }
 
 func isNameByte(c byte) bool { return c|' '-'a' < 26 || c-'0' < 10 || c == '_' || c == '.' || c == '-' }
 
@@ -302,7 +307,7 @@ func (l *lines) isValue(name, line []byte) bool {
 	if bytes.ContainsAny(word, "={") || isQuoted(line) && isProse(string(name)) && l.Row[l.quoted.Index] == nil {
 		return false
 	}
-	return bytes.ContainsAny(word, "0123456789") || bytes.EqualFold(name, []byte("topic")) || bytes.EqualFold(name, []byte("key")) || bytes.EqualFold(name, []byte("group"))
+	return slices.ContainsFunc(word, isDigit) || bytes.EqualFold(name, []byte("topic")) || bytes.EqualFold(name, []byte("key")) || bytes.EqualFold(name, []byte("group"))
 }
 
 // position reads where a message is, as Kafka's tools print it.

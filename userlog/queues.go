@@ -1,0 +1,39 @@
+package userlog
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/userlog/internal/table"
+)
+
+// This file compares RocketMQ's queues, which each broker numbers from 0.
+
+// isRetry reports whether a read came from a retry topic. It is a redelivery, and has no position
+// in the original queue.
+func (r *record) isRetry() bool { return r.origin.partition == table.RetryQueue }
+
+// alignQueues makes queues comparable when only some rows name their broker. With one broker, the
+// number identifies a queue. With several, the number alone identifies none.
+func (c *check) alignQueues() {
+	all := slices.Concat(c.sent.origins, c.read.origins)
+	brokers := make(map[string]bool)
+	var qualified []*origin
+	for _, o := range all {
+		if broker, _, ok := strings.Cut(o.partition, table.QueueJoint); ok && o.file.t.NamesBrokers() {
+			brokers[broker], qualified = true, append(qualified, o)
+		}
+	}
+	switch {
+	case len(brokers) == 1:
+		for _, o := range qualified {
+			_, o.partition, _ = strings.Cut(o.partition, table.QueueJoint)
+		}
+	case len(brokers) > 1:
+		for _, o := range all {
+			if isNumber([]byte(o.partition)) {
+				o.partition, o.mixed = "", true
+			}
+		}
+	}
+}
