@@ -24,7 +24,7 @@ var chineseLabels = [...][2]string{
 
 // english returns the English name of a Chinese label, and any other label unchanged.
 func english(label string) string {
-	for _, pair := range &chineseLabels {
+	for _, pair := range chineseLabels {
 		if pair[0] == label {
 			return pair[1]
 		}

@@ -20,7 +20,7 @@ func (d *delimited) findHeader(lines [][]byte, rows [][]string) (at, score int) 
 		if row == nil {
 			continue
 		}
-		if above++; above > maxTitles && (at >= 0 || !d.mostlyKnown(row)) {
+		if above++; above > maxTitles && (at >= 0 || hasDigit(row[0]) || !d.mostlyKnown(row)) {
 			continue
 		}
 		known, boxed := d.known(row, rows[i+1:]), bytes.HasPrefix(lines[i], []byte("|"))
@@ -37,7 +37,7 @@ func (d *delimited) findHeader(lines [][]byte, rows [][]string) (at, score int) 
 func (d *delimited) mostlyKnown(row []string) bool {
 	balance := 0
 	for _, cell := range row {
-		if d.layout.Known(cell) {
+		if cell != "" && !isDigit(cell[0]) && !strings.Contains(cell, "=") && d.layout.Known(cell) {
 			balance++
 		} else if cell != "" {
 			balance--

@@ -149,7 +149,7 @@ func (v *verifiable) poll(text []byte) (bool, error) {
 	v.startBatch(func() (more bool) {
 		r := &ranges[0]
 		v.put("timestamp", event.Timestamp)
-		v.put("topic", []byte(r.Topic))
+		v.put("topic", trim([]byte(r.Topic)))
 		v.put("partition", strconv.AppendInt(nil, r.Partition, 10))
 		v.put("offset", strconv.AppendInt(nil, r.MinOffset, 10))
 		if r.MinOffset, r.Count = r.MinOffset+1, r.Count-1; r.Count == 0 {

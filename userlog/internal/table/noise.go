@@ -85,7 +85,7 @@ func (n *noise) is(whole []byte) bool {
 		bytes.HasSuffix(line[:space], []byte("Exception:")), bytes.HasSuffix(line[:space], []byte("Error:")):
 		return n.exception.Match(line) && !n.sending.Match(line) // else it may report a failed send
 	default:
-		return bytes.IndexByte(line, '[') >= 0 &&
+		return bytes.Contains(line, []byte("clientId=")) &&
 			contains(line, "[Producer clientId=", "[Consumer clientId=") && !n.ownLine.Match(line)
 	}
 	return true

@@ -103,7 +103,7 @@ func (l *lines) row() (bool, error) {
 		case l.Noise && (!l.keepsNoise || isConsoleTotal(line)):
 			l.hold(line)
 		case l.console != nil:
-			l.split(trim(l.console.withTabs(l.Table, line)))
+			l.split(trim(l.console.withTabs(l.Table, trim(line))))
 			return true, nil
 		default:
 			l.split(trim(line))
@@ -239,10 +239,10 @@ func cutWord(line []byte) (word, rest []byte) {
 		return word, bytes.TrimLeft(rest, ",;:).")
 	}
 	end := 0
-	for end < len(line) && line[end] != ' ' && line[end] != '\t' {
+	for end < len(line) && (line[end] > ' ' || line[end] != ' ' && line[end] != '\t') {
 		end++
 	}
-	for word = line[:end]; len(word) > 1 && strings.IndexByte(",;:.)]'\"", word[len(word)-1]) >= 0; {
+	for word = line[:end]; len(word) > 1 && !isDigit(word[len(word)-1]) && isClosing(word[len(word)-1]); {
 		word = word[:len(word)-1]
 	}
 	for len(word) > 1 && word[0] == '[' {
@@ -276,6 +276,8 @@ func (l *lines) label(line []byte) (rest []byte, ok bool) {
 		return bytes.TrimLeft(rest, "/,"), true
 	case after[0] == ' ' && l.isKnown(name) && l.isValue(name, spaced):
 		after = bytes.TrimPrefix(spaced, []byte("#"))
+	case end > 0 && after[0] == ' ': // a plain word
+		return nil, false
 	default:
 		return l.position(line)
 	}
@@ -297,6 +299,8 @@ func (l *lines) label(line []byte) (rest []byte, ok bool) {
 func isDigit(c byte) bool    { return c-'0' < 10 }
 func opensLabel(c byte) bool { return c == '(' || c == '[' || c == '/' }
 func endsValue(c byte) bool  { return c == ',' || c == ';' || c == '|' }
+
+func isClosing(c byte) bool { return c|' '-'a' >= 26 && strings.IndexByte(",;:.)]'\"", c) >= 0 }
 
 func isNameByte(c byte) bool { return c|' '-'a' < 26 || c-'0' < 10 || c == '_' || c == '.' || c == '-' }
 
