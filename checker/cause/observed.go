@@ -38,27 +38,39 @@ func (q *inquiry) observed(a *checker.Anomaly) *story {
 	if s = view.attributed(s, q.run.Timeline); s.Offset == histories.Unset || s.Node == "" {
 		return nil
 	}
-	l := &observedLoss{send: s, view: view, loss: &loss{
+	if view.refutesAck(s, q.run.Timeline) {
+		return nil
+	}
+	ends := view.rollbacks(s, q.run.Timeline)
+	if len(ends) == 0 && q.replicated(s) {
+		return q.lostEverywhere(a, histories.Never)
+	}
+	var agreed *story
+	for _, end := range ends {
+		next := q.rolledBack(a, s, end)
+		if next == nil || agreed != nil && agreed.name != next.name {
+			return nil
+		}
+		agreed = next
+	}
+	return agreed
+}
+
+func (q *inquiry) replicated(s *recorded.Send) bool { return s.Full() && q.system.Copies > 1 }
+
+// rolledBack returns the story of a lost message, given the first leader without it, or nil.
+func (q *inquiry) rolledBack(a *checker.Anomaly, s *recorded.Send, end *leaderEnd) *story {
+	l := &observedLoss{send: s, view: q.viewOf(s.Part), end: end, loss: &loss{
 		inquiry: q, story: &story{loss: true, at: s.Return}, claim: claim{send: s, f: histories.Send},
 		quorum: q.options["min.insync.replicas"] == "",
 	}}
 	l.claim.Node = s.Node
-	if view.refutesAck(s, q.run.Timeline) {
-		return nil
-	}
-	replicated := s.Full() && q.system.Copies > 1
-	if l.end = l.view.rollback(s, q.run.Timeline); l.end == nil {
-		if replicated {
-			return q.lostEverywhere(a, histories.Never)
-		}
-		return nil
-	}
 	if q.run.Timeline.Any(l.window(), timeline.On(l.end.leader), opaque, startedSince(s)) {
 		return nil // the new leader may have had the message, and lost it
 	}
 	l.gather()
 	if l.name = l.commonCause(); l.name == NotKnown {
-		if replicated && !l.forced() && !l.unclean {
+		if q.replicated(s) && !l.forced() && !l.unclean {
 			return q.lostEverywhere(a, l.end.to)
 		}
 		return nil

@@ -139,8 +139,8 @@ func TestCausesWithoutEventLogs(t *testing.T) {
 }
 
 // Metadata names a crashed leader until the next election, even after that node has restarted.
-func TestARestartedLeaderLedAgainOnlyInANewEpoch(t *testing.T) {
-	for epoch, want := range map[int64]string{1: cause.NeverCopied, 2: cause.NeverFlushed} {
+func TestOnlyANewEpochProvesThatARestartedNodeLed(t *testing.T) {
+	for epoch, want := range map[int64]string{1: cause.NotKnown, 2: cause.NeverFlushed} {
 		s := newScene()
 		sample := func(at time.Duration, epoch int64, logs ...histories.ReplicaLog) {
 			o := histories.Observation{Asked: int64(at), Answered: int64(at), Leader: "n1", Epoch: &epoch, Logs: logs}

@@ -164,10 +164,10 @@ func (v *partitionView) refutesAck(s *recorded.Send, faults timeline.Timeline) b
 	return false
 }
 
-// rollback returns the first evidence that a leader continued the log from below a lost message, or
-// nil. The evidence must predict the lost set: none of the messages that the old leader had
-// acknowledged from that offset on may have survived.
-func (v *partitionView) rollback(s *recorded.Send, faults timeline.Timeline) *leaderEnd {
+// rollbacks returns the first evidence that a leader continued the log from below a lost message.
+// If that may come from stale metadata, the first certain evidence follows. Each must predict the
+// lost set: none of the messages that the old leader had acknowledged from that offset on survived.
+func (v *partitionView) rollbacks(s *recorded.Send, faults timeline.Timeline) (found []*leaderEnd) {
 	list := v.acksUntil(s.Node, s.Return)
 	tail := cmp.Or(list[len(list)-1].tail, s)
 	stop := faults.First(timeline.Since(s.Return), timeline.On(s.Node), endsProcess, startedSince(s))
@@ -178,22 +178,28 @@ func (v *partitionView) rollback(s *recorded.Send, faults timeline.Timeline) *le
 		case e.offset > s.Offset:
 			continue
 		case e.leader == s.Node:
-			if stop == nil || e.from <= s.Return || e.to < stop.From || v.epochSeenBefore(e.epoch, stop.From) {
+			if stop == nil || e.from <= s.Return || e.to < stop.From {
 				continue
 			}
 			until = stop.From
 		case e.to < tail.Return && (!e.survives || e.offset < tail.Offset):
 			continue // an earlier leader, and not one that had already deposed the writer
 		}
-		if before := v.acksUntil(s.Node, max(until, s.Return)); before[len(before)-1].survivor < e.offset {
-			return e
+		if before := v.acksUntil(s.Node, max(until, s.Return)); before[len(before)-1].survivor >= e.offset {
+			continue
+		}
+		if e.leader != s.Node || !v.epochSeenBefore(e.epoch, until) {
+			return append(found, e)
+		}
+		if found == nil {
+			found = append(found, e)
 		}
 	}
-	return nil
+	return found
 }
 
-// epochSeenBefore reports whether an epoch was observed before a time. Metadata from before a crash
-// names the old leader until the next election, so it does not show that the node led again.
+// epochSeenBefore reports whether an epoch was observed before a time. Metadata with the epoch of
+// before a crash is ambiguous: either the node leads again, or its successor is not elected yet.
 func (v *partitionView) epochSeenBefore(epoch *int64, at int64) bool {
 	for _, o := range slices.Backward(v.samples[:len(v.samples)-len(v.samplesFrom(at))]) {
 		if o.Epoch != nil {
