@@ -129,7 +129,17 @@ func (o *operator) Reassign(ctx context.Context, nodes []harness.NodeID) error {
 	if err != nil {
 		return err
 	}
-	return o.config.Topics.Reassign(ctx, to, kafkaclient.Spread(ids))
+	return o.reassignVia(ctx, to, ids)
+}
+
+// reassignVia sends a reassignment. A broker can still forward one that timed out, even after the
+// heal has restored the replicas. From then on, only the replicas in the metadata are expected.
+func (o *operator) reassignVia(ctx context.Context, to kmsg.Requestor, ids []int32) error {
+	err := o.config.Topics.Reassign(ctx, to, kafkaclient.Spread(ids))
+	if err != nil && !errors.Is(err, harness.ErrNotApplied) && len(ids) < len(o.brokers) {
+		o.everywhere.Store(false)
+	}
+	return err
 }
 
 // Settings implements harness.Configurer. Each value keeps, accepts or flushes more than the run

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -35,8 +36,8 @@ type operator struct {
 	brokers []harness.NodeID
 	// fewest is how many replicas a partition needs for the promise to hold.
 	fewest int
-	// everywhere: each broker is to have every partition.
-	everywhere bool
+	// everywhere: each broker is to have every partition. See reassignVia.
+	everywhere atomic.Bool
 	// fetchGap is how far behind its leader a follower is that keeps up.
 	fetchGap time.Duration
 	seen     sightings

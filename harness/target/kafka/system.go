@@ -56,7 +56,8 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	nodes := target.NodeNames(c.Nodes + set.controllers)
 	s := &system{settings: set, jars: c.Program, place: at, helpers: nodes[c.Nodes:]}
 	s.operator = newOperator(kafkaclient.Config{Dial: at.Dial, Topics: set.topics(), Options: set.client}, s.addresses)
-	s.brokers, s.fewest, s.everywhere = nodes[:c.Nodes], set.inSync, set.replicas == c.Nodes
+	s.brokers, s.fewest = nodes[:c.Nodes], set.inSync
+	s.everywhere.Store(set.replicas == c.Nodes)
 	if set.lagging {
 		s.fetchGap = 600 * time.Millisecond // a little more than replica.fetch.wait.max.ms
 	}

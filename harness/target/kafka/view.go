@@ -82,7 +82,7 @@ func (o *operator) look(ctx context.Context) *view {
 
 // merge returns the latest state of each partition in the brokers' metadata.
 func (o *operator) merge(answers map[harness.NodeID]*kmsg.MetadataResponse) *view {
-	topics, v := o.config.Topics, &view{everywhere: o.everywhere, brokers: answers}
+	topics, v := o.config.Topics, &view{everywhere: o.everywhere.Load(), brokers: answers}
 	living := topics.Living()
 	latest := make(map[int32]*partition)
 	for _, n := range v.answered() {
