@@ -23,6 +23,7 @@ type binding struct {
 	clock      *table.Column        // the time of day, if of[roleTime] has only the date
 	tellers    []*teller
 	wasRead    *table.Column   // in a file with one line for both sides of a message
+	readMark   *table.Column   // see isReadMark
 	needsDigit bool            // a word without a digit is no id
 	oneWord    bool            // a line with spaces is no id
 	namedID    bool            // the name of the id column marks it as an id
@@ -124,6 +125,8 @@ func (b *binding) bindNew() {
 	}
 	for _, c := range columns {
 		switch {
+		case b.readMark == nil && b.isReadMark(c):
+			b.readMark = c
 		case b.isSentFlag(c):
 			// Beside such a flag, a status like PAID is the application's.
 			b.tellers = slices.DeleteFunc(b.tellers, func(t *teller) bool { return t.role == roleStatus && !b.reportsOutcomes(t) })
@@ -268,6 +271,7 @@ func (b *binding) usualFailures(c *table.Column) []string {
 // lines say "received", the others tell of no read. Likewise for sends in lines of text.
 func (b *binding) bindFilter() {
 	for _, t := range b.tellers {
+		t.content = b.mayBeContent(t)
 		if t.outcomes = b.reportsOutcomes(t); t.role != roleEvent || t.Label == table.Rest {
 			continue
 		}

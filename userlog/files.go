@@ -30,6 +30,7 @@ type side struct {
 	files   []*file
 	first   *binding // of the first file with rows
 	payload []string // names of columns that look like statuses, and are a part of the message
+	echoed  []string // names of the columns that the consumer logs too, with successes only
 	origins []*origin
 	lines   *extsort.Sorter // records by the hash of their id
 	rows    int64

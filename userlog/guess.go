@@ -62,6 +62,9 @@ func (c *check) chooseIDs() error {
 	}
 	c.byPlace = slices.Contains(sent.id, sent.of[roleOffset])
 	numberPerProducer(sent, read)
+	if c.qualifier != "" {
+		sent.id, read.id = append(slices.Clip(sent.id), sent.find(c.qualifier)), append(slices.Clip(read.id), read.find(c.qualifier))
+	}
 	c.sent.chooseRivals(x, y)
 	c.read.chooseRivals(y, x)
 	return nil
@@ -181,8 +184,21 @@ func findPayload(sent, read *binding) {
 		})
 		if same && failures > 0 {
 			sent.side.payload = append(sent.side.payload, t.Name)
+		} else if same {
+			sent.side.echoed = append(sent.side.echoed, t.Name)
 		}
 	}
+}
+
+// mayBeContent reports whether a status or error column may belong to the message: the consumer
+// logs the same values, or its name is like payment_status.
+func (b *binding) mayBeContent(t *teller) bool {
+	_, said := b.side.spec.names[t.role]
+	words := wordsOf(t.Label)
+	if said || t.role != roleStatus && t.role != roleError || hasAny(sendWords+sentVerbs, words) {
+		return false
+	}
+	return slices.Contains(b.side.echoed, t.Name) || len(words) > 1 && !isKnown(t.Label) && !among(sentFlags, t.Label)
 }
 
 // findRepeats notes that an id is the same for several messages, as an order's is for its events.

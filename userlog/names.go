@@ -65,6 +65,8 @@ const (
 	sentFlags = " published ispublished sent issent wassent dispatched isdispatched processed isprocessed relayed produced " +
 		"senttokafka publishedtokafka kafkasent "
 	sentMarks = " publishedat publishedon sentat senton dispatchedat processedat processedon relayedat producedat processeddate "
+	// eventKinds distinguish the messages about one entity.
+	eventKinds = " version revision type eventtype eventname event kind op operation action "
 	// codes are statuses in which 0 means success.
 	codes = " rc returncode "
 	// flags are statuses in which 1 means yes.

@@ -19,7 +19,7 @@ const (
 
 // Words in lower case, between spaces.
 const (
-	sentVerbs = " sent produced published acked acknowledged delivered wrote enqueued "
+	sentVerbs = " sent resent produced published republished acked acknowledged delivered wrote enqueued "
 	sendWords = " send sending produce producing publish publishing deliver write ack broker kafka producer "
 	// businessWords describe an order or a payment as often as a send.
 	businessWords = " cancelled canceled expired returned rejected refused lost confirmed delivered accepted complete completed done pending received "
@@ -73,6 +73,9 @@ func sentenceStatus(text string) (status, clarity) {
 	words := wordsOf(text)
 	verb := slices.IndexFunc(words, func(word string) bool { return hasWord(sentVerbs+"succeeded ok ", word) })
 	s := statusOf(text, true)
+	if s == failed && strings.Contains(text, "发送成功") && !strings.Contains(text, "未发送") {
+		return failed, ambiguous // "sent successfully" beside a word of failure
+	}
 	if verb < 0 || s == unknown {
 		return s, clarityOf(words, s)
 	}
@@ -176,6 +179,7 @@ type rowOutcome struct {
 	success   *teller    // the status column, if it reports a send
 	reported  bool       // a sentence has a verb like "sent"
 	named     bool       // --acked names the status
+	diagnosed bool       // a failure is stated in a messaging client's terms
 }
 
 func (o *rowOutcome) add(t *teller, st *statement) {
@@ -183,7 +187,7 @@ func (o *rowOutcome) add(t *teller, st *statement) {
 		o.decider = st
 	}
 	o.status, o.said = max(o.status, st.status), o.said || st.status != listed
-	o.reported = o.reported || st.sent
+	o.reported, o.diagnosed = o.reported || st.sent, o.diagnosed || st.diagnosis
 	if t.role == roleStatus && !st.empty && (st.status == acked || st.status == listed) {
 		o.confirmed, o.success, o.named = o.confirmed || st.status == acked, t, st.named
 	}
@@ -192,7 +196,7 @@ func (o *rowOutcome) add(t *teller, st *statement) {
 // status returns the status of the current row, and sets its wording; unknown: it is no message.
 func (f *file) status() (status, error) {
 	var o rowOutcome
-	if f.wording, f.stated = nil, false; !f.side.isSent() {
+	if f.wording, f.stated, f.denied = nil, false, false; !f.side.isSent() {
 		o.status = received
 	}
 	for _, t := range f.tellers { // words come last
@@ -204,7 +208,9 @@ func (f *file) status() (status, error) {
 			continue
 		case st.status == received && f.twin != nil:
 			return received, nil
+		case st.status == unknown && st.arrival && f.resemblesID(f.idOf(f.t.Row)): // the other words are content
 		case st.status == unknown, st.status == received && f.side.isSent():
+			f.denied = f.denied || st.absence
 			if t.filters || f.twin != nil && !t.prose { // a commit, for example
 				o.silent = st
 			}
@@ -239,11 +245,18 @@ func (f *file) resolve(o *rowOutcome) status {
 		return assumed
 	case (o.status == failed || o.status == attempt) && (o.reported || placed) && !st.technical:
 		c = ambiguous // the row reports a send, and something else that may not concern it
-	case o.status == failed && o.success != nil, o.status == unknown && f.namedID && f.twin == nil:
+	case o.status == failed && o.success != nil:
+		c = ambiguous
+	case o.status == unknown && f.twin == nil && (f.namedID || f.resemblesID(f.idOf(f.t.Row))):
+		c = ambiguous // the line is about a message, in unknown words
+	case o.status == listed && o.reported && o.success == nil && f.t.Sentence != nil && len(f.cell(roleOffset)) == 0:
+		c = ambiguous // beside "sent successfully", "sent" may come from another code path
+	case o.status != listed && st.content && !o.diagnosed && (placed || f.of[roleOffset] == nil):
 		c = ambiguous
 	}
 	if st.wording == nil || st.wording.clarity < c {
 		st.wording = f.side.wordingOf(st.text, c)
+		st.wording.content = st.content
 		if o.success != nil {
 			st.wording.success = string(f.t.Row[o.success.Index])
 		}

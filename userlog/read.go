@@ -37,6 +37,8 @@ type stats struct {
 	idLength     int      // of the latest id
 	wording      *wording // of the current row
 	stated       bool     // a column of the current row reports a send or a read
+	denied       bool     // the words of the current row report a missing message
+	denials      miss     // reads that may report a missing message
 	standIns     standIns
 	steps        map[string]*wording // caches stepOf
 	origins      map[string]*origin
@@ -181,7 +183,9 @@ func (f *file) add(s status) (err error) {
 		return nil
 	}
 	if r.wording = f.wording; s == received {
-		r.wording = f.stepOf()
+		if r.wording = f.stepOf(); f.deniesRead() {
+			f.denials.add(r.line)
+		}
 	} else if s == assumed {
 		r.status = acked
 		f.assumed++

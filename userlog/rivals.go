@@ -194,7 +194,7 @@ func (c *check) otherIDs() (all []alternative) {
 	})
 	for _, p := range pairs {
 		a := alternative{reading: c.reading, weigh: func(other *check) support { return c.weighID(other, p[1]) }}
-		a.sentID, a.readID = p[0].Name, p[1].Name
+		a.sentID, a.readID, a.qualifier = p[0].Name, p[1].Name, ""
 		a.rejected = append(slices.Clip(c.rejected), [2]string{c.sent.profiles[0].Name, c.read.profiles[0].Name})
 		a.condition = fmt.Sprintf("%q identifies a message", a.readID)
 		a.remedy = fmt.Sprintf("Choose with %s or with %s", idFlags(c.sent.profiles[0].Name, c.read.profiles[0].Name), idFlags(a.sentID, a.readID))
@@ -205,6 +205,33 @@ func (c *check) otherIDs() (all []alternative) {
 		a := alternative{reading: c.reading, weigh: always(plausible), condition: fmt.Sprintf("several messages have the same %q", name)}
 		a.counted = true
 		a.remedy = fmt.Sprintf("If they do, use --sent-columns %s; if not, --sent-columns %s", shellWord("value="+name), shellWord("id="+name))
+		all = append(all, a)
+	}
+	return all
+}
+
+// otherEvents proposes that a repeated id names an entity, such as an order, whose messages differ
+// in their type or version.
+func (c *check) otherEvents() (all []alternative) {
+	sent, read := c.sent.first, c.read.first
+	if c.twice == 0 || read == nil || len(sent.id) != 1 || len(read.id) != 1 || c.sent.spec.names[roleID] != "" {
+		return nil
+	}
+	for _, x := range sent.t.Columns {
+		y := read.find(x.Label)
+		if !among(eventKinds, x.Label) || y == nil || sent.taken(x) || read.taken(y) || len(sent.distinct(x)) == 0 || len(read.distinct(y)) == 0 {
+			continue
+		}
+		id := sent.id[0].Name + "+" + x.Name
+		a := alternative{reading: c.reading, condition: fmt.Sprintf("%q identifies a message", id), remedy: "Name the id with --columns id=NAME"}
+		a.qualifier = x.Label
+		a.weigh = func(other *check) support {
+			complete := other.sent.rows == c.sent.rows && other.read.rows == c.read.rows
+			if complete && other.result.Acknowledged > c.result.Acknowledged && other.matches >= c.matches {
+				return proven
+			}
+			return refuted
+		}
 		all = append(all, a)
 	}
 	return all

@@ -32,7 +32,7 @@ const (
 
 // Words in lower case, between spaces. Words that contain one of failures have failed.
 const (
-	listedWords   = " sent send sends produce produced producer publish published publisher put write written wrote out tx enqueue enqueued s p w "
+	listedWords   = " sent resent republished send sends produce produced producer publish published publisher put write written wrote out tx enqueue enqueued s p w "
 	attemptWords  = " sending invoke invoked pending attempt attempted queued inflight start started try trying producing publishing "
 	ackedWords    = " ok okay ack acks acked acknowledged success successful successfully succeeded true yes y t confirm confirmed delivered persisted committed stored done accepted complete completed "
 	failedWords   = " false no not n f nok ko err nack nacked unacked unconfirmed unacknowledged timed unknown info weak lost dropped aborted cancelled canceled expired retry retrying retried possibly maybe doubt indeterminate ambiguous returned disconnected cannot unable unsent skipped skipping "
@@ -142,6 +142,7 @@ type teller struct {
 	seen     map[string]*statement
 	fails    bool // it has a known word for a failure, so it overrules an error column
 	outcomes bool // see reportsOutcomes
+	content  bool // see mayBeContent
 	buffer   []byte
 }
 
@@ -158,6 +159,10 @@ type statement struct {
 	sent      bool     // it has a verb like "sent"
 	past      bool     // it begins like "after a timeout"
 	technical bool     // it is about the send, not about the content
+	content   bool     // its column may be a part of the message
+	diagnosis bool     // it is a failure in a messaging client's terms
+	arrival   bool     // in a consumer's log: see arrivalOf
+	absence   bool     // likewise
 	wording   *wording // nil until it decides a row
 }
 
@@ -197,6 +202,7 @@ func (t *teller) interpret(cell []byte, opts *Options) *statement {
 	}
 	switch {
 	case t.reads:
+		st.arrival, st.absence = arrivalOf(st.text)
 	case isListed(opts.Unacked, st.text, t.prose):
 		st.status, st.named = failed, true
 	case isListed(opts.Acked, st.text, t.prose):
@@ -215,6 +221,7 @@ func (t *teller) interpret(cell []byte, opts *Options) *statement {
 		st.sent = st.status == listed && !st.empty && (t.role == roleTime || reportsSend(st.text))
 	}
 	st.technical = t.outcomes || !t.prose && st.clarity == certain || isTechnical(st.text)
+	st.content, st.diagnosis = t.content && opts.Acked == nil, st.status == failed && isTechnical(st.text)
 	return st
 }
 

@@ -1,7 +1,9 @@
 package userlog
 
 import (
+	"bytes"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/userlog/internal/table"
 )
@@ -50,7 +52,9 @@ func (f *file) firstCell(columns []*table.Column) []byte {
 func (f *file) resemblesID(word []byte) bool {
 	return len(word) > 0 && !isNumber(word) && slices.ContainsFunc(f.t.Sample[:min(len(f.t.Sample), 100)], func(row []string) bool {
 		id := table.Cell(row, f.id[0])
-		return len(id) == len(word) && id[0] == word[0]
+		const digits = "0123456789" // a counter gets longer
+		return id != "" && id[0] == word[0] &&
+			(len(id) == len(word) || strings.TrimRight(id, digits) == string(bytes.TrimRight(word, digits)))
 	})
 }
 
@@ -65,6 +69,11 @@ func (f *file) substitute() (id []byte, isMessage bool) {
 	if word := f.firstCell(f.standIns.words); id == nil && f.resemblesID(word) {
 		id = word
 	}
+	if id == nil && isNull(key) {
+		if key = f.tombstoneKey(); len(key) > 0 {
+			return slices.Concat(key, []byte(" (no value)")), true
+		}
+	}
 	if id == nil && !isNull(key) {
 		id = slices.Concat(key, []byte(" (no value)"))
 	}
@@ -73,6 +82,25 @@ func (f *file) substitute() (id []byte, isMessage bool) {
 		return id, placed || id != nil || len(f.tellers) == 0 && f.firstCell(f.t.Columns) != nil || f.stated
 	}
 	return id, placed || f.stated && id != nil
+}
+
+// tombstoneKey returns the key of a row like "key:null", in a dump of unlabelled keys and JSON values.
+func (f *file) tombstoneKey() []byte {
+	payload := f.id[0].Parent
+	for payload != nil && payload.Parent != nil {
+		payload = payload.Parent
+	}
+	switch {
+	case payload == nil:
+	case f.t.Sentence != nil:
+		key, ok := bytes.CutSuffix(f.t.Row[f.t.Sentence.Index], []byte("null"))
+		if key = bytes.TrimRight(key, " :|,-"); ok && !slices.Contains(key, ' ') {
+			return key
+		}
+	case payload.Label == "" && payload.Index > 0 && isNull(f.t.Row[payload.Index]):
+		return f.t.Row[payload.Index-1]
+	}
+	return nil
 }
 
 // otherRecords proposes to match the records without an id by their substitutes.

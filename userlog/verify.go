@@ -19,6 +19,7 @@ import (
 // reading overrides guesses. The zero value overrides none.
 type reading struct {
 	sentID, readID string            // column names
+	qualifier      string            // a column that is joined to the id; empty: none
 	rejected       [][2]string       // earlier values of sentID and readID
 	outcomes       map[string]status // by wording
 	steps          map[string]bool   // wordings logged once per delivery; nil: each line is a delivery
@@ -79,7 +80,7 @@ func verify(ctx context.Context, opts Options, in *inputs) (*Result, error) {
 	}
 	// Each stage relies on the guesses that the earlier ones have settled.
 	for _, stage := range []func(*check) []alternative{
-		(*check).otherSteps, (*check).otherIDs, (*check).otherSteps,
+		(*check).otherSteps, (*check).otherEvents, (*check).otherIDs, (*check).otherSteps,
 		(*check).otherRecords, (*check).otherSends, (*check).otherOutcomes,
 	} {
 		// A reading that replaces another is verified in turn. No stage proposes a reading twice.
@@ -151,6 +152,12 @@ func (c *check) noteUnchecked() {
 		if f.unchecked.count > 0 {
 			unknown("%s: records without %s are unchecked (%d, the first at line %d). Name a column that all have with --columns id=NAME.",
 				f.name(), f.id[0].Name, f.unchecked.count, f.unchecked.line)
+		}
+	}
+	for _, f := range c.read.files {
+		if f.denials.count > 0 {
+			unknown("%s: some lines may list messages that were not received (%d, the first at line %d). "+
+				"Remove them, or count them as reads with --read-columns event=.", f.name(), f.denials.count, f.denials.line)
 		}
 	}
 	if c.overwritten > 0 {

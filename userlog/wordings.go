@@ -17,6 +17,7 @@ type wording struct {
 	success string // the status beside an error with this text; empty: none
 	index   uint8
 	clarity clarity
+	content bool // its column may be a part of the message
 	ignored bool // its lines were not taken as sends
 
 	// Sent side: lines whose message has a more conclusive line, and the others by their fate.
@@ -117,10 +118,13 @@ func outcomeAlternative(r reading, wordings []*wording) alternative {
 		texts, successes = append(texts, w.text), append(successes, cmp.Or(w.success, w.text))
 	}
 	list := shellWord(strings.Join(texts, ","))
+	accept := "include " + shellWord(strings.Join(slices.Compact(successes), ",")) + " in --acked"
+	if !slices.ContainsFunc(wordings, func(w *wording) bool { return !w.content }) {
+		accept = "use --columns status=,error="
+	}
 	return alternative{
 		reading: r, weigh: always(plausible), condition: "the lines with " + list + " are acknowledged sends",
-		remedy: "If they are, include " + shellWord(strings.Join(slices.Compact(successes), ",")) +
-			" in --acked; if not, use --unacked " + list,
+		remedy: "If they are, " + accept + "; if not, use --unacked " + list,
 	}
 }
 

@@ -109,7 +109,7 @@ func (n *noise) continues(whole, line []byte) bool {
 func (t *Table) skip(line []byte) {
 	known := t.noise.is(line)
 	line = trim(line)
-	resembles := !known && (contains(line, `{"`) || !contains(line, " ") && hasDigit(string(line)) ||
+	resembles := !known && (contains(line, `{"`) || !contains(line, " ") && hasDigit(string(line)) || string(line) == "null" ||
 		t.layout.IsSentence != nil && t.layout.IsSentence(string(line)) && !t.noise.total.Match(line))
 	if resembles {
 		t.skipUnparsed()
