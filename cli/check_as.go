@@ -123,6 +123,7 @@ func (a *app) readForeign(path string, notOwn error) (*jepsen.History, error) {
 	var atLine *histories.LineError
 	switch {
 	case err == nil:
+		completePolls(h, path)
 		return h, nil
 	case notOwn != nil && (!errors.As(err, &atLine) || atLine.Line == 1 && !errors.Is(notOwn, histories.ErrForeign)):
 		return nil, notOwn
@@ -135,6 +136,22 @@ func (a *app) readForeign(path string, notOwn error) (*jepsen.History, error) {
 		}
 	}
 	return nil, fmt.Errorf("%s: %w", path, err)
+}
+
+// completePolls takes missing poll results from the history.txt next to a history.edn.
+func completePolls(h *jepsen.History, path string) {
+	if h.Abridged || !h.LacksPollResults() {
+		return
+	}
+	note := "Maelstrom records the results of final polls only in history.txt: check that file, or the run's directory"
+	twin := filepath.Join(filepath.Dir(path), "history.txt")
+	if strings.HasPrefix(filepath.Base(path), "history.edn") {
+		data, _ := os.ReadFile(twin) // an unreadable file is no history, and the results stay unknown
+		if text, err := jepsen.Read(data); err == nil && h.CopyPollResults(text) > 0 {
+			note = "missing poll results were taken from " + twin + ", which has the same ops"
+		}
+	}
+	h.Notes = append(h.Notes, note)
 }
 
 func asResultOf(h *jepsen.History, res *models.Result) asResult {

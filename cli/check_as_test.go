@@ -109,6 +109,23 @@ func TestExportIsJudgedLikeItsRun(t *testing.T) {
 	}
 }
 
+func TestCheckAsTakesPollResultsFromTheTextHistory(t *testing.T) {
+	const edn = `{:process 0 :type :invoke :f :send :value [[:send 7 1]]}
+{:process 0 :type :ok :f :send :value [[:send 7 [0 1]]]}
+{:process 0 :type :invoke :f :poll :value [[:poll]]}
+{:process 0 :type :ok :f :poll :value [[:poll]]}
+`
+	const head = "0 :invoke :send [[:send 7 1]]\n0 :ok :send [[:send 7 [0 1]]]\n0 :invoke :poll [[:poll]]\n0 :ok :poll "
+	const read, lost = head + "[[:poll {7 [[0 1]]}]]\n", head + "[[:poll {}]]\n"
+	otherRun := strings.Replace(read, "[0 1]", "[5 1]", 1)
+	for text, exit := range map[string]int{read: 0, lost: 3, otherRun: 2, "": 2} {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "history.edn"), []byte(edn), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "history.txt"), []byte(text), 0o600))
+		require.Equal(t, exit, runCLI(t, "check", dir).code, text)
+	}
+}
+
 func TestExportCSV(t *testing.T) {
 	dir := filepath.Join("..", "histories", "corpus", "runs", "power-async")
 	rows, err := csv.NewReader(strings.NewReader(runCLI(t, "export", dir, "--format", "csv", "--polls").stdout)).ReadAll()
@@ -141,6 +158,21 @@ func TestExportCSV(t *testing.T) {
 	require.Contains(t, remade.stderr, "left out")
 	require.LessOrEqual(t, strings.Count(remade.stdout, ",ok,"), strings.Count(remade.stdout, ",read,"), "what was deleted does not look lost")
 	require.Contains(t, runCLI(t, "export", dir, "--format", "xml").stderr, "want edn or csv")
+}
+
+func TestExportCSVKeepsTopicsAsText(t *testing.T) {
+	h, err := experiment.ReadHistory(filepath.Join("..", "histories", "corpus", "runs", "quiet"))
+	require.NoError(t, err)
+	for topic, want := range map[string]string{"=1+1": "'=1+1", "-a": "'-a", "\t@a": "'\t@a", "'-a": "''-a", "a-b": "a-b"} {
+		for i := range h {
+			h[i].Topic = topic
+		}
+		var out bytes.Buffer
+		require.NoError(t, writeCSV(&out, recorded.Of(h), time.Time{}, false))
+		rows, err := csv.NewReader(&out).ReadAll()
+		require.NoError(t, err)
+		require.Equal(t, want, rows[1][4])
+	}
 }
 
 // What retention has removed looks lost in neither export.

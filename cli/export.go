@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -97,7 +98,7 @@ func writeCSV(w io.Writer, run *recorded.Run, start time.Time, polls bool) error
 			}
 			_ = out.Write([]string{
 				start.Add(time.Duration(op.Time)).Format("2006-01-02T15:04:05.000000000Z07:00"), event, strconv.FormatInt(m.Value, 10), status,
-				invoke.Topic, strconv.Itoa(int(invoke.Part)), offset, key, who[0], who[1], who[2],
+				spreadsheetText(invoke.Topic), strconv.Itoa(int(invoke.Part)), offset, key, who[0], who[1], who[2],
 			})
 		}
 		process := "process-" + strconv.Itoa(op.Process)
@@ -115,6 +116,15 @@ func writeCSV(w io.Writer, run *recorded.Run, start time.Time, polls bool) error
 	}
 	out.Flush()
 	return out.Error()
+}
+
+// spreadsheetText prefixes an apostrophe to text that a spreadsheet would evaluate as a formula.
+// Text that starts with an apostrophe gets one too, so that different names stay different.
+func spreadsheetText(s string) string {
+	if strings.IndexAny(strings.TrimSpace(s), "=+-@＝＋－＠'") == 0 {
+		return "'" + s
+	}
+	return s
 }
 
 // removed reports whether a message of a partition is gone for a reason: it is below the start of

@@ -39,7 +39,7 @@ func choose(h *jepsen.History, opts Options) (model, error) {
 			return model{}, fmt.Errorf("several models fit: choose one with --as %s", text.Or(fit))
 		}
 	}
-	if opts.Initial != "" && !strings.HasSuffix(name, "register") && name != "counter" && name != "bank" {
+	if opts.Initial != "" && !strings.HasSuffix(name, "register") && !strings.HasSuffix(name, "counter") && name != "bank" {
 		return model{}, fmt.Errorf("the model %s begins empty: leave --initial out", name)
 	}
 	return all()[slices.Index(Names(), name)], nil
@@ -130,6 +130,8 @@ func fitting(h *jepsen.History) (names []string) {
 			fits = !s.numbers && !s.maps && (adds || s.lists) && !s.readOnce // then set says all
 		case "counter":
 			fits = !s.lists && !s.maps && adds
+		case eventualCounter:
+			fits = false // weaker than counter, so never inferred
 		case "bank":
 			fits = !s.lists && !s.numbers && (s.maps || slices.Contains(fs, "transfer"))
 		}

@@ -45,6 +45,8 @@ type partition struct {
 	// idle is the last poll that could have returned messages of it, and did not. It shows the end
 	// unless a later poll got further.
 	idle *op
+	// unrecorded is the last return of a poll that may have read it and has no recorded result.
+	unrecorded int
 	// final began the last complete final read, and start is the first offset that was not removed.
 	final   *op
 	start   int64
@@ -280,7 +282,7 @@ func (l *logs) late(v jepsen.Value) bool {
 
 // losses judges the messages that should be there in the end.
 func (l *logs) losses(p *partition) {
-	var unread []*message
+	var unread, unrecorded []*message
 	unsure := false // polls that jump do not show that a message stayed
 	for _, m := range p.messages {
 		if m.send == nil || p.deleted != nil || m.inFinal || m.removed(p.start) {
@@ -292,6 +294,8 @@ func (l *logs) losses(p *partition) {
 		case !acked:
 		case len(m.places) > 0:
 			unsure = unsure || p.exact && p.final == nil
+		case m.send.Call < p.unrecorded:
+			unrecorded = append(unrecorded, m)
 		case !p.exact && m.offset != histories.Unset && m.offset <= p.highest.offset:
 			m.lost = true
 			l.found(checker.LostWrite, m.value, []*op{m.send, p.highest.by}, "%s was acknowledged at offset %d (%s), and nobody read it, though %s read offset %d",
@@ -305,6 +309,10 @@ func (l *logs) losses(p *partition) {
 		default:
 			unread = append(unread, m)
 		}
+	}
+	if len(unrecorded) > 0 {
+		l.undecided("only a poll with no recorded result can have read %d of the acknowledged messages, first %s (%s)",
+			len(unrecorded), unrecorded[0].value, unrecorded[0].send)
 	}
 	if len(unread) > 0 {
 		l.undecided("the polls end before %d of the acknowledged messages, the first of which is %s (%s)", len(unread), unread[0].value, unread[0].send)

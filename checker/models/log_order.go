@@ -49,6 +49,10 @@ func (l *logs) consumers(ops []*op) {
 			}
 		case !isOK(o):
 			clear(c.last) // the client may have got further than the history shows
+		case !hasPollResult(o): // Maelstrom records its final polls this way
+			clear(c.last)
+			l.count(1, "successful polls with no recorded result, which may have returned any messages: %d")
+			l.markUnrecorded(c, o)
 		case l.poll(c, o):
 			idle = o
 		}
@@ -63,6 +67,23 @@ func (l *logs) consumers(ops []*op) {
 	}
 }
 
+// hasPollResult reports whether a poll's completion says what it returned, even if that is nothing.
+func hasPollResult(o *op) bool {
+	_, result, ok := lastOf(slices.Collect(o.Out.Items())).Pair()
+	return ok && result.IsMap()
+}
+
+// markUnrecorded notes a poll without a recorded result in the partitions that it may have read.
+func (l *logs) markUnrecorded(c *consumer, o *op) {
+	keys := c.keys
+	if keys == nil {
+		keys = l.partitions
+	}
+	for _, p := range keys {
+		p.unrecorded = max(p.unrecorded, o.Return)
+	}
+}
+
 func assigns(o *op) bool { return o.F == "assign" || o.F == "subscribe" }
 
 // assign changes the partitions of a consumer. It keeps its position in those that it had.
@@ -74,7 +95,7 @@ func (l *logs) assign(c *consumer, o *op) {
 	for key := range o.In.Items() {
 		c.keys = append(c.keys, l.partition(key))
 	}
-	anew := c.subscribed || o.F == "subscribe" || !isOK(o) || o.More.Get("seek-to-beginning?") == "true"
+	anew := l.lenient || c.subscribed || o.F == "subscribe" || !isOK(o) || o.More.Get("seek-to-beginning?") == "true"
 	maps.DeleteFunc(c.last, func(p *partition, _ record) bool { return anew || !slices.Contains(c.keys, p) })
 	c.subscribed = o.F == "subscribe"
 }
@@ -91,7 +112,7 @@ func moved(log jepsen.Value) bool {
 
 // poll judges the order of what a poll returned. It reports whether the poll found nothing.
 func (l *logs) poll(c *consumer, o *op) bool {
-	batches, rebalanced := l.polled[o], moved(o.More.Get("rebalance-log"))
+	batches, rebalanced := l.polled[o], moved(o.More.Get("rebalance-log")) || l.lenient && c.subscribed
 	from, exact := o.More.Get("from").Int()
 	end, stated := o.More.Get("end").Int()
 	if c.subscribed || rebalanced {

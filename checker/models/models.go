@@ -93,6 +93,7 @@ func all() []model {
 		{"linearizable-set", sets, (*judge).linearizableSet, true},
 		{"unique-ids", "generate", (*judge).uniqueIDs, false},
 		{"counter", reads + "add", (*judge).counter, false},
+		{eventualCounter, reads + "add", (*judge).counter, false},
 		{"bank", reads + "transfer", (*judge).bank, false},
 	}
 }
@@ -124,6 +125,12 @@ type judge struct {
 	key     jepsen.Value // that is being judged; empty: the history has none
 	hard    []func()     // long searches, which must not take the time of the other keys
 	tallies []tally
+
+	// See assumptions.go.
+	assumedStarts []jepsen.Value // initial values of registers that the verdict may depend on
+	initialNote   string         // the assumed initial value of a counter or a bank
+	excludedStart jepsen.Value   // an initial value that this check does not assume
+	lenient       bool           // ops may have had fields that the file omits
 }
 
 // tally is a note about a number of things.
@@ -139,15 +146,33 @@ func Check(ctx context.Context, h *jepsen.History, opts Options) (*Result, error
 	if err != nil {
 		return nil, err
 	}
-	j := &judge{ctx: ctx, initial: opts.Initial, res: Result{Model: m.name}}
-	ops, err := j.opsOf(h, &m)
-	if err != nil {
+	j := &judge{ctx: ctx, initial: opts.Initial}
+	if err := j.run(h, &m, opts); err != nil {
 		return nil, err
+	}
+	j.noteInitialValue(h, &m, opts)
+	j.doubtAbridged(h, &m, opts)
+	if m.name == "queue" && len(j.res.Anomalies) > 0 {
+		opts.Model = "unordered-queue"
+		if res, err := Check(ctx, h, opts); err == nil && len(res.Anomalies) == 0 {
+			j.res.Notes = append(j.res.Notes, "queue is first in, first out; Jepsen's checker queue is --as unordered-queue, which finds no anomaly")
+		}
+	}
+	slices.SortStableFunc(j.res.Anomalies, func(a, b Anomaly) int { return a.Class.Weight() - b.Class.Weight() })
+	return &j.res, nil
+}
+
+// run checks each key of a history, and fills in the result.
+func (j *judge) run(h *jepsen.History, m *model, opts Options) error {
+	j.res.Model = m.name
+	ops, err := j.opsOf(h, m)
+	if err != nil {
+		return err
 	}
 	groups := [][]*op{ops}
 	if m.name != "log" {
 		if groups, err = byKey(ops, opts.Independent); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	for _, group := range groups {
@@ -155,7 +180,7 @@ func Check(ctx context.Context, h *jepsen.History, opts Options) (*Result, error
 			j.key, j.res.Keys = group[0].Key, len(groups)
 		}
 		if err := m.check(j, group); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	for _, search := range j.hard {
@@ -165,14 +190,7 @@ func Check(ctx context.Context, h *jepsen.History, opts Options) (*Result, error
 		j.res.Notes = append(j.res.Notes, fmt.Sprintf(t.format, t.n))
 	}
 	j.exercised(ops)
-	if m.name == "queue" && len(j.res.Anomalies) > 0 {
-		opts.Model = "unordered-queue"
-		if res, err := Check(ctx, h, opts); err == nil && len(res.Anomalies) == 0 {
-			j.res.Notes = append(j.res.Notes, "queue is first in, first out; Jepsen's checker queue is --as unordered-queue, which finds no anomaly")
-		}
-	}
-	slices.SortStableFunc(j.res.Anomalies, func(a, b Anomaly) int { return a.Class.Weight() - b.Class.Weight() })
-	return &j.res, nil
+	return nil
 }
 
 // exercised makes a history unknown if no op is ok. The exceptions are what the tests of Knossos
@@ -209,7 +227,7 @@ func (j *judge) opsOf(h *jepsen.History, m *model) ([]*op, error) {
 			j.count(1, "ops that are left out because the model has no function "+strings.ReplaceAll(o.F, "%", "%%")+": %d")
 		}
 	}
-	if other != nil && (len(ops) == 0 || !slices.Contains(fitting(h), m.name) && len(fitting(h)) > 0) {
+	if other != nil && (len(ops) == 0 || !slices.Contains(fitting(h), strings.TrimPrefix(m.name, "eventual-")) && len(fitting(h)) > 0) {
 		return nil, misfit(other, "the model %s has no function %s%s", m.name, other.F, instead(h))
 	}
 	respell(ops)

@@ -18,6 +18,9 @@ const (
 	NegativeBalance checker.Class = "negative-balance" // an account is overdrawn
 )
 
+// eventualCounter is the model of Maelstrom's g-counter and pn-counter: only final reads count.
+const eventualCounter = "eventual-counter"
+
 // uniqueIDs is Jepsen's checker unique-ids: no two ops return the same value.
 func (j *judge) uniqueIDs(ops []*op) error {
 	first := make(map[jepsen.Value]*op, len(ops))
@@ -66,11 +69,17 @@ func (j *judge) counter(ops []*op) error {
 	before := func(at int) *bound {
 		return &bounds[sort.Search(len(bounds)-1, func(i int) bool { return bounds[i+1].at > at })]
 	}
-	isFinal := func(o *op) bool { return o.F == "read" && isOK(o) && o.More.Get("final?") == "true" }
-	if !slices.ContainsFunc(ops, func(o *op) bool { return o.F == "read" && isOK(o) }) {
+	eventual := j.res.Model == eventualCounter
+	final := finalReads(ops, eventual || j.lenient)
+	switch first := slices.IndexFunc(ops, func(o *op) bool { return o.F == "read" && isOK(o) }); {
+	case eventual && len(final) == 0:
+		j.undecided("the counter has no final read: no process ends with a successful read after the last add")
+		return nil
+	case first < 0:
 		j.count(1, "counters that were never read, which pass as in Jepsen: %d")
+	case ops[first].Out != "0":
+		j.initialNote = "this verdict assumes that counters start at 0. State the initial value with --initial"
 	}
-	converges := slices.ContainsFunc(ops, isFinal)
 	for _, o := range ops {
 		if o.F != "read" || !isOK(o) {
 			continue
@@ -82,13 +91,38 @@ func (j *judge) counter(ops []*op) error {
 		call, ret := before(o.Call), before(o.Return)
 		switch least, most := call.certain[0]+ret.possible[0], call.certain[1]+ret.possible[1]; {
 		case least <= n && n <= most:
-		case converges && !isFinal(o):
-			j.count(1, "reads out of bounds that pass, because the history marks other reads as final: %d")
+		case len(final) > 0 && !final[o]:
+			j.count(1, "reads out of bounds that pass, because they are not final reads: %d")
 		default:
 			j.found(OutOfBounds, o.Out, []*op{call.op, o}, "%s read %s, but the adds before and beside it allow only %d to %d", o, o.Out, least, most)
 		}
 	}
 	return nil
+}
+
+// finalReads returns the successful reads that are marked as final. If there are none and infer is
+// set, it returns each process's last op that is a successful read after all adds.
+func finalReads(ops []*op, infer bool) map[*op]bool {
+	final, last, lastAdd := make(map[*op]bool), make(map[jepsen.Value]*op), 0
+	for _, o := range ops {
+		switch last[o.Process] = o; {
+		case o.F == "add" && isOK(o):
+			lastAdd = max(lastAdd, o.Return)
+		case o.F == "add":
+			lastAdd = max(lastAdd, o.Call)
+		case isOK(o) && o.More.Get("final?") == "true":
+			final[o] = true
+		}
+	}
+	if len(final) > 0 || !infer {
+		return final
+	}
+	for _, o := range last {
+		if o.F == "read" && isOK(o) && o.Call > lastAdd {
+			final[o] = true
+		}
+	}
+	return final
 }
 
 // boundsOf returns the bounds at the start, and after each call and return of an add.
@@ -140,6 +174,7 @@ func (j *judge) bank(ops []*op) error {
 		}
 		if j.initial == "" && first == nil {
 			first, want = o, total
+			j.initialNote = "this verdict assumes that the first read has the correct total. State the total with --initial"
 		}
 		if total != want {
 			j.found(WrongTotal, "", []*op{first, o}, "%s read a total of %d, and not %d", o, total, want)

@@ -27,7 +27,7 @@ func showValue(state string) string {
 // register judges reads, writes and compare-and-sets. As in Knossos, a read of nil is always legal,
 // unless nil is given as the initial value.
 func (j *judge) register(all []*op) error {
-	starts := []jepsen.Value{"0", jepsen.Nil}
+	starts := slices.DeleteFunc([]jepsen.Value{"0", jepsen.Nil}, func(v jepsen.Value) bool { return v == j.excludedStart })
 	if j.initial != "" {
 		starts = []jepsen.Value{j.initial}
 	}
@@ -59,6 +59,9 @@ func (j *judge) register(all []*op) error {
 	}
 	sound := true
 	for _, o := range ops {
+		if v := expected(o); o.Call < written && slices.Contains(starts, v) {
+			j.assumeStart(v)
+		}
 		if o.F == "read" && !slices.Contains(starts, o.Out) && j.fromNowhere(o.Out, o, sources[o.Out]) {
 			sound = false
 		}
@@ -84,6 +87,15 @@ func change(o *op) (from, to jepsen.Value, ok bool) {
 	return "", o.In, true
 }
 
+// expected returns the value that an op needs the register to hold. It is empty for a write.
+func expected(o *op) jepsen.Value {
+	if o.F == "read" {
+		return o.Out
+	}
+	from, _, _ := change(o)
+	return from
+}
+
 func registerMachine(ops []*op, starts []jepsen.Value) *machine {
 	m := &machine{show: showValue, steps: make([]step, 0, len(ops))}
 	asked := make(map[jepsen.Value]bool)
@@ -91,11 +103,7 @@ func registerMachine(ops []*op, starts []jepsen.Value) *machine {
 		m.starts = append(m.starts, string(v))
 	}
 	for _, o := range ops {
-		if from, _, _ := change(o); o.F == "read" {
-			asked[o.Out] = true
-		} else {
-			asked[from] = true
-		}
+		asked[expected(o)] = true
 	}
 	const fewOps = 1000 // so few that an explanation may as well name every value
 	for _, o := range ops {
@@ -303,9 +311,12 @@ func (j *judge) multiRegister(ops []*op) error {
 			return strings.Join(values, "\n"), true
 		}})
 	}
-	start := make([]string, len(names))
+	start, assumed := make([]string, len(names)), jepsen.Value("0")
+	if assumed == j.excludedStart {
+		assumed = jepsen.Nil
+	}
 	for i, name := range names {
-		if start[i] = string(cmp.Or(j.initial, "0")); j.initial.IsMap() {
+		if start[i] = string(cmp.Or(j.initial, assumed)); j.initial.IsMap() {
 			start[i] = string(cmp.Or(j.initial.Get(name), jepsen.Nil))
 		}
 	}
@@ -336,6 +347,9 @@ func (j *judge) accesses(steps jepsen.Value, answered bool, names *[]string) (al
 			*names = append(*names, parts[1].Text())
 		}
 		a := access{f[0] == 'w', slices.Index(*names, parts[1].Text()), string(parts[2])}
+		if !a.writes && parts[2] == "0" {
+			j.assumeStart(parts[2])
+		}
 		if a.writes || answered && (parts[2] != jepsen.Nil || j.initial == jepsen.Nil) {
 			all = append(all, a)
 		}

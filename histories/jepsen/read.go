@@ -75,6 +75,8 @@ type History struct {
 	Ops     []Op     // in the order of their calls
 	Nemesis int      // how many ops of the nemesis were left out
 	Notes   []string // what was odd about the file
+	// Abridged is set for the text formats, which omit the fields of Op.More.
+	Abridged bool
 }
 
 // event is an invocation or a completion.
@@ -300,7 +302,7 @@ func (r *reader) word(spelling []byte) Value {
 // lines reads Jepsen's log or history.txt. An op is a process, a type, a function, a value and
 // perhaps an error. In the log it follows a logger's prefix, and other lines are between the ops.
 func (r *reader) lines() error {
-	r.h.Format = "Jepsen's log"
+	r.h.Format, r.h.Abridged = "Jepsen's log", true
 	prefix := regexp.MustCompile(`jepsen\.(util|print|generator\.interpreter)(:| -)? `)
 	if bytes.Contains(r.data, []byte("\x1b[")) { // the colours of a terminal
 		r.data = regexp.MustCompile("\x1b\\[[0-9;]*m").ReplaceAll(r.data, nil)

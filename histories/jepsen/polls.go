@@ -1,0 +1,35 @@
+package jepsen
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/histories"
+)
+
+func lacksPollResult(op *Op) bool {
+	return op.F == "poll" && op.Type == histories.OK && op.Out == op.In
+}
+
+// LacksPollResults reports whether a successful poll has no recorded result. Maelstrom writes the
+// results of its final polls to history.txt, but not to history.edn.
+func (h *History) LacksPollResults() bool {
+	return slices.ContainsFunc(h.Ops, func(op Op) bool { return lacksPollResult(&op) })
+}
+
+// CopyPollResults fills in missing poll results from another record of the same run, and returns
+// their number. It copies nothing unless the histories agree in every other respect.
+func (h *History) CopyPollResults(other *History) (copied int) {
+	if !slices.EqualFunc(h.Ops, other.Ops, func(a, b Op) bool {
+		return a.F == b.F && a.Process == b.Process && a.Type == b.Type && a.Call == b.Call && a.Return == b.Return &&
+			a.In == b.In && (a.Out == b.Out || lacksPollResult(&a))
+	}) {
+		return 0
+	}
+	for i := range h.Ops {
+		if h.Ops[i].Out != other.Ops[i].Out {
+			h.Ops[i].Out = other.Ops[i].Out
+			copied++
+		}
+	}
+	return copied
+}
