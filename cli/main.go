@@ -201,7 +201,7 @@ Exit codes:
 	root.SetIn(a.stdin)
 	root.SetFlagErrorFunc(flagError)
 	root.SetHelpFunc(help)
-	root.AddCommand(a.runCommand(), a.matrixCommand(), a.contractCommand(), a.compareCommand(), a.fixedCommand(), a.findingsCommand(), a.bisectCommand(), a.replayCommand(), a.shrinkCommand(), a.checkCommand(), a.showCommand(), a.serveCommand(), a.exportCommand(), a.corpusCommand(), a.clusterCommand(), a.nodeCommand(), a.adminCommand(), a.listCommand(), a.explainCommand(),
+	root.AddCommand(a.runCommand(), a.matrixCommand(), a.withAudit(a.contractCommand()), a.compareCommand(), a.fixedCommand(), a.findingsCommand(), a.bisectCommand(), a.replayCommand(), a.shrinkCommand(), a.checkCommand(), a.showCommand(), a.serveCommand(), a.exportCommand(), a.corpusCommand(), a.clusterCommand(), a.nodeCommand(), a.adminCommand(), a.listCommand(), a.explainCommand(),
 		a.cleanCommand(), a.benchCommand(), a.versionCommand(), a.agentCommand())
 	a.rename(root)
 	return root

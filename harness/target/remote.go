@@ -26,8 +26,8 @@ type Remote struct {
 	Dial       DialFunc
 }
 
-// Attached is a target's access to a cluster that runs already. Only Observe and Settings are
-// optional.
+// Attached is a target's access to a cluster that runs already. Only Observe, Settings and Audit
+// are optional.
 //
 // A run calls Inspect and Prepare, and then uses Open and Survey concurrently. Remove may be called
 // instead of all that, by another process, and with a Config that has only its mode.
@@ -48,6 +48,9 @@ type Attached struct {
 	// Settings reads the current values of the topic's settings among Found.Options, and omits those
 	// that it may not read. It is called after Prepare, and its values replace those from Inspect.
 	Settings func(ctx context.Context) (map[string]string, error)
+	// Audit reports what the named topics can lose, or all topics if none is named. It is called
+	// instead of a run, and must not create or change anything.
+	Audit func(ctx context.Context, topics []string) (*Audit, error)
 	// Remove deletes the topic. That it does not exist is no error. It is never called for the user's.
 	Remove func(ctx context.Context) error
 	// Close releases the connections.

@@ -70,6 +70,7 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 		Inspect: func(ctx context.Context) (target.Found, error) { return a.inspect(ctx, p) },
 		Prepare: a.prepare, Survey: a.survey, Observe: a.ObservePartitions, Remove: a.remove,
 		Settings: a.readTopicSettings,
+		Audit:    func(ctx context.Context, topics []string) (*target.Audit, error) { return a.audit(ctx, p, topics) },
 		Open:     func(ctx context.Context, process int) (harness.Client, error) { return a.open(ctx, process, r.Dial) },
 		Close: func() {
 			if _ = a.close(); a.admin != nil { // it returns no error

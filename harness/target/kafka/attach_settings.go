@@ -80,7 +80,7 @@ func (a *attached) resolve(ctx context.Context, found *target.Found, reported ma
 	if err := a.resolveTopic(found, reported); err != nil {
 		return err
 	}
-	found.Options[optEligible], found.Sources[optEligible] = a.eligible(ctx)
+	found.Options[optEligible], found.Sources[optEligible] = readEligible(ctx, a.at(a.brokers[0]))
 	s, err := parse(target.Config{Nodes: len(found.Nodes), Options: found.Options})
 	if err != nil {
 		return err
@@ -101,11 +101,11 @@ func (a *attached) resolve(ctx context.Context, found *target.Found, reported ma
 	return nil
 }
 
-// eligible returns whether the cluster has eligible leader replicas, as the value of its option.
-func (a *attached) eligible(ctx context.Context) (string, histories.Source) {
+// readEligible returns whether the cluster has eligible leader replicas, as the value of its option.
+func readEligible(ctx context.Context, broker kmsg.Requestor) (string, histories.Source) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "assay", "1"
-	resp, err := req.RequestWith(ctx, a.at(a.brokers[0]))
+	resp, err := req.RequestWith(ctx, broker)
 	if err != nil {
 		return "0", histories.SourceAssumed // the weaker guarantee
 	}

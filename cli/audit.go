@@ -1,0 +1,160 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/text"
+)
+
+// withAudit adds --bootstrap to the contract command.
+func (a *app) withAudit(cmd *cobra.Command) *cobra.Command {
+	spec := experiment.Spec{Target: "kafka"}
+	var topics []string
+	fl, offline := cmd.Flags(), cmd.RunE
+	fl.StringSliceVar(&spec.Remote.Bootstrap, "bootstrap", nil, "audit the live Kafka cluster at `HOST:PORT`, read-only")
+	fl.StringVar(&spec.Remote.ClientConfig, "client-config", "", "with --bootstrap: `FILE` with TLS settings and credentials")
+	fl.StringSliceVar(&topics, "topic", nil, "with --bootstrap: audit only the topic `NAME`; may be repeated")
+	cmd.Example += "\n  assay contract --bootstrap localhost:9092"
+	cmd.RunE = func(cmd *cobra.Command, files []string) (err error) {
+		if fl.Changed("target") {
+			spec.Target, _ = fl.GetString("target") // contractCommand defines the flags read here
+		}
+		switch live := fl.Changed("bootstrap"); {
+		case !live && (fl.Changed("client-config") || fl.Changed("topic")):
+			return errors.New("--client-config and --topic need --bootstrap")
+		case !live:
+			return offline(cmd, files)
+		case len(files) > 0 || fl.Changed("nodes") || fl.Changed("mode") || strings.Contains(spec.Target, "@"):
+			return errors.New("--bootstrap reads the configuration from the cluster: omit files, --nodes, --mode and the version")
+		case fl.Changed("client-config") && spec.Remote.ClientConfig == "", fl.Changed("topic") && len(topics) == 0:
+			return errors.New("--client-config or --topic is empty: give a value, or omit the flag")
+		}
+		set, _ := fl.GetStringArray("set")
+		asJSON, _ := fl.GetBool("json")
+		if spec.Options, err = parseSet("set", set); err != nil {
+			return err
+		}
+		audit, err := a.catalog.Audit(cmd.Context(), spec, topics)
+		if err != nil {
+			return err
+		}
+		exit := 0
+		if len(audit.Groups) == 0 && len(audit.Unchecked) > 0 {
+			exit = judge.ExitUnknown
+		}
+		return a.answer(asJSON, audit, exit, func() error { return a.printf("%s", auditText(audit)) })
+	}
+	return cmd
+}
+
+func auditText(audit *target.Audit) string {
+	var b strings.Builder
+	checked := 0
+	for i := range audit.Groups {
+		checked += len(audit.Groups[i].Topics)
+	}
+	fmt.Fprintf(&b, "%s; %s checked, %d unchecked. The weakest come first.\n",
+		text.Count(audit.Brokers, "live broker"), text.Count(checked, "topic"), len(audit.Unchecked))
+	for i := range audit.Settings {
+		b.WriteString(labelled("setting", auditSetting(&audit.Settings[i])))
+	}
+	for _, note := range audit.Notes {
+		b.WriteString(labelled("note", note))
+	}
+	for i := range audit.Groups {
+		g := &audit.Groups[i]
+		fmt.Fprintf(&b, "\n%d. Which %s can %s lose?\n", i+1, g.Holds, text.Count(len(g.Topics), "topic"))
+		b.WriteString(auditRisks(g) + auditTopics(g.Topics))
+	}
+	if len(audit.Unchecked) > 0 {
+		b.WriteString("\nUnchecked: " + text.Count(len(audit.Unchecked), "topic") + "\n" + auditTopics(audit.Unchecked))
+	}
+	return strings.Map(func(r rune) rune { // names and values come from the cluster
+		if unicode.IsControl(r) && r != '\n' {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, b.String())
+}
+
+func auditRisks(g *target.AuditGroup) string {
+	var b strings.Builder
+	var safe []string
+	for i := range g.Risks {
+		r := &g.Risks[i]
+		if r.Loses == "" {
+			safe = append(safe, r.When)
+			continue
+		}
+		loses := r.Loses
+		if r.Doubtful {
+			loses = "perhaps " + loses
+		}
+		b.WriteString(labelled("at risk", r.When+": "+loses))
+		advice := "no setting rules this out"
+		if len(r.Change) > 0 {
+			advice = "change: " + text.And(r.Change)
+		}
+		b.WriteString(indented(12, advice))
+	}
+	answer := strings.Join(safe, "; ")
+	if len(safe) > 0 && len(g.Assumes) > 0 {
+		answer += " (assuming that " + text.And(g.Assumes) + ")"
+	}
+	return b.String() + labelled("no loss", answer)
+}
+
+// auditTopics lists topics. Those in the same state share an entry.
+func auditTopics(topics []target.AuditTopic) string {
+	var states []string
+	names := make(map[string][]string)
+	for i := range topics {
+		state := auditState(&topics[i])
+		if names[state] == nil {
+			states = append(states, state)
+		}
+		names[state] = append(names[state], topics[i].Name)
+	}
+	var b strings.Builder
+	for _, state := range states {
+		b.WriteString(labelled("topics", strings.Join(names[state], ", ")) + indented(12, state))
+	}
+	return b.String()
+}
+
+func auditState(t *target.AuditTopic) string {
+	parts := []string{t.Error}
+	if t.Partitions > 0 {
+		parts = append(parts, fmt.Sprintf("replication factor %d, smallest ISR %d", t.Replicas, t.ISR))
+	}
+	count := func(partitions []int32, state string) {
+		if len(partitions) > 0 {
+			parts = append(parts, text.Count(len(partitions), "partition")+" "+state)
+		}
+	}
+	count(t.Offline, "offline")
+	count(t.UnderMinISR, "below the minimum ISR")
+	count(t.UnderReplicated, "under-replicated")
+	for i := range t.Settings {
+		parts = append(parts, auditSetting(&t.Settings[i]))
+	}
+	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ", ")
+}
+
+func auditSetting(s *target.Setting) string {
+	source := cmp.Or(s.File, string(s.Source))
+	if s.Hint != "" {
+		source += "; " + s.Hint
+	}
+	return fmt.Sprintf("%s=%s (%s)", s.Name, s.Value, source)
+}

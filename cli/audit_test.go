@@ -1,0 +1,245 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/systems"
+)
+
+// fakeTopic has one partition, on the first brokers.
+type fakeTopic struct {
+	replicas, isr int
+	minISR        string // one digit for each broker
+	unclean       bool
+	denied        kmsg.Key // the request that is not authorized, if any
+}
+
+// readOnlyKafka has three brokers. It fails the test on any request that could change a cluster.
+type readOnlyKafka struct {
+	t         *testing.T
+	topics    map[string]fakeTopic
+	listeners []net.Listener
+	describes atomic.Int64
+}
+
+func startReadOnlyKafka(t *testing.T, topics map[string]fakeTopic) *readOnlyKafka {
+	k := &readOnlyKafka{t: t, topics: topics}
+	for range 3 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = l.Close() })
+		k.listeners = append(k.listeners, l)
+	}
+	for id, l := range k.listeners {
+		go func() {
+			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+				go k.serve(id, conn)
+			}
+		}()
+	}
+	return k
+}
+
+func (k *readOnlyKafka) serve(id int, conn net.Conn) {
+	defer conn.Close()
+	var size int32
+	for binary.Read(conn, binary.BigEndian, &size) == nil {
+		r := kbin.Reader{Src: make([]byte, size)}
+		if _, err := io.ReadFull(conn, r.Src); err != nil {
+			return
+		}
+		req := kmsg.RequestForKey(r.Int16())
+		req.SetVersion(r.Int16())
+		out := kbin.AppendInt32(nil, r.Int32())
+		if r.NullableString(); req.IsFlexible() {
+			kmsg.SkipTags(&r)
+			if req.Key() != kmsg.ApiVersions.Int16() {
+				out = append(out, 0)
+			}
+		}
+		assert.NoError(k.t, req.ReadFrom(r.Src))
+		_, _ = conn.Write(kbin.AppendBytes(nil, k.respond(id, req).AppendTo(out)))
+	}
+}
+
+func (k *readOnlyKafka) respond(id int, req kmsg.Request) kmsg.Response {
+	resp := req.ResponseKind()
+	switch resp := resp.(type) {
+	case *kmsg.ApiVersionsResponse:
+		for key := range int16(kmsg.MaxKey + 1) { // all of them, so that the client holds none back
+			if r := kmsg.RequestForKey(key); r != nil {
+				resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: key, MaxVersion: r.MaxVersion()})
+			}
+		}
+		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: "eligible.leader.replicas.version", MaxVersionLevel: 1}}
+	case *kmsg.MetadataResponse:
+		k.metadata(req.(*kmsg.MetadataRequest), resp)
+	case *kmsg.DescribeConfigsResponse:
+		k.describes.Add(1)
+		for _, r := range req.(*kmsg.DescribeConfigsRequest).Resources {
+			resp.Resources = append(resp.Resources, k.describe(id, r.ResourceName))
+		}
+	default:
+		k.t.Errorf("the audit sent %s", kmsg.NameForKey(req.Key()))
+	}
+	return resp
+}
+
+func (k *readOnlyKafka) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
+	assert.False(k.t, req.AllowAutoTopicCreation || req.Version < 4, "Metadata may create topics")
+	for id, l := range k.listeners {
+		port := int32(l.Addr().(*net.TCPAddr).Port)
+		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: int32(id), Host: "127.0.0.1", Port: port})
+	}
+	var names []string
+	if req.Topics == nil {
+		names = slices.Sorted(maps.Keys(k.topics))
+	}
+	for _, t := range req.Topics {
+		names = append(names, *t.Topic)
+	}
+	for _, name := range names {
+		out, ids := kmsg.MetadataResponseTopic{Topic: &name, IsInternal: strings.HasPrefix(name, "__")}, []int32{0, 1, 2}
+		switch t, ok := k.topics[name]; {
+		case !ok:
+			out.ErrorCode = kerr.UnknownTopicOrPartition.Code
+		case t.denied == kmsg.Metadata:
+			out.ErrorCode = kerr.TopicAuthorizationFailed.Code
+		default:
+			out.Partitions = []kmsg.MetadataResponseTopicPartition{{Replicas: ids[:t.replicas], ISR: ids[:t.isr]}}
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+}
+
+func (k *readOnlyKafka) describe(id int, name string) kmsg.DescribeConfigsResponseResource {
+	out, t := kmsg.DescribeConfigsResponseResource{ResourceName: name}, k.topics[name]
+	if t.denied == kmsg.DescribeConfigs {
+		out.ErrorCode = kerr.TopicAuthorizationFailed.Code
+		return out
+	}
+	for key, value := range map[string]string{
+		"min.insync.replicas": cmp.Or(t.minISR, "222")[id : id+1], "unclean.leader.election.enable": fmt.Sprint(t.unclean),
+		"flush.messages": "1000", "process.roles": "broker",
+	} {
+		out.Configs = append(out.Configs,
+			kmsg.DescribeConfigsResponseResourceConfig{Name: key, Value: &value, Source: kmsg.ConfigSourceStaticBrokerConfig})
+	}
+	return out
+}
+
+func (k *readOnlyKafka) run(args ...string) result {
+	var out, errOut bytes.Buffer
+	a := &app{catalog: systems.Catalog(), stdout: &out, stderr: &errOut}
+	code := a.guarded(k.t.Context(), append([]string{"contract", "--bootstrap", k.listeners[0].Addr().String()}, args...))
+	return result{code, out.String(), errOut.String()}
+}
+
+func (k *readOnlyKafka) audit(args ...string) (audit target.Audit) {
+	r := k.run(append(args, "--json")...)
+	require.Zero(k.t, r.code, r.stderr)
+	require.NoError(k.t, json.Unmarshal([]byte(r.stdout), &audit))
+	return audit
+}
+
+// firstLosses returns each group's topics, its first scenario with a loss, and the advice for it.
+func firstLosses(audit target.Audit) (all []string) {
+	for _, g := range audit.Groups {
+		var names []string
+		for _, t := range g.Topics {
+			names = append(names, t.Name)
+		}
+		r := g.Risks[slices.IndexFunc(g.Risks, func(r target.AuditRisk) bool { return r.Loses != "" })]
+		all = append(all, fmt.Sprint(names, " ", r.Accident, " ", r.Change))
+	}
+	return all
+}
+
+func TestAuditGroupsTopicsWeakestFirst(t *testing.T) {
+	k := startReadOnlyKafka(t, map[string]fakeTopic{
+		"safe":    {replicas: 3, isr: 3},
+		"lagging": {replicas: 3, isr: 2},
+		"alone":   {replicas: 3, isr: 1},
+		"single":  {replicas: 1, isr: 1},
+		"unclean": {replicas: 3, isr: 3, unclean: true},
+		"drifted": {replicas: 3, isr: 3, minISR: "221"},
+		"private": {replicas: 3, isr: 3, denied: kmsg.DescribeConfigs},
+		"secret":  {denied: kmsg.Metadata},
+	})
+	audit := k.audit()
+	require.Equal(t, []string{
+		"[single] leader-loses-disk [replication.factor=3]",
+		"[unclean] leader-dies [unclean.leader.election.enable=false]",
+		"[alone] leader-loses-disk [restore the ISR]",
+		"[drifted] leader-loses-disk [min.insync.replicas=2]",
+		"[lagging safe] leader-alone []",
+	}, firstLosses(audit))
+	require.Len(t, audit.Unchecked, 2)
+	shown := strings.Join(strings.Fields(k.run().stdout), " ")
+	for _, want := range []string{
+		"6 topics checked, 2 unchecked", "min.insync.replicas=1 (broker 2)", "assuming that producers use acks=all",
+		"smallest ISR 2, 1 partition under-replicated", "1 partition below the minimum ISR", "private not authorized",
+	} {
+		require.Contains(t, shown, want)
+	}
+}
+
+func TestAuditCreatesNoTopic(t *testing.T) {
+	r := startReadOnlyKafka(t, nil).run("--topic", "typo")
+	require.Equal(t, 2, r.code, r.stderr)
+	require.Contains(t, r.stdout, "does not exist")
+}
+
+func TestAuditUsesTheProducersAcks(t *testing.T) {
+	k := startReadOnlyKafka(t, map[string]fakeTopic{"orders": {replicas: 3, isr: 3}, "__consumer_offsets": {replicas: 3, isr: 3}})
+	file := filepath.Join(t.TempDir(), "client.properties")
+	require.NoError(t, os.WriteFile(file, []byte("\ufeffacks=1\r\n"), 0o600))
+	for _, flag := range []string{"--set=acks=1", "--client-config=" + file} {
+		audit := k.audit(flag)
+		require.Equal(t, "[orders] "+contract.LeaderDies+" [acks=all]", firstLosses(audit)[0])
+		require.Equal(t, "committed offsets", audit.Groups[1].Holds)
+		require.Empty(t, audit.Groups[1].Risks[0].Loses)
+	}
+	for flag, want := range map[string]string{
+		"--set=acks=2": "invalid acks", "--set=flush.messages=1": "only acks", "--nodes=3": "omit files", file: "omit files",
+		"--target=redis": "cannot audit", "--client-config=": "is empty",
+	} {
+		r := k.run(flag)
+		require.Equal(t, 1, r.code, flag)
+		require.Contains(t, r.stderr, want)
+	}
+}
+
+func TestAuditOfManyTopicsWithABrokerDown(t *testing.T) {
+	topics := make(map[string]fakeTopic)
+	for i := range 1000 {
+		topics[fmt.Sprint("t", i)] = fakeTopic{replicas: 3, isr: 3}
+	}
+	k := startReadOnlyKafka(t, topics)
+	require.NoError(t, k.listeners[2].Close())
+	group := k.audit().Groups[0]
+	require.Len(t, group.Topics, 1000)
+	require.Contains(t, group.Assumes, "unreachable brokers have the same defaults")
+	require.LessOrEqual(t, k.describes.Load(), int64(6))
+}

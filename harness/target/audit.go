@@ -1,0 +1,39 @@
+package target
+
+import "github.com/assay-project/assay/checker/contract"
+
+// Audit reports what the topics of a live cluster can lose. `assay contract --bootstrap` prints it.
+type Audit struct {
+	Brokers   int          `json:"brokers"`   // the live ones
+	Settings  []Setting    `json:"settings"`  // those that are not set per topic
+	Groups    []AuditGroup `json:"groups"`    // weakest first
+	Unchecked []AuditTopic `json:"unchecked"` // each has an Error
+	Notes     []string     `json:"notes"`
+}
+
+// AuditGroup is a set of topics that can lose the same data and need the same changes.
+type AuditGroup struct {
+	Holds   string       `json:"holds"` // the kind of data, such as "messages"
+	Risks   []AuditRisk  `json:"risks"`
+	Assumes []string     `json:"assumes"` // if one of these is false, more can be lost
+	Topics  []AuditTopic `json:"topics"`
+}
+
+// AuditRisk is the answer for one failure scenario.
+type AuditRisk struct {
+	contract.Risk
+	Change []string `json:"change,omitempty"` // together, these changes prevent the loss
+}
+
+// AuditTopic is the state of one topic. Replicas and ISR are the minimum over its partitions.
+type AuditTopic struct {
+	Name            string    `json:"name"`
+	Partitions      int       `json:"partitions"`
+	Replicas        int       `json:"replicas"`
+	ISR             int       `json:"isr"`
+	UnderReplicated []int32   `json:"under_replicated,omitempty"` // partitions with a replica outside the ISR
+	UnderMinISR     []int32   `json:"under_min_isr,omitempty"`    // partitions with too small an ISR for writes
+	Offline         []int32   `json:"offline,omitempty"`          // partitions without a leader
+	Settings        []Setting `json:"settings,omitempty"`
+	Error           string    `json:"error,omitempty"`
+}

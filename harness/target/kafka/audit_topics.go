@@ -1,0 +1,176 @@
+package kafka
+
+// This file derives each topic's effective settings from an audit's responses, and groups the topics.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/harness/target"
+)
+
+func (u *auditor) report() *target.Audit {
+	out := &target.Audit{
+		Brokers: len(u.brokers), Settings: []target.Setting{u.acks, u.eligible, u.roles},
+		Groups: []target.AuditGroup{}, Unchecked: []target.AuditTopic{}, Notes: u.notes(),
+	}
+	risks, index := make(map[durability][]target.AuditRisk), make(map[string]int)
+	for i := range u.metadata.Topics {
+		t := &u.metadata.Topics[i]
+		values, err := u.effective(t)
+		d := u.durabilityOf(t, values)
+		topic := topicState(t, d.minISR)
+		if err != nil {
+			topic.Error = err.Error()
+			out.Unchecked = append(out.Unchecked, topic)
+			continue
+		}
+		for _, key := range auditedKeys() {
+			topic.Settings = append(topic.Settings, values[key])
+		}
+		d.replicas, d.alone = topic.Replicas, topic.Replicas > 1 && topic.ISR <= 1
+		if risks[d] == nil {
+			risks[d] = d.advise()
+		}
+		group := target.AuditGroup{Holds: holds(t), Risks: risks[d], Assumes: u.assumptions(t, values, d)}
+		key := fmt.Sprint(group)
+		if _, ok := index[key]; !ok {
+			index[key], out.Groups = len(out.Groups), append(out.Groups, group)
+		}
+		out.Groups[index[key]].Topics = append(out.Groups[index[key]].Topics, topic)
+	}
+	slices.SortStableFunc(out.Groups, func(a, b target.AuditGroup) int { return slices.Compare(exposure(&b), exposure(&a)) })
+	return out
+}
+
+func (u *auditor) notes() []string {
+	notes := []string{"Kafka does not list topics on which the user lacks the Describe permission; --topic asks for them by name"}
+	isOffsets := func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == consumerOffsets }
+	listed := slices.ContainsFunc(u.metadata.Topics, isOffsets)
+	for _, id := range slices.Sorted(maps.Keys(u.brokers)) {
+		own := u.brokers[id].own
+		if _, rejected := errors.AsType[*kerr.Error](own.err); own.err != nil && !rejected {
+			notes = append(notes, fmt.Sprintf("the settings of broker %d could not be read: %v", id, own.err))
+		}
+		if !listed && own.values[keyOffsetsReplicas].Value == "1" {
+			notes = append(notes, fmt.Sprintf("broker %d has %s=1: if it creates %s, one lost disk loses committed offsets",
+				id, keyOffsetsReplicas, consumerOffsets))
+		}
+	}
+	return notes
+}
+
+// effective returns the weakest value of each setting among a topic's replicas, as any may lead.
+func (u *auditor) effective(t *kmsg.MetadataResponseTopic) (map[string]target.Setting, error) {
+	reports, _ := u.reports(t)
+	if len(reports) == 0 {
+		reports = []described{u.fallback[*t.Topic]}
+	}
+	switch err := cmp.Or(kerr.ErrorForCode(t.ErrorCode), reports[0].err); {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return nil, errors.New("not authorized (needs Describe and DescribeConfigs on the topic)")
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		return nil, errors.New("the topic does not exist")
+	case err != nil:
+		return nil, err
+	case topicState(t, 0).Replicas == 0:
+		return nil, errors.New("the cluster did not report the topic's replicas")
+	}
+	values := make(map[string]target.Setting)
+	for _, key := range auditedKeys() {
+		var all []target.Setting
+		for _, r := range reports {
+			s, ok := r.values[key]
+			if !ok {
+				s = target.Setting{Name: key, Value: topicAssumptions()[key], Source: target.Assumed}
+			}
+			all = append(all, s)
+		}
+		values[key] = slices.MinFunc(all, func(a, b target.Setting) int { return cmp.Compare(strength(&a), strength(&b)) })
+	}
+	return values, nil
+}
+
+// strength orders the values of one setting from the weakest to the strongest.
+func strength(s *target.Setting) int64 {
+	n, err := strconv.ParseInt(s.Value, 10, 64)
+	switch {
+	case s.Name == optUnclean && s.Value == "false":
+		return 1
+	case err != nil || n < 1:
+		return math.MinInt64
+	case s.Name == optFlush:
+		return -n
+	}
+	return n
+}
+
+func (u *auditor) durabilityOf(t *kmsg.MetadataResponseTopic, values map[string]target.Setting) durability {
+	minISR, _ := strconv.Atoi(values[optInSync].Value) // an unreadable value counts as the weakest
+	return durability{
+		brokers: len(u.brokers), minISR: max(minISR, 1),
+		acksAll: u.acks.Value == "all" || t.IsInternal, // coordinators always wait for the ISR
+		unclean: values[optUnclean].Value != "false", flushed: values[optFlush].Value == "1",
+		eligible: u.eligible.Value == "1", combined: strings.Contains(u.roles.Value, "controller"),
+	}
+}
+
+// assumptions returns the favorable facts about a topic that the cluster did not confirm.
+func (u *auditor) assumptions(t *kmsg.MetadataResponseTopic, values map[string]target.Setting, d durability) []string {
+	all := []string{}
+	local := func(key string) bool { return values[key].Source != fromTopic && values[key].Source != fromCluster }
+	if u.acks.Source == target.Assumed && !t.IsInternal {
+		all = append(all, "producers use acks=all")
+	}
+	// The controller's own file decides this default, and brokers do not report that file.
+	if !d.unclean && d.replicas > 1 && local(optUnclean) {
+		all = append(all, "no controller's file enables unclean elections")
+	}
+	if _, complete := u.reports(t); !complete && slices.ContainsFunc(auditedKeys(), local) {
+		all = append(all, "unreachable brokers have the same defaults")
+	}
+	return all
+}
+
+func holds(t *kmsg.MetadataResponseTopic) string {
+	switch {
+	case *t.Topic == consumerOffsets:
+		return "committed offsets"
+	case t.IsInternal:
+		return "coordinator state"
+	}
+	return "messages"
+}
+
+func topicState(t *kmsg.MetadataResponseTopic, minISR int) target.AuditTopic {
+	s := target.AuditTopic{Name: *t.Topic, Partitions: len(t.Partitions)}
+	for i := range t.Partitions {
+		p := &t.Partitions[i]
+		if i == 0 {
+			s.Replicas, s.ISR = len(p.Replicas), len(p.ISR)
+		}
+		s.Replicas, s.ISR = min(s.Replicas, len(p.Replicas)), min(s.ISR, len(p.ISR))
+		if len(p.ISR) < len(p.Replicas) {
+			s.UnderReplicated = append(s.UnderReplicated, p.Partition)
+		}
+		if len(p.ISR) < min(minISR, len(p.Replicas)) {
+			s.UnderMinISR = append(s.UnderMinISR, p.Partition)
+		}
+		if p.Leader < 0 {
+			s.Offline = append(s.Offline, p.Partition)
+		}
+	}
+	slices.Sort(s.UnderReplicated)
+	slices.Sort(s.UnderMinISR)
+	slices.Sort(s.Offline)
+	return s
+}
