@@ -93,14 +93,14 @@ func auditRisks(g *target.AuditGroup) string {
 	for i := range g.Risks {
 		r := &g.Risks[i]
 		if r.Loses == "" {
-			safe = append(safe, r.When)
+			safe = append(safe, failureTitle(r.Risk))
 			continue
 		}
 		loses := r.Loses
 		if r.Doubtful {
 			loses = "perhaps " + loses
 		}
-		b.WriteString(labelled("at risk", r.When+": "+loses))
+		b.WriteString(labelled("at risk", failureTitle(r.Risk)+": "+loses))
 		advice := "no setting rules this out"
 		if len(r.Change) > 0 {
 			advice = "change: " + text.And(r.Change)

@@ -110,12 +110,15 @@ func TestExportIsJudgedLikeItsRun(t *testing.T) {
 }
 
 func TestCheckAsTakesPollResultsFromTheTextHistory(t *testing.T) {
-	const edn = `{:process 0 :type :invoke :f :send :value [[:send 7 1]]}
+	const edn = `{:process 0 :type :invoke :f :assign :value [7]}
+{:process 0 :type :ok :f :assign :value [7]}
+{:process 0 :type :invoke :f :send :value [[:send 7 1]]}
 {:process 0 :type :ok :f :send :value [[:send 7 [0 1]]]}
 {:process 0 :type :invoke :f :poll :value [[:poll]]}
 {:process 0 :type :ok :f :poll :value [[:poll]]}
 `
-	const head = "0 :invoke :send [[:send 7 1]]\n0 :ok :send [[:send 7 [0 1]]]\n0 :invoke :poll [[:poll]]\n0 :ok :poll "
+	const head = "0 :invoke :assign [\"7\"]\n0 :ok :assign [\"7\"]\n" +
+		"0 :invoke :send [[:send 7 1]]\n0 :ok :send [[:send 7 [0 1]]]\n0 :invoke :poll [[:poll]]\n0 :ok :poll "
 	const read, lost = head + "[[:poll {7 [[0 1]]}]]\n", head + "[[:poll {}]]\n"
 	otherRun := strings.Replace(read, "[0 1]", "[5 1]", 1)
 	for text, exit := range map[string]int{read: 0, lost: 3, otherRun: 2, "": 2} {

@@ -10,6 +10,13 @@ func lacksPollResult(op *Op) bool {
 	return op.F == "poll" && op.Type == histories.OK && op.Out == op.In
 }
 
+// sameKeys compares values, but lets one list have the key 7 where the other has "7", as in the two
+// records of Maelstrom's final assigns.
+func sameKeys(a, b Value) bool {
+	sameText := func(x, y Value) bool { return x.Text() == y.Text() }
+	return a == b || a.IsList() && b.IsList() && slices.EqualFunc(slices.Collect(a.Items()), slices.Collect(b.Items()), sameText)
+}
+
 // LacksPollResults reports whether a successful poll has no recorded result. Maelstrom writes the
 // results of its final polls to history.txt, but not to history.edn.
 func (h *History) LacksPollResults() bool {
@@ -21,12 +28,12 @@ func (h *History) LacksPollResults() bool {
 func (h *History) CopyPollResults(other *History) (copied int) {
 	if !slices.EqualFunc(h.Ops, other.Ops, func(a, b Op) bool {
 		return a.F == b.F && a.Process == b.Process && a.Type == b.Type && a.Call == b.Call && a.Return == b.Return &&
-			a.In == b.In && (a.Out == b.Out || lacksPollResult(&a))
+			sameKeys(a.In, b.In) && (sameKeys(a.Out, b.Out) || lacksPollResult(&a))
 	}) {
 		return 0
 	}
 	for i := range h.Ops {
-		if h.Ops[i].Out != other.Ops[i].Out {
+		if lacksPollResult(&h.Ops[i]) && h.Ops[i].Out != other.Ops[i].Out {
 			h.Ops[i].Out = other.Ops[i].Out
 			copied++
 		}
