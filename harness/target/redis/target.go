@@ -48,14 +48,15 @@ func Target() *target.Target {
 			histories.Send, histories.Poll, histories.Final, histories.Scan,
 			histories.Enqueue, histories.Dequeue, histories.Get, histories.Put, histories.CAS,
 		},
-		Passes:      passes,
-		Overrides:   overrides,
-		Server:      server.Conda{Installed: server.Installed{Name: "redis-server", Install: "apt-get install redis-server, or brew install redis"}, Bytes: 15 << 20},
-		New:         newSystem,
-		Timeouts:    timeouts,
-		Remedies:    remedies,
-		LogPatterns: logPatterns,
-		Promise:     promise,
+		Passes:       passes,
+		Overrides:    overrides,
+		Server:       server.Conda{Installed: server.Installed{Name: "redis-server", Install: "apt-get install redis-server, or brew install redis"}, Bytes: 15 << 20},
+		New:          newSystem,
+		Timeouts:     timeouts,
+		Remedies:     remedies,
+		LogPatterns:  logPatterns,
+		ReadSettings: readSettings,
+		Promise:      promise,
 	}
 	t.Configure = func(c target.Config) (map[string]string, error) { return configure(t, c) }
 	return t

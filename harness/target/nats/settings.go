@@ -1,0 +1,113 @@
+package nats
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/configfile"
+	"github.com/assay-project/assay/harness/target/internal/derive"
+)
+
+// readSettings is target.Target.ReadSettings, for nats.conf. Keys and their aliases are those of
+// server/opts.go.
+func readSettings(files []target.UserFile, _ string) (*target.Settings, error) {
+	scopes, err := configfile.Read(files, configfile.NATS)
+	if err != nil {
+		return nil, err
+	}
+	var all []*derive.Builder
+	for i := range scopes {
+		s := &scopes[i]
+		b := derive.New(s.String())
+		readStorage(b, s)
+		readSync(b, s)
+		replicas := target.Setting{Name: optReplicas, Option: target.OptNodes, Value: "1"}
+		rule := derive.Rule{Option: target.OptNodes, Plausible: []string{"1", "3"}}
+		rule.Assume(&replicas, "each stream sets its own, and the default is 1 even in a cluster")
+		b.Use(replicas)
+		all = append(all, b)
+	}
+	return derive.Join(all)
+}
+
+// jetStreamKey returns the full key of the first of a setting's aliases that is set, or "".
+func jetStreamKey(s *configfile.Scope, aliases ...string) string {
+	for _, name := range aliases {
+		if _, ok := s.Values[inJetStream+name]; ok {
+			return inJetStream + name
+		}
+	}
+	return ""
+}
+
+// jetStreamSwitch returns whether a file enables JetStream, as "enabled" or "disabled".
+func jetStreamSwitch(s *configfile.Scope) target.Setting {
+	const name = "jetstream"
+	for _, key := range []string{name, jetStreamKey(s, "enabled", "enable")} {
+		v := s.Values[key]
+		if v.Unresolved != "" {
+			return target.Setting{Name: name, Value: "disabled", Source: target.Assumed, Hint: v.Unresolved + " has no value"}
+		}
+		if slices.Contains([]string{"false", "off", "no", "disable", "disabled"}, strings.ToLower(v.Text)) {
+			return derive.Fact(name, configfile.Value{Text: "disabled", At: v.At})
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(s.Values)) {
+		if key == name || strings.HasPrefix(key, inJetStream) {
+			return derive.Fact(name, configfile.Value{Text: "enabled", At: s.Values[key].At})
+		}
+	}
+	return target.Setting{
+		Name: name, Value: "disabled", Source: target.Assumed, Hint: "if the server starts with -js, add jetstream {} to the file",
+	}
+}
+
+// readStorage covers servers that keep messages nowhere, only in memory, or in a temporary directory.
+func readStorage(b *derive.Builder, s *configfile.Scope) {
+	scenarios := []string{
+		contract.LeaderDies, contract.LeaderLosesDisk, contract.LeaderAlone, contract.LeaderLosesPower, contract.AllLosePower,
+	}
+	var reason string
+	limit := jetStreamKey(s, "max_file_store", "max_file")
+	switch size := s.Values[limit].Text; {
+	case b.Use(jetStreamSwitch(s)) == "disabled":
+		reason = "the file does not enable JetStream, and Core NATS stores no messages"
+	case strings.HasPrefix(size, "0") && !strings.ContainsAny(size, "123456789"):
+		b.Use(derive.Fact(limit, s.Values[limit]))
+		reason = "file storage is limited to 0, so streams are only in memory"
+	default:
+		b.Use(target.Setting{
+			Name: "storage", Value: "file", Source: target.Assumed,
+			Hint: "each stream sets its own; memory streams, and publishes that await no acknowledgement, can lose more",
+		})
+		if jetStreamKey(s, "store_dir", "store", "storedir") == "" && !s.Reader().Has("store_dir", "storedir") {
+			b.Notef("%s sets no store_dir: unless the server starts with -sd, streams are in a temporary directory "+
+				"that a reboot may clear", s.At.File)
+		}
+		return
+	}
+	for _, scenario := range scenarios {
+		b.Exposed[scenario] = reason
+	}
+}
+
+func readSync(b *derive.Builder, s *configfile.Scope) {
+	rule := derive.Rule{Key: inJetStream + optSync, Option: optSync, Default: usualSync, Plausible: []string{usualSync, always}}
+	if key := jetStreamKey(s, optSync, "sync"); key != "" {
+		rule.Key, rule.Words = key, []string{strings.ToLower(s.Values[key].Text)} // validated below
+	}
+	if v, ok := s.Values[optSync]; ok {
+		b.Notef("%s: %s counts only inside the jetstream block", v.At, optSync)
+	}
+	setting := b.Read(rule, s)
+	if derive.Count(setting.Value) > 0 {
+		setting.Value += "s" // a bare number is seconds
+	}
+	if checkSync(b.Use(setting)) != nil {
+		b.Err = fmt.Errorf("%s: invalid %s (want always, or a duration such as 10s)", s.Values[rule.Key].At, optSync)
+	}
+}

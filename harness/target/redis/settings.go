@@ -1,0 +1,120 @@
+package redis
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/configfile"
+	"github.com/assay-project/assay/harness/target/internal/derive"
+)
+
+// readSettings is target.Target.ReadSettings, for redis.conf. A replica's file is evaluated like a
+// master's, because the replica may be promoted. Defaults are those of src/config.c.
+func readSettings(files []target.UserFile, _ string) (*target.Settings, error) {
+	scopes, err := configfile.Read(files, configfile.Redis)
+	if err != nil {
+		return nil, err
+	}
+	var sentinel *configfile.Scope
+	var servers []*configfile.Scope
+	nodes := 1
+	for i := range scopes {
+		s := &scopes[i]
+		if s.Kind == configfile.Controller {
+			sentinel = s
+			continue
+		}
+		if servers = append(servers, s); s.Reader().Has("replicaof") {
+			nodes++
+		}
+	}
+	if len(servers) == 0 {
+		return nil, fmt.Errorf("%s configures Sentinel, which stores no data: add the master's redis.conf", scopes[0].At.File)
+	}
+	var all []*derive.Builder
+	for _, s := range servers {
+		b := derive.New(s.String())
+		readPersistence(b, s)
+		readReplication(b, s, sentinel, nodes)
+		readEviction(b, s)
+		all = append(all, b)
+	}
+	return derive.Join(all)
+}
+
+// enabled reports whether a directive that is off by default is on, and records it if so.
+func enabled(b *derive.Builder, s *configfile.Scope, key string) bool {
+	setting := b.Read(derive.Rule{Key: key, Default: "no", Words: []string{"no", "yes"}}, s)
+	if setting.Value == "yes" {
+		b.Use(setting)
+	}
+	return setting.Value == "yes"
+}
+
+func expose(b *derive.Builder, reason string, scenarios ...string) {
+	for _, scenario := range scenarios {
+		b.Exposed[scenario] = reason
+	}
+}
+
+func readPersistence(b *derive.Builder, s *configfile.Scope) {
+	use := func(key, fallback string, words ...string) string {
+		return b.Use(b.Read(derive.Rule{Key: key, Option: key, Default: fallback, Words: words, Plausible: words}, s))
+	}
+	if use(optAppendOnly, "no", "no", "yes") == "no" {
+		b.Notef("with appendonly no, a crash loses every write since the last snapshot, whatever appendfsync is")
+	}
+	use(optFsync, everySecond, everySecond, "no", always)
+	if enabled(b, s, "no-appendfsync-on-rewrite") {
+		expose(b, "no-appendfsync-on-rewrite suspends fsync during snapshots and AOF rewrites",
+			contract.LeaderLosesPower, contract.AllLosePower)
+	}
+}
+
+func readReplication(b *derive.Builder, s, sentinel *configfile.Scope, nodes int) {
+	required := max(derive.Count(s.Values[fence].Text), 0)
+	if required > 0 {
+		b.Notef("%s limits how long an isolated master accepts writes; no write waits for a replica", fence)
+	}
+	automatic := enabled(b, s, "cluster-enabled") || sentinel != nil
+	if automatic {
+		required = max(required, 1)
+		expose(b, "Sentinel and Redis Cluster promote a replica that may lack the latest writes, even with WAIT",
+			contract.LeaderDies, contract.LeaderLosesDisk, contract.LeaderLosesPower)
+	}
+	count := target.Setting{Name: target.OptNodes, Option: target.OptNodes, Value: strconv.Itoa(max(nodes, required+1))}
+	derive.Rule{Option: target.OptNodes, Plausible: []string{"1", "3"}}.Assume(&count, "redis.conf does not list replicas")
+	b.Use(count)
+	switch {
+	case sentinel != nil:
+		b.Use(derive.Fact("failover", configfile.Value{Text: "sentinel", At: sentinel.At}))
+	case !automatic:
+		b.Use(target.Setting{
+			Name: "failover", Value: "none", Source: target.Assumed,
+			Hint: "promoting a replica loses the writes that it lacks; if you use Sentinel, add sentinel.conf",
+			// After a failover the master's file is discarded, as if it had none.
+			Alternatives: []target.Config{{Options: map[string]string{optAppendOnly: "no", optWaitAOF: "0"}}},
+		})
+	}
+}
+
+// readEviction covers keys that Redis deletes at its memory limit, without any failure.
+func readEviction(b *derive.Builder, s *configfile.Scope) {
+	const limitKey, policyKey = "maxmemory", "maxmemory-policy"
+	limit, policy := s.Values[limitKey], s.Values[policyKey]
+	limited := limit.Unresolved != "" || strings.ContainsAny(limit.Text, "123456789") || len(s.Gaps) > 0
+	name := strings.ToLower(policy.Text)
+	switch {
+	case !limited, policy.Unresolved == "" && slices.Contains([]string{"", "noeviction"}, name):
+	case strings.HasPrefix(name, "volatile-"):
+		b.Notef("%s: %s evicts keys that have an expiry; the answers hold only for other keys", policy.At, policyKey)
+	default:
+		b.Use(derive.Fact(policyKey, policy))
+		expose(b, "at maxmemory, this maxmemory-policy evicts whole lists and streams, even without a failure",
+			contract.LeaderDies, contract.LeaderLosesDisk, contract.LeaderAlone, contract.LeaderLosesPower, contract.AllLosePower)
+	}
+}
