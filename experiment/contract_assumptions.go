@@ -81,6 +81,13 @@ func decisiveAssumptions(all []*candidate, worst *candidate, accident string) (d
 			}
 		}
 	}
+	for _, k := range all {
+		for _, s := range k.Deciding {
+			if slices.Contains(s.Protects, accident) && worst.answers.of(accident).Loses == "" {
+				add(k, []target.Setting{s})
+			}
+		}
+	}
 	return decisive
 }
 

@@ -58,6 +58,9 @@ func TestContractOfRedisAndNATSFiles(t *testing.T) {
 			var got strings.Builder
 			for _, risk := range r.Risks {
 				got.WriteString(map[bool]string{true: "-", false: "L"}[risk.Loses == ""])
+				if risk.Loses == "" && c.system == "nats" {
+					require.Contains(t, fmt.Sprint(risk.Assumptions), "storage file")
+				}
 			}
 			require.Equal(t, c.system+" "+c.want, r.Target+" "+got.String(), c.files)
 			require.Contains(t, fmt.Sprint(*r), c.says, c.files)

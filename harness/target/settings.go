@@ -59,4 +59,6 @@ type Setting struct {
 	// Alternatives are the other plausible readings of an assumption, each as the nodes and options
 	// that differ. An answer names the assumption if one of them changes it.
 	Alternatives []Config `json:"-"`
+	// Protects lists the failure scenarios that rely on an assumption which no option expresses.
+	Protects []string `json:"-"`
 }

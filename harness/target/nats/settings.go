@@ -81,7 +81,7 @@ func readStorage(b *derive.Builder, s *configfile.Scope) {
 		reason = "file storage is limited to 0, so streams are only in memory"
 	default:
 		b.Use(target.Setting{
-			Name: "storage", Value: "file", Source: target.Assumed,
+			Name: "storage", Value: "file", Source: target.Assumed, Protects: scenarios,
 			Hint: "each stream sets its own; memory streams, and publishes that await no acknowledgement, can lose more",
 		})
 		if jetStreamKey(s, "store_dir", "store", "storedir") == "" && !s.Reader().Has("store_dir", "storedir") {

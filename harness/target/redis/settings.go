@@ -95,9 +95,8 @@ func readReplication(b *derive.Builder, s, sentinel *configfile.Scope, nodes int
 	case !automatic:
 		b.Use(target.Setting{
 			Name: "failover", Value: "none", Source: target.Assumed,
-			Hint: "promoting a replica loses the writes that it lacks; if you use Sentinel, add sentinel.conf",
-			// After a failover the master's file is discarded, as if it had none.
-			Alternatives: []target.Config{{Options: map[string]string{optAppendOnly: "no", optWaitAOF: "0"}}},
+			Hint:     "promoting a replica loses the writes that it lacks; if you use Sentinel, add sentinel.conf",
+			Protects: []string{contract.LeaderDies, contract.LeaderLosesPower, contract.AllLosePower},
 		})
 	}
 }
