@@ -1,6 +1,6 @@
-# One node loses power while another one stands still, and the leader stands still after it. With flush=async the two elect
-# a leader without what only the first leader still has, which knows that it is committed. When it wakes up it has to give
-# that up, and to follow.
+# One follower loses power while the other is paused, and then the leader is paused. With
+# flush=async the followers elect a leader that lacks committed entries. When the old leader
+# resumes, it must truncate those entries and become a follower.
 #
 # assay run --mode dledger --time 20s --seed 1 --set flush=async --plan nemesis/plans/committed-and-given-up.yaml (exit 4)
 # assay run --mode dledger --time 20s --seed 1 --plan nemesis/plans/committed-and-given-up.yaml

@@ -1,5 +1,6 @@
-# The leader of all partitions asks for a smaller ISR, and is cut off at that moment, together with the active controller n4. That
-# controller has no majority any more: it may decide nothing, and the leader may acknowledge nothing without the others.
+# The leader of all partitions requests an ISR shrink and is immediately partitioned from the
+# cluster, together with the active controller, n4. That controller has lost its quorum and must not
+# commit the change, so the leader must not acknowledge writes without its followers.
 # Matrix rows: VKF-19
 #
 # assay run --mode isr --time 20s --clients 40 --seed 1 --set controllers=3 --set replica.lag.time.max.ms=1000 --plan nemesis/plans/controller-cut-off.yaml

@@ -1,4 +1,5 @@
-# Two of three controllers (n4 to n6) are down for a while, so that nobody can name a leader. The brokers know theirs, and go on.
+# Two of the three controllers (n4 to n6) are down for 10 s, so no leader can be elected. The
+# brokers continue with their current leader.
 # Matrix rows: VMS-25
 #
 # assay run --mode master-slave --time 20s --seed 1 --set failover=controller --set controllers=3 --plan nemesis/plans/controllers-down.yaml

@@ -1,5 +1,6 @@
-# A follower's log has lost its end, and it could decide an election: n3 stands still meanwhile and lacks the latest messages, and
-# the leader dies. With the vote of n2, n3 would lead. So n2 must not vote before it has a whole log again.
+# Follower n2 loses the tail of its log while n3 is paused and lacks the latest messages. Then the
+# leader crashes. A vote from n2 would elect n3, so n2 must not vote until its log is complete
+# again.
 # Matrix rows: VRF-14
 #
 # assay run --mode dledger --time 20s --seed 1 --plan nemesis/plans/damaged-voter.yaml

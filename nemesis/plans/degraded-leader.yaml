@@ -1,6 +1,8 @@
-# The only follower is frozen, and then the leader loses its disk. With on-timeout=weak every acknowledgement since was weak, so
-# that nothing is lost that was promised. With on-timeout=refuse nothing was stored. With on-timeout=degrade (as in JMQ 2) the
-# leader had acknowledged alone, and said so: that is lost, and what it had acknowledged before is not.
+# The only follower is paused, and then the leader loses its disk. With on-timeout=weak, writes
+# during the pause get only weak acknowledgements, so no guaranteed write is lost. With
+# on-timeout=refuse they are rejected. With on-timeout=degrade (as in JD's JMQ 2), the leader
+# reports that it is degraded and acknowledges them alone: those writes are lost, but earlier ones
+# survive.
 #
 # assay run --mode master-slave --nodes 2 --time 20s --seed 1 --set replication=sync --plan nemesis/plans/degraded-leader.yaml
 # assay run --mode master-slave --nodes 2 --time 20s --seed 1 --set replication=sync --set on-timeout=refuse --plan nemesis/plans/degraded-leader.yaml

@@ -1,6 +1,6 @@
-# A node loses its disk while another one stands still, and then the leader is gone. If it came back under its old name, it
-# would elect a leader together with the one that never had the latest messages. So the others refuse it, and it joins as a
-# new member when a majority is there again.
+# One follower loses its disk while the other is paused, and then the leader crashes. If the empty
+# node kept its identity, the two followers could elect a leader that lacks the latest messages. The
+# other nodes therefore reject it, and it joins as a new member once a majority is available.
 # Matrix rows: VRF-10
 #
 # assay run --mode dledger --time 20s --seed 1 --plan nemesis/plans/emptied-voter.yaml

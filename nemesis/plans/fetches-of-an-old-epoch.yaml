@@ -1,6 +1,6 @@
-# KIP-320. n1 and n3 have messages that n2 lacks. n2 leads, and n3 gives them up; n1 gets no word of that, and leads again with
-# them. n3 had them when n1 led before, and is silent now: a leader that goes by fetches of an older epoch takes them for
-# committed as soon as n2 has them, too. Then n3 leads.
+# n1 and n3 have messages that n2 lacks. n2 becomes leader and n3 truncates them, but n1 keeps them
+# and becomes leader again. If n1 relies on n3's fetch offset from the earlier epoch, it commits
+# those messages as soon as n2 has them. They are then lost when n3 becomes leader (KIP-320).
 #
 # assay run --mode isr --time 20s --rate 400 --clients 40 --seed 1 --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/fetches-of-an-old-epoch.yaml
 strikes:

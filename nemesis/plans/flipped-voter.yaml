@@ -1,5 +1,5 @@
-# As damaged-voter, but some bits of the log of n2 are flipped. Only n2 has the latest messages when the leader dies, so it could
-# lead. It has to find the damage first.
+# Bits are flipped in the log of n2 while n3 is paused, and then the leader crashes. Only n2 has the
+# latest messages, so it could win the election. It must detect the corruption first.
 # Matrix rows: VRF-14
 #
 # assay run --mode dledger --time 20s --clients 40 --seed 1 --plan nemesis/plans/flipped-voter.yaml

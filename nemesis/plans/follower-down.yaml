@@ -1,4 +1,4 @@
-# The only follower is down for a while.
+# The only follower is down for 10 s.
 # Matrix rows: VMS-14
 #
 # assay run --nodes 2 --time 20s --seed 1 --set replication=sync --set replication.timeout.ms=500 --plan nemesis/plans/follower-down.yaml

@@ -1,4 +1,5 @@
-# The only follower is cut off for a while. The leader goes on storing messages, and says that they are on too few copies.
+# The only follower is isolated for 10 s. The leader keeps storing messages and reports that they
+# are under-replicated.
 # Matrix rows: VMS-12
 #
 # assay run --nodes 2 --time 20s --seed 1 --set replication=sync --set replication.timeout.ms=500 --plan nemesis/plans/followers-cut-off.yaml

@@ -1,5 +1,6 @@
-# The only slave is frozen, and an operator restarts it as the master. RocketMQ 5's default, inSyncReplicas=1, has not waited
-# for it. Consumers ask the slave, because a master also shows messages that it has not acknowledged.
+# The only slave is paused, and the operator restarts it as the master. With RocketMQ 5's default,
+# inSyncReplicas=1, the old master acknowledged writes without waiting for it. Consumers read from
+# the slave, because a master also serves unacknowledged messages.
 #
 # assay run --target rocketmq --nodes 2 --time 20s --set read-from=follower --set inSyncReplicas=1 --plan nemesis/plans/frozen-slave.yaml (exit 4)
 # assay run --target rocketmq --nodes 2 --time 20s --set read-from=follower --set inSyncReplicas=2 --plan nemesis/plans/frozen-slave.yaml

@@ -1,7 +1,7 @@
-# A follower loses its disk, and is away until the others have removed old messages. They are restarted, too: or else they
-# would still have these in memory. So the follower gets a snapshot when it is back, and is killed while it begins its log
-# with that. In the end it has the same log as the others. Heartbeats are short, because a leader waits 20 of them for a
-# follower before it removes anything without it.
+# A follower loses its disk and stays down until retention has deleted old messages on the other
+# nodes, which are restarted to clear their caches. The follower therefore needs a snapshot, and is
+# killed while installing it. Its log must still converge. The heartbeat interval is short because a
+# leader delays retention by 20 heartbeats for a missing follower.
 #
 # assay run --mode dledger --time 20s --seed 1 --set heartbeat.ms=100 --set election.ms=100 --set lease.ms=100 --set segment.bytes=10000 --set retention.bytes=30000 --plan nemesis/plans/killed-during-a-snapshot.yaml
 strikes:

@@ -1,5 +1,6 @@
-# n3 has fetched everything, loses its disk, and leaves the ISR with that. What it had fetched before must not count any more:
-# it may join again when it has copied everything anew, for which it gets nothing yet. Until then it cannot be elected.
+# n3 is fully caught up when it loses its disk and leaves the ISR. Its replication is then delayed.
+# The leader must disregard its earlier fetch offset: n3 must not rejoin the ISR or be elected until
+# it has replicated the log again.
 #
 # assay run --mode isr --time 20s --rate 400 --clients 40 --seed 1 --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/last-fetch-before-a-shrink.yaml
 strikes:

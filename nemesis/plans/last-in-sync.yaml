@@ -1,6 +1,6 @@
-# The followers cannot fetch any more, and leave the ISR. From then on the leader alone has what it acknowledges, if that is
-# permitted: with min.insync.replicas=1, Kafka's default, everything since is lost with its disk. With 2 it acknowledges
-# nothing that is on one disk only.
+# The followers cannot fetch and leave the ISR. Then the leader loses its disk. With
+# min.insync.replicas=1, Kafka's default, all writes acknowledged since the ISR shrank are lost.
+# With min.insync.replicas=2 the leader rejects those writes.
 #
 # assay run --mode isr --time 20s --seed 1 --plan nemesis/plans/last-in-sync.yaml (exit 4)
 # assay run --mode isr --time 20s --seed 1 --set min.insync.replicas=2 --plan nemesis/plans/last-in-sync.yaml

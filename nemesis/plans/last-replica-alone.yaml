@@ -1,6 +1,6 @@
-# As last-replica-standing, but the others stand still when n1 is back without what it had not flushed. With eligible leader
-# replicas, the controllers know from its unclean restart that it may lack messages, and nobody leads until the others wake up
-# (KIP-966).
+# The last in-sync replica, n1, loses power and restarts without its unflushed records while the
+# other replicas are paused. With eligible leader replicas, the controllers detect the unclean
+# shutdown and elect no leader until the others resume (KIP-966).
 # Matrix rows: VKF-07
 #
 # assay run --mode isr --time 20s --seed 1 --set controllers=3 --set min.insync.replicas=2 --set eligible.leader.replicas.enable=true --plan nemesis/plans/last-replica-alone.yaml

@@ -1,6 +1,7 @@
-# The followers leave the ISR, and the last replica in sync loses power, and with it what it had not flushed: also what all
-# three had. It may lead all the same, and the others give up good copies (KIP-966). With eligible leader replicas they
-# may lead instead, because they have left the ISR when it was too small to commit anything.
+# The followers leave the ISR. The last in-sync replica then loses power and its unflushed records,
+# including fully replicated ones. It becomes leader again, and the followers truncate those records
+# (KIP-966). With eligible leader replicas, a follower can be elected instead, because nothing was
+# committed after it left the ISR.
 #
 # assay run --mode isr --time 20s --seed 1 --set min.insync.replicas=2 --plan nemesis/plans/last-replica-standing.yaml (exit 4)
 # assay run --mode isr --time 20s --seed 1 --set min.insync.replicas=2 --set eligible.leader.replicas.enable=true --plan nemesis/plans/last-replica-standing.yaml

@@ -1,4 +1,4 @@
-# A leader goes away, and stays away for longer than the others may need to replace it.
+# The leader is killed and stays down for longer than a failover should take.
 # Matrix rows: VRF-01, VCT-01, VKF-01
 #
 # assay run --mode dledger --time 20s --seed 1 --plan nemesis/plans/leader-down.yaml

@@ -1,4 +1,5 @@
-# A leader stops cleanly, a consumer group goes on at a follower, and the leader returns with its old offsets.
+# The leader shuts down cleanly, a consumer group continues on a follower, and the leader returns
+# with stale committed offsets.
 # Matrix rows: VMS-17, VMS-18
 #
 # assay run --workload group --time 15s --seed 1 --set offsets=side --set follower-read=true --set read-from=follower --plan nemesis/plans/leader-stops-and-returns.yaml (exit 4)

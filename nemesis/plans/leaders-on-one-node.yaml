@@ -1,4 +1,5 @@
-# All partitions get the same leader, and it dies: all of them stop at once. With leaders on all nodes, only its own would.
+# One node becomes the leader of all partitions and then crashes, so they all become unavailable at
+# once. With balanced leadership, only some of them would.
 #
 # assay run --mode isr --time 10s --seed 1 --set partitions=6 --set topics=1 --plan nemesis/plans/leaders-on-one-node.yaml
 strikes:

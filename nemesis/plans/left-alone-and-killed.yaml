@@ -1,4 +1,6 @@
-# unclean-election for real time: it waits for no moment, and cuts whole links. So it needs controllers on nodes of their own.
+# Both followers are isolated and leave the ISR. Then the leader is killed. This is the real-time
+# version of unclean-election: it uses network partitions and no triggers, and needs dedicated
+# controller nodes.
 #
 # assay run --mode isr --time 20s --seed 1 --set controllers=3 --set unclean.leader.election.enable=true --plan nemesis/plans/left-alone-and-killed.yaml (exit 4)
 # assay run --mode isr --time 20s --seed 1 --set controllers=3 --plan nemesis/plans/left-alone-and-killed.yaml

@@ -1,4 +1,6 @@
-# last-in-sync for real time: it waits for no moment, and cuts whole links. So it needs controllers on nodes of their own.
+# Both followers are isolated and leave the ISR. Then the leader loses its disk. This is the
+# real-time version of last-in-sync: it uses network partitions and no triggers, and needs dedicated
+# controller nodes.
 #
 # assay run --mode isr --time 20s --seed 1 --set controllers=3 --plan nemesis/plans/left-alone-and-wiped.yaml (exit 4)
 # assay run --mode isr --time 20s --seed 1 --set controllers=3 --set min.insync.replicas=2 --plan nemesis/plans/left-alone-and-wiped.yaml

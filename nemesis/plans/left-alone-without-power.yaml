@@ -1,5 +1,6 @@
-# last-replica-standing for real time: it waits for no moment, and cuts whole links. So it needs controllers on nodes of their
-# own. The leader is back before the others are.
+# Both followers are isolated and leave the ISR. The leader loses power and restarts before they
+# return. This is the real-time version of last-replica-standing: it uses network partitions and no
+# triggers, and needs dedicated controller nodes.
 #
 # assay run --mode isr --time 20s --seed 1 --set controllers=3 --set min.insync.replicas=2 --plan nemesis/plans/left-alone-without-power.yaml (exit 4)
 # assay run --mode isr --time 20s --seed 1 --set controllers=3 --set min.insync.replicas=2 --set eligible.leader.replicas.enable=true --plan nemesis/plans/left-alone-without-power.yaml

@@ -1,6 +1,6 @@
-# KIP-497. n3 comes back, and its leader n2 asks the controllers (n1) to have it in sync. Their answer is lost, and all else
-# takes long. From then on n3 may be elected, and n2 has to count it though it has not heard that. n3 gets nothing more, and
-# leads next.
+# n3 catches up, and its leader n2 asks the controller (n1) to add it to the ISR. The response is
+# lost on a slow network. n3 can now be elected, so n2 must wait for it although the change is
+# unconfirmed. n3 receives no more records and becomes the next leader (KIP-497).
 #
 # assay run --mode isr --time 25s --rate 400 --clients 40 --seed 1 --set min.insync.replicas=2 --set partitions=1 --set replica.lag.time.max.ms=1000 --plan nemesis/plans/lost-alter-partition.yaml
 strikes:

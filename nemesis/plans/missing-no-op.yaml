@@ -1,6 +1,6 @@
-# A leader dies when nobody writes any more. The next one knows what is committed only when it has committed something of
-# its own term. Without an entry that says nothing (Raft's no-op, which DLedger 0.4 had not), what was acknowledged stays
-# invisible until somebody writes again.
+# The leader crashes after the producers have stopped. The new leader learns the commit index only
+# by committing an entry from its own term. Without Raft's no-op entry, which DLedger 0.4 lacked,
+# acknowledged messages stay invisible until the next write.
 #
 # assay run --mode dledger --time 12s --seed 1 --plan nemesis/plans/missing-no-op.yaml
 load:

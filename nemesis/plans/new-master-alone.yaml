@@ -1,6 +1,7 @@
-# RocketMQ's controller makes a new master the only member of its SyncStateSet, until others have caught up. What it
-# acknowledges until then is on one disk, and lost with that. With min-in-sync=2 it refuses writes for that long.
-# Kafka's controller keeps those in sync that were, so that the same loses nothing.
+# RocketMQ's controller makes a new master the only member of its SyncStateSet until the slaves
+# catch up. Writes acknowledged in that period are lost if the master loses its disk. With
+# min-in-sync=2 the master rejects them. Kafka's controller keeps the other replicas in the ISR, so
+# the same faults lose nothing.
 # Matrix rows: VCT-03, VCT-04
 #
 # assay run --mode master-slave --time 15s --seed 1 --set failover=controller --set all-ack=true --plan nemesis/plans/new-master-alone.yaml (exit 4)

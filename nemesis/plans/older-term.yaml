@@ -1,6 +1,7 @@
-# An entry of an older term is on a majority, and not committed by that: what Figure 8 shows, with three nodes. n1 alone
-# has an entry when it dies, and so has n3, which leads next. n1 is back and gives its entry to n2. If it counted the
-# copies, it would acknowledge what n3 replaces a moment later.
+# Figure 8 of the Raft paper with three nodes: replicating an entry from an older term to a majority
+# does not commit it. Leaders n1 and n3 crash in turn, each with an unreplicated entry. n1 returns
+# and replicates its entry to n2. If it committed by counting replicas, it would acknowledge an
+# entry that n3 then overwrites.
 #
 # assay run --mode dledger --time 14s --rate 10 --set size=600000-700000 --seed 1 --plan nemesis/plans/older-term.yaml
 strikes:

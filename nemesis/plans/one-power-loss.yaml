@@ -1,6 +1,6 @@
-# One node loses power while another one stands still, and then the leader is gone. With flush=async the node has
-# forgotten what it confirmed, and elects a leader together with the one that never had it: what was acknowledged in
-# between is lost. With flush=sync the same costs nothing.
+# One follower loses power while the other is paused, and then the leader crashes. With flush=async
+# neither follower has the writes acknowledged during the pause, so they are lost when the two elect
+# a leader. With flush=sync nothing is lost.
 #
 # assay run --mode dledger --time 20s --seed 1 --set flush=async --plan nemesis/plans/one-power-loss.yaml (exit 4)
 # assay run --mode dledger --time 20s --seed 1 --plan nemesis/plans/one-power-loss.yaml

@@ -1,6 +1,6 @@
-// Package plans has scripted schedules of faults. Each one is for a scenario that random faults
-// hardly ever produce. The head of each file says what happens, and which command runs it. The
-// package does not run them.
+// Package plans holds scripted fault schedules for situations that random faults rarely produce.
+// Each file's header comment describes the plan and lists commands that run it. The package does
+// not run plans.
 package plans
 
 import (

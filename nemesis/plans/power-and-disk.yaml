@@ -1,5 +1,5 @@
-# The only follower loses power, and with it what it had confirmed and not flushed. Before it has caught up, the leader's disk
-# is lost. Each message was on two nodes, and is on none.
+# The only follower loses power, and with it records that it had acknowledged but not flushed. The
+# leader loses its disk before the follower catches up, so both replicas of those records are lost.
 # Matrix rows: VMS-11
 #
 # assay run --nodes 2 --time 20s --seed 1 --set replication=sync --set flush=leader --plan nemesis/plans/power-and-disk.yaml (exit 4)

@@ -1,4 +1,5 @@
-# As killed-during-a-snapshot, but the follower loses power, and with it what it had not flushed of the snapshot.
+# A follower loses its disk and falls behind retention. It then loses power while installing a
+# snapshot, so the unflushed part of the snapshot is lost. See also killed-during-a-snapshot.
 # Matrix rows: VRF-13
 #
 # assay run --mode dledger --time 20s --seed 1 --set heartbeat.ms=100 --set election.ms=100 --set lease.ms=100 --set segment.bytes=10000 --set retention.bytes=30000 --plan nemesis/plans/power-lost-during-a-snapshot.yaml

@@ -1,5 +1,6 @@
-# A follower loses its disk, and is back under its old name before anybody has missed it. It has nothing: it is in
-# sync again only when it has copied everything, also if the leader is gone a moment later (KIP-903).
+# A follower loses its disk and restarts with the same ID before its failure is detected. It must
+# not count as in sync until it has replicated the whole log, even if the leader crashes immediately
+# afterwards (KIP-903).
 # Matrix rows: VKF-18
 #
 # assay run --mode isr --time 20s --clients 40 --seed 1 --set min.insync.replicas=2 --plan nemesis/plans/same-node-empty-disk.yaml

@@ -1,6 +1,6 @@
-# n3 gets nothing more from its leader n2, which asks the controllers for an ISR without it. Until they have decided that, n3
-# may be elected, and its last fetch says what is committed. It is elected before they hear the question: who leaves n3 out
-# as soon as he has asked has acknowledged all that it lacks.
+# n3 stops receiving records, and its leader n2 requests an ISR without it. n3 is elected before the
+# request reaches the controllers. If the leader stops waiting for n3 before the ISR change is
+# committed, n3 is elected without some acknowledged writes.
 #
 # assay run --mode isr --time 20s --rate 400 --clients 40 --seed 1 --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/shrink-under-way.yaml
 strikes:

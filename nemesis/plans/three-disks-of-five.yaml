@@ -1,5 +1,6 @@
-# Two of five nodes are cut off, so that the other three acknowledge without them. Then these three lose their disks, and what
-# they acknowledged is lost. If nobody had been cut off, the two that are left would have had it.
+# Two of five nodes are isolated, and the other three acknowledge writes without them. Those three
+# then lose their disks, so the writes are lost. Without the network partition, the two remaining
+# nodes would have had them.
 #
 # assay run --mode dledger --nodes 5 --time 20s --seed 1 --plan nemesis/plans/three-disks-of-five.yaml (exit 4)
 strikes:

@@ -1,6 +1,6 @@
-# KIP-101. A leader stands still with messages that the next one has, too, and of which it does not know yet that they are
-# committed. When it wakes up it gives up what only it has, and nothing else: whoever cuts his log at the high watermark
-# that he knows gives up committed messages, and may be the next leader.
+# A leader is paused before it learns that its latest replicated messages are committed. When it
+# resumes, it must truncate only its divergent tail. A replica that truncates to its own high
+# watermark discards committed messages, and may become the next leader (KIP-101).
 #
 # assay run --mode isr --time 25s --rate 400 --clients 40 --seed 1 --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/truncation-by-high-watermark.yaml
 strikes:

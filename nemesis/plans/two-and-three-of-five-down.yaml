@@ -1,5 +1,5 @@
-# Two of five nodes are down for nine seconds. Later three are, for four seconds. Writes go on in the first case, and stop in
-# the second one.
+# Two of five nodes are down for 9 s, and writes continue. Later, three are down for 4 s, and the
+# cluster is unavailable for writes.
 #
 # assay run --mode dledger --nodes 5 --time 20s --seed 1 --plan nemesis/plans/two-and-three-of-five-down.yaml
 strikes:

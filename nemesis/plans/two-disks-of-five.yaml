@@ -1,5 +1,6 @@
-# Two of five nodes are cut off, so that the other three acknowledge without them. Then two of these three lose their disks.
-# The third one has everything, and nothing is lost. With three-disks-of-five.yaml it loses its disk, too.
+# Two of five nodes are isolated, and the other three acknowledge writes without them. Two of those
+# three then lose their disks. The third has every write, so nothing is lost. Compare
+# three-disks-of-five.
 #
 # assay run --mode dledger --nodes 5 --time 20s --seed 1 --plan nemesis/plans/two-disks-of-five.yaml
 strikes:

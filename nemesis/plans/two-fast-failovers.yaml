@@ -1,7 +1,7 @@
-# KIP-279. n2 leads for a moment, and nobody gets all that it has written. n1 leads again before n2 has left the ISR, and
-# writes other messages at the same offsets; it has never heard of the epoch of n2. Logs are compared by epochs: a leader that
-# compares only where they end has n2 keep messages that nobody else has, or give up what all have. n2 is in sync meanwhile,
-# and leads next.
+# n2 is briefly the leader and appends unreplicated messages. n1, which has no records from that
+# epoch, becomes leader again and writes different messages at the same offsets. n2 stays in the ISR
+# and is elected next. Logs must be compared by leader epoch: comparing only end offsets makes n2
+# keep divergent messages or truncate committed ones (KIP-279).
 #
 # assay run --mode isr --time 20s --rate 400 --clients 40 --seed 1 --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/two-fast-failovers.yaml
 strikes:

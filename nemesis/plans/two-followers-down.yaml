@@ -1,4 +1,4 @@
-# Two of three replicas are down for a while, and the controllers are not.
+# Two of three replicas are down for 12 s while the controllers stay up.
 # Matrix rows: VKF-14
 #
 # assay run --mode isr --time 20s --seed 1 --set min.insync.replicas=2 --set controllers=3 --plan nemesis/plans/two-followers-down.yaml

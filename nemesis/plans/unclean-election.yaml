@@ -1,6 +1,7 @@
-# The followers cannot fetch any more, and leave the ISR. Then the leader is gone for a while. Nobody else may lead, and
-# nothing is lost, unless unclean elections are on: one of the others leads then, without what was acknowledged since it
-# fell behind. Consumers that had read that find other messages at the same offsets.
+# The followers cannot fetch and leave the ISR. Then the leader is killed. By default the partition
+# is unavailable until it returns, and nothing is lost. With unclean leader election, a follower is
+# elected without the writes acknowledged since it fell behind, and consumers see different messages
+# at offsets that they have already read.
 #
 # assay run --mode isr --time 20s --seed 1 --set unclean.leader.election.enable=true --plan nemesis/plans/unclean-election.yaml (exit 4)
 # assay run --mode isr --time 20s --seed 1 --plan nemesis/plans/unclean-election.yaml

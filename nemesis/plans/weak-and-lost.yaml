@@ -1,5 +1,6 @@
-# A follower is cut off, so that the leader's acknowledgements are weak. Then the leader's disk is lost, and the follower is
-# promoted. What was acknowledged weakly is gone, as the system had said; nothing else is.
+# The follower is isolated, so the leader returns weak acknowledgements. The leader then loses its
+# disk, and the follower is promoted. Only the weakly acknowledged writes are lost, which the
+# guarantee allows.
 # Matrix rows: VMS-06
 #
 # assay run --nodes 2 --time 20s --seed 1 --set replication=sync --set replication.timeout.ms=500 --plan nemesis/plans/weak-and-lost.yaml

@@ -1,6 +1,7 @@
-# Two of three controllers lose their disks, and an operator lets the third go on. Long after all is well again, the
-# followers leave the ISR, and one of them stays eligible and loses its disk. Then the leader is killed. The empty replica
-# must not lead, and the old loss of the controllers excuses nothing.
+# Two of three controllers lose their disks, and the operator forces a single-node quorum. Long
+# after recovery, the followers leave the ISR, and an eligible leader replica loses its disk. Then
+# the leader is killed. The empty replica must not be elected, and the earlier controller failure
+# does not justify any data loss.
 #
 # assay run --mode isr --time 40s --seed 1 --set controllers=3 --set min.insync.replicas=3 --set eligible.leader.replicas.enable=true --plan nemesis/plans/wiped-eligible-replica.yaml
 strikes:

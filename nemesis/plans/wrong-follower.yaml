@@ -1,5 +1,6 @@
-# Acknowledgements wait for one follower of two. n3 is cut off, so that n2 has them all. Then the leader's disk is lost, and
-# the operator promotes n3, while n2 is down.
+# Each write waits for one of the two followers. n3 is isolated, so n2 is the only follower with all
+# acknowledged writes. The leader then loses its disk, and the operator promotes n3 while n2 is
+# down.
 # Matrix rows: VMS-07
 #
 # assay run --time 20s --seed 1 --set replication=sync --set copies=2 --plan nemesis/plans/wrong-follower.yaml (exit 4)

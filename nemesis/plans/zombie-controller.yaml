@@ -1,5 +1,6 @@
-# The active controller stands still, and so does a leader. Others are elected in both places. When they wake up, the old
-# controller decides nothing any more, and the old leader neither acknowledges nor changes who is in sync.
+# The active controller and a partition leader are each paused and replaced. When they resume, the
+# old controller must not commit metadata changes, and the old leader must not acknowledge writes or
+# change the ISR.
 # Matrix rows: VKF-19
 #
 # assay run --mode isr --time 25s --clients 40 --seed 1 --set min.insync.replicas=2 --plan nemesis/plans/zombie-controller.yaml

@@ -1,7 +1,7 @@
-# A leader that is not one any more, and does not know it. Its last requests are answered, but the answers are on their way
-# for longer than any lease, while nothing new gets through. The others elect somebody. When the old answers arrive, n1
-# believes that it is followed, and clients that know nothing of the new leader still ask it: it must neither
-# acknowledge nor answer them. Time passes slowly here, so that clients have the time to find both.
+# Leader n1 is replaced without noticing: its new requests are blocked, and the responses to its
+# earlier ones are delayed for longer than any lease. When those stale responses arrive, n1 appears
+# to have a quorum, but it must not acknowledge writes or serve reads. Long timeouts give clients
+# time to reach both leaders.
 #
 # assay run --mode dledger --time 15s --clients 40 --set heartbeat.ms=2000 --set election.ms=2000 --set lease.ms=2000 --seed 2 --plan nemesis/plans/zombie-leader.yaml
 # assay run --mode dledger --time 15s --clients 40 --set heartbeat.ms=2000 --set election.ms=2000 --set lease.ms=2000 --set read=lease --seed 2 --plan nemesis/plans/zombie-leader.yaml
@@ -11,6 +11,6 @@ strikes:
   - {fault: hold/appended, nodes: n2, to: n1, after: 1, at: 2s, for: 1900ms}
   - {fault: hold/appended, nodes: n3, to: n1, after: 1, at: 2s, for: 3800ms}
   - {fault: hold/heartbeat, nodes: n1, after: 1, at: 2500ms, for: 6s}
-  # Nor does it hear of the election.
+  # n1 does not learn of the election either.
   - {fault: hold/vote, nodes: [n2, n3], to: n1, after: 1, at: 2500ms, for: 6s}
   - {fault: hold/heartbeat, nodes: [n2, n3], to: n1, after: 1, at: 2500ms, for: 6s}

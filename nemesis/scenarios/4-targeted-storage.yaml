@@ -133,7 +133,7 @@ why: A topic gains partitions while a node is down. Every node must know them af
 needs: []
 weight: 1
 targeted: true
-settle: 4s # a node may take 3s to learn a setting, and another fault would excuse its loss
+settle: 4s # a node may take 3s to learn a setting, and another fault would mask its loss
 strikes:
   - {fault: "kill:follower", at: 0s, for: 1.5s}
   - {fault: configure/grow, at: 500ms, for: 3s}
@@ -154,7 +154,7 @@ why: A topic setting must reach a node that was down, and must survive a cluster
 needs: []
 weight: 1
 targeted: true
-settle: 4s # a node may take 3s to learn a setting, and another fault would excuse its loss
+settle: 4s # a node may take 3s to learn a setting, and another fault would mask its loss
 strikes:
   - {fault: "kill:follower", at: 0s, for: 1.5s}
   - {fault: configure, at: 500ms, for: 4s}
