@@ -91,7 +91,7 @@ func (a *assumption) take(c Catalog, w Workload, key, value string) error {
 	case assumeNodes:
 		n, err := strconv.Atoi(value)
 		if err != nil || n < 1 {
-			return fmt.Errorf("nodes=%q (want a whole number from 1)", value)
+			return fmt.Errorf("nodes=%q (want a positive integer)", value)
 		}
 		a.config.Nodes = n
 		return nil

@@ -104,7 +104,7 @@ func (p *prepared) runChild(ctx context.Context, run *histories.Run, v view, hoo
 	}
 	var out outcome
 	if err := json.Unmarshal(answer, &out.childAnswer); err != nil {
-		out.err = fmt.Errorf("the simulation's answer: %w", err)
+		out.err = fmt.Errorf("reading the simulation result: %w", err)
 	}
 	return out
 }
@@ -192,7 +192,7 @@ func (l *nodeLogs) handler(n harness.NodeID) slog.Handler {
 	if f == nil {
 		var err error
 		if f, err = os.OpenFile(l.run.NodeLog(string(n)), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644); err != nil {
-			l.err = errors.Join(l.err, fmt.Errorf("the log of %s: %w", n, err))
+			l.err = errors.Join(l.err, fmt.Errorf("writing the log of %s: %w", n, err))
 			return slog.DiscardHandler
 		}
 		l.files[string(n)] = f

@@ -15,7 +15,7 @@ import (
 // configure derives the effective options, the guarantee and the workload. For an existing cluster,
 // it first reads that cluster's configuration.
 func (p *prepared) configure() (err error) {
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	first := p.target.Modes[0].Name
 	p.config = target.Config{Mode: cmp.Or(p.Mode, first), Nodes: p.Nodes, Options: make(map[string]string)}
 	if p.Mode == first {
@@ -36,9 +36,9 @@ func (p *prepared) checkProgram() error {
 	case p.Program == "" || p.needsServer():
 		return nil
 	case p.target.Server == nil:
-		return fmt.Errorf("--program: target %s runs no program that could be named, so leave it out", p.target.Name)
+		return fmt.Errorf("--program: target %s has no configurable executable, so omit this flag", p.target.Name)
 	}
-	return fmt.Errorf("--program: --env %s runs no program of this machine, so leave one of them out", p.Env)
+	return fmt.Errorf("--program: --env %s does not run local executables, so omit one of the two flags", p.Env)
 }
 
 // makeWorkload creates the workload, and rejects it if the target's clients lack one of its
@@ -50,11 +50,11 @@ func (p *prepared) makeWorkload() (err error) {
 		return err
 	}
 	if p.workload == nil {
-		return fmt.Errorf("workload %s: its New returned nothing", p.Workload)
+		return fmt.Errorf("workload %s: New returned nil", p.Workload)
 	}
 	for _, f := range p.workload.Functions() {
 		if can != nil && !slices.Contains(can, f.Name) {
-			return fmt.Errorf("workload %s needs the operation %q, and target %s has only %s: choose another --workload or --target",
+			return fmt.Errorf("workload %s needs the %q operation, but target %s supports only %s: choose another --workload or --target",
 				p.Workload, f.Name, p.target.Name, strings.Join(can, ", "))
 		}
 	}

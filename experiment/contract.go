@@ -26,7 +26,7 @@ type Evaluated struct {
 // broker, topic and profile separately, and reports the weakest for each failure scenario, with the
 // assumptions on which the answer depends. The spec's options and pinned settings override the files.
 func (c Catalog) Contract(s Spec, paths []string) (_ *Risks, err error) {
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	all, err := c.candidates(s, paths)
 	if err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ const maxConfigBytes = 16 << 20
 // describe several configurations, it returns the weakest overall; Contract reports all of them.
 // notes include the assumptions.
 func (c Catalog) ReadSettings(s Spec, paths []string) (_ Spec, notes []string, err error) {
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	if len(paths) == 0 {
 		return s, nil, errors.New("no configuration file was given")
 	}

@@ -26,7 +26,7 @@ type eventLog struct {
 func newEventLog(run *histories.Run) (*eventLog, error) {
 	f, err := os.Create(run.Path(histories.EventsFile))
 	if err != nil {
-		return nil, fmt.Errorf("the event log of the nodes: %w", err)
+		return nil, fmt.Errorf("creating the node event log: %w", err)
 	}
 	return &eventLog{start: time.Now(), file: f, buf: make([]byte, 0, eventChunk+4096)}, nil
 }
@@ -55,7 +55,7 @@ func (l *eventLog) close() error {
 	defer l.mu.Unlock()
 	l.write()
 	if err := errors.Join(l.err, l.file.Close()); err != nil {
-		return fmt.Errorf("the event log of the nodes: %w", err)
+		return fmt.Errorf("writing the node event log: %w", err)
 	}
 	return nil
 }

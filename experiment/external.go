@@ -21,11 +21,11 @@ import (
 
 func externalEnvironment() Environment {
 	return Environment{
-		Name: EnvExternal, Doc: "a cluster that runs already, in real time; --bootstrap says where, and faults need --operator", NoProgram: true,
+		Name: EnvExternal, Doc: "an existing cluster at --bootstrap, in real time; faults need an --operator script", NoProgram: true,
 		// This one only tells what is possible. A run has its own: see attach.
 		New: func(c ClusterConfig) (harness.Cluster, func() error, error) {
 			if c.Target.Attach == nil {
-				return nil, nil, fmt.Errorf("target %s cannot use a cluster that runs already", c.Target.Name)
+				return nil, nil, fmt.Errorf("target %s does not support existing clusters", c.Target.Name)
 			}
 			found := target.Found{Nodes: target.NodeNames(c.Config.Nodes)}
 			return external.New(external.Config{Hook: &external.Hook{Verbs: external.Verbs()}, Found: found}), nil, nil
@@ -33,7 +33,7 @@ func externalEnvironment() Environment {
 		Clean: func(ctx context.Context, opts CleanOptions) ([]Leftover, error) {
 			r, err := external.Clean(ctx, opts.Targets, opts.PID, opts.Force)
 			healed := each(r.Healed, func(call string) string { return "by " + call })
-			return slices.Concat(leftovers("a fault,", healed), leftovers("topic", r.Removed), leftovers("", r.Kept)), err
+			return slices.Concat(leftovers("fault", healed), leftovers("topic", r.Removed), leftovers("", r.Kept)), err
 		},
 		Left: func(_ context.Context, opts CleanOptions) ([]Leftover, error) {
 			r, err := external.Left(opts.Force)
@@ -53,17 +53,19 @@ func (p *prepared) checkRemote() error {
 	_, versioned := p.Options[target.OptVersion]
 	switch {
 	case len(p.Remote.Bootstrap) == 0:
-		return errors.New("--env external needs --bootstrap HOST:PORT; a stored run does not bring it along, so use the command in its manifest")
+		return errors.New("--env external needs --bootstrap HOST:PORT; a stored run does not supply it, so use the command in its manifest")
 	case p.target.Attach == nil && len(able) > 0:
-		return fmt.Errorf("--bootstrap: target %s cannot use a cluster that runs already (want --target %s)", p.target.Name, harness.OneOf(able))
+		return fmt.Errorf("--bootstrap: target %s does not support existing clusters (want --target %s)", p.target.Name, harness.OneOf(able))
 	case p.Workload == histories.ConsumerGroup:
-		return errors.New("--bootstrap: the workload group would leave a consumer group in that cluster, and a run may touch only its topic (want log or keyed)")
+		return errors.New("--bootstrap: the group workload would leave a consumer group in the cluster, " +
+			"but a run may change only its own topic (want log or keyed)")
 	case p.swarms():
-		return errors.New("--bootstrap: --nemesis swarm draws a configuration, and that cluster has one (want a list of faults, or all)")
+		return errors.New("--bootstrap: --nemesis swarm chooses a random configuration, " +
+			"which cannot be applied to an existing cluster (want a list of faults, or all)")
 	case versioned || p.Nodes != p.catalog.Default().Nodes:
-		return errors.New("--bootstrap: that cluster has its nodes and its version, so leave out --nodes and @VERSION")
+		return errors.New("--bootstrap: the size and version of an existing cluster are fixed, so omit --nodes and @VERSION")
 	case p.Options[log.OptTopics] != "" && p.Options[log.OptTopics] != "1":
-		return errors.New("--bootstrap: a run uses one topic there, so leave out --set topics")
+		return errors.New("--bootstrap: a run on an existing cluster uses one topic, so omit --set topics")
 	}
 	return nil
 }
@@ -73,7 +75,7 @@ func (p *prepared) checkRemote() error {
 func (p *prepared) attach() (err error) {
 	if p.Env != EnvExternal {
 		if flags := p.Remote.flags(); len(flags) > 0 {
-			return fmt.Errorf("%s is for a cluster that runs already: give --bootstrap, and leave --env out", flags[0])
+			return fmt.Errorf("%s applies only to an existing cluster: pass --bootstrap and omit --env", flags[0])
 		}
 		return nil
 	}
@@ -164,7 +166,7 @@ func unproven(rule contract.Rule) contract.Rule {
 	return func(f contract.Facts) []contract.Permit {
 		doubts := contract.Doubtful(rule)(f)
 		for i := range doubts {
-			doubts[i].Reason += ", if the nodes that did not answer lost their disks"
+			doubts[i].Reason += ", if the nodes that did not respond lost their disks"
 		}
 		f.Damages = nil
 		return slices.Concat(rule(f), doubts)
@@ -172,7 +174,7 @@ func unproven(rule contract.Rule) contract.Rule {
 }
 
 // unobserved is why an existing cluster may be unavailable.
-const unobserved = "others run this cluster, and assay does not see all that they do to it"
+const unobserved = "assay does not manage this cluster and cannot observe every change to it"
 
 // outages permits that a cluster does not serve, and that any of its nodes stays away.
 func outages(f contract.Facts) []contract.Permit {
@@ -203,6 +205,6 @@ func (p *prepared) release(ctx context.Context, run *histories.Run, res *Result)
 		res.Warnings = append(res.Warnings, fmt.Sprintf("%s is kept as evidence, until assay clean removes it", kept))
 	}
 	if err != nil {
-		res.Warnings = append(res.Warnings, "the verdict stands, but something is left in the cluster (assay clean tries again): "+judge.OneLine(err))
+		res.Warnings = append(res.Warnings, "the verdict is unaffected, but cleanup failed (assay clean retries it): "+judge.OneLine(err))
 	}
 }

@@ -65,7 +65,7 @@ func externalRetention(r contract.Retention, assumed []string, events *histories
 		}
 	}
 	if len(flags) > 0 {
-		unknown.Doubt += "; state them with " + text.And(flags)
+		unknown.Doubt += "; specify them with " + text.And(flags)
 	}
 	if !r.Removes || len(flags) > 0 {
 		r = unknown

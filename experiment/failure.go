@@ -40,7 +40,7 @@ func (f Failure) String() string {
 		s += " (" + f.Rule + ")"
 	}
 	if f.Permitted {
-		s += ", permitted"
+		s += ", allowed"
 	}
 	if f.Why != "" {
 		s += ": " + f.Why

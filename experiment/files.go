@@ -66,7 +66,7 @@ func aStore(dir string, err error) error {
 	if lerr != nil || len(runs) == 0 {
 		return err
 	}
-	return fmt.Errorf("%s is not a run, but a directory of runs: give one of them, such as %s", dir, runs[len(runs)-1].Dir())
+	return fmt.Errorf("%s is a directory of runs: specify one of them, such as %s", dir, runs[len(runs)-1].Dir())
 }
 
 // ReadHistory reads the history of a run directory, or a history file.
@@ -135,7 +135,7 @@ func readManifest(run *histories.Run) (*harness.Manifest, error) {
 		return nil, fmt.Errorf("reading %s: %w", path, err)
 	}
 	if m.Format < 1 {
-		return nil, fmt.Errorf("%s has format %d; this version reads 1 to %d", path, m.Format, harness.ManifestFormat)
+		return nil, fmt.Errorf("%s has format %d; this version reads formats 1 to %d", path, m.Format, harness.ManifestFormat)
 	}
 	m.Nodes -= countedControllers(&m, m.Options)
 	return &m, nil
@@ -159,7 +159,7 @@ func checkFormat(manifest []byte) error {
 	if v := m.Versions.Assay; strings.HasPrefix(v, "v") {
 		use = "assay " + v
 	}
-	return fmt.Errorf("has format %d; this version reads 1 to %d: use %s or a later one", m.Format, harness.ManifestFormat, use)
+	return fmt.Errorf("has format %d; this version reads formats 1 to %d: use %s or later", m.Format, harness.ManifestFormat, use)
 }
 
 // countedControllers is how many controllers on nodes of their own an older manifest has among its

@@ -15,7 +15,7 @@ import (
 // fitDefaults replaces the default node count, workload and environment if the target does not
 // support them. Settings that the user chose stay.
 func (p *prepared) fitDefaults() (err error) {
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	c, mode := p.catalog, p.catalog.ModeOf(&p.Spec)
 	if !p.pins(c, settingNodes) {
 		p.Nodes = nodesFor(p.target, mode, p.Nodes)

@@ -57,11 +57,11 @@ func (r *Result) Why() string {
 	var parts []string
 	for i := range s.Anomalies {
 		a := &s.Anomalies[i]
-		word := "excluded"
+		word := "forbidden"
 		if a.Doubtful {
-			word = "in doubt"
+			word = "unspecified"
 		} else if a.Permitted {
-			word = "permitted"
+			word = "allowed"
 		}
 		parts = append(parts, fmt.Sprintf("%d %s (%s): %s", a.Count, a.Class, word, a.Explanation))
 	}
@@ -104,7 +104,7 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 		}
 	}
 	if manifest != nil && len(opts.Assume) > 0 {
-		return nil, fmt.Errorf("%s says how the run was configured: leave --assume out", run.Path(histories.ManifestFile))
+		return nil, fmt.Errorf("%s already records the run's configuration: omit --assume", run.Path(histories.ManifestFile))
 	}
 	nodes := run
 	if manifest == nil {
@@ -125,7 +125,8 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 		res.Warnings = append(res.Warnings, "the history is empty: nothing was recorded")
 	}
 	if manifest == nil {
-		res.Warnings = append(res.Warnings, "there is no manifest, so there is no contract, and any anomaly counts; the weakest guarantee is assumed for every setting that --assume does not name")
+		res.Warnings = append(res.Warnings, "there is no manifest, so the guarantees are unknown and every anomaly counts; "+
+			"the weakest guarantee is assumed for every setting that --assume does not name")
 	}
 	if read.warnings.Any() {
 		res.Warnings = append(res.Warnings, read.warnings.String())
@@ -205,7 +206,7 @@ func expected(m *harness.Manifest) *judge.Expected {
 // rulesFor finds by what the run of a manifest is judged. Of a history without one only what is
 // assumed is known.
 func (c Catalog) rulesFor(m *harness.Manifest, assume map[string]string) (in judge.Input, err error) {
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	if err := c.check(); err != nil {
 		return judge.Input{}, err
 	}
@@ -229,7 +230,7 @@ func (c Catalog) rulesFor(m *harness.Manifest, assume map[string]string) (in jud
 	config := target.Config{Mode: m.Mode, Nodes: m.Nodes, Options: m.Options}
 	promise, err := t.Promise(config)
 	if err != nil {
-		return judge.Input{}, fmt.Errorf("the manifest: %w", err)
+		return judge.Input{}, fmt.Errorf("invalid manifest: %w", err)
 	}
 	return judge.Input{Rules: w.Judging, Promise: promise, NoScans: !t.Scans(config)}, nil
 }
@@ -250,7 +251,7 @@ func (c Catalog) knownTo(t *target.Target, w Workload, m *harness.Manifest) erro
 
 // missingPart is the error of a run that was made by a program with other parts.
 func missingPart(err error) error {
-	return fmt.Errorf("this program cannot judge the run: %w; judge it with the program that made it", err)
+	return fmt.Errorf("this program cannot check the run: %w; use the program that recorded it", err)
 }
 
 // summaryOf is what a manifest says about its run.
@@ -258,7 +259,7 @@ func summaryOf(m *harness.Manifest) judge.Summary {
 	faults := (&Spec{Nemesis: m.Nemesis}).NemesisText()
 	inexact := m.Recording.Inexact
 	if m.Recording.Spec == nil {
-		inexact = "an older version made it"
+		inexact = "an older version recorded it"
 	}
 	return judge.Summary{
 		Seed: m.Seed, Env: m.Env, Target: m.Target, Version: m.Options[target.OptVersion], Mode: m.Mode, Workload: m.Workload,
@@ -349,7 +350,7 @@ func picture(ctx context.Context, j *judge.Judgement, h histories.Reader, all []
 }
 
 func draw(ctx context.Context, d checker.Drawer, h histories.Reader, part int32) (picture []byte, err error) {
-	defer harness.Guard("a checker that draws", &err)
+	defer harness.Guard("a checker's visualization", &err)
 	var b bytes.Buffer
 	err = d.Visualize(ctx, h, part, &b)
 	return b.Bytes(), err

@@ -31,11 +31,11 @@ func diskOptions() []harness.Option {
 	return []harness.Option{
 		{
 			Name: optDisk, Default: diskExt4, Values: []string{diskExt4, diskPOSIX}, Swarm: []string{diskExt4, diskPOSIX},
-			Doc: "what a power loss keeps: what ext4 does, or only what POSIX promises",
+			Doc: "which data survives a power loss: as on ext4, or only as POSIX guarantees",
 		},
 		{
 			Name: optWriteback, Default: "30s", Allowed: "a duration of at least 1s, or never", Swarm: []string{"30s", "30s", "3s", "never"},
-			Doc: "the age at which the kernel writes unsynced data to the disk by itself",
+			Doc: "age at which the kernel flushes dirty pages without an fsync",
 		},
 	}
 }

@@ -66,7 +66,8 @@ func (p *prepared) setOptions() error {
 	}
 	for _, k := range slices.Sorted(maps.Keys(effective)) {
 		if !p.catalog.ofTarget(p.target, p.kind, p.config.Mode, k) { // the run could not be judged
-			return fmt.Errorf("target %s sets the option %q, which it does not list for mode %s: add it to the options of the target", p.target.Name, k, p.config.Mode)
+			return fmt.Errorf("target %s sets option %q but does not declare it for %s mode: "+
+				"add it to the target's options", p.target.Name, k, p.config.Mode)
 		}
 	}
 	maps.Copy(p.options, effective)
@@ -101,12 +102,12 @@ func (p *prepared) setOption(key, value string) error {
 	case p.catalog.ofTarget(p.target, p.kind, p.config.Mode, key):
 		p.config.Options[key] = value
 	case i >= 0 && limited && value != only:
-		return fmt.Errorf("bad option %s=%q (want %s: the clients of target %s can do nothing else)", key, value, only, p.target.Name)
+		return fmt.Errorf("bad option %s=%q (want %s: the clients of target %s support no other value)", key, value, only, p.target.Name)
 	case i >= 0:
 		p.options[key] = value
 		return others[i].Check(value)
 	case envs != nil:
-		p.warnings = append(p.warnings, fmt.Sprintf("%s=%s had no effect: it is an option of --env %s", key, value, harness.OneOf(envs)))
+		p.warnings = append(p.warnings, fmt.Sprintf("%s=%s had no effect: it applies only to --env %s", key, value, harness.OneOf(envs)))
 	default:
 		return p.unknownOption(key)
 	}
@@ -149,7 +150,7 @@ func unknownOption(all []harness.Option, mode, key string) error {
 			names = append(names, o.Name)
 		}
 		if o.Name == key && len(o.Modes) > 0 {
-			return fmt.Errorf("mode %s has no option %q: it is one of mode %s", mode, key, harness.OneOf(o.Modes))
+			return fmt.Errorf("mode %s has no option %q: it applies only to %s mode", mode, key, harness.OneOf(o.Modes))
 		}
 	}
 	slices.Sort(names)

@@ -23,7 +23,7 @@ func (p *prepared) makePlan() (harness.Plan, error) {
 		return p.listPlan()
 	}
 	if len(p.Nemesis) > 0 {
-		return harness.Plan{}, errors.New("--plan and --nemesis: the plan already has the faults, so leave --nemesis out")
+		return harness.Plan{}, errors.New("--plan and --nemesis: the plan already defines the faults, so omit --nemesis")
 	}
 	plan, err := p.givenPlan()
 	if err = cmp.Or(err, p.faults.Check(plan, p.Time)); err != nil {
@@ -100,7 +100,7 @@ func (p *prepared) adaptToCluster() error {
 		if p.Target != p.catalog.Default().Target {
 			flags += " --target " + p.Target
 		}
-		hint := fmt.Sprintf("%s list faults %s lists what it can do", cmp.Or(p.catalog.Program, "assay"), flags)
+		hint := fmt.Sprintf("%s list faults %s lists the supported faults", cmp.Or(p.catalog.Program, "assay"), flags)
 		return &usage.EnvError{Env: p.Env, Err: err, Hint: hint}
 	}
 	return nil

@@ -46,7 +46,7 @@ func (c Catalog) ReadPlan(path string) (PlanFile, error) {
 	}
 	if err != nil {
 		return PlanFile{}, fmt.Errorf("--plan: %w (want a file, a run directory, or a built-in plan; "+
-			"assay list plans --all and assay list scenarios have these)", err)
+			"see assay list plans --all and assay list scenarios)", err)
 	}
 	var manifest struct {
 		Plan json.RawMessage `json:"plan"`
@@ -122,10 +122,10 @@ func (p *prepared) warnOfMismatch(file *planfile.File, timeouts harness.Timeouts
 		return err
 	}
 	for _, feature := range file.Missing(planfile.FeaturesOf(c, timeouts)...) {
-		p.warnings = append(p.warnings, fmt.Sprintf("the plan needs the feature %q, which this configuration does not state", feature))
+		p.warnings = append(p.warnings, fmt.Sprintf("the plan needs the %q feature, which this configuration lacks", feature))
 	}
 	for _, assumed := range file.Assumed(timeouts) {
-		p.warnings = append(p.warnings, "the plan used its default "+assumed+", because this configuration states no such timeout")
+		p.warnings = append(p.warnings, "the plan used its default "+assumed+", because this configuration has no such timeout")
 	}
 	return nil
 }

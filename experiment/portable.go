@@ -17,7 +17,7 @@ func (c Catalog) Portable(m *harness.Manifest, at string) error {
 	}
 	var spec Spec
 	if err := json.Unmarshal(m.Recording.Spec, &spec); err != nil {
-		return fmt.Errorf("the experiment in the manifest: %w", err)
+		return fmt.Errorf("invalid experiment in the manifest: %w", err)
 	}
 	d := c.Default()
 	spec.Keep, spec.Store, spec.Program = d.Keep, d.Store, ""

@@ -67,7 +67,7 @@ func (p *prepared) cluster(run *histories.Run, trace bool) (harness.Cluster, fun
 		closeIt = func() error { return nil }
 	}
 	if err == nil && c == nil {
-		err = fmt.Errorf("environment %s: its New returned no cluster", p.Env)
+		err = fmt.Errorf("environment %s: New returned no cluster", p.Env)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, closeIt())
@@ -82,7 +82,7 @@ func (p *prepared) idleCluster() (c harness.Cluster, err error) {
 			err = &usage.EnvError{Env: p.Env, Err: err}
 		}
 	}()
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	c, closeIt, err := p.cluster(nil, false)
 	if err != nil {
 		return nil, err

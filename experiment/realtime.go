@@ -25,7 +25,7 @@ func (p *prepared) forTheMachine() {
 	warn := func(format string, args ...any) { p.warnings = append(p.warnings, fmt.Sprintf(format, args...)) }
 	if p.plan.Hardware != nil {
 		p.plan.Hardware = nil
-		warn("the plan sets the speed of links and disks, which only a simulation can do: this run used those of the machine")
+		warn("the plan sets network and disk latencies, which only a simulation supports: this run ignored them")
 	}
 	if !p.catalog.IsVirtual(p.Plan.Env) {
 		return
@@ -33,14 +33,16 @@ func (p *prepared) forTheMachine() {
 	p.plan.Patient = false // its bounds are those of simulated nodes
 	if p.plan.Load != nil {
 		p.plan.Load = nil
-		warn("the plan limits the load to some milliseconds of a simulation: this run had load all the time")
+		warn("the plan limits the load to short windows, which only a simulation supports: this run had continuous load")
 	}
 	if p.Plan.Timed != nil {
 		p.plan.Strikes = p.Plan.Timed.Strikes
-		warn("the plan waits for steps of nodes, which only a simulation sees: this run struck at the times at which the simulation did, and may have missed those steps")
+		warn("the plan has triggers, which only a simulation supports: " +
+			"this run injected faults at the times recorded in the simulation, and may have missed the triggering events")
 	}
 	if strikes, end := spread(p.plan.Strikes, p.Time); end > p.Time {
-		warn("the plan has steps that are too short for real time: this run gave each at least %v, and took %v instead of %v", leastStep, end, p.Time)
+		warn("the plan has steps that are too short for real time: "+
+			"this run extended each to at least %v, and took %v instead of %v", leastStep, end, p.Time)
 		p.plan.Strikes, p.Time = strikes, end
 	}
 }

@@ -46,7 +46,7 @@ func readPacked(history string, nodes *histories.Run, progress Progress) (r reco
 				}
 			})
 		} else if !errors.Is(err, os.ErrNotExist) { // not every environment records them
-			r.nodesErr = fmt.Errorf("reading what the nodes did: %w", err)
+			r.nodesErr = fmt.Errorf("reading the node event log: %w", err)
 		}
 	}
 	if err != nil {

@@ -47,7 +47,7 @@ func (r *Remote) flags() (args []string) {
 // resolve returns the remote for a target, with paths that hold in any directory.
 func (r *Remote) resolve() (to target.Remote, err error) {
 	if strings.Contains(strings.Join(r.Bootstrap, ","), "@") { // a password may have a comma, and no part may be repeated
-		return to, errors.New("--bootstrap has credentials (want host:port): they belong into the file of --client-config")
+		return to, errors.New("--bootstrap contains credentials (want host:port): put them in the --client-config file")
 	}
 	for _, address := range r.Bootstrap {
 		if _, rest, ok := strings.Cut(address, "://"); ok { // as in SASL_SSL://host:port
@@ -56,7 +56,7 @@ func (r *Remote) resolve() (to target.Remote, err error) {
 		address = strings.TrimSpace(address)
 		host, port, _ := net.SplitHostPort(address)
 		if n, _ := strconv.ParseUint(port, 10, 16); host == "" || n == 0 {
-			return to, fmt.Errorf("--bootstrap %q (want host:port, several separated by commas)", address)
+			return to, fmt.Errorf("--bootstrap %q (want host:port, or a comma-separated list)", address)
 		}
 		to.Bootstrap = append(to.Bootstrap, address)
 	}

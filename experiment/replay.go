@@ -85,7 +85,8 @@ func (c Catalog) Replay(ctx context.Context, path string, opts ReplayOptions) (*
 			return nil, err
 		}
 		if hash != m.Recording.SHA256 {
-			return nil, fmt.Errorf("the history, the events or the logs in %s were changed after the run, so a replay cannot be compared with them; "+
+			return nil, fmt.Errorf("the history, events or logs in %s were changed after the run, "+
+				"so a replay cannot be compared with them; "+
 				"restore them from a copy, or run the experiment again: %s", path, m.Reproduce)
 		}
 	}
@@ -178,7 +179,7 @@ func (r *replayer) once(ctx context.Context) error {
 		return errors.Join(out.err, os.RemoveAll(run.Dir()))
 	}
 	if out.err != nil {
-		return fmt.Errorf("%w (what there is of the replay is in %s)", out.err, run.Dir())
+		return fmt.Errorf("%w (the partial replay is in %s)", out.err, run.Dir())
 	}
 	r.Runs++
 	r.States, r.Run = out.States, ""

@@ -31,24 +31,24 @@ func (r *Replay) String() string {
 		say("  run     %s", excerptOf(d.Want))
 		say("  replay  %s", excerptOf(d.Got))
 		if d.Run != r.Run {
-			say("that replay is kept in %s", d.Run)
+			say("that replay was saved to %s", d.Run)
 		}
 	}
 	switch {
 	case r.OtherBuild && r.First != nil:
-		say("another build of the program recorded the run: the difference may come from its code")
+		say("a different build recorded the run: changes to its code or message texts may explain the difference")
 	case r.OtherBuild:
-		say("another build of the program recorded the run")
+		say("a different build recorded the run")
 	}
 	if r.Inexact != "" && (r.First != nil || !r.Exact) {
-		say("runs are not the same each time: %s", r.Inexact)
+		say("the run is not deterministic: %s", r.Inexact)
 	}
 	if r.Asked.Until > 0 && r.Runs > 0 && r.States == nil {
-		say("the run was over before %v, so no node has a state to show", r.Asked.Until)
+		say("the run ended before %v, so there is no node state to show", r.Asked.Until)
 	}
 	writeStates(&b, r.States)
 	if r.Run != "" {
-		say("the last replay is kept in %s", r.Run)
+		say("the last replay was saved to %s", r.Run)
 	}
 	return b.String()
 }
@@ -60,21 +60,21 @@ func (r *Replay) count(say func(format string, args ...any)) {
 		what += " up to " + r.Until.String()
 	}
 	if r.Killed {
-		what += " as far as the run went: it was killed"
+		what += " up to the point where the run was killed"
 	}
 	switch {
 	case !r.Exact:
 	case r.Asked.Runs > 0:
 		say("%s %s", Share(r.Identical, r.Runs), what)
 	case r.Identical > 0:
-		say("%s, try %d of %d", what, r.Runs, r.Asked.Tries)
+		say("%s, attempt %d of %d", what, r.Runs, r.Asked.Tries)
 	case r.Settled:
-		say("not %s: the replays are the same as each other, and not as the run", what)
+		say("not %s: the replays match each other but differ from the original run", what)
 	default:
-		say("not %s in %s", what, text.CountOf(r.Runs, "try", "tries"))
+		say("not %s in %s", what, text.Count(r.Runs, "attempt"))
 	}
 	if r.Until == 0 && (!r.Exact || r.Identical < r.Runs && (r.Asked.Runs > 0 || r.Identical == 0)) {
-		say("%s show what the run showed", Share(r.Same, r.Runs))
+		say("%s reproduce the original result", Share(r.Same, r.Runs))
 	}
 }
 
@@ -84,7 +84,7 @@ func writeStates(b *strings.Builder, groups [][]harness.NodeState) {
 		return
 	}
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "\nnode\tgroup\trole\tepoch\tlog end\tcommitted\t")
+	fmt.Fprintln(w, "\nnode\tgroup\trole\tepoch\tlog end\thigh watermark\t")
 	for group, nodes := range groups {
 		for i := range nodes {
 			n := &nodes[i]
@@ -103,7 +103,7 @@ func excerptOf(line string) string {
 	const most = 200
 	switch {
 	case line == "":
-		return "(it has ended)"
+		return "(end of file)"
 	case len(line) > most:
 		return line[:most] + "..."
 	}

@@ -76,7 +76,7 @@ func (c Catalog) choose(s Spec) (*prepared, error) {
 
 // splitVersion turns the target "name@version" into a name and the version option.
 func (c Catalog) splitVersion(s Spec) (_ Spec, err error) {
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	name, version, versioned := strings.Cut(s.Target, "@")
 	if _, unknown := c.target(s.Target); unknown == nil || !versioned { // a custom name may contain @
 		return s, nil
@@ -86,10 +86,10 @@ func (c Catalog) splitVersion(s Spec) (_ Spec, err error) {
 		return s, err
 	}
 	if !slices.ContainsFunc(t.Options, func(o harness.Option) bool { return o.Name == target.OptVersion }) {
-		return s, fmt.Errorf("--target %s: target %s has no versions, so leave out @%s", s.Target, name, version)
+		return s, fmt.Errorf("--target %s: target %s has no versions, so omit @%s", s.Target, name, version)
 	}
 	if set, twice := s.Options[target.OptVersion]; twice && set != version {
-		return s, fmt.Errorf("--target %s and --set %s=%s: leave one out", s.Target, target.OptVersion, set)
+		return s, fmt.Errorf("--target %s and --set %s=%s: use only one of them", s.Target, target.OptVersion, set)
 	}
 	s.Target, s.Options = name, with(s.Options, target.OptVersion, version)
 	return s, target.CheckVersion(version)
@@ -98,7 +98,7 @@ func (c Catalog) splitVersion(s Spec) (_ Spec, err error) {
 // lookUp validates the catalog and finds the parts that a spec names. After an error, the result
 // still has the parts that were found.
 func (c Catalog) lookUp(s Spec) (p *prepared, err error) {
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	p = &prepared{Spec: s, catalog: c}
 	if err = c.check(); err != nil {
 		return p, err

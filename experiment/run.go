@@ -112,7 +112,7 @@ func (p *prepared) begin(hooks Hooks) (*histories.Run, *harness.Manifest, error)
 	now := time.Now()
 	run, err := histories.NewStore(p.Store).Create(histories.RunName{Time: now, Mode: p.config.Mode, Workload: p.Workload, Seed: p.Seed})
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w (--store chooses another place)", err)
+		return nil, nil, fmt.Errorf("%w (use --store to choose another directory)", err)
 	}
 	if p.Plan.Plan != nil && p.Plan.File == "" { // its manifest has it
 		p.Plan.File, p.asked.Plan.File = run.Dir(), run.Dir()
@@ -147,7 +147,7 @@ func (p *prepared) load() harness.LoadProfile {
 func (p *prepared) recording(spec []byte) harness.Recording {
 	r := harness.Recording{Build: program.BuildID(), Inexact: p.catalog.Inexact(p.Env), Spec: spec, ReplayOf: p.replayOf, Draws: p.draws}
 	if p.here {
-		r.Inexact = "it ran within the process of a test"
+		r.Inexact = "it ran inside a test process"
 	} else if p.env.Virtual {
 		layers := sim.Repeatable()
 		r.Seeded, r.Ordered, r.Still = layers.Seeded, layers.Ordered, layers.Still
@@ -177,7 +177,7 @@ func (p *prepared) judged(ctx context.Context, run *histories.Run, m *harness.Ma
 		res.Warnings = append(res.Warnings, note)
 	}
 	if out.Leftover != "" {
-		res.Warnings = append(res.Warnings, "the verdict stands, but something of the cluster is left (assay clean removes it): "+judge.OneLine(errors.New(out.Leftover)))
+		res.Warnings = append(res.Warnings, "the verdict is unaffected, but cleanup failed (assay clean retries it): "+judge.OneLine(errors.New(out.Leftover)))
 	}
 	if read.warnings.Any() {
 		res.Warnings = append(res.Warnings, read.warnings.String())
@@ -199,7 +199,7 @@ func (p *prepared) conclude(ctx context.Context, run *histories.Run, m *harness.
 	}
 	if res.Removed {
 		if err := os.RemoveAll(run.Dir()); err != nil {
-			res.Warnings = append(res.Warnings, fmt.Sprintf("the verdict stands, but the run could not be removed: %v", err))
+			res.Warnings = append(res.Warnings, fmt.Sprintf("the verdict is unaffected, but the run could not be removed: %v", err))
 		}
 		return res, nil
 	}
@@ -310,7 +310,7 @@ func (p *prepared) execute(ctx context.Context, run *histories.Run, c harness.Cl
 	defer func() { out.err = errors.Join(out.err, file.Close()) }()
 	logFile, err := os.Create(run.Path(HarnessLog))
 	if err != nil {
-		return outcome{err: fmt.Errorf("the log of the harness: %w", err)}
+		return outcome{err: fmt.Errorf("creating the harness log: %w", err)}
 	}
 	defer func() { out.err = errors.Join(out.err, logFile.Close()) }()
 	log := slog.New(slog.NewTextHandler(logFile, nil))
@@ -370,7 +370,7 @@ func (c Catalog) RunWithin(spec Spec, hooks Hooks, within func(record func(conte
 		hooks.Started(run)
 	}
 	start := time.Now()
-	out := outcome{err: errors.New("the bubble ended before the run did")}
+	out := outcome{err: errors.New("the synctest bubble exited before the run finished")}
 	sim.OneProcessor()
 	within(func(ctx context.Context) {
 		out = p.runHere(ctx, run, wholeRun, Hooks{})

@@ -49,7 +49,7 @@ func (c Catalog) RunSeeds(ctx context.Context, spec Spec, seeds Seeds, hooks Hoo
 
 func (s Seeds) check() error {
 	if s.N < 1 || s.Jobs < 0 {
-		return fmt.Errorf("%d seeds and %d jobs (want at least 1 seed, and no negative jobs)", s.N, s.Jobs)
+		return fmt.Errorf("%d seeds and %d jobs (want at least 1 seed, and 0 or more jobs)", s.N, s.Jobs)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func (p *prepared) fetch(ctx context.Context, hooks Hooks) (err error) {
 	if !p.needsServer() || p.config.Program != "" {
 		return nil
 	}
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	wanted := target.Wanted{Version: p.Options[target.OptVersion], Program: p.Program}
 	at, err := p.target.Server.Fetch(ctx, wanted, cmp.Or(hooks.Stderr, io.Discard))
 	if err != nil {

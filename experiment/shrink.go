@@ -44,7 +44,7 @@ func (o ShrinkOptions) fit(virtual bool, took time.Duration) (ShrinkOptions, err
 	o.Runs = cmp.Or(o.Runs, max(3, o.Need))
 	o.Need = cmp.Or(o.Need, o.Runs/2+1)
 	if o.Need < 1 || o.Need > o.Runs {
-		return o, fmt.Errorf("--need %d of --runs %d (want 1 to as many as there are runs)", o.Need, o.Runs)
+		return o, fmt.Errorf("--need %d of --runs %d (want 1 to the number of runs)", o.Need, o.Runs)
 	}
 	if virtual {
 		o.Within, o.Jobs, o.Need, o.Runs = cmp.Or(o.Within, 2*time.Minute), cmp.Or(o.Jobs, 2), 1, 1
@@ -67,7 +67,7 @@ type Size struct {
 // String returns the size in one line.
 func (s Size) String() string {
 	return fmt.Sprintf("%s, %s (%d between the witnesses), %s, %s, %v",
-		text.Count(s.Strikes, "strike"), text.Count(s.Sends, "send"), s.Between,
+		text.Count(s.Strikes, "fault"), text.Count(s.Sends, "send"), s.Between,
 		text.Count(s.Clients, "client"), text.Count(s.Nodes, "node"), s.Time)
 }
 
@@ -108,18 +108,20 @@ func (c Catalog) Shrink(ctx context.Context, path string, opts ShrinkOptions) (*
 		case err != nil:
 			return nil, err
 		case ctx.Err() != nil:
-			return nil, errors.New("interrupted before there was a smaller run")
+			return nil, errors.New("interrupted before a smaller run was found")
 		case broken != nil:
 			return nil, fmt.Errorf("no smaller run was found in %s, and the harness failed in at least one: %w",
 				text.CountOf(out.Tries, "try", "tries"), *broken)
 		case searching.Err() != nil:
-			return nil, fmt.Errorf("no smaller run was found in %s before the time was up: give more with --within",
+			return nil, fmt.Errorf("no smaller run was found in %s before the time limit: increase --within",
 				text.CountOf(out.Tries, "try", "tries"))
 		case !s.virtual:
-			return nil, fmt.Errorf("fewer than %d of %d runs with the plan of %s showed its failure again (%v): give more --runs, with --need 1",
+			return nil, fmt.Errorf("fewer than %d of %d runs with the plan of %s reproduced its failure (%v): "+
+				"increase --runs and use --need 1",
 				out.Need, out.Runs, path, s.failure)
 		}
-		return nil, fmt.Errorf("none of %d runs with the plan of %s showed its failure again (%v): assay replay tells how often the run itself does",
+		return nil, fmt.Errorf("none of %d runs with the plan of %s reproduced its failure (%v): "+
+			"use assay replay to measure how often the original run reproduces it",
 			out.Tries, path, s.failure)
 	}
 	out.Result, out.After = s.best.res, s.best.size
@@ -151,7 +153,7 @@ func (c Catalog) newShrinker(ctx context.Context, path string, opts ShrinkOption
 	}
 	failure, ok := failureIn(verdict)
 	if !ok {
-		return nil, fmt.Errorf("%s has no anomaly to look for (its verdict is %s)", path, verdict.Summary.Verdict)
+		return nil, fmt.Errorf("%s has no anomaly to reproduce (its verdict is %s)", path, verdict.Summary.Verdict)
 	}
 	h, err := ReadRecorded(path)
 	if err != nil {
@@ -240,11 +242,12 @@ func recordedSpec(path string) (run *histories.Run, m *harness.Manifest, spec Sp
 		return nil, nil, spec, err
 	}
 	if m == nil {
-		return nil, nil, spec, fmt.Errorf("%s has no %s, which says what was run: it can be judged again, but not run again",
+		return nil, nil, spec, fmt.Errorf("%s has no %s to describe the experiment: it can be checked but not rerun",
 			path, histories.ManifestFile)
 	}
 	if m.Recording.Spec == nil {
-		return nil, nil, spec, fmt.Errorf("an older version made %s, which cannot be replayed: run the experiment again with the command in its manifest",
+		return nil, nil, spec, fmt.Errorf("%s was recorded by an older version and cannot be replayed: "+
+			"run the experiment again with the command in its manifest",
 			path)
 	}
 	if err := json.Unmarshal(m.Recording.Spec, &spec); err != nil {

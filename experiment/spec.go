@@ -1,13 +1,13 @@
-// Package experiment runs and judges one experiment: an environment, a target, a workload, faults,
-// a contract and a report. The command line and package assaytest are built on it.
+// Package experiment runs and checks one experiment, which combines an environment, a target, a
+// workload and faults. The command line and package assaytest are built on it.
 //
-// It decides nothing itself: the harness runs, the checkers judge, and the contract permits. The
-// package keeps the order: it rejects bad input before a node starts, writes the manifest before
-// the run, and writes the history before the judging.
+// The package only coordinates the harness, the checkers and the report. It rejects bad input
+// before any node starts, writes the manifest before the run, and writes the history before
+// checking it.
 //
-// A program that runs simulations must call sim.ChildMain with Catalog.SimHandlers first in main,
-// and a test must call Catalog.SimTest first: a simulation runs in a child process of the same
-// binary.
+// A simulation runs in a child process of the same binary. A program that runs simulations must
+// therefore call sim.ChildMain with Catalog.SimHandlers at the start of main, and a test must call
+// Catalog.SimTest first.
 package experiment
 
 import (

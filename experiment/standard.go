@@ -43,7 +43,7 @@ func Standard() Catalog {
 func logWorkload() Workload {
 	return Workload{
 		Name: log.Name, Options: log.Options(), Judging: log.Judging,
-		Doc: "unique values, sent to partitions and read under load; afterwards, every partition and every replica is read to its end",
+		Doc: "produces and consumes unique values, then reads every partition and replica to the end",
 		New: func(c WorkloadConfig) (harness.Workload, error) {
 			cfg, err := log.ParseConfig(c.Options)
 			if err != nil {
@@ -59,7 +59,7 @@ func logWorkload() Workload {
 func keyedWorkload() Workload {
 	return Workload{
 		Name: keyed.Name, Options: keyed.Options(), Judging: keyed.Judging,
-		Doc: "messages with keys, which choose the partition; checks the order of the messages of each key",
+		Doc: "produces messages partitioned by key; checks the message order of each key",
 		New: func(c WorkloadConfig) (harness.Workload, error) {
 			cfg, err := keyed.ParseConfig(c.Options)
 			if err != nil {
@@ -75,7 +75,8 @@ func keyedWorkload() Workload {
 func groupWorkload() Workload {
 	return Workload{
 		Name: group.Name, Options: group.Options(), Judging: group.Judging,
-		Doc: "a consumer group whose members join, leave, freeze and die; checks that it processes every message and keeps its offsets",
+		Doc: "a consumer group whose members join, leave, pause and crash; " +
+			"checks that every message is processed and no committed offset is lost",
 		New: func(c WorkloadConfig) (harness.Workload, error) {
 			cfg, err := group.ParseConfig(c.Options)
 			if err != nil {
@@ -139,7 +140,7 @@ func dockerEnvironment() Environment {
 		}),
 		Available: func(ctx context.Context) error {
 			if err := docker.Available(ctx); err != nil {
-				return &usage.EnvError{Env: EnvDocker, Err: err, Hint: "--env sim needs none"}
+				return &usage.EnvError{Env: EnvDocker, Err: err, Hint: "--env sim does not need Docker"}
 			}
 			return nil
 		},
@@ -210,7 +211,7 @@ func realCluster(build func(c ClusterConfig, id, logs string, log *slog.Logger) 
 		}
 		f, err := os.Create(c.Run.Path("environment.log"))
 		if err != nil {
-			return nil, nil, fmt.Errorf("the log of the environment: %w", err)
+			return nil, nil, fmt.Errorf("creating the environment log: %w", err)
 		}
 		log := slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: c.forwardWarning}))
 		cluster, err := build(c, runID(c.Run), c.Run.NodesDir(), log)

@@ -33,13 +33,13 @@ func Drawable() []string {
 // drawSettings lets the seed choose the settings that a swarm spec leaves open. The choice depends
 // only on the spec, so a simulation's child process makes the same one as its parent.
 func (p *prepared) drawSettings() (err error) {
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	p.asked = p.Spec
 	switch {
 	case !p.swarms():
 		return nil
 	case len(p.Nemesis) > 1:
-		return fmt.Errorf("--nemesis %s: %s draws the faults itself, so give it alone", p.NemesisText(), nemesis.Swarm)
+		return fmt.Errorf("--nemesis %s: %s chooses its own faults and cannot be combined with others", p.NemesisText(), nemesis.Swarm)
 	case p.Plan.Plan != nil:
 		return nil // makePlan rejects any --nemesis together with a plan
 	}
@@ -161,7 +161,7 @@ func (d *drawing) valid(more map[string]string) error {
 	}
 	p, err := d.target.Promise(config)
 	if err == nil && p.Groups > 1 && d.spec.Nodes < 2*p.Groups {
-		err = errors.New("a group of one node has nobody to replicate to")
+		err = errors.New("a single node has no follower to replicate to")
 	}
 	return err
 }
@@ -326,9 +326,9 @@ func drawnText(m *harness.Manifest) string {
 		}
 	}
 	if h := m.Plan.Hardware; h != nil {
-		parts = append(parts, fmt.Sprintf("links %v to %v", round(h.LinkMin), round(h.LinkMax)))
+		parts = append(parts, fmt.Sprintf("network latency %v to %v", round(h.LinkMin), round(h.LinkMax)))
 		if h.Operator > 0 {
-			parts = append(parts, fmt.Sprintf("%v more to who promotes", round(h.Operator)))
+			parts = append(parts, fmt.Sprintf("%v extra latency for the admin client", round(h.Operator)))
 		}
 		for i, disk := range h.Disks {
 			text := fmt.Sprintf("fsync of n%d %v to %v", i+1, round(disk.SyncMin), round(disk.SyncMax))
@@ -338,7 +338,7 @@ func drawnText(m *harness.Manifest) string {
 			parts = append(parts, text)
 		}
 	}
-	return "drawn from seed " + strconv.FormatUint(m.Seed, 10) + ": " + strings.Join(parts, ", ")
+	return "generated from seed " + strconv.FormatUint(m.Seed, 10) + ": " + strings.Join(parts, ", ")
 }
 
 // round leaves two digits of a short time.

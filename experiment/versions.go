@@ -37,7 +37,7 @@ func (c Catalog) Versions(ctx context.Context, name, text string) ([]string, err
 		return nil, err
 	}
 	if t.Server == nil {
-		return nil, fmt.Errorf("target %s has no versions: compare two builds with the command fixed", name)
+		return nil, fmt.Errorf("target %s has no versions: use assay fixed to compare two builds", name)
 	}
 	first, last, isRange := strings.Cut(text, "..")
 	if !isRange {
@@ -46,7 +46,7 @@ func (c Catalog) Versions(ctx context.Context, name, text string) ([]string, err
 	from, to := release(first), release(last)
 	switch {
 	case from == nil || to == nil:
-		return nil, fmt.Errorf("invalid range %q (want two versions of three numbers, such as 2.10.18..2.10.25)", text)
+		return nil, fmt.Errorf("invalid range %q (want two MAJOR.MINOR.PATCH versions, such as 2.10.18..2.10.25)", text)
 	case slices.Compare(from, to) >= 0:
 		return nil, fmt.Errorf("range %q: name the older version first", text)
 	}
@@ -65,7 +65,7 @@ func (c Catalog) Versions(ctx context.Context, name, text string) ([]string, err
 		published, err = p.Versions(ctx)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot list the versions of %s: name them with commas, such as %s,...,%s (%w)", name, first, last, err)
+		return nil, fmt.Errorf("cannot list the versions of %s: pass a comma-separated list, such as %s,...,%s (%w)", name, first, last, err)
 	}
 	for _, version := range append(published, last) {
 		// A module proxy lists only what somebody has asked for. To pass over a version in silence
@@ -92,7 +92,7 @@ func versionList(text string) (list []string, err error) {
 		list = append(list, version)
 	}
 	if len(list) < 2 {
-		return nil, fmt.Errorf("%q is one version (want a range such as 2.10.18..2.10.25, or a list with commas)", text)
+		return nil, fmt.Errorf("%q is one version (want a range such as 2.10.18..2.10.25, or a comma-separated list)", text)
 	}
 	return list, nil
 }

@@ -16,7 +16,7 @@ import (
 func QueueWorkload() Workload {
 	return Workload{
 		Name: queue.Name, Judging: queue.Judging,
-		Doc: "unique values, put into a queue and taken out under load; afterwards, the queue is drained",
+		Doc: "enqueues and dequeues unique values, then drains the queue",
 		New: func(WorkloadConfig) (harness.Workload, error) { return queue.New(), nil },
 	}
 }

@@ -54,7 +54,7 @@ func (f *configure) Supports(c harness.Cluster) error {
 func (f *configure) Draw(_ context.Context, c harness.Cluster, _ harness.Strike) ([]harness.NodeID, error) {
 	switch {
 	case slices.ContainsFunc(f.Nodes.active(), (*Kind).configures):
-		return nil, fmt.Errorf("%w: another setting is changed at the moment", harness.ErrNotNow)
+		return nil, fmt.Errorf("%w: another configuration change is in progress", harness.ErrNotNow)
 	case f.Spec.Shape == shapeQuorum:
 		return struck(c), nil
 	}
@@ -73,14 +73,14 @@ func (f *configure) Inject(ctx context.Context, s harness.Stage, at harness.Stri
 	return func(ctx context.Context) (harness.Effect, error) {
 		shown, lost := f.verify(injected, s.Cluster, set)
 		noted = errors.Join(noted, noteSetting(s, set.Name, ""))
-		effect := harness.Effect{Count: int64(shown), Text: fmt.Sprintf("%d nodes had %s=%s", shown, set.Name, set.Value)}
+		effect := harness.Effect{Count: int64(shown), Text: fmt.Sprintf("%d nodes applied %s=%s", shown, set.Name, set.Value)}
 		if set.err != nil {
 			effect.Text = fmt.Sprintf("%s=%s was not acknowledged: %v", set.Name, set.Value, set.err)
 		}
 		if !set.Grows {
 			removed := f.change(ctx, s.Cluster, harness.Setting{Name: set.Name}, admitTime)
 			if removed.err != nil {
-				effect.Text = and(effect.Text, "it could not be removed: "+removed.err.Error())
+				effect.Text = and(effect.Text, "the setting could not be reverted: "+removed.err.Error())
 			}
 			_, kept := f.verify(injected, s.Cluster, removed)
 			lost = errors.Join(lost, kept)

@@ -31,7 +31,7 @@ func newCorrupt(s Spec, n *Nodes) harness.Fault {
 		})
 	}
 	if s.Shape == shapeBackup {
-		return using(f.Victims, "restore a backup of a disk", f.restore)
+		return using(f.Victims, "restore a disk from a backup", f.restore)
 	}
 	return using(f.Victims, diskAbility, func(ctx context.Context, d harness.Disks, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 		return f.inject(ctx, d.Corrupt, s, at, nodes)
@@ -129,10 +129,10 @@ func (f *corrupt) handOver(ctx context.Context, s harness.Stage, nodes []harness
 		}
 		done, err := handTo(ctx, s, number, best, handOverTime)
 		if err != nil {
-			said = and(said, fmt.Sprintf("group %d could not be handed to %s: %v", number, best, err))
+			said = and(said, fmt.Sprintf("leadership of group %d could not be transferred to %s: %v", number, best, err))
 			continue
 		}
-		said = and(said, fmt.Sprintf("group %d handed over: %s", number, done))
+		said = and(said, fmt.Sprintf("leadership of group %d transferred: %s", number, done))
 	}
 	return said, nil
 }
@@ -179,7 +179,7 @@ func (f *repair) Draw(ctx context.Context, c harness.Cluster, _ harness.Strike) 
 	}
 	g, ok := harness.Can[harness.Groups](c)
 	if !ok {
-		return nil, fmt.Errorf("%w: this cluster does not say whether another node has the log", harness.ErrNotNow)
+		return nil, fmt.Errorf("%w: this cluster does not report whether another node has the log", harness.ErrNotNow)
 	}
 	for _, in := range groupsWith(c, f.victim) {
 		states, err := f.Nodes.ask(ctx, g, in)
@@ -196,7 +196,7 @@ func (f *repair) Draw(ctx context.Context, c harness.Cluster, _ harness.Strike) 
 		case !sound:
 			return nil, fmt.Errorf("%w: no other node has an undamaged log", harness.ErrNotNow)
 		case led && lead.Node == f.victim:
-			return nil, fmt.Errorf("%w: it leads", harness.ErrNotNow)
+			return nil, fmt.Errorf("%w: the node is a leader", harness.ErrNotNow)
 		}
 	}
 	return []harness.NodeID{f.victim}, nil

@@ -21,7 +21,7 @@ const (
 // it.
 func newSlowDisk(s Spec, n *Nodes) harness.Fault {
 	if s.Shape == shapeHang {
-		return using(Victims{s, n}, "let a disk hang", hangDisk)
+		return using(Victims{s, n}, "make a disk hang", hangDisk)
 	}
 	return using(Victims{s, n}, "make a disk slow", slowDisk)
 }
@@ -54,7 +54,7 @@ func newDisk[T any](s Spec, n *Nodes, ability string, by func(T, harness.Strike)
 	})
 }
 
-const diskAbility = "break a disk"
+const diskAbility = "inject disk errors"
 
 // newFsync lets every fsync fail.
 func newFsync(s Spec, n *Nodes) harness.Fault {
@@ -68,7 +68,7 @@ func newFull(s Spec, n *Nodes) harness.Fault {
 
 // newUnreadable lets reads fail. If all of them do, a node never gets past the first of a task.
 func newUnreadable(s Spec, n *Nodes) harness.Fault {
-	return newDisk(s, n, "fail reads of a disk", func(d harness.UnreadableDisks, at harness.Strike) breaker {
+	return newDisk(s, n, "inject disk read errors", func(d harness.UnreadableDisks, at harness.Strike) breaker {
 		shares := []float64{1, 0.3, 0.05}
 		share := shares[Random(at, streamDisk).IntN(len(shares))]
 		return func(ctx context.Context, n harness.NodeID) (harness.Undo, error) { return d.FailReads(ctx, n, share) }
@@ -161,7 +161,7 @@ func restartFailed(ctx context.Context, c harness.Cluster, nodes []harness.NodeI
 				return started, text, err
 			}
 		}
-		text = and(text, fmt.Sprintf("restarted %s, which had given up its disk", s.Node))
+		text = and(text, fmt.Sprintf("restarted %s, which had marked its disk as failed", s.Node))
 		up, refused, err := boot(ctx, c, []harness.NodeID{s.Node})
 		if err != nil {
 			return started, text, err

@@ -1,25 +1,26 @@
-// Package nemesis injects faults into clusters. It has the faults, chooses their victims, and makes
-// and runs plans. It measures and records what a fault did. It does not judge histories, and it
-// uses a cluster only through the abilities in package harness.
+// Package nemesis injects faults into clusters. It defines the faults, chooses the affected nodes,
+// builds and runs plans, and records each fault's measured effect. It does not check histories, and
+// it accesses a cluster only through the capability interfaces of package harness.
 //
-// A fault is written name[:role][/shape] or name@moment, as on the command line. A Set has the
-// known kinds of faults. Stock returns the kinds of this package. Callers can add their own, with a
-// Build that returns a harness.Fault:
+// A fault is written name[:role][/variant] or name@trigger, as on the command line. In the API, a
+// variant is a Shape, a trigger is a Moment, and one injection is a Strike. A Set holds the known
+// fault types, and Stock returns the built-in ones. Callers can add a Kind whose Build returns a
+// harness.Fault:
 //
 //	set, err := nemesis.NewSet(append(nemesis.Stock(), myKind)...)
 //
-// Such faults may use the parts of the stock faults: Victims (name, role check and draw), Each and
-// InjectEach (all victims at once, with one effect), Boot (restart nodes), Random, and Unsupported.
+// Custom faults can reuse Victims (name, role validation and node selection), Each and InjectEach
+// (act on all affected nodes concurrently and combine the effects), Boot (restart nodes), Random
+// and Unsupported.
 //
-// A fault must not keep state between two strikes, because one value may carry out several at once.
+// A fault must not keep state between injections, because one value may run several concurrently.
 //
-// The files: kind.go and set.go say what can be chosen, stock.go lists the stock faults, spec.go
-// reads faults as text, draw.go and groups.go find the victims, nodes.go tracks who is down or
-// damaged, plan.go makes plans, and engine.go and catchup.go run them. swarm.go draws plans from
-// the scenarios in package scenarios, and package planfile parses the plan format.
+// kind.go and set.go define fault types, stock.go lists the built-in ones, and spec.go parses the
+// fault syntax. draw.go and groups.go choose nodes, and nodes.go tracks which are down or damaged.
+// plan.go builds plans, and engine.go and catchup.go run them. swarm.go generates plans from
+// package scenarios, and package planfile parses the plan format.
 //
-// Each family of faults has a file: process.go (kill, power, restart,
-// pause), wipe.go with succession.go, promote.go, members.go (add, remove), reassign.go,
-// configure.go, partition.go, links.go (slow, loss), messages.go (hold, drop), disk.go (fsync,
-// full, slowdisk), corrupt.go.
+// Each fault family has a file: process.go (kill, power, restart, pause), wipe.go with
+// succession.go, promote.go, members.go (add, remove), reassign.go, configure.go, partition.go,
+// links.go (slow, loss), messages.go (hold, drop), disk.go (fsync, full, slowdisk), corrupt.go.
 package nemesis

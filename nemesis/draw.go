@@ -103,23 +103,23 @@ func supportsRole(c harness.Cluster, s Spec) error {
 	bySync := s.Role == RoleInSync || s.Role == RoleBehind || s.Moment == harness.MomentAsked || s.Moment == harness.MomentAlone
 	switch {
 	case s.Moment != "" && !has[harness.Observer](c):
-		return Unsupported(s, "tell what its nodes do")
+		return Unsupported(s, "report node events")
 	case bySync && !has[harness.Partitioned](c):
-		return fmt.Errorf("fault %s: this cluster has no replicas in sync: %w", s, harness.ErrUnsupported)
+		return fmt.Errorf("fault %s: this cluster has no ISR: %w", s, harness.ErrUnsupported)
 	case byLead && !has[harness.Groups](c):
-		return fmt.Errorf("fault %s: this cluster does not say who leads: %w", s, harness.ErrUnsupported)
+		return fmt.Errorf("fault %s: this cluster does not report its leaders: %w", s, harness.ErrUnsupported)
 	case s.Role == RoleFollower && size < 2:
-		return fmt.Errorf("fault %s: no group has a follower (add nodes)", s)
+		return fmt.Errorf("fault %s: no replication group has a follower (add nodes)", s)
 	case s.Role == RoleMinority && minority(size) == 0:
 		return fmt.Errorf("fault %s: a minority of %d nodes is empty (want at least 3 nodes in a group)", s, size)
 	case s.Role == RoleController && !has[harness.Controlled](c):
 		return fmt.Errorf("fault %s: this cluster has no controller: %w", s, harness.ErrUnsupported)
 	case s.Role == RoleCoordinator && !has[harness.Coordinated](c):
-		return fmt.Errorf("fault %s: this cluster has no coordinator of consumer groups: %w", s, harness.ErrUnsupported)
+		return fmt.Errorf("fault %s: this cluster has no group coordinator: %w", s, harness.ErrUnsupported)
 	case s.Role == RoleHelper && len(struck(c)) == len(c.Nodes()):
-		return fmt.Errorf("fault %s: this cluster has no helpers: %w", s, harness.ErrUnsupported)
+		return fmt.Errorf("fault %s: this cluster has no auxiliary nodes: %w", s, harness.ErrUnsupported)
 	case !slices.Contains(Roles(), s.Role):
-		return fmt.Errorf("fault %s: no node can be drawn by the role %q; the fault must draw its victims itself", s, s.Role)
+		return fmt.Errorf("fault %s: %q is not a built-in role, so the fault must choose its own nodes", s, s.Role)
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func (t *Nodes) draw(ctx context.Context, c harness.Cluster, at harness.Strike, 
 	case RoleOne, RoleAll, RoleHelper, RoleEverything:
 		all := d.among(candidates(c, role))
 		if len(all) == 0 {
-			return nil, fmt.Errorf("%w: every node is down already, or still starting (a longer --interval leaves time for that)", harness.ErrNotNow)
+			return nil, fmt.Errorf("%w: every node is down or still starting (try a longer --interval)", harness.ErrNotNow)
 		}
 		if everybody(role) {
 			return all, nil
@@ -165,7 +165,7 @@ func (t *Nodes) draw(ctx context.Context, c harness.Cluster, at harness.Strike, 
 	case RoleMajority:
 		return d.part(role, majority)
 	}
-	return nil, fmt.Errorf("no node can be drawn by the role %q", role)
+	return nil, fmt.Errorf("cannot choose a node for role %q", role)
 }
 
 // everybody reports whether a role is that of all nodes with messages.
@@ -233,9 +233,9 @@ func (d *drawing) byPartition(ctx context.Context, c harness.Partitioned, role s
 		}
 	}
 	if role == RoleBehind && !slices.ContainsFunc(parts, func(part int32) bool { return len(all[part].Behind) > 0 }) {
-		return nil, fmt.Errorf("%w: no replica is out of sync; add a fault that puts one there, such as pause:follower", harness.ErrNotNow)
+		return nil, fmt.Errorf("%w: no replica is out of sync; add a fault that causes lag, such as pause:follower", harness.ErrNotNow)
 	}
-	return nil, fmt.Errorf("%w: no partition has a node up that is its %s", harness.ErrNotNow, role)
+	return nil, fmt.Errorf("%w: no running node has the %s role for any partition", harness.ErrNotNow, role)
 }
 
 // controller picks the node that decides who leads.
@@ -264,7 +264,7 @@ func (d *drawing) coordinator(ctx context.Context) ([]harness.NodeID, error) {
 	defer cancel()
 	n, err := c.Coordinator(ctx)
 	if err != nil { // the node that was asked may be struck
-		return nil, fmt.Errorf("%w: asking for the coordinator: %w", harness.ErrNotNow, err)
+		return nil, fmt.Errorf("%w: finding the coordinator: %w", harness.ErrNotNow, err)
 	}
 	if n == "" || !d.usable(n) {
 		return nil, fmt.Errorf("%w: no coordinator is up (only --workload group has one)", harness.ErrNotNow)
@@ -276,7 +276,7 @@ func (d *drawing) coordinator(ctx context.Context) ([]harness.NodeID, error) {
 func (d *drawing) byLead(ctx context.Context, role string) ([]harness.NodeID, error) {
 	g, ok := harness.Can[harness.Groups](d.c)
 	if !ok {
-		return nil, fmt.Errorf("this cluster does not say who leads: %w", harness.ErrUnsupported)
+		return nil, fmt.Errorf("this cluster does not report its leaders: %w", harness.ErrUnsupported)
 	}
 	for _, in := range d.groups {
 		states, err := d.nodes.ask(ctx, g, in)
@@ -287,7 +287,7 @@ func (d *drawing) byLead(ctx context.Context, role string) ([]harness.NodeID, er
 			return d.one(nodes), nil
 		}
 	}
-	return nil, fmt.Errorf("%w: no group has a %s that is up", harness.ErrNotNow, role)
+	return nil, fmt.Errorf("%w: no replication group has a %s that is up", harness.ErrNotNow, role)
 }
 
 // ofRole returns the leader or the followers of one group, from the states of its members. If there

@@ -118,7 +118,7 @@ func boot(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (up []
 	e, err := each(nodes, func(i int) (harness.Effect, error) {
 		err := k.Boot(ctx, nodes[i])
 		if errors.Is(err, harness.ErrNodeExited) {
-			return harness.Effect{Text: fmt.Sprintf("%s did not come back: %v", nodes[i], err)}, nil
+			return harness.Effect{Text: fmt.Sprintf("%s failed to restart: %v", nodes[i], err)}, nil
 		}
 		if err == nil {
 			up[i] = nodes[i]
@@ -131,7 +131,7 @@ func boot(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (up []
 // Unsupported returns the error of a fault whose ability a cluster lacks. ability says what cannot
 // be done, such as "kill a process". It wraps harness.ErrUnsupported.
 func Unsupported(s Spec, ability string) error {
-	return fmt.Errorf("fault %s: neither this environment nor the mode can %s: %w", s, ability, harness.ErrUnsupported)
+	return fmt.Errorf("fault %s: this combination of environment and mode cannot %s: %w", s, ability, harness.ErrUnsupported)
 }
 
 // lacks returns the error of Unsupported if a cluster does not have the ability T, and else nil.

@@ -53,7 +53,7 @@ func (n *Nemesis) Supports(c harness.Cluster) error {
 	}
 	for _, at := range n.plan.Strikes {
 		if (at.When != nil || at.Until != nil) && !has[harness.Observer](c) {
-			return fmt.Errorf("strike %d waits for what a node does, which this environment does not report: %w", at.ID, harness.ErrUnsupported)
+			return fmt.Errorf("strike %d has a trigger, but this environment does not report node events: %w", at.ID, harness.ErrUnsupported)
 		}
 		for _, node := range mentioned(&at) {
 			if !slices.Contains(c.Nodes(), node) {
@@ -135,7 +135,7 @@ type finisher interface {
 
 // finish calls the finishers of the plan. What the system refuses shows in the recovery.
 func (c *crew) finish(ctx context.Context) (err error) {
-	defer harness.Guard("healing once more", &err)
+	defer harness.Guard("retrying a heal", &err)
 	for _, text := range FaultsOf(c.n.plan) {
 		if f, ok := c.n.faults[text].Fault.(finisher); ok && ctx.Err() == nil {
 			if err := f.finish(ctx, c.s); err != nil {
@@ -274,7 +274,7 @@ func (r *strike) run(ctx context.Context) (err error) {
 		if errors.Is(err, harness.ErrNotNow) {
 			return r.missed(err)
 		}
-		return fmt.Errorf("fault %s: choose its victims: %w", r.at.Fault, err)
+		return fmt.Errorf("fault %s: choosing nodes: %w", r.at.Fault, err)
 	}
 	if r.kind.Downs && !r.kind.Freezes && !has[harness.Simulator](r.s.Cluster) { // there, freezing takes no time
 		r.n.nodes.awaitFreezes(ctx, r.nodes)
@@ -352,7 +352,7 @@ func (r *strike) parts() (sides, ok bool) {
 func (r *strike) await(ctx context.Context, w *harness.When, most time.Duration, must bool) error {
 	o, ok := harness.Can[harness.Observer](r.s.Cluster)
 	if !ok {
-		return fmt.Errorf("this environment does not report what nodes do: %w", harness.ErrUnsupported)
+		return fmt.Errorf("this environment does not report node events: %w", harness.ErrUnsupported)
 	}
 	limited, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
@@ -367,7 +367,7 @@ func (r *strike) await(ctx context.Context, w *harness.When, most time.Duration,
 	case limited.Err() == nil:
 		return err
 	case must:
-		return fmt.Errorf("%w: %s did not reach the moment %q within %v", harness.ErrNotNow, w.Node, w.Moment, most)
+		return fmt.Errorf("%w: %s did not reach trigger %q within %v", harness.ErrNotNow, w.Node, w.Moment, most)
 	}
 	return nil
 }
@@ -424,7 +424,7 @@ func nextOf(ctx context.Context, o harness.Observer, m harness.Moment, first har
 func (r *strike) catch(ctx context.Context, until time.Duration) error {
 	o, ok := harness.Can[harness.Observer](r.s.Cluster)
 	if !ok {
-		return fmt.Errorf("this environment does not report what nodes do: %w", harness.ErrUnsupported)
+		return fmt.Errorf("this environment does not report node events: %w", harness.ErrUnsupported)
 	}
 	rng, wait, others := Random(r.at, streamMoment), until-time.Since(r.s.Start), 0
 	switch r.spec.Moment {
@@ -438,7 +438,7 @@ func (r *strike) catch(ctx context.Context, until time.Duration) error {
 	for r.caught == "" {
 		node, err := o.Await(ctx, r.spec.Moment)
 		if err != nil {
-			return fmt.Errorf("%w: no node was caught when it %s", harness.ErrNotNow, r.spec.Moment)
+			return fmt.Errorf("%w: no node reached trigger @%s", harness.ErrNotNow, r.spec.Moment)
 		}
 		for left, came := rng.IntN(others+1), true; left > 0 && came; left-- {
 			node, came = nextOf(ctx, o, r.spec.Moment, node)
@@ -454,7 +454,7 @@ func (r *strike) catch(ctx context.Context, until time.Duration) error {
 			return nil
 		})
 		if err != nil {
-			return fmt.Errorf("%w: no node was caught when it %s", harness.ErrNotNow, r.spec.Moment)
+			return fmt.Errorf("%w: no node reached trigger @%s", harness.ErrNotNow, r.spec.Moment)
 		}
 	}
 	return nil
@@ -497,7 +497,7 @@ func (r *strike) injection() histories.Op {
 
 // missed records a strike that did not take place.
 func (r *strike) missed(why error) error {
-	r.s.Logger.Info("a strike did not take place", "fault", r.at.Fault, "err", why)
+	r.s.Logger.Info("fault injection skipped", "fault", r.at.Fault, "err", why)
 	if r.optional {
 		return nil
 	}

@@ -130,7 +130,7 @@ func (t *Nodes) ask(ctx context.Context, g harness.Groups, of group, struck ...h
 	states := make([]harness.NodeState, len(of.members))
 	var awake []harness.NodeID
 	for i, m := range of.members {
-		states[i] = harness.NodeState{Node: m, Group: of.number, Detail: "a strike keeps it from answering"}
+		states[i] = harness.NodeState{Node: m, Group: of.number, Detail: "unreachable because of an injected fault"}
 		if !t.silent(m, slices.Contains(struck, m)) {
 			awake = append(awake, m)
 		}

@@ -116,7 +116,7 @@ func (k *Kind) instant() bool {
 func (k *Kind) check() error {
 	switch {
 	case k.Name == "none" || k.Name == "all" || k.Name == "swarm":
-		return fmt.Errorf("the name %q has another meaning in --nemesis", k.Name)
+		return fmt.Errorf("the name %q is reserved in --nemesis", k.Name)
 	case !isWord(k.Name):
 		return fmt.Errorf("bad name %q (want a word without colon, slash, comma, @ or space)", k.Name)
 	case k.Kind != Instant && k.Kind != Lasting:
@@ -132,7 +132,7 @@ func (k *Kind) check() error {
 	case k.Clients && len(k.Shapes) == 0:
 		return fmt.Errorf("%s needs a shape", withClients)
 	case k.Build == nil:
-		return errors.New("no Build")
+		return errors.New("Build is nil")
 	}
 	for shape, traits := range k.ShapeTraits {
 		if !traits.Known() {

@@ -48,14 +48,14 @@ func (f *links) Supports(c harness.Cluster) error {
 	case len(c.Nodes()) < 2:
 		return noLinks(f.Spec)
 	case f.Spec.Shape == shapeConnections && !has[harness.Simulator](c) && !has[harness.ConnShaper](c):
-		return Unsupported(f.Spec, "tell connections apart")
+		return Unsupported(f.Spec, "affect individual connections")
 	}
 	return f.Victims.Supports(c)
 }
 
 // newLinks returns a fault with the rule that each strike draws, without its ends.
 func newLinks(v Victims, rule func(at harness.Strike) harness.Rule) harness.Fault {
-	return &links{using(v, "shape the network", func(ctx context.Context, net harness.Network, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	return &links{using(v, "delay or drop packets", func(ctx context.Context, net harness.Network, s harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 		links := newLinkSet(rule(at))
 		for _, n := range nodes {
 			for _, other := range s.Cluster.Nodes() {

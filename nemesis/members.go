@@ -18,7 +18,7 @@ import (
 // a leader for as long as other strikes are on.
 const admitTime = 30 * time.Second
 
-const membersAbility = "change the members of a group"
+const membersAbility = "change the membership of a replication group"
 
 // remove takes a node out of its group. The process goes on. The heal takes it in again.
 type remove struct {
@@ -46,14 +46,14 @@ func (f *remove) Draw(ctx context.Context, c harness.Cluster, at harness.Strike)
 		absent := 0
 		for _, m := range others {
 			if f.Nodes.of(m).out > 0 || f.Nodes.Wiped(m) {
-				return nil, fmt.Errorf("%w: %s of the same group is not a member at the moment", harness.ErrNotNow, m)
+				return nil, fmt.Errorf("%w: %s is currently removed from the same replication group", harness.ErrNotNow, m)
 			}
 			if f.Nodes.absent(m) {
 				absent++
 			}
 		}
 		if f.Nodes.wipesWait && len(others)-absent <= len(others)/2 {
-			return nil, fmt.Errorf("%w: without %s its group has no majority", harness.ErrNotNow, n)
+			return nil, fmt.Errorf("%w: removing %s would leave its replication group without a majority", harness.ErrNotNow, n)
 		}
 	}
 	return nodes[:1], nil
@@ -90,14 +90,14 @@ func (v Victims) leave(ctx context.Context, s harness.Stage, nodes []harness.Nod
 			case err == nil:
 				out = append(out, n)
 				effect.Count++
-				effect.Text = and(effect.Text, fmt.Sprintf("%s taken out of group %d", n, in.number))
+				effect.Text = and(effect.Text, fmt.Sprintf("%s removed from group %d", n, in.number))
 			case unclear:
 				effect.Outcome = histories.OutcomeIndeterminate
 				effect.Count++
-				effect.Text = and(effect.Text, fmt.Sprintf("%s %s group %d: %v", n, histories.MayBeOut, in.number, err))
+				effect.Text = and(effect.Text, fmt.Sprintf("%s may have been removed from group %d: %v", n, in.number, err))
 			default:
 				rejected = true
-				effect.Text = and(effect.Text, fmt.Sprintf("%s: group %d keeps %s: %v", histories.NoChange, in.number, n, err))
+				effect.Text = and(effect.Text, fmt.Sprintf("no change: group %d did not remove %s: %v", in.number, n, err))
 			}
 		}
 	}
@@ -232,5 +232,5 @@ func handTo(ctx context.Context, s harness.Stage, number int, to harness.NodeID,
 	if err := t.Transfer(ctx, number, to); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s leads", to), nil
+	return fmt.Sprintf("%s is the leader", to), nil
 }

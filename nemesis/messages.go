@@ -21,13 +21,13 @@ func newDrop(s Spec, n *Nodes) harness.Fault { return newIntercept(Victims{s, n}
 func (f *intercept) Supports(c harness.Cluster) error {
 	i, ok := harness.Can[harness.Interceptor](c)
 	if !ok || !slices.Contains(i.Intercepts(), f.Spec.Shape) {
-		return Unsupported(f.Spec, "tell messages of the kind "+f.Spec.Shape+" apart")
+		return Unsupported(f.Spec, "intercept messages of type "+f.Spec.Shape)
 	}
 	return f.Victims.Supports(c)
 }
 
 func newIntercept(v Victims, drop bool) harness.Fault {
-	return &intercept{using(v, "tell messages apart", func(ctx context.Context, i harness.Interceptor, _ harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+	return &intercept{using(v, "intercept messages by type", func(ctx context.Context, i harness.Interceptor, _ harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 		to := at.To
 		if len(to) == 0 {
 			to = []harness.NodeID{""}

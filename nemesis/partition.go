@@ -19,10 +19,10 @@ var _ harness.Fault = (*partition)(nil)
 
 func newPartition(s Spec, n *Nodes) harness.Fault { return &partition{Victims{s, n}} }
 
-const splitAbility = "split the network"
+const splitAbility = "partition the network"
 
 func noLinks(s Spec) error {
-	return fmt.Errorf("fault %s: one node has no links to others (add nodes)", s)
+	return fmt.Errorf("fault %s: a single node has no links to other nodes (add nodes)", s)
 }
 
 // Supports implements harness.Fault.
@@ -31,7 +31,7 @@ func (f *partition) Supports(c harness.Cluster) error {
 		return Unsupported(f.Spec, splitAbility)
 	}
 	if s, ok := harness.Can[harness.ClientShaper](c); f.Spec.WithClients && (!ok || !s.ShapesClients()) {
-		return Unsupported(f.Spec, "split clients from nodes")
+		return Unsupported(f.Spec, "partition clients from nodes")
 	}
 	n := largest(f.sets(c))
 	if n < 2 {

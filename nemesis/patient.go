@@ -26,7 +26,7 @@ const (
 
 // await waits until a strike is due. It returns harness.ErrNotNow if the strike is left out.
 func (c *crew) await(ctx context.Context, at *harness.Strike) (err error) {
-	defer harness.Guard("asking whether the cluster has recovered", &err)
+	defer harness.Guard("checking whether the cluster has recovered", &err)
 	cancelSample := observeBefore(c.s, at.At-time.Since(c.s.Start))
 	defer cancelSample()
 	patient := c.n.plan.Patient && c.s.Owes != nil
@@ -42,9 +42,9 @@ func (c *crew) await(ctx context.Context, at *harness.Strike) (err error) {
 	switch {
 	case !harness.Sleep(ctx, at.At-time.Since(c.s.Start)):
 	case c.recovering, patient && time.Since(c.s.Start) > at.At+late:
-		return fmt.Errorf("%w: the cluster has not recovered from the faults before", harness.ErrNotNow)
+		return fmt.Errorf("%w: the cluster has not recovered from earlier faults", harness.ErrNotNow)
 	case patient && c.s.Owes(overdue):
-		return fmt.Errorf("%w: a partition acknowledges nothing, and no fault excuses that", harness.ErrNotNow)
+		return fmt.Errorf("%w: a topic partition is unavailable for writes, and no fault explains it", harness.ErrNotNow)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (*rescue) Draw(context.Context, harness.Cluster, harness.Strike) ([]harness
 // Inject implements harness.Fault.
 func (f *rescue) Inject(ctx context.Context, s harness.Stage, _ harness.Strike, _ []harness.NodeID) (harness.Undo, error) {
 	err := f.help(ctx)
-	x := succession{stage: s, said: "an operator was called to a group that served nobody"}
+	x := succession{stage: s, said: "the operator intervened in an unavailable replication group"}
 	x.restore(ctx, true)
 	return func(context.Context) (harness.Effect, error) { return harness.Effect{Count: 1, Text: x.said}, nil }, err
 }

@@ -51,13 +51,14 @@ func (s *Set) MakePlan(cfg PlanConfig) (harness.Plan, error) {
 		least = lastingMin
 	}
 	if span(cfg.Interval) < least {
-		return plan, fmt.Errorf("--interval %v is too short for these faults, which last at least %v and leave a fifth of it free (want at least %v)",
+		return plan, fmt.Errorf("--interval %v is too short: these faults last at least %v, "+
+			"and a fifth of the interval is reserved for recovery (want at least %v)",
 			cfg.Interval, least, least*5/4)
 	}
 	rng := rand.New(rand.NewPCG(cfg.Seed, 0x6e656d65736973))
 	n := slots(cfg, least)
 	if need := max(len(lasting), len(instants)); n < need {
-		return plan, fmt.Errorf("--time %v is too short for every one of %d faults to strike at --interval %v (want at least %v)",
+		return plan, fmt.Errorf("--time %v is too short to inject each of %d faults at --interval %v (want at least %v)",
 			cfg.Time, len(lasting)+len(instants), cfg.Interval, (slotStart(cfg, need-1) + jitter(cfg) + least + tail).Round(time.Millisecond))
 	}
 	last, inst := deal(rng, lasting, n), deal(rng, instants, n)
@@ -150,4 +151,4 @@ func FaultsOf(p harness.Plan) []string {
 }
 
 // ErrPlan is wrapped by errors about a plan that cannot be carried out.
-var ErrPlan = errors.New("this plan cannot be carried out")
+var ErrPlan = errors.New("this plan cannot be run")

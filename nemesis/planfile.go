@@ -88,7 +88,7 @@ func (s *Set) checkPlan(p harness.Plan, load time.Duration, file *planfile.File)
 	}
 	for _, w := range p.Load {
 		if w.At < 0 || w.For <= 0 {
-			return fmt.Errorf("%w: a part of its load has at %v and for %v (want at >= 0 and for > 0)", ErrPlan, w.At, w.For)
+			return fmt.Errorf("%w: a load window has at %v and for %v (want at >= 0 and for > 0)", ErrPlan, w.At, w.For)
 		}
 	}
 	if end > load {
@@ -106,19 +106,20 @@ func (s *Set) checkStrike(all []harness.Strike, i int) error {
 	case err != nil:
 		return err
 	case begins(all, i) < 0:
-		return fmt.Errorf("it follows strike %d, which is missing or follows it", at.After)
+		return fmt.Errorf("after refers to strike %d, which is missing or forms a cycle", at.After)
 	case len(at.Nodes) > 0 && k.Traits.Has(histories.Promotes) && spec.Role == RoleFollower && len(at.To) == 0:
 		// The role says that the promotion is forced.
 	case len(at.Nodes) > 0 && (spec.Moment != "" || strings.Contains(at.Fault, ":")):
-		return fmt.Errorf("%s names its victims, and so does the key nodes (want one of them)", at.Fault)
+		return fmt.Errorf("both the fault %s and the nodes key select nodes (want only one)", at.Fault)
 	case at.Rush < 0 || at.Rush > time.Second: // the strike comes that much later, and no load's time allows for it
-		return fmt.Errorf("it has a rush of %v (want 0 to 1s)", at.Rush)
+		return fmt.Errorf("rush is %v (want 0 to 1s)", at.Rush)
 	case len(at.To) > 0 && !k.ByName:
-		return fmt.Errorf("%s has no messages to hold back from %s", at.Fault, join(at.To))
+		return fmt.Errorf("%s does not intercept messages, so remove \"to: %s\"", at.Fault, join(at.To))
 	}
 	for _, w := range []*harness.When{at.When, at.Until} {
 		if w != nil && (!slices.Contains(harness.PlanMoments(), w.Moment) || w.Node == "" || w.Behind < 0 || w.Later < 0) {
-			return fmt.Errorf("unknown moment %q (want a moment and a node, as in \"led n1\"; the moments are %s)", w.Moment, harness.OneOf(names(harness.PlanMoments())))
+			return fmt.Errorf("unknown trigger %q (want a trigger and a node, as in \"led n1\"); "+
+				"valid triggers: %s", w.Moment, harness.OneOf(names(harness.PlanMoments())))
 		}
 	}
 	return nil

@@ -22,7 +22,7 @@ func newRestart(s Spec, n *Nodes) harness.Fault {
 
 // newPower is a power cut: what was not synced is gone.
 func newPower(s Spec, n *Nodes) harness.Fault {
-	return newStop(Victims{s, n}, "cut the power, so that unsynced bytes are lost", harness.PowerCutter.CutPower)
+	return newStop(Victims{s, n}, "simulate a power loss", harness.PowerCutter.CutPower)
 }
 
 func newStop[T any](v Victims, ability string, end func(T, context.Context, harness.NodeID) (harness.Effect, error)) harness.Fault {
@@ -39,7 +39,7 @@ func newStop[T any](v Victims, ability string, end func(T, context.Context, harn
 	})}
 }
 
-const bootAbility = "start a node again"
+const bootAbility = "restart a node"
 
 // Supports implements harness.Fault.
 func (f stop[T]) Supports(c harness.Cluster) error {
@@ -50,9 +50,9 @@ func (f stop[T]) Supports(c harness.Cluster) error {
 // they thaw.
 func newPause(s Spec, n *Nodes) harness.Fault {
 	if s.Shape == shapeWriting {
-		return using(Victims{s, n}, "freeze a process while it writes", pauseWriting)
+		return using(Victims{s, n}, "pause a process while it writes", pauseWriting)
 	}
-	return using(Victims{s, n}, "freeze a process", pause)
+	return using(Victims{s, n}, "pause a process", pause)
 }
 
 func pauseWriting(ctx context.Context, p harness.WritePauser, _ harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {

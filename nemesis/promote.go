@@ -26,7 +26,7 @@ func newPromote(s Spec, n *Nodes) harness.Fault {
 // newTransfer returns the fault that hands a group over to a follower, as operators do before they
 // stop a leader. The follower fetches what it lacks, and nothing is lost.
 func newTransfer(s Spec, n *Nodes) harness.Fault {
-	return &promote{Victims{s, n}, false, "hand a group over", handsOver}
+	return &promote{Victims{s, n}, false, "transfer leadership", handsOver}
 }
 
 // newElect returns the fault that asks for preferred leaders. A refusal is an effect, too: it is
@@ -34,9 +34,9 @@ func newTransfer(s Spec, n *Nodes) harness.Fault {
 func newElect(s Spec, n *Nodes) harness.Fault {
 	return using(Victims{s, n}, "elect preferred leaders", func(ctx context.Context, b harness.Balancer, _ harness.Stage, _ harness.Strike, _ []harness.NodeID) (harness.Undo, error) {
 		elected, refused, err := b.Balance(ctx)
-		effect := harness.Effect{Count: int64(elected + refused), Text: fmt.Sprintf("%d elected, %d refused", elected, refused)}
+		effect := harness.Effect{Count: int64(elected + refused), Text: fmt.Sprintf("%d elected, %d rejected", elected, refused)}
 		if err != nil {
-			effect = harness.Effect{Text: "no answer: " + err.Error()}
+			effect = harness.Effect{Text: "no response: " + err.Error()}
 		}
 		return func(context.Context) (harness.Effect, error) { return effect, nil }, nil
 	})
@@ -62,7 +62,7 @@ func (f *promote) Supports(c harness.Cluster) error {
 // the node.
 func (f *promote) Draw(ctx context.Context, c harness.Cluster, at harness.Strike) ([]harness.NodeID, error) {
 	if len(harness.GroupsOf(c)) == 0 {
-		return nil, fmt.Errorf("%w: there is no group to promote in", harness.ErrNotNow)
+		return nil, fmt.Errorf("%w: there is no replication group in which to promote a node", harness.ErrNotNow)
 	}
 	if f.Spec.Role == roleGreatest {
 		return nil, nil
@@ -106,7 +106,7 @@ func (f *promote) Inject(ctx context.Context, s harness.Stage, at harness.Strike
 	x := succession{stage: s, said: done.String(), forced: done.Forced}
 	effect := harness.Effect{Count: 1}
 	if !f.leads(ctx, s.Cluster, number, done.Leader) {
-		effect.Count, x.said = 0, fmt.Sprintf("no new leader: the promote was accepted, but %s does not lead", done.Leader)
+		effect.Count, x.said = 0, fmt.Sprintf("no new leader: the promotion was accepted, but %s is not the leader", done.Leader)
 	}
 	x.restore(ctx, false)
 	effect.Text = x.said
@@ -157,7 +157,7 @@ func (f *promote) choose(ctx context.Context, c harness.Cluster, at harness.Stri
 	who = nodes[0]
 	of := slices.DeleteFunc(shuffled(c, rng), func(g group) bool { return !slices.Contains(g.members, who) })
 	if len(of) == 0 {
-		return "", 0, fmt.Errorf("%s is no longer in a group", who)
+		return "", 0, fmt.Errorf("%s is no longer in a replication group", who)
 	}
 	g, ok := harness.Can[harness.Groups](c)
 	if len(of) == 1 || !ok {

@@ -27,10 +27,10 @@ func newReassign(s Spec, n *Nodes) harness.Fault { return &reassign{Victims{s, n
 func (f *reassign) Supports(c harness.Cluster) error {
 	r, moves := harness.Can[harness.Reassigner](c)
 	if !moves || !has[harness.Partitioned](c) {
-		return Unsupported(f.Spec, "move partitions between nodes")
+		return Unsupported(f.Spec, "reassign partitions")
 	}
 	if least := max(r.FewestReplicas(), 1); len(struck(c)) <= least {
-		return fmt.Errorf("fault %s: a partition needs %d replicas, so no node can give up its own (add nodes)", f.Spec, least)
+		return fmt.Errorf("fault %s: a partition needs %d replicas, so none can be moved off a node (add nodes)", f.Spec, least)
 	}
 	return f.Victims.Supports(c)
 }
@@ -38,7 +38,7 @@ func (f *reassign) Supports(c harness.Cluster) error {
 // Draw implements harness.Fault. The victims are the nodes without replicas, in their order.
 func (f *reassign) Draw(ctx context.Context, c harness.Cluster, at harness.Strike) ([]harness.NodeID, error) {
 	if slices.ContainsFunc(f.Nodes.active(), (*Kind).reassigns) {
-		return nil, fmt.Errorf("%w: the partitions are being moved already", harness.ErrNotNow)
+		return nil, fmt.Errorf("%w: a partition reassignment is already in progress", harness.ErrNotNow)
 	}
 	nodes, err := f.Victims.Draw(ctx, c, at)
 	if err != nil || f.Spec.Shape != shapeSwap {
@@ -61,7 +61,7 @@ func (f *reassign) Inject(ctx context.Context, s harness.Stage, at harness.Strik
 	}
 	return func(ctx context.Context) (harness.Effect, error) {
 		if err := f.finish(ctx, s); err != nil {
-			effect.Text = and(effect.Text, "could not be moved back: "+err.Error())
+			effect.Text = and(effect.Text, "the reassignment could not be reverted: "+err.Error())
 		}
 		return effect, nil
 	}, nil
@@ -72,7 +72,7 @@ func (f *reassign) moveOff(ctx context.Context, c harness.Cluster, n harness.Nod
 	r, _ := harness.Can[harness.Reassigner](c) // Supports has checked both
 	p, _ := harness.Can[harness.Partitioned](c)
 	if err := retry(ctx, func() error { return r.Reassign(ctx, without(struck(c), n)) }); err != nil {
-		return harness.Effect{Text: fmt.Sprintf("no move off %s was accepted: %v", n, err)}
+		return harness.Effect{Text: fmt.Sprintf("no reassignment away from %s was accepted: %v", n, err)}
 	}
 	moved := make(map[int32]bool)
 	_ = retry(ctx, func() error { // what has not moved in time is not counted

@@ -83,7 +83,7 @@ func (s *Set) build(text string, nodes *Nodes) (built, error) {
 	spec.traits = k.traits(spec)
 	fault := k.Build(spec, nodes)
 	if fault == nil {
-		return built{}, fmt.Errorf("fault %q: its Build returned nothing", text)
+		return built{}, fmt.Errorf("fault %q: Build returned nil", text)
 	}
 	return built{fault, k, spec}, nil
 }

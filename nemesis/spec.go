@@ -131,7 +131,7 @@ func (s *Set) Parse(text string) (Spec, error) {
 		return spec, nil
 	}
 	if len(k.Shapes) == 0 {
-		return Spec{}, fmt.Errorf("fault %q: %s has no shapes%s", text, name, s.whoHasShapes())
+		return Spec{}, fmt.Errorf("fault %q: %s has no variants%s", text, name, s.whoHasShapes())
 	}
 	if err := spec.parseShape(k, strings.Split(shapes, "/")); err != nil {
 		return Spec{}, err
@@ -143,11 +143,11 @@ func (s *Set) Parse(text string) (Spec, error) {
 func (s *Spec) checkMoment(k *Kind, more bool) error {
 	switch {
 	case len(k.Moments) == 0:
-		return fmt.Errorf("fault %q: %s has no moments", s.Text, s.Name)
+		return fmt.Errorf("fault %q: %s has no triggers", s.Text, s.Name)
 	case more:
-		return fmt.Errorf("fault %q: remove what is between the name and @ (it strikes the node at that moment)", s.Text)
+		return fmt.Errorf("fault %q: remove the text between the name and @ (the trigger selects the node)", s.Text)
 	case !slices.Contains(k.Moments, s.Moment):
-		return fmt.Errorf("fault %q: %w", s.Text, usage.Unknown("moment", string(s.Moment), names(k.Moments)))
+		return fmt.Errorf("fault %q: %w", s.Text, usage.Unknown("trigger", string(s.Moment), names(k.Moments)))
 	}
 	return nil
 }
@@ -158,9 +158,9 @@ func (s *Set) whoHasShapes() string {
 	case 0:
 		return ""
 	case 1:
-		return ", only " + names[0] + " has"
+		return " (only " + names[0] + " does)"
 	default:
-		return ", only " + strings.Join(names, ", ") + " have"
+		return " (only " + strings.Join(names, ", ") + " do)"
 	}
 }
 
@@ -168,7 +168,7 @@ func (s *Set) whoHasShapes() string {
 func (s *Spec) parseShape(k *Kind, parts []string) error {
 	if parts[0] != withClients || !k.Clients {
 		if !slices.Contains(k.Shapes, parts[0]) {
-			err := fmt.Errorf("fault %q: unknown shape %q (want %s%s)", s.Text, parts[0], strings.Join(k.Shapes, ", "), k.alsoClients())
+			err := fmt.Errorf("fault %q: unknown variant %q (want %s%s)", s.Text, parts[0], strings.Join(k.Shapes, ", "), k.alsoClients())
 			return &usage.NameError{Name: parts[0], Valid: k.Shapes, Err: err}
 		}
 		s.Shape = parts[0]
@@ -178,12 +178,12 @@ func (s *Spec) parseShape(k *Kind, parts []string) error {
 	case len(parts) == 0:
 		return nil
 	case !k.Clients:
-		return fmt.Errorf("fault %q: unexpected text after the shape of %s", s.Text, s.Name)
+		return fmt.Errorf("fault %q: unexpected text after the variant of %s", s.Text, s.Name)
 	case len(parts) == 1 && parts[0] == withClients:
 		s.WithClients = true
 		return nil
 	}
-	return fmt.Errorf("fault %q: unexpected text after the shape (want only %s)", s.Text, withClients)
+	return fmt.Errorf("fault %q: unexpected text after the variant (want only %s)", s.Text, withClients)
 }
 
 // alsoClients ends the sentence about which shapes there are.
@@ -191,7 +191,7 @@ func (k *Kind) alsoClients() string {
 	if !k.Clients {
 		return ""
 	}
-	return ", or " + withClients + ", alone or after another"
+	return ", or " + withClients + ", alone or after another variant"
 }
 
 // ParseList reads a comma-separated list of faults, as in --nemesis. "none" and the empty string

@@ -21,25 +21,37 @@ func moments() []harness.Moment {
 func processKinds() []Kind {
 	return []Kind{
 		{
-			Info:  Info{Name: "kill", Moments: moments(), Kind: Instant, Roles: Roles(), Doc: "end the process with SIGKILL; the page cache stays"},
+			Info: Info{
+				Name: "kill", Moments: moments(), Kind: Instant, Roles: Roles(),
+				Doc: "kill the process with SIGKILL; the page cache survives",
+			},
 			Harm:  histories.HarmNone,
 			Downs: true,
 			Build: newKill,
 		},
 		{
-			Info:    Info{Name: "pause", Moments: moments(), Kind: Lasting, Roles: Roles(), Shapes: []string{shapeAnytime, shapeWriting}, Doc: "freeze the process"},
+			Info: Info{
+				Name: "pause", Moments: moments(), Kind: Lasting, Roles: Roles(), Shapes: []string{shapeAnytime, shapeWriting},
+				Doc: "pause the process, then resume it",
+			},
 			Harm:    histories.HarmNone,
 			Freezes: true,
 			Build:   newPause,
 		},
 		{
-			Info:  Info{Name: "power", Moments: moments(), Kind: Instant, Roles: Roles(), Doc: "cut the power: the process ends, and unsynced bytes and directory entries are lost"},
+			Info: Info{
+				Name: "power", Moments: moments(), Kind: Instant, Roles: Roles(),
+				Doc: "cut the power: the process dies, and unflushed data and directory entries are lost",
+			},
 			Harm:  histories.HarmUnsynced,
 			Downs: true,
 			Build: newPower,
 		},
 		{
-			Info:     Info{Name: "restart", Moments: moments(), Kind: Instant, Roles: Roles(), Doc: "end the process with SIGTERM and start it again"},
+			Info: Info{
+				Name: "restart", Moments: moments(), Kind: Instant, Roles: Roles(),
+				Doc: "stop the process with SIGTERM and restart it",
+			},
 			Harm:     histories.HarmNone,
 			Downs:    true,
 			Restarts: true,
@@ -56,7 +68,8 @@ func diskKinds() []Kind {
 		{
 			Info: Info{
 				Name: "corrupt", Kind: Instant, Roles: Roles(), Shapes: []string{shapeLog, shapeState, shapeBackup},
-				Doc: "flip bits of the log, lose it, its end or a file beside it, or restore a backup; the node is restarted and then repaired",
+				Doc: "corrupt, truncate or delete the log, delete a metadata file, or restore an old backup; " +
+					"the node is restarted and then repaired",
 			},
 			Harm:        histories.HarmBits,
 			ShapeTraits: map[string]histories.Traits{shapeState: histories.LosesMetadata, shapeBackup: histories.RestoresBackup},
@@ -73,7 +86,7 @@ func diskKinds() []Kind {
 			Build: newFull,
 		},
 		{
-			Info:   Info{Name: "unreadable", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fail some or all reads of the disk"},
+			Info:   Info{Name: "unreadable", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fail some or all disk reads"},
 			Harm:   histories.HarmWrites,
 			Traits: histories.FailsReads,
 			Build:  newUnreadable,
@@ -81,7 +94,7 @@ func diskKinds() []Kind {
 		{
 			Info: Info{
 				Name: "slowdisk", Kind: Lasting, Roles: Roles(), Shapes: []string{shapeLate, shapeHang},
-				Doc: "delay each sync of the disk by 5 ms to 2 s and each write a little, or let syncs hang",
+				Doc: "delay each fsync by 5 ms to 2 s and each write slightly, or make fsync hang",
 			},
 			Harm:        histories.HarmNone,
 			Traits:      histories.DelaysDisk,
@@ -89,7 +102,10 @@ func diskKinds() []Kind {
 			Build:       newSlowDisk,
 		},
 		{
-			Info:  Info{Name: "wipe", Kind: Instant, Roles: Roles(), Doc: "end the process and delete its disk; a leader's group is promoted before it returns empty"},
+			Info: Info{
+				Name: "wipe", Kind: Instant, Roles: Roles(),
+				Doc: "kill the process and erase its disk; a leader is replaced before it restarts empty",
+			},
 			Harm:  histories.HarmDisk,
 			Downs: true,
 			Build: newWipe,
@@ -103,7 +119,7 @@ func networkKinds() []Kind {
 		{
 			Info: Info{
 				Name: "loss", Kind: Lasting, Roles: Roles(), Shapes: []string{shapePackets, shapeConnections},
-				Doc: "lose 5 to 20 % of the packets of the node, or most of those of every third connection",
+				Doc: "drop 5 to 20% of the node's packets, or most packets on every third connection",
 			},
 			Harm:   histories.HarmNone,
 			Traits: histories.DropsPackets,
@@ -113,7 +129,7 @@ func networkKinds() []Kind {
 			Info: Info{
 				Name: "partition", Kind: Lasting, Roles: Roles(),
 				Shapes: []string{shapeHalves, shapeAlone, shapeOneway, shapeRing}, Clients: true,
-				Doc: "cut links between nodes; with " + withClients + " also those of clients",
+				Doc: "partition the network between nodes; " + withClients + " also partitions the clients",
 			},
 			Harm:        histories.HarmNone,
 			Traits:      histories.CutsNetwork,
@@ -121,7 +137,10 @@ func networkKinds() []Kind {
 			Build:       newPartition,
 		},
 		{
-			Info:   Info{Name: "slow", Kind: Lasting, Roles: Roles(), Doc: "delay each packet of the node by 20 to 100 ms each way"},
+			Info: Info{
+				Name: "slow", Kind: Lasting, Roles: Roles(),
+				Doc: "delay the node's packets by 20 to 100 ms in each direction",
+			},
 			Harm:   histories.HarmNone,
 			Traits: histories.DelaysNetwork,
 			Build:  newSlow,
@@ -134,7 +153,10 @@ func networkKinds() []Kind {
 func messageKinds() []Kind {
 	return []Kind{
 		{
-			Info:        Info{Name: "hold", Kind: Lasting, Roles: Roles(), Shapes: harness.MessageKinds(), Doc: "let the messages of one kind that the node sends wait, and what follows them"},
+			Info: Info{
+				Name: "hold", Kind: Lasting, Roles: Roles(), Shapes: harness.MessageKinds(),
+				Doc: "delay the node's outgoing messages of one type, and later messages on the same connection",
+			},
 			Harm:        histories.HarmNone,
 			ByName:      true,
 			Traits:      histories.DelaysNetwork | histories.SelectsMessages,
@@ -142,7 +164,10 @@ func messageKinds() []Kind {
 			Build:       newHold,
 		},
 		{
-			Info:        Info{Name: "drop", Kind: Lasting, Roles: Roles(), Shapes: harness.MessageKinds(), Doc: "end each connection of the node before it sends a message of one kind"},
+			Info: Info{
+				Name: "drop", Kind: Lasting, Roles: Roles(), Shapes: harness.MessageKinds(),
+				Doc: "close a connection whenever the node is about to send a message of one type on it",
+			},
 			Harm:        histories.HarmNone,
 			ByName:      true,
 			Traits:      histories.DropsPackets | histories.SelectsMessages,
@@ -158,25 +183,34 @@ func operatorKinds() []Kind {
 		{
 			Info: Info{
 				Name: "promote", Kind: Instant, Roles: []string{roleGreatest, RoleLeader, RoleFollower},
-				Doc: "promote as an operator would: the node with the most, the present leader again, or, with force if it must be, a follower",
+				Doc: "manual failover: promote the most up-to-date node, the current leader, or a follower (by force if necessary)",
 			},
 			Harm:   histories.HarmLeadership,
 			Traits: histories.Promotes,
 			Build:  newPromote,
 		},
 		{
-			Info:  Info{Name: "transfer", Kind: Instant, Roles: []string{RoleFollower}, Doc: "hand a group over to a follower, which fetches what it lacks; never by force"},
+			Info: Info{
+				Name: "transfer", Kind: Instant, Roles: []string{RoleFollower},
+				Doc: "transfer leadership to a follower after it has caught up; never forced",
+			},
 			Harm:  histories.HarmLeadership,
 			Build: newTransfer,
 		},
 		{
-			Info:   Info{Name: "remove", Kind: Lasting, Roles: []string{RoleOne, RoleLeader, RoleFollower}, Doc: "take a node out of its group, and in again, where the members can change"},
+			Info: Info{
+				Name: "remove", Kind: Lasting, Roles: []string{RoleOne, RoleLeader, RoleFollower},
+				Doc: "remove a node from its replication group, then add it back",
+			},
 			Harm:   histories.HarmMembers,
 			Traits: histories.RemovesMember,
 			Build:  newRemove,
 		},
 		{
-			Info:   Info{Name: "add", Kind: Instant, Roles: []string{RoleOne, RoleLeader, RoleFollower}, Doc: "replace a node as an operator does: take it out of its group, and add one with an empty disk"},
+			Info: Info{
+				Name: "add", Kind: Instant, Roles: []string{RoleOne, RoleLeader, RoleFollower},
+				Doc: "replace a node: remove it from its replication group, then add it with an empty disk",
+			},
 			Harm:   histories.HarmDisk,
 			Downs:  true,
 			Traits: histories.RemovesMember,
@@ -185,7 +219,7 @@ func operatorKinds() []Kind {
 		{
 			Info: Info{
 				Name: "reassign", Kind: Lasting, Roles: []string{RoleOne, RoleLeader, RoleFollower}, Shapes: []string{shapeOff, shapeSwap},
-				Doc: "move all partitions off a node, and back again",
+				Doc: "reassign all partitions away from a node, then move them back",
 			},
 			Harm:  histories.HarmMembers,
 			Build: newReassign,
@@ -193,14 +227,17 @@ func operatorKinds() []Kind {
 		{
 			Info: Info{
 				Name: "configure", Kind: Lasting, Roles: []string{RoleAll}, Shapes: []string{shapeStorage, shapeQuorum, shapeFlush, shapeElection, shapeGrow},
-				Doc: "change a setting of a topic and put it back, or add partitions; check that the nodes have each change",
+				Doc: "change and revert a topic setting, or add partitions; check that the nodes apply each change",
 			},
 			Harm:   histories.HarmNone,
 			Traits: histories.ChangesConfig,
 			Build:  newConfigure,
 		},
 		{
-			Info:   Info{Name: "elect", Kind: Instant, Roles: []string{RoleAll}, Doc: "ask for the preferred leader of each partition, also if it lags"},
+			Info: Info{
+				Name: "elect", Kind: Instant, Roles: []string{RoleAll},
+				Doc: "request a preferred leader election for each partition, even if that replica lags",
+			},
 			Harm:   histories.HarmLeadership,
 			ByName: true,
 			Traits: histories.ElectsPreferred,

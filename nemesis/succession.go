@@ -177,13 +177,13 @@ func (x *succession) promoteOne(ctx context.Context, number int, force bool) err
 	order.Away = func() []harness.NodeID { return x.nodes.away(members) }
 	done, err := x.stage.Promote(ctx, order)
 	if err != nil {
-		x.said = and(x.said, fmt.Sprintf("group %d could not be promoted: %v", number, err))
+		x.said = and(x.said, fmt.Sprintf("promotion in group %d failed: %v", number, err))
 		_, err = x.stage.Record(harness.RefusalNote(number, err))
 		return err
 	}
 	x.promoted++
 	x.forced = x.forced || done.Forced
-	x.said = and(x.said, fmt.Sprintf("then group %d promoted: %s", number, done))
+	x.said = and(x.said, fmt.Sprintf("then promotion in group %d: %s", number, done))
 	return nil
 }
 
@@ -198,9 +198,9 @@ func (x *succession) restore(ctx context.Context, all bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, restoreTime)
 	defer cancel()
-	said := "topics made again"
+	said := "topics recreated"
 	if err := x.stage.Restore(ctx); err != nil {
-		said = fmt.Sprintf("the topics could not be made again: %v", err)
+		said = fmt.Sprintf("the topics could not be recreated: %v", err)
 	}
 	x.said = and(x.said, said)
 }
@@ -210,13 +210,13 @@ func (x *succession) restore(ctx context.Context, all bool) {
 // nobody makes again would stall through no fault of the system.
 func (c *crew) insisting(restore func(context.Context) error) func(context.Context) error {
 	again := func() (err error) {
-		defer harness.Guard("making the topics again", &err)
+		defer harness.Guard("recreating the topics", &err)
 		for failed := true; failed && harness.Sleep(c.watching, drawRetry); {
 			ctx, cancel := context.WithTimeout(c.watching, restoreTime)
 			why := restore(ctx)
 			cancel()
 			failed = why != nil
-			c.s.Logger.Info("another try to make the topics again", "err", why)
+			c.s.Logger.Info("retrying topic creation", "err", why)
 		}
 		return nil
 	}

@@ -28,7 +28,7 @@ var _ harness.Fault = (*wipe)(nil)
 
 func newWipe(s Spec, n *Nodes) harness.Fault { return &wipe{Victims{s, n}} }
 
-const wipeAbility = "delete a node's disk"
+const wipeAbility = "erase a node's disk"
 
 // Supports implements harness.Fault.
 func (f *wipe) Supports(c harness.Cluster) error {
@@ -44,7 +44,7 @@ func (f *wipe) Draw(ctx context.Context, c harness.Cluster, at harness.Strike) (
 	for _, n := range nodes {
 		for _, m := range peers(c, n) {
 			if !slices.Contains(nodes, m) && f.Nodes.Wiped(m) {
-				return nil, fmt.Errorf("%w: %s of the same group was wiped and has not caught up", harness.ErrNotNow, m)
+				return nil, fmt.Errorf("%w: %s in the same replication group was wiped and has not caught up", harness.ErrNotNow, m)
 			}
 		}
 	}

@@ -33,7 +33,7 @@ func Add(ctx context.Context, c experiment.Catalog, path, to, note string) (*Ent
 	now.Note = note
 	a := adding{catalog: c, expected: now}
 	if a.run, err = histories.OpenRun(path); err != nil {
-		return nil, fmt.Errorf("a corpus keeps run directories, not single files: %w", err)
+		return nil, fmt.Errorf("a corpus stores run directories, not single files: %w", err)
 	}
 	if err := a.sameAsThen(); err != nil {
 		return nil, err
@@ -68,7 +68,8 @@ func (a *adding) sameAsThen() error {
 		return err
 	}
 	if then := expectedOf(&d.Summary); !then.same(a.expected) {
-		return fmt.Errorf("the verdict of %s was %v, and is %v now: add it with the program that made it, or remove its %s if the new verdict is right",
+		return fmt.Errorf("the verdict of %s changed from %v to %v: add the run with the program that recorded it, "+
+			"or remove its %s if the new verdict is correct",
 			a.run.Dir(), &then, a.expected, histories.VerdictFile)
 	}
 	return nil
@@ -77,7 +78,7 @@ func (a *adding) sameAsThen() error {
 // read reads what is kept of the run.
 func (a *adding) read() error {
 	if err := a.run.ReadJSON(histories.ManifestFile, &a.manifest); err != nil {
-		return fmt.Errorf("a run without a manifest has no contract to be judged by: %w", err)
+		return fmt.Errorf("a run without a manifest has no guarantees to check against: %w", err)
 	}
 	var err error
 	if a.history, err = historyOf(a.run); err != nil {
@@ -119,7 +120,7 @@ func (a *adding) isNew(to string) error {
 			return err
 		}
 		if e.Expected.same(a.expected) && experimentOf(&m) == experimentOf(&a.manifest) {
-			return fmt.Errorf("the corpus has the run already, or another one of the same experiment with the same verdict: %s", e.Dir)
+			return fmt.Errorf("the corpus already has this run, or a run of the same experiment with the same verdict: %s", e.Dir)
 		}
 	}
 	return nil
@@ -154,7 +155,7 @@ func (a *adding) keep(ctx context.Context, to string) (e *Entry, err error) {
 	}
 	_, missing := os.Stat(to)
 	if err := os.MkdirAll(to, 0o755); err != nil {
-		return nil, fmt.Errorf("the corpus: %w", err)
+		return nil, fmt.Errorf("writing the corpus: %w", err)
 	}
 	defer func() {
 		if err != nil && missing != nil {
@@ -163,7 +164,7 @@ func (a *adding) keep(ctx context.Context, to string) (e *Entry, err error) {
 	}()
 	dir, err := os.MkdirTemp(to, ".adding-")
 	if err != nil {
-		return nil, fmt.Errorf("the corpus: %w", err)
+		return nil, fmt.Errorf("writing the corpus: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	if err := os.Chmod(dir, 0o755); err != nil {
@@ -173,7 +174,7 @@ func (a *adding) keep(ctx context.Context, to string) (e *Entry, err error) {
 		return nil, err
 	}
 	if err := os.Rename(dir, place); err != nil {
-		return nil, fmt.Errorf("the corpus: %w", err)
+		return nil, fmt.Errorf("writing the corpus: %w", err)
 	}
 	return &Entry{Dir: place, Expected: *a.expected}, nil
 }
@@ -210,7 +211,7 @@ func (a *adding) write(ctx context.Context, dir string) error {
 			return nil, err
 		}
 		if size += len(packed); size > MaxBytes {
-			return nil, fmt.Errorf("%s is too large for a corpus (want at most %d kB): make it smaller with assay shrink, or run it with less --time",
+			return nil, fmt.Errorf("%s is too large for a corpus (want at most %d kB): use assay shrink, or a shorter --time",
 				a.run.Dir(), MaxBytes>>10)
 		}
 		if err := run.WriteFile(name+histories.PackedSuffix, packed); err != nil {
@@ -226,7 +227,8 @@ func (a *adding) write(ctx context.Context, dir string) error {
 		return err
 	}
 	if !again.same(a.expected) {
-		return fmt.Errorf("the verdict of %s is not the same each time (%v, then %v), so it proves nothing", a.run.Dir(), a.expected, again)
+		return fmt.Errorf("the verdict of %s is not deterministic (%v, then %v), "+
+			"so the run cannot be a regression test", a.run.Dir(), a.expected, again)
 	}
 	return run.WriteJSON(ExpectedFile, a.expected)
 }

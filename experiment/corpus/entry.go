@@ -1,9 +1,9 @@
-// Package corpus keeps runs as regression tests: each with its history and the verdict that it must
-// have. Tests judge them again after every change of a checker or a contract.
+// Package corpus stores runs as regression tests, each with its history and expected verdict. Tests
+// check them again after every change to a checker or a guarantee.
 //
-// An entry is a run directory with a packed history, without logs and reports, and with the file
-// expected.json. assay check and assay show take it like any other run. The package never runs an
-// experiment again.
+// An entry is a run directory with a compressed history and an expected.json file, but no logs or
+// reports. assay check and assay show accept it like any other run. The package never reruns an
+// experiment.
 package corpus
 
 import (
@@ -63,9 +63,9 @@ func expectedOf(s *judge.Summary) Expected {
 func (e *Expected) String() string {
 	all := make([]string, len(e.Anomalies))
 	for i, a := range e.Anomalies {
-		word := "excluded"
+		word := "forbidden"
 		if a.Permitted {
-			word = "permitted"
+			word = "allowed"
 		}
 		all[i] = fmt.Sprintf("%d %s (%s)", a.Count, a.Class, word)
 	}
@@ -96,7 +96,7 @@ func (e *Entry) Name() string { return filepath.Base(e.Dir) }
 func Entries(dir string) ([]Entry, error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("the corpus: %w", err)
+		return nil, fmt.Errorf("reading the corpus: %w", err)
 	}
 	var all []Entry
 	for _, f := range files {
@@ -109,7 +109,7 @@ func Entries(dir string) ([]Entry, error) {
 			err = json.Unmarshal(b, &e.Expected)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("the entry %s of the corpus: %w", e.Dir, err)
+			return nil, fmt.Errorf("corpus entry %s: %w", e.Dir, err)
 		}
 		all = append(all, e)
 	}
@@ -125,7 +125,7 @@ func (e *Entry) Judge(ctx context.Context, c experiment.Catalog) (difference str
 	}
 	difference = fmt.Sprintf("expected %v\ngot      %v\n         %s", &e.Expected, got, got.Shows)
 	if e.Expected.Note != "" {
-		difference += "\nkept as  " + e.Expected.Note
+		difference += "\nnote     " + e.Expected.Note
 	}
 	return difference, nil
 }

@@ -136,7 +136,7 @@ func (s *search) conclude(before, first, is string) {
 	all := s.Search.Versions
 	if open := all[slices.Index(all, before)+1 : slices.Index(all, first)]; len(open) > 0 {
 		s.Exit = judge.ExitUnknown
-		s.Why = fmt.Sprintf("the first %s version is %s, or one that could not be tried: %s", is, first, strings.Join(open, ", "))
+		s.Why = fmt.Sprintf("the first %s version is %s, or one that could not be tested: %s", is, first, strings.Join(open, ", "))
 	}
 }
 
@@ -163,7 +163,7 @@ func (s *search) runs(ctx context.Context, of Series, skip int, more func(i int)
 
 func (s *search) silent(of Series) error {
 	side := s.side(of)
-	return s.giveUp(judge.ExitUnknown, "%d of %d runs of %s say nothing, such as %s", side.Silent, side.Runs, of.Ref, side.SilentWhy)
+	return s.giveUp(judge.ExitUnknown, "%d of %d runs of %s are inconclusive, for example %s", side.Silent, side.Runs, of.Ref, side.SilentWhy)
 }
 
 // badEnd runs the ends in turn, and returns which fails first. These runs count for nothing else:
@@ -182,7 +182,7 @@ func (s *search) badEnd(ctx context.Context, ends [2]Series) (int, error) {
 			return end, s.silent(ends[end])
 		}
 	}
-	return 0, s.giveUp(judge.ExitUnknown, "neither %s nor %s failed in %d runs: give other faults, more --time, or more --max-runs",
+	return 0, s.giveUp(judge.ExitUnknown, "neither %s nor %s failed in %d runs: try other faults, or increase --time or --max-runs",
 		ends[0].Ref, ends[1].Ref, s.Runs)
 }
 
@@ -200,7 +200,7 @@ func (s *search) measure(ctx context.Context, bad Series) error {
 	case t.Bad.silent():
 		return s.silent(bad)
 	case t.Needed == 0:
-		return s.giveUp(judge.ExitUnknown, "%s failed in %d of %d runs, and %d failures are needed: give more --max-runs",
+		return s.giveUp(judge.ExitUnknown, "%s failed in %d of %d runs, but %d failures are needed: increase --max-runs",
 			bad.Ref, len(t.Bad.Failed), t.Bad.conclusive(), t.Failures)
 	}
 	s.Say(fmt.Sprintf("%s is bad: it failed in %d of %d runs; a good version needs %d clean runs",
@@ -234,10 +234,10 @@ func (s *search) try(ctx context.Context, version string) series.Outcome {
 	}
 	if outcome == series.Inconclusive && ctx.Err() == nil {
 		if err == nil {
-			err = fmt.Errorf("its runs say nothing, such as %s", s.side(of).SilentWhy)
+			err = fmt.Errorf("its runs are inconclusive, for example %s", s.side(of).SilentWhy)
 		}
 		s.Skipped = append(s.Skipped, version)
-		s.Say(fmt.Sprintf("%s is left out: %s", version, judge.OneLine(err)))
+		s.Say(fmt.Sprintf("%s is skipped: %s", version, judge.OneLine(err)))
 	}
 	return outcome
 }

@@ -31,7 +31,8 @@ func findProgram(ctx context.Context, flag, ref string) (program, error) {
 	}
 	for _, tool := range []string{"git", "go"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return p, fmt.Errorf("%s %q is not an executable file, and to build a git revision, %s must be installed: install it, or give an executable file", flag, ref, tool)
+			return p, fmt.Errorf("%s %q is not an executable file, and building a git revision requires %s: "+
+				"install it, or pass an executable file", flag, ref, tool)
 		}
 	}
 	var err error
@@ -69,12 +70,12 @@ func (b *builder) tree() string { return filepath.Join(b.dir, "tree") }
 func (b *builder) build(ctx context.Context, p *program) (err error) {
 	below, err := output(ctx, "", "git", "rev-parse", "--show-prefix") // the module may be in a folder of its repository
 	if err != nil {
-		return fmt.Errorf("find the folder within the repository: %w", err)
+		return fmt.Errorf("find the directory within the repository: %w", err)
 	}
 	defer func() { err = errors.Join(err, b.leave(context.WithoutCancel(ctx))) }()
 	// The hooks of a repository are for people who check something out.
 	if _, err := output(ctx, "", "git", "-c", "core.hooksPath="+os.DevNull, "worktree", "add", "--quiet", "--detach", b.tree(), p.commit); err != nil {
-		return fmt.Errorf("check it out: %w", err)
+		return fmt.Errorf("check out the revision: %w", err)
 	}
 	version := "-X github.com/assay-project/assay/cli.version=" + p.commit
 	if _, err := output(ctx, filepath.Join(b.tree(), below), "go", "build", "-trimpath", "-ldflags", "-s -w "+version, "-o", p.path, b.pkg); err != nil {

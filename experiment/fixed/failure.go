@@ -39,7 +39,7 @@ func stalls(a judge.AnomalySummary) bool { return a.Class == checker.Stall && !a
 // String returns the failure in a few words.
 func (f *Failure) String() string {
 	if len(f.Classes) == 0 {
-		return "a broken contract"
+		return "a violated guarantee"
 	}
 	names := make([]string, len(f.Classes))
 	for i, c := range f.Classes {
@@ -47,7 +47,7 @@ func (f *Failure) String() string {
 	}
 	text := harness.OneOf(names)
 	if f.Permitted {
-		text += ", permitted or not"
+		text += ", allowed or not"
 	}
 	return text
 }

@@ -1,9 +1,8 @@
-// Package fixed tells whether a failure that shows only in some runs is fixed. It measures how
-// often one program fails. Then it runs another program as often as it takes to call the failure
-// fixed, with a stated confidence.
+// Package fixed decides whether an intermittent failure is fixed. It measures the failure rate of
+// one build, then runs another build often enough to reach a given confidence.
 //
-// Rule has the statistics, and Trial the order of the runs. Neither of them runs anything.
-// Do not change a rule after the first run: the stated confidence would be wrong.
+// Rule implements the statistics and Trial schedules the runs; neither executes anything. Changing
+// a rule after the first run invalidates the confidence.
 package fixed
 
 import (
@@ -38,11 +37,11 @@ type Options struct {
 func (o *Options) check() error {
 	switch {
 	case o.Bad == "" || o.Good == "":
-		return errors.New("give both --bad REF and --good REF: each is a git revision or an executable file")
+		return errors.New("both --bad REF and --good REF are required: each is a git revision or an executable file")
 	case o.Jobs < 1:
 		return fmt.Errorf("--jobs %d (want at least 1)", o.Jobs)
 	case o.Failure.Permitted && len(o.Failure.Classes) == 0:
-		return errors.New("--permitted needs --class, the classes that count although they are permitted")
+		return errors.New("--permitted needs --class, to name the anomaly classes that count as failures even if allowed")
 	}
 	return nil
 }
@@ -64,7 +63,7 @@ func Test(ctx context.Context, o Options) (res *Result, err error) {
 	}
 	dir, err := os.MkdirTemp("", "assay-fixed-")
 	if err != nil {
-		return nil, fmt.Errorf("a directory for what is built: %w", err)
+		return nil, fmt.Errorf("creating the build directory: %w", err)
 	}
 	b := &builder{pkg: o.Package, dir: dir}
 	if o.Removing != nil {
@@ -105,7 +104,7 @@ func (t *test) run(ctx context.Context, b *builder) error {
 	t.Say(fmt.Sprintf("seed %d", t.Seed))
 	bad, good := &t.result.Bad, &t.result.Good
 	show := func() {
-		t.Progress(fmt.Sprintf("bad side: %d of %d failures in %d runs", len(t.trial.Bad.Failed), t.trial.Failures, t.trial.Bad.Runs))
+		t.Progress(fmt.Sprintf("bad build: %d of %d required failures in %d runs", len(t.trial.Bad.Failed), t.trial.Failures, t.trial.Bad.Runs))
 	}
 	show()
 	err = t.series(sides[0]).run(ctx, bad, t.trial.BadSeed, func(r *seedResult) bool {
@@ -115,14 +114,14 @@ func (t *test) run(ctx context.Context, b *builder) error {
 	if err != nil {
 		return err
 	}
-	t.Say("bad side " + bad.String())
+	t.Say("bad build " + bad.String())
 	if ctx.Err() != nil || t.trial.Needed == 0 {
 		return nil
 	}
 	t.result.Needed = t.trial.Needed
-	t.Say(fmt.Sprintf("the good side needs %d clean runs, after the %d seeds that failed", t.trial.Needed, len(t.trial.Bad.Failed)))
+	t.Say(fmt.Sprintf("the good build needs %d clean runs, in addition to the %d seeds that failed", t.trial.Needed, len(t.trial.Bad.Failed)))
 	show = func() {
-		t.Progress(fmt.Sprintf("good side: %d of %d runs", t.trial.Good.Runs, t.trial.Needed+len(t.trial.Bad.Failed)))
+		t.Progress(fmt.Sprintf("good build: %d of %d runs", t.trial.Good.Runs, t.trial.Needed+len(t.trial.Bad.Failed)))
 	}
 	show()
 	err = t.series(sides[1]).run(ctx, good, t.trial.GoodSeed, func(r *seedResult) bool {
@@ -132,7 +131,7 @@ func (t *test) run(ctx context.Context, b *builder) error {
 	if err != nil {
 		return err
 	}
-	t.Say("good side " + good.String())
+	t.Say("good build " + good.String())
 	return nil
 }
 

@@ -103,7 +103,7 @@ func (s *Side) add(r *seedResult) bool {
 		s.Silent++
 		if s.SilentWhy == "" {
 			why := strings.TrimPrefix(strings.Join(append([]string{r.summary.Error}, r.summary.Unknown...), "; "), "; ")
-			s.SilentWhy = fmt.Sprintf("seed %d: %s", r.summary.Seed, cmp.Or(why, "the cluster did not work"))
+			s.SilentWhy = fmt.Sprintf("seed %d: %s", r.summary.Seed, cmp.Or(why, "the cluster was not operational"))
 		}
 	default:
 	}
@@ -118,7 +118,7 @@ func (s *Side) String() string {
 	}
 	text := fmt.Sprintf("%s: failed in %s", name, experiment.Share(s.Failed, s.Conclusive()))
 	if s.Silent > 0 {
-		text += fmt.Sprintf("; %d more say nothing, such as %s", s.Silent, s.SilentWhy)
+		text += fmt.Sprintf("; %d more are inconclusive, for example %s", s.Silent, s.SilentWhy)
 	}
 	if len(s.Anomalies) > 0 {
 		text += "; " + s.shown()
@@ -132,7 +132,7 @@ func (s *Side) shown() string {
 	for i, a := range s.Anomalies {
 		word := ""
 		if a.Permitted {
-			word = " (permitted)"
+			word = " (allowed)"
 		}
 		all[i] = fmt.Sprintf("%s%s in %d", a.Class, word, a.Runs)
 	}
@@ -151,21 +151,22 @@ func (r *Result) conclude(t *Trial) {
 		say(VerdictNotFixed, judge.ExitInvalid, "seed %d still fails", good.Failed[0])
 	case t.Fixed():
 		r.Good.Below = t.below(t.fresh.conclusive())
-		say(VerdictFixed, judge.ExitValid, "none of %d runs failed; whatever is left of the failure shows in less than %s of the runs",
+		say(VerdictFixed, judge.ExitValid, "none of %d runs failed; any remaining failure rate is below %s",
 			good.Runs-good.Silent, percent(r.Good.Below))
 	case r.Interrupted:
 		cannot("interrupted after %d runs", bad.Runs+good.Runs)
 	case bad.silent():
-		cannot("%d of %d runs of the bad side say nothing, such as %s", bad.Silent, bad.Runs, r.Bad.SilentWhy)
+		cannot("%d of %d runs of the bad build are inconclusive, for example %s", bad.Silent, bad.Runs, r.Bad.SilentWhy)
 	case len(bad.Failed) == 0:
 		r.Bad.Below = t.below(bad.conclusive())
-		cannot("the bad side never failed in %d runs, so that it fails in less than %s of them: give other faults, more --time, or more --max-runs",
+		cannot("the bad build never failed in %d runs, so its failure rate is below %s: "+
+			"try other faults, or increase --time or --max-runs",
 			bad.conclusive(), percent(r.Bad.Below))
 	case t.Needed == 0:
-		cannot("the bad side failed in %d of %d runs, and %d failures are needed: --max-runs %d is probably enough",
+		cannot("the bad build failed in %d of %d runs, but %d failures are needed: --max-runs %d is probably enough",
 			len(bad.Failed), bad.conclusive(), t.Failures, t.enough())
 	default:
-		cannot("%d of %d runs of the good side say nothing, such as %s", good.Silent, good.Runs, r.Good.SilentWhy)
+		cannot("%d of %d runs of the good build are inconclusive, for example %s", good.Silent, good.Runs, r.Good.SilentWhy)
 	}
 }
 

@@ -56,7 +56,7 @@ type Trial struct {
 func NewTrial(r Rule, first uint64, most int) (*Trial, error) {
 	t := &Trial{Rule: r, first: first, most: most, badMost: r.BadRuns(most)}
 	if t.badMost == 0 {
-		return nil, fmt.Errorf("--max-runs %d is too low: an answer with confidence %v takes at least %d", most, 1-r.Error, r.Least())
+		return nil, fmt.Errorf("--max-runs %d is too low: a confidence of %v requires at least %d", most, 1-r.Error, r.Least())
 	}
 	return t, nil
 }

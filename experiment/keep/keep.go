@@ -1,7 +1,8 @@
-// Package keep bounds a store of runs: it packs old runs, and removes those that a Rule names.
+// Package keep limits the size of a run store: it compresses old runs and deletes those that match
+// a Rule.
 //
-// It touches only directories that have the name and the manifest of a run. Without a Rule it never
-// removes a run that found something, or that nobody has judged.
+// It touches only directories that have a run's name and manifest. Without a Rule it never deletes
+// a run that has findings or has not been checked.
 package keep
 
 import (

@@ -36,7 +36,7 @@ func packOlder(runs []Run, now time.Time, unpacked int64) error {
 				continue
 			}
 			if err := pack(r.Path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) { // another process was faster
-				return fmt.Errorf("packing %s: %w", r.Path(name), err)
+				return fmt.Errorf("compressing %s: %w", r.Path(name), err)
 			}
 			if packed += info.Size(); packed >= mostAtOnce {
 				return nil

@@ -88,7 +88,7 @@ func (o *Output) Decode(v any) error {
 // RejectedError is returned when assay rejected a command before it ran anything.
 type RejectedError struct{ Reason string }
 
-func (e *RejectedError) Error() string { return cmp.Or(e.Reason, "an error without a reason") }
+func (e *RejectedError) Error() string { return cmp.Or(e.Reason, "unknown error") }
 
 // Summary decodes the output of `assay run --json`. The exit code of the process must agree with
 // the result: neither is trusted alone, because a Go panic exits with the same code as UNKNOWN.

@@ -92,7 +92,7 @@ func (f *File) set(key string, n *yaml.Node) (err error) {
 		return f.addNeeds(n)
 	case "weight":
 		if f.Swarm.Weight, err = strconv.Atoi(n.Value); err != nil || f.Swarm.Weight < 1 {
-			return fmt.Errorf("bad value %q (want a whole number, at least 1)", n.Value)
+			return fmt.Errorf("bad value %q (want a positive integer)", n.Value)
 		}
 	case "boost":
 		f.Swarm.Boost, err = parseFeature(n)
@@ -209,7 +209,7 @@ func (t timing) or(at, length time.Duration) timing {
 func parseTrigger(text string) (w *harness.When, err error) {
 	words := strings.Fields(text)
 	if len(words) < 2 || len(words) > 3 {
-		return nil, fmt.Errorf("bad value %q (want a moment and a node, as in \"led n1\")", text)
+		return nil, fmt.Errorf("bad value %q (want a trigger and a node, as in \"led n1\")", text)
 	}
 	w = &harness.When{Moment: harness.Moment(words[0]), Node: harness.NodeID(words[1])}
 	if len(words) == 2 {
@@ -219,7 +219,7 @@ func parseTrigger(text string) (w *harness.When, err error) {
 		w.Behind, err = strconv.ParseInt(words[2], 10, 64)
 	}
 	if err != nil || w.Behind != 0 && w.Moment != harness.MomentLags {
-		return nil, fmt.Errorf("bad value %q (want a time at the end, as in \"led n1 20ms\", or after %s a number of bytes)",
+		return nil, fmt.Errorf("bad value %q (want a time at the end, as in \"led n1 20ms\", or a byte count for %s)",
 			text, harness.MomentLags)
 	}
 	return w, nil

@@ -95,7 +95,7 @@ func decodeJSON(b []byte, into any) error {
 		return fmt.Errorf("%w (want strikes with the keys that docs/faults.md lists, such as fault, at, for and nodes)", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("unexpected data after its end")
+		return errors.New("unexpected data after the end of the plan")
 	}
 	return nil
 }

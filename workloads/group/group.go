@@ -1,10 +1,10 @@
-// Package group is the workload of a consumer group. Producers send unique values to the partitions
-// of one topic. Members of the group compete for the partitions, process their messages, and commit
-// offsets. They join, leave, freeze and die. Somebody outside the group watches its offsets. In the
-// end every partition and replica is read, and the group catches up.
+// Package group is the consumer group workload. Producers send unique values to one topic. Group
+// members process the messages and commit offsets while they join, leave, pause and crash. A client
+// outside the group monitors the committed offsets. At the end, every partition and replica is
+// read, and the group catches up.
 //
-// histories.Join and the functions beside it say what a client must do. The package has no
-// transactions, and no second group.
+// histories.Join and the related operations specify the client's behaviour. The workload does not
+// test transactions or multiple groups.
 package group
 
 import (
@@ -78,17 +78,35 @@ type Config struct {
 func Options() []harness.Option {
 	protocols := []string{histories.ProtocolEager, histories.ProtocolCooperative, histories.ProtocolConsumer}
 	return []harness.Option{
-		{Name: OptChurn, Default: "8s", Allowed: "a duration, or never", Swarm: []string{"4s", "8s", "8s", "20s"}, Doc: "mean time until a member leaves, freezes or dies"},
-		{Name: OptCommit, Default: "after", Values: []string{"after", "before"}, Doc: "when members commit messages: after they have processed them, or before, which is a bug"},
-		{Name: OptSession, Default: "6000", Allowed: fmt.Sprintf("%d to %d", leastSession, mostSession), Doc: "how long the group waits for a silent member, with any protocol"},
-		{Name: OptIdle, Default: "5s", Allowed: "a duration, or never", Swarm: []string{"2s", "5s", "5s", "12s"}, Doc: "length of the stretches in which a partition is neither read nor committed"},
-		{Name: OptMembers, Default: "3", Allowed: fmt.Sprintf("1 to %d", mostMembers), Swarm: []string{"2", "3", "3", "5"}, Doc: "members of the group at one time"},
-		{Name: OptPartitions, Default: "3", Allowed: fmt.Sprintf("1 to %d", mostPartitions), Doc: "partitions of the topic"},
+		{
+			Name: OptChurn, Default: "8s", Allowed: "a duration, or never", Swarm: []string{"4s", "8s", "8s", "20s"},
+			Doc: "mean time until a member leaves, pauses or crashes",
+		},
+		{
+			Name: OptCommit, Default: "after", Values: []string{"after", "before"},
+			Doc: "when members commit offsets: after processing, or before it (a deliberate bug)",
+		},
+		{
+			Name: OptSession, Default: "6000", Allowed: fmt.Sprintf("%d to %d", leastSession, mostSession),
+			Doc: "session timeout of the group's members, for every rebalance protocol",
+		},
+		{
+			Name: OptIdle, Default: "5s", Allowed: "a duration, or never", Swarm: []string{"2s", "5s", "5s", "12s"},
+			Doc: "length of the idle periods, in which a partition has no fetches or offset commits",
+		},
+		{
+			Name: OptMembers, Default: "3", Allowed: fmt.Sprintf("1 to %d", mostMembers), Swarm: []string{"2", "3", "3", "5"},
+			Doc: "number of concurrent consumer group members",
+		},
+		{Name: OptPartitions, Default: "3", Allowed: fmt.Sprintf("1 to %d", mostPartitions), Doc: "number of topic partitions"},
 		{
 			Name: OptProtocol, Default: protocols[0], Values: protocols, Swarm: append(slices.Clone(protocols), histories.ProtocolConsumer),
-			Doc: "how partitions change hands: Kafka's classic protocol, eager or cooperative, or that of KIP-848",
+			Doc: "rebalance protocol: classic eager, classic cooperative, or the KIP-848 consumer protocol",
 		},
-		{Name: OptStatic, Default: "none", Values: []string{"none", "some", "all"}, Swarm: []string{"none", "none", "some", "all"}, Doc: "which members are static: they keep their place when they start again"},
+		{
+			Name: OptStatic, Default: "none", Values: []string{"none", "some", "all"}, Swarm: []string{"none", "none", "some", "all"},
+			Doc: "which members use static membership, and so keep their assignment across restarts",
+		},
 	}
 }
 
@@ -123,7 +141,7 @@ func ParseConfig(options map[string]string) (Config, error) {
 	}
 	cfg.Static = map[string]int{"some": (cfg.Members + 1) / 2, "all": cfg.Members}[read(OptStatic, nil)]
 	if least, _ := strconv.Atoi(options[optLeastSession]); cfg.Protocol != histories.ProtocolConsumer && cfg.Session > 0 && cfg.Session < time.Duration(least)*time.Millisecond {
-		errs = append(errs, fmt.Errorf("bad option %s=%d (want at most %s=%d: no member could join)", optLeastSession, least, OptSession, cfg.Session.Milliseconds()))
+		errs = append(errs, fmt.Errorf("bad option %s=%d (want at most %s=%d, or no member could join)", optLeastSession, least, OptSession, cfg.Session.Milliseconds()))
 	}
 	return cfg, errors.Join(errs...)
 }

@@ -1,7 +1,7 @@
-// Package keyed is the workload of messages with keys. The messages of one key are sent one after
-// the other, to the partition to which the key hashes. Consumers read all partitions. An option
-// says what a producer does when that partition takes no messages. The package has no batches, no
-// large values, and no topics that are deleted: the workload log has them.
+// Package keyed is the keyed-message workload. Each key's messages are sent sequentially to the
+// partition that the key hashes to, and consumers read all partitions. An option controls producer
+// behaviour while that partition is unavailable. For batches, large values and topic deletion, use
+// the log workload.
 package keyed
 
 import (
@@ -55,9 +55,10 @@ func Options() []harness.Option {
 	return []harness.Option{
 		{
 			Name: OptOrder, Default: Normal, Values: []string{Normal, Strict}, Swarm: []string{Normal, Normal, Strict},
-			Doc: "what producers do while the partition of a key has no leader: normal: send to one of another group, as RocketMQ's do; strict: wait",
+			Doc: "producer behaviour while a key's partition has no leader: " +
+				"normal reroutes to another replication group, as RocketMQ does; strict waits",
 		},
-		{Name: OptPartitions, Default: strconv.Itoa(defaultPartitions), Allowed: fmt.Sprintf("1 to %d", mostPartitions), Doc: "partitions of the topic"},
+		{Name: OptPartitions, Default: strconv.Itoa(defaultPartitions), Allowed: fmt.Sprintf("1 to %d", mostPartitions), Doc: "number of topic partitions"},
 	}
 }
 
@@ -157,9 +158,9 @@ func permits(a *checker.Anomaly) string {
 	case !keys.Apart(a):
 		return ""
 	case a.Class == checker.NonmonotonicKey:
-		return "the producer sent the key to another partition, and only messages of one partition have an order" // VMS-20
+		return "the producer sent the key to another partition, and order is guaranteed only within a partition" // VMS-20
 	case a.Class == checker.Duplicate:
-		return "the producer sent a message in doubt again to another partition, which cannot recognise it" // VMS-15
+		return "the producer retried an indeterminate send on another partition, which cannot deduplicate it" // VMS-15
 	}
 	return ""
 }

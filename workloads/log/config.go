@@ -122,19 +122,47 @@ func (r Range) draw(rng *rand.Rand) int {
 // target's allowed values apply. Only targets have read-from and trims.
 func Options() []harness.Option {
 	return []harness.Option{
-		{Name: OptBatch, Default: "1-3", Allowed: rangeUpTo(mostBatch), Swarm: []string{"1", "1-3", "1-3", "1-3", "1-20"}, Doc: "values that one send writes"},
-		{Name: OptDeaths, Default: "0.002", Allowed: "0 to 1", Swarm: []string{"0", "0.002", "0.002", "0.02"}, Doc: "share of the sends during which the client dies"},
-		{Name: OptHurry, Default: never, Allowed: "a duration, or never", Swarm: []string{"500ms", "500ms", "1s", never}, Doc: "timeout of the clients of every second producer; the others wait 5 s; with it, the last idle quarter of the clients only reads, and topics are deleted while in use"},
-		{Name: OptIdle, Default: "false", Values: []string{"false", "true"}, Swarm: []string{"false", "true"}, Doc: "one of three or more partitions is only read after its first messages"},
+		{
+			Name: OptBatch, Default: "1-3", Allowed: rangeUpTo(mostBatch), Swarm: []string{"1", "1-3", "1-3", "1-3", "1-20"},
+			Doc: "number of values per send",
+		},
+		{
+			Name: OptDeaths, Default: "0.002", Allowed: "0 to 1", Swarm: []string{"0", "0.002", "0.002", "0.02"},
+			Doc: "fraction of sends during which the client crashes",
+		},
+		{
+			Name: OptHurry, Default: never, Allowed: "a duration, or never", Swarm: []string{"500ms", "500ms", "1s", never},
+			Doc: "request timeout for half of the producers (the rest use 5s); " +
+				"also reserves a quarter of the clients for reads, and lets remake delete a topic that is in use",
+		},
+		{
+			Name: OptIdle, Default: "false", Values: []string{"false", "true"}, Swarm: []string{"false", "true"},
+			Doc: "stop writing to one partition after its first messages (needs three or more partitions)",
+		},
 		{
 			Name: OptInFlight, Default: "3", Allowed: fmt.Sprintf("1 to %d", mostInFlight), Swarm: []string{"1", "3", "3", "5"},
-			Doc: "clients that share one producer, which may have this many sends at a time",
+			Doc: "number of clients that share one producer, which is also its limit of in-flight sends",
 		},
-		{Name: OptLoop, Default: loopOpen, Values: []string{loopOpen, loopClosed}, Swarm: []string{loopOpen, loopOpen, loopClosed}, Doc: "when operations start: at fixed times (open), or after a client's last one (closed)"},
-		{Name: OptPartitions, Default: strconv.Itoa(defaultPartitions), Allowed: fmt.Sprintf("1 to %d", mostPartitions), Doc: "partitions of each topic"},
-		{Name: OptRemake, Default: "15s", Allowed: "a duration, or never", Swarm: []string{"5s", "15s", never}, Doc: "mean life time of the last topic, if there are several; then it is deleted and created again"},
-		{Name: OptSize, Default: "1-1024", Allowed: rangeUpTo(mostSize), Swarm: []string{"1-1024", "1-1024", "1-65536", "1-1048576"}, Doc: "bytes of a value"},
-		{Name: OptTopics, Default: "2", Allowed: fmt.Sprintf("1 to %d", mostTopics), Swarm: []string{"1", "2", "2", "3"}, Doc: "topics that are written and read"},
+		{
+			Name: OptLoop, Default: loopOpen, Values: []string{loopOpen, loopClosed}, Swarm: []string{loopOpen, loopOpen, loopClosed},
+			Doc: "when operations start: on a fixed schedule (open), or after the client's previous one (closed)",
+		},
+		{
+			Name: OptPartitions, Default: strconv.Itoa(defaultPartitions), Allowed: fmt.Sprintf("1 to %d", mostPartitions),
+			Doc: "number of partitions per topic",
+		},
+		{
+			Name: OptRemake, Default: "15s", Allowed: "a duration, or never", Swarm: []string{"5s", "15s", never},
+			Doc: "mean time until the last topic is deleted and recreated (needs two or more topics)",
+		},
+		{
+			Name: OptSize, Default: "1-1024", Allowed: rangeUpTo(mostSize), Swarm: []string{"1-1024", "1-1024", "1-65536", "1-1048576"},
+			Doc: "value size in bytes",
+		},
+		{
+			Name: OptTopics, Default: "2", Allowed: fmt.Sprintf("1 to %d", mostTopics), Swarm: []string{"1", "2", "2", "3"},
+			Doc: "number of topics",
+		},
 	}
 }
 
@@ -155,7 +183,7 @@ func ParseConfig(options map[string]string) (Config, error) {
 		return Config{}, err
 	}
 	if least := cfg.Batch.Min * (cfg.Size.Min + perRecord); least > mostSend {
-		return Config{}, fmt.Errorf("size=%s with batch=%s: even the smallest send has %d bytes (want at most %d, as brokers do)", p.text(OptSize), p.text(OptBatch), least, mostSend)
+		return Config{}, fmt.Errorf("size=%s with batch=%s: even the smallest send has %d bytes (want at most %d, the broker limit)", p.text(OptSize), p.text(OptBatch), least, mostSend)
 	}
 	if r := options[OptRetries]; r != "" && r != "0" {
 		cfg.Remake = 0 // a repeat of a send to the old topic could reach the new one
@@ -212,7 +240,7 @@ func (p parser) duration(name string, to *time.Duration) error {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d < shortest {
-		return fmt.Errorf("bad option %s=%q (want a duration from %v, or %s)", name, text, shortest, never)
+		return fmt.Errorf("bad option %s=%q (want a duration of at least %v, or %s)", name, text, shortest, never)
 	}
 	*to = d
 	return nil

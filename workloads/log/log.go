@@ -1,7 +1,6 @@
-// Package log is the workload of an append-only log. Clients send unique values to partitions, and
-// read partitions from positions that they choose. At the end, a client reads every partition, and
-// every replica is scanned. The package does not judge histories: checkers do. It does not test
-// consumer groups or transactions.
+// Package log is the append-only log workload. Clients send unique values to partitions and read
+// from offsets of their choice. At the end, a client reads every partition, and every replica is
+// scanned. The package does not check histories, and does not test consumer groups or transactions.
 package log
 
 import (

@@ -102,7 +102,7 @@ func (l *ledger) read() error {
 				l.emptyFrom = nil
 			}
 		case inv.F != histories.Dequeue:
-			return fmt.Errorf("op %d is a %s, which the workload queue does not have", inv.Index, inv.F)
+			return fmt.Errorf("op %d is a %s, which the queue workload does not support", inv.Index, inv.F)
 		case done == nil || done.Type == histories.Info:
 			l.doubts++
 		case delivers(done):
@@ -120,15 +120,15 @@ func (l *ledger) read() error {
 // delivered judges a message that came out.
 func (l *ledger) delivered(m *message) {
 	first, n := m.deliveries[0], len(m.deliveries)
-	came := fmt.Sprintf("message %d came out of %s at %s", m.value, recorded.OrSystem(first.Node), histories.Seconds(first.Time))
+	came := fmt.Sprintf("message %d was dequeued from %s at %s", m.value, recorded.OrSystem(first.Node), histories.Seconds(first.Time))
 	switch {
 	case m.invoke == nil || m.invoke.Index > first.Index:
-		l.found(checker.Phantom, m, came+", and nobody had enqueued it", first)
+		l.found(checker.Phantom, m, came+", but was never enqueued", first)
 	case m.ended(histories.Fail):
-		l.found(checker.AbortedRead, m, came+", though its enqueue was refused: "+m.done.Err, first)
+		l.found(checker.AbortedRead, m, came+", although its enqueue was rejected: "+m.done.Err, first)
 	case n-1 > m.excused():
 		last := m.deliveries[n-1]
-		l.found(checker.Duplicate, m, fmt.Sprintf("%s, and again at %s (%d times in all)", came, histories.Seconds(last.Time), n), first, last)
+		l.found(checker.Duplicate, m, fmt.Sprintf("%s, and again at %s (%d times in total)", came, histories.Seconds(last.Time), n), first, last)
 	default:
 		l.res.Figures["redelivered"] += float64(n - 1)
 	}
@@ -144,18 +144,19 @@ func (l *ledger) lost(missing []*message) {
 	l.res.Figures["taken_in_doubt"] = float64(len(missing) - len(lost))
 	switch {
 	case l.emptyFrom == nil:
-		l.res.Reason = "the queue was not drained in the end"
+		l.res.Reason = "the queue was not drained at the end of the run"
 		return
 	case len(lost) > 0 && l.emptyTo.Time-l.emptyFrom.Time < int64(quiet):
-		l.res.Reason = fmt.Sprintf("%d messages are missing, but the drain did not wait %v for them to come again", len(lost), quiet)
+		l.res.Reason = fmt.Sprintf("%d messages are missing, but the drain did not wait %v for their redelivery", len(lost), quiet)
 		return
 	}
 	var doubt string
 	if l.doubts > 0 {
-		doubt = fmt.Sprintf(" (%d messages are missing, and dequeues in doubt can have taken only %d)", len(missing), l.doubts)
+		doubt = fmt.Sprintf(" (%d messages are missing, and indeterminate dequeues can account for only %d)", len(missing), l.doubts)
 	}
 	for _, m := range lost {
-		l.found(checker.LostWrite, m, fmt.Sprintf("message %d was acknowledged at %s by %s to process %d, and never came out, though the queue was empty from %s to %s%s",
+		l.found(checker.LostWrite, m, fmt.Sprintf("message %d was acknowledged at %s by %s to process %d "+
+			"but never dequeued, although the queue was empty from %s to %s%s",
 			m.value, histories.Seconds(m.done.Time), recorded.OrSystem(m.done.Node), m.done.Process,
 			histories.Seconds(l.emptyFrom.Time), histories.Seconds(l.emptyTo.Time), doubt), l.emptyTo)
 	}

@@ -1,8 +1,8 @@
-// Package queue is the workload of a queue whose consumers take messages away. Clients enqueue
-// unique values and dequeue them, and one client drains the queue in the end. It needs no offsets.
-// It does not judge the order of messages, nor an empty answer under load.
+// Package queue is the workload for queues in which consuming a message removes it. Clients enqueue
+// and dequeue unique values, and one client drains the queue at the end. It needs no offsets, and
+// checks neither message order nor empty responses under load.
 //
-// histories.Enqueue and histories.Dequeue say what a client must do.
+// histories.Enqueue and histories.Dequeue specify the client's behaviour.
 package queue
 
 import (

@@ -93,7 +93,7 @@ func (c linearizable) Check(ctx context.Context, h histories.Reader) checker.Res
 	unread := 0
 	for _, key := range slices.Sorted(maps.Keys(registers)) {
 		if ctx.Err() != nil {
-			res.Reason = "out of time"
+			res.Reason = "the check timed out"
 			break
 		}
 		r := registers[key]
@@ -118,7 +118,7 @@ func (c linearizable) read(run *recorded.Run, res *checker.Result) (map[int64]*r
 	registers := make(map[int64]*register)
 	for inv, done := range run.Pairs() {
 		if inv.Key < 1 || !slices.Contains([]string{histories.Get, histories.Put, histories.CAS}, inv.F) {
-			return nil, fmt.Errorf("op %d is a %s of key %d, which the workload register does not have", inv.Index, inv.F, inv.Key)
+			return nil, fmt.Errorf("op %d is a %s of key %d, which the register workload does not support", inv.Index, inv.F, inv.Key)
 		}
 		r := registers[inv.Key]
 		if r == nil {
@@ -167,11 +167,11 @@ func (r *register) judge(a *access) {
 	case value == histories.Unset:
 	case w == nil || w.invoke.Index > a.done.Index:
 		a.wrong = true
-		r.report(checker.Phantom, value, a.finding()+", which nobody had written to it", a)
+		r.report(checker.Phantom, value, a.finding()+", but that value was never written to it", a)
 		return
 	case w.ended(histories.Fail):
 		a.wrong = true
-		r.report(checker.AbortedRead, value, fmt.Sprintf("%s, though its %s was refused: %s", a.finding(), w.invoke.F, w.done.Err), a, w)
+		r.report(checker.AbortedRead, value, fmt.Sprintf("%s, although its %s was rejected: %s", a.finding(), w.invoke.F, w.done.Err), a, w)
 		return
 	}
 	if a.binding {
@@ -219,10 +219,10 @@ func (r *register) missed(a *access, newer []*access) {
 		case w == nil || r.foundAfter(a, value) != nil:
 			r.report(checker.Nonlinearizable, histories.Unset, fmt.Sprintf("%s, though it held %s at %s", a.finding(), text(value), histories.Seconds(b.done.Time)), a, b)
 		case w.ended(histories.OK):
-			r.report(checker.LostWrite, value, fmt.Sprintf("value %d was acknowledged at %s by %s to process %d, and is gone: %s, which is older",
+			r.report(checker.LostWrite, value, fmt.Sprintf("value %d was acknowledged at %s by %s to process %d, but was lost: %s, which is older",
 				value, histories.Seconds(w.done.Time), recorded.OrSystem(w.done.Node), w.done.Process, a.finding()), a, b, w)
 		default:
-			r.report(checker.RolledBackRead, value, fmt.Sprintf("value %d was not acknowledged, but was read at %s, and is gone: %s, which is older",
+			r.report(checker.RolledBackRead, value, fmt.Sprintf("value %d was not acknowledged, but was read at %s and later rolled back: %s, which is older",
 				value, histories.Seconds(b.done.Time), a.finding()), a, b, w)
 		}
 		r.reported[value] = true
@@ -242,7 +242,7 @@ func (r *register) foundAfter(a *access, value int64) *access {
 // finding says what an op found.
 func (a *access) finding() string {
 	value, _ := a.found()
-	return fmt.Sprintf("a %s of process %d at %s found %s in register %d of %s",
+	return fmt.Sprintf("a %s by process %d at %s found %s in register %d of %s",
 		a.invoke.F, a.invoke.Process, histories.Seconds(a.done.Time), text(value), a.invoke.Key, recorded.OrSystem(a.done.Node))
 }
 

@@ -1,10 +1,10 @@
-// Package register is the workload of a key-value store. Clients get, put and compare-and-set
-// unique values in a few registers at a time. It needs no offsets.
+// Package register is the key-value store workload. Clients get, put and compare-and-set unique
+// values in a few registers at a time. It needs no offsets.
 //
-// A register takes only a few writes, and then a new one takes its place. So the final reads see
-// what was written throughout the run, and the cost of judging grows only with its length.
+// Each register is replaced by a new one after a few writes. The final reads therefore cover writes
+// from the whole run, and checking time is linear in the run's length.
 //
-// histories.Get, histories.Put and histories.CAS say what a client must do.
+// histories.Get, histories.Put and histories.CAS specify the client's behaviour.
 package register
 
 import (

@@ -1,5 +1,5 @@
-// Package partitions is shared by workloads that send to the partitions of topics. It creates
-// topics, reads every partition and every replica to its end, and says how to judge this. It does
+// Package partitions is shared by the workloads that produce to topic partitions. It creates
+// topics, performs the final read of every partition and replica, and selects the checkers. It does
 // not generate load.
 package partitions
 
