@@ -18,6 +18,7 @@ import (
 const (
 	keyDefaultReplicas = "default.replication.factor"
 	keyOffsetsReplicas = "offsets.topic.replication.factor"
+	keyOffsetsAcks     = "offsets.commit.required.acks"
 	keyLogFlush        = "log.flush.interval.messages"
 	keyRoles           = "process.roles"
 	keyZooKeeper       = "zookeeper.connect"
@@ -62,7 +63,7 @@ func (w writePath) messages(producer *party) []*derive.Builder {
 	return all
 }
 
-// offsets returns the configuration of the offsets topic. Its coordinator always writes with acks=all.
+// offsets returns the configuration of the offsets topic. The producers' acks do not apply to it.
 func (w writePath) offsets() *derive.Builder {
 	b := derive.New(pathName(w.topic, w.broker, w.controller))
 	b.Offsets, b.Options[optAcks], b.Options[optReplicas] = true, "all", auto
@@ -76,7 +77,28 @@ func (w writePath) offsets() *derive.Builder {
 	}
 	b.Use(s)
 	w.durability(b)
+	if w.broker.has(keyOffsetsAcks) {
+		w.commitAcks(b)
+	}
 	return b
+}
+
+// commitAcks applies offsets.commit.required.acks, unless the version is known to be 4.0 or later,
+// which removed it (KIP-1041).
+func (w writePath) commitAcks(b *derive.Builder) {
+	if slices.ContainsFunc(b.Deciding, func(s target.Setting) bool {
+		return s.Name == target.OptVersion && s.Source != target.Assumed && releaseOf(s.Value).since(4, 0)
+	}) {
+		return
+	}
+	if acks := b.Use(b.Read(derive.Rule{Key: keyOffsetsAcks, Words: []string{"-1", "1", "0"}}, w.broker.Scope)); acks != "-1" {
+		b.Options[optAcks] = "1" // the coordinator is the leader, so it has the commit even with 0
+		b.Notef("%s=%s applies only before Kafka 4.0", keyOffsetsAcks, acks)
+	}
+}
+
+func releaseOf(version string) *settings {
+	return &settings{all: map[string]string{target.OptVersion: version}}
 }
 
 func useAcks(b *derive.Builder, producer *party) {
@@ -204,15 +226,14 @@ func (w writePath) version(b *derive.Builder) (elr bool) {
 		fallback = oldestSupported
 		b.Notef("a cluster with ZooKeeper is older than 4.0; the commands use KRaft, which replicates messages in the same way")
 	}
-	release := func(version string) *settings { return &settings{all: map[string]string{target.OptVersion: version}} }
-	older := target.Config{Options: release(oldestSupported).all}
+	older := target.Config{Options: releaseOf(oldestSupported).all}
 	version := b.Use(derive.Version(node.Scope, w.versionFlag, fallback, older))
-	if release(version).since(0, 11) && !release(version).since(3, 9) { // 0.11 disabled unclean elections
+	if releaseOf(version).since(0, 11) && !releaseOf(version).since(3, 9) { // 0.11 disabled unclean elections
 		b.Options[target.OptVersion] = oldestSupported
 		b.Notef("Kafka %s is evaluated as %s, the oldest version that assay runs", version, oldestSupported)
 	}
-	elr = release(version).since(4, 1)
-	if metadata := node.Values[configfile.KeyMetadataVersion]; elr && metadata.Text != "" && !release(metadata.Text).since(4, 1) {
+	elr = releaseOf(version).since(4, 1)
+	if metadata := node.Values[configfile.KeyMetadataVersion]; elr && metadata.Text != "" && !releaseOf(metadata.Text).since(4, 1) {
 		b.Use(derive.Fact(configfile.KeyMetadataVersion, metadata))
 		b.Options[optEligible], elr = "0", false
 	}

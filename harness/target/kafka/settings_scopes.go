@@ -57,10 +57,10 @@ func (p *party) signature() string {
 	parts := []any{p.Kind, p.Cluster, p.holdsOffsets(), len(p.Gaps) > 0, p.has(keyZooKeeper)}
 	for _, key := range []string{
 		keyDefaultReplicas, keyOffsetsReplicas, keyLogFlush, keyRoles, optReplicas, optInSync, optUnclean, optFlush, optAcks,
-		configfile.KeyISR, configfile.KeyVersion, configfile.KeyEphemeral, configfile.KeyMetadataVersion,
+		keyOffsetsAcks, configfile.KeyISR, configfile.KeyVersion, configfile.KeyEphemeral, configfile.KeyMetadataVersion,
 	} {
 		v, set := p.Values[key]
-		parts = append(parts, set, v.Text, v.Unresolved, v.Assumed)
+		parts = append(parts, set, v.Text, v.Unresolved, v.Assumed, v.Caveat)
 	}
 	return fmt.Sprintf("%#v", parts)
 }

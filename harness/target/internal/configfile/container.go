@@ -199,7 +199,9 @@ func (l *loader) addContainer(c *container) {
 		l.add(c.of(Kafka, Broker), file, settings, assignments(flags(c.command), "override"), facts)
 		fallthrough
 	default:
-		l.addApplication(Scope{Name: c.Name, At: c.At, Gaps: c.Gaps}, relaxed(c.env))
+		s, entries := Scope{Name: c.Name, At: c.At, Gaps: c.Gaps}, relaxed(slices.Concat(c.env, c.springArguments()))
+		l.addApplication(s, entries)
+		l.addOtherTopics(s, slices.DeleteFunc(entries, func(e entry) bool { return !springKey.MatchString(e.key) }))
 	}
 	l.addCreatedTopics(c)
 }

@@ -32,6 +32,8 @@ var (
 	rocketControllerKey = regexp.MustCompile(`^(controllerDLeger.*|enableElectUncleanMaster|` +
 		`enableControllerInNamesrv|jRaft.*|controllerType)$`)
 	prefixedAcks = regexp.MustCompile(`(?i)^(.+?)[._]((request[._-]?)?required[._-]?)?acks([._-]?config)?$`)
+	// unrelatedAcks matches settings of consumers and of the group coordinator.
+	unrelatedAcks = regexp.MustCompile(`(?i)(async|manual|auto|offsets.?commit.?required)[._-]?acks`)
 	// dumpHeader starts the settings of one process in the output of mqadmin or in a Java log.
 	dumpHeader = regexp.MustCompile(`(?m)^={4,}.*={4,}\s*$|^[^#\n]*\w+Config values: *$`)
 )
@@ -126,13 +128,18 @@ func (l *loader) addProperties(s Scope, entries []entry) {
 	case hasKey(entries, rocketControllerKey):
 		l.add(s.of(RocketMQ, Controller), entries)
 	case text(KeyReplicationFactor) != "" && !hasKey(slices.DeleteFunc(slices.Clone(entries), isTopicSetting), kafkaBrokerKey):
-		l.add(s.of(Kafka, Topic), entries, under(entries, "topic."))
+		if text("application.id") != "" || hasKey(entries, kafkaClientKey) {
+			l.addRequestedTopic(s, entries, under(entries, "topic."))
+		} else {
+			l.add(s.of(Kafka, Topic), entries, under(entries, "topic."))
+		}
 	case isKafkaBroker(entries):
 		l.add(s.of(Kafka, Broker).named(cmp.Or(s.Name, text("node.id"), text("broker.id"))), entries)
 	}
 	if hasKey(entries, kafkaProducerKey) || text("bootstrap.servers") != "" && text("group.id") == "" && !isKafkaBroker(entries) {
 		l.add(s.of(Kafka, Producer), renamed(entries, "request.required.acks", keyAcks), entries)
 	}
+	l.addChannels(s, entries)
 	l.addOtherProducers(s, entries)
 }
 
@@ -148,9 +155,9 @@ func isKafkaBroker(entries []entry) bool {
 // addOtherProducers adds a producer for each key that ends in acks. Kafka Connect, Quarkus, Micronaut
 // and many applications put the client's settings under a prefix of their own.
 func (l *loader) addOtherProducers(s Scope, entries []entry) {
-	done := map[string]bool{"request.required.acks": true, "offsets.commit.required.acks": true}
+	done := map[string]bool{"request.required.acks": true}
 	for _, e := range entries {
-		if match := prefixedAcks.FindStringSubmatch(e.key); match != nil && !done[e.key] {
+		if match := prefixedAcks.FindStringSubmatch(e.key); match != nil && !done[e.key] && !unrelatedAcks.MatchString(e.key) {
 			done[e.key] = true
 			l.add(s.of(Kafka, Producer).named(strings.TrimSpace(s.Name+" "+match[1])), renamed(entries, e.key, keyAcks))
 		}

@@ -275,7 +275,8 @@ var (
 )
 
 // reportUnread verifies the readers against the whole file. A deciding Kafka setting that none of
-// them consumed, because it is in an unknown place, becomes a Gap.
+// them consumed, because it is in an unknown place, becomes a Gap of the file's scopes and of all
+// others that it could override.
 func (l *loader) reportUnread(src source, system System, scopes []Scope) {
 	if system != Kafka {
 		return
@@ -285,13 +286,15 @@ func (l *loader) reportUnread(src source, system System, scopes []Scope) {
 		if l.consumed[src.at(i+1)] {
 			continue
 		}
-		match := kafkaAssignment.FindStringSubmatch(comment.ReplaceAllString(line, ""))
+		match := kafkaAssignment.FindStringSubmatch(unrelatedAcks.ReplaceAllString(comment.ReplaceAllString(line, ""), ""))
 		if match == nil || reported[match[1]] {
 			continue
 		}
 		reported[match[1]] = true
 		for j := range scopes {
-			if s := &scopes[j]; l.isPart(src) || slices.Contains(s.Files, src.path) {
+			s := &scopes[j]
+			overridable := (s.Kind == Producer) == strings.EqualFold(match[1], keyAcks)
+			if overridable || l.isPart(src) || slices.Contains(s.Files, src.path) {
 				s.Gaps = append(slices.Clip(s.Gaps), Gap{"the setting " + match[1], src.at(i + 1)})
 			}
 		}

@@ -66,6 +66,8 @@ type Value struct {
 	Assumed string
 	Padded  bool // white space follows the value in a properties file; Java keeps it
 	Default bool // the value is a default of the server, framework or chart
+	// Caveat says why the value may not be in effect.
+	Caveat string
 }
 
 // Gap is a source of settings that could not be read, such as a missing include. It may override

@@ -16,13 +16,14 @@ var springProducerKey = regexp.MustCompile(`^spring\.(kafka\.(producer\.|propert
 // addApplication adds the producers and topics of an application, from entries with relaxed keys.
 func (l *loader) addApplication(s Scope, entries []entry) {
 	if stream := under(entries, cloudStream); usesKafkaBinder(entries) {
-		binders := segments(under(stream, "binders."))
+		binders, declared := segments(under(stream, "binders.")), false
 		for _, name := range binders {
 			if kind, set := last(stream, "binders."+name+".type"); !set || kind.Text == string(Kafka) {
+				declared = true
 				l.addBinder(s.named("binder "+name), slices.Concat(entries, under(stream, "binders."+name+".environment.")))
 			}
 		}
-		if binders == nil {
+		if binders == nil || !declared && under(stream, "kafka.binder.", "kafka.bindings.") != nil {
 			l.addBinder(s.named(cmp.Or(s.Name, "of Spring Cloud Stream")), entries)
 		}
 	}
@@ -32,6 +33,8 @@ func (l *loader) addApplication(s Scope, entries []entry) {
 	if acks := renamed(entries, keyAcks, keyAcks); acks != nil {
 		l.add(s.of(Kafka, Producer), acks)
 	}
+	l.addStreamsProducer(s, entries)
+	l.addChannels(s, entries)
 	// Spring has no spring.kafka.acks, but applications read such keys themselves.
 	l.addOtherProducers(s, slices.DeleteFunc(slices.Clone(entries), func(e entry) bool { return springProducerKey.MatchString(e.key) }))
 }
@@ -44,7 +47,8 @@ func bootProducer(entries []entry) []entry {
 
 func usesKafkaBinder(entries []entry) bool {
 	stream := under(entries, cloudStream)
-	return under(stream, "kafka.binder.", "kafka.bindings.", "kafka.default.", "binders.") != nil ||
+	chosen := slices.ContainsFunc(stream, func(e entry) bool { return strings.HasSuffix(e.key, "binder") && e.Text == string(Kafka) })
+	return chosen || under(stream, "kafka.binder.", "kafka.bindings.", "kafka.default.", "binders.") != nil ||
 		under(stream, "bindings.") != nil && under(entries, "spring.kafka.") != nil && under(stream, "kafka.streams.") == nil
 }
 
@@ -76,12 +80,12 @@ func (l *loader) addBinder(s Scope, entries []entry) {
 	}
 	defaults := slices.Concat(renamed(kafka, "binder.replicationfactor", KeyReplicationFactor), topic("default.producer."))
 	if defaults != nil {
-		l.add(s.of(Kafka, Topic), defaults)
+		l.addRequestedTopic(s, defaults)
 	}
 	for _, name := range segments(under(kafka, "bindings.")) {
 		if own := slices.Concat(topic("bindings."+name+".consumer."), topic("bindings."+name+".producer.")); own != nil {
 			destination, _ := last(entries, cloudStream+"bindings."+name+".destination")
-			l.add(s.of(Kafka, Topic).named(cmp.Or(destination.Text, name)), defaults, own)
+			l.addRequestedTopic(s.named(cmp.Or(destination.Text, name)), defaults, own)
 		}
 	}
 }
@@ -127,6 +131,6 @@ func (l *loader) addOtherTopics(s Scope, entries []entry) {
 				settings = append(settings, own)
 			}
 		}
-		l.add(s.of(Kafka, Topic).named(strings.TrimSuffix(m[1], ".")), settings)
+		l.addRequestedTopic(s.named(strings.TrimSuffix(m[1], ".")), settings)
 	}
 }

@@ -95,6 +95,8 @@ func (b *Builder) Read(r Rule, scope *configfile.Scope) target.Setting {
 		r.Assume(&s, fmt.Sprintf("the %s's file was not given", scope.Kind))
 	case value.Assumed != "":
 		r.Assume(&s, "the environment may override the placeholder "+value.Assumed)
+	case value.Caveat != "":
+		r.Assume(&s, value.Caveat)
 	case len(scope.Gaps) > 0:
 		r.Assume(&s, scope.Gaps[0].String())
 	case set && !value.Default:
