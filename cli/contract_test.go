@@ -87,7 +87,7 @@ func TestCheapValidSaysSo(t *testing.T) {
 func TestContractTextNamesSourcesAndAssumptions(t *testing.T) {
 	acks := target.Setting{Name: "acks", Value: "all", Source: target.Assumed, Option: "acks", Hint: "add the producer's file"}
 	factor := target.Setting{Name: "factor", Value: "1", Source: target.FromFile, File: "a.yml", Line: 7}
-	safe := experiment.Risk{Risk: contract.Risk{When: "one broker dies"}, Assumptions: []target.Setting{acks}}
+	safe := experiment.Risk{Risk: contract.Risk{When: "one broker dies"}, Assumed: &[]target.Setting{acks}}
 	lossy := experiment.Risk{Risk: contract.Risk{When: "a disk fails", Loses: "everything"}, Weakest: "topic b\x1b"}
 	text := risksText(&experiment.Risks{
 		Risks: []experiment.Risk{safe, lossy}, Offsets: []experiment.Risk{lossy},

@@ -125,7 +125,7 @@ func riskSentence(r *experiment.Risk) string {
 		loses = "perhaps " + loses
 	}
 	var assumed []string
-	for _, s := range r.Assumptions {
+	for _, s := range r.Assumptions() {
 		flag, special := map[string]string{"": "", target.OptNodes: " (--nodes)", target.OptVersion: " (--target)"}[s.Option]
 		if !special {
 			flag = " (--set)"

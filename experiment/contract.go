@@ -203,7 +203,10 @@ func weakestRisks(all []*candidate) (risks []Risk) {
 		worst := slices.MaxFunc(all, func(a, b *candidate) int {
 			return cmp.Or(riskSeverity(a.answers.of(accident))-riskSeverity(b.answers.of(accident)), b.prepared.Nodes-a.prepared.Nodes)
 		})
-		r := Risk{Risk: worst.answers.of(accident), Assumptions: decisiveAssumptions(all, worst, accident)}
+		r := Risk{Risk: worst.answers.of(accident)}
+		if assumed := decisiveAssumptions(all, worst, accident); assumed != nil {
+			r.Assumed = &assumed
+		}
 		// No command reproduces a loss that the options do not express.
 		if !worst.Offsets && worst.prepared.riskSet(nil).of(accident).Why == r.Why {
 			r.Command = worst.prepared.showing(r.Accident, worst.spec.Env)

@@ -38,8 +38,16 @@ type Risk struct {
 	contract.Risk
 	Command string `json:"command"`           // injects the failure; empty if assay cannot reproduce the loss
 	Weakest string `json:"weakest,omitempty"` // the name of the configuration that loses data
-	// Assumptions are the assumed settings for which another plausible value changes the answer.
-	Assumptions []target.Setting `json:"assumptions,omitempty"`
+	// Assumed holds the result of Assumptions, or is nil. The pointer keeps Risk comparable.
+	Assumed *[]target.Setting `json:"assumptions,omitempty"`
+}
+
+// Assumptions returns the assumed settings for which another plausible value changes the answer.
+func (r *Risk) Assumptions() []target.Setting {
+	if r.Assumed == nil {
+		return nil
+	}
+	return *r.Assumed
 }
 
 // Risks evaluates the guarantee of a spec's configuration in common failure scenarios. It runs nothing.

@@ -40,7 +40,7 @@ func TestContractReadsApplications(t *testing.T) {
 			require.Equal(t, c.want, lossLetters(r.Risks))
 			if c.want == safe {
 				var got []string
-				for _, s := range r.Risks[1].Assumptions {
+				for _, s := range r.Risks[1].Assumptions() {
 					got = append(got, s.Name)
 				}
 				require.Equal(t, c.assumed, got)
@@ -50,8 +50,8 @@ func TestContractReadsApplications(t *testing.T) {
 	t.Run("unread override of another file", func(t *testing.T) {
 		r, err := contractOf(t, "", safeProducer, service+"command: send -X acks=1")
 		require.NoError(t, err)
-		require.NotEmpty(t, r.Risks[0].Assumptions)
-		require.Equal(t, "acks", r.Risks[0].Assumptions[0].Name)
+		require.NotEmpty(t, r.Risks[0].Assumptions())
+		require.Equal(t, "acks", r.Risks[0].Assumptions()[0].Name)
 	})
 }
 

@@ -2,6 +2,7 @@ package systems_test
 
 import (
 	"os"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -132,7 +133,7 @@ func TestContractNamesOnlyDecisiveAssumptions(t *testing.T) {
 		r, err := contractOf(t, c.flags, c.files...)
 		require.NoError(t, err)
 		var got []string
-		for _, s := range r.Risks[1].Assumptions {
+		for _, s := range r.Risks[1].Assumptions() {
 			require.Contains(t, s.Hint, " --")
 			got = append(got, s.Name)
 		}
@@ -184,6 +185,10 @@ func TestContractNamesAssumptionsThatMatterTogether(t *testing.T) {
 	r, err := contractOf(t, "", "server.properties\nnode.id=1")
 	require.NoError(t, err)
 	require.Empty(t, r.Risks[0].Loses)
-	require.Len(t, r.Risks[0].Assumptions, 2)
-	require.Equal(t, "acks", r.Risks[0].Assumptions[1].Name)
+	require.Len(t, r.Risks[0].Assumptions(), 2)
+	require.Equal(t, "acks", r.Risks[0].Assumptions()[1].Name)
+}
+
+func TestRiskIsComparable(t *testing.T) {
+	require.True(t, reflect.TypeFor[experiment.Risk]().Comparable())
 }
