@@ -23,30 +23,30 @@ type Catalog struct {
 	Workloads    []Workload
 	Faults       []nemesis.Kind
 	Environments []Environment
-	// Packed lets long runs be judged in a third of the memory, and checkers run at the same time.
-	// Checkers then get a run of recorded.ReadPacked, whose node events only NodeLog has, and
-	// Result.History is nil. All parts that come with assay can do that.
+	// Packed cuts the memory needed to check a long run to a third, and runs checkers concurrently.
+	// Checkers then get a run from recorded.ReadPacked, whose node events are available only
+	// through NodeLog, and Result.History is nil. All built-in components support it.
 	Packed bool
 }
 
-// Workload is a kind of load, with the rules by which its histories are judged.
+// Workload defines a load and the rules for checking its histories.
 type Workload struct {
 	Name string
 	Doc  string // one line
-	// Options are the keys of --set that the workload has, beside those of the target. If both have
-	// a key, the target decides which values are allowed.
+	// Options are the workload's --set keys. If the target has the same key, the target determines
+	// the valid values.
 	Options []harness.Option
 	// New makes the workload of one run.
 	New func(c WorkloadConfig) (harness.Workload, error)
-	// Judging returns the rules for judging a history. The terms say what the configuration still
-	// promises after the faults of the run.
+	// Judging returns the rules for checking a history. The terms are the guarantees that still
+	// apply after the run's faults.
 	Judging func(t contract.Terms) judge.Rules
 }
 
 // WorkloadConfig is the input of Workload.New.
 type WorkloadConfig struct {
 	Options map[string]string // all effective options, of the target and of the workload
-	NoScans bool              // the target cannot tell what one replica holds
+	NoScans bool              // the target cannot read individual replicas
 	// Functions are the ops that the target's clients support; nil: unknown.
 	Functions []string
 }
@@ -57,26 +57,26 @@ type Environment struct {
 	Doc  string // one line
 	// Virtual says that a cluster runs in a synctest bubble: in a child process, or within a test.
 	Virtual bool
-	// NoProgram says that its nodes run no program of this machine: they come from images, or run
-	// already. So nothing is fetched for them.
+	// NoProgram means that the nodes need no local executable, because they run from images or
+	// belong to an existing cluster. Nothing is downloaded for them.
 	NoProgram bool
 	// Options are the keys of --set that the environment has. In other environments they have no
 	// effect.
 	Options []harness.Option
-	// OnDemand says that Options switch on abilities that have a price. They are in force only if
-	// the run sets one of them, or names a fault that is impossible without them.
+	// OnDemand means that Options enable costly capabilities. They apply only if the run sets one
+	// of them or uses a fault that requires them.
 	OnDemand bool
 	// New returns a cluster that is not started, and a function that closes what New opened. The
 	// function may be nil.
 	New func(c ClusterConfig) (harness.Cluster, func() error, error)
 	// Available returns an error if no cluster can be started now. nil: one always can.
 	Available func(ctx context.Context) error
-	// Lacks tries what only some faults need, and returns one sentence for each thing that this
-	// machine lacks. nil: an available environment can do all that it offers.
+	// Lacks probes the prerequisites of individual faults and describes each one that this machine
+	// is missing. It may be nil.
 	Lacks func(ctx context.Context) ([]string, error)
-	// Clean removes what runs left behind when their process ended early. nil: they leave nothing.
+	// Clean removes the resources of runs whose process exited early. It may be nil.
 	Clean func(ctx context.Context, opts CleanOptions) ([]Leftover, error)
-	// Left returns what Clean would, and changes nothing. opts.PID is 0. nil: that cannot be told.
+	// Left is a dry run of Clean, with opts.PID set to 0. It is nil if unsupported.
 	Left func(ctx context.Context, opts CleanOptions) ([]Leftover, error)
 }
 
@@ -93,11 +93,11 @@ func (e Environment) reachable(ctx context.Context) error {
 type ClusterConfig struct {
 	Target *target.Target
 	Config target.Config
-	// Options has all options of the environment, with the values in force. It is empty if
-	// they are not: see Environment.OnDemand.
+	// Options has the effective values of all the environment's options. It is empty if they do not
+	// apply; see Environment.OnDemand.
 	Options map[string]string
 	Seed    uint64
-	// Run is where the logs go. nil: the cluster is never started, only asked for its abilities.
+	// Run receives the logs. If it is nil, the cluster is only queried for its capabilities.
 	Run *histories.Run
 	// Trace asks for more detailed logs of the nodes. It must not change what the nodes do.
 	Trace bool
@@ -109,7 +109,7 @@ type ClusterConfig struct {
 type CleanOptions struct {
 	PID   int  // remove only what this process made; 0: any process
 	Force bool // also remove what belongs to processes that are alive or cannot be inspected
-	// Targets are those of the catalog. They remove topics from clusters that run already.
+	// Targets are the catalog's targets, which delete topics from existing clusters.
 	Targets []*target.Target
 }
 
@@ -117,11 +117,11 @@ type CleanOptions struct {
 type Leftover struct {
 	Kind string // container, directory, ...
 	Name string
-	Kept bool // not removed: its run is going on, or was started elsewhere
+	Kept bool // not removed: its run is in progress or was started elsewhere
 }
 
-// Default returns the experiment of `run` without flags in a program with this catalog. Where the
-// catalog lacks a part of the package's Default, its own first part takes the place.
+// Default returns the experiment of `run` without flags for this catalog. If the catalog lacks a
+// default component, its first entry of that type is used.
 func (c Catalog) Default() Spec {
 	s := Default()
 	if _, err := c.environment(s.Env); err != nil && len(c.Environments) > 0 {

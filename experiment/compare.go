@@ -23,8 +23,8 @@ type Difference struct {
 	File string        // in the run directory
 	Line int           // from 1
 	At   time.Duration // virtual time of the line
-	Want string        // the line of the run; "" where it has ended
-	Got  string        // the line of the replay; "" where it has ended
+	Want string        // the original line; "" at the end of the file
+	Got  string        // the replayed line; "" at the end of the file
 	Run  string        // directory of the replay
 }
 

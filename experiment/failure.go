@@ -24,8 +24,8 @@ func withImpossible(judging func(contract.Terms) judge.Rules) func(contract.Term
 	}
 }
 
-// Failure says what went wrong in a run, without the details. Two runs have the same failure if the
-// same class of anomaly breaks the same rule, and the contract gives the same answer.
+// Failure identifies a failure across runs. Two runs have the same failure if the anomaly class,
+// the violated invariant and any exemption are the same.
 type Failure struct {
 	Class     checker.Class `json:"class"`
 	Rule      string        `json:"rule,omitempty"` // the violated invariant, such as "leader-completeness"

@@ -79,9 +79,8 @@ func ReadHistory(path string) (histories.History, error) {
 	return h, err
 }
 
-// ReadTopology returns who led each partition in a run, and what each replica has in the end. The
-// path is a history file or a run directory. A run directory gives more exact times, from the
-// nodes' events.
+// ReadTopology returns each partition's leaders and each replica's final contents. The path is a
+// history file or a run directory; the node events in a run directory give more exact times.
 func ReadTopology(path string) (*topology.Topology, error) {
 	run, file, err := open(path)
 	if err != nil {
@@ -94,7 +93,7 @@ func ReadTopology(path string) (*topology.Topology, error) {
 	return topology.Of(r.run), nil
 }
 
-// ReadVerdict returns the recorded verdict of a run, or judges the run if it has none.
+// ReadVerdict returns the recorded verdict of a run, or checks the run if it has none.
 func (c Catalog) ReadVerdict(ctx context.Context, path string, opts JudgeOptions) (*report.Document, error) {
 	run, _, err := open(path)
 	if err != nil {

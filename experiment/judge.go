@@ -25,11 +25,11 @@ import (
 	"github.com/assay-project/assay/workloads/log"
 )
 
-// Result is a judged run.
+// Result is a checked run.
 type Result struct {
 	report.Document
 	Stats report.Stats
-	// History is what was judged; nil if the catalog is Packed. Recorded has it either way.
+	// History is the checked history. It is nil if the catalog is Packed; use Recorded instead.
 	History histories.History
 	// Picture is Porcupine's HTML page of a partition that is not linearizable; nil: there is none.
 	Picture []byte
@@ -37,7 +37,7 @@ type Result struct {
 	run *recorded.Run // of History, with the events of the nodes
 }
 
-// Recorded returns the run as the judge read it.
+// Recorded returns the run as the checkers read it.
 func (r *Result) Recorded() *recorded.Run {
 	if r.run == nil { // somebody else made the Result
 		return recorded.Of(r.History)
@@ -78,20 +78,19 @@ func (r *Result) Why() string {
 // Tally counts the operations of the run and its faults, in one line.
 func (r *Result) Tally() string { return report.Tally(&r.Summary) }
 
-// JudgeOptions change how a recorded history is judged.
+// JudgeOptions control how a recorded history is checked.
 type JudgeOptions struct {
-	Timeout time.Duration // 0: that of the run, or else the default, which grows with the history
-	// Assume is what is known about the configuration of a history without a manifest. Its keys are
-	// those of Catalog.Assumptions. For all other settings, the weakest guarantee counts.
+	Timeout time.Duration // 0: the run's timeout, or a default that grows with the history
+	// Assume gives the known settings of a history without a manifest; Catalog.Assumptions lists
+	// the keys. The weakest guarantee is assumed for all other settings.
 	Assume map[string]string
-	// Progress follows the work of a catalog that is Packed; nil: nobody does.
+	// Progress receives updates if the catalog is Packed. It may be nil.
 	Progress Progress
 }
 
-// Judge judges a recorded history. The path is a run directory or a history file. A history with a
-// manifest beside it is judged by the checkers and the contract of its run. Any other history has
-// no contract, so any anomaly makes it invalid. Judge writes no files. It returns an error if the
-// catalog lacks the target, the mode, an option or the workload of the run.
+// Judge checks a run directory or a history file, and writes no files. A manifest in the same
+// directory determines the checkers and guarantees. Without one, any anomaly makes the history
+// invalid. Judge returns an error if the catalog lacks the run's target, mode, workload or options.
 func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Result, error) {
 	run, file, err := open(path)
 	if err != nil {

@@ -25,8 +25,7 @@ func (c Catalog) EnvironmentEntries() []Entry {
 	return each(c.Environments, func(e Environment) Entry { return Entry{e.Name, e.Doc} })
 }
 
-// For returns the catalog with only one target, and the workloads that its clients can do. Its
-// lists then have only what goes with that target.
+// For returns the catalog restricted to one target and the workloads that it supports.
 func (c Catalog) For(name string) (Catalog, error) {
 	t, err := c.target(name)
 	if err != nil {

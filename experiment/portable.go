@@ -7,9 +7,8 @@ import (
 	"github.com/assay-project/assay/harness"
 )
 
-// Portable removes from a manifest what is true only on the machine of the run: the command line
-// and the names of directories. at is the directory in which the run will be. The command that
-// repeats the experiment names it if the run had its own plan.
+// Portable removes machine-specific data from a manifest: the command line and directory names. at
+// is the run's new directory, which the reproduce command refers to if the run had its own plan.
 func (c Catalog) Portable(m *harness.Manifest, at string) error {
 	m.Command, m.Recording.ReplayOf = []string{}, ""
 	if m.Format < 3 || m.Recording.Spec == nil {

@@ -72,8 +72,8 @@ func (c Catalog) read(history string, nodes *histories.Run, progress Progress) r
 	return readWhole(history, nodes)
 }
 
-// Progress is told how far a stage of judging has come, never twice at the same time. The stage
-// "reading" counts bytes, and "judging" counts checkers.
+// Progress reports the progress of a check, and is never called concurrently. The "reading" stage
+// counts bytes, and the "judging" stage counts checkers.
 type Progress func(stage string, done, total int64)
 
 // meter counts the bytes that are read from some files.

@@ -15,19 +15,19 @@ import (
 	"github.com/assay-project/assay/internal/text"
 )
 
-// EnvExternal is the environment of a cluster that runs already: see Remote.
+// EnvExternal is the environment for an existing cluster; see Remote.
 const EnvExternal = "external"
 
-// Remote says where the cluster of EnvExternal is. Stored runs do not have it: reading a file must
-// never lead to a connection, or to a program being run.
+// Remote locates the cluster of EnvExternal. It is not stored with a run, because reading a file
+// must never open a connection or execute a program.
 //
-// When the context of such a run ends, only its load does. Recovery and final reads follow, so that
-// there is a verdict.
+// Cancelling such a run stops only the load. Recovery and final reads still follow, so that the run
+// gets a verdict.
 type Remote struct {
 	Bootstrap    []string // host:port of some nodes
 	ClientConfig string   // file with TLS settings and credentials; empty: none
 	Topic        string   // an existing topic; empty: the run creates one
-	Operator     string   // program that breaks and heals the cluster; empty: none
+	Operator     string   // script that injects and heals faults; empty: none
 	// Seen gets a line for each change in the cluster, as it happens. It may be nil.
 	Seen func(line string)
 }

@@ -17,18 +17,18 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-// ReplayOptions say how a run is repeated.
+// ReplayOptions configure Catalog.Replay.
 type ReplayOptions struct {
-	// Runs is the number of replays. 0: repeat until one is the same, at most Tries times. If the
-	// run cannot be repeated byte for byte, one that shows the same anomalies is enough.
+	// Runs is the number of replays. 0 means up to Tries attempts, until one is identical. If an
+	// identical replay is impossible, one with the same anomalies is enough.
 	Runs  int
 	Tries int           // at least 1
 	Trace bool          // keep the nodes' logs at level debug, and the run
 	Until time.Duration // stop at this virtual time, or up to 0.1 s later; 0: at the end
 	Store string        // where replays are kept; "": beside the run
-	Hooks Hooks         // Cluster, Child, Stderr, Version and Command count
-	// Failure is what a replay that is not the same byte for byte must show. nil: the most serious
-	// failure of the run.
+	Hooks Hooks         // only Cluster, Child, Stderr, Version and Command are used
+	// Failure is the failure that a non-identical replay must reproduce. The default is the run's
+	// most serious failure.
 	Failure *Failure
 }
 
@@ -36,33 +36,31 @@ type ReplayOptions struct {
 type Replay struct {
 	Asked     ReplayOptions
 	Runs      int
-	Identical int // runs that gave the same bytes
+	Identical int // number of byte-identical replays
 	// Same counts the replays that showed the failure of the run again, including the identical
 	// ones. With Until, only the identical ones count.
 	Same  int
-	Exact bool // the run is a simulation, which gives the same bytes
-	// Inexact says why the run, or this machine, does not give the same bytes each time. "": it
-	// does.
+	Exact bool // the run is a simulation, so replays should be byte-identical
+	// Inexact explains why replays are not deterministic, or is empty if they are.
 	Inexact string
 	// OtherBuild says that another build of the program recorded the run. It may behave
 	// differently.
 	OtherBuild bool
 	// Killed says that the run was killed. Replays are compared with what it had recorded by then.
 	Killed bool
-	// Settled says that the replays are the same as each other, but not as the run. More replays
-	// would tell nothing new.
+	// Settled means that the replays match each other but not the original run, so further attempts
+	// would not help.
 	Settled     bool
 	Until       time.Duration // virtual time up to which it was repeated; 0: to its end
 	Interrupted bool          // ctx ended before all replays were made
-	First       *Difference   // the earliest of all replays; nil: there is none
-	// Run is the directory of the last replay, if it is kept: one that is traced, or not the same.
+	First       *Difference   // the earliest difference in any replay, or nil
+	// Run is the directory of the last replay, which is saved only if it was traced or differs.
 	Run    string
 	States [][]harness.NodeState
 }
 
-// Replay runs the experiment of a run again. A simulation gives the same bytes, if machine and
-// program allow it. Otherwise the experiment is the same, but its course may differ. When ctx ends,
-// the result covers the replays that have finished.
+// Replay reruns a recorded experiment. A simulation is byte-identical if the machine and the build
+// allow it; other runs may diverge. If ctx is cancelled, the result covers the completed replays.
 func (c Catalog) Replay(ctx context.Context, path string, opts ReplayOptions) (*Replay, error) {
 	run, m, spec, err := recordedSpec(path)
 	if err != nil {
@@ -113,7 +111,7 @@ func (c Catalog) Replay(ctx context.Context, path string, opts ReplayOptions) (*
 	return &r.Replay, r.all(ctx)
 }
 
-// Inexact says why runs in an environment differ each time on this machine. "": they are the same.
+// Inexact explains why an environment is not deterministic on this machine, or returns "" if it is.
 func (c Catalog) Inexact(env string) string {
 	if !c.IsVirtual(env) {
 		return "it runs in real time"

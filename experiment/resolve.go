@@ -47,12 +47,12 @@ func (c Catalog) Validate(s Spec) error {
 	return err
 }
 
-// Fit returns a spec whose defaults fit its target. Running a spec does that, too.
+// Fit adapts a spec's defaults to its target. Running a spec does this automatically.
 //
-// A target "name@version" becomes the name and the option version. If the target cannot have the
-// default number of nodes, workload or environment, it gets the first that it can have, unless
-// Pinned names the setting. Environments are tried in the order sim, linux, local, docker. The
-// error is only about the version: Validate finds all others.
+// A target "name@version" is split into the name and the version option. If the target does not
+// support the default node count, workload or environment, the first supported one is used, unless
+// Pinned names the setting. Environments are tried in the order sim, linux, local, docker. Fit
+// reports only version errors; Validate reports all others.
 func (c Catalog) Fit(s Spec) (_ Spec, err error) {
 	if s, err = c.splitVersion(s); err != nil {
 		return s, err

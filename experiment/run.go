@@ -26,11 +26,11 @@ const HarnessLog = "harness.log"
 // of known systems learn what is committed.
 const settleTime = 10 * time.Second
 
-// Hooks let the caller follow a run, and set its surroundings. All are optional.
+// Hooks let the caller observe and customize a run. All are optional.
 type Hooks struct {
 	// Started is called when the run directory exists, before anything else happens.
 	Started func(run *histories.Run)
-	// Finished is called by RunSeeds and Compare after each run, never twice at the same time.
+	// Finished is called by RunSeeds and Compare after each run, never concurrently.
 	Finished func(s judge.Summary)
 	// Removing is called by Run before it removes the directory of a valid run. If it returns an
 	// error, the run is kept: the result may have been lost.
@@ -41,8 +41,8 @@ type Hooks struct {
 	// Child are the arguments of the child process of a simulation. A test binary needs the flags
 	// that select the test: see Catalog.SimTest.
 	Child []string
-	// Build is another build of this program, which runs the simulations. This process still judges
-	// them. nil: this build.
+	// Build, if set, is another build of this program that runs the simulations. This process still
+	// checks them.
 	Build *Build
 	// Stderr gets the error output of the child processes of simulations, such as the stacks of one
 	// that hangs, the progress of fetching a server, and the warnings of RunSeeds and Compare.
@@ -55,10 +55,10 @@ type Hooks struct {
 	Reproduce []string
 }
 
-// Build is a build of this program with something changed in the broker, such as a planted bug.
+// Build is a build of this program with a modified broker, such as a mutant.
 type Build struct {
 	Program string   // its path
-	Env     []string // of its process, as KEY=VALUE, beside what every simulation gets
+	Env     []string // additional environment variables, as KEY=VALUE
 }
 
 // outcome is what carrying out a run gave.
@@ -68,12 +68,12 @@ type outcome struct {
 	err  error
 }
 
-// Run runs an experiment and judges it. It writes the manifest before anything starts, and judges
-// the history on disk. Judging during the run would cost as much processor time. When ctx ends, Run
-// heals the faults, stops the cluster, and judges what was recorded.
+// Run runs and checks an experiment. It writes the manifest first, and checks the saved history
+// afterwards; checking during the run would save no CPU time. If ctx is cancelled, Run heals the
+// faults, stops the cluster and checks the partial history.
 //
-// An error means that the experiment could not be run, and says nothing about the system under
-// test. Then the Result is nil, or has verdict "error" and the directory of the run.
+// An error means that the experiment could not be run, not that the system under test failed. The
+// Result is then nil, or has the verdict "error" and the run's directory.
 func (c Catalog) Run(ctx context.Context, spec Spec, hooks Hooks) (*Result, error) {
 	p, err := c.prepare(spec)
 	if err != nil {

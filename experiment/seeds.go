@@ -13,13 +13,13 @@ import (
 	"github.com/assay-project/assay/harness/target"
 )
 
-// Seeds says how many seeds to run (N), and how many runs to make at the same time (Jobs). With
-// Jobs 0, each processor simulates one run, and runs in real time take turns.
+// Seeds sets the number of seeds (N) and of concurrent runs (Jobs). If Jobs is 0, simulations run
+// one per CPU and real-time runs are sequential.
 type Seeds struct{ N, Jobs int }
 
-// RunSeeds runs an experiment with several seeds, from spec.Seed upwards, and returns one summary
-// with the worst exit code. If the harness fails for one seed, that seed has exit code 1, and the
-// others go on. The end of ctx stops all of them. An error means that no seed could be run.
+// RunSeeds runs an experiment with consecutive seeds from spec.Seed, and returns one summary with
+// the worst exit code. A seed with a harness error gets exit code 1, and the others continue.
+// Cancelling ctx stops all runs. An error means that no seed could be run.
 func (c Catalog) RunSeeds(ctx context.Context, spec Spec, seeds Seeds, hooks Hooks) (judge.Summary, error) {
 	if err := seeds.check(); err != nil {
 		return judge.Summary{}, err

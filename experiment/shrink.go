@@ -22,20 +22,19 @@ import (
 
 // ShrinkOptions limit the search for a smaller run.
 type ShrinkOptions struct {
-	// Within is the time for everything. 0: two minutes for a simulation. In real time it is 20 times
-	// what the run took, and at least ten minutes.
+	// Within is the overall time limit. The default is two minutes for a simulation. In real time
+	// it is 20 times the run's duration, and at least ten minutes.
 	Within time.Duration
 	Jobs   int // runs at a time; 0: 2 for a simulation, and 4 in real time, where runs mostly wait
-	// A smaller experiment counts if Need of at most Runs runs show the failure. They apply in real
-	// time only: a simulation goes the same way each time. 0: 3 runs, and more than half of them.
+	// A candidate is accepted if Need of at most Runs runs reproduce the failure. Both apply only
+	// in real time, because simulations are deterministic. The defaults are 3 runs and a majority.
 	Need, Runs int
 	// Replay is the number of replays of the smallest run, to measure how often it fails. In real
 	// time it is at most 8.
 	Replay int
 	Store  string // where the smallest run is kept; "": beside the run
-	Hooks  Hooks  // Cluster, Stderr, Version and Command count
-	// Smaller is called for each smaller run that is found, never twice at the same time. May be
-	// nil.
+	Hooks  Hooks  // only Cluster, Stderr, Version and Command are used
+	// Smaller, if set, is called for each smaller run that is found, never concurrently.
 	Smaller func(s Size, tries int)
 }
 
@@ -61,7 +60,7 @@ type Size struct {
 	Clients int
 	Sends   int           // in the whole run
 	Between int           // sends after the first witness of the failure and before the last
-	Time    time.Duration // of the load
+	Time    time.Duration // duration of the load
 }
 
 // String returns the size in one line.
@@ -74,22 +73,21 @@ func (s Size) String() string {
 // Shrunk is the result of Shrink: the smallest run that was found.
 type Shrunk struct {
 	*Result             // of that run, which is kept
-	Failure     Failure // what both runs show
+	Failure     Failure // the failure that both runs have
 	Before      Size
 	After       Size
 	Tries       int     // runs that were made
 	Replays     *Replay // of the smallest run, as many as there was time for; nil: none
-	Interrupted bool    // ctx or the time ended the search: there may be a smaller run
+	Interrupted bool    // the search was cancelled or timed out, so a smaller run may exist
 	Need, Runs  int     // each step to a smaller run showed the failure in Need of at most Runs runs
-	// Elsewhere is the command that runs the plan of a simulation in real time, or that of a run in
-	// real time in a simulation. Without one, Bound says what keeps the plan where it is.
+	// Elsewhere is the command that runs a simulated plan in real time, or vice versa. If it is
+	// empty, Bound explains why the plan is not portable.
 	Elsewhere, Bound string
 }
 
-// Shrink looks for a smaller run that shows the most serious Failure of a recorded run. It leaves
-// out faults, operations, nodes, clients and drawn settings while the failure stays, and shortens
-// the rest. When ctx ends, the result is the smallest run so far. With an error of the harness, the
-// result may be there too.
+// Shrink searches for a smaller run that reproduces the most serious Failure of a recorded run. It
+// removes faults, operations, nodes, clients and randomized settings, and shortens the remainder.
+// If ctx is cancelled, it returns the smallest run so far. A harness error may accompany a result.
 func (c Catalog) Shrink(ctx context.Context, path string, opts ShrinkOptions) (*Shrunk, error) {
 	s, err := c.newShrinker(ctx, path, opts)
 	if err != nil {

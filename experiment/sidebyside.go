@@ -19,13 +19,13 @@ import (
 // Compared is the result of Compare. `assay compare --json` prints it.
 type Compared struct {
 	report.Comparison
-	// Plan has the faults of the first seed. Those of the other seeds are drawn in the same way.
+	// Plan is the first seed's plan. The other seeds' plans are generated in the same way.
 	Plan *harness.Plan `json:"plan,omitempty"`
 }
 
-// Compare runs an experiment with several configurations, each with the same seeds, from spec.Seed
-// upwards. If the harness fails in one run, the column of its configuration says so, and the others
-// go on. The end of ctx stops all of them. An error means that nothing could be run.
+// Compare runs several configurations with the same consecutive seeds from spec.Seed. A harness
+// error is reported in that configuration's column, and the other runs continue. Cancelling ctx
+// stops all runs. An error means that nothing could be run.
 func (c Catalog) Compare(ctx context.Context, spec Spec, all []Configuration, seeds Seeds, hooks Hooks) (*Compared, error) {
 	if err := seeds.check(); err != nil {
 		return nil, err

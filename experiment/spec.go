@@ -54,25 +54,25 @@ const (
 type Spec struct {
 	Env          string            `json:"env"`
 	Target       string            `json:"target"`            // a name, or name@version
-	Mode         string            `json:"mode"`              // "": the first of the target
+	Mode         string            `json:"mode"`              // "": the target's first mode
 	Options      map[string]string `json:"options,omitempty"` // --set
 	Nodes        int               `json:"nodes"`
 	Workload     string            `json:"workload"`
-	Nemesis      []string          `json:"nemesis,omitempty"` // faults in the spelling of the command line; empty: none
-	Plan         PlanFile          `json:"plan,omitzero"`     // instead of one drawn from the seed
-	Time         time.Duration     `json:"time_ns"`           // of the load and the faults
+	Nemesis      []string          `json:"nemesis,omitempty"` // faults in command-line syntax; empty: none
+	Plan         PlanFile          `json:"plan,omitzero"`     // replaces the generated plan
+	Time         time.Duration     `json:"time_ns"`           // duration of the load and the faults
 	Rate         int               `json:"rate"`              // ops per second, sends and reads together
 	Clients      int               `json:"clients"`
 	Seed         uint64            `json:"seed"`
 	Interval     time.Duration     `json:"interval_ns"`      // between faults
-	CheckTimeout time.Duration     `json:"check_timeout_ns"` // for all judges together
+	CheckTimeout time.Duration     `json:"check_timeout_ns"` // total for all checkers
 	Keep         string            `json:"keep"`
 	Store        string            `json:"store"`
 	// Program is a file or directory with the program of the target's system. "": the target finds
 	// or fetches it.
 	Program string `json:"program,omitempty"`
-	// Pinned names the flags whose settings --nemesis swarm must not draw (see Drawable), and Fit must
-	// not change. It is needed for default values only, because any other value stays.
+	// Pinned names the flags that neither --nemesis swarm (see Drawable) nor Fit may change. It is
+	// needed only for default values, because other values are always kept.
 	Pinned []string `json:"pinned,omitempty"`
 	Remote Remote   `json:"-"` // of EnvExternal
 }
@@ -82,8 +82,8 @@ type PlanFile struct {
 	File string        `json:"file,omitempty"`
 	Env  string        `json:"env,omitempty"` // of the run that it was taken from
 	Plan *harness.Plan `json:"plan,omitempty"`
-	// Timed has the strikes for an environment that sees no moments of nodes: they come at the times
-	// at which they came in the run. nil: the plan waits for no moment, or is not that of a run.
+	// Timed is the schedule for environments without triggers: each fault starts at the time
+	// recorded in the run. It is nil if the plan has no triggers or does not come from a run.
 	Timed *harness.Plan `json:"timed,omitempty"`
 	// Scenario is the name of a built-in scenario. Source is the content of a plan file that has
 	// relative times or needs features. If either is set, a run resolves it for its target, and Plan

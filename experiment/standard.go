@@ -29,7 +29,7 @@ const (
 	EnvLocal  = "local"  // processes of this machine
 )
 
-// Standard returns the parts that come with assay.
+// Standard returns the catalog of built-in components.
 func Standard() Catalog {
 	return Catalog{
 		Targets:      []*target.Target{reference.Target()},

@@ -24,8 +24,8 @@ import (
 	"github.com/assay-project/assay/workloads/log"
 )
 
-// Drawable returns the flags that Spec.Pinned can name. --nemesis swarm draws their values if they
-// are not given, except for --time, which keeps its default.
+// Drawable returns the flags that Spec.Pinned can name. --nemesis swarm randomizes those that are
+// not given, except for --time, which keeps its default.
 func Drawable() []string {
 	return []string{settingNodes, settingTime, settingRate, settingClients, settingInterval}
 }

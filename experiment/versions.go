@@ -15,8 +15,8 @@ import (
 // mostVersions is how many versions a range may have.
 const mostVersions = 1000
 
-// Fetch makes the program of a target, NAME or NAME@VERSION, ready to run. It writes what takes
-// long to progress. A target without a program needs nothing.
+// Fetch prepares the executable of a target, NAME or NAME@VERSION, and reports slow steps to
+// progress. It does nothing for a target without one.
 func (c Catalog) Fetch(ctx context.Context, name string, progress io.Writer) error {
 	name, version, _ := strings.Cut(name, "@")
 	t, err := c.target(name)
@@ -27,10 +27,10 @@ func (c Catalog) Fetch(ctx context.Context, name string, progress io.Writer) err
 	return err
 }
 
-// Versions returns the versions of a target's system that a text names, the oldest first and
-// without a v. The text is a range with both its ends, such as v2.10.18..v2.10.25, or a list with
-// commas. A range has no pre-releases. It is counted if its ends differ in the last number only,
-// and else asked of the system's publisher, with the gaps in the last number filled.
+// Versions expands a comma-separated list or an inclusive range, such as v2.10.18..v2.10.25, into
+// versions without the v prefix, oldest first. Ranges omit pre-releases. A range of patch releases
+// is enumerated locally. A wider range uses the publisher's version list, with missing patch
+// numbers filled in.
 func (c Catalog) Versions(ctx context.Context, name, text string) ([]string, error) {
 	t, err := c.target(name)
 	if err != nil {

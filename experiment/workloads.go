@@ -12,7 +12,7 @@ import (
 // The workloads in this file are for systems without offsets. Standard does not have them: its
 // target cannot run them, and programs add workloads of their own under these names.
 
-// QueueWorkload returns the workload queue, for a catalog.
+// QueueWorkload returns the catalog entry for the queue workload.
 func QueueWorkload() Workload {
 	return Workload{
 		Name: queue.Name, Judging: queue.Judging,
@@ -21,7 +21,7 @@ func QueueWorkload() Workload {
 	}
 }
 
-// RegisterWorkload returns the workload register, for a catalog.
+// RegisterWorkload returns the catalog entry for the register workload.
 func RegisterWorkload() Workload {
 	return Workload{
 		Name: register.Name, Judging: register.Judging,

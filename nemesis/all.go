@@ -7,7 +7,7 @@ import (
 	"github.com/assay-project/assay/harness"
 )
 
-// All stands in --nemesis for every fault that the cluster supports.
+// All is the --nemesis value for every fault that the cluster supports, except those marked ByName.
 const All = "all"
 
 // Expand replaces All in a list of faults with the faults that a cluster supports. Each has its

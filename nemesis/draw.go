@@ -23,15 +23,15 @@ const (
 	streamMoment
 )
 
-// Random returns the random numbers of a strike. Equal strikes get equal numbers. Each stream has
-// different ones. The stock faults use streams below 100, also through Nodes.Draw.
+// Random returns a deterministic random source for one injection. Streams are independent. Built-in
+// faults and Nodes.Draw use the streams below 100.
 func Random(at harness.Strike, stream uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(at.Pick, stream))
 }
 
-// Victims is the common part of most faults. It strikes nodes that have the role of its spec, and
-// that no other strike keeps down. Such a node may be frozen. Embed it to get all methods of a
-// harness.Fault except Inject.
+// Victims selects the nodes that a fault affects: those that have the spec's role and are not down
+// because of another fault. They may be paused. Embed it to get all methods of harness.Fault except
+// Inject.
 type Victims struct {
 	Spec  Spec
 	Nodes *Nodes
@@ -40,9 +40,9 @@ type Victims struct {
 // Name implements harness.Fault.
 func (v Victims) Name() string { return v.Spec.Text }
 
-// Supports implements harness.Fault for a fault that needs only victims. The error says why no node
-// of a cluster can have the role. A fault that needs an ability first checks it with harness.Can,
-// and returns Unsupported if it is missing.
+// Supports implements harness.Fault. It returns an error if no node of the cluster can have the
+// role. A fault that needs a capability should first check it with harness.Can, and return
+// Unsupported if it is missing.
 func (v Victims) Supports(c harness.Cluster) error {
 	var why error
 	if r, ok := harness.Can[harness.TraitRefuser](c); ok {
@@ -90,9 +90,9 @@ func (f simple[T]) Inject(ctx context.Context, s harness.Stage, at harness.Strik
 	return f.inject(ctx, can, s, at, nodes)
 }
 
-// Draw chooses the victims of a strike. They are nodes of c that have the role of spec now, and
-// that no other strike keeps down. at.Pick is the only source of randomness. If there is no such
-// node at the moment, the error wraps harness.ErrNotNow. A fault calls it from its own Draw.
+// Draw chooses the nodes for an injection from those that currently have the spec's role and are
+// not down because of another fault. at.Pick is the only source of randomness. If no node
+// qualifies, the error wraps harness.ErrNotNow. A fault calls it from its own Draw.
 func (t *Nodes) Draw(ctx context.Context, c harness.Cluster, at harness.Strike, spec Spec) ([]harness.NodeID, error) {
 	return t.draw(ctx, c, at, spec.Role, func(n harness.NodeID) bool { return !t.Down(n) && (!spec.awake || !t.Frozen(n)) })
 }

@@ -82,8 +82,8 @@ func retry(ctx context.Context, try func() error) error {
 	}
 }
 
-// InjectEach injects a lasting fault into all nodes at once, and returns one Undo for all. The Undo
-// is never nil: if one node fails, the others must still be healed.
+// InjectEach injects a sustained fault into all nodes concurrently and returns a combined Undo. The
+// Undo is never nil: if one injection fails, the others must still be healed.
 func InjectEach(ctx context.Context, nodes []harness.NodeID, inject func(context.Context, harness.NodeID) (harness.Undo, error)) (harness.Undo, error) {
 	undos := make([]harness.Undo, len(nodes))
 	_, err := each(nodes, func(i int) (none harness.Effect, err error) {
@@ -100,9 +100,8 @@ func InjectEach(ctx context.Context, nodes []harness.NodeID, inject func(context
 	}, err
 }
 
-// Boot starts nodes that are down, all at once. If a node starts but exits by itself, that is the
-// system's behaviour, not an error of the harness. Then refused says so, for the text of the
-// effect.
+// Boot starts stopped nodes concurrently. A node that exits after starting is not a harness error:
+// it is described in refused, for inclusion in the fault's effect.
 func Boot(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (refused string, err error) {
 	_, refused, err = boot(ctx, c, nodes)
 	return refused, err
@@ -128,8 +127,8 @@ func boot(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (up []
 	return without(up, ""), e.Text, err
 }
 
-// Unsupported returns the error of a fault whose ability a cluster lacks. ability says what cannot
-// be done, such as "kill a process". It wraps harness.ErrUnsupported.
+// Unsupported returns an error, wrapping harness.ErrUnsupported, for a capability that the cluster
+// lacks. ability is a verb phrase, such as "kill a process".
 func Unsupported(s Spec, ability string) error {
 	return fmt.Errorf("fault %s: this combination of environment and mode cannot %s: %w", s, ability, harness.ErrUnsupported)
 }

@@ -24,7 +24,7 @@ const (
 	healTime = time.Minute
 )
 
-// Nemesis carries out a plan, once. Set.New makes it.
+// Nemesis runs a plan once. Create it with Set.New.
 type Nemesis struct {
 	plan   harness.Plan
 	end    time.Duration // the last planned heal
@@ -71,9 +71,9 @@ func (n *Nemesis) Now() []string {
 	return slices.Clone(n.on)
 }
 
-// Run implements harness.Nemesis. Each strike has its own goroutine, so strikes overlap as planned.
-// Each one heals what it injected before it ends, even after a panic. The first error ends the
-// other strikes early. At the end, damaged nodes are repaired.
+// Run implements harness.Nemesis. Each injection runs in its own goroutine, so faults overlap as
+// planned, and is healed even after a panic. The first error cancels the other injections. At the
+// end, damaged nodes are repaired.
 func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

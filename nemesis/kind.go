@@ -16,8 +16,8 @@ import (
 type Timing string
 
 const (
-	// Instant faults happen at one moment. Their consequences, such as a dead process, are repaired
-	// a moment later.
+	// Instant faults are one-shot. Their consequences, such as a dead process, are repaired shortly
+	// afterwards.
 	Instant Timing = "instant"
 	// Lasting faults continue until they are healed.
 	Lasting Timing = "lasting"
@@ -27,12 +27,11 @@ const (
 type Info struct {
 	Name   string
 	Kind   Timing
-	Roles  []string // possible victims; the first is the default
-	Shapes []string // the first is the default; empty: it has none
+	Roles  []string // roles of the nodes that it can affect; the first is the default
+	Shapes []string // variants, if any; the first is the default
 	// Clients allows with-clients after a shape, or alone. It sets Spec.WithClients.
 	Clients bool
-	// Moments are the moments at which the fault can strike a node. One may follow the name, after
-	// an @.
+	// Moments are the triggers that the fault supports, written as name@trigger.
 	Moments []harness.Moment
 	Doc     string // one line
 }
@@ -43,30 +42,29 @@ func (i Info) clone() Info {
 	return i
 }
 
-// Kind is a fault that can be chosen.
+// Kind defines a fault type.
 type Kind struct {
 	Info
-	// Harm is what the fault can destroy. Each strike records it, and the judges rely on it. If a
-	// strike destroys more than it claims, the losses count against the system. After a strike that
-	// harms the disk, its unsynced bytes or the membership, the nemesis watches the victims, and
-	// records when they have caught up.
+	// Harm is the data that the fault can destroy. Each injection records it for the checkers, so
+	// any loss beyond it counts against the system. After a fault that affects the disk, unflushed
+	// data or the membership, the nemesis records when the affected nodes have caught up.
 	Harm histories.Harm
 	// Traits say what the fault does. Each injection records them, and checkers use them instead of
 	// the name. Those that Downs, Freezes and Restarts imply are added automatically.
 	Traits histories.Traits
 	// ShapeTraits has the additional traits of some of the Shapes.
 	ShapeTraits map[string]histories.Traits
-	// Downs says that the victims do not run while the fault lasts. So Nodes.Draw leaves them out.
+	// Downs means that the affected nodes are down during the fault. Nodes.Draw skips them.
 	Downs bool
-	// Freezes says that the victims are frozen while the fault lasts, and answer nothing.
-	// Nodes.Draw leaves them out only for faults with Restarts, which need a process that answers.
+	// Freezes means that the affected nodes are paused during the fault. Nodes.Draw skips them only
+	// for faults with Restarts, which need a responsive process.
 	Freezes bool
-	// Restarts says that the victims are down only because they restart. Then readers of a history
-	// treat the strike as over at once, even if no heal was recorded. They do the same for every
-	// instant fault that leaves no node down. A killed node, in contrast, is down until its heal.
+	// Restarts means that the affected nodes are down only for a restart. History readers treat the
+	// fault as ending immediately, even without a recorded heal, like any one-shot fault that
+	// leaves no node down. A killed node, in contrast, is down until its heal.
 	Restarts bool
-	// ByName says that the fault must be chosen by its name: all leaves it out, and swarm has it
-	// only in scenes.
+	// ByName means that the fault must be selected explicitly: --nemesis all omits it, and swarm
+	// uses it only in scenarios.
 	ByName bool
 	// Build returns the fault for a spec. nodes tracks which nodes are down or damaged. All faults
 	// of one nemesis share it.

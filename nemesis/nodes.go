@@ -10,8 +10,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Nodes tracks which nodes are down, frozen or wiped, so that strikes do not disturb each other.
-// All faults of one nemesis share it. The engine updates it, and faults only read it.
+// Nodes tracks which nodes are down, paused or wiped, so that injections do not interfere with each
+// other. All faults of one nemesis share it. The engine updates it, and faults only read it.
 type Nodes struct {
 	// turn holds a token while a strike draws its victims, so that no two draw at the same time. It
 	// is a channel because a draw waits for answers of the cluster.
@@ -46,15 +46,13 @@ func newNodes() *Nodes {
 	return &Nodes{turn: make(chan struct{}, 1), state: make(map[harness.NodeID]condition), doubts: make(map[[2]string]bool)}
 }
 
-// Down says whether a strike keeps n from running. Kinds with Downs do this.
+// Down reports whether n is down because of a fault with Kind.Downs.
 func (t *Nodes) Down(n harness.NodeID) bool { return t.of(n).down > 0 }
 
-// Frozen says whether a strike has frozen the process of n, so that it answers nothing. Kinds with
-// Freezes do this.
+// Frozen reports whether n is paused by a fault with Kind.Freezes.
 func (t *Nodes) Frozen(n harness.NodeID) bool { return len(t.of(n).frozen) > 0 }
 
-// Wiped says whether a strike has deleted the disk of n, and n has not caught up with its groups
-// since.
+// Wiped reports whether a fault has erased the disk of n, and n has not yet caught up.
 func (t *Nodes) Wiped(n harness.NodeID) bool {
 	c := t.of(n)
 	return c.wiped > c.caughtUp

@@ -19,23 +19,21 @@ const (
 	tail       = 500 * time.Millisecond // of load after the last heal
 )
 
-// PlanConfig says what a plan is drawn from.
+// PlanConfig is the input of MakePlan.
 type PlanConfig struct {
 	Seed     uint64
 	Faults   []string      // written as on the command line
-	Time     time.Duration // of the load
+	Time     time.Duration // duration of the load
 	Interval time.Duration // between the starts of faults
 }
 
-// MakePlan draws a plan; equal configurations give equal plans. It draws one fault for every
-// interval. The first interval begins after a quarter of one.
+// MakePlan generates a plan; equal configurations give equal plans. After a delay of a quarter
+// interval, each interval has one fault. If the list has both sustained and one-shot faults, each
+// interval has a sustained fault with a one-shot fault during it.
 //
-//   - With lasting faults alone or instants alone, one of them strikes in each interval.
-//   - With both, a lasting one strikes in each interval, and an instant strikes while it is on.
-//   - A lasting fault goes on for 2 to 10 s, and ends within its interval. What an instant leaves
-//     behind is repaired after 1 to 3 s.
-//   - Every fault strikes at least once; it is an error when Time is too short for that. Everything
-//     is healed before the load ends.
+// A sustained fault lasts 2 to 10 s and ends within its interval. A one-shot fault is repaired
+// after 1 to 3 s. All faults are healed before the load ends. MakePlan returns an error if Time is
+// too short to inject every fault at least once.
 func (s *Set) MakePlan(cfg PlanConfig) (harness.Plan, error) {
 	plan := harness.Plan{Seed: cfg.Seed, Strikes: []harness.Strike{}}
 	if len(cfg.Faults) == 0 {
@@ -141,7 +139,7 @@ func add(p *harness.Plan, rng *rand.Rand, fault string, at, lasts time.Duration)
 	})
 }
 
-// FaultsOf returns the faults of a plan, each once, in the order of their first strike.
+// FaultsOf returns the distinct faults of a plan, in order of first injection.
 func FaultsOf(p harness.Plan) []string {
 	var all []string
 	for _, s := range p.Strikes {
@@ -150,5 +148,5 @@ func FaultsOf(p harness.Plan) []string {
 	return distinct(all)
 }
 
-// ErrPlan is wrapped by errors about a plan that cannot be carried out.
+// ErrPlan is wrapped by errors about a plan that cannot be run.
 var ErrPlan = errors.New("this plan cannot be run")

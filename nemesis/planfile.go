@@ -34,7 +34,7 @@ func begins(all []harness.Strike, i int) time.Duration {
 	return -1
 }
 
-// Connected leaves out strikes that follow a missing strike.
+// Connected drops the injections that depend on a missing one.
 func Connected(all []harness.Strike) []harness.Strike {
 	for {
 		n := len(all)
@@ -58,8 +58,8 @@ func mentioned(at *harness.Strike) []harness.NodeID {
 	return all
 }
 
-// Check returns why a plan cannot be carried out during a load of this length, or nil. Unlike
-// MakePlan, it allows lasting faults to overlap, because the author of a plan may want that.
+// Check returns an error if the plan cannot be run within a load of this duration. Unlike MakePlan,
+// it allows sustained faults to overlap.
 func (s *Set) Check(p harness.Plan, load time.Duration) error {
 	return s.checkPlan(p, load, new(planfile.File))
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/assay-project/assay/internal/usage"
 )
 
-// Set has the faults that can be chosen. It never changes, and several goroutines may use it.
+// Set holds the available fault types. It is immutable and safe for concurrent use.
 type Set struct {
 	kinds []Kind // by name
 }
 
-// NewSet returns a set of these kinds. It returns an error for two kinds with the same name, and
-// for a kind that cannot be written, built or recorded.
+// NewSet returns a set of these fault types. It returns an error if one is invalid or two have the
+// same name.
 func NewSet(kinds ...Kind) (*Set, error) {
 	s := &Set{kinds: slices.Clone(kinds)}
 	slices.SortStableFunc(s.kinds, func(a, b Kind) int { return strings.Compare(a.Name, b.Name) })
@@ -42,8 +42,8 @@ func (s *Set) Infos() []Info {
 	return all
 }
 
-// Faults returns the faults for these specs, each once. They can be asked whether a cluster
-// supports them.
+// Faults builds the distinct faults for these specs, for example to check that a cluster supports
+// them.
 func (s *Set) Faults(specs ...string) ([]harness.Fault, error) {
 	var all []harness.Fault
 	nodes := newNodes()

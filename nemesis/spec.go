@@ -14,18 +14,18 @@ import (
 const (
 	RoleOne      = "one"      // any node
 	RoleLeader   = "leader"   // the leader of a group, or of a partition if partitions have their own
-	RoleFollower = "follower" // a node that has a log, but does not lead it
+	RoleFollower = "follower" // a replica that is not the leader
 	RoleMinority = "minority" // floor((n-1)/2) nodes of a group
 	RoleMajority = "majority" // floor(n/2)+1 nodes of a group
-	RoleAll      = "all"      // every node but helpers
+	RoleAll      = "all"      // every node except auxiliary nodes
 
-	RoleInSync     = "isr"        // every replica in sync, of one partition
-	RoleBehind     = "out-of-isr" // every replica not in sync, of one partition
+	RoleInSync     = "isr"        // all in-sync replicas of one partition
+	RoleBehind     = "out-of-isr" // all out-of-sync replicas of one partition
 	RoleController = "controller" // the node that chooses leaders
-	RoleHelper     = "helper"     // one of the nodes that hold no messages, such as a name server
-	RoleEverything = "everything" // every node, with helpers and dedicated controllers
+	RoleHelper     = "helper"     // an auxiliary node, such as a name server
+	RoleEverything = "everything" // every node, including auxiliary nodes and dedicated controllers
 
-	RoleCoordinator = "coordinator" // the node that serves the consumer group of the workload group
+	RoleCoordinator = "coordinator" // the group coordinator of the group workload
 
 	roleGreatest = "greatest" // promote without a role: the promote itself chooses the node
 )
@@ -89,9 +89,9 @@ func Roles() []string {
 type Spec struct {
 	Name        string
 	Role        string // never empty
-	Shape       string // empty for faults without shapes
+	Shape       string // the variant; empty if the fault has none
 	WithClients bool
-	// Moment is what the victim does when the fault strikes. Empty: anything.
+	// Moment is the node event that triggers the fault, if any.
 	Moment harness.Moment
 	Text   string // as written
 

@@ -7,7 +7,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Stock returns the faults of this package. The caller owns the slice.
+// Stock returns the built-in faults. The caller owns the slice.
 func Stock() []Kind {
 	return slices.Concat(processKinds(), diskKinds(), networkKinds(), messageKinds(), operatorKinds())
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/assay-project/assay/nemesis/planfile"
 )
 
-// Swarm stands in --nemesis for a plan that is drawn entirely from the seed.
+// Swarm is the --nemesis value for a plan that is generated entirely from the seed.
 const Swarm = "swarm"
 
 // Durations of swarm plans.
@@ -26,16 +26,16 @@ const (
 	minQuietPeriod = 2400 * time.Millisecond // without faults, for the cluster to recover
 )
 
-// SwarmConfig says what a swarm plan is drawn from.
+// SwarmConfig is the input of SwarmPlan.
 type SwarmConfig struct {
 	Seed    uint64
-	Cluster harness.Cluster // asked what it supports, but never started
-	Time    time.Duration   // of the load
+	Cluster harness.Cluster // queried for its capabilities, but never started
+	Time    time.Duration   // duration of the load
 	// Spares reports whether the plan must avoid faults with this impact on a leader, or on a
 	// follower. nil: all faults are allowed.
 	Spares   func(harm histories.Harm, leader bool) bool
-	Interval time.Duration // time between unrelated strikes; 0: drawn from the seed
-	// Rate is that of the load, in operations a second. Simulated disks are chosen to keep up with it.
+	Interval time.Duration // time between unrelated faults; 0: derived from the seed
+	// Rate is the load in operations per second. Simulated disks are made fast enough for it.
 	Rate int
 	// Played is called for each scenario that the plan contains in full and without a substituted
 	// fault. The argument is an element of Scenes. Played may be nil.
@@ -48,10 +48,10 @@ type SwarmConfig struct {
 	Timeouts harness.Timeouts
 }
 
-// Even draws a number from 0 up to 1. It depends on the seed, and on what it is for. Among ten
-// consecutive seeds that start at a multiple of ten, each tenth of the range occurs once, and
-// likewise each fortieth among forty seeds. So a few dozen consecutive seeds cover everything that
-// is not very rare. Numbers for different purposes are independent.
+// Even returns a stratified random number in [0, 1) for a seed and a purpose. Ten consecutive seeds
+// starting at a multiple of ten cover each tenth of the range once, and forty cover each fortieth.
+// A few dozen seeds therefore cover all but very rare choices. Numbers for different purposes are
+// independent.
 func Even(seed uint64, what string) float64 {
 	const block, blocks = 10, 4
 	h := fnv.New64a()
