@@ -1,5 +1,5 @@
-// Package assaytest runs experiments in `go test`: simulated, in containers, or as processes of
-// this machine. A simulated run takes seconds or less.
+// Package assaytest runs experiments from `go test`, in a simulation, in containers or as local
+// processes. A simulated run takes at most a few seconds.
 //
 //	func TestNothingIsLostUnderKills(t *testing.T) {
 //		spec := experiment.Default()
@@ -8,15 +8,14 @@
 //		assaytest.Run(t, spec)
 //	}
 //
-// A simulation runs in the process of the test, in a synctest bubble. So a debugger, the race
-// detector and coverage see the broker. The same seed gives the same experiment, but its course may
-// differ: see ReplayEnv for exact replays.
+// A simulation runs in the test process, inside a synctest bubble, so debuggers, the race detector
+// and coverage all work on the broker. The same seed gives the same experiment, but its execution
+// may diverge. See [ReplayEnv] for exact replays.
 //
-// A run in real time stops and removes its cluster before the time limit of the test (-timeout)
-// ends, and on Ctrl-C and SIGTERM. If the test binary panics elsewhere, its containers stay: `assay
-// clean` removes them.
+// A real-time run stops and removes its cluster before the test's -timeout expires, and on Ctrl-C
+// or SIGTERM. If the test binary panics elsewhere, use `assay clean` to remove leftover containers.
 //
-// The package judges nothing itself, and a test must not call Run inside a synctest bubble.
+// Do not call [Run] inside a synctest bubble.
 package assaytest
 
 import (
@@ -36,25 +35,26 @@ import (
 	"github.com/assay-project/assay/internal/again"
 )
 
-// SeedEnv is the environment variable with the seed of every experiment whose Spec has none. Set it
-// to run a failed test again.
+// SeedEnv names the environment variable that sets the seed when Spec.Seed is 0. Set it to rerun a
+// failed test.
 const SeedEnv = again.SeedEnv
 
-// StoreEnv is the environment variable with the directory for failed runs. Without it, they are
-// kept in a temporary directory of the user, which outlives the test.
+// StoreEnv names the environment variable that sets the directory for failed runs. The default is a
+// per-user temporary directory that outlives the test.
 const StoreEnv = "ASSAY_STORE"
 
-// ReplayEnv is the environment variable with the path of a run directory. Run then replays that run
-// and ignores its spec:
+// ReplayEnv names the environment variable that selects a run directory to replay. If it is set,
+// [Run] ignores its spec:
 //
 //	ASSAY_REPLAY=/path/to/RUN go test -v -run '^TestName$'
 //
-// The simulation runs in a child process and gives the same bytes as the run, if machine and build
-// allow it. `go test -v` shows how exact the replay was. A run that was recorded within a test is
-// repeated until one shows the same failure. That one is kept, and can be replayed exactly.
+// The simulation runs in a child process, and is byte-identical to the recorded run if the machine
+// and build support exact replay. `go test -v` shows how closely it matched. A run recorded inside
+// a test is retried until the same failure occurs. That replay is saved, and can itself be replayed
+// exactly.
 const ReplayEnv = "ASSAY_REPLAY"
 
-// Option changes the parts or the verdicts that Run accepts.
+// Option configures the catalog that [Run] uses or the verdicts that it accepts.
 type Option func(*options)
 
 type options struct {
@@ -62,28 +62,28 @@ type options struct {
 	catalog  experiment.Catalog
 }
 
-// With uses the parts of a catalog instead of the standard ones.
+// With replaces the standard catalog, for example to add custom targets, workloads or faults.
 func With(c experiment.Catalog) Option { return func(o *options) { o.catalog = c } }
 
-// AllowPermitted also accepts runs whose only anomalies are ones that the configuration does not
-// promise to prevent (exit code 4).
+// AllowPermitted also accepts runs whose anomalies are all allowed by the configuration (exit code
+// 4).
 func AllowPermitted() Option {
 	return func(o *options) { o.accepted = append(o.accepted, judge.ExitPermitted) }
 }
 
-// ExpectInvalid accepts only runs with an anomaly that the contract excludes (exit code 3). Use it
-// with a system that is known to be broken, to check that the test finds the bug.
+// ExpectInvalid accepts only runs that violate a guarantee (exit code 3). Use it with a system that
+// is known to be broken, to verify that the test detects the bug.
 func ExpectInvalid() Option {
 	return func(o *options) { o.accepted = []int{judge.ExitInvalid} }
 }
 
-// Run runs an experiment and returns its judged result. The test fails if the harness fails, if the
-// verdict is unknown, and if there are anomalies, unless an option accepts them. The error has the
-// verdict, the path of the report, and the command that runs the test again.
+// Run runs an experiment, checks its history and returns the result. The test fails if the harness
+// fails, the run is inconclusive, or it has anomalies that no option accepts. The failure message
+// includes the verdict, the report's path and a command to rerun the test.
 //
-// If spec.Seed is 0, the seed comes from SeedEnv, or is random. `go test -v` prints it first.
-// Failed runs are kept, and all runs with spec.Keep = experiment.KeepAlways. They are kept in
-// spec.Store, if it is not the default.
+// If spec.Seed is 0, the seed comes from [SeedEnv] or is chosen at random. `go test -v` prints it
+// first. Only failed runs are saved, unless spec.Keep is experiment.KeepAlways. A non-default
+// spec.Store takes precedence over [StoreEnv].
 //
 // Do not call Run inside a synctest bubble.
 func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result {
@@ -114,7 +114,7 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 			return res
 		}
 		if err := os.RemoveAll(s.Run); err != nil {
-			t.Logf("assay: a run that is not needed any more could not be removed: %v", err) // the verdict stands
+			t.Logf("assay: could not remove the passing run: %v", err) // the verdict stands
 		}
 		return res
 	}
@@ -152,14 +152,14 @@ func replay(t *testing.T, o *options, path string) *experiment.Result {
 func failure(t *testing.T, catalog experiment.Catalog, res *experiment.Result) string {
 	s := &res.Summary
 	why := strings.ReplaceAll(res.Why(), "\n", "\n    ")
-	text := fmt.Sprintf("%s (exit %d)\n    %s\n  report: %s\n  again:  %s",
+	text := fmt.Sprintf("%s (exit %d)\n    %s\n  report: %s\n  rerun:  %s",
 		s.Verdict, s.Exit, why, filepath.Join(s.Run, "report.html"), again.Command(t, s.Seed))
 	if catalog.IsVirtual(s.Env) {
-		text += fmt.Sprintf("\n  This repeats the experiment, but its course may differ. To replay it byte for byte from now on:\n          %s=%s go test -v %s",
+		text += fmt.Sprintf("\n  A rerun may diverge. To get a run that replays byte for byte:\n          %s=%s go test -v %s",
 			ReplayEnv, s.Run, again.Flags(t))
 	}
 	if s.Exit == judge.ExitPermitted {
-		text += "\n  The configuration does not promise to prevent this: the option assaytest.AllowPermitted() accepts it."
+		text += "\n  The configuration allows these anomalies. To accept them, pass assaytest.AllowPermitted()."
 	}
 	return text
 }
@@ -199,7 +199,7 @@ func store(t *testing.T) string {
 		dir += "-" + strconv.Itoa(uid)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatalf("assay: a directory for the run (%s chooses another one): %v", StoreEnv, err)
+		t.Fatalf("assay: creating the run directory (set %s to use another): %v", StoreEnv, err)
 	}
 	return dir
 }

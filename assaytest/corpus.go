@@ -7,8 +7,8 @@ import (
 	"github.com/assay-project/assay/experiment/corpus"
 )
 
-// Corpus judges all runs in dir again, each in a subtest. `assay corpus add --to dir` adds runs. A
-// subtest fails if the verdict is not the expected one. Of the options, only With counts.
+// Corpus checks each saved run in dir in its own subtest, which fails if the verdict has changed.
+// Add runs with `assay corpus add --to dir`. Options other than [With] are ignored.
 //
 //	func TestCorpus(t *testing.T) { assaytest.Corpus(t, "testdata/corpus") }
 func Corpus(t *testing.T, dir string, opts ...Option) {
@@ -32,7 +32,8 @@ func Corpus(t *testing.T, dir string, opts ...Option) {
 				t.Fatalf("assay: %v", err)
 			}
 			if difference != "" {
-				t.Errorf("assay: the verdict has changed since the run was kept:\n%s\n`assay check %s` shows more; if the new verdict is right, correct %s there",
+				t.Errorf("assay: the verdict has changed since the run was saved:\n%s\n`assay check %s` shows details; "+
+					"if the new verdict is correct, update the run's %s",
 					difference, e.Dir, corpus.ExpectedFile)
 			}
 		})

@@ -7,7 +7,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 )
 
-// A test of the reference broker under kills and splits. t is the test's own.
+// Test the reference broker under crashes and network partitions. Use your test's own t.
 func ExampleRun() {
 	var t *testing.T
 
@@ -17,7 +17,7 @@ func ExampleRun() {
 	assaytest.Run(t, spec)
 }
 
-// The same with parts of one's own, where losses that nobody promised to prevent are no failure.
+// Use a custom catalog, and accept data loss that the configuration allows.
 func ExampleWith() {
 	var t *testing.T
 

@@ -42,7 +42,7 @@ func (t groupTable[S]) print(a *app, asJSON bool) error {
 	text := fmt.Sprintf(row, "group", "node", "role", len(t.epoch), t.epoch, "log end", "committed", "")
 	object := groupsStatus[S]{Nodes: []S{}, Away: []int32{}}
 	for _, m := range t.nodes {
-		c := []any{"away", "", "", "", "does not answer at " + m.Peer}
+		c := []any{"down", "", "", "", "no response from " + m.Peer}
 		if s, ok := t.answers[m.ID]; ok {
 			object.Nodes, c = append(object.Nodes, s), t.cells(&s)
 		} else {
@@ -59,11 +59,11 @@ func groupRemark(s *node.GroupStatus) string {
 	case trouble != "":
 		return trouble
 	case s.Degraded:
-		return "degraded: followers do not confirm in time, and it acknowledges alone"
+		return "degraded: replication timed out; acknowledging unreplicated writes"
 	case s.Refusing:
-		return "refuses writes that wait for copies: followers do not confirm in time"
+		return "replication timed out; rejecting writes that require it"
 	case s.Leader < 0:
-		return "it knows no leader"
+		return "no known leader"
 	case s.Leader != s.Node:
 		return fmt.Sprintf("follows node %d", s.Leader)
 	}

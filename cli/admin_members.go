@@ -36,27 +36,30 @@ type operation struct {
 func memberOperations() []operation {
 	return []operation{
 		{
-			"transfer", "Make a node the leader (dledger, isr, failover=controller)",
-			"Make a node the leader. In mode dledger, the old leader first waits until the node has the whole log.\nIn the others, the node gets the partitions for which it is in sync. It then lacks only what needed no\nacknowledgement of all replicas in sync: with acks=1, and with failover=controller unless all-ack=true,\nthe last messages may be lost.",
+			"transfer", "Transfer leadership to a node (dledger, isr, failover=controller)",
+			"Transfer leadership to a node. In dledger mode, the old leader first waits until the node has caught up. " +
+				"In the other modes, the node becomes leader of every partition whose ISR includes it. " +
+				"Only writes that did not wait for the full ISR can be lost: those with acks=1, " +
+				"and those with failover=controller unless all-ack=true.",
 			"  assay admin transfer --config n1.yaml --node 2",
 			func(ctx context.Context, o *node.Operator, f *memberFlags) (string, error) {
 				return "leads its group", o.Transfer(ctx, f.node)
 			},
 			func(ctx context.Context, o *node.PartitionOperator, f *memberFlags) (string, error) {
-				return "leads every partition for which it is in sync", o.Transfer(ctx, []string{node.AllTopics}, f.node)
+				return "leads every partition whose ISR includes it", o.Transfer(ctx, []string{node.AllTopics}, f.node)
 			},
 		},
 		{
 			"add-node", "Add a running node to the cluster (dledger, isr, failover=controller)",
-			`Add a running node to its group (dledger) or to the cluster (isr, failover=controller). The node
-copies the log, and then gets a vote. The command waits for both: if it is interrupted, the node
-copies the log but gets no vote.
+			`Add a running node to its replication group (dledger) or to the cluster (isr, failover=controller).
+The node replicates the log and then becomes a voter. The command waits for both steps. If it is
+interrupted, the node keeps replicating but does not become a voter.
 
---config must list the node, so give the file of the new node. The files of the other nodes need not
-list it. Correct them before their next restart, which need not be soon.
+--config must list the new node, so use that node's file. The other nodes' files need not list it
+yet: update them before those nodes next restart.
 
-In mode dledger, a node that had another disk before must be removed first. In the others, the new
-node also gets the replicas that removed nodes had.`,
+In dledger mode, a node whose disk was replaced must be removed first. In the other modes, the new
+node also takes over the replicas of removed nodes.`,
 			"  assay admin remove-node --config n1.yaml --node 3\n  assay admin add-node --config n1.yaml --node 3",
 			func(ctx context.Context, o *node.Operator, f *memberFlags) (string, error) {
 				return "is a member of its group", o.Add(ctx, f.node)
@@ -66,25 +69,25 @@ node also gets the replicas that removed nodes had.`,
 			},
 		},
 		{
-			"remove-node", "Remove a node for good (dledger, isr, failover=controller)",
+			"remove-node", "Remove a node permanently (dledger, isr, failover=controller)",
 			removeNodeLong,
 			"  assay admin remove-node --config n1.yaml --node 3\n  assay admin add-node --config n4.yaml --node 4",
 			func(ctx context.Context, o *node.Operator, f *memberFlags) (string, error) {
-				return "is no member of its group any more", o.Remove(ctx, f.node)
+				return "is no longer a member of its group", o.Remove(ctx, f.node)
 			},
 			func(ctx context.Context, o *node.PartitionOperator, f *memberFlags) (string, error) {
-				return "is no member of the cluster any more", o.Remove(ctx, f.node, f.force)
+				return "is no longer a member of the cluster", o.Remove(ctx, f.node, f.force)
 			},
 		},
 		{
-			"recover", "Let one node go on alone after a majority is lost for good (dledger, isr)",
-			`Let one node go on alone. Without a majority there is no election: a group has no leader (dledger),
-or the cluster has no active controller (isr). If the missing disks are lost for good, let the node
-with the longest log go on alone. Acknowledged messages that only the other nodes had are lost, so
-the command needs --force.
+			"recover", "Force a single-node quorum after losing a majority (dledger, isr)",
+			`Force a single-node quorum (unsafe recovery). Without a majority, a replication group cannot elect a
+leader (dledger), and a cluster cannot elect an active controller (isr). If the missing disks are
+permanently lost, recover from the node with the longest log. Acknowledged messages that only the
+other nodes had are lost, so the command requires --force.
 
-Then start the other nodes with empty disks. In mode dledger, add them with assay admin add-node. In
-mode isr, they join by themselves.`,
+Then start the other nodes with empty disks. In dledger mode, add them with assay admin add-node. In
+isr mode, they join automatically.`,
 			"  assay admin status --config n1.yaml\n  assay admin recover --config n1.yaml --node 3 --force",
 			func(ctx context.Context, o *node.Operator, f *memberFlags) (string, error) {
 				return goesOn, o.Recover(ctx, f.node)
@@ -96,16 +99,16 @@ mode isr, they join by themselves.`,
 	}
 }
 
-const removeNodeLong = `Remove a node from its group (dledger) or from the cluster (isr, failover=controller). The node may be
-down. It has no vote any more, so the others need no answer of it. Add or remove one node at a time.
+const removeNodeLong = `Remove a node from its replication group (dledger) or from the cluster (isr, failover=controller).
+The node may be down. It no longer votes or counts toward the quorum. Add or remove one node at a time.
 
-In the modes with controllers, its replicas go to brokers that have none of the partition, now or when
-such a node is added. If the node has the only replica in sync of a partition, the command is refused.
---force removes it even so, and the messages may be lost.
+In modes with controllers, each of its replicas is reassigned to a broker that does not yet host the
+partition, as soon as there is one. The command fails if the node is a partition's only in-sync
+replica. --force removes it anyway, which may lose messages.
 
-A removed node that comes back takes no part until it is added again.`
+A removed node that restarts stays out of the cluster until it is added again.`
 
-const goesOn = "goes on alone: what only the others had is lost"
+const goesOn = "is now a single-node quorum: messages that only other nodes had are lost"
 
 // memberTimeout bounds an operation on a cluster with controllers. For a recover, the controller
 // has to miss the others first.
@@ -117,7 +120,7 @@ func (a *app) memberCommand(op operation) *cobra.Command {
 		Use: op.use, Short: op.short, Long: op.long, Example: op.example, Args: exactArgs(0, "flags only"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.node < 1 {
-				return fmt.Errorf("%s needs --node N, the number of a node from 1", op.use)
+				return fmt.Errorf("%s needs --node N, a node ID of at least 1", op.use)
 			}
 			o, parts, err := operators(op.use, f.config)
 			said := ""
@@ -125,7 +128,8 @@ func (a *app) memberCommand(op operation) *cobra.Command {
 			case err != nil:
 				return err
 			case op.use == "recover" && !f.force:
-				return fmt.Errorf("node %d would go on alone, and what only the other nodes had would be lost: give --force if they can never come back", f.node)
+				return fmt.Errorf("recovering from node %d loses the messages that only other nodes have: "+
+					"use --force if those nodes are permanently lost", f.node)
 			case parts == nil:
 				o.Patience = leaderPatience
 				said, err = op.do(cmd.Context(), o, &f)
@@ -145,12 +149,12 @@ func (a *app) memberCommand(op operation) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&f.config, "config", "", "configuration file of any node of the cluster")
-	cmd.Flags().Int32Var(&f.node, "node", 0, "number of the node, from 1")
+	cmd.Flags().Int32Var(&f.node, "node", 0, "node ID, starting at 1")
 	switch op.use {
 	case "recover":
-		cmd.Flags().BoolVar(&f.force, "force", false, "accept that messages are lost which only the other nodes had")
+		cmd.Flags().BoolVar(&f.force, "force", false, "accept the loss of messages that only the other nodes had")
 	case "remove-node":
-		cmd.Flags().BoolVar(&f.force, "force", false, "accept that messages are lost which only this node has (isr, failover=controller)")
+		cmd.Flags().BoolVar(&f.force, "force", false, "accept the loss of messages that only this node has (isr, failover=controller)")
 	}
 	return cmd
 }
@@ -177,9 +181,10 @@ func (a *app) statusCommand() *cobra.Command {
 	var f memberFlags
 	asJSON := false
 	cmd := &cobra.Command{
-		Use:     "status",
-		Short:   "Show nodes, leaders and replicas",
-		Long:    "Show the role of every node, the end of its log in bytes, and the members of its group.\nIn mode isr and with failover=controller, show who leads each partition, which replicas are in sync, and which\ncontrollers have a vote.",
+		Use:   "status",
+		Short: "Show nodes, leaders and replicas",
+		Long: "Show each node's role, its log end position in bytes, and the members of its replication group. " +
+			"In isr mode and with failover=controller, show each partition's leader and ISR, and the voting controllers.",
 		Example: "  assay admin status --config n1.yaml",
 		Args:    exactArgs(0, "flags only"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -202,7 +207,7 @@ func (a *app) statusCommand() *cobra.Command {
 }
 
 // errNobody is returned if no node of a cluster answers.
-var errNobody = errors.New("no node answers: start them, or correct the addresses in the configuration file")
+var errNobody = errors.New("no node responds: start the nodes, or correct the addresses in the configuration file")
 
 // status prints the nodes of a cluster whose groups elect their leaders.
 func (a *app) status(ctx context.Context, o *node.Operator, asJSON bool) error {
@@ -227,7 +232,7 @@ func remark(s *node.Status) string {
 	case trouble != "":
 		return trouble
 	case !s.Leads && s.Leader == 0:
-		return "it knows no leader"
+		return "no known leader"
 	case !s.Leads:
 		return fmt.Sprintf("follows node %d", s.Leader)
 	}
@@ -235,7 +240,7 @@ func remark(s *node.Status) string {
 	for _, m := range s.Members {
 		text := fmt.Sprint(m.Node)
 		if m.Learns {
-			text += " (copies the log)"
+			text += " (learner)"
 		}
 		members = append(members, text)
 	}

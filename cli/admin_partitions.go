@@ -65,7 +65,7 @@ func (a *app) partitionStatus(ctx context.Context, o *node.PartitionOperator, as
 	for _, m := range o.Members {
 		i := slices.IndexFunc(all, func(n node.PartitionStatus) bool { return n.Node == m.ID })
 		if i < 0 {
-			fmt.Fprintf(a.stdout, row, m.ID, "away", "", "does not answer at "+m.Peer)
+			fmt.Fprintf(a.stdout, row, m.ID, "down", "", "no response from "+m.Peer)
 			continue
 		}
 		role := "broker"
@@ -77,7 +77,7 @@ func (a *app) partitionStatus(ctx context.Context, o *node.PartitionOperator, as
 		}
 		fmt.Fprintf(a.stdout, row, m.ID, role, all[i].Leads, partitionRemark(&all[i]))
 	}
-	fmt.Fprintf(a.stdout, "\ncontrollers with a vote: %s (%d of them must be up)\n", numbers(s.Voters), len(s.Voters)/2+1)
+	fmt.Fprintf(a.stdout, "\nvoting controllers: %s (%d of them must be up)\n", numbers(s.Voters), len(s.Voters)/2+1)
 	if len(s.Removed) > 0 {
 		fmt.Fprintf(a.stdout, "removed nodes: %s\n", numbers(s.Removed))
 	}
@@ -85,7 +85,7 @@ func (a *app) partitionStatus(ctx context.Context, o *node.PartitionOperator, as
 		fmt.Fprintln(a.stdout, "no active controller: the table may be out of date")
 	}
 	const part = "%-24v  %6v  %5v  %-12v  %s\n"
-	fmt.Fprintf(a.stdout, "\n"+part, "partition", "leader", "epoch", "in sync", "behind")
+	fmt.Fprintf(a.stdout, "\n"+part, "partition", "leader", "epoch", "ISR", "out of sync")
 	for _, p := range s.Partitions {
 		leader := "nobody"
 		if p.Leader >= 0 {
@@ -107,7 +107,7 @@ func partitionRemark(s *node.PartitionStatus) string {
 	case slices.Contains(s.Removed, s.Node):
 		return "was removed: stop it, or add it again with assay admin add-node"
 	case len(s.Aside) > 0:
-		return fmt.Sprintf("keeps the files of %d partitions that the controllers do not know: %s, ...", len(s.Aside), s.Aside[0])
+		return fmt.Sprintf("has files of %d partitions unknown to the controllers: %s, ...", len(s.Aside), s.Aside[0])
 	}
 	return ""
 }

@@ -14,7 +14,7 @@ import (
 func (a *app) agentCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:                "agent",
-		Short:              "Serve the container or the namespaces that it runs in",
+		Short:              "Run the agent inside a node's container or namespaces",
 		Hidden:             true,
 		DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error {

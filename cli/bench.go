@@ -51,7 +51,7 @@ type benchFlags struct {
 }
 
 func (a *app) benchCommand() *cobra.Command {
-	return group("bench", "Measure the reference broker", "broker",
+	return group("bench", "Benchmark the reference broker", "broker",
 		a.benchBrokerCommand(), a.benchRecoveryCommand(), a.benchFailoverCommand(), a.benchFloorCommand())
 }
 
@@ -67,7 +67,7 @@ func (a *app) measure(ctx context.Context, parent string, steps ...func(context.
 	for _, step := range steps {
 		dir, err := os.MkdirTemp(parent, "assay-bench-")
 		if err != nil {
-			return fmt.Errorf("a directory for the logs: %w", err)
+			return fmt.Errorf("creating the log directory: %w", err)
 		}
 		err = errors.Join(step(ctx, benchPlace{own, dir}), os.RemoveAll(dir))
 		if ctx.Err() != nil {
@@ -85,14 +85,14 @@ func (a *app) benchBrokerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "broker",
 		Short: "Measure throughput and latency",
-		Long: `Measure throughput and latency of three nodes on loopback. Each node is a process with real files.
-The client has one connection for each request in flight. Mode master-slave runs with
-replication=sync copies=2, mode isr with min.insync.replicas=2 and, for flush=sync,
+		Long: `Measure the throughput and latency of three nodes on loopback. Each node is a process with real files.
+The client opens one connection per in-flight request. The master-slave mode runs with
+replication=sync copies=2. The isr mode runs with min.insync.replicas=2 and, for flush=sync,
 flush.messages=1.
 
-Each row also shows the floor: the speed of a minimal replicated log on this machine. Broker and
-floor take turns, and wait for the same number of copies: two, or three in mode isr. Compare the
-ratios, as the absolute numbers depend on the machine.`,
+Each row also shows a baseline: the throughput of a minimal replicated log on this machine. The broker
+and the baseline run in alternating rounds and wait for the same number of replicas: two, or three in
+isr mode. Compare the ratios, because the absolute numbers depend on the machine.`,
 		Example: `  assay bench broker --mode dledger
   assay bench broker --mode master-slave,dledger,isr --flush sync --in-flight 1,16 --time 2s --json`,
 		Args: exactArgs(0, "flags only"),
@@ -105,9 +105,9 @@ ratios, as the absolute numbers depend on the machine.`,
 	}
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	cmd.Flags().StringSliceVar(&f.modes, "mode", []string{node.ModeMasterSlave}, "replication modes")
-	cmd.Flags().StringSliceVar(&f.flush, "flush", []string{"sync", "async"}, "values of the option flush")
-	cmd.Flags().IntSliceVar(&f.inFlight, "in-flight", []int{1, 16, 256}, "numbers of requests in flight")
-	cmd.Flags().IntSliceVar(&f.records, "records", []int{1}, "numbers of records in a request")
+	cmd.Flags().StringSliceVar(&f.flush, "flush", []string{"sync", "async"}, "flush settings to measure")
+	cmd.Flags().IntSliceVar(&f.inFlight, "in-flight", []int{1, 16, 256}, "in-flight request counts to measure")
+	cmd.Flags().IntSliceVar(&f.records, "records", []int{1}, "batch sizes to measure, in records per request")
 	cmd.Flags().DurationVar(&f.time, "time", 3*time.Second, "duration of each measurement")
 	cmd.Flags().IntVar(&f.size, "size", 1024, "size of a record in bytes")
 	cmd.Flags().StringVar(&f.dir, "dir", "", "directory for the logs (default: a temporary directory)")
@@ -119,7 +119,7 @@ func (a *app) benchFloorCommand() *cobra.Command {
 	var n bench.FloorNode
 	cmd := &cobra.Command{
 		Use:    "floor",
-		Short:  "Run a node of the log that the broker is compared with",
+		Short:  "Run a node of the baseline replicated log",
 		Hidden: true,
 		Args:   exactArgs(0, "flags only"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -128,10 +128,10 @@ func (a *app) benchFloorCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&n.Listen, "listen", "", "address")
-	cmd.Flags().StringVar(&n.File, "file", "", "where the log is written")
-	cmd.Flags().BoolVar(&n.Sync, "sync", false, "sync the file before anything is acknowledged")
-	cmd.Flags().StringSliceVar(&n.Followers, "followers", nil, "addresses of the others; this node leads then")
-	cmd.Flags().IntVar(&n.Copies, "copies", 2, "how many nodes must have what is acknowledged")
+	cmd.Flags().StringVar(&n.File, "file", "", "path of the log file")
+	cmd.Flags().BoolVar(&n.Sync, "sync", false, "fsync the file before each acknowledgement")
+	cmd.Flags().StringSliceVar(&n.Followers, "followers", nil, "follower addresses; makes this node the leader")
+	cmd.Flags().IntVar(&n.Copies, "copies", 2, "replicas required for an acknowledgement")
 	return cmd
 }
 
@@ -141,7 +141,7 @@ func (f *benchFlags) check() error {
 			return usage.Unknown("mode", m, bench.Modes())
 		}
 		if slices.Contains(f.modes[:i], m) {
-			return fmt.Errorf("--mode names %s twice: leave one out", m)
+			return fmt.Errorf("--mode names %s twice: remove one", m)
 		}
 		for _, v := range f.flush {
 			if _, err := bench.SettingOf(m, v); err != nil {
@@ -161,7 +161,7 @@ func (f *benchFlags) check() error {
 	}
 	switch {
 	case len(f.modes) == 0 || len(f.flush) == 0 || len(f.inFlight) == 0 || len(f.records) == 0:
-		return errors.New("--mode, --flush, --in-flight or --records is empty, which measures nothing: leave the flag out for its default")
+		return errors.New("--mode, --flush, --in-flight or --records is empty: omit the flag to use its default")
 	case f.time < 100*time.Millisecond:
 		return fmt.Errorf("--time %v (want at least 100ms)", f.time)
 	case f.size < 1 || f.size > 512<<10:
@@ -195,7 +195,7 @@ func (a *app) benchBroker(ctx context.Context, f *benchFlags) error {
 
 func (a *app) benchTable(r benchResult) error {
 	w := tabwriter.NewWriter(a.stdout, 0, 0, 1, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "mode\tflush\tin-flight\trecords\tmsgs/s\tp50\tp99\tfloor\tratio\t")
+	fmt.Fprintln(w, "mode\tflush\tin-flight\trecords\tmsgs/s\tp50\tp99\tbaseline\tratio\t")
 	for _, row := range r.Rows {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%.0f\t%d us\t%d us\t%.0f\t%.2f\t\n", row.Mode, row.Flush, row.InFlight, row.RecordsPerReq, row.MsgsPerSecond,
 			row.P50Micros, row.P99Micros, row.FloorMsgsPerSec, row.RatioToTheFloor)

@@ -34,10 +34,10 @@ func (a *app) benchFailoverCommand() *cobra.Command {
 	var f failoverFlags
 	cmd := &cobra.Command{
 		Use:   "failover",
-		Short: "Measure how long writes stop when a leader is killed",
-		Long: `Start three nodes of the reference broker on loopback, and a client that writes with acks=all. Kill
-the leader again and again, and measure how long the client waits for the next acknowledgement. Mode
-isr runs with min.insync.replicas=2.`,
+		Short: "Measure the write outage after a leader is killed",
+		Long: `Start three reference broker nodes on loopback, and a client that writes with acks=all. Kill the
+leader repeatedly, and measure how long the client waits for the next acknowledgement. The isr mode
+runs with min.insync.replicas=2.`,
 		Example: `  assay bench failover
   assay bench failover --mode isr --kills 5 --json`,
 		Args: exactArgs(0, "flags only"),
@@ -46,14 +46,14 @@ isr runs with min.insync.replicas=2.`,
 				return fmt.Errorf("--kills %d (want 1 to 1000)", f.kills)
 			}
 			if modes := []string{node.ModeDLedger, node.ModeISR}; !slices.Contains(modes, f.mode) {
-				return fmt.Errorf("--mode %q (want %s, which elect a leader by themselves)", f.mode, harness.OneOf(modes))
+				return fmt.Errorf("--mode %q (want %s, which elect a leader automatically)", f.mode, harness.OneOf(modes))
 			}
 			return a.benchFailover(cmd.Context(), &f)
 		},
 	}
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	cmd.Flags().StringVar(&f.mode, "mode", node.ModeDLedger, "replication mode")
-	cmd.Flags().IntVar(&f.kills, "kills", 30, "number of leaders to kill, one after the other")
+	cmd.Flags().IntVar(&f.kills, "kills", 30, "number of times to kill the leader")
 	cmd.Flags().StringVar(&f.dir, "dir", "", "directory for the logs (default: a temporary directory)")
 	return cmd
 }
@@ -76,5 +76,5 @@ func (a *app) benchFailover(ctx context.Context, f *failoverFlags) error {
 	if f.json {
 		return a.printJSON(result)
 	}
-	return a.say("%d leaders were killed: writes stopped for %d ms in the median, and for %d ms at most\n", len(gaps), result.Median, result.Longest)
+	return a.say("%d leaders were killed; write outage: median %d ms, maximum %d ms\n", len(gaps), result.Median, result.Longest)
 }

@@ -40,10 +40,10 @@ func (a *app) benchRecoveryCommand() *cobra.Command {
 	var f recoveryFlags
 	cmd := &cobra.Command{
 		Use:   "recovery",
-		Short: "Measure how fast a node restarts, and what it uses when idle",
-		Long: `Write a log of 1 KiB batches to many partitions. Restart the node after a clean stop and after a
-kill, and measure the time until it serves readers, and its memory. Then measure the CPU time that
-it uses while a consumer of each partition waits for messages. Linux only.`,
+		Short: "Measure a node's restart time and idle resource usage",
+		Long: `Write 1 KiB batches to many partitions. Restart the node after a clean shutdown and after a kill,
+and measure its memory usage and the time until it serves reads. Then measure its CPU usage while
+one consumer per partition waits for messages. Linux only.`,
 		Example: `  assay bench recovery
   assay bench recovery --gigabytes 0.5 --partitions 100 --json`,
 		Args: exactArgs(0, "flags only"),
@@ -87,12 +87,12 @@ func (a *app) benchRecovery(ctx context.Context, f *recoveryFlags) error {
 		return a.printJSON(result)
 	}
 	w := tabwriter.NewWriter(a.stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "after a\tready after\tmemory\t")
+	fmt.Fprintln(w, "shutdown\tready after\tmemory\t")
 	for _, r := range result.Rows {
 		fmt.Fprintf(w, "%s\t%.1f s\t%d MB\t\n", r.After, float64(r.ReadyMS)/1000, r.ResidentBytes/1e6)
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	return a.printf("%d consumers that wait use %.1f %% of a processor\n", f.partitions, 100*result.WaitingCPU)
+	return a.printf("%d idle consumers use %.1f %% of one CPU\n", f.partitions, 100*result.WaitingCPU)
 }

@@ -27,15 +27,15 @@ type bisectFlags struct {
 func (f *bisectFlags) bind(cmd *cobra.Command, store string) {
 	fl := cmd.Flags()
 	fl.SortFlags = false
-	fl.StringVar(&f.target, "target", "", "system whose versions are tried; see assay list targets")
-	fl.StringVar(&f.finding, "finding", "", "take the system, the experiment and the classes from the bad side of this finding")
-	fl.Float64Var(&f.search.Confidence, "confidence", 0.99, "confidence that the answer needs, below 1")
-	fl.StringSliceVar(&f.classes, "class", nil, "classes of anomalies that count as the failure (default: all that a contract excludes)")
-	fl.BoolVar(&f.permitted, "permitted", false, "with --class: count anomalies that the contract permits, too")
-	fl.Uint64Var(&f.Seed, "seed", 0, "first seed (default: a random one, printed first)")
-	fl.IntVar(&f.Jobs, "jobs", 1, "runs at the same time")
-	fl.IntVar(&f.search.MaxRuns, "max-runs", 200, "limit of runs for telling one version from a bad one")
-	fl.StringVar(&f.Store, "store", store, "directory for runs")
+	fl.StringVar(&f.target, "target", "", "system to bisect; see assay list targets")
+	fl.StringVar(&f.finding, "finding", "", "use the target, run flags and anomaly classes of this finding's bad side")
+	fl.Float64Var(&f.search.Confidence, "confidence", 0.99, "required confidence, below 1")
+	fl.StringSliceVar(&f.classes, "class", nil, "anomaly classes that count as the failure (default: all violations)")
+	fl.BoolVar(&f.permitted, "permitted", false, "with --class: also count allowed anomalies")
+	fl.Uint64Var(&f.Seed, "seed", 0, "first seed (default: random, printed first)")
+	fl.IntVar(&f.Jobs, "jobs", 1, "number of parallel runs")
+	fl.IntVar(&f.search.MaxRuns, "max-runs", 200, "maximum number of runs to classify one version")
+	fl.StringVar(&f.Store, "store", store, "directory for saved runs")
 	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	fl.BoolVar(&f.progress, "progress", false, "show progress on standard error even if it is not a terminal")
 }
@@ -43,22 +43,27 @@ func (f *bisectFlags) bind(cmd *cobra.Command, store string) {
 func (a *app) bisectCommand() *cobra.Command {
 	var f bisectFlags
 	cmd := &cobra.Command{
-		Use:   "bisect --target NAME OLD..NEW [flags] -- FLAGS OF RUN",
-		Short: "Find the version of a system that mends a failure, or brings it",
-		Long: `Find which end of a range of versions fails, and how often. Then halve the range. One failure makes a
-version bad. A good one needs as many clean runs as for the command fixed.
+		Use:   "bisect --target NAME OLD..NEW [flags] -- RUN_FLAGS",
+		Short: "Find the version that fixed or introduced a failure",
+		Long: `Measure which end of a version range fails, and how often, then bisect the range. One failure marks a
+version as bad. Marking it as good takes enough passing runs to reach --confidence.
 
-The versions are a range with both its ends, or a list with commas, the oldest first. One that cannot be
-fetched or run is left out. The answer assumes one change, and equal rates of all bad versions.
+Specify an inclusive range, or a comma-separated list with the oldest version first. Versions that cannot
+be downloaded or run are skipped. The search assumes that the behaviour changed once, and that all bad
+versions fail at the same rate.
 
-Exit codes: 0 found; 1 error; 2 unknown, for example because neither end failed; 3 both ends fail.`,
+Exit codes:
+  0  the version was found
+  1  error
+  2  inconclusive, for example because neither end failed
+  3  both ends fail`,
 		Example: `  assay bisect --target nats v2.10.18..v2.10.25 -- --nemesis kill:all --time 5s --interval 4s
   assay bisect --finding nats-6888 --jobs 3 2.10.20..2.11.0`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); dash >= 0 {
 				args = args[:dash]
 			}
-			return exactArgs(1, "one range of versions, such as 2.10.18..2.10.25, and the flags of the experiment after --")(cmd, args)
+			return exactArgs(1, "one version range, such as 2.10.18..2.10.25, and the run flags after --")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			series, err := f.experiment(cmd, args[1:])
@@ -81,9 +86,9 @@ func (f *bisectFlags) experiment(cmd *cobra.Command, flags []string) (s fixed.Se
 	case (f.target == "") == (f.finding == ""):
 		return s, errors.New("give either --target NAME or --finding NAME")
 	case strings.Contains(f.target, "@"):
-		return s, fmt.Errorf("--target %s: leave out the version, which the range gives", f.target)
+		return s, fmt.Errorf("--target %s: omit the version, because the range specifies it", f.target)
 	case f.permitted && len(f.classes) == 0:
-		return s, errors.New("--permitted needs --class, the classes that count although they are permitted")
+		return s, errors.New("--permitted needs --class to select the allowed anomalies that count as failures")
 	}
 	if err := errors.Join(refuseAfterDash(cmd, flags, "target", "program"), completeSeries(cmd, &f.Options)); err != nil {
 		return s, err
@@ -95,7 +100,7 @@ func (f *bisectFlags) experiment(cmd *cobra.Command, flags []string) (s fixed.Se
 			return s, err
 		}
 		if len(picked) > 1 {
-			return s, fmt.Errorf("--finding %s names %d findings (want one)", f.finding, len(picked))
+			return s, fmt.Errorf("--finding %s matches %d findings (want one)", f.finding, len(picked))
 		}
 		if s, err = picked[0].Series(findings.SideBad, &f.Options); err != nil {
 			return s, err

@@ -25,9 +25,9 @@ import (
 
 const asHelp = `
 
-FILE may also be a history of Jepsen, Maelstrom, Knossos or Porcupine: EDN, JSON, Jepsen's log, or
-a directory with a history.edn; - is standard input. --as names the model to judge it by, unless
-its ops leave no doubt. Transactions are not judged.`
+FILE may also be a history from Jepsen, Maelstrom, Knossos or Porcupine: EDN, JSON, Jepsen's log, or
+a directory with a history.edn; - is standard input. --as selects the model if it cannot
+be inferred from the operations. Transactions are not supported.`
 
 // asFlags are the flags for the history of another tool.
 type asFlags struct {
@@ -36,10 +36,12 @@ type asFlags struct {
 }
 
 func (f *asFlags) bind(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.model, "as", "", "judge the history of another tool by a `MODEL`: "+strings.Join(models.Names(), ", "))
+	cmd.Flags().StringVar(&f.model, "as", "", "check another tool's history against this `MODEL`\n"+strings.Join(models.Names(), "\n"))
 	cmd.Flags().StringVar(&f.initial, "initial", "",
-		"with --as: the `VALUE`, in EDN, of a register or a counter at the start, or a bank's total (default: nil or 0; for a bank, the first total read); nil also judges reads of nil")
-	cmd.Flags().BoolVar(&f.independent, "independent", false, "with --as: every value is [key value], also where the ops do not show it")
+		"with --as: initial `VALUE` of a register or counter, or a bank's total, in EDN; "+
+			"an explicit nil also checks reads of nil (default: nil or 0; for a bank, the first total read)")
+	cmd.Flags().BoolVar(&f.independent, "independent", false, "with --as: treat every value as [key value], "+
+		"even if this is not detected")
 }
 
 // applies reports whether the command line says that the history is another tool's.
@@ -71,7 +73,7 @@ func (a *app) checkAs(cmd *cobra.Command, path string, f *asFlags, notOwn error)
 		return err
 	}
 	if cmd.Flags().Changed("assume") {
-		return errors.New("--assume is for assay's own histories: leave it out")
+		return errors.New("--assume applies only to assay histories: omit it")
 	}
 	opts := models.Options{Model: f.model, Independent: f.independent}
 	if f.initial != "" {
@@ -109,9 +111,9 @@ func (a *app) readForeign(path string, notOwn error) (*jepsen.History, error) {
 	case err != nil:
 		return nil, cmp.Or(pathExists(path), err)
 	case info.IsDir():
-		return nil, cmp.Or(notOwn, fmt.Errorf("%s has no history.edn: leave --as out for a run of assay's, or export it", path))
+		return nil, cmp.Or(notOwn, fmt.Errorf("%s has no history.edn: for an assay run, omit --as or export the run first", path))
 	case !info.Mode().IsRegular() && errors.Is(notOwn, histories.ErrForeign): // a pipe, which has been read
-		return nil, fmt.Errorf("%w; give --as for the history of another tool", notOwn)
+		return nil, fmt.Errorf("%w; use --as for another tool's history", notOwn)
 	case !info.Mode().IsRegular() && notOwn != nil:
 		return nil, notOwn
 	default:
@@ -130,7 +132,7 @@ func (a *app) readForeign(path string, notOwn error) (*jepsen.History, error) {
 	case errors.Is(err, jepsen.ErrNoHistory):
 		var guess interface{ GuessedFormat() string }
 		if own, _, why := histories.Read(bytes.NewReader(data)); len(own) > 0 {
-			return nil, fmt.Errorf("%s is a history of assay's own: give its file, without --as", path)
+			return nil, fmt.Errorf("%s is an assay history: pass its path without --as", path)
 		} else if errors.As(why, &guess) {
 			err = fmt.Errorf("%w: it looks like %s", err, guess.GuessedFormat())
 		}
@@ -190,7 +192,7 @@ func places(op *jepsen.Op) (all []jepsen.Place) {
 	return all
 }
 
-// asText returns the result for a terminal. Its first line has the verdict and the model.
+// asText returns the result for a terminal. Its last line has the verdict and the model.
 func (a *app) asText(h *jepsen.History, res *models.Result, out *asResult, inferred bool) string {
 	var b strings.Builder
 	paragraph := func(indent int, format string, args ...any) {
@@ -206,14 +208,12 @@ func (a *app) asText(h *jepsen.History, res *models.Result, out *asResult, infer
 	}
 	model, keys := res.Model, ""
 	if inferred {
-		model += " (inferred from the ops)"
+		model += " (inferred)"
 	}
 	if res.Keys > 1 {
 		keys = fmt.Sprintf(" on %d keys", res.Keys)
 	}
-	nothing := map[int]string{judge.ExitValid: "no anomaly", judge.ExitUnknown: "nothing can be concluded"}[out.Exit]
-	paragraph(0, "%s (exit %d) as %s: %s", strings.ToUpper(out.Verdict), out.Exit, model, cmp.Or(strings.Join(found, ", "), nothing))
-	paragraph(0, "read as %s; ops%s: %d ok, %d info, %d fail, %d of the nemesis",
+	paragraph(0, "read as %s; operations%s: %d ok, %d info, %d fail, %d nemesis",
 		h.Format, keys, out.Ops.OK, out.Ops.Info, out.Ops.Fail, h.Nemesis)
 	for _, note := range out.Notes {
 		paragraph(0, "note: %s", note)
@@ -231,11 +231,14 @@ func (a *app) asText(h *jepsen.History, res *models.Result, out *asResult, infer
 		}
 	}
 	if len(res.Undecided) > 0 {
-		b.WriteString("\nNot decided\n")
+		b.WriteString("\nUndecided\n")
 	}
 	for _, reason := range res.Undecided {
 		paragraph(2, "%s", reason)
 	}
+	b.WriteString("\n")
+	nothing := map[int]string{judge.ExitValid: "no anomalies", judge.ExitUnknown: "inconclusive"}[out.Exit]
+	paragraph(0, "%s (exit %d) as %s: %s", strings.ToUpper(out.Verdict), out.Exit, model, cmp.Or(strings.Join(found, ", "), nothing))
 	return b.String()
 }
 

@@ -38,15 +38,14 @@ func (a *app) cleanCommand() *cobra.Command {
 	var f cleanFlags
 	cmd := &cobra.Command{
 		Use:   "clean",
-		Short: "Remove what interrupted runs left behind, or recorded runs",
-		Long: `Remove the containers, networks, volumes and directories of nodes that runs left behind when their
-process ended early. If no run is going on, also remove all images of the nodes but the newest.
-In clusters that run already (--bootstrap), heal what their hooks had broken, and remove their topics,
-also those that were kept as evidence.
+		Short: "Remove leftovers of interrupted runs, or delete saved runs",
+		Long: `Remove the containers, networks, volumes and node directories left behind by interrupted runs. If no
+run is in progress, also remove all node images except the newest. In existing clusters (--bootstrap),
+heal the faults injected through --operator and delete assay's topics, including those kept as evidence.
 
-Runs that are still going on, things that assay did not make, and the recorded runs are not touched.
+Runs in progress, saved runs, and resources that assay did not create are not affected.
 
-With --runs, remove recorded runs instead, whatever they found. One that you renamed stays.`,
+With --runs, delete saved runs instead, regardless of their verdict. Runs that you renamed are kept.`,
 		Example: `  assay clean --dry-run             list what interrupted runs left behind
   assay clean --runs 7d --dry-run   list the runs that are older than a week
   assay clean --runs 500MB          remove the oldest runs, down to 500 MB`,
@@ -54,11 +53,11 @@ With --runs, remove recorded runs instead, whatever they found. One that you ren
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch given := cmd.Flags().Changed; {
 			case given("runs") && given("env"):
-				return errors.New("--runs and --env do not go together: give one of them")
+				return errors.New("--runs and --env cannot be combined")
 			case given("runs"):
 				return a.cleanRuns(&f)
 			case given("store"):
-				return errors.New("--store needs --runs, which names the recorded runs to remove")
+				return errors.New("--store needs --runs to select the saved runs to delete")
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), cleanTimeout)
 			defer cancel()
@@ -66,11 +65,12 @@ With --runs, remove recorded runs instead, whatever they found. One that you ren
 		},
 	}
 	fl := cmd.Flags()
-	fl.BoolVar(&f.force, "force", false, "also remove what belongs to runs that are still going on")
+	fl.BoolVar(&f.force, "force", false, "also remove the resources of runs in progress")
 	fl.StringVar(&f.env, "env", "", "clean only this environment, such as local on a machine without Docker")
-	fl.StringVar(&f.runs, "runs", "", "remove recorded runs: all, or those beyond "+wantLimit)
-	fl.StringVar(&f.store, "store", a.catalog.Default().Store, "directory of the runs, with --runs")
-	fl.BoolVar(&f.dry, "dry-run", false, "list what would be removed, and remove nothing")
+	fl.StringVar(&f.runs, "runs", "", "delete saved runs\nall: every run\nAGE: runs older than AGE, such as 7d or 12h\n"+
+		"SIZE: the oldest runs above a total SIZE, such as 500MB")
+	fl.StringVar(&f.store, "store", a.catalog.Default().Store, "with --runs: directory of saved runs")
+	fl.BoolVar(&f.dry, "dry-run", false, "only list what would be removed")
 	return cmd
 }
 
@@ -91,7 +91,7 @@ func (a *app) clean(ctx context.Context, f *cleanFlags) error {
 			clean = env.Left
 		}
 		if clean == nil {
-			errs = append(errs, fmt.Errorf("environment %s cannot tell what it would remove", env.Name))
+			errs = append(errs, fmt.Errorf("the %s environment does not support --dry-run", env.Name))
 			continue
 		}
 		all, err := clean(ctx, experiment.CleanOptions{Force: f.force, Targets: a.catalog.Targets})
@@ -99,7 +99,7 @@ func (a *app) clean(ctx context.Context, f *cleanFlags) error {
 		found += len(all)
 		for _, l := range all {
 			if l.Kept {
-				fmt.Fprintln(a.stdout, "kept", l.Name, "(its run is going on, or was started elsewhere)")
+				fmt.Fprintln(a.stdout, "kept", l.Name, "(its run is in progress, or was started elsewhere)")
 			} else {
 				fmt.Fprintln(a.stdout, f.removed(), l.Kind, l.Name)
 			}
@@ -128,7 +128,7 @@ func (a *app) cleanRuns(f *cleanFlags) error {
 	var runs, bytes int64
 	for _, r := range named {
 		if r.MayGoOn(now) && !f.force {
-			err = errors.Join(err, a.say("kept %s (it may be going on; --force removes it)\n", r.Dir()))
+			err = errors.Join(err, a.say("kept %s (it may be in progress; --force removes it)\n", r.Dir()))
 			continue
 		}
 		size := r.Size()
@@ -171,9 +171,9 @@ func (a *app) tidy(f *runFlags) {
 	}
 	removed, err := keep.Tidy(f.spec.Store, f.limit, time.Now())
 	if removed > 0 {
-		fmt.Fprint(a.stderr, fitted(fmt.Sprintf("note: removed %d of the old runs in %s, as --keep says\n", removed, f.spec.Store)))
+		fmt.Fprint(a.stderr, fitted(fmt.Sprintf("note: removed %d of the old runs in %s, according to --keep\n", removed, f.spec.Store)))
 	}
 	if err != nil && !errors.Is(err, syscall.ENOTDIR) { // of that, the run will say more
-		fmt.Fprint(a.stderr, fitted("note: the old runs were not tidied: "+oneLine(err)+"\n"))
+		fmt.Fprint(a.stderr, fitted("note: could not remove old runs: "+oneLine(err)+"\n"))
 	}
 }

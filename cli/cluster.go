@@ -34,18 +34,24 @@ func (a *app) clusterCommand() *cobra.Command {
 	f := clusterFlags{Config: testcluster.Default()}
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Start Kafka brokers for the tests of your own program, and let them fail",
-		Long: `Start reference brokers on loopback, print their addresses, and run until Ctrl-C
-or the command stop. Their disks are in memory.
+		Short: "Start Kafka-compatible brokers to test your own code under faults",
+		Long: `Start reference brokers with in-memory disks on loopback, and print their addresses. They run until
+you press Ctrl-C or use the stop command.
 
-The commands below control them through a Unix socket. Tests can use that
-directly: it takes a line of JSON and answers with one, as --json prints it.
-Each command's help shows its line.
+The commands below control the brokers through a Unix socket, which tests can also use directly. Each
+request and response is one line of JSON. A command's help shows its request, and --json prints the response.
 
-A NODE is n1, n2 and so on, all, leader:TOPIC/PARTITION,
-follower:TOPIC/PARTITION or coordinator:GROUP.
+NODE is one of:
+  n1, n2, ...                a node by name
+  all                        every node
+  leader:TOPIC/PARTITION     the partition's leader
+  follower:TOPIC/PARTITION   one of the partition's followers
+  coordinator:GROUP          the consumer group's coordinator
 
-Exit codes of the commands: 0 done; 1 error; 3 a check has failed.`,
+Exit codes:
+  0  success
+  1  error
+  3  a check failed`,
 		Example: `  assay cluster --nodes 3 --topic orders:3
   assay cluster kill leader:orders/0
   assay cluster fail Produce NOT_LEADER_OR_FOLLOWER 3
@@ -61,12 +67,16 @@ Exit codes of the commands: 0 done; 1 error; 3 a check has failed.`,
 	fl := cmd.Flags()
 	fl.SortFlags = false
 	fl.IntVar(&f.Nodes, "nodes", f.Nodes, "number of brokers")
-	fl.StringVar(&f.Mode, "mode", f.Mode, "how they replicate: isr, master-slave or dledger")
-	fl.StringArrayVar(&f.set, "set", nil, "option of the brokers, as `KEY=VALUE`; may be repeated; see assay list options")
-	fl.StringArrayVar(&f.topics, "topic", nil, "topic to create, as `NAME[:PARTITIONS]`; may be repeated (default: each that a client asks for)")
-	fl.DurationVar(&f.Patience, "patience", f.Patience, "how long a check waits after the last message that it could tick off")
-	fl.Uint64Var(&f.Seed, "seed", 0, "seed of what a power loss takes (default: a random one)")
-	fl.BoolVar(&f.untilEOF, "until-eof", false, "also stop when standard input ends, as it does when the test that holds it dies")
+	fl.StringVar(&f.Mode, "mode", f.Mode, "replication mode\n"+
+		"isr: in-sync replicas, as in Kafka\n"+
+		"master-slave: as in RocketMQ\n"+
+		"dledger: Raft, as in RocketMQ's DLedger")
+	fl.StringArrayVar(&f.set, "set", nil, "broker option, as `KEY=VALUE`; may be repeated; see assay list options")
+	fl.StringArrayVar(&f.topics, "topic", nil, "topic to create, as `NAME[:PARTITIONS]`; may be repeated (default: "+
+		"create topics on first use)")
+	fl.DurationVar(&f.Patience, "patience", f.Patience, "how long a check waits without progress before it fails")
+	fl.Uint64Var(&f.Seed, "seed", 0, "seed that selects the data lost in a power loss (default: random)")
+	fl.BoolVar(&f.untilEOF, "until-eof", false, "also stop when standard input closes, such as when the parent test exits")
 	cmd.PersistentFlags().StringVar(&f.socket, "socket", "", "`PATH` of the control socket (default: $"+socketEnv+", or one in your cache directory)")
 	cmd.PersistentFlags().BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	for _, r := range clusterRequests() {
@@ -100,12 +110,12 @@ func (f *clusterFlags) socketPath() (string, error) {
 	if path == "" {
 		dir, err := os.UserCacheDir()
 		if err != nil {
-			return "", fmt.Errorf("no place for the control socket: give --socket (%w)", err)
+			return "", fmt.Errorf("no default directory for the control socket: use --socket (%w)", err)
 		}
 		path = filepath.Join(dir, "assay", "cluster.sock")
 	}
 	if len(path) > most {
-		return "", fmt.Errorf("the path of the control socket has more than %d bytes: give a shorter --socket than %s", most, path)
+		return "", fmt.Errorf("the control socket path exceeds %d bytes: use a shorter --socket than %s", most, path)
 	}
 	return path, nil
 }
@@ -113,24 +123,24 @@ func (f *clusterFlags) socketPath() (string, error) {
 // listenForControl makes the control socket. It replaces one that a dead cluster has left.
 func listenForControl(path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("the control socket: %w", err)
+		return nil, fmt.Errorf("opening the control socket: %w", err)
 	}
 	if info, err := os.Lstat(path); err == nil {
 		if info.Mode().Type() != os.ModeSocket {
-			return nil, fmt.Errorf("%s exists and is no socket: give another --socket", path)
+			return nil, fmt.Errorf("%s exists and is not a socket: use another --socket", path)
 		}
 		conn, err := net.Dial("unix", path)
 		if !errors.Is(err, syscall.ECONNREFUSED) {
 			if err == nil {
 				_ = conn.Close() // nothing was sent
 			}
-			return nil, fmt.Errorf("a cluster runs already at %s: stop it, or give another --socket", path)
+			return nil, fmt.Errorf("a cluster is already running at %s: stop it, or use another --socket", path)
 		}
 		_ = os.Remove(path) // Listen says if it is still there
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
-		return nil, fmt.Errorf("the control socket: %w", err)
+		return nil, fmt.Errorf("opening the control socket: %w", err)
 	}
 	if err := os.Chmod(path, 0o600); err != nil {
 		return nil, errors.Join(err, l.Close())

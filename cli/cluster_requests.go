@@ -22,24 +22,25 @@ type clusterRequest struct{ use, example, short string }
 
 func clusterRequests() []clusterRequest {
 	return []clusterRequest{
-		{"kill NODE...", "leader:orders/0", "End nodes as kill -9 does"},
-		{"power NODE...", "all", "Cut the power of nodes: what they have not synced may be lost"},
-		{"restart NODE...", "n1", "Start nodes that are down, and stop and start others"},
-		{"pause NODE...", "coordinator:billing", "Make nodes silent, with their connections open"},
-		{"split NODE...", "leader:orders/0", "Cut nodes off from the other nodes, but not from clients"},
-		{"slow DURATION NODE...", "200ms n2", "Delay all that nodes send"},
-		{"heal", "", "End all faults and chosen answers, and start what is down"},
-		{"fail API ERROR [TIMES]", "Produce NOT_LEADER_OR_FOLLOWER 3", "Refuse the next requests; TIMES may be always"},
-		{"delay API DURATION [TIMES]", "OffsetCommit 5s always", "Do the next requests, and answer late"},
-		{"drop API [TIMES]", "Produce 2", "Do the next requests, and close the connection"},
+		{"kill NODE...", "leader:orders/0", "Kill nodes, like kill -9"},
+		{"power NODE...", "all", "Cut the power to nodes; unflushed data may be lost"},
+		{"restart NODE...", "n1", "Restart the given nodes, or start them if they are down"},
+		{"pause NODE...", "coordinator:billing", "Pause nodes, leaving their connections open"},
+		{"split NODE...", "leader:orders/0", "Partition nodes from the other nodes, but not from clients"},
+		{"slow DURATION NODE...", "200ms n2", "Delay the outgoing traffic of nodes"},
+		{"heal", "", "Clear all faults and injected responses, and start stopped nodes"},
+		{"fail API ERROR [TIMES]", "Produce NOT_LEADER_OR_FOLLOWER 3", "Reject the next requests with an error; " +
+			"TIMES is a count or \"always\""},
+		{"delay API DURATION [TIMES]", "OffsetCommit 5s always", "Process the next requests, but delay their responses"},
+		{"drop API [TIMES]", "Produce 2", "Process the next requests, but disconnect without responding"},
 		{"create TOPIC [PARTITIONS]", "orders 3", "Create a topic"},
-		{"find NODE...", "leader:orders/0", "Print the names of nodes"},
+		{"find NODE...", "leader:orders/0", "Resolve roles to node names"},
 		{"status", "", "Print the nodes and the partitions"},
-		{"expect ID...", "order-1", "Report messages, by value or key, that have to be sent"},
-		{"handled [ID...]", "order-1", "Report messages whose work is done; from then on only these count"},
-		{"processed [TOPIC...]", "orders", "Check that all acknowledged messages are processed"},
-		{"stored [TOPIC...]", "orders", "Check that the brokers hold all that was sent"},
-		{"stop", "", "Stop the brokers; fails if a chosen answer was never given"},
+		{"expect ID...", "order-1", "Declare messages that your program must send, by value or key"},
+		{"handled [ID...]", "order-1", "Report processed messages; offset commits then no longer count as processing"},
+		{"processed [TOPIC...]", "orders", "Check that all acknowledged messages were processed"},
+		{"stored [TOPIC...]", "orders", "Check that the brokers store all sent messages"},
+		{"stop", "", "Stop the brokers. Fails if an injected error, delay or drop was never triggered"},
 	}
 }
 
@@ -89,7 +90,7 @@ func (c clusterRequest) parse(args []string) (r *testcluster.Request, err error)
 func positive(what, word string) (int, error) {
 	n, err := strconv.Atoi(word)
 	if err != nil || n < 1 {
-		return 0, fmt.Errorf("%s is %q (want a number from 1)", what, word)
+		return 0, fmt.Errorf("%s is %q (want a positive integer)", what, word)
 	}
 	return n, nil
 }
@@ -98,7 +99,7 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 	example, _ := c.parse(strings.Fields(c.example)) // a test parses each
 	line, _ := json.Marshal(example)                 // it has only strings and numbers
 	return &cobra.Command{
-		Use: c.use, Short: c.short, Long: c.short + ".\n\nOn the socket: " + string(line),
+		Use: c.use, Short: c.short, Long: c.short + ".\n\nSocket request: " + string(line),
 		Example: strings.TrimRight("  assay cluster "+example.Do+" "+c.example, " "),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := c.parse(args)
@@ -112,17 +113,23 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 			reply, err := testcluster.Ask(cmd.Context(), path, r)
 			switch {
 			case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
-				return fmt.Errorf("no cluster runs at %s: start one with %s, or give its --socket", path, cmd.Parent().CommandPath())
+				return fmt.Errorf("no cluster is running at %s: start one with %s, or specify its --socket", path, cmd.Parent().CommandPath())
 			case err != nil:
-				return fmt.Errorf("the cluster at %s does not answer: %w", path, err)
+				return fmt.Errorf("the cluster at %s does not respond: %w", path, err)
 			case !reply.OK && reply.Check == nil:
 				return errors.New(reply.Error)
 			case !reply.OK:
-				return a.answer(f.json, reply, judge.ExitInvalid, func() error { return a.printf("%s\n", reply.Error) })
+				return a.answer(f.json, reply, judge.ExitInvalid, func() error { return a.printf("%s", failedCheckText(reply.Error)) })
 			}
 			return a.answer(f.json, reply, 0, func() error { return a.printf("%s", replyText(&reply)) })
 		},
 	}
+}
+
+// failedCheckText moves a failed check's summary below its details. A Go test prints it first.
+func failedCheckText(text string) string {
+	summary, details, _ := strings.Cut(text+"\n", "\n")
+	return details + summary + "\n"
 }
 
 func replyText(r *testcluster.Reply) string {
@@ -140,7 +147,7 @@ func replyText(r *testcluster.Reply) string {
 		fmt.Fprintf(table, "%s\t%s\t%s\n", n.Name, cmp.Or(n.Address, "controller"), n.State)
 	}
 	if len(r.Status.Partitions) > 0 {
-		fmt.Fprint(table, "\npartition\tleader\treplicas\tin sync\n")
+		fmt.Fprint(table, "\npartition\tleader\treplicas\tISR\n")
 	}
 	for _, p := range r.Status.Partitions {
 		fmt.Fprintf(table, "%s/%d\t%s\t%s\t%s\n", p.Topic, p.Partition, cmp.Or(p.Leader, "none"), strings.Join(p.Replicas, ","), strings.Join(p.InSync, ","))

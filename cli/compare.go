@@ -24,14 +24,18 @@ func (a *app) compareCommand() *cobra.Command {
 	f := compareFlags{runFlags: runFlags{spec: a.catalog.Default()}}
 	cmd := &cobra.Command{
 		Use:   "compare",
-		Short: "Run one experiment with several configurations, side by side",
-		Long: `Run the same load and the same faults with two to four configurations. One table shows what each of
-them lost, how long it stopped, and how fast it was.
+		Short: "Compare configurations under the same load and faults",
+		Long: `Run the same load and faults against two to four configurations. A table compares their data loss,
+outages and performance.
 
-Give several modes (--mode A,B), or one mode with different options: --set-a for the first
-configuration, --set-b for the second, and so on. --set is for all configurations.
+Specify several modes (--mode A,B), or one mode with different options: --set-a for the first
+configuration, --set-b for the second, and so on. --set applies to all configurations.
 
-Exit codes: those of run, but 0 in place of 4. With several results, 1 is the worst, then 3, then 2.`,
+Exit codes, in order of precedence:
+  1  error
+  3  a configuration violated its guarantees
+  2  a run is inconclusive
+  0  no anomalies, or only allowed ones`,
 		Example: `  assay compare --mode master-slave,dledger --nemesis kill,power
   assay compare --set-a replication=async --set-b replication=sync --nemesis power:leader,wipe:leader
   assay compare --set-a flush=async --set-b flush=sync --set replication=sync --nemesis power --seeds 5
@@ -57,14 +61,20 @@ Exit codes: those of run, but 0 in place of 4. With several results, 1 is the wo
 
 func (f *compareFlags) bind(cmd *cobra.Command, environments []string) {
 	for i, letter := range experiment.Letters {
-		cmd.Flags().StringArrayVar(&f.own[i], fmt.Sprintf("set-%c", letter), nil, fmt.Sprintf("option of configuration %c alone, as `KEY=VALUE`; may be repeated", letter))
+		name := fmt.Sprintf("set-%c", letter)
+		usage := fmt.Sprintf("option for configuration %c only, as `KEY=VALUE`; may be repeated", letter)
+		cmd.Flags().StringArrayVar(&f.own[i], name, nil, usage)
+		groupFlags(cmd.Flags(), commonFlags, name)
 	}
 	f.runFlags.bind(cmd, environments)
 	for name, usage := range map[string]string{
-		"mode":    "replication modes to compare, separated by commas, or one mode for all; see assay list modes",
-		"set":     "option of all configurations, as `KEY=VALUE`; may be repeated; see assay list options",
-		"nemesis": "faults for all configurations, separated by commas, or none; all: every fault that is possible in all of them; see assay list faults",
-		"jobs":    "runs at the same time" + jobsDefault,
+		"mode": "replication modes to compare, separated by commas, or one mode for all; see assay list modes",
+		"set":  "option for all configurations, as `KEY=VALUE`; may be repeated; see assay list options",
+		"nemesis": "faults to inject\n" +
+			"FAULT,...: these faults; see assay list faults\n" +
+			"none: no faults\n" +
+			"all: every fault that all configurations support, except hold, drop and elect",
+		"jobs": "number of parallel runs" + jobsDefault,
 	} {
 		cmd.Flags().Lookup(name).Usage = usage
 	}
@@ -89,7 +99,7 @@ func (f *compareFlags) configurations() ([]experiment.Configuration, error) {
 		}
 		flag := "set-" + experiment.Letters[i:i+1]
 		if modes > 0 && i >= modes {
-			return nil, fmt.Errorf("--%s has no configuration, as there are %d modes: leave it out", flag, modes)
+			return nil, fmt.Errorf("--%s matches no configuration, because there are only %d modes", flag, modes)
 		}
 		if i > len(all) {
 			return nil, fmt.Errorf("--%s without --set-%c: give the options of both", flag, experiment.Letters[i-1])
@@ -107,7 +117,7 @@ func (f *compareFlags) configurations() ([]experiment.Configuration, error) {
 	case 0:
 		return nil, errors.New("compare needs at least two configurations: give several modes (--mode A,B), or --set-a and --set-b")
 	case 1:
-		return nil, errors.New("--set-a without --set-b: give the options of both, if only one at its default")
+		return nil, errors.New("--set-a without --set-b: specify both, even if one only repeats a default")
 	}
 	return all, nil
 }

@@ -19,22 +19,21 @@ const (
 )
 
 func (a *app) corpusCommand() *cobra.Command {
-	return group("corpus", "Keep runs as regression tests", "add RUN", a.corpusAddCommand())
+	return group("corpus", "Save runs as regression tests", "add RUN", a.corpusAddCommand())
 }
 
 func (a *app) corpusAddCommand() *cobra.Command {
 	var to, note string
 	cmd := &cobra.Command{
 		Use:   "add RUN",
-		Short: "Keep a run and its verdict as a regression test",
-		Long: fmt.Sprintf(`Copy the history, the plan, the configuration and the verdict of a run into the repository. From
-then on, a Go test that calls assaytest.Corpus judges the run again, and fails when the verdict
-changes.
+		Short: "Save a run and its verdict as a regression test",
+		Long: fmt.Sprintf(`Copy a run's history, plan, configuration and verdict into your repository. A Go test that calls
+assaytest.Corpus then checks the run again, and fails if the verdict changes.
 
-The command refuses a run that is already there, a run whose verdict is not the same each time, and
-a run of more than %d kB: assay shrink makes a smaller run with the same failure.`, corpus.MaxBytes>>10),
+A run is rejected if it is already in the corpus, if its verdict is not deterministic, or if it is
+larger than %d kB. Use assay shrink to get a smaller run with the same failure.`, corpus.MaxBytes>>10),
 		Example: `  assay corpus add runs/NAME
-  assay corpus add runs/NAME --to testdata/corpus --note "issue 12: a promote forgets the last batch"`,
+  assay corpus add runs/NAME --to testdata/corpus --note "issue 12: a promotion loses the last batch"`,
 		Args: exactArgs(1, "one run directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := pathExists(args[0]); err != nil {
@@ -46,7 +45,7 @@ a run of more than %d kB: assay shrink makes a smaller run with the same failure
 			return a.addToCorpus(cmd.Context(), args[0], to, note)
 		},
 	}
-	cmd.Flags().StringVar(&to, "to", "", "directory for the kept runs (default: "+othersCorpus+"; in assay's own repository "+ownCorpus+")")
+	cmd.Flags().StringVar(&to, "to", "", "corpus directory (default: "+othersCorpus+"; in assay's own repository "+ownCorpus+")")
 	cmd.Flags().StringVar(&note, "note", "", "reason to keep the run, in one sentence")
 	return cmd
 }
@@ -62,5 +61,5 @@ func (a *app) addToCorpus(ctx context.Context, path, to, note string) error {
 	if err != nil {
 		return err
 	}
-	return a.printf("kept as %s:\n%s", e.Dir, hanging("  ", e.Expected.String()))
+	return a.printf("saved to %s:\n%s", e.Dir, hanging("  ", e.Expected.String()))
 }

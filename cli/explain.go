@@ -32,13 +32,13 @@ type explained struct {
 func (a *app) explainCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain [ID]",
-		Short: "Say what an anomaly, a cause, a rule or a row of the matrix means",
-		Example: `  assay explain lost-write     a class of anomalies
-  assay explain never-copied   a cause
-  assay explain log-matching   a rule of replication
-  assay explain rule 3         the same rule, by its number
-  assay explain VMS-04         a row of the matrix, as --json names it
-  assay explain                all ids`,
+		Short: "Explain an anomaly class, cause, replication rule or matrix row",
+		Example: `  assay explain lost-write     an anomaly class
+  assay explain never-copied   a cause of an anomaly
+  assay explain log-matching   a replication rule
+  assay explain rule 3         a replication rule, by number
+  assay explain VMS-04         a verification matrix row
+  assay explain                list all IDs`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			all, err := terms()
 			if err != nil {
@@ -56,11 +56,11 @@ func (a *app) explainCommand() *cobra.Command {
 func terms() ([]explained, error) {
 	var table struct{ Classes map[string]string }
 	if err := yaml.Unmarshal([]byte(explainYAML), &table); err != nil {
-		return nil, fmt.Errorf("the table of explain: %w", err)
+		return nil, fmt.Errorf("parsing explain.yaml: %w", err)
 	}
 	var all []explained
 	for _, class := range slices.Sorted(maps.Keys(table.Classes)) {
-		all = append(all, explained{id: class, kind: "a class of anomalies", text: table.Classes[class]})
+		all = append(all, explained{id: class, kind: "an anomaly class", text: table.Classes[class]})
 	}
 	for _, m := range cause.Meanings() {
 		all = append(all, explained{id: m.Name, kind: "a cause", text: m.Text})
@@ -72,9 +72,9 @@ func terms() ([]explained, error) {
 	rows, err := matrix.Rows(experiment.EnvSim)
 	for i := range rows {
 		r := &rows[i]
-		one := explained{id: r.ID, kind: "a row of the matrix", text: r.What, more: []string{matrix.Notes(r.ID)}}
+		one := explained{id: r.ID, kind: "a matrix row", text: r.What, more: []string{matrix.Notes(r.ID)}}
 		if r.Todo == "" {
-			one.more, one.command = append(one.more, "Its runs must show: "+r.Expected()), "matrix --rows "+r.ID
+			one.more, one.command = append(one.more, "Expected result: "+r.Expected()), "matrix --rows "+r.ID
 		}
 		all = append(all, one)
 	}
@@ -82,7 +82,7 @@ func terms() ([]explained, error) {
 }
 
 func explainRule(d *invariants.Definition) explained {
-	e := explained{id: d.Name, alias: fmt.Sprint("rule-", d.Number), kind: "a rule of replication", text: d.Description()}
+	e := explained{id: d.Name, alias: fmt.Sprint("rule-", d.Number), kind: "a replication rule", text: d.Description()}
 	how := "assay checks it against the nodes' event logs. A violation is an anomaly of the invariant class, " +
 		"even if no client lost anything."
 	if d.Timed {
@@ -140,7 +140,7 @@ func (a *app) explainTerm(all []explained, word string) error {
 		text += hanging("  - ", item)
 	}
 	if e.command != "" {
-		text += fmt.Sprintf("\nto see it: %s %s\n", a.program(), e.command)
+		text += fmt.Sprintf("\nrun it: %s %s\n", a.program(), e.command)
 	}
 	return a.printf("%s", text)
 }

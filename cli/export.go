@@ -27,12 +27,11 @@ func (a *app) exportCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "export RUN|FILE",
-		Short: "Write the history of a run for other tools",
-		Long: `Write the sends and reads of a run on standard output.
+		Short: "Export a run's history for other tools",
+		Long: `Write a run's sends and reads to standard output. Replica scans are not exported.
 
-edn is the history of jepsen.tests.kafka. csv has a row for each message that was sent, and for each
-that a final read returned. Polls under load jump back and forth, so in a table they would look like
-duplicates and losses. --polls adds them, without a group. Neither format has the scans of replicas.`,
+The CSV format omits polls under load by default: they seek back and forth, so they would look like
+duplicates and losses. --polls includes them, without a consumer group.`,
 		Example: `  assay export runs/NAME > history.edn
   assay export runs/NAME --format csv > messages.csv`,
 		Args: exactArgs(1, "one run directory or history file"),
@@ -57,13 +56,15 @@ duplicates and losses. --polls adds them, without a group. Neither format has th
 			}
 			run = run.Retained()
 			if slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return p.Start > 0 || p.Over.Is() }) {
-				fmt.Fprintln(a.stderr, "note: what retention or a topic's deletion removed is left out, not lost")
+				fmt.Fprintln(a.stderr, "note: messages removed by retention or topic deletion are omitted, not lost")
 			}
 			return writeCSV(a.stdout, run, startOf(args[0]), polls)
 		},
 	}
-	cmd.Flags().StringVar(&format, "format", "edn", "edn or csv")
-	cmd.Flags().BoolVar(&polls, "polls", false, "csv: also write what the polls under load returned")
+	cmd.Flags().StringVar(&format, "format", "edn", "output format\n"+
+		"edn: a jepsen.tests.kafka history\n"+
+		"csv: one row per message sent, and one per message returned by a final read")
+	cmd.Flags().BoolVar(&polls, "polls", false, "with --format csv: include messages returned by polls under load")
 	return cmd
 }
 

@@ -19,10 +19,12 @@ const (
 
 // bindRemote adds the flags of a cluster that runs already.
 func bindRemote(fl *pflag.FlagSet, r *experiment.Remote) {
-	fl.StringSliceVar(&r.Bootstrap, "bootstrap", nil, fmt.Sprintf("use a cluster that runs already, at `HOST:PORT`; several separated by commas; other defaults are then --rate %d --clients %d --interval %v", remoteRate, remoteClients, remoteInterval))
+	fl.StringSliceVar(&r.Bootstrap, "bootstrap", nil, fmt.Sprintf("test the existing cluster at these comma-separated "+
+		"`HOST:PORT` addresses; changes the defaults to --rate %d --clients %d --interval %v", remoteRate, remoteClients, remoteInterval))
 	fl.StringVar(&r.ClientConfig, "client-config", "", "with --bootstrap: `FILE` with TLS settings and credentials, such as client.properties")
-	fl.StringVar(&r.Topic, "topic", "", "with --bootstrap: add messages to the existing topic `NAME`, instead of creating one")
-	fl.StringVar(&r.Operator, "operator", "", "with --bootstrap: `PROGRAM` that carries out faults; it is called as PROGRAM kill n2, PROGRAM start n2, ...")
+	fl.StringVar(&r.Topic, "topic", "", "with --bootstrap: produce to the existing topic `NAME` instead of creating one")
+	fl.StringVar(&r.Operator, "operator", "", "with --bootstrap: `PROGRAM` that injects faults, called as PROGRAM kill n2, "+
+		"PROGRAM start n2, ...")
 }
 
 // remote sets the defaults that follow from --bootstrap.
@@ -54,11 +56,11 @@ func (f *runFlags) checkRemote(given func(flag string) bool) error {
 		empty bool
 	}{{"bootstrap", len(r.Bootstrap) == 0}, {"client-config", r.ClientConfig == ""}, {"topic", r.Topic == ""}, {"operator", r.Operator == ""}} {
 		if given(flag.name) && flag.empty {
-			return fmt.Errorf("--%s is empty: give a value, or leave the flag out", flag.name)
+			return fmt.Errorf("--%s is empty: specify a value, or omit the flag", flag.name)
 		}
 	}
 	if given("bootstrap") && f.jobs > 1 {
-		return errors.New("--bootstrap and --jobs: runs in one cluster would disturb each other, so leave --jobs out")
+		return errors.New("--bootstrap and --jobs cannot be combined: parallel runs in one cluster would interfere")
 	}
 	return nil
 }
@@ -66,9 +68,9 @@ func (f *runFlags) checkRemote(given func(flag string) bool) error {
 // onInterrupt says what the first signal does to a run.
 func (f *runFlags) onInterrupt() string {
 	if f.spec.Env == experiment.EnvExternal {
-		return "ending the load; healing, the final reads and the verdict follow"
+		return "stopping the load; healing, the final reads and the verdict follow"
 	}
-	return "healing and stopping; the operations so far will be judged"
+	return "healing and stopping; the operations so far will be checked"
 }
 
 // seen shows a change in a cluster that runs already.

@@ -33,13 +33,13 @@ func (a *app) findingsCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "findings",
-		Short: "List bugs of real systems that assay shows, and run them again",
-		Long: `List bugs and risky settings of real systems. Each finding is an experiment that fails on a bad
-side, and does not on a mended one.`,
+		Short: "List and reproduce known bugs in real systems",
+		Long: `List known bugs and unsafe settings of real systems. Each finding is an experiment with two sides:
+a bad version or configuration that fails, and a fixed one that passes.`,
 		Example: `  assay findings
   assay findings show nats-6888
   assay findings run nats-6888`,
-		Args: exactArgs(0, "the command show or run, or nothing"),
+		Args: exactArgs(0, "the subcommand show or run, or no arguments"),
 		RunE: func(*cobra.Command, []string) error {
 			all, err := findings.All()
 			if err != nil {
@@ -65,16 +65,16 @@ func (a *app) findingsList(all []findings.Finding) string {
 			heading = ""
 			fmt.Fprintf(&b, "  %s\n", f.Name)
 			if f.Tried == "" {
-				b.WriteString(indented(6, fmt.Sprintf("%s (%s; not with %s)", f.Title, &f.Bad, &f.Fixed)))
+				b.WriteString(indented(6, fmt.Sprintf("%s (%s; fixed with %s)", f.Title, &f.Bad, &f.Fixed)))
 			} else {
 				b.WriteString(indented(6, f.Title))
 			}
 		}
 	}
 	part("Bugs\n", func(f *findings.Finding) bool { return f.Tried == "" && f.Kind == findings.KindBug })
-	part("\nSettings that lose\n", func(f *findings.Finding) bool { return f.Tried == "" && f.Kind == findings.KindSetting })
-	part("\nTried, and not reproduced\n", func(f *findings.Finding) bool { return f.Tried != "" })
-	fmt.Fprintf(&b, "\nRead one: %[1]s findings show NAME\nRun one:  %[1]s findings run NAME\n", a.program())
+	part("\nUnsafe settings\n", func(f *findings.Finding) bool { return f.Tried == "" && f.Kind == findings.KindSetting })
+	part("\nNot reproduced\n", func(f *findings.Finding) bool { return f.Tried != "" })
+	fmt.Fprintf(&b, "\nDetails:   %[1]s findings show NAME\nReproduce: %[1]s findings run NAME\n", a.program())
 	return b.String()
 }
 
@@ -99,7 +99,7 @@ func labelled(label, text string) string {
 func (a *app) findingsShowCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "show NAME",
-		Short:   "Explain a finding; one that is new comes with a report for its maintainers",
+		Short:   "Describe a finding, with a bug report if it is new",
 		Example: "  assay findings show nats-6888",
 		Args:    exactArgs(1, "the name of a finding"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -119,13 +119,13 @@ func findingText(f *findings.Finding) string {
 			text += " (" + s.Label + ")"
 		}
 		if shown, runs, ok := strings.Cut(s.Seen, "/"); ok {
-			text += fmt.Sprintf(": shown in %s of %s runs", shown, runs)
+			text += fmt.Sprintf(": reproduced in %s of %s runs", shown, runs)
 		}
 		return text
 	}
 	text := indented(0, f.Name+": "+f.Title) + labelled("kind", f.Kind) + labelled("source", cmp.Or(f.Source, "found with assay")) +
 		labelled("bad", side(&f.Bad)) + labelled("fixed", side(&f.Fixed)) + labelled("flags", f.Run) +
-		labelled("shows", f.Classes()) + labelled("why", f.Why) + labelled("taught", f.Taught) + labelled("tried", f.Tried)
+		labelled("shows", f.Classes()) + labelled("why", f.Why) + labelled("lesson", f.Taught) + labelled("tried", f.Tried)
 	if f.Page != "" {
 		text += "\n" + f.Page
 	}
@@ -142,14 +142,18 @@ func (a *app) findingsRunCommand() *cobra.Command {
 	var f findingsFlags
 	cmd := &cobra.Command{
 		Use:   "run NAME...",
-		Short: "Run both sides of findings",
-		Long: `Run the bad and the fixed side of each finding. NAME may be a pattern, or a .yaml file of your own.
-The systems are fetched once. Runs that show something are kept.
+		Short: "Run the bad and fixed sides of findings",
+		Long: `Run the bad and fixed sides of each finding. NAME may be a glob pattern or your own .yaml file.
+Each system is downloaded once. Runs with anomalies are saved.
 
-A finding is as stated if its bad side shows it in at least 8 of 10 runs, and its fixed side in none.
-A run that proves nothing is replaced. A bad side gets three runs to show anything at all.
+A finding is confirmed (AS STATED) if it reproduces in at least 8 of 10 runs on the bad side, and never
+on the fixed side. Inconclusive runs are replaced. The bad side gets at least three attempts to fail.
 
-Exit codes: 0 all are as stated; 1 error; 2 too few runs proved anything; 3 one is not as stated.`,
+Exit codes:
+  0  all findings are confirmed
+  1  error
+  2  too few runs were conclusive
+  3  a finding is not confirmed`,
 		Example: `  assay findings run nats-6888
   assay findings run 'etcd-*' --side bad --seeds 3
   assay findings run --all --seeds 1 --json`,
@@ -164,11 +168,13 @@ Exit codes: 0 all are as stated; 1 error; 2 too few runs proved anything; 3 one 
 	fl := cmd.Flags()
 	fl.SortFlags = false
 	fl.BoolVar(&f.all, "all", false, "run every finding that was reproduced")
-	fl.StringVar(&f.Side, "side", "", "run only one side: bad or fixed")
-	fl.IntVar(&f.Seeds, "seeds", 10, "runs of each side")
-	fl.Uint64Var(&f.Seed, "seed", 0, "first seed (default: a random one, printed first)")
-	fl.IntVar(&f.Jobs, "jobs", 1, "runs at the same time")
-	fl.StringVar(&f.Store, "store", a.catalog.Default().Store, "directory for runs")
+	fl.StringVar(&f.Side, "side", "", "run only one side\n"+
+		"bad: the version or configuration that fails\n"+
+		"fixed: the version or configuration that passes")
+	fl.IntVar(&f.Seeds, "seeds", 10, "number of runs per side")
+	fl.Uint64Var(&f.Seed, "seed", 0, "first seed (default: random, printed first)")
+	fl.IntVar(&f.Jobs, "jobs", 1, "number of parallel runs")
+	fl.StringVar(&f.Store, "store", a.catalog.Default().Store, "directory for saved runs")
 	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	fl.BoolVar(&f.progress, "progress", false, "show progress on standard error even if it is not a terminal")
 	return cmd
@@ -177,7 +183,7 @@ Exit codes: 0 all are as stated; 1 error; 2 too few runs proved anything; 3 one 
 func (f *findingsFlags) finish(cmd *cobra.Command, args []string) (picked []findings.Finding, err error) {
 	switch {
 	case f.all == (len(args) > 0):
-		return nil, fmt.Errorf("name findings, such as nats-6888, or else give --all (see %s)", cmd.Parent().CommandPath())
+		return nil, fmt.Errorf("specify findings, such as nats-6888, or use --all (see %s)", cmd.Parent().CommandPath())
 	case !slices.Contains([]string{"", findings.SideBad, findings.SideFixed}, f.Side):
 		return nil, fmt.Errorf("unknown side %q (want bad or fixed)", f.Side)
 	case f.Seeds < 1 || f.Seeds > mostFindingSeeds:
@@ -197,7 +203,7 @@ func completeSeries(cmd *cobra.Command, o *findings.Options) (err error) {
 	case o.Jobs < 1:
 		return fmt.Errorf("--jobs %d (want at least 1)", o.Jobs)
 	case o.Store == "":
-		return errors.New("--store is empty: give a directory, such as runs")
+		return errors.New("--store is empty: specify a directory, such as runs")
 	case !cmd.Flags().Changed("seed"):
 		if o.Seed, err = experiment.DrawSeed(); err != nil {
 			return err
@@ -266,7 +272,7 @@ func (a *app) runFindings(ctx context.Context, f *findingsFlags, picked []findin
 // measuredText tells what the runs of a finding showed. The rates come last.
 func (a *app) measuredText(f *findings.Finding, r *findings.Result) string {
 	text := indented(0, f.Name+": "+f.Title) + labelled("source", f.Source)
-	label := "one run"
+	label := "example"
 	for _, line := range r.Story {
 		text, label = text+labelled(label, line), ""
 	}
@@ -281,7 +287,7 @@ func (a *app) measuredText(f *findings.Finding, r *findings.Result) string {
 	}
 	for _, s := range []*fixed.Side{r.Bad, r.Fixed} {
 		if s != nil && s.Silent > 0 && r.Exit != judge.ExitUnknown {
-			text += labelled("note", fmt.Sprintf("%d more runs of %s proved nothing, such as %s", s.Silent, s.Ref, s.SilentWhy))
+			text += labelled("note", fmt.Sprintf("%d more runs of %s were inconclusive, such as %s", s.Silent, s.Ref, s.SilentWhy))
 		}
 	}
 	verdict := map[int]string{judge.ExitValid: "AS STATED", judge.ExitInvalid: "NOT AS STATED: ", judge.ExitUnknown: "UNKNOWN: ", judge.ExitError: "ERROR: "}

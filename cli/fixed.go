@@ -27,14 +27,14 @@ type fixedFlags struct {
 func (f *fixedFlags) bind(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.SortFlags = false
-	fl.StringVar(&f.Bad, "bad", "", "program that fails: a git revision, which is built, or an executable file")
-	fl.StringVar(&f.Good, "good", "", "program that is said to be fixed: a git revision or an executable file")
-	fl.Float64Var(&f.Confidence, "confidence", 0.99, "confidence that the answer \"fixed\" needs, below 1")
-	fl.StringSliceVar(&f.classes, "class", nil, "classes of anomalies that count as the failure (default: all that a contract excludes)")
-	fl.BoolVar(&f.Failure.Permitted, "permitted", false, "with --class: count anomalies that the contract permits, too")
-	fl.Uint64Var(&f.Seed, "seed", 0, "first seed (default: a random one, printed first)")
-	fl.IntVar(&f.Jobs, "jobs", 1, "runs at the same time")
-	fl.IntVar(&f.MaxRuns, "max-runs", 1000, "limit of runs, of both programs together")
+	fl.StringVar(&f.Bad, "bad", "", "failing program: a git revision to build, or an executable")
+	fl.StringVar(&f.Good, "good", "", "program with the fix: a git revision to build, or an executable")
+	fl.Float64Var(&f.Confidence, "confidence", 0.99, "confidence required to report \"fixed\", below 1")
+	fl.StringSliceVar(&f.classes, "class", nil, "anomaly classes that count as the failure (default: all violations)")
+	fl.BoolVar(&f.Failure.Permitted, "permitted", false, "with --class: also count allowed anomalies")
+	fl.Uint64Var(&f.Seed, "seed", 0, "first seed (default: random, printed first)")
+	fl.IntVar(&f.Jobs, "jobs", 1, "number of parallel runs")
+	fl.IntVar(&f.MaxRuns, "max-runs", 1000, "maximum total number of runs")
 	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	fl.BoolVar(&f.progress, "progress", false, "show progress on standard error even if it is not a terminal")
 }
@@ -42,22 +42,25 @@ func (f *fixedFlags) bind(cmd *cobra.Command) {
 func (a *app) fixedCommand() *cobra.Command {
 	var f fixedFlags
 	cmd := &cobra.Command{
-		Use:   "fixed --bad REF --good REF [flags] -- FLAGS OF RUN",
-		Short: "Tell whether a failure that shows only in some runs is fixed",
-		Long: `Measure how often the bad program fails. Then run the good program as often as it takes to call the
-failure fixed with the given confidence. One failure of the good program means "not fixed".
+		Use:   "fixed --bad REF --good REF [flags] -- RUN_FLAGS",
+		Short: "Verify that an intermittent failure is fixed",
+		Long: `Measure how often the bad build fails. Then run the good build enough times to conclude, with the
+given confidence, that the failure is fixed. One failure of the good build means "not fixed".
 
-The flags after -- are those of the experiment, as for assay run. Git revisions are checked out and
-built in a temporary directory. Failing runs are kept.
+The flags after -- are passed to assay run. Git revisions are checked out and built in a temporary
+directory. Failing runs are saved.
 
-Exit codes: 0 fixed; 1 error; 2 unknown, for example because the bad program never failed; 3 not
-fixed.`,
+Exit codes:
+  0  fixed
+  1  error
+  2  inconclusive, for example because the bad build never failed
+  3  not fixed`,
 		Example: `  assay fixed --bad HEAD~1 --good HEAD --jobs 2 -- --nemesis kill,partition --set replication=sync
   assay fixed --bad v1.2.0 --good main --confidence 0.95 --class lost-write -- --mode isr --nemesis swarm
   assay fixed --bad /tmp/old/assay --good /tmp/new/assay --json -- --nemesis power:leader --time 20s`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() > 0 || cmd.ArgsLenAtDash() < 0 && len(args) > 0 {
-				return fmt.Errorf("%s takes flags only: got %q; put the flags of the experiment after -- (see %s --help)", cmd.CommandPath(), args, cmd.CommandPath())
+				return fmt.Errorf("%s takes flags only: got %q; put the run flags after -- (see %s --help)", cmd.CommandPath(), args, cmd.CommandPath())
 			}
 			return nil
 		},
@@ -129,7 +132,7 @@ func (a *app) fixed(ctx context.Context, f *fixedFlags) error {
 	return a.answer(f.json, res, res.Exit, func() error { return a.printFixed(res) })
 }
 
-// printFixed prints the answer, after what was said on the way to it.
+// printFixed prints the good build's first failure, if any, and then the verdict.
 func (a *app) printFixed(r *fixed.Result) error {
 	sure := ""
 	if r.Exit == judge.ExitValid {
@@ -138,7 +141,7 @@ func (a *app) printFixed(r *fixed.Result) error {
 	text := fmt.Sprintf("%s%s: %s\n", r.Verdict, sure, r.Why)
 	if len(r.Good.Failures) > 0 {
 		first := &r.Good.Failures[0]
-		text += fmt.Sprintf("  run:   %s\n  again: %s\n", first.Run, first.Reproduce)
+		text = fmt.Sprintf("saved to:  %s\nreproduce: %s\n%s", first.Run, first.Reproduce, text)
 	}
 	return a.say("%s", text)
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -100,20 +101,42 @@ func help(cmd *cobra.Command, _ []string) {
 	if cmd.Example != "" {
 		b.WriteString("\nExamples:\n" + examples(cmd.Example))
 	}
+	b.WriteString(commandsHelp(cmd) + flagsHelp("Flags", cmd.LocalFlags()) + flagsHelp("Global flags", cmd.InheritedFlags()))
 	if cmd.HasAvailableSubCommands() {
-		b.WriteString("\nAvailable Commands:\n")
-	}
-	for _, c := range cmd.Commands() {
-		if c.IsAvailableCommand() || c.Name() == "help" {
-			b.WriteString(hanging(fmt.Sprintf("  %-*s ", c.NamePadding(), c.Name()), c.Short))
-		}
-	}
-	b.WriteString("\nFlags:\n" + cmd.LocalFlags().FlagUsagesWrapped(report.Width))
-	if cmd.HasAvailableInheritedFlags() {
-		b.WriteString("\nGlobal Flags:\n" + cmd.InheritedFlags().FlagUsagesWrapped(report.Width))
-	}
-	if cmd.HasAvailableSubCommands() {
-		fmt.Fprintf(&b, "\n%s [command] --help says more about a command.\n", cmd.CommandPath())
+		fmt.Fprintf(&b, "\nRun %s [command] --help for details.\n", cmd.CommandPath())
 	}
 	fmt.Fprint(cmd.OutOrStdout(), b.String())
+}
+
+const positionAnnotation = "position"
+
+// addCommands adds subcommands that help lists under a heading, in the given order.
+func addCommands(parent *cobra.Command, heading string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: heading, Title: heading})
+	for i, c := range commands {
+		c.GroupID, c.Annotations = heading, map[string]string{positionAnnotation: fmt.Sprintf("%03d", i)}
+	}
+	parent.AddCommand(commands...)
+}
+
+// commandsHelp lists the subcommands by group. Ungrouped commands come last.
+func commandsHelp(cmd *cobra.Command) string {
+	commands := slices.SortedStableFunc(slices.Values(cmd.Commands()), func(a, b *cobra.Command) int {
+		return strings.Compare(a.Annotations[positionAnnotation], b.Annotations[positionAnnotation])
+	})
+	lines := map[string]string{}
+	for _, c := range commands {
+		if c.IsAvailableCommand() || c.Name() == "help" {
+			lines[c.GroupID] += hanging(fmt.Sprintf("  %-*s ", c.NamePadding(), c.Name()), c.Short)
+		}
+	}
+	text, ungrouped := "", "Commands"
+	for _, g := range cmd.Groups() {
+		text += "\n" + g.Title + ":\n" + lines[g.ID]
+		ungrouped = "Other commands"
+	}
+	if lines[""] != "" {
+		text += "\n" + ungrouped + ":\n" + lines[""]
+	}
+	return text
 }

@@ -68,9 +68,9 @@ func wayOf(name string, among []string) string {
 		return ""
 	}
 	return map[string]string{
-		"kafka":    "Kafka's way is `isr`, and Kafka itself is --target kafka",
-		"rocketmq": "RocketMQ's way is `master-slave` or `dledger`, and RocketMQ itself is --target rocketmq",
-		"raft":     "Raft's way is `dledger`",
+		"kafka":    "use --mode isr for Kafka-style replication, or --target kafka for Kafka itself",
+		"rocketmq": "use --mode master-slave or dledger for RocketMQ-style replication, or --target rocketmq for RocketMQ itself",
+		"raft":     "use --mode dledger for Raft",
 	}[strings.ToLower(name)]
 }
 

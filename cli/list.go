@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -33,13 +34,13 @@ func (a *app) listCommand() *cobra.Command {
 		Use:       "list [modes|faults|workloads|options|plans|scenarios|targets|environments]",
 		Short:     "List modes, faults, workloads, options, plans, scenarios, targets or environments",
 		ValidArgs: listNames[:],
-		Example: `  assay list                       the names that a first run needs
-  assay list faults --all          all faults, with their roles and shapes
-  assay list faults --env docker   the faults that are possible in containers
-  assay list options --mode isr    the keys of --set in one mode
-  assay list targets               the systems, and whether they are here
-  assay list plans                 scripted faults, and how to run them
-  assay list scenarios --all       the scenarios of swarm, with their steps`,
+		Example: `  assay list                       an overview of the common names
+  assay list faults --all          all faults, with their roles and variants
+  assay list faults --env docker   the faults supported in containers
+  assay list options --mode isr    the --set options of one mode
+  assay list targets               the systems, and whether they are installed
+  assay list plans                 fault schedules, and how to run them
+  assay list scenarios --all       the swarm scenarios, with their steps`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 || len(args) == 1 && !slices.Contains(listNames[:], args[0]) {
 				err := fmt.Errorf("list needs one of %s (see assay list --help)", harness.OneOf(listNames[:]))
@@ -58,10 +59,10 @@ func (a *app) listCommand() *cobra.Command {
 			return a.printf("--all shows %d more.\n", f.hidden)
 		},
 	}
-	cmd.Flags().BoolVar(&f.all, "all", false, "also list what a newcomer does not need")
+	cmd.Flags().BoolVar(&f.all, "all", false, "include advanced entries")
 	cmd.Flags().StringVar(&f.env, "env", "", "list only the faults and options of this environment")
 	cmd.Flags().StringVar(&f.target, "target", "", "list the modes, options, faults or workloads of this target")
-	cmd.Flags().StringVar(&f.mode, "mode", "", "list only the options of this mode and those of the workloads")
+	cmd.Flags().StringVar(&f.mode, "mode", "", "list only this mode's options and the workload options")
 	return cmd
 }
 
@@ -134,7 +135,7 @@ func (a *app) list(ctx context.Context, what string, f *listFlags) error {
 			others = append(others, t.Name)
 		}
 	}
-	return a.printf("\n%s", hanging("", fmt.Sprintf("For the %s of others, add --target %s.", what, harness.OneOf(others))))
+	return a.printf("\n%s", hanging("", fmt.Sprintf("For the %s of other targets, add --target %s.", what, harness.OneOf(others))))
 }
 
 func (a *app) listEntries(all []experiment.Entry) error {
@@ -166,11 +167,11 @@ func whereIs(at target.Location, err error) string {
 	case err != nil:
 		return oneLine(err)
 	case at.Path != "":
-		return fmt.Sprintf("%s is here: %s", at.Version, at.From)
+		return fmt.Sprintf("%s is installed: %s", at.Version, at.From)
 	case at.Bytes == 0:
-		return fmt.Sprintf("%s would be fetched from %s", at.Version, at.From)
+		return fmt.Sprintf("%s will be downloaded from %s", at.Version, at.From)
 	}
-	return fmt.Sprintf("%s would be fetched from %s, about %d MB", at.Version, at.From, max(1, at.Bytes>>20))
+	return fmt.Sprintf("%s will be downloaded from %s, about %d MB", at.Version, at.From, max(1, at.Bytes>>20))
 }
 
 // explain prints a text below what it explains.
@@ -198,14 +199,30 @@ func listedOptions(c experiment.Catalog, f *listFlags) (all []harness.Option) {
 	return all
 }
 
+// describedValue matches the start of a "VALUE: meaning" clause in an option's description.
+var describedValue = regexp.MustCompile(`[;.] ([\w.-]+: )`)
+
+// optionText describes an option, with each value that it explains on its own line.
+func optionText(o *harness.Option) string {
+	text := o.Name + "=" + o.Default + "\n"
+	for line := range strings.Lines(describedValue.ReplaceAllString(o.Doc, "\n$1")) {
+		indent := "    "
+		if word, _, _ := strings.Cut(line, " "); strings.HasSuffix(word, ":") {
+			indent += "- "
+		}
+		text += hanging(indent, line)
+	}
+	return text + hanging("    ", fmt.Sprintf("(%s; %s)", o.What(), strings.Join(o.Modes, ", ")))
+}
+
 func (a *app) listOptions(c experiment.Catalog, f *listFlags) {
 	for _, o := range listedOptions(c, f) {
-		fmt.Fprintf(a.stdout, "%s=%s\n", o.Name, o.Default)
-		a.explain(fmt.Sprintf("%s (%s; %s)", o.Doc, o.What(), strings.Join(o.Modes, ", ")))
+		fmt.Fprint(a.stdout, optionText(&o))
 	}
-	fmt.Fprintln(a.stdout, "\nEach has its default. In brackets: what it may be, and the modes that have it.")
+	fmt.Fprintln(a.stdout, "\nOptions are shown with their defaults. "+
+		"Parentheses give the allowed values and\nwhere the option applies.")
 	if c.Targets[0].Passes != nil {
-		fmt.Fprintf(a.stdout, "Other settings of %s can be given by their own names.\n", c.Targets[0].Name)
+		fmt.Fprintf(a.stdout, "Other %s settings can be set by their native names.\n", c.Targets[0].Name)
 	}
 }
 
@@ -282,10 +299,10 @@ func (a *app) listFaults(c experiment.Catalog, flags *listFlags) error {
 			a.explain(strings.Join(more, " "))
 		}
 	}
-	how := "A fault is written name[:role][/shape], as in kill, wipe:leader or partition:leader/alone. " +
-		"Without a role or a shape, the first one of the list counts (promote: the node with the longest log)."
+	how := "A fault is written name[:role][/variant], as in kill, wipe:leader or partition:leader/alone. " +
+		"The default role and variant are the first ones listed (for promote, the node with the longest log)."
 	if flags.all {
-		how += " As name@moment, such as kill@led, it strikes the next node that reaches the moment; this is possible in simulations only."
+		how += " In simulations, name@trigger, such as kill@led, injects the fault into the next node that reaches the trigger."
 	}
 	return a.printf("\n%s", hanging("", how))
 }

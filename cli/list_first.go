@@ -77,7 +77,7 @@ func (a *app) overview(c experiment.Catalog, f *listFlags) error {
 	} {
 		text += fmt.Sprintf("%s, for --%s\n%s", l.list, l.flag, hanging("  ", strings.Join(l.names, ", ")))
 	}
-	return cmp.Or(err, a.printf("%s\n%s list faults describes the faults, and so on.\n", text, a.program()))
+	return cmp.Or(err, a.printf("%s\nFor descriptions, name a list, as in: %s list faults\n", text, a.program()))
 }
 
 func isOurFault(name string) bool {

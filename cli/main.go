@@ -1,8 +1,7 @@
-// Package cli is the command line of assay. A program with its own targets, workloads, faults or
-// environments passes its catalog to Main, and has the same commands.
+// Package cli implements the assay command line. A program with custom targets, workloads, faults
+// or environments gets the same commands by passing its catalog to Main.
 //
-// The package parses flags and prints results. It runs and judges nothing itself: package
-// experiment does.
+// The package only parses flags and prints results. Package experiment runs and checks experiments.
 //
 // The same binary also runs as the process of a simulation, as a node of the reference broker, and
 // as the agent inside a node's container. So main must call Main first, and must not read the
@@ -35,8 +34,8 @@ import (
 // version comes from the build information of the binary.
 var version = ""
 
-// Main runs the command line of this process with the parts of a catalog, and ends the process.
-// Call it first in main.
+// Main runs the command line with the components of the given catalog, then exits the process. Call
+// it first in main.
 func Main(catalog experiment.Catalog) {
 	sim.ChildMain(catalog.SimHandlers()) // a simulation runs in a child process of this program
 	a := &app{
@@ -172,22 +171,22 @@ func oneLine(err error) string {
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   a.program(),
-		Short: "Test whether a replicated message broker keeps what it acknowledged",
-		Long: `assay starts a replicated message broker, sends and reads messages, injects faults, and records
-every operation. Then it says which acknowledged messages were lost, duplicated or out of order.
+		Short: "Test whether a replicated message broker loses acknowledged messages",
+		Long: `assay starts a replicated message broker, produces and consumes messages, injects faults, and records
+every operation. It then reports which acknowledged messages were lost, duplicated or reordered.
 
 Exit codes:
-  0  valid: no anomaly
-  1  error: wrong usage, or the harness failed
-  2  unknown: the run proves nothing
-  3  invalid: an anomaly that the contract of the configuration excludes
-  4  permitted: only anomalies that the configuration never promised to prevent`,
-		Example: `  assay run                             three nodes, a minute of load, no faults
-  assay run --nemesis kill,power        the same with faults
-  assay run --env docker                in containers
-  assay check --sent FILE --read FILE   your producer's and consumer's logs
-  assay show runs/NAME --message 4711   what happened to one message
-  assay list                            systems, modes, faults and options`,
+  0  valid: no anomalies
+  1  error: incorrect usage, or the harness failed
+  2  unknown: the run is inconclusive
+  3  invalid: an anomaly violates the configuration's guarantees
+  4  permitted: all anomalies are allowed by the configuration`,
+		Example: `  assay run                             test three nodes for a minute, no faults
+  assay run --nemesis kill,power        inject crashes and power losses
+  assay run --env docker                run the nodes in containers
+  assay check --sent FILE --read FILE   check your producer and consumer logs
+  assay show runs/NAME --message 4711   trace one message
+  assay list                            list targets, modes, faults and options`,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
@@ -201,8 +200,13 @@ Exit codes:
 	root.SetIn(a.stdin)
 	root.SetFlagErrorFunc(flagError)
 	root.SetHelpFunc(help)
-	root.AddCommand(a.runCommand(), a.matrixCommand(), a.withAudit(a.contractCommand()), a.compareCommand(), a.fixedCommand(), a.findingsCommand(), a.bisectCommand(), a.replayCommand(), a.shrinkCommand(), a.checkCommand(), a.showCommand(), a.serveCommand(), a.exportCommand(), a.corpusCommand(), a.clusterCommand(), a.nodeCommand(), a.adminCommand(), a.listCommand(), a.explainCommand(),
-		a.cleanCommand(), a.benchCommand(), a.versionCommand(), a.agentCommand())
+	addCommands(root, "Common commands", a.runCommand(), a.checkCommand(), a.showCommand(), a.explainCommand(), a.listCommand())
+	addCommands(root, "Evaluate configurations", a.withAudit(a.contractCommand()), a.compareCommand(), a.matrixCommand())
+	addCommands(root, "Investigate failures",
+		a.replayCommand(), a.shrinkCommand(), a.fixedCommand(), a.bisectCommand(), a.findingsCommand())
+	addCommands(root, "Manage saved runs", a.serveCommand(), a.exportCommand(), a.corpusCommand(), a.cleanCommand())
+	addCommands(root, "Use the reference broker", a.clusterCommand(), a.nodeCommand(), a.adminCommand(), a.benchCommand())
+	root.AddCommand(a.versionCommand(), a.agentCommand())
 	a.rename(root)
 	return root
 }
@@ -270,7 +274,7 @@ func group(use, short, example string, commands ...*cobra.Command) *cobra.Comman
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return fmt.Errorf("%s needs a command, such as assay %[1]s %s (see assay %[1]s --help)", use, example)
+			return fmt.Errorf("%s needs a subcommand, such as assay %[1]s %s (see assay %[1]s --help)", use, example)
 		},
 	}
 	cmd.AddCommand(commands...)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +18,6 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/matrix"
 	"github.com/assay-project/assay/experiment/series"
-	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/report"
 )
@@ -42,23 +42,26 @@ func (a *app) matrixCommand() *cobra.Command {
 	f := matrixFlags{env: experiment.EnvSim, seed: 1, seeds: 1, jobs: runtime.NumCPU(), shard: "1/1", store: a.catalog.Default().Store}
 	cmd := &cobra.Command{
 		Use:   "matrix",
-		Short: "Check what each configuration promises, and what it loses",
-		Long: `Run the verification matrix. Each row is a claim about one configuration under one fault. Where the
-configuration does not promise to prevent an anomaly, the row must show it: it tries seeds until one
-does. In all other rows, the configuration must keep its promise.
+		Short: "Verify each configuration's guarantees and expected data loss",
+		Long: `Run the verification matrix. Each row is a claim about one configuration under one fault. If the
+configuration allows an anomaly, the row tries seeds until the anomaly occurs. In all other rows,
+the configuration's guarantees must hold.
 
-With --target, measure another table instead: what each level of acknowledgement loses under each
-fault, and how long service stops. Kafka and RocketMQ run in linux, the reference broker in --env.
-A row fails if a real system and the reference broker differ, and no stated limit says why.
+With --target, measure data loss and outages for each acknowledgement level under each fault instead.
+Kafka and RocketMQ run in the linux environment, and the reference broker in --env. A row fails if a
+real system differs from the reference broker and no documented limitation explains the difference.
 
-Exit codes: 0 every row that can run here passed; 1 the harness failed; 2 a row is unknown; 3 a row
-failed.`,
+Exit codes:
+  0  every row that can run on this machine passed
+  1  the harness failed
+  2  a row is inconclusive
+  3  a row failed`,
 		Example: `  assay matrix                            all rows, simulated
-  assay matrix --rows 'VKF-*' --seeds 5   the rows of mode isr, each with five seeds
+  assay matrix --rows 'VKF-*' --seeds 5   the isr rows, each with five seeds
   assay matrix --env docker --jobs 2      the rows that can run in containers
-  assay matrix --env linux --jobs 4       with real processes, power losses and bad disks
-  assay matrix --merge a b                one table from the stores a and b of two shards
-  assay matrix --target kafka,reference   Kafka beside mode isr, in 18 rows`,
+  assay matrix --env linux --jobs 4       with real processes, power losses and disk faults
+  assay matrix --merge a b                merge the results of two shards
+  assay matrix --target kafka,reference   compare Kafka with isr mode`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(f.merge) == 0 {
 				return exactArgs(0, "directories with --merge only")(cmd, args)
@@ -68,7 +71,7 @@ failed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.merge = append(f.merge, args...)
 			if cmd.Flags().Changed("target") && len(f.targets) == 0 {
-				return errors.New("--target is empty: give systems, such as kafka,reference")
+				return errors.New("--target is empty: specify systems, such as kafka,reference")
 			}
 			if len(f.targets) > 0 && !cmd.Flags().Changed("jobs") {
 				f.jobs = 1 // clusters would slow each other down
@@ -78,14 +81,15 @@ failed.`,
 	}
 	fl := cmd.Flags()
 	fl.SortFlags = false
-	fl.StringSliceVar(&f.targets, "target", nil, "compare these `SYSTEMS`, separated by commas: kafka, rocketmq or reference, as NAME or NAME@VERSION; --jobs is then 1")
-	fl.StringVar(&f.env, "env", f.env, "environment of the clusters: "+harness.OneOf(a.catalog.EnvironmentNames()))
+	fl.StringSliceVar(&f.targets, "target", nil, "compare these comma-separated `SYSTEMS`, as NAME or NAME@VERSION; --jobs then defaults to 1\n"+
+		"kafka\nrocketmq\nreference")
+	fl.StringVar(&f.env, "env", f.env, "where the clusters run\n"+strings.Join(a.catalog.EnvironmentNames(), "\n"))
 	fl.StringVar(&f.rows, "rows", "", "run only the rows whose id matches this `PATTERN`, such as VMS-*; see assay explain")
-	fl.IntVar(&f.seeds, "seeds", f.seeds, "number of seeds for each row that has no anomaly to find")
-	fl.Uint64Var(&f.seed, "seed", f.seed, "first seed of each row that must not lose anything")
-	fl.IntVar(&f.jobs, "jobs", f.jobs, "runs at the same time")
-	fl.StringVar(&f.shard, "shard", f.shard, "run only part `i/n` of the rows")
-	fl.StringArrayVar(&f.merge, "merge", nil, "run nothing; join the results that other shards left in this `DIR`, their --store; may be repeated")
+	fl.IntVar(&f.seeds, "seeds", f.seeds, "number of seeds for each row that expects no anomaly")
+	fl.Uint64Var(&f.seed, "seed", f.seed, "first seed for each row that expects no loss")
+	fl.IntVar(&f.jobs, "jobs", f.jobs, "number of parallel runs")
+	fl.StringVar(&f.shard, "shard", f.shard, "run only shard `i/n` of the rows")
+	fl.StringArrayVar(&f.merge, "merge", nil, "merge the results in `DIR`, a shard's --store, instead of running; may be repeated")
 	fl.StringVar(&f.junit, "junit", "", "write the result to this `FILE` as JUnit XML")
 	fl.StringVar(&f.store, "store", f.store, "directory for the result and for the runs of rows that did not pass")
 	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
@@ -102,7 +106,7 @@ func (f *matrixFlags) check(environments []string) error {
 	case f.jobs < 1:
 		return fmt.Errorf("--jobs %d (want at least 1)", f.jobs)
 	case f.store == "":
-		return errors.New("--store is empty: give a directory, such as runs")
+		return errors.New("--store is empty: specify a directory, such as runs")
 	}
 	if _, err := os.Stat(filepath.Dir(f.junit)); err != nil { // before the rows run, which may take long
 		return fmt.Errorf("--junit: %w", err)

@@ -31,9 +31,9 @@ func (a *app) nodeCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "node",
-		Short: "Run one node of the reference broker on this machine",
-		Long: `Run one node of the reference broker until SIGTERM or SIGINT, which stop it cleanly. The node ends
-with exit code 1 if its configuration is bad or its disk fails.
+		Short: "Run one reference broker node",
+		Long: `Run one node of the reference broker until SIGTERM or SIGINT, which stop it cleanly. The node exits
+with code 1 if its configuration is invalid or its disk fails.
 
 The configuration is a YAML file. An address without a host means 127.0.0.1. Logs are JSON lines on
 standard error.`,

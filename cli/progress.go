@@ -277,7 +277,7 @@ func (t *tail) line(total time.Duration, width int) string {
 		line += "  recovering"
 	}
 	if on := t.on(); len(on) > 0 {
-		line += "  on: " + strings.Join(on, ", ")
+		line += "  faults: " + strings.Join(on, ", ")
 	}
 	if r := []rune(line); len(r) > width {
 		line = string(r[:width-3]) + "..."

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,21 +16,21 @@ func (a *app) replayCommand() *cobra.Command {
 	opts := experiment.ReplayOptions{Tries: 20}
 	cmd := &cobra.Command{
 		Use:   "replay RUN",
-		Short: "Run a recorded run again, and tell whether it is the same",
-		Long: `Run the experiment of a run directory again. A simulation gives the same bytes again: the same
-operations, events and logs at the same virtual times.
+		Short: "Reproduce a recorded run",
+		Long: `Repeat the experiment in a run directory. A simulated run replays byte for byte, with the same
+operations, events and logs at the same virtual times. If a replay diverges, the earliest difference is shown.
 
-Some runs cannot be repeated byte for byte: those in real time, those on some machines, and those of
-another build of the program, such as one with a fix. Then the command counts the replays that show
-the same anomaly: give --runs.
+Exact replay is not possible for real-time runs, on some machines, or with a different build, such as
+one with a fix. In those cases, use --runs to count how many replays show the same anomaly.
 
-If a replay is not the same, the command shows the earliest difference.
-
-Exit codes: 0 the same; 1 error; 2 not the same, or interrupted.`,
-		Example: `  assay replay runs/NAME                 repeat until it is the same, at most 20 times
-  assay replay runs/NAME --runs 5        count how many of 5 are the same
-  assay replay runs/NAME --trace         keep the nodes' logs at level debug
-  assay replay runs/NAME --until 12.5s   stop there, and print the state of every node`,
+Exit codes:
+  0  reproduced
+  1  error
+  2  diverged or interrupted`,
+		Example: `  assay replay runs/NAME                 retry until identical, up to 20 times
+  assay replay runs/NAME --runs 5        count how many of 5 replays match
+  assay replay runs/NAME --trace         save the nodes' debug logs
+  assay replay runs/NAME --until 12.5s   stop there and print each node's state`,
 		Args: exactArgs(1, "one run directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, flag := range []struct {
@@ -47,11 +48,11 @@ Exit codes: 0 the same; 1 error; 2 not the same, or interrupted.`,
 		},
 	}
 	cmd.Flags().SortFlags = false
-	cmd.Flags().IntVar(&opts.Runs, "runs", 0, "number of replays (default: until one is the same)")
-	cmd.Flags().IntVar(&opts.Tries, "tries", opts.Tries, "limit of replays without --runs")
-	cmd.Flags().BoolVar(&opts.Trace, "trace", false, "keep the replay, with the nodes' logs at level debug")
+	cmd.Flags().IntVar(&opts.Runs, "runs", 0, "number of replays (default: until one matches)")
+	cmd.Flags().IntVar(&opts.Tries, "tries", opts.Tries, "maximum number of replays without --runs")
+	cmd.Flags().BoolVar(&opts.Trace, "trace", false, "save the replay with the nodes' debug logs")
 	cmd.Flags().DurationVar(&opts.Until, "until", 0, "stop at this virtual time, rounded up to 0.1 s, and print the state of every node")
-	cmd.Flags().StringVar(&opts.Store, "store", "", "directory for replays that are kept (default: beside the run)")
+	cmd.Flags().StringVar(&opts.Store, "store", "", "directory for saved replays (default: next to the run)")
 	return cmd
 }
 
@@ -66,8 +67,17 @@ func (a *app) replay(ctx context.Context, path string, opts experiment.ReplayOpt
 	if err != nil {
 		return err
 	}
-	if r.Interrupted || r.Exact && r.Identical < max(1, opts.Runs) || !r.Exact && r.Same < r.Runs {
-		return exitError(judge.ExitUnknown)
+	verdict, exit := replayVerdict(r, opts.Runs)
+	return cmp.Or(a.printf("%s (exit %d)\n", verdict, exit), exitWith(exit))
+}
+
+// replayVerdict reports whether the replays matched the run. runs is the value of --runs.
+func replayVerdict(r *experiment.Replay, runs int) (verdict string, exit int) {
+	switch {
+	case r.Interrupted:
+		return "INTERRUPTED", judge.ExitUnknown
+	case r.Exact && r.Identical < max(1, runs), !r.Exact && r.Same < r.Runs:
+		return "DIVERGED", judge.ExitUnknown
 	}
-	return nil
+	return "REPRODUCED", judge.ExitValid
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/keep"
-	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis/plans"
@@ -40,12 +39,12 @@ func (a *app) runCommand() *cobra.Command {
 	f := runFlags{spec: a.catalog.Default()}
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Run one experiment: a cluster, a load, faults, a verdict",
+		Short: "Test a cluster under load and faults, and print a verdict",
 		Long: `Start a cluster, put it under load, inject faults, and record every operation. Then heal the faults,
-wait until the cluster has recovered, read all messages back, and judge the history.
+wait until the cluster has recovered, read all messages back, and check the history.
 
-A fault is written name[:role][/shape] or name@moment: see assay list faults. All random choices
-follow from --seed.`,
+A fault is written name[:role][/variant] or name@trigger: see assay list faults. All random choices
+are derived from --seed.`,
 		Example: `  assay run --nemesis kill,partition,pause
   assay run --nodes 2 --set replication=async --nemesis slow:follower,wipe:leader,promote
   assay run --nodes 2 --set replication=sync --set copies=2 --nemesis slow:follower,wipe:leader,promote
@@ -76,11 +75,11 @@ func (a *app) read(cmd *cobra.Command, f *runFlags) error {
 		return fmt.Errorf("--jobs %d (want at least 1)", f.jobs)
 	}
 	if given("plan") && f.spec.Plan.File == "" {
-		return errors.New("--plan is empty: give a file, or leave the flag out")
+		return errors.New("--plan is empty: specify a file, or omit the flag")
 	}
 	if given("program") {
 		if f.spec.Program == "" {
-			return errors.New("--program is empty: give a file or a directory, or leave the flag out")
+			return errors.New("--program is empty: specify a file or a directory, or omit the flag")
 		}
 		abs, err := filepath.Abs(f.spec.Program) // a replay may start elsewhere
 		if err != nil {
@@ -109,34 +108,51 @@ func (f *runFlags) pin(given func(flag string) bool) {
 	}
 }
 
-const jobsDefault = " (default: one for each processor in a simulation, else 1)"
+const jobsDefault = " (default: one per CPU in a simulation, otherwise 1)"
 
 func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	s, fl := &f.spec, cmd.Flags()
 	fl.SortFlags = false
-	fl.StringVar(&s.Env, "env", s.Env, "environment of the cluster: "+harness.OneOf(environments)+"; without it, the first in which the target runs; see assay list environments")
+	fl.StringVar(&s.Env, "env", s.Env, "where the cluster runs; see assay list environments "+
+		"(default: the first that the target supports)\n"+strings.Join(environments, "\n"))
 	fl.StringVar(&s.Target, "target", s.Target, "system under test, as NAME or NAME@VERSION; see assay list targets")
-	fl.StringVar(&s.Program, "program", "", "executable or installation of the system (default: one that is installed, or else fetched)")
+	fl.StringVar(&s.Program, "program", "", "executable or installation directory of the target (default: "+
+		"use an installed one, or download it)")
 	bindRemote(fl, &s.Remote)
 	fl.StringVar(&s.Mode, "mode", s.Mode, "replication mode (default: the target's first); see assay list modes")
-	fl.StringArrayVar(&f.set, "set", nil, "option of the mode, the workload or the environment, as `KEY=VALUE`; may be repeated; see assay list options")
+	fl.StringArrayVar(&f.set, "set", nil, "mode, workload or environment option, as `KEY=VALUE`; may be repeated; "+
+		"see assay list options")
 	fl.IntVar(&s.Nodes, "nodes", s.Nodes, "number of broker nodes")
-	fl.StringVar(&s.Workload, "workload", s.Workload, "operations of the clients; see assay list workloads")
-	fl.StringSliceVar(&f.nemesis, "nemesis", []string{"none"}, "faults separated by commas, or none; all: every possible fault; swarm: the seed draws faults, configuration and load; see assay list faults")
-	fl.StringVar(&s.Plan.File, "plan", "", "schedule of faults: a plan file, a manifest.json, a run directory, or the name of a built-in plan or scenario, such as figure-8")
-	fl.DurationVar(&s.Time, "time", s.Time, "duration of load and faults; set-up, recovery and final reads take extra time")
-	fl.IntVar(&s.Rate, "rate", s.Rate, "operations per second, half of them sends, half reads")
+	fl.StringVar(&s.Workload, "workload", s.Workload, "client workload; see assay list workloads")
+	fl.StringSliceVar(&f.nemesis, "nemesis", []string{"none"}, "faults to inject\n"+
+		"FAULT,...: these faults; see assay list faults\n"+
+		"none: no faults\n"+
+		"all: every supported fault except hold, drop and elect\n"+
+		"swarm: faults, configuration and load are chosen at random from the seed")
+	fl.StringVar(&s.Plan.File, "plan", "", "fault schedule: a plan file, a manifest.json, a run directory, "+
+		"or the name of a built-in plan or scenario, such as figure-8")
+	fl.DurationVar(&s.Time, "time", s.Time, "duration of the load and faults, excluding setup, recovery and final reads")
+	fl.IntVar(&s.Rate, "rate", s.Rate, "operations per second, split evenly between sends and reads")
 	fl.IntVar(&s.Clients, "clients", s.Clients, "number of clients")
-	fl.Uint64Var(&s.Seed, "seed", 0, "seed of all random choices (default: a random one, printed first)")
-	fl.IntVar(&f.seeds, "seeds", 1, "number of seeds to run, from --seed upwards")
-	fl.IntVar(&f.jobs, "jobs", 0, "seeds to run at the same time"+jobsDefault)
-	fl.DurationVar(&s.Interval, "interval", s.Interval, "time from one fault to the next")
-	fl.DurationVar(&s.CheckTimeout, "check-timeout", s.CheckTimeout, "time limit for judging; what is not decided by then is unknown; the default counts for each million operations")
-	fl.StringVar(&s.Store, "store", s.Store, "directory for runs")
-	fl.StringVar(&s.Keep, "keep", s.Keep, "which runs stay in the store. on-failure: those with an anomaly, and for a week other ones that are not valid; "+
-		"always: all; "+wantLimit+": as on-failure, but older runs beyond that go, whatever they found")
+	fl.Uint64Var(&s.Seed, "seed", 0, "seed for all random choices (default: random, printed first)")
+	fl.IntVar(&f.seeds, "seeds", 1, "number of consecutive seeds to run, starting at --seed")
+	fl.IntVar(&f.jobs, "jobs", 0, "number of parallel runs"+jobsDefault)
+	fl.DurationVar(&s.Interval, "interval", s.Interval, "time between faults")
+	fl.DurationVar(&s.CheckTimeout, "check-timeout", s.CheckTimeout, "time limit for checking, "+
+		"after which undecided results are unknown; the default is per million operations")
+	fl.StringVar(&s.Store, "store", s.Store, "directory for saved runs")
+	fl.StringVar(&s.Keep, "keep", s.Keep, "which runs to keep\n"+
+		"on-failure: runs with anomalies; failed or inconclusive runs are kept for a week\n"+
+		"always: all runs\n"+
+		"AGE: like on-failure, but delete all runs older than AGE, such as 7d or 12h\n"+
+		"SIZE: like on-failure, but delete the oldest runs above a total SIZE, such as 500MB")
 	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	fl.BoolVar(&f.progress, "progress", false, "show progress on standard error even if it is not a terminal")
+	groupFlags(fl, commonFlags, "target", "mode", "nodes", "set", "nemesis", "env", "time", "seed")
+	groupFlags(fl, loadFlags, "workload", "rate", "clients", "plan", "interval")
+	groupFlags(fl, seedFlags, "seeds", "jobs")
+	groupFlags(fl, outputFlags, "store", "keep", "json", "progress")
+	groupFlags(fl, existingFlags, "bootstrap", "client-config", "topic", "operator")
 }
 
 // finish turns the flags into a complete spec.
@@ -180,7 +196,7 @@ func parseSet(flag string, set []string) (map[string]string, error) {
 			return nil, fmt.Errorf("--%s %q (want key=value, such as --%s replication=sync)", flag, kv, flag)
 		}
 		if old, twice := options[key]; twice && old != value {
-			return nil, fmt.Errorf("--%s %s is given twice, as %q and as %q: leave one out", flag, key, old, value)
+			return nil, fmt.Errorf("--%s %s is given twice, as %q and as %q: remove one", flag, key, old, value)
 		}
 		options[key] = value
 	}
@@ -191,7 +207,7 @@ func parseSet(flag string, set []string) (map[string]string, error) {
 // than a wish for no faults.
 func parseNemesis(faults []string) ([]string, error) {
 	if strings.TrimSpace(strings.Join(faults, "")) == "" {
-		return nil, errors.New("--nemesis is empty: give faults, or none")
+		return nil, errors.New("--nemesis is empty: specify faults, or none")
 	}
 	var list []string
 	for _, f := range faults {
@@ -200,7 +216,8 @@ func parseNemesis(faults []string) ([]string, error) {
 		}
 	}
 	if len(list) > 0 && len(list) < len(faults) {
-		return nil, fmt.Errorf("--nemesis %q has none or an empty name among the faults (want faults separated by commas, or none alone)", strings.Join(faults, ","))
+		return nil, fmt.Errorf("--nemesis %q mixes faults with none or an empty name (want comma-separated "+
+			"faults, or only none)", strings.Join(faults, ","))
 	}
 	return list, nil
 }
@@ -237,7 +254,7 @@ func (a *app) run(ctx context.Context, f *runFlags) error {
 		unread = show(res)
 	}
 	if errors.Is(unread, syscall.EPIPE) {
-		a.complain("the output was closed; the run is kept in " + res.Summary.Run)
+		a.complain("the output was closed; the run was saved to " + res.Summary.Run)
 		unread = nil
 	}
 	return cmp.Or(unread, exitWith(res.Summary.Exit))
@@ -304,7 +321,7 @@ func (a *app) runSeeds(ctx context.Context, f *runFlags, p *progress) error {
 func pathExists(path string) error {
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		if _, err := os.Stat(path + histories.PackedSuffix); err == nil {
-			return fmt.Errorf("%s is packed: give %[1]s%s", path, histories.PackedSuffix)
+			return fmt.Errorf("%s is compressed: use %[1]s%s", path, histories.PackedSuffix)
 		}
 		return fmt.Errorf("%s does not exist (want a run directory, by default in runs/, or a history file)", path)
 	}

@@ -20,14 +20,13 @@ func (a *app) serveCommand() *cobra.Command {
 	var port int
 	cmd := &cobra.Command{
 		Use:   "serve [DIR]",
-		Short: "Show the recorded runs and their reports in a browser",
-		Long: `List the runs in DIR with verdict and cause, and show their reports, until Ctrl-C.
-Here the search of a report finds every message, however long the run is.
+		Short: "Browse saved runs and their reports",
+		Long: `Serve the runs in DIR, with their verdicts, causes and reports, until Ctrl-C. In a served report,
+the search covers every message, even in a long run.
 
-It listens on 127.0.0.1 only and changes nothing. Every user of this machine can
-read what it shows.`,
+The server is read-only and listens only on 127.0.0.1. Any user of this machine can access it.`,
 		Example: `  assay serve                          the runs in runs/
-  assay serve bin/matrix --port 8080   those of another directory`,
+  assay serve bin/matrix --port 8080   the runs in another directory`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir := a.catalog.Default().Store
 			if len(args) > 0 {
@@ -51,11 +50,11 @@ func (a *app) serveRuns(ctx context.Context, dir string, port int) error {
 		return fmt.Errorf("bad --port %d (want 1 to 65535)", port)
 	}
 	if _, err := histories.OpenRun(dir); err == nil {
-		return fmt.Errorf("%s is one run (want the directory that has it: %s)", dir, filepath.Join(dir, ".."))
+		return fmt.Errorf("%s is a single run (want its parent directory: %s)", dir, filepath.Join(dir, ".."))
 	}
 	root, err := os.OpenRoot(dir)
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("%s does not exist (want a directory of runs; %s run makes one)", dir, a.program())
+		return fmt.Errorf("%s does not exist (want a directory of runs; %s run creates one)", dir, a.program())
 	}
 	if err != nil {
 		return fmt.Errorf("%w (want a directory of runs)", err)
@@ -63,10 +62,10 @@ func (a *app) serveRuns(ctx context.Context, dir string, port int) error {
 	defer root.Close()
 	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {
-		return fmt.Errorf("%w (leave --port out to get a free one)", err)
+		return fmt.Errorf("%w (omit --port to use a free port)", err)
 	}
 	defer listener.Close()
-	if err := a.printf("The runs in %s are at http://%s/ until Ctrl-C\n", dir, listener.Addr()); err != nil {
+	if err := a.printf("Serving the runs in %s at http://%s/ until Ctrl-C\n", dir, listener.Addr()); err != nil {
 		return err
 	}
 	server := &http.Server{Handler: newRunSite(root), ReadHeaderTimeout: 10 * time.Second}

@@ -102,7 +102,7 @@ func (s *runSite) runs() ([]report.RunLine, error) {
 		info, err := s.root.Stat(path.Join(name, histories.VerdictFile))
 		if err != nil {
 			if s.has(name, histories.ManifestFile) || s.has(name, histories.HistoryFile) {
-				all = append(all, report.NewRunLine(name, nil, "no verdict: it is still going on, or was killed"))
+				all = append(all, report.NewRunLine(name, nil, "no verdict: the run is in progress, or was killed"))
 			}
 			continue
 		}
@@ -176,7 +176,7 @@ func (s *runSite) open(run, file string) (*os.File, fs.FileInfo, error) {
 func (s *runSite) report(w http.ResponseWriter, r *http.Request) {
 	f, info, err := s.open(r.PathValue("run"), histories.ReportFile)
 	if err != nil {
-		http.Error(w, fmt.Sprintf("the run %q has no report here", r.PathValue("run")), http.StatusNotFound)
+		http.Error(w, fmt.Sprintf("run %q has no report", r.PathValue("run")), http.StatusNotFound)
 		return
 	}
 	defer f.Close()
@@ -187,7 +187,7 @@ func (s *runSite) report(w http.ResponseWriter, r *http.Request) {
 func (s *runSite) message(w http.ResponseWriter, r *http.Request) {
 	value, err := strconv.ParseInt(r.PathValue("value"), 10, 64)
 	if err != nil {
-		http.Error(w, fmt.Sprintf("bad message %q (want a whole number of 64 bits)", r.PathValue("value")), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf("bad message %q (want a 64-bit integer)", r.PathValue("value")), http.StatusBadRequest)
 		return
 	}
 	var b bytes.Buffer

@@ -22,11 +22,11 @@ func (a *app) showCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "show RUN",
-		Short: "Show what happened to one message, one anomaly, or who led each partition",
+		Short: "Show a run's details: a message, an anomaly or leader changes",
 		Example: `  assay show runs/NAME --message 4711   all operations on message 4711, and the faults between them
   assay show runs/NAME --anomaly 1      the first anomaly, and the operations that prove it
-  assay show runs/NAME --anomaly stall  the first one of this class
-  assay show runs/NAME --topology       who led each partition when, and what each replica has in the end`,
+  assay show runs/NAME --anomaly stall  the first anomaly of this class
+  assay show runs/NAME --topology       leader changes and final replica contents`,
 		Args: exactArgs(1, "one run directory or history file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			byAnomaly, asked := cmd.Flags().Changed("anomaly"), 0
@@ -64,8 +64,8 @@ func (a *app) showCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().Int64Var(&message, "message", 0, "show the message with this value")
-	cmd.Flags().StringVar(&anomaly, "anomaly", "", "show the anomaly with this number `N`, as in the report, or the first one of a class")
-	cmd.Flags().BoolVar(&roles, "topology", false, "show who led each partition, and what each replica has in the end")
+	cmd.Flags().StringVar(&anomaly, "anomaly", "", "show anomaly number `N` of the report, or the first anomaly of a class")
+	cmd.Flags().BoolVar(&roles, "topology", false, "show each partition's leader changes and final replica contents")
 	a.bindAssume(cmd, &assume)
 	return cmd
 }
@@ -93,7 +93,7 @@ func (a *app) showAnomaly(ctx context.Context, path, which string, assume map[st
 	if err != nil {
 		n = 1 + slices.IndexFunc(d.Findings, func(f report.Finding) bool { return string(f.Class) == which })
 		if n == 0 {
-			return fmt.Errorf("bad --anomaly %q (want a number or a class that this run has)", which)
+			return fmt.Errorf("bad --anomaly %q (want an anomaly number or class from this run)", which)
 		}
 	}
 	return report.AnomalyText(a.stdout, d, h, n, a.term)

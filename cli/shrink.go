@@ -19,19 +19,19 @@ func (a *app) shrinkCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "shrink RUN",
 		Short: "Find the smallest run that shows the same anomaly",
-		Long: `Make a run smaller while it still shows the same anomaly. The command leaves out faults, operations,
-clients, nodes and random settings, and shortens the rest.
+		Long: `Minimize a run while preserving its anomaly. The search removes faults, operations, clients, nodes
+and random settings, and shortens the remaining experiment.
 
-In real time, each run takes another course. There a smaller experiment counts if --need of --runs
-runs show the anomaly, and the load stays as it is.
+Real-time runs are not deterministic. For them, a candidate is accepted if --need out of --runs runs
+show the anomaly, and the load is not reduced.
 
-The result is a run like any other. assay run --plan repeats its faults, in other environments too.
-Ctrl-C ends the search and keeps the smallest run so far.
+The result is an ordinary run: assay run --plan repeats its faults, including in other environments.
+Ctrl-C stops the search and saves the smallest run so far.
 
-Exit codes: those of the smallest run; 1 if there is none.`,
+The exit code is the smallest run's exit code, or 1 if no run was found.`,
 		Example: `  assay shrink runs/NAME
   assay shrink runs/NAME --json
-  assay shrink runs/NAME --need 1 --runs 6   in real time, for an anomaly that is rare`,
+  assay shrink runs/NAME --need 1 --runs 6   for a rare anomaly in real time`,
 		Args: exactArgs(1, "one run directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, flag := range []struct {
@@ -49,11 +49,12 @@ Exit codes: those of the smallest run; 1 if there is none.`,
 		},
 	}
 	cmd.Flags().SortFlags = false
-	cmd.Flags().DurationVar(&opts.Within, "within", 0, "time limit for the search and the replays of its result (default: 2m; in real time 20 times the run, at least 10m)")
-	cmd.Flags().IntVar(&opts.Jobs, "jobs", 0, "runs at the same time (default: 2; in real time 4)")
-	cmd.Flags().IntVar(&opts.Runs, "runs", 0, "in real time: limit of runs for each smaller experiment (default: 3)")
-	cmd.Flags().IntVar(&opts.Need, "need", 0, "in real time: how many of them must show the anomaly (default: more than half)")
-	cmd.Flags().StringVar(&opts.Store, "store", "", "directory for the smallest run (default: beside the run)")
+	cmd.Flags().DurationVar(&opts.Within, "within", 0, "time limit for the search and the final replays (default: 2m; "+
+		"in real time, 20 times the run's duration and at least 10m)")
+	cmd.Flags().IntVar(&opts.Jobs, "jobs", 0, "number of parallel runs (default: 2; in real time 4)")
+	cmd.Flags().IntVar(&opts.Runs, "runs", 0, "in real time: maximum runs per candidate (default: 3)")
+	cmd.Flags().IntVar(&opts.Need, "need", 0, "in real time: runs that must show the anomaly (default: more than half)")
+	cmd.Flags().StringVar(&opts.Store, "store", "", "directory for the smallest run (default: next to the run)")
 	cmd.Flags().BoolVar(&inJSON, "json", false, "print one JSON object on standard output")
 	return cmd
 }
@@ -91,7 +92,7 @@ func sizeInJSON(s experiment.Size) shrunkSize {
 }
 
 func (a *app) shrink(ctx context.Context, path string, opts experiment.ShrinkOptions, inJSON bool) error {
-	ctx, stop := a.interruptible(ctx, "stopping; the smallest run so far is kept")
+	ctx, stop := a.interruptible(ctx, "stopping; the smallest run so far will be saved")
 	defer stop()
 	opts.Hooks = a.hooks()
 	start, last := time.Now(), ""
@@ -128,15 +129,15 @@ func (a *app) printShrunk(s *experiment.Shrunk) error {
 	fmt.Fprint(a.stdout, hanging("", fmt.Sprintf("the smallest of %d runs with this failure: %v", s.Tries, s.Failure)),
 		hanging("  before  ", s.Before.String()), hanging("  after   ", s.After.String()))
 	if s.Runs > 1 {
-		fmt.Fprintf(a.stdout, "  each step had to show it in %d of %d runs\n", s.Need, s.Runs)
+		fmt.Fprintf(a.stdout, "  each step had to reproduce the failure in %d of %d runs\n", s.Need, s.Runs)
 	}
 	if s.Replays != nil {
 		fmt.Fprintf(a.stdout, "  reproduces %d of %d\n", s.Replays.Same, s.Replays.Runs)
 	} else {
-		fmt.Fprintln(a.stdout, "  how often it fails was not measured")
+		fmt.Fprintln(a.stdout, "  the failure rate was not measured")
 	}
 	if s.Interrupted {
-		fmt.Fprintln(a.stdout, "  the search was cut short: there may be a smaller run")
+		fmt.Fprintln(a.stdout, "  the search stopped early: there may be a smaller run")
 	}
 	switch virtual := a.catalog.IsVirtual(s.Summary.Env); {
 	case s.Elsewhere != "" && virtual:
@@ -144,7 +145,7 @@ func (a *app) printShrunk(s *experiment.Shrunk) error {
 	case s.Elsewhere != "":
 		fmt.Fprintf(a.stdout, "  simulated: %s\n", s.Elsewhere)
 	case virtual && s.Bound != "": // that a real system cannot be simulated is no news
-		fmt.Fprint(a.stdout, hanging("  ", "not in real time: "+s.Bound))
+		fmt.Fprint(a.stdout, hanging("  ", "simulation only: "+s.Bound))
 	}
 	fmt.Fprintln(a.stdout)
 	return report.Text(a.stdout, &s.Document, &s.Stats, a.term)

@@ -81,14 +81,14 @@ func (a *app) interruptible(ctx context.Context, doing string) (context.Context,
 					continue
 				}
 				if !first.IsZero() {
-					a.complain("stopping at once; " + a.program() + " clean removes what is left")
+					a.complain("stopping immediately; " + a.program() + " clean removes any leftovers")
 					if err := a.clusters.remove(); err != nil {
 						a.complain(oneLine(err))
 					}
 					a.exit(1)
 				}
 				first = time.Now()
-				a.complain(fmt.Sprintf("%v: %s (again to stop at once)", s, doing))
+				a.complain(fmt.Sprintf("%v: %s (repeat to stop immediately)", s, doing))
 				cancel()
 			}
 		}

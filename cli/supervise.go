@@ -89,7 +89,7 @@ func (a *app) supervise(child *exec.Cmd, clean func(context.Context) error) int 
 		return child.ProcessState.ExitCode()
 	}
 	_, _ = fmt.Sscan(string(said), &a.seed) // it may have ended before that
-	message := fmt.Sprintf("the run ended early (%v); its cluster is removed, its history is kept in the store", err)
+	message := fmt.Sprintf("the run ended early (%v); its cluster was removed and its history was saved", err)
 	if err := clean(context.Background()); err != nil {
 		message = fmt.Sprintf("the run ended early (%v), and parts of its cluster may be left: %v; %s clean removes them", child.ProcessState, oneLine(err), a.program())
 	}
@@ -141,7 +141,7 @@ func (a *app) tellSupervisor(what string) error {
 		a.supervisor = os.NewFile(3, "supervisor") // one for all: a file that is collected is closed
 	}
 	if _, err := a.supervisor.WriteString(what); err != nil && !errors.Is(err, syscall.EPIPE) {
-		return fmt.Errorf("telling the supervisor: %w", err)
+		return fmt.Errorf("notifying the supervisor: %w", err)
 	}
 	return nil
 }

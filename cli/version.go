@@ -34,8 +34,8 @@ func (a *app) versionCommand() *cobra.Command {
 			return a.printf("%s %s %s %s/%s\n", name, buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 		},
 	}
-	cmd.Flags().BoolVar(&replay, "replay", false, "print how exactly this program can repeat a simulation on this machine")
-	cmd.Flags().BoolVar(&envs, "env", false, "print what each environment can do on this machine")
+	cmd.Flags().BoolVar(&replay, "replay", false, "show whether simulations replay exactly on this machine")
+	cmd.Flags().BoolVar(&envs, "env", false, "show each environment's capabilities on this machine")
 	cmd.MarkFlagsMutuallyExclusive("replay", "env")
 	return cmd
 }
@@ -66,7 +66,7 @@ func (a *app) printEnvironments(ctx context.Context) error {
 			}
 		}
 		fmt.Fprintf(a.stdout, "%s: yes\n", env.Name)
-		a.explain("faults: " + cmp.Or(strings.Join(can, ", "), "none of its own"))
+		a.explain("faults: " + cmp.Or(strings.Join(can, ", "), "none built in"))
 		for _, lack := range lacks {
 			a.explain("but " + lack)
 		}
@@ -78,14 +78,14 @@ func (a *app) printEnvironments(ctx context.Context) error {
 func (a *app) printRepeatable() error {
 	l := sim.Repeatable()
 	yes := map[bool]string{true: "yes", false: "no"}
-	text := fmt.Sprintf("the seed decides faults, load, network and disks: yes\n"+
-		"the seed decides what the Go runtime draws:           %s\n"+
-		"one thread at a time, from the start:                 %s\n"+
-		"its real clock stands still:                          %s\n", yes[l.Seeded], yes[l.Ordered], yes[l.Still])
+	text := fmt.Sprintf("seeded faults, load, network and disks: yes\n"+
+		"seeded Go runtime randomness:           %s\n"+
+		"single-threaded from startup:           %s\n"+
+		"frozen runtime clock:                   %s\n", yes[l.Seeded], yes[l.Ordered], yes[l.Still])
 	if l.Why != "" {
 		text += "missing: " + l.Why + "\n"
 	} else {
-		text += "a simulated run gives the same bytes again: assay replay RUN\n"
+		text += "simulated runs replay byte for byte: assay replay RUN\n"
 	}
 	return a.say("%s", text)
 }

@@ -1,5 +1,5 @@
-// Package cluster starts Kafka brokers within a test, and lets them fail. It tests your code, with
-// any Kafka client:
+// Package cluster starts Kafka-compatible brokers inside a Go test and injects faults into them.
+// Use it to test your own producers and consumers, with any Kafka client:
 //
 //	c := cluster.Start(t, cluster.Nodes(3), cluster.Mode("isr"))
 //	produceOrders(c.Brokers())
@@ -7,15 +7,16 @@
 //	consumeOrders(c.Brokers())
 //	c.Ledger().MustBeProcessed(t)
 //
-// The brokers are assay's reference broker. They run in the process of the test, on disks and links
-// in memory, and listen on loopback. They have no transactions, TLS or SASL.
+// The brokers are instances of assay's reference broker. They run in the test process, with
+// in-memory disks and inter-broker links, and listen on loopback. They do not support transactions,
+// TLS or SASL.
 //
-// Within a testing/synctest bubble, time is virtual and nothing listens on loopback: give your
-// client Cluster.Dial or Cluster.Dialer. docs/your-code.md says which clients allow that.
+// Inside a testing/synctest bubble, time is virtual and the brokers do not listen on loopback.
+// Configure your client with [Cluster.Dial] or [Cluster.Dialer] instead. docs/your-code.md lists
+// the clients that support this.
 //
-// A method that cannot do what it is asked fails the test, as t.Fatal does. So call it from the
-// test's goroutine. Only Brokers, Dial, Dialer, Ledger, Ledger.Handled and Ledger.Expect are for
-// any goroutine.
+// Methods report errors with t.Fatal, so call them from the test's goroutine. Only Brokers, Dial,
+// Dialer, Ledger, Ledger.Handled and Ledger.Expect may be called from any goroutine.
 package cluster
 
 import (
@@ -31,50 +32,51 @@ import (
 	"github.com/assay-project/assay/internal/again"
 )
 
-// All names every node in a fault.
+// All selects every node in a fault method, such as [Cluster.Kill].
 const All = "all"
 
-// Always is the number of times of a chosen answer that is given until Heal.
+// Always, as the times argument of Fail, Delay or Drop, affects every matching request until Heal.
 const Always = testcluster.Always
 
-// Option changes the cluster that Start starts.
+// Option configures the cluster that [Start] creates.
 type Option func(*testcluster.Config)
 
 // Nodes sets the number of brokers, which are called n1, n2 and so on. The default is 3.
 func Nodes(n int) Option { return func(c *testcluster.Config) { c.Nodes = n } }
 
-// Mode sets how the brokers replicate: "isr" as Kafka, which is the default, or "master-slave" or
-// "dledger" as RocketMQ.
+// Mode sets the replication mode: "isr" (Kafka-style, the default), or "master-slave" or "dledger"
+// (RocketMQ-style).
 func Mode(name string) Option { return func(c *testcluster.Config) { c.Mode = name } }
 
-// Set sets an option of the brokers, such as min.insync.replicas. `assay list options --all` has
-// them.
+// Set sets a broker option, such as min.insync.replicas. See `assay list options --all`.
 func Set(key, value string) Option { return func(c *testcluster.Config) { c.Options[key] = value } }
 
-// Topic creates a topic at the start. Without any such option, each topic is created when a client
-// first asks for it, with the option partitions, even if the client does not ask to create it.
+// Topic creates a topic at startup. If no Topic option is given, topics are created on first use,
+// even if the client has disabled auto-creation. The "partitions" broker option then sets their
+// partition count.
 func Topic(name string, partitions int) Option {
 	return func(c *testcluster.Config) { c.Topics[name] = partitions }
 }
 
-// Patience sets how long a check of the ledger waits after the last message that it could tick off.
-// The default is 20 s.
+// Patience sets how long a [Ledger] check waits without progress before it fails. The timeout
+// restarts whenever another message is accounted for. The default is 20 s.
 func Patience(d time.Duration) Option { return func(c *testcluster.Config) { c.Patience = d } }
 
-// ID tells the ledger the id of a message, by which the test reports it. Without this option, an id
-// is a message's value, or else its key. The function must not call the cluster.
+// ID sets the function that extracts a message's ID for [Ledger.Handled] and [Ledger.Expect]. By
+// default, an ID is matched against message values and then keys. The function must not call the
+// cluster's methods.
 func ID(of func(key, value []byte) string) Option { return func(c *testcluster.Config) { c.ID = of } }
 
-// Cluster is a cluster that runs until its test ends.
+// Cluster is a set of running brokers. It stops automatically when its test ends.
 type Cluster struct {
 	t     testing.TB
 	inner *testcluster.Cluster
 }
 
-// Start starts a cluster, and waits until it serves.
+// Start starts a cluster and waits until it accepts requests.
 //
-// If the test fails, its log ends with the faults and the command that runs it again. The variable
-// ASSAY_SEED in that command decides what a power loss takes. It cannot repeat the timing.
+// If the test fails, its log ends with the injected faults and a command to rerun it. ASSAY_SEED in
+// that command determines which data a power loss discards. It does not reproduce the timing.
 func Start(t testing.TB, options ...Option) *Cluster {
 	t.Helper()
 	cfg := testcluster.Default()
@@ -109,15 +111,15 @@ func (c *Cluster) must(err error) {
 	}
 }
 
-// Brokers returns the address of each broker, as host:port. They stay when brokers restart.
+// Brokers returns each broker's address as host:port. Addresses do not change across restarts.
 func (c *Cluster) Brokers() []string { return c.inner.Brokers() }
 
-// Dial connects to a broker, also in virtual time. With franz-go: kgo.Dialer(c.Dial).
+// Dial connects to a broker, in real or virtual time. With franz-go, use kgo.Dialer(c.Dial).
 func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return c.inner.Dial(ctx, network, address)
 }
 
-// Dialer is Cluster.Dial without a context.
+// Dialer adapts [Cluster.Dial] for clients that dial without a context.
 type Dialer struct{ c *Cluster }
 
 // Dial connects to a broker.
@@ -125,7 +127,8 @@ func (d Dialer) Dial(network, address string) (net.Conn, error) {
 	return d.c.Dial(context.Background(), network, address)
 }
 
-// Dialer returns what sarama needs in virtual time, as Net.Proxy.Dialer with Net.Proxy.Enable.
+// Dialer returns a dialer for using sarama in virtual time. Assign it to Net.Proxy.Dialer and set
+// Net.Proxy.Enable.
 func (c *Cluster) Dialer() Dialer { return Dialer{c} }
 
 func (c *Cluster) find(word string) string {
@@ -135,19 +138,19 @@ func (c *Cluster) find(word string) string {
 	return nodes[0]
 }
 
-// Leader returns the node that leads a partition. It waits up to 30 s for one that is not down.
+// Leader returns the name of a partition's leader. It waits up to 30 s for a running leader.
 func (c *Cluster) Leader(topic string, partition int) string {
 	c.t.Helper()
 	return c.find(fmt.Sprintf("leader:%s/%d", topic, partition))
 }
 
-// Follower returns a node that has a replica of a partition, does not lead it, and is not down.
+// Follower returns the name of a running follower of a partition.
 func (c *Cluster) Follower(topic string, partition int) string {
 	c.t.Helper()
 	return c.find(fmt.Sprintf("follower:%s/%d", topic, partition))
 }
 
-// Coordinator returns the node that serves a consumer group. It waits as Leader does.
+// Coordinator returns the name of a consumer group's coordinator. It waits up to 30 s for one.
 func (c *Cluster) Coordinator(group string) string {
 	c.t.Helper()
 	return c.find("coordinator:" + group)
@@ -159,52 +162,56 @@ func (c *Cluster) strike(fault func(context.Context, ...string) ([]string, error
 	c.must(err)
 }
 
-// Kill ends nodes as kill -9 does, until Restart or Heal. What they wrote stays.
+// Kill crashes nodes, like kill -9. They stay down until Restart or Heal. Written data survives,
+// even if it was not flushed.
 func (c *Cluster) Kill(nodes ...string) {
 	c.t.Helper()
 	c.strike(c.inner.Kill, nodes)
 }
 
-// PowerLoss ends nodes without closing their connections, until Restart or Heal. Any part of what
-// they had not synced is lost. As Kafka, they sync messages only with flush.messages=1.
+// PowerLoss stops nodes without closing their connections. They stay down until Restart or Heal.
+// Any unflushed data may be lost. Like Kafka, the brokers flush each message only with
+// flush.messages=1.
 func (c *Cluster) PowerLoss(nodes ...string) {
 	c.t.Helper()
 	c.strike(c.inner.PowerLoss, nodes)
 }
 
-// Restart starts nodes that are down. It stops the others first, as SIGTERM does.
+// Restart shuts nodes down gracefully, if they are running, and starts them again.
 func (c *Cluster) Restart(nodes ...string) {
 	c.t.Helper()
 	c.strike(c.inner.Restart, nodes)
 }
 
-// Pause makes nodes silent, until Heal. Their connections stay open.
+// Pause makes nodes unresponsive until Heal. Their connections stay open.
 func (c *Cluster) Pause(nodes ...string) {
 	c.t.Helper()
 	c.strike(c.inner.Pause, nodes)
 }
 
-// Split cuts nodes off from the other nodes, until Heal. Clients reach both sides.
+// Split creates a network partition between the given nodes and the rest, until Heal. Clients can
+// still reach both sides.
 func (c *Cluster) Split(nodes ...string) {
 	c.t.Helper()
 	c.strike(c.inner.Split, nodes)
 }
 
-// Slow delays everything that a node sends, to clients and to other nodes, until Heal.
+// Slow delays a node's outgoing traffic, to both clients and other nodes, until Heal.
 func (c *Cluster) Slow(node string, by time.Duration) {
 	c.t.Helper()
 	_, err := c.inner.Slow(context.Background(), by, node)
 	c.must(err)
 }
 
-// Heal ends all faults and chosen answers, and starts the nodes that are down.
+// Heal clears all faults and injected responses, and starts any nodes that are down.
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.must(c.inner.Heal(context.Background()))
 }
 
-// Fail refuses the next requests of an API, such as "Produce", with an error for all that they ask.
-// They have no effect. times is their number, or Always. If none comes, the test fails at its end.
+// Fail rejects the next requests to a Kafka API, such as "Produce", without processing them. Every
+// item in a request gets the given error. times is the number of requests, or [Always]. If no
+// request triggers the error, the test fails during cleanup.
 func (c *Cluster) Fail(api string, with *kerr.Error, times int) {
 	c.t.Helper()
 	answer := testcluster.Answer{API: api, Times: times}
@@ -214,13 +221,16 @@ func (c *Cluster) Fail(api string, with *kerr.Error, times int) {
 	c.must(c.inner.Choose(answer))
 }
 
-// Delay is Fail for requests that are done, and whose answers come late.
+// Delay processes the next requests to a Kafka API but delays their responses. times is the number
+// of requests, or [Always]. If no request triggers the delay, the test fails during cleanup.
 func (c *Cluster) Delay(api string, by time.Duration, times int) {
 	c.t.Helper()
 	c.must(c.inner.Choose(testcluster.Answer{API: api, Delay: by, Times: times}))
 }
 
-// Drop is Fail for requests that are done, and whose connection ends instead of their answer.
+// Drop processes the next requests to a Kafka API but closes the connection instead of responding.
+// times is the number of requests, or [Always]. If no request triggers the drop, the test fails
+// during cleanup.
 func (c *Cluster) Drop(api string, times int) {
 	c.t.Helper()
 	c.must(c.inner.Choose(testcluster.Answer{API: api, Drop: true, Times: times}))

@@ -7,36 +7,38 @@ import (
 	"github.com/assay-project/assay/cluster/testcluster"
 )
 
-// Ledger knows what clients have sent, read and committed, from their traffic. Sends with the same
-// topic, key and value are tries of one message, but each acknowledgement of them counts.
+// Ledger tracks produced messages, fetches and offset commits by observing client traffic. Sends
+// with the same topic, key and value are treated as attempts to send one message, but every
+// acknowledged send must be accounted for.
 //
-// Its checks wait while your program makes progress (see Patience). They name each message that is
-// missing, with times and faults. They also fail if there was no message at all.
+// Its checks wait as long as your program makes progress (see [Patience]). A failed check lists the
+// missing messages with the relevant times and faults. A check also fails if there are no messages.
 type Ledger struct {
 	inner  *testcluster.Cluster
 	topics []string
 }
 
-// Ledger returns the cluster's ledger, for checks of some topics, or of all.
+// Ledger returns a ledger that checks the given topics, or all topics if none are given.
 func (c *Cluster) Ledger(topics ...string) Ledger { return Ledger{c.inner, topics} }
 
-// Handled reports that your program has done its work for messages. An id is a message's value, or
-// its key if no other message has that, or what the option ID says.
+// Handled reports that your program has finished processing the given messages. An ID is a
+// message's value, its key if the key is unique, or the result of the [ID] function.
 //
-// Programs without a consumer group need it. With one, only this shows a commit that came before
-// the work. Call it without ids before the program starts: else a check that comes before the first
-// report goes by the commits.
+// Programs without a consumer group must call Handled. With a consumer group, it is the only way to
+// detect an offset that was committed before processing. Call it once without IDs before the
+// program starts; otherwise, a check that runs before the first report relies on committed offsets.
 func (l Ledger) Handled(ids ...string) { l.inner.Handled(ids...) }
 
-// Expect reports that your program has taken on messages, and so has to send them. Only this shows
-// a producer that gave up before it reached any broker.
+// Expect declares messages that your program has accepted and must send. It is the only way to
+// detect a producer that gave up before reaching any broker.
 func (l Ledger) Expect(ids ...string) { l.inner.Expect(ids...) }
 
-// MustBeProcessed fails the test, as t.Fatal does, if a message was acknowledged, expected or sent
-// with acks=0, and never processed.
+// MustBeProcessed calls t.Fatal if a message was acknowledged, expected or sent with acks=0, but
+// never processed.
 //
-// A message is processed if a client has read it, and each group of its topic has then committed an
-// offset beyond it. But once the test calls Handled, only what it reports is processed.
+// By default, a message is processed once a client has read it and every consumer group of its
+// topic has then committed an offset past it. After the first call to [Ledger.Handled], only
+// reported messages count as processed.
 func (l Ledger) MustBeProcessed(t testing.TB) {
 	t.Helper()
 	if v := l.inner.Processed(context.Background(), l.topics...); !v.OK {
@@ -44,8 +46,8 @@ func (l Ledger) MustBeProcessed(t testing.TB) {
 	}
 }
 
-// MustBeStored fails the test, as t.Fatal does, if a message was sent or expected, and the brokers
-// do not hold it: its producer gave up, or they lost it. Each partition needs a leader.
+// MustBeStored calls t.Fatal if a sent or expected message is not in the brokers' logs, because
+// either its producer gave up or the brokers lost it. Every partition must have a leader.
 func (l Ledger) MustBeStored(t testing.TB) {
 	t.Helper()
 	if v := l.inner.Stored(context.Background(), l.topics...); !v.OK {

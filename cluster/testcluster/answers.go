@@ -33,9 +33,9 @@ type Answer struct {
 func (a *Answer) String() string {
 	switch {
 	case a.Code != 0:
-		return fmt.Sprintf("refusal of %s with %s", a.API, errorName(a.Code))
+		return fmt.Sprintf("rejection of %s with %s", a.API, errorName(a.Code))
 	case a.Drop:
-		return "dropped answer to " + a.API
+		return "dropped response to " + a.API
 	}
 	return fmt.Sprintf("delay of %s by %v", a.API, a.Delay)
 }
@@ -82,9 +82,9 @@ func (c *Cluster) Choose(a Answer) error {
 	case a.key < 0:
 		return fmt.Errorf("unknown API %q (want Kafka's name, such as Produce, Fetch, Metadata or OffsetCommit)", a.API)
 	case a.Times < 1 && a.Times != Always:
-		return fmt.Errorf("an answer for %d times (want at least 1)", a.Times)
+		return fmt.Errorf("injected response count %d (want at least 1)", a.Times)
 	case a.Code == 0 && !a.Drop && a.Delay <= 0:
-		return errors.New("an answer that changes nothing (want an error, or a delay above 0)")
+		return errors.New("the injected response has no effect (want an error or a positive delay)")
 	}
 	c.answers.mu.Lock()
 	defer c.answers.mu.Unlock()
@@ -103,7 +103,7 @@ func (c *Cluster) AllUsed() error {
 		}
 	}
 	if len(unused) > 0 {
-		return fmt.Errorf("no request came for the %s, so it has tested nothing", strings.Join(unused, ", nor for the "))
+		return fmt.Errorf("no request triggered the injected %s", strings.Join(unused, ", or the "))
 	}
 	return nil
 }

@@ -38,11 +38,11 @@ func ask[R kmsg.Response](ctx context.Context, c *Cluster, n harness.NodeID, req
 	}
 	frame, err := readFrame(conn)
 	if err != nil {
-		return none, fmt.Errorf("%s does not answer: %w", n, err)
+		return none, fmt.Errorf("%s does not respond: %w", n, err)
 	}
 	resp, ok := decodeAnswer(req, frame).(R)
 	if !ok {
-		return none, fmt.Errorf("the answer of %s cannot be read", n)
+		return none, fmt.Errorf("cannot decode the response from %s", n)
 	}
 	return resp, nil
 }
@@ -90,7 +90,7 @@ func nodeNames(ids []int32) []string {
 // Partitions returns all partitions in order, each as the broker with the newest epoch knows it.
 func (c *Cluster) Partitions(ctx context.Context) ([]Partition, error) {
 	var all []Partition
-	failed := errors.New("no broker answers")
+	failed := errors.New("no broker responds")
 	for _, f := range c.fronts {
 		resp, err := ask[*kmsg.MetadataResponse](ctx, c, f.node, &kmsg.MetadataRequest{Version: 12})
 		if err != nil {
@@ -138,14 +138,14 @@ func (c *Cluster) Led(ctx context.Context, topic string, partition int) (found P
 		all = slices.DeleteFunc(all, func(p Partition) bool { return p.Topic != topic })
 		switch {
 		case len(all) == 0 && time.Now().After(missing):
-			return final{fmt.Errorf("there is no topic %q: create it at the start, or send to it first", topic)}
+			return final{fmt.Errorf("topic %q does not exist: create it at startup, or produce to it first", topic)}
 		case len(all) > 0 && (partition < 0 || partition >= len(all)):
 			return final{fmt.Errorf("topic %q has no partition %d (want 0 to %d)", topic, partition, len(all)-1)}
 		case len(all) > 0 && all[partition].Leader != "":
 			found = all[partition]
 			return nil
 		case c.cfg.Mode == reference.MasterSlave && c.cfg.Options["failover"] != "controller":
-			return fmt.Errorf("%s/%d has no leader (mode master-slave elects one only with failover=controller)", topic, partition)
+			return fmt.Errorf("%s/%d has no leader (master-slave mode elects one only with failover=controller)", topic, partition)
 		}
 		return fmt.Errorf("%s/%d has no leader", topic, partition)
 	})
@@ -213,7 +213,7 @@ func (c *Cluster) Find(ctx context.Context, words ...string) (names []string, er
 // resolve is Find for faults. Each node comes once.
 func (c *Cluster) resolve(ctx context.Context, words []string) (nodes []harness.NodeID, err error) {
 	if len(words) == 0 {
-		return nil, errors.New("name a node, such as n1, leader:orders/0 or all")
+		return nil, errors.New("specify a node, such as n1, leader:orders/0 or all")
 	}
 	for _, word := range words {
 		if word == "all" {
@@ -254,5 +254,5 @@ func (c *Cluster) one(ctx context.Context, word string) (string, error) {
 			return n, nil
 		}
 	}
-	return "", fmt.Errorf("%s has no follower that runs", of)
+	return "", fmt.Errorf("%s has no running follower", of)
 }

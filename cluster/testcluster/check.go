@@ -135,7 +135,7 @@ func (k *check) run(judge func(*check, *message)) {
 	for _, e := range k.meant {
 		if len(k.byID[e.id]) == 0 {
 			k.Messages++
-			why := fmt.Sprintf("the test expected it at %s, and it never reached a broker", k.when(e.moment))
+			why := fmt.Sprintf("the test expected it at %s, but it never reached a broker", k.when(e.moment))
 			if len(k.topics) > 0 {
 				why += " for " + harness.OneOf(k.topics)
 			}
@@ -177,7 +177,7 @@ func (k *check) when(m moment) string {
 func (k *check) since(m moment) string {
 	for _, f := range k.faults {
 		if f.n > m.n && f.what != "heal" {
-			return "; then came " + f.String()
+			return "; followed by " + f.String()
 		}
 	}
 	return ""
@@ -188,12 +188,12 @@ func (f fault) String() string { return f.what + " (" + text.Seconds(f.at, 3) + 
 // givenUp names a message that has no acknowledgement, and is not stored.
 func (k *check) givenUp(m *message) {
 	if m.ended.n == 0 {
-		k.miss(m, nil, "it was sent at "+k.when(m.sent)+", and has no answer yet")
+		k.miss(m, nil, "it was sent at "+k.when(m.sent)+", and has no response yet")
 		return
 	}
-	how, tries := "gave up after", text.CountOf(m.tries-m.open, "try", "tries")
+	how, tries := "gave up after", text.CountOf(m.tries-m.open, "attempt", "attempts")
 	if m.open > 0 || time.Since(k.start)-m.ended.at < k.patience/2 { // it may still be trying
-		how = "has not got through in"
+		how = "has not succeeded after"
 	}
 	k.miss(m, nil, fmt.Sprintf("its producer %s %s; the last %s at %s", how, tries, m.last, k.when(m.ended)))
 }
@@ -225,7 +225,7 @@ func (k *check) stored(m *message) {
 			continue
 		}
 		if k.miss(m, s, why+k.since(s.acked)); k.logs.holds(m) {
-			k.hint("An equal message is stored, but each acknowledgement counts.")
+			k.hint("An identical message is stored, but each acknowledged send needs its own record.")
 		}
 	}
 }
@@ -287,7 +287,8 @@ func (k *check) reported(m *message) bool {
 		if k.id != nil || len(k.byID[id]) == 1 {
 			return true
 		}
-		k.hint(fmt.Sprintf("The reported id %s fits %d messages, so it counts for none. Report what only one has, or name the topic to check.", name, len(k.byID[id])))
+		k.hint(fmt.Sprintf("The reported ID %s matches %d messages, so it is ignored. Report a unique ID, "+
+			"or specify the topic to check.", name, len(k.byID[id])))
 	}
 	return false
 }
@@ -314,7 +315,7 @@ func (k *check) unread(m *message, s *stored) string {
 		}
 	}
 	if len(k.groupsOf(m.topic)) == 0 {
-		k.hint(fmt.Sprintf("No group reads topic %q. Name the topics to check, or report the handled messages.", m.topic))
+		k.hint(fmt.Sprintf("No consumer group reads topic %q. Specify the topics to check, or report the handled messages.", m.topic))
 	}
 	return "no client read it" + k.since(s.acked)
 }
@@ -326,12 +327,12 @@ func (k *check) uncommitted(m *message, s *stored) string {
 	case s.read.n == 0:
 		return k.unread(m, s)
 	case len(groups) == 0:
-		k.hint(fmt.Sprintf("No group reads topic %q. Name the topics to check, or report the handled messages.", m.topic))
-		return "a client read it at " + text.Seconds(s.read.at, 3) + ", and nothing says that it was handled"
+		k.hint(fmt.Sprintf("No consumer group reads topic %q. Specify the topics to check, or report the handled messages.", m.topic))
+		return "a client read it at " + text.Seconds(s.read.at, 3) + ", but it was neither committed nor reported as handled"
 	}
 	for _, group := range groups {
 		if !k.passedSince(group, s) {
-			return fmt.Sprintf("a client read it at %s, and group %q never committed beyond it%s", text.Seconds(s.read.at, 3), group, k.since(s.read))
+			return fmt.Sprintf("a client read it at %s, but group %q never committed past it%s", text.Seconds(s.read.at, 3), group, k.since(s.read))
 		}
 	}
 	if s.reads < len(groups) { // a fetch does not name its group
@@ -348,15 +349,16 @@ func (k *check) unhandled(m *message) string {
 		return k.unread(m, m.acks[max(i, 0)])
 	}
 	if len(k.hints) == 0 && len(k.handled) > 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(k.handled)), func(id uint64) bool { return k.byID[id] != nil }) {
-		k.hint("No reported id fits a message. An id is a message's whole value, or its key.")
+		k.hint("No reported ID matches a message. An ID is a message's whole value, or its key.")
 	}
 	s := m.acks[i]
 	for _, group := range k.groupsOf(m.topic) {
 		if c, ok := k.firstBeyond(group, s, s.read); ok {
-			return fmt.Sprintf("group %q committed offset %d at %s, but never handled it: the commit came before the work%s", group, c.offset, text.Seconds(c.at, 3), k.since(c.moment))
+			return fmt.Sprintf("group %q committed offset %d at %s, but never handled the message: "+
+				"it committed before processing%s", group, c.offset, text.Seconds(c.at, 3), k.since(c.moment))
 		}
 	}
-	return "a client read it at " + text.Seconds(s.read.at, 3) + ", and never handled it" + k.since(s.read)
+	return "a client read it at " + text.Seconds(s.read.at, 3) + ", but never handled it" + k.since(s.read)
 }
 
 // firstBeyond returns the first commit of a group beyond a copy, after a moment.
@@ -396,7 +398,7 @@ func (k *check) verdict(what string) Verdict {
 		}
 	case len(k.Missing) == 0:
 		k.OK, k.hints = true, nil
-		fmt.Fprintf(&b, "none of %d messages is missing", k.Messages)
+		fmt.Fprintf(&b, "all %d messages are accounted for", k.Messages)
 	default:
 		fmt.Fprintf(&b, "%s: %d of %d messages", what, len(k.Missing), k.Messages)
 	}

@@ -113,7 +113,7 @@ func inBubble() bool { return time.Now().Year() < 2020 }
 // brokers checks the configuration, and returns it with all options in force.
 func (cfg *Config) brokers() (c target.Config, err error) {
 	if cfg.Patience <= 0 {
-		return c, fmt.Errorf("a patience of %v (want more than 0)", cfg.Patience)
+		return c, fmt.Errorf("invalid patience %v (want more than 0)", cfg.Patience)
 	}
 	for name, partitions := range cfg.Topics {
 		if partitions < 1 || partitions > 1000 {
@@ -122,7 +122,7 @@ func (cfg *Config) brokers() (c target.Config, err error) {
 	}
 	for key := range cfg.Options {
 		if reference.IsClientOption(key) {
-			return c, fmt.Errorf("%s is an option of assay's own clients: set it in your client", key)
+			return c, fmt.Errorf("%s is a client option: set it in your own client", key)
 		}
 	}
 	// Kafka's defaults would make each test wait for seconds.
@@ -191,7 +191,7 @@ func (c *Cluster) Brokers() (addresses []string) {
 func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	switch {
 	case !slices.Contains(c.Brokers(), address):
-		return nil, fmt.Errorf("%s is no broker of this cluster (want %s)", address, harness.OneOf(c.Brokers()))
+		return nil, fmt.Errorf("%s is not a broker in this cluster (want %s)", address, harness.OneOf(c.Brokers()))
 	case c.memory != nil:
 		return c.memory.Host("client").Dial(ctx, network, address)
 	}

@@ -140,7 +140,7 @@ func (c *Cluster) do(ctx context.Context, line []byte) (reply Reply, stop bool) 
 	err := in.Decode(&r)
 	switch {
 	case err != nil:
-		err = fmt.Errorf(`%w (want one object on a line, such as {"do":"kill","nodes":["n1"]})`, err)
+		err = fmt.Errorf(`%w (want one object per line, such as {"do":"kill","nodes":["n1"]})`, err)
 	case actions[r.Do] == nil:
 		err = usage.Unknown("request", r.Do, slices.Sorted(maps.Keys(actions)))
 	default:
@@ -189,7 +189,7 @@ func (c *Cluster) converse(ctx context.Context, conn net.Conn) bool {
 		}
 	}
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
-		_ = out.Encode(Reply{Error: fmt.Sprintf("a request has more than %d MiB", mostRequest>>20)}) // the connection ends anyway
+		_ = out.Encode(Reply{Error: fmt.Sprintf("the request exceeds %d MiB", mostRequest>>20)}) // the connection ends anyway
 	}
 	return false
 }

@@ -130,7 +130,7 @@ func (c *Cluster) Pause(ctx context.Context, words ...string) ([]string, error) 
 func (c *Cluster) Split(ctx context.Context, words ...string) ([]string, error) {
 	return c.strike(ctx, "split", words, func(condition) string { return "" }, func(nodes []harness.NodeID) error {
 		if len(nodes) == len(c.sim.Nodes()) {
-			return errors.New("all nodes would be on one side: name those of the smaller one")
+			return errors.New("all nodes would be on one side: specify only the nodes to isolate")
 		}
 		return c.shape(ctx, nodes, harness.Rule{Drop: true}, func(is *condition) { is.split = true })
 	})

@@ -279,9 +279,9 @@ func (l *ledger) produce(node harness.NodeID, req *kmsg.ProduceRequest) func(kms
 		}
 	}
 	return func(resp kmsg.Response, reached bool) {
-		now, how := l.now(), "got no answer"
+		now, how := l.now(), "got no response"
 		if req.Acks == 0 {
-			how = "asked for no answer (acks=0)"
+			how = "requested no response (acks=0)"
 		}
 		for _, batch := range batches {
 			for _, m := range batch {

@@ -54,7 +54,7 @@ func (c *Cluster) readLogs(ctx context.Context, topics []string) logs {
 	c.ledger.mu.Lock()
 	l.asked = c.ledger.now()
 	for at := range c.ledger.at {
-		l.unread[at.partition] = errors.New("no broker that runs has it")
+		l.unread[at.partition] = errors.New("no running broker hosts it")
 	}
 	c.ledger.mu.Unlock()
 	all, _ := c.Partitions(ctx) // without an answer, all stay unread

@@ -23,7 +23,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 	}
 	size := int64(binary.BigEndian.Uint32(frame.Bytes()))
 	if size < 4 || size > mostFrame {
-		return nil, fmt.Errorf("a frame of %d bytes", size)
+		return nil, fmt.Errorf("invalid frame size of %d bytes", size)
 	}
 	_, err := io.CopyN(&frame, r, size)
 	return frame.Bytes(), err

@@ -1,4 +1,4 @@
-// Command assay tests whether a replicated message broker keeps what it acknowledged. The same
+// Command assay tests whether a replicated message broker loses acknowledged messages. The same
 // binary also runs the nodes of the reference broker, and the agent inside a node's container.
 package main
 

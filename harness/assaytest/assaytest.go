@@ -1,5 +1,5 @@
-// Package assaytest is the former place of the package assaytest of this module. It forwards to it,
-// for tests that were written before it moved.
+// Package assaytest forwards to the top-level assaytest package, for tests that use the old import
+// path.
 //
 // Deprecated: Import github.com/assay-project/assay/assaytest.
 package assaytest
