@@ -55,8 +55,8 @@ func Options() []harness.Option {
 	return []harness.Option{
 		{
 			Name: OptOrder, Default: Normal, Values: []string{Normal, Strict}, Swarm: []string{Normal, Normal, Strict},
-			Doc: "producer behaviour while a key's partition has no leader: " +
-				"normal reroutes to another replication group, as RocketMQ does; strict waits",
+			Doc: "producer behaviour while a key's partition has no leader; " +
+				"normal: reroute to another replication group, as RocketMQ does; strict: wait",
 		},
 		{Name: OptPartitions, Default: strconv.Itoa(defaultPartitions), Allowed: fmt.Sprintf("1 to %d", mostPartitions), Doc: "number of topic partitions"},
 	}
