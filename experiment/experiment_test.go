@@ -74,7 +74,7 @@ func TestValidate(t *testing.T) {
 		"check timeout":       {func(s *Spec) { s.CheckTimeout = -1 }, "--check-timeout"},
 		"keep":                {func(s *Spec) { s.Keep = "" }, "--keep"},
 		"store":               {func(s *Spec) { s.Store = "" }, "--store"},
-		"plan beside nemesis": {func(s *Spec) { s.Plan.Plan = &harness.Plan{}; s.Nemesis = []string{"kill"} }, "leave --nemesis out"},
+		"plan beside nemesis": {func(s *Spec) { s.Plan.Plan = &harness.Plan{}; s.Nemesis = []string{"kill"} }, "omit --nemesis"},
 		"plan of another mind": {func(s *Spec) {
 			s.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "meteor", For: 1}}}
 		}, "meteor"},

@@ -196,14 +196,14 @@ func TestOptionsOfAForeignTarget(t *testing.T) {
 		"leave one out":                    f.spec(t, "pair@1.0.0", "version=1.1.0"),
 		"target reference has no versions": f.spec(t, "reference@1.0.0"),
 		`no option "refused"`:              f.spec(t, "pair", "refused=1"),
-		"can do nothing else":              f.spec(t, "pair", "batch=3"),
+		"support no other value":           f.spec(t, "pair", "batch=3"),
 		"want ext4 or posix":               f.spec(t, "pair", "disk=zfs"),
 	} {
 		require.ErrorContains(t, f.Validate(s), want)
 	}
 	s := f.spec(t, "pair")
 	s.Env, s.Program = EnvDocker, "/home/pair"
-	require.ErrorContains(t, f.Validate(s), "--env docker runs no program of this machine")
+	require.ErrorContains(t, f.Validate(s), "--env docker does not run local executables")
 
 	s = f.spec(t, "pair", "disk=posix", "remake=5s", "batch=1")
 	s.Env = EnvLocal
@@ -211,7 +211,7 @@ func TestOptionsOfAForeignTarget(t *testing.T) {
 	require.NoError(t, err)
 	require.NotContains(t, p.options, "disk")
 	require.Equal(t, []string{
-		"disk=posix had no effect: it is an option of --env linux",
+		"disk=posix had no effect: it applies only to --env linux",
 		"remake=5s had no effect: target pair cannot delete and create topics under load",
 	}, p.warnings)
 

@@ -55,7 +55,7 @@ func TestMissingParts(t *testing.T) {
 		{func(m *harness.Manifest) { m.Options["groups"] = "9000000000" }, "groups=9000000000"},
 		{func(m *harness.Manifest) { m.Nodes = 0 }, "0 nodes"},
 		{func(m *harness.Manifest) { m.Format = 0 }, "format 0"},
-		{func(m *harness.Manifest) { m.Format = harness.ManifestFormat + 1 }, "format 5; this version reads 1 to 4"},
+		{func(m *harness.Manifest) { m.Format = harness.ManifestFormat + 1 }, "format 5; this version reads formats 1 to 4"},
 	} {
 		res, err := Standard().Judge(t.Context(), recordedBy(t, c.change), JudgeOptions{})
 		require.ErrorContains(t, err, c.want)
@@ -95,7 +95,7 @@ func TestHistoryBesideManifest(t *testing.T) {
 	require.Equal(t, dir, res.Summary.Run)
 	require.Empty(t, res.Warnings)
 	_, err = judged(file, map[string]string{"acks": "1"})
-	require.ErrorContains(t, err, "leave --assume out")
+	require.ErrorContains(t, err, "omit --assume")
 
 	b, err := os.ReadFile(file)
 	require.NoError(t, err)
@@ -181,7 +181,7 @@ func TestUnlistedOption(t *testing.T) {
 	})
 	s := Default()
 	s.Target = "kv"
-	require.ErrorContains(t, c.Validate(s), `target kv sets the option "derived", which it does not list`)
+	require.ErrorContains(t, c.Validate(s), `target kv sets option "derived" but does not declare it`)
 }
 
 // drawer finds that partition 0 is not linearizable, and draws as it is told.

@@ -73,7 +73,7 @@ func TestMomentsBecomeTimes(t *testing.T) {
 	require.Equal(t, "transfer", p.plan.Strikes[0].Fault)
 	require.Equal(t, "kill:leader", p.plan.Strikes[1].Fault)
 	require.InDelta(t, 2.3, p.plan.Strikes[1].At.Seconds(), 0.25, "just after the transfer")
-	require.Contains(t, p.warnings[0], "may have missed those steps")
+	require.Contains(t, p.warnings[0], "may have missed the triggering events")
 
 	s.Env = EnvSim
 	p, err = Standard().prepare(s)

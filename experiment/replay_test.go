@@ -111,7 +111,7 @@ func TestReplayOfAKilledRun(t *testing.T) {
 	changeRecording(t, res.Summary.Run, func(_ *histories.Run, r *harness.Recording) { r.SHA256 = "" })
 	r, err := Standard().Replay(t.Context(), res.Summary.Run, ReplayOptions{Runs: 1})
 	require.NoError(t, err)
-	require.Contains(t, r.String(), "byte-identical as far as the run went: it was killed")
+	require.Contains(t, r.String(), "byte-identical up to the point where the run was killed")
 	require.NoError(t, os.Truncate(filepath.Join(res.Summary.Run, histories.HistoryFile), 0))
 	_, err = Standard().Replay(t.Context(), res.Summary.Run, ReplayOptions{Runs: 1})
 	require.ErrorContains(t, err, "before it recorded anything")
@@ -132,7 +132,7 @@ func TestWhatIsWorthAnotherTry(t *testing.T) {
 // Whose program it was is said whatever came of it.
 func TestAnotherBuildIsSaid(t *testing.T) {
 	r := Replay{Runs: 1, Identical: 1, Exact: true, OtherBuild: true, Asked: ReplayOptions{Tries: 20}}
-	require.Equal(t, "byte-identical, try 1 of 20\nanother build of the program recorded the run\n", r.String())
+	require.Equal(t, "byte-identical, attempt 1 of 20\na different build recorded the run\n", r.String())
 }
 
 // What an interrupted run showed, it had shown when it was interrupted.
@@ -171,7 +171,7 @@ func TestReplayOfWhatCannotBeReplayed(t *testing.T) {
 	var m harness.Manifest
 	require.NoError(t, run.ReadJSON(histories.ManifestFile, &m))
 	for want, spec := range map[string]json.RawMessage{
-		"an older version made": nil, "cannot be read": json.RawMessage(`{"seed":"x"}`), "unknown environment": json.RawMessage(`{"env":"moon"}`),
+		"recorded by an older version": nil, "cannot be read": json.RawMessage(`{"seed":"x"}`), "unknown environment": json.RawMessage(`{"env":"moon"}`),
 	} {
 		m.Recording.Spec = spec
 		require.NoError(t, run.WriteJSON(histories.ManifestFile, &m))

@@ -105,10 +105,10 @@ func TestSwarmLeavesAloneWhatIsGiven(t *testing.T) {
 	}
 	s := swarming(1)
 	s.Nemesis = append(s.Nemesis, "kill")
-	require.ErrorContains(t, Standard().Validate(s), "give it alone")
+	require.ErrorContains(t, Standard().Validate(s), "cannot be combined with others")
 	s = swarming(1)
 	s.Plan.Plan = &harness.Plan{}
-	require.ErrorContains(t, Standard().Validate(s), "leave --nemesis out")
+	require.ErrorContains(t, Standard().Validate(s), "omit --nemesis")
 }
 
 func TestSwarmElsewhere(t *testing.T) {
@@ -128,7 +128,7 @@ func TestSwarmElsewhere(t *testing.T) {
 	p, err := Standard().prepare(s)
 	require.NoError(t, err)
 	require.Nil(t, p.plan.Hardware)
-	require.Contains(t, p.warnings[0], "only a simulation can do")
+	require.Contains(t, p.warnings[0], "only a simulation supports")
 }
 
 func TestSwarmRun(t *testing.T) {
@@ -139,7 +139,7 @@ func TestSwarmRun(t *testing.T) {
 	require.NotContains(t, []int{judge.ExitError, judge.ExitInvalid}, res.Summary.Exit, res.Why())
 	require.Equal(t, "swarm", res.Summary.Nemesis)
 	require.NotEmpty(t, res.Summary.Set, "all other options have their defaults")
-	require.Contains(t, res.Drawn, "drawn from seed 11: nodes ")
+	require.Contains(t, res.Drawn, "generated from seed 11: nodes ")
 	var m harness.Manifest
 	run, err := histories.OpenRun(res.Summary.Run)
 	require.NoError(t, err)
@@ -189,7 +189,7 @@ func TestAllFaultsFit(t *testing.T) {
 	}
 	s.Pinned = []string{settingInterval}
 	_, err = Standard().prepare(s)
-	require.ErrorContains(t, err, "too short for every one")
+	require.ErrorContains(t, err, "too short to inject each")
 	s.Pinned, s.Time = nil, 15*time.Second
 	_, err = Standard().prepare(s)
 	require.ErrorContains(t, err, "at --interval 10s")

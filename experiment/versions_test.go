@@ -29,7 +29,7 @@ func TestVersions(t *testing.T) {
 		require.Equal(t, want, strings.Join(got, " "))
 	}
 	for ask, want := range map[string]string{
-		"b 2.9.2..2.10.1":   "name them with commas",
+		"b 2.9.2..2.10.1":   "pass a comma-separated list",
 		"c 1.0.0..1.0.1":    "has no versions",
 		"d 1.0.0..1.0.1":    "unknown target",
 		"a 1.0..1.1":        "three numbers",

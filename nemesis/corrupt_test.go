@@ -166,7 +166,7 @@ func TestDamagedLeaderIsReplacedFirst(t *testing.T) {
 		c := started(t, fakecluster.Options{Unsafe: true}, 2)
 		h, err := stage(t.Context(), t, c, strike("corrupt:leader", time.Second, 3*time.Second), strike("kill:follower", 30*time.Second, time.Second))
 		require.NoError(t, err)
-		require.Contains(t, strikesOf(h)[0].Effect, "could not be handed to n2")
+		require.Contains(t, strikesOf(h)[0].Effect, "could not be transferred to n2")
 		require.NotContains(t, c.Calls(), "wipe n1")
 	})
 	// One that does not come back is replaced as after a wipe.
@@ -180,7 +180,7 @@ func TestDamagedLeaderIsReplacedFirst(t *testing.T) {
 		}}, 2)
 		h, err := stage(t.Context(), t, c, strike("corrupt:leader", time.Second, 3*time.Second), strike("kill:follower", 30*time.Second, time.Second))
 		require.NoError(t, err)
-		require.Contains(t, strikesOf(h)[0].Effect, "n1 did not come back")
+		require.Contains(t, strikesOf(h)[0].Effect, "n1 failed to restart")
 		require.Contains(t, c.Calls(), "wipe n1")
 		require.True(t, promotesOf(h)[0].Promote.Safe)
 		require.Equal(t, harness.NodeID("n2"), c.Leader(0))

@@ -188,8 +188,8 @@ func TestThirdPartyAbility(t *testing.T) {
 	require.NoError(t, faults[0].Supports(forgetful{c}))
 	err = faults[0].Supports(c)
 	require.ErrorIs(t, err, harness.ErrUnsupported)
-	require.ErrorContains(t, err, "fault forget: neither this environment nor the mode can make a node forget")
-	require.ErrorContains(t, faults[0].Supports(forgetful{fakecluster.New(fakecluster.Options{}, 1)}), "no group has a follower")
+	require.ErrorContains(t, err, "fault forget: this combination of environment and mode cannot make a node forget")
+	require.ErrorContains(t, faults[0].Supports(forgetful{fakecluster.New(fakecluster.Options{}, 1)}), "no replication group has a follower")
 }
 
 // wrong is a fault with a mistake in every method.

@@ -141,7 +141,7 @@ func TestNodeThatRefusesToStart(t *testing.T) {
 		}}, 3)
 		h, err := stage(t.Context(), t, c, strike("kill:leader", time.Second, time.Second))
 		require.NoError(t, err)
-		require.Contains(t, strikesOf(h)[0].Effect, "n1 did not come back")
+		require.Contains(t, strikesOf(h)[0].Effect, "n1 failed to restart")
 		require.Contains(t, strikesOf(h)[0].Effect, "damaged at 4711")
 	})
 }
@@ -202,7 +202,7 @@ func TestRefusedBeforeTheRun(t *testing.T) {
 		require.NoError(t, err, info.Name)
 		err = faults[0].Supports(plain{three})
 		require.ErrorIs(t, err, harness.ErrUnsupported, info.Name)
-		require.ErrorContains(t, err, "fault "+info.Name+": neither this environment nor the mode can ")
+		require.ErrorContains(t, err, "fault "+info.Name+": this combination of environment and mode cannot ")
 	}
 	for fault, sizes := range map[string][]int{
 		"kill:minority":    {2},
@@ -261,7 +261,7 @@ func TestAbilitiesOfParts(t *testing.T) {
 			require.NoError(t, err)
 			err = faults[0].Supports(c)
 			require.ErrorIs(t, err, harness.ErrUnsupported)
-			require.ErrorContains(t, err, "fault "+fault+": neither this environment nor the mode can ")
+			require.ErrorContains(t, err, "fault "+fault+": this combination of environment and mode cannot ")
 		}
 	})
 }

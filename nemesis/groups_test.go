@@ -130,7 +130,7 @@ func TestWipeWaitsForEveryGroup(t *testing.T) {
 				require.Equal(t, second.At, time.Duration(strikes[1].From))
 				return
 			}
-			require.Contains(t, strikes[1].Err, "n3 of the same group was wiped and has not caught up")
+			require.Contains(t, strikes[1].Err, "n3 in the same replication group was wiped and has not caught up")
 		})
 	}
 }
@@ -330,7 +330,7 @@ func TestPromoteWithoutGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, err := stage(t.Context(), t, groupsOf(t, 2), strike("promote", time.Second, time.Second))
 		require.NoError(t, err)
-		require.Contains(t, strikesOf(h)[0].Err, "there is no group to promote in")
+		require.Contains(t, strikesOf(h)[0].Err, "there is no replication group in which to promote")
 	})
 }
 
@@ -342,7 +342,7 @@ func TestWipedLeaderOfSeveralGroups(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"0", "2"}, c.promotes)
 		require.Equal(t, []harness.NodeID{"n2", "n3", "n3"}, c.lead)
-		require.Contains(t, strikesOf(h)[0].Effect, "then group 0 promoted: epoch 2, leader n2, safe; then group 2 promoted: epoch 2, leader n3, safe")
+		require.Contains(t, strikesOf(h)[0].Effect, "then promotion in group 0: epoch 2, leader n2, safe; then promotion in group 2: epoch 2, leader n3, safe")
 	})
 }
 

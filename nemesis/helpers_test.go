@@ -131,7 +131,7 @@ func TestAPromoteMustHaveItsEffect(t *testing.T) {
 		h, err := stage(t.Context(), t, deaf{c}, strike("promote:follower", 0, time.Second))
 		require.NoError(t, err)
 		require.False(t, strikesOf(h)[0].Felt())
-		require.Contains(t, strikesOf(h)[0].Err, "the promote was accepted, but n2 does not lead")
+		require.Contains(t, strikesOf(h)[0].Err, "the promotion was accepted, but n2 is not the leader")
 
 		h, err = stage(t.Context(), t, c, strike("promote:follower", 0, time.Second))
 		require.NoError(t, err)

@@ -56,7 +56,7 @@ func TestMembers(t *testing.T) {
 				require.Equal(t, c.calls[len(c.calls)-1], calls[len(calls)-1])
 				require.Empty(t, e.Hurt())
 				if c.leave != nil {
-					require.Contains(t, strings.Join(ops(h), "\n"), "n1 may be out of group 0")
+					require.Contains(t, strings.Join(ops(h), "\n"), "n1 may have been removed from group 0")
 				}
 			})
 		})
@@ -200,7 +200,7 @@ func TestSoundNodesJoinAfterARecovery(t *testing.T) {
 		require.NoError(t, c.Start(t.Context()))
 		h, err := stage(t.Context(), t, c, strike("wipe:majority", time.Second, time.Second))
 		require.NoError(t, err)
-		require.Contains(t, strikesOf(h)[0].Effect, "topics made again", "its log may have older ones")
+		require.Contains(t, strikesOf(h)[0].Effect, "topics recreated", "its log may have older ones")
 		require.Equal(t, 4, strings.Count(strings.Join(c.Calls(), " "), "join "), "%q", c.Calls())
 	})
 }

@@ -64,7 +64,7 @@ func TestMomentMissed(t *testing.T) {
 		c := seen{started(t, fakecluster.Options{Copies: 2}, 3), time.Minute}
 		h, err := stage(t.Context(), t, c, strike("kill@recorded", time.Second, time.Second))
 		require.NoError(t, err)
-		require.Equal(t, "not possible now: no node was caught when it recorded", h[0].Err)
+		require.Equal(t, "not possible now: no node reached trigger @recorded", h[0].Err)
 		require.Equal(t, histories.Inject, h[0].F)
 	})
 	synctest.Test(t, func(t *testing.T) {
@@ -109,10 +109,10 @@ func TestLaterThanAMoment(t *testing.T) {
 func TestMomentSpelling(t *testing.T) {
 	set := stock(t)
 	for text, why := range map[string]string{
-		"wipe@led":        "wipe has no moments",
-		"kill:leader@led": "remove what is between the name and @",
-		"kill@dawn":       `unknown moment "dawn" (want recorded, led, cut, begun, asked, alone or rare`,
-		"kill@":           `unknown moment ""`,
+		"wipe@led":        "wipe has no triggers",
+		"kill:leader@led": "remove the text between the name and @",
+		"kill@dawn":       `unknown trigger "dawn" (want recorded, led, cut, begun, asked, alone or rare`,
+		"kill@":           `unknown trigger ""`,
 	} {
 		_, err := set.Parse(text)
 		require.ErrorContains(t, err, why, text)

@@ -48,7 +48,7 @@ func TestPromoteRefusedHalfway(t *testing.T) {
 		require.NoError(t, err)
 		rec := strikesOf(h)[1]
 		require.Contains(t, rec.Effect, "no new leader")
-		require.Contains(t, rec.Effect, "then group 0 promoted: epoch 2, leader n1, safe")
+		require.Contains(t, rec.Effect, "then promotion in group 0: epoch 2, leader n1, safe")
 		require.Len(t, promotesOf(h), 1)
 		require.Greater(t, rec.To, int64(11*time.Second), "not before the follower is back")
 	})

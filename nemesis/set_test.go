@@ -35,23 +35,23 @@ func idle(name string) nemesis.Kind {
 
 func TestNewSetRefuses(t *testing.T) {
 	for says, change := range map[string]func(*nemesis.Kind){
-		`bad name ""`:                func(k *nemesis.Kind) { k.Name = "" },
-		`bad name "a:b"`:             func(k *nemesis.Kind) { k.Name = "a:b" },
-		`bad name "a/b"`:             func(k *nemesis.Kind) { k.Name = "a/b" },
-		`bad name "a,b"`:             func(k *nemesis.Kind) { k.Name = "a,b" },
-		`bad name " a"`:              func(k *nemesis.Kind) { k.Name = " a" },
-		`"none" has another meaning`: func(k *nemesis.Kind) { k.Name = "none" },
-		`duplicate fault "kill"`:     func(k *nemesis.Kind) { k.Name = "kill" },
-		`unknown kind ""`:            func(k *nemesis.Kind) { k.Kind = "" },
-		`no roles`:                   func(k *nemesis.Kind) { k.Roles = nil },
-		`bad role or shape "x,"`:     func(k *nemesis.Kind) { k.Roles = []string{"x,"} },
-		`bad role or shape ""`:       func(k *nemesis.Kind) { k.Shapes = []string{""} },
-		`"with-clients" (want`:       func(k *nemesis.Kind) { k.Shapes = []string{"with-clients"} },
-		`needs a shape`:              func(k *nemesis.Kind) { k.Clients = true },
-		`unknown harm ""`:            func(k *nemesis.Kind) { k.Harm = "" },
-		`unknown harm "soul"`:        func(k *nemesis.Kind) { k.Harm = "soul" },
-		`no Build`:                   func(k *nemesis.Kind) { k.Build = nil },
-		`it restarts nodes`:          func(k *nemesis.Kind) { k.Restarts = true },
+		`bad name ""`:            func(k *nemesis.Kind) { k.Name = "" },
+		`bad name "a:b"`:         func(k *nemesis.Kind) { k.Name = "a:b" },
+		`bad name "a/b"`:         func(k *nemesis.Kind) { k.Name = "a/b" },
+		`bad name "a,b"`:         func(k *nemesis.Kind) { k.Name = "a,b" },
+		`bad name " a"`:          func(k *nemesis.Kind) { k.Name = " a" },
+		`"none" is reserved`:     func(k *nemesis.Kind) { k.Name = "none" },
+		`duplicate fault "kill"`: func(k *nemesis.Kind) { k.Name = "kill" },
+		`unknown kind ""`:        func(k *nemesis.Kind) { k.Kind = "" },
+		`no roles`:               func(k *nemesis.Kind) { k.Roles = nil },
+		`bad role or shape "x,"`: func(k *nemesis.Kind) { k.Roles = []string{"x,"} },
+		`bad role or shape ""`:   func(k *nemesis.Kind) { k.Shapes = []string{""} },
+		`"with-clients" (want`:   func(k *nemesis.Kind) { k.Shapes = []string{"with-clients"} },
+		`needs a shape`:          func(k *nemesis.Kind) { k.Clients = true },
+		`unknown harm ""`:        func(k *nemesis.Kind) { k.Harm = "" },
+		`unknown harm "soul"`:    func(k *nemesis.Kind) { k.Harm = "soul" },
+		`Build is nil`:           func(k *nemesis.Kind) { k.Build = nil },
+		`it restarts nodes`:      func(k *nemesis.Kind) { k.Restarts = true },
 	} {
 		k := idle("idle")
 		change(&k)
@@ -68,9 +68,9 @@ func TestBuildThatReturnsNothing(t *testing.T) {
 	k.Build = func(nemesis.Spec, *nemesis.Nodes) harness.Fault { return nil }
 	set := stock(t, k)
 	_, err := set.Faults("idle")
-	require.ErrorContains(t, err, `fault "idle": its Build returned nothing`)
+	require.ErrorContains(t, err, `fault "idle": Build returned nil`)
 	_, err = set.New(harness.Plan{Strikes: []harness.Strike{strike("idle", 0, time.Second)}})
-	require.ErrorContains(t, err, "its Build returned nothing")
+	require.ErrorContains(t, err, "Build returned nil")
 }
 
 // Nobody changes a set through what it was made of, or what it returns.
@@ -96,10 +96,10 @@ func TestSetWithoutStock(t *testing.T) {
 	for text, says := range map[string]string{
 		"kill":                      "want idle or shaped",
 		"transfer":                  "want idle or shaped",
-		"idle/round":                "idle has no shapes, only shaped has",
+		"idle/round":                "idle has no variants (only shaped does)",
 		"shaped/oval":               "want round, square",
-		"shaped/with-clients":       `unknown shape "with-clients"`,
-		"shaped/round/with-clients": "unexpected text after the shape of shaped",
+		"shaped/with-clients":       `unknown variant "with-clients"`,
+		"shaped/round/with-clients": "unexpected text after the variant of shaped",
 	} {
 		_, err := set.Parse(text)
 		require.ErrorContains(t, err, says, text)
@@ -118,9 +118,9 @@ func TestUnknownRole(t *testing.T) {
 	faults, err := set.Faults("idle:oldest")
 	require.NoError(t, err)
 	c := fakecluster.New(fakecluster.Options{}, 3)
-	require.ErrorContains(t, faults[0].Supports(c), `no node can be drawn by the role "oldest"`)
+	require.ErrorContains(t, faults[0].Supports(c), `"oldest" is not a built-in role`)
 	_, err = faults[0].Draw(t.Context(), c, strike("idle", 0, 1))
-	require.ErrorContains(t, err, `no node can be drawn by the role "oldest"`)
+	require.ErrorContains(t, err, `cannot choose a node for role "oldest"`)
 }
 
 // "all" is what the cluster supports, beside what else is named.

@@ -42,7 +42,7 @@ func TestParseRefuses(t *testing.T) {
 		"promote:greatest":               "unknown role",
 		"kill/halves":                    "only configure, corrupt, drop, hold, loss, partition, pause, reassign, slowdisk have",
 		"partition/":                     "want halves, alone, oneway, ring",
-		"partition/star":                 `unknown shape "star"`,
+		"partition/star":                 `unknown variant "star"`,
 		"partition/alone/halves":         "only with-clients",
 		"partition/with-clients/alone":   "only with-clients",
 		"partition/alone/with-clients/x": "only with-clients",

@@ -116,7 +116,7 @@ func TestReassign(t *testing.T) {
 		"nor has a refused one":                    {strikes: []harness.Strike{off}, refuses: [2]time.Duration{0, 4 * s}, asked: []string{all, all}},
 		"a failed heal is repeated in the end": {
 			strikes: []harness.Strike{off}, refuses: [2]time.Duration{2 * s, 40 * s}, asked: []string{"[n2 n3]", all},
-			effect: "1 partitions moved off n1; could not be moved back: no controller",
+			effect: "1 partitions moved off n1; the reassignment could not be reverted: no controller",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -173,9 +173,9 @@ func TestTopicFaultsNeedAbilities(t *testing.T) {
 	faults, err := stock(t).Faults("reassign", "configure", "configure/quorum")
 	require.NoError(t, err)
 	plain := fakecluster.New(fakecluster.Options{}, 3)
-	require.ErrorContains(t, faults[0].Supports(plain), "can move partitions between nodes")
+	require.ErrorContains(t, faults[0].Supports(plain), "cannot reassign partitions")
 	require.ErrorIs(t, faults[1].Supports(plain), harness.ErrUnsupported)
-	require.ErrorContains(t, faults[2].Supports(&topical{Cluster: plain}), "can change a topic's quorum settings")
+	require.ErrorContains(t, faults[2].Supports(&topical{Cluster: plain}), "cannot change a topic's quorum settings")
 	require.ErrorContains(t, faults[0].Supports(&topical{Cluster: fakecluster.New(fakecluster.Options{}, 2)}), "needs 2 replicas")
 }
 

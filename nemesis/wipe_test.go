@@ -89,7 +89,7 @@ func TestTopicsAreMadeAgain(t *testing.T) {
 			h, err := stage(t.Context(), t, c, strike(fault, time.Second, time.Second))
 			require.NoError(t, err)
 			require.Equal(t, "topic log 1", c.Calls()[len(c.Calls())-1])
-			require.Contains(t, strikesOf(h)[0].Effect, "topics made again")
+			require.Contains(t, strikesOf(h)[0].Effect, "topics recreated")
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestTopicsAreMadeAgain(t *testing.T) {
 		c := started(t, fakecluster.Options{Unsafe: true}, 3)
 		h, err := stage(t.Context(), t, c, strike("promote:follower", time.Second, time.Second))
 		require.NoError(t, err)
-		require.Contains(t, strikesOf(h)[0].Effect, "topics made again")
+		require.Contains(t, strikesOf(h)[0].Effect, "topics recreated")
 	})
 	// Not while a node is missing: somebody has to start it first.
 	synctest.Test(t, func(t *testing.T) {
@@ -121,7 +121,7 @@ func TestTopicsAreMadeAgain(t *testing.T) {
 		}}, 3)
 		h, err := stage(t.Context(), t, c, strike("wipe:all", time.Second, time.Second))
 		require.NoError(t, err)
-		require.Contains(t, strikesOf(h)[0].Effect, "n3 did not come back")
+		require.Contains(t, strikesOf(h)[0].Effect, "n3 failed to restart")
 		require.NotContains(t, c.Calls(), "topic log 1")
 	})
 }
@@ -183,7 +183,7 @@ func TestWipeWaits(t *testing.T) {
 		second := whenWiped(t, time.Hour, waiting, "wipe:leader")[1]
 		require.Equal(t, "wipe", second.Name)
 		require.True(t, second.Missed)
-		require.Contains(t, second.Err, "n1 of the same group was wiped and has not caught up")
+		require.Contains(t, second.Err, "n1 in the same replication group was wiped and has not caught up")
 	})
 	synctest.Test(t, func(t *testing.T) { // unless all are asked for
 		require.Equal(t, int64(6*time.Second), whenWiped(t, time.Hour, waiting, "wipe:all")[1].From)
@@ -254,7 +254,7 @@ func TestTopicsAreMadeWhenTheGroupServes(t *testing.T) {
 			c := stalled{started(t, fakecluster.Options{}, 3), time.Now().Add(wait)}
 			h, err := stage(t.Context(), t, c, strike("wipe:all", time.Second, time.Second), strike("kill", time.Minute, time.Second))
 			require.NoError(t, err)
-			require.Contains(t, strikesOf(h)[0].Effect, "the topics could not be made again")
+			require.Contains(t, strikesOf(h)[0].Effect, "the topics could not be recreated")
 			require.Equal(t, made, strings.Count(strings.Join(c.Calls(), ","), "topic log 1"))
 		})
 	}

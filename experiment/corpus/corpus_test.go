@@ -74,7 +74,7 @@ func TestKeeps(t *testing.T) {
 	})
 	difference, err = all[0].Judge(t.Context(), c)
 	require.NoError(t, err)
-	require.Regexp(t, `(?s)^expected permitted \(exit 4\): \d+ lost-write \(permitted\).*\ngot      invalid \(exit 3\): \d+ lost-write \(excluded\).*\nkept as  a note$`, difference)
+	require.Regexp(t, `(?s)^expected permitted \(exit 4\): \d+ lost-write \(allowed\).*\ngot      invalid \(exit 3\): \d+ lost-write \(forbidden\).*\nnote     a note$`, difference)
 
 	require.NoError(t, os.Remove(filepath.Join(e.Dir, corpus.ExpectedFile)))
 	_, err = corpus.Entries(to)
@@ -89,7 +89,7 @@ func TestKeepsEvents(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, names(t, e.Dir), histories.EventsFile+histories.PackedSuffix)
 	_, err = corpus.Add(t.Context(), experiment.Standard(), copied(t, invalid), to, "")
-	require.ErrorContains(t, err, "the corpus has the run already")
+	require.ErrorContains(t, err, "the corpus already has this run")
 
 	// The same with another verdict is another one.
 	less := copied(t, invalid)

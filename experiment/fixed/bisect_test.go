@@ -62,7 +62,7 @@ func TestBisect(t *testing.T) {
 		"gggbbbbb": "0 3 is the first bad version",
 		"sssshh":   "0 4 is the first bad version",
 		"bbbxubgg": "0 6 is the first good version",
-		"bbxugg":   "2 the first good version is 4, or one that could not be tried: 2, 3",
+		"bbxugg":   "2 the first good version is 4, or one that could not be tested: 2, 3",
 		"bgb":      "3 both 0 and 2 fail",
 		"gbg":      "2 neither 0 nor 2 failed in ",
 		"bgu":      "2 10 of 10 runs of 2 say nothing, such as seed ",

@@ -108,8 +108,8 @@ func TestRevisions(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, VerdictUnknown, r.Verdict)
 	require.Equal(t, judge.ExitUnknown, r.Exit)
-	require.Contains(t, r.Why, "never failed in 78 runs, so that it fails in less than 5.7 %")
-	require.Contains(t, r.Bad.String(), "duplicate (permitted) in ")
+	require.Contains(t, r.Why, "never failed in 78 runs, so its failure rate is below 5.7 %")
+	require.Contains(t, r.Bad.String(), "duplicate (allowed) in ")
 
 	o = options("HEAD", "HEAD")
 	o.Failure = Failure{Classes: []checker.Class{checker.Duplicate}, Permitted: true}
@@ -122,7 +122,7 @@ func TestRevisions(t *testing.T) {
 // Whoever ends a test has what was found, and nothing stays.
 func TestInterrupted(t *testing.T) {
 	tmp := inRepository(t)
-	for _, when := range []string{"building", "bad side", "good side"} {
+	for _, when := range []string{"building", "bad build", "good build"} {
 		ctx, cancel := context.WithCancel(t.Context())
 		o := options("broken", "HEAD")
 		var remove func(context.Context) error
@@ -147,9 +147,9 @@ func TestWhatCannotBeTried(t *testing.T) {
 	for want, change := range map[string]func(o *Options){
 		`--good "nowhere" is neither an executable file nor a git revision`: func(o *Options) { o.Good = "nowhere" },
 		`--bad "go.mod" cannot be executed`:                                 func(o *Options) { o.Bad = "go.mod" },
-		"give both --bad REF and --good REF":                                func(o *Options) { o.Good = "" },
-		"--jobs 0":                                                          func(o *Options) { o.Jobs = 0 },
-		"--max-runs 13 is too low: an answer with confidence 0.99 takes at least 14": func(o *Options) { o.MaxRuns = 13 },
+		"both --bad REF and --good REF are required":                        func(o *Options) { o.Good = "" },
+		"--jobs 0": func(o *Options) { o.Jobs = 0 },
+		"--max-runs 13 is too low: a confidence of 0.99 requires at least 14": func(o *Options) { o.MaxRuns = 13 },
 		"--permitted needs --class":                     func(o *Options) { o.Failure.Permitted = true },
 		"--bad broken: build example.com/gone: ":        func(o *Options) { o.Package = "example.com/gone" },
 		"--bad broken: unknown flag: --refused":         func(o *Options) { o.Flags = []string{"--refused"} },
@@ -163,7 +163,7 @@ func TestWhatCannotBeTried(t *testing.T) {
 	}
 	t.Setenv("PATH", "")
 	_, err := Test(t.Context(), options("broken", "HEAD"))
-	require.ErrorContains(t, err, "to build a git revision, git must be installed")
+	require.ErrorContains(t, err, "building a git revision requires git")
 }
 
 func TestFailure(t *testing.T) {
@@ -188,7 +188,7 @@ func TestFailure(t *testing.T) {
 		require.Equal(t, []series.Outcome{c.all, c.one, c.both}, []series.Outcome{all.of(&s), one.of(&s), both.of(&s)}, "%+v", s)
 	}
 	require.Equal(t, series.Inconclusive, one.of(&judge.Summary{Exit: judge.ExitInvalid, Anomalies: []judge.AnomalySummary{{Class: checker.Phantom}}}), "nothing worked")
-	require.Equal(t, "stall or lost-write, permitted or not", both.String())
+	require.Equal(t, "stall or lost-write, allowed or not", both.String())
 }
 
 // A bad side that failed too rarely says how many runs would do.
@@ -204,5 +204,5 @@ func TestTooRare(t *testing.T) {
 	}
 	r := newResult(&Options{Confidence: 0.99})
 	r.conclude(trial)
-	require.Equal(t, "the bad side failed in 2 of 118 runs, and 5 failures are needed: --max-runs 1200 is probably enough", r.Why)
+	require.Equal(t, "the bad build failed in 2 of 118 runs, but 5 failures are needed: --max-runs 1200 is probably enough", r.Why)
 }

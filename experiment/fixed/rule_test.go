@@ -185,7 +185,7 @@ func TestFixedTakesFewRuns(t *testing.T) {
 		}
 		ideal := math.Log(begin.Error) / math.Log1p(-rate)
 		mean := func(n int) float64 { return float64(n) / experiments }
-		t.Logf("rate %v: %.0f runs of the bad side, %.0f of the good one; with the rate known, %.0f", rate, mean(bad), mean(good), ideal)
+		t.Logf("rate %v: %.0f runs of the bad build, %.0f of the good one; with the rate known, %.0f", rate, mean(bad), mean(good), ideal)
 		require.Less(t, mean(good), 1.8*ideal+float64(begin.Failures)+2)
 	}
 }

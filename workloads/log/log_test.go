@@ -108,7 +108,7 @@ func TestParseConfig(t *testing.T) {
 		{"partitions", "0", "1 to 10000"}, {"partitions", "10001", "1 to 10000"}, {"topics", "0", "1 to 100"}, {"in-flight", "x", "1 to 100"},
 		{"batch", "many", "1 to 1000, or a range such as 1-1000"}, {"batch", "1001", "1 to 1000, or a range such as 1-1000"},
 		{"batch", "", "1 to 1000, or a range such as 1-1000"}, {"batch", "3-2", "1 to 1000, or a range such as 1-1000"},
-		{"size", "1-2000000", "1 to 1048576, or a range such as 1-1048576"}, {"remake", "5ms", "a duration from 100ms, or never"}, {"remake", "", "a duration from 100ms, or never"},
+		{"size", "1-2000000", "1 to 1048576, or a range such as 1-1048576"}, {"remake", "5ms", "a duration of at least 100ms, or never"}, {"remake", "", "a duration of at least 100ms, or never"},
 	} {
 		_, err := log.ParseConfig(map[string]string{c.name: c.value})
 		require.EqualError(t, err, fmt.Sprintf("bad option %s=%q (want %s)", c.name, c.value, c.says))

@@ -99,7 +99,7 @@ func TestADequeueInDoubtHidesOneLoss(t *testing.T) {
 	})
 	require.Len(t, res.Anomalies, 2)
 	require.Equal(t, []int64{1}, res.Anomalies[1].Values, "the latest one is put down to the dequeue")
-	require.Contains(t, res.Anomalies[0].Explanation, "3 messages are missing, and dequeues in doubt can have taken only 1")
+	require.Contains(t, res.Anomalies[0].Explanation, "3 messages are missing, and indeterminate dequeues can account for only 1")
 }
 
 func TestNobodyIsAccusedWithoutAFullDrain(t *testing.T) {
