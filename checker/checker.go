@@ -1,8 +1,8 @@
-// Package checker defines what a checker of histories is, and runs several of them. Each package
-// below it checks one family of properties.
+// Package checker defines the interface of history checkers and runs them. Each subpackage checks
+// one family of properties.
 //
-// It does not know what a configuration promises: package judge decides whether an anomaly is
-// permitted. A checker must do no I/O, and must give the same result for the same history.
+// Checkers do not know a configuration's guarantees: package judge decides whether an anomaly is
+// allowed. A checker must be deterministic and must do no I/O.
 package checker
 
 import (

@@ -49,14 +49,14 @@ func guarded(ctx context.Context, h histories.Reader, c Checker) (res Result) {
 		}
 	}()
 	if ctx.Err() != nil {
-		return Result{Reason: "out of time before it started"}
+		return Result{Reason: "timed out before the check started"}
 	}
 	res = c.Check(ctx, h)
 	if len(res.Anomalies) > 0 {
 		res.Verdict = Invalid
 	}
 	if res.Verdict == Unknown && res.Reason == "" {
-		res.Reason = "not decided"
+		res.Reason = "inconclusive"
 	}
 	return res
 }

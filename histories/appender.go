@@ -97,7 +97,7 @@ func (a *Appender) unmap() error {
 
 func (a *Appender) trim() error {
 	if err := a.file.Truncate(a.end); err != nil {
-		return fmt.Errorf("cutting %s to its length: %w", a.file.Name(), err)
+		return fmt.Errorf("truncating %s: %w", a.file.Name(), err)
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func store(room, p []byte) (n int, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if recover() != nil { // the only fault there can be
-			n, err = 0, errors.New("its mapping is gone: somebody cut the file, or its disk failed")
+			n, err = 0, errors.New("its memory mapping is invalid: the file was truncated, or its disk failed")
 		}
 	}()
 	n = min(len(room), len(p))

@@ -192,7 +192,7 @@ func (d *decoder) hash() (uint64, error) {
 	}
 	v, err := strconv.ParseUint(string(text), 16, 64)
 	if err != nil {
-		return 0, d.errorf("%q is no hash", text)
+		return 0, d.errorf("%q is not a valid hash", text)
 	}
 	return v, nil
 }

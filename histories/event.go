@@ -158,13 +158,13 @@ type Held struct {
 func (h *Held) check() error {
 	switch {
 	case h.Node == "":
-		return errors.New("held by no node")
+		return errors.New("a replica state has no node")
 	case h.Part < 0:
-		return fmt.Errorf("%s held the negative partition %d", h.Node, h.Part)
+		return fmt.Errorf("the replica state of %s has the negative partition %d", h.Node, h.Part)
 	case h.Flushed < 0 || h.Committed < 0 || h.Epoch < 0:
-		return fmt.Errorf("%s held a negative position of partition %d", h.Node, h.Part)
+		return fmt.Errorf("the replica state of %s has a negative position in partition %d", h.Node, h.Part)
 	case h.Flushed > h.End || h.Committed > h.End:
-		return fmt.Errorf("%s held more of partition %d than there was: flushed %d, committed %d, end %d", h.Node, h.Part, h.Flushed, h.Committed, h.End)
+		return fmt.Errorf("%s has a position past the log end of partition %d: flushed %d, committed %d, end %d", h.Node, h.Part, h.Flushed, h.Committed, h.End)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 
 // ErrForeign is wrapped by the error for a file that another program wrote, or that is compressed
 // in a format other than gzip.
-var ErrForeign = errors.New("this is not assay's own JSON Lines history")
+var ErrForeign = errors.New("this is not a history in assay's JSON Lines format")
 
 // byteOrderMark is what some editors put before a text in UTF-8.
 const byteOrderMark = "\xef\xbb\xbf"
@@ -27,7 +27,7 @@ func unpacked(r io.Reader) (*bufio.Reader, error) {
 	if head, _ := b.Peek(2); string(head) == "\x1f\x8b" { // the next read returns the error
 		z, err := gzip.NewReader(b)
 		if err != nil {
-			return nil, fmt.Errorf("unpacking the gzip file: %w", err)
+			return nil, fmt.Errorf("decompressing the gzip file: %w", err)
 		}
 		b = bufio.NewReaderSize(z, buffer)
 	}
@@ -39,20 +39,20 @@ func unpacked(r io.Reader) (*bufio.Reader, error) {
 
 // magics are how files begin that people take for a history.
 var magics = []struct{ begins, is string }{
-	{"\x28\xb5\x2f\xfd", "a file packed with zstd: unpack it first"},
-	{"\xfd7zXZ", "a file packed with xz: unpack it first"},
-	{"BZh", "a file packed with bzip2: unpack it first"},
-	{"\x04\x22\x4d\x18", "a file packed with lz4: unpack it first"},
-	{"PK\x03\x04", "a zip archive: unpack it first"},
-	{"\xff\xfe", "text in UTF-16: save it as UTF-8"},
-	{"\xfe\xff", "text in UTF-16: save it as UTF-8"},
-	{"{\x00", "text in UTF-16: save it as UTF-8"},
-	{"\x00{", "text in UTF-16: save it as UTF-8"},
+	{"\x28\xb5\x2f\xfd", "a file compressed with zstd: decompress it first"},
+	{"\xfd7zXZ", "a file compressed with xz: decompress it first"},
+	{"BZh", "a file compressed with bzip2: decompress it first"},
+	{"\x04\x22\x4d\x18", "a file compressed with lz4: decompress it first"},
+	{"PK\x03\x04", "a zip archive: extract it first"},
+	{"\xff\xfe", "UTF-16 text: save it as UTF-8"},
+	{"\xfe\xff", "UTF-16 text: save it as UTF-8"},
+	{"{\x00", "UTF-16 text: save it as UTF-8"},
+	{"\x00{", "UTF-16 text: save it as UTF-8"},
 	{"{:", "a Jepsen history in EDN"},
 	{"[{:", "a Jepsen history in EDN"},
 	{"#jepsen", "a Jepsen history in EDN"},
 	{"[", "one JSON array, as Elle reads it"},
-	{"<", "a page in HTML or XML"},
+	{"<", "an HTML or XML document"},
 }
 
 // foreign says what a file looks like whose first line is no op; nil when it may be a damaged
@@ -68,11 +68,11 @@ func foreign(line []byte) error {
 	var object map[string]json.RawMessage
 	switch {
 	case len(line) > tarMagic && bytes.HasPrefix(line[tarMagic:], []byte("ustar")):
-		return looksLike("a tar archive: unpack it, and give the run's directory")
+		return looksLike("a tar archive: extract it, and pass the run directory")
 	case string(text) == "{":
-		return looksLike("a JSON document of many lines, such as a run's manifest or verdict: give the run's directory")
+		return looksLike("a multi-line JSON document, such as a run's manifest or verdict: pass the run directory")
 	case bytes.Contains(text, []byte("}\r{")):
-		return looksLike("text whose lines end in a carriage return alone: save it with the line ends of Unix")
+		return looksLike("text with CR line endings: save it with LF line endings")
 	case bytes.Contains(text, []byte("jepsen")):
 		return looksLike("the console log of a Jepsen run")
 	case len(text) > 0 && text[0] != '{':
@@ -81,10 +81,10 @@ func foreign(line []byte) error {
 		return nil
 	}
 	if object["versions"] != nil || object["summary"] != nil {
-		return looksLike("a run's manifest or verdict: give the run's directory")
+		return looksLike("a run's manifest or verdict: pass the run directory")
 	}
 	keys := slices.Sorted(maps.Keys(object))
-	return looksLike(fmt.Sprintf("JSON Lines of another program, with the keys %.100s", strings.Join(keys, ", ")))
+	return looksLike(fmt.Sprintf("JSON Lines from another program, with the keys %.100s", strings.Join(keys, ", ")))
 }
 
 func looksLike(what string) error { return fmt.Errorf("%w: %w", ErrForeign, guessedFormat(what)) }

@@ -1,8 +1,8 @@
-// Package histories records and reads test histories: operations, the rules that a valid sequence
-// of them follows, the JSON Lines format, and the directory of runs.
+// Package histories records and reads test histories. It defines operations, their validation, the
+// JSON Lines format and the run store.
 //
-// It judges nothing: that is the task of package checker. It imports the standard library only.
-// Callers must not change an op that they got from a Reader.
+// It finds no anomalies (see package checker) and imports only the standard library. Callers must
+// not modify an op returned by a Reader.
 package histories
 
 import "iter"

@@ -47,14 +47,14 @@ func (w Warnings) Any() bool { return w != Warnings{} }
 func (w Warnings) String() string {
 	var parts []string
 	if w.TornLine != 0 {
-		parts = append(parts, fmt.Sprintf("line %d is cut short: %d bytes of an unfinished write are left out", w.TornLine, w.TornBytes))
+		parts = append(parts, fmt.Sprintf("line %d is truncated: %d bytes of an unfinished write were ignored", w.TornLine, w.TornBytes))
 	}
 	switch w.EmptyLines {
 	case 0:
 	case 1:
-		parts = append(parts, "1 empty line is left out")
+		parts = append(parts, "1 empty line was ignored")
 	default:
-		parts = append(parts, fmt.Sprintf("%d empty lines are left out", w.EmptyLines))
+		parts = append(parts, fmt.Sprintf("%d empty lines were ignored", w.EmptyLines))
 	}
 	return strings.Join(parts, "; ")
 }
@@ -137,7 +137,7 @@ func (s *scanner) decode(line []byte, op *Op) error {
 func (s *scanner) readLine() ([]byte, error) {
 	line, err := s.readLong()
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = errors.New("the gzip file is cut short")
+		err = errors.New("the gzip file is truncated")
 	}
 	return line, err
 }

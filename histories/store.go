@@ -45,7 +45,7 @@ type RunName struct {
 // call ever gets.
 func (s *Store) Create(name RunName) (*Run, error) {
 	if err := os.MkdirAll(s.dir, 0o755); err != nil {
-		return nil, fmt.Errorf("creating the store of runs: %w", err)
+		return nil, fmt.Errorf("creating the run store: %w", err)
 	}
 	base := fmt.Sprintf("%s-%s-%s-%d-", name.Time.UTC().Format("20060102T150405Z"), plain(name.Mode), plain(name.Workload), name.Seed)
 	dir, err := os.MkdirTemp(s.dir, base)
@@ -114,7 +114,7 @@ func OpenRun(path string) (*Run, error) {
 			return r, nil
 		}
 	}
-	return nil, fmt.Errorf("opening the run %s: %w: neither %s nor %s in it", path, ErrNotRun, ManifestFile, HistoryFile)
+	return nil, fmt.Errorf("opening the run %s: %w: it contains neither %s nor %s", path, ErrNotRun, ManifestFile, HistoryFile)
 }
 
 // Dir returns the run's directory.

@@ -36,7 +36,7 @@ func parseType(b []byte) Type {
 // MarshalText implements encoding.TextMarshaler.
 func (t Type) MarshalText() ([]byte, error) {
 	if t == Invalid || int(t) >= len(typeNames) {
-		return nil, fmt.Errorf("op type %d has no spelling", t)
+		return nil, fmt.Errorf("unknown op type %d", t)
 	}
 	return []byte(typeNames[t]), nil
 }

@@ -47,14 +47,14 @@ func (v *Validator) Add(op *Op) error {
 	case op.Index != v.next:
 		return invalidf("op %d where op %d is expected", op.Index, v.next)
 	case op.Time < 0:
-		return invalidf("op %d at the negative time %d", op.Index, op.Time)
+		return invalidf("op %d has the negative time %d", op.Index, op.Time)
 	case op.Time < v.last:
 		return invalidf("op %d: time goes backwards, from %d to %d", op.Index, v.last, op.Time)
 	case op.F == "":
 		return invalidf("op %d has no function", op.Index)
 	}
 	if op.Acks != "" && (op.F != Send || !slices.Contains([]string{AcksAll, AcksLeader, AcksNone, AcksAlone}, op.Acks)) {
-		return invalidf("op %d: a %s with acks %q (want all, 1, 0 or alone, of a send)", op.Index, op.F, op.Acks)
+		return invalidf("op %d: a %s with acks %q (want all, 1, 0 or alone, and only on a send)", op.Index, op.F, op.Acks)
 	}
 	if err := checkEvent(op); err != nil {
 		return err
@@ -75,7 +75,7 @@ func checkEvent(op *Op) error {
 	case e == nil:
 		return nil
 	case op.Process != NemesisProcess:
-		return invalidf("op %d of process %d has an event: only those of the nemesis have", op.Index, op.Process)
+		return invalidf("op %d of process %d has an event, which only nemesis ops may have", op.Index, op.Process)
 	case e.Harm != "" && !e.Harm.Known():
 		return invalidf("op %d: unknown harm %q (want one of %q)", op.Index, e.Harm, harms)
 	case !e.Traits.Known():
@@ -107,13 +107,13 @@ func (v *Validator) pair(op *Op) error {
 	p := v.procs[op.Process]
 	switch {
 	case op.Process < 0:
-		return invalidf("op %d of the negative process %d", op.Index, op.Process)
+		return invalidf("op %d has the negative process %d", op.Index, op.Process)
 	case op.Part < 0:
-		return invalidf("op %d on the negative partition %d", op.Index, op.Part)
+		return invalidf("op %d has the negative partition %d", op.Index, op.Part)
 	case p.retired:
-		return invalidf("op %d: process %d is used after its info", op.Index, op.Process)
+		return invalidf("op %d: process %d is reused after an indeterminate (info) operation", op.Index, op.Process)
 	case op.Type == Invoke && p.open:
-		return invalidf("op %d: process %d invokes %s while its %s is open", op.Index, op.Process, op.F, p.f)
+		return invalidf("op %d: process %d invokes %s while its %s is pending", op.Index, op.Process, op.F, p.f)
 	case op.Type == Invoke:
 		p = procState{open: true, f: op.F, part: op.Part, value: op.Value, from: op.From}
 		if op.F == Send {
@@ -124,7 +124,7 @@ func (v *Validator) pair(op *Op) error {
 	case !p.open:
 		return invalidf("op %d: process %d completes a %s that it did not invoke", op.Index, op.Process, op.F)
 	case op.F != p.f:
-		return invalidf("op %d: process %d completes a %s while its %s is open", op.Index, op.Process, op.F, p.f)
+		return invalidf("op %d: process %d completes a %s while its %s is pending", op.Index, op.Process, op.F, p.f)
 	case op.Part != p.part:
 		return invalidf("op %d: process %d completes partition %d, but invoked partition %d", op.Index, op.Process, op.Part, p.part)
 	default:

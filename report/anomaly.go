@@ -19,16 +19,16 @@ const maxFaultsShown = 30
 func AnomalyText(w io.Writer, d *Document, h histories.Reader, n int, term Terminal) error {
 	if n < 1 || n > len(d.Findings) {
 		if len(d.Findings) == 0 {
-			return fmt.Errorf("anomaly %d: this run has none", n)
+			return fmt.Errorf("anomaly %d: this run has no anomalies", n)
 		}
-		return fmt.Errorf("anomaly %d: this run has 1 to %d", n, len(d.Findings))
+		return fmt.Errorf("anomaly %d: this run has anomalies 1 to %d", n, len(d.Findings))
 	}
 	f := &d.Findings[n-1]
 	p := newPrinter(term)
 	p.line("%s %d of %d, %s", p.style.bold(string(f.Class)), n, len(d.Findings), p.style.permitted(f.Permitted, f.Doubtful))
 	p.paragraph(0, f.Explanation)
 	if f.Why != "" {
-		p.paragraph(0, "contract: "+exemptionText(f.Exemption, f.Why))
+		p.paragraph(0, "exemption: "+exemptionText(f.Exemption, f.Why))
 	}
 	if f.Part >= 0 {
 		p.item(0, fmt.Sprintf("partition %d%s%s", f.Part, listed("values", f.Values), listed("offsets", f.Offsets)))

@@ -32,7 +32,7 @@ const loaded = (async () => {
   pick(null);
   axis.dataset.ready = "";
 })();
-loaded.catch((err) => byId("picked").replaceChildren(`This browser cannot unpack the operations: ${err.message}`));
+loaded.catch((err) => byId("picked").replaceChildren(`This browser cannot decompress the operations: ${err.message}`));
 
 // The place of an operation on the latency chart, from 0 to 1, from the left and from the bottom.
 const xOf = (op) => (op.done - view.from) / view.width;

@@ -81,10 +81,10 @@ func (c *Comparison) rows() []comparisonRow {
 		rows = append(rows, comparisonRow{label: "Messages"},
 			c.row("  acknowledged", func(col *Column) string { return text.Thousands(col.Acked) }),
 			c.ranked("  lost", 0, func(col *Column) int64 { return col.Lost }, text.Thousands[int64]),
-			c.ranked("  stored twice", 0, func(col *Column) int64 { return col.Duplicate }, text.Thousands[int64]),
-			c.row("  acknowledged weakly", func(col *Column) string { return text.Thousands(col.Weak) }))
+			c.ranked("  duplicated", 0, func(col *Column) int64 { return col.Duplicate }, text.Thousands[int64]),
+			c.row("  weakly acknowledged", func(col *Column) string { return text.Thousands(col.Weak) }))
 		if c.any(func(col *Column) int64 { return col.WeakLost }) {
-			rows = append(rows, c.row("    lost of these", func(col *Column) string { return text.Thousands(col.WeakLost) }))
+			rows = append(rows, c.row("    of which lost", func(col *Column) string { return text.Thousands(col.WeakLost) }))
 		}
 	}
 	if others := c.others(); len(others) > 0 {
@@ -95,8 +95,8 @@ func (c *Comparison) rows() []comparisonRow {
 	}
 	rows = append(rows, comparisonRow{label: "Operations"},
 		c.row("  ok", func(col *Column) string { return text.Thousands(col.Ops.OK) }),
-		c.row("  refused", func(col *Column) string { return text.Thousands(col.Ops.Fail) }),
-		c.row("  in doubt", func(col *Column) string { return text.Thousands(col.Ops.Info) }),
+		c.row("  rejected", func(col *Column) string { return text.Thousands(col.Ops.Fail) }),
+		c.row("  indeterminate", func(col *Column) string { return text.Thousands(col.Ops.Info) }),
 		c.row("  never sent", func(col *Column) string { return text.Thousands(col.Ops.Starved) }))
 	return append(rows, c.service()...)
 }
@@ -104,7 +104,7 @@ func (c *Comparison) rows() []comparisonRow {
 // service are the rows about time: gaps and latencies.
 func (c *Comparison) service() []comparisonRow {
 	length := func(n int64) string { return latency(ms(n)) }
-	gaps, speeds := []comparisonRow{{label: "Longest time without an ok"}}, []comparisonRow{{label: "Latency, p50 / p99"}}
+	gaps, speeds := []comparisonRow{{label: "Longest gap between successes"}}, []comparisonRow{{label: "Latency, p50 / p99"}}
 	for _, f := range c.loaded() {
 		gaps = append(gaps, c.ranked("  "+f, muchLonger, func(col *Column) int64 { return col.function(f).LongestGapMS }, length))
 		if f == histories.Send {
@@ -134,7 +134,7 @@ func (c *Comparison) partitions(length func(int64) string) []comparisonRow {
 		rows = append(rows, c.ranked(fmt.Sprintf("    partition %d", part), muchLonger, func(col *Column) int64 { return col.gap(part) }, length))
 	}
 	if more := len(parts) - maxPartitionRows; more > 0 {
-		rows = append(rows, comparisonRow{label: fmt.Sprintf("    and %d more, in --json", more)})
+		rows = append(rows, comparisonRow{label: fmt.Sprintf("    and %d more (see --json)", more)})
 	}
 	return rows
 }

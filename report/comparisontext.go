@@ -56,7 +56,7 @@ func (c *Comparison) losses() string {
 		phrase := fmt.Sprintf("lost %s of %s%s", orNone(col.Lost), text.Thousands(col.Acked), what)
 		what = ""
 		if col.WeakLost > 0 {
-			phrase += fmt.Sprintf(", and %s of %s that were acknowledged weakly", text.Thousands(col.WeakLost), text.Thousands(col.Weak))
+			phrase += fmt.Sprintf(", and %s of %s that were weakly acknowledged", text.Thousands(col.WeakLost), text.Thousands(col.Weak))
 		}
 		return phrase
 	})
@@ -67,7 +67,7 @@ func (c *Comparison) copies() string {
 	if !c.any(func(col *Column) int64 { return col.Duplicate }) {
 		return ""
 	}
-	return c.each(func(col *Column) string { return "stored " + orNone(col.Duplicate) + " twice" })
+	return c.each(func(col *Column) string { return "duplicated " + orNone(col.Duplicate) })
 }
 
 func orNone(n int64) string {
@@ -83,18 +83,18 @@ func (c *Comparison) stops() string {
 	if len(all) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("longest time without an ok %s: ", all[0]) +
+	return fmt.Sprintf("longest time without a successful %s: ", all[0]) +
 		c.each(func(col *Column) string { return latency(ms(col.function(all[0]).LongestGapMS)) })
 }
 
 // conditions says what was the same for all.
 func (c *Comparison) conditions() string {
-	text := "the same load and faults for each: " + strings.ReplaceAll(c.Nemesis, ",", ", ")
+	text := "all configurations ran the same workload and faults: " + strings.ReplaceAll(c.Nemesis, ",", ", ")
 	if c.Nemesis == "none" {
-		text = "the same load for each, and no faults"
+		text = "all configurations ran the same workload, without faults"
 	}
 	if len(c.LeftOut) > 0 {
-		text += "; left out, because not every configuration can have them: " + strings.Join(c.LeftOut, ", ")
+		text += "; faults omitted because some configurations do not support them: " + strings.Join(c.LeftOut, ", ")
 	}
 	return text
 }
@@ -104,7 +104,7 @@ func (p *printer) basis(c *Comparison, col *Column) {
 	phrase := headline(&col.Summary)
 	switch {
 	case col.Verdict == "valid":
-		phrase = "no anomaly"
+		phrase = "no anomalies"
 	case col.Verdict == "permitted" && col.Why != "":
 		first := ordered(col.Anomalies)[0]
 		phrase = fmt.Sprintf("%s x %s: %s", first.Class, text.Thousands(first.Count), exemptionText(col.exemption, col.Why))

@@ -1,8 +1,8 @@
 // Package report shows the result of a run: as text for a terminal, and as one HTML page. It also
 // shows single messages and anomalies, comparisons, and the verification matrix.
 //
-// It does not judge a history, and does not change a verdict. The figures that it computes itself
-// (latency, throughput, gaps) are about speed and availability only.
+// It neither checks histories nor changes verdicts. It computes only performance and availability
+// figures: latency, throughput and outages.
 package report
 
 import (
@@ -94,34 +94,29 @@ func ordered(all []judge.AnomalySummary) []judge.AnomalySummary {
 func headline(s *judge.Summary) string {
 	switch s.Verdict {
 	case "valid":
-		text := "no anomaly in " + text.Count(s.Ops.OK, "acknowledged operation") + faultClause(s)
+		text := "no anomalies in " + text.Count(s.Ops.OK, "acknowledged operation") + faultClause(s)
 		if overloaded(s, nil) {
 			text += ", but " + percentage(droppedPart(&s.Ops)) + " of the load was never sent"
 		}
 		return text
-	case "permitted":
-		return classList(s, true) + "; this configuration never promised to prevent that"
-	case "invalid":
-		if s.Mode == "" { // it has no manifest
-			return classList(s, false) + "; there is no contract that could permit that"
-		}
-		return classList(s, false) + "; the contract of this configuration excludes that"
+	case "permitted", "invalid":
+		return classList(s) + ", " + ruling(s)
 	case "unknown":
 		if loss := provenLoss(s); loss != "" {
 			return loss
 		}
 		if s.Interrupted {
-			return "the run was interrupted, so nothing can be concluded"
+			return "the run was interrupted, so it is inconclusive"
 		}
 		if len(s.Unknown) == 0 {
-			return "nothing can be concluded from this run"
+			return "the run is inconclusive"
 		}
-		return "nothing can be concluded: " + s.Unknown[0]
+		return "inconclusive: " + s.Unknown[0]
 	}
 	if s.Error != "" {
 		return "the harness failed: " + s.Error
 	}
-	return "the harness failed; nothing is said about the system"
+	return "the harness failed, so there is no verdict on the system"
 }
 
 // system names the target with its version. It is empty for the reference broker, which goes
@@ -146,26 +141,33 @@ func faultClause(s *judge.Summary) string {
 	}
 	clause := " under " + text.Count(int64(len(s.Faults)), "fault")
 	if felt < len(s.Faults) {
-		clause += ", " + text.Thousands(int64(felt)) + " of them with an effect"
+		clause += ", " + text.Thousands(int64(felt)) + " of them effective"
 	}
 	return clause
 }
 
-// classList lists the classes with their counts: those that decide the verdict.
-func classList(s *judge.Summary, permitted bool) string {
-	return strings.Join(classCounts(s, permitted), ", ")
+// deciding returns the anomalies that decide a permitted or invalid verdict, most severe first.
+func deciding(s *judge.Summary) []judge.AnomalySummary {
+	permitted := s.Verdict == "permitted"
+	return slices.DeleteFunc(ordered(s.Anomalies), func(a judge.AnomalySummary) bool { return a.Permitted != permitted })
 }
 
-// classCounts returns the items of classList. There is at least one.
-func classCounts(s *judge.Summary, permitted bool) []string {
+// classList lists the deciding anomalies by class name, which users can search for.
+func classList(s *judge.Summary) string {
 	var all []string
-	for _, a := range ordered(s.Anomalies) {
-		if a.Permitted == permitted {
-			all = append(all, text.Thousands(a.Count)+" "+string(a.Class))
-		}
+	for _, a := range deciding(s) {
+		all = append(all, text.Thousands(a.Count)+" "+string(a.Class))
 	}
-	if all == nil {
-		return []string{"anomalies"}
+	return cmp.Or(strings.Join(all, ", "), "anomalies")
+}
+
+// ruling says whether the configuration allows the deciding anomalies.
+func ruling(s *judge.Summary) string {
+	switch {
+	case s.Verdict == "permitted":
+		return "allowed by this configuration"
+	case s.Mode == "": // the history has no manifest
+		return "with no configuration to allow that"
 	}
-	return all
+	return "forbidden by this configuration"
 }

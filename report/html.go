@@ -85,7 +85,7 @@ func HTML(w io.Writer, d *Document, history histories.Reader, f Figures) error {
 	p.trace = nil
 	p.notes = slices.Concat(d.Summary.Unknown, d.Summary.Incomplete, notes(d))
 	if len(p.Picture) > maxPicture {
-		p.notes = append(p.notes, fmt.Sprintf("Porcupine's picture has %d MB and is left out.", len(p.Picture)>>20))
+		p.notes = append(p.notes, fmt.Sprintf("The Porcupine visualization is omitted because of its size (%d MB).", len(p.Picture)>>20))
 		p.Picture = nil
 	}
 	data := p.hover()
@@ -123,7 +123,7 @@ func (p *page) whole(told []byte) g.Node {
 	}), g.Node(nil)
 	if len(s.Causes) > 0 {
 		top = header(s.Verdict, exit, s.Causes[0].Text, g.Group{causeDetails(&s.Causes[0]), remark(g.Text(headline(s))), strength})
-		about = g.Group{p.causeSections(), section("The run", definitions("facts", facts(s, p.Stats.probes)))}
+		about = g.Group{p.causeSections(), section("Run details", definitions("facts", facts(s, p.Stats.probes)))}
 	}
 	return frame(fmt.Sprintf("assay: %s, %s %s, seed %d", s.Verdict, strings.TrimSpace(system(s)+" "+s.Mode), s.Workload, s.Seed),
 		top,
@@ -132,15 +132,15 @@ func (p *page) whole(told []byte) g.Node {
 			p.noteSection(),
 			g.Iff(p.hasCharts(), p.chartSection),
 			g.If(len(p.groups) > 0, section("Anomalies", g.Map(p.groups, p.article))),
-			g.If(picture, section("Linearizability, as Porcupine draws it", h.IFrame(
-				h.Title("Porcupine's picture of the partition that is not linearizable"),
+			g.If(picture, section("Linearizability (Porcupine visualization)", h.IFrame(
+				h.Title("Porcupine visualization of the partition that is not linearizable"),
 				g.Attr("sandbox", "allow-scripts"), h.Data("page", string(p.Picture))))),
 			g.Iff(len(p.Topology.Partitions) > 0, p.replicaSection),
 			g.Iff(len(p.Stats.Functions) > 0, p.operationSection),
 			g.Iff(len(s.Faults) > 0, p.faultSection),
 			g.Iff(len(p.Checkers) > 0, p.checkerSection),
 			g.If(len(p.Settings) > 0, section("Configuration", definitions("settings", p.Settings))),
-			g.If(s.Reproduce != "", section("Run it again", h.Pre(h.Class("cmd"), g.Text(s.Reproduce))))),
+			g.If(s.Reproduce != "", section("Reproduce", h.Pre(h.Class("cmd"), g.Text(s.Reproduce))))),
 		h.Script(g.Raw(revealScript)),
 		g.If(p.hasCharts(), g.Group{h.Script(g.Rawf("const run = %s;", told)), h.Script(g.Raw(chartScript + searchScript))}),
 		g.If(picture, h.Script(g.Raw(pictureScript))))
@@ -188,7 +188,7 @@ func facts(s *judge.Summary, probes int64) []Setting {
 		{"ok / weak / info / fail", fmt.Sprintf("%s / %s / %s / %s", text.Thousands(s.Ops.OK), text.Thousands(s.Ops.Weak), text.Thousands(s.Ops.Info), text.Thousands(s.Ops.Fail-probes))},
 		{"never sent", neverSent(&s.Ops)},
 		{"faults", text.Thousands(int64(len(s.Faults)))}, {"virtual time", seconds(ms(s.VirtualMS))}, {"wall time", seconds(ms(s.WallMS))},
-		{"judged in", seconds(ms(s.CheckMS))}, {"run", s.Run},
+		{"check time", seconds(ms(s.CheckMS))}, {"run", s.Run},
 	}
 	return slices.DeleteFunc(all, func(f Setting) bool { return f.Value == "" })
 }
@@ -196,7 +196,7 @@ func facts(s *judge.Summary, probes int64) []Setting {
 func (p *page) noteSection() g.Node {
 	title := "Notes"
 	if len(p.Summary.Unknown) > 0 {
-		title = "Not decided, and notes"
+		title = "Inconclusive checks and notes"
 	}
 	return g.If(len(p.notes) > 0, section(title, noteList(p.notes)))
 }
@@ -253,7 +253,7 @@ func (p *page) operationSection() g.Node {
 
 func (p *page) faultSection() g.Node {
 	faults := p.Summary.Faults
-	layout, headings := columns("rlllrrrl"), []string{"#", "fault", "target", "nodes", "at", "lasted", "ok / tried", "effect"}
+	layout, headings := columns("rlllrrrl"), []string{"#", "fault", "target", "nodes", "start", "duration", "ok / attempted", "effect"}
 	if len(scenarioStarts(faults)) > 0 {
 		layout, headings = layout+"l", append(headings, "scenario")
 	}
@@ -266,14 +266,14 @@ func (p *page) faultSection() g.Node {
 	}
 	hits := byNode(faults, p.run.Events)
 	return section("Faults", h.ID("faults"),
-		g.If(len(hits) > 0, columns("hl").plain(append([][]string{{"node", "what hit it"}}, hits...))),
+		g.If(len(hits) > 0, columns("hl").plain(append([][]string{{"node", "injected faults"}}, hits...))),
 		h.Details(g.If(len(rows) <= maxOpenFaults, g.Attr("open")),
-			h.Summary(g.Textf("All %d in order", len(rows))),
+			h.Summary(g.Textf("All %d faults in time order", len(rows))),
 			layout.table(headings, h.TBody(rows))))
 }
 
 func (p *page) checkerSection() g.Node {
-	rows := [][]string{{"checker", "verdict", "took", "figures, reason"}}
+	rows := [][]string{{"checker", "verdict", "duration", "details"}}
 	for _, c := range p.Checkers {
 		var texts []string
 		if c.Reason != "" {
@@ -292,11 +292,11 @@ func (p *page) replicaSection() g.Node {
 	const left = columns("l")
 	t := p.Topology
 	rows, changes, more := replicaTable(t), changeTable(t.Changes()), len(t.Rows())-maxLeadRows
-	return section("Who has what in the end", h.ID("replicas"),
+	return section("Final replica state", h.ID("replicas"),
 		h.P(g.Text(layout(t))),
 		left.table(rows[0], h.TBody(left.rows(rows[1:])), h.TFoot(left.rows(leadCounts(t)))),
 		remark(g.Text(replicaKey)),
 		g.If(len(changes) > 1, h.Details(
-			h.Summary(g.Text("Changes of leaders")), left.plain(changes), remark(g.If(!t.ByNodes, g.Text(leaderSource(t)))))),
-		g.If(more > 0, remark(g.Textf("%d more rows of leaders are left out above.", more))))
+			h.Summary(g.Text("Leader changes")), left.plain(changes), remark(g.If(!t.ByNodes, g.Text(leaderSource(t)))))),
+		g.If(more > 0, remark(g.Textf("%d more leader rows are omitted from the chart.", more))))
 }

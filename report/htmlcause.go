@@ -20,8 +20,8 @@ import (
 
 // presenceWords are the style and the meaning of a presence.
 var presenceWords = [...]struct{ class, text string }{
-	unrecorded: {"unrecorded", "not recorded"}, present: {"present", "has it"}, unflushed: {"unflushed", "has it, not flushed"},
-	absent: {"absent", "does not have it"}, gone: {"gone", "had it, and lost it"}, replaced: {"replaced", "has another write there"},
+	unrecorded: {"unrecorded", "not recorded"}, present: {"present", "present"}, unflushed: {"unflushed", "present, not flushed"},
+	absent: {"absent", "absent"}, gone: {"gone", "stored, then lost"}, replaced: {"replaced", "overwritten by another message"},
 }
 
 // causeSections has the picture of the first cause, whose sentence is the page's heading, and then
@@ -50,7 +50,7 @@ func (p *page) causeSections() g.Node {
 // causeDetails has the remedy and the server's log line, if a cause has them.
 func causeDetails(c *judge.Cause) g.Node {
 	return g.Group{
-		g.If(c.Remedy != "", h.P(g.Text("Would have prevented it: "), h.B(g.Text(c.Remedy)))),
+		g.If(c.Remedy != "", h.P(g.Text("Preventable with: "), h.B(g.Text(c.Remedy)))),
 		g.If(c.LogLine != "", h.Pre(h.Class("cmd"), g.Text(c.LogNode+" logged: "+c.LogLine))),
 	}
 }
@@ -74,7 +74,7 @@ func (p *page) storyPicture(s *story) g.Node {
 		h.Div(h.Class("scroll"), h.Div(h.Class("story"), h.Style(fmt.Sprintf("--nodes:%d;--moments:%d", len(s.nodes), len(s.moments))), cells)),
 		s.key(),
 		remark(g.Text(p.storyRemark(s)), g.If(p.hasCharts(), h.Button(h.Class("link js"),
-			h.Data("from", strconv.FormatInt(s.moments[0].at/1000, 10)), h.Data("to", strconv.FormatInt(last/1000, 10)), g.Text("Show this time on the chart")))),
+			h.Data("from", strconv.FormatInt(s.moments[0].at/1000, 10)), h.Data("to", strconv.FormatInt(last/1000, 10)), g.Text("Show this period on the chart")))),
 	}
 }
 
@@ -84,11 +84,11 @@ func (p *page) storyRemark(s *story) string {
 	if len(s.slots) > 0 {
 		names := make([]string, len(s.slots))
 		for i, slot := range s.slots {
-			names[i] = fmt.Sprintf("message %d at %d", slot.value, slot.Offset)
+			names[i] = fmt.Sprintf("message %d at offset %d", slot.value, slot.Offset)
 		}
-		text = "A box is an offset: " + strings.Join(names, ", ") + ". "
+		text = "Each box is one offset: " + strings.Join(names, ", ") + ". "
 		if !s.byNodes {
-			text += "No event log of the nodes says who had what in between. "
+			text += "Without node event logs, the replica contents between these steps are unknown. "
 		}
 	}
 	if len(s.leaders) > 0 && !p.Topology.ByNodes {

@@ -29,7 +29,7 @@ func (p *page) chartSection() g.Node {
 		key = append(key, keyEntry(t.String(), t.String()))
 	}
 	for i, f := range st.load() {
-		key = append(key, keyEntry("of "+functionClass(i), "p99 of "+f.F+", by the second"))
+		key = append(key, keyEntry("of "+functionClass(i), "p99 of "+f.F+", per second"))
 	}
 	lanes, marks := faultLanes(p.Summary.Faults, st.End), marksOf(p.groups, st.End)
 	bands := slices.Concat(lanes...)
@@ -41,7 +41,7 @@ func (p *page) chartSection() g.Node {
 		laneClass += " crowded"
 	}
 	leaders, nodeKey := p.leaderRows(g.If(len(bands) <= manyFaults, shades)) // a zoom moves them all
-	return section("Over time", h.ID("charts"),
+	return section("Timeline", h.ID("charts"),
 		p.tools(),
 		h.P(h.Class("key"), key),
 		h.Div(h.ID("axis"), g.If(st.End > 10*time.Minute, h.Class("long")), h.TabIndex("0"), h.Role("group"), h.Aria("label", "Charts over time"), h.Aria("describedby", "keys"),
@@ -53,7 +53,7 @@ func (p *page) chartSection() g.Node {
 			chartRow("", "xaxis", g.Map(timeTicks(st.End), func(t tick) g.Node { return h.Span(h.Style(placed("left", t.At)), g.Text(t.Label)) }))),
 		g.If(len(bands) > 0, faultKey(bands)),
 		nodeKey,
-		h.P(h.ID("keys"), h.Class("key js"), g.Text("Wheel, + and - zoom. Drag, ← and → pan. 0 shows all. A click, n and p pick an operation. / searches.")),
+		h.P(h.ID("keys"), h.Class("key js"), g.Text("Zoom: wheel, + or -. Pan: drag, ← or →. Reset: 0. Select an operation: click, n or p. Search: /.")),
 		h.Div(h.ID("tip"), g.Attr("hidden")))
 }
 
@@ -67,7 +67,7 @@ func (p *page) tools() g.Node {
 			h.Div(button("+", "Zoom in", "+"), button("-", "Zoom out", "−"), button("ArrowLeft", "Earlier", "←"), button("ArrowRight", "Later", "→"), button("0", "Show all", "All")),
 			h.Span(h.ID("range")),
 			h.Form(h.ID("search"), h.Role("search"),
-				h.Input(h.Type("search"), h.Placeholder("a message's value"), h.Aria("label", "Value of a message"), h.AutoComplete("off")), h.Button(g.Text("Find")))),
+				h.Input(h.Type("search"), h.Placeholder("message value"), h.Aria("label", "Message value"), h.AutoComplete("off")), h.Button(g.Text("Find")))),
 		h.Div(h.ID("found"), h.Aria("live", "polite")),
 		h.Div(h.ID("picked"), h.Aria("live", "polite")))
 }
@@ -130,7 +130,7 @@ func faultKey(bands []band) g.Node {
 			named[b.Name], key = true, append(key, keyEntry(numbered("h", b.Hue), b.Name))
 		}
 	}
-	return h.P(h.Class("key faults"), key, hint("numbers as in the ", "#faults", "table of faults"))
+	return h.P(h.Class("key faults"), key, hint("numbers refer to the ", "#faults", "fault table"))
 }
 
 func anomalyMark(m mark) g.Node {
@@ -158,8 +158,8 @@ func (p *page) leaderRows(shades g.Node) (rows, key g.Node) {
 		return h.Div(h.Class("row led"), h.Div(h.Class("ylabel"), g.Text(label)), h.Div(h.Class("plot"), shades, bars, cursor()))
 	})
 	names := g.Map(t.Nodes, func(n string) g.Node { return g.If(led[n], keyEntry(hue(n), n+" leads")) })
-	return g.Group{h.P(h.Class("ylabel leds"), g.Text("who leads partition")), drawn},
-		h.P(h.Class("key faults nodes"), names, hint("partitions with the same leaders are one row; ", "#replicas", "who has what in the end"))
+	return g.Group{h.P(h.Class("ylabel leds"), g.Text("leader by partition")), drawn},
+		h.P(h.Class("key faults nodes"), names, hint("partitions with the same leaders share a row; see the ", "#replicas", "final replica state"))
 }
 
 func leaderBar(l *topology.Leadership, class string, end time.Duration) g.Node {

@@ -58,15 +58,15 @@ func findingGroups(d *Document, run *recorded.Run) (groups []findingGroup) {
 
 // article shows the anomalies of one group.
 func (p *page) article(of findingGroup) g.Node {
-	class, tag := "invalid", "excluded by the contract"
+	class, tag := "invalid", "forbidden"
 	if of.Doubtful {
-		class, tag = "permitted", "in doubt"
+		class, tag = "permitted", "unspecified"
 	} else if of.Permitted {
-		class, tag = "permitted", "permitted"
+		class, tag = "permitted", "allowed"
 	}
 	var why, folded g.Node
 	if len(of.Findings) > 0 && of.Findings[0].Why != "" {
-		why = h.P(h.Class("why"), g.Text("Contract: "+exemptionText(of.Findings[0].Exemption, of.Findings[0].Why)))
+		why = h.P(h.Class("why"), g.Text("Exemption: "+exemptionText(of.Findings[0].Exemption, of.Findings[0].Why)))
 	}
 	shown, more := g.Map(of.Findings, p.finding), int(of.Count)-len(of.Findings)
 	if n := len(shown) - maxPageOpen; n > 1 {
@@ -75,7 +75,7 @@ func (p *page) article(of findingGroup) g.Node {
 	return h.Article(h.Class(class),
 		h.H3(g.Textf("%s ", of.Class), h.Span(h.Class("n"), g.Text(text.Thousands(of.Count))), g.Text(" "), h.Span(h.Class("tag"), g.Text(tag))),
 		why, shown, folded,
-		g.If(more > 0, remark(g.Textf("%d more of this class in verdict.json.", more))))
+		g.If(more > 0, remark(g.Textf("%d more of this class are in verdict.json.", more))))
 }
 
 // finding shows one anomaly. Only the first one of the page is unfolded.

@@ -219,7 +219,7 @@ func fateText(run *recorded.Run, value int64) string {
 	case run.Lost(i):
 		return source + " does not have it"
 	}
-	return "no final read tells of it"
+	return "no final read covers it"
 }
 
 // packed is v in JSON, gzip and base64: a fifth of the size, and nothing that could end a script.
@@ -276,12 +276,12 @@ func MessageJSON(w io.Writer, h histories.Reader, value int64) error {
 			x = exchange{inv, &line.Op}
 		}
 		if line.Missed {
-			text += " - without it"
+			text += " - message missing"
 		}
 		answer.Ops = append(answer.Ops, rowOf(run, x, text))
 	}
 	if err := json.NewEncoder(w).Encode(answer); err != nil {
-		return fmt.Errorf("writing the life of message %d: %w", value, err)
+		return fmt.Errorf("writing the trace of message %d: %w", value, err)
 	}
 	return nil
 }

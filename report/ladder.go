@@ -2,7 +2,6 @@ package report
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
@@ -10,14 +9,17 @@ import (
 	"github.com/assay-project/assay/internal/text"
 )
 
+// leaderOnly labels acks=all writes that the leader acknowledged without any follower.
+const leaderOnly = "acks=all, leader only"
+
 // ladderRows is a table of what became of messages by the acknowledgement that their producers
 // asked for, with a head; nil where all asked for the same.
 func ladderRows(s *judge.Summary) [][]string {
 	if len(s.Ladder) == 0 {
 		return nil
 	}
-	rows := [][]string{{"Messages", "sent", "acked", "lost", "refused", "not acked, gone", "p50", "p99"}}
-	names := map[string]string{histories.AcksAlone: "acks=all, by its leader alone"}
+	rows := [][]string{{"Messages", "sent", "acked", "lost", "rejected", "unacked lost", "p50", "p99"}}
+	names := map[string]string{histories.AcksAlone: leaderOnly}
 	for i := range s.Ladder {
 		r := &s.Ladder[i]
 		row := []string{cmp.Or(names[r.Acks], "acks="+r.Acks), text.Thousands(r.Sent), text.Thousands(r.Acknowledged), text.Thousands(r.Lost), text.Thousands(r.Refused), text.Thousands(r.Gone), "-", "-"}
@@ -32,9 +34,10 @@ func ladderRows(s *judge.Summary) [][]string {
 // shortLadder is ladderRows for the columns of a terminal.
 func shortLadder(s *judge.Summary) [][]string {
 	rows := ladderRows(s)
-	short := strings.NewReplacer("acks=all, by its leader alone", "all, alone", "not acked, gone", "unacked, gone")
 	for _, row := range rows {
-		row[0], row[5] = short.Replace(row[0]), short.Replace(row[5])
+		if row[0] == leaderOnly {
+			row[0] = "all, 1 copy"
+		}
 	}
 	return rows
 }

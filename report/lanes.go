@@ -120,7 +120,7 @@ func marksOf(groups []findingGroup, end time.Duration) []mark {
 	all = slices.DeleteFunc(all, func(m mark) bool { return m.Count == 0 })
 	for i := range all {
 		if more := all[i].Count - 1; more > 0 {
-			all[i].Title += fmt.Sprintf(" (and %d more near it)", more)
+			all[i].Title += fmt.Sprintf(" (and %d more nearby)", more)
 		}
 	}
 	return all

@@ -15,7 +15,7 @@ import (
 )
 
 // ErrNoMessage is returned by Life when no op of the history sent or saw the message.
-var ErrNoMessage = errors.New("no op of this history sent or saw the message")
+var ErrNoMessage = errors.New("no operation in this history sent or read the message")
 
 // maxMissLines bounds how many reads are listed that passed the message's offset without it: the
 // first ones tell, and the final ones always do.
@@ -55,7 +55,7 @@ func Life(h histories.Reader, value int64) (*MessageLife, error) {
 	run := recorded.Of(h)
 	l := &MessageLife{Value: value, Offset: histories.Unset, over: run.LoadOver}
 	if value == histories.Unset {
-		return nil, fmt.Errorf("message %d: %w: it is what stands for no value", value, ErrNoMessage)
+		return nil, fmt.Errorf("message %d: %w: this number is reserved for a missing value", value, ErrNoMessage)
 	}
 	first, last, err := l.locate(run)
 	if err != nil {
@@ -205,12 +205,12 @@ func (l *MessageLife) judge(end judge.Fate) string {
 	case late > 0: // of a workload whose final reads are plain reads
 		fate += "; the final read has it"
 	case !end.ByClient && finals > 0:
-		fate += "; no final read came to its end"
+		fate += "; no final read completed"
 	default:
-		fate += "; no final read tells of it"
+		fate += "; no final read covers it"
 	}
 	if read > 0 {
-		fate += fmt.Sprintf("; %s under load saw it", text.Count(int64(read), "read"))
+		fate += fmt.Sprintf("; %s returned it during the workload", text.Count(int64(read), "read"))
 	}
 	if len(on) > 0 {
 		fate += "; on the disk of " + strings.Join(on, ", ")
@@ -281,17 +281,17 @@ func (l *MessageLife) sendFate() string {
 	case l.sent(histories.OK):
 		return "acknowledged"
 	case l.sent(histories.Weak):
-		return "stored, but not acknowledged as promised (weak)"
+		return "stored, but acknowledged without the configured guarantee (weak)"
 	case l.sent(histories.Fail):
-		return "refused"
+		return "rejected"
 	}
-	return "sent, its fate unknown to the sender"
+	return "sent, with an indeterminate outcome"
 }
 
 // Text writes the life for a terminal.
 func (l *MessageLife) Text(w io.Writer, term Terminal) error {
 	p := newPrinter(term)
-	where := "nobody saw it at an offset"
+	where := "offset unknown"
 	if l.Offset != histories.Unset {
 		where = fmt.Sprintf("offset %d", l.Offset)
 	}
@@ -310,7 +310,7 @@ func (l *MessageLife) Text(w io.Writer, term Terminal) error {
 		case line.Fault:
 			p.opLine(&line.Op, text, p.style.yellow)
 		case line.Missed:
-			p.opLine(&line.Op, text+" - without it"+l.inItsPlace(&line.Op), p.style.red)
+			p.opLine(&line.Op, text+" - message missing"+l.inItsPlace(&line.Op), p.style.red)
 		case line.Again:
 			p.opLine(&line.Op, text+" - the same message", nil)
 		default:

@@ -104,7 +104,7 @@ func (r *MatrixRow) Text(w io.Writer, term Terminal) error {
 		p.line("%*srun: %s", indent, "", clean(run))
 	}
 	if verdict != "valid" && r.Status != RowUnsupported && r.Status != RowTodo {
-		p.line("%*sthis row alone: --rows %s", indent, "", r.ID)
+		p.line("%*srerun this row: --rows %s", indent, "", r.ID)
 	}
 	return p.flush(w)
 }

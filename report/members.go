@@ -32,7 +32,7 @@ func askedOfGroup(op *histories.Op) string {
 	case histories.Commit:
 		return fmt.Sprintf("commit offset %d of partition %d%s", op.Offset, op.Part, generation(op.Member))
 	case histories.Committed:
-		return fmt.Sprintf("ask for the committed offset of partition %d", op.Part)
+		return fmt.Sprintf("fetch the committed offset of partition %d", op.Part)
 	case histories.Process:
 		return fmt.Sprintf("process partition %d", op.Part)
 	}
@@ -54,7 +54,7 @@ func toldOfGroup(op *histories.Op) (text string) {
 		text = fmt.Sprintf("%s, owns %v", generation(m), m.Parts)
 	}
 	if m.Told != "" {
-		text += ", told: " + m.Told
+		text += ", response: " + m.Told
 	}
 	return text
 }

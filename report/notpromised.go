@@ -18,5 +18,5 @@ func notPromised(s *judge.Summary) string {
 			all[i] += " (try " + n.Try + ")"
 		}
 	}
-	return "not promised here: " + strings.Join(all, "; ")
+	return "data can be lost if: " + strings.Join(all, "; ")
 }

@@ -49,7 +49,7 @@ func describe(op *histories.Op, about subject) string {
 	if op.F == histories.Send || op.F == histories.List {
 		b.WriteString(stored(op))
 		if op.Acks == histories.AcksAlone {
-			b.WriteString(", on its leader alone")
+			b.WriteString(", on the leader only")
 		}
 	}
 	if (op.F == histories.Dequeue || op.F == histories.Get && op.Key > 0) && (op.Type == histories.OK || op.Type == histories.Weak) {
@@ -80,7 +80,7 @@ func asked(op *histories.Op) string {
 			text += fmt.Sprintf(", producer %d", op.Producer)
 		}
 		if op.Seq > 0 {
-			text += fmt.Sprintf(", number %d", op.Seq)
+			text += fmt.Sprintf(", sequence %d", op.Seq)
 		}
 		if op.Acks != "" && op.Acks != histories.AcksAlone {
 			text += ", acks=" + op.Acks
@@ -95,12 +95,12 @@ func asked(op *histories.Op) string {
 			text += fmt.Sprintf(" from offset %d", op.From)
 		}
 		if op.Bytes > 0 {
-			text += fmt.Sprintf(", %d bytes at most", op.Bytes)
+			text += fmt.Sprintf(", at most %d bytes", op.Bytes)
 		}
 		return text
 	case histories.List:
-		what := map[int64]string{histories.Latest: "the end", histories.Earliest: "the first offset"}[op.Stamp]
-		return fmt.Sprintf("list %s, %s", where, cmp.Or(what, fmt.Sprintf("the time %d", op.Stamp)))
+		what := map[int64]string{histories.Latest: "latest offset", histories.Earliest: "earliest offset"}[op.Stamp]
+		return fmt.Sprintf("list %s, %s", where, cmp.Or(what, fmt.Sprintf("timestamp %d", op.Stamp)))
 	case histories.Create, histories.Delete:
 		return fmt.Sprintf("%s topic %s, partitions from %d", op.F, op.Topic, op.Part)
 	case histories.Enqueue:
@@ -242,7 +242,7 @@ func highWater(op *histories.Op) string {
 	if op.F == histories.Scan {
 		return fmt.Sprintf(", log end %d", op.HW)
 	}
-	return fmt.Sprintf(", committed %d", op.HW)
+	return fmt.Sprintf(", high watermark %d", op.HW)
 }
 
 // stamp is the moment of an op.

@@ -25,14 +25,14 @@ const tell = (value, fate, ops, ...notes) => {
 
 const findInFile = (value) => {
   if (!carried.messages[value]) {
-    if (carried.every) return found.replaceChildren(make("p", "", `No operation of this run sent or saw message ${value}.`));
+    if (carried.every) return found.replaceChildren(make("p", "", `No operation of this run sent or read message ${value}.`));
     return found.replaceChildren(
       make("p", "", `Message ${value} is not in this file, which has only ${number(Object.keys(carried.messages).length)} messages of the run.`),
       note("To search the whole history: ", command(value), ", or open this report with ", make("code", "", `${run.program} serve`), "."));
   }
   const [fate, count, , ...indexes] = carried.messages[value];
-  const part = count > indexes.length ? `These are the first two and the last of ${number(count)} operations that had it. ` : "";
-  tell(value, fate && `${fate}.`, indexes.map((i) => byIndex.get(i)), note(`${part}Its whole life, with the reads that missed it: `, command(value)));
+  const part = count > indexes.length ? `These are the first two and the last of ${number(count)} operations that include it. ` : "";
+  tell(value, fate && `${fate}.`, indexes.map((i) => byIndex.get(i)), note(`${part}For the full trace, including the reads that missed it: `, command(value)));
 };
 
 let searches = 0;
@@ -41,7 +41,7 @@ async function find(text) {
   text = text.trim();
   await loaded;
   if (!text) return found.replaceChildren();
-  if (!/^-?\d{1,19}$/.test(text)) return found.replaceChildren(make("p", "", `"${text}" is not the value of a message (want a whole number).`));
+  if (!/^-?\d{1,19}$/.test(text)) return found.replaceChildren(make("p", "", `"${text}" is not a message value (want an integer).`));
   const value = BigInt(text).toString();
   findInFile(value);
   if (!served || (carried.every && !carried.messages[value])) return;
@@ -49,7 +49,7 @@ async function find(text) {
   try {
     const response = await fetch(`messages/${value}`), body = await response.text();
     if (mine !== searches) return;
-    if (response.status === 204) return found.replaceChildren(make("p", "", `No operation of this run sent or saw message ${value}.`));
+    if (response.status === 204) return found.replaceChildren(make("p", "", `No operation of this run sent or read message ${value}.`));
     if (!response.ok) throw new Error(body);
     const life = JSON.parse(body);
     tell(value, life.fate, life.ops.map(opOf), ...(life.more ? [note(`${number(life.more)} more lines: `, command(value))] : []));

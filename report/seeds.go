@@ -63,6 +63,6 @@ func (p *printer) notValid(s *judge.Summary) {
 		}
 	}
 	if len(all) > maxSeedLines {
-		p.line("and %d more; --json has all", len(all)-maxSeedLines)
+		p.line("and %d more; --json lists them all", len(all)-maxSeedLines)
 	}
 }

@@ -76,7 +76,7 @@ func (p *page) storyOf(c *judge.Cause) *story {
 		s.moments = nil
 		return s
 	}
-	s.moments = append(s.moments, moment{at: p.run.End(), title: "in the end", end: true})
+	s.moments = append(s.moments, moment{at: p.run.End(), title: "final state", end: true})
 	if id, ok := p.partitionOf(s); ok {
 		s.byNodes = true
 		p.fillFromTrace(s, id)
@@ -112,10 +112,10 @@ func (p *page) addSends(s *story) {
 		}
 	}
 	slices.SortStableFunc(s.slots, func(a, b slot) int { return cmp.Compare(a.Offset, b.Offset) })
-	outcome := map[histories.Type]string{histories.OK: "acknowledged", histories.Weak: "acknowledged weakly", histories.Fail: "refused"}
+	outcome := map[histories.Type]string{histories.OK: "acknowledged", histories.Weak: "weakly acknowledged", histories.Fail: "rejected"}
 	for _, x := range s.sends {
 		last := x.last()
-		m := moment{at: last.Time, op: x.inv, acked: last.Type == histories.OK, node: cmp.Or(last.Node, x.inv.Node), text: "in doubt"}
+		m := moment{at: last.Time, op: x.inv, acked: last.Type == histories.OK, node: cmp.Or(last.Node, x.inv.Node), text: "indeterminate"}
 		if m.title = x.inv.F + " " + joinFirst(x.inv.Sent(), 2); outcome[last.Type] != "" {
 			m.text = outcome[last.Type]
 			if m.node != "" {
@@ -183,7 +183,7 @@ func (p *page) addLeaders(s *story) {
 		if l.Node == before.Node && !slices.ContainsFunc(s.faults, between) || l.From < int64(ms(s.FromMS)) || l.From > int64(ms(s.ToMS))+slack {
 			continue
 		}
-		m := moment{at: l.From, node: l.Node, leads: true, title: l.Node + " leads", text: "in place of " + before.Node}
+		m := moment{at: l.From, node: l.Node, leads: true, title: l.Node + " leads", text: "replacing " + before.Node}
 		if l.Node == before.Node {
 			m.text = "again"
 		}

@@ -68,7 +68,7 @@ func (s *story) fillFromHistory(run *recorded.Run) {
 		for _, node := range s.nodes {
 			h := holding{slots: make([]presence, len(s.slots))}
 			if at := slices.IndexFunc(m.held, func(x histories.Held) bool { return x.Node == node && x.Part == s.Part }); at >= 0 {
-				h.text = fmt.Sprintf("had no offset from %d on", m.held[at].End)
+				h.text = fmt.Sprintf("log end offset %d", m.held[at].End)
 				for j, slot := range s.slots {
 					if slot.Offset >= m.held[at].End {
 						h.slots[j] = absent
@@ -137,7 +137,7 @@ func (s *story) scanned(run *recorded.Run, node string, h *holding) {
 	}
 	var chains []recorded.Chain
 	if i := slices.IndexFunc(part.Scans, func(c recorded.Chain) bool { return c.Node == node && c.Complete }); i >= 0 {
-		chains, h.text = part.Scans[i:i+1], "by its scan"
+		chains, h.text = part.Scans[i:i+1], "from its final scan"
 	} else if part.Truth.Known && part.Leader == node {
 		chains, h.text = part.Truth.Chains, "by "+part.Truth.Source
 	}

@@ -66,7 +66,7 @@ func (p *page) viewOf(s *story, node string, id replay.LogID) *replicaView {
 // fillFromTrace fills the moments, and adds those at which a node itself dropped a named message.
 func (p *page) fillFromTrace(s *story, id replay.LogID) {
 	titles := map[histories.NodeEventKind]string{
-		histories.NodeCut: " cuts its log", histories.NodeRemoved: " removes old entries", histories.NodeBegun: " begins a new log",
+		histories.NodeCut: " truncates its log", histories.NodeRemoved: " removes old entries", histories.NodeBegun: " resets its log",
 	}
 	var views []*replicaView
 	added := 0

@@ -14,13 +14,13 @@ func strengthText(s *judge.Summary) string {
 	if n.Acknowledged == 0 {
 		return ""
 	}
-	all := text.Plural(n.Acknowledged, "this ", "these ") + text.Count(n.Acknowledged, "message")
-	line := fmt.Sprintf("a loss of %s of %s would have been a violation", text.Thousands(n.Protected), all)
+	all := text.Count(n.Acknowledged, "acknowledged message")
+	line := fmt.Sprintf("the guarantee covered %s of %s", text.Thousands(n.Protected), all)
 	switch n.Protected {
 	case 0:
-		line = "no loss of " + all + " would have been a violation"
+		line = "the guarantee covered 0 of " + all
 	case n.Acknowledged:
-		line = "a loss of any of " + all + " would have been a violation"
+		line = "the guarantee covered " + text.Plural(n.Acknowledged, "the ", "all ") + all
 	}
 	if n.Removed > 0 {
 		line += "; " + text.CountOf(n.Removed, "was", "were") + " removed by retention"
@@ -34,12 +34,12 @@ func strengthText(s *judge.Summary) string {
 // provenLoss is the headline of an unknown verdict with lost messages. It is empty without any.
 func provenLoss(s *judge.Summary) string {
 	var lost int64
-	open := "the rest is undecided"
+	open := "other checks are inconclusive"
 	for i := range s.Anomalies {
 		if a := &s.Anomalies[i]; a.Class == checker.LostWrite {
 			lost += a.Count
 			if a.Doubtful {
-				open = "only the blame is unknown"
+				open = "unclear if that is allowed"
 			}
 		}
 	}

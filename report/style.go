@@ -30,10 +30,10 @@ func (s style) verdict(verdict, word string) string {
 // permitted writes what the contract says of an anomaly.
 func (s style) permitted(ok, doubtful bool) string {
 	if doubtful {
-		return s.yellow("in doubt")
+		return s.yellow("unspecified")
 	}
 	if ok {
-		return s.yellow("permitted")
+		return s.yellow("allowed")
 	}
-	return s.red("excluded by the contract")
+	return s.red("forbidden")
 }

@@ -77,7 +77,7 @@ func notesWith(d *Document, st *Stats) []string {
 	if !overloaded(&d.Summary, st) {
 		return d.Warnings
 	}
-	return append([]string{dropped(&d.Summary.Ops) + "; give it more clients or a lower rate"}, d.Warnings...)
+	return append([]string{dropped(&d.Summary.Ops) + "; use more clients or a lower rate"}, d.Warnings...)
 }
 
 // percentage writes a part of 1, and never rounds something to nothing.

@@ -56,9 +56,9 @@ func (p *printer) again(s *judge.Summary) {
 	if s.Reproduce == "" {
 		return
 	}
-	how := "run it again, and it does the same:"
+	how := "reproduce (deterministic):"
 	if s.Inexact != "" {
-		how = fmt.Sprintf("run it again; its course may differ in detail (%s):", s.Inexact)
+		how = fmt.Sprintf("reproduce (not deterministic: %s):", s.Inexact)
 	}
 	for _, l := range Wrap(how, p.textWidth()) {
 		p.line("%s", p.style.dim(l))
@@ -84,38 +84,54 @@ func verdictTexts(s *judge.Summary, st *Stats) []string {
 		return []string{headline(s)}
 	}
 	var texts []string
-	switch acked := "no anomaly in " + text.Count(s.Ops.OK, "acknowledged operation"); s.Verdict {
+	switch acked := "no anomalies in " + text.Count(s.Ops.OK, "acknowledged operation"); s.Verdict {
 	case "valid":
-		texts = []string{acked + faultClause(s), "no anomaly in " + text.Count(s.Ops.OK, "operation") + faultClause(s), "no anomaly" + faultClause(s)}
+		texts = []string{acked + faultClause(s), "no anomalies in " + text.Count(s.Ops.OK, "operation") + faultClause(s), "no anomalies" + faultClause(s)}
 		if overloaded(s, st) {
 			but := ", but " + percentage(droppedPart(&s.Ops)) + " of the load was never sent"
-			texts = []string{acked + but, "no anomaly" + but}
+			texts = []string{acked + but, "no anomalies" + but}
 		}
 	case "permitted", "invalid":
 		texts = classTexts(s)
 	case "unknown":
-		texts = []string{headline(s), "nothing can be concluded, for the reason above"}
+		texts = []string{headline(s), "the run is inconclusive; see the reason above"}
 	default:
-		texts = []string{headline(s), "the harness failed, for the reason above"}
+		texts = []string{headline(s), "the harness failed; see the error above"}
 	}
 	return texts
 }
 
-// classTexts returns lists of the classes that decide the verdict, with fewer and fewer of them.
+// classTexts describes the anomalies that decide the verdict, from the longest text to the shortest.
 func classTexts(s *judge.Summary) []string {
-	permitted, tail := s.Verdict == "permitted", "; this configuration excludes that"
-	switch {
-	case permitted:
-		tail = "; this configuration allows that"
-	case s.Mode == "": // it has no manifest
-		tail = "; no contract permits that"
+	all := deciding(s)
+	if len(all) == 0 {
+		return []string{headline(s)}
 	}
-	all := classCounts(s, permitted)
-	texts := []string{strings.Join(all, ", ") + tail}
-	for n := len(all) - 1; n > 0; n-- {
-		texts = append(texts, strings.Join(all[:n], ", ")+" and more"+tail)
+	first, short := anomalyCount(&all[0]), "forbidden"
+	if all[0].Permitted {
+		short = "allowed"
 	}
-	return append(texts, all[0])
+	if len(all) == 1 {
+		return []string{first + ", " + ruling(s), first + ", " + short}
+	}
+	var others int64
+	for i := range all[1:] {
+		others += all[1+i].Count
+	}
+	both := first + " and " + text.CountOf(others, "other anomaly", "other anomalies")
+	return []string{both + ", all " + short, first + " and others, all " + short, first + " and others"}
+}
+
+// anomalyCount is like "7 lost writes" or "2 two-owners anomalies".
+func anomalyCount(a *judge.AnomalySummary) string {
+	switch class := string(a.Class); a.Class {
+	case checker.LostWrite, checker.Duplicate, checker.Stall, checker.StaleRead, checker.SkippedMessage:
+		return text.Count(a.Count, strings.ReplaceAll(class, "-", " "))
+	case checker.Invariant:
+		return text.Count(a.Count, "invariant violation")
+	default:
+		return text.CountOf(a.Count, class+" anomaly", class+" anomalies")
+	}
 }
 
 // unknown lists what failed, and what could not be decided.
@@ -129,7 +145,7 @@ func (p *printer) unknown(s *judge.Summary) {
 		reasons = append(reasons, "the run was interrupted")
 	}
 	if len(reasons) > 0 {
-		p.section("Not decided")
+		p.section("Inconclusive checks")
 	}
 	for _, reason := range reasons {
 		p.item(2, reason)
@@ -146,11 +162,11 @@ func (p *printer) causes(s *judge.Summary) {
 			p.item(2, c.LogNode+" logged: "+c.LogLine)
 		}
 		if remedy := all[i].Remedy; remedy != "" {
-			p.item(2, "would have prevented it: "+remedy)
+			p.item(2, "preventable with: "+remedy)
 		}
 	}
 	if len(all) > maxCauses {
-		p.line("  and %d more, in the report", len(all)-maxCauses)
+		p.line("  and %d more (see the report)", len(all)-maxCauses)
 	}
 }
 
@@ -160,14 +176,14 @@ func (p *printer) anomalies(d *Document) {
 	if len(d.Summary.Anomalies) == 0 {
 		return
 	}
-	p.section("What went wrong")
+	p.section("Anomalies")
 	above, explained := make(map[checker.Class]bool), 0 // what is excluded stands before its permitted cause
 	for _, a := range ordered(d.Summary.Anomalies) {
 		follows := above[a.Follows]
 		above[a.Class] = true
 		line := fmt.Sprintf("  %s x %s, %s", p.style.bold(string(a.Class)), text.Thousands(a.Count), p.style.permitted(a.Permitted, a.Doubtful))
 		if follows {
-			p.line("%s; follows from above", line)
+			p.line("%s; a consequence of the above", line)
 			continue
 		}
 		p.line("%s", line)
@@ -187,7 +203,7 @@ func (p *printer) anomalies(d *Document) {
 		}
 		p.paragraph(4, explanation)
 		if why != "" {
-			p.paragraph(4, "contract: "+why)
+			p.paragraph(4, "exemption: "+why)
 		}
 	}
 }
@@ -282,7 +298,7 @@ func (p *printer) gaps(st *Stats) {
 }
 
 func gapText(f *FunctionStats) string {
-	return fmt.Sprintf("time without an ok %s: %s, from %s to %s", f.F, latency(f.Gap.Length()), seconds(f.Gap.From), seconds(f.Gap.To))
+	return fmt.Sprintf("time without a successful %s: %s, from %s to %s", f.F, latency(f.Gap.Length()), seconds(f.Gap.From), seconds(f.Gap.To))
 }
 
 // partitions lists the longest times without an ok send to each partition where some of them
@@ -302,7 +318,7 @@ func (p *printer) partitions(all []PartGap, together time.Duration) {
 		parts = append(parts[:most], fmt.Sprintf("and %d more", n))
 	}
 	if stopped {
-		p.item(2, "longest time without an ok send by partition: "+strings.Join(parts, ", "))
+		p.item(2, "longest time without a successful send by partition: "+strings.Join(parts, ", "))
 	}
 }
 
@@ -314,7 +330,7 @@ func (p *printer) staleness(checkers []CheckerNote) {
 			p.item(2, fmt.Sprintf("the stalest poll missed %s acknowledged up to %s before it", text.Count(int64(missed), "message"), latency(time.Duration(behind*1e6))))
 		}
 		if wait := checkers[i].Figures["longest_key_wait_ms"]; wait > 0 {
-			p.item(2, "longest time until a message with a key was acknowledged, with all its tries: "+latency(time.Duration(wait*1e6)))
+			p.item(2, "longest time to acknowledge a keyed message, including retries: "+latency(time.Duration(wait*1e6)))
 		}
 	}
 }
@@ -339,7 +355,7 @@ func (p *printer) faults(s *judge.Summary) {
 		for i, name := range names {
 			names[i] = fmt.Sprint(counts[name], " ", name)
 		}
-		rows = append(rows, []string{"in all", clean(strings.Join(names, ", ")) + "; --json lists them"})
+		rows = append(rows, []string{"total", clean(strings.Join(names, ", ")) + "; --json lists them"})
 		rows = append(rows, scenarioRows(s.Faults)...)
 	}
 	p.indented(rows, 2)
@@ -374,7 +390,7 @@ func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 // lasted is how long a fault was on; an instant has no length.
 func lasted(f *judge.FaultRecord) string {
 	if f.HealedMS < 0 {
-		return "to the end"
+		return "until the end"
 	}
 	if f.HealedMS <= f.AtMS {
 		return "-"
@@ -389,7 +405,7 @@ func effectText(f *judge.FaultRecord) string {
 	case f.Err != "":
 		return "error: " + f.Err
 	case f.Effect == "" && f.HealedMS < 0:
-		return "not known: the run ended first"
+		return "unknown: the run ended before the fault was healed"
 	case f.Effect == "":
 		return "none"
 	}
@@ -407,9 +423,9 @@ func (p *printer) times(s *judge.Summary) {
 		text = fmt.Sprintf("%s of virtual time in %s", seconds(ms(s.VirtualMS)), seconds(ms(s.WallMS)))
 	}
 	if name := system(s); name != "" {
-		text = fmt.Sprintf("%s, mode %s, in %s: %s", clean(name), clean(s.Mode), clean(s.Env), text)
+		text = fmt.Sprintf("%s, %s mode, in %s: %s", clean(name), clean(s.Mode), clean(s.Env), text)
 	}
-	p.paragraph(0, text+", judged in "+seconds(ms(s.CheckMS)))
+	p.paragraph(0, text+", checked in "+seconds(ms(s.CheckMS)))
 }
 
 // kept says where the run is and what to do with it.
@@ -418,15 +434,15 @@ func (p *printer) kept(d *Document) {
 	switch {
 	case run == "":
 	case d.Removed:
-		p.line("nothing to look at, so the run was not kept (--keep always keeps it)")
+		p.line("the run was not saved (use --keep always to save every run)")
 	default:
-		p.line("kept in %s", run)
+		p.line("saved to %s", run)
 		if !d.NoReport {
 			p.line("report: %s", filepath.Join(run, histories.ReportFile))
 		}
 		if len(d.Findings) > 0 {
 			anomaly, more := showFlags(d)
-			p.line("look closer: %s show %s --anomaly %d", d.program(), run, anomaly)
+			p.line("details: %s show %s --anomaly %d", d.program(), run, anomaly)
 			p.line("%s", p.style.dim("  or with "+more))
 		}
 	}

@@ -53,7 +53,7 @@ func (t topicLives) text(used map[int32]string) string {
 		for _, l := range slices.SortedFunc(slices.Values(all[name]), func(a, b parts) int { return int(a.first) - int(b.first) }) {
 			texts = append(texts, l.String())
 		}
-		topics = append(topics, fmt.Sprintf("%s has %s", name, strings.Join(texts, ", and made again ")))
+		topics = append(topics, fmt.Sprintf("%s has %s", name, strings.Join(texts, ", recreated with ")))
 	}
 	if len(topics) == 0 {
 		return ""

@@ -24,15 +24,15 @@ func TopologyText(w io.Writer, t *topology.Topology, term Terminal) error {
 	}
 	p := newPrinter(term)
 	p.paragraph(0, layout(t))
-	p.section(fmt.Sprintf("Who has what in the end, at %s", seconds(time.Duration(t.End))))
+	p.section(fmt.Sprintf("Final replica state, at %s", seconds(time.Duration(t.End))))
 	replicas := append(replicaTable(t), leadCounts(t)...)
 	p.grid(replicas, len(replicas[0]))
 	p.line("")
 	p.paragraph(0, replicaKey)
-	p.section("Who led when")
+	p.section("Leader history")
 	changes := t.Changes()
 	if len(changes) == 0 {
-		p.line("Nobody recorded it.")
+		p.line("No leaders were recorded.")
 	} else {
 		rows := changeTable(changes)
 		p.table(rows, len(rows[0]))
@@ -42,7 +42,7 @@ func TopologyText(w io.Writer, t *topology.Topology, term Terminal) error {
 		}
 	}
 	if len(t.ISRChanges) > 0 {
-		p.section("In-sync replicas, as observed")
+		p.section("Observed in-sync replicas")
 		rows := isrTable(t.ISRChanges)
 		p.table(rows, len(rows[0]))
 	}
@@ -51,12 +51,12 @@ func TopologyText(w io.Writer, t *topology.Topology, term Terminal) error {
 
 // isrTable has a row for each change of the ISR, or for the first and the last ones of many.
 func isrTable(changes []topology.ISRChange) [][]string {
-	rows := [][]string{{"at", "partitions", "ISR"}}
+	rows := [][]string{{"time", "partitions", "ISR"}}
 	for _, c := range changes {
 		rows = append(rows, []string{seconds(time.Duration(c.Time)), partsText(c.Parts), cmp.Or(strings.Join(c.ISR, ", "), "empty")})
 	}
 	if omitted := len(changes) - maxChanges; omitted > 0 {
-		gap := []string{"...", text.Count(int64(omitted), "change") + " more", ""}
+		gap := []string{"...", text.Count(int64(omitted), "more change"), ""}
 		rows = slices.Replace(rows, 1+maxChanges/2, 1+maxChanges/2+omitted, gap)
 	}
 	return rows
@@ -71,7 +71,7 @@ func leaderSource(t *topology.Topology) string {
 }
 
 // replicaKey explains the table of replicas.
-const replicaKey = "A number is the offset at which the log of the replica ends; ? means that nobody recorded it."
+const replicaKey = "Each number is the replica's log end offset; ? means that it was not recorded."
 
 // layout says which node has replicas of what.
 func layout(t *topology.Topology) string {
@@ -132,7 +132,7 @@ func leadCounts(t *topology.Topology) [][]string {
 		}
 		return row
 	}
-	return [][]string{row("led in the end", last), row("led at first", first)}
+	return [][]string{row("final leader", last), row("first leader", first)}
 }
 
 // replicaCells says what each node has of a partition.
@@ -143,7 +143,7 @@ func replicaCells(p *topology.Partition) []string {
 			most = r.End
 		}
 	}
-	roles := map[topology.Role]string{topology.Leader: "leader ", topology.Follower: "follower ", topology.InSync: "in sync ", topology.NotInSync: "not in sync "}
+	roles := map[topology.Role]string{topology.Leader: "leader ", topology.Follower: "follower ", topology.InSync: "in sync ", topology.NotInSync: "out of sync "}
 	cells := make([]string, len(p.Replicas))
 	for i, r := range p.Replicas {
 		switch {
@@ -162,11 +162,11 @@ func replicaCells(p *topology.Partition) []string {
 
 // changeTable has a row for each change of leader; of many only the first ones and the last ones.
 func changeTable(changes []topology.Change) [][]string {
-	rows := [][]string{{"at", "partitions", "leader", "epoch", "nobody led for", "after"}}
+	rows := [][]string{{"time", "partitions", "leader", "epoch", "leaderless for", "preceded by"}}
 	for i := range changes {
 		if left := len(changes) - maxChanges; left > 0 && i >= maxChanges/2 && i < maxChanges/2+left {
 			if i == maxChanges/2 {
-				rows = append(rows, []string{"...", fmt.Sprintf("%s more", text.Count(int64(left), "change")), "", "", "", ""})
+				rows = append(rows, []string{"...", text.Count(int64(left), "more change"), "", "", "", ""})
 			}
 			continue
 		}

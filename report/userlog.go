@@ -20,13 +20,13 @@ const maxRangeLines = 6
 // kindWords are the short name of each kind, and what it means.
 func kindWords(k userlog.Kind) (name, meaning string) {
 	words := map[userlog.Kind][2]string{
-		userlog.Lost:       {"lost", "acknowledged, and never read"},
-		userlog.Unexpected: {"unexpected", "read, and never sent"},
-		userlog.Duplicate:  {"doubled", "read more than once"},
-		userlog.Reordered:  {"out of order", "read in another order than they were sent or stored"},
-		userlog.NotReadYet: {"not read yet", "acknowledged, and no later message of their partition was read"},
-		userlog.InDoubt:    {"in doubt", "not acknowledged and not read, which is no loss"},
-		userlog.Recovered:  {"recovered", "not acknowledged, and read all the same"},
+		userlog.Lost:       {"lost", "acknowledged but never read"},
+		userlog.Unexpected: {"unexpected", "read but never sent"},
+		userlog.Duplicate:  {"duplicated", "read more than once"},
+		userlog.Reordered:  {"out of order", "not read in the order in which they were sent or stored"},
+		userlog.NotReadYet: {"not read yet", "acknowledged, but after the last message read from their partition"},
+		userlog.InDoubt:    {"indeterminate", "neither acknowledged nor read, so not counted as lost"},
+		userlog.Recovered:  {"recovered", "not acknowledged but read"},
 	}[k]
 	return words[0], words[1]
 }
@@ -74,7 +74,7 @@ func Logs(w io.Writer, r *userlog.Result, term Terminal) error {
 			}
 		}
 		if more := list.Ranges - int64(len(shown)); more > 0 {
-			p.paragraph(2, fmt.Sprintf("and %s more; --json lists the ids, and --html FILE draws them", text.Count(more, "range")))
+			p.paragraph(2, fmt.Sprintf("and %s more; --json lists the ids, and --html FILE plots them", text.Count(more, "range")))
 		}
 	}
 	if len(r.Groups) > 1 {
@@ -212,13 +212,13 @@ func nearness(x *userlog.Range) string {
 
 func causeSentence(x *userlog.Range) string {
 	if x.Kind == userlog.Duplicate && x.Cause == "" {
-		return "without offsets it is unknown who doubled it"
+		return "without offsets, a producer retry cannot be told from a redelivery"
 	}
 	return map[userlog.Cause]string{
-		userlog.ByConsumer: "the same offset again: redelivered to the consumer",
-		userlog.ByProducer: "at another offset: the producer sent it again",
-		userlog.Skipped:    "another group has read it, so the broker had it",
-		userlog.Earlier:    "before the first message that was read: did the consumer begin late?",
-		userlog.TooSoon:    "it overtook others",
+		userlog.ByConsumer: "at the same offset: redelivered to the consumer",
+		userlog.ByProducer: "at another offset: the producer retried",
+		userlog.Skipped:    "another consumer group read it, so the broker had it",
+		userlog.Earlier:    "before the first message that was read: the consumer may have started late",
+		userlog.TooSoon:    "read ahead of earlier messages",
 	}[x.Cause]
 }

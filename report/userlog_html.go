@@ -22,7 +22,7 @@ const (
 // LogsHTML writes what was found in a user's logs as one page, without scripts or external
 // resources. The user's text is escaped.
 func LogsHTML(w io.Writer, r *userlog.Result) error {
-	return write(w, frame("assay: "+r.Verdict+", sent and read",
+	return write(w, frame("assay: "+r.Verdict+", producer and consumer logs",
 		header(r.Verdict, fmt.Sprint("exit ", r.Exit), logsHeadline(r), remark(g.Text(r.Understood))),
 		h.Main(
 			section("Timeline", logsTimeline(r)),
@@ -47,7 +47,7 @@ func kindSection(r *userlog.Result, k userlog.Kind) g.Node {
 	return section(fmt.Sprintf("%s %s: %s", text.Thousands(list.Count), name, meaning),
 		noteList(open),
 		g.If(len(rest) > 0, h.Details(h.Summary(g.Text(text.Count(int64(len(rest)), "more range"))), noteList(rest))),
-		g.If(list.Ranges > int64(len(all)), remark(g.Textf("%s are left out.", text.Count(list.Ranges-int64(len(all)), "range")))))
+		g.If(list.Ranges > int64(len(all)), remark(g.Textf("%s not shown.", text.Count(list.Ranges-int64(len(all)), "range")))))
 }
 
 // logsTimeline has a row of bars for the sent messages and for each kind, with the events across.
@@ -89,11 +89,11 @@ func logsTimeline(r *userlog.Result) g.Node {
 	for i := range parts + 1 {
 		ticks = append(ticks, h.Span(h.Style(fmt.Sprintf("left:%d%%", 100*i/parts)), g.Text(label(float64(i)/parts))))
 	}
-	about := "Messages by the time of their send, from " + t.From.Format("2006-01-02 15:04:05 UTC-07:00") + "."
+	about := "Messages by send time, from " + t.From.Format("2006-01-02 15:04:05 UTC-07:00") + "."
 	if t.From.IsZero() {
-		about = "The sent messages have no times, so they are counted by their lines."
+		about = "The sent messages have no timestamps, so they are plotted by line number."
 	}
-	return g.Group{remark(g.Text(about + " Each row has its own scale: the number is its highest bar.")), rows, chartRow("", "xaxis ends", ticks), g.If(legend != nil, h.Ol(h.Class("notes"), legend))}
+	return g.Group{remark(g.Text(about + " Each row has its own scale: the number is its maximum.")), rows, chartRow("", "xaxis ends", ticks), g.If(legend != nil, h.Ol(h.Class("notes"), legend))}
 }
 
 // binBars draws counts. A count of 1 stays visible beside any other.

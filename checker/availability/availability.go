@@ -63,7 +63,7 @@ func (*Checker) Name() string { return "availability" }
 func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	v := recorded.Of(h)
 	if ctx.Err() != nil {
-		return checker.Result{Reason: "out of time while reading the history"}
+		return checker.Result{Reason: "timed out while reading the history"}
 	}
 	j := &judge{v: v, cfg: &c.cfg, budget: int64(c.cfg.Budget), excused: c.cfg.Excused}
 	if j.excused == nil {
@@ -90,9 +90,9 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 		longestQuiet = max(longestQuiet, longestGap(all, w))
 	}
 	if len(v.Sends) == 0 {
-		j.set.Undecided("no send was tried")
+		j.set.Undecided("no send was attempted")
 	} else if !tried && !recovery {
-		j.set.Undecided("no send was tried while no fault was on, and no recovery was noted")
+		j.set.Undecided("no send was attempted outside faults, and no recovery was recorded")
 	}
 	j.set.Figure("longest_gap_ms", float64(longest)/1e6)
 	j.set.Figure("longest_quiet_gap_ms", float64(longestQuiet)/1e6)
@@ -124,7 +124,7 @@ func (j *judge) recovery() bool {
 		}
 		j.set.Add(checker.Anomaly{
 			Class: checker.Stall, Part: noPart, Witnesses: []int64{n.Index},
-			Explanation: fmt.Sprintf("after all faults were healed the cluster was not well again in time, at %s: %s", histories.Seconds(n.Time), n.Err),
+			Explanation: fmt.Sprintf("the cluster had not recovered by %s, although all faults were healed: %s", histories.Seconds(n.Time), n.Err),
 		})
 	}
 	return noted

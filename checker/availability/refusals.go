@@ -83,7 +83,7 @@ func (j *judge) refused(part int32, r *refusal) {
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.Stall, Part: part, Witnesses: []int64{r.first.invoke, r.first.done, r.last.invoke, r.last.done},
-		Explanation: fmt.Sprintf("%s answered none of %d polls of partition %d from %s to %s, though it acknowledged messages there all the time",
+		Explanation: fmt.Sprintf("%s served none of %d polls of partition %d from %s to %s, although it kept acknowledging writes to it",
 			r.node, r.polls, part, histories.Seconds(r.first.at), histories.Seconds(r.last.at)),
 	})
 }
@@ -108,7 +108,7 @@ func (j *judge) putOff(recovery *histories.Noted) {
 		case inv.Time-first.at > j.budget && !j.v.Timeline.Any(timeline.Between(first.at, done.Time)):
 			j.set.Add(checker.Anomaly{
 				Class: checker.Stall, Part: inv.Part, Witnesses: []int64{first.invoke, first.done, inv.Index, done.Index},
-				Explanation: fmt.Sprintf("%s was well after the faults, but put off every scan from %s to %s (%s)",
+				Explanation: fmt.Sprintf("%s was healthy after the faults, but did not serve any scan from %s to %s (%s)",
 					done.Node, histories.Seconds(first.at), histories.Seconds(done.Time), done.ErrorCode()),
 			})
 			return

@@ -120,13 +120,13 @@ func (j *judge) silence(p *part, w Span) {
 		return
 	}
 	a, b := vain[0], vain[len(vain)-1]
-	why := "no fault excuses that"
+	why := "no fault explains the outage"
 	if owed := p.owed(w); owed < w.Until-w.From {
-		why = fmt.Sprintf("faults excuse only %s of that", histories.Seconds(w.Until-w.From-owed))
+		why = fmt.Sprintf("faults explain only %s of the outage", histories.Seconds(w.Until-w.From-owed))
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.Stall, Part: p.ID, Witnesses: witnesses(a, b),
-		Explanation: fmt.Sprintf("partition %d acknowledged nothing from %s to %s, though %d sends were tried, and %s",
+		Explanation: fmt.Sprintf("partition %d acknowledged no writes from %s to %s, although %d sends were attempted, and %s",
 			p.ID, histories.Seconds(w.From), histories.Seconds(w.Until), tries, why),
 	})
 }
@@ -193,13 +193,13 @@ func (j *judge) probes(p *part, others bool) {
 	if !others && b.Call-a.Call <= j.budget {
 		return
 	}
-	what := "acknowledged nothing"
+	what := "acknowledged no writes"
 	if weak > 0 {
-		what = fmt.Sprintf("acknowledged nothing as promised (%d weakly)", weak)
+		what = fmt.Sprintf("acknowledged no writes with the configured guarantee (%d weakly)", weak)
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.Stall, Part: p.ID, Witnesses: witnesses(a, b),
-		Explanation: fmt.Sprintf("after the faults and the recovery partition %d %s, though %d messages were sent to it from %s to %s",
+		Explanation: fmt.Sprintf("after recovery, partition %d %s, although %d messages were sent to it from %s to %s",
 			p.ID, what, len(p.probes), histories.Seconds(a.Call), histories.Seconds(b.Call)),
 	})
 }
@@ -236,7 +236,7 @@ func (j *judge) served(p *part, probe *recorded.Send) {
 	}
 	j.set.Add(checker.Anomaly{
 		Class: checker.Unseen, Part: p.ID, Values: []int64{probe.Value}, Offsets: []int64{probe.Offset}, Witnesses: witnesses(probe, probe),
-		Explanation: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d at %s, after the faults and the recovery, and %s",
+		Explanation: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d at %s, after recovery, but %s",
 			probe.Value, probe.Offset, p.ID, histories.Seconds(probe.Return), what),
 	})
 }

@@ -1,8 +1,8 @@
-// Package cause says in one sentence why the anomalies of a judged run happened.
+// Package cause explains in one sentence why the anomalies of a checked run happened.
 //
-// It goes by what was recorded: the nodes' event logs or observations, the faults, and what clients
-// saw. It never takes the contract's excuse for a cause, and never guesses: where the records
-// prove none, the name is NotKnown. It has no say in the verdict.
+// It uses only recorded evidence: node event logs or observations, faults, and client operations.
+// An exemption is not evidence. If the evidence proves no cause, the result is NotKnown. Causes do
+// not affect the verdict.
 package cause
 
 import (
@@ -183,11 +183,11 @@ func (q *inquiry) follows(s *judge.AnomalySummary) bool {
 func consequence(c checker.Class) string {
 	switch c {
 	case checker.LostWrite, checker.RolledBackRead:
-		return "Messages are gone"
+		return "Messages were lost"
 	case checker.InconsistentOffsets, checker.Duplicate:
-		return "Messages lost their offsets"
+		return "Offsets were reused for other messages"
 	case checker.ReplicaDivergence:
-		return "Replicas differ over messages that the leader lacks"
+		return "Replicas diverge on messages that the leader lacks"
 	case checker.StaleRead, checker.Nonlinearizable, checker.UncommittedRead, checker.PollSkip, checker.NonmonotonicPoll,
 		checker.WrongListOffset, checker.WeakAckLie:
 		return "Clients missed messages that the log does not have"

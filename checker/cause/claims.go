@@ -103,7 +103,7 @@ func (q *inquiry) unwritten(c claim) *story {
 		}
 	}
 	if _, logged := q.trace.AckTime(c.Response, c.Offset); logged {
-		t.rest = ", when its log had nothing at that place"
+		t.rest = ", when its log had no entry at that position"
 		return t
 	}
 	return nil

@@ -22,20 +22,20 @@ func describeFault(k *histories.Strike, nodes []string) string {
 	case k.Harm == histories.HarmUnsynced && k.Has(histories.Crashes):
 		return subject + " lost power"
 	case k.Harm == histories.HarmLeadership:
-		return "an operator asked for another leader"
+		return "an operator requested a leader change"
 	case (wipes || k.Harm == histories.HarmBits) && len(nodes) > 0:
 		return describeDamage(k, nodes)
 	case k.Harm == histories.HarmDisk: // "killed" or "removed" would hide the lost disk
 	case k.FailsReads():
-		return "disk reads of " + subject + " began to fail"
+		return "disk reads on " + subject + " began to fail"
 	case k.Harm == histories.HarmWrites:
-		return "disk writes of " + subject + " began to fail"
+		return "disk writes on " + subject + " began to fail"
 	case k.Has(histories.DelaysDisk):
-		return "syncs of " + subject + " were slowed"
+		return "fsync calls on " + subject + " were slowed"
 	case k.Has(histories.DropsPackets) && !k.Has(histories.SelectsMessages):
 		return subject + " began to lose packets"
 	case k.Has(histories.DelaysNetwork) && k.Has(histories.SelectsMessages):
-		return "packets of " + subject + " were held back"
+		return "packets of " + subject + " were delayed"
 	case k.Has(histories.DelaysNetwork):
 		return was + "slowed"
 	case k.Has(histories.CutsNetwork):
@@ -49,19 +49,19 @@ func describeFault(k *histories.Strike, nodes []string) string {
 	case k.Has(histories.Freezes):
 		return was + "paused"
 	}
-	return "the fault " + k.Name + " struck " + subject
+	return "the " + k.Name + " fault was injected on " + subject
 }
 
 // describeDamage says how a fault destroyed the copies on some nodes.
 func describeDamage(k *histories.Strike, nodes []string) string {
-	object, verb := "replica", "told to move"
+	object, verb := "replica", "reassigned"
 	switch {
 	case k.Harm == histories.HarmDisk:
 		object, verb = "disk", "wiped"
 	case k.Has(histories.LosesMetadata):
 		object, verb = "state file", "lost"
 	case k.Has(histories.RestoresBackup):
-		object, verb = "disk", "set back"
+		object, verb = "disk", "restored from a backup"
 	case k.Harm == histories.HarmBits:
 		object, verb = "log", "corrupted"
 	}

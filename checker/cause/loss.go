@@ -105,7 +105,7 @@ func (l *loss) explain(gone bool) bool {
 	switch {
 	case own != nil && own.Ending == replay.Truncated && own.Until < l.at && (gone || l.next != nil) && l.logged:
 		l.name, l.head = AnsweredBeforeStored, l.claim.Node+" acknowledged them"
-		l.rest = fmt.Sprintf(", although it had cut them off its log at %s", seconds(own.Until))
+		l.rest = fmt.Sprintf(", although it had truncated them at %s", seconds(own.Until))
 	case l.next != nil:
 		l.succeeded()
 		first := l.fates[0]
@@ -195,7 +195,7 @@ func (l *loss) ledOn(own *fate, how string, left []string) {
 // without says that the next leader began without an entry that it once had.
 func (l *loss) without(how string) clause {
 	if l.next.Leader.Node == l.x.Writer.Node && (how == leading || how == elected) {
-		return clause{l.next.From, fmt.Sprintf("%s led again without them at %s", l.next.Leader.Node, seconds(l.next.From))}
+		return clause{l.next.From, fmt.Sprintf("%s became leader again without them at %s", l.next.Leader.Node, seconds(l.next.From))}
 	}
 	return clause{l.next.From, fmt.Sprintf("%s was %s at %s without them", l.next.Leader.Node, how, seconds(l.next.From))}
 }
@@ -255,7 +255,7 @@ func (l *loss) verb() string {
 	case histories.Scan:
 		return "stored them"
 	}
-	return "showed them to a reader"
+	return "served them to a consumer"
 }
 
 // opening says what the client was told, and what that was worth.
@@ -265,10 +265,10 @@ func (l *loss) opening() {
 	switch {
 	case l.claim.f == histories.Scan, l.name == AllCopiesDestroyed: // to wait for copies would not have helped
 	case l.claim.f != histories.Send && alone:
-		l.head += " before any copy" + brackets(l.setting(l.at, "visible=appended", "replication=async"))
+		l.head += " before replication" + brackets(l.setting(l.at, "visible=appended", "replication=async"))
 	case l.claim.f != histories.Send:
 	case alone:
-		l.head += " alone" + brackets(l.alone())
+		l.head += " with one copy" + brackets(l.alone())
 	default:
 		l.head += brackets(l.weakAck())
 	}
@@ -347,15 +347,15 @@ func (l *loss) ending(same []fate, decisive bool) clause {
 	case f.Ending == replay.Kept:
 		return clause{at, "they were left in the log of " + who}
 	case f.Ending == replay.Truncated:
-		did = who + " cut them off"
+		did = who + " truncated them"
 	case f.Ending == replay.Overwritten:
-		did = who + " wrote over them"
+		did = who + " overwrote them"
 	case f.Ending == replay.Removed:
-		did = who + " removed them as too old"
+		did = who + " removed them by retention"
 	case f.Flushed():
-		did = who + " had flushed them but started without them"
+		did = who + " had flushed them but restarted without them"
 	default:
-		did = who + " started without them"
+		did = who + " restarted without them"
 	}
 	return clause{at, did + " at " + seconds(at) + then}
 }
@@ -401,7 +401,7 @@ func (l *loss) remade(e *replay.Entry) {
 		all = []clause{{k.From, describeDamage(k, k.Nodes) + " at " + seconds(k.From)}}
 	}
 	l.opening()
-	did := "a new, empty topic of that name took the old one's place"
+	did := "the topic was replaced by an empty one with the same name"
 	if e.Creates == 0 {
 		did = e.Writer.Node + " deleted the topic"
 	}

@@ -23,16 +23,16 @@ type Meaning struct{ Name, Text string }
 func Meanings() []Meaning {
 	return []Meaning{
 		{NeverCopied, "Only one node ever had the messages, and a fault destroyed its copy."},
-		{NeverFlushed, "A node lost what it had not flushed, and the log went on without it."},
+		{NeverFlushed, "A node lost unflushed records, and the log continued without them."},
 		{CutOff, "A node without the messages became leader while another still had them."},
 		{AllCopiesDestroyed, "Several nodes had the messages, and faults destroyed every copy."},
-		{Overwritten, "Other messages or a new topic took their place, without an election."},
-		{RemovedByRetention, "The start of the log moved past messages that had to be kept."},
+		{Overwritten, "The messages were overwritten, or their topic replaced, without an election."},
+		{RemovedByRetention, "The log start offset moved past messages that should have been retained."},
 		{AnsweredBeforeStored, "A node acknowledged messages that were not in its log."},
-		{SkippedByReader, "The log has the messages, but a reader or its group passed over them."},
-		{SentAgain, "A producer repeated a send, and both tries were stored."},
-		{FormerLeader, "A node answered a reader after another had taken over."},
-		{BrokenRule, "A node broke a rule of replication, or panicked."},
-		{NotKnown, "The records do not prove a cause. The sentence says what they show."},
+		{SkippedByReader, "The log has the messages, but a consumer or its group skipped them."},
+		{SentAgain, "A producer retried a send, and both attempts were stored."},
+		{FormerLeader, "A former leader served a consumer after a new leader had taken over."},
+		{BrokenRule, "A node violated a replication invariant, or panicked."},
+		{NotKnown, "The recorded evidence does not prove a cause, so only the observations are reported."},
 	}
 }

@@ -207,11 +207,11 @@ func (l *observedLoss) describe() {
 	switch setting := l.ackSetting(); {
 	case l.name == NeverFlushed, l.name == AllCopiesDestroyed:
 	case len(l.replicas) == 1:
-		l.head += " alone (there was no other replica)"
+		l.head += " with one copy (there was no other replica)"
 	case setting == "" && (len(before) == 1 || len(after) == 1):
-		l.head += " alone (no other replica was in sync)"
+		l.head += " with one copy (no other replica was in sync)"
 	case l.name == NeverCopied:
-		l.head += " alone" + brackets(setting)
+		l.head += " with one copy" + brackets(setting)
 	default:
 		l.head += brackets(setting)
 	}
@@ -233,7 +233,7 @@ func (l *observedLoss) describe() {
 	}
 	words := fmt.Sprintf("%s was %s without them %s", leader.node, how, moment)
 	if leader.node == s.Node && !l.forced() {
-		words = fmt.Sprintf("%s led again without them %s", leader.node, moment)
+		words = fmt.Sprintf("%s became leader again without them %s", leader.node, moment)
 	} else if slices.Equal(leader.possible, []outcome{neverHad}) {
 		words = fmt.Sprintf("%s, %s %s, never had them", leader.node, how, moment)
 	}

@@ -50,7 +50,7 @@ func (q *inquiry) removed(a *checker.Anomaly) *story {
 			limits = append(limits, name+"="+value)
 		}
 	}
-	t.clauses = []clause{{op.Time, fmt.Sprintf("by %s %s had moved the start of the log past them, which neither retention%s nor a trim allowed",
+	t.clauses = []clause{{op.Time, fmt.Sprintf("by %s %s had moved the log start offset past them, which neither retention%s nor a DeleteRecords request allowed",
 		seconds(op.Time), recorded.OrSystem(op.Node), brackets(text.And(limits)))}}
 	return t
 }
@@ -69,8 +69,8 @@ func (q *inquiry) skipped(a *checker.Anomaly) *story {
 		if slices.ContainsFunc(op.Msgs, func(m histories.Message) bool { return m.Value == s.Value }) {
 			return nil // the read that skipped is another witness
 		}
-		t := &story{name: SkippedByReader, at: op.Time, rest: ", and the log has them in the end"}
-		t.head = recorded.OrSystem(op.Node) + " left them out of answers that had later offsets"
+		t := &story{name: SkippedByReader, at: op.Time, rest: ", although the final log has them"}
+		t.head = recorded.OrSystem(op.Node) + " omitted them from responses that included later offsets"
 		t.names(op.Node)
 		return t
 	}
@@ -78,8 +78,8 @@ func (q *inquiry) skipped(a *checker.Anomaly) *story {
 	if op == nil || len(a.Values) > 1 { // the group had processed another message there
 		return nil
 	}
-	t := &story{name: SkippedByReader, at: op.Time, rest: ", although the log has them and nobody had processed them"}
-	if t.head = "members of the group committed offsets past them" + brackets(q.inForce(a.Part, op.Time, "commit=before")); op.F == histories.Committed {
+	t := &story{name: SkippedByReader, at: op.Time, rest: ", although the log has them and no member had processed them"}
+	if t.head = "consumer group members committed offsets past them" + brackets(q.inForce(a.Part, op.Time, "commit=before")); op.F == histories.Committed {
 		t.head = recorded.OrSystem(op.Node) + " gave the group an offset past them"
 		t.names(op.Node)
 	}
@@ -94,7 +94,7 @@ func (q *inquiry) repeated(a *checker.Anomaly) *story {
 	}
 	t := &story{name: SentAgain, head: "they were first sent", at: s.Call}
 	if len(a.Values) > 1 { // the workload itself sent it again, under a new value
-		t.rest = ", the answer left that in doubt, and the next try was stored as well"
+		t.rest = ", the outcome was indeterminate, and the retry was stored as well"
 		return t
 	}
 	if q.trace == nil {
@@ -116,14 +116,14 @@ func (q *inquiry) repeated(a *checker.Anomaly) *story {
 	var why string
 	switch {
 	case x.Producer <= 0 && y.Producer <= 0:
-		why = ", with no sequence number to know it by" + brackets(q.inForce(s.Part, s.Call, "idempotence=false"))
+		why = ", with no sequence number for deduplication" + brackets(q.inForce(s.Part, s.Call, "idempotence=false"))
 	case x.Producer == y.Producer && x.Generation == y.Generation && x.Sequence == y.Sequence:
 		why = ", although it had the same sequence number"
 	default:
 		return nil
 	}
 	t.head, t.at, t.until = x.Writer.Node+" stored them", x.Time, y.Time
-	t.rest = fmt.Sprintf(", and %s stored the producer's next try as well%s", y.Writer.Node, why)
+	t.rest = fmt.Sprintf(", and %s stored the producer's retry as well%s", y.Writer.Node, why)
 	t.names(x.Writer.Node, y.Writer.Node)
 	return t
 }
@@ -143,7 +143,7 @@ func (q *inquiry) outdated(a *checker.Anomaly) *story {
 		return nil
 	}
 	setting := q.inForce(a.Part, op.Time, "read=local", "read=lease")
-	t := &story{name: FormerLeader, head: op.Node + " still answered readers" + brackets(setting), at: op.Time}
+	t := &story{name: FormerLeader, head: op.Node + " still served consumers" + brackets(setting), at: op.Time}
 	t.names(op.Node, successor.Leader.Node)
 	t.rest = fmt.Sprintf(", although %s had taken over at %s", successor.Leader.Node, seconds(successor.From))
 	notOperator := timeline.Not(timeline.Harming(histories.HarmLeadership))

@@ -76,7 +76,7 @@ func (g *group) cause(class checker.Class, total int64, more bool) judge.Cause {
 	}
 	words := g.head + " " + when(g.at, g.last) + g.sequence() + g.rest + g.aside + g.close
 	if g.read > 0 {
-		words = strings.Replace(words, ", ", fmt.Sprintf(", readers saw %s, ", share(g.read, g.count)), 1)
+		words = strings.Replace(words, ", ", fmt.Sprintf(", consumers read %s, ", share(g.read, g.count)), 1)
 	}
 	if counts && g.count == 1 {
 		words = strings.NewReplacer(" them", " it", "their ", "its ", "they were", "it was", "they are", "it is").Replace(words)
@@ -93,21 +93,21 @@ func (g *group) cause(class checker.Class, total int64, more bool) judge.Cause {
 func (g *group) subject(class checker.Class, n int64) (text string, counts bool) {
 	switch {
 	case class == checker.LostWrite:
-		return plural(n, "1 message is gone", "%d messages are gone"), true
+		return plural(n, "1 message was lost", "%d messages were lost"), true
 	case class == checker.RolledBackRead:
-		return plural(n, "1 message that was read is gone", "%d messages that were read are gone"), true
+		return plural(n, "1 message was read and then lost", "%d messages were read and then lost"), true
 	case class == checker.SkippedMessage && g.loss:
-		return "The group skipped messages that took the offsets of lost ones", false
+		return "The consumer group skipped messages that reused the offsets of lost ones", false
 	case class == checker.SkippedMessage:
 		return plural(n, "1 message was never processed", "%d messages were never processed"), true
 	case g.loss:
 		return consequence(class), false
 	case g.name == SentAgain:
-		return plural(n, "1 message is stored twice", "%d messages are stored twice"), true
+		return plural(n, "1 message was duplicated", "%d messages were duplicated"), true
 	case g.name == FormerLeader:
-		return plural(n, "1 answer was out of date", "%d answers were out of date"), true
+		return plural(n, "1 response was stale", "%d responses were stale"), true
 	}
-	return "Readers missed messages", false
+	return "Consumers missed messages", false
 }
 
 // plural formats n with many, or returns one if n is 1.

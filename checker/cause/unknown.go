@@ -56,9 +56,9 @@ func (q *inquiry) known(a *checker.Anomaly) *story {
 // noMore ends a sentence without a cause.
 func (q *inquiry) noMore() string {
 	if q.trace == nil {
-		return "; the rest is not known without event logs of the nodes"
+		return "; the cause cannot be determined without node event logs"
 	}
-	return "; the rest is not known"
+	return "; the cause could not be determined"
 }
 
 // faults names the faults that were on within a time, ns.
@@ -78,9 +78,9 @@ func (q *inquiry) faults(t *story, from, to int64) string {
 	}
 	switch {
 	case len(all) == 0 && healed > 0:
-		return "no fault was on after " + seconds(healed)
+		return "no fault was active after " + seconds(healed)
 	case len(all) == 0:
-		return "no fault was on"
+		return "no fault was active"
 	}
 	if more > 0 {
 		all = append(all, plural(more, "1 more fault followed", "%d more faults followed"))
@@ -104,13 +104,13 @@ func (q *inquiry) inTheEnd(t *story, s *recorded.Send) string {
 	switch nodes := q.scanned[s.Part][s.Value]; {
 	case len(nodes) > 0:
 		t.names(nodes...)
-		return ", and in the end they are still in the log of " + text.And(nodes)
+		return ", and after the run they are still in the log of " + text.And(nodes)
 	case p.CompleteScans() == 0:
 		return ""
 	case p.CompleteScans() < len(q.run.Members(p)):
-		return ", and in the end no replica that answered has them"
+		return ", and after the run no replica that responded has them"
 	}
-	return ", and in the end no replica has them"
+	return ", and after the run no replica has them"
 }
 
 // sampled says what the replicas lacked just before the first fault after an acknowledgement that
@@ -211,7 +211,7 @@ func (q *inquiry) latestFaults(t *story, damage bool) string {
 		}
 	}
 	if len(all) == 0 {
-		return "no fault was on then"
+		return "no fault was active at the time"
 	}
 	slices.Reverse(all)
 	return text.And(all)
@@ -242,7 +242,7 @@ func (q *inquiry) violationOf(a *checker.Anomaly) violation {
 	if a.Statement == "" || a.Detail == "" {
 		return v
 	}
-	v.words = fmt.Sprintf("%s (against the rule that %s)", a.Detail, a.Statement)
+	v.words = fmt.Sprintf("%s (violating the invariant that %s)", a.Detail, a.Statement)
 	if a.At > 0 {
 		v.words = "at " + seconds(v.at) + " " + v.words
 	}
@@ -275,13 +275,13 @@ func (q *inquiry) withRule(all []judge.Cause, broken []*checker.Anomaly) []judge
 	t.names(q.mentionedNodes(first.words)...)
 	slices.Sort(t.nodes)
 	if len(all) > 0 && all[0].Name != NotKnown {
-		all[0].Text = strings.TrimSuffix(all[0].Text, ".") + "; the first broken rule: " + first.words + "."
+		all[0].Text = strings.TrimSuffix(all[0].Text, ".") + "; the first invariant violation: " + first.words + "."
 		return all
 	}
 	t.name, t.at, t.until = BrokenRule, first.at, first.at
-	words := "A rule was broken: " + first.words + "."
+	words := "An invariant was violated: " + first.words + "."
 	if n := q.j.Report.Count(checker.Invariant); n > 1 {
-		words = fmt.Sprintf("Rules were broken %d times, and this was the first: %s.", n, first.words)
+		words = fmt.Sprintf("There were %d invariant violations. The first: %s.", n, first.words)
 	}
 	return append([]judge.Cause{t.whole(checker.Invariant, int64(len(broken)), first.Anomaly, words)}, all...)
 }

@@ -1,7 +1,8 @@
-// Package contract defines what a configuration promises: which anomalies it permits after the
-// faults of a run. Each target describes its own promises with the parts here.
+// Package contract describes the guarantees of a configuration as the anomalies that it allows,
+// given the faults of a run. Each target builds its guarantees from these types.
 //
-// It judges no history, and knows no system. An anomaly that nothing permits is a broken promise.
+// The package checks no history and is independent of any system. An anomaly that no exemption
+// (Permit) covers is a violation.
 package contract
 
 import (

@@ -46,7 +46,7 @@ func (p *Permit) doubtAssumed(assumed []string) {
 	for name := range strings.FieldsSeq(p.settings) {
 		if slices.Contains(assumed, name) {
 			p.Doubtful = true
-			p.Reason += "; " + name + " was assumed, not read: state it with --set " + name + "=VALUE"
+			p.Reason += "; " + name + " was assumed, not read from the cluster: specify it with --set " + name + "=VALUE"
 		}
 	}
 }

@@ -61,14 +61,14 @@ func (p Promise) Risks(brokers int) []Risk {
 		}
 		all = append(all, r)
 	}
-	ask(LeaderDies, "one broker dies", ahead, in(group).strike(histories.HarmNone, 10, 16, leader))
+	ask(LeaderDies, "one broker crashes", ahead, in(group).strike(histories.HarmNone, 10, 16, leader))
 	ask(LeaderLosesDisk, "the leader loses its disk", ahead, in(group).strike(histories.HarmDisk, 10, 16, leader).promote(&p))
 	if len(others) > 0 {
 		left := in(group).strike(histories.HarmNone, 2, 12, others).strike(histories.HarmDisk, 10, 16, leader)
-		ask(LeaderAlone, "the leader is alone in sync, then loses its disk", alone, left.promote(&p))
-		ask(LeaderLosesPower, "power loss of the leader", unflushed, in(group).strike(histories.HarmUnsynced, 10, 12, leader))
+		ask(LeaderAlone, "the last in-sync replica loses its disk", alone, left.promote(&p))
+		ask(LeaderLosesPower, "the leader loses power", unflushed, in(group).strike(histories.HarmUnsynced, 10, 12, leader))
 	}
-	ask(AllLosePower, "power loss of all", unflushed, in(group).strike(histories.HarmUnsynced, 10, 12, group))
+	ask(AllLosePower, "all nodes lose power", unflushed, in(group).strike(histories.HarmUnsynced, 10, 12, group))
 	return all
 }
 

@@ -39,13 +39,13 @@ func (s Storage) Destroys(d *Damage) bool {
 // OneCopy is the rule of a system that stores a message on one node of its group. It may be lost
 // when a node of the group is damaged.
 func OneCopy(s Storage) Rule {
-	return lossOf(s, func(int) int { return 1 }, "there is one copy, and its disk lost it")
+	return lossOf(s, func(int) int { return 1 }, "the only replica lost data on its disk")
 }
 
 // Copies is the rule of a system that acknowledges a message when k nodes of its group have it. It
 // may be lost when k nodes are damaged before one of them has caught up.
 func Copies(k int, s Storage) Rule {
-	return lossOf(s, func(int) int { return k }, "as many nodes were damaged as an acknowledgement waits for")
+	return lossOf(s, func(int) int { return k }, "faults damaged as many replicas as an acknowledgement requires")
 }
 
 // Majority is Copies for a majority of the group, as in Raft. It trusts that a damaged node does
@@ -57,7 +57,7 @@ func Majority(s Storage) Rule {
 // WipedVoters is the rule of a system with elections in which a damaged node votes again at once.
 // One such node and a node that lags can elect a leader that lacks an acknowledged message.
 func WipedVoters(s Storage) Rule {
-	return lossOf(s, func(int) int { return 1 }, "a node voted although it had lost what it confirmed")
+	return lossOf(s, func(int) int { return 1 }, "a node voted although it had lost entries that it had acknowledged")
 }
 
 // OnFailover is the rule of a system that acknowledges before a follower has a message, such as
@@ -66,9 +66,9 @@ func WipedVoters(s Storage) Rule {
 // doubtful.
 func OnFailover(upTo Ack) Rule {
 	return func(f Facts) []Permit {
-		all := Permits(checker.LostWrite, "the leader may have changed before a follower had it", f.StrikeSpans())
+		all := Permits(checker.LostWrite, "the leader may have changed before a follower replicated the message", f.StrikeSpans())
 		sure := len(all)
-		all = append(all, Permits(checker.LostWrite, "no fault explains it, but a change of the leader would", Always())...)
+		all = append(all, Permits(checker.LostWrite, "no fault explains the loss, but a leader change would", Always())...)
 		for i := range all {
 			all[i].UpTo, all[i].Doubtful = upTo, i >= sure
 		}

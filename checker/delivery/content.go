@@ -33,7 +33,7 @@ func (j *judge) phantoms() {
 		j.set.Add(checker.Anomaly{
 			Class: checker.AbortedRead, Part: at.part, Values: []int64{send.Value}, Offsets: []int64{at.offset},
 			Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done},
-			Explanation: fmt.Sprintf("message %d was refused by %s at %s, so it was certainly not stored, and yet %s at offset %d of partition %d",
+			Explanation: fmt.Sprintf("message %d was rejected by %s at %s, so it must not be stored, but it %s at offset %d of partition %d",
 				send.Value, recorded.OrSystem(send.Node), histories.Seconds(send.Return), readBy(r), at.offset, at.part),
 		})
 	}
@@ -56,19 +56,19 @@ func (j *judge) phantom(k stray, at sighting) {
 	}
 	switch {
 	case k.value < 0:
-		a.Explanation = fmt.Sprintf("a message that no client can have written (unreadable or damaged) %s at offset %d of partition %d",
+		a.Explanation = fmt.Sprintf("a message that no client can have written (unreadable or corrupt) %s at offset %d of partition %d",
 			readBy(r), at.offset, k.part)
 	case early:
 		a.Explanation = fmt.Sprintf("message %d %s at offset %d of partition %d, before it was sent, at %s",
 			k.value, readBy(r), at.offset, k.part, histories.Seconds(send.Call))
 	case s >= 0 && j.v.Before(j.v.Sends[s].Part, k.part):
-		a.Explanation = fmt.Sprintf("message %d was sent to partition %d, whose topic was deleted at %s, and came back when the topic was made again: it %s at offset %d of partition %d",
+		a.Explanation = fmt.Sprintf("message %d was sent to partition %d, whose topic was deleted at %s, but reappeared when the topic was recreated: it %s at offset %d of partition %d",
 			k.value, send.Part, histories.Seconds(j.v.Part(send.Part).Over.At), readBy(r), at.offset, k.part)
 	case s >= 0:
-		a.Explanation = fmt.Sprintf("message %d was sent to partition %d, and %s at offset %d of partition %d",
+		a.Explanation = fmt.Sprintf("message %d was sent to partition %d, but %s at offset %d of partition %d",
 			k.value, send.Part, readBy(r), at.offset, k.part)
 	default:
-		a.Explanation = fmt.Sprintf("message %d was never sent, and %s at offset %d of partition %d", k.value, readBy(r), at.offset, k.part)
+		a.Explanation = fmt.Sprintf("message %d was never sent, but %s at offset %d of partition %d", k.value, readBy(r), at.offset, k.part)
 	}
 	j.set.Add(a)
 }
@@ -80,7 +80,7 @@ func (j *judge) duplicates() {
 		all, send := j.moved[s], &j.v.Sends[s]
 		a := checker.Anomaly{
 			Class: checker.Duplicate, Part: send.Part, Values: []int64{send.Value}, Witnesses: []int64{send.Invoke, send.Done},
-			Explanation: fmt.Sprintf("message %d was sent once, and", send.Value),
+			Explanation: fmt.Sprintf("message %d was sent once, but", send.Value),
 		}
 		for i, at := range all {
 			r := j.readOf(at)
@@ -136,7 +136,7 @@ func (j *judge) elsewhere(s int32, at sighting) {
 	}
 	j.set.Add(checker.Anomaly{
 		Class: class, Part: send.Part, Values: []int64{send.Value}, Offsets: []int64{send.Offset, at.offset}, Witnesses: witnesses,
-		Explanation: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d by %s at %s, and %s at offset %d of partition %d%s",
+		Explanation: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d by %s at %s, but %s at offset %d of partition %d%s",
 			send.Value, send.Offset, send.Part, recorded.OrSystem(send.Node), histories.Seconds(send.Return), readBy(r), at.offset, at.part, but),
 	})
 }

@@ -73,7 +73,7 @@ func (j *judge) findHolders(p *recorded.Part) {
 
 func (j *judge) unseen(p *recorded.Part, s int32) {
 	a := finding.About(checker.Unseen, &j.v.Sends[s], p.Truth.Done)
-	a.Explanation = fmt.Sprintf("%s and is in the log of the leader %s, and %s, though complete, did not return it",
+	a.Explanation = fmt.Sprintf("%s and is in the log of the leader %s, but %s completed without returning it",
 		acknowledged(&j.v.Sends[s]), p.Leader, p.Truth.Source)
 	j.set.Add(a)
 }
@@ -123,9 +123,9 @@ func (j *judge) lostWrite(p *recorded.Part, s, last int32) {
 	} else {
 		b.WriteByte(',')
 	}
-	fmt.Fprintf(&b, " and is absent from %s", p.Truth.Source)
+	fmt.Fprintf(&b, " but is missing from %s", p.Truth.Source)
 	if held := j.holders[s]; len(held) > 0 {
-		fmt.Fprintf(&b, ", though it is still in the log of %s", strings.Join(held, " and "))
+		fmt.Fprintf(&b, ", although it is still in the log of %s", strings.Join(held, " and "))
 	}
 	a.Explanation = b.String() + j.faults(&a, since, p.Truth.At)
 	j.set.List(a)
@@ -136,13 +136,13 @@ func (j *judge) lostWrite(p *recorded.Part, s, last int32) {
 func (j *judge) faults(a *checker.Anomaly, since, until int64) string {
 	faults := slices.Collect(j.v.Timeline.All(timeline.Between(since, until)))
 	if len(faults) == 0 {
-		return "; no fault between"
+		return "; no fault in between"
 	}
 	var names []string
 	for _, f := range faults[:min(len(faults), maxFaults)] {
 		names, a.Witnesses = append(names, f.String()), append(a.Witnesses, f.Inject)
 	}
-	text := "; faults between: " + strings.Join(names, ", ")
+	text := "; faults in between: " + strings.Join(names, ", ")
 	if more := len(faults) - maxFaults; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
@@ -159,7 +159,7 @@ func acknowledged(s *recorded.Send) string {
 	switch s.Acks {
 	case "", histories.AcksAll:
 	case histories.AcksAlone:
-		by += " alone"
+		by += ", with one copy,"
 	default:
 		by += ", with acks=" + s.Acks + ","
 	}

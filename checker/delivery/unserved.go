@@ -58,11 +58,11 @@ func (j *judge) refusesReaders(p *recorded.Part, last *recorded.Read) bool {
 // neverServed reports one of them. last is the last final read that was answered, nil for none.
 func (j *judge) neverServed(p *recorded.Part, send *recorded.Send, last *recorded.Read) {
 	a := finding.About(checker.Unseen, send, p.Asked.First, p.Asked.Last)
-	got := "no final read was answered"
+	got := "no final read succeeded"
 	if last != nil {
-		got = fmt.Sprintf("the final read got no further than offset %d, though the committed end was stated as %d", last.Next(), last.HW)
+		got = fmt.Sprintf("the final read got no further than offset %d, although the reported high watermark was %d", last.Next(), last.HW)
 	}
-	a.Explanation = fmt.Sprintf("%s. The cluster was well again, and from %s to %s %s",
+	a.Explanation = fmt.Sprintf("%s. The cluster had recovered, but from %s to %s %s",
 		acknowledged(send), histories.Seconds(p.Asked.From), histories.Seconds(p.Asked.To), got)
 	j.set.Add(a)
 }

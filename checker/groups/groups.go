@@ -1,6 +1,6 @@
-// Package groups checks a consumer group: it processes every message, keeps its offsets, gives a
-// partition to one member at a time, refuses the commits of former members, and is served again
-// after faults. It does not judge the log: a message that the log has lost is not skipped.
+// Package groups checks that a consumer group processes every message, keeps its committed offsets,
+// assigns each partition to one member at a time, rejects commits from fenced members, and recovers
+// after faults. It does not check the log: a lost message does not count as skipped.
 //
 // The definitions are in docs/anomalies.md.
 package groups
@@ -105,7 +105,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 		k.set.Figure(name, v)
 	}
 	if k.figures["handovers"] == 0 && !run.Unwell() { // or else the stall says why
-		k.set.Undecided("no rebalance gave a partition to another member")
+		k.set.Undecided("no rebalance moved a partition to another member")
 	}
 	return k.set.Result()
 }

@@ -58,7 +58,7 @@ type reprocessed struct {
 func (k *check) reprocessed(r *reprocessed, f *act, lacks *commit) {
 	k.set.Add(checker.Anomaly{
 		Class: checker.Reprocessed, Part: f.inv.Part, Values: []int64{r.first.Value}, Offsets: []int64{r.first.Offset}, Witnesses: witnesses(lacks.act, f, r.in),
-		Explanation: fmt.Sprintf("%s processed %d committed messages of partition %d again, from message %d on at %s: %s, but %s told it to start at %d",
+		Explanation: fmt.Sprintf("%s reprocessed %d committed messages of partition %d, starting with message %d at %s: %s, but %s told it to start at %d",
 			f.who(), r.count, f.inv.Part, r.first.Value, r.in.at(), lacks.story(), f.node(), offsetOf(f)),
 	})
 }
@@ -121,9 +121,9 @@ func (k *check) skipped(s *recorded.Send, offset int64, by *act, first map[int64
 	}
 	how := fmt.Sprintf("%s committed %d for %s at %s", by.node(), by.done.Offset, by.who(), by.at())
 	if by.inv.F == histories.Committed {
-		how = fmt.Sprintf("%s had the offset %d at %s", by.node(), by.done.Offset, by.at())
+		how = fmt.Sprintf("%s reported committed offset %d at %s", by.node(), by.done.Offset, by.at())
 	}
-	a.Explanation = fmt.Sprintf("message %d at offset %d of partition %d was skipped: %s before it was processed, and nobody processed it later", s.Value, offset, s.Part, how)
+	a.Explanation = fmt.Sprintf("message %d at offset %d of partition %d was skipped: %s before it was processed, and no member processed it later", s.Value, offset, s.Part, how)
 	if other, ok := first[offset]; ok {
 		a.Values = append(a.Values, other)
 		a.Explanation += fmt.Sprintf("; the group had processed message %d at that offset", other)
@@ -144,13 +144,13 @@ func (k *check) behind(part *recorded.Part, left []*recorded.Send) {
 		}
 	}
 	if last == nil || last.done.Time-part.Truth.At < int64(CatchUpTime(time.Duration(session)*time.Millisecond)) {
-		k.set.Undecided(fmt.Sprintf("the group had no time to process %d messages of partition %d", len(left), part.ID))
+		k.set.Undecided(fmt.Sprintf("the consumer group had no time to process %d messages of partition %d", len(left), part.ID))
 		return
 	}
 	// It has no Values: a permit would cover it from the time of their sends.
 	k.set.Add(checker.Anomaly{
 		Class: checker.StuckGroup, Part: part.ID, Witnesses: append(witnesses(last), part.Truth.Done),
-		Explanation: fmt.Sprintf("the group did not catch up in partition %d: %d messages from message %d on were not processed by %s, though a client read them at %s, after the faults",
+		Explanation: fmt.Sprintf("the consumer group did not catch up in partition %d: %d messages from message %d on were not processed by %s, although a client read them at %s, after the faults",
 			part.ID, len(left), left[0].Value, last.at(), histories.Seconds(part.Truth.At)),
 	})
 }

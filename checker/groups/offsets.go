@@ -143,7 +143,7 @@ func (k *check) peopled(from, to int64) bool {
 func (k *check) phantom(f *act) {
 	k.set.Add(checker.Anomaly{
 		Class: checker.PhantomOffset, Part: f.inv.Part, Offsets: []int64{offsetOf(f)}, Witnesses: witnesses(f),
-		Explanation: fmt.Sprintf("%s told %s at %s that the group's offset of partition %d is %d: nobody had committed that, or the commit was refused",
+		Explanation: fmt.Sprintf("%s told %s at %s that the group's committed offset for partition %d is %d: that offset was never committed, or its commit was rejected",
 			f.node(), f.who(), f.at(), f.inv.Part, offsetOf(f)),
 	})
 }
@@ -155,10 +155,10 @@ func (k *check) regress(f *act, lacks *commit, sources []*commit) {
 	}
 	a := checker.Anomaly{Class: checker.OffsetRegress, Part: f.inv.Part, Offsets: []int64{offsetOf(f), lacks.offset()}, Witnesses: witnesses(f, lacks.act, lacks.seen)}
 	if i := slices.IndexFunc(sources, func(c *commit) bool { return overwrites(c, lacks) }); i >= 0 {
-		why = fmt.Sprintf("; %s had committed that at %s, when the partition was no longer its own", sources[i].who(), sources[i].at())
+		why = fmt.Sprintf("; %s had committed that offset at %s, when it no longer owned the partition", sources[i].who(), sources[i].at())
 		a.Witnesses = append(a.Witnesses, witnesses(sources[i].act)...)
 	}
-	a.Explanation = fmt.Sprintf("the group's offset of partition %d went back from %d to %s: %s, and %s told %s %s at %s%s",
+	a.Explanation = fmt.Sprintf("the group's committed offset for partition %d went back from %d to %s: %s, and %s told %s %s at %s%s",
 		f.inv.Part, lacks.offset(), is, lacks.story(), f.node(), f.who(), is, f.at(), why)
 	k.set.Add(a)
 }
@@ -166,7 +166,7 @@ func (k *check) regress(f *act, lacks *commit, sources []*commit) {
 // story says how we know that a commit was stored.
 func (c *commit) story() string {
 	if c.seen != nil && !c.ok() {
-		return fmt.Sprintf("%s showed %s's commit of %d at %s", c.seen.node(), c.who(), c.offset(), c.seen.at())
+		return fmt.Sprintf("%s returned %s's commit of %d at %s", c.seen.node(), c.who(), c.offset(), c.seen.at())
 	}
 	return fmt.Sprintf("%s acknowledged %s's commit of %d at %s", c.node(), c.who(), c.offset(), c.at())
 }

@@ -89,7 +89,7 @@ func (o *owners) deal(a *act, part int32) {
 	}
 	o.set.Add(checker.Anomaly{
 		Class: checker.TwoOwners, Part: part, Witnesses: witnesses(first, a),
-		Explanation: fmt.Sprintf("partition %d had two owners in generation %d: %s gave it to %s at %s, and %s to %s at %s",
+		Explanation: fmt.Sprintf("partition %d had two owners in generation %d: %s assigned it to %s at %s, and %s to %s at %s",
 			part, m.Generation, first.node(), first.who(), first.at(), a.node(), a.who(), a.at()),
 	})
 }
@@ -105,7 +105,7 @@ func (o *owners) kept(a *act, part int32) {
 		if other.inv.Index > since.done.Index && other.done.Index < a.inv.Index && other.done.Node == a.done.Node {
 			o.set.Add(checker.Anomaly{
 				Class: checker.TwoOwners, Part: part, Witnesses: witnesses(since, other, a),
-				Explanation: fmt.Sprintf("partition %d had two owners: %s gave it to %s at %s, while %s had held it since %s, and was still a member at %s",
+				Explanation: fmt.Sprintf("partition %d had two owners: %s assigned it to %s at %s, while %s had held it since %s, and was still a member at %s",
 					part, other.node(), other.who(), other.at(), a.who(), since.at(), a.at()),
 			})
 			delete(o.since, tenant{a.who(), part}) // it is told once
@@ -136,13 +136,13 @@ func (o *owners) accepted(c *act) {
 		case fences(newer, m):
 			how = fmt.Sprintf("had given %s generation %d", a.who(), newer.Generation)
 		case m.Instance != "" && newer.Instance == m.Instance && newer.Name != m.Name && a.inv.Index > told.done.Index:
-			how = fmt.Sprintf("had given its place as %s to %s", m.Instance, a.who())
+			how = fmt.Sprintf("had reassigned its instance ID %s to %s", m.Instance, a.who())
 		default:
 			continue
 		}
 		o.set.Add(checker.Anomaly{
 			Class: checker.StaleCommit, Part: c.inv.Part, Offsets: []int64{c.inv.Offset}, Witnesses: witnesses(told, a, c),
-			Explanation: fmt.Sprintf("%s accepted %s's commit of offset %d in partition %d with generation %d at %s, though %s %s at %s",
+			Explanation: fmt.Sprintf("%s accepted %s's commit of offset %d in partition %d with generation %d at %s, although %s %s at %s",
 				c.node(), c.who(), c.inv.Offset, c.inv.Part, m.Generation, c.at(), a.node(), how, a.at()),
 		})
 		return

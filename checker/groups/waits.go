@@ -69,14 +69,14 @@ func (k *check) waits() {
 		until = to
 		k.set.Add(checker.Anomaly{
 			Class: checker.StuckGroup, Part: -1, Witnesses: witnesses(w.first, w.last),
-			Explanation: fmt.Sprintf("the group was not served from %s to %s, and faults excuse only %s of that: %d tries to %s were in vain, the last by %s with %q",
+			Explanation: fmt.Sprintf("the consumer group was unavailable from %s to %s, and faults explain only %s of the outage: %d attempts to %s failed, the last by %s with %q",
 				histories.Seconds(from), histories.Seconds(to), histories.Seconds(to-from-left), w.tries, verb(w.first.inv.F), w.last.who(), w.last.done.Err),
 		})
 	}
 }
 
 func verb(f string) string {
-	return cmp.Or(map[string]string{histories.Committed: "get its offset", histories.Heartbeat: "send a heartbeat"}[f], f)
+	return cmp.Or(map[string]string{histories.Committed: "fetch the committed offset", histories.Heartbeat: "send a heartbeat"}[f], f)
 }
 
 // owed returns how much of a time is in none of the spans, which are in the order of their starts.

@@ -1,6 +1,6 @@
-// Package impossible finds what a correct system never does, whatever its configuration and the
-// faults: a node panics, an answer contradicts itself, or a leader denies what its own log holds.
-// All of these are of the class invariant, which no contract permits. It needs no event logs.
+// Package impossible detects behaviour that is wrong under any configuration and any fault: a
+// panic, a self-contradictory response, or a response that contradicts the leader's own log. These
+// anomalies have the invariant class, which is never allowed. Event logs are not required.
 //
 // The definitions are in docs/anomalies.md.
 package impossible
@@ -36,9 +36,9 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 		switch n := &j.v.Events.Notes[i]; n.Note {
 		case histories.NotePanic:
 			// The note's time is when the panic was noticed, not when it happened.
-			j.report(violation{noPanic, -1, n.Node(), 0}, []int64{n.Index}, "the last words of %s were: %s", n.Node(), n.Err)
+			j.report(violation{noPanic, -1, n.Node(), 0}, []int64{n.Index}, "%s crashed with: %s", n.Node(), n.Err)
 		case histories.NoteContradiction:
-			j.report(violation{consistentResponse, n.Part, n.Node(), n.Time}, []int64{n.Index}, "by its own words, %s", n.Err)
+			j.report(violation{consistentResponse, n.Part, n.Node(), n.Time}, []int64{n.Index}, "a response was inconsistent: %s", n.Err)
 		}
 	}
 	for inv, done := range j.v.Walk() {
@@ -100,7 +100,7 @@ func (j *judge) checkStorageError(inv, done *histories.Op) {
 		j.blamed[at] = done.Time
 	case inv.Time > first+soon:
 		j.report(violation{storageErrorJustified, inv.Part, done.Node, first}, []int64{inv.Index, done.Index},
-			"%s answered for partition %d, and again at %s: %s",
+			"%s returned repeated storage errors for partition %d, the last at %s: %s",
 			recorded.OrSystem(done.Node), inv.Part, histories.Seconds(done.Time), done.Err)
 		delete(j.blamed, at)
 	}

@@ -77,8 +77,8 @@ func (j *judge) refused(i int32) {
 	// A batch that was acknowledged after the refusal may have been stored after it, too.
 	if b := &j.v.Sends[before]; b.Full() && b.Done < s.Done && j.had(s.Node, shown{b, b.Node, b.Done}, s.Return) {
 		j.report(violation{retryRecognized, s.Part, s.Node, s.Return}, []int64{b.Invoke, b.Done, s.Invoke, s.Done},
-			"%s refused message %d of partition %d as out of order, "+
-				"though the log has it, and its producer's batch before it was acknowledged at offset %d",
+			"%s rejected message %d of partition %d as out of order, "+
+				"although the log has it, and its producer's previous batch was acknowledged at offset %d",
 			s.Node, s.Value, s.Part, b.Offset)
 	}
 }
@@ -100,8 +100,8 @@ func (j *judge) noGap(i int32) {
 		m := shown{b, b.Node, b.Done}
 		if b.Seq == s.Seq-1 && b.Full() && j.kept(before) && j.had(s.Node, m, s.Call) && j.had(s.Node, m, s.Return) {
 			j.report(violation{sequenceGapJustified, s.Part, s.Node, s.Return}, []int64{b.Invoke, b.Done, s.Invoke, s.Done},
-				"%s refused message %d of partition %d as out of order, "+
-					"though its producer's batch just before it was acknowledged at offset %d",
+				"%s rejected message %d of partition %d as out of order, "+
+					"although its producer's previous batch was acknowledged at offset %d",
 				s.Node, s.Value, s.Part, b.Offset)
 		}
 		return
@@ -157,8 +157,8 @@ func (j *judge) ends(p *recorded.Part, acksShown bool) {
 		for _, m := range []shown{highest[l.Node], top} {
 			if m.Send != nil && l.Offset <= m.Offset && j.had(l.Node, m, l.Return) {
 				j.report(violation{latestOffsetComplete, p.ID, l.Node, l.Return}, []int64{m.Invoke, m.known, l.Invoke, l.Done},
-					"%s stated %d as the end of partition %d, "+
-						"though it had message %d at offset %d, which %s had acknowledged or served before",
+					"%s reported %d as the end offset of partition %d, "+
+						"although it had message %d at offset %d, which %s had acknowledged or served before",
 					l.Node, l.Offset, p.ID, m.Value, m.Offset, recorded.OrSystem(m.by))
 				break
 			}

@@ -22,13 +22,13 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 	}
 	if j.wasFollower(inv, done) {
 		j.report(violation{endOffsetFromLeader, inv.Part, done.Node, done.Time}, []int64{inv.Index, done.Index},
-			"%s, which did not lead, refused offset %d of partition %d as past the end",
+			"%s, which was not the leader, rejected offset %d of partition %d as out of range",
 			done.Node, inv.From, inv.Part)
 		return
 	}
 	if j.logReached(inv, done) {
 		j.report(violation{offsetInRange, inv.Part, done.Node, done.Time}, []int64{inv.Index, done.Index},
-			"%s refused offset %d of partition %d as past the end, though its own log reached that far",
+			"%s rejected offset %d of partition %d as out of range, although its own log reached that far",
 			done.Node, inv.From, inv.Part)
 		return
 	}
@@ -46,7 +46,7 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 			continue
 		}
 		j.report(violation{offsetInRange, p.ID, done.Node, done.Time}, []int64{s.Invoke, s.Done, inv.Index, done.Index},
-			"%s refused offset %d of partition %d as past the end, though message %d had been acknowledged at offset %d",
+			"%s rejected offset %d of partition %d as out of range, although message %d had been acknowledged at offset %d",
 			done.Node, inv.From, p.ID, s.Value, s.Offset)
 		return
 	}
@@ -57,7 +57,7 @@ func (j *judge) pastEnd(inv, done *histories.Op) {
 func (j *judge) looksUp(inv, done *histories.Op) {
 	if inv.F == histories.List && inv.Stamp == histories.Latest && done.Node != "" && j.wasFollower(inv, done) {
 		j.report(violation{endOffsetFromLeader, inv.Part, done.Node, done.Time}, []int64{inv.Index, done.Index},
-			"%s, which did not lead, stated %d as the end of partition %d",
+			"%s, which was not the leader, reported %d as the end offset of partition %d",
 			done.Node, done.Offset, inv.Part)
 	}
 }
@@ -102,7 +102,7 @@ func (j *judge) begins(inv, done *histories.Op) {
 	if i >= 0 && offset < all[i].offset && !j.over(done) {
 		if was := all[i]; !j.forgets(done.Node, was.time, done.Time) {
 			j.report(violation{logStartMonotonic, inv.Part, done.Node, done.Time}, []int64{was.index, inv.Index, done.Index},
-				"%s had offset %d of partition %d, which began at offset %d by its answer at %s",
+				"%s had offset %d of partition %d, although it had reported log start offset %d at %s",
 				done.Node, offset, inv.Part, was.offset, histories.Seconds(was.time))
 		}
 		all = nil

@@ -25,14 +25,14 @@ const (
 // rules has the values of Anomaly.Rule and Anomaly.Statement.
 var rules = [...]struct{ id, statement string }{
 	noPanic:               {"no-panic", "no node panics"},
-	consistentResponse:    {"consistent-response", "no answer contradicts itself"},
-	storageErrorJustified: {"storage-error-justified", "a sound disk is not blamed"},
+	consistentResponse:    {"consistent-response", "no response contradicts itself"},
+	storageErrorJustified: {"storage-error-justified", "a node with an intact disk reports no storage errors"},
 	retryRecognized:       {"retry-recognized", "a leader recognises the retry of a stored batch"},
-	sequenceGapJustified:  {"sequence-gap-justified", "a leader reports only gaps that there are"},
-	latestOffsetComplete:  {"latest-offset-complete", "a leader's latest offset covers what clients were shown"},
-	endOffsetFromLeader:   {"end-offset-from-leader", "only a leader knows where a partition ends"},
+	sequenceGapJustified:  {"sequence-gap-justified", "a leader reports a sequence gap only if there is one"},
+	latestOffsetComplete:  {"latest-offset-complete", "a leader's latest offset covers every acknowledged or served message"},
+	endOffsetFromLeader:   {"end-offset-from-leader", "only a leader reports a partition's end offset"},
 	offsetInRange:         {"offset-in-range", "an offset that exists is not out of range"},
-	logStartMonotonic:     {"log-start-monotonic", "the start of a log never falls"},
+	logStartMonotonic:     {"log-start-monotonic", "the log start offset never decreases"},
 }
 
 // violation says which rule was violated, and where.

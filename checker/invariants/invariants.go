@@ -67,7 +67,7 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 	allowed := make(allowedLosses)
 	for _, events := range logs {
 		if newPass(newState(facts, allowed, events), results).run(ctx, events) != nil {
-			return finding.Unknown("out of time")
+			return finding.Unknown("the check timed out")
 		}
 	}
 	result := results.result(run)

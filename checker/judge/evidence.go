@@ -140,7 +140,7 @@ func (ev *evidence) idle() []string {
 	}
 	var reasons []string
 	if due := ev.invoked + ev.ops.Starved; float64(ev.invoked) < minAcked*float64(due) {
-		reasons = append(reasons, fmt.Sprintf("only %d of %d operations were tried: every client was busy when the others were due", ev.invoked, due))
+		reasons = append(reasons, fmt.Sprintf("only %d of %d operations were attempted: every client was busy when the others were due", ev.invoked, due))
 	}
 	if ev.want.Acknowledged == nil {
 		return append(reasons, tooFew("operation", &ev.ops)...)
@@ -177,7 +177,7 @@ func (ev *evidence) unscanned(groups int) []string {
 	var reasons []string
 	for g := range groups {
 		if len(noted[g]) == 0 {
-			reasons = append(reasons, fmt.Sprintf("no note says which nodes are group %d, so nobody knows whether each was scanned", g))
+			reasons = append(reasons, fmt.Sprintf("the members of replication group %d were not recorded, so scans may be missing", g))
 		}
 	}
 	if len(reasons) > 0 {
@@ -212,7 +212,7 @@ func (ev *evidence) unmet() []string {
 	if !struck {
 		return nil
 	}
-	return []string{"nothing was tried while a fault was on"}
+	return []string{"no operation was attempted while a fault was active"}
 }
 
 // idleFaults returns the faults that never had an effect.
@@ -234,7 +234,7 @@ func idleFaults(strikes []histories.Strike, planned []string) []string {
 		if effect[n] {
 			continue
 		}
-		reason := "the fault " + n + " had no effect"
+		reason := "the " + n + " fault had no effect"
 		if why[n] != "" {
 			reason += ": " + why[n]
 		}
@@ -246,7 +246,7 @@ func idleFaults(strikes []histories.Strike, planned []string) []string {
 // idleSwarm says that none of the strikes had an effect, or that less than a quarter took place.
 func idleSwarm(e *histories.Events) []string {
 	if struck := len(e.Struck()); struck > 0 && 4*struck < len(e.Strikes) {
-		return []string{fmt.Sprintf("only %d of %d strikes took place", struck, len(e.Strikes))}
+		return []string{fmt.Sprintf("only %d of %d planned faults were injected", struck, len(e.Strikes))}
 	}
 	if slices.ContainsFunc(e.Strikes, func(s histories.Strike) bool { return s.Felt() }) {
 		return nil

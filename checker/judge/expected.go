@@ -39,7 +39,7 @@ func (ev *evidence) lacking(in *Input) []string {
 	for _, f := range ev.want.Acknowledged {
 		c := ev.by[f]
 		if strong := c.OK + c.Weak; c.Weak > 0 && c.OK > 0 && (c.OK == 1 || float64(c.OK) < minStrong*float64(strong)) {
-			reasons = append(reasons, fmt.Sprintf("only %d of %d %ss were acknowledged as promised, the others weakly", c.OK, strong, f))
+			reasons = append(reasons, fmt.Sprintf("only %d of %d %ss were acknowledged with the configured guarantee, the others weakly", c.OK, strong, f))
 		}
 	}
 	if !ev.sends {
@@ -62,7 +62,7 @@ func (ev *evidence) lacking(in *Input) []string {
 // unread names the partitions without an acknowledged message whose end is not known: messages in
 // doubt may be there. For the other partitions, see missing.
 func (ev *evidence) unread(e *Expected) []string {
-	return ev.partitions("nobody read partition %s to its end", func(p *recorded.Part) bool {
+	return ev.partitions("no client read partition %s to its end", func(p *recorded.Part) bool {
 		return int(p.ID) < e.Partitions && ev.parts[p.ID] != nil && ev.acked[p.ID] == 0 && !p.Truth.Known && !p.Over.Is()
 	})
 }
@@ -74,7 +74,7 @@ func (ev *evidence) weakly() []string {
 	for _, c := range ev.parts {
 		all.Add(*c)
 	}
-	return ev.partitions("no send to partition %s was acknowledged as promised", func(p *recorded.Part) bool {
+	return ev.partitions("no send to partition %s was acknowledged with the configured guarantee", func(p *recorded.Part) bool {
 		c := ev.parts[p.ID]
 		if c == nil || p.Brief {
 			return false
@@ -97,14 +97,14 @@ func (ev *evidence) short(want time.Duration) string {
 		end = ev.run.Events.Recovery().Time
 	}
 	if lasted := time.Duration(end - ev.first); float64(lasted) < minLoad*float64(want) {
-		return fmt.Sprintf("the load lasted %s of %s", histories.Seconds(int64(max(0, lasted))), histories.Seconds(int64(want)))
+		return fmt.Sprintf("the workload ran for %s of the planned %s", histories.Seconds(int64(max(0, lasted))), histories.Seconds(int64(want)))
 	}
 	if n != nil && float64(ev.invoked) < minLoad*float64(n.Load.Invoked) {
-		return fmt.Sprintf("the history has only %d of %d operations of the load", ev.invoked, n.Load.Invoked)
+		return fmt.Sprintf("the history has only %d of %d workload operations", ev.invoked, n.Load.Invoked)
 	}
 	counted := n != nil && n.Load.Invoked > 0
 	if quiet := want - time.Duration(ev.last-ev.first); !counted && quiet > max(want/2, busyTime) {
-		return fmt.Sprintf("nothing was tried in the last %s of the load", histories.Seconds(int64(quiet)))
+		return fmt.Sprintf("no operation was attempted in the last %s of the workload", histories.Seconds(int64(quiet)))
 	}
 	return ""
 }
@@ -134,7 +134,7 @@ func (ev *evidence) unknownReplicas(in *Input) []string {
 	}
 	n, want := len(slices.Compact(slices.Sorted(slices.Values(members)))), in.Expected.Nodes
 	if n > 0 && n < want {
-		return []string{fmt.Sprintf("only %d of %d nodes are noted as members of a group", n, want)}
+		return []string{fmt.Sprintf("only %d of %d nodes are recorded as members of a replication group", n, want)}
 	}
 	return ev.partitions(fmt.Sprintf("not all %d nodes were scanned for partition %%s", want), func(p *recorded.Part) bool {
 		return n == 0 && in.Promise.Groups == 0 && ev.acked[p.ID] > 0 && !p.Over.Is() && p.CompleteScans() < want
@@ -145,9 +145,9 @@ func (ev *evidence) unknownReplicas(in *Input) []string {
 func (ev *evidence) unnoted(in *Input) []string {
 	n := ev.run.Events.Recovery()
 	if n == nil {
-		return []string{"no note says whether the cluster was well again after the faults"}
+		return []string{"the history does not record whether the cluster recovered after the faults"}
 	}
-	return ev.partitions("no note says who leads partition %s in the end", func(p *recorded.Part) bool {
+	return ev.partitions("the history does not record the final leader of partition %s", func(p *recorded.Part) bool {
 		return ev.sends && !in.NoScans && in.Promise.Groups > 0 && n.Err == "" && p.Leader == "" && !p.Over.Is()
 	})
 }
@@ -164,7 +164,7 @@ func (ev *evidence) beside(in *Input, checkers []checker.Checker) []string {
 		}
 	}
 	if len(classes) > 0 {
-		reasons = append(reasons, fmt.Sprintf("not judged: %s, because this system cannot be asked what one replica holds", strings.Join(classes, ", ")))
+		reasons = append(reasons, fmt.Sprintf("not checked: %s, because this system does not support reading individual replicas", strings.Join(classes, ", ")))
 	}
 	if in.Expected != nil && ev.sends {
 		if ids, should := ev.unused(in.Expected); len(ids) > 0 && !should {

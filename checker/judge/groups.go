@@ -68,7 +68,7 @@ func (p *permits) beside(class checker.Class, c contract.Case) (bool, exemption)
 		}
 		if before != "" && done.Node != before {
 			return true, exemption{
-				Reason: "offsets beside the log are copied only every few seconds, and the coordinator changed",
+				Reason: "committed offsets are stored outside the log and replicated only every few seconds, and the coordinator changed",
 				Scope:  fmt.Sprintf("%s took the group over from %s", done.Node, before),
 			}
 		}

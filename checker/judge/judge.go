@@ -1,8 +1,8 @@
-// Package judge decides the verdict on a recorded run. It runs the checkers, decides which
-// anomalies the contract permits, and checks that the history proves anything at all.
+// Package judge decides the verdict on a recorded run. It runs the checkers, applies the
+// configuration's exemptions, and verifies that the history has enough evidence to be conclusive.
 //
-// It does no I/O, and knows no cluster, workload or fault. Rules say what the history of a workload
-// must contain. The history says what its faults can destroy.
+// It does no I/O and is independent of any cluster, workload or fault. Rules specify the evidence
+// that a workload's history must contain, and the history records the impact of each fault.
 package judge
 
 import (
@@ -160,7 +160,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 	}
 	run := recorded.Of(in.History) // all checkers share one run, and so one end state
 	if why := run.Events.Broken(); why != "" && in.Err == nil {
-		in.Err = errors.New("the environment has broken: " + why)
+		in.Err = errors.New("the test environment failed: " + why)
 	}
 	if in.NodeEvents != nil {
 		run = run.WithNodes(in.NodeEvents)
@@ -218,7 +218,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 func (j *Judgement) gaps(ev *evidence, in *Input) (undecided, empty []string) {
 	for i := range j.Anomalies {
 		if a := &j.Anomalies[i]; a.Doubtful {
-			undecided = append(undecided, fmt.Sprintf("%d %s may or may not be permitted: %s", a.Count, a.Class, a.Why))
+			undecided = append(undecided, fmt.Sprintf("%d %s may or may not be allowed: %s", a.Count, a.Class, a.Why))
 		}
 	}
 	undecided = append(ev.coded(ReasonUnspecified, undecided...), j.undecided(ev)...)
@@ -288,9 +288,9 @@ func (r ruling) sentence(explanation string) string {
 	case r.why == exemption{}:
 		return explanation
 	case r.doubtful:
-		return fmt.Sprintf("%s. In doubt: %s", explanation, r.why)
+		return fmt.Sprintf("%s. Unspecified: %s", explanation, r.why)
 	}
-	return fmt.Sprintf("%s. Permitted: %s", explanation, r.why)
+	return fmt.Sprintf("%s. Allowed: %s", explanation, r.why)
 }
 
 // undecided returns why anomalies may have been missed.
@@ -302,14 +302,14 @@ func (j *Judgement) undecided(ev *evidence) []string {
 		}
 	}
 	if len(j.Report.Results) == 0 {
-		reasons = append(reasons, "no checker judged the history")
+		reasons = append(reasons, "no checker ran on the history")
 	}
 	reasons = ev.coded(ReasonUndecided, reasons...)
 	if j.Interrupted {
 		reasons = append(reasons, ev.coded(ReasonInterrupted, "the run was interrupted")...)
 	}
 	if ev.unwell() != "" && j.Report.Count(checker.Stall) == 0 {
-		reasons = append(reasons, ev.coded(ReasonNotRecovered, "the cluster was not well again after the faults: "+ev.unwell())...)
+		reasons = append(reasons, ev.coded(ReasonNotRecovered, "the cluster did not recover after the faults: "+ev.unwell())...)
 	}
 	return append(reasons, ev.coded(ReasonMissingEvidence, ev.missing(j.Interrupted)...)...)
 }

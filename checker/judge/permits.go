@@ -136,9 +136,9 @@ func (p *permits) inDoubt(value int64) bool {
 
 // following returns the exemption of an anomaly that follows from an exempted loss.
 func (p *permits) following(loss exemption) exemption {
-	prefix := "it follows from a permitted loss: "
+	prefix := "a consequence of an allowed loss: "
 	if p.doubts != nil {
-		prefix = "it follows from a loss: "
+		prefix = "a consequence of a loss: "
 	}
 	loss.Reason = prefix + loss.Reason
 	return loss

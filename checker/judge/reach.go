@@ -11,13 +11,13 @@ import (
 
 // Reasons why a mechanism cannot have lost a message.
 const (
-	goneEarlier   = "it was gone before the fault began"
+	goneEarlier   = "the message was lost before the fault began"
 	isrIntact     = "an undamaged in-sync replica was seen to lead the partition"
 	belowSurvivor = "a later message of the same term survived"
 	belowStart    = "the log lost its head, not its tail"
-	sameLeader    = "the leader that acknowledged it was still leading when it was gone"
-	replicated    = "every node that can have led afterwards was seen to hold it"
-	onDisk        = "it was on disk at the power loss"
+	sameLeader    = "the node that acknowledged the message was still the leader when it was lost"
+	replicated    = "the message was observed on every possible later leader"
+	onDisk        = "the message was flushed before the power loss"
 )
 
 // Reasons that only raise a doubt. Recovery may discard more than was dropped, after a hole in a
@@ -25,7 +25,7 @@ const (
 const (
 	tooLong        = "more data is missing than the power loss dropped"
 	tooOld         = "more data was acknowledged after it than the power loss dropped on any node"
-	majorityIntact = "a majority of replicas was seen to hold it, and none of them was damaged"
+	majorityIntact = "the message was observed on a majority of replicas, none of which was damaged"
 )
 
 func onlyDoubts(why string) bool { return why == tooLong || why == tooOld || why == majorityIntact }

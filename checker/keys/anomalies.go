@@ -17,7 +17,7 @@ func (j *judge) swapped(late, before int32) {
 	j.set.Add(checker.Anomaly{
 		Class: checker.NonmonotonicKey, Part: a.Part, Values: []int64{a.Value, b.Value}, Offsets: []int64{at.offset, above.offset},
 		Witnesses: []int64{a.Invoke, a.Done, b.Invoke, b.Done, at.read.Invoke, at.read.Done, above.read.Invoke, above.read.Done},
-		Explanation: fmt.Sprintf("partition %d has message %d of key %d (%d) at offset %d, and message %d (%d) after it at offset %d, though message %[6]d was acknowledged at %[9]s, before message %[2]d was sent",
+		Explanation: fmt.Sprintf("partition %d has message %d of key %d (%d) at offset %d, and message %d (%d) after it at offset %d, although message %[6]d was acknowledged at %[9]s, before message %[2]d was sent",
 			a.Part, b.Nth, b.Key, b.Value, above.offset, a.Nth, a.Value, at.offset, histories.Seconds(a.Return)),
 	})
 }
@@ -32,7 +32,7 @@ func (j *judge) overtaken(late, before receipt) {
 			acked.Invoke, acked.Done, sent.Invoke, sent.Done, before.send.Invoke, before.send.Done,
 			before.read.Invoke, before.read.Done, late.read.Invoke, late.read.Done,
 		},
-		Explanation: fmt.Sprintf("process %d read message %d of key %d (%d) from partition %d at %s, and message %d (%d) from partition %d only at %s, though message %[7]d was acknowledged at %[11]s, before message %[2]d was sent",
+		Explanation: fmt.Sprintf("process %d read message %d of key %d (%d) from partition %d at %s, and message %d (%d) from partition %d only at %s, although message %[7]d was acknowledged at %[11]s, before message %[2]d was sent",
 			late.read.Proc, sent.Nth, sent.Key, before.send.Value, before.read.Part, histories.Seconds(before.read.Return),
 			acked.Nth, late.send.Value, late.read.Part, histories.Seconds(late.read.Return), histories.Seconds(acked.Return)),
 	})
@@ -67,7 +67,7 @@ func (j *judge) duplicate(there []int32) {
 		a.Witnesses = append(a.Witnesses, s.Invoke, s.Done, at.read.Invoke, at.read.Done)
 		where = append(where, fmt.Sprintf("as %d at offset %d of partition %d", s.Value, at.offset, s.Part))
 	}
-	a.Explanation = fmt.Sprintf("message %d of key %d was in doubt and was sent again, and is now stored %d times: %s",
+	a.Explanation = fmt.Sprintf("message %d of key %d was retried after an indeterminate send, and is now stored %d times: %s",
 		first.Nth, first.Key, len(there), strings.Join(where, ", and "))
 	j.set.Add(a)
 }

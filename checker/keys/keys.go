@@ -1,6 +1,6 @@
-// Package keys checks messages with a key: whether those of one key are stored and read in the
-// order in which they were sent, and whether a message that was sent again is stored twice. It
-// ignores messages without a key. The definitions are in docs/anomalies.md.
+// Package keys checks that messages with the same key are stored and read in send order, and that
+// retries do not duplicate them. It ignores messages without a key. The definitions are in
+// docs/anomalies.md.
 package keys
 
 import (
@@ -45,10 +45,10 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	j := &judge{v: v, places: make([]place, len(v.Sends))}
 	j.collect()
 	if !slices.ContainsFunc(j.messages, func(m message) bool { return m.acked != nil }) {
-		j.set.Undecided("no message with a key was acknowledged")
+		j.set.Undecided("no keyed message was acknowledged")
 	}
 	if !slices.ContainsFunc(v.Reads, func(r recorded.Read) bool { return r.F == histories.Poll }) {
-		j.set.Undecided("no poll was answered")
+		j.set.Undecided("no poll succeeded")
 	}
 	for step := range finding.InTime(ctx, &j.set, []func(){j.locate, j.stored, j.read, j.twice, j.waits}) {
 		step()

@@ -91,7 +91,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 		j.part(ctx, m)
 	}
 	if reads == 0 && !elsewhere(v) {
-		j.set.Undecided("no final read, and no read under load that counts")
+		j.set.Undecided("no final read, and no usable read during the workload")
 	}
 	j.set.Figure("linear_ops", float64(j.ops))
 	j.set.Figure("porcupine_ops", float64(j.searched))
@@ -189,9 +189,9 @@ func (c *Checker) Visualize(ctx context.Context, h histories.Reader, part int32,
 	case len(m.found) > 0:
 		return m.picture(&m.found[0]).draw(w)
 	case len(m.entries) == 0:
-		return fmt.Errorf("drawing partition %d: nothing of it is judged", part)
+		return fmt.Errorf("drawing partition %d: none of its operations is checked", part)
 	case len(m.entries) > maxWhole:
-		return fmt.Errorf("drawing partition %d: no violation, and %d operations are too many for one picture", part, len(m.entries))
+		return fmt.Errorf("drawing partition %d: no violation, and %d operations are too many to visualize", part, len(m.entries))
 	}
 	return m.whole().draw(w)
 }

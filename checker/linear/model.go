@@ -252,7 +252,7 @@ func (m *model) reportWrong(s int32, at int64) {
 	m.found = append(m.found, violation{
 		class: checker.Nonlinearizable, values: []int64{send.Value}, offsets: []int64{send.Offset, at},
 		ops: []int64{send.Invoke, send.Done, m.part.Truth.Done}, places: []place{{s, send.Offset}}, truth: true,
-		text: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d, and the final read returns it from offset %d",
+		text: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d, but the final read returns it from offset %d",
 			send.Value, send.Offset, m.part.ID, at),
 	})
 }

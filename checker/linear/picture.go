@@ -148,7 +148,7 @@ func (w *window) draw(out io.Writer) error {
 		text = strings.Replace(text, "<body>", "<body><p>"+html.EscapeString(w.f.text)+"</p>", 1)
 	}
 	if _, err := io.WriteString(out, text); err != nil {
-		return fmt.Errorf("writing the picture of a linearization: %w", err)
+		return fmt.Errorf("writing the linearizability visualization: %w", err)
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ func (w *window) details(a *act) string {
 	}
 	text := fmt.Sprintf("Process %d and %s, from %s", w.process(a), recorded.OrSystem(node), histories.Seconds(call))
 	if ret == recorded.Never {
-		return text + fmt.Sprintf(", never answered; op %d", from)
+		return text + fmt.Sprintf(", no response; op %d", from)
 	}
 	return text + fmt.Sprintf(" to %s; op %d and %d", histories.Seconds(ret), from, to)
 }
@@ -219,7 +219,7 @@ func describeSend(s *recorded.Send, a *act) string {
 	text := fmt.Sprintf("send %d -> ", s.Value)
 	switch {
 	case a.inert && s.Type == histories.Fail:
-		return text + "refused"
+		return text + "rejected"
 	case a.inert:
 		return text + fmt.Sprintf("partition %d", s.Part)
 	case a.forced && a.offset == histories.Unset:
@@ -229,7 +229,7 @@ func describeSend(s *recorded.Send, a *act) string {
 	case a.forced:
 		return text + fmt.Sprint(a.offset)
 	case s.Type == histories.Info:
-		return text + fmt.Sprintf("no answer, read at %d", a.offset)
+		return text + fmt.Sprintf("no response, read at %d", a.offset)
 	}
 	return text + fmt.Sprintf("%s, read at %d", s.Type, a.offset)
 }

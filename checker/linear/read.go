@@ -65,7 +65,7 @@ func (m *model) content(r *recorded.Read) (*violation, bool) {
 		}
 		if s < 0 || !m.sent(s) {
 			if m.on(ruleStray) {
-				return m.unexplained(msg, fmt.Sprintf("a read of partition %d returned message %d, which no send can have put there", m.part.ID, msg.Value)), false
+				return m.unexplained(msg, fmt.Sprintf("a read of partition %d returned message %d, which no send can have written", m.part.ID, msg.Value)), false
 			}
 			at = max(at, msg.Offset+1)
 			continue
@@ -98,7 +98,7 @@ func (m *model) unexplained(msg histories.Message, text string) *violation {
 func (m *model) misplaced(msg histories.Message) *violation {
 	at := m.held.Get(msg.Offset) - 1
 	holder := &m.v.Sends[at]
-	f := m.unexplained(msg, fmt.Sprintf("offset %d of partition %d holds message %d, and a read returned message %d from it",
+	f := m.unexplained(msg, fmt.Sprintf("offset %d of partition %d holds message %d, but a read returned message %d from it",
 		msg.Offset, m.part.ID, holder.Value, msg.Value))
 	f.values = append(f.values, holder.Value)
 	f.ops = []int64{holder.Invoke, holder.Done}
@@ -114,6 +114,6 @@ func (m *model) skipped(skip, past int64) *violation {
 	return &violation{
 		places: []place{{at, skip}, {m.held.Get(past) - 1, past}},
 		class:  checker.Nonlinearizable, values: []int64{send.Value}, offsets: []int64{skip}, ops: []int64{send.Invoke, send.Done},
-		text: fmt.Sprintf("a read of partition %d returned offset %d and not message %d at offset %d below it", m.part.ID, past, send.Value, skip),
+		text: fmt.Sprintf("a read of partition %d returned offset %d but skipped message %d at offset %d", m.part.ID, past, send.Value, skip),
 	}
 }

@@ -94,7 +94,7 @@ func (m *model) stale(f *violation, before, after *entry) string {
 	r := &m.v.Reads[after.read]
 	missed := fmt.Sprintf("process %d read partition %d from %s at %s up to its end", r.Proc, r.Part, recorded.OrSystem(r.Node), histories.Seconds(r.Return))
 	if r.Next() < r.HW {
-		missed = fmt.Sprintf("%s stated %d as the end of partition %d to process %d at %s", recorded.OrSystem(r.Node), r.HW, r.Part, r.Proc, histories.Seconds(r.Return))
+		missed = fmt.Sprintf("%s reported %d as the end offset of partition %d to process %d at %s", recorded.OrSystem(r.Node), r.HW, r.Part, r.Proc, histories.Seconds(r.Return))
 	}
 	if before.send >= 0 {
 		s := &m.v.Sends[before.send]
@@ -113,7 +113,7 @@ func (m *model) early(f *violation, before, after *entry) string {
 	if before.send >= 0 {
 		o := &m.v.Sends[before.send]
 		f.values, f.offsets = append(f.values, o.Value), append(f.offsets, m.offsets[before.rank])
-		return fmt.Sprintf("message %d was sent at %s and is at offset %d of partition %d, below message %d at offset %d, which was acknowledged before, at %s",
+		return fmt.Sprintf("message %d was sent at %s and is at offset %d of partition %d, below message %d at offset %d, which was acknowledged earlier, at %s",
 			s.Value, histories.Seconds(s.Call), offset, m.part.ID, o.Value, m.offsets[before.rank], histories.Seconds(o.Return))
 	}
 	r := &m.v.Reads[before.read]
@@ -125,7 +125,7 @@ func (m *model) early(f *violation, before, after *entry) string {
 	if r.HW != histories.Unset {
 		end = fmt.Sprint(r.HW)
 	}
-	return fmt.Sprintf("message %d was sent at %s and is at offset %d of partition %d, though a read by process %d had seen the log end at %s before, at %s",
+	return fmt.Sprintf("message %d was sent at %s and is at offset %d of partition %d, although a read by process %d had seen the log end at %s earlier, at %s",
 		s.Value, histories.Seconds(s.Call), offset, m.part.ID, r.Proc, end, histories.Seconds(r.Return))
 }
 

@@ -62,7 +62,7 @@ func (j *judge) uncommitted(l *recorded.List, e ends) {
 	r := e.after[i].Read
 	j.set.Add(checker.Anomaly{
 		Class: checker.WrongListOffset, Part: l.Part, Offsets: []int64{l.Offset}, Witnesses: []int64{l.Invoke, l.Done, r.Invoke, r.Done},
-		Explanation: fmt.Sprintf("%s answered offset %d of partition %d for %s at %s, though %s stated %d as the end to process %d, which polled later, at %s",
+		Explanation: fmt.Sprintf("%s returned offset %d of partition %d for %s at %s, although %s reported end offset %d to process %d, which polled later, at %s",
 			recorded.OrSystem(l.Node), l.Offset, l.Part, asked(l), histories.Seconds(l.Return), recorded.OrSystem(r.Node), r.HW, r.Proc, histories.Seconds(r.Return)),
 	})
 }
@@ -76,7 +76,7 @@ func place(all []stated, op int64) int {
 func (j *judge) disagree(l *recorded.List, r *recorded.Read, when string) {
 	j.set.Add(checker.Anomaly{
 		Class: checker.WrongListOffset, Part: l.Part, Offsets: []int64{max(l.Offset, r.HW) - 1}, Witnesses: []int64{l.Invoke, l.Done, r.Invoke, r.Done},
-		Explanation: fmt.Sprintf("%s stated %d as the end of partition %d at %s, though %s stated %d to process %d, which polled %s, at %s",
+		Explanation: fmt.Sprintf("%s reported %d as the end offset of partition %d at %s, although %s reported %d to process %d, which polled %s, at %s",
 			recorded.OrSystem(l.Node), l.Offset, l.Part, histories.Seconds(l.Return), recorded.OrSystem(r.Node), r.HW, r.Proc, when, histories.Seconds(r.Return)),
 	})
 }

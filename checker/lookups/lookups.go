@@ -1,6 +1,6 @@
-// Package lookups checks the answers to requests for an offset: that of a time, the first one, or
-// the end (ListOffsets of the Kafka protocol). It finds wrong-list-offset. It compares the answers
-// with what is certain about sends: their offsets, their times and their timestamps.
+// Package lookups checks offset lookups (Kafka's ListOffsets): earliest, latest and by timestamp.
+// It finds wrong-list-offset by comparing the responses with the known offsets, send times and
+// timestamps of messages.
 //
 // The definition is in docs/anomalies.md.
 package lookups
@@ -123,11 +123,11 @@ func (j *judge) part(p *recorded.Part) {
 		switch l.Stamp {
 		case histories.Earliest:
 			if first.send >= 0 && (l.Offset > first.offset && !j.forgets(l) || l.Offset < 0) {
-				j.wrong(l, first, "stated %d as the first offset of partition %d at %s, though message %d at offset %d, acknowledged by %s, is still there in the end")
+				j.wrong(l, first, "reported %d as the start offset of partition %d at %s, although message %d at offset %d, acknowledged by %s, is still in the final log")
 			}
 		case histories.Latest:
 			if fresh && end.send >= 0 && l.Offset <= end.offset {
-				j.wrong(l, end, "stated %d as the end of partition %d at %s, though message %d had been acknowledged at offset %d by %s")
+				j.wrong(l, end, "reported %d as the end offset of partition %d at %s, although message %d had been acknowledged at offset %d by %s")
 			} else if fresh {
 				j.contradicted(l, ends)
 			}
@@ -194,7 +194,7 @@ func (j *judge) beyond(l *recorded.List, later []sent, end int64) {
 	send := &j.v.Sends[s.send]
 	j.set.Add(checker.Anomaly{
 		Class: checker.WrongListOffset, Part: l.Part, Offsets: []int64{end - 1}, Witnesses: []int64{l.Invoke, l.Done, send.Invoke, send.Done},
-		Explanation: fmt.Sprintf("%s answered offset %d of partition %d to process %d, which asked for %s, at %s, though message %d at offset %d was sent only later, at %s",
+		Explanation: fmt.Sprintf("%s returned offset %d of partition %d to process %d, which asked for %s, at %s, although message %d at offset %d was sent only later, at %s",
 			recorded.OrSystem(l.Node), l.Offset, l.Part, l.Proc, asked(l), histories.Seconds(l.Return), send.Value, s.offset, histories.Seconds(send.Call)),
 	})
 }
@@ -203,16 +203,16 @@ func (j *judge) beyond(l *recorded.List, later []sent, end int64) {
 // not before it.
 func (j *judge) byTime(l *recorded.List, known *times, fresh bool) {
 	if at, ok := known.at(l.Offset); ok && j.v.Sends[at.send].Stamp < l.Stamp {
-		j.wrong(l, at, fmt.Sprintf("answered offset %%d of partition %%d for the time %d at %%s, though message %%d at offset %%d, acknowledged by %%s, has the time %d", l.Stamp, j.v.Sends[at.send].Stamp))
+		j.wrong(l, at, fmt.Sprintf("returned offset %%d of partition %%d for timestamp %d at %%s, although message %%d at offset %%d, acknowledged by %%s, has timestamp %d", l.Stamp, j.v.Sends[at.send].Stamp))
 		return
 	}
 	if at, ok := known.at(l.Offset); ok && l.Found != histories.Unset && l.Found != j.v.Sends[at.send].Stamp {
-		j.wrong(l, at, fmt.Sprintf("answered offset %%d of partition %%d with the time %d at %%s, though message %%d at offset %%d, acknowledged by %%s, has the time %d", l.Found, j.v.Sends[at.send].Stamp))
+		j.wrong(l, at, fmt.Sprintf("returned offset %%d of partition %%d with timestamp %d at %%s, although message %%d at offset %%d, acknowledged by %%s, has timestamp %d", l.Found, j.v.Sends[at.send].Stamp))
 		return
 	}
 	first, ok := known.from(l.Stamp)
 	if ok && (l.Offset != histories.Unset && first.offset < l.Offset && !j.forgets(l) || l.Offset == histories.Unset && fresh) {
-		j.wrong(l, first, fmt.Sprintf("answered offset %%d of partition %%d for the time %d at %%s, though message %%d at offset %%d, acknowledged by %%s, has the time %d", l.Stamp, j.v.Sends[first.send].Stamp))
+		j.wrong(l, first, fmt.Sprintf("returned offset %%d of partition %%d for timestamp %d at %%s, although message %%d at offset %%d, acknowledged by %%s, has timestamp %d", l.Stamp, j.v.Sends[first.send].Stamp))
 	}
 }
 
@@ -231,9 +231,9 @@ func (j *judge) wrong(l *recorded.List, s stored, text string) {
 func asked(l *recorded.List) string {
 	switch l.Stamp {
 	case histories.Earliest:
-		return "the first"
+		return "the earliest offset"
 	case histories.Latest:
-		return "the end"
+		return "the latest offset"
 	}
-	return fmt.Sprintf("the time %d", l.Stamp)
+	return fmt.Sprintf("timestamp %d", l.Stamp)
 }

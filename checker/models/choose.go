@@ -24,15 +24,15 @@ func choose(h *jepsen.History, opts Options) (model, error) {
 		return model{}, unknownModel(name)
 	}
 	if o, what := transaction(h); o != nil && (name != "multi-register" || what != registers) {
-		return model{}, misfit(o, "the history has %s, and assay judges no transactions: use Elle", what)
+		return model{}, misfit(o, "the history has %s, and assay does not check transactions: use Elle", what)
 	}
 	if name == "" && len(h.Ops) == 0 {
-		return model{}, errors.New("the history has no op of a client")
+		return model{}, errors.New("the history has no client operations")
 	}
 	if name == "" {
 		switch fit := fitting(h); len(fit) {
 		case 0:
-			return model{}, fmt.Errorf("no model fits the functions %.200s with such values: name one with --as %s", strings.Join(functionsOf(h), ", "), text.Or(Names()))
+			return model{}, fmt.Errorf("no model fits the functions %.200s with these values: choose one with --as %s", strings.Join(functionsOf(h), ", "), text.Or(Names()))
 		case 1:
 			name = fit[0]
 		default:
@@ -40,14 +40,14 @@ func choose(h *jepsen.History, opts Options) (model, error) {
 		}
 	}
 	if opts.Initial != "" && !strings.HasSuffix(name, "register") && !strings.HasSuffix(name, "counter") && name != "bank" {
-		return model{}, fmt.Errorf("the model %s begins empty: leave --initial out", name)
+		return model{}, fmt.Errorf("the %s model always starts empty: omit --initial", name)
 	}
 	return all()[slices.Index(Names(), name)], nil
 }
 
 func unknownModel(name string) error {
 	if slices.Contains([]string{"list-append", "rw-register", "long-fork", "txn", "comments"}, name) {
-		return errors.New(name + " is a test of transactions, and assay judges none: use Elle or Jepsen")
+		return errors.New(name + " is a transactional test, and assay does not check transactions: use Elle or Jepsen")
 	}
 	return usage.Unknown("model", name, Names())
 }

@@ -98,7 +98,7 @@ func (j *judge) log(ops []*op) error {
 		}
 	}
 	if j.key = ""; !slices.ContainsFunc(l.partitions, (*partition).used) {
-		j.undecided("no message was acknowledged or read, so the history says nothing about the system")
+		j.undecided("no message was acknowledged or read, so the history is inconclusive")
 	}
 	j.res.Keys = len(l.partitions)
 	return nil
@@ -258,7 +258,7 @@ func (l *logs) contents(p *partition) {
 		switch first := m.places[0]; {
 		case len(m.places) > 1:
 			second := m.places[1]
-			l.found(checker.Duplicate, m.value, []*op{m.send, first.by, second.by}, "%s was sent once, and read at offset %d (%s) and at offset %d (%s)",
+			l.found(checker.Duplicate, m.value, []*op{m.send, first.by, second.by}, "%s was sent once, but read at offset %d (%s) and at offset %d (%s)",
 				m.value, first.offset, first.by, second.offset, second.by)
 		case m.offset != histories.Unset && first.offset != histories.Unset && first.offset != m.offset:
 			class := checker.Duplicate // it may be at both
@@ -298,13 +298,13 @@ func (l *logs) losses(p *partition) {
 			unrecorded = append(unrecorded, m)
 		case !p.exact && m.offset != histories.Unset && m.offset <= p.highest.offset:
 			m.lost = true
-			l.found(checker.LostWrite, m.value, []*op{m.send, p.highest.by}, "%s was acknowledged at offset %d (%s), and nobody read it, though %s read offset %d",
+			l.found(checker.LostWrite, m.value, []*op{m.send, p.highest.by}, "%s was acknowledged at offset %d (%s) but never read, although %s read offset %d",
 				m.value, m.offset, m.send, p.highest.by, p.highest.offset)
 		case !p.exact && m.offset == histories.Unset && p.passed(m):
-			l.found(checker.LostWrite, m.value, []*op{m.send, p.highest.send, p.highest.by}, "%s was acknowledged (%s), and nobody read it, though %s read %s, which was sent later",
+			l.found(checker.LostWrite, m.value, []*op{m.send, p.highest.send, p.highest.by}, "%s was acknowledged (%s) but never read, although %s read %s, which was sent later",
 				m.value, m.send, p.highest.by, p.highest.value)
 		case p.idle != nil && m.send.Return < p.idle.Call && (p.highest.by == nil || p.highest.by.Call <= p.idle.Call):
-			l.found(checker.Unseen, m.value, []*op{m.send, p.idle}, "%s was acknowledged (%s), and nobody read it, though a later poll found nothing more (%s)",
+			l.found(checker.Unseen, m.value, []*op{m.send, p.idle}, "%s was acknowledged (%s) but never read, although a later poll found nothing more (%s)",
 				m.value, m.send, p.idle)
 		default:
 			unread = append(unread, m)
@@ -343,13 +343,13 @@ func (m *message) removed(start int64) bool {
 // absent judges a message that the final read lacks.
 func (l *logs) absent(p *partition, m *message) {
 	if m.lost = isOK(m.send); m.lost {
-		l.found(checker.LostWrite, m.value, []*op{m.send, p.final}, "%s was acknowledged at offset %d (%s), and is absent from the final read, which begins with %s",
+		l.found(checker.LostWrite, m.value, []*op{m.send, p.final}, "%s was acknowledged at offset %d (%s), but is missing from the final read, which begins with %s",
 			m.value, m.offset, m.send, p.final)
-		l.found(checker.Nonlinearizable, m.value, []*op{m.send, p.final}, "the final read (%s) began after %s was acknowledged (%s), and lacks it",
+		l.found(checker.Nonlinearizable, m.value, []*op{m.send, p.final}, "the final read (%s) began after %s was acknowledged (%s), but does not include it",
 			p.final, m.value, m.send)
 	}
 	if len(m.places) > 0 && m.places[0].by.Return < p.final.Call {
-		l.found(checker.RolledBackRead, m.value, []*op{m.places[0].by, p.final}, "%s was read (%s), and is absent from the final read, which begins with %s",
+		l.found(checker.RolledBackRead, m.value, []*op{m.places[0].by, p.final}, "%s was read (%s), but is missing from the final read, which begins with %s",
 			m.value, m.places[0].by, p.final)
 	}
 }

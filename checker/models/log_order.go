@@ -128,7 +128,7 @@ func (l *logs) poll(c *consumer, o *op) bool {
 		}
 		for _, r := range b.records {
 			if exact && stated && r.offset >= end {
-				l.found(checker.UncommittedRead, r.value, []*op{o}, "%s read offset %d, but states %d as the committed end", o, r.offset, end)
+				l.found(checker.UncommittedRead, r.value, []*op{o}, "%s read offset %d, but reports high watermark %d", o, r.offset, end)
 			}
 			if before, ok := c.last[b.partition]; ok && !rebalanced && !b.resent && r.offset != histories.Unset {
 				l.follows(b.partition, before, r)
@@ -161,7 +161,7 @@ func (l *logs) follows(p *partition, before, r record) {
 			r.by.Process, before.offset, r.offset, r.by)
 	case p.offsets[next] < r.offset:
 		skipped := p.claims[p.offsets[next]]
-		l.found(checker.PollSkip, skipped.value, []*op{before.by, r.by, skipped.by}, "process %s went from offset %d to %d (%s), over %s at offset %d (%s)",
+		l.found(checker.PollSkip, skipped.value, []*op{before.by, r.by, skipped.by}, "process %s went from offset %d to %d (%s), skipping %s at offset %d (%s)",
 			r.by.Process, before.offset, r.offset, r.by, skipped.value, skipped.offset, skipped.by)
 	}
 }

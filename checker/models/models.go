@@ -1,4 +1,4 @@
-// Package models judges the histories of other tools (package jepsen) by a model: a register, a
+// Package models checks imported histories (package jepsen) against a model: a register, a
 // queue, a set, a log. docs/histories.md lists the models.
 //
 // Every model follows the rules of Knossos. An op that failed did not happen. An op that ended as
@@ -155,7 +155,7 @@ func Check(ctx context.Context, h *jepsen.History, opts Options) (*Result, error
 	if m.name == "queue" && len(j.res.Anomalies) > 0 {
 		opts.Model = "unordered-queue"
 		if res, err := Check(ctx, h, opts); err == nil && len(res.Anomalies) == 0 {
-			j.res.Notes = append(j.res.Notes, "queue is first in, first out; Jepsen's checker queue is --as unordered-queue, which finds no anomaly")
+			j.res.Notes = append(j.res.Notes, "queue is first in, first out; Jepsen's queue checker corresponds to --as unordered-queue, which finds no anomaly")
 		}
 	}
 	slices.SortStableFunc(j.res.Anomalies, func(a, b Anomaly) int { return a.Class.Weight() - b.Class.Weight() })
@@ -199,7 +199,7 @@ func (j *judge) exercised(ops []*op) {
 	if len(j.res.Undecided) > 0 || slices.ContainsFunc(ops, isOK) {
 		return
 	}
-	const text = "no op of the model is ok, so the history says nothing about the system"
+	const text = "no operation of the model succeeded, so the history is inconclusive"
 	if strings.HasSuffix(j.res.Model, "register") || !slices.ContainsFunc(ops, func(o *op) bool { return o.Done.Line != 0 }) {
 		j.res.Notes = append(j.res.Notes, text)
 	} else {
@@ -221,14 +221,14 @@ func (j *judge) opsOf(h *jepsen.History, m *model) ([]*op, error) {
 			ops = append(ops, o)
 		case harmless(o.F):
 		case m.exact && o.Type != histories.Fail:
-			return nil, misfit(o, "the model %s has no function %s%s", m.name, o.F, instead(h))
+			return nil, misfit(o, "the %s model has no function %s%s", m.name, o.F, instead(h))
 		default:
 			other = cmp.Or(other, o)
-			j.count(1, "ops that are left out because the model has no function "+strings.ReplaceAll(o.F, "%", "%%")+": %d")
+			j.count(1, "operations ignored because the model has no function "+strings.ReplaceAll(o.F, "%", "%%")+": %d")
 		}
 	}
 	if other != nil && (len(ops) == 0 || !slices.Contains(fitting(h), strings.TrimPrefix(m.name, "eventual-")) && len(fitting(h)) > 0) {
-		return nil, misfit(other, "the model %s has no function %s%s", m.name, other.F, instead(h))
+		return nil, misfit(other, "the %s model has no function %s%s", m.name, other.F, instead(h))
 	}
 	respell(ops)
 	return ops, nil
@@ -309,7 +309,7 @@ func (j *judge) undecided(format string, args ...any) {
 	if len(j.res.Undecided) < most {
 		j.res.Undecided = append(j.res.Undecided, j.sentence(format, args))
 	} else {
-		j.count(1, "more that is not decided: %d")
+		j.count(1, "other inconclusive checks: %d")
 	}
 }
 
@@ -327,7 +327,7 @@ func (j *judge) count(n int, format string) {
 func (j *judge) fromNowhere(v jepsen.Value, got, source *op) bool {
 	switch {
 	case source == nil:
-		j.found(checker.Phantom, v, []*op{got}, "%s returned %s, which nobody stored", got, v)
+		j.found(checker.Phantom, v, []*op{got}, "%s returned %s, which was never written", got, v)
 	case source.Type == histories.Fail:
 		j.found(checker.AbortedRead, v, []*op{got, source}, "%s returned %s, but its %s failed (%s)", got, v, source.F, source)
 	case got.Return < source.Call:

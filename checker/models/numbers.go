@@ -41,7 +41,7 @@ func (j *judge) uniqueIDs(ops []*op) error {
 func (j *judge) initialNumber() (int64, error) {
 	n, ok := cmp.Or(j.initial, "0").Int()
 	if !ok {
-		return 0, fmt.Errorf("--initial %s (want a whole number)", j.initial.Short())
+		return 0, fmt.Errorf("--initial %s (want an integer)", j.initial.Short())
 	}
 	return n, nil
 }
@@ -86,7 +86,7 @@ func (j *judge) counter(ops []*op) error {
 		}
 		n, ok := o.Out.Int()
 		if !ok && o.Out != jepsen.Nil { // a row that is not there yet
-			return misfit(o, "a read of a counter that returned %s (want a whole number)", o.Out.Short())
+			return misfit(o, "a read of a counter that returned %s (want an integer)", o.Out.Short())
 		}
 		call, ret := before(o.Call), before(o.Return)
 		switch least, most := call.certain[0]+ret.possible[0], call.certain[1]+ret.possible[1]; {
@@ -94,7 +94,7 @@ func (j *judge) counter(ops []*op) error {
 		case len(final) > 0 && !final[o]:
 			j.count(1, "reads out of bounds that pass, because they are not final reads: %d")
 		default:
-			j.found(OutOfBounds, o.Out, []*op{call.op, o}, "%s read %s, but the adds before and beside it allow only %d to %d", o, o.Out, least, most)
+			j.found(OutOfBounds, o.Out, []*op{call.op, o}, "%s read %s, but the earlier and concurrent adds allow only %d to %d", o, o.Out, least, most)
 		}
 	}
 	return nil
@@ -134,7 +134,7 @@ func boundsOf(ops []*op, start int64) ([]bound, error) {
 		}
 		n, ok := o.In.Int()
 		if !ok {
-			return nil, misfit(o, "an add of %s to a counter (want a whole number)", o.In.Short())
+			return nil, misfit(o, "an add of %s to a counter (want an integer)", o.In.Short())
 		}
 		up, down := max(n, 0), min(n, 0)
 		bounds = append(bounds, bound{at: o.Call, possible: [2]int64{down, up}}, bound{at: o.Return, certain: [2]int64{up, down}, op: o})
@@ -177,7 +177,7 @@ func (j *judge) bank(ops []*op) error {
 			j.initialNote = "this verdict assumes that the first read has the correct total. State the total with --initial"
 		}
 		if total != want {
-			j.found(WrongTotal, "", []*op{first, o}, "%s read a total of %d, and not %d", o, total, want)
+			j.found(WrongTotal, "", []*op{first, o}, "%s read a total of %d instead of %d", o, total, want)
 		}
 	}
 	return err

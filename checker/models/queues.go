@@ -84,7 +84,7 @@ func (j *judge) queue(ops []*op) (err error) {
 		case j.fromNowhere(t.value, t.op, q.sources[t.value]):
 			sound = false
 		case first != nil && unique:
-			j.found(checker.Duplicate, t.value, []*op{q.sources[t.value], first, t.op}, "%s was enqueued once, and both %s and %s returned it", t.value, first, t.op)
+			j.found(checker.Duplicate, t.value, []*op{q.sources[t.value], first, t.op}, "%s was enqueued once, but both %s and %s returned it", t.value, first, t.op)
 			sound = false
 		default:
 			q.taken[t.value] = t.op
@@ -157,7 +157,7 @@ func (q *fifo) nothingSkipped() bool {
 		}
 		by := q.taken[s.later.In]
 		q.found(checker.LostWrite, s.left.In, []*op{s.left, s.later, by},
-			"%s was enqueued before %s (%s, %s), which %s dequeued; no dequeue returned it, and none in doubt is left that can have taken it",
+			"%s was enqueued before %s (%s, %s), which %s dequeued; no dequeue returned it, and no indeterminate dequeue can account for it",
 			s.left.In, s.later.In, s.left, s.later, by)
 		sound = false
 	}
@@ -200,7 +200,7 @@ func (q *fifo) rightlyEmpty() {
 			return e.Return < t.op.Call && (q.taken[e.In] == nil || q.taken[e.In].Call > t.op.Call)
 		})]
 		q.found(checker.Nonlinearizable, held.In, []*op{held, t.op, q.taken[held.In]},
-			"%s found the queue empty, but it held something all that time, such as %s (%s)", t.op, held.In, held)
+			"%s found the queue empty, but it was never empty during that operation; for example, it held %s (%s)", t.op, held.In, held)
 		return
 	}
 }
@@ -288,7 +288,7 @@ func (j *judge) totalQueue(ops []*op) error {
 				all = append(all, taking{o, v})
 			}
 		case o.Type == histories.Info:
-			j.count(1, "dequeues in doubt, which excuse no loss, as in Jepsen: %d")
+			j.count(1, "indeterminate dequeues, which do not explain a loss, as in Jepsen: %d")
 		case isOK(o):
 			last = o
 		}
@@ -309,10 +309,10 @@ func (j *judge) totalQueue(ops []*op) error {
 			continue
 		}
 		if taken[o.In]--; taken[o.In] < 0 && crashed != nil {
-			j.undecided("nobody returned %s (%s), but a drain in doubt may have taken it (%s)", o.In, o, crashed)
+			j.undecided("no operation returned %s (%s), but an indeterminate drain may have taken it (%s)", o.In, o, crashed)
 			break
 		} else if taken[o.In] < 0 {
-			j.found(checker.LostWrite, o.In, []*op{o, last}, "%s was enqueued (%s), and no dequeue or drain returned it", o.In, o)
+			j.found(checker.LostWrite, o.In, []*op{o, last}, "%s was enqueued (%s), but no dequeue or drain returned it", o.In, o)
 		}
 	}
 	return err

@@ -19,7 +19,7 @@ const unread = "\x00"
 
 func showValue(state string) string {
 	if state == unread {
-		return "a value that nobody read"
+		return "a value that was never read"
 	}
 	return state
 }

@@ -134,9 +134,9 @@ func (j *judge) linearize(m *machine) {
 			}
 		}
 		if j.ctx.Err() != nil {
-			j.undecided("the search for an order of %d ops ran out of time: give it more with --check-timeout", len(m.steps))
+			j.undecided("the search for a linearization of %d operations timed out: increase --check-timeout", len(m.steps))
 		} else {
-			j.undecided("the search for an order of %d ops ran out of room: too many are concurrent or in doubt", len(m.steps))
+			j.undecided("the search for a linearization of %d operations reached its memory limit: too many are concurrent or indeterminate", len(m.steps))
 		}
 	})
 }
@@ -375,7 +375,7 @@ func (s *search) report(m *machine) {
 			witnesses = append(witnesses, p.op)
 		}
 	}
-	sentence := "no order of the ops explains %s, the %s: in any order of those before and beside it, it finds %s"
+	sentence := "no linearization explains %s, the %s: in any order of the earlier and concurrent operations, it finds %s"
 	what := strings.TrimSuffix(fmt.Sprintf("%s %s", stuck.F, argument(stuck).Short()), " nil")
 	s.j.found(checker.Nonlinearizable, "", witnesses, sentence, stuck, what, text.Or(states))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/assay-project/assay/histories/jepsen"
 )
 
-const failedAdds = "elements that were read though their add failed, which only linearizable-set forbids: %d"
+const failedAdds = "elements that were read although their add failed, which only linearizable-set forbids: %d"
 
 // element is a value that somebody tried to add to a set.
 type element struct {
@@ -98,7 +98,7 @@ func (j *judge) set(ops []*op) error {
 			j.count(1, failedAdds)
 		case e.in == final || e.acked == nil:
 		case e.acked.Return < final.Call:
-			j.found(checker.LostWrite, e.value, []*op{e.acked, final}, "%s was added (%s), and the last read lacks it (%s)", e.value, e.acked, final)
+			j.found(checker.LostWrite, e.value, []*op{e.acked, final}, "%s was added (%s), but is missing from the last read (%s)", e.value, e.acked, final)
 		default:
 			late++
 		}
@@ -144,13 +144,13 @@ func (j *judge) setFull(ops []*op) error {
 			}
 		case missed:
 			j.found(checker.LostWrite, e.value, []*op{e.add, e.known, e.present, e.absent},
-				"%s was in the set by the end of %s, and the last read lacks it (%s)", e.value, e.known, e.absent)
+				"%s was in the set by the end of %s, but is missing from the last read (%s)", e.value, e.known, e.absent)
 		case e.acked != nil:
 			j.count(1, "acknowledged elements after which no read began: %d")
 		}
 	}
 	if stable == 0 && len(j.res.Anomalies) == 0 {
-		j.undecided("no element was read and stayed")
+		j.undecided("no element was read and remained in the set")
 	}
 	return nil
 }

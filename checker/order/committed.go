@@ -28,7 +28,7 @@ func (j *judge) above(r *recorded.Read) {
 	if n == 0 {
 		return
 	}
-	a.Explanation = fmt.Sprintf("process %d read partition %d from %s at %s and got message %d at offset %d, though the answer states %d as the committed end",
+	a.Explanation = fmt.Sprintf("process %d read partition %d from %s at %s and got message %d at offset %d, although the response reports high watermark %d",
 		r.Proc, r.Part, recorded.OrSystem(r.Node), histories.Seconds(r.Return), a.Values[0], a.Offsets[0], r.HW)
 	if n > 1 {
 		a.Explanation += fmt.Sprintf(" (%d messages are above it)", n)
@@ -49,7 +49,7 @@ func (j *judge) withheld(p *recorded.Part, polls []int32) {
 	}
 	r := &j.v.Reads[polls[0]]
 	a.Offsets = []int64{r.From}
-	a.Explanation = fmt.Sprintf("%s stated %d as the committed end of partition %d at %s, but returned no message from offset %d on, in %d polls",
+	a.Explanation = fmt.Sprintf("%s reported %d as the high watermark of partition %d at %s, but returned no message from offset %d on, in %d polls",
 		recorded.OrSystem(r.Node), r.HW, p.ID, histories.Seconds(r.Return), r.From, len(polls))
 	j.set.Add(a)
 }
@@ -100,7 +100,7 @@ func (j *judge) falls(nodes map[string]*tenure, i int32) {
 	j.set.Add(checker.Anomaly{
 		Class: checker.UncommittedRead, Kind: checker.AcrossResponses, Part: r.Part,
 		Offsets: []int64{was.HW, r.HW}, Witnesses: []int64{was.Invoke, was.Done, r.Invoke, r.Done},
-		Explanation: fmt.Sprintf("%s stated %d as the committed end of partition %d at %s, and only %d at %s, though no other node became leader in between",
+		Explanation: fmt.Sprintf("%s reported %d as the high watermark of partition %d at %s, and only %d at %s, although no other node became leader in between",
 			r.Node, was.HW, r.Part, histories.Seconds(was.Return), r.HW, histories.Seconds(r.Return)),
 	})
 }

@@ -1,7 +1,6 @@
-// Package order checks the order of messages (nonmonotonic-send, nonmonotonic-poll, poll-skip) and
-// the committed end that reads state (uncommitted-read). It does not check whether messages are
-// stored at all: see package delivery. The definitions are in docs/anomalies.md, and follow
-// jepsen.tests.kafka.
+// Package order checks message order (nonmonotonic-send, nonmonotonic-poll, poll-skip) and reported
+// high watermarks (uncommitted-read). Package delivery checks for loss. The definitions are in
+// docs/anomalies.md, and follow jepsen.tests.kafka.
 package order
 
 import (
@@ -53,7 +52,7 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	}
 	j := &judge{v: v, set: finding.OfMessages(v)}
 	if !slices.ContainsFunc(v.Parts, func(p *recorded.Part) bool { return len(p.Reads) > 0 }) {
-		j.set.Undecided("no read was answered")
+		j.set.Undecided("no read succeeded")
 	}
 	for p := range finding.InTime(ctx, &j.set, v.Parts) {
 		j.sends(p)
@@ -193,7 +192,7 @@ func (j *judge) backwards(r *recorded.Read, k int) {
 	}
 	if k == 0 {
 		a.Kind = checker.AcrossResponses
-		a.Explanation = fmt.Sprintf("process %d asked partition %d for offset %d and up, and got message %d at offset %d",
+		a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d, but got message %d at offset %d",
 			r.Proc, r.Part, r.From, m.Value, m.Offset)
 	} else {
 		prev := r.Msgs[k-1]

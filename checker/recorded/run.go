@@ -1,13 +1,13 @@
-// Package recorded reads a history once, into what judges, checkers and reports ask for: every
-// message that was sent and what became of it, every read, what each partition holds in the end,
-// the faults with their spans, and the events of the nodes. It finds no anomalies.
+// Package recorded indexes a history once for all checkers and reports: sends and their outcomes,
+// reads, the final contents of each partition, fault intervals and node events. It finds no
+// anomalies.
 //
 // A checker gets a histories.Reader. Of turns it into the Run, at no cost if it is one already.
 // Callers must not change a Run or anything that it points to.
 //
-// The workload log sends values that are unique in the run to partitions, and reads partitions from
-// assigned positions. After the faults it reads every partition to its committed end as a client
-// (final), and every replica to its log end (scan).
+// The log workload sends unique values to partitions and reads from assigned offsets. After the
+// faults, a client reads every partition to its high watermark (final), and every replica is read
+// to its log end offset (scan).
 package recorded
 
 import (
@@ -199,7 +199,7 @@ func Sound(ctx context.Context, h histories.Reader) (*Run, error) {
 		return nil, errors.New(v.Problem)
 	}
 	if err := ctx.Err(); err != nil {
-		return nil, fmt.Errorf("out of time while reading the history: %w", err)
+		return nil, fmt.Errorf("timed out while reading the history: %w", err)
 	}
 	return v, nil
 }

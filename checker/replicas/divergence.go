@@ -171,13 +171,13 @@ func (d *difference) explain(p *recorded.Part, ref, r *replica) string {
 		if !ref.log.Get(m.Offset).held {
 			has, lacks = lacks, has
 		}
-		return fmt.Sprintf("the log of %s for partition %d has a hole: it lacks message %d, at offset %d of %s, but has later ones (messages that only one of the two has: %d)",
+		return fmt.Sprintf("the log of %s for partition %d has a gap: it lacks message %d, at offset %d of %s, but has later ones (messages that only one of the two has: %d)",
 			lacks, p.ID, m.Value, m.Offset, has, d.holes.count)
 	case d.tail.count == 0:
-		return fmt.Sprintf("the log of %s for partition %d ends at %d, though the cluster was well again: that of %s goes on with %d messages, the first %d at offset %d",
+		return fmt.Sprintf("the log of %s for partition %d ends at %d, although the cluster had recovered: the log of %s continues with %d messages, the first %d at offset %d",
 			r.chain.Node, p.ID, r.chain.End, reference(p, ref), d.behind.count, d.behind.first.Value, d.behind.first.Offset)
 	}
-	return fmt.Sprintf("the log of %s for partition %d goes on beyond the end %d of %s, after recovery, with %d messages, the first %d at offset %d",
+	return fmt.Sprintf("the log of %s for partition %d continues past the end offset %d of %s, after recovery, with %d messages, the first %d at offset %d",
 		r.chain.Node, p.ID, ref.chain.End, reference(p, ref), d.tail.count, d.tail.first.Value, d.tail.first.Offset)
 }
 
@@ -199,7 +199,7 @@ func (j *judge) copies(p *recorded.Part) {
 	}
 	doubt := len(j.v.Members(p))
 	if doubt < j.cfg.Copies {
-		j.set.Undecided(fmt.Sprintf("partition %d was promised on %d replicas, and only %d are known", p.ID, j.cfg.Copies, doubt))
+		j.set.Undecided(fmt.Sprintf("partition %d should have %d replicas, but only %d are known", p.ID, j.cfg.Copies, doubt))
 		return
 	}
 	until, promoted := j.destroyed(p)
@@ -217,7 +217,7 @@ func (j *judge) copies(p *recorded.Part) {
 			continue
 		}
 		j.tooFew(checker.WeakAckLie, p, send,
-			fmt.Sprintf(", but is only on %d of the %d scanned ones, and no fault has destroyed data of a replica since", holders.Get(int64(s)).count, len(p.Scans)))
+			fmt.Sprintf(", but is only on %d of the %d scanned replicas, and no fault has destroyed replica data since", holders.Get(int64(s)).count, len(p.Scans)))
 	}
 }
 

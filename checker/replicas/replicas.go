@@ -81,7 +81,7 @@ func (j *judge) part(p *recorded.Part) {
 	complete := p.CompleteScans()
 	j.scanned += complete
 	if !p.Truth.Known && !p.Over.Is() && complete < 2 && len(p.Sends) > 0 && !j.v.Elsewhere(p) {
-		j.set.Undecided(fmt.Sprintf("partition %d has no final truth and fewer than two complete scans", p.ID))
+		j.set.Undecided(fmt.Sprintf("partition %d has unknown final log contents and fewer than two complete scans", p.ID))
 	}
 	j.rolledBack(p)
 	j.divergence(p)
@@ -108,7 +108,7 @@ func (j *judge) rolledBack(p *recorded.Part) {
 			j.set.Add(checker.Anomaly{
 				Class: checker.RolledBackRead, Part: p.ID, Values: []int64{m.Value}, Offsets: []int64{m.Offset},
 				Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done, p.Truth.Done},
-				Explanation: fmt.Sprintf("message %d (%s) was read by process %d from %s at offset %d of partition %d at %s, and is absent from %s",
+				Explanation: fmt.Sprintf("message %d (%s) was read by process %d from %s at offset %d of partition %d at %s, but is missing from %s",
 					m.Value, outcome(send), r.Proc, recorded.OrSystem(r.Node), m.Offset, p.ID, histories.Seconds(r.Return), p.Truth.Source),
 			})
 		}
@@ -123,7 +123,7 @@ func outcome(s *recorded.Send) string {
 	case histories.Weak:
 		return "weakly acknowledged"
 	case histories.Fail:
-		return "refused"
+		return "rejected"
 	}
-	return "its send is open"
+	return "its send is indeterminate"
 }

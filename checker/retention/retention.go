@@ -1,6 +1,6 @@
-// Package retention checks that a system removes only messages that are old enough, or have enough
-// bytes behind them, or that a client has trimmed. The other checkers see nothing below the start
-// of a partition (recorded.Run.Retained), so this one alone decides whether that start is right.
+// Package retention checks that a system removes only messages that exceed the age or size limit,
+// or that a client deleted with DeleteRecords. The other checkers ignore messages below the log
+// start offset (recorded.Run.Retained), so only this one validates that offset.
 //
 // It does not check that anything is removed at all. The definitions are in docs/anomalies.md.
 package retention
@@ -73,7 +73,7 @@ func (c *retention) Check(context.Context, histories.Reader) checker.Result {
 		}
 	}
 	if c.unbounded {
-		set.Undecided("more was removed than the sends explain, and without event logs nobody knows how often they were stored")
+		set.Undecided("retention removed more than the sends explain; without event logs, duplicates cannot be counted")
 	}
 	return set.Result()
 }
@@ -127,7 +127,7 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 		set.Add(checker.Anomaly{
 			Class: class, Kind: kind,
 			Part: p.ID, Values: []int64{s.Value}, Offsets: []int64{s.Offset}, Witnesses: []int64{s.Invoke, s.Done, at.inv.Index, at.done.Index},
-			Explanation: fmt.Sprintf("%s said at %s that partition %d begins at offset %d, but retention must still keep message %d, acknowledged at offset %d at %s",
+			Explanation: fmt.Sprintf("%s reported at %s that partition %d starts at offset %d, but retention must still keep message %d, acknowledged at offset %d at %s",
 				recorded.OrSystem(at.done.Node), histories.Seconds(at.done.Time), p.ID, at.start, s.Value, s.Offset, histories.Seconds(s.Return)),
 		})
 		if class != checker.LostWrite {

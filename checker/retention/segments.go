@@ -37,9 +37,9 @@ func (c *retention) segments(set *finding.Set, asked trims) {
 		age, behind := e.Time-x.Time, longest[r.Group]-x.End
 		if !c.allows(age, behind) && x.Last >= asked.by(x.Part, e.Time) {
 			set.Add(finding.Violation(checker.Anomaly{
-				Rule: "retention-limits", Statement: "retention removes only what is old enough or has enough behind it",
+				Rule: "retention-limits", Statement: "retention removes only records that exceed the age or size limit",
 				Part: -1, Witnesses: []int64{}, At: e.Time, Node: e.Node,
-				Detail: fmt.Sprintf("%s removed offset %d of partition %d, which was %s old and had %d bytes behind it",
+				Detail: fmt.Sprintf("%s removed offset %d of partition %d, which was %s old and had %d bytes after it",
 					e.Node, x.Last, x.Part, histories.Seconds(age), behind),
 			}))
 		}

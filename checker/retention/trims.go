@@ -53,9 +53,9 @@ func (c *retention) trims(set *finding.Set) trims {
 		case inv.F == histories.Trim && knows && done.Start < last.start &&
 			!c.v.Timeline.Any(timeline.Between(c.since(last.inv), done.Time), harms):
 			set.Add(finding.Violation(checker.Anomaly{
-				Rule: "delete-records-durable", Statement: "an acknowledged start stays",
+				Rule: "delete-records-durable", Statement: "an acknowledged DeleteRecords is never undone",
 				At: done.Time, Node: done.Node, Part: inv.Part, Witnesses: slices.Compact([]int64{last.done.Index, done.Index}),
-				Detail: fmt.Sprintf("%s said that partition %d begins at offset %d, but a trim to offset %d was acknowledged at %s",
+				Detail: fmt.Sprintf("%s reported that partition %d starts at offset %d, but DeleteRecords up to offset %d was acknowledged at %s",
 					done.Node, inv.Part, done.Start, last.start, histories.Seconds(last.done.Time)),
 			}))
 		}

@@ -1,8 +1,8 @@
-// Package jepsen reads the histories of Jepsen (https://jepsen.io) and its relatives, and writes
-// assay's histories in Jepsen's form. It reads EDN, its JSON twins, and the lines of Jepsen's log
-// and of history.txt. Porcupine's test data has these forms too.
+// Package jepsen imports and exports histories in the formats of Jepsen (https://jepsen.io). It
+// reads EDN, the equivalent JSON, Jepsen's log lines and history.txt. Porcupine's test data uses
+// these formats too.
 //
-// It knows no workload, and judges nothing: see package models.
+// It does not interpret operations: package models checks them.
 package jepsen
 
 import (
@@ -22,7 +22,7 @@ import (
 )
 
 // ErrNoHistory is returned for a file in which no op of Jepsen's can be found.
-var ErrNoHistory = errors.New("no history of Jepsen's (want ops with a type and an f, in EDN or JSON, or the lines of Jepsen's log)")
+var ErrNoHistory = errors.New("not a Jepsen history (want ops with a type and an f, in EDN or JSON, or Jepsen log lines)")
 
 // Never is the Return of an op that may still happen.
 const Never = math.MaxInt
@@ -122,11 +122,11 @@ func Read(file []byte) (*History, error) {
 		return nil, &histories.LineError{Line: int64(r.lineAt(r.at)), Err: err}
 	}
 	if r.orphans > 0 {
-		r.note("completions without an invocation, which count as begun before the history: %d", r.orphans)
+		r.note("completions without an invocation, treated as invoked before the history starts: %d", r.orphans)
 		r.orphansFirst()
 	}
 	if r.unordered > 0 {
-		r.note("the indexes go back in line %d: the order of the lines counts", r.unordered)
+		r.note("the indexes decrease at line %d: using line order instead", r.unordered)
 	}
 	return &r.h, nil
 }
@@ -139,7 +139,7 @@ func plainText(data []byte) ([]byte, error) {
 			data, err = io.ReadAll(z)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("unpacking the gzip file: %w", err)
+			return nil, fmt.Errorf("decompressing the gzip file: %w", err)
 		}
 	}
 	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
@@ -179,7 +179,7 @@ func (r *reader) maps() error {
 		c, err := r.next(0)
 		switch {
 		case errors.Is(err, errCutShort) && inside:
-			return errors.New("the file ends before its list of ops does: it is cut short")
+			return errors.New("the file is truncated: its list of ops is not closed")
 		case errors.Is(err, errCutShort):
 			return nil
 		case err != nil:
@@ -205,7 +205,7 @@ func (r *reader) op(inside bool) error {
 	e, err := r.fields()
 	switch {
 	case errors.Is(err, errCutShort) && !inside && r.events > 0 && !bytes.Contains(bytes.TrimSpace(r.data[start:]), []byte("\n")):
-		r.note("line %d is cut short, and is left out", r.lineAt(start))
+		r.note("line %d is truncated and was ignored", r.lineAt(start))
 		return nil
 	case err == nil && r.events == 0 && (e.typ == "" && e.f == "" || e.own && e.process == ""):
 		return ErrNoHistory
@@ -251,7 +251,7 @@ func (r *reader) fields() (e event, err error) {
 			if ignored { // Clojure prints a keyword with spaces as it is
 				continue
 			}
-			return e, fmt.Errorf("%s where the name of a field is expected", Value(r.out).Short())
+			return e, fmt.Errorf("%s where a field name is expected", Value(r.out).Short())
 		}
 		if err := r.value(1); err != nil {
 			return e, err
@@ -319,7 +319,7 @@ func (r *reader) lines() error {
 			continue
 		}
 		if r.at = start; over {
-			return errors.New("a second test begins: give each in a file of its own")
+			return errors.New("a second test begins: put each test in a separate file")
 		}
 		d := decoder{data: rest}
 		var parts [4]Value
@@ -331,7 +331,7 @@ func (r *reader) lines() error {
 			}
 		}
 		if err != nil && !bytes.HasSuffix(line, []byte("\n")) && r.events > 0 {
-			r.note("line %d is cut short, and is left out", r.lineAt(start))
+			r.note("line %d is truncated and was ignored", r.lineAt(start))
 			break
 		} else if err != nil && !isNemesis(parts[0]) {
 			return fmt.Errorf("the op cannot be read: %w", err)
@@ -378,7 +378,7 @@ func (r *reader) add(e *event, line int) error {
 	}
 	typ, err := histories.ParseType(e.typ.Text())
 	if err != nil || typ == histories.Weak {
-		return fmt.Errorf("an op of the type %q (want invoke, ok, fail or info)", e.typ.Text())
+		return fmt.Errorf("unknown op type %q (want invoke, ok, fail or info)", e.typ.Text())
 	}
 	if e.f == "" && strings.HasPrefix(string(e.value), "[[") {
 		e.f = ":txn" // Elle needs no function

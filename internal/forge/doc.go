@@ -1,4 +1,3 @@
-// Package forge tests the judge from outside. It takes recorded runs of histories/corpus/runs, and
-// changes their histories in many ways. For each change, it knows the correct verdict. It has only
-// tests.
+// Package forge contains black-box tests of the checkers. They modify the recorded runs in
+// histories/corpus/runs in ways whose correct verdict is known.
 package forge

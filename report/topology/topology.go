@@ -1,8 +1,7 @@
-// Package topology finds out from a recorded run which node led each partition when, and what each
-// replica had in the end.
+// Package topology extracts each partition's leader history and final replica state from a recorded
+// run.
 //
-// It does not judge, and it does not guess: what was not recorded is unknown. It works the same for
-// every mode of replication.
+// It works for every replication mode, finds no anomalies, and reports unrecorded state as unknown.
 package topology
 
 import (

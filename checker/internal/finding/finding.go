@@ -1,5 +1,4 @@
-// Package finding collects what a checker finds into a checker.Result, in the form that all
-// checkers share.
+// Package finding collects a checker's anomalies into a checker.Result.
 package finding
 
 import (
@@ -106,7 +105,7 @@ func InTime[T any](ctx context.Context, s *Set, steps []T) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for _, step := range steps {
 			if ctx.Err() != nil {
-				s.Undecided("out of time")
+				s.Undecided("the check timed out")
 				return
 			}
 			if !yield(step) {

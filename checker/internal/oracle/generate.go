@@ -1,7 +1,7 @@
-// Package oracle supports the tests of the checkers. It runs hand-made cases from text files. For
-// differential tests it generates small broken histories of the workload log, and reads from them
-// what the definitions in docs/anomalies.md speak of. It does that in the plainest way, without any
-// code of the checkers or of package recorded. It is slow, and for tests only.
+// Package oracle supports the checkers' tests. It runs test cases from text files. For differential
+// tests, it generates small faulty histories of the log workload and extracts the facts that the
+// definitions in docs/anomalies.md refer to. The implementation is deliberately naive and slow, and
+// shares no code with the checkers or package recorded.
 package oracle
 
 import (
