@@ -13,18 +13,18 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Verdict is the answer of a checker. Combine verdicts with Worse, not by comparing numbers.
+// Verdict is the outcome of a check. Combine verdicts with Worse, not by comparing numbers.
 type Verdict uint8
 
 // The zero Verdict is Unknown, so that a forgotten one cannot pass.
 const (
-	Unknown Verdict = iota // not decided: out of time, nothing to judge, or the checker failed
+	Unknown Verdict = iota // inconclusive: the checker timed out, failed or had nothing to check
 	Valid                  // the property holds in this history
 	Invalid                // the property is violated, and an Anomaly proves it
 )
 
-// Fenced is how long, in ns, an old leader may keep answering after a promote, once every fault is
-// healed. It is a generous limit for the time until it learns of the new epoch
+// Fenced is how long, in ns, a former leader may keep responding after a promotion, once every
+// fault is healed. It is a generous bound on the time to learn of the new epoch
 // (docs/guarantees.md).
 const Fenced = int64(2e9)
 
@@ -58,7 +58,7 @@ const (
 // Classes of consumer groups, beside OffsetRegress.
 const (
 	SkippedMessage Class = "skipped-message" // the group committed past a message that it never processed
-	PhantomOffset  Class = "phantom-offset"  // it has an offset that nobody committed
+	PhantomOffset  Class = "phantom-offset"  // the group has an offset that was never committed
 	TwoOwners      Class = "two-owners"      // of one partition
 	StaleCommit    Class = "stale-commit"    // of a member that was fenced, and accepted
 	Reprocessed    Class = "reprocessed"     // messages were processed again after their commit
@@ -134,13 +134,13 @@ type Anomaly struct {
 type Result struct {
 	Verdict   Verdict   `json:"verdict"`
 	Anomalies []Anomaly `json:"anomalies,omitempty"`
-	// Reason says why the verdict is Unknown. With Invalid, it says what else could not be judged.
+	// Reason explains an Unknown verdict. With Invalid, it names the checks that were inconclusive.
 	Reason string `json:"reason,omitempty"`
 	// Figures are measurements, e.g. "weak_sends": 12. The figure with the name of a class is the
 	// number of its anomalies, also of those that Anomalies leaves out.
 	Figures map[string]float64 `json:"figures,omitempty"`
-	// Losses is set by a checker that knows what each disk held. Then these losses are permitted and
-	// no others, whatever the promise says. nil: the checker does not decide that.
+	// Losses is set by a checker that knows the contents of each disk. Exactly these losses are then
+	// allowed, regardless of the configuration's exemptions. If nil, those exemptions apply.
 	Losses []Loss `json:"-"`
 	// Rules says how often each invariant applied, if the checker has named rules.
 	Rules []RuleCount `json:"rules,omitempty"`
@@ -163,11 +163,11 @@ type RuleCount struct {
 type Loss struct {
 	Group       int     // the replication group
 	Parts       []int32 // the partition's numbers, one for each time that its topic was made; nil: unknown
-	At          int64   // ns; nobody can have missed them before
+	At          int64   // ns; the earliest time at which the loss can be observed
 	First, Last int64   // their offsets, both included
 	From, Until int64   // when the first and the last one were stored, ns
-	// Full: it includes messages that were acknowledged as the configuration promises. Otherwise
-	// only those are permitted that were read early, or acknowledged with fewer copies.
+	// Full includes messages that were acknowledged with the configured guarantee. Otherwise the loss
+	// covers only messages that were read early or acknowledged with fewer replicas.
 	Full bool
 	// Offsets: the partition is the system's own, with the offsets and members of consumer groups.
 	Offsets bool
@@ -195,7 +195,7 @@ type Follower interface {
 
 // Scanner is a Checker that needs scans of single replicas to find some classes.
 type Scanner interface {
-	// NeedsScans returns these classes. They are not judged if a system does not support scans.
+	// NeedsScans returns these classes. They are not checked if a system does not support scans.
 	NeedsScans() []Class
 }
 

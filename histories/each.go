@@ -59,8 +59,8 @@ func (s *scanner) ops(do func(*Op)) error {
 	})
 }
 
-// ReadEachNodeEvent is ReadEach for a file of node events. A last line that is cut short is left
-// out, as a killed process may leave one.
+// ReadEachNodeEvent is ReadEach for a file of node events. It ignores a truncated last line, which
+// a killed process may leave.
 func ReadEachNodeEvent(r io.Reader, do func(*NodeEvent)) error {
 	s, err := newScanner(r)
 	if err != nil {

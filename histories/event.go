@@ -9,21 +9,21 @@ import (
 
 // The notes of the harness: the Fault of an op whose F is Note.
 const (
-	// NoteGroup states one replication group at the start of the load: Op.Part is its number,
-	// Op.Node its members, the leader first. With Op.Err, nobody leads it.
+	// NoteGroup records a replication group at the start of the workload: Op.Part is its number, and
+	// Op.Node lists its members, leader first. If Op.Err is set, the group has no leader.
 	NoteGroup = "group"
 	// NoteLeader states, after the recovery, that Op.Node leads partition Op.Part.
 	NoteLeader = "leader"
-	// NotePromote states a promote that happened: Op.Part is the group, Op.Node the leader,
-	// Op.Event has the rest. With Op.Err it was refused.
+	// NotePromote records a promotion: Op.Part is the group, Op.Node the leader, and Op.Event has the
+	// details. If Op.Err is set, the promotion was rejected.
 	NotePromote = "promote"
-	// NoteRefused states that a promote in group Op.Part was refused, with Op.Err. It may be tried
-	// again at once.
+	// NoteRefused records that a promotion in group Op.Part was rejected with Op.Err. It may be
+	// retried immediately.
 	NoteRefused = "refused"
 	// NoteCaughtUp states that a node with a damaged disk has caught up: it has everything that its
 	// leader had when the node came back.
 	NoteCaughtUp = "caught-up"
-	// NoteWell states that every group was seen to be well under load, with no fault on.
+	// NoteWell records that every group was healthy during the workload, with no fault active.
 	NoteWell = "well"
 	// NoteSetting states that the system has acknowledged a setting for the topic of partition 0:
 	// Op.Event has it. Without a value, the harness is about to ask for its removal.
@@ -33,26 +33,25 @@ const (
 	// NoteRecovery states that the cluster has recovered. With Op.Err, it did not within the time
 	// limit.
 	NoteRecovery = "recovery"
-	// NoteAway states, before a NoteRecovery with an error, that Op.Node of group Op.Part does not
-	// answer. Op.Event has the cause, and Op.Err the reason that the node gave, if any.
+	// NoteAway precedes a failed NoteRecovery, and records that Op.Node of group Op.Part does not
+	// respond. Op.Event has the cause, and Op.Err the node's own reason, if any.
 	NoteAway = "away"
-	// NoteLags states the same of a node that answers, and has not caught up.
+	// NoteLags is like NoteAway, for a node that responds but has not caught up.
 	NoteLags = "lags"
-	// NoteUnwell states any other reason why group Op.Part is not well, in Op.Err.
+	// NoteUnwell records in Op.Err any other reason why group Op.Part is unhealthy.
 	NoteUnwell = "unwell"
-	// NoteSeen states in Op.Effect what the nodes of a cluster that others run have said: who answers,
-	// who leads, and who is in sync. No checker reads it.
+	// NoteSeen records in Op.Effect the state of an existing cluster: reachable nodes, leaders and
+	// in-sync replicas. No checker reads it.
 	NoteSeen = "seen"
 	// NoteInterrupted states that the run ended early.
 	NoteInterrupted = "interrupted"
 	// NoteDoubt states, in Op.Err, why the environment may have destroyed more than its faults say.
 	NoteDoubt = "doubt"
-	// NoteBroken states, in Op.Err, that the environment has broken. The run says nothing about the
-	// system.
+	// NoteBroken records in Op.Err that the test environment failed, so the run has no verdict.
 	NoteBroken = "broken"
 )
 
-// Harm says what a fault can destroy. Each strike records it, so checkers need no list of faults.
+// Harm is the impact of a fault: the data that it can destroy. Each injection records it.
 type Harm string
 
 // The zero Harm means: not recorded. Only format 1 has such ops, and there the name of the fault
@@ -61,11 +60,11 @@ const (
 	HarmNone     Harm = "none"     // nothing: kill, pause, partition, ...
 	HarmUnsynced Harm = "unsynced" // bytes and directory entries that were not synced: power
 	HarmDisk     Harm = "disk"     // everything on the disk: wipe
-	HarmBits     Harm = "bits"     // bits of the log, its end, or a file beside it: corrupt
-	// HarmWrites destroys no stored data, but the disk refuses writes, syncs or reads, and the node
-	// may stop using it: fsync, full, unreadable.
+	HarmBits     Harm = "bits"     // log contents, the log's tail or a metadata file: corrupt
+	// HarmWrites destroys no stored data, but writes, syncs or reads fail, and the node may mark the
+	// disk as failed: fsync, full, unreadable.
 	HarmWrites Harm = "writes"
-	// HarmLeadership moves the leadership: replicas drop what the new leader lacks: promote.
+	// HarmLeadership changes the leader, and replicas truncate entries that it lacks: promote.
 	HarmLeadership Harm = "leadership"
 	// HarmMembers takes the node out of its group, so messages have fewer copies: remove.
 	HarmMembers Harm = "members"
@@ -77,8 +76,8 @@ var harms = [...]Harm{HarmNone, HarmUnsynced, HarmDisk, HarmBits, HarmWrites, Ha
 // Known reports whether h can be recorded.
 func (h Harm) Known() bool { return slices.Contains(harms[:], h) }
 
-// UnmarshalText implements encoding.TextUnmarshaler. An unknown value is an error: a checker that
-// took it for harmless would report a permitted loss as a broken promise.
+// UnmarshalText implements encoding.TextUnmarshaler. An unknown value is an error: treating it as
+// harmless would report an allowed loss as a violation.
 func (h *Harm) UnmarshalText(b []byte) error {
 	if !Harm(b).Known() {
 		return fmt.Errorf("unknown harm %q (want one of %q)", b, harms)
@@ -91,32 +90,31 @@ func (h *Harm) UnmarshalText(b []byte) error {
 type Event struct {
 	// Strike, from 1, is the number that an injection and its heal share.
 	Strike int `json:"strike,omitempty"`
-	// Harm is what the fault of an injection can destroy.
+	// Harm is the impact of the injected fault.
 	Harm Harm `json:"harm,omitempty"`
-	// Traits say what the fault of an injection does.
+	// Traits describe the behaviour of the injected fault.
 	Traits Traits `json:"traits,omitempty"`
 	// Scenario names the scenario that an injection is a step of. It is for reports only.
 	Scenario string `json:"scenario,omitempty"`
 	// Outcome is the result of the fault. A heal records it; so does an injection whose result is
 	// already known.
 	Outcome Outcome `json:"outcome,omitempty"`
-	// Instant marks an injection that is over at once and needs no heal, such as a promote.
+	// Instant marks a one-shot fault that needs no heal, such as a promotion.
 	Instant bool `json:"instant,omitempty"`
-	// Promote is what a NotePromote states.
+	// Promote holds the details of a NotePromote.
 	Promote *Promote `json:"promote,omitempty"`
-	// Held is what replicas had: with an injection, the members of the struck groups just before
-	// the strike; with a NotePromote, the nodes that answered the promote. Nodes that did not
-	// answer are missing. nil: not recorded.
+	// Held holds replica states: of the affected groups just before an injection, or of the nodes that
+	// responded to a promotion. Unresponsive nodes are omitted. It is nil if not recorded.
 	Held []Held `json:"held,omitempty"`
-	// Load is what a NoteLoad states.
+	// Load holds the details of a NoteLoad.
 	Load *Load `json:"load,omitempty"`
-	// Apart, with a heal, says which nodes its strike had separated. nil: unknown.
+	// Apart, on a heal, describes the network partition. It is nil if unknown.
 	Apart *Apart `json:"apart,omitempty"`
-	// Cause is why the node of a NoteAway or NoteLags is not well, or why a NotePromote was refused.
+	// Cause is why the node of a NoteAway or NoteLags is unhealthy, or why a promotion was rejected.
 	Cause Cause `json:"cause,omitempty"`
-	// Setting is what a NoteSetting states, as name=value.
+	// Setting holds the name=value of a NoteSetting.
 	Setting string `json:"setting,omitempty"`
-	// Dropped, with a heal, is what its power loss destroyed. nil: not measured.
+	// Dropped, on a heal, is the data that a power loss destroyed. It is nil if not measured.
 	Dropped *Dropped `json:"dropped,omitempty"`
 
 	// The remaining fields belong to a NoteObserved.
@@ -124,13 +122,12 @@ type Event struct {
 	Settings     []EffectiveSetting `json:"settings,omitempty"`
 }
 
-// Apart is a time in which the nodes of a strike were certainly cut off from the others: no message
-// between them was both sent and answered in it.
+// Apart is a period in which the affected nodes were certainly partitioned from the others: no
+// request between the two sides completed within it.
 type Apart struct {
 	From int64 `json:"from"` // ns since the start of the run, when the fault had taken effect
 	To   int64 `json:"to"`   // ns, when its heal began
-	// Sides: the nodes of the strike could still reach each other. Otherwise each of them was
-	// isolated.
+	// Sides means that the affected nodes could still reach each other. Otherwise each was isolated.
 	Sides bool `json:"sides,omitempty"`
 }
 
@@ -141,16 +138,14 @@ type Load struct {
 	Done    bool  `json:"done"`    // the workload ran out of ops before the time was over
 }
 
-// Held is what one replica of one partition had at a moment. Its positions are offsets: the replica
-// had everything below them.
+// Held is the state of one replica of a partition. Its positions are exclusive end offsets.
 type Held struct {
 	Node      string `json:"node"`
 	Part      int32  `json:"part"`
 	Flushed   int64  `json:"flushed"`   // synced to the disk: it survives a power loss
 	Committed int64  `json:"committed"` // committed, as far as this replica knew
 	End       int64  `json:"end"`       // of its log
-	// Epoch is that of the last entry of the replica's log. If two logs differ, the one with the
-	// greater epoch wins.
+	// Epoch is the epoch of the replica's last entry. If two logs differ, the higher epoch wins.
 	Epoch int64 `json:"epoch"`
 }
 
@@ -169,13 +164,13 @@ func (h *Held) check() error {
 	return nil
 }
 
-// Promote is the result of a promote.
+// Promote is the result of a promotion.
 type Promote struct {
 	Epoch  int64 `json:"epoch"`
 	Safe   bool  `json:"safe"`   // no acknowledged message can have been lost
 	Forced bool  `json:"forced"` // an operator accepted that messages may be lost
-	// Named: the operator chose the leader. Otherwise the leader must be the node with the longest
-	// log among those that answered.
+	// Named means that the operator chose the leader. Otherwise the leader must have the longest log
+	// among the nodes that responded.
 	Named bool `json:"named,omitempty"`
 }
 
@@ -206,7 +201,7 @@ func NewInject(fault string, e Event, nodes ...string) Op {
 	return op
 }
 
-// NewHeal returns the op that ends a strike, given by its number.
+// NewHeal returns the op that heals the injection with the given number.
 func NewHeal(fault string, strike int, nodes ...string) Op {
 	op := newEvent(Heal, fault, nodes...)
 	op.Event = &Event{Strike: strike}
@@ -230,8 +225,8 @@ func NewLoadNote(l Load) Op {
 	return op
 }
 
-// NewPromoteNote returns the note of a promote that happened, with what the nodes that answered it
-// held. Its Effect says the same in words.
+// NewPromoteNote returns the note of a successful promotion, with the replica states of the nodes
+// that responded. Its Effect describes the promotion as text.
 func NewPromoteNote(group int, leader string, p Promote, held ...Held) Op {
 	op := NewNote(NotePromote, leader)
 	op.Part, op.Effect, op.Event = int32(group), p.text(leader), &Event{Promote: &p, Held: held}

@@ -14,8 +14,8 @@ const Never = math.MaxInt64
 // DefaultRole is the role of a fault that is written without one.
 const DefaultRole = "one"
 
-// SplitFault splits a fault as written on the command line: name[:role][/shape] or name@moment. It
-// returns a moment as the role, with its @, because it also decides which node is struck.
+// SplitFault splits a fault as written on the command line: name[:role][/variant] or name@trigger.
+// It returns a trigger as the role, including the @, because a trigger also selects the node.
 func SplitFault(spec string) (name, role, shape string) {
 	if name, moment, ok := strings.Cut(spec, "@"); ok {
 		return name, "@" + moment, ""
@@ -28,15 +28,15 @@ func SplitFault(spec string) (name, role, shape string) {
 	return name, role, shape
 }
 
-// Strike is one use of a fault, as it was recorded.
+// Strike is one recorded fault injection.
 type Strike struct {
 	Fault    string   // in the spelling of the command line, e.g. "wipe:leader"
 	Name     string   // of it: "wipe"
 	Role     string   // "leader", "@led"; DefaultRole where none was written
-	Shape    string   // what follows the slash, as written: "alone"
-	Nodes    []string // that were struck; nil: none
-	Harm     Harm     // what it can destroy
-	Traits   Traits   // what it does
+	Shape    string   // the variant after the slash, such as "alone"
+	Nodes    []string // the affected nodes
+	Harm     Harm     // the fault's impact
+	Traits   Traits   // the fault's behaviour
 	Outcome  Outcome  // its result
 	Scenario string   // the scenario that it is a step of; empty: none
 	Instant  bool     // over at once: see Event.Instant
@@ -46,18 +46,18 @@ type Strike struct {
 	From     int64    // ns
 	To       int64    // ns, of the heal. Without one: From for an instant, else Never
 	Effect   string   // its measured effect; empty: none
-	Err      string   // why it did not strike, or was not healed
+	Err      string   // why the injection or the heal failed
 	Missed   bool     // it did not take place
-	Unclear  bool     // it is in doubt whether it took nodes out of their group
-	Held     []Held   // what replicas had just before it; nil: not recorded
+	Unclear  bool     // the fault may or may not have removed nodes from their group
+	Held     []Held   // replica states just before the injection; nil if not recorded
 	Apart    *Apart   // which nodes it separated; nil: not recorded
-	Dropped  *Dropped // what its power loss destroyed; nil: not measured
+	Dropped  *Dropped // data destroyed by a power loss; nil if not measured
 }
 
 // Healed reports whether a heal was recorded.
 func (s *Strike) Healed() bool { return s.Heal != Unset }
 
-// Parts reports whether the strike separated two nodes during the whole of a time span, in ns.
+// Parts reports whether the fault partitioned two nodes throughout a period, in ns.
 func (s *Strike) Parts(a, b string, from, to int64) bool {
 	if s.Apart == nil || s.Apart.From >= from || s.Apart.To <= to || s.Unclear || s.Refused() {
 		return false
@@ -66,7 +66,7 @@ func (s *Strike) Parts(a, b string, from, to int64) bool {
 	return x != y || x && !s.Apart.Sides
 }
 
-// String names the strike in a sentence: "wipe n1 at 13.0s".
+// String describes the injection: "wipe n1 at 13.0s".
 func (s *Strike) String() string {
 	text := s.Name
 	if len(s.Nodes) > 0 {
@@ -92,10 +92,10 @@ type Noted struct {
 	Time    int64 // ns
 	Part    int32 // the partition, or the group, that it is about
 	Nodes   []string
-	Promote *Promote // of a NotePromote that was not refused
-	Held    []Held   // of a NotePromote: what the nodes that answered had; nil: not recorded
+	Promote *Promote // of a successful NotePromote
+	Held    []Held   // of a NotePromote: states of the responding replicas; nil if not recorded
 	Load    *Load    // of a NoteLoad
-	Cause   Cause    // of a NoteAway, a NoteLags, or a NotePromote that was refused
+	Cause   Cause    // of a NoteAway, a NoteLags or a rejected NotePromote
 	Setting string   // of a NoteSetting
 	Err     string
 }
@@ -103,7 +103,7 @@ type Noted struct {
 // Node returns the node that the note is about; empty if there is none.
 func (n *Noted) Node() string { return strings.Join(n.Nodes, ",") }
 
-// Events has what the nemesis and the harness did, read from a history.
+// Events holds the faults and notes of a history.
 type Events struct {
 	Strikes []Strike // in the order of their injections
 	Notes   []Noted  // in their order
@@ -207,14 +207,13 @@ func (r *EventReader) end(at int, op *Op) {
 	}
 }
 
-// Struck returns the strikes that took place.
+// Struck returns the injections that took place.
 func (e *Events) Struck() []Strike {
 	return slices.DeleteFunc(slices.Clone(e.Strikes), func(s Strike) bool { return s.Missed })
 }
 
-// BitsUntil returns until when, in ns, the nodes of a strike still had the bits that it flipped.
-// They lose them when a later strike wipes their disks and is healed. Never: a node still has them,
-// or the nodes are unknown.
+// BitsUntil returns when, in ns, a fault's corruption was removed by a later, healed wipe of the
+// affected disks. It returns Never if the corruption remains or the nodes are unknown.
 func (e *Events) BitsUntil(flip *Strike) int64 {
 	if len(flip.Nodes) == 0 {
 		return Never

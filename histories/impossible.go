@@ -3,7 +3,7 @@ package histories
 // Notes about states that a correct system never reaches. Op.Node is the node, and Op.Err says what
 // happened. Their time is when the harness learned of it.
 const (
-	// NotePanic states that a node panicked. Op.Err has its last words.
+	// NotePanic records that a node panicked. Op.Err has the panic message.
 	NotePanic = "panic"
 	// NoteContradiction states that a node described itself in a way that cannot be true.
 	NoteContradiction = "contradiction"

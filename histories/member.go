@@ -13,12 +13,12 @@ import "slices"
 // asked: the coordinator. To answer with Op.Member, it changes the copy that it was given. That
 // answer is recorded with an error, too.
 const (
-	// Join enters the group, or takes part in a rebalance, and waits for the member's partitions. The
-	// answer is Member.Parts, which may be empty, with ID and Generation if the system has them.
-	// Where clients assign the partitions, the client does that here.
+	// Join joins the group or takes part in a rebalance, and waits for the assignment. The result is
+	// Member.Parts, which may be empty, with ID and Generation if the system has them. Client-side
+	// assignment happens in this operation.
 	Join = "join"
-	// Heartbeat says that the member lives, and has given up all partitions but Member.Parts. An ok
-	// answer leaves the member as it is, or has its new Parts and Generation, or has the Told
+	// Heartbeat reports that the member is alive and has revoked all partitions except Member.Parts.
+	// An ok response leaves the member unchanged, sets its new Parts and Generation, or sets Told to
 	// ToldRejoin. A system without generations may register an unknown member again.
 	Heartbeat = "heartbeat"
 	// Leave takes the member out of the group. A static member of ProtocolConsumer leaves for a
@@ -28,8 +28,8 @@ const (
 	// sends it once, with the member's ID and Generation, even if it knows that they are stale. It is
 	// fail only if the system has refused it before storing it.
 	Commit = "commit"
-	// Committed asks for the group's offset of Op.Part. The answer is Op.Offset, or Unset if the group
-	// has none. Checkers take 0 for none, too. Without Op.Member, somebody outside the group asks.
+	// Committed fetches the group's committed offset for Op.Part into Op.Offset, which is Unset if
+	// there is none. Checkers also treat 0 as none. Without Op.Member, the caller is an observer.
 	Committed = "committed"
 	// Process states that a member has processed Op.Msgs. No client gets it.
 	Process = "process"
@@ -42,8 +42,8 @@ const ConsumerGroup = "group"
 // How a group hands partitions over (Member.Protocol). A system with only one way ignores it.
 const (
 	ProtocolEager       = "eager"       // Kafka's classic protocol: members give up everything before they join
-	ProtocolCooperative = "cooperative" // the same, but they keep what does not move (KIP-429)
-	ProtocolConsumer    = "consumer"    // the coordinator assigns, and answers heartbeats with it (KIP-848)
+	ProtocolCooperative = "cooperative" // members assign, and keep partitions that do not move (KIP-429)
+	ProtocolConsumer    = "consumer"    // the coordinator assigns, through heartbeat responses (KIP-848)
 )
 
 // What an answer tells a member to do (Member.Told).
@@ -52,8 +52,8 @@ const (
 	ToldFenced = "fenced" // it is no member: drop all partitions, and join as a new one. The op is fail.
 )
 
-// Member is a member of a consumer group: in an invocation what it believes, in a completion what
-// it was told. A client may change ID, Generation, Parts and Told.
+// Member is the state of a consumer group member: its own view in an invocation, and the
+// coordinator's response in a completion. A client may change ID, Generation, Parts and Told.
 type Member struct {
 	// Name is unique in the run: "m7". A member that starts again has a new one.
 	Name string `json:"name"`
@@ -63,11 +63,11 @@ type Member struct {
 	// Session, in ms, is how long the group should wait for the member when it is silent, and for
 	// its Join in a rebalance.
 	Session int64 `json:"session,omitempty"`
-	// ID is what the system calls the member. Empty: nothing yet, or the system goes by Name.
+	// ID is the member ID. It is empty until assigned, or if the system identifies members by Name.
 	ID string `json:"id,omitempty"`
-	// Generation, from 1, is the group's generation, or the member's epoch with ProtocolConsumer. 0:
-	// it has none yet, or the system has none. Without generations, nobody judges who owns a
-	// partition and whose commit is accepted.
+	// Generation, from 1, is the group's generation, or the member epoch with ProtocolConsumer. It is
+	// 0 until assigned, or if the system has none. Without generations, partition ownership and commit
+	// fencing are not checked.
 	Generation int64 `json:"generation,omitempty"`
 	// Parts are the partitions that it owns, as in Op.Part, in ascending order.
 	Parts []int32 `json:"parts,omitempty"`

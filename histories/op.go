@@ -14,9 +14,9 @@ type Type uint8
 const (
 	Invalid Type = iota
 	Invoke       // starts now
-	OK           // done, with everything that the configuration promises
+	OK           // completed with the configuration's full guarantee
 	Weak         // stored, but the system said: on too few copies, or not flushed
-	Info         // in doubt: it may have happened, may still happen, or never will
+	Info         // indeterminate: it may have taken effect, or may still do so
 	Fail         // certainly not done
 )
 
@@ -24,10 +24,10 @@ const (
 const (
 	Send  = "send"  // append one or more values to a partition
 	Poll  = "poll"  // consume from a position under load
-	Final = "final" // consume after the faults, from offset 0, until the committed end
+	Final = "final" // consume after the faults, from offset 0 to the high watermark
 	Scan  = "scan"  // after the faults, read all that one replica (Op.Node) has, committed or not
 	List  = "list"  // ask for the offset of a time (Op.Stamp): ListOffsets of the Kafka protocol
-	Trim  = "trim"  // delete the messages before Op.From; the answer is Op.Start: DeleteRecords
+	Trim  = "trim"  // DeleteRecords before Op.From; the result is Op.Start
 
 	// Functions that make and delete a topic (Op.Topic). Part is the number of its first partition,
 	// and Value how many it has.
@@ -69,8 +69,8 @@ const NemesisProcess = -1
 const (
 	AcksAll    = "all"   // as many replicas as the configuration says
 	AcksLeader = "1"     // its leader has appended it
-	AcksNone   = "0"     // nobody: there is no acknowledgement
-	AcksAlone  = "alone" // of an acknowledgement only: all were asked for, and the system said that its leader did without the others
+	AcksNone   = "0"     // no acknowledgement
+	AcksAlone  = "alone" // completions only: acks=all was requested, but only the leader has a copy
 )
 
 // Unset stands for "none" in Value, Offset, From and HW.
@@ -78,7 +78,7 @@ const Unset = -1
 
 // What a List may ask for instead of a time, as in the Kafka protocol.
 const (
-	Latest   = -1 // the end of what readers may see
+	Latest   = -1 // the end offset visible to consumers
 	Earliest = -2 // the first offset that there is
 )
 
@@ -123,8 +123,8 @@ type Op struct {
 	Value  int64
 	Offset int64
 	From   int64 // poll, final, scan: first offset asked for
-	HW     int64 // poll, final: committed offset in the answer; scan: the log end offset
-	Bytes  int64 // send: size of each value; poll: limit of the answer; 0: the client's choice
+	HW     int64 // poll, final: the high watermark; scan: the log end offset
+	Bytes  int64 // send: size of each value; poll: response size limit; 0: the client's default
 	// Stamp is the timestamp of a send's records, in ms since 1970. For a list, it is the time
 	// asked for, Latest or Earliest. 0: none.
 	Stamp int64
@@ -132,7 +132,7 @@ type Op struct {
 	// not.
 	Start  int64
 	Msgs   []Message // poll, final, scan: what was read; send of a batch: its values and offsets
-	Member *Member   // who does it, in a consumer group; nil: nobody
+	Member *Member   // the consumer group member, if any
 	Err    string    // why it is not OK, for people
 	Code   Code      // identifies Err for checkers; read it with ErrorCode
 	Fault  string    // nemesis: the fault, in the spelling of the command line

@@ -2,21 +2,20 @@ package histories
 
 import "slices"
 
-// Cause says why a node is down or behind, or why a promote was refused.
+// Cause says why a node is down or lagging, or why a promotion was rejected.
 type Cause string
 
 // The zero Cause means: not recorded. Older runs have only the node's own words.
 const (
 	CauseCorrupt Cause = "corrupt" // data that was durable is damaged or missing
-	CauseDisk    Cause = "disk"    // its disk refuses writes or syncs
+	CauseDisk    Cause = "disk"    // its disk writes or syncs fail
 	CauseLagging Cause = "lagging" // it runs, and has not caught up
-	CauseOther   Cause = "other"   // another reason, or nobody knows why
+	CauseOther   Cause = "other"   // another or an unknown reason
 	CauseUnsafe  Cause = "unsafe"  // the promote might have lost acknowledged messages
 )
 
-// Unwell returns why the cluster did not recover: the notes NoteAway, NoteLags and NoteUnwell
-// before the last NoteRecovery. It returns none if the cluster did recover, or if nobody said why
-// not.
+// Unwell returns why the cluster did not recover: the NoteAway, NoteLags and NoteUnwell notes
+// before the last NoteRecovery. It returns none if the cluster recovered or no reason was recorded.
 func (e *Events) Unwell() (all []Noted) {
 	recovery := e.Recovery()
 	if recovery == nil || recovery.Err == "" {

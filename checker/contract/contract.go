@@ -13,18 +13,17 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Promise is what one configuration of a system promises. The zero Promise excludes every anomaly,
-// and promises neither copies nor linearizable reads.
+// Promise describes the guarantees of one configuration. The zero Promise forbids every anomaly,
+// and guarantees neither replication nor linearizable reads.
 type Promise struct {
 	// Groups is the number of replication groups: partition p is in group p mod Groups. 0: unknown.
 	Groups int
-	// Copies is the number of replicas, with the leader, that have a message when it is
-	// acknowledged with ok. 0 and 1 promise only the leader's copy.
+	// Copies is the number of replicas, including the leader, that have a message when it is
+	// acknowledged with ok. Both 0 and 1 mean only the leader.
 	Copies int
 	// NoAcks: producers request no acknowledgements.
 	NoAcks bool
-	// AckersServe: a node that acknowledges sends as promised must also answer polls of the
-	// partition.
+	// AckersServe requires a node that acknowledges sends to also serve polls of that partition.
 	AckersServe bool
 	// LinearReads reports whether reads under load stay linearizable after the faults, while one
 	// leader serves them; nil: never.
@@ -36,8 +35,8 @@ type Promise struct {
 	Permitted Rule
 	// Assumed adds to Facts.Assumed.
 	Assumed []string
-	// Resends: a producer sends a message again if the answer is lost. So a permitted loss may store
-	// it twice.
+	// Resends means that producers retry when a response is lost, so an allowed loss may also cause a
+	// duplicate.
 	Resends bool
 	// Holes: a replica that has lost messages may go on without them. So a permit for
 	// replica-divergence also covers a replica that has less than its leader.
@@ -46,11 +45,11 @@ type Promise struct {
 	//
 	// Deprecated: use Permitted.
 	Permits func(Facts) []Permission
-	// Invariants returns the judge of the nodes' event logs. Its rules hold under all faults. nil:
-	// there are none. The events are nil if the run is packed: recorded.Run.NodeLog has them then.
+	// Invariants, if not nil, returns the checker of the node event logs. Its rules hold under all
+	// faults. For a packed run the events are nil: read them from recorded.Run.NodeLog.
 	Invariants func(events []histories.NodeEvent) checker.Checker
-	// Unsafe reports whether a group may have lost so much that a promote must be forced; nil:
-	// never.
+	// Unsafe reports whether a replication group may have lost so much data that a promotion must be
+	// forced. If nil, that never happens.
 	Unsafe func(f Facts, group int) bool
 	// Silences reports whether a group may acknowledge nothing while a fault is on; nil: always.
 	Silences func(Outage) bool
@@ -63,8 +62,8 @@ type Promise struct {
 	// Replaces is the longest time that the configured timeouts allow to replace a dead leader, or
 	// to stop waiting for a dead follower.
 	Replaces time.Duration
-	// Endures is how much longer a group may be silent when a disk refuses writes or hangs: its
-	// node waits before it gives way.
+	// Endures is the additional outage allowed when a disk rejects writes or hangs, because its node
+	// waits before it steps down.
 	Endures time.Duration
 	// Retention says which old messages may be removed.
 	Retention Retention
@@ -76,20 +75,20 @@ type Promise struct {
 	Unflushed time.Duration
 }
 
-// Offsets is what a configuration promises of consumer groups. The zero value excludes all their
-// anomalies. Whatever permits offset-regress also permits reprocessed, and whatever permits a stall
-// also permits stuck-group.
+// Offsets describes the guarantees for consumer groups. The zero value forbids all their anomalies.
+// An exemption for offset-regress also covers reprocessed, and one for stall also covers
+// stuck-group.
 type Offsets struct {
 	// InLog: offsets and members are messages with acks=all in a topic of the system. Where those may
 	// be lost, offset-regress, two-owners and stale-commit are permitted.
 	InLog bool
 	// Log is Promise.Permitted for those messages, if producers may ask for less. nil: the same.
 	Log Rule
-	// Beside: offsets are kept beside the log. A permit then covers what was committed before its end,
-	// whenever the group misses it. An offset may go back to where the log lost its tail.
+	// Beside means that offsets are stored outside the log. An exemption then covers all commits
+	// before its end, whenever their loss is observed. An offset may go back to the truncation point.
 	Beside bool
-	// Moves: with Beside, leaders are elected, also without a fault. Offsets may go back whenever
-	// another node begins to coordinate.
+	// Moves, with Beside, means that leaders may change even without a fault. Offsets may then go back
+	// whenever the coordinator changes.
 	Moves bool
 	// Retention is how long the offsets of a group without members are kept. 0: longer than any run.
 	Retention time.Duration
@@ -97,14 +96,14 @@ type Offsets struct {
 	Silences func(Outage) bool
 }
 
-// Retention is what a configuration may remove from the start of a group's log. The zero value
-// removes nothing.
+// Retention specifies which messages may be removed from the start of a replication group's log.
+// The zero value allows no removal.
 type Retention struct {
 	Removes bool
 	Bytes   int64         // the least amount of log that is kept; negative: size removes nothing
-	Age     time.Duration // the least age of what is removed; negative: age removes nothing
-	// Repeats is how often a message may be stored again; negative: any number of times. It counts
-	// only without event logs, which tell what was stored.
+	Age     time.Duration // minimum age of removed messages; negative disables time-based retention
+	// Repeats is the maximum number of duplicates of a message, or negative for no limit. It is used
+	// only without event logs, which record every stored copy.
 	Repeats int
 	// Verify requires that reads confirmed each acknowledged message before it was removed.
 	Verify bool
@@ -113,7 +112,7 @@ type Retention struct {
 	Doubt string
 }
 
-// Terms is the part of a promise that checkers need, after what happened.
+// Terms holds the guarantees that checkers need, given the faults of a run.
 type Terms struct {
 	Groups       int           // see Promise
 	Copies       int           // see Promise
@@ -127,7 +126,7 @@ type Terms struct {
 	TwoLeaders []Span
 	// Silence returns when a partition may acknowledge nothing. nil: whenever a fault is on.
 	Silence func(part int32) []Span
-	// Unserved is when faults excuse that a consumer group is not served.
+	// Unserved lists the periods in which faults allow a consumer group to be unavailable.
 	Unserved []Span
 }
 
@@ -143,7 +142,7 @@ func (t *Terms) OneLeader(part int32, call, done int64) bool {
 	})
 }
 
-// After returns the terms of the promise after what happened.
+// After returns the guarantees that hold given the facts of a run.
 func (p Promise) After(f Facts) (Contract, Terms) {
 	t := Terms{Groups: p.Groups, Copies: p.Copies, NoAcks: p.NoAcks, AckersServe: p.AckersServe, Replaces: p.Replaces, LinearReads: p.LinearReads != nil && p.LinearReads(f)}
 	t.Removes, t.KeepsOffsets = p.Retention.Removes, p.Offsets.Retention

@@ -7,7 +7,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Doubtful returns a rule for what the system's documentation neither permits nor excludes. An
+// Doubtful returns a rule for behaviour that the system's documentation leaves unspecified. An
 // anomaly that only such a rule covers makes the verdict unknown, with the rule's reason.
 func Doubtful(rule Rule) Rule {
 	return func(f Facts) []Permit {
@@ -19,7 +19,7 @@ func Doubtful(rule Rule) Rule {
 	}
 }
 
-// Doubts returns a contract that permits what k only doubts, and nothing else.
+// Doubts returns a contract that allows only the anomalies that k leaves unspecified.
 func (k Contract) Doubts() (doubts Contract) {
 	for _, p := range k.permits {
 		if p.Doubtful {

@@ -8,14 +8,14 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Facts has the events of a run on which promises depend.
+// Facts holds the events of a run on which guarantees depend.
 type Facts struct {
 	Damages    []Damage
 	Promotions []Promotion
 	Strikes    []Strike
 	// Members are the nodes of each group. Groups without a note are missing.
 	Members map[int][]string
-	// Operated: a strike tried to move the leadership like an operator, successfully or not.
+	// Operated means that a fault attempted a manual leader change, successfully or not.
 	Operated bool
 	// Doubts say why the environment may have destroyed more than Damages have.
 	Doubts []string
@@ -33,16 +33,15 @@ type Damage struct {
 	Unclear bool
 	Node    string
 	Group   int   // AnyGroup: no note says which
-	Led     bool  // the node led its group when it was struck, or may have
-	From    int64 // ns, when it was struck
-	Over    int64 // ns, when the strike was healed: the node was started again; math.MaxInt64 if it was not
+	Led     bool  // the node was, or may have been, the leader at the injection
+	From    int64 // ns, time of the injection
+	Over    int64 // ns, when the fault was healed and the node restarted; math.MaxInt64 if never
 	Until   int64 // ns, when it had caught up again; math.MaxInt64 if it was not seen to
 	// Mended is when (ns) a node with flipped bits got another disk. 0: never.
 	Mended int64
-	// Flushed has, for each partition, the offset up to which the node had flushed just before the
-	// strike. Unknown partitions are missing.
+	// Flushed holds each partition's flushed offset just before the injection, where known.
 	Flushed map[int32]int64
-	// Dropped is what a power loss was measured to destroy. nil: not measured.
+	// Dropped is the measured data loss of a power failure, or nil if it was not measured.
 	Dropped *histories.Dropped
 }
 
@@ -58,7 +57,7 @@ func (d *Damage) Bad() int64 {
 	return d.Mended
 }
 
-// Strike is the time that one fault was on.
+// Strike is the period in which one fault was active.
 type Strike struct {
 	From, Until int64 // ns; math.MaxInt64: it was not healed
 	Nodes       []string
@@ -77,9 +76,9 @@ type Promotion struct {
 	Epoch  int64
 	Safe   bool // nothing acknowledged was left behind
 	Forced bool
-	Named  bool  // the operator said who is to lead
+	Named  bool  // the operator chose the new leader
 	Moved  bool  // another node led before
-	From   int64 // ns, at or before the request: the start of the strike that made it
+	From   int64 // ns, the start of the fault that requested the promotion
 	Done   int64 // ns, when it was noted
 
 	// These fields are not set any more.

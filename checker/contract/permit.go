@@ -29,7 +29,7 @@ type Permit struct {
 	Since int64
 	// Excuse limits a permitted stall to one damaged node. The zero value: any stall.
 	Excuse Excuse
-	// Doubtful: nobody knows whether the anomaly is permitted. See Doubtful.
+	// Doubtful means that it is unspecified whether the anomaly is allowed. See Doubtful.
 	Doubtful bool
 	// Mechanism limits a permitted loss to the messages that it can reach. See Through.
 	Mechanism Mechanism
@@ -70,7 +70,7 @@ const (
 	AckNone   Ack = iota // none, a weak one, or unknown
 	AckLeader            // the leader had appended the message
 	AckAlone             // the leader had stored it as configured, perhaps alone
-	AckFull              // whatever the configuration promises
+	AckFull              // the configuration's full guarantee
 )
 
 // AckOf returns the Ack of a strong acknowledgement with this histories.Op.Acks.
@@ -93,7 +93,7 @@ type Case struct {
 	Seen  int64 // when the last op that proves it ended, ns
 	Ack   Ack   // of the message that it is about
 	Acked int64 // when that message was acknowledged, ns; 0: unknown, or never
-	// Stall: the anomaly is a stalled group. Down is a member that is away; nil: none is known.
+	// Stall means that a replication group is unavailable. Down is a member known to be down, or nil.
 	Stall bool
 	Down  *Down
 
@@ -108,8 +108,7 @@ func (p *Permit) covers(c *Case) bool {
 		(p.UpTo == 0 || c.Ack <= p.UpTo) && (!c.Stall && !p.ends || c.Seen <= p.Until) && (!c.Stall || p.Excuse.excuses(c.Down))
 }
 
-// Contract is what a configuration promises after what happened. The zero Contract excludes every
-// anomaly.
+// Contract holds a configuration's exemptions for one run. The zero Contract forbids every anomaly.
 type Contract struct {
 	permits []Permit
 	older   []Permission // the last permits, as a promise with the older type gave them
@@ -155,8 +154,8 @@ func (k Contract) ExemptsIf(class checker.Class, c Case, reaches func(*Permit) b
 	return false, Exemption{}
 }
 
-// DivergencePermitted reports whether a replica of a group may stay refused by its leader, so that
-// the group counts as recovered without it.
+// DivergencePermitted reports whether a leader may keep rejecting one of its replicas, so that the
+// replication group counts as recovered without it.
 func (k Contract) DivergencePermitted(group int) bool {
 	c := Case{Group: group, Seen: math.MaxInt64}
 	return slices.ContainsFunc(k.permits, func(p Permit) bool { return p.Class == checker.ReplicaDivergence && p.covers(&c) })

@@ -22,17 +22,17 @@ const (
 type Risk struct {
 	Accident string `json:"accident"` // such as AllLosePower
 	When     string `json:"when"`     // the accident in words
-	// Loses says what may be lost; "": nothing. Why is the promise's reason.
+	// Loses describes the data that may be lost, and is empty if there is none. Why is the reason.
 	Loses string `json:"loses"`
 	Why   string `json:"why,omitempty"`
 	// Reason is Why without the rows of the verification matrix.
 	Reason string `json:"-"`
-	// Doubtful: the system neither permits nor excludes that loss.
+	// Doubtful means that the system leaves this loss unspecified.
 	Doubtful bool `json:"doubtful,omitempty"`
 }
 
-// Risks asks the promise about some common accidents of a cluster with so many brokers. It makes up
-// their facts, so the answers are those that would judge a run without event logs.
+// Risks evaluates the guarantees for common failure scenarios in a cluster with the given number of
+// brokers. It uses synthetic facts, so the results match those of a run without event logs.
 func (p Promise) Risks(brokers int) []Risk {
 	var group []string
 	for i := range brokers / max(p.Groups, 1) {

@@ -9,10 +9,10 @@ import (
 
 // This file has ready-made rules for the usual ways to keep a message.
 
-// Rule returns what a configuration permits after what happened in a run.
+// Rule returns a configuration's exemptions, given the facts of a run.
 type Rule func(Facts) []Permit
 
-// All returns the rule that permits what any of the rules does.
+// All returns the union of the rules.
 func All(rules ...Rule) Rule {
 	return func(f Facts) (all []Permit) {
 		for _, r := range rules {
@@ -76,8 +76,7 @@ func OnFailover(upTo Ack) Rule {
 	}
 }
 
-// Anytime is the rule of a system that never excludes some classes of anomalies, such as duplicates
-// where delivery is at least once.
+// Anytime always allows the given anomaly classes, such as duplicates with at-least-once delivery.
 func Anytime(reason string, classes ...checker.Class) Rule {
 	return func(Facts) (all []Permit) {
 		for _, class := range classes {

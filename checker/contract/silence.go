@@ -18,17 +18,17 @@ const aftermath = int64(2e9)
 // handover is the longest time between a promote's effect and its note.
 const handover = int64(5e9)
 
-// Outage is what a strike did to one replication group.
+// Outage describes the impact of a fault on one replication group.
 type Outage struct {
 	Strike *histories.Strike
-	// Led: it may have struck the leader of the group.
+	// Led means that the fault may have affected the group's leader.
 	Led bool
-	// Struck counts the members hit by this strike or by concurrent ones. Members counts all. Both
-	// are 0 if no note lists the group.
+	// Struck counts the members affected by this fault or concurrent ones. Members counts all. Both
+	// are 0 if the group's members were not recorded.
 	Struck, Members int
-	// Lately is Struck plus the members hit in the ten seconds before, which may still be catching
-	// up. If the present victims had no ten quiet seconds, it looks back from their earlier
-	// strikes. It never looks back beyond a note that all were well.
+	// Lately is Struck plus the members affected in the previous ten seconds, which may still be
+	// catching up. If the currently affected nodes had no ten quiet seconds, the window extends back
+	// from their earlier faults, but never past a note that all nodes were healthy.
 	Lately int
 	// Again: a lasting fault hit one of its victims in that time, too, and left it running. The victim
 	// may have taken sound members for failed.

@@ -37,13 +37,13 @@ type Span struct {
 // Always returns the span of an anomaly that is permitted without any event.
 func Always() []Span { return []Span{{Group: AnyGroup, Until: math.MaxInt64}} }
 
-// DamageSpans returns a span for each matching damage: from the strike until the node had caught up
-// and all nodes knew the leader.
+// DamageSpans returns a span for each matching damage, from the injection until the node had caught
+// up and all nodes knew the leader.
 func (f *Facts) DamageSpans(is func(*Damage) bool) []Span {
 	return f.damages(is, func(d *Damage) Span { return Span{Until: f.quiet(d.Until)} })
 }
 
-// StrikeSpans returns the time of each fault, until everybody knew again who leads.
+// StrikeSpans returns a span for each fault, which lasts until all nodes knew the leader again.
 func (f *Facts) StrikeSpans() []Span {
 	spans := make([]Span, len(f.Strikes))
 	for i, s := range f.Strikes {
@@ -111,9 +111,9 @@ func (f *Facts) PromoteSpans(is func(*Promotion) bool) []Span {
 	return spans
 }
 
-// OvertakenSpans returns the spans of promotes that gave a lower epoch than an earlier one, because
-// they reached no node that knew it. When the nodes meet again the higher epoch wins, and what only
-// the other leader acknowledged is lost.
+// OvertakenSpans returns the spans of promotions that chose a lower epoch than an earlier one,
+// because they reached no node that knew it. When the nodes reconnect, the higher epoch wins and
+// writes acknowledged only by the other leader are lost.
 func (f *Facts) OvertakenSpans() []Span {
 	highest := make(map[int]int64) // by group
 	return f.PromoteSpans(func(p *Promotion) bool {
@@ -122,8 +122,8 @@ func (f *Facts) OvertakenSpans() []Span {
 	})
 }
 
-// PromotedSince reports whether a group had a promote at or after a time. After a promote,
-// followers drop what their leader lacks.
+// PromotedSince reports whether a group had a promotion at or after a time. After a promotion,
+// followers truncate entries that their leader lacks.
 func (f *Facts) PromotedSince(group int, at int64) bool {
 	return slices.ContainsFunc(f.Promotions, func(p Promotion) bool { return (p.Group == group || group == AnyGroup) && p.Done >= at })
 }

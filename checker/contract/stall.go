@@ -12,13 +12,13 @@ type Down struct {
 	Node   string
 	Cause  histories.Cause
 	Reason string // in the node's own words
-	Lags   bool   // it answers, and does not catch up
+	Lags   bool   // the node responds but does not catch up
 }
 
 // Excuse ties a permitted stall to a damaged node. The zero Excuse ties it to none.
 type Excuse struct {
-	Node  string          // the damaged node; it may stay away
-	Cause histories.Cause // why it may stay away; empty: for any cause
+	Node  string          // the damaged node, which may stay down
+	Cause histories.Cause // the allowed cause of its being down; empty for any
 	// Word must be in the reason that the node gives.
 	//
 	// Deprecated: use Cause.
@@ -46,10 +46,10 @@ func (e *Excuse) explains(down *Down) bool {
 	return e.Cause == down.Cause
 }
 
-// Stalls returns a span for the stall that each damage of a kind permits. Its excuse is like, with
-// the damaged node filled in. If the group needs that node to acknowledge, the group may be silent
-// until another node is promoted. The span ends when the node is back after the heal. With
-// like.Lasts it ends with the run, or for flipped bits when the node has another disk.
+// Stalls returns a span for the outage that each damage of a kind allows. The span's Excuse is a
+// copy of like with the damaged node filled in. If acknowledgements need that node, the group may
+// be unavailable until another node is promoted. The span ends when the node is back after the
+// heal. With like.Lasts it ends with the run or, for corruption, when the disk is replaced.
 func (f *Facts) Stalls(is func(*Damage) bool, like Excuse, needed func(*Damage) bool) []Span {
 	return f.damages(is, func(d *Damage) Span {
 		span := Span{Until: math.MaxInt64, Excuse: like}
@@ -61,7 +61,7 @@ func (f *Facts) Stalls(is func(*Damage) bool, like Excuse, needed func(*Damage) 
 	})
 }
 
-// LedLater reports whether a damaged node was promoted in its group after the strike.
+// LedLater reports whether a damaged node was promoted in its group after the fault.
 func (f *Facts) LedLater(d *Damage) bool {
 	return slices.ContainsFunc(f.Promotions, func(p Promotion) bool {
 		return p.Leader == d.Node && p.Done >= d.From && (p.Group == d.Group || d.Group == AnyGroup)

@@ -7,7 +7,7 @@ const (
 	ExitValid     = 0 // no anomaly
 	ExitError     = 1 // the harness failed or was used wrongly: nothing is said about the system
 	ExitUnknown   = 2 // idle run, fault without effect, checker out of time, run interrupted
-	ExitInvalid   = 3 // an anomaly that the contract excludes
+	ExitInvalid   = 3 // an anomaly that the configuration forbids
 	ExitPermitted = 4 // anomalies, all of them permitted
 )
 

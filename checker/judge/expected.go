@@ -11,8 +11,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Expected is what a run should have had, from its manifest. If the history has less, the verdict
-// may be unknown.
+// Expected describes the run that the manifest planned. If the history falls short of it, the
+// verdict may be unknown.
 type Expected struct {
 	Nodes      int           // brokers
 	Partitions int           // that the load could use; 0: not known

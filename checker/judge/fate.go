@@ -12,7 +12,7 @@ type Fate struct {
 	Known bool
 	// Held: the message is in the end state.
 	Held bool
-	// ByClient: the end state is what a client read to its end, and not the log of the leader.
+	// ByClient means that the final contents come from a client's read, not from a scan of the leader.
 	ByClient bool
 	// Leader of the partition, as noted last; empty: none was.
 	Leader string

@@ -20,7 +20,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Rules say how to judge the histories of a workload.
+// Rules specify how to check the histories of a workload.
 type Rules struct {
 	Checkers []checker.Checker
 	Evidence Evidence
@@ -29,7 +29,7 @@ type Rules struct {
 	Permits func(a *checker.Anomaly) string
 }
 
-// Evidence says what a history must have to count.
+// Evidence specifies the minimum that a conclusive history contains.
 type Evidence struct {
 	// Load are the functions of the load, whose ops are counted in the summary. nil: all but the
 	// final reads and scans.
@@ -46,19 +46,18 @@ type Evidence struct {
 	NoEnds bool
 }
 
-// Input is a recorded run, with everything that is needed to judge it.
+// Input is a recorded run, with everything that is needed to check it.
 type Input struct {
 	History histories.Reader
-	// Rules returns the workload's rules for the terms of the promise. nil: nothing judges the
-	// history, and the verdict is unknown.
+	// Rules returns the workload's rules for the given guarantees. If nil, the verdict is unknown.
 	Rules func(contract.Terms) Rules
-	// Promise is what the configuration under test promises. Its zero value permits nothing.
+	// Promise holds the guarantees of the configuration under test. Its zero value allows no anomaly.
 	Promise contract.Promise
-	// NoScans: the system cannot be asked what one replica holds, so scans are not required.
+	// NoScans means that the system cannot read individual replicas, so scans are not required.
 	NoScans bool
 	// NodeEvents are the nodes' event logs; nil: none were kept, or History has them packed.
 	NodeEvents []histories.NodeEvent
-	// Expected is what the run should have had; nil: unknown.
+	// Expected describes the planned run, or is nil if that is unknown.
 	Expected *Expected
 	// Faults are the planned faults, as on the command line. nil: those in the history.
 	Faults []string
@@ -76,14 +75,14 @@ type Input struct {
 	Progress func(done, all int)
 }
 
-// Judgement is the result of judging a run.
+// Judgement is the result of checking a run.
 type Judgement struct {
 	Exit        int
 	Interrupted bool
 	Error       string   // of the harness, in one line; empty: none
 	Unknown     []string // why nothing can be concluded; empty unless the verdict is unknown
 	Reasons     []Reason // the distinct codes of Unknown, or the code of Error
-	Incomplete  []string // what could not be judged beside another verdict
+	Incomplete  []string // inconclusive checks, if the verdict is not unknown
 	Anomalies   []AnomalySummary
 	Ops         histories.OpCounts // of the load, not of the final reads
 	Ladder      []Rung             // see Summary
@@ -91,7 +90,7 @@ type Judgement struct {
 	Faults      []FaultRecord
 	Contract    contract.Contract
 	Report      checker.Report
-	Checkers    []checker.Checker // that judged
+	Checkers    []checker.Checker // the checkers that ran
 	CheckTime   time.Duration
 
 	permits *permits
@@ -145,11 +144,11 @@ func (j *Judgement) Fill(s *Summary) {
 // is the first of these that applies:
 //
 //   - 1: the harness had an error;
-//   - 3: the contract excludes an anomaly;
-//   - 2: an anomaly is in doubt, a checker could not decide, a final read or scan is missing, or
+//   - 3: an anomaly is forbidden;
+//   - 2: an anomaly is unspecified, a checker could not decide, a final read or scan is missing, or
 //     the run was interrupted;
 //   - 4: there are anomalies, all of them permitted;
-//   - 2: the run proves nothing: it was idle, nothing was acknowledged, or a fault had no effect;
+//   - 2: the run is inconclusive: it was idle, nothing was acknowledged, or a fault had no effect;
 //   - 0: otherwise.
 func Judge(ctx context.Context, in Input) Judgement {
 	start := time.Now()

@@ -15,7 +15,7 @@ type Rung struct {
 	Acknowledged int64  `json:"acknowledged"` // as was asked for
 	Refused      int64  `json:"refused"`
 	Lost         int64  `json:"lost"` // acknowledged, and not there in the end
-	Gone         int64  `json:"gone"` // neither acknowledged nor refused, and not there in the end
+	Gone         int64  `json:"gone"` // neither acknowledged nor rejected, and missing from the final log
 	P50US        int64  `json:"p50_us"`
 	P99US        int64  `json:"p99_us"` // from the invocation to the acknowledgement
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// FaultRecord says what a strike did, from the history.
+// FaultRecord describes one fault injection and its recorded effect.
 type FaultRecord struct {
 	Name     string   `json:"name"`   // kill, partition, ...
 	Target   string   `json:"target"` // the role, "one" where none was written, with the shape as written
@@ -68,8 +68,8 @@ type AnomalySummary struct {
 	Follows checker.Class `json:"follows,omitempty"`
 	// FollowsLoss reports that a checker declares this class a possible consequence of a loss.
 	FollowsLoss bool `json:"-"`
-	// Doubtful limits Permitted: they are not excluded, but only a doubtful permit covers them. That
-	// makes the verdict unknown.
+	// Doubtful qualifies Permitted: the system leaves these anomalies unspecified, which makes the
+	// verdict unknown.
 	Doubtful bool `json:"doubtful,omitempty"`
 }
 
@@ -77,7 +77,7 @@ type AnomalySummary struct {
 type Cause struct {
 	Name string `json:"name"` // such as never-copied; not-known if the records do not say
 	Text string `json:"text"` // one sentence, which begins with what happened
-	// The rest is what the sentence names, for a picture.
+	// The remaining fields hold the sentence's details, for diagrams.
 	Class  checker.Class `json:"class"`
 	Count  int64         `json:"count"`
 	Part   int32         `json:"partition"`
@@ -113,8 +113,8 @@ type NotPromised struct {
 	Try      string `json:"try"` // the flag of `assay run` that lets it happen
 }
 
-// CompareAnomalies orders anomalies for reports: excluded ones first, then doubtful ones, and each
-// of these by checker.Class.Weight.
+// CompareAnomalies orders anomalies for reports: forbidden ones first, then unspecified ones, each
+// sorted by checker.Class.Weight.
 func CompareAnomalies(a, b AnomalySummary) int {
 	switch {
 	case a.Permitted == b.Permitted && a.Doubtful == b.Doubtful:
@@ -141,7 +141,7 @@ type Summary struct {
 	Interrupted bool                `json:"interrupted"`
 	Error       string              `json:"error,omitempty"`   // of the harness
 	Unknown     []string            `json:"unknown"`           // empty unless the verdict is unknown
-	Incomplete  []string            `json:"incomplete"`        // what could not be judged beside another verdict
+	Incomplete  []string            `json:"incomplete"`        // inconclusive checks, if the verdict is not unknown
 	Reasons     []Reason            `json:"reasons,omitempty"` // the distinct codes of Unknown, or the code of Error
 	Reproduce   string              `json:"reproduce"`
 	Inexact     string              `json:"inexact,omitempty"` // why Reproduce gives another run each time; empty: it is exact
@@ -151,7 +151,7 @@ type Summary struct {
 	Ops         histories.OpCounts  `json:"ops"`
 	Protected   *float64            `json:"protected,omitempty"` // share of acknowledged writes, 0 to 1; nil without any
 	Strength    Strength            `json:"strength,omitzero"`   // the counts behind Protected
-	Ladder      []Rung              `json:"ladder,omitempty"`    // of messages, by what their producers asked for; only where that differs
+	Ladder      []Rung              `json:"ladder,omitempty"`    // message outcomes by acks setting, if producers used several
 	Faults      []FaultRecord       `json:"faults"`
 	Covered     *Covered            `json:"covered,omitempty"` // only with --nemesis swarm
 	Rules       []checker.RuleCount `json:"rules,omitempty"`   // how often each invariant applied
@@ -182,11 +182,11 @@ type SeedSummary struct {
 	Covered   *Covered           `json:"covered,omitempty"`
 }
 
-// Covered is what a run has tried.
+// Covered describes the coverage of a run.
 type Covered struct {
 	Settings []string `json:"settings"` // that its seed drew, as NAME=VALUE
 	Faults   []string `json:"faults"`   // names of those that took place
-	// States are those of the protocol that the nodes' event logs show, each with the faults that
-	// were on then.
+	// States lists the protocol states in the node event logs, each with the faults active at the
+	// time.
 	States map[string][]string `json:"states"`
 }
