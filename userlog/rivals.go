@@ -90,10 +90,15 @@ func (s *side) chooseRivals(own, others []candidate) {
 	}
 	// Unless the samples cover the same messages, a column may share values only later.
 	aligned := shared(id) && !b.numeric(b.id[0]) && 2*len(id.values) > len(b.t.Sample) && !s.c.byPlace
-	var probable, possible []candidate
+	var probable, possible, witnesses []candidate
 	for _, c := range own {
 		switch column := c.columns[0]; {
-		case len(c.columns) > 1, 2*len(c.values) < len(id.values), b.taken(column):
+		case len(c.columns) > 1, b.taken(column):
+		case 2*len(c.values) < len(id.values):
+			// Too few values for an id, but enough to show that numbers pair different messages.
+			if len(c.values) > 2 && b.t.Sentence == nil && b.numeric(b.id[0]) && shared(c) {
+				witnesses = append(witnesses, c)
+			}
 		case column.Label == table.Line && b.of[roleOffset] != nil:
 		case c.rank == rankAny && b.all(column, s.isTime):
 		case shared(c):
@@ -103,7 +108,7 @@ func (s *side) chooseRivals(own, others []candidate) {
 		}
 	}
 	chosen := []candidate{id}
-	for _, list := range [][]candidate{probable, possible} {
+	for _, list := range [][]candidate{probable, possible, witnesses} {
 		slices.SortStableFunc(list, func(x, y candidate) int { return cmp.Or(x.rank-y.rank, len(y.values)-len(x.values)) })
 		for _, c := range list {
 			// Text has several columns for one word. Two counters, however, may diverge later.
@@ -169,6 +174,25 @@ func (c *check) findConflicts(sent, read []record, idHash uint64) {
 			}
 		}
 	}
+}
+
+// againstRowNumbers returns a column on which matched records disagree, if the guessed id only
+// numbers the rows that were read. Otherwise it returns nil.
+func (c *check) againstRowNumbers() *profile {
+	if len(c.read.profiles) == 0 || c.byPlace || c.read.spec.names[roleID] != "" {
+		return nil
+	}
+	if id := c.read.profiles[0]; !id.counter() || id.previous > id.rows {
+		return nil
+	}
+	for i, x := range c.sent.profiles {
+		for j, y := range c.read.profiles {
+			if c.conflicts[i][j] && x.Label == y.Label && 5*x.common(y) >= 4*max(x.distinct(), y.distinct()) {
+				return y
+			}
+		}
+	}
+	return nil
 }
 
 // differentSends reports whether acknowledgements are of more than one send.

@@ -160,6 +160,10 @@ func (c *check) noteUnchecked() {
 				"Remove them, or count them as reads with --read-columns event=.", f.name(), f.denials.count, f.denials.line)
 		}
 	}
+	if witness := c.againstRowNumbers(); witness != nil {
+		unknown("%q may only number the rows: records with the same number differ in %q. Name the id with --columns id=NAME.",
+			c.read.profiles[0].Name, witness.Name)
+	}
 	if c.overwritten > 0 {
 		unknown("Offsets that were acknowledged for several sends (%d) may hide a loss. Log an id on both sides.", c.overwritten)
 	}
