@@ -33,7 +33,7 @@ type onlyReads struct{}
 func (onlyReads) Name() string { return "only-reads" }
 
 func (onlyReads) Check(context.Context, histories.Reader) checker.Result {
-	return checker.Result{Reason: "no read was answered"} // the zero Verdict is Unknown
+	return checker.Result{Reason: "no read succeeded"} // the zero Verdict is Unknown
 }
 
 // A checker that has nothing to judge says Unknown, and why. It never says Valid.
@@ -41,5 +41,5 @@ func ExampleChecker() {
 	rep := checker.Run(context.Background(), histories.History{}, onlyReads{})
 	fmt.Println(rep.Verdict, rep.Reasons())
 	// Output:
-	// unknown [only-reads: no read was answered]
+	// unknown [only-reads: no read succeeded]
 }

@@ -41,7 +41,7 @@ func TestDamagedLongFile(t *testing.T) {
 		{slices.Concat(file[:len(file)-9], make([]byte, 2*batchBytes)), "bytes of an unfinished write"},
 		{slices.Concat(file[:late], []byte("\n \r\n"), file[late:]), "2 empty lines"},
 		{slices.Concat(file[:late+9], file[late:]), fmt.Sprintf("line %d:", bytes.Count(file[:late], []byte("\n"))+1)},
-		{packed.Bytes()[:late], "the gzip file is cut short"},
+		{packed.Bytes()[:late], "the gzip file is truncated"},
 	} {
 		path := filepath.Join(t.TempDir(), HistoryFile)
 		require.NoError(t, os.WriteFile(path, c.file, 0o644))
@@ -64,7 +64,7 @@ func TestLongFileOfNodeEvents(t *testing.T) {
 		want, file = append(want, e), append(AppendNodeEvent(file, &e), '\n')
 	}
 	require.NoError(t, ReadEachNodeEvent(bytes.NewReader(file[:len(file)-1]), func(e *NodeEvent) { got = append(got, *e) }))
-	require.True(t, slices.Equal(want[:len(want)-1], got), "all but the one that is cut short")
+	require.True(t, slices.Equal(want[:len(want)-1], got), "all but the one that is truncated")
 	err := ReadEachNodeEvent(bytes.NewReader(append(file, "nonsense\n"...)), func(*NodeEvent) {})
 	require.ErrorContains(t, err, fmt.Sprintf("line %d:", len(want)+1))
 }

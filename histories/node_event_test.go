@@ -33,7 +33,7 @@ func TestNodeEventsComeBack(t *testing.T) {
 	require.Equal(t, all, got)
 
 	got, err = DecodeNodeEvents(file[:len(file)-3])
-	require.NoError(t, err, "a killed process leaves a line that is cut short")
+	require.NoError(t, err, "a killed process leaves a line that is truncated")
 	require.Equal(t, all[:len(all)-1], got)
 }
 
@@ -67,7 +67,7 @@ func TestNodeEventsOfARun(t *testing.T) {
 		require.Equal(t, all, got, name)
 	}
 	_, err := read(EventsFile+".gz", packed.Bytes()[:packed.Len()/2])
-	require.ErrorContains(t, err, "the gzip file is cut short")
+	require.ErrorContains(t, err, "the gzip file is truncated")
 	_, err = read(EventsFile, append(plain, "{}\n"...))
 	require.ErrorContains(t, err, "line 3001")
 }

@@ -38,10 +38,10 @@ func TestReadRefuses(t *testing.T) {
 		"negative time":                 {line(0, -1, "invoke", 1, "send"), 1, "negative time"},
 		"completion without invocation": {first + line(1, 5, "ok", 2, "send"), 2, "did not invoke"},
 		"second completion":             {first + line(1, 5, "ok", 1, "send") + line(2, 5, "ok", 1, "send"), 3, "did not invoke"},
-		"second invocation":             {first + line(1, 5, "invoke", 1, "poll"), 2, "invokes poll while its send is open"},
+		"second invocation":             {first + line(1, 5, "invoke", 1, "poll"), 2, "invokes poll while its send is pending"},
 		"use after info":                {first + line(1, 5, "info", 1, "send") + line(2, 5, "invoke", 1, "poll"), 3, "used after its info"},
 		"completion after info":         {first + line(1, 5, "info", 1, "send") + line(2, 5, "ok", 1, "send"), 3, "used after its info"},
-		"completion of another f":       {first + line(1, 5, "ok", 1, "poll"), 2, "completes a poll while its send is open"},
+		"completion of another f":       {first + line(1, 5, "ok", 1, "poll"), 2, "completes a poll while its send is pending"},
 		"completion of another part":    {first + `{"i":1,"t":5,"type":"ok","p":1,"f":"send","part":3}` + "\n", 2, "completes partition 3"},
 		"completion of another value":   {send(0, "invoke", `"value":7`) + send(1, "fail", `"value":8`), 2, "completes a send of 8, but invoked one of 7"},
 		"completion of a shorter batch": {send(0, "invoke", `"msgs":[[-1,7],[-1,8]]`) + send(1, "ok", `"msgs":[[0,7]]`), 2, "a batch of 1, but invoked one of 2"},
@@ -95,7 +95,7 @@ func TestTornTail(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, h, 1)
 		require.Equal(t, Warnings{TornLine: 2, TornBytes: len(tail)}, w)
-		require.Contains(t, w.String(), "line 2 is cut short")
+		require.Contains(t, w.String(), "line 2 is truncated")
 		f, err := OpenFile(path)
 		require.NoError(t, err)
 		require.Equal(t, w, f.Warnings())

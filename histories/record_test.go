@@ -89,11 +89,11 @@ func TestRecorderRefusesUnreadableEvents(t *testing.T) {
 	client := New(Invoke, 1, Send)
 	client.Event = &Event{}
 	for says, op := range map[string]Op{
-		`unknown harm "acid"`:    NewInject("spill", Event{Strike: 1, Harm: "acid"}, "n1"),
-		"unknown harm \"\\xff\"": NewInject("spill", Event{Strike: 1, Harm: "\xff"}, "n1"),
-		"strike -1 out of range": NewHeal("spill", -1, "n1"),
-		"held by no node":        NewInject("spill", Event{Held: []Held{{End: 1}}}, "n1"),
-		"n1 held more of partition 2 than there was: flushed 4, committed 0, end 3": NewInject("spill", Event{Held: []Held{{Node: "n1", Part: 2, Flushed: 4, End: 3}}}, "n1"),
+		`unknown harm "acid"`:         NewInject("spill", Event{Strike: 1, Harm: "acid"}, "n1"),
+		"unknown harm \"\\xff\"":      NewInject("spill", Event{Strike: 1, Harm: "\xff"}, "n1"),
+		"strike -1 out of range":      NewHeal("spill", -1, "n1"),
+		"a replica state has no node": NewInject("spill", Event{Held: []Held{{End: 1}}}, "n1"),
+		"n1 has a position past the log end of partition 2: flushed 4, committed 0, end 3": NewInject("spill", Event{Held: []Held{{Node: "n1", Part: 2, Flushed: 4, End: 3}}}, "n1"),
 		"negative position":      NewInject("spill", Event{Held: []Held{{Node: "n1", Committed: -1}}}, "n1"),
 		"strike 2147483648":      NewHeal("spill", 1<<31, "n1"),
 		"process 1 has an event": client,

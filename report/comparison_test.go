@@ -99,8 +99,8 @@ func comparisonText(t *testing.T, c *Comparison, term Terminal) string {
 func TestComparisonText(t *testing.T) {
 	c := &Comparison{Nemesis: "kill,power", LeftOut: []string{"promote"}, Reproduce: "assay compare --seed 1", Columns: []Column{lossy("a"), whole("b")}}
 	require.Equal(t, `a lost 3 of 1,234 acknowledged messages; b lost none of 1,200
-longest time without an ok send: a 4.00 s; b 1.00 s
-the same load and faults for each: kill, power; left out, because not every
+longest time without a successful send: a 4.00 s; b 1.00 s
+all configurations ran the same workload and faults: kill, power; left out, because not every
 configuration can have them: promote
 
                         a                   b
@@ -110,13 +110,13 @@ Messages
   acknowledged          1,234               1,200
   lost                  3 *                 0
   stored twice          0                   0
-  acknowledged weakly   0                   0
+  weakly acknowledged   0                   0
 Operations
   ok                    90                  100
   refused               10                  0
   in doubt              0                   0
   never sent            0                   0
-Longest time without an ok
+Longest gap between successes
   send                  4.00 s *            1.00 s
     partition 0         5.00 s *            1.00 s
 Latency, p50 / p99
@@ -126,15 +126,15 @@ Latency, p50 / p99
 Why
   a: permitted, lost-write x 3: nobody else had it
     assay show runs/r1 --anomaly 1
-  b: valid, no anomaly
+  b: valid, no anomalies
 
-run it again, and it does the same:
+reproduce (deterministic):
 assay compare --seed 1
 `, comparisonText(t, c, Terminal{}))
 	c.Columns[1].Weak, c.Columns[1].WeakLost = 9, 8
 	weakly := comparisonText(t, c, Terminal{})
-	require.Contains(t, weakly, "; b lost none of 1,200, and 8 of 9 that\nwere acknowledged weakly\n")
-	require.Regexp(t, `    lost of these +0 +8\n`, weakly)
+	require.Contains(t, weakly, "; b lost none of 1,200, and 8 of 9 that\nwere weakly acknowledged\n")
+	require.Regexp(t, `    of which lost +0 +8\n`, weakly)
 	coloured := comparisonText(t, c, Terminal{Color: true, Width: 100})
 	require.Contains(t, coloured, "\x1b[1;31m3 *\x1b[0m", "what is lost is red")
 }

@@ -51,9 +51,9 @@ func TestLossWithUnknownBlame(t *testing.T) {
 		Anomalies: []judge.AnomalySummary{{Class: checker.LostWrite, Count: 150, Permitted: true, Doubtful: true}},
 		Causes:    []judge.Cause{{Name: "cut-off", Text: "Gone.", Remedy: "acks=all", LogNode: "n2", LogLine: "<i>\x1b[2J"}},
 	}, nil)
-	require.Regexp(t, `UNKNOWN \(exit 2\): 150 messages were lost; only the blame is unknown$`, plain)
+	require.Regexp(t, `UNKNOWN \(exit 2\): 150 messages were lost; unclear if that is allowed$`, plain)
 	for _, output := range []string{plain, page} {
-		require.Contains(t, output, "a loss of 2,871 of these 2,904 messages would have been a violation")
+		require.Contains(t, output, "the guarantee covered 2,871 of these 2,904 messages")
 		require.Contains(t, output, "acks=all")
 	}
 	require.Contains(t, plain, "n2 logged: <i>")

@@ -61,7 +61,7 @@ func TestMarks(t *testing.T) {
 	require.Equal(t, 2, marks[0].Number)
 	require.Equal(t, 1, marks[1].Number)
 	require.Equal(t, 2, marks[1].Count)
-	require.Equal(t, "lost-write at 31.00 s: gone (and 1 more near it)", marks[1].Title)
+	require.Equal(t, "lost-write at 31.00 s: gone (and 1 more nearby)", marks[1].Title)
 	require.True(t, marks[1].Invalid)
 	require.False(t, marks[2].Invalid)
 	require.Less(t, marks[2].At, 100.0)
@@ -88,7 +88,7 @@ func TestOneLinePerFunction(t *testing.T) {
 	st := Measure(small())
 	require.Equal(t, 2*time.Millisecond, st.Functions[0].Seconds[0].P99, "the send")
 	require.Equal(t, 10*time.Millisecond, st.Functions[1].Seconds[0].P99, "the poll")
-	require.Nil(t, st.Functions[2].Seconds, "final reads are not of the load")
+	require.Nil(t, st.Functions[2].Seconds, "final reads are not of the workload")
 	require.Len(t, st.Functions[1].Seconds, len(st.Seconds))
 	var b bytes.Buffer
 	require.NoError(t, HTML(&b, permitted(), small(), Figures{}))
@@ -116,6 +116,6 @@ func TestDroppedLoad(t *testing.T) {
 	require.NotContains(t, told(1), "never sent")
 	require.NotContains(t, told(80), "note:")
 	require.Contains(t, told(400), "note: 400 of 1,200 operations (33 %) were never sent")
-	require.Contains(t, told(400), "no anomaly, but 33 % of the load was never sent\n")
+	require.Contains(t, told(400), "no anomalies, but 33 % of the workload was never sent\n")
 	require.Equal(t, "800 ok, 0 weak, 0 info, 0 fail, 400 never sent under 1 fault", Tally(&d.Summary))
 }

@@ -20,7 +20,7 @@ func TestLivesInQueuesAndRegisters(t *testing.T) {
 	h.Inject("power", "n1")
 	h.Get(1, 5).Got(histories.Unset)
 	for value, want := range map[int64][]string{
-		1: {"message 1 of the queue", "p1 enqueue 1: ok", "p1 dequeue: ok, 1", "1 read under load saw it"},
+		1: {"message 1 of the queue", "p1 enqueue 1: ok", "p1 dequeue: ok, 1", "1 read returned it during the workload"},
 		2: {"fault power n1", "acknowledged; no dequeue returned it."},
 		4: {"value 4 of register 5", "p1 cas register 5 from 3 to 4: ok", "0 reads returned it", "found nothing"},
 	} {

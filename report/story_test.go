@@ -18,7 +18,7 @@ import (
 // neverCopied is the cause of small's loss.
 func neverCopied() judge.Cause {
 	return judge.Cause{
-		Name: "never-copied", Text: "1 message is gone: n1 acknowledged it alone.", Class: checker.LostWrite, Count: 1,
+		Name: "never-copied", Text: "1 message was lost: n1 acknowledged it alone.", Class: checker.LostWrite, Count: 1,
 		Values: []int64{4}, Nodes: []string{"n2", "n1"}, Faults: []int{0}, FromMS: 100, ToMS: 2000,
 	}
 }
@@ -78,7 +78,7 @@ func TestWhoHadWhat(t *testing.T) {
 		"cut off": {
 			histories.HarmNone,
 			[]string{"2600 n1 cut 0 0"},
-			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | leads wipe unflushed | absent", "2600 n1 cuts its log | leads gone | absent", "4030 in the end | leads gone | absent"},
+			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | leads wipe unflushed | absent", "2600 n1 truncates its log | leads gone | absent", "4030 in the end | leads gone | absent"},
 		},
 		"a node that stays down tells nothing": {
 			histories.HarmUnsynced, nil,
@@ -113,7 +113,7 @@ func TestAValidPageSaysWhatIsNotPromised(t *testing.T) {
 	d := &Document{Summary: judge.Summary{Verdict: "valid", NotPromised: []judge.NotPromised{{When: "power loss", Try: "x"}}}}
 	var b strings.Builder
 	require.NoError(t, HTML(&b, d, small(), Figures{}))
-	require.Regexp(t, `<header.*not promised here: power loss.*</header>`, b.String())
+	require.Regexp(t, `<header.*can lose data on: power loss.*</header>`, b.String())
 }
 
 func TestThePageOpensWithTheCause(t *testing.T) {
@@ -124,7 +124,7 @@ func TestThePageOpensWithTheCause(t *testing.T) {
 		require.NoError(t, HTML(&b, d, small(), Figures{}))
 		return b.String()
 	}
-	require.Regexp(t, `<h1>1 message is gone: [^<]*</h1>.*id="cause".*>send 4<.*href="#fault1".*id="charts"`, page(neverCopied()))
+	require.Regexp(t, `<h1>1 message was lost: [^<]*</h1>.*id="cause".*>send 4<.*href="#fault1".*id="charts"`, page(neverCopied()))
 	require.NotContains(t, page(), `id="cause"`)
 
 	unnamed := neverCopied()

@@ -104,7 +104,7 @@ func withCause() *Document {
 	}
 	s.Causes = []judge.Cause{{
 		Name: "never-copied", Class: checker.LostWrite, Faults: []int{0},
-		Text: "1 message is gone: n1 acknowledged it alone (replication=async) at 0.1 s, its disk was wiped at 1.0 s, and n2 never had it.",
+		Text: "1 message was lost: n1 acknowledged it alone (replication=async) at 0.1 s, its disk was wiped at 1.0 s, and n2 never had it.",
 	}}
 	return d
 }
@@ -202,7 +202,7 @@ func TestTextPointsUpwards(t *testing.T) {
 		d.Findings = append(d.Findings, Finding{Permitted: !excluded, Anomaly: checker.Anomaly{Class: after.Class, Explanation: "told in full"}})
 		text := summaryOf(t, d, small(), Terminal{})
 		require.Equal(t, excluded, strings.Contains(text, "told in full"))
-		require.Equal(t, !excluded, strings.Contains(text, "; follows from above"))
+		require.Equal(t, !excluded, strings.Contains(text, "; a consequence of the above"))
 	}
 }
 
@@ -307,9 +307,9 @@ func TestLifeTellsOfOtherTries(t *testing.T) {
 	b.Send(1, 1, 20).Of(7, 3).OK(5)
 	b.Send(1, 1, 21).Of(7, 4).OK(6)
 	for value, want := range map[int64]string{
-		10: "refused; the same message was also sent as 20 to partition 1 (ok); no final read tells of it.",
-		20: "acknowledged; the same message was also sent as 10 to partition 0 (fail); no final read tells of it.",
-		21: "acknowledged; no final read tells of it.",
+		10: "refused; the same message was also sent as 20 to partition 1 (ok); no final read covers it.",
+		20: "acknowledged; the same message was also sent as 10 to partition 0 (fail); no final read covers it.",
+		21: "acknowledged; no final read covers it.",
 	} {
 		life, text := lifeOf(t, b.History(), value, Terminal{})
 		require.Equal(t, want, life.Judgement)
@@ -330,7 +330,7 @@ func TestGapsByPartition(t *testing.T) {
 		}
 		return summaryOf(t, &Document{}, b.History(), Terminal{})
 	}
-	require.Contains(t, text(true), "longest time without an ok send by partition: 0: 100 ms, 1: 2.20 s\n")
+	require.Contains(t, text(true), "longest time without a successful send by partition: 0: 100 ms, 1: 2.20 s\n")
 	require.NotContains(t, text(false), "by partition")
 }
 
@@ -363,7 +363,7 @@ func TestLifeKnowsOneEndState(t *testing.T) {
 	b := histtest.New()
 	short(b)
 	life, _ := lifeOf(t, b.History(), 11, Terminal{})
-	require.Equal(t, "acknowledged; no final read came to its end.", life.Judgement)
+	require.Equal(t, "acknowledged; no final read completed.", life.Judgement)
 
 	b = histtest.New()
 	short(b)
@@ -417,7 +417,7 @@ func TestLifeOfAnyWorkload(t *testing.T) {
 	add("read", histories.OK, 2, seven)
 	l, _ := lifeOf(t, b.History(), 7, Terminal{})
 	require.Len(t, l.Lines, 5)
-	require.Equal(t, "acknowledged; the final read has it; 1 read under load saw it.", l.Judgement)
+	require.Equal(t, "acknowledged; the final read has it; 1 read returned it during the workload.", l.Judgement)
 	require.Equal(t, "p0 cas partition 0, from 3, value 7: ok", describe(&b.History()[1], subject{7, histories.Unset}))
 }
 
@@ -487,7 +487,7 @@ func TestLifeReadsInChunks(t *testing.T) {
 	life, text := lifeOf(t, b.History(), 9, Terminal{})
 	require.Contains(t, life.Judgement, "lost: acknowledged")
 	require.True(t, life.Lines[2].Missed)
-	require.Contains(t, unwrapped(text), " - without it, message 107 is at its offset ")
+	require.Contains(t, unwrapped(text), " - message missing, message 107 is at its offset ")
 }
 
 // TestEventsAreToldInWords: what a history says in fields is for judges; people read the same words

@@ -31,15 +31,15 @@ func TestTopicsAreNamed(t *testing.T) {
 		lines = append(lines, describe(&h[i], subject{histories.Unset, histories.Unset}))
 	}
 	require.Equal(t, strings.TrimSpace(`
-p1 send 10 to partition 0 of topic log, producer 2, number 7: ok at offset 3
+p1 send 10 to partition 0 of topic log, producer 2, sequence 7: ok at offset 3
 p1 delete topic log-2, partitions from 1: ok
 p1 create topic log-2, partitions from 3: ok
 p1 list partition 3, the end: ok at offset 5
-p1 list partition 3, the time 1234: ok
+p1 list partition 3, timestamp 1234: ok
 p1 poll partition 0 of topic log from offset 4: ok
 `), strings.Join(lines, "\n"))
 	st := Measure(h)
-	require.Equal(t, "partitions: topic log has 0; log-2 has 1 to 2, and made again 3 to 4", st.Topics)
+	require.Equal(t, "partitions: topic log has 0; log-2 has 1 to 2, recreated with 3 to 4", st.Topics)
 	require.Empty(t, Measure(histtest.Load(100, 2, 1)).Topics)
 	for _, f := range st.Functions {
 		require.Equal(t, f.F == histories.Poll || f.F == histories.Send, f.Gap.Length() > 0, f.F)

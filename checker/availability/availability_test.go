@@ -221,7 +221,7 @@ func TestProbes(t *testing.T) {
 		{"refused to the end", func(b *histtest.Builder) {
 			b.Send(9, 0, 76).Fail()
 			b.Send(9, 0, 77).Fail()
-		}, checker.Stall, "partition 0 acknowledged nothing, though 2 messages"},
+		}, checker.Stall, "partition 0 acknowledged no writes, although 2 messages"},
 		{"weakly acknowledged only", func(b *histtest.Builder) { b.Send(9, 0, 77).Weak(300) }, checker.Stall, "nothing as promised (1 weakly)"},
 		{"never read", func(b *histtest.Builder) {
 			b.Send(9, 0, 77).OK(300)
@@ -268,7 +268,7 @@ func TestFiguresAndExplanation(t *testing.T) {
 	sends(b, 20*s, 30*s, histories.Fail)
 	res := availability.New(availability.Config{Budget: 5 * s}).Check(t.Context(), b.History())
 	require.Len(t, res.Anomalies, 1)
-	require.Equal(t, "partition 0 acknowledged nothing from 9.901s to 29.9s, though 69 sends were tried, and faults excuse only 13.0s of that", res.Anomalies[0].Explanation)
+	require.Equal(t, "partition 0 acknowledged no writes from 9.901s to 29.9s, although 69 sends were attempted, and faults explain only 13.0s of the outage", res.Anomalies[0].Explanation)
 	require.InDelta(t, 20_000-1, res.Figures["longest_gap_ms"], 2)
 	require.InDelta(t, 11_900, res.Figures["longest_quiet_gap_ms"], 2)
 }
@@ -277,14 +277,14 @@ func TestNothingToJudge(t *testing.T) {
 	b := histtest.New()
 	res := availability.New(availability.Config{Budget: s}).Check(t.Context(), b.History())
 	require.Equal(t, checker.Unknown, res.Verdict)
-	require.Equal(t, "no send was tried", res.Reason)
+	require.Equal(t, "no send was attempted", res.Reason)
 
 	b = histtest.New()
 	b.Inject("kill", "n1")
 	b.Send(1, 0, 10).Fail()
 	res = availability.New(availability.Config{Budget: s}).Check(t.Context(), b.History())
 	require.Equal(t, checker.Unknown, res.Verdict)
-	require.Contains(t, res.Reason, "while no fault was on")
+	require.Contains(t, res.Reason, "while no fault was active")
 }
 
 // For half a minute a partition gets only sends that nobody answers.

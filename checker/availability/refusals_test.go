@@ -116,7 +116,7 @@ func TestScansThatArePutOff(t *testing.T) {
 		got := availability.New(availability.Config{Budget: 5 * s}).Check(t.Context(), h).Anomalies
 		require.Len(t, got, c.want, c.name)
 		if c.want > 0 && c.unwell == "" {
-			require.Contains(t, got[0].Explanation, "n2 was well after the faults, but put off every scan")
+			require.Contains(t, got[0].Explanation, "n2 was healthy after the faults, but did not serve any scan")
 		}
 	}
 }

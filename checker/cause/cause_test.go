@@ -82,7 +82,7 @@ func (s *scene) judged(t *testing.T, values ...int64) (*recorded.Run, *judge.Jud
 }
 
 func TestSentences(t *testing.T) {
-	const gone = "1 message is gone: n1 acknowledged it"
+	const gone = "1 message was lost: n1 acknowledged it"
 	for name, c := range map[string]struct {
 		play       func(s *scene)
 		name, text string
@@ -98,7 +98,7 @@ func TestSentences(t *testing.T) {
 			s.acks()
 			s.strikes(2*time.Second, "power", histories.HarmUnsynced, "n1")
 			s.leads(3, "n1")
-		}, cause.NeverFlushed, gone + " at 1.0 s, lost power at 2.0 s before it was flushed (flush=async), and led again without it at 3.0 s, although n2 still had it."},
+		}, cause.NeverFlushed, gone + " at 1.0 s, lost power at 2.0 s before it was flushed (flush=async), and became leader again without it at 3.0 s, although n2 still had it."},
 		"a custom fault is described by what it does": {func(s *scene) {
 			s.stores(1, "n1")
 			s.acks()
@@ -112,7 +112,7 @@ func TestSentences(t *testing.T) {
 		"a violation without fields is quoted": {func(s *scene) {
 			s.acks()
 			s.found = []checker.Anomaly{{Class: checker.Invariant, Explanation: "my rule: at 3.0s n2 failed"}}
-		}, cause.AnsweredBeforeStored, "the first broken rule: my rule: at 3.0s n2 failed."},
+		}, cause.AnsweredBeforeStored, "the first invariant violation: my rule: at 3.0s n2 failed."},
 		"a power loss does not explain what was flushed": {func(s *scene) {
 			s.stores(1, "n1")
 			s.acks()
@@ -140,7 +140,7 @@ func TestSentences(t *testing.T) {
 			s.strikes(3*time.Second, "wipe", histories.HarmDisk, "n1")
 			s.leads(4, "n2")
 		}, cause.AllCopiesDestroyed, "n2's disk was wiped at 2.0 s, n1's disk was wiped at 3.0 s, and n2 was made leader at 4.0 s without it."},
-		"nothing was written": {func(s *scene) { s.acks() }, cause.AnsweredBeforeStored, gone + " at 1.0 s, when its log had nothing at that place."},
+		"nothing was written": {func(s *scene) { s.acks() }, cause.AnsweredBeforeStored, gone + " at 1.0 s, when its log had no entry at that position."},
 		"an older message has the offset": {func(s *scene) {
 			s.stores(0.5, "n1")
 			s.acks()
@@ -153,22 +153,22 @@ func TestSentences(t *testing.T) {
 		"the event logs show no loss": {func(s *scene) {
 			s.stores(1, "n1", "n2")
 			s.acks()
-		}, cause.NotKnown, gone + " at 1.0 s, no fault was on; the rest is not known."},
+		}, cause.NotKnown, gone + " at 1.0 s, no fault was active; the cause could not be determined."},
 		"no event logs": {func(s *scene) {
 			s.Poll(1, 0, 0).OK(1, histtest.Msgs(0, 7)...)
 			s.strikes(2*time.Second, "power", histories.HarmUnsynced, "n1", histories.Held{Node: "n1", End: 1}, histories.Held{Node: "n2", End: 1})
 			s.Replica("n1", 0)
 			s.Replica("n2", 0, 7)
 			s.events = nil
-		}, cause.NotKnown, gone + " at 1.0 s, readers saw it, n1 lost power at 2.0 s, and in the end it is still in the log of n2; " +
-			"just before 2.0 s n1 had not flushed it; the rest is not known without event logs of the nodes."},
+		}, cause.NotKnown, gone + " at 1.0 s, consumers read it, n1 lost power at 2.0 s, and in the end it is still in the log of n2; " +
+			"just before 2.0 s n1 had not flushed it; the cause cannot be determined without node event logs."},
 		"the earliest broken rule is named": {func(s *scene) {
 			s.acks()
 			s.found = []checker.Anomaly{
 				{Class: checker.Invariant, At: 3e9, Statement: "a leader has every committed entry", Detail: "n2 began to lead"},
 				{Class: checker.Invariant, At: 1.02e9, Statement: "what is committed has its copies", Detail: "n1 committed position 100"},
 			}
-		}, cause.AnsweredBeforeStored, "at 1.0 s n1 committed position 100 (against the rule that what is committed has its copies)."},
+		}, cause.AnsweredBeforeStored, "at 1.0 s n1 committed position 100 (violating the invariant that what is committed has its copies)."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScene()
@@ -199,7 +199,7 @@ func TestAnyAnomalyHasASentence(t *testing.T) {
 	run, j := s.judged(t, 7)
 	causes := cause.Of(run, j, nil)
 	require.Len(t, causes, 1)
-	require.Equal(t, "A user's checker found 100% of something; the rest is not known.", causes[0].Text)
+	require.Equal(t, "A user's checker found 100% of something; the cause could not be determined.", causes[0].Text)
 }
 
 func TestACrashCostsOnlyTheCause(t *testing.T) {

@@ -23,5 +23,5 @@ func ExamplePromise() {
 	}
 	// Output:
 	// harm none: excluded
-	// harm disk: permitted, there is one copy, and its disk lost it
+	// harm disk: permitted, the only replica lost data on its disk
 }

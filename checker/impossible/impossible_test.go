@@ -55,7 +55,7 @@ func TestRefusedRetry(t *testing.T) {
 		later                      int64 // batches of the producer that are stored meanwhile
 		absent                     bool
 	}{
-		{name: "the log has it", refuser: "n1", later: 4, text: "n1 refused message 11"},
+		{name: "the log has it", refuser: "n1", later: 4, text: "n1 rejected message 11"},
 		{name: "it is not among the last five", refuser: "n1", later: 5},
 		{name: "the log does not have it", refuser: "n1", absent: true},
 		{name: "a replaced leader lacks the batch before", refuser: "n2"},
@@ -90,7 +90,7 @@ func TestFalseGap(t *testing.T) {
 		harm                histories.Harm
 		lost                bool
 	}{
-		{name: "the next one", refuser: "n1", producer: 1, seq: 2, text: "n1 refused message 11"},
+		{name: "the next one", refuser: "n1", producer: 1, seq: 2, text: "n1 rejected message 11"},
 		{name: "after a restart", refuser: "n1", producer: 1, seq: 2, harm: histories.HarmNone, text: "only gaps that there are"},
 		{name: "after a power loss", refuser: "n1", producer: 1, seq: 2, harm: histories.HarmUnsynced},
 		{name: "one is between", refuser: "n1", producer: 1, seq: 3},
@@ -153,7 +153,7 @@ func TestPastEnd(t *testing.T) {
 		from                    int64
 	}{
 		{name: "it is past the end", node: "n1", from: 2},
-		{name: "it is the end", node: "n1", from: 1, text: "n1 refused offset 1"},
+		{name: "it is the end", node: "n1", from: 1, text: "n1 rejected offset 1"},
 		{name: "the leader may have been replaced", node: "n1", from: 1, fault: "partition"},
 		{name: "a follower cannot know", node: "n2", from: 2, fault: "partition", text: "n2, which did not lead"},
 	} {
@@ -170,7 +170,7 @@ func TestPastEnd(t *testing.T) {
 }
 
 func TestOnlyALeaderStatesTheEnd(t *testing.T) {
-	for node, text := range map[string]string{"n1": "", "n2": "n2, which did not lead, stated 1"} {
+	for node, text := range map[string]string{"n1": "", "n2": "n2, which was not the leader, stated 1"} {
 		b := histtest.New()
 		b.Send(1, 0, 10).On("n1").OK(0)
 		b.List(2, 0, histories.Latest).On(node).OK(1)
@@ -227,13 +227,13 @@ func TestSoundDiskIsBlamed(t *testing.T) {
 		unlogged   bool
 		sends      bool
 	}{
-		{name: "it stays so", again: 500 * ms, text: "a sound disk is not blamed"},
+		{name: "it stays so", again: 500 * ms, text: "a node with an intact disk reports no storage errors"},
 		{name: "at one moment", again: ms},
 		{name: "at two moments far apart", again: time.Minute},
 		{name: "a bit was flipped", again: 500 * ms, harm: histories.HarmBits},
-		{name: "sends are refused", again: 500 * ms, sends: true, text: "a sound disk is not blamed"},
+		{name: "sends are refused", again: 500 * ms, sends: true, text: "a node with an intact disk reports no storage errors"},
 		{name: "it has stopped, because others lost what is committed", again: 500 * ms, sends: true, harm: histories.HarmDisk},
-		{name: "that does not keep it from reading", again: 500 * ms, harm: histories.HarmDisk, text: "a sound disk is not blamed"},
+		{name: "that does not keep it from reading", again: 500 * ms, harm: histories.HarmDisk, text: "a node with an intact disk reports no storage errors"},
 		{name: "a real disk may fail by itself", again: 500 * ms, unlogged: true},
 	} {
 		b := histtest.New()
@@ -256,7 +256,7 @@ func TestSoundDiskIsBlamed(t *testing.T) {
 
 // Failed reads explain storage errors only while they last, and shortly after.
 func TestBlamesAfterFailedReads(t *testing.T) {
-	for at, text := range map[time.Duration]string{2 * time.Second: "", time.Minute: "a sound disk is not blamed"} {
+	for at, text := range map[time.Duration]string{2 * time.Second: "", time.Minute: "a node with an intact disk reports no storage errors"} {
 		b := histtest.New()
 		b.Did(histories.NewInject("unreadable", histories.Event{Strike: 1, Harm: histories.HarmWrites}, "n1"))
 		b.At(time.Second).Did(histories.NewHeal("unreadable", 1, "n1"))

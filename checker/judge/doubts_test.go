@@ -22,7 +22,7 @@ func TestDoubtfulPermits(t *testing.T) {
 
 	j := under(contract.Doubtful(twice), duplicate)
 	require.Equal(t, judge.ExitUnknown, j.Exit)
-	require.Equal(t, []string{"1 duplicate may or may not be permitted: the documentation is silent [all groups, 0.0s to the end]"}, j.Unknown)
+	require.Equal(t, []string{"1 duplicate may or may not be allowed: the documentation is silent [all groups, 0.0s to the end]"}, j.Unknown)
 	require.Equal(t, []judge.Reason{judge.ReasonUnspecified}, j.Reasons)
 	require.True(t, j.Anomalies[0].Doubtful)
 	permitted, _ := j.Permits(&duplicate.Anomalies[0])

@@ -158,7 +158,7 @@ func TestNoRules(t *testing.T) {
 	for _, none := range []func(contract.Terms) judge.Rules{nil, func(contract.Terms) judge.Rules { return judge.Rules{} }} {
 		got := judge.Judge(t.Context(), judge.Input{History: good().h, Rules: none})
 		require.Equal(t, judge.ExitUnknown, got.Exit)
-		require.Contains(t, got.Unknown, "no checker judged the history")
+		require.Contains(t, got.Unknown, "no checker ran on the history")
 		require.Contains(t, got.Reasons, judge.ReasonUndecided)
 	}
 }

@@ -120,16 +120,16 @@ func TestEvidenceIsComparedWithTheManifest(t *testing.T) {
 		forge  func(h histories.History) histories.History
 		always bool // also where there is no manifest
 	}{
-		"no note says whether the cluster was well again after the faults": {forge: func(h histories.History) histories.History {
+		"the history does not record whether the cluster recovered after the faults": {forge: func(h histories.History) histories.History {
 			return without(h, noted(histories.NoteRecovery))
 		}},
-		"no note says who leads partition 0, 1 in the end": {forge: func(h histories.History) histories.History {
+		"the history does not record the final leader of partition 0, 1": {forge: func(h histories.History) histories.History {
 			return without(h, noted(histories.NoteLeader))
 		}},
-		"no note says which nodes are group 0, so nobody knows whether each was scanned": {always: true, forge: func(h histories.History) histories.History {
+		"the members of replication group 0 were not recorded, so scans may be missing": {always: true, forge: func(h histories.History) histories.History {
 			return without(h, noted(histories.NoteGroup))
 		}},
-		"only 1 of 2 nodes are noted as members of a group": {forge: func(h histories.History) histories.History {
+		"only 1 of 2 nodes are recorded as members of a replication group": {forge: func(h histories.History) histories.History {
 			h[0].Node = "n1"
 			return without(h, func(op *histories.Op) bool { return op.F == histories.Scan && op.Node == "n2" })
 		}},
@@ -139,7 +139,7 @@ func TestEvidenceIsComparedWithTheManifest(t *testing.T) {
 		"no poll was acknowledged": {always: true, forge: func(h histories.History) histories.History {
 			return each(h, histories.Poll, histories.OK, func(_ int, op *histories.Op) { op.Type, op.Msgs, op.HW = histories.Fail, nil, histories.Unset })
 		}},
-		"nobody read partition 1 to its end": {forge: func(h histories.History) histories.History {
+		"no client read partition 1 to its end": {forge: func(h histories.History) histories.History {
 			h = each(h, histories.Send, histories.OK, func(_ int, op *histories.Op) {
 				if op.Part == 1 {
 					op.Type, op.Offset = histories.Info, histories.Unset
@@ -152,7 +152,7 @@ func TestEvidenceIsComparedWithTheManifest(t *testing.T) {
 		"none of 20 polls returned a message": {forge: func(h histories.History) histories.History {
 			return each(h, histories.Poll, histories.OK, func(_ int, op *histories.Op) { op.Msgs, op.HW = nil, 0 })
 		}},
-		"no send to partition 1 was acknowledged as promised": {forge: func(h histories.History) histories.History {
+		"no send to partition 1 was acknowledged with the configured guarantee": {forge: func(h histories.History) histories.History {
 			h = each(h, histories.Send, histories.OK, func(_ int, op *histories.Op) {
 				if op.Part == 1 {
 					op.Type = histories.Weak
@@ -166,29 +166,29 @@ func TestEvidenceIsComparedWithTheManifest(t *testing.T) {
 			}
 			return again(h)
 		}},
-		"only 1 of 20 sends were acknowledged as promised, the others weakly": {forge: func(h histories.History) histories.History {
+		"only 1 of 20 sends were acknowledged with the configured guarantee, the others weakly": {forge: func(h histories.History) histories.History {
 			return each(h, histories.Send, histories.OK, func(i int, op *histories.Op) {
 				if i > 0 {
 					op.Type = histories.Weak
 				}
 			})
 		}},
-		"the load lasted 0.0s of 10.0s": {forge: func(h histories.History) histories.History {
+		"the workload ran for 0.0s of the planned 10.0s": {forge: func(h histories.History) histories.History {
 			for i := range h {
 				h[i].Time = 0
 			}
 			return h
 		}},
-		"the load lasted 2.5s of 10.0s": {forge: func(h histories.History) histories.History {
+		"the workload ran for 2.5s of the planned 10.0s": {forge: func(h histories.History) histories.History {
 			for i := range h {
 				h[i].Time /= 4
 			}
 			return h
 		}},
-		"the history has only 20 of 40 operations of the load": {forge: func(h histories.History) histories.History {
+		"the history has only 20 of 40 workload operations": {forge: func(h histories.History) histories.History {
 			return without(h, func(op *histories.Op) bool { return op.F == histories.Poll })
 		}},
-		"only 40 of 100040 operations were tried: every client was busy when the others were due": {always: true, forge: func(h histories.History) histories.History {
+		"only 40 of 100040 operations were attempted: every client was busy when the others were due": {always: true, forge: func(h histories.History) histories.History {
 			for i := range h {
 				if h[i].Fault == histories.NoteLoad {
 					h[i].Event = &histories.Event{Load: &histories.Load{Invoked: 40, Starved: 100_000}}
@@ -196,7 +196,7 @@ func TestEvidenceIsComparedWithTheManifest(t *testing.T) {
 			}
 			return h
 		}},
-		"nothing was tried while a fault was on": {always: true, forge: func(h histories.History) histories.History {
+		"no operation was attempted while a fault was active": {always: true, forge: func(h histories.History) histories.History {
 			return faultsAt(h, len(h)-2)
 		}},
 		"the fault slow had no effect: 0 packets delayed": {always: true, forge: func(h histories.History) histories.History {
@@ -230,7 +230,7 @@ func TestDrawnFaultsWithoutEffect(t *testing.T) {
 
 // A patient plan strikes no cluster that has not recovered. What is left of it may prove little.
 func TestDrawnFaultsLeftOut(t *testing.T) {
-	for missed, want := range map[int][]string{3: nil, 4: {"only 1 of 5 strikes took place"}} {
+	for missed, want := range map[int][]string{3: nil, 4: {"only 1 of 5 planned faults were injected"}} {
 		h := whole()
 		for i := range missed {
 			inject, heal := histories.NewInject("kill", histories.Event{Strike: 9 + i, Harm: histories.HarmNone}), histories.NewHeal("kill", 9+i)
@@ -262,7 +262,7 @@ func TestNotJudgedWithoutScans(t *testing.T) {
 	h := without(whole(), func(op *histories.Op) bool { return op.F == histories.Scan })
 	got := judge.Judge(t.Context(), judge.Input{History: h, Rules: likeLog, Promise: contract.Promise{Groups: 1}, Expected: &promised, NoScans: true})
 	require.Equal(t, judge.ExitValid, got.Exit, "%v", got.Unknown)
-	require.Equal(t, []string{"not judged: replica-divergence, weak-ack-lie, because this system cannot be asked what one replica holds"}, got.Incomplete)
+	require.Equal(t, []string{"not checked: replica-divergence, weak-ack-lie, because this system does not support reading individual replicas"}, got.Incomplete)
 }
 
 // A workload that had no more to do may end early, and with more partitions than sends some get

@@ -37,15 +37,15 @@ func TestExplanations(t *testing.T) {
 	require.Equal(t, []checker.Anomaly{
 		{
 			Class: checker.Duplicate, Part: -1, Values: []int64{41, 51}, Offsets: []int64{1, 1}, Witnesses: []int64{14, 15, 16, 17, 18, 19, 20, 21},
-			Explanation: "message 1 of key 9 was in doubt and was sent again, and is now stored 2 times: as 41 at offset 1 of partition 0, and as 51 at offset 1 of partition 1",
+			Explanation: "message 1 of key 9 was retried after an indeterminate send, and is now stored 2 times: as 41 at offset 1 of partition 0, and as 51 at offset 1 of partition 1",
 		},
 		{
 			Class: checker.NonmonotonicKey, Part: -1, Values: []int64{11, 22}, Witnesses: []int64{0, 1, 2, 3, 4, 5, 6, 7, 8, 9},
-			Explanation: "process 2 read message 2 of key 7 (22) from partition 1 at 0.008s, and message 1 (11) from partition 0 only at 0.01s, though message 1 was acknowledged at 0.002s, before message 2 was sent",
+			Explanation: "process 2 read message 2 of key 7 (22) from partition 1 at 0.008s, and message 1 (11) from partition 0 only at 0.01s, although message 1 was acknowledged at 0.002s, before message 2 was sent",
 		},
 		{
 			Class: checker.NonmonotonicKey, Part: 2, Values: []int64{31, 32}, Offsets: []int64{1, 0}, Witnesses: []int64{10, 11, 12, 13, 22, 23},
-			Explanation: "partition 2 has message 2 of key 8 (32) at offset 0, and message 1 (31) after it at offset 1, though message 1 was acknowledged at 0.012s, before message 2 was sent",
+			Explanation: "partition 2 has message 2 of key 8 (32) at offset 0, and message 1 (31) after it at offset 1, although message 1 was acknowledged at 0.012s, before message 2 was sent",
 		},
 	}, res.Anomalies)
 	for i, apart := range []bool{true, true, false} {
@@ -61,7 +61,7 @@ func TestNothingToJudge(t *testing.T) {
 	silent := histtest.New()
 	silent.Send(1, 0, 10).Of(7, 1).OK(0)
 	silent.Whole(0, 10)
-	for why, h := range map[string]histories.History{"no message with a key was acknowledged": none.History(), "no poll was answered": silent.History()} {
+	for why, h := range map[string]histories.History{"no keyed message was acknowledged": none.History(), "no poll succeeded": silent.History()} {
 		res := keys.New().Check(t.Context(), h)
 		require.Equal(t, checker.Unknown, res.Verdict)
 		require.Equal(t, why, res.Reason)

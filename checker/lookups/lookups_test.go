@@ -31,7 +31,7 @@ func TestLookups(t *testing.T) {
 		stale      bool // only wrong where an answer has to be fresh
 	}{
 		{name: "the first", stamp: histories.Earliest, got: 0},
-		{name: "the first, though there is one below", stamp: histories.Earliest, got: 1, wrong: true},
+		{name: "the first, although there is one below", stamp: histories.Earliest, got: 1, wrong: true},
 		{name: "no first", stamp: histories.Earliest, got: none, wrong: true},
 		{name: "the end", stamp: histories.Latest, got: 3},
 		{name: "too low an end", stamp: histories.Latest, got: 2, stale: true},
@@ -41,11 +41,11 @@ func TestLookups(t *testing.T) {
 		{name: "the time of a message", stamp: 105, got: 1},
 		{name: "the time of a message, and the one before it", stamp: 105, got: 0, wrong: true},
 		{name: "a time that an earlier message has passed", stamp: 102, got: 1},
-		{name: "its own message, though an earlier one has passed it", stamp: 103, got: 2, wrong: true},
+		{name: "its own message, although an earlier one has passed it", stamp: 103, got: 2, wrong: true},
 		{name: "after all", stamp: 106, got: none},
 		{name: "after all, and a message", stamp: 106, got: 2, wrong: true},
 		{name: "after all, and one that comes later", stamp: 106, got: 3, wrong: true},
-		{name: "nothing, though there is something", stamp: 104, got: none, stale: true},
+		{name: "nothing, although there is something", stamp: 104, got: none, stale: true},
 	} {
 		b := histtest.New()
 		b.Send(1, 0, 10).Stamped(100).OK(0)

@@ -92,7 +92,7 @@ func TestKnownVerdicts(t *testing.T) {
 		require.NotEmpty(t, files)
 		for _, file := range files {
 			_, err := judgeFile(t, file, "")
-			require.ErrorContains(t, err, "assay judges no transactions", file)
+			require.ErrorContains(t, err, "assay does not check transactions", file)
 		}
 	}
 }

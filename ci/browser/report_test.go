@@ -118,10 +118,10 @@ func testKeyboard(u user, run summary) {
 	u.sees("#picked", "send")
 	u.press(kb.Tab)
 	u.search("7")
-	u.sees("#found", "No operation of this run sent or saw message 7.")
+	u.sees("#found", "No operation of this run sent or read message 7.")
 	u.press(kb.Tab)
 	u.search("<b>x")
-	u.sees("#found", `"<b>x" is not the value of a message`)
+	u.sees("#found", `"<b>x" is not a message value`)
 }
 
 func testLooks(u user, _ summary) {

@@ -104,10 +104,10 @@ func TestPlacesAndOrphans(t *testing.T) {
 func TestErrorsNameTheLine(t *testing.T) {
 	const first = "{:type :invoke :process 0 :f :read}\n"
 	for text, want := range map[string]string{
-		first + "{:type :okay :process 0 :f :read}":      `line 2: an op of the type "okay"`,
+		first + "{:type :okay :process 0 :f :read}":      `line 2: unknown op type "okay"`,
 		first + "{:type :ok :process 0}":                 "line 2: an op without a function",
 		first + "{:type :ok :process 0 :f :write}":       `line 2: process 0 completes "write", but it invoked "read" in line 1`,
-		first + "{:type :ok :f :read :value 1 234}":      "line 2: 234 where the name of a field is expected",
+		first + "{:type :ok :f :read :value 1 234}":      "line 2: 234 where a field name is expected",
 		first + "{:type :ok :value [1\n" + first + first: "line 2: the text ends inside a value",
 		first + "done":                       `line 2: "done" where an op is expected`,
 		"[" + first:                          "cut short",
