@@ -39,7 +39,7 @@ func TestRun(t *testing.T) {
 	require.Equal(t, checker.Valid, checker.Run(ctx, histories.History{}, says(checker.Valid), says(checker.Valid)).Verdict)
 	rep := checker.Run(ctx, histories.History{}, says(checker.Valid), says(checker.Unknown))
 	require.Equal(t, checker.Unknown, rep.Verdict)
-	require.Equal(t, []string{"unknown: not decided"}, rep.Reasons())
+	require.Equal(t, []string{"unknown: inconclusive"}, rep.Reasons())
 	require.Equal(t, checker.Invalid, checker.Run(ctx, histories.History{}, says(checker.Invalid), says(checker.Unknown)).Verdict)
 }
 

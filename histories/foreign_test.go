@@ -62,7 +62,7 @@ func TestForeign(t *testing.T) {
 		"2026-01-01 12:00:00,001{GMT}\tINFO\t[jepsen worker 0] jepsen.util: 0": "the console log of a Jepsen run",
 		"{\n  \"format\": 2,":                                                  "such as a run's manifest",
 		`{"format":2,"versions":{}}`:                                           "a run's manifest",
-		`{"i":0,"t":1}` + "\r" + `{"i":1`:                                      "a carriage return alone",
+		`{"i":0,"t":1}` + "\r" + `{"i":1`:                                      "CR line endings",
 		"<!doctype html>":                                                      "HTML",
 		"index,time,type":                                                      `text that begins with "index,time,type"`,
 		`{"index":0,"process":1,"type":"invoke"}`:                              "JSON Lines from another program, with the keys index, process, type",
@@ -78,7 +78,7 @@ func TestForeign(t *testing.T) {
 			_, _, err := Read(strings.NewReader(file + end))
 			require.ErrorIs(t, err, ErrForeign, file)
 			require.ErrorContains(t, err, want)
-			require.ErrorContains(t, err, "not assay's own JSON Lines history")
+			require.ErrorContains(t, err, "not a history in assay's JSON Lines format")
 		}
 	}
 	_, _, err := Read(strings.NewReader(packed(t, "{:index 0}\n")))

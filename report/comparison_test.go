@@ -100,8 +100,8 @@ func TestComparisonText(t *testing.T) {
 	c := &Comparison{Nemesis: "kill,power", LeftOut: []string{"promote"}, Reproduce: "assay compare --seed 1", Columns: []Column{lossy("a"), whole("b")}}
 	require.Equal(t, `a lost 3 of 1,234 acknowledged messages; b lost none of 1,200
 longest time without a successful send: a 4.00 s; b 1.00 s
-all configurations ran the same workload and faults: kill, power; left out, because not every
-configuration can have them: promote
+all configurations ran the same workload and faults: kill, power; faults omitted
+because some configurations do not support them: promote
 
                         a                   b
                         replication=async   replication=sync
@@ -109,12 +109,12 @@ Verdict                 PERMITTED           VALID
 Messages
   acknowledged          1,234               1,200
   lost                  3 *                 0
-  stored twice          0                   0
+  duplicated            0                   0
   weakly acknowledged   0                   0
 Operations
   ok                    90                  100
-  refused               10                  0
-  in doubt              0                   0
+  rejected              10                  0
+  indeterminate         0                   0
   never sent            0                   0
 Longest gap between successes
   send                  4.00 s *            1.00 s
@@ -123,13 +123,15 @@ Latency, p50 / p99
   send                  1.00 ms / 1.00 s    2.00 ms / 3.00 ms
 * clearly worse than another configuration
 
-Why
+Reasons
   a: permitted, lost-write x 3: nobody else had it
     assay show runs/r1 --anomaly 1
   b: valid, no anomalies
 
 reproduce (deterministic):
 assay compare --seed 1
+
+PERMITTED (exit 0): a: permitted, b: valid
 `, comparisonText(t, c, Terminal{}))
 	c.Columns[1].Weak, c.Columns[1].WeakLost = 9, 8
 	weakly := comparisonText(t, c, Terminal{})

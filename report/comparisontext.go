@@ -11,9 +11,8 @@ import (
 	"github.com/assay-project/assay/internal/text"
 )
 
-// ComparisonText writes a comparison for a terminal: first what was lost and what stopped, then a
-// table with a column for each configuration, then why. Its last line is the command that makes the
-// comparison again.
+// ComparisonText writes a comparison for a terminal: losses and outages, a table with a column for
+// each configuration, the reasons for their verdicts, and last the overall verdict.
 func ComparisonText(w io.Writer, c *Comparison, term Terminal) error {
 	p := newPrinter(term)
 	for _, text := range []string{c.losses(), c.copies(), c.stops(), c.conditions()} {
@@ -21,13 +20,25 @@ func ComparisonText(w io.Writer, c *Comparison, term Terminal) error {
 	}
 	p.line("")
 	p.columns(c)
-	p.section("Why")
+	p.section("Reasons")
 	for i := range c.Columns {
 		p.basis(c, &c.Columns[i])
 	}
 	p.gap()
 	p.again(&judge.Summary{Reproduce: c.Reproduce, Inexact: c.Inexact})
+	p.gap()
+	p.overall(c)
 	return p.flush(w)
+}
+
+// overall writes the worst verdict. A comparison with allowed losses exits 0, but is not called valid.
+func (p *printer) overall(c *Comparison) {
+	worst, each := c.Exit, make([]string, len(c.Columns))
+	for i := range c.Columns {
+		col := &c.Columns[i]
+		worst, each[i] = judge.WorseExit(worst, col.Exit), col.Name+": "+col.Verdict
+	}
+	p.verdictLine(judge.VerdictName(worst), c.Exit, strings.Join(each, ", "))
 }
 
 // each joins what is said of every column that has anything to say.

@@ -68,21 +68,21 @@ func TestWhoHadWhat(t *testing.T) {
 		"never copied": {
 			histories.HarmDisk,
 			[]string{"500 n1 flushed 0 10", "2000 n2 led 0 0", "2500 n1 opened 0 0", "3010 n2 appended 0 10 0 c2"},
-			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | wipe gone | absent", "2000 n2 leads | wipe gone | leads absent", "4030 in the end | gone | leads replaced"},
+			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | wipe gone | absent", "2000 n2 leads | wipe gone | leads absent", "4030 final state | gone | leads replaced"},
 		},
 		"what was flushed outlives the power": {
 			histories.HarmUnsynced,
 			[]string{"500 n1 flushed 0 10", "600 n2 appended 0 10 0 c1", "1990 n1 opened 0 10", "2000 n1 led 0 10"},
-			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | wipe present | unflushed", "2000 n1 leads | leads wipe present | unflushed", "4030 in the end | leads present | unflushed"},
+			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | wipe present | unflushed", "2000 n1 leads | leads wipe present | unflushed", "4030 final state | leads present | unflushed"},
 		},
 		"cut off": {
 			histories.HarmNone,
 			[]string{"2600 n1 cut 0 0"},
-			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | leads wipe unflushed | absent", "2600 n1 truncates its log | leads gone | absent", "4030 in the end | leads gone | absent"},
+			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | leads wipe unflushed | absent", "2600 n1 truncates its log | leads gone | absent", "4030 final state | leads gone | absent"},
 		},
 		"a node that stays down tells nothing": {
 			histories.HarmUnsynced, nil,
-			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | wipe unrecorded | absent", "4030 in the end | unrecorded | absent"},
+			[]string{"102 send 4 | leads unflushed | absent", "1000 wipe n1 | wipe unrecorded | absent", "4030 final state | unrecorded | absent"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -106,7 +106,7 @@ func TestAnOlderBatchIsNotTheMessage(t *testing.T) {
 
 func TestWithoutEventsNothingIsGuessed(t *testing.T) {
 	lines := strings.ReplaceAll(strings.Join(told(neverCopied(), histories.HarmDisk, nil), "\n"), "leads ", "")
-	require.Equal(t, "102 send 4 | unrecorded | unrecorded\n1000 wipe n1 | wipe unrecorded | unrecorded\n4030 in the end | replaced | unrecorded", lines)
+	require.Equal(t, "102 send 4 | unrecorded | unrecorded\n1000 wipe n1 | wipe unrecorded | unrecorded\n4030 final state | replaced | unrecorded", lines)
 }
 
 func TestAValidPageSaysWhatIsNotPromised(t *testing.T) {

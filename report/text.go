@@ -75,7 +75,12 @@ func (p *printer) verdict(s *judge.Summary, st *Stats) {
 			break
 		}
 	}
-	p.line("%s%s%s", p.style.verdict(s.Verdict, word), exit, clean(text))
+	p.verdictLine(s.Verdict, s.Exit, text)
+}
+
+// verdictLine never wraps, so that the last line of the output is the whole verdict.
+func (p *printer) verdictLine(verdict string, exit int, text string) {
+	p.line("%s (exit %d): %s", p.style.verdict(verdict, strings.ToUpper(verdict)), exit, clean(text))
 }
 
 // verdictTexts returns what the last line may say, from the longest to the shortest.

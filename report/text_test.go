@@ -282,7 +282,7 @@ func TestLifeGolden(t *testing.T) {
 }
 
 func TestLifeJudgement(t *testing.T) {
-	for value, want := range map[int64]string{4: "lost: acknowledged", 5: "acknowledged; the final read has it", 6: "its fate unknown"} {
+	for value, want := range map[int64]string{4: "lost: acknowledged", 5: "acknowledged; the final read has it", 6: "indeterminate outcome"} {
 		life, _ := lifeOf(t, small(), value, Terminal{})
 		require.Contains(t, life.Judgement, want)
 	}

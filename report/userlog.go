@@ -50,15 +50,13 @@ func logsHeadline(r *userlog.Result) string {
 	return fmt.Sprintf("%s; %s sent, %s acknowledged, %s read", strings.Join(parts, ", "), text.Count(r.Sent, "message"), text.Thousands(r.Acknowledged), text.Thousands(r.Read))
 }
 
-// Logs writes what was found in a user's logs, for a terminal. It begins with how the files
-// were understood.
+// Logs writes the result of checking a user's logs, for a terminal. It begins with the detected
+// file formats and ends with the verdict.
 func Logs(w io.Writer, r *userlog.Result, term Terminal) error {
 	p := newPrinter(term)
 	for _, l := range Wrap(clean(r.Understood), p.textWidth()) {
 		p.line("%s", p.style.dim(l))
 	}
-	word := strings.ToUpper(r.Verdict)
-	p.lead(word, p.style.verdict(r.Verdict, word), fmt.Sprintf(" (exit %d): %s", r.Exit, logsHeadline(r)))
 	clock := clockOf(r)
 	for _, k := range userlog.Kinds() {
 		list := r.List(k)
@@ -86,6 +84,8 @@ func Logs(w io.Writer, r *userlog.Result, term Terminal) error {
 	for _, note := range r.Notes {
 		p.lead("note:", p.style.bold("note:"), " "+note)
 	}
+	p.gap()
+	p.verdictLine(r.Verdict, r.Exit, logsHeadline(r))
 	return p.flush(w)
 }
 

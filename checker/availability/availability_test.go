@@ -222,7 +222,7 @@ func TestProbes(t *testing.T) {
 			b.Send(9, 0, 76).Fail()
 			b.Send(9, 0, 77).Fail()
 		}, checker.Stall, "partition 0 acknowledged no writes, although 2 messages"},
-		{"weakly acknowledged only", func(b *histtest.Builder) { b.Send(9, 0, 77).Weak(300) }, checker.Stall, "nothing as promised (1 weakly)"},
+		{"weakly acknowledged only", func(b *histtest.Builder) { b.Send(9, 0, 77).Weak(300) }, checker.Stall, "no writes with the configured guarantee (1 weakly)"},
 		{"never read", func(b *histtest.Builder) {
 			b.Send(9, 0, 77).OK(300)
 			b.Poll(9, 0, 300).Fail()
@@ -284,7 +284,7 @@ func TestNothingToJudge(t *testing.T) {
 	b.Send(1, 0, 10).Fail()
 	res = availability.New(availability.Config{Budget: s}).Check(t.Context(), b.History())
 	require.Equal(t, checker.Unknown, res.Verdict)
-	require.Contains(t, res.Reason, "while no fault was active")
+	require.Contains(t, res.Reason, "outside faults")
 }
 
 // For half a minute a partition gets only sends that nobody answers.

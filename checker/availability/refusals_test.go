@@ -83,7 +83,7 @@ func TestRefusedReads(t *testing.T) {
 		require.Len(t, got, c.want, c.name)
 		for _, a := range got {
 			require.Equal(t, checker.Stall, a.Class)
-			require.Contains(t, a.Explanation, "n1 answered none of")
+			require.Contains(t, a.Explanation, "n1 served none of")
 			require.Len(t, a.Witnesses, 4)
 		}
 	}

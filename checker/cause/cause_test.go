@@ -92,7 +92,7 @@ func TestSentences(t *testing.T) {
 			s.acks()
 			s.strikes(2*time.Second, "wipe", histories.HarmDisk, "n1")
 			s.leads(3, "n2")
-		}, cause.NeverCopied, gone + " alone (replication=async) at 1.0 s, its disk was wiped at 2.0 s, and n2, made leader at 3.0 s, never had it."},
+		}, cause.NeverCopied, gone + " with one copy (replication=async) at 1.0 s, its disk was wiped at 2.0 s, and n2, made leader at 3.0 s, never had it."},
 		"a power loss takes what was not flushed": {func(s *scene) {
 			s.stores(1, "n1", "n2")
 			s.acks()
@@ -119,20 +119,20 @@ func TestSentences(t *testing.T) {
 			s.did(1.5, "n1", histories.NodeEvent{Kind: histories.NodeFlushed, End: 100})
 			s.strikes(2*time.Second, "power", histories.HarmUnsynced, "n1")
 			s.leads(3, "n1")
-		}, cause.NotKnown, "had flushed it but started without it at 2.5 s"},
+		}, cause.NotKnown, "had flushed it but restarted without it at 2.5 s"},
 		"failed reads do not explain what is gone": {func(s *scene) {
 			s.stores(1, "n1")
 			s.acks()
 			s.strikes(2*time.Second, "unreadable", histories.HarmWrites, "n1")
 			s.leads(3, "n1")
-		}, cause.NotKnown, "started without it at 2.5 s"},
+		}, cause.NotKnown, "restarted without it at 2.5 s"},
 		"a wipe after the election is not the cause": {func(s *scene) {
 			s.stores(1, "n1")
 			s.acks()
 			s.leads(2, "n2")
 			s.did(2.5, "n1", histories.NodeEvent{Kind: histories.NodeCut})
 			s.strikes(3*time.Second, "wipe", histories.HarmDisk, "n1")
-		}, cause.CutOff, gone + " alone (replication=async) at 1.0 s, n2, made leader at 2.0 s, never had it, and n1 cut it off at 2.5 s."},
+		}, cause.CutOff, gone + " with one copy (replication=async) at 1.0 s, n2, made leader at 2.0 s, never had it, and n1 truncated it at 2.5 s."},
 		"both copies are wiped": {func(s *scene) {
 			s.stores(1, "n1", "n2")
 			s.acks()
@@ -160,7 +160,7 @@ func TestSentences(t *testing.T) {
 			s.Replica("n1", 0)
 			s.Replica("n2", 0, 7)
 			s.events = nil
-		}, cause.NotKnown, gone + " at 1.0 s, consumers read it, n1 lost power at 2.0 s, and in the end it is still in the log of n2; " +
+		}, cause.NotKnown, gone + " at 1.0 s, consumers read it, n1 lost power at 2.0 s, and after the run it is still in the log of n2; " +
 			"just before 2.0 s n1 had not flushed it; the cause cannot be determined without node event logs."},
 		"the earliest broken rule is named": {func(s *scene) {
 			s.acks()

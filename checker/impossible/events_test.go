@@ -12,7 +12,7 @@ import (
 
 // n1 has offsets 0 to 4 and begins to lead. During a fault it refuses an offset as past the end.
 func TestPastEndOfItsOwnLog(t *testing.T) {
-	const text = "though its own log reached that far"
+	const text = "although its own log reached that far"
 	for _, c := range []struct {
 		name, text string
 		from       int64

@@ -33,7 +33,7 @@ func found(t *testing.T, c impossible.Checker, h histories.Reader, text, name st
 }
 
 func TestRecorded(t *testing.T) {
-	for note, text := range map[string]string{histories.NotePanic: "of n1 were: why", histories.NoteContradiction: "own words, why", histories.NoteRefused: ""} {
+	for note, text := range map[string]string{histories.NotePanic: "n1 crashed with: why", histories.NoteContradiction: "inconsistent: why", histories.NoteRefused: ""} {
 		b, op := histtest.New(), histories.NewNote(note, "n1")
 		op.Err = "why"
 		b.At(time.Second).Did(op)
@@ -91,7 +91,7 @@ func TestFalseGap(t *testing.T) {
 		lost                bool
 	}{
 		{name: "the next one", refuser: "n1", producer: 1, seq: 2, text: "n1 rejected message 11"},
-		{name: "after a restart", refuser: "n1", producer: 1, seq: 2, harm: histories.HarmNone, text: "only gaps that there are"},
+		{name: "after a restart", refuser: "n1", producer: 1, seq: 2, harm: histories.HarmNone, text: "gap only if there is one"},
 		{name: "after a power loss", refuser: "n1", producer: 1, seq: 2, harm: histories.HarmUnsynced},
 		{name: "one is between", refuser: "n1", producer: 1, seq: 3},
 		{name: "of another producer", refuser: "n1", producer: 2, seq: 2},
@@ -122,9 +122,9 @@ func TestLatestOffset(t *testing.T) {
 		next                    time.Duration
 	}{
 		{name: "the right end", node: "n1", end: 1, acksShown: true},
-		{name: "below what it served itself", node: "n1", text: "n1 stated 0 as the end"},
+		{name: "below what it served itself", node: "n1", text: "n1 reported 0 as the end"},
 		{name: "below what is lost", node: "n1", lost: true},
-		{name: "a new leader, below what the old one showed", node: "n2", acksShown: true, text: "n2 stated 0 as the end"},
+		{name: "a new leader, below what the old one showed", node: "n2", acksShown: true, text: "n2 reported 0 as the end"},
 		{name: "the same, where that is not promised", node: "n2"},
 		{name: "a successor that acknowledges only much later", node: "n2", acksShown: true, next: time.Second, text: "n2 stated 0"},
 		{name: "a node that may not know that it was replaced", node: "n2", acksShown: true, next: time.Second, fault: "partition"},
@@ -155,7 +155,7 @@ func TestPastEnd(t *testing.T) {
 		{name: "it is past the end", node: "n1", from: 2},
 		{name: "it is the end", node: "n1", from: 1, text: "n1 rejected offset 1"},
 		{name: "the leader may have been replaced", node: "n1", from: 1, fault: "partition"},
-		{name: "a follower cannot know", node: "n2", from: 2, fault: "partition", text: "n2, which did not lead"},
+		{name: "a follower cannot know", node: "n2", from: 2, fault: "partition", text: "n2, which was not the leader"},
 	} {
 		b := histtest.New()
 		if c.fault != "" {
@@ -182,7 +182,7 @@ func TestOnlyALeaderStatesTheEnd(t *testing.T) {
 // n1 states the end of partition 0 at 5 s, and has led something before.
 func TestAFormerLeaderStatesNoEnd(t *testing.T) {
 	type event = histories.NodeEvent
-	const led, appended, second, wrong = histories.NodeLed, histories.NodeAppended, int64(time.Second), "n1, which did not lead"
+	const led, appended, second, wrong = histories.NodeLed, histories.NodeAppended, int64(time.Second), "n1, which was not the leader"
 	first, copied := event{Kind: led, Epoch: 1}, event{Time: second, Kind: appended, Epoch: 2, Topic: 7}
 	own, other, made := event{Kind: led, Epoch: 1, Topic: 7}, event{Kind: led, Epoch: 1, Topic: 7, Part: 1}, event{Kind: appended, Makes: 7, Topic: 7}
 	for _, c := range []struct {

@@ -110,7 +110,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 		first + "{:type :ok :f :read :value 1 234}":      "line 2: 234 where a field name is expected",
 		first + "{:type :ok :value [1\n" + first + first: "line 2: the text ends inside a value",
 		first + "done":                       `line 2: "done" where an op is expected`,
-		"[" + first:                          "cut short",
+		"[" + first:                          "truncated",
 		"0 :invoke :read [\n0 :ok :read 1\n": "line 1: the op cannot be read",
 		"jepsen.util - 0 :invoke :read nil\njepsen.core - Analyzing...\njepsen.util - 0 :invoke :read 1": "line 3: a second test",
 	} {
