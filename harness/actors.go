@@ -58,7 +58,7 @@ func (r *run) act(ctx context.Context) (err error) {
 		var crash error
 		defer close(a.ended)
 		defer func() { a.fail(crash) }()
-		defer Guard("the actors of the workload", &crash)
+		defer Guard("the workload's actors", &crash)
 		w.Act(actx, Scene{Seed: r.t.Seed, LoadOver: a.loadOver, ReadOver: a.readOver, NewActor: func() *Actor { return &Actor{of: a} }})
 	}()
 	defer func() { err = errors.Join(err, a.end()) }()
@@ -79,7 +79,7 @@ func (a *acting) await(ctx context.Context) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the actors of the workload were not done %v after the final reads", actTimeout)
+	return fmt.Errorf("the workload's actors were still running %v after the final reads", actTimeout)
 }
 
 // end stops the actors, and returns their first error.
@@ -90,7 +90,7 @@ func (a *acting) end() error {
 	select {
 	case <-a.ended:
 	case <-timer.C:
-		return fmt.Errorf("the actors of the workload have not returned %v after their context ended", attemptTimeout)
+		return fmt.Errorf("the workload's actors have not returned %v after their context was cancelled", attemptTimeout)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -26,7 +26,7 @@ type Watcher interface {
 
 // noteDoubts records the doubts of the environment.
 func (r *run) noteDoubts() (err error) {
-	defer Guard("asking for doubts", &err)
+	defer Guard("collecting the cluster's caveats", &err)
 	if d, ok := Can[Doubter](r.t.Cluster); ok {
 		for _, why := range d.Doubts() {
 			op := histories.NewNote(histories.NoteDoubt)
@@ -70,5 +70,5 @@ func (r *run) watched(ctx context.Context, do func(context.Context) error) error
 	r.ex.Interrupted = false
 	op := histories.NewNote(histories.NoteBroken)
 	op.Err = broken.Error()
-	return errors.Join(fmt.Errorf("the environment has broken: %w", broken), r.note(op))
+	return errors.Join(fmt.Errorf("the test environment failed: %w", broken), r.note(op))
 }

@@ -50,7 +50,7 @@ func (h *Hardware) Check() error {
 	}
 	for _, r := range ranges {
 		if r[0] < 0 || r[1] < r[0] || r[1] > time.Minute*10 {
-			return fmt.Errorf("hardware with times from %v to %v (want 0 <= least <= greatest <= 10m)", r[0], r[1])
+			return fmt.Errorf("hardware with latencies from %v to %v (want 0 <= minimum <= maximum <= 10m)", r[0], r[1])
 		}
 	}
 	return nil

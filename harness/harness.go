@@ -46,30 +46,30 @@ type Client interface {
 var (
 	// ErrWeak is returned (wrapped, with the system's reason) when the system stored the op, but
 	// said that it is on fewer copies or disks than promised.
-	ErrWeak = errors.New("stored, but not as promised")
+	ErrWeak = errors.New("stored with a weaker guarantee than requested")
 	// ErrNotApplied is returned (wrapped) when the op certainly did not happen and never will. That
 	// must hold for all its attempts.
 	ErrNotApplied = errors.New("not applied")
 	// ErrUnclear is returned (wrapped) by Membership when a Leave failed, but the node may have
 	// left its group, and by a Recoverer when a node may have gone on.
-	ErrUnclear = errors.New("it may have happened")
+	ErrUnclear = errors.New("the outcome is indeterminate")
 	// ErrUnsupported is returned (wrapped) when the environment lacks an ability.
 	ErrUnsupported = errors.New("not supported")
 	// ErrNotStranded is returned (wrapped) by Recoverer when a group has, or may have, enough
 	// disks left.
-	ErrNotStranded = errors.New("enough disks are left, or may be")
+	ErrNotStranded = errors.New("enough disks may still be intact")
 	// ErrNothingLeft is returned (wrapped) by Recoverer when no node that runs has a log. The group
 	// can only start again when the missing nodes are back with new disks.
 	ErrNothingLeft = errors.New("no log is left")
 	// ErrUnsafePromote is returned (wrapped) by Promoter when the promote needs force.
-	ErrUnsafePromote = errors.New("promote is not safe")
+	ErrUnsafePromote = errors.New("promotion is not safe")
 	// ErrNeverSafe is returned (wrapped together with ErrUnsafePromote) when waiting can't make the
 	// promote safe, e.g. with a single copy.
-	ErrNeverSafe = errors.New("promote can never be safe")
+	ErrNeverSafe = errors.New("promotion can never be safe")
 	// ErrNodeExited is returned (wrapped, with the node's message) by Boot when the node started
 	// and then exited by itself, e.g. because its log is damaged. The system caused that. Any other
 	// error of Boot is one of the harness.
-	ErrNodeExited = errors.New("the node ended by itself")
+	ErrNodeExited = errors.New("the node exited unexpectedly")
 )
 
 // Effect is the measured effect of a fault. The zero Effect means none.

@@ -67,7 +67,7 @@ func PanicsIn(nodes []NodeID, file func(NodeID) string) []Panic {
 
 // notePanics records the panics of the nodes, and reports whether there was one.
 func (r *run) notePanics() (some bool, err error) {
-	defer Guard("asking for panics", &err)
+	defer Guard("collecting node panics", &err)
 	if p, ok := Can[Panicker](r.t.Cluster); ok {
 		for _, one := range p.Panics() {
 			some, err = true, errors.Join(err, r.note(one.Note()))

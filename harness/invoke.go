@@ -24,7 +24,7 @@ func functionsOf(w Workload) (map[string]Function, error) {
 
 // undeclared is the error of an op whose function the workload does not declare.
 func undeclared(w Workload, f string) error {
-	return fmt.Errorf("the workload %s made an op %q, which is none of its Functions", w.Name(), f)
+	return fmt.Errorf("the workload %s generated an op %q, which is not among its Functions", w.Name(), f)
 }
 
 // invoke executes an op that was recorded as invoked, and returns its completion, not yet recorded.
@@ -88,7 +88,8 @@ func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op
 		return done, nil
 	}
 	if got.Part != op.Part || got.From != op.From {
-		return done, fmt.Errorf("the client of process %d answered a %s of partition %d from %d as one of partition %d from %d (want the partition and position that were asked)", op.Process, f.Name, op.Part, op.From, got.Part, got.From)
+		return done, fmt.Errorf("the client of process %d completed a %s of partition %d from %d with partition %d from %d "+
+			"(want the requested partition and position)", op.Process, f.Name, op.Part, op.From, got.Part, got.From)
 	}
 	switch {
 	case f.Answer&FieldValue == 0 && got.Value != op.Value:
@@ -112,5 +113,6 @@ func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op
 }
 
 func (f Function) surplus(process int, field string) error {
-	return fmt.Errorf("the client of process %d answered a %s with another %s, which this function does not record: add it to the Answer of the workload's Function", process, f.Name, field)
+	return fmt.Errorf("the client of process %d completed a %s with a changed %s, which this function does not record: "+
+		"add it to the Answer of the workload's Function", process, f.Name, field)
 }

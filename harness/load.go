@@ -431,7 +431,7 @@ func (l *load) awaitNemesis(ctx context.Context) {
 			}
 		case <-ctx.Done():
 		case <-timer.C:
-			l.fail(fmt.Errorf("the nemesis was not done %v after the load", limit))
+			l.fail(fmt.Errorf("the nemesis was still running %v after the load phase", limit))
 		}
 		l.stopNemesis()
 	}
@@ -453,7 +453,7 @@ func (l *load) stopNemesis() {
 		l.nemesisEnded(err, ok)
 	case <-timer.C:
 		l.nemesis = nil // it goes on by itself
-		l.fail(fmt.Errorf("the nemesis did not heal everything within %v: faults may still be on", limit))
+		l.fail(fmt.Errorf("the nemesis did not heal everything within %v: faults may still be active", limit))
 	}
 }
 

@@ -33,11 +33,11 @@ type Admission struct {
 func (s Stage) Admit(ctx context.Context, a Admission) (said string, err error) {
 	r, ok := Can[Recoverer](s.Cluster)
 	if !ok {
-		return "", fmt.Errorf("having a group go on: %w", ErrUnsupported)
+		return "", fmt.Errorf("forcing a single-node quorum: %w", ErrUnsupported)
 	}
 	m, ok := Can[Joiner](s.Cluster)
 	if !ok {
-		return "", fmt.Errorf("having nodes join a group: %w", ErrUnsupported)
+		return "", fmt.Errorf("adding nodes to a replication group: %w", ErrUnsupported)
 	}
 	left := slices.Clone(a.Nodes)
 	for start := time.Now(); ; {
@@ -60,11 +60,11 @@ func (s Stage) Admit(ctx context.Context, a Admission) (said string, err error) 
 		}
 		switch done, err := r.Recover(ctx, a.Group, gone); {
 		case err == nil, errors.Is(err, ErrUnclear) && done.Leader != "": // the judge has to know whatever was forced
-			s.Logger.Info("a node goes on alone", "group", a.Group, "node", done.Leader, "err", err)
+			s.Logger.Info("forced a single-node quorum", "group", a.Group, "node", done.Leader, "err", err)
 			if _, err := s.Record(done.note()); err != nil {
 				return said, err
 			}
-			if said = fmt.Sprintf("%s goes on alone", done.Leader); a.Forced != nil {
+			if said = fmt.Sprintf("%s forms a single-node quorum", done.Leader); a.Forced != nil {
 				a.Forced()
 			}
 			for _, n := range GroupsOf(s.Cluster)[a.Group] { // those with sound disks are out now, too
@@ -74,12 +74,12 @@ func (s Stage) Admit(ctx context.Context, a Admission) (said string, err error) 
 			}
 		// All nodes join when the last of the missing ones is back.
 		case errors.Is(err, ErrNothingLeft):
-			return join(said, fmt.Sprintf("could not join again: %v", err)), nil
+			return join(said, fmt.Sprintf("could not rejoin: %v", err)), nil
 		case !errors.Is(err, ErrNotStranded):
 			why = errors.Join(why, err)
 		}
 		if time.Since(start)+promoteRetry > a.Within || !Sleep(ctx, promoteRetry) {
-			return join(said, fmt.Sprintf("could not join again: %v", why)), nil
+			return join(said, fmt.Sprintf("could not rejoin: %v", why)), nil
 		}
 	}
 }

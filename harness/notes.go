@@ -69,7 +69,7 @@ func (r *run) noteGroups(ctx context.Context) error {
 		if ok {
 			op.Effect = fmt.Sprintf("led by %s at epoch %d", lead.Node, lead.Epoch)
 		} else {
-			op.Err = "nobody leads" // so the contract takes every member for one that may
+			op.Err = "there is no leader" // so the contract takes every member for one that may
 		}
 		if err := r.note(op); err != nil {
 			return err

@@ -45,7 +45,7 @@ func (s Stage) Promote(ctx context.Context, o Order) (Promotion, error) {
 		}
 		late := time.Since(start)+promoteRetry > o.Safe
 		if errors.Is(err, ErrUnsafePromote) && o.Force > 0 && (late || errors.Is(err, ErrNeverSafe)) {
-			s.Logger.Info("no safe promote, so it is forced", "group", o.Group, "err", err)
+			s.Logger.Info("no safe promotion is possible, forcing one", "group", o.Group, "err", err)
 			done, err = p.Promote(ctx, o.Group, o.Node, true)
 			if err != nil && done.Forced { // whoever was told to lead did not answer, and may lead
 				if _, err := s.Record(done.note()); err != nil {
@@ -119,7 +119,7 @@ func (r *run) operate(ctx context.Context, w *watch) error {
 			if err != nil {
 				return err
 			}
-			r.t.Logger.Info("the nodes of a group were asked to join it", "group", i, "result", said)
+			r.t.Logger.Info("asked nodes to rejoin their replication group", "group", i, "result", said)
 			// Controllers that have begun anew know no topic, so there is nothing to lead.
 			if _, led := LeaderOf(g.states); !led && said == "" && len(outsiders(g.states)) == 0 {
 				r.setUpAgain(ctx)

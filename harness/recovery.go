@@ -29,7 +29,7 @@ func (r *run) recovery(ctx context.Context) error {
 	g, ok := Can[Groups](r.t.Cluster)
 	if !ok {
 		r.ex.Recovered = true // nobody to ask: the probes and the final reads tell
-		if err := r.noteRecovery("not measured: the cluster does not tell its state"); err != nil {
+		if err := r.noteRecovery("not measured: the cluster does not report its state"); err != nil {
 			return err
 		}
 		return r.probe(ctx)
@@ -71,10 +71,10 @@ func (r *run) awaitWell(ctx context.Context, w *watch) error {
 	switch {
 	case !r.ex.Recovered:
 		op := histories.NewNote(histories.NoteRecovery)
-		op.Err = fmt.Sprintf("not well after %v: %s", took.Round(time.Second), r.ex.Unwell)
+		op.Err = fmt.Sprintf("not healthy after %v: %s", took.Round(time.Second), r.ex.Unwell)
 		return r.note(op)
 	case first:
-		return r.noteRecovery(fmt.Sprintf("well after %v", took.Round(time.Millisecond)))
+		return r.noteRecovery(fmt.Sprintf("healthy after %v", took.Round(time.Millisecond)))
 	}
 	return nil
 }
@@ -213,7 +213,7 @@ func (w *watched) judge(states []NodeState) []reason {
 		w.stuck = time.Now()
 	}
 	if len(reasons) == 0 && (!w.operated || time.Since(w.stuck) < settle) {
-		reasons = []reason{because("its leader refuses a member")}
+		reasons = []reason{because("its leader rejects a member")}
 	}
 	return reasons
 }
@@ -223,21 +223,21 @@ func (w *watched) judge(states []NodeState) []reason {
 func wellness(states []NodeState, diverge bool) (reasons []reason, stuck bool) {
 	lead, ok := LeaderOf(states)
 	if !ok {
-		reasons = append(reasons, because("nobody leads"))
+		reasons = append(reasons, because("there is no leader"))
 	}
 	refused := false
 	for _, s := range states {
 		switch {
 		case !s.Up:
-			text := join(string(s.Node)+" does not answer", s.Detail)
+			text := join(string(s.Node)+" does not respond", s.Detail)
 			reasons = append(reasons, reason{text: text, note: histories.NoteAway, node: s.Node, cause: cmp.Or(s.Cause, histories.CauseOther), detail: s.Detail})
 		case ok && s.Node == lead.Node:
 		case s.Role == RoleLeader:
-			reasons = append(reasons, because("%s leads too, at epoch %d", s.Node, s.Epoch))
+			reasons = append(reasons, because("%s is also leader, at epoch %d", s.Node, s.Epoch))
 		case s.Refused != "" && diverge:
 			refused = true
 		case s.Refused != "":
-			reasons = append(reasons, because("%s is refused: %s", s.Node, s.Refused))
+			reasons = append(reasons, because("%s is rejected: %s", s.Node, s.Refused))
 		case !s.CaughtUp:
 			text := join(fmt.Sprintf("%s (%s) has not caught up", s.Node, s.Role), s.Detail)
 			cause := cmp.Or(s.Cause, histories.CauseLagging)
@@ -245,7 +245,7 @@ func wellness(states []NodeState, diverge bool) (reasons []reason, stuck bool) {
 		}
 	}
 	if ok && !lead.Serving && !refused {
-		reasons = append(reasons, because("the leader %s %s", lead.Node, join("does not serve", lead.Detail)))
+		reasons = append(reasons, because("the leader %s %s", lead.Node, join("is unavailable", lead.Detail)))
 	}
 	if ok && lead.Without != "" && !refused && len(reasons) == 0 {
 		reasons = append(reasons, because("every member has caught up, and the leader %s %s", lead.Node, lead.Without))

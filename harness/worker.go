@@ -123,7 +123,7 @@ func openClient(ctx context.Context, c Cluster, process int) (client Client, err
 	defer Guard("opening a client", &err)
 	client, err = c.Open(ctx, process)
 	if err == nil && client == nil {
-		err = fmt.Errorf("the cluster opened no client for process %d, and gave no reason", process)
+		err = fmt.Errorf("the cluster returned neither a client nor an error for process %d", process)
 	}
 	return client, err
 }

@@ -247,7 +247,7 @@ func (c *producer) Send() error {
 		return fmt.Errorf("produce: %w", err)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return errors.New("produce: the answer is for another partition")
+		return errors.New("produce: the response is for another partition")
 	}
 	if err := kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode); err != nil {
 		return fmt.Errorf("produce: %w", err)

@@ -67,7 +67,7 @@ type floorConn struct {
 func (f *Floor) Connect(ctx context.Context, records, size int) (Conn, error) {
 	c, err := dialSoon(ctx, f.leader)
 	if err != nil {
-		return nil, fmt.Errorf("reach the floor: %w", errors.Join(err, f.Crashed()))
+		return nil, fmt.Errorf("connect to the baseline server: %w", errors.Join(err, f.Crashed()))
 	}
 	return FloorClient(c, records, size), nil
 }

@@ -31,12 +31,12 @@ type FloorNode struct {
 func (n FloorNode) Run(ctx context.Context) error {
 	file, err := os.Create(n.File)
 	if err != nil {
-		return fmt.Errorf("make the floor's log: %w", err)
+		return fmt.Errorf("create the baseline server's log: %w", err)
 	}
 	defer file.Close()
 	l, err := net.Listen("tcp", n.Listen)
 	if err != nil {
-		return fmt.Errorf("listen for the floor: %w", err)
+		return fmt.Errorf("listen as the baseline server: %w", err)
 	}
 	defer l.Close()
 	log := floorLog{file: file, sync: n.Sync}
@@ -146,7 +146,7 @@ func (n FloorNode) lead(ctx context.Context, l net.Listener, log floorLog) error
 	for i, addr := range n.Followers {
 		c, err := dialSoon(ctx, addr)
 		if err != nil {
-			return fmt.Errorf("reach a follower of the floor: %w", err)
+			return fmt.Errorf("connect to a baseline follower: %w", err)
 		}
 		go func() { f.failed <- ship(c, replicas[i+1]) }()
 		go func() { f.failed <- f.hear(c, i+1) }()

@@ -88,7 +88,7 @@ func Waiting(ctx context.Context, program, dir string, consumers int, d time.Dur
 		return 0, err // the other consumers say the same
 	}
 	if !known {
-		return 0, errors.New("this system does not report the processor time of a process")
+		return 0, errors.New("this system does not report the CPU time of a process")
 	}
 	return (after - before).Seconds() / d.Seconds(), nil
 }
@@ -125,7 +125,7 @@ func restart(ctx context.Context, p *launch.Node, program string) (time.Duration
 			return err
 		}
 		if resp.ControllerID != 1 {
-			return errors.New("the node does not lead yet")
+			return errors.New("the node is not the leader yet")
 		}
 		return listed(ctx, cl)
 	})

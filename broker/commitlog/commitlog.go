@@ -280,7 +280,7 @@ func (l *Log) fail(what string, cause error) error {
 	err := l.failed
 	l.mu.Unlock()
 	if first {
-		l.opts.Logger.Error("commit log failed; it takes no more writes until the node is restarted", "operation", what, "cause", cause)
+		l.opts.Logger.Error("commit log failed; writes are rejected until the node is restarted", "operation", what, "cause", cause)
 	}
 	return err
 }

@@ -69,7 +69,7 @@ type recoverer struct {
 func Open(fsys vfs.FS, o Options, visit func(Frame) error) (*Log, error) {
 	l, err := open(fsys, o, visit, true)
 	if errors.Is(err, errNoCheckpoint) { // it does not fit the segments
-		o.withDefaults().Logger.Warn("commit log: the whole log is read", "why", err)
+		o.withDefaults().Logger.Warn("commit log: scanning the whole log", "why", err)
 		l, err = open(fsys, o, visit, false)
 	}
 	return l, err
@@ -425,7 +425,7 @@ func (r *recoverer) repair() error {
 		seg, err := l.createSegment(l.tail)
 		switch {
 		case errors.Is(err, ErrRefused) && len(l.segments) > 0: // it can be read, and the next append tries again
-			l.opts.Logger.Warn("commit log: no new segment for now", "why", err)
+			l.opts.Logger.Warn("commit log: cannot roll a new segment yet", "why", err)
 		case err != nil:
 			return fmt.Errorf("commit log: create %s: %w", segmentName(l.tail.Position), err)
 		default:
@@ -460,7 +460,7 @@ func (r *recoverer) repairTail() error {
 		}
 	}
 	if rec := l.recovery; rec.TruncatedBytes > 0 {
-		l.opts.Logger.Warn("commit log: torn tail cut off", "file", rec.File, "offset", rec.Offset,
+		l.opts.Logger.Warn("commit log: torn tail truncated", "file", rec.File, "offset", rec.Offset,
 			"position", l.tail.Position, "bytes", rec.TruncatedBytes, "reason", rec.Reason)
 		if err := seg.file.Truncate(end); err != nil {
 			return fmt.Errorf("commit log: cut the torn tail of %s: %w", seg.name, err)

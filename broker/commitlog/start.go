@@ -238,7 +238,7 @@ func (l *Log) Reset(at Boundary, state io.WriterTo) error {
 	l.segments, l.start, l.tail, l.recent, l.flushed = []*segment{seg}, at, at, append(l.recent[:0], at), at.Position
 	l.cuts++ // also for readers who have begun since, in an old segment
 	l.mu.Unlock()
-	l.opts.Logger.Warn("commit log: begun anew", "position", at.Position, "old_end", old.Position)
+	l.opts.Logger.Warn("commit log: reset", "position", at.Position, "old_end", old.Position)
 	if err := l.settleStart(); err != nil {
 		return l.fail(Anew, err)
 	}

@@ -63,6 +63,6 @@ func (s *Server) watchDisk() {
 		ctx, cancel := context.WithTimeout(s.ctx, transferTimeout)
 		err := s.handOver(ctx, s.store.committed) // the rest does not count before it is on this disk
 		cancel()
-		s.cfg.Logger.Warn("the disk is full, or has completed nothing for seconds: this node tried to hand over the leadership", "full", full, "err", err)
+		s.cfg.Logger.Warn("the disk is full or has stalled for seconds: attempted a leadership transfer", "full", full, "err", err)
 	}
 }

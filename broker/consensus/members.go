@@ -187,7 +187,7 @@ func (s *Server) Recover(addr string) error {
 	case tail.Ordinal == 0:
 		return errors.New("this node has no log to recover from")
 	}
-	s.cfg.Logger.Warn("this node goes on alone", "end", tail.Position)
+	s.cfg.Logger.Warn("forcing a single-node quorum", "end", tail.Position)
 	return s.found(max(s.vote.get().Term, uint64(tail.Epoch))+Unheard+s.leap, []Member{{ID: s.id, Addr: addr}})
 }
 

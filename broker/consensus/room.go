@@ -30,7 +30,7 @@ func (s *Server) patiently(write func() error) error {
 			return err
 		}
 		if !said {
-			s.cfg.Logger.Error("the log takes no writes for now: the node tries again", "err", err)
+			s.cfg.Logger.Error("cannot write to the log; retrying", "err", err)
 		}
 		select {
 		case <-r.left:

@@ -215,7 +215,8 @@ var errForgotten = errors.New("the leader lacks entries that were committed here
 // then has to give them up too. The library's main goroutine calls it.
 func (s *Server) anew(low uint64) error {
 	r := s.running()
-	s.cfg.Logger.Warn("this node drops committed entries that the leader lacks: other nodes have lost power", "from_entry", low, "end", s.log.Tail().Ordinal)
+	s.cfg.Logger.Warn("truncating committed entries that the leader lacks: other nodes have lost power",
+		"from_entry", low, "end", s.log.Tail().Ordinal)
 	s.goes(func() {
 		select {
 		case s.life <- struct{}{}:
@@ -405,7 +406,7 @@ func (s *Server) Close() error {
 	defer func() { <-s.life }()
 	ctx, cancel := context.WithTimeout(s.ctx, transferTimeout)
 	if err := s.handOver(ctx, s.last); err != nil { // there will be an election
-		s.cfg.Logger.Info("the leadership was not handed over", "err", err)
+		s.cfg.Logger.Info("leadership transfer failed", "err", err)
 	}
 	cancel()
 	s.end()

@@ -178,7 +178,7 @@ func (st *store) install(from io.Reader) error {
 	st.state = b.state
 	st.s.cfg.Owner.Replace(b.state)
 	st.s.cfg.Owner.Commit(at.Position, at.Epoch)
-	st.s.cfg.Logger.Info("the log was begun anew from a snapshot", "entry", at.Ordinal, "position", at.Position, "had", believed)
+	st.s.cfg.Logger.Info("installed a snapshot", "entry", at.Ordinal, "position", at.Position, "had", believed)
 	return nil
 }
 

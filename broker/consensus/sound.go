@@ -80,12 +80,13 @@ func (s *Server) only(disk string) (name string, alone bool) {
 // restate makes the small files of the only server again.
 func (s *Server) restate(disk *string, only string, noName, noVote error) error {
 	if noName != nil {
-		s.cfg.Logger.Warn("the name of this disk is taken from its log", "file", s.cfg.Prefix+identity.Name, "why", noName)
+		s.cfg.Logger.Warn("recovered the disk id from the log", "file", s.cfg.Prefix+identity.Name, "why", noName)
 		*disk = only
 	}
 	if noVote == nil {
 		return nil
 	}
-	s.cfg.Logger.Warn("the vote is made again from the log: this node is the only one that votes", "file", s.cfg.Prefix+VoteFile.Name, "why", noVote)
+	s.cfg.Logger.Warn("rebuilt the vote from the log: this node is the only voter",
+		"file", s.cfg.Prefix+VoteFile.Name, "why", noVote)
 	return s.vote.begin(Vote{Term: uint64(s.log.Tail().Epoch) + 1})
 }

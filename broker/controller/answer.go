@@ -191,7 +191,7 @@ func (c *Controller) watch() {
 	for late := range task.Ticks(c.ctx, nil, c.cfg.Session/(2*waits)) {
 		c.follow()
 		for _, p := range c.silent(time.Now(), late) {
-			c.cfg.Logger.Warn("a broker sends no heartbeats, and is fenced", "broker", p.Broker, "epoch", p.Epoch)
+			c.cfg.Logger.Warn("fencing a broker: its session timed out", "broker", p.Broker, "epoch", p.Epoch)
 			c.doAll([]Command{{Fence: &p}}) // the next check finds it again
 		}
 		c.configure()

@@ -187,7 +187,7 @@ func (c *Controller) Enter(e *consensus.Entry, proposals []consensus.Proposal) {
 			err = c.log.apply(f)
 		}
 		if err != nil {
-			c.cfg.Logger.Error("cannot put a command into the log", "err", err)
+			c.cfg.Logger.Error("cannot append a command to the metadata log", "err", err)
 			p.answer(placed{why: notActive(err)})
 			continue
 		}

@@ -80,7 +80,7 @@ func (l *Link) Run(ctx context.Context) {
 			if why != nil {
 				if why.Code != kerr.NotController.Code && why.Text != said {
 					said = why.Text
-					l.cfg.Logger.Warn("the controllers do not take this broker", "why", said)
+					l.cfg.Logger.Warn("the controllers rejected this broker", "why", said)
 				}
 				_ = task.Sleep(ctx, again)
 				continue
@@ -104,7 +104,7 @@ func (l *Link) Run(ctx context.Context) {
 		case resp.Update.At != have:
 			next, err := resp.Update.apply(known)
 			if err != nil {
-				l.cfg.Logger.Error("a controller's update does not fit the previous ones: asking for the whole cluster", "err", err)
+				l.cfg.Logger.Error("a metadata update does not follow the previous one: requesting the full metadata", "err", err)
 				known, have = New(), Place{}
 				continue
 			}

@@ -62,7 +62,7 @@ func (c *Controller) join() (refused string) {
 	switch {
 	case !begun && len(all) == len(c.cfg.Members) && c.cfg.Members[0].Node == c.cfg.Node:
 		if err := c.server.Begin(all); err != nil {
-			c.cfg.Logger.Warn("the quorum of the controllers did not begin", "err", err)
+			c.cfg.Logger.Warn("cannot bootstrap the controller quorum", "err", err)
 		}
 	case active.Node != 0 && active.Node != c.cfg.Node:
 		req := Request{Join: &Joining{Node: c.cfg.Node, Disk: c.server.ID().Disk, Addr: self.Addr}}
@@ -129,7 +129,7 @@ func (c *Controller) admit(ctx context.Context, j *Joining) *Refusal {
 		if c.server.Answers(old) {
 			return refuse(kerr.InvalidRequest, "node %d runs with another disk already: two nodes must not have the same id", j.Node)
 		}
-		c.cfg.Logger.Warn("a controller has lost its disk, and is replaced", "old", old, "new", id)
+		c.cfg.Logger.Warn("replacing a controller that lost its disk", "old", old, "new", id)
 		if err := c.server.Remove(ctx, old); err != nil {
 			return change(err)
 		}

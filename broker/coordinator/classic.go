@@ -253,7 +253,7 @@ func (c *classic) tick(now time.Time) {
 	for _, m := range c.members {
 		waits := m.joining != nil || m.syncing != nil
 		if !waits && now.Sub(m.heard) >= m.session || late && !m.synced {
-			c.s.c.cfg.Logger.Info("a member is removed: it was silent", "group", c.name, "member", m.id)
+			c.s.c.cfg.Logger.Info("removing a group member: its session timed out", "group", c.name, "member", m.id)
 			c.remove(m, kerr.UnknownMemberID)
 		}
 	}

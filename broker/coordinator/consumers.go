@@ -224,7 +224,8 @@ func (c *consumers) expel(id string, instance *string) error {
 func (c *consumers) tick(now time.Time) {
 	for _, m := range c.members {
 		if now.Sub(m.heard) >= c.s.c.cfg.Options.Session || len(m.Revoking) > 0 && now.Sub(m.revoking) >= millis(m.Rebalance) {
-			c.s.c.cfg.Logger.Info("a member is removed: it was silent, or kept its partitions", "group", c.name, "member", m.id)
+			c.s.c.cfg.Logger.Info("removing a group member: its session timed out, or it did not revoke its partitions",
+				"group", c.name, "member", m.id)
 			c.drop(m, now)
 		}
 	}

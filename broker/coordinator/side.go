@@ -79,9 +79,10 @@ func OpenSide(cfg SideConfig) (*SideStore, error) {
 	damaged := errors.Is(err, durable.ErrDamaged) || errors.Is(err, errTable)
 	switch {
 	case damaged && cfg.Alone:
-		return nil, fmt.Errorf("%w, and no other node has a copy: restore the file %s, or remove it, and consumer groups lose their offsets", err, SideFile)
+		return nil, fmt.Errorf("%w, and no other node has a copy: restore the file %s, "+
+			"or remove it to discard the consumer offsets", err, SideFile)
 	case damaged:
-		cfg.Logger.Error("the offsets of groups are damaged: this node takes those of the others", "file", SideFile, "err", err)
+		cfg.Logger.Error("the consumer offsets file is damaged: restoring offsets from other nodes", "file", SideFile, "err", err)
 	case err != nil:
 		return nil, err
 	}
@@ -99,7 +100,7 @@ func (s *SideStore) Close() {
 	s.mu.Unlock()
 	s.wg.Wait()
 	if err := s.save(); err != nil {
-		s.cfg.Logger.Error("the latest offsets of groups were not written", "err", err)
+		s.cfg.Logger.Error("the latest consumer offsets were not saved", "err", err)
 	}
 }
 
@@ -125,7 +126,7 @@ func (s *SideStore) placement(ctx context.Context, create bool) (*replication.Pl
 	if _, v, ok := s.replica(); len(t.Partitions) > 1 || ok && v.Part.LogEnd() > 0 {
 		err := refuse(kerr.CoordinatorNotAvailable, "groups have their offsets in topic %s, and the configuration says offsets=side: "+
 			"set offsets=log, or delete that topic, and they lose their offsets", Topic)
-		s.refused.Do(func() { s.cfg.Logger.Error("this node serves no groups", "why", err) })
+		s.refused.Do(func() { s.cfg.Logger.Error("this node cannot coordinate consumer groups", "why", err) })
 		return nil, err
 	}
 	return &t.Partitions[0], nil
@@ -196,7 +197,7 @@ func (s *SideStore) begin(t *sideTerm, claims int, silent map[int32]bool) (recor
 		s.wg.Go(func() { t.copies(node, silent[node]) })
 	}
 	if !t.leads {
-		s.cfg.Logger.Warn("the leader does not answer: this follower coordinates groups until it does")
+		s.cfg.Logger.Warn("the leader does not respond: this follower coordinates consumer groups until it does")
 		s.wg.Go(t.awaitLeader)
 	}
 	return records, true
@@ -221,7 +222,7 @@ func (s *SideStore) changed() {
 		for range task.Ticks(s.ctx, nil, s.cfg.Options.Side.Flush) {
 			err := s.save()
 			if err != nil && !failing {
-				s.cfg.Logger.Error("the offsets of groups cannot be written: the node tries again", "err", err)
+				s.cfg.Logger.Error("cannot save consumer offsets; retrying", "err", err)
 			}
 			failing = err != nil
 		}

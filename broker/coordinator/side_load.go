@@ -78,7 +78,8 @@ func (s *SideStore) revive(key []byte, e entry) Record {
 	case kindOffset:
 		p, o, ok := offsetIn(r)
 		if end := s.survived(p, &o, e); ok && end < o.Offset {
-			s.cfg.Logger.Warn("an offset is set back: the log has lost messages before it", "topic", p.topic, "partition", p.partition, "from", o.Offset, "to", end)
+			s.cfg.Logger.Warn("rewinding a committed offset: the log has lost earlier messages",
+				"topic", p.topic, "partition", p.partition, "from", o.Offset, "to", end)
 			o.Offset, o.LeaderEpoch = end, -1
 			r.Value = o.AppendTo(nil)
 			s.table.write(r, e.epoch)

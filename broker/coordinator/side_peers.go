@@ -148,7 +148,8 @@ func (t *sideTerm) gather() (silent map[int32]bool) {
 	silent = make(map[int32]bool)
 	for i, node := range t.others {
 		if silent[node] = errs[i] != nil; silent[node] {
-			t.s.cfg.Logger.Warn("a node may have newer offsets: they are taken when it answers", "peer", node, "err", errs[i])
+			t.s.cfg.Logger.Warn("an unreachable node may have newer offsets: they will be fetched when it responds",
+				"peer", node, "err", errs[i])
 		}
 	}
 	return silent

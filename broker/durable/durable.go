@@ -178,7 +178,7 @@ func (f File) Insist(ctx context.Context, fsys vfs.FS, content []byte, log *slog
 			return err
 		}
 		if first {
-			log.Error("a file cannot be written for now: the node tries again", "file", f.Name, "err", err)
+			log.Error("cannot write a file; retrying", "file", f.Name, "err", err)
 		}
 		if task.Sleep(ctx, RetryGap) != nil {
 			return err

@@ -40,19 +40,20 @@ func writer(name string) string {
 func (c Config) checkDisk(disk vfs.FS, m mode) error {
 	names, err := disk.List()
 	if err != nil {
-		return fmt.Errorf("read the names of the files: %w", err)
+		return fmt.Errorf("list the data files: %w", err)
 	}
 	mode := c.files()
 	own := slices.ContainsFunc(names, func(name string) bool { return writer(name) == mode })
 	for _, name := range names {
 		if other := writer(name); other != "" && !own {
-			return fmt.Errorf("the data directory has the data of mode %s (file %s), and the configuration says mode %s: "+
+			return fmt.Errorf("the data directory has the data of mode %s (file %s), but the configuration has mode %s: "+
 				"correct the mode, or use another directory; nothing was changed", other, name, mode)
 		}
 	}
 	if slices.Contains(names, coordinator.SideFile) && !m.limits.Consumers.Side.On {
-		return fmt.Errorf("the data directory has the offsets of consumer groups beside the log (file %s), and the configuration lacks offsets=side: "+
-			"set that, or remove the file, and the groups lose their offsets; nothing was changed", coordinator.SideFile)
+		return fmt.Errorf("the data directory stores consumer offsets outside the log (file %s), "+
+			"but the configuration lacks offsets=side: set it, or remove the file to discard the offsets; "+
+			"nothing was changed", coordinator.SideFile)
 	}
 	return nil
 }

@@ -25,17 +25,17 @@ func OSEnv(dir string, logger *slog.Logger) (Env, error) {
 	}
 	reserve, err := vfs.NewReserve(fsys, dir, reserveBytes, func(full error) {
 		if full != nil {
-			logger.Error("no space left: the node takes no new messages until there is some; it still serves reads, and deletes", "why", full)
+			logger.Error("no space left: rejecting writes until space is freed; reads and deletions still work", "why", full)
 			return
 		}
-		logger.Info("there is space again: the node takes new messages", "data", dir)
+		logger.Info("disk space is available again: accepting writes", "data", dir)
 	})
 	if err != nil {
 		return Env{}, err
 	}
 	var seed [32]byte
 	if _, err := crand.Read(seed[:]); err != nil {
-		return Env{}, fmt.Errorf("draw a random seed: %w", err)
+		return Env{}, fmt.Errorf("generate a random seed: %w", err)
 	}
 	dialer := &net.Dialer{}
 	return Env{

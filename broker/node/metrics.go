@@ -119,15 +119,18 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	s, flag := c.state(), map[bool]int64{true: 1}
 	gauge("assay_epoch", "Highest recorded epoch.")(int64(s.Epoch))
-	gauge("assay_role", "1 for the node's present role.", "role")(1, s.Role)
-	gauge("assay_disk_failed", "1 if the disk has failed. The node then takes no writes.")(flag[s.Failed != ""])
-	gauge("assay_refusing_writes", "1 while a leader refuses writes that wait for copies, because followers do not confirm in time (on-timeout=refuse).")(flag[s.Refusing])
-	gauge("assay_degraded", "1 while a leader acknowledges with its own copy alone, because followers do not confirm in time (on-timeout=degrade).")(flag[s.Degraded])
+	gauge("assay_role", "1 for the node's current role.", "role")(1, s.Role)
+	gauge("assay_disk_failed", "1 if the disk has failed. The node then rejects writes.")(flag[s.Failed != ""])
+	gauge("assay_refusing_writes", "1 while a leader rejects writes that require replication, "+
+		"because its followers timed out (on-timeout=refuse).")(flag[s.Refusing])
+	gauge("assay_degraded", "1 while a leader acknowledges writes without replication, "+
+		"because its followers timed out (on-timeout=degrade).")(flag[s.Degraded])
 	position := gauge("assay_log_position_bytes", "Positions in the log: end, flushed, committed.", "position")
 	position(s.End, "end")
 	position(s.Flushed, "flushed")
 	position(s.Committed, "committed")
-	refused := gauge("assay_refused", "1 if a leader refuses a follower's log. The follower is this node, or one that this node leads.", "node", "reason")
+	refused := gauge("assay_refused", "1 if a leader rejects a follower's log. Reported by both the leader and the follower.",
+		"node", "reason")
 	if s.Refused != "" {
 		refused(1, id(c.node), reason(s.Refused))
 	}

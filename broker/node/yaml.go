@@ -62,7 +62,7 @@ func found(tag string) string {
 	case "int", "float":
 		return "the number"
 	case "bool":
-		return "the truth value"
+		return "the boolean"
 	}
 	return "the value"
 }

@@ -104,7 +104,7 @@ func (c *contacts) moved(node int32, addr string) {
 	c.warned[node] = addr
 	c.mu.Unlock()
 	if !known {
-		c.logger.Warn("a node is not at its configured address: trying the one that it gives itself; correct this node's list of nodes",
+		c.logger.Warn("a node is not at its configured address: trying its advertised address; correct this node's list of nodes",
 			"peer", node, "configured", was, "trying", addr)
 	}
 }

@@ -157,7 +157,7 @@ func (p *Port) refuses(h Hello) string {
 	if news {
 		p.wg.Go(func() {
 			if err := p.cfg.Runs.save(); err != nil {
-				p.cfg.Logger.Warn("cannot record the latest run of another node", "node", h.From, "err", err)
+				p.cfg.Logger.Warn("cannot record another node's latest incarnation", "node", h.From, "err", err)
 			}
 		})
 	}

@@ -60,7 +60,7 @@ func OpenRuns(fsys vfs.FS, node int32, logger *slog.Logger) (*Runs, error) {
 	r := &Runs{fsys: fsys, logger: logger, saving: make(chan struct{}, 1)}
 	_, err := runsFile.LoadJSON(fsys, &r.now)
 	if errors.Is(err, durable.ErrDamaged) {
-		logger.Warn("the earlier runs of this node are forgotten", "why", err)
+		logger.Warn("the record of this node's earlier incarnations is lost", "why", err)
 		r.now, err = remembered{}, nil
 	}
 	if err != nil {
@@ -79,7 +79,7 @@ func OpenRuns(fsys vfs.FS, node int32, logger *slog.Logger) (*Runs, error) {
 	}
 	r.now.Own = append(slices.Clone(before[max(0, len(before)-mostRuns+1):]), run)
 	if err := r.save(); err != nil {
-		logger.Warn("this run of the node cannot be recorded", "err", err)
+		logger.Warn("cannot record this node's incarnation", "err", err)
 		r.now.Own = before // a run that others know must be on this disk
 	}
 	return r, nil
@@ -128,7 +128,7 @@ func (r *Runs) refuses(h Hello) (why string, news bool) {
 	if r.now.Older || !has(r.now.Own, h.Knows) {
 		why, news = fmt.Sprintf(olderText, h.To), !r.now.Older
 		if news {
-			r.logger.Error("this node talks to no other one any more", "why", why, "from", h.From)
+			r.logger.Error("this node has stopped communicating with its peers", "why", why, "from", h.From)
 		}
 		r.now.Older = true
 		return why, news

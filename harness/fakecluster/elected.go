@@ -97,7 +97,7 @@ func (e *elects) leader(group int) (harness.NodeID, bool) {
 	return e.c.lead[group], true
 }
 
-var errNobody = fmt.Errorf("nobody leads the group")
+var errNobody = fmt.Errorf("the group has no leader")
 
 // Transfer implements harness.Transferrer.
 func (e *elects) Transfer(_ context.Context, group int, n harness.NodeID) error {

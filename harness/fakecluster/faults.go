@@ -164,14 +164,14 @@ func (c *Cluster) Promote(ctx context.Context, group int, id harness.NodeID, for
 	}
 	if best == "" {
 		c.call("promote %d refused", group)
-		return harness.Promotion{}, fmt.Errorf("nobody of group %d answers: %w", group, harness.ErrUnsafePromote)
+		return harness.Promotion{}, fmt.Errorf("no node of group %d responds: %w", group, harness.ErrUnsafePromote)
 	}
 	id = cmp.Or(id, best)
 	need := len(c.groups[group]) - c.opt.Copies + 1
 	safe := !c.opt.Unsafe && answers >= need && c.size(id) >= c.size(best)
 	if !safe && !force {
 		c.call("promote %d refused", group)
-		err := fmt.Errorf("%d of %d answers, %d needed: %w", answers, len(c.groups[group]), need, harness.ErrUnsafePromote)
+		err := fmt.Errorf("%d of %d responses, %d needed: %w", answers, len(c.groups[group]), need, harness.ErrUnsafePromote)
 		if c.opt.Copies == 1 && answers < need {
 			err = fmt.Errorf("%w: %w", harness.ErrNeverSafe, err)
 		}

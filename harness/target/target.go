@@ -196,7 +196,7 @@ func (t *Target) Check() error {
 	}
 	for i, m := range t.Modes {
 		if m.Name == "" || slices.ContainsFunc(t.Modes[:i], func(other Mode) bool { return other.Name == m.Name }) {
-			return fmt.Errorf("invalid name %q of a mode (want a unique one, and not empty)", m.Name)
+			return fmt.Errorf("invalid mode name %q (want a unique, non-empty name)", m.Name)
 		}
 	}
 	return nil
@@ -229,11 +229,11 @@ func (t *Target) System(c Config, at Place) (*System, error) {
 func (s *System) check() error {
 	switch {
 	case s == nil:
-		return errors.New("its New returned nothing")
+		return errors.New("its New returned nil")
 	case len(s.Nodes) == 0:
 		return errors.New("it has no nodes")
 	case len(s.Ports) == 0:
-		return errors.New("it names no port (want at least one, to see when a node is up)")
+		return errors.New("it declares no port (want at least one, to detect when a node is up)")
 	case s.Open == nil:
 		return errors.New("it opens no clients")
 	}
@@ -244,14 +244,14 @@ func (s *System) check() error {
 	}
 	for _, h := range s.Helpers {
 		if !slices.Contains(s.Nodes, h.Node) {
-			return fmt.Errorf("its helper %q is none of its nodes", h.Node)
+			return fmt.Errorf("its auxiliary node %q is not one of its nodes", h.Node)
 		}
 		if err := checkPorts(s.PortsOf(h.Node)); err != nil {
 			return fmt.Errorf("helper %s: %w", h.Node, err)
 		}
 	}
 	if len(s.Helpers) >= len(s.Nodes) {
-		return errors.New("it has only helpers")
+		return errors.New("it has only auxiliary nodes")
 	}
 	return checkPorts(s.Ports)
 }

@@ -50,7 +50,7 @@ var errUsage = errors.New("usage: assay agent apply|counters|delay|disk, or assa
 // exit is the exit code of a node that ran on a disk.
 type exit int
 
-func (e exit) Error() string { return fmt.Sprintf("the node has ended with exit code %d", int(e)) }
+func (e exit) Error() string { return fmt.Sprintf("the node exited with code %d", int(e)) }
 
 // Main runs one agent command and returns the exit code: 0, 1 after an error, which it has written
 // to stderr, or 2 after wrong usage. A successful run-node does not return: the process becomes the

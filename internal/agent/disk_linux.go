@@ -161,15 +161,15 @@ func (s *diskServer) serve(conn net.Conn) {
 func askDisk(stdin io.Reader, stdout io.Writer) error {
 	conn, err := net.Dial("unix", diskSocket)
 	if err != nil {
-		return fmt.Errorf("reach the disk: %w", err)
+		return fmt.Errorf("connect to the disk: %w", err)
 	}
 	defer conn.Close()
 	if _, err := io.Copy(conn, io.LimitReader(stdin, maxEncoded)); err != nil {
-		return fmt.Errorf("ask the disk: %w", err)
+		return fmt.Errorf("send a request to the disk: %w", err)
 	}
 	var reply DiskReply
 	if err := json.NewDecoder(conn).Decode(&reply); err != nil {
-		return fmt.Errorf("hear from the disk: %w", err)
+		return fmt.Errorf("read the disk's response: %w", err)
 	}
 	return json.NewEncoder(stdout).Encode(reply)
 }

@@ -35,7 +35,7 @@ func Need(t testing.TB) {
 	case os.Getenv("CI") == "true":
 		t.Fatalf("CI needs Docker: %v", err)
 	default:
-		t.Skipf("SKIPPED, NOTHING WAS TESTED: no Docker engine answers: %v", err)
+		t.Skipf("SKIPPED, NOTHING WAS TESTED: no Docker engine responds: %v", err)
 	}
 }
 

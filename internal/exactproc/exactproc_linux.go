@@ -240,7 +240,7 @@ func (t tracee) order() error {
 		return fmt.Errorf("bind process %d to one processor: %w", t, err)
 	}
 	if err := unix.SchedSetAttr(int(t), &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: 1}, 0); err != nil {
-		return fmt.Errorf("let the threads of a process take turns (SCHED_FIFO needs CAP_SYS_NICE): %w", err)
+		return fmt.Errorf("serialise the threads of a process (SCHED_FIFO needs CAP_SYS_NICE): %w", err)
 	}
 	return nil
 }

@@ -207,7 +207,7 @@ func (s *Sorter) Err() error {
 	if s.err == nil {
 		return nil
 	}
-	return fmt.Errorf("sort in a temporary file (set TMPDIR to a directory with room): %w", s.err)
+	return fmt.Errorf("sort in a temporary file (set TMPDIR to a directory with free space): %w", s.err)
 }
 
 // Close frees the memory and the file. Err keeps working.

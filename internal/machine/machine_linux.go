@@ -138,7 +138,7 @@ func (l *life) ask(op Op) bool {
 // with the program, and this process, which serves the disk, can never wait for itself.
 func (m *Machine) start(s Spec) (blind string, err error) {
 	if m.Runs() {
-		return "", errors.New("its program runs already")
+		return "", errors.New("its program is already running")
 	}
 	if err := m.write(s); err != nil {
 		return "", err
@@ -248,9 +248,9 @@ func (l *life) expect() (blind string, err error) {
 	var a answer
 	switch err := l.answers.Decode(&a); {
 	case errors.Is(err, io.EOF):
-		return "", errors.New("its init has ended before it")
+		return "", errors.New("its init process exited first")
 	case err != nil:
-		return "", fmt.Errorf("hear from its init: %w", err)
+		return "", fmt.Errorf("read from its init process: %w", err)
 	case a.Err != "":
 		return "", errors.New(a.Err)
 	}

@@ -61,7 +61,7 @@ func filterSyncs() (listener int, err error) {
 			return int(fd), nil
 		}
 	}
-	return 0, fmt.Errorf("the kernel refuses a seccomp listener: %w", errno)
+	return 0, fmt.Errorf("the kernel rejected a seccomp listener: %w", errno)
 }
 
 // SeesSyncs returns why a disk would not hear of sync(2) and syncfs(2) here; nil if it would. It

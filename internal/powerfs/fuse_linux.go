@@ -87,7 +87,7 @@ func (s *server) with(id uint64, f func(n *inode) error) fuse.Status {
 		errno = syscall.EIO
 	}
 	if s.d.ofTheHost(errno) { // any answer would make the program look guilty
-		fmt.Fprintf(os.Stderr, "this machine cannot keep the disk in %s: %v\n", s.d.dir, err)
+		fmt.Fprintf(os.Stderr, "the host file system failed while storing the disk in %s: %v\n", s.d.dir, err)
 		os.Exit(1)
 	}
 	return fuse.Status(errno)

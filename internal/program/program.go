@@ -106,16 +106,16 @@ func build(ctx context.Context, pkg, goos, goarch string) (string, error) {
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("find a place for the executable: %w", err)
+		return "", fmt.Errorf("find a directory for the executable: %w", err)
 	}
 	where := sha256.Sum256([]byte(source.dir))
 	target := filepath.Join(cache, "assay", hex.EncodeToString(where[:6])+"-"+goos+"-"+goarch)
 	if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {
-		return "", fmt.Errorf("make a place for the executable: %w", err)
+		return "", fmt.Errorf("create a directory for the executable: %w", err)
 	}
 	dir, err := os.MkdirTemp(filepath.Dir(target), "build-")
 	if err != nil {
-		return "", fmt.Errorf("make a place for the executable: %w", err)
+		return "", fmt.Errorf("create a directory for the executable: %w", err)
 	}
 	defer os.RemoveAll(dir)
 	own := filepath.Join(dir, "assay")

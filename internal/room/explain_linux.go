@@ -49,15 +49,15 @@ func (h host) explain(err error) error {
 	case h.says("user.max_user_namespaces", "0"):
 		why = "user namespaces are switched off (%s): use sudo, or `sudo sysctl user.max_user_namespaces=1000`"
 	case denied && contained:
-		why = "this container may not make namespaces and mounts (%s): start it with " + dockerFlags
+		why = "this container may not create namespaces and mounts (%s): start it with " + dockerFlags
 	case denied && !h.root && h.says("kernel.apparmor_restrict_unprivileged_userns", "1"):
 		why = "AppArmor denies ordinary users their own namespaces (%s): use sudo, or `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`"
 	case denied && !h.root && h.says("kernel.unprivileged_userns_clone", "0"):
-		why = "ordinary users may not make namespaces (%s): use sudo, or `sudo sysctl kernel.unprivileged_userns_clone=1`"
+		why = "unprivileged users may not create namespaces (%s): use sudo, or `sudo sysctl kernel.unprivileged_userns_clone=1`"
 	case denied && !h.root:
-		why = "this user may not make namespaces and mounts (%s): use sudo"
+		why = "this user may not create namespaces and mounts (%s): use sudo"
 	case strings.Contains(text, "not supported"):
-		why = "the kernel lacks a part (%s): load it with `sudo modprobe -a bridge veth fuse`"
+		why = "a kernel module is missing (%s): load it with `sudo modprobe -a bridge veth fuse`"
 	default:
 		return err
 	}

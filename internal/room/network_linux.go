@@ -164,7 +164,7 @@ func (p *port) plug(in bool) error {
 		master = p.bridge.link.Attrs().Index
 	}
 	if err := netlink.LinkSetMasterByIndex(p.link, master); err != nil {
-		return fmt.Errorf("plug a node's network: %w", err)
+		return fmt.Errorf("attach a node's network: %w", err)
 	}
 	return nil
 }

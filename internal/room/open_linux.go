@@ -51,7 +51,7 @@ type loan struct {
 // Possible returns why this process can open no room, as far as that is known without a try.
 func Possible() error {
 	if os.Getenv(roomEnv) != "" { // it would start itself again and again
-		return errors.New("this program lacks assay's command agent: build it as docs/new-target.md shows")
+		return errors.New("this program lacks assay's agent command: build it as docs/new-target.md shows")
 	}
 	return nil
 }
@@ -162,11 +162,11 @@ func (r *Room) Close(ctx context.Context) error {
 	select {
 	case <-r.ended:
 	case <-ctx.Done():
-		return errors.Join(fmt.Errorf("wait for the supervisor of the nodes: %w", ctx.Err()), r.cmd.Process.Kill())
+		return errors.Join(fmt.Errorf("wait for the node supervisor: %w", ctx.Err()), r.cmd.Process.Kill())
 	}
 	err := os.RemoveAll(r.dir) // a supervisor that was killed has left it
 	if words, _, _ := strings.Cut(strings.TrimSpace(r.output.String()), "\n"); words != "" && !r.cmd.ProcessState.Success() {
-		return errors.Join(fmt.Errorf("the supervisor of the nodes said: %s", words), err)
+		return errors.Join(fmt.Errorf("the node supervisor reported: %s", words), err)
 	}
 	return err
 }

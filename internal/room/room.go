@@ -54,7 +54,7 @@ type Config struct {
 }
 
 // ErrGone is returned (wrapped) when the supervisor has ended.
-var ErrGone = errors.New("the supervisor of the nodes has ended")
+var ErrGone = errors.New("the node supervisor has exited")
 
 // request is one line to the supervisor. One of its pointers is set.
 type request struct {

@@ -15,7 +15,7 @@ type Room struct{ *caller }
 
 // Possible returns why this system can have no room.
 func Possible() error {
-	return fmt.Errorf("it needs the namespaces of Linux, and this is %s: use --env docker, or a virtual machine with Linux", runtime.GOOS)
+	return fmt.Errorf("it needs Linux namespaces, and this is %s: use --env docker, or a Linux virtual machine", runtime.GOOS)
 }
 
 // Open needs Linux.

@@ -120,7 +120,7 @@ func (s *supervisor) serve(q request) (r reply, err error) {
 		r.Lacks, err = probe(*q.Probe)
 		return r, err
 	case q.Node < 0 || q.Node >= len(s.nodes):
-		return r, fmt.Errorf("the room has no node %d", q.Node)
+		return r, fmt.Errorf("the sandbox has no node %d", q.Node)
 	}
 	n := s.nodes[q.Node]
 	if q.Machine != nil && q.Machine.Op != machine.OpStart && q.Machine.Op != machine.OpPower {
@@ -214,11 +214,12 @@ func probe(all bool) (lacks []string, err error) {
 		}{{"partition", agent.Rule{Drop: true}}, {"loss", agent.Rule{Loss: 0.5}}, {"slow", agent.Rule{DelayMax: 1}}} {
 			try.rule.ID, try.rule.Dir, try.rule.Peer = "probe", agent.In, ClientAddr(0)
 			if _, err := p.apply(agent.RuleSet{Rules: []agent.Rule{try.rule}}); err != nil {
-				lacks = append(lacks, fmt.Sprintf("no fault %s: %v", try.faults, err))
+				lacks = append(lacks, fmt.Sprintf("the %s fault is unavailable: %v", try.faults, err))
 			}
 		}
 		if err := machine.SeesSyncs(); err != nil {
-			lacks = append(lacks, fmt.Sprintf("a loss after a power loss is unknown, because the disk cannot see sync and syncfs: %v", err))
+			lacks = append(lacks, fmt.Sprintf("data loss after a power fault is inconclusive, "+
+				"because sync and syncfs cannot be intercepted: %v", err))
 		}
 	}
 	device, err := machine.OpenDevice()

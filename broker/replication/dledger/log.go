@@ -153,8 +153,8 @@ func (l *leading) frame(kind uint8, parts ...[]byte) (commitlog.Frame, error) {
 	if err := l.b.log.apply(f); err != nil {
 		// This cannot happen: the frame came from the state itself. Every other node would refuse
 		// it too.
-		l.b.logger.Error("the log does not fit its own state", "position", f.Position, "err", err)
-		return f, coded.TimedOut("the log does not fit its own state")
+		l.b.logger.Error("the log is inconsistent with the state derived from it", "position", f.Position, "err", err)
+		return f, coded.TimedOut("the log is inconsistent with the state derived from it")
 	}
 	return f, nil
 }

@@ -76,11 +76,11 @@ func (o *Operator) away(group int32, answers []Status) string {
 	var away []string
 	for _, m := range o.Members {
 		if m.Group == group && !slices.ContainsFunc(answers, func(s Status) bool { return s.Node == m.ID }) {
-			away = append(away, fmt.Sprintf("node %d does not answer at %s", m.ID, m.Peer))
+			away = append(away, fmt.Sprintf("node %d does not respond at %s", m.ID, m.Peer))
 		}
 	}
 	if len(away) == 0 {
-		return "all of its nodes answer"
+		return "all of its nodes respond"
 	}
 	return strings.Join(away, ", ")
 }
@@ -210,7 +210,7 @@ func (o *Operator) Stranded(ctx context.Context, group int32, gone ...int32) (St
 	for _, m := range o.Members {
 		silent := !slices.ContainsFunc(answers, func(s Status) bool { return s.Node == m.ID })
 		if m.Group == group && silent && !slices.Contains(gone, m.ID) {
-			return Status{}, fmt.Errorf("%w: node %d does not answer, and may come back", ErrNotStranded, m.ID)
+			return Status{}, fmt.Errorf("%w: node %d does not respond, and may come back", ErrNotStranded, m.ID)
 		}
 		if m.Group == group && silent {
 			away++
@@ -270,10 +270,11 @@ func (o *Operator) Recover(ctx context.Context, node int32) error {
 	}
 	i := slices.IndexFunc(answers, func(s Status) bool { return s.Node == node })
 	if i < 0 { // without its end, the request would be valid however late it came
-		return fmt.Errorf("node %d does not answer at %s", node, m.Peer)
+		return fmt.Errorf("node %d does not respond at %s", node, m.Peer)
 	}
 	if best := longest(answers); best.Node != 0 && (answers[i].LastTerm != best.LastTerm || answers[i].End != best.End) {
-		return fmt.Errorf("node %d has more than node %d; recover that one, or stop it if its disk must not be used", best.Node, node)
+		return fmt.Errorf("node %d has a more recent log than node %d; recover that node, or stop it if its disk must not be used",
+			best.Node, node)
 	}
 	resp, err := o.ask(ctx, m, Request{Op: OpRecover, Group: m.Group, End: answers[i].End})
 	if err != nil && !errors.Is(err, peer.ErrUnsent) {

@@ -35,13 +35,19 @@ type Options struct {
 // OptionTable lists every option of the mode, except the client's.
 func OptionTable() []options.Option {
 	return append(options.LogTable(), []options.Option{
-		{Name: "commit.ms", Default: "20", Allowed: "1 to 10000", Doc: "followers hear of a commit after this time, or twice as long, if nothing else is written"},
-		{Name: "election.ms", Default: "400", Allowed: "10 to 60000", Doc: "a candidate waits this long for votes, or twice as long; at least heartbeat.ms"},
-		{Name: "flush", Default: "sync", Allowed: "sync or async", Doc: "sync: only flushed copies count; async: flush every flush.interval.ms (as in DLedger); votes are always flushed"},
+		{Name: "commit.ms", Default: "20", Allowed: "1 to 10000", Doc: "on an idle log, followers learn of a commit after " +
+			"one to two times this interval"},
+		{Name: "election.ms", Default: "400", Allowed: "10 to 60000", Doc: "a candidate waits for votes for one to two " +
+			"times this timeout; at least heartbeat.ms"},
+		{Name: "flush", Default: "sync", Allowed: "sync or async", Doc: "sync: replicas flush before they acknowledge; " +
+			"async: they flush every flush.interval.ms (as in DLedger); votes are always flushed"},
 		options.FlushInterval(),
-		{Name: "heartbeat.ms", Default: "400", Allowed: "10 to 60000", Doc: "a follower that has not heard from its leader for this time, or twice as long, starts an election"},
-		{Name: "lease.ms", Default: "300", Allowed: "10 to 60000", Doc: "a leader that has not heard from a majority for this time steps down; at most heartbeat.ms"},
-		{Name: "read", Default: "quorum", Allowed: "quorum, lease or local", Doc: "before a leader answers a consumer, it asks a majority (quorum), relies on its followers' promise (lease), or does neither (local)"},
+		{Name: "heartbeat.ms", Default: "400", Allowed: "10 to 60000", Doc: "a follower starts an election after one to " +
+			"two times this timeout without contact from the leader"},
+		{Name: "lease.ms", Default: "300", Allowed: "10 to 60000", Doc: "a leader steps down after this long without " +
+			"contact from a majority; at most heartbeat.ms"},
+		{Name: "read", Default: "quorum", Allowed: "quorum, lease or local", Doc: "how a leader confirms its leadership " +
+			"before a read: with a majority (quorum), by its lease (lease), or not at all (local)"},
 	}...)
 }
 

@@ -277,7 +277,7 @@ func (b *Broker) begins() {
 	for b.ctx.Err() == nil && !b.server.Begun() {
 		if members := b.first(); members != nil {
 			if err := b.server.Begin(members); err != nil {
-				b.logger.Warn("the group did not begin", "group", b.self.Group, "err", err)
+				b.logger.Warn("cannot bootstrap the replication group", "group", b.self.Group, "err", err)
 			}
 		}
 		_ = task.Sleep(b.ctx, beginGap)

@@ -27,7 +27,7 @@ func (b *Broker) compact() {
 	m, committed := b.log.machine, b.committed
 	b.mu.Unlock()
 	if err := retention.Compact(m, b.server.Log(), committed); err != nil {
-		b.logger.Warn("a partition is not compacted for now", "group", b.self.Group, "err", err)
+		b.logger.Warn("compaction of a partition is postponed", "group", b.self.Group, "err", err)
 	}
 }
 
@@ -48,7 +48,7 @@ func (b *Broker) retain(now time.Time) {
 			s.freed, free = 0, s.machine.Needed()
 		}
 		if to := retention.Start(b.server.Log(), b.opts.Log, min(limit, b.committed), free, now); to.Position > s.machine.Removed() {
-			b.logger.Info("old messages are removed", "group", b.self.Group, "before", to.Position)
+			b.logger.Info("deleting old messages", "group", b.self.Group, "before", to.Position)
 			_, _ = l.frame(partitions.KindStart, partitions.AppendStartPayload(nil, partitions.StartPayload{Position: to.Position}))
 		} else if payload := b.releaser.Release(s.machine, b.server.Log(), b.opts.Log, min(limit, b.committed)); payload != nil {
 			_, _ = l.frame(partitions.KindStart, payload)

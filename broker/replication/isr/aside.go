@@ -111,7 +111,7 @@ func (b *Broker) create(k key, topic string, names []string) error {
 
 // moveAway gives the files of a replica other names.
 func (b *Broker) moveAway(k key, names []string) error {
-	b.logger.Warn("a new replica takes the place of files that are no whole log: they get other names", "files", oldFiles+k.prefix()+"*")
+	b.logger.Warn("renaming the files of an incomplete log to create a new replica", "files", oldFiles+k.prefix()+"*")
 	var errs []error
 	for _, name := range names {
 		if of, ok := parsePrefix(name); ok && of == k {

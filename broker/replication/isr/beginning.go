@@ -159,7 +159,8 @@ func (b *Broker) copyStart(ctx context.Context, f *fetcher, r *replica, epoch in
 			err = r.anew(at, epoch)
 		}
 		if err != nil {
-			b.logger.Warn("cannot find out yet where the leader's log begins", "topic", r.topic, "partition", r.partition, "leader", f.leader, "err", err)
+			b.logger.Warn("cannot determine the leader's log start offset yet",
+				"topic", r.topic, "partition", r.partition, "leader", f.leader, "err", err)
 			pause := fetchAgain
 			if errors.Is(err, commitlog.ErrRefused) {
 				pause = checkpointGap
@@ -219,7 +220,8 @@ func (r *replica) replace(at logStart) error {
 	r.cuts++
 	part := r.part
 	r.mu.Unlock()
-	r.b.logger.Info("a log begins again, where the leader's begins", "topic", part.Name, "partition", r.partition, "end", part.LogEnd(), "start", at.Offset)
+	r.b.logger.Info("resetting a log to the leader's log start offset",
+		"topic", part.Name, "partition", r.partition, "end", part.LogEnd(), "start", at.Offset)
 	err := r.log.Reset(at.At, bytes.NewReader(at.State))
 	if errors.Is(err, commitlog.ErrRefused) {
 		r.mu.Lock()

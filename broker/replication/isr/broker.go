@@ -253,7 +253,7 @@ func (b *Broker) leave() {
 	}
 	end, why := b.link.Do(ctx, controller.Command{Leave: &controller.Process{Broker: b.cfg.Node, Epoch: epoch}})
 	if why != nil {
-		b.logger.Info("this node's leaderships were not handed over", "why", why.Text)
+		b.logger.Info("this node's partition leaderships were not transferred", "why", why.Text)
 		return
 	}
 	b.await(ctx, end)

@@ -106,7 +106,7 @@ func (b *Broker) make(c *controller.Cluster) error {
 			}
 			err := b.create(k, t.Name, names)
 			if vfs.CauseOf(err) != vfs.Medium {
-				b.logger.Error("a partition's log cannot be made for now: the node tries again", "topic", t.Name, "partition", i, "err", err)
+				b.logger.Error("cannot create a partition's log; retrying", "topic", t.Name, "partition", i, "err", err)
 				b.later()
 				continue
 			}

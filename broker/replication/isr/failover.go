@@ -21,10 +21,15 @@ const failover = "failover"
 // tries all values of an option must not try it.
 func FailoverTable() []options.Option {
 	return []options.Option{
-		{Name: failover, Default: "none", Allowed: "none or controller", Doc: "who replaces a leader: an operator, or controllers, who choose among the replicas in sync (RocketMQ 5's way)"},
-		{Name: "all-ack", Default: "false", Allowed: "true or false", Doc: "with failover=controller: true: every replica in sync has an acknowledged batch; false: perhaps only the leader, and consumers read everything that it has appended"},
-		{Name: "min-in-sync", Default: "1", Allowed: "1 to 100", Doc: "with all-ack=true: writes are refused if fewer replicas are in sync"},
-		{Name: "unclean", Default: "false", Allowed: "true or false", Doc: "with failover=controller: if no replica in sync is left, one that lacks messages may lead"},
+		{Name: failover, Default: "none", Allowed: "none or controller", Doc: "none: the operator promotes a new leader; " +
+			"controller: controllers elect one from the in-sync replicas (as in RocketMQ 5)"},
+		{Name: "all-ack", Default: "false", Allowed: "true or false", Doc: "with failover=controller: " +
+			"acknowledgements wait for all in-sync replicas; if false, they wait only for the leader, " +
+			"and consumers can read unreplicated messages"},
+		{Name: "min-in-sync", Default: "1", Allowed: "1 to 100", Doc: "with all-ack=true: minimum ISR size; below it, " +
+			"writes are rejected"},
+		{Name: "unclean", Default: "false", Allowed: "true or false", Doc: "with failover=controller: " +
+			"elect an out-of-sync replica if no in-sync replica is available"},
 	}
 }
 
@@ -51,8 +56,10 @@ func Fails(m map[string]string) (controlled bool, rest map[string]string, err er
 // ControlledTable lists every option of mode master-slave with failover=controller.
 func ControlledTable() []options.Option {
 	return append(append(options.LogTable(), FailoverTable()...),
-		options.Option{Name: "flush", Default: "async", Allowed: "async or sync", Doc: "sync: a copy counts when it is flushed"},
-		options.Option{Name: "replication.timeout.ms", Default: "3000", Allowed: "1 to 3600000", Doc: "a batch without enough copies after this time gets a weak acknowledgement"},
+		options.Option{Name: "flush", Default: "async", Allowed: "async or sync", Doc: "sync: replicas flush before " +
+			"they acknowledge"},
+		options.Option{Name: "replication.timeout.ms", Default: "3000", Allowed: "1 to 3600000", Doc: "a batch that is not " +
+			"sufficiently replicated within this time gets a weak acknowledgement"},
 	)
 }
 
@@ -77,7 +84,7 @@ func ParseFailover(m map[string]string) (Failover, error) {
 		p.Refuse("bad option groups=%d (want 1 with failover=controller)", log.Groups)
 	}
 	if o.Appended && o.Defaults.MinISR > 1 {
-		p.Refuse("option min-in-sync=%d needs all-ack=true; otherwise only the leader's copy counts", o.Defaults.MinISR)
+		p.Refuse("option min-in-sync=%d needs all-ack=true; otherwise acknowledgements wait only for the leader", o.Defaults.MinISR)
 	}
 	return Failover{o}, p.Err()
 }

@@ -87,7 +87,7 @@ func (b *Broker) copies(ctx context.Context, f *fetcher) {
 			pause := fetchAgain
 			if errors.Is(err, kerr.KafkaStorageError) { // there is no room here
 				if !full {
-					b.logger.Error("this node cannot copy new messages for now", "leader", f.leader, "err", err)
+					b.logger.Error("this node temporarily cannot replicate new messages", "leader", f.leader, "err", err)
 				}
 				pause, full = durable.RetryGap, true
 			}

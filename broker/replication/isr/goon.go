@@ -26,18 +26,19 @@ func (o *Operator) GoOn(ctx context.Context, node int32) error {
 	}
 	own, ok := known[node]
 	if !ok {
-		return fmt.Errorf("node %d does not answer, or is not in the list of nodes", node)
+		return fmt.Errorf("node %d does not respond, or is not in the list of nodes", node)
 	}
 	best, stranded := o.longest(known)
 	switch {
 	case own.Quorum.End == 0:
-		return fmt.Errorf("node %d cannot go on alone: it has no log of the controllers", node)
+		return fmt.Errorf("node %d cannot form a single-node quorum: it has no metadata log", node)
 	case !stranded:
 		return errors.New("no recovery is needed: enough controllers are up to elect one")
 	case own.Failed != "":
-		return fmt.Errorf("node %d cannot go on: %s", node, own.Failed)
+		return fmt.Errorf("node %d cannot be recovered: %s", node, own.Failed)
 	case own.Quorum.compare(best.Quorum) != 0:
-		return fmt.Errorf("node %d knows more than node %d; recover that one, or stop it if its disk must not be used", best.Node, node)
+		return fmt.Errorf("node %d has a more recent metadata log than node %d; recover that node, "+
+			"or stop it if its disk must not be used", best.Node, node)
 	}
 	if err := o.alone(ctx, node, known[node].Quorum.End); err != nil {
 		return err
@@ -48,7 +49,7 @@ func (o *Operator) GoOn(ctx context.Context, node int32) error {
 			return nil
 		}
 		if task.Sleep(ctx, looksGap) != nil {
-			return fmt.Errorf("node %d goes on alone, but not every partition has a leader yet: %w", node, err)
+			return fmt.Errorf("node %d formed a single-node quorum, but not every partition has a leader yet: %w", node, err)
 		}
 	}
 }

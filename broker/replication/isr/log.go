@@ -72,7 +72,8 @@ func (r *replica) cut(epoch int32, end int64) error {
 		return nil
 	}
 	start, committed := r.part.LogStart(), r.committed
-	r.b.logger.Info("a log is cut to its common prefix with the leader's", "topic", r.part.Name, "partition", r.partition, "from", r.part.LogEnd(), "to", to, "committed", committed)
+	r.b.logger.Info("truncating a log to its common prefix with the leader's",
+		"topic", r.part.Name, "partition", r.partition, "from", r.part.LogEnd(), "to", to, "committed", committed)
 	r.mu.Lock()
 	r.rebuilding = true
 	r.cuts++
@@ -138,7 +139,7 @@ func (r *replica) compact() {
 		end = e[0].End()
 	}
 	if err := part.Compact(c, retention.Source(r.log, end)); err != nil {
-		r.b.logger.Warn("a partition is not compacted for now", "err", err)
+		r.b.logger.Warn("compaction of a partition is postponed", "err", err)
 	}
 }
 
@@ -183,7 +184,7 @@ func (r *replica) retain(now time.Time) {
 			r.b.fail("begin a new segment", err)
 			return
 		} else if err != nil {
-			r.b.logger.Warn("cannot begin a new segment", "partition", r.partition, "err", err)
+			r.b.logger.Warn("cannot roll a new segment", "partition", r.partition, "err", err)
 		}
 	}
 	if to := r.log.Trimmable(func(c commitlog.Closed) bool { return c.End > needed }); to != r.log.Start() && to != r.tooMuch {

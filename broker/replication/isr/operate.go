@@ -20,7 +20,7 @@ func QueryStatus(ctx context.Context, dial peer.DialFunc, addr string, topics ..
 	var resp Response
 	err := peer.Remote{Addr: addr, Dial: dial}.Call(ctx, Request{Holds: topics}, &resp)
 	if err == nil && resp.Status == nil {
-		err = fmt.Errorf("%w: no status in the answer", peer.ErrProtocol)
+		err = fmt.Errorf("%w: no status in the response", peer.ErrProtocol)
 	}
 	if err != nil {
 		return Status{}, fmt.Errorf("ask %s: %w", addr, err)

@@ -54,20 +54,31 @@ func OptionTable() []options.Option {
 	ms := "100 to 3600000"
 	return append(options.ServerTable(), []options.Option{
 		{Name: "auto.create.topics.enable", Default: "true", Allowed: "true or false", Doc: "create a topic when a client asks for an unknown one"},
-		{Name: "auto.leader.rebalance.enable", Default: "true", Allowed: "true or false", Doc: "every five minutes, preferred leaders in sync get their partitions back"},
-		{Name: "broker.session.timeout.ms", Default: "2000", Allowed: ms, Doc: "a broker that sends no heartbeats for this time loses its leaderships"},
+		{Name: "auto.leader.rebalance.enable", Default: "true", Allowed: "true or false", Doc: "every five minutes, " +
+			"move leadership back to preferred replicas that are in the ISR"},
+		{Name: "broker.session.timeout.ms", Default: "2000", Allowed: ms, Doc: "time without heartbeats after which a " +
+			"broker is fenced"},
 		options.Checkpoint(),
 		{Name: "default.replication.factor", Default: "3", Allowed: "1 to 100", Doc: "replicas of a partition; at most one per node"},
-		{Name: "eligible.leader.replicas.enable", Default: "false", Allowed: "true or false", Doc: "replicas that left the ISR while it was too small to commit anything may still lead (KIP-966)"},
-		{Name: "flush.messages", Default: never, Allowed: "1 or " + never, Doc: "1: only flushed copies count; otherwise, copies in the page cache count, and nothing is flushed (as in Kafka)"},
-		{Name: "min.insync.replicas", Default: "1", Allowed: "1 to 100", Doc: "if fewer replicas are in sync, nothing is committed, and acks=all is refused"},
-		{Name: "partitions", Default: "3", Allowed: fmt.Sprintf("1 to %d", partitions.MaxPartitions), Doc: "partitions of a topic that is created without a number"},
-		{Name: "replica.lag.time.max.ms", Default: "3000", Allowed: ms, Doc: "a follower that is behind for this time is no longer in sync"},
-		{Name: selector, Default: leaderSelector, Allowed: leaderSelector + " or " + rackSelector, Doc: "RackAwareReplicaSelector: consumers are sent to a replica in sync in their rack, and followers answer them (KIP-392)"},
-		{Name: retentionBytes, Default: "-1", Allowed: "-1 to 9223372036854775807", Doc: "bytes of each partition that are kept at least, unless its topic has a setting; -1: keep everything"},
-		{Name: retentionMS, Default: "-1", Allowed: "-1 to 9223372036854", Doc: "age after which messages are removed, by their timestamps, unless their topic has a setting; -1: never"},
-		{Name: "segment.bytes", Default: "67108864", Allowed: "4096 to 1073741824", Doc: "size of a log file in bytes, after which a new one begins; a batch is never split"},
-		{Name: "unclean.leader.election.enable", Default: "false", Allowed: "true or false", Doc: "if no replica in sync is left, one that lacks messages may lead"},
+		{Name: "eligible.leader.replicas.enable", Default: "false", Allowed: "true or false", Doc: "replicas that left the " +
+			"ISR while it was below min.insync.replicas remain eligible as leaders (KIP-966)"},
+		{Name: "flush.messages", Default: never, Allowed: "1 or " + never, Doc: "1: replicas flush before they " +
+			"acknowledge; otherwise they acknowledge from the page cache (as in Kafka)"},
+		{Name: "min.insync.replicas", Default: "1", Allowed: "1 to 100", Doc: "minimum ISR size; below it, " +
+			"the high watermark does not advance and writes with acks=all are rejected"},
+		{Name: "partitions", Default: "3", Allowed: fmt.Sprintf("1 to %d", partitions.MaxPartitions), Doc: "default number " +
+			"of partitions per topic"},
+		{Name: "replica.lag.time.max.ms", Default: "3000", Allowed: ms, Doc: "time after which a lagging follower is " +
+			"removed from the ISR"},
+		{Name: selector, Default: leaderSelector, Allowed: leaderSelector + " or " + rackSelector, Doc: "RackAwareReplicaSelector: consumers fetch from an in-sync replica in their rack, which may be a follower (KIP-392)"},
+		{Name: retentionBytes, Default: "-1", Allowed: "-1 to 9223372036854775807", Doc: "minimum bytes retained per " +
+			"partition; topics can override it; -1: unlimited"},
+		{Name: retentionMS, Default: "-1", Allowed: "-1 to 9223372036854", Doc: "age, by record timestamp, " +
+			"after which messages are deleted; topics can override it; -1: unlimited"},
+		{Name: "segment.bytes", Default: "67108864", Allowed: "4096 to 1073741824", Doc: "size in bytes at which a log " +
+			"segment is rolled; a batch is never split"},
+		{Name: "unclean.leader.election.enable", Default: "false", Allowed: "true or false", Doc: "elect an out-of-sync " +
+			"replica if no in-sync replica is available"},
 	}...)
 }
 
@@ -104,7 +115,7 @@ func (o Options) Suit(nodes []replication.Member) error {
 		return fmt.Errorf("%d nodes are too many for mode isr (want at most %d)", len(nodes), consensus.MostMembers)
 	}
 	if !slices.ContainsFunc(nodes, func(m replication.Member) bool { return !m.Controller }) {
-		return fmt.Errorf("nodes: all %d are controllers (want at least one without controller: true, for messages)", len(nodes))
+		return fmt.Errorf("nodes: all %d are controllers (want at least one broker, without controller: true)", len(nodes))
 	}
 	for _, m := range nodes {
 		if m.Group != 0 {

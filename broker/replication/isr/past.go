@@ -128,7 +128,8 @@ func (b *Broker) recover(names []string, disk, run string) error {
 		// its new, empty replicas for those.
 		b.past.disk = b.sources.id().String()
 	case lost != nil:
-		b.logger.Warn("a node finds its partitions by their files: what it remembered of them is lost, and is learnt again", "file", marksFile.Name, "why", lost, "partitions", len(logs))
+		b.logger.Warn("the node's partition metadata is lost: rebuilding it from the log files",
+			"file", marksFile.Name, "why", lost, "partitions", len(logs))
 	}
 	for prefix := range m.Committed {
 		k, ok := parsePrefix(prefix)
@@ -144,7 +145,8 @@ func (b *Broker) recover(names []string, disk, run string) error {
 			err := b.reopen(k, names, &m, logs[k])
 			if lost == nil && !logs[k] && errors.Is(err, commitlog.ErrCorrupt) {
 				// It was about to be deleted, or to be made. The controllers know.
-				b.logger.Warn("the files of a partition that this node does not have are no whole log", "files", k.prefix()+"*", "err", err)
+				b.logger.Warn("the files of an unassigned partition do not form a complete log",
+					"files", k.prefix()+"*", "err", err)
 				b.mu.Lock()
 				b.aside[k] = aside{remains: true}
 				b.mu.Unlock()

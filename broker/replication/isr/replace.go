@@ -35,10 +35,10 @@ func (o *Operator) Add(ctx context.Context, node int32) error {
 	}
 	s, err := QueryStatus(ctx, o.Dial, m.Peer)
 	if err != nil {
-		return fmt.Errorf("node %d has to run before it is added: %w", node, err)
+		return fmt.Errorf("node %d must be running before it is added: %w", node, err)
 	}
 	if s.Node != node {
-		return fmt.Errorf("node %d answers at %s (want node %d); correct the list of nodes", s.Node, m.Peer, node)
+		return fmt.Errorf("node %d responds at %s (want node %d); correct the list of nodes", s.Node, m.Peer, node)
 	}
 	join := &controller.Joining{Node: node, Addr: m.Peer, Operator: true}
 	if m.Controller || !slices.ContainsFunc(o.Members, func(m replication.Member) bool { return m.Controller }) {
@@ -110,7 +110,7 @@ func (o *Operator) active(ctx context.Context) (controller.Member, error) {
 		err := peer.Remote{Addr: m.Peer, Dial: o.Dial, Hello: peer.Hello{To: m.ID}}.Call(ctx, Request{Controller: &controller.Request{}}, &resp)
 		cancel()
 		if err != nil {
-			away = append(away, fmt.Sprintf("node %d does not answer at %s", m.ID, m.Peer))
+			away = append(away, fmt.Sprintf("node %d does not respond at %s", m.ID, m.Peer))
 			continue
 		}
 		r := resp.Controller
@@ -123,7 +123,7 @@ func (o *Operator) active(ctx context.Context) (controller.Member, error) {
 		}
 	}
 	if len(away) == 0 {
-		away = []string{"all nodes answer"}
+		away = []string{"all nodes respond"}
 	}
 	return controller.Member{}, fmt.Errorf("no controller is active: %s", strings.Join(away, ", "))
 }

@@ -130,7 +130,8 @@ func (b *Broker) handOver(k key, to int32) bool {
 	defer cancel()
 	_, why := b.link.Do(ctx, controller.Command{Elect: &controller.Election{Topic: k.topic, Partition: k.partition, Broker: to}})
 	if why == nil {
-		b.logger.Warn("the disk is full: another node leads a partition", "topic", k.topic, "partition", k.partition, "leader", to)
+		b.logger.Warn("the disk is full: transferring a partition's leadership",
+			"topic", k.topic, "partition", k.partition, "leader", to)
 	}
 	return why == nil || why.Code == kerr.RequestTimedOut.Code
 }

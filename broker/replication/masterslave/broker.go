@@ -151,11 +151,13 @@ func Open(cfg Config) (*Broker, error) {
 // takeRole resumes the role stored on the disk. found=false: there is no meta file.
 func (b *Broker) takeRole(m protocol.Meta, found bool) error {
 	if found && int64(m.Epoch) < int64(b.log.LastEpoch()) {
-		return fmt.Errorf("%w: it is an old one, which knows epoch %d, and the log has frames of epoch %d: %s", ErrMeta, m.Epoch, b.log.LastEpoch(), withoutMeta)
+		return fmt.Errorf("%w: it is stale, with epoch %d, while the log has frames of epoch %d: %s",
+			ErrMeta, m.Epoch, b.log.LastEpoch(), withoutMeta)
 	}
 	if rec := b.log.Recovery(); b.alone() && rec.Proof == commitlog.Disproven {
-		return fmt.Errorf("%w: it ends at position %d, and was durable up to %d: the last of the files *.seg was lost, cut or replaced, and no other node has a copy: "+
-			"put it back; or remove the file proof, to go on without what is missing", commitlog.ErrCorrupt, b.log.End(), rec.Durable)
+		return fmt.Errorf("%w: it ends at position %d, but was durable up to %d: the last *.seg file was lost, "+
+			"truncated or replaced, and there is no other replica: restore it, or remove the file proof to accept "+
+			"the data loss", commitlog.ErrCorrupt, b.log.End(), rec.Durable)
 	}
 	b.rules.Log, b.rules.Disk = b.log, disk{b}
 	s := &b.state
@@ -163,7 +165,8 @@ func (b *Broker) takeRole(m protocol.Meta, found bool) error {
 	s.Restore(m, found)
 	b.tellOpened()
 	if !found && b.log.End() > 0 {
-		b.logger.Error("the file meta is missing: this node keeps its log, and counts again when enough others have told it what they know", "group", b.self.Group,
+		b.logger.Error("the file meta is missing: this node keeps its log, but does not count towards a quorum until "+
+			"enough peers have reported their epochs", "group", b.self.Group,
 			"epoch", s.Epoch(), "end", b.log.End())
 		if err := storeMeta(b.cfg.FS, s.Remembered()); err != nil {
 			return err

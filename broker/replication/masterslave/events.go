@@ -26,8 +26,9 @@ func (b *Broker) openLog(existing bool) (err error) {
 		SegmentBytes: b.opts.Log.SegmentBytes, CheckedBytes: b.opts.Log.CheckpointBytes, Restore: b.loads(sum), Logger: b.cfg.Logger, Existing: existing, Whole: b.alone(),
 	}, visit)
 	if corrupt := new(commitlog.CorruptError); errors.As(err, &corrupt) && corrupt.Recorded {
-		return fmt.Errorf("%w: file %s, offset %d: %s; nothing was changed, and no other node has a copy: restore the file; "+
-			"or remove the file proof, to go on without what is damaged and what follows it", commitlog.ErrCorrupt, corrupt.File, corrupt.Offset, corrupt.Reason)
+		return fmt.Errorf("%w: file %s, offset %d: %s; nothing was changed, and there is no other replica: "+
+			"restore the file, or remove the file proof to discard the log from the damaged "+
+			"frame onwards", commitlog.ErrCorrupt, corrupt.File, corrupt.Offset, corrupt.Reason)
 	}
 	return err
 }

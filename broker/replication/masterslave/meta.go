@@ -25,15 +25,18 @@ func (b *Broker) belongs(m protocol.Meta) error {
 		return fmt.Errorf("%w: this disk belongs to node %d, group %d of cluster %q, and not to node %d, group %d of cluster %q",
 			ErrMeta, m.Node, m.Group, m.Cluster, b.cfg.Node, b.self.Group, b.cfg.Cluster)
 	case m.Groups != b.opts.Groups:
-		return fmt.Errorf("%w: this disk was written with groups=%d, and the configuration says groups=%d: the number of groups says where a partition lives, so it cannot change", ErrMeta, m.Groups, b.opts.Groups)
+		return fmt.Errorf("%w: this disk was written with groups=%d, but the configuration has groups=%d: "+
+			"the number of groups determines partition placement, so it cannot change", ErrMeta, m.Groups, b.opts.Groups)
 	case !slices.Equal(m.Members, b.rules.IDs):
-		return fmt.Errorf("%w: this disk was written in a group of nodes %v, and the configuration lists nodes %v: the list and its order say whom an epoch names, so they cannot change", ErrMeta, m.Members, b.rules.IDs)
+		return fmt.Errorf("%w: this disk was written in a group of nodes %v, but the configuration lists nodes %v: "+
+			"the list and its order determine the leader of each epoch, so they cannot change", ErrMeta, m.Members, b.rules.IDs)
 	}
 	return nil
 }
 
 // withoutMeta says what an operator can do about an unusable meta file.
-const withoutMeta = "put the latest one back; or remove it: then this node keeps its log, and counts again when enough others have told it what they know"
+const withoutMeta = "restore the latest version, or remove the file: the node then keeps its log, " +
+	"but does not count towards a quorum until enough peers have reported their epochs"
 
 // loadMeta returns found=false when there is no meta file.
 func loadMeta(fsys vfs.FS) (m protocol.Meta, found bool, err error) {

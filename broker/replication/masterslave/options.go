@@ -21,14 +21,23 @@ type Options struct {
 // OptionTable lists every option of the mode, except the client's.
 func OptionTable() []options.Option {
 	return append(options.LogTable(), []options.Option{
-		{Name: "copies", Default: "2", Allowed: "2 to the size of the group", Doc: "copies that an acknowledged batch has, the leader's included; only with replication=sync"},
-		{Name: "flush", Default: "async", Allowed: "async, sync or leader", Doc: "sync: a copy counts when it is flushed; leader: only the leader flushes; async: flush every flush.interval.ms"},
+		{Name: "copies", Default: "2", Allowed: "2 to the size of the group", Doc: "with replication=sync: " +
+			"replicas that an acknowledgement waits for, including the leader"},
+		{Name: "flush", Default: "async", Allowed: "async, sync or leader", Doc: "which replicas flush before they " +
+			"acknowledge: all (sync), only the leader (leader), or none (async, which flushes every flush.interval.ms)"},
 		options.FlushInterval(),
-		{Name: "follower-read", Default: "false", Allowed: "true or false", Doc: "followers answer consumers, up to the committed position that they know"},
-		{Name: "on-timeout", Default: "weak", Allowed: "weak, refuse or degrade", Doc: "after an append that had not enough copies within replication.timeout.ms, until followers are back: weak: nothing changes; refuse: refuse writes that wait for copies; degrade: acknowledge with the leader's copy alone; only with replication=sync"},
-		{Name: "replication", Default: "async", Allowed: "async or sync", Doc: "async: acknowledged by the leader alone; sync: by as many nodes as copies says"},
-		{Name: "replication.timeout.ms", Default: "3000", Allowed: "1 to 3600000", Doc: "an append that has not enough copies by then is answered weakly"},
-		{Name: "visible", Default: "replicated", Allowed: "replicated or appended", Doc: "what consumers read: committed batches, or everything in the leader's log (RocketMQ's way)"},
+		{Name: "follower-read", Default: "false", Allowed: "true or false", Doc: "followers serve reads up to their " +
+			"high watermark"},
+		{Name: "on-timeout", Default: "weak", Allowed: "weak, refuse or degrade", Doc: "with replication=sync: " +
+			"behaviour after replication.timeout.ms expires, until followers catch up; weak: keep waiting, " +
+			"and acknowledge weakly; refuse: reject writes that require replication; degrade: " +
+			"acknowledge without waiting for followers"},
+		{Name: "replication", Default: "async", Allowed: "async or sync", Doc: "async: acknowledgements wait only for the " +
+			"leader; sync: they wait for the number of replicas set by copies"},
+		{Name: "replication.timeout.ms", Default: "3000", Allowed: "1 to 3600000", Doc: "a batch that is not sufficiently " +
+			"replicated within this time gets a weak acknowledgement"},
+		{Name: "visible", Default: "replicated", Allowed: "replicated or appended", Doc: "what consumers can read: " +
+			"committed batches, or everything in the leader's log (as in RocketMQ)"},
 	}...)
 }
 
@@ -52,7 +61,7 @@ func ParseOptions(m map[string]string) (Options, error) {
 	if p.OneOf("replication", "async", "sync") == 1 {
 		o.Copies = copies
 	} else if n, given := p.Given("copies"); given {
-		p.Refuse("option copies=%s needs replication=sync: with replication=async the leader's copy is the only one that counts", n)
+		p.Refuse("option copies=%s needs replication=sync: with replication=async acknowledgements wait only for the leader", n)
 	}
 	o.OnTimeout = [...]protocol.OnTimeout{protocol.Weak, protocol.Refuse, protocol.Degrade}[p.OneOf("on-timeout", "weak", "refuse", "degrade")]
 	if how, _ := p.Given("on-timeout"); o.OnTimeout != protocol.Weak && o.Copies == 1 {

@@ -24,7 +24,7 @@ func (b *Broker) retains() {
 	for range task.Ticks(b.ctx, b.failed, retention.Gap) {
 		if v := b.seen(); v.Failed == "" && !v.Rebuilding {
 			if err := retention.Compact(v.Machine, b.log, min(v.Committed, v.Visible)); err != nil {
-				b.logger.Warn("a partition is not compacted for now", "group", b.self.Group, "err", err)
+				b.logger.Warn("compaction of a partition is postponed", "group", b.self.Group, "err", err)
 			}
 		}
 		_ = b.do(b.ctx, func() { // an error means that the broker stops
@@ -63,7 +63,7 @@ func (b *Broker) retain(now time.Time) {
 	if _, err := b.appendFrame(partitions.KindStart, payload); err != nil {
 		return // it is noted
 	}
-	b.logger.Info("old messages are removed", "group", b.self.Group, "before", s.machine.Removed(), "end", b.log.End())
+	b.logger.Info("deleting old messages", "group", b.self.Group, "before", s.machine.Removed(), "end", b.log.End())
 	b.flushSoon()
 }
 

@@ -40,13 +40,14 @@ const mostMinutes = 100 * 365 * 24 * 60
 func consumersTable() []Option {
 	ms := fmt.Sprintf("1 to %d", math.MaxInt32)
 	return []Option{
-		{Name: consumerHeartbeat, Default: "5000", Allowed: ms, Doc: "time between the heartbeats of a member of KIP-848"},
-		{Name: consumerSession, Default: "45000", Allowed: ms, Doc: "a member of KIP-848 that is silent for this time loses its partitions"},
+		{Name: consumerHeartbeat, Default: "5000", Allowed: ms, Doc: "heartbeat interval of consumer group members (KIP-848)"},
+		{Name: consumerSession, Default: "45000", Allowed: ms, Doc: "session timeout of consumer group members (KIP-848)"},
 		{Name: initialDelay, Default: "3000", Allowed: fmt.Sprintf("0 to %d", math.MaxInt32), Doc: "how long an empty classic group waits for more members"},
-		{Name: mostSession, Default: "1800000", Allowed: ms, Doc: "longest session timeout of a member of a classic group"},
-		{Name: leastSession, Default: "6000", Allowed: ms, Doc: "shortest session timeout of a member of a classic group"},
-		{Name: retentionCheck, Default: "600000", Allowed: ms, Doc: "time between two searches for expired offsets"},
-		{Name: offsetsRetention, Default: "10080", Allowed: fmt.Sprintf("1 to %d", mostMinutes), Doc: "offsets expire when their group has not read their topic for this time"},
+		{Name: mostSession, Default: "1800000", Allowed: ms, Doc: "maximum session timeout of classic group members"},
+		{Name: leastSession, Default: "6000", Allowed: ms, Doc: "minimum session timeout of classic group members"},
+		{Name: retentionCheck, Default: "600000", Allowed: ms, Doc: "interval between checks for expired offsets"},
+		{Name: offsetsRetention, Default: "10080", Allowed: fmt.Sprintf("1 to %d", mostMinutes), Doc: "committed offsets " +
+			"expire when their group has not consumed the topic for this long"},
 		{Name: offsetsPartitions, Default: "4", Allowed: fmt.Sprintf("1 to %d", partitions.MaxPartitions), Doc: "partitions of __consumer_offsets, whose leaders coordinate the groups"},
 	}
 }

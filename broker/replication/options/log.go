@@ -34,7 +34,8 @@ const (
 func Checkpoint() Option {
 	return Option{
 		Name: "checkpoint.bytes", Default: "268435456", Allowed: "1 to 9223372036854775807",
-		Doc: "a log that has grown by so much gets a checkpoint; a start reads only what follows it, and checks the rest later",
+		Doc: "log growth in bytes between checkpoints; start-up reads the log after the last checkpoint, " +
+			"and verifies the rest in the background",
 	}
 }
 
@@ -45,7 +46,7 @@ func (r *Reader) Checkpoint() int64 { return int64(r.Number(Checkpoint().Name, 1
 func FlushInterval() Option {
 	return Option{
 		Name: "flush.interval.ms", Default: "500", Allowed: "10 to 60000",
-		Doc: "time between two flushes that no producer waits for; old segments are removed only after a flush",
+		Doc: "interval between background flushes; old segments are deleted only after a flush",
 	}
 }
 
@@ -57,11 +58,15 @@ func LogTable() []Option {
 	return slices.Concat(ServerTable(), sideTable(), []Option{
 		{Name: "auto.create.topics.enable", Default: "true", Allowed: "true or false", Doc: "create a topic when a client asks for an unknown one"},
 		Checkpoint(),
-		{Name: "groups", Default: "1", Allowed: "at least 1", Doc: "replication groups; partition p of a topic belongs to group p mod groups"},
-		{Name: "partitions", Default: "3", Allowed: fmt.Sprintf("1 to %d", partitions.MaxPartitions), Doc: "partitions of a topic that is created without a number"},
-		{Name: "retention.bytes", Default: "-1", Allowed: "-1 to 9223372036854775807", Doc: "bytes of a group's log that are kept at least; older segments are removed, whatever their topic; -1: keep everything"},
-		{Name: "retention.ms", Default: "-1", Allowed: "-1 to 9223372036854", Doc: "age after which a segment of a group's log is removed, whatever its topic, since its last append; -1: never"},
-		{Name: "segment.bytes", Default: strconv.Itoa(defaultSegment), Allowed: fmt.Sprintf("%d to %d", leastSegment, mostSegment), Doc: "size of a log file in bytes, after which a new one begins; a batch is never split"},
+		{Name: "groups", Default: "1", Allowed: "at least 1", Doc: "number of replication groups; " +
+			"partition p of a topic belongs to group p mod groups"},
+		{Name: "partitions", Default: "3", Allowed: fmt.Sprintf("1 to %d", partitions.MaxPartitions), Doc: "default number " +
+			"of partitions per topic"},
+		{Name: "retention.bytes", Default: "-1", Allowed: "-1 to 9223372036854775807", Doc: "minimum bytes retained in a " +
+			"replication group's log; older segments are deleted, for all topics; -1: unlimited"},
+		{Name: "retention.ms", Default: "-1", Allowed: "-1 to 9223372036854", Doc: "time since its last append after which " +
+			"a log segment is deleted, for all topics; -1: unlimited"},
+		{Name: "segment.bytes", Default: strconv.Itoa(defaultSegment), Allowed: fmt.Sprintf("%d to %d", leastSegment, mostSegment), Doc: "size in bytes at which a log segment is rolled; a batch is never split"},
 	})
 }
 

@@ -34,8 +34,9 @@ const (
 func ServerTable() []Option {
 	all := append(consumersTable(), []Option{
 		{Name: batchBytes, Default: strconv.Itoa(records.DefaultBatchBytes), Allowed: fmt.Sprintf("1 to %d", records.MostBatchBytes), Doc: "size of the largest record batch that a producer may send, unless its topic has max.message.bytes"},
-		{Name: maxAhead, Default: "3600000", Allowed: fmt.Sprintf("0 to %d", mostMS), Doc: "how far ahead of the node's clock the timestamp of a record may be, unless its topic has a setting"},
-		{Name: requestBytes, Default: strconv.Itoa(defaultRequest), Allowed: fmt.Sprintf("%d to %d", leastRequest, mostRequest), Doc: "size of the largest Produce request; all requests that a node is reading take at most twice as much memory"},
+		{Name: maxAhead, Default: "3600000", Allowed: fmt.Sprintf("0 to %d", mostMS), Doc: "how far a record's timestamp " +
+			"may be ahead of the node's clock; topics can override it"},
+		{Name: requestBytes, Default: strconv.Itoa(defaultRequest), Allowed: fmt.Sprintf("%d to %d", leastRequest, mostRequest), Doc: "maximum size of a Produce request; a node buffers at most twice this amount of incoming requests"},
 	}...)
 	slices.SortFunc(all, func(a, b Option) int { return strings.Compare(a.Name, b.Name) })
 	return all

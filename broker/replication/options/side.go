@@ -22,10 +22,13 @@ const (
 func sideTable() []Option {
 	const ms = "100 to 3600000"
 	return []Option{
-		{Name: offsets, Default: "log", Allowed: "log or side", Doc: "where the offsets of consumer groups are: log: replicated like messages; side: in memory, and written and copied every few seconds (RocketMQ's way)"},
-		{Name: offsetsCopy, Default: "3000", Allowed: ms, Doc: "with offsets=side: time between two copies of the offsets to the followers"},
-		{Name: offsetsFlush, Default: "5000", Allowed: ms, Doc: "with offsets=side: time between two writes of the offsets to the disk"},
-		{Name: reverseSync, Default: "false", Allowed: "true or false", Doc: "with offsets=side: a leader takes newer offsets from its followers before it coordinates"},
+		{Name: offsets, Default: "log", Allowed: "log or side", Doc: "where consumer offsets are stored; log: " +
+			"replicated like messages; side: in memory, saved and replicated every few seconds (as in RocketMQ)"},
+		{Name: offsetsCopy, Default: "3000", Allowed: ms, Doc: "with offsets=side: " +
+			"interval at which offsets are replicated to followers"},
+		{Name: offsetsFlush, Default: "5000", Allowed: ms, Doc: "with offsets=side: interval at which offsets are saved to disk"},
+		{Name: reverseSync, Default: "false", Allowed: "true or false", Doc: "with offsets=side: " +
+			"a leader fetches newer offsets from its followers before it acts as coordinator"},
 	}
 }
 
@@ -36,7 +39,7 @@ func (r *Reader) side() Side {
 		Flush: r.Millis(offsetsFlush, 100, 3600000), Copy: r.Millis(offsetsCopy, 100, 3600000),
 	}
 	if s.ReverseSync && !s.On {
-		r.Refuse("option %s=true needs %s=side: offsets in the log come back with the log", reverseSync, offsets)
+		r.Refuse("option %s=true needs %s=side: offsets in the log are recovered with the log", reverseSync, offsets)
 	}
 	return s
 }

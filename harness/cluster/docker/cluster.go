@@ -113,7 +113,7 @@ func (c *Cluster) Start(ctx context.Context) error { return c.life.Start(ctx, c.
 func (c *Cluster) start(ctx context.Context) error {
 	if c.logDir != "" {
 		if err := os.MkdirAll(c.logDir, 0o755); err != nil {
-			return fmt.Errorf("create the directory of the nodes' logs: %w", err)
+			return fmt.Errorf("create the node log directory: %w", err)
 		}
 	}
 	e, err := connect(ctx, c.logger)
@@ -139,10 +139,10 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.logger.Debug("all containers run", "took", time.Since(begin))
+	c.logger.Debug("all containers are running", "took", time.Since(begin))
 	ready := func(ctx context.Context) error { return c.sys.Await(ctx, fleet.ReadyPoll) }
 	if err := fleet.Form(ctx, c.sys, c, c.logger, ready); err != nil {
-		return fmt.Errorf("the containers run, but the cluster does not serve: %w", err)
+		return fmt.Errorf("the containers are running, but the cluster is unavailable: %w", err)
 	}
 	c.logger.Info("the cluster is ready", "env", "docker", "run", c.runID, "nodes", len(c.nodes), "took", time.Since(begin))
 	return nil
@@ -223,7 +223,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	}
 	e.close()
 	if err = errors.Join(err, closed); err != nil {
-		return fmt.Errorf("stop the cluster (assay clean tries again): %w", err)
+		return fmt.Errorf("stop the cluster (run assay clean to retry): %w", err)
 	}
 	return nil
 }

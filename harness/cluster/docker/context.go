@@ -62,7 +62,8 @@ func enterContext(dir, name string) error {
 	case engine.Host == "":
 		return fmt.Errorf("the Docker context %q names no engine (set DOCKER_HOST)", name)
 	case strings.HasPrefix(engine.Host, "ssh:"):
-		return fmt.Errorf("the Docker context %q reaches its engine over ssh, which assay cannot do (forward the engine's socket, and set DOCKER_HOST)", name)
+		return fmt.Errorf("the Docker context %q uses ssh, which assay does not support (forward the engine's socket, "+
+			"and set DOCKER_HOST)", name)
 	}
 	set := map[string]string{client.EnvOverrideHost: engine.Host}
 	if keys := filepath.Join(dir, "tls", id, "docker"); exists(keys) {

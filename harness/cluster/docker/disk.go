@@ -88,7 +88,7 @@ func newDrives(c *Cluster, cfg *Disk) *drives {
 // prepare takes from a target what a node's disk needs to know.
 func (d *drive) prepare(c target.Container) error {
 	if c.Data == "" {
-		return errors.New("disk faults need a directory for its data, and it names none")
+		return errors.New("disk faults need a data directory, and the target declares none")
 	}
 	if d.isLog = c.Log; c.Log == nil {
 		d.isLog = func(file string) bool {

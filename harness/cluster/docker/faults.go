@@ -59,7 +59,7 @@ func (c *Cluster) kill(ctx context.Context, e *engine, n *node) (harness.Effect,
 	n.endFreeze()
 	if code != killed {
 		n.endedByItself(container.State{ExitCode: int(code)})
-		return harness.Effect{}, fmt.Errorf("node %s ended with exit code %d before it could be killed; its log tells why", n.ID, code)
+		return harness.Effect{}, fmt.Errorf("node %s exited with code %d before it could be killed; see its log", n.ID, code)
 	}
 	n.ended("it was killed")
 	return fleet.Killed(n.ID, before.Pid), nil
@@ -101,9 +101,10 @@ func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Eff
 	}
 	n.ended("it was shut down")
 	n.endFreeze()
-	how := fmt.Sprintf("%s ended by SIGTERM after %v, exit code %d", n.ID, time.Since(begin).Round(time.Millisecond), after.ExitCode)
+	how := fmt.Sprintf("%s exited on SIGTERM after %v, exit code %d",
+		n.ID, time.Since(begin).Round(time.Millisecond), after.ExitCode)
 	if after.ExitCode == killed {
-		how = fmt.Sprintf("%s did not end by SIGTERM within %v and was killed", n.ID, fleet.ShutdownTimeOf(c.sys))
+		how = fmt.Sprintf("%s did not exit within %v of SIGTERM and was killed", n.ID, fleet.ShutdownTimeOf(c.sys))
 	}
 	return harness.Effect{Count: 1, Text: how}, nil
 }

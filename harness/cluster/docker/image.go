@@ -101,7 +101,7 @@ func (m *imageMaker) ensure(ctx context.Context, tag string, content func() (io.
 	if err := buildImage(ctx, m.e, archive, tag); err != nil {
 		return info, fmt.Errorf("build image %s: %w", tag, err)
 	}
-	m.logger.Info("built an image of nodes", "image", tag, "took", time.Since(start))
+	m.logger.Info("built the node image", "image", tag, "took", time.Since(start))
 	if info, err = m.e.api.ImageInspect(ctx, tag); err != nil {
 		return info, fmt.Errorf("find image %s, which was just built: %w", tag, err)
 	}

@@ -64,7 +64,7 @@ func (n *node) ended(why string) { n.down.Store(&end{why: why}) }
 // endedByItself records what the engine says of a container that the environment did not end,
 // unless the node was known to be down.
 func (n *node) endedByItself(s container.State) {
-	n.down.CompareAndSwap(nil, &end{why: fmt.Sprintf("it ended by itself with exit code %d", s.ExitCode), byItself: true})
+	n.down.CompareAndSwap(nil, &end{why: fmt.Sprintf("it exited unexpectedly with exit code %d", s.ExitCode), byItself: true})
 }
 
 // create makes n's container and volume; nothing runs yet. The creation itself is not cut short by
@@ -193,7 +193,7 @@ func (c *Cluster) listens(ctx context.Context, e *engine, n *node, since time.Ti
 	address := c.addr(n.ID, c.sys.PortsOf(n.ID)[0].Name)
 	err := fleet.Listens(ctx, c.sys, func(ctx context.Context) (net.Conn, error) { return c.dial(ctx, "tcp", address) })
 	if how, ok := err.(exited); ok {
-		n.down.Store(&end{why: "it ended by itself " + string(how), byItself: true})
+		n.down.Store(&end{why: "it exited unexpectedly " + string(how), byItself: true})
 		return fmt.Errorf("node %s: %w %s", n.ID, harness.ErrNodeExited, how)
 	}
 	return err
@@ -226,11 +226,11 @@ func (e *engine) wait(ctx context.Context, name string) (int64, error) {
 	select {
 	case r := <-waiting.Result:
 		if r.Error != nil {
-			return 0, fmt.Errorf("wait for the end of %s: %s", name, r.Error.Message)
+			return 0, fmt.Errorf("wait for %s to exit: %s", name, r.Error.Message)
 		}
 		return r.StatusCode, nil
 	case err := <-waiting.Error:
-		return 0, fmt.Errorf("wait for the end of %s: %w", name, err)
+		return 0, fmt.Errorf("wait for %s to exit: %w", name, err)
 	}
 }
 

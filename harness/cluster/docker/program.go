@@ -34,7 +34,8 @@ func findProgram(ctx context.Context, path, arch string) (string, error) {
 	}
 	built, err := program.Build(ctx, "linux", arch)
 	if err != nil {
-		return "", fmt.Errorf("the nodes' containers need a static Linux executable of assay; %s is none (%w), and building one failed: %w", own, why, err)
+		return "", fmt.Errorf("the containers need a static Linux executable of assay; %s is not one (%w), "+
+			"and building one failed: %w", own, why, err)
 	}
 	return built, nil
 }

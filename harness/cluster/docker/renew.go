@@ -49,7 +49,7 @@ func (c *Cluster) reboot(ctx context.Context, e *engine, n *node) error {
 		return c.boot(ctx, e, n)
 	}
 	if s.base != n.setup.base || s.data != n.setup.data || s.data == "" {
-		return fmt.Errorf("node %s cannot start with another configuration: it must keep its image, and a directory for its data", n.ID)
+		return fmt.Errorf("node %s cannot be reconfigured: it must keep its image and have a data directory", n.ID)
 	}
 	if c.drives != nil {
 		if err := c.drives.settle(ctx, e, n); err != nil {

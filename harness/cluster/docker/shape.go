@@ -115,7 +115,7 @@ func (c *Cluster) collect(ctx context.Context, e *engine, n *node) {
 	}
 	var report agent.Report
 	if err := e.exec(ctx, n.name, agent.CmdCounters, nil, &report); err != nil {
-		c.logger.Warn("cannot count what the rules in a node did", "node", n.ID, "err", err)
+		c.logger.Warn("cannot read a node's network rule counters", "node", n.ID, "err", err)
 		return
 	}
 	c.rules.Count(report)

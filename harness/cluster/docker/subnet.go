@@ -60,7 +60,7 @@ func createNetwork(ctx context.Context, e *engine, name string, marks map[string
 			return p, fmt.Errorf("create network %s: %w", name, err)
 		}
 	}
-	return p, fmt.Errorf("create network %s: all of %d subnets were taken by others", name, subnetTries)
+	return p, fmt.Errorf("create network %s: all %d subnets tried were in use", name, subnetTries)
 }
 
 // occupied is a range of addresses that something on the machine uses.
@@ -93,7 +93,7 @@ func pickSubnet(first int, taken []occupied) (netip.Prefix, error) {
 			return p, nil
 		}
 	}
-	return netip.Prefix{}, fmt.Errorf("no subnet is free within %v, which runs use: %s", allSubnets(), inTheWay(taken))
+	return netip.Prefix{}, fmt.Errorf("no subnet is free in assay's address range %v: %s", allSubnets(), inTheWay(taken))
 }
 
 // inTheWay names the widest ranges that leave no room, and what to do about them. An interface of a
@@ -112,9 +112,10 @@ func inTheWay(taken []occupied) string {
 	}
 	text := strings.Join(names[:min(len(names), most)], ", ")
 	if len(names) > most {
-		return fmt.Sprintf("%s, and %d more have others; remove those of old runs with assay clean", text, len(names)-most)
+		return fmt.Sprintf("%s, and %d more use other subnets; remove the networks of old runs with assay clean",
+			text, len(names)-most)
 	}
-	return text + "; remove it, or give it other addresses"
+	return text + "; remove it, or change its address range"
 }
 
 func overlaps(p netip.Prefix, taken []occupied) bool {

@@ -18,7 +18,7 @@ func checkSystem(sys *target.System) error {
 	case sys.Container == nil:
 		return fmt.Errorf("it does not run in containers: %w", harness.ErrUnsupported)
 	case len(sys.Nodes) > maxNodes:
-		return fmt.Errorf("%d nodes do not fit into a network of containers (want 1 to %d)", len(sys.Nodes), maxNodes)
+		return fmt.Errorf("%d nodes do not fit in a container network (want 1 to %d)", len(sys.Nodes), maxNodes)
 	}
 	for _, id := range sys.Nodes {
 		if err := fleet.CheckName("node", string(id), "containers"); err != nil {
@@ -69,7 +69,8 @@ func newSetup(c target.Container) (setup, error) {
 	for _, variable := range c.Env {
 		key, value, ok := strings.Cut(variable, "=")
 		if _, ours := s.env[key]; !ok || key == "" || ours {
-			return setup{}, fmt.Errorf("bad environment variable %q (want KEY=VALUE, and none of assay's own)", variable)
+			return setup{}, fmt.Errorf("bad environment variable %q (want KEY=VALUE, with a key that assay does not reserve)",
+				variable)
 		}
 		s.env[key] = value
 	}

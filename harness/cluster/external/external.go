@@ -119,7 +119,7 @@ func (c *Config) inspect(ctx context.Context) (*target.Attached, target.Found, e
 	}
 	found, err := a.Inspect(ctx)
 	if err == nil && c.Remote.Existing && len(found.Ends) != found.Partitions {
-		err = fmt.Errorf("target %s cannot use an existing topic: leave --topic out", c.Target.Name)
+		err = fmt.Errorf("target %s cannot use an existing topic: omit --topic", c.Target.Name)
 	}
 	if err != nil {
 		a.Close()
@@ -130,7 +130,7 @@ func (c *Config) inspect(ctx context.Context) (*target.Attached, target.Found, e
 
 func attach(ctx context.Context, t *target.Target, c target.Config, r target.Remote) (*target.Attached, error) {
 	if t.Attach == nil {
-		return nil, fmt.Errorf("target %s cannot use a cluster that runs already", t.Name)
+		return nil, fmt.Errorf("target %s does not support existing clusters", t.Name)
 	}
 	if r.Dial == nil {
 		r.Dial = (&net.Dialer{}).DialContext
@@ -156,7 +156,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	c.attached = a
 	c.mu.Unlock()
 	if !maps.Equal(found.Options, c.cfg.Found.Options) {
-		return errors.New("the settings of the cluster have changed a moment ago: run the command again")
+		return errors.New("the cluster's settings changed during start-up: run the command again")
 	}
 	rec := &record{
 		ID: c.cfg.RunID, Owner: owner.Self().String(), Target: c.cfg.Target.Name, Mode: c.cfg.Config.Mode,
@@ -175,7 +175,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	c.messages = newMessages(found.Ends, c.watch)
 	c.watch.intro = fmt.Sprintf("topic %s, partitions: %d, nodes: %s", r.Topic, found.Partitions, list(found.Nodes))
 	if r.Existing {
-		c.watch.intro += fmt.Sprintf("; the run's offsets count from %v", found.Ends)
+		c.watch.intro += fmt.Sprintf("; offsets in this run are relative to %v", found.Ends)
 	}
 	c.watch.start(a.Survey)
 	return c.watch.ready(ctx, found.Partitions)
@@ -187,7 +187,7 @@ func (c *Cluster) Open(ctx context.Context, process int) (harness.Client, error)
 	a := c.attached
 	c.mu.Unlock()
 	if a == nil {
-		return nil, errors.New("the run has left the cluster")
+		return nil, errors.New("disconnected from the cluster")
 	}
 	inner, err := a.Open(ctx, process)
 	if err != nil {

@@ -68,9 +68,10 @@ func (f *faults) RefusesTraits(traits histories.Traits) error {
 	}
 	switch {
 	case traits.Has(histories.DropsPackets | histories.DelaysNetwork | histories.CutsOneWay):
-		return errors.New("a hook has no verb for it")
+		return errors.New("the --operator script interface has no verb for it")
 	case f.hook == nil:
-		return errors.New("a cluster that runs already has faults only through a hook: give --operator, or break it by hand under --nemesis none")
+		return errors.New("injecting faults into an existing cluster needs a script: pass --operator, " +
+			"or use --nemesis none and inject faults manually")
 	}
 	for _, verb := range needs {
 		if !slices.Contains(f.hook.Verbs, verb) {
@@ -119,7 +120,7 @@ func (f *faults) hurt(ctx context.Context, args, heal []string) error {
 	f.calls.RLock()
 	defer f.calls.RUnlock()
 	if f.hook == nil || f.ended {
-		return fmt.Errorf("%s: no hook can be called: %w", args[0], harness.ErrUnsupported)
+		return fmt.Errorf("%s: no --operator script can be called: %w", args[0], harness.ErrUnsupported)
 	}
 	if err := f.owe(heal, true); err != nil {
 		return err
@@ -143,7 +144,8 @@ func (f *faults) mend(ctx context.Context, heal ...string) error {
 func (f *faults) call(ctx context.Context, args []string) error {
 	began := time.Now()
 	output, err := f.hook.call(ctx, args...)
-	f.log.Info("called the hook", "args", strings.Join(args, " "), "took", time.Since(began), "output", output, "err", err)
+	f.log.Info("called the --operator script",
+		"args", strings.Join(args, " "), "took", time.Since(began), "output", output, "err", err)
 	return err
 }
 
@@ -169,13 +171,13 @@ func (w *watch) release(n harness.NodeID) {
 func (w *watch) silenced(ctx context.Context, n harness.NodeID, before tally, up bool, most time.Duration) harness.Effect {
 	switch {
 	case !up:
-		return harness.Effect{Text: "it did not answer before"}
+		return harness.Effect{Text: "it was already unresponsive"}
 	case !w.await(ctx, most, func() bool { return w.state[n].silent > before.silent }):
-		return harness.Effect{Text: "it still answered after the hook had returned"}
+		return harness.Effect{Text: "it still responded after the script had returned"}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return harness.Effect{Count: 1, Text: strings.TrimSuffix("it stopped answering, "+w.since(before), ", ")}
+	return harness.Effect{Count: 1, Text: strings.TrimSuffix("it stopped responding, "+w.since(before), ", ")}
 }
 
 // Kill implements harness.Killer.
@@ -255,7 +257,8 @@ func (f *faults) Shape(ctx context.Context, rules []harness.Rule) (harness.Undo,
 		w.mu.Lock()
 		effect := harness.Effect{Count: 1, Text: w.since(before)}
 		if w.strays == before.strays {
-			effect = harness.Effect{Text: "no node that answers lost its lead or fell out of sync (a longer --interval gives the cluster time to notice)"}
+			effect = harness.Effect{Text: "no responding node lost leadership or fell out of sync (a longer --interval " +
+				"gives the cluster time to notice)"}
 		}
 		w.mu.Unlock()
 		err := f.join(ctx, &splits)
@@ -295,7 +298,8 @@ func splitsOf(rules []harness.Rule) (calls [][]string, err error) {
 	cut := make(map[harness.NodeID][]harness.NodeID)
 	for _, r := range rules {
 		if !r.Drop || r.From.Node == "" || r.To.Node == "" || !slices.Contains(rules, harness.Rule{From: r.To, To: r.From, Drop: true}) {
-			return nil, fmt.Errorf("a hook can only cut links between nodes, both ways: %w", harness.ErrUnsupported)
+			return nil, fmt.Errorf("an --operator script can only block links between nodes, in both directions: %w",
+				harness.ErrUnsupported)
 		}
 		cut[r.From.Node] = append(cut[r.From.Node], r.To.Node)
 	}

@@ -56,7 +56,7 @@ func FindHook(ctx context.Context, program string) (*Hook, error) {
 		path = filepath.Join(dir, program)
 	}
 	if path, err = exec.LookPath(path); err != nil {
-		return nil, fmt.Errorf("--operator %s is no program that can be run (want the path of one executable file, without arguments)", program)
+		return nil, fmt.Errorf("--operator %s is not executable (want the path of one executable file, without arguments)", program)
 	}
 	h := &Hook{Path: path, Dir: dir}
 	ctx, cancel := context.WithTimeout(ctx, listTime)
@@ -92,7 +92,7 @@ func (h *Hook) call(ctx context.Context, args ...string) (string, error) {
 		return output, nil
 	}
 	if ctx.Err() != nil {
-		err = fmt.Errorf("it did not end in time: %w", ctx.Err())
+		err = fmt.Errorf("it timed out: %w", ctx.Err())
 	}
 	if output != "" {
 		err = fmt.Errorf("%w: %.300s", err, text.LastLine(output))

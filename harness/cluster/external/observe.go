@@ -119,7 +119,7 @@ func (o *observer) sawStart(ctx context.Context, part int32, start int64) {
 // removalDoubt returns the text of a NoteRemoval, or "" if none is needed.
 func (o *observer) removalDoubt(ctx context.Context) string {
 	if o.bases != nil {
-		return "other clients of this topic may have deleted records or filled it; run without --topic to exclude that"
+		return "other clients of this topic may have deleted records or triggered retention; run without --topic to rule that out"
 	}
 	current, err := o.readSettings(ctx)
 	if err != nil {

@@ -44,7 +44,8 @@ func recordsDir() (string, error) {
 	if !filepath.IsAbs(state) {
 		home, err := os.UserHomeDir()
 		if err != nil {
-			return "", fmt.Errorf("there is no place to note what a run leaves in the cluster: %w (or set XDG_STATE_HOME)", err)
+			return "", fmt.Errorf("no state directory for recording the changes that a run makes to the cluster: "+
+				"%w (or set XDG_STATE_HOME)", err)
 		}
 		state = filepath.Join(home, ".local", "state")
 	}
@@ -71,7 +72,8 @@ func (r *record) save() error {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
-		return fmt.Errorf("noting what the run leaves in the cluster: %w (XDG_STATE_HOME chooses another place)", err)
+		return fmt.Errorf("recording the changes that the run makes to the cluster: "+
+			"%w (set XDG_STATE_HOME to use another directory)", err)
 	}
 	return nil
 }
@@ -83,7 +85,7 @@ func readRecord(path string) (*record, error) {
 	}
 	r := &record{}
 	if err := json.Unmarshal(b, r); err != nil || filepath.Base(path) != r.ID+".json" || len(r.Heals) > 0 && r.Hook == nil {
-		return nil, fmt.Errorf("%s is no record of a run: remove it", path)
+		return nil, fmt.Errorf("%s is not a valid run record: remove it", path)
 	}
 	return r, nil
 }
@@ -110,7 +112,7 @@ func (r *record) remove(ctx context.Context, targets []*target.Target) error {
 	i := slices.IndexFunc(targets, func(t *target.Target) bool { return t.Name == r.Target })
 	switch {
 	case !madeFor(r.Topic, r.ID):
-		return errors.New("assay has not made it")
+		return errors.New("assay did not create it")
 	case i < 0:
 		return fmt.Errorf("this program has no target %s", r.Target)
 	}

@@ -135,7 +135,7 @@ func (w *watch) ready(ctx context.Context, partitions int) error {
 			why = "not every partition of the topic has a leader"
 		}
 		if silent := without(w.nodes, w.view.Up); len(silent) > 0 {
-			why = "there is no answer from " + list(silent)
+			why = "there is no response from " + list(silent)
 		}
 		return why == ""
 	}) {
@@ -201,7 +201,7 @@ func (w *watch) take(view target.View, asked time.Time) {
 	if w.moves > before.moves && !hooked && !explained {
 		w.number++
 		op := observedFault(seenMove, histories.Event{Strike: w.number, Harm: histories.HarmLeadership, Instant: true})
-		op.Effect = "seen: " + w.since(before)
+		op.Effect = "observed: " + w.since(before)
 		w.write(op)
 		w.write(observedHeal(seenMove, w.number))
 	}
@@ -218,7 +218,8 @@ func (w *watch) doubtElections(old target.View) {
 		}
 		if n := now.Leader; slices.Contains(w.lagged[part], n) && !slices.Contains(now.InSync, was.Leader) {
 			op := histories.NewNote(histories.NoteDoubt)
-			op.Err = fmt.Sprintf("%s began to lead partition %d though it was out of sync, so somebody may have forced its election", n, part)
+			op.Err = fmt.Sprintf("%s became leader of partition %d while out of sync, so its election may have been forced",
+				n, part)
 			w.write(op)
 		}
 	}
@@ -241,10 +242,10 @@ func (w *watch) admit(view target.View) {
 // changes counts and describes how the view differs from an older one.
 func (w *watch) changes(old target.View) (texts []string) {
 	for _, n := range without(old.Up, w.view.Up) {
-		texts = append(texts, string(n)+" does not answer")
+		texts = append(texts, string(n)+" does not respond")
 	}
 	for _, n := range without(w.view.Up, old.Up) {
-		texts = append(texts, string(n)+" answers")
+		texts = append(texts, string(n)+" responds")
 	}
 	parts := make(map[string][]int32) // by what has happened to them
 	for _, part := range slices.Sorted(maps.Keys(old.Partitions)) {
@@ -253,7 +254,7 @@ func (w *watch) changes(old target.View) (texts []string) {
 		if was.Leader != is.Leader {
 			w.moves++
 			w.stray(was.Leader)
-			add(fmt.Sprintf("the lead goes from %s to %s", orNobody(was.Leader), orNobody(is.Leader)))
+			add(fmt.Sprintf("leadership moves from %s to %s", orNobody(was.Leader), orNobody(is.Leader)))
 		}
 		for _, n := range without(was.InSync, is.InSync) {
 			w.shrinks++
@@ -339,9 +340,9 @@ func observedHeal(name string, number int, nodes ...string) histories.Op {
 
 func seenText(kind string) string {
 	if kind == seenOutage {
-		return "seen: it did not answer"
+		return "observed: it did not respond"
 	}
-	return "seen: it was out of sync"
+	return "observed: it was out of sync"
 }
 
 // tally returns the counts, with those of a node if it is known.
@@ -416,7 +417,7 @@ func (w *watch) State(_ context.Context, group int, n harness.NodeID) (harness.N
 	if first := slices.IndexFunc(w.nodes, func(m harness.NodeID) bool { return w.up(m) && !w.behind(m) }); first >= 0 && w.nodes[first] == n {
 		unled := w.unled()
 		if s.Role, s.Serving = harness.RoleLeader, len(unled) == 0; !s.Serving {
-			s.Detail = "no leader of partition " + list(unled) + " answers"
+			s.Detail = "no leader for partition " + list(unled) + " responds"
 		}
 	}
 	return s, nil
@@ -424,7 +425,7 @@ func (w *watch) State(_ context.Context, group int, n harness.NodeID) (harness.N
 
 func orNobody(n harness.NodeID) harness.NodeID {
 	if n == "" {
-		return "nobody"
+		return "none"
 	}
 	return n
 }

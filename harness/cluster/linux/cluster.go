@@ -157,7 +157,7 @@ func (c *Cluster) open(ctx context.Context) (err error) {
 	}
 	r, err := room.Open(ctx, c.own, cfg)
 	if err != nil {
-		return fmt.Errorf("make the nodes' namespaces: %w", err)
+		return fmt.Errorf("create the nodes' namespaces: %w", err)
 	}
 	c.room.Store(r)
 	c.Life.Up()

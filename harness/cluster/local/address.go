@@ -119,7 +119,7 @@ func listenOn(host string, preferred int) (net.Listener, error) {
 			return nil, err
 		}
 	}
-	return nil, fmt.Errorf("all of %d tried ports of %s are in use: %w", portTries, host, err)
+	return nil, fmt.Errorf("all %d ports tried on %s are in use: %w", portTries, host, err)
 }
 
 // taken says which port of a node somebody listens on; nil when all are free.

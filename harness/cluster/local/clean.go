@@ -38,7 +38,7 @@ func CleanProcess(ctx context.Context, pid int) (removed, kept []string, err err
 func clean(ctx context.Context, mine func(owner.Owner) bool, dry bool) (removed, kept []string, err error) {
 	entries, err := os.ReadDir(os.TempDir())
 	if err != nil {
-		return nil, nil, fmt.Errorf("find what runs left behind: %w", err)
+		return nil, nil, fmt.Errorf("find leftovers of earlier runs: %w", err)
 	}
 	me := owner.Self()
 	var errs []error

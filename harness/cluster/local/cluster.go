@@ -75,7 +75,8 @@ var (
 // harness.ErrUnsupported.
 func New(cfg Config) (*Cluster, error) {
 	if !supported {
-		return nil, fmt.Errorf("the environment local needs Unix signals, which this system lacks (use sim or docker): %w", harness.ErrUnsupported)
+		return nil, fmt.Errorf("the local environment needs Unix signals, which this system lacks (use sim or docker): %w",
+			harness.ErrUnsupported)
 	}
 	h, err := newHome(cfg.Dir, cfg.RunID)
 	if err != nil {
@@ -92,7 +93,8 @@ func New(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	if c.sys.Isolated {
-		return nil, fmt.Errorf("target %s connects to addresses that nobody gave it, so it needs a network of its own (use linux or docker): %w",
+		return nil, fmt.Errorf("target %s connects to addresses that assay cannot configure, "+
+			"so it needs a network of its own (use linux or docker): %w",
 			cfg.Target.Name, harness.ErrUnsupported)
 	}
 	c.mu.Lock()
@@ -146,7 +148,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		if !errors.Is(err, errPortTaken) || try == startTries || ctx.Err() != nil {
 			return err
 		}
-		c.Logger.Warn("the cluster starts again with other ports", "try", try, "err", err)
+		c.Logger.Warn("restarting the cluster with different ports", "try", try, "err", err)
 		for _, n := range c.nodes {
 			if _, err := c.Wipe(ctx, n.ID); err != nil {
 				return err

@@ -71,8 +71,8 @@ func (h *home) make() error {
 		return fmt.Errorf("create the directory of the nodes: %w", err)
 	}
 	if len(inside) > 0 {
-		return fmt.Errorf("the directory of the nodes %s must be empty, but has %q in it "+
-			"(assay clean removes those of runs that are over)", h.root, inside[0].Name())
+		return fmt.Errorf("the node directory %s must be empty, but contains %q (assay clean removes the directories of "+
+			"finished runs)", h.root, inside[0].Name())
 	}
 	// Of two that find it empty, one fails here.
 	f, err := os.OpenFile(filepath.Join(h.root, ownerFile), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
@@ -165,7 +165,7 @@ func (h *home) sweep(ctx context.Context) error {
 		select {
 		case <-time.After(pollTime):
 		case <-ctx.Done():
-			return fmt.Errorf("processes %v of the nodes do not end: %w", pids, ctx.Err())
+			return fmt.Errorf("node processes %v did not exit: %w", pids, ctx.Err())
 		}
 	}
 	return nil

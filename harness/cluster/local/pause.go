@@ -55,7 +55,7 @@ func (p *process) motion() string {
 	case f.last != nil:
 		return *f.last
 	case p.Over():
-		return "ended by itself while it should have been frozen: " + p.Exit.String()
+		return "exited while it should have been frozen: " + p.Exit.String()
 	}
 	if stopped, known := osproc.Stopped(p.PID); known && !stopped {
 		return "was not frozen"

@@ -43,7 +43,7 @@ func (p *process) watch(id harness.NodeID, logger *slog.Logger) {
 		p.Exit = machine.ExitOf(p.cmd.ProcessState.Sys().(syscall.WaitStatus))
 	}
 	if !endGroup(p.PID) {
-		logger.Warn("processes of a node's group do not end", "node", id, "group", p.PID)
+		logger.Warn("a node's process group did not exit", "node", id, "group", p.PID)
 	}
 	p.End()
 }
@@ -97,7 +97,7 @@ func (p *process) kill(ctx context.Context) error {
 		return err
 	}
 	if err := p.Await(ctx); err != nil {
-		return fmt.Errorf("wait for the end of process %d: %w", p.PID, err)
+		return fmt.Errorf("wait for process %d to exit: %w", p.PID, err)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (s *starter) close() { s.once.Do(func() { close(s.closed) }) }
 func (c *Cluster) explain(n *node, p *process, exited error) error {
 	words := p.Log.LastWords()
 	if err := taken(c.endpoints(n)); errors.Is(err, errPortTaken) {
-		return fmt.Errorf("node %s: %w, and it ended with %s: %s", n.ID, err, p.Exit, words)
+		return fmt.Errorf("node %s: %w, and it exited with %s: %s", n.ID, err, p.Exit, words)
 	}
 	if saysTaken(words) { // whoever took it may be gone
 		return fmt.Errorf("%w (%w)", exited, errPortTaken)

@@ -21,7 +21,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	case c.stopTurn <- struct{}{}:
 		defer func() { <-c.stopTurn }()
 	case <-ctx.Done():
-		return fmt.Errorf("stop the cluster: another stop is under way: %w", ctx.Err())
+		return fmt.Errorf("stop the cluster: another stop is in progress: %w", ctx.Err())
 	}
 	c.starter.close() // nothing is started from here on
 	ctx, cancel := context.WithTimeout(ctx, fleet.HoldTime)
@@ -36,7 +36,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	}
 	errs = append(errs, c.home.sweep(ctx), c.home.remove())
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("stop the cluster (assay clean tries again): %w", err)
+		return fmt.Errorf("stop the cluster (run assay clean to retry): %w", err)
 	}
 	return nil
 }

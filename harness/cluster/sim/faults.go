@@ -235,7 +235,7 @@ func (c *Cluster) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, err
 		turn:   (*vfs.Disk).SetFull,
 		count:  func(k vfs.Counters) int64 { return k.FailedWrites },
 		what:   "write",
-		became: "refused",
+		became: "rejected",
 	})
 }
 
@@ -295,7 +295,8 @@ func (c *Cluster) SlowDisk(ctx context.Context, n harness.NodeID, least, most ti
 		m.drive().SetSlow(left.least, left.most)
 		now := m.drive().Counters()
 		ops, took := now.SlowedOps-before.SlowedOps, (now.SlowedTime - before.SlowedTime).Round(time.Millisecond)
-		return harness.Effect{Count: ops, Text: fmt.Sprintf("%s of %s delayed by %v in all", text.Count(ops, "disk operation"), n, took)}
+		return harness.Effect{Count: ops, Text: fmt.Sprintf("%s of %s delayed by %v in total",
+			text.Count(ops, "disk operation"), n, took)}
 	})
 }
 

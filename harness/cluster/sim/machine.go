@@ -59,7 +59,7 @@ func (m *machine) take(ctx context.Context) error {
 	case m.turn <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("wait for another change of node %s: %w", m.id, ctx.Err())
+		return fmt.Errorf("wait for a concurrent operation on node %s: %w", m.id, ctx.Err())
 	}
 }
 
@@ -107,7 +107,7 @@ func (m *machine) boot(ctx context.Context) error {
 	}
 	defer m.give()
 	if m.proc != nil {
-		return fmt.Errorf("%s already runs", m.id)
+		return fmt.Errorf("%s is already running", m.id)
 	}
 	m.boots++
 	m.host = m.cluster.net.Host(string(m.id))
@@ -141,7 +141,7 @@ func (m *machine) boot(ctx context.Context) error {
 		down := exited(why, by)
 		m.setDown(down)
 		if m.drive().Counters().FailedReads > unread && !m.hurt(down.Cause, why) { // the next start would hide it
-			m.panicked("took a failed read for damage, and " + why)
+			m.panicked("mistook a read error for corruption, and " + why)
 		}
 		return fmt.Errorf("%s: %w: %w", m.id, harness.ErrNodeExited, err)
 	}
@@ -177,9 +177,9 @@ func (m *machine) watch(p *process) {
 		defer m.give()
 		if m.proc == p {
 			by, _ := p.node.(target.Causer)
-			end := exited("ended by itself, "+p.node.Failure(), by)
+			end := exited("exited unexpectedly, "+p.node.Failure(), by)
 			if (end.Cause == histories.CauseDisk || end.Cause == histories.CauseCorrupt) && !m.hurt(end.Cause, end.Detail) {
-				m.panicked(end.Detail + "; but no fault had hurt that disk")
+				m.panicked(end.Detail + "; but no fault had damaged that disk")
 			}
 			m.crash(vfs.KeepCache, end.Detail)
 			m.setDown(end)

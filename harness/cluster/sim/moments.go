@@ -74,7 +74,7 @@ func (m *moments) await(ctx context.Context, when harness.When) (harness.NodeID,
 // AwaitOf implements harness.Observer.
 func (m *moments) AwaitOf(ctx context.Context, when harness.When) error {
 	if !slices.Contains(harness.PlanMoments(), when.Moment) {
-		return fmt.Errorf("unknown moment %q", when.Moment)
+		return fmt.Errorf("unknown trigger %q", when.Moment)
 	}
 	when.Behind = cmp.Or(when.Behind, harness.LagBytes)
 	_, err := m.await(ctx, when)

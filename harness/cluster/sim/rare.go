@@ -64,7 +64,7 @@ func (m *machine) takesRare(verb, object string) {
 	awaited := len(all.watching) < before
 	all.mu.Unlock()
 	if awaited {
-		slog.New(m.log).Info("assay has waited for a rare step of this node", "step", verb+" "+object)
+		slog.New(m.log).Info("a rarely reached step of this node triggered a fault", "step", verb+" "+object)
 	}
 }
 

@@ -72,7 +72,7 @@ func (s *system) orNext(n harness.NodeID) harness.NodeID {
 	return n
 }
 
-var errOtherValue = errors.New("the register has another value")
+var errOtherValue = errors.New("the register has a different value")
 
 func (c *client) do(ctx context.Context, op *histories.Op) error {
 	register := "register/" + strconv.FormatInt(op.Key, 10)
@@ -136,7 +136,7 @@ func (c *client) send(ctx context.Context, op *histories.Op) error {
 			return wire.NotApplied(err)
 		}
 	}
-	return wire.NotApplied(fmt.Errorf("others were faster: %w", ctx.Err()))
+	return wire.NotApplied(fmt.Errorf("lost the race with concurrent writes: %w", ctx.Err()))
 }
 
 // endOf returns the length of a partition, from the answer to a read of its endKey.
@@ -147,7 +147,7 @@ func endOf(found []pair) (int64, error) {
 	if end := wire.Value(found[0].Value); end != wire.Damaged {
 		return end, nil
 	}
-	return 0, fmt.Errorf("%s is damaged: %q", found[0].Key, found[0].Value)
+	return 0, fmt.Errorf("%s is corrupt: %q", found[0].Key, found[0].Value)
 }
 
 // read reads the length of a partition and some of its messages, at one revision.
@@ -162,7 +162,7 @@ func (c *client) read(ctx context.Context, op *histories.Op, most int64, seriali
 	for _, p := range o.Responses[1].Range.Kvs {
 		m := histories.Message{Value: wire.Value(p.Value)}
 		if _, err := fmt.Sscanf(string(p.Key), "log/%d/%d", new(int32), &m.Offset); err != nil {
-			return fmt.Errorf("the key %q is damaged", p.Key)
+			return fmt.Errorf("the key %q is corrupt", p.Key)
 		}
 		op.Msgs = append(op.Msgs, m)
 	}

@@ -64,7 +64,7 @@ func (s *system) enter(n harness.NodeID) (flags []string, err error) {
 func (s *system) replace(n harness.NodeID) (e entry, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), replaceTime) // Process has no context
 	defer cancel()
-	why := errors.New("no member answers")
+	why := errors.New("no member responds")
 	for more := true; more; more = harness.Sleep(ctx, replacePoll) {
 		for _, through := range s.nodes {
 			if state, _ := s.State(ctx, 0, through); !state.CaughtUp {

@@ -114,7 +114,7 @@ func (s *system) Transfer(ctx context.Context, _ int, n harness.NodeID) error {
 	}
 	lead, ok := harness.LeaderOf(states)
 	if !ok {
-		return errors.New("nobody leads")
+		return errors.New("there is no leader")
 	}
 	return s.ask(ctx, lead.Node, "maintenance/transfer-leadership", object{"targetID": is.Header.Member}, &struct{}{})
 }

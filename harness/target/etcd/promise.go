@@ -37,7 +37,7 @@ func unsynced(f contract.Facts) (all []contract.Permit) {
 	power := func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced }
 	after := withOthers(&f, f.Stalls(power, contract.Excuse{Lasts: true}, power))
 	for _, class := range []checker.Class{checker.LostWrite, checker.ReplicaDivergence, checker.WeakAckLie, checker.Stall, checker.Invariant} {
-		all = append(all, contract.Permits(class, "a member lost power, and never syncs", after)...)
+		all = append(all, contract.Permits(class, "a member lost power with fsync disabled", after)...)
 	}
 	// The database reuses its pages, so unordered writes can also damage old keys.
 	return contract.Through(contract.Corruption, all, optNoFsync)
@@ -79,5 +79,5 @@ func panics(f contract.Facts) []contract.Permit {
 	for i := range spans {
 		spans[i].Until = histories.Never // a panic is noted at the end of the run
 	}
-	return contract.Permits(checker.Invariant, "a member may panic on purpose when its disk is broken", spans)
+	return contract.Permits(checker.Invariant, "a member may panic by design when its disk fails", spans)
 }

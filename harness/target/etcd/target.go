@@ -35,7 +35,7 @@ func Target() *target.Target {
 	t := &target.Target{
 		Name:        "etcd",
 		Doc:         "etcd: registers, and logs that transactions append to",
-		Modes:       []target.Mode{{Name: "raft", Doc: "all members are one Raft group", Sizes: []int{3, 3, 3, 5}}},
+		Modes:       []target.Mode{{Name: "raft", Doc: "all members form one Raft group", Sizes: []int{3, 3, 3, 5}}},
 		Options:     options(),
 		Functions:   []string{histories.Send, histories.Poll, histories.Final, histories.Scan, histories.Get, histories.Put, histories.CAS},
 		Passes:      passes,
@@ -54,10 +54,10 @@ func Target() *target.Target {
 func options() []harness.Option {
 	return []harness.Option{
 		server.Option(version),
-		{Name: optNoFsync, Default: "false", Values: []string{"false", "true"}, Doc: "members never sync their files"},
+		{Name: optNoFsync, Default: "false", Values: []string{"false", "true"}, Doc: "disable fsync on all members"},
 		{
 			Name: optConsistency, Default: linearizable, Values: []string{linearizable, serializable, byWatch},
-			Doc: "how clients read under load; a serializable read asks one member alone, and so does a watch",
+			Doc: "how clients read during the load phase; serializable reads and watches are served by a single member",
 		},
 	}
 }

@@ -51,7 +51,7 @@ type attached struct {
 func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attached, error) {
 	for _, key := range slices.Sorted(maps.Keys(c.Options)) {
 		if can := slices.Concat(clientOptions(), topicOptions()); !slices.Contains(can, key) {
-			return nil, fmt.Errorf("option %s cannot be set in a cluster that runs already (want %s)", key, harness.OneOf(can))
+			return nil, fmt.Errorf("option %s cannot be set on an existing cluster (want %s)", key, harness.OneOf(can))
 		}
 	}
 	p, err := readProperties(r.ClientConfig, r.Dir)
@@ -114,14 +114,15 @@ func (a *attached) inspect(ctx context.Context, p *properties) (found target.Fou
 	advertised := kafkaclient.BrokerAddrs(m)
 	ids := slices.Sorted(maps.Keys(advertised))
 	if len(ids) == 0 {
-		return found, errors.New("the cluster names no broker: it may still be starting")
+		return found, errors.New("the cluster metadata lists no brokers: it may still be starting")
 	}
 	for _, id := range ids {
 		found.Addrs = append(found.Addrs, advertised[id])
 	}
 	_, errs := a.checkAll(ctx, found.Addrs)
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
-		return found, fmt.Errorf("the bootstrap works, but broker %d advertises %s (advertised.listeners), and %w", ids[i], found.Addrs[i], errs[i])
+		return found, fmt.Errorf("the bootstrap server is reachable, but broker %d advertises %s (advertised.listeners), and %w",
+			ids[i], found.Addrs[i], errs[i])
 	}
 	a.brokers, a.addresses, found.Nodes = names(ids), found.Addrs, names(ids)
 	if _, err := parse(target.Config{Nodes: len(ids), Options: a.given}); err != nil {
@@ -137,7 +138,8 @@ func (a *attached) inspect(ctx context.Context, p *properties) (found target.Fou
 	}
 	a.topic = harness.Topic{Name: a.remote.Topic, Partitions: found.Partitions}
 	if acks := p.java(optAcks); acks != "" && a.given[optAcks] == "" && acks != "all" && acks != "-1" {
-		found.Notes = append(found.Notes, "this run has acks=all: --client-config is only read for TLS and SASL, and --set acks changes that")
+		found.Notes = append(found.Notes, "this run uses acks=all, because only TLS and SASL settings are read from "+
+			"--client-config; use --set acks to change it")
 	}
 	return found, a.resolve(ctx, &found, real)
 }
@@ -159,14 +161,16 @@ func (a *attached) describeFresh(ctx context.Context, found *target.Found) (map[
 	req := &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{want}, ValidateOnly: true, TimeoutMillis: int32(changeTime.Milliseconds())}
 	resp, err := req.RequestWith(ctx, a.admin)
 	if err != nil || len(resp.Topics) != 1 {
-		return nil, fmt.Errorf("the cluster does not say whether a topic can be created: %w", cmp.Or(err, errNoTopic))
+		return nil, fmt.Errorf("cannot check whether a topic can be created: %w", cmp.Or(err, errNoTopic))
 	}
 	t := &resp.Topics[0]
 	switch err := kafkaclient.Refusal(t.ErrorCode, t.ErrorMessage); {
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return nil, errors.New("the user is not authorised to create a topic whose name starts with assay-: grant that, or name an existing topic with --topic")
+		return nil, errors.New("the user is not authorised to create topics with the prefix assay-: grant the Create ACL, " +
+			"or specify an existing topic with --topic")
 	case err != nil:
-		return nil, fmt.Errorf("the cluster would not create the run's topic (--set changes its settings, --topic names an existing one): %w", err)
+		return nil, fmt.Errorf("the cluster rejected the test topic (change its settings with --set, "+
+			"or specify an existing topic with --topic): %w", err)
 	}
 	real := make(map[string]string)
 	for _, c := range t.Configs {
@@ -180,7 +184,7 @@ func (a *attached) describeFresh(ctx context.Context, found *target.Found) (map[
 	return real, nil
 }
 
-var errNoTopic = errors.New("its answer does not name the topic")
+var errNoTopic = errors.New("the response does not include the topic")
 
 // usable returns the metadata of the run's topic, if the user may write and read it.
 func (a *attached) usable(ctx context.Context) (*kmsg.MetadataResponseTopic, error) {
@@ -188,17 +192,17 @@ func (a *attached) usable(ctx context.Context) (*kmsg.MetadataResponseTopic, err
 	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}, IncludeTopicAuthorizedOperations: true}
 	resp, err := req.RequestWith(ctx, a.admin)
 	if err != nil || len(resp.Topics) != 1 {
-		return nil, fmt.Errorf("asking for topic %s: %w", name, cmp.Or(err, errNoTopic))
+		return nil, fmt.Errorf("requesting metadata for topic %s: %w", name, cmp.Or(err, errNoTopic))
 	}
 	const needs = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationWrite
 	t := &resp.Topics[0]
 	switch err := kerr.ErrorForCode(t.ErrorCode); {
 	case errors.Is(err, kerr.TopicAuthorizationFailed), err == nil && t.AuthorizedOperations >= 0 && t.AuthorizedOperations&needs != needs:
-		return nil, fmt.Errorf("the user is not authorised to use topic %s (want the rights Write and Read)", name)
+		return nil, fmt.Errorf("the user is not authorised to use topic %s (want the Write and Read ACLs)", name)
 	case err != nil:
 		return nil, fmt.Errorf("topic %s: %w", name, err)
 	case t.IsInternal:
-		return nil, fmt.Errorf("topic %s is one of Kafka's own: name another one", name)
+		return nil, fmt.Errorf("topic %s is internal to Kafka: specify another one", name)
 	}
 	return t, nil
 }
@@ -208,12 +212,13 @@ func (a *attached) describeExisting(ctx context.Context, found *target.Found) (m
 	name := a.remote.Topic
 	t, err := a.usable(ctx)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return nil, fmt.Errorf("topic %s does not exist: create it, or leave --topic out for a fresh one", name)
+		return nil, fmt.Errorf("topic %s does not exist: create it, or omit --topic to use a temporary topic", name)
 	} else if err != nil {
 		return nil, err
 	}
 	if found.Partitions = cmp.Or(a.remote.Partitions, min(len(t.Partitions), mostPartitions)); found.Partitions > len(t.Partitions) {
-		return nil, fmt.Errorf("topic %s has only %d partitions, and assay adds none: leave --set partitions out", name, len(t.Partitions))
+		return nil, fmt.Errorf("topic %s has only %d partitions, and assay does not add any: omit --set partitions",
+			name, len(t.Partitions))
 	}
 	replicas := math.MaxInt16
 	for i := range t.Partitions {
@@ -236,12 +241,13 @@ func (a *attached) ends(ctx context.Context, partitions int) ([]int64, error) {
 	}
 	resp, err := (&kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{topic}}).RequestWith(ctx, a.admin)
 	if err != nil {
-		return nil, fmt.Errorf("asking where topic %s ends: %w", topic.Topic, err)
+		return nil, fmt.Errorf("requesting the end offsets of topic %s: %w", topic.Topic, err)
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil || p.Partition < 0 || int(p.Partition) >= partitions {
-				return nil, fmt.Errorf("asking where partition %d of topic %s ends: %w", p.Partition, t.Topic, cmp.Or(err, errNoTopic))
+				return nil, fmt.Errorf("requesting the end offset of partition %d of topic %s: %w",
+					p.Partition, t.Topic, cmp.Or(err, errNoTopic))
 			}
 			ends[p.Partition] = p.Offset
 		}
@@ -320,7 +326,7 @@ func (a *attached) remove(ctx context.Context) error {
 	}
 	switch err := kafkaclient.Refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage); {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return errors.New("the user is not authorised to delete it (want the right Delete)")
+		return errors.New("the user is not authorised to delete it (want the Delete ACL)")
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return nil
 	default:

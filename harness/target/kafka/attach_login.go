@@ -36,12 +36,13 @@ type login struct {
 // login returns what the settings ask for.
 func (p *properties) login() (l login, err error) {
 	if p.plain("config.providers") != "" {
-		return l, p.errorf("config.providers is not supported: write the values into a file of their own")
+		return l, p.errorf("config.providers is not supported: use a separate file with the literal values")
 	}
 	if p.java("security.protocol") == "" && slices.ContainsFunc(slices.Collect(maps.Keys(p.values)), func(key string) bool {
 		return strings.Contains(key, "sasl.") || strings.Contains(key, "ssl.")
 	}) {
-		return l, p.errorf("it has settings of TLS or SASL, but has no security.protocol (want SSL, SASL_SSL, SASL_PLAINTEXT or PLAINTEXT, without a prefix before the keys)")
+		return l, p.errorf("it has TLS or SASL settings, but has no security.protocol (want SSL, SASL_SSL, " +
+			"SASL_PLAINTEXT or PLAINTEXT, and keys without a prefix)")
 	}
 	protocol := strings.ToUpper(cmp.Or(p.java("security.protocol"), "PLAINTEXT"))
 	if !slices.Contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
@@ -109,13 +110,14 @@ func (l login) handshake(ctx context.Context, conn net.Conn, address string) (ne
 func tlsError(err error) error {
 	_, plainText := errors.AsType[tls.RecordHeaderError](err)
 	if wrong, ok := errors.AsType[x509.HostnameError](err); ok {
-		return fmt.Errorf("its certificate is not for the name %s: use the name that it has, or set ssl.endpoint.identification.algorithm to nothing", wrong.Host)
+		return fmt.Errorf("its certificate is not valid for %s: use a host name from the certificate, "+
+			"or set ssl.endpoint.identification.algorithm to an empty value", wrong.Host)
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		return errors.New("its certificate is not trusted: name its authority in ssl.truststore.location or ssl.ca.location")
+		return errors.New("its certificate is not trusted: specify its CA in ssl.truststore.location or ssl.ca.location")
 	}
 	if plainText || hungUp(err) {
-		return errors.New("it does not answer with TLS: check the port, and security.protocol")
+		return errors.New("it does not use TLS: check the port and security.protocol")
 	}
 	return refusedTLS(err)
 }
@@ -123,7 +125,7 @@ func tlsError(err error) error {
 // refusedTLS explains a broker's alert. With TLS 1.3 that comes with the first read.
 func refusedTLS(err error) error {
 	if err != nil && strings.Contains(err.Error(), "remote error: tls") && strings.Contains(err.Error(), "certificate") {
-		return fmt.Errorf("it wants a client certificate that it trusts: check ssl.keystore.location (%w)", err)
+		return fmt.Errorf("it requires a trusted client certificate: check ssl.keystore.location (%w)", err)
 	}
 	return err
 }
@@ -141,9 +143,10 @@ func (l login) authenticate(ctx context.Context, conn net.Conn, address string) 
 	switch hello := got.(*kmsg.SASLHandshakeResponse); hello.ErrorCode {
 	case 0:
 	case kerr.UnsupportedSaslMechanism.Code:
-		return fmt.Errorf("it does not have sasl.mechanism %s (it has %s)", l.sasl.Name(), strings.Join(hello.SupportedMechanisms, ", "))
+		return fmt.Errorf("it does not support sasl.mechanism %s (it supports %s)",
+			l.sasl.Name(), strings.Join(hello.SupportedMechanisms, ", "))
 	default:
-		return errors.New("it wants no SASL on this port: check the port, and security.protocol")
+		return errors.New("it does not use SASL on this port: check the port and security.protocol")
 	}
 	session, message, err := l.sasl.Authenticate(ctx, address)
 	for done := false; err == nil && (!done || len(message) > 0); {
@@ -152,7 +155,7 @@ func (l login) authenticate(ctx context.Context, conn net.Conn, address string) 
 		}
 		answer := got.(*kmsg.SASLAuthenticateResponse)
 		if answer.ErrorCode != 0 { // its message may repeat what it was sent
-			return fmt.Errorf("it refuses the user or the password of --client-config (%s)", l.sasl.Name())
+			return fmt.Errorf("it rejected the user name or password in --client-config (%s)", l.sasl.Name())
 		}
 		if done {
 			break
@@ -175,18 +178,19 @@ func (l login) check(ctx context.Context, dial target.DialFunc, address string) 
 	if l.tls == nil { // nothing secret is sent on this connection
 		probe := login{tls: &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, VerifyConnection: speaksTLS}}
 		if _, why := probe.ask(ctx, dial, address); errors.Is(why, errSpeaksTLS) {
-			return nil, errors.New("it wants TLS: give --client-config with security.protocol=SSL or SASL_SSL")
+			return nil, errors.New("it requires TLS: pass --client-config with security.protocol=SSL or SASL_SSL")
 		}
 	}
 	switch {
 	case errors.Is(err, errAfterVersions) && l.sasl == nil:
-		return nil, errors.New("it wants a login: give --client-config with security.protocol=SASL_SSL or SASL_PLAINTEXT, a user and a password")
+		return nil, errors.New("it requires authentication: pass --client-config with security.protocol=SASL_SSL or " +
+			"SASL_PLAINTEXT, a user name and a password")
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, fmt.Errorf("it does not answer within %v: check the port, and security.protocol", checkTime)
+		return nil, fmt.Errorf("it did not respond within %v: check the port and security.protocol", checkTime)
 	case hungUp(err) && l.tls != nil && len(l.tls.Certificates) == 0:
-		return nil, errors.New("it closes the connection: it may want a client certificate in ssl.keystore.location")
+		return nil, errors.New("it closed the connection: it may require a client certificate in ssl.keystore.location")
 	case hungUp(err):
-		return nil, errors.New("it closes the connection: is this a port for Kafka's clients?")
+		return nil, errors.New("it closed the connection: is this a Kafka client listener?")
 	}
 	return nil, refusedTLS(err)
 }
@@ -194,7 +198,7 @@ func (l login) check(ctx context.Context, dial target.DialFunc, address string) 
 var (
 	errSpeaksTLS = errors.New("it speaks TLS")
 	// errAfterVersions: a broker tells its versions to anybody, and then hangs up on a stranger.
-	errAfterVersions = errors.New("it has told its versions, and then closed the connection")
+	errAfterVersions = errors.New("it closed the connection after the ApiVersions response")
 )
 
 // speaksTLS ends a handshake as soon as the server has shown that it speaks TLS.
@@ -223,7 +227,7 @@ func (l login) ask(ctx context.Context, dial target.DialFunc, address string) (_
 	if !slices.ContainsFunc(got.(*kmsg.ApiVersionsResponse).ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
 		return k.ApiKey == kmsg.Metadata.Int16() && k.MaxVersion > metadataVersion
 	}) {
-		return nil, errors.New("it is a controller, or older than Kafka 2.8: give a port for clients")
+		return nil, errors.New("it is a controller, or older than Kafka 2.8: specify a broker's client listener")
 	}
 	got, err = kafkaclient.Exchange(conn, &kmsg.MetadataRequest{Version: metadataVersion, Topics: []kmsg.MetadataRequestTopic{}}) // nil means all
 	if hungUp(err) {

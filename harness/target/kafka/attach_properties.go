@@ -46,9 +46,9 @@ func (p *properties) parse(b []byte) error {
 		switch {
 		case strings.HasPrefix(entry.Key, "["): // some files start with [default]
 		case !validKey.MatchString(entry.Key):
-			return p.errorf("line %d is no setting (want key=value)", entry.Line)
+			return p.errorf("line %d is not a setting (want key=value)", entry.Line)
 		case entry.Key == "username" || entry.Key == "password":
-			return p.errorf("line %d is a part of sasl.jaas.config: end the line before it with a backslash", entry.Line)
+			return p.errorf("line %d is part of sasl.jaas.config: end the previous line with a backslash", entry.Line)
 		default:
 			p.values[entry.Key] = strings.TrimRightFunc(entry.Raw, unicode.IsSpace)
 		}

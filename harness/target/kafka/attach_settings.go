@@ -58,7 +58,8 @@ func (a *attached) resolveTopic(found *target.Found, reported map[string]string)
 		case !known:
 			value, source = stated, histories.SourceStated
 		case stated != "" && stated != value && stated != auto:
-			return fmt.Errorf("topic %s has %s=%s, and assay does not change that: leave --set %s out", a.remote.Topic, key, value, key)
+			return fmt.Errorf("topic %s has %s=%s, and assay does not reconfigure existing topics: omit --set %s",
+				a.remote.Topic, key, value, key)
 		case stated == "" && key != optReplicas && !a.remote.Existing:
 			// CreateTopics reports the controller's defaults. The brokers' are read after the creation.
 			source = histories.SourceAssumed
@@ -70,7 +71,7 @@ func (a *attached) resolveTopic(found *target.Found, reported map[string]string)
 			"permission); unless --set states them, assay assumes "+strings.Join(assumed, ", "))
 	} else if found.Options[optReplicas] == "1" && len(found.Nodes) > 1 && a.given[optReplicas] == "" && !a.remote.Existing {
 		found.Notes = append(found.Notes,
-			"the topic has one replica, as the cluster's default is: --set replication.factor asks for more")
+			"the topic has one replica, which is the cluster's default: use --set replication.factor for more")
 	}
 	return nil
 }
@@ -90,7 +91,7 @@ func (a *attached) resolve(ctx context.Context, found *target.Found, reported ma
 			optRetentionTime, s.all[optRetentionTime], optRetentionBytes, s.all[optRetentionBytes])
 	}
 	if a.given[optIdempotence] == "true" && !s.client.Idempotence || s.all[optAcks] == ladder && s.client.Retries > 0 {
-		return fmt.Errorf("option %s=%s does not go with %s=true, nor %s with %s",
+		return fmt.Errorf("option %s=%s cannot be combined with %s=true, nor %s with %s",
 			optAcks, s.all[optAcks], optIdempotence, ladder, optRetries)
 	}
 	for _, key := range clientOptions() {

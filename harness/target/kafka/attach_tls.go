@@ -234,7 +234,8 @@ func pemKey(block *pem.Block, password []byte) (key any, err error) {
 		return x509.ParseECPrivateKey(der)
 	case "ENCRYPTED PRIVATE KEY":
 		if key, err = pkcs8.ParsePKCS8PrivateKey(der, password); err != nil {
-			return nil, fmt.Errorf("its key: %w (see ssl.key.password), or its cipher is an old one (openssl pkcs8 -topk8 -v2 aes256 converts it)", errPassword)
+			return nil, fmt.Errorf("its key: %w (see ssl.key.password), or it uses a legacy cipher (convert it with "+
+				"openssl pkcs8 -topk8 -v2 aes256)", errPassword)
 		}
 		return key, nil
 	}
@@ -254,7 +255,7 @@ func (s *store) identity() ([]tls.Certificate, error) {
 	public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
 	i := slices.IndexFunc(s.certs, func(c *x509.Certificate) bool { return ok && public.Equal(c.PublicKey) })
 	if i < 0 {
-		return nil, errors.New("no certificate belongs to the client's private key")
+		return nil, errors.New("no certificate matches the client's private key")
 	}
 	own := tls.Certificate{PrivateKey: s.key}
 	for cert, left := s.certs[i], slices.Clone(s.certs); cert != nil; {

@@ -60,7 +60,7 @@ func (o *operator) reaching(ctx context.Context) (broker, error) {
 	if controller, through := o.active(ctx); controller != "" {
 		return through, nil
 	}
-	return broker{}, fmt.Errorf("%w: no broker reaches an active controller", harness.ErrNotApplied)
+	return broker{}, fmt.Errorf("%w: no broker can reach an active controller", harness.ErrNotApplied)
 }
 
 // Transfer implements harness.Transferrer. Kafka elects only a partition's first replica, so n

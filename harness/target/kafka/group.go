@@ -31,7 +31,7 @@ func (s *system) awaitCoordinator(ctx context.Context) error {
 				return nil
 			}
 		}
-		return errors.New("no broker names a coordinator of the group")
+		return errors.New("no broker reports a group coordinator")
 	})
 }
 

@@ -65,7 +65,7 @@ func (s *settings) checkJava() error {
 		case javaDefaults()[key] == "":
 			return fmt.Errorf("cannot set %s%s (want %s and one of %s)", javaPrefix, key, javaPrefix, strings.Join(slices.Sorted(maps.Keys(javaDefaults())), ", "))
 		case err != nil || n < 1:
-			return fmt.Errorf("bad option %s%s=%q (want a number from 1)", javaPrefix, key, s.java[key])
+			return fmt.Errorf("bad option %s%s=%q (want a positive integer)", javaPrefix, key, s.java[key])
 		}
 	}
 	if version != "" && (s.client.Acks == 0 || s.all[optAcks] == ladder) {
@@ -222,11 +222,11 @@ func (p *javaProducer) ask(ctx context.Context, question string) (int64, error) 
 		case text := <-answer:
 			n, err := strconv.ParseInt(text, 10, 64)
 			if err != nil {
-				return 0, fmt.Errorf("the Java producer says: %s", strings.TrimPrefix(text, "error "))
+				return 0, fmt.Errorf("the Java producer reported: %s", strings.TrimPrefix(text, "error "))
 			}
 			return n, nil
 		case <-p.ended:
-			return 0, errors.New("the Java producer has ended")
+			return 0, errors.New("the Java producer has exited")
 		case <-ctx.Done():
 			return 0, fmt.Errorf("waiting for the Java producer: %w", ctx.Err())
 		}

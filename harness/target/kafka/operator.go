@@ -116,7 +116,7 @@ type broker struct {
 // Request implements kmsg.Requestor.
 func (b broker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if b.addr == "" {
-		return nil, fmt.Errorf("%w: no broker has named its address", harness.ErrNotApplied)
+		return nil, fmt.Errorf("%w: no broker has reported its address", harness.ErrNotApplied)
 	}
 	cl, err := b.of.client(b.link)
 	if err != nil {

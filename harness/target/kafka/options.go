@@ -52,43 +52,49 @@ func options() []harness.Option {
 		server.Option(newest),
 		{
 			Name: optAcks, Default: "all", Values: []string{"all", "1", "0", ladder}, Swarm: []string{"all", "all", "all", "1"},
-			Doc: "who has a message before it is acknowledged: the replicas in sync, the leader, nobody; ladder: these three, by producer",
+			Doc: "replicas that an acknowledgement waits for: the ISR (all), the leader (1) or none (0); ladder: " +
+				"producers are spread over these three levels",
 		},
 		{
 			Name: optSession, Default: "3000", VendorDefault: "9000", Allowed: "100 or more",
-			Doc: "until a silent broker loses its leaderships; Kafka's default is 9000",
+			Doc: "time without heartbeats after which a broker is fenced; Kafka's default is 9000",
 		},
 		{
 			Name: optControllers, Default: "0", Values: []string{"0", "1", "3", "5"}, Swarm: []string{"0", "0", "1"},
-			Doc: "further nodes that are only controllers; 0: every broker is one too",
+			Doc: "number of dedicated controller nodes, in addition to --nodes; 0: every broker is also a controller",
 		},
 		{Name: optEligible, Default: auto, Values: []string{auto, "0", "1"}, Doc: "eligible leader replicas (KIP-966), since 4.0; auto: on since 4.1"},
 		{
 			Name: optIdempotence, Default: "true", Values: yesNo,
-			Doc: "producers number their batches, and every second one sends again what got no answer; needs acks=all, and is off without it",
+			Doc: "producers send sequence numbers, and half of them retry after a lost response; requires acks=all, " +
+				"and is off otherwise",
 		},
-		{Name: optFlush, Default: neverFlush, Allowed: "1 or more", Swarm: []string{neverFlush, neverFlush, "1"}, Doc: "a replica syncs its log after this many messages"},
-		{Name: optGroupSession, Default: "3000", Allowed: "100 to 60000", Doc: "until a silent member leaves its group, with any protocol; Kafka's default is 45000"},
-		{Name: optLinger, Default: "0", Allowed: "0 to 200", Doc: "how long a producer waits for batches of other partitions"},
-		{Name: optInSync, Default: "1", Allowed: "1 to " + optReplicas, Swarm: []string{"1", "2", "2"}, Doc: "with fewer replicas in sync, acks=all is refused"},
+		{Name: optFlush, Default: neverFlush, Allowed: "1 or more", Swarm: []string{neverFlush, neverFlush, "1"}, Doc: "a replica flushes its log after this many messages"},
+		{Name: optGroupSession, Default: "3000", Allowed: "100 to 60000", Doc: "session timeout of consumer group members, " +
+			"for both protocols; Kafka's default is 45000"},
+		{Name: optLinger, Default: "0", Allowed: "0 to 200", Doc: "how long a producer waits to combine batches for " +
+			"several partitions in one request"},
+		{Name: optInSync, Default: "1", Allowed: "1 to " + optReplicas, Swarm: []string{"1", "2", "2"}, Doc: "minimum ISR " +
+			"size; below it, writes with acks=all are rejected"},
 		{
 			Name: optFetch, Default: auto, VendorDefault: "1", Allowed: "1 or more, or auto",
-			Doc: "a follower's fetch waits half a second for this much; auto: Kafka's 1, but 1048576 with acks=1 or 0, so that followers lag on a fast machine too",
+			Doc: "bytes that a follower's fetch waits for, up to 500 ms; auto: 1 (Kafka's default), " +
+				"or 1048576 with acks=1 or 0, so that followers lag even on a fast machine",
 		},
 		{
 			Name: optLag, Default: "4000", VendorDefault: "30000", Allowed: "500 or more",
-			Doc: "until a slow follower is not in sync any more; Kafka's default is 30000",
+			Doc: "time after which a lagging follower is removed from the ISR; Kafka's default is 30000",
 		},
 		{
 			Name: optProducer, Default: ownProducer, Allowed: ownProducer + ", or " + javaAt + "VERSION",
-			Doc: "who sends: assay's own client, or Apache's Java producer, which needs batch=1",
+			Doc: "producer implementation: assay's own client, or the Apache Java producer, which needs batch=1",
 		},
 		{Name: optReplicas, Default: auto, Allowed: "1 to the number of brokers, or auto", Doc: "replicas of each partition; auto: one on each broker"},
 		{
 			Name: optRetries, Default: "0", VendorDefault: "2147483647", Allowed: "0 to 1000", Swarm: []string{"0", "0", "0", "5"},
-			Doc: "how often a producer repeats a send that was refused or not answered",
+			Doc: "number of retries for a send that was rejected or got no response",
 		},
-		{Name: optUnclean, Default: "false", Values: yesNo, Swarm: []string{"false", "false", "false", "true"}, Doc: "a replica that is not in sync may lead, if no other can"},
+		{Name: optUnclean, Default: "false", Values: yesNo, Swarm: []string{"false", "false", "false", "true"}, Doc: "elect an out-of-sync replica if no in-sync replica is available"},
 	}
 }
 
@@ -101,12 +107,12 @@ func reserved(key, value string) string {
 	case "flush.interval.messages":
 		return "set " + optFlush
 	case "offsets.topic.num.partitions":
-		return "a run has one group, so one partition serves"
+		return "a run has one consumer group, so one partition is enough"
 	case "default.replication.factor", "offsets.topic.replication.factor":
 		return "set " + optReplicas
 	case "cleanup.policy", "compression.type", "message.timestamp.type":
 		if !slices.Contains([]string{"delete", "producer", "uncompressed", "CreateTime"}, value) {
-			return "assay must read each message as it has sent it"
+			return "assay must read each message back exactly as it was sent"
 		}
 	}
 	if value == "" || strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r > '~' }) {
@@ -135,7 +141,8 @@ func configure(c target.Config) (map[string]string, error) {
 	case s.all[optEligible] == "1" && !s.since(4, 0):
 		return nil, fmt.Errorf("option %s=1 needs kafka 4.0 or newer", optEligible)
 	case s.inSync > s.replicas || s.replicas > s.brokers:
-		return nil, fmt.Errorf("%s=%d and %s=%d do not fit %d brokers (want each at most the next)", optInSync, s.inSync, optReplicas, s.replicas, s.brokers)
+		return nil, fmt.Errorf("%s=%d and %s=%d do not fit %d brokers (each of these numbers must be at most the next)",
+			optInSync, s.inSync, optReplicas, s.replicas, s.brokers)
 	case c.Options[optIdempotence] == "true" && !s.client.Idempotence:
 		return nil, fmt.Errorf("option %s=true needs %s=all", optIdempotence, optAcks)
 	case s.all[optAcks] == ladder && s.client.Retries > 0:

@@ -81,7 +81,7 @@ func (s *settings) failovers(f contract.Facts) (all []contract.Permit) {
 	}
 	slow := lingering(f)
 	if s.unclean() {
-		const reason = "with unclean.leader.election.enable, a replica that lacks messages may become the leader"
+		const reason = "with unclean.leader.election.enable, an out-of-sync replica may become leader"
 		all = contract.Permits(checker.LostWrite, reason, slow.StrikeSpans())
 		all = append(all, doubtful(f, contract.Permits(checker.LostWrite, reason, contract.Always()))...)
 		all = contract.Through(contract.UncleanElection, all, optUnclean)
@@ -194,7 +194,7 @@ func (s *settings) controllersLost(f contract.Facts) (all []contract.Permit) {
 func (s *settings) badDisks(f contract.Facts) []contract.Permit {
 	fails := func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites }
 	stalls := f.Stalls(fails, contract.Excuse{}, func(*contract.Damage) bool { return true })
-	all := contract.Permits(checker.Stall, "a node ends when it cannot write to its disk", stalls)
+	all := contract.Permits(checker.Stall, "a node exits when it cannot write to its disk", stalls)
 	flipped := lasting(f.DamageSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits }))
 	for _, class := range []checker.Class{
 		checker.LostWrite, checker.Unseen, checker.Duplicate, checker.Phantom, checker.InconsistentOffsets, checker.NonmonotonicPoll,
@@ -219,7 +219,8 @@ func (s *settings) repeats(f contract.Facts) []contract.Permit {
 	if s.client.Retries == 0 || s.client.Idempotence {
 		return nil
 	}
-	return contract.Anytime("without idempotence a retry is stored again, possibly behind later messages", checker.Duplicate, checker.NonmonotonicSend)(f)
+	return contract.Anytime("without idempotence a retry is stored again, possibly after later messages",
+		checker.Duplicate, checker.NonmonotonicSend)(f)
 }
 
 // silences reports whether a fault may stop all acknowledgements of a partition. If it only stops

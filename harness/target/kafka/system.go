@@ -242,13 +242,13 @@ func (s *system) CreateTopic(ctx context.Context, topic harness.Topic) error {
 	}
 	if !s.dealt && len(s.settings.passed) > 0 {
 		if err := until(ctx, func() error { return s.deal(ctx) }); err != nil {
-			return fmt.Errorf("asking %s which properties it knows: %w", s.brokers[0], err)
+			return fmt.Errorf("requesting the supported properties from %s: %w", s.brokers[0], err)
 		}
 		s.dealt = true
 	}
 	err := s.operator.CreateTopic(ctx, topic)
 	if errors.Is(err, kerr.InvalidConfig) {
-		return fmt.Errorf("%w (--set takes the properties of brokers and topics)", err)
+		return fmt.Errorf("%w (--set accepts broker and topic properties)", err)
 	}
 	if err == nil && s.producer != nil {
 		return s.producer.learn(ctx, s.config.Topics.Name(topic))

@@ -20,7 +20,7 @@ func Target() *target.Target {
 	return &target.Target{
 		Name:         Name,
 		Doc:          "Apache Kafka, 3.9 and newer",
-		Modes:        []target.Mode{{Name: "kraft", Doc: "replicas in sync, and a quorum of controllers", Sizes: []int{3}}},
+		Modes:        []target.Mode{{Name: "kraft", Doc: "in-sync replicas (ISR) with a KRaft controller quorum", Sizes: []int{3}}},
 		Options:      options(),
 		Passes:       func(_, key string) bool { return property.MatchString(key) },
 		Overrides:    overrides,
@@ -46,7 +46,7 @@ func Target() *target.Target {
 				err = fmt.Errorf("option protocol=%s needs kafka 4.0 or newer", histories.ProtocolConsumer)
 			}
 			if s.javaVersion() != "" && c.Options["batch"] != "1" { // the library would store some values of a send without the others
-				err = fmt.Errorf("option %s=%s needs the workload log with batch=1", optProducer, s.all[optProducer])
+				err = fmt.Errorf("option %s=%s needs the log workload with batch=1", optProducer, s.all[optProducer])
 			}
 			s.inSync = min(s.inSync, s.replicas) // as Partition.effectiveMinIsr does; a running cluster may have more
 			promise := s.promise()

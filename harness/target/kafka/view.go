@@ -183,11 +183,11 @@ func listOffsets(ctx context.Context, b broker, parts []*partition, which int64)
 // fenced says why a broker is not in the cluster for everybody; "": it is.
 func (v *view) fenced(n harness.NodeID) string {
 	if v.brokers[n] == nil {
-		return fmt.Sprintf("%s does not answer", n)
+		return fmt.Sprintf("%s does not respond", n)
 	}
 	for _, other := range v.answered() {
 		if !slices.ContainsFunc(v.brokers[other].Brokers, func(b kmsg.MetadataResponseBroker) bool { return kafkaclient.NodeName(b.NodeID) == n }) {
-			return fmt.Sprintf("%s does not know %s as a broker of the cluster", other, n)
+			return fmt.Sprintf("%s does not list %s as a broker", other, n)
 		}
 	}
 	return ""
@@ -201,9 +201,9 @@ func (v *view) lacks(n harness.NodeID) string {
 		switch {
 		case !p.living || !v.everywhere && !slices.Contains(names(p.Replicas), n):
 		case !led:
-			return fmt.Sprintf("nobody leads %v", p.place)
+			return fmt.Sprintf("there is no leader for %v", p.place)
 		case !slices.Contains(names(p.ISR), n):
-			return fmt.Sprintf("it is not in sync for %v", p.place)
+			return fmt.Sprintf("it is not in the ISR of %v", p.place)
 		case !has || end < goal:
 			return fmt.Sprintf("it has %d of %d messages of %v", end, goal, p.place)
 		}
@@ -249,7 +249,7 @@ func (o *operator) State(ctx context.Context, _ int, n harness.NodeID) (harness.
 		return harness.NodeState{}, err
 	}
 	if v.brokers[n] == nil {
-		return harness.NodeState{Detail: "it does not answer"}, nil
+		return harness.NodeState{Detail: "it does not respond"}, nil
 	}
 	state := harness.NodeState{Up: true, Role: harness.RoleFollower, Detail: v.lacks(n)}
 	state.CaughtUp = state.Detail == ""

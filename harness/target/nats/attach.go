@@ -37,7 +37,8 @@ type attached struct {
 func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attached, error) {
 	for _, key := range slices.Sorted(maps.Keys(c.Options)) {
 		if key != optReplicas && key != optSync {
-			return nil, fmt.Errorf("option %s cannot be set in a cluster that runs already (want %s, or %s as the servers have it)", key, optReplicas, optSync)
+			return nil, fmt.Errorf("option %s cannot be set on an existing cluster (want %s, or %s to state the servers' value)",
+				key, optReplicas, optSync)
 		}
 	}
 	l, err := readLogin(r)
@@ -99,7 +100,8 @@ func (a *attached) inspect(ctx context.Context) (found target.Found, err error) 
 	}
 	replicas := cmp.Or(a.given[optReplicas], strconv.Itoa(min(usualReplicas, len(a.nodes))))
 	if a.replicas, err = strconv.Atoi(replicas); err != nil || a.replicas < 1 || a.replicas > min(mostReplicas, len(a.nodes)) {
-		return found, fmt.Errorf("bad option %s=%q (want 1 to %d: %d servers answer)", optReplicas, replicas, min(mostReplicas, len(a.nodes)), len(a.nodes))
+		return found, fmt.Errorf("bad option %s=%q (want 1 to %d: %d servers respond)",
+			optReplicas, replicas, min(mostReplicas, len(a.nodes)), len(a.nodes))
 	}
 	found = target.Found{
 		Nodes: slices.Clone(a.nodes), Partitions: cmp.Or(a.remote.Partitions, usualPartitions), Unforced: true,
@@ -112,10 +114,12 @@ func (a *attached) inspect(ctx context.Context) (found target.Found, err error) 
 	found.Sources = map[string]histories.Source{optReplicas: histories.SourceStated, optSync: histories.SourceStated}
 	if a.given[optSync] == "" {
 		found.Sources[optSync] = histories.SourceAssumed
-		found.Notes = append(found.Notes, "clients cannot see sync_interval, so the verdict assumes its default; if the servers have another, say so with --set")
+		found.Notes = append(found.Notes, "clients cannot read sync_interval, so the verdict assumes its default; "+
+			"if the servers use another value, state it with --set")
 	}
 	if len(silent) > 0 {
-		found.Notes = append(found.Notes, fmt.Sprintf("%d addresses of the cluster did not answer before the run, such as %v", len(silent), silent[0]))
+		found.Notes = append(found.Notes, fmt.Sprintf("%d cluster addresses did not respond before the run, such as %v",
+			len(silent), silent[0]))
 	}
 	return found, checkSync(found.Options[optSync])
 }
@@ -128,10 +132,10 @@ func (a *attached) account(ctx context.Context) error {
 	}
 	defer c.Close()
 	if err = c.ask(ctx, api("INFO", nil), &struct{}{}); errors.Is(err, errNoResponders) {
-		err = errors.New("it is turned off")
+		err = errors.New("it is disabled")
 	}
 	if err != nil {
-		return fmt.Errorf("cannot use JetStream there, with this account: %w", err)
+		return fmt.Errorf("cannot use JetStream with this account: %w", err)
 	}
 	return nil
 }

@@ -122,7 +122,7 @@ func (c *client) store(ctx context.Context, r request) (int64, error) {
 // send appends a message. Sequence numbers start at 1, and offsets at 0.
 func (c *client) send(ctx context.Context, op *histories.Op) error {
 	if len(op.Msgs) > 0 {
-		return wire.NotApplied(errors.New("a publish has one message"))
+		return wire.NotApplied(errors.New("a publish must have exactly one message"))
 	}
 	seq, err := c.store(ctx, request{subject: c.stream(op.Part), data: wire.Payload(op.Value, op.Bytes)})
 	if err == nil && op.F == histories.Send {
@@ -158,7 +158,7 @@ func (c *client) dequeue(ctx context.Context, op *histories.Op) error {
 	op.Value = wire.Value(got[0].data)
 	err = c.conn.ask(ctx, request{subject: got[0].reply, data: []byte("+ACK")}, nil)
 	if err == nil && time.Since(start) >= ackWait {
-		err = errors.New("confirmed after ack_wait, so another client may have got it too")
+		err = errors.New("acknowledged after ack_wait, so it may have been redelivered to another client")
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", harness.ErrWeak, err)
@@ -207,7 +207,7 @@ func (c *client) update(ctx context.Context, op *histories.Op, last int64) error
 	return err
 }
 
-var errOtherValue = errors.New("the register has another value")
+var errOtherValue = errors.New("the register has a different value")
 
 // swap reads a register, and writes it unless it has changed since, as Update of a KV bucket does.
 func (c *client) swap(ctx context.Context, op *histories.Op) error {

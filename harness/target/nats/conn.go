@@ -79,7 +79,7 @@ func (c *conn) greet(address string, l *login) error {
 		return err
 	}
 	if text, ok := bytes.CutPrefix(line, []byte("INFO ")); !ok || json.Unmarshal(text, &c.hello) != nil {
-		return errors.New("it does not greet like a NATS server")
+		return errors.New("it did not send a NATS greeting")
 	}
 	if l.secure || c.hello.TLS {
 		c.use(tls.Client(c.Conn.Conn, l.tls(address)))
@@ -207,7 +207,7 @@ func (m *message) decode(to any) error {
 	}
 	var answer struct{ Error *refusal }
 	if err := json.Unmarshal(m.data, &answer); err != nil {
-		return fmt.Errorf("an answer that is no JSON: %w", err)
+		return fmt.Errorf("the response is not valid JSON: %w", err)
 	}
 	if answer.Error != nil {
 		return answer.Error
@@ -242,7 +242,7 @@ func (c *conn) pull(ctx context.Context, stream, consumer string, most int) (all
 			case m.subject == replies[0] && (strings.HasPrefix(m.status, "404") || strings.HasPrefix(m.status, "408") && len(all) > 0):
 				return nil // no more messages
 			case m.subject == replies[0]:
-				return cmp.Or(m.decode(nil), errors.New("the consumer has answered without a message"))
+				return cmp.Or(m.decode(nil), errors.New("the consumer responded without a message"))
 			default:
 				if d, ok := delivered(m, consumer); ok {
 					all = append(all, d)

@@ -135,7 +135,7 @@ func (s *system) State(ctx context.Context, _ int, n harness.NodeID) (harness.No
 		state.Role = harness.RoleLeader
 	}
 	if own.meta.Leader == "" {
-		state.Detail = "it knows no leader of the metadata"
+		state.Detail = "it knows no metadata leader"
 		return state, nil
 	}
 	end := int64(0)

@@ -40,7 +40,7 @@ func promise(c target.Config) (contract.Promise, error) {
 // unsynced follows the section "Syncing data to disk". A single replica loses its unflushed tail.
 // With more, one power loss is enough to lose a message, and "stream state could diverge".
 func unsynced(replicas int) contract.Rule {
-	const why = "a server lost power, and syncs only once in each sync_interval"
+	const why = "a server lost power, and NATS calls fsync only once per sync_interval"
 	power := func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced && !droppedNothing(d) }
 	return func(f contract.Facts) []contract.Permit {
 		if replicas > 1 {
@@ -62,7 +62,7 @@ func droppedNothing(d *contract.Damage) bool {
 // to rebuild its replicas only after a peer-remove, which assay does not perform. The intact quorum
 // must still keep every message.
 func damagedReplica(f contract.Facts) []contract.Permit {
-	const why = "NATS promises to repair a replica on an empty, corrupt or failing disk only after a peer-remove"
+	const why = "NATS guarantees the repair of a replica on an empty, corrupt or failing disk only after a peer-remove"
 	damaged := func(d *contract.Damage) bool { return d.Harm != histories.HarmUnsynced }
 	return lasting(&f, damaged, why, checker.ReplicaDivergence, checker.Stall)
 }
@@ -70,7 +70,7 @@ func damagedReplica(f contract.Facts) []contract.Permit {
 // damagedQuorum covers the time after a quorum of replicas was damaged at once. Catching up does not
 // repair corrupt messages, so corruption counts until the disk is replaced.
 func damagedQuorum(quorum int) contract.Rule {
-	const why = "a quorum of replicas had empty or corrupt disks, and NATS does not document what follows"
+	const why = "a quorum of replicas had empty or corrupt disks, and NATS does not document the outcome"
 	destroys := contract.Flushed.Destroys
 	return func(f contract.Facts) []contract.Permit {
 		completesQuorum := func(d *contract.Damage) bool {

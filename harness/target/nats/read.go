@@ -58,7 +58,7 @@ func (c *client) read(ctx context.Context, op *histories.Op, most int64) error {
 			return nil
 		case err != nil:
 		case m.Seq <= at:
-			err = fmt.Errorf("message %d is the answer to a request from %d on", m.Seq, at+1)
+			err = fmt.Errorf("received message %d for a request that starts at %d", m.Seq, at+1)
 		default:
 			op.Msgs = append(op.Msgs, histories.Message{Offset: m.Seq - 1, Value: m.value()})
 			if m.Seq > op.HW && op.F == histories.Poll {
@@ -137,7 +137,7 @@ func (c *client) consumerOn(ctx context.Context, op *histories.Op) (string, erro
 		}
 		c.removeConsumer(ctx, stream, name)
 	}
-	return "", fmt.Errorf("none of %d consumers was put on %s", tries, op.Node)
+	return "", fmt.Errorf("none of %d consumers was placed on %s", tries, op.Node)
 }
 
 // removeConsumer does not wait for an answer: a consumer that stays expires by itself.

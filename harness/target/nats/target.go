@@ -65,10 +65,11 @@ func options() []harness.Option {
 		server.Option(version),
 		{
 			Name: optSync, Default: usualSync, Allowed: "always, or a duration", Swarm: []string{always, always, usualSync},
-			Doc: "how often a server syncs its files; always: before it confirms a message",
+			Doc: "interval between fsync calls; always: before each acknowledgement",
 		},
-		{Name: optReplicas, Default: everyNode, Values: []string{everyNode}, Allowed: "all; with --bootstrap, 1 to 5", Doc: "servers that have a replica of each stream"},
-		{Name: optPut, Default: plain, Values: []string{plain, create, update}, Doc: "how a put writes a register: at once, after trying Create of a KV bucket, or by its Update"},
+		{Name: optReplicas, Default: everyNode, Values: []string{everyNode}, Allowed: "all; with --bootstrap, 1 to 5", Doc: "number of replicas of each stream"},
+		{Name: optPut, Default: plain, Values: []string{plain, create, update}, Doc: "how a put writes a register: " +
+			"directly, after trying a KV Create, or with a KV Update"},
 	}
 }
 

@@ -100,7 +100,7 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 	node := harness.NodeID(op.Node)
 	if op.F == histories.Final {
 		if node, _ = c.leader(ctx, c.dial); node == "" {
-			return op, errors.New("no node leads the stream")
+			return op, errors.New("the stream has no leader")
 		}
 	}
 	err := c.use(ctx, node, func() error {
@@ -135,7 +135,7 @@ func (c *client) publish(ctx context.Context, op *histories.Op) error {
 	case !acked && c.ch.IsClosed():
 		return errors.New("the channel was closed before the confirm")
 	case !acked:
-		return errors.New("basic.nack: the message may be stored all the same")
+		return errors.New("basic.nack: the message may still have been stored")
 	case len(c.returns) > 0: // it comes before the confirm
 		return fmt.Errorf("%w: basic.return: %s", harness.ErrNotApplied, (<-c.returns).ReplyText)
 	}
@@ -166,7 +166,7 @@ func (c *client) consume(ctx context.Context, op *histories.Op) error {
 	if op.F != histories.Poll {
 		r, err := c.ask(ctx, c.dial, c.node)
 		if err != nil || r.role != harness.RoleLeader && r.role != harness.RoleFollower {
-			return errors.Join(fmt.Errorf("%s has no replica that answers", c.node), err)
+			return errors.Join(fmt.Errorf("%s has no responding replica", c.node), err)
 		}
 		if op.HW, most = r.end, finalMost; op.From >= r.end {
 			return nil
@@ -190,7 +190,7 @@ func (c *client) consume(ctx context.Context, op *histories.Op) error {
 		case m, open := <-deliveries:
 			offset, ok := m.Headers["x-stream-offset"].(int64)
 			if !open || !ok {
-				return errors.New("the consumer was ended, or got a message without an offset")
+				return errors.New("the consumer was cancelled, or received a message without an offset")
 			}
 			if op.F != histories.Poll && offset >= op.HW {
 				return nil

@@ -104,7 +104,7 @@ func (s *system) State(ctx context.Context, _ int, n harness.NodeID) (harness.No
 	case r.role == roleStarting:
 		return harness.NodeState{Detail: "it is still starting"}, nil
 	case r.role == roleNone:
-		return harness.NodeState{Up: true, Role: harness.RoleJoining, Detail: "it has no replica that answers"}, nil
+		return harness.NodeState{Up: true, Role: harness.RoleJoining, Detail: "it has no responding replica"}, nil
 	}
 	state := harness.NodeState{Up: true, Role: r.role, Epoch: r.epoch, End: r.end, Serving: r.role == harness.RoleLeader}
 	if !state.Serving {

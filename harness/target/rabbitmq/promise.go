@@ -44,5 +44,6 @@ func broken(d *contract.Damage) bool {
 // nothing about that.
 func undocumented(f contract.Facts) []contract.Permit {
 	power := func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced }
-	return contract.Permits(checker.Stall, "RabbitMQ does not say that a node starts again after a power loss", f.Stalls(power, contract.Excuse{Lasts: true}, power))
+	return contract.Permits(checker.Stall, "RabbitMQ does not guarantee that a node restarts after "+
+		"a power loss", f.Stalls(power, contract.Excuse{Lasts: true}, power))
 }

@@ -39,7 +39,7 @@ func Target() *target.Target {
 				Functions: []string{histories.Enqueue, histories.Dequeue},
 			},
 			{
-				Name: ModeStream, Doc: "a stream: on a majority before the confirm, never flushed", Sizes: []int{3},
+				Name: ModeStream, Doc: "a stream: replicated to a majority before the confirm, never flushed", Sizes: []int{3},
 				Functions: []string{histories.Send, histories.Poll, histories.Final, histories.Scan},
 			},
 		},

@@ -61,7 +61,7 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (_ histories.Op, e
 	return op, err
 }
 
-var errOtherValue = errors.New("the register has another value")
+var errOtherValue = errors.New("the register has a different value")
 
 func (c *client) do(ctx context.Context, op *histories.Op) (err error) {
 	list, register := "list:"+strconv.Itoa(int(op.Part)), "register:"+strconv.FormatInt(op.Key, 10)
@@ -167,7 +167,7 @@ func (c *client) read(ctx context.Context, op *histories.Op, list string, most i
 		return err
 	}
 	if len(r.list) != 2 {
-		return fmt.Errorf("%d answers to 2 commands", len(r.list))
+		return fmt.Errorf("%d responses to 2 commands", len(r.list))
 	}
 	op.HW = r.list[0].number
 	for i, item := range r.list[1].list {

@@ -121,7 +121,7 @@ func (s *system) State(ctx context.Context, _ int, n harness.NodeID) (harness.No
 	case is["role"] == "master": // it has not heard of the promote
 		state.Role, state.Epoch = harness.RoleLeader, epoch-1
 	case leadErr != nil:
-		state.Detail = "the master does not answer"
+		state.Detail = "the master does not respond"
 	case is.follows(lead) != nil:
 		state.Detail = is.follows(lead).Error()
 	default:
@@ -156,7 +156,7 @@ func (s *system) Promote(ctx context.Context, _ int, n harness.NodeID, force boo
 		done.Leader = s.furthest(ctx, old)
 	}
 	if _, err := s.info(ctx, done.Leader); err != nil {
-		return done, fmt.Errorf("%s does not answer: %w", done.Leader, err)
+		return done, fmt.Errorf("%s does not respond: %w", done.Leader, err)
 	}
 	unsafe := s.drain(ctx, old, done.Leader)
 	if unsafe != nil && !force {

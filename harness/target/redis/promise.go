@@ -45,7 +45,8 @@ func forced(f contract.Facts) []contract.Permit {
 
 // wiped is the section "Safety of replication when master has persistence turned off".
 func wiped(f contract.Facts) []contract.Permit {
-	return contract.Permits(checker.LostWrite, "the master's disk lost the write, and replicas copy their master", f.DamageSpans(func(d *contract.Damage) bool {
+	return contract.Permits(checker.LostWrite, "the master's disk lost the write, "+
+		"and replicas resynchronise from the master", f.DamageSpans(func(d *contract.Damage) bool {
 		return (d.Led || d.Harm == histories.HarmBits && f.LedLater(d)) && contract.Flushed.Destroys(d)
 	}))
 }
@@ -57,7 +58,7 @@ const maxBuffered = int64(5 * time.Second)
 // crashed returns the rule of a master that responds before it has synced. A power loss takes the
 // unsynced writes, and the end of the process takes those that were only in its memory.
 func crashed(c target.Config, class checker.Class) contract.Rule {
-	const reason = "the master came back without its last writes, and replicas copy their master"
+	const reason = "the master restarted without its latest writes, and replicas resynchronise from the master"
 	return func(f contract.Facts) []contract.Permit {
 		power := f.DamageSpans(func(d *contract.Damage) bool { return d.Led && d.Harm == histories.HarmUnsynced })
 		all := contract.Through(contract.UnflushedData, contract.Permits(class, reason, power), optFsync)
@@ -118,10 +119,11 @@ func unreadable(f contract.Facts) []contract.Permit {
 	flipped := func(d *contract.Damage) bool { return d.Harm == histories.HarmBits }
 	torn := func(d *contract.Damage) bool { return flipped(d) || d.Harm == histories.HarmUnsynced }
 	needed := func(d *contract.Damage) bool { return d.Led || f.LedLater(d) }
-	const why = "a file of Redis was damaged, and it has no checksums"
+	const why = "a Redis data file was corrupted, and the file has no checksums"
 	after := f.Stalls(flipped, contract.Excuse{Lasts: true}, flipped)
 	return slices.Concat(
-		contract.Permits(checker.Stall, "Redis does not start with a damaged append-only file", f.Stalls(torn, contract.Excuse{Lasts: true}, needed)),
+		contract.Permits(checker.Stall, "Redis does not start with a corrupt "+
+			"append-only file", f.Stalls(torn, contract.Excuse{Lasts: true}, needed)),
 		contract.Permits(checker.Phantom, why, after),
 	)
 }

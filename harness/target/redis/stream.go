@@ -31,12 +31,12 @@ func (c *client) readStream(ctx context.Context, op *histories.Op, key string, m
 		return err
 	}
 	if len(r.list) != 3 {
-		return fmt.Errorf("%d answers to 3 commands", len(r.list))
+		return fmt.Errorf("%d responses to 3 commands", len(r.list))
 	}
 	op.HW = r.list[0].number
 	for _, entry := range r.list[1].list {
 		if len(entry.list) != 2 || len(entry.list[1].list) != 2 {
-			return errors.New("an entry of the stream is not an id with one field")
+			return errors.New("malformed stream entry (want an id and one field)")
 		}
 		n, err := count(entry.list[0])
 		if err != nil {

@@ -37,9 +37,10 @@ func Target() *target.Target {
 		Name: "redis",
 		Doc:  "Redis: a list for each partition, one master and its replicas",
 		Modes: []target.Mode{
-			{Name: "replication", Doc: "replicas follow asynchronously; an operator promotes", Sizes: []int{2, 3, 3}},
+			{Name: "replication", Doc: "asynchronous replication with manual failover", Sizes: []int{2, 3, 3}},
 			{
-				Name: modeStream, Doc: "the same, with a stream and a consumer group for each partition; from Redis 7.0 on", Sizes: []int{2, 3, 3},
+				Name: modeStream, Doc: "a stream and a consumer group per partition, with asynchronous replication; " +
+					"needs Redis 7.0 or newer", Sizes: []int{2, 3, 3},
 				Functions: []string{histories.Send, histories.Poll, histories.Final, histories.Scan},
 			},
 		},
@@ -65,10 +66,13 @@ func Target() *target.Target {
 func options() []harness.Option {
 	return []harness.Option{
 		server.Option(version),
-		{Name: optAppendOnly, Default: "yes", VendorDefault: "no", Values: []string{"yes", "no"}, Doc: "nodes log every write to a file"},
-		{Name: optFsync, Default: everySecond, Values: []string{always, everySecond, "no"}, Swarm: []string{always, always, everySecond}, Doc: "when that file is synced"},
-		{Name: optWait, Default: "0", Allowed: "0 to the number of replicas", Swarm: []string{"0", "1"}, Doc: "replicas that WAIT waits for, after each write"},
-		{Name: optWaitAOF, Default: "0", Allowed: "0 to the number of nodes", Doc: "nodes whose sync WAITAOF waits for, with the master; from Redis 7.2 on"},
+		{Name: optAppendOnly, Default: "yes", VendorDefault: "no", Values: []string{"yes", "no"}, Doc: "log every write to " +
+			"the append-only file (AOF)"},
+		{Name: optFsync, Default: everySecond, Values: []string{always, everySecond, "no"}, Swarm: []string{always, always, everySecond}, Doc: "fsync policy of the append-only file"},
+		{Name: optWait, Default: "0", Allowed: "0 to the number of replicas", Swarm: []string{"0", "1"}, Doc: "number of " +
+			"replicas that WAIT waits for after each write"},
+		{Name: optWaitAOF, Default: "0", Allowed: "0 to the number of nodes", Doc: "number of nodes, including the master, " +
+			"whose fsync WAITAOF waits for; needs Redis 7.2 or newer"},
 	}
 }
 
@@ -97,7 +101,8 @@ func configure(t *target.Target, c target.Config) (map[string]string, error) {
 		}
 	}
 	if number(all, optWaitAOF) > 0 && (all[optAppendOnly] != "yes" || all[optFsync] == "no") {
-		return nil, fmt.Errorf("%s waits for syncs, so it needs %s=yes, and %s=%s or %s", optWaitAOF, optAppendOnly, optFsync, always, everySecond)
+		return nil, fmt.Errorf("%s waits for fsync, so it needs %s=yes, and %s=%s or %s",
+			optWaitAOF, optAppendOnly, optFsync, always, everySecond)
 	}
 	return all, nil
 }
@@ -146,10 +151,12 @@ func (s *system) directives(n harness.NodeID, dir string, values map[string]stri
 	var major, minor int
 	known, _ := fmt.Sscanf(values[target.OptVersion], "%d.%d", &major, &minor)
 	if known == 2 && s.stream && major < 7 {
-		return nil, fmt.Errorf("mode %s needs Redis 7.0 or newer, and this is %s: name another with --program", modeStream, values[target.OptVersion])
+		return nil, fmt.Errorf("%s mode needs Redis 7.0 or newer, and this is %s: specify another executable with --program",
+			modeStream, values[target.OptVersion])
 	}
 	if known == 2 && s.synced > 0 && (major < 7 || major == 7 && minor < 2) {
-		return nil, fmt.Errorf("%s needs Redis 7.2 or newer, and this is %s: name another with --program", optWaitAOF, values[target.OptVersion])
+		return nil, fmt.Errorf("%s needs Redis 7.2 or newer, and this is %s: specify another executable with --program",
+			optWaitAOF, values[target.OptVersion])
 	}
 	host, port, err := net.SplitHostPort(s.at.Addr(n, portName))
 	all := []string{

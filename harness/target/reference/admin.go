@@ -104,7 +104,7 @@ func (a *Admin) member(n harness.NodeID) (replication.Member, error) {
 			return m, nil
 		}
 	}
-	return replication.Member{}, fmt.Errorf("there is no node %q; there are n1 to n%d", n, len(a.Members()))
+	return replication.Member{}, fmt.Errorf("unknown node %q (want n1 to n%d)", n, len(a.Members()))
 }
 
 // ids returns the numbers of nodes.
@@ -168,7 +168,7 @@ func (a *Admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 		state.Detail, state.Trails = a.compare(ctx, m.Peer, s)
 		// Nobody has to wait for the end of a doubt: it may need a scrub of the whole log.
 		if state.CaughtUp = state.Detail == ""; state.CaughtUp && (s.Joining || s.Unproven) {
-			state.Detail = "a safe promote cannot count on its log yet"
+			state.Detail = "a safe promotion cannot rely on its log yet"
 		}
 	}
 	return state, nil
@@ -178,7 +178,7 @@ func (a *Admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 func without(s protocol.Status) string {
 	switch {
 	case s.Refusing:
-		return "refuses writes that wait for them"
+		return "rejects writes that require replication"
 	case s.Degraded:
 		return "acknowledges alone"
 	}
@@ -201,11 +201,11 @@ func (a *Admin) held(n harness.NodeID, epoch int32, holds []protocol.Holding) []
 func (a *Admin) compare(ctx context.Context, addr string, s protocol.Status) (why string, trails bool) {
 	leader, err := a.member(NodeName(s.Leader))
 	if err != nil {
-		return "follows nobody", false
+		return "has no leader", false
 	}
 	l, err := masterslave.QueryStatus(ctx, a.asking, leader.Peer)
 	if err != nil {
-		return fmt.Sprintf("its leader %s does not answer: %v", NodeName(s.Leader), err), false
+		return fmt.Sprintf("its leader %s does not respond: %v", NodeName(s.Leader), err), false
 	}
 	return lacking(s, l, func() int64 { return a.end(ctx, addr, s) })
 }

@@ -58,18 +58,18 @@ func (e Elected) State(ctx context.Context, _ int, n harness.NodeID) (harness.No
 func (e Elected) lacking(ctx context.Context, peer string, s dledger.Status) (why string, trails bool) {
 	leader, err := e.admin.member(NodeName(s.Leader))
 	if err != nil {
-		return "it follows nobody", false
+		return "it has no leader", false
 	}
 	l, err := dledger.QueryStatus(ctx, e.admin.asking, leader.Peer)
 	if err != nil {
-		return fmt.Sprintf("its leader %s does not answer: %v", NodeName(s.Leader), err), false
+		return fmt.Sprintf("its leader %s does not respond: %v", NodeName(s.Leader), err), false
 	}
 	if !l.Leads || l.Term != s.Term {
-		return fmt.Sprintf("its leader %s does not lead in term %d", NodeName(s.Leader), s.Term), false
+		return fmt.Sprintf("its leader %s is not the leader of term %d", NodeName(s.Leader), s.Term), false
 	}
 	i := slices.IndexFunc(l.Members, func(m dledger.MemberStatus) bool { return m.Node == s.Node })
 	if i < 0 || l.Members[i].Matched < l.Committed {
-		return fmt.Sprintf("its leader %s does not know that it has everything", NodeName(s.Leader)), true
+		return fmt.Sprintf("its leader %s has not seen it catch up", NodeName(s.Leader)), true
 	}
 	if s.End >= l.End {
 		return "", false

@@ -114,19 +114,19 @@ func (v view) lacks(n harness.NodeID) (why string, trails bool) {
 		id := v.nodes[n].Node
 		switch {
 		case p.leader == nil:
-			return "nobody leads " + name, false
+			return "there is no leader for " + name, false
 		case p.leader.Leader == id:
 		case !slices.Contains(p.leader.Replicas, id):
 			return "it has no replica of " + name, false
 		case !slices.Contains(p.leader.ISR, id):
-			return fmt.Sprintf("it is not in sync for %s", name), false
+			return fmt.Sprintf("it is not in the ISR of %s", name), false
 		case p.leader.Has[id] < p.leader.End && !v.has(n, p.leader):
 			why = fmt.Sprintf("it has %d of %d messages of %s", p.leader.Has[id], p.leader.End, name)
 		}
 	}
 	for other, s := range v.nodes { // before there is a topic, everybody has to be in the cluster
 		if !slices.Contains(s.Alive, v.nodes[n].Node) {
-			return fmt.Sprintf("%s does not know it as a node of the cluster", other), false
+			return fmt.Sprintf("%s does not list it as a cluster member", other), false
 		}
 	}
 	return why, why != ""
@@ -178,7 +178,7 @@ func (i InSync) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 	v := i.looks.shared(ctx, i.look)
 	s, ok := v.nodes[n]
 	if !ok {
-		return harness.NodeState{Node: n, Detail: "it does not answer"}, nil
+		return harness.NodeState{Node: n, Detail: "it does not respond"}, nil
 	}
 	state := harness.NodeState{Node: n, Up: true, Role: harness.RoleFollower, Detail: s.Failed}
 	for _, h := range s.Holds {
@@ -198,7 +198,7 @@ func (i InSync) State(ctx context.Context, _ int, n harness.NodeID) (harness.Nod
 	}
 	decides := m.Controller || !slices.ContainsFunc(i.admin.Members(), func(m replication.Member) bool { return m.Controller })
 	if state.Voteless = decides && !v.votes(n); state.Voteless && (state.Detail == "" || state.Trails) {
-		state.Detail, state.Trails = "its controller has no vote yet", false
+		state.Detail, state.Trails = "its controller is not a voter yet", false
 	}
 	if v.chief() == n {
 		state.Role, state.Serving = harness.RoleLeader, state.Detail == ""
@@ -278,21 +278,21 @@ func (i InSync) Join(ctx context.Context, _ int, n harness.NodeID) error {
 func (v view) joined(n harness.NodeID) error {
 	s, ok := v.nodes[n]
 	if !ok {
-		return fmt.Errorf("%s does not answer", n)
+		return fmt.Errorf("%s does not respond", n)
 	}
 	for other, o := range v.nodes {
 		if !slices.Contains(o.Alive, s.Node) {
-			return fmt.Errorf("%s does not know %s as a node of the cluster", other, n)
+			return fmt.Errorf("%s does not list %s as a cluster member", other, n)
 		}
 	}
 	for key, p := range v.parts {
 		if p.latest.Leader < 0 {
-			return fmt.Errorf("nobody leads %s-%d", p.latest.Name, p.latest.Partition)
+			return fmt.Errorf("there is no leader for %s-%d", p.latest.Name, p.latest.Partition)
 		}
 		// Until it has registered and heard the result, the others may speak of its old disk.
 		heard := slices.ContainsFunc(s.Parts, func(own isr.Part) bool { return key == partKey{own.Topic, own.Partition} })
 		if !heard && s.Failed == "" && s.Full == "" && slices.Contains(p.latest.Replicas, s.Node) {
-			return fmt.Errorf("%s has not heard of %s-%d", n, p.latest.Name, p.latest.Partition)
+			return fmt.Errorf("%s has no metadata for %s-%d", n, p.latest.Name, p.latest.Partition)
 		}
 	}
 	return nil

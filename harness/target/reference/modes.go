@@ -44,7 +44,8 @@ type shape struct {
 func modes() []mode {
 	return []mode{
 		{
-			name: MasterSlave, doc: "a leader and its followers; an operator replaces the leader, or controllers do (failover=controller)", followers: true,
+			name: MasterSlave, doc: "one leader and its followers, with manual failover (automatic with failover=controller)",
+			followers: true,
 			table: func() []options.Option {
 				return slices.Concat(masterslave.OptionTable(), isr.FailoverTable(), []options.Option{controllers()})
 			},
@@ -60,7 +61,7 @@ func modes() []mode {
 			operator: promoting,
 		},
 		{
-			name: DLedger, doc: "the commit log is a Raft log: its leader is elected, and a majority has what is acknowledged",
+			name: DLedger, doc: "the commit log is a Raft log: the leader is elected, and acknowledgements wait for a majority",
 			sizes: []int{3, 3, 3, 3, 3, 3, 2, 4, 5, 5}, // with two, every fault stops the group
 			table: dledger.OptionTable, swarm: swarmDLedger, setups: setupsDLedger,
 			parse: func(set map[string]string) (shape, error) {
@@ -70,7 +71,8 @@ func modes() []mode {
 			operator: electing,
 		},
 		{
-			name: ISR, placed: true, doc: "each partition has a leader and replicas in sync, as with Kafka; a controller elects from those", followers: true,
+			name: ISR, placed: true, doc: "each partition has a leader and in-sync replicas (ISR), as in Kafka; " +
+				"a controller elects leaders from the ISR", followers: true,
 			sizes: []int{3, 3, 3, 3, 3, 3, 2, 4, 5, 5},
 			table: func() []options.Option {
 				return append(slices.DeleteFunc(isr.OptionTable(), func(o options.Option) bool { return o.Name == optReplicas }), controllers())
@@ -113,7 +115,8 @@ func placing(c *changer) harness.Groups {
 // controllers is the option of modes that have them; the list of nodes says it to the broker.
 func controllers() options.Option {
 	return options.Option{
-		Name: optControllers, Default: "0", Allowed: "0, 1, 3 or 5", Doc: "so many nodes come on top that are controllers and have no messages; 0: every node is both",
+		Name: optControllers, Default: "0", Allowed: "0, 1, 3 or 5", Doc: "number of dedicated controller nodes, " +
+			"in addition to --nodes; 0: every node is both broker and controller",
 	}
 }
 

@@ -44,14 +44,25 @@ const (
 // clientOptions are the options of every mode that only the client obeys, by name.
 func clientOptions() []options.Option {
 	return []options.Option{
-		{Name: optAcks, Default: "all", Allowed: "all, 1, 0 or ladder", Doc: "who has stored a message before it is acknowledged: as the mode promises, the leader, nobody; ladder: with the workload log, each producer has a level of its own, these three in turn"},
-		{Name: optPolicy, Default: "delete", Allowed: "delete or compact", Doc: "of the workload's topics; every message has its own key, so compact has to keep them all, whatever retention says"},
-		{Name: optIdempotence, Default: "true", Allowed: "true or false", Doc: "producers number their batches, so that repeats are recognised; needs acks=all or ladder, where those with acks=all do so, and is off by default without it"},
-		{Name: optLinger, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxLinger), Doc: "how long a shared producer waits for batches of other partitions, to send them in one request"},
-		{Name: optReadFrom, Default: "leader", Allowed: "leader or follower", Doc: "which replica the reads under load ask"},
-		{Name: optResend, Default: "some", Allowed: "some, all, none or blind", Doc: "which idempotent producers send a batch again, with the same numbers, when its answer is lost: every second one, all, none; blind: those without numbers, too, and what was refused, behind whatever they sent meanwhile; without effect with retries"},
-		{Name: optRetries, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxRetries), Doc: "how often a producer repeats a send that was refused, weak or unanswered"},
-		{Name: optTrims, Default: "false", Allowed: "true or false", Doc: "with the workload log: clients delete the oldest records of the first topic; needs retention, and no unclean or eligible leaders"},
+		{Name: optAcks, Default: "all", Allowed: "all, 1, 0 or ladder", Doc: "replicas that an acknowledgement waits for: " +
+			"those that the mode requires (all), the leader (1) or none (0); ladder: the producers of the log workload are " +
+			"spread over these three levels"},
+		{Name: optPolicy, Default: "delete", Allowed: "delete or compact", Doc: "cleanup policy of the workload's topics; " +
+			"keys are unique, so compaction must keep every message, regardless of retention"},
+		{Name: optIdempotence, Default: "true", Allowed: "true or false", Doc: "producers send sequence numbers, " +
+			"so that the broker deduplicates retries; off by default for other levels, as it requires acks=all or ladder " +
+			"(where it applies to the acks=all producers)"},
+		{Name: optLinger, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxLinger), Doc: "how long a shared producer waits " +
+			"to combine batches for several partitions in one request"},
+		{Name: optReadFrom, Default: "leader", Allowed: "leader or follower", Doc: "which replica serves reads during " +
+			"the load phase"},
+		{Name: optResend, Default: "some", Allowed: "some, all, none or blind", Doc: "which idempotent producers resend a " +
+			"batch with the same sequence numbers after a lost response: half of them (some), all or none; blind: " +
+			"non-idempotent producers resend too, and rejected batches are resent after later ones; ignored if retries is set"},
+		{Name: optRetries, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxRetries), Doc: "number of retries for a send " +
+			"that was rejected, was weakly acknowledged or got no response"},
+		{Name: optTrims, Default: "false", Allowed: "true or false", Doc: "clients of the log workload call DeleteRecords " +
+			"on the first topic; requires retention, with unclean elections and eligible leader replicas disabled"},
 	}
 }
 
@@ -125,16 +136,19 @@ func parseClient(set map[string]string, partitions int) (kafkaclient.Options, er
 	}
 	numbered := o.Idempotence && o.Acks == -1 && set[optAcks] != ladder
 	if trims := p.Bool(optTrims); p.OneOf(optPolicy, "delete", compact) == 1 && (trims || !numbered && (o.Retries > 0 || o.Resend == kafkaclient.ResendBlind)) {
-		p.Refuse("option %s=%s goes neither with %s nor with repeats without idempotence: a removal could not be told from a loss", optPolicy, compact, optTrims)
+		p.Refuse("option %s=%s cannot be combined with %s or with non-idempotent retries: "+
+			"a deleted record would be indistinguishable from a lost one", optPolicy, compact, optTrims)
 	}
 	if o.Retries > 0 && set[optAcks] == ladder {
-		p.Refuse("option %s=%s needs %s=0: a client that retries by itself sends everything with one level", optAcks, ladder, optRetries)
+		p.Refuse("option %s=%s needs %s=0: a client with automatic retries uses one acks level for all sends",
+			optAcks, ladder, optRetries)
 	}
 	if o.Retries > 0 && set[optOnTimeout] == "degrade" {
 		p.Refuse("option %s=degrade needs %s=0: the two are not tested together", optOnTimeout, optRetries)
 	}
 	if o.Resend == kafkaclient.ResendBlind && o.Idempotence && set[optAcks] == ladder {
-		p.Refuse("option %s=%s with %s=blind needs %s=false: or else some repeats are recognised, and others are not", optAcks, ladder, optResend, optIdempotence)
+		p.Refuse("option %s=%s with %s=blind needs %s=false: otherwise only some retries are deduplicated",
+			optAcks, ladder, optResend, optIdempotence)
 	}
 	if _, explicit := p.Given(optIdempotence); o.Acks != -1 && o.Idempotence {
 		if explicit {

@@ -13,7 +13,7 @@ import (
 var _ harness.SidedPromoter = (*Admin)(nil)
 
 // errAway is what an operator gets from a node that he cannot reach.
-var errAway = errors.New("out of the operator's reach")
+var errAway = errors.New("unreachable for the operator")
 
 // Without implements harness.SidedPromoter: connections to the nodes that are away fail at once.
 func (a *Admin) Without(away []harness.NodeID) harness.Promoter { return a.without(away) }

@@ -56,7 +56,8 @@ func (s Spec) Settings() (Settings, error) {
 		}
 		m = m.failover(controlled)
 		if k, ok := m.unknown(s.Options); ok && controlled {
-			return Settings{}, fmt.Errorf("option %s does not go with failover=controller (want %s)", k, harness.OneOf(m.optionNames()))
+			return Settings{}, fmt.Errorf("option %s cannot be combined with failover=controller (want %s)",
+				k, harness.OneOf(m.optionNames()))
 		}
 	}
 	shape, err := m.parse(brokerOptions(s.Options))
@@ -90,23 +91,25 @@ func (s Settings) check() error {
 	}
 	size := s.Nodes / groups
 	if s.shape.copies > size {
-		return fmt.Errorf("bad option copies=%d (want 1 to %d, the nodes of a group)", s.shape.copies, size)
+		return fmt.Errorf("bad option copies=%d (want 1 to %d, the size of a replication group)", s.shape.copies, size)
 	}
 	if s.shape.inSync > size {
 		name := "min.insync.replicas"
 		if s.Mode == MasterSlave {
 			name = "min-in-sync"
 		}
-		return fmt.Errorf("bad option %s=%d (want 1 to %d: a partition has no more replicas)", name, s.shape.inSync, size)
+		return fmt.Errorf("bad option %s=%d (want 1 to %d, the replication factor)", name, s.shape.inSync, size)
 	}
 	if s.Client.ReadFollower && !s.mode.followers {
-		return fmt.Errorf("option read-from=follower: in mode %s followers refuse consumers", s.Mode)
+		return fmt.Errorf("option read-from=follower: followers do not serve reads in %s mode", s.Mode)
 	}
 	if s.Client.ReadFollower && !s.shape.followerRead {
-		return errors.New("option read-from=follower needs follower-read=true, or in mode isr replica.selector.class=RackAwareReplicaSelector: followers refuse consumers otherwise")
+		return errors.New("option read-from=follower needs follower-read=true, " +
+			"or replica.selector.class=RackAwareReplicaSelector in isr mode: otherwise followers do not serve reads")
 	}
 	if s.Client.ReadFollower && size < 2 {
-		return errors.New("option read-from=follower needs groups of at least 2 nodes: there is no follower to ask")
+		return errors.New("option read-from=follower needs replication groups of at least 2 nodes: " +
+			"there is no follower to read from")
 	}
 	return checkTrims(s.Effective())
 }
@@ -118,7 +121,8 @@ func checkTrims(o map[string]string) error {
 	case o["retention.bytes"] == "-1" && o["retention.ms"] == "-1":
 		return errors.New("option trims=true needs retention.bytes or retention.ms: without them, every missing message counts as lost")
 	case o[optUnclean] == "true" || o["unclean"] == "true" || o[optEligible] == "true":
-		return errors.New("option trims=true does not go with unclean or eligible leaders: they may bring deleted records back")
+		return errors.New("option trims=true cannot be combined with unclean elections or eligible leader replicas: " +
+			"they may restore deleted records")
 	}
 	return nil
 }

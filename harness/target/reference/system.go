@@ -84,7 +84,7 @@ func (s *system) config(n harness.NodeID) (node.Config, error) {
 			return c, nil
 		}
 	}
-	return node.Config{}, fmt.Errorf("there is no node %q", n)
+	return node.Config{}, fmt.Errorf("unknown node %q", n)
 }
 
 // open returns the client of a process.

@@ -19,7 +19,7 @@ const Name = "reference"
 func Target() *target.Target {
 	return &target.Target{
 		Name:    Name,
-		Doc:     "the reference broker of this program, which speaks the Kafka protocol",
+		Doc:     "assay's built-in reference broker, which speaks the Kafka protocol",
 		Modes:   described(),
 		Options: Options(),
 		Configure: func(c target.Config) (map[string]string, error) {

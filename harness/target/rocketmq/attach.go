@@ -48,7 +48,7 @@ type attached struct {
 func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attached, error) {
 	for key := range c.Options {
 		if key != optUnclean { // the brokers cannot tell this one
-			return nil, fmt.Errorf("option %s cannot be set in a cluster that runs already: its brokers say what they have", key)
+			return nil, fmt.Errorf("option %s cannot be set on an existing cluster: assay reads it from the brokers", key)
 		}
 		if err := checkOption(c, key); err != nil {
 			return nil, err
@@ -110,7 +110,8 @@ func (a *attached) discover(ctx context.Context, only []string) (clusters []stri
 		}
 	}
 	if err := a.lookUp(ctx, command{Code: reqClusterInfo}, &info); err != nil {
-		return nil, fmt.Errorf("--bootstrap takes name servers, usually at port 9876, and --client-config says whether they have TLS: %w", err)
+		return nil, fmt.Errorf("--bootstrap takes name servers, usually on port 9876; "+
+			"enable TLS in --client-config if they use it: %w", err)
 	}
 	a.groups, a.names, a.addrs = nil, nil, make(map[harness.NodeID]string)
 	for _, name := range slices.Sorted(maps.Keys(info.BrokerAddrTable)) {
@@ -126,7 +127,7 @@ func (a *attached) discover(ctx context.Context, only []string) (clusters []stri
 		a.groups, a.names, clusters = append(a.groups, members), append(a.names, name), append(clusters, group.Cluster)
 	}
 	if len(a.groups) == 0 {
-		return nil, errors.New("the name server knows no broker: the cluster may still be starting")
+		return nil, errors.New("no broker is registered with the name server: the cluster may still be starting")
 	}
 	slices.Sort(clusters)
 	return slices.Compact(clusters), nil
@@ -147,7 +148,7 @@ func (a *attached) route(ctx context.Context) (groups []string, queues int, err 
 		}
 	}
 	if refused(err, codeNoTopic) || err == nil && groups == nil {
-		err = fmt.Errorf("no broker has a queue of topic %s: create it, or leave --topic out", a.remote.Topic)
+		err = fmt.Errorf("no broker has a queue of topic %s: create it, or omit --topic", a.remote.Topic)
 	}
 	return groups, queues, err
 }
@@ -166,7 +167,8 @@ func (a *attached) inspect(ctx context.Context) (found target.Found, err error) 
 	case err != nil:
 		return found, err
 	case len(clusters) > 1 && !a.remote.Existing:
-		return found, fmt.Errorf("the name server knows the clusters %s: create a topic in one, and name it with --topic", strings.Join(clusters, ", "))
+		return found, fmt.Errorf("the name server lists the clusters %s: create a topic in one of them, "+
+			"and specify it with --topic", strings.Join(clusters, ", "))
 	case a.remote.Existing && a.remote.Partitions > queues*len(a.groups):
 		return found, fmt.Errorf("topic %s has fewer than %d queues", a.remote.Topic, a.remote.Partitions)
 	}
@@ -188,7 +190,7 @@ func (a *attached) describeGroups(ctx context.Context, found *target.Found) erro
 		brokers := a.askAll(ctx, group, false)
 		for _, b := range brokers {
 			if b.err != nil {
-				hint := "the name server knows it, but it does not answer"
+				hint := "it is registered with the name server, but does not respond"
 				if _, is := errors.AsType[refusal](b.err); is {
 					hint = "--client-config needs an administrator's accessKey and secretKey"
 				}
@@ -208,7 +210,8 @@ func (a *attached) describeGroups(ctx context.Context, found *target.Found) erro
 			return fmt.Errorf("%s %w", a.names[group], err)
 		}
 		if group > 0 && !maps.Equal(options, found.Options) {
-			return fmt.Errorf("%s and %s have different settings: create a topic in one, and name it with --topic", a.names[0], a.names[group])
+			return fmt.Errorf("%s and %s have different settings: create a topic in one of them, and specify it with --topic",
+				a.names[0], a.names[group])
 		}
 		found.Options, found.Nodes = options, append(found.Nodes, members...)
 		found.Sources, sizes = sources, append(sizes, strconv.Itoa(len(members)))
@@ -218,7 +221,8 @@ func (a *attached) describeGroups(ctx context.Context, found *target.Found) erro
 	}
 	found.Notes = []string{strings.Join(places, ", ")}
 	if found.Sources[optUnclean] == histories.SourceAssumed {
-		found.Notes = append(found.Notes, "the controllers are taken to have "+optUnclean+"=false; if not, say so with --set")
+		found.Notes = append(found.Notes, "the controllers are assumed to have "+optUnclean+"=false; otherwise, "+
+			"state the value with --set")
 	}
 	return nil
 }
@@ -249,7 +253,7 @@ func (a *attached) settings(config fields) (fields, map[string]histories.Source,
 		return nil, nil, fmt.Errorf("runs in another mode: add --mode %s", mode)
 	}
 	if config[keyPool] == "true" {
-		return nil, nil, errors.New("has transientStorePoolEnable=true, for which assay knows no promise")
+		return nil, nil, errors.New("has transientStorePoolEnable=true, whose guarantees assay does not model")
 	}
 	all, sources := fields{optReadFrom: declared(optReadFrom).Default}, make(map[string]histories.Source)
 	for _, o := range durabilityOptions(mode) {
@@ -283,7 +287,7 @@ func (a *attached) queueEnds(ctx context.Context) (ends []int64, err error) {
 		}
 		end, err := asker.end(ctx, n, q)
 		if err != nil {
-			return nil, fmt.Errorf("the end of queue %d at %s: %w", q.id, a.addrs[n], err)
+			return nil, fmt.Errorf("requesting the end offset of queue %d from %s: %w", q.id, a.addrs[n], err)
 		}
 		ends = append(ends, end)
 	}
@@ -301,7 +305,7 @@ func (a *attached) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	return fmt.Errorf("a slave has not copied topic %s from its master within %v", a.topic.Name, copyTime)
+	return fmt.Errorf("a slave has not replicated topic %s from its master within %v", a.topic.Name, copyTime)
 }
 
 // survey is target.Attached.Survey.

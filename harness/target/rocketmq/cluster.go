@@ -254,7 +254,7 @@ func (c *cluster) master(ctx context.Context, group int) (harness.NodeID, error)
 		c.mu.Unlock()
 	}
 	if f.node == "" {
-		return "", errors.New("no broker says that it is the master")
+		return "", errors.New("no broker reports being the master")
 	}
 	return f.node, nil
 }
@@ -316,10 +316,10 @@ func (c *cluster) State(ctx context.Context, group int, n harness.NodeID) (harne
 }
 
 // errDiverged is returned (wrapped) for a slave that has what its master has not, or seems to.
-var errDiverged = errors.New("its log is not its master's")
+var errDiverged = errors.New("its log has diverged from the master's")
 
 // errNoCommonEpoch is returned (wrapped) for a slave that is behind, and cannot copy its master.
-var errNoCommonEpoch = errors.New("no epoch begins at the same offset in both")
+var errNoCommonEpoch = errors.New("no epoch starts at the same offset in both logs")
 
 // follows returns why a slave does not show all that its master shows.
 func (c *cluster) follows(ctx context.Context, group int, slave broker) error {
@@ -330,13 +330,13 @@ func (c *cluster) follows(ctx context.Context, group int, slave broker) error {
 	switch master := c.ask(ctx, n); {
 	case !master.leads():
 		c.doubt(group, n)
-		return fmt.Errorf("%s is not the master any more, or does not answer", n)
+		return fmt.Errorf("%s is no longer the master, or does not respond", n)
 	case slave.end > master.end:
 		return fmt.Errorf("%w: it ends at %d, %s at %d", errDiverged, slave.end, n, master.end)
 	case slave.end < master.end && slave.cannotFollow(master):
-		return fmt.Errorf("its log ends at %d, that of %s at %d, and %w", slave.end, n, master.end, errNoCommonEpoch)
+		return fmt.Errorf("its log ends at %d, %s's log ends at %d, and %w", slave.end, n, master.end, errNoCommonEpoch)
 	case slave.end < master.end:
-		return fmt.Errorf("its log ends at %d, that of %s at %d", slave.end, n, master.end)
+		return fmt.Errorf("its log ends at %d, and %s's log ends at %d", slave.end, n, master.end)
 	}
 	err = c.sameQueues(ctx, group, slave.node, n)
 	if c.mode != modeMasterSlave && errors.Is(err, errDiverged) && c.stuckFor(slave) > showTime {

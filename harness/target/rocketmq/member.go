@@ -78,7 +78,7 @@ func (c *client) rebalance(ctx context.Context, topic string, op *histories.Op) 
 		err = json.Unmarshal(a.Body, &list)
 	}
 	if err != nil { // no refusal: the heartbeat has registered the member
-		return errors.New("asking for the members: " + err.Error())
+		return errors.New("requesting the group members: " + err.Error())
 	}
 	for _, t := range c.cluster.made() {
 		if t.Name == topic {

@@ -53,21 +53,23 @@ func options() []harness.Option {
 		},
 		{
 			Name: optFlush, Modes: slaves, Default: asyncFlush, Values: []string{asyncFlush, syncFlush},
-			Swarm: []string{asyncFlush, syncFlush}, Doc: "whether the master waits for its disk",
+			Swarm: []string{asyncFlush, syncFlush}, Doc: "whether the master flushes before it acknowledges",
 		},
 		{
 			Name: optInSync, Modes: slaves, Default: "2", VendorDefault: "1", Allowed: upToNodes,
-			Doc: "copies that an acknowledgement waits for, with the master's (RocketMQ 5's own default is 1; RocketMQ 4 has only 2)",
+			Doc: "replicas that an acknowledgement waits for, including the master (RocketMQ 5's own default is 1; " +
+				"RocketMQ 4 supports only 2)",
 		},
 		{
 			Name: optAllAck, Modes: controller, Default: "true", VendorDefault: "false",
 			Values: []string{"true", "false"}, Swarm: []string{"true", "true", "false"},
-			Doc: "wait for the whole SyncStateSet, and not for inSyncReplicas (RocketMQ's own default is false)",
+			Doc: "wait for the whole SyncStateSet instead of inSyncReplicas (RocketMQ's own default is false)",
 		},
-		{Name: optMinInSync, Modes: controller, Default: "1", Allowed: upToNodes, Swarm: []string{"1", "2"}, Doc: "sends are refused while the SyncStateSet is smaller"},
+		{Name: optMinInSync, Modes: controller, Default: "1", Allowed: upToNodes, Swarm: []string{"1", "2"}, Doc: "minimum size of the SyncStateSet; below it, sends are rejected"},
 		{Name: optUnclean, Modes: controller, Default: "false", Values: []string{"true", "false"}, Doc: "a broker outside the SyncStateSet may be elected"},
-		{Name: optControllers, Modes: controller, Default: "1", Values: []string{"1", "3"}, Doc: "name servers with a controller: c1, c2, c3"},
-		{Name: optReadFrom, Default: "leader", Values: []string{"leader", "follower"}, Doc: "which brokers consumers ask"},
+		{Name: optControllers, Modes: controller, Default: "1", Values: []string{"1", "3"}, Doc: "number of name servers " +
+			"with an embedded controller, named c1, c2, c3"},
+		{Name: optReadFrom, Default: "leader", Values: []string{"leader", "follower"}, Doc: "which brokers consumers read from"},
 	}, tuning()...)
 }
 
@@ -79,7 +81,8 @@ func tuning() []harness.Option {
 	}
 	return []harness.Option{
 		option("slaveReadEnable", "true", "false", "true", "slaves serve pulls; replica scans require it"),
-		option("haSendHeartbeatInterval", "1000", "5000", millis, "how often an idle master tells its slaves what is confirmed"),
+		option("haSendHeartbeatInterval", "1000", "5000", millis, "how often an idle master sends the confirm offset "+
+			"to its slaves"),
 		option("registerNameServerPeriod", "10000", "30000", millis, "how often a broker registers with the name servers"),
 		option("channelExpiredTimeout", "6000", "120000", millis, "session timeout of consumers"),
 		option("mappedFileSizeCommitLog", "134217728", "1073741824", "bytes", "size of a commit log file"),
@@ -190,7 +193,7 @@ func checkOption(c target.Config, key string) error {
 	case o != nil && !tuned(key, value):
 		return o.Check(value)
 	case reserved.MatchString(key):
-		return fmt.Errorf("option %s cannot be set: assay sets it, or cannot judge what it does", key)
+		return fmt.Errorf("option %s cannot be set: assay either sets it itself or cannot check its effect", key)
 	case !propertyValue.MatchString(value):
 		return fmt.Errorf("bad option %s=%q (want letters, digits and -+.,:;_)", key, value)
 	}
@@ -249,7 +252,7 @@ func checkTaken(c target.Config, running fields) error {
 		has, alsoNumber := strconv.ParseFloat(running[key], 64)
 		// Properties that have no field of their name are reported as they were given.
 		if !strings.EqualFold(running[key], value) && (isNumber != nil || alsoNumber != nil || given != has) {
-			return fmt.Errorf("it has not taken %s=%s, and runs with %q", key, value, running[key])
+			return fmt.Errorf("it ignored %s=%s and runs with %q", key, value, running[key])
 		}
 	}
 	return nil

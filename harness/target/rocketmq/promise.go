@@ -109,7 +109,7 @@ func onBrokers(rules ...contract.Rule) contract.Rule {
 // https://github.com/apache/rocketmq/blob/develop/docs/en/Operations_Consumer.md. Even without a
 // fault, two members own a queue until both have rebalanced, and the last commit wins.
 func offsets(f contract.Facts) []contract.Permit {
-	const reason = "a master accepts a former owner's commit, and offsets reach its disk and its slaves only later"
+	const reason = "a master accepts offset commits from a queue's former owner, and flushes and replicates offsets asynchronously"
 	return contract.Anytime(reason, checker.OffsetRegress)(f)
 }
 
@@ -149,8 +149,9 @@ func (t terms) damagedMaster(f contract.Facts) []contract.Permit {
 	lost := func(d *contract.Damage) bool { return back(d) && t.master.Destroys(d) }
 	return slices.Concat(
 		contract.Permits(checker.LostWrite, "the master restarted without part of its log, and does not recover it from its slaves", f.TailSpans(lost)),
-		contract.Permits(checker.RolledBackRead, "a master or its slaves show messages that it has not flushed", f.TailSpans(back)),
-		lasting(f.DamageSpans(back), "a slave that has more than its master does not cut its log, and confirms what it never gets", checker.ReplicaDivergence, checker.WeakAckLie),
+		contract.Permits(checker.RolledBackRead, "consumers can read messages that the master has not flushed", f.TailSpans(back)),
+		lasting(f.DamageSpans(back), "a slave that is ahead of its master does not truncate its log, "+
+			"and acknowledges data that it never received", checker.ReplicaDivergence, checker.WeakAckLie),
 	)
 }
 
@@ -158,7 +159,8 @@ func (t terms) damagedMaster(f contract.Facts) []contract.Permit {
 // takes the first entry for a message, and never answers a pull of it.
 func (t terms) tornQueues(f contract.Facts) []contract.Permit {
 	lost := func(d *contract.Damage) bool { return returned(&f, d) && t.master.Destroys(d) }
-	return lasting(f.DamageSpans(lost), "RocketMQ does not say that a queue can be read after its master has lost messages", checker.Unseen)
+	return lasting(f.DamageSpans(lost), "RocketMQ does not guarantee that a queue is readable after its master has lost messages",
+		checker.Unseen)
 }
 
 // promotes is the rule for a slave that an operator makes the master.
@@ -186,12 +188,13 @@ func (t terms) promotes(f contract.Facts) []contract.Permit {
 	}
 	unreplicated := slices.Concat(
 		lost(lagging, "an acknowledgement does not wait for the slave that was promoted"),
-		contract.Permits(checker.RolledBackRead, "a master shows messages before a slave has them", f.PromoteSpans(unsafe)),
+		contract.Permits(checker.RolledBackRead, "consumers can read messages from the master before they are replicated",
+			f.PromoteSpans(unsafe)),
 	)
 	return slices.Concat(
 		contract.Through(contract.Failover, unreplicated, optRole, optInSync),
-		contract.Through(contract.LostDisk, lost(incomplete, "a slave was promoted that had lost or dropped its log before")),
-		contract.Through(contract.Corruption, lost(diverged, "a slave was promoted whose log may differ from its master's")),
+		contract.Through(contract.LostDisk, lost(incomplete, "the promoted slave had previously lost or discarded its log")),
+		contract.Through(contract.Corruption, lost(diverged, "the promoted slave's log may have diverged from its master's")),
 	)
 }
 
@@ -207,7 +210,7 @@ func (t terms) elections(allAck bool) contract.Rule {
 		const reason = "without allAckInSyncStateSet, the elected slave may lack acknowledged messages"
 		return afterFaults(checker.LostWrite, reason).Through(contract.Failover, optAllAck, optInSync)
 	}
-	const reason = "without allAckInSyncStateSet, a master shows messages before its slaves have them"
+	const reason = "without allAckInSyncStateSet, consumers can read messages before they are replicated"
 	return afterFaults(checker.RolledBackRead, reason).Through(contract.Failover, optAllAck)
 }
 
@@ -233,7 +236,7 @@ func (t terms) electedDamaged(f contract.Facts) []contract.Permit {
 	last := func(d *contract.Damage) bool {
 		return elected(d) && t.master.Destroys(d) && len(f.Beside(d, t.master.Destroys)) >= t.copies
 	}
-	const reason = "as many nodes were damaged as an acknowledgement waits for"
+	const reason = "every replica that an acknowledgement waited for may have lost data"
 	all := contract.Permits(checker.LostWrite, reason, f.DamageSpans(last))
 	for _, p := range contract.Permits(checker.LostWrite, undocumentedDamage, f.DamageSpans(elected)) {
 		p.Doubtful = true
@@ -244,12 +247,12 @@ func (t terms) electedDamaged(f contract.Facts) []contract.Permit {
 
 // damagedController is the rule for a controller that may have forgotten the SyncStateSet.
 func damagedController(f contract.Facts) []contract.Permit {
-	const reason = "RocketMQ does not say which broker is elected after a controller has lost data"
+	const reason = "RocketMQ does not specify which broker is elected after a controller has lost data"
 	spans := f.DamageSpans(func(d *contract.Damage) bool { return !isBroker(d.Node) && contract.Cached.Destroys(d) })
 	return contract.Through(contract.UncleanElection, lasting(spans, reason, checker.LostWrite))
 }
 
-const undocumentedDamage = "RocketMQ does not say what follows when a node has lost data that it confirmed"
+const undocumentedDamage = "RocketMQ does not specify its behaviour after a node loses data that it acknowledged"
 
 // afterDamage is the rule of modes with elections for a replica that comes back with less than it had
 // confirmed. It covers no lost write.
@@ -264,7 +267,7 @@ func afterDamage(f contract.Facts) []contract.Permit {
 // badDisks is the rule for flipped bits, and for disks that fail or are full. No broker repairs its
 // log from another, but only the log of a master decides what is lost.
 func badDisks(f contract.Facts) []contract.Permit {
-	const reason = "RocketMQ does not say what follows from a damaged, failing or full disk"
+	const reason = "RocketMQ does not specify its behaviour with a corrupt, failing or full disk"
 	bad := func(d *contract.Damage) bool { return d.Harm == histories.HarmBits || d.Harm == histories.HarmWrites }
 	led := func(d *contract.Damage) bool { return bad(d) && isBroker(d.Node) && mayHaveLed(&f, d, histories.Never) }
 	return slices.Concat(

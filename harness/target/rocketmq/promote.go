@@ -93,12 +93,12 @@ func (p promoter) look(ctx context.Context, old, next harness.NodeID) handover {
 // plan chooses the next master: n, or else the slave with the longest log.
 func (p promoter) plan(ctx context.Context, n harness.NodeID) (handover, error) {
 	if n != "" && !slices.Contains(p.groups[0], n) {
-		return handover{}, fmt.Errorf("%s is no broker (want one of %v)", n, p.groups[0])
+		return handover{}, fmt.Errorf("%s is not a broker (want one of %v)", n, p.groups[0])
 	}
 	h := p.look(ctx, p.roles().master, n)
 	for _, b := range h.all {
 		if b.node != n && b.err != nil && !p.down(b) {
-			return h, fmt.Errorf("%s may come back in its old role: %w", b.node, b.err)
+			return h, fmt.Errorf("%s may restart in its old role: %w", b.node, b.err)
 		}
 		if n == "" && b.err == nil && b.node != h.old.node && (h.next.node == "" || b.end > h.next.end) {
 			h.next = b
@@ -106,7 +106,7 @@ func (p promoter) plan(ctx context.Context, n harness.NodeID) (handover, error) 
 	}
 	switch {
 	case h.next.node == "":
-		return h, errors.New("no slave answers")
+		return h, errors.New("no slave responds")
 	case p.down(h.next):
 		return h, fmt.Errorf("%s is down", n)
 	}
@@ -128,7 +128,7 @@ func (p promoter) acceptFrom(ctx context.Context, n harness.NodeID, ms int64) er
 // drain stops the sends, and gives the next master some time to get the rest of the log.
 func (p promoter) drain(ctx context.Context, h *handover) error {
 	if err := p.acceptFrom(ctx, h.old.node, time.Now().UnixMilli()+math.MaxInt32); err != nil {
-		return fmt.Errorf("stopping the sends to %s: %w", h.old.node, err)
+		return fmt.Errorf("disabling writes on %s: %w", h.old.node, err)
 	}
 	for i := 0; i < drainLooks && h.next.err == nil; i++ {
 		if !harness.Sleep(ctx, lookAgain) {

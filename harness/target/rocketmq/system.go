@@ -140,7 +140,7 @@ func (s *system) ready(ctx context.Context) error {
 	}
 	i := slices.IndexFunc(brokers, broker.leads)
 	if i < 0 {
-		return errors.New("no broker says that it is the master")
+		return errors.New("no broker reports being the master")
 	}
 	if err := s.warm(ctx, brokers[i], brokers); err != nil {
 		return err

@@ -28,11 +28,11 @@ const defaultVersion = "5.5.0"
 func Target() *target.Target {
 	return &target.Target{
 		Name: Name,
-		Doc:  "Apache RocketMQ: one group of brokers, and a name server",
+		Doc:  "Apache RocketMQ: one broker group and a name server",
 		Modes: []target.Mode{
-			{Name: modeMasterSlave, Doc: "slaves copy a master; an operator replaces it", Sizes: []int{2, 2, 3}},
-			{Name: modeDLedger, Doc: "the commit log is in DLedger (Raft)", Sizes: []int{3}},
-			{Name: modeController, Doc: "controllers elect the master; from version 5", Sizes: []int{2, 3}},
+			{Name: modeMasterSlave, Doc: "slaves replicate from a master, with manual failover", Sizes: []int{2, 2, 3}},
+			{Name: modeDLedger, Doc: "the commit log is replicated with DLedger (Raft)", Sizes: []int{3}},
+			{Name: modeController, Doc: "controllers elect the master; needs version 5 or newer", Sizes: []int{2, 3}},
 		},
 		Options:   options(),
 		Configure: configure,

@@ -192,7 +192,7 @@ func (c *conn) call(ctx context.Context, q command) (*command, error) {
 func number(f fields, key string) (int64, error) {
 	n, err := strconv.ParseInt(f[key], 10, 64)
 	if err != nil || n < 0 {
-		return 0, fmt.Errorf("an answer has %s=%q (want a number from 0)", key, f[key])
+		return 0, fmt.Errorf("the response has %s=%q (want a non-negative integer)", key, f[key])
 	}
 	return n, nil
 }

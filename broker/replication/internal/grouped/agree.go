@@ -99,12 +99,14 @@ func (a *Agreement) take(ctx context.Context, own *partitions.Machine, t Listed)
 		return err
 	case old != nil && !same && !s.empty(old):
 		if a.odd[uuid.MustParse(t.ID)]%sayAgain == 2 {
-			a.Logger.Error("group 0 has another topic of this name, and this group has records of its own one: delete the topic and create it again",
+			a.Logger.Error("group 0 has a different topic with this name, and this group's topic has records: "+
+				"delete the topic and recreate it",
 				"group", s.Group, "topic", t.Name, "id", old.ID, "id_in_group_0", t.ID)
 		}
 		return nil
 	}
-	a.Logger.Warn("taking a topic from group 0, which this group lacks or has otherwise", "group", s.Group, "topic", t.Name, "id", t.ID)
+	a.Logger.Warn("adopting a topic from group 0: it is missing or different in this group",
+		"group", s.Group, "topic", t.Name, "id", t.ID)
 	answer := s.Answer(ctx, Request{Op: Create, Name: t.Name, ID: t.ID, Partitions: t.Partitions, Set: all(t.Configs)})
 	if answer.Error == "" && !maps.Equal(answer.Configs, t.Configs) {
 		answer = s.Answer(ctx, Request{Op: Configure, Name: t.Name, ID: t.ID, Set: all(t.Configs), Replace: true})
@@ -119,7 +121,7 @@ func (a *Agreement) take(ctx context.Context, own *partitions.Machine, t Listed)
 func (a *Agreement) restore(ctx context.Context, t *partitions.Topic) error {
 	s := a.Topics
 	if !s.empty(t) {
-		a.Logger.Warn("group 0 has lost a topic, and gets it back", "group", s.Group, "topic", t.Name, "id", t.ID)
+		a.Logger.Warn("restoring a topic that group 0 has lost", "group", s.Group, "topic", t.Name, "id", t.ID)
 		_, _, err := s.CreateTopic(ctx, replication.TopicSpec{Name: t.Name, Partitions: t.Partitions, Configs: t.Configs})
 		return err
 	}

@@ -64,7 +64,7 @@ func (s *State) copyError(err error) error {
 		return err
 	}
 	if errors.Is(err, commitlog.ErrPosition) || errors.Is(err, commitlog.ErrChain) || errors.Is(err, commitlog.ErrInvalid) {
-		s.cfg.Logger.Error("frames from the leader were refused", "group", s.cfg.Self.Group, "err", err)
+		s.cfg.Logger.Error("rejected frames from the leader", "group", s.cfg.Self.Group, "err", err)
 		return err
 	}
 	what := "apply"
@@ -87,7 +87,7 @@ func (s *State) TakeRefusal(epoch int32, p Pull, sh Shipment) {
 	}
 	if s.refused == "" {
 		s.refused = reason
-		s.cfg.Logger.Error("refused by the leader: two histories were written in one epoch; a promote decides which one stays",
+		s.cfg.Logger.Error("rejected by the leader: the logs diverged within one epoch; a promotion decides which one is kept",
 			"group", s.cfg.Self.Group, "epoch", epoch, "reason", reason)
 	}
 }

@@ -34,8 +34,8 @@ func (s *State) miss(position int64, now time.Time) {
 	if l.late == nil {
 		s.tell(events.Event{Kind: events.OutOfStep, End: position})
 		s.cfg.Logger.Warn(map[OnTimeout]string{
-			Refuse:  "refusing writes: followers do not confirm in time",
-			Degrade: "degraded, acknowledging alone: followers do not confirm in time",
+			Refuse:  "rejecting writes: replication timed out",
+			Degrade: "degraded, acknowledging without followers: replication timed out",
 		}[s.cfg.OnTimeout], "group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "copied", l.copied, "end", s.log.End())
 	}
 	l.late = &outOfStep{goal: s.log.End(), asked: now}
@@ -54,7 +54,8 @@ func (s *State) watchLate(now time.Time) {
 	}
 	l.late = nil
 	s.tell(events.Event{Kind: events.InStep, End: l.copied})
-	s.cfg.Logger.Info("followers are back in step", "group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "copied", l.copied, "end", s.log.End())
+	s.cfg.Logger.Info("followers have caught up",
+		"group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "copied", l.copied, "end", s.log.End())
 }
 
 // committable returns the position up to which everything has its copies. A degraded leader counts

@@ -12,11 +12,11 @@ import (
 
 // ErrUnsafe is returned by Promote when acknowledged messages could be missing from the candidate's
 // log, and Force was not given.
-var ErrUnsafe = errors.New("the promote is not safe")
+var ErrUnsafe = errors.New("the promotion is not safe")
 
 // ErrContended is returned by Promote if other promoters, or writes to the old leader, disturbed
 // every attempt.
-var ErrContended = errors.New("the promote gave up, because the group kept changing")
+var ErrContended = errors.New("the promotion was abandoned because the group kept changing")
 
 // PromoteRequest says who is to lead a group.
 type PromoteRequest struct {
@@ -144,7 +144,7 @@ func (p *promoter) giveBack(ctx context.Context, failed error) error {
 	if l := leaderAmong(seen); l.Node != 0 {
 		return fmt.Errorf("%w; node %d leads in epoch %d", failed, l.Node, l.Epoch)
 	}
-	nobody := fmt.Errorf("%w; epoch %d is recorded and nobody leads: promote again", failed, max(highest(seen), p.recorded))
+	nobody := fmt.Errorf("%w; epoch %d is recorded and there is no leader: promote again", failed, max(highest(seen), p.recorded))
 	if p.former == 0 || p.req.Force || ctx.Err() != nil {
 		return nobody
 	}
@@ -153,7 +153,7 @@ func (p *promoter) giveBack(ctx context.Context, failed error) error {
 	res, err := back.attempts(ctx)
 	p.recorded = back.recorded
 	if err != nil {
-		return fmt.Errorf("%w (node %d, which led before, cannot be promoted either: %w)", nobody, p.former, err)
+		return fmt.Errorf("%w (the previous leader, node %d, cannot be promoted either: %w)", nobody, p.former, err)
 	}
 	return fmt.Errorf("%w; node %d leads as before, now in epoch %d", failed, res.Leader, res.Epoch)
 }
@@ -216,9 +216,9 @@ func (p *promoter) read(m replication.Member, resp Reply) answer {
 			a.status.Node = resp.Status.Node // it answered, and said no
 		}
 	case resp.Status == nil:
-		a.err = fmt.Errorf("node %d answers without its status", m.ID)
+		a.err = fmt.Errorf("node %d responded without its status", m.ID)
 	case resp.Status.Group != m.Group:
-		a.err = fmt.Errorf("node %d says that it is in group %d, and not in %d", m.ID, resp.Status.Group, m.Group)
+		a.err = fmt.Errorf("node %d reports being in group %d, not %d", m.ID, resp.Status.Group, m.Group)
 	case !slices.Equal(resp.Status.Members, p.ids):
 		a.err = fmt.Errorf("node %d lists the nodes of the group as %v, and not as %v: give the list that it was configured with", m.ID, resp.Status.Members, p.ids)
 	default:
@@ -245,9 +245,9 @@ func (p *promoter) attempt(ctx context.Context) (res PromoteResult, again bool, 
 	if reason != "" && !p.req.Force {
 		if p.recorded == 0 {
 			if p.former == 0 {
-				reason += "; nobody leads the group"
+				reason += "; the group has no leader"
 			}
-			reason += "; nothing was changed, force to go on"
+			reason += "; nothing was changed, force the promotion to continue"
 		}
 		return PromoteResult{Leader: cand.member.ID, Answers: report(seen)}, again, fmt.Errorf("%w: %s", ErrUnsafe, reason)
 	}
@@ -370,10 +370,10 @@ func (p *promoter) candidate(answers []answer) (answer, error) {
 		}
 	}
 	if best < 0 {
-		return answer{}, fmt.Errorf("no node of group %d that could lead answers: %w", p.req.Group, firstError(answers))
+		return answer{}, fmt.Errorf("no eligible node of group %d responds: %w", p.req.Group, firstError(answers))
 	}
 	if err := answers[best].err; err != nil {
-		return answer{}, fmt.Errorf("node %d, which is to lead, does not answer: %w", answers[best].member.ID, err)
+		return answer{}, fmt.Errorf("the candidate, node %d, does not respond: %w", answers[best].member.ID, err)
 	}
 	if f := answers[best].status.Failed; f != "" {
 		return answer{}, fmt.Errorf("node %d cannot lead, its disk has failed: %s", answers[best].member.ID, f)

@@ -33,9 +33,10 @@ func (p *promoter) unsafe(answers []answer, cand answer, fetches bool) string {
 	everything := there == len(p.members) && counted >= need
 	switch {
 	case cand.status.Joining:
-		return fmt.Sprintf("node %d has not caught up since its disk came empty or damaged", cand.member.ID)
+		return fmt.Sprintf("node %d has not caught up since it started with an empty or damaged disk", cand.member.ID)
 	case sound < need && !everything:
-		return fmt.Sprintf("%d of %d nodes answer with a log that is known to lack nothing, and a message may be on only %d: %d are needed", sound, len(p.members), copies, need)
+		return fmt.Sprintf("%d of %d nodes respond with a log that is known to be complete, "+
+			"and a message may be on only %d: %d are needed", sound, len(p.members), copies, need)
 	case !fetches && p.behind(answers, cand):
 		return fmt.Sprintf("node %d has more history than node %d", ahead(answers, cand), cand.member.ID)
 	case !fetches && sound < need:
@@ -63,9 +64,11 @@ func (p *promoter) risk(ctx context.Context, answers []answer, cand answer, fetc
 		has, err := p.holds(ctx, cand, a)
 		switch {
 		case err != nil:
-			return fmt.Sprintf("node %d does not say whether it has what node %d has: %v", cand.member.ID, a.member.ID, err), true
+			return fmt.Sprintf("cannot check whether node %d has the whole log of node %d: %v",
+				cand.member.ID, a.member.ID, err), true
 		case !has:
-			return fmt.Sprintf("node %d and node %d have written different histories in epoch %d", cand.member.ID, a.member.ID, a.status.LastEpoch), false
+			return fmt.Sprintf("the logs of node %d and node %d diverged in epoch %d",
+				cand.member.ID, a.member.ID, a.status.LastEpoch), false
 		}
 	}
 	return "", false
@@ -124,7 +127,7 @@ func firstError(answers []answer) error {
 			return a.err
 		}
 	}
-	return errors.New("every answering node's disk has failed")
+	return errors.New("every responding node's disk has failed")
 }
 
 func report(answers []answer) []PromoteAnswer {

@@ -202,7 +202,8 @@ func (s *State) FinishStart(now time.Time) {
 		if s.remember("record the first epoch") != nil {
 			return
 		}
-		s.cfg.Logger.Info("epoch recorded: the first one, every disk of the group is empty", "group", s.cfg.Self.Group, "epoch", s.meta.Epoch)
+		s.cfg.Logger.Info("epoch recorded: the initial epoch, because all disks in the group are empty",
+			"group", s.cfg.Self.Group, "epoch", s.meta.Epoch)
 	}
 	s.ready = true
 	if s.meta.Leading {

@@ -22,7 +22,8 @@ func (s *State) TakeProof(rec commitlog.Recovery) error {
 	s.unchecked = rec.Unchecked > 0
 	s.doubt = s.known && (s.meta.Joining || rec.Proof != commitlog.Proven)
 	if s.known && !s.meta.Joining && rec.Proof == commitlog.Disproven {
-		s.cfg.Logger.Error("the log lacks what was durable: this node joins its group like one with an empty disk", "group", s.cfg.Self.Group,
+		s.cfg.Logger.Error("the log has lost flushed data: rejoining the group as if the disk were empty",
+			"group", s.cfg.Self.Group,
 			"end", s.log.End(), "was_durable_to", rec.Durable, "epoch", s.meta.Epoch, "leading", s.meta.Leading)
 		// Before the log forgets that it lacks something.
 		s.meta.Joining, s.meta.Kept = true, true
@@ -56,7 +57,8 @@ func (s *State) endDoubt() {
 	if s.prove() != nil {
 		return
 	}
-	s.cfg.Logger.Info("the log has everything that this node may have confirmed", "group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "end", s.log.End())
+	s.cfg.Logger.Info("the log again has everything that this node may have acknowledged",
+		"group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "end", s.log.End())
 }
 
 // reachedGoal reports whether this log contains the log that a sound leader of this epoch reported.
@@ -131,9 +133,9 @@ func (s *State) leadOn(now time.Time) {
 	case s.meta.Joining && (s.lacks() != "" || !s.informed()):
 		return // until the next answer; see WaitsFor
 	case s.meta.Joining:
-		said := "leading with what is left on this disk: no other node has more"
+		said := "leading with the remaining log: no other node has a longer one"
 		if s.meta.Kept {
-			said = "leading without what the log has lost: no other node has it"
+			said = "leading without the lost part of the log: no other node has it"
 		}
 		s.cfg.Logger.Warn(said, "group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "end", s.log.End())
 		s.meta.Joining, s.meta.Kept = false, false
@@ -141,7 +143,8 @@ func (s *State) leadOn(now time.Time) {
 			return
 		}
 	case more != 0:
-		s.cfg.Logger.Warn("leading with less than another node has: what was not flushed here is lost, as flush=async and flush=leader allow; promote that node to keep it",
+		s.cfg.Logger.Warn("resuming leadership with a shorter log than another node: unflushed records are lost, "+
+			"as flush=async and flush=leader allow; promote that node to keep them",
 			"group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "node", more, "end", s.log.End())
 	}
 	_ = s.beginLead(now) // a failure is noted
@@ -151,7 +154,8 @@ func (s *State) leadOn(now time.Time) {
 // that this log lacks. Only flushed frames are shipped, so this disk has lost them. Writing on
 // would start a second history of the epoch, and make every promote unsafe.
 func (s *State) stopLeading(more int32) {
-	s.cfg.Logger.Error("not leading: another node has more of this node's own epoch", "group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "node", more, "end", s.log.End())
+	s.cfg.Logger.Error("not leading: another node has more records from this node's epoch",
+		"group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "node", more, "end", s.log.End())
 	s.lead = nil
 	s.waiting.Fail(coded.TimedOut("the leader has lost a part of its log"))
 	// The whole disk may be an older copy with a valid proof. Then an epoch may be forgotten, too.
@@ -182,7 +186,7 @@ func (s *State) checkAge(peer Status) {
 		if h.Node != s.cfg.Self.ID || !since || h.Flushed <= s.log.End() {
 			continue
 		}
-		s.cfg.Logger.Error("this disk is an older copy of itself, as another node remembers: this node joins its group like one with an empty disk",
+		s.cfg.Logger.Error("another node reports that this disk is an older copy: rejoining the group as if the disk were empty",
 			"group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "end", s.log.End(), "node", peer.Node, "had_epoch", h.Epoch, "had_flushed", h.Flushed)
 		s.doubt, s.joinEnd, s.meta.Joining, s.meta.Kept = true, -1, true, false
 		_ = s.remember("record that the disk is an older copy") // a failure is noted

@@ -117,7 +117,7 @@ func GroupHealth(statuses []Status, size int) Health {
 		}
 	}
 	if len(statuses) < size {
-		h.Missing = append(h.Missing, fmt.Sprintf("%d of %d nodes answer", len(statuses), size))
+		h.Missing = append(h.Missing, fmt.Sprintf("%d of %d nodes respond", len(statuses), size))
 	}
 	if h.Leader < 0 {
 		h.Missing = append(h.Missing, "no node leads")

@@ -121,7 +121,7 @@ func (s *State) Cut(epoch int32, to int64, cut func() error) error {
 	if int32(tail.Epoch) >= epoch || to > tail.Position {
 		return fmt.Errorf("not truncating from %d (epoch %d) to %d under epoch %d", tail.Position, tail.Epoch, to, epoch)
 	}
-	s.cfg.Logger.Warn("truncating to what this log has in common with the leader's", "group", s.cfg.Self.Group, "epoch", epoch,
+	s.cfg.Logger.Warn("truncating to the common prefix with the leader's log", "group", s.cfg.Self.Group, "epoch", epoch,
 		"from", tail.Position, "to", to, "last_epoch", tail.Epoch)
 	return s.change("truncate", min(s.committed, to), cut)
 }
@@ -134,7 +134,8 @@ func (s *State) Replace(epoch int32, at commitlog.Boundary, replace func() error
 	if s.meta.Epoch != epoch || s.lead != nil || s.failure != "" || int64(at.Epoch) > int64(epoch) {
 		return ErrElsewhere
 	}
-	s.cfg.Logger.Warn("beginning anew where the leader's log begins", "group", s.cfg.Self.Group, "epoch", epoch, "from", s.log.End(), "to", at.Position)
+	s.cfg.Logger.Warn("resetting the log to the leader's log start",
+		"group", s.cfg.Self.Group, "epoch", epoch, "from", s.log.End(), "to", at.Position)
 	return s.change("begin the log anew", at.Position, replace)
 }
 

@@ -108,7 +108,7 @@ func (d *Disks) FailSync(ctx context.Context, n harness.NodeID) (harness.Undo, e
 func (d *Disks) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
 	return d.lasting(ctx, n, powerfs.Faults{Full: true}, func(before, now powerfs.Counters) harness.Effect {
 		failed := now.FailedWrites - before.FailedWrites
-		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s refused", text.Count(failed, "write"), n)}
+		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s rejected", text.Count(failed, "write"), n)}
 	})
 }
 
@@ -116,7 +116,8 @@ func (d *Disks) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, error
 func (d *Disks) SlowDisk(ctx context.Context, n harness.NodeID, least, most time.Duration) (harness.Undo, error) {
 	return d.lasting(ctx, n, powerfs.Faults{SlowMin: least, SlowMax: most}, func(before, now powerfs.Counters) harness.Effect {
 		ops, took := now.SlowedOps-before.SlowedOps, (now.SlowedTime - before.SlowedTime).Round(time.Millisecond)
-		return harness.Effect{Count: ops, Text: fmt.Sprintf("%s of %s delayed by %v in all", text.Count(ops, "disk operation"), n, took)}
+		return harness.Effect{Count: ops, Text: fmt.Sprintf("%s of %s delayed by %v in total",
+			text.Count(ops, "disk operation"), n, took)}
 	})
 }
 
@@ -190,14 +191,14 @@ func (d *Disks) PowerLost(n harness.NodeID, r machine.Reply, sys *target.System)
 		return harness.Effect{}
 	}
 	if r.Blind != "" {
-		d.Doubt(n, fmt.Sprintf("%s lost power, and its disk cannot see calls of sync and syncfs here (%s)", n, r.Blind))
+		d.Doubt(n, fmt.Sprintf("%s lost power, but sync and syncfs calls cannot be intercepted on this machine (%s)", n, r.Blind))
 	}
 	summary := fmt.Sprintf("%s lost power and %d of %d unsynced bytes in %s", n, r.Loss.LostBytes, r.Loss.UnsyncedBytes, text.Count(r.Loss.Files, "file"))
 	if r.Loss.LostEntries > 0 {
 		summary += fmt.Sprintf(", and %s of its directories", text.Count(r.Loss.LostEntries, "change"))
 	}
 	if r.Counters.SyncAlls > 0 {
-		summary += fmt.Sprintf(" (it relies on sync or syncfs: the disk has obeyed %s)", text.Count(r.Counters.SyncAlls, "call"))
+		summary += fmt.Sprintf(" (it relies on sync or syncfs: the disk honoured %s)", text.Count(r.Counters.SyncAlls, "call"))
 	}
 	return harness.Effect{Count: 1, Text: summary, Dropped: dropped(n, r.Loss, sys)}
 }

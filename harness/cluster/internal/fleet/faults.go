@@ -47,7 +47,7 @@ func (f *Processes) Kill(ctx context.Context, id harness.NodeID) (harness.Effect
 		case p == nil || err != nil:
 			return harness.Effect{}, err
 		case !r.Hit:
-			return harness.Effect{Text: fmt.Sprintf("%s ended by itself before it could be killed: %s", id, p.Exit)}, nil
+			return harness.Effect{Text: fmt.Sprintf("%s exited before it could be killed: %s", id, p.Exit)}, nil
 		}
 		return Killed(id, p.PID), nil
 	})
@@ -94,10 +94,10 @@ func (f *Processes) shutdown(ctx context.Context, n *Member) (harness.Effect, er
 	waiting, cancel := context.WithTimeout(ctx, f.Patience)
 	defer cancel()
 	err := p.Await(waiting)
-	how := "ended by SIGTERM after " + time.Since(begin).Round(time.Millisecond).String()
+	how := "exited on SIGTERM after " + time.Since(begin).Round(time.Millisecond).String()
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		_, err = f.Strike(ctx, n, machine.Request{Op: machine.OpKill})
-		how = fmt.Sprintf("did not end by SIGTERM within %v and was killed", f.Patience)
+		how = fmt.Sprintf("did not exit within %v of SIGTERM and was killed", f.Patience)
 	}
 	if err != nil {
 		return harness.Effect{}, fmt.Errorf("stop node %s: %w", n.ID, err)

@@ -99,7 +99,7 @@ func (l *Life) begin() error {
 	case l.Over():
 		return ErrStopped
 	case l.idle != nil:
-		return errors.New("the cluster was started before; create a new one")
+		return errors.New("the cluster was already started; create a new one")
 	}
 	l.idle = make(chan struct{})
 	return nil
@@ -118,7 +118,7 @@ func (l *Life) End(ctx context.Context) error {
 	case <-idle:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("stop the cluster: a start is still under way: %w", ctx.Err())
+		return fmt.Errorf("stop the cluster: a start is still in progress: %w", ctx.Err())
 	}
 }
 
@@ -137,7 +137,7 @@ func (t *Turn) Lock(ctx context.Context) error {
 	case t.held <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("wait for another change of node %s: %w", t.ID, context.Cause(ctx))
+		return fmt.Errorf("wait for a concurrent operation on node %s: %w", t.ID, context.Cause(ctx))
 	}
 }
 

@@ -71,7 +71,7 @@ func (n *Member) given(file string) bool {
 // harness.ErrUnsupported. names is as for CheckName.
 func (f *Processes) Admit(of string, sys *target.System, names string) error {
 	if sys.Process == nil {
-		return fmt.Errorf("target %s cannot run as a process of this machine: %w", of, harness.ErrUnsupported)
+		return fmt.Errorf("target %s cannot run as a local process: %w", of, harness.ErrUnsupported)
 	}
 	for i, id := range sys.Nodes {
 		if err := CheckName("node", string(id), names); err != nil {
@@ -99,9 +99,10 @@ func (f *Processes) Down(id harness.NodeID) (harness.NodeState, bool) {
 	case !p.Over():
 		return harness.NodeState{}, false
 	case p.Asked.Load() || p.Lost != nil:
-		return harness.NodeState{Detail: "down, ended on request: " + p.Exit.String()}, true
+		return harness.NodeState{Detail: "down, stopped on request: " + p.Exit.String()}, true
 	default:
-		return harness.NodeState{Role: harness.RoleFailed, Cause: p.Cause, Detail: "down, ended by itself: " + p.Exit.String()}, true
+		return harness.NodeState{Role: harness.RoleFailed, Cause: p.Cause, Detail: "down, exited " +
+			"unexpectedly: " + p.Exit.String()}, true
 	}
 }
 
@@ -118,7 +119,7 @@ func (f *Processes) IsLog(id harness.NodeID, file string) bool {
 // fails, or ends by itself, ends that.
 func (f *Processes) Launch(ctx context.Context) error {
 	if err := os.MkdirAll(f.LogDir, 0o755); err != nil {
-		return fmt.Errorf("create the directory of the nodes' logs: %w", err)
+		return fmt.Errorf("create the node log directory: %w", err)
 	}
 	if err := f.bootAll(ctx); err != nil {
 		return err
@@ -144,7 +145,7 @@ func (f *Processes) bootAll(ctx context.Context) error {
 	if booting.Wait(); ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	f.Logger.Info("the nodes listen", "took", time.Since(begin))
+	f.Logger.Info("the nodes are listening", "took", time.Since(begin))
 	return nil
 }
 
@@ -255,7 +256,7 @@ func (f *Processes) spawn(ctx context.Context, n *Member, spec machine.Spec) (*P
 		case spec.Settle && p.Exit == 0:
 			p.Asked.Store(true) // before anybody sees its end
 		case p.Lost == nil && !p.Asked.Load() && !spec.Settle && !f.Life.Over():
-			f.Logger.Warn("a node ended by itself", "node", n.ID, "how", p.Exit, "words", p.Log.LastWords())
+			f.Logger.Warn("a node exited unexpectedly", "node", n.ID, "how", p.Exit, "words", p.Log.LastWords())
 		}
 	}
 	if err := f.Spawn(ctx, n, spec, p); err != nil {

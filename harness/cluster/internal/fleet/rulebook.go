@@ -149,7 +149,7 @@ func (b *Rulebook) Effect(s *Shape, held int64) harness.Effect {
 		parts = append(parts, fmt.Sprintf("%d packets delayed", s.delayed))
 	}
 	if held > 0 {
-		parts = append(parts, fmt.Sprintf("%d messages of clients held back", held))
+		parts = append(parts, fmt.Sprintf("%d client messages held back", held))
 	}
 	return harness.Effect{Count: s.dropped + s.delayed + held, Text: strings.Join(parts, ", ")}
 }

@@ -34,7 +34,7 @@ func ByHarm(rule contract.Rule, flush ...string) contract.Rule {
 // node that another fault has left behind, it can elect a leader that lacks the writes since that
 // fault. Their loss is doubtful. Damage to a minority alone excuses nothing.
 func LaggingVoters(s contract.Storage) contract.Rule {
-	const reason = "a node voted after it had lost acknowledged data, while another fault had left a replica behind"
+	const reason = "a node voted after losing acknowledged data, while another fault had left a replica lagging"
 	return contract.Doubtful(func(f contract.Facts) (all []contract.Permit) {
 		for i := range f.Damages {
 			d := &f.Damages[i]

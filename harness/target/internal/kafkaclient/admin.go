@@ -45,7 +45,7 @@ func (t *Topics) Configure(ctx context.Context, to kmsg.Requestor, s harness.Set
 		return err
 	}
 	if len(resp.Resources) != 1 {
-		return fmt.Errorf("the answer names %d topics", len(resp.Resources))
+		return fmt.Errorf("the response has %d topics", len(resp.Resources))
 	}
 	return Refusal(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 }
@@ -98,7 +98,7 @@ func (t *Topics) Grow(ctx context.Context, to kmsg.Requestor, count int32) error
 		return err
 	}
 	if len(resp.Topics) != 1 {
-		return fmt.Errorf("the answer names %d topics", len(resp.Topics))
+		return fmt.Errorf("the response has %d topics", len(resp.Topics))
 	}
 	return Refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }

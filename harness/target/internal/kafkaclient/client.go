@@ -87,7 +87,7 @@ var _ harness.Client = (*Client)(nil)
 
 var (
 	// ErrNoAck is returned for every send with acks=0: nobody says what became of it.
-	ErrNoAck = errors.New("sent with acks=0, so nobody says what became of it")
+	ErrNoAck = errors.New("sent with acks=0, so the outcome is unknown")
 	// ErrRetired is returned (with ErrNotApplied) after an op whose result is unknown.
 	ErrRetired = errors.New("the client is retired")
 )
@@ -148,7 +148,7 @@ func (c *Client) openPipe(ctx context.Context, addr string) (*pipe, error) {
 			newest, err = negotiate(nc)
 			return err
 		}); err != nil {
-			return nil, fmt.Errorf("asking %s for its versions: %w", addr, err)
+			return nil, fmt.Errorf("requesting API versions from %s: %w", addr, err)
 		}
 	}
 	c.mu.Lock()
@@ -191,7 +191,7 @@ func (c *Client) Close() error {
 	c.mu.Unlock()
 	abort()
 	for _, p := range pipes {
-		p.close(errors.New("the process that had opened the connection ended"))
+		p.close(errors.New("the process that opened the connection has exited"))
 	}
 	c.closed.Do(c.link.Close)
 	return nil
@@ -260,7 +260,7 @@ func (c *Client) change(ctx context.Context, op histories.Op) (histories.Op, err
 	case histories.Join, histories.Heartbeat, histories.Leave, histories.Commit:
 		return c.groupOp(ctx, op)
 	}
-	return op, notApplied("this client cannot do %q", op.F)
+	return op, notApplied("this client does not support %q", op.F)
 }
 
 // notApplied makes an error of class fail. The arguments may wrap others.
@@ -276,7 +276,7 @@ func BrokerID(node string) (int32, error) {
 	digits, ok := strings.CutPrefix(node, "n")
 	id, err := strconv.ParseInt(digits, 10, 32)
 	if !ok || err != nil || id < 0 {
-		return 0, notApplied("%q is no node", node)
+		return 0, notApplied("unknown node %q", node)
 	}
 	return int32(id), nil
 }

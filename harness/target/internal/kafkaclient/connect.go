@@ -75,7 +75,7 @@ func Exchange(conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	if size < 4 || size > maxBytes {
-		return nil, fmt.Errorf("an answer of %d bytes: does this port expect TLS, or another protocol?", size)
+		return nil, fmt.Errorf("invalid response size of %d bytes: does this port expect TLS, or another protocol?", size)
 	}
 	body := make([]byte, size-4)
 	if _, err := io.ReadFull(conn, body); err != nil {
@@ -109,7 +109,8 @@ func (v versions) fit(req kmsg.Request) error {
 	}
 	req.SetVersion(min(req.GetVersion(), v[req.Key()]))
 	if !req.IsFlexible() {
-		return fmt.Errorf("the broker has %s only up to version %d (want Kafka 2.8 or newer)", kmsg.NameForKey(req.Key()), req.GetVersion())
+		return fmt.Errorf("the broker supports %s only up to version %d (want Kafka 2.8 or newer)",
+			kmsg.NameForKey(req.Key()), req.GetVersion())
 	}
 	return nil
 }

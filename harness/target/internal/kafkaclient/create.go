@@ -48,7 +48,7 @@ func (t *Topics) createUntil(ctx context.Context, cl *kgo.Client, topic harness.
 			return nil
 		}
 		if errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.TopicAuthorizationFailed) {
-			return fmt.Errorf("the brokers refuse it: %w", err) // waiting does not help
+			return fmt.Errorf("the brokers rejected it: %w", err) // waiting does not help
 		}
 		if old := (*earlierLife)(nil); errors.As(err, &old) {
 			dctx, cancel := context.WithTimeout(ctx, topicAttempt)
@@ -76,10 +76,10 @@ func createTopic(ctx context.Context, cl *kgo.Client, known *Topics, topic harne
 	asked := cl.RequestSharded(ctx, req)[0] // one broker gets it
 	resp, ok := asked.Resp.(*kmsg.CreateTopicsResponse)
 	if asked.Err != nil || !ok {
-		return cmp.Or(asked.Err, errors.New("the answer is of another kind"))
+		return cmp.Or(asked.Err, errors.New("unexpected response type"))
 	}
 	if len(resp.Topics) != 1 {
-		return fmt.Errorf("the answer names %d topics", len(resp.Topics))
+		return fmt.Errorf("the response has %d topics", len(resp.Topics))
 	}
 	answer := &resp.Topics[0]
 	id := uuid.UUID(answer.TopicID)
@@ -110,7 +110,7 @@ func existing(ctx context.Context, cl *kgo.Client, node int32, name string) (uui
 	if len(found.Partitions) > 0 {
 		if leader := found.Partitions[0].Leader; leader >= 0 && leader != node {
 			if led, _, err := topicMetadata(ctx, cl.Broker(int(leader)), name); err == nil && led.TopicID != found.TopicID {
-				return uuid.Nil, fmt.Errorf("n%d and n%d have different topics of the name %s", node, leader, name)
+				return uuid.Nil, fmt.Errorf("n%d and n%d have different ids for topic %s", node, leader, name)
 			}
 		}
 	}
@@ -124,7 +124,7 @@ type earlierLife struct {
 }
 
 func (e *earlierLife) Error() string {
-	return fmt.Sprintf("the topic %s that there is has been there before", e.name)
+	return fmt.Sprintf("topic %s still has the id of an earlier incarnation", e.name)
 }
 
 // topicMetadata asks the brokers for a topic, with who leads its partitions, and for where they are
@@ -137,14 +137,14 @@ func topicMetadata(ctx context.Context, cl kmsg.Requestor, name string) (t *kmsg
 		return nil, nil, err
 	}
 	if len(resp.Topics) != 1 {
-		return nil, nil, fmt.Errorf("the answer has %d topics", len(resp.Topics))
+		return nil, nil, fmt.Errorf("the response has %d topics", len(resp.Topics))
 	}
 	t = &resp.Topics[0]
 	if t.ErrorCode != 0 {
 		return nil, nil, codeError(t.ErrorCode, nil)
 	}
 	if uuid.UUID(t.TopicID) == uuid.Nil {
-		return nil, nil, errors.New("the answer has no id of the topic")
+		return nil, nil, errors.New("the response has no topic id")
 	}
 	return t, BrokerAddrs(resp), nil
 }

@@ -33,7 +33,7 @@ func (c *Client) forks(ctx context.Context, f fetch, r route, epoch int32, later
 		return nil //nolint:nilerr // the poll counts all the same
 	}
 	if c.readers[f.addr] != over {
-		refusal = errors.New("another process may have answered")
+		refusal = errors.New("a different process may have responded")
 	}
 	return fork{epoch, least, later}.contradiction(answer.DivergingEpoch.EndOffset, checked, refusal)
 }
@@ -61,11 +61,11 @@ func (k fork) contradiction(fetched, checked int64, refusal error) error {
 	var but string
 	switch {
 	case fetched < k.least || fetched > k.most:
-		but = fmt.Sprintf("a reader that has more of it is told %d (-1: nothing)", fetched)
+		but = fmt.Sprintf("a consumer beyond that end is told %d (-1: no divergence)", fetched)
 	case refusal == nil && checked != fetched:
-		but = fmt.Sprintf("a fetch is told %d, but OffsetForLeaderEpoch %d", fetched, checked)
+		but = fmt.Sprintf("Fetch returns %d, but OffsetForLeaderEpoch returns %d", fetched, checked)
 	case errors.Is(refusal, kerr.FencedLeaderEpoch), errors.Is(refusal, kerr.UnknownLeaderEpoch):
-		but = fmt.Sprintf("the leader refuses to say so in its own epoch: %v", refusal)
+		but = fmt.Sprintf("the leader rejects OffsetForLeaderEpoch in its own epoch: %v", refusal)
 	default:
 		return nil
 	}

@@ -116,7 +116,7 @@ func (c *Client) groupOp(ctx context.Context, op histories.Op) (histories.Op, er
 		x.member = &histories.Member{}
 	}
 	if err := x.find(ctx); err != nil {
-		return op, notApplied("asking for the coordinator: %w", err)
+		return op, notApplied("finding the coordinator: %w", err)
 	}
 	op.Node = string(c.coordinator.node)
 	var err error
@@ -236,7 +236,7 @@ func (x *call) committed(ctx context.Context) error {
 	}
 	groups := got.(*kmsg.OffsetFetchResponse).Groups
 	if len(groups) != 1 {
-		return fmt.Errorf("the answer names %d groups (want one, and Kafka 3.0 or newer)", len(groups))
+		return fmt.Errorf("the response has %d groups (want one, and Kafka 3.0 or newer)", len(groups))
 	}
 	if err := Refusal(groups[0].ErrorCode, nil); err != nil {
 		return err

@@ -55,7 +55,7 @@ func (x *call) join(ctx context.Context) error {
 	var a kmsg.ConsumerMemberAssignment
 	if len(synced.MemberAssignment) > 0 {
 		if err := a.ReadFrom(synced.MemberAssignment); err != nil {
-			return fmt.Errorf("%w: nobody made this assignment: %w", harness.ErrContradiction, err)
+			return fmt.Errorf("%w: no member created this assignment: %w", harness.ErrContradiction, err)
 		}
 	}
 	if m.Generation = int64(joined.Generation); len(a.UserData) > 0 {
@@ -95,13 +95,13 @@ func (x *call) joinGroup(ctx context.Context, session time.Duration) (*kmsg.Join
 func (x *call) deal(joined *kmsg.JoinGroupResponse) ([]kmsg.SyncGroupRequestGroupAssignment, error) {
 	members := slices.SortedFunc(slices.Values(joined.Members), func(a, b kmsg.JoinGroupResponseMember) int { return cmp.Compare(a.MemberID, b.MemberID) })
 	if len(members) == 0 {
-		return nil, fmt.Errorf("%w: the group has a leader, and no members", harness.ErrContradiction)
+		return nil, fmt.Errorf("%w: the group has a leader but no members", harness.ErrContradiction)
 	}
 	owners := make(map[int32][]int)
 	for i := range members {
 		var wants kmsg.ConsumerMemberMetadata
 		if err := wants.ReadFrom(members[i].ProtocolMetadata); err != nil {
-			return nil, fmt.Errorf("%w: no member said this of itself: %w", harness.ErrContradiction, err)
+			return nil, fmt.Errorf("%w: no member sent this metadata: %w", harness.ErrContradiction, err)
 		}
 		for _, t := range wants.OwnedPartitions {
 			for _, index := range t.Partitions {

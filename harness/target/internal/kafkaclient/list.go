@@ -25,7 +25,8 @@ func (c *Client) list(ctx context.Context, op histories.Op) (histories.Op, error
 		return op, err
 	}
 	if !c.cfg.Topics.latest(op.Part) {
-		return op, notApplied("topic %s was made again meanwhile: the answer may be about either", f.at[0].name)
+		return op, notApplied("topic %s was recreated during the request, so the response may refer to either incarnation",
+			f.at[0].name)
 	}
 	return op, c.sameLife(ctx, f)
 }
@@ -45,7 +46,7 @@ func (c *Client) sameLife(ctx context.Context, f fetch) error {
 	}
 	if t := got.(*kmsg.MetadataResponse).Topics; len(t) != 1 || t[0].TopicID != r.topic {
 		c.outdated(f.part)
-		return notApplied("n%d has another life of topic %s", f.broker, r.name)
+		return notApplied("n%d has a different incarnation of topic %s", f.broker, r.name)
 	}
 	return nil
 }

@@ -29,14 +29,15 @@ func (c *Client) create(ctx context.Context, op histories.Op) (histories.Op, err
 func (c *Client) delete(ctx context.Context, op histories.Op) (histories.Op, error) {
 	topic, _, ok := c.cfg.Topics.of(op.Part)
 	if !ok || topic.Name != op.Topic || topic.First != op.Part {
-		return op, notApplied("there was no topic %s with the partitions from %d on", op.Topic, op.Part)
+		return op, notApplied("topic %s with partitions starting at %d never existed", op.Topic, op.Part)
 	}
 	t, _, err := topicMetadata(ctx, c.link, c.cfg.Topics.Name(topic))
 	if err != nil {
-		return op, notApplied("asking for topic %s: %w", topic.Name, err)
+		return op, notApplied("requesting metadata for topic %s: %w", topic.Name, err)
 	}
 	if !c.cfg.Topics.learn(topic, t.TopicID) {
-		return op, notApplied("topic %s with the partitions from %d on is not there: another life of it is", topic.Name, topic.First)
+		return op, notApplied("topic %s with partitions starting at %d was replaced by a different incarnation",
+			topic.Name, topic.First)
 	}
 	c.cfg.Topics.end(topic)
 	return op, deleteTopic(ctx, c.link, t.TopicID, c.cfg.Timeout)
@@ -52,7 +53,7 @@ func deleteTopic(ctx context.Context, cl *kgo.Client, id uuid.UUID, timeout time
 		return err
 	}
 	if len(resp.Topics) != 1 {
-		return fmt.Errorf("the answer names %d topics", len(resp.Topics))
+		return fmt.Errorf("the response has %d topics", len(resp.Topics))
 	}
 	return Refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }

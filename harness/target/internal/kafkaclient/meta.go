@@ -37,7 +37,7 @@ type route struct {
 func (c *Client) route(ctx context.Context, part int32) (route, error) {
 	topic, _, ok := c.cfg.Topics.of(part)
 	if !ok {
-		return route{}, notApplied("no topic has the partition %d", part)
+		return route{}, notApplied("no topic has partition %d", part)
 	}
 	m := c.meta[topic.First]
 	if m == nil {
@@ -83,16 +83,18 @@ func (c *Client) refresh(ctx context.Context, topic harness.Topic, m *metadata) 
 	defer cancel()
 	t, addrs, err := topicMetadata(ctx, c.link, c.cfg.Topics.Name(topic))
 	if err != nil {
-		return notApplied("asking who leads topic %s: %w", topic.Name, err)
+		return notApplied("finding the leaders of topic %s: %w", topic.Name, err)
 	}
 	if !c.cfg.Topics.learn(topic, t.TopicID) {
-		return notApplied("topic %s with the partitions from %d on is not there: another life of it is", topic.Name, topic.First)
+		return notApplied("topic %s with partitions starting at %d was replaced by a different incarnation",
+			topic.Name, topic.First)
 	}
 	routes := make([]route, len(t.Partitions))
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		if p.Partition < 0 || int(p.Partition) >= len(routes) {
-			return notApplied("asking who leads: the answer has %d partitions, one with number %d", len(routes), p.Partition)
+			return notApplied("finding leaders: the response has %d partitions, but includes partition %d",
+				len(routes), p.Partition)
 		}
 		routes[p.Partition] = route{
 			addr: addrs[p.Leader], name: c.cfg.Topics.Name(topic), topic: t.TopicID, index: p.Partition,
@@ -109,7 +111,7 @@ func (c *Client) refresh(ctx context.Context, topic harness.Topic, m *metadata) 
 func (c *Client) named(ctx context.Context, part int32) ([]route, error) {
 	topic, ids, ok := c.cfg.Topics.of(part)
 	if !ok {
-		return nil, notApplied("no topic has the partition %d", part)
+		return nil, notApplied("no topic has partition %d", part)
 	}
 	if len(ids) == 0 {
 		r, err := c.route(ctx, part)

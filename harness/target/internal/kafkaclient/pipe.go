@@ -129,8 +129,8 @@ func (p *pipe) await(ctx context.Context, f *flight, late <-chan time.Time) (kms
 		why = ctx.Err()
 	case <-late:
 	}
-	p.close(fmt.Errorf("the connection was closed, because a request got no answer: %w", why))
-	return nil, fmt.Errorf("no answer: %w", why)
+	p.close(fmt.Errorf("the connection was closed because a request got no response: %w", why))
+	return nil, fmt.Errorf("no response: %w", why)
 }
 
 // close ends the connection. Requests without an answer get none.
@@ -172,7 +172,7 @@ func (p *pipe) read() {
 			}
 		}
 		if err != nil {
-			err = fmt.Errorf("the connection ended: %w", err)
+			err = fmt.Errorf("the connection was lost: %w", err)
 			p.close(err)
 		}
 		if f != nil {
@@ -192,12 +192,12 @@ func (p *pipe) readHeader(r io.Reader, head *[9]byte) (f *flight, size int, err 
 	}
 	size, id := int(int32(binary.BigEndian.Uint32(head[:])))-5, int32(binary.BigEndian.Uint32(head[4:]))
 	if size < 0 || size > maxAnswerBytes || head[8] != 0 {
-		return nil, 0, fmt.Errorf("an answer of %d bytes with %d tagged fields", size, head[8])
+		return nil, 0, fmt.Errorf("invalid response of %d bytes with %d tagged fields", size, head[8])
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.waiting) == 0 || p.waiting[0].id != id {
-		return nil, 0, fmt.Errorf("an answer to request %d, which is not the next one", id)
+		return nil, 0, fmt.Errorf("out-of-order response to request %d", id)
 	}
 	f = p.waiting[0]
 	p.waiting = slices.Delete(p.waiting, 0, 1)

@@ -104,7 +104,7 @@ func (a *attempts) result() error {
 	case a.unclear:
 		return harness.WithCode(errors.New(repeated+a.last.Error()), harness.CodeOf(a.last))
 	case a.weak != nil && !errors.Is(a.last, harness.ErrWeak):
-		return harness.WithCode(fmt.Errorf("%w; sent again, though %s", a.weak, repeated+a.last.Error()), harness.CodeOf(a.last))
+		return harness.WithCode(fmt.Errorf("%w; resent, although %s", a.weak, repeated+a.last.Error()), harness.CodeOf(a.last))
 	}
 	return a.last
 }

@@ -107,7 +107,8 @@ func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) 
 		return answer, nil
 	}
 	if !intact(all[0].RecordBatches, f.beside.from) {
-		return nil, fmt.Errorf("%w: the same answer has damaged batches of partition %d", harness.ErrContradiction, f.beside.part)
+		return nil, fmt.Errorf("%w: the same response has corrupt batches for partition %d",
+			harness.ErrContradiction, f.beside.part)
 	}
 	if len(answer.RecordBatches) == 0 && answer.HighWatermark > f.from { // only an answer's first batch may exceed the limits
 		f.beside = nil
@@ -164,9 +165,11 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 	if fork := answer.DivergingEpoch; follows && fork.EndOffset >= 0 {
 		delete(c.stands, stand{f.part, f.from}) // it knows now, and may go on
 		if c.cfg.Dialect.Forks && c.stillHas(ctx, f, r, epoch) {
-			return nil, 0, fmt.Errorf("%w: epoch %d is said to end at offset %d, but offset %d is of epoch %d", harness.ErrContradiction, fork.Epoch, fork.EndOffset, f.from-1, epoch)
+			return nil, 0, fmt.Errorf("%w: epoch %d reportedly ends at offset %d, but offset %d has epoch %d",
+				harness.ErrContradiction, fork.Epoch, fork.EndOffset, f.from-1, epoch)
 		}
-		return nil, 0, fmt.Errorf("%w: what was read last is gone, and epoch %d ends at offset %d", errTruncated, fork.Epoch, fork.EndOffset)
+		return nil, 0, fmt.Errorf("%w: the last record read was truncated, and epoch %d ends at offset %d",
+			errTruncated, fork.Epoch, fork.EndOffset)
 	}
 	if c.cfg.Rewritten {
 		answer.RecordBatches = asSent(answer.RecordBatches)
@@ -210,7 +213,7 @@ func (c *Client) ask(ctx context.Context, addr string, req kmsg.Request, wait ti
 	return p.await(ctx, f, c.after(ctx, wait+c.step()))
 }
 
-var errNotAsked = fmt.Errorf("%w: it is not about what was asked", harness.ErrContradiction)
+var errNotAsked = fmt.Errorf("%w: the response does not match the request", harness.ErrContradiction)
 
 // poll reads what follows op.From, once.
 func (c *Client) poll(ctx context.Context, op histories.Op) (histories.Op, error) {
@@ -252,7 +255,7 @@ func (c *Client) doFromStart(ctx context.Context, f *fetch, op *histories.Op) ([
 	}
 	switch {
 	case no == nil && start <= f.from && c.onlyTheEpoch(ctx, f):
-		return nil, histories.Unset, fmt.Errorf("%w (it does not know the epoch of the message before)", err)
+		return nil, histories.Unset, fmt.Errorf("%w (the broker does not know the epoch of the previous message)", err)
 	case no == nil && start <= f.from:
 		err = fmt.Errorf("%w (past the end of the log, which begins at %d)", err, start)
 		return nil, histories.Unset, harness.WithCode(err, histories.CodePastEnd)

@@ -45,7 +45,7 @@ func (c *Client) producer(op *histories.Op) *producer {
 // it.
 func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error) {
 	if len(op.Msgs) == 0 && op.Value < 0 {
-		return op, notApplied("a send of no value")
+		return op, notApplied("a send without a value")
 	}
 	if op.Stamp <= 0 {
 		op.Stamp = time.Now().UnixMilli()

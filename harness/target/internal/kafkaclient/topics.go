@@ -62,7 +62,8 @@ func (t *Topics) begin(topic harness.Topic) error {
 			return nil
 		}
 		if topic.First < after(l.Topic) && l.First < after(topic) {
-			return fmt.Errorf("topic %s is to have the partitions from %d to %d, of which topic %s has some already", topic.Name, topic.First, after(topic)-1, l.Name)
+			return fmt.Errorf("topic %s needs partitions %d to %d, which overlap those of topic %s",
+				topic.Name, topic.First, after(topic)-1, l.Name)
 		}
 	}
 	t.lives = append(t.lives, &life{Topic: topic})

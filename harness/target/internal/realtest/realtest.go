@@ -48,7 +48,7 @@ func open(t *testing.T, system *target.Target, needed bool) *System {
 		_, err = system.Server.Fetch(t.Context(), target.Wanted{}, t.Output())
 	}
 	if err != nil && !needed {
-		t.Skipf("NOBODY TESTED A REAL %s: %v", strings.ToUpper(system.Name), err)
+		t.Skipf("SKIPPED, NO REAL %s WAS TESTED: %v", strings.ToUpper(system.Name), err)
 	}
 	require.NoError(t, err)
 	s := &System{t: t, catalog: experiment.Standard(), Spec: experiment.Default()}

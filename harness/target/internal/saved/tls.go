@@ -24,7 +24,7 @@ func (p Path) read(dir string) ([]byte, error) {
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("the file of %q: %w", p.Setting, errors.Unwrap(err))
+		return nil, fmt.Errorf("the file for %q: %w", p.Setting, errors.Unwrap(err))
 	}
 	return text, nil
 }
@@ -39,7 +39,7 @@ func TLS(dir string, trusted, cert, key Path) (*tls.Config, error) {
 			return nil, err
 		}
 		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("the file of %q has no certificate (want PEM)", trusted.Setting)
+			return nil, fmt.Errorf("the file for %q has no certificate (want PEM)", trusted.Setting)
 		}
 	}
 	if cert.Name == "" && key.Name == "" {

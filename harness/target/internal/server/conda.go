@@ -42,7 +42,8 @@ func (c Conda) locate(ctx context.Context, w target.Wanted) (at target.Location,
 		return c.in(dir, version), dir, nil
 	}
 	if _, err := exec.LookPath("micromamba"); err != nil {
-		return at, "", fmt.Errorf("%s %s is not here, and fetching it needs micromamba: install that (https://mamba.readthedocs.io), or name the executable with --program", c.Name, version)
+		return at, "", fmt.Errorf("%s %s is not installed, and downloading it needs micromamba: "+
+			"install it (https://mamba.readthedocs.io), or specify the executable with --program", c.Name, version)
 	}
 	return at, dir, nil
 }
@@ -65,7 +66,8 @@ func (c Conda) Fetch(ctx context.Context, w target.Wanted, progress io.Writer) (
 			"--override-channels", "--channel", "conda-forge", c.Name+"=="+at.Version))
 	})
 	if err != nil {
-		return at, fmt.Errorf("cannot fetch %s %s: check the version and the network, or name the executable with --program (%w)", c.Name, at.Version, err)
+		return at, fmt.Errorf("cannot fetch %s %s: check the version and the network, "+
+			"or specify the executable with --program (%w)", c.Name, at.Version, err)
 	}
 	return c.in(path, at.Version), nil
 }

@@ -35,7 +35,8 @@ func (s Installed) Locate(ctx context.Context, w target.Wanted) (target.Location
 	}
 	found := s.version(ctx, path)
 	if w.Program == "" && found != "" && !matches(found, wanted) {
-		return target.Location{}, fmt.Errorf("%s has version %s, not %s: name another with --program", path, found, wanted)
+		return target.Location{}, fmt.Errorf("%s has version %s, not %s: specify another executable with --program",
+			path, found, wanted)
 	}
 	return named(path, found, wanted)
 }
@@ -73,9 +74,9 @@ func (s Installed) executable(program string) (string, error) {
 		}
 	}
 	if program != "" {
-		return "", fmt.Errorf("--program %s: want the executable %s, or a directory that has it", program, s.Name)
+		return "", fmt.Errorf("--program %s: want the executable %s, or a directory that contains it", program, s.Name)
 	}
-	return "", fmt.Errorf("%s is not on the PATH: install it (%s), or name it with --program", s.Name, s.Install)
+	return "", fmt.Errorf("%s is not on the PATH: install it (%s), or specify it with --program", s.Name, s.Install)
 }
 
 // version returns the version of an executable, or "" if it does not say.

@@ -25,7 +25,7 @@ func Java() (string, error) {
 	}
 	path, err := exec.LookPath(name)
 	if err != nil {
-		return "", fmt.Errorf("there is no %s: install Java (apt-get install default-jre-headless), or set JAVA_HOME", name)
+		return "", fmt.Errorf("%s not found: install Java (apt-get install default-jre-headless), or set JAVA_HOME", name)
 	}
 	if path, err = filepath.Abs(path); err != nil {
 		return "", err
@@ -117,7 +117,7 @@ func (m Maven) archive(ctx context.Context, at target.Location, progress io.Writ
 			return "", err
 		}
 		if !exists(archive) {
-			return "", errors.New("java wrote none")
+			return "", errors.New("java wrote no archive")
 		}
 		return archive, nil
 	})
@@ -146,7 +146,7 @@ func (r Rehearsal) Run(ctx context.Context, args []string, use func(ctx context.
 		return err
 	}
 	alive, ended := context.WithCancelCause(context.WithoutCancel(ctx))
-	go func() { ended(fmt.Errorf("java has ended: %v", cmd.Wait())) }()
+	go func() { ended(fmt.Errorf("java exited: %v", cmd.Wait())) }()
 	err := use(alive)
 	if err != nil && alive.Err() != nil {
 		err = errors.Join(err, context.Cause(alive))

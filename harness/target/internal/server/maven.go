@@ -54,7 +54,8 @@ func (m Maven) locate(w target.Wanted) (at target.Location, path string, err err
 		return at, "", fmt.Errorf("%s %s: %w", m.Name, at.Version, err)
 	}
 	if _, err := exec.LookPath("mvn"); at.Path == "" && err != nil {
-		return at, "", fmt.Errorf("%s %s is not here, and fetching it needs mvn: install Maven (apt-get install maven), or name an installation with --program", m.Name, at.Version)
+		return at, "", fmt.Errorf("%s %s is not installed, and downloading it needs mvn: "+
+			"install Maven (apt-get install maven), or specify an installation with --program", m.Name, at.Version)
 	}
 	return at, path, nil
 }
@@ -114,7 +115,8 @@ func (m Maven) installation(home string) (dir, version string, err error) {
 			return dir, version, nil
 		}
 	}
-	return "", "", fmt.Errorf("%s is no installation of %s (want a directory with %s*.jar, or with it in libs or lib)", home, m.Name, m.Jar)
+	return "", "", fmt.Errorf("%s is not an installation of %s (want a directory that contains %s*.jar, "+
+		"directly or in libs or lib)", home, m.Name, m.Jar)
 }
 
 // Fetch implements target.Server.
@@ -129,7 +131,8 @@ func (m Maven) Fetch(ctx context.Context, w target.Wanted, progress io.Writer) (
 			return m.download(ctx, dir, at.Version)
 		})
 		if err != nil {
-			return at, fmt.Errorf("cannot fetch %s %s: check the version and the network, or name an installation with --program (%w)", m.Name, at.Version, err)
+			return at, fmt.Errorf("cannot fetch %s %s: check the version and the network, "+
+				"or specify an installation with --program (%w)", m.Name, at.Version, err)
 		}
 		at = target.Location{Version: at.Version, Path: path, From: path, Cached: true}
 	}
@@ -137,7 +140,7 @@ func (m Maven) Fetch(ctx context.Context, w target.Wanted, progress io.Writer) (
 		if ctx.Err() != nil {
 			return at, context.Cause(ctx)
 		}
-		fmt.Fprintf(progress, "%s starts more slowly, without an archive of its classes: %v\n", m.Name, err)
+		fmt.Fprintf(progress, "%s will start more slowly, because its classes could not be archived: %v\n", m.Name, err)
 	}
 	return at, nil
 }

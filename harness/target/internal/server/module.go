@@ -52,7 +52,8 @@ func (m Module) locate(ctx context.Context, w target.Wanted) (at target.Location
 		return at, path, err
 	}
 	if _, err := exec.LookPath("go"); err != nil {
-		return at, "", fmt.Errorf("%s %s is not here, and building it needs Go: install Go (https://go.dev/dl), or name the executable with --program", m.Name, version)
+		return at, "", fmt.Errorf("%s %s is not installed, and building it needs Go: install Go (https://go.dev/dl), "+
+			"or specify the executable with --program", m.Name, version)
 	}
 	return at, path, nil
 }
@@ -68,7 +69,8 @@ func (m Module) Fetch(ctx context.Context, w target.Wanted, progress io.Writer) 
 		return m.build(ctx, dir, at.Version)
 	})
 	if err != nil {
-		return at, fmt.Errorf("cannot build %s %s: check the version and the network, or name the executable with --program (%w)", m.Name, at.Version, err)
+		return at, fmt.Errorf("cannot build %s %s: check the version and the network, "+
+			"or specify the executable with --program (%w)", m.Name, at.Version, err)
 	}
 	return target.Location{Version: at.Version, Path: path, From: path, Cached: true}, nil
 }

@@ -23,7 +23,8 @@ import (
 
 // Option returns the option target.OptVersion. standard is the newest version known to work.
 func Option(standard string) harness.Option {
-	return harness.Option{Name: target.OptVersion, Default: standard, Doc: "the version of the system; also --target NAME@VERSION"}
+	return harness.Option{Name: target.OptVersion, Default: standard, Doc: "version of the system under test; " +
+		"same as --target NAME@VERSION"}
 }
 
 // anyVersion finds a version in what a program prints.
@@ -47,11 +48,11 @@ func matches(version, wanted string) bool {
 func named(path, found, wanted string) (target.Location, error) {
 	switch {
 	case found == "" && wanted == "":
-		return target.Location{}, fmt.Errorf("cannot tell the version of %s: name it with --target NAME@VERSION", path)
+		return target.Location{}, fmt.Errorf("cannot detect the version of %s: specify it with --target NAME@VERSION", path)
 	case found == "":
 		found = wanted
 	case !matches(found, wanted):
-		return target.Location{}, fmt.Errorf("%s has version %s, not %s: leave out the version, or --program", path, found, wanted)
+		return target.Location{}, fmt.Errorf("%s has version %s, not %s: omit either the version or --program", path, found, wanted)
 	}
 	return target.Location{Version: found, Path: path, From: path}, nil
 }
@@ -60,7 +61,7 @@ func named(path, found, wanted string) (target.Location, error) {
 func cached(name string) (string, error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("no directory for fetched servers: %w (set XDG_CACHE_HOME)", err)
+		return "", fmt.Errorf("no cache directory for downloaded servers: %w (set XDG_CACHE_HOME)", err)
 	}
 	return filepath.Join(dir, "assay", "servers", name), nil
 }
@@ -70,7 +71,7 @@ func cached(name string) (string, error) {
 func inCache(name, version string, missing target.Location) (at target.Location, path string, err error) {
 	// A tool would take 2.12 for the newest 2.12.x, and the manifest would not say what ran.
 	if number, _, _ := strings.Cut(version, "-"); strings.Count(number, ".") < 2 {
-		return at, "", fmt.Errorf("cannot fetch %s %s: name the whole version, with three numbers", name, version)
+		return at, "", fmt.Errorf("cannot fetch %s %s: specify the full version (MAJOR.MINOR.PATCH)", name, version)
 	}
 	if path, err = cached(name + "-" + version); err != nil {
 		return at, "", err
@@ -96,13 +97,13 @@ func once(ctx context.Context, path string, progress io.Writer, build func(dir s
 	}
 	parent, name := filepath.Split(path)
 	if err := os.MkdirAll(parent, 0o755); err != nil {
-		return fmt.Errorf("the directory for fetched servers: %w", err)
+		return fmt.Errorf("cache directory for downloaded servers: %w", err)
 	}
 	unlock, err := filelock.Wait(ctx, filepath.Join(parent, "."+name+".lock"), func() {
-		fmt.Fprintf(progress, "waiting for another process that prepares %s\n", name)
+		fmt.Fprintf(progress, "waiting for another process that is preparing %s\n", name)
 	})
 	if err != nil {
-		return fmt.Errorf("the directory for fetched servers: %w", err)
+		return fmt.Errorf("cache directory for downloaded servers: %w", err)
 	}
 	defer func() { _ = unlock() }() // at worst, the lock ends with the process
 	if exists(path) {
@@ -138,7 +139,7 @@ func announce(progress io.Writer, what string) (done func()) {
 		for {
 			select {
 			case <-ticks.C:
-				fmt.Fprintf(progress, "  still at it after %s\n", time.Since(start).Round(time.Second))
+				fmt.Fprintf(progress, "  still working after %s\n", time.Since(start).Round(time.Second))
 			case <-stop:
 				return
 			}

@@ -38,7 +38,7 @@ func (m Maven) Versions(ctx context.Context) ([]string, error) {
 	out, err := tool(ctx, os.TempDir(), "mvn", "-X", "-B", "-U", "dependency:get", "-Dtransitive=false", newest).Output()
 	local := regexp.MustCompile(`Using local repository at ([^\r\n]+)`).FindSubmatch(out)
 	if local == nil {
-		return nil, fmt.Errorf("mvn does not name its local repository (%w)", err)
+		return nil, fmt.Errorf("mvn did not report its local repository (%w)", err)
 	}
 	return listed(filepath.Join(string(local[1]), strings.ReplaceAll(group, ".", "/"), name))
 }
@@ -60,7 +60,7 @@ func listed(dir string) (versions []string, err error) {
 		versions = append(versions, list.Versions...)
 	}
 	if len(versions) == 0 {
-		return nil, fmt.Errorf("mvn left no list of versions in %s", dir)
+		return nil, fmt.Errorf("mvn wrote no version list to %s", dir)
 	}
 	return versions, nil
 }

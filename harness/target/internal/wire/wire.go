@@ -31,7 +31,7 @@ func (c *Conn) Exchange(ctx context.Context, talk func() error) error {
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	err := talk()
 	if !stop() && err != nil {
-		return fmt.Errorf("no answer: %w", ctx.Err())
+		return fmt.Errorf("no response: %w", ctx.Err())
 	}
 	return err
 }

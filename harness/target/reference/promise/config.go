@@ -103,7 +103,8 @@ func Parse(mode string, nodes int, options map[string]string) (Config, error) {
 		return Config{}, err
 	}
 	if c.Groups < 1 || c.Copies < 1 || c.Retries < 0 {
-		return Config{}, fmt.Errorf("groups=%d copies=%d retries=%d: groups and copies are at least 1, retries at least 0", c.Groups, c.Copies, c.Retries)
+		return Config{}, fmt.Errorf("groups=%d copies=%d retries=%d: groups and copies must be at least 1, and retries at least 0",
+			c.Groups, c.Copies, c.Retries)
 	}
 	if nodes < 1 || nodes%c.Groups != 0 {
 		return Config{}, fmt.Errorf("bad option groups=%d (want a number that divides %d nodes evenly)", c.Groups, nodes)
@@ -182,7 +183,7 @@ func (c *Config) numbers(options map[string]string) error {
 		switch n, err := strconv.Atoi(v); {
 		case counts[key] == nil && times[key] == nil:
 		case err != nil:
-			return fmt.Errorf("%s=%q is no number", key, v)
+			return fmt.Errorf("%s=%q is not a number", key, v)
 		case counts[key] != nil:
 			*counts[key] = n
 		default:

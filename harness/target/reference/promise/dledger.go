@@ -34,7 +34,8 @@ func ElectedRules() []Rule {
 			mechanism: contract.UnflushedData,
 
 			Rows: "VRF-03, VRF-04", When: "flush=async, and a node loses power, or a bit flips in its log",
-			Reason:  "a node that lost acknowledged messages and nodes that never had them elect a leader that lacks them",
+			Reason: "a node that lost acknowledged messages can form a majority with nodes that never had them, " +
+				"and elect a leader without those messages",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(c.forgets)
 			},
@@ -43,20 +44,22 @@ func ElectedRules() []Rule {
 		{
 			mechanism: contract.LostDisk,
 
-			Rows: "VRF-10, VRF-18", When: "as many nodes as a majority lose their disks, or have flipped bits, before one of them has caught up",
-			Reason:  "perhaps no disk is left that had the message, and an operator lets the other nodes go on without it",
+			Rows: "VRF-10, VRF-18", When: "a majority of the nodes lose or corrupt their disks before any of them has caught up",
+			Reason:  "every replica of the message may be gone, and the operator forces the remaining nodes to continue without it",
 			Permits: loss, spans: func(c *conditions) []contract.Span { return c.DamageSpans(c.majorityLost) },
 		},
 		{
-			Rows: "VRF-14, VRF-18", When: "the same, until the node is a member again",
-			Reason:  "too few nodes are left that know the log, so nobody is elected until an operator lets one go on alone",
+			Rows: "VRF-14, VRF-18", When: "a majority of the nodes lose or corrupt their disks: " +
+				"until the affected node is a member again",
+			Reason:  "too few nodes still have the log, so no leader is elected until the operator forces a single-node quorum",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.Stalls(c.majorityLost, contract.Excuse{}, c.majorityLost)
 			},
 		},
 		{
-			Rows: "VRF-14", When: "a failing or full disk of a node without which there is no majority, until its disk is good again",
-			Reason:  "a node whose disk has failed or is full leads nothing",
+			Rows: "VRF-14", When: "a node that is needed for a majority has a failing or full disk: " +
+				"until the disk is healthy again",
+			Reason:  "a node with a failed or full disk cannot be a leader",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				needed := func(d *contract.Damage) bool { return c.sound(d) < c.majority() }
 				return c.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && needed(d) }, contract.Excuse{Cause: histories.CauseDisk}, needed)
@@ -64,7 +67,7 @@ func ElectedRules() []Rule {
 		},
 		{
 			Rows: "VRF-06", When: "read=local, after a fault until every node knows the leader",
-			Reason:  "a replaced leader answers readers with old data until it hears of the new one",
+			Reason:  "a deposed leader serves stale reads until it learns of the new leader",
 			Permits: []checker.Class{checker.StaleRead, checker.Nonlinearizable, checker.WrongListOffset}, spans: func(c *conditions) []contract.Span {
 				if c.Read != Local {
 					return nil

@@ -32,7 +32,7 @@ func InSyncRules() []Rule {
 			mechanism: contract.Failover,
 
 			Rows: "VKF-02, VKF-03, VKF-11, VCT-05", When: "acks=1 or 0, or all-ack=false, and a fault",
-			Reason:  "only the leader has what it acknowledged, and another node is elected that never had it",
+			Reason:  "the leader acknowledges messages before they are replicated, and a replica without them can be elected",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				if c.Acks == "all" {
 					return nil
@@ -43,7 +43,9 @@ func InSyncRules() []Rule {
 		{
 			mechanism: contract.UnflushedData,
 
-			Rows: "VKF-06, VKF-08", When: "copies are not flushed (flush.messages), a node loses power, or a bit flips, and other faults struck shortly before. Not with eligible.leader.replicas.enable=true and min.insync.replicas=2 or more, if no other node's process ended",
+			Rows: "VKF-06, VKF-08", When: "replicas do not flush (flush.messages), and a node loses power or has a bit " +
+				"flip shortly after other faults. Does not apply with eligible.leader.replicas.enable=true and " +
+				"min.insync.replicas=2 or more, unless another node's process exited",
 			Reason:  "the last in-sync replica loses records and becomes leader again; its followers then truncate those records",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(func(d *contract.Damage) bool { return c.forgets(d) && c.mayBeLast(d) && !c.replaced(d) })
@@ -52,13 +54,15 @@ func InSyncRules() []Rule {
 		{
 			mechanism: contract.LostDisk,
 
-			Rows: "VKF-04, VCT-02, VCT-03", When: "as many nodes as min.insync.replicas, or a majority of the controllers, lose their disks, or have flipped bits, before one of them has caught up, and other nodes were struck shortly before",
+			Rows: "VKF-04, VCT-02, VCT-03", When: "min.insync.replicas nodes, or a majority of the controllers, " +
+				"lose or corrupt their disks before any of them has caught up, shortly after faults on other nodes",
 			Reason:  "no other replica is known to have the message",
 			Permits: loss, spans: func(c *conditions) []contract.Span { return c.DamageSpans(c.nobodyHas) },
 		},
 		{
-			Rows: "VKF-05, VKF-07", When: "the same, until an operator elects one of the others",
-			Reason:  "no replica in sync is left, and no other may lead by itself",
+			Rows: "VKF-05, VKF-07", When: "the last in-sync replica loses or corrupts its disk: " +
+				"until the operator elects another replica",
+			Reason:  "no in-sync replica is left, and an out-of-sync replica is not elected automatically",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.Stalls(c.copiesLost, contract.Excuse{}, c.copiesLost)
 			},
@@ -67,7 +71,7 @@ func InSyncRules() []Rule {
 			mechanism: contract.UncleanElection,
 
 			Rows: "VKF-10, VCT-06", When: "unclean.leader.election.enable=true, or unclean=true, and a fault",
-			Reason:  "if no replica in sync is up, one leads that lacks messages",
+			Reason:  "if no in-sync replica is available, an out-of-sync replica becomes leader",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				if !c.Unclean || len(c.Strikes) == 0 {
 					return nil
@@ -76,25 +80,28 @@ func InSyncRules() []Rule {
 			},
 		},
 		{
-			Rows: "VKF-16", When: "a change of leaders: after a fault until every node knows the leader, and when auto.leader.rebalance.enable may have moved one (every five minutes)",
-			Reason:  "a replaced leader answers until it hears of the new one, and a new leader learns from its followers what is committed",
+			Rows: "VKF-16", When: "a leader change: after a fault until every node knows the leader, " +
+				"and when auto.leader.rebalance.enable may have moved a leader (every five minutes)",
+			Reason: "a deposed leader serves reads until it learns of the new leader, and a new leader's high watermark " +
+				"lags until its followers fetch",
 			Permits: []checker.Class{checker.StaleRead, checker.Nonlinearizable, checker.WrongListOffset}, spans: func(c *conditions) []contract.Span { return c.leadersChange(c.Facts) },
 		},
 		{
-			Rows: "VKF-05, VKF-14", When: "a failing or full disk of a node that may be the last one in sync, or without which too few are left, until its disk is good again",
-			Reason:  "a node whose disk has failed or is full leads nothing",
+			Rows: "VKF-05, VKF-14", When: "a node that may be the last in-sync replica, or is needed for a quorum, " +
+				"has a failing or full disk: until the disk is healthy again",
+			Reason:  "a node with a failed or full disk cannot be a leader",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && c.lastInSync(d) }, contract.Excuse{Cause: histories.CauseDisk}, c.lastInSync)
 			},
 		},
 		{
-			Rows: "VKF-05, VKF-19", When: "separate controllers, and faults that strike a majority of them at the same time",
-			Reason:  "nobody elects a leader, and no replica leaves the ISR",
+			Rows: "VKF-05, VKF-19", When: "faults affect a majority of the dedicated controllers at the same time",
+			Reason:  "without a controller quorum, no leader is elected and the ISR cannot shrink",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span { return c.undecided() },
 		},
 		{
 			Rows: "VKF-05, VKF-19", When: "a majority of the controllers lose their disks: until the end of the run, for topics that only they knew",
-			Reason:  "one of the others goes on alone, and does not know the latest topics",
+			Reason:  "a remaining controller is forced to form a single-node quorum, and lacks the newest topics",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span { return c.forgotten() },
 		},
 		resent("VKF-12, VKF-13"),

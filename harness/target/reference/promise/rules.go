@@ -47,8 +47,9 @@ func aloneRule(events []Rule) Rule {
 		mechanism: contract.LostDisk,
 
 		Rows: "VMS-10, VMS-12", UpTo: contract.AckAlone,
-		When:    "on-timeout=degrade: a promote that moved the leadership, and whatever permits `lost-write` with replication=async. Only for messages that a degraded leader acknowledged",
-		Reason:  "a degraded leader acknowledges with its own copy alone, and says so",
+		When: "on-timeout=degrade, and a promotion that changed the leader or any fault that allows `lost-write` with " +
+			"replication=async. Applies only to messages that a degraded leader acknowledged",
+		Reason:  "a degraded leader acknowledges without waiting for followers, and reports this in the response",
 		Permits: []checker.Class{checker.LostWrite}, spans: func(c *conditions) []contract.Span {
 			if !c.degrades() {
 				return nil
@@ -73,7 +74,7 @@ func powerRules() []Rule {
 			mechanism: contract.UnflushedData,
 
 			Rows: "VMS-02, VMS-08, VMS-09", When: "a leader loses power, and a strong acknowledgement does not wait for its flush",
-			Reason:  "the leader returned from a power loss without its unflushed tail and went on as leader",
+			Reason:  "the leader lost its unflushed records in a power loss and remained leader after the restart",
 			Permits: []checker.Class{checker.LostWrite}, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced && d.Led && c.tears(true) })
 			},
@@ -82,27 +83,32 @@ func powerRules() []Rule {
 			return d.Harm == histories.HarmUnsynced && d.Led && c.Flush == Async
 		}),
 		{
-			Rows: "VMS-02, VMS-08, VMS-24", When: "a leader that sends frames before it has flushed them (flush=async or leader) loses power, and no promote follows",
-			Reason:  "a follower may have more than the leader that returned, and is refused until a promote",
+			Rows: "VMS-02, VMS-08, VMS-24", When: "a leader that replicates before it flushes (flush=async or leader) " +
+				"loses power, and no promotion follows",
+			Reason:  "a follower may be ahead of the restarted leader, which rejects it until the next promotion",
 			Permits: []checker.Class{checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span { return lasting(c.TailSpans(c.outrun)) },
 		},
 		{
-			Rows: "VMS-24", When: "the same, if too few copies are left without the refused follower",
-			Reason:  "a refused follower copies nothing, so acknowledgements are weak, and a restarted leader whose log too few confirm serves no reads",
+			Rows: "VMS-24", When: "a leader that lost power rejects a follower that is ahead of it, and too few replicas remain",
+			Reason: "a rejected follower does not replicate, so acknowledgements are weak, " +
+				"and a restarted leader serves no reads until enough replicas confirm its log",
 			Permits: []checker.Class{checker.Unseen}, spans: func(c *conditions) []contract.Span {
 				return lasting(c.DamageSpans(func(d *contract.Damage) bool { return c.NeededCopies() > 1 && c.outrun(d) }))
 			},
 		},
 		{
-			Rows: "VMS-24", When: "the same power loss, and a refused promote: until a promote is forced",
-			Reason:  "two nodes wrote different histories in one epoch, so a promote is refused, and nobody leads until an operator forces one",
+			Rows: "VMS-24", When: "a leader that replicates before it flushes loses power, and a promotion is rejected: " +
+				"until a promotion is forced",
+			Reason: "two logs diverged within one epoch, so promotions are rejected and there is no leader until the " +
+				"operator forces one",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.stalled(c.Operated)
 			},
 		},
 		{
-			Rows: "VMS-24", When: "the same power loss, if too few copies are left without the refused follower, and the producer retries or on-timeout=refuse: until a promote",
-			Reason:  "sends are retried until their time is over, or refused, so nothing is acknowledged",
+			Rows: "VMS-24", When: "a leader that lost power rejects a follower, too few replicas remain, " +
+				"and the producer retries or on-timeout=refuse: until a promotion",
+			Reason:  "sends are rejected, or retried until they time out, so none is acknowledged",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.stalled((c.Retries > 0 || c.OnTimeout == Refuse) && c.NeededCopies() > 1)
 			},
@@ -114,8 +120,8 @@ func powerRules() []Rule {
 // verification matrix.
 func unborn(rows string, is func(c *conditions, d *contract.Damage) bool) Rule {
 	return Rule{
-		Rows: rows, When: "the same with flush=async, if nothing of a partition was flushed yet: until the end of the run",
-		Reason:  "the topic itself is lost, and nobody creates it again",
+		Rows: rows, When: "flush=async, and unflushed data is lost before a partition's first flush: until the end of the run",
+		Reason:  "the topic itself is lost and is not recreated",
 		Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 			return c.UnbornSpans(func(d *contract.Damage) bool { return is(c, d) })
 		},
@@ -148,8 +154,8 @@ func copyRules() []Rule {
 		{
 			mechanism: contract.UncleanElection,
 
-			Rows: "VMS-04, VMS-07, VMS-13", When: "a forced promote",
-			Reason:  "an operator forced a promote that may leave acknowledged messages behind",
+			Rows: "VMS-04, VMS-07, VMS-13", When: "a forced promotion",
+			Reason:  "the operator forced the promotion of a node that may lack acknowledged messages",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.PromoteSpans(func(p *contract.Promotion) bool { return p.Forced })
 			},
@@ -157,15 +163,16 @@ func copyRules() []Rule {
 		{
 			mechanism: contract.LostDisk,
 
-			Rows: "VMS-04, VMS-09", When: "every disk of a group is lost before one of its nodes has caught up",
-			Reason:  "no disk is left that had the message",
+			Rows: "VMS-04, VMS-09", When: "a replication group loses all its disks before any of its nodes has caught up",
+			Reason:  "every disk that held the message was lost",
 			Permits: loss, spans: (*conditions).emptied,
 		},
 		{
 			mechanism: contract.LostDisk,
 
-			Rows: "VMS-04, VMS-08", When: "the leader's disk is lost before the other copies have caught up from a power loss (flush=async or leader)",
-			Reason:  "a power loss took the other copies of the message, and then the leader's disk was lost with the last one",
+			Rows: "VMS-04, VMS-08", When: "the leader's disk is lost before the followers have caught up after a power " +
+				"loss (flush=async or leader)",
+			Reason:  "the followers lost the message in a power loss, and then the leader lost its disk",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(func(d *contract.Damage) bool {
 					return d.Harm == histories.HarmUnsynced && c.tears(d.Led) && c.lastCopyLost(d)
@@ -175,8 +182,8 @@ func copyRules() []Rule {
 		{
 			mechanism: contract.Failover,
 
-			Rows: "VMS-13", When: "acks=1, and a promote that moved the leadership",
-			Reason:  "acks=1 waits only for the leader's append, and a promote is safe only for acks=all",
+			Rows: "VMS-13", When: "acks=1, and a promotion that changed the leader",
+			Reason:  "acks=1 waits only for the leader's append, and a promotion is safe only for acks=all",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.PromoteSpans(func(p *contract.Promotion) bool { return c.Acks != "all" && p.Moved })
 			},
@@ -184,8 +191,9 @@ func copyRules() []Rule {
 		{
 			mechanism: contract.UncleanElection,
 
-			Rows: "VMS-13", When: "one copy is enough for an acknowledgement, and a promote reached no node that knew of the promote before it",
-			Reason:  "two nodes led at the same time, and the one with the lower epoch gives up what it alone has",
+			Rows: "VMS-13", When: "an acknowledgement needs only one replica, and a promotion reached no node that knew of " +
+				"the previous promotion",
+			Reason:  "two nodes were leader at the same time, and the one with the lower epoch truncates its unreplicated records",
 			Permits: loss, spans: (*conditions).overtaken,
 		},
 	}
@@ -197,25 +205,29 @@ func otherRules() []Rule {
 		{
 			mechanism: contract.LostDisk,
 
-			Rows: "VMS-02, VMS-08", When: "a bit flips in a leader's log, and no other required copy is sound, or a strong acknowledgement does not wait for its flush",
-			Reason:  "a flipped bit at the end of a log looks like a torn write, so the leader goes on without that end",
+			Rows: "VMS-02, VMS-08", When: "a bit flips in a leader's log, and no other required replica is intact, " +
+				"or a strong acknowledgement does not wait for its flush",
+			Reason: "a flipped bit at the end of a log looks like a torn write, so the leader truncates the tail and " +
+				"remains leader",
 			Permits: []checker.Class{checker.LostWrite}, spans: (*conditions).flipped,
 		},
 		{
-			Rows: "VMS-02, VMS-08", When: "the same",
-			Reason:  "a follower may have more than the leader that cut its log, and is refused until a promote",
+			Rows: "VMS-02, VMS-08", When: "a leader truncates its log after a bit flip",
+			Reason:  "a follower may be ahead of the leader that truncated its log, and is rejected until the next promotion",
 			Permits: []checker.Class{checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span { return lasting(c.flipped()) },
 		},
 		{
-			Rows: "VMS-02", When: "a flipped bit: its node may not start, or not follow its leader. The group may be silent only if it needs that node",
-			Reason:  "a node does not serve a log that is damaged elsewhere than at its end",
+			Rows: "VMS-02", When: "a flipped bit keeps a node from starting or replicating. " +
+				"The replication group may be unavailable only if it needs that node",
+			Reason:  "a node does not serve a log that is corrupt before its tail",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits }, contract.Excuse{Cause: histories.CauseCorrupt, Lasts: true}, c.needed)
 			},
 		},
 		{
-			Rows: "VMS-02", When: "the same with acks=1, if too few copies are left without that node",
-			Reason:  "acks=1 waits only for the leader's append, and a restarted leader serves no reads before enough copies have confirmed its log",
+			Rows: "VMS-02", When: "acks=1, a flipped bit keeps a node from starting or replicating, and too few replicas remain",
+			Reason: "acks=1 waits only for the leader's append, and a restarted leader serves no reads until enough " +
+				"replicas confirm its log",
 			Permits: []checker.Class{checker.Unseen, checker.Nonlinearizable}, spans: func(c *conditions) []contract.Span {
 				return lasting(c.DamageSpans(func(d *contract.Damage) bool {
 					return d.Harm == histories.HarmBits && c.Acks != "all" && c.Replication == Sync && c.sound(d) < c.Copies
@@ -223,15 +235,16 @@ func otherRules() []Rule {
 			},
 		},
 		{
-			Rows: "VMS-23", When: "a failing or full disk of a node that the group needs, until its disk is good again",
-			Reason:  "a node writes nothing to a disk that has failed or is full",
+			Rows: "VMS-23", When: "a node that the replication group needs has a failing or full disk: " +
+				"until the disk is healthy again",
+			Reason:  "a node cannot write to a failed or full disk",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites && c.needed(d) }, contract.Excuse{Cause: histories.CauseDisk}, c.needed)
 			},
 		},
 		{
 			Rows: "VMS-04, VMS-14", When: "visible=appended, and the leader lost its tail, or another node was promoted",
-			Reason:  "visible=appended shows consumers messages that are on the leader alone",
+			Reason:  "visible=appended lets consumers read unreplicated messages",
 			Permits: []checker.Class{checker.RolledBackRead}, spans: func(c *conditions) []contract.Span {
 				if c.Visible != Appended {
 					return nil
@@ -264,7 +277,7 @@ func lasting(spans []contract.Span) []contract.Span {
 func resent(rows string) Rule {
 	return Rule{
 		Rows: rows, When: "the producer retries without idempotence",
-		Reason:  "a retry after an answer that was lost is stored again, possibly behind later messages",
+		Reason:  "a retry after a lost response is stored again, possibly after later messages",
 		Permits: []checker.Class{checker.Duplicate, checker.NonmonotonicSend}, spans: func(c *conditions) []contract.Span {
 			if c.Retries == 0 && !c.Blind || c.Idempotence {
 				return nil

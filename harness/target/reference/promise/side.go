@@ -25,7 +25,8 @@ func (c *Config) sidePermits(f *contract.Facts) (all []contract.Permit) {
 			spans = append(spans, s)
 		}
 	}
-	const reason = "offsets beside the log are written and copied only every few seconds, and the coordinator has failed or changed"
+	const reason = "with offsets=side, committed offsets are saved and replicated only every few seconds, " +
+		"and the coordinator failed or changed"
 	for _, class := range []checker.Class{checker.OffsetRegress, checker.TwoOwners, checker.StaleCommit} {
 		all = append(all, contract.Permits(class, reason, spans)...)
 	}

@@ -57,7 +57,7 @@ func Read(r io.Reader, buffer *[]byte) (*Command, error) {
 	}
 	all, head := int64(binary.BigEndian.Uint32(sizes[:])), int64(binary.BigEndian.Uint32(sizes[4:]))
 	if head > all-4 || head >= 1<<24 || all > maxFrame {
-		return nil, fmt.Errorf("an answer begins with %x (want a frame of RocketMQ with a JSON header)", sizes)
+		return nil, fmt.Errorf("the response starts with %x (want a RocketMQ frame with a JSON header)", sizes)
 	}
 	*buffer = slices.Grow((*buffer)[:0], int(all-4))
 	rest := (*buffer)[:all-4]
