@@ -1,9 +1,9 @@
 // Package harness runs one test. It starts a cluster, puts load on it, injects faults, heals them,
 // waits for the recovery, reads everything back, and records all of that as a history.
 //
-// It does not judge the history: see checker/judge. It knows no environment and no system: both
-// come as a Cluster. Callers must ask for the abilities of a Cluster with Can, not with a type
-// assertion.
+// It does not check the history: see checker/judge. The environment and the system under test are
+// both behind the Cluster interface. Use Can, not a type assertion, to query a Cluster's
+// capabilities.
 package harness
 
 import (

@@ -1,6 +1,6 @@
-// Package systems is the catalog of the assay binary: the standard parts, and every target that
-// comes with assay. Importing it builds the clients of all of them. A program that needs one target
-// appends it to experiment.Standard instead.
+// Package systems is the catalog of the assay binary: experiment.Standard plus every built-in
+// target. Importing it links all their clients. A program that needs only one target can append it
+// to experiment.Standard instead.
 package systems
 
 import (

@@ -1,7 +1,7 @@
-// Package bench measures the reference broker under a simple load. Beside it, it measures the
-// floor: a program that does little more than any replicated log must do. Both run as separate
+// Package bench measures the reference broker under a simple load, and compares it with a baseline
+// (the floor): a server that does the minimum work of any replicated log. Both run as separate
 // processes, in real time, on loopback and real files. This process is the client. The package does
-// not check whether messages are lost.
+// not check for message loss.
 package bench
 
 import (

@@ -1,9 +1,8 @@
-// Package consensus keeps a commitlog.Log on which a majority of servers agrees. It uses
-// hashicorp/raft, and adds what that library expects from its environment.
+// Package consensus replicates a commitlog.Log with Raft, using hashicorp/raft.
 //
-// The library decides who leads, what is committed and who is a member. This package provides the
-// log, the vote and the network. They keep promises that the library takes for granted or leaves to
-// its users. doc.go lists these promises, and what goes wrong without them.
+// The library handles elections, commitment and membership. This package provides the log store,
+// the vote store and the transport, with the guarantees that the library assumes of them. doc.go
+// lists these guarantees and why each is needed.
 //
 // The package does not interpret entries: the Owner does. The Owner gets an entry when it is
 // written, which is long before it is committed. It learns of a commit as a position of the log.

@@ -1,12 +1,10 @@
-// Package controller decides which replica leads each partition, and which replicas are in sync. It
-// follows Kafka's controller since KRaft, with the rules of KIP-497, KIP-841, KIP-903 and KIP-966.
+// Package controller manages the leader and the in-sync replicas (ISR) of each partition. It
+// follows Kafka's KRaft controller, including KIP-497, KIP-841, KIP-903 and KIP-966.
 //
-// Its decisions are a Cluster. Commands change it. The commands are the log of package consensus,
-// so a majority of the controllers has each decision. A Cluster uses neither clocks nor random
-// numbers: every controller and every broker that has applied the same commands has the same
-// Cluster.
+// The metadata is a Cluster: a deterministic state machine whose commands are replicated by package
+// consensus. Every controller and broker that has applied the same commands has the same Cluster.
 //
-// The package does not copy messages. The brokers do, as the Cluster says.
+// Messages are replicated by the brokers, not by this package.
 package controller
 
 import (

@@ -1,13 +1,14 @@
-// Package coordinator keeps consumer groups: who their members are, which partitions each of them
-// reads, and how far the group has come. It serves both of Kafka's protocols: the classic one, in
-// which a member computes the assignment, and that of KIP-848, in which the coordinator does.
+// Package coordinator manages consumer groups: membership, partition assignment and committed
+// offsets. It serves both of Kafka's protocols: classic, in which a member computes the assignment,
+// and KIP-848, in which the coordinator does.
 //
 // It does not replicate. Groups are spread over shards, and a Store says which node has each shard
 // and keeps its records. A node loads a shard when it is first asked about one of its groups, so a
 // cluster without groups has no goroutine, topic or file for them.
 //
-// A change takes effect in memory when its records are appended. No answer shows it before they are
-// durable. If that is in doubt, the shard is dropped, and loaded again from what the Store has.
+// A change takes effect in memory when its records are appended, but no response exposes it until
+// they are durable. If the outcome of a write is indeterminate, the shard is reloaded from the
+// Store.
 //
 // A group has members of one protocol at a time, as in Kafka with
 // group.consumer.migration.policy=disabled. There are no transactions, share groups or streams

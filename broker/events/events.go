@@ -1,9 +1,9 @@
-// Package events reports what a node does. People read these events after an accident, and tests
-// compare them with the rules of replication.
+// Package events traces a node's actions, for failure analysis and for checking replication
+// invariants.
 //
-// Watch reports what a node's disk has: what was written, synced and cut, and what the disk
-// answered. So the events contradict a log that wrongly believes that it is durable. The code that
-// decides to lead, commit, acknowledge or serve reports this itself.
+// Watch reports writes, syncs and truncations, with their results, at the file system level, so the
+// trace exposes a log that wrongly considers itself durable. Leadership changes, commits,
+// acknowledgements and reads are reported by the code that performs them.
 //
 // The package does not change what the node does. A nil Sink costs nothing.
 package events

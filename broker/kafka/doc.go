@@ -1,14 +1,13 @@
 // Package kafka serves the Kafka wire protocol over a Backend: framing, versions, validation, long
-// polling and pipelining. It decides nothing about replication, storage or leadership. It passes
-// requests about consumer groups to a Coordinator. It has no authentication or transactions. It
-// keeps no fetch sessions: every answer has session 0, like that of a Kafka broker whose session
-// cache is full.
+// polling and pipelining. Replication, storage and leadership belong to the Backend, and consumer
+// groups to a Coordinator. Authentication, transactions and fetch sessions are not supported: every
+// Fetch response has session id 0, as from a Kafka broker whose session cache is full.
 //
-// Each connection has two goroutines. One reads requests, and starts them in the order of arrival.
-// The other completes them in that order, and writes the responses. A Produce request starts with
-// its appends, so many of them can wait for their acknowledgements at once. Every other request is
-// carried out when it is next to be answered, and nothing after it starts before. So a client sees
-// the same answers as from a broker that carries out one request after the other.
+// Each connection has two goroutines. One reads requests and starts them in arrival order; the
+// other completes them in that order and writes the responses. Produce requests append immediately,
+// so many can await acknowledgement at once. Any other request runs when it reaches the head of the
+// queue, and blocks later requests until then. Clients therefore see the same responses as with
+// sequential processing.
 //
 // The memory of a connection is bounded by one request, one response, and Config.MaxInFlight
 // waiting Produce requests. Their batches belong to the Backend. A Produce request with too many

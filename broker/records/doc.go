@@ -1,5 +1,5 @@
-// Package records checks what a record batch contains. It compares a producer's batch with the
-// records in it, unpacks compressed batches within limits, and finds records by timestamp.
+// Package records validates record batches. It checks a batch's header against its records,
+// decompresses batches within size limits, and finds records by timestamp.
 //
 // It stores nothing and knows no partition: offsets are relative to the batch. It trusts none of
 // its input, which comes from clients and disks.

@@ -1,8 +1,8 @@
-// Package replication defines what a mode of replication provides to the rest of a broker. Each
-// mode has a package of its own below this one.
+// Package replication defines the interface between a replication mode and the rest of the broker.
+// Each mode is a subpackage.
 //
-// It does not define how copies are made, who chooses leaders, or what an operator can do: the
-// modes have little of that in common.
+// The replication protocol, leader election and admin operations are not part of the interface,
+// because they differ too much between modes.
 package replication
 
 import (

@@ -1,5 +1,5 @@
-// Package experiment is the former place of the package experiment of this module. It forwards to
-// it, for programs that were written before it moved.
+// Package experiment forwards to this module's top-level experiment package, for programs that use
+// the old import path.
 //
 // Deprecated: Import github.com/assay-project/assay/experiment, and use a Catalog.
 package experiment

@@ -1,5 +1,5 @@
-// Package fakecluster is a fake system under test, in memory. Tests of workloads, faults and
-// checkers use it: they decide every answer and every mistake of it.
+// Package fakecluster is an in-memory fake system under test. Tests of workloads, faults and
+// checkers use it to script responses and misbehaviour.
 //
 // It does not simulate a broker: see harness/cluster/sim for that. It works inside and outside a
 // synctest bubble.

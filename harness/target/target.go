@@ -1,10 +1,9 @@
-// Package target defines what assay must know to test a system: its modes and options, what it
-// promises, how its nodes start, and how clients and operators connect to it. Each system is a
-// package below this one.
+// Package target describes a system under test: its modes, options and guarantees, how its nodes
+// start, and how clients connect to it. Each supported system is a subpackage.
 //
-// A target starts no nodes, and judges nothing. Environments start the nodes that it describes, and
-// give it their addresses. Its code must connect only through the dial functions that it gets:
-// faults do not affect other connections.
+// A target neither starts nodes nor checks histories. Environments start the nodes that it
+// describes, and supply their addresses. A target must connect only through the dial functions that
+// it is given, because faults do not affect other connections.
 package target
 
 import (

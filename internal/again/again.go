@@ -1,4 +1,4 @@
-// Package again says how to run a failed test again.
+// Package again builds the command that reproduces a failed test.
 package again
 
 import (

@@ -1,5 +1,5 @@
-// Package exactproc starts a Go program so that a second run with the same seed does exactly the
-// same. The runtime draws random numbers from the seed, and real time has no influence.
+// Package exactproc runs a Go program deterministically: the runtime's random numbers come from a
+// seed, and real time does not affect scheduling.
 //
 // A Go program that uses no clock and no network still differs from run to run. The runtime chooses
 // the order of ready goroutines, of maps and of timers at random, and preempts goroutines that run

@@ -1,5 +1,5 @@
-// Package extsort sorts more records than fit into memory. What exceeds a limit goes to sorted runs
-// in one temporary file, which has no name, so nothing stays behind however the process ends.
+// Package extsort implements an external merge sort. Records beyond a memory limit are spilled as
+// sorted runs to one unlinked temporary file, so no file is left however the process exits.
 //
 // Nothing in it is safe for concurrent use.
 package extsort

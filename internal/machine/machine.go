@@ -1,9 +1,9 @@
-// Package machine runs one unmodified Linux program on a disk whose power can be cut
-// (internal/powerfs). The program and all that it starts live in namespaces of their own, below a
-// small init, so they end together.
+// Package machine runs one unmodified Linux program on a disk that can lose power
+// (internal/powerfs). The program and its children run in their own namespaces under a small init
+// process, so they exit together.
 //
-// The package knows no network and no cluster. Its caller needs CAP_SYS_ADMIN, and must be a
-// program that hands `agent init` to Init. Other systems than Linux have only the types.
+// It does not set up networking. The caller needs CAP_SYS_ADMIN, and must dispatch the command
+// `agent init` to Init. On systems other than Linux, only the types are defined.
 package machine
 
 import (

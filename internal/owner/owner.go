@@ -1,10 +1,10 @@
-// Package owner records which process made something that outlives it, such as a container or a
-// directory. Later it says whether that process still runs. So leftovers of dead processes can be
-// removed, while those of living ones are kept.
+// Package owner records which process created a resource, such as a container or a directory, and
+// later reports whether that process is still running. This allows clean-up of the resources of
+// dead processes only.
 //
-// Store the owner beside the thing, as String writes it. Before removing a thing, ask for the
-// owner's Fate, and remove it only if that is Dead. For a process on another machine or in another
-// PID namespace, the fate is Unknown. The package removes nothing.
+// Store the owner's String with the resource, and remove the resource only if the owner's Fate is
+// Dead. The fate of a process on another machine or in another PID namespace is Unknown. The
+// package itself removes nothing.
 package owner
 
 import (

@@ -1,18 +1,18 @@
 // Package powerfs is a disk for unmodified Linux programs: a FUSE file system that loses what was
 // not synced when its power is cut, and that can fail, fill up, slow down and flip bits.
 //
-// Data is written through to ordinary files. For each page that is not durable yet, the disk
-// remembers what the medium still holds, and a power loss puts that back. Changes of names and of
-// sizes wait in one journal. So memory grows with what is not synced, not with the data. The disk
-// never calls a real fsync: it does not survive a power loss of the host.
+// Data is written through to ordinary files. For each dirty page, the disk keeps the last durable
+// contents, which a power loss restores. Directory and size changes are held in one journal. Memory
+// use therefore grows only with unsynced data. The disk never calls a real fsync, so it does not
+// survive a power loss of the host.
 //
 // A page survives in its durable or its newest version, never in one in between. Modes, owners and
 // times are durable at once. O_DIRECT makes nothing durable, as on a drive with a volatile cache.
 // There are no extended attributes.
 //
-// The process that serves a disk must never use its mount. If it were killed meanwhile, it would
-// wait for its own answer for ever. The disk ends that process if the host fails it, as when the
-// host's own disk is full.
+// The process that serves a disk must never access its mount: if it were killed during the access,
+// it would deadlock waiting for its own response. That process exits if the host file system fails,
+// for example because it is full.
 package powerfs
 
 import (

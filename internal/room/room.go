@@ -1,14 +1,14 @@
-// Package room runs the nodes of a cluster in Linux namespaces, without root. A supervisor process
-// is the first of a new process, mount and network namespace. It gives each node a network
-// namespace on a bridge, the packet rules of internal/agent, and a machine (internal/machine). The
-// room has no way out to any other network.
+// Package room is a rootless sandbox that runs the nodes of a cluster in Linux namespaces. A
+// supervisor is the first process of new PID, mount and network namespaces. It gives each node a
+// network namespace on a bridge, the packet rules of internal/agent, and a machine
+// (internal/machine). The sandbox cannot reach any other network.
 //
-// The supervisor ends when its socket to the caller closes, and the kernel ends all of the room
-// with it. So nothing stays, however either of them dies. The package decides nothing:
-// harness/cluster/linux says what to start, and whom to strike.
+// The supervisor exits when its socket to the caller closes, and the kernel then destroys the
+// sandbox, so nothing is left if either process dies. Package harness/cluster/linux decides which
+// programs to start and which faults to inject.
 //
 //	10.66.0.1 to .250   the nodes
-//	10.66.0.254         the bridge, and who dials without a process
+//	10.66.0.254         the bridge, and connections that belong to no client process
 //	10.66.128.0/17      the client processes
 package room
 

@@ -1,6 +1,6 @@
-// Package rows keeps a long list of rows of numbers in little memory. It packs them into blocks,
-// and moves all but the first blocks to a temporary file, which needs no cleaning up. Without room
-// for that file, they stay in memory.
+// Package rows stores a long list of numeric rows in little memory. It compresses them into blocks
+// and spills all but the first blocks to a temporary file, which needs no clean-up. If that file
+// cannot be written, the blocks stay in memory.
 package rows
 
 import (

@@ -1,5 +1,5 @@
-// Package gather sends record batches from where they are, without copying them into a message
-// first. It does not send from files, as sendfile(2) does: then nobody would check the batches.
+// Package gather sends record batches without first copying them into a message buffer. It does not
+// use sendfile(2), which would bypass checksum verification.
 package gather
 
 import (

@@ -1,5 +1,5 @@
-// Package task has the waits of a node's background goroutines. Each ends when the node stops. The
-// package starts no goroutines.
+// Package task provides waits for a node's background goroutines that are cancelled when the node
+// stops. It starts no goroutines.
 package task
 
 import (

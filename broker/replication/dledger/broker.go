@@ -2,9 +2,8 @@
 // log, and its leader is elected. A batch is acknowledged when a majority of the group has it.
 // docs/broker.md describes the mode.
 //
-// Package consensus decides who leads and what is committed. This package gives entries their
-// meaning: it gives batches their offsets in the order of the log, recognises duplicates, and
-// answers producers and consumers.
+// Package consensus handles elections and commitment. This package interprets the entries: it
+// assigns offsets in log order, deduplicates batches, and serves producers and consumers.
 package dledger
 
 import (

@@ -1,9 +1,9 @@
-// Package isr replicates each partition by itself, as Kafka does. A partition has a leader, and
-// followers that fetch from it. Messages are committed when every replica in sync has them.
+// Package isr replicates each partition independently, as Kafka does. Followers fetch from the
+// partition's leader, and a message is committed once all in-sync replicas (ISR) have it.
 // docs/broker.md describes the mode.
 //
-// The package copies messages, and says what is committed. It does not choose leaders or the
-// replicas in sync: package controller does.
+// This package replicates messages and advances the high watermark. Package controller elects
+// leaders and approves ISR changes.
 package isr
 
 import (

@@ -1,22 +1,20 @@
-// Package docker is the environment in which every node of a cluster is a container. It knows no
-// system. A target.Target says what runs in the containers, and how clients and operators reach it.
-// It cuts power and breaks disks only with Config.Disk (disk.go).
+// Package docker runs each node of a cluster in a container. It is independent of the system under
+// test: a target.Target describes the containers and how to connect to them. Power and disk faults
+// require Config.Disk (disk.go).
 //
-// Each run has a network with its own subnet, in which nodes keep their addresses. A node has a
-// volume if its target names a place for its data. Every image contains our own program. Such an
-// image is `FROM scratch` with that program, or it is derived from an image or a build context of
-// the target. internal/program finds or builds the program. It is the first process of each
-// container. It applies the initial rules, and then becomes the node. `docker exec` starts it as
-// the agent, which sets the rules of the container's network (internal/agent). This package keeps
-// the active rules. It writes them into a container before the start, so that a restarted node is
-// still cut off.
+// Each run has its own network and subnet, with fixed node addresses. A node has a volume if its
+// target declares a data directory. Every image contains the assay binary (internal/program), on
+// top of `scratch` or of the target's image or build context. That binary is the container's first
+// process: it applies the initial network rules and then executes the node. Later rule changes go
+// through `docker exec` (internal/agent). The active rules are copied into a container before it
+// starts, so a restarted node stays partitioned.
 //
-// Everything with a name has the labels of labels.go. Stop and Clean use them. Volumes that an
-// image declares have no labels, and disappear with their container. Stop works at any time, even
-// during Start. After a SIGKILL of this process, labelled things remain. Only Clean and
-// CleanProcess remove them. They read the owner from the label (internal/owner), and keep what
-// belongs to a living or unknown process, unless Clean is forced. Images belong to no run. Stop
-// keeps them for the next start. Clean removes all but the newest if it keeps nothing else.
+// Stop and Clean find resources by the labels in labels.go. Anonymous volumes have no labels and
+// are removed with their container. Stop works at any time, even during Start. If this process is
+// killed, its resources remain until Clean or CleanProcess removes them. Both read the owner from a
+// label (internal/owner) and skip resources whose owner is alive or unknown, unless Clean is
+// forced. Images are shared between runs: Stop keeps them, and Clean removes all but the newest if
+// no other resources remain.
 //
 // Links between nodes are shaped inside the containers. Links between clients and nodes are shaped
 // in the clients' connections (link.go), because all clients share the host's address.

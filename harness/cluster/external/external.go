@@ -1,9 +1,8 @@
-// Package external is the environment of a cluster that somebody else runs. It starts nothing. A
-// run uses one topic there, watches what the nodes say of it, and has faults only through a hook: a
-// program of the user.
+// Package external tests an existing cluster. It starts no nodes. A run uses one topic, monitors
+// that topic's metadata, and injects faults only through the user's --operator script (the hook).
 //
-// Stop heals, and leaves the topic: whether it is evidence depends on the verdict. Callers must
-// call Release after the run. Clean does that for runs whose process has died.
+// Stop heals all faults but keeps the topic, which may be needed as evidence. Callers must call
+// Release after the run. Clean releases runs whose process has died.
 package external
 
 import (

@@ -1,7 +1,6 @@
-// Package sim is the environment in which a cluster runs inside one process, in virtual time.
-// Network (internal/netsim) and disks (internal/vfs) are in memory, and can be broken. Everything
-// runs in a testing/synctest bubble. The package knows no target: any Go code that gets its network
-// and disk from target.World can run in it.
+// Package sim runs a cluster inside one process, in the virtual time of a testing/synctest bubble.
+// The network (internal/netsim) and disks (internal/vfs) are in memory and support fault injection.
+// It can run any Go code that gets its network and disk from target.World.
 //
 // A Cluster must be created and used inside a bubble. A Go test calls synctest.Test itself. A plain
 // binary gets a bubble in a child process, through Spawn and ChildMain. After Stop, no goroutine of

@@ -1,5 +1,5 @@
-// Package etcd makes etcd a target, through its JSON gateway. docs/targets/etcd.md says what its
-// acknowledgement means, and what is judged. It tests neither leases nor compaction.
+// Package etcd is the target for etcd, accessed through its JSON gateway. docs/targets/etcd.md
+// describes the guarantees that are checked. Leases and compaction are not tested.
 package etcd
 
 import (

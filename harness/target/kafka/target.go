@@ -1,6 +1,6 @@
-// Package kafka makes Apache Kafka a target of assay: versions 3.9 and newer, with KRaft. It
-// describes the nodes of a cluster, has the operator, and says what each configuration promises. It
-// starts no nodes: environments do that.
+// Package kafka is the target for Apache Kafka 3.9 and newer, with KRaft. It provides the node
+// descriptions, the admin client, and the guarantees of each configuration. Environments start the
+// nodes.
 package kafka
 
 import (

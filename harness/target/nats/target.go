@@ -1,5 +1,5 @@
-// Package nats makes NATS JetStream a target. Each partition is a file stream with a replica on
-// every node. docs/targets/nats.md says what its acknowledgement means, and what is judged.
+// Package nats is the target for NATS JetStream. Each partition is a file stream with a replica on
+// every node. docs/targets/nats.md describes the guarantees that are checked.
 package nats
 
 import (

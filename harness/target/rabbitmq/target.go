@@ -1,6 +1,6 @@
-// Package rabbitmq makes RabbitMQ a target of assay: one quorum queue or one stream, with a replica
-// on every node, over AMQP 0-9-1. It describes the nodes, has the client and the operator, and says
-// what each mode promises. It starts no nodes: environments do that.
+// Package rabbitmq is the target for RabbitMQ: one quorum queue or one stream, with a replica on
+// every node, over AMQP 0-9-1. It provides the node descriptions, the data and admin clients, and
+// the guarantees of each mode. Environments start the nodes.
 package rabbitmq
 
 import (

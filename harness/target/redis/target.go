@@ -1,6 +1,6 @@
-// Package redis makes Redis a target: one master, its replicas, and an operator who promotes. Each
-// partition is a list or a stream. docs/targets/redis.md says what its acknowledgement means, and
-// what is judged. It tests neither Sentinel nor Redis Cluster.
+// Package redis is the target for Redis: one master and its replicas, with manual failover. Each
+// partition is a list or a stream. docs/targets/redis.md describes the guarantees that are checked.
+// Sentinel and Redis Cluster are not tested.
 package redis
 
 import (

@@ -1,7 +1,6 @@
-// Package reference makes the reference broker a target of assay. It describes the nodes of a
-// cluster, and has the client and the operator's requests. What the broker promises is in package
-// promise below it. It starts no nodes: environments do that, and give it addresses and a dial
-// function.
+// Package reference is the target for the reference broker. It provides the node descriptions and
+// the data and admin clients; package promise defines the guarantees. Environments start the nodes,
+// and supply their addresses and a dial function.
 package reference
 
 import (

@@ -1,9 +1,9 @@
-// Package rocketmq makes Apache RocketMQ a target: one group of brokers with its name servers, in
-// each of RocketMQ's three ways to replicate. docs/targets/rocketmq.md says what its replies mean.
+// Package rocketmq is the target for Apache RocketMQ: one broker group and its name servers, in any
+// of the three replication modes. docs/targets/rocketmq.md explains how responses are classified.
 //
-// It speaks the remoting protocol itself, and sends each message once. It does not test the proxy,
-// pop consumers or transactions. RocketMQ must never start beside the machine's own network: its
-// name server connects to an address that nobody gave it.
+// It implements the remoting protocol and never retries a send. The proxy, pop consumers and
+// transactions are not tested. RocketMQ must run only in an isolated network, because its name
+// server connects to an address that is not in its configuration.
 package rocketmq
 
 import (

@@ -1,4 +1,4 @@
-// Package coded makes errors with a Kafka error code for clients and a text for people.
+// Package coded creates errors that carry a Kafka error code and a human-readable message.
 package coded
 
 import (

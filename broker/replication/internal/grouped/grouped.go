@@ -1,6 +1,6 @@
-// Package grouped keeps the topics of a cluster whose partitions are spread over groups. Each group
-// has a replicated log of its own. The leader of group 0 decides what a topic is, and tells the
-// leaders of the other groups. The package does not replicate: the mode does.
+// Package grouped manages topics whose partitions are spread over replication groups, each with its
+// own log. The leader of group 0 owns the topic metadata and propagates it to the other leaders.
+// Replication is left to the mode.
 package grouped
 
 import (

@@ -1,6 +1,6 @@
-// Package produce takes a producer's record batch into a partition: it parses the batch, recognizes
-// a duplicate, stamps the offset and the epoch, has the batch appended, and answers the producer.
-// The mode decides who may append, writes the frame, and says when it is committed.
+// Package produce implements the produce path: it parses a record batch, deduplicates it, assigns
+// its offset and epoch, and builds the response. The replication mode checks leadership, writes the
+// frame, and reports when it is committed.
 package produce
 
 import (

@@ -1,4 +1,4 @@
-// Package retention decides which messages of a group's log are too old, or too many.
+// Package retention applies time and size limits to a replication group's log.
 //
 // Old messages are removed in two steps. First the leader writes a frame. It says up to which
 // position of the log, or up to which offset of a partition, everything is removed. So all nodes

@@ -1,5 +1,5 @@
-// Package waiting keeps the producers whose batches are stored but not yet committed. It does not
-// decide what is committed.
+// Package waiting tracks produce requests whose batches are appended but not yet committed. It does
+// not advance the high watermark.
 package waiting
 
 import (

@@ -1,6 +1,6 @@
-// Package fleet is shared by the environments that run in real time. It orders the start of a
-// cluster, the operations on its nodes, and its stop. The environment says how a program is started
-// and signalled.
+// Package fleet implements the cluster lifecycle for the real-time environments. It serialises
+// start-up, node operations and shutdown. Each environment provides the means to start and signal a
+// process.
 package fleet
 
 import (

@@ -1,6 +1,6 @@
-// Package kafkaclient is the harness's client for systems that speak the Kafka protocol, and has
-// their operators' requests. One send is one request, and every answer is classified by the Dialect
-// of the system. It is no client for applications: it reads only what it has written itself.
+// Package kafkaclient is the harness's data and admin client for the Kafka protocol. Each send is
+// one request, and the system's Dialect classifies each response. It is not a general-purpose
+// client: it reads only records that it wrote.
 package kafkaclient
 
 import (

@@ -1,4 +1,4 @@
-// Package observe has what the implementations of harness.PartitionObserver share.
+// Package observe contains helpers for implementations of harness.PartitionObserver.
 package observe
 
 import (

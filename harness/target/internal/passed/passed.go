@@ -1,5 +1,5 @@
-// Package passed handles options that a target hands to its system without knowing them. It does
-// not check their names: the system must refuse to start with one that it does not know.
+// Package passed handles options that a target passes through to its system. It does not validate
+// their names: the system must fail to start on an unknown option.
 package passed
 
 import (

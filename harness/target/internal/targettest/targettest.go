@@ -1,5 +1,5 @@
-// Package targettest helps the tests of targets, with a server in memory and the facts of a fault.
-// It starts no real system.
+// Package targettest provides an in-memory server and fault fixtures for testing targets. It starts
+// no real system.
 package targettest
 
 import (

@@ -1,5 +1,5 @@
-// Package wire has what small clients share: a connection that obeys a context, and payloads that
-// show damage. It knows no protocol, and never sends anything again.
+// Package wire provides context-aware connections, and payloads in which corruption is detectable,
+// for the targets' clients. It is protocol-independent and never retries.
 package wire
 
 import (

@@ -1,6 +1,6 @@
-// Package promise holds what each configuration of the reference broker promises: which anomalies
-// it permits, and after which events. It reads only options and imports no code of the broker, so a
-// broker's bug cannot excuse itself.
+// Package promise defines the guarantees of each reference broker configuration: which anomalies
+// are allowed after which events. It reads only options and imports no broker code, so a broker bug
+// cannot weaken the guarantees.
 //
 // A test keeps docs/guarantees.md equal to these rules.
 package promise
