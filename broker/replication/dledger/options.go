@@ -47,7 +47,7 @@ func OptionTable() []options.Option {
 		{Name: "lease.ms", Default: "300", Allowed: "10 to 60000", Doc: "a leader steps down after this long without " +
 			"contact from a majority; at most heartbeat.ms"},
 		{Name: "read", Default: "quorum", Allowed: "quorum, lease or local", Doc: "how a leader confirms its leadership " +
-			"before a read: with a majority (quorum), by its lease (lease), or not at all (local)"},
+			"before a read; quorum: it contacts a majority; lease: it relies on its lease; local: it does not"},
 	}...)
 }
 

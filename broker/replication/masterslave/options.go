@@ -24,7 +24,7 @@ func OptionTable() []options.Option {
 		{Name: "copies", Default: "2", Allowed: "2 to the size of the group", Doc: "with replication=sync: " +
 			"replicas that an acknowledgement waits for, including the leader"},
 		{Name: "flush", Default: "async", Allowed: "async, sync or leader", Doc: "which replicas flush before they " +
-			"acknowledge: all (sync), only the leader (leader), or none (async, which flushes every flush.interval.ms)"},
+			"acknowledge; sync: all; leader: only the leader; async: none, they flush every flush.interval.ms"},
 		options.FlushInterval(),
 		{Name: "follower-read", Default: "false", Allowed: "true or false", Doc: "followers serve reads up to their " +
 			"high watermark"},

@@ -52,7 +52,7 @@ func options() []harness.Option {
 		server.Option(newest),
 		{
 			Name: optAcks, Default: "all", Values: []string{"all", "1", "0", ladder}, Swarm: []string{"all", "all", "all", "1"},
-			Doc: "replicas that an acknowledgement waits for: the ISR (all), the leader (1) or none (0); ladder: " +
+			Doc: "replicas that an acknowledgement waits for; all: the ISR; 1: the leader; 0: none; ladder: " +
 				"producers are spread over these three levels",
 		},
 		{

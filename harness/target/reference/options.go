@@ -44,21 +44,22 @@ const (
 // clientOptions are the options of every mode that only the client obeys, by name.
 func clientOptions() []options.Option {
 	return []options.Option{
-		{Name: optAcks, Default: "all", Allowed: "all, 1, 0 or ladder", Doc: "replicas that an acknowledgement waits for: " +
-			"those that the mode requires (all), the leader (1) or none (0); ladder: the producers of the log workload are " +
+		{Name: optAcks, Default: "all", Allowed: "all, 1, 0 or ladder", Doc: "replicas that an acknowledgement waits for; " +
+			"all: those that the mode requires; 1: the leader; 0: none; ladder: the producers of the log workload are " +
 			"spread over these three levels"},
 		{Name: optPolicy, Default: "delete", Allowed: "delete or compact", Doc: "cleanup policy of the workload's topics; " +
 			"keys are unique, so compaction must keep every message, regardless of retention"},
 		{Name: optIdempotence, Default: "true", Allowed: "true or false", Doc: "producers send sequence numbers, " +
-			"so that the broker deduplicates retries; off by default for other levels, as it requires acks=all or ladder " +
-			"(where it applies to the acks=all producers)"},
+			"so that the broker deduplicates retries. Requires acks=all or ladder (only its acks=all producers), " +
+			"and is otherwise off by default"},
 		{Name: optLinger, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxLinger), Doc: "how long a shared producer waits " +
 			"to combine batches for several partitions in one request"},
 		{Name: optReadFrom, Default: "leader", Allowed: "leader or follower", Doc: "which replica serves reads during " +
 			"the load phase"},
-		{Name: optResend, Default: "some", Allowed: "some, all, none or blind", Doc: "which idempotent producers resend a " +
-			"batch with the same sequence numbers after a lost response: half of them (some), all or none; blind: " +
-			"non-idempotent producers resend too, and rejected batches are resent after later ones; ignored if retries is set"},
+		{Name: optResend, Default: "some", Allowed: "some, all, none or blind", Doc: "which producers resend a batch after " +
+			"a lost response (ignored if retries is set); some: half of the idempotent producers; all: " +
+			"every idempotent producer; none: no producer; blind: non-idempotent producers too, " +
+			"and rejected batches are also resent, after later ones"},
 		{Name: optRetries, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxRetries), Doc: "number of retries for a send " +
 			"that was rejected, was weakly acknowledged or got no response"},
 		{Name: optTrims, Default: "false", Allowed: "true or false", Doc: "clients of the log workload call DeleteRecords " +
