@@ -13,7 +13,7 @@ import (
 // Audit reports what the topics of the live cluster at s.Remote can lose: the named topics, or all.
 // It only reads. Of the other fields of s, it uses Target and Options.
 func (c Catalog) Audit(ctx context.Context, s Spec, topics []string) (_ *target.Audit, err error) {
-	defer harness.Guard("a part of the catalog", &err)
+	defer harness.Guard("a catalog entry", &err)
 	t, err := c.target(s.Target)
 	if err != nil {
 		return nil, err

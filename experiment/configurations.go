@@ -57,10 +57,10 @@ type side struct {
 // compare validates a comparison and derives what follows from it. Nothing is started or written.
 func (c Catalog) compare(spec Spec, all []Configuration) (*comparison, error) {
 	if spec.swarms() {
-		return nil, fmt.Errorf("--nemesis %s draws a configuration of its own for every seed: give names of faults, or %s", nemesis.Swarm, nemesis.All)
+		return nil, fmt.Errorf("--nemesis %s chooses a different configuration for each seed: list the faults, or use %s", nemesis.Swarm, nemesis.All)
 	}
 	if len(all) < 2 || len(all) > len(Letters) {
-		return nil, fmt.Errorf("%d configurations (want 2 to %d, by several modes or by --set-a and --set-b)", len(all), len(Letters))
+		return nil, fmt.Errorf("%d configurations (want 2 to %d: pass several modes, or --set-a and --set-b)", len(all), len(Letters))
 	}
 	if err := spec.checkLimits(); err != nil {
 		return nil, err
@@ -97,7 +97,8 @@ func (c *comparison) name() error {
 		case len(modes) == 1:
 			s.name = Letters[i : i+1]
 		case modes[s.name] > 1:
-			return fmt.Errorf("mode %s is there twice, beside another mode: compare different modes, or one mode with --set-a and --set-b", s.name)
+			return fmt.Errorf("mode %s is listed twice along with another mode: "+
+				"compare different modes, or one mode with --set-a and --set-b", s.name)
 		}
 	}
 	return nil
@@ -160,7 +161,7 @@ func (c *comparison) common() error {
 			}
 		}
 		if len(knows) > 0 && len(lacks) > 0 {
-			return fmt.Errorf("--set %s is for all configurations, and %s has no such option: give it to %s alone, with --set-%c %s=%s",
+			return fmt.Errorf("--set %s applies to all configurations, but %s has no such option: set it only for %s, with --set-%c %s=%s",
 				k, c.sides[lacks[0]].name, c.sides[knows[0]].name, Letters[knows[0]], k, c.asked.Options[k])
 		}
 	}
@@ -174,7 +175,7 @@ func (c *comparison) choose() error {
 		for _, k := range slices.Sorted(maps.Keys(c.configs[i].Options)) {
 			v := c.configs[i].Options[k]
 			if old, twice := s.spec.Options[k]; twice && old != v {
-				return fmt.Errorf("%s is %q for all configurations and %q here: leave --set %s out", k, old, v, k)
+				return fmt.Errorf("%s is %q for all configurations but %q here: omit --set %s", k, old, v, k)
 			}
 			s.spec.Options[k] = v
 		}
@@ -183,7 +184,7 @@ func (c *comparison) choose() error {
 		}
 		for _, k := range slices.Sorted(maps.Keys(c.configs[i].Options)) {
 			if !hasOption(s.target.Options, s.config.Mode, k) && hasOption(s.kind.Options, s.config.Mode, k) {
-				return fmt.Errorf("%s is an option of the load, which is the same for all configurations: give it with --set", k)
+				return fmt.Errorf("%s is a workload option and must be the same for all configurations: use --set", k)
 			}
 		}
 		return nil
@@ -224,7 +225,7 @@ func (c *comparison) agree() error {
 		}
 	}
 	if len(faults) == 0 {
-		return errors.New("--nemesis " + nemesis.All + ": no fault is possible in every configuration: give --nemesis none")
+		return errors.New("--nemesis " + nemesis.All + ": no fault is possible in every configuration: use --nemesis none")
 	}
 	one := c.sides[0]
 	one.Nemesis = faults
@@ -244,7 +245,7 @@ func (c *comparison) prepare() error {
 		return err
 	})
 	if one := (*sideError)(nil); errors.As(err, &one) && errors.Is(err, harness.ErrUnsupported) {
-		return fmt.Errorf("%w; all configurations get the same faults, so leave this one out", err)
+		return fmt.Errorf("%w; all configurations get the same faults, so omit this one", err)
 	}
 	return err
 }

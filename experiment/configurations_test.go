@@ -96,7 +96,7 @@ func TestCompareAPlan(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "kill", c.result(Seeds{N: 1}).Nemesis)
 	spec.Plan.Plan.Strikes[0].Fault = "promote"
-	require.ErrorContains(t, Standard().ValidateComparison(spec, bothModes()), "leave this one out")
+	require.ErrorContains(t, Standard().ValidateComparison(spec, bothModes()), "omit this one")
 }
 
 // TestExitOfComparison: what is permitted is no failure; what is excluded, unknown or an error is
