@@ -132,7 +132,7 @@ func TestReplays(t *testing.T) {
 	require.Len(t, kept, 2, out)
 	out = run(assaytest.ReplayEnv + "=" + kept[1])
 	if sim.Repeatable().Why == "" {
-		require.Contains(t, out, "byte-identical, try 1 of 20")
+		require.Contains(t, out, "byte-identical, attempt 1 of 20")
 	}
 	require.DirExists(t, kept[1])
 }

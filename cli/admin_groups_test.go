@@ -22,9 +22,9 @@ func TestGroupStatus(t *testing.T) {
 	}
 	eventually(`0 +1 +leader +3 .*\n0 +2 +follower +3 .* follows node 1\n0 +3 +follower`)
 	stop[2]()
-	eventually(`0 +3 +away .* does not answer at 127`)
+	eventually(`0 +3 +down .* no response from 127`)
 	for want, s := range map[string]node.GroupStatus{
-		"acknowledges alone":             {Node: 1, Leader: 1, Degraded: true},
+		"acknowledging unreplicated":     {Node: 1, Leader: 1, Degraded: true},
 		"refuses writes that wait":       {Node: 1, Leader: 1, Refusing: true},
 		"diverged":                       {Node: 2, Leader: 1, Refused: "diverged"},
 		"append: no space left on disk":  {Node: 2, Leader: 1, Failed: "append: no space left on disk"},

@@ -48,7 +48,7 @@ func TestCheckAs(t *testing.T) {
 	for _, path := range []string{file, store} {
 		r := runCLI(t, "check", path)
 		require.Equal(t, 3, r.code, r.stderr)
-		require.True(t, strings.HasPrefix(r.stdout, "INVALID (exit 3) as register (inferred from the ops): 1 nonlinearizable\n"), r.stdout)
+		require.True(t, strings.HasSuffix(r.stdout, "\nINVALID (exit 3) as register (inferred): 1 nonlinearizable\n"), r.stdout)
 		require.Contains(t, r.stdout, "op 4 (line 6) to op 5 (line 7): process 1 read: ok 1\n")
 	}
 	res := checkPiped(t, staleRegister, "--as", "cas-register")
@@ -72,8 +72,8 @@ func TestCheckAsRefuses(t *testing.T) {
 		{staleRegister, "--as mutex", "line 3: the model mutex has no function write (want --as register)"},
 		{staleRegister, "--as set --initial 1", "leave --initial out"},
 		{staleRegister, "--initial [", "want a value in EDN"},
-		{staleRegister, "--assume acks=all", "--assume is for assay's own"},
-		{string(own), "--as log", "a history of assay's own"},
+		{staleRegister, "--assume acks=all", "--assume applies only to assay histories"},
+		{string(own), "--as log", "is an assay history"},
 		{"BZh91AY", "--as log", "packed with bzip2"},
 		{"", "--as log", "no history of Jepsen's"},
 	} {
@@ -158,7 +158,7 @@ func TestExportCSV(t *testing.T) {
 	finals := runCLI(t, "export", dir, "--format", "csv").stdout
 	require.Equal(t, strings.Count(finals, ",read,"), strings.Count(finals, ",final\n"), "without --polls, every reader reads everything")
 	remade := runCLI(t, "export", filepath.Join(dir, "..", "remade"), "--format", "csv")
-	require.Contains(t, remade.stderr, "left out")
+	require.Contains(t, remade.stderr, "omitted, not lost")
 	require.LessOrEqual(t, strings.Count(remade.stdout, ",ok,"), strings.Count(remade.stdout, ",read,"), "what was deleted does not look lost")
 	require.Contains(t, runCLI(t, "export", dir, "--format", "xml").stderr, "want edn or csv")
 }
@@ -187,7 +187,7 @@ func TestExportAfterRetention(t *testing.T) {
 	runs, err := filepath.Glob(filepath.Join(store, "*"))
 	require.NoError(t, err)
 	table := runCLI(t, "export", runs[0], "--format", "csv")
-	require.Contains(t, table.stderr, "left out")
+	require.Contains(t, table.stderr, "omitted, not lost")
 	file := filepath.Join(store, "both.csv")
 	require.NoError(t, os.WriteFile(file, []byte(table.stdout), 0o600))
 	judged := runCLI(t, "check", file)

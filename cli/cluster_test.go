@@ -55,18 +55,18 @@ func TestCluster(t *testing.T) {
 		require.Regexp(t, want, r.stdout+r.stderr)
 		return strings.TrimSpace(r.stdout)
 	}
-	do("", 1, "a cluster runs already")
+	do("", 1, "a cluster is already running")
 	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(brokers, ",")...), kgo.DefaultProduceTopic("orders"))
 	require.NoError(t, err)
 	defer cl.Close()
 	do("fail produce topic-authorization-failed", 0, "^$")
 	require.Error(t, cl.ProduceSync(t.Context(), kgo.StringRecord("a")).FirstErr())
 	require.NoError(t, cl.ProduceSync(t.Context(), kgo.StringRecord("b")).FirstErr())
-	do("stored", 3, `"a" for orders: its producer gave up after 1 try`)
+	do("stored", 3, `"a" for orders: its producer gave up after 1 attempt.*\nnot stored: 1 of 2 messages\n$`)
 	do("processed --json", 3, `"missing":\[{"message":"\\"b\\"","topic":"orders","partition":0,"offset":0,`)
 	do("handled", 0, "^$")
 	do("handled b", 0, "^$")
-	do("processed", 0, "none of 1 messages is missing")
+	do("processed", 0, "^no messages missing: 1 checked\n$")
 	leader := do("kill leader:orders/0", 0, `^n\d\n$`)
 	do("status", 0, `(?s)`+leader+` +127.0.0.1:\d+ +down\n.*orders/0 `)
 	do("kill "+leader+" --json", 1, `^{"ok":false,"error":"kill: n\d is down"}`)
@@ -81,13 +81,13 @@ func TestCluster(t *testing.T) {
 	require.NoError(t, err)
 	defer conn.Close()
 	replies := bufio.NewScanner(conn)
-	for line, want := range map[string]string{"kill n1": "want one object on a line", `{"do":"kil"}`: "unknown request", `{"do":"kill","node":"n1"}`: "unknown field"} {
+	for line, want := range map[string]string{"kill n1": "want one object per line", `{"do":"kil"}`: "unknown request", `{"do":"kill","node":"n1"}`: "unknown field"} {
 		fmt.Fprintf(conn, "%s\r\n", line)
 		require.True(t, replies.Scan())
 		require.Contains(t, replies.Text(), want)
 	}
 	do("drop DeleteTopics always", 0, "^$")
-	do("stop", 1, "no request came for the dropped answer to DeleteTopics")
+	do("stop", 1, "no request triggered the injected dropped response to DeleteTopics")
 	require.NoFileExists(t, "control")
 	require.Zero(t, <-ended)
 

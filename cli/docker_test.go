@@ -169,7 +169,7 @@ func TestPanicInDocker(t *testing.T) {
 	require.Equal(t, judge.ExitError, code)
 	require.Equal(t, judge.ExitError, s.Exit)
 	require.Contains(t, r.err.String(), "panic: a panic in the middle of a run")
-	require.Contains(t, r.err.String(), "its cluster is removed")
+	require.Contains(t, r.err.String(), "its cluster was removed")
 	require.Empty(t, r.left())
 	r.judged()
 }

@@ -44,12 +44,12 @@ func TestFixed(t *testing.T) {
 	require.Equal(t, fixed.VerdictFixed, res.Verdict)
 	require.Equal(t, 2, res.Bad.Failed)
 	require.Equal(t, res.Needed+2, res.Good.Runs-res.Good.Silent)
-	require.Contains(t, r.stderr, "bad side: ")
+	require.Contains(t, r.stderr, "bad build: ")
 	kept, err := filepath.Glob(filepath.Join("runs", "*"))
 	require.NoError(t, err)
 	require.Len(t, kept, 2)
 
 	r = run("async", "async")
 	require.Equal(t, judge.ExitInvalid, r.code, r.stdout+r.stderr)
-	require.Regexp(t, `(?s)^seed 1\nbad side async: failed in 2 of .*\nnot fixed: seed \d+ still fails\n  run:   runs/.*\n  again: assay run `, r.stdout)
+	require.Regexp(t, `(?s)^seed 1\nbad build async: failed in 2 of .*\nsaved to:  runs/.*\nreproduce: assay run .*\nnot fixed: seed \d+ still fails\n$`, r.stdout)
 }

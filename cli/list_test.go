@@ -53,10 +53,10 @@ func withServers(out *bytes.Buffer) *app {
 
 func TestListsAreAboutOneTarget(t *testing.T) {
 	for _, c := range []struct{ args, has, lacks string }{
-		{"list targets", "1.0.0 is here: /opt/near", "--target"},
-		{"list targets", "2.0.0 would be fetched from Maven Central, about 46 MB", "--target"},
+		{"list targets", "1.0.0 is installed: /opt/near", "--target"},
+		{"list targets", "2.0.0 will be downloaded from Maven Central, about 46 MB", "--target"},
 		{"list targets --target absent", "install it", "near"},
-		{"list modes", "For the modes of others, add --target", "far-mode"},
+		{"list modes", "For the modes of other targets, add --target", "far-mode"},
 		{"list modes --target far@2.0.0", "far-mode", "master-slave"},
 		{"list options", "replication=", "far.flush"},
 		{"list options --target far", "far.flush", "replication="},

@@ -49,7 +49,7 @@ func TestTailFollowsAHistory(t *testing.T) {
 	fault.F = histories.Heal
 	write(70*time.Second, fault)
 	line = tl.line(load, 118)
-	require.NotContains(t, line, "on:")
+	require.NotContains(t, line, "faults:")
 	require.Contains(t, line, "recovering")
 	require.Contains(t, line, " 60s of 60s", "the load is over")
 	write(71*time.Second, histories.NewNote(histories.NoteRecovery))

@@ -22,7 +22,7 @@ func TestReplaysAndShrinksExactly(t *testing.T) {
 
 	r := runCLI(t, "replay", s.Run)
 	require.Zero(t, r.code, r.stdout+r.stderr)
-	require.Contains(t, r.stdout, "byte-identical, try ")
+	require.Contains(t, r.stdout, "byte-identical, attempt ")
 
 	r = runCLI(t, "shrink", s.Run, "--json", "--within", "30s")
 	require.Equal(t, 4, r.code, r.stderr)

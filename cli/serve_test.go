@@ -68,11 +68,11 @@ func TestServeRefuses(t *testing.T) {
 	defer taken.Close()
 	for want, args := range map[string][]string{
 		"does not exist":           {filepath.Join(dir, "none")},
-		"is one run":               {filepath.Join(dir, "run")},
+		"is a single run":          {filepath.Join(dir, "run")},
 		"want a directory of runs": {filepath.Join(dir, "run", "manifest.json")},
 		"takes one directory":      {dir, dir},
 		"bad --port":               {dir, "--port", "70000"},
-		"leave --port out":         {dir, "--port", strconv.Itoa(taken.Addr().(*net.TCPAddr).Port)},
+		"omit --port":              {dir, "--port", strconv.Itoa(taken.Addr().(*net.TCPAddr).Port)},
 	} {
 		got := runCLI(t, append([]string{"serve"}, args...)...)
 		require.Equal(t, 1, got.code, want)

@@ -49,5 +49,5 @@ func TestSignalWithEcho(t *testing.T) {
 	<-ctx.Done()
 	stop()
 	require.Contains(t, out.String(), "stopping")
-	require.NotContains(t, out.String(), "at once;")
+	require.NotContains(t, out.String(), "immediately;")
 }

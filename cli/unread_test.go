@@ -38,7 +38,7 @@ func TestNobodyReadsOn(t *testing.T) {
 			require.Contains(t, first, "seed ")
 			require.NoError(t, out.Close())
 			require.NoError(t, cmd.Wait(), stderr.String())
-			require.Contains(t, stderr.String(), "the output was closed; the run is kept in "+dir)
+			require.Contains(t, stderr.String(), "the output was closed; the run was saved to "+dir)
 			for _, name := range []string{histories.HistoryFile, histories.VerdictFile, histories.ReportFile} {
 				kept, err := filepath.Glob(filepath.Join(dir, "*", name))
 				require.NoError(t, err)

@@ -193,16 +193,16 @@ func TestMistakes(t *testing.T) {
 	for want, test := range map[string]func(testing.TB){
 		`unknown mode "kafak"`:             func(t testing.TB) { cluster.Start(t, cluster.Mode("kafak")) },
 		"bad number of nodes 0":            func(t testing.TB) { cluster.Start(t, cluster.Nodes(0)) },
-		"set it in your client":            func(t testing.TB) { cluster.Start(t, cluster.Set("acks", "1")) },
+		"set it in your own client":        func(t testing.TB) { cluster.Start(t, cluster.Set("acks", "1")) },
 		`create topic "a b"`:               func(t testing.TB) { cluster.Start(t, cluster.Topic("a b", 1)) },
 		`unknown node "n4"`:                func(t testing.TB) { orders(t).Kill("n4") },
 		"kill: n1 is down":                 func(t testing.TB) { c := orders(t); c.Kill("n1"); c.Kill("n1") },
 		"all nodes would be on one side":   func(t testing.TB) { orders(t).Split(cluster.All) },
-		`there is no topic "order"`:        func(t testing.TB) { orders(t).Leader("order", 0) },
+		`topic "order" does not exist`:     func(t testing.TB) { orders(t).Leader("order", 0) },
 		"has no partition 1 (want 0 to 0)": func(t testing.TB) { orders(t).Leader("orders", 1) },
 		`unknown API "Send"`:               func(t testing.TB) { orders(t).Drop("Send", 1) },
-		"an answer that changes nothing":   func(t testing.TB) { orders(t).Fail("Produce", nil, 1) },
-		"no request came for the dropped":  func(t testing.TB) { orders(t).Drop("Fetch", 1) },
+		"response has no effect":           func(t testing.TB) { orders(t).Fail("Produce", nil, 1) },
+		"no request triggered":             func(t testing.TB) { orders(t).Drop("Fetch", 1) },
 		"no message to check":              func(t testing.TB) { orders(t).Ledger().MustBeProcessed(t) },
 		"only with failover=controller": func(t testing.TB) {
 			// Without copies, the topic itself may die with the leader.

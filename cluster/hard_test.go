@@ -59,7 +59,7 @@ func hidden() map[string]func(t testing.TB) {
 			commit(t, audit, read(t, audit, 1))
 			c.Ledger().MustBeProcessed(t)
 		},
-		`"order-0" .* the commit came before the work`: func(t testing.TB) {
+		`"order-0" .* it committed before processing`: func(t testing.TB) {
 			c := orders(t)
 			cl := member(t, c, "billing")
 			require.NoError(t, send(cl, 0, 1))
@@ -91,7 +91,7 @@ func hidden() map[string]func(t testing.TB) {
 // mistaken has failures whose reason could be taken for another.
 func mistaken() map[string]func(t testing.TB) {
 	return map[string]func(t testing.TB){
-		`"order-0" for orders: its producer has not got through in \d+ tries`: func(t testing.TB) {
+		`"order-0" for orders: its producer has not succeeded after \d+ attempts`: func(t testing.TB) {
 			c := orders(t)
 			c.Fail("Produce", kerr.NotEnoughReplicas, cluster.Always)
 			client(t, c).Produce(context.Background(), kgo.StringRecord("order-0"), nil)
@@ -104,7 +104,7 @@ func mistaken() map[string]func(t testing.TB) {
 			require.NoError(t, send(hasty(t, c), 0, 1))
 			c.Ledger().MustBeStored(t)
 		},
-		`"order-0": the test expected it at .*, and it never reached a broker for invoices`: func(t testing.TB) {
+		`"order-0": the test expected it at .*, but it never reached a broker for invoices`: func(t testing.TB) {
 			c := orders(t)
 			c.Ledger().Expect("order-0")
 			require.NoError(t, send(client(t, c), 0, 1))

@@ -32,14 +32,14 @@ func loseOrder(t testing.TB) *cluster.Cluster {
 // TestNothingMissing, or in TestFaults.
 func missing() map[string]func(t testing.TB) {
 	return map[string]func(t testing.TB){
-		`never processed: 1 of 3 messages\n  "order-2" at orders/0 offset 2: n\d acknowledged it at .*group "billing" never committed beyond it`: func(t testing.TB) {
+		`never processed: 1 of 3 messages\n  "order-2" at orders/0 offset 2: n\d acknowledged it at .*group "billing" never committed past it`: func(t testing.TB) {
 			c := orders(t)
 			cl := member(t, c, "billing")
 			require.NoError(t, send(cl, 0, 3))
 			commit(t, cl, read(t, cl, 3)[:2])
 			c.Ledger().MustBeProcessed(t)
 		},
-		`"order-1" .* committed offset 2 at .*: the commit came before the work`: func(t testing.TB) {
+		`"order-1" .* committed offset 2 at .*: it committed before processing`: func(t testing.TB) {
 			c := orders(t)
 			cl := member(t, c, "billing")
 			require.NoError(t, send(cl, 0, 2))
@@ -47,7 +47,7 @@ func missing() map[string]func(t testing.TB) {
 			c.Ledger().Handled("order-0")
 			c.Ledger().MustBeProcessed(t)
 		},
-		`group "billing" never committed beyond it; then came refusal of OffsetCommit with OFFSET_METADATA_TOO_LARGE`: func(t testing.TB) {
+		`group "billing" never committed past it; followed by rejection of OffsetCommit with OFFSET_METADATA_TOO_LARGE`: func(t testing.TB) {
 			c := orders(t)
 			cl := member(t, c, "billing")
 			require.NoError(t, send(cl, 0, 1))
@@ -70,7 +70,7 @@ func missing() map[string]func(t testing.TB) {
 			commit(t, cl, read(t, cl, 1))
 			c.Ledger().MustBeProcessed(t)
 		},
-		`1 of 3 messages\n  "order-1" .* with acks=1 at .*, after split n\d .* the brokers lost it before any client read it; then came kill`: func(t testing.TB) {
+		`1 of 3 messages\n  "order-1" .* with acks=1 at .*, after split n\d .* the brokers lost it before any client read it; followed by kill`: func(t testing.TB) {
 			c := loseOrder(t)
 			cl := member(t, c, "billing")
 			c.Heal()
@@ -78,13 +78,13 @@ func missing() map[string]func(t testing.TB) {
 			c.Ledger().MustBeProcessed(t)
 		},
 		`not stored: 1 of 3 messages\n  "order-1" .* the brokers have lost it`: func(t testing.TB) { loseOrder(t).Ledger().MustBeStored(t) },
-		`"order-0" for orders: its producer gave up after 2 tries; the last got NOT_LEADER_FOR_PARTITION from n\d at .*, after refusal of Produce`: func(t testing.TB) {
+		`"order-0" for orders: its producer gave up after 2 attempts; the last got NOT_LEADER_FOR_PARTITION from n\d at .*, after rejection of Produce`: func(t testing.TB) {
 			c := orders(t)
 			c.Fail("Produce", kerr.NotLeaderForPartition, 3)
 			require.Error(t, send(client(t, c, kgo.RecordRetries(1)), 0, 1))
 			c.Ledger().MustBeStored(t)
 		},
-		`"order-0": the test expected it at .*, after kill n1, n2, n3 .*, and it never reached a broker`: func(t testing.TB) {
+		`"order-0": the test expected it at .*, after kill n1, n2, n3 .*, but it never reached a broker`: func(t testing.TB) {
 			c := orders(t)
 			c.Kill(cluster.All)
 			c.Ledger().Expect("order-0")
@@ -97,7 +97,7 @@ func missing() map[string]func(t testing.TB) {
 			c.Kill(cluster.All)
 			c.Ledger().MustBeStored(t)
 		},
-		`(?s)"\\x1b\[2J" \(key "anna"\).*The reported id "anna" fits 2 messages`: func(t testing.TB) {
+		`(?s)"\\x1b\[2J" \(key "anna"\).*The reported ID "anna" matches 2 messages`: func(t testing.TB) {
 			c := orders(t)
 			cl := client(t, c)
 			require.NoError(t, cl.ProduceSync(context.Background(), kgo.KeyStringRecord("anna", "1"), kgo.KeyStringRecord("anna", "\x1b[2J")).FirstErr())
@@ -147,7 +147,7 @@ func TestPowerLossOfAll(t *testing.T) {
 	}
 	virtual(t, "flushed", func(t *testing.T) { program(t, cluster.Set("flush.messages", "1")) })
 	virtual(t, "default", func(t *testing.T) {
-		require.Contains(t, failure(t, func(t testing.TB) { program(t) }), "the brokers have lost it; then came power loss n1, n2, n3")
+		require.Contains(t, failure(t, func(t testing.TB) { program(t) }), "the brokers have lost it; followed by power loss n1, n2, n3")
 	})
 }
 

@@ -398,7 +398,7 @@ func (k *check) verdict(what string) Verdict {
 		}
 	case len(k.Missing) == 0:
 		k.OK, k.hints = true, nil
-		fmt.Fprintf(&b, "all %d messages are accounted for", k.Messages)
+		fmt.Fprintf(&b, "no messages missing: %d checked", k.Messages)
 	default:
 		fmt.Fprintf(&b, "%s: %d of %d messages", what, len(k.Missing), k.Messages)
 	}

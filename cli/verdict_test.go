@@ -1,0 +1,102 @@
+//go:build unix
+
+package cli
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/fixed"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/trials"
+)
+
+// requireLastLine runs a command and matches the start of its last line. TestCluster and
+// TestFindingOfAUser cover the verdicts of cluster checks and findings.
+func requireLastLine(t *testing.T, args, pattern string) {
+	t.Helper()
+	t.Run(args, func(t *testing.T) {
+		r := runCLI(t, strings.Fields(args)...)
+		require.Regexp(t, `\n`+pattern+`.*\n$`, r.stdout, r.stderr)
+	})
+}
+
+func TestCheckPrintsVerdictLast(t *testing.T) {
+	t.Chdir(filepath.Dir(lossy(t)))
+	for name, text := range map[string]string{
+		"sent": "id\na\nb\nc\n", "read": "id\na\nc\n", "stale.edn": staleRegister, "open.log": "0 :invoke :add 1\n",
+		"both.csv": "event,id\nsent,a\nsent,b\nread,b\n",
+	} {
+		require.NoError(t, os.WriteFile(name, []byte(text), 0o644))
+	}
+	for _, args := range []string{"lossy.jsonl", "stale.edn", "both.csv", "--sent sent --read read --html page"} {
+		requireLastLine(t, "check "+args, `INVALID \(exit 3\)`)
+	}
+	requireLastLine(t, "check open.log --as set", `UNKNOWN \(exit 2\)`)
+}
+
+func TestRunsPrintVerdictLast(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("plan.yaml", []byte(`strikes: [{fault: "power:all", at: 1s, for: 1s}]`), 0o644))
+	const (
+		flags     = " --nodes 1 --time 3s --plan plan.yaml --seed 1"
+		permitted = `PERMITTED \(exit 4\)(.*\n.*configuration)?` // the verdict may wrap
+	)
+	requireLastLine(t, "run"+flags, permitted)
+	runs, err := filepath.Glob("runs/*")
+	require.NoError(t, err)
+	require.Len(t, runs, 1)
+	require.NoError(t, os.Rename(runs[0], "saved"))
+	requireLastLine(t, "check saved", permitted)
+	requireLastLine(t, "replay saved --trace", `(REPRODUCED \(exit 0|DIVERGED \(exit 2)\)`) // depends on the machine
+	requireLastLine(t, "shrink saved --within 5s", permitted)
+	requireLastLine(t, "run --seeds 2"+flags, permitted)
+	requireLastLine(t, "compare --set-a flush=async --set-b flush=sync"+flags, `[A-Z]+ \(exit 0\)`)
+	requireLastLine(t, "matrix --rows VMS-04", `1 row: 1 pass`)
+}
+
+func TestReplayVerdict(t *testing.T) {
+	for _, c := range []struct {
+		replay  experiment.Replay
+		verdict string
+		exit    int
+	}{
+		{experiment.Replay{Exact: true, Runs: 2, Identical: 2}, "REPRODUCED", 0},
+		{experiment.Replay{Exact: true, Runs: 2, Identical: 1, Same: 2}, "DIVERGED", 2},
+		{experiment.Replay{Runs: 2, Same: 2}, "REPRODUCED", 0},
+		{experiment.Replay{Runs: 2, Same: 1}, "DIVERGED", 2},
+		{experiment.Replay{Runs: 1, Same: 1, Interrupted: true}, "INTERRUPTED", 2},
+	} {
+		verdict, exit := replayVerdict(&c.replay, 2)
+		require.Equal(t, c.verdict, verdict)
+		require.Equal(t, c.exit, exit)
+	}
+}
+
+// failsBeforeVersion2 stands in for `assay run --json --seed N`.
+const failsBeforeVersion2 = `#!/bin/sh
+case "$*" in
+*@2.0.0*) echo '{"seed":'$4',"verdict":"valid","exit":0,"ops":{"ok":1}}' ;;
+*) echo '{"seed":'$4',"verdict":"invalid","exit":3,"ops":{"ok":1},"anomalies":[{"class":"lost-write"}]}'; exit 3 ;;
+esac
+`
+
+func TestFixedAndBisectPrintVerdictLast(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("program", []byte(failsBeforeVersion2), 0o755))
+	requireLastLine(t, "fixed --bad program --good program --seed 1", `not fixed: `)
+
+	var out bytes.Buffer
+	f := bisectFlags{target: "near", search: fixed.Search{Versions: []string{"1.0.0", "2.0.0"}, Confidence: 0.9, MaxRuns: 50}}
+	require.NoError(t, withServers(&out).bisect(t.Context(), &f, fixed.Series{Program: "./program", Jobs: 1}), &out)
+	require.Regexp(t, `\n.*2\.0\.0.* \(confidence 0.9, \d+ runs\)\n$`, out.String())
+}
