@@ -1,12 +1,12 @@
-// Package testcluster runs reference brokers in this process, for other people's programs. Package
-// cluster offers it to Go tests, and `assay cluster` to all others. It is not part of the stable
-// API.
+// Package testcluster runs in-process reference brokers for testing client applications. Go tests
+// use it through package cluster, and other languages through `assay cluster`. It is not part of
+// the stable API.
 //
-// The brokers run in the environment sim, also in real time. Clients reach each one through a
-// front: a proxy that listens on loopback, gives chosen answers, and writes the ledger. Within a
-// synctest bubble the fronts listen in memory, because a real socket would stop the clock.
+// The brokers run in the sim environment, even in real time. Clients reach each broker through a
+// proxy that listens on loopback, injects responses and updates the ledger. Inside a synctest
+// bubble the proxies listen in memory, because a real socket would stop the virtual clock.
 //
-// The package judges the clients and not the brokers.
+// The package checks the clients, not the brokers.
 package testcluster
 
 import (
