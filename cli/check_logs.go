@@ -56,18 +56,21 @@ func (v filesValue) Set(path string) error {
 func (f *logFlags) bind(cmd *cobra.Command) {
 	s := pflag.NewFlagSet("", pflag.ContinueOnError)
 	s.SortFlags = false
-	s.Var(filesValue{f, cmd, &f.Sent}, "sent", "`FILE`s of what a producer sent: CSV, JSON or text, compressed or not; - is standard input")
-	s.Var(filesValue{f, cmd, &f.Read}, "read", "`FILE`s of what consumers read; may be the same as --sent")
-	s.StringVar(&f.Events, "events", "", "`FILE` with your own incidents: a time, and what happened")
-	s.StringVar(&f.columns, "columns", "", "columns that are not found by their names, as `ROLE=COLUMN`,...; or the roles in their order; or the format of kcat -f.\nRoles: id, value, status, error, time, topic, partition, offset, key, producer, consumer, group, event")
-	s.StringVar(&f.SentColumns, "sent-columns", "", "--columns for --sent alone")
-	s.StringVar(&f.ReadColumns, "read-columns", "", "--columns for --read alone")
-	s.StringSliceVar(&f.Acked, "acked", nil, "the `VALUES` of the status that mean acknowledged (default: ok, true and the like)")
-	s.StringSliceVar(&f.Unacked, "unacked", nil, "`VALUES` of the status, or parts of a line, that mean not acknowledged")
-	s.StringVar(&f.Zone, "zone", "", "zone of times that name none, such as Europe/Berlin or +01:00 (default: the local one)")
-	s.StringVar(&f.Dates, "dates", "", "dmy or mdy, for dates like 01/02/2026")
-	s.BoolVar(&f.ReadToEnd, "read-to-end", false, "the consumers had read everything, so what is not read yet is lost")
-	s.StringSliceVar(&f.Allow, "allow", nil, "`KINDS` that are permitted: duplicate, redelivered, stored_twice, reordered, unexpected, lost, not_read_yet")
+	s.Var(filesValue{f, cmd, &f.Sent}, "sent", "producer log `FILE`s: CSV, JSON or text, optionally compressed; - is standard input")
+	s.Var(filesValue{f, cmd, &f.Read}, "read", "consumer log `FILE`s; may be the same as --sent")
+	s.StringVar(&f.Events, "events", "", "`FILE` of incidents, each with a timestamp and a description")
+	s.StringVar(&f.columns, "columns", "", "override column detection; the roles are "+
+		"id, value, status, error, time, topic, partition, offset, key, producer, consumer, group and event\n"+
+		"`ROLE=COLUMN`,...: the column for each role\nROLE,...: the roles in column order\nFORMAT: a kcat -f format string")
+	s.StringVar(&f.SentColumns, "sent-columns", "", "like --columns, but only for --sent")
+	s.StringVar(&f.ReadColumns, "read-columns", "", "like --columns, but only for --read")
+	s.StringSliceVar(&f.Acked, "acked", nil, "status `VALUES` that mean acknowledged (default: ok, true and similar)")
+	s.StringSliceVar(&f.Unacked, "unacked", nil, "status `VALUES`, or parts of a line, that mean not acknowledged")
+	s.StringVar(&f.Zone, "zone", "", "time zone for timestamps without one, such as Europe/Berlin or +01:00 (default: local)")
+	s.StringVar(&f.Dates, "dates", "", "how to read dates like 01/02/2026\ndmy: day first\nmdy: month first")
+	s.BoolVar(&f.ReadToEnd, "read-to-end", false, "assume that the consumers had caught up, so unread messages are lost")
+	s.StringSliceVar(&f.Allow, "allow", nil, "comma-separated anomaly `KINDS` to allow\n"+
+		"duplicate\nredelivered\nstored_twice\nreordered\nunexpected\nlost\nnot_read_yet")
 	s.StringVar(&f.html, "html", "", "write a report with the timeline of --sent and --read to `FILE`")
 	f.set = s
 	cmd.Flags().AddFlagSet(s)
@@ -83,7 +86,7 @@ func (f *logFlags) used() (used bool) {
 func (a *app) checkLogs(cmd *cobra.Command, f *logFlags, args []string, asJSON bool) (err error) {
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		if f.set.Lookup(flag.Name) == nil && flag.Name != "json" {
-			err = fmt.Errorf("--%s is for histories, and does not go with --sent and --read", flag.Name)
+			err = fmt.Errorf("--%s is for histories and cannot be combined with --sent and --read", flag.Name)
 		}
 	})
 	for _, flag := range slices.Backward(f.files) {
@@ -92,7 +95,7 @@ func (a *app) checkLogs(cmd *cobra.Command, f *logFlags, args []string, asJSON b
 	if len(f.files) == 0 {
 		f.Sent, f.Read = args, args
 	} else if len(args) > 0 {
-		return fmt.Errorf("is %s what was sent or what was read? Put --sent or --read before it", args[0])
+		return fmt.Errorf("is %s a producer log or a consumer log? Put --sent or --read before it", args[0])
 	}
 	if err = cmp.Or(err, f.sparesInput()); err != nil {
 		return err
@@ -132,7 +135,7 @@ func (f *logFlags) sparesInput() error {
 	}
 	head := make([]byte, len("<!doctype html"))
 	if _, _ = file.Read(head); !strings.EqualFold(string(head), "<!doctype html") {
-		return errors.New("--html " + f.html + ": the file exists, and is no report (choose another name)")
+		return errors.New("--html " + f.html + ": the file exists and is not a report (choose another name)")
 	}
 	return nil
 }

@@ -31,10 +31,10 @@ func TestCheckLogsTakesManyFiles(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"--sent s1":                          "--sent and --read go together",
-		"s2 --sent s1 --read r1":             "is s2 what was sent or what was read?",
+		"s2 --sent s1 --read r1":             "is s2 a producer log or a consumer log?",
 		"--sent s9 --read r1":                "--sent s9: no such file",
 		"--sent . --read r1":                 "it is a directory",
-		"--sent s1 --read r1 --html s1":      "the file exists, and is no report",
+		"--sent s1 --read r1 --html s1":      "the file exists and is not a report",
 		"--sent s1 --read r1 --assume a=b":   "--assume is for histories",
 		"--sent s1 --read r1 --allow dups":   `--allow "dups" (want lost,`,
 		"--sent s1 --read r1 --zone Moon":    `unknown zone "Moon"`,

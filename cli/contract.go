@@ -44,7 +44,7 @@ reported. Flags override the files. A file without settings is an error.`,
 	fl.SortFlags = false
 	fl.StringVar(&spec.Target, "target", spec.Target, "system, as NAME or NAME@VERSION; see assay list targets")
 	fl.StringVar(&spec.Mode, "mode", spec.Mode, "replication mode (default: the target's first); see assay list modes")
-	fl.StringArrayVar(&set, "set", nil, "option of the mode, as `KEY=VALUE`; may be repeated; see assay list options")
+	fl.StringArrayVar(&set, "set", nil, "mode option, as `KEY=VALUE`; may be repeated; see assay list options")
 	fl.IntVar(&spec.Nodes, "nodes", spec.Nodes, "number of replicas of each partition")
 	fl.BoolVar(&asJSON, "json", false, "print one JSON object on standard output")
 	return cmd

@@ -96,7 +96,16 @@ func TestFixedAndBisectPrintVerdictLast(t *testing.T) {
 	requireLastLine(t, "fixed --bad program --good program --seed 1", `not fixed: `)
 
 	var out bytes.Buffer
+	a := &app{stdout: &out, stderr: &out}
+	a.catalog.Targets = []*target.Target{{Name: "near", Server: installed{}}}
 	f := bisectFlags{target: "near", search: fixed.Search{Versions: []string{"1.0.0", "2.0.0"}, Confidence: 0.9, MaxRuns: 50}}
-	require.NoError(t, withServers(&out).bisect(t.Context(), &f, fixed.Series{Program: "./program", Jobs: 1}), &out)
+	require.NoError(t, a.bisect(t.Context(), &f, fixed.Series{Program: "./program", Jobs: 1}), &out)
 	require.Regexp(t, `\n.*2\.0\.0.* \(confidence 0.9, \d+ runs\)\n$`, out.String())
+}
+
+// installed is a server that needs no download.
+type installed struct{ target.Server }
+
+func (installed) Fetch(context.Context, target.Wanted, io.Writer) (target.Location, error) {
+	return target.Location{}, nil
 }

@@ -104,7 +104,7 @@ func missing() map[string]func(t testing.TB) {
 			c.Ledger().Handled("anna")
 			c.Ledger().MustBeProcessed(t)
 		},
-		`and 5 more\nNo group reads topic "orders"`: func(t testing.TB) {
+		`and 5 more\nNo consumer group reads topic "orders"`: func(t testing.TB) {
 			c := orders(t)
 			require.NoError(t, send(client(t, c), 0, 25))
 			c.Ledger().MustBeProcessed(t)

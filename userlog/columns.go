@@ -362,7 +362,7 @@ func (b *binding) meanings(listedIsAcked bool) string {
 	}
 	text := "; acknowledged: " + cmp.Or(strings.Join(yes[:min(most, len(yes))], " "), "the others")
 	if no != nil {
-		text += "; not: " + strings.Join(no[:min(most, len(no))], " ")
+		text += "; unacknowledged: " + strings.Join(no[:min(most, len(no))], " ")
 	}
 	return text
 }

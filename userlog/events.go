@@ -35,14 +35,14 @@ func (c *check) readEvents() error {
 		}
 		zoneless, zoned = zoneless || p.Zoneless, zoned || !p.Zoneless
 		if c.from == 0 && !slices.ContainsFunc(c.read.files, func(f *file) bool { return f.from != 0 }) {
-			c.note("The logs have no times, so the events cannot be laid beside them.")
+			c.note("The logs have no timestamps, so the events cannot be correlated with them.")
 		}
 		if zoneless && zoned && c.Zone == "" {
 			zone := c.times.Written
 			if c.times.Zoneless {
 				zone = time.Local
 			}
-			c.note("Times without a zone are taken as UTC%s. --zone says otherwise.", c.times.Day.In(zone).Format("-07:00"))
+			c.note("Timestamps without a time zone are read as UTC%s. Use --zone to override.", c.times.Day.In(zone).Format("-07:00"))
 		}
 	}
 	return nil
@@ -61,7 +61,7 @@ func (c *check) eventsOf(t *table.Table, p *stamp.Parser) error {
 		}
 	}
 	if times == nil && len(t.Sample) > 0 {
-		return errors.New(`it has no times (want lines like "14:03:05 restart broker-2", or columns for the time and what happened)`)
+		return errors.New(`it has no timestamps (want lines like "14:03:05 restart broker-2", or time and description columns)`)
 	}
 	join := func(columns []*table.Column) string {
 		var cells []string
@@ -78,7 +78,7 @@ func (c *check) eventsOf(t *table.Table, p *stamp.Parser) error {
 	for t.Next() {
 		ns, err := p.Parse([]byte(join(times)))
 		if join(times) == "" {
-			c.note("%s: line %d has no time, and is left out.", c.Events, t.Line)
+			c.note("%s: line %d has no timestamp and was skipped.", c.Events, t.Line)
 			continue
 		} else if err != nil {
 			return fmt.Errorf("line %d: %w", t.Line, askAbout([]byte(join(times)), err))

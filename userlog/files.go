@@ -80,7 +80,7 @@ func expand(pattern string) ([]string, error) {
 	case pattern == Stdin, err == nil && !info.IsDir():
 		return []string{pattern}, nil
 	case err == nil:
-		return nil, fmt.Errorf("it is a directory (name its files, such as %s)", filepath.Join(pattern, "*.log"))
+		return nil, fmt.Errorf("it is a directory (specify its files, such as %s)", filepath.Join(pattern, "*.log"))
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, errors.Unwrap(err)
 	}
@@ -199,7 +199,7 @@ func (c *check) readAll() error {
 		}
 	}
 	if c.Events == Stdin && (twins[Stdin] != nil || slices.Contains(c.Read, Stdin)) {
-		return errors.New("--events: standard input is taken by a log")
+		return errors.New("--events: standard input is already used for a log")
 	}
 	if err := c.openFirst(); err != nil {
 		return err
@@ -232,7 +232,7 @@ func (c *check) openFirst() error {
 		}
 	}
 	if c.sent.first == nil {
-		return fmt.Errorf("--sent %s: it lists no message", strings.Join(c.Sent, " "))
+		return fmt.Errorf("--sent %s: it contains no messages", strings.Join(c.Sent, " "))
 	}
 	for r, name := range c.sent.spec.names {
 		if name != "" && name != fileColumn && !c.sent.found[r] && !c.read.found[r] {

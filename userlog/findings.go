@@ -182,26 +182,33 @@ func (c *check) advise() {
 	r := c.result
 	switch {
 	case c.ordersMixed():
-		c.note("The order is not judged: %d messages are out of order, as with several partitions, and the files name neither partitions nor keys.", c.mixed)
+		c.note("Ordering was not checked: %d messages are out of order, which suggests several partitions, "+
+			"but the files have no partition or key column.", c.mixed)
 	case r.Reordered.Count > 0 && c.mixed > 0 && c.unlaned > 0:
-		c.note("The files name neither partitions nor keys, so all messages count as one sequence. If no order is promised, say --allow reordered.")
+		c.note("The files have no partition or key column, so all messages are treated as one sequence. " +
+			"If ordering is not guaranteed, use --allow reordered.")
 	case r.Reordered.Count > 0 && c.sent.first.of[roleProducer] == nil:
-		c.note("Each file of sent messages counts as one producer. If several threads write it, name their column with --columns producer=NAME.")
+		c.note("Each --sent file is treated as one producer. " +
+			"If several threads write to it, select the thread column with --columns producer=NAME.")
 	}
 	if len(c.read.files) > 1 && len(c.groups) == 1 && 2*r.Duplicate.Count > r.Sent {
-		c.note("The files of read messages count as one consumer group. If each consumer reads everything, say --columns group=%s.", fileColumn)
+		c.note("All --read files are treated as one consumer group. "+
+			"If each consumer reads every message, use --columns group=%s.", fileColumn)
 	}
 	if r.Unexpected.Count > 0 && r.Sent == r.Acknowledged {
-		c.note("The sent messages are all acknowledged ones. If the log leaves out sends that timed out, those may be the unexpected ones.")
+		c.note("The producer log has only acknowledged sends. " +
+			"If it omits sends that timed out, they may explain the unexpected messages.")
 	}
 	if r.Lost.Count > 0 && !slices.ContainsFunc(slices.Concat(c.sent.origins, c.read.origins), func(o *origin) bool { return o.partition != "" || o.offsets > 0 || o.file.keyed }) {
-		c.note("The files name no partitions. If the topic has several, and the consumer had not finished one, its last messages look lost.")
+		c.note("The files have no partition column. " +
+			"If the consumer was lagging on one of several partitions, its unread messages appear to be lost.")
 	}
 	if r.Acknowledged == 0 || r.InDoubt.Count > 0 && r.Recovered.Count >= 20 && 5*r.Recovered.Count > r.Sent {
-		c.note("Many sends count as not acknowledged. If the first line has their status wrong, say --acked VALUE or --columns status=.")
+		c.note("Many sends are treated as unacknowledged. " +
+			"If the status values shown above were misread, use --acked VALUE or --columns status=.")
 		r.Exit = judge.WorseExit(r.Exit, judge.ExitUnknown)
 	}
 	if r.NotReadYet.Count > 0 {
-		c.note("If the consumers had read to the end, what is not read yet is lost: then say --read-to-end.")
+		c.note("If the consumers had caught up, use --read-to-end to count unread messages as lost.")
 	}
 }

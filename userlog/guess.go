@@ -126,7 +126,7 @@ func chooseID(a, b *binding) error {
 			a.numeric(p.a.columns[0]) == a.numeric(best.a.columns[0]) // otherIDs settles the other cases
 		numbers := p.a.rank == rankAny && a.numeric(p.a.columns[0]) && a.numeric(best.a.columns[0]) && !b.alike(p.b, best.b)
 		if asGood && !a.alike(p.a, best.a) && (p.common != best.common || numbers) {
-			return fmt.Errorf("which column identifies a message, %q or %q? Say it with --columns id=%s", best.a.columns[0].Name, p.a.columns[0].Name, best.a.columns[0].Name)
+			return fmt.Errorf("which column identifies a message, %q or %q? Choose with --columns id=%s", best.a.columns[0].Name, p.a.columns[0].Name, best.a.columns[0].Name)
 		}
 	}
 	a.take(best.a)

@@ -30,7 +30,7 @@ func (c *cursor) take(hash uint64) error {
 		c.raw, c.records = append(c.raw, c.lines.Data...), append(c.records, record{})
 		d := decoder(c.raw[from:])
 		if d.record(c.side, &c.records[len(c.records)-1]); len(c.records) > maxRepeats {
-			return fmt.Errorf("--%s: more than %d lines have the id %q (name a column that tells messages apart with --columns id=NAME)", c.name, maxRepeats, c.records[0].id)
+			return fmt.Errorf("--%s: more than %d lines have the id %q (select a unique column with --columns id=NAME)", c.name, maxRepeats, c.records[0].id)
 		}
 		c.records[len(c.records)-1].decodeEvidence(c.side, d)
 	}
@@ -89,10 +89,12 @@ func (c *check) match() error {
 	c.sent.lines.Close()
 	c.read.lines.Close()
 	if m.repeats > 0 {
-		c.note("Values that were acknowledged more than once (%d) count as several messages. Without offsets only their counts are compared, so it is unknown which of them is missing, or out of order.", m.repeats)
+		c.note("Values that were acknowledged more than once (%d) count as several messages. "+
+			"Without offsets, only counts are compared, so the missing or reordered one cannot be identified.", m.repeats)
 	}
 	if m.twice > 0 {
-		c.note("Ids that were acknowledged more than once (%d) count as one message. If they are several, say --columns value=%s.", m.twice, c.sent.first.id[0].Name)
+		c.note("IDs that were acknowledged more than once (%d) count as one message. "+
+			"If they are distinct messages, use --columns value=%s.", m.twice, c.sent.first.id[0].Name)
 	}
 	return nil
 }
@@ -103,8 +105,8 @@ func (c *check) errNoMatch() error {
 	if sent.of[roleOffset] != nil && read.of[roleOffset] != nil {
 		remedy += ", or match by position with --columns id=partition+offset"
 	}
-	return fmt.Errorf("no message that was read has an id that was sent: the sent ones are like %s, the read ones like %s "+
-		"(%s; the read ones have %s)", sent.example(), read.example(), remedy, read.columnNames())
+	return fmt.Errorf("the two logs have no ID in common: sent IDs look like %s, read IDs like %s "+
+		"(%s; the consumer log has %s)", sent.example(), read.example(), remedy, read.columnNames())
 }
 
 // example shows an id from the middle of a file's sample.

@@ -96,7 +96,8 @@ func (f *file) readRows() error {
 	}
 	c.Progress.Read.Add(n % checkEvery)
 	if f.twin != nil && f.twin.rows == 0 && n > 0 && t.Err() == nil {
-		return errors.New("it is named as sent and as read, and no line says that it tells of a read (want a column like event, with values like sent and read)")
+		return errors.New("it is used for both --sent and --read, but no line is marked as a read " +
+			"(want a column like event, with values like sent and read)")
 	}
 	return t.Err()
 }
@@ -118,7 +119,7 @@ func (f *file) readRow() error {
 		case among(" 1 true yes y t x ok ", cell), f.side.isTime(cell):
 			err = f.twin.add(received)
 		default:
-			return fmt.Errorf("does %s %q say that the message was read? (want true, false, a time or nothing)", f.wasRead.Name, cell)
+			return fmt.Errorf("does %s %q mean that the message was read? (want true, false, a time or nothing)", f.wasRead.Name, cell)
 		}
 	}
 	return cmp.Or(err, f.add(s))
@@ -192,7 +193,7 @@ func (f *file) add(s status) (err error) {
 	}
 	var ok bool
 	if r.offset, ok = parseOffset(f.cell(roleOffset)); !ok {
-		return fmt.Errorf("%s %q is no offset (if the column means something else, say --columns offset=)", f.of[roleOffset].Name, f.cell(roleOffset))
+		return fmt.Errorf("%s %q is not an offset (if the column means something else, use --columns offset=)", f.of[roleOffset].Name, f.cell(roleOffset))
 	}
 	if s == listed && r.offset != noOffset && f.of[roleStatus] == nil {
 		r.status = acked // only the broker knows an offset
@@ -244,9 +245,9 @@ func askAbout(cell []byte, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, stamp.ErrOrder):
-		return fmt.Errorf("does %q begin with the day or with the month? Say --dates dmy or --dates mdy", cell)
+		return fmt.Errorf("does %q begin with the day or with the month? Use --dates dmy or --dates mdy", cell)
 	case errors.Is(err, stamp.ErrZone):
-		return fmt.Errorf("which zone is meant in %q? Say it like --zone Asia/Shanghai or --zone +08:00", cell)
+		return fmt.Errorf("ambiguous time zone in %q: specify one, such as --zone Asia/Shanghai or --zone +08:00", cell)
 	}
 	return fmt.Errorf("%q is %w", cell, err)
 }
@@ -281,7 +282,8 @@ func (f *file) origin() (*origin, error) {
 		f.side.origins = append(f.side.origins, o)
 	}
 	if f.origins[spelled], f.origins[string(key)] = o, o; len(f.side.origins) > maxOrigins {
-		return nil, fmt.Errorf("more than %d combinations of topic, partition, group and client (leave out a column, as with --columns %s=)", maxOrigins, roleNames[client])
+		return nil, fmt.Errorf("more than %d combinations of topic, partition, group and client "+
+			"(ignore a column, for example with --columns %s=)", maxOrigins, roleNames[client])
 	}
 	return o, nil
 }

@@ -182,8 +182,8 @@ func (t *teller) tell(cell []byte, opts *Options) (*statement, error) {
 	st := t.interpret(cell, opts)
 	if st.status == unknown && t.role == roleStatus {
 		if !t.acks {
-			return nil, fmt.Errorf("is %s %q an acknowledgement? Name the values that are with --acked, "+
-				"or say --columns status= if the column means something else", t.Name, cell)
+			return nil, fmt.Errorf("is %s %q an acknowledgement? List the success values with --acked, "+
+				"or use --columns status= if the column means something else", t.Name, cell)
 		}
 		st.status, t.strange = failed, string(cell)
 	}

@@ -52,10 +52,10 @@ func (c *check) survey() error {
 		c.addGroup("")
 	}
 	if len(groups) > maxGroups {
-		return fmt.Errorf("more than %d consumer groups (if the column means something else, say --columns group=)", maxGroups)
+		return fmt.Errorf("more than %d consumer groups (if the column means something else, use --columns group=)", maxGroups)
 	}
 	if delete(topics, ""); named && len(topics) > 0 && !c.byTopic {
-		c.note("The messages were sent to other topics than they were read from. They are compared by their ids alone.")
+		c.note("The producer and consumer logs name different topics, so messages are matched by ID only.")
 	}
 	for _, o := range slices.Concat(c.sent.origins, c.read.origins) {
 		o.order, o.ordered = o.file.order(), o.partition != "" || !o.mixed && o.isOnePartition()
@@ -126,20 +126,21 @@ func (s *side) understood() string {
 		if s.isSent() && f.rows > 0 {
 			text += f.meanings(!f.explicit)
 		}
-		text += map[order]string{byLineUpwards: "; newest line first", byTime: "; sorted by time", byOffset: "; sorted by offset", shuffled: "; in no order, so none is judged"}[f.order()]
+		text += map[order]string{byLineUpwards: "; newest line first", byTime: "; sorted by time", byOffset: "; sorted by offset", shuffled: "; unordered, so ordering is not checked"}[f.order()]
 		if names[text] = append(names[text], f.name()); len(names[text]) == 1 {
 			texts = append(texts, text)
 		}
 		if f.twin == nil || s.isSent() {
-			f.noteMissing(miss{f.t.Skipped, f.t.FirstSkipped}, "left out as incomplete or no row")
+			f.noteMissing(miss{f.t.Skipped, f.t.FirstSkipped}, "skipped as incomplete or malformed")
 		}
 		for _, t := range f.tellers {
 			if t.strange != "" {
-				s.c.note("%s: the unknown %s %q counts as not acknowledged. If it is an acknowledgement, name all that are with --acked.", f.name(), t.Name, t.strange)
+				s.c.note("%s: the unknown %s %q counts as not acknowledged. "+
+					"If it means success, list all success values with --acked.", f.name(), t.Name, t.strange)
 			}
 		}
-		f.noteMissing(f.noID, "left out as not telling of a message")
-		f.noteMissing(f.noTime, "with a time that cannot be read")
+		f.noteMissing(f.noID, "skipped as unrelated to a message")
+		f.noteMissing(f.noTime, "missing a valid timestamp")
 	}
 	for i, text := range texts {
 		name := names[text][0]
@@ -153,7 +154,7 @@ func (s *side) understood() string {
 
 func (f *file) noteMissing(m miss, what string) {
 	if m.count == 1 {
-		f.side.c.note("%s: line %d is %s.", f.name(), m.line, strings.Replace(what, "with a", "one with a", 1))
+		f.side.c.note("%s: line %d is %s.", f.name(), m.line, what)
 	} else if m.count > 1 {
 		f.side.c.note("%s: %d lines %s, the first at line %d.", f.name(), m.count, what, m.line)
 	}

@@ -1,8 +1,8 @@
-// Package userlog judges two logs that somebody else's programs wrote: what a producer sent, and
-// what consumers read. It finds the messages that are lost, doubled, out of order or never sent.
+// Package userlog compares an application's producer log with its consumer log. It finds
+// messages that were lost, duplicated, reordered or never sent.
 //
-// It knows nothing but the files, and accuses only with a proof. A send without an acknowledgement
-// is in doubt, and a message after the last one that was read is not read yet. docs/logs.md has the
+// It reports an anomaly only if the files prove it. An unacknowledged send is indeterminate,
+// and a message after the last one consumed counts as not yet read. docs/logs.md has the
 // rules.
 //
 // The work has three steps, each over sorted records, so memory is bounded. Lines are sorted by id,
@@ -139,7 +139,7 @@ func runPass(ctx context.Context, opts Options, in *inputs, r reading) (*check, 
 // configure checks the options.
 func (c *check) configure() (err error) {
 	if len(c.Sent) == 0 || len(c.Read) == 0 {
-		return errors.New("--sent and --read go together (if one file has both, name it twice)")
+		return errors.New("--sent and --read are both required (if one file has both, pass it twice)")
 	}
 	for _, name := range c.Allow {
 		if all := append(kindNames(), string(ByConsumer), string(ByProducer)); !slices.Contains(all, name) {

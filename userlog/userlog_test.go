@@ -201,7 +201,7 @@ func TestEncodings(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		packed.String()[:packed.Len()-12]: "unexpected EOF", "PK\x03\x04....": "save it as CSV", strings.Repeat("\x00\x00\x00\x07", 50): "not text",
-		"": "lists no message", "id\n" + strings.Repeat("x", 17<<20): "line 2 is longer than 16 MiB",
+		"": "contains no messages", "id\n" + strings.Repeat("x", 17<<20): "line 2 is longer than 16 MiB",
 	} {
 		_, err := checkTexts(t, Options{}, text, read)
 		require.ErrorContains(t, err, want)
@@ -253,7 +253,7 @@ func TestHiddenPartitions(t *testing.T) {
 	r, err := checkTexts(t, Options{}, strings.Join(sent, "\n"), strings.Join(read, "\n"))
 	require.NoError(t, err)
 	require.Empty(t, found(r))
-	require.True(t, slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, "order is not judged") }))
+	require.True(t, slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, "Ordering was not checked") }))
 
 	// The consumer has not got to the last batch of one partition, and an early message is gone.
 	r, err = checkTexts(t, Options{}, strings.Join(sent, "\n"), strings.Join(read[1:len(read)-10], "\n"))

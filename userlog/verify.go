@@ -150,7 +150,7 @@ func (c *check) noteUnchecked() {
 				f.name(), f.t.Unparsed, f.t.FirstUnparsed)
 		}
 		if f.unchecked.count > 0 {
-			unknown("%s: records without %s are unchecked (%d, the first at line %d). Name a column that all have with --columns id=NAME.",
+			unknown("%s: records without %s are unchecked (%d, the first at line %d). Select a column present in every record with --columns id=NAME.",
 				f.name(), f.id[0].Name, f.unchecked.count, f.unchecked.line)
 		}
 	}

@@ -1,4 +1,4 @@
-// Package stamp reads times as logs spell them. It never guesses whether 01/02 is in January or in
+// Package stamp parses timestamps from logs. It never guesses whether 01/02 is in January or in
 // February, nor which zone CST is.
 package stamp
 
@@ -23,11 +23,11 @@ const (
 
 var (
 	// ErrNoTime is returned for text that is no time.
-	ErrNoTime = errors.New("not a time")
+	ErrNoTime = errors.New("not a timestamp")
 	// ErrOrder is returned for a date whose day and month may be swapped.
 	ErrOrder = errors.New("day and month may be swapped")
 	// ErrZone is returned for the abbreviation of a zone that is unknown or has several meanings.
-	ErrZone = errors.New("the zone is not clear")
+	ErrZone = errors.New("the time zone is ambiguous")
 )
 
 // Parser reads the times of one file, in the order of its lines.

@@ -234,7 +234,7 @@ func (d *delimited) row() (bool, error) {
 		}
 		if !closed {
 			if line, open, ok = d.continued(line); !ok {
-				return false, d.errorf("opens a quote that never ends")
+				return false, d.errorf("has an unterminated quote")
 			}
 		}
 		short, filled := len(d.cells) < d.width, len(d.cells)
@@ -308,7 +308,7 @@ func (d *delimited) continued(line []byte) (whole []byte, open, ok bool) {
 func (d *delimited) overflow(line []byte) error {
 	last := d.cells[d.width-1]
 	if d.header != nil && d.width > 1 && !isProse(d.header[d.width-1]) && !bytes.HasPrefix(last, []byte("{")) {
-		return d.errorf("has %d cells, and the header has %d (put quotes around a cell that contains %q)", len(d.cells), d.width, d.sep)
+		return d.errorf("has %d cells, but the header has %d (put quotes around a cell that contains %q)", len(d.cells), d.width, d.sep)
 	}
 	if at := cap(line) - cap(last); at >= 0 && at < len(line) && len(last) > 0 && &line[at] == &last[0] {
 		d.cells[d.width-1] = trim(line[at:])

@@ -38,7 +38,7 @@ func decode(r io.Reader) (io.Reader, error) {
 		return text(in), nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("unpack it: %w", err)
+		return nil, fmt.Errorf("decompressing: %w", err)
 	}
 	return text(bufio.NewReaderSize(r, encodingSize)), nil
 }
@@ -86,7 +86,7 @@ func (in *input) more() bool {
 		return false
 	}
 	if len(in.rest) >= MaxRecord {
-		in.ended, in.err = true, fmt.Errorf("line %d is longer than %d MiB, or opens a quote that never ends", in.lines+1, MaxRecord>>20)
+		in.ended, in.err = true, fmt.Errorf("line %d is longer than %d MiB, or has an unterminated quote", in.lines+1, MaxRecord>>20)
 		return false
 	}
 	if 2*len(in.rest) >= len(in.all) {
@@ -97,7 +97,7 @@ func (in *input) more() bool {
 	for end < len(in.all) && !in.ended {
 		n, err := in.from.Read(in.all[end:])
 		if end, in.ended = end+n, err != nil; err != nil && !errors.Is(err, io.EOF) {
-			in.err = fmt.Errorf("read it: %w", err)
+			in.err = fmt.Errorf("reading: %w", err)
 		}
 	}
 	in.rest = in.all[:end]

@@ -127,7 +127,7 @@ func (v *values) nextArray() error {
 	}
 	if at == nil {
 		if at = []int{0, len(in.rest)}; !in.ended || regexp.MustCompile(`"\s*:\s*\[\s*[^\s\]]`).Match(in.rest) {
-			return v.errorf("ends one array, and more follows (extract the one with the messages, for example with jq)")
+			return v.errorf("has more data after a JSON array (extract the message array, for example with jq)")
 		}
 	}
 	in.lines += int64(bytes.Count(in.rest[:at[1]], []byte("\n")))

@@ -131,7 +131,7 @@ func (v *verifiable) poll(text []byte) (bool, error) {
 		}
 	}
 	if err := json.Unmarshal(text, &event); err != nil {
-		return false, v.errorf("is no records_consumed event: %v", err)
+		return false, v.errorf("is not a records_consumed event: %v", err)
 	}
 	ranges := event.Partitions
 	for _, r := range ranges {
@@ -139,7 +139,7 @@ func (v *verifiable) poll(text []byte) (bool, error) {
 			return false, v.errorf("has a poll of more than %d records", maxPoll)
 		}
 		if r.Count < 1 || r.Count != r.MaxOffset-r.MinOffset+1 {
-			return false, v.errorf("has %d records at offsets %d to %d, and does not say which (run the consumer with --verbose)",
+			return false, v.errorf("has %d records at offsets %d to %d, but does not list them (run the consumer with --verbose)",
 				r.Count, r.MinOffset, r.MaxOffset)
 		}
 	}

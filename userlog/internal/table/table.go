@@ -102,7 +102,7 @@ func Open(r io.Reader, layout Layout) (*Table, error) {
 	}
 	head := t.in.rest
 	if bytes.Count(head, []byte{0}) > 2+len(head)/50 {
-		return nil, errors.New("it is not text (want CSV, JSON or lines of text, packed with gzip or not)")
+		return nil, errors.New("it is not text (want CSV, JSON or lines of text, optionally gzipped)")
 	}
 	t.in.macs = bytes.Count(head, []byte("\r")) > bytes.Count(head, []byte("\r\n"))+1 || !bytes.Contains(head, []byte("\n"))
 	t.in.endLines(0)
