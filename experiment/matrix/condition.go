@@ -19,11 +19,11 @@ import (
 // `acknowledged = 0 during partition after 4s` counts only while the fault lasts, without its first
 // 4 seconds.
 //
-// These figures count sends: acknowledged, weak, refused, unanswered. With `by struck nodes`, as in
-// `acknowledged by struck nodes = 0 during partition`, they count only what was sent to a node that
+// These figures count sends: acknowledged, weak, refused, unanswered. With `by affected nodes`, as in
+// `acknowledged by affected nodes = 0 during partition`, they count only what was sent to a node that
 // the fault had struck. These are times: longest gap
 // (without an acknowledged send), longest partition gap (the same for one partition), and longest
-// read gap (without an answered poll). truncations told counts polls whose reader was told that the
+// read gap (without an answered poll). truncations detected counts polls whose reader was told that the
 // log does not have any more what it had read last. Every other name is a figure of a checker, such
 // as weak_lost.
 type Condition struct {
@@ -47,7 +47,7 @@ var sendFigures = map[string]histories.Type{
 func (c *Condition) UnmarshalText(text []byte) error {
 	m := conditions.FindStringSubmatch(string(text))
 	if m == nil {
-		return fmt.Errorf("condition %q (want a figure, a comparison and a number, such as \"longest gap < 5s\")", text)
+		return fmt.Errorf("condition %q (want a metric, a comparison and a number, such as \"longest gap < 5s\")", text)
 	}
 	*c = Condition{Figure: m[1], Op: m[2], Fault: m[4], text: string(text)}
 	var err error
@@ -59,16 +59,16 @@ func (c *Condition) UnmarshalText(text []byte) error {
 	if c.Value, err = strconv.ParseFloat(m[3], 64); err != nil {
 		var d time.Duration
 		if d, err = time.ParseDuration(m[3]); err != nil {
-			return fmt.Errorf("condition %q: %q is neither a number nor a time", text, m[3])
+			return fmt.Errorf("condition %q: %q is neither a number nor a duration", text, m[3])
 		}
 		c.Value = float64(d.Milliseconds())
 	}
-	c.Figure, c.Struck = strings.CutSuffix(c.Figure, " by struck nodes")
+	c.Figure, c.Struck = strings.CutSuffix(c.Figure, " by affected nodes")
 	if _, ok := sendFigures[c.Figure]; (c.Fault != "" || c.Struck) && !ok {
 		return fmt.Errorf("condition %q: only sends are counted during a fault (want acknowledged, weak, refused or unanswered)", text)
 	}
 	if c.Struck && c.Fault == "" {
-		return fmt.Errorf("condition %q names no fault that strikes nodes (add \"during partition\", for example)", text)
+		return fmt.Errorf("condition %q names no fault that affects nodes (add \"during partition\", for example)", text)
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func (c *Condition) String() string { return c.text }
 func (c *Condition) holds(r *experiment.Result) (series.Outcome, string) {
 	got, ok := c.measure(r)
 	if !ok {
-		return series.Inconclusive, fmt.Sprintf("%s: the run has no such figure", c.text)
+		return series.Inconclusive, fmt.Sprintf("%s: the run has no such metric", c.text)
 	}
 	order := cmp.Compare(got, c.Value)
 	holds := map[string]bool{"<": order < 0, "<=": order <= 0, "=": order == 0, ">=": order >= 0, ">": order > 0}[c.Op]
@@ -90,7 +90,7 @@ func (c *Condition) holds(r *experiment.Result) (series.Outcome, string) {
 		value = (time.Duration(got) * time.Millisecond).String()
 	}
 	if !holds {
-		return series.Fail, fmt.Sprintf("%s, and it is %s", c.text, value)
+		return series.Fail, fmt.Sprintf("expected %s, got %s", c.text, value)
 	}
 	return series.Pass, ""
 }
@@ -117,7 +117,7 @@ func (c *Condition) measure(r *experiment.Result) (float64, bool) {
 			longest = max(longest, p.Gap.Length())
 		}
 		return float64(longest.Milliseconds()), len(r.Stats.Parts) > 0
-	case "truncations told":
+	case "truncations detected":
 		n := 0
 		for _, op := range r.Recorded().Walk() {
 			if op != nil && op.F == histories.Poll && op.Type == histories.Fail && op.ErrorCode() == histories.CodeLogTruncated {

@@ -14,7 +14,7 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-var update = flag.Bool("update", false, "write the table of docs/spec/matrix.md anew")
+var update = flag.Bool("update", false, "regenerate the table in docs/spec/matrix.md")
 
 // again says how to bring the page up to date.
 const again = "run assay matrix --store ci/results, the same with --env docker and --env linux, and go test ./experiment/matrix -run Page -update"
@@ -40,7 +40,7 @@ func TestPageShowsTheMatrix(t *testing.T) {
 func table(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
-	b.WriteString("| row | what it says | what has to appear, or must not | simulated | in containers | in `linux` |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| Row | Claim | Expected result | `sim` | `docker` | `linux` |\n|---|---|---|---|---|---|\n")
 	sim, docker, linux := last(t, "sim"), last(t, "docker"), last(t, "linux")
 	rows, err := Rows("sim")
 	require.NoError(t, err)
@@ -48,7 +48,7 @@ func table(t *testing.T) string {
 	for i := range rows {
 		r := &rows[i]
 		id := fmt.Sprintf("<a id=%q></a>%s", strings.ToLower(r.ID), r.ID)
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", id, r.What, cell(r.Expected()), cameOf(sim[r.ID]), cameOf(docker[r.ID]), cameOf(linux[r.ID]))
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", id, r.What, cell(r.Expected()), outcomeText(sim[r.ID]), outcomeText(docker[r.ID]), outcomeText(linux[r.ID]))
 	}
 	return b.String()
 }
@@ -71,12 +71,12 @@ func last(t *testing.T, env string) map[string]*report.MatrixRow {
 	return all
 }
 
-func cameOf(r *report.MatrixRow) string {
+func outcomeText(r *report.MatrixRow) string {
 	switch {
 	case r.Status == report.RowPass && r.FoundAfter > 0:
 		return "found, seed " + fmt.Sprint(r.FoundAfter)
 	case r.Status == report.RowPass:
-		return "as said"
+		return "pass"
 	case r.Status == report.RowUnknown && r.Seeds == 0:
 		return "not run"
 	case r.Status == report.RowTodo:

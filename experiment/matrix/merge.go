@@ -26,7 +26,7 @@ func Merge(dirs []string, env string, rows []Row) (*report.Matrix, error) {
 	byID := make(map[string]report.MatrixRow)
 	for _, s := range shards {
 		if s.Shard.Count != shards[0].Shard.Count {
-			return nil, fmt.Errorf("%s and %s are parts of different runs: remove the older one", shards[0].File, s.File)
+			return nil, fmt.Errorf("%s and %s are shards of different runs: remove the older one", shards[0].File, s.File)
 		}
 		for _, r := range s.Result.Rows {
 			if old, twice := byID[r.ID]; !twice || report.WorseRow(old.Status, r.Status) != old.Status {
@@ -40,13 +40,13 @@ func Merge(dirs []string, env string, rows []Row) (*report.Matrix, error) {
 		if !ok {
 			r = report.MatrixRow{
 				ID: rows[i].ID, What: rows[i].What, Expected: rows[i].Expected(),
-				Got: string(report.RowUnknown), Status: report.RowUnknown, Reason: "no part has run it", Runs: []string{},
+				Got: string(report.RowUnknown), Status: report.RowUnknown, Reason: "no shard has run it", Runs: []string{},
 			}
 		}
 		all = append(all, r)
 	}
 	if len(byID) == 0 {
-		return nil, errors.New("no part has results of --env " + env)
+		return nil, errors.New("no shard has results for --env " + env)
 	}
 	return report.NewMatrix(env, all), nil
 }

@@ -29,7 +29,7 @@ func Mutants(dir string) func(ctx context.Context, ids []string) (map[string]exp
 		cmd.Dir, cmd.Stderr = root, &stderr
 		out, err := cmd.Output()
 		if err != nil {
-			return nil, fmt.Errorf("building the planted bugs: %w: %s", err, bytes.TrimSpace(stderr.Bytes()))
+			return nil, fmt.Errorf("building the mutants: %w: %s", err, bytes.TrimSpace(stderr.Bytes()))
 		}
 		return builds(string(out), ids)
 	}
@@ -69,7 +69,7 @@ func builds(out string, ids []string) (map[string]experiment.Build, error) {
 	}
 	for _, id := range ids {
 		if _, ok := all[id]; !ok {
-			return nil, fmt.Errorf("%s has built no %s; it says %q", tool, id, out)
+			return nil, fmt.Errorf("%s did not build %s; output: %q", tool, id, out)
 		}
 	}
 	return all, nil

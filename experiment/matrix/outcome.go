@@ -61,9 +61,8 @@ func (c *Case) read(r *experiment.Result) (series.Outcome, string) {
 	return series.Pass, ""
 }
 
-// missed names a strike of the case's plan that did not happen, or did nothing. Without it, silence
-// proves nothing. "": there is none, or the run has to find something and shows by that what it
-// was.
+// missed describes a planned fault that had no effect, which makes a clean run inconclusive. It
+// returns "" if there is none, or if the case searches for an anomaly.
 func (c *Case) missed(r *experiment.Result) string {
 	if c.Plan == "" || c.finds() {
 		return ""
@@ -71,13 +70,13 @@ func (c *Case) missed(r *experiment.Result) string {
 	strikes := r.Recorded().Events.Strikes
 	for i := range strikes {
 		if s := &strikes[i]; s.Missed || !s.Felt() {
-			return fmt.Sprintf("strike %d of the plan, %s, missed: %s", i+1, s.Fault, s.Effect+s.Err)
+			return fmt.Sprintf("fault %d of the plan, %s, had no effect: %s", i+1, s.Fault, s.Effect+s.Err)
 		}
 	}
 	return ""
 }
 
-// unexpected looks for anomalies that may not be there. With a planted bug any may.
+// unexpected looks for anomalies that the case forbids. With a mutant, all are allowed.
 func (c *Case) unexpected(s *judge.Summary) (series.Outcome, string) {
 	if c.Mutant != "" {
 		return series.Pass, ""
@@ -85,7 +84,7 @@ func (c *Case) unexpected(s *judge.Summary) (series.Outcome, string) {
 	for i := range s.Anomalies {
 		a := &s.Anomalies[i]
 		if !a.Permitted {
-			return series.Fail, fmt.Sprintf("%d %s, which the contract excludes", a.Count, a.Class)
+			return series.Fail, fmt.Sprintf("%d %s, which the guarantees forbid", a.Count, a.Class)
 		}
 		if slices.Contains(c.MustNot, a.Class) || !c.allows(s, a) {
 			return series.Fail, fmt.Sprintf("%d %s", a.Count, a.Class)

@@ -68,7 +68,7 @@ func TestRead(t *testing.T) {
 		{"the bug shows", planted, came(judge.ExitInvalid, "!invariant", "lost-write"), series.Pass},
 		{"the bug shows, but otherwise", planted, came(judge.ExitInvalid, "!invariant"), series.Inconclusive},
 		{"the bug does not show", planted, came(judge.ExitPermitted, "lost-write"), series.Inconclusive},
-		{"nothing is promised", Case{Unknown: true}, came(judge.ExitUnknown), series.Pass},
+		{"no guarantee applies", Case{Unknown: true}, came(judge.ExitUnknown), series.Pass},
 		{"something is promised", Case{Unknown: true}, came(judge.ExitValid), series.Fail},
 	} {
 		got, why := c.c.read(c.r)
@@ -136,11 +136,11 @@ func TestConditions(t *testing.T) {
 		"longest partition gap < 4s":                  series.Fail,
 		"acknowledged = 0 during kill":                series.Inconclusive,
 
-		"acknowledged by struck nodes = 0 during partition":  series.Pass,
-		"weak by struck nodes = 1 during partition":          series.Pass,
-		"refused by struck nodes = 0 during partition":       series.Pass,
-		"weak by struck nodes = 0 during partition":          series.Fail,
-		"weak by struck nodes = 0 during partition after 4s": series.Inconclusive,
+		"acknowledged by affected nodes = 0 during partition":  series.Pass,
+		"weak by affected nodes = 1 during partition":          series.Pass,
+		"refused by affected nodes = 0 during partition":       series.Pass,
+		"weak by affected nodes = 0 during partition":          series.Fail,
+		"weak by affected nodes = 0 during partition after 4s": series.Inconclusive,
 	} {
 		c := condition(t, text)
 		got, why := c.holds(r)

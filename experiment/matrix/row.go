@@ -1,9 +1,9 @@
-// Package matrix runs the verification matrix. Each row says what one configuration promises under
-// one fault, and has experiments that check it. Some rows must show an anomaly, because their
-// configuration does not promise to prevent it. In the other rows, the promise must hold.
+// Package matrix runs the verification matrix. Each row states the behaviour of one configuration
+// under one fault, and has experiments that check it. Some rows must produce an anomaly that their
+// configuration allows. In the other rows, the guarantee must hold.
 //
-// A row passes only if its runs prove what it says. A run in which nothing happened proves nothing.
-// The package does not judge histories: package experiment does.
+// A row passes only on conclusive runs: a run in which the fault had no effect does not count.
+// Histories are checked by package experiment.
 package matrix
 
 import (
@@ -47,7 +47,7 @@ type Case struct {
 	Interval time.Duration     `yaml:"interval"`
 	Rate     int               `yaml:"rate"`
 	Clients  int               `yaml:"clients"`
-	// Mutant is the planted bug that the broker must have for the anomalies to appear.
+	// Mutant is the bug that the broker must have for the anomalies to appear.
 	Mutant string `yaml:"mutant"`
 
 	// Must lists classes of anomalies. One run must show all of them, within Seeds seeds.
@@ -74,7 +74,7 @@ type Case struct {
 // defaultSeeds is Case.Seeds where it is not given.
 const defaultSeeds = 10
 
-// finds reports whether the case must find something: an anomaly or, where nothing is promised, a
+// finds reports whether the case must find something: an anomaly or, where no guarantee applies, a
 // loss in the figures. It ends with the first run that does.
 func (c *Case) finds() bool { return len(c.Must) > 0 || c.Unknown }
 
@@ -133,7 +133,7 @@ func Read(b []byte, env string) ([]Row, error) {
 			return nil, fmt.Errorf("the matrix, row %q: %w", r.ID, err)
 		}
 		if seen[r.ID] {
-			return nil, fmt.Errorf("the matrix has two rows %s", r.ID)
+			return nil, fmt.Errorf("the matrix has two rows with id %s", r.ID)
 		}
 		seen[r.ID] = true
 		rows = append(rows, r)
@@ -144,7 +144,7 @@ func Read(b []byte, env string) ([]Row, error) {
 	return rows, nil
 }
 
-// strictly refuses keys that v has not got.
+// strictly decodes b into v and rejects unknown keys.
 func strictly(b []byte, v any) error {
 	d := yaml.NewDecoder(bytes.NewReader(b))
 	d.KnownFields(true)
@@ -155,7 +155,7 @@ func strictly(b []byte, v any) error {
 	return err
 }
 
-// cases lays what each case says over what the row says, and both over what they say of env.
+// cases merges the settings of the row, of each case, and their overrides for env, in that order.
 func cases(row *yaml.Node, env string) ([]Case, error) {
 	var parts struct {
 		Cases []yaml.Node          `yaml:"cases"`
@@ -198,11 +198,11 @@ func (c *Case) lay(node *yaml.Node) error {
 	return node.Decode(c)
 }
 
-// check finds what no run could tell.
+// check validates the row's definition.
 func (r *Row) check() error {
 	switch {
 	case r.ID == "" || r.What == "":
-		return errors.New("give id and what")
+		return errors.New("the keys id and what are required")
 	case r.Todo != "":
 		return nil
 	}
@@ -232,7 +232,7 @@ func (c *Case) check() error {
 	case !c.finds() && len(c.MustNot) == 0 && len(c.Availability) == 0:
 		return errors.New("the case expects nothing: give must, must-not or availability")
 	case c.Mutant != "" && !c.finds():
-		return errors.New("a mutant must show something: give must")
+		return errors.New("a case with a mutant must expect an anomaly: give must")
 	case c.Plan != "" && c.Nemesis != "":
 		return errors.New("give a plan or a nemesis, not both")
 	}
@@ -277,10 +277,10 @@ func (c *Case) expected() string {
 		all = append(all, "in runs with "+c.Needs[i].String())
 	}
 	if c.Unknown {
-		all = append(all, "nothing is promised")
+		all = append(all, "no guarantee applies")
 	}
 	if c.Mutant != "" {
-		all = append(all, "with bug "+c.Mutant)
+		all = append(all, "with mutant "+c.Mutant)
 	}
 	return strings.Join(all, "; ")
 }

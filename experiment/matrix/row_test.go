@@ -53,8 +53,8 @@ func TestReadRefuses(t *testing.T) {
 		{`rows: [{id: A, what: x, availability: [longest gap]}]`, "want a figure"},
 		{`rows: [{id: A, what: x, availability: [longest gap < soon]}]`, "neither a number nor a time"},
 		{`rows: [{id: A, what: x, availability: [longest gap < 1s during kill]}]`, "only sends are counted"},
-		{`rows: [{id: A, what: x, availability: [longest gap by struck nodes < 1s during kill]}]`, "only sends are counted"},
-		{`rows: [{id: A, what: x, availability: [weak by struck nodes = 0]}]`, "names no fault"},
+		{`rows: [{id: A, what: x, availability: [longest gap by affected nodes < 1s during kill]}]`, "only sends are counted"},
+		{`rows: [{id: A, what: x, availability: [weak by affected nodes = 0]}]`, "names no fault"},
 		{`rows: [{id: A, what: x, must: [duplicate]}, {id: A, what: x, must: [duplicate]}]`, "two rows A"},
 	} {
 		_, err := Read([]byte(c.text), "sim")

@@ -38,7 +38,7 @@ type Options struct {
 }
 
 // ErrNoMutants is returned by Options.Mutants if mutants cannot be built here.
-var ErrNoMutants = errors.New("planted bugs need the Go tool and the sources of assay")
+var ErrNoMutants = errors.New("mutants need the Go toolchain and assay's source tree")
 
 // Run runs rows, and returns their results in the same order. When ctx ends, unfinished rows are
 // unknown. An error means that no row could be run.
@@ -165,7 +165,7 @@ func (m *runner) search(ctx context.Context, c *Case) report.MatrixRow {
 			return ended(r, a.Status(), fmt.Sprintf("seed %d: %s", seed, why))
 		}
 	}
-	return ended(r, report.RowFail, fmt.Sprintf("%d of %d seeds showed nothing; the last one: %s", r.Seeds-showed, r.Seeds, last))
+	return ended(r, report.RowFail, fmt.Sprintf("%d of %d seeds were inconclusive; last seed: %s", r.Seeds-showed, r.Seeds, last))
 }
 
 // removeRuns removes the runs that a case has kept.
@@ -185,7 +185,7 @@ func (m *runner) unsupported(c *Case) string {
 	}
 	if _, ok := m.builds[c.Mutant]; !ok && c.Mutant != "" {
 		if !m.catalog.IsVirtual(m.Env) {
-			return "planted bugs run in simulations only"
+			return "mutants run only in the simulation"
 		}
 		return m.noBuilds.Error()
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Service says who acknowledges in the last seconds of a fault.
+// Service says which node acknowledges writes in the last seconds of a fault.
 type Service string
 
 // The kinds of service.
@@ -23,8 +23,8 @@ const (
 	NotMeasured Service = ""           // Cell.Reason says why
 	ServesOn    Service = "serves on"  // only the leader from before the fault
 	FailsOver   Service = "fails over" // another node
-	Stops       Service = "stops"      // nobody, until the heal
-	StaysDown   Service = "stays down" // nobody, and nobody after the heal either
+	Stops       Service = "stops"      // no node, until the fault is healed
+	StaysDown   Service = "stays down" // no node, even after the fault is healed
 )
 
 // Cell is what one system did in one row.
@@ -131,7 +131,7 @@ func undecided(res *experiment.Result, lost int64) string {
 			return ""
 		}
 	}
-	return "it is not known what was lost: " + strings.Join(slices.Concat(s.Unknown, s.Incomplete), "; ")
+	return "cannot determine whether messages were lost: " + strings.Join(slices.Concat(s.Unknown, s.Incomplete), "; ")
 }
 
 const (
@@ -209,12 +209,12 @@ func struck(run *recorded.Run) (Service, Figures, error) {
 func span(run *recorded.Run) (first, from, to int64, err error) {
 	strikes := run.Events.Strikes
 	if len(strikes) == 0 {
-		return 0, 0, 0, errors.New("no fault struck")
+		return 0, 0, 0, errors.New("no fault was injected")
 	}
 	for i := range strikes {
 		// A slow disk delays nothing in a system that does not flush.
 		if s := &strikes[i]; s.Missed || !s.Felt() && !s.Has(histories.DelaysDisk) {
-			return 0, 0, 0, fmt.Errorf("the strike %s missed: %s", s.Fault, s.Effect+s.Err)
+			return 0, 0, 0, fmt.Errorf("fault %s had no effect: %s", s.Fault, s.Effect+s.Err)
 		}
 	}
 	last := &strikes[len(strikes)-1]
@@ -222,7 +222,7 @@ func span(run *recorded.Run) (first, from, to int64, err error) {
 		from, to = last.Apart.From, last.Apart.To
 	}
 	if run.LoadTo < to-lastSeconds/2 || to-from < lastSeconds {
-		return 0, 0, 0, fmt.Errorf("the strike %s came too late: the machine is too busy", last.Fault)
+		return 0, 0, 0, fmt.Errorf("fault %s was injected too late: the machine is too busy", last.Fault)
 	}
 	return strikes[0].From, from, to, nil
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/assay-project/assay/experiment"
 )
 
-var update = flag.Bool("update", false, "write the tables of docs/table.md and docs/table.zh.md anew")
+var update = flag.Bool("update", false, "regenerate the tables in docs/table.md and docs/table.zh.md")
 
-const again = "make table measures the rows, and writes the pages anew"
+const again = "make table measures the rows and regenerates the pages"
 
 // stored returns all rows, and what came of them when they were measured last.
 func stored(t *testing.T) (*Sheet, *Table) {
@@ -66,19 +66,15 @@ func (p *page) all() string {
 		r, got := &p.rows[i], &p.results[i]
 		if i == 0 || r.pair != p.rows[i-1].pair {
 			out += "\n## " + r.pair.What[p.language] + "\n\n" + p.say(
-				"| acknowledgement | fault | %s | reference broker, mode `%s` | agree |\n", "| 确认级别 | 故障 | %s | 参考 Broker，`%s` 模式 | 是否一致 |\n",
+				"| Acknowledgement level | Fault | %s | Reference broker, `%s` mode | Agreement |\n", "| 确认级别 | 故障 | %s | 参考 Broker，`%s` 模式 | 是否一致 |\n",
 				r.pair.What[p.language], r.pair.Reference.Mode) + "|---|---|---|---|---|\n"
 		}
-		if r.fault.ID == "load" && got.Status == Agree { // costs has it
+		if r.fault.ID == "load" && got.Status == Agree { // the pages omit timings
 			continue
 		}
-		level := ""
-		if i == 0 || r.level != p.rows[i-1].level {
-			level = p.level(r)
-		}
-		out += fmt.Sprintf("| %s | %s | %s | %s | %s |\n", level, r.fault.What[p.language], p.cell(&got.Cells[0]), p.cell(&got.Cells[1]), p.status(r, got))
+		out += fmt.Sprintf("| %s | %s | %s | %s | %s |\n",
+			p.level(r), r.fault.What[p.language], p.cell(&got.Cells[0]), p.cell(&got.Cells[1]), p.status(r, got))
 	}
-	out += p.costs()
 	if len(p.notes) > 0 {
 		out += p.say("\n## Where the reference broker differs\n\n", "\n## 参考 Broker 的不同之处\n\n")
 	}
@@ -88,13 +84,12 @@ func (p *page) all() string {
 	return out
 }
 
-// method says when, with which versions and on how busy a machine the real systems ran.
+// method says when the real systems were measured, and in which versions.
 func (p *page) method() string {
 	var dates, versions []string
-	var loads []float64
 	for i := range p.results {
 		if c := &p.results[i].Cells[0]; c.Service != NotMeasured {
-			dates, versions, loads = append(dates, c.Date), append(versions, c.Target+" "+c.Version), append(loads, c.Load)
+			dates, versions = append(dates, c.Date), append(versions, c.Target+" "+c.Version)
 		}
 	}
 	if len(dates) == 0 {
@@ -103,13 +98,7 @@ func (p *page) method() string {
 	list := func(all []string) string {
 		return strings.Join(slices.Compact(slices.Sorted(slices.Values(all))), ", ")
 	}
-	out := p.say("Measured on %s, with %s. The machine's load average was %.1f to %.1f for each core.\n",
-		"测量日期：%s。版本：%s。机器每个核心的平均负载为 %.1f 到 %.1f。\n", list(dates), list(versions), slices.Min(loads), slices.Max(loads))
-	if slices.Max(loads) > 2 {
-		out += p.say("**It was overloaded in some runs, so real failovers took longer than they need to.**\n",
-			"**部分运行期间机器过载，所以真实系统的切换时间偏长。**\n")
-	}
-	return out
+	return p.say("Measured on %s with %s.\n", "测量日期：%s。版本：%s。\n", list(dates), list(versions))
 }
 
 // level names a level by the options of the real system.
@@ -118,7 +107,7 @@ func (p *page) level(r *row) string {
 	for _, key := range slices.Sorted(maps.Keys(r.level.Real)) {
 		all = append(all, "`"+key+"="+r.level.Real[key]+"`")
 	}
-	return cmp.Or(strings.Join(all, " "), p.say("a majority", "多数派"))
+	return cmp.Or(strings.Join(all, " "), p.say("majority", "多数派"))
 }
 
 func (p *page) cell(c *Cell) string {
@@ -130,16 +119,16 @@ func (p *page) cell(c *Cell) string {
 	case NotMeasured:
 		return p.say("not measured", "未测量")
 	case ServesOn:
-		out += p.say("serves on", "继续服务")
+		out += p.say("stays available", "继续服务")
 	case FailsOver:
-		out += p.say("fails over in %.1f s", "%.1f 秒后切换", float64(c.FailoverMS)/1e3)
+		out += p.say("fails over", "自动切换")
 	case Stops:
-		out += p.say("stops until the heal", "停写至故障解除")
+		out += p.say("unavailable until healed", "停写至故障解除")
 	case StaysDown:
-		out += p.say("stays down after the heal", "故障解除后仍停写")
+		out += p.say("unavailable even after healing", "故障解除后仍停写")
 	}
 	if c.broken() {
-		out += p.say("; **breaks its promise**", "；**违背承诺**")
+		out += p.say("; **violates its guarantees**", "；**违背承诺**")
 	}
 	return out
 }
@@ -155,31 +144,4 @@ func (p *page) status(r *row, got *Row) string {
 		out += p.say("; note %d", "；见注 %d", slices.Index(p.notes, l)+1)
 	}
 	return out
-}
-
-// costs has the throughput of each level, also as a share of that of its system's first level, and
-// the latency with a slow follower.
-func (p *page) costs() string {
-	out := p.say("\n## What a level costs\n\n| system | acknowledgement | sends a second | a send with a slow follower | reference broker | with a slow follower |\n",
-		"\n## 各级别的代价\n\n| 系统 | 确认级别 | 每秒发送 | 从节点变慢时的延迟 | 参考 Broker | 从节点变慢时 |\n") + "|---|---|---|---|---|---|\n"
-	of := func(r *row, level *level, fault string, side int) *Cell {
-		id := r.pair.ID + "-" + level.ID + "-" + fault
-		return &p.results[slices.IndexFunc(p.results, func(got Row) bool { return got.ID == id })].Cells[side]
-	}
-	load := 0.0
-	for i, n := 0, len(p.rows[0].file.Faults); i < len(p.rows); i += n {
-		r := &p.rows[i]
-		out += "| " + r.pair.What[p.language] + " | " + p.level(r)
-		for side := range 2 {
-			full, rate := of(r, r.level, "load", side), "-"
-			if first := of(r, &r.pair.Levels[0], "load", side).PerSecond; first > 0 && full.PerSecond > 0 {
-				rate = fmt.Sprintf("%d (%d %%)", full.PerSecond, 100*full.PerSecond/first)
-			}
-			slow := of(r, r.level, "slow", side)
-			out, load = out+" | "+rate+" | "+millis(slow.FaultUS), max(load, full.Load, slow.Load)
-		}
-		out += " |\n"
-	}
-	return out + p.say("\nThe load average after the runs of this table was at most %.1f for each core, their own included.\n",
-		"\n本表各次运行结束时，每个核心的平均负载最高为 %.1f（含其自身）。\n", load)
 }

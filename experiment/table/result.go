@@ -81,7 +81,7 @@ func (r *row) differences(cells []Cell) (limits []*limit, unstated []string) {
 	}
 	for i := range cells {
 		if c := &cells[i]; c.broken() {
-			differs(c, invalid, fmt.Sprintf("%s broke its promise: %v", c.Target, c.Anomalies))
+			differs(c, invalid, fmt.Sprintf("%s violated its guarantees: %v", c.Target, c.Anomalies))
 		}
 	}
 	if len(cells) < 2 || cells[0].Service == NotMeasured || cells[1].Service == NotMeasured {
@@ -95,10 +95,17 @@ func (r *row) differences(cells []Cell) (limits []*limit, unstated []string) {
 	theirs, ours := cells[0].words(), cells[1].words()
 	for i := range theirs {
 		if theirs[i] != ours[i] {
-			differs(&cells[0], theirs[i], fmt.Sprintf("%s %s, and the reference broker %s", cells[0].Target, theirs[i], ours[i]))
+			differs(&cells[0], theirs[i], fmt.Sprintf("%s %s, but the reference broker %s",
+				cells[0].Target, describe(theirs[i]), describe(ours[i])))
 		}
 	}
 	return limits, unstated
+}
+
+// describe turns one of Cell.words into a verb phrase.
+func describe(word string) string {
+	phrases := map[string]string{loses: "loses messages", keeps: "loses nothing", string(ServesOn): "stays available"}
+	return cmp.Or(phrases[word], word)
 }
 
 // Matrix returns the rows as those of a matrix, which has the exit code and writes JUnit XML.
@@ -116,7 +123,7 @@ func (t *Table) Matrix() *report.Matrix {
 // Save writes a result into a directory, where Merge finds it.
 func (s *Sheet) Save(t *Table, dir string) error { return s.choice.Shard.Save(dir, "table", t) }
 
-// Merge fills the rows from the results that Save wrote, cell by cell, and compares them anew. Of
+// Merge fills the rows from the results that Save wrote, cell by cell, and compares them again. Of
 // several results for a cell, the worst one counts. Those of other options or plans do not count.
 func (s *Sheet) Merge(dirs []string) (*Table, error) {
 	stored, err := storedCells(dirs)
@@ -128,7 +135,7 @@ func (s *Sheet) Merge(dirs []string) (*Table, error) {
 		r := &s.rows[i]
 		var cells []Cell
 		for _, spec := range s.choice.specs(r) {
-			want := blank(&spec, "no part has run it")
+			want := blank(&spec, "no shard has run it")
 			worst := want
 			for _, c := range stored[r.id] {
 				same := c.Target == want.Target && c.Env == want.Env && c.Setup == want.Setup && c.Version == cmp.Or(want.Version, c.Version)

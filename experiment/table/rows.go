@@ -1,9 +1,9 @@
-// Package table measures what acknowledgements are worth in Kafka, RocketMQ and the reference
-// broker. A row is one level of acknowledgement under one fault. It runs on a real system and on
-// the mode that is modelled on it, and the two have to agree.
+// Package table measures data loss and availability in Kafka, RocketMQ and the reference broker. A
+// row is one acknowledgement level under one fault. It runs on a real system and on the replication
+// mode that models it, and the two results must agree.
 //
-// The package does not know what a row should show: it only compares. Package matrix checks
-// promises, and package experiment judges histories.
+// The package only compares results and has no expected outcomes. Package matrix checks guarantees,
+// and package experiment checks histories.
 package table
 
 import (

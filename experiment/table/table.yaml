@@ -1,44 +1,44 @@
-# The rows of docs/table.md: every level of every pair, under every fault. rows.go has the keys.
-# A text is [English, Chinese].
+# The rows of docs/table.md: every acknowledgement level of every system pair, under every fault.
+# rows.go defines the keys. Each text is [English, Chinese].
 
 # One partition and one message for each send, so that a run has one leader and one log.
 set: {topics: 1, partitions: 1, batch: 1, size: 1000, deaths: 0}
 rate: 20
 clients: 12
 
-# Each strike's time counts from the strike before it. The last one is the fault that is measured.
+# Each injection's time is relative to the previous one. The last injection is the measured fault.
 # The first one waits until a new JVM has loaded its classes.
 faults:
   - id: leader
-    what: [leader dies, 主节点宕机]
-    strikes: # the cut makes the followers lag, however fast the machine is
+    what: [leader crashes, 主节点宕机]
+    strikes: # the network partition makes the followers lag, however fast the machine is
       - {fault: "partition:leader/alone", at: 10s, for: 2s}
       - {fault: "kill:leader", at: 1s}
   - id: all
-    what: [all die, 全部宕机]
+    what: [all nodes crash, 全部宕机]
     strikes:
       - {fault: "kill:all", at: 10s, for: 5s}
   - id: power
-    what: [all lose power, 全部断电]
-    tries: 3 # one disk in six keeps what it has not synced
-    strikes: # this pick makes a flush take up to 1.2 s, so one is always due
+    what: [all nodes lose power, 全部断电]
+    tries: 3 # one disk in six keeps its unsynced data
+    strikes: # this pick makes a flush take up to 1.2 s, so one is always pending
       - {fault: "slowdisk:all", at: 10s, for: 3s, pick: 3}
       - {fault: "power:all", at: 2s, for: 5s}
   - id: last
-    what: [last in sync loses its disk, 最后的同步副本丢盘]
-    strikes: # the followers drop out of sync, and are back when the leader has gone
+    what: [last in-sync replica loses its disk, 最后的同步副本丢盘]
+    strikes: # the followers leave the ISR, and resume after the leader is wiped
       - {fault: transfer, nodes: [n1], at: 10s, for: 1s}
       - {fault: pause, nodes: [n2, n3], at: 2s, for: 10s}
       - {fault: wipe, nodes: [n1], at: 7s}
   - id: split
-    what: [leader is cut off, 主节点被隔离]
+    what: [leader is isolated, 主节点被隔离]
     strikes:
       - {fault: "partition:leader/alone/with-clients", at: 10s}
   - id: slow
     what: [slow follower, 从节点变慢]
     strikes:
       - {fault: "slow:follower", at: 10s, for: 5s}
-  - id: load # without strikes, it measures throughput
+  - id: load # no faults; measures throughput
     what: [none; full load, 无故障，满负载]
 
 pairs:
@@ -89,14 +89,14 @@ pairs:
     what: [RocketMQ DLedger, RocketMQ DLedger]
     nodes: 3
     hold: 18s
-    # DLedger misses its leader after 6 s, and has no property for that. Ours does after 3 to 9 s.
+    # DLedger detects a leader failure after a fixed 6 s, and the reference broker after 3 to 9 s.
     real: {target: rocketmq, mode: dledger}
     reference: {mode: dledger, set: {heartbeat.ms: 3000, election.ms: 3000, lease.ms: 3000}}
     levels: # DLedger always waits for a majority, and never for a disk
       - id: copied
         reference: {flush: async}
     strikes:
-      last: # Raft has no list of replicas in sync: the leader is just ahead of the others
+      last: # Raft has no ISR: the leader is just ahead of the others
         - {fault: "partition:leader/alone", at: 10s, for: 3s}
         - {fault: "wipe:leader", at: 1s}
 
@@ -104,6 +104,7 @@ limits:
   - rows: [isr-alone-last]
     why:
       - >-
-        Both lose, but Kafka loses more. Its last replica in sync returns empty and leads, so the whole log is gone. Ours
-        cannot return empty: an operator lets the longest log go on, and only what that lacks is gone.
+        Both systems lose data, but Kafka loses more. Its last in-sync replica restarts with an empty disk and becomes leader,
+        so the whole log is lost. A reference broker node cannot rejoin with an empty disk: the operator elects the replica
+        with the longest log, and only the records missing from that log are lost.
       - 两边都丢，但 Kafka 丢得更多：最后的同步副本空盘回来后继续当主，整个日志都没了。参考 Broker 的节点不能空盘回来，由运维让最长的日志接着写，只丢它缺少的部分。

@@ -13,7 +13,7 @@ const columns = "%-21s %-9s %-10s %-20s %7s %s"
 
 // Head writes the line above the rows.
 func Head(w io.Writer) error {
-	_, err := fmt.Fprintf(w, columns+"\n", "row", "system", "lost", "service", "latency", "pair")
+	_, err := fmt.Fprintf(w, columns+"\n", "row", "system", "lost", "availability", "latency", "status")
 	return err
 }
 
@@ -35,11 +35,11 @@ func (r *Row) Text(w io.Writer) error {
 		case FailsOver:
 			service += fmt.Sprintf(" in %.1f s", float64(c.FailoverMS)/1e3)
 		case ServesOn:
-			if service += " at " + millis(c.FaultUS); c.PerSecond > 0 {
-				lost, service = fmt.Sprint(c.Lost), fmt.Sprintf("%d sends a second", c.PerSecond)
+			if service = "available, " + millis(c.FaultUS); c.PerSecond > 0 {
+				lost, service = fmt.Sprint(c.Lost), fmt.Sprintf("%d sends/s", c.PerSecond)
 			}
 		case Stops:
-			service += " until the heal"
+			service += " until healed"
 		}
 		b.WriteString(strings.TrimRight(fmt.Sprintf(columns, id, c.Target, lost, service, millis(c.CalmUS), status), " ") + "\n")
 	}
@@ -78,7 +78,7 @@ func (t *Table) Text(w io.Writer) error {
 			counts = append(counts, fmt.Sprintf(", %s: %d", s, n[s]))
 		}
 	}
-	_, err := fmt.Fprintf(w, "\nLatency is the median of a send before the fault. In sim, time is virtual.\nrows: %d%s (exit %d)\n",
+	_, err := fmt.Fprintf(w, "\nLatency is the median send latency before the fault. In sim, time is virtual.\nrows: %d%s (exit %d)\n",
 		len(t.Rows), strings.Join(counts, ""), t.Matrix().Exit())
 	return err
 }
