@@ -7,8 +7,8 @@ BENCHTIME  ?= 1s
 SEEDS      ?= 5
 FINDINGS   ?= *
 
-# Everything is built in one way, static and without paths, as are the programs that tests and runs build. So each package
-# is compiled once. `lint` has the checks of vet, for which go test would read every dependency once more.
+# All builds are static and use -trimpath, like the binaries that tests and runs build, so each package is compiled
+# only once. vet is off because `lint` includes its checks, and go test would analyse every dependency again.
 export CGO_ENABLED ?= 0
 export GOFLAGS     := $(GOFLAGS) -trimpath -vet=off
 
@@ -20,12 +20,12 @@ all: build test lint
 build:
 	$(GO) build -v -ldflags "-s -w -X github.com/assay-project/assay/cli.version=$(VERSION)" -o bin/assay ./cmd/assay
 
-# The README's first experiment, which must lose messages, and its safe twin, which must not.
+# The README's first experiment, which must lose messages, and its synchronous variant, which must not.
 demo: build
 	@rm -rf bin/demo
 	@ci/demo.sh bin/assay bin/demo
 
-# The demo, and the tests of a few central packages.
+# A smoke test: the demo, and the tests of a few central packages.
 check: demo
 	$(GO) test ./histories ./checker/delivery ./checker/order ./checker/judge ./report ./nemesis
 
@@ -58,15 +58,15 @@ integration: build
 systems:
 	$(GO) test -count=1 -p 2 -v -run '^TestReal' ./harness/target/...
 
-# One processor for each test binary: with two, Go's race detector crashes now and then in tests with virtual time
-# (golang/go#78156). No debugger looks at these builds, and compiling is a fifth faster without what it needs.
+# One processor for each test binary: with two, Go's race detector occasionally crashes in tests with virtual time
+# (golang/go#78156). Omitting debug information makes compilation a fifth faster.
 RACE = CGO_ENABLED=1 $(GO) test -race -gcflags=all=-dwarf=false -cpu 1 -timeout 40m
 
-# All tests with the race detector, each night.
+# All tests with the race detector. The nightly workflow runs this.
 race: build
 	$(RACE) ./...
 
-# Most of the linter is linters that are switched off: optimising them is not worth the time.
+# Built without optimization, because most of golangci-lint's code belongs to disabled linters.
 linter:
 	$(GO) build -modfile=ci/tools/go.mod '-gcflags=github.com/...=-N -l -dwarf=false' '-ldflags=-s -w' -o $(LINT) \
 		github.com/golangci/golangci-lint/v2/cmd/golangci-lint
@@ -80,22 +80,23 @@ lint: linter
 matrix: build
 	bin/assay matrix --seeds $(SEEDS) --store bin/matrix
 
-# Kafka and RocketMQ beside the reference broker: writes docs/table.md and docs/table.zh.md anew, also if a pair differs.
+# Compares Kafka and RocketMQ with the reference broker. Regenerates docs/table.md and docs/table.zh.md, even if they disagree.
 # It needs Java, Maven and --env linux.
 table: build
 	rm -rf bin/table
 	bin/assay matrix --target kafka,rocketmq,reference --store bin/table; status=$$?; \
 		cp bin/table/table-1of1.json ci/results && $(GO) test ./experiment/table -run Pages -update && exit $$status
 
-# Ten runs of each side of every finding. It needs --env linux, Java, Maven, micromamba, Redis and RabbitMQ.
+# Runs every known bug and its control ten times.
+# It needs --env linux, Java, Maven, micromamba, Redis and RabbitMQ.
 findings: build
 	bin/assay findings run '$(FINDINGS)' --store bin/findings
 
-# One run of each side of three findings, which need only two builds of NATS, and Redis.
+# Runs three known bugs and their controls once. They need only two builds of NATS, and Redis.
 findings-sample: build
 	bin/assay findings run nats-5644 nats-5729 redis-everysec --seeds 1 --store bin/findings
 
-# Every Kafka client in every mode and with Kafka itself: writes the tables of ci/e2e/README.md anew, and prints them.
+# Tests every Kafka client against every mode and Kafka itself, then regenerates and prints the tables in ci/e2e/README.md.
 clients:
 	$(GO) test -count=1 -timeout 40m -run '^Test(Clients|GroupFeatures|Answers)$$' ./ci/e2e -args -kafka -update
 	@sed -n '/^## Topics/,$$p' ci/e2e/README.md
@@ -103,7 +104,7 @@ clients:
 bench:
 	$(GO) test -run '^$$' -bench . -benchtime $(BENCHTIME) -benchmem ./...
 
-# The reference broker beside Kafka, RocketMQ and NATS: the tables of docs/performance.md. PEERS=-h lists the flags.
+# Benchmarks the reference broker against Kafka, RocketMQ and NATS for docs/performance.md. PEERS=-h lists the flags.
 peers:
 	@$(GO) run ./ci/bench/peers $(PEERS)
 
@@ -111,11 +112,11 @@ peers:
 fuzz:
 	ci/fuzz.sh $(FUZZTIME)
 
-# Plants every bug of ci/mutants, one at a time, and counts which are caught.
+# Runs every mutant in ci/mutants and reports which are caught.
 mutants:
 	$(GO) run ./ci/mutants -out bin/mutants
 
-# A tenth of them, another one with each commit. Those of the broker meet the seeds that caught them last.
+# Runs a tenth of the mutants, selected by the commit hash. Broker mutants use the seeds that last caught them.
 mutants-sample:
 	$(GO) run ./ci/mutants -replay -sample 10 -within 150s
 

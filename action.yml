@@ -1,4 +1,5 @@
-# A GitHub Action for the repositories of others; docs/ci.md shows how to use it. It has to stand here for `uses: assay-project/assay@main`.
+# A GitHub Action for other repositories; see docs/ci.md.
+# It must be in the repository root for `uses: assay-project/assay@main`.
 name: assay
 description: Run assay, or Go tests that use it, and keep the runs that failed
 inputs:
@@ -7,7 +8,7 @@ inputs:
   test:
     description: Arguments of `go test`, for packages that use assaytest
   permitted:
-    description: Whether `run` may end with exit code 4, anomalies that the configuration never promised to prevent
+    description: Whether to accept exit code 4 from `run` (only anomalies that the configuration allows)
     default: "false"
   working-directory:
     description: Where the command runs
@@ -42,8 +43,8 @@ runs:
           [ -n "$RUN" ] || exit 0
         fi
 
-        # The input is split into words as a shell would, and nothing in it is carried out. As there, a
-        # backslash continues a line, also with Windows' line ends or blanks behind it.
+        # The input is split into words as a shell would, but is never evaluated. A backslash continues
+        # a line, even if it is followed by blanks or a Windows line ending.
         shopt -s extglob
         flags=$RUN$TEST$'\n'
         flags=${flags//$'\r'/}
@@ -58,7 +59,7 @@ runs:
         {
           if [ -n "$TEST" ]; then echo "### go test ${args[*]}"; else echo "### assay run ${args[*]}"; fi
           printf '\nExit code %s\n\n```\n' "$code"
-          head -c 500000 "$store.txt" # GitHub takes 1 MiB for a step
+          head -c 500000 "$store.txt" # GitHub allows 1 MiB per step
           printf '\n```\n'
         } >>"$GITHUB_STEP_SUMMARY"
         echo "exit=$code" >>"$GITHUB_OUTPUT"

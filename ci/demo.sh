@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the README's first experiment and its safe twin, and fails unless both behave as described.
+# Runs the README's first experiment and its synchronous variant, and checks both results.
 # usage: ci/demo.sh ASSAY DIR
 set -eu
 assay=$1 dir=$2
@@ -28,14 +28,14 @@ run() {
 }
 
 # The number of lost messages is not checked: it can vary where simulations are not byte-exact.
-run async 4 '^PERMITTED .* lost-write' '^Cause: never-copied'
+run async 4 '^PERMITTED .* lost write' '^Cause: never-copied'
 lossy=$report
 run sync 0 '^VALID '
 
 cat <<END
 
 Both runs behaved as described. Open their reports in a browser:
-  replication=async lost acknowledged messages, which it permits:
+  replication=async lost acknowledged messages, which that configuration allows:
     $lossy
   replication=sync lost none:
     $report

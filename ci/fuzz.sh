@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs every fuzz target of the module: the given number of executions of each (default 20000x), or for the given time.
-# Before Go 1.27 a run that ends by time now and then fails with "context deadline exceeded" (golang/go#75804); one that is
-# counted cannot.
+# Before Go 1.27 a time-limited run occasionally fails with "context deadline exceeded" (golang/go#75804).
+# A count-limited run does not.
 set -euo pipefail
 time=${1:-20000x}
 found=0

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the files of a release in a directory: binaries, their hashes, and the notes from CHANGELOG.md.
+# Builds the release files in a directory: binaries, their hashes, and the notes from CHANGELOG.md.
 # usage: ci/release.sh v1.2.3 DIR [OS/ARCH...]
 set -euo pipefail
 version=${1-}

@@ -15,7 +15,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # the version of a build is made of the tags
+          fetch-depth: 0 # the build version is derived from the tags
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x

@@ -1,4 +1,4 @@
-# The nightly on several machines: docs/ci.md. The job `night` says what came of it.
+# The sharded nightly run; see docs/ci.md. The `night` job merges and reports the results.
 name: nightly
 on:
   schedule:
@@ -6,12 +6,12 @@ on:
   workflow_dispatch:
     inputs:
       budget:
-        description: Time for each shard
+        description: Time budget per shard
         default: 5h
 permissions:
   contents: read
 concurrency:
-  group: nightly # one after the other: each begins with what failed in the last one
+  group: nightly # runs are serialized, because each starts with the previous run's failures
 jobs:
   shard:
     runs-on: ubuntu-latest
@@ -26,7 +26,7 @@ jobs:
         with:
           go-version: 1.26.x
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
-      - name: What earlier nights left
+      - name: Restore the failure history
         uses: actions/cache/restore@v5
         with:
           path: nights/past.json
@@ -38,7 +38,7 @@ jobs:
           SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
           SEED: ${{ github.run_number }}000000
         run: ci/nightly --budget "$BUDGET" --shard "$SHARD" --seed "$SEED" --out night
-        continue-on-error: true # the shards are judged together
+        continue-on-error: true # the merged result decides
       - uses: actions/upload-artifact@v7
         if: always()
         with:
@@ -57,7 +57,7 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run race fuzz clients # it installs packages
 
-  findings: # ten runs of each side; the runner has Java and Maven
+  findings: # ten runs of each known bug and its control; the runner has Java and Maven
     runs-on: ubuntu-latest
     timeout-minutes: 355
     strategy:
@@ -81,7 +81,7 @@ jobs:
           name: findings-${{ matrix.system }}
           path: bin/findings
 
-  table: # Kafka and RocketMQ beside the reference broker; the runner has Java and Maven
+  table: # Kafka and RocketMQ compared with the reference broker; the runner has Java and Maven
     runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:
@@ -91,7 +91,7 @@ jobs:
           go-version: 1.26.x
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - run: make table
-      - name: Summary, if the page is new
+      - name: Publish the table if it changed
         if: always()
         run: git diff --quiet docs/table.md || cat docs/table.md >> "$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v7
@@ -117,7 +117,7 @@ jobs:
         with:
           pattern: shard-*
           path: shards
-      - name: What other nights have left meanwhile
+      - name: Restore the latest failure history
         uses: actions/cache/restore@v5
         with:
           path: nights/past.json
@@ -144,7 +144,7 @@ jobs:
         with:
           name: mutant-seeds
           path: ci/mutants/seeds.txt
-      - name: What this night leaves to the next one
+      - name: Save the failure history
         if: always()
         uses: actions/cache/save@v5
         with:

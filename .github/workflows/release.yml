@@ -1,4 +1,4 @@
-# A tag becomes a release with binaries. CONTRIBUTING.md, "Releases", has the steps before it.
+# Publishes a release with binaries for a tag. See "Releases" in CONTRIBUTING.md for the preceding steps.
 name: release
 on:
   push:

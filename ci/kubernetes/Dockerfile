@@ -1,4 +1,4 @@
-# The nightly with all that it needs: Go and the sources too, because mutants are built from them.
+# The image for nightly runs. It includes Go and the sources, because mutants are built from them.
 #   git archive HEAD | docker build -f ci/kubernetes/Dockerfile -t assay-nightly -
 ARG BASE=golang:1.26
 FROM ${BASE}

@@ -8,7 +8,7 @@ data:
   NIGHTS: /nights
   SHARDS: "4" # also completions and parallelism below
   BUDGET: 6h
-  WAIT: "28800" # seconds: after them, the merge does without the shards that are missing
+  WAIT: "28800" # seconds until the merge proceeds without missing shards
   POLL: "30" # seconds
 ---
 apiVersion: v1
@@ -26,7 +26,8 @@ kind: CronJob
 metadata:
   name: assay-shards
 spec:
-  # As that of assay-merge. Kubernetes appends the planned minute to the name of a Job, and both Jobs take it as the name of the night.
+  # Must match the schedule of assay-merge. Kubernetes appends the scheduled minute to a Job's name, and both Jobs
+  # use that suffix to identify the nightly run.
   schedule: 0 22 * * *
   concurrencyPolicy: Forbid
   jobTemplate:
@@ -35,7 +36,7 @@ spec:
       completions: 4
       parallelism: 4
       activeDeadlineSeconds: 32400
-      # A pod that was killed is started again, and goes on where it was. A shard that came to its end is not run again, whatever it found.
+      # A killed pod is restarted and resumes its shard. A completed shard is never rerun, whatever its result.
       backoffLimitPerIndex: 2
       podFailurePolicy:
         rules:
@@ -107,7 +108,7 @@ spec:
   jobTemplate:
     spec:
       activeDeadlineSeconds: 36000
-      # The Job fails as the night does: 3 a contract was broken, 2 nothing can be concluded, 1 the harness failed.
+      # The Job exits with the nightly run's code: 1 the harness failed, 2 inconclusive, 3 a guarantee was violated.
       backoffLimit: 2
       podFailurePolicy:
         rules:

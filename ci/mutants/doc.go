@@ -1,10 +1,9 @@
-// Command mutants keeps the score of the harness: it plants known bugs in the broker and in the
-// judge, one at a time, and says which are caught.
+// Command mutants is assay's mutation test. It introduces known bugs into the broker and the
+// checkers, one at a time, and reports which are caught.
 //
-// A mutant is a patch in a folder below this one; README.md describes the format. It is applied to
-// copies of the files and built with `go build -overlay`, so the tree never changes, and the broker
-// knows nothing of it.
+// A mutant is a patch in a subdirectory; README.md describes the format. It is applied to copies of
+// the files and built with `go build -overlay`, so the working tree never changes.
 //
-// Every mutant of the broker meets the same battery of seeds, which stops at the first violation.
-// Only what the battery misses gets a run that was made for it.
+// Every broker mutant runs with the standard seed set (the "battery") until the first violation. A
+// mutant that survives then gets its targeted run, if it has one.
 package main

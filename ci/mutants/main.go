@@ -55,17 +55,17 @@ func command(ctx context.Context, args []string, stdout io.Writer) error {
 	var t tool
 	var p picks
 	fl := flag.NewFlagSet("mutants", flag.ContinueOnError)
-	flags := fl.String("battery", "--nemesis swarm --time 60s", "flags of assay run that every mutant meets")
-	first := fl.Uint64("seed", 1, "first seed of the battery")
-	seeds := fl.Int("seeds", 40, "seeds of the battery")
-	fl.IntVar(&t.battery.jobs, "jobs", 2, "runs at a time")
-	fl.DurationVar(&t.within, "within", 0, "begin no mutant after this time, and say which were left out")
+	flags := fl.String("battery", "--nemesis swarm --time 60s", "flags of assay run for the standard seed set")
+	first := fl.Uint64("seed", 1, "first seed of the standard set")
+	seeds := fl.Int("seeds", 40, "number of seeds in the standard set")
+	fl.IntVar(&t.battery.jobs, "jobs", 2, "number of parallel runs")
+	fl.DurationVar(&t.within, "within", 0, "start no mutant after this time, and report the skipped ones")
 	fl.StringVar(&t.keep, "keep", "", "keep the binaries and the runs in this folder")
 	fl.StringVar(&t.out, "out", "", "write the results to this name with .json and .md")
-	fl.StringVar(&p.shard, "shard", "", "`i/n`: only the i-th of n parts, from 1")
-	fl.IntVar(&p.sample, "sample", 1, "only one mutant of so many, drawn by -draw")
-	fl.StringVar(&p.draw, "draw", "", "any text that decides the sample (default: the commit)")
-	fl.BoolVar(&t.replay, "replay", false, "replay the seeds that caught the mutants last, and fail if most catch nothing any more")
+	fl.StringVar(&p.shard, "shard", "", "`i/n`: run only shard i of n, counting from 1")
+	fl.IntVar(&p.sample, "sample", 1, "run one in this many mutants, selected by -draw")
+	fl.StringVar(&p.draw, "draw", "", "text that seeds the sample (default: the commit)")
+	fl.BoolVar(&t.replay, "replay", false, "replay each mutant's recorded seed, and fail if most mutants survive")
 	fl.BoolVar(&t.note, "note", false, "write the seeds that catch the mutants to ci/mutants/"+seedsFile)
 	scores := fl.String("note-from", "", "like -note, but run nothing and read the score files that match this `pattern`")
 	list := fl.Bool("list", false, "list the mutants, and run nothing")
@@ -111,7 +111,7 @@ func moduleRoot() (string, error) {
 func (p *picks) choose(all []*mutant, root string) ([]*mutant, error) {
 	for _, glob := range p.globs {
 		if !slices.ContainsFunc(all, func(m *mutant) bool { return matches(glob, m.ID) }) {
-			return nil, fmt.Errorf("no mutant is called %q (-list shows them)", glob)
+			return nil, fmt.Errorf("no mutant matches %q (-list shows them)", glob)
 		}
 	}
 	if len(p.globs) > 0 {
@@ -157,7 +157,7 @@ func sample(all []*mutant, n int, draw string) []*mutant {
 }
 
 func listTo(w io.Writer, all []*mutant) error {
-	fmt.Fprintln(w, "| mutant | what it breaks | source | should cause |\n|---|---|---|---|")
+	fmt.Fprintln(w, "| Mutant | Bug | Source | Expected result |\n|---|---|---|---|")
 	for _, m := range all {
 		should := strings.Join(m.Class, ", ")
 		if m.ofJudge() {
@@ -227,7 +227,7 @@ func (t *tool) run(ctx context.Context, all []*mutant, stdout io.Writer) error {
 	var leftOut []string
 	for b := range ready {
 		if t.within > 0 && time.Since(start) > t.within {
-			fmt.Fprintf(stdout, "%d of %d mutants were left out: %v are over\n", len(all)-len(results), len(all), t.within)
+			fmt.Fprintf(stdout, "%d of %d mutants were skipped: the time limit of %v was reached\n", len(all)-len(results), len(all), t.within)
 			for _, m := range all[len(results):] {
 				leftOut = append(leftOut, m.ID)
 			}

@@ -75,7 +75,7 @@ func read(file string) (*mutant, error) {
 	case err == nil:
 		m.plan = plan
 		if len(m.Run) == 0 {
-			return nil, errors.New("it has a plan: say with run: how the plan is to be run")
+			return nil, errors.New("a mutant with a plan needs a run: line")
 		}
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
@@ -102,7 +102,7 @@ func (m *mutant) parse(text string) error {
 	case m.Breaks == "" || m.Source == "":
 		return errors.New("breaks: and source: are needed")
 	case (len(m.Class) == 0) == (len(m.Test) == 0):
-		return errors.New("give class: for a mutant of the broker, or test: for one of the judge")
+		return errors.New("give class: for a broker mutant, or test: for a checker mutant")
 	}
 	m.diff, err = parseDiff(diff)
 	return err

@@ -27,18 +27,18 @@ func parseDiff(text string) ([]fileDiff, error) {
 		case strings.HasPrefix(line, "+++ "):
 			path, ok := strings.CutPrefix(line, "+++ b/")
 			if !ok {
-				return nil, fmt.Errorf("%q: give a path of the module behind b/, as git diff does", line)
+				return nil, fmt.Errorf("%q: give a module-relative path after b/, as git diff does", line)
 			}
 			files = append(files, fileDiff{path: path})
 		case strings.HasPrefix(line, "@@"):
 			if len(files) == 0 {
-				return nil, errors.New("a hunk stands before the first +++ line")
+				return nil, errors.New("a hunk appears before the first +++ line")
 			}
 			f := &files[len(files)-1]
 			f.hunks = append(f.hunks, hunk{})
 			h = &f.hunks[len(f.hunks)-1]
 		case h == nil:
-			return nil, fmt.Errorf("%q stands outside of a hunk", line)
+			return nil, fmt.Errorf("%q is outside a hunk", line)
 		case strings.HasPrefix(line, "-"):
 			h.old += line[1:] + "\n"
 		case strings.HasPrefix(line, "+"):
@@ -47,7 +47,7 @@ func parseDiff(text string) ([]fileDiff, error) {
 			same := strings.TrimPrefix(line, " ") + "\n"
 			h.old, h.new = h.old+same, h.new+same
 		default:
-			return nil, fmt.Errorf("%q: a line of a hunk begins with a space, - or +", line)
+			return nil, fmt.Errorf("%q: a hunk line must begin with a space, - or +", line)
 		}
 	}
 	if len(files) == 0 {
@@ -92,7 +92,7 @@ func missing(text, old string) string {
 			return fmt.Sprintf("the line %q is gone", strings.TrimSpace(line))
 		}
 	}
-	return "its old lines are there, but no longer one after the other"
+	return "its old lines exist, but are no longer consecutive"
 }
 
 // mutate returns the mutant's files by their paths; see fileDiff.

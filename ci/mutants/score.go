@@ -70,7 +70,7 @@ func (t *tool) judge(ctx context.Context, b built) (r result) {
 		return r.explain(&b)
 	}
 	if t.replay {
-		r.Why = "seed " + fmt.Sprint(b.Seed) + " and those after it catch it no more"
+		r.Why = "seed " + fmt.Sprint(b.Seed) + " and the following seeds no longer catch it"
 		return r
 	}
 	if len(b.Run) > 0 {
@@ -121,7 +121,8 @@ func (s *score) blunt() error {
 	if s.Mutants < leastReplays || 2*s.Battery >= s.Mutants {
 		return nil
 	}
-	return fmt.Errorf("the seeds that had caught %d mutants catch only %d of them: the harness has become blunt, or the draw has changed (then run the battery with -note)", s.Mutants, s.Battery)
+	return fmt.Errorf("the seeds that had caught %d mutants catch only %d of them: "+
+		"either detection has regressed, or seeds now produce different runs (record new ones with -note)", s.Mutants, s.Battery)
 }
 
 // explain says why a mutant was missed, and what is wrong with the result.
@@ -136,10 +137,10 @@ func (r *result) explain(b *built) result {
 	case b.Missed != "":
 		r.Why = b.Missed
 	case b.ofJudge():
-		r.Unexpected = "no test of the judge fails"
+		r.Unexpected = "no checker test fails"
 	case len(r.Own) > 0 && tooKind(r.Own):
 		// Its own run makes the bug lose something, so valid or permitted is a wrong verdict.
-		r.Unexpected = "its own run ends " + endings(r.Own) + ": the judge is too kind, or the run does not strike"
+		r.Unexpected = "its targeted run ended with " + endings(r.Own) + ": the checkers miss the bug, or the run does not trigger it"
 	default:
 		r.Unexpected = "nothing caught it: " + endings(append(slices.Clone(r.Battery), r.Own...))
 	}
@@ -207,7 +208,8 @@ func (t *tool) control(ctx context.Context, plain *built, all []*mutant) (said s
 			}
 		}
 		if len(bad) > 0 {
-			alarms = errors.Join(alarms, fmt.Errorf("the broker without a bug ends in a violation with %s and seeds %v", strings.Join(bat.flags, " "), bad))
+			alarms = errors.Join(alarms, fmt.Errorf("the unmodified broker has a violation with %s and seeds %v",
+				strings.Join(bat.flags, " "), bad))
 		}
 		ends = append(ends, strings.TrimSpace(kind+" "+endings(outcomes)))
 	}
@@ -265,17 +267,18 @@ func (s *score) share(n int) float64 {
 
 // write prints the score as a page: a summary, and a table.
 func (s *score) write(w io.Writer) {
-	fmt.Fprintf(w, "%d mutants of the broker: %d caught by the battery (%.0f %%), %d by their own run (together %.0f %%), %d missed, %d equivalent, %d broken. ",
+	fmt.Fprintf(w, "%d broker mutants: %d caught by the standard seeds (%.0f %%), %d by a targeted run (together %.0f %%), "+
+		"%d missed, %d equivalent, %d broken. ",
 		s.Mutants, s.Battery, s.share(s.Battery), s.Own, s.share(s.Battery+s.Own), s.Missed, s.Equivalent, s.Broken)
-	fmt.Fprintf(w, "The battery needed %g seeds in the median.\n", s.Median)
+	fmt.Fprintf(w, "Median number of standard seeds needed: %g.\n", s.Median)
 	if s.Judge > 0 {
-		fmt.Fprintf(w, "%d mutants of the judge: %d caught by tests.\n", s.Judge, s.Tested)
+		fmt.Fprintf(w, "%d checker mutants: %d caught by tests.\n", s.Judge, s.Tested)
 	}
 	if s.Unmodified != "" {
-		fmt.Fprintf(w, "The same battery on the broker without a bug: %s.\n", s.Unmodified)
+		fmt.Fprintf(w, "The same seeds on the unmodified broker: %s.\n", s.Unmodified)
 	}
 	fmt.Fprintf(w, "Time: %v.\n\n", (time.Duration(s.Seconds) * time.Second).String())
-	fmt.Fprintln(w, "| mutant | what it breaks | caught by | seeds | as |\n|---|---|---|---|---|")
+	fmt.Fprintln(w, "| Mutant | Bug | Caught by | Seeds | Result |\n|---|---|---|---|---|")
 	for _, r := range s.Results {
 		seeds, as := "", cmp.Or(r.Why, strings.Join(r.Classes, ", "))
 		if r.Seeds > 0 {

@@ -90,7 +90,8 @@ func (t *table) Coverage() *covered {
 			triples++
 		}
 	}
-	c.Says = fmt.Sprintf("%d seeds of the swarm had %d settings and %d faults, and %d of their %d pairs. They reached %d states, and %d of %d combinations of all three.",
+	c.Says = fmt.Sprintf("%d swarm seeds covered %d settings, %d faults, and %d of %d setting-fault pairs. "+
+		"They reached %d states, and %d of %d setting-fault-state combinations.",
 		seeds[together{}], len(settings), len(faults), pairs, len(settings)*len(faults), len(c.States), triples, len(settings)*len(faults)*len(c.States))
 	return c
 }

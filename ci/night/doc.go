@@ -1,11 +1,10 @@
-// Command night runs everything that assay can test about its own broker, within a budget of time,
-// and says what came of it. ci/nightly builds and starts it; docs/ci.md is its manual.
+// Command night runs the nightly tests of the reference broker within a time budget, and summarizes
+// the results. ci/nightly builds and starts it, and docs/ci.md documents it.
 //
-// A night is a list of items, and an item is one command: a part of the matrix, a few seeds, a part
-// of the mutants, another try of what failed. plan.go says which items there are, and follows from
-// nothing but the plan and the results so far. A result is a file that is there as a whole or not
-// at all. So an interrupted night goes on where it was, shards need not know of each other, and the
-// summary of a night, of a resumed one and of merged shards is the same reading of such files.
+// A nightly run is a list of items. Each item is one command: a shard of the matrix or the mutants,
+// a few seeds, or a rerun of a failure. plan.go derives the items only from the plan and the results
+// so far, and each result file is written atomically. An interrupted run can therefore be resumed,
+// shards need no coordination, and the same code summarizes complete, resumed and merged runs.
 //
-// It knows assay as other people's scripts do: by its exit codes and by the JSON that it prints.
+// Like a user's script, the command relies only on assay's exit codes and JSON output.
 package main

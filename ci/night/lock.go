@@ -16,7 +16,7 @@ const lockWait = 5 * time.Second
 
 // lock keeps other processes out of the directory of a nightly run.
 func lock(dir string) (release func() error, err error) {
-	busy := fmt.Errorf("another process works on the night in %s: wait for it, or give another --out", dir)
+	busy := fmt.Errorf("another process is using the nightly run in %s: wait for it, or give another --out", dir)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), lockWait, busy)
 	defer cancel()
 	return filelock.Wait(ctx, dir, nil)

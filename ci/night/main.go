@@ -20,13 +20,13 @@ import (
 	"github.com/assay-project/assay/experiment/series"
 )
 
-const usage = `Run the matrix, the swarm of all modes and the mutants, within a budget of time; docs/ci.md has more.
+const usage = `Run the verification matrix, swarm tests of all modes, and the mutants within a time budget. See docs/ci.md.
 
-  ci/nightly [--budget 6h] [--shard i/n]   a night, or one machine's part of it
-  ci/nightly --resume [--out DIR]          go on with a night that was cut off
-  ci/nightly --merge DIR... [--out DIR]    one night out of its shards
+  ci/nightly [--budget 6h] [--shard i/n]   start a nightly run, or one shard of it
+  ci/nightly --resume [--out DIR]          resume an interrupted run
+  ci/nightly --merge DIR... [--out DIR]    merge the results of several shards
 
-Exit codes: 3 a contract was broken, 1 the harness failed, 2 nothing can be concluded, 0 none of these.
+Exit codes: 0 passed, 1 the harness failed, 2 inconclusive, 3 a guarantee was violated.
 
 `
 
@@ -95,7 +95,7 @@ func command(ctx context.Context, args []string, stdout io.Writer) (exit int, er
 	if err = errors.Join(err, forgot); err != nil {
 		return 0, err
 	}
-	fmt.Fprintf(stdout, "%s\nThe whole is in %s.\n", text, to.path("index.html"))
+	fmt.Fprintf(stdout, "%s\nFull report: %s\n", text, to.path("index.html"))
 	return s.Exit, nil
 }
 
@@ -106,16 +106,16 @@ func parse(args []string) (*options, error) {
 	fl.Usage = func() { fmt.Fprint(os.Stderr, usage, fl.FlagUsages()) }
 	now := time.Now().UTC()
 	day := uint64(now.Year()*10000+int(now.Month())*100+now.Day()) * 1_000_000
-	fl.DurationVar(&o.plan.Budget, "budget", fullNight, "time for the night; what does not fit into a shorter one is listed")
-	shard := fl.String("shard", "1/1", "do only part `i/n` of the night; all shards need the same --budget, --seed and --past")
-	fl.Uint64Var(&o.plan.Seed, "seed", day, "first seed of the swarm (default: made of the date, so that each night has its own)")
-	fl.IntVar(&o.plan.Seeds, "seeds", 0, "seeds of the swarm, over all modes and shards; 0: as many as there is time for")
-	fl.IntVar(&o.runner.jobs, "jobs", runtime.NumCPU(), "runs at a time")
-	fl.StringVar(&o.out, "out", "", "directory of the night (default: nights/TIME)")
-	fl.StringVar(&o.past, "past", filepath.Join("nights", "past.json"), "`file` that carries what failed, and the trend, from night to night")
-	fl.BoolVar(&o.resume, "resume", false, "go on with the night in --out, by default the last one; begin it if there is none")
-	fl.BoolVar(&o.merge, "merge", false, "make one night of the directories of its shards, which follow")
-	fl.StringVar(&o.runner.bin, "bin", "bin", "directory of the programs assay and mutants, inside that of the sources")
+	fl.DurationVar(&o.plan.Budget, "budget", fullNight, "time budget; the summary lists any work that did not fit")
+	shard := fl.String("shard", "1/1", "run only shard `i/n`; all shards need the same --budget, --seed and --past")
+	fl.Uint64Var(&o.plan.Seed, "seed", day, "first swarm seed (default: derived from the date)")
+	fl.IntVar(&o.plan.Seeds, "seeds", 0, "total swarm seeds across all modes and shards; 0: as many as fit the budget")
+	fl.IntVar(&o.runner.jobs, "jobs", runtime.NumCPU(), "number of parallel runs")
+	fl.StringVar(&o.out, "out", "", "output directory (default: nights/TIME)")
+	fl.StringVar(&o.past, "past", filepath.Join("nights", "past.json"), "`file` that stores earlier failures and the trend")
+	fl.BoolVar(&o.resume, "resume", false, "resume the run in --out (default: the latest), or start it if there is none")
+	fl.BoolVar(&o.merge, "merge", false, "merge the shard directories given as arguments")
+	fl.StringVar(&o.runner.bin, "bin", "bin", "directory with the assay and mutants binaries, inside the source tree")
 	if err := fl.Parse(args); err != nil {
 		return nil, err
 	}
@@ -130,9 +130,9 @@ func parse(args []string) (*options, error) {
 	case p.Budget <= 0 || p.Seeds < 0 || o.runner.jobs < 1:
 		return nil, errors.New("bad --budget, --jobs or --seeds (want a budget and jobs above 0, and no negative seeds)")
 	case o.merge != (len(o.dirs) > 0):
-		return nil, fmt.Errorf("unexpected arguments %q: --merge takes directories, and nothing else does", strings.Join(o.dirs, " "))
+		return nil, fmt.Errorf("unexpected arguments %q: only --merge takes directories", strings.Join(o.dirs, " "))
 	case o.merge && o.resume:
-		return nil, errors.New("--merge and --resume exclude each other: resume the shard, then merge")
+		return nil, errors.New("--merge and --resume are mutually exclusive: resume the shard, then merge")
 	}
 	if o.out == "" {
 		o.out = filepath.Join("nights", now.Format("20060102T150405Z"))
@@ -157,7 +157,7 @@ func (o *options) night(ctx context.Context, to store) error {
 		}
 		done = make(results)
 	case err == nil && !o.resume:
-		err = fmt.Errorf("%s has a night already: give --resume to go on with it, or another --out", to)
+		err = fmt.Errorf("%s already contains a nightly run: give --resume to continue it, or another --out", to)
 	case err == nil:
 		err = o.same(ctx, p)
 	}
@@ -193,13 +193,13 @@ func (o *options) begin(ctx context.Context) (*plan, error) {
 		return nil, err
 	}
 	if err := exec.CommandContext(ctx, "docker", "info").Run(); err != nil {
-		p.Lacks[stageDocker] = "no Docker engine answers"
+		p.Lacks[stageDocker] = "Docker is unavailable"
 	}
 	if why := o.runner.lacks(ctx, stageLinux); why != "" {
 		p.Lacks[stageLinux] = why
 	}
 	if _, err := os.Stat(filepath.Join(o.runner.source, "ci", "mutants")); err != nil {
-		p.Lacks[stageMutants] = "the sources are not here"
+		p.Lacks[stageMutants] = "the source tree is unavailable"
 	}
 	p.Commit = o.runner.commit(ctx)
 	return &p, nil
@@ -208,14 +208,15 @@ func (o *options) begin(ctx context.Context) (*plan, error) {
 // same refuses what would make another night of one that has begun.
 func (o *options) same(ctx context.Context, p *plan) error {
 	if now := o.runner.commit(ctx); now != p.Commit && !p.Ended && p.Shard != 0 {
-		return fmt.Errorf("the night in %s tests commit %s, and the sources are at %s: check that commit out to go on with it", o.out, p.Commit, now)
+		return fmt.Errorf("the run in %s tests commit %s, but the sources are at %s: check out the tested commit to resume",
+			o.out, p.Commit, now)
 	}
 	for flag, same := range map[string]bool{
 		"budget": o.plan.Budget == p.Budget, "seed": o.plan.Seed == p.Seed, "seeds": o.plan.Seeds == p.Seeds,
 		"shard": o.plan.Shard == p.Shard && o.plan.Shards == p.Shards,
 	} {
 		if o.given(flag) && !same {
-			return fmt.Errorf("the night in %s was begun with another --%s: leave the flag out to go on with it", o.out, flag)
+			return fmt.Errorf("the run in %s was started with a different --%s: omit the flag to resume", o.out, flag)
 		}
 	}
 	return nil

@@ -39,7 +39,7 @@ func words() map[string]any {
 func label(k series.Outcome) string {
 	switch k {
 	case series.Fail:
-		return "contract broken"
+		return "guarantee violated"
 	case series.Error:
 		return "harness failed"
 	}

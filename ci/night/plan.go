@@ -90,7 +90,7 @@ func stages() []stage {
 		{stageLinux, "matrix in linux", 0.50, 100 * time.Second, time.Hour, matrix(stageLinux)},
 		{stageMutants, "mutants", 0.70, 10 * time.Minute, 2 * time.Hour, mutants},
 		{stageSwarm, "swarm", 0.90, 10 * time.Second, 15 * time.Minute, swarm},
-		{stageAgain, "again what failed", 1, 5 * time.Second, 15 * time.Minute, again},
+		{stageAgain, "reruns of failures", 1, 5 * time.Second, 15 * time.Minute, again},
 	}
 }
 
@@ -272,9 +272,9 @@ func tryID(id string, try int) string { return fmt.Sprintf("again-%02d-%s", try+
 func (p *plan) leftOut(done results) []string {
 	var all []string
 	for _, s := range stages() {
-		why := "the time was over"
+		why := "out of time"
 		if !p.Ended {
-			why = "the night was cut off"
+			why = "the run was interrupted"
 		}
 		planned, missing := 0, make(map[string]int) // by reason
 		switch {
@@ -303,7 +303,7 @@ func (p *plan) neverMet(done results) []string {
 	for _, c := range campaigns() {
 		met := func(id string) bool { return strings.HasPrefix(id, "swarm-"+c.name+"-") }
 		if !slices.ContainsFunc(done.ids(), met) {
-			all = append(all, "swarm: every seed of assay "+strings.Join(c.args, " ")+" (the time was over)")
+			all = append(all, "swarm: every seed of assay "+strings.Join(c.args, " ")+" (out of time)")
 		}
 	}
 	return all

@@ -86,7 +86,7 @@ func readScore(e *series.Output) ([]outcome, error) {
 		it := item{Args: args}
 		all = append(all, outcome{
 			Name: "seed " + it.value("--seed"), Mode: it.mode(), Kind: series.Fail,
-			Why: "the broker without a bug breaks its contract in the battery of the mutants", Again: args,
+			Why: "the unmodified broker violates its guarantees on the mutants' standard seeds", Again: args,
 		})
 	}
 	for _, r := range s.Results {
@@ -98,10 +98,10 @@ func readScore(e *series.Output) ([]outcome, error) {
 		all = append(all, o)
 	}
 	for _, id := range s.LeftOut {
-		all = append(all, outcome{Name: id, Mode: "mutants", Kind: series.Skipped, Why: "the time was over"})
+		all = append(all, outcome{Name: id, Mode: "mutants", Kind: series.Skipped, Why: "out of time"})
 	}
 	if (bad > 0) != (e.Exit != 0) {
-		return nil, fmt.Errorf("%s, but its score has %d alarms", e.Status, bad)
+		return nil, fmt.Errorf("%s, but its score has %d unexpected results", e.Status, bad)
 	}
 	return all, nil
 }

@@ -115,7 +115,7 @@ func removeOthers(dir string, keep []string) error {
 // merge makes one night of the directories of its shards. What is missing is noted in its plan.
 func (s store) merge(dirs []string) error {
 	if old, _, err := s.load(); err == nil && old.Shard != 0 {
-		return fmt.Errorf("%s has a night of its own: give another --out", s)
+		return fmt.Errorf("%s already contains a nightly run: give another --out", s)
 	}
 	whole, from := (*plan)(nil), make(map[int]string)
 	if err := errors.Join(os.RemoveAll(s.path("results")), os.RemoveAll(s.path("runs")), os.RemoveAll(s.path("left"))); err != nil {
@@ -136,18 +136,19 @@ func (s store) merge(dirs []string) error {
 		}
 		switch {
 		case p.Shard == 0 || from[p.Shard] != "":
-			return fmt.Errorf("%s is no other shard: give each shard's directory once", dir)
+			return fmt.Errorf("%s is not a distinct shard: give each shard's directory once", dir)
 		case p.Seed != whole.Seed || p.Shards != whole.Shards || p.Budget != whole.Budget || p.Seeds != whole.Seeds:
-			return fmt.Errorf("%s is of another night than %s: merge shards with the same --seed, --budget and number", dir, dirs[0])
+			return fmt.Errorf("%s and %s are from different runs: shards need the same --seed, --budget and shard count", dir, dirs[0])
 		case p.Commit != whole.Commit:
 			return fmt.Errorf("%s tested commit %s, and %s tested %s: merge shards of one commit", dir, p.Commit, dirs[0], whole.Commit)
 		}
 		if !whole.Past.join(&p.Past) {
-			whole.Absent = append(whole.Absent, fmt.Sprintf("shard %d/%d knew of other earlier failures than the first one (give all the same --past)", p.Shard, p.Shards))
+			whole.Absent = append(whole.Absent, fmt.Sprintf("shard %d/%d had a different failure history (give all shards the same --past)",
+				p.Shard, p.Shards))
 		}
 		from[p.Shard] = dir
 		if !p.Ended {
-			whole.Absent = append(whole.Absent, fmt.Sprintf("shard %d/%d was cut off (--resume goes on with it)", p.Shard, p.Shards))
+			whole.Absent = append(whole.Absent, fmt.Sprintf("shard %d/%d was interrupted (continue it with --resume)", p.Shard, p.Shards))
 		}
 		maps.Copy(whole.Lacks, p.Lacks)
 		if err := s.take(store(dir), done); err != nil {
@@ -159,7 +160,7 @@ func (s store) merge(dirs []string) error {
 	}
 	for i := range whole.Shards {
 		if from[i+1] == "" {
-			whole.Absent = append(whole.Absent, fmt.Sprintf("shard %d/%d left nothing", i+1, whole.Shards))
+			whole.Absent = append(whole.Absent, fmt.Sprintf("shard %d/%d has no results", i+1, whole.Shards))
 		}
 	}
 	whole.Ended = len(whole.Absent) == 0

@@ -170,9 +170,9 @@ func (r results) rate(o *outcome) string {
 		return ""
 	}
 	low, high := series.Wilson(same, n)
-	text := fmt.Sprintf("%d of %d tries (95 %% interval: %.0f to %.0f %%)", same, n, 100*low, 100*high)
+	text := fmt.Sprintf("%d of %d attempts (95 %% interval: %.0f to %.0f %%)", same, n, 100*low, 100*high)
 	if others > 0 {
-		text += fmt.Sprintf("; %d showed something else", others)
+		text += fmt.Sprintf("; %d had a different result", others)
 	}
 	return text
 }

@@ -53,7 +53,7 @@ func command(ctx context.Context, args []string) error {
 	for _, mode := range modes {
 		file := filepath.Join(root, "ci", "released", "testdata", "nodes", args[0]+"-"+mode+".tar.gz")
 		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
-			return errors.Join(err, fmt.Errorf("%s exists: what a release stored is never changed", file))
+			return errors.Join(err, fmt.Errorf("%s exists: release fixtures are never overwritten", file))
 		}
 		if err := makeFixture(ctx, binary, filepath.Join(tmp, mode), mode); err != nil {
 			return fmt.Errorf("mode %s: %w", mode, err)

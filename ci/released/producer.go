@@ -46,7 +46,7 @@ func (p *producer) send(ctx context.Context, addrs []string, sequence int32) (in
 		return -1, err
 	}
 	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-		return -1, fmt.Errorf("the answer to one message has %d topics", len(r.Topics))
+		return -1, fmt.Errorf("the response to one message has %d topics", len(r.Topics))
 	}
 	answer := r.Topics[0].Partitions[0]
 	return answer.BaseOffset, kerr.ErrorForCode(answer.ErrorCode)

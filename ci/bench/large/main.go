@@ -24,9 +24,9 @@ import (
 )
 
 func main() {
-	load := flag.Duration("time", 480*time.Second, "load of the simulated run, at 2,000 operations a second")
-	copies := flag.Int("copies", 11, "how often the second row repeats it; 0: no second row")
-	keep := flag.String("keep", "", "directory that keeps the runs (default: they are removed)")
+	load := flag.Duration("time", 480*time.Second, "duration of the simulated run, at 2,000 operations per second")
+	copies := flag.Int("copies", 11, "number of copies of the history in the second row; 0 omits that row")
+	keep := flag.String("keep", "", "directory in which to save the runs (default: they are removed)")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	err := errors.New("want the path of the assay binary, such as bin/assay")
@@ -65,7 +65,7 @@ func (b *bench) run(ctx context.Context, keep string, load time.Duration, copies
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(b.out, "| operations | files | `check` | its processor time | its memory | `show --message` | `show --topology` | report |")
+	fmt.Fprintln(b.out, "| Operations | Files | `check` | CPU time | Memory | `show --message` | `show --topology` | Report |")
 	fmt.Fprintln(b.out, "|---|---|---|---|---|---|---|---|")
 	if err := b.row(ctx, runs[0].Dir(), src.ops, src.first); err != nil || copies == 0 {
 		return err

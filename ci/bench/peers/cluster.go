@@ -187,7 +187,7 @@ func (c *cluster) leaderNow(ctx context.Context) (harness.NodeID, error) {
 			return n, nil
 		}
 	}
-	return "", errors.New("no node leads")
+	return "", errors.New("there is no leader")
 }
 
 // dial returns a connection to a node that works for so long.

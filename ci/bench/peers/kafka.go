@@ -45,7 +45,7 @@ func (c *framed) read() ([]byte, error) {
 	}
 	n := int(binary.BigEndian.Uint32(length[:]))
 	if n < least || n > most {
-		return nil, fmt.Errorf("an answer of %d bytes (want %d to %d)", n, least, most)
+		return nil, fmt.Errorf("a response of %d bytes (want %d to %d)", n, least, most)
 	}
 	c.buf = slices.Grow(c.buf[:0], n)[:n]
 	_, err := io.ReadFull(c, c.buf)
@@ -79,7 +79,7 @@ func fetching(conn net.Conn, topic string, records int) (step, error) {
 			return 0, fmt.Errorf("fetch: %w", err)
 		}
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return 0, fmt.Errorf("fetch: the answer has no partition, and code %d", resp.ErrorCode)
+			return 0, fmt.Errorf("fetch: the response has no partition (error code %d)", resp.ErrorCode)
 		}
 		p := resp.Topics[0].Partitions[0]
 		for b := p.RecordBatches; partitions.BatchSize(b) > 0; b = b[partitions.BatchSize(b):] {
@@ -138,7 +138,7 @@ func (c *cluster) deleteKafkaTopic(ctx context.Context) error {
 		}
 		left, err := filepath.Glob(filepath.Join(c.dir, "*", c.topic+"-0*"))
 		if len(left) > 0 {
-			return fmt.Errorf("%s is still there", left[0])
+			return fmt.Errorf("%s still exists", left[0])
 		}
 		return err
 	})

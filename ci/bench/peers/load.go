@@ -172,7 +172,7 @@ func (c *cluster) insist(ctx context.Context, p point, length time.Duration, pro
 		if try == tries || ctx.Err() != nil {
 			return t, fmt.Errorf("%s at %s: %w", c.system, p, cmp.Or(ctx.Err(), err))
 		}
-		fmt.Fprintf(progress, "%s at %s: the turn is repeated: %v\n", c.system, p, err)
+		fmt.Fprintf(progress, "%s at %s: repeating the round: %v\n", c.system, p, err)
 		harness.Sleep(ctx, 2*time.Second) // for an election
 	}
 }

@@ -90,11 +90,11 @@ func allPoints() (all []point) {
 func parse(args []string, usage io.Writer) (p plan, err error) {
 	flags := flag.NewFlagSet("peers", flag.ContinueOnError)
 	flags.SetOutput(usage)
-	names := flags.String("systems", "", "systems with commas, such as 'kafka,isr,floor*' (default: all)")
-	points := flags.String("points", "", "rows as fsync/in flight/records with commas, such as 'no/*/100,consume' (default: all)")
-	flags.IntVar(&p.rounds, "rounds", 3, "turns of each system in each row; the median counts")
-	flags.DurationVar(&p.turn, "turn", 900*time.Millisecond, "length of a turn; its first fifth does not count")
-	flags.DurationVar(&p.warm, "warm", 100*time.Second, "load on a system with JVMs before it is measured")
+	names := flags.String("systems", "", "comma-separated systems, such as 'kafka,isr,floor*' (default: all)")
+	points := flags.String("points", "", "comma-separated fsync/in-flight/records rows, such as 'no/*/100,consume' (default: all)")
+	flags.IntVar(&p.rounds, "rounds", 3, "rounds per system and row; the median is reported")
+	flags.DurationVar(&p.turn, "turn", 900*time.Millisecond, "duration of each system's round; the first fifth is discarded")
+	flags.DurationVar(&p.warm, "warm", 100*time.Second, "warm-up time for JVM-based systems")
 	if err := flags.Parse(args); err != nil {
 		return p, err
 	}
@@ -102,7 +102,7 @@ func parse(args []string, usage io.Writer) (p plan, err error) {
 	case flags.NArg() > 0:
 		return p, fmt.Errorf("unexpected argument %q (want flags only)", flags.Arg(0))
 	case p.rounds < 1 || p.turn <= 0 || p.warm < 0:
-		return p, errors.New("want at least one round, a turn above 0, and a warm-up of at least 0")
+		return p, errors.New("want at least one round, a positive -turn, and a warm-up of at least 0")
 	}
 	if p.systems, err = choose("system", *names, allSystems()); err != nil {
 		return p, err

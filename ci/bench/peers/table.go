@@ -60,7 +60,8 @@ func (r results) compiling(of cell) float64 {
 
 // tell prints all that is known of a point.
 func (r results) tell(w io.Writer, at point, took time.Duration) {
-	fmt.Fprintf(w, "%s, in %.0f s: messages/s of each turn; µs of processor time a message in the leader, and in both followers; share of compilers\n", at, took.Seconds())
+	fmt.Fprintf(w, "%s, in %.0f s: messages/s per round; CPU µs per message (leader, both followers); JIT share\n",
+		at, took.Seconds())
 	for _, s := range r.systems {
 		of := cell{at, s.name}
 		var rates string
@@ -84,9 +85,9 @@ func (r results) print(w io.Writer) {
 		row(first...)
 		fmt.Fprintf(w, "%s|\n", strings.Repeat("|---", len(first)))
 	}
-	fmt.Fprint(w, "Messages a second. In brackets: the ratio to Kafka, and to the floor with as many copies.\n"+
-		"A ~ marks a ratio within the noise: the turns of the two systems overlap.\n"+
-		"Kafka and `isr` wait for three copies, the others for two. With fsync, RocketMQ waits only for its master's disk.\n\n")
+	fmt.Fprint(w, "Messages per second. In parentheses: the ratios to Kafka and to the baseline with the same replica count.\n"+
+		"A ~ marks a ratio within the noise: the rounds of the two systems overlap.\n"+
+		"Kafka and `isr` wait for three replicas, the others for two. With fsync, RocketMQ waits only for its master's disk.\n\n")
 	head([]string{"fsync", "records", "in flight"}, r.systems)
 	cold := false
 	for _, at := range r.points {
@@ -108,8 +109,8 @@ func (r results) print(w io.Writer) {
 	}
 	fmt.Fprintln(w)
 	brokers := slices.DeleteFunc(slices.Clone(r.systems), func(s system) bool { return s.mode == floorName })
-	head([]string{"after a start"}, brokers)
-	took, resident := []string{"first acknowledgement"}, []string{"memory of a node"}
+	head([]string{"after startup"}, brokers)
+	took, resident := []string{"first acknowledgement"}, []string{"memory per node"}
 	for _, s := range brokers {
 		took = append(took, text.Seconds(r.starts[s.name].took, 1))
 		resident = append(resident, fmt.Sprintf("%d MB", r.starts[s.name].resident/1e6))

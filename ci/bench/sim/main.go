@@ -22,7 +22,7 @@ func loads() []string {
 }
 
 func main() {
-	seeds := flag.Int("seeds", 5, "runs for each figure, which is their median")
+	seeds := flag.Int("seeds", 5, "runs per figure; the median is reported")
 	flag.Parse()
 	if err := table(context.Background(), flag.Args(), *seeds); err != nil {
 		fmt.Fprintln(os.Stderr, "sim:", err)
@@ -34,7 +34,7 @@ func table(ctx context.Context, programs []string, seeds int) error {
 	if len(programs) == 0 || seeds < 1 {
 		return errors.New("give one or more programs, such as bin/assay, and at least one seed")
 	}
-	fmt.Println("| mode | operations per core-second, at 2,000 a second | a minute at 200 a second |\n|---|---|---|")
+	fmt.Println("| Mode | Operations per CPU-second at 2,000 ops/s | CPU time per simulated minute at 200 ops/s |\n|---|---|---|")
 	for _, mode := range []string{"master-slave", "dledger", "isr"} {
 		rates, minutes := make([][]float64, len(programs)), make([][]float64, len(programs))
 		for seed := range seeds {
