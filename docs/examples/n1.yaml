@@ -1,4 +1,4 @@
-# One of three nodes on this machine: assay node --config docs/examples/n1.yaml
+# One node of a local three-node master-slave cluster: assay node --config docs/examples/n1.yaml
 cluster: example
 id: 1
 mode: master-slave

@@ -179,7 +179,7 @@ func read(file string) (Finding, error) {
 		return Finding{}, err
 	}
 	if len(text) > mostBytes {
-		return Finding{}, fmt.Errorf("%s has more than %d KiB, so it is no finding", file, mostBytes>>10)
+		return Finding{}, fmt.Errorf("%s exceeds the %d KiB limit for a finding", file, mostBytes>>10)
 	}
 	f, err := parse(strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)), text)
 	if err != nil {

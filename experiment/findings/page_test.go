@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write the table of docs/findings.md anew")
+var update = flag.Bool("update", false, "regenerate the table in docs/findings.md")
 
 // The page lists the findings as their files state them.
 func TestPage(t *testing.T) {
@@ -19,7 +19,7 @@ func TestPage(t *testing.T) {
 	all, err := All()
 	require.NoError(t, err)
 	var table strings.Builder
-	table.WriteString("<!-- findings: begin -->\n| name | kind | what happens | bad | fixed |\n|---|---|---|---|---|\n")
+	table.WriteString("<!-- findings: begin -->\n| Name | Kind | Description | Bad side | Fixed side |\n|---|---|---|---|---|\n")
 	for _, f := range all {
 		if f.Tried != "" {
 			continue

@@ -129,7 +129,7 @@ func (f *Finding) measure(ctx context.Context, side string, o *Options, r *Resul
 		return nil, err
 	}
 	exp.Ended = func(s *fixed.Side) {
-		o.Progress(fmt.Sprintf("%s, %s: %d of %d runs, %d show it", f.Name, exp.Ref, s.Conclusive(), o.Seeds, s.Failed))
+		o.Progress(fmt.Sprintf("%s, %s: %d of %d runs, %d reproduced the problem", f.Name, exp.Ref, s.Conclusive(), o.Seeds, s.Failed))
 	}
 	exp.Ended(&fixed.Side{})
 	runs, first, err := exp.Measure(ctx, o.Seed, o.Seeds, tries)
@@ -145,15 +145,15 @@ func (f *Finding) measure(ctx context.Context, side string, o *Options, r *Resul
 // verdict says whether the sides are as stated.
 func (r *Result) verdict(seeds int) (exit int, why string) {
 	if r.Fixed != nil && r.Fixed.Failed > 0 {
-		return judge.ExitInvalid, fmt.Sprintf("%s shows it too, in %s", r.Fixed.Ref, r.Fixed.Failures[0].Run)
+		return judge.ExitInvalid, fmt.Sprintf("%s also reproduces the problem, in %s", r.Fixed.Ref, r.Fixed.Failures[0].Run)
 	}
 	for _, s := range []*fixed.Side{r.Bad, r.Fixed} {
 		if s != nil && s.Conclusive() < seeds {
-			return judge.ExitUnknown, fmt.Sprintf("%d runs of %s say nothing, such as %s", s.Silent, s.Ref, s.SilentWhy)
+			return judge.ExitUnknown, fmt.Sprintf("%d runs of %s were inconclusive, for example %s", s.Silent, s.Ref, s.SilentWhy)
 		}
 	}
 	if least := max(1, seeds*8/10); r.Bad != nil && r.Bad.Failed < least {
-		return judge.ExitInvalid, fmt.Sprintf("%s should show it in at least %d of %d runs", r.Bad.Ref, least, r.Bad.Conclusive())
+		return judge.ExitInvalid, fmt.Sprintf("%s should reproduce the problem in at least %d of %d runs", r.Bad.Ref, least, r.Bad.Conclusive())
 	}
 	return judge.ExitValid, ""
 }

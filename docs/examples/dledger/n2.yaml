@@ -1,4 +1,4 @@
-# One of three nodes on this machine that elect their leader: assay node --config docs/examples/dledger/n2.yaml
+# One node of a local three-node dledger cluster: assay node --config docs/examples/dledger/n2.yaml
 cluster: example
 id: 2
 mode: dledger

@@ -22,7 +22,7 @@ export async function startCluster(t) {
   const started = await replies(assay.stdout)();
   const control = connect(started.socket);
   const reply = replies(control);
-  // Requests are those that `assay cluster --help` lists.
+  // See `assay cluster --help` for the requests.
   const request = (what, fields) => {
     control.write(JSON.stringify({ do: what, ...fields }) + "\n");
     return reply();

@@ -1,5 +1,5 @@
 #!/bin/sh
-# A hook for assay run --operator: brokers that docker compose runs. Broker 2 is the service kafka2.
+# An assay run --operator script for Docker Compose. Broker 2 is the service kafka2.
 # Run assay in the directory of the compose file, and change these two lines if yours differ.
 SERVICE=${SERVICE:-kafka}
 COMPOSE=${COMPOSE:-docker compose}
@@ -15,7 +15,7 @@ route() {
 	nsenter -t "$(pid "$container")" -n ip route "$@" || [ "$(pid "$container")" = 0 ]
 }
 pid() { docker inspect -f '{{.State.Pid}}' "$1"; }
-# block cuts nodes off from peers. Protocol 99 marks our routes, so that heal removes no others.
+# block isolates nodes from peers. Protocol 99 marks our routes, so that heal removes no others.
 block() {
 	for node in $(echo "$1" | tr , ' '); do
 		for peer in $(echo "$2" | tr , ' '); do
@@ -29,7 +29,7 @@ block() {
 case $1 in
 verbs)
 	echo kill stop start pause resume
-	# Splits need root, on the Linux machine that runs the containers.
+	# Network partitions need root on the Linux machine that runs the containers.
 	if [ "$(id -u)" = 0 ] && command -v nsenter >/dev/null && command -v ip >/dev/null; then echo split heal; fi
 	;;
 kill | stop | start | pause) $COMPOSE "$1" "$(service "$2")" ;;

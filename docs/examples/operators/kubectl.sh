@@ -1,7 +1,7 @@
 #!/bin/sh
-# A hook for assay run --operator: brokers in pods that Kubernetes creates again, with persistent
-# volumes. Broker 2 is the pod kafka-2. Change these lines. The context is named here, so that
-# assay clean reaches the same cluster from any shell.
+# An assay run --operator script for brokers in Kubernetes pods that are recreated automatically and
+# have persistent volumes. Broker 2 is the pod kafka-2. Adjust the variables below. The context is
+# explicit so that assay clean reaches the same cluster from any shell.
 CONTEXT=${CONTEXT:-my-test-cluster}
 NAMESPACE=${NAMESPACE:-kafka}
 POD=${POD:-kafka-}
@@ -10,8 +10,8 @@ set -eu
 k() { kubectl --context "$CONTEXT" --namespace "$NAMESPACE" "$@"; }
 
 case $1 in
-# There is no pause: a container cannot stop its own first process. There is no split: a
-# NetworkPolicy need not cut connections that are open.
+# pause is unsupported because a container cannot stop its own PID 1. split is unsupported because a
+# NetworkPolicy may leave established connections open.
 verbs) echo kill stop start ;;
 kill) k delete pod "$POD${2#n}" --now --wait=false ;; # SIGTERM, and SIGKILL a second later
 stop) k delete pod "$POD${2#n}" --wait=false ;;

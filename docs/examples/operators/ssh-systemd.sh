@@ -1,7 +1,7 @@
 #!/bin/sh
-# A hook for assay run --operator: brokers that systemd runs, reached by ssh with a key, and with sudo
-# without a password. Change these lines. Do not run assay on one of the brokers' machines: a split
-# would cut it off from those that it has to heal.
+# An assay run --operator script for brokers managed by systemd. It needs key-based ssh and
+# passwordless sudo. Adjust the variables below. Do not run assay on a broker's machine, because a
+# network partition would isolate it from the machines that it must heal.
 BROKERS=${BROKERS:-n1=kafka1.example n2=kafka2.example n3=kafka3.example}
 UNIT=${UNIT:-kafka.service}
 SSH=${SSH:-ssh -o BatchMode=yes -o ConnectTimeout=10}
@@ -15,7 +15,7 @@ host() {
 	return 1
 }
 on() { at=$(host "$1") && $SSH "$at" "$2"; }
-# block cuts nodes off from peers. Protocol 99 marks our routes, so that heal removes no others.
+# block isolates nodes from peers. Protocol 99 marks our routes, so that heal removes no others.
 block() {
 	for node in $(echo "$1" | tr , ' '); do
 		for peer in $(echo "$2" | tr , ' '); do
@@ -36,7 +36,7 @@ split)
 	block "$3" "$2"
 	;;
 heal)
-	failed=0 # one machine that is away must not leave the others split
+	failed=0 # heal the other machines even if one is down
 	for broker in $BROKERS; do on "${broker%%=*}" "sudo -n ip route flush proto 99" || failed=1; done
 	exit $failed
 	;;

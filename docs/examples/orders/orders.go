@@ -1,5 +1,5 @@
-// Package orders is a small service, to show package cluster. BUG=commit-first or BUG=one-retry in
-// the environment plants a mistake, which its tests find.
+// Package orders is a small service that demonstrates package cluster. Setting BUG=commit-first or
+// BUG=one-retry in the environment enables a bug that its tests catch.
 package orders
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Place sends orders, and waits until the brokers have them.
+// Place sends orders, and waits for their acknowledgements.
 func Place(ctx context.Context, brokers []string, ids ...string) error {
 	opts := []kgo.Opt{kgo.SeedBrokers(brokers...), kgo.DefaultProduceTopic("orders"), kgo.MetadataMinAge(100 * time.Millisecond)}
 	if os.Getenv("BUG") == "one-retry" {
@@ -29,7 +29,7 @@ func Place(ctx context.Context, brokers []string, ids ...string) error {
 	return nil
 }
 
-// Bill charges each order, until ctx ends. After an error it starts anew.
+// Bill charges each order, until ctx ends. It restarts the consumer after an error.
 func Bill(ctx context.Context, brokers []string, charge func(id string) error) {
 	for ctx.Err() == nil {
 		_ = bill(ctx, brokers, charge) // a real service would log it

@@ -1,4 +1,4 @@
-"""The fixture `cluster`. With assay on the PATH: pip install -r requirements.txt && pytest"""
+"""The `cluster` fixture. With assay on the PATH: pip install -r requirements.txt && pytest"""
 import json
 import socket
 import subprocess
@@ -15,7 +15,7 @@ class Cluster:
             self.control = s.makefile("rw")
 
     def do(self, what, **fields):
-        """Sends a request, as `assay cluster --help` lists them. Fails the test if it fails."""
+        """Sends a request (see `assay cluster --help`), and fails the test on an error."""
         print(json.dumps({"do": what, **fields}), file=self.control, flush=True)
         reply = json.loads(self.control.readline())
         assert reply["ok"], reply["error"]

@@ -1,5 +1,4 @@
-// Package gaps is the example of docs/new-checker.md: a checker for a system whose offsets count 0,
-// 1, 2, ... without a gap.
+// Package gaps is the example for docs/new-checker.md. It checks that offsets are consecutive.
 package gaps
 
 import (
@@ -13,8 +12,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// OffsetGap is the class of its anomalies: a final read returned two neighbours whose offsets do
-// not follow one another.
+// OffsetGap is the anomaly class for adjacent messages of a final read whose offsets are not
+// consecutive.
 const OffsetGap checker.Class = "offset-gap"
 
 // Checker looks for gaps.
@@ -56,7 +55,7 @@ func (Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	return res
 }
 
-// Catalog returns the standard parts, with the checker among those of the workload log.
+// Catalog returns the standard catalog, with Checker added to the log workload.
 func Catalog() experiment.Catalog {
 	c := experiment.Standard()
 	for i := range c.Workloads {

@@ -24,7 +24,7 @@ func TestGapIsFound(t *testing.T) {
 	h := histtest.New()
 	h.Final(1, 0, 0).OK(4, histtest.Msgs(0, 100, 101)...)
 	h.Final(1, 0, 2).OK(5, histtest.Msgs(2, 102)...)
-	require.Equal(t, checker.Valid, check(t, h).Result.Verdict, "the good twin")
+	require.Equal(t, checker.Valid, check(t, h).Result.Verdict, "consecutive offsets")
 
 	h.Final(2, 1, 0).OK(3, histories.Message{Offset: 0, Value: 200}, histories.Message{Offset: 2, Value: 201})
 	res := check(t, h).Result

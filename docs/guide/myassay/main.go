@@ -1,4 +1,4 @@
-// Command myassay is assay with parts of one's own: those of the pages docs/new-*.md.
+// Command myassay is assay with the example extensions from docs/new-*.md.
 package main
 
 import (
@@ -20,7 +20,7 @@ func main() {
 		return
 	}
 	catalog := gaps.Catalog()   // experiment.Standard() with one more checker
-	catalog.Program = "myassay" // in commands that people are told to run
+	catalog.Program = "myassay" // the name used in suggested commands
 	catalog.Targets = append(catalog.Targets, shardlog.Target())
 	catalog.Workloads = append(catalog.Workloads, register.Workload())
 	catalog.Faults = append(catalog.Faults, recrash.Kind())

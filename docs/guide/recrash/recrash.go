@@ -18,8 +18,8 @@ func Kind() nemesis.Kind {
 			Name: "recrash", Kind: nemesis.Instant, Roles: nemesis.Roles(),
 			Doc: "kill the process, start it, and kill it again while it recovers",
 		},
-		Harm:  histories.HarmNone, // the page cache stays
-		Downs: true,               // until the heal, no other fault is drawn for the victims
+		Harm:  histories.HarmNone, // the page cache survives
+		Downs: true,               // no other fault picks these nodes until the heal
 		Build: func(s nemesis.Spec, n *nemesis.Nodes) harness.Fault {
 			return recrash{nemesis.Victims{Spec: s, Nodes: n}}
 		},
@@ -29,10 +29,10 @@ func Kind() nemesis.Kind {
 // recoveryTime is how long a node may recover before it is killed again.
 const recoveryTime = 20 * time.Millisecond
 
-// recrash is the fault. Victims has its name, and draws whom it strikes.
+// recrash is the fault. Victims provides its name and chooses the affected nodes.
 type recrash struct{ nemesis.Victims }
 
-// Supports implements harness.Fault. It is asked before the run.
+// Supports implements harness.Fault. It is called before the run.
 func (f recrash) Supports(c harness.Cluster) error {
 	if _, ok := harness.Can[harness.Killer](c); !ok {
 		return nemesis.Unsupported(f.Spec, "kill a process")
@@ -58,7 +58,7 @@ func (f recrash) Inject(ctx context.Context, s harness.Stage, _ harness.Strike, 
 		return effect, err
 	}
 	if err != nil {
-		return heal, err // a heal that comes with an error is called too
+		return heal, err // heal is called even after an error
 	}
 	if _, err := nemesis.Boot(ctx, s.Cluster, nodes); err != nil {
 		return heal, err

@@ -14,7 +14,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// linearizable judges every register by Porcupine.
+// linearizable checks every register with Porcupine.
 type linearizable struct{}
 
 func (linearizable) Name() string { return "linearizable" }
@@ -22,7 +22,7 @@ func (linearizable) Name() string { return "linearizable" }
 func (linearizable) Check(ctx context.Context, h histories.Reader) checker.Result {
 	ops, witnesses := operations(h)
 	if len(ops) == 0 {
-		return checker.Result{Reason: "no read was answered"} // the zero Verdict is Unknown
+		return checker.Result{Reason: "no read succeeded"} // the zero Verdict is Unknown
 	}
 	res := checker.Result{Verdict: checker.Valid}
 	for _, part := range slices.Sorted(maps.Keys(ops)) { // the same history gives the same result
@@ -40,7 +40,7 @@ func (linearizable) Check(ctx context.Context, h histories.Reader) checker.Resul
 	return res
 }
 
-// left is how much time is left; 0 is for ever, to Porcupine.
+// left returns the remaining time. Porcupine treats 0 as no limit.
 func left(ctx context.Context) time.Duration {
 	end, ok := ctx.Deadline()
 	if !ok {
@@ -49,8 +49,8 @@ func left(ctx context.Context) time.Duration {
 	return max(time.Until(end), time.Nanosecond)
 }
 
-// operations are the reads that were answered, and all writes that may have happened, by register;
-// the indexes of the reads are the witnesses.
+// operations groups by register the successful reads and all writes that may have taken effect. The
+// indexes of the reads serve as witnesses.
 func operations(h histories.Reader) (ops map[int32][]porcupine.Operation, witnesses map[int32][]int64) {
 	ops, witnesses = make(map[int32][]porcupine.Operation), make(map[int32][]int64)
 	written := make(map[int32][]porcupine.Operation)

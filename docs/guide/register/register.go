@@ -19,7 +19,7 @@ import (
 // The functions of the workload. A target can be used if its client knows them.
 const (
 	write = "write" // Op.Value to register Op.Part
-	read  = "read"  // register Op.Part; the answer is Op.Value, or histories.Unset where nothing was written
+	read  = "read"  // register Op.Part into Op.Value, which is histories.Unset if never written
 )
 
 // Workload returns the workload for a catalog.
@@ -57,7 +57,7 @@ func (workload) Functions() []harness.Function {
 	}
 }
 
-// Setup has nothing to make: registers are there.
+// Setup does nothing, because registers need not be created.
 func (workload) Setup(context.Context, harness.Cluster) error { return nil }
 
 func (w workload) Generator(seed uint64) harness.Generator {

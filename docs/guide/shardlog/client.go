@@ -11,15 +11,15 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// client does the ops of one process.
+// client performs the operations of one process.
 type client struct {
 	nodes []harness.NodeID
 	addr  func(n harness.NodeID, port string) string
 	dial  target.DialFunc
 }
 
-// Invoke implements harness.Client. It also knows "write" and "read" of docs/new-workload.md: the
-// value of a register is the last one of a partition.
+// Invoke implements harness.Client. It also supports "write" and "read" from docs/new-workload.md,
+// treating a partition's last message as a register's value.
 func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
 	n := c.nodes[int(op.Part)%len(c.nodes)]
 	q := request{Part: op.Part, Value: op.Value, From: op.From}
@@ -28,7 +28,7 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 		q.Do = "append"
 	case op.F == histories.Poll, op.F == histories.Final, op.F == "read":
 		q.Do = "read"
-	default: // certainly not done: fail
+	default: // definitely not applied: fail
 		return op, fmt.Errorf("this client has no %s of %d messages: %w", op.F, len(op.Msgs), harness.ErrNotApplied)
 	}
 	conn, err := c.dial(ctx, "tcp", c.addr(n, portName))
@@ -39,7 +39,7 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	var a reply
 	if err := errors.Join(json.NewEncoder(conn).Encode(q), json.NewDecoder(conn).Decode(&a)); err != nil {
-		return op, err // it may be stored and may not: any other error is info
+		return op, err // the outcome is indeterminate: info
 	}
 	if a.Err != "" {
 		return op, errors.New(a.Err)
@@ -49,7 +49,7 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 	case histories.Send:
 		op.Offset = a.Offset
 	case histories.Poll, histories.Final:
-		op.HW = a.Offset // after a loss it may be below what was asked for
+		op.HW = a.Offset // may be below the requested offset after a loss
 		for i, v := range a.Values {
 			op.Msgs = append(op.Msgs, histories.Message{Offset: op.From + int64(i), Value: v})
 		}

@@ -12,22 +12,22 @@ import (
 	"github.com/assay-project/assay/harness/target"
 )
 
-// Command is the first argument of a program that is to be a node; the others are those of Serve.
+// Command is the subcommand that runs a node. The remaining arguments are passed to Serve.
 const Command = "shardlogd"
 
 // startsReally says how a node starts outside the simulation: as a process, and in a container.
 func startsReally(s *target.System, at target.Place, sync string) {
 	s.Process = func(n harness.NodeID) (target.Process, error) {
-		program, err := os.Executable() // Serve is in it
+		program, err := os.Executable() // this binary also contains the server
 		return target.Process{Program: program, Args: []string{Command, at.Addr(n, portName), "data", sync}}, err
 	}
 	s.Container = func(harness.NodeID) (target.Container, error) {
-		// Without an image it is one with nothing but the running program, as /assay.
+		// The default image contains only the running program, as /assay.
 		return target.Container{Command: []string{"/assay", Command, ":7000", "/data", sync}, Data: "/data"}, nil
 	}
 }
 
-// Serve is one node with a real disk and a real network, until SIGTERM.
+// Serve runs one node with a real disk and a real network, until SIGTERM.
 func Serve(address, dir, sync string) error {
 	disk, err := target.Dir(dir)
 	if err != nil {

@@ -1,9 +1,8 @@
-// Package shardlog is the example of docs/new-target.md: a small log server, and the target that
-// makes it one that assay can test.
+// Package shardlog is the example for docs/new-target.md: a small log server and its assay target.
 //
-// A cluster of it has one copy of everything: partition p lives on node p mod n, in a file of that
-// node. server.go is the system, and knows nothing of assay but the world that a simulated node
-// lives in; client.go and target.go are what one writes to test it.
+// Each partition has one replica: partition p is a file on node p mod n. server.go is the system
+// under test, and uses assay only for its network and disk. client.go and target.go are the code
+// that you would write to test it.
 package shardlog
 
 import (
@@ -18,11 +17,11 @@ import (
 	"github.com/assay-project/assay/harness/target"
 )
 
-// recordSize is the size of a message in a file: its value, and the complement of the value, by
-// which a torn record is known.
+// recordSize is the size of a stored message: its value, followed by the value's complement to
+// detect torn writes.
 const recordSize = 16
 
-// request is what a client asks: one line of JSON.
+// request is a client request, encoded as one line of JSON.
 type request struct {
 	Do    string // append, read
 	Part  int32
@@ -30,11 +29,11 @@ type request struct {
 	From  int64 // read: the first offset
 }
 
-// reply is the answer: one line of JSON.
+// reply is the server's response, encoded as one line of JSON.
 type reply struct {
-	Offset int64   // append: of the value; read: where the log ends
-	Values []int64 // read: from the offset that was asked for to the end
-	Err    string  // nothing is known of what was asked
+	Offset int64   // append: the assigned offset; read: the log end offset
+	Values []int64 // read: all values from the requested offset
+	Err    string  // if set, the outcome is indeterminate
 }
 
 // server is one node.
@@ -44,8 +43,8 @@ type server struct {
 	listener net.Listener
 	end      context.CancelFunc
 	running  sync.WaitGroup
-	// turn is a lock of size 1 over files. It is held while the disk works, and a mutex that is
-	// held across a wait stops virtual time.
+	// turn guards files. It is a channel because it is held during disk I/O, and blocking on a mutex
+	// would stop virtual time.
 	turn  chan struct{}
 	files map[int32]*file
 }
@@ -76,7 +75,7 @@ func start(w target.World, sync bool) (*server, error) {
 	return s, nil
 }
 
-// serve answers one connection until it, or the server, ends.
+// serve handles one connection until it closes or the server stops.
 func (s *server) serve(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
@@ -131,8 +130,7 @@ func (s *server) do(q request) (reply, error) {
 	return reply{}, fmt.Errorf("unknown request %q", q.Do)
 }
 
-// file opens a partition. What follows the first record that is not whole was lost by the disk, and
-// is cut off.
+// file opens a partition and truncates it at the first torn record.
 func (s *server) file(part int32) (*file, error) {
 	if f := s.files[part]; f != nil {
 		return f, nil
@@ -175,7 +173,7 @@ func (s *server) Stop(context.Context) error {
 	return err
 }
 
-// Failed implements target.Node: the server does not end by itself.
+// Failed implements target.Node: the server never exits on its own.
 func (s *server) Failed() <-chan struct{} { return nil }
 
 // Failure implements target.Node.

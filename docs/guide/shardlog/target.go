@@ -16,14 +16,14 @@ func Target() *target.Target {
 	return &target.Target{
 		Name:  "shardlog",
 		Doc:   "the log server of docs/new-target.md",
-		Modes: []target.Mode{{Name: "sharded", Doc: "one copy: partition p is on node p mod n"}},
+		Modes: []target.Mode{{Name: "sharded", Doc: "one replica: partition p is on node p mod n"}},
 		Options: []harness.Option{{
 			Name: "sync", Default: "true", Values: []string{"true", "false"}, Doc: "an append waits for the disk",
-			Swarm: []string{"true", "true", "false"}, // what --nemesis swarm draws from
+			Swarm: []string{"true", "true", "false"}, // the values that --nemesis swarm chooses from
 		}},
 		Functions: []string{histories.Send, histories.Poll, histories.Final, "write", "read"},
 		Only:      map[string]string{"batch": "1"}, // its client sends one value at a time
-		NoScans:   true,                            // nobody can ask one replica for all that it holds
+		NoScans:   true,                            // individual replicas cannot be read
 		New:       newSystem,
 		Promise:   promise,
 	}
@@ -45,11 +45,11 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	return s, nil
 }
 
-// promise permits the loss of messages by a node whose disk lost them, and nothing else.
+// promise allows message loss only on a node whose disk lost data.
 func promise(c target.Config) (contract.Promise, error) {
 	disk := contract.Flushed
 	if c.Options["sync"] == "false" {
-		disk = contract.Cached // a power loss destroys it too
+		disk = contract.Cached // a power loss can also destroy messages
 	}
 	return contract.Promise{
 		LinearReads: func(contract.Facts) bool { return true },

@@ -1,12 +1,12 @@
-title: A single member answers before it has synced
+title: A single member acknowledges writes before syncing them
 kind: bug
 source: https://github.com/etcd-io/etcd/issues/14370
-# Rare commits of the database keep the log busy instead. Short timeouts make restarts quick.
+# Infrequent backend commits leave the disk to the log. Short timeouts speed up restarts.
 run: >-
   --nodes 1 --time 11s --rate 100 --clients 30 --set partitions=10 --set size=1
   --set backend-batch-interval=1m --set election-timeout=200 --set heartbeat-interval=20
 plan:
-  strikes: # pick 2 draws syncs of up to 330 ms
+  strikes: # pick 2 selects sync delays of up to 330 ms
     - {fault: slowdisk, pick: 2, at: 300ms, for: 1800ms}
     - {fault: power, after: 1, at: 400ms, for: 10ms}
     - {fault: slowdisk, pick: 2, after: 2, at: 2500ms, for: 1800ms}
@@ -20,7 +20,7 @@ symptom: writes lost
 bad: {target: etcd@3.5.4, seen: 9/10}
 fixed: {target: etcd@3.5.5, seen: 0/10}
 why: >-
-  With one member, Raft calls an entry committed before it is saved. etcd applied it and answered
-  while it was still writing its log.
+  With one member, Raft marks an entry as committed before it is persisted. etcd applies and
+  acknowledges the entry while the log write is still in progress.
 taught: >-
-  A cluster of one takes a path of its own, and a slow disk widens a gap of a millisecond.
+  A single-node cluster has its own code path, and a slow disk widens a millisecond race window.

@@ -7,8 +7,8 @@ run: >-
   --set experimental-warning-apply-duration=1us
 plan:
   strikes:
-    - {fault: pause, at: 1s, for: 6s} # clients give up after 5 s
-    - {fault: kill, after: 1, at: 8s, for: 100ms} # starts a member that has panicked again
+    - {fault: pause, at: 1s, for: 6s} # clients time out after 5 s
+    - {fault: kill, after: 1, at: 8s, for: 100ms} # restarts the member if it panicked
     - {fault: pause, after: 2, at: 2s, for: 6s}
     - {fault: kill, after: 3, at: 8s, for: 100ms}
 shows: [invariant]
@@ -16,7 +16,7 @@ symptom: nil pointer panic
 bad: {target: etcd@3.5.5, seen: 10/10}
 fixed: {target: etcd@3.5.7, seen: 0/10}
 why: >-
-  The mend of etcd-14110 lets a canceled transaction return with its ranges missing. The warning
-  about slow reads then counted the keys of a range that was nil.
+  The fix for etcd-14110 lets a canceled transaction return without its range results. The slow-read
+  warning then counts the keys of a nil range.
 taught: >-
-  Run the same plan again after a mend: the crash may only have moved.
+  Rerun the same plan after a fix, because the crash may only have moved.

@@ -1,8 +1,9 @@
-title: A paused leader answers with a stale read
+title: A paused leader serves a stale read
 kind: bug
 source: https://github.com/etcd-io/etcd/issues/20418
 bad: {target: etcd@3.5.21}
 tried: >-
-  6 runs of the workload register on a slow network, each with four pauses of the leader of 3.5 s.
-  All were valid. The mend gives each retry of a ReadIndex request an id of its own, so the bug
-  seems to need an old answer that arrives after such a retry. No fault here orders single messages.
+  All 6 runs of the register workload were valid. Each used a slow network and paused the leader
+  four times for 3.5 s. The fix gives each ReadIndex retry its own id, so the bug appears to need an
+  old response that arrives after a retry. assay cannot control the order of individual etcd
+  messages.

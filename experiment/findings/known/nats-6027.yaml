@@ -1,8 +1,8 @@
-title: A former leader keeps messages that nobody else has
+title: A former leader keeps uncommitted messages
 kind: bug
 source: https://github.com/nats-io/nats-server/pull/6027
 run: --time 19s --rate 40 --clients 20 --set topics=1 --set partitions=1
-# The cut lasts until TCP has given up for a while, so that the dead leader's packets stay away.
+# The network partition lasts until TCP backs off, so the killed leader's packets are not delivered.
 plan:
   strikes:
     - {fault: "partition:leader/alone", at: 500ms, for: 17s}
@@ -12,8 +12,8 @@ symptom: replicas differ
 bad: {target: nats@2.10.20, seen: 10/10}
 fixed: {target: nats@2.10.23, seen: 0/10}
 why: >-
-  A leader that is cut off appends entries that never commit. When it catches up as a follower, it
-  compares the index of its last entry, but not the term. So it keeps those entries, in the place
-  of acknowledged ones. Pull request 5957 is a part of the repair.
+  An isolated leader appends entries that are never committed. When it catches up as a follower, it
+  compares its last entry's index but not its term, so it keeps those entries in place of
+  acknowledged ones. Pull request 5957 is part of the fix.
 taught: >-
-  Read every replica: clients see nothing wrong until the bad one leads.
+  Read every replica, because clients notice nothing until the divergent one becomes leader.

@@ -12,8 +12,9 @@ symptom: stream deleted
 bad: {target: nats@2.10.20, seen: 8/10}
 fixed: {target: nats@2.10.23, seen: 0/10}
 why: >-
-  A server that stops writes a snapshot of the metadata without a sync, and drops the log before it.
-  After a power loss it logs "Snapshot corrupt, too short", and knows no streams. So it deletes the
-  ones on its disk, though sync_interval=always has saved their messages.
+  On shutdown, a server writes a metadata snapshot without syncing it, and discards the preceding
+  log. After a power loss, it logs "Snapshot corrupt, too short" and has no stream metadata. It then
+  deletes the streams on its disk as orphans, although sync_interval=always preserved their
+  messages.
 taught: >-
   A clean-up that trusts the metadata turns the loss of a small file into the loss of everything.

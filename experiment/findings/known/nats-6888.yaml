@@ -1,4 +1,4 @@
-title: Young streams vanish when all nodes are killed
+title: New streams disappear when all nodes are killed
 kind: bug
 source: https://github.com/nats-io/nats-server/issues/6888
 run: --time 1s --rate 100 --set topics=1 --set partitions=1
@@ -13,4 +13,4 @@ why: >-
   leader sends a snapshot without that entry, and all servers delete the stream that it created.
   Pull request 5700 removed that snapshot.
 taught: >-
-  Three copies of a message are worth no more than the metadata that says that its stream exists.
+  Replicated messages are only as durable as their stream's metadata.

@@ -1,8 +1,8 @@
-title: A power loss takes acknowledged messages by default
+title: A power loss destroys acknowledged messages by default
 kind: setting
 source: https://github.com/nats-io/nats-server/issues/7564
-# One server, because three mostly end with replicas that differ, and assay waits a minute for them.
-# The short writeback saves the creation of the streams.
+# One server is used, because three usually diverge and assay then waits a minute for them. The
+# short writeback interval makes the stream creation durable.
 run: --nodes 1 --time 2s --rate 100 --set disk.writeback=1s
 plan:
   strikes: [{fault: "power:all", at: 1500ms, for: 100ms}]
@@ -14,4 +14,4 @@ why: >-
   A server acknowledges a message when it is in the page cache, and syncs every two minutes.
   Replicas do not help if they lose power together.
 taught: >-
-  A kill leaves the page cache, so only a power loss shows whether a system syncs.
+  A kill preserves the page cache, so only a power loss shows whether a system syncs.

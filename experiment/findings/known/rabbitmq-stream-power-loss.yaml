@@ -1,4 +1,4 @@
-title: A stream loses confirmed messages with its power
+title: A stream loses confirmed messages in a power loss
 kind: setting
 source: https://www.rabbitmq.com/docs/streams#data-safety
 run: --nodes 1 --time 5s --rate 60
@@ -9,7 +9,7 @@ symptom: messages lost
 bad: {target: rabbitmq, run: --mode stream, label: stream, seen: 4/4}
 fixed: {target: rabbitmq, run: --mode quorum, label: quorum queue, seen: 0/4}
 why: >-
-  A stream confirms what is in the page cache, and leaves flushing to the kernel. A quorum queue
-  flushes first.
+  A stream confirms messages once they are in the page cache, and leaves flushing to the kernel. A
+  quorum queue flushes before it confirms.
 taught: >-
-  One confirm can mean two things in one broker.
+  The durability of a publisher confirm depends on the queue type.

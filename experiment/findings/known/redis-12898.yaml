@@ -12,4 +12,4 @@ why: >-
   XREADGROUP reaches replicas as XCLAIM, which moves the group's last id but not its count of
   entries read. A promoted replica computes the lag from the old count. No message is lost.
 taught: >-
-  Replicas with the same messages may still differ in what they derive from them.
+  Replicas with identical messages can still differ in derived state.

@@ -1,9 +1,9 @@
-title: A power loss takes the last second of writes
+title: A power loss destroys the last second of writes
 kind: setting
 source: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
 run: --nodes 2 --time 4s --clients 30
 plan:
-  # Several times, because a power loss may keep all that was not synced.
+  # The fault is repeated, because all unsynced data can survive a single power loss.
   strikes:
     - {fault: "power:all", at: 700ms, for: 100ms}
     - {fault: "power:all", after: 1, at: 700ms, for: 100ms}
@@ -15,7 +15,7 @@ symptom: writes lost
 bad: {target: redis, label: appendfsync=everysec, seen: 10/10}
 fixed: {target: redis, run: --set appendfsync=always, label: appendfsync=always, seen: 0/10}
 why: >-
-  By default Redis answers at once, and syncs its append-only file once a second. After a restart,
-  replicas copy whatever their master has left.
+  With appendfsync=everysec, the default, Redis responds immediately and syncs its append-only file
+  once per second. After a restart, replicas resynchronize to the data that the master recovered.
 taught: >-
-  A replica is no backup: it follows a master that has forgotten.
+  A replica is not a backup, because it also replicates its master's data loss.

@@ -1,8 +1,9 @@
-title: Slaves never copy the offsets of consumer groups
+title: Slaves never replicate consumer offsets
 kind: bug
 source: https://github.com/apache/rocketmq/issues/10284
 bad: {target: rocketmq@5.5.0}
 tried: >-
-  A group commits, the sends stop for 15 s, and the master is killed. On 5.5.0 the offsets went back
-  in 5 of 5 runs, each with the issue's exception. But they also went back in 2 of 5 runs of 5.3.3.
-  RocketMQ permits any step back, so the class offset-regress does not tell the two apart.
+  A consumer group commits, sends stop for 15 s, and the master is killed. On 5.5.0, offsets moved
+  backwards in 5 of 5 runs, each with the issue's exception. They also did so in 2 of 5 runs on
+  5.3.3. RocketMQ allows any offset regression, so the offset-regress class cannot distinguish the
+  versions.

@@ -1,4 +1,4 @@
-title: A killed DLedger broker drops the end of its queues
+title: A killed DLedger broker truncates its consume queues
 kind: bug
 source: https://github.com/apache/rocketmq/issues/9084
 # The setting saves a minute's wait for the checkpoint of the queues.
@@ -12,8 +12,8 @@ symptom: messages lost
 bad: {target: rocketmq@5.5.0, seen: 10/10}
 fixed: {target: rocketmq@5.1.4, seen: 0/10}
 why: >-
-  After a kill the broker adds up its messages without the 48 bytes of each DLedger header, and cuts
-  its queues at that sum. Indexing goes on at the committed position, so what lies between is in no
-  queue. It came in 5.2.0, with the fix of issue 7355.
+  During crash recovery, the broker sums its message sizes without the 48-byte DLedger headers, and
+  truncates its consume queues at that position. Indexing resumes at the committed position, so the
+  messages in between are in no queue. The fix for issue 7355 introduced this bug in 5.2.0.
 taught: >-
   A log that has every message is not enough: read them back as a consumer does.

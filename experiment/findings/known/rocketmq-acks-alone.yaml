@@ -1,4 +1,4 @@
-title: A master acknowledges alone, and its slave is elected
+title: A master acknowledges unreplicated messages, and its slave is elected
 kind: bug
 run: --mode controller --nodes 2 --rate 20 --time 14s
 plan:
@@ -12,8 +12,8 @@ symptom: messages lost
 bad: {target: rocketmq@5.5.0, seen: 10/10}
 fixed: {target: rocketmq@5.3.3, seen: 0/10}
 why: >-
-  When a slave's connection closes, the master drops it from the SyncStateSet before the controller
-  agrees, and acknowledges alone. The controller still has the old set, and elects that slave. The
-  bug is newer than 5.3.3.
+  When a slave's connection closes, the master removes it from the SyncStateSet before the
+  controller agrees, and acknowledges messages without replication. The controller still has the old
+  set, and elects that slave. The bug was introduced after 5.3.3.
 taught: >-
-  A set of replicas in sync may shrink only after whoever elects from it has stored the change.
+  The ISR may shrink only after the controller has persisted the change.

@@ -1,4 +1,4 @@
-title: A slave never follows a master that restarted
+title: A slave stops replicating after its master restarts
 kind: bug
 run: --mode controller --nodes 2 --rate 20
 shows: [stall]
@@ -22,7 +22,8 @@ fixed:
   plan:
     strikes: [{fault: "kill:leader", at: 1s, for: 1s}]
 why: >-
-  A master that returns within its epoch moves that epoch's start to the end of its log. If the
-  slave knows no older epoch, it finds no common point, and never copies again. No version mends it.
+  A master that restarts within the same epoch moves that epoch's start offset to its log end. If
+  the slave has no older epoch, it finds no common point and never resumes replication. No fixed
+  version is known.
 taught: >-
-  Check that every replica catches up in the end: clients see nothing wrong with one copy.
+  Check that every replica eventually catches up, because clients cannot see under-replication.

@@ -6,7 +6,7 @@ import java.nio.channels.SocketChannel;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 
-/** A cluster for one test. Requests are those that `assay cluster --help` lists. */
+/** A cluster for one test. See `assay cluster --help` for the requests. */
 final class Cluster implements AutoCloseable {
     final String brokers;
     private final Process assay;
