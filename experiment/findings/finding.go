@@ -1,7 +1,7 @@
-// Package findings has bugs and risky settings of real systems, each as an experiment that shows it
-// on a bad side and does not on a mended one. The files are in known/.
+// Package findings reproduces bugs and risky settings of real systems. Each finding is a file in
+// known/ with two experiments: a bad side that shows the problem, and a fixed side that does not.
 //
-// The package decides nothing about a single run. It counts runs, with package fixed.
+// The package does not check individual runs. It counts their results with package fixed.
 package findings
 
 import (
@@ -30,8 +30,8 @@ var known embed.FS
 
 // The kinds of findings.
 const (
-	KindBug     = "bug"     // the system breaks its promise
-	KindSetting = "setting" // it loses what its documentation says that it may
+	KindBug     = "bug"     // the system violates its guarantee
+	KindSetting = "setting" // the system loses data, as its documentation allows
 )
 
 // mostBytes is the limit of a finding's file.
@@ -46,14 +46,15 @@ type Finding struct {
 	// Run has flags of `assay run` for both sides, split at spaces. Plan is their --plan.
 	Run  string    `json:"run,omitempty"`
 	Plan yaml.Node `json:"-"`
-	// A run shows the finding if it has an anomaly of a class in Shows. For a bug, the contract has to
-	// exclude that anomaly, unless Permitted is set: a promise may say less than its makers intend.
+	// A run reproduces the finding if it has an anomaly of a class in Shows. For a bug, the anomaly
+	// must be a violation, unless Permitted is set because the documented guarantee is weaker than
+	// intended.
 	Shows     []checker.Class `json:"shows,omitempty"`
 	Permitted bool            `json:"permitted,omitempty"`
 	Symptom   string          `json:"symptom,omitempty"` // in a few words, such as "stream gone"
 	Bad       Side            `json:"bad"`
-	// Fixed is the mended version. Where there is none, it is the nearest experiment that avoids the
-	// finding.
+	// Fixed is the fixed version or, if there is none, the most similar experiment that avoids the
+	// problem.
 	Fixed  Side   `json:"fixed,omitzero"`
 	Why    string `json:"why,omitempty"`
 	Taught string `json:"taught,omitempty"`
@@ -66,10 +67,10 @@ type Finding struct {
 // Side is what one side of a finding adds to the experiment.
 type Side struct {
 	Target string    `json:"target"`          // NAME or NAME@VERSION
-	Label  string    `json:"label,omitempty"` // what people read instead of the version
+	Label  string    `json:"label,omitempty"` // displayed instead of the version
 	Run    string    `json:"run,omitempty"`   // more flags
 	Plan   yaml.Node `json:"-"`               // instead of the finding's
-	Seen   string    `json:"seen,omitempty"`  // by whoever wrote the file: shown/runs
+	Seen   string    `json:"seen,omitempty"`  // the recorded rate, as reproductions/runs
 }
 
 // String returns the label, or else the version, or else the system.

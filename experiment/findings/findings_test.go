@@ -65,7 +65,7 @@ func TestPick(t *testing.T) {
 		save(t, ""):             "title is missing",
 		save(t, mine+"show: a"): `line 9: unknown key "show"`,
 		save(t, mine+"\tx"):     "line 9",
-		save(t, strings.Repeat("#", mostBytes+1)):               "more than 64 KiB",
+		save(t, strings.Repeat("#", mostBytes+1)):               "exceeds the 64 KiB limit",
 		save(t, strings.Replace(mine, "bug", "flaw", 1)):        `unknown kind "flaw"`,
 		save(t, strings.Replace(mine, "lost-write", "lost", 1)): `unknown class "lost"`,
 		save(t, strings.Replace(mine, "1.0.1", "1.0.0", 1)):     "give each a label",

@@ -35,7 +35,7 @@ type Options struct {
 	Seeds   int    // runs of each side
 	Jobs    int    // runs at a time
 	Store   string // directory for the plans, and for the runs that show something
-	// Fetch makes the program of a target ready, so that the user sees what takes so long.
+	// Fetch downloads or builds a target's program before the runs, so that it can show progress.
 	Fetch func(ctx context.Context, target string) error
 	// Progress gets the progress as a text.
 	Progress func(text string)
@@ -51,9 +51,9 @@ type Result struct {
 	Why   string      `json:"why,omitempty"`
 	Bad   *fixed.Side `json:"bad,omitempty"`
 	Fixed *fixed.Side `json:"fixed,omitempty"`
-	// Chance is that of such a difference between two sides that fail equally often; 0: one side ran.
+	// Chance is the p-value of the difference between the sides, or 0 if only one side ran.
 	Chance float64 `json:"chance,omitempty"`
-	// Story tells of the first run that showed the finding, a line for each step.
+	// Story describes the first run that reproduced the finding, one line per step.
 	Story  []string `json:"story"`
 	WallMS int64    `json:"wall_ms"`
 }
@@ -145,7 +145,7 @@ func (f *Finding) measure(ctx context.Context, side string, o *Options, r *Resul
 // verdict says whether the sides are as stated.
 func (r *Result) verdict(seeds int) (exit int, why string) {
 	if r.Fixed != nil && r.Fixed.Failed > 0 {
-		return judge.ExitInvalid, fmt.Sprintf("%s also reproduces the problem, in %s", r.Fixed.Ref, r.Fixed.Failures[0].Run)
+		return judge.ExitInvalid, fmt.Sprintf("%s shows it too, in %s", r.Fixed.Ref, r.Fixed.Failures[0].Run)
 	}
 	for _, s := range []*fixed.Side{r.Bad, r.Fixed} {
 		if s != nil && s.Conclusive() < seeds {
@@ -158,7 +158,7 @@ func (r *Result) verdict(seeds int) (exit int, why string) {
 	return judge.ExitValid, ""
 }
 
-// story tells what struck in a run, and what its first anomaly of the finding was.
+// story describes a run's faults, and its first anomaly that matches the finding.
 func story(s *judge.Summary, of *fixed.Failure) (lines []string) {
 	const mostFaults = 6
 	for i, fault := range s.Faults {
