@@ -141,7 +141,7 @@ func TestOutOfTime(t *testing.T) {
 	for _, c := range everything() {
 		if res := c.Check(ctx, h); c.Name() != "availability" { // which is one pass over what was read in time
 			require.Equal(t, checker.Unknown, res.Verdict, c.Name())
-			require.Contains(t, res.Reason, "out of time", c.Name())
+			require.Contains(t, res.Reason, "timed out", c.Name())
 		}
 	}
 }

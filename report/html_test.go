@@ -137,7 +137,7 @@ func TestHTMLIsBounded(t *testing.T) {
 	require.NoError(t, HTML(&b, d, h, Figures{Picture: bytes.Repeat([]byte("x"), maxPicture+1)}))
 	require.Less(t, b.Len(), 200<<10)
 	require.Contains(t, b.String(), "4961 more of this class")
-	require.Contains(t, b.String(), "is left out")
+	require.Contains(t, b.String(), "is omitted because of its size")
 }
 
 func TestExcludedClassesComeFirst(t *testing.T) {

@@ -35,7 +35,7 @@ func TestAShortRunIsCarriedWhole(t *testing.T) {
 	require.True(t, c.Every)
 	require.Len(t, c.Ops, 6)
 	require.Equal(t, opRow{0.0, 1.0, 100_000.0, 2000.0, "ok", true, "p0 send 4 to partition 0 at n1: ok at offset 0"}, c.Ops[0])
-	require.Equal(t, "p1 poll partition 0 from offset 0 at n1: ok, 1 message, offsets 0 to 0, committed 1", c.Ops[1][6])
+	require.Equal(t, "p1 poll partition 0 from offset 0 at n1: ok, 1 message, offsets 0 to 0, high watermark 1", c.Ops[1][6])
 	require.Equal(t, "map[4:[the final read does not have it 2 1 0 2] 5:[the final read has it 3 0 8 10 12] 6:[the final read does not have it 1 0 5]]", fmt.Sprint(c.Messages))
 }
 
@@ -72,7 +72,7 @@ func TestMessageJSON(t *testing.T) {
 	require.Contains(t, b.String(), `{"fate":"lost: acknowledged;`)
 	require.Contains(t, b.String(), `"ops":[[0,1,100000,2000,"ok",true,"p0 send 4 `, "invocation and completion are one row")
 	require.Contains(t, b.String(), `"fault",false,"fault wipe:leader n1`)
-	require.Contains(t, b.String(), "- without it")
+	require.Contains(t, b.String(), "- message missing")
 	require.ErrorIs(t, MessageJSON(&b, small(), 99), ErrNoMessage)
 }
 

@@ -21,10 +21,10 @@ func TestLadder(t *testing.T) {
 	st := Measure(small())
 	require.NoError(t, Text(&text, d, &st, Terminal{}))
 	require.Contains(t, text.String(), `
-Messages        sent   acked   lost   refused   unacked, gone      p50      p99
-  acks=all     1,200   1,100      0        60               1   850 us   300 ms
-  all, alone       7       7      7         0               0   300 us   900 us
-  acks=0       1,454       0      0         0               6        -        -
+Messages         sent   acked   lost   rejected   unacked lost      p50      p99
+  acks=all      1,200   1,100      0         60              1   850 us   300 ms
+  all, 1 copy       7       7      7          0              0   300 us   900 us
+  acks=0        1,454       0      0          0              6        -        -
 `)
 	require.NoError(t, HTML(&page, d, small(), Figures{}))
 	require.Contains(t, page.String(), "<tr><th>acks=0</th><td>1,454</td>")

@@ -116,6 +116,6 @@ func TestDroppedLoad(t *testing.T) {
 	require.NotContains(t, told(1), "never sent")
 	require.NotContains(t, told(80), "note:")
 	require.Contains(t, told(400), "note: 400 of 1,200 operations (33 %) were never sent")
-	require.Contains(t, told(400), "no anomalies, but 33 % of the workload was never sent\n")
+	require.Contains(t, told(400), "no anomalies, but 33 % of the load was never sent\n")
 	require.Equal(t, "800 ok, 0 weak, 0 info, 0 fail, 400 never sent under 1 fault", Tally(&d.Summary))
 }

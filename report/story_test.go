@@ -113,7 +113,7 @@ func TestAValidPageSaysWhatIsNotPromised(t *testing.T) {
 	d := &Document{Summary: judge.Summary{Verdict: "valid", NotPromised: []judge.NotPromised{{When: "power loss", Try: "x"}}}}
 	var b strings.Builder
 	require.NoError(t, HTML(&b, d, small(), Figures{}))
-	require.Regexp(t, `<header.*can lose data on: power loss.*</header>`, b.String())
+	require.Regexp(t, `<header.*data can be lost if: power loss.*</header>`, b.String())
 }
 
 func TestThePageOpensWithTheCause(t *testing.T) {

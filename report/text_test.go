@@ -72,7 +72,7 @@ func TestTextGolden(t *testing.T) {
 		d := permitted()
 		d.Summary.Verdict, d.Summary.Exit = "invalid", 3
 		d.Summary.Anomalies[0].Permitted, d.Summary.Anomalies[0].Count = false, 1234
-		d.Findings[0].Permitted, d.Findings[0].Why = false, "replication=sync keeps what it acknowledged while one copy lives (VMS-03)"
+		d.Findings[0].Permitted, d.Findings[0].Why = false, ""
 		return d
 	}
 	failed := &Document{Summary: judge.Summary{Verdict: "error", Exit: 1, Error: "n2 did not start: address in use", Reproduce: "assay run --seed 1"}}
@@ -164,8 +164,8 @@ func TestOverloaded(t *testing.T) {
 // not none but not known.
 func TestUnhealedFaults(t *testing.T) {
 	f := judge.FaultRecord{Name: "kill", Nodes: []string{"n1"}, AtMS: 1000, HealedMS: -1}
-	require.Equal(t, "to the end", lasted(&f))
-	require.Contains(t, effectText(&f), "not known")
+	require.Equal(t, "until the end", lasted(&f))
+	require.Contains(t, effectText(&f), "ended before the fault was healed")
 	b := faultLanes([]judge.FaultRecord{f}, 4*time.Second)[0][0]
 	require.False(t, b.Instant)
 	require.InDelta(t, 75, b.Width, 0.1)
@@ -218,7 +218,7 @@ func TestTextKeepsTheCauseInSight(t *testing.T) {
 		text := summaryOf(t, d, small(), Terminal{})
 		require.Contains(t, text, "inconsistent-offsets x 1")
 		require.Equal(t, excluded, strings.Contains(text, "told in full"))
-		require.Contains(t, text, "contract: the later fault")
+		require.Contains(t, text, "exemption: the later fault")
 	}
 }
 
@@ -267,7 +267,7 @@ func TestAnomalyTextGolden(t *testing.T) {
 	golden(t, "anomaly", b.String())
 	require.ErrorContains(t, AnomalyText(&b, permitted(), small(), 2, Terminal{}), "1 to 1")
 	require.ErrorContains(t, AnomalyText(&b, permitted(), small(), 0, Terminal{}), "1 to 1")
-	require.ErrorContains(t, AnomalyText(&b, &Document{}, small(), 1, Terminal{}), "has none")
+	require.ErrorContains(t, AnomalyText(&b, &Document{}, small(), 1, Terminal{}), "has no anomalies")
 }
 
 func TestLifeGolden(t *testing.T) {
@@ -307,7 +307,7 @@ func TestLifeTellsOfOtherTries(t *testing.T) {
 	b.Send(1, 1, 20).Of(7, 3).OK(5)
 	b.Send(1, 1, 21).Of(7, 4).OK(6)
 	for value, want := range map[int64]string{
-		10: "refused; the same message was also sent as 20 to partition 1 (ok); no final read covers it.",
+		10: "rejected; the same message was also sent as 20 to partition 1 (ok); no final read covers it.",
 		20: "acknowledged; the same message was also sent as 10 to partition 0 (fail); no final read covers it.",
 		21: "acknowledged; no final read covers it.",
 	} {

@@ -34,7 +34,7 @@ func TestTopicsAreNamed(t *testing.T) {
 p1 send 10 to partition 0 of topic log, producer 2, sequence 7: ok at offset 3
 p1 delete topic log-2, partitions from 1: ok
 p1 create topic log-2, partitions from 3: ok
-p1 list partition 3, the end: ok at offset 5
+p1 list partition 3, latest offset: ok at offset 5
 p1 list partition 3, timestamp 1234: ok
 p1 poll partition 0 of topic log from offset 4: ok
 `), strings.Join(lines, "\n"))

@@ -75,7 +75,7 @@ func TestManyChangesAreShortened(t *testing.T) {
 	}
 	var b bytes.Buffer
 	require.NoError(t, TopologyText(&b, topology.Of(recorded.Of(h.History())), Terminal{}))
-	require.Contains(t, b.String(), "60 changes more")
+	require.Contains(t, b.String(), "60 more changes")
 	require.Less(t, strings.Count(b.String(), "\n"), maxChanges+20)
 }
 

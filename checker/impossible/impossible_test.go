@@ -126,9 +126,9 @@ func TestLatestOffset(t *testing.T) {
 		{name: "below what is lost", node: "n1", lost: true},
 		{name: "a new leader, below what the old one showed", node: "n2", acksShown: true, text: "n2 reported 0 as the end"},
 		{name: "the same, where that is not promised", node: "n2"},
-		{name: "a successor that acknowledges only much later", node: "n2", acksShown: true, next: time.Second, text: "n2 stated 0"},
+		{name: "a successor that acknowledges only much later", node: "n2", acksShown: true, next: time.Second, text: "n2 reported 0"},
 		{name: "a node that may not know that it was replaced", node: "n2", acksShown: true, next: time.Second, fault: "partition"},
-		{name: "the same, but it leads just then", node: "n2", acksShown: true, fault: "partition", text: "n2 stated 0"},
+		{name: "the same, but it leads just then", node: "n2", acksShown: true, fault: "partition", text: "n2 reported 0"},
 	} {
 		b, log := histtest.New(), []int64{10, 11}
 		if c.fault != "" {
@@ -170,7 +170,7 @@ func TestPastEnd(t *testing.T) {
 }
 
 func TestOnlyALeaderStatesTheEnd(t *testing.T) {
-	for node, text := range map[string]string{"n1": "", "n2": "n2, which was not the leader, stated 1"} {
+	for node, text := range map[string]string{"n1": "", "n2": "n2, which was not the leader, reported 1"} {
 		b := histtest.New()
 		b.Send(1, 0, 10).On("n1").OK(0)
 		b.List(2, 0, histories.Latest).On(node).OK(1)

@@ -178,7 +178,7 @@ func TestNoScans(t *testing.T) {
 	in.History = b.renumbered()
 	require.Equal(t, judge.ExitValid, judged(in, fine).Exit)
 	in.NoScans = false
-	require.Contains(t, fmt.Sprint(judged(in, fine).Unknown), "no note says which nodes are group 0")
+	require.Contains(t, fmt.Sprint(judged(in, fine).Unknown), "the members of replication group 0 were not recorded")
 
 	// A final read is another thing.
 	b.h = slices.DeleteFunc(b.h, func(op histories.Op) bool { return op.F == histories.Final })

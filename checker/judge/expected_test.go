@@ -199,7 +199,7 @@ func TestEvidenceIsComparedWithTheManifest(t *testing.T) {
 		"no operation was attempted while a fault was active": {always: true, forge: func(h histories.History) histories.History {
 			return faultsAt(h, len(h)-2)
 		}},
-		"the fault slow had no effect: 0 packets delayed": {always: true, forge: func(h histories.History) histories.History {
+		"the slow fault had no effect: 0 packets delayed": {always: true, forge: func(h histories.History) histories.History {
 			return each(h, histories.Heal, histories.Info, func(_ int, op *histories.Op) { op.Effect = "0 packets delayed" })
 		}},
 	} {
@@ -223,7 +223,7 @@ func TestDrawnFaultsWithoutEffect(t *testing.T) {
 		return judge.Judge(t.Context(), in).Unknown
 	}
 	require.Empty(t, judged(true))
-	require.Equal(t, []string{"the fault loss had no effect: 0 packets lost"}, judged(false))
+	require.Equal(t, []string{"the loss fault had no effect: 0 packets lost"}, judged(false))
 	each(h, histories.Heal, histories.Info, func(_ int, op *histories.Op) { op.Effect = "0 packets lost" })
 	require.Equal(t, []string{"no fault had an effect"}, judged(true))
 }

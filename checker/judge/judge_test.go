@@ -275,7 +275,7 @@ func TestEmptyRunsProveNothing(t *testing.T) {
 		})}, checkers: []checker.Checker{fine}, says: "no complete scan of partition 0 on n2"},
 		"nobody knows who has replicas": {in: judge.Input{Promise: async().Promise(), History: slices.DeleteFunc(good().h, func(op histories.Op) bool {
 			return op.Fault == histories.NoteGroup || op.F == histories.Scan
-		})}, checkers: []checker.Checker{fine}, says: "no note says which nodes are group 0"},
+		})}, checkers: []checker.Checker{fine}, says: "the members of replication group 0 were not recorded"},
 		"final read cut short": {in: judge.Input{History: func() histories.History {
 			b := without(histories.Scan)
 			for i := range b.h {
@@ -309,7 +309,7 @@ func TestEmptyRunsProveNothing(t *testing.T) {
 			b.nemesis(histories.Heal, "partition:leader/alone", "n1", "")
 			b.err("0 packets dropped")
 			return b.h
-		}()}, checkers: []checker.Checker{fine}, says: "the fault partition:leader/alone had no effect: 0 packets dropped"},
+		}()}, checkers: []checker.Checker{fine}, says: "the partition:leader/alone fault had no effect: 0 packets dropped"},
 		"says so itself": {in: judge.Input{History: func() histories.History {
 			b := good()
 			b.nemesis(histories.Note, histories.NoteInterrupted, "", "")

@@ -146,7 +146,7 @@ func TestExemptionsCoverOnlyWhatTheyReach(t *testing.T) {
 	three := func() *drill { return twoSent().ack("n1", 2, 3) }
 	headless := twoSent().kill("n1").end("n2", 0, 2)
 	headless.h[len(headless.h)-1].Start, headless.retention = 1, contract.Retention{Removes: true, Bytes: -1, Age: time.Hour}
-	const early, held = "gone before the fault", "seen to hold it"
+	const early, held = "lost before the fault", "every possible later leader"
 	for name, c := range map[string]struct {
 		mechanism contract.Mechanism
 		why       string
@@ -158,7 +158,7 @@ func TestExemptionsCoverOnlyWhatTheyReach(t *testing.T) {
 			three().serve(histories.Poll, "n1", 1, 0, 3).kill("n1").end("n2", 1, 0, 3), three().kill("n1").end("n2", 1, 0, 3)},
 		"short log": {contract.Failover, early, shortLog(false), shortLog(true)},
 		"hole":      {contract.LostDisk, "same term survived", three().kill("n1").end("n2", 1, 0, 3), three().failover()},
-		"new leader's own": {contract.Failover, "still leading",
+		"new leader's own": {contract.Failover, "still the leader",
 			twoSent().kill("n1").ack("n2", 2, 3).end("n2", 1, 2), twoSent().kill("n1").ack("n2", 2, 3).kill("n2").end("n2", 1, 2)},
 		"replicated": {contract.UncleanElection, held,
 			twoSent().see("n1", 1, 2, 2, 1).failover(), twoSent().see("n1", 1, 2, 1, 2).failover()},
@@ -167,8 +167,8 @@ func TestExemptionsCoverOnlyWhatTheyReach(t *testing.T) {
 			polled().kill("n2").failover(), polled().fault("wipe", "n2", histories.Event{Harm: histories.HarmDisk}).failover()},
 		"log start":       {contract.Failover, "its head", headless, twoSent().failover()},
 		"term start":      {contract.Failover, held, startsAt(2), startsAt(1)},
-		"flushed":         {contract.UnflushedData, "on disk", flushed(2), flushed(1)},
-		"nothing dropped": {contract.UnflushedData, "on disk", dropped(1), dropped(0)},
+		"flushed":         {contract.UnflushedData, "flushed before the power loss", flushed(2), flushed(1)},
+		"nothing dropped": {contract.UnflushedData, "flushed before the power loss", dropped(1), dropped(0)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bad, good := worstLoss(t, c.bad.judge(c.mechanism)), worstLoss(t, c.good.judge(c.mechanism))

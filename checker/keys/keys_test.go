@@ -68,5 +68,5 @@ func TestNothingToJudge(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.Contains(t, keys.New().Check(ctx, silent.History()).Reason, "out of time")
+	require.Contains(t, keys.New().Check(ctx, silent.History()).Reason, "timed out")
 }

@@ -267,7 +267,7 @@ func TestSearchOutOfTimeIsUnknown(t *testing.T) {
 	res, err := models.Check(ctx, history(t, "0 acquire nil | 1 acquire nil"), models.Options{})
 	require.NoError(t, err)
 	require.Equal(t, "unknown", found(res))
-	require.Contains(t, res.Undecided[0], "out of time")
+	require.Contains(t, res.Undecided[0], "timed out")
 }
 
 // FuzzCheck: no history makes a model panic, and every anomaly has a witness.
