@@ -248,7 +248,7 @@ func TestEmptyRunsProveNothing(t *testing.T) {
 		"idle":         {in: judge.Input{History: histories.History{}}, checkers: []checker.Checker{fine}, says: "idle: no operation was invoked"},
 		"interrupted":  {in: judge.Input{History: good().h, Interrupted: true}, checkers: []checker.Checker{fine}, says: "interrupted"},
 		"out of time":  {in: judge.Input{History: good().h, Timeout: time.Nanosecond}, checkers: []checker.Checker{fine}, says: "timed out before the check started"},
-		"planned only": {in: judge.Input{History: good().h, Faults: []string{"kill", "pause:leader"}}, checkers: []checker.Checker{fine}, says: "the fault pause:leader had no effect"},
+		"planned only": {in: judge.Input{History: good().h, Faults: []string{"kill", "pause:leader"}}, checkers: []checker.Checker{fine}, says: "the pause:leader fault had no effect"},
 		"no ok": {in: judge.Input{History: func() histories.History {
 			b := &book{}
 			b.send(histories.Weak, 10, 0)
@@ -377,7 +377,7 @@ func TestCounts(t *testing.T) {
 	require.Equal(t, []checker.Class{checker.Phantom, checker.Duplicate}, []checker.Class{got.Anomalies[0].Class, got.Anomalies[1].Class}, "what is excluded comes first")
 	require.EqualValues(t, 5000, got.Anomalies[1].Count)
 	require.Equal(t, []int64{3}, got.Anomalies[1].Witnesses)
-	require.Contains(t, got.Anomalies[1].Explanation, "a. Allowed: a retry after an answer that was lost")
+	require.Contains(t, got.Anomalies[1].Explanation, "a. Allowed: a retry after a lost response")
 	require.Equal(t, histories.OpCounts{OK: 2}, got.Ops, "final reads are not counted")
 }
 
