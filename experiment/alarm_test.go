@@ -314,7 +314,7 @@ var blanks = []struct {
 	{"no scans", "scan", func(f *forged) {
 		f.h = slices.DeleteFunc(f.h, func(op histories.Op) bool { return op.F == histories.Scan })
 	}},
-	{"no scans, and no word of who has replicas", "no note says", func(f *forged) {
+	{"no scans, and no word of who has replicas", "were not recorded", func(f *forged) {
 		f.h = slices.DeleteFunc(f.h, func(op histories.Op) bool { return op.F == histories.Scan || op.Fault == histories.NoteGroup })
 	}},
 	{"faults without effect", "had no effect", func(f *forged) {
@@ -348,7 +348,7 @@ var nonsense = []struct {
 		op.From--
 		return int(op.Index)
 	}},
-	{"a process that goes on after info", "used after its info", func(f *forged) int {
+	{"a process that goes on after info", "reused after an indeterminate", func(f *forged) int {
 		v := f.victim()
 		v.Type = histories.Info
 		return f.find(int(v.Index)+1, func(op *histories.Op) bool { return op.Process == v.Process })

@@ -31,14 +31,14 @@ func TestBadCatalogsAreRefused(t *testing.T) {
 		"workload 2 of the catalog":             func(c *Catalog) { c.Workloads = append(c.Workloads[:1:1], Workload{}) },
 		`workload "idle" of the catalog: it`:    func(c *Catalog) { c.Workloads = append(c.Workloads, Workload{Name: "idle", New: logWorkload().New}) },
 		`environment "moon" of the catalog: it`: func(c *Catalog) { c.Environments = append(c.Environments, Environment{Name: "moon"}) },
-		"workload log: its New returned nothing": func(c *Catalog) {
+		"workload log: New returned nil": func(c *Catalog) {
 			c.Workloads = []Workload{logWorkload()}
 			c.Workloads[0].New = func(WorkloadConfig) (harness.Workload, error) { return nil, nil }
 		},
-		"no modes (want at least one)":          other(func(t *target.Target) { t.Modes = nil }),
-		`invalid name "master-slave" of a mode`: other(func(t *target.Target) { t.Modes = append(t.Modes[:1:1], t.Modes[0]) }),
-		"it needs both New and Promis":          other(func(t *target.Target) { t.Promise = nil }),
-		"its New returned nothing": other(func(t *target.Target) {
+		"no modes (want at least one)":     other(func(t *target.Target) { t.Modes = nil }),
+		`invalid mode name "master-slave"`: other(func(t *target.Target) { t.Modes = append(t.Modes[:1:1], t.Modes[0]) }),
+		"it needs both New and Promis":     other(func(t *target.Target) { t.Promise = nil }),
+		"its New returned nil": other(func(t *target.Target) {
 			t.New = func(target.Config, target.Place) (*target.System, error) { return nil, nil }
 		}),
 		"it opens no clients": other(func(t *target.Target) {
@@ -52,7 +52,7 @@ func TestBadCatalogsAreRefused(t *testing.T) {
 		"panicked: no system": other(func(t *target.Target) {
 			t.New = func(target.Config, target.Place) (*target.System, error) { panic("no system") }
 		}),
-		"its New returned no cluster": func(c *Catalog) {
+		"New returned no cluster": func(c *Catalog) {
 			c.Environments = []Environment{{Name: "sim", New: func(ClusterConfig) (harness.Cluster, func() error, error) { return nil, nil, nil }}}
 		},
 	} {

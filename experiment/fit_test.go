@@ -147,7 +147,7 @@ func TestTheRunNamesTheVersionThatRan(t *testing.T) {
 	require.Equal(t, map[string]string{"disk": "posix"}, f.started[0].Options)
 	require.Contains(t, res.Summary.Reproduce, "--env linux --target pair@1.5.0 --set disk=posix --set log.flush=1 --nodes 2")
 	require.NoError(t, report.Text(&text, &res.Document, &res.Stats, report.Terminal{}))
-	require.Contains(t, text.String(), "pair 1.5.0, mode mirrored, in linux")
+	require.Contains(t, text.String(), "pair 1.5.0, mirrored mode, in linux")
 
 	again, err := f.Judge(t.Context(), res.Summary.Run, JudgeOptions{})
 	require.NoError(t, err)
@@ -193,7 +193,7 @@ func TestOptionsOfAForeignTarget(t *testing.T) {
 		`invalid version "../x"`:           f.spec(t, "pair@../x"),
 		`invalid version "latest"`:         f.spec(t, "pair", "version=latest"),
 		`invalid version ""`:               f.spec(t, "pair@"),
-		"leave one out":                    f.spec(t, "pair@1.0.0", "version=1.1.0"),
+		"use only one of them":             f.spec(t, "pair@1.0.0", "version=1.1.0"),
 		"target reference has no versions": f.spec(t, "reference@1.0.0"),
 		`no option "refused"`:              f.spec(t, "pair", "refused=1"),
 		"support no other value":           f.spec(t, "pair", "batch=3"),

@@ -113,7 +113,7 @@ func TestHistoryBesideManifest(t *testing.T) {
 	require.Contains(t, res.Warnings[0], "the history is empty")
 
 	_, err = judged(filepath.Dir(dir), nil)
-	require.ErrorContains(t, err, "give one of them, such as "+dir)
+	require.ErrorContains(t, err, "specify one of them, such as "+dir)
 	require.NoError(t, os.Remove(file))
 	_, err = judged(dir, nil)
 	require.ErrorContains(t, err, "before it recorded anything")
@@ -145,7 +145,7 @@ func TestAssume(t *testing.T) {
 	require.Equal(t, judge.ExitInvalid, exit(moved, map[string]string{"workload": "keyed"}), "what a run of it permits")
 
 	for assume, want := range map[string]string{
-		"frob": "unknown key", "read-from": "(want leader or follower)", "nodes": "whole number", "mode": "unknown mode", "target": "unknown target", "copies": "is no number",
+		"frob": "unknown key", "read-from": "(want leader or follower)", "nodes": "positive integer", "mode": "unknown mode", "target": "unknown target", "copies": "is not a number",
 	} {
 		_, err := Standard().Judge(t.Context(), stale, JudgeOptions{Assume: map[string]string{assume: "x"}})
 		require.ErrorContains(t, err, want)

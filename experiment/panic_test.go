@@ -111,12 +111,12 @@ func TestPanicOfANode(t *testing.T) {
 			for _, r := range []*Result{res, again} {
 				require.Equal(t, judge.ExitInvalid, r.Summary.Exit)
 				if name == "blame" { // it is missed in the end, too
-					require.Contains(t, fmt.Sprint(r.Summary.Anomalies), "last words of n2 were: ended by itself, too far; but no fault had hurt that disk")
+					require.Contains(t, fmt.Sprint(r.Summary.Anomalies), "n2 crashed with: exited unexpectedly, too far; but no fault had damaged that disk")
 					continue
 				}
 				require.Len(t, r.Summary.Anomalies, 1)
 				require.Equal(t, checker.Invariant, r.Summary.Anomalies[0].Class)
-				require.Regexp(t, `last words of n2 were: (panic: too far|fatal error: the node did not stop within 30s), in .*panic_test.go:\d+`, r.Summary.Anomalies[0].Explanation)
+				require.Regexp(t, `n2 crashed with: (panic: too far|fatal error: the node did not stop within 30s), in .*panic_test.go:\d+`, r.Summary.Anomalies[0].Explanation)
 			}
 		})
 	}

@@ -168,7 +168,7 @@ func TestTopicsChangeUnderLoad(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, res.Summary.Faults, 2)
 	require.Equal(t, "3 partitions moved off n1; 3 partitions moved off n2", res.Summary.Faults[0].Effect)
-	require.Equal(t, "3 nodes had min.insync.replicas=3", res.Summary.Faults[1].Effect)
+	require.Equal(t, "3 nodes applied min.insync.replicas=3", res.Summary.Faults[1].Effect)
 	require.Equal(t, judge.ExitValid, res.Summary.Exit, res.Why())
 
 	s.Options["min.insync.replicas"] = "3"

@@ -32,7 +32,7 @@ func TestVersions(t *testing.T) {
 		"b 2.9.2..2.10.1":   "pass a comma-separated list",
 		"c 1.0.0..1.0.1":    "has no versions",
 		"d 1.0.0..1.0.1":    "unknown target",
-		"a 1.0..1.1":        "three numbers",
+		"a 1.0..1.1":        "MAJOR.MINOR.PATCH",
 		"a 1.0.2..1.0.1":    "older version first",
 		"a 1.0.0..1.0.5000": "more than 1000",
 		"a 1.0.2,1.0.1":     "older version first",

@@ -98,7 +98,7 @@ func TestRefusedPromoteIsNoted(t *testing.T) {
 		require.Nil(t, refused[0].Promote)
 		require.Empty(t, refused[0].Nodes)
 		require.Contains(t, refused[0].Err, "the controller is on holiday")
-		require.Contains(t, strikesOf(h)[0].Effect, "promotion in group 0 failed: the controller is on holiday")
+		require.Contains(t, strikesOf(h)[0].Effect, "promotion in group 1 failed: the controller is on holiday")
 	})
 }
 

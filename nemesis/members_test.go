@@ -145,7 +145,7 @@ func TestEmptiedNodeThatEndsBeforeItJoins(t *testing.T) {
 		require.NoError(t, e.Start(t.Context()))
 		h, err := stage(t.Context(), t, e, strike("fsync:all", 500*time.Millisecond, 4*time.Second), strike("wipe:leader", time.Second, time.Second))
 		require.NoError(t, err)
-		require.Contains(t, strikesOf(h)[1].Effect, "could not join again")
+		require.Contains(t, strikesOf(h)[1].Effect, "could not rejoin")
 		require.Contains(t, e.Calls(), "join 0 n1")
 	})
 }

@@ -129,7 +129,7 @@ func TestReadPlan(t *testing.T) {
 
 	for text, says := range map[string]string{
 		`{"seed":1,"strikes":[`:      "EOF",
-		`{"seed":1,"strikes":[]} {}`: "after its end",
+		`{"seed":1,"strikes":[]} {}`: "after the end of the plan",
 		`{"strike":[]}`:              "unknown field",
 		``:                           "no strikes",
 		`{}`:                         "no strikes",

@@ -40,7 +40,7 @@ func TestParseRefuses(t *testing.T) {
 		"kill:boss":                      "of kill (want one, leader, follower, minority, majority, all",
 		"promote:one":                    "of promote (want leader or follower",
 		"promote:greatest":               "unknown role",
-		"kill/halves":                    "only configure, corrupt, drop, hold, loss, partition, pause, reassign, slowdisk have",
+		"kill/halves":                    "only configure, corrupt, drop, hold, loss, partition, pause, reassign, slowdisk do",
 		"partition/":                     "want halves, alone, oneway, ring",
 		"partition/star":                 `unknown variant "star"`,
 		"partition/alone/halves":         "only with-clients",

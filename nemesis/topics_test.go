@@ -138,11 +138,11 @@ func TestConfigure(t *testing.T) {
 		effect  string
 		lost    string
 	}{
-		"every node has it":   {effect: "3 nodes had size=7"},
-		"a node lacks it":     {deaf: "n2", effect: "2 nodes had size=7", lost: `n2: the topic has size="", but the change to "7" was acknowledged`},
-		"also after restarts": {deaf: "n2", other: []harness.Strike{strike("restart:all", 2*s, s)}, effect: "2 nodes had size=7", lost: "n2: "},
-		"it may be behind":    {deaf: "n2", other: []harness.Strike{strike("slow:all", 0, 30*s)}, effect: "2 nodes had size=7"},
-		"it may have lost it": {deaf: "n2", other: []harness.Strike{strike("power:all", 2*s, s)}, effect: "2 nodes had size=7"},
+		"every node has it":   {effect: "3 nodes applied size=7"},
+		"a node lacks it":     {deaf: "n2", effect: "2 nodes applied size=7", lost: `n2: the topic has size="", but the change to "7" was acknowledged`},
+		"also after restarts": {deaf: "n2", other: []harness.Strike{strike("restart:all", 2*s, s)}, effect: "2 nodes applied size=7", lost: "n2: "},
+		"it may be behind":    {deaf: "n2", other: []harness.Strike{strike("slow:all", 0, 30*s)}, effect: "2 nodes applied size=7"},
+		"it may have lost it": {deaf: "n2", other: []harness.Strike{strike("power:all", 2*s, s)}, effect: "2 nodes applied size=7"},
 		"it was refused":      {deaf: "n2", refuses: [2]time.Duration{0, 6 * s}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -184,5 +184,5 @@ func TestElect(t *testing.T) {
 	c := &topical{}
 	all := strikesOf(c.run(t, [2]time.Duration{0, 2 * time.Second}, strike("elect", time.Second, time.Second), strike("elect", 3*time.Second, time.Second)))
 	require.Empty(t, all[0].Effect)
-	require.Equal(t, "0 elected, 1 refused", all[1].Effect)
+	require.Equal(t, "0 elected, 1 rejected", all[1].Effect)
 }

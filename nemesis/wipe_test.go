@@ -75,7 +75,7 @@ func TestNothingIsLeft(t *testing.T) {
 		}}, 3)
 		h, err := stage(t.Context(), t, c, strike("wipe:majority", time.Second, time.Second))
 		require.NoError(t, err)
-		require.Contains(t, strikesOf(h)[0].Effect, "group 0 promoted")
+		require.Contains(t, strikesOf(h)[0].Effect, "then promotion in group 0")
 		require.Equal(t, "topic log 1", c.Calls()[len(c.Calls())-1])
 	})
 }

@@ -59,7 +59,7 @@ func TestKeeps(t *testing.T) {
 	require.Equal(t, []string{"master-slave-permitted-lost-write-1"}, names(t, to))
 	require.Equal(t, []string{"expected.json", "history.jsonl.gz", "manifest.json"}, names(t, e.Dir))
 	require.Equal(t, 4, e.Expected.Exit)
-	require.Contains(t, e.Expected.Shows, "Permitted: ")
+	require.Contains(t, e.Expected.Shows, "Allowed: ")
 
 	all, err := corpus.Entries(to)
 	require.NoError(t, err)
@@ -102,10 +102,10 @@ func TestKeepsEvents(t *testing.T) {
 // Refused runs leave nothing behind.
 func TestRefuses(t *testing.T) {
 	for want, change := range map[string]func(dir string){
-		" was valid (exit 0), and is permitted (exit 4): ": func(dir string) {
+		" changed from valid (exit 0) to permitted (exit 4): ": func(dir string) {
 			require.NoError(t, os.WriteFile(filepath.Join(dir, histories.VerdictFile), []byte(`{"summary":{"verdict":"valid"}}`), 0o644))
 		},
-		"a run without a manifest has no contract": func(dir string) {
+		"a run without a manifest has no guarantees": func(dir string) {
 			require.NoError(t, os.Remove(filepath.Join(dir, histories.ManifestFile)))
 		},
 		"too large for a corpus (want at most 256 kB)": func(dir string) {

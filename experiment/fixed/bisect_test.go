@@ -65,7 +65,7 @@ func TestBisect(t *testing.T) {
 		"bbxugg":   "2 the first good version is 4, or one that could not be tested: 2, 3",
 		"bgb":      "3 both 0 and 2 fail",
 		"gbg":      "2 neither 0 nor 2 failed in ",
-		"bgu":      "2 10 of 10 runs of 2 say nothing, such as seed ",
+		"bgu":      "2 10 of 10 runs of 2 are inconclusive, for example seed ",
 	} {
 		found, err := Bisect(t.Context(), searchOf(series, kinds))
 		require.NoError(t, err, kinds)

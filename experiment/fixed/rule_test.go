@@ -137,7 +137,7 @@ func unfixed(rate float64) map[string]world {
 			}
 			return series.Pass
 		},
-		"beside runs that say nothing": func(r *rand.Rand, _ bool, _ uint64) series.Outcome {
+		"beside runs that are inconclusive": func(r *rand.Rand, _ bool, _ uint64) series.Outcome {
 			if r.Float64() < 0.2 {
 				return series.Inconclusive
 			}

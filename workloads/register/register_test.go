@@ -105,7 +105,7 @@ func TestUnknown(t *testing.T) {
 	for want, story := range map[string]func(h builder){
 		"no final read of 1 of 2 registers": func(h builder) { h.Put(1, 2, 2).Done(); h.Get(1, 2).Got(2); final(h, 1) },
 		"must be unique":                    func(h builder) { h.Put(1, 1, 1).Done(); final(h, 1) },
-		"does not have":                     func(h builder) { h.Dequeue(1).Got(1); final(h, 1) },
+		"does not support":                  func(h builder) { h.Dequeue(1).Got(1); final(h, 1) },
 	} {
 		res := check(t, true, after(story))
 		require.Equal(t, checker.Unknown, res.Verdict, want)
