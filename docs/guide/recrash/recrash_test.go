@@ -32,7 +32,7 @@ func spec(faults ...string) experiment.Spec {
 	return s
 }
 
-// The reference broker keeps what it acknowledged, and every strike killed its victims twice.
+// The reference broker loses nothing, and each injection kills its nodes twice.
 func TestKillsTwice(t *testing.T) {
 	res := assaytest.Run(t, spec("recrash:leader", "recrash:minority"), assaytest.With(catalog(recrash.Kind())))
 	for _, f := range res.Summary.Faults {
@@ -40,8 +40,8 @@ func TestKillsTwice(t *testing.T) {
 	}
 }
 
-// fragile is a cluster with a bug that only this fault finds: who dies soon after a start loses the
-// end of its log.
+// fragile is a cluster with a bug that only this fault finds: a node that is killed soon after it
+// starts loses the tail of its log.
 type fragile struct {
 	*fakecluster.Cluster
 
@@ -86,14 +86,13 @@ func TestFindsWhatKillDoesNot(t *testing.T) {
 	res := assaytest.Run(t, s, onFake(recrash.Kind()), assaytest.ExpectInvalid())
 	require.Equal(t, checker.LostWrite, res.Summary.Anomalies[0].Class)
 
-	// The stock parts judge the run too: the history says what each strike could destroy.
+	// The standard catalog can check the run, because the history records each fault's impact.
 	stock, err := experiment.Standard().Judge(t.Context(), res.Summary.Run, experiment.JudgeOptions{})
 	require.NoError(t, err)
 	require.Equal(t, judge.ExitInvalid, stock.Summary.Exit)
 }
 
-// What Harm says decides whether a loss is excused: the same cluster, and a fault that says what it
-// does to the disk.
+// The same loss is allowed if the fault's Harm declares that it damages the disk.
 func TestHarmIsBelieved(t *testing.T) {
 	honest := recrash.Kind()
 	honest.Harm = histories.HarmUnsynced
@@ -103,7 +102,7 @@ func TestHarmIsBelieved(t *testing.T) {
 	require.Equal(t, judge.ExitPermitted, res.Summary.Exit, res.Why())
 }
 
-// What the environment cannot do is refused before the run.
+// A fault that the environment does not support is rejected before the run.
 func TestUnsupported(t *testing.T) {
 	set, err := nemesis.NewSet(recrash.Kind())
 	require.NoError(t, err)
@@ -114,8 +113,7 @@ func TestUnsupported(t *testing.T) {
 	require.ErrorIs(t, faults[0].Supports(struct{ harness.Cluster }{c}), harness.ErrUnsupported)
 }
 
-// After a strike that says it destroys a disk, the stock nemesis watches until the victim has
-// caught up.
+// After a fault that destroys a disk, the nemesis monitors the node until it has caught up.
 func TestHarmIsRecorded(t *testing.T) {
 	k := recrash.Kind()
 	k.Harm = histories.HarmDisk

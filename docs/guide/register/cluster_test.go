@@ -10,8 +10,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// cluster is a fake cluster whose clients know registers: the value of one is the last message of a
-// log.
+// cluster is a fake cluster that stores each register as the last message of a log.
 type cluster struct {
 	*fakecluster.Cluster
 	stale bool // reads ask a follower

@@ -23,7 +23,7 @@ func TestValid(t *testing.T) {
 	assaytest.Run(t, spec("kill", "pause"), assaytest.With(catalog(fakecluster.Options{Latency: time.Millisecond}, false)))
 }
 
-// Followers that lack the latest writes are found by those who read from them.
+// The checker detects stale reads from a lagging follower.
 func TestStaleReadsAreCaught(t *testing.T) {
 	s := spec()
 	s.Store, s.Keep = t.TempDir(), experiment.KeepAlways
@@ -32,6 +32,6 @@ func TestStaleReadsAreCaught(t *testing.T) {
 	require.Equal(t, checker.Nonlinearizable, res.Summary.Anomalies[0].Class)
 
 	_, err := experiment.Standard().Judge(t.Context(), res.Summary.Run, experiment.JudgeOptions{})
-	require.ErrorContains(t, err, `this program cannot judge the run: unknown workload "register" (want log`)
-	require.ErrorContains(t, err, "; judge it with the program that made it")
+	require.ErrorContains(t, err, `this program cannot check the run: unknown workload "register" (want log`)
+	require.ErrorContains(t, err, "; use the program that recorded it")
 }

@@ -26,13 +26,13 @@ func with(change func(*target.System, target.Place)) *target.Target {
 	return t
 }
 
-// flooder is an ability that assay does not know.
+// flooder is a custom capability.
 type flooder interface {
-	// Flood sends a node bytes that are no request, and returns how many.
+	// Flood sends a node garbage bytes, and returns how many.
 	Flood(ctx context.Context, n harness.NodeID) (int, error)
 }
 
-// operator says that each node is a group by itself, which it leads. It is a flooder, too.
+// operator reports each node as the leader of its own replication group. It implements flooder.
 type operator struct {
 	nodes []harness.NodeID
 	at    target.Place
@@ -80,8 +80,7 @@ func (flood) Inject(ctx context.Context, s harness.Stage, _ harness.Strike, node
 	}, err
 }
 
-// An operator gives the stock nemesis the roles of a foreign system, and a foreign fault an ability
-// of its own.
+// A custom target's operator provides roles to built-in faults, and capabilities to custom faults.
 func TestOperator(t *testing.T) {
 	c := catalog(with(func(s *target.System, at target.Place) { s.Operator = operator{s.Nodes, at} }))
 	c.Faults = append(c.Faults, nemesis.Kind{
@@ -101,10 +100,10 @@ func TestOperator(t *testing.T) {
 
 	require.ErrorContains(t, c.Validate(spec("flood:follower")), `unknown role "follower" of flood (want leader)`)
 	s.Target = "reference"
-	require.ErrorContains(t, c.Validate(s), "neither this environment nor the mode can flood a node")
+	require.ErrorContains(t, c.Validate(s), "this combination of environment and mode cannot flood a node")
 }
 
-// doubting is a client that calls every second acknowledgement weak.
+// doubting is a client that reports every second acknowledgement as weak.
 type doubting struct{ harness.Client }
 
 func (c doubting) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
@@ -115,7 +114,7 @@ func (c doubting) Invoke(ctx context.Context, op histories.Op) (histories.Op, er
 	return op, err
 }
 
-// What a foreign client says of an answer reaches the judge.
+// A custom client's classification of a response reaches the checkers.
 func TestWeakAnswers(t *testing.T) {
 	c := catalog(with(func(s *target.System, _ target.Place) {
 		open := s.Open

@@ -53,7 +53,7 @@ func TestLosesWhatItNeverSynced(t *testing.T) {
 	require.Equal(t, judge.ExitPermitted, res.Summary.Exit)
 }
 
-// Each seed draws faults, nodes, options and load.
+// Each seed chooses faults, nodes, options and load.
 func TestSwarm(t *testing.T) {
 	for seed := range uint64(5) {
 		s := spec("swarm")
@@ -62,7 +62,7 @@ func TestSwarm(t *testing.T) {
 	}
 }
 
-// The planted bug: it promises what only sync=true keeps.
+// The target deliberately claims a guarantee that holds only with sync=true.
 func TestBrokenPromiseIsCaught(t *testing.T) {
 	liar := shardlog.Target()
 	liar.Promise = func(target.Config) (contract.Promise, error) { return contract.Promise{}, nil }
@@ -72,21 +72,21 @@ func TestBrokenPromiseIsCaught(t *testing.T) {
 	require.Equal(t, checker.LostWrite, res.Summary.Anomalies[0].Class)
 }
 
-// The same nodes as processes of this machine, in real time.
+// The nodes also run as local processes, in real time.
 func TestProcesses(t *testing.T) {
 	s := spec("kill", "pause")
 	s.Env, s.Time, s.Interval = experiment.EnvLocal, 4*time.Second, 4*time.Second
 	assaytest.Run(t, s, assaytest.With(catalog(shardlog.Target())))
 }
 
-// The same processes, unchanged, with a network that splits and disks that lose power.
+// The unmodified processes also run with network partitions and power losses.
 func TestLinux(t *testing.T) {
 	if os.Getenv("ASSAY_INTEGRATION") == "" {
 		t.Skip("needs Linux namespaces: make integration runs it")
 	}
 	if err := linux.Available(t.Context()); err != nil {
 		require.NotEqual(t, "true", os.Getenv("CI"), err)
-		t.Skipf("NOBODY TESTED THE EXAMPLE IN LINUX: %v", err)
+		t.Skipf("NOT TESTED: the example in the linux environment: %v", err)
 	}
 	s := spec("power", "partition/alone/with-clients")
 	s.Env, s.Time, s.Interval = experiment.EnvLinux, 6*time.Second, 4*time.Second
