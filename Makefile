@@ -87,12 +87,12 @@ table: build
 	bin/assay matrix --target kafka,rocketmq,reference --store bin/table; status=$$?; \
 		cp bin/table/table-1of1.json ci/results && $(GO) test ./experiment/table -run Pages -update && exit $$status
 
-# Runs every known bug and its control ten times.
+# Runs the bad and the fixed side of every finding ten times.
 # It needs --env linux, Java, Maven, micromamba, Redis and RabbitMQ.
 findings: build
 	bin/assay findings run '$(FINDINGS)' --store bin/findings
 
-# Runs three known bugs and their controls once. They need only two builds of NATS, and Redis.
+# Runs both sides of three findings once. They need only two builds of NATS, and Redis.
 findings-sample: build
 	bin/assay findings run nats-5644 nats-5729 redis-everysec --seeds 1 --store bin/findings
 

@@ -10,7 +10,7 @@ missing=$(bin/assay version --replay | sed -n 's/^missing: //p')
 
 if [ "${1-}" = test ]; then
 	cat <<END
-The fast suite passed. Left to make integration:
+The fast suite passed. The following are tested only by make integration:
   the race detector; Docker, Linux namespaces and FUSE; real systems and clients; the browser;
   packaging, Kubernetes and upgrades; mutant builds; the manual's output beyond the README;
   long runs and full-size seed sweeps.
@@ -20,9 +20,9 @@ END
 fi
 
 # With CI=true, a test whose tool is missing has already failed.
-docker info >/dev/null 2>&1 || untested "everything in containers (harness/cluster/docker): no Docker engine answers"
+docker info >/dev/null 2>&1 || untested "everything in containers (harness/cluster/docker): Docker is unavailable"
 bin/assay version --env | grep -qx "linux: yes" || untested "everything in --env linux, and so the real systems: bin/assay version --env says why"
-command -v iptables-save >/dev/null || untested "that the host's firewall stays as it was: iptables-save is not installed"
+command -v iptables-save >/dev/null || untested "that the host's firewall is unchanged: iptables-save is not installed"
 [ "$(id -u)" = 0 ] || untested "that nodes are built from a checkout of another user (internal/program): it needs root"
 untested "a real NATS, etcd, Redis and RabbitMQ: make systems does that"
 untested "real clients in groups in dledger and isr, and the features of groups in Java (ci/e2e): make clients does that"
@@ -33,4 +33,4 @@ command -v npm >/dev/null || untested "kafkajs as a client (ci/e2e, ci/outside):
 python3 -m pip --version >/dev/null 2>&1 || untested "clients from PyPI (ci/e2e, ci/outside): Python or pip is not installed"
 /usr/bin/python3 -c 'import confluent_kafka' 2>/dev/null || untested "Debian's confluent-kafka as a client (ci/e2e): it is not installed"
 ASSAY_INTEGRATION=1 go test ./checker/models -run '^TestKnownVerdicts$' -v | grep -q -e '--- SKIP' && untested "the known verdicts of Jepsen's, Knossos's and Elle's histories (checker/models): ASSAY_GROUNDTRUTH names no folder"
-[ -n "$missing" ] || [ -w /proc/sys/kernel/ns_last_pid ] || untested "that a replay does not depend on the number of its process: /proc/sys/kernel/ns_last_pid cannot be written"
+[ -n "$missing" ] || [ -w /proc/sys/kernel/ns_last_pid ] || untested "that a replay does not depend on its process id: /proc/sys/kernel/ns_last_pid cannot be written"

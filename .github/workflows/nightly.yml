@@ -57,7 +57,7 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run race fuzz clients # it installs packages
 
-  findings: # ten runs of each known bug and its control; the runner has Java and Maven
+  findings: # ten runs of the bad and the fixed side; the runner has Java and Maven
     runs-on: ubuntu-latest
     timeout-minutes: 355
     strategy:

@@ -59,7 +59,7 @@ type ended struct {
 func (e ended) requireNoFailure(t *testing.T) {
 	t.Helper()
 	if e.exit == 2 { // also the code of a panic, and of a shell's error
-		require.Regexp(t, `(?m)^# Night of [\d-]+: unknown$`, e.log)
+		require.Regexp(t, `(?m)^# Nightly run of [\d-]+: unknown$`, e.log)
 		return
 	}
 	require.Zero(t, e.exit, e.log)
@@ -132,7 +132,7 @@ exec `+root+`/bin/night --bin `+root+`/bin "$@"
 	}
 	merged := <-merge
 	merged.requireNoFailure(t)
-	require.NotContains(t, merged.log, "left nothing")
+	require.NotContains(t, merged.log, "has no results")
 	require.NotContains(t, merged.log, "cut off")
 	summary, err := os.ReadFile(filepath.Join(c.volume, "29384720", "whole", "summary.md"))
 	require.NoError(t, err)

@@ -180,7 +180,7 @@ func TestApply(t *testing.T) {
 	require.Equal(t, "new\na\nb\nd\ne\n", got)
 	for src, want := range map[string]string{
 		"a\nb\n":          `the line "c" is gone`,
-		"b\nx\nc\n":       "no longer one after the other",
+		"b\nx\nc\n":       "no longer consecutive",
 		"b\nc\nb\nc\n":    "occur 2 times",
 		"xb\nc\n":         `the line "b" is gone`,
 		"b\nc without\n;": `the line "c" is gone`,
@@ -218,7 +218,7 @@ func TestShardsAreAParts(t *testing.T) {
 	_, err := (&picks{shard: "3/2"}).choose(all, ".")
 	require.Error(t, err)
 	_, err = (&picks{globs: []string{"x*"}}).choose(all, ".")
-	require.ErrorContains(t, err, `no mutant is called "x*"`)
+	require.ErrorContains(t, err, `no mutant matches "x*"`)
 }
 
 func TestScore(t *testing.T) {
@@ -235,7 +235,7 @@ func TestScore(t *testing.T) {
 func TestExplain(t *testing.T) {
 	own := []outcome{{Exit: judge.ExitPermitted, Permitted: []string{"lost-write"}}, {Exit: judge.ExitValid}}
 	r := result{How: missed, Own: own}
-	require.Contains(t, r.explain(&built{mutant: &mutant{}}).Unexpected, "its own run ends 1 valid, 1 permitted (lost-write): the judge is too kind")
+	require.Contains(t, r.explain(&built{mutant: &mutant{}}).Unexpected, "its targeted run ended with 1 valid, 1 permitted (lost-write): the checkers miss the bug")
 	r = result{How: byBattery}
 	require.Contains(t, r.explain(&built{mutant: &mutant{Equivalent: "x"}}).Unexpected, "not equivalent")
 	r = result{How: missed}

@@ -21,7 +21,8 @@ func TestNightSaysWhatItCovered(t *testing.T) {
 	}
 	s := sum(&plan{Ended: true, Seeds: 2, Shards: 1}, results{it.ID: {Item: it, Outcomes: it.outcomes(&series.Output{Stdout: []byte(said.String())})}})
 	c := s.table("isr").Coverage()
-	require.Equal(t, "2 seeds of the swarm had 3 settings and 2 faults, and 5 of their 6 pairs. They reached 2 states, and 2 of 12 combinations of all three.", c.Says)
+	require.Equal(t, "2 swarm seeds covered 3 settings, 2 faults, and 5 of 6 setting-fault pairs. "+
+		"They reached 2 states, and 2 of 12 setting-fault-state combinations.", c.Says)
 	require.Equal(t, gap{"a log is cut", 1, []string{"wipe"}, []string{"acks=<all>"}}, c.States[0])
 	require.Equal(t, []gap{{Name: "wipe", Seeds: 1, Settings: []string{"acks=<all>"}}}, c.Apart)
 	require.NotContains(t, c.Never, "a log is cut")

@@ -96,6 +96,7 @@ func command(ctx context.Context, args []string, stdout io.Writer) (exit int, er
 		return 0, err
 	}
 	fmt.Fprintf(stdout, "%s\nFull report: %s\n", text, to.path("index.html"))
+	fmt.Fprintf(stdout, "Result: %s (exit %d)\n", label(series.OutcomeOf(s.Exit)), s.Exit)
 	return s.Exit, nil
 }
 

@@ -107,7 +107,7 @@ func TestInterruptedNightIsUnknown(t *testing.T) {
 	require.Len(t, outcomes(t, dir), 16*2+batch, "what the interrupted run said is not taken for its result")
 	page, err := os.ReadFile(filepath.Join(dir, "out", "summary.md"))
 	require.NoError(t, err)
-	require.Contains(t, string(page), "- swarm: 7 of 8 parts (the night was cut off)\n")
+	require.Contains(t, string(page), "- swarm: 7 of 8 parts (the run was interrupted)\n")
 	require.NoError(t, os.Remove(filepath.Join(bin, "assay"))) // whatever is built meanwhile, the night has its own
 	require.Equal(t, 0, finished(t, start(ctx, bin, dir, "--resume")))
 }
@@ -155,7 +155,7 @@ func TestSecondNightInOneDirectoryIsRefused(t *testing.T) {
 		first, err := lock(dir)
 		require.NoError(t, err)
 		_, err = lock(dir)
-		require.ErrorContains(t, err, "another process works on the night in "+dir)
+		require.ErrorContains(t, err, "another process is using the nightly run in "+dir)
 		time.AfterFunc(time.Second, func() { _ = first() }) // as the child of a killed night does
 		second, err := lock(dir)
 		require.NoError(t, err)
@@ -185,7 +185,7 @@ func TestShardsAndMerge(t *testing.T) {
 	require.Equal(t, 2, finished(t, start(ctx, bin, dir, shards[:3]...)), "a shard is missing")
 	page, err := os.ReadFile(filepath.Join(dir, "out", "summary.md"))
 	require.NoError(t, err)
-	require.Contains(t, string(page), "- shard 3/3 left nothing\n")
+	require.Contains(t, string(page), "- shard 3/3 has no results\n")
 	require.Equal(t, 0, finished(t, start(ctx, bin, dir, shards...)))
 	require.Equal(t, outcomes(t, whole), outcomes(t, dir))
 	require.FileExists(t, filepath.Join(dir, "past.json"))
@@ -200,7 +200,7 @@ func TestShardsAndMerge(t *testing.T) {
 	require.Equal(t, 2, finished(t, start(ctx, bin, dir, shards...)), "nobody ran what only one shard knew of")
 	page, err = os.ReadFile(filepath.Join(dir, "out", "summary.md"))
 	require.NoError(t, err)
-	require.Contains(t, string(page), "- shard 2/3 knew of other earlier failures than the first one (give all the same --past)\n")
+	require.Contains(t, string(page), "- shard 2/3 had a different failure history (give all shards the same --past)\n")
 	require.Contains(t, string(page), "- seeds that failed before: 1 of 1 parts (")
 	p.Commit = "abc1234"
 	require.NoError(t, series.WriteJSON(filepath.Join(shards[2], "plan.json"), p))
@@ -226,11 +226,11 @@ func TestPages(t *testing.T) {
 	text, err := s.write(dir)
 	require.NoError(t, err)
 	for _, want := range []string{
-		"# Night of 2026-03-01: contract broken\n\nExit code 3. Commit abc1234, budget 1h0m0s, seeds from 0.",
-		`| contract broken | isr | swarm, workload : seed 3 and 1 more like it | lost-write: a \| b &lt;i> | 1 of 2 tries (95 % interval: 9 to 91 %) | ` + "`assay run --mode isr --seed 3` |\n| unknown |",
+		"# Nightly run of 2026-03-01: guarantee violated\n\nExit code 3. Commit abc1234, budget 1h0m0s, seeds from 0.",
+		`| guarantee violated | isr | swarm, workload : seed 3 and 1 similar | lost-write: a \| b &lt;i> | 1 of 2 attempts (95 % interval: 9 to 91 %) | ` + "`assay run --mode isr --seed 3` |\n| unknown |",
 		"| swarm, workload  | 4 | 1 | 0 | 1 | 2 | 0 | 2 |\n",
 		": no frozen process in sim: VRF-15, VRF-16\n",
-		"| 2026-03-01 | abc1234 | contract broken | 4 | 1 | 2 | 0 | 0 |\n",
+		"| 2026-03-01 | abc1234 | guarantee violated | 4 | 1 | 2 | 0 | 0 |\n",
 	} {
 		require.Contains(t, text, want)
 	}

@@ -116,7 +116,7 @@ func TestKnownFailuresThatCannotRun(t *testing.T) {
 	container := failure{Args: strings.Fields("matrix --env docker --rows VMS-01 --seeds 1 --seed 7"), Clean: 3}
 	gone := failure{Args: strings.Fields("run --mode isr --set gone.option=1 --seed 7")}
 	p := night(1, past{Failed: []failure{container, gone}})
-	p.Lacks = map[string]string{stageDocker: "no Docker engine answers"}
+	p.Lacks = map[string]string{stageDocker: "Docker is unavailable"}
 	it, ok := p.next(results{})
 	require.True(t, ok)
 	require.Equal(t, gone.Args, it.Args)
@@ -125,7 +125,7 @@ func TestKnownFailuresThatCannotRun(t *testing.T) {
 	done := results{it.ID: {Item: it, Outcomes: it.outcomes(&e)}}
 	s := sum(p, done)
 	require.Equal(t, 2, s.Exit, "nothing ran")
-	require.Contains(t, s.LeftOut, "seeds that failed before: 1 of 2 parts (no Docker engine answers)")
+	require.Contains(t, s.LeftOut, "seeds that failed before: 1 of 2 parts (Docker is unavailable)")
 	require.True(t, slices.ContainsFunc(s.LeftOut, func(l string) bool { return strings.Contains(l, `has no option "gone.option"`) }), s.LeftOut)
 	left := p.left(done)
 	require.Equal(t, []int{3, 0}, []int{left.Failed[0].Clean, left.Failed[1].Clean}, "neither was clean")

@@ -65,12 +65,12 @@ func TestShortNightSaysWhatItLeftOut(t *testing.T) {
 	require.Greater(t, count(done, stageSim), 5)
 	require.Greater(t, count(done, stageSwarm), 8)
 	left := p.leftOut(done)
-	require.Contains(t, left, "matrix in docker: 16 of 16 parts (the time was over)")
-	require.Contains(t, left, "mutants: 8 of 8 parts (the time was over)")
+	require.Contains(t, left, "matrix in docker: 16 of 16 parts (out of time)")
+	require.Contains(t, left, "mutants: 8 of 8 parts (out of time)")
 
-	p = &plan{Budget: time.Minute, Shard: 1, Shards: 1, Lacks: map[string]string{stageDocker: "no Docker engine answers"}}
+	p = &plan{Budget: time.Minute, Shard: 1, Shards: 1, Lacks: map[string]string{stageDocker: "Docker is unavailable"}}
 	left = p.leftOut(simulate(p, twoCores(p)))
-	require.Contains(t, left, "matrix in docker: 16 of 16 parts (no Docker engine answers)")
+	require.Contains(t, left, "matrix in docker: 16 of 16 parts (Docker is unavailable)")
 	require.True(t, slices.ContainsFunc(left, func(l string) bool { return strings.HasPrefix(l, "swarm: every seed of assay run --mode ") }), left)
 }
 
@@ -132,7 +132,7 @@ func TestTriesGiveARateAndNoPardon(t *testing.T) {
 
 	o, done = red(series.Fail, series.Fail)
 	done[tryID(o.ID, 1)].Outcomes[0].Classes = []string{"stall"}
-	require.Equal(t, "1 of 2 tries (95 % interval: 9 to 91 %); 1 showed something else", done.rate(o))
+	require.Equal(t, "1 of 2 attempts (95 % interval: 9 to 91 %); 1 had a different result", done.rate(o))
 }
 
 // The intervals are those of Table 1 in R. G. Newcombe, "Two-sided confidence intervals for the

@@ -75,7 +75,7 @@ func TestClusterInOtherLanguages(t *testing.T) {
 			quick := "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 			_, run := example(t, c.name, "PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"), quick)
 			if _, err := run(c.needs); err != nil && os.Getenv("CI") == "" {
-				t.Skipf("NOBODY TESTED THE EXAMPLE FOR %s: %s fails", c.name, c.needs)
+				t.Skipf("NOT TESTED: the example for %s: %s fails", c.name, c.needs)
 			}
 			out, err := run(c.command)
 			require.NoError(t, err, out)

@@ -54,7 +54,7 @@ func TestRun(t *testing.T) {
 	require.Equal(t, []uint64{0, 0, 1}, []uint64{results[0].FailedSeed, results[1].FailedSeed, results[2].FailedSeed})
 	require.Len(t, results[2].Runs, 1, "a run that is not as expected is kept, also a valid one")
 	require.FileExists(t, filepath.Join(results[2].Runs[0], "history.jsonl"))
-	require.Contains(t, results[7].Reason, "7 of 7 seeds showed nothing")
+	require.Contains(t, results[7].Reason, "7 of 7 seeds were inconclusive")
 	require.Len(t, results[7].Runs, 1, "one of those that showed nothing is enough")
 	left, err := os.ReadDir(store)
 	require.NoError(t, err)

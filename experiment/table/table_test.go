@@ -54,9 +54,9 @@ func TestCompare(t *testing.T) {
 		{Cell{Service: Stops, Figures: Figures{Lost: 9}}, Cell{Service: Stops, Figures: Figures{Lost: 1}}, Agree, "A remark.", 0},
 		{Cell{Service: FailsOver}, Cell{Service: Stops}, Limit, "It is quicker.", 0},
 		{Cell{Service: Stops}, Cell{Service: FailsOver}, Differ, "kafka stops, and the reference broker fails over", 3},
-		{Cell{Service: FailsOver, Figures: Figures{Lost: 1}}, Cell{Service: Stops}, Differ, "kafka loses, and the reference broker keeps", 3},
-		{Cell{Service: Stops, Verdict: "invalid"}, Cell{Service: Stops}, Differ, "kafka broke its promise", 3},
-		{Cell{Reason: "no time"}, Cell{Service: Stops, Verdict: "invalid"}, Differ, "reference broke its promise", 3},
+		{Cell{Service: FailsOver, Figures: Figures{Lost: 1}}, Cell{Service: Stops}, Differ, "kafka loses messages, but the reference broker loses nothing", 3},
+		{Cell{Service: Stops, Verdict: "invalid"}, Cell{Service: Stops}, Differ, "kafka violated its guarantees", 3},
+		{Cell{Reason: "no time"}, Cell{Service: Stops, Verdict: "invalid"}, Differ, "reference violated its guarantees", 3},
 		{Cell{Reason: "no time"}, Cell{Service: Stops}, Unknown, "kafka: no time", 2},
 		{Cell{Reason: "no Java", Verdict: "error"}, Cell{Reason: "interrupted"}, Error, "kafka: no Java", 1},
 	} {
@@ -78,7 +78,7 @@ func TestRunKeepsOnlyRunsThatNeedALook(t *testing.T) {
 	require.Equal(t, 2, c.Seeds, "nothing was lost, so it tried again")
 	require.InDelta(t, 20_000, c.PauseMS, 1000)
 	require.Contains(t, got.Rows[1].Reason, "nothing was acknowledged before the fault")
-	require.Contains(t, got.Rows[2].Reason, "the strike kill:leader missed")
+	require.Contains(t, got.Rows[2].Reason, "fault kill:leader had no effect")
 	require.DirExists(t, got.Rows[2].Cells[0].Run)
 	left, err := os.ReadDir(store)
 	require.NoError(t, err)

@@ -65,7 +65,8 @@ func (b *bench) run(ctx context.Context, keep string, load time.Duration, copies
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(b.out, "| Operations | Files | `check` | CPU time | Memory | `show --message` | `show --topology` | Report |")
+	fmt.Fprintln(b.out, "| Operations | Size on disk | `check` time | CPU time | Memory | "+
+		"`show --message` | `show --topology` | Report size |")
 	fmt.Fprintln(b.out, "|---|---|---|---|---|---|---|---|")
 	if err := b.row(ctx, runs[0].Dir(), src.ops, src.first); err != nil || copies == 0 {
 		return err

@@ -29,7 +29,7 @@ func TestParse(t *testing.T) {
 
 	for args, says := range map[string]string{
 		"-systems kafak": `unknown system "kafak"`, "-points no/2/1": `unknown point "no/2/1"`, "-points [": "unknown point",
-		"-rounds 0": "at least one round", "-turn 0s": "a turn above 0", "isr": "unexpected argument",
+		"-rounds 0": "at least one round", "-turn 0s": "a positive -turn", "isr": "unexpected argument",
 	} {
 		_, err := parse(strings.Fields(args), io.Discard)
 		require.ErrorContains(t, err, says)
@@ -60,8 +60,8 @@ func TestTables(t *testing.T) {
 	r.print(&out)
 	require.Contains(t, out.String(), "| no | 1 | 1 | 8,000 | 4,000 | 1,000 | 2,000 (~2.00, ~0.25) | 3,000 (3.00, 0.75) |\n")
 	require.Contains(t, out.String(), "| consuming | 100 | 1 | - | - | 2,000,000 | - | 1,000,000 (0.50, -) |\n")
-	require.Contains(t, out.String(), "| after a start | Kafka 4.4.0 | `dledger` | `isr` |\n|---|---|---|---|\n| first acknowledgement | 10.0 s |")
-	require.Contains(t, out.String(), "| memory of a node | 390 MB |")
+	require.Contains(t, out.String(), "| After startup | Kafka 4.4.0 | `dledger` | `isr` |\n|---|---|---|---|\n| First acknowledgement | 10.0 s |")
+	require.Contains(t, out.String(), "| Memory per node | 390 MB |")
 	require.NotContains(t, out.String(), "Cold")
 
 	cold := turn{perSecond: 30}
@@ -95,7 +95,7 @@ func TestRun(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, p.run(t.Context(), &out, t.Output()))
 	require.Regexp(t, `\| yes \| 1 \| 1 \| [0-9,]+ \| [0-9,]+ \(-, [0-9.]+\) \|`, out.String())
-	require.Regexp(t, `memory of a node \| [1-9][0-9]+ MB`, out.String())
+	require.Regexp(t, `Memory per node \| [1-9][0-9]+ MB`, out.String())
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Empty(t, left)

@@ -69,7 +69,7 @@ type protocol struct {
 }
 
 func allSystems() []system {
-	all := []system{floor(floorName+"2", "baseline, 2 replicas", 2), floor(floorName+"3", "baseline, 3 replicas", 3), {
+	all := []system{floor(floorName+"2", "Baseline, 2 replicas", 2), floor(floorName+"3", "Baseline, 3 replicas", 3), {
 		name: kafkaName, title: "Kafka", target: func(bool) *target.Target { return kafka.Target() }, mode: "kraft",
 		options: kafkaOptions, port: "kafka", data: "data", jvm: true, protocol: kafkaProtocol(),
 	}, {

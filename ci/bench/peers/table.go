@@ -88,7 +88,7 @@ func (r results) print(w io.Writer) {
 	fmt.Fprint(w, "Messages per second. In parentheses: the ratios to Kafka and to the baseline with the same replica count.\n"+
 		"A ~ marks a ratio within the noise: the rounds of the two systems overlap.\n"+
 		"Kafka and `isr` wait for three replicas, the others for two. With fsync, RocketMQ waits only for its master's disk.\n\n")
-	head([]string{"fsync", "records", "in flight"}, r.systems)
+	head([]string{"fsync", "Records per request", "Requests in flight"}, r.systems)
 	cold := false
 	for _, at := range r.points {
 		cells := []string{yesNo(at.fsync), strconv.Itoa(at.records), strconv.Itoa(at.inFlight)}
@@ -109,8 +109,8 @@ func (r results) print(w io.Writer) {
 	}
 	fmt.Fprintln(w)
 	brokers := slices.DeleteFunc(slices.Clone(r.systems), func(s system) bool { return s.mode == floorName })
-	head([]string{"after startup"}, brokers)
-	took, resident := []string{"first acknowledgement"}, []string{"memory per node"}
+	head([]string{"After startup"}, brokers)
+	took, resident := []string{"First acknowledgement"}, []string{"Memory per node"}
 	for _, s := range brokers {
 		took = append(took, text.Seconds(r.starts[s.name].took, 1))
 		resident = append(resident, fmt.Sprintf("%d MB", r.starts[s.name].resident/1e6))

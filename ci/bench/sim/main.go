@@ -34,7 +34,8 @@ func table(ctx context.Context, programs []string, seeds int) error {
 	if len(programs) == 0 || seeds < 1 {
 		return errors.New("give one or more programs, such as bin/assay, and at least one seed")
 	}
-	fmt.Println("| Mode | Operations per CPU-second at 2,000 ops/s | CPU time per simulated minute at 200 ops/s |\n|---|---|---|")
+	fmt.Println("| Mode | Operations per CPU-second, at 2,000 operations/s | " +
+		"Time for one simulated minute, at 200 operations/s |\n|---|---|---|")
 	for _, mode := range []string{"master-slave", "dledger", "isr"} {
 		rates, minutes := make([][]float64, len(programs)), make([][]float64, len(programs))
 		for seed := range seeds {
