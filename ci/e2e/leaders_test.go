@@ -207,7 +207,7 @@ func (c *client) wrote(log []message, sent int) cell {
 	case len(numbers) < sent:
 		return cell{wrong, fmt.Sprintf("%d of %d messages are stored", len(numbers), sent)}
 	case c.repeats:
-		return cell{repeats, "is not idempotent: what it sends again after an error may be there twice"}
+		return cell{repeats, "is not idempotent: retries can create duplicates"}
 	}
 	return cell{verdict: ok}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	update    = flag.Bool("update", false, "write the tables of ci/e2e/README.md anew")
+	update    = flag.Bool("update", false, "regenerate the tables in ci/e2e/README.md")
 	withKafka = flag.Bool("kafka", false, "run Apache Kafka itself, too")
 	only      = flag.String("clients", "", "a regular expression: test only clients with such names, and leave the page alone")
 )
@@ -112,7 +112,7 @@ func (t *table) get(client, operation, mode string) cell {
 	if c, noted := t.cells[[3]string{client, operation, mode}]; noted {
 		return c
 	}
-	return cell{untested, "nobody tried it"}
+	return cell{untested, "not tested"}
 }
 
 // text is what the printed table says of an operation: one word where all modes agree.
@@ -153,7 +153,7 @@ func (t *table) print() string {
 		}
 		b.WriteString("\n")
 	}
-	b.WriteString("## What clients say\n\n| client | operation | what it lacks, or is told |\n|---|---|---|\n")
+	b.WriteString("## Client limitations and errors\n\n| client | operation | limitation or error |\n|---|---|---|\n")
 	for _, client := range t.clients {
 		for _, s := range subjects {
 			for _, why := range t.reasons(client, s.operations) {
@@ -268,7 +268,7 @@ func (t *table) check(test *testing.T) {
 			for _, operation := range s.operations {
 				own, _, _ := strings.Cut(t.text(client, operation), ", Kafka:")
 				if says, _, _ := strings.Cut(known[client+operation], ", Kafka:"); says != own {
-					test.Errorf("ci/e2e/README.md says of %s, %s: %q, and it is %q (`make clients` writes the tables anew)", client, operation, says, own)
+					test.Errorf("ci/e2e/README.md says of %s, %s: %q, and it is %q (`make clients` regenerates the tables)", client, operation, says, own)
 				}
 			}
 		}

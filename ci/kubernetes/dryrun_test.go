@@ -133,7 +133,7 @@ exec `+root+`/bin/night --bin `+root+`/bin "$@"
 	merged := <-merge
 	merged.requireNoFailure(t)
 	require.NotContains(t, merged.log, "has no results")
-	require.NotContains(t, merged.log, "cut off")
+	require.NotContains(t, merged.log, "was interrupted")
 	summary, err := os.ReadFile(filepath.Join(c.volume, "29384720", "whole", "summary.md"))
 	require.NoError(t, err)
 	require.Regexp(t, `(?m)^\| matrix in sim .*[1-9]`, string(summary))

@@ -398,7 +398,7 @@ func TestReplayBeginsWithTheSeedThatCaughtIt(t *testing.T) {
 
 func TestReplayFailsWhenMostCatchNothing(t *testing.T) {
 	require.NoError(t, (&score{Mutants: 9, Battery: 5}).blunt())
-	require.ErrorContains(t, (&score{Mutants: 9, Battery: 4}).blunt(), "blunt")
+	require.ErrorContains(t, (&score{Mutants: 9, Battery: 4}).blunt(), "detection has regressed")
 	require.NoError(t, (&score{Mutants: 2}).blunt())
 	require.Equal(t, []uint64{3, 4, 5, 6, 8, 9, 10, 11}, noted([]*mutant{{Seed: 8}, {}, {Seed: 3}, {Seed: 8}}))
 }

@@ -123,7 +123,7 @@ func TestTriesGiveARateAndNoPardon(t *testing.T) {
 	}
 	s := sum(p, done)
 	require.Equal(t, 3, s.Exit)
-	require.Equal(t, "0 of 10 tries (95 % interval: 0 to 28 %)", s.Found[0].Rate)
+	require.Equal(t, "0 of 10 attempts (95 % interval: 0 to 28 %)", s.Found[0].Rate)
 
 	_, done = red(series.Fail, series.Pass, series.Permitted, series.Fail, series.Error, series.Inconclusive)
 	s = sum(p, done)

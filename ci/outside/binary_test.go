@@ -149,8 +149,8 @@ func runAndCheck(t *testing.T, own, stock binary) {
 
 			exit, _, errs := stock.run(t, "check", got.Run)
 			require.Equal(t, judge.ExitError, exit)
-			require.Contains(t, errs, `this program cannot judge the run: unknown target "shardlog" (want reference`)
-			require.Contains(t, errs, "; judge it with the program that made it")
+			require.Contains(t, errs, `this program cannot check the run: unknown target "shardlog" (want reference`)
+			require.Contains(t, errs, "; use the program that recorded it")
 		})
 	}
 }
@@ -183,8 +183,8 @@ func text(t *testing.T, own binary) {
 	_, got := own.json(t, shardlog(t, staleRegisters)...)
 	exit, out, _ := own.run(t, "check", got.Run)
 	require.Equal(t, judge.ExitInvalid, exit)
-	require.Contains(t, out, "look closer: myassay show ")
-	require.Contains(t, out, "longest time without an ok write: ")
+	require.Contains(t, out, "details: myassay show ")
+	require.Contains(t, out, "longest time without a successful write: ")
 	exit, out, _ = own.run(t, "show", got.Run, "--anomaly", "1")
 	require.Zero(t, exit)
 	require.Contains(t, strings.Join(strings.Fields(out), " "), "operations explains what was read from register")
@@ -201,10 +201,10 @@ func refused(t *testing.T, own binary) {
 		"--set registers=2":                      `"registers"`,
 		"--workload register --set registers=0":  `bad option registers="0" (want 1 to 9)`,
 		"--workload register --set batch=2":      `registers`,
-		"--workload register --target reference": `workload register needs the operation "write"`,
-		"--nemesis promote":                      "fault promote: neither this environment nor the mode can promote a node",
+		"--workload register --target reference": `workload register needs the "write" operation`,
+		"--nemesis promote":                      "fault promote: this combination of environment and mode cannot promote a node",
 		"--nemesis power --env local":            "myassay list faults --env local",
-		"--nemesis kill:leader":                  "this cluster does not say who leads",
+		"--nemesis kill:leader":                  "this cluster does not report its leaders",
 		"--nemesis recrush":                      `unknown fault "recrush"`,
 	} {
 		exit, _, errs := own.run(t, shardlog(t, flags)...)

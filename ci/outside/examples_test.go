@@ -41,8 +41,8 @@ func TestClusterInANewModule(t *testing.T) {
 	require.LessOrEqual(t, strings.Count(string(mod), "// indirect")+1, 25, "%s", mod)
 
 	for bug, want := range map[string]string{
-		"commit-first": `"order-\d" at orders/\d offset 0: n\d acknowledged it at .* the commit came before the work`,
-		"one-retry":    `"order-1" for orders: its producer gave up after 2 tries`,
+		"commit-first": `"order-\d" at orders/\d offset 0: n\d acknowledged it at .* it committed before processing`,
+		"one-retry":    `"order-1" for orders: its producer gave up after 2 attempts`,
 	} {
 		t.Run(bug, func(t *testing.T) {
 			t.Parallel()

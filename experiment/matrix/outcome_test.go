@@ -111,7 +111,7 @@ func TestNeeds(t *testing.T) {
 	c.Needs = append(c.Needs, condition(t, "unanswered > 0"))
 	got, why := c.read(r)
 	require.Equal(t, series.Inconclusive, got)
-	require.Equal(t, "unanswered > 0, and it is 0", why)
+	require.Equal(t, "expected unanswered > 0, got 0", why)
 	require.Equal(t, "no lost-write; in runs with weak > 0; in runs with unanswered > 0", c.expected())
 }
 

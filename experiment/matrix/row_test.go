@@ -55,7 +55,7 @@ func TestReadRefuses(t *testing.T) {
 		{`rows: [{id: A, what: x, availability: [longest gap < 1s during kill]}]`, "only sends are counted"},
 		{`rows: [{id: A, what: x, availability: [longest gap by affected nodes < 1s during kill]}]`, "only sends are counted"},
 		{`rows: [{id: A, what: x, availability: [weak by affected nodes = 0]}]`, "names no fault"},
-		{`rows: [{id: A, what: x, must: [duplicate]}, {id: A, what: x, must: [duplicate]}]`, "two rows A"},
+		{`rows: [{id: A, what: x, must: [duplicate]}, {id: A, what: x, must: [duplicate]}]`, "two rows with id A"},
 	} {
 		_, err := Read([]byte(c.text), "sim")
 		require.ErrorContains(t, err, c.want, c.text)

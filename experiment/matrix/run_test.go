@@ -98,5 +98,5 @@ func TestBuilds(t *testing.T) {
 		"MS-01": {Program: "/m/assay", Env: []string{"ASSAY_MUTANT=MS-01"}}, "RF-12": {Program: "/m/RF-12/assay", Env: []string{}},
 	}, all)
 	_, err = builds("", []string{"MS-01"})
-	require.ErrorContains(t, err, "no MS-01")
+	require.ErrorContains(t, err, "did not build MS-01")
 }

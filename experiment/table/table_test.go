@@ -53,7 +53,7 @@ func TestCompare(t *testing.T) {
 	}{
 		{Cell{Service: Stops, Figures: Figures{Lost: 9}}, Cell{Service: Stops, Figures: Figures{Lost: 1}}, Agree, "A remark.", 0},
 		{Cell{Service: FailsOver}, Cell{Service: Stops}, Limit, "It is quicker.", 0},
-		{Cell{Service: Stops}, Cell{Service: FailsOver}, Differ, "kafka stops, and the reference broker fails over", 3},
+		{Cell{Service: Stops}, Cell{Service: FailsOver}, Differ, "kafka stops, but the reference broker fails over", 3},
 		{Cell{Service: FailsOver, Figures: Figures{Lost: 1}}, Cell{Service: Stops}, Differ, "kafka loses messages, but the reference broker loses nothing", 3},
 		{Cell{Service: Stops, Verdict: "invalid"}, Cell{Service: Stops}, Differ, "kafka violated its guarantees", 3},
 		{Cell{Reason: "no time"}, Cell{Service: Stops, Verdict: "invalid"}, Differ, "reference violated its guarantees", 3},
