@@ -85,12 +85,16 @@ func (c *cluster) whole(binary string) {
 	}), "%s", c.logs())
 }
 
-// behind says what a cluster lacks, given its status.
+// behind returns an error unless the output of admin status, from any release, shows that all
+// replicas have caught up.
 func behind(mode, status string) error {
 	if mode == "isr" {
-		_, parts, _ := strings.Cut(status, "in sync")
+		_, parts, found := strings.Cut(status, "\npartition ")
+		if !found {
+			return fmt.Errorf("no partition table: %s", status)
+		}
 		for _, line := range strings.Split(strings.TrimSpace(parts), "\n")[1:] {
-			if f := strings.Fields(line); len(f) != 4 || f[1] == "nobody" || strings.Count(f[3], ",") != 2 {
+			if f := strings.Fields(line); len(f) != 4 || strings.Trim(f[1], "0123456789") != "" || strings.Count(f[3], ",") != 2 {
 				return fmt.Errorf("not all replicas are in sync: %s", line)
 			}
 		}
@@ -105,7 +109,7 @@ func behind(mode, status string) error {
 			leaders++
 		}
 	}
-	if leaders != 1 || strings.Contains(status, "away") {
+	if leaders != 1 || regexp.MustCompile(`\b(away|down)\b`).MatchString(status) {
 		return fmt.Errorf("no leader, or not all nodes: %s", status)
 	}
 	lowest, highest := 1<<62, 0
