@@ -42,5 +42,5 @@ func TestCorpusFails(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte(strings.Replace(string(b), `"count": 21`, `"count": 20`, 1)), 0o644))
 	out := run(dir)
 	require.Equal(t, 1, strings.Count(out, "--- FAIL: TestCorpusFails/"), "one entry: %s", out)
-	require.Regexp(t, `expected invalid \(exit 3\): 20 lost-write \(excluded\), .*\n\s+got      invalid \(exit 3\): 21 lost-write`, out)
+	require.Regexp(t, `expected invalid \(exit 3\): 20 lost-write \(forbidden\), .*\n\s+got      invalid \(exit 3\): 21 lost-write`, out)
 }

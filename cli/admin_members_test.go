@@ -84,7 +84,7 @@ func TestMembers(t *testing.T) {
 
 	stop[1]()
 	stop[2]()
-	eventually("it knows no leader")
+	eventually("no known leader")
 	eventually("no response from")
 	done("node 1 is now a single-node quorum", "recover", "--node", "1", "--force")
 	eventually("members: 1\n")
@@ -142,7 +142,7 @@ func TestPartitions(t *testing.T) {
 		require.NoError(t, os.RemoveAll(filepath.Join(filepath.Dir(config), "data"+i)))
 	}
 	refused("use --force", "recover", "--node", "1")
-	refused("node 2 does not answer", "recover", "--node", "2", "--force")
+	refused("node 2 does not respond", "recover", "--node", "2", "--force")
 	r = admin("recover", "--node", "1", "--force")
 	require.Zero(t, r.code, r.stderr)
 	require.Contains(t, r.stdout, "node 1 is now a single-node quorum")

@@ -68,14 +68,14 @@ func TestCheckAsRefuses(t *testing.T) {
 	require.NoError(t, err)
 	for _, c := range []struct{ text, flags, want string }{
 		{staleRegister, "--as regster", `unknown model "regster" (want log, register,`},
-		{staleRegister, "--as long-fork", "a test of transactions"},
-		{staleRegister, "--as mutex", "line 3: the model mutex has no function write (want --as register)"},
-		{staleRegister, "--as set --initial 1", "leave --initial out"},
+		{staleRegister, "--as long-fork", "a transactional test"},
+		{staleRegister, "--as mutex", "line 3: the mutex model has no function write (want --as register)"},
+		{staleRegister, "--as set --initial 1", "omit --initial"},
 		{staleRegister, "--initial [", "want a value in EDN"},
 		{staleRegister, "--assume acks=all", "--assume applies only to assay histories"},
 		{string(own), "--as log", "is an assay history"},
-		{"BZh91AY", "--as log", "packed with bzip2"},
-		{"", "--as log", "no history of Jepsen's"},
+		{"BZh91AY", "--as log", "compressed with bzip2"},
+		{"", "--as log", "not a Jepsen history"},
 	} {
 		res := checkPiped(t, c.text, strings.Fields(c.flags)...)
 		require.Equal(t, 1, res.Exit)

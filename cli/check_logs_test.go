@@ -30,7 +30,7 @@ func TestCheckLogsTakesManyFiles(t *testing.T) {
 		require.Contains(t, got.stdout, `"unexpected":{"count":0,"ids":[]}`)
 	}
 	for line, want := range map[string]string{
-		"--sent s1":                          "--sent and --read go together",
+		"--sent s1":                          "--sent and --read are both required",
 		"s2 --sent s1 --read r1":             "is s2 a producer log or a consumer log?",
 		"--sent s9 --read r1":                "--sent s9: no such file",
 		"--sent . --read r1":                 "it is a directory",
@@ -39,7 +39,7 @@ func TestCheckLogsTakesManyFiles(t *testing.T) {
 		"--sent s1 --read r1 --allow dups":   `--allow "dups" (want lost,`,
 		"--sent s1 --read r1 --zone Moon":    `unknown zone "Moon"`,
 		"--sent s1 --read r1 --columns x=1":  `unknown role "x"`,
-		"--sent s1 --read r1 --events r2":    "--events r2: it has no times",
+		"--sent s1 --read r1 --events r2":    "--events r2: it has no timestamps",
 		"--sent s1 --read r1 --columns %p%o": "with text between them",
 	} {
 		got := runCLI(t, append([]string{"check"}, strings.Fields(line)...)...)

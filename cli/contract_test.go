@@ -76,11 +76,11 @@ func TestCheapValidSaysSo(t *testing.T) {
 		require.Zero(t, r.code, r.stdout)
 		return strings.Join(strings.Fields(r.stdout), " ")
 	}
-	const cheap = "not promised here: power loss of all (try --nemesis power:all)"
+	const cheap = "data can be lost if: all nodes lose power (try --nemesis power:all)"
 	require.Contains(t, run(""), cheap)
 	require.Contains(t, run("--seeds 2"), cheap)
-	require.Contains(t, run("--json"), `"not_promised":[{"accident":"all-lose-power","when":"power loss of all","try":"--nemesis power:all"}]`)
-	require.NotContains(t, run("--set flush.messages=1"), "not promised")
+	require.Contains(t, run("--json"), `"not_promised":[{"accident":"all-lose-power","when":"all nodes lose power","try":"--nemesis power:all"}]`)
+	require.NotContains(t, run("--set flush.messages=1"), "data can be lost")
 	require.Contains(t, run("--set flush.messages=1 --json"), `"not_promised":[]`)
 }
 

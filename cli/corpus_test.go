@@ -14,13 +14,13 @@ func TestCorpusAdd(t *testing.T) {
 	t.Chdir(t.TempDir())
 	r := runCLI(t, "corpus", "add", run)
 	require.Zero(t, r.code, r.stderr)
-	require.Contains(t, r.stdout, "kept as testdata/corpus/master-slave-permitted-lost-write-1:\n  permitted (exit 4): ")
+	require.Contains(t, r.stdout, "saved to testdata/corpus/master-slave-permitted-lost-write-1:\n  permitted (exit 4): ")
 	r = runCLI(t, "corpus", "add", run)
 	require.Equal(t, 1, r.code)
-	require.Contains(t, r.stderr, "the corpus has the run already")
+	require.Contains(t, r.stderr, "the corpus already has this run")
 
 	t.Chdir(filepath.Join(filepath.Dir(run), "..", "..", ".."))
 	r = runCLI(t, "corpus", "add", "histories/corpus/found/master-slave-permitted-lost-write-20")
 	require.Equal(t, 1, r.code)
-	require.Contains(t, r.stderr, "the corpus has the run already, or another one of the same experiment with the same verdict: histories/corpus/found/")
+	require.Contains(t, r.stderr, "the corpus already has this run, or a run of the same experiment with the same verdict: histories/corpus/found/")
 }

@@ -34,6 +34,6 @@ func TestFrozenSimulation(t *testing.T) {
 	var s judge.Summary
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &s))
 	require.Equal(t, judge.ExitError, s.Exit)
-	require.Contains(t, s.Error, "virtual time has stood still")
+	require.Contains(t, s.Error, "virtual time has been stuck")
 	require.Contains(t, r.stderr, "cli.frozen(", "its stack")
 }

@@ -36,6 +36,6 @@ func TestRunsOfALaterVersion(t *testing.T) {
 	} {
 		r := runCLI(t, args...)
 		require.Equal(t, 1, r.code, "%q", args)
-		require.Contains(t, r.stderr, path+" has format 99; this version reads 1 to 4: use assay v7.1.0 or a later one", "%q", args)
+		require.Contains(t, r.stderr, path+" has format 99; this version reads formats 1 to 4: use assay v7.1.0 or later", "%q", args)
 	}
 }

@@ -67,7 +67,7 @@ func TestListsAreAboutOneTarget(t *testing.T) {
 		{"list modes --target moon", `unknown target "moon"`, "master-slave"},
 		{"list options --target far --mode isr", `unknown mode "isr" (want far-mode)`, "flush"},
 		{"run --target far --env sim", "cannot run in a simulation", "seed"},
-		{"run --program /opt/near", "target reference runs no program", "seed"},
+		{"run --program /opt/near", "target reference has no configurable executable", "seed"},
 	} {
 		var out bytes.Buffer
 		withServers(&out).guarded(t.Context(), strings.Fields(c.args))

@@ -83,14 +83,14 @@ var badInputs = []struct{ args, want string }{
 	{"run --workload queue", "unknown workload \"queue\" (want log"},
 	{"run --nemesis frob", `unknown fault "frob"`},
 	{"run --nemesis kill:boss", `unknown role "boss"`},
-	{"run --nemesis kill/ring", "no shapes"},
+	{"run --nemesis kill/ring", "no variants"},
 	{"run --nemesis none,kill", "mixes faults with none or an empty name"},
 	{"run --nemesis kill,,pause", "mixes faults with none or an empty name"},
 	{"run --nemesis kill --time 2s", "too short"},
 	{"run --nemesis slow --interval 1s", "too short"},
 	{"run --nodes 2 --nemesis kill:minority", "minority"},
-	{"run --env local --nemesis power:leader", "neither this environment nor the mode can"},
-	{"run --env local --nemesis fsync,kill", "neither this environment nor the mode can"},
+	{"run --env local --nemesis power:leader", "environment and mode cannot"},
+	{"run --env local --nemesis fsync,kill", "environment and mode cannot"},
 	{"run --time 0s", "--time"},
 	{"run --rate 0", "--rate"},
 	{"run --clients 0", "--clients"},
@@ -107,36 +107,36 @@ var badInputs = []struct{ args, want string }{
 	{"run --plan=", "--plan is empty"},
 	{"run --plan nowhere.json", "no such file"},
 	{"run --plan noplan.json", "plan"},
-	{"run --plan plan.json", "cannot be carried out"},
+	{"run --plan plan.json", "cannot be run"},
 	{"run --plan plan.json --time 20s", "is healed at 1m30.000000001s (want at least --time 1m31s)"},
-	{"run --plan plan.json --nemesis kill --time 200s", "leave --nemesis out"},
+	{"run --plan plan.json --nemesis kill --time 200s", "omit --nemesis"},
 	{"compare", "compare needs at least two configurations"},
 	{"compare --mode master-slave", "compare needs at least two configurations"},
 	{"compare --mode master-slave,raft", `unknown mode "raft"`},
 	{"compare --mode master-slave,", "empty name"},
 	{"compare --mode master-slave,master-slave", "the same configuration"},
-	{"compare --mode master-slave,dledger,dledger", "mode dledger is there twice"},
-	{"compare --mode master-slave,dledger --set replication=sync", "give it to master-slave alone, with --set-a replication=sync"},
+	{"compare --mode master-slave,dledger,dledger", "mode dledger is listed twice"},
+	{"compare --mode master-slave,dledger --set replication=sync", "set it only for master-slave, with --set-a replication=sync"},
 	{"compare --mode master-slave,dledger --set-b copies=2", `mode dledger has no option "copies"`},
-	{"compare --mode master-slave,dledger --set-c flush=sync", "there are 2 modes"},
-	{"compare --mode master-slave,dledger --nemesis swarm", "draws a configuration of its own"},
+	{"compare --mode master-slave,dledger --set-c flush=sync", "there are only 2 modes"},
+	{"compare --mode master-slave,dledger --nemesis swarm", "chooses a different configuration"},
 	{"compare --mode master-slave,dledger --nemesis kill,promote", "dledger: --env sim: fault promote: "},
 	{"compare --mode master-slave,dledger --nemesis remove", "all configurations get the same faults"},
-	{"compare --mode master-slave,dledger --plan plan.json", "cannot be carried out"},
+	{"compare --mode master-slave,dledger --plan plan.json", "cannot be run"},
 	{"compare --mode master-slave,dledger --seeds 0", "--seeds"},
 	{"compare --set-a flush=sync", "--set-a without --set-b"},
 	{"compare --set-b flush=sync", "--set-b without --set-a"},
 	{"compare --set-a flush=sync --set-b flush=sync", "a and b are the same configuration"},
-	{"compare --set-a flush=async --set-b flush=sync --set flush=sync", "leave --set flush out"},
+	{"compare --set-a flush=async --set-b flush=sync --set flush=sync", "omit --set flush"},
 	{"compare --set-a flush=sync --set-b flush=maybe", `b: bad option flush="maybe"`},
-	{"compare --set-a batch=1 --set-b batch=9", "an option of the load"},
+	{"compare --set-a batch=1 --set-b batch=9", "is a workload option"},
 	{"compare --set-a flush --set-b flush=sync", "want key=value"},
-	{"fixed", "give both --bad REF and --good REF"},
+	{"fixed", "both --bad REF and --good REF"},
 	{"fixed --bad nowhere --good bad.yaml", `--bad "nowhere" is neither an executable file nor a git revision`},
 	{"fixed --bad bad.yaml --good bad.yaml", `--bad "bad.yaml" cannot be executed`},
 	{"fixed --bad a --good b --confidence 99", "--confidence 99 (want 0.5 to "},
 	{"fixed --bad a --good b --class lost-writes", `--class: unknown class "lost-writes" (want lost-write, `},
-	{"fixed --bad a --good b --max-runs 3", "takes at least 14"},
+	{"fixed --bad a --good b --max-runs 3", "requires at least 14"},
 	{"fixed --bad a --good b --nemesis kill", "unknown flag: --nemesis"},
 	{"fixed --bad a --good b kill", "put the run flags after --"},
 	{"fixed --bad a --good b -- --seeds=3", "--seeds after --"},
@@ -153,7 +153,7 @@ var badInputs = []struct{ args, want string }{
 	{"show nowhere --message 1", "does not exist"},
 	{"show bad.jsonl", "show needs one of --message VALUE, --anomaly N or --topology"},
 	{"run --time 2s --set size=400000 --set batch=3", "size=400000 with batch=3: even the smallest send has 1200192 bytes"},
-	{"run --time 2s --set min.insync.replicas=2", `mode master-slave has no option "min.insync.replicas": it is one of mode isr`},
+	{"run --time 2s --set min.insync.replicas=2", `mode master-slave has no option "min.insync.replicas": it applies only to isr mode`},
 	{"run --time 2s --plan figure8", "assay list plans"},
 	{"matrix --target=", "--target is empty"},
 	{"matrix --target nats", "the table has no target"},
@@ -220,7 +220,7 @@ var badInputs = []struct{ args, want string }{
 	{"cluster --socket bad.yaml", "exists and is not a socket"},
 	{"cluster kill", "NODE is missing"},
 	{"cluster heal n1", "too many arguments"},
-	{"cluster drop Produce 0", "want a number from 1"},
+	{"cluster drop Produce 0", "want a positive integer"},
 	{"cluster status --socket s", "no cluster is running at s"},
 	{"findings run", "specify findings"},
 	{"findings run kafka", "unknown finding"},
@@ -230,7 +230,7 @@ var badInputs = []struct{ args, want string }{
 	{"bisect 1.0.0..1.0.1", "either --target NAME or --finding NAME"},
 	{"bisect --target reference", "one version range"},
 	{"bisect --target reference 1.0.0..1.0.1", "has no versions"},
-	{"bisect --target nats@1.0.0 1.0.0..1.0.1", "leave out the version"},
+	{"bisect --target nats@1.0.0 1.0.0..1.0.1", "omit the version"},
 	{"bisect --target nats 1.0.0..1.0.1 -- --seed 1", "--seed after --"},
 }
 
@@ -308,7 +308,7 @@ func TestJSONErrors(t *testing.T) {
 	require.Empty(t, runCLI(t, "run", "--json=false", "--nodes", "0").stdout)
 	require.Contains(t, runCLI(t, "bench", "broker", "--size", "0", "--json").stdout, `{"rows":[],"error":"--size 0`)
 	require.Contains(t, runCLI(t, "compare", "--json", "--mode", "a,b", "--seed", "5").stdout, `{"seed":5,`)
-	require.Contains(t, runCLI(t, "fixed", "--json").stdout, `"verdict":"error","exit":1,"error":"give both`)
+	require.Contains(t, runCLI(t, "fixed", "--json").stdout, `"verdict":"error","exit":1,"error":"both`)
 	require.NotContains(t, runCLI(t, "check", "run", "--json").stdout, `"seed"`, "a file that is called run")
 	r := runCLI(t, "run", "--json", "--nodes", "0")
 	var drawn judge.Summary
@@ -454,12 +454,12 @@ func TestAlarm(t *testing.T) {
 	require.Equal(t, "invalid", got["verdict"])
 	require.ElementsMatch(t, []string{"verdict", "exit", "unknown", "incomplete", "anomalies", "ops", "check_ms", "causes", "protected", "strength"}, keys(got))
 	require.Contains(t, r.stdout, `"lost-write"`)
-	require.Contains(t, r.stderr, "there is no contract")
+	require.Contains(t, r.stderr, "the guarantees are unknown")
 
 	r = runCLI(t, "check", path)
 	require.Equal(t, 3, r.code)
 	require.Regexp(t, `\nINVALID \(exit 3\): .*\n$`, r.stdout)
-	require.Contains(t, r.stdout, "there is no contract")
+	require.Contains(t, r.stdout, "the guarantees are unknown")
 
 	r = runCLI(t, "show", path, "--message", "7")
 	require.Zero(t, r.code, r.stderr)

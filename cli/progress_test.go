@@ -45,7 +45,7 @@ func TestTailFollowsAHistory(t *testing.T) {
 	line := tl.line(load, 118)
 	require.Contains(t, line, "  5s of 60s")
 	require.Contains(t, line, "ok 1 weak 1 info 1 fail 1")
-	require.Contains(t, line, "on: kill:leader n1")
+	require.Contains(t, line, "faults: kill:leader n1")
 	fault.F = histories.Heal
 	write(70*time.Second, fault)
 	line = tl.line(load, 118)

@@ -170,7 +170,7 @@ func TestOldRuns(t *testing.T) {
 	r := runCLI(t, "run", "--nemesis", "power:all", "--time", "6s", "--interval", "5s", "--seed", "1")
 	require.Equal(t, 4, r.code, r.stdout+r.stderr)
 	requireNarrow(t, r.stdout)
-	run := regexp.MustCompile(`kept in (\S+)`).FindStringSubmatch(r.stdout)[1]
+	run := regexp.MustCompile(`saved to (\S+)`).FindStringSubmatch(r.stdout)[1]
 	require.NoError(t, os.Chtimes(filepath.Join(run, histories.VerdictFile), time.Time{}, time.Now().AddDate(-1, 0, 0)))
 	// A newer run of 200 MB, which take no room.
 	large, err := histories.NewStore("runs").Create(histories.RunName{Time: time.Now(), Mode: "m", Workload: "w"})

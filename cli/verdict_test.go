@@ -60,7 +60,7 @@ func TestRunsPrintVerdictLast(t *testing.T) {
 	requireLastLine(t, "replay saved --trace", `(REPRODUCED \(exit 0|DIVERGED \(exit 2)\)`) // depends on the machine
 	requireLastLine(t, "shrink saved --within 5s", permitted)
 	requireLastLine(t, "run --seeds 2"+flags, permitted)
-	requireLastLine(t, "compare --set-a flush=async --set-b flush=sync"+flags, `[A-Z]+ \(exit 0\)`)
+	requireLastLine(t, "compare --set-a flush=async --set-b flush=sync"+flags, `PERMITTED \(exit 0\)`)
 	requireLastLine(t, "matrix --rows VMS-04", `1 row: 1 pass`)
 }
 
