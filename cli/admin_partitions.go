@@ -87,7 +87,7 @@ func (a *app) partitionStatus(ctx context.Context, o *node.PartitionOperator, as
 	const part = "%-24v  %6v  %5v  %-12v  %s\n"
 	fmt.Fprintf(a.stdout, "\n"+part, "partition", "leader", "epoch", "ISR", "out of sync")
 	for _, p := range s.Partitions {
-		leader := "nobody"
+		leader := "none"
 		if p.Leader >= 0 {
 			leader = fmt.Sprint(p.Leader)
 		}

@@ -269,7 +269,11 @@ func kafkaAPIs(t *testing.T, k kept, mode string) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan result, 1)
 	go func() { ended <- runCLIContext(ctx, "node", "--config", file) }()
-	defer func() { cancel(); require.Zero(t, (<-ended).code) }()
+	defer func() {
+		cancel()
+		r := <-ended
+		require.Zero(t, r.code, r.stderr)
+	}()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addrs[0]))
 	require.NoError(t, err)
 	defer cl.Close()
