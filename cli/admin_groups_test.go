@@ -25,11 +25,11 @@ func TestGroupStatus(t *testing.T) {
 	eventually(`0 +3 +down .* no response from 127`)
 	for want, s := range map[string]node.GroupStatus{
 		"acknowledging unreplicated":     {Node: 1, Leader: 1, Degraded: true},
-		"rejecting writes":       {Node: 1, Leader: 1, Refusing: true},
+		"rejecting writes":               {Node: 1, Leader: 1, Refusing: true},
 		"diverged":                       {Node: 2, Leader: 1, Refused: "diverged"},
 		"append: no space left on disk":  {Node: 2, Leader: 1, Failed: "append: no space left on disk"},
 		"/data: no space left on device": {Node: 2, Leader: 1, Full: "/data: no space left on device"},
-		"no known leader":             {Node: 2, Leader: -1},
+		"no known leader":                {Node: 2, Leader: -1},
 	} {
 		require.Contains(t, groupRemark(&s), want)
 	}
