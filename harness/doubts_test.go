@@ -65,7 +65,7 @@ func TestADoubtMakesALossUnknown(t *testing.T) {
 			j := r.verdict(t)
 			require.Equal(t, c.want, j.Exit, "%v: %+v %v", c, j.Anomalies, j.Unknown)
 			if c.want == judge.ExitUnknown {
-				require.Contains(t, j.Unknown[0], "lost-write may or may not be permitted: "+why)
+				require.Contains(t, j.Unknown[0], "lost-write may or may not be allowed: "+why)
 				require.Greater(t, len(j.Anomalies), 1, "what follows from the loss is in doubt, too")
 			}
 		})
@@ -76,7 +76,7 @@ func TestABrokenEnvironmentEndsTheRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := fakecluster.New(fakecluster.Options{}, 1)
 		r := run(t.Context(), t, abler{c, breaksAfter(12 * time.Second)}, "power", nil)
-		require.EqualError(t, r.err, "the environment has broken: the disks are gone")
+		require.EqualError(t, r.err, "the test environment failed: the disks are gone")
 		require.Less(t, r.took, 13*time.Second)
 		require.Empty(t, c.Hurt())
 		j := r.verdict(t)

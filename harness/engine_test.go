@@ -226,15 +226,15 @@ func TestUndeclaredAnswers(t *testing.T) {
 		change func(op *histories.Op)
 		says   string
 	}{
-		"Value":     {write, func(op *histories.Op) { op.Value = 6 }, "answered a write with another Value, which this function does not record: add it to the Answer"},
-		"Offset":    {read, func(op *histories.Op) { op.Offset = 6 }, "answered a read with another Offset"},
-		"HW":        {read, func(op *histories.Op) { op.HW = 6 }, "answered a read with another HW"},
-		"Msgs":      {read, func(op *histories.Op) { op.Msgs = []histories.Message{{Offset: 1, Value: 1}} }, "answered a read with another Msgs"},
+		"Value":     {write, func(op *histories.Op) { op.Value = 6 }, "completed a write with a changed Value, which this function does not record: add it to the Answer"},
+		"Offset":    {read, func(op *histories.Op) { op.Offset = 6 }, "completed a read with a changed Offset"},
+		"HW":        {read, func(op *histories.Op) { op.HW = 6 }, "completed a read with a changed HW"},
+		"Msgs":      {read, func(op *histories.Op) { op.Msgs = []histories.Message{{Offset: 1, Value: 1}} }, "completed a read with a changed Msgs"},
 		"no Msgs":   {cas, func(op *histories.Op) { op.Msgs = nil }, "answered a cas with another Msgs"},
-		"weak":      {write, func(op *histories.Op) { op.HW = 6 }, "answered a write with another HW"},
-		"Part":      {read, func(op *histories.Op) { op.Part = 3 }, "answered a read of partition 0 from -1 as one of partition 3 from -1"},
-		"From":      {read, func(op *histories.Op) { op.From = 8 }, "as one of partition 0 from 8 (want the partition and position that were asked)"},
-		"all of it": {read, func(op *histories.Op) { *op = histories.Op{} }, "from 0 (want the partition and position that were asked)"},
+		"weak":      {write, func(op *histories.Op) { op.HW = 6 }, "completed a write with a changed HW"},
+		"Part":      {read, func(op *histories.Op) { op.Part = 3 }, "completed a read of partition 0 from -1 with partition 3 from -1"},
+		"From":      {read, func(op *histories.Op) { op.From = 8 }, "with partition 0 from 8 (want the requested partition and position)"},
+		"all of it": {read, func(op *histories.Op) { *op = histories.Op{} }, "from 0 (want the requested partition and position)"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster := &registers{answer: func(_ context.Context, op histories.Op) (histories.Op, error) {
@@ -303,7 +303,7 @@ func TestUndeclaredFunctions(t *testing.T) {
 			s.functions = registerFunctions()
 			cluster := &registers{answer: answer}
 			r := engine(t, cluster, s)
-			require.EqualError(t, r.err, `the workload script made an op "swap", which is none of its Functions`, name)
+			require.EqualError(t, r.err, `the workload script generated an op "swap", which is not among its Functions`, name)
 			require.Zero(t, count(r.h, "swap", histories.Invoke), "it is not invoked")
 			require.True(t, cluster.stopped)
 			if name == "a final read" {

@@ -152,7 +152,7 @@ func TestFinalsThatFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := &registers{answer: func(_ context.Context, op histories.Op) (histories.Op, error) { op.HW = 3; return op, nil }}
 		r := engine(t, cluster, &script{functions: registerFunctions(), finals: [][]harness.FinalRead{{{Op: asking(read, 0)}}}})
-		require.ErrorContains(t, r.err, "answered a read with another HW")
+		require.ErrorContains(t, r.err, "completed a read with a changed HW")
 	})
 	synctest.Test(t, func(t *testing.T) {
 		cluster := &registers{answer: func(_ context.Context, op histories.Op) (histories.Op, error) { return op, nil }}

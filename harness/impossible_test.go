@@ -35,7 +35,7 @@ func TestImpossiblePositions(t *testing.T) {
 	require.NoError(t, r.note(histories.NewInject("wipe", histories.Event{Strike: 1, Harm: histories.HarmDisk, Held: []histories.Held{good, bad}}, "n1")))
 	h := rec.History()
 	require.Equal(t, histories.NoteContradiction, h[0].Fault)
-	require.Contains(t, h[0].Err, "n2 held more")
+	require.Contains(t, h[0].Err, "n2 has a position past the log end")
 	require.Equal(t, []histories.Held{good}, h[1].Event.Held)
 	require.Error(t, r.note(histories.NewInject("wipe", histories.Event{Held: []histories.Held{{}}})), "no node can be blamed for that")
 }

@@ -20,25 +20,25 @@ import (
 // the same.
 func TestRecoveryNotReached(t *testing.T) {
 	for says, unwell := range map[string]func(s harness.NodeState) harness.NodeState{
-		"group 0: n2 does not answer (gone)": func(s harness.NodeState) harness.NodeState {
+		"group 0: n2 does not respond (gone)": func(s harness.NodeState) harness.NodeState {
 			if s.Node == "n2" {
 				return harness.NodeState{Node: "n2", Detail: "gone"}
 			}
 			return s
 		},
-		"nobody leads":                 func(s harness.NodeState) harness.NodeState { s.Role = harness.RoleFollower; return s },
-		"the leader n1 does not serve": func(s harness.NodeState) harness.NodeState { s.Serving = false; return s },
+		"there is no leader":           func(s harness.NodeState) harness.NodeState { s.Role = harness.RoleFollower; return s },
+		"the leader n1 is unavailable": func(s harness.NodeState) harness.NodeState { s.Serving = false; return s },
 		"n3 (follower) has not caught up": func(s harness.NodeState) harness.NodeState {
 			s.CaughtUp = s.Node != "n3"
 			return s
 		},
-		"n3 is refused: ahead": func(s harness.NodeState) harness.NodeState {
+		"n3 is rejected: ahead": func(s harness.NodeState) harness.NodeState {
 			if s.Node == "n3" {
 				s.Refused = "ahead"
 			}
 			return s
 		},
-		"n2 leads too": func(s harness.NodeState) harness.NodeState {
+		"n2 is also leader": func(s harness.NodeState) harness.NodeState {
 			if s.Node == "n2" {
 				s.Role, s.Epoch = harness.RoleLeader, 0
 			}

@@ -239,7 +239,7 @@ func TestTestThatCannotBeRun(t *testing.T) {
 		"clients 0 (want":  func(x *harness.Test) { x.Clients = 0 },
 		"no nodes":         func(x *harness.Test) { x.Cluster = fakecluster.New(fakecluster.Options{}) },
 		"negative":         func(x *harness.Test) { x.Recovery = -1 },
-		"cut the power": func(x *harness.Test) {
+		"cannot simulate a power loss": func(x *harness.Test) {
 			x.Cluster = noPower{three}
 			x.Nemesis = planned(t, harness.Strike{Fault: "power"})
 		},

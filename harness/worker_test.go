@@ -18,7 +18,7 @@ func (nobody) Open(context.Context, int) (Client, error) { return nil, nil }
 // A target that forgets the client is told so, and does not panic with every op.
 func TestOpenWithoutClient(t *testing.T) {
 	_, err := openClient(t.Context(), nobody{}, 3)
-	require.ErrorContains(t, err, "no client for process 3")
+	require.ErrorContains(t, err, "neither a client nor an error for process 3")
 }
 
 // Why no client can be opened is in the log once for each op, and not with every try.
@@ -28,5 +28,5 @@ func TestWhyThereIsNoClient(t *testing.T) {
 	r := &run{t: &Test{Cluster: nobody{}, Logger: slog.New(slog.NewTextHandler(&log, nil)), Stop: func() bool { tries++; return tries > 3 }}}
 	w := &worker{r: r}
 	require.False(t, w.open(t.Context(), &task{}))
-	require.Equal(t, 1, strings.Count(log.String(), "opened no client"))
+	require.Equal(t, 1, strings.Count(log.String(), "neither a client nor an error"))
 }

@@ -199,7 +199,7 @@ func TestTornTails(t *testing.T) {
 			size := int64(len(readFile(t, d, name)))
 			require.Equal(t, segmentHeader+l.End(), size, "the tail is physically gone")
 			if l.Recovery().TruncatedBytes > 0 {
-				require.Contains(t, logged.String(), "torn tail cut off")
+				require.Contains(t, logged.String(), "torn tail truncated")
 			}
 			img, _ := d.Image(vfs.PowerLoss)
 			again, got2 := contents(t, img, Options{})

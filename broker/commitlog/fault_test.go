@@ -36,7 +36,7 @@ func TestFailedSyncStopsTheLog(t *testing.T) {
 		require.ErrorIs(t, err, ErrFailed, "for good, though the disk is well again")
 	}
 	require.Equal(t, flushed, l.Flushed())
-	require.Contains(t, logged.String(), "takes no more writes")
+	require.Contains(t, logged.String(), "writes are rejected")
 }
 
 // A second sync succeeds although the pages of the first are lost. An append that waited for the

@@ -109,7 +109,7 @@ func TestIncompleteSystemsAreRefused(t *testing.T) {
 	for want, change := range map[string]func(*target.System){
 		"":                    func(*target.System) {},
 		"it has no nodes":     func(s *target.System) { s.Nodes = nil },
-		"it names no port":    func(s *target.System) { s.Ports = nil },
+		"it declares no port": func(s *target.System) { s.Ports = nil },
 		"it opens no clients": func(s *target.System) { s.Open = nil },
 		`two nodes have the name "n1"`: func(s *target.System) {
 			s.Nodes = []harness.NodeID{"n1", "n1"}
@@ -154,10 +154,10 @@ func TestAwaitSaysWhatTheNodeLastAnswered(t *testing.T) {
 
 func TestHelpersAreChecked(t *testing.T) {
 	for want, helpers := range map[string][]target.Helper{
-		"":                     {{Node: "n2", Ports: []target.Port{{Name: "names", Number: 9876}}}},
-		"is none of its nodes": {{Node: "ns"}},
-		"has the number 0":     {{Node: "n2", Ports: []target.Port{{Name: "names"}}}},
-		"only helpers":         {{Node: "n1"}, {Node: "n2"}},
+		"":                        {{Node: "n2", Ports: []target.Port{{Name: "names", Number: 9876}}}},
+		"is not one of its nodes": {{Node: "ns"}},
+		"has the number 0":        {{Node: "n2", Ports: []target.Port{{Name: "names"}}}},
+		"only auxiliary nodes":    {{Node: "n1"}, {Node: "n2"}},
 	} {
 		tg := &target.Target{New: func(target.Config, target.Place) (*target.System, error) {
 			return &target.System{

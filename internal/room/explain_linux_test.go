@@ -51,5 +51,5 @@ func TestOnlyAssayStartsThem(t *testing.T) {
 func TestAProgramWithoutTheAgentStartsNoRoom(t *testing.T) {
 	require.NoError(t, Possible())
 	t.Setenv(roomEnv, "1")
-	require.ErrorContains(t, Possible(), "lacks assay's command agent")
+	require.ErrorContains(t, Possible(), "lacks assay's agent command")
 }

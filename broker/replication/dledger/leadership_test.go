@@ -138,7 +138,7 @@ func TestRecoverLateOrUnanswered(t *testing.T) {
 		w.Until("it knows no leader", func() bool { l, _ := b.server.Leader(); return l.Node == 0 && !b.server.Leading() })
 		require.ErrorContains(t, b.recover(b.server.Log().End()-1), "no longer at")
 		o := operator(w)
-		require.ErrorContains(t, o.Recover(w.T.Context(), 2), "node 2 does not answer")
+		require.ErrorContains(t, o.Recover(w.T.Context(), 2), "node 2 does not respond")
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := w.Admin.Dial(ctx, network, addr)
 			return &lostAnswer{Conn: c, meanwhile: func() {}}, err

@@ -77,7 +77,7 @@ func TestMeta(t *testing.T) {
 	require.NoError(t, disk.FlipBit(metaFile.Name, 20, 3))
 	_, _, err = loadMeta(disk)
 	require.ErrorIs(t, err, ErrMeta)
-	require.ErrorContains(t, err, "remove it")
+	require.ErrorContains(t, err, "remove the file")
 	for _, wrong := range []string{"", "{", `{"epoch": -1}`} {
 		require.NoError(t, metaFile.Store(disk, []byte(wrong)))
 		_, _, err = loadMeta(disk)

@@ -131,7 +131,7 @@ func TestSafetyConfigurationChangedUnderADisk(t *testing.T) {
 		cfg.Members = w.swapped()
 		_, err := Open(cfg)
 		require.ErrorIs(t, err, ErrMeta)
-		require.ErrorContains(t, err, "in a group of nodes [1 2 3], and the configuration lists nodes [1 3 2]")
+		require.ErrorContains(t, err, "in a group of nodes [1 2 3], but the configuration lists nodes [1 3 2]")
 		cfg.Members = w.Members[:2]
 		_, err = Open(cfg)
 		require.ErrorIs(t, err, ErrMeta)
@@ -139,7 +139,7 @@ func TestSafetyConfigurationChangedUnderADisk(t *testing.T) {
 		cfg.Options.Groups, cfg.Options.Log.Groups = 2, 2
 		_, err = Open(cfg)
 		require.ErrorIs(t, err, ErrMeta)
-		require.ErrorContains(t, err, "groups=1, and the configuration says groups=2")
+		require.ErrorContains(t, err, "groups=1, but the configuration has groups=2")
 	})
 }
 

@@ -65,8 +65,8 @@ func TestContexts(t *testing.T) {
 		contexts(t, "gone", "tcp://127.0.0.1:1")
 		require.ErrorContains(t, followContext(), `read the Docker context "gone"`)
 	})
-	t.Run("over ssh", func(t *testing.T) {
+	t.Run("uses ssh", func(t *testing.T) {
 		contexts(t, "colima", "ssh://me@build")
-		require.ErrorContains(t, followContext(), "over ssh")
+		require.ErrorContains(t, followContext(), "uses ssh")
 	})
 }

@@ -66,7 +66,7 @@ func TestDiskLosesPowerAndNothingByAKill(t *testing.T) {
 	require.Equal(t, strings.Repeat("x", 300), r.log())
 
 	require.Empty(t, r.do("map", 100))
-	require.Contains(t, r.hit(r.c.Shutdown(ctx, "n1")).Text, "ended by SIGTERM")
+	require.Contains(t, r.hit(r.c.Shutdown(ctx, "n1")).Text, "exited on SIGTERM")
 	r.boot()
 	require.Equal(t, strings.Repeat("x", 400), r.log())
 
@@ -106,7 +106,7 @@ func TestDiskFaultsOutliveTheContainer(t *testing.T) {
 	require.Eventually(t, func() bool { _, down := r.c.down("n1"); return down }, 20*time.Second, 20*time.Millisecond)
 	state, _ := r.c.down("n1")
 	require.Equal(t, harness.NodeState{
-		Role: harness.RoleFailed, Cause: histories.CauseDisk, Detail: "node n1 is down: it ended by itself with exit code 7",
+		Role: harness.RoleFailed, Cause: histories.CauseDisk, Detail: "node n1 is down: it exited unexpectedly with exit code 7",
 	}, state)
 	require.EqualValues(t, 2, heal().Count)
 	r.boot()
@@ -158,5 +158,5 @@ func TestOnlyContainersWithADiskMayMount(t *testing.T) {
 }
 
 func TestADiskNeedsADirectory(t *testing.T) {
-	require.ErrorContains(t, new(drive).prepare(target.Container{}), "need a directory for its data")
+	require.ErrorContains(t, new(drive).prepare(target.Container{}), "need a data directory")
 }

@@ -173,7 +173,7 @@ func TestShutdown(t *testing.T) {
 	effect, err := r.c.Shutdown(t.Context(), "n1")
 	require.NoError(t, err)
 	require.Equal(t, int64(1), effect.Count)
-	require.Contains(t, effect.Text, "ended by SIGTERM")
+	require.Contains(t, effect.Text, "exited on SIGTERM")
 	effect, err = r.c.Shutdown(t.Context(), "n1")
 	require.NoError(t, err)
 	require.Zero(t, effect.Count)

@@ -35,5 +35,5 @@ func TestSubnetInTheWay(t *testing.T) {
 		runs = append(runs, occupied{subnet(n), "a run"})
 	}
 	_, err = pickSubnet(5, runs)
-	require.ErrorContains(t, err, "and 4093 more have others; remove those of old runs with assay clean")
+	require.ErrorContains(t, err, "and 4093 more use other subnets; remove the networks of old runs with assay clean")
 }

@@ -33,7 +33,7 @@ func TestNewRefuses(t *testing.T) {
 		"300 nodes do not fit":         func(s *target.System) { s.Nodes = target.NodeNames(300) },
 		`two nodes have the name "n2"`: func(s *target.System) { s.Nodes = []harness.NodeID{"n1", "n2", "n2"} },
 		`bad node "../n1" (want only`:  func(s *target.System) { s.Nodes = []harness.NodeID{"../n1"} },
-		"it names no port":             func(s *target.System) { s.Ports = nil },
+		"it declares no port":          func(s *target.System) { s.Ports = nil },
 		`port "x" has the number 0`:    func(s *target.System) { s.Ports = []target.Port{{Name: "x"}} },
 		"it opens no clients":          func(s *target.System) { s.Open = nil },
 	} {
@@ -59,13 +59,13 @@ func TestSetup(t *testing.T) {
 	require.Contains(t, s.env, "B")
 	require.Contains(t, s.env, agent.ContainerEnv)
 	for want, change := range map[string]func(*target.Container){
-		"its data is at":      func(c *target.Container) { c.Data = "data" },
-		`its data is at "/"`:  func(c *target.Container) { c.Data = "/" },
-		"clean absolute path": func(c *target.Container) { c.Files = map[string][]byte{"f": nil} },
-		`variable "A" (want`:  func(c *target.Container) { c.Env = []string{"A"} },
-		`variable "=1" (want`: func(c *target.Container) { c.Env = []string{"=1"} },
-		"none of assay's own": func(c *target.Container) { c.Env = []string{agent.FilesEnv + "={}"} },
-		"neither an image":    func(c *target.Container) { c.Command = nil },
+		"its data is at":         func(c *target.Container) { c.Data = "data" },
+		`its data is at "/"`:     func(c *target.Container) { c.Data = "/" },
+		"clean absolute path":    func(c *target.Container) { c.Files = map[string][]byte{"f": nil} },
+		`variable "A" (want`:     func(c *target.Container) { c.Env = []string{"A"} },
+		`variable "=1" (want`:    func(c *target.Container) { c.Env = []string{"=1"} },
+		"assay does not reserve": func(c *target.Container) { c.Env = []string{agent.FilesEnv + "={}"} },
+		"neither an image":       func(c *target.Container) { c.Command = nil },
 	} {
 		bad := good
 		change(&bad)
@@ -191,7 +191,7 @@ func TestStateOfNodesThatAreDown(t *testing.T) {
 	effect, err := r.c.Kill(t.Context(), "n1")
 	require.NoError(t, err)
 	require.Zero(t, effect)
-	failed := harness.NodeState{Node: "n1", Group: 1, Role: harness.RoleFailed, Detail: "node n1 is down: it ended by itself with exit code 7"}
+	failed := harness.NodeState{Node: "n1", Group: 1, Role: harness.RoleFailed, Detail: "node n1 is down: it exited unexpectedly with exit code 7"}
 	require.Equal(t, failed, state("n1"))
 	_, err = r.c.Wipe(t.Context(), "n1")
 	require.NoError(t, err)
@@ -202,7 +202,7 @@ func TestStateOfNodesThatAreDown(t *testing.T) {
 	_, err = r.c.Kill(t.Context(), "n1")
 	require.NoError(t, err)
 	require.ErrorIs(t, r.c.Boot(t.Context(), "n1"), harness.ErrNodeExited)
-	failed.Detail = "node n1 is down: it ended by itself with exit code 1: the disk is damaged"
+	failed.Detail = "node n1 is down: it exited unexpectedly with exit code 1: the disk is damaged"
 	require.Equal(t, failed, state("n1"))
 	require.Equal(t, []harness.NodeID{"n1", "n2", "n1"}, o.asked)
 }

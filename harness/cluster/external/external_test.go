@@ -47,7 +47,7 @@ func TestALossIsJudgedByWhatWasSeen(t *testing.T) {
 		f := newFake(t, 3)
 		res := f.drill(f.spec(), func() {
 			for _, n := range f.nodes[:away] {
-				f.set("down."+string(n), true, string(n)+" does not answer")
+				f.set("down."+string(n), true, string(n)+" does not respond")
 			}
 			f.lose()
 			for _, n := range f.nodes[:away] {
@@ -57,7 +57,7 @@ func TestALossIsJudgedByWhatWasSeen(t *testing.T) {
 		})
 		require.Equal(t, want, res.Summary.Exit, res.Why())
 		require.Contains(t, res.Why(), checker.LostWrite)
-		require.Equal(t, want == judge.ExitUnknown, strings.Contains(res.Why(), "if the nodes that did not answer lost their disks"), res.Why())
+		require.Equal(t, want == judge.ExitUnknown, strings.Contains(res.Why(), "if the nodes that did not respond lost their disks"), res.Why())
 		require.Len(t, res.Summary.Faults, away)
 		require.Len(t, f.topics, 1)
 		require.Contains(t, strings.Join(res.Warnings, "\n"), f.topics[0]+" at 127.0.0.1:1 is kept as evidence")
@@ -73,7 +73,7 @@ func TestALossThatNeedsNoDamageIsPermitted(t *testing.T) {
 	f := newFake(t, 3)
 	f.copies = "leader"
 	res := f.drill(f.spec(), func() {
-		f.set("down.n1", true, "n1 does not answer")
+		f.set("down.n1", true, "n1 does not respond")
 		f.lose()
 		f.set("down.n1", false, "n1 is in sync")
 		f.sends(30)
@@ -85,48 +85,48 @@ func TestALossAfterAForcedElectionAccusesNobody(t *testing.T) {
 	f := newFake(t, 3)
 	res := f.drill(f.spec(), func() {
 		f.set("behind.n2", true, "n2 is out of sync")
-		f.set("forced", true, "the lead goes from n1 to n2")
+		f.set("forced", true, "leadership moves from n1 to n2")
 		f.lose()
 		f.set("forced", false, "n1 is in sync")
 		f.set("behind.n2", false, "n2 is in sync")
 		f.sends(30)
 	})
 	require.Equal(t, judge.ExitUnknown, res.Summary.Exit, res.Why())
-	require.Contains(t, res.Why(), "n2 began to lead partition 0 though it was out of sync")
+	require.Contains(t, res.Why(), "n2 became leader of partition 0 while out of sync")
 }
 
 func TestALeaderThatReturnsIsNotForced(t *testing.T) {
 	f := newFake(t, 1)
 	res := f.drill(f.spec(), func() {
-		f.set("down.n1", true, "the lead goes from n1 to nobody")
-		f.set("down.n1", false, "the lead goes from nobody to n1")
+		f.set("down.n1", true, "leadership moves from n1 to none")
+		f.set("down.n1", false, "leadership moves from none to n1")
 		f.sends(10)
 	})
-	require.NotContains(t, contentOf(t, res.Summary.Run), "may have forced")
+	require.NotContains(t, contentOf(t, res.Summary.Run), "may have been forced")
 }
 
 func TestADrillNotesChangesAndAccusesNobody(t *testing.T) {
 	f := newFake(t, 3)
 	began := time.Now()
 	res := f.drill(f.spec(), func() {
-		f.set("moved", true, "the lead goes from n1 to n3 in partition 0,1")
+		f.set("moved", true, "leadership moves from n1 to n3 in partition 0,1")
 		f.set("behind.n2", true, "n2 is out of sync in partition 0,1")
 		f.set("behind.n2", false, "n2 is in sync")
-		f.set("down.n3", true, "n3 does not answer") // for good
+		f.set("down.n3", true, "n3 does not respond") // for good
 		f.sends(10)
 	})
 	require.Equal(t, judge.ExitValid, res.Summary.Exit, res.Why())
 	require.Equal(t, []string{"handover", "lag n2", "outage n3"}, strikes(res))
 	require.Less(t, time.Since(began), harness.DefaultRecovery, "nobody waits for a node that the user has stopped")
-	require.Contains(t, contentOf(t, res.Summary.Run), "the lead goes from n3 to n2")
+	require.Contains(t, contentOf(t, res.Summary.Run), "leadership moves from n3 to n2")
 }
 
 func TestANodeThatJoinsIsFollowed(t *testing.T) {
 	f := newFake(t, 2)
 	res := f.drill(f.spec(), func() {
-		f.set("grown", true, "n3 answers")
-		f.set("down.n3", true, "n3 does not answer")
-		f.set("down.n2", true, "n2 does not answer")
+		f.set("grown", true, "n3 responds")
+		f.set("down.n3", true, "n3 does not respond")
+		f.set("down.n2", true, "n2 does not respond")
 		f.lose()
 		f.set("down.n2", false, "n2 is in sync")
 		f.set("down.n3", false, "n3 is in sync")
@@ -169,7 +169,7 @@ func TestWhatOnlyLooksLost(t *testing.T) {
 	require.NoError(t, final(t, c))
 	f.with(func() { f.hidden = 1 })
 	require.NoError(t, final(t, c), "with all replicas there, the answer counts")
-	f.set("down.n2", true, "n2 does not answer")
+	f.set("down.n2", true, "n2 does not respond")
 	require.ErrorContains(t, final(t, c), "some of its replicas are missing")
 	f.with(func() { f.hidden = 0 })
 	require.NoError(t, final(t, c))
@@ -183,7 +183,7 @@ func TestAnOvertakenAnswerHidesNoAcknowledgement(t *testing.T) {
 	f.late = func() { require.NoError(t, send(t, c)) }
 	require.NoError(t, send(t, c))
 	f.with(func() { f.hidden = 1 })
-	f.set("down.n2", true, "n2 does not answer")
+	f.set("down.n2", true, "n2 does not respond")
 	require.ErrorContains(t, final(t, c), "some of its replicas are missing")
 }
 
@@ -199,7 +199,7 @@ func TestAnEmptiedTopicOfTheUserIsReadToItsEnd(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, got.Msgs)
 	require.Zero(t, got.HW)
-	f.set("down.n2", true, "n2 does not answer")
+	f.set("down.n2", true, "n2 does not respond")
 	require.ErrorContains(t, final(t, c), "some of its replicas are missing")
 }
 
@@ -234,7 +234,7 @@ func TestAHookThatDoesNothingProvesNothing(t *testing.T) {
 		f := newFake(t, 3)
 		res := f.drill(f.planned(fault, "*) ;;", time.Minute), func() { f.sends(100) })
 		require.Equal(t, judge.ExitUnknown, res.Summary.Exit)
-		require.Contains(t, res.Why(), "the fault "+fault+" had no effect")
+		require.Contains(t, res.Why(), "the "+fault+" fault had no effect")
 	}
 }
 
@@ -247,7 +247,7 @@ func TestASplitIsNotCreditedWithAKill(t *testing.T) {
 		f.sends(30)
 	})
 	require.Len(t, res.Summary.Unknown, 1)
-	require.Contains(t, res.Summary.Unknown[0], "the fault partition had no effect")
+	require.Contains(t, res.Summary.Unknown[0], "the partition fault had no effect")
 }
 
 func TestWhatCannotBeUndoneWaitsForClean(t *testing.T) {
@@ -298,21 +298,21 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 	for want, change := range map[string]func(*experiment.Spec){
-		"give --operator":              func(s *experiment.Spec) { s.Nemesis = []string{"kill"} },
-		"does not list pause":          faults("kill", "pause"),
-		"does not list stop":           faults("restart"),
-		"has no verb for it":           faults("partition/oneway"),
-		"swarm draws a configuration":  faults("swarm"),
-		"no program that can be run":   func(s *experiment.Spec) { s.Remote.Operator = f.hook("") + " kill" },
-		"want --target fake":           func(s *experiment.Spec) { s.Target = "reference" },
-		"would leave a consumer group": func(s *experiment.Spec) { s.Workload = "group" },
-		"leave out --nodes":            func(s *experiment.Spec) { s.Nodes = 5 },
-		"one topic":                    func(s *experiment.Spec) { s.Options = map[string]string{"topics": "2"} },
-		"want host:port":               func(s *experiment.Spec) { s.Remote.Bootstrap = []string{"127.0.0.1"} },
-		"--bootstrap has credentials":  func(s *experiment.Spec) { s.Remote.Bootstrap = []string{"nats://me:secret@127.0.0.1:1"} },
-		"has credentials":              func(s *experiment.Spec) { s.Remote.Bootstrap = []string{"nats://me:secret", "too@127.0.0.1:1"} },
-		"needs --bootstrap":            func(s *experiment.Spec) { s.Remote = experiment.Remote{} },
-		"for a cluster that runs alre": func(s *experiment.Spec) { s.Env = experiment.EnvLocal },
+		"pass --operator":                  func(s *experiment.Spec) { s.Nemesis = []string{"kill"} },
+		"does not list pause":              faults("kill", "pause"),
+		"does not list stop":               faults("restart"),
+		"has no verb for it":               faults("partition/oneway"),
+		"swarm chooses a random":           faults("swarm"),
+		"is not executable":                func(s *experiment.Spec) { s.Remote.Operator = f.hook("") + " kill" },
+		"want --target fake":               func(s *experiment.Spec) { s.Target = "reference" },
+		"would leave a consumer group":     func(s *experiment.Spec) { s.Workload = "group" },
+		"omit --nodes":                     func(s *experiment.Spec) { s.Nodes = 5 },
+		"one topic":                        func(s *experiment.Spec) { s.Options = map[string]string{"topics": "2"} },
+		"want host:port":                   func(s *experiment.Spec) { s.Remote.Bootstrap = []string{"127.0.0.1"} },
+		"--bootstrap contains credentials": func(s *experiment.Spec) { s.Remote.Bootstrap = []string{"nats://me:secret@127.0.0.1:1"} },
+		"contains credentials":             func(s *experiment.Spec) { s.Remote.Bootstrap = []string{"nats://me:secret", "too@127.0.0.1:1"} },
+		"needs --bootstrap":                func(s *experiment.Spec) { s.Remote = experiment.Remote{} },
+		"only to an existing cluster":      func(s *experiment.Spec) { s.Env = experiment.EnvLocal },
 	} {
 		s := f.spec()
 		change(&s)

@@ -177,13 +177,13 @@ func TestKafkaWithAHook(t *testing.T) {
 	b := startBrokers(t)
 	b.write("plan.json", `{"seed":1,"strikes":[{"id":1,"fault":"kill:leader","at_ns":500000000,"for_ns":2000000000,"pick":1}]}`)
 	b.ends(b.run("--operator ./ops.sh --plan plan.json --time 5s"), 0)
-	require.Contains(t, b.output(), "it stopped answering")
+	require.Contains(t, b.output(), "it stopped responding")
 	require.Contains(t, contentOf(t, filepath.Join(b.dir, "runs")), `"min.insync.replicas": "2"`)
 	b.requireNothingLeft()
 
 	b.write("plan.json", `{"seed":1,"strikes":[{"id":1,"fault":"pause","nodes":["n3"],"at_ns":0,"for_ns":500000000000,"pick":1}]}`)
 	killed := b.run("--operator ./ops.sh --plan plan.json --time 10m")
-	b.await("n3 does not answer")
+	b.await("n3 does not respond")
 	require.NoError(t, killed.Process.Kill())
 	b.ends(killed, -1)
 	require.Contains(t, records(t), `["resume","n3"]`)
@@ -224,18 +224,18 @@ func TestKafkaSaysWhatIsWrong(t *testing.T) {
 	b := startBrokers(t)
 	const secure = "security.protocol=sasl_ssl\nssl.ca.location=ca.pem\nsasl.mechanisms=PLAIN\nsasl.username=me\nsasl.password=" + password
 	for _, c := range []struct{ properties, flags, want string }{
-		{"", "", "it wants TLS"},
-		{secure + "!", "", "it refuses the user or the password"},
+		{"", "", "it requires TLS"},
+		{secure + "!", "", "it rejected the user name or password"},
 		{secure + "\nssl.ca.location=", "", "its certificate is not trusted"},
-		{secure + "\nsecurity.protocol=ssl", "", "it wants a login"},
-		{secure + "\nsasl.mechanisms=SCRAM-SHA-512", "", "(it has PLAIN)"},
+		{secure + "\nsecurity.protocol=ssl", "", "it requires authentication"},
+		{secure + "\nsasl.mechanisms=SCRAM-SHA-512", "", "(it supports PLAIN)"},
 		{secure, "--topic none", "topic none does not exist"},
-		{secure, "--topic orders --set min.insync.replicas=1", "has min.insync.replicas=2, and assay does not change that"},
+		{secure, "--topic orders --set min.insync.replicas=1", "has min.insync.replicas=2, and assay does not reconfigure"},
 		{secure, "--topic orders --set partitions=3", "has only 2 partitions"},
-		{secure, "--set replication.factor=4", "would not create the run's topic"},
+		{secure, "--set replication.factor=4", "rejected the test topic"},
 		{secure, "--set sasl.password=" + password, "option sasl.password cannot be set"},
 		{secure, "--topic=", "--topic is empty"},
-		{secure, "--seeds 2 --jobs 2", "leave --jobs out"},
+		{secure, "--seeds 2 --jobs 2", "--jobs cannot be combined"},
 	} {
 		b.write("client.properties", c.properties)
 		b.ends(b.run(c.flags), 1)

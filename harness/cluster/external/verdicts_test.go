@@ -245,10 +245,10 @@ func TestSingleReplicaForgetsOnKill(t *testing.T) {
 		s.Time, s.Plan.Plan.Strikes[0].Nodes = time.Hour, f.nodes
 		s.Plan.Plan.Strikes[0].At = 500 * time.Millisecond
 		res := f.drill(s, func() {
-			if f.set("nothing", true, "n1 does not answer"); forgets {
+			if f.set("nothing", true, "n1 does not respond"); forgets {
 				f.with(func() { f.logs = [partitions][]int64{} })
 			}
-			f.set("nothing", true, "n1 answers")
+			f.set("nothing", true, "n1 responds")
 			f.sends(30)
 		})
 		require.Equal(t, want, res.Summary.Exit, res.Why())

@@ -95,7 +95,7 @@ func TestKillAndShutdown(t *testing.T) {
 	require.NoError(t, r.Boot(t.Context(), "n1"))
 	require.Equal(t, "cached", r.ask("n1", "read f"))
 	require.Equal(t, "mapped", r.ask("n1", "read g"))
-	require.Contains(t, r.felt(r.Shutdown(t.Context(), "n1")), "ended by SIGTERM")
+	require.Contains(t, r.felt(r.Shutdown(t.Context(), "n1")), "exited on SIGTERM")
 	state, _ := r.Down("n1")
 	require.Empty(t, state.Role)
 }

@@ -50,7 +50,7 @@ func TestADiskThatMayMissSyncsIsDoubted(t *testing.T) {
 	r.cycle("n1")
 	require.Empty(t, r.disks.Doubts())
 	r.cycle("n2")
-	require.Equal(t, []string{"n2 lost power, and its disk cannot see calls of sync and syncfs here (no listener)"}, r.disks.Doubts())
+	require.Equal(t, []string{"n2 lost power, but sync and syncfs calls cannot be intercepted on this machine (no listener)"}, r.disks.Doubts())
 }
 
 func TestFaultsOfDisks(t *testing.T) {
@@ -63,7 +63,7 @@ func TestFaultsOfDisks(t *testing.T) {
 	require.Empty(t, r.ask("n2", "write f x never"), "each node has its own disk")
 	r.cycle("n1")
 	require.Contains(t, r.ask("n1", "write f x never"), "no space left", "it outlives the process")
-	require.Equal(t, "2 writes of n1 refused", heal())
+	require.Equal(t, "2 writes of n1 rejected", heal())
 
 	heal = r.on(r.disks.SlowDisk(t.Context(), "n1", 200*time.Millisecond, 200*time.Millisecond))
 	begin := time.Now()
@@ -133,7 +133,7 @@ func TestAnErrorOfTheHostIsNotTheNodes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patient)
 	defer cancel()
 	require.ErrorIs(t, r.Watch(ctx), room.ErrGone)
-	r.stops = "this machine cannot keep the disk"
+	r.stops = "the host file system failed while storing the disk"
 }
 
 // The end of the load may come in the middle of a fault, and a node may delete a file at any time.

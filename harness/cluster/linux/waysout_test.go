@@ -44,7 +44,7 @@ func TestNothingIsLeft(t *testing.T) {
 	}{
 		"Ctrl-C":                    {func(assay, _ int) error { return syscall.Kill(-assay, syscall.SIGINT) }, 2, "interrupted"},
 		"kill -9 of assay":          {func(assay, _ int) error { return syscall.Kill(assay, syscall.SIGKILL) }, -1, ""},
-		"kill -9 of the supervisor": {func(_, supervisor int) error { return syscall.Kill(supervisor, syscall.SIGKILL) }, 1, "the supervisor of the nodes has ended"},
+		"kill -9 of the supervisor": {func(_, supervisor int) error { return syscall.Kill(supervisor, syscall.SIGKILL) }, 1, "the node supervisor has exited"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -46,7 +46,7 @@ func TestStartAndStop(t *testing.T) {
 		require.Equal(t, "7472", port)
 		require.Regexp(t, `^127\.\d+\.\d+\.2$`, host)
 	}
-	require.ErrorContains(t, r.c.Start(t.Context()), "started before")
+	require.ErrorContains(t, r.c.Start(t.Context()), "already started")
 
 	again := startRig(t, 3)
 	require.NotEqual(t, p.addr("n1"), again.p.addr("n1"), "runs side by side do not share addresses")
@@ -122,11 +122,11 @@ func TestNewRefuses(t *testing.T) {
 	ports := []target.Port{{Name: "client", Number: 1}}
 	_, err := New(Config{RunID: "x", Target: system(&target.System{Nodes: target.NodeNames(1), Ports: ports}, nil)})
 	require.ErrorIs(t, err, harness.ErrUnsupported)
-	require.ErrorContains(t, err, "target x cannot run as a process of this machine")
+	require.ErrorContains(t, err, "target x cannot run as a local process")
 	_, err = New(Config{RunID: "x", Target: system(nil, errors.New("no such mode"))})
 	require.ErrorContains(t, err, "no such mode")
 	_, err = New(Config{RunID: "x", Target: system(&target.System{Nodes: target.NodeNames(1), Process: process}, nil)})
-	require.ErrorContains(t, err, "it names no port")
+	require.ErrorContains(t, err, "it declares no port")
 	_, err = New(Config{RunID: "x", Target: system(&target.System{Nodes: []harness.NodeID{"../n1"}, Ports: ports, Process: process}, nil)})
 	require.ErrorContains(t, err, `node "../n1"`)
 	for _, bad := range []string{"", "A", "a b", "a/b", "..", strings.Repeat("x", 65)} {
@@ -163,7 +163,7 @@ func TestGivenDirectory(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(full, "precious"), nil, 0o600))
 	c, err := New(Config{Target: newProbes(1).target(), RunID: "full", Dir: full})
 	require.NoError(t, err)
-	require.ErrorContains(t, c.Start(t.Context()), `has "precious" in it`)
+	require.ErrorContains(t, c.Start(t.Context()), `contains "precious"`)
 	require.NoError(t, c.Stop(context.Background()))
 	require.FileExists(t, filepath.Join(full, "precious"))
 }
@@ -209,14 +209,14 @@ func TestStartFails(t *testing.T) {
 				if n == "n2" {
 					p.Args = []string{"too", "many"}
 				}
-			}, "node n2: the node ended by itself with exit code 2: usage: node FILE", harness.ErrNodeExited,
+			}, "node n2: the node exited unexpectedly with exit code 2: usage: node FILE", harness.ErrNodeExited,
 		},
 		"it listens elsewhere": { // and ends while the cluster is awaited
 			func(n harness.NodeID, p *target.Process, cfg *config) {
 				if n == "n2" {
 					cfg.Listen = append(cfg.Listen, cfg.Listen[0])
 				}
-			}, "node n2: the node ended by itself with exit code 1: listen tcp", harness.ErrNodeExited,
+			}, "node n2: the node exited unexpectedly with exit code 1: listen tcp", harness.ErrNodeExited,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

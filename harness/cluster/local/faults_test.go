@@ -29,7 +29,7 @@ func TestKillAndBoot(t *testing.T) {
 	require.False(t, osproc.Alive(child), "what it started is gone with it")
 	_, err := r.c.dial(t.Context(), "tcp", address)
 	require.ErrorIs(t, err, syscall.ECONNREFUSED)
-	require.ErrorContains(t, err, "node n1 is down, ended on request: signal: killed")
+	require.ErrorContains(t, err, "node n1 is down, stopped on request: signal: killed")
 	require.Zero(t, r.kill("n1"), "killing what is dead has no effect")
 	r.ask("n2", request{Op: "ping"})
 
@@ -51,8 +51,8 @@ func TestShutdown(t *testing.T) {
 	effect, err := r.c.Shutdown(t.Context(), "n1")
 	require.NoError(t, err)
 	require.Equal(t, int64(1), effect.Count)
-	require.Regexp(t, `^n1 ended by SIGTERM after .*, exit code 0$`, effect.Text)
-	require.Equal(t, harness.NodeState{Node: "n1", Detail: "down, ended on request: exit code 0"}, r.state("n1"))
+	require.Regexp(t, `^n1 exited on SIGTERM after .*, exit code 0$`, effect.Text)
+	require.Equal(t, harness.NodeState{Node: "n1", Detail: "down, stopped on request: exit code 0"}, r.state("n1"))
 	effect, err = r.c.Shutdown(t.Context(), "n1")
 	require.NoError(t, err)
 	require.Zero(t, effect)
@@ -68,8 +68,8 @@ func TestShutdownOfANodeThatDoesNotEnd(t *testing.T) {
 	r.c.Patience = 50 * time.Millisecond
 	effect, err := r.c.Shutdown(t.Context(), "n1")
 	require.NoError(t, err)
-	require.Equal(t, harness.Effect{Count: 1, Text: "n1 did not end by SIGTERM within 50ms and was killed, exit code 137"}, effect)
-	require.Equal(t, "down, ended on request: signal: killed", r.state("n1").Detail)
+	require.Equal(t, harness.Effect{Count: 1, Text: "n1 did not exit within 50ms of SIGTERM and was killed, exit code 137"}, effect)
+	require.Equal(t, "down, stopped on request: signal: killed", r.state("n1").Detail)
 }
 
 func TestWipe(t *testing.T) {
@@ -111,7 +111,7 @@ func TestANodeThatEndsByItself(t *testing.T) {
 
 	child := r.ask("n1", request{Op: "spawn"}).PID
 	r.exit("n1", 7)
-	failed := harness.NodeState{Node: "n1", Role: harness.RoleFailed, Detail: "down, ended by itself: exit code 7"}
+	failed := harness.NodeState{Node: "n1", Role: harness.RoleFailed, Detail: "down, exited unexpectedly: exit code 7"}
 	require.Equal(t, failed, r.state("n1"))
 	require.Empty(t, r.p.asked, "nobody asks a node that is down")
 	require.False(t, osproc.Alive(child))
@@ -126,7 +126,7 @@ func TestANodeThatEndsByItself(t *testing.T) {
 	p := r.process("n1")
 	require.NoError(t, syscall.Kill(p.PID, syscall.SIGKILL))
 	require.NoError(t, p.Await(t.Context()))
-	require.Equal(t, "down, ended by itself: signal: killed", r.state("n1").Detail)
+	require.Equal(t, "down, exited unexpectedly: signal: killed", r.state("n1").Detail)
 	_, err = r.c.Wipe(t.Context(), "n1")
 	require.NoError(t, err)
 	require.Empty(t, r.state("n1").Role, "its failure is gone with its disk")
@@ -138,7 +138,7 @@ func TestBootOfANodeThatCannotStart(t *testing.T) {
 	r.kill("n1")
 	err := r.c.Boot(t.Context(), "n1")
 	require.ErrorIs(t, err, harness.ErrNodeExited)
-	require.EqualError(t, err, "node n1: the node ended by itself with exit code 1: the disk is damaged")
+	require.EqualError(t, err, "node n1: the node exited unexpectedly with exit code 1: the disk is damaged")
 	require.Zero(t, r.kill("n1"))
 	require.Equal(t, harness.RoleFailed, r.state("n1").Role)
 }

@@ -109,7 +109,7 @@ func TestEndOfAPausedNode(t *testing.T) {
 	p := r.process("n1")
 	require.NoError(t, syscall.Kill(p.PID, syscall.SIGKILL)) // not by this package
 	require.NoError(t, p.Await(t.Context()))
-	require.Equal(t, harness.Effect{Text: "n1 ended by itself while it should have been frozen: signal: killed"}, r.undo(thaw))
+	require.Equal(t, harness.Effect{Text: "n1 exited while it should have been frozen: signal: killed"}, r.undo(thaw))
 	r.boot("n1")
 	again := r.pause("n1")
 	require.False(t, r.answers("n1"), "the new process is frozen, too")

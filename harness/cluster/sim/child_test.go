@@ -201,8 +201,8 @@ func TestEveryEndOfTheChildWithoutAResultIsAnError(t *testing.T) {
 		{"panic", "panic: a bug in the harness", "goroutine"},
 		{"panic elsewhere", "panic: a bug in the broker", "goroutine"},
 		{"exit", "exit status 7", "last words"},
-		{"frozen", "virtual time has stood still at", "sync.(*Mutex)"},
-		{"spin", "virtual time has stood still", "TestMain.func"},
+		{"frozen", "virtual time has been stuck at", "sync.(*Mutex)"},
+		{"spin", "virtual time has been stuck", "TestMain.func"},
 		{"for ever", "did not end within 1h0m0", "TestMain.func"},
 	} {
 		t.Run(c.handler, func(t *testing.T) {

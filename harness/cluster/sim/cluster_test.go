@@ -197,7 +197,7 @@ func TestClientWithoutATopic(t *testing.T) {
 		require.NoError(t, err)
 		_, err = cl.Invoke(t.Context(), histories.New(histories.Invoke, 1, histories.Poll))
 		require.ErrorIs(t, err, harness.ErrNotApplied)
-		require.ErrorContains(t, err, "no topic has the partition 0")
+		require.ErrorContains(t, err, "no topic has partition 0")
 		require.NoError(t, c.Stop(t.Context()))
 	})
 }
@@ -267,7 +267,7 @@ func TestKillKeepsWhatWasWritten(t *testing.T) {
 		require.NoError(w, err)
 		require.Zero(w, e, "a dead node cannot be killed")
 		w.boot("n1")
-		require.ErrorContains(w, w.Boot(w.Context(), "n1"), "already runs")
+		require.ErrorContains(w, w.Boot(w.Context(), "n1"), "is already running")
 		w.await("n1", "leader", leads)
 		require.Equal(w, acked, w.readAll())
 	})
@@ -351,7 +351,7 @@ func TestWipeAndPromote(t *testing.T) {
 	})
 }
 
-// A wipe deletes the disk of a node that is down, too: one that ended by itself would otherwise
+// A wipe deletes the disk of a node that is down, too: one that exited unexpectedly would otherwise
 // come back with what everybody else has lost.
 func TestWipeOfANodeThatIsDown(t *testing.T) {
 	inBubble(t, 2, []string{"replication", "sync", "copies", "2"}, func(w world) {

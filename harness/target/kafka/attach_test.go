@@ -129,12 +129,12 @@ func TestWhoIsTrusted(t *testing.T) {
 	const own = "security.protocol=SSL\nssl.certificate.location=client.pem\nssl.key.location=client.key\n"
 	const anyName, trust = "ssl.endpoint.identification.algorithm=\n", "ssl.ca.location=ca.pem\n"
 	for _, c := range []struct{ text, name, want string }{
-		{own + trust, "other", "not for the name other"},
+		{own + trust, "other", "not valid for other"},
 		{own + trust + anyName, "other", ""},
 		{own, certified, "not trusted"},
 		{own + anyName, certified, "not trusted"},
 		{own + "enable.ssl.certificate.verification=false", "other", ""},
-		{"security.protocol=SSL\n" + trust, certified, "it wants a client certificate"},
+		{"security.protocol=SSL\n" + trust, certified, "it requires a trusted client certificate"},
 	} {
 		l, err := loginOf(t, c.text)
 		require.NoError(t, err)
@@ -151,8 +151,8 @@ func TestBadSettingsTellNoSecret(t *testing.T) {
 	key := strings.ReplaceAll(stored(t, "client.key"), "\n", " ")
 	for text, want := range map[string]string{
 		"security.protocol=SSL sasl.password=secret":               "unknown security.protocol",
-		"sasl.jaas.config=Module required\n  password=\"secret\";": "line 2 is a part of sasl.jaas.config",
-		"a=b\n\"secret\"":                                                                            "line 2 is no setting",
+		"sasl.jaas.config=Module required\n  password=\"secret\";": "line 2 is part of sasl.jaas.config",
+		"a=b\n\"secret\"":                                                                            "line 2 is not a setting",
 		"sasl.username=me\nsasl.password=secret":                                                     "has no security.protocol",
 		"config.providers=file":                                                                      "not supported",
 		sasl + "sasl.mechanism=GSSAPI":                                                               "want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
@@ -165,7 +165,7 @@ func TestBadSettingsTellNoSecret(t *testing.T) {
 		ssl + "ssl.keystore.location=client.jks\nssl.keystore.password=store-secret":                 "see ssl.key.password",
 		ssl + "ssl.key.location=client.aes.key\nssl.key.password=secret":                             "see ssl.key.password",
 		ssl + "ssl.keystore.location=client.pem":                                                     "has no private key",
-		ssl + "ssl.certificate.location=broker.pem\nssl.key.location=client.key":                     "no certificate belongs",
+		ssl + "ssl.certificate.location=broker.pem\nssl.key.location=client.key":                     "no certificate matches",
 		ssl + "ssl.key.location=" + key:                                                              "ssl.key.location",
 		ssl + "ssl.keystore.location=client.p12 ssl.keystore.password=secret\nssl.ca.location=probe": "no such file",
 	} {

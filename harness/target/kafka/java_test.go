@@ -33,10 +33,10 @@ func TestAnswersOfTheJavaProducer(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 42, offset)
 	_, err = send(t.Context(), "refuses")
-	require.EqualError(t, err, "the Java producer says: TimeoutException")
+	require.EqualError(t, err, "the Java producer reported: TimeoutException")
 	require.NotErrorIs(t, err, harness.ErrNotApplied, "a batch that has expired may be stored")
 	_, err = send(t.Context(), "ends")
-	require.ErrorContains(t, err, "has ended")
+	require.ErrorContains(t, err, "has exited")
 }
 
 func TestJavaProducerThatDoesNotStart(t *testing.T) {

@@ -22,14 +22,14 @@ func TestBadOptions(t *testing.T) {
 		"version=3.9.1 " + optEligible + "=1":   "needs kafka 4.0",
 		"log.dirs=/var":                         "assay sets it",
 		"log.flush.interval.messages=1":         "set flush.messages",
-		"compression.type=gzip":                 "as it has sent it",
-		"log.cleanup.policy=compact":            "as it has sent it",
+		"compression.type=gzip":                 "as it was sent",
+		"log.cleanup.policy=compact":            "as it was sent",
 		"producer=java":                         "a version such as java@",
 		"producer=java@4.1":                     "a version such as java@",
 		"producer=java@4.1.1 acks=0":            "needs acks=all or 1",
 		"java.batch.size=1":                     "needs producer=java@",
 		"producer=java@4.1.1 java.acks=1":       "cannot set java.acks",
-		"producer=java@4.1.1 java.batch.size=x": "want a number",
+		"producer=java@4.1.1 java.batch.size=x": "want a positive integer",
 		"broker.rack=a\x00b":                    "printable",
 	} {
 		_, err := Target().Effective(threeWith(set))
@@ -93,13 +93,13 @@ func TestCaughtUp(t *testing.T) {
 	at := place{"t", 0}
 	for want, change := range map[string]func(v *view){
 		"":                        func(*view) {},
-		"not in sync for t-0":     func(v *view) { v.parts[0].ISR = []int32{1} },
-		"not in sync for t":       func(v *view) { v.everywhere, v.parts[0].Replicas, v.parts[0].ISR = true, []int32{1}, []int32{1} },
+		"not in the ISR of t-0":   func(v *view) { v.parts[0].ISR = []int32{1} },
+		"not in the ISR of t":     func(v *view) { v.everywhere, v.parts[0].Replicas, v.parts[0].ISR = true, []int32{1}, []int32{1} },
 		"it has 4 of 5 messages":  func(v *view) { v.after["n2"][at] = 4 },
 		"it has 0 of 0 messages":  func(v *view) { v.before["n1"][at], v.after["n2"] = 0, nil },
-		"nobody leads offsets-0":  func(v *view) { v.offsets = &partition{place: place{"offsets", 0}, living: true}; v.everywhere = true },
-		"nobody leads t-0":        func(v *view) { delete(v.before, "n1") },
-		"n1 does not know n2 as ": func(v *view) { v.brokers["n1"] = &kmsg.MetadataResponse{} },
+		"no leader for offsets-0": func(v *view) { v.offsets = &partition{place: place{"offsets", 0}, living: true}; v.everywhere = true },
+		"no leader for t-0":       func(v *view) { delete(v.before, "n1") },
+		"n1 does not list n2 as ": func(v *view) { v.brokers["n1"] = &kmsg.MetadataResponse{} },
 	} {
 		both := &kmsg.MetadataResponse{Brokers: []kmsg.MetadataResponseBroker{{NodeID: 1}, {NodeID: 2}}}
 		p := &partition{place: at, living: true}

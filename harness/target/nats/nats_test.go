@@ -354,7 +354,7 @@ func TestClientConfigIsNeverQuoted(t *testing.T) {
 		`{"password": s3cret}`:              "no context",
 		`{"password": ["s3cret"]}`:          "no context",
 		`{"creds": "s3cret"}`:               `cannot use "creds"`,
-		`{"cert": "s3cret","key":"s3cret"}`: `the file of "key"`,
+		`{"cert": "s3cret","key":"s3cret"}`: `the file for "key"`,
 		`{"ca": "context.json"}`:            "no certificate",
 	} {
 		r := target.Remote{Dir: t.TempDir()}

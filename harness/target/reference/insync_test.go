@@ -16,7 +16,7 @@ func TestWipedNodeJoinsWhenItHasHeard(t *testing.T) {
 	stale := isr.Part{Name: "log", Leader: 2, Replicas: []int32{1, 2}, ISR: []int32{2}}
 	led, stranded := stale, stale
 	led.Leader, stranded.Leader = 1, -1
-	for want, heard := range map[string][]isr.Part{"n2 has not heard of log-0": nil, "nobody leads log-0": {stranded}, "": {led}} {
+	for want, heard := range map[string][]isr.Part{"n2 has no metadata for log-0": nil, "there is no leader for log-0": {stranded}, "": {led}} {
 		v := view{
 			nodes: map[harness.NodeID]isr.Status{
 				"n1": {Node: 1, Alive: []int32{1, 2}, Parts: []isr.Part{stale}},

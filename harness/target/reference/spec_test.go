@@ -30,9 +30,9 @@ func TestBadSpecsAreRefused(t *testing.T) {
 	}{
 		"mode":                {Spec{Mode: "paxos", Nodes: 3}, []string{`unknown mode "paxos"`, "master-slave"}},
 		"trims":               {spec(3, "trims", "true"), []string{"needs retention.bytes"}},
-		"unclean trims":       {spec(3, "failover", "controller", "unclean", "true", "retention.ms", "3600000", "trims", "true"), []string{"unclean or eligible"}},
-		"compacted trims":     {spec(3, "cleanup.policy", "compact", "retention.ms", "3600000", "trims", "true"), []string{"could not be told from a loss"}},
-		"compacted repeats":   {spec(3, "cleanup.policy", "compact", "idempotence", "false", "retries", "3"), []string{"repeats without idempotence"}},
+		"unclean trims":       {spec(3, "failover", "controller", "unclean", "true", "retention.ms", "3600000", "trims", "true"), []string{"unclean elections or eligible"}},
+		"compacted trims":     {spec(3, "cleanup.policy", "compact", "retention.ms", "3600000", "trims", "true"), []string{"indistinguishable from a lost one"}},
+		"compacted repeats":   {spec(3, "cleanup.policy", "compact", "idempotence", "false", "retries", "3"), []string{"non-idempotent retries"}},
 		"no mode":             {Spec{Nodes: 3}, []string{`unknown mode ""`}},
 		"no nodes":            {spec(0), []string{"bad number of nodes 0 (want 1 to 64)"}},
 		"nodes":               {spec(1000), []string{"bad number of nodes 1000"}},
@@ -56,7 +56,7 @@ func TestBadSpecsAreRefused(t *testing.T) {
 		"in sync":             {Spec{Mode: ISR, Nodes: 3, Options: map[string]string{"min.insync.replicas": "4"}}, []string{"min.insync.replicas=4 (want 1 to 3"}},
 		"in sync, placed":     {spec(3, "failover", "controller", "all-ack", "true", "min-in-sync", "4", "controllers", "3"), []string{"min-in-sync=4 (want 1 to 3"}},
 		"follower reads":      {spec(3, "read-from", "follower"), []string{"follower-read=true"}},
-		"no followers":        {spec(2, "read-from", "follower", "follower-read", "true", "groups", "2"), []string{"no follower to ask"}},
+		"no followers":        {spec(2, "read-from", "follower", "follower-read", "true", "groups", "2"), []string{"no follower to read from"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := refusalOf(c.spec)
@@ -110,7 +110,7 @@ func TestFailover(t *testing.T) {
 	require.Implements(t, (*harness.Controlled)(nil), set.mode.operator(&changer{}))
 	require.ErrorContains(t, refusalOf(spec(5, "controllers", "3")), "needs failover=controller")
 	require.ErrorContains(t, refusalOf(spec(5, "all-ack", "true")), "needs failover=controller")
-	require.ErrorContains(t, refusalOf(spec(5, "failover", "controller", "copies", "2")), "option copies does not go with failover=controller (want acks, all-ack")
+	require.ErrorContains(t, refusalOf(spec(5, "failover", "controller", "copies", "2")), "option copies cannot be combined with failover=controller (want acks, all-ack")
 }
 
 func TestNodeConfigs(t *testing.T) {

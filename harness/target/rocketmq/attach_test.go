@@ -127,8 +127,8 @@ func TestAttachWithTLS(t *testing.T) {
 		"tls.enable=yes\naccessKey: a\nsecretKey: b":     "want true or false",
 		"tls.enable=true":                                "failed to verify certificate",
 		"tls.client.trustCertPath=client.pem":            "unknown authority",
-		"tls.client.trustCertPath=missing.pem":           `the file of "tls.client.trustCertPath"`,
-		"tls.enable=false\naccessKey: a\nsecretKey: b":   "whether they have TLS",
+		"tls.client.trustCertPath=missing.pem":           `the file for "tls.client.trustCertPath"`,
+		"tls.enable=false\naccessKey: a\nsecretKey: b":   "enable TLS in --client-config",
 		"tls.client.trustCertPath=ca.pem\naccessKey: me": "it has no keys",
 	} {
 		t.Run(want, func(t *testing.T) {

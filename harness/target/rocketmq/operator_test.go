@@ -100,10 +100,10 @@ func TestPromote(t *testing.T) {
 		"a frozen slave, by force":    {ends: []int64{9, 9}, frozen: "n2", node: "n2", force: true, restarts: []string{"n1 SLAVE /data/store-1", n2Leads}},
 		"the master is down":          {ends: []int64{9, 9}, down: "n1", refusal: "not safe"},
 		"and stays down":              {ends: []int64{9, 9, 5}, down: "n1", force: true, restarts: []string{n2Leads}},
-		"the master is frozen":        {ends: []int64{9, 9}, frozen: "n1", force: true, refusal: "n1 may come back in its old role"},
-		"the master is starting":      {ends: []int64{9, 9}, down: "n1", starts: "n1", force: true, refusal: "n1 may come back in its old role"},
+		"the master is frozen":        {ends: []int64{9, 9}, frozen: "n1", force: true, refusal: "n1 may restart in its old role"},
+		"the master is starting":      {ends: []int64{9, 9}, down: "n1", starts: "n1", force: true, refusal: "n1 may restart in its old role"},
 		"a slave that does not run":   {ends: []int64{9, 9}, down: "n2", node: "n2", force: true, refusal: "n2 is down"},
-		"a name server has no log":    {ends: []int64{9, 9}, node: "s1", force: true, refusal: "s1 is no broker"},
+		"a name server has no log":    {ends: []int64{9, 9}, node: "s1", force: true, refusal: "s1 is not a broker"},
 		"the master, against a slave": {ends: []int64{5, 9}, node: "n1", force: true, restarts: []string{"n1 SYNC_MASTER /data/store-0", "n2 SLAVE /data/store-1"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -55,7 +55,7 @@ func TestPassedProperties(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(n1.Files["/etc/rocketmq/conf/node.conf"]), "\nslaveTimeout=500\n")
 	require.NoError(t, checkTaken(c, fields{"slaveTimeout": "500.0"}))
-	require.ErrorContains(t, checkTaken(c, fields{"slaveTimeout": "3000"}), "has not taken slaveTimeout=500")
+	require.ErrorContains(t, checkTaken(c, fields{"slaveTimeout": "3000"}), "ignored slaveTimeout=500")
 }
 
 func TestVendorDefaultsCanBeRestored(t *testing.T) {

@@ -360,7 +360,7 @@ func TestRefusedPromoteLeavesTheLeaderAlone(t *testing.T) {
 	require.NoError(t, x.nodes[2].Adopt(6))
 	p.req.Force = true
 	err = p.giveBack(t.Context(), refused)
-	require.ErrorContains(t, err, "nobody leads: promote again")
+	require.ErrorContains(t, err, "there is no leader: promote again")
 	require.EqualValues(t, 6, x.nodes[2].Epoch())
 }
 

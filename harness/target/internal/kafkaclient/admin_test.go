@@ -79,7 +79,7 @@ func TestCreateBelievesOneNode(t *testing.T) {
 			op := histories.New(histories.Invoke, 0, histories.Create)
 			op.Topic, op.Part, op.Value = "t", first, 3
 			_, err = c.Invoke(t.Context(), op)
-			require.ErrorContains(t, err, "has been there before")
+			require.ErrorContains(t, err, "the id of an earlier incarnation")
 		}
 	})
 }
@@ -108,6 +108,6 @@ func TestCreateAsksTheLeaderToo(t *testing.T) {
 		op := histories.New(histories.Invoke, 0, histories.Create)
 		op.Topic, op.Part, op.Value = "t", 3, 3
 		_, err = c.Invoke(t.Context(), op)
-		require.ErrorContains(t, err, "different topics")
+		require.ErrorContains(t, err, "different ids")
 	})
 }

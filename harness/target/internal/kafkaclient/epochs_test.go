@@ -16,11 +16,11 @@ func TestEndOfAnEpoch(t *testing.T) {
 	require.NoError(t, k.contradiction(12, 0, context.DeadlineExceeded))
 	require.NoError(t, k.contradiction(12, -1, Refusal(kerr.NotLeaderForPartition.Code, nil)))
 	for want, err := range map[string]error{
-		"is told -1":              k.contradiction(-1, 11, nil),
-		"is told 13":              k.contradiction(13, 13, nil),
-		"OffsetForLeaderEpoch 12": k.contradiction(11, 12, nil),
-		"FENCED_LEADER_EPOCH":     k.contradiction(11, -1, Refusal(kerr.FencedLeaderEpoch.Code, nil)),
-		"UNKNOWN_LEADER_EPOCH":    k.contradiction(11, -1, Refusal(kerr.UnknownLeaderEpoch.Code, nil)),
+		"is told -1":                      k.contradiction(-1, 11, nil),
+		"is told 13":                      k.contradiction(13, 13, nil),
+		"OffsetForLeaderEpoch returns 12": k.contradiction(11, 12, nil),
+		"FENCED_LEADER_EPOCH":             k.contradiction(11, -1, Refusal(kerr.FencedLeaderEpoch.Code, nil)),
+		"UNKNOWN_LEADER_EPOCH":            k.contradiction(11, -1, Refusal(kerr.UnknownLeaderEpoch.Code, nil)),
 	} {
 		require.ErrorIs(t, err, harness.ErrContradiction, want)
 		require.ErrorContains(t, err, want)

@@ -25,11 +25,11 @@ func TestPipeChecksAnswers(t *testing.T) {
 		return append(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, uint32(4+len(body))), id), body...)
 	}
 	for want, reply := range map[string][]byte{
-		"":                             answer(0),
-		"request 1, which is not":      answer(1),
-		"unexpected EOF":               answer(0)[:11],
-		"an answer of 2130706427 byte": {0x7f, 0, 0, 0, 0, 0, 0, 0, 0},
-		"did not contain enough data":  {0, 0, 0, 5, 0, 0, 0, 0, 0},
+		"":                            answer(0),
+		"out-of-order response":       answer(1),
+		"unexpected EOF":              answer(0)[:11],
+		"response of 2130706427 byte": {0x7f, 0, 0, 0, 0, 0, 0, 0, 0},
+		"did not contain enough data": {0, 0, 0, 5, 0, 0, 0, 0, 0},
 	} {
 		near, far := net.Pipe()
 		go func() {

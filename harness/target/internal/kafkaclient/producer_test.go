@@ -356,7 +356,7 @@ func TestLivesOfATopic(t *testing.T) {
 		require.Equal(t, "n2", got.Node)
 		w.astray.Store(true)
 		_, err = other.Invoke(t.Context(), list)
-		require.ErrorContains(t, err, "n2 has another life of topic u")
+		require.ErrorContains(t, err, "n2 has a different incarnation of topic u")
 	})
 }
 

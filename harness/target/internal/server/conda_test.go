@@ -23,7 +23,7 @@ func TestCondaFetchesOnlyAVersionThatIsNotInstalled(t *testing.T) {
 		return at.Path
 	}
 	require.Contains(t, fetch(target.Wanted{}), "install it (apt-get install cached)")
-	require.Contains(t, fetch(target.Wanted{Version: "7.4.0"}), "fetching it needs micromamba")
+	require.Contains(t, fetch(target.Wanted{Version: "7.4.0"}), "downloading it needs micromamba")
 
 	installed := m.tool("cached", "echo v=7.0.15")
 	m.tool("micromamba", `for a; do :; done; [ $a = cached==7.4.0 ] || { echo "$a does not exist"; exit 1; }
@@ -31,7 +31,7 @@ mkdir -p "$5/bin"; touch "$5/bin/cached"`)
 	require.Equal(t, installed, fetch(target.Wanted{}))
 	require.Equal(t, installed, fetch(target.Wanted{Version: "7.0"}))
 	require.Contains(t, fetch(target.Wanted{Version: "7.4.0", Program: installed}), "has version 7.0.15, not 7.4.0")
-	require.Contains(t, fetch(target.Wanted{Version: "7.4"}), "name the whole version")
+	require.Contains(t, fetch(target.Wanted{Version: "7.4"}), "specify the full version")
 	require.Contains(t, fetch(target.Wanted{Version: "7.4.*"}), "7.4.*")
 	require.Zero(t, m.calls("micromamba"))
 

@@ -106,7 +106,7 @@ func TestAFetchThatFailsLeavesNothing(t *testing.T) {
 	m.java("17")
 	m.tool("mvn", mvnCopies+"\necho '[ERROR] Unknown host'; echo '[ERROR] Re-run with -X'; exit 1")
 	_, err := broker().Fetch(t.Context(), target.Wanted{}, io.Discard)
-	require.EqualError(t, err, "cannot fetch broker 4.4.0: check the version and the network, or name an installation with --program (mvn says: [ERROR] Unknown host)")
+	require.EqualError(t, err, "cannot fetch broker 4.4.0: check the version and the network, or specify an installation with --program (mvn says: [ERROR] Unknown host)")
 	at, err := broker().Locate(t.Context(), target.Wanted{})
 	require.NoError(t, err)
 	require.Empty(t, at.Path)
@@ -123,11 +123,11 @@ func TestWhatIsMissingIsSaid(t *testing.T) {
 		_, err := s.Fetch(t.Context(), target.Wanted{}, io.Discard)
 		require.ErrorContains(t, err, want)
 	}
-	refused(broker(), "there is no java: install Java")
+	refused(broker(), "java not found: install Java")
 	m.java("1.8.0_402")
 	refused(broker(), "is Java 8: install Java 17 or newer")
 	m.java("21")
-	refused(broker(), "fetching it needs mvn")
+	refused(broker(), "downloading it needs mvn")
 	refused(Module{Name: "queued", Default: "1.2.3"}, "building it needs Go")
 	refused(Installed{Name: "cached", Install: "apt-get install cached"}, "install it (apt-get install cached)")
 }
@@ -166,7 +166,7 @@ func TestInstallations(t *testing.T) {
 	installed := "3.9.1 " + filepath.Join(home, "libs")
 	require.Equal(t, installed, locate(target.Wanted{Program: home}))
 	require.Contains(t, locate(target.Wanted{Program: home, Version: "4.0.1"}), "has version 3.9.1, not 4.0.1")
-	require.Contains(t, locate(target.Wanted{Program: m.bin}), "is no installation of broker")
+	require.Contains(t, locate(target.Wanted{Program: m.bin}), "is not an installation of broker")
 	t.Setenv("BROKER_HOME", home)
 	require.Equal(t, installed, locate(target.Wanted{}))
 	require.Equal(t, installed, locate(target.Wanted{Version: "3.9"}))
@@ -192,7 +192,7 @@ func TestClassesAreArchivedOnce(t *testing.T) {
 	}
 	args, said := fetch()
 	require.NotContains(t, args, "SharedArchiveFile")
-	require.Contains(t, said, "without an archive of its classes: no answer")
+	require.Contains(t, said, "its classes could not be archived: no answer")
 
 	s.Rehearse = func(ctx context.Context, r Rehearsal) error { return r.Run(ctx, []string{"Main"}, nil) }
 	args, _ = fetch()
@@ -232,7 +232,7 @@ func TestInstalledSaysItsVersion(t *testing.T) {
 		{Version: "7.0.1"}:        "has version 7.0.15, not 7.0.1",
 		{Program: path + ".gone"}: "no such file",
 		{Program: t.TempDir()}:    "want the executable cached",
-		{Program: mute}:           "cannot tell the version",
+		{Program: mute}:           "cannot detect the version",
 	} {
 		_, err := s.Locate(t.Context(), w)
 		require.ErrorContains(t, err, want)

@@ -25,7 +25,7 @@ func TestPublishedVersions(t *testing.T) {
 	maven := Maven{Artifacts: func(v string) []string { return []string{"org.example:lib:" + v} }}
 	write("mvn", "#!/bin/sh\necho '[DEBUG] Using local repository at "+dir+"'\n")
 	_, err = maven.Versions(t.Context())
-	require.ErrorContains(t, err, "no list of versions")
+	require.ErrorContains(t, err, "no version list")
 	write("org/example/lib/maven-metadata-central.xml",
 		"<metadata><versioning><versions><version>5.1.4</version><version>5.2.0</version></versions></versioning></metadata>")
 	got, err = maven.Versions(t.Context())

@@ -13,7 +13,7 @@ import (
 	"github.com/assay-project/assay/harness/target/reference/promise"
 )
 
-var update = flag.Bool("update", false, "write the tables of docs/guarantees.md anew")
+var update = flag.Bool("update", false, "regenerate the tables of docs/guarantees.md")
 
 const guarantees = "../../../../docs/guarantees.md"
 
@@ -37,7 +37,7 @@ func TestGuaranteesAreTheRules(t *testing.T) {
 			text = head + begin + want + end + foot
 			continue
 		}
-		require.Equal(t, want, got, "docs/guarantees.md differs from the rules: go test ./harness/target/reference/promise -update writes it anew")
+		require.Equal(t, want, got, "docs/guarantees.md differs from the rules: go test ./harness/target/reference/promise -update regenerates it")
 	}
 	if *update {
 		require.NoError(t, os.WriteFile(guarantees, []byte(text), 0o644))
@@ -47,7 +47,7 @@ func TestGuaranteesAreTheRules(t *testing.T) {
 // rulesTable lists the rules.
 func rulesTable(rules []promise.Rule) string {
 	var b strings.Builder
-	b.WriteString("| under this condition | is permitted | because | rows |\n|---|---|---|---|\n")
+	b.WriteString("| Condition | Allowed anomalies | Reason | Matrix rows |\n|---|---|---|---|\n")
 	for _, r := range rules {
 		var names []string
 		for _, c := range r.Permits {
@@ -73,10 +73,10 @@ func scenarios() []scenario {
 		{"power:all", facts(hit("power", "n1", true, 10, 12), hit("power", "n2", false, 10, 12), hit("power", "n3", false, 10, 12))},
 		{"corrupt:leader", facts(hit("corrupt", "n1", true, 10, 0))},
 		{"corrupt:follower", facts(hit("corrupt", "n2", false, 10, 0))},
-		{"wipe:leader, safe promote", promoted(facts(wiped), safe)},
-		{"wipe:leader, forced promote", promoted(facts(wiped), forced)},
-		{"wipe:leader beside power:follower, safe promote", promoted(facts(wiped, hit("power", "n2", false, 11, 13)), safe)},
-		{"wipe:majority, forced promote", promoted(facts(wiped, hit("wipe", "n2", false, 10, 20)), forced)},
+		{"wipe:leader, safe promotion", promoted(facts(wiped), safe)},
+		{"wipe:leader, forced promotion", promoted(facts(wiped), forced)},
+		{"wipe:leader during power:follower, safe promotion", promoted(facts(wiped, hit("power", "n2", false, 11, 13)), safe)},
+		{"wipe:majority, forced promotion", promoted(facts(wiped, hit("wipe", "n2", false, 10, 20)), forced)},
 		{"wipe:all", facts(wiped, hit("wipe", "n2", false, 10, 20), hit("wipe", "n3", false, 10, 20))},
 		{"promote:follower, forced", promoted(facts(), forced)},
 		{"fsync, full", facts(hit("fsync", "n1", true, 10, 0), hit("full", "n1", true, 20, 0))},
@@ -86,7 +86,7 @@ func scenarios() []scenario {
 // faultsTable says what each configuration of three nodes permits under each fault.
 func faultsTable() string {
 	var b strings.Builder
-	b.WriteString("| fault | async, flush=async | async, flush=sync | sync, copies=2, flush=async | sync, copies=2, flush=leader | sync, copies=2, flush=sync | the same, on-timeout=degrade |\n|---|---|---|---|---|---|---|\n")
+	b.WriteString("| Fault | async, flush=async | async, flush=sync | sync, copies=2, flush=async | sync, copies=2, flush=leader | sync, copies=2, flush=sync | sync, copies=2, flush=sync, on-timeout=degrade |\n|---|---|---|---|---|---|---|\n")
 	degrades := sync(2, "sync")
 	degrades.OnTimeout = promise.Degrade
 	configs := []promise.Config{async("async"), async("sync"), sync(2, "async"), sync(2, "leader"), sync(2, "sync"), degrades}
@@ -94,8 +94,8 @@ func faultsTable() string {
 		fmt.Fprintf(&b, "| %s |", s.name)
 		for _, c := range configs {
 			k := after(c, s.facts)
-			if strings.HasSuffix(s.name, "safe promote") && c.Replication == promise.Async {
-				b.WriteString(" cannot be had |") // with one copy, a safe promote needs the wiped node's answer
+			if strings.HasSuffix(s.name, "safe promotion") && c.Replication == promise.Async {
+				b.WriteString(" no safe promotion exists |") // with one copy, a safe promote needs the wiped node's answer
 				continue
 			}
 			fmt.Fprintf(&b, " %s |", permitted(k))
@@ -120,7 +120,7 @@ func permitted(k contract.Contract) string {
 // electedTable says what configurations of three nodes of the mode dledger permit under each fault.
 func electedTable() string {
 	var b strings.Builder
-	b.WriteString("| fault | flush=sync | flush=async | read=local |\n|---|---|---|---|\n")
+	b.WriteString("| Fault | flush=sync | flush=async | read=local |\n|---|---|---|---|\n")
 	elected := func(change func(*promise.Config)) promise.Config {
 		c := promise.Default(promise.DLedger, 3)
 		change(&c)
@@ -146,7 +146,7 @@ func electedTable() string {
 // for stale reads, which the text before it tells.
 func inSyncTable() string {
 	var b strings.Builder
-	b.WriteString("| fault | min.insync.replicas=2, flush.messages=1 | min.insync.replicas=2 | the defaults | acks=1 | unclean elections |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| Fault | min.insync.replicas=2, flush.messages=1 | min.insync.replicas=2 | Defaults | acks=1 | Unclean elections |\n|---|---|---|---|---|---|\n")
 	inSync := func(change func(*promise.Config)) promise.Config {
 		c := promise.Default(promise.ISR, 3)
 		change(&c)
@@ -165,7 +165,7 @@ func inSyncTable() string {
 		{"power:all", facts(hit("power", "n1", true, 10, 12), hit("power", "n2", false, 10, 12), hit("power", "n3", false, 10, 12))},
 		{"corrupt: one node", facts(hit("corrupt", "n1", true, 10, 0))},
 		{"wipe: one node", facts(wiped)},
-		{"wipe:leader, when slow:follower had put others out of the ISR", behind},
+		{"wipe:leader, after slow:follower has shrunk the ISR", behind},
 		{"wipe:majority", facts(wiped, hit("wipe", "n2", false, 10, 20))},
 		{"fsync, full", facts(hit("fsync", "n1", true, 10, 0))},
 	}))

@@ -282,7 +282,7 @@ func TestParse(t *testing.T) {
 		{"replication", "semi", `replication="semi": want one of ["async" "sync"]`}, {"flush", "", `flush="": want one of ["async" "sync" "leader"]`},
 		{"visible", "x", `visible="x": want one of ["replicated" "appended"]`}, {"acks", "2", `acks="2": want one of ["all" "1" "0" "-1" "ladder"]`},
 		{"read-from", "anybody", `read-from="anybody": want one of ["leader" "follower"]`},
-		{"copies", "two", `copies="two" is no number`}, {"copies", "0", "copies=0"}, {"retries", "-1", "retries=-1"}, {"groups", "0", "groups=0"},
+		{"copies", "two", `copies="two" is not a number`}, {"copies", "0", "copies=0"}, {"retries", "-1", "retries=-1"}, {"groups", "0", "groups=0"},
 		{"idempotence", "maybe", `idempotence="maybe": want true or false`},
 	} {
 		_, err := promise.Parse(promise.MasterSlave, 3, map[string]string{bad.key: bad.value})
