@@ -230,7 +230,7 @@ func TestUndeclaredAnswers(t *testing.T) {
 		"Offset":    {read, func(op *histories.Op) { op.Offset = 6 }, "completed a read with a changed Offset"},
 		"HW":        {read, func(op *histories.Op) { op.HW = 6 }, "completed a read with a changed HW"},
 		"Msgs":      {read, func(op *histories.Op) { op.Msgs = []histories.Message{{Offset: 1, Value: 1}} }, "completed a read with a changed Msgs"},
-		"no Msgs":   {cas, func(op *histories.Op) { op.Msgs = nil }, "answered a cas with another Msgs"},
+		"no Msgs":   {cas, func(op *histories.Op) { op.Msgs = nil }, "completed a cas with a changed Msgs"},
 		"weak":      {write, func(op *histories.Op) { op.HW = 6 }, "completed a write with a changed HW"},
 		"Part":      {read, func(op *histories.Op) { op.Part = 3 }, "completed a read of partition 0 from -1 with partition 3 from -1"},
 		"From":      {read, func(op *histories.Op) { op.From = 8 }, "with partition 0 from 8 (want the requested partition and position)"},

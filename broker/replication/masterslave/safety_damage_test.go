@@ -163,7 +163,7 @@ func TestSafetyDamagedLeaderLeadsWhenNobodyHasMore(t *testing.T) {
 				require.NotEqual(t, protocol.RoleLeader, w.status(1).Role, "others may have it")
 				w.Start(w.All()[1:]...)
 				w.leads(1)
-				require.NotEmpty(t, said.with("level=WARN", "leading without what the log has lost"))
+				require.NotEmpty(t, said.with("level=WARN", "leading without the lost part of the log"))
 				require.Equal(t, sent, w.messages(1))
 				w.well(0)
 			})
@@ -180,7 +180,7 @@ func TestLeaderSaysThatItLeadsWithLess(t *testing.T) {
 		w.logs = said
 		w.Start(1)
 		w.leads(1)
-		require.NotEmpty(w.T, said.with("level=WARN", "leading with less than another node has", "node=2"))
+		require.NotEmpty(w.T, said.with("level=WARN", "with a shorter log than another node", "node=2"))
 	})
 }
 

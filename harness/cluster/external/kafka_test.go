@@ -208,7 +208,7 @@ func TestKafkaDrillInTheUsersTopic(t *testing.T) {
 	b.loaded(20)
 	require.NoError(t, drill.Process.Signal(os.Interrupt))
 	b.ends(drill, 0)
-	require.Regexp(t, `outage n1 to the end`, b.output())
+	require.Regexp(t, `outage n1 until the end`, b.output())
 	b.requireNothingLeft()
 
 	b.client.Close()
