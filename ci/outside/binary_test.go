@@ -170,7 +170,7 @@ func foreignFault(t *testing.T, own, stock binary) {
 func text(t *testing.T, own binary) {
 	for what, line := range map[string]string{
 		"targets":   `shardlog +the log server`,
-		"modes":     `sharded +target shardlog: one copy`,
+		"modes":     `sharded +target shardlog: one replica`,
 		"workloads": `register +unique values are written`,
 		"options":   `sync=true\n +an append waits for the disk \(true or false; sharded\)$`,
 		"faults":    `recrash +instant +\S*sim\S*\s+kill the process`,
