@@ -128,7 +128,7 @@ func TestTriesGiveARateAndNoPardon(t *testing.T) {
 	_, done = red(series.Fail, series.Pass, series.Permitted, series.Fail, series.Error, series.Inconclusive)
 	s = sum(p, done)
 	require.Equal(t, 3, s.Exit, "that a further try failed takes nothing back either")
-	require.Equal(t, "2 of 4 tries (95 % interval: 15 to 85 %)", s.Found[0].Rate, "tries without a verdict do not count")
+	require.Equal(t, "2 of 4 attempts (95 % interval: 15 to 85 %)", s.Found[0].Rate, "tries without a verdict do not count")
 
 	o, done = red(series.Fail, series.Fail)
 	done[tryID(o.ID, 1)].Outcomes[0].Classes = []string{"stall"}
