@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// Composed is a Cluster whose abilities come from several values, such as its environment and the
-// operator of its target.
+// Composed is a Cluster whose capabilities come from several values, such as its environment and
+// its target's admin client.
 type Composed interface {
-	// Parts returns the values that may have an ability. Can returns the first that has it. A
-	// cluster with abilities of its own includes itself.
+	// Parts returns the values that provide capabilities. Can returns the first match. A cluster
+	// with capabilities of its own includes itself.
 	Parts() []any
 }
 
-// Can returns an ability of a cluster (Killer, Network, Groups, Promoter, ...), and whether the
-// cluster has it. Callers must not use a type assertion on the cluster instead: that misses the
-// abilities of its Parts.
+// Can returns a capability of a cluster (Killer, Network, Groups, Promoter, ...), and whether the
+// cluster has it. Do not use a type assertion instead: it misses the capabilities of the cluster's
+// Parts.
 func Can[T any](c Cluster) (ability T, ok bool) {
 	composed, is := c.(Composed)
 	if !is {
@@ -31,8 +31,8 @@ func Can[T any](c Cluster) (ability T, ok bool) {
 	return ability, false
 }
 
-// GroupsOf returns the members of each replication group. A cluster without Groups is one group,
-// of all nodes but its helpers.
+// GroupsOf returns the members of each replication group. A cluster without Groups is a single
+// group of all nodes except the auxiliary ones.
 func GroupsOf(c Cluster) [][]NodeID {
 	if g, ok := Can[Groups](c); ok {
 		return g.Groups()
@@ -41,13 +41,13 @@ func GroupsOf(c Cluster) [][]NodeID {
 	return [][]NodeID{slices.DeleteFunc(c.Nodes(), func(n NodeID) bool { return slices.Contains(helpers, n) })}
 }
 
-// Helped is a cluster with helpers: nodes that hold no messages and are in no group, such as name
-// servers. A fault strikes one only if its role or its plan names it.
+// Helped is a cluster with auxiliary nodes, such as name servers, which store no messages and
+// belong to no replication group. A fault affects one only if its role or plan names it.
 type Helped interface {
 	Helpers() []NodeID
 }
 
-// HelpersOf returns the helpers of a cluster, if it has any.
+// HelpersOf returns the auxiliary nodes of a cluster, if any.
 func HelpersOf(c Cluster) []NodeID {
 	if h, ok := Can[Helped](c); ok {
 		return h.Helpers()
@@ -55,8 +55,9 @@ func HelpersOf(c Cluster) []NodeID {
 	return nil
 }
 
-// SlowStarter is a cluster whose nodes may serve long after Killer.Boot has returned. The limits of
-// a run grow by that time, and a fault is healed only when its nodes answer again.
+// SlowStarter is a cluster whose nodes may become ready long after Killer.Boot has returned. The
+// run's timeouts are extended by that time, and a fault counts as healed only when its nodes
+// respond again.
 type SlowStarter interface {
 	// StartTime returns how long a node may take from its start until it serves.
 	StartTime() time.Duration
@@ -78,7 +79,7 @@ type Timeouts struct {
 
 // Reassigner moves partitions between nodes. The cluster must be Partitioned, too.
 type Reassigner interface {
-	// FewestReplicas returns how many replicas a partition needs for the promise to hold.
+	// FewestReplicas returns how many replicas a partition needs for the guarantees to hold.
 	FewestReplicas() int
 	// Reassign asks for every partition to have its replicas on these nodes. It returns when the
 	// system has accepted that, which may be before anything has moved. After an error, some
@@ -90,10 +91,11 @@ type Reassigner interface {
 type Setting struct {
 	Name  string
 	Value string // empty: the topic has no value of its own
-	// Quorum: with this value writes need more replicas, so they may be refused where the promise
-	// expects service.
+	// Quorum: this value makes writes require more replicas, so they may be rejected while the
+	// partition should otherwise be available.
 	Quorum bool
-	// Flush: the value flushes more. Election: it says who may lead, and forbids nothing new.
+	// Flush: the value flushes more often. Election: it changes which replicas may be elected, and
+	// adds no guarantee.
 	Flush, Election bool
 	// Grows: the value is a greater number of partitions. That cannot be undone.
 	Grows bool
@@ -101,28 +103,28 @@ type Setting struct {
 
 // Balancer asks for preferred leaders, as Kafka's tool for leader elections does.
 type Balancer interface {
-	// Balance asks once for every partition that another replica leads, also if the preferred one
-	// lags. It returns how many elections the system has accepted and refused.
+	// Balance requests one leader change for every partition, even if the preferred replica lags.
+	// It returns how many elections the system accepted and rejected.
 	Balance(ctx context.Context) (elected, refused int, err error)
 }
 
-// StateLoser deletes the files that a node keeps beside its log, such as that of its vote.
+// StateLoser deletes a node's metadata files, such as its Raft vote, and keeps its log.
 type StateLoser interface {
 	// LoseState deletes one such file of a node that is down. pick is the only source of randomness.
 	// The effect counts the files: 0 if the node runs, or has none.
 	LoseState(ctx context.Context, n NodeID, pick uint64) (Effect, error)
 }
 
-// Restorer puts older copies of disks back, as an operator does who restores a backup.
+// Restorer restores disks from older backups.
 type Restorer interface {
-	// Backup copies the disk of a node that is down, and returns the function that puts the copy
-	// back. Its effect counts the files: 0 if the node ran at either call, or was wiped between them.
+	// Backup copies the disk of a stopped node, and returns a function that restores the copy. Its
+	// effect counts the files: 0 if the node was running at either call, or was wiped between them.
 	Backup(ctx context.Context, n NodeID) (restore Undo, err error)
 }
 
 // Configurer changes the settings of one topic of the load, which no client deletes.
 type Configurer interface {
-	// Settings returns changes after which the promise about data still holds.
+	// Settings returns configuration changes that preserve the durability guarantees.
 	Settings() []Setting
 	// Configure changes a setting. nil means that the system has acknowledged the change. After an
 	// error other than ErrNotApplied, the change may still happen.

@@ -16,16 +16,16 @@ const firstActor = 1_000_000_000
 // actTimeout bounds the time that actors go on after the final reads.
 const actTimeout = 5 * time.Minute
 
-// Acting is a Workload with clients that decide by themselves what to do and when, such as the
-// members of a consumer group. They run beside the load, and go on during the recovery and the
-// final reads. Test.Rate, Test.Clients and Test.Windows do not apply to them.
+// Acting is a Workload whose clients schedule their own operations, such as the members of a
+// consumer group. They run alongside the load, and continue during the recovery and the final
+// reads. Test.Rate, Test.Clients and Test.Windows do not apply to them.
 type Acting interface {
 	// Act is called when the load starts. It returns soon after the final reads, or when ctx ends.
 	// It closes its actors, and leaves no goroutine behind.
 	Act(ctx context.Context, s Scene)
 }
 
-// Scene is what Acting.Act knows of the run.
+// Scene is the run context passed to Acting.Act.
 type Scene struct {
 	Seed uint64
 	// LoadOver is closed when load and faults are over, and ReadOver after the final reads.
@@ -107,8 +107,8 @@ func (a *acting) fail(err error) {
 	}
 }
 
-// Actor does ops for one goroutine of an Acting workload, and records them. After an info it goes
-// on as a new process, with a new client.
+// Actor performs and records ops for one goroutine of an Acting workload. After an info completion
+// it continues as a new process, with a new client.
 type Actor struct {
 	of      *acting
 	process int // 0: it needs a new one

@@ -4,14 +4,14 @@ import "github.com/assay-project/assay/histories"
 
 // This file has the abilities of a cluster that others run.
 
-// Witness is a cluster that sees what others do to it.
+// Witness is a cluster that detects faults that assay did not inject.
 type Witness interface {
-	// Witness is called once, before the load. The cluster records with record what it sees, until it
-	// stops. The numbers of its strikes must differ from those of the nemesis.
+	// Witness is called once, before the load. The cluster passes its observations to record until
+	// it stops. Its fault numbers must not collide with those of the nemesis.
 	Witness(record func(histories.Op) (histories.Op, error))
 }
 
-// Refuser is a cluster that cannot have every fault that its abilities suggest.
+// Refuser is a cluster that rejects some faults although it has the capabilities that they require.
 type Refuser interface {
 	// Refuses returns why a fault is not possible, by its name and shape; nil if it is.
 	Refuses(fault, shape string) error

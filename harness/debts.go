@@ -67,10 +67,10 @@ const CalmLook = 300 * time.Millisecond
 
 // Health is how a cluster is between two faults.
 type Health struct {
-	// Recovering: a group is not well, and nothing excuses that.
+	// Recovering: a replication group is unhealthy, and no exemption applies.
 	Recovering bool
-	// Help does what an operator does after the load, for the groups that serve nobody and cannot
-	// change that themselves. nil: there are none.
+	// Help performs the operator's recovery actions for replication groups that are unavailable and
+	// cannot recover on their own. nil: there are no such groups.
 	Help func(ctx context.Context) error
 }
 

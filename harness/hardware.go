@@ -12,8 +12,8 @@ type Hardware struct {
 	// Each packet travels for a random time between LinkMin and LinkMax.
 	LinkMin time.Duration `json:"link_min_ns"`
 	LinkMax time.Duration `json:"link_max_ns"`
-	// Operator is the greatest additional time of a packet between the nodes and the operator who
-	// promotes them. Requests for the state of a node do not take longer.
+	// Operator is the maximum extra packet latency between the nodes and the operator during a
+	// promotion. It does not apply to state requests.
 	Operator time.Duration `json:"operator_ns,omitempty"`
 	// Disks are the disks of the nodes, in their order. If there are more nodes than disks, the
 	// list repeats.
@@ -67,7 +67,8 @@ const (
 	longStall    = 2 * time.Second
 )
 
-// DrawDisk draws how fast a disk is. Two disks of one cluster may well differ by a factor of 100.
+// DrawDisk chooses a disk's speed at random. Two disks of one cluster can differ by a factor of
+// 100.
 func DrawDisk(rng *rand.Rand) DiskSpeed {
 	var d DiskSpeed
 	d.SyncMin = LogUniform(rng, fastestSync, slowestSync/3)
@@ -82,7 +83,7 @@ func DrawDisk(rng *rand.Rand) DiskSpeed {
 	return d
 }
 
-// LogUniform draws a time between least and most, so that each order of magnitude is equally
+// LogUniform returns a random duration between least and most, with each order of magnitude equally
 // likely. least must be positive.
 func LogUniform(rng *rand.Rand, least, most time.Duration) time.Duration {
 	if most <= least {

@@ -18,8 +18,8 @@ import (
 // NodeID names a node, "n1", "n2", ...
 type NodeID string
 
-// Cluster is the system under test in its environment. Can returns its further abilities. Methods
-// may be called concurrently.
+// Cluster is the system under test in its environment. Can returns its optional capabilities.
+// Methods may be called concurrently.
 type Cluster interface {
 	// Nodes returns all nodes, in order. The caller may change the slice.
 	Nodes() []NodeID
@@ -45,15 +45,16 @@ type Client interface {
 
 var (
 	// ErrWeak is returned (wrapped, with the system's reason) when the system stored the op, but
-	// said that it is on fewer copies or disks than promised.
+	// reported that it was not replicated or flushed as configured.
 	ErrWeak = errors.New("stored with a weaker guarantee than requested")
 	// ErrNotApplied is returned (wrapped) when the op certainly did not happen and never will. That
 	// must hold for all its attempts.
 	ErrNotApplied = errors.New("not applied")
-	// ErrUnclear is returned (wrapped) by Membership when a Leave failed, but the node may have
-	// left its group, and by a Recoverer when a node may have gone on.
+	// ErrUnclear is returned (wrapped) when the outcome is indeterminate: by Membership if a node
+	// may have left its group although Leave failed, and by a Recoverer if a node may have formed a
+	// single-node quorum.
 	ErrUnclear = errors.New("the outcome is indeterminate")
-	// ErrUnsupported is returned (wrapped) when the environment lacks an ability.
+	// ErrUnsupported is returned (wrapped) when the environment lacks a capability.
 	ErrUnsupported = errors.New("not supported")
 	// ErrNotStranded is returned (wrapped) by Recoverer when a group has, or may have, enough
 	// disks left.
@@ -63,8 +64,8 @@ var (
 	ErrNothingLeft = errors.New("no log is left")
 	// ErrUnsafePromote is returned (wrapped) by Promoter when the promote needs force.
 	ErrUnsafePromote = errors.New("promotion is not safe")
-	// ErrNeverSafe is returned (wrapped together with ErrUnsafePromote) when waiting can't make the
-	// promote safe, e.g. with a single copy.
+	// ErrNeverSafe is returned (wrapped together with ErrUnsafePromote) when waiting cannot make
+	// the promotion safe, for example if acknowledgements need only one replica.
 	ErrNeverSafe = errors.New("promotion can never be safe")
 	// ErrNodeExited is returned (wrapped, with the node's message) by Boot when the node started
 	// and then exited by itself, e.g. because its log is damaged. The system caused that. Any other
@@ -79,7 +80,7 @@ type Effect struct {
 	// Outcome is set if the system rejected the fault, or if its result is indeterminate. If it is
 	// empty, Count decides.
 	Outcome histories.Outcome
-	// Dropped is what a power loss destroyed. nil: not measured.
+	// Dropped is the data destroyed by a power loss. nil: not measured.
 	Dropped *histories.Dropped
 }
 
@@ -223,8 +224,8 @@ type SlowDisks interface {
 
 // WritePauser is for environments in which the timers of a paused node run on.
 type WritePauser interface {
-	// PauseWriting is Pauser.Pause in the middle of a write to the disk, which ends a moment after
-	// the heal. The writer sees no timeout meanwhile, so a leader may wake up as one.
+	// PauseWriting is Pauser.Pause during a disk write, which completes shortly after the heal. The
+	// writer sees no timeout meanwhile, so a deposed leader may resume as if it were still leader.
 	PauseWriting(ctx context.Context, n NodeID) (Undo, error)
 }
 
@@ -237,12 +238,12 @@ type UnreadableDisks interface {
 
 // HangingDisks lets disks hang.
 type HangingDisks interface {
-	// HangDisk makes each sync of n wait for the heal, and reports no error to it. Writes and reads
-	// go on in the page cache. The effect counts the syncs.
+	// HangDisk blocks each sync on n until the heal, without an error. Reads and writes still use
+	// the page cache. The effect counts the syncs.
 	HangDisk(ctx context.Context, n NodeID) (Undo, error)
 }
 
-// Moment is a step of a node's work at which a fault can strike it.
+// Moment is a trigger: a step in a node's work at which a fault can be injected.
 type Moment string
 
 // Moments of replicas.
@@ -264,20 +265,20 @@ const (
 // LagBytes is how many bytes of its leader's log a node lacks at MomentLags.
 const LagBytes = 64 << 10
 
-// Moments returns the moments that a fault on the command line can wait for.
+// Moments returns the triggers available to faults on the command line.
 func Moments() []Moment { return []Moment{MomentRecorded, MomentLed, MomentCut} }
 
-// PlanMoments returns the moments that a plan can wait for.
+// PlanMoments returns the triggers available to plans.
 func PlanMoments() []Moment {
 	return append(Moments(), MomentProposed, MomentCopied, MomentBegun, MomentLags, MomentAsked, MomentAlone, MomentRare)
 }
 
-// Observer is a cluster that sees the moments of its nodes as they happen.
+// Observer is a cluster that reports triggers as its nodes reach them.
 type Observer interface {
-	// Await waits for a moment of any node, and returns that node. If several calls wait for the
-	// same moment, only the first one returns. The only error is that ctx has ended.
+	// Await waits until any node reaches a trigger, and returns that node. If several calls wait
+	// for the same trigger, only the first returns. It fails only if ctx ends.
 	Await(ctx context.Context, m Moment) (NodeID, error)
-	// AwaitOf waits for a moment of one node. All calls that wait for it return.
+	// AwaitOf waits until the given node reaches a trigger. All calls that wait for it return.
 	AwaitOf(ctx context.Context, w When) error
 }
 
@@ -297,10 +298,10 @@ type NodeState struct {
 	Refused   string // why its leader refuses it; empty: it does not
 	Without   string // how a leader goes on without its followers; empty: it does not
 	Detail    string // for people
-	// Cause is why it is down or has not caught up; empty: unknown. The judge goes by this field.
+	// Cause is why the node is down or lagging; empty: unknown. Checkers rely on this field.
 	Cause histories.Cause
-	// Held is what the node has of each partition of the group; nil: unknown. Checkers excuse
-	// losses by it, so it must never claim more than the node had. It may claim less.
+	// Held describes the node's log for each partition of the group; nil: unknown. Checkers use it
+	// to exempt losses, so it may understate but must never overstate the log.
 	Held []histories.Held
 	// Stuck: it has not caught up, and the system's own state proves that it never will. The
 	// recovery does not wait for such a follower, and fails.
@@ -322,7 +323,7 @@ type Groups interface {
 	State(ctx context.Context, group int, n NodeID) (NodeState, error)
 }
 
-// Promotion is the result of a promote.
+// Promotion is the result of a manual failover.
 type Promotion struct {
 	Group  int
 	Leader NodeID
@@ -330,8 +331,8 @@ type Promotion struct {
 	Safe   bool // no acknowledged message can have been lost
 	Forced bool // it was not safe, and was done because of force
 	Named  bool // the caller chose the leader
-	// Held is what each node that answered the promote had of each partition of the group, after it
-	// had stopped following the old leader. nil: unknown.
+	// Held describes each responding node's log for each partition of the group, after the node
+	// stopped following the old leader. nil: unknown.
 	Held []histories.Held
 }
 
@@ -363,7 +364,7 @@ type Partitioned interface {
 	Partitions(ctx context.Context) (map[int32]Partition, error)
 }
 
-// Controlled is a cluster with a controller: a node that decides who leads.
+// Controlled is a cluster with a controller: a node that elects leaders.
 type Controlled interface {
 	// Controller returns the active controller; empty if there is none at the moment.
 	Controller(ctx context.Context) (NodeID, error)
@@ -400,25 +401,24 @@ type Joiner interface {
 
 // Recoverer restarts a group that has lost too many disks to elect a leader.
 type Recoverer interface {
-	// Recover makes the node with the longest log the only member of the group. gone are the nodes
-	// that have lost their disks. If enough disks are left for an election, the error is
-	// ErrNotStranded; if no log is left, it is ErrNothingLeft. With ErrUnclear, the Promotion says
-	// who may have gone on.
+	// Recover forces a single-node quorum on the node with the longest log. gone lists the nodes
+	// that lost their disks. It returns ErrNotStranded if enough disks remain for an election, and
+	// ErrNothingLeft if no log remains. With ErrUnclear, the Promotion names the node that may have
+	// formed the quorum.
 	Recover(ctx context.Context, group int, gone []NodeID) (Promotion, error)
 }
 
-// Context is what a generator knows when it makes an op.
+// Context is a generator's input for creating an op.
 type Context struct {
 	Now     time.Duration // since the start of the load
 	Process int           // the process that asks
 	Clients int           // how many processes can have an op at a time; 0: not known
-	// Number counts the ops of the load. An op keeps its number if others are left out (see
-	// Window). A generator that draws an op only from the seed and Number makes the same op again
-	// then.
+	// Number is the op's sequence number in the load. It does not change when other ops are skipped
+	// (see Window), so a generator that depends only on the seed and Number reproduces the same op.
 	Number int64
 }
 
-// Status is the answer of a generator's Next.
+// Status is the result of a generator's Next.
 type Status uint8
 
 // Answers of Next.
@@ -437,8 +437,8 @@ type Generator interface {
 	Observe(c Context, op histories.Op)
 }
 
-// Workload decides which ops clients do during a run and after it. It does not judge the history:
-// see checker/judge.
+// Workload defines the ops that clients perform during and after a run. It does not check the
+// history: see checker/judge.
 type Workload interface {
 	Name() string
 	// Functions returns all functions (Op.F) of its ops, with those of Finals.
@@ -455,18 +455,18 @@ type Workload interface {
 // Function says how the harness handles the ops of one function of a workload.
 type Function struct {
 	Name string // Op.F
-	// ReadOnly: the op changes nothing, so without an answer it is fail. Any other op without an
-	// answer is info.
+	// ReadOnly: the op has no side effects, so it completes as fail if there is no response. Any
+	// other op then completes as info.
 	ReadOnly bool
-	// Answer has the fields of the client's answer that are recorded with ok and weak. The node and
-	// the member are always recorded. A client must not change any other field, nor the partition or
-	// the position of the op: that ends the run with an error.
+	// Answer selects the fields of the client's result that are recorded with ok and weak. The node
+	// and the member are always recorded. If a client changes any other field, or the op's
+	// partition or position, the run ends with an error.
 	Answer Fields
 	// Dies is the share, 0..1, of these ops whose process dies during the op, under load: its
 	// client is closed some milliseconds after the op started.
 	Dies float64
-	// Patience is the shortest timeout of these ops under load. Each op draws its timeout between
-	// Patience and Test.OpTimeout. 0: always Test.OpTimeout.
+	// Patience is the minimum timeout of these ops under load. Each op gets a random timeout
+	// between Patience and Test.OpTimeout. 0: always Test.OpTimeout.
 	Patience time.Duration
 }
 
@@ -483,8 +483,8 @@ const (
 	FieldSeq
 	// FieldStart is Op.Start, for logs with retention.
 	FieldStart
-	// FieldAcks is Op.Acks. It is recorded with every completion. Without it, what a system
-	// acknowledged on its leader alone counts as acknowledged in full.
+	// FieldAcks is Op.Acks. It is recorded with every completion. Without it, a leader-only
+	// acknowledgement counts as a full one.
 	FieldAcks
 	// FieldStamp is Op.Stamp. It is recorded with every completion, because the client chose it.
 	FieldStamp
@@ -499,22 +499,21 @@ type FinalRead struct {
 	Next func(asked, answer histories.Op) (next histories.Op, done bool)
 }
 
-// Fault is a kind of fault. It may be used for several strikes at once.
+// Fault is a fault type. One value may be used for several concurrent injections.
 type Fault interface {
 	// Name returns the fault as written on the command line, with role and shape.
 	Name() string
 	// Supports returns, before the run, why c does not support the fault; nil if it does.
 	Supports(c Cluster) error
-	// Draw picks the nodes to strike from the current state of c. at.Pick must be its only source
-	// of randomness. If the error wraps ErrNotNow, the strike is tried again later.
+	// Draw selects the affected nodes from the current state of c. at.Pick must be its only source
+	// of randomness. If the error wraps ErrNotNow, the injection is retried later.
 	Draw(ctx context.Context, c Cluster, at Strike) ([]NodeID, error)
-	// Inject strikes nodes. The Undo heals them and returns the effect, also for a fault that is
-	// over at once, such as a kill. Callers must call the Undo in every case, even if it comes with
-	// an error.
+	// Inject applies the fault to nodes. The Undo heals them and returns the effect, even for a
+	// one-shot fault. Callers must always call the Undo, even if it is returned with an error.
 	Inject(ctx context.Context, s Stage, at Strike, nodes []NodeID) (Undo, error)
 }
 
-// ErrNotNow is returned (wrapped, with the reason) by Draw when the strike is not possible yet.
+// ErrNotNow is returned (wrapped, with the reason) by Draw when the fault cannot be injected yet.
 var ErrNotNow = errors.New("not possible now")
 
 // Nemesis injects the faults of a plan.
@@ -547,9 +546,9 @@ type Stage struct {
 	// Observe requests a sample of the partitions, and does not wait for it. returning are stopped
 	// nodes that are about to answer again. nil: the cluster is not observed.
 	Observe func(returning ...NodeID)
-	// Owes reports whether a partition has acknowledged no send for longer than a time, beside what
-	// the faults excuse, and has no excuse now. Look watches the nodes for CalmLook, while no fault is
-	// on. Both are nil without Test.Owed.
+	// Owes reports whether a partition that should be available has acknowledged no send for longer
+	// than the given time, excluding outages that faults explain. Look monitors the nodes for
+	// CalmLook while no fault is active. Both are nil without Test.Owed.
 	Owes   func(time.Duration) bool
 	Look   func(ctx context.Context) (Health, error)
 	Logger *slog.Logger
@@ -564,32 +563,32 @@ type Strike struct {
 	Pick  uint64        `json:"pick"`   // seeds what the strike draws: nodes, sides, bits
 	// Scenario names the scenario that this is a step of. The history records it for reports.
 	Scenario string `json:"scenario,omitempty"`
-	// Calm: the cluster should have recovered from the strikes before. See Plan.Patient.
+	// Calm: the cluster should have recovered from earlier faults by now. See Plan.Patient.
 	Calm bool `json:"calm,omitempty"`
-	// Rush is how long before the strike several ops start at once, so that it meets some on their
-	// way. The strike comes that much later. 0: none do.
+	// Rush is the time between a burst of ops and the injection, so that the fault hits requests in
+	// flight. The injection is delayed by that time. 0: no burst.
 	Rush time.Duration `json:"rush_ns,omitempty"`
 	// What follows is for plans that people write; see docs/faults.md.
 
-	// Nodes are the nodes to strike, whatever their role. Empty: the fault draws them.
+	// Nodes are the affected nodes, regardless of their role. Empty: the fault selects them.
 	Nodes []NodeID `json:"nodes,omitempty"`
 	// To are the receivers, for a fault that drops or delays messages. Empty: all.
 	To []NodeID `json:"to,omitempty"`
-	// After is the number of an earlier strike: At counts from when that one has struck, or has
-	// failed to. 0: At counts from the start of the load.
+	// After is the number of an earlier injection: At is relative to the time when that one
+	// succeeded or failed. 0: At is relative to the start of the load.
 	After int `json:"after,omitempty"`
-	// When is a moment to wait for, once At has come. Until is a moment that ends the strike before
-	// For is over. nil: only the time decides.
+	// When is a trigger to wait for after At. Until is a trigger that heals the fault before For
+	// has elapsed. nil: no trigger.
 	When  *When `json:"when,omitempty"`
 	Until *When `json:"until,omitempty"`
 }
 
-// When is a moment of one node.
+// When is a trigger on one node.
 type When struct {
 	Node   NodeID `json:"node"`
 	Moment Moment `json:"moment"`
 	Behind int64  `json:"behind,omitempty"` // bytes, of MomentLags; 0: LagBytes
-	// Later is a delay after the moment.
+	// Later is a delay after the trigger.
 	Later time.Duration `json:"later_ns,omitempty"`
 }
 
@@ -600,9 +599,9 @@ type Plan struct {
 	// WipesWait: a wipe waits until all nodes of the group that were wiped before have caught up,
 	// so that it does not destroy the last copy by accident.
 	WipesWait bool `json:"wipes_wait,omitempty"`
-	// Patient keeps faults from hiding a stall. While a partition acknowledges nothing without an
-	// excuse, strikes are left out and heals wait. From a Calm strike on, strikes are also left out
-	// until the cluster has recovered.
+	// Patient keeps faults from masking a stall. While a partition is unavailable without an
+	// exemption, injections are skipped and heals are delayed. From a Calm injection on, injections
+	// are also skipped until the cluster has recovered.
 	Patient bool `json:"patient,omitempty"`
 	// Load has the times in which clients start operations. Empty: all the time.
 	Load []Window `json:"load,omitempty"`

@@ -10,12 +10,12 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// ErrContradiction is returned (wrapped) by a Client when an answer of the system cannot be true.
-// That makes the run invalid. It does not decide the type of the completion.
+// ErrContradiction is returned (wrapped) by a Client when the system's response is
+// self-contradictory. It makes the run invalid, but does not determine the completion type.
 var ErrContradiction = errors.New(histories.Contradiction)
 
-// Panicker is the ability of an environment to tell which nodes panicked. A panic of a node is a
-// mistake of the system, and not an error of the harness.
+// Panicker is an environment that reports which nodes panicked. A node's panic is a bug in the
+// system under test, not a harness error.
 type Panicker interface {
 	// Panics is called after Cluster.Stop.
 	Panics() []Panic

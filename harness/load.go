@@ -326,8 +326,8 @@ const (
 	diesWithin = 64 * time.Millisecond
 )
 
-// Hurried is a Generator some of whose processes give up early. They go on with a new leader while
-// the others still wait for the old one.
+// Hurried is a Generator in which some processes have a shorter timeout. They switch to a new
+// leader while the others still wait for the old one.
 type Hurried interface {
 	// Hurry returns the longest time of a process's ops under load. 0: Test.OpTimeout.
 	Hurry(process int) time.Duration

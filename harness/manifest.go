@@ -10,8 +10,8 @@ import (
 // 2, Nodes included dedicated controllers. Format 4 added fault traits, fault outcomes and error codes.
 const ManifestFormat = 4
 
-// Manifest describes a run. It has everything that is needed to judge its history again, and to run
-// it again. It is written before the run starts (histories.ManifestFile).
+// Manifest describes a run, with everything needed to recheck its history or repeat it. It is
+// written before the run starts (histories.ManifestFile).
 type Manifest struct {
 	Format   int         `json:"format"` // ManifestFormat
 	Versions Versions    `json:"versions"`
@@ -27,13 +27,13 @@ type Manifest struct {
 	// Options are the options in force: those given, and the defaults of all others. The option
 	// version is the one that ran.
 	Options map[string]string `json:"options"`
-	// Drawn names what the seed drew (--nemesis swarm): options, and the settings nodes, rate,
-	// clients and interval.
+	// Drawn lists the values chosen at random by --nemesis swarm: options, and the settings nodes,
+	// rate, clients and interval.
 	Drawn     []string `json:"drawn,omitempty"`
 	Plan      Plan     `json:"plan"`
 	Command   []string `json:"command"`   // the command line of the run
 	Reproduce string   `json:"reproduce"` // the command that runs the same experiment again
-	// Recording is for a replay of the run: what it needs, and what it must reproduce.
+	// Recording holds the inputs and expected results for replaying the run.
 	Recording Recording `json:"recording,omitzero"`
 }
 

@@ -20,7 +20,7 @@ type Admission struct {
 	Within time.Duration
 	// Gone returns the nodes that have lost their disks. nil: none.
 	Gone func() []NodeID
-	// Forced is called when a node has gone on alone, or may have. It may be nil.
+	// Forced is called when a node has, or may have, formed a single-node quorum. It may be nil.
 	Forced func()
 }
 
@@ -28,8 +28,8 @@ type Admission struct {
 // or were removed. If too few disks are left for an election, it first makes the node with the
 // longest log the only member, and notes that as a forced promote. Then it adds all the others.
 //
-// said is the result for people, also if a node could not join. The error is ErrUnsupported, or
-// that of a note that could not be written.
+// said is a human-readable result, even if a node could not join. The error is ErrUnsupported, or a
+// failure to record a note.
 func (s Stage) Admit(ctx context.Context, a Admission) (said string, err error) {
 	r, ok := Can[Recoverer](s.Cluster)
 	if !ok {

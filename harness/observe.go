@@ -9,10 +9,10 @@ import (
 // PartitionObserver is a cluster whose partitions can be observed from outside. A target's operator
 // may implement it. The harness calls it in all environments that run in real time.
 type PartitionObserver interface {
-	// ObservePartitions returns what the nodes say about the partitions of the run. It must ask
-	// anew, ask the nodes in parallel, skip those in Silent(ctx), and return what it has when ctx
-	// ends. It omits what it does not know. The harness sets Asked and Answered. Calls may overlap.
-	// A single observation whose Part is histories.Unset applies to all partitions.
+	// ObservePartitions returns each node's view of the run's partitions. It must query the nodes
+	// in parallel and without caching, skip those in Silent(ctx), and return partial results when
+	// ctx ends. It omits unknown values. The harness sets Asked and Answered. Calls may overlap. A
+	// single observation whose Part is histories.Unset applies to all partitions.
 	ObservePartitions(ctx context.Context) []histories.Observation
 }
 

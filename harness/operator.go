@@ -23,9 +23,8 @@ type Order struct {
 	Safe time.Duration
 	// Force is how long to try a forced promote after that. 0: never.
 	Force time.Duration
-	// Away returns the nodes that the operator cannot reach at the moment: they are paused, or on
-	// the other side of a network partition. nil: none. A forced promote asks them anyway, so that
-	// it loses as little as possible.
+	// Away returns the nodes that the operator currently cannot reach because they are paused or
+	// partitioned. nil: none. A forced promotion queries them anyway, to minimise data loss.
 	Away func() []NodeID
 }
 
@@ -147,7 +146,7 @@ func (r *run) operate(ctx context.Context, w *watch) error {
 	return nil
 }
 
-// RefusalNote returns the note that an operator has given up a promote in a group, and why.
+// RefusalNote returns a note that records why the operator abandoned a promotion in a group.
 func RefusalNote(group int, why error) histories.Op {
 	op := histories.NewNote(histories.NotePromote)
 	op.Part, op.Err, op.Event = int32(group), why.Error(), &histories.Event{Cause: histories.CauseOther}

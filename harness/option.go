@@ -19,15 +19,15 @@ type Option struct {
 	Values  []string `json:"values,omitempty"`
 	Allowed string   `json:"allowed"` // the valid values, for people; empty: Values
 	Doc     string   `json:"doc"`
-	// Swarm are the values from which --nemesis swarm draws. A value that is listed twice is drawn
-	// twice as often. nil: swarm keeps the default.
+	// Swarm lists the values that --nemesis swarm chooses from. A value that is listed twice is
+	// twice as likely. nil: swarm keeps the default.
 	Swarm []string `json:"-"`
 }
 
 // In reports whether a mode has the option.
 func (o Option) In(mode string) bool { return len(o.Modes) == 0 || slices.Contains(o.Modes, mode) }
 
-// What returns the valid values, for people.
+// What returns a human-readable description of the valid values.
 func (o Option) What() string {
 	if o.Allowed != "" {
 		return o.Allowed

@@ -10,8 +10,8 @@ import (
 // stateTimeout bounds the question for one node's state.
 const stateTimeout = 3 * time.Second
 
-// States asks nodes of a group for their states, all at once, and returns them in the same order. A
-// node that does not answer within 3 s has a state with Up false.
+// States queries the given nodes of a group in parallel, and returns their states in the same
+// order. Up is false for a node that does not respond within 3 s.
 func States(ctx context.Context, g Groups, group int, nodes []NodeID) ([]NodeState, error) {
 	states := make([]NodeState, len(nodes))
 	errs := make([]error, len(nodes))
@@ -61,9 +61,8 @@ const (
 
 type silentKey struct{}
 
-// WithSilent returns a context for questions about a cluster's state, which says that faults keep
-// some nodes from answering. A target need not ask them: waiting for one would delay the next
-// strike by seconds.
+// WithSilent returns a context for state queries that lists the nodes that faults have made
+// unresponsive. A target can skip them: waiting for one would delay the next fault by seconds.
 func WithSilent(ctx context.Context, nodes []NodeID) context.Context {
 	return context.WithValue(ctx, silentKey{}, nodes)
 }

@@ -26,17 +26,16 @@ type Test struct {
 	// Recovery is the longest wait for the recovery after the faults. 0: DefaultRecovery, and the
 	// StartTime of a SlowStarter.
 	Recovery time.Duration
-	// Settle is how long a final read or a scan waits for an end that is known to exist, but that
-	// its node does not show yet. A follower may learn seconds later what is committed. 0: the first
-	// answer counts.
+	// Settle is how long a final read or scan waits for a node to expose an offset that is known to
+	// be committed: a follower's high watermark may lag by seconds. 0: the first response is final.
 	Settle time.Duration
 	// OpTimeout is the longest time of an op under load. 0: DefaultOpTimeout.
 	OpTimeout time.Duration
-	// Divergence reports whether the configuration permits that a leader still refuses a replica of
-	// the group after the run. nemesis has the faults so far. nil: never.
+	// Divergence reports whether the configuration allows a leader to still reject one of the
+	// group's replicas after the run. nemesis has the faults so far. nil: never.
 	Divergence func(nemesis histories.Reader, group int) bool
-	// Unsafe reports whether a group may have lost so much that no promote in it can be safe again.
-	// Only then does the operator force a promote if the group has no leader. nemesis has the
+	// Unsafe reports whether a group may have lost so much data that no promotion can be safe
+	// again. Only then does the operator force a promotion in a leaderless group. nemesis has the
 	// faults so far. nil: never.
 	Unsafe func(nemesis histories.Reader, group int) bool
 	// Owed returns for how much of a time, counted from the start of Run, nothing excuses that a
@@ -129,7 +128,7 @@ type Progress struct {
 	Faults  []string           // that are on
 }
 
-// Execution says what happened in a run. It is no verdict: see checker/judge.
+// Execution summarises a run. It is not a verdict: see checker/judge.
 type Execution struct {
 	Ops histories.OpCounts // under load
 	// Interrupted: ctx or Stop ended the run before the load was over. There was no recovery, and
@@ -140,7 +139,7 @@ type Execution struct {
 	Unwell    string
 	// Took is the time of the whole run. Inside a synctest bubble it is virtual.
 	Took time.Duration
-	// Leftover says what of the cluster could not be stopped or removed after the run. It changes no
-	// verdict: the history was complete by then. Empty: nothing.
+	// Leftover describes cluster resources that could not be stopped or removed after the run, if
+	// any. It does not affect the verdict, because the history was already complete.
 	Leftover string
 }

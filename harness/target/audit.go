@@ -19,7 +19,7 @@ type AuditGroup struct {
 	Topics  []AuditTopic `json:"topics"`
 }
 
-// AuditRisk is the answer for one failure scenario.
+// AuditRisk is the result for one failure scenario.
 type AuditRisk struct {
 	contract.Risk
 	Change []string `json:"change,omitempty"` // together, these changes prevent the loss

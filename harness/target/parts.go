@@ -9,9 +9,9 @@ import (
 	"github.com/assay-project/assay/harness"
 )
 
-// Parts returns the abilities of a cluster, for harness.Composed: those of the environment env, and
-// those of the system's operator. down returns the state of a node that the environment knows to be
-// down, so that it is not asked. For other nodes, ok is false.
+// Parts combines the capabilities of the environment env and of the system's admin client, for
+// harness.Composed. down returns the state of a node that the environment knows to be down, so that
+// it is not queried. For other nodes, ok is false.
 func Parts(env any, s *System, down func(n harness.NodeID) (state harness.NodeState, ok bool)) []any {
 	parts := []any{env}
 	if w, ok := env.(harness.Wiper); ok && s.Wiped != nil {

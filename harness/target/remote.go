@@ -7,7 +7,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Remote says how to reach a cluster that runs already, and which topic a run uses there.
+// Remote specifies how to connect to an existing cluster, and which topic to use.
 type Remote struct {
 	Bootstrap []string // host:port of some nodes
 	// ClientConfig is the path of the user's own file with TLS settings and credentials, in the format
@@ -32,8 +32,8 @@ type Remote struct {
 // A run calls Inspect and Prepare, and then uses Open and Survey concurrently. Remove may be called
 // instead of all that, by another process, and with a Config that has only its mode.
 type Attached struct {
-	// Inspect says what is there. It changes nothing. People read its errors first, so each says in
-	// one sentence what is wrong and what helps.
+	// Inspect describes the cluster without changing it. Its errors are shown to users, so each
+	// should state the problem and the remedy in one sentence.
 	Inspect func(ctx context.Context) (Found, error)
 	// Prepare creates the topic as Inspect has described it, unless it is the user's.
 	Prepare func(ctx context.Context) error
@@ -57,7 +57,7 @@ type Attached struct {
 	Close func()
 }
 
-// Found is what a cluster that runs already is like.
+// Found describes an existing cluster.
 type Found struct {
 	Nodes []harness.NodeID // named after the system's own ids: n0, n101
 	// Addrs are the nodes' own addresses. They lead to the topic when those of Bootstrap do not.
@@ -78,9 +78,10 @@ type Found struct {
 	Unforced bool
 }
 
-// View is what the nodes of a cluster say at one moment.
+// View is a snapshot of the state reported by a cluster's nodes.
 type View struct {
 	Up []harness.NodeID // those that answered
-	// Partitions has the replicas of the run's partitions. One that nobody told of is missing.
+	// Partitions has the replicas of the run's partitions. Partitions that no node reported are
+	// omitted.
 	Partitions map[int32]harness.Partition
 }

@@ -24,11 +24,12 @@ func CheckVersion(text string) error {
 
 // Server finds the program of a system on this machine, or fetches it.
 type Server interface {
-	// Locate says where the program is, or what Fetch would fetch. It changes nothing, and does not
-	// use the network. The error says why neither is possible, and what helps.
+	// Locate reports where the program is installed, or which version Fetch would download. It
+	// changes nothing and does not use the network. If neither is possible, the error gives the
+	// reason and the remedy.
 	Locate(ctx context.Context, w Wanted) (Location, error)
-	// Fetch makes the program ready to run, and fetches it first if it is not here. It writes what
-	// takes long to progress. Several processes may call it at once.
+	// Fetch makes the program ready to run, downloading it if necessary. It reports slow steps to
+	// progress. Several processes may call it at once.
 	Fetch(ctx context.Context, w Wanted, progress io.Writer) (Location, error)
 }
 
@@ -47,7 +48,7 @@ type Location struct {
 	Cached  bool   // From is an entry of assay's cache, which is fetched again if it is deleted
 }
 
-// Published is an optional ability of a Server: it can list the versions of its system.
+// Published is a Server that can list the released versions of its system.
 type Published interface {
 	// Versions returns the versions that could be fetched, in any order. It uses the network.
 	Versions(ctx context.Context) ([]string, error)

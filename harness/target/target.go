@@ -41,9 +41,9 @@ type Target struct {
 	// New returns the system of one cluster. at says where its nodes will be. They do not run yet.
 	// Environments must call System instead.
 	New func(c Config, at Place) (*System, error)
-	// Promise returns what a configuration promises. c has the options in force, from the manifest.
-	// `assay check` may call it long after the run, so it must not depend on the code of the
-	// system.
+	// Promise returns the guarantees of a configuration. c has the effective options, from the
+	// manifest. `assay check` may call it long after the run, so it must not depend on the system's
+	// code.
 	Promise func(c Config) (contract.Promise, error)
 	// Timeouts returns the timeouts of a configuration, to which plans and scenarios scale their
 	// times. c has the options in force. nil, or a zero timeout: the plan's default applies. A
@@ -57,8 +57,8 @@ type Target struct {
 	// Partial reports whether, in a configuration, the members of a group have only some of its
 	// partitions each. Then there are no scans either. nil: each has all.
 	Partial func(c Config) bool
-	// Only has the options of workloads for which its clients can do only one value, such as batch=1.
-	// That value is their default, and others are refused.
+	// Only lists the workload options for which the target's clients support a single value, such
+	// as batch=1. That value becomes the default, and others are rejected.
 	Only map[string]string
 	// Defaults has, by the name of a workload, other defaults for some of the target's options. With
 	// the workload group, short timeouts let a short run see many rebalances.
@@ -70,8 +70,8 @@ type Target struct {
 	Passes func(mode, key string) bool
 	// Server finds or fetches the system's program. nil: the target needs none, or finds it itself.
 	Server Server
-	// Attach returns the access to a cluster that runs already. c has only the options that the user
-	// gave, and no Nodes. nil: the target cannot use one.
+	// Attach returns a handle for an existing cluster. c has only the options that the user gave,
+	// and no Nodes. nil: existing clusters are not supported.
 	Attach func(ctx context.Context, c Config, r Remote) (*Attached, error)
 	// ReadSettings reads the system's own configuration files, for `assay contract`. version is that
 	// which the user names, or empty. nil: it cannot.
@@ -91,8 +91,8 @@ type Target struct {
 type Mode struct {
 	Name string
 	Doc  string // one line
-	// Sizes are the cluster sizes from which --nemesis swarm draws. A size that is listed twice is
-	// drawn twice as often. nil: 2 to 5, mostly 2 and 3.
+	// Sizes lists the cluster sizes that --nemesis swarm chooses from. A size that is listed twice
+	// is twice as likely. nil: 2 to 5, mostly 2 and 3.
 	Sizes []int
 	// Setups are drawn by --nemesis swarm before anything else. Their shares add up to at most 1.
 	Setups []Setup
@@ -110,14 +110,14 @@ func (t *Target) FunctionsIn(mode string) []string {
 	return t.Functions
 }
 
-// Setup is a size and some options that belong together, and that seeds would rarely have if each
-// were drawn alone. A seed draws its other options as usual. A setup that does not go with the
-// command line is left out.
+// Setup is a preset: a combination of cluster size and options that independent random choices
+// would rarely produce. The other options are chosen as usual. A preset that conflicts with the
+// command line is skipped.
 type Setup struct {
 	Share   float64 // of the seeds, 0..1
 	Nodes   int     // 0: drawn as usual
 	Options map[string]string
-	// Evenly draws the size and the other options without their weights, so that rare values meet.
+	// Evenly chooses the size and the other options uniformly, so that rare values are combined.
 	Evenly bool
 }
 
@@ -298,8 +298,8 @@ type Port struct {
 type System struct {
 	Nodes []harness.NodeID // in order
 	Ports []Port           // a node is up when it accepts connections on the first one
-	// Helpers are those of Nodes that hold no messages, such as name servers. A fault strikes one
-	// only if its role or its plan names it.
+	// Helpers are the auxiliary nodes among Nodes, such as name servers, which store no messages. A
+	// fault affects one only if its role or plan names it.
 	Helpers []Helper
 	// Open returns the client of a process. The client must open all its connections with dial.
 	// Open must not wait for a node.
@@ -307,7 +307,7 @@ type System struct {
 	// Ready returns why the cluster cannot be used yet. It is polled after the start. nil: the
 	// cluster can be used as soon as every node is up.
 	Ready func(ctx context.Context) error
-	// Operator has the abilities of an operator in this mode, such as harness.Groups, Promoter or
+	// Operator is the admin client, with capabilities such as harness.Groups, Promoter or
 	// TopicMaker. nil: none.
 	Operator any
 	// Close releases what the operator and the clients share. It is called once, before the nodes
@@ -319,15 +319,15 @@ type System struct {
 	// FileParts maps a file, by its path relative to a node's disk, to the partitions whose messages
 	// it holds: see histories.DroppedFile. nil: any file may matter to any partition.
 	FileParts func(path string) (parts []int32, unrelated bool)
-	// StartTime is how long a node may take from its start until it serves. The limits of a run grow
-	// with it, and a node that was started again is not struck until the operator's State says that
-	// it is up. 0: a node serves when it listens, within 30 s.
+	// StartTime is how long a node may take to become ready. It extends the run's timeouts, and a
+	// restarted node gets no further fault until the operator's State reports it as up. 0: a node
+	// is ready once it listens, within 30 s.
 	StartTime time.Duration
 	// FormTime is how long new nodes that listen may take to become Ready. After that, an environment
 	// that runs in real time starts them again with empty disks, a few times. 0: it never does.
 	FormTime time.Duration
-	// Isolated: a node connects to addresses that nobody gave it. So it runs only where it has a
-	// network of its own, and never in the environment local.
+	// Isolated: a node connects to addresses that are not in its configuration, so it runs only in
+	// an isolated network, and never in the local environment.
 	Isolated bool
 
 	Sim       *SimNode                                  // for --env sim; nil: not supported
@@ -352,8 +352,8 @@ func (s *System) PortsOf(n harness.NodeID) []Port {
 	return s.Ports
 }
 
-// Await waits until the system is ready. poll is the time between two checks. Its error has the
-// last answer of Ready that the end of ctx did not cut short.
+// Await waits until the system is ready, checking once per poll interval. Its error includes the
+// last result of Ready that was not caused by the end of ctx.
 func (s *System) Await(ctx context.Context, poll time.Duration) error {
 	if s.Ready == nil {
 		return nil
