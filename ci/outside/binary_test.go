@@ -172,7 +172,7 @@ func text(t *testing.T, own binary) {
 		"targets":   `shardlog +the log server`,
 		"modes":     `sharded +target shardlog: one replica`,
 		"workloads": `register +unique values are written`,
-		"options":   `sync=true\n +an append waits for the disk \(true or false; sharded\)$`,
+		"options":   `sync=true\n +an append waits for the disk\s+\(true or false; sharded\)$`,
 		"faults":    `recrash +instant +\S*sim\S*\s+kill the process`,
 	} {
 		exit, out, errs := own.run(t, "list", what)
