@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/text"
 )
 
 func (a *app) replayCommand() *cobra.Command {
@@ -26,7 +27,7 @@ one with a fix. In those cases, use --runs to count how many replays show the sa
 Exit codes:
   0  reproduced
   1  error
-  2  diverged or interrupted`,
+  2  diverged or interrupted; a simulated replay that is not byte-identical has diverged`,
 		Example: `  assay replay runs/NAME                 retry until identical, up to 20 times
   assay replay runs/NAME --runs 5        count how many of 5 replays match
   assay replay runs/NAME --trace         save the nodes' debug logs
@@ -68,7 +69,22 @@ func (a *app) replay(ctx context.Context, path string, opts experiment.ReplayOpt
 		return err
 	}
 	verdict, exit := replayVerdict(r, opts.Runs)
-	return cmp.Or(a.printf("%s (exit %d)\n", verdict, exit), exitWith(exit))
+	return cmp.Or(a.printf("%s (exit %d)%s\n", verdict, exit, divergence(r, exit)), exitWith(exit))
+}
+
+// divergence completes a DIVERGED line: it tells a different outcome from a difference in detail.
+func divergence(r *experiment.Replay, exit int) string {
+	switch {
+	case exit == judge.ExitValid, r.Interrupted:
+		return ""
+	case r.Until > 0: // a partial replay has no outcome
+		return ": not byte-identical"
+	case r.Same < r.Runs:
+		return fmt.Sprintf(": the outcome differs in %d of %s", r.Runs-r.Same, text.Count(r.Runs, "replay"))
+	case r.OtherBuild:
+		return ": same outcome, but not byte-identical (recorded by another build)"
+	}
+	return ": same outcome, but not byte-identical"
 }
 
 // replayVerdict reports whether the replays matched the run. runs is the value of --runs.

@@ -71,13 +71,18 @@ func TestReplayVerdict(t *testing.T) {
 		exit    int
 	}{
 		{experiment.Replay{Exact: true, Runs: 2, Identical: 2}, "REPRODUCED", 0},
-		{experiment.Replay{Exact: true, Runs: 2, Identical: 1, Same: 2}, "DIVERGED", 2},
+		{experiment.Replay{Exact: true, Runs: 2, Identical: 1, Same: 2}, "DIVERGED: same outcome, but not byte-identical", 2},
+		{
+			experiment.Replay{Exact: true, Runs: 2, Same: 2, OtherBuild: true},
+			"DIVERGED: same outcome, but not byte-identical (recorded by another build)", 2,
+		},
+		{experiment.Replay{Exact: true, Runs: 2, Until: 1}, "DIVERGED: not byte-identical", 2},
 		{experiment.Replay{Runs: 2, Same: 2}, "REPRODUCED", 0},
-		{experiment.Replay{Runs: 2, Same: 1}, "DIVERGED", 2},
+		{experiment.Replay{Runs: 2, Same: 1}, "DIVERGED: the outcome differs in 1 of 2 replays", 2},
 		{experiment.Replay{Runs: 1, Same: 1, Interrupted: true}, "INTERRUPTED", 2},
 	} {
 		verdict, exit := replayVerdict(&c.replay, 2)
-		require.Equal(t, c.verdict, verdict)
+		require.Equal(t, c.verdict, verdict+divergence(&c.replay, exit))
 		require.Equal(t, c.exit, exit)
 	}
 }

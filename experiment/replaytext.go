@@ -74,7 +74,7 @@ func (r *Replay) count(say func(format string, args ...any)) {
 		say("not %s in %s", what, text.Count(r.Runs, "attempt"))
 	}
 	if r.Until == 0 && (!r.Exact || r.Identical < r.Runs && (r.Asked.Runs > 0 || r.Identical == 0)) {
-		say("%s reproduce the original result", Share(r.Same, r.Runs))
+		say("replays with the same outcome as the original run: %s", Share(r.Same, r.Runs))
 	}
 }
 
