@@ -65,7 +65,7 @@ func (a *app) findingsList(all []findings.Finding) string {
 			heading = ""
 			fmt.Fprintf(&b, "  %s\n", f.Name)
 			if f.Tried == "" {
-				b.WriteString(indented(6, fmt.Sprintf("%s (%s; fixed with %s)", f.Title, &f.Bad, &f.Fixed)))
+				b.WriteString(indented(6, fmt.Sprintf("%s (fails: %s; passes: %s)", f.Title, &f.Bad, &f.Fixed)))
 			} else {
 				b.WriteString(indented(6, f.Title))
 			}

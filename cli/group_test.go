@@ -47,7 +47,7 @@ func TestGroupSkipsWithEarlyCommits(t *testing.T) {
 	require.Regexp(t, `m\d+ commit offset \d+ of partition \d, generation \d+ at n1:\s+ok`, r.stdout)
 
 	if why := sim.Repeatable().Why; why != "" {
-		t.Skipf("NOBODY TESTED WHETHER A RUN IS MADE AGAIN, AS THEY ARE NOT BYTE-IDENTICAL HERE: %s", why)
+		t.Skipf("NOT TESTED: exact replay, because simulations are not byte-identical here: %s", why)
 	}
 	r = runCLI(t, "replay", s.Run)
 	require.Zero(t, r.code, r.stdout+r.stderr)

@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/usage"
+	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/nemesis/scenarios"
 )
@@ -293,7 +294,11 @@ func (a *app) listFaults(c experiment.Catalog, flags *listFlags) error {
 				more = append(more, "@"+string(m))
 			}
 		}
-		fmt.Fprintf(a.stdout, "%-9s  %-7s  %s\n", f.Name, f.Kind, strings.Join(f.Envs, ","))
+		timing := "one-shot"
+		if f.Kind == nemesis.Lasting {
+			timing = "sustained"
+		}
+		fmt.Fprintf(a.stdout, "%-10s  %-9s  %s\n", f.Name, timing, strings.Join(f.Envs, ","))
 		a.explain(f.Doc)
 		if len(more) > 0 {
 			a.explain(strings.Join(more, " "))

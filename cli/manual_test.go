@@ -16,7 +16,7 @@ import (
 	"github.com/assay-project/assay/internal/trials"
 )
 
-var update = flag.Bool("update", false, "write the outputs that the manual quotes anew")
+var update = flag.Bool("update", false, "regenerate the output that the manual quotes")
 
 // The questions in two languages.
 const (
@@ -35,7 +35,7 @@ func readPage(t *testing.T, name string) string {
 // pages show, and what their text relies on.
 func TestManualExactly(t *testing.T) {
 	if why := sim.Repeatable().Why; why != "" { // another course may show something else
-		t.Skipf("NOBODY TESTED THE COMMANDS IN THE MANUAL, AS RUNS ARE NOT BYTE-IDENTICAL HERE: %s", why)
+		t.Skipf("NOT TESTED: the manual's output, because simulations are not byte-identical here: %s", why)
 	}
 	for _, c := range []struct {
 		pages    []string // all have the same commands

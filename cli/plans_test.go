@@ -23,7 +23,7 @@ import (
 func TestClassicsExactly(t *testing.T) {
 	trials.Integration(t, "runs every built-in plan")
 	if why := sim.Repeatable().Why; why != "" { // what hits a moment here may miss it there
-		t.Skipf("NOBODY TESTED THE PLANS IN nemesis/plans, AS RUNS ARE NOT BYTE-IDENTICAL HERE: %s", why)
+		t.Skipf("NOT TESTED: the built-in plans, because simulations are not byte-identical here: %s", why)
 	}
 	files, err := filepath.Glob("../nemesis/plans/*.yaml")
 	require.NoError(t, err)

@@ -14,7 +14,7 @@ import (
 func TestReplaysAndShrinksExactly(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
 	if why := sim.Repeatable().Why; why != "" {
-		t.Skipf("NOBODY TESTED WHETHER A RUN IS MADE AGAIN, AS THEY ARE NOT BYTE-IDENTICAL HERE: %s", why)
+		t.Skipf("NOT TESTED: exact replay, because simulations are not byte-identical here: %s", why)
 	}
 	t.Chdir(t.TempDir())
 	s := runJSON(t, "--nodes", "2", "--set", "replication=async", "--nemesis", "slow:follower,wipe:leader,promote", "--time", "20s", "--seed", "3")

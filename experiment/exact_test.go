@@ -31,7 +31,7 @@ import (
 func needExact(t *testing.T) {
 	t.Helper()
 	if why := sim.Repeatable().Why; why != "" {
-		t.Skipf("RUNS ARE NOT BYTE-IDENTICAL HERE, AND NOBODY TESTED WHETHER THEY STILL ARE ELSEWHERE: %s", why)
+		t.Skipf("NOT TESTED: exact replay, because simulations are not byte-identical here: %s", why)
 	}
 }
 
@@ -57,7 +57,7 @@ func TestProcessNumbersExactly(t *testing.T) {
 func numberFrom(t *testing.T, last string) {
 	t.Helper()
 	if err := os.WriteFile("/proc/sys/kernel/ns_last_pid", []byte(last), 0); err != nil {
-		t.Skipf("NOBODY TESTED PROCESS NUMBERS OF ANOTHER LENGTH: %v", err)
+		t.Skipf("NOT TESTED: replay with a process ID of a different length: %v", err)
 	}
 }
 

@@ -14,13 +14,13 @@ func strengthText(s *judge.Summary) string {
 	if n.Acknowledged == 0 {
 		return ""
 	}
-	all := text.Count(n.Acknowledged, "acknowledged message")
-	line := fmt.Sprintf("the guarantee covered %s of %s", text.Thousands(n.Protected), all)
+	all := text.Plural(n.Acknowledged, "this ", "these ") + text.Count(n.Acknowledged, "message")
+	line := fmt.Sprintf("a loss of %s of %s would have been a violation", text.Thousands(n.Protected), all)
 	switch n.Protected {
 	case 0:
-		line = "the guarantee covered 0 of " + all
+		line = "no loss of " + all + " would have been a violation"
 	case n.Acknowledged:
-		line = "the guarantee covered " + text.Plural(n.Acknowledged, "the ", "all ") + all
+		line = "a loss of " + text.Plural(n.Acknowledged, "", "any of ") + all + " would have been a violation"
 	}
 	if n.Removed > 0 {
 		line += "; " + text.CountOf(n.Removed, "was", "were") + " removed by retention"

@@ -39,7 +39,7 @@ func startBrowser(t *testing.T) context.Context {
 	}
 	if path == "" {
 		require.NotEqual(t, "true", os.Getenv("CI"), "CI needs a browser: install chromium")
-		t.Skip("NOBODY TESTED THE REPORT IN A BROWSER: chromium is not installed")
+		t.Skip("NOT TESTED: the report in a browser: chromium is not installed")
 	}
 	// chromedp turns the sandbox off for root only.
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],

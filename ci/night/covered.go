@@ -70,11 +70,11 @@ func (t *table) Coverage() *covered {
 	c, pairs, triples := &covered{}, 0, 0
 	for _, state := range coverage.States() {
 		if seeds[together{state: state}] == 0 {
-			c.Never = append(c.Never, state)
+			c.Never = append(c.Never, coverage.Describe(state))
 			continue
 		}
 		c.States = append(c.States, gap{
-			Name: state, Seeds: seeds[together{state: state}],
+			Name: coverage.Describe(state), Seeds: seeds[together{state: state}],
 			Faults:   missing(faults, func(f string) together { return together{"", f, state} }),
 			Settings: missing(settings, func(s string) together { return together{s, "", state} }),
 		})

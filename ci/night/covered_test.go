@@ -23,9 +23,9 @@ func TestNightSaysWhatItCovered(t *testing.T) {
 	c := s.table("isr").Coverage()
 	require.Equal(t, "2 swarm seeds covered 3 settings, 2 faults, and 5 of 6 setting-fault pairs. "+
 		"They reached 2 states, and 2 of 12 setting-fault-state combinations.", c.Says)
-	require.Equal(t, gap{"a log is cut", 1, []string{"wipe"}, []string{"acks=<all>"}}, c.States[0])
+	require.Equal(t, gap{"a log is truncated", 1, []string{"wipe"}, []string{"acks=<all>"}}, c.States[0])
 	require.Equal(t, []gap{{Name: "wipe", Seeds: 1, Settings: []string{"acks=<all>"}}}, c.Apart)
-	require.NotContains(t, c.Never, "a log is cut")
+	require.NotContains(t, c.Never, "a log is truncated")
 
 	to := store(t.TempDir())
 	text, err := s.write(to)
@@ -33,5 +33,5 @@ func TestNightSaysWhatItCovered(t *testing.T) {
 	require.Contains(t, text, c.Says+" Never reached: another node leads; ")
 	page, err := os.ReadFile(to.path("index.html"))
 	require.NoError(t, err)
-	require.Contains(t, string(page), "<td>a log is cut<td>1<td>wipe<td>acks=&lt;all&gt;")
+	require.Contains(t, string(page), "<td>a log is truncated<td>1<td>wipe<td>acks=&lt;all&gt;")
 }

@@ -173,7 +173,7 @@ func text(t *testing.T, own binary) {
 		"modes":     `sharded +target shardlog: one replica`,
 		"workloads": `register +unique values are written`,
 		"options":   `sync=true\n +an append waits for the disk\s+\(true or false; sharded\)$`,
-		"faults":    `recrash +instant +\S*sim\S*\s+kill the process`,
+		"faults":    `recrash +one-shot +\S*sim\S*\s+kill the process`,
 	} {
 		exit, out, errs := own.run(t, "list", what)
 		require.Zero(t, exit, errs)

@@ -3,6 +3,7 @@
 package coverage
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -47,6 +48,22 @@ func States() []string {
 		newLeader, leadsAgain, leadsAfterCut, leadsAfterLoss, emptyEpoch, twoLeaders, cut, cutTwice, lostTail, lostLog, removed, begun,
 		diskFailed, repeated, deleted, members, alone, outOfStep, shrunk, grown, lastInSync, withdrawn, leaderless, unclean,
 	}
+}
+
+// Describe returns the text that reports show for a state. The names themselves are stable JSON keys.
+func Describe(state string) string {
+	return cmp.Or(map[string]string{
+		leadsAfterCut: "a node becomes leader after truncating its log",
+		cut:           "a log is truncated",
+		cutTwice:      "a log is truncated twice in a row",
+		begun:         "a log is reset to an offset past its end",
+		diskFailed:    "a disk write fails",
+		outOfStep:     "a leader stops waiting for its followers",
+		shrunk:        "the ISR shrinks",
+		grown:         "the ISR expands",
+		lastInSync:    "the ISR has one member",
+		withdrawn:     "a leader withdraws an ISR change",
+	}[state], state)
 }
 
 // faultWindow is how long after its heal a fault is still associated with a state, in ns. A node that

@@ -66,7 +66,7 @@ func TestBuildsWithFlagsForTests(t *testing.T) {
 func TestBuildsFromACheckoutOfAnotherUser(t *testing.T) {
 	trials.Integration(t, "needs root and git")
 	if os.Getuid() != 0 {
-		t.Skip("needs root, to give a checkout to somebody else")
+		t.Skip("NOT TESTED: only root can change the owner of a checkout")
 	}
 	ownCache(t)
 	dir, pkg := project(t)

@@ -43,7 +43,7 @@ func TestAllocate(t *testing.T) {
 	require.NoError(t, err)
 	defer probe.Close()
 	if err := unix.Fallocate(int(probe.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, 1); err != nil || free < 2*plenty {
-		t.Skipf("SKIPPED, NOT TESTED: that a file takes blocks ahead; %s has %d bytes free, and fallocate says: %v", dir, free, err)
+		t.Skipf("SKIPPED, NOT TESTED: block preallocation; %s has %d bytes free, and fallocate says: %v", dir, free, err)
 	}
 	Allocate(f, 0, some)
 	require.GreaterOrEqual(t, taken(), int64(some))

@@ -93,7 +93,7 @@ func TestUndeclaredPorts(t *testing.T) {
 	r := startRig(t, 1)
 	address := r.p.at.Addr("n1", "7478")
 	if strings.HasPrefix(address, sharedHost+":") {
-		t.Skip("nodes have no hosts of their own here")
+		t.Skip("NOT TESTED: this system has no separate loopback address for each node")
 	}
 	hold(t, address)
 	conn, err := r.c.dial(t.Context(), "tcp", address)
