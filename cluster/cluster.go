@@ -35,7 +35,7 @@ import (
 // All selects every node in a fault method, such as [Cluster.Kill].
 const All = "all"
 
-// Always, as the times argument of Fail, Delay or Drop, affects every matching request until Heal.
+// Always is the times argument of Fail, Delay or Drop that affects every matching request until Heal.
 const Always = testcluster.Always
 
 // Option configures the cluster that [Start] creates.

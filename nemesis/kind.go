@@ -130,7 +130,7 @@ func (k *Kind) check() error {
 	case k.Clients && len(k.Shapes) == 0:
 		return fmt.Errorf("%s needs a shape", withClients)
 	case k.Build == nil:
-		return errors.New("Build is nil")
+		return errors.New("its Build function is nil")
 	}
 	for shape, traits := range k.ShapeTraits {
 		if !traits.Known() {
