@@ -77,6 +77,9 @@ func (a *app) read(cmd *cobra.Command, f *runFlags) error {
 	if given("plan") && f.spec.Plan.File == "" {
 		return errors.New("--plan is empty: specify a file, or omit the flag")
 	}
+	if given("upgrade-to") && f.spec.UpgradeTo == "" {
+		return errors.New("--upgrade-to is empty: specify a version, or omit the flag")
+	}
 	if given("program") {
 		if f.spec.Program == "" {
 			return errors.New("--program is empty: specify a file or a directory, or omit the flag")
@@ -129,6 +132,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 		"none: no faults\n"+
 		"all: every supported fault except hold, drop and elect\n"+
 		"swarm: faults, configuration and load are chosen at random from the seed")
+	fl.StringVar(&s.UpgradeTo, "upgrade-to", "", "upgrade the nodes to this `VERSION` one at a time under load, then roll them back")
 	fl.StringVar(&s.Plan.File, "plan", "", "fault schedule: a plan file, a manifest.json, a run directory, "+
 		"or the name of a built-in plan or scenario, such as figure-8")
 	fl.DurationVar(&s.Time, "time", s.Time, "duration of the load and faults, excluding setup, recovery and final reads")

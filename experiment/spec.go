@@ -71,6 +71,9 @@ type Spec struct {
 	// Program is a file or directory with the program of the target's system. "": the target finds
 	// or fetches it.
 	Program string `json:"program,omitempty"`
+	// UpgradeTo is a newer version of the target. The run upgrades the nodes to it one at a time, and
+	// then rolls them back. "": no upgrade.
+	UpgradeTo string `json:"upgrade_to,omitempty"`
 	// Pinned names the flags that neither --nemesis swarm (see Drawable) nor Fit may change. It is
 	// needed only for default values, because other values are always kept.
 	Pinned []string `json:"pinned,omitempty"`

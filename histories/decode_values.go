@@ -76,8 +76,10 @@ func (d *decoder) eventValue(to any) error {
 			{"strike", bounded{"strike", 0, &e.Strike}}, {"harm", &e.Harm}, {"instant", &e.Instant},
 			{"promote", &e.Promote}, {"held", &e.Held}, {"load", &e.Load}, {"apart", &e.Apart}, {"cause", (*string)(&e.Cause)},
 			{"setting", &e.Setting}, {"traits", &e.Traits}, {"scenario", &e.Scenario}, {"outcome", (*string)(&e.Outcome)},
-			{"dropped", &e.Dropped}, {"observations", &e.Observations}, {"settings", &e.Settings},
+			{"dropped", &e.Dropped}, {"observations", &e.Observations}, {"settings", &e.Settings}, {"version", &e.Version},
 		})
+	case **VersionChange:
+		return standard(d, to)
 	case **Dropped:
 		return standard(d, to)
 	case *[]Observation:

@@ -114,6 +114,8 @@ type Event struct {
 	Cause Cause `json:"cause,omitempty"`
 	// Setting holds the name=value of a NoteSetting.
 	Setting string `json:"setting,omitempty"`
+	// Version holds the details of a NoteVersion.
+	Version *VersionChange `json:"version,omitempty"`
 	// Dropped, on a heal, is the data that a power loss destroyed. It is nil if not measured.
 	Dropped *Dropped `json:"dropped,omitempty"`
 

@@ -92,11 +92,12 @@ type Noted struct {
 	Time    int64 // ns
 	Part    int32 // the partition, or the group, that it is about
 	Nodes   []string
-	Promote *Promote // of a successful NotePromote
-	Held    []Held   // of a NotePromote: states of the responding replicas; nil if not recorded
-	Load    *Load    // of a NoteLoad
-	Cause   Cause    // of a NoteAway, a NoteLags or a rejected NotePromote
-	Setting string   // of a NoteSetting
+	Promote *Promote       // of a successful NotePromote
+	Held    []Held         // of a NotePromote: states of the responding replicas; nil if not recorded
+	Load    *Load          // of a NoteLoad
+	Cause   Cause          // of a NoteAway, a NoteLags or a rejected NotePromote
+	Setting string         // of a NoteSetting
+	Version *VersionChange // of a NoteVersion
 	Err     string
 }
 
@@ -152,7 +153,7 @@ func (r *EventReader) Add(op *Op) {
 		}
 		r.events.Notes = append(r.events.Notes, Noted{
 			Note: op.Fault, Index: op.Index, Time: op.Time, Part: op.Part, Nodes: nodesOf(op), Promote: e.Promote, Held: e.Held, Load: e.Load,
-			Err: op.Err, Cause: e.Cause, Setting: e.Setting,
+			Err: op.Err, Cause: e.Cause, Setting: e.Setting, Version: e.Version,
 		})
 	}
 }

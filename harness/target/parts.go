@@ -23,6 +23,9 @@ func Parts(env any, s *System, down func(n harness.NodeID) (state harness.NodeSt
 	if len(s.Helpers) > 0 {
 		parts = append(parts, s.helpers())
 	}
+	if s.rollout != nil && s.Upgrades != nil {
+		parts = append(parts, upgrader{s.rollout, s.Upgrades})
+	}
 	if s.StartTime > 0 {
 		parts = append(parts, startTime(s.StartTime))
 	}

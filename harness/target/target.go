@@ -131,6 +131,10 @@ type Config struct {
 	// Program is Location.Path of the target's Server. It is empty for a cluster that is never
 	// started, and where nodes run from an image.
 	Program string
+	// Upgrade is the version that the upgrade fault installs: see ForNode. nil: none.
+	Upgrade *Location `json:",omitempty"`
+
+	rollout *rollout // set by Target.System
 }
 
 // Scans reports whether the replicas of a configuration are scanned at the end of a run.
@@ -207,6 +211,7 @@ func (t *Target) System(c Config, at Place) (*System, error) {
 	if t == nil || t.New == nil {
 		return nil, errors.New("a cluster needs a target with New")
 	}
+	c.rollout = newRollout(c)
 	s, err := t.New(c, at)
 	if err == nil {
 		err = s.check()
@@ -214,6 +219,7 @@ func (t *Target) System(c Config, at Place) (*System, error) {
 	if err != nil {
 		return nil, fmt.Errorf("target %s: %w", t.Name, err)
 	}
+	s.rollout = c.rollout
 	closeIt := s.Close
 	s.Close = sync.OnceValue(func() error {
 		if closeIt == nil {
@@ -285,6 +291,8 @@ type Place struct {
 	// Restart shuts a node down, if it runs, and starts it with what System.Process or Container
 	// returns then. An operator uses it to give a node another role. nil: not possible here.
 	Restart func(ctx context.Context, n harness.NodeID) error
+	// LogDir has the output of each node as <node>.log. Empty: the output is not saved.
+	LogDir string
 }
 
 // Port is something that a node listens on.
@@ -329,6 +337,9 @@ type System struct {
 	// Isolated: a node connects to addresses that are not in its configuration, so it runs only in
 	// an isolated network, and never in the local environment.
 	Isolated bool
+	// Upgrades enables the upgrade fault. nil: not supported.
+	Upgrades *Upgrades
+	rollout  *rollout // set by Target.System
 
 	Sim       *SimNode                                  // for --env sim; nil: not supported
 	Process   func(n harness.NodeID) (Process, error)   // for --env linux and local; nil: not supported

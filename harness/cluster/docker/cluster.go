@@ -88,7 +88,7 @@ func New(cfg Config) (*Cluster, error) {
 		runID: cfg.RunID, logDir: cfg.LogDir, program: cfg.Program, logger: cfg.Logger, links: newLinks(), life: fleet.NewLife(),
 	}
 	c.drives = newDrives(c, cfg.Disk)
-	sys, err := cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial, Restart: c.restart})
+	sys, err := cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial, Restart: c.restart, LogDir: cfg.LogDir})
 	if err != nil {
 		return nil, err
 	}

@@ -95,7 +95,7 @@ func New(cfg Config) (*Cluster, error) {
 	c.Life, c.LogDir, c.Logger = fleet.NewLife(), cfg.LogDir, cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	c.Spawn, c.Do, c.Dial, c.Addr = c.spawn, c.do, c.dialAny, c.addr
 	c.disks.Do, c.disks.Hold, c.disks.Log = c.do, c.Hold, c.IsLog
-	sys, err := cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial, Restart: c.Renew})
+	sys, err := cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial, Restart: c.Renew, LogDir: cfg.LogDir})
 	if err != nil {
 		return nil, err
 	}
