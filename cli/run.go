@@ -153,7 +153,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	fl.BoolVar(&f.progress, "progress", false, "show progress on standard error even if it is not a terminal")
 	groupFlags(fl, commonFlags, "target", "mode", "nodes", "set", "nemesis", "env", "time", "seed")
-	groupFlags(fl, loadFlags, "workload", "rate", "clients", "plan", "interval")
+	groupFlags(fl, loadFlags, "workload", "rate", "clients", "plan", "upgrade-to", "interval")
 	groupFlags(fl, seedFlags, "seeds", "jobs")
 	groupFlags(fl, outputFlags, "store", "keep", "json", "progress")
 	groupFlags(fl, existingFlags, "bootstrap", "client-config", "topic", "operator")

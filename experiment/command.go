@@ -41,6 +41,7 @@ func (s *Spec) commandOf(c Catalog, name string, extra ...string) string {
 	}
 	add("target", name, d.Target)
 	args = append(args, s.Remote.flags()...)
+	add("upgrade-to", s.UpgradeTo, "")
 	add("program", s.Program, "")
 	add("mode", s.Mode, d.Mode)
 	for _, k := range slices.Sorted(maps.Keys(options)) {

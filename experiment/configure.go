@@ -27,6 +27,9 @@ func (p *prepared) configure() (err error) {
 	if err := cmp.Or(p.setOptions(), p.checkProgram()); err != nil {
 		return err
 	}
+	if err := p.configureUpgrade(); err != nil {
+		return err
+	}
 	return p.makeWorkload()
 }
 

@@ -82,11 +82,12 @@ func (p *prepared) fittingEnvironment() string {
 	return cmp.Or(unavailable, p.Env)
 }
 
-// runsIn reports whether env can create a cluster for the experiment. It ignores --program and
-// environment options: a mistake in those must be reported, not select another environment.
+// runsIn reports whether env can create a cluster for the experiment. It ignores --program, --upgrade-to
+// and environment options: a mistake in those must be reported, not select another environment.
 func (p *prepared) runsIn(env Environment) bool {
 	trial := *p
 	trial.env, trial.Env, trial.Program, trial.Options = env, env.Name, "", maps.Clone(p.Options)
+	trial.UpgradeTo = ""
 	maps.DeleteFunc(trial.Options, func(key, _ string) bool { return p.catalog.environmentsWith(key) != nil })
 	if trial.configure() != nil {
 		return false

@@ -47,7 +47,7 @@ func (p *prepared) listPlan() (harness.Plan, error) {
 
 // drawPlan generates the plan for p.Nemesis. With squeeze, it may shorten p.Interval.
 func (p *prepared) drawPlan(squeeze bool) (harness.Plan, error) {
-	cfg := nemesis.PlanConfig{Seed: p.Seed, Faults: p.Nemesis, Time: p.Time, Interval: p.Interval}
+	cfg := nemesis.PlanConfig{Seed: p.Seed, Faults: p.randomFaults(), Time: p.Time, Interval: p.Interval}
 	plan, err := p.faults.MakePlan(cfg)
 	for why := err; why != nil && squeeze && cfg.Interval > leastInterval; {
 		cfg.Interval -= time.Second
@@ -82,6 +82,9 @@ func (p *prepared) adaptToCluster() error {
 		p.forTheMachine()
 	}
 	p.turnOff(c)
+	if err := p.planUpgrade(c); err != nil {
+		return err
+	}
 	if len(p.plan.Strikes) == 0 {
 		return nil
 	}

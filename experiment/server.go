@@ -19,9 +19,17 @@ func (p *prepared) ready(ctx context.Context, hooks Hooks) error {
 	return p.fetch(ctx, hooks)
 }
 
-// fetch makes the program of the target ready, unless that is done. From then on the experiment
-// names the version that was found.
-func (p *prepared) fetch(ctx context.Context, hooks Hooks) (err error) {
+// fetch makes the programs of all the experiment's versions ready.
+func (p *prepared) fetch(ctx context.Context, hooks Hooks) error {
+	if err := p.fetchInitial(ctx, hooks); err != nil {
+		return err
+	}
+	return p.fetchUpgrade(ctx, hooks)
+}
+
+// fetchInitial makes the program of the target ready, unless that is done. From then on the
+// experiment names the version that was found.
+func (p *prepared) fetchInitial(ctx context.Context, hooks Hooks) (err error) {
 	if !p.needsServer() || p.config.Program != "" {
 		return nil
 	}

@@ -58,6 +58,7 @@ func processKinds() []Kind {
 			Traits:   histories.StopsCleanly,
 			Build:    newRestart,
 		},
+		upgradeKind(),
 	}
 }
 

@@ -190,6 +190,9 @@ func facts(s *judge.Summary, probes int64) []Setting {
 		{"faults", text.Thousands(int64(len(s.Faults)))}, {"virtual time", seconds(ms(s.VirtualMS))}, {"wall time", seconds(ms(s.WallMS))},
 		{"check time", seconds(ms(s.CheckMS))}, {"run", s.Run},
 	}
+	for _, v := range nodeVersions(s) {
+		all = append(all, Setting{"versions of " + v.Name, v.Value})
+	}
 	return slices.DeleteFunc(all, func(f Setting) bool { return f.Value == "" })
 }
 

@@ -32,6 +32,7 @@ func Text(w io.Writer, d *Document, st *Stats, term Terminal) error {
 	p.operations(d, st)
 	p.indented(shortLadder(s), 1)
 	p.faults(s)
+	p.versions(s)
 	p.gap()
 	p.paragraph(0, d.Drawn)
 	p.times(s)

@@ -153,12 +153,20 @@ type Summary struct {
 	Strength    Strength            `json:"strength,omitzero"`   // the counts behind Protected
 	Ladder      []Rung              `json:"ladder,omitempty"`    // message outcomes by acks setting, if producers used several
 	Faults      []FaultRecord       `json:"faults"`
-	Covered     *Covered            `json:"covered,omitempty"` // only with --nemesis swarm
-	Rules       []checker.RuleCount `json:"rules,omitempty"`   // how often each invariant applied
+	Versions    []NodeVersion       `json:"versions,omitempty"` // in order of time; all nodes start with Version
+	Covered     *Covered            `json:"covered,omitempty"`  // only with --nemesis swarm
+	Rules       []checker.RuleCount `json:"rules,omitempty"`    // how often each invariant applied
 	VirtualMS   int64               `json:"virtual_ms"`
 	WallMS      int64               `json:"wall_ms"`
 	CheckMS     int64               `json:"check_ms"`
 	Seeds       []SeedSummary       `json:"seeds,omitempty"`
+}
+
+// NodeVersion is a change of one node's version.
+type NodeVersion struct {
+	Node string `json:"node"`
+	AtMS int64  `json:"at_ms"` // when the node had restarted
+	histories.VersionChange
 }
 
 // Fail sets the verdict to an error of the harness. It replaces the verdict so far.

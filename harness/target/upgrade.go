@@ -3,6 +3,7 @@ package target
 import (
 	"context"
 	"maps"
+	"strings"
 	"sync"
 
 	"github.com/assay-project/assay/harness"
@@ -40,7 +41,8 @@ func newRollout(c Config) *rollout {
 	if c.Upgrade == nil {
 		return nil
 	}
-	return &rollout{older: c.Options[OptVersion], newer: c.Upgrade.Version, upgraded: make(map[harness.NodeID]bool)}
+	older := strings.TrimPrefix(c.Options[OptVersion], "v")
+	return &rollout{older: older, newer: c.Upgrade.Version, upgraded: make(map[harness.NodeID]bool)}
 }
 
 // Upgraded implements harness.Upgrader.

@@ -194,7 +194,26 @@ func (c *Cluster) prepareNode(ctx context.Context, maker *imageMaker, n *node) e
 	if err != nil {
 		return err
 	}
-	n.setup.image, err = maker.image(ctx, wanted)
+	if n.setup.image, err = maker.image(ctx, wanted); err != nil {
+		return err
+	}
+	n.images = map[string]string{wanted.Image: n.setup.image}
+	return c.prepareUpgrade(ctx, maker, n)
+}
+
+// prepareUpgrade builds the image of a node's newer version, so that a missing one is reported before
+// the run.
+func (c *Cluster) prepareUpgrade(ctx context.Context, maker *imageMaker, n *node) error {
+	u, ok := harness.Can[harness.Upgrader](c)
+	if !ok {
+		return nil
+	}
+	u.SwitchVersion(n.ID)
+	defer u.SwitchVersion(n.ID)
+	wanted, err := c.sys.Container(n.ID)
+	if err == nil && wanted.Image != n.setup.base {
+		n.images[wanted.Image], err = maker.image(ctx, wanted)
+	}
 	return err
 }
 

@@ -35,8 +35,9 @@ type node struct {
 	down atomic.Pointer[end] // nil: it is up, as far as is known; read without turn
 
 	fleet.Turn
-	setup setup
-	drive drive // unused without Config.Disk
+	setup  setup
+	images map[string]string // derived images by setup.base, one for each version
+	drive  drive             // unused without Config.Disk
 	// containerID is the engine's name of the container, which a wipe replaces.
 	containerID string
 	used        bool           // it has run on its present disk

@@ -34,8 +34,8 @@ func (c *Cluster) restart(ctx context.Context, id harness.NodeID) error {
 	})
 }
 
-// reboot starts a node again as the target describes it now. A container cannot change its command
-// or its environment, so then it is replaced.
+// reboot starts a node again as the target describes it now. A container cannot change its image,
+// command or environment, so then it is replaced.
 func (c *Cluster) reboot(ctx context.Context, e *engine, n *node) error {
 	wanted, err := c.sys.Container(n.ID)
 	if err != nil {
@@ -48,7 +48,7 @@ func (c *Cluster) reboot(ctx context.Context, e *engine, n *node) error {
 	if slices.Equal(s.args, n.setup.args) && maps.Equal(s.env, n.setup.env) && s.base == n.setup.base && s.data == n.setup.data {
 		return c.boot(ctx, e, n)
 	}
-	if s.base != n.setup.base || s.data != n.setup.data || s.data == "" {
+	if s.image = n.images[s.base]; s.image == "" || s.data != n.setup.data || s.data == "" {
 		return fmt.Errorf("node %s cannot be reconfigured: it must keep its image and have a data directory", n.ID)
 	}
 	if c.drives != nil {
@@ -59,8 +59,7 @@ func (c *Cluster) reboot(ctx context.Context, e *engine, n *node) error {
 	if err := c.remove(ctx, e, n); err != nil {
 		return err
 	}
-	s.image, n.applied = n.setup.image, nil
-	n.setup = s
+	n.setup, n.applied = s, nil
 	if err := c.create(ctx, e, n); err != nil {
 		return err
 	}

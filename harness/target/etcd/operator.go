@@ -56,6 +56,7 @@ type status struct {
 	Term    int64  `json:"raftTerm,string"`
 	Applied int64  `json:"raftAppliedIndex,string"`
 	Errors  []string
+	Version string
 }
 
 func (s *system) status(ctx context.Context, n harness.NodeID) (is status, err error) {

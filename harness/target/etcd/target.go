@@ -94,11 +94,13 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		Ready:    s.ready,
 		Operator: s,
 		Wiped:    s.wiped,
+		Upgrades: s.upgrades(c),
 		Process: func(n harness.NodeID) (target.Process, error) {
 			flags, err := s.flags(n, "data", c.Options)
-			return target.Process{Program: c.Program, Args: flags, Env: append(direct(), unset(os.Environ())...), Log: isLog}, err
+			return target.Process{Program: c.ForNode(n).Program, Args: flags, Env: append(direct(), unset(os.Environ())...), Log: isLog}, err
 		},
 		Container: func(n harness.NodeID) (target.Container, error) {
+			c := c.ForNode(n)
 			flags, err := s.flags(n, "/data/etcd", c.Options)
 			return target.Container{
 				Image:   "gcr.io/etcd-development/etcd:v" + strings.TrimPrefix(c.Options[target.OptVersion], "v"),

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ const (
 type system struct {
 	*operator
 	settings settings
-	jars     string
+	cfg      target.Config
 	place    target.Place
 	helpers  []harness.NodeID
 	dealt    bool // the passed properties of topics are in config.Topics; only CreateTopic uses it
@@ -54,7 +55,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		return nil, err
 	}
 	nodes := target.NodeNames(c.Nodes + set.controllers)
-	s := &system{settings: set, jars: c.Program, place: at, helpers: nodes[c.Nodes:]}
+	s := &system{settings: set, cfg: c, place: at, helpers: nodes[c.Nodes:]}
 	s.operator = newOperator(kafkaclient.Config{Dial: at.Dial, Topics: set.topics(), Options: set.client}, s.addresses)
 	s.brokers, s.fewest = nodes[:c.Nodes], set.inSync
 	s.everywhere.Store(set.replicas == c.Nodes)
@@ -73,6 +74,8 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	sys := &target.System{
 		Nodes: nodes, Ports: ports, Open: s.open, Ready: s.ready, Operator: s, Close: s.close, StartTime: startTime,
 		Process: s.process, Container: s.container,
+		// The Kafka protocol does not report a broker's release.
+		Upgrades: &target.Upgrades{Version: server.LoggedVersion(at, "Kafka version: ")},
 	}
 	for _, n := range s.helpers {
 		sys.Ports, sys.Helpers = ports[1:], append(sys.Helpers, target.Helper{Node: n, Ports: ports[:1]})
@@ -186,18 +189,28 @@ func (s *system) properties(n harness.NodeID, data string) []byte {
 // format returns the main class and the arguments that prepare an empty disk.
 func (s *system) format(config string) []string {
 	args := []string{"kafka.tools.StorageTool", "format", "-t", clusterID, "-c", config}
+	if s.cfg.Upgrade != nil { // an upgraded node with an empty disk must keep the cluster's feature levels
+		args = append(args, "--release-version", server.Series(s.settings.all[target.OptVersion]))
+	}
 	if level := s.settings.all[optEligible]; level != auto && s.settings.since(4, 0) {
 		args = append(args, "--feature", optEligible+"="+level)
 	}
 	return args
 }
 
+// versionOf returns the version for the next start of a node.
+func (s *system) versionOf(n harness.NodeID) string {
+	return cmp.Or(s.cfg.ForNode(n).Options[target.OptVersion], s.settings.all[target.OptVersion])
+}
+
+func (s *system) hasLog4j2(n harness.NodeID) bool { return releaseOf(s.versionOf(n)).since(4, 0) }
+
 func (s *system) process(n harness.NodeID) (target.Process, error) {
-	p, err := server.JVM(s.jars, heapMB)
+	p, err := server.JVM(s.cfg.ForNode(n).Program, heapMB)
 	if err != nil {
 		return p, err
 	}
-	p.Args = append(p.Args, logging(logFile, s.settings.since(4, 0))...)
+	p.Args = append(p.Args, logging(logFile, s.hasLog4j2(n))...)
 	p.Format = slices.Concat(p.Args, s.format(configFile))
 	p.Args = append(p.Args, "kafka.Kafka", configFile)
 	p.Files, p.Log = map[string][]byte{configFile: s.properties(n, dataDir), logFile: []byte(logConfig)}, isSegment
@@ -211,9 +224,10 @@ func (s *system) container(n harness.NodeID) (target.Container, error) {
 	script := fmt.Sprintf(`cd %s && { [ -e %s/meta.properties ] || "$@" %s; } && exec "$@" kafka.Kafka %s`,
 		dir, dataDir, strings.Join(s.format(config), " "), config)
 	return target.Container{
-		Image:   "apache/kafka:" + s.settings.all[target.OptVersion],
-		Command: slices.Concat([]string{"/bin/sh", "-c", script, "sh", "java"}, server.Flags(heapMB), logging(logs, s.settings.since(4, 0)), []string{"-cp", "/opt/kafka/libs/*"}),
-		Files:   map[string][]byte{config: s.properties(n, dir+"/"+dataDir), logs: []byte(logConfig)}, Data: dir, Log: isSegment,
+		Image: "apache/kafka:" + s.versionOf(n),
+		Command: slices.Concat([]string{"/bin/sh", "-c", script, "sh", "java"}, server.Flags(heapMB), logging(logs, s.hasLog4j2(n)),
+			[]string{"-cp", "/opt/kafka/libs/*"}),
+		Files: map[string][]byte{config: s.properties(n, dir+"/"+dataDir), logs: []byte(logConfig)}, Data: dir, Log: isSegment,
 	}, nil
 }
 

@@ -117,13 +117,15 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		Operator:  s,
 		FormTime:  formTime,
 		FileParts: s.fileParts,
+		Upgrades:  s.upgrades(c),
 		Process: func(n harness.NodeID) (target.Process, error) {
 			return target.Process{
-				Program: c.Program, Args: []string{"-c", "nats.conf"}, Log: isLog,
+				Program: c.ForNode(n).Program, Args: []string{"-c", "nats.conf"}, Log: isLog,
 				Files: map[string][]byte{"nats.conf": s.config(n, "data", c.Options)},
 			}, nil
 		},
 		Container: func(n harness.NodeID) (target.Container, error) {
+			c := c.ForNode(n)
 			return target.Container{
 				Image: "nats:" + strings.TrimPrefix(c.Options[target.OptVersion], "v"), Command: []string{"/nats-server", "-c", "/nats.conf"}, Data: "/data", Log: isLog,
 				Files: map[string][]byte{"/nats.conf": s.config(n, "/data", c.Options)},

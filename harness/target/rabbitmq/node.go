@@ -72,7 +72,8 @@ func home(found string) (dir, version string, err error) {
 }
 
 func (s *system) process(n harness.NodeID) (target.Process, error) {
-	dir, _, err := home(s.cfg.Program)
+	found := s.cfg.ForNode(n).Program
+	dir, _, err := home(found)
 	if err == nil {
 		err = s.checkKeys(dir)
 	}
@@ -82,7 +83,7 @@ func (s *system) process(n harness.NodeID) (target.Process, error) {
 	return target.Process{
 		Program: "/bin/sh",
 		// The Erlang that belongs to a wrapper is next to it.
-		Args:  []string{"start.sh", s.erlangName(n), filepath.Join(dir, "sbin", program), filepath.Dir(s.cfg.Program)},
+		Args:  []string{"start.sh", s.erlangName(n), filepath.Join(dir, "sbin", program), filepath.Dir(found)},
 		Files: s.files(), Log: hasMessages,
 	}, nil
 }
@@ -117,7 +118,8 @@ func (s *system) checkKeys(dir string) error {
 func (s *system) container(n harness.NodeID) (target.Container, error) {
 	const etc = "/etc/assay"
 	c := target.Container{
-		Image: "rabbitmq:" + s.cfg.Options[target.OptVersion], Data: "/data", Log: hasMessages, Files: make(map[string][]byte),
+		Image: "rabbitmq:" + s.cfg.ForNode(n).Options[target.OptVersion],
+		Data:  "/data", Log: hasMessages, Files: make(map[string][]byte),
 		Command: []string{"/bin/sh", "-c", `cd /data && exec /bin/sh "$@"`, "sh", etc + "/start.sh", s.erlangName(n), "/opt/rabbitmq/sbin/" + program, "/opt/erlang/bin"},
 	}
 	for name, text := range s.files() {

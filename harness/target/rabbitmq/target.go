@@ -91,5 +91,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		// connects to whatever its host name resolves to.
 		Isolated: true,
 		Process:  s.process, Container: s.container,
+		// RabbitMQ does not support downgrades: https://www.rabbitmq.com/docs/upgrade
+		Upgrades: &target.Upgrades{Version: server.LoggedVersion(at, "Starting RabbitMQ "), OneWay: true},
 	}, nil
 }

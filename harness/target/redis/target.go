@@ -128,11 +128,13 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		Ready:    s.ready,
 		Operator: s,
 		Close:    s.close,
+		Upgrades: s.upgrades(c),
 		Process: func(n harness.NodeID) (target.Process, error) {
 			args, err := s.directives(n, ".", c.Options)
-			return target.Process{Program: c.Program, Args: args, Log: isLog}, err
+			return target.Process{Program: c.ForNode(n).Program, Args: args, Log: isLog}, err
 		},
 		Container: func(n harness.NodeID) (target.Container, error) {
+			c := c.ForNode(n)
 			args, err := s.directives(n, "/data", c.Options)
 			return target.Container{
 				Image: "redis:" + c.Options[target.OptVersion], Command: slices.Concat([]string{"redis-server"}, args), Data: "/data", Log: isLog,

@@ -78,7 +78,7 @@ func (l launch) files(home string) map[string][]byte {
 }
 
 func (s *system) process(n harness.NodeID) (target.Process, error) {
-	p, err := server.JVM(s.config.Program, heapMB)
+	p, err := server.JVM(s.config.ForNode(n).Program, heapMB)
 	l := s.launch(n, ".")
 	p.Args, p.Files, p.Log = append(p.Args, l.args(".")...), l.files("."), hasMessages
 	return p, err
@@ -86,7 +86,7 @@ func (s *system) process(n harness.NodeID) (target.Process, error) {
 
 func (s *system) container(n harness.NodeID) (target.Container, error) {
 	const home, data = "/etc/rocketmq", "/data"
-	version := strings.TrimPrefix(s.config.Options[target.OptVersion], "v")
+	version := strings.TrimPrefix(s.config.ForNode(n).Options[target.OptVersion], "v")
 	l := s.launch(n, data)
 	place := []string{"-Duser.home=" + data, "-Djava.io.tmpdir=/tmp", "-cp", imageHome + version + "/lib/*"}
 	return target.Container{
@@ -103,7 +103,7 @@ func hasMessages(file string) bool {
 
 // launch returns how a node starts now, with its data in a directory.
 func (s *system) launch(n harness.NodeID, data string) launch {
-	l := launch{main: nameServerMain, old: before5(s.config.Options)}
+	l := launch{main: nameServerMain, old: before5(s.config.ForNode(n).Options)}
 	if slices.Contains(s.nameServers, n) {
 		l.conf = s.nameServerConf(n, data)
 		return l

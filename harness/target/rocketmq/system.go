@@ -65,7 +65,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	described := &target.System{
 		Ports: []target.Port{{Name: portBroker, Number: 10911}, {Name: portHA, Number: 10912}, {Name: portDLedger, Number: 40911}},
 		Open:  s.client, Ready: s.ready, Operator: s, Process: s.process, Container: s.container,
-		StartTime: startTime, FileParts: s.fileParts,
+		StartTime: startTime, FileParts: s.fileParts, Upgrades: &target.Upgrades{Version: s.reportedVersion},
 		Isolated: true, // a name server connects to the first address of its machine
 	}
 	switch c.Mode {
