@@ -85,7 +85,7 @@ func TestExplain(t *testing.T) {
 	}
 	requireNarrow(t, out.String()+runCLI(t, "explain").stdout)
 	t.Chdir(t.TempDir()) // no repository is near
-	require.Contains(t, runCLI(t, "explain", "vms-04").stdout, "takes with it what nobody had copied\n\n  Async copies")
+	require.Contains(t, runCLI(t, "explain", "vms-04").stdout, "loses unreplicated\n  records\n\n  Async replication")
 	require.Contains(t, runCLI(t, "explain", "never", "copied").stdout, "never-copied, a cause:\n  Only one node")
 	require.Contains(t, runCLI(t, "explain", "rule", "8").stdout, "A node appends nothing after a write or a sync has failed")
 	byName := runCLI(t, "explain", "leader-completeness").stdout
