@@ -168,6 +168,7 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	j := judge.Judge(ctx, ji)
 	j.Fill(&res.Summary)
 	res.Summary.Versions = nodeVersions(run.Events.Notes)
+	res.Warnings = append(res.Warnings, lateVersionChanges(run.Events.Notes)...)
 	if m := in.manifest; m != nil && m.Nodes > 0 && res.Summary.Exit == judge.ExitValid {
 		res.Summary.NotPromised = c.notPromised(&ji.Promise, m)
 	}

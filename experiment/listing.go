@@ -151,6 +151,7 @@ func (c Catalog) idleClusters(env Environment) []harness.Cluster {
 			if p.config.Options, err = t.Effective(p.config); err != nil {
 				continue
 			}
+			p.config.Upgrade = &target.Location{Version: p.config.Options[target.OptVersion]} // any version shows the capability
 			if cl, err := p.idleCluster(); err == nil {
 				all = append(all, cl)
 			}

@@ -164,3 +164,15 @@ func nodeVersions(notes []histories.Noted) (all []judge.NodeVersion) {
 	}
 	return all
 }
+
+// lateVersionChanges returns a warning for each node whose new version never saw the load.
+func lateVersionChanges(notes []histories.Noted) (warnings []string) {
+	end := slices.IndexFunc(notes, func(n histories.Noted) bool { return n.Note == histories.NoteLoad })
+	if end < 0 {
+		return nil
+	}
+	for _, v := range nodeVersions(notes[end:]) {
+		warnings = append(warnings, fmt.Sprintf("%s changed to %s only after the load had ended: use a longer --time", v.Node, v.To))
+	}
+	return warnings
+}

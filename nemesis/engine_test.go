@@ -193,6 +193,11 @@ func TestRefusedBeforeTheRun(t *testing.T) {
 		}
 		faults, err := stock(t).Faults(info.Name)
 		require.NoError(t, err)
+		if info.Name == "upgrade" {
+			require.ErrorIs(t, faults[0].Supports(three), harness.ErrUnsupported)
+			require.NoError(t, faults[0].Supports(&versioned{Cluster: three}))
+			continue
+		}
 		err = errors.Join(faults[0].Supports(three), faults[0].Supports(elects))
 		topics := &topical{Cluster: three}
 		if where := map[string]harness.Cluster{"promote": three, "remove": elects, "add": elects, "reassign": topics, "configure": topics, "elect": topics}[info.Name]; where != nil {

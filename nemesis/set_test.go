@@ -129,7 +129,7 @@ func TestExpand(t *testing.T) {
 	var every []string
 	for _, i := range set.Infos() {
 		// Its members and topics do not change; the others are meant by name.
-		if !slices.Contains([]string{"add", "remove", "reassign", "configure", "drop", "elect", "hold", "unreadable"}, i.Name) {
+		if !slices.Contains([]string{"add", "remove", "reassign", "configure", "drop", "elect", "hold", "unreadable", "upgrade"}, i.Name) {
 			every = append(every, i.Name)
 		}
 	}

@@ -19,6 +19,9 @@ func TestBuiltInTraitsMatchOldHistories(t *testing.T) {
 	}
 	check(repairKind().Name, repairKind().traits(Spec{}))
 	for _, k := range Stock() {
+		if k.Name == Upgrade {
+			continue // no history without traits has it
+		}
 		suffixes := []string{""}
 		for _, role := range without(k.Roles, roleGreatest) {
 			suffixes = append(suffixes, ":"+role)

@@ -187,7 +187,9 @@ func TestRenamedFaultsInSimulation(t *testing.T) {
 		})
 	}
 	for _, k := range nemesis.Stock() {
-		require.Contains(t, used, k.Name, "add the fault to a case")
+		if k.Name != nemesis.Upgrade { // the simulation has only one version
+			require.Contains(t, used, k.Name, "add the fault to a case")
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/nemesis"
+	"github.com/assay-project/assay/systems"
 )
 
 // row returns the cells of the row of a table whose first cell is in backticks as given; nil if
@@ -39,7 +40,7 @@ func TestFaultsPage(t *testing.T) {
 		require.NotNil(t, harm, "no harm %q", k.Harm)
 		require.Contains(t, strings.Split(harm[2], ", "), k.Name, "the harm of %s is %s", k.Name, k.Harm)
 	}
-	entries, err := experiment.Standard().FaultEntries()
+	entries, err := systems.Catalog().FaultEntries()
 	require.NoError(t, err)
 	for _, e := range entries {
 		cells := row(page, e.Name)
@@ -65,7 +66,7 @@ func TestEnvironmentsPage(t *testing.T) {
 			}
 		}
 	}
-	entries, err := experiment.Standard().FaultEntries()
+	entries, err := systems.Catalog().FaultEntries()
 	require.NoError(t, err)
 	for _, e := range entries {
 		for i, env := range []string{experiment.EnvLinux, experiment.EnvDocker, experiment.EnvLocal} {
