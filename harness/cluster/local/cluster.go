@@ -86,7 +86,8 @@ func New(cfg Config) (*Cluster, error) {
 	c.Life, c.Logger = fleet.NewLife(), cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	c.LogDir = cmp.Or(cfg.LogDir, h.logs()) // the last lines are needed when a node ends by itself
 	c.Spawn, c.Do, c.Dial, c.Addr = c.spawn, c.do, dialAny, c.addr
-	if c.sys, err = cfg.Target.System(cfg.Config, target.Place{Addr: c.addr, Dial: c.dial, Restart: c.Renew, LogDir: cfg.LogDir}); err != nil {
+	place := target.Place{Addr: c.addr, Dial: c.dial, Restart: c.Renew, LogDir: cfg.LogDir}
+	if c.sys, err = cfg.Target.System(cfg.Config, place); err != nil {
 		return nil, err
 	}
 	if err := c.Admit(cfg.Target.Name, c.sys, "a directory"); err != nil {
