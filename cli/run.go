@@ -118,7 +118,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.SortFlags = false
 	fl.StringVar(&s.Env, "env", s.Env, "where the cluster runs; see assay list environments "+
 		"(default: the first that the target supports)\n"+strings.Join(environments, "\n"))
-	fl.StringVar(&s.Target, "target", s.Target, "system under test, as NAME or NAME@VERSION; see assay list targets")
+	fl.StringVar(&s.Target, "target", s.Target, "system under test, as NAME, NAME@VERSION or FILE.yaml; see assay list targets")
 	fl.StringVar(&s.Program, "program", "", "executable or installation directory of the target (default: "+
 		"use an installed one, or download it)")
 	bindRemote(fl, &s.Remote)

@@ -27,6 +27,9 @@ type Catalog struct {
 	// Checkers then get a run from recorded.ReadPacked, whose node events are available only
 	// through NodeLog, and Result.History is nil. All built-in components support it.
 	Packed bool
+	// ParseTarget builds the target that a file describes, without running anything. verify is false
+	// for a file that was saved with a run. nil: Spec.Target cannot be a path.
+	ParseTarget func(file target.UserFile, verify bool) (*target.Target, error)
 }
 
 // Workload defines a load and the rules for checking its histories.

@@ -16,7 +16,7 @@ func (c Catalog) systemOf(in *stored, promise *contract.Promise) cause.System {
 		return cause.System{Options: in.Assume}
 	}
 	system := cause.System{Options: m.Options, Copies: promise.Copies}
-	t, err := c.target(m.Target)
+	t, err := c.targetOf(recordedTarget(m))
 	if err != nil {
 		return system
 	}

@@ -138,7 +138,7 @@ func (c *comparison) each(f func(i int, s *side) error) error {
 
 // common refuses an option for all that only some of the modes know.
 func (c *comparison) common() error {
-	t, err := c.catalog.target(c.asked.Target)
+	t, err := c.catalog.targetOf(c.asked)
 	if err != nil {
 		return err
 	}

@@ -214,7 +214,7 @@ func (c Catalog) rulesFor(m *harness.Manifest, assume map[string]string) (in jud
 	if m == nil {
 		return c.assumed(assume)
 	}
-	t, err := c.target(m.Target)
+	t, err := c.targetOf(recordedTarget(m))
 	if err != nil {
 		return judge.Input{}, missingPart(err)
 	}

@@ -27,7 +27,7 @@ func (c Catalog) EnvironmentEntries() []Entry {
 
 // For returns the catalog restricted to one target and the workloads that it supports.
 func (c Catalog) For(name string) (Catalog, error) {
-	t, err := c.target(name)
+	t, err := c.targetOf(Spec{Target: name})
 	if err != nil {
 		return c, err
 	}

@@ -19,6 +19,9 @@ func (c Catalog) prepare(s Spec) (p *prepared, err error) {
 	if err = s.checkLimits(); err != nil {
 		return nil, err
 	}
+	if c, err = c.withTargetFile(&s); err != nil {
+		return nil, err
+	}
 	if s, err = c.splitVersion(s); err != nil {
 		return nil, err
 	}
@@ -52,8 +55,11 @@ func (c Catalog) Validate(s Spec) error {
 // A target "name@version" is split into the name and the version option. If the target does not
 // support the default node count, workload or environment, the first supported one is used, unless
 // Pinned names the setting. Environments are tried in the order sim, linux, local, docker. Fit
-// reports only version errors; Validate reports all others.
+// reports only errors in versions and target files; Validate reports all others.
 func (c Catalog) Fit(s Spec) (_ Spec, err error) {
+	if c, err = c.withTargetFile(&s); err != nil {
+		return s, err
+	}
 	if s, err = c.splitVersion(s); err != nil {
 		return s, err
 	}
@@ -67,6 +73,10 @@ func (c Catalog) Fit(s Spec) (_ Spec, err error) {
 
 // choose resolves only the configuration of a spec that Fit returned, without a fault plan.
 func (c Catalog) choose(s Spec) (*prepared, error) {
+	c, err := c.withTargetFile(&s)
+	if err != nil {
+		return nil, err
+	}
 	p, err := c.lookUp(s)
 	if err != nil {
 		return nil, err

@@ -183,6 +183,7 @@ func (c Catalog) canInject(m *harness.Manifest, fault, plan string) bool {
 	}
 	s := c.Default()
 	s.Env, s.Target, s.Mode, s.Nodes, s.Workload = m.Env, m.Target, m.Mode, m.Nodes, m.Workload
+	s.TargetFile = recordedTarget(m).TargetFile
 	s.Options, s.Pinned = maps.Clone(m.Options), []string{settingEnv, settingNodes}
 	var err error
 	if fault != "" {

@@ -133,7 +133,7 @@ func (p *prepared) begin(hooks Hooks) (*histories.Run, *harness.Manifest, error)
 		Command: hooks.Command, Reproduce: p.asked.command(p.catalog, hooks.Reproduce...),
 		Recording: p.recording(spec),
 	}
-	if err := run.WriteJSON(histories.ManifestFile, m); err != nil {
+	if err := errors.Join(run.WriteJSON(histories.ManifestFile, m), p.saveTargetFile(run)); err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(run.Dir()))
 	}
 	return run, m, nil

@@ -388,7 +388,7 @@ const large = "1500"
 // least returns the least number that a seed might have drawn for an option, if that is less than
 // it has.
 func (s *shrinker) least(now Spec, name string) (string, bool) {
-	t, err := s.catalog.target(now.Target)
+	t, err := s.catalog.targetOf(now)
 	i := -1
 	if err == nil {
 		i = slices.IndexFunc(t.Options, func(o harness.Option) bool { return o.Name == name })

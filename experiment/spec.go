@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/workloads/log"
@@ -53,7 +54,7 @@ const (
 // Spec describes an experiment, with the settings of `assay run`. Start from Default.
 type Spec struct {
 	Env          string            `json:"env"`
-	Target       string            `json:"target"`            // a name, or name@version
+	Target       string            `json:"target"`            // a name or a target file, with an optional @version
 	Mode         string            `json:"mode"`              // "": the target's first mode
 	Options      map[string]string `json:"options,omitempty"` // --set
 	Nodes        int               `json:"nodes"`
@@ -74,6 +75,8 @@ type Spec struct {
 	// UpgradeTo is a newer version of the target. The run upgrades the nodes to it one at a time, and
 	// then rolls them back. "": no upgrade.
 	UpgradeTo string `json:"upgrade_to,omitempty"`
+	// TargetFile is the content of the file that Target names. nil: it is read when needed.
+	TargetFile *target.UserFile `json:"target_file,omitempty"`
 	// Pinned names the flags that neither --nemesis swarm (see Drawable) nor Fit may change. It is
 	// needed only for default values, because other values are always kept.
 	Pinned []string `json:"pinned,omitempty"`

@@ -27,5 +27,6 @@ func Catalog() experiment.Catalog {
 		rabbitmq.Target(),
 	}...)
 	c.Workloads = append(c.Workloads, experiment.QueueWorkload(), experiment.RegisterWorkload())
+	c.ParseTarget = protocols().Parse
 	return c
 }

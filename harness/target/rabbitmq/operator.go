@@ -130,6 +130,19 @@ func (s *system) follows(ctx context.Context, n harness.NodeID) bool {
 // CreateTopic implements harness.TopicMaker. Whatever the topic's name, it declares the one queue,
 // and returns when every node has a replica.
 func (s *system) CreateTopic(ctx context.Context, t harness.Topic) error {
+	if err := s.declare(ctx, t); err != nil {
+		return err
+	}
+	for _, n := range s.nodes {
+		if r, err := s.ask(ctx, s.at.Dial, n); err != nil || r.role != harness.RoleLeader && r.role != harness.RoleFollower {
+			return fmt.Errorf("%s has no replica yet", n)
+		}
+	}
+	return nil
+}
+
+// declare declares the queue on the first node.
+func (s *system) declare(ctx context.Context, t harness.Topic) error {
 	if t.First != 0 || t.Partitions != 1 {
 		return fmt.Errorf("%w: more than one partition", harness.ErrUnsupported)
 	}
@@ -140,17 +153,8 @@ func (s *system) CreateTopic(ctx context.Context, t harness.Topic) error {
 	}
 	c := &client{system: s, dial: s.at.Dial}
 	defer c.Close()
-	err := c.use(ctx, s.nodes[0], func() error {
+	return c.use(ctx, s.nodes[0], func() error {
 		_, err := c.ch.QueueDeclare(queueName, true, false, false, false, args)
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	for _, n := range s.nodes {
-		if r, err := s.ask(ctx, s.at.Dial, n); err != nil || r.role != harness.RoleLeader && r.role != harness.RoleFollower {
-			return fmt.Errorf("%s has no replica yet", n)
-		}
-	}
-	return nil
 }

@@ -1,0 +1,87 @@
+// Targets that are described by a file.
+
+package experiment
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
+)
+
+const maxTargetFile = 256 << 10
+
+// withTargetFile returns the catalog with the target file that a spec names, if any. The target's
+// name is the path as it was given. The file is read into the spec, unless the spec already has it.
+func (c Catalog) withTargetFile(s *Spec) (_ Catalog, err error) {
+	name := s.Target
+	if i := strings.LastIndex(name, "@"); i >= 0 && target.CheckVersion(name[i+1:]) == nil {
+		name = name[:i]
+	}
+	isPath := strings.Contains(name, "/") || slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(name)))
+	if !isPath || c.ParseTarget == nil || slices.ContainsFunc(c.Targets, func(t *target.Target) bool { return t != nil && t.Name == name }) {
+		return c, nil
+	}
+	unread := s.TargetFile == nil
+	if unread {
+		if s.TargetFile, err = readTargetFile(name); err != nil {
+			return c, fmt.Errorf("cannot read the target file: %w", err)
+		}
+	}
+	t, err := c.ParseTarget(*s.TargetFile, unread)
+	if err != nil {
+		return c, fmt.Errorf("%s: %w", name, err)
+	}
+	t.Name = name
+	c.Targets = append(slices.Clip(c.Targets), t)
+	return c, nil
+}
+
+// targetOf returns the target of a spec, which may be a file.
+func (c Catalog) targetOf(s Spec) (*target.Target, error) {
+	c, err := c.withTargetFile(&s)
+	if err != nil {
+		return nil, err
+	}
+	return c.target(s.Target)
+}
+
+// recordedTarget returns a spec with only the target of a run. Its TargetFile is never nil, so a
+// path in a manifest is never opened.
+func recordedTarget(m *harness.Manifest) Spec {
+	var s Spec
+	if json.Unmarshal(m.Recording.Spec, &s) != nil || s.TargetFile == nil {
+		s.TargetFile = &target.UserFile{}
+	}
+	return Spec{Target: m.Target, TargetFile: s.TargetFile}
+}
+
+func readTargetFile(path string) (*target.UserFile, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, readErr := io.ReadAll(io.LimitReader(f, maxTargetFile+1))
+	if len(text) > maxTargetFile {
+		return nil, fmt.Errorf("%s is larger than %d KiB", path, maxTargetFile>>10)
+	}
+	path, err = filepath.Abs(path)
+	return &target.UserFile{Path: path, Text: text}, errors.Join(readErr, err)
+}
+
+// saveTargetFile writes a readable copy of the target file. Checks use the one in the manifest.
+func (s *Spec) saveTargetFile(run *histories.Run) error {
+	if s.TargetFile == nil {
+		return nil
+	}
+	return os.WriteFile(run.Path("target.yaml"), s.TargetFile.Text, 0o644)
+}

@@ -1,0 +1,95 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
+)
+
+const optFirstID = "first.broker.id"
+
+// Compatible returns the clients for other brokers that speak Kafka's protocol, for target files.
+// They need neither KRaft nor reads from followers. The target cannot start nodes.
+func Compatible() *target.Target {
+	apache := Target()
+	firstID := harness.Option{Name: optFirstID, Default: "1", Values: []string{"0", "1"}, Doc: "id of the first broker"}
+	return &target.Target{
+		Name: Name, Modes: []target.Mode{{Name: Name, Doc: "topics over the Kafka protocol", Sizes: []int{3}}},
+		Options: append(apache.Options, firstID), Configure: configure,
+		Functions: apache.Functions, NoScans: true, New: newCompatible, Promise: apache.Promise,
+	}
+}
+
+// compatible is the part of the admin client that any broker supports.
+type compatible struct {
+	harness.Partitioned
+	harness.TopicMaker
+	admin *operator
+}
+
+func newCompatible(c target.Config, at target.Place) (*target.System, error) {
+	set, err := parse(c)
+	if err != nil {
+		return nil, err
+	}
+	topics := &kafkaclient.Topics{Replicas: int16(set.replicas), Configs: make(map[string]string)}
+	// Older Produce versions name the topic, so a late request must not reach a recreated one.
+	topics.Rename = func(t harness.Topic) string { return fmt.Sprintf("%s.%d", t.Name, t.First) }
+	s := &system{place: at}
+	s.operator = newOperator(kafkaclient.Config{Dial: at.Dial, Topics: topics, Options: set.client}, s.addresses)
+	if s.brokers = target.NodeNames(c.Nodes); c.Options[optFirstID] == "0" {
+		s.brokers = slices.Insert(s.brokers, 0, target.NodeName(0))[:c.Nodes]
+	}
+	admin := compatible{s.operator, s.operator, s.operator}
+	return &target.System{
+		Nodes: s.brokers, Ports: []target.Port{{Name: portKafka, Number: 9092}},
+		Open: s.operator.open, Ready: admin.ready, Operator: admin, Close: s.operator.close,
+	}, nil
+}
+
+func (c compatible) ready(ctx context.Context) error {
+	found, err := c.admin.discover(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(found, c.admin.brokers) {
+		return fmt.Errorf("the metadata lists the brokers %v (want %v; see the option %s)", found, c.admin.brokers, optFirstID)
+	}
+	return c.admin.ready(ctx)
+}
+
+// Groups implements harness.Groups.
+func (c compatible) Groups() [][]harness.NodeID { return c.admin.Groups() }
+
+// State implements harness.Groups. A broker has caught up when it is in the ISR of its partitions.
+func (c compatible) State(ctx context.Context, _ int, n harness.NodeID) (harness.NodeState, error) {
+	v := c.admin.look(ctx)
+	state := harness.NodeState{Up: v.brokers[n] != nil, Role: harness.RoleFollower, Detail: v.fenced(n)}
+	for _, p := range v.parts {
+		state.Epoch = max(state.Epoch, int64(p.LeaderEpoch))
+		if p.living && slices.Contains(names(p.Replicas), n) && (p.Leader < 0 || !slices.Contains(names(p.ISR), n)) {
+			state.Detail = fmt.Sprintf("it is not in sync with a leader of %v", p.place)
+		}
+	}
+	state.CaughtUp = state.Detail == ""
+	// A cluster that has lost its topics still needs a leader, so that the final reads show the loss.
+	if v.chief() == n || len(v.parts) == 0 && state.Up && v.answered()[0] == n {
+		state.Role, state.Serving = harness.RoleLeader, state.CaughtUp
+	}
+	return state, nil
+}
+
+// Coordinator implements harness.Coordinated.
+func (c compatible) Coordinator(ctx context.Context) (harness.NodeID, error) {
+	o := c.admin
+	for _, n := range askEach(o, o.brokers, func(b broker) (harness.NodeID, error) { return o.config.Topics.Coordinator(ctx, b) }) {
+		if n != "" {
+			return n, nil
+		}
+	}
+	return "", nil
+}

@@ -1,0 +1,45 @@
+package rabbitmq
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// Compatible returns the queue client for any AMQP 0-9-1 server, for target files. AMQP does not
+// expose leaders or the end of a stream, so neither is supported. The target cannot start nodes.
+func Compatible() *target.Target {
+	t := Target()
+	t.Modes = t.Modes[:1]
+	t.New = func(c target.Config, at target.Place) (*target.System, error) {
+		admin := compatible{&system{cfg: c, nodes: target.NodeNames(c.Nodes), at: at}}
+		return &target.System{
+			Nodes: admin.system.nodes, Ports: []target.Port{{Name: portAMQP, Number: 5672}}, Ready: admin.ready, Operator: admin,
+			Open: func(_ context.Context, process int, dial target.DialFunc) (harness.Client, error) {
+				return &client{system: admin.system, dial: dial, turn: process}, nil
+			},
+		}, nil
+	}
+	return t
+}
+
+// compatible is the part of the admin client that needs only AMQP.
+type compatible struct{ system *system }
+
+func (a compatible) ready(ctx context.Context) error {
+	c := &client{system: a.system, dial: a.system.at.Dial}
+	defer c.Close()
+	for _, n := range a.system.nodes {
+		if err := c.use(ctx, n, func() error { return nil }); err != nil {
+			return fmt.Errorf("%s: %w", n, err)
+		}
+	}
+	return nil
+}
+
+// CreateTopic implements harness.TopicMaker.
+func (a compatible) CreateTopic(ctx context.Context, t harness.Topic) error {
+	return a.system.declare(ctx, t)
+}

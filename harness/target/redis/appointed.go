@@ -1,0 +1,9 @@
+package redis
+
+import "github.com/assay-project/assay/harness"
+
+// Appointed returns the current master, which the templates of a target file need.
+func (s *system) Appointed() harness.NodeID {
+	n, _ := s.master()
+	return n
+}

@@ -1,0 +1,116 @@
+package targetfile
+
+import (
+	"cmp"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/harness/target"
+)
+
+var (
+	plainName  = regexp.MustCompile(`^[a-z][a-z0-9-]{0,39}$`)
+	brokerName = regexp.MustCompile(`^n[0-9]+$`)
+	secretName = regexp.MustCompile(`(?i)(password|passwd|[_.-]pass|secret|token|(secret|access|api|license)[_.-]?key)$`)
+)
+
+const savedSecret = `%s would be saved with the run: use {{.secret}} or {{env "NAME"}} in a template`
+
+// readCluster validates the cluster's size, timeouts and nodes.
+func (d *definition) readCluster() (err error) {
+	if d.Nodes.text != "" {
+		if d.size, err = d.Nodes.number("nodes", maxNodes); err != nil {
+			return err
+		}
+		d.mode.Sizes = []int{d.size}
+	}
+	if d.election, err = d.Election.duration(); err != nil {
+		return err
+	}
+	if err := d.readNode("the broker", d.Broker); err != nil {
+		return err
+	}
+	for _, name := range keys(d.Auxiliary) {
+		n := d.Auxiliary[name]
+		switch {
+		case !plainName.MatchString(name) || brokerName.MatchString(name):
+			return n.position().errorf("invalid auxiliary node name %q (want a-z, 0-9 and -, and no broker name such as n1)", name)
+		case len(n.Ports) == 0:
+			return n.position().errorf("auxiliary node %s needs a port, to detect when it is up", name)
+		}
+		if err := d.readNode("auxiliary node "+name, n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// position returns a value at which to report an error about the whole node.
+func (n *node) position() *scalar {
+	at := cmp.Or(n.Command.program, n.Image)
+	for _, name := range keys(n.Ports) {
+		at = cmp.Or(at, n.Ports[name])
+	}
+	return &at
+}
+
+func (d *definition) readNode(what string, n node) error {
+	switch {
+	case n.Command.program.text == "" && n.Image.text == "":
+		return n.position().errorf("%s needs a command or an image", what)
+	case n.Data.text != "" && (!path.IsAbs(n.Data.text) || path.Clean(n.Data.text) == "/"):
+		return n.Data.errorf("data is %q (want a directory in the image, such as /var/lib/broker)", n.Data.text)
+	case n.Ready.HTTP.text != "" && !strings.HasPrefix(n.Ready.HTTP.text, "/"):
+		return n.Ready.HTTP.errorf("http is %q (want a path, such as /health)", n.Ready.HTTP.text)
+	}
+	for _, name := range keys(n.Files) {
+		if content := n.Files[name]; !filepath.IsLocal(name) {
+			return content.errorf("file %q is outside the node's directory (want a relative path)", name)
+		}
+	}
+	for _, name := range keys(n.Env) {
+		value := n.Env[name]
+		harmless := slices.Contains([]string{"", "yes", "no", "true", "false", "0", "1"}, value.text)
+		if secretName.MatchString(name) && !harmless && !strings.Contains(value.text, "{{") {
+			return value.errorf(savedSecret, name)
+		}
+	}
+	timeout, err := n.Ready.Timeout.duration()
+	d.startTime = max(d.startTime, timeout)
+	return err
+}
+
+// ports merges a node's ports into the protocol's. The one that shows readiness comes first.
+func (n *node) ports(defaults []target.Port) ([]target.Port, error) {
+	var all []target.Port
+	for _, p := range defaults {
+		if _, replaced := n.Ports[p.Name]; !replaced {
+			all = append(all, p)
+		}
+	}
+	for _, name := range keys(n.Ports) {
+		value := n.Ports[name]
+		number, err := value.number("port "+name, 65535)
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(all, func(p target.Port) bool { return p.Number == number }); i >= 0 {
+			return nil, value.errorf("port %d already has the name %s", number, all[i].Name)
+		}
+		all = append(all, target.Port{Name: name, Number: number})
+	}
+	names := make([]string, len(all))
+	for i, p := range all {
+		names[i] = p.Name
+	}
+	switch i := slices.Index(names, cmp.Or(n.Ready.Port.text, portClient)); {
+	case i >= 0:
+		all[0], all[i] = all[i], all[0]
+	case n.Ready.Port.text != "":
+		return nil, n.Ready.Port.unknown("port", names)
+	}
+	return all, nil
+}

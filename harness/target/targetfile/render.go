@@ -1,0 +1,128 @@
+package targetfile
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// renderer renders the templates of one node, and keeps the first error.
+type renderer struct {
+	values map[string]any
+	err    error
+}
+
+// appointer is an admin client that chooses the leader itself.
+type appointer interface{ Appointed() harness.NodeID }
+
+func (c *cluster) renderer(id harness.NodeID, data, config string) *renderer {
+	var brokers []any
+	for _, n := range c.brokers {
+		brokers = append(brokers, c.describe(n))
+	}
+	auxiliary := make(map[string]any)
+	for name := range c.Auxiliary {
+		auxiliary[name] = c.describe(harness.NodeID(name))
+	}
+	leader := c.brokers[0]
+	if a, ok := c.system.Operator.(appointer); ok {
+		leader = a.Appointed()
+	}
+	v := c.describe(id)
+	v["nodes"], v["auxiliary"] = brokers, auxiliary
+	v["leader"], v["follower"] = c.describe(leader), id != leader
+	v["data"], v["config"], v["dir"] = data, config, filepath.Dir(c.path)
+	v["options"], v["secret"] = c.config.Options, c.secret
+	if c.Version.text != "" {
+		v["version"] = c.config.ForNode(id).Options[target.OptVersion]
+	}
+	return &renderer{values: v}
+}
+
+// describe returns the template values that identify a node.
+func (c *cluster) describe(id harness.NodeID) map[string]any {
+	all, ports := c.system.PortsOf(id), make(map[string]int)
+	for _, p := range all {
+		ports[p.Name] = p.Number
+	}
+	host, _, _ := net.SplitHostPort(c.at.Addr(id, all[0].Name)) // empty until the environment has started
+	v := map[string]any{"name": string(id), "host": host, "ports": ports}
+	if i := slices.Index(c.brokers, id); i >= 0 {
+		v["index"], v["id"] = i, strings.TrimPrefix(string(id), "n")
+	}
+	return v
+}
+
+var templateError = regexp.MustCompile(`(?s)^template: value:(\d+)(?::\d+)?: (?:executing "value" )?(.*)`)
+
+func (r *renderer) text(s scalar) string {
+	var out strings.Builder
+	t, err := template.New("value").Option("missingkey=error").Funcs(template.FuncMap{"env": variable}).Parse(s.text)
+	if err == nil {
+		err = t.Execute(&out, r.values)
+	}
+	if err != nil && r.err == nil {
+		message := err.Error()
+		if m := templateError.FindStringSubmatch(message); m != nil {
+			line, _ := strconv.Atoi(m[1]) // the pattern matches only digits
+			s.line, message = s.line+line-1, m[2]
+		}
+		r.err = s.errorf("invalid template: %s", message)
+	}
+	return out.String()
+}
+
+func variable(name string) (string, error) {
+	value, ok := os.LookupEnv(name)
+	if !ok {
+		return "", fmt.Errorf("the environment variable %s is not set", name)
+	}
+	return value, nil
+}
+
+func (r *renderer) args(c command) (all []string) {
+	for _, arg := range c.args {
+		text := r.text(arg)
+		if !c.split {
+			all = append(all, text)
+			continue
+		}
+		if strings.ContainsAny(text, `"'`) && r.err == nil {
+			r.err = arg.errorf("no shell interprets the quotes in this command: write it as a list of arguments")
+		}
+		all = append(all, strings.Fields(text)...)
+	}
+	return all
+}
+
+func (r *renderer) command(c command) []string {
+	if c.program.text == "" {
+		return nil
+	}
+	return slices.Insert(r.args(c), 0, c.program.text)
+}
+
+func (r *renderer) env(variables map[string]scalar) (all []string) {
+	for _, name := range keys(variables) {
+		all = append(all, name+"="+r.text(variables[name]))
+	}
+	return all
+}
+
+func (r *renderer) files(templates map[string]scalar, dir string) map[string][]byte {
+	all := make(map[string][]byte)
+	for _, name := range keys(templates) {
+		all[path.Join(dir, name)] = []byte(r.text(templates[name]))
+	}
+	return all
+}

@@ -1,0 +1,211 @@
+package targetfile
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// configDir holds the rendered files in a container.
+const configDir = "/etc/assay"
+
+// cluster is one cluster of a definition.
+type cluster struct {
+	*definition
+	config target.Config
+	at     target.Place
+	system *target.System
+	// brokers are the nodes that are not auxiliary.
+	brokers []harness.NodeID
+	secret  string
+}
+
+// newSystem is target.Target.New.
+func (d *definition) newSystem(config target.Config, at target.Place) (*target.System, error) {
+	c, err := d.newCluster(config, at)
+	if err != nil {
+		return nil, err
+	}
+	images, commands := true, d.Version.text == "" || d.Fetch.text != ""
+	for _, id := range c.system.Nodes {
+		n := c.node(id)
+		_, missing := c.program(id, n.Command)
+		images = images && n.Image.text != ""
+		commands = commands && (missing == nil || n.Image.text == "") // without an image, process reports it
+	}
+	if images {
+		c.system.Container = c.container
+	}
+	if commands || !images {
+		c.system.Process = c.process
+	}
+	if d.Version.text != "" {
+		c.system.Upgrades = &target.Upgrades{}
+	}
+	return c.system, nil
+}
+
+func (d *definition) newCluster(config target.Config, at target.Place) (*cluster, error) {
+	clients, err := d.clientConfig(config)
+	if err != nil {
+		return nil, err
+	}
+	// Restart stays nil, because the built-in admin client cannot reconfigure these nodes.
+	base, err := d.protocol.Target.System(clients, target.Place{Dial: at.Dial, Addr: func(n harness.NodeID, port string) string {
+		return at.Addr(n, d.portName(port))
+	}})
+	if err != nil {
+		return nil, err
+	}
+	c := &cluster{definition: d, config: config, at: at, brokers: base.Nodes[:config.Nodes], secret: rand.Text()}
+	s := &target.System{
+		Nodes: slices.Clone(c.brokers), Open: base.Open, Operator: base.Operator, Close: base.Close,
+		StartTime: cmp.Or(d.startTime, base.StartTime), FormTime: base.FormTime,
+		Isolated: true, // the server may listen on any address
+		Ready:    func(ctx context.Context) error { return c.ready(ctx, base) },
+	}
+	for i, p := range base.Ports {
+		base.Ports[i].Name = d.portName(p.Name)
+	}
+	if s.Ports, err = d.Broker.ports(base.Ports); err != nil {
+		return nil, err
+	}
+	for _, name := range keys(d.Auxiliary) {
+		helper := target.Helper{Node: harness.NodeID(name)}
+		if helper.Ports, err = c.node(helper.Node).ports(nil); err != nil {
+			return nil, err
+		}
+		s.Nodes, s.Helpers = append(s.Nodes, helper.Node), append(s.Helpers, helper)
+	}
+	c.system = s
+	return c, nil
+}
+
+// portName translates a port name of the protocol's own target.
+func (d *definition) portName(name string) string {
+	if name == d.protocol.Port {
+		return portClient
+	}
+	return name
+}
+
+func (d *definition) node(id harness.NodeID) *node {
+	if n, ok := d.Auxiliary[string(id)]; ok {
+		return &n
+	}
+	return &d.Broker
+}
+
+// verify renders the templates of every node, with placeholder addresses.
+func (d *definition) verify() (err error) {
+	config := target.Config{Mode: d.mode.Name, Nodes: cmp.Or(d.size, 3)}
+	if config.Options, err = d.configure(config); err != nil {
+		at := d.Nodes
+		for _, name := range d.protocol.Options {
+			at = cmp.Or(d.Options[name], at)
+		}
+		return at.errorf("%w", err)
+	}
+	c, err := d.newCluster(config, target.Place{Addr: func(n harness.NodeID, _ string) string { return string(n) + ":1" }})
+	if err != nil {
+		return err
+	}
+	for _, id := range c.system.Nodes {
+		_, failed := c.container(id)
+		err = cmp.Or(err, failed)
+	}
+	return cmp.Or(err, c.system.Close())
+}
+
+// program finds the executable of a command. Relative paths start at the file's directory.
+func (c *cluster) program(id harness.NodeID, of command) (string, error) {
+	name := of.program.text
+	switch {
+	case name == "":
+		return "", c.node(id).Image.errorf("%s has only an image: give every node a command, or every node an image", id)
+	case c.Fetch.text != "" && name == c.Broker.Command.program.text:
+		return c.config.ForNode(id).Program, nil
+	case strings.Contains(name, "/") && !filepath.IsAbs(name):
+		name = filepath.Join(filepath.Dir(c.path), name)
+	}
+	found, err := exec.LookPath(name)
+	if err != nil {
+		return "", of.program.errorf("%w", err)
+	}
+	return found, nil
+}
+
+// process is target.System.Process.
+func (c *cluster) process(id harness.NodeID) (p target.Process, err error) {
+	n, r := c.node(id), c.renderer(id, ".", ".")
+	p = target.Process{Args: r.args(n.Command), Env: r.env(n.Env), Files: r.files(n.Files, ".")}
+	p.Program, err = c.program(id, n.Command)
+	if err == nil && n.Format.program.text != "" {
+		// A process has one program for both steps, so env(1) selects each.
+		var format string
+		format, err = c.program(id, n.Format)
+		p.Program, p.Args, p.Format = "/usr/bin/env", slices.Insert(p.Args, 0, p.Program), slices.Insert(r.args(n.Format), 0, format)
+	}
+	if err = cmp.Or(err, r.err); err != nil {
+		return p, fmt.Errorf("%s: %w", c.path, err)
+	}
+	return p, nil
+}
+
+// container is target.System.Container.
+func (c *cluster) container(id harness.NodeID) (target.Container, error) {
+	n := c.node(id)
+	data := path.Clean(cmp.Or(n.Data.text, "/data"))
+	r := c.renderer(id, data, configDir)
+	described := target.Container{
+		Image: r.text(n.Image), Command: r.command(n.Command), Format: r.command(n.Format),
+		Env: r.env(n.Env), Files: r.files(n.Files, configDir), Data: data,
+	}
+	return described, r.err
+}
+
+// ready runs the file's HTTP checks, and then the protocol's own check.
+func (c *cluster) ready(ctx context.Context, base *target.System) error {
+	for _, id := range c.system.Nodes {
+		if err := c.probe(ctx, id); err != nil {
+			return fmt.Errorf("%s: %w", id, err)
+		}
+	}
+	if base.Ready == nil {
+		return nil
+	}
+	return base.Ready(ctx)
+}
+
+func (c *cluster) probe(ctx context.Context, id harness.NodeID) error {
+	resource := c.node(id).Ready.HTTP.text
+	if resource == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.at.Addr(id, c.system.PortsOf(id)[0].Name)+resource, nil)
+	if err != nil {
+		return err
+	}
+	resp, err := (&http.Transport{DialContext: c.at.Dial, DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode/100 != 2 {
+		return fmt.Errorf("GET %s: %s", resource, resp.Status)
+	}
+	return nil
+}

@@ -1,0 +1,191 @@
+// Package targetfile builds a target from a YAML file, as described in docs/target-file.md. The
+// file says how the nodes start and what they guarantee. A built-in target supplies the clients.
+// Parsing runs no program; only an environment that starts the cluster does.
+package targetfile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/saved"
+	"github.com/assay-project/assay/harness/target/internal/server"
+)
+
+const (
+	optGuarantee = "guarantee"
+	portClient   = "client"
+	maxNodes     = 50
+)
+
+// Protocol is a built-in target whose clients also work with other servers.
+type Protocol struct {
+	Target  *target.Target
+	Port    string   // the target's name for the port that files call "client"
+	Options []string // the target's options that take effect through its clients
+}
+
+// Protocols maps the values of a file's protocol key to their clients.
+type Protocols map[string]Protocol
+
+// definition is a validated file.
+type definition struct {
+	file
+	path      string
+	protocol  Protocol
+	mode      target.Mode
+	size      int // 0: any
+	election  time.Duration
+	startTime time.Duration
+	options   []harness.Option
+}
+
+// Parse returns the target that a file describes. With verify, it also renders every template
+// once, so that mistakes are reported before a run. Errors name the line.
+func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err error) {
+	d := &definition{path: f.Path}
+	if d.file, err = decode(saved.Text(f.Text)); err != nil {
+		return nil, err
+	}
+	if err = d.chooseProtocol(p); err != nil {
+		return nil, err
+	}
+	if err = cmp.Or(d.readCluster(), d.checkVersion(), d.readOptions()); err != nil {
+		return nil, err
+	}
+	base := d.protocol.Target
+	t := &target.Target{
+		Name: f.Path, Doc: "a server that speaks the " + d.Protocol.text + " protocol",
+		Modes: []target.Mode{d.mode}, Options: d.options, Configure: d.configure,
+		Functions: base.Functions, Only: base.Only, NoScans: base.NoScans,
+		New: d.newSystem, Promise: d.promise,
+		Timeouts: func(target.Config) harness.Timeouts { return harness.Timeouts{Election: d.election} },
+	}
+	if d.Fetch.text != "" {
+		t.Server = pinned{server.Conda{Installed: server.Installed{Name: d.Broker.Command.program.text}, Bytes: 15 << 20}, d.Version.text}
+	}
+	if verify {
+		err = d.verify()
+	}
+	return t, err
+}
+
+func keys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+func (d *definition) chooseProtocol(all Protocols) error {
+	if d.protocol = all[d.Protocol.text]; d.protocol.Target == nil {
+		return d.Protocol.unknown("protocol", keys(all))
+	}
+	var names []string
+	for _, m := range d.protocol.Target.Modes {
+		if d.Mode.text == "" || d.Mode.text == m.Name {
+			d.mode = target.Mode{Name: m.Name, Doc: m.Doc, Sizes: m.Sizes, Functions: m.Functions}
+			return nil
+		}
+		names = append(names, m.Name)
+	}
+	return d.Mode.unknown("mode", names)
+}
+
+func (d *definition) checkVersion() error {
+	image := d.Broker.Image
+	switch err := target.CheckVersion(d.Version.text); {
+	case d.Fetch.text == "" && d.Version.text == "":
+		return nil
+	case d.Fetch.text != "" && d.Fetch.text != "conda-forge":
+		return d.Fetch.unknown("package source", []string{"conda-forge"})
+	case d.Fetch.text != "" && (d.Version.text == "" || !plainName.MatchString(d.Broker.Command.program.text)):
+		return d.Fetch.errorf("fetch needs a version, and a command that starts with the package's name")
+	case err != nil:
+		return d.Version.errorf("%w", err)
+	case image.text == "" && d.Fetch.text == "":
+		return d.Version.errorf("version needs fetch or an image")
+	case image.text != "" && !strings.Contains(image.text, ".version"):
+		return image.errorf("the file has a version, so the image must contain {{.version}}")
+	}
+	return nil
+}
+
+// readOptions declares the options of the protocol and of the file.
+func (d *definition) readOptions() error {
+	valid := guarantees(len(d.Auxiliary) > 0)
+	if !slices.Contains(valid, d.Guarantee.text) {
+		return d.Guarantee.unknown(optGuarantee, valid)
+	}
+	d.options = []harness.Option{{Name: optGuarantee, Default: d.Guarantee.text, Values: valid, Doc: "the guarantee that is checked"}}
+	if d.Version.text != "" {
+		d.options = append(d.options, server.Option(d.Version.text))
+	}
+	for _, o := range d.protocol.Target.Options {
+		if !slices.Contains(d.protocol.Options, o.Name) {
+			continue
+		}
+		given := d.Options[o.Name]
+		// Swarm must not vary an option, because the guarantee may depend on it.
+		o.Default, o.Swarm, o.VendorDefault = cmp.Or(given.text, o.Default), nil, ""
+		if err := o.Check(o.Default); err != nil {
+			return given.errorf("%w", err)
+		}
+		d.options = append(d.options, o)
+	}
+	for _, name := range keys(d.Options) {
+		switch value := d.Options[name]; {
+		case name == optGuarantee || name == target.OptVersion:
+			return value.errorf("%s is a top-level key, not an option", name)
+		case secretName.MatchString(name):
+			return value.errorf(savedSecret, name)
+		case !slices.Contains(d.protocol.Options, name):
+			d.options = append(d.options, harness.Option{Name: name, Default: value.text, Doc: "defined by the target file"})
+		}
+	}
+	return nil
+}
+
+// configure is target.Target.Configure.
+func (d *definition) configure(c target.Config) (_ map[string]string, err error) {
+	if d.size != 0 && c.Nodes != d.size {
+		return nil, fmt.Errorf("--nodes %d (want %d, as on line %d of %s)", c.Nodes, d.size, d.Nodes.line, d.path)
+	}
+	if c.Nodes < 1 || c.Nodes > maxNodes {
+		return nil, fmt.Errorf("--nodes %d (want 1 to %d)", c.Nodes, maxNodes)
+	}
+	plain := target.Target{Name: d.path, Modes: []target.Mode{d.mode}, Options: d.options}
+	if c.Options, err = plain.Effective(c); err != nil {
+		return nil, err
+	}
+	_, err = d.clientConfig(c)
+	return c.Options, err
+}
+
+// clientConfig returns the configuration of the protocol's own target.
+func (d *definition) clientConfig(c target.Config) (base target.Config, err error) {
+	base = target.Config{Mode: c.Mode, Nodes: c.Nodes, Options: make(map[string]string)}
+	for _, name := range d.protocol.Options {
+		if value, ok := c.Options[name]; ok {
+			base.Options[name] = value
+		}
+	}
+	base.Options, err = d.protocol.Target.Effective(base)
+	return base, err
+}
+
+// pinned is a server with a default version.
+type pinned struct {
+	target.Server
+	version string
+}
+
+// Fetch implements target.Server.
+func (p pinned) Fetch(ctx context.Context, w target.Wanted, progress io.Writer) (target.Location, error) {
+	if w.Program == "" {
+		w.Version = cmp.Or(w.Version, p.version)
+	}
+	return p.Server.Fetch(ctx, w, progress)
+}

@@ -1,0 +1,32 @@
+package systems
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/etcd"
+	"github.com/assay-project/assay/harness/target/kafka"
+	"github.com/assay-project/assay/harness/target/nats"
+	"github.com/assay-project/assay/harness/target/rabbitmq"
+	"github.com/assay-project/assay/harness/target/redis"
+	"github.com/assay-project/assay/harness/target/rocketmq"
+	"github.com/assay-project/assay/harness/target/targetfile"
+)
+
+// protocols returns the clients that target files can use.
+func protocols() targetfile.Protocols {
+	remoting := rocketmq.Target()
+	// That mode's admin client needs the controllers that the built-in target starts.
+	remoting.Modes = slices.DeleteFunc(remoting.Modes, func(m target.Mode) bool { return m.Name == "controller" })
+	return targetfile.Protocols{
+		"amqp": {Target: rabbitmq.Compatible(), Port: "amqp"},
+		"etcd": {Target: etcd.Target(), Options: []string{"consistency"}},
+		"kafka": {
+			Target: kafka.Compatible(), Port: "kafka",
+			Options: []string{"enable.idempotence", "first.broker.id", "linger.ms", "replication.factor", "vary"},
+		},
+		"nats":     {Target: nats.Target(), Options: []string{"put"}},
+		"redis":    {Target: redis.Target(), Port: "redis", Options: []string{"wait", "waitaof"}},
+		"rocketmq": {Target: remoting, Port: "broker"},
+	}
+}

@@ -1,0 +1,183 @@
+package systems_test
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/linux"
+	"github.com/assay-project/assay/internal/dockertest"
+	"github.com/assay-project/assay/internal/program/programtest"
+	"github.com/assay-project/assay/internal/trials"
+)
+
+func needLinux(t *testing.T) {
+	t.Helper()
+	trials.Integration(t, "starts real servers")
+	err := linux.Available(t.Context())
+	if err != nil && os.Getenv("CI") != "true" {
+		t.Skipf("SKIPPED, NO TARGET FILE WAS RUN: %v", err)
+	}
+	require.NoError(t, err)
+}
+
+// exits runs a command, requires an exit code, and returns the output.
+func exits(t *testing.T, code int, program string, args ...string) string {
+	t.Helper()
+	cmd := exec.Command(program, args...)
+	out, err := cmd.CombinedOutput()
+	require.Equal(t, code, cmd.ProcessState.ExitCode(), "%v: %v\n%s", args, err, out)
+	return string(out)
+}
+
+// powerLosses returns the arguments of a run with three power losses. One alone may lose nothing.
+func powerLosses(t *testing.T, file string, more ...string) []string {
+	t.Helper()
+	var plan harness.Plan
+	for i := range 3 {
+		at := time.Duration(2*i+1) * time.Second
+		plan.Strikes = append(plan.Strikes, harness.Strike{ID: i + 1, Fault: "power:all", At: at, For: 200 * time.Millisecond})
+	}
+	text, err := json.Marshal(plan)
+	require.NoError(t, err)
+	path := filepath.Join(t.TempDir(), "plan.json")
+	require.NoError(t, os.WriteFile(path, text, 0o600))
+	return append([]string{"run", "--target", file, "--plan", path, "--time=7s", "--rate=100", "--seed=1", "--store", t.TempDir()}, more...)
+}
+
+func requireLossOnlyWith(t *testing.T, file, unsafe string) {
+	t.Helper()
+	assay := programtest.Assay(t)
+	exits(t, judge.ExitValid, assay, powerLosses(t, file)...)
+	require.Contains(t, exits(t, judge.ExitInvalid, assay, powerLosses(t, file, "--set", unsafe)...), "lost-write")
+}
+
+func TestValkeyExample(t *testing.T) {
+	needLinux(t)
+	if _, err := exec.LookPath("micromamba"); err != nil {
+		t.Skipf("SKIPPED, VALKEY WAS NOT TESTED: %v", err)
+	}
+	requireLossOnlyWith(t, "../examples/valkey.yaml", "appendfsync=no")
+}
+
+func TestKfakeExample(t *testing.T) {
+	needLinux(t)
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir, os.DirFS("../examples/kfake")))
+	exits(t, 0, "env", "CGO_ENABLED=0", "go", "build", "-C", dir, "-o", "kfake")
+	t.Run("loss", func(t *testing.T) { requireLossOnlyWith(t, filepath.Join(dir, "kfake.yaml"), "sync=false") })
+	t.Run("viewing executes nothing", func(t *testing.T) { viewingExecutesNothing(t, dir) })
+	t.Run("interrupt on linux", func(t *testing.T) { interruptLeavesNothing(t, dir, "linux", "unused") })
+	t.Run("interrupt on docker", func(t *testing.T) {
+		dockertest.Need(t)
+		image := fmt.Sprintf("assay-test-kfake:%d", os.Getpid())
+		exits(t, 0, "docker", "build", "-t", image, dir)
+		defer exits(t, 0, "docker", "rmi", image)
+		interruptLeavesNothing(t, dir, "docker", image)
+	})
+}
+
+const kfakeTarget = "protocol: kafka\nguarantee: leader-flushed\nnodes: 1\noptions: {first.broker.id: 0}\n"
+
+func viewingExecutesNothing(t *testing.T, dir string) {
+	assay, store, marker := programtest.Assay(t), t.TempDir(), filepath.Join(t.TempDir(), "executed")
+	text := kfakeTarget + fmt.Sprintf("format: touch %s\ncommand: %s/kfake -listen {{.host}}:9092\n", marker, dir)
+	file := writeTarget(t, text)
+	exits(t, judge.ExitValid, assay, "run", "--target", file, "--time=2s", "--seed=1", "--keep=always", "--store", store)
+	require.NoError(t, os.Remove(marker))
+	require.NoError(t, os.Remove(file))
+	saved := glob(store, "2*/target.yaml")
+	require.Len(t, saved, 1)
+	require.Equal(t, text, readText(saved[0]))
+	run := filepath.Dir(saved[0])
+	for _, command := range []string{"check", "show", "export"} {
+		exits(t, 0, assay, command, run)
+	}
+
+	serve := exec.Command(assay, "serve", store)
+	out, err := serve.StdoutPipe()
+	require.NoError(t, err)
+	serve.Stderr = serve.Stdout
+	require.NoError(t, serve.Start())
+	defer func() { _, _ = serve.Process.Kill(), serve.Wait() }()
+	line, err := bufio.NewReader(out).ReadString('\n')
+	require.NoError(t, err)
+	for _, page := range []string{"/", "/runs/" + filepath.Base(run) + "/"} {
+		resp, err := http.Get(regexp.MustCompile(`http://[\w.]+:\d+`).FindString(line) + page)
+		require.NoError(t, err)
+		_, err = io.Copy(io.Discard, resp.Body)
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+		require.Equal(t, http.StatusOK, resp.StatusCode, page)
+	}
+	require.NoFileExists(t, marker)
+}
+
+// interruptLeavesNothing sends SIGINT to a run after it has paused its auxiliary node.
+func interruptLeavesNothing(t *testing.T, dir, env, image string) {
+	store, scratch, file := t.TempDir(), t.TempDir(), filepath.Join(dir, env+".yaml")
+	tag := fmt.Sprintf("interrupted-%d", os.Getpid()) // an argument that identifies the nodes
+	command := "command: ./kfake -listen {{.host}}:9092 -data {{.data}} " + tag
+	text := fmt.Sprintf("%s\nimage: %s\nauxiliary:\n  db:\n    %[1]s\n    image: %[2]s\n    ports: {client: 9092}\n", command, image)
+	require.NoError(t, os.WriteFile(file, []byte(kfakeTarget+text), 0o600))
+	cmd := exec.Command(programtest.Assay(t), "run", "--target", file, "--env", env, "--nemesis=pause:helper",
+		"--interval=2s", "--time=5m", "--seed=1", "--store", store)
+	cmd.Env, cmd.Stderr = append(os.Environ(), "TMPDIR="+scratch), t.Output()
+	require.NoError(t, cmd.Start())
+	stop := func() { _, _ = cmd.Process.Signal(os.Interrupt), cmd.Wait() }
+	defer stop()
+	var history []string
+	require.Eventually(t, func() bool {
+		history = containing(glob(store, "2*/history*"), `"pause`)
+		return history != nil
+	}, 90*time.Second, 100*time.Millisecond)
+	require.NotEmpty(t, containing(glob("/proc", "*/cmdline"), tag))
+	var runID string
+	if env == "docker" {
+		for line := range strings.Lines(exits(t, 0, "docker", "ps", "--no-trunc", "--format", `{{.Label "assay.run"}} {{.Command}}`)) {
+			if strings.Contains(line, tag) {
+				runID, _, _ = strings.Cut(line, " ")
+			}
+		}
+		require.NotEmpty(t, runID)
+	}
+	stop()
+	require.Empty(t, containing(glob("/proc", "*/cmdline"), tag))
+	require.Empty(t, glob(scratch, "*"))
+	if env == "docker" {
+		require.Empty(t, dockertest.Leftovers(t, "assay.run", runID))
+	}
+}
+
+func glob(dir, pattern string) []string {
+	paths, _ := filepath.Glob(filepath.Join(dir, pattern)) // the patterns are valid
+	return paths
+}
+
+// readText returns "" for a file that has disappeared.
+func readText(path string) string {
+	text, _ := os.ReadFile(path)
+	return string(text)
+}
+
+func containing(paths []string, text string) (found []string) {
+	for _, path := range paths {
+		if strings.Contains(readText(path), text) {
+			found = append(found, path)
+		}
+	}
+	return found
+}

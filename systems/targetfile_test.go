@@ -1,0 +1,116 @@
+package systems_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/systems"
+)
+
+const (
+	minimalTarget = "protocol: redis\nguarantee: leader-flushed\ncommand: sh\n"
+	withDatabase  = minimalTarget + "auxiliary:\n  db: {command: sh, ports: {sql: 5432}}\n"
+)
+
+func writeTarget(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "broker.yaml")
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+func validateTarget(t *testing.T, text string) error {
+	t.Helper()
+	spec := experiment.Default()
+	spec.Env, spec.Target, spec.Nemesis = experiment.EnvLinux, writeTarget(t, text), []string{"power", "kill:helper"}
+	return systems.Catalog().Validate(spec)
+}
+
+func TestTargetFileAcceptsEveryProtocol(t *testing.T) {
+	for _, protocol := range []string{"amqp", "etcd", "kafka", "nats", "redis", "rocketmq"} {
+		text := "\ufeff" + strings.NewReplacer("redis", protocol, "\n", "\r\n").Replace(withDatabase)
+		require.NoError(t, validateTarget(t, text), protocol)
+	}
+}
+
+func TestTargetFileErrorsNameTheLine(t *testing.T) {
+	for extra, want := range map[string]string{
+		"prots: {}":                           `line 4: unknown key "prots"`,
+		"command: other":                      `line 4: mapping key "command" already defined`,
+		"ports: [1]":                          "line 4: want key: value pairs",
+		"ports:\n  client: 70000":             "line 5: port client",
+		"ports:\n  admin: 6379":               "line 5: port 6379 already",
+		"ready: {port: admin}":                `line 4: unknown port "admin"`,
+		"ready: {timeout: 30}":                "line 4: invalid duration",
+		"mode: raft":                          `line 4: unknown mode "raft"`,
+		"files:\n  a: |\n    x\n    {{.hst}}": "line 7: invalid template",
+		"files:\n  ../a: x":                   `line 5: file "../a" is outside`,
+		"format: sh -c 'a b'":                 "line 4: no shell interprets",
+		"env:\n  DB_PASSWORD: hunter2":        "line 5: DB_PASSWORD would be saved",
+		"options:\n  wait: 9":                 "line 5: bad option wait",
+		"auxiliary:\n  db: {image: x}":        "line 5: auxiliary node db needs a port",
+		"---\nnodes: 1":                       "line 4: a second YAML document",
+	} {
+		require.ErrorContains(t, validateTarget(t, minimalTarget+extra), "broker.yaml: "+want)
+	}
+	require.ErrorContains(t, validateTarget(t, ""), "protocol is missing")
+	require.ErrorContains(t, validateTarget(t, strings.Repeat("#", 1<<20)), "larger than 256 KiB")
+}
+
+func TestTargetFileRendersTemplates(t *testing.T) {
+	t.Setenv("LICENSE", "abc")
+	const env = "env:\n  A: '{{.id}} {{range .nodes}}{{.host}},{{end}} {{.auxiliary.db.ports.sql}} {{.leader.name}} {{env `LICENSE`}}'"
+	parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(withDatabase + env)}, true)
+	require.NoError(t, err)
+	at := target.Place{Addr: func(n harness.NodeID, _ string) string { return "host-" + string(n) + ":1" }}
+	sys, err := parsed.System(target.Config{Mode: "replication", Nodes: 2}, at)
+	require.NoError(t, err)
+	process, err := sys.Process("n2")
+	require.NoError(t, err)
+	require.Equal(t, []string{"A=2 host-n1,host-n2, 5432 n1 abc"}, process.Env)
+}
+
+func TestTargetFileGuarantees(t *testing.T) {
+	parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(withDatabase)}, true)
+	require.NoError(t, err)
+	const power, wipe = histories.HarmUnsynced, histories.HarmDisk
+	for _, c := range []struct {
+		guarantee string
+		harm      histories.Harm
+		nodes     string // n1 is the leader
+		mayLose   bool
+	}{
+		{"leader-flushed", power, "n1 n2 n3", false},
+		{"leader-flushed", wipe, "n2 db", false},
+		{"leader-flushed", wipe, "n1", true},
+		{"leader-cached", power, "n1", true},
+		{"majority-flushed", wipe, "n1 db", false},
+		{"majority-flushed", wipe, "n1 n2", true},
+		{"majority-cached", power, "n1", false},
+		{"all-cached", power, "n1 n2", false},
+		{"all-cached", power, "n1 n2 n3", true},
+		{"auxiliary-flushed", wipe, "n1 n2 n3", false},
+		{"auxiliary-flushed", power, "db", false},
+		{"auxiliary-cached", power, "db", true},
+	} {
+		promise, err := parsed.Promise(target.Config{Mode: "replication", Nodes: 3, Options: map[string]string{"guarantee": c.guarantee}})
+		require.NoError(t, err)
+		facts := contract.Facts{Members: map[int][]string{0: {"n1", "n2", "n3"}}}
+		for n := range strings.FieldsSeq(c.nodes) {
+			facts.Damages = append(facts.Damages, contract.Damage{Harm: c.harm, Node: n, Led: n == "n1", From: 1e9, Over: 2e9, Until: 3e9})
+		}
+		exemptions, _ := promise.After(facts)
+		permitted, _ := exemptions.Covers(checker.LostWrite, contract.Case{Began: 9e8, Seen: 4e9, Ack: contract.AckFull})
+		require.Equal(t, c.mayLose, permitted, "%+v", c)
+	}
+}
