@@ -351,6 +351,8 @@ type Helper struct {
 	Node harness.NodeID
 	// Ports replace System.Ports for this node. nil: it has those.
 	Ports []Port
+	// Ready is polled until it returns nil before the brokers first start. nil: they do not wait.
+	Ready func(ctx context.Context) error
 }
 
 // PortsOf returns the ports of a node. It is up when it accepts connections on the first one.

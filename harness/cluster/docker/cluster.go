@@ -134,6 +134,9 @@ func (c *Cluster) start(ctx context.Context) error {
 		if err := c.create(ctx, e, n); err != nil {
 			return err
 		}
+		if err := fleet.AwaitHelpers(ctx, c.sys, n.ID); err != nil {
+			return err
+		}
 		return c.boot(ctx, e, n)
 	})
 	if err != nil {

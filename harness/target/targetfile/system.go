@@ -83,6 +83,7 @@ func (d *definition) newCluster(config target.Config, at target.Place) (*cluster
 	}
 	for _, name := range keys(d.Auxiliary) {
 		helper := target.Helper{Node: harness.NodeID(name)}
+		helper.Ready = func(ctx context.Context) error { return c.probe(ctx, helper.Node) }
 		if helper.Ports, err = c.node(helper.Node).ports(nil); err != nil {
 			return nil, err
 		}
@@ -175,7 +176,7 @@ func (c *cluster) container(id harness.NodeID) (target.Container, error) {
 	return described, r.err
 }
 
-// ready runs the file's HTTP checks, and then the protocol's own check.
+// ready runs the file's readiness checks, and then the protocol's own check.
 func (c *cluster) ready(ctx context.Context, base *target.System) error {
 	for _, id := range c.system.Nodes {
 		if err := c.probe(ctx, id); err != nil {
@@ -189,13 +190,17 @@ func (c *cluster) ready(ctx context.Context, base *target.System) error {
 }
 
 func (c *cluster) probe(ctx context.Context, id harness.NodeID) error {
-	resource := c.node(id).Ready.HTTP.text
-	if resource == "" {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.at.Addr(id, c.system.PortsOf(id)[0].Name)+resource, nil)
+	address, resource := c.at.Addr(id, c.system.PortsOf(id)[0].Name), c.node(id).Ready.HTTP.text
+	if resource == "" {
+		conn, err := c.at.Dial(ctx, "tcp", address)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+resource, nil)
 	if err != nil {
 		return err
 	}

@@ -137,7 +137,9 @@ func (f *Processes) bootAll(ctx context.Context) error {
 	var booting sync.WaitGroup
 	for _, n := range f.Members {
 		booting.Go(func() {
-			if err := f.Boot(ctx, n.ID); err != nil {
+			if err := AwaitHelpers(ctx, f.sys, n.ID); err != nil {
+				cancel(err)
+			} else if err := f.Boot(ctx, n.ID); err != nil {
 				cancel(err)
 			}
 		})

@@ -1,0 +1,26 @@
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// AwaitHelpers delays the first start of a broker until the auxiliary nodes that it needs are ready.
+func AwaitHelpers(ctx context.Context, sys *target.System, n harness.NodeID) error {
+	if slices.ContainsFunc(sys.Helpers, func(h target.Helper) bool { return h.Node == n }) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(sys.StartTime, ListenTime))
+	defer cancel()
+	for _, h := range sys.Helpers {
+		if err := (&target.System{Ready: h.Ready}).Await(ctx, ReadyPoll); err != nil {
+			return fmt.Errorf("auxiliary node %s: %w", h.Node, err)
+		}
+	}
+	return nil
+}
