@@ -92,6 +92,8 @@ func TestFaultsOfAnEnvironmentThatRefusesTheTarget(t *testing.T) {
 	require.NotEmpty(t, faults)
 	for _, f := range faults {
 		require.NotContains(t, f.Envs, "moon")
-		require.Contains(t, f.Envs, "sim")
+		if f.Name != "upgrade" { // the simulation has only one version
+			require.Contains(t, f.Envs, "sim")
+		}
 	}
 }
