@@ -103,8 +103,8 @@ func viewingExecutesNothing(t *testing.T, dir string) {
 	require.Len(t, saved, 1)
 	require.Equal(t, text, readText(saved[0]))
 	run := filepath.Dir(saved[0])
-	for _, command := range []string{"check", "show", "export"} {
-		exits(t, 0, assay, command, run)
+	for _, command := range []string{"check", "show --topology", "export"} {
+		exits(t, 0, assay, append(strings.Fields(command), run)...)
 	}
 
 	serve := exec.Command(assay, "serve", store)
@@ -134,7 +134,7 @@ func interruptLeavesNothing(t *testing.T, dir, env, image string) {
 	text := fmt.Sprintf("%s\nimage: %s\nauxiliary:\n  db:\n    %[1]s\n    image: %[2]s\n    ports: {client: 9092}\n", command, image)
 	require.NoError(t, os.WriteFile(file, []byte(kfakeTarget+text), 0o600))
 	cmd := exec.Command(programtest.Assay(t), "run", "--target", file, "--env", env, "--nemesis=pause:helper",
-		"--interval=2s", "--time=5m", "--seed=1", "--store", store)
+		"--interval=3s", "--time=5m", "--seed=1", "--store", store)
 	cmd.Env, cmd.Stderr = append(os.Environ(), "TMPDIR="+scratch), t.Output()
 	require.NoError(t, cmd.Start())
 	stop := func() { _, _ = cmd.Process.Signal(os.Interrupt), cmd.Wait() }

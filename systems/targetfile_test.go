@@ -52,6 +52,7 @@ func TestTargetFileErrorsNameTheLine(t *testing.T) {
 		"ports:\n  admin: 6379":               "line 5: port 6379 already",
 		"ready: {port: admin}":                `line 4: unknown port "admin"`,
 		"ready: {timeout: 30}":                "line 4: invalid duration",
+		"options: {acks: 1}":                  "line 4: option acks would have no effect",
 		"mode: raft":                          `line 4: unknown mode "raft"`,
 		"files:\n  a: |\n    x\n    {{.hst}}": "line 7: invalid template",
 		"files:\n  ../a: x":                   `line 5: file "../a" is outside`,

@@ -124,6 +124,9 @@ var (
 	wrongType    = regexp.MustCompile(`(?s)cannot unmarshal .*`)
 )
 
+// firstLine matches syntax errors without a position. The library omits it on the first line.
+var firstLine = regexp.MustCompile(`^(found|did not find|mapping values) `)
+
 func decode(text string) (f file, err error) {
 	d := yaml.NewDecoder(strings.NewReader(text))
 	d.KnownFields(true)
@@ -141,5 +144,5 @@ func decode(text string) (f file, err error) {
 	if errors.Is(err, io.EOF) {
 		return f, nil
 	}
-	return f, errors.New(strings.TrimPrefix(err.Error(), "yaml: "))
+	return f, errors.New(firstLine.ReplaceAllString(strings.TrimPrefix(err.Error(), "yaml: "), "line 1: $0"))
 }

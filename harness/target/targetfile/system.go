@@ -71,9 +71,12 @@ func (d *definition) newCluster(config target.Config, at target.Place) (*cluster
 	c := &cluster{definition: d, config: config, at: at, brokers: base.Nodes[:config.Nodes], secret: rand.Text()}
 	s := &target.System{
 		Nodes: slices.Clone(c.brokers), Open: base.Open, Operator: base.Operator, Close: base.Close,
-		StartTime: cmp.Or(d.startTime, base.StartTime), FormTime: base.FormTime,
-		Isolated: true, // the server may listen on any address
-		Ready:    func(ctx context.Context) error { return c.ready(ctx, base) },
+		StartTime: cmp.Or(d.startTime, base.StartTime),
+		Isolated:  true, // the server may listen on any address
+		Ready:     func(ctx context.Context) error { return c.ready(ctx, base) },
+	}
+	if d.startTime == 0 && len(d.Auxiliary) == 0 { // a retry would ignore the timeout and the start order
+		s.FormTime = base.FormTime
 	}
 	for i, p := range base.Ports {
 		base.Ports[i].Name = d.portName(p.Name)

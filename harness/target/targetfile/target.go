@@ -39,6 +39,7 @@ type Protocols map[string]Protocol
 type definition struct {
 	file
 	path      string
+	source    string
 	protocol  Protocol
 	mode      target.Mode
 	size      int // 0: any
@@ -50,8 +51,8 @@ type definition struct {
 // Parse returns the target that a file describes. With verify, it also renders every template
 // once, so that mistakes are reported before a run. Errors name the line.
 func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err error) {
-	d := &definition{path: f.Path}
-	if d.file, err = decode(saved.Text(f.Text)); err != nil {
+	d := &definition{path: f.Path, source: saved.Text(f.Text)}
+	if d.file, err = decode(d.source); err != nil {
 		return nil, err
 	}
 	if err = d.chooseProtocol(p); err != nil {
@@ -69,7 +70,8 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 		Timeouts: func(target.Config) harness.Timeouts { return harness.Timeouts{Election: d.election} },
 	}
 	if d.Fetch.text != "" {
-		t.Server = pinned{server.Conda{Installed: server.Installed{Name: d.Broker.Command.program.text}, Bytes: 15 << 20}, d.Version.text}
+		program := server.Installed{Name: d.Broker.Command.program.text}
+		t.Server = pinned{server.Conda{Installed: program, Bytes: 15 << 20}, d.Version.text}
 	}
 	if verify {
 		err = d.verify()
@@ -141,7 +143,10 @@ func (d *definition) readOptions() error {
 			return value.errorf("%s is a top-level key, not an option", name)
 		case secretName.MatchString(name):
 			return value.errorf(savedSecret, name)
-		case !slices.Contains(d.protocol.Options, name):
+		case slices.Contains(d.protocol.Options, name):
+		case !strings.Contains(d.source, "options."+name) && !strings.Contains(d.source, `"`+name):
+			return value.errorf("option %s would have no effect, because no template uses it", name)
+		default:
 			d.options = append(d.options, harness.Option{Name: name, Default: value.text, Doc: "defined by the target file"})
 		}
 	}
