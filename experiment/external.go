@@ -99,6 +99,12 @@ func (p *prepared) attach() (err error) {
 	p.Nodes, p.config.Nodes = len(cfg.Found.Nodes), len(cfg.Found.Nodes)
 	p.warnings = append(p.warnings, cfg.Found.Notes...)
 	p.target = running(p.target)
+	if cfg.Remote.Existing { // other writers' messages would decide the results of offset lookups
+		for i := range p.target.Modes {
+			m := &p.target.Modes[i]
+			m.Functions = slices.DeleteFunc(m.Functions, func(f string) bool { return f == histories.List })
+		}
+	}
 	p.target.Configure = func(target.Config) (map[string]string, error) { return maps.Clone(cfg.Found.Options), nil }
 	p.target.Only = with(with(p.target.Only, log.OptTopics, "1"), log.OptPartitions, strconv.Itoa(cfg.Found.Partitions))
 	p.env.New = realCluster(func(_ ClusterConfig, id, _ string, log *slog.Logger) (harness.Cluster, error) {
@@ -142,7 +148,7 @@ func running(t *target.Target) *target.Target {
 			m.Functions = []string{histories.Send, histories.Poll, histories.Final}
 		}
 		m.Functions = slices.DeleteFunc(m.Functions, func(f string) bool {
-			return slices.Contains([]string{histories.Scan, histories.List, histories.Trim, histories.Create, histories.Delete}, f)
+			return slices.Contains([]string{histories.Scan, histories.Trim, histories.Create, histories.Delete}, f)
 		})
 		return m
 	})

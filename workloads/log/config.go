@@ -90,6 +90,8 @@ type Config struct {
 	// are no scans at the end. Without histories.List, no offsets are looked up. Without
 	// histories.Create and histories.Delete, no topic is deleted and created again.
 	Lacks []string
+
+	variety variety
 }
 
 // Range is a range from which a number is drawn, including both ends.
@@ -119,7 +121,7 @@ func (r Range) draw(rng *rand.Rand) int {
 }
 
 // Options describes the options to the user. If a target has an option of the same name, the
-// target's allowed values apply. Only targets have read-from and trims.
+// target's allowed values apply. Only targets have read-from, trims and vary.
 func Options() []harness.Option {
 	return []harness.Option{
 		{
@@ -174,6 +176,7 @@ func ParseConfig(options map[string]string) (Config, error) {
 	p := parser{options}
 	cfg := Config{Seek: true, FromFollower: options[OptReadFrom] == "follower", NoAcks: options[OptAcks] == "0", Ladder: options[OptAcks] == ladder, Closed: p.text(OptLoop) == loopClosed}
 	cfg.Trims, cfg.Idle = options["trims"] == "true", p.text(OptIdle) == "true"
+	cfg.variety = p.variety()
 	err := errors.Join(
 		p.number(OptPartitions, mostPartitions, &cfg.Partitions), p.number(OptTopics, mostTopics, &cfg.Topics), p.number(OptInFlight, mostInFlight, &cfg.InFlight),
 		p.span(OptBatch, mostBatch, &cfg.Batch), p.span(OptSize, mostSize, &cfg.Size), p.duration(OptRemake, &cfg.Remake), p.duration(OptHurry, &cfg.Hurry),

@@ -58,6 +58,8 @@ type generator struct {
 	reads   map[reader]*reading
 	reserve reserve
 
+	sends, outlierBytes int64 // see outlier
+
 	elects bool // leaders are elected, and nobody else answers consumers
 }
 
@@ -172,7 +174,7 @@ func (g *generator) draw(process int, number int64) histories.Op {
 	case !first && g.cfg.Trims && int(part) < g.cfg.Partitions && g.rng.Float64() < trimShare:
 		return g.trim(part)
 	case !isSend:
-		return g.poll(process, part)
+		return g.pollOrList(process, part)
 	case first:
 		part = g.used[pair]
 	case g.idles(part):
@@ -220,6 +222,7 @@ func (g *generator) send(part int32) histories.Op {
 		}
 		g.written += op.Bytes * int64(n)
 	}
+	n, op.Bytes = g.outlier(n, op.Bytes)
 	if g.cfg.Seek && g.rng.Float64() < oldShare {
 		op.Stamp = time.Now().Add(-time.Duration(g.rng.Int64N(int64(oldTime)))).UnixMilli()
 	}

@@ -34,6 +34,9 @@ type misbehaviour struct {
 	throttledPolls  int               // it answers this many fetches as a broker does above its quota
 	settings        map[string]string // DescribeConfigs reports these, and CreateTopics does not
 	hideSettings    bool              // neither reports any
+
+	alterBatch    func([]byte) // changes each produced batch in place
+	alterResponse func(kmsg.Request, kmsg.Response)
 }
 
 // startProxy returns a proxy and its bootstrap addresses.
@@ -81,6 +84,9 @@ func (p *proxy) serve(client net.Conn, addr string) {
 		if req.ReadFrom(r.Src) != nil {
 			return
 		}
+		if produce, ok := req.(*kmsg.ProduceRequest); ok && p.alterBatch != nil {
+			p.alterBatch(produce.Topics[0].Partitions[0].Records) // a part of frame
+		}
 		resp := req.ResponseKind()
 		if !p.drop(req, resp, addr) {
 			broker.Write(frame)
@@ -120,6 +126,9 @@ func recordCount(req *kmsg.ProduceRequest) int64 {
 }
 
 func (p *proxy) rewrite(req kmsg.Request, resp kmsg.Response, broker string) {
+	if p.alterResponse != nil {
+		p.alterResponse(req, resp)
+	}
 	switch resp := resp.(type) {
 	case *kmsg.MetadataResponse:
 		for i := range resp.Brokers {
@@ -143,7 +152,13 @@ func (p *proxy) rewrite(req kmsg.Request, resp kmsg.Response, broker string) {
 		}
 	case *kmsg.ListOffsetsResponse:
 		for _, topic := range resp.Topics {
-			topic.Partitions[0].Offset = max(topic.Partitions[0].Offset, p.logStart)
+			switch found := &topic.Partitions[0]; {
+			case found.Offset < 0 || found.Offset >= p.logStart:
+			case req.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0].Timestamp < 0:
+				found.Offset = p.logStart
+			default: // the proxy does not know the timestamps of the remaining records
+				found.ErrorCode = kerr.OffsetNotAvailable.Code
+			}
 		}
 	case *kmsg.CreateTopicsResponse:
 		if p.hideSettings {

@@ -146,7 +146,8 @@ func (a *attached) inspect(ctx context.Context, p *properties) (found target.Fou
 
 // describeFresh returns the settings that the topic would get. The controller only validates it.
 func (a *attached) describeFresh(ctx context.Context, found *target.Found) (map[string]string, error) {
-	found.Partitions = cmp.Or(a.remote.Partitions, max(fewestPartitions, len(found.Nodes)))
+	// One broker leads two partitions, so that it gets multi-partition requests.
+	found.Partitions = cmp.Or(a.remote.Partitions, max(fewestPartitions, len(found.Nodes)+1))
 	topics := a.config.Topics
 	if replicas, _ := strconv.Atoi(a.given[optReplicas]); a.given[optReplicas] != "" { // parse has checked it
 		topics.Replicas = int16(cmp.Or(replicas, len(found.Nodes)))

@@ -41,8 +41,10 @@ func topicAssumptions() map[string]string {
 }
 
 // clientOptions and topicOptions are all that can be set: brokers are never reconfigured.
-func clientOptions() []string { return []string{optAcks, optIdempotence, optLinger, optRetries} }
-func topicOptions() []string  { return slices.Sorted(maps.Keys(topicAssumptions())) }
+func clientOptions() []string {
+	return []string{optAcks, optIdempotence, optLinger, optRetries, optVary}
+}
+func topicOptions() []string { return slices.Sorted(maps.Keys(topicAssumptions())) }
 
 // resolveTopic fills in the topic's settings and their sources, given those that the cluster reported.
 func (a *attached) resolveTopic(found *target.Found, reported map[string]string) error {
@@ -99,6 +101,7 @@ func (a *attached) resolve(ctx context.Context, found *target.Found, reported ma
 	}
 	found.Options[optIdempotence] = strconv.FormatBool(s.client.Idempotence)
 	a.config.Options = s.client
+	a.config.Options.Variety.Shared = a.remote.Existing
 	return nil
 }
 

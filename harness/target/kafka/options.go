@@ -34,6 +34,7 @@ const (
 	optRetries      = "retries"
 	optSession      = "broker.session.timeout.ms"
 	optUnclean      = "unclean.leader.election.enable"
+	optVary         = "vary"
 )
 
 const (
@@ -95,6 +96,10 @@ func options() []harness.Option {
 			Doc: "number of retries for a send that was rejected or got no response",
 		},
 		{Name: optUnclean, Default: "false", Values: yesNo, Swarm: []string{"false", "false", "false", "true"}, Doc: "elect an out-of-sync replica if no in-sync replica is available"},
+		{
+			Name: optVary, Default: "true", Values: yesNo,
+			Doc: "vary compression, headers, nulls, sizes and fetch requests, and resend some acknowledged batches",
+		},
 	}
 }
 
@@ -208,6 +213,9 @@ func parse(c target.Config) (settings, error) {
 	s.client = kafkaclient.Options{
 		Acks: map[string]int16{"all": -1, ladder: -1, "1": 1}[s.all[optAcks]], Resend: kafkaclient.ResendSome,
 		Retries: int(number(optRetries, 0, 1000)), Linger: millis(optLinger, 0, 200),
+	}
+	s.client.Variety = kafkaclient.Variety{
+		On: s.all[optVary] == "true", Compacted: strings.Contains(s.all[optCleanup]+s.all["log."+optCleanup], "compact"),
 	}
 	s.client.Idempotence = s.client.Acks == -1 && s.all[optIdempotence] == "true"
 	return s, cmp.Or(errs...)

@@ -22,10 +22,10 @@ import (
 //
 // the message's number, the size of its value, its timestamp (ms since 1970), and the CRC-32 (IEEE)
 // of what stands before that, in 8 hexadecimal digits. The bytes of the value follow from number
-// and size, so a reader knows each of them.
+// and size, so a reader knows each of them. A shape other than the plain one is a fourth number.
 const (
 	keyPrefix = "assay:"
-	keyMost   = len(keyPrefix) + 3*20 + 8
+	keyMost   = len(keyPrefix) + 3*20 + 2 + 8
 	keySum    = 8
 )
 
@@ -37,6 +37,7 @@ type identity struct {
 	value int64 // not negative
 	size  int
 	stamp int64
+	shape shape
 }
 
 func (m identity) appendKey(dst []byte) []byte {
@@ -44,6 +45,9 @@ func (m identity) appendKey(dst []byte) []byte {
 	dst = append(dst, keyPrefix...)
 	for _, n := range [...]int64{m.value, int64(m.size), m.stamp} {
 		dst = append(strconv.AppendInt(dst, n, 10), ':')
+	}
+	if m.shape != shapePlain {
+		dst = append(dst, '0'+byte(m.shape), ':')
 	}
 	return appendHex(dst, crc32.ChecksumIEEE(dst[start:len(dst)-1]))
 }
@@ -67,6 +71,9 @@ func parseKey(key []byte) (m identity, ok bool) {
 		numbers[i], rest, ok = cutNumber(rest)
 	}
 	m = identity{value: numbers[0], size: int(numbers[1]), stamp: numbers[2]}
+	if n, after, found := cutNumber(rest); found && n > 0 && n < int64(shapeCount) {
+		m.shape, rest = shape(n), after
+	}
 	var sum [keySum]byte
 	return m, ok && string(rest) == string(appendHex(sum[:0], crc32.ChecksumIEEE(key[:len(key)-len(rest)-1])))
 }
@@ -132,8 +139,12 @@ func (m identity) isValue(p []byte) bool {
 // sent just so, with that key, value and timestamp, is a negative number below Unset, the same for
 // the same bytes.
 func messageValue(r *kmsg.Record, stamp int64) int64 {
-	m, ok := parseKey(r.Key)
-	if !ok || m.stamp != stamp || len(r.Headers) > 0 || !m.isValue(r.Value) {
+	key := r.Key
+	if len(key) == 0 && len(r.Headers) > 0 {
+		key = r.Headers[0].Value
+	}
+	m, ok := parseKey(key)
+	if !ok || m.stamp != stamp || !m.matches(r) {
 		return noValue(r.Key, r.Value)
 	}
 	return m.value
@@ -166,7 +177,7 @@ const (
 
 // encodeBatch makes one uncompressed record batch (magic 2) of values of that size, with that
 // timestamp in ms.
-func encodeBatch(values []int64, size int, by sequence, stamp int64) []byte {
+func (v Variety) encodeBatch(values []int64, size int, by sequence, stamp int64) []byte {
 	b := kmsg.RecordBatch{
 		PartitionLeaderEpoch: -1,
 		Magic:                2,
@@ -179,24 +190,47 @@ func encodeBatch(values []int64, size int, by sequence, stamp int64) []byte {
 		NumRecords:           int32(len(values)),
 	}
 	out := b.AppendTo(make([]byte, 0, batchHeader+len(values)*(size+keyMost+24)))
-	var buf [keyMost]byte
-	for i, v := range values {
-		m := identity{value: v, size: size, stamp: stamp}
-		key := m.appendKey(buf[:0])
-		length := 1 + kbin.VarlongLen(0) + kbin.VarintLen(int32(i)) + kbin.VarintLen(int32(len(key))) + len(key) +
-			kbin.VarintLen(int32(size)) + size + kbin.VarintLen(0)
-		out = kbin.AppendVarint(out, int32(length))
-		out = append(out, 0)             // attributes
-		out = kbin.AppendVarlong(out, 0) // timestamp delta
-		out = kbin.AppendVarint(out, int32(i))
-		out = kbin.AppendVarintBytes(out, key)
-		out = kbin.AppendVarint(out, int32(size))
-		out = m.appendValue(out)
-		out = kbin.AppendVarint(out, 0) // no headers
+	for i, value := range values {
+		m := identity{value: value, stamp: stamp, shape: v.shape(value, size)}
+		if m.shape.valued() {
+			m.size = size
+		}
+		out = m.appendRecord(out, int32(i))
 	}
-	binary.BigEndian.PutUint32(out[batchLengthAt:], uint32(len(out)-batchLengthAt-4))
-	binary.BigEndian.PutUint32(out[batchCRCAt:], batchCRC(out))
-	return out
+	return sealBatch(out)
+}
+
+// appendRecord appends the message as the record at an offset delta of its batch.
+func (m identity) appendRecord(out []byte, delta int32) []byte {
+	var keyBuf [keyMost]byte
+	var key []byte
+	if m.shape.keyed() {
+		key = m.appendKey(keyBuf[:0])
+	} else if m.shape == shapeEmptyKey {
+		key = []byte{}
+	}
+	size := int32(m.size)
+	if m.shape == shapeNullValue {
+		size = -1
+	}
+	head := make([]byte, 2, keyMost+16) // the attributes and the timestamp delta are 0
+	head = kbin.AppendVarint(head, delta)
+	head = kbin.AppendVarintBytes(head, key)
+	head = kbin.AppendVarint(head, size)
+	headers := m.headers()
+	tail := kbin.AppendVarint(make([]byte, 0, keyMost+16), int32(len(headers)))
+	for _, h := range headers {
+		tail = kbin.AppendVarintBytes(kbin.AppendVarintString(tail, h.Key), h.Value)
+	}
+	out = kbin.AppendVarint(out, int32(len(head)+m.size+len(tail)))
+	return append(m.appendValue(append(out, head...)), tail...)
+}
+
+// sealBatch sets the length and the checksum of a batch.
+func sealBatch(batch []byte) []byte {
+	binary.BigEndian.PutUint32(batch[batchLengthAt:], uint32(len(batch)-batchLengthAt-4))
+	binary.BigEndian.PutUint32(batch[batchCRCAt:], batchCRC(batch))
+	return batch
 }
 
 func batchCRC(batch []byte) uint32 {

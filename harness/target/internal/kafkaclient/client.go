@@ -75,6 +75,9 @@ type Client struct {
 	readers map[string]*pipe    // for reads and groups, by address
 	timer   *time.Timer         // of after; nil before its first use
 
+	sessions map[sessionKey]session
+	recent   map[sessionKey][2]fetch // the last poll, and the last one of another partition
+
 	coordinator coordinator
 
 	mu      sync.Mutex         // guards the rest; held for its access only
@@ -100,7 +103,7 @@ func New(cfg Config) (*Client, error) {
 	cfg.Timeout = cfg.timeout()
 	c := &Client{
 		cfg: cfg, meta: make(map[int32]*metadata), stands: make(map[stand]int32), readers: make(map[string]*pipe),
-		abort: func() {},
+		sessions: make(map[sessionKey]session), recent: make(map[sessionKey][2]fetch), abort: func() {},
 	}
 	var err error
 	if c.link, err = cfg.Connect(c.kgoOptions()...); err != nil {
@@ -108,6 +111,9 @@ func New(cfg Config) (*Client, error) {
 	}
 	return c, nil
 }
+
+// decodes reports whether fetched batches may be compressed, or have the broker's timestamps.
+func (cfg *Config) decodes() bool { return cfg.Rewritten || cfg.Options.Variety.On }
 
 // step is how long a dial may take, or a request that waits for nothing.
 func (c *Client) step() time.Duration { return c.cfg.Timeout / 5 }

@@ -35,6 +35,8 @@ type Dialect struct {
 	// SlowCommits: a coordinator may wait 5 s for the copies of an offset (offsets.commit.timeout.ms).
 	// So a commit waits for the whole of Config.Timeout, and sees a late acknowledgement.
 	SlowCommits bool
+	// NoZstd means that the brokers' Fetch version cannot return batches compressed with zstd.
+	NoZstd bool
 }
 
 // Reference is the dialect of the reference broker: see broker/kafka.Partition.

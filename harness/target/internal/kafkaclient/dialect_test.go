@@ -178,7 +178,7 @@ func TestEndsOfApache(t *testing.T) {
 		{"a consumer never sees that one", histories.Final, "", Apache(), 2, 3, 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := &scripted{watermark: c.watermark, end: c.end, log: encodeBatch([]int64{5, 6}, 8, sequence{-1, -1, -1}, 1)}
+			b := &scripted{watermark: c.watermark, end: c.end, log: Variety{}.encodeBatch([]int64{5, 6}, 8, sequence{-1, -1, -1}, 1)}
 			op, err := b.client(t, Config{Dialect: c.dialect}).testRead(t, c.f, c.node, 0, 0)
 			require.NoError(t, err, c.name)
 			require.Len(t, op.Msgs, 2, c.name)
@@ -189,7 +189,7 @@ func TestEndsOfApache(t *testing.T) {
 
 func TestAScanOfApacheDoesNotWaitForTheWatermark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &scripted{end: 2, tail: encodeBatch([]int64{5, 6}, 8, sequence{-1, -1, -1}, 1)}
+		b := &scripted{end: 2, tail: Variety{}.encodeBatch([]int64{5, 6}, 8, sequence{-1, -1, -1}, 1)}
 		op, err := b.client(t, Config{Dialect: Apache()}).testRead(t, histories.Scan, "n0", 0, 0)
 		require.NoError(t, err)
 		require.Len(t, op.Msgs, 2)

@@ -23,8 +23,8 @@ func (t *Topics) Use(topic harness.Topic, id uuid.UUID) error {
 	return err
 }
 
-// asSent undoes what a topic's compression.type and message.timestamp.type have done to record
-// batches. A batch that is damaged stays as it is.
+// asSent decompresses record batches, and undoes what a topic's message.timestamp.type has done
+// to them. A batch that is damaged stays as it is.
 func asSent(batches []byte) (plain []byte) {
 	const codec, appendTime = 0x07, 0x08
 	for b := range wholeBatches(batches) {
@@ -32,12 +32,11 @@ func asSent(batches []byte) (plain []byte) {
 			plain = append(plain, b...)
 			continue
 		}
-		records, err := kgo.DefaultDecompressor().Decompress(b[batchHeader:], kgo.CompressionCodecType(b[batchAttrsAt+1]&codec))
+		records, err := decompressor().Decompress(b[batchHeader:], kgo.CompressionCodecType(b[batchAttrsAt+1]&codec))
 		if err == nil {
 			b = slices.Concat(b[:batchHeader], records)
 			b[batchAttrsAt+1] &^= codec | appendTime
-			binary.BigEndian.PutUint32(b[batchLengthAt:], uint32(len(b)-batchLengthAt-4))
-			binary.BigEndian.PutUint32(b[batchCRCAt:], batchCRC(b))
+			b = sealBatch(b)
 		}
 		plain = append(plain, b...)
 	}

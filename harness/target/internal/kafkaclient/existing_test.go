@@ -13,7 +13,7 @@ import (
 )
 
 func TestAsSentUndoesOnlyWhatATopicDoes(t *testing.T) {
-	sent := encodeBatch([]int64{4, 5}, 10, sequence{id: -1}, 1000)
+	sent := Variety{}.encodeBatch([]int64{4, 5}, 10, sequence{id: -1}, 1000)
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
 	w.Write(sent[batchHeader:])

@@ -15,6 +15,7 @@ type Options struct {
 	Resend       Resend
 	Linger       time.Duration // see producer.post
 	Partitions   int           // of the topic that the load uses
+	Variety      Variety
 }
 
 // by returns the options of a producer whose sends ask for an acknowledgement; empty: as they say

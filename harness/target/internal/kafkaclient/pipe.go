@@ -39,7 +39,9 @@ type pipe struct {
 	format *kmsg.RequestFormatter
 	// held is a Produce that waits for more batches. The turn of the pipe's producer guards it.
 	held *flight
-	out  []byte // memory for requests; only for the caller of write whose turn it is
+	// duplicate is a batch that may be resent on this connection. The same turn guards it.
+	duplicate *duplicate
+	out       []byte // memory for requests; only for the caller of write whose turn it is
 
 	mu      sync.Mutex // guards the rest; held for its access only
 	waiting []*flight  // written and not answered, in order
@@ -156,6 +158,13 @@ func (p *pipe) alive() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.over == nil
+}
+
+// busy reports whether a request is in flight.
+func (p *pipe) busy() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.waiting) > 0
 }
 
 // read hands out the answers until the connection ends.

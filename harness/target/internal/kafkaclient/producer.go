@@ -30,6 +30,7 @@ type producer struct {
 	acks       int16
 	again      repeats
 	linger     time.Duration
+	varied     bool // see Variety.On
 
 	// turn is a lock of size 1. Who has it decides what is sent next, and writes it; meanwhile it may
 	// wait for the network.
@@ -61,6 +62,7 @@ func (p *producerID) renewed() *producerID {
 type lane struct {
 	sent    int64         // batches so far, those that were refused included
 	open    []*sending    // on their way, in order
+	acked   *duplicate    // the last acknowledged batch, if the producer resends those
 	changed chan struct{} // closed by change; nil while nobody waits for that
 }
 
@@ -77,7 +79,7 @@ type sending struct {
 // newProducer returns the producer of a number.
 func newProducer(o Options, number int) *producer {
 	return &producer{
-		idempotent: o.Idempotence, acks: o.Acks, again: repeatsOf(o, number), linger: o.Linger,
+		idempotent: o.Idempotence, acks: o.Acks, again: repeatsOf(o, number), linger: o.Linger, varied: o.Variety.On,
 		turn: make(chan struct{}, 1), lanes: make(map[int32]*lane), pipes: make(map[string]*pipe),
 	}
 }
@@ -94,6 +96,7 @@ type outgoing struct {
 type stored struct {
 	base  int64 // -1: the answer did not say
 	order int64 // its place in what the producer sent to the partition
+	stamp int64 // the log append time, if positive
 	node  int32 // who was asked last; -1: nobody
 	alone bool  // the acknowledgement says that the leader did without its followers
 }
@@ -148,7 +151,10 @@ func (p *producer) try(ctx context.Context, c *Client, s *sending) (err error) {
 	if part == nil {
 		return errNotAsked
 	}
-	got.base = part.BaseOffset
+	if part.ErrorCode == 0 && p.varied && p.idempotent {
+		p.acknowledged(ctx, s, r)
+	}
+	got.base, got.stamp = part.BaseOffset, part.LogAppendTime
 	got.alone = c.cfg.Dialect.Weak && part.ErrorCode == 0 && part.ErrorMessage != nil
 	return c.cfg.Dialect.classify(part.ErrorCode, part.ErrorMessage, part.BaseOffset)
 }
@@ -169,7 +175,7 @@ func (p *producer) write(ctx context.Context, c *Client, r route, s *sending) (*
 			return nil, err
 		}
 		undo := p.number(s, pipe)
-		f, err := p.post(ctx, c, pipe, produceRequest(r, p.acks, s.timeout, s.encode(s.sequence())))
+		f, err := p.post(ctx, c, s, produceRequest(r, p.acks, s.timeout, s.encode(s.sequence())))
 		if !errors.Is(err, errNotWritten) {
 			return f, err
 		}

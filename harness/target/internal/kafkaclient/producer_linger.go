@@ -8,10 +8,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// busyLinger is how long a varied producer without linger.ms collects batches while an earlier
+// request is in flight.
+const busyLinger = time.Millisecond
+
 // post writes the request of one batch. With linger.ms, the request waits that long, and batches of
 // other partitions join it, as in Kafka's producers. The caller has the turn.
-func (p *producer) post(ctx context.Context, c *Client, on *pipe, req *kmsg.ProduceRequest) (*flight, error) {
-	if p.linger == 0 || p.acks == 0 || !on.alive() || ctx.Err() != nil {
+func (p *producer) post(ctx context.Context, c *Client, s *sending, req *kmsg.ProduceRequest) (*flight, error) {
+	on, linger := s.on, p.linger
+	if linger == 0 && p.varied && (on.held != nil || on.busy()) {
+		linger = busyLinger
+	}
+	if linger == 0 || p.acks == 0 || !on.alive() || ctx.Err() != nil {
+		p.addDuplicate(req, s)
 		return on.write(ctx, req)
 	}
 	if on.held != nil && join(on.held.req.(*kmsg.ProduceRequest), &req.Topics[0]) {
@@ -28,7 +37,7 @@ func (p *producer) post(ctx context.Context, c *Client, on *pipe, req *kmsg.Prod
 	}
 	f := newFlight(req)
 	on.held = f
-	time.AfterFunc(p.linger, func() {
+	time.AfterFunc(linger, func() {
 		p.turn <- struct{}{}
 		defer func() { <-p.turn }()
 		if on.held == f {

@@ -36,8 +36,9 @@ type fetch struct {
 	epoch   int32 // the leader's, as the client knows it; -1: not checked
 	wait    time.Duration
 	bytes   int32
-	// beside is another partition, which the request asks for first; nil: none.
+	// beside is another partition, which the request also asks for; nil: none.
 	beside *fetch
+	style  fetchStyle
 }
 
 // stand is the place behind the last message of an answer. A client that reads on from there says
@@ -81,6 +82,42 @@ func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) 
 	}
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(f.wait.Milliseconds()), 1, f.bytes
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.name, TopicID: r.topic, Partitions: f.partitions(r, epoch)}}
+	if f.style&styleCommitted != 0 {
+		req.IsolationLevel = 1
+	}
+	resp, err := c.sendFetch(ctx, &f, req)
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.Topics) != 1 || !c.answers(&resp.Topics[0], req.Topics[0].Partitions) {
+		return nil, errNotAsked
+	}
+	answer := fetched(&resp.Topics[0], r.index)
+	if answer.ErrorCode != 0 {
+		return nil, codeError(answer.ErrorCode, nil)
+	}
+	withheld := !hasBatch(answer.RecordBatches) && answer.HighWatermark > f.from
+	if withheld && f.style&styleCommitted != 0 && c.cfg.Options.Variety.Shared {
+		f.style &^= styleCommitted // another application may have an open transaction
+		return c.fetchAfter(ctx, f, r, epoch)
+	}
+	if f.beside == nil {
+		return answer, nil
+	}
+	other := fetched(&resp.Topics[0], f.beside.at[0].index).RecordBatches
+	if len(other) > 0 && !c.cfg.decodes() && !intact(other, f.beside.from) {
+		return nil, fmt.Errorf("%w: the same response has corrupt batches for partition %d",
+			harness.ErrContradiction, f.beside.part)
+	}
+	if len(other) > 0 && withheld { // only an answer's first batch may exceed the limits
+		f.beside = nil
+		return c.fetchAfter(ctx, f, r, epoch)
+	}
+	return answer, nil
+}
+
+// askFetch sends a Fetch, and returns an error if the request as a whole was rejected.
+func (c *Client) askFetch(ctx context.Context, f *fetch, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
 	got, err := c.ask(ctx, f.addr, req, f.wait)
 	if err != nil {
 		return nil, err
@@ -92,29 +129,32 @@ func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) 
 	if len(resp.Topics) == 0 && resp.ThrottleMillis > 0 { // how Kafka enforces a fetch quota (KIP-219)
 		return nil, fmt.Errorf("throttled for %d ms", resp.ThrottleMillis)
 	}
-	same := func(a kmsg.FetchResponseTopicPartition, q kmsg.FetchRequestTopicPartition) bool {
-		return a.Partition == q.Partition
+	if t := resp.Topics; len(t) == 2 && !c.cfg.Dialect.InOrder && t[0].TopicID == t[1].TopicID && t[0].Topic == t[1].Topic {
+		t[0].Partitions = append(t[0].Partitions, t[1].Partitions...) // a broker may repeat the topic
+		resp.Topics = t[:1]
 	}
-	if len(resp.Topics) != 1 || !slices.EqualFunc(resp.Topics[0].Partitions, req.Topics[0].Partitions, same) {
-		return nil, errNotAsked
+	return resp, nil
+}
+
+// answers reports whether a response has exactly the requested partitions.
+func (c *Client) answers(topic *kmsg.FetchResponseTopic, asked []kmsg.FetchRequestTopicPartition) bool {
+	if len(topic.Partitions) != len(asked) {
+		return false
 	}
-	all := resp.Topics[0].Partitions
-	answer := &all[len(all)-1]
-	if answer.ErrorCode != 0 {
-		return nil, codeError(answer.ErrorCode, nil)
+	for i, q := range asked {
+		if fetched(topic, q.Partition) == nil || c.cfg.Dialect.InOrder && topic.Partitions[i].Partition != q.Partition {
+			return false
+		}
 	}
-	if f.beside == nil || len(all[0].RecordBatches) == 0 {
-		return answer, nil
+	return true
+}
+
+// hasBatch reports whether fetched bytes include a whole batch.
+func hasBatch(batches []byte) bool {
+	for range wholeBatches(batches) {
+		return true
 	}
-	if !intact(all[0].RecordBatches, f.beside.from) {
-		return nil, fmt.Errorf("%w: the same response has corrupt batches for partition %d",
-			harness.ErrContradiction, f.beside.part)
-	}
-	if len(answer.RecordBatches) == 0 && answer.HighWatermark > f.from { // only an answer's first batch may exceed the limits
-		f.beside = nil
-		return c.fetchAfter(ctx, f, r, epoch)
-	}
-	return answer, nil
+	return false
 }
 
 // intact reports whether batches have messages from an offset on, and no damaged ones.
@@ -123,13 +163,16 @@ func intact(batches []byte, from int64) bool {
 	return err == nil && len(msgs) > 0 && !slices.ContainsFunc(msgs, func(m histories.Message) bool { return m.Value < 0 })
 }
 
-// partitions returns what a request asks for. The fetch's own partition is the last.
+// partitions returns what a request asks for.
 func (f *fetch) partitions(r route, epoch int32) (all []kmsg.FetchRequestTopicPartition) {
 	if f.beside != nil {
 		all = f.beside.partitions(f.beside.at[0], -1)
 	}
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes, p.LastFetchedEpoch = r.index, f.from, f.epoch, f.bytes, epoch
+	if f.style&styleOwnFirst != 0 {
+		return slices.Insert(all, 0, p)
+	}
 	return append(all, p)
 }
 
@@ -171,7 +214,7 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 		return nil, 0, fmt.Errorf("%w: the last record read was truncated, and epoch %d ends at offset %d",
 			errTruncated, fork.Epoch, fork.EndOffset)
 	}
-	if c.cfg.Rewritten {
+	if c.cfg.decodes() {
 		answer.RecordBatches = asSent(answer.RecordBatches)
 	}
 	msgs, err := decodeBatches(nil, answer.RecordBatches, f.from)
@@ -225,7 +268,9 @@ func (c *Client) poll(ctx context.Context, op histories.Op) (histories.Op, error
 	if op.Bytes > 0 {
 		f.bytes = int32(min(op.Bytes, readBytes))
 	}
-	if op.Member == nil {
+	if c.cfg.Options.Variety.On {
+		c.vary(&f)
+	} else if op.Member == nil {
 		f.beside = c.companion(f)
 	}
 	op.Msgs, op.HW, err = c.doFromStart(ctx, &f, &op)

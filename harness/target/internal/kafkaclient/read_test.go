@@ -295,7 +295,7 @@ func TestValueOfAnotherMessage(t *testing.T) {
 func TestDecodeBatches(t *testing.T) {
 	none := sequence{id: -1, epoch: -1, first: -1}
 	at := func(base int64, values ...int64) []byte {
-		b := encodeBatch(values, 40, none, 1000)
+		b := Variety{}.encodeBatch(values, 40, none, 1000)
 		binary.BigEndian.PutUint64(b, uint64(base))
 		return b
 	}
@@ -329,7 +329,7 @@ func TestDecodeBatches(t *testing.T) {
 // Whatever a broker answers, decoding does not panic and says nothing below the offset that was
 // asked for.
 func FuzzDecodeBatches(f *testing.F) {
-	f.Add(encodeBatch([]int64{1, 2, 3}, 5, sequence{id: 7}, 5), int64(1))
+	f.Add(Variety{}.encodeBatch([]int64{1, 2, 3}, 5, sequence{id: 7}, 5), int64(1))
 	f.Add([]byte(nil), int64(0))
 	f.Fuzz(func(t *testing.T, b []byte, from int64) {
 		got, _ := decodeBatches(nil, b, from)
@@ -408,7 +408,7 @@ func TestPollOfTwoPartitions(t *testing.T) {
 }
 
 func TestDamageInTheOtherPartition(t *testing.T) {
-	b := encodeBatch([]int64{7}, 100, sequence{id: -1, epoch: -1, first: -1}, 1)
+	b := Variety{}.encodeBatch([]int64{7}, 100, sequence{id: -1, epoch: -1, first: -1}, 1)
 	require.True(t, intact(b, 0))
 	require.False(t, intact(b, 1), "another offset")
 	require.False(t, intact(b[:len(b)-1], 0))

@@ -57,10 +57,13 @@ func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	p := c.producer(&op)
 	got, err := p.send(ctx, c, outgoing{
 		part: op.Part, records: int32(len(values)), timeout: c.brokerTimeout(ctx),
-		encode: func(by sequence) []byte { return encodeBatch(values, size, by, stamp) },
+		encode: func(by sequence) []byte { return c.cfg.encode(values, size, by, stamp) },
 	})
 	if p != c.own || op.Producer == 0 { // else it is no place in the order of op.Producer
 		op.Seq = got.order
+	}
+	if got.stamp > 0 && c.cfg.decodes() {
+		op.Stamp = got.stamp // lookups by time use this one
 	}
 	if got.alone {
 		op.Acks = histories.AcksAlone

@@ -1,0 +1,146 @@
+package kafkaclient
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/histories"
+)
+
+func TestChangedRecordsAreNotRecognised(t *testing.T) {
+	swap := func(b *[]byte) { // null becomes empty, and anything else null
+		if *b == nil {
+			*b = []byte{}
+		} else {
+			*b = nil
+		}
+	}
+	for s := range shapeCount {
+		m := identity{value: 42, stamp: 7, shape: s}
+		if s.valued() {
+			m.size = 9
+		}
+		read := func(change func(*kmsg.Record)) int64 {
+			var r kmsg.Record
+			require.NoError(t, r.ReadFrom(m.appendRecord(nil, 0)))
+			change(&r)
+			return messageValue(&r, m.stamp)
+		}
+		require.Equal(t, m.value, read(func(*kmsg.Record) {}), s)
+		require.Negative(t, read(func(r *kmsg.Record) { swap(&r.Key) }), s)
+		require.Negative(t, read(func(r *kmsg.Record) { swap(&r.Value) }), s)
+		require.Negative(t, read(func(r *kmsg.Record) { r.Headers = append(r.Headers, kmsg.Header{}) }), s)
+		for i := range m.headers() {
+			require.Negative(t, read(func(r *kmsg.Record) { swap(&r.Headers[i].Value) }), s)
+			require.Negative(t, read(func(r *kmsg.Record) { r.Headers = r.Headers[:i] }), s)
+		}
+	}
+}
+
+func TestShapesSuitTheTopic(t *testing.T) {
+	for v, want := range map[Variety][]shape{
+		{}:                          {shapePlain},
+		{On: true, Shared: true}:    {shapePlain, shapeHeaders},
+		{On: true, Compacted: true}: {shapePlain, shapeHeaders},
+		{On: true}:                  {shapePlain, shapeHeaders, shapeNullKey, shapeEmptyKey, shapeNullValue, shapeEmptyValue},
+	} {
+		var got []shape
+		for value := range int64(1000) {
+			got = append(got, v.shape(value, 10))
+		}
+		slices.Sort(got)
+		require.Equal(t, want, slices.Compact(got), v)
+	}
+}
+
+// spy is a connection that records the features of the Produce and Fetch requests written to it.
+type spy struct {
+	net.Conn
+	seen *sync.Map
+}
+
+func (s spy) Write(frame []byte) (int, error) {
+	r := kbin.Reader{Src: frame[4:]}
+	req := kmsg.RequestForKey(r.Int16())
+	req.SetVersion(r.Int16())
+	r.Int32()
+	r.NullableString()
+	kmsg.SkipTags(&r)
+	if req.ReadFrom(r.Src) != nil {
+		return s.Conn.Write(frame)
+	}
+	saw := func(feature string, n any) { s.seen.Store(fmt.Sprint(feature, " ", n), true) }
+	switch req := req.(type) {
+	case *kmsg.ProduceRequest:
+		batch := req.Topics[0].Partitions[0].Records
+		_, again := s.seen.LoadOrStore(string(batch), true)
+		saw("resent", again)
+		saw("codec", batch[batchAttrsAt+1])
+		saw("produced partitions", len(req.Topics[0].Partitions))
+	case *kmsg.FetchRequest:
+		saw("isolation", req.IsolationLevel)
+		saw("session epoch", req.SessionEpoch)
+		saw("fetched partitions", len(req.Topics[0].Partitions))
+	}
+	return s.Conn.Write(frame)
+}
+
+func TestVariedClientUsesEveryFeature(t *testing.T) {
+	inWorld(t, 2, func(t *testing.T, w *world) {
+		w.cluster.Lead("t", 1, 1)
+		var seen sync.Map
+		w.breakDial(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := w.plain(ctx, network, addr)
+			return spy{conn, &seen}, err
+		})
+		c := w.client(Options{Acks: -1, Idempotence: true, Variety: Variety{On: true}})
+		for value := range int64(100) {
+			part := int32(value % 2)
+			sent, err := c.testSend(t, part, value)
+			require.NoError(t, err)
+			got, err := c.testRead(t, histories.Poll, "", part, sent.Offset)
+			require.NoError(t, err)
+			require.Contains(t, got.Msgs, histories.Message{Offset: sent.Offset, Value: value}) // the fake stores duplicates
+		}
+		for _, feature := range []string{
+			"codec 0", "codec 1", "codec 2", "codec 3", "codec 4", "resent true", "produced partitions 2",
+			"isolation 0", "isolation 1", "session epoch -1", "session epoch 0", "fetched partitions 2",
+		} {
+			_, used := seen.Load(feature)
+			require.True(t, used, feature)
+		}
+	})
+}
+
+func TestFetchSessionTracksItsPartitions(t *testing.T) {
+	request := func(index int32) *kmsg.FetchRequest {
+		return &kmsg.FetchRequest{Topics: []kmsg.FetchRequestTopic{{Partitions: []kmsg.FetchRequestTopicPartition{{Partition: index}}}}}
+	}
+	response := func(id int32, code int16) *kmsg.FetchResponse {
+		p := kmsg.NewFetchResponseTopicPartition()
+		p.HighWatermark, p.RecordBatches, p.ErrorCode = 5, []byte{1}, code
+		return &kmsg.FetchResponse{SessionID: id, Topics: []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{p}}}}
+	}
+	require.Zero(t, session{}.advance(request(0), response(0, 0)), "the broker declines")
+
+	s := session{}.advance(request(0), response(9, 0))
+	require.Empty(t, s.request(*request(0)).ForgottenTopics)
+	unchanged := &kmsg.FetchResponse{SessionID: 9}
+	s = s.advance(request(0), unchanged)
+	require.EqualValues(t, 5, fetched(&unchanged.Topics[0], 0).HighWatermark)
+	require.Empty(t, fetched(&unchanged.Topics[0], 0).RecordBatches)
+
+	next := s.request(*request(1))
+	require.Equal(t, []int32{9, 2}, []int32{next.SessionID, next.SessionEpoch})
+	require.Equal(t, []int32{0}, next.ForgottenTopics[0].Partitions)
+	require.Equal(t, session{id: 9}, s.advance(request(0), response(9, kerr.NotLeaderForPartition.Code)))
+}
