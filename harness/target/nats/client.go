@@ -16,12 +16,17 @@ import (
 // goneTime is how long a stream must stay unknown before it counts as gone.
 const goneTime = 2 * time.Second
 
-// client does the ops of one process, on one connection. It sends each request once.
+// idleTime is how long a client may be idle before it moves to the next server. Otherwise standby
+// clients would accumulate on the servers that had no fault.
+const idleTime = 3 * time.Second
+
+// client does the ops of one process, on one connection. It never retries a failed request.
 type client struct {
 	*system
 	dial target.DialFunc
 	conn *conn // nil: there is none
 	node harness.NodeID
+	used time.Time // when the last op started
 }
 
 // Close implements harness.Client.
@@ -35,6 +40,10 @@ func (c *client) Close() error {
 
 // Invoke implements harness.Client.
 func (c *client) Invoke(ctx context.Context, op histories.Op) (_ histories.Op, err error) {
+	if time.Since(c.used) > idleTime {
+		_ = c.Close()
+	}
+	c.used = time.Now()
 	if c.conn == nil {
 		if c.conn, c.node, err = c.connectAny(ctx, c.dial); err != nil {
 			return op, wire.NotApplied(err)
@@ -124,17 +133,23 @@ func (c *client) send(ctx context.Context, op *histories.Op) error {
 	if len(op.Msgs) > 0 {
 		return wire.NotApplied(errors.New("a publish must have exactly one message"))
 	}
-	seq, err := c.store(ctx, request{subject: c.stream(op.Part), data: wire.Payload(op.Value, op.Bytes)})
+	r := request{subject: c.stream(op.Part), data: wire.Payload(op.Value, op.Bytes)}
+	if op.F == histories.Send {
+		r.header = headersOf(op.Value)
+	}
+	seq, err := c.store(ctx, r)
 	if err == nil && op.F == histories.Send {
 		op.StoredAt(seq - 1)
+		c.resend(ctx, r.subject, op.Value, seq)
 	}
 	return err
 }
 
 // stored is a message of a stream. The zero value is none.
 type stored struct {
-	Seq  int64
-	Data []byte
+	Seq    int64
+	Header []byte `json:"hdrs"`
+	Data   []byte
 }
 
 func (m *stored) value() int64 {

@@ -45,7 +45,7 @@ type greeting struct {
 // request is a message that expects an answer.
 type request struct {
 	subject string
-	header  string // one line, "Name: value"; empty: none
+	header  string // "Name: value" lines, separated by CRLF; empty: none
 	data    []byte
 }
 
@@ -53,7 +53,7 @@ type request struct {
 type message struct {
 	subject, reply string
 	status         string // such as "404 No Messages"; empty: it has data
-	data           []byte
+	header, data   []byte
 }
 
 // connect opens a connection, and subscribes to its inbox.
@@ -108,7 +108,10 @@ func (c *conn) use(transport net.Conn) {
 // read returns the next message.
 func (c *conn) read() (message, error) {
 	m, err := c.frames.Next()
-	return message{subject: string(m.Subject), reply: string(m.Reply), status: string(m.Status), data: bytes.Clone(m.Data)}, err
+	return message{
+		subject: string(m.Subject), reply: string(m.Reply), status: string(m.Status),
+		header: bytes.Clone(m.Header), data: bytes.Clone(m.Data),
+	}, err
 }
 
 // publish sends requests, each with a reply subject of its own, and returns those subjects.

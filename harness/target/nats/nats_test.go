@@ -69,8 +69,9 @@ func refusal(code int) string {
 
 // delivery is the message seq of a consumer. Its value is 100 more.
 func delivery(consumer string, seq, pending int64) string {
-	data := wire.Payload(100+seq, 0)
-	return fmt.Sprintf("MSG assay-0 1 $JS.ACK.assay-0.%s.1.%d.1.99.%d %d\r\n%s\r\n", consumer, seq, pending, len(data), data)
+	header, data := headerBlock(100+seq), wire.Payload(100+seq, 0)
+	return fmt.Sprintf("HMSG assay-0 1 $JS.ACK.assay-0.%s.1.%d.1.99.%d %d %d\r\n%s%s\r\n",
+		consumer, seq, pending, len(header), len(header)+len(data), header, data)
 }
 
 func TestRepliesToASend(t *testing.T) {
@@ -136,7 +137,7 @@ func TestReadShowsOnlyGapsThatALeaderStates(t *testing.T) {
 			if seq == 0 {
 				return msg(reply, refusal(10037))
 			}
-			return msg(reply, fmt.Sprintf(`{"message":{"seq":%d,"data":%s}}`, seq, quoted(wire.Payload(100+seq, 0))))
+			return msg(reply, storedMessage(seq, 100+seq, headerBlock(100+seq)))
 		}).Invoke(t.Context(), targettest.Op(histories.Final))
 		require.NoError(t, err)
 		require.Equal(t, want, fmt.Sprint(got.Msgs))

@@ -35,6 +35,7 @@ type system struct {
 	prefix   string // of the names of streams
 	replicas int    // of each stream
 	puts     string // the option put
+	resends  bool   // false on an existing cluster, which may limit the duplicate window
 
 	turn       atomic.Int64       // connections go to the nodes in turn
 	surveys    singleflight.Group // the states of all nodes come from one survey
@@ -212,6 +213,10 @@ func (s *system) create(ctx context.Context, c *conn, topic, stream string) erro
 		config["retention"] = "workqueue"
 	case "register":
 		config["max_msgs_per_subject"] = 1
+	default:
+		if s.resends {
+			config["duplicate_window"] = duplicateWindow
+		}
 	}
 	_, err := c.info(ctx, stream)
 	if codeOf(err) == codeNoStream {

@@ -32,7 +32,7 @@ func promise(c target.Config) (contract.Promise, error) {
 		rules = append(rules, unsynced(replicas))
 	}
 	return contract.Promise{
-		Groups: 1, Copies: copies, Replaces: replaces, Holes: true, Permitted: contract.All(rules...),
+		Groups: 1, Copies: copies, Replaces: replaces, Holes: true, Resends: true, Permitted: contract.All(rules...),
 		Silences: func(o contract.Outage) bool { return !o.Strike.Stops() || 2*o.Lately >= o.Members },
 	}, nil
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -60,7 +59,7 @@ func (c *client) read(ctx context.Context, op *histories.Op, most int64) error {
 		case m.Seq <= at:
 			err = fmt.Errorf("received message %d for a request that starts at %d", m.Seq, at+1)
 		default:
-			op.Msgs = append(op.Msgs, histories.Message{Offset: m.Seq - 1, Value: m.value()})
+			op.Msgs = append(op.Msgs, histories.Message{Offset: m.Seq - 1, Value: logValue(m.Header, m.Data)})
 			if m.Seq > op.HW && op.F == histories.Poll {
 				op.Node = "" // the message may be from a newer leader than the one that reported the end
 			}
@@ -101,7 +100,7 @@ func (c *client) scan(ctx context.Context, op *histories.Op) error {
 			return err
 		}
 		for _, d := range got {
-			op.Msgs = append(op.Msgs, histories.Message{Offset: d.seq - 1, Value: wire.Value(d.data)})
+			op.Msgs = append(op.Msgs, histories.Message{Offset: d.seq - 1, Value: logValue(d.header, d.data)})
 			op.HW = d.seq + d.pending
 		}
 		if len(got) > 0 {

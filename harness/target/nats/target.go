@@ -108,7 +108,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		return nil, fmt.Errorf("--nodes %d (want 1 to %d: every node has a replica of every stream)", c.Nodes, mostReplicas)
 	}
 	s := &system{nodes: target.NodeNames(c.Nodes), addr: at.Addr, dial: at.Dial, prefix: "assay-", replicas: c.Nodes}
-	s.puts = c.Options[optPut]
+	s.puts, s.resends = c.Options[optPut], true
 	return &target.System{
 		Nodes:     s.nodes,
 		Ports:     []target.Port{{Name: portClient, Number: 4222}, {Name: portRoutes, Number: 6222}, {Name: portMonitor, Number: 8222}},

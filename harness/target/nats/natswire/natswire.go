@@ -30,6 +30,7 @@ func AppendPublish(b []byte, subject, reply, header string, data []byte) []byte 
 type Message struct {
 	Subject, Reply []byte
 	Status         []byte // such as "404 No Messages"; empty if the message has data
+	Header         []byte // the whole header block; empty if there is none
 	Data           []byte
 }
 
@@ -92,7 +93,7 @@ func (r *Reader) Next() (m Message, err error) {
 		return Message{}, err
 	}
 	status, _, _ := bytes.Cut(bytes.TrimPrefix(r.body[:header], []byte("NATS/1.0")), []byte("\r\n"))
-	m.Status, m.Data = bytes.TrimSpace(status), r.body[header:size]
+	m.Status, m.Header, m.Data = bytes.TrimSpace(status), r.body[:header], r.body[header:size]
 	return m, nil
 }
 
