@@ -24,7 +24,7 @@ func (e *ends) observe(op *histories.Op) {
 	switch op.F {
 	case histories.Scan:
 		return
-	case histories.Send:
+	case histories.Send, histories.Put:
 		end = op.Offset + 1
 	}
 	e.mu.Lock()

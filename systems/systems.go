@@ -26,7 +26,7 @@ func Catalog() experiment.Catalog {
 		kafka.Target(),
 		rabbitmq.Target(),
 	}...)
-	c.Workloads = append(c.Workloads, experiment.QueueWorkload(), experiment.RegisterWorkload())
+	c.Workloads = append(c.Workloads, experiment.QueueWorkload(), experiment.RegisterWorkload(), compactedWorkload())
 	c.ParseTarget = protocols().Parse
 	return c
 }

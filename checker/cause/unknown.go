@@ -31,7 +31,7 @@ func (q *inquiry) known(a *checker.Anomaly) *story {
 		}
 		missed = max(missed, op.Time)
 		switch op.F {
-		case histories.Send, histories.Enqueue, histories.Put, histories.CAS:
+		case histories.Send, histories.Enqueue, histories.Put, histories.CAS, histories.Tombstone:
 			if slices.Contains(op.Sent(), a.Values[0]) {
 				ack = op
 			}

@@ -187,9 +187,9 @@ func (p *permits) written(a *checker.Anomaly, value int64) *histories.Op {
 	return nil
 }
 
-// isWrite reports whether an op writes to a queue or a register.
+// isWrite reports whether an op writes to a queue, a register or a compacted topic.
 func isWrite(op *histories.Op) bool {
-	return op.F == histories.Enqueue || op.F == histories.Put || op.F == histories.CAS
+	return op.F == histories.Enqueue || op.F == histories.Put || op.F == histories.CAS || op.F == histories.Tombstone
 }
 
 // ackedAt returns when the write that a is about was acknowledged, or 0.

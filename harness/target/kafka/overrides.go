@@ -17,13 +17,16 @@ func overrides(c target.Config) []harness.Option {
 	if c.Options["protocol"] != "" { // only the group workload has this option
 		all = append(all, s.groupOverrides()...)
 	}
+	if s.compacts {
+		all = append(all, compactedTopic()...)
+	}
 	return all
 }
 
 // brokerOverrides returns the broker properties that differ from Kafka's defaults.
 func (s *settings) brokerOverrides() []harness.Option {
 	heartbeat := strconv.FormatInt(min(s.session.Milliseconds()/6, 2000), 10)
-	return []harness.Option{
+	all := []harness.Option{
 		{Name: "broker.heartbeat.interval.ms", Default: heartbeat, VendorDefault: "2000"},
 		{Name: "auto.create.topics.enable", Default: "false", VendorDefault: "true"},
 		// A broker exits if it reaches no controller in this time, as during a long fault.
@@ -33,6 +36,10 @@ func (s *settings) brokerOverrides() []harness.Option {
 		{Name: "num.io.threads", Default: "4", VendorDefault: "8"},
 		{Name: "log.cleaner.dedupe.buffer.size", Default: "4194304", VendorDefault: "134217728"},
 	}
+	if s.compacts {
+		all = append(all, harness.Option{Name: "log.cleaner.backoff.ms", Default: "500", VendorDefault: "15000"})
+	}
+	return all
 }
 
 // groupOverrides is like brokerOverrides, for the properties that affect only consumer groups.

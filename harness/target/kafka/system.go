@@ -88,7 +88,11 @@ func (s *system) open(ctx context.Context, process int, dial target.DialFunc) (h
 	if s.relays != nil {
 		s.relays.use(dial)
 	}
-	return s.operator.open(ctx, process, dial)
+	c, err := s.operator.open(ctx, process, dial)
+	if plain, ok := c.(*kafkaclient.Client); ok && s.settings.compacts {
+		return kafkaclient.Compacted{Client: plain}, nil
+	}
+	return c, err
 }
 
 // close is target.System.Close.

@@ -23,7 +23,7 @@ func TestBadOptions(t *testing.T) {
 		"log.dirs=/var":                         "assay sets it",
 		"log.flush.interval.messages=1":         "set flush.messages",
 		"compression.type=gzip":                 "as it was sent",
-		"log.cleanup.policy=compact":            "as it was sent",
+		"log.cleanup.policy=compact":            "--workload compacted",
 		"producer=java":                         "a version such as java@",
 		"producer=java@4.1":                     "a version such as java@",
 		"producer=java@4.1.1 acks=0":            "needs acks=all or 1",

@@ -33,6 +33,7 @@ func Target() *target.Target {
 		Assumptions:  guaranteeAssumptions,
 		Functions: append([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
+			histories.Put, histories.Tombstone,
 		}, kafkaclient.GroupFunctions()...),
 		Partial: func(c target.Config) bool {
 			s, _ := parse(c) // Configure reports the error

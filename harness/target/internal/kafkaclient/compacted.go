@@ -1,0 +1,134 @@
+package kafkaclient
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+)
+
+// Compacted is the client of a compacted topic, in which keys repeat and offsets have gaps.
+type Compacted struct{ *Client }
+
+// Invoke implements harness.Client.
+func (c Compacted) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
+	switch op.F {
+	case histories.Put, histories.Tombstone:
+		return c.writeKey(ctx, op)
+	case histories.Final, histories.Scan:
+		return c.readKeys(ctx, op)
+	}
+	return op, notApplied("a compacted topic does not support %q", op.F)
+}
+
+func (c Compacted) writeKey(ctx context.Context, op histories.Op) (histories.Op, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	defer cancel()
+	if err := c.begin(cancel); err != nil {
+		return op, err
+	}
+	w, stamp := keyWrite{op.Key, op.Value, op.F == histories.Tombstone}, time.Now().UnixMilli()
+	got, err := c.producer(&op).send(ctx, c.Client, outgoing{
+		part: op.Part, records: 1, timeout: c.brokerTimeout(ctx),
+		encode: func(by sequence) []byte { return w.batch(by, stamp) },
+	})
+	if got.node >= 0 {
+		op.Node = string(NodeName(got.node))
+	}
+	if got.base >= 0 {
+		op.StoredAt(got.base)
+	}
+	return op, err
+}
+
+// readKeys reads a partition to its high watermark, or fails. A prefix would not show which record
+// of a key is the last.
+func (c Compacted) readKeys(ctx context.Context, op histories.Op) (histories.Op, error) {
+	f, err := c.whom(ctx, op)
+	if err != nil {
+		return op, err
+	}
+	f.bytes, op.Node = readBytes, string(NodeName(f.broker))
+	for {
+		answer, err := c.fetchAfter(ctx, f, f.at[0], -1)
+		if err != nil {
+			c.outdated(op.Part)
+			return op, notApplied("reading partition %d from %s at offset %d: %w", op.Part, op.Node, f.from, err)
+		}
+		msgs, next, err := decodeKeyWrites(answer, f.from)
+		op.Msgs, op.HW = append(op.Msgs, msgs...), max(answer.HighWatermark, next)
+		if err != nil || next == op.HW {
+			return op, err
+		}
+		if next == f.from {
+			return op, notApplied("%s returned no records at offset %d, below its high watermark %d", op.Node, next, op.HW)
+		}
+		f.from = next
+	}
+}
+
+// keyWrite is a put or a tombstone. A header identifies it, because a tombstone has no value.
+type keyWrite struct {
+	key, value int64
+	deletes    bool
+}
+
+const keyWriteFormat = "%d %d %t"
+
+func (w keyWrite) record() kmsg.Record {
+	r := kmsg.Record{
+		Key:     fmt.Appendf(nil, "key-%d", w.key),
+		Headers: []kmsg.Header{{Key: clientID, Value: fmt.Appendf(nil, keyWriteFormat, w.key, w.value, w.deletes)}},
+	}
+	if !w.deletes {
+		r.Value = fmt.Appendf(nil, "value-%d", w.value)
+	}
+	return r
+}
+
+func (w keyWrite) batch(by sequence, stamp int64) []byte {
+	r := w.record()
+	r.Length = int32(len(r.AppendTo(nil)) - 1) // a zero length takes one byte
+	b := kmsg.RecordBatch{
+		PartitionLeaderEpoch: -1, Magic: 2, FirstTimestamp: stamp, MaxTimestamp: stamp,
+		ProducerID: by.id, ProducerEpoch: by.epoch, FirstSequence: by.first, NumRecords: 1, Records: r.AppendTo(nil),
+	}
+	out := b.AppendTo(nil)
+	binary.BigEndian.PutUint32(out[batchLengthAt:], uint32(len(out)-batchLengthAt-4))
+	binary.BigEndian.PutUint32(out[batchCRCAt:], batchCRC(out))
+	return out
+}
+
+// decodeKeyWrites returns the records of a response, and the offset to fetch next. kgo handles the
+// empty batches and delete horizons that the log cleaner leaves.
+func decodeKeyWrites(p *kmsg.FetchResponseTopicPartition, from int64) (msgs []histories.Message, next int64, err error) {
+	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, p, kgo.DefaultDecompressor(), nil)
+	if got.Err != nil {
+		return nil, from, fmt.Errorf("%w: %w", harness.ErrNotApplied, got.Err)
+	}
+	for _, r := range got.Records {
+		msgs = append(msgs, histories.Message{Offset: r.Offset, Value: keyWriteValue(r)})
+	}
+	return msgs, next, nil
+}
+
+// keyWriteValue returns the value that identifies a record, or a negative one if it was altered.
+func keyWriteValue(r *kgo.Record) int64 {
+	if len(r.Headers) != 1 {
+		return noValue(r.Key, r.Value)
+	}
+	var w keyWrite
+	_, err := fmt.Sscanf(string(r.Headers[0].Value), keyWriteFormat, &w.key, &w.value, &w.deletes)
+	want := w.record()
+	if err != nil || !bytes.Equal(r.Key, want.Key) || !bytes.Equal(r.Value, want.Value) || w.deletes != (r.Value == nil) {
+		return noValue(r.Key, r.Value)
+	}
+	return w.value
+}

@@ -1,0 +1,16 @@
+package kafka
+
+import "github.com/assay-project/assay/harness"
+
+// optTombstones is an option that only the compacted workload has.
+const optTombstones = "tombstones"
+
+// compactedTopic returns topic properties with which a short run is compacted many times.
+func compactedTopic() []harness.Option {
+	return []harness.Option{
+		{Name: "cleanup.policy", Default: "compact", VendorDefault: "delete"},
+		{Name: "segment.ms", Default: "2000", VendorDefault: "604800000"},
+		{Name: "segment.index.bytes", Default: "65536", VendorDefault: "10485760"},
+		{Name: "min.cleanable.dirty.ratio", Default: "0.01", VendorDefault: "0.5"},
+	}
+}

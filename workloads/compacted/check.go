@@ -1,0 +1,222 @@
+package compacted
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// figureCompacted counts the acknowledged records that compaction removed from the final reads.
+const figureCompacted = "compacted"
+
+// compaction checks that each key's last value survives, that deleted keys stay deleted, and that
+// replicas agree on every key: https://kafka.apache.org/documentation/#design_compactionguarantees
+type compaction struct{}
+
+// Name implements checker.Checker.
+func (compaction) Name() string { return "compaction" }
+
+// FollowsLoss implements checker.Follower.
+func (compaction) FollowsLoss() []checker.Class { return []checker.Class{checker.ReplicaDivergence} }
+
+// write is a put or a tombstone.
+type write struct {
+	*histories.Op               // the invocation
+	done          *histories.Op // nil: it never completed
+}
+
+func (w *write) ended(t histories.Type) bool { return w.done != nil && w.done.Type == t }
+
+// record is a write that a read returned. The zero value means that the key is absent.
+type record struct {
+	*write
+	at int64
+}
+
+// state describes the key of which r is the last record.
+func (r record) state() string {
+	if !r.live() {
+		return "no value"
+	}
+	return fmt.Sprintf("value %d at offset %d", r.Value, r.at)
+}
+
+func (r record) live() bool { return r.write != nil && r.F == histories.Put }
+
+// partition holds the ops of one partition.
+type partition struct {
+	res     *checker.Result
+	byValue map[int64]*write
+	byKey   map[int64][]*write
+	final   *histories.Op            // nil: none succeeded after the last acknowledgement
+	scans   map[string]*histories.Op // by node; nil: none succeeded
+}
+
+// Check implements checker.Checker.
+func (compaction) Check(ctx context.Context, h histories.Reader) checker.Result {
+	run, err := recorded.Sound(ctx, h)
+	if err != nil {
+		return checker.Result{Reason: err.Error()}
+	}
+	res := checker.Result{Figures: map[string]float64{figureCompacted: 0}}
+	parts := make(map[int32]*partition)
+	for inv, done := range run.Pairs() {
+		if parts[inv.Part] == nil {
+			parts[inv.Part] = &partition{
+				res: &res, byValue: map[int64]*write{}, byKey: map[int64][]*write{}, scans: map[string]*histories.Op{},
+			}
+		}
+		if err := parts[inv.Part].add(inv, done); err != nil {
+			return checker.Result{Reason: err.Error()}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(parts)) {
+		parts[id].check(id)
+	}
+	if res.Reason == "" && res.Figures[figureCompacted] == 0 {
+		res.Reason = "no record was compacted during the run (try a longer --time)"
+	}
+	if len(res.Anomalies) > 0 {
+		res.Verdict = checker.Invalid
+	} else if res.Reason == "" {
+		res.Verdict = checker.Valid
+	}
+	return res
+}
+
+func (p *partition) add(inv, done *histories.Op) error {
+	var ok *histories.Op
+	if done != nil && done.Type == histories.OK {
+		ok = done
+	}
+	switch inv.F {
+	case histories.Put, histories.Tombstone:
+		if p.byValue[inv.Value] != nil {
+			return fmt.Errorf("op %d writes value %d again: values must be unique", inv.Index, inv.Value)
+		}
+		w := &write{inv, done}
+		p.byValue[w.Value], p.byKey[w.Key] = w, append(p.byKey[w.Key], w)
+		if ok != nil {
+			p.final = nil
+		}
+	case histories.Final:
+		p.final = ok
+	case histories.Scan:
+		p.scans[inv.Node] = ok
+	default:
+		return fmt.Errorf("op %d is a %s, which the compacted workload does not support", inv.Index, inv.F)
+	}
+	return nil
+}
+
+func (p *partition) check(id int32) {
+	if p.final == nil {
+		p.res.Reason = fmt.Sprintf("no final read of partition %d", id)
+		return
+	}
+	last, keys := p.lastRecords(p.final), slices.Sorted(maps.Keys(p.byKey))
+	byOffset := make(map[int64]int64)
+	for _, m := range p.final.Msgs {
+		byOffset[m.Offset] = m.Value
+	}
+	for _, key := range keys {
+		p.checkKey(key, last[key], byOffset)
+	}
+	for _, node := range slices.Sorted(maps.Keys(p.scans)) {
+		scan := p.scans[node]
+		if scan == nil {
+			p.res.Reason = fmt.Sprintf("no complete scan of partition %d on %s", id, node)
+			continue
+		}
+		replica := p.lastRecords(scan)
+		for _, key := range keys {
+			// An indeterminate write may be committed after the final read.
+			got, want := replica[key], last[key]
+			if late := got.write != nil && got.at >= p.final.HW && !got.ended(histories.OK); !late && got.state() != want.state() {
+				text := fmt.Sprintf("key %d has %s on %s, but %s in the final read", key, got.state(), node, want.state())
+				p.report(checker.ReplicaDivergence, text, want.write, p.final, scan)
+			}
+		}
+	}
+}
+
+// lastRecords returns each key's last record in a read, and reports records that must not be there.
+func (p *partition) lastRecords(read *histories.Op) map[int64]record {
+	last := make(map[int64]record)
+	for i, m := range read.Msgs {
+		w := p.byValue[m.Value]
+		report := func(class checker.Class, problem string) {
+			text := fmt.Sprintf("%s returned record %d at offset %d, %s", recorded.OrSystem(read.Node), m.Value, m.Offset, problem)
+			p.report(class, text, w, read)
+		}
+		switch {
+		case w == nil:
+			report(checker.Phantom, "but it was never written to this partition")
+			continue
+		case w.ended(histories.Fail):
+			report(checker.AbortedRead, "although its write was rejected")
+		case w.ended(histories.OK) && w.done.Offset != m.Offset:
+			report(checker.Duplicate, fmt.Sprintf("but it was acknowledged at offset %d", w.done.Offset))
+		case i > 0 && m.Offset <= read.Msgs[i-1].Offset:
+			report(checker.NonmonotonicPoll, fmt.Sprintf("after offset %d", read.Msgs[i-1].Offset))
+		}
+		last[w.Key] = record{w, m.Offset}
+	}
+	return last
+}
+
+// checkKey reports the acknowledged writes of a key whose absence compaction does not explain.
+func (p *partition) checkKey(key int64, last record, byOffset map[int64]int64) {
+	for _, w := range p.byKey[key] {
+		if !w.ended(histories.OK) {
+			continue
+		}
+		at := w.done.Offset
+		value, occupied := byOffset[at]
+		problem := "the key has " + last.state()
+		switch {
+		case occupied && value == w.Value:
+			continue
+		case occupied:
+			problem = fmt.Sprintf("that offset has record %d", value)
+		case at >= p.final.HW:
+			problem = fmt.Sprintf("the partition ends at offset %d", p.final.HW)
+		case last.at > at, !last.live() && p.mayBeDeleted(key, at):
+			p.res.Figures[figureCompacted]++
+			continue
+		}
+		p.report(checker.LostWrite, fmt.Sprintf("%s %d of key %d was acknowledged at offset %d at %s, but %s in the final read",
+			w.F, w.Value, key, at, histories.Seconds(w.done.Time), problem), w, p.final)
+	}
+}
+
+// mayBeDeleted reports whether a key may have had a tombstone at or after an offset. Tombstones
+// expire, so a read need not return it.
+func (p *partition) mayBeDeleted(key, offset int64) bool {
+	return slices.ContainsFunc(p.byKey[key], func(w *write) bool {
+		return w.F == histories.Tombstone && !w.ended(histories.Fail) && (!w.ended(histories.OK) || w.done.Offset >= offset)
+	})
+}
+
+// report adds an anomaly. w may be nil.
+func (p *partition) report(class checker.Class, text string, w *write, witnesses ...*histories.Op) {
+	a := checker.Anomaly{Class: class, Part: p.final.Part, Explanation: text}
+	if class == checker.NonmonotonicPoll {
+		a.Kind = checker.WithinResponse
+	}
+	if w != nil {
+		a.Values, witnesses = []int64{w.Value}, append(witnesses, w.Op, w.done)
+	}
+	for _, op := range witnesses {
+		if op != nil {
+			a.Witnesses = append(a.Witnesses, op.Index)
+		}
+	}
+	slices.Sort(a.Witnesses)
+	p.res.Anomalies = append(p.res.Anomalies, a)
+}

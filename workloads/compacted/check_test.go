@@ -1,0 +1,107 @@
+package compacted
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+const end = 9
+
+// written returns a history in which each write's value equals its offset.
+func written() *histtest.Builder {
+	b := histtest.New()
+	for i, w := range []struct {
+		f      string
+		key    int64
+		result histories.Type
+	}{
+		0: {histories.Put, 1, histories.OK},
+		1: {histories.Put, 1, histories.OK},
+		2: {histories.Put, 2, histories.OK},
+		3: {histories.Tombstone, 2, histories.OK},
+		4: {histories.Put, 1, histories.Info},
+		5: {histories.Tombstone, 1, histories.Fail},
+		6: {histories.Tombstone, 4, histories.OK},
+		7: {histories.Put, 4, histories.OK},
+		8: {histories.Put, 5, histories.Info},
+		9: {histories.Put, 4, histories.Info}, // committed after the final read
+	} {
+		op := histories.New(histories.Invoke, i, w.f)
+		op.Key, op.Value = w.key, int64(i)
+		b.Did(op)
+		if op.Type = w.result; op.Type == histories.OK {
+			op.Offset = op.Value
+		}
+		b.Did(op)
+	}
+	return b
+}
+
+func records(values ...int64) (all []histories.Message) {
+	for _, v := range values {
+		all = append(all, histories.Message{Offset: v, Value: v})
+	}
+	return all
+}
+
+func TestCompaction(t *testing.T) {
+	extra := func(value int64) []histories.Message { return append(records(1, 3, 7), histtest.Msgs(8, value)...) }
+	for name, c := range map[string]struct {
+		final, scan []histories.Message
+		want        checker.Class
+	}{
+		"last values survive":           {final: records(1, 3, 7)},
+		"an older value survives":       {final: records(0, 3, 7), want: checker.LostWrite},
+		"an indeterminate put wins":     {final: records(3, 4, 7)},
+		"a key disappears":              {final: records(3, 7), want: checker.LostWrite},
+		"a tombstone expires":           {final: records(1, 7)},
+		"a deleted key returns":         {final: records(1, 2, 7), want: checker.LostWrite},
+		"a put follows a tombstone":     {final: records(1, 3, 6, 7)},
+		"a tombstone deletes that put":  {final: records(1, 3, 6), want: checker.LostWrite},
+		"a rejected write is stored":    {final: records(3, 5, 7), want: checker.AbortedRead},
+		"a new key is indeterminate":    {final: extra(8)},
+		"a record is altered":           {final: extra(-2), want: checker.Phantom},
+		"a record moves":                {final: extra(0), want: checker.Duplicate},
+		"records are reordered":         {final: records(3, 1, 7), want: checker.NonmonotonicPoll},
+		"a replica is not compacted":    {final: records(1, 7), scan: records(0, 1, 2, 3, 6, 7)},
+		"a replica keeps a deleted key": {final: records(1, 7), scan: records(1, 2, 7), want: checker.ReplicaDivergence},
+		"a replica has a late write":    {final: records(1, 7), scan: records(1, 9)},
+		"a replica lacks a key":         {final: records(1, 7), scan: records(1), want: checker.ReplicaDivergence},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := written()
+			b.Final(20, 0, 0).OK(end, c.final...)
+			if c.scan != nil {
+				b.Scan(21, "n2", 0, 0).OK(end+1, c.scan...)
+			}
+			res := compaction{}.Check(t.Context(), b.History())
+			if c.want == "" {
+				require.Equal(t, checker.Valid, res.Verdict, "%+v", res)
+				return
+			}
+			require.Equal(t, checker.Invalid, res.Verdict)
+			for _, a := range res.Anomalies {
+				require.Equal(t, c.want, a.Class, a.Explanation)
+			}
+		})
+	}
+}
+
+func TestMissingEvidenceIsUnknown(t *testing.T) {
+	b := written()
+	unknown := func(reason string) {
+		res := compaction{}.Check(t.Context(), b.History())
+		require.Equal(t, checker.Unknown, res.Verdict)
+		require.Contains(t, res.Reason, reason)
+	}
+	unknown("no final read")
+	b.Final(20, 0, 0).OK(end, records(0, 1, 2, 3, 6, 7)...)
+	unknown("no record was compacted")
+	b.Scan(21, "n2", 0, 0).Fail()
+	unknown("no complete scan")
+}
