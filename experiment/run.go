@@ -325,7 +325,7 @@ func (p *prepared) execute(ctx context.Context, run *histories.Run, c harness.Cl
 func (p *prepared) test(ctx context.Context, c harness.Cluster, rec *histories.Recorder, log *slog.Logger) (harness.Execution, error) {
 	t := harness.Test{
 		Seed: p.Seed, Cluster: c, Workload: p.workload, Time: p.Time, Rate: float64(p.Rate), Clients: p.Clients, Windows: p.plan.Load, Recorder: rec, Logger: log,
-		Divergence: p.divergence, Unsafe: p.unsafe,
+		Divergence: p.divergence, Unsafe: p.unsafe, Standby: p.standby(),
 	}
 	if p.plan.Patient {
 		t.Owed = func(ops histories.Reader, part int32, from, until time.Duration) time.Duration {

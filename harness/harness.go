@@ -416,6 +416,8 @@ type Context struct {
 	// Number is the op's sequence number in the load. It does not change when other ops are skipped
 	// (see Window), so a generator that depends only on the seed and Number reproduces the same op.
 	Number int64
+	// Standby is true if the process is one of Test.Standby. Its op is likely to time out.
+	Standby bool
 }
 
 // Status is the result of a generator's Next.

@@ -26,7 +26,8 @@ type load struct {
 	rng     *rand.Rand // of drawn: see draw
 	drawn   rand.PCG
 	workers []*worker
-	idle    []int // slots
+	idle    []int // slots of regular clients
+	standby standby
 	open    map[int]*task
 	done    chan completion
 	rushes  chan uint64        // the seeds of Stage.Rush
@@ -60,17 +61,17 @@ func (r *run) loadPhase(ctx context.Context) error {
 func (r *run) newLoad(ctx context.Context) *load {
 	l := &load{
 		r: r, start: time.Now(), gen: r.t.Workload.Generator(r.t.Seed),
-		open: make(map[int]*task), done: make(chan completion, r.t.Clients), timer: time.NewTimer(0),
+		open: make(map[int]*task), done: make(chan completion, r.t.slots()), timer: time.NewTimer(0),
 		rushes: make(chan uint64, 1),
 	}
 	l.rng = rand.New(&l.drawn)
 	wctx, cancel := context.WithCancel(ctx)
 	l.cancel = cancel
-	for i := range r.t.Clients {
+	for i := range r.t.slots() {
 		w := &worker{r: r, slot: i, work: make(chan *task, 1), done: l.done, exited: make(chan struct{})}
 		w.process.Store(int64(i))
 		l.workers = append(l.workers, w)
-		l.idle = append(l.idle, i)
+		l.release(i)
 		go w.loop(wctx)
 	}
 	return l
@@ -84,7 +85,7 @@ func (l *load) close() {
 	l.timer.Stop()
 	for _, w := range l.workers {
 		close(w.work)
-		l.r.next = max(l.r.next, int(w.process.Load())+l.r.t.Clients)
+		l.r.next = max(l.r.next, int(w.process.Load())+l.r.t.slots())
 	}
 	l.stopNemesis()
 }
@@ -98,7 +99,7 @@ func (l *load) startNemesis(ctx context.Context) {
 	l.nemStop = cancel
 	l.nemesis = make(chan error, 1)
 	stage := l.r.stage()
-	stage.Start, stage.Clients, stage.Processes = l.start, l.r.t.Clients, l.processes
+	stage.Start, stage.Clients, stage.Processes = l.start, l.r.t.slots(), l.processes
 	stage.Restore = func(ctx context.Context) error { return l.r.t.Workload.Setup(ctx, l.r.t.Cluster) }
 	stage.Rush = func(seed uint64) {
 		select {
@@ -129,9 +130,10 @@ func runNemesis(ctx context.Context, n Nemesis, s Stage) (err error) {
 	return n.Run(ctx, s)
 }
 
+// processes omits the standby clients, so network faults never keep them from a node.
 func (l *load) processes() []int {
-	all := make([]int, len(l.workers))
-	for i, w := range l.workers {
+	all := make([]int, l.r.t.Clients)
+	for i, w := range l.workers[:len(all)] {
 		all[i] = int(w.process.Load())
 	}
 	return all
@@ -279,22 +281,30 @@ func (l *load) fail(err error) {
 
 // issue gives an op to the process of a slot that is drawn, or of the next one that is idle.
 func (l *load) issue(number int64) {
+	if l.issueStandby(number) {
+		return
+	}
 	if len(l.idle) == 0 {
 		l.ops.Starved++
 		return
 	}
-	drawn := l.rng.IntN(len(l.workers))
-	after := func(slot int) int { return (slot - drawn + len(l.workers)) % len(l.workers) }
+	clients := l.r.t.Clients
+	drawn := l.rng.IntN(clients)
+	after := func(slot int) int { return (slot - drawn + clients) % clients }
 	l.issueTo(slices.MinFunc(l.idle, func(a, b int) int { return after(a) - after(b) }), number)
 }
 
 // issueTo gives an op to the process of an idle slot.
 func (l *load) issueTo(slot int, number int64) {
 	process := int(l.workers[slot].process.Load())
-	op, status := l.gen.Next(Context{Now: time.Since(l.start), Process: process, Clients: len(l.workers), Number: number})
+	isStandby := slot >= l.r.t.Clients
+	op, status := l.gen.Next(Context{
+		Now: time.Since(l.start), Process: process, Clients: len(l.workers), Number: number, Standby: isStandby,
+	})
 	switch status {
 	case Ready:
-		l.idle = slices.DeleteFunc(l.idle, func(s int) bool { return s == slot })
+		idle := l.idleList(slot)
+		*idle = slices.DeleteFunc(*idle, func(s int) bool { return s == slot })
 		if _, ok := l.r.functions[op.F]; !ok {
 			l.fail(undeclared(l.r.t.Workload, op.F))
 			return
@@ -311,7 +321,7 @@ func (l *load) issueTo(slot int, number int64) {
 		l.open[slot] = t
 		l.workers[slot].work <- t // has room: the slot is idle
 	case Starved:
-		if !l.isClosed() {
+		if !l.isClosed() && !isStandby { // a regular client is asked next
 			l.ops.Starved++
 		}
 	case Done:
@@ -347,7 +357,7 @@ func (l *load) limit(f string) time.Duration {
 
 func (l *load) complete(c completion) {
 	delete(l.open, c.slot)
-	l.idle = append(l.idle, c.slot)
+	l.release(c.slot)
 	l.fail(c.err)
 	if !c.invoked {
 		return

@@ -21,6 +21,9 @@ type Test struct {
 	Time    time.Duration
 	Rate    float64 // ops per second, sends and reads together
 	Clients int     // clients at one time
+	// Standby is the number of additional clients that take over some ops of an open loop during
+	// faults, so that every node still gets requests. They do not raise Rate.
+	Standby int
 	// Windows are the times in which operations start. Empty: all the time.
 	Windows []Window
 	// Recovery is the longest wait for the recovery after the faults. 0: DefaultRecovery, and the
@@ -88,6 +91,8 @@ func (t *Test) check() error {
 		return fmt.Errorf("%w: invalid rate %v (want more than 0 and at most 1000000 ops per second)", ErrTest, t.Rate)
 	case t.Clients <= 0 || t.Clients > 10_000:
 		return fmt.Errorf("%w: invalid number of clients %d (want 1 to 10000)", ErrTest, t.Clients)
+	case t.Standby < 0 || t.Standby > 10_000:
+		return fmt.Errorf("%w: invalid number of standby clients %d (want 0 to 10000)", ErrTest, t.Standby)
 	case t.Recovery < 0 || t.OpTimeout < 0 || t.Settle < 0:
 		return fmt.Errorf("%w: a negative duration", ErrTest)
 	case len(t.Cluster.Nodes()) == 0:

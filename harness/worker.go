@@ -79,7 +79,7 @@ func (w *worker) do(ctx context.Context, t *task, limits *limiter) (c completion
 	op, crash := invoke(octx, w.client, w.r.functions[op.F], op)
 	if op.Type == histories.Info {
 		w.close()
-		w.process.Add(int64(w.r.t.Clients))
+		w.process.Add(int64(w.r.t.slots()))
 	}
 	if !t.state.CompareAndSwap(taskInvoked, taskCompleted) {
 		return completion{}

@@ -140,13 +140,14 @@ type generator struct {
 
 var _ harness.Prober = (*generator)(nil)
 
-// Next implements harness.Generator.
-func (g *generator) Next(harness.Context) (histories.Op, harness.Status) {
+// Next implements harness.Generator. Standby clients only enqueue, because each indeterminate
+// dequeue could hide a lost message.
+func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 	dequeues := 0.3
 	if g.queued > backlog {
 		dequeues = 0.6
 	}
-	if g.rng.Float64() < dequeues {
+	if !c.Standby && g.rng.Float64() < dequeues {
 		return histories.New(histories.Invoke, 0, histories.Dequeue), harness.Ready
 	}
 	return g.enqueue(), harness.Ready

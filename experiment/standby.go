@@ -1,0 +1,18 @@
+package experiment
+
+import "github.com/assay-project/assay/harness/target/reference"
+
+// Numbers of standby clients. With the default timeout they start up to 20 and 4 ops a second.
+const standbyClients, externalStandbyClients = 100, 20
+
+// standby returns harness.Test.Standby. Recorded seeds of simulations and of the reference broker
+// depend on their exact load, and a run with one client must stay sequential.
+func (p *prepared) standby() int {
+	switch {
+	case p.env.Virtual, p.target.Name == reference.Name, p.Clients == 1, len(p.plan.Strikes) == 0:
+		return 0
+	case p.Env == EnvExternal:
+		return externalStandbyClients
+	}
+	return standbyClients
+}

@@ -1,0 +1,48 @@
+package harness
+
+import "time"
+
+// standby schedules the clients of Test.Standby. During a fault, the regular clients soon block on
+// unreachable partitions or move to healthy nodes, so an isolated leader would get no writes.
+type standby struct {
+	idle  []int         // slots, least recently used first, so that all their connections are used
+	next  time.Duration // earliest time of the next op
+	until time.Duration // regular clients may be blocked by a fault until then
+}
+
+// slots returns the number of regular and standby clients.
+func (t *Test) slots() int { return t.Clients + t.Standby }
+
+// issueStandby gives an op to a standby client if one is due, and reports whether it did. The ops
+// are spaced so that the first client has timed out when the last one starts.
+func (l *load) issueStandby(number int64) bool {
+	s, t, now := &l.standby, l.r.t, time.Since(l.start)
+	if len(s.idle) == 0 || t.Nemesis == nil || now < s.next {
+		return false
+	}
+	if len(t.Nemesis.Now()) > 0 {
+		s.until = now + t.OpTimeout
+	}
+	if now >= s.until || len(l.idle) > 0 && number%2 == 0 { // regular clients keep at least half
+		return false
+	}
+	s.next = now + t.OpTimeout/time.Duration(t.Standby)
+	slot := s.idle[0]
+	s.idle = append(s.idle[1:], slot) // the generator may have no op for this client
+	l.issueTo(slot, number)
+	return l.open[slot] != nil || l.finished || l.err != nil
+}
+
+// idleList returns the list that holds a slot while it is idle.
+func (l *load) idleList(slot int) *[]int {
+	if slot >= l.r.t.Clients {
+		return &l.standby.idle
+	}
+	return &l.idle
+}
+
+// release marks a slot as idle.
+func (l *load) release(slot int) {
+	idle := l.idleList(slot)
+	*idle = append(*idle, slot)
+}
