@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis"
 )
@@ -45,9 +46,32 @@ func (p *prepared) listPlan() (harness.Plan, error) {
 	return p.drawPlan(squeeze)
 }
 
-// drawPlan generates the plan for p.Nemesis. With squeeze, it may shorten p.Interval.
+// planTimeouts returns the timeouts to which generated plans are scaled. The default times were
+// written for the reference broker, and its recorded seeds depend on them.
+func (p *prepared) planTimeouts() (harness.Timeouts, error) {
+	if p.target.Name == reference.Name {
+		return harness.Timeouts{}, nil
+	}
+	return p.timeouts()
+}
+
+// drawPlan generates the plan for p.Nemesis. With squeeze, it may shorten p.Interval. The default
+// interval is extended to fit an election, if the run still has time for every fault.
 func (p *prepared) drawPlan(squeeze bool) (harness.Plan, error) {
-	cfg := nemesis.PlanConfig{Seed: p.Seed, Faults: p.randomFaults(), Time: p.Time, Interval: p.Interval}
+	timeouts, err := p.planTimeouts()
+	if err != nil {
+		return harness.Plan{}, err
+	}
+	cfg := nemesis.PlanConfig{
+		Seed: p.Seed, Faults: p.randomFaults(), Time: p.Time, Interval: p.Interval, Election: timeouts.Election,
+	}
+	if extended := cfg; len(cfg.Faults) > 0 && !p.pins(p.catalog, settingInterval) {
+		extended.Interval = cfg.ElectionInterval()
+		if plan, err := p.faults.MakePlan(extended); err == nil {
+			p.Interval = extended.Interval
+			return plan, nil
+		}
+	}
 	plan, err := p.faults.MakePlan(cfg)
 	for why := err; why != nil && squeeze && cfg.Interval > leastInterval; {
 		cfg.Interval -= time.Second

@@ -18,7 +18,6 @@ import (
 	"github.com/assay-project/assay/experiment/coverage"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/workloads/log"
@@ -249,13 +248,9 @@ func (p *prepared) swarmPlan(played func(scenario string)) (harness.Plan, error)
 	if err != nil {
 		return harness.Plan{}, err
 	}
-	// The scenarios' default times were written for the reference broker. Swarm varies its timeouts
-	// against these fixed times, and recorded seeds depend on them.
-	var timeouts harness.Timeouts
-	if p.target.Name != reference.Name {
-		if timeouts, err = p.timeouts(); err != nil {
-			return harness.Plan{}, err
-		}
+	timeouts, err := p.planTimeouts()
+	if err != nil {
+		return harness.Plan{}, err
 	}
 	plan, err := p.faults.SwarmPlan(nemesis.SwarmConfig{
 		Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Rate: p.Rate, Spares: p.spares(),

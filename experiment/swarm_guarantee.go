@@ -169,6 +169,9 @@ func (f *forecast) facts(strikes []harness.Strike, sample uint64) contract.Facts
 			})
 		}
 		affected := sampleRole(spec.Role, nodes, rng)
+		if len(s.Nodes) > 0 {
+			affected = each(s.Nodes, func(n harness.NodeID) string { return string(n) })
+		}
 		facts.Strikes = append(facts.Strikes, contract.Strike{
 			From: from, Until: until, Nodes: affected, Led: slices.Contains(affected, nodes[0]),
 			Spares: !k.Downs && !damages(k), Clean: k.Traits.Has(histories.StopsCleanly),

@@ -25,6 +25,7 @@ type PlanConfig struct {
 	Faults   []string      // written as on the command line
 	Time     time.Duration // duration of the load
 	Interval time.Duration // between the starts of faults
+	Election time.Duration // the target's election timeout; 0: none
 }
 
 // MakePlan generates a plan; equal configurations give equal plans. After a delay of a quarter
@@ -33,7 +34,8 @@ type PlanConfig struct {
 //
 // A sustained fault lasts 2 to 10 s and ends within its interval. A one-shot fault is repaired
 // after 1 to 3 s. All faults are healed before the load ends. MakePlan returns an error if Time is
-// too short to inject every fault at least once.
+// too short to inject every fault at least once. Every other injection is extended to outlast
+// Election, if the interval has room.
 func (s *Set) MakePlan(cfg PlanConfig) (harness.Plan, error) {
 	plan := harness.Plan{Seed: cfg.Seed, Strikes: []harness.Strike{}}
 	if len(cfg.Faults) == 0 {
@@ -73,6 +75,11 @@ func (s *Set) MakePlan(cfg PlanConfig) (harness.Plan, error) {
 			in := time.Duration(rng.Int64N(int64(min(lasts, room-downMin)) + 1))
 			add(&plan, rng, inst[i], begin+in, between(rng, downMin, min(downMax, cfg.Time-tail-begin-in)))
 		}
+	}
+	if len(lasting) > 0 {
+		s.outlastElections(&plan, cfg, lasting)
+	} else {
+		s.outlastElections(&plan, cfg, instants)
 	}
 	return plan, nil
 }

@@ -86,7 +86,7 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 	if interval == 0 {
 		interval = harness.LogUniform(b.rng, minInterval, maxInterval)
 	}
-	at := time.Duration(b.rng.Int64N(int64(maxFirstDelay)))
+	at := b.addLongOutages(time.Duration(b.rng.Int64N(int64(maxFirstDelay))))
 	for n := 0; n == 0 || at < cfg.Time-tail-downMin; n++ {
 		at = b.addEpisode(at, n) + time.Duration(b.rng.Int64N(int64(interval)+1))
 	}

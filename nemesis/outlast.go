@@ -1,0 +1,83 @@
+package nemesis
+
+import (
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+)
+
+// This file plans the faults that must last longer than the target's election timeout.
+
+// newLeaderTime is how long a newly elected leader gets to accept writes before the heal.
+const newLeaderTime = 3 * time.Second
+
+// longOutage returns the duration of a fault that outlasts an election. It is 0 if the target has
+// no elections, or if the fault would take more than half of the load.
+func longOutage(election, load time.Duration) time.Duration {
+	if election <= 0 || election > load/2-newLeaderTime {
+		return 0
+	}
+	return election + newLeaderTime
+}
+
+// ElectionInterval returns the shortest interval, not below Interval, in which a fault can outlast
+// an election.
+func (c PlanConfig) ElectionInterval() time.Duration {
+	needed := longOutage(c.Election, c.Time) * 5 / 4 // the inverse of span
+	return max(c.Interval, (needed + time.Second - 1).Truncate(time.Second))
+}
+
+// outlastElections extends every other injection of each of the faults, starting with its first,
+// if the interval has room. The others stay short, and are healed during the failover.
+func (s *Set) outlastElections(plan *harness.Plan, cfg PlanConfig, faults []string) {
+	long, seen := longOutage(cfg.Election, cfg.Time), make(map[string]int)
+	for i := range plan.Strikes {
+		strike := &plan.Strikes[i]
+		spec, k, err := s.parse(strike.Fault)
+		if err != nil || !slices.Contains(faults, strike.Fault) {
+			continue
+		}
+		leavesQuorum := !slices.Contains([]string{RoleAll, RoleMajority, RoleInSync, RoleEverything}, spec.Role)
+		fits := long <= min(span(cfg.Interval), cfg.Time-tail-strike.At)
+		if fits && seen[strike.Fault]%2 == 0 && (k.Kind == Lasting || k.Downs && leavesQuorum) {
+			strike.For = max(strike.For, long)
+		}
+		seen[strike.Fault]++
+	}
+}
+
+// addLongOutages starts a swarm plan with an isolated leader, a follower behind a snapshot, or both.
+// A target that runs in real time gets too few seeds to reach these through the rotations. The
+// result is the earliest start of the next episode.
+func (b *swarmBuilder) addLongOutages(at time.Duration) time.Duration {
+	long := longOutage(b.cfg.Timeouts.Election, b.cfg.Time)
+	if long == 0 {
+		return at
+	}
+	if isolate := "partition:" + RoleLeader + "/" + shapeAlone; b.cfg.Seed%3 != 2 && b.allows(isolate) {
+		b.addFault(isolate, max(at, maxFirstDelay), long)
+		at = b.healed + minQuietPeriod
+	}
+	if b.cfg.Seed%3 != 1 && b.addSnapshotCatchUp(max(at, maxFirstDelay), long) {
+		at = b.healed + b.quietPeriod()
+	}
+	return at
+}
+
+// addSnapshotCatchUp keeps one node down while the rest of its group accepts writes and restarts.
+// Servers such as NATS compact their Raft log on a clean shutdown, so the node then needs a
+// snapshot. It reports whether the cluster and the remaining time allow that.
+func (b *swarmBuilder) addSnapshotCatchUp(at, long time.Duration) bool {
+	groups := harness.GroupsOf(b.cfg.Cluster)
+	group, down := groups[b.rng.IntN(len(groups))], long+downMin+newLeaderTime
+	if len(group) < 3 || at+down > b.cfg.Time-tail || !b.allows("kill") || !b.allows("restart") {
+		return false
+	}
+	lagging := b.rng.IntN(len(group))
+	b.addFault("kill", at, down)
+	b.plan.Strikes[len(b.plan.Strikes)-1].Nodes = []harness.NodeID{group[lagging]}
+	b.addFault("restart", at+long, downMin)
+	b.plan.Strikes[len(b.plan.Strikes)-1].Nodes = slices.Concat(group[:lagging], group[lagging+1:])
+	return true
+}
