@@ -19,6 +19,9 @@ func (l *load) isClosed() bool {
 	return ok && c.ClosedLoop()
 }
 
+// firstStandby keeps the numbers of standby ops apart from those of regular ops and bursts.
+const firstStandby = firstRushed / 2
+
 // driveClosed issues the ops of a closed loop. Test.Rate is what the clients reach together where
 // the system answers at once.
 func (l *load) driveClosed(ctx context.Context) {
@@ -29,6 +32,7 @@ func (l *load) driveClosed(ctx context.Context) {
 		if !l.wait(ctx, now) || l.finished {
 			return
 		}
+		l.issueStandby(firstStandby + i)
 		for _, slot := range slices.Sorted(slices.Values(l.idle)) {
 			number := i*int64(l.r.t.Clients) + int64(slot)
 			l.draw(number)

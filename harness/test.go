@@ -21,8 +21,8 @@ type Test struct {
 	Time    time.Duration
 	Rate    float64 // ops per second, sends and reads together
 	Clients int     // clients at one time
-	// Standby is the number of additional clients that take over some ops of an open loop during
-	// faults, so that every node still gets requests. They do not raise Rate.
+	// Standby is the number of additional clients that get some ops during faults, so that every
+	// node still gets requests. In an open loop, they do not raise Rate.
 	Standby int
 	// Windows are the times in which operations start. Empty: all the time.
 	Windows []Window
