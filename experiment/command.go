@@ -26,7 +26,9 @@ func (s *Spec) commandOf(c Catalog, name string, extra ...string) string {
 	d := c.Default()
 	args := []string{cmp.Or(c.Program, "assay"), name}
 	add := func(flag, value, byDefault string) {
-		if value != byDefault || s.swarms() && slices.Contains(s.Pinned, flag) {
+		// Without --interval, a target's election timeout may extend the default.
+		varies := s.swarms() || flag == settingInterval && s.Target != d.Target
+		if value != byDefault || varies && slices.Contains(s.Pinned, flag) {
 			args = append(args, "--"+flag, text.ShellWord(value))
 		}
 	}
