@@ -5,6 +5,14 @@ import "github.com/assay-project/assay/harness"
 // optTombstones is an option that only the compacted workload has.
 const optTombstones = "tombstones"
 
+// compactedName is the topic of that workload.
+const compactedName = "compacted"
+
+// cleanerOverrides is like brokerOverrides, for the properties that affect only compaction.
+func cleanerOverrides() []harness.Option {
+	return []harness.Option{{Name: "log.cleaner.backoff.ms", Default: "1000", VendorDefault: "15000"}}
+}
+
 // compactedTopic returns topic properties with which a short run is compacted many times.
 func compactedTopic() []harness.Option {
 	return []harness.Option{

@@ -172,7 +172,6 @@ type settings struct {
 	replicas, inSync     int
 	flushed              bool // a replica syncs each message before it confirms it
 	lagging              bool // followers fetch only now and then
-	compacts             bool // the workload needs a compacted topic
 	session, lag         time.Duration
 	groupSession         time.Duration
 }
@@ -211,7 +210,6 @@ func parse(c target.Config) (settings, error) {
 	if s.all[optFetch] == auto {
 		s.all[optFetch] = cmp.Or(map[string]string{"1": "1048576", "0": "1048576"}[s.all[optAcks]], "1")
 	}
-	s.compacts = c.Options[optTombstones] != ""
 	s.lagging = number(optFetch, 1, math.MaxInt32) > 1
 	s.flushed = number(optFlush, 1, math.MaxInt64) == 1
 	s.session, s.lag = millis(optSession, 100, math.MaxInt32), millis(optLag, 500, math.MaxInt32)
@@ -246,11 +244,6 @@ func (s *settings) topics() *kafkaclient.Topics {
 	t := &kafkaclient.Topics{Replicas: int16(s.replicas), Configs: map[string]string{optInSync: s.all[optInSync], optUnclean: s.all[optUnclean]}}
 	if s.all[optFlush] != neverFlush {
 		t.Configs[optFlush] = s.all[optFlush]
-	}
-	if s.compacts {
-		for _, o := range compactedTopic() {
-			t.Configs[o.Name] = o.Default
-		}
 	}
 	// An older Produce names its topic, as a Java program does. A late one must not reach the next
 	// topic of that name.

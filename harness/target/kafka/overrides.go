@@ -17,8 +17,8 @@ func overrides(c target.Config) []harness.Option {
 	if c.Options["protocol"] != "" { // only the group workload has this option
 		all = append(all, s.groupOverrides()...)
 	}
-	if s.compacts {
-		all = append(all, compactedTopic()...)
+	if c.Options[optTombstones] != "" {
+		all = append(append(all, cleanerOverrides()...), compactedTopic()...)
 	}
 	return all
 }
@@ -26,7 +26,7 @@ func overrides(c target.Config) []harness.Option {
 // brokerOverrides returns the broker properties that differ from Kafka's defaults.
 func (s *settings) brokerOverrides() []harness.Option {
 	heartbeat := strconv.FormatInt(min(s.session.Milliseconds()/6, 2000), 10)
-	all := []harness.Option{
+	return []harness.Option{
 		{Name: "broker.heartbeat.interval.ms", Default: heartbeat, VendorDefault: "2000"},
 		{Name: "auto.create.topics.enable", Default: "false", VendorDefault: "true"},
 		// A broker exits if it reaches no controller in this time, as during a long fault.
@@ -36,10 +36,6 @@ func (s *settings) brokerOverrides() []harness.Option {
 		{Name: "num.io.threads", Default: "4", VendorDefault: "8"},
 		{Name: "log.cleaner.dedupe.buffer.size", Default: "4194304", VendorDefault: "134217728"},
 	}
-	if s.compacts {
-		all = append(all, harness.Option{Name: "log.cleaner.backoff.ms", Default: "500", VendorDefault: "15000"})
-	}
-	return all
 }
 
 // groupOverrides is like brokerOverrides, for the properties that affect only consumer groups.

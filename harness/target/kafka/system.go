@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,7 +41,8 @@ type system struct {
 	cfg      target.Config
 	place    target.Place
 	helpers  []harness.NodeID
-	dealt    bool // the passed properties of topics are in config.Topics; only CreateTopic uses it
+	dealt    bool        // the passed properties of topics are in config.Topics; only CreateTopic uses it
+	compacts atomic.Bool // the run's topic is compacted
 	// Both are nil unless the Java producer sends. It starts with the first topic, before the load.
 	relays   *relays
 	producer *javaProducer
@@ -89,7 +91,7 @@ func (s *system) open(ctx context.Context, process int, dial target.DialFunc) (h
 		s.relays.use(dial)
 	}
 	c, err := s.operator.open(ctx, process, dial)
-	if plain, ok := c.(*kafkaclient.Client); ok && s.settings.compacts {
+	if plain, ok := c.(*kafkaclient.Client); ok && s.compacts.Load() {
 		return kafkaclient.Compacted{Client: plain}, nil
 	}
 	return c, err
@@ -179,7 +181,7 @@ func (s *system) properties(n harness.NodeID, data string) []byte {
 		all["advertised.listeners"] = listeners[0] + ",JAVA://" + s.relays.of[n].Addr().String()
 		all["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,JAVA:PLAINTEXT"
 	}
-	for _, o := range append(s.settings.brokerOverrides(), s.settings.groupOverrides()...) {
+	for _, o := range slices.Concat(s.settings.brokerOverrides(), s.settings.groupOverrides(), cleanerOverrides()) {
 		all[o.Name] = o.Default
 	}
 	maps.Copy(all, s.settings.passed)
@@ -257,6 +259,11 @@ func (s *system) State(ctx context.Context, group int, n harness.NodeID) (harnes
 func (s *system) CreateTopic(ctx context.Context, topic harness.Topic) error {
 	if err := s.startProducer(ctx); err != nil {
 		return err
+	}
+	if topic.Name == compactedName && !s.compacts.Swap(true) {
+		for _, o := range compactedTopic() {
+			s.config.Topics.Configs[o.Name] = o.Default
+		}
 	}
 	if !s.dealt && len(s.settings.passed) > 0 {
 		if err := until(ctx, func() error { return s.deal(ctx) }); err != nil {

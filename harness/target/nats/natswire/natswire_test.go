@@ -15,7 +15,7 @@ func TestReader(t *testing.T) {
 	stream := "PING\r\nINFO " + strings.Repeat("x", 10_000) + "\r\nMSG a 1 b 4\r\nx\r\ny\r\n" +
 		"HMSG c 1  16 16\r\nNATS/1.0 503\r\n\r\n\r\n-ERR 'Stale Connection'\r\n"
 	r := Reader{In: bufio.NewReader(strings.NewReader(stream)), Out: &out}
-	for _, want := range []string{`{"a" "b" "" "x\r\ny"}`, `{"c" "" "503" ""}`} {
+	for _, want := range []string{`{"a" "b" "" "" "x\r\ny"}`, `{"c" "" "503" "NATS/1.0 503\r\n\r\n" ""}`} {
 		m, err := r.Next()
 		require.NoError(t, err)
 		require.Equal(t, want, fmt.Sprintf("%q", m))
