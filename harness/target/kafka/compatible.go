@@ -8,6 +8,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
+	"github.com/assay-project/assay/histories"
 )
 
 const optFirstID = "first.broker.id"
@@ -17,6 +18,10 @@ const optFirstID = "first.broker.id"
 func Compatible() *target.Target {
 	apache := Target()
 	firstID := harness.Option{Name: optFirstID, Default: "1", Values: []string{"0", "1"}, Doc: "id of the first broker"}
+	// The compacted workload depends on the settings of Apache Kafka's log cleaner.
+	apache.Functions = slices.DeleteFunc(apache.Functions, func(f string) bool {
+		return f == histories.Put || f == histories.Tombstone
+	})
 	return &target.Target{
 		Name: Name, Modes: []target.Mode{{Name: Name, Doc: "topics over the Kafka protocol", Sizes: []int{3}}},
 		Options: append(apache.Options, firstID), Configure: configure,
