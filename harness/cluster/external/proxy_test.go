@@ -3,6 +3,7 @@ package external_test
 import (
 	"encoding/binary"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -37,6 +38,8 @@ type misbehaviour struct {
 
 	alterBatch    func([]byte) // changes each produced batch in place
 	alterResponse func(kmsg.Request, kmsg.Response)
+	// newest caps the API versions; -1 removes an API. A newer request closes the connection.
+	newest map[kmsg.Key]int16
 }
 
 // startProxy returns a proxy and its bootstrap addresses.
@@ -79,9 +82,11 @@ func (p *proxy) serve(client net.Conn, addr string) {
 		r.NullableString()
 		if req.IsFlexible() {
 			kmsg.SkipTags(&r)
+		}
+		if req.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() {
 			header = append(header, 0)
 		}
-		if req.ReadFrom(r.Src) != nil {
+		if most, capped := p.newest[kmsg.Key(req.Key())]; capped && req.GetVersion() > most || req.ReadFrom(r.Src) != nil {
 			return
 		}
 		if produce, ok := req.(*kmsg.ProduceRequest); ok && p.alterBatch != nil {
@@ -93,7 +98,7 @@ func (p *proxy) serve(client net.Conn, addr string) {
 			if frame = readFrame(broker); frame == nil {
 				return
 			}
-			if req.Key() == kmsg.ApiVersions.Int16() || resp.ReadFrom(frame[4+len(header):]) != nil {
+			if req.Key() == kmsg.ApiVersions.Int16() && p.newest == nil || resp.ReadFrom(frame[4+len(header):]) != nil {
 				client.Write(frame)
 				continue
 			}
@@ -130,6 +135,13 @@ func (p *proxy) rewrite(req kmsg.Request, resp kmsg.Response, broker string) {
 		p.alterResponse(req, resp)
 	}
 	switch resp := resp.(type) {
+	case *kmsg.ApiVersionsResponse:
+		for i, k := range resp.ApiKeys {
+			if most, capped := p.newest[kmsg.Key(k.ApiKey)]; capped {
+				resp.ApiKeys[i].MaxVersion = min(k.MaxVersion, most)
+			}
+		}
+		resp.ApiKeys = slices.DeleteFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.MaxVersion < 0 })
 	case *kmsg.MetadataResponse:
 		for i := range resp.Brokers {
 			b := &resp.Brokers[i]

@@ -40,6 +40,8 @@ type attached struct {
 	given  map[string]string // the user's options
 	admin  *kgo.Client       // finds the broker for each request; nil before connect
 
+	versions kafkaclient.Versions // set by connect; after Inspect, those that all brokers support
+
 	// Inspect sets the rest.
 	addresses []string // of all brokers, so that clients do not depend on those of the bootstrap
 	topic     harness.Topic
@@ -81,8 +83,8 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 }
 
 // checkAll asks brokers at once for their metadata.
-func (a *attached) checkAll(ctx context.Context, addrs []string) ([]*kmsg.MetadataResponse, []error) {
-	answers, errs := make([]*kmsg.MetadataResponse, len(addrs)), make([]error, len(addrs))
+func (a *attached) checkAll(ctx context.Context, addrs []string) ([]*greeting, []error) {
+	answers, errs := make([]*greeting, len(addrs)), make([]error, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() { answers[i], errs[i] = a.login.check(ctx, a.remote.Dial, addr) })
@@ -98,10 +100,12 @@ func (a *attached) connect(ctx context.Context) (m *kmsg.MetadataResponse, err e
 	if i < 0 {
 		return nil, fmt.Errorf("broker %s: %w", a.remote.Bootstrap[0], errs[0])
 	}
+	a.versions = answers[i].versions
+	a.config.Kgo = append(a.config.Kgo, a.versions.Option())
 	config := a.config
 	config.Seeds = a.remote.Bootstrap[i : i+1]
 	a.admin, err = config.Connect(kgo.RetryTimeout(2*changeTime), kgo.MetadataMinAge(retryGap))
-	return answers[i], err
+	return answers[i].metadata, err
 }
 
 // inspect is target.Attached.Inspect.
@@ -119,10 +123,13 @@ func (a *attached) inspect(ctx context.Context, p *properties) (found target.Fou
 	for _, id := range ids {
 		found.Addrs = append(found.Addrs, advertised[id])
 	}
-	_, errs := a.checkAll(ctx, found.Addrs)
+	greetings, errs := a.checkAll(ctx, found.Addrs)
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		return found, fmt.Errorf("the bootstrap server is reachable, but broker %d advertises %s (advertised.listeners), and %w",
 			ids[i], found.Addrs[i], errs[i])
+	}
+	if err := a.useVersions(greetings, &found); err != nil {
+		return found, err
 	}
 	a.brokers, a.addresses, found.Nodes = names(ids), found.Addrs, names(ids)
 	if _, err := parse(target.Config{Nodes: len(ids), Options: a.given}); err != nil {
@@ -152,6 +159,9 @@ func (a *attached) describeFresh(ctx context.Context, found *target.Found) (map[
 	if replicas, _ := strconv.Atoi(a.given[optReplicas]); a.given[optReplicas] != "" { // parse has checked it
 		topics.Replicas = int16(cmp.Or(replicas, len(found.Nodes)))
 	}
+	if topics.Replicas == 0 && !a.versions.Has(kmsg.CreateTopics, createWithSettings) { // the default would stay unknown
+		topics.Replicas = int16(min(3, len(found.Nodes)))
+	}
 	want := kmsg.CreateTopicsRequestTopic{Topic: a.remote.Topic, NumPartitions: int32(min(found.Partitions, math.MaxInt32)), ReplicationFactor: cmp.Or(topics.Replicas, -1)}
 	for _, key := range topicOptions() {
 		if value := a.given[key]; value != "" && key != optReplicas {
@@ -179,8 +189,8 @@ func (a *attached) describeFresh(ctx context.Context, found *target.Found) (map[
 			real[c.Name] = *c.Value
 		}
 	}
-	if t.ReplicationFactor > 0 {
-		real[optReplicas] = strconv.Itoa(int(t.ReplicationFactor))
+	if replicas := cmp.Or(max(0, t.ReplicationFactor), topics.Replicas); replicas > 0 {
+		real[optReplicas] = strconv.Itoa(int(replicas))
 	}
 	return real, nil
 }

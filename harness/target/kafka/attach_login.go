@@ -167,7 +167,7 @@ func (l login) authenticate(ctx context.Context, conn net.Conn, address string) 
 
 // check asks a broker for the others, on a connection of its own. The error says in one sentence
 // why that is not possible. A client library would hide that behind its retries.
-func (l login) check(ctx context.Context, dial target.DialFunc, address string) (*kmsg.MetadataResponse, error) {
+func (l login) check(ctx context.Context, dial target.DialFunc, address string) (*greeting, error) {
 	answer, err := l.ask(ctx, dial, address)
 	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
 		return nil, fmt.Errorf("it cannot be reached: %w", failed.Err)
@@ -207,7 +207,7 @@ func speaksTLS(tls.ConnectionState) error { return errSpeaksTLS }
 // metadataVersion is the last one without tagged fields.
 const metadataVersion = 8
 
-func (l login) ask(ctx context.Context, dial target.DialFunc, address string) (_ *kmsg.MetadataResponse, err error) {
+func (l login) ask(ctx context.Context, dial target.DialFunc, address string) (_ *greeting, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
 	raw, err := dial(ctx, "tcp", address)
@@ -220,21 +220,23 @@ func (l login) ask(ctx context.Context, dial target.DialFunc, address string) (_
 	if err != nil {
 		return nil, err
 	}
-	got, err := kafkaclient.Exchange(conn, &kmsg.ApiVersionsRequest{})
+	versions, err := kafkaclient.Negotiate(conn)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(got.(*kmsg.ApiVersionsResponse).ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
-		return k.ApiKey == kmsg.Metadata.Int16() && k.MaxVersion > metadataVersion
-	}) {
-		return nil, errors.New("it is a controller, or older than Kafka 2.8: specify a broker's client listener")
+	if !versions.Has(kmsg.Metadata, 0) {
+		return nil, errors.New("it is a controller: specify a broker's client listener")
 	}
-	got, err = kafkaclient.Exchange(conn, &kmsg.MetadataRequest{Version: metadataVersion, Topics: []kmsg.MetadataRequestTopic{}}) // nil means all
+	if err := versions.Require(kmsg.Metadata); err != nil {
+		return nil, err
+	}
+	none := []kmsg.MetadataRequestTopic{} // nil means all
+	got, err := kafkaclient.Exchange(conn, &kmsg.MetadataRequest{Version: min(metadataVersion, versions[kmsg.Metadata]), Topics: none})
 	if hungUp(err) {
 		return nil, errAfterVersions
 	}
 	if err != nil {
 		return nil, err
 	}
-	return got.(*kmsg.MetadataResponse), nil
+	return &greeting{got.(*kmsg.MetadataResponse), versions}, nil
 }

@@ -68,7 +68,8 @@ func (a *attached) resolveTopic(found *target.Found, reported map[string]string)
 		}
 		found.Options[key], found.Sources[key] = value, source
 	}
-	if len(assumed) > 0 {
+	readLater := !a.remote.Existing && !a.versions.Has(kmsg.CreateTopics, createWithSettings) && a.versions.Has(kmsg.DescribeConfigs, 0)
+	if len(assumed) > 0 && !readLater {
 		found.Notes = append(found.Notes, "the cluster did not report all topic settings (this needs the DescribeConfigs "+
 			"permission); unless --set states them, assay assumes "+strings.Join(assumed, ", "))
 	} else if found.Options[optReplicas] == "1" && len(found.Nodes) > 1 && a.given[optReplicas] == "" && !a.remote.Existing {
@@ -124,6 +125,9 @@ func readEligible(ctx context.Context, broker kmsg.Requestor) (string, histories
 // readTopicSettings is target.Attached.Settings. Without the DescribeConfigs permission, the result
 // is empty.
 func (a *attached) readTopicSettings(ctx context.Context) (map[string]string, error) {
+	if !a.versions.Has(kmsg.DescribeConfigs, 0) {
+		return map[string]string{}, nil
+	}
 	topic := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: a.remote.Topic}
 	req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{topic}}
 	for {

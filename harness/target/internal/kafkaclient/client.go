@@ -148,10 +148,10 @@ func (c *Client) openPipe(ctx context.Context, addr string) (*pipe, error) {
 	if err != nil {
 		return nil, err
 	}
-	var newest versions
+	var newest Versions
 	if !c.cfg.Dialect.Current {
 		if err := c.cfg.prepare(ctx, nc, func(context.Context) (err error) {
-			newest, err = negotiate(nc)
+			newest, err = Negotiate(nc)
 			return err
 		}); err != nil {
 			return nil, fmt.Errorf("requesting API versions from %s: %w", addr, err)

@@ -63,7 +63,7 @@ func (c *Config) prepare(ctx context.Context, conn net.Conn, step func(context.C
 // request's version must be set, and must not be a flexible one. It is for handshakes.
 func Exchange(conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	const maxBytes = 1 << 20
-	if req.IsFlexible() {
+	if req.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() { // its response header is never flexible
 		return nil, errors.New("a handshake needs a version without tagged fields")
 	}
 	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, 0)); err != nil {
@@ -83,34 +83,4 @@ func Exchange(conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	}
 	resp := req.ResponseKind()
 	return resp, resp.ReadFrom(body)
-}
-
-// versions are the newest versions that a broker has, by the key of the request.
-type versions map[int16]int16
-
-// negotiate asks a broker for its versions. Kafka closes the connection after a newer request.
-func negotiate(conn net.Conn) (versions, error) {
-	got, err := Exchange(conn, &kmsg.ApiVersionsRequest{})
-	if err != nil {
-		return nil, err
-	}
-	resp := got.(*kmsg.ApiVersionsResponse)
-	newest := make(versions, len(resp.ApiKeys))
-	for _, k := range resp.ApiKeys {
-		newest[k.ApiKey] = k.MaxVersion
-	}
-	return newest, Refusal(resp.ErrorCode, nil)
-}
-
-// fit lowers the version of a request to what the broker has. Without versions it changes nothing.
-func (v versions) fit(req kmsg.Request) error {
-	if v == nil {
-		return nil
-	}
-	req.SetVersion(min(req.GetVersion(), v[req.Key()]))
-	if !req.IsFlexible() {
-		return fmt.Errorf("the broker supports %s only up to version %d (want Kafka 2.8 or newer)",
-			kmsg.NameForKey(req.Key()), req.GetVersion())
-	}
-	return nil
 }

@@ -143,7 +143,7 @@ func topicMetadata(ctx context.Context, cl kmsg.Requestor, name string) (t *kmsg
 	if t.ErrorCode != 0 {
 		return nil, nil, codeError(t.ErrorCode, nil)
 	}
-	if uuid.UUID(t.TopicID) == uuid.Nil {
+	if uuid.UUID(t.TopicID) == uuid.Nil && resp.Version >= metadataWithIDs {
 		return nil, nil, errors.New("the response has no topic id")
 	}
 	return t, BrokerAddrs(resp), nil

@@ -2,7 +2,6 @@ package kafkaclient
 
 import (
 	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/google/uuid"
@@ -13,11 +12,9 @@ import (
 
 // This file is for topics that others have made and configured.
 
-// Use makes a topic that exists one of the run. It sends no request.
+// Use makes a topic that exists one of the run. It sends no request. With brokers that have no topic
+// ids, the id is uuid.Nil and the run can have only this topic.
 func (t *Topics) Use(topic harness.Topic, id uuid.UUID) error {
-	if id == uuid.Nil {
-		return fmt.Errorf("topic %s has no id (want Kafka 2.8 or newer)", topic.Name)
-	}
 	err := t.begin(topic)
 	t.learn(topic, id)
 	return err

@@ -35,7 +35,7 @@ const maxAnswerBytes = 64 << 20
 // byte of it was written. It also wakes fewer goroutines, which makes a simulation cheaper.
 type pipe struct {
 	nc     net.Conn
-	newest versions // nil: those above
+	newest Versions // nil: those above
 	format *kmsg.RequestFormatter
 	// held is a Produce that waits for more batches. The turn of the pipe's producer guards it.
 	held *flight
@@ -73,7 +73,7 @@ func (f *flight) end(err error) {
 var errNotWritten = errors.New("nothing was sent")
 
 // newPipe starts a pipe on an open connection, which is the pipe's from here on.
-func newPipe(nc net.Conn, newest versions) *pipe {
+func newPipe(nc net.Conn, newest Versions) *pipe {
 	p := &pipe{nc: nc, newest: newest, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID))}
 	go p.read()
 	return p
@@ -170,14 +170,14 @@ func (p *pipe) busy() bool {
 // read hands out the answers until the connection ends.
 func (p *pipe) read() {
 	r := bufio.NewReader(p.nc)
-	var head [9]byte // length, correlation id, number of tagged fields
+	var head [8]byte // length, correlation id
 	var body []byte
 	for {
 		f, size, err := p.readHeader(r, &head)
 		if err == nil {
 			body = slices.Grow(body[:0], size)[:size]
 			if _, err = io.ReadFull(r, body); err == nil {
-				err = f.resp.ReadFrom(body)
+				err = decodeResponse(f.resp, body)
 			}
 		}
 		if err != nil {
@@ -193,15 +193,27 @@ func (p *pipe) read() {
 	}
 }
 
-// readHeader reads the flexible header of an answer, which must be to the first request that waits.
+// decodeResponse decodes the bytes after the correlation id. In flexible versions, they start with
+// the number of tagged fields in the header.
+func decodeResponse(resp kmsg.Response, body []byte) error {
+	if !resp.IsFlexible() {
+		return resp.ReadFrom(body)
+	}
+	if len(body) == 0 || body[0] != 0 {
+		return errors.New("invalid tagged fields in the response header")
+	}
+	return resp.ReadFrom(body[1:])
+}
+
+// readHeader reads the fixed header of a response, which must be to the first request that waits.
 // It returns that request, and the size of the answer's body.
-func (p *pipe) readHeader(r io.Reader, head *[9]byte) (f *flight, size int, err error) {
+func (p *pipe) readHeader(r io.Reader, head *[8]byte) (f *flight, size int, err error) {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return nil, 0, err
 	}
-	size, id := int(int32(binary.BigEndian.Uint32(head[:])))-5, int32(binary.BigEndian.Uint32(head[4:]))
-	if size < 0 || size > maxAnswerBytes || head[8] != 0 {
-		return nil, 0, fmt.Errorf("invalid response of %d bytes with %d tagged fields", size, head[8])
+	size, id := int(int32(binary.BigEndian.Uint32(head[:])))-4, int32(binary.BigEndian.Uint32(head[4:]))
+	if size < 0 || size > maxAnswerBytes {
+		return nil, 0, fmt.Errorf("invalid response of %d bytes", size)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,0 +1,114 @@
+// Negotiation of API versions.
+
+package kafkaclient
+
+import (
+	"fmt"
+	"net"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+)
+
+const (
+	metadataWithIDs = 10 // the first Metadata version with topic ids
+	lastWithNames   = 12 // the last Produce and Fetch version with topic names
+)
+
+// Versions has the newest version of each API that a broker supports.
+type Versions map[kmsg.Key]int16
+
+// Negotiate asks a broker for its versions. It starts with ApiVersions 0, because some brokers close
+// the connection after a request that is too new. If the broker rejects that, it falls back on the
+// version that the rejection names (KIP-511).
+func Negotiate(conn net.Conn) (Versions, error) {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = clientID, "1"
+	for {
+		got, err := Exchange(conn, req)
+		if err != nil {
+			return nil, err
+		}
+		resp := got.(*kmsg.ApiVersionsResponse)
+		v := make(Versions, len(resp.ApiKeys))
+		for _, k := range resp.ApiKeys {
+			v[kmsg.Key(k.ApiKey)] = k.MaxVersion
+		}
+		if resp.ErrorCode != kerr.UnsupportedVersion.Code || req.Version > 0 || !v.Has(kmsg.ApiVersions, 1) {
+			return v, Refusal(resp.ErrorCode, nil)
+		}
+		req.Version = min(v[kmsg.ApiVersions], req.MaxVersion())
+	}
+}
+
+// Has reports whether the broker supports an API in this version or a newer one.
+func (v Versions) Has(key kmsg.Key, version int16) bool {
+	newest, ok := v[key]
+	return ok && newest >= version
+}
+
+// Intersect reduces v to the versions that another broker also supports.
+func (v Versions) Intersect(other Versions) {
+	for key := range v {
+		if v[key] = min(v[key], other[key]); !other.Has(key, 0) {
+			delete(v, key)
+		}
+	}
+}
+
+// Require returns an error unless the client can use all these APIs.
+func (v Versions) Require(keys ...kmsg.Key) error {
+	for _, key := range keys {
+		if !v.Has(key, 0) {
+			return fmt.Errorf("the broker does not support %s requests", key.Name())
+		}
+		if want := oldest(key); !v.Has(key, want) {
+			return fmt.Errorf("the broker supports %s only up to version %d (want %d or newer)", key.Name(), v[key], want)
+		}
+	}
+	return nil
+}
+
+// oldest returns the oldest version of an API that the client can use.
+func oldest(key kmsg.Key) int16 {
+	switch key {
+	case kmsg.Produce:
+		return 7
+	case kmsg.Fetch:
+		return 6
+	case kmsg.Metadata:
+		return 5
+	case kmsg.ListOffsets, kmsg.CreateTopics:
+		return 1
+	default:
+		req := key.Request()
+		for !req.IsFlexible() && req.GetVersion() < req.MaxVersion() {
+			req.SetVersion(req.GetVersion() + 1)
+		}
+		return req.GetVersion()
+	}
+}
+
+// Option keeps kgo from opening a connection with an ApiVersions request that is too new.
+func (v Versions) Option() kgo.Opt {
+	limits := kversion.Stable()
+	own, _ := maxVersions().LookupMaxKeyVersion(kmsg.ApiVersions.Int16())
+	limits.SetMaxKeyVersion(kmsg.ApiVersions.Int16(), min(own, v[kmsg.ApiVersions]))
+	return kgo.MaxVersions(limits)
+}
+
+// fit lowers the version of a request to the broker's. With nil Versions it changes nothing.
+func (v Versions) fit(req kmsg.Request) error {
+	if v == nil {
+		return nil
+	}
+	key := kmsg.Key(req.Key())
+	version := min(req.GetVersion(), v[key])
+	if (key == kmsg.Produce || key == kmsg.Fetch) && !v.Has(kmsg.Metadata, metadataWithIDs) {
+		version = min(version, lastWithNames)
+	}
+	req.SetVersion(version)
+	return v.Require(key)
+}

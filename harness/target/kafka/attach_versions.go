@@ -1,0 +1,77 @@
+// Adaptation of a run to the API versions of an existing cluster.
+
+package kafka
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
+)
+
+const (
+	fetchWithZstd      = 10
+	createWithSettings = 5 // the first CreateTopics version whose response has the topic's settings
+)
+
+// greeting is what a broker reports on a new connection.
+type greeting struct {
+	metadata *kmsg.MetadataResponse
+	versions kafkaclient.Versions
+}
+
+// useVersions limits the run to the versions that all brokers support, or rejects the cluster.
+func (a *attached) useVersions(brokers []*greeting, found *target.Found) error {
+	v := a.versions
+	for _, b := range brokers {
+		v.Intersect(b.versions)
+	}
+	if err := v.Require(kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets); err != nil {
+		return err
+	}
+	if err := v.Require(kmsg.CreateTopics); err != nil && !a.remote.Existing {
+		return fmt.Errorf("%w: specify an existing topic with --topic", err)
+	}
+	if !v.Has(kmsg.InitProducerID, 0) {
+		if a.given[optIdempotence] == "true" {
+			return errors.New("the broker does not support InitProducerID requests: omit --set " + optIdempotence)
+		}
+		a.given = maps.Collect(maps.All(a.given))
+		a.given[optIdempotence] = "false"
+	}
+	a.config.Kgo = append(a.config.Kgo, v.Option())
+	a.config.Dialect.NoZstd = !v.Has(kmsg.Fetch, fetchWithZstd)
+	if checks := ruledOut(v); len(checks) > 0 {
+		found.Notes = append(found.Notes, "the brokers' API versions rule out checks of "+strings.Join(checks, ", "))
+	}
+	return nil
+}
+
+// ruledOut lists the checks that need newer versions.
+func ruledOut(v kafkaclient.Versions) (checks []string) {
+	for _, need := range []struct {
+		check   string
+		key     kmsg.Key
+		version int16
+	}{
+		{"idempotence", kmsg.InitProducerID, 0},
+		{"topic settings", kmsg.DescribeConfigs, 0},
+		{"leader epochs", kmsg.Metadata, 7},
+		{"topic ids", kmsg.Metadata, 10},
+		{"fetch sessions", kmsg.Fetch, 7},
+		{"stale leader fencing", kmsg.Fetch, 9},
+		{"zstd compression", kmsg.Fetch, fetchWithZstd},
+		{"log truncation detection", kmsg.Fetch, 12},
+		{"leader epoch end offsets", kmsg.OffsetForLeaderEpoch, 2},
+	} {
+		if !v.Has(need.key, need.version) {
+			checks = append(checks, fmt.Sprintf("%s (needs %s v%d)", need.check, need.key.Name(), need.version))
+		}
+	}
+	return checks
+}
