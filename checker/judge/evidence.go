@@ -146,12 +146,32 @@ func (ev *evidence) idle() []string {
 		return append(reasons, tooFew("operation", &ev.ops)...)
 	}
 	for _, f := range ev.want.Acknowledged {
-		reasons = append(reasons, tooFew(f, ev.by[f])...)
+		reasons = append(reasons, ev.tooFewOf(f)...)
 	}
 	for _, f := range ev.want.Answered {
 		if c := ev.by[f]; c.Total() > 0 {
-			reasons = append(reasons, tooFew(f, c)...)
+			reasons = append(reasons, ev.tooFewOf(f)...)
 		}
+	}
+	return reasons
+}
+
+// tooFewOf is tooFew for one function, with its most common error.
+func (ev *evidence) tooFewOf(f string) []string {
+	reasons := tooFew(f, ev.by[f])
+	if reasons == nil {
+		return nil
+	}
+	counts, commonest := make(map[string]int), ""
+	for inv, done := range ev.run.Walk() {
+		if inv.F == f && done != nil && done.Err != "" {
+			if counts[done.Err]++; counts[done.Err] > counts[commonest] {
+				commonest = done.Err
+			}
+		}
+	}
+	if commonest != "" {
+		reasons[0] += fmt.Sprintf(" (most common error: %.200q)", commonest)
 	}
 	return reasons
 }
