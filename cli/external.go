@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -21,15 +20,17 @@ const (
 func bindRemote(fl *pflag.FlagSet, r *experiment.Remote) {
 	fl.StringSliceVar(&r.Bootstrap, "bootstrap", nil, fmt.Sprintf("test the existing cluster at these comma-separated "+
 		"`HOST:PORT` addresses; changes the defaults to --rate %d --clients %d --interval %v", remoteRate, remoteClients, remoteInterval))
+	fl.StringVar(&r.Compose, "compose", "", "start the Docker Compose `FILE` as a new project, test it and remove it; "+
+		"has the defaults of --bootstrap, and faults need no --operator")
 	fl.StringVar(&r.ClientConfig, "client-config", "", "with --bootstrap: `FILE` with TLS settings and credentials, such as client.properties")
 	fl.StringVar(&r.Topic, "topic", "", "with --bootstrap: produce to the existing topic `NAME` instead of creating one")
 	fl.StringVar(&r.Operator, "operator", "", "with --bootstrap: `PROGRAM` that injects faults, called as PROGRAM kill n2, "+
 		"PROGRAM start n2, ...")
 }
 
-// remote sets the defaults that follow from --bootstrap.
+// remote sets the defaults that follow from --bootstrap or --compose.
 func (f *runFlags) remote(given func(flag string) bool) {
-	if !given("bootstrap") {
+	if !given("bootstrap") && !given("compose") {
 		return
 	}
 	s := &f.spec
@@ -54,13 +55,18 @@ func (f *runFlags) checkRemote(given func(flag string) bool) error {
 	for _, flag := range []struct {
 		name  string
 		empty bool
-	}{{"bootstrap", len(r.Bootstrap) == 0}, {"client-config", r.ClientConfig == ""}, {"topic", r.Topic == ""}, {"operator", r.Operator == ""}} {
+	}{
+		{"bootstrap", len(r.Bootstrap) == 0}, {"compose", r.Compose == ""},
+		{"client-config", r.ClientConfig == ""}, {"topic", r.Topic == ""}, {"operator", r.Operator == ""},
+	} {
 		if given(flag.name) && flag.empty {
 			return fmt.Errorf("--%s is empty: specify a value, or omit the flag", flag.name)
 		}
 	}
-	if given("bootstrap") && f.jobs > 1 {
-		return errors.New("--bootstrap and --jobs cannot be combined: parallel runs in one cluster would interfere")
+	for _, flag := range []string{"compose", "bootstrap"} {
+		if given(flag) && f.jobs > 1 {
+			return fmt.Errorf("--%s and --jobs cannot be combined: parallel runs in one cluster would interfere", flag)
+		}
 	}
 	return nil
 }

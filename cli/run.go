@@ -156,7 +156,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	groupFlags(fl, loadFlags, "workload", "rate", "clients", "plan", "upgrade-to", "interval")
 	groupFlags(fl, seedFlags, "seeds", "jobs")
 	groupFlags(fl, outputFlags, "store", "keep", "json", "progress")
-	groupFlags(fl, existingFlags, "bootstrap", "client-config", "topic", "operator")
+	groupFlags(fl, existingFlags, "bootstrap", "compose", "client-config", "topic", "operator")
 }
 
 // finish turns the flags into a complete spec.

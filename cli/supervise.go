@@ -38,7 +38,8 @@ func (a *app) supervised(args []string) []experiment.Environment {
 	var all []experiment.Environment
 	for _, env := range a.catalog.Environments {
 		named := func(arg string) bool { return strings.HasSuffix(arg, env.Name) }
-		if !env.Virtual && (env.Name == spec.Env || slices.ContainsFunc(args, named)) {
+		composed := env.Name == experiment.EnvDocker && spec.Remote.Compose != ""
+		if !env.Virtual && (env.Name == spec.Env || composed || slices.ContainsFunc(args, named)) {
 			all = append(all, env)
 		}
 	}

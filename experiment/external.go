@@ -51,21 +51,26 @@ func (p *prepared) checkRemote() error {
 		}
 	}
 	_, versioned := p.Options[target.OptVersion]
+	flag := "--bootstrap"
+	if p.Remote.Compose != "" {
+		flag = "--compose"
+	}
 	switch {
-	case len(p.Remote.Bootstrap) == 0:
+	case len(p.Remote.Bootstrap) == 0 && p.Remote.Compose == "":
 		return errors.New("--env external needs --bootstrap HOST:PORT; a stored run does not supply it, so use the command in its manifest")
 	case p.target.Attach == nil && len(able) > 0:
-		return fmt.Errorf("--bootstrap: target %s does not support existing clusters (want --target %s)", p.target.Name, harness.OneOf(able))
+		return fmt.Errorf("%s: target %s does not support existing clusters (want --target %s)",
+			flag, p.target.Name, harness.OneOf(able))
 	case p.Workload == histories.ConsumerGroup:
-		return errors.New("--bootstrap: the group workload would leave a consumer group in the cluster, " +
+		return errors.New(flag + ": the group workload would leave a consumer group in the cluster, " +
 			"but a run may change only its own topic (want log or keyed)")
 	case p.swarms():
-		return errors.New("--bootstrap: --nemesis swarm chooses a random configuration, " +
+		return errors.New(flag + ": --nemesis swarm chooses a random configuration, " +
 			"which cannot be applied to an existing cluster (want a list of faults, or all)")
 	case versioned || p.Nodes != p.catalog.Default().Nodes:
-		return errors.New("--bootstrap: the size and version of an existing cluster are fixed, so omit --nodes and @VERSION")
+		return errors.New(flag + ": the size and version of an existing cluster are fixed, so omit --nodes and @VERSION")
 	case p.Options[log.OptTopics] != "" && p.Options[log.OptTopics] != "1":
-		return errors.New("--bootstrap: a run on an existing cluster uses one topic, so omit --set topics")
+		return errors.New(flag + ": a run on an existing cluster uses one topic, so omit --set topics")
 	}
 	return nil
 }
@@ -74,6 +79,9 @@ func (p *prepared) checkRemote() error {
 // of the experiment follow from that. For other environments it does nothing.
 func (p *prepared) attach() (err error) {
 	if p.Env != EnvExternal {
+		if p.Remote.Compose != "" {
+			return errors.New("--compose and --env cannot be combined")
+		}
 		if flags := p.Remote.flags(); len(flags) > 0 {
 			return fmt.Errorf("%s applies only to an existing cluster: pass --bootstrap and omit --env", flags[0])
 		}
@@ -134,7 +142,8 @@ func (p *prepared) externalConfig() (cfg external.Config, err error) {
 			cfg.Config.Options[key] = value
 		}
 	}
-	return cfg, nil
+	err = p.useCompose(&cfg)
+	return cfg, err
 }
 
 // running returns a target as it is for a cluster that runs already. Its clients only send and

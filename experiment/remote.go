@@ -28,13 +28,19 @@ type Remote struct {
 	ClientConfig string   // file with TLS settings and credentials; empty: none
 	Topic        string   // an existing topic; empty: the run creates one
 	Operator     string   // script that injects and heals faults; empty: none
+	// Compose is a Docker Compose file. Run and RunSeeds start it as a new project, and remove that
+	// afterwards. Bootstrap is then optional, and Validate checks only what needs no cluster.
+	Compose string
 	// Seen gets a line for each change in the cluster, as it happens. It may be nil.
 	Seen func(line string)
+
+	project *composeCluster // nil until Compose is started
 }
 
 // flags returns the flags of the command line that say the same.
 func (r *Remote) flags() (args []string) {
 	for _, f := range [][2]string{
+		{"compose", r.Compose},
 		{"bootstrap", strings.Join(r.Bootstrap, ",")}, {"client-config", r.ClientConfig}, {"topic", r.Topic}, {"operator", r.Operator},
 	} {
 		if f[1] != "" {

@@ -5,6 +5,7 @@ package experiment
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,6 +48,9 @@ func (c Catalog) prepare(s Spec) (p *prepared, err error) {
 // started or written.
 func (c Catalog) Validate(s Spec) error {
 	_, err := c.prepare(s)
+	if errors.As(err, new(*composeDownError)) {
+		return nil
+	}
 	return err
 }
 

@@ -75,6 +75,11 @@ type outcome struct {
 // An error means that the experiment could not be run, not that the system under test failed. The
 // Result is then nil, or has the verdict "error" and the run's directory.
 func (c Catalog) Run(ctx context.Context, spec Spec, hooks Hooks) (*Result, error) {
+	remove, err := c.startCompose(ctx, &spec, hooks)
+	if err != nil {
+		return nil, err
+	}
+	defer remove()
 	p, err := c.prepare(spec)
 	if err != nil {
 		return nil, err

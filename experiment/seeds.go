@@ -24,6 +24,11 @@ func (c Catalog) RunSeeds(ctx context.Context, spec Spec, seeds Seeds, hooks Hoo
 	if err := seeds.check(); err != nil {
 		return judge.Summary{}, err
 	}
+	remove, err := c.startCompose(ctx, &spec, hooks)
+	if err != nil {
+		return judge.Summary{}, err
+	}
+	defer remove()
 	p, err := c.prepare(spec)
 	if err != nil {
 		return judge.Summary{}, err

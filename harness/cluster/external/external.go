@@ -1,5 +1,6 @@
 // Package external tests an existing cluster. It starts no nodes. A run uses one topic, monitors
-// that topic's metadata, and injects faults only through the user's --operator script (the hook).
+// that topic's metadata, and injects faults only through the user's --operator script (the hook)
+// or a Driver.
 //
 // Stop heals all faults but keeps the topic, which may be needed as evidence. Callers must call
 // Release after the run. Clean releases runs whose process has died.
@@ -37,13 +38,24 @@ type Config struct {
 	Config target.Config // with the options that the user gave, and no defaults
 	// Remote says where the cluster is. Without a Topic, the run gets a fresh one.
 	Remote target.Remote
-	Hook   *Hook // nil: no fault is possible
+	Hook   *Hook // without a Hook or a Driver, no fault is possible
+	Driver Driver
 	// Found is what Inspect said before the run. Start fails if the settings differ by then.
 	Found target.Found
 	RunID string
 	// Seen gets a line for each change in the cluster. nil: only the history has them.
 	Seen   func(line string)
 	Logger *slog.Logger // nil: no log
+}
+
+// Driver injects faults into a disposable cluster, in place of a Hook. Its owner removes the whole
+// cluster, so the run leaves no record for Release or Clean.
+type Driver interface {
+	harness.Network
+	// Act performs one of a hook's verbs on a node, except split and heal.
+	Act(ctx context.Context, verb string, n harness.NodeID) error
+	// PrepareNetwork does the slow part of Shape before the load starts.
+	PrepareNetwork(ctx context.Context) error
 }
 
 // Cluster is a cluster that runs already, as one run uses it.
@@ -71,7 +83,9 @@ func New(cfg Config) *Cluster {
 	cfg.name()
 	w := newWatch(cfg.Found.Nodes, cfg.Seen)
 	w.unforced = cfg.Found.Unforced
-	return &Cluster{cfg: cfg, watch: w, faults: newFaults(cfg.Hook, w, cfg.Logger), observer: &observer{watch: w}}
+	f := newFaults(cfg.Hook, w, cfg.Logger)
+	f.driver = cfg.Driver
+	return &Cluster{cfg: cfg, watch: w, faults: f, observer: &observer{watch: w}}
 }
 
 // name gives the run a fresh topic unless it has the user's: assay-USER-HOST-DATE-TIME-RUN.
@@ -156,6 +170,16 @@ func (c *Cluster) Start(ctx context.Context) error {
 	c.mu.Unlock()
 	if !maps.Equal(found.Options, c.cfg.Found.Options) {
 		return errors.New("the cluster's settings changed during start-up: run the command again")
+	}
+	if c.cfg.Seen != nil {
+		for _, note := range found.Notes {
+			c.cfg.Seen("note: " + note)
+		}
+	}
+	if d := c.cfg.Driver; d != nil {
+		if err := d.PrepareNetwork(ctx); err != nil { // the other faults still work
+			c.cfg.Logger.Warn("network partitions cannot be injected", "err", err)
+		}
 	}
 	rec := &record{
 		ID: c.cfg.RunID, Owner: owner.Self().String(), Target: c.cfg.Target.Name, Mode: c.cfg.Config.Mode,

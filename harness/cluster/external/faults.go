@@ -25,9 +25,10 @@ const (
 
 // faults carries out faults through the hook. Their effects are what the watch sees.
 type faults struct {
-	hook  *Hook
-	watch *watch
-	log   *slog.Logger
+	hook   *Hook
+	driver Driver // replaces the hook
+	watch  *watch
+	log    *slog.Logger
 
 	calls   sync.RWMutex // held shared by each fault while it calls the hook, and alone by end
 	ended   bool         // guarded by calls
@@ -66,8 +67,13 @@ func (f *faults) RefusesTraits(traits histories.Traits) error {
 			needs = append(needs, verbs.inject, verbs.heal)
 		}
 	}
+	unsupported := traits.Has(histories.DropsPackets | histories.DelaysNetwork | histories.CutsOneWay)
 	switch {
-	case traits.Has(histories.DropsPackets | histories.DelaysNetwork | histories.CutsOneWay):
+	case f.driver != nil && unsupported:
+		return errors.New("--compose supports only kill, restart, pause and two-way network partitions")
+	case f.driver != nil:
+		return nil
+	case unsupported:
 		return errors.New("the --operator script interface has no verb for it")
 	case f.hook == nil:
 		return errors.New("injecting faults into an existing cluster needs a script: pass --operator, " +
@@ -83,6 +89,9 @@ func (f *faults) RefusesTraits(traits histories.Traits) error {
 
 // begin writes the record of the run.
 func (f *faults) begin(r *record) error {
+	if f.driver != nil {
+		return nil
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r.Hook, f.record = f.hook, r
@@ -117,6 +126,9 @@ func (f *faults) owe(heal []string, owed bool) error {
 // hurt calls the hook to break something. The record has its heal before that. The call runs to its
 // end even if ctx does not: what is half broken is hard to heal.
 func (f *faults) hurt(ctx context.Context, args, heal []string) error {
+	if f.driver != nil {
+		return f.driver.Act(ctx, args[0], harness.NodeID(args[1]))
+	}
 	f.calls.RLock()
 	defer f.calls.RUnlock()
 	if f.hook == nil || f.ended {
@@ -130,6 +142,9 @@ func (f *faults) hurt(ctx context.Context, args, heal []string) error {
 
 // mend calls the hook to heal, and takes that off the record if it succeeds.
 func (f *faults) mend(ctx context.Context, heal ...string) error {
+	if f.driver != nil {
+		return f.driver.Act(ctx, heal[0], harness.NodeID(heal[1]))
+	}
 	f.calls.RLock()
 	defer f.calls.RUnlock()
 	if f.hook == nil || f.ended {
@@ -242,7 +257,7 @@ func (f *faults) Pause(ctx context.Context, n harness.NodeID) (harness.Undo, err
 }
 
 // Shape implements harness.Network, for rules that cut links between nodes both ways. The effect is
-// what has happened to leaders and in-sync replicas meanwhile.
+// what has happened to leaders and in-sync replicas meanwhile, unless a driver measures its own.
 func (f *faults) Shape(ctx context.Context, rules []harness.Rule) (harness.Undo, error) {
 	splits, err := splitsOf(rules)
 	if err != nil {
@@ -250,6 +265,16 @@ func (f *faults) Shape(ctx context.Context, rules []harness.Rule) (harness.Undo,
 	}
 	w := f.watch
 	before, _ := w.claim(w.nodes[0], false) // any node may lag during a split
+	if f.driver != nil {
+		undo, err := f.driver.Shape(ctx, rules)
+		return func(ctx context.Context) (harness.Effect, error) {
+			defer w.rejoin()
+			if undo == nil {
+				return harness.Effect{}, nil
+			}
+			return undo(ctx)
+		}, err
+	}
 	f.network.Lock()
 	defer f.network.Unlock()
 	f.splits = append(f.splits, &splits)
@@ -261,14 +286,18 @@ func (f *faults) Shape(ctx context.Context, rules []harness.Rule) (harness.Undo,
 				"gives the cluster time to notice)"}
 		}
 		w.mu.Unlock()
-		err := f.join(ctx, &splits)
-		for _, n := range w.nodes[1:] { // each has to be well again
-			w.claim(n, false)
-			w.release(n)
-		}
-		w.release(w.nodes[0])
-		return effect, err
+		defer w.rejoin()
+		return effect, f.join(ctx, &splits)
 	}, f.split(ctx, splits)
+}
+
+// rejoin releases the claim of a network partition. Every node may still have to catch up.
+func (w *watch) rejoin() {
+	for _, n := range w.nodes[1:] {
+		w.claim(n, false)
+		w.release(n)
+	}
+	w.release(w.nodes[0])
 }
 
 func (f *faults) split(ctx context.Context, splits [][]string) error {

@@ -214,6 +214,9 @@ func (a *attached) describeGroups(ctx context.Context, found *target.Found) erro
 				a.names[0], a.names[group])
 		}
 		found.Options, found.Nodes = options, append(found.Nodes, members...)
+		for _, n := range members {
+			found.Addrs = append(found.Addrs, a.addrs[n])
+		}
 		found.Sources, sizes = sources, append(sizes, strconv.Itoa(len(members)))
 	}
 	if len(sizes) > 1 {

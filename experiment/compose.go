@@ -1,0 +1,173 @@
+// A user's Compose cluster, which is started first and then tested like an existing cluster.
+
+package experiment
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/docker"
+	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/target"
+)
+
+const (
+	composeStartTime  = 2 * time.Minute  // until the brokers respond
+	composeJoinTime   = 20 * time.Second // for another service with a broker's image to join
+	composeRemoveTime = 2 * time.Minute
+)
+
+// composeDownError ends the resolution of a Spec, because the rest depends on the running cluster.
+type composeDownError struct{ config external.Config }
+
+func (*composeDownError) Error() string { return "--compose is supported only by the run command" }
+
+// composeCluster is the running project of Remote.Compose.
+type composeCluster struct {
+	*docker.Project
+	bootstrap []string
+	notes     []string
+}
+
+// startCompose starts the Compose cluster of a spec, unless it has none or it is already running.
+// Without an error, the caller must call remove.
+func (c Catalog) startCompose(ctx context.Context, s *Spec, hooks Hooks) (remove func(), err error) {
+	if s.Remote.Compose == "" || s.Remote.project != nil {
+		return func() {}, nil
+	}
+	var down *composeDownError
+	if _, err := c.prepare(*s); !errors.As(err, &down) {
+		return func() {}, err
+	}
+	defer func() {
+		if err != nil && ctx.Err() != nil {
+			err = errors.New("interrupted before the cluster was ready")
+		}
+		if err != nil {
+			err = fmt.Errorf("--compose %s: %w", s.Remote.Compose, err)
+		}
+	}()
+	project, err := docker.OpenProject(ctx, s.Remote.Compose)
+	if err != nil {
+		return nil, err
+	}
+	stderr, release := cmp.Or(hooks.Stderr, io.Discard), func() {}
+	if hooks.Cluster != nil {
+		release = hooks.Cluster(project.Remove)
+	}
+	remove = func() {
+		defer release()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), composeRemoveTime)
+		defer cancel()
+		if err := project.Remove(ctx); err != nil {
+			fmt.Fprintf(stderr, "note: cleanup failed (assay clean retries it): %v\n", err)
+		}
+	}
+	fmt.Fprintln(stderr, "starting Compose project", project.Name())
+	s.Remote.project = &composeCluster{Project: project}
+	if err = project.Up(ctx); err == nil {
+		err = s.Remote.project.await(ctx, down.config, stderr)
+	}
+	if err != nil {
+		remove()
+		return nil, err
+	}
+	return remove, nil
+}
+
+// await waits until all brokers have joined the cluster, and maps them to containers.
+func (c *composeCluster) await(ctx context.Context, cfg external.Config, stderr io.Writer) error {
+	cfg.Remote.Dial = c.Dial
+	began, changed, size, reported := time.Now(), time.Now(), 0, false
+	for more := true; more; more = harness.Sleep(ctx, time.Second) {
+		candidates, err := c.Endpoints(ctx, "9092", "4222", "9876") // Kafka, NATS, RocketMQ
+		if err != nil {
+			return err
+		}
+		if len(cfg.Remote.Bootstrap) > 0 {
+			candidates = cfg.Remote.Bootstrap
+		}
+		found, assigned, err := c.probe(ctx, cfg, candidates)
+		if len(found.Nodes) != size {
+			size, changed = len(found.Nodes), time.Now()
+		}
+		switch waited := time.Since(began); {
+		case err == nil && (assigned.Complete || time.Since(changed) > composeJoinTime || waited > composeStartTime):
+			c.notes = assigned.Notes
+			return nil
+		case err != nil && waited > composeStartTime:
+			return fmt.Errorf("the cluster is not ready after %v (--bootstrap SERVICE:PORT selects a listener): %w", composeStartTime, err)
+		case err != nil && waited > composeJoinTime && !reported:
+			reported = true
+			fmt.Fprintln(stderr, "still waiting for the cluster:", err)
+		}
+	}
+	return ctx.Err()
+}
+
+// probe tries all candidates at once. The first whose brokers map to containers becomes the
+// bootstrap address.
+func (c *composeCluster) probe(ctx context.Context, cfg external.Config, addrs []string) (target.Found, docker.Assignment, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		addr  string
+		open  bool
+		found target.Found
+		err   error
+	}
+	results := make(chan result, len(addrs))
+	for _, addr := range addrs {
+		go func() {
+			dialing, cancel := context.WithTimeout(ctx, composeJoinTime)
+			defer cancel()
+			conn, err := c.Dial(dialing, "tcp", addr)
+			r, cfg := result{addr: addr, open: err == nil, err: err}, cfg
+			if r.open {
+				_ = conn.Close()
+				cfg.Remote.Bootstrap = []string{addr}
+				r.found, r.err = external.Inspect(ctx, cfg)
+			}
+			results <- r
+		}()
+	}
+	var closed error
+	var errs []error
+	for range addrs {
+		r := <-results
+		if r.err == nil {
+			var assigned docker.Assignment
+			if assigned, r.err = c.Assign(r.found.Nodes, r.found.Addrs); r.err == nil {
+				c.bootstrap = []string{r.addr}
+				return r.found, assigned, nil
+			}
+		}
+		if !r.open {
+			closed = r.err
+		} else if !slices.ContainsFunc(errs, func(err error) bool { return err.Error() == r.err.Error() }) {
+			errs = append(errs, r.err)
+		}
+	}
+	return target.Found{}, docker.Assignment{}, cmp.Or(errors.Join(errs...), closed)
+}
+
+// useCompose directs a run at the Compose cluster, if the spec has one.
+func (p *prepared) useCompose(cfg *external.Config) error {
+	switch c := p.Remote.project; {
+	case p.Remote.Compose == "":
+	case p.Remote.Operator != "":
+		return errors.New("--compose injects faults itself, so omit --operator")
+	case c == nil:
+		return &composeDownError{*cfg}
+	default:
+		cfg.Remote.Bootstrap, cfg.Remote.Dial, cfg.Driver = c.bootstrap, c.Dial, c
+		p.warnings = append(p.warnings, c.notes...)
+	}
+	return nil
+}

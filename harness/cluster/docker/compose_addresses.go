@@ -1,0 +1,194 @@
+// Mapping of advertised addresses to the containers of a Compose project.
+
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
+
+	"github.com/assay-project/assay/harness"
+)
+
+const labelService = "com.docker.compose.service"
+
+// member is a snapshot of a service's container.
+type member struct {
+	id, name, service, image string
+
+	state  container.State
+	hosts  []string          // its names and addresses within the project
+	addrs  []netip.Addr      // IPv4
+	ipv6   bool              // it also has an IPv6 address
+	direct netip.Addr        // an address that this machine can reach, if any
+	ports  map[string]string // exposed TCP ports, each with its host port or ""
+}
+
+func newMember(c *container.InspectResponse) member {
+	m := member{
+		id: c.ID, name: strings.TrimPrefix(c.Name, "/"), service: c.Config.Labels[labelService], image: c.Image,
+		state: *c.State, ports: make(map[string]string),
+	}
+	m.hosts = []string{m.name, m.service, c.Config.Hostname, c.Config.Hostname + "." + c.Config.Domainname}
+	for _, name := range slices.Sorted(maps.Keys(c.NetworkSettings.Networks)) {
+		n := c.NetworkSettings.Networks[name]
+		m.hosts, m.ipv6 = append(m.hosts, n.Aliases...), m.ipv6 || n.GlobalIPv6Address.IsValid()
+		if n.IPAddress.IsValid() {
+			m.hosts, m.addrs = append(m.hosts, n.IPAddress.String()), append(m.addrs, n.IPAddress)
+			if isLocal(n.Gateway) {
+				m.direct = n.IPAddress
+			}
+		}
+	}
+	if c.HostConfig.NetworkMode.IsContainer() { // it has the host name of another container
+		m.hosts = []string{m.name}
+	}
+	for port, bindings := range c.NetworkSettings.Ports {
+		if number, tcp := strings.CutSuffix(port.String(), "/tcp"); tcp {
+			if m.ports[number] = ""; len(bindings) > 0 {
+				m.ports[number] = bindings[0].HostPort
+			}
+		}
+	}
+	return m
+}
+
+// refresh inspects the containers, whose addresses and host ports can change with every start.
+func (p *Project) refresh(ctx context.Context) error {
+	list, err := p.engine.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: p.filter().Add("label", labelService)})
+	if err != nil {
+		return fmt.Errorf("list containers: %w", err)
+	}
+	var members []member
+	for _, c := range list.Items {
+		got, err := p.engine.api.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
+		if err != nil {
+			return fmt.Errorf("inspect service %s: %w", c.Labels[labelService], err)
+		}
+		members = append(members, newMember(&got.Container))
+	}
+	slices.SortFunc(members, func(a, b member) int { return strings.Compare(a.name, b.name) })
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.members = members
+	return nil
+}
+
+// matching returns the members that satisfy a condition.
+func (p *Project) matching(is func(member) bool) []member {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(p.members), func(m member) bool { return !is(m) })
+}
+
+func isRunning(m member) bool { return m.state.Running }
+
+// Endpoints returns the addresses at which a broker may listen: each container's exposed ports, and
+// the usual ones. It returns an error if a service has failed.
+func (p *Project) Endpoints(ctx context.Context, usual ...string) (addrs []string, err error) {
+	if err := p.refresh(ctx); err != nil {
+		return nil, err
+	}
+	if failed := p.matching(func(m member) bool { return !m.state.Running && m.state.ExitCode != 0 }); len(failed) > 0 {
+		return nil, fmt.Errorf("service %s exited with code %d: run `%s up` to see its output",
+			failed[0].service, failed[0].state.ExitCode, strings.Join(p.command, " "))
+	}
+	for _, m := range p.matching(isRunning) {
+		for _, port := range slices.AppendSeq(slices.Clone(usual), maps.Keys(m.ports)) {
+			addrs = append(addrs, net.JoinHostPort(m.name, port))
+		}
+	}
+	if len(addrs) == 0 {
+		return nil, errors.New("no service is running")
+	}
+	slices.Sort(addrs)
+	return slices.Compact(addrs), nil
+}
+
+// resolve returns the container and port behind an address: by its host if that is a container's,
+// and otherwise by the port that the user's file publishes.
+func (p *Project) resolve(address string) (member, string, error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return member{}, "", err
+	}
+	found := p.matching(func(m member) bool {
+		return slices.ContainsFunc(m.hosts, func(h string) bool { return strings.EqualFold(h, host) })
+	})
+	// The former address of a stopped container must not lead to whichever service publishes its port.
+	ip, _ := netip.ParseAddr(host)
+	if to, ok := p.model.published[port]; ok && len(found) == 0 && (!ip.IsPrivate() || isLocal(ip)) {
+		found, port = p.matching(func(m member) bool { return m.service == to.service }), to.port
+	}
+	if len(found) != 1 {
+		return member{}, "", fmt.Errorf("%s matches %d containers (want one service's name or published port)", address, len(found))
+	}
+	return found[0], port, nil
+}
+
+// Dial connects to an address that a broker advertises. It never connects outside the project.
+func (p *Project) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	var dialer net.Dialer
+	m, port, err := p.resolve(address)
+	switch {
+	case err != nil:
+	case !m.state.Running:
+		err = syscall.ECONNREFUSED
+	case m.direct.IsValid():
+		return dialer.DialContext(ctx, network, net.JoinHostPort(m.direct.String(), port))
+	case m.ports[port] != "":
+		return dialer.DialContext(ctx, network, net.JoinHostPort("127.0.0.1", m.ports[port]))
+	default:
+		err = fmt.Errorf("service %s must publish port %s, because this machine has no route to its container", m.service, port)
+	}
+	return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+}
+
+// Assignment describes how brokers map to services.
+type Assignment struct {
+	Notes []string // for the user
+	// Complete is false if another running service has a broker's image, and so may still join.
+	Complete bool
+}
+
+// Assign maps each node to the container behind its advertised address.
+func (p *Project) Assign(nodes []harness.NodeID, addrs []string) (Assignment, error) {
+	if len(addrs) != len(nodes) {
+		return Assignment{}, errors.New("the target does not report the addresses of its nodes")
+	}
+	p.changing.Lock()
+	defer p.changing.Unlock()
+	p.nodes = make(map[harness.NodeID]string)
+	owners, images := make(map[string]harness.NodeID), make(map[string]bool)
+	var brokers, others []string
+	for i, n := range nodes {
+		m, _, err := p.resolve(addrs[i])
+		if err != nil {
+			return Assignment{}, fmt.Errorf("broker %s: %w", n, err)
+		}
+		if other, taken := owners[m.id]; taken {
+			return Assignment{}, fmt.Errorf("brokers %s and %s both advertise service %s (want one container each)", other, n, m.service)
+		}
+		p.nodes[n], owners[m.id], images[m.image] = m.id, n, true
+		brokers = append(brokers, fmt.Sprintf("%s is %s", n, m.service))
+	}
+	a := Assignment{Complete: true}
+	for _, m := range p.matching(func(m member) bool { return m.state.Running && owners[m.id] == "" }) {
+		others, a.Complete = append(others, m.service), a.Complete && !images[m.image]
+	}
+	note := "Compose services: " + strings.Join(brokers, ", ")
+	if len(others) > 0 {
+		note += "; no faults are injected into " + strings.Join(others, ", ")
+	}
+	a.Notes = append([]string{note}, p.model.notes...)
+	return a, nil
+}
