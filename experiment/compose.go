@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/assay-project/assay/harness/cluster/docker"
 	"github.com/assay-project/assay/harness/cluster/external"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/nemesis"
 )
 
 const (
@@ -44,6 +46,9 @@ func (c Catalog) startCompose(ctx context.Context, s *Spec, hooks Hooks) (remove
 	var down *composeDownError
 	if _, err := c.prepare(*s); !errors.As(err, &down) {
 		return func() {}, err
+	}
+	if err := checkOffline(ctx, down.config); err != nil {
+		return nil, err
 	}
 	defer func() {
 		if err != nil && ctx.Err() != nil {
@@ -81,6 +86,22 @@ func (c Catalog) startCompose(ctx context.Context, s *Spec, hooks Hooks) (remove
 	return remove, nil
 }
 
+// checkOffline returns the errors that the target finds before its first connection, such as a bad
+// option. Later they would look like a cluster that is still starting.
+func checkOffline(ctx context.Context, cfg external.Config) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	cfg.Remote.Bootstrap = []string{"127.0.0.1:1"} // never dialled
+	cfg.Remote.Dial = func(context.Context, string, string) (net.Conn, error) {
+		cancel()
+		return nil, context.Canceled
+	}
+	if _, err := external.Inspect(ctx, cfg); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
 // await waits until all brokers have joined the cluster, and maps them to containers.
 func (c *composeCluster) await(ctx context.Context, cfg external.Config, stderr io.Writer) error {
 	cfg.Remote.Dial = c.Dial
@@ -102,7 +123,8 @@ func (c *composeCluster) await(ctx context.Context, cfg external.Config, stderr 
 			c.notes = assigned.Notes
 			return nil
 		case err != nil && waited > composeStartTime:
-			return fmt.Errorf("the cluster is not ready after %v (--bootstrap SERVICE:PORT selects a listener): %w", composeStartTime, err)
+			return fmt.Errorf("the cluster is not ready after %v (--bootstrap SERVICE:PORT selects a listener): %w",
+				composeStartTime, err)
 		case err != nil && waited > composeJoinTime && !reported:
 			reported = true
 			fmt.Fprintln(stderr, "still waiting for the cluster:", err)
@@ -164,6 +186,11 @@ func (p *prepared) useCompose(cfg *external.Config) error {
 	case p.Remote.Operator != "":
 		return errors.New("--compose injects faults itself, so omit --operator")
 	case c == nil:
+		for _, fault := range p.Nemesis {
+			if _, err := p.faults.Parse(fault); err != nil && fault != nemesis.All {
+				return err
+			}
+		}
 		return &composeDownError{*cfg}
 	default:
 		cfg.Remote.Bootstrap, cfg.Remote.Dial, cfg.Driver = c.bootstrap, c.Dial, c

@@ -64,7 +64,8 @@ func newMember(c *container.InspectResponse) member {
 
 // refresh inspects the containers, whose addresses and host ports can change with every start.
 func (p *Project) refresh(ctx context.Context) error {
-	list, err := p.engine.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: p.filter().Add("label", labelService)})
+	services := p.filter().Add("label", labelService)
+	list, err := p.engine.api.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: services})
 	if err != nil {
 		return fmt.Errorf("list containers: %w", err)
 	}
@@ -176,7 +177,8 @@ func (p *Project) Assign(nodes []harness.NodeID, addrs []string) (Assignment, er
 			return Assignment{}, fmt.Errorf("broker %s: %w", n, err)
 		}
 		if other, taken := owners[m.id]; taken {
-			return Assignment{}, fmt.Errorf("brokers %s and %s both advertise service %s (want one container each)", other, n, m.service)
+			return Assignment{}, fmt.Errorf("brokers %s and %s both advertise service %s (want one container each)",
+				other, n, m.service)
 		}
 		p.nodes[n], owners[m.id], images[m.image] = m.id, n, true
 		brokers = append(brokers, fmt.Sprintf("%s is %s", n, m.service))

@@ -206,7 +206,7 @@ func (m *model) isolateResources() {
 			}
 			if external || shared {
 				clear(r)
-				m.notes = append(m.notes, fmt.Sprintf("%s %s may be shared outside the project, so this run uses a new one", kind, name))
+				m.notes = append(m.notes, fmt.Sprintf("the shared %s %q was replaced with a new one", kind, name))
 			}
 			delete(r, "name")
 			delete(r, "external")

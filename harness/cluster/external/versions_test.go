@@ -50,7 +50,8 @@ func TestOldVersions(t *testing.T) {
 		s.run(t)
 	})
 	t.Run("loss", func(t *testing.T) {
-		s := scenario{proxy: misbehaviour{newest: oldestVersions(), dropAll: true}, exit: judge.ExitInvalid}
+		lossy := misbehaviour{newest: oldestVersions(), dropAtNewLeader: true}
+		s := scenario{proxy: lossy, act: (*drill).failover, exit: judge.ExitInvalid}
 		require.True(t, lostWrites(s.run(t), false))
 	})
 }

@@ -230,8 +230,9 @@ func (l login) ask(ctx context.Context, dial target.DialFunc, address string) (_
 	if err := versions.Require(kmsg.Metadata); err != nil {
 		return nil, err
 	}
-	none := []kmsg.MetadataRequestTopic{} // nil means all
-	got, err := kafkaclient.Exchange(conn, &kmsg.MetadataRequest{Version: min(metadataVersion, versions[kmsg.Metadata]), Topics: none})
+	got, err := kafkaclient.Exchange(conn, &kmsg.MetadataRequest{
+		Version: min(metadataVersion, versions[kmsg.Metadata]), Topics: []kmsg.MetadataRequestTopic{}, // nil means all
+	})
 	if hungUp(err) {
 		return nil, errAfterVersions
 	}

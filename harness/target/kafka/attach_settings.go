@@ -68,7 +68,8 @@ func (a *attached) resolveTopic(found *target.Found, reported map[string]string)
 		}
 		found.Options[key], found.Sources[key] = value, source
 	}
-	readLater := !a.remote.Existing && !a.versions.Has(kmsg.CreateTopics, createWithSettings) && a.versions.Has(kmsg.DescribeConfigs, 0)
+	readLater := !a.remote.Existing && !a.versions.Has(kmsg.CreateTopics, createWithSettings) &&
+		a.versions.Has(kmsg.DescribeConfigs, 0)
 	if len(assumed) > 0 && !readLater {
 		found.Notes = append(found.Notes, "the cluster did not report all topic settings (this needs the DescribeConfigs "+
 			"permission); unless --set states them, assay assumes "+strings.Join(assumed, ", "))
