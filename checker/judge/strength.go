@@ -84,6 +84,10 @@ func (p *permits) countWrites(s *Strength, report *checker.Report) {
 			checked[done.Value] = true
 		case histories.CAS:
 			checked[inv.From] = true
+		case histories.Final: // of a compacted topic
+			for _, m := range done.Msgs {
+				checked[m.Value] = true
+			}
 		}
 		if done.Type == histories.OK && isWrite(inv) {
 			writes = append(writes, write{inv.Value, inv.Time, done.Time})
