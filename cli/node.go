@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/broker/node"
 	"github.com/assay-project/assay/internal/filelock"
 	"github.com/assay-project/assay/internal/osproc"
+	"github.com/assay-project/assay/internal/wallclock"
 )
 
 // stopTimeout bounds a node's clean stop; what is not flushed by then is recovered at the next
@@ -116,6 +117,9 @@ func (a *app) node(ctx context.Context, config string, logText bool) (err error)
 	defer func() { err = errors.Join(err, unlock()) }()
 	defer tuneProcess()()
 	env, err := node.OSEnv(cfg.Data, log)
+	if err == nil {
+		env.Clock, err = wallclock.Inherited()
+	}
 	if err != nil {
 		return err
 	}

@@ -105,7 +105,8 @@ type ClusterConfig struct {
 	// Trace asks for more detailed logs of the nodes. It must not change what the nodes do.
 	Trace bool
 
-	warn func(text string) // adds a warning to the result; may be nil
+	clocks bool              // the plan shifts wall clocks
+	warn   func(text string) // adds a warning to the result; may be nil
 }
 
 // CleanOptions say what Environment.Clean removes.

@@ -56,6 +56,7 @@ func linuxEnvironment() Environment {
 		Options: diskOptions(), Lacks: linux.Lacks,
 		New: realCluster(func(c ClusterConfig, _, logs string, log *slog.Logger) (_ harness.Cluster, err error) {
 			cfg := linux.Config{Target: c.Target, Config: c.Config, LogDir: logs, Seed: c.Seed, POSIX: c.Options[optDisk] == diskPOSIX, Logger: log}
+			cfg.Clocks = c.clocks
 			if cfg.Writeback, err = writeback(c.Options); err != nil {
 				return nil, err
 			}

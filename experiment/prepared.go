@@ -60,7 +60,7 @@ func (p *prepared) needsServer() bool {
 // resources.
 func (p *prepared) cluster(run *histories.Run, trace bool) (harness.Cluster, func() error, error) {
 	c, closeIt, err := p.env.New(ClusterConfig{
-		Target: p.target, Config: p.config, Options: p.envOptions, Seed: p.Seed, Run: run, Trace: trace,
+		Target: p.target, Config: p.config, Options: p.envOptions, Seed: p.Seed, Run: run, Trace: trace, clocks: p.shiftsClocks(),
 		warn: func(text string) { p.warnings = append(p.warnings, text) },
 	})
 	if closeIt == nil {

@@ -34,7 +34,7 @@ func (p *prepared) fetchInitial(ctx context.Context, hooks Hooks) (err error) {
 		return nil
 	}
 	defer harness.Guard("a catalog entry", &err)
-	wanted := target.Wanted{Version: p.Options[target.OptVersion], Program: p.Program}
+	wanted := target.Wanted{Version: p.Options[target.OptVersion], Program: p.Program, Clock: p.shiftsClocks()}
 	at, err := p.target.Server.Fetch(ctx, wanted, cmp.Or(hooks.Stderr, io.Discard))
 	if err != nil {
 		return err

@@ -23,6 +23,7 @@ func leftOut() map[string]string {
 		`option controllers=1$`:                                          "each fault at the only controller stops all elections",
 		`fault (corrupt|fsync|full|unreadable|wipe):(majority|all|isr)$`: "without a sound copy there is nothing to judge",
 		`fault \w+:(helper|everything)$`:                                 "helpers are struck only by name; a separate controller is drawn as the controller",
+		`fault clock\b`:                                                  "it is selected only by name",
 		`fault (hold|drop)[:/]`:                                          "only scenes have them: drawn at random they are partitions",
 		`fault (kill|pause|power|restart)@(begun|asked|alone)$`:          "these moments come only when a scene brings them about",
 	}

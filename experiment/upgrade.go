@@ -86,7 +86,7 @@ func (p *prepared) fetchUpgrade(ctx context.Context, hooks Hooks) (err error) {
 	if err := p.checkUpgradeOrder(p.config.Upgrade.Version); err != nil {
 		return err
 	}
-	wanted := target.Wanted{Version: p.config.Upgrade.Version}
+	wanted := target.Wanted{Version: p.config.Upgrade.Version, Clock: p.shiftsClocks()}
 	at, err := p.target.Server.Fetch(ctx, wanted, cmp.Or(hooks.Stderr, io.Discard))
 	if err != nil {
 		return fmt.Errorf("--upgrade-to %s: %w", p.UpgradeTo, err)

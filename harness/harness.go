@@ -82,6 +82,8 @@ type Effect struct {
 	Outcome histories.Outcome
 	// Dropped is the data destroyed by a power loss. nil: not measured.
 	Dropped *histories.Dropped
+	// ClockOffset is how far the fault shifted wall clocks.
+	ClockOffset time.Duration
 }
 
 // Undo ends a lasting fault and returns its effect. It must be called exactly once.

@@ -77,6 +77,7 @@ func (d *decoder) eventValue(to any) error {
 			{"promote", &e.Promote}, {"held", &e.Held}, {"load", &e.Load}, {"apart", &e.Apart}, {"cause", (*string)(&e.Cause)},
 			{"setting", &e.Setting}, {"traits", &e.Traits}, {"scenario", &e.Scenario}, {"outcome", (*string)(&e.Outcome)},
 			{"dropped", &e.Dropped}, {"observations", &e.Observations}, {"settings", &e.Settings}, {"version", &e.Version},
+			{"clock_offset", &e.ClockOffset},
 		})
 	case **VersionChange:
 		return standard(d, to)

@@ -118,6 +118,8 @@ type Event struct {
 	Version *VersionChange `json:"version,omitempty"`
 	// Dropped, on a heal, is the data that a power loss destroyed. It is nil if not measured.
 	Dropped *Dropped `json:"dropped,omitempty"`
+	// ClockOffset, on a heal, is how far the nodes' wall clocks were ahead, in ns. It may be negative.
+	ClockOffset int64 `json:"clock_offset,omitempty"`
 
 	// The remaining fields belong to a NoteObserved.
 	Observations []Observation      `json:"observations,omitempty"`

@@ -52,6 +52,8 @@ type Strike struct {
 	Held     []Held   // replica states just before the injection; nil if not recorded
 	Apart    *Apart   // which nodes it separated; nil: not recorded
 	Dropped  *Dropped // data destroyed by a power loss; nil if not measured
+
+	ClockOffset int64 // ns by which it shifted wall clocks; 0 if not recorded
 }
 
 // Healed reports whether a heal was recorded.
@@ -201,6 +203,7 @@ func (r *EventReader) end(at int, op *Op) {
 	if op.Event != nil {
 		s.Apart, s.Outcome = op.Event.Apart, cmp.Or(op.Event.Outcome, s.Outcome)
 		s.Dropped = op.Event.Dropped
+		s.ClockOffset = op.Event.ClockOffset
 	}
 	s.Effect, s.Err = cmp.Or(op.Effect, s.Effect), cmp.Or(op.Err, s.Err)
 	if s.Outcome = s.outcome(); s.Outcome == OutcomeIndeterminate {

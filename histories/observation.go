@@ -46,6 +46,8 @@ type ReplicaLog struct {
 	Epoch   *int64 `json:"epoch,omitempty"`
 	Start   *int64 `json:"start,omitempty"`   // the log start offset
 	Flushed *int64 `json:"flushed,omitempty"` // all messages below this offset are on disk
+	// Leads means that the node claimed to be the leader, possibly of an old epoch.
+	Leads bool `json:"leads,omitempty"`
 }
 
 // Log returns the log of a node, or nil if it was not observed.

@@ -42,6 +42,8 @@ const (
 
 	TargetsLeader // the node was chosen because it was a leader
 
+	ShiftsClock // the node's wall clock jumps, and jumps back at the heal
+
 	allTraits = 1<<iota - 1
 )
 
@@ -54,6 +56,7 @@ var traitNames = [...]string{
 	"delays-disk", "hangs-disk", "fails-reads", "loses-metadata", "restores-backup", "repairs",
 	"promotes", "elects-preferred", "removes-member", "changes-config",
 	"targets-leader",
+	"shifts-clock",
 }
 
 // Has reports whether t includes at least one of the given traits.

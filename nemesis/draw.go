@@ -21,6 +21,7 @@ const (
 	streamReturn
 	streamDisk
 	streamMoment
+	streamClock
 )
 
 // Random returns a deterministic random source for one injection. Streams are independent. Built-in

@@ -43,6 +43,7 @@ func combine(nodes []harness.NodeID, effects []harness.Effect) harness.Effect {
 	var sum harness.Effect
 	for i, e := range effects {
 		sum.Count += e.Count
+		sum.ClockOffset = cmp.Or(sum.ClockOffset, e.ClockOffset)
 		if e.Dropped != nil {
 			sum.Dropped = cmp.Or(sum.Dropped, &histories.Dropped{})
 			sum.Dropped.Nodes = append(sum.Dropped.Nodes, e.Dropped.Nodes...)
@@ -171,4 +172,5 @@ func describeEffect(heal *histories.Op, effect harness.Effect) {
 		}
 	}
 	heal.Event.Outcome, heal.Event.Dropped = effect.Outcome, effect.Dropped
+	heal.Event.ClockOffset = int64(effect.ClockOffset)
 }

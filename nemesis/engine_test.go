@@ -193,9 +193,10 @@ func TestRefusedBeforeTheRun(t *testing.T) {
 		}
 		faults, err := stock(t).Faults(info.Name)
 		require.NoError(t, err)
-		if info.Name == "upgrade" {
+		able := map[string]harness.Cluster{"upgrade": &versioned{Cluster: three}, "clock": &clocked{Cluster: three}}
+		if where := able[info.Name]; where != nil {
 			require.ErrorIs(t, faults[0].Supports(three), harness.ErrUnsupported)
-			require.NoError(t, faults[0].Supports(&versioned{Cluster: three}))
+			require.NoError(t, faults[0].Supports(where))
 			continue
 		}
 		err = errors.Join(faults[0].Supports(three), faults[0].Supports(elects))

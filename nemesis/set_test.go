@@ -50,7 +50,7 @@ func TestNewSetRefuses(t *testing.T) {
 		`needs a shape`:          func(k *nemesis.Kind) { k.Clients = true },
 		`unknown harm ""`:        func(k *nemesis.Kind) { k.Harm = "" },
 		`unknown harm "soul"`:    func(k *nemesis.Kind) { k.Harm = "soul" },
-		`Build is nil`:           func(k *nemesis.Kind) { k.Build = nil },
+		`Build function is nil`:  func(k *nemesis.Kind) { k.Build = nil },
 		`it restarts nodes`:      func(k *nemesis.Kind) { k.Restarts = true },
 	} {
 		k := idle("idle")
@@ -129,7 +129,7 @@ func TestExpand(t *testing.T) {
 	var every []string
 	for _, i := range set.Infos() {
 		// Its members and topics do not change; the others are meant by name.
-		if !slices.Contains([]string{"add", "remove", "reassign", "configure", "drop", "elect", "hold", "unreadable", "upgrade"}, i.Name) {
+		if !slices.Contains([]string{"add", "remove", "reassign", "configure", "clock", "drop", "elect", "hold", "unreadable", "upgrade"}, i.Name) {
 			every = append(every, i.Name)
 		}
 	}

@@ -32,7 +32,7 @@ func TestParse(t *testing.T) {
 // A fault that does not exist is refused with what there is.
 func TestParseRefuses(t *testing.T) {
 	for text, says := range map[string]string{
-		"":                               "unknown fault \"\" (want add, configure, corrupt, drop, elect, fsync, full, hold, ",
+		"":                               "unknown fault \"\" (want add, clock, configure, corrupt, drop, elect, fsync, full, hold, ",
 		"explode":                        `unknown fault "explode"`,
 		"transfer:leader":                "unknown role",
 		"Kill":                           "unknown fault",
@@ -40,7 +40,7 @@ func TestParseRefuses(t *testing.T) {
 		"kill:boss":                      "of kill (want one, leader, follower, minority, majority, all",
 		"promote:one":                    "of promote (want leader or follower",
 		"promote:greatest":               "unknown role",
-		"kill/halves":                    "only configure, corrupt, drop, hold, loss, partition, pause, reassign, slowdisk do",
+		"kill/halves":                    "only clock, configure, corrupt, drop, hold, loss, partition, pause, reassign, slowdisk do",
 		"partition/":                     "want halves, alone, oneway, ring",
 		"partition/star":                 `unknown variant "star"`,
 		"partition/alone/halves":         "only with-clients",

@@ -9,7 +9,7 @@ import (
 
 // Stock returns the built-in faults. The caller owns the slice.
 func Stock() []Kind {
-	return slices.Concat(processKinds(), diskKinds(), networkKinds(), messageKinds(), operatorKinds())
+	return slices.Concat(processKinds(), diskKinds(), networkKinds(), messageKinds(), []Kind{clockKind()}, operatorKinds())
 }
 
 // moments are those at which a fault can strike a process.

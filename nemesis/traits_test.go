@@ -19,7 +19,7 @@ func TestBuiltInTraitsMatchOldHistories(t *testing.T) {
 	}
 	check(repairKind().Name, repairKind().traits(Spec{}))
 	for _, k := range Stock() {
-		if k.Name == Upgrade {
+		if k.Name == Upgrade || k.Traits.Has(histories.ShiftsClock) {
 			continue // no history without traits has it
 		}
 		suffixes := []string{""}

@@ -158,6 +158,7 @@ func TestRenamedFaultsInSimulation(t *testing.T) {
 		{"master-slave", "log", "restart:leader pause:leader promote slow loss", nil, judge.ExitValid},
 		{"dledger", "log", "transfer remove add wipe:follower corrupt:follower", nil, judge.ExitValid},
 		{"dledger", "log", "fsync:follower full:follower unreadable:leader hold:follower drop:follower", nil, judge.ExitValid},
+		{"isr", "log", "clock:leader", nil, judge.ExitValid},
 		{"isr", "log", "slowdisk:leader partition:leader/alone reassign configure elect", nil, judge.ExitValid},
 	}
 	var used []string

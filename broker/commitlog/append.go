@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"time"
 
 	"github.com/assay-project/assay/internal/vfs"
 )
@@ -280,7 +279,7 @@ func (l *Log) createSegment(at Boundary) (*segment, error) {
 	if err != nil {
 		return nil, l.absent(name, err)
 	}
-	h := header{life: l.life, base: at.Position, chain: at.Chain, created: time.Now().UnixNano()}
+	h := header{life: l.life, base: at.Position, chain: at.Chain, created: l.opts.Clock.Now().UnixNano()}
 	b := h.encode()
 	h, _, _ = decodeHeader(b)
 	seg := &segment{name: name, file: file, base: at.Position, seed: h.seed, created: h.created, index: []Boundary{at}}

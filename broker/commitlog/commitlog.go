@@ -25,6 +25,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/assay-project/assay/broker/wall"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -112,6 +113,8 @@ type Options struct {
 	// Failed is called if the sync of a closed segment fails in the background, where no call of the
 	// log returns the error. It runs in a goroutine of its own. nil: the next call tells.
 	Failed func(error)
+	// Clock dates the segments. nil: the machine's.
+	Clock wall.Clock
 	// Logger receives truncations and failures. Default: none.
 	Logger *slog.Logger
 

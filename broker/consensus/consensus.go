@@ -24,6 +24,7 @@ import (
 
 	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/peer"
+	"github.com/assay-project/assay/broker/wall"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -182,6 +183,8 @@ type Config struct {
 	// Confirmed, if not nil, gets the end of the log when this server confirms all of it to the
 	// leader of a term. It must not block, and is called from several goroutines.
 	Confirmed func(term uint64, end int64)
+	// Clock dates the segments of the log. nil: the machine's.
+	Clock wall.Clock
 }
 
 // Server is a member of a group, or will become one. Open makes it, and Start runs it.

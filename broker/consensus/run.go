@@ -162,6 +162,7 @@ func (s *Server) openLog(existing bool) error {
 	b := builder{state: s.cfg.Owner.Fresh(), watch: s.cfg.Watch}
 	var err error
 	s.log, err = commitlog.Open(s.cfg.FS, commitlog.Options{
+		Clock:        s.cfg.Clock,
 		SegmentBytes: s.cfg.SegmentBytes, CheckedBytes: s.cfg.CheckedBytes, Restore: b.load, Logger: s.cfg.Logger, Existing: existing, Whole: true,
 	}, b.apply)
 	var corrupt *commitlog.CorruptError

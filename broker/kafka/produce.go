@@ -144,7 +144,7 @@ func (s *Server) bounds(p Partition) records.Bounds {
 		most, _ := strconv.Atoi(v)
 		b.BatchBytes = max(most, 1)
 	}
-	if now := time.Now().UnixMilli(); ahead < math.MaxInt64-now {
+	if now := s.cfg.Clock.Now().UnixMilli(); ahead < math.MaxInt64-now {
 		b.Latest = now + ahead
 	}
 	return b

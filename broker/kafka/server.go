@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/records"
 	"github.com/assay-project/assay/broker/replication"
+	"github.com/assay-project/assay/broker/wall"
 )
 
 // ErrServerClosed is returned by Serve when it is called after Close.
@@ -51,6 +52,8 @@ type Config struct {
 	Observer Observer
 	// Groups keeps consumer groups. nil: they are refused.
 	Groups Coordinator
+	// Clock is the reference for MaxAhead. nil: the machine's.
+	Clock wall.Clock
 }
 
 // Observer is told what a Server answers. Its methods must not block. They are called from several

@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/broker/events"
 	"github.com/assay-project/assay/broker/replication"
+	"github.com/assay-project/assay/broker/wall"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -43,4 +44,6 @@ type Env struct {
 	Events events.Sink // is told what the node does; may be nil
 	// Connections is how many connections of clients may be open. 0: kafka.DefaultMaxConnections.
 	Connections int
+	// Clock is the node's wall clock. nil: the machine's.
+	Clock wall.Clock
 }

@@ -71,7 +71,7 @@ func New(cfg Config, env Env) (*Node, error) {
 	guest := n.guest()
 	n.broker, err = m.open(replication.Config{
 		Cluster: cfg.Cluster, Node: cfg.ID, Members: cfg.Nodes, FS: env.FS, Dial: env.Dial,
-		Rand: split(env.Rand), Logger: n.logger, Observer: n.metrics, Events: env.Events, Guest: guest,
+		Rand: split(env.Rand), Logger: n.logger, Observer: n.metrics, Events: env.Events, Guest: guest, Clock: env.Clock,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("node %d: %w", cfg.ID, err)
@@ -82,6 +82,7 @@ func New(cfg Config, env Env) (*Node, error) {
 	server := kafka.Config{
 		MaxConnections: env.Connections, MaxPartitions: partitions.MaxPartitions, AutoCreateTopics: m.autoCreate, Rand: split(env.Rand), Records: n.records,
 		MaxRequestBytes: m.limits.RequestBytes, MaxAhead: max(m.limits.Ahead, 1), BrokerConfigs: n.brokerConfigs(), TopicConfigs: m.topic,
+		Clock: env.Clock,
 	}
 	n.groups = n.coordinator()
 	server.Groups = n.groups

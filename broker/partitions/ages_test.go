@@ -32,7 +32,7 @@ func TestImpossibleTimestampsExpire(t *testing.T) {
 			require.NoError(t, f.batch(1, 0, late))
 			p := f.m.Partition(topicID(1), 0)
 			begun := time.Now()
-			for p.Expired(time.Now().Add(-keep).UnixMilli(), -1, math.MaxInt64) == 0 {
+			for p.Expired(time.Now().Add(-keep).UnixMilli(), -1, math.MaxInt64, time.Now()) == 0 {
 				require.LessOrEqual(t, time.Since(begun), 2*keep, name)
 				time.Sleep(time.Minute)
 			}

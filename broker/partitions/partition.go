@@ -107,8 +107,8 @@ func (p *Index) Needed() int64 {
 // Expired returns the offset before which the partition's limits allow removal. A batch expires if
 // all of its records are older than before (ms), or if at least bytes of log follow it. A negative
 // limit does not apply. Nothing at or after the log position committed expires.
-func (p *Index) Expired(before, bytes, committed int64) int64 {
-	now := time.Now().UnixMilli()
+func (p *Index) Expired(before, bytes, committed int64, at time.Time) int64 {
+	now := at.UnixMilli()
 	p.mu.Lock()
 	if before >= 0 {
 		p.ages.note(before, now, p.next)

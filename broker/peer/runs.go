@@ -56,7 +56,7 @@ var ErrOlder = errors.New("this disk is an older copy")
 // OpenRuns begins a run. If the file is missing or damaged, others cannot notice an older copy of
 // this disk for once. If it cannot be written, this run has no number of its own. Errors match
 // ErrOlder, durable.ErrLater, or are the disk's.
-func OpenRuns(fsys vfs.FS, node int32, logger *slog.Logger) (*Runs, error) {
+func OpenRuns(fsys vfs.FS, node int32, now time.Time, logger *slog.Logger) (*Runs, error) {
 	r := &Runs{fsys: fsys, logger: logger, saving: make(chan struct{}, 1)}
 	_, err := runsFile.LoadJSON(fsys, &r.now)
 	if errors.Is(err, durable.ErrDamaged) {
@@ -73,7 +73,7 @@ func OpenRuns(fsys vfs.FS, node int32, logger *slog.Logger) (*Runs, error) {
 		r.now.Others = make(map[string]int64)
 	}
 	before := r.now.Own
-	run := time.Now().UnixNano()
+	run := now.UnixNano()
 	if n := len(before); n > 0 {
 		run = max(run, before[n-1]+1)
 	}

@@ -17,7 +17,7 @@ func TestRuns(t *testing.T) {
 		start := func(d *vfs.Disk) *Runs {
 			t.Helper()
 			time.Sleep(time.Second)
-			r, err := OpenRuns(d, 3, slog.New(slog.DiscardHandler))
+			r, err := OpenRuns(d, 3, time.Now(), slog.New(slog.DiscardHandler))
 			require.NoError(t, err)
 			return r
 		}
@@ -54,7 +54,7 @@ func TestRuns(t *testing.T) {
 		require.Contains(t, why, "node 3 has an older copy of its disk")
 		require.True(t, news)
 		require.NoError(t, told.save())
-		_, err := OpenRuns(older, 3, slog.New(slog.DiscardHandler))
+		_, err := OpenRuns(older, 3, time.Now(), slog.New(slog.DiscardHandler))
 		require.ErrorIs(t, err, ErrOlder)
 		why, _ = latest.refuses(h)
 		require.Empty(t, why)
@@ -83,7 +83,7 @@ func TestRunsOfAWrongClock(t *testing.T) {
 	ahead := time.Now().Add(24 * time.Hour).UnixNano()
 	disk := vfs.NewDisk(1, vfs.DiskOptions{})
 	open := func(d *vfs.Disk, node int32) *Runs {
-		r, err := OpenRuns(d, node, slog.New(slog.DiscardHandler))
+		r, err := OpenRuns(d, node, time.Now(), slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
 		return r
 	}
@@ -113,7 +113,7 @@ func TestOlderCopyTalksToNobody(t *testing.T) {
 		port := func(id int32, disk *vfs.Disk) *Port {
 			t.Helper()
 			time.Sleep(time.Second)
-			runs, err := OpenRuns(disk, id, slog.New(slog.DiscardHandler))
+			runs, err := OpenRuns(disk, id, time.Now(), slog.New(slog.DiscardHandler))
 			require.NoError(t, err)
 			host := w.net.Host(nodes[id].Peer[:1])
 			l, err := host.Listen("tcp", nodes[id].Peer)

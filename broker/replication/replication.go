@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/broker/events"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/peer"
+	"github.com/assay-project/assay/broker/wall"
 	"github.com/assay-project/assay/internal/vfs"
 )
 
@@ -33,6 +34,8 @@ type Config struct {
 	Observer Observer    // may be nil
 	Events   events.Sink // is told what the node does; may be nil
 	Guest    *peer.Guest // shares the node's port for peers; may be nil
+	// Clock dates segments and drives retention. nil: the machine's.
+	Clock wall.Clock
 }
 
 // Member is a node of the cluster, as the others see it.

@@ -73,6 +73,8 @@ type Promise struct {
 	// may stay off the disks; 0: unknown. Only Risks uses them.
 	Promoted  bool
 	Unflushed time.Duration
+	// StepsDown is the longest time that a leader keeps its role without a majority. 0: no limit.
+	StepsDown time.Duration
 }
 
 // Offsets describes the guarantees for consumer groups. The zero value forbids all their anomalies.

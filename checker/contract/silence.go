@@ -95,7 +95,7 @@ func (p Promise) silences(e *histories.Events) []Span {
 		}
 		spans = append(spans, Span{Group: group, From: from, Until: until})
 	}
-	struck := slices.DeleteFunc(e.Struck(), tookNothing)
+	struck := slices.DeleteFunc(e.WithoutClockJumps().Struck(), tookNothing)
 	for i := range struck {
 		struck[i].To += min(int64(p.Restarts), math.MaxInt64-struck[i].To)
 	}

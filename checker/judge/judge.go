@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/retention"
+	"github.com/assay-project/assay/checker/stepdown"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -169,6 +170,9 @@ func Judge(ctx context.Context, in Input) Judgement {
 	var rules Rules
 	if in.Rules != nil {
 		rules = in.Rules(terms)
+	}
+	if limit := in.Promise.StepsDown; limit > 0 && len(rules.Checkers) > 0 {
+		rules.Checkers = append(slices.Clip(rules.Checkers), stepdown.New(limit))
 	}
 	if r := in.Promise.Retention; r.Removes {
 		rules.Checkers = append(slices.Clip(rules.Checkers), retention.New(run, r, in.Promise.Groups))

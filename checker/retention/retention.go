@@ -78,9 +78,11 @@ func (c *retention) Check(context.Context, histories.Reader) checker.Result {
 	return set.Result()
 }
 
-// allows reports whether a message may be removed that has an age, in ns, and bytes behind it.
-func (c *retention) allows(age, behind int64) bool {
-	return c.rule.Age >= 0 && age >= int64(c.rule.Age) || c.rule.Bytes >= 0 && behind >= c.rule.Bytes
+// allows reports whether a message may be removed at a time, given when it was written and the bytes
+// behind it. Nodes measure its age with their wall clocks.
+func (c *retention) allows(written, at, behind int64) bool {
+	old := c.rule.Age >= 0 && (at-written >= int64(c.rule.Age) || c.v.Events.WallElapsed(written, at) >= int64(c.rule.Age))
+	return old || c.rule.Bytes >= 0 && behind >= c.rule.Bytes
 }
 
 // stated is an answer that says where a partition begins.
@@ -107,8 +109,8 @@ func (c *retention) start(set *finding.Set, l *log, at stated, trimmed int64) {
 			continue
 		case (f == histories.Poll || f == histories.List || f == histories.Trim) && s.Node != "" && s.Node != at.done.Node:
 			continue
-		case c.allows(at.done.Time-s.Call, l.between(s.Call, at.done.Time)),
-			c.allows(at.done.Time-s.Call, c.withRepeats(l, p.ID, s.Call, at.done.Time)):
+		case c.allows(s.Call, at.done.Time, l.between(s.Call, at.done.Time)),
+			c.allows(s.Call, at.done.Time, c.withRepeats(l, p.ID, s.Call, at.done.Time)):
 			expired = max(expired, s.Offset)
 			continue
 		case c.rule.Repeats < 0 && c.rule.Bytes >= 0 && c.v.NodeLog().Len() == 0:

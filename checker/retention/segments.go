@@ -35,7 +35,7 @@ func (c *retention) segments(set *finding.Set, asked trims) {
 			continue
 		}
 		age, behind := e.Time-x.Time, longest[r.Group]-x.End
-		if !c.allows(age, behind) && x.Last >= asked.by(x.Part, e.Time) {
+		if !c.allows(x.Time, e.Time, behind) && x.Last >= asked.by(x.Part, e.Time) {
 			set.Add(finding.Violation(checker.Anomaly{
 				Rule: "retention-limits", Statement: "retention removes only records that exceed the age or size limit",
 				Part: -1, Witnesses: []int64{}, At: e.Time, Node: e.Node,

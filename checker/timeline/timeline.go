@@ -51,12 +51,14 @@ func Of(e *histories.Events) Timeline {
 	return Attempts(e).Where(func(s *histories.Strike) bool { return !s.Missed })
 }
 
-// Attempts returns the timeline of all recorded faults, including those that were skipped.
+// Attempts returns the timeline of all recorded faults, including those that were skipped. No
+// timeline has clock jumps: see histories.Events.WithoutClockJumps.
 func Attempts(e *histories.Events) Timeline {
-	t := Timeline{e, make([]fault, len(e.Strikes))}
+	t := Timeline{e, make([]fault, 0, len(e.Strikes))}
 	for i := range e.Strikes {
-		s := &e.Strikes[i]
-		t.faults[i] = fault{Interval{s.From, s.To}, s}
+		if s := &e.Strikes[i]; !s.OnlyShiftsClock() {
+			t.faults = append(t.faults, fault{Interval{s.From, s.To}, s})
+		}
 	}
 	return t
 }

@@ -125,8 +125,10 @@ func (f *Finding) measure(ctx context.Context, side string, o *Options, r *Resul
 	if side == SideBad {
 		target, tries = f.Bad.Target, badTries
 	}
-	if err := o.Fetch(ctx, target); err != nil {
-		return nil, err
+	if !shiftsClocks(&f.Plan) { // otherwise the first run fetches the build that it needs
+		if err := o.Fetch(ctx, target); err != nil {
+			return nil, err
+		}
 	}
 	exp.Ended = func(s *fixed.Side) {
 		o.Progress(fmt.Sprintf("%s, %s: %d of %d runs, %d reproduced the problem", f.Name, exp.Ref, s.Conclusive(), o.Seeds, s.Failed))

@@ -24,8 +24,8 @@ import (
 // the fault had struck. These are times: longest gap
 // (without an acknowledged send), longest partition gap (the same for one partition), and longest
 // read gap (without an answered poll). truncations detected counts polls whose reader was told that the
-// log does not have any more what it had read last. Every other name is a figure of a checker, such
-// as weak_lost.
+// log does not have any more what it had read last. leader changes is the highest count of any
+// partition. Every other name is a figure of a checker, such as weak_lost.
 type Condition struct {
 	Fault  string        // as on the command line, or its name alone; "": the whole run
 	After  time.Duration // what is left out at the beginning of each such fault
@@ -117,6 +117,8 @@ func (c *Condition) measure(r *experiment.Result) (float64, bool) {
 			longest = max(longest, p.Gap.Length())
 		}
 		return float64(longest.Milliseconds()), len(r.Stats.Parts) > 0
+	case "leader changes":
+		return leaderChanges(r)
 	case "truncations detected":
 		n := 0
 		for _, op := range r.Recorded().Walk() {
@@ -132,6 +134,22 @@ func (c *Condition) measure(r *experiment.Result) (float64, bool) {
 		}
 	}
 	return 0, false
+}
+
+// leaderChanges returns how often the node that acknowledges sends changed, in the partition where
+// it changed most often.
+func leaderChanges(r *experiment.Result) (most float64, known bool) {
+	leaders, changes := make(map[int32]string), make(map[int32]float64)
+	for op := range r.Recorded().Ops() {
+		if op.F != histories.Send || op.Type != histories.OK || op.Node == "" {
+			continue
+		}
+		if last, ok := leaders[op.Part]; ok && last != op.Node {
+			changes[op.Part]++
+		}
+		leaders[op.Part], most = op.Node, max(most, changes[op.Part])
+	}
+	return most, len(leaders) > 0
 }
 
 // sends counts the sends of the load that ended in a way. With a fault, it counts those that began

@@ -622,7 +622,15 @@ rows:
   # at most one election, because leases use monotonic time rather than the wall clock. Source:
   # RF fact 14 (code, derived).
   what: a clock jump causes at most one election
-  todo: no environment can set the clock of a single node
+  mode: dledger
+  time: 15s
+  rate: 50
+  must-not: [lost-write, stall]
+  availability: [leader changes <= 1, longest gap < 5s]
+  cases:
+  - {case: leader ahead, nemesis: "clock:leader/forward"}
+  - {case: leader behind, nemesis: "clock:leader/back"}
+  - {case: follower ahead, nemesis: "clock:follower/forward"}
 
 - id: VRF-20
   # Consumer offsets are stored outside the replicated log. Fault: kill:leader. Acknowledged
@@ -935,7 +943,15 @@ rows:
   # There is a short outage, and a follower may be removed from the ISR unnecessarily. Source:
   # IS fact 1 (derived).
   what: a clock jump can shrink the ISR, but loses nothing
-  todo: no environment can set the clock of a single node
+  mode: isr
+  set: {min.insync.replicas: "2"}
+  time: 15s
+  rate: 50
+  must-not: [lost-write, stall]
+  availability: [longest gap < 5s]
+  cases:
+  - {case: leader ahead, nemesis: "clock:leader/forward"}
+  - {case: leader behind, nemesis: "clock:leader/back"}
 
 - id: VKF-24
   # Any configuration. Fault: a bit flips in an old, flushed segment after a power loss.

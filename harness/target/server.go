@@ -37,6 +37,7 @@ type Server interface {
 type Wanted struct {
 	Version string // empty: any that is installed, or else the default
 	Program string // a file or directory that the user names; empty: none
+	Clock   bool   // its wall clock will be shifted, which may need a separate build
 }
 
 // Location says where the program of a system is.

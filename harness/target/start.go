@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
@@ -43,6 +44,8 @@ type SimNode struct {
 	// Flushes says that a node syncs the files of its Log when it is shut down. If it leaves one
 	// unsynced on a sound disk, that counts as a panic: only a power loss in time would show it.
 	Flushes bool
+	// WallClock says that a node takes its timestamps from World.Now. The clock fault needs that.
+	WallClock bool
 }
 
 // Splitter finds the messages in the bytes of one connection. It must not block, and must not keep
@@ -66,6 +69,8 @@ type World struct {
 	// Events records an event of the node. It fills in time and node. It does not block, and may be
 	// called by several goroutines. nil: events are not recorded.
 	Events func(e histories.NodeEvent)
+	// Now reads the node's wall clock, which may jump. Package time is its monotonic clock.
+	Now func() time.Time
 }
 
 // Node is a node that runs in a simulation.

@@ -84,6 +84,7 @@ func Open(cfg Config) (*Broker, error) {
 		return nil, err
 	}
 	c := consensus.Config{
+		Clock: cfg.Clock,
 		Options: consensus.Options{
 			Heartbeat: b.opts.Heartbeat, Election: b.opts.Election, Lease: b.opts.Lease, Commit: b.opts.Commit,
 			Unflushed: b.opts.Unflushed, Flush: b.opts.Flush,
@@ -103,7 +104,7 @@ func Open(cfg Config) (*Broker, error) {
 	if b.server, err = consensus.Open(c); err != nil {
 		return nil, err
 	}
-	runs, err := peer.OpenRuns(cfg.FS, cfg.Node, cfg.Logger)
+	runs, err := peer.OpenRuns(cfg.FS, cfg.Node, cfg.Clock.Now(), cfg.Logger)
 	if err != nil {
 		return nil, errors.Join(err, b.server.Close())
 	}

@@ -17,7 +17,7 @@ func (b *Broker) retains() {
 		b.server.Log().SetSegmentBytes(grouped.SegmentBytes(b.machine(), b.opts.Log.SegmentBytes))
 		b.compact()
 		b.removeSoon() // first, because what retain says now is not committed yet
-		b.retain(time.Now())
+		b.retain(b.cfg.Clock.Now())
 	}
 }
 

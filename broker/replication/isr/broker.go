@@ -157,7 +157,7 @@ func Open(cfg Config) (*Broker, error) {
 	if err = b.recover(names, disk, process.String()); err != nil {
 		return nil, errors.Join(err, b.control.Server().Close(), b.closeLogs())
 	}
-	runs, err := peer.OpenRuns(cfg.FS, cfg.Node, cfg.Logger)
+	runs, err := peer.OpenRuns(cfg.FS, cfg.Node, cfg.Clock.Now(), cfg.Logger)
 	if err != nil {
 		return nil, errors.Join(err, b.control.Server().Close(), b.closeLogs())
 	}

@@ -121,7 +121,7 @@ func (b *Broker) retains() {
 	for range task.Ticks(b.on, nil, retention.Gap) {
 		for _, r := range b.all() {
 			r.compact()
-			r.retain(time.Now())
+			r.retain(b.cfg.Clock.Now())
 		}
 	}
 }
@@ -172,7 +172,7 @@ func (r *replica) retain(now time.Time) {
 		before = now.UnixMilli() - before
 	}
 	if leads && (bytes >= 0 || before >= 0) {
-		if to := part.Expired(before, bytes, r.position(part, committed)); to > part.LogStart() && r.begin(to) != nil {
+		if to := part.Expired(before, bytes, r.position(part, committed), now); to > part.LogStart() && r.begin(to) != nil {
 			return
 		}
 	}

@@ -80,6 +80,7 @@ func (b *Broker) open(k key, names []string, named bool) (*replica, error) {
 	fs, found := r.watch()
 	var err error
 	r.log, err = commitlog.Open(fs, commitlog.Options{
+		Clock:        b.cfg.Clock,
 		Failed:       func(err error) { b.fail("flush a partition's log", err) }, // else an idle replica would pass for sound
 		SegmentBytes: b.opts.SegmentBytes, CheckedBytes: b.opts.CheckpointBytes, Restore: r.restore, Shared: b.shared, Logger: b.logger, Existing: named, Whole: true,
 	}, found)

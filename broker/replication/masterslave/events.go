@@ -23,6 +23,7 @@ func (b *Broker) openLog(existing bool) (err error) {
 		}
 	}
 	b.log, err = commitlog.Open(b.cfg.FS, commitlog.Options{
+		Clock:        b.cfg.Clock,
 		SegmentBytes: b.opts.Log.SegmentBytes, CheckedBytes: b.opts.Log.CheckpointBytes, Restore: b.loads(sum), Logger: b.cfg.Logger, Existing: existing, Whole: b.alone(),
 	}, visit)
 	if corrupt := new(commitlog.CorruptError); errors.As(err, &corrupt) && corrupt.Recorded {

@@ -22,6 +22,7 @@ import (
 // retains removes what is too old or too much.
 func (b *Broker) retains() {
 	for range task.Ticks(b.ctx, b.failed, retention.Gap) {
+		now := b.cfg.Clock.Now()
 		if v := b.seen(); v.Failed == "" && !v.Rebuilding {
 			if err := retention.Compact(v.Machine, b.log, min(v.Committed, v.Visible)); err != nil {
 				b.logger.Warn("compaction of a partition is postponed", "group", b.self.Group, "err", err)
@@ -30,7 +31,7 @@ func (b *Broker) retains() {
 		_ = b.do(b.ctx, func() { // an error means that the broker stops
 			b.log.SetSegmentBytes(grouped.SegmentBytes(b.state.machine, b.opts.Log.SegmentBytes))
 			b.removeSoon() // first, because retain's new decision is not committed yet
-			b.retain(time.Now())
+			b.retain(now)
 		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -37,16 +38,19 @@ type Config struct {
 	// Writeback is the age at which unsynced data becomes durable by itself. 0: never.
 	Writeback time.Duration
 	Logger    *slog.Logger // of the environment itself; may be nil
+	// Clocks gives each node its own wall clock. Start fails if a node that stores messages ignores it.
+	Clocks bool
 }
 
 // Cluster implements harness.Cluster, and all abilities of processes, networks and disks. Parts
 // adds those of the target's operator. Its methods may be called concurrently.
 type Cluster struct {
 	fleet.Processes
-	cfg   Config
-	rules fleet.Rulebook
-	disks fleet.Disks
-	sys   *target.System // set once, by New; the functions of target.Place may run before that
+	cfg    Config
+	rules  fleet.Rulebook
+	disks  fleet.Disks
+	clocks clocks
+	sys    *target.System // set once, by New; the functions of target.Place may run before that
 
 	own     string                    // assay's executable; set by Start, before room
 	room    atomic.Pointer[room.Room] // nil before the start
@@ -134,6 +138,9 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.Launch(ctx); err != nil {
 		return err
 	}
+	if err := c.clocks.verify(slices.Concat(harness.GroupsOf(c)...)); err != nil {
+		return err
+	}
 	c.Logger.Info("the cluster is ready", "env", "linux", "nodes", len(c.Members), "took", time.Since(begin))
 	return nil
 }
@@ -160,6 +167,11 @@ func (c *Cluster) open(ctx context.Context) (err error) {
 		return fmt.Errorf("create the nodes' namespaces: %w", err)
 	}
 	c.room.Store(r)
+	if c.cfg.Clocks {
+		if err := c.clocks.create(ctx, filepath.Join(cfg.Dir, ".clocks"), c.sys.Nodes); err != nil {
+			return fmt.Errorf("create the nodes' clocks: %w", err)
+		}
+	}
 	c.Life.Up()
 	return nil
 }

@@ -6,6 +6,6 @@
 // process, each with its own address in the sandbox.
 //
 // All resources are released even if this process or the sandbox's supervisor is killed. If both
-// are killed, only Config.Dir remains. The package cannot skew a node's clock, or observe protocol
+// are killed, only Config.Dir remains. The package cannot observe protocol
 // steps and messages.
 package linux

@@ -36,6 +36,9 @@ func (c *Cluster) spawn(ctx context.Context, n *fleet.Member, spec machine.Spec,
 	}
 	spec.Env = append(slices.DeleteFunc(os.Environ(), ours), spec.Env...)
 	spec.Program, spec.UID, spec.GID = cmp.Or(spec.Program, c.own), os.Geteuid(), os.Getegid()
+	if err := c.clocks.attach(n.ID, &spec); err != nil {
+		return err
+	}
 	start, err := c.do(ctx, n.ID, machine.Request{Op: machine.OpStart, Spec: spec})
 	if err != nil {
 		return err

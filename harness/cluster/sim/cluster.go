@@ -26,6 +26,7 @@ import (
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/netsim"
 	"github.com/assay-project/assay/internal/vfs"
+	"github.com/assay-project/assay/internal/wallclock"
 )
 
 const (
@@ -123,6 +124,7 @@ func New(cfg Config) (*Cluster, error) {
 			log:      handler,
 			events:   events,
 			seed:     seeds.Uint64(),
+			clock:    wallclock.New(),
 			turn:     make(chan struct{}, 1),
 			disk:     vfs.NewDisk(seeds.Uint64(), cfg.Disk),
 			end:      harness.NodeState{Detail: "never started"},
@@ -171,6 +173,9 @@ func (c *Cluster) Parts() []any {
 	parts := append(target.Parts(c, c.system, c.down), &c.moments)
 	if c.system.Sim.Log != nil {
 		parts = append(parts, stateLoser{c})
+	}
+	if c.system.Sim.WallClock {
+		parts = append(parts, clocks{c})
 	}
 	return parts
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/internal/netsim"
 	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/internal/vfs"
+	"github.com/assay-project/assay/internal/wallclock"
 )
 
 // machine is a node's place in the cluster: a disk that outlives its processes, and at most one
@@ -27,6 +28,7 @@ type machine struct {
 	log     slog.Handler              // of all its processes
 	events  func(histories.NodeEvent) // likewise
 	seed    uint64
+	clock   *wallclock.Clock
 	wiped   atomic.Bool // it has lost a disk, or all or much of its log
 	bereft  atomic.Bool // it has lost a file beside its log
 
@@ -121,6 +123,7 @@ func (m *machine) boot(ctx context.Context) error {
 		Dial:   m.host.Dial,
 		Rand:   rand.New(rand.NewPCG(m.seed, m.boots)),
 		Logger: slog.New(log),
+		Now:    m.clock.Now,
 		Events: log.events(m.id, m.events),
 	}
 	var n target.Node

@@ -40,7 +40,8 @@ func (s *system) ObservePartitions(ctx context.Context) (observed []histories.Ob
 		leaderless := 0
 		for _, n := range s.nodes {
 			if is, ok := all.views[n].streams[name]; ok {
-				o.Logs = append(o.Logs, histories.ReplicaLog{Node: string(n), End: is.State.Last, AtLeast: true})
+				leads := all.views[n].raft[is.RaftGroup].State == "LEADER"
+				o.Logs = append(o.Logs, histories.ReplicaLog{Node: string(n), End: is.State.Last, AtLeast: true, Leads: leads})
 				s.raftGroups.Store(is.RaftGroup, part)
 				if is.Cluster.Leader == "" {
 					leaderless++

@@ -41,7 +41,7 @@ func TestObserver(t *testing.T) {
 	})
 	require.Equal(t, []histories.Observation{{
 		Part: 4, Leader: "n1", Epoch: new(int64(2)), Replicas: []string{"n1", "n2", "n3"}, ISR: []string{"n1", "n2"},
-		Logs: []histories.ReplicaLog{{Node: "n1", End: 7, AtLeast: true}, {Node: "n3", End: 9, AtLeast: true}},
+		Logs: []histories.ReplicaLog{{Node: "n1", End: 7, AtLeast: true, Leads: true}, {Node: "n3", End: 9, AtLeast: true, Leads: true}},
 	}}, s.Operator.(harness.PartitionObserver).ObservePartitions(t.Context()))
 
 	require.Equal(t, []histories.EffectiveSetting{

@@ -3,6 +3,7 @@ package nats
 import (
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -13,6 +14,10 @@ import (
 // replaces is two rounds of an election: a follower waits up to 9 s for its leader, and a vote may
 // be split (server/raft.go).
 const replaces = 2 * maxElectionTimeout
+
+// stepsDown allows 10 s of slack: every 10 s, a leader checks that a majority has responded in the
+// last 10 s (server/raft.go).
+const stepsDown = 30 * time.Second
 
 // promise follows https://docs.nats.io/nats-concepts/jetstream, "Persistent and Consistent
 // distributed storage". Writes are linearizable, and reads are not. A majority has a message when
@@ -33,7 +38,8 @@ func promise(c target.Config) (contract.Promise, error) {
 	}
 	return contract.Promise{
 		Groups: 1, Copies: copies, Replaces: replaces, Holes: true, Resends: true, Permitted: contract.All(rules...),
-		Silences: func(o contract.Outage) bool { return !o.Strike.Stops() || 2*o.Lately >= o.Members },
+		StepsDown: stepsDown,
+		Silences:  func(o contract.Outage) bool { return !o.Strike.Stops() || 2*o.Lately >= o.Members },
 	}, nil
 }
 

@@ -66,7 +66,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		Ready:    s.ready,
 		Operator: s.operator,
 		Sim: &target.SimNode{
-			Start: s.startSim, Log: isLog, WaitsForRoom: waitsForRoom, Flushes: true,
+			Start: s.startSim, Log: isLog, WaitsForRoom: waitsForRoom, Flushes: true, WallClock: true,
 			Messages: intercepted(&settings.mode), Split: split(settings.mode.placed),
 		},
 		Process:   s.process,
@@ -167,7 +167,9 @@ func (s *system) startSim(ctx context.Context, w target.World) (target.Node, err
 	if err != nil {
 		return nil, err
 	}
-	n, err := node.New(cfg, node.Env{FS: w.FS, Listen: w.Listen, Dial: w.Dial, Rand: w.Rand, Logger: w.Logger, Events: sink(w.Events)})
+	n, err := node.New(cfg, node.Env{
+		FS: w.FS, Listen: w.Listen, Dial: w.Dial, Rand: w.Rand, Logger: w.Logger, Events: sink(w.Events), Clock: w.Now,
+	})
 	if err == nil {
 		err = n.Start(ctx)
 	}

@@ -71,7 +71,7 @@ func Expired(m *partitions.Machine, group, groups int32, committed int64, now ti
 			p := t.Local(id, groups)
 			start, end := p.LogStart(), p.LogEnd()
 			// In steps of an eighth: each is a frame.
-			if to := p.Expired(before, bytes, committed); to > start && to-start >= (end-start)/8 {
+			if to := p.Expired(before, bytes, committed, now); to > start && to-start >= (end-start)/8 {
 				all = append(all, Removal{Partition: p, Offset: to})
 			}
 		}

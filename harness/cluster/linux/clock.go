@@ -1,0 +1,85 @@
+// The wall clocks of the nodes.
+
+package linux
+
+import (
+	"context"
+	"debug/buildinfo"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/machine"
+	"github.com/assay-project/assay/internal/wallclock"
+	"github.com/assay-project/assay/internal/wallclock/shim"
+)
+
+// clocks holds a clock file for each node. It is empty without Config.Clocks, and does not change
+// once the cluster is usable.
+type clocks struct {
+	dir     string
+	byNode  map[harness.NodeID]*wallclock.Clock
+	compile func() error // builds the preloaded library on first use
+}
+
+func (c *clocks) create(ctx context.Context, dir string, nodes []harness.NodeID) (err error) {
+	c.dir, c.byNode = dir, make(map[harness.NodeID]*wallclock.Clock)
+	c.compile = sync.OnceValue(func() error { return shim.Compile(context.WithoutCancel(ctx), dir) })
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		if c.byNode[n], err = wallclock.Create(filepath.Join(dir, string(n))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// attach makes a node's program use its clock file.
+func (c *clocks) attach(n harness.NodeID, spec *machine.Spec) error {
+	if c.byNode[n] == nil {
+		return nil
+	}
+	spec.Env = append(spec.Env, wallclock.FileVariable+"="+filepath.Join(c.dir, string(n)))
+	if isGo(spec.Program) { // readings by its C code would pass for those of the server
+		return nil
+	}
+	spec.Env = shim.Preload(spec.Env, c.dir)
+	return c.compile()
+}
+
+func isGo(program string) bool {
+	path, err := exec.LookPath(program)
+	if err == nil {
+		_, err = buildinfo.ReadFile(path)
+	}
+	return err == nil
+}
+
+// verify returns an error if one of the nodes has started without reading its clock file.
+func (c *clocks) verify(nodes []harness.NodeID) error {
+	for _, n := range nodes {
+		if clock := c.byNode[n]; clock != nil && !clock.Seen() {
+			return fmt.Errorf("node %s would not see a clock jump (want a Go server that assay builds, "+
+				"or a dynamically linked one in another language): %w", n, harness.ErrUnsupported)
+		}
+	}
+	return nil
+}
+
+// ShiftClock implements harness.ClockShifter. It needs Config.Clocks.
+func (c *Cluster) ShiftClock(n harness.NodeID, offset time.Duration) (func() bool, error) {
+	if err := c.Life.Usable(); err != nil {
+		return nil, err
+	}
+	clock := c.clocks.byNode[n]
+	if clock == nil {
+		return nil, fmt.Errorf("node %s has no clock of its own: %w", n, harness.ErrUnsupported)
+	}
+	return clock.Shift(offset), nil
+}
