@@ -27,7 +27,8 @@ func (c Catalog) withTargetFile(s *Spec) (_ Catalog, err error) {
 		name = name[:i]
 	}
 	isPath := strings.Contains(name, "/") || slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(name)))
-	if !isPath || c.ParseTarget == nil || slices.ContainsFunc(c.Targets, func(t *target.Target) bool { return t != nil && t.Name == name }) {
+	known := slices.ContainsFunc(c.Targets, func(t *target.Target) bool { return t != nil && t.Name == name })
+	if !isPath || known || c.ParseTarget == nil {
 		return c, nil
 	}
 	unread := s.TargetFile == nil

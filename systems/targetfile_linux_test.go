@@ -55,7 +55,8 @@ func powerLosses(t *testing.T, file string, more ...string) []string {
 	require.NoError(t, err)
 	path := filepath.Join(t.TempDir(), "plan.json")
 	require.NoError(t, os.WriteFile(path, text, 0o600))
-	return append([]string{"run", "--target", file, "--plan", path, "--time=7s", "--rate=100", "--seed=1", "--store", t.TempDir()}, more...)
+	args := []string{"run", "--target", file, "--plan", path, "--time=7s", "--rate=100", "--seed=1", "--store", t.TempDir()}
+	return append(args, more...)
 }
 
 func requireLossOnlyWith(t *testing.T, file, unsafe string) {
