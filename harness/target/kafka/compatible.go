@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
@@ -56,7 +58,31 @@ func newCompatible(c target.Config, at target.Place) (*target.System, error) {
 	}, nil
 }
 
+// negotiate adapts the clients to the brokers' API versions, once, before any client is opened.
+func (c compatible) negotiate(ctx context.Context) error {
+	config := &c.admin.config
+	if config.Kgo != nil {
+		return nil
+	}
+	first, err := login{}.ask(ctx, config.Dial, c.admin.seeds()[0])
+	if err != nil {
+		return err
+	}
+	v := first.versions
+	if err := v.Require(kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kmsg.CreateTopics); err != nil {
+		return err
+	}
+	if config.Options.Idempotence && !v.Has(kmsg.InitProducerID, 0) {
+		return fmt.Errorf("the broker does not support InitProducerID requests: set %s=false", optIdempotence)
+	}
+	config.Kgo, config.Dialect.NoZstd = append(config.Kgo, v.Option()), !v.Has(kmsg.Fetch, fetchWithZstd)
+	return nil
+}
+
 func (c compatible) ready(ctx context.Context) error {
+	if err := c.negotiate(ctx); err != nil {
+		return err
+	}
 	found, err := c.admin.discover(ctx)
 	if err != nil {
 		return err
