@@ -91,7 +91,7 @@ func TestKfakeExample(t *testing.T) {
 	})
 }
 
-const kfakeTarget = "protocol: kafka\nguarantee: leader-flushed\nnodes: 1\noptions: {first.broker.id: 0}\n"
+const kfakeTarget = "protocol: kafka\nguarantee: leader-flushed\nnodes: 1\noptions: {first.broker.id: 0, vary: false}\n"
 
 func viewingExecutesNothing(t *testing.T, dir string) {
 	assay, store, marker := programtest.Assay(t), t.TempDir(), filepath.Join(t.TempDir(), "executed")
