@@ -51,7 +51,7 @@ func TestOldVersions(t *testing.T) {
 	})
 	t.Run("loss", func(t *testing.T) {
 		lossy := misbehaviour{newest: oldestVersions(), dropAtNewLeader: true}
-		s := scenario{proxy: lossy, act: (*drill).failover, exit: judge.ExitInvalid}
+		s := scenario{proxy: lossy, topic: "orders", act: (*drill).failover, exit: judge.ExitInvalid}
 		require.True(t, lostWrites(s.run(t), false))
 	})
 }

@@ -147,7 +147,7 @@ func TestClassesOfApache(t *testing.T) {
 
 // Kafka 3.9 has Produce up to 11, 4.0 up to 12, and 4.1 up to 13.
 func TestVersionsAreNegotiated(t *testing.T) {
-	for newest, named := range map[int16]string{11: "run-t", 12: "run-t", 13: "", 14: ""} {
+	for newest, named := range map[int16]string{7: "run-t", 11: "run-t", 12: "run-t", 13: "", 14: ""} {
 		synctest.Test(t, func(t *testing.T) {
 			b := &scripted{newest: newest, produced: kmsg.ProduceResponseTopicPartition{BaseOffset: 7}}
 			op, err := b.client(t, Config{Dialect: Apache()}).testSend(t, 0, 1)
@@ -159,9 +159,9 @@ func TestVersionsAreNegotiated(t *testing.T) {
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		_, err := (&scripted{newest: 8}).client(t, Config{Dialect: Apache()}).testSend(t, 0, 1)
+		_, err := (&scripted{newest: 6}).client(t, Config{Dialect: Apache()}).testSend(t, 0, 1)
 		require.ErrorIs(t, err, harness.ErrNotApplied)
-		require.ErrorContains(t, err, "Produce only up to version 8")
+		require.ErrorContains(t, err, "Produce only up to version 6")
 	})
 }
 

@@ -28,7 +28,7 @@ func TestPipeChecksAnswers(t *testing.T) {
 		"":                            answer(0),
 		"out-of-order response":       answer(1),
 		"unexpected EOF":              answer(0)[:11],
-		"response of 2130706427 byte": {0x7f, 0, 0, 0, 0, 0, 0, 0, 0},
+		"response of 2130706428 byte": {0x7f, 0, 0, 0, 0, 0, 0, 0, 0},
 		"did not contain enough data": {0, 0, 0, 5, 0, 0, 0, 0, 0},
 	} {
 		near, far := net.Pipe()
