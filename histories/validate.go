@@ -27,7 +27,12 @@ type Validator struct {
 	next  int64
 	last  int64
 	procs map[int]procState
+	// retired is a bitmap, in words of 64, of the retired processes that procs has no room for.
+	retired map[int]uint64
 }
+
+// maxProcs is the size of Validator.procs from which a retired process takes only one bit.
+const maxProcs = 1 << 14
 
 // procState is what a client process is doing. The zero value is idle.
 type procState struct {
@@ -110,7 +115,7 @@ func (v *Validator) pair(op *Op) error {
 		return invalidf("op %d has the negative process %d", op.Index, op.Process)
 	case op.Part < 0:
 		return invalidf("op %d has the negative partition %d", op.Index, op.Part)
-	case p.retired:
+	case p.retired, v.retired[op.Process/64]&(1<<(op.Process%64)) != 0:
 		return invalidf("op %d: process %d is reused after an indeterminate (info) operation", op.Index, op.Process)
 	case op.Type == Invoke && p.open:
 		return invalidf("op %d: process %d invokes %s while its %s is pending", op.Index, op.Process, op.F, p.f)
@@ -133,11 +138,23 @@ func (v *Validator) pair(op *Op) error {
 		}
 		p = procState{retired: op.Type == Info}
 	}
+	v.set(op.Process, p)
+	return nil
+}
+
+func (v *Validator) set(process int, p procState) {
 	if v.procs == nil {
 		v.procs = make(map[int]procState)
 	}
-	v.procs[op.Process] = p
-	return nil
+	if !p.retired || len(v.procs) < maxProcs {
+		v.procs[process] = p
+		return
+	}
+	if v.retired == nil {
+		v.retired = make(map[int]uint64)
+	}
+	delete(v.procs, process)
+	v.retired[process/64] |= 1 << (process % 64)
 }
 
 // same checks that a completion is of the values, or the position, that were invoked.

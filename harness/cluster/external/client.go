@@ -28,19 +28,19 @@ type messages struct {
 	watch *watch
 
 	mu    sync.Mutex      // guards the rest; held for map accesses only
-	sent  map[int64]bool  // values, where there are bases
+	sent  valueSet        // values, where there are bases
 	acked map[int32]int64 // by partition: the offset after the latest acknowledgement
 }
 
 func newMessages(bases []int64, w *watch) *messages {
-	return &messages{bases: bases, watch: w, sent: make(map[int64]bool), acked: make(map[int32]int64)}
+	return &messages{bases: bases, watch: w, acked: make(map[int32]int64)}
 }
 
 // own returns those of some messages that this run has sent, with the run's offsets.
 func (m *messages) own(all []histories.Message, base int64) []histories.Message {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	all = slices.DeleteFunc(all, func(msg histories.Message) bool { return !m.sent[msg.Value] })
+	all = slices.DeleteFunc(all, func(msg histories.Message) bool { return !m.sent.has(msg.Value) })
 	for i := range all {
 		all[i].Offset -= base
 	}
@@ -80,7 +80,7 @@ func (c *client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	before := c.acked[op.Part]
 	if c.bases != nil {
 		for _, v := range values {
-			c.sent[v] = true
+			c.sent.add(v)
 		}
 	}
 	c.mu.Unlock()

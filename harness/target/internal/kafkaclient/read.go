@@ -49,6 +49,10 @@ type stand struct {
 	next int64
 }
 
+// maxStands bounds the positions that a client of an existing cluster remembers, because its run may
+// never end. A read from a forgotten position is like one after a seek.
+const maxStands = 1024
+
 // errTruncated is what a broker tells a reader whose last message is not in the log any more.
 var errTruncated = harness.WithCode(errors.New("LOG_TRUNCATED"), histories.CodeLogTruncated)
 
@@ -227,6 +231,9 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 	}
 	next, last := msgs[len(msgs)-1].Offset+1, lastEpoch(answer.RecordBatches)
 	if f.replica == replicaConsumer {
+		if c.cfg.Rewritten && len(c.stands) >= maxStands {
+			clear(c.stands)
+		}
 		c.stands[stand{f.part, next}] = last
 	}
 	if c.cfg.Dialect.EarlyWatermark {

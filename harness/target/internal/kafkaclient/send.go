@@ -13,8 +13,22 @@ import (
 // Producers has the producers that clients of a cluster share, by number (histories.Op.Producer).
 // The zero value is ready. It may be used by several goroutines.
 type Producers struct {
-	mu  sync.Mutex // guards all; held for its access only
-	all map[int]*producer
+	mu    sync.Mutex // guards the rest; held for its access only
+	all   map[int]*producer
+	older map[int]*producer // the previous generation of all
+}
+
+// generationSize exceeds the number of clients that a run may have.
+const generationSize = 1024
+
+// forgetIdle forgets the producers that were not used during a whole generation. Workloads replace
+// a producer after an indeterminate send, so an endless run would accumulate them.
+func (s *Producers) forgetIdle() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.all) >= generationSize {
+		s.older, s.all = s.all, nil
+	}
 }
 
 func (s *Producers) get(number int, o Options) *producer {
@@ -22,6 +36,9 @@ func (s *Producers) get(number int, o Options) *producer {
 	defer s.mu.Unlock()
 	if s.all == nil {
 		s.all = make(map[int]*producer)
+	}
+	if s.all[number] == nil {
+		s.all[number] = s.older[number]
 	}
 	if s.all[number] == nil {
 		s.all[number] = newProducer(o, number)
@@ -33,6 +50,9 @@ func (s *Producers) get(number int, o Options) *producer {
 func (c *Client) producer(op *histories.Op) *producer {
 	o := c.cfg.Options.by(op.Acks)
 	if op.Producer > 0 && c.cfg.Producers != nil && o.Retries == 0 {
+		if c.cfg.Rewritten { // an existing cluster
+			c.cfg.Producers.forgetIdle()
+		}
 		return c.cfg.Producers.get(op.Producer, o)
 	}
 	if c.own == nil {
