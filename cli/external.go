@@ -26,6 +26,8 @@ func bindRemote(fl *pflag.FlagSet, r *experiment.Remote) {
 	fl.StringVar(&r.Topic, "topic", "", "with --bootstrap: produce to the existing topic `NAME` instead of creating one")
 	fl.StringVar(&r.Operator, "operator", "", "with --bootstrap: `PROGRAM` that injects faults, called as PROGRAM kill n2, "+
 		"PROGRAM start n2, ...")
+	fl.BoolVar(&r.Canary, "canary", false, "with --bootstrap: run until stopped, or for --time, with bounded memory and disk")
+	fl.StringVar(&r.Metrics, "metrics", "", "with --bootstrap: serve Prometheus metrics at `[HOST:]PORT` (default host: 127.0.0.1)")
 }
 
 // remote sets the defaults that follow from --bootstrap or --compose.
@@ -46,6 +48,9 @@ func (f *runFlags) remote(given func(flag string) bool) {
 	if !given("interval") {
 		s.Interval = min(remoteInterval, max(s.Interval, s.Time/2))
 	}
+	if s.Remote.Canary && !given("time") {
+		s.Time = 0
+	}
 }
 
 // checkRemote refuses flags that would do something else to a cluster than the user meant. An empty
@@ -56,12 +61,15 @@ func (f *runFlags) checkRemote(given func(flag string) bool) error {
 		name  string
 		empty bool
 	}{
-		{"bootstrap", len(r.Bootstrap) == 0}, {"compose", r.Compose == ""},
+		{"bootstrap", len(r.Bootstrap) == 0}, {"compose", r.Compose == ""}, {"metrics", r.Metrics == ""},
 		{"client-config", r.ClientConfig == ""}, {"topic", r.Topic == ""}, {"operator", r.Operator == ""},
 	} {
 		if given(flag.name) && flag.empty {
 			return fmt.Errorf("--%s is empty: specify a value, or omit the flag", flag.name)
 		}
+	}
+	if r.Canary && f.seeds > 1 {
+		return fmt.Errorf("--canary is a single run, so it cannot be combined with --seeds %d", f.seeds)
 	}
 	for _, flag := range []string{"compose", "bootstrap"} {
 		if given(flag) && f.jobs > 1 {

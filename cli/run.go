@@ -156,7 +156,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	groupFlags(fl, loadFlags, "workload", "rate", "clients", "plan", "upgrade-to", "interval")
 	groupFlags(fl, seedFlags, "seeds", "jobs")
 	groupFlags(fl, outputFlags, "store", "keep", "json", "progress")
-	groupFlags(fl, existingFlags, "bootstrap", "compose", "client-config", "topic", "operator")
+	groupFlags(fl, existingFlags, "bootstrap", "compose", "client-config", "topic", "operator", "canary", "metrics")
 }
 
 // finish turns the flags into a complete spec.
@@ -248,6 +248,9 @@ func (a *app) run(ctx context.Context, f *runFlags) error {
 	hooks := a.hooks()
 	progress.working("starting")
 	hooks.Started, hooks.Stderr = progress.follow, progress.writer(a.stderr)
+	if f.spec.Remote.Canary { // it has no growing history to follow
+		hooks.Started = func(*histories.Run) { progress.working("canary") }
+	}
 	hooks.Removing = func(res *experiment.Result) error { unread = show(res); return unread }
 	res, err := a.catalog.Run(ctx, f.spec, hooks)
 	progress.stop()

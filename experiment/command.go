@@ -35,6 +35,9 @@ func (s *Spec) commandOf(c Catalog, name string, extra ...string) string {
 	if s.Env == EnvExternal { // --bootstrap implies it, and has other defaults
 		d.Env, d.Rate, d.Clients, d.Interval = s.Env, 0, 0, 0
 	}
+	if s.Remote.Canary {
+		d.Time = canaryTime
+	}
 	add("env", s.Env, d.Env)
 	name, options := s.Target, maps.Clone(s.Options)
 	if version := options[target.OptVersion]; target.CheckVersion(version) == nil {

@@ -72,7 +72,7 @@ func (p *prepared) checkRemote() error {
 	case p.Options[log.OptTopics] != "" && p.Options[log.OptTopics] != "1":
 		return errors.New(flag + ": a run on an existing cluster uses one topic, so omit --set topics")
 	}
-	return nil
+	return p.checkLiveFlags()
 }
 
 // attach asks a cluster that runs already what it is like. Nodes, options, target and environment

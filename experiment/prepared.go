@@ -42,6 +42,9 @@ type prepared struct {
 	// Set by fetch.
 	server target.Location
 
+	// Set by openLive.
+	live *liveCheck // nil: the run is checked only at its end
+
 	warnings []string // from any step; shown with the verdict
 
 	// Set by callers, to choose how the experiment runs.

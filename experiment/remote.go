@@ -31,7 +31,13 @@ type Remote struct {
 	// Compose is a Docker Compose file. Run and RunSeeds start it as a new project, and remove that
 	// afterwards. Bootstrap is then optional, and Validate checks only what needs no cluster.
 	Compose string
-	// Seen gets a line for each change in the cluster, as it happens. It may be nil.
+	// Canary checks the run in windows, with bounded memory and disk. A Spec.Time of 0 then means no
+	// time limit.
+	Canary bool
+	// Metrics is the PORT or HOST:PORT at which Prometheus metrics are served; empty: none. The
+	// default host is loopback.
+	Metrics string
+	// Seen gets a line for each loss and each change in the cluster, as it happens. It may be nil.
 	Seen func(line string)
 
 	project *composeCluster // nil until Compose is started
@@ -40,12 +46,15 @@ type Remote struct {
 // flags returns the flags of the command line that say the same.
 func (r *Remote) flags() (args []string) {
 	for _, f := range [][2]string{
-		{"compose", r.Compose},
+		{"compose", r.Compose}, {"metrics", r.Metrics},
 		{"bootstrap", strings.Join(r.Bootstrap, ",")}, {"client-config", r.ClientConfig}, {"topic", r.Topic}, {"operator", r.Operator},
 	} {
 		if f[1] != "" {
 			args = append(args, "--"+f[0], text.ShellWord(f[1]))
 		}
+	}
+	if r.Canary {
+		args = append(args, "--canary")
 	}
 	return args
 }

@@ -17,6 +17,9 @@ import (
 
 // prepare validates a spec and resolves it. Nothing is started or written.
 func (c Catalog) prepare(s Spec) (p *prepared, err error) {
+	if s.Remote.Canary && s.Time == 0 {
+		s.Time = canaryTime
+	}
 	if err = s.checkLimits(); err != nil {
 		return nil, err
 	}

@@ -69,7 +69,7 @@ type outcome struct {
 }
 
 // Run runs and checks an experiment. It writes the manifest first, and checks the saved history
-// afterwards; checking during the run would save no CPU time. If ctx is cancelled, Run heals the
+// afterwards. An existing cluster is also checked during the run. If ctx is cancelled, Run heals the
 // faults, stops the cluster and checks the partial history.
 //
 // An error means that the experiment could not be run, not that the system under test failed. The
@@ -87,9 +87,17 @@ func (c Catalog) Run(ctx context.Context, spec Spec, hooks Hooks) (*Result, erro
 	if err := p.ready(ctx, hooks); err != nil {
 		return nil, err
 	}
+	stopMetrics, err := p.openLive()
+	if err != nil {
+		return nil, err
+	}
+	defer stopMetrics()
 	run, m, err := p.begin(hooks)
 	if err != nil {
 		return nil, err
+	}
+	if p.live != nil {
+		p.live.begin(run, m)
 	}
 	if hooks.Started != nil {
 		hooks.Started(run)
@@ -173,6 +181,9 @@ func (p *prepared) judged(ctx context.Context, run *histories.Run, m *harness.Ma
 	res, err := p.catalog.judge(context.WithoutCancel(ctx), in)
 	if err != nil {
 		return nil, errors.Join(out.err, err)
+	}
+	if p.live != nil {
+		p.live.complete(res, &out.Execution)
 	}
 	s := &res.Summary
 	s.Set = p.Options
@@ -320,7 +331,12 @@ func (p *prepared) execute(ctx context.Context, run *histories.Run, c harness.Cl
 	defer func() { out.err = errors.Join(out.err, logFile.Close()) }()
 	log := slog.New(slog.NewTextHandler(logFile, nil))
 	start := time.Now()
-	rec := histories.NewRecorder(file, func() time.Duration { return time.Since(start) })
+	var history io.Writer = file
+	if p.live != nil {
+		history = p.live.tap(file, c, start)
+		defer func() { out.err = errors.Join(out.err, p.live.end()) }()
+	}
+	rec := histories.NewRecorder(history, func() time.Duration { return time.Since(start) })
 	out.Execution, out.err = p.test(ctx, c, rec, log)
 	out.err = p.withCacheHint(out)
 	return out
@@ -352,6 +368,9 @@ func (p *prepared) test(ctx context.Context, c harness.Cluster, rec *histories.R
 	}
 	if p.Env == EnvExternal { // a drill ends when its operator says so, and still needs a verdict
 		t.Enough, ctx = ctx.Done(), context.WithoutCancel(ctx)
+	}
+	if p.live != nil {
+		t.Workload = monitored{p.workload, p.live}
 	}
 	return harness.Run(ctx, t)
 }

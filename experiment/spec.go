@@ -124,7 +124,9 @@ func (s *Spec) swarms() bool { return slices.Contains(s.Nemesis, nemesis.Swarm) 
 // checkLimits validates the settings that do not depend on a catalog.
 func (s *Spec) checkLimits() error {
 	switch {
-	case s.Time < time.Second || s.Time > maxTime:
+	case s.Remote.Canary && s.Time != 0 && (s.Time < time.Second || s.Time > canaryTime):
+		return fmt.Errorf("--time %v (want 1s to 100 years, or 0 for no limit)", s.Time)
+	case !s.Remote.Canary && (s.Time < time.Second || s.Time > maxTime):
 		return fmt.Errorf("--time %v (want 1s to %v)", s.Time, maxTime)
 	case s.Rate < 1 || s.Rate > maxRate:
 		return fmt.Errorf("--rate %d (want 1 to %d operations per second)", s.Rate, maxRate)

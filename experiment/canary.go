@@ -1,0 +1,196 @@
+// The verdict and the files of a canary, which keeps no history of the whole run.
+
+package experiment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment/internal/live"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
+)
+
+const (
+	// canaryTime is the duration of a canary that has no time limit.
+	canaryTime = 100 * 365 * 24 * time.Hour
+	// incidentsDir is the store of notable windows, within the canary's run directory.
+	incidentsDir = "incidents"
+	maxIncidents = 10
+)
+
+// canary sums up the windows of a run. The history in its run directory is the window that decides
+// the verdict: the first of the worst ones, or the last one if all were valid.
+type canary struct {
+	live *liveCheck
+	run  *histories.Run
+
+	mu        sync.Mutex // guards the rest: after an error, the run may end during a check
+	windows   int
+	anomalies []judge.AnomalySummary // of all windows
+	deciding  *live.Window
+	exit      int      // of deciding
+	notable   bool     // deciding is an incident
+	incidents []string // directories, oldest first
+	err       error    // the first error of a check
+}
+
+// add takes a checked window.
+func (c *canary) add(w *live.Window, j *judge.Judgement) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.windows++
+	exit := windowExit(j)
+	notable := exit != judge.ExitValid && exit != judge.ExitPermitted
+	for _, a := range j.Anomalies {
+		notable = notable || a.Class != checker.Stall
+		if i := indexOfKind(c.anomalies, &a); i < 0 {
+			a.Witnesses = []int64{} // they are indexes into this window
+			c.anomalies = append(c.anomalies, a)
+		} else if a.Class != checker.Stall { // overlapping windows repeat a stall
+			c.anomalies[i].Count += a.Count
+		}
+	}
+	if exit == judge.ExitError && c.err == nil {
+		c.err = errors.New(j.Error)
+	}
+	worse := judge.WorseExit(c.exit, exit) != c.exit || notable && !c.notable
+	if worse || c.exit == judge.ExitValid {
+		c.deciding, c.exit, c.notable = w, exit, notable
+	}
+	// A run whose manifest is old looks abandoned, and other runs may remove it from the store.
+	err := os.Chtimes(c.run.Path(histories.ManifestFile), time.Time{}, time.Now())
+	if worse { // so that it survives a kill
+		_, err = c.write(c.run, w)
+	}
+	if notable {
+		err = errors.Join(err, c.saveIncident(w))
+	}
+	if err != nil {
+		c.live.say("cannot save the evidence: %s", judge.OneLine(err))
+	}
+}
+
+// windowExit returns a window's contribution to the verdict. A window need not prove anything by
+// itself, so it is not inconclusive merely because it had little load.
+func windowExit(j *judge.Judgement) int {
+	matters := func(r judge.Reason) bool { return r != judge.ReasonTooLittleLoad && r != judge.ReasonNoFaultEffect }
+	if j.Exit == judge.ExitUnknown && !slices.ContainsFunc(j.Reasons, matters) {
+		return judge.ExitValid
+	}
+	return j.Exit
+}
+
+func indexOfKind(all []judge.AnomalySummary, a *judge.AnomalySummary) int {
+	return slices.IndexFunc(all, func(b judge.AnomalySummary) bool {
+		return a.Class == b.Class && a.Permitted == b.Permitted && a.Doubtful == b.Doubtful
+	})
+}
+
+// write makes a window the history of a run directory, and returns its manifest.
+func (c *canary) write(run *histories.Run, w *live.Window) (*harness.Manifest, error) {
+	var lines []byte
+	for i := range w.History {
+		lines = append(histories.AppendOp(lines, &w.History[i]), '\n')
+	}
+	m := *c.live.manifest
+	m.Start = c.live.start.Add(w.Origin).UTC()
+	m.Load.Time = time.Duration(w.History[len(w.History)-1].Time).Round(time.Second)
+	return &m, errors.Join(run.WriteFile(histories.HistoryFile, lines), run.WriteJSON(histories.ManifestFile, &m))
+}
+
+// saveIncident saves a window as a run of its own, with verdict and report. Above the limit, it
+// keeps the first and the latest ones.
+func (c *canary) saveIncident(w *live.Window) error {
+	p := c.live.p
+	name := histories.RunName{Time: time.Now(), Mode: p.config.Mode, Workload: p.Workload, Seed: p.Seed}
+	run, err := histories.NewStore(c.run.Path(incidentsDir)).Create(name)
+	if err != nil {
+		return err
+	}
+	if c.incidents = append(c.incidents, run.Dir()); len(c.incidents) > maxIncidents {
+		const middle = maxIncidents / 2
+		err = os.RemoveAll(c.incidents[middle])
+		c.incidents = slices.Delete(c.incidents, middle, middle+1)
+	}
+	m, writeErr := c.write(run, w)
+	if err = errors.Join(err, writeErr); err != nil {
+		return err
+	}
+	res, err := p.catalog.judge(context.Background(), stored{dir: run, manifest: m, records: records{run: recorded.Of(w.History)}})
+	if err != nil {
+		return err
+	}
+	res.Summary.Run = run.Dir()
+	if err := res.keep(run, m); err != nil {
+		return err
+	}
+	c.live.say("%s: see %s", strings.ToUpper(res.Summary.Verdict), run.ReportPath())
+	return nil
+}
+
+// end saves the deciding window as the history of the run.
+func (c *canary) end() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.deciding == nil {
+		return c.err
+	}
+	m, err := c.write(c.run, c.deciding)
+	*c.live.manifest = *m
+	return errors.Join(c.err, err)
+}
+
+// complete turns the result of the deciding window into that of the whole run.
+func (c *canary) complete(res *Result, ex *harness.Execution) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, totals := &res.Summary, c.live.metrics.Totals()
+	s.Ops = ex.Ops
+	for _, a := range c.anomalies {
+		if i := indexOfKind(s.Anomalies, &a); i >= 0 {
+			s.Anomalies[i].Count = a.Count
+		} else {
+			s.Anomalies = append(s.Anomalies, a)
+		}
+	}
+	slices.SortStableFunc(s.Anomalies, judge.CompareAnomalies)
+	if c.deciding == nil && s.Exit == judge.ExitUnknown {
+		s.Unknown = []string{"no acknowledged message was read back"}
+	}
+	if judge.WorseExit(s.Exit, c.exit) != s.Exit {
+		inconclusive(s, judge.ReasonUndecided, "a window was "+judge.VerdictName(c.exit)+" when it was first checked")
+	}
+	if n := totals.Unverified; n > 0 {
+		inconclusive(s, judge.ReasonMissingEvidence, text.Count(n, "acknowledged message")+" could not be read back")
+	}
+	res.Warnings = append(res.Warnings, fmt.Sprintf("the canary ran for %v: %s acknowledged, %s lost, %s duplicated, "+
+		"%s unavailable. The verdict and the anomaly counts cover %s; the history and the other details cover the deciding one",
+		ex.Took.Round(time.Second), text.Count(totals.Acknowledged, "message"), text.Thousands(totals.Lost),
+		text.Thousands(totals.Duplicated), text.Seconds(totals.Unavailable, 1), text.Count(c.windows, "window")))
+	if n := len(c.incidents); n > 0 {
+		res.Warnings = append(res.Warnings, fmt.Sprintf("%s saved in %s", text.Count(n, "incident"), c.run.Path(incidentsDir)))
+	}
+}
+
+// inconclusive makes a verdict unknown, unless it is worse.
+func inconclusive(s *judge.Summary, code judge.Reason, why string) {
+	if s.Exit = judge.WorseExit(s.Exit, judge.ExitUnknown); s.Exit != judge.ExitUnknown {
+		s.Incomplete = append(s.Incomplete, why)
+		return
+	}
+	s.Verdict, s.Unknown, s.NotPromised = judge.VerdictName(s.Exit), append(s.Unknown, why), nil
+	if !slices.Contains(s.Reasons, code) {
+		s.Reasons = append(s.Reasons, code)
+	}
+}

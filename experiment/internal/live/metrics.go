@@ -1,0 +1,160 @@
+// The totals of a run, and their Prometheus metrics.
+
+package live
+
+import (
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
+)
+
+// minOutage is the shortest wait for an acknowledgement that counts as unavailable time.
+const minOutage = time.Second
+
+// Outage is the time from a send until its partition next acknowledges one.
+type Outage struct {
+	Part     int32
+	From, To time.Duration
+}
+
+// Totals are the counts of a whole run.
+type Totals struct {
+	Sends histories.OpCounts
+	// Acknowledged, Lost, Duplicated and Unverified count messages.
+	Acknowledged, Lost, Duplicated, Unverified int64
+	// Unavailable is the time during which any partition had an outage of at least minOutage.
+	Unavailable time.Duration
+	Longest     Outage
+}
+
+// Metrics counts the operations and anomalies of a run. It is safe for concurrent use.
+type Metrics struct {
+	registry  *prometheus.Registry
+	latency   prometheus.Histogram
+	sends     *prometheus.CounterVec
+	anomalies *prometheus.CounterVec
+	lastCheck prometheus.Gauge
+
+	mu      sync.Mutex // guards the rest
+	totals  Totals
+	invoked map[int]time.Duration   // the open sends, by process
+	waiting map[int32]time.Duration // by partition: the first send since the last acknowledgement
+	counted time.Duration           // Totals.Unavailable is complete up to this time
+	over    bool                    // the load has ended
+}
+
+// NewMetrics returns metrics that are all zero.
+func NewMetrics() *Metrics {
+	m := &Metrics{registry: prometheus.NewRegistry(), invoked: make(map[int]time.Duration), waiting: make(map[int32]time.Duration)}
+	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	f := promauto.With(prometheus.WrapRegistererWithPrefix("assay_canary_", m.registry))
+	counter := func(name, help string, value func() float64) {
+		f.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, value)
+	}
+	counter("acknowledged_messages_total", "Messages that the cluster acknowledged.",
+		func() float64 { return float64(m.Totals().Acknowledged) })
+	counter("lost_messages_total", "Acknowledged messages that were lost, even if the configuration allows it.",
+		func() float64 { return float64(m.Totals().Lost) })
+	counter("duplicated_messages_total", "Messages that were stored more than once.",
+		func() float64 { return float64(m.Totals().Duplicated) })
+	counter("unverified_messages_total", "Acknowledged messages that stayed unreadable for too long to be checked.",
+		func() float64 { return float64(m.Totals().Unverified) })
+	counter("unavailable_seconds_total", "Time during which any partition acknowledged no send.",
+		func() float64 { return m.Totals().Unavailable.Seconds() })
+	m.sends = f.NewCounterVec(prometheus.CounterOpts{Name: "sends_total", Help: "Completed sends."}, []string{"result"})
+	for _, t := range []histories.Type{histories.OK, histories.Weak, histories.Info, histories.Fail} {
+		m.sends.WithLabelValues(t.String())
+	}
+	m.anomalies = f.NewCounterVec(prometheus.CounterOpts{Name: "anomalies_total", Help: "Anomalies found."}, []string{"class"})
+	for _, class := range checker.Classes() { // increase() misses the first value of a new series
+		m.anomalies.WithLabelValues(class)
+	}
+	m.latency = f.NewHistogram(prometheus.HistogramOpts{
+		Name: "send_latency_seconds", Help: "Time from a send to its acknowledgement.",
+		Buckets: prometheus.ExponentialBuckets(0.001, 2, 14),
+	})
+	m.lastCheck = f.NewGauge(prometheus.GaugeOpts{
+		Name: "last_check_timestamp_seconds", Help: "When all partitions were last checked, or else when the run began.",
+	})
+	m.lastCheck.SetToCurrentTime()
+	return m
+}
+
+// Totals returns the counts so far.
+func (m *Metrics) Totals() Totals {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.totals
+}
+
+// Count counts the anomalies of one class in a window.
+func (m *Metrics) Count(a *judge.AnomalySummary) {
+	m.anomalies.WithLabelValues(string(a.Class)).Add(float64(a.Count))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch a.Class {
+	case checker.LostWrite:
+		m.totals.Lost += a.Count
+	case checker.Duplicate:
+		m.totals.Duplicated += a.Count
+	}
+}
+
+func (m *Metrics) addUnverified(n int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.totals.Unverified += int64(n)
+}
+
+// observe takes the next operation of the history.
+func (m *Metrics) observe(op *histories.Op) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Duration(op.Time)
+	if !m.over {
+		m.extendOutages(now)
+	}
+	m.over = m.over || op.F == histories.Note && op.Fault == histories.NoteLoad
+	if op.F != histories.Send {
+		return
+	}
+	if op.Type == histories.Invoke {
+		m.invoked[op.Process] = now
+		if _, waits := m.waiting[op.Part]; !waits && op.Acks != histories.AcksNone {
+			m.waiting[op.Part] = now
+		}
+		return
+	}
+	m.totals.Sends.Count(op.Type)
+	m.sends.WithLabelValues(op.Type.String()).Inc()
+	if op.Type == histories.OK {
+		m.totals.Acknowledged += int64(max(1, len(op.Msgs)))
+		m.latency.Observe((now - m.invoked[op.Process]).Seconds())
+		delete(m.waiting, op.Part)
+	}
+	delete(m.invoked, op.Process)
+}
+
+// extendOutages counts the current outages up to a time.
+func (m *Metrics) extendOutages(now time.Duration) {
+	oldest := Outage{From: now, To: now}
+	for part, since := range m.waiting {
+		if since < oldest.From {
+			oldest.Part, oldest.From = part, since
+		}
+	}
+	if longest := &m.totals.Longest; now-oldest.From > longest.To-longest.From {
+		*longest = oldest
+	}
+	if now-oldest.From >= minOutage {
+		m.totals.Unavailable += now - max(oldest.From, m.counted)
+		m.counted = now
+	}
+}

@@ -1,0 +1,138 @@
+// The rules that bound the tracker's memory.
+
+package live
+
+import (
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
+)
+
+// The partitions share each of the counts equally.
+const (
+	overlapTime  = 5 * time.Minute // how long an intact send stays in the windows
+	overlapSends = 7500            // how many intact sends stay
+	maxSends     = 20_000          // including the pending ones
+	maxPolls     = 5000            // kept for pending sends
+	maxSamples   = 256
+	minShare     = 4 // of each count, for one partition
+)
+
+func (t *tracker) share(count int) int { return max(minShare, count/len(t.parts)) }
+
+// retire forgets the operations that later windows do not need. It returns the number of
+// acknowledged messages that it had to forget unchecked.
+func (b *builder) retire(readings []*reading, anomalies []checker.Anomaly) (unverified int) {
+	reported, horizon := b.reported(anomalies), b.began.time-int64(overlapTime)
+	finished := func(s *send) bool {
+		state := b.states[s]
+		return state != pending && (state != intact || reported[s])
+	}
+	oldest := horizon
+	for _, r := range readings {
+		p := r.part
+		b.retirePolls(r)
+		p.sends, p.samples = b.drop(p.sends, len(p.sends), finished), b.drop(p.samples, len(p.samples), finished)
+		b.retireOld(p, horizon)
+		unverified += b.enforceLimit(p)
+		if len(p.sends) > 0 {
+			oldest = min(oldest, p.sends[0].inv.Time)
+		}
+		if r.err == nil {
+			p.start, p.checkedEnd = 0, r.next
+		}
+	}
+	b.trimEvents(oldest - int64(windowTime))
+	b.fresh = 0
+	return unverified
+}
+
+// reported returns the sends that would repeat an anomaly in the next window. After a loss there are
+// none: the messages that replaced the lost ones must stay under watch.
+func (b *builder) reported(anomalies []checker.Anomaly) map[*send]bool {
+	sends := make(map[*send]bool)
+	for i := range anomalies {
+		if anomalies[i].Class == checker.LostWrite {
+			return nil
+		}
+		for _, v := range anomalies[i].Values {
+			sends[b.byValue[v]] = true
+		}
+	}
+	return sends
+}
+
+// drop forgets up to n sends that match, oldest first, and returns the others.
+func (t *tracker) drop(sends []*send, n int, match func(*send) bool) []*send {
+	return slices.DeleteFunc(sends, func(s *send) bool {
+		if n <= 0 || !match(s) {
+			return false
+		}
+		n--
+		t.forget(s)
+		return true
+	})
+}
+
+// retirePolls keeps the polls that the window did not cover, or that returned a pending message.
+func (b *builder) retirePolls(r *reading) {
+	isPending := func(m histories.Message) bool {
+		s := b.byValue[m.Value]
+		return s != nil && b.states[s] == pending
+	}
+	polls := slices.DeleteFunc(r.part.polls, func(poll *pair) bool {
+		return poll.done.Index < b.began.index && !slices.ContainsFunc(poll.done.Msgs, isPending)
+	})
+	earlier := 0
+	for earlier < len(polls) && polls[earlier].done.Index < b.began.index {
+		earlier++
+	}
+	r.part.polls = slices.Delete(polls, 0, max(0, earlier-b.share(maxPolls)))
+}
+
+// retireOld forgets the intact sends beyond the overlap, except for one that becomes a sample.
+func (b *builder) retireOld(p *partition, horizon int64) {
+	excess, sampled := len(p.sends)-b.share(overlapSends), false
+	p.sends = slices.DeleteFunc(p.sends, func(s *send) bool {
+		if b.states[s] != intact || excess <= 0 && s.inv.Time >= horizon {
+			return false
+		}
+		excess--
+		if !sampled && s.done.Type == histories.OK && s.located() {
+			p.samples, s.sample, sampled = append(p.samples, s), true, true
+		} else {
+			b.forget(s)
+		}
+		return true
+	})
+	if len(p.samples) <= b.share(maxSamples) {
+		return
+	}
+	// Removing the sample with the closest neighbours keeps the others spread over the log.
+	gap := func(i int) int64 { return p.samples[i+1].inv.Time - p.samples[i-1].inv.Time }
+	closest := 1
+	for i := 2; i < len(p.samples)-1; i++ {
+		if gap(i) < gap(closest) {
+			closest = i
+		}
+	}
+	b.forget(p.samples[closest])
+	p.samples = slices.Delete(p.samples, closest, closest+1)
+}
+
+// enforceLimit bounds the sends of a partition that stays unreadable. Unacknowledged ones go first.
+// It returns the number of acknowledged messages that it forgot.
+func (b *builder) enforceLimit(p *partition) (unverified int) {
+	limit := b.share(maxSends)
+	over := func(s *send) bool { return s.complete() && s.done.Index < b.began.index }
+	p.sends = b.drop(p.sends, len(p.sends)-limit, func(s *send) bool { return over(s) && s.done.Type != histories.OK })
+	p.sends = b.drop(p.sends, len(p.sends)-limit, func(s *send) bool {
+		if over(s) && !s.checked {
+			unverified += len(s.values)
+		}
+		return over(s)
+	})
+	return unverified
+}

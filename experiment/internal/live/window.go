@@ -1,0 +1,117 @@
+// The history of a window: the run's history, projected onto the settled sends.
+
+package live
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/histories"
+)
+
+// Window is a part of a run that can be checked like a whole run.
+type Window struct {
+	History histories.History
+	// Origin is the time in the run from which the times in History count.
+	Origin time.Duration
+}
+
+// builder builds one window.
+type builder struct {
+	*tracker
+	began, ended instant // of the window's read
+	states       map[*send]state
+	ops          histories.History
+}
+
+// includes reports whether a send is in the window. An intact sample is not, because it would
+// stretch the window over the whole run.
+func (b *builder) includes(s *send) bool {
+	state := b.states[s]
+	return state != pending && state != expired && (state != intact || !s.sample)
+}
+
+// window returns the window, or nil if it would have no acknowledged message.
+func (b *builder) window(readings []*reading) *Window {
+	origin, acknowledged := b.began.time, false
+	readings = slices.DeleteFunc(slices.Clone(readings), func(r *reading) bool { return r.err != nil })
+	for _, r := range readings {
+		for s := range r.part.all() {
+			if b.includes(s) {
+				b.ops = append(b.ops, s.inv, s.done)
+				origin, acknowledged = min(origin, s.inv.Time), acknowledged || s.done.Type == histories.OK
+			}
+		}
+		b.addPolls(r.part)
+	}
+	if !acknowledged {
+		return nil
+	}
+	b.ops = append(append(b.ops, b.header...), b.events...)
+	b.addFinals(readings)
+	slices.SortStableFunc(b.ops, func(x, y histories.Op) int { return cmp.Compare(x.Index, y.Index) })
+	origin = max(0, origin-int64(time.Second)) // so that earlier events precede the first send
+	last := int64(0)
+	for i := range b.ops {
+		op := &b.ops[i]
+		last = max(last, op.Time-origin)
+		op.Index, op.Time = int64(i), last
+		if op.Event != nil {
+			op.Event = shifted(*op.Event, origin)
+		}
+	}
+	return &Window{History: b.ops, Origin: time.Duration(origin)}
+}
+
+// project returns the messages that belong to the window: those of its sends, and new phantoms.
+func (b *builder) project(p *partition, msgs []histories.Message) []histories.Message {
+	return slices.DeleteFunc(slices.Clone(msgs), func(m histories.Message) bool {
+		if s := b.byValue[m.Value]; s != nil {
+			return !b.includes(s)
+		}
+		return b.least <= m.Value && m.Value <= b.greatest || m.Offset < p.checkedEnd
+	})
+}
+
+// addPolls adds the polls before the window's read. It omits their high watermarks, which also
+// count messages outside the window. Without one, an empty poll means the end of the log.
+func (b *builder) addPolls(p *partition) {
+	for _, poll := range p.polls {
+		done := poll.done
+		atEnd := len(done.Msgs) == 0 && done.From >= done.HW
+		done.Msgs, done.HW = b.project(p, done.Msgs), histories.Unset
+		if done.Index < b.began.index && (atEnd || len(done.Msgs) > 0) {
+			b.ops = append(b.ops, poll.inv, done)
+		}
+	}
+}
+
+// addFinals ends the history as the harness ends a run.
+func (b *builder) addFinals(readings []*reading) {
+	add := func(at instant, op histories.Op) {
+		op.Index, op.Time = at.index, at.time
+		b.ops = append(b.ops, op)
+	}
+	add(b.began, histories.NewLoadNote(histories.Load{Done: true}))
+	if !slices.ContainsFunc(b.events, func(op histories.Op) bool { return op.Fault == histories.NoteRecovery }) {
+		recovery := histories.NewNote(histories.NoteRecovery)
+		recovery.Effect = "not measured: this is one window of a longer run"
+		add(b.began, recovery)
+	}
+	for i, r := range readings {
+		if r.node != "" {
+			leader := histories.NewNote(histories.NoteLeader, r.node)
+			leader.Part = r.part.id
+			add(b.began, leader)
+		}
+		op := histories.New(histories.Invoke, firstReader+maxReaders+i, histories.Final)
+		op.Topic, op.Part, op.From = r.part.topic, r.part.id, 0
+		add(b.began, op)
+		op.Type, op.Node, op.Start, op.HW, op.Msgs = histories.OK, r.node, r.start, r.start, b.project(r.part, r.msgs)
+		for _, m := range op.Msgs {
+			op.HW = max(op.HW, m.Offset+1)
+		}
+		add(b.ended, op)
+	}
+}

@@ -1,0 +1,220 @@
+// The checks of an existing cluster while its run is in progress.
+
+package experiment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment/internal/live"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
+	"github.com/assay-project/assay/workloads/keyed"
+	"github.com/assay-project/assay/workloads/log"
+)
+
+// liveCheck checks the windows of a run and announces their anomalies. The verdict of a canary
+// comes from these checks. That of any other run comes from its whole history.
+type liveCheck struct {
+	p        *prepared
+	metrics  *live.Metrics
+	manifest *harness.Manifest // set by begin
+	canary   *canary           // set by begin; nil unless the run is a canary
+	monitor  *live.Monitor     // set by tap
+	start    time.Time         // of the recorder's clock; set by tap
+}
+
+// openLive prepares the live check of a run on an existing cluster, and serves its metrics.
+func (p *prepared) openLive() (stop func(), err error) {
+	stop = func() {}
+	if p.Env != EnvExternal || !p.checksLive() {
+		return stop, nil
+	}
+	p.live = &liveCheck{p: p, metrics: live.NewMetrics()}
+	if p.Remote.Metrics != "" {
+		var url string
+		if url, stop, err = p.live.metrics.Serve(p.Remote.Metrics); err != nil {
+			return nil, fmt.Errorf("--metrics %q: %w", p.Remote.Metrics, err)
+		}
+		p.live.say("serving metrics at %s", url)
+	}
+	return stop, nil
+}
+
+// checksLive reports whether the workload's messages stay in the log, as the live check assumes.
+func (p *prepared) checksLive() bool {
+	return p.Workload == log.Name || p.Workload == keyed.Name || p.Workload == histories.ConsumerGroup
+}
+
+// checkLiveFlags rejects the settings that --canary and --metrics do not support.
+func (p *prepared) checkLiveFlags() error {
+	r := &p.Remote
+	switch _, err := live.ListenAddress(r.Metrics); {
+	case r.Metrics != "" && err != nil:
+		return fmt.Errorf("--metrics %q: %w", r.Metrics, err)
+	case r.Metrics != "" && !p.checksLive():
+		return fmt.Errorf("--metrics does not support the %s workload (want log, keyed or group)", p.Workload)
+	case r.Canary && p.Workload != log.Name:
+		return fmt.Errorf("--canary does not support the %s workload (want log)", p.Workload)
+	case r.Canary && (len(p.Nemesis) > 0 || p.Plan.Plan != nil || r.Operator != ""):
+		return errors.New("--canary injects no faults: omit --nemesis, --plan and --operator")
+	}
+	return nil
+}
+
+func (l *liveCheck) begin(run *histories.Run, m *harness.Manifest) {
+	l.manifest = m
+	if l.p.Remote.Canary {
+		l.canary = &canary{live: l, run: run}
+	}
+}
+
+// tap returns the writer for the run's recorder. A canary saves only windows.
+func (l *liveCheck) tap(history io.Writer, c harness.Cluster, start time.Time) io.Writer {
+	l.start = start
+	l.monitor = live.New(live.Config{
+		Open: c.Open, Clock: func() time.Duration { return time.Since(start) },
+		Retention: l.p.promise.Retention, Check: l.check, Metrics: l.metrics,
+		Unreadable: func(part int32, err error) {
+			l.say("partition %d cannot be checked at present: %s", part, judge.OneLine(err))
+		},
+	})
+	if l.canary != nil {
+		return l.monitor
+	}
+	return io.MultiWriter(history, l.monitor)
+}
+
+// check implements live.Config.Check.
+func (l *liveCheck) check(w *live.Window) []checker.Anomaly {
+	m, run := *l.manifest, recorded.Of(w.History)
+	in, err := l.p.catalog.rulesForRun(&m, nil, run)
+	in.History, in.Rules, in.Faults, in.Timeout, in.Err = run, log.Judging, []string{}, l.p.CheckTimeout, err
+	j := judge.Judge(context.Background(), in)
+	anomalies := j.Report.Anomalies()
+	l.announce(&j, anomalies)
+	if l.canary != nil {
+		l.canary.add(w, &j)
+	}
+	return anomalies
+}
+
+// announce counts and prints the anomalies of a window. It omits stalls, which overlapping windows
+// repeat, and does not print the consequences of a loss.
+func (l *liveCheck) announce(j *judge.Judgement, all []checker.Anomaly) {
+	for i := range j.Anomalies {
+		a := &j.Anomalies[i]
+		delivery := a.Class == checker.LostWrite || a.Class == checker.Duplicate
+		if !delivery && (l.canary == nil || a.Class == checker.Stall) {
+			continue
+		}
+		l.metrics.Count(a)
+		if !delivery && a.Follows == "" {
+			l.say("ANOMALY: %s %s", text.Thousands(a.Count), a.Class)
+		}
+	}
+	l.announceMessages(all, checker.LostWrite, "LOST", "acknowledged message")
+	l.announceMessages(all, checker.Duplicate, "DUPLICATED", "message")
+}
+
+// announceMessages prints one line for each partition with anomalies of a class.
+func (l *liveCheck) announceMessages(all []checker.Anomaly, class checker.Class, label, noun string) {
+	offsets := make(map[int32][]int64)
+	for i := range all {
+		if a := &all[i]; a.Class == class && len(a.Offsets) > 0 {
+			offsets[a.Part] = append(offsets[a.Part], a.Offsets[0])
+		}
+	}
+	for _, part := range slices.Sorted(maps.Keys(offsets)) {
+		first, last := slices.Min(offsets[part]), slices.Max(offsets[part])
+		where := fmt.Sprintf("offsets %d to %d", first, last)
+		if first == last {
+			where = fmt.Sprintf("offset %d", first)
+		}
+		l.say("%s: %s in partition %d, %s", label, text.Count(len(offsets[part]), noun), part, where)
+	}
+}
+
+func (l *liveCheck) say(format string, args ...any) {
+	if seen := l.p.Remote.Seen; seen != nil {
+		seen(time.Now().Format(time.TimeOnly) + "  " + fmt.Sprintf(format, args...))
+	}
+}
+
+// end is called when the harness has returned.
+func (l *liveCheck) end() error {
+	if l.canary == nil {
+		return nil
+	}
+	return l.canary.end()
+}
+
+// complete adds the results of the live check to those of the saved history.
+func (l *liveCheck) complete(res *Result, ex *harness.Execution) {
+	if l.canary != nil {
+		l.canary.complete(res, ex)
+		return
+	}
+	missed := l.metrics.Totals().Lost
+	for i := range res.Summary.Anomalies {
+		if a := &res.Summary.Anomalies[i]; a.Class == checker.LostWrite {
+			missed -= a.Count
+		}
+	}
+	if missed > 0 {
+		res.Warnings = append(res.Warnings, fmt.Sprintf("the final read does not confirm %s announced during the run: "+
+			"the messages have returned, or retention has removed their offsets", text.Count(missed, "lost write")))
+	}
+}
+
+// monitored is a workload with a live check beside it.
+type monitored struct {
+	harness.Workload
+	live *liveCheck
+}
+
+var _ harness.Acting = monitored{}
+
+// Finals implements harness.Workload. A canary's last window replaces the reads of the whole log.
+func (w monitored) Finals(c harness.Cluster) [][]harness.FinalRead {
+	if w.live.canary != nil {
+		return nil
+	}
+	return w.Workload.Finals(c)
+}
+
+// Act implements harness.Acting.
+func (w monitored) Act(ctx context.Context, s harness.Scene) {
+	watching, stop := context.WithCancel(ctx)
+	var crash error
+	var others sync.WaitGroup
+	others.Go(func() {
+		defer stop()
+		defer harness.Guard("the workload's actors", &crash)
+		if inner, ok := w.Workload.(harness.Acting); ok {
+			inner.Act(ctx, s)
+		}
+		select {
+		case <-s.ReadOver:
+		case <-ctx.Done():
+		}
+	})
+	w.live.monitor.Watch(watching)
+	others.Wait()
+	if crash != nil {
+		panic(crash) // the harness turns a panic of this goroutine into an error of the run
+	}
+	if w.live.canary != nil && ctx.Err() == nil {
+		w.live.monitor.Finish(ctx)
+	}
+}

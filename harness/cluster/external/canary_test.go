@@ -1,0 +1,138 @@
+package external_test
+
+import (
+	"context"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/cluster"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness/target/kafka"
+	"github.com/assay-project/assay/internal/trials"
+)
+
+// runCanary runs a canary on a topic whose retention is 5 s. Retention removes messages before act,
+// and all messages from the time of act afterwards. It returns the result and the live output.
+func runCanary(t *testing.T, acks string, act func(*drill)) (*experiment.Result, string) {
+	trials.Integration(t, "runs brokers in real time")
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
+	d := &drill{t: t, cluster: cluster.Start(t, cluster.Nodes(3), cluster.Topic("orders", 1),
+		cluster.Set("min.insync.replicas", "2"), cluster.Set("retention.ms", "5000"), cluster.Set("segment.bytes", "16384"))}
+	spec := experiment.Default()
+	spec.Env, spec.Target, spec.Time, spec.Seed = experiment.EnvExternal, kafka.Name, 0, 1
+	spec.Store, spec.Keep, spec.Rate, spec.Options = t.TempDir(), experiment.KeepAlways, 400, settings{"acks": acks}
+	spec.Remote = experiment.Remote{Topic: "orders", Canary: true}
+	spec.Remote.Seen = func(line string) { d.with(func() { d.seen = append(d.seen, line) }) }
+	d.proxy, spec.Remote.Bootstrap = startProxy(t, d.cluster.Brokers(), misbehaviour{})
+	catalog := experiment.Standard()
+	catalog.Targets = append(catalog.Targets, kafka.Target())
+	client, err := kgo.NewClient(kgo.SeedBrokers(d.cluster.Brokers()...), kgo.MetadataMinAge(100*time.Millisecond))
+	require.NoError(t, err)
+	defer client.Close()
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var acting sync.WaitGroup
+	defer acting.Wait()
+	acting.Go(func() {
+		defer cancel()
+		d.sends(40)
+		awaitRetention(t, kadm.NewClient(client))
+		act(d)
+		awaitRetention(t, kadm.NewClient(client))
+	})
+	res, err := catalog.Run(ctx, spec, experiment.Hooks{})
+	require.NoError(t, err)
+	stored, err := catalog.Judge(t.Context(), res.Summary.Run, experiment.JudgeOptions{})
+	require.NoError(t, err)
+	require.Equal(t, res.Summary.Exit, stored.Summary.Exit, "the stored run has the same verdict")
+	return res, strings.Join(d.seen, "\n")
+}
+
+// awaitRetention waits until retention has removed all messages that the topic has now.
+func awaitRetention(t *testing.T, admin *kadm.Client) {
+	offset := func(listed kadm.ListedOffsets, _ error) int64 { return listed["orders"][0].Offset }
+	var end int64
+	assert.Eventually(t, func() bool {
+		if end <= 0 {
+			end = offset(admin.ListEndOffsets(t.Context(), "orders"))
+		}
+		return end > 0 && offset(admin.ListStartOffsets(t.Context(), "orders")) >= end
+	}, patience, 200*time.Millisecond)
+}
+
+func incidents(t *testing.T, res *experiment.Result) []string {
+	reports, err := filepath.Glob(filepath.Join(res.Summary.Run, "incidents", "*", "report.html"))
+	require.NoError(t, err)
+	return reports
+}
+
+func TestCanaryAnnouncesALossBeforeItIsStopped(t *testing.T) {
+	res, output := runCanary(t, "1", func(d *drill) {
+		d.loseTail()
+		d.sees("LOST: ")
+	})
+	require.Equal(t, judge.ExitPermitted, res.Summary.Exit, "%s\n%s", res.Why(), output)
+	require.True(t, lostWrites(res, true))
+	require.NotEmpty(t, incidents(t, res))
+}
+
+func TestCanaryRaisesNoAlarmWithoutALoss(t *testing.T) {
+	res, output := runCanary(t, "all", (*drill).failover)
+	require.Equal(t, judge.ExitValid, res.Summary.Exit, "%s\n%s", res.Why(), output)
+	require.NotRegexp(t, "LOST|DUPLICATED|ANOMALY", output)
+	require.Empty(t, incidents(t, res))
+}
+
+func TestEveryRunAnnouncesALoss(t *testing.T) {
+	trials.Integration(t, "waits for the live check in real time")
+	for _, canary := range []bool{false, true} {
+		f := newFake(t, 3)
+		s := f.spec()
+		s.Remote.Canary = canary
+		res := f.drill(s, func() {
+			for range 2 {
+				f.lose()
+				f.set("nothing", true, "LOST: 4 acknowledged messages in partition 1, offsets ")
+				f.sends(30)
+			}
+		})
+		require.Equal(t, judge.ExitInvalid, res.Summary.Exit, res.Why())
+		require.Contains(t, res.Why(), "16 lost-write")
+	}
+}
+
+func TestCanaryFindsALossJustBeforeItIsStopped(t *testing.T) {
+	for want, act := range map[int]func(*fake){judge.ExitValid: func(*fake) {}, judge.ExitInvalid: (*fake).lose} {
+		f := newFake(t, 3)
+		s := f.spec()
+		s.Remote.Canary, s.Time = true, 0
+		res := f.drill(s, func() { act(f) })
+		require.Equal(t, want, res.Summary.Exit, res.Why())
+		require.Contains(t, res.Summary.Reproduce, "--canary")
+		require.NotContains(t, res.Summary.Reproduce, "--time")
+	}
+}
+
+func TestCanaryRejectsUnsupportedSettings(t *testing.T) {
+	for want, change := range map[string]func(*experiment.Spec){
+		"injects no faults":      func(s *experiment.Spec) { s.Nemesis = []string{"kill"} },
+		"the keyed workload":     func(s *experiment.Spec) { s.Workload = "keyed" },
+		"want PORT or HOST:PORT": func(s *experiment.Spec) { s.Remote.Metrics = "localhost" },
+		"or 0 for no limit":      func(s *experiment.Spec) { s.Time = -time.Second },
+	} {
+		f := newFake(t, 1)
+		s := f.spec()
+		s.Remote.Canary = true
+		change(&s)
+		require.ErrorContains(t, f.catalog().Validate(s), want)
+	}
+}
