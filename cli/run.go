@@ -248,7 +248,9 @@ func (a *app) run(ctx context.Context, f *runFlags) error {
 	hooks := a.hooks()
 	progress.working("starting")
 	hooks.Started, hooks.Stderr = progress.follow, progress.writer(a.stderr)
-	if f.spec.Remote.Canary { // it has no growing history to follow
+	if f.spec.Remote.Canary {
+		defer saveMemory()()
+		// It has no growing history to follow.
 		hooks.Started = func(*histories.Run) { progress.working("canary") }
 	}
 	hooks.Removing = func(res *experiment.Result) error { unread = show(res); return unread }

@@ -132,6 +132,7 @@ func (c *canary) saveIncident(w *live.Window) error {
 		return err
 	}
 	res.Summary.Run = run.Dir()
+	hidePollGaps(res)
 	if err := res.keep(run, m); err != nil {
 		return err
 	}
@@ -157,7 +158,11 @@ func (c *canary) complete(res *Result, ex *harness.Execution) {
 	defer c.mu.Unlock()
 	s, totals := &res.Summary, c.live.metrics.Totals()
 	s.Ops = ex.Ops
+	hidePollGaps(res)
 	for _, a := range c.anomalies {
+		if a.Class == checker.LostWrite && a.Doubtful {
+			s.Strength.LostInDoubt = a.Count
+		}
 		if i := indexOfKind(s.Anomalies, &a); i >= 0 {
 			s.Anomalies[i].Count = a.Count
 		} else {
@@ -180,6 +185,15 @@ func (c *canary) complete(res *Result, ex *harness.Execution) {
 		text.Thousands(totals.Duplicated), text.Seconds(totals.Unavailable, 1), text.Count(c.windows, "window")))
 	if n := len(c.incidents); n > 0 {
 		res.Warnings = append(res.Warnings, fmt.Sprintf("%s saved in %s", text.Count(n, "incident"), c.run.Path(incidentsDir)))
+	}
+}
+
+// hidePollGaps removes a misleading figure: a window has earlier sends, but no earlier polls.
+func hidePollGaps(res *Result) {
+	for i := range res.Stats.Functions {
+		if f := &res.Stats.Functions[i]; f.F == histories.Poll {
+			f.Gap.To = f.Gap.From
+		}
 	}
 }
 

@@ -36,6 +36,11 @@ func (b *builder) includes(s *send) bool {
 func (b *builder) window(readings []*reading) *Window {
 	origin, acknowledged := b.began.time, false
 	readings = slices.DeleteFunc(slices.Clone(readings), func(r *reading) bool { return r.err != nil })
+	size := len(b.header) + len(b.events)
+	for _, r := range readings {
+		size += 2 * (len(r.part.sends) + len(r.part.polls) + 3) // with the final read and its notes
+	}
+	b.ops = make(histories.History, 0, size)
 	for _, r := range readings {
 		for s := range r.part.all() {
 			if b.includes(s) {
