@@ -83,7 +83,7 @@ func compile(regex string) (*regexp.Regexp, error) {
 
 func (m *consumer) subscribes(topic string) bool {
 	_, found := slices.BinarySearch(m.Topics, topic)
-	return found || m.pattern != nil && topic != Topic && m.pattern.MatchString(topic)
+	return found || m.pattern != nil && m.pattern.MatchString(topic)
 }
 
 // becomeConsumers changes the protocol of a group without members. Epochs go on from generations,

@@ -161,10 +161,10 @@ func TestRegularExpressionFollowsTheTopics(t *testing.T) {
 			w.topics = []replication.Topic{topic("a", 1, 6), topic("ab", 2, 9), topic("c", 1, 1), topic(Topic, 1, 9)}
 		})
 		w.failover()
-		require.Equal(t, 7, a.beat())
+		require.Equal(t, 6+1+9, a.beat(), "internal topics match too")
 		w.set(func() { w.topics = w.topics[1:] })
 		pass(lookGap)
-		require.Equal(t, 1, a.beat())
+		require.Equal(t, 1+9, a.beat())
 	})
 }
 
