@@ -23,7 +23,8 @@ import (
 // Carry drops a record only for a later one in the same removed segments. Whatever happens to the
 // rest of the log, the image and that rest have the last record of each key that they ever had.
 
-// Policy is the name of a topic's setting that says how old records go: compact, delete or both.
+// Policy is the name of a topic's setting that says how old records go: compact, delete, both
+// or neither. An unset policy means delete.
 const Policy = "cleanup.policy"
 
 // Compacts reports whether a topic with this Policy keeps only the last record of each key.
@@ -51,7 +52,7 @@ type Compaction struct {
 	DirtyRatio float64 // share of a partition's bytes that must be new to a pass
 	MinLag     int64   // younger records are left alone, by their timestamps
 	MaxLag     int64   // after this time a pass is due, whatever the ratio
-	Segment    int64   // after this time the last segment is compacted, too
+	Segment    int64   // after this time a new batch closes the active segment
 	Tombstones int64   // how long they stay after their first pass
 }
 
@@ -75,6 +76,34 @@ type backlog struct {
 	bytes    int64 // their size
 	since    int64 // ms; when a committed batch was first seen to wait; 0: none was
 	failed   int64 // ms; when the latest pass failed
+	active   activeSegment
+}
+
+// activeSegment tracks where Kafka's active segment would begin. Kafka never compacts it, and rolls
+// it only when a batch arrives whose timestamp is too far past that of its first batch. Log files
+// here roll only by size, so the boundary is derived from the timestamps in the index.
+type activeSegment struct {
+	span   int64 // ms; the setting from which the other fields were derived
+	closed int64 // log position at which the closed segments end
+	first  int64 // ms; timestamp of the segment's first batch
+	next   int64 // offset of the first batch not yet examined; 0: none was
+}
+
+// roll advances the active segment over the batches that are committed up to a position.
+func (p *Index) roll(span, committed int64) {
+	a := &p.backlog.active
+	if a.span != span {
+		*a = activeSegment{span: span}
+	}
+	for e := range p.from(max(a.next, p.backlog.from)) {
+		if e.End() > committed {
+			break
+		}
+		if at := max(e.MaxTimestamp, 0); a.next == 0 || at-a.first > span {
+			a.closed, a.first = e.Start, at
+		}
+		a.next = e.Next()
+	}
 }
 
 // Compact makes a pass over the partition if one is due. Only one goroutine may call it. After an
@@ -89,7 +118,7 @@ func (p *Index) Compact(c *Compaction, s Source) error {
 		p.backlog.failed = s.Now
 		return fmt.Errorf("compact %s-%d: %w", p.Name, p.Number, err)
 	}
-	p.backlog = backlog{}
+	p.backlog = backlog{active: p.backlog.active}
 	p.keep(k, true)
 	return nil
 }
@@ -105,13 +134,12 @@ func (p *Index) due(c *Compaction, s Source) (k kept, entries []Entry, due bool)
 	if b.since == 0 && p.highWatermark(s.Committed) > b.from {
 		b.since = s.Now
 	}
-	limit, waited := min(s.Closed, s.Committed), int64(0)
+	waited := int64(0)
 	if b.since > 0 {
 		waited = s.Now - b.since
 	}
-	if waited >= min(c.Segment, c.MaxLag) {
-		limit = s.Committed
-	}
+	p.roll(min(c.Segment, c.MaxLag), s.Committed)
+	limit := min(max(s.Closed, b.active.closed), s.Committed)
 	for e := range p.from(b.to) {
 		if e.End() > limit || c.young(e.MaxTimestamp, s.Now) || b.bytes >= stepBytes {
 			break

@@ -133,14 +133,30 @@ func TestTombstones(t *testing.T) {
 	c.after(0, "d5 c7")
 }
 
+func TestActiveSegmentIsNotCompacted(t *testing.T) {
+	for _, rules := range []Compaction{{Segment: 50, MaxLag: math.MaxInt64}, {Segment: math.MaxInt64, MaxLag: 50}} {
+		c := newCleaner(t)
+		c.Compaction = rules
+		open := func(s *Source) { s.Closed = 0 }
+		c.write("aa")
+		c.after(50, "a0 a1", open)
+		c.write("a")
+		c.after(1000, "a0 a1 a2", open)
+		committed := c.pos
+		c.write("aa") // rolls the segment, once it is committed
+		c.after(0, "a0 a1 a2 a3 a4", open, func(s *Source) { s.Committed = committed })
+		c.after(0, "a2 a3 a4", open)
+		c.after(1000, "a2 a3 a4", open)
+		c.write("b")
+		c.after(0, "a4 b5", open)
+	}
+}
+
 func TestWhenCompactionIsDue(t *testing.T) {
 	c := newCleaner(t)
-	c.DirtyRatio, c.Segment, c.MaxLag = 0.7, 50, 200
-	open := func(s *Source) { s.Closed = 0 }
+	c.DirtyRatio, c.MaxLag = 0.7, 200
 	c.write("aab")
-	c.after(0, "a0 a1 b2", open)
-	c.after(49, "a0 a1 b2", open)
-	c.after(1, "a1 b2", open)
+	c.after(0, "a1 b2")
 
 	c.write("a") // too little
 	c.after(0, "a1 b2 a3")

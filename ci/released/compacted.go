@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,11 +16,15 @@ import (
 // This file adds the two kinds of compacted data to a fixture: a compacted topic and consumer
 // offsets.
 
-const compactedTopic = "compacted"
+const (
+	compactedTopic   = "compacted"
+	compactedRecords = 300
+	compactedKeys    = 10
+)
 
 // fillCompacted overwrites ten keys many times, deletes one, and waits until compaction has run.
 func fillCompacted(ctx context.Context, addrs []string) error {
-	const records, keys = 300, 10
+	const records, keys = compactedRecords, compactedKeys
 	err := createWith(ctx, addrs, compactedTopic, 1, map[string]*string{
 		"cleanup.policy":        new("compact"),
 		"max.compaction.lag.ms": new("1000"),
@@ -38,17 +43,25 @@ func fillCompacted(ctx context.Context, addrs []string) error {
 		if i == records-keys {
 			r.Value = nil // a tombstone
 		}
+		if i == records-1 {
+			r.Timestamp = time.Now().Add(2 * time.Second) // rolls the active segment
+		}
 		if err := cl.ProduceSync(ctx, r).FirstErr(); err != nil {
 			return err
 		}
 	}
+	return awaitCompaction(ctx, addrs)
+}
+
+// awaitCompaction waits for a compaction pass, which a node may have to repeat after a restart.
+func awaitCompaction(ctx context.Context, addrs []string) error {
 	return launch.Await(ctx, nil, func() error {
-		p := newPart(0, records)
+		p := newPart(0, compactedRecords)
 		if err := read(ctx, addrs, map[string]map[int32]*part{compactedTopic: {0: p}}); err != nil {
 			return err
 		}
-		if p.records != keys {
-			return fmt.Errorf("the compacted topic has %d records (want %d)", p.records, keys)
+		if p.records > compactedKeys+1 { // the active segment has one record
+			return fmt.Errorf("the compacted topic has %d records (want at most %d)", p.records, compactedKeys+1)
 		}
 		return nil
 	})

@@ -125,12 +125,13 @@ func opens(t *testing.T, binary, file string) {
 	for range 2 {
 		require.NoError(t, s.Serve(binary))
 		require.NoError(t, launch.Await(ctx, launch.Nodes{s}, ready), "%s", s.Output())
+		if strings.Contains(string(want), "topic "+compactedTopic+" ") { // groups came with compaction
+			require.NoError(t, awaitCompaction(ctx, addrs))
+			requireOffsets(t, ctx, addrs, filepath.Join(dir, offsetsFile))
+		}
 		got, err := dump(ctx, addrs)
 		require.NoError(t, err, "%s", s.Output())
 		require.Equal(t, withoutUnknownEpochs(string(want), string(want)), withoutUnknownEpochs(string(want), got))
-		if strings.Contains(string(want), "topic "+compactedTopic+" ") { // groups came with compaction
-			requireOffsets(t, ctx, addrs, filepath.Join(dir, offsetsFile))
-		}
 		require.NoError(t, s.Stop())
 	}
 	require.NoError(t, s.Serve(binary))

@@ -177,16 +177,30 @@ func (l *ledger) holds(id int32) {
 	require.Equal(l.T, table(l.all[:end]), table(got), "node %d", id)
 }
 
+// roll closes the active segment. It appends two records with new keys, further apart than any
+// max.compaction.lag.ms of these tests.
+func (l *ledger) roll() {
+	l.T.Helper()
+	require.Less(l.T, l.again(), int64(len(l.all)), "a repeated batch is known")
+	for _, pause := range []time.Duration{0, 10 * time.Second} {
+		time.Sleep(pause)
+		k := keyed{offset: int64(len(l.all)), key: fmt.Sprint("roll", len(l.all)), value: "v"}
+		l.all, l.sent = append(l.all, k), keyedBatch(2, len(l.all), k)
+		require.Equal(l.T, k.offset, l.again())
+	}
+}
+
 // compacted waits until the cluster is well and at rest. Every node must then have the last record
 // of each key and no other, and a short log.
 func (l *ledger) compacted() {
 	l.T.Helper()
 	l.Well()
+	l.roll()
 	time.Sleep(12 * time.Second)
 	var want []keyed
 	last := table(l.all)
-	for i, k := range l.all {
-		if last[k.key] == k || i == len(l.all)-1 {
+	for _, k := range l.all {
+		if last[k.key] == k {
 			want = append(want, k)
 		}
 	}
