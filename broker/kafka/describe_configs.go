@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/internal/topicconfig"
 )
 
 func describeConfigsAPI() api {
@@ -99,10 +101,10 @@ func (s *Server) brokerSettings(id string) []setting {
 		"node.id":                   id,
 		"socket.request.max.bytes":  strconv.Itoa(s.cfg.MaxRequestBytes),
 	}
-	known, kinds := kafkaSettings(), make(map[string]kmsg.ConfigType)
-	for name, value := range s.defaults() {
-		if broker := known[name].broker; broker != "" {
-			values[broker], kinds[broker] = value, known[name].kind
+	defaults, kinds := s.defaults(), make(map[string]kmsg.ConfigType)
+	for _, d := range topicconfig.All() {
+		if d.Broker != "" {
+			values[d.Broker], kinds[d.Broker] = defaults[d.Name], d.Values.Type
 		}
 	}
 	if count, ok := s.cfg.BrokerConfigs["partitions"]; ok {

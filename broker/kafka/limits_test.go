@@ -58,7 +58,7 @@ func TestRecordsFromTheFutureAreRefused(t *testing.T) {
 			}
 		}
 	}
-	require.Equal(t, 1, w.log.count("timestamps are too far ahead"), "one line a minute")
+	require.Equal(t, 1, w.log.count("invalid timestamps"), "one line a minute")
 }
 
 // settled is a node whose topics have settings.

@@ -3,17 +3,14 @@ package kafka
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"math"
-	"strconv"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/records"
 	"github.com/assay-project/assay/broker/replication"
 )
@@ -41,10 +38,27 @@ const maxProduceTimeout = 5 * time.Minute
 // its answer. Each waiting partition takes about 250 bytes, with an error's text.
 const maxPipelined = 512
 
+// maxRecordErrors limits the invalid records that a response lists. It is the size of the largest
+// batch that librdkafka sends by default.
+const maxRecordErrors = 10_000
+
 // stored is the result so far for one partition of a Produce request.
 type stored struct {
 	appended replication.Appended
 	err      error
+
+	stampedIn Readable // the partition, if the batch was given a log append time
+	stamp     int64    // that time, in ms
+}
+
+// limitRecordErrors shortens the list of invalid records, to no less than one, and returns its length.
+func (r *stored) limitRecordErrors(limit int) int {
+	invalid, ok := errors.AsType[*records.InvalidError](r.err)
+	if !ok {
+		return 0
+	}
+	invalid.Records = slices.Clone(invalid.Records[:min(len(invalid.Records), max(limit, 1))])
+	return len(invalid.Records)
 }
 
 // startProduce appends the batches of a request in order; the responses wait for their
@@ -54,7 +68,7 @@ func (c *conn) startProduce(h header, req *kmsg.ProduceRequest) (*pending, bool)
 	timeout := min(time.Duration(max(req.TimeoutMillis, 0))*time.Millisecond, maxProduceTimeout)
 	deadline := time.Now().Add(timeout)
 	results := make([][]stored, len(req.Topics))
-	failed := false
+	failed, recordErrors := false, 0
 	elements := len(req.Topics)
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -63,6 +77,7 @@ func (c *conn) startProduce(h header, req *kmsg.ProduceRequest) (*pending, bool)
 		for j := range t.Partitions {
 			r := c.append(h, req, t, &t.Partitions[j])
 			failed = failed || r.err != nil
+			recordErrors += r.limitRecordErrors(maxRecordErrors - recordErrors)
 			results[i][j] = r
 			t.Partitions[j].Records = nil // it is the backend's now
 		}
@@ -82,7 +97,7 @@ func (c *conn) startProduce(h header, req *kmsg.ProduceRequest) (*pending, bool)
 			return c.s.produced(c.deadline.start(ctx, deadline), req, results)
 		},
 	}
-	if elements > maxPipelined {
+	if elements+recordErrors > maxPipelined {
 		p.done = make(chan struct{})
 	}
 	return p, true
@@ -118,36 +133,20 @@ func (c *conn) append(h header, req *kmsg.ProduceRequest, t *kmsg.ProduceRequest
 	if err != nil {
 		return stored{err: err}
 	}
-	if err := s.cfg.Records.Check(s.ctx, p.Records, s.bounds(replica)); err != nil {
-		var late *records.LateError
-		if errors.As(err, &late) {
-			s.complaints.complain(slog.LevelWarn, c.nc.RemoteAddr(), "records refused: their timestamps are too far ahead",
-				"topic", replica.Topic(), "partition", p.Partition, "timestamp", late.Records[0].Timestamp, "want at most", late.Latest, "option", maxAhead)
-		}
+	batch, err := s.prepare(replica, p.Records)
+	if errors.Is(err, kerr.InvalidTimestamp) {
+		s.complaints.complain(slog.LevelWarn, c.nc.RemoteAddr(), "records rejected: invalid timestamps",
+			"topic", replica.Topic(), "partition", p.Partition, "why", err.Error())
+	}
+	if err != nil {
 		return stored{err: err}
 	}
-	a, err := replica.Append(s.ctx, p.Records, req.Acks == acksAll)
-	return stored{appended: a, err: err}
-}
-
-// maxAhead is a setting of a topic and of a server.
-const maxAhead = "message.timestamp.after.max.ms"
-
-// bounds returns a partition's limits: the topic's settings, or else the server's.
-func (s *Server) bounds(p Partition) records.Bounds {
-	ahead := s.cfg.MaxAhead.Milliseconds()
-	b := records.Bounds{Keyed: partitions.Compacts(p.Setting(partitions.Policy))}
-	if v := p.Setting(maxAhead); v != "" {
-		ahead, _ = strconv.ParseInt(v, 10, 64) // it was checked when it was set
+	var r stored
+	if at, ok := records.AppendTime(batch); ok {
+		r.stamp, r.stampedIn = at, replica
 	}
-	if v := p.Setting(maxMessageBytes); v != "" {
-		most, _ := strconv.Atoi(v)
-		b.BatchBytes = max(most, 1)
-	}
-	if now := s.cfg.Clock.Now().UnixMilli(); ahead < math.MaxInt64-now {
-		b.Latest = now + ahead
-	}
-	return b
+	r.appended, r.err = replica.Append(s.ctx, batch, req.Acks == acksAll)
+	return r
 }
 
 // produced waits for what was stored and makes the response. The waits of one request end by one
@@ -178,6 +177,7 @@ func (s *Server) produced(ctx context.Context, req *kmsg.ProduceRequest, results
 			p.BaseOffset = -1
 			if r.err == nil || errors.Is(r.err, kerr.NotEnoughReplicasAfterAppend) {
 				p.BaseOffset, p.LogStartOffset = r.appended.BaseOffset, r.appended.LogStart
+				p.LogAppendTime = r.logAppendTime()
 			}
 			if s.cfg.Observer != nil && p.ErrorCode == 0 && req.Acks == acksAll {
 				s.cfg.Observer.Acknowledged(t.Topic, t.TopicID, p.Partition, p.BaseOffset, p.ErrorMessage != nil)
@@ -191,14 +191,13 @@ func (s *Server) produced(ctx context.Context, req *kmsg.ProduceRequest, results
 
 // rejected names the records for which a batch was refused.
 func rejected(err error) []kmsg.ProduceResponseTopicPartitionErrorRecord {
-	late, ok := errors.AsType[*records.LateError](err)
+	invalid, ok := errors.AsType[*records.InvalidError](err)
 	if !ok {
 		return nil
 	}
-	out := make([]kmsg.ProduceResponseTopicPartitionErrorRecord, len(late.Records))
-	for i, r := range late.Records {
-		why := fmt.Sprintf("timestamp %d is too far ahead (want at most %d, in ms)", r.Timestamp, late.Latest)
-		out[i].RelativeOffset, out[i].ErrorMessage = r.Delta, &why
+	out := make([]kmsg.ProduceResponseTopicPartitionErrorRecord, len(invalid.Records))
+	for i := range out {
+		out[i].RelativeOffset, out[i].ErrorMessage = invalid.Records[i].Delta, &invalid.Records[i].Reason
 	}
 	return out
 }

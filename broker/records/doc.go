@@ -1,5 +1,5 @@
 // Package records validates record batches. It checks a batch's header against its records,
-// decompresses batches within size limits, and finds records by timestamp.
+// decompresses and recompresses batches within size limits, and finds records by timestamp.
 //
 // It stores nothing and knows no partition: offsets are relative to the batch. It trusts none of
 // its input, which comes from clients and disks.

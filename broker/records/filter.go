@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // Record is what compaction needs to know of a record.
@@ -39,14 +37,6 @@ func split(dst []Record, raw []byte) []Record {
 	return dst
 }
 
-// keyed refuses a batch that scan accepts, if a record has no key.
-func keyed(raw []byte) error {
-	if i := slices.IndexFunc(split(nil, raw), func(r Record) bool { return r.Key == nil }); i >= 0 {
-		return refuse(kerr.InvalidRecord, "record %d has no key (a compacted topic wants one)", i+1)
-	}
-	return nil
-}
-
 // Filter returns a stored batch with only the records that keep accepts, at their offsets, and
 // their greatest timestamp (ms). keep sees the last record first, and must not retain a key. If it
 // accepts all, Filter returns the batch itself; if none, nil; otherwise a new batch without
@@ -62,7 +52,7 @@ func (in *Inspector) Filter(ctx context.Context, batch []byte, keep func(Record)
 		for _, r := range slices.Backward(all) {
 			if keep(r) {
 				first--
-				all[first], size, latest = r, size+len(r.whole), max(latest, firstTimestamp(batch)+r.timestamp)
+				all[first], size, latest = r, size+len(r.whole), max(latest, timestampOf(batch, r.timestamp))
 			}
 		}
 		if first == 0 {

@@ -102,6 +102,30 @@ func setMaxTimestamp(batch []byte, latest int64) {
 	binary.BigEndian.PutUint32(batch[crcAt:], checksum(batch))
 }
 
+// SetAppendTime marks a batch as having a log append time (ms), which overrides the timestamps of
+// all its records.
+func SetAppendTime(batch []byte, at int64) {
+	batch[attrsAt+1] |= attrLogAppendTime
+	binary.BigEndian.PutUint64(batch[latestAt:], uint64(at))
+	binary.BigEndian.PutUint32(batch[crcAt:], checksum(batch))
+}
+
+// AppendTime returns the log append time (ms) of a batch, and whether it has one.
+func AppendTime(batch []byte) (int64, bool) {
+	if len(batch) < headerLen || batch[attrsAt+1]&attrLogAppendTime == 0 {
+		return noTimestamp, false
+	}
+	return maxTimestamp(batch), true
+}
+
+// timestampOf returns the timestamp (ms) that consumers see for a record with this timestamp delta.
+func timestampOf(batch []byte, delta int64) int64 {
+	if at, ok := AppendTime(batch); ok {
+		return at
+	}
+	return firstTimestamp(batch) + delta
+}
+
 // checkFrame returns nil when b is exactly one record batch of magic 2, with an honest length and
 // CRC.
 func checkFrame(b []byte, maxBytes int) error {

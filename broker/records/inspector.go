@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,22 +59,24 @@ func (in *Inspector) MaxBatchBytes() int { return in.limits.BatchBytes }
 
 // Bounds are what a topic takes. A zero value means no bound of its own.
 type Bounds struct {
-	BatchBytes int   // instead of Limits.BatchBytes, at most MostBatchBytes
-	Latest     int64 // greatest timestamp of a record (ms)
-	Keyed      bool  // every record needs a key
+	BatchBytes  int   // instead of Limits.BatchBytes, at most MostBatchBytes
+	RecordBytes int   // of each record in a compressed batch, when decompressed
+	Earliest    int64 // smallest timestamp of a record (ms)
+	Latest      int64 // greatest timestamp of a record (ms)
+	Keyed       bool  // every record needs a key
+}
+
+func (in *Inspector) batchLimit(bounds Bounds) int {
+	return min(orDefault(bounds.BatchBytes, in.limits.BatchBytes), MostBatchBytes)
 }
 
 // Check returns nil if b is exactly one record batch that a client may append. It must have magic
 // 2, be neither transactional nor control, and have a header that agrees with its records, which
 // are unpacked for this. Check corrects the greatest timestamp in place, as Kafka does, because
 // producers omit it or set it wrong. ctx bounds the wait for other unpackers. Errors wrap the
-// *kerr.Error that Kafka would answer, or ctx's error. Records that are too late are a *LateError.
+// *kerr.Error that Kafka would answer, or ctx's error. Records out of bounds are an *InvalidError.
 func (in *Inspector) Check(ctx context.Context, b []byte, bounds Bounds) error {
-	most := in.limits.BatchBytes
-	if bounds.BatchBytes > 0 {
-		most = min(bounds.BatchBytes, MostBatchBytes)
-	}
-	if err := checkFrame(b, most); err != nil {
+	if err := checkFrame(b, in.batchLimit(bounds)); err != nil {
 		return err
 	}
 	if err := checkHeader(b); err != nil {
@@ -81,14 +84,11 @@ func (in *Inspector) Check(ctx context.Context, b []byte, bounds Bounds) error {
 	}
 	return in.open(ctx, b, func(raw []byte) error {
 		found, err := scan(b, raw, math.MaxInt64)
-		if err == nil && bounds.Keyed {
-			err = keyed(raw)
+		if err == nil {
+			err = cmp.Or(bounds.checkSizes(b, raw), bounds.checkRecords(b, raw, found.Latest))
 		}
 		if err != nil {
 			return err
-		}
-		if bounds.Latest > 0 && found.Latest > bounds.Latest {
-			return late(b, raw, bounds.Latest)
 		}
 		setMaxTimestamp(b, found.Latest)
 		return nil

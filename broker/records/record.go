@@ -29,7 +29,7 @@ type Found struct {
 // are the batch's records, unpacked; it has to hold exactly those that the header counts.
 func scan(batch, raw []byte, since int64) (Found, error) {
 	found := Found{OffsetDelta: -1, Timestamp: noTimestamp, Latest: noTimestamp}
-	first, n := firstTimestamp(batch), count(batch)
+	n := count(batch)
 	delta, lastDelta := int64(-1), int64(int32(binary.BigEndian.Uint32(batch[deltaAt:])))
 	for i := range n {
 		size, used := varint32(raw)
@@ -43,7 +43,7 @@ func scan(batch, raw []byte, since int64) (Found, error) {
 			return found, refuse(kerr.InvalidRecord, "record %d of %d is malformed", i+1, n)
 		}
 		raw, delta = raw[size:], next
-		at += first
+		at = timestampOf(batch, at)
 		found.Latest = max(found.Latest, at)
 		if at >= since && found.OffsetDelta < 0 {
 			found.OffsetDelta, found.Timestamp = int32(delta), at
@@ -126,6 +126,9 @@ func varint32(b []byte) (v int64, n int) {
 // returns the header's value. If that is before the first record's, it returns math.MaxInt64: the
 // caller must unpack the batch to know.
 func Latest(batch []byte) int64 {
+	if at, ok := AppendTime(batch); ok {
+		return at
+	}
 	first, said := firstTimestamp(batch), maxTimestamp(batch)
 	if CodecOf(batch) != None {
 		if said < first {

@@ -19,9 +19,8 @@ import (
 	"github.com/assay-project/assay/internal/trials"
 )
 
-// TestAnswers: the broker answers requests about groups with the error codes of Apache Kafka, also
-// where several things are wrong at once. With -kafka, Kafka is asked too, and -update keeps what
-// it says.
+// TestAnswers: the broker answers group and topic requests as Apache Kafka does, even when several
+// things are wrong at once. With -kafka, Kafka is asked too, and -update records its responses.
 func TestAnswers(t *testing.T) {
 	trials.Integration(t, "needs real Kafka clients")
 	const file = "testdata/kafka-answers.txt"
@@ -58,6 +57,8 @@ var deliberate = map[string]string{
 	"ConsumerGroupHeartbeat 1, stranger to a group of offsets": "UNKNOWN_MEMBER_ID",
 	// Generations go on from the epochs, so no number is used twice.
 	"JoinGroup 3, joins an empty consumer group": "ok Generation=3 Protocol=range {}",
+	// The broker accepts at most 100.
+	"values of min.insync.replicas": `INT ["1" "4" "10" "23"]`,
 }
 
 // asker sends requests of exact versions to one node, and notes the answers.
@@ -92,6 +93,10 @@ func interview(t *testing.T, c *processes) string {
 	a.consumerGroup()
 	a.staticConsumers()
 	a.lists()
+	a.internalTopicPattern()
+	a.settingValues()
+	a.invalidRecords()
+	a.storedBatches()
 	return a.notes.String()
 }
 
@@ -136,7 +141,10 @@ func (a *asker) note(question string, req kmsg.Request, versions ...int16) (resp
 // gist returns the error codes of an answer, with the fields that do not differ from run to run.
 // Lists are sorted, because clients look their elements up by name.
 func gist(v reflect.Value) string {
-	stable := []string{"Group", "Topic", "Partition", "Offset", "State", "GroupState", "GroupType", "ProtocolType", "Protocol", "Generation", "SkipAssignment"}
+	stable := []string{
+		"Group", "Topic", "Partition", "Offset", "State", "GroupState", "GroupType", "ProtocolType", "Protocol", "Generation",
+		"SkipAssignment", "RelativeOffset",
+	}
 	var parts []string
 	for field, value := range v.Fields() {
 		switch value = reflect.Indirect(value); {

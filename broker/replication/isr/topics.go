@@ -369,7 +369,7 @@ const (
 
 // Settable implements replication.Broker.
 func (b *Broker) Settable() []string {
-	return append(settings.Names(), controller.ConfigFlush, controller.ConfigMinISR, controller.ConfigUnclean)
+	return append(settings.Names(), controller.ConfigMinISR, controller.ConfigUnclean)
 }
 
 // changed returns the settings of a topic after a change. Errors are Kafka's.
@@ -390,8 +390,6 @@ func changed(topic string, old map[string]string, s replication.Settings) (map[s
 			ok = err == nil && n >= 1 && n <= 100
 		case controller.ConfigUnclean:
 			ok = *value == "true" || *value == "false"
-		case controller.ConfigFlush:
-			ok = *value == "1" || *value == never
 		default:
 			return nil, coded.Errorf(kerr.InvalidConfig, "topic %q: unknown setting %s", topic, name)
 		}

@@ -88,6 +88,10 @@ func Changed(topic string, old map[string]string, c replication.Settings) (map[s
 		} else if short == "" {
 			return nil, coded.Errorf(kerr.InvalidConfig, "topic %q: unknown setting %s (want %s)", topic, name, strings.Join(settings.Names(), ", "))
 		}
+		if name == settings.FlushMessages && short == "1" { // ignoring it would weaken acknowledgements
+			return nil, coded.Errorf(kerr.InvalidConfig,
+				"topic %q: %s=1 is not supported here (use the node option flush)", topic, name)
+		}
 		configs[name] = short
 	}
 	if len(configs) == 0 {
