@@ -138,6 +138,9 @@ func (c *Cluster) do(ctx context.Context, line []byte) (reply Reply, stop bool) 
 	in.DisallowUnknownFields()
 	actions := c.actions()
 	err := in.Decode(&r)
+	if err == nil && len(bytes.TrimSpace(line[in.InputOffset():])) > 0 {
+		err = errors.New("unexpected text after the request")
+	}
 	switch {
 	case err != nil:
 		err = fmt.Errorf(`%w (want one object per line, such as {"do":"kill","nodes":["n1"]})`, err)
