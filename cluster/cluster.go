@@ -51,9 +51,9 @@ func Mode(name string) Option { return func(c *testcluster.Config) { c.Mode = na
 // Set sets a broker option, such as min.insync.replicas. See `assay list options --all`.
 func Set(key, value string) Option { return func(c *testcluster.Config) { c.Options[key] = value } }
 
-// Topic creates a topic at startup. If no Topic option is given, topics are created on first use,
-// even if the client has disabled auto-creation. The "partitions" broker option then sets their
-// partition count.
+// Topic creates a topic at startup. As in Kafka, other topics are created on first use if the client
+// allows it, and the "partitions" broker option sets their partition count. If no Topic option is
+// given, franz-go's producers and consumers need not allow it.
 func Topic(name string, partitions int) Option {
 	return func(c *testcluster.Config) { c.Topics[name] = partitions }
 }

@@ -41,8 +41,8 @@ type Config struct {
 	Nodes   int
 	Mode    string
 	Options map[string]string // of the brokers, as for `assay run --set`
-	// Topics are created at the start, each with so many partitions. If there are none, every topic
-	// is created when a client first asks for it.
+	// Topics are created at the start, each with so many partitions. If there are none, franz-go
+	// also gets topics auto-created without asking for it.
 	Topics map[string]int
 	Seed   uint64 // of what a power loss takes, and of the brokers' random choices
 	// Patience is how long a check of the ledger waits after the last message that it could tick off.
@@ -72,6 +72,8 @@ type Cluster struct {
 	ctx    context.Context // ends with Stop
 	cancel context.CancelFunc
 	relays sync.WaitGroup
+
+	autoCreator autoCreator
 
 	turn    chan struct{} // a lock for faults, which wait; it guards lasting
 	lasting []harness.Undo

@@ -102,6 +102,8 @@ type exchange struct {
 	own    bool    // the broker has not got the call
 	// settle tells the ledger of the answer, nil if none came, and whether the client gets it.
 	settle func(resp kmsg.Response, reached bool)
+
+	isFranzGo bool // see autoCreator
 }
 
 // relay passes the calls of a client to the broker, and the answers back, until one of them ends.
@@ -142,15 +144,16 @@ func (f *front) relay(client net.Conn) {
 
 // calls reads the calls of a client, and puts those that have an answer into open.
 func (f *front) calls(client, broker net.Conn, open chan<- exchange) {
+	isFranzGo := false
 	for {
 		frame, err := readFrame(client)
 		if err != nil {
 			return
 		}
 		e := exchange{call: decodeCall(frame)}
-		if req, ok := e.req.(*kmsg.MetadataRequest); ok && len(f.cluster.cfg.Topics) == 0 {
-			req.AllowAutoTopicCreation = true
-			frame = e.encode()
+		isFranzGo = isFranzGo || e.fromFranzGo()
+		if e.isFranzGo = isFranzGo; isFranzGo {
+			f.createRetried(e.req)
 		}
 		e.settle = f.cluster.ledger.asked(f.node, e.req)
 		if e.unanswered() {
@@ -207,6 +210,7 @@ func (f *front) reply(ctx context.Context, client net.Conn, e exchange, frame []
 		return false
 	default:
 		resp = decodeAnswer(e.req, frame)
+		f.cluster.autoCreator.observe(resp, e.isFranzGo)
 	}
 	changed := e.own || f.cluster.advertise(resp)
 	if chosen := e.chosen; chosen != nil {

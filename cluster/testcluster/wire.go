@@ -33,14 +33,16 @@ func readFrame(r io.Reader) ([]byte, error) {
 type call struct {
 	id     int32        // the correlation id
 	req    kmsg.Request // nil: it cannot be read, and the broker has to say so
-	header []byte       // all before the body
+	client string       // the client ID
 }
 
 func decodeCall(frame []byte) call {
 	in := kbin.Reader{Src: frame[4:]}
 	req, version := kmsg.RequestForKey(in.Int16()), in.Int16()
 	c := call{id: in.Int32()}
-	in.NullableString() // the client's name
+	if client := in.NullableString(); client != nil {
+		c.client = *client
+	}
 	if req == nil || version < 0 || version > req.MaxVersion() {
 		return c
 	}
@@ -48,13 +50,10 @@ func decodeCall(frame []byte) call {
 		kmsg.SkipTags(&in)
 	}
 	if in.Ok() && req.ReadFrom(in.Src) == nil {
-		c.req, c.header = req, frame[:len(frame)-len(in.Src)]
+		c.req = req
 	}
 	return c
 }
-
-// encode returns the frame of a call whose request was changed.
-func (c call) encode() []byte { return sized(c.req.AppendTo(bytes.Clone(c.header))) }
 
 // unanswered reports whether the client expects no answer.
 func (c call) unanswered() bool {
