@@ -87,16 +87,24 @@ func installJava(t *testing.T) (jars, classes string) {
 	if !needs(t, "Apache's Java client, Kafka's tools and Kafka itself (Java 17 with Maven)", "mvn", "--version") {
 		return "", ""
 	}
-	jars = cached(t, "kafka", []string{"java/pom.xml"}, func(dir string) {
-		run(t, "mvn", "-q", "-B", "-f", filepath.Join(sources, "java/pom.xml"), "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory="+dir)
+	return buildJava(t, "java")
+}
+
+// buildJava fetches the dependencies of a Maven project under sources, and compiles its classes.
+func buildJava(t *testing.T, project string) (jars, classes string) {
+	t.Helper()
+	pom := project + "/pom.xml"
+	jars = cached(t, "kafka", []string{pom}, func(dir string) {
+		run(t, "mvn", "-q", "-B", "-f", filepath.Join(sources, pom), "dependency:copy-dependencies",
+			"-DincludeScope=runtime", "-DoutputDirectory="+dir)
 	})
-	code, err := filepath.Glob(filepath.Join(sources, "java", "*.java"))
+	code, err := filepath.Glob(filepath.Join(sources, project, "*.java"))
 	require.NoError(t, err)
-	files := []string{"java/pom.xml"}
+	files := []string{pom}
 	for _, file := range code {
-		files = append(files, "java/"+filepath.Base(file))
+		files = append(files, project+"/"+filepath.Base(file))
 	}
-	return jars, cached(t, "java", files, func(dir string) {
+	return jars, cached(t, project, files, func(dir string) {
 		run(t, "javac", append([]string{"-nowarn", "-cp", filepath.Join(jars, "*"), "-d", dir}, code...)...)
 	})
 }

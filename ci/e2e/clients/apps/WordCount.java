@@ -1,0 +1,51 @@
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Properties;
+import org.apache.kafka.common.serialization.Serdes;
+import org.apache.kafka.streams.KafkaStreams;
+import org.apache.kafka.streams.KeyValue;
+import org.apache.kafka.streams.StreamsBuilder;
+import org.apache.kafka.streams.kstream.Materialized;
+import org.apache.kafka.streams.kstream.TimeWindows;
+
+/**
+ * Counts the words of topic "lines" in a window, and writes the counts to "totals". Arguments: the
+ * brokers and a directory. Each byte of input restarts it without local state; end of input stops it.
+ */
+public class WordCount {
+    static KafkaStreams create(String brokers, Path state) {
+        var builder = new StreamsBuilder();
+        builder.<String, String>stream("lines")
+            .flatMapValues(line -> List.of(line.split(" ")))
+            .groupBy((key, word) -> word)
+            .windowedBy(TimeWindows.ofSizeWithNoGrace(Duration.ofMinutes(1)))
+            .count(Materialized.as("counts"))
+            .toStream()
+            .map((window, count) -> KeyValue.pair(window.key(), count.toString()))
+            .peek((word, count) -> System.out.println(word + "=" + count))
+            .to("totals");
+        var config = new Properties();
+        config.put("bootstrap.servers", brokers);
+        config.put("application.id", "wc");
+        config.put("group.instance.id", "only"); // a restart need not wait for the session to expire
+        config.put("state.dir", state.toString());
+        config.put("commit.interval.ms", 200);
+        config.put("repartition.purge.interval.ms", 200);
+        config.put("default.key.serde", Serdes.StringSerde.class);
+        config.put("default.value.serde", Serdes.StringSerde.class);
+        return new KafkaStreams(builder.build(), config);
+    }
+
+    public static void main(String[] args) throws Exception {
+        for (int run = 0; ; run++) {
+            try (var streams = create(args[0], Path.of(args[1], "run-" + run))) {
+                streams.start();
+                System.out.println("started");
+                if (System.in.read() < 0) {
+                    return;
+                }
+            }
+        }
+    }
+}
