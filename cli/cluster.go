@@ -26,6 +26,7 @@ const socketEnv = "ASSAY_CLUSTER"
 type clusterFlags struct {
 	testcluster.Config
 	set, topics    []string
+	users          []string
 	socket         string
 	json, untilEOF bool
 }
@@ -35,8 +36,8 @@ func (a *app) clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
 		Short: "Start Kafka-compatible brokers to test your own code under faults",
-		Long: `Start reference brokers with in-memory disks on loopback, and print their addresses. They run until
-you press Ctrl-C or use the stop command.
+		Long: `Start reference brokers with in-memory disks, and print their addresses. They listen on loopback by
+default, and run until you press Ctrl-C or use the stop command.
 
 The commands below control the brokers through a Unix socket, which tests can also use directly. Each
 request and response is one line of JSON. A command's help shows its request, and --json prints the response.
@@ -53,6 +54,7 @@ Exit codes:
   1  error
   3  a check failed`,
 		Example: `  assay cluster --nodes 3 --topic orders:3
+  assay cluster --port 9092 --tls-dir certs --user app:secret
   assay cluster kill leader:orders/0
   assay cluster fail Produce NOT_LEADER_OR_FOLLOWER 3
   assay cluster processed`,
@@ -74,6 +76,12 @@ Exit codes:
 	fl.StringArrayVar(&f.set, "set", nil, "broker option, as `KEY=VALUE`; may be repeated; see assay list options")
 	fl.StringArrayVar(&f.topics, "topic", nil, "topic to create, as `NAME[:PARTITIONS]`; may be repeated (default: "+
 		"create topics on first use)")
+	fl.IntVar(&f.Listener.Port, "port", 0, "`PORT` of n1; the other brokers use the following ports (default: free ports)")
+	fl.StringVar(&f.Listener.Bind, "listen", "127.0.0.1", "`HOST` to listen on; 0.0.0.0 accepts clients from other machines")
+	fl.StringVar(&f.Listener.Advertise, "advertise", "", "`HOST` that clients are told to connect to (default: as --listen, "+
+		"or 127.0.0.1 for 0.0.0.0)")
+	fl.StringVar(&f.Listener.TLSDir, "tls-dir", "", "require TLS, with tls.crt and tls.key in `DIR`; generates them if missing")
+	fl.StringArrayVar(&f.users, "user", nil, "require SASL (PLAIN or SCRAM), and accept `NAME:PASSWORD`; may be repeated")
 	fl.DurationVar(&f.Patience, "patience", f.Patience, "how long a check waits without progress before it fails")
 	fl.Uint64Var(&f.Seed, "seed", 0, "seed that selects the data lost in a power loss (default: random)")
 	fl.BoolVar(&f.untilEOF, "until-eof", false, "also stop when standard input closes, such as when the parent test exits")
@@ -96,6 +104,16 @@ func (f *clusterFlags) finish(cmd *cobra.Command) (err error) {
 				return fmt.Errorf("--topic %q (want NAME or NAME:PARTITIONS, such as orders:3)", topic)
 			}
 		}
+	}
+	if f.Listener.TLS = cmd.Flags().Changed("tls-dir"); f.Listener.TLS && f.Listener.TLSDir == "" {
+		return errors.New("--tls-dir is empty (want a directory)")
+	}
+	for _, user := range f.users {
+		name, password, ok := strings.Cut(user, ":")
+		if !ok {
+			return errors.New("--user has no password (want NAME:PASSWORD)")
+		}
+		f.Listener.Users[name] = password
 	}
 	if !cmd.Flags().Changed("seed") {
 		f.Seed, err = experiment.DrawSeed()

@@ -8,8 +8,8 @@
 //	c.Ledger().MustBeProcessed(t)
 //
 // The brokers are instances of assay's reference broker. They run in the test process, with
-// in-memory disks and inter-broker links, and listen on loopback. They do not support transactions,
-// TLS or SASL.
+// in-memory disks and inter-broker links, and listen on loopback by default. They do not support
+// transactions.
 //
 // Inside a testing/synctest bubble, time is virtual and the brokers do not listen on loopback.
 // Configure your client with [Cluster.Dial] or [Cluster.Dialer] instead. docs/your-code.md lists
@@ -71,6 +71,7 @@ func ID(of func(key, value []byte) string) Option { return func(c *testcluster.C
 type Cluster struct {
 	t     testing.TB
 	inner *testcluster.Cluster
+	on    string // set by On
 }
 
 // Start starts a cluster and waits until it accepts requests.
@@ -82,6 +83,9 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	cfg := testcluster.Default()
 	for _, option := range options {
 		option(&cfg)
+	}
+	if cfg.Listener.TLS {
+		cfg.Listener.TLSDir = t.TempDir()
 	}
 	c := &Cluster{t: t}
 	var err error
@@ -209,12 +213,23 @@ func (c *Cluster) Heal() {
 	c.must(c.inner.Heal(context.Background()))
 }
 
+// On returns a view of the cluster whose Fail, Delay and Drop affect only requests for a topic
+// ("orders") or a partition ("orders/0"). Fail then rejects only that part of a request, and the
+// rest is processed. All other methods are unchanged.
+//
+//	c.On("orders/0").Fail("Produce", kerr.NotEnoughReplicas, 3)
+func (c *Cluster) On(target string) *Cluster {
+	view := *c
+	view.on = target
+	return &view
+}
+
 // Fail rejects the next requests to a Kafka API, such as "Produce", without processing them. Every
 // item in a request gets the given error. times is the number of requests, or [Always]. If no
 // request triggers the error, the test fails during cleanup.
 func (c *Cluster) Fail(api string, with *kerr.Error, times int) {
 	c.t.Helper()
-	answer := testcluster.Answer{API: api, Times: times}
+	answer := testcluster.Answer{API: api, On: c.on, Times: times}
 	if with != nil {
 		answer.Code = with.Code
 	}
@@ -225,7 +240,7 @@ func (c *Cluster) Fail(api string, with *kerr.Error, times int) {
 // of requests, or [Always]. If no request triggers the delay, the test fails during cleanup.
 func (c *Cluster) Delay(api string, by time.Duration, times int) {
 	c.t.Helper()
-	c.must(c.inner.Choose(testcluster.Answer{API: api, Delay: by, Times: times}))
+	c.must(c.inner.Choose(testcluster.Answer{API: api, On: c.on, Delay: by, Times: times}))
 }
 
 // Drop processes the next requests to a Kafka API but closes the connection instead of responding.
@@ -233,5 +248,5 @@ func (c *Cluster) Delay(api string, by time.Duration, times int) {
 // during cleanup.
 func (c *Cluster) Drop(api string, times int) {
 	c.t.Helper()
-	c.must(c.inner.Choose(testcluster.Answer{API: api, Drop: true, Times: times}))
+	c.must(c.inner.Choose(testcluster.Answer{API: api, On: c.on, Drop: true, Times: times}))
 }

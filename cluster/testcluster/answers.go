@@ -19,25 +19,31 @@ const Always = -1
 // Answer is a chosen answer. It has one of Code, Delay and Drop.
 type Answer struct {
 	API   string        // such as Produce or OffsetCommit
+	On    string        // TOPIC or TOPIC/PARTITION; "": all requests
 	Times int           // requests that get it, to any broker; or Always
 	Code  int16         // the request is refused with this error, and has no effect
 	Delay time.Duration // the request is done, and its answer waits
 	Drop  bool          // the request is done, and the connection ends instead of its answer
 
 	key  int16
+	aim  aim
 	used int
 	over bool // by Heal
 }
 
 // String says what the answer does.
 func (a *Answer) String() string {
+	request := a.API
+	if a.On != "" {
+		request += " for " + a.On
+	}
 	switch {
 	case a.Code != 0:
-		return fmt.Sprintf("rejection of %s with %s", a.API, errorName(a.Code))
+		return fmt.Sprintf("rejection of %s with %s", request, errorName(a.Code))
 	case a.Drop:
-		return "dropped response to " + a.API
+		return "dropped response to " + request
 	}
-	return fmt.Sprintf("delay of %s by %v", a.API, a.Delay)
+	return fmt.Sprintf("delay of %s by %v", request, a.Delay)
 }
 
 func errorName(code int16) string {
@@ -71,7 +77,7 @@ type answers struct {
 }
 
 // Choose gives an answer to the next requests of an API, after those that were chosen before.
-func (c *Cluster) Choose(a Answer) error {
+func (c *Cluster) Choose(a Answer) (err error) {
 	a.key = -1
 	for key := range int16(kmsg.MaxKey + 1) {
 		if name := kmsg.NameForKey(key); strings.EqualFold(name, a.API) && kmsg.RequestForKey(key) != nil {
@@ -85,6 +91,9 @@ func (c *Cluster) Choose(a Answer) error {
 		return fmt.Errorf("injected response count %d (want at least 1)", a.Times)
 	case a.Code == 0 && !a.Drop && a.Delay <= 0:
 		return errors.New("the injected response has no effect (want an error or a positive delay)")
+	}
+	if a.aim, err = c.parseAim(&a); err != nil {
+		return err
 	}
 	c.answers.mu.Lock()
 	defer c.answers.mu.Unlock()
@@ -113,7 +122,7 @@ func (s *answers) take(req kmsg.Request, l *ledger) *Answer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range s.all {
-		if req == nil || a.key != req.Key() || a.over || a.used == a.Times {
+		if req == nil || a.key != req.Key() || a.spent() || !a.aim.matches(req) {
 			continue
 		}
 		if a.used++; a.used == 1 {
@@ -124,6 +133,8 @@ func (s *answers) take(req kmsg.Request, l *ledger) *Answer {
 	return nil
 }
 
+func (a *Answer) spent() bool { return a.over || a.used == a.Times }
+
 func (s *answers) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,17 +143,8 @@ func (s *answers) end() {
 	}
 }
 
-// needsBroker reports whether a refusal is made from the broker's answer. A client that gets
-// Metadata without brokers has nobody left to ask.
-func needsBroker(req kmsg.Request) bool { return req.Key() == kmsg.Metadata.Int16() }
-
-// spoil turns Metadata into a refusal of each of its topics.
-func spoil(resp kmsg.Response, code int16) bool {
-	metadata, ok := resp.(*kmsg.MetadataResponse)
-	for i := 0; ok && i < len(metadata.Topics); i++ {
-		metadata.Topics[i].ErrorCode, metadata.Topics[i].Partitions = code, nil
-	}
-	return ok
+func isSessionError(code int16) bool {
+	return code == kerr.FetchSessionIDNotFound.Code || code == kerr.InvalidFetchSessionEpoch.Code
 }
 
 // refusal returns an answer with an error for the request and for each of its parts.
@@ -152,7 +154,7 @@ func refusal(req kmsg.Request, code int16) kmsg.Response {
 	switch r := resp.(type) {
 	case *kmsg.FetchResponse: // its own error is for the session
 		r.ErrorCode = 0
-		if code == kerr.FetchSessionIDNotFound.Code || code == kerr.InvalidFetchSessionEpoch.Code {
+		if isSessionError(code) {
 			r.ErrorCode, r.Topics = code, nil
 		}
 		for i := range r.Topics {

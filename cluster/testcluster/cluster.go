@@ -3,7 +3,7 @@
 // the stable API.
 //
 // The brokers run in the sim environment, even in real time. Clients reach each broker through a
-// proxy that listens on loopback, injects responses and updates the ledger. Inside a synctest
+// proxy that handles TLS and SASL, injects responses and updates the ledger. Inside a synctest
 // bubble the proxies listen in memory, because a real socket would stop the virtual clock.
 //
 // The package checks the clients, not the brokers.
@@ -11,6 +11,8 @@ package testcluster
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -49,6 +51,8 @@ type Config struct {
 	Patience time.Duration
 	// ID returns the id by which a test reports a message. nil: its value, or its key.
 	ID func(key, value []byte) string
+
+	Listener Listener
 }
 
 // defaultPatience outlasts a client that backs off while a coordinator is replaced. franz-go
@@ -57,17 +61,24 @@ const defaultPatience = 20 * time.Second
 
 // Default returns three brokers that replicate as Kafka does.
 func Default() Config {
-	return Config{Nodes: 3, Mode: reference.ISR, Options: map[string]string{}, Topics: map[string]int{}, Patience: defaultPatience}
+	return Config{
+		Nodes: 3, Mode: reference.ISR, Options: map[string]string{}, Topics: map[string]int{}, Patience: defaultPatience,
+		Listener: Listener{Users: map[string]string{}},
+	}
 }
 
 // Cluster is a cluster that runs. Any goroutine may call its methods.
 type Cluster struct {
 	cfg     Config
 	sim     *sim.Cluster
-	memory  *netsim.Network // where the fronts listen in virtual time; nil: on loopback
+	memory  *netsim.Network // where the fronts listen in virtual time; nil: on TCP ports
 	fronts  []*front        // of the brokers, n1 first
 	answers answers
 	ledger  *ledger
+
+	tls             *tls.Config // nil: plaintext
+	certificate     *x509.Certificate
+	sessionLifetime time.Duration // of SASL; 0: unlimited
 
 	ctx    context.Context // ends with Stop
 	cancel context.CancelFunc
@@ -92,6 +103,9 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{cfg: cfg, ledger: newLedger(cfg.ID), turn: make(chan struct{}, 1), state: map[harness.NodeID]condition{}}
+	if c.sessionLifetime, err = cfg.sessionLifetime(); err != nil {
+		return nil, err
+	}
 	// Links and disks take no time. sarama holds a mutex while it waits for an answer, and virtual
 	// time stands still while another goroutine wants that mutex.
 	instant, disk := netsim.Config{MinDelay: -1, MaxDelay: -1}, sim.DiskOptions{Capacity: diskBytes, SyncLatency: -1}
@@ -117,6 +131,9 @@ func (cfg *Config) brokers() (c target.Config, err error) {
 	if cfg.Patience <= 0 {
 		return c, fmt.Errorf("invalid patience %v (want more than 0)", cfg.Patience)
 	}
+	if err := cfg.Listener.validate(cfg.Nodes); err != nil {
+		return c, err
+	}
 	for name, partitions := range cfg.Topics {
 		if partitions < 1 || partitions > 1000 {
 			return c, fmt.Errorf("topic %s with %d partitions (want 1 to 1000)", name, partitions)
@@ -132,6 +149,7 @@ func (cfg *Config) brokers() (c target.Config, err error) {
 		"group.initial.rebalance.delay.ms": "50", "group.min.session.timeout.ms": "100", "group.consumer.heartbeat.interval.ms": "500",
 	}}
 	maps.Copy(c.Options, cfg.Options)
+	delete(c.Options, reauthOption) // the proxy implements it
 	c.Options, err = reference.Target().Effective(c)
 	return c, err
 }
@@ -142,17 +160,23 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.sim.Start(ctx); err != nil {
 		return fmt.Errorf("start the brokers: %w", err)
 	}
-	for _, n := range c.sim.Nodes()[:c.cfg.Nodes] { // the others are only controllers
-		f, err := c.newFront(n)
-		if err != nil {
+	for i, n := range c.sim.Nodes()[:c.cfg.Nodes] { // the others are only controllers
+		f := &front{cluster: c, node: n}
+		c.fronts = append(c.fronts, f)
+		if err := f.bind(i); err != nil {
 			return fmt.Errorf("listen for the clients of %s: %w", n, err)
 		}
-		c.fronts = append(c.fronts, f)
+	}
+	if err := c.setUpTLS(); err != nil {
+		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.cfg.Topics)) {
 		if err := c.CreateTopic(ctx, name, c.cfg.Topics[name]); err != nil {
 			return err
 		}
+	}
+	for _, f := range c.fronts { // last, because clients of a fixed port may be waiting already
+		f.serve(f.listener)
 	}
 	return nil
 }
@@ -191,13 +215,14 @@ func (c *Cluster) Brokers() (addresses []string) {
 
 // Dial connects to one of Brokers. In virtual time there is no other way.
 func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	i := slices.Index(c.Brokers(), address)
 	switch {
-	case !slices.Contains(c.Brokers(), address):
+	case i < 0:
 		return nil, fmt.Errorf("%s is not a broker in this cluster (want %s)", address, harness.OneOf(c.Brokers()))
 	case c.memory != nil:
 		return c.memory.Host("client").Dial(ctx, network, address)
 	}
-	return new(net.Dialer).DialContext(ctx, network, address)
+	return new(net.Dialer).DialContext(ctx, network, c.fronts[i].local)
 }
 
 // Node is what Status says of a node.

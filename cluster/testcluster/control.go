@@ -27,6 +27,7 @@ type Request struct {
 	Nodes      []string `json:"nodes,omitempty"` // as for Cluster.Find
 	By         string   `json:"by,omitempty"`    // a duration, such as 200ms
 	API        string   `json:"api,omitempty"`
+	On         string   `json:"on,omitempty"`    // as in Answer
 	Error      string   `json:"error,omitempty"` // as for ErrorCode
 	Times      int      `json:"times,omitempty"` // 0: once; -1: until heal
 	Topics     []string `json:"topics,omitempty"`
@@ -105,7 +106,7 @@ func (c *Cluster) slow(ctx context.Context, r *Request, to *Reply) error {
 }
 
 func (c *Cluster) choose(_ context.Context, r *Request, _ *Reply) (err error) {
-	a := Answer{API: r.API, Times: cmp.Or(r.Times, 1), Drop: r.Do == "drop"}
+	a := Answer{API: r.API, On: r.On, Times: cmp.Or(r.Times, 1), Drop: r.Do == "drop"}
 	switch r.Do {
 	case "fail":
 		a.Code, err = ErrorCode(r.Error)

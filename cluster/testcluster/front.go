@@ -2,7 +2,7 @@ package testcluster
 
 import (
 	"context"
-	"errors"
+	"crypto/tls"
 	"net"
 	"strconv"
 	"sync"
@@ -20,7 +20,9 @@ const mostInFlight = 256
 type front struct {
 	cluster *Cluster
 	node    harness.NodeID
-	address string
+	address string // advertised to clients
+	bound   string // listened on
+	local   string // dialed by this process
 	// pin is a connection to the front's port. While the broker is down and nobody listens, it keeps
 	// the kernel from giving the port to somebody else.
 	pin [2]net.Conn
@@ -29,32 +31,8 @@ type front struct {
 	listener net.Listener // nil: the broker is down
 }
 
-func (c *Cluster) newFront(n harness.NodeID) (*front, error) {
-	f := &front{cluster: c, node: n, address: string(n) + ":9092"}
-	if c.memory != nil {
-		return f, f.listen()
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	f.address = l.Addr().String()
-	if f.pin[0], err = net.Dial("tcp", f.address); err == nil {
-		f.pin[1], err = l.Accept()
-	}
-	if err != nil {
-		return nil, errors.Join(err, l.Close())
-	}
-	f.serve(l)
-	return f, nil
-}
-
 func (f *front) listen() error {
-	listen := net.Listen
-	if memory := f.cluster.memory; memory != nil {
-		listen = memory.Host(string(f.node)).Listen
-	}
-	l, err := listen("tcp", f.address)
+	l, err := f.open()
 	if err == nil {
 		f.serve(l)
 	}
@@ -100,6 +78,8 @@ type exchange struct {
 	call
 	chosen *Answer // nil: the broker's answer goes to the client at once
 	own    bool    // the broker has not got the call
+	sasl   []byte  // the response to a SASL request
+	last   bool    // authentication failed: close the connection after the response
 	// settle tells the ledger of the answer, nil if none came, and whether the client gets it.
 	settle func(resp kmsg.Response, reached bool)
 
@@ -107,10 +87,14 @@ type exchange struct {
 }
 
 // relay passes the calls of a client to the broker, and the answers back, until one of them ends.
-func (f *front) relay(client net.Conn) {
+func (f *front) relay(raw net.Conn) {
 	ctx, hangUp := context.WithCancel(f.cluster.ctx)
 	defer hangUp()
-	context.AfterFunc(ctx, func() { _ = client.Close() }) // both ends learn of it by themselves
+	context.AfterFunc(ctx, func() { _ = raw.Close() }) // both ends learn of it by themselves
+	client := raw
+	if f.cluster.tls != nil {
+		client = tls.Server(raw, f.cluster.tls)
+	}
 	broker, err := f.cluster.sim.Dial(ctx, clients, f.node)
 	if err != nil {
 		return
@@ -145,9 +129,10 @@ func (f *front) relay(client net.Conn) {
 // calls reads the calls of a client, and puts those that have an answer into open.
 func (f *front) calls(client, broker net.Conn, open chan<- exchange) {
 	isFranzGo := false
+	session := saslSession{users: f.cluster.cfg.Listener.Users, lifetime: f.cluster.sessionLifetime}
 	for {
 		frame, err := readFrame(client)
-		if err != nil {
+		if err != nil || !session.allows(frame) {
 			return
 		}
 		e := exchange{call: decodeCall(frame)}
@@ -160,7 +145,12 @@ func (f *front) calls(client, broker net.Conn, open chan<- exchange) {
 			e.settle(nil, false)
 		} else {
 			e.chosen = f.cluster.answers.take(e.req, f.cluster.ledger)
-			e.own = e.chosen != nil && e.chosen.Code != 0 && !needsBroker(e.req)
+			if e.chosen != nil && e.chosen.Code != 0 {
+				frame = e.reject(frame)
+			} else {
+				e.sasl, e.last = session.respond(e.call, frame)
+			}
+			e.own = frame == nil || e.sasl != nil
 			open <- e
 		}
 		if e.own {
@@ -203,6 +193,8 @@ func (f *front) replies(ctx context.Context, client net.Conn, open <-chan exchan
 func (f *front) reply(ctx context.Context, client net.Conn, e exchange, frame []byte) bool {
 	var resp kmsg.Response
 	switch {
+	case e.sasl != nil:
+		frame = e.sasl
 	case e.own:
 		resp = refusal(e.req, e.chosen.Code)
 	case frame == nil, ctx.Err() != nil: // after a hang-up, the frame may be that of a later call
@@ -212,10 +204,11 @@ func (f *front) reply(ctx context.Context, client net.Conn, e exchange, frame []
 		resp = decodeAnswer(e.req, frame)
 		f.cluster.autoCreator.observe(resp, e.isFranzGo)
 	}
-	changed := e.own || f.cluster.advertise(resp)
+	changed := e.own && e.sasl == nil || f.cluster.advertise(resp)
 	if chosen := e.chosen; chosen != nil {
 		if chosen.Code != 0 && !e.own && resp != nil {
-			changed = spoil(resp, chosen.Code)
+			e.addError(resp)
+			changed = true
 		}
 		select {
 		case <-time.After(chosen.Delay):
@@ -231,11 +224,11 @@ func (f *front) reply(ctx context.Context, client net.Conn, e exchange, frame []
 	}
 	e.settle(resp, true) // before the client can act on it
 	_, err := client.Write(frame)
-	return err == nil
+	return err == nil && !e.last
 }
 
-// advertise puts the addresses of the fronts in the place of the brokers' own. It reports whether
-// the answer has any.
+// advertise puts the addresses of the fronts in the place of the brokers' own, and adds the APIs
+// that the fronts implement. It reports whether it changed the response.
 func (c *Cluster) advertise(resp kmsg.Response) (changed bool) {
 	put := func(host *string, port *int32) {
 		if f := c.front(harness.NodeID(*host)); f != nil {
@@ -245,6 +238,8 @@ func (c *Cluster) advertise(resp kmsg.Response) (changed bool) {
 		}
 	}
 	switch r := resp.(type) {
+	case *kmsg.ApiVersionsResponse:
+		return c.offerSASL(r)
 	case *kmsg.MetadataResponse:
 		for i := range r.Brokers {
 			put(&r.Brokers[i].Host, &r.Brokers[i].Port)
