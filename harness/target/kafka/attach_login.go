@@ -9,17 +9,17 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
@@ -31,13 +31,14 @@ import (
 type login struct {
 	tls  *tls.Config    // nil: plain text
 	sasl sasl.Mechanism // nil: none
+	// Java reads properties as ISO 8859-1, but other tools read UTF-8. If the credentials differ, sasl
+	// has Java's, and check sets useUTF8 when a broker accepts only the others.
+	saslUTF8 sasl.Mechanism
+	useUTF8  *atomic.Bool
 }
 
 // login returns what the settings ask for.
 func (p *properties) login() (l login, err error) {
-	if p.plain("config.providers") != "" {
-		return l, p.errorf("config.providers is not supported: use a separate file with the literal values")
-	}
 	if p.java("security.protocol") == "" && slices.ContainsFunc(slices.Collect(maps.Keys(p.values)), func(key string) bool {
 		return strings.Contains(key, "sasl.") || strings.Contains(key, "ssl.")
 	}) {
@@ -53,49 +54,21 @@ func (p *properties) login() (l login, err error) {
 			return l, err
 		}
 	}
-	if strings.HasPrefix(protocol, "SASL") {
-		l.sasl, err = p.mechanism()
+	if !strings.HasPrefix(protocol, "SASL") {
+		return l, nil
+	}
+	if l.sasl, err = p.mechanism(p.latin1(jaasKey)); err == nil && p.latin1(jaasKey) != p.java(jaasKey) {
+		l.useUTF8 = new(atomic.Bool)
+		l.saslUTF8, err = p.mechanism(p.java(jaasKey))
 	}
 	return l, err
-}
-
-func (p *properties) mechanism() (sasl.Mechanism, error) {
-	jaas := jaasOptions(p.java("sasl.jaas.config"))
-	user, password := cmp.Or(jaas["username"], p.plain("sasl.username")), cmp.Or(jaas["password"], p.plain("sasl.password"))
-	auth := scram.Auth{User: user, Pass: password, IsToken: jaas["tokenauth"] == "true"}
-	var m sasl.Mechanism
-	switch strings.ToUpper(cmp.Or(p.java("sasl.mechanism"), p.plain("sasl.mechanisms"))) {
-	case "PLAIN":
-		m = plain.Auth{User: user, Pass: password}.AsMechanism()
-	case "SCRAM-SHA-256":
-		m = auth.AsSha256Mechanism()
-	case "SCRAM-SHA-512":
-		m = auth.AsSha512Mechanism()
-	default:
-		return nil, p.errorf("sasl.mechanism is missing or not supported (want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512)")
-	}
-	if user == "" || password == "" {
-		return nil, p.errorf(`no user and password (want sasl.jaas.config with username="..." password="...", or sasl.username and sasl.password)`)
-	}
-	return m, nil
-}
-
-// jaasOptions returns the options of a login module: key="value", key='value' or key=word. Within
-// quotes a backslash escapes once more, as in Java's StreamTokenizer.
-func jaasOptions(config string) map[string]string {
-	options := make(map[string]string)
-	for _, m := range regexp.MustCompile(`(\w+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|([\w$.-]+))`).FindAllStringSubmatch(config, -1) {
-		options[m[1]] = regexp.MustCompile(`\\(.)`).ReplaceAllString(m[2]+m[3]+m[4], "$1")
-	}
-	return options
 }
 
 // handshake is kafkaclient.Config.Handshake. Its errors are sentences about the broker.
 func (l login) handshake(ctx context.Context, conn net.Conn, address string) (net.Conn, error) {
 	if l.tls != nil {
-		config := l.tls.Clone()
-		config.ServerName, _, _ = net.SplitHostPort(address) // it was dialled
-		secured := tls.Client(conn, config)
+		host, _, _ := net.SplitHostPort(address) // it was dialled
+		secured := tls.Client(conn, forHost(l.tls, host))
 		if err := secured.HandshakeContext(ctx); err != nil {
 			return nil, tlsError(err)
 		}
@@ -104,7 +77,17 @@ func (l login) handshake(ctx context.Context, conn net.Conn, address string) (ne
 	if l.sasl == nil {
 		return conn, nil
 	}
-	return conn, l.authenticate(ctx, conn, address)
+	if l.saslUTF8 != nil && l.useUTF8.Load() {
+		l.sasl = l.saslUTF8
+	}
+	authenticate := func(ctx context.Context, conn net.Conn) (time.Duration, error) {
+		return l.authenticate(ctx, conn, address)
+	}
+	lifetime, err := authenticate(ctx, conn)
+	if err != nil || lifetime <= 0 {
+		return conn, err
+	}
+	return newRenewingConn(conn, lifetime, authenticate), nil
 }
 
 func tlsError(err error) error {
@@ -134,41 +117,69 @@ func hungUp(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// authenticate logs in with SaslHandshake and SaslAuthenticate (KIP-152).
-func (l login) authenticate(ctx context.Context, conn net.Conn, address string) error {
+// selectMechanism sends the SaslHandshake request.
+func (l login) selectMechanism(conn net.Conn) error {
 	got, err := kafkaclient.Exchange(conn, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: l.sasl.Name()})
 	if err != nil {
 		return refusedTLS(err)
 	}
 	switch hello := got.(*kmsg.SASLHandshakeResponse); hello.ErrorCode {
 	case 0:
+		return nil
 	case kerr.UnsupportedSaslMechanism.Code:
 		return fmt.Errorf("it does not support sasl.mechanism %s (it supports %s)",
 			l.sasl.Name(), strings.Join(hello.SupportedMechanisms, ", "))
 	default:
 		return errors.New("it does not use SASL on this port: check the port and security.protocol")
 	}
+}
+
+// authenticate logs in (KIP-152), and returns the lifetime of the session; 0 is unlimited.
+func (l login) authenticate(ctx context.Context, conn net.Conn, address string) (lifetime time.Duration, err error) {
 	session, message, err := l.sasl.Authenticate(ctx, address)
-	for done := false; err == nil && (!done || len(message) > 0); {
-		if got, err = kafkaclient.Exchange(conn, &kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: message}); err != nil {
-			break
+	if err != nil {
+		return 0, err
+	}
+	if err := l.selectMechanism(conn); err != nil {
+		return 0, err
+	}
+	for done := false; !done || len(message) > 0; {
+		got, err := kafkaclient.Exchange(conn, &kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: message})
+		if err != nil {
+			return 0, err
 		}
 		answer := got.(*kmsg.SASLAuthenticateResponse)
-		if answer.ErrorCode != 0 { // its message may repeat what it was sent
-			return fmt.Errorf("it rejected the user name or password in --client-config (%s)", l.sasl.Name())
+		if answer.ErrorCode != 0 {
+			return 0, l.rejection()
 		}
+		lifetime = time.Duration(min(answer.SessionLifetimeMillis, math.MaxInt32)) * time.Millisecond
 		if done {
 			break
 		}
-		done, message, err = session.Challenge(answer.SASLAuthBytes)
+		if done, message, err = session.Challenge(answer.SASLAuthBytes); err != nil {
+			return 0, l.rejection()
+		}
 	}
-	return err
+	return lifetime, nil
+}
+
+// rejection omits the broker's message, which may repeat the credentials.
+func (l login) rejection() error {
+	if l.sasl.Name() == "OAUTHBEARER" {
+		return errors.New("it rejected the OAuth token: check the scope, audience and extensions")
+	}
+	return fmt.Errorf("%w (%s)", errCredentials, l.sasl.Name())
 }
 
 // check asks a broker for the others, on a connection of its own. The error says in one sentence
 // why that is not possible. A client library would hide that behind its retries.
 func (l login) check(ctx context.Context, dial target.DialFunc, address string) (*greeting, error) {
 	answer, err := l.ask(ctx, dial, address)
+	if errors.Is(err, errCredentials) && l.saslUTF8 != nil {
+		if answer, err = (login{tls: l.tls, sasl: l.saslUTF8}).ask(ctx, dial, address); err == nil {
+			l.useUTF8.Store(true)
+		}
+	}
 	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
 		return nil, fmt.Errorf("it cannot be reached: %w", failed.Err)
 	}
@@ -196,7 +207,8 @@ func (l login) check(ctx context.Context, dial target.DialFunc, address string) 
 }
 
 var (
-	errSpeaksTLS = errors.New("it speaks TLS")
+	errCredentials = errors.New("it rejected the user name or password in --client-config")
+	errSpeaksTLS   = errors.New("it speaks TLS")
 	// errAfterVersions: a broker tells its versions to anybody, and then hangs up on a stranger.
 	errAfterVersions = errors.New("it closed the connection after the ApiVersions response")
 )
@@ -220,6 +232,7 @@ func (l login) ask(ctx context.Context, dial target.DialFunc, address string) (_
 	if err != nil {
 		return nil, err
 	}
+	defer conn.Close()
 	versions, err := kafkaclient.Negotiate(conn)
 	if err != nil {
 		return nil, err

@@ -3,12 +3,15 @@ package kafka
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"unicode"
+
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/assay-project/assay/harness/target/internal/saved"
 )
@@ -22,7 +25,9 @@ type properties struct {
 	dir  string // from which relative paths count first
 	// values are as written. Java's clients resolve backslashes in them, and librdkafka's do not: so
 	// a key is read with java or with plain, by who knows it.
-	values map[string]string
+	values    map[string]string
+	variables map[string]string // values from config.providers, by "${...}"
+	bareUTF8  bool              // the file is UTF-8 without a byte order mark
 }
 
 // readProperties reads a file. An empty path has no settings.
@@ -31,16 +36,34 @@ func readProperties(path, dir string) (*properties, error) {
 	if path == "" {
 		return p, nil
 	}
-	b, err := os.ReadFile(path)
+	b, err := readSettingsFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("--client-config: %w", err)
 	}
-	return p, p.parse(b)
+	if err := p.parse(b); err != nil {
+		return nil, err
+	}
+	return p, p.resolveVariables()
+}
+
+func readSettingsFile(path string) ([]byte, error) {
+	const limit = 4 << 20
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if len(b) > limit {
+		return nil, fmt.Errorf("%s exceeds %d MiB", path, limit>>20)
+	}
+	return b, err
 }
 
 // parse is stricter than Java about lines that are not settings. Such a line is often the rest of
 // sasl.jaas.config, after a line that lacks its backslash.
 func (p *properties) parse(b []byte) error {
+	p.bareUTF8 = saved.Text(b) == string(b)
 	validKey := regexp.MustCompile(`^[A-Za-z][\w.-]*$`)
 	for _, entry := range saved.Properties(b, clientContinuation) {
 		switch {
@@ -81,10 +104,33 @@ func (p *properties) errorf(format string, args ...any) error {
 }
 
 // plain returns the value of a key as librdkafka reads it.
-func (p *properties) plain(key string) string { return p.values[key] }
+func (p *properties) plain(key string) string { return p.expand(p.values[key]) }
 
 // java returns the value of a key as Java's clients read it.
-func (p *properties) java(key string) string { return strings.TrimSpace(saved.Unescape(p.values[key])) }
+func (p *properties) java(key string) string { return p.evaluate(p.values[key]) }
+
+func (p *properties) evaluate(raw string) string {
+	return strings.TrimSpace(p.expand(saved.Unescape(raw)))
+}
+
+// latin1 is like java, but decodes a UTF-8 file as ISO 8859-1, as Kafka's tools do. Escapes and
+// provided values are not affected.
+func (p *properties) latin1(key string) string {
+	return p.evaluate(regexp.MustCompile(`\$\{[^}]*\}|[^[:ascii:]]+`).ReplaceAllStringFunc(p.values[key], func(text string) string {
+		if _, provided := p.variables[saved.Unescape(text)]; p.bareUTF8 && !provided {
+			text, _ = charmap.ISO8859_1.NewDecoder().String(text) // every byte is valid
+		}
+		return text
+	}))
+}
+
+// named formats a setting whose value is a name, for an error. It never shows a provided value.
+func (p *properties) named(key string) string { return key + "=" + leadingName(p.values[key]) }
+
+// leadingName cuts off any text after a name, because that may be another setting with a secret.
+func leadingName(text string) string {
+	return regexp.MustCompile(`(?s)[^\w.-].*`).ReplaceAllString(text, "...")
+}
 
 // locate returns the path of a file that a setting names. A relative one counts from the working
 // directory, as for Kafka's own tools, or else from the directory of the properties.

@@ -44,6 +44,9 @@ func TestSpellingsOfALogin(t *testing.T) {
 	for text, password := range map[string]string{
 		head + jaas + `username="me" password="p w;=#";`:                     "p w;=#",
 		head + jaas + "\\\r\n  username='me' \\ \r\n  password = 'pw';\r\n":  "pw",
+		head + jaas + `username=me password="/*a//" /* password="b" */;`:     "/*a//",
+		head + jaas + `username=me password=/* it's */"a"; // password="b"`:  "a",
+		head + jaas + `username=me password="ë";`:                            "Ã«",
 		head + jaas + `username=me password=pw;`:                             "pw",
 		head + jaas + `username\="me" password\="a\\"b\\\\c\u00e4";`:         `a"b\cä`,
 		head + jaas + `password="username='you'" username="me";`:             "username='you'",
@@ -116,6 +119,7 @@ func TestStoresAsPeopleHaveThem(t *testing.T) {
 		{pem, "ssl.keystore.location=both.p12\nssl.keystore.password=store-secret"},
 		{pem, "ssl.keystore.location=legacy.p12\nssl.keystore.password=store-secret"},
 		{pem, "ssl.keystore.key=" + folded("client.aes.key") + "\nssl.key.password=key-secret\nssl.keystore.certificate.chain=" + folded("client.pem")},
+		{pem, "ssl.certificate.location=client.pem\nssl.key.location=client.3des.key\nssl.key.password=key-secret"},
 		{pem, "ssl.certificate.location=client.pem\nssl.key.location=client.key"},
 		{pem, "ssl.certificate.location=client.pem\nssl.key.location=client.old.key\nssl.key.password=key-secret"},
 	} {
@@ -152,10 +156,14 @@ func TestBadSettingsTellNoSecret(t *testing.T) {
 	for text, want := range map[string]string{
 		"security.protocol=SSL sasl.password=secret":               "unknown security.protocol",
 		"sasl.jaas.config=Module required\n  password=\"secret\";": "line 2 is part of sasl.jaas.config",
-		"a=b\n\"secret\"":                                                                            "line 2 is not a setting",
-		"sasl.username=me\nsasl.password=secret":                                                     "has no security.protocol",
-		"config.providers=file":                                                                      "not supported",
-		sasl + "sasl.mechanism=GSSAPI":                                                               "want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
+		"a=b\n\"secret\"":                        "line 2 is not a setting",
+		"sasl.username=me\nsasl.password=secret": "has no security.protocol",
+		sasl:                                     "its default, GSSAPI (Kerberos), is not supported",
+		sasl + "sasl.mechanism=GSSAPI":           "sasl.mechanism=GSSAPI is not supported",
+		sasl + "sasl.mechanism=AWS_MSK_IAM sasl.password=secret":                                     "AWS_MSK_IAM... is not supported",
+		sasl + "sasl.mechanism=OAUTHBEARER":                                                          "needs sasl.oauthbearer.token.endpoint.url",
+		sasl + "sasl.mechanism=OAUTHBEARER\nsasl.login.callback.handler.class=a.Iam":                 "a.Iam is not supported",
+		ssl + "ssl.key.location=client.3des.key\nssl.key.password=secret":                            "see ssl.key.password",
 		sasl + "sasl.mechanism=PLAIN\nsasl.password=secret":                                          "no user and password",
 		ssl + "ssl.truststore.location=none.jks":                                                     "no such file",
 		ssl + "ssl.truststore.location=README":                                                       "its format is unknown",
@@ -190,7 +198,7 @@ func FuzzProperties(f *testing.F) {
 	f.Add([]byte("sasl.mechanism=PLAIN\nsasl.jaas.config=M required username=\"\\u00e4\" \\\n password='\\\\'\\"))
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		if p := (&properties{values: make(map[string]string)}); p.parse(b) == nil {
-			_, _ = p.mechanism()
+			_, _ = p.mechanism(p.latin1(jaasKey))
 		}
 	})
 }

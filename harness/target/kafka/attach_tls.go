@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,7 +18,6 @@ import (
 	"strings"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
-	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/assay-project/assay/harness/target/internal/wire"
@@ -81,6 +81,25 @@ func (p *properties) tlsConfig() (*tls.Config, error) {
 		config.InsecureSkipVerify, config.VerifyConnection = true, wire.AnyName(config.RootCAs)
 	}
 	return config, nil
+}
+
+// forHost returns the configuration for one broker. Like Java and OpenSSL, and unlike Go, it accepts
+// a host name in the common name of a certificate that has no DNS names.
+func forHost(base *tls.Config, host string) *tls.Config {
+	config := base.Clone()
+	config.ServerName = host
+	if config.InsecureSkipVerify || net.ParseIP(host) != nil {
+		return config
+	}
+	config.InsecureSkipVerify = true // VerifyConnection checks the chain and the name
+	config.VerifyConnection = func(s tls.ConnectionState) error {
+		leaf := *s.PeerCertificates[0]
+		if len(leaf.DNSNames) == 0 {
+			leaf.DNSNames = []string{leaf.Subject.CommonName}
+		}
+		return cmp.Or(wire.AnyName(base.RootCAs)(s), leaf.VerifyHostname(host))
+	}
+	return config
 }
 
 // load reads those of some settings that are there.
@@ -233,8 +252,8 @@ func pemKey(block *pem.Block, password []byte) (key any, err error) {
 	case "EC PRIVATE KEY":
 		return x509.ParseECPrivateKey(der)
 	case "ENCRYPTED PRIVATE KEY":
-		if key, err = pkcs8.ParsePKCS8PrivateKey(der, password); err != nil {
-			return nil, fmt.Errorf("its key: %w (see ssl.key.password), or it uses a legacy cipher (convert it with "+
+		if key, err = decryptPKCS8(der, password); err != nil {
+			return nil, fmt.Errorf("its key: %w (see ssl.key.password), or it uses an unsupported cipher (convert a copy with "+
 				"openssl pkcs8 -topk8 -v2 aes256)", errPassword)
 		}
 		return key, nil

@@ -1,0 +1,212 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
+	"golang.org/x/sync/singleflight"
+
+	"github.com/assay-project/assay/harness/target/internal/saved"
+)
+
+// This file gets OAUTHBEARER tokens with the client credentials grant (KIP-768). It does not use
+// x/oauth2, which always URL-encodes the credentials, unlike Kafka's clients, and quotes responses
+// in its errors. No error here contains the URL or the response, because both can hold secrets.
+
+const (
+	oauthPrefix   = "sasl.oauthbearer."
+	endpointKey   = oauthPrefix + "token.endpoint.url"
+	tokenTimeout  = checkTime - 2*time.Second // so that the endpoint is blamed, not the broker
+	refreshWait   = 200 * time.Millisecond    // for a new token, while the old one is valid
+	maxTokenBytes = 1 << 20
+	// assumedTokenLifetime applies to a token that states no expiry.
+	assumedTokenLifetime = time.Minute
+)
+
+// tokenFetcher returns a new token and its lifetime; 0 means unknown.
+type tokenFetcher func(context.Context) (string, time.Duration, error)
+
+func (p *properties) oauthMechanism(jaas map[string]string) (sasl.Mechanism, error) {
+	for _, setting := range []struct{ key, supported string }{
+		{"sasl.login.callback.handler.class", `\.OAuthBearerLoginCallbackHandler$`},
+		{oauthPrefix + "jwt.retriever.class", `\.(Default|ClientCredentials|File)JwtRetriever$`},
+		{oauthPrefix + "grant.type", `^client_credentials$`},
+	} {
+		if value := p.java(setting.key); value != "" && !regexp.MustCompile(setting.supported).MatchString(value) {
+			return nil, p.errorf("%s is not supported (want Kafka's own client credentials login)", p.named(setting.key))
+		}
+	}
+	fetch, err := p.tokenFetcher(jaas)
+	if err != nil {
+		return nil, err
+	}
+	extensions := make(map[string]string)
+	for pair := range strings.SplitSeq(p.plain(oauthPrefix+"extensions"), ",") {
+		if name, value, ok := strings.Cut(strings.TrimSpace(pair), "="); ok {
+			extensions[name] = value
+		}
+	}
+	for key, value := range jaas {
+		if name, ok := strings.CutPrefix(key, "extension_"); ok {
+			extensions[name] = value
+		}
+	}
+	cache := &tokenCache{fetch: fetch}
+	return oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
+		token, err := cache.get(ctx)
+		if err != nil { // not wrapped, or a network error would be attributed to the broker
+			return oauth.Auth{}, errors.New("cannot get an OAuth token from " + endpointKey + ": " + err.Error())
+		}
+		return oauth.Auth{Token: token, Extensions: extensions}, nil
+	}), nil
+}
+
+func (p *properties) tokenFetcher(jaas map[string]string) (tokenFetcher, error) {
+	address, err := url.Parse(p.java(endpointKey))
+	switch {
+	case err == nil && address.Scheme == "file":
+		return func(context.Context) (string, time.Duration, error) {
+			b, err := readSettingsFile(p.locate(cmp.Or(address.Path, address.Opaque)))
+			return strings.TrimSpace(saved.Text(b)), 0, err
+		}, nil
+	case err != nil, address.Scheme != "http" && address.Scheme != "https":
+		return nil, p.errorf("OAUTHBEARER needs %s (want an https, http or file URL)", endpointKey)
+	}
+	credential := func(key, option string) string {
+		return cmp.Or(p.java(oauthPrefix+"client.credentials."+key), jaas[option], p.plain(oauthPrefix+key))
+	}
+	e := tokenEndpoint{
+		url: address.String(), id: credential("client.id", "clientId"), secret: credential("client.secret", "clientSecret"),
+		form: url.Values{"grant_type": {"client_credentials"}},
+	}
+	if e.id == "" || e.secret == "" {
+		return nil, p.errorf("no OAuth client ID and secret (want clientId and clientSecret in sasl.jaas.config, "+
+			"or %[1]sclient.id and %[1]sclient.secret)", oauthPrefix+"client.credentials.")
+	}
+	if strings.EqualFold(p.java(oauthPrefix+"header.urlencode"), "true") {
+		e.id, e.secret = url.QueryEscape(e.id), url.QueryEscape(e.secret)
+	}
+	if scope := cmp.Or(p.java(oauthPrefix+"scope"), jaas["scope"]); scope != "" {
+		e.form.Set("scope", scope)
+	}
+	// The endpoint has its own TLS settings: JAAS options in Java, and https.* in librdkafka.
+	own := properties{path: p.path, dir: p.dir, values: map[string]string{
+		"ssl.ca.location": p.plain("https.ca.location"), "ssl.ca.pem": p.plain("https.ca.pem"),
+	}}
+	for key, value := range jaas {
+		own.values[key] = strings.ReplaceAll(value, `\`, `\\`)
+	}
+	config, err := own.tlsConfig()
+	e.transport = &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	return e.fetch, err
+}
+
+// tokenEndpoint is the token endpoint of RFC 6749, section 4.4. Redirects are not followed.
+type tokenEndpoint struct {
+	url, id, secret string
+	form            url.Values
+	transport       *http.Transport
+}
+
+func (e *tokenEndpoint) fetch(ctx context.Context) (string, time.Duration, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, strings.NewReader(e.form.Encode()))
+	if err != nil {
+		return "", 0, errors.New("the URL is invalid")
+	}
+	req.SetBasicAuth(e.id, e.secret)
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	req.Header.Set("Accept", "application/json")
+	resp, err := e.transport.RoundTrip(req)
+	if err != nil {
+		return "", 0, err
+	}
+	defer resp.Body.Close()
+	var body struct {
+		Token     string      `json:"access_token"`
+		ExpiresIn json.Number `json:"expires_in"` // some providers send a string
+		Error     string      `json:"error"`
+	}
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxTokenBytes)).Decode(&body)
+	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusCreated {
+		standard := regexp.MustCompile(`invalid_(request|client|grant|scope)|unauthorized_client|unsupported_grant_type`)
+		return "", 0, fmt.Errorf("HTTP %d (%s): check the URL, client ID, secret and scope",
+			resp.StatusCode, cmp.Or(standard.FindString(body.Error), http.StatusText(resp.StatusCode)))
+	}
+	if err != nil || body.Token == "" {
+		return "", 0, errors.New("the response is not JSON with an access_token")
+	}
+	seconds, _ := body.ExpiresIn.Float64() // it is optional
+	return body.Token, time.Duration(seconds) * time.Second, nil
+}
+
+// jwtLifetime returns the time until a token's exp claim, or 0 if it has none.
+func jwtLifetime(token string) time.Duration {
+	_, rest, _ := strings.Cut(token, ".")
+	encoded, _, _ := strings.Cut(rest, ".")
+	payload, err := base64.RawURLEncoding.DecodeString(encoded)
+	var claims struct {
+		Exp float64 `json:"exp"`
+	}
+	if err != nil || json.Unmarshal(payload, &claims) != nil || claims.Exp == 0 {
+		return 0
+	}
+	return time.Until(time.Unix(int64(claims.Exp), 0))
+}
+
+// tokenCache shares a token between all connections, and replaces it after half of its lifetime.
+// While the token is valid, a slow or failing endpoint does not prevent authentication.
+type tokenCache struct {
+	fetch    tokenFetcher
+	current  atomic.Pointer[cachedToken]
+	fetching singleflight.Group
+}
+
+type cachedToken struct {
+	value          string
+	stale, expires time.Time
+}
+
+func (c *tokenCache) get(ctx context.Context) (_ string, err error) {
+	var giveUp <-chan time.Time
+	if t := c.current.Load(); t != nil && time.Now().Before(t.stale) {
+		return t.value, nil
+	} else if t != nil && time.Until(t.expires) > 2*refreshWait {
+		giveUp = time.After(refreshWait)
+	}
+	select {
+	case result := <-c.fetching.DoChan("", func() (any, error) { return nil, c.refresh(ctx) }):
+		err = result.Err
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-giveUp:
+	}
+	if t := c.current.Load(); t != nil && (err == nil || time.Now().Before(t.expires)) {
+		return t.value, nil
+	}
+	return "", err
+}
+
+func (c *tokenCache) refresh(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tokenTimeout) // other connections wait too
+	defer cancel()
+	now := time.Now()
+	value, lifetime, err := c.fetch(ctx)
+	if err == nil {
+		lifetime = cmp.Or(lifetime, jwtLifetime(value), assumedTokenLifetime)
+		c.current.Store(&cachedToken{value: value, stale: now.Add(lifetime / 2), expires: now.Add(lifetime)})
+	}
+	return err
+}

@@ -1,0 +1,107 @@
+package kafka
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/harness/target/internal/saved"
+)
+
+// This file resolves the variables of Kafka's configuration providers (KIP-297, KIP-421).
+
+// providerVariable matches ${provider:key} and ${provider:path:key}.
+var providerVariable = regexp.MustCompile(`\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}`)
+
+// resolveVariables looks up the variables in the settings that assay uses. As in Java, a variable of
+// an undeclared provider is ordinary text. Unlike Java, a missing value is an error.
+func (p *properties) resolveVariables() error {
+	declared := commaList(p.java("config.providers"))
+	used := regexp.MustCompile(`^(security\.|sasl\.|ssl\.|https\.|acks$)`)
+	variables := make(map[string]string)
+	for _, key := range slices.Sorted(maps.Keys(p.values)) {
+		for _, m := range providerVariable.FindAllStringSubmatch(p.java(key), -1) {
+			if !used.MatchString(key) || !slices.Contains(declared, m[1]) {
+				continue
+			}
+			value, err := p.provide("config.providers."+m[1], m[2], m[3])
+			if err != nil {
+				return p.errorf("%s: %w", key, err)
+			}
+			variables[m[0]] = value
+		}
+	}
+	p.variables = variables
+	return nil
+}
+
+func commaList(text string) (items []string) {
+	for item := range strings.SplitSeq(text, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// expand replaces the variables in a value. Their values are not expanded again.
+func (p *properties) expand(text string) string {
+	return providerVariable.ReplaceAllStringFunc(text, func(variable string) string {
+		if value, ok := p.variables[variable]; ok {
+			return value
+		}
+		return variable
+	})
+}
+
+// provide returns a value from the provider whose settings start with prefix.
+func (p *properties) provide(prefix, path, key string) (string, error) {
+	const want = "(want Kafka's FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider)"
+	class := p.java(prefix + ".class")
+	switch class[strings.LastIndex(class, ".")+1:] {
+	case "":
+		return "", fmt.Errorf("%s.class is missing %s", prefix, want)
+	case "EnvVarConfigProvider":
+		allowlist := prefix + ".param.allowlist.pattern"
+		if ok, err := regexp.MatchString("^(?:"+cmp.Or(p.java(allowlist), ".*")+")$", key); err != nil || !ok {
+			return "", fmt.Errorf("%s does not match %s", allowlist, leadingName(key))
+		}
+		if value, ok := os.LookupEnv(key); ok {
+			return value, nil
+		}
+		return "", fmt.Errorf("the environment variable %s is not set", leadingName(key))
+	case "DirectoryConfigProvider":
+		b, err := p.providedFile(prefix, filepath.Join(path, filepath.Base(key)))
+		return saved.Text(b), err
+	case "FileConfigProvider":
+		b, err := p.providedFile(prefix, path)
+		for _, entry := range slices.Backward(saved.Properties(b, saved.Backslash)) {
+			if entry.Key == key {
+				return saved.Unescape(entry.Raw), nil
+			}
+		}
+		return "", cmp.Or(err, fmt.Errorf("%s has no key %s", path, leadingName(key)))
+	}
+	return "", fmt.Errorf("%s is not supported %s", p.named(prefix+".class"), want)
+}
+
+func (p *properties) providedFile(prefix, path string) ([]byte, error) {
+	if path == "" {
+		return nil, errors.New("a variable has no path (want ${provider:path:key})")
+	}
+	path = p.locate(path)
+	allowed := commaList(p.java(prefix + ".param.allowed.paths"))
+	if len(allowed) > 0 && !slices.ContainsFunc(allowed, func(dir string) bool {
+		relative, err := filepath.Rel(dir, path)
+		return err == nil && filepath.IsLocal(relative)
+	}) {
+		return nil, fmt.Errorf("%s is outside %s.param.allowed.paths", path, prefix)
+	}
+	return readSettingsFile(path)
+}
