@@ -278,7 +278,8 @@ func admit(conn, broker net.Conn) bool {
 		}
 		key, version := kmsg.Key(binary.BigEndian.Uint16(frame[4:])), int16(binary.BigEndian.Uint16(frame[6:]))
 		var answer kmsg.Response
-		known := bytes.Contains(frame, []byte("PLAIN")) || bytes.HasSuffix(frame, []byte("\x00me\x00"+password))
+		known := bytes.Contains(frame, []byte("PLAIN")) || bytes.HasSuffix(frame, []byte("\x00me\x00"+password)) ||
+			bytes.Contains(frame, []byte("OAUTHBEARER")) || bytes.Contains(frame, []byte("auth=Bearer "+password+"\x01"))
 		switch key {
 		case kmsg.ApiVersions:
 			broker.Write(frame)
