@@ -98,7 +98,8 @@ func positive(what, word string) (int, error) {
 func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Command {
 	example, _ := c.parse(strings.Fields(c.example)) // a test parses each
 	line, _ := json.Marshal(example)                 // it has only strings and numbers
-	return &cobra.Command{
+	var on string
+	command := &cobra.Command{
 		Use: c.use, Short: c.short, Long: c.short + ".\n\nSocket request: " + string(line),
 		Example: strings.TrimRight("  assay cluster "+example.Do+" "+c.example, " "),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -106,6 +107,7 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 			if err != nil {
 				return err
 			}
+			r.On = on
 			path, err := f.socketPath()
 			if err != nil {
 				return err
@@ -124,6 +126,10 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 			return a.answer(f.json, reply, 0, func() error { return a.printf("%s", replyText(&reply)) })
 		},
 	}
+	if example.API != "" {
+		command.Flags().StringVar(&on, "on", "", "affect only this `TOPIC[/PARTITION]`; \"on\" in the socket request")
+	}
+	return command
 }
 
 // failedCheckText moves a failed check's summary below its details. A Go test prints it first.
