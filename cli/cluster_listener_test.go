@@ -85,7 +85,9 @@ func TestClusterComposeExample(t *testing.T) {
 	const example = "docs/examples/compose/compose.yaml"
 	compose := findTool(t, "version", "docker compose", "docker-compose") + fmt.Sprintf(" -p assay%d -f %s ", os.Getpid(), example)
 	dir := t.TempDir()
-	for to, from := range map[string]string{"out/bin/assay": programtest.Assay(t), "Dockerfile": "../Dockerfile", example: "../" + example} {
+	for to, from := range map[string]string{
+		"out/bin/assay": programtest.Assay(t), "Dockerfile": "../Dockerfile", example: "../" + example,
+	} {
 		b, err := os.ReadFile(from)
 		require.NoError(t, err)
 		if to == "Dockerfile" {

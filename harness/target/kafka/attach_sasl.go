@@ -51,7 +51,8 @@ func jaasOptions(config string) map[string]string {
 	const quoted, comment = `"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'`, `(?s:/\*.*?(?:\*/|$))|//.*`
 	config = regexp.MustCompile(`(`+quoted+`)|`+comment).ReplaceAllString(config, "$1 ")
 	options := make(map[string]string)
-	for _, m := range regexp.MustCompile(`([\w.]+)\s*=\s*(?:`+quoted+`|((?:[\w$.-]|[^[:ascii:]])+))`).FindAllStringSubmatch(config, -1) {
+	option := regexp.MustCompile(`([\w.]+)\s*=\s*(?:` + quoted + `|((?:[\w$.-]|[^[:ascii:]])+))`)
+	for _, m := range option.FindAllStringSubmatch(config, -1) {
 		options[m[1]] = regexp.MustCompile(`\\(.)`).ReplaceAllString(m[2]+m[3]+m[4], "$1")
 	}
 	return options

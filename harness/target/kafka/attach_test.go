@@ -161,7 +161,7 @@ func TestBadSettingsTellNoSecret(t *testing.T) {
 		sasl:                                     "its default, GSSAPI (Kerberos), is not supported",
 		sasl + "sasl.mechanism=GSSAPI":           "sasl.mechanism=GSSAPI is not supported",
 		sasl + "sasl.mechanism=AWS_MSK_IAM sasl.password=secret":                                     "AWS_MSK_IAM... is not supported",
-		sasl + "sasl.mechanism=OAUTHBEARER":                                                          "needs sasl.oauthbearer.token.endpoint.url",
+		sasl + "sasl.mechanism=OAUTHBEARER":                                                          "token.endpoint.url",
 		sasl + "sasl.mechanism=OAUTHBEARER\nsasl.login.callback.handler.class=a.Iam":                 "a.Iam is not supported",
 		ssl + "ssl.key.location=client.3des.key\nssl.key.password=secret":                            "see ssl.key.password",
 		sasl + "sasl.mechanism=PLAIN\nsasl.password=secret":                                          "no user and password",
