@@ -193,9 +193,15 @@ func (l *observedLoss) damagedWhileAway() bool {
 }
 
 // provenUnflushed reports whether a setting, or the bytes that a disk lost, show a missing flush.
+// Lost bytes prove nothing on a node that is configured to flush every write: they may belong to a
+// store that it rebuilds from a flushed write-ahead log.
 func (l *observedLoss) provenUnflushed() bool {
+	remedies := &l.system.Remedies
+	configured := len(remedies.Flush) > 0 && len(l.missing(l.send.Part, l.at, remedies.Flush)) == 0
 	return slices.ContainsFunc(l.replicas, func(r replica) bool {
-		return slices.Contains(r.possible, dropped) && (l.flushSetting(r.node) != "" || l.droppedTail(r.damage, r.node, false))
+		flushes := configured && (!remedies.LeaderFlushOnly || r.node == l.send.Node)
+		return slices.Contains(r.possible, dropped) &&
+			(l.flushSetting(r.node) != "" || !flushes && l.droppedTail(r.damage, r.node, false))
 	})
 }
 

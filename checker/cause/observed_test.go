@@ -98,6 +98,7 @@ func TestCausesWithoutEventLogs(t *testing.T) {
 	wipe := failover{fault: "wipe", harm: histories.HarmDisk, leader: "n2", options: map[string]string{"wait": "1", "isr": "1"}}
 	power := failover{fault: "power", harm: histories.HarmUnsynced, leader: "n1", options: map[string]string{"sync": "2m"}}
 	same := func(*failover) {}
+	lostBytes := &histories.Dropped{Nodes: []string{"n1"}, Files: []histories.DroppedFile{{Node: "n1", Bytes: 1000}}}
 	for name, c := range map[string]struct {
 		base               failover
 		change             func(*failover)
@@ -124,6 +125,11 @@ func TestCausesWithoutEventLogs(t *testing.T) {
 		}, cause.NotKnown, "", "cannot be determined"},
 		"the disk lost nothing": {power, func(f *failover) { f.dropped = &histories.Dropped{Nodes: []string{"n1"}} },
 			cause.NotKnown, "", "cannot be determined"},
+		"the disk lost bytes, and the setting is unknown": {power, func(f *failover) { f.dropped, f.options = lostBytes, nil },
+			cause.NeverFlushed, "sync=always", "before it was flushed"},
+		"the disk lost bytes, although every write is flushed": {power, func(f *failover) {
+			f.dropped, f.options = lostBytes, map[string]string{"sync": "always"}
+		}, cause.NotKnown, "", "cannot be determined"},
 		"every write is flushed": {power, func(f *failover) { f.options = map[string]string{"sync": "always"} },
 			cause.NotKnown, "", "cannot be determined"},
 	} {
