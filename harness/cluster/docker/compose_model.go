@@ -68,6 +68,7 @@ func isolate(config []byte, labels map[string]string) (*model, error) {
 		m.isolatePorts(name, s, keepPorts)
 		m.label(s)
 		if build, ok := s["build"].(mapping); ok && s["image"] == nil {
+			delete(build, "tags") // they would move from the user's images to one that is removed
 			m.label(build)
 		}
 	}

@@ -18,6 +18,7 @@ name: mine
 services:
   a:
     container_name: kafka
+    build: {tags: [mine]}
     environment: {A: "$$HOME", B: "no", C: "010"}
     ports: [{published: "29092", target: 9092}, "127.0.0.1:39092:9093/tcp"]
     volumes: ["certs:/c:ro", {source: data, target: /d}, "nfs:/n:rw", "EMPTY:/e"]
@@ -34,6 +35,7 @@ volumes:
 services:
   a:
     labels: {k: v}
+    build: {labels: {k: v}}
     environment: {A: "$$HOME", B: "no", C: "010"}
     networks: {default: {aliases: [kafka]}}
     ports: ["127.0.0.1::9092/tcp", "127.0.0.1::9093/tcp"]
