@@ -48,7 +48,7 @@ func (c Compacted) writeKey(ctx context.Context, op histories.Op) (histories.Op,
 	return op, err
 }
 
-// readKeys reads a partition to its high watermark, or fails. A prefix would not show which record
+// readKeys reads a partition to its end, or fails. A prefix would not show which record
 // of a key is the last.
 func (c Compacted) readKeys(ctx context.Context, op histories.Op) (histories.Op, error) {
 	f, err := c.whom(ctx, op)
@@ -56,6 +56,10 @@ func (c Compacted) readKeys(ctx context.Context, op histories.Op) (histories.Op,
 		return op, err
 	}
 	f.bytes, op.Node = readBytes, string(NodeName(f.broker))
+	logEnd, err := c.scanEnd(ctx, f)
+	if err != nil {
+		return op, err
+	}
 	for {
 		answer, err := c.fetchAfter(ctx, f, f.at[0], -1)
 		if err != nil {
@@ -63,12 +67,12 @@ func (c Compacted) readKeys(ctx context.Context, op histories.Op) (histories.Op,
 			return op, notApplied("reading partition %d from %s at offset %d: %w", op.Part, op.Node, f.from, err)
 		}
 		msgs, next, err := decodeKeyWrites(answer, f.from)
-		op.Msgs, op.HW = append(op.Msgs, msgs...), max(answer.HighWatermark, next)
+		op.Msgs, op.HW = append(op.Msgs, msgs...), max(answer.HighWatermark, logEnd, next)
 		if err != nil || next == op.HW {
 			return op, err
 		}
 		if next == f.from {
-			return op, notApplied("%s returned no records at offset %d, below its high watermark %d", op.Node, next, op.HW)
+			return op, notApplied("%s returned no records at offset %d, before its end at %d", op.Node, next, op.HW)
 		}
 		f.from = next
 	}

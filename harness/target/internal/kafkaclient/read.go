@@ -97,6 +97,10 @@ func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) 
 		return nil, errNotAsked
 	}
 	answer := fetched(&resp.Topics[0], r.index)
+	if answer == nil { // the other partition may have filled the response
+		f.beside = nil
+		return c.fetchAfter(ctx, f, r, epoch)
+	}
 	if answer.ErrorCode != 0 {
 		return nil, codeError(answer.ErrorCode, nil)
 	}
@@ -105,7 +109,7 @@ func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) 
 		f.style &^= styleCommitted // another application may have an open transaction
 		return c.fetchAfter(ctx, f, r, epoch)
 	}
-	if f.beside == nil {
+	if len(resp.Topics[0].Partitions) == 1 {
 		return answer, nil
 	}
 	other := fetched(&resp.Topics[0], f.beside.at[0].index).RecordBatches
@@ -140,8 +144,12 @@ func (c *Client) askFetch(ctx context.Context, f *fetch, req *kmsg.FetchRequest)
 	return resp, nil
 }
 
-// answers reports whether a response has exactly the requested partitions.
+// answers reports whether a response has exactly the requested partitions. Some brokers omit the
+// second one when the records of the first reach the size limit.
 func (c *Client) answers(topic *kmsg.FetchResponseTopic, asked []kmsg.FetchRequestTopicPartition) bool {
+	if got := topic.Partitions; len(got) == 1 && hasRecords(got[0]) && !c.cfg.Dialect.InOrder {
+		return slices.ContainsFunc(asked, func(q kmsg.FetchRequestTopicPartition) bool { return q.Partition == got[0].Partition })
+	}
 	if len(topic.Partitions) != len(asked) {
 		return false
 	}
@@ -152,6 +160,8 @@ func (c *Client) answers(topic *kmsg.FetchResponseTopic, asked []kmsg.FetchReque
 	}
 	return true
 }
+
+func hasRecords(p kmsg.FetchResponseTopicPartition) bool { return len(p.RecordBatches) > 0 }
 
 // hasBatch reports whether fetched bytes include a whole batch.
 func hasBatch(batches []byte) bool {
@@ -381,11 +391,9 @@ func (c *Client) readToEnd(ctx context.Context, op histories.Op) (histories.Op, 
 	}
 	f.bytes = readBytes
 	op.Node, op.Msgs = string(NodeName(f.broker)), nil
-	var logEnd int64
-	if op.F == histories.Scan && c.cfg.Dialect.CommittedScans {
-		if logEnd, _, err = c.listOf(ctx, f, histories.Latest); err != nil {
-			return op, err
-		}
+	logEnd, err := c.scanEnd(ctx, f)
+	if err != nil {
+		return op, err
 	}
 	for first := true; ; first = false {
 		start := op.Start
@@ -407,4 +415,13 @@ func (c *Client) readToEnd(ctx context.Context, op histories.Op) (histories.Op, 
 			return op, nil
 		}
 	}
+}
+
+// scanEnd returns the offset that a scan must reach, or 0 if the responses report it. A follower's
+// high watermark lags behind its log end offset.
+func (c *Client) scanEnd(ctx context.Context, f fetch) (end int64, err error) {
+	if f.replica == replicaScanner && c.cfg.Dialect.CommittedScans {
+		end, _, err = c.listOf(ctx, f, histories.Latest)
+	}
+	return end, err
 }

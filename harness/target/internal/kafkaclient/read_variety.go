@@ -92,19 +92,27 @@ func (s session) request(req kmsg.FetchRequest) *kmsg.FetchRequest {
 	return &req
 }
 
-// advance completes a response, and returns the state of the session after it.
+// advance completes a response, and returns the state of the session after it. A response with
+// records is left as it is: it may omit a partition for lack of space, whose offsets are then stale.
 func (s session) advance(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) session {
 	if len(resp.Topics) == 0 {
 		resp.Topics = make([]kmsg.FetchResponseTopic, 1)
 	}
 	topic := &resp.Topics[0]
+	all := slices.Clone(topic.Partitions)
 	for _, p := range req.Topics[0].Partitions {
 		if cached, ok := s.parts[p.Partition]; ok && fetched(topic, p.Partition) == nil {
-			topic.Partitions = append(topic.Partitions, cached)
+			all = append(all, cached)
 		}
 	}
+	if !slices.ContainsFunc(all, hasRecords) {
+		topic.Partitions = all
+	}
+	if len(all) != len(req.Topics[0].Partitions) {
+		return session{id: resp.SessionID}
+	}
 	next := session{id: resp.SessionID, epoch: s.epoch + 1, parts: make(map[int32]kmsg.FetchResponseTopicPartition)}
-	for _, p := range topic.Partitions {
+	for _, p := range all {
 		if resp.SessionID == 0 || p.ErrorCode != 0 || p.DivergingEpoch.EndOffset >= 0 {
 			return session{id: resp.SessionID}
 		}

@@ -139,8 +139,29 @@ func TestFetchSessionTracksItsPartitions(t *testing.T) {
 	require.EqualValues(t, 5, fetched(&unchanged.Topics[0], 0).HighWatermark)
 	require.Empty(t, fetched(&unchanged.Topics[0], 0).RecordBatches)
 
+	both := request(0)
+	both.Topics[0].Partitions = append(both.Topics[0].Partitions, request(1).Topics[0].Partitions...)
+	require.Equal(t, session{id: 9}, s.advance(both, response(9, 0)), "partition 1 was never reported")
+	full := response(9, 0)
+	full.Topics[0].Partitions[0].Partition = 1
+	require.Len(t, s.advance(both, full).parts, 2)
+	require.Nil(t, fetched(&full.Topics[0], 0), "its high watermark may be stale")
+
 	next := s.request(*request(1))
 	require.Equal(t, []int32{9, 2}, []int32{next.SessionID, next.SessionEpoch})
 	require.Equal(t, []int32{0}, next.ForgottenTopics[0].Partitions)
 	require.Equal(t, session{id: 9}, s.advance(request(0), response(9, kerr.NotLeaderForPartition.Code)))
+}
+
+func TestOnlyAResponseWithRecordsMayOmitAPartition(t *testing.T) {
+	var c Client
+	accepts := func(index int32, records ...byte) bool {
+		topic := kmsg.FetchResponseTopic{Partitions: []kmsg.FetchResponseTopicPartition{{Partition: index, RecordBatches: records}}}
+		return c.answers(&topic, []kmsg.FetchRequestTopicPartition{{Partition: 0}, {Partition: 1}})
+	}
+	require.True(t, accepts(1, 7))
+	require.False(t, accepts(1))
+	require.False(t, accepts(2, 7))
+	c.cfg.Dialect.InOrder = true
+	require.False(t, accepts(0, 7))
 }
