@@ -50,10 +50,10 @@ integration: build
 	$(TEST) -p 3 $(LONG) $$($(GO) list ./... | grep -E '/(broker|cluster/sim|osproc|$(PLAIN))(/|$$)')
 	cd ci/kubernetes && $(GO) test ./...
 	cd ci/browser && $(GO) test -count=1 ./...
-	$(GO) test -p 2 -run '^TestReal' -skip '^TestReal(Group|Upgrade)' ./harness/target/kafka ./harness/target/rocketmq
+	$(GO) test -p 2 -run '^TestReal' -skip '^TestReal(Group|Upgrade|Compaction)' ./harness/target/kafka ./harness/target/rocketmq
 	@ci/untested.sh integration
 
-# Every real system, once with a setting that loses messages, consumer groups and upgrades.
+# Every real system, once with a setting that loses messages, consumer groups, upgrades and compaction.
 # Redis and RabbitMQ have to be installed.
 systems:
 	$(GO) test -count=1 -p 2 -v -run '^TestReal' ./harness/target/...

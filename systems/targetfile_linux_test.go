@@ -68,7 +68,7 @@ func requireLossOnlyWith(t *testing.T, file, unsafe string) {
 
 func TestValkeyExample(t *testing.T) {
 	needLinux(t)
-	if _, err := exec.LookPath("micromamba"); err != nil {
+	if _, err := exec.LookPath("micromamba"); err != nil && os.Getenv("CI") != "true" {
 		t.Skipf("SKIPPED, VALKEY WAS NOT TESTED: %v", err)
 	}
 	requireLossOnlyWith(t, "../examples/valkey.yaml", "appendfsync=no")
@@ -80,6 +80,10 @@ func TestKfakeExample(t *testing.T) {
 	require.NoError(t, os.CopyFS(dir, os.DirFS("../examples/kfake")))
 	exits(t, 0, "env", "CGO_ENABLED=0", "go", "build", "-C", dir, "-o", "kfake")
 	t.Run("loss", func(t *testing.T) { requireLossOnlyWith(t, filepath.Join(dir, "kfake.yaml"), "sync=false") })
+	t.Run("compacted", func(t *testing.T) {
+		exits(t, judge.ExitValid, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"),
+			"--workload=compacted", "--time=5s", "--rate=100", "--seed=1", "--store", t.TempDir())
+	})
 	t.Run("viewing executes nothing", func(t *testing.T) { viewingExecutesNothing(t, dir) })
 	t.Run("interrupt on linux", func(t *testing.T) { interruptLeavesNothing(t, dir, "linux", "unused") })
 	t.Run("interrupt on docker", func(t *testing.T) {
@@ -91,7 +95,7 @@ func TestKfakeExample(t *testing.T) {
 	})
 }
 
-const kfakeTarget = "protocol: kafka\nguarantee: leader-flushed\nnodes: 1\noptions: {first.broker.id: 0, vary: false}\n"
+const kfakeTarget = "protocol: kafka\nguarantee: leader-flushed\nnodes: 1\noptions: {first.broker.id: 0}\n"
 
 func viewingExecutesNothing(t *testing.T, dir string) {
 	assay, store, marker := programtest.Assay(t), t.TempDir(), filepath.Join(t.TempDir(), "executed")

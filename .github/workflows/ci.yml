@@ -20,5 +20,6 @@ jobs:
         with:
           go-version: 1.26.x
           cache-dependency-path: "**/go.sum"
+      - uses: mamba-org/setup-micromamba@v2 # for the Valkey target file
       - name: Demo, fast tests, integration tests and lint
         run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run # it installs packages

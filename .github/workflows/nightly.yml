@@ -55,6 +55,7 @@ jobs:
         with:
           go-version: 1.26.x
           cache-dependency-path: "**/go.sum"
+      - uses: mamba-org/setup-micromamba@v2 # for the Valkey target file
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run race fuzz clients # it installs packages
 
   findings: # ten runs of the bad and the fixed side; the runner has Java and Maven

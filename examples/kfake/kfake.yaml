@@ -9,6 +9,4 @@ command: ./kfake -listen {{.host}}:{{.ports.client}} -data {{.data}} -sync={{.op
 options:
   sync: true # with false, a power loss breaks the guarantee
   first.broker.id: 0
-  # kfake is a test double, and assay reports anomalies if either of these is on.
-  enable.idempotence: false # it forgets sequence numbers in a crash
-  vary: false # it omits partitions from a fetch response that reaches its size limit
+  enable.idempotence: false # kfake forgets sequence numbers in a crash

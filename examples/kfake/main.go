@@ -23,7 +23,7 @@ func main() {
 		kfake.NumBrokers(1),
 		kfake.DataDir(*data),
 		kfake.WithLogger(kfake.BasicLogger(os.Stderr, kfake.LogLevelInfo)),
-		kfake.BrokerConfigs(map[string]string{"group.min.session.timeout.ms": "100"}),
+		kfake.BrokerConfigs(map[string]string{"group.min.session.timeout.ms": "100", "log.cleaner.backoff.ms": "1000"}),
 		kfake.ListenFn(func(network, _ string) (net.Listener, error) { return net.Listen(network, *listen) }),
 	}
 	if *sync {

@@ -10,7 +10,6 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
-	"github.com/assay-project/assay/histories"
 )
 
 const optFirstID = "first.broker.id"
@@ -20,10 +19,6 @@ const optFirstID = "first.broker.id"
 func Compatible() *target.Target {
 	apache := Target()
 	firstID := harness.Option{Name: optFirstID, Default: "1", Values: []string{"0", "1"}, Doc: "id of the first broker"}
-	// The compacted workload depends on the settings of Apache Kafka's log cleaner.
-	apache.Functions = slices.DeleteFunc(apache.Functions, func(f string) bool {
-		return f == histories.Put || f == histories.Tombstone
-	})
 	return &target.Target{
 		Name: Name, Modes: []target.Mode{{Name: Name, Doc: "topics over the Kafka protocol", Sizes: []int{3}}},
 		Options: append(apache.Options, firstID), Configure: configure,
@@ -91,6 +86,12 @@ func (c compatible) ready(ctx context.Context) error {
 		return fmt.Errorf("the metadata lists the brokers %v (want %v; see the option %s)", found, c.admin.brokers, optFirstID)
 	}
 	return c.admin.ready(ctx)
+}
+
+// CreateTopic implements harness.TopicMaker.
+func (c compatible) CreateTopic(ctx context.Context, topic harness.Topic) error {
+	c.admin.configureCompaction(topic, portableCompactedTopic())
+	return c.admin.CreateTopic(ctx, topic)
 }
 
 // Groups implements harness.Groups.

@@ -38,6 +38,7 @@ type operator struct {
 	fewest int
 	// everywhere: each broker is to have every partition. See reassignVia.
 	everywhere atomic.Bool
+	compacts   atomic.Bool // the run's topic is compacted
 	// fetchGap is how far behind its leader a follower is that keeps up.
 	fetchGap time.Duration
 	seen     sightings
@@ -70,6 +71,9 @@ func (o *operator) open(_ context.Context, _ int, dial target.DialFunc) (harness
 	c, err := kafkaclient.New(config)
 	if err != nil {
 		return nil, err
+	}
+	if o.compacts.Load() {
+		return kafkaclient.Compacted{Client: c}, nil
 	}
 	return c, nil
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -41,8 +40,7 @@ type system struct {
 	cfg      target.Config
 	place    target.Place
 	helpers  []harness.NodeID
-	dealt    bool        // the passed properties of topics are in config.Topics; only CreateTopic uses it
-	compacts atomic.Bool // the run's topic is compacted
+	dealt    bool // the passed properties of topics are in config.Topics; only CreateTopic uses it
 	// Both are nil unless the Java producer sends. It starts with the first topic, before the load.
 	relays   *relays
 	producer *javaProducer
@@ -90,11 +88,7 @@ func (s *system) open(ctx context.Context, process int, dial target.DialFunc) (h
 	if s.relays != nil {
 		s.relays.use(dial)
 	}
-	c, err := s.operator.open(ctx, process, dial)
-	if plain, ok := c.(*kafkaclient.Client); ok && s.compacts.Load() {
-		return kafkaclient.Compacted{Client: plain}, nil
-	}
-	return c, err
+	return s.operator.open(ctx, process, dial)
 }
 
 // close is target.System.Close.
@@ -260,11 +254,7 @@ func (s *system) CreateTopic(ctx context.Context, topic harness.Topic) error {
 	if err := s.startProducer(ctx); err != nil {
 		return err
 	}
-	if topic.Name == compactedName && !s.compacts.Swap(true) {
-		for _, o := range compactedTopic() {
-			s.config.Topics.Configs[o.Name] = o.Default
-		}
-	}
+	s.configureCompaction(topic, compactedTopic())
 	if !s.dealt && len(s.settings.passed) > 0 {
 		if err := until(ctx, func() error { return s.deal(ctx) }); err != nil {
 			return fmt.Errorf("requesting the supported properties from %s: %w", s.brokers[0], err)
