@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -62,6 +64,12 @@ func (c Compacted) readKeys(ctx context.Context, op histories.Op) (histories.Op,
 	}
 	for {
 		answer, err := c.fetchAfter(ctx, f, f.at[0], -1)
+		if errors.Is(err, kerr.OffsetOutOfRange) { // compaction may advance the log start offset
+			if start, _, failed := c.listOf(ctx, f, histories.Earliest); failed == nil && start > f.from {
+				f.from, op.Msgs = start, nil
+				continue
+			}
+		}
 		if err != nil {
 			c.outdated(op.Part)
 			return op, notApplied("reading partition %d from %s at offset %d: %w", op.Part, op.Node, f.from, err)
