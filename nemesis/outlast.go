@@ -55,7 +55,11 @@ func (b *swarmBuilder) addLongOutages(at time.Duration) time.Duration {
 	if long == 0 {
 		return at
 	}
-	if isolate := "partition:" + RoleLeader + "/" + shapeAlone; b.cfg.Seed%3 != 2 && b.allows(isolate) {
+	isolate := "partition:" + RoleLeader + "/" + shapeAlone
+	if pause := "pause:" + RoleLeader; b.cfg.Seed%6 == 0 && b.allows(pause) { // little time remains for other pauses
+		isolate = pause
+	}
+	if b.cfg.Seed%3 != 2 && b.allows(isolate) {
 		b.addFault(isolate, max(at, maxFirstDelay), long)
 		at = b.healed + minQuietPeriod
 	}

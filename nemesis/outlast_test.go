@@ -42,7 +42,11 @@ func TestSwarmStartsWithLongOutages(t *testing.T) {
 		strikes := plan.Strikes
 		require.Greater(t, strikes[0].For, election)
 		if seed%3 != 2 {
-			require.Equal(t, "partition:leader/alone", strikes[0].Fault)
+			want := "partition:leader/alone"
+			if seed%6 == 0 {
+				want = "pause:leader"
+			}
+			require.Equal(t, want, strikes[0].Fault)
 			strikes = strikes[1:]
 		}
 		if seed%3 != 1 {
