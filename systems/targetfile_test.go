@@ -115,3 +115,13 @@ func TestTargetFileGuarantees(t *testing.T) {
 		require.Equal(t, c.mayLose, permitted, "%+v", c)
 	}
 }
+
+func TestTargetFileHasNoStepDownLimit(t *testing.T) {
+	file := target.UserFile{Text: []byte(strings.ReplaceAll(minimalTarget, "redis", "nats"))}
+	parsed, err := systems.Catalog().ParseTarget(file, true)
+	require.NoError(t, err)
+	options := map[string]string{"guarantee": "majority-flushed"}
+	promise, err := parsed.Promise(target.Config{Mode: "jetstream", Nodes: 3, Options: options})
+	require.NoError(t, err)
+	require.Zero(t, promise.StepsDown)
+}

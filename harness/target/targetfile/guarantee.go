@@ -66,6 +66,7 @@ func (d *definition) promise(c target.Config) (p contract.Promise, err error) {
 	}
 	p.Permitted = contract.All(d.restrict(brokers, false), d.restrict(auxiliary, true), d.outages(where))
 	p.Silences, p.Offsets.Silences, p.Offsets.Log = nil, nil, nil
+	p.StepsDown = 0 // that limit depends on the built-in server's timers
 	p.NeedsHelpers, p.Unflushed = len(d.Auxiliary) > 0, 0
 	p.Restarts, p.Replaces = max(p.Restarts, d.startTime), max(p.Replaces, 2*d.election)
 	return p, nil
