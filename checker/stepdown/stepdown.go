@@ -1,5 +1,5 @@
 // Package stepdown checks that a leader gives up its role after it has lost contact with a majority,
-// as in section 6.2 of Ongaro's Raft dissertation. It uses the samples of the partitions, so it
+// as in chapter 6 of Ongaro's Raft dissertation. It uses the samples of the partitions, so it
 // reports only what a node said about itself.
 package stepdown
 

@@ -33,6 +33,7 @@ var labelFields = map[string][]string{
 var mayMatchLabels = map[string]string{
 	"legacy.go":  "it reads old formats",
 	"idleFaults": "it pairs planned faults with their injections, whatever they are called",
+	"tooFewOf":   "it counts equal errors to quote one, which does not affect the verdict",
 }
 
 // labelMatcher finds the places in one function that base a decision on a label.

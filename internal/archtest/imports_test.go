@@ -89,7 +89,7 @@ var layers = []layer{
 	{of: "experiment", may: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/program"}, why: "it joins the parts, and no code of a system", libs: true},
 	{of: "assaytest", may: []string{"experiment", "checker/judge", "histories", "internal/again"}, why: "it stands on experiment", libs: true},
 	{of: "cli", may: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "userlog", "cluster/testcluster", "internal"}, why: "the command line stands on experiment", libs: true},
-	{of: "systems", may: []string{"=experiment", "harness/target", "workloads"}, why: "it only lists the targets", libs: true},
+	{of: "systems", may: []string{"=experiment", "=harness", "harness/target", "workloads"}, why: "it only lists targets and workloads", libs: true},
 	{of: "cmd", may: []string{"cli", "systems"}, why: "a binary is one call of cli", libs: true},
 	{of: "ci/bench/large", may: []string{"=harness", "histories"}, why: "it rewrites the files of a run, and times the binary"},
 	{of: "ci/bench/peers", may: []string{"cli", "systems", "harness", "broker/bench", "broker/partitions"}, why: "it starts systems as a run does", libs: true},
