@@ -29,6 +29,10 @@ const (
 // maxAnswerBytes bounds what a damaged length can make the client allocate.
 const maxAnswerBytes = 64 << 20
 
+// maxIdleBytes bounds the response buffer that a connection to a third-party broker reuses. A run
+// has a connection for each pair of client and broker.
+const maxIdleBytes = 32 << 10
+
 // pipe is a connection to one broker. Requests are written one after the other, without waiting for
 // answers. The broker stores batches in that order, and answers in that order
 // (broker/kafka.Partition.Append). Unlike kgo, a pipe never repeats a request, and knows whether a
@@ -179,6 +183,9 @@ func (p *pipe) read() {
 			if _, err = io.ReadFull(r, body); err == nil {
 				err = decodeResponse(f.resp, body)
 			}
+		}
+		if p.newest != nil && cap(body) > maxIdleBytes {
+			body = nil
 		}
 		if err != nil {
 			err = fmt.Errorf("the connection was lost: %w", err)

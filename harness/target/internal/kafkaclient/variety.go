@@ -86,6 +86,9 @@ var compressors = sync.OnceValue(func() (all []kgo.Compressor) {
 		kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(),
 	} {
 		c, _ := kgo.DefaultCompressor(codec) // it rejects only unknown codecs
+		if codec == kgo.Lz4Compression() {
+			c = lz4Compressor{}
+		}
 		all = append(all, c)
 	}
 	return all
