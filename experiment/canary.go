@@ -136,6 +136,9 @@ func (c *canary) saveIncident(w *live.Window) error {
 	if err := res.keep(run, m); err != nil {
 		return err
 	}
+	if s := &res.Summary; len(s.Anomalies) == 0 && len(s.Unknown) > 0 {
+		c.live.say("inconclusive check: %s", s.Unknown[0])
+	}
 	c.live.say("%s: see %s", strings.ToUpper(res.Summary.Verdict), run.ReportPath())
 	return nil
 }

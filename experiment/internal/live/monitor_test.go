@@ -162,6 +162,17 @@ func TestRetentionRaisesNoAlarm(t *testing.T) {
 	}
 }
 
+func TestRetentionDoesNotTurnFailuresIntoAStall(t *testing.T) {
+	simulate(t, time.Second, func(t *testing.T, r *rig) {
+		for i := range 300 {
+			r.with(func() { r.kept, r.rejects = 10, i%3 == 0 })
+			r.send(1)
+		}
+		r.finish()
+		require.Equal(t, judge.ExitValid, r.exit, r.classes)
+	})
+}
+
 func TestLossIsCountedOnceWithinSecondsAtAnyBoundary(t *testing.T) {
 	for before := 112; before <= 134; before++ { // the first window is cut after 122 sends
 		simulate(t, time.Second, func(t *testing.T, r *rig) {

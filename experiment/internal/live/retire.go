@@ -34,6 +34,7 @@ func (b *builder) retire(readings []*reading, anomalies []checker.Anomaly) (unve
 	for _, r := range readings {
 		p := r.part
 		b.retirePolls(r)
+		b.retireFailed(p)
 		p.sends, p.samples = b.drop(p.sends, len(p.sends), finished), b.drop(p.samples, len(p.samples), finished)
 		b.retireOld(p, horizon)
 		unverified += b.enforceLimit(p)
@@ -90,6 +91,18 @@ func (b *builder) retirePolls(r *reading) {
 		earlier++
 	}
 	r.part.polls = slices.Delete(polls, 0, max(0, earlier-b.share(maxPolls)))
+}
+
+// retireFailed forgets the unsuccessful sends before one that was removed or lost. Without the
+// acknowledgements between them, they would look like a stall.
+func (b *builder) retireFailed(p *partition) {
+	last := int64(-1)
+	for _, s := range p.sends {
+		if state := b.states[s]; state == removed || state == absent {
+			last = s.inv.Index
+		}
+	}
+	p.sends = b.drop(p.sends, len(p.sends), func(s *send) bool { return s.inv.Index < last && !s.located() && b.states[s] == intact })
 }
 
 // retireOld forgets the intact sends beyond the overlap, except for one that becomes a sample.
