@@ -13,7 +13,7 @@ export CGO_ENABLED ?= 0
 export GOFLAGS     := $(GOFLAGS) -trimpath -vet=off
 
 .PHONY: all build demo check test integration systems race linter lint matrix table findings findings-sample
-.PHONY: clients bench peers fuzz mutants mutants-sample clean
+.PHONY: clients bench peers fuzz mutants mutants-sample tidy clean
 
 all: build test lint
 
@@ -35,6 +35,7 @@ TEST = $(GO) test -timeout 20m
 # The fast suite. Compiling and linking are much of its cost, and are cheaper with less garbage collection.
 test: build
 	GOGC=$${GOGC:-400} $(TEST) ./...
+	cd ci/e2e && GOGC=$${GOGC:-400} $(TEST) ./...
 	@ci/untested.sh test
 
 # These targets include the integration tests, and run sweeps at full size: see internal/trials.
@@ -44,10 +45,12 @@ integration systems race clients bench fuzz: export ASSAY_INTEGRATION = 1
 # share little memory, and shortens the longest tests. The second pass runs both in full, the LONG packages first.
 # Real systems run in real time, so they come last, when the machine is quiet.
 PLAIN = assaytest|checker|ci|cli|docs|experiment|harness/cluster/docker|internal/archtest|internal/forge|masterslave/protocol
-LONG  = ./harness/cluster/docker ./experiment ./ci/e2e ./cli ./ci/outside ./ci/mutants ./ci/released
+LONG  = ./harness/cluster/docker ./experiment ./cli ./ci/outside ./ci/mutants ./ci/released
 integration: build
 	$(RACE) -p 4 -skip '^TestReal' $$($(GO) list ./... | grep -vE '/($(PLAIN))(/|$$)')
-	$(TEST) -p 3 $(LONG) $$($(GO) list ./... | grep -E '/(broker|cluster/sim|osproc|$(PLAIN))(/|$$)')
+	(cd ci/e2e && $(TEST) ./...) & e2e=$$!; \
+		$(TEST) -p 3 $(LONG) $$($(GO) list ./... | grep -E '/(broker|cluster/sim|osproc|$(PLAIN))(/|$$)'); \
+		status=$$?; wait $$e2e && exit $$status
 	cd ci/kubernetes && $(GO) test ./...
 	cd ci/browser && $(GO) test -count=1 ./...
 	$(GO) test -p 2 -run '^TestReal' -skip '^TestReal(Group|Upgrade|Compaction)' ./harness/target/kafka ./harness/target/rocketmq
@@ -65,16 +68,20 @@ RACE = CGO_ENABLED=1 $(GO) test -race -gcflags=all=-dwarf=false -cpu 1 -timeout 
 # All tests with the race detector. The nightly workflow runs this.
 race: build
 	$(RACE) ./...
+	cd ci/e2e && $(RACE) ./...
 
 # Built without optimization, because most of golangci-lint's code belongs to disabled linters.
 linter:
 	$(GO) build -modfile=ci/tools/go.mod '-gcflags=github.com/...=-N -l -dwarf=false' '-ldflags=-s -w' -o $(LINT) \
 		github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
+MODULES = . ci/e2e ci/kubernetes ci/browser examples/kfake
 lint: linter
-	$(LINT) run ./...
-	cd ci/kubernetes && $(LINT) run ./...
-	cd ci/browser && $(LINT) run ./...
+	status=0; for module in $(MODULES); do (cd $$module && $(LINT) run ./...) || status=1; done; exit $$status
+
+# ci/e2e imports the main module, so run this after changing a dependency.
+tidy:
+	for module in $(MODULES); do $(GO) -C $$module mod tidy || exit; done
 
 # Every row of the verification matrix, simulated. Rows that must lose nothing have SEEDS seeds.
 matrix: build
@@ -98,7 +105,7 @@ findings-sample: build
 
 # Tests every Kafka client against every mode and Kafka itself, then regenerates and prints the tables in ci/e2e/README.md.
 clients:
-	$(GO) test -count=1 -timeout 40m -run '^Test(Clients|GroupFeatures|Answers)$$' ./ci/e2e -args -kafka -update
+	cd ci/e2e && $(GO) test -count=1 -timeout 40m -run '^Test(Clients|GroupFeatures|Answers)$$' . -args -kafka -update
 	@sed -n '/^## Topics/,$$p' ci/e2e/README.md
 
 bench:

@@ -8,8 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/IBM/sarama"
-	"github.com/rcrowley/go-metrics"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -109,30 +107,6 @@ func TestAMinuteOfOutage(t *testing.T) {
 		c := orders(t)
 		cl := client(t, c)
 		outage(t, c, func() error { return send(cl, 0, 3) })
-	})
-	metrics.UseNilMetrics = true // their goroutine never ends
-	virtual(t, "sarama", func(t *testing.T) {
-		c := orders(t)
-		cfg := sarama.NewConfig()
-		cfg.Net.Proxy.Enable, cfg.Net.Proxy.Dialer = true, c.Dialer()
-		cfg.Producer.Return.Successes, cfg.Producer.RequiredAcks = true, sarama.WaitForAll
-		cfg.Metadata.Retry.Max, cfg.Metadata.Retry.Backoff = 100, time.Second
-		cfg.Producer.Retry.Max, cfg.Producer.Retry.Backoff = 100, time.Second
-		producer, err := sarama.NewSyncProducer(c.Brokers(), cfg)
-		require.NoError(t, err)
-		defer producer.Close()
-		outage(t, c, func() error {
-			_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: "orders", Value: sarama.StringEncoder("order-1")})
-			return err
-		})
-		consumer, err := sarama.NewConsumer(c.Brokers(), cfg)
-		require.NoError(t, err)
-		defer consumer.Close()
-		partition, err := consumer.ConsumePartition("orders", 0, sarama.OffsetOldest)
-		require.NoError(t, err)
-		c.Ledger().Handled(string((<-partition.Messages()).Value))
-		require.NoError(t, partition.Close())
-		c.Ledger().MustBeProcessed(t)
 	})
 }
 

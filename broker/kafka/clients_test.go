@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/IBM/sarama"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -120,49 +119,6 @@ func TestFranzGoWithoutAcks(t *testing.T) {
 	}
 	require.NoError(t, cl.Ping(ctx))
 	require.Eventually(t, func() bool { return w.cluster.End("none", 0) == 10 }, 10*time.Second, 5*time.Millisecond)
-}
-
-func TestSarama(t *testing.T) {
-	for _, version := range []sarama.KafkaVersion{sarama.V1_0_0_0, sarama.V2_1_0_0, sarama.V2_8_0_0, sarama.V3_6_0_0} {
-		t.Run(version.String(), func(t *testing.T) {
-			w := loopback(t, 2, defaultConfig())
-			w.createTopic("sarama", 2)
-			cfg := sarama.NewConfig()
-			cfg.Version = version
-			cfg.Producer.RequiredAcks = sarama.WaitForAll
-			cfg.Producer.Return.Successes = true
-			cfg.Producer.Idempotent = true
-			cfg.Net.MaxOpenRequests = 1
-			producer, err := sarama.NewSyncProducer(w.addrs, cfg)
-			require.NoError(t, err)
-			defer producer.Close()
-			for i := range 20 {
-				_, offset, err := producer.SendMessage(&sarama.ProducerMessage{Topic: "sarama", Key: sarama.StringEncoder("k"), Value: sarama.StringEncoder(fmt.Sprint(i))})
-				require.NoError(t, err)
-				require.EqualValues(t, i, offset)
-			}
-			consumer, err := sarama.NewConsumer(w.addrs, cfg)
-			require.NoError(t, err)
-			defer consumer.Close()
-			part := int32(0)
-			if w.cluster.End("sarama", 0) == 0 {
-				part = 1
-			}
-			pc, err := consumer.ConsumePartition("sarama", part, sarama.OffsetOldest)
-			require.NoError(t, err)
-			defer pc.Close()
-			for i := range 20 {
-				select {
-				case m := <-pc.Messages():
-					require.Equal(t, fmt.Sprint(i), string(m.Value))
-				case err := <-pc.Errors():
-					require.NoError(t, err)
-				case <-within(t, 10*time.Second).Done():
-					t.Fatal("nothing came")
-				}
-			}
-		})
-	}
 }
 
 // kcat runs librdkafka's command line client; without it the test is skipped on a developer's

@@ -16,7 +16,7 @@ import (
 // so.
 func TestUnusedMethodsAreRemoved(t *testing.T) {
 	trials.Integration(t, "links assay with other flags")
-	out, err := exec.Command("go", "build", "-ldflags=-dumpdep -s -w", "-o", os.DevNull, "github.com/assay-project/assay/cmd/assay").CombinedOutput()
+	out, err := exec.Command("go", "-C", "../..", "build", "-ldflags=-dumpdep -s -w", "-o", os.DevNull, "./cmd/assay").CombinedOutput()
 	require.NoError(t, err)
 	edges, by := 0, []string(nil)
 	for line := range strings.Lines(string(out)) {

@@ -1,6 +1,6 @@
 // An older franz-go, for `go build -modfile`: its consumers ask otherwise whether their position is
 // still valid after a change of leaders.
-module github.com/assay-project/assay
+module github.com/assay-project/assay/ci/e2e
 
 go 1.26.0
 

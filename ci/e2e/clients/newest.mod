@@ -1,6 +1,6 @@
 // The newest clients, for `go build -modfile`: the project's own go.mod may have older ones.
-// go get -modfile=ci/e2e/clients/newest.mod MODULE@latest raises one.
-module github.com/assay-project/assay
+// go -C ci/e2e get -modfile=clients/newest.mod MODULE@latest raises one.
+module github.com/assay-project/assay/ci/e2e
 
 go 1.26.0
 

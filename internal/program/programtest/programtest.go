@@ -28,7 +28,12 @@ func trackSources(t testing.TB) {
 	t.Helper()
 	const format = `{{if and .Module .Module.Main}}{{println .Module.GoMod}}{{println .Dir}}` +
 		`{{range .GoFiles}}{{$.Dir}}/{{println .}}{{end}}{{range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}{{end}}`
-	out, err := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-deps", "-f", format, program.Assay).Output()
+	// The test may belong to a nested module, which lacks the binary's dependencies.
+	dir, err := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-find", "-f", "{{.Dir}}", program.Assay).Output()
+	require.NoError(t, err)
+	list := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-deps", "-f", format)
+	list.Dir = strings.TrimSpace(string(dir))
+	out, err := list.Output()
 	require.NoError(t, err)
 	for line := range strings.Lines(string(out)) {
 		_, err := os.Stat(strings.TrimSuffix(line, "\n"))

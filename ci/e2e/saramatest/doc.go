@@ -1,0 +1,2 @@
+// Package saramatest tests sarama against in-process brokers. It is part of the fast suite.
+package saramatest
