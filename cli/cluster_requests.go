@@ -40,6 +40,9 @@ func clusterRequests() []clusterRequest {
 		{"handled [ID...]", "order-1", "Report processed messages; offset commits then no longer count as processing"},
 		{"processed [TOPIC...]", "orders", "Check that all acknowledged messages were processed"},
 		{"stored [TOPIC...]", "orders", "Check that the brokers store all sent messages"},
+		{"stored-once [TOPIC...]", "orders", "Check that each sent message is stored exactly once"},
+		{"processed-once [TOPIC...]", "orders", "Check that each group handled each message exactly once"},
+		{"ordered [TOPIC...]", "orders", "Check that messages were stored and handled in order"},
 		{"stop", "", "Stop the brokers. Fails if an injected error, delay or drop was never triggered"},
 	}
 }
@@ -98,7 +101,8 @@ func positive(what, word string) (int, error) {
 func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Command {
 	example, _ := c.parse(strings.Fields(c.example)) // a test parses each
 	line, _ := json.Marshal(example)                 // it has only strings and numbers
-	var on string
+	var on, group string
+	var topics []string
 	command := &cobra.Command{
 		Use: c.use, Short: c.short, Long: c.short + ".\n\nSocket request: " + string(line),
 		Example: strings.TrimRight("  assay cluster "+example.Do+" "+c.example, " "),
@@ -107,7 +111,7 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 			if err != nil {
 				return err
 			}
-			r.On = on
+			r.On, r.Group, r.Topics = on, group, append(r.Topics, topics...)
 			path, err := f.socketPath()
 			if err != nil {
 				return err
@@ -128,6 +132,13 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 	}
 	if example.API != "" {
 		command.Flags().StringVar(&on, "on", "", "affect only this `TOPIC[/PARTITION]`; \"on\" in the socket request")
+	}
+	switch example.Do {
+	case "handled":
+		command.Flags().StringSliceVar(&topics, "topic", nil, "`TOPIC` of the messages; \"topics\" in the socket request")
+		fallthrough
+	case "processed", "processed-once", "ordered":
+		command.Flags().StringVar(&group, "group", "", "only this consumer `GROUP`; \"group\" in the socket request")
 	}
 	return command
 }

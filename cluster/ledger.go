@@ -14,20 +14,29 @@ import (
 // Its checks wait as long as your program makes progress (see [Patience]). A failed check lists the
 // missing messages with the relevant times and faults. A check also fails if there are no messages.
 type Ledger struct {
-	inner  *testcluster.Cluster
-	topics []string
+	inner *testcluster.Cluster
+	scope testcluster.Scope
 }
 
-// Ledger returns a ledger that checks the given topics, or all topics if none are given.
-func (c *Cluster) Ledger(topics ...string) Ledger { return Ledger{c.inner, topics} }
+// Ledger returns a ledger whose reports and checks cover the given topics, or all if none are given.
+func (c *Cluster) Ledger(topics ...string) Ledger {
+	return Ledger{c.inner, testcluster.Scope{Topics: topics}}
+}
+
+// Group returns a ledger whose reports and checks cover only one consumer group.
+func (l Ledger) Group(name string) Ledger {
+	l.scope.Group = name
+	return l
+}
 
 // Handled reports that your program has finished processing the given messages. An ID is a
-// message's value, its key if the key is unique, or the result of the [ID] function.
+// message's value, its key if the key is unique, or the result of the [ID] function. Every consumer
+// group of the topic must report the message; see [Ledger.Group].
 //
 // Programs without a consumer group must call Handled. With a consumer group, it is the only way to
 // detect an offset that was committed before processing. Call it once without IDs before the
 // program starts; otherwise, a check that runs before the first report relies on committed offsets.
-func (l Ledger) Handled(ids ...string) { l.inner.Handled(ids...) }
+func (l Ledger) Handled(ids ...string) { l.inner.Handled(l.scope, ids...) }
 
 // Expect declares messages that your program has accepted and must send. It is the only way to
 // detect a producer that gave up before reaching any broker.
@@ -41,7 +50,7 @@ func (l Ledger) Expect(ids ...string) { l.inner.Expect(ids...) }
 // reported messages count as processed.
 func (l Ledger) MustBeProcessed(t testing.TB) {
 	t.Helper()
-	if v := l.inner.Processed(context.Background(), l.topics...); !v.OK {
+	if v := l.inner.Processed(context.Background(), l.scope); !v.OK {
 		t.Fatal(v.Text)
 	}
 }
@@ -50,7 +59,35 @@ func (l Ledger) MustBeProcessed(t testing.TB) {
 // either its producer gave up or the brokers lost it. Every partition must have a leader.
 func (l Ledger) MustBeStored(t testing.TB) {
 	t.Helper()
-	if v := l.inner.Stored(context.Background(), l.topics...); !v.OK {
+	if v := l.inner.Stored(context.Background(), l.scope); !v.OK {
+		t.Fatal(v.Text)
+	}
+}
+
+// MustBeStoredOnce is like [Ledger.MustBeStored], but also fails if a topic has stored a message
+// more than once.
+func (l Ledger) MustBeStoredOnce(t testing.TB) {
+	t.Helper()
+	if v := l.inner.StoredOnce(context.Background(), l.scope); !v.OK {
+		t.Fatal(v.Text)
+	}
+}
+
+// MustBeProcessedOnce is like [Ledger.MustBeProcessed], but also fails if a group reported a
+// message more than once. It requires [Ledger.Handled].
+func (l Ledger) MustBeProcessedOnce(t testing.TB) {
+	t.Helper()
+	if v := l.inner.ProcessedOnce(context.Background(), l.scope); !v.OK {
+		t.Fatal(v.Text)
+	}
+}
+
+// MustBeOrdered is like [Ledger.MustBeStored], but also fails if a partition has a producer's
+// messages in another order than they were first sent. With [Ledger.Handled], every group must also
+// handle all messages of each key in log order. Duplicates are ignored.
+func (l Ledger) MustBeOrdered(t testing.TB) {
+	t.Helper()
+	if v := l.inner.Ordered(context.Background(), l.scope); !v.OK {
 		t.Fatal(v.Text)
 	}
 }

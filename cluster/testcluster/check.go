@@ -1,9 +1,9 @@
 package testcluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sort"
 	"strconv"
@@ -51,6 +51,7 @@ func shortened(text string) string {
 type check struct {
 	*ledger
 	topics []string // none: all
+	group  string   // "": all
 	logs   logs     // may lack partitions
 	// before leaves out what was sent or acknowledged later, as a time since the start; 0: nothing.
 	before   time.Duration
@@ -59,6 +60,7 @@ type check struct {
 	inFlight bool // a message may still be acknowledged
 	hints    []string
 	byID     map[uint64][]*message
+	appended map[partition]bool // caches allAppended
 	passed   map[passedKey][]commit
 }
 
@@ -70,24 +72,24 @@ type passedKey struct {
 // Processed waits until every acknowledged message of some topics, or of all, is processed. That is
 // so if the test has reported it as handled. If the test does not report, it is so if a client has
 // read it for each group of its topic, and each has then committed an offset beyond it.
-func (c *Cluster) Processed(ctx context.Context, topics ...string) Verdict {
-	return c.await(ctx, topics, false, "never processed", (*check).processed)
+func (c *Cluster) Processed(ctx context.Context, scope Scope) Verdict {
+	return c.await(ctx, scope, false, "never processed", (*check).processed)
 }
 
 // Stored waits until the brokers hold every message that a producer tried to send to some topics,
 // or to any.
-func (c *Cluster) Stored(ctx context.Context, topics ...string) Verdict {
-	return c.await(ctx, topics, true, "not stored", (*check).stored)
+func (c *Cluster) Stored(ctx context.Context, scope Scope) Verdict {
+	return c.await(ctx, scope, true, "not stored", (*check).stored)
 }
 
 // await looks at the ledger until nothing is missing, or nothing was ticked off for the time of the
-// patience. Without needsLogs, the logs are read only to explain what is missing.
-func (c *Cluster) await(ctx context.Context, topics []string, needsLogs bool, what string, judge func(*check, *message)) Verdict {
+// patience. Without needsLogs, the logs are read only once progress stalls.
+func (c *Cluster) await(ctx context.Context, scope Scope, needsLogs bool, what string, judge func(*check, *message)) Verdict {
 	var before time.Duration
 	look := func(withLogs bool) *check {
-		k := &check{ledger: c.ledger, topics: topics, before: before, patience: c.cfg.Patience}
+		k := &check{ledger: c.ledger, topics: scope.Topics, group: scope.Group, before: before, patience: c.cfg.Patience}
 		if withLogs {
-			k.logs = c.readLogs(ctx, topics)
+			k.logs = c.readLogs(ctx, scope.Topics)
 		}
 		k.run(judge)
 		return k
@@ -96,7 +98,7 @@ func (c *Cluster) await(ctx context.Context, topics []string, needsLogs bool, wh
 	done, limit := -1, time.Now().Add(30*c.cfg.Patience)
 	for end := limit; ; {
 		began := time.Now()
-		k := look(needsLogs)
+		k := look(needsLogs || time.Until(end) < c.cfg.Patience*9/10)
 		if ticked := k.Messages - len(k.Missing); ticked > done {
 			done, end = ticked, time.Now().Add(c.cfg.Patience)
 		}
@@ -120,9 +122,10 @@ func (k *check) run(judge func(*check, *message)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.Missing, k.byID, k.passed = []Missing{}, map[uint64][]*message{}, map[passedKey][]commit{}
+	k.appended = map[partition]bool{}
 	var mine []*message
 	for _, m := range k.messages {
-		if len(k.topics) == 0 || slices.Contains(k.topics, m.topic) {
+		if k.inScope(m.topic) {
 			mine = append(mine, m)
 			for _, id := range m.ids {
 				k.byID[id] = append(k.byID[id], m)
@@ -212,7 +215,7 @@ func (k *check) stored(m *message) {
 		if k.anyTry(m, acked) {
 			return // that try is judged
 		}
-		if k.Messages++; !k.anyTry(m, k.logs.holds) {
+		if k.Messages++; !k.anyTry(m, k.holds) {
 			k.givenUp(m)
 		}
 		return
@@ -220,11 +223,11 @@ func (k *check) stored(m *message) {
 	// Equal messages cannot be told from repeats, so each copy counts, unless they have an id.
 	for _, s := range m.acks {
 		k.Messages++
-		why := k.logs.lacks(m, s)
-		if why == "" || k.id != nil && k.anyTry(m, k.logs.holds) {
+		why := k.lacks(s)
+		if why == "" || k.id != nil && k.anyTry(m, k.holds) {
 			continue
 		}
-		if k.miss(m, s, why+k.since(s.acked)); k.logs.holds(m) {
+		if k.miss(m, s, why+k.since(s.acked)); k.holds(m) {
 			k.hint("An identical message is stored, but each acknowledged send needs its own record.")
 		}
 	}
@@ -239,7 +242,7 @@ func (k *check) unacknowledged(m *message) {
 	}
 	switch k.Messages++; {
 	case k.anyTry(m, k.processedAnyway):
-	case !k.logs.holds(m) || m.ended.n == 0:
+	case !k.holds(m) || m.ended.n == 0:
 		k.givenUp(m)
 	case m.blind:
 		k.miss(m, nil, "it was sent with acks=0 at "+k.when(m.sent)+", and is stored, but was not processed")
@@ -255,7 +258,7 @@ func (k *check) processed(m *message) {
 		return
 	}
 	if k.reports {
-		if k.Messages++; !k.reported(m) {
+		if k.Messages++; !k.reported(m) && !k.superseded(m) {
 			k.miss(m, m.acks[0], k.unhandled(m))
 		}
 		return
@@ -263,10 +266,15 @@ func (k *check) processed(m *message) {
 	// Equal messages cannot be told from repeats, so each copy counts.
 	for _, s := range m.acks {
 		k.Messages++
-		if why := k.uncommitted(m, s); why != "" {
+		if why := k.uncommitted(m, s); why != "" && !k.compacted(s) {
 			k.miss(m, s, why)
 		}
 	}
+}
+
+// superseded reports whether compaction removed every acknowledged copy of a message.
+func (k *check) superseded(m *message) bool {
+	return !slices.ContainsFunc(m.acks, func(s *stored) bool { return !k.compacted(s) })
 }
 
 // processedAnyway reports whether a message without an acknowledgement was stored and processed.
@@ -277,24 +285,24 @@ func (k *check) processedAnyway(m *message) bool {
 	return slices.ContainsFunc(k.copies[m.content], func(s *stored) bool { return k.uncommitted(m, s) == "" })
 }
 
-// reported reports whether the test has named this message, and no other with it.
-func (k *check) reported(m *message) bool {
-	for _, id := range m.ids {
-		name, ok := k.handled[id]
-		if !ok {
-			continue
-		}
-		if k.id != nil || len(k.byID[id]) == 1 {
-			return true
-		}
-		k.hint(fmt.Sprintf("The reported ID %s matches %d messages, so it is ignored. Report a unique ID, "+
-			"or specify the topic to check.", name, len(k.byID[id])))
+// groupsOf returns the checked groups that must process a topic.
+func (k *check) groupsOf(topic string) []string {
+	if k.group != "" {
+		return []string{k.group}
 	}
-	return false
+	return k.subscribers(topic)
 }
 
-// groupsOf returns the groups that read a topic.
-func (k *check) groupsOf(topic string) (groups []string) {
+// inScope reports whether a topic is checked. A group without topics implies its subscriptions.
+func (k *check) inScope(topic string) bool {
+	if len(k.topics) > 0 {
+		return slices.Contains(k.topics, topic)
+	}
+	return len(k.groups[k.group]) == 0 || k.groups[k.group][topic] != nil
+}
+
+// subscribers returns all groups that read a topic.
+func (k *check) subscribers(topic string) (groups []string) {
 	for group, topics := range k.groups {
 		if topics[topic] != nil {
 			groups = append(groups, group)
@@ -306,8 +314,11 @@ func (k *check) groupsOf(topic string) (groups []string) {
 
 // unread says why no client got a message.
 func (k *check) unread(m *message, s *stored) string {
-	if k.logs.lost(m, s) {
-		return "the brokers lost it before any client read it" + k.since(s.acked)
+	if k.lost(s) {
+		return cmp.Or(k.reusedSequence(s), "the brokers lost it before any client read it") + k.since(s.acked)
+	}
+	if s.offset < k.logs.ends[s.partition].start {
+		return "retention or DeleteRecords removed it before any client read it"
 	}
 	for _, group := range k.groupsOf(m.topic) {
 		if c, ok := k.firstBeyond(group, s, s.acked); ok {
@@ -335,30 +346,11 @@ func (k *check) uncommitted(m *message, s *stored) string {
 			return fmt.Sprintf("a client read it at %s, but group %q never committed past it%s", text.Seconds(s.read.at, 3), group, k.since(s.read))
 		}
 	}
+	groups = slices.DeleteFunc(k.subscribers(m.topic), func(g string) bool { return !k.passedSince(g, s) })
 	if s.reads < len(groups) { // a fetch does not name its group
 		return fmt.Sprintf("too few clients read it: one of the groups %q has skipped it", groups)
 	}
 	return ""
-}
-
-// unhandled says what became of a message that the test has not reported.
-func (k *check) unhandled(m *message) string {
-	i := slices.IndexFunc(m.acks, func(s *stored) bool { return s.read.n > 0 })
-	if i < 0 {
-		i = slices.IndexFunc(m.acks, func(s *stored) bool { return !k.logs.lost(m, s) })
-		return k.unread(m, m.acks[max(i, 0)])
-	}
-	if len(k.hints) == 0 && len(k.handled) > 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(k.handled)), func(id uint64) bool { return k.byID[id] != nil }) {
-		k.hint("No reported ID matches a message. An ID is a message's whole value, or its key.")
-	}
-	s := m.acks[i]
-	for _, group := range k.groupsOf(m.topic) {
-		if c, ok := k.firstBeyond(group, s, s.read); ok {
-			return fmt.Sprintf("group %q committed offset %d at %s, but never handled the message: "+
-				"it committed before processing%s", group, c.offset, text.Seconds(c.at, 3), k.since(c.moment))
-		}
-	}
-	return "a client read it at " + text.Seconds(s.read.at, 3) + ", but never handled it" + k.since(s.read)
 }
 
 // firstBeyond returns the first commit of a group beyond a copy, after a moment.

@@ -31,6 +31,7 @@ type Request struct {
 	Error      string   `json:"error,omitempty"` // as for ErrorCode
 	Times      int      `json:"times,omitempty"` // 0: once; -1: until heal
 	Topics     []string `json:"topics,omitempty"`
+	Group      string   `json:"group,omitempty"`
 	Partitions int      `json:"partitions,omitempty"`
 	IDs        []string `json:"ids,omitempty"`
 }
@@ -61,18 +62,9 @@ func (c *Cluster) actions() map[string]action {
 			return err
 		}
 	}
-	onIDs := func(f func(...string)) action {
-		return func(_ context.Context, r *Request, _ *Reply) error {
-			if len(r.IDs) == 0 && r.Do != "handled" { // see Cluster.Handled
-				return fmt.Errorf("%s needs ids", r.Do)
-			}
-			f(r.IDs...)
-			return nil
-		}
-	}
-	check := func(f func(context.Context, ...string) Verdict) action {
+	check := func(f func(context.Context, Scope) Verdict) action {
 		return func(ctx context.Context, r *Request, to *Reply) error {
-			v := f(ctx, r.Topics...)
+			v := f(ctx, Scope{r.Group, r.Topics})
 			if to.Check = &v; !v.OK {
 				return errors.New(v.Text)
 			}
@@ -84,9 +76,23 @@ func (c *Cluster) actions() map[string]action {
 		"split": onNodes(c.Split), "find": onNodes(c.Find), "slow": c.slow,
 		"heal": func(ctx context.Context, _ *Request, _ *Reply) error { return c.Heal(ctx) },
 		"fail": c.choose, "delay": c.choose, "drop": c.choose, "create": c.create, "status": c.status,
-		"handled": onIDs(c.Handled), "expect": onIDs(c.Expect), "processed": check(c.Processed), "stored": check(c.Stored),
+		"handled": c.handled, "expect": c.expect, "processed": check(c.Processed), "stored": check(c.Stored),
+		"processed-once": check(c.ProcessedOnce), "stored-once": check(c.StoredOnce), "ordered": check(c.Ordered),
 		"stop": func(context.Context, *Request, *Reply) error { return c.AllUsed() },
 	}
+}
+
+func (c *Cluster) handled(_ context.Context, r *Request, _ *Reply) error {
+	c.Handled(Scope{r.Group, r.Topics}, r.IDs...)
+	return nil
+}
+
+func (c *Cluster) expect(_ context.Context, r *Request, _ *Reply) error {
+	if len(r.IDs) == 0 {
+		return errors.New("expect needs ids")
+	}
+	c.Expect(r.IDs...)
+	return nil
 }
 
 func (r *Request) duration() (time.Duration, error) {

@@ -140,7 +140,7 @@ func (f *front) calls(client, broker net.Conn, open chan<- exchange) {
 		if e.isFranzGo = isFranzGo; isFranzGo {
 			f.createRetried(e.req)
 		}
-		e.settle = f.cluster.ledger.asked(f.node, e.req)
+		e.settle = f.cluster.ledger.asked(f.node, client, e.req)
 		if e.unanswered() {
 			e.settle(nil, false)
 		} else {

@@ -3,6 +3,7 @@ package testcluster
 import (
 	"bytes"
 	"hash/maphash"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -45,6 +46,9 @@ type message struct {
 	last  string    // how the last try without an acknowledgement ended
 	ended moment    // and when
 	acks  []*stored // that its producers got
+
+	partition partition // of the last attempt
+	senders   map[sender]bool
 }
 
 // stored is a copy of a message at one place.
@@ -58,6 +62,9 @@ type stored struct {
 	reads int
 	// replaced: its place was acknowledged again, for an equal message that is no repeat of it.
 	replaced bool
+	what     content
+	placed   moment    // when a broker returned its offset, even if the response was dropped
+	reuses   []content // other messages that were sent earlier with its sequence number
 }
 
 // sequence names a batch of an idempotent producer. It is zero for other producers.
@@ -118,10 +125,15 @@ type ledger struct {
 	// has subscribed to it.
 	groups   map[string]map[string]map[int32][]commit
 	faults   []fault
-	reports  bool              // the test reports what is handled, even if that is nothing so far
-	handled  map[uint64]string // the ids that the test reported, by their hashes
+	reports  bool                // the test reports what is handled, even if that is nothing so far
+	handled  map[uint64][]report // the ids that the test reported, by their hashes
 	meant    []meant
 	expected map[uint64]bool // the ids of meant
+
+	claims   map[place][]*stored      // all copies seen at an offset
+	numbered map[numbering][]content  // the messages sent with each sequence number
+	placed   map[partition]int        // the number of copies whose offset a broker returned
+	unplaced map[partition][]*message // one for each attempt that may be stored at an unknown offset
 }
 
 // meant is an id that the test expects to be sent.
@@ -135,7 +147,9 @@ func newLedger(id func(key, value []byte) string) *ledger {
 	return &ledger{
 		unpacker: newUnpacker(), start: time.Now(), seed: maphash.MakeSeed(), id: id, topics: map[[16]byte]string{}, byText: map[content]*message{},
 		copies: map[content][]*stored{}, at: map[copyAt]*stored{}, expected: map[uint64]bool{},
-		groups: map[string]map[string]map[int32][]commit{}, handled: map[uint64]string{},
+		groups: map[string]map[string]map[int32][]commit{}, handled: map[uint64][]report{},
+		claims: map[place][]*stored{}, numbered: map[numbering][]content{},
+		placed: map[partition]int{}, unplaced: map[partition][]*message{},
 	}
 }
 
@@ -149,18 +163,6 @@ func (l *ledger) fault(what string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.faults = append(l.faults, fault{what, l.now()})
-}
-
-// Handled records that the program under test has done its work for messages. From the first
-// call on, also one without ids, only what is reported is processed.
-func (c *Cluster) Handled(ids ...string) {
-	l := c.ledger
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.reports = true
-	for _, id := range ids {
-		l.handled[maphash.String(l.seed, id)] = shortened(id)
-	}
 }
 
 // Expect records that the program under test has taken on messages, and so has to send them.
@@ -189,7 +191,8 @@ func (l *ledger) contentOf(topic string, r *kgo.Record) content {
 // copyOf returns the copy of a message at a place, which it adds if it is new.
 func (l *ledger) copyOf(what content, at place) *stored {
 	if l.at[copyAt{at, what}] == nil {
-		s := &stored{place: at}
+		s := &stored{place: at, what: what}
+		l.claims[at] = append(l.claims[at], s)
 		l.at[copyAt{at, what}], l.copies[what] = s, append(l.copies[what], s)
 	}
 	return l.at[copyAt{at, what}]
@@ -212,7 +215,7 @@ func (l *ledger) acknowledged(m *message, ack stored) {
 }
 
 // asked records a request to a node. It returns the function that records its end.
-func (l *ledger) asked(node harness.NodeID, req kmsg.Request) func(resp kmsg.Response, reached bool) {
+func (l *ledger) asked(node harness.NodeID, client net.Conn, req kmsg.Request) func(resp kmsg.Response, reached bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	ended := func(kmsg.Response, bool) {}
@@ -220,7 +223,7 @@ func (l *ledger) asked(node harness.NodeID, req kmsg.Request) func(resp kmsg.Res
 	case *kmsg.MetadataRequest:
 		ended = l.described
 	case *kmsg.ProduceRequest:
-		ended = l.produce(node, req)
+		ended = l.produce(node, client, req)
 	case *kmsg.FetchRequest:
 		ended = func(resp kmsg.Response, reached bool) {
 			if answer, ok := resp.(*kmsg.FetchResponse); ok && reached {
@@ -265,17 +268,45 @@ func (l *ledger) subscribe(group string, topics ...string) {
 	}
 }
 
-// produce records the tries in a request, and returns what records their ends.
-func (l *ledger) produce(node harness.NodeID, req *kmsg.ProduceRequest) func(kmsg.Response, bool) {
-	batches, sequences := map[partition][]*message{}, map[partition]sequence{}
+// numbering is the sequence number of one record.
+type numbering struct {
+	partition
+	sequence
+}
+
+// attempt is one record of a Produce request.
+type attempt struct {
+	*message
+	batch  sequence
+	reuses []content // as in stored
+}
+
+// sending records the attempts in a batch.
+func (l *ledger) sending(client net.Conn, to partition, batch []byte) (all []attempt) {
+	records, _ := l.records(batch, 0)
+	seq := sequenceOf(batch)
+	for i, r := range records {
+		a := attempt{message: l.try(to.topic, r), batch: seq}
+		a.partition, a.senders[sender{conn: client}] = to, true
+		if seq.idempotent {
+			a.senders[sender{producer: seq.producer}] = true
+			n := numbering{to, seq}
+			n.first += int32(i)
+			a.reuses = slices.DeleteFunc(slices.Clone(l.numbered[n]), func(c content) bool { return c == a.content })
+			l.numbered[n] = append(slices.Clip(a.reuses), a.content)
+		}
+		all = append(all, a)
+	}
+	return all
+}
+
+// produce records the attempts in a request, and returns the function that records their results.
+func (l *ledger) produce(node harness.NodeID, client net.Conn, req *kmsg.ProduceRequest) func(kmsg.Response, bool) {
+	batches := map[partition][]attempt{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			to := partition{l.topic(t.Topic, t.TopicID), p.Partition}
-			sequences[to] = sequenceOf(p.Records)
-			all, _ := l.records(p.Records, 0)
-			for _, r := range all {
-				batches[to] = append(batches[to], l.try(to.topic, r))
-			}
+			batches[to] = append(batches[to], l.sending(client, to, p.Records)...)
 		}
 	}
 	return func(resp kmsg.Response, reached bool) {
@@ -283,26 +314,35 @@ func (l *ledger) produce(node harness.NodeID, req *kmsg.ProduceRequest) func(kms
 		if req.Acks == 0 {
 			how = "requested no response (acks=0)"
 		}
-		for _, batch := range batches {
-			for _, m := range batch {
-				m.last, m.ended = how+" from "+string(node), now
-				m.open, m.blind = m.open-1, m.blind || req.Acks == 0
-			}
-		}
+		results := map[partition]*kmsg.ProduceResponseTopicPartition{}
 		answer, ok := resp.(*kmsg.ProduceResponse)
-		for i := 0; ok && reached && i < len(answer.Topics); i++ {
+		for i := 0; ok && i < len(answer.Topics); i++ {
 			t := &answer.Topics[i]
 			for j := range t.Partitions {
-				p := &t.Partitions[j]
-				to := partition{l.topic(t.Topic, t.TopicID), p.Partition}
-				for k, m := range batches[to] {
-					if p.ErrorCode != 0 {
-						m.last = "got " + errorName(p.ErrorCode) + " from " + string(node)
-					} else {
-						at := place{to, p.BaseOffset + int64(k)}
-						l.acknowledged(m, stored{place: at, node: node, acks: req.Acks, acked: now, batch: sequences[to]})
+				results[partition{l.topic(t.Topic, t.TopicID), t.Partitions[j].Partition}] = &t.Partitions[j]
+			}
+		}
+		for to, batch := range batches {
+			p := results[to]
+			for i, a := range batch {
+				a.last, a.ended = how+" from "+string(node), now
+				a.open, a.blind = a.open-1, a.blind || req.Acks == 0
+				if p == nil || p.ErrorCode != 0 {
+					l.unplaced[to] = append(l.unplaced[to], a.message)
+					if p != nil && reached {
+						a.last = "got " + errorName(p.ErrorCode) + " from " + string(node)
 					}
+					continue
 				}
+				at := place{to, p.BaseOffset + int64(i)}
+				if reached {
+					l.acknowledged(a.message, stored{place: at, node: node, acks: req.Acks, acked: now, batch: a.batch})
+				}
+				s := l.copyOf(a.content, at)
+				if s.placed.n == 0 {
+					l.placed[to]++
+				}
+				s.placed, s.reuses = now, a.reuses
 			}
 		}
 	}
@@ -313,6 +353,7 @@ func (l *ledger) try(topic string, r *kgo.Record) *message {
 	m := l.byText[what]
 	if m == nil {
 		m = &message{content: what, name: shortened(string(r.Value)), ids: []uint64{what.value}, sent: l.now()}
+		m.senders = map[sender]bool{}
 		switch {
 		case l.id != nil:
 			id := l.id(bytes.Clone(r.Key), bytes.Clone(r.Value))

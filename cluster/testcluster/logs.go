@@ -15,42 +15,18 @@ import (
 // logs is what the leaders hold.
 type logs struct {
 	asked  moment // acknowledgements after it may be missing
-	has    map[content]bool
+	has    map[content][]place
 	at     map[place]content
 	ends   map[partition]ends
 	unread map[partition]error
 }
 
-// ends are the offsets after what a leader has committed, and after its log.
-type ends struct{ committed, log int64 }
-
-func (l *logs) holds(m *message) bool { return l.has[m.content] }
-
-// lost reports whether the place of a copy has another message, or lies beyond the end of its log.
-// Retention and compaction do neither.
-func (l *logs) lost(m *message, s *stored) bool {
-	end, ok := l.ends[s.partition]
-	there, taken := l.at[s.place]
-	return s.replaced || ok && s.acked.n < l.asked.n && (s.offset >= end.log || taken && there != m.content)
-}
-
-// lacks says why the logs do not hold a copy; "": they do, or retention or compaction has removed
-// it, or it is newer than the look at them.
-func (l *logs) lacks(m *message, s *stored) string {
-	switch {
-	case l.lost(m, s):
-		return "the brokers have lost it"
-	case l.unread[s.partition] != nil:
-		return "its partition cannot be read: " + l.unread[s.partition].Error()
-	case s.acked.n < l.asked.n && s.offset >= l.ends[s.partition].committed:
-		return "its leader has not committed that offset"
-	}
-	return ""
-}
+// ends holds a leader's log start offset, high watermark and log end offset.
+type ends struct{ start, committed, log int64 }
 
 // readLogs reads the partitions of some topics, or of all.
 func (c *Cluster) readLogs(ctx context.Context, topics []string) logs {
-	l := logs{has: map[content]bool{}, at: map[place]content{}, ends: map[partition]ends{}, unread: map[partition]error{}}
+	l := logs{has: map[content][]place{}, at: map[place]content{}, ends: map[partition]ends{}, unread: map[partition]error{}}
 	c.ledger.mu.Lock()
 	l.asked = c.ledger.now()
 	for at := range c.ledger.at {
@@ -82,9 +58,15 @@ func (c *Cluster) readLog(ctx context.Context, leader harness.NodeID, epoch int3
 			return err
 		}
 		got := &resp.Topics[0].Partitions[0]
-		if got.ErrorCode == kerr.OffsetOutOfRange.Code && got.LogStartOffset > from {
-			from = got.LogStartOffset
-			continue
+		if got.ErrorCode == kerr.OffsetOutOfRange.Code {
+			start, err := c.logStart(ctx, leader, of)
+			if err != nil {
+				return err
+			}
+			if start > from {
+				from = start
+				continue
+			}
 		}
 		if err := kerr.ErrorForCode(got.ErrorCode); err != nil {
 			return err
@@ -92,17 +74,31 @@ func (c *Cluster) readLog(ctx context.Context, leader harness.NodeID, epoch int3
 		all, next := c.ledger.records(got.RecordBatches, from)
 		for _, r := range all {
 			what := c.ledger.contentOf(of.topic, r)
-			l.has[what], l.at[place{of, r.Offset}] = true, what
+			l.has[what], l.at[place{of, r.Offset}] = append(l.has[what], place{of, r.Offset}), what
 		}
 		if next <= from || next >= got.HighWatermark {
 			end, err := c.logEnd(ctx, leader, epoch, of)
 			if err == nil {
-				l.ends[of] = ends{got.HighWatermark, max(end, got.HighWatermark)}
+				l.ends[of] = ends{got.LogStartOffset, got.HighWatermark, max(end, got.HighWatermark)}
 			}
 			return err
 		}
 		from = next
 	}
+}
+
+// logStart returns the log start offset, which a failed fetch does not include.
+func (c *Cluster) logStart(ctx context.Context, leader harness.NodeID, of partition) (int64, error) {
+	const earliest = -2
+	want := kmsg.ListOffsetsRequestTopicPartition{Partition: of.number, Timestamp: earliest}
+	req := &kmsg.ListOffsetsRequest{Version: 2, ReplicaID: -1}
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: of.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{want}}}
+	resp, err := ask[*kmsg.ListOffsetsResponse](ctx, c, leader, req)
+	if err != nil {
+		return 0, err
+	}
+	got := &resp.Topics[0].Partitions[0]
+	return got.Offset, kerr.ErrorForCode(got.ErrorCode)
 }
 
 // logEnd returns the offset after a leader's log. Consumers do not get its uncommitted part.
