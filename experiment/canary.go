@@ -127,7 +127,8 @@ func (c *canary) saveIncident(w *live.Window) error {
 	if err = errors.Join(err, writeErr); err != nil {
 		return err
 	}
-	res, err := p.catalog.judge(context.Background(), stored{dir: run, manifest: m, records: records{run: recorded.Of(w.History)}})
+	in := stored{dir: run, manifest: m, records: records{run: recorded.Of(w.History)}}
+	res, err := p.catalog.judge(context.Background(), in)
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,9 @@ type Metrics struct {
 
 // NewMetrics returns metrics that are all zero.
 func NewMetrics() *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry(), invoked: make(map[int]time.Duration), waiting: make(map[int32]time.Duration)}
+	m := &Metrics{
+		registry: prometheus.NewRegistry(), invoked: make(map[int]time.Duration), waiting: make(map[int32]time.Duration),
+	}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	f := promauto.With(prometheus.WrapRegistererWithPrefix("assay_canary_", m.registry))
 	counter := func(name, help string, value func() float64) {

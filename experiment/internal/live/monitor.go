@@ -28,7 +28,7 @@ const (
 	// endPatience is how long a log must end before a message until that alone settles the message.
 	// It exceeds the time for which a lagging follower holds back Kafka's high watermark by default.
 	endPatience = time.Minute
-	// After the load and the recovery, lastPatience replaces endPatience, and reads last up to lastTime.
+	// After the recovery, lastPatience replaces endPatience, and reads last up to lastTime.
 	lastPatience, lastTime = 10 * time.Second, 30 * time.Second
 )
 

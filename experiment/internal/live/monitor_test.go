@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -275,7 +274,7 @@ func TestStateIsBounded(t *testing.T) {
 		require.Less(t, len(m.byValue), maxSamples+10)
 		require.Less(t, len(m.parts[0].polls), maxSamples)
 		require.Less(t, len(m.events), 20)
-		require.True(t, slices.ContainsFunc(m.events, func(op histories.Op) bool { return op.Node == "n1" }), "an active fault stays")
+		require.Equal(t, "n1", m.events[0].Node, "an active fault stays")
 	})
 }
 

@@ -102,7 +102,9 @@ func (b *builder) retireFailed(p *partition) {
 			last = s.inv.Index
 		}
 	}
-	p.sends = b.drop(p.sends, len(p.sends), func(s *send) bool { return s.inv.Index < last && !s.located() && b.states[s] == intact })
+	p.sends = b.drop(p.sends, len(p.sends), func(s *send) bool {
+		return s.inv.Index < last && !s.located() && b.states[s] == intact
+	})
 }
 
 // retireOld forgets the intact sends beyond the overlap, except for one that becomes a sample.
