@@ -72,8 +72,10 @@ func (a *app) checkAs(cmd *cobra.Command, path string, f *asFlags, notOwn error)
 	if err != nil {
 		return err
 	}
-	if cmd.Flags().Changed("assume") {
-		return errors.New("--assume applies only to assay histories: omit it")
+	for _, flag := range []string{"assume", "fail-on", "max-unavailable", "junit"} {
+		if cmd.Flags().Changed(flag) {
+			return fmt.Errorf("--%s applies only to assay histories: omit it", flag)
+		}
 	}
 	opts := models.Options{Model: f.model, Independent: f.independent}
 	if f.initial != "" {

@@ -85,7 +85,7 @@ func (f *logFlags) used() (used bool) {
 // checkLogs judges a user's logs. One plain argument without --sent and --read has both sides.
 func (a *app) checkLogs(cmd *cobra.Command, f *logFlags, args []string, asJSON bool) (err error) {
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
-		if f.set.Lookup(flag.Name) == nil && flag.Name != "json" {
+		if f.set.Lookup(flag.Name) == nil && flag.Name != "json" && flag.Name != "fail-on" {
 			err = fmt.Errorf("--%s is for histories and cannot be combined with --sent and --read", flag.Name)
 		}
 	})

@@ -19,11 +19,14 @@ const (
 // bindRemote adds the flags of a cluster that runs already.
 func bindRemote(fl *pflag.FlagSet, r *experiment.Remote) {
 	fl.StringSliceVar(&r.Bootstrap, "bootstrap", nil, fmt.Sprintf("test the existing cluster at these comma-separated "+
-		"`HOST:PORT` addresses; changes the defaults to --rate %d --clients %d --interval %v", remoteRate, remoteClients, remoteInterval))
+		"`HOST:PORT` addresses; changes the defaults to --rate %d --clients %d --interval %v --keep always",
+		remoteRate, remoteClients, remoteInterval))
 	fl.StringVar(&r.Compose, "compose", "", "start the Docker Compose `FILE` as a new project, test it and remove it; "+
 		"has the defaults of --bootstrap, and faults need no --operator")
 	fl.StringVar(&r.ClientConfig, "client-config", "", "with --bootstrap: `FILE` with TLS settings and credentials, such as client.properties")
 	fl.StringVar(&r.Topic, "topic", "", "with --bootstrap: produce to the existing topic `NAME` instead of creating one")
+	fl.StringVar(&r.TopicPrefix, "topic-prefix", "", "with --bootstrap: `PREFIX` of the topic and consumer group "+
+		"that the run creates (default: assay-)")
 	fl.StringVar(&r.Operator, "operator", "", "with --bootstrap: `PROGRAM` that injects faults, called as PROGRAM kill n2, "+
 		"PROGRAM start n2, ...")
 	fl.BoolVar(&r.Canary, "canary", false, "with --bootstrap: run until stopped, or for --time, with bounded memory and disk")
@@ -38,6 +41,9 @@ func (f *runFlags) remote(given func(flag string) bool) {
 	s := &f.spec
 	if !given("env") {
 		s.Env = experiment.EnvExternal
+	}
+	if !given("keep") { // a drill cannot be repeated from its seed
+		s.Keep = experiment.KeepAlways
 	}
 	if !given("rate") {
 		s.Rate = remoteRate
@@ -63,6 +69,7 @@ func (f *runFlags) checkRemote(given func(flag string) bool) error {
 	}{
 		{"bootstrap", len(r.Bootstrap) == 0}, {"compose", r.Compose == ""}, {"metrics", r.Metrics == ""},
 		{"client-config", r.ClientConfig == ""}, {"topic", r.Topic == ""}, {"operator", r.Operator == ""},
+		{"topic-prefix", r.TopicPrefix == ""},
 	} {
 		if given(flag.name) && flag.empty {
 			return fmt.Errorf("--%s is empty: specify a value, or omit the flag", flag.name)

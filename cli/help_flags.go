@@ -14,6 +14,7 @@ const (
 	loadFlags     = "Workload and fault schedule"
 	seedFlags     = "Multiple seeds"
 	outputFlags   = "Output"
+	pipelineFlags = "Pipeline gate"
 	existingFlags = "Existing cluster"
 )
 
@@ -36,7 +37,7 @@ func flagsHelp(heading string, flags *pflag.FlagSet) string {
 		}
 	})
 	text := ""
-	for _, group := range []string{commonFlags, loadFlags, seedFlags, outputFlags, existingFlags} {
+	for _, group := range []string{commonFlags, loadFlags, seedFlags, outputFlags, pipelineFlags, existingFlags} {
 		var members, others []*pflag.Flag
 		for _, f := range rest {
 			if slices.Contains(f.Annotations[groupAnnotation], group) {

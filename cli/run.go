@@ -29,6 +29,7 @@ type runFlags struct {
 	set      []string
 	nemesis  []string
 	limit    keep.Rule // of the store
+	gate     gateFlags
 	seeds    int
 	jobs     int
 	json     bool
@@ -52,9 +53,10 @@ are derived from --seed.`,
   assay run --env docker --nemesis kill,partition:leader/alone --json`,
 		Args: exactArgs(0, "flags only"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.read(cmd, &f); err != nil {
+			if err := cmp.Or(a.read(cmd, &f), f.gate.read(cmd.Flags().Changed)); err != nil {
 				return err
 			}
+			f.spec.Gate = f.gate.Gate
 			if err := a.catalog.Validate(f.spec); err != nil {
 				return err
 			}
@@ -62,6 +64,8 @@ are derived from --seed.`,
 		},
 	}
 	f.bind(cmd, a.catalog.EnvironmentNames())
+	f.gate.bind(cmd.Flags())
+	groupFlags(cmd.Flags(), pipelineFlags, "fail-on", "max-unavailable", "junit")
 	return cmd
 }
 
@@ -156,7 +160,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	groupFlags(fl, loadFlags, "workload", "rate", "clients", "plan", "upgrade-to", "interval")
 	groupFlags(fl, seedFlags, "seeds", "jobs")
 	groupFlags(fl, outputFlags, "store", "keep", "json", "progress")
-	groupFlags(fl, existingFlags, "bootstrap", "compose", "client-config", "topic", "operator", "canary", "metrics")
+	groupFlags(fl, existingFlags, "bootstrap", "compose", "client-config", "topic", "topic-prefix", "operator", "canary", "metrics")
 }
 
 // finish turns the flags into a complete spec.
@@ -289,6 +293,9 @@ func (a *app) printSeed(f *runFlags) {
 
 // result prints what came of a run.
 func (a *app) result(f *runFlags, res *experiment.Result) error {
+	if err := f.gate.writeJUnit(&res.Summary); err != nil {
+		return err
+	}
 	if f.json {
 		a.printWarnings(res)
 		return a.printJSON(complete(res.Summary))
@@ -321,6 +328,9 @@ func (a *app) runSeeds(ctx context.Context, f *runFlags, p *progress) error {
 	sum, err := a.catalog.RunSeeds(ctx, f.spec, experiment.Seeds{N: f.seeds, Jobs: f.jobs}, hooks)
 	p.stop()
 	if err != nil {
+		return err
+	}
+	if err := f.gate.writeJUnit(&sum); err != nil {
 		return err
 	}
 	return a.answer(f.json, complete(sum), sum.Exit, func() error { return report.SeedsText(a.stdout, &sum, a.term) })

@@ -34,10 +34,13 @@ const (
 type canary struct {
 	live *liveCheck
 	run  *histories.Run
+	// availability covers the whole run. The recorder updates it until the harness returns.
+	availability *availability
 
 	mu        sync.Mutex // guards the rest: after an error, the run may end during a check
 	windows   int
 	anomalies []judge.AnomalySummary // of all windows
+	gaps      []judge.Reason         // of all windows
 	deciding  *live.Window
 	exit      int      // of deciding
 	notable   bool     // deciding is an incident
@@ -50,6 +53,11 @@ func (c *canary) add(w *live.Window, j *judge.Judgement) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.windows++
+	for _, reason := range j.Gaps {
+		if mattersInWindow(reason) && !slices.Contains(c.gaps, reason) {
+			c.gaps = append(c.gaps, reason)
+		}
+	}
 	exit := windowExit(j)
 	notable := exit != judge.ExitValid && exit != judge.ExitPermitted
 	for _, a := range j.Anomalies {
@@ -84,11 +92,14 @@ func (c *canary) add(w *live.Window, j *judge.Judgement) {
 // windowExit returns a window's contribution to the verdict. A window need not prove anything by
 // itself, so it is not inconclusive merely because it had little load.
 func windowExit(j *judge.Judgement) int {
-	matters := func(r judge.Reason) bool { return r != judge.ReasonTooLittleLoad && r != judge.ReasonNoFaultEffect }
-	if j.Exit == judge.ExitUnknown && !slices.ContainsFunc(j.Reasons, matters) {
+	if j.Exit == judge.ExitUnknown && !slices.ContainsFunc(j.Reasons, mattersInWindow) {
 		return judge.ExitValid
 	}
 	return j.Exit
+}
+
+func mattersInWindow(r judge.Reason) bool {
+	return r != judge.ReasonTooLittleLoad && r != judge.ReasonNoFaultEffect
 }
 
 func indexOfKind(all []judge.AnomalySummary, a *judge.AnomalySummary) int {
@@ -161,7 +172,8 @@ func (c *canary) complete(res *Result, ex *harness.Execution) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s, totals := &res.Summary, c.live.metrics.Totals()
-	s.Ops = ex.Ops
+	s.Ops, s.Sends = ex.Ops, totals.Sends
+	res.gaps, res.availability = slices.Concat(c.gaps, s.Reasons), c.availability.finish()
 	hidePollGaps(res)
 	for _, a := range c.anomalies {
 		if a.Class == checker.LostWrite && a.Doubtful {
@@ -178,10 +190,10 @@ func (c *canary) complete(res *Result, ex *harness.Execution) {
 		s.Unknown = []string{"no acknowledged message was read back"}
 	}
 	if judge.WorseExit(s.Exit, c.exit) != s.Exit {
-		inconclusive(s, judge.ReasonUndecided, "a window was "+judge.VerdictName(c.exit)+" when it was first checked")
+		inconclusive(res, judge.ReasonUndecided, "a window was "+judge.VerdictName(c.exit)+" when it was first checked")
 	}
 	if n := totals.Unverified; n > 0 {
-		inconclusive(s, judge.ReasonMissingEvidence, text.Count(n, "acknowledged message")+" could not be read back")
+		inconclusive(res, judge.ReasonMissingEvidence, text.Count(n, "acknowledged message")+" could not be read back")
 	}
 	res.Warnings = append(res.Warnings, fmt.Sprintf("the canary ran for %v: %s acknowledged, %s lost, %s duplicated, "+
 		"%s unavailable. The verdict and the anomaly counts cover %s; the history and the other details cover the deciding one",
@@ -202,7 +214,9 @@ func hidePollGaps(res *Result) {
 }
 
 // inconclusive makes a verdict unknown, unless it is worse.
-func inconclusive(s *judge.Summary, code judge.Reason, why string) {
+func inconclusive(res *Result, code judge.Reason, why string) {
+	s := &res.Summary
+	res.gaps = append(res.gaps, code)
 	if s.Exit = judge.WorseExit(s.Exit, judge.ExitUnknown); s.Exit != judge.ExitUnknown {
 		s.Incomplete = append(s.Incomplete, why)
 		return

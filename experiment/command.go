@@ -33,7 +33,7 @@ func (s *Spec) commandOf(c Catalog, name string, extra ...string) string {
 		}
 	}
 	if s.Env == EnvExternal { // --bootstrap implies it, and has other defaults
-		d.Env, d.Rate, d.Clients, d.Interval = s.Env, 0, 0, 0
+		d.Env, d.Rate, d.Clients, d.Interval, d.Keep = s.Env, 0, 0, 0, KeepAlways
 	}
 	if s.Remote.Canary {
 		d.Time = canaryTime
@@ -61,6 +61,7 @@ func (s *Spec) commandOf(c Catalog, name string, extra ...string) string {
 	add("clients", strconv.Itoa(s.Clients), strconv.Itoa(d.Clients))
 	add("interval", duration(s.Interval), duration(d.Interval))
 	add("check-timeout", duration(s.CheckTimeout), duration(d.CheckTimeout))
+	args = append(args, s.Gate.flags()...)
 	add("keep", s.Keep, d.Keep)
 	add("store", s.Store, d.Store)
 	args = append(args, "--seed", strconv.FormatUint(s.Seed, 10))

@@ -16,8 +16,13 @@ import (
 	"github.com/assay-project/assay/harness/cluster/external"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/report"
+	"github.com/assay-project/assay/workloads/group"
 	"github.com/assay-project/assay/workloads/log"
 )
+
+// brokerSessionTimeout is Kafka's default for group.OptSession, in ms.
+const brokerSessionTimeout = "45000"
 
 func externalEnvironment() Environment {
 	return Environment{
@@ -33,11 +38,13 @@ func externalEnvironment() Environment {
 		Clean: func(ctx context.Context, opts CleanOptions) ([]Leftover, error) {
 			r, err := external.Clean(ctx, opts.Targets, opts.PID, opts.Force)
 			healed := each(r.Healed, func(call string) string { return "by " + call })
-			return slices.Concat(leftovers("fault", healed), leftovers("topic", r.Removed), leftovers("", r.Kept)), err
+			return slices.Concat(leftovers("fault", healed), leftovers("topic", r.Removed),
+				leftovers("consumer group", r.Groups), leftovers("", r.Kept)), err
 		},
 		Left: func(_ context.Context, opts CleanOptions) ([]Leftover, error) {
 			r, err := external.Left(opts.Force)
-			return slices.Concat(leftovers("the faults of", r.Healed), leftovers("topic", r.Removed), leftovers("", r.Kept)), err
+			return slices.Concat(leftovers("the faults of", r.Healed), leftovers("topic", r.Removed),
+				leftovers("consumer group", r.Groups), leftovers("", r.Kept)), err
 		},
 	}
 }
@@ -61,9 +68,8 @@ func (p *prepared) checkRemote() error {
 	case p.target.Attach == nil && len(able) > 0:
 		return fmt.Errorf("%s: target %s does not support existing clusters (want --target %s)",
 			flag, p.target.Name, harness.OneOf(able))
-	case p.Workload == histories.ConsumerGroup:
-		return errors.New(flag + ": the group workload would leave a consumer group in the cluster, " +
-			"but a run may change only its own topic (want log or keyed)")
+	case p.Remote.TopicPrefix != "" && p.Remote.Topic != "" && p.Workload != group.Name:
+		return errors.New("--topic-prefix and --topic cannot be combined: a run on an existing topic creates none")
 	case p.swarms():
 		return errors.New(flag + ": --nemesis swarm chooses a random configuration, " +
 			"which cannot be applied to an existing cluster (want a list of faults, or all)")
@@ -107,7 +113,7 @@ func (p *prepared) attach() (err error) {
 	p.Nodes, p.config.Nodes = len(cfg.Found.Nodes), len(cfg.Found.Nodes)
 	p.warnings = append(p.warnings, cfg.Found.Notes...)
 	p.target = running(p.target)
-	if cfg.Remote.Existing { // other writers' messages would decide the results of offset lookups
+	if cfg.Remote.Topic != "" { // other writers' messages would decide the results of offset lookups
 		for i := range p.target.Modes {
 			m := &p.target.Modes[i]
 			m.Functions = slices.DeleteFunc(m.Functions, func(f string) bool { return f == histories.List })
@@ -115,6 +121,9 @@ func (p *prepared) attach() (err error) {
 	}
 	p.target.Configure = func(target.Config) (map[string]string, error) { return maps.Clone(cfg.Found.Options), nil }
 	p.target.Only = with(with(p.target.Only, log.OptTopics, "1"), log.OptPartitions, strconv.Itoa(cfg.Found.Partitions))
+	if p.Options[group.OptProtocol] == histories.ProtocolConsumer { // the brokers choose the timeout
+		p.target.Only[group.OptSession] = brokerSessionTimeout
+	}
 	p.env.New = realCluster(func(_ ClusterConfig, id, _ string, log *slog.Logger) (harness.Cluster, error) {
 		cfg := cfg
 		cfg.RunID, cfg.Logger = id, log
@@ -126,6 +135,7 @@ func (p *prepared) attach() (err error) {
 // externalConfig is what the user has asked of the cluster.
 func (p *prepared) externalConfig() (cfg external.Config, err error) {
 	cfg = external.Config{Target: p.target, Config: target.Config{Mode: p.config.Mode, Options: make(map[string]string)}, RunID: "check", Seen: p.Remote.Seen}
+	cfg.Prefix, cfg.NeedsGroup = p.Remote.TopicPrefix, p.Workload == group.Name
 	if err := p.target.CheckMode(p.config.Mode); err != nil {
 		return cfg, err
 	}
@@ -164,6 +174,7 @@ func running(t *target.Target) *target.Target {
 	r.Promise = func(c target.Config) (contract.Promise, error) {
 		promise, err := t.Promise(c)
 		promise.Silences, promise.Replaces, promise.AckersServe = nil, 0, false
+		promise.Offsets.Silences, promise.Offsets.Log = nil, contract.Doubtful(offsetsAtRisk)
 		rules := []contract.Rule{outages}
 		if promise.Permitted != nil {
 			rules = append(rules, unproven(promise.Permitted))
@@ -185,6 +196,26 @@ func unproven(rule contract.Rule) contract.Rule {
 		}
 		f.Damages = nil
 		return slices.Concat(rule(f), doubts)
+	}
+}
+
+// offsetsAtRisk covers committed offsets around faults. The settings of the run's topic say nothing
+// about the topic that stores them.
+func offsetsAtRisk(f contract.Facts) []contract.Permit {
+	spans := append(f.StrikeSpans(), f.DamageSpans(func(*contract.Damage) bool { return true })...)
+	return contract.Permits(checker.LostWrite, "the replication of the cluster's offsets topic is unknown", spans)
+}
+
+// describeCluster adds the clock time, the settings found and the positions of lost messages.
+func (r *Result) describeCluster(m *harness.Manifest, j *judge.Judgement) {
+	s, settings := &r.Summary, r.run.Events.Settings
+	s.Start, s.Lost = m.Start, report.LostRanges(r.run, j.Report.Anomalies(), m.Start)
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		s.Settings = append(s.Settings, settings[name])
+	}
+	// Only the harness counts the load. A canary's window, which lacks the count, cannot pass a gate.
+	if n := r.run.Events.Load(); n != nil && n.Load.Invoked == 0 {
+		r.gaps, r.availability = append(r.gaps, judge.ReasonMissingEvidence), &availability{partial: true}
 	}
 }
 
@@ -212,11 +243,11 @@ func (p *prepared) release(ctx context.Context, run *histories.Run, res *Result)
 	keep := res != nil && slices.ContainsFunc(res.Summary.Anomalies, func(a judge.AnomalySummary) bool {
 		return a.Class == checker.LostWrite || !a.Permitted
 	})
-	report, err := external.Release(context.WithoutCancel(ctx), p.target, runID(run), keep)
+	left, err := external.Release(context.WithoutCancel(ctx), p.target, runID(run), keep)
 	if res == nil {
 		return
 	}
-	for _, kept := range report.Kept {
+	for _, kept := range left.Kept {
 		res.Warnings = append(res.Warnings, fmt.Sprintf("%s is kept as evidence, until assay clean removes it", kept))
 	}
 	if err != nil {

@@ -71,14 +71,14 @@ func failureIn(d *report.Document) (Failure, bool) {
 
 // currentVerdict returns the verdict of a run, for comparing its failure with that of new runs. A
 // permitted one is judged again, because another version may have given the reason in other words.
-// So is one that was stored before invariants had names.
+// So is one that was stored before invariants had names, or that a gate may have changed.
 func (c Catalog) currentVerdict(ctx context.Context, path string) (*report.Document, error) {
 	d, err := c.ReadVerdict(ctx, path, JudgeOptions{})
 	if err != nil {
 		return nil, err
 	}
 	unnamed := slices.ContainsFunc(d.Findings, func(f report.Finding) bool { return f.Class == checker.Invariant && f.Rule == "" })
-	if d.Summary.Exit != judge.ExitPermitted && !unnamed {
+	if d.Summary.Exit != judge.ExitPermitted && !unnamed && d.Summary.Gate == nil {
 		return d, nil
 	}
 	if res, err := c.Judge(ctx, path, JudgeOptions{}); err == nil { // a replay reports a damaged history

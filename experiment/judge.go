@@ -35,6 +35,11 @@ type Result struct {
 	Picture []byte
 
 	run *recorded.Run // of History, with the events of the nodes
+
+	// Evidence for a Gate.
+	gaps         []judge.Reason          // see judge.Judgement
+	availability *availability           // nil: measure it from the history
+	announced    map[checker.Class]int64 // found during the run; retention may hide them from the final read
 }
 
 // Recorded returns the run as the checkers read it.
@@ -86,12 +91,16 @@ type JudgeOptions struct {
 	Assume map[string]string
 	// Progress receives updates if the catalog is Packed. It may be nil.
 	Progress Progress
+	Gate     Gate
 }
 
 // Judge checks a run directory or a history file, and writes no files. A manifest in the same
 // directory determines the checkers and guarantees. Without one, any anomaly makes the history
 // invalid. Judge returns an error if the catalog lacks the run's target, mode, workload or options.
 func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Result, error) {
+	if err := opts.Gate.Validate(); err != nil {
+		return nil, err
+	}
 	run, file, err := open(path)
 	if err != nil {
 		return nil, err
@@ -130,6 +139,7 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 	if read.warnings.Any() {
 		res.Warnings = append(res.Warnings, read.warnings.String())
 	}
+	res.applyGate(opts.Gate)
 	return res, nil
 }
 
@@ -167,6 +177,10 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	}
 	j := judge.Judge(ctx, ji)
 	j.Fill(&res.Summary)
+	res.gaps = j.Gaps
+	if m := in.manifest; m != nil && m.Env == EnvExternal {
+		res.describeCluster(m, &j)
+	}
 	res.Summary.Versions = nodeVersions(run.Events.Notes)
 	res.Warnings = append(res.Warnings, lateVersionChanges(run.Events.Notes)...)
 	if m := in.manifest; m != nil && m.Nodes > 0 && res.Summary.Exit == judge.ExitValid {

@@ -75,16 +75,20 @@ func (p *prepared) checkLiveFlags() error {
 func (l *liveCheck) begin(run *histories.Run, m *harness.Manifest) {
 	l.manifest = m
 	if l.p.Remote.Canary {
-		l.canary = &canary{live: l, run: run}
+		l.canary = &canary{live: l, run: run, availability: newAvailability()}
 	}
 }
 
 // tap returns the writer for the run's recorder. A canary saves only windows.
 func (l *liveCheck) tap(history io.Writer, c harness.Cluster, start time.Time) io.Writer {
 	l.start = start
+	var observe func(*histories.Op)
+	if l.canary != nil {
+		observe = l.canary.availability.observe
+	}
 	l.monitor = live.New(live.Config{
 		Open: c.Open, Clock: func() time.Duration { return time.Since(start) },
-		Retention: l.p.promise.Retention, Check: l.check, Metrics: l.metrics,
+		Retention: l.p.promise.Retention, Check: l.check, Metrics: l.metrics, Observe: observe,
 		Unreadable: func(part int32, err error) {
 			l.say("partition %d cannot be checked at present: %s", part, judge.OneLine(err))
 		},
@@ -165,7 +169,9 @@ func (l *liveCheck) complete(res *Result, ex *harness.Execution) {
 		l.canary.complete(res, ex)
 		return
 	}
-	missed := l.metrics.Totals().Lost
+	totals := l.metrics.Totals()
+	res.announced = map[checker.Class]int64{checker.LostWrite: totals.Lost, checker.Duplicate: totals.Duplicated}
+	missed := totals.Lost
 	for i := range res.Summary.Anomalies {
 		if a := &res.Summary.Anomalies[i]; a.Class == checker.LostWrite {
 			missed -= a.Count

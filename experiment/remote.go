@@ -27,6 +27,7 @@ type Remote struct {
 	Bootstrap    []string // host:port of some nodes
 	ClientConfig string   // file with TLS settings and credentials; empty: none
 	Topic        string   // an existing topic; empty: the run creates one
+	TopicPrefix  string   // of the topic and the consumer group that the run creates; empty: "assay-"
 	Operator     string   // script that injects and heals faults; empty: none
 	// Compose is a Docker Compose file. Run and RunSeeds start it as a new project, and remove that
 	// afterwards. Bootstrap is then optional, and Validate checks only what needs no cluster.
@@ -48,6 +49,7 @@ func (r *Remote) flags() (args []string) {
 	for _, f := range [][2]string{
 		{"compose", r.Compose}, {"metrics", r.Metrics},
 		{"bootstrap", strings.Join(r.Bootstrap, ",")}, {"client-config", r.ClientConfig}, {"topic", r.Topic}, {"operator", r.Operator},
+		{"topic-prefix", r.TopicPrefix},
 	} {
 		if f[1] != "" {
 			args = append(args, "--"+f[0], text.ShellWord(f[1]))

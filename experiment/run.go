@@ -198,6 +198,7 @@ func (p *prepared) judged(ctx context.Context, run *histories.Run, m *harness.Ma
 	if read.warnings.Any() {
 		res.Warnings = append(res.Warnings, read.warnings.String())
 	}
+	res.applyGate(p.Gate)
 	return res, out.err
 }
 

@@ -98,6 +98,7 @@ func (p *prepared) sum(all []judge.Summary, asked Seeds) judge.Summary {
 	sum := sumUp(&p.asked, all, p.asked.command(p.catalog, asked.flags()...))
 	sum.Target, sum.Version = p.target.Name, p.options[target.OptVersion]
 	sum.Mode, sum.Inexact = p.config.Mode, p.catalog.Inexact(p.Env)
+	sum.Gate = sumGates(all, asked.N)
 	if len(all) < asked.N {
 		sum.Interrupted = true
 		sum.Unknown = append(sum.Unknown, fmt.Sprintf("interrupted: %d of %d seeds were run", len(all), asked.N))
@@ -157,6 +158,7 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 		sum.Exit = judge.WorseExit(sum.Exit, s.Exit)
 		sum.Interrupted = sum.Interrupted || s.Interrupted
 		sum.Ops.Add(s.Ops)
+		sum.Sends.Add(s.Sends)
 		addStrength(&sum, s.Strength)
 		sum.Rules = series.AddRules(sum.Rules, s.Rules)
 		sum.VirtualMS += s.VirtualMS

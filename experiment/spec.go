@@ -81,6 +81,8 @@ type Spec struct {
 	// needed only for default values, because other values are always kept.
 	Pinned []string `json:"pinned,omitempty"`
 	Remote Remote   `json:"-"` // of EnvExternal
+	// Gate is not stored with the run, so checking it again needs the gate again.
+	Gate Gate `json:"-"`
 }
 
 // PlanFile is a schedule of faults that was read from a file or a run, and where it came from.
@@ -141,7 +143,7 @@ func (s *Spec) checkLimits() error {
 	case s.Store == "":
 		return errors.New("--store is empty (want a directory, such as runs)")
 	}
-	return nil
+	return s.Gate.Validate()
 }
 
 // with returns a copy of options in which key has the given value.

@@ -25,6 +25,7 @@ func AnomalyText(w io.Writer, d *Document, h histories.Reader, n int, term Termi
 	}
 	f := &d.Findings[n-1]
 	p := newPrinter(term)
+	p.start = d.Summary.Start
 	p.line("%s %d of %d, %s", p.style.bold(string(f.Class)), n, len(d.Findings), p.style.permitted(f.Permitted, f.Doubtful))
 	p.paragraph(0, f.Explanation)
 	if f.Why != "" {

@@ -92,11 +92,17 @@ func ordered(all []judge.AnomalySummary) []judge.AnomalySummary {
 
 // headline is the verdict in one sentence.
 func headline(s *judge.Summary) string {
+	if failed := gateHeadline(s); failed != "" {
+		return failed
+	}
 	switch s.Verdict {
 	case "valid":
 		text := "no anomalies in " + text.Count(s.Ops.OK, "acknowledged operation") + faultClause(s)
 		if overloaded(s, nil) {
 			text += ", but " + percentage(droppedPart(&s.Ops)) + " of the load was never sent"
+		}
+		if rejected := rejectedSends(s); rejected != "" {
+			text += "; " + rejected
 		}
 		return text
 	case "permitted", "invalid":

@@ -128,7 +128,12 @@ func (p *page) whole(told []byte) g.Node {
 	return frame(fmt.Sprintf("assay: %s, %s %s, seed %d", s.Verdict, strings.TrimSpace(system(s)+" "+s.Mode), s.Workload, s.Seed),
 		top,
 		h.Main(
+			g.Iff(s.Gate != nil, func() g.Node { return section("Pass conditions", columns("hll").plain(gateRows(s))) }),
 			about,
+			g.If(!s.Start.IsZero(), section("Cluster", g.Map(clusterFacts(s), func(f Setting) g.Node {
+				return h.P(h.B(g.Text(f.Name+": ")), g.Text(f.Value))
+			}))),
+			g.If(len(s.Lost) > 0, section("Lost messages", columns("hrll").plain(lostRows(s, maxOpenFaults)))),
 			p.noteSection(),
 			g.Iff(p.hasCharts(), p.chartSection),
 			g.If(len(p.groups) > 0, section("Anomalies", g.Map(p.groups, p.article))),
@@ -245,7 +250,7 @@ func (p *page) operationSection() g.Node {
 	}
 	for i := range st.Functions {
 		if f := &st.Functions[i]; f.Gap.Length() > 0 {
-			content = append(content, h.P(g.Textf("Longest %s.", gapText(f))))
+			content = append(content, h.P(g.Textf("Longest %s.", gapText(f, p.Summary.Start))))
 		}
 	}
 	if ladder := ladderRows(&p.Summary); ladder != nil {
@@ -263,7 +268,7 @@ func (p *page) faultSection() g.Node {
 	var rows g.Group
 	for i := range faults[:min(len(faults), maxPageFaults)] {
 		f := &faults[i]
-		texts := slices.Concat([]string{strconv.Itoa(i + 1)}, faultRow(f), []string{clean(f.Scenario)})
+		texts := slices.Concat([]string{strconv.Itoa(i + 1)}, faultRow(f, p.Summary.Start), []string{clean(f.Scenario)})
 		cells := layout.cells(h.Td, texts[:len(headings)])
 		rows = append(rows, h.Tr(h.ID(numbered("fault", i+1)), g.If(f.Effect == "", h.Class("none")), cells))
 	}

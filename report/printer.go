@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -38,6 +39,7 @@ const underIndent = 6
 // printer collects lines.
 type printer struct {
 	b     strings.Builder
+	start time.Time // of the run; if set, times are shown as clock times
 	style style
 	width int // 0: no terminal
 }
@@ -205,6 +207,9 @@ func (p *printer) opLine(op *histories.Op, text string, paint func(string) strin
 		paint = func(s string) string { return s }
 	}
 	lead := fmt.Sprintf("%s  op %-7d ", stamp(op), op.Index)
+	if !p.start.IsZero() {
+		lead = timeOf(p.start, time.Duration(op.Time)) + lead
+	}
 	for i, l := range Wrap(text, p.textWidth()-len(lead)) {
 		if i > 0 {
 			lead = strings.Repeat(" ", len(lead))

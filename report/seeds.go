@@ -37,6 +37,7 @@ func SeedsText(w io.Writer, s *judge.Summary, term Terminal) error {
 	p.unknown(s)
 	p.causes(s)
 	p.anomalies(&Document{Summary: *s})
+	p.indented(gateRows(s), 3)
 	p.gap()
 	p.again(s)
 	p.gap()

@@ -69,6 +69,22 @@ func overloaded(s *judge.Summary, st *Stats) bool {
 	return float64(best) < behind*float64(s.Ops.Starved+s.Ops.Total())/(st.LoadTo-st.LoadFrom).Seconds()
 }
 
+// rejectedSends describes the sends that failed or timed out, if they are at least a fifth of all.
+func rejectedSends(s *judge.Summary) string {
+	const heavy = 0.2
+	n := &s.Sends
+	if n.OK == 0 && n.Fail == 0 { // with acks=0, every send is indeterminate
+		return ""
+	}
+	if share := float64(n.Fail) / float64(n.Total()); share >= heavy && n.Fail >= n.Info {
+		return percentage(share) + " of sends were rejected"
+	}
+	if share := float64(n.Fail+n.Info) / float64(n.Total()); share >= heavy && n.OK > 0 {
+		return percentage(share) + " of sends were unacknowledged"
+	}
+	return ""
+}
+
 // notes are what the reader should know beside the verdict.
 func notes(d *Document) []string { return notesWith(d, nil) }
 

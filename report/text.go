@@ -29,6 +29,8 @@ const (
 func Text(w io.Writer, d *Document, st *Stats, term Terminal) error {
 	p := newPrinter(term)
 	s := &d.Summary
+	p.start = s.Start
+	p.cluster(s)
 	p.operations(d, st)
 	p.indented(shortLadder(s), 1)
 	p.faults(s)
@@ -42,6 +44,8 @@ func Text(w io.Writer, d *Document, st *Stats, term Terminal) error {
 	p.unknown(s)
 	p.causes(s)
 	p.anomalies(d)
+	p.indented(lostRows(s, maxRangeLines), 4)
+	p.indented(gateRows(s), 3)
 	p.gap()
 	p.kept(d)
 	p.again(s)
@@ -86,6 +90,9 @@ func (p *printer) verdictLine(verdict string, exit int, text string) {
 
 // verdictTexts returns what the last line may say, from the longest to the shortest.
 func verdictTexts(s *judge.Summary, st *Stats) []string {
+	if failed := gateHeadline(s); failed != "" {
+		return []string{failed}
+	}
 	if s.Verdict == "unknown" && (s.Interrupted || provenLoss(s) != "") {
 		return []string{headline(s)}
 	}
@@ -97,7 +104,14 @@ func verdictTexts(s *judge.Summary, st *Stats) []string {
 			but := ", but " + percentage(droppedPart(&s.Ops)) + " of the load was never sent"
 			texts = []string{acked + but, "no anomalies" + but}
 		}
-	case "permitted", "invalid":
+		if rejected := rejectedSends(s); rejected != "" {
+			texts = append(withSuffix(texts[:1], "; "+rejected), "no anomalies, but "+rejected)
+		}
+	case "permitted":
+		if texts = classTexts(s); rejectedSends(s) != "" {
+			texts = withSuffix(texts, "; "+rejectedSends(s))
+		}
+	case "invalid":
 		texts = classTexts(s)
 	case "unknown":
 		texts = []string{headline(s), "the run is inconclusive; see the reason above"}
@@ -105,6 +119,13 @@ func verdictTexts(s *judge.Summary, st *Stats) []string {
 		texts = []string{headline(s), "the harness failed; see the error above"}
 	}
 	return texts
+}
+
+func withSuffix(texts []string, suffix string) (all []string) {
+	for _, t := range texts {
+		all = append(all, t+suffix)
+	}
+	return all
 }
 
 // classTexts describes the anomalies that decide the verdict, from the longest text to the shortest.
@@ -252,6 +273,9 @@ func worthARow(d *Document, f *FunctionStats) bool {
 	var class checker.Class
 	switch f.F {
 	case histories.List:
+		if system(&d.Summary) != "" { // not every system supports offset lookups, so show that they ran
+			return true
+		}
 		class = checker.WrongListOffset
 	case histories.Scan:
 		class = checker.ReplicaDivergence
@@ -295,7 +319,7 @@ func functionRows(title string, st *Stats) [][]string {
 func (p *printer) gaps(st *Stats) {
 	for i := range st.Functions {
 		if f := &st.Functions[i]; f.Gap.Length() > 0 {
-			p.item(2, "longest "+gapText(f))
+			p.item(2, "longest "+gapText(f, p.start))
 			if f.F == histories.Send {
 				p.partitions(st.Parts, f.Gap.Length())
 			}
@@ -303,8 +327,9 @@ func (p *printer) gaps(st *Stats) {
 	}
 }
 
-func gapText(f *FunctionStats) string {
-	return fmt.Sprintf("time without a successful %s: %s, from %s to %s", f.F, latency(f.Gap.Length()), seconds(f.Gap.From), seconds(f.Gap.To))
+func gapText(f *FunctionStats, start time.Time) string {
+	return fmt.Sprintf("time without a successful %s: %s, from %s to %s",
+		f.F, latency(f.Gap.Length()), timeOf(start, f.Gap.From), timeOf(start, f.Gap.To))
 }
 
 // partitions lists the longest times without an ok send to each partition where some of them
@@ -354,7 +379,7 @@ func (p *printer) faults(s *judge.Summary) {
 		}
 		named := slices.ContainsFunc(s.Causes, func(c judge.Cause) bool { return slices.Contains(c.Faults, i) })
 		if (!many || named || f.Err != "" || f.Effect == "") && len(rows) <= maxFaultLines {
-			rows = append(rows, []string{seconds(ms(f.AtMS)), faultText(f)})
+			rows = append(rows, []string{timeOf(s.Start, ms(f.AtMS)), faultText(f)})
 		}
 	}
 	if many {
@@ -384,9 +409,9 @@ func faultText(f *judge.FaultRecord) string {
 }
 
 // faultRow has a fault's name, target, nodes, time, length, ok of tried ops, and effect.
-func faultRow(f *judge.FaultRecord) []string {
+func faultRow(f *judge.FaultRecord, start time.Time) []string {
 	return []string{
-		f.Name, cmp.Or(f.Target, "-"), cmp.Or(nodeList(f.Nodes), "-"), seconds(ms(f.AtMS)), lasted(f),
+		f.Name, cmp.Or(f.Target, "-"), cmp.Or(nodeList(f.Nodes), "-"), timeOf(start, ms(f.AtMS)), lasted(f),
 		text.Thousands(f.OK) + "/" + text.Thousands(f.Tried), clean(effectText(f)),
 	}
 }

@@ -18,6 +18,7 @@ const minAcked = 0.01
 type evidence struct {
 	run     *recorded.Run
 	ops     histories.OpCounts // of the load
+	awaited histories.OpCounts // sends of the load, except those with acks=0
 	invoked int64              // of the load
 	want    Evidence
 	by      map[string]*histories.OpCounts // of the load, by function
@@ -71,6 +72,9 @@ func collect(run *recorded.Run, want Evidence) evidence {
 					ev.parts[inv.Part] = &histories.OpCounts{}
 				}
 				ev.parts[inv.Part].Count(t)
+				if inv.Acks != histories.AcksNone {
+					ev.awaited.Count(t)
+				}
 			}
 			ev.found = ev.found || inv.F == histories.Poll && done != nil && len(done.Msgs) > 0
 			if during.invoked = append(during.invoked, inv.Index); t == histories.OK {

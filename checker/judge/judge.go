@@ -94,6 +94,10 @@ type Judgement struct {
 	Checkers    []checker.Checker // the checkers that ran
 	CheckTime   time.Duration
 
+	// Gaps are the codes of everything that was inconclusive, whatever the verdict.
+	Gaps []Reason
+
+	sends   histories.OpCounts // see Summary
 	permits *permits
 }
 
@@ -131,7 +135,7 @@ func (j *Judgement) Fill(s *Summary) {
 	s.Anomalies = append([]AnomalySummary{}, j.Anomalies...)
 	s.Ops, s.Ladder, s.CheckMS = j.Ops, j.Ladder, j.CheckTime.Milliseconds()
 	s.Faults, s.Reasons = append([]FaultRecord{}, j.Faults...), slices.Clone(j.Reasons)
-	s.Strength, s.Protected = j.Strength, nil
+	s.Strength, s.Protected, s.Sends = j.Strength, nil, j.sends
 	if n := j.Strength.Acknowledged; n > 0 {
 		s.Protected = new(float64(j.Strength.Protected) / float64(n))
 	}
@@ -213,6 +217,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 		reasons = nil
 	}
 	j.Incomplete = append(reasons, ev.beside(&in, rules.Checkers)...)
+	j.Gaps, j.sends = ev.reasons, ev.awaited
 	j.CheckTime = time.Since(start)
 	return j
 }

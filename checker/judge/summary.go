@@ -160,6 +160,25 @@ type Summary struct {
 	WallMS      int64               `json:"wall_ms"`
 	CheckMS     int64               `json:"check_ms"`
 	Seeds       []SeedSummary       `json:"seeds,omitempty"`
+
+	Gate *GateResult `json:"gate,omitempty"` // only with --fail-on or --max-unavailable
+	// Sends counts the load's sends that asked for an acknowledgement.
+	Sends histories.OpCounts `json:"-"`
+
+	// The remaining fields are set only for an existing cluster.
+	Start    time.Time                    `json:"start,omitzero"` // the clock time at which the history's time is 0
+	Settings []histories.EffectiveSetting `json:"settings,omitempty"`
+	Lost     []LostRange                  `json:"lost,omitempty"`
+}
+
+// LostRange locates lost messages that were acknowledged one after another.
+type LostRange struct {
+	Part  int32     `json:"partition"`
+	Count int64     `json:"count"`
+	First int64     `json:"first_offset"`
+	Last  int64     `json:"last_offset"`
+	From  time.Time `json:"from"` // the first acknowledgement
+	To    time.Time `json:"to"`   // the last acknowledgement
 }
 
 // NodeVersion is a change of one node's version.

@@ -16,8 +16,10 @@ type Remote struct {
 	// Dir is the directory from which relative paths in that file count.
 	Dir string
 	// Topic is the name of the only topic that the run may touch. Names that assay makes have only
-	// small letters, digits and hyphens.
+	// small letters, digits and hyphens after the user's prefix.
 	Topic string
+	// Group is the name of a new consumer group for the run. Empty: the workload needs none.
+	Group string
 	// Existing: the topic is the user's. It must never be created, deleted, trimmed or reconfigured.
 	Existing bool
 	// Partitions is how many partitions the run uses, from 0. With 0 the target chooses: all of an
@@ -43,7 +45,7 @@ type Attached struct {
 	// Survey asks every node, and returns within about three seconds. It is called several times a
 	// second, by one goroutine.
 	Survey func(ctx context.Context) View
-	// Observe is harness.PartitionObserver for the topic, in the topic's own offsets. It may be nil.
+	// Observe is harness.PartitionObserver for the topic. It may be nil.
 	Observe func(ctx context.Context) []histories.Observation
 	// Settings reads the current values of the topic's settings among Found.Options, and omits those
 	// that it may not read. It is called after Prepare, and its values replace those from Inspect.
@@ -51,7 +53,7 @@ type Attached struct {
 	// Audit reports what the named topics can lose, or all topics if none is named. It is called
 	// instead of a run, and must not create or change anything.
 	Audit func(ctx context.Context, topics []string) (*Audit, error)
-	// Remove deletes the topic. That it does not exist is no error. It is never called for the user's.
+	// Remove deletes the topic and the group, if they exist. Topic is empty if it is the user's.
 	Remove func(ctx context.Context) error
 	// Close releases the connections.
 	Close func()

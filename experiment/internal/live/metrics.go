@@ -18,12 +18,6 @@ import (
 // minOutage is the shortest wait for an acknowledgement that counts as unavailable time.
 const minOutage = time.Second
 
-// Outage is the time from a send until its partition next acknowledges one.
-type Outage struct {
-	Part     int32
-	From, To time.Duration
-}
-
 // Totals are the counts of a whole run.
 type Totals struct {
 	Sends histories.OpCounts
@@ -31,7 +25,6 @@ type Totals struct {
 	Acknowledged, Lost, Duplicated, Unverified int64
 	// Unavailable is the time during which any partition had an outage of at least minOutage.
 	Unavailable time.Duration
-	Longest     Outage
 }
 
 // Metrics counts the operations and anomalies of a run. It is safe for concurrent use.
@@ -146,17 +139,12 @@ func (m *Metrics) observe(op *histories.Op) {
 
 // extendOutages counts the current outages up to a time.
 func (m *Metrics) extendOutages(now time.Duration) {
-	oldest := Outage{From: now, To: now}
-	for part, since := range m.waiting {
-		if since < oldest.From {
-			oldest.Part, oldest.From = part, since
-		}
+	oldest := now
+	for _, since := range m.waiting {
+		oldest = min(oldest, since)
 	}
-	if longest := &m.totals.Longest; now-oldest.From > longest.To-longest.From {
-		*longest = oldest
-	}
-	if now-oldest.From >= minOutage {
-		m.totals.Unavailable += now - max(oldest.From, m.counted)
+	if now-oldest >= minOutage {
+		m.totals.Unavailable += now - max(oldest, m.counted)
 		m.counted = now
 	}
 }

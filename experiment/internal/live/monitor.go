@@ -44,6 +44,8 @@ type Config struct {
 	// Unreadable is called when a partition is first missing from a window because of an error.
 	Unreadable func(part int32, err error)
 	Metrics    *Metrics
+	// Observe is called with each operation, in order. It may be nil.
+	Observe func(*histories.Op)
 }
 
 // Monitor cuts a run into windows. Write may be called concurrently with the other methods.
@@ -73,6 +75,9 @@ func (m *Monitor) Write(line []byte) (int, error) {
 		return 0, err
 	}
 	m.cfg.Metrics.observe(&op)
+	if m.cfg.Observe != nil {
+		m.cfg.Observe(&op)
+	}
 	if op.Process == histories.NemesisProcess || op.F == histories.Send || op.F == histories.Poll && op.Member == nil {
 		m.post(op)
 	}

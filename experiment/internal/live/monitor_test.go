@@ -290,7 +290,6 @@ func TestMetrics(t *testing.T) {
 		r.send(10)
 		r.finish()
 	})
-	require.Equal(t, Outage{From: 5 * time.Second, To: 9 * time.Second}, metrics.Totals().Longest)
 	url, stop, err := metrics.Serve("0")
 	require.NoError(t, err)
 	defer stop()

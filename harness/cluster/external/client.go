@@ -11,7 +11,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// bases has, for each partition of the user's topic, the offset that is the run's offset 0. It is
+// bases has, for each partition of the user's topic, the log end offset before the run. It is
 // nil for a fresh topic, in which any message that the run has not sent is a phantom.
 type bases []int64
 
@@ -36,15 +36,11 @@ func newMessages(bases []int64, w *watch) *messages {
 	return &messages{bases: bases, watch: w, acked: make(map[int32]int64)}
 }
 
-// own returns those of some messages that this run has sent, with the run's offsets.
-func (m *messages) own(all []histories.Message, base int64) []histories.Message {
+// own returns those of some messages that this run has sent.
+func (m *messages) own(all []histories.Message) []histories.Message {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	all = slices.DeleteFunc(all, func(msg histories.Message) bool { return !m.sent.has(msg.Value) })
-	for i := range all {
-		all[i].Offset -= base
-	}
-	return all
+	return slices.DeleteFunc(all, func(msg histories.Message) bool { return !m.sent.has(msg.Value) })
 }
 
 // client shows a run only its own part of the topic, and withholds answers that would accuse a
@@ -92,13 +88,8 @@ func (c *client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	if err != nil && !errors.Is(err, harness.ErrWeak) || first == histories.Unset {
 		return got, err
 	}
-	if c.bases != nil {
-		base := c.bases.of(op.Part)
-		if first < base {
-			return got, fmt.Errorf("stored at offset %d, though the partition ended at %d before the run", first, base)
-		}
-		first -= base
-		got.StoredAt(first)
+	if base := c.bases.of(op.Part); c.bases != nil && first < base {
+		return got, fmt.Errorf("stored at offset %d, though the partition ended at %d before the run", first, base)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,7 +101,7 @@ func (c *client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	return got, err
 }
 
-// read reads in the topic's own offsets, and reports the log start offset to the observer.
+// read reads once, and reports the log start offset to the observer.
 func (c *client) read(ctx context.Context, op histories.Op) (histories.Op, error) {
 	got, err := c.Client.Invoke(ctx, op)
 	if err == nil {
@@ -125,7 +116,7 @@ func (c *client) read(ctx context.Context, op histories.Op) (histories.Op, error
 func (c *client) readOwn(ctx context.Context, op histories.Op) (histories.Op, error) {
 	base, end := c.bases.of(op.Part), int64(histories.Unset)
 	ask := op
-	for ask.From += base; ; {
+	for ask.From = max(op.From, base); ; {
 		got, err := c.read(ctx, ask)
 		if op.F == histories.Final && ask.From == base && harness.CodeOf(err) == histories.CodePastEnd {
 			break // the partition is shorter than before the run, so it has none of the run's offsets
@@ -137,14 +128,14 @@ func (c *client) readOwn(ctx context.Context, op histories.Op) (histories.Op, er
 			end = got.HW // the others write on
 		}
 		if got.Start > ask.From { // all messages read so far have been removed
-			ask.From, op.Start, op.Msgs = got.Start, got.Start-base, nil
+			ask.From, op.Start, op.Msgs = got.Start, got.Start, nil
 		}
 		if n := len(got.Msgs); n > 0 {
 			ask.From = got.Msgs[n-1].Offset + 1
 		} else if ask.From < min(end, got.HW) {
 			return op, fmt.Errorf("partition %d returned nothing at offset %d, before its end", op.Part, ask.From)
 		}
-		op.Node, op.Msgs, ask.Bytes = got.Node, append(op.Msgs, c.own(got.Msgs, base)...), 0
+		op.Node, op.Msgs, ask.Bytes = got.Node, append(op.Msgs, c.own(got.Msgs)...), 0
 		if ask.From >= min(end, got.HW) || op.F == histories.Poll && len(op.Msgs) > 0 {
 			break
 		}

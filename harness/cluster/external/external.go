@@ -7,6 +7,7 @@
 package external
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,9 @@ type Config struct {
 	Remote target.Remote
 	Hook   *Hook // without a Hook or a Driver, no fault is possible
 	Driver Driver
+	// Prefix begins the names of the run's topic and consumer group. Empty: "assay-".
+	Prefix     string
+	NeedsGroup bool // the run gets a fresh consumer group
 	// Found is what Inspect said before the run. Start fails if the settings differ by then.
 	Found target.Found
 	RunID string
@@ -88,19 +92,22 @@ func New(cfg Config) *Cluster {
 	return &Cluster{cfg: cfg, watch: w, faults: f, observer: &observer{watch: w}}
 }
 
-// name gives the run a fresh topic unless it has the user's: assay-USER-HOST-DATE-TIME-RUN.
+// name names the topic and the consumer group that the run creates: assay-USER-HOST-DATE-TIME-RUN.
 func (c *Config) name() {
-	if c.Remote.Existing = c.Remote.Topic != ""; c.Remote.Existing {
-		return
-	}
 	who := "unknown"
 	if u, err := user.Current(); err == nil {
 		who = u.Username
 	}
 	host, _ := os.Hostname() // the name does without
 	host, _, _ = strings.Cut(host, ".")
-	name := fmt.Sprintf("%s%.24s-%.24s-%s-%s", topicPrefix, who, host, time.Now().UTC().Format("20060102-150405"), c.RunID)
-	c.Remote.Topic = plain(name)
+	name := fmt.Sprintf("%.24s-%.24s-%s-%s", who, host, time.Now().UTC().Format("20060102-150405"), c.RunID)
+	name = cmp.Or(c.Prefix, topicPrefix) + strings.TrimPrefix(plain(name), "-")
+	if c.Remote.Existing = c.Remote.Topic != ""; !c.Remote.Existing {
+		c.Remote.Topic = name
+	}
+	if c.NeedsGroup {
+		c.Remote.Group = name
+	}
 }
 
 // plain leaves only small letters, digits and single hyphens.
@@ -108,13 +115,17 @@ func plain(name string) string {
 	return regexp.MustCompile(`[^a-z0-9]+`).ReplaceAllString(strings.ToLower(name), "-")
 }
 
-// madeFor reports whether a topic has a name that Config.name gives to a run.
-func madeFor(topic, runID string) bool {
-	return regexp.MustCompile(`^` + topicPrefix + `([a-z0-9]+-)*\d{8}-\d{6}` + plain("-"+runID) + `$`).MatchString(topic)
+// madeFor reports whether a topic or group has a name that Config.name gives to a run.
+func madeFor(name, prefix, runID string) bool {
+	prefix = regexp.QuoteMeta(cmp.Or(prefix, topicPrefix))
+	return regexp.MustCompile(`^` + prefix + `([a-z0-9]+-)*\d{8}-\d{6}` + plain("-"+runID) + `$`).MatchString(name)
 }
 
 // Inspect says what a run would find. It changes nothing.
 func Inspect(ctx context.Context, cfg Config) (target.Found, error) {
+	if !regexp.MustCompile(`^[a-zA-Z0-9._-]{0,48}$`).MatchString(cfg.Prefix) {
+		return target.Found{}, fmt.Errorf("--topic-prefix %q (want up to 48 letters, digits, dots, underscores and hyphens)", cfg.Prefix)
+	}
 	cfg.name()
 	a, found, err := cfg.inspect(ctx)
 	if err == nil {
@@ -184,6 +195,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	rec := &record{
 		ID: c.cfg.RunID, Owner: owner.Self().String(), Target: c.cfg.Target.Name, Mode: c.cfg.Config.Mode,
 		Bootstrap: r.Bootstrap, Addrs: found.Addrs, ClientConfig: r.ClientConfig, Dir: r.Dir,
+		Prefix: c.cfg.Prefix, Group: r.Group,
 	}
 	if !r.Existing {
 		rec.Topic = r.Topic
@@ -198,7 +210,13 @@ func (c *Cluster) Start(ctx context.Context) error {
 	c.messages = newMessages(found.Ends, c.watch)
 	c.watch.intro = fmt.Sprintf("topic %s, partitions: %d, nodes: %s", r.Topic, found.Partitions, list(found.Nodes))
 	if r.Existing {
-		c.watch.intro += fmt.Sprintf("; offsets in this run are relative to %v", found.Ends)
+		c.watch.intro += fmt.Sprintf("; the run starts at offsets %v", found.Ends)
+	}
+	if r.Group != "" {
+		c.watch.intro += "; consumer group " + r.Group
+	}
+	if settings := c.observer.describeSettings(); settings != "" && c.cfg.Seen != nil {
+		c.cfg.Seen("settings found: " + settings)
 	}
 	c.watch.start(a.Survey)
 	return c.watch.ready(ctx, found.Partitions)

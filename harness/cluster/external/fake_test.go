@@ -46,6 +46,7 @@ type fake struct {
 	logs    [partitions][]int64
 	start   int64 // of each log
 	hidden  int64 // so many messages at the end of each log are not committed
+	first   int64 // the offset of each log's first element
 	crowded bool  // another writer's message follows each of the run's
 	stuck   bool  // it deletes no topic
 	acked   int
@@ -135,7 +136,7 @@ func (f *fake) attach(_ context.Context, _ target.Config, r target.Remote) (*tar
 				found.Options[unclean], found.Sources = "true", map[string]histories.Source{unclean: histories.SourceAssumed}
 			}
 			if r.Existing {
-				f.with(func() { found.Ends = []int64{int64(len(f.logs[0])), int64(len(f.logs[1]))} })
+				f.with(func() { found.Ends = []int64{f.first + int64(len(f.logs[0])), f.first + int64(len(f.logs[1]))} })
 			}
 			return found, nil
 		},
@@ -194,7 +195,7 @@ func (f *fake) Invoke(_ context.Context, op histories.Op) (histories.Op, error) 
 	defer f.mu.Unlock()
 	log := &f.logs[op.Part]
 	if op.F == histories.Send {
-		op.StoredAt(int64(len(*log)))
+		op.StoredAt(f.first + int64(len(*log)))
 		if *log = append(*log, op.Sent()...); f.crowded {
 			*log = append(*log, foreign, -5, foreign, foreign)
 		}
@@ -207,14 +208,14 @@ func (f *fake) Invoke(_ context.Context, op histories.Op) (histories.Op, error) 
 		}
 		return op, nil
 	}
-	if op.HW = int64(len(*log)) - f.hidden; op.From > op.HW {
+	if op.HW = f.first + int64(len(*log)) - f.hidden; op.From > op.HW {
 		return op, errors.New(histories.PastEnd)
 	}
 	if op.From < f.start {
 		op.Start = f.start
 	}
 	for at := max(op.From, f.start); at < op.HW && len(op.Msgs) < 3; at++ { // so that some answers are all foreign
-		op.Msgs = append(op.Msgs, histories.Message{Offset: at, Value: (*log)[at]})
+		op.Msgs = append(op.Msgs, histories.Message{Offset: at, Value: (*log)[at-f.first]})
 	}
 	return op, nil
 }

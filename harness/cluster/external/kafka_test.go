@@ -209,6 +209,7 @@ func TestKafkaDrillInTheUsersTopic(t *testing.T) {
 	require.NoError(t, drill.Process.Signal(os.Interrupt))
 	b.ends(drill, 0)
 	require.Regexp(t, `outage n1 until the end`, b.output())
+	require.NotContains(t, b.output(), "\n  list ", "other producers would decide the results of offset lookups")
 	b.requireNothingLeft()
 
 	b.client.Close()

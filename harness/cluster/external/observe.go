@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -69,32 +70,23 @@ func (o *observer) ObserveSettings(context.Context) (all []histories.EffectiveSe
 	return all
 }
 
-// ObservePartitions implements harness.PartitionObserver. It converts the topic's offsets to the
-// run's. Positions before the run's first offset become 0.
+// describeSettings lists the settings that the cluster reported.
+func (o *observer) describeSettings() string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(o.settings)) {
+		if s := o.settings[name]; s.Source == histories.SourceRead {
+			all = append(all, name+"="+strings.Trim(fmt.Sprintf("%q", s.Value), `"`)) // escapes control characters
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+// ObservePartitions implements harness.PartitionObserver.
 func (o *observer) ObservePartitions(ctx context.Context) []histories.Observation {
 	if o.attached == nil || o.attached.Observe == nil {
 		return nil
 	}
-	all := o.attached.Observe(ctx)
-	for i := range all {
-		sample := &all[i]
-		shift := func(offset int64) int64 { return max(0, offset-o.bases.of(sample.Part)) }
-		sample.Terms, sample.Logs = slices.Clone(sample.Terms), slices.Clone(sample.Logs) // the target may cache them
-		for k := range sample.Terms {
-			sample.Terms[k].Start = shift(sample.Terms[k].Start)
-		}
-		for k := range sample.Logs {
-			log := &sample.Logs[k]
-			log.End = shift(log.End)
-			if log.Start != nil {
-				log.Start = new(shift(*log.Start))
-			}
-			if log.Flushed != nil {
-				log.Flushed = new(shift(*log.Flushed))
-			}
-		}
-	}
-	return all
+	return o.attached.Observe(ctx)
 }
 
 // sawStart takes a log start offset from a read. If it has advanced, and something other than the

@@ -31,7 +31,9 @@ type record struct {
 	Addrs        []string `json:"addrs,omitempty"` // of the nodes
 	ClientConfig string   `json:"client_config,omitempty"`
 	Dir          string   `json:"dir"`
-	Topic        string   `json:"topic,omitempty"` // to remove; never the user's
+	Topic        string   `json:"topic,omitempty"`  // to remove; never the user's
+	Group        string   `json:"group,omitempty"`  // the consumer group to remove
+	Prefix       string   `json:"prefix,omitempty"` // see Config
 	Hook         *Hook    `json:"hook,omitempty"`
 	// Heals are the calls of the hook that are due, in the order of their faults.
 	Heals [][]string `json:"heals,omitempty"`
@@ -107,11 +109,11 @@ func (r *record) heal(ctx context.Context) (done []string, err error) {
 	return done, errors.Join(err, r.save())
 }
 
-// remove deletes the topic of the run.
+// remove deletes the topic and the consumer group of the run.
 func (r *record) remove(ctx context.Context, targets []*target.Target) error {
 	i := slices.IndexFunc(targets, func(t *target.Target) bool { return t.Name == r.Target })
 	switch {
-	case !madeFor(r.Topic, r.ID):
+	case r.Topic != "" && !madeFor(r.Topic, r.Prefix, r.ID), r.Group != "" && !madeFor(r.Group, r.Prefix, r.ID):
 		return errors.New("assay did not create it")
 	case i < 0:
 		return fmt.Errorf("this program has no target %s", r.Target)
@@ -119,6 +121,7 @@ func (r *record) remove(ctx context.Context, targets []*target.Target) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTime)
 	defer cancel()
 	remote := target.Remote{Bootstrap: slices.Concat(r.Bootstrap, r.Addrs), ClientConfig: r.ClientConfig, Dir: r.Dir, Topic: r.Topic}
+	remote.Group = r.Group
 	a, err := attach(ctx, targets[i], target.Config{Mode: r.Mode}, remote)
 	if err != nil {
 		return err
@@ -132,30 +135,47 @@ type Report struct {
 	Healed  []string // calls of hooks
 	Removed []string // topics
 	Kept    []string // topics, or runs without one
+	Groups  []string // consumer groups that were removed
+}
+
+func (r *Report) addRemoved(rec *record) {
+	at := " at " + strings.Join(rec.Bootstrap, ",")
+	if rec.Topic != "" {
+		r.Removed = append(r.Removed, rec.Topic+at)
+	}
+	if rec.Group != "" {
+		r.Groups = append(r.Groups, rec.Group+at)
+	}
 }
 
 func (r *record) String() string {
-	what := "topic " + r.Topic
-	if r.Topic == "" {
-		what = "run " + r.ID
+	what := "run " + r.ID
+	if r.Topic != "" {
+		what = "topic " + r.Topic
+	} else if r.Group != "" {
+		what = "consumer group " + r.Group
 	}
 	return what + " at " + strings.Join(r.Bootstrap, ",")
 }
+
+// created reports whether the cluster has a topic or a consumer group of the run.
+func (r *record) created() bool { return r.Topic != "" || r.Group != "" }
 
 // undo heals, and removes the topic unless it is to be kept. The record goes when nothing is left.
 func (r *record) undo(ctx context.Context, targets []*target.Target, keep bool, report *Report) error {
 	healed, err := r.heal(ctx)
 	report.Healed = append(report.Healed, healed...)
-	if r.Topic != "" && keep {
+	if r.created() && keep {
 		report.Kept = append(report.Kept, r.String())
-	} else if r.Topic != "" {
+	} else if r.created() {
 		if failed := r.remove(ctx, targets); failed != nil {
 			err = errors.Join(err, fmt.Errorf("%s was not removed: %w", r, failed))
 		} else {
-			report.Removed, r.Topic = append(report.Removed, strings.TrimPrefix(r.String(), "topic ")), ""
+			report.addRemoved(r)
+			r.Topic, r.Group = "", ""
 		}
 	}
-	if r.Over = true; r.Topic != "" || len(r.Heals) > 0 {
+	if r.Over = true; r.created() || len(r.Heals) > 0 {
 		return errors.Join(err, r.save())
 	}
 	path, _ := recordPath(r.ID) // it was read from there
@@ -188,9 +208,7 @@ func Left(force bool) (Report, error) {
 		if len(r.Heals) > 0 {
 			report.Healed = append(report.Healed, "run "+r.ID)
 		}
-		if r.Topic != "" {
-			report.Removed = append(report.Removed, strings.TrimPrefix(r.String(), "topic "))
-		}
+		report.addRemoved(r)
 		return nil
 	})
 }

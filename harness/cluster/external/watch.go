@@ -161,7 +161,7 @@ func (w *watch) note(text string, aloud bool) {
 	op := histories.NewNote(histories.NoteSeen)
 	op.Effect = text
 	if op = w.write(op); aloud && w.say != nil {
-		w.say(fmt.Sprintf("%6.1fs  %s", time.Duration(op.Time).Seconds(), text))
+		w.say(fmt.Sprintf("%s %6.1fs  %s", time.Now().Format(time.TimeOnly), time.Duration(op.Time).Seconds(), text))
 	}
 }
 

@@ -22,8 +22,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// This file uses a cluster that runs already. It sends only requests about the run's topic, and
-// needs no right on the cluster itself.
+// This file uses a cluster that runs already. It sends only requests about the run's topic and
+// consumer group, and needs no right on the cluster itself.
 
 const (
 	fewestPartitions = 3
@@ -52,7 +52,7 @@ type attached struct {
 // attach is target.Target.Attach.
 func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attached, error) {
 	for _, key := range slices.Sorted(maps.Keys(c.Options)) {
-		if can := slices.Concat(clientOptions(), topicOptions()); !slices.Contains(can, key) {
+		if can := slices.Concat(clientOptions(), topicOptions(), []string{optGroupSession}); !slices.Contains(can, key) {
 			return nil, fmt.Errorf("option %s cannot be set on an existing cluster (want %s)", key, harness.OneOf(can))
 		}
 	}
@@ -66,7 +66,7 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 	}
 	a.operator = newOperator(kafkaclient.Config{
 		Dial: r.Dial, Handshake: a.login.handshake, Rewritten: true,
-		Topics: &kafkaclient.Topics{Configs: make(map[string]string)},
+		Topics: &kafkaclient.Topics{Configs: make(map[string]string), Group: r.Group},
 	}, func() []string { return a.addresses })
 	return &target.Attached{
 		Inspect: func(ctx context.Context) (target.Found, error) { return a.inspect(ctx, p) },
@@ -128,7 +128,7 @@ func (a *attached) inspect(ctx context.Context, p *properties) (found target.Fou
 		return found, fmt.Errorf("the bootstrap server is reachable, but broker %d advertises %s (advertised.listeners), and %w",
 			ids[i], found.Addrs[i], errs[i])
 	}
-	if err := a.useVersions(greetings, &found); err != nil {
+	if err := cmp.Or(a.useVersions(greetings, &found), a.checkGroupSupport()); err != nil {
 		return found, err
 	}
 	a.brokers, a.addresses, found.Nodes = names(ids), found.Addrs, names(ids)
@@ -177,8 +177,8 @@ func (a *attached) describeFresh(ctx context.Context, found *target.Found) (map[
 	t := &resp.Topics[0]
 	switch err := kafkaclient.Refusal(t.ErrorCode, t.ErrorMessage); {
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return nil, errors.New("the user is not authorised to create topics with the prefix assay-: grant the Create ACL, " +
-			"or specify an existing topic with --topic")
+		return nil, fmt.Errorf("the user is not authorised to create topics such as %s: grant the Create ACL, "+
+			"change --topic-prefix, or specify an existing topic with --topic", a.remote.Topic)
 	case err != nil:
 		return nil, fmt.Errorf("the cluster rejected the test topic (change its settings with --set, "+
 			"or specify an existing topic with --topic): %w", err)
@@ -231,6 +231,10 @@ func (a *attached) describeExisting(ctx context.Context, found *target.Found) (m
 		return nil, fmt.Errorf("topic %s has only %d partitions, and assay does not add any: omit --set partitions",
 			name, len(t.Partitions))
 	}
+	if a.remote.Group != "" && found.Partitions < len(t.Partitions) {
+		return nil, fmt.Errorf("a consumer group is assigned every partition of topic %s (want --set partitions=%d)",
+			name, len(t.Partitions))
+	}
 	replicas := math.MaxInt16
 	for i := range t.Partitions {
 		replicas = min(replicas, len(t.Partitions[i].Replicas))
@@ -270,6 +274,9 @@ func (a *attached) ends(ctx context.Context, partitions int) ([]int64, error) {
 func (a *attached) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, createTime)
 	defer cancel()
+	if err := a.awaitGroup(ctx); err != nil {
+		return err
+	}
 	if !a.remote.Existing {
 		if err := a.config.Topics.Create(ctx, a.admin, a.topic); err != nil {
 			return err
@@ -329,7 +336,14 @@ func (a *attached) remove(ctx context.Context) error {
 	if _, err := a.connect(ctx); err != nil {
 		return err
 	}
+	return errors.Join(a.removeTopic(ctx), a.removeGroup(ctx))
+}
+
+func (a *attached) removeTopic(ctx context.Context) error {
 	name := a.remote.Topic
+	if name == "" {
+		return nil
+	}
 	req := &kmsg.DeleteTopicsRequest{TopicNames: []string{name}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}, TimeoutMillis: int32(changeTime.Milliseconds())}
 	resp, err := req.RequestWith(ctx, a.admin)
 	if err != nil || len(resp.Topics) != 1 {

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
@@ -35,6 +36,9 @@ type attached struct {
 
 // attach is target.Target.Attach.
 func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attached, error) {
+	if !r.Existing && strings.Contains(r.Topic, ".") {
+		return nil, errors.New("--topic-prefix: the name of a NATS stream cannot contain a dot")
+	}
 	for _, key := range slices.Sorted(maps.Keys(c.Options)) {
 		if key != optReplicas && key != optSync {
 			return nil, fmt.Errorf("option %s cannot be set on an existing cluster (want %s, or %s to state the servers' value)",

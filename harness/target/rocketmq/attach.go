@@ -46,6 +46,9 @@ type attached struct {
 
 // attach is target.Target.Attach.
 func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attached, error) {
+	if !r.Existing && strings.Contains(r.Topic, ".") {
+		return nil, errors.New("--topic-prefix: the name of a RocketMQ topic cannot contain a dot")
+	}
 	for key := range c.Options {
 		if key != optUnclean { // the brokers cannot tell this one
 			return nil, fmt.Errorf("option %s cannot be set on an existing cluster: assay reads it from the brokers", key)

@@ -45,11 +45,14 @@ type coordinator struct {
 	addr string // "": unknown
 }
 
-// group returns the topic of the workload group. The group has the name under which brokers know
-// that topic.
+// group returns the topic of the workload group. Unless Group is set, the group has the name under
+// which brokers know that topic.
 func (t *Topics) group() (topic harness.Topic, name string, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.Group != "" && len(t.lives) > 0 {
+		return t.lives[0].Topic, t.Group, true
+	}
 	l := t.present(histories.ConsumerGroup)
 	if l == nil {
 		return topic, "", false
@@ -102,16 +105,18 @@ type call struct {
 	op     *histories.Op
 	member *histories.Member // of op; never nil
 	topic  harness.Topic
-	name   string // of the group, and of its topic
+	name   string // of the topic
+	group  string
 }
 
 // groupOp does one of GroupFunctions.
 func (c *Client) groupOp(ctx context.Context, op histories.Op) (histories.Op, error) {
 	x := call{Client: c, op: &op, member: op.Member}
 	var ok bool
-	if x.topic, x.name, ok = c.cfg.Topics.group(); !ok || op.Member == nil && op.F != histories.Committed {
+	if x.topic, x.group, ok = c.cfg.Topics.group(); !ok || op.Member == nil && op.F != histories.Committed {
 		return op, notApplied("a %s needs the topic %s, and a member", op.F, histories.ConsumerGroup)
 	}
+	x.name = c.cfg.Topics.Name(x.topic)
 	if x.member == nil {
 		x.member = &histories.Member{}
 	}
@@ -143,7 +148,7 @@ func (x *call) find(ctx context.Context) error {
 		return nil
 	}
 	x.turn++
-	got, err := x.ask(ctx, x.cfg.Seeds[(x.op.Process+x.turn)%len(x.cfg.Seeds)], findRequest(x.name), 0)
+	got, err := x.ask(ctx, x.cfg.Seeds[(x.op.Process+x.turn)%len(x.cfg.Seeds)], findRequest(x.group), 0)
 	if err == nil {
 		x.coordinator, err = coordinatorOf(got.(*kmsg.FindCoordinatorResponse))
 	}
@@ -210,7 +215,7 @@ func (x *call) commit(ctx context.Context) error {
 		wait = x.cfg.Timeout
 	}
 	got, err := x.request(ctx, &kmsg.OffsetCommitRequest{
-		Version: commitVersion, Group: x.name, Generation: int32(x.member.Generation), MemberID: x.member.ID, InstanceID: x.instance(),
+		Version: commitVersion, Group: x.group, Generation: int32(x.member.Generation), MemberID: x.member.ID, InstanceID: x.instance(),
 		Topics: []kmsg.OffsetCommitRequestTopic{{Topic: x.name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}},
 	}, wait)
 	if err != nil {
@@ -226,7 +231,7 @@ func (x *call) commit(ctx context.Context) error {
 // committed asks for a stable offset, as Kafka's own consumer does.
 func (x *call) committed(ctx context.Context) error {
 	index := []int32{x.op.Part - x.topic.First}
-	group := kmsg.OffsetFetchRequestGroup{Group: x.name, MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: x.name, Partitions: index}}}
+	group := kmsg.OffsetFetchRequestGroup{Group: x.group, MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: x.name, Partitions: index}}}
 	if x.member.Protocol == histories.ProtocolConsumer {
 		group.MemberID, group.MemberEpoch = &x.member.ID, int32(x.member.Generation)
 	}
@@ -282,7 +287,7 @@ func (x *call) consumerHeartbeat(ctx context.Context) error {
 		m.ID = m.Name + "-" + strconv.FormatInt(time.Now().UnixMilli(), 36)
 	}
 	req := &kmsg.ConsumerGroupHeartbeatRequest{
-		Version: consumerHeartbeats, Group: x.name, MemberID: m.ID, MemberEpoch: int32(m.Generation), InstanceID: x.instance(),
+		Version: consumerHeartbeats, Group: x.group, MemberID: m.ID, MemberEpoch: int32(m.Generation), InstanceID: x.instance(),
 		RebalanceTimeoutMillis: int32(m.Session), SubscribedTopicNames: []string{x.name}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
 	}
 	switch {

@@ -36,7 +36,7 @@ func (x *call) join(ctx context.Context) error {
 		return err
 	}
 	req := &kmsg.SyncGroupRequest{
-		Version: syncVersion, Group: x.name, Generation: joined.Generation, MemberID: m.ID, InstanceID: x.instance(),
+		Version: syncVersion, Group: x.group, Generation: joined.Generation, MemberID: m.ID, InstanceID: x.instance(),
 		ProtocolType: joined.ProtocolType, Protocol: joined.Protocol,
 	}
 	if joined.LeaderID == m.ID && !joined.SkipAssignment {
@@ -75,7 +75,7 @@ func (x *call) joinGroup(ctx context.Context, session time.Duration) (*kmsg.Join
 		OwnedPartitions: []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: x.name, Partitions: x.indexes()}},
 	}
 	got, err := x.request(ctx, &kmsg.JoinGroupRequest{
-		Version: joinVersion, Group: x.name, SessionTimeoutMillis: int32(m.Session), RebalanceTimeoutMillis: int32(m.Session),
+		Version: joinVersion, Group: x.group, SessionTimeoutMillis: int32(m.Session), RebalanceTimeoutMillis: int32(m.Session),
 		MemberID: m.ID, InstanceID: x.instance(), ProtocolType: protocolType,
 		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: m.Protocol, Metadata: wants.AppendTo(nil)}},
 	}, session+x.step())
@@ -132,7 +132,7 @@ func (x *call) deal(joined *kmsg.JoinGroupResponse) ([]kmsg.SyncGroupRequestGrou
 
 func (x *call) heartbeat(ctx context.Context) error {
 	got, err := x.request(ctx, &kmsg.HeartbeatRequest{
-		Version: heartbeatVersion, Group: x.name, Generation: int32(x.member.Generation), MemberID: x.member.ID, InstanceID: x.instance(),
+		Version: heartbeatVersion, Group: x.group, Generation: int32(x.member.Generation), MemberID: x.member.ID, InstanceID: x.instance(),
 	}, 0)
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func (x *call) heartbeat(ctx context.Context) error {
 
 func (x *call) leave(ctx context.Context) error {
 	got, err := x.request(ctx, &kmsg.LeaveGroupRequest{
-		Version: leaveVersion, Group: x.name, Members: []kmsg.LeaveGroupRequestMember{{MemberID: x.member.ID, InstanceID: x.instance()}},
+		Version: leaveVersion, Group: x.group, Members: []kmsg.LeaveGroupRequestMember{{MemberID: x.member.ID, InstanceID: x.instance()}},
 	}, x.stores())
 	if err != nil {
 		return err

@@ -22,6 +22,8 @@ type Topics struct {
 	Replicas int16
 	// Configs are the settings of new topics.
 	Configs map[string]string
+	// Group names the consumer group, which then consumes the first topic. Empty: see group.
+	Group string
 
 	grown atomic.Int32 // the most partitions that were asked for the oldest topic
 

@@ -1,0 +1,94 @@
+// The flags with which a pipeline gates on `assay run` and `assay check`.
+
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/report"
+	"github.com/assay-project/assay/userlog"
+)
+
+type gateFlags struct {
+	experiment.Gate
+	junit string
+}
+
+func (f *gateFlags) bind(fl *pflag.FlagSet) {
+	fl.StringSliceVar(&f.FailOn, "fail-on", nil, "exit 3 on these comma-separated anomaly `KINDS`, "+
+		"even if the configuration allows them\nlost\nduplicate\nreordered\nany")
+	fl.DurationVar(&f.MaxUnavailable, "max-unavailable", 0, "exit 3 if a partition acknowledges no write for longer than this")
+	fl.StringVar(&f.junit, "junit", "", "write the verdict and the gate to this `FILE` as JUnit XML")
+}
+
+// read validates the flags. An empty value is most likely an unset variable, which must not turn
+// the gate off.
+func (f *gateFlags) read(given func(flag string) bool) error {
+	switch {
+	case given("fail-on") && len(f.FailOn) == 0:
+		return errors.New("--fail-on is empty: specify anomaly kinds, or omit the flag")
+	case given("max-unavailable") && f.MaxUnavailable == 0:
+		return errors.New("--max-unavailable 0s (want a positive duration, such as 10s)")
+	case given("junit") && f.junit == "":
+		return errors.New("--junit is empty: specify a file, or omit the flag")
+	}
+	for i, kind := range f.FailOn {
+		if f.FailOn[i] = strings.ToLower(strings.TrimSpace(kind)); f.FailOn[i] == string(checker.LostWrite) {
+			f.FailOn[i] = string(userlog.Lost)
+		}
+	}
+	return cmp.Or(f.resetJUnit(), f.Validate())
+}
+
+// resetJUnit writes an error to the JUnit file, so that a command that fails or is killed does not
+// leave an earlier success there. It overwrites only XML.
+func (f *gateFlags) resetJUnit() error {
+	if info, err := os.Stat(f.junit); err == nil && !info.Mode().IsRegular() && !info.IsDir() {
+		return nil // a pipe takes only one document
+	}
+	if file, err := os.Open(f.junit); err == nil {
+		defer file.Close()                             // it was only read
+		head, _ := io.ReadAll(io.LimitReader(file, 1)) // writing it reports any problem
+		if len(head) > 0 && head[0] != '<' {
+			return fmt.Errorf("--junit %s: the file exists and is not XML (choose another name)", f.junit)
+		}
+	}
+	var s judge.Summary
+	s.Fail(errors.New("the command ended without a result; see its output"))
+	return f.writeJUnit(&s)
+}
+
+// writeJUnit writes the file that --junit names, if any.
+func (f *gateFlags) writeJUnit(s *judge.Summary) error {
+	if f.junit == "" {
+		return nil
+	}
+	var b bytes.Buffer
+	if err := cmp.Or(report.SummaryJUnit(&b, s), os.WriteFile(f.junit, b.Bytes(), 0o666)); err != nil {
+		return fmt.Errorf("--junit: %w", err)
+	}
+	return nil
+}
+
+// restrict removes the kinds of --fail-on from a log check's --allow. All others fail anyway.
+func (f *gateFlags) restrict(allowed []string) []string {
+	parent := map[string]userlog.Kind{
+		string(userlog.NotReadYet): userlog.Lost,
+		string(userlog.ByConsumer): userlog.Duplicate, string(userlog.ByProducer): userlog.Duplicate,
+	}
+	return slices.DeleteFunc(allowed, func(kind string) bool {
+		return slices.Contains(f.FailOn, "any") || slices.Contains(f.FailOn, cmp.Or(string(parent[kind]), kind))
+	})
+}

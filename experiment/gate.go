@@ -1,0 +1,235 @@
+// The user's own pass conditions: --fail-on and --max-unavailable.
+
+package experiment
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
+	"github.com/assay-project/assay/report"
+)
+
+// Gate makes a run invalid for results that its configuration may allow, and unknown if the
+// evidence cannot rule them out. It never improves a verdict. The zero value has no conditions.
+type Gate struct {
+	// FailOn lists kinds of anomalies: lost, duplicate, reordered or any.
+	FailOn []string
+	// MaxUnavailable is the longest time for which a partition may acknowledge no write; 0: no limit.
+	MaxUnavailable time.Duration
+}
+
+// anomalyKind is a value of --fail-on.
+type anomalyKind struct {
+	classes []checker.Class // nil: all
+	writes  []string        // the functions whose messages are checked for it; nil: all
+}
+
+func anomalyKinds() map[string]anomalyKind {
+	return map[string]anomalyKind{
+		"any":       {},
+		"lost":      {classes: []checker.Class{checker.LostWrite, checker.SkippedMessage}},
+		"duplicate": {[]checker.Class{checker.Duplicate, checker.Reprocessed}, []string{histories.Send, histories.Enqueue}},
+		"reordered": {
+			[]checker.Class{checker.NonmonotonicSend, checker.NonmonotonicKey, checker.NonmonotonicPoll}, []string{histories.Send},
+		},
+	}
+}
+
+// Validate rejects unknown kinds and negative limits.
+func (g Gate) Validate() error {
+	known := slices.Sorted(maps.Keys(anomalyKinds()))
+	for _, kind := range g.FailOn {
+		if !slices.Contains(known, kind) {
+			return fmt.Errorf("--fail-on %q (want %s)", kind, harness.OneOf(known))
+		}
+	}
+	if g.MaxUnavailable < 0 {
+		return fmt.Errorf("--max-unavailable %v (want a positive duration, such as 10s)", g.MaxUnavailable)
+	}
+	return nil
+}
+
+func (g Gate) flags() (args []string) {
+	if len(g.FailOn) > 0 {
+		args = append(args, "--fail-on", strings.Join(g.FailOn, ","))
+	}
+	if g.MaxUnavailable > 0 {
+		args = append(args, "--max-unavailable", duration(g.MaxUnavailable))
+	}
+	return args
+}
+
+// applyGate evaluates a gate, and worsens the verdict accordingly.
+func (r *Result) applyGate(g Gate) {
+	s := &r.Summary
+	gate := &judge.GateResult{Status: judge.GatePassed, Verdict: s.Verdict}
+	for _, kind := range g.FailOn {
+		addCondition(gate, r.failOn(kind))
+	}
+	if g.MaxUnavailable > 0 {
+		addCondition(gate, r.maxUnavailable(g.MaxUnavailable))
+	}
+	if len(gate.Conditions) == 0 {
+		return
+	}
+	s.Gate = gate
+	exit := gateExit(gate.Status)
+	if judge.WorseExit(s.Exit, exit) == s.Exit {
+		return
+	}
+	s.Reasons, s.NotPromised = nil, nil
+	if exit == judge.ExitUnknown {
+		s.Reasons = []judge.Reason{judge.ReasonMissingEvidence}
+		s.Unknown = append(s.Unknown, "the gate lacks evidence")
+	}
+	settle(s, exit)
+}
+
+func gateExit(status judge.GateStatus) int {
+	switch status {
+	case judge.GatePassed:
+		return judge.ExitValid
+	case judge.GateFailed:
+		return judge.ExitInvalid
+	default:
+		return judge.ExitUnknown
+	}
+}
+
+// addCondition adds an outcome to a gate. Of two outcomes of one condition, it keeps the worse.
+func addCondition(gate *judge.GateResult, c judge.GateCondition) {
+	if gateExit(c.Status) > gateExit(gate.Status) {
+		gate.Status = c.Status
+	}
+	i := slices.IndexFunc(gate.Conditions, func(o judge.GateCondition) bool { return o.Name == c.Name })
+	if i < 0 {
+		gate.Conditions = append(gate.Conditions, c)
+	} else if old := &gate.Conditions[i]; gateExit(c.Status) > gateExit(old.Status) || c.Status == old.Status && c.Value > old.Value {
+		*old = c
+	}
+}
+
+// failOn counts the anomalies of a kind, whether or not they are allowed.
+func (r *Result) failOn(name string) judge.GateCondition {
+	kind, s := anomalyKinds()[name], &r.Summary
+	c := judge.GateCondition{Name: "fail-on " + name, Status: judge.GateFailed}
+	counts := make(map[checker.Class]int64)
+	for i := range s.Anomalies {
+		counts[s.Anomalies[i].Class] += s.Anomalies[i].Count
+	}
+	for class, n := range r.announced {
+		counts[class] = max(counts[class], n)
+	}
+	var found []string
+	for _, class := range slices.Sorted(maps.Keys(counts)) {
+		if n := counts[class]; n > 0 && (kind.classes == nil || slices.Contains(kind.classes, class)) {
+			c.Value += n
+			found = append(found, text.Thousands(n)+" "+string(class))
+		}
+	}
+	if c.Value > 0 {
+		c.Detail = strings.Join(found, ", ")
+		return c
+	}
+	checked := func(f report.FunctionStats) bool { return slices.Contains(kind.writes, f.F) }
+	switch {
+	case s.Strength.Acknowledged == s.Strength.Unread:
+		c.Status, c.Detail = judge.GateUnknown, "no acknowledged message was read back"
+	case counts[checker.Unseen] > 0:
+		c.Status, c.Detail = judge.GateUnknown, "some acknowledged messages could not be read back"
+	case kind.writes != nil && !slices.ContainsFunc(r.Stats.Functions, checked):
+		c.Status, c.Detail = judge.GateUnknown, "this workload does not check that"
+	default:
+		c.Status, c.Detail = r.passIfConclusive("none found")
+	}
+	return c
+}
+
+// maxUnavailable compares the longest outage with a limit.
+func (r *Result) maxUnavailable(limit time.Duration) judge.GateCondition {
+	a := r.availability
+	if a == nil {
+		a = measureAvailability(r.Recorded())
+	}
+	c := judge.GateCondition{Name: "max-unavailable " + duration(limit), Status: judge.GateUnknown}
+	describe := func(format string, g report.PartGap) string {
+		return fmt.Sprintf(format, g.Part, text.Seconds(g.Gap.Length(), 2))
+	}
+	if a.partial {
+		c.Detail = "the history is only one window of a canary"
+		return c
+	}
+	if !a.responded {
+		c.Detail = "no write was acknowledged or rejected"
+		return c
+	}
+	c.Value = a.outage.Gap.Length().Milliseconds()
+	switch {
+	case a.outage.Gap.Length() > limit:
+		c.Status, c.Detail = judge.GateFailed, describe("partition %d was unavailable for %s", a.outage)
+	case len(a.unrecovered) > 0:
+		c.Detail = fmt.Sprintf("partition %d was still unavailable at the end", a.unrecovered[0])
+	case a.unobserved.Gap.Length() > limit:
+		c.Detail = describe("too few writes to partition %d to rule out an outage of %s; raise --rate or --time", a.unobserved)
+	default:
+		c.Status, c.Detail = r.passIfConclusive("the longest outage lasted " + text.Seconds(a.outage.Gap.Length(), 2))
+	}
+	return c
+}
+
+// passIfConclusive is the outcome of a condition that nothing has violated. Doubt about whether an
+// anomaly is allowed does not matter to a gate.
+func (r *Result) passIfConclusive(detail string) (judge.GateStatus, string) {
+	if r.Summary.Exit == judge.ExitError {
+		return judge.GateUnknown, "the harness failed"
+	}
+	for _, reason := range r.gaps {
+		if reason != judge.ReasonUnspecified {
+			return judge.GateUnknown, fmt.Sprintf("%s, but the run is inconclusive (%s)", detail, reason)
+		}
+	}
+	return judge.GatePassed, detail
+}
+
+// sumGates returns the worst outcome of each condition among the seeds, or nil without a gate.
+func sumGates(all []judge.Summary, planned int) *judge.GateResult {
+	sum, exit := &judge.GateResult{Status: judge.GatePassed}, judge.ExitValid
+	for i := range all {
+		s := &all[i]
+		if s.Gate == nil {
+			exit = judge.WorseExit(exit, s.Exit)
+			continue
+		}
+		planned--
+		for code := range judge.ExitPermitted + 1 {
+			if judge.VerdictName(code) == s.Gate.Verdict {
+				exit = judge.WorseExit(exit, code)
+			}
+		}
+		for _, c := range s.Gate.Conditions {
+			if c.Status != judge.GatePassed {
+				c.Detail = fmt.Sprintf("seed %d: %s", s.Seed, c.Detail)
+			}
+			addCondition(sum, c)
+		}
+	}
+	if len(sum.Conditions) == 0 {
+		return nil
+	}
+	if planned > 0 {
+		exit = judge.WorseExit(exit, judge.ExitUnknown)
+		for _, c := range sum.Conditions {
+			addCondition(sum, judge.GateCondition{Name: c.Name, Status: judge.GateUnknown, Detail: "some seeds have no result"})
+		}
+	}
+	sum.Verdict = judge.VerdictName(exit)
+	return sum
+}

@@ -1,0 +1,106 @@
+// The measurement behind --max-unavailable.
+
+package experiment
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/report"
+)
+
+// availability describes the outages of a run. An outage lasts from the invocation of a write until
+// its partition next acknowledges one.
+type availability struct {
+	partial     bool           // the history omits writes, so nothing was measured
+	responded   bool           // some write was acknowledged or rejected
+	outage      report.PartGap // the longest
+	unobserved  report.PartGap // the longest period that may have been an outage, but had no writes
+	unrecovered []int32        // partitions whose last outage did not end
+
+	parts          map[int32]*partitionWait
+	start, loadEnd int64 // ns: the first write, and the end of the load
+}
+
+// partitionWait is the state of one partition.
+type partitionWait struct {
+	waiting bool
+	since   int64 // ns: the start of the outage, or else the last acknowledgement
+}
+
+// keepLonger replaces a period if the new one is longer. Times are in ns.
+func keepLonger(longest *report.PartGap, part int32, from, to int64) {
+	if gap := (report.Gap{From: time.Duration(from), To: time.Duration(to)}); gap.Length() > longest.Gap.Length() {
+		*longest = report.PartGap{Part: part, Gap: gap}
+	}
+}
+
+func newAvailability() *availability {
+	return &availability{parts: make(map[int32]*partitionWait), start: histories.Never, loadEnd: histories.Never}
+}
+
+// measureAvailability ignores topics that the workload creates or deletes under load.
+func measureAvailability(run *recorded.Run) *availability {
+	a, transient := newAvailability(), make(map[int32]bool)
+	a.loadEnd = run.LoadTo
+	for _, p := range run.Parts {
+		transient[p.ID] = p.Brief || p.Over.Is()
+	}
+	for op := range run.Ops() {
+		if !transient[op.Part] {
+			a.observe(op)
+		}
+	}
+	return a.finish()
+}
+
+// observe takes the next operation of the history.
+func (a *availability) observe(op *histories.Op) {
+	if op.F == histories.Note && op.Fault == histories.NoteLoad {
+		a.loadEnd = min(a.loadEnd, op.Time)
+	}
+	writes := []string{histories.Send, histories.Enqueue, histories.Put, histories.Tombstone}
+	if !slices.Contains(writes, op.F) || op.Acks == histories.AcksNone {
+		return
+	}
+	if a.start = min(a.start, op.Time); a.parts[op.Part] == nil {
+		a.parts[op.Part] = &partitionWait{since: a.start}
+	}
+	a.add(a.parts[op.Part], op)
+}
+
+// finish closes the periods that are open at the end of the history.
+func (a *availability) finish() *availability {
+	for _, id := range slices.Sorted(maps.Keys(a.parts)) {
+		p, longest := a.parts[id], &a.unobserved
+		if p.waiting {
+			a.unrecovered, longest = append(a.unrecovered, id), &a.outage
+		}
+		if a.loadEnd != histories.Never { // or else the harness failed
+			keepLonger(longest, id, p.since, a.loadEnd)
+		}
+	}
+	return a
+}
+
+// add takes the next write of a partition. Nothing is sent between the end of the load and the
+// probes after recovery, so that time counts as an outage only if the probes fail too.
+func (a *availability) add(p *partitionWait, op *histories.Op) {
+	a.responded = a.responded || op.Type != histories.Invoke && op.Type != histories.Info
+	switch {
+	case op.Type == histories.OK:
+		if p.waiting {
+			keepLonger(&a.outage, op.Part, p.since, min(op.Time, a.loadEnd))
+			keepLonger(&a.unobserved, op.Part, p.since, op.Time)
+		}
+		*p = partitionWait{since: op.Time}
+	case p.waiting && op.Type != histories.Invoke:
+		keepLonger(&a.outage, op.Part, p.since, op.Time)
+	case !p.waiting && op.Type == histories.Invoke:
+		keepLonger(&a.unobserved, op.Part, p.since, min(op.Time, a.loadEnd))
+		*p = partitionWait{waiting: true, since: op.Time}
+	}
+}

@@ -1,0 +1,84 @@
+package experiment
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/report"
+)
+
+func TestGateOnAnomalies(t *testing.T) {
+	const valid, unknown, invalid, permitted = judge.ExitValid, judge.ExitUnknown, judge.ExitInvalid, judge.ExitPermitted
+	for name, c := range map[string]struct {
+		kind          string
+		class         checker.Class
+		gap           judge.Reason
+		unread        int64
+		before, after int
+		status        judge.GateStatus
+	}{
+		"clean":               {"lost", "", "", 0, valid, valid, judge.GatePassed},
+		"allowed loss":        {"lost", checker.LostWrite, "", 0, permitted, invalid, judge.GateFailed},
+		"unspecified loss":    {"lost", checker.LostWrite, judge.ReasonUnspecified, 0, unknown, invalid, judge.GateFailed},
+		"skipped by a group":  {"lost", checker.SkippedMessage, "", 0, permitted, invalid, judge.GateFailed},
+		"allowed duplicate":   {"duplicate", checker.Duplicate, "", 0, permitted, invalid, judge.GateFailed},
+		"any":                 {"any", checker.Stall, "", 0, permitted, invalid, judge.GateFailed},
+		"another kind":        {"duplicate", checker.LostWrite, "", 0, permitted, permitted, judge.GatePassed},
+		"another violation":   {"lost", checker.Phantom, "", 0, invalid, invalid, judge.GatePassed},
+		"too little load":     {"lost", checker.Stall, judge.ReasonTooLittleLoad, 0, permitted, unknown, judge.GateUnknown},
+		"unreadable messages": {"lost", checker.Unseen, "", 0, permitted, unknown, judge.GateUnknown},
+		"nothing read back":   {"lost", "", "", 10, valid, unknown, judge.GateUnknown},
+		"not checked":         {"reordered", "", "", 0, valid, unknown, judge.GateUnknown},
+		"harness error":       {"lost", "", "", 0, judge.ExitError, judge.ExitError, judge.GateUnknown},
+	} {
+		r := &Result{Stats: report.Stats{Functions: []report.FunctionStats{{F: histories.Enqueue}}}}
+		s := &r.Summary
+		s.Exit, s.Verdict, s.Strength = c.before, judge.VerdictName(c.before), judge.Strength{Acknowledged: 10, Unread: c.unread}
+		if c.class != "" {
+			s.Anomalies = []judge.AnomalySummary{{Class: c.class, Count: 1, Permitted: c.before != invalid}}
+		}
+		if c.gap != "" {
+			r.gaps = []judge.Reason{c.gap}
+		}
+		r.applyGate(Gate{FailOn: []string{c.kind}})
+		require.Equal(t, c.status, s.Gate.Status, name)
+		require.Equal(t, c.after, s.Exit, name)
+		require.Equal(t, judge.VerdictName(c.after), s.Verdict, name)
+		require.Equal(t, judge.VerdictName(c.before), s.Gate.Verdict, name)
+		require.Equal(t, c.status, sumGates([]judge.Summary{*s}, 1).Status, name)
+		require.NotEqual(t, judge.GatePassed, sumGates([]judge.Summary{*s}, 2).Status, "%s, with a missing seed", name)
+	}
+}
+
+// Each character is one second of partition 1: ok, fail, info, or no send. Partition 0 is healthy.
+func TestGateOnOutages(t *testing.T) {
+	types := map[rune]histories.Type{'o': histories.OK, 'f': histories.Fail, 'i': histories.Info}
+	for seconds, want := range map[string]judge.GateStatus{
+		"oooooo": judge.GatePassed, "offoffo": judge.GatePassed, "offfo": judge.GatePassed,
+		"offffo": judge.GateFailed, "oi...o": judge.GateFailed, "fffff": judge.GateFailed, "ofifif": judge.GateFailed,
+		"oooof": judge.GateUnknown, "o....o": judge.GateUnknown, "o....": judge.GateUnknown, "....o": judge.GateUnknown,
+		"": judge.GateUnknown,
+	} {
+		r := &Result{}
+		for second, result := range seconds {
+			for part, c := range []rune{'o', result} {
+				if c == '.' {
+					continue
+				}
+				n := len(r.History)
+				inv := histories.New(histories.Invoke, n, histories.Send)
+				inv.Index, inv.Time, inv.Part, inv.Value = int64(n), int64(second)*int64(time.Second), int32(part), int64(n)
+				done := inv
+				done.Index, done.Type = inv.Index+1, types[c]
+				r.History = append(r.History, inv, done)
+			}
+		}
+		c := r.maxUnavailable(3 * time.Second)
+		require.Equal(t, want, c.Status, "%q: %s", seconds, c.Detail)
+	}
+}

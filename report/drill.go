@@ -1,0 +1,102 @@
+// The details that relate a run on an existing cluster to that cluster's own logs and tools.
+
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
+)
+
+// timeOf formats a time of the run: as local clock time if the start is known, or else in seconds.
+func timeOf(start time.Time, at time.Duration) string {
+	if start.IsZero() {
+		return seconds(at)
+	}
+	return clockTime(start.Add(at))
+}
+
+func clockTime(t time.Time) string { return t.Local().Format("15:04:05.0") }
+
+// clusterFacts lists the start of the run, and the settings by their source.
+func clusterFacts(s *judge.Summary) (all []Setting) {
+	if !s.Start.IsZero() {
+		all = append(all, Setting{"start (0 s)", s.Start.Local().Format("2006-01-02 15:04:05.0 MST")})
+	}
+	for _, source := range []histories.Source{histories.SourceRead, histories.SourceStated, histories.SourceAssumed} {
+		var values []string
+		for _, setting := range s.Settings {
+			if setting.Source == source {
+				values = append(values, setting.Name+"="+setting.Value)
+			}
+		}
+		if len(values) > 0 {
+			all = append(all, Setting{"settings " + string(source), clean(strings.Join(values, ", "))})
+		}
+	}
+	return all
+}
+
+func (p *printer) cluster(s *judge.Summary) {
+	rows := [][]string{{"Cluster", ""}}
+	for _, fact := range clusterFacts(s) {
+		rows = append(rows, []string{fact.Name, fact.Value})
+	}
+	p.indented(rows, 2)
+}
+
+// LostRanges groups the lost messages among the anomalies. A range ends at the next acknowledged
+// message of its partition that was not lost.
+func LostRanges(run *recorded.Run, anomalies []checker.Anomaly, start time.Time) (all []judge.LostRange) {
+	lost := make(map[int64]bool)
+	for i := range anomalies {
+		if a := &anomalies[i]; a.Class == checker.LostWrite && len(a.Values) > 0 {
+			lost[a.Values[0]] = true
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+	for _, part := range run.Parts {
+		sends := slices.Clone(part.Sends)
+		slices.SortStableFunc(sends, func(a, b int32) int { return cmp.Compare(run.Sends[a].Return, run.Sends[b].Return) })
+		open := false
+		for _, i := range sends {
+			m := &run.Sends[i]
+			if !lost[m.Value] || m.Offset == histories.Unset {
+				open = open && m.Type != histories.OK
+				continue
+			}
+			acked := start.Add(time.Duration(m.Return))
+			if !open {
+				all, open = append(all, judge.LostRange{Part: m.Part, First: m.Offset, From: acked}), true
+			}
+			r := &all[len(all)-1]
+			r.Count, r.First, r.Last, r.To = r.Count+1, min(r.First, m.Offset), max(r.Last, m.Offset), acked
+		}
+	}
+	return all
+}
+
+// lostRows is a table of the first ranges of lost messages.
+func lostRows(s *judge.Summary, limit int) [][]string {
+	rows := [][]string{{"Lost", "messages", "offsets", "acknowledged"}}
+	for _, r := range s.Lost[:min(len(s.Lost), limit)] {
+		rows = append(rows, []string{
+			fmt.Sprint("partition ", r.Part), text.Thousands(r.Count), fmt.Sprintf("%d to %d", r.First, r.Last),
+			clockTime(r.From) + " to " + clockTime(r.To),
+		})
+	}
+	if more := len(s.Lost) - limit; more > 0 {
+		rows = append(rows, []string{fmt.Sprintf("and %d more", more), "", "", "--json lists them"})
+	}
+	return rows
+}

@@ -1,0 +1,60 @@
+// The outcome of --fail-on and --max-unavailable.
+
+package report
+
+import (
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/checker/judge"
+)
+
+// gateRows is a table of the gate's conditions, or nil without a gate.
+func gateRows(s *judge.Summary) [][]string {
+	if s.Gate == nil {
+		return nil
+	}
+	rows := [][]string{{"Gate", "", ""}}
+	for _, c := range s.Gate.Conditions {
+		rows = append(rows, []string{"--" + c.Name, string(c.Status), clean(c.Detail)})
+	}
+	return rows
+}
+
+// gateHeadline lists the failed conditions if they alone make the run invalid. Otherwise it is empty.
+func gateHeadline(s *judge.Summary) string {
+	if s.Gate == nil || s.Exit != judge.ExitInvalid || s.Gate.Verdict == s.Verdict {
+		return ""
+	}
+	var failed []string
+	for _, c := range s.Gate.Conditions {
+		if c.Status == judge.GateFailed {
+			failed = append(failed, c.Detail)
+		}
+	}
+	return "the gate failed: " + strings.Join(failed, "; ")
+}
+
+// SummaryJUnit writes a result as JUnit XML, with one test case for the verdict and one for each
+// gate condition. A permitted verdict passes.
+func SummaryJUnit(w io.Writer, s *judge.Summary) error {
+	status := map[string]RowStatus{
+		"valid": RowPass, "permitted": RowPass, "invalid": RowFail,
+		string(judge.GatePassed): RowPass, string(judge.GateFailed): RowFail,
+	}
+	details := slices.Concat(s.Unknown, s.Incomplete)
+	for i := range s.Anomalies {
+		details = append(details, s.Anomalies[i].Explanation)
+	}
+	suite := JUnitSuite{Name: "assay"}
+	suite.Add("verdict", "", status[s.Verdict], JUnitReason{
+		Message: headline(s), Details: strings.TrimSpace(strings.Join(append(details, s.Run, s.Reproduce), "\n")),
+	})
+	if s.Gate != nil {
+		for _, c := range s.Gate.Conditions {
+			suite.Add(c.Name, "", status[string(c.Status)], JUnitReason{Message: c.Detail})
+		}
+	}
+	return WriteJUnit(w, suite)
+}
