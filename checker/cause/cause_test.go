@@ -108,7 +108,7 @@ func TestSentences(t *testing.T) {
 		}, cause.NeverFlushed, "lost power at 2.0 s before it was flushed"},
 		"a fault without traits is only named": {func(s *scene) {
 			s.strikes(2*time.Second, "outage", histories.HarmDisk, "n1")
-		}, cause.NotKnown, "the outage fault was injected on n1"},
+		}, cause.NotKnown, "the outage fault began on n1"},
 		"a violation without fields is quoted": {func(s *scene) {
 			s.acks()
 			s.found = []checker.Anomaly{{Class: checker.Invariant, Explanation: "my rule: at 3.0s n2 failed"}}

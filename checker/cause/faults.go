@@ -49,7 +49,7 @@ func describeFault(k *histories.Strike, nodes []string) string {
 	case k.Has(histories.Freezes):
 		return was + "paused"
 	}
-	return "the " + k.Name + " fault was injected on " + subject
+	return "the " + k.Name + " fault began on " + subject // it may only have been observed
 }
 
 // describeDamage says how a fault destroyed the copies on some nodes.
