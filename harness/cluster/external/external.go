@@ -124,7 +124,8 @@ func madeFor(name, prefix, runID string) bool {
 // Inspect says what a run would find. It changes nothing.
 func Inspect(ctx context.Context, cfg Config) (target.Found, error) {
 	if !regexp.MustCompile(`^[a-zA-Z0-9._-]{0,48}$`).MatchString(cfg.Prefix) {
-		return target.Found{}, fmt.Errorf("--topic-prefix %q (want up to 48 letters, digits, dots, underscores and hyphens)", cfg.Prefix)
+		return target.Found{}, fmt.Errorf("--topic-prefix %q (want up to 48 letters, digits, dots, underscores and hyphens)",
+			cfg.Prefix)
 	}
 	cfg.name()
 	a, found, err := cfg.inspect(ctx)

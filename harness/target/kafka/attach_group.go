@@ -78,7 +78,8 @@ func (a *attached) evictMembers(ctx context.Context) {
 			add(m.MemberID, m.InstanceID)
 		}
 	}
-	if resp, err := (&kmsg.ConsumerGroupDescribeRequest{Groups: groups}).RequestWith(ctx, a.admin); err == nil && len(resp.Groups) == 1 {
+	describe := &kmsg.ConsumerGroupDescribeRequest{Groups: groups}
+	if resp, err := describe.RequestWith(ctx, a.admin); err == nil && len(resp.Groups) == 1 {
 		members := resp.Groups[0].Members
 		for i := range members {
 			add(members[i].MemberID, members[i].InstanceID)
