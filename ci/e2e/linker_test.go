@@ -16,7 +16,8 @@ import (
 // so.
 func TestUnusedMethodsAreRemoved(t *testing.T) {
 	trials.Integration(t, "links assay with other flags")
-	out, err := exec.Command("go", "-C", "../..", "build", "-ldflags=-dumpdep -s -w", "-o", os.DevNull, "./cmd/assay").CombinedOutput()
+	build := exec.Command("go", "-C", "../..", "build", "-ldflags=-dumpdep -s -w", "-o", os.DevNull, "./cmd/assay")
+	out, err := build.CombinedOutput()
 	require.NoError(t, err)
 	edges, by := 0, []string(nil)
 	for line := range strings.Lines(string(out)) {

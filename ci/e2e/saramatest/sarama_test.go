@@ -26,7 +26,8 @@ func TestProtocolVersions(t *testing.T) {
 			defer producer.Close()
 			var part int32
 			for i := range 20 {
-				m := &sarama.ProducerMessage{Topic: "sarama", Key: sarama.StringEncoder("k"), Value: sarama.StringEncoder(fmt.Sprint(i))}
+				m := &sarama.ProducerMessage{Topic: "sarama", Key: sarama.StringEncoder("k")}
+				m.Value = sarama.StringEncoder(fmt.Sprint(i))
 				p, offset, err := producer.SendMessage(m)
 				part = p
 				require.NoError(t, err)
