@@ -51,6 +51,7 @@ func TestKafkaStreams(t *testing.T) {
 
 	c.requireTopic("wc-counts-changelog", 2, "compact,delete")
 	c.do("stored")
+	c.do("ordered")
 	c.do("processed", "lines", "wc-counts-repartition")
 }
 
@@ -70,6 +71,7 @@ func TestSpringKafka(t *testing.T) {
 
 	c.requireTopic("prices", 2, "compact")
 	c.do("stored")
+	c.do("stored-once")
 	c.do("processed")
 	app.stop()
 }
