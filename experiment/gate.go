@@ -22,7 +22,8 @@ import (
 type Gate struct {
 	// FailOn lists kinds of anomalies: lost, duplicate, reordered or any.
 	FailOn []string
-	// MaxUnavailable is the longest time for which a partition may acknowledge no write; 0: no limit.
+	// MaxUnavailable is the longest time for which a partition may acknowledge no write, or fail
+	// every poll; 0: no limit.
 	MaxUnavailable time.Duration
 }
 
@@ -88,7 +89,11 @@ func (r *Result) applyGate(g Gate) {
 	s.Reasons, s.NotPromised = nil, nil
 	if exit == judge.ExitUnknown {
 		s.Reasons = []judge.Reason{judge.ReasonMissingEvidence}
-		s.Unknown = append(s.Unknown, "the gate lacks evidence")
+		for _, c := range gate.Conditions {
+			if c.Status == judge.GateUnknown {
+				s.Unknown = append(s.Unknown, "--"+c.Name+": "+c.Detail)
+			}
+		}
 	}
 	settle(s, exit)
 }
@@ -171,16 +176,19 @@ func (r *Result) maxUnavailable(limit time.Duration) judge.GateCondition {
 		c.Detail = "no write was acknowledged or rejected"
 		return c
 	}
-	c.Value = a.outage.Gap.Length().Milliseconds()
+	longest := max(a.outage.Gap.Length(), a.unreadable.Gap.Length())
+	c.Value = longest.Milliseconds()
 	switch {
 	case a.outage.Gap.Length() > limit:
 		c.Status, c.Detail = judge.GateFailed, describe("partition %d was unavailable for %s", a.outage)
+	case a.unreadable.Gap.Length() > limit:
+		c.Status, c.Detail = judge.GateFailed, describe("partition %d was unreadable for %s", a.unreadable)
 	case len(a.unrecovered) > 0:
 		c.Detail = fmt.Sprintf("partition %d was still unavailable at the end", a.unrecovered[0])
 	case a.unobserved.Gap.Length() > limit:
 		c.Detail = describe("too few writes to partition %d to rule out an outage of %s; raise --rate or --time", a.unobserved)
 	default:
-		c.Status, c.Detail = r.passIfConclusive("the longest outage lasted " + text.Seconds(a.outage.Gap.Length(), 2))
+		c.Status, c.Detail = r.passIfConclusive("the longest outage lasted " + text.Seconds(longest, 2))
 	}
 	return c
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment/internal/live"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )
@@ -18,10 +19,13 @@ type availability struct {
 	partial     bool           // the history omits writes, so nothing was measured
 	responded   bool           // some write was acknowledged or rejected
 	outage      report.PartGap // the longest
+	unreadable  report.PartGap // the longest period in which every poll failed
 	unobserved  report.PartGap // the longest period that may have been an outage, but had no writes
 	unrecovered []int32        // partitions whose last outage did not end
 
 	parts          map[int32]*partitionWait
+	read           map[int32]bool // the partitions that were read, which may have had no write
+	reads          *live.ReadOutages
 	start, loadEnd int64 // ns: the first write, and the end of the load
 }
 
@@ -39,7 +43,10 @@ func keepLonger(longest *report.PartGap, part int32, from, to int64) {
 }
 
 func newAvailability() *availability {
-	return &availability{parts: make(map[int32]*partitionWait), start: histories.Never, loadEnd: histories.Never}
+	return &availability{
+		parts: make(map[int32]*partitionWait), read: make(map[int32]bool), reads: live.NewReadOutages(),
+		start: histories.Never, loadEnd: histories.Never,
+	}
 }
 
 // measureAvailability ignores topics that the workload creates or deletes under load.
@@ -62,6 +69,12 @@ func (a *availability) observe(op *histories.Op) {
 	if op.F == histories.Note && op.Fault == histories.NoteLoad {
 		a.loadEnd = min(a.loadEnd, op.Time)
 	}
+	if op.F == histories.Poll || op.F == histories.Final {
+		a.read[op.Part] = true
+	}
+	if since, failed := a.reads.Observe(op); failed {
+		keepLonger(&a.unreadable, op.Part, int64(since), min(op.Time, a.loadEnd))
+	}
 	writes := []string{histories.Send, histories.Enqueue, histories.Put, histories.Tombstone}
 	if !slices.Contains(writes, op.F) || op.Acks == histories.AcksNone {
 		return
@@ -74,6 +87,11 @@ func (a *availability) observe(op *histories.Op) {
 
 // finish closes the periods that are open at the end of the history.
 func (a *availability) finish() *availability {
+	for id := range a.read {
+		if a.parts[id] == nil {
+			a.parts[id] = &partitionWait{since: a.start}
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(a.parts)) {
 		p, longest := a.parts[id], &a.unobserved
 		if p.waiting {

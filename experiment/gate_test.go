@@ -82,3 +82,37 @@ func TestGateOnOutages(t *testing.T) {
 		require.Equal(t, want, c.Status, "%q: %s", seconds, c.Detail)
 	}
 }
+
+// Each character is one second of polls: ok, fail, past the end, or none. Sends go to partition 0.
+func TestGateOnReads(t *testing.T) {
+	status := func(seconds string, polled int32) judge.GateStatus {
+		r := &Result{}
+		for second, c := range seconds {
+			add := func(f string, part int32, result histories.Type, code histories.Code) {
+				n := len(r.History)
+				inv := histories.New(histories.Invoke, n, f)
+				inv.Index, inv.Time, inv.Part, inv.Value = int64(n), int64(second)*int64(time.Second), part, int64(n)
+				done := inv
+				done.Index, done.Type, done.Code, done.Err = inv.Index+1, result, code, string(code)
+				r.History = append(r.History, inv, done)
+			}
+			add(histories.Send, 0, histories.OK, "")
+			switch c {
+			case 'o':
+				add(histories.Poll, polled, histories.OK, "")
+			case 'f':
+				add(histories.Poll, polled, histories.Fail, histories.CodeStorageError)
+			case 'p':
+				add(histories.Poll, polled, histories.Fail, histories.CodePastEnd)
+			}
+		}
+		return r.maxUnavailable(3 * time.Second).Status
+	}
+	for seconds, want := range map[string]judge.GateStatus{
+		"offfffo": judge.GateFailed, "of.p.fo": judge.GateFailed,
+		"offfofffo": judge.GatePassed, "opppppo": judge.GatePassed, "of......fo": judge.GatePassed,
+	} {
+		require.Equal(t, want, status(seconds, 0), seconds)
+	}
+	require.Equal(t, judge.GateUnknown, status("oooooo", 1), "a partition without any write")
+}

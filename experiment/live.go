@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -37,7 +38,10 @@ type liveCheck struct {
 // openLive prepares the live check of a run on an existing cluster, and serves its metrics.
 func (p *prepared) openLive() (stop func(), err error) {
 	stop = func() {}
-	if p.Env != EnvExternal || !p.checksLive() {
+	if p.promise.NoAcks && (p.Remote.Canary || p.Remote.Metrics != "") {
+		return nil, errors.New("--canary and --metrics need acknowledgements to detect a loss or an outage: omit acks=0")
+	}
+	if p.Env != EnvExternal || !p.checksLive() || p.promise.NoAcks {
 		return stop, nil
 	}
 	p.live = &liveCheck{p: p, metrics: live.NewMetrics()}
@@ -88,7 +92,7 @@ func (l *liveCheck) tap(history io.Writer, c harness.Cluster, start time.Time) i
 	}
 	l.monitor = live.New(live.Config{
 		Open: c.Open, Clock: func() time.Duration { return time.Since(start) },
-		Retention: l.p.promise.Retention, Check: l.check, Metrics: l.metrics, Observe: observe,
+		Retention: l.p.promise.Retention, Check: l.check, Metrics: l.metrics, Observe: observe, Unavailable: l.announceOutages,
 		Unreadable: func(part int32, err error) {
 			l.say("partition %d cannot be checked at present: %s", part, judge.OneLine(err))
 		},
@@ -149,6 +153,24 @@ func (l *liveCheck) announceMessages(all []checker.Anomaly, class checker.Class,
 	}
 }
 
+// announceOutages prints the partitions that are unavailable now.
+func (l *liveCheck) announceOutages(o live.Outages) {
+	var found []string
+	add := func(symptom string, parts []int32) {
+		if len(parts) > 0 {
+			ids := each(parts, func(id int32) string { return fmt.Sprint(id) })
+			found = append(found, symptom+" in partition "+strings.Join(ids, ","))
+		}
+	}
+	add("no write is acknowledged", o.Writes)
+	add("reads fail", o.Reads)
+	if len(found) == 0 {
+		l.say("all partitions are available again")
+		return
+	}
+	l.say("UNAVAILABLE: %s", strings.Join(found, "; "))
+}
+
 func (l *liveCheck) say(format string, args ...any) {
 	if seen := l.p.Remote.Seen; seen != nil {
 		seen(time.Now().Format(time.TimeOnly) + "  " + fmt.Sprintf(format, args...))
@@ -177,9 +199,15 @@ func (l *liveCheck) complete(res *Result, ex *harness.Execution) {
 			missed -= a.Count
 		}
 	}
-	if missed > 0 {
-		res.Warnings = append(res.Warnings, fmt.Sprintf("the final read does not confirm %s announced during the run: "+
-			"the messages have returned, or retention has removed their offsets", text.Count(missed, "lost write")))
+	if missed <= 0 {
+		return
+	}
+	why := fmt.Sprintf("the final read does not confirm %s announced during the run: "+
+		"the messages have returned, or retention has removed their offsets", text.Count(missed, "lost write"))
+	if missed == totals.Lost { // the verdict reflects no loss at all
+		inconclusive(res, judge.ReasonMissingEvidence, why)
+	} else {
+		res.Warnings = append(res.Warnings, why)
 	}
 }
 

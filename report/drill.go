@@ -72,7 +72,8 @@ func LostRanges(run *recorded.Run, anomalies []checker.Anomaly, start time.Time)
 		for _, i := range sends {
 			m := &run.Sends[i]
 			if !lost[m.Value] || m.Offset == histories.Unset {
-				open = open && m.Type != histories.OK
+				// A surviving message ends the range, unless it precedes it and was only acknowledged late.
+				open = open && (m.Type != histories.OK || m.Offset < all[len(all)-1].First)
 				continue
 			}
 			acked := start.Add(time.Duration(m.Return))

@@ -3,11 +3,13 @@ package report
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -31,4 +33,24 @@ func TestLookupsOfRealSystemsHaveARow(t *testing.T) {
 	st := &Stats{Functions: []FunctionStats{{F: histories.List, Ops: histories.OpCounts{OK: 7}}}}
 	require.NoError(t, Text(&out, &Document{Summary: judge.Summary{Verdict: "valid", Target: "kafka"}}, st, Terminal{}))
 	require.Regexp(t, `\n  list +7 `, out.String())
+}
+
+func TestLostRangesSurviveReorderedAcknowledgements(t *testing.T) {
+	var h histories.History
+	var lost []checker.Anomaly
+	for i, offset := range []int64{1, 0, 2, 3, 4} {
+		inv := histories.New(histories.Invoke, i, histories.Send)
+		inv.Index, inv.Time, inv.Value = int64(len(h)), int64(i), offset
+		done := inv
+		done.Index, done.Type, done.Offset = inv.Index+1, histories.OK, offset
+		h = append(h, inv, done)
+		if offset != 0 && offset != 3 {
+			lost = append(lost, checker.Anomaly{Class: checker.LostWrite, Values: []int64{offset}})
+		}
+	}
+	var got [][2]int64
+	for _, r := range LostRanges(recorded.Of(h), lost, time.Time{}) {
+		got = append(got, [2]int64{r.First, r.Last})
+	}
+	require.Equal(t, [][2]int64{{1, 2}, {4, 4}}, got)
 }

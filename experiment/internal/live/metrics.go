@@ -15,7 +15,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// minOutage is the shortest wait for an acknowledgement that counts as unavailable time.
+// minOutage is the shortest outage that counts as unavailable time.
 const minOutage = time.Second
 
 // Totals are the counts of a whole run.
@@ -39,14 +39,16 @@ type Metrics struct {
 	totals  Totals
 	invoked map[int]time.Duration   // the open sends, by process
 	waiting map[int32]time.Duration // by partition: the first send since the last acknowledgement
-	counted time.Duration           // Totals.Unavailable is complete up to this time
-	over    bool                    // the load has ended
+	reads   *ReadOutages
+	counted time.Duration // Totals.Unavailable is complete up to this time
+	over    bool          // the load has ended
 }
 
 // NewMetrics returns metrics that are all zero.
 func NewMetrics() *Metrics {
 	m := &Metrics{
-		registry: prometheus.NewRegistry(), invoked: make(map[int]time.Duration), waiting: make(map[int32]time.Duration),
+		registry: prometheus.NewRegistry(), reads: NewReadOutages(),
+		invoked: make(map[int]time.Duration), waiting: make(map[int32]time.Duration),
 	}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	f := promauto.With(prometheus.WrapRegistererWithPrefix("assay_canary_", m.registry))
@@ -61,7 +63,7 @@ func NewMetrics() *Metrics {
 		func() float64 { return float64(m.Totals().Duplicated) })
 	counter("unverified_messages_total", "Acknowledged messages that stayed unreadable for too long to be checked.",
 		func() float64 { return float64(m.Totals().Unverified) })
-	counter("unavailable_seconds_total", "Time during which any partition acknowledged no send.",
+	counter("unavailable_seconds_total", "Time during which any partition acknowledged no send, or failed every poll.",
 		func() float64 { return m.Totals().Unavailable.Seconds() })
 	m.sends = f.NewCounterVec(prometheus.CounterOpts{Name: "sends_total", Help: "Completed sends."}, []string{"result"})
 	for _, t := range []histories.Type{histories.OK, histories.Weak, histories.Info, histories.Fail} {
@@ -114,7 +116,7 @@ func (m *Metrics) observe(op *histories.Op) {
 	defer m.mu.Unlock()
 	now := time.Duration(op.Time)
 	if !m.over {
-		m.extendOutages(now)
+		m.extendOutages(op)
 	}
 	m.over = m.over || op.F == histories.Note && op.Fault == histories.NoteLoad
 	if op.F != histories.Send {
@@ -137,9 +139,13 @@ func (m *Metrics) observe(op *histories.Op) {
 	delete(m.invoked, op.Process)
 }
 
-// extendOutages counts the current outages up to a time.
-func (m *Metrics) extendOutages(now time.Duration) {
-	oldest := now
+// extendOutages counts the current outages up to an operation.
+func (m *Metrics) extendOutages(op *histories.Op) {
+	now := time.Duration(op.Time)
+	oldest, failed := m.reads.Observe(op)
+	if !failed {
+		oldest = now
+	}
 	for _, since := range m.waiting {
 		oldest = min(oldest, since)
 	}

@@ -32,7 +32,7 @@ const (
 	lastPatience, lastTime = 10 * time.Second, 30 * time.Second
 )
 
-// Config connects a Monitor to a run. All functions are required.
+// Config connects a Monitor to a run. All functions but Observe are required.
 type Config struct {
 	// Open returns a client for the monitor's own reads.
 	Open func(ctx context.Context, process int) (harness.Client, error)
@@ -43,15 +43,18 @@ type Config struct {
 	Check func(*Window) []checker.Anomaly
 	// Unreadable is called when a partition is first missing from a window because of an error.
 	Unreadable func(part int32, err error)
-	Metrics    *Metrics
+	// Unavailable is called when the set of unavailable partitions changes.
+	Unavailable func(Outages)
+	Metrics     *Metrics
 	// Observe is called with each operation, in order. It may be nil.
 	Observe func(*histories.Op)
 }
 
 // Monitor cuts a run into windows. Write may be called concurrently with the other methods.
 type Monitor struct {
-	cfg     Config
-	readers []*reader
+	cfg       Config
+	readers   []*reader
+	announced Outages
 	tracker
 
 	mu    sync.Mutex // guards the rest; not held during I/O
@@ -114,6 +117,7 @@ func (m *Monitor) Watch(ctx context.Context) {
 	defer m.disconnect()
 	due := m.cfg.Clock() + windowTime
 	for harness.Sleep(ctx, tick) {
+		m.announceOutages()
 		if suspicious, _ := m.readTails(ctx, endPatience); suspicious {
 			due = min(due, m.cfg.Clock()+faultDelay)
 		}
@@ -195,6 +199,9 @@ func (m *Monitor) cut(ctx context.Context, sc scope) (complete bool) {
 		for s := range r.part.all() {
 			state := r.stateOf(s)
 			s.checked = state != pending
+			// A stuck high watermark hides messages although every read succeeds.
+			hidden := !s.checked && s.missingSince > 0 && began.time-s.missingSince > int64(endPatience)
+			readable = readable && !hidden
 			complete = complete && (s.checked || s.done.Type != histories.OK)
 			if s.sample && state == removed && m.mayExpire(s) {
 				state = expired

@@ -42,6 +42,7 @@ type rig struct {
 	rejects    bool
 	discards   bool // it acknowledges messages without storing them
 	exit       int
+	outages    []Outages
 	classes    map[checker.Class]int64
 }
 
@@ -55,6 +56,7 @@ func simulate(t *testing.T, age time.Duration, test func(*testing.T, *rig)) {
 			Open:  func(context.Context, int) (harness.Client, error) { return r, nil },
 			Check: func(w *Window) []checker.Anomaly { return r.check(w, retention) },
 			Clock: clock, Retention: retention, Metrics: r.metrics, Unreadable: func(int32, error) {},
+			Unavailable: func(o Outages) { r.with(func() { r.outages = append(r.outages, o) }) },
 		})
 		r.recorder = histories.NewRecorder(r.monitor, clock)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -157,6 +159,7 @@ func TestRetentionRaisesNoAlarm(t *testing.T) {
 			require.EqualValues(t, 1200, totals.Acknowledged)
 			require.Zero(t, totals.Unverified)
 			require.Zero(t, totals.Unavailable)
+			require.Empty(t, r.outages)
 		})
 	}
 }

@@ -1,0 +1,57 @@
+package live
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/histories"
+)
+
+func TestOutagesAreAnnouncedAndCountedOnce(t *testing.T) {
+	simulate(t, time.Hour, func(t *testing.T, r *rig) {
+		phase := func(sends int, rejects bool, polls histories.Type) {
+			r.with(func() { r.rejects = rejects })
+			for range sends {
+				poll := histories.New(histories.Invoke, 1, histories.Poll)
+				poll.From = int64(len(r.log))
+				r.record(poll)
+				poll.Type = polls
+				r.record(poll)
+				r.send(1)
+			}
+		}
+		phase(20, false, histories.OK)
+		phase(20, false, histories.Fail)
+		phase(20, true, histories.Fail)
+		phase(20, true, histories.OK)
+		phase(20, false, histories.OK)
+		require.Equal(t, 61*r.gap, r.finish().Unavailable)
+		p := []int32{0}
+		require.Equal(t, []Outages{{Reads: p}, {Writes: p, Reads: p}, {Writes: p}, {}}, r.outages)
+	})
+}
+
+func TestStuckHighWatermarkStopsTheLastCheckTime(t *testing.T) {
+	simulate(t, time.Hour, func(t *testing.T, r *rig) {
+		age := func() float64 {
+			families, err := r.metrics.registry.Gather()
+			require.NoError(t, err)
+			var last float64
+			for _, f := range families {
+				if f.GetName() == "assay_canary_last_check_timestamp_seconds" {
+					last = f.GetMetric()[0].GetGauge().GetValue()
+				}
+			}
+			return float64(time.Now().Unix()) - last
+		}
+		r.send(20)
+		r.with(func() { r.frozen = 15 })
+		r.send(520)
+		require.Greater(t, age(), 180.0)
+		r.with(func() { r.frozen = 0 })
+		r.send(130)
+		require.Less(t, age(), 62.0)
+	})
+}

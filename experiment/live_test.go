@@ -1,0 +1,32 @@
+package experiment
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/internal/live"
+	"github.com/assay-project/assay/workloads/log"
+)
+
+func TestRunThatAnnouncedALossIsNeverValid(t *testing.T) {
+	l := &liveCheck{metrics: live.NewMetrics()}
+	l.metrics.Count(&judge.AnomalySummary{Class: checker.LostWrite, Count: 2})
+	res := &Result{}
+	l.complete(res, nil)
+	require.Equal(t, judge.ExitUnknown, res.Summary.Exit)
+	res.applyGate(Gate{FailOn: []string{"lost"}})
+	require.Equal(t, judge.ExitInvalid, res.Summary.Exit)
+}
+
+func TestLiveCheckNeedsAcknowledgements(t *testing.T) {
+	for _, remote := range []Remote{{}, {Canary: true}, {Metrics: "0"}} {
+		p := &prepared{}
+		p.Env, p.Workload, p.Remote, p.promise.NoAcks = EnvExternal, log.Name, remote, true
+		_, err := p.openLive()
+		require.Equal(t, len(remote.flags()) > 0, err != nil)
+		require.Nil(t, p.live)
+	}
+}
