@@ -60,7 +60,8 @@ type check struct {
 	inFlight bool // a message may still be acknowledged
 	hints    []string
 	byID     map[uint64][]*message
-	appended map[partition]bool // caches allAppended
+	appended map[partition]bool       // caches allAppended
+	keys     map[recordKey]keyHistory // built by missedTombstone
 	passed   map[passedKey][]commit
 }
 
@@ -319,6 +320,9 @@ func (k *check) unread(m *message, s *stored) string {
 	}
 	if s.offset < k.logs.ends[s.partition].start {
 		return "retention or DeleteRecords removed it before any client read it"
+	}
+	if k.logs.removed(s.place) && k.missedTombstone(s) {
+		return "a client read the key's earlier value, but this tombstone expired unread (see delete.retention.ms)"
 	}
 	for _, group := range k.groupsOf(m.topic) {
 		if c, ok := k.firstBeyond(group, s, s.acked); ok {

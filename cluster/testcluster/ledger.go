@@ -240,6 +240,7 @@ func (l *ledger) asked(node harness.NodeID, client net.Conn, req kmsg.Request) f
 		}
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		l.subscribe(req.Group, req.SubscribedTopicNames...)
+		ended = func(resp kmsg.Response, _ bool) { l.assigned(req, resp) }
 	}
 	return func(resp kmsg.Response, reached bool) {
 		l.mu.Lock()
@@ -253,6 +254,24 @@ func (l *ledger) described(resp kmsg.Response, _ bool) {
 	for i := 0; ok && i < len(metadata.Topics); i++ {
 		if t := &metadata.Topics[i]; t.Topic != nil {
 			l.topics[t.TopicID] = *t.Topic
+		}
+	}
+}
+
+// assigned subscribes a group to the topics that a member owns or is assigned. With KIP-848, the
+// broker resolves a subscription pattern, so the request does not name them.
+func (l *ledger) assigned(req *kmsg.ConsumerGroupHeartbeatRequest, resp kmsg.Response) {
+	add := func(id [16]byte) {
+		if topic, ok := l.topics[id]; ok {
+			l.subscribe(req.Group, topic)
+		}
+	}
+	for _, t := range req.Topics {
+		add(t.TopicID)
+	}
+	if r, ok := resp.(*kmsg.ConsumerGroupHeartbeatResponse); ok && r.Assignment != nil {
+		for _, t := range r.Assignment.Topics {
+			add(t.TopicID)
 		}
 	}
 }

@@ -108,8 +108,41 @@ func (k *check) allAppended(p partition) bool {
 	return all
 }
 
-// compacted reports whether compaction removed a copy before every group could read it.
+// compacted reports whether compaction removed a copy before every group could read it, and no
+// consumer needs it.
 func (k *check) compacted(s *stored) bool {
 	return k.logs.removed(s.place) && s.offset >= k.logs.ends[s.partition].start &&
-		s.reads < max(1, len(k.subscribers(s.topic))) && k.lacks(s) == ""
+		s.reads < max(1, len(k.subscribers(s.topic))) && k.lacks(s) == "" && !k.missedTombstone(s)
+}
+
+// recordKey is a key within a partition.
+type recordKey struct {
+	partition
+	key uint64
+}
+
+// keyHistory summarizes the records of a key.
+type keyHistory struct {
+	newest    int64 // offset
+	mostReads int   // of any one record
+}
+
+// missedTombstone reports whether a compacted copy was the last record of its key, and a client read
+// only an earlier value. That client never learns that the key was deleted.
+func (k *check) missedTombstone(s *stored) bool {
+	if k.keys == nil {
+		k.keys = map[recordKey]keyHistory{}
+		add := func(at place, what content, reads int) {
+			key := recordKey{at.partition, what.key}
+			k.keys[key] = keyHistory{max(k.keys[key].newest, at.offset), max(k.keys[key].mostReads, reads)}
+		}
+		for _, seen := range k.at {
+			add(seen.place, seen.what, seen.reads)
+		}
+		for at, what := range k.logs.at {
+			add(at, what, 0)
+		}
+	}
+	h := k.keys[recordKey{s.partition, s.what.key}]
+	return s.offset == h.newest && s.reads < h.mostReads
 }

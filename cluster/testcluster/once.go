@@ -13,7 +13,7 @@ func (c *Cluster) StoredOnce(ctx context.Context, scope Scope) Verdict {
 	if v := c.Stored(ctx, scope); !v.OK {
 		return v
 	}
-	return c.inspect(ctx, scope, "stored more than once", (*check).storedOnce)
+	return c.inspect(c.readLogs(ctx, scope.Topics), scope, "stored more than once", (*check).storedOnce)
 }
 
 // ProcessedOnce is like Processed, but also fails if a group reported a message more than once.
@@ -24,7 +24,7 @@ func (c *Cluster) ProcessedOnce(ctx context.Context, scope Scope) Verdict {
 	if !c.ledger.reporting() {
 		return Verdict{Missing: []Missing{}, Text: "offset commits cannot show duplicate processing: report each handled message"}
 	}
-	return c.inspect(ctx, scope, "processed more than once", (*check).processedOnce)
+	return c.inspect(logs{}, scope, "processed more than once", (*check).processedOnce)
 }
 
 func (l *ledger) reporting() bool {
@@ -34,8 +34,8 @@ func (l *ledger) reporting() bool {
 }
 
 // inspect runs a check once, because waiting cannot undo a duplicate or a reordering.
-func (c *Cluster) inspect(ctx context.Context, scope Scope, what string, judge func(*check, *message)) Verdict {
-	k := &check{ledger: c.ledger, topics: scope.Topics, group: scope.Group, logs: c.readLogs(ctx, scope.Topics)}
+func (c *Cluster) inspect(read logs, scope Scope, what string, judge func(*check, *message)) Verdict {
+	k := &check{ledger: c.ledger, topics: scope.Topics, group: scope.Group, logs: read}
 	k.run(func(k *check, m *message) {
 		if k.attempts(m)[0] != m {
 			return

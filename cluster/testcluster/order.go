@@ -26,7 +26,7 @@ func (c *Cluster) Ordered(ctx context.Context, scope Scope) Verdict {
 		return v
 	}
 	var reordered map[*message]string
-	return c.inspect(ctx, scope, "out of order", func(k *check, m *message) {
+	return c.inspect(c.readLogs(ctx, scope.Topics), scope, "out of order", func(k *check, m *message) {
 		if reordered == nil {
 			reordered = k.reordered()
 		}
