@@ -122,6 +122,9 @@ func (p *permits) anomaly(a *checker.Anomaly) (bool, exemption) {
 	if slices.ContainsFunc(a.Values, p.inDoubt) && c.Seen < math.MaxInt64-checker.Fenced {
 		c.Seen += checker.Fenced // it may have been stored only after its client had gone on
 	}
+	if c.Seen < math.MaxInt64-p.reach.lag {
+		c.Seen += p.reach.lag // a client may see the effect of a fault before the fault is detected
+	}
 	if ok, why := p.lost(a, c); ok {
 		return true, p.following(why)
 	}

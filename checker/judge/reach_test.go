@@ -275,3 +275,23 @@ func TestStrength(t *testing.T) {
 		require.Zero(t, judged(in, fine).Strength.Protected, write)
 	}
 }
+
+// A client can see a reused offset just before the next survey records the outage that caused it.
+func TestADetectedFaultMayHaveBegunShortlyBefore(t *testing.T) {
+	detected := histories.Event{Harm: histories.HarmNone, Traits: histories.Unclassified}
+	reused := func() *drill { return twoSent().ack("n2", 1, 3) }
+	for name, c := range map[string]struct {
+		*drill
+		allowed bool
+	}{
+		"detected just after": {reused().fault("outage", "n1", detected), true},
+		"detected much later": {reused().wait().wait().wait().fault("outage", "n1", detected), false},
+		"injected just after": {reused().kill("n1"), false},
+	} {
+		allowed := make(map[checker.Class]bool)
+		for _, a := range c.end("n2", 1, 3).judge(contract.Failover).Anomalies {
+			allowed[a.Class] = a.Permitted
+		}
+		require.Equal(t, map[checker.Class]bool{checker.LostWrite: c.allowed, checker.InconsistentOffsets: c.allowed}, allowed, name)
+	}
+}
