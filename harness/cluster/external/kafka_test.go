@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -166,7 +167,11 @@ func (b *brokers) requireNothingLeft() {
 	require.Empty(b.t, records(b.t))
 	require.EventuallyWithT(b.t, func(c *assert.CollectT) {
 		m, err := kmsg.NewPtrMetadataRequest().RequestWith(b.t.Context(), b.client)
-		if assert.NoError(c, err) && assert.Len(c, m.Topics, 1) {
+		if !assert.NoError(c, err) {
+			return
+		}
+		m.Topics = slices.DeleteFunc(m.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.IsInternal })
+		if assert.Len(c, m.Topics, 1) {
 			assert.Equal(c, "orders", *m.Topics[0].Topic)
 		}
 	}, patience, 100*time.Millisecond)
