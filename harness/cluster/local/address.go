@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,6 +75,7 @@ func newTable(nodes []*node, chosen [][]endpoint) *table {
 // address of its own. Then it keeps the ports' own numbers, unless another process uses such a port
 // on all addresses.
 func draw(ports [][]target.Port) ([][]endpoint, error) {
+	defer blockForks()()
 	var held []net.Listener // until all are chosen, so that none is chosen twice
 	defer func() {
 		for _, l := range held {
@@ -124,6 +126,7 @@ func listenOn(host string, preferred int) (net.Listener, error) {
 
 // taken says which port of a node somebody listens on; nil when all are free.
 func taken(endpoints []endpoint) error {
+	defer blockForks()()
 	for _, e := range endpoints {
 		l, err := net.Listen("tcp", e)
 		if errors.Is(err, syscall.EADDRINUSE) {
@@ -137,6 +140,16 @@ func taken(endpoints []endpoint) error {
 		}
 	}
 	return nil
+}
+
+// blockForks delays new child processes until release is called. Until its exec, a child would keep
+// a probing listener open, so a node would seem ready before it has started.
+func blockForks() (release func()) {
+	if runtime.GOOS != "linux" {
+		return func() {} // there, net.Listen may take the lock itself
+	}
+	syscall.ForkLock.RLock()
+	return syscall.ForkLock.RUnlock
 }
 
 // saysTaken reports whether a node's last words are that an address is in use. Whoever used it may
