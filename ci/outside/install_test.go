@@ -97,7 +97,7 @@ func TestRelease(t *testing.T) {
 	require.Equal(t, "assay_0.1.0_"+runtime.GOOS+"_"+runtime.GOARCH+".tar.gz", archive)
 	notes, err := os.ReadFile(filepath.Join(out, "notes.txt"))
 	require.NoError(t, err)
-	require.Contains(t, string(notes), "The first release.")
+	require.Contains(t, string(notes), "The first release")
 	require.NotContains(t, string(notes), "[Unreleased]")
 	sums, err := os.ReadFile(filepath.Join(out, "SHA256SUMS"))
 	require.NoError(t, err)

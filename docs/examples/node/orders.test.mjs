@@ -31,5 +31,5 @@ test("one retry is too few", async (t) => {
   await cluster.do("create", { topics: ["orders"] });
   await cluster.do("fail", { api: "Produce", error: "NOT_ENOUGH_REPLICAS", times: 3 });
   await assert.rejects(place(cluster.brokers, ["order-1"], 1));
-  await assert.rejects(cluster.do("stored"), /"order-1" for orders: its producer gave up after 2 tries/);
+  await assert.rejects(cluster.do("stored"), /"order-1" for orders: its producer gave up after 2 attempts/);
 });

@@ -27,5 +27,5 @@ def test_each_order_is_billed(cluster):
 def test_one_retry_is_too_few(cluster):
     cluster.do("fail", api="Produce", times=3, error="NOT_ENOUGH_REPLICAS")
     place(cluster.brokers, ["order-1"], retries=1)
-    with pytest.raises(AssertionError, match='"order-1" for orders: its producer gave up after 2 tries'):
+    with pytest.raises(AssertionError, match='"order-1" for orders: its producer gave up after 2 attempts'):
         cluster.do("stored")

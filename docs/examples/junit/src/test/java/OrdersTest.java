@@ -53,7 +53,7 @@ class OrdersTest {
             place(cluster.brokers, 1, "order-1");
             var failure = assertThrows(AssertionError.class, () -> cluster.request("""
                 {"do": "stored"}"""));
-            assertTrue(failure.getMessage().contains("its producer gave up after 2 tries"), failure.getMessage());
+            assertTrue(failure.getMessage().contains("its producer gave up after 2 attempts"), failure.getMessage());
         }
     }
 }
