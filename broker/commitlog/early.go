@@ -119,7 +119,7 @@ func (r *recoverer) judgeOvertaken(size, next int64) error {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("commit log: read %s: %w", seg.name, err)
 	}
-	h, version, ok := decodeHeader(b[:])
+	h, version, ok := decodeHeader(b[:min(size, segmentHeader)])
 	switch {
 	case ok && version != segmentVersion:
 		return later(seg.name)

@@ -1,6 +1,8 @@
 package commitlog
 
 import (
+	"encoding/binary"
+	"hash/crc32"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -145,4 +147,17 @@ func TestCleanEndProves(t *testing.T) {
 	require.NoError(t, l.Close())
 	d, _ = d.Image(vfs.PowerLoss)
 	require.Equal(t, Proven, mustOpen(t, d, Options{}).Recovery().Proof)
+}
+
+// The zeros of a read buffer must not complete a truncated header.
+func TestTruncatedHeaderThatEndedInZeroIsCorrupt(t *testing.T) {
+	d := provenDisk(t, Options{}, true)
+	b := readFile(t, d, segmentName(0))[:segmentHeader]
+	b[segmentHeader-1] = 0
+	binary.BigEndian.PutUint32(b, crc32.Checksum(b[4:], castagnoli))
+	_, _, intact := decodeHeader(b)
+	require.True(t, intact)
+	writeFile(t, d, segmentName(0), b[:segmentHeader-1])
+	_, err := Open(d, Options{Existing: true}, nil)
+	require.ErrorIs(t, err, ErrCorrupt)
 }

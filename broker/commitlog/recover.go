@@ -229,7 +229,7 @@ func (r *recoverer) openSegment(base int64, last bool) (size int64, err error) {
 	if _, err := seg.file.ReadAt(b[:min(size, segmentHeader)], 0); err != nil && !errors.Is(err, io.EOF) {
 		return 0, fmt.Errorf("commit log: read %s: %w", seg.name, err)
 	}
-	h, version, ok := decodeHeader(b[:])
+	h, version, ok := decodeHeader(b[:min(size, segmentHeader)])
 	corrupt := func(reason string) error {
 		return &CorruptError{File: seg.name, Position: base, Reason: reason}
 	}

@@ -292,7 +292,7 @@ func (r *recoverer) remains(base int64) (bool, error) {
 	if _, err := file.ReadAt(b[:], 0); err != nil && !errors.Is(err, io.EOF) {
 		return false, fmt.Errorf("commit log: read %s: %w", segmentName(base), err)
 	}
-	if h, _, ok := decodeHeader(b[:]); ok {
+	if h, _, ok := decodeHeader(b[:min(size, segmentHeader)]); ok {
 		return h.life < r.start.life, nil
 	}
 	size, err := file.Size()
