@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/template"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
@@ -63,14 +62,10 @@ func (c *cluster) describe(id harness.NodeID) map[string]any {
 	return v
 }
 
-var templateError = regexp.MustCompile(`(?s)^template: value:(\d+)(?::\d+)?: (?:executing "value" )?(.*)`)
+var templateError = regexp.MustCompile(`(?s)^template: value:(\d+)(?::\d+)?: (.*)`)
 
 func (r *renderer) text(s scalar) string {
-	var out strings.Builder
-	t, err := template.New("value").Option("missingkey=error").Funcs(template.FuncMap{"env": variable}).Parse(s.text)
-	if err == nil {
-		err = t.Execute(&out, r.values)
-	}
+	out, err := expand(s.text, r.values)
 	if err != nil && r.err == nil {
 		message := err.Error()
 		if m := templateError.FindStringSubmatch(message); m != nil {
@@ -79,7 +74,7 @@ func (r *renderer) text(s scalar) string {
 		}
 		r.err = s.errorf("invalid template: %s", message)
 	}
-	return out.String()
+	return out
 }
 
 func variable(name string) (string, error) {
