@@ -289,10 +289,11 @@ func (r *recoverer) remains(base int64) (bool, error) {
 	}
 	defer file.Close()
 	var b [segmentHeader]byte
-	if _, err := file.ReadAt(b[:], 0); err != nil && !errors.Is(err, io.EOF) {
+	n, err := file.ReadAt(b[:], 0)
+	if err != nil && !errors.Is(err, io.EOF) {
 		return false, fmt.Errorf("commit log: read %s: %w", segmentName(base), err)
 	}
-	if h, _, ok := decodeHeader(b[:min(size, segmentHeader)]); ok {
+	if h, _, ok := decodeHeader(b[:n]); ok {
 		return h.life < r.start.life, nil
 	}
 	size, err := file.Size()
