@@ -197,7 +197,25 @@ func (c *Cluster) CreateTopic(ctx context.Context, name string, partitions int) 
 	if err != nil {
 		return fmt.Errorf("create topic %q: %w", name, err)
 	}
+	c.awaitMetadata(ctx, name)
 	return nil
+}
+
+// awaitMetadata waits until every broker that responds knows a topic, so that a fault right after its
+// creation cannot hide it from clients. The wait is limited, because a broker may be isolated already.
+func (c *Cluster) awaitMetadata(ctx context.Context, topic string) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	req := &kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+	for _, f := range c.fronts {
+		_ = until(ctx, func() error {
+			resp, err := ask[*kmsg.MetadataResponse](ctx, c, f.node, req)
+			if err != nil {
+				return final{err}
+			}
+			return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+		})
+	}
 }
 
 // Find returns the nodes that words name: n2, all, leader:TOPIC/PARTITION,
