@@ -208,3 +208,8 @@ func TestDisjointSamples(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"lost t2"}, found(r))
 }
+
+func TestSuggestedFlagsKeepTheUsersText(t *testing.T) {
+	require.Equal(t, `'say "no"'`, shellWord(`say "no"`))
+	require.Equal(t, `'a\x1b[2J'`, shellWord("a\x1b[2J"))
+}

@@ -2,10 +2,14 @@ package userlog
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/assay-project/assay/internal/text"
 )
 
 // This file verifies how lines were interpreted. Lines with the same wording are assumed to mean
@@ -128,13 +132,14 @@ func outcomeAlternative(r reading, wordings []*wording) alternative {
 	}
 }
 
-// shellWord quotes a text from a file for use in a command.
-func shellWord(text string) string {
-	if text != "" && strings.Trim(strings.ToLower(text), "abcdefghijklmnopqrstuvwxyz0123456789_=.,+-") == "" {
-		return text
+// shellWord quotes text from a file for use in a command. Control characters are escaped, so that
+// they cannot affect the terminal.
+func shellWord(s string) string {
+	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsGraphic(r) }) || !utf8.ValidString(s) {
+		quoted := strconv.Quote(s)
+		s = quoted[1 : len(quoted)-1]
 	}
-	quoted := fmt.Sprintf("%q", text) // escapes control characters
-	return "'" + strings.ReplaceAll(quoted[1:len(quoted)-1], "'", `'\''`) + "'"
+	return text.ShellWord(s)
 }
 
 // stepOf returns the wording of the current row of a consumer's log: its verbs. Other words may
