@@ -27,6 +27,7 @@ command -v iptables-save >/dev/null || untested "that the host's firewall is unc
 untested "a real NATS, etcd, Redis and RabbitMQ: make systems does that"
 untested "consumer groups with real clients in dledger and isr mode, and Java consumer group features (ci/e2e): make clients does that"
 command -v chromium chromium-browser google-chrome >/dev/null || untested "the report and assay serve in a browser (ci/browser): chromium is not installed"
+docker compose version >/dev/null 2>&1 || command -v docker-compose >/dev/null || untested "--compose and the Compose example: Docker Compose is not installed"
 command -v micromamba >/dev/null || untested "the Valkey target file (systems): micromamba is not installed"
 command -v kcat >/dev/null || untested "kcat as a client (ci/e2e): it is not installed"
 command -v mvn >/dev/null || untested "Kafka, RocketMQ, and Kafka's Java client and tools (ci/e2e, ci/outside): Java or Maven is not installed"
