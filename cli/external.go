@@ -9,14 +9,14 @@ import (
 	"github.com/assay-project/assay/experiment"
 )
 
-// Defaults for a cluster that runs already.
+// Defaults for an existing cluster.
 const (
 	remoteRate     = 50               // others use it too
 	remoteClients  = 20               // so that those who wait for one node do not stop the load
 	remoteInterval = 30 * time.Second // with default timeouts, it takes ten seconds to notice a fault
 )
 
-// bindRemote adds the flags of a cluster that runs already.
+// bindRemote adds the flags of an existing cluster.
 func bindRemote(fl *pflag.FlagSet, r *experiment.Remote) {
 	fl.StringSliceVar(&r.Bootstrap, "bootstrap", nil, fmt.Sprintf("test the existing cluster at these comma-separated "+
 		"`HOST:PORT` addresses; changes the defaults to --rate %d --clients %d --interval %v --keep always",
@@ -94,7 +94,7 @@ func (f *runFlags) onInterrupt() string {
 	return "healing and stopping; the operations so far will be checked"
 }
 
-// seen shows a change in a cluster that runs already.
+// seen shows a change in an existing cluster.
 func (p *progress) seen(line string) {
 	p.beside(func() { fmt.Fprintln(p.w, line) })
 }

@@ -49,7 +49,7 @@ func externalEnvironment() Environment {
 	}
 }
 
-// checkRemote refuses what does not go with a cluster that runs already.
+// checkRemote refuses what does not go with an existing cluster.
 func (p *prepared) checkRemote() error {
 	var able []string
 	for _, t := range p.catalog.Targets {
@@ -81,7 +81,7 @@ func (p *prepared) checkRemote() error {
 	return p.checkLiveFlags()
 }
 
-// attach asks a cluster that runs already what it is like. Nodes, options, target and environment
+// attach asks an existing cluster what it is like. Nodes, options, target and environment
 // of the experiment follow from that. For other environments it does nothing.
 func (p *prepared) attach() (err error) {
 	if p.Env != EnvExternal {
@@ -156,7 +156,7 @@ func (p *prepared) externalConfig() (cfg external.Config, err error) {
 	return cfg, err
 }
 
-// running returns a target as it is for a cluster that runs already. Its clients only send and
+// running returns a target as it is for an existing cluster. Its clients only send and
 // read. Its promise about messages stays. Its promise about service goes: nobody knows that
 // cluster's timeouts, nor all that is done to it.
 func running(t *target.Target) *target.Target {
@@ -234,7 +234,7 @@ func outages(f contract.Facts) []contract.Permit {
 	return all
 }
 
-// release undoes what a run has left in a cluster that runs already. Its topic stays as evidence if
+// release undoes what a run has left in an existing cluster. Its topic stays as evidence if
 // something is wrong with its messages. res is nil if the run could not be judged.
 func (p *prepared) release(ctx context.Context, run *histories.Run, res *Result) {
 	if p.Env != EnvExternal {

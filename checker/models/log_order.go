@@ -95,8 +95,8 @@ func (l *logs) assign(c *consumer, o *op) {
 	for key := range o.In.Items() {
 		c.keys = append(c.keys, l.partition(key))
 	}
-	anew := l.lenient || c.subscribed || o.F == "subscribe" || !isOK(o) || o.More.Get("seek-to-beginning?") == "true"
-	maps.DeleteFunc(c.last, func(p *partition, _ record) bool { return anew || !slices.Contains(c.keys, p) })
+	repositioned := l.lenient || c.subscribed || o.F == "subscribe" || !isOK(o) || o.More.Get("seek-to-beginning?") == "true"
+	maps.DeleteFunc(c.last, func(p *partition, _ record) bool { return repositioned || !slices.Contains(c.keys, p) })
 	c.subscribed = o.F == "subscribe"
 }
 

@@ -28,7 +28,7 @@ type Remote struct {
 	Dial       DialFunc
 }
 
-// Attached is a target's access to a cluster that runs already. Only Observe, Settings and Audit
+// Attached is a target's access to an existing cluster. Only Observe, Settings and Audit
 // are optional.
 //
 // A run calls Inspect and Prepare, and then uses Open and Survey concurrently. Remove may be called

@@ -62,7 +62,7 @@ type Driver interface {
 	PrepareNetwork(ctx context.Context) error
 }
 
-// Cluster is a cluster that runs already, as one run uses it.
+// Cluster is an existing cluster, as one run uses it.
 type Cluster struct {
 	cfg      Config
 	watch    *watch

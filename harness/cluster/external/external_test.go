@@ -112,7 +112,7 @@ func TestADrillNotesChangesAndAccusesNobody(t *testing.T) {
 		f.set("moved", true, "leadership moves from n1 to n3 in partition 0,1")
 		f.set("behind.n2", true, "n2 is out of sync in partition 0,1")
 		f.set("behind.n2", false, "n2 is in sync")
-		f.set("down.n3", true, "n3 does not respond") // for good
+		f.set("down.n3", true, "n3 does not respond") // permanently
 		f.sends(10)
 	})
 	require.Equal(t, judge.ExitValid, res.Summary.Exit, res.Why())

@@ -22,7 +22,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// This file uses a cluster that runs already. It sends only requests about the run's topic and
+// This file uses an existing cluster. It sends only requests about the run's topic and
 // consumer group, and needs no right on the cluster itself.
 
 const (
@@ -32,7 +32,7 @@ const (
 	createTime       = 30 * time.Second
 )
 
-// attached is one use of a cluster that runs already.
+// attached is one use of an existing cluster.
 type attached struct {
 	*operator
 	remote target.Remote

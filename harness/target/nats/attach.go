@@ -16,12 +16,12 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// This file uses a cluster that runs already, through its client port alone. It sends only requests
+// This file uses an existing cluster, through its client port alone. It sends only requests
 // about the run's own streams, TOPIC-0, TOPIC-1, ..., and asks once for the account's limits.
 
 const usualReplicas, usualPartitions = 3, 3
 
-// attached is one use of a cluster that runs already.
+// attached is one use of an existing cluster.
 type attached struct {
 	*system
 	remote target.Remote

@@ -20,7 +20,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// This file uses a cluster that runs already. It changes nothing there but the run's topic.
+// This file uses an existing cluster. It changes nothing there but the run's topic.
 
 const (
 	fewestPartitions = 3

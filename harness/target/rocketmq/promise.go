@@ -67,7 +67,7 @@ func promise(c target.Config) (contract.Promise, error) {
 			t.copies = 1
 		}
 		rule = onBrokers(exempt.ByHarm(t.damagedMaster, optFlush), t.promotes, contract.Doubtful(t.tornQueues))
-		if c.Options[target.OptVersion] == "" { // a cluster that runs already
+		if c.Options[target.OptVersion] == "" { // an existing cluster
 			rule = anyMayLead(rule)
 		}
 	}
