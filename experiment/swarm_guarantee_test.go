@@ -62,7 +62,7 @@ func TestSwarmPlansStayWithinTheGuarantee(t *testing.T) {
 			}
 			t.Logf("%d of %d plans, with %d faults: %v", within, seeds, strikes, kinds)
 			assert.GreaterOrEqual(t, 4*within, 3*seeds)
-			assert.GreaterOrEqual(t, strikes, 4*within, "faults that outlast a slow election leave time for few others")
+			assert.GreaterOrEqual(t, strikes, 5*within, "slow targets have time for few scenarios")
 			for _, kind := range []string{"kill", "pause", "partition"} {
 				assert.GreaterOrEqual(t, kinds[kind], within/4, kind)
 			}

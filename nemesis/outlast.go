@@ -61,6 +61,10 @@ func (b *swarmBuilder) addLongOutages(at time.Duration) time.Duration {
 	}
 	if b.cfg.Seed%3 != 2 && b.allows(isolate) {
 		b.addFault(isolate, max(at, maxFirstDelay), long)
+		// Without its successor, the old leader rejoins with a stale log during an election.
+		if kill := "kill:" + RoleLeader; b.cfg.Seed%3 == 1 && b.allows(kill) {
+			b.addFault(kill, b.healed-downMin, 2*downMin)
+		}
 		at = b.healed + minQuietPeriod
 	}
 	if b.cfg.Seed%3 != 1 && b.addSnapshotCatchUp(max(at, maxFirstDelay), long) {
