@@ -65,12 +65,26 @@ const (
 	StuckGroup     Class = "stuck-group"     // it was not served for too long, or never caught up
 )
 
+// Classes of transactions, besides AbortedRead, LostWrite and SkippedMessage.
+const (
+	LostTransaction     Class = "lost-transaction"     // the commit was acknowledged, and none of it took effect
+	TornTransaction     Class = "torn-transaction"     // only some of its records and offsets took effect
+	HangingTransaction  Class = "hanging-transaction"  // it stays open in a partition and blocks the last stable offset
+	PrecommittedRead    Class = "precommitted-read"    // a record was read before its commit was requested
+	DuplicateProcessing Class = "duplicate-processing" // two committed transactions processed the same input
+	FencedCommit        Class = "fenced-commit"        // a producer committed after its successor had started
+	G0                  Class = "G0"                   // a cycle of write-write dependencies
+	G1c                 Class = "G1c"                  // a cycle with at least one write-read dependency
+)
+
 // byWeight are the classes in the order in which people read them: what is gone, what came twice,
 // from nowhere or to the wrong place, and then what mostly follows from that.
 var byWeight = [...]Class{
-	LostWrite, SkippedMessage, Unseen, WeakAckLie, Stall, StuckGroup, Duplicate, Phantom, AbortedRead, UncommittedRead,
+	LostWrite, LostTransaction, TornTransaction, SkippedMessage, HangingTransaction, Unseen, WeakAckLie, Stall, StuckGroup,
+	Duplicate, DuplicateProcessing, Phantom, AbortedRead, PrecommittedRead, FencedCommit, UncommittedRead,
 	InconsistentOffsets, NonmonotonicSend, NonmonotonicKey, StaleRead, NonmonotonicPoll, PollSkip, WrongListOffset, TwoOwners,
 	StaleCommit, PhantomOffset, OffsetRegress, Reprocessed, RolledBackRead, ReplicaDivergence, Nonlinearizable, Invariant,
+	G1c, G0,
 }
 
 // Classes returns the names of all classes that assay's own checkers find, in the order of reports.
@@ -111,6 +125,8 @@ type Anomaly struct {
 	// Values are the messages of the anomaly, and Offsets their positions if they matter.
 	Values  []int64 `json:"values,omitempty"`
 	Offsets []int64 `json:"offsets,omitempty"`
+	// Txns are the numbers of the transactions involved (histories.Op.Txn), the faulty one first.
+	Txns []int64 `json:"txns,omitempty"`
 	// Witnesses are indexes of the ops that prove it, in history order.
 	Witnesses []int64 `json:"witnesses"`
 	// Explanation is one sentence that a reader understands without the data.
@@ -134,6 +150,9 @@ type Anomaly struct {
 type Result struct {
 	Verdict   Verdict   `json:"verdict"`
 	Anomalies []Anomaly `json:"anomalies,omitempty"`
+	// ByDesign has examples of anomalies that Kafka's transactions allow in every configuration: G0,
+	// and G1c with a write-write dependency. They are reported, but do not affect the verdict.
+	ByDesign []Examples `json:"by_design,omitempty"`
 	// Reason explains an Unknown verdict. With Invalid, it names the checks that were inconclusive.
 	Reason string `json:"reason,omitempty"`
 	// Figures are measurements, e.g. "weak_sends": 12. The figure with the name of a class is the
@@ -144,6 +163,12 @@ type Result struct {
 	Losses []Loss `json:"-"`
 	// Rules says how often each invariant applied, if the checker has named rules.
 	Rules []RuleCount `json:"rules,omitempty"`
+}
+
+// Examples counts the anomalies of one class, and keeps one of them.
+type Examples struct {
+	Count int64   `json:"count"`
+	First Anomaly `json:"first"`
 }
 
 // RuleCount says how often one invariant applied in a run.
@@ -171,6 +196,8 @@ type Loss struct {
 	Full bool
 	// Offsets: the partition is the system's own, with the offsets and members of consumer groups.
 	Offsets bool
+	// Transactions means that the partition belongs to the transaction coordinator's state log.
+	Transactions bool
 	// Reason is the exemption that allows the loss. It names no nodes or times, so it is the same in
 	// every run. If it is empty, the part of Why before the square brackets is used.
 	Reason string

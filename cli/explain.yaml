@@ -4,7 +4,7 @@ classes:
   unseen: An acknowledged message is in the leader's log, but no consumer could read it.
   duplicate: A message is stored more than once, often because the producer retried after a late response.
   phantom: A consumer read a message that was never sent, or a corrupt message.
-  aborted-read: A consumer read a message whose send was rejected.
+  aborted-read: A consumer read a message whose send was rejected, or whose transaction was aborted (G1a).
   inconsistent-offsets: Two different messages were seen at the same offset. After data loss, a new leader reuses the lost offsets.
   nonmonotonic-send: Two messages from one producer were stored out of order.
   nonmonotonic-key: Two messages with the same key were stored or read out of order.
@@ -26,6 +26,14 @@ classes:
   two-owners: Two members of a consumer group owned the same partition at the same time.
   stale-commit: An offset commit was accepted from a group member that had been replaced.
   stuck-group: A consumer group was unavailable for too long, or never caught up.
+  lost-transaction: A commit was acknowledged, but none of the transaction's records or offsets took effect.
+  torn-transaction: Some records or offsets of a transaction took effect, and others did not.
+  hanging-transaction: A transaction stays open in a partition, so read_committed consumers cannot read past it.
+  precommitted-read: A read_committed consumer read a record before its transaction requested the commit.
+  duplicate-processing: Two committed transactions processed the same input record, which violates exactly-once processing.
+  fenced-commit: A producer committed a transaction after a newer producer with the same transactional id had started.
+  G0: The records of transactions interleave, so each wrote before the other. Kafka allows this, because it does not isolate writers.
+  G1c: Transactions depend on each other in a cycle that includes a read. Kafka allows this unless every dependency is a read.
   out-of-bounds: A counter read is outside the range that the additions allow.
   wrong-total: The account balances of a bank do not add up to the expected total.
   negative-balance: A bank account has a negative balance.

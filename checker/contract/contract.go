@@ -69,6 +69,9 @@ type Promise struct {
 	Retention Retention
 	// Offsets says how the offsets of consumer groups are kept.
 	Offsets Offsets
+	// TransactionLog is Permitted for the transaction coordinator's state log and for markers, which
+	// are always written with acks=all. If nil, Permitted applies.
+	TransactionLog Rule
 	// Promoted: an operator names the next leader. Unflushed is about how long an acknowledged message
 	// may stay off the disks; 0: unknown. Only Risks uses them.
 	Promoted  bool
