@@ -18,16 +18,27 @@ const actTimeout = 5 * time.Minute
 
 // Acting is a Workload whose clients schedule their own operations, such as the members of a
 // consumer group. They run alongside the load, and continue during the recovery and the final
-// reads. Test.Rate, Test.Clients and Test.Windows do not apply to them.
+// reads. The engine does not apply Test.Rate, Test.Clients and Test.Windows to them.
 type Acting interface {
 	// Act is called when the load starts. It returns soon after the final reads, or when ctx ends.
 	// It closes its actors, and leaves no goroutine behind.
 	Act(ctx context.Context, s Scene)
 }
 
+// Settling is an Acting workload that has work to finish between the recovery and the final reads,
+// such as ending open transactions.
+type Settling interface {
+	// Settle runs concurrently with Act. The final reads start when it returns. It must return when ctx
+	// ends, which happens after five minutes or when the run is interrupted.
+	Settle(ctx context.Context, s Scene)
+}
+
 // Scene is the run context passed to Acting.Act.
 type Scene struct {
 	Seed uint64
+	// Rate and Windows are those of the Test, for actors that pace themselves.
+	Rate    float64
+	Windows []Window
 	// LoadOver is closed when load and faults are over, and ReadOver after the final reads.
 	LoadOver, ReadOver <-chan struct{}
 	// NewActor returns another client. It may be called from any goroutine.
@@ -59,11 +70,41 @@ func (r *run) act(ctx context.Context) (err error) {
 		defer close(a.ended)
 		defer func() { a.fail(crash) }()
 		defer Guard("the workload's actors", &crash)
-		w.Act(actx, Scene{Seed: r.t.Seed, LoadOver: a.loadOver, ReadOver: a.readOver, NewActor: func() *Actor { return &Actor{of: a} }})
+		w.Act(actx, a.scene())
 	}()
 	defer func() { err = errors.Join(err, a.end()) }()
 	calm := func(context.Context) error { close(a.loadOver); return nil }
-	return r.inTurn(ctx, r.loadPhase, calm, r.recovery, r.finals, a.await)
+	return r.inTurn(ctx, r.loadPhase, calm, r.recovery, a.settle, r.finals, a.await)
+}
+
+func (a *acting) scene() Scene {
+	t := a.r.t
+	return Scene{
+		Seed: t.Seed, Rate: t.Rate, Windows: t.Windows, LoadOver: a.loadOver, ReadOver: a.readOver,
+		NewActor: func() *Actor { return &Actor{of: a} },
+	}
+}
+
+// settle calls Settling.Settle, if the workload has it.
+func (a *acting) settle(ctx context.Context) (err error) {
+	w, ok := a.r.t.Workload.(Settling)
+	if !ok {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, actTimeout)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	watcher.Go(func() {
+		for ctx.Err() == nil {
+			if !a.r.pause(ctx, stopPoll) {
+				cancel()
+			}
+		}
+	})
+	defer Guard("settling the workload", &err)
+	w.Settle(ctx, a.scene())
+	return nil
 }
 
 // await lets the actors finish.

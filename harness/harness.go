@@ -462,8 +462,8 @@ type Function struct {
 	// ReadOnly: the op has no side effects, so it completes as fail if there is no response. Any
 	// other op then completes as info.
 	ReadOnly bool
-	// Answer selects the fields of the client's result that are recorded with ok and weak. The node
-	// and the member are always recorded. If a client changes any other field, or the op's
+	// Answer selects the fields of the client's result that are recorded with ok and weak. The node,
+	// member and transactor are always recorded. If a client changes any other field, or the op's
 	// partition or position, the run ends with an error.
 	Answer Fields
 	// Dies is the share, 0..1, of these ops whose process dies during the op, under load: its
@@ -481,7 +481,7 @@ type Fields uint8
 const (
 	FieldValue  Fields = 1 << iota // Op.Value
 	FieldOffset                    // Op.Offset
-	FieldHW                        // Op.HW
+	FieldHW                        // Op.HW, with Op.LSO and Op.Next
 	FieldMsgs                      // Op.Msgs
 	// FieldSeq is Op.Seq. It is recorded with every completion but info.
 	FieldSeq

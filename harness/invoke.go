@@ -40,7 +40,7 @@ func invoke(ctx context.Context, c Client, f Function, op histories.Op) (done hi
 	}()
 	asked := op
 	asked.Msgs = slices.Clone(op.Msgs) // those of op belong to the history
-	asked.Member = op.Member.Clone()
+	asked.Member, asked.Transactor = op.Member.Clone(), op.Transactor.Clone()
 	got, err := c.Invoke(ctx, asked)
 	done, crash = f.complete(op, got, f.classify(err))
 	if err != nil {
@@ -65,7 +65,7 @@ func (f Function) classify(err error) histories.Type {
 
 // complete puts results into the completion of op. Only ok and weak have any, but for the
 // timestamp, the acknowledgement that was asked for, the place of a refused send among its
-// producer's, and what a member was told.
+// producer's, and the state of a member or transactional producer.
 func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op, error) {
 	done := op
 	done.Type = t
@@ -84,6 +84,9 @@ func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op
 	if op.Member != nil && got.Member != nil {
 		done.Member = got.Member
 	}
+	if op.Transactor != nil && got.Transactor != nil {
+		done.Transactor = got.Transactor
+	}
 	if t != histories.OK && t != histories.Weak {
 		return done, nil
 	}
@@ -100,6 +103,9 @@ func (f Function) complete(op, got histories.Op, t histories.Type) (histories.Op
 		return done, f.surplus(op.Process, "HW")
 	}
 	done.Value, done.Offset, done.HW = got.Value, got.Offset, got.HW
+	if f.Answer&FieldHW != 0 {
+		done.LSO, done.Next = got.LSO, got.Next
+	}
 	if f.Answer&FieldStart != 0 {
 		done.Start = got.Start
 	}

@@ -58,6 +58,8 @@ func (d *decoder) anyOp(line []byte, op *Op) error {
 		{"from", &op.From}, {"hw", &op.HW}, {"bytes", &op.Bytes}, {"stamp", &op.Stamp},
 		{"start", &op.Start}, {"msgs", &op.Msgs}, {"member", &op.Member}, {"err", &op.Err},
 		{"code", (*string)(&op.Code)}, {"fault", &op.Fault}, {"effect", &op.Effect}, {"event", &op.Event},
+		{"txn", &op.Txn}, {"transactor", &op.Transactor}, {"read_committed", &op.ReadCommitted},
+		{"lso", &op.LSO}, {"next", &op.Next},
 	})
 }
 

@@ -30,12 +30,31 @@ func (d *decoder) plainOp(line []byte, op *Op) bool {
 	if p.skip(`,"msgs":[`) {
 		op.Msgs = p.msgs()
 	}
+	p.txn(op)
 	if op.Err = p.text(`,"err":"`); op.Err != "" {
 		op.Code = Code(p.text(`,"code":"`))
 	}
 	op.Process, op.Part, op.Producer = int(process), int32(part), int(producer)
 	inRange := min(process, part, producer) >= 0 && max(process, part, producer) <= math.MaxInt32
 	return string(p.rest) == "}\n" && inRange && op.Type != Invalid && op.F != ""
+}
+
+// txn decodes the fields that appendTxn writes.
+func (p *plainLine) txn(op *Op) {
+	op.Txn = p.optional(`,"txn":`, 0)
+	if id := p.raw(`,"transactor":{"id":"`); id != nil {
+		op.Transactor = &Transactor{
+			ID: p.d.intern(id), Name: p.text(`,"name":"`), ProducerID: p.optional(`,"pid":`, 0),
+			Epoch: p.optional(`,"epoch":`, 0), Protocol: p.optional(`,"protocol":`, 0), Timeout: p.optional(`,"timeout":`, 0),
+		}
+		if len(p.rest) == 0 || p.rest[0] != '}' {
+			p.rest = nil
+			return
+		}
+		p.rest = p.rest[1:]
+	}
+	op.ReadCommitted = p.skip(`,"read_committed":true`)
+	op.LSO, op.Next = p.optional(`,"lso":`, 0), p.optional(`,"next":`, 0)
 }
 
 // plainNodeEvent is plainOp for the frequent kinds of node events. The line has no newline.

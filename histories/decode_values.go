@@ -54,6 +54,8 @@ func (d *decoder) value(to any) (err error) {
 		})
 	case **Member:
 		return d.member(fresh(to))
+	case **Transactor:
+		return d.transactor(fresh(to))
 	default:
 		return d.eventValue(to)
 	}
@@ -64,6 +66,13 @@ func (d *decoder) member(m *Member) error {
 	return d.object(1, []field{
 		{"name", &m.Name}, {"instance", &m.Instance}, {"protocol", &m.Protocol}, {"session", &m.Session},
 		{"id", &m.ID}, {"generation", &m.Generation}, {"parts", &m.Parts}, {"told", &m.Told},
+	})
+}
+
+func (d *decoder) transactor(t *Transactor) error {
+	return d.object(1, []field{
+		{"id", &t.ID}, {"name", &t.Name}, {"pid", &t.ProducerID}, {"epoch", &t.Epoch},
+		{"protocol", &t.Protocol}, {"timeout", &t.Timeout},
 	})
 }
 

@@ -16,7 +16,8 @@ import (
 //	{"i":9,"t":134,"type":"ok","p":4,"f":"poll","node":"n1","part":1,"from":7,"hw":9,"msgs":[[7,47]]}
 //
 // After node there may be a topic, after part a producer, a seq, acks, a key and an nth, after hw
-// bytes, a stamp and a start, after msgs a member, an err and its code.
+// bytes, a stamp and a start, after msgs a member, a txn, a transactor, read_committed, an lso, a
+// next, an err and its code.
 //
 // i, t, type, p and f are always there. An absent value, offset, from or hw is Unset, any other
 // absent number is 0, an absent text is empty, absent msgs, member and event are nil. part is
@@ -53,6 +54,7 @@ func AppendOp(b []byte, op *Op) []byte {
 	if op.Member != nil {
 		b = appendMember(b, op.Member)
 	}
+	b = appendTxn(b, op)
 	b = appendText(b, `,"err":`, op.Err)
 	b = appendText(b, `,"code":`, string(op.Code))
 	b = appendText(b, `,"fault":`, op.Fault)
@@ -88,6 +90,23 @@ func appendMember(b []byte, m *Member) []byte {
 		b = append(b, ']')
 	}
 	return append(appendText(b, `,"told":`, m.Told), '}')
+}
+
+func appendTxn(b []byte, op *Op) []byte {
+	b = appendCount(b, `,"txn":`, op.Txn)
+	if t := op.Transactor; t != nil {
+		b = appendString(append(b, `,"transactor":{"id":`...), t.ID)
+		b = appendText(b, `,"name":`, t.Name)
+		b = appendCount(b, `,"pid":`, t.ProducerID)
+		b = appendCount(b, `,"epoch":`, t.Epoch)
+		b = appendCount(b, `,"protocol":`, t.Protocol)
+		b = append(appendCount(b, `,"timeout":`, t.Timeout), '}')
+	}
+	if op.ReadCommitted {
+		b = append(b, `,"read_committed":true`...)
+	}
+	b = appendCount(b, `,"lso":`, op.LSO)
+	return appendCount(b, `,"next":`, op.Next)
 }
 
 func appendSet(b []byte, key string, v int64) []byte {

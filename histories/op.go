@@ -104,6 +104,9 @@ type Op struct {
 	// Part is the number of a partition within the run. No two topics share a number. A topic that
 	// is deleted and created again gets new ones.
 	Part int32
+	// ReadCommitted is the isolation level of a poll or final read; false means read_uncommitted. For
+	// Committed, it means that the request fails while a transaction has a pending offset.
+	ReadCommitted bool
 	// Producer, from 1, is the producer of a send. Processes with the same number share one
 	// producer. 0: the process has its own.
 	Producer int
@@ -138,6 +141,15 @@ type Op struct {
 	Fault  string    // nemesis: the fault, in the spelling of the command line
 	Effect string    // nemesis: the measured effect of the fault; empty: none
 	Event  *Event    // nemesis: the rest; nil for clients, and in format 1
+
+	// Txn, from 1, identifies the op's transaction within the run. 0: none. See CommitTxn.
+	Txn        int64
+	Transactor *Transactor // the transactional producer, if any
+	// LSO is the last stable offset in the response to a ReadCommitted read, or Unset if it is unknown.
+	LSO int64
+	// Next is the offset at which a reader continues, past any transaction markers and aborted
+	// records. 0: after the last of Msgs.
+	Next int64
 }
 
 // New returns an Op with its value and offsets unset.

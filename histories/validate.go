@@ -18,6 +18,8 @@ var ErrInvalid = errors.New("not a valid history")
 //   - the partition of a client's operation is not negative;
 //   - a process is not used after info, because its last operation may still be running;
 //   - only a send says which acknowledgement it asked for, and it is a known one;
+//   - a completion has the transaction and isolation level of its invocation. A commit or abort names
+//     its transaction, and an initialization its producer;
 //   - an op of the nemesis has the type info, and no completion;
 //   - only an op of the nemesis has an event. Its harm, traits and outcome are known, its strike
 //     is from 0 to 1<<31-1, and no replica held more than its log.
@@ -43,6 +45,9 @@ type procState struct {
 	value   int64
 	from    int64
 	msgs    []Message // a batch
+
+	txn           int64
+	readCommitted bool
 }
 
 // Add checks the next op. After an error the validator's state is as before, so the op can be
@@ -62,6 +67,9 @@ func (v *Validator) Add(op *Op) error {
 		return invalidf("op %d: a %s with acks %q (want all, 1, 0 or alone, and only on a send)", op.Index, op.F, op.Acks)
 	}
 	if err := checkEvent(op); err != nil {
+		return err
+	}
+	if err := checkTxn(op); err != nil {
 		return err
 	}
 	if err := v.pair(op); err != nil {
@@ -120,7 +128,7 @@ func (v *Validator) pair(op *Op) error {
 	case op.Type == Invoke && p.open:
 		return invalidf("op %d: process %d invokes %s while its %s is pending", op.Index, op.Process, op.F, p.f)
 	case op.Type == Invoke:
-		p = procState{open: true, f: op.F, part: op.Part, value: op.Value, from: op.From}
+		p = procState{open: true, f: op.F, part: op.Part, value: op.Value, from: op.From, txn: op.Txn, readCommitted: op.ReadCommitted}
 		if op.F == Send {
 			p.msgs = op.Msgs
 		}
@@ -160,6 +168,11 @@ func (v *Validator) set(process int, p procState) {
 // same checks that a completion is of the values, or the position, that were invoked.
 func (p *procState) same(op *Op) error {
 	switch {
+	case op.Txn != p.txn:
+		return invalidf("op %d: process %d completes a %s in transaction %d, but invoked it in transaction %d",
+			op.Index, op.Process, op.F, op.Txn, p.txn)
+	case op.ReadCommitted != p.readCommitted:
+		return invalidf("op %d: process %d completes a %s at another isolation level than it invoked", op.Index, op.Process, op.F)
 	case op.F != Send && op.From != p.from && op.From != Unset:
 		return invalidf("op %d: process %d completes a %s from %d, but invoked one from %d", op.Index, op.Process, op.F, op.From, p.from)
 	case op.F != Send:

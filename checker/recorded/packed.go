@@ -1,4 +1,4 @@
-// A history takes 280 bytes for each line, and node events take 200. A packed run keeps both as
+// A history takes 330 bytes for each line, and node events take 200. A packed run keeps both as
 // rows of numbers, in a sixth of that, and unpacks what is asked for.
 
 package recorded
@@ -22,9 +22,10 @@ type packedOps struct {
 	room  room
 }
 
-// rare is what only the nemesis and the members of groups say.
+// rare is what only the nemesis, group members and transactional producers record.
 type rare struct {
 	member        *histories.Member
+	transactor    *histories.Transactor
 	event         *histories.Event
 	fault, effect string
 }
@@ -64,13 +65,20 @@ func (p *packedOps) add(op *histories.Op) {
 	if r[20], r[21] = p.keep(op); op.Msgs != nil {
 		r[22] = int64(len(op.Msgs)) + 1
 	}
-	if op.Member != nil || op.Event != nil || op.Fault != "" || op.Effect != "" {
-		p.rare = append(p.rare, rare{op.Member, op.Event, op.Fault, op.Effect})
+	if x := (rare{op.Member, op.Transactor, op.Event, op.Fault, op.Effect}); x != (rare{}) {
+		p.rare = append(p.rare, x)
 		r[23] = int64(len(p.rare))
 	}
 	r[24] = p.Number(string(op.Code))
+	r[25], r[26], r[27] = op.Txn, op.LSO, op.Next
+	if op.ReadCommitted {
+		r[1] |= readCommittedBit
+	}
 	p.Add(&r)
 }
+
+// readCommittedBit shares a column with the op's type, which takes the low 8 bits.
+const readCommittedBit = 1 << 8
 
 func (p *packedOps) unpack(i int, op *histories.Op, c *cursor) *histories.Op {
 	var r rows.Row
@@ -81,7 +89,8 @@ func (p *packedOps) unpack(i int, op *histories.Op, c *cursor) *histories.Op {
 	op.Value, op.Offset, op.From, op.HW = r[12]-1, r[13]-1, r[14]-1, r[15]-1
 	op.Bytes, op.Stamp, op.Start, op.Err = r[16], r[17], r[18], p.Text(r[19])
 	op.Code = histories.Code(p.Text(r[24]))
-	op.Msgs, op.Member, op.Event, op.Fault, op.Effect = nil, nil, nil, "", ""
+	op.Txn, op.LSO, op.Next, op.ReadCommitted = r[25], r[26], r[27], r[1]&readCommittedBit != 0
+	op.Msgs, op.Member, op.Transactor, op.Event, op.Fault, op.Effect = nil, nil, nil, nil, "", ""
 	if end := r[21] + r[22] - 1; r[20] == countsUp {
 		if !c.reuses {
 			c.batch = nil
@@ -96,7 +105,7 @@ func (p *packedOps) unpack(i int, op *histories.Op, c *cursor) *histories.Op {
 	}
 	if r[23] > 0 {
 		x := &p.rare[r[23]-1]
-		op.Member, op.Event, op.Fault, op.Effect = x.member, x.event, x.fault, x.effect
+		op.Member, op.Transactor, op.Event, op.Fault, op.Effect = x.member, x.transactor, x.event, x.fault, x.effect
 	}
 	return op
 }

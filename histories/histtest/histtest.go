@@ -189,7 +189,7 @@ func (p *Pending) complete(t histories.Type, at int64, msgs []histories.Message,
 	op := p.op
 	op.Type, op.Err = t, why
 	switch {
-	case op.F == histories.List:
+	case op.F == histories.List, op.F == histories.Committed:
 		op.Offset = at
 	case op.F != histories.Send:
 		op.HW, op.Msgs = at, msgs

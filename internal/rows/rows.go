@@ -11,8 +11,9 @@ import (
 	"slices"
 )
 
-// Row is some numbers. Those that are zero take no room.
-type Row [26]int64
+// Row is some numbers. Those that are zero take no room. With more than 28 columns, the size of a
+// block could exceed 16 bits.
+type Row [28]int64
 
 // A block is
 //
