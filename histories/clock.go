@@ -1,20 +1,5 @@
 package histories
 
-import "slices"
-
-// OnlyShiftsClock reports whether the fault changes nothing but wall clocks.
-func (s *Strike) OnlyShiftsClock() bool {
-	return s.Traits&^TargetsLeader == ShiftsClock && s.Harm == HarmNone
-}
-
-// WithoutClockJumps returns a copy without the faults that only shift clocks. Those stop no node and
-// delay no message, so they must not relax the checks that other faults do.
-func (e *Events) WithoutClockJumps() *Events {
-	rest := *e
-	rest.Strikes = slices.DeleteFunc(slices.Clone(e.Strikes), func(s Strike) bool { return s.OnlyShiftsClock() })
-	return &rest
-}
-
 // WallElapsed returns the longest time that the nodes' wall clocks can have measured between two
 // times, all in ns. One clock may have been behind at the start, and another ahead at the end. It is
 // Never if the offset of a jump was not recorded.

@@ -120,6 +120,8 @@ type Event struct {
 	Dropped *Dropped `json:"dropped,omitempty"`
 	// ClockOffset, on a heal, is how far the nodes' wall clocks were ahead, in ns. It may be negative.
 	ClockOffset int64 `json:"clock_offset,omitempty"`
+	// Late, on a heal, has the requests that the fault delivered late. It is nil if there were none.
+	Late *Deliveries `json:"late,omitempty"`
 
 	// The remaining fields belong to a NoteObserved.
 	Observations []Observation      `json:"observations,omitempty"`

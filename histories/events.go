@@ -54,6 +54,8 @@ type Strike struct {
 	Dropped  *Dropped // data destroyed by a power loss; nil if not measured
 
 	ClockOffset int64 // ns by which it shifted wall clocks; 0 if not recorded
+
+	Late []LateRequest // the requests that it delivered late
 }
 
 // Healed reports whether a heal was recorded.
@@ -204,6 +206,9 @@ func (r *EventReader) end(at int, op *Op) {
 		s.Apart, s.Outcome = op.Event.Apart, cmp.Or(op.Event.Outcome, s.Outcome)
 		s.Dropped = op.Event.Dropped
 		s.ClockOffset = op.Event.ClockOffset
+		if op.Event.Late != nil {
+			s.Late = op.Event.Late.Requests
+		}
 	}
 	s.Effect, s.Err = cmp.Or(op.Effect, s.Effect), cmp.Or(op.Err, s.Err)
 	if s.Outcome = s.outcome(); s.Outcome == OutcomeIndeterminate {

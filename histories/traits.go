@@ -44,6 +44,9 @@ const (
 
 	ShiftsClock // the node's wall clock jumps, and jumps back at the heal
 
+	SelectsClients   // only requests of clients, or their responses, are affected
+	ReordersRequests // a client's request may reach the broker after its later requests
+
 	allTraits = 1<<iota - 1
 )
 
@@ -57,6 +60,7 @@ var traitNames = [...]string{
 	"promotes", "elects-preferred", "removes-member", "changes-config",
 	"targets-leader",
 	"shifts-clock",
+	"selects-clients", "reorders-requests",
 }
 
 // Has reports whether t includes at least one of the given traits.

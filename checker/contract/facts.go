@@ -92,7 +92,7 @@ const promoteTime = int64(30e9)
 // FactsOf returns the facts of a history's events. If no note tells the group of a node, the node
 // may have been in any group, and may have led it.
 func FactsOf(e *histories.Events) Facts {
-	e = e.WithoutClockJumps()
+	e = e.DisturbingNodes()
 	r := reader{group: make(map[string][]int), leader: make(map[int]string)}
 	r.facts.Members, r.facts.Observations = e.Groups(), e.Observations
 	for _, name := range slices.Sorted(maps.Keys(e.Settings)) {

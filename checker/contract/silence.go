@@ -95,7 +95,12 @@ func (p Promise) silences(e *histories.Events) []Span {
 		}
 		spans = append(spans, Span{Group: group, From: from, Until: until})
 	}
-	struck := slices.DeleteFunc(e.WithoutClockJumps().Struck(), tookNothing)
+	for _, s := range e.Struck() {
+		if s.Has(histories.SelectsClients) { // a blocked client sends nothing to any group
+			add(AnyGroup, s.From, s.To)
+		}
+	}
+	struck := slices.DeleteFunc(e.DisturbingNodes().Struck(), tookNothing)
 	for i := range struck {
 		struck[i].To += min(int64(p.Restarts), math.MaxInt64-struck[i].To)
 	}

@@ -134,7 +134,7 @@ func (j *judge) changes(part int32, node string) []change {
 		case n.Note == histories.NoteRecovery:
 			all = append(all, change{n.Index, n.Index})
 		case n.Note == histories.NotePromote && int(n.Part) == group:
-			all = append(all, change{struckBefore(e.WithoutClockJumps().Strikes, n.Index), n.Index})
+			all = append(all, change{struckBefore(e.DisturbingNodes().Strikes, n.Index), n.Index})
 		}
 	}
 	slices.SortFunc(all, func(a, b change) int { return cmp.Compare(a.from, b.from) })

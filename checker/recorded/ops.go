@@ -46,7 +46,7 @@ func (v *Run) index(need room) *Run {
 	v.Sends, v.Reads = rows.Unscanned[Send](need.sends, v.packed), rows.Unscanned[Read](need.reads, v.packed)
 	v.pairs = make([]pair, 0, v.Len()/2)
 	v.Events = v.read()
-	v.Strikes, v.Timeline = v.Events.WithoutClockJumps().Struck(), timeline.Of(v.Events)
+	v.Strikes, v.Timeline = v.Events.DisturbingNodes().Struck(), timeline.Of(v.Events)
 	v.LoadOver = v.Events.LoadOver()
 	v.spanLoad()
 	v.sortParts()

@@ -52,11 +52,11 @@ func Of(e *histories.Events) Timeline {
 }
 
 // Attempts returns the timeline of all recorded faults, including those that were skipped. No
-// timeline has clock jumps: see histories.Events.WithoutClockJumps.
+// timeline has clock jumps or request faults: see histories.Events.DisturbingNodes.
 func Attempts(e *histories.Events) Timeline {
 	t := Timeline{e, make([]fault, 0, len(e.Strikes))}
 	for i := range e.Strikes {
-		if s := &e.Strikes[i]; !s.OnlyShiftsClock() {
+		if s := &e.Strikes[i]; s.DisturbsNodes() {
 			t.faults = append(t.faults, fault{Interval{s.From, s.To}, s})
 		}
 	}
