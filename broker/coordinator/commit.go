@@ -33,14 +33,13 @@ func (c *Coordinator) commit(ctx context.Context, req *kmsg.OffsetCommitRequest)
 		if err := s.mayCommit(req, commits); err != nil {
 			return err
 		}
-		commits = slices.DeleteFunc(commits, func(o committing) bool {
-			if len(o.offset.metadata) > mostMetadata {
-				*o.answer = kerr.OffsetMetadataTooLarge.Code
-			}
-			return *o.answer != 0
-		})
-		if len(commits) == 0 {
+		if commits = rejectLargeMetadata(commits); len(commits) == 0 {
 			return nil
+		}
+		if g := s.groups[req.Group]; g != nil {
+			for i, o := range commits {
+				commits[i].offset.at = g.afterPending(o.position, o.offset.at)
+			}
 		}
 		records, bytes := make([]Record, len(commits)), 0
 		for i, o := range commits {
@@ -62,6 +61,16 @@ func (c *Coordinator) commit(ctx context.Context, req *kmsg.OffsetCommitRequest)
 		*o.answer = code(err)
 	}
 	return resp
+}
+
+// rejectLargeMetadata answers the commits whose metadata is too large, and returns the others.
+func rejectLargeMetadata(commits []committing) []committing {
+	return slices.DeleteFunc(commits, func(o committing) bool {
+		if len(o.offset.metadata) > mostMetadata {
+			*o.answer = kerr.OffsetMetadataTooLarge.Code
+		}
+		return *o.answer != 0
+	})
 }
 
 // topicsOf returns a catalog that is right about the partitions of a request. Making one costs more
@@ -208,7 +217,7 @@ func (g *group) deleteOffsets(asked []kmsg.OffsetDeleteRequestTopic, topics cata
 				err = kerr.UnknownTopicOrPartition
 			case read:
 				err = kerr.GroupSubscribedToTopic
-			case has:
+			case has || g.unstable(position{a.Topic, p.Partition}, topics):
 				gone = append(gone, position{a.Topic, p.Partition})
 			}
 			answer.Partitions = append(answer.Partitions, kmsg.OffsetDeleteResponseTopicPartition{Partition: p.Partition, ErrorCode: code(err)})

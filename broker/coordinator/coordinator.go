@@ -19,7 +19,7 @@ import (
 	"github.com/assay-project/assay/broker/replication/options"
 )
 
-// Config configures a Coordinator. Everything must be set.
+// Config configures a Coordinator. Everything but Verify must be set.
 type Config struct {
 	Node    int32
 	Options options.Consumers
@@ -28,6 +28,9 @@ type Config struct {
 	Topics func(ctx context.Context) []replication.Topic
 	// Exists reports whether Topics would have a topic. It is much cheaper.
 	Exists func(id uuid.UUID) bool
+	// Verify asks the transaction coordinator, and returns Kafka's error if it does not agree. It
+	// is called without locks. If it is nil, transactional commits are rejected.
+	Verify func(ctx context.Context, v Verification) error
 	Rand   *rand.Rand // draws the ids of members; owned by the coordinator
 	Logger *slog.Logger
 }
@@ -115,6 +118,8 @@ func (c *Coordinator) Serve(ctx context.Context, from Client, req kmsg.Request) 
 		return c.consumerHeartbeat(ctx, from, req)
 	case *kmsg.OffsetCommitRequest:
 		return c.commit(ctx, req)
+	case *kmsg.TxnOffsetCommitRequest:
+		return c.commitInTxn(ctx, req)
 	case *kmsg.OffsetFetchRequest:
 		return c.fetch(ctx, req)
 	case *kmsg.OffsetDeleteRequest:

@@ -11,8 +11,10 @@
 // Store.
 //
 // A group has members of one protocol at a time, as in Kafka with
-// group.consumer.migration.policy=disabled. There are no transactions, share groups or streams
-// groups.
+// group.consumer.migration.policy=disabled. There are no share groups or streams groups.
+//
+// Offsets that are committed in a transaction are pending until its marker arrives (KIP-447). The
+// transaction coordinator is another package, which keeps its own state in a TopicStore.
 //
 // Sources: https://kafka.apache.org/protocol; KIP-211 (expiry), KIP-345 (static members), KIP-394
 // (member ids), KIP-814 (static leaders), KIP-848 and KIP-1251 (commits of an earlier epoch);

@@ -4,18 +4,26 @@ import (
 	"context"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
+
+// fetching has the options of an OffsetFetch request.
+type fetching struct {
+	byID   bool // topics have ids instead of names
+	stable bool // a partition with a pending offset gets UNSTABLE_OFFSET_COMMIT
+}
 
 // fetch answers OffsetFetch. Before version 8, a request is about one group.
 func (c *Coordinator) fetch(ctx context.Context, req *kmsg.OffsetFetchRequest) kmsg.Response {
 	resp := &kmsg.OffsetFetchResponse{Version: req.Version}
+	how := fetching{byID: req.Version >= 10, stable: req.RequireStable}
 	if req.Version >= 8 {
 		seen := make(map[string]bool) // a short request must not multiply a long answer
 		for _, g := range req.Groups {
 			if !seen[g.Group] {
 				seen[g.Group] = true
-				resp.Groups = append(resp.Groups, c.fetchGroup(ctx, g, req.Version >= 10))
+				resp.Groups = append(resp.Groups, c.fetchGroup(ctx, g, how))
 			}
 		}
 		return resp
@@ -27,7 +35,7 @@ func (c *Coordinator) fetch(ctx context.Context, req *kmsg.OffsetFetchRequest) k
 			asked.Topics[i] = kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions}
 		}
 	}
-	g := c.fetchGroup(ctx, asked, false)
+	g := c.fetchGroup(ctx, asked, how)
 	if resp.ErrorCode = g.ErrorCode; g.ErrorCode != 0 && req.Version < 2 { // it has only errors of partitions
 		for _, t := range asked.Topics {
 			g.Topics = append(g.Topics, withoutOffsets(t, g.ErrorCode))
@@ -45,7 +53,7 @@ func (c *Coordinator) fetch(ctx context.Context, req *kmsg.OffsetFetchRequest) k
 
 // fetchGroup answers for one group. Without topics, it returns all offsets. An error is never
 // answered as "no offset": the member would start at the beginning or the end.
-func (c *Coordinator) fetchGroup(ctx context.Context, asked kmsg.OffsetFetchRequestGroup, byID bool) kmsg.OffsetFetchResponseGroup {
+func (c *Coordinator) fetchGroup(ctx context.Context, asked kmsg.OffsetFetchRequestGroup, how fetching) kmsg.OffsetFetchResponseGroup {
 	out := kmsg.OffsetFetchResponseGroup{Group: asked.Group}
 	s, err := c.shardOf(ctx, asked.Group)
 	if err == nil {
@@ -64,10 +72,10 @@ func (c *Coordinator) fetchGroup(ctx context.Context, asked kmsg.OffsetFetchRequ
 				}
 			}
 			if asked.Topics == nil {
-				asked.Topics = g.everything(topics)
+				asked.Topics = g.everything(topics, how)
 			}
 			for _, t := range asked.Topics {
-				out.Topics = append(out.Topics, g.fetch(t, topics, byID))
+				out.Topics = append(out.Topics, g.fetch(t, topics, how))
 			}
 			return nil
 		})
@@ -79,14 +87,14 @@ func (c *Coordinator) fetchGroup(ctx context.Context, asked kmsg.OffsetFetchRequ
 }
 
 // everything returns a question for all offsets of the group.
-func (g *group) everything(topics catalog) (all []kmsg.OffsetFetchRequestGroupTopic) {
+func (g *group) everything(topics catalog, how fetching) (all []kmsg.OffsetFetchRequestGroupTopic) {
 	for _, p := range g.positions() {
-		o, ok := g.committed(p, topics)
-		if !ok {
+		_, ok := g.committed(p, topics)
+		if listed := ok || how.stable && g.unstable(p, topics); !listed {
 			continue
 		}
 		if len(all) == 0 || all[len(all)-1].Topic != p.topic {
-			all = append(all, kmsg.OffsetFetchRequestGroupTopic{Topic: p.topic, TopicID: o.topic})
+			all = append(all, kmsg.OffsetFetchRequestGroupTopic{Topic: p.topic, TopicID: topics.named(p.topic).ID})
 		}
 		last := &all[len(all)-1]
 		last.Partitions = append(last.Partitions, p.partition)
@@ -94,15 +102,17 @@ func (g *group) everything(topics catalog) (all []kmsg.OffsetFetchRequestGroupTo
 	return all
 }
 
-func (g *group) fetch(asked kmsg.OffsetFetchRequestGroupTopic, topics catalog, byID bool) kmsg.OffsetFetchResponseGroupTopic {
-	t, unknown := topics.asked(asked.Topic, asked.TopicID, byID)
-	if t == nil && byID {
+func (g *group) fetch(asked kmsg.OffsetFetchRequestGroupTopic, topics catalog, how fetching) kmsg.OffsetFetchResponseGroupTopic {
+	t, unknown := topics.asked(asked.Topic, asked.TopicID, how.byID)
+	if t == nil && how.byID {
 		return withoutOffsets(asked, unknown.Code)
 	}
 	out := withoutOffsets(asked, 0)
 	for i := 0; t != nil && i < len(out.Partitions); i++ {
 		p := &out.Partitions[i]
-		if o, ok := g.committed(position{t.Name, p.Partition}, catalog{*t}); ok {
+		if at := (position{t.Name, p.Partition}); how.stable && g.unstable(at, catalog{*t}) {
+			p.ErrorCode = kerr.UnstableOffsetCommit.Code
+		} else if o, ok := g.committed(at, catalog{*t}); ok {
 			p.Offset, p.LeaderEpoch, p.Metadata = o.offset, o.leaderEpoch, &o.metadata
 		}
 	}

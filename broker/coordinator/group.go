@@ -27,6 +27,7 @@ type group struct {
 	s         *shard
 	name      string
 	offsets   map[position]offset
+	producers map[int64]bool // those that have pending offsets of the group
 	classic   *classic
 	consumers *consumers
 	// emptied is when its last member left. It is zero for a group that never had one.
@@ -84,7 +85,7 @@ func (g *group) resume(now time.Time) {
 		g.consumers.resume(now)
 	case g.classic.stored != nil:
 		g.classic.resume(now)
-	case len(g.offsets) == 0: // all its records were deleted
+	case g.withoutOffsets(): // all its records were deleted
 		delete(g.s.groups, g.name)
 	}
 }
@@ -123,18 +124,31 @@ func (g *group) committed(p position, topics catalog) (offset, bool) {
 	return o, ok && t != nil && t.ID == o.topic
 }
 
+// withoutOffsets reports whether the group has neither committed nor pending offsets.
+func (g *group) withoutOffsets() bool { return len(g.offsets) == 0 && len(g.producers) == 0 }
+
+// positions returns the partitions that have a committed or a pending offset, sorted.
 func (g *group) positions() []position {
-	return slices.SortedFunc(maps.Keys(g.offsets), position.compare)
+	all := slices.Collect(maps.Keys(g.offsets))
+	for id := range g.producers {
+		for at := range g.s.producers[id].pending {
+			if at.group == g.name {
+				all = append(all, at.position)
+			}
+		}
+	}
+	slices.SortFunc(all, position.compare)
+	return slices.Compact(all)
 }
 
-// forget deletes offsets.
+// forget deletes the committed and pending offsets of sorted partitions.
 func (g *group) forget(positions []position) {
 	records := make([]Record, len(positions))
 	for i, p := range positions {
 		records[i].Key = offsetKey(g.name, p)
 		delete(g.offsets, p)
 	}
-	g.s.record(records...)
+	g.s.record(append(g.discardPending(positions), records...)...)
 }
 
 // delete deletes an empty group with its offsets.
@@ -152,10 +166,13 @@ func (s *shard) expire(now time.Time, topics catalog) {
 	for _, g := range s.sorted() {
 		reads := g.subscriptions()
 		g.forget(slices.DeleteFunc(g.positions(), func(p position) bool {
+			if len(g.pendingAt(p)) > 0 {
+				return true
+			}
 			o, current := g.committed(p, topics)
 			return now.Sub(o.at) < retention || current && (reads(p.topic) || g.empty() && now.Sub(g.emptied) < retention)
 		}))
-		if g.empty() && len(g.offsets) == 0 && (g.classic == nil || len(g.classic.pending) == 0) {
+		if g.empty() && g.withoutOffsets() && (g.classic == nil || len(g.classic.pending) == 0) {
 			g.delete()
 		}
 	}

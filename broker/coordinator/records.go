@@ -20,12 +20,14 @@ import (
 //	1000                               none: a coordinator's term begins
 //	1001 | group                       consumersState as JSON
 //	1002 | group | member              consumerState as JSON
+//	1003 | producer id i64             see producer.record
 const (
 	kindOffset    = 1
 	kindClassic   = 2
 	kindTerm      = 1000
 	kindConsumers = 1001
 	kindConsumer  = 1002
+	kindProducer  = 1003
 
 	valueVersion = 4
 )
@@ -67,7 +69,11 @@ func asJSON(v any) []byte {
 func (s *shard) apply(r Record) error {
 	k := kbin.Reader{Src: r.Key}
 	kind := k.Int16()
-	if kind == kindTerm {
+	if kind == kindProducer {
+		id := k.Int64()
+		if err := errors.Join(s.loadProducer(id, r.Value), k.Complete()); err != nil {
+			return fmt.Errorf("bad record of producer %d: %w", id, err)
+		}
 		return nil
 	}
 	g := s.group(k.String())

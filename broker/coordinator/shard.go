@@ -38,10 +38,11 @@ type shard struct {
 	log    Log           // set before loaded is closed
 
 	// turn has a token while somebody uses what follows. It is a channel because appends may wait.
-	turn   chan struct{}
-	groups map[string]*group
-	last   *write // nil: none in this term
-	ticked time.Time
+	turn      chan struct{}
+	groups    map[string]*group
+	producers map[int64]producer // nil before the first transaction
+	last      *write             // nil: none in this term
+	ticked    time.Time
 }
 
 // write is one append on its way to being durable.
@@ -95,12 +96,14 @@ func (s *shard) run(before *shard) {
 			s.tick(time.Now())
 			if sweep {
 				s.expire(swept, topics)
+				s.expireProducers(swept)
 			}
 			return nil
 		})
 	}
 	s.turn <- struct{}{} // for ever
 	s.groups = nil
+	s.producers = nil
 	s.c.cfg.Logger.Info("this node no longer coordinates groups", "shard", s.number, "why", context.Cause(s.ctx))
 }
 

@@ -43,6 +43,10 @@ type SideConfig struct {
 //
 // Members do not outlive a term, and join again. An old table would let former members commit, and
 // would fence the present process of a static member for good.
+//
+// Pending offsets of transactions do not outlive a term either, so the group's offsets go back. An
+// old table could lack their marker: they would block readers, or a later marker would commit
+// offsets that were aborted.
 type SideStore struct {
 	cfg     SideConfig
 	began   time.Time
@@ -284,7 +288,7 @@ func (t *sideTerm) Append(_ context.Context, records []Record) (func(context.Con
 		return nil, fmt.Errorf("%w: %w", ErrRefused, refuse(kerr.UnknownServerError, "the offsets of all groups take %d bytes: delete groups, or use offsets=log", s.table.bytes))
 	}
 	for i, r := range records {
-		if kindOf(r.Key) != kindConsumer {
+		if kind := kindOf(r.Key); kind != kindConsumer && kind != kindProducer {
 			s.table.write(r, epochs[i])
 			s.changed()
 		}
@@ -303,7 +307,10 @@ func (t *sideTerm) Current() bool {
 	return err == nil && v.Leading == t.leads && v.Epoch == t.epoch
 }
 
+// Epoch implements Log.
+func (t *sideTerm) Epoch() int32 { return t.epoch }
+
 // Confirm implements Log.
 func (t *sideTerm) Confirm(ctx context.Context) error {
-	return (&topicLog{replica: t.replica}).Confirm(ctx)
+	return (&topicLog{topic: Topic, replica: t.replica}).Confirm(ctx)
 }

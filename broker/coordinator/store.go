@@ -29,6 +29,8 @@ type Log interface {
 	Append(ctx context.Context, records []Record) (wait func(context.Context) error, err error)
 	// Current reports whether the term goes on, as far as this node knows. It does not block.
 	Current() bool
+	// Epoch returns the leader epoch of the term.
+	Epoch() int32
 	// Confirm must return before a read is answered. If the configuration promises that readers see
 	// everything acknowledged before the call, Confirm makes sure of it.
 	Confirm(ctx context.Context) error

@@ -1,6 +1,8 @@
 package coordinator
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -29,11 +31,12 @@ type Partitions interface {
 	Replica(topic string, id uuid.UUID, partition int32) (replication.Replica, error)
 }
 
-// TopicStore keeps each shard in a partition of Topic, whose leader is its coordinator. So a commit
-// is as durable as a message with acks=all, whatever the mode.
+// TopicStore keeps each shard in a partition of a compacted topic, whose leader is its coordinator.
+// So a record is as durable as a message with acks=all, whatever the mode.
 type TopicStore struct {
 	Node   Partitions
-	Shards int32 // partitions of the topic, when it is created
+	Name   string // of the topic; "": Topic
+	Shards int32  // partitions of the topic, when it is created
 	// Read returns record batches of a replica, committed or not, from the one that has an offset.
 	Read func(r replication.Replica, offset int64) ([]byte, error)
 }
@@ -53,30 +56,33 @@ func (s TopicStore) Coordinators(ctx context.Context, create bool) ([]int32, err
 	return leaders, nil
 }
 
-// topic returns Topic; nil if there is none.
+func (s TopicStore) name() string { return cmp.Or(s.Name, Topic) }
+
+// topic returns the store's topic; nil if there is none.
 func (s TopicStore) topic(ctx context.Context, create bool) (*replication.Topic, error) {
-	if t := catalog(s.Node.Cluster(ctx).Topics).named(Topic); t != nil || !create {
+	if t := catalog(s.Node.Cluster(ctx).Topics).named(s.name()); t != nil || !create {
 		return t, nil
 	}
-	made, _, err := s.Node.CreateTopic(ctx, replication.TopicSpec{Name: Topic, Partitions: s.Shards, Configs: map[string]string{"cleanup.policy": "compact"}})
+	spec := replication.TopicSpec{Name: s.name(), Partitions: s.Shards, Configs: map[string]string{"cleanup.policy": "compact"}}
+	made, _, err := s.Node.CreateTopic(ctx, spec)
 	if err != nil {
-		return nil, refuse(kerr.CoordinatorNotAvailable, "create topic %s: %v", Topic, err)
+		return nil, refuse(kerr.CoordinatorNotAvailable, "create topic %s: %v", s.name(), err)
 	}
 	return &made, nil
 }
 
 // Open implements Store. A new leader cannot tell which of its records are committed, so it appends
-// one more. When that is committed, all before it are.
+// one more. When that is committed, all before it are. apply does not see that record.
 func (s TopicStore) Open(ctx context.Context, shard int32, apply func(Record) error) (Log, error) {
-	r, err := s.Node.Replica(Topic, uuid.Nil, shard)
+	r, err := s.Node.Replica(s.name(), uuid.Nil, shard)
 	if err != nil {
-		return nil, refuse(kerr.NotCoordinator, "%s-%d: %v", Topic, shard, err)
+		return nil, refuse(kerr.NotCoordinator, "%s-%d: %v", s.name(), shard, err)
 	}
 	v, err := r.View()
 	if err != nil || !v.Leading || v.Rebuilding {
-		return nil, refuse(kerr.NotCoordinator, "this node does not lead %s-%d", Topic, shard)
+		return nil, refuse(kerr.NotCoordinator, "this node does not lead %s-%d", s.name(), shard)
 	}
-	l := &topicLog{replica: r, epoch: v.Epoch, cut: v.Cut}
+	l := &topicLog{topic: s.name(), replica: r, epoch: v.Epoch, cut: v.Cut}
 	limited, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	wait, err := l.Append(limited, []Record{{Key: termKey()}})
@@ -92,7 +98,7 @@ func (s TopicStore) Open(ctx context.Context, shard int32, apply func(Record) er
 			at, err = replay(batches, at, apply)
 		}
 		if err != nil {
-			return nil, refuse(kerr.CoordinatorNotAvailable, "load %s-%d at offset %d: %v", Topic, shard, at, err)
+			return nil, refuse(kerr.CoordinatorNotAvailable, "load %s-%d at offset %d: %v", s.name(), shard, at, err)
 		}
 	}
 	if ctx.Err() != nil || !l.Current() {
@@ -104,6 +110,7 @@ func (s TopicStore) Open(ctx context.Context, shard int32, apply func(Record) er
 // replay applies the records from an offset on, and returns the offset after the last batch.
 func replay(batches []byte, from int64, apply func(Record) error) (next int64, err error) {
 	next = from
+	term := termKey()
 	for size := partitions.BatchSize(batches); size > 0; size = partitions.BatchSize(batches) {
 		var b kmsg.RecordBatch
 		if err := b.ReadFrom(batches[:size]); err != nil {
@@ -115,7 +122,7 @@ func replay(batches []byte, from int64, apply func(Record) error) (next int64, e
 			if n <= 0 || length < 0 || length > int64(len(rest)-n) || r.ReadFrom(rest[:n+int(length)]) != nil {
 				return next, errors.New("a record is malformed")
 			}
-			if rest = rest[n+int(length):]; b.FirstOffset+int64(r.OffsetDelta) < from {
+			if rest = rest[n+int(length):]; b.FirstOffset+int64(r.OffsetDelta) < from || bytes.Equal(r.Key, term) {
 				continue
 			}
 			if err := apply(Record{r.Key, r.Value}); err != nil {
@@ -130,8 +137,9 @@ func replay(batches []byte, from int64, apply func(Record) error) (next int64, e
 	return next, nil
 }
 
-// topicLog is a partition of Topic during one epoch of its leader.
+// topicLog is a partition during one epoch of its leader.
 type topicLog struct {
+	topic   string
 	replica replication.Replica
 	epoch   int32
 	cut     uint64
@@ -144,15 +152,15 @@ func (l *topicLog) Append(ctx context.Context, records []Record) (func(context.C
 	}
 	a, err := l.replica.Append(ctx, batchOf(records, time.Now()), true)
 	if err != nil && (errors.Is(err, kerr.RequestTimedOut) || ctx.Err() != nil) {
-		return nil, forGroups(err)
+		return nil, l.translate(err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrRefused, forGroups(err))
+		return nil, fmt.Errorf("%w: %w", ErrRefused, l.translate(err))
 	}
 	return func(ctx context.Context) error {
 		if a.Wait != nil {
 			if _, err := a.Wait(ctx); err != nil {
-				return forGroups(err)
+				return l.translate(err)
 			}
 		}
 		if !l.Current() { // it may have been stored in a later epoch, after records that nobody loaded
@@ -168,21 +176,24 @@ func (l *topicLog) Current() bool {
 	return err == nil && v.Leading && v.Epoch == l.epoch && v.Cut == l.cut
 }
 
+// Epoch implements Log.
+func (l *topicLog) Epoch() int32 { return l.epoch }
+
 // Confirm implements Log.
 func (l *topicLog) Confirm(ctx context.Context) error {
 	if err := l.replica.Confirm(ctx, time.Now()); err != nil {
-		return forGroups(err)
+		return l.translate(err)
 	}
 	return nil
 }
 
-// forGroups translates the error of a partition into what members of groups understand.
-func forGroups(err error) error {
+// translate turns the error of a partition into one that clients of a coordinator understand.
+func (l *topicLog) translate(err error) error {
 	code := kerr.CoordinatorNotAvailable
 	if errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.KafkaStorageError) {
 		code = kerr.NotCoordinator
 	}
-	return refuse(code, "%s: %v", Topic, err)
+	return refuse(code, "%s: %v", l.topic, err)
 }
 
 // batchOf returns a record batch without a producer.

@@ -90,6 +90,8 @@ func (l memoryLog) Current() bool {
 	return l.term == l.opened
 }
 
+func (l memoryLog) Epoch() int32 { return int32(l.opened) }
+
 func (memoryLog) Confirm(context.Context) error { return nil }
 
 // set changes the store.

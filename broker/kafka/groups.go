@@ -34,6 +34,8 @@ func groupAPIs() []api {
 		of(kmsg.SyncGroup, 0, 5, 4, str(), i32, str(), str().from(3), str().from(5), str().from(5), list(str(), data)),
 		of(kmsg.DescribeGroups, 0, 6, 5, plainList(str()), i8.from(3)),
 		of(kmsg.ListGroups, 0, 5, 3, plainList(str()).from(4), plainList(str()).from(5)),
+		of(kmsg.TxnOffsetCommit, 0, 6, 3, str(), str(), i64, bytesN(2), i32.from(3), str().from(3), str().from(3),
+			list(str().upTo(5), id.from(6), list(i32, i64, i32.from(2), str()))),
 		of(kmsg.DeleteGroups, 0, 2, 2, plainList(str())),
 		of(kmsg.OffsetDelete, 0, 0, 1, str(), list(str(), list(i32))),
 		of(kmsg.ConsumerGroupHeartbeat, 0, 1, 0, str(), str(), i32, str(), str(), i32, plainList(str()), str().from(1), str(), list(id, plainList(i32))),
