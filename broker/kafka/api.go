@@ -61,6 +61,7 @@ func apis(placed, groups bool) []api {
 		movePartitionsAPI(),
 		listMovesAPI(),
 		describeClusterAPI(),
+		describeProducersAPI(),
 		describePartitionsAPI(),
 	}
 	all = append(all, groupAPIs()...)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/replication"
 )
 
@@ -46,6 +47,9 @@ const (
 	Consumer Reader = iota
 	// Scanner (replica id -2) reads everything that this replica has, whatever its role.
 	Scanner
+	// CommittedConsumer is a Consumer with isolation level read_committed. It reads below the last
+	// stable offset.
+	CommittedConsumer
 )
 
 // Partition is this node's replica of a partition, as clients use it. If it is also a
@@ -53,11 +57,21 @@ const (
 type Partition interface {
 	replication.Changeable
 	Readable
+	ProducerState
 	// Topic returns the topic's name, for the log.
 	Topic() string
 	// Size returns the bytes that the replica has on its disk, and how many committed records it
 	// lacks.
 	Size() (bytes, lag int64, err error)
+}
+
+// ProducerState is the part of a partition that tracks producers and their transactions.
+type ProducerState interface {
+	// Guard returns the precondition for AppendTxn of a transactional batch. Call it before asking
+	// the coordinator. v2 selects transaction protocol 2.
+	Guard(batch []byte, v2 bool) (partitions.Guard, error)
+	// Producers answers DescribeProducers.
+	Producers() ([]partitions.Producer, error)
 }
 
 // Readable is the part of a partition that readers need.
@@ -107,6 +121,8 @@ type Fetched struct {
 	Committed int64  // the high watermark: the first offset that consumers cannot read yet
 	LogStart  int64
 	LogEnd    int64
+	Stable    int64                // the last stable offset
+	Aborted   []partitions.Aborted // for a CommittedConsumer: the transactions that overlap the batches
 }
 
 // Listed is the result of ListOffsets. Offset is -1 if no record has that timestamp.

@@ -56,6 +56,14 @@ const (
 // readCommitted is an isolation level. Its readers get a list of aborted transactions, not null.
 const readCommitted = 1
 
+// isolated applies a request's isolation level, which affects only consumers.
+func (r Reader) isolated(level int8) Reader {
+	if r == Consumer && level == readCommitted {
+		return CommittedConsumer
+	}
+	return r
+}
+
 // readerOf says on whose behalf a request with that replica id reads. Brokers replicate by a
 // protocol of their own.
 func readerOf(replica int32) (Reader, error) {
@@ -224,6 +232,7 @@ func (f *fetching) fill(ctx context.Context, out *kmsg.FetchResponseTopicPartiti
 			return nil
 		}
 	}
+	as = as.isolated(f.req.IsolationLevel)
 	limit := min(f.left, max(int(p.PartitionMaxBytes), 0))
 	// Only the first batch of a response may be larger than the limits, so that a consumer always
 	// gets on. What does not fit any more comes with the next request.
@@ -266,11 +275,15 @@ func (f *fetching) divergence(out *kmsg.FetchResponseTopicPartition, as Reader, 
 	return true, nil
 }
 
-// ends tells the reader between which offsets it may read.
+// ends tells the reader between which offsets it may read, and which transactions it must skip.
 func (*fetching) ends(out *kmsg.FetchResponseTopicPartition, as Reader, got Fetched) {
 	out.HighWatermark, out.LogStartOffset = got.Committed, got.LogStart
 	if as == Scanner {
 		out.HighWatermark = got.LogEnd
 	}
-	out.LastStableOffset = out.HighWatermark // there are no transactions
+	out.LastStableOffset = got.Stable
+	for _, a := range got.Aborted {
+		out.AbortedTransactions = append(out.AbortedTransactions,
+			kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.First})
+	}
 }

@@ -88,7 +88,7 @@ func (s *Server) listed(ctx context.Context, req *kmsg.ListOffsetsRequest, topic
 	if timestamp < MaxTimestamp {
 		timestamp = Earliest // all that there is, is local
 	}
-	listed, err := part.Offsets(ctx, as, timestamp, p.CurrentLeaderEpoch)
+	listed, err := part.Offsets(ctx, as.isolated(req.IsolationLevel), timestamp, p.CurrentLeaderEpoch)
 	if err == nil && p.Timestamp < earliestLocal {
 		return Listed{Timestamp: -1, Offset: -1, LeaderEpoch: -1}, nil
 	}

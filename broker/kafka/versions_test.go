@@ -169,6 +169,14 @@ func filledAdmin(req kmsg.Request, version int16) (kmsg.Request, func(*testing.T
 			require.Len(t, resp.Resources[0].Configs, 1)
 			require.Equal(t, "1048588", *resp.Resources[0].Configs[0].Value)
 		}
+	case *kmsg.DescribeProducersRequest:
+		req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: "t", Partitions: []int32{0, 0, 99}}}
+		check = func(t *testing.T, r kmsg.Response) {
+			parts := r.(*kmsg.DescribeProducersResponse).Topics[0].Partitions
+			require.Len(t, parts, 2)
+			require.Zero(t, parts[0].ErrorCode)
+			require.Equal(t, kerr.UnknownTopicOrPartition.Code, parts[1].ErrorCode)
+		}
 	case *kmsg.DeleteRecordsRequest:
 		req.TimeoutMillis = 1000
 		tp := kmsg.NewDeleteRecordsRequestTopic()

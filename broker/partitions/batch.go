@@ -3,6 +3,8 @@ package partitions
 import (
 	"encoding/binary"
 	"fmt"
+
+	"github.com/assay-project/assay/broker/records"
 )
 
 // Byte positions in a v2 record batch (KIP-98;
@@ -38,7 +40,17 @@ type BatchHeader struct {
 	ProducerEpoch   int16
 	BaseSequence    int32
 	Count           int32
+
+	// The contents of a marker.
+	coordinatorEpoch int32
+	commit           bool
 }
+
+// Transactional reports whether the batch belongs to a transaction. Markers do.
+func (h BatchHeader) Transactional() bool { return h.Attributes&0x10 != 0 }
+
+// Control reports whether the batch is a transaction marker.
+func (h BatchHeader) Control() bool { return h.Attributes&0x20 != 0 }
 
 // ParseBatch reads the header of one v2 record batch that fills b exactly. It checks lengths and
 // counts, not the CRC.
@@ -64,6 +76,12 @@ func ParseBatch(b []byte) (BatchHeader, error) {
 		return BatchHeader{}, fmt.Errorf("record batch claims %d bytes and has %d", int32(be.Uint32(b[batchLengthAt:])), len(b)-batchLengthCovered)
 	case h.LastOffsetDelta < 0 || h.Count < 1 || h.Count-1 > h.LastOffsetDelta:
 		return BatchHeader{}, fmt.Errorf("record batch has %d records and last offset delta %d", h.Count, h.LastOffsetDelta)
+	case h.Control():
+		m, ok := records.ParseMarker(b)
+		if !ok {
+			return BatchHeader{}, fmt.Errorf("control batch of %d bytes is not a transaction marker", len(b))
+		}
+		h.coordinatorEpoch, h.commit = m.CoordinatorEpoch, m.Commit
 	}
 	return h, nil
 }

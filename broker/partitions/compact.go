@@ -109,11 +109,11 @@ func (p *Index) roll(span, committed int64) {
 // Compact makes a pass over the partition if one is due. Only one goroutine may call it. After an
 // error nothing has changed.
 func (p *Index) Compact(c *Compaction, s Source) error {
-	k, entries, due := p.due(c, s)
+	k, entries, o, due := p.due(c, s)
 	if !due {
 		return nil
 	}
-	k, err := k.extended(p, entries, c, s)
+	k, err := k.extended(p, entries, o, c, s)
 	if err != nil {
 		p.backlog.failed = s.Now
 		return fmt.Errorf("compact %s-%d: %w", p.Name, p.Number, err)
@@ -124,7 +124,7 @@ func (p *Index) Compact(c *Compaction, s Source) error {
 }
 
 // due returns what the next pass works on, and whether it is time for it.
-func (p *Index) due(c *Compaction, s Source) (k kept, entries []Entry, due bool) {
+func (p *Index) due(c *Compaction, s Source) (k kept, entries []Entry, o outcomes, due bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	k, b := p.kept, &p.backlog
@@ -140,8 +140,9 @@ func (p *Index) due(c *Compaction, s Source) (k kept, entries []Entry, due bool)
 	}
 	p.roll(min(c.Segment, c.MaxLag), s.Committed)
 	limit := min(max(s.Closed, b.active.closed), s.Committed)
+	o = p.outcomes(max(p.highWatermark(s.Committed), p.carried))
 	for e := range p.from(b.to) {
-		if e.End() > limit || c.young(e.MaxTimestamp, s.Now) || b.bytes >= stepBytes {
+		if e.End() > limit || e.Next() > o.stable || c.young(e.MaxTimestamp, s.Now) || b.bytes >= stepBytes {
 			break
 		}
 		b.to, b.bytes = e.Next(), b.bytes+int64(e.Size)
@@ -149,7 +150,7 @@ func (p *Index) due(c *Compaction, s Source) (k kept, entries []Entry, due bool)
 	dirty := b.bytes > 0 && (waited >= c.MaxLag || b.bytes >= stepBytes || float64(b.bytes) >= c.DirtyRatio*float64(b.bytes+k.bytes))
 	expired := k.tombstone > 0 && s.Now-k.tombstone >= c.Tombstones
 	if !dirty && !expired || b.failed > 0 && s.Now-b.failed < retryMS {
-		return k, nil, false
+		return k, nil, o, false
 	}
 	for e := range p.from(max(p.start, k.end)) {
 		if e.Next() > b.to {
@@ -157,11 +158,11 @@ func (p *Index) due(c *Compaction, s Source) (k kept, entries []Entry, due bool)
 		}
 		entries = append(entries, e)
 	}
-	return k, entries, true
+	return k, entries, o, true
 }
 
 // extended returns k with the batches that follow it in the log. Unless c is nil, it is compacted.
-func (k kept) extended(p *Index, entries []Entry, c *Compaction, s Source) (kept, error) {
+func (k kept) extended(p *Index, entries []Entry, o outcomes, c *Compaction, s Source) (kept, error) {
 	data, err := s.Read(p, entries)
 	if err != nil {
 		return k, err
@@ -172,17 +173,20 @@ func (k kept) extended(p *Index, entries []Entry, c *Compaction, s Source) (kept
 		all, data, k.end = append(all, keptBatch{data: data[:size], latest: e.MaxTimestamp}), data[size:], e.Next()
 	}
 	ripe := 0 // all[:ripe] are compacted
-	for c != nil && ripe < len(all) && (all[ripe].cleaned > 0 || !c.young(all[ripe].latest, s.Now)) {
+	for c != nil && ripe < len(all) && (all[ripe].cleaned > 0 || all[ripe].entry().Next() <= o.stable && !c.young(all[ripe].latest, s.Now)) {
 		k.clean = max(k.clean, all[ripe].entry().Next())
 		ripe++
 	}
+	aborted := slices.Concat(k.aborted, o.aborted)
+	role := roles(all[:ripe], aborted)
+	k.aborted = append(abortIndex(nil), aborted.from(k.clean).before(k.end)...)
 	pass := pass{Compaction: c, now: s.Now, later: make(map[string]bool), last: true}
 	inspector := records.NewInspector(records.Limits{UnpackedBytes: MaxKept, Unpackers: 1})
 	k.batches, k.bytes = nil, 0
 	for i, b := range slices.Backward(all) {
 		keep := func(records.Record) bool { return true }
 		if i < ripe {
-			keep = pass.over(&b)
+			keep = pass.over(&b, role[i])
 		}
 		if left, latest, err := inspector.Filter(context.Background(), b.data, keep); err == nil {
 			b.data, b.latest = left, latest
@@ -215,16 +219,21 @@ type pass struct {
 
 // over returns whether each record of a batch stays, and marks the batch as compacted. The last
 // record always does: without it, consumers could not tell that they have reached the end. Other
-// records without a key are from before the topic was compacted. They go, as in Kafka.
-func (p *pass) over(b *keptBatch) func(records.Record) bool {
+// records without a key are from before the topic was compacted. They go, as in Kafka. The keys
+// of markers and aborted records displace nothing.
+func (p *pass) over(b *keptBatch, role batchRole) func(records.Record) bool {
 	expired := b.cleaned > 0 && p.now-b.cleaned >= p.Tombstones
-	if b.cleaned == 0 {
+	needed := role == roleMarker || role == roleEmptyMarker && (b.cleaned == 0 || p.now-b.cleaned < min(p.Tombstones, maxMarkerMS))
+	if b.cleaned == 0 || role == roleMarker {
 		b.cleaned = p.now
 	}
 	cleaned := b.cleaned
 	return func(r records.Record) bool {
 		last := p.last
 		p.last = false
+		if role != roleData {
+			return needed || last
+		}
 		if r.Key == nil || p.later[string(r.Key)] {
 			return last
 		}
@@ -276,16 +285,19 @@ func (m *Machine) Carry(position int64, cargo []Cargo, s Source) error {
 	return nil
 }
 
-// carry replaces all batches by kept ones. Nobody else knows p.
+// carry replaces all batches by kept ones. Nobody else knows p. It does not rely on markers in the
+// rest of the log, which a truncation may remove.
 func (p *Index) carry(c Cargo, s Source) (err error) {
 	c.Part.mu.RLock()
-	if c.Compaction != nil && c.Part.start == c.Start && c.Part.kept.end == p.next {
+	if c.Compaction != nil && c.Part.start == c.Start && c.Part.kept.end == p.next && len(p.txns.open) == 0 {
 		p.kept = c.Part.kept // Compact has seen just these batches
 	}
 	c.Part.mu.RUnlock()
 	for p.kept.end < p.next && err == nil {
-		p.kept, err = p.kept.extended(p, p.Batches(max(p.start, p.kept.end), p.next, stepBytes), c.Compaction, s)
+		entries := p.Batches(max(p.start, p.kept.end), p.next, stepBytes)
+		p.kept, err = p.kept.extended(p, entries, p.outcomes(p.next), c.Compaction, s)
 	}
+	p.txns.drop(p.next)
 	p.index, p.carried = index{}, p.next
 	return err
 }
@@ -302,6 +314,7 @@ func (m *Machine) Adopt(start *Machine) {
 			p.mu.Lock()
 			p.carried = max(p.carried, carried)
 			p.index.drop(carried)
+			p.txns.drop(carried)
 			p.mu.Unlock()
 		}
 	}

@@ -13,11 +13,12 @@ import (
 	"github.com/google/uuid"
 )
 
-// The first number of an image is its version. Only one that carries records has the later one, so
-// that earlier releases can read all others.
+// The first number of an image is its version. An image has the lowest version that can store its
+// state, so that earlier releases can read it if possible.
 const (
 	imageVersion = 2
-	carryVersion = 3
+	carryVersion = 3 // carries records
+	txnVersion   = 4 // has transaction state
 )
 
 // Image is the state of a machine at one moment. It is written to a checkpoint or sent to another
@@ -29,8 +30,9 @@ const (
 //	        closed parts of the index: base, start, next, end, latest, packed
 //	        batches behind those: base offset, time, start, size, last delta
 //	        producers, by age: id, epoch, batches: first and last sequence number, base offset, end
-//	        in version 3: offset before which it is compacted | time of the oldest tombstone |
+//	        from version 3: offset before which it is compacted | time of the oldest tombstone |
 //	            kept batches: time of the first pass, greatest timestamp, record batch
+//	        from version 4: transaction state (see image_transactions.go)
 //
 // Lists and bytes begin with their lengths. An image has no checksum of its own.
 type Image struct {
@@ -66,12 +68,13 @@ func (i *Image) WriteTo(w io.Writer) (written int64, err error) {
 // Image returns the present state. Only the goroutine that applies frames may call it. Another
 // goroutine may write the image while the machine goes on.
 func (m *Machine) Image() *Image {
-	i := &Image{}
-	if m.carries {
-		i.uint(carryVersion)
-	} else {
-		i.uint(imageVersion)
+	i, version := &Image{}, uint64(imageVersion)
+	if m.transactional() {
+		version = txnVersion
+	} else if m.carries {
+		version = carryVersion
 	}
+	i.uint(version)
 	i.uint(uint64(m.group))
 	i.uint(uint64(m.groups))
 	i.uint(uint64(m.epoch))
@@ -91,8 +94,15 @@ func (m *Machine) Image() *Image {
 		i.uint(uint64(len(t.local)))
 		for _, p := range t.local {
 			p.addTo(i)
+			var carried kept
 			if m.carries {
-				p.kept.addTo(i)
+				carried = p.kept
+			}
+			if version >= carryVersion {
+				carried.addTo(i)
+			}
+			if version >= txnVersion {
+				p.addTransactionsTo(i, carried.aborted)
 			}
 		}
 	}
@@ -215,8 +225,8 @@ func (r *imageReader) list(read func()) {
 func Load(from io.Reader, group, groups int32) (*Machine, error) {
 	r := &imageReader{r: bufio.NewReaderSize(from, 64<<10)}
 	m := New(group, groups)
-	if r.version = r.uint(most32); r.err == nil && r.version != imageVersion && r.version != carryVersion {
-		return nil, fmt.Errorf("%w: it has version %d (want %d or %d)", ErrImage, r.version, imageVersion, carryVersion)
+	if r.version = r.uint(most32); r.err == nil && (r.version < imageVersion || r.version > txnVersion) {
+		return nil, fmt.Errorf("%w: it has version %d (want %d to %d)", ErrImage, r.version, imageVersion, txnVersion)
 	}
 	if g, all := r.int32(), r.int32(); r.err == nil && (g != group || all != groups) {
 		return nil, fmt.Errorf("%w: it belongs to group %d of %d (want group %d of %d)", ErrImage, g, all, group, groups)
@@ -284,8 +294,11 @@ func (r *imageReader) partition(topic uuid.UUID, name string) *Index {
 		})
 		p.producers.restore(w)
 	})
-	if r.version == carryVersion {
+	if r.version >= carryVersion {
 		r.kept(p)
+	}
+	if r.version >= txnVersion {
+		r.transactions(p)
 	}
 	return p
 }

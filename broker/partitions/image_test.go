@@ -28,10 +28,10 @@ func TestImageOfAnotherLog(t *testing.T) {
 	_, err = Load(bytes.NewReader(b), 0, 2)
 	require.ErrorIs(t, err, ErrImage)
 	require.ErrorContains(t, err, "it belongs to group 1 of 2 (want group 0 of 2)")
-	b[0] += 2
+	b[0] += 3
 	_, err = Load(bytes.NewReader(b), 1, 2)
-	require.ErrorContains(t, err, "version 4")
-	b[0] -= 2
+	require.ErrorContains(t, err, "version 5")
+	b[0] -= 3
 	for n := range 50 {
 		_, err = Load(bytes.NewReader(b[:n*len(b)/50]), 1, 2)
 		require.ErrorIs(t, err, ErrImage)

@@ -16,12 +16,13 @@ type kept struct {
 	clean     int64       // offset before which they are compacted; clean <= end
 	end       int64       // offset
 	tombstone int64       // ms; the first pass over the tombstone that expires next; 0: none will
+	aborted   abortIndex  // the transactions whose marker is in [clean, end); earlier ones have no records left
 }
 
 type keptBatch struct {
 	data    []byte // ready for the wire
 	latest  int64  // ms; its greatest timestamp
-	cleaned int64  // ms; its first pass; 0: it had none
+	cleaned int64  // ms; its first pass, or for a marker the last that saw its records; 0: it had none
 }
 
 // entry describes the batch as one that ends where every log begins.
@@ -58,6 +59,7 @@ func (p *Index) keep(k kept, again bool) {
 	defer p.mu.Unlock()
 	if k.end > p.kept.end || again && k.end == p.kept.end {
 		p.kept = k
+		p.rewrites++
 		p.kept.drop(p.start)
 	}
 }

@@ -1,6 +1,6 @@
 // Package partitions interprets a commit log that carries many Kafka partitions. It encodes the
-// payloads of its frames, and derives state from them: topics, offsets, epochs and idempotent
-// producers.
+// payloads of its frames, and derives state from them: topics, offsets, epochs, idempotent
+// producers and transactions.
 //
 // A Machine gets every frame of a log in order: during recovery, after the leader's append, and
 // after a follower's. Equal log prefixes give equal machines. After a truncation, feed a new

@@ -346,14 +346,14 @@ func TestIdempotence(t *testing.T) {
 			for i, st := range steps {
 				h, err := ParseBatch(st.s.make())
 				require.NoError(t, err)
-				dup, found, err := p.CheckProducer(h)
+				dup, found, err := p.CheckProducer(h, Guard{})
 				require.ErrorIs(t, err, st.err, "step %d: %s", i, st.note)
 				var image bytes.Buffer // whoever got the state from another node decides the same
 				_, werr := f.m.Image().WriteTo(&image)
 				require.NoError(t, werr)
 				copied, lerr := Load(&image, 0, 1)
 				require.NoError(t, lerr)
-				dup2, found2, err2 := copied.Partition(topicID(1), 0).CheckProducer(h)
+				dup2, found2, err2 := copied.Partition(topicID(1), 0).CheckProducer(h, Guard{})
 				require.Equal(t, []any{dup, found, err}, []any{dup2, found2, err2}, "step %d, from an image: %s", i, st.note)
 				if st.err != nil {
 					continue
@@ -378,7 +378,7 @@ func TestNothingIsRememberedBeforeItIsInTheLog(t *testing.T) {
 	h, err := ParseBatch(spec{records: 1, producer: 1}.make())
 	require.NoError(t, err)
 	for range 2 {
-		_, found, err := p.CheckProducer(h)
+		_, found, err := p.CheckProducer(h, Guard{})
 		require.NoError(t, err)
 		require.False(t, found)
 	}

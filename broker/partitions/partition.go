@@ -34,9 +34,11 @@ type Index struct {
 	next      int64 // log end offset
 	epochs    []epochStart
 	producers producers
+	txns      transactions
 	ages      ages
-	kept      kept  // what consumers get instead of the oldest batches
-	carried   int64 // offset before which the log has no batch, but its start has the records; carried <= kept.end
+	kept      kept   // what consumers get instead of the oldest batches
+	carried   int64  // offset before which the log has no batch, but its start has the records; carried <= kept.end
+	rewrites  uint64 // how often kept was replaced
 }
 
 // Watch sends to wake when readers may see more of the partition, when it is deleted, and when
@@ -63,6 +65,7 @@ func (p *Index) removeBefore(position int64) {
 	p.start = max(p.start, start)
 	p.index.drop(p.start)
 	p.kept.drop(p.start)
+	p.txns.drop(p.start)
 }
 
 // removeTo removes the records before an offset.
@@ -75,18 +78,22 @@ func (p *Index) removeTo(offset int64) error {
 	p.start = max(p.start, offset)
 	p.index.drop(p.start)
 	p.kept.drop(p.start)
+	p.txns.drop(p.start)
 	return nil
 }
 
 // Begin moves the start and the end of the partition forward to an offset, and forgets all batches.
 // It is for a partition that ends before that offset, when all of its records are gone on every
-// replica.
+// replica. Open transactions are closed, since their markers may be among the missing batches.
 func (p *Index) Begin(offset int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if offset > p.next {
 		p.index, p.start, p.next, p.epochs = index{}, offset, offset, nil
-		p.kept, p.carried = kept{}, 0
+		p.kept, p.carried, p.txns = kept{}, 0, transactions{}
+		for _, w := range p.producers.transactional() {
+			w.txn.first = -1
+		}
 	}
 }
 
@@ -235,16 +242,22 @@ type Duplicate struct {
 	End        int64 // log position after its frame
 }
 
-// CheckProducer decides whether a batch of an idempotent producer may be appended. Its rules are
-// those of producers.check. Only the goroutine that applies frames may act on the answer, because
+// CheckProducer decides whether a producer's batch or a marker may be appended, by the rules of
+// producers.check and Guard. Only the goroutine that applies frames may act on the answer, because
 // the next frame changes it.
-func (p *Index) CheckProducer(h BatchHeader) (Duplicate, bool, error) {
+func (p *Index) CheckProducer(h BatchHeader, g Guard) (Duplicate, bool, error) {
 	if h.ProducerID < 0 {
 		return Duplicate{}, false, nil
 	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
+	if h.Control() {
+		return Duplicate{}, false, p.producers.checkMarker(h, g.V2)
+	}
 	b, found, err := p.producers.check(h)
+	if h.Transactional() && !found && err == nil {
+		err = p.checkTransactional(h, g)
+	}
 	return Duplicate{BaseOffset: b.baseOffset, End: b.end}, found, err
 }
 
@@ -259,7 +272,9 @@ func (p *Index) apply(f Frame, base int64, h BatchHeader, latest int64) error {
 	p.enterEpoch(f.Epoch)
 	p.next = base + int64(h.LastOffsetDelta) + 1
 	if h.ProducerID >= 0 {
-		p.producers.record(h, base, f.End)
+		if w := p.producers.record(h, base, f.End); h.Transactional() {
+			w.transact(&p.txns, h, latest)
+		}
 	}
 	return nil
 }

@@ -51,3 +51,15 @@ func (p *Index) Correct(baseOffset, latest int64) {
 		p.index.correct(baseOffset, latest)
 	}
 }
+
+// timestampAt returns the greatest timestamp (ms) of the batch at an offset, or -1 if the batch is
+// removed. The caller holds mu.
+func (p *Index) timestampAt(baseOffset int64) int64 {
+	for e := range p.from(baseOffset) {
+		if e.BaseOffset == baseOffset {
+			return e.MaxTimestamp
+		}
+		break
+	}
+	return -1
+}

@@ -156,7 +156,7 @@ func checkFrame(b []byte, maxBytes int) error {
 }
 
 // checkHeader checks the fields that can be judged without the records.
-func checkHeader(b []byte) error {
+func checkHeader(b []byte, transactional bool) error {
 	be := binary.BigEndian
 	attrs := be.Uint16(b[attrsAt:])
 	delta := int32(be.Uint32(b[deltaAt:]))
@@ -164,8 +164,10 @@ func checkHeader(b []byte) error {
 	switch {
 	case attrs&attrControl != 0:
 		return refuse(kerr.InvalidRecord, "clients may not write control batches")
-	case attrs&attrTransactional != 0:
-		return refuse(kerr.InvalidTxnState, "transactional batches are not supported")
+	case attrs&attrTransactional != 0 && !transactional:
+		return refuse(kerr.InvalidTxnState, "a transactional batch requires a transactional id")
+	case attrs&attrTransactional != 0 && pid < 0:
+		return refuse(kerr.InvalidRecord, "a transactional batch requires a producer id")
 	case attrs&attrLogAppendTime != 0:
 		return refuse(kerr.InvalidTimestamp, "clients may not write batches with log append time")
 	case CodecOf(b) > Zstd:

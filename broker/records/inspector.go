@@ -64,6 +64,8 @@ type Bounds struct {
 	Earliest    int64 // smallest timestamp of a record (ms)
 	Latest      int64 // greatest timestamp of a record (ms)
 	Keyed       bool  // every record needs a key
+
+	Transactional bool // the batch may be part of a transaction
 }
 
 func (in *Inspector) batchLimit(bounds Bounds) int {
@@ -71,7 +73,7 @@ func (in *Inspector) batchLimit(bounds Bounds) int {
 }
 
 // Check returns nil if b is exactly one record batch that a client may append. It must have magic
-// 2, be neither transactional nor control, and have a header that agrees with its records, which
+// 2, not be a control batch, and have a header that agrees with its records, which
 // are unpacked for this. Check corrects the greatest timestamp in place, as Kafka does, because
 // producers omit it or set it wrong. ctx bounds the wait for other unpackers. Errors wrap the
 // *kerr.Error that Kafka would answer, or ctx's error. Records out of bounds are an *InvalidError.
@@ -79,7 +81,7 @@ func (in *Inspector) Check(ctx context.Context, b []byte, bounds Bounds) error {
 	if err := checkFrame(b, in.batchLimit(bounds)); err != nil {
 		return err
 	}
-	if err := checkHeader(b); err != nil {
+	if err := checkHeader(b, bounds.Transactional); err != nil {
 		return err
 	}
 	return in.open(ctx, b, func(raw []byte) error {

@@ -67,6 +67,10 @@ func (m *memory) Append(_ context.Context, batch []byte, _ bool) (replication.Ap
 	return replication.Appended{BaseOffset: base}, m.apply(partitions.KindBatch, partitions.AppendBatchPayload(nil, m.part.Topic, 0, base, batch))
 }
 
+func (m *memory) AppendTxn(ctx context.Context, batch []byte, all bool, _ partitions.Guard) (replication.Appended, error) {
+	return m.Append(ctx, batch, all)
+}
+
 func (m *memory) AppendBatches(dst []byte, entries []partitions.Entry) ([]byte, error) {
 	for _, e := range entries {
 		m.reads++

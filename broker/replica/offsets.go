@@ -15,6 +15,9 @@ import (
 // Offsets implements kafka.Partition. Only a leader answers consumers, as in EpochEnd.
 func (p *Frontend) Offsets(ctx context.Context, as kafka.Reader, timestamp int64, leaderEpoch int32) (kafka.Listed, error) {
 	v, limit, err := p.open(as, leaderEpoch)
+	if err == nil && as == kafka.CommittedConsumer {
+		as, limit = kafka.Consumer, v.Part.Stable(limit)
+	}
 	if err == nil && as == kafka.Consumer && !v.Leading {
 		err = kerr.NotLeaderForPartition
 	}

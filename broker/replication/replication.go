@@ -234,6 +234,9 @@ type Changeable interface {
 	// Errors are Kafka's. All but REQUEST_TIMED_OUT mean that nothing was stored. A duplicate of a
 	// known batch is not an error: it gets the original's offset, and waits as long as the original.
 	Append(ctx context.Context, batch []byte, all bool) (Appended, error)
+	// AppendTxn is Append for a transactional batch or a marker. The guard is checked atomically
+	// with the append.
+	AppendTxn(ctx context.Context, batch []byte, all bool, g partitions.Guard) (Appended, error)
 	// Remove removes the records before an offset, and returns the first remaining offset. Offset
 	// -1 means the committed end, and a later one is OFFSET_OUT_OF_RANGE. It waits until the
 	// configuration's promise is kept for the removal. Errors are Kafka's.

@@ -248,6 +248,7 @@ func (r *replica) Read(dst []byte, q kafka.Query) (kafka.Fetched, error) {
 	if q.As == kafka.Scanner {
 		limit = r.p.end
 	}
+	out.Stable = limit
 	if q.Offset < r.p.start || q.Offset > limit {
 		return out, fmt.Errorf("bad offset %d (want %d to %d): %w", q.Offset, r.p.start, limit, kerr.OffsetOutOfRange)
 	}

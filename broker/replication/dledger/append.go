@@ -18,6 +18,7 @@ import (
 type batch struct {
 	*produce.Batch // stored before w is answered
 	part           *partitions.Index
+	guard          partitions.Guard
 	size           int
 	w              *waiting.Waiter
 }
@@ -36,7 +37,7 @@ func (p *batch) enter(l *leading) {
 		p.w.Answer(grouped.Deleted(p.part))
 		return
 	}
-	switch err := p.Store(l, part, int32(l.e.Term)); {
+	switch err := p.Store(l, part, int32(l.e.Term), p.guard); {
 	case err != nil:
 		p.w.Answer(err)
 	case p.Duplicate && l.settled(p.End):
@@ -57,13 +58,18 @@ func (l *leading) Write(part *partitions.Index, b *produce.Batch) (end int64, er
 
 // Append implements replication.Replica. Whatever acks says, a batch is acknowledged when a
 // majority has it.
-func (p replica) Append(_ context.Context, data []byte, _ bool) (out replication.Appended, err error) {
+func (p replica) Append(ctx context.Context, data []byte, all bool) (replication.Appended, error) {
+	return p.AppendTxn(ctx, data, all, partitions.Guard{})
+}
+
+// AppendTxn implements replication.Changeable.
+func (p replica) AppendTxn(_ context.Context, data []byte, _ bool, g partitions.Guard) (out replication.Appended, err error) {
 	parsed, err := produce.Parse(data)
 	if err != nil {
 		return out, err
 	}
 	w := waiting.New(time.Now())
-	if err := p.b.propose(&batch{Batch: parsed, part: p.part, size: len(data), w: w}); err != nil {
+	if err := p.b.propose(&batch{Batch: parsed, part: p.part, guard: g, size: len(data), w: w}); err != nil {
 		return out, err
 	}
 	return replication.Appended{BaseOffset: -1, LogStart: p.part.LogStart(), Wait: func(ctx context.Context) (int64, error) {

@@ -303,7 +303,12 @@ func (b *Broker) patience() time.Duration {
 }
 
 // Append implements replication.Changeable.
-func (r *replica) Append(ctx context.Context, data []byte, all bool) (out replication.Appended, err error) {
+func (r *replica) Append(ctx context.Context, data []byte, all bool) (replication.Appended, error) {
+	return r.AppendTxn(ctx, data, all, partitions.Guard{})
+}
+
+// AppendTxn implements replication.Changeable.
+func (r *replica) AppendTxn(ctx context.Context, data []byte, all bool, g partitions.Guard) (out replication.Appended, err error) {
 	batch, err := produce.Parse(data)
 	if err != nil {
 		return out, err
@@ -322,7 +327,7 @@ func (r *replica) Append(ctx context.Context, data []byte, all bool) (out replic
 		part, err = r.writeStart(part)
 	}
 	if err == nil {
-		err = batch.Store(r, part, epoch)
+		err = batch.Store(r, part, epoch, g)
 	}
 	if produce.OutOfSequence(err) && !r.b.link.Heard() {
 		return out, coded.Errorf(kerr.NotLeaderForPartition, "%s-%d may have another leader: no controller answers node %d", part.Name, part.Number, r.b.cfg.Node)

@@ -16,7 +16,12 @@ import (
 )
 
 // Append implements replication.Replica.
-func (p replica) Append(ctx context.Context, data []byte, all bool) (out replication.Appended, err error) {
+func (p replica) Append(ctx context.Context, data []byte, all bool) (replication.Appended, error) {
+	return p.AppendTxn(ctx, data, all, partitions.Guard{})
+}
+
+// AppendTxn implements replication.Changeable.
+func (p replica) AppendTxn(ctx context.Context, data []byte, all bool, g partitions.Guard) (out replication.Appended, err error) {
 	batch, err := produce.Parse(data)
 	if err != nil {
 		return out, err
@@ -35,7 +40,7 @@ func (p replica) Append(ctx context.Context, data []byte, all bool) (out replica
 	if s.machine.Partition(p.part.Topic, p.part.Number) != p.part {
 		return out, grouped.Deleted(p.part)
 	}
-	if err := batch.Store(appending{b, all}, p.part, s.Epoch()); produce.OutOfSequence(err) {
+	if err := batch.Store(appending{b, all}, p.part, s.Epoch(), g); produce.OutOfSequence(err) {
 		return b.doubted(err), nil
 	} else if err != nil {
 		return out, err

@@ -45,9 +45,9 @@ func Parse(data []byte) (*Batch, error) {
 
 // Store appends the batch in a leader's epoch, unless the partition has it already. Nobody else may
 // append meanwhile. Errors are Kafka's; see OutOfSequence.
-func (b *Batch) Store(log Log, part *partitions.Index, epoch int32) error {
+func (b *Batch) Store(log Log, part *partitions.Index, epoch int32, g partitions.Guard) error {
 	defer func() { b.Data = nil }()
-	first, found, err := part.CheckProducer(b.Head)
+	first, found, err := part.CheckProducer(b.Head, g)
 	if err != nil {
 		return fmt.Errorf("%s-%d, producer %d: %w", part.Name, part.Number, b.Head.ProducerID, err)
 	}

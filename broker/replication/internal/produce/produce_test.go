@@ -39,7 +39,7 @@ func TestStore(t *testing.T) {
 		two := kmsg.RecordBatch{Length: 49, Magic: 2, ProducerID: 7, FirstSequence: sequence, NumRecords: 2, LastOffsetDelta: 1}
 		b, err := Parse(two.AppendTo(nil))
 		require.NoError(t, err)
-		return b, b.Store(log, part, 3)
+		return b, b.Store(log, part, 3, partitions.Guard{})
 	}
 	_, err = store(0)
 	require.NoError(t, err)

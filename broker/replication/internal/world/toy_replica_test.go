@@ -39,7 +39,12 @@ func (r toyReplica) View() (replication.View, error) {
 	return replication.View{Part: r.p, Epoch: 1, Leading: true, Serves: true, Readable: true, Visible: r.p.LogEnd()}, nil
 }
 
-func (r toyReplica) Append(_ context.Context, batch []byte, all bool) (a replication.Appended, err error) {
+func (r toyReplica) Append(ctx context.Context, data []byte, all bool) (replication.Appended, error) {
+	return r.AppendTxn(ctx, data, all, partitions.Guard{})
+}
+
+// AppendTxn implements replication.Changeable.
+func (r toyReplica) AppendTxn(_ context.Context, batch []byte, all bool, g partitions.Guard) (a replication.Appended, err error) {
 	h, err := partitions.ParseBatch(batch)
 	if err != nil {
 		return a, kerr.CorruptMessage
@@ -51,7 +56,7 @@ func (r toyReplica) Append(_ context.Context, batch []byte, all bool) (a replica
 	if all {
 		a.Wait = func(context.Context) (int64, error) { return a.BaseOffset, nil } // it is durable already
 	}
-	dup, found, err := r.p.CheckProducer(h)
+	dup, found, err := r.p.CheckProducer(h, g)
 	if found || err != nil {
 		a.BaseOffset = dup.BaseOffset
 		return a, err

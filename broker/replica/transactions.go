@@ -1,0 +1,40 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/assay-project/assay/broker/partitions"
+	"github.com/assay-project/assay/broker/replication"
+)
+
+// Guard implements kafka.Partition.
+func (p *Frontend) Guard(batch []byte, v2 bool) (partitions.Guard, error) {
+	h, err := partitions.ParseBatch(batch)
+	if err != nil {
+		return partitions.Guard{}, fmt.Errorf("%w: %w", err, kerr.CorruptMessage)
+	}
+	v, err := p.View()
+	if err != nil || !v.Leading {
+		return partitions.Guard{}, cmp.Or[error](err, kerr.NotLeaderForPartition)
+	}
+	return v.Part.Guard(h, v2), nil
+}
+
+// AppendTxn implements kafka.Partition.
+func (p *Frontend) AppendTxn(ctx context.Context, batch []byte, all bool, g partitions.Guard) (replication.Appended, error) {
+	a, err := p.Replica.AppendTxn(ctx, batch, all, g)
+	return p.counted(len(batch), a, err)
+}
+
+// Producers implements kafka.Partition.
+func (p *Frontend) Producers() ([]partitions.Producer, error) {
+	v, err := p.View()
+	if err != nil {
+		return nil, err
+	}
+	return v.Part.Producers(), nil
+}
