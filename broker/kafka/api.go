@@ -32,13 +32,13 @@ func (a *api) unsupported(version int16) *violation {
 	return &violation{reason: "unsupported version of " + a.key.Name(), detail: fmt.Sprintf("version %d (want %d to %d)", version, a.min, a.max)}
 }
 
-// apis lists the served APIs by key. placed adds the APIs of a Placer, and groups those of a
-// Coordinator. It is a function because the package has no state.
+// apis lists the served APIs by key. The arguments add the APIs of a Placer, of a Coordinator, and
+// of Transactions. It is a function because the package has no state.
 //
 // The minima support old clients. librdkafka uses record batches v2 only if the ranges contain
 // Produce 3 and Fetch 4, and compresses only if they contain Produce 0 (KAFKA-18659). Produce 0 to
 // 2 are then refused for their message format.
-func apis(placed, groups bool) []api {
+func apis(placed, groups, transactions bool) []api {
 	all := []api{
 		produceAPI(),
 		fetchAPI(),
@@ -65,6 +65,9 @@ func apis(placed, groups bool) []api {
 		describePartitionsAPI(),
 	}
 	all = append(all, groupAPIs()...)
+	if transactions {
+		all = append(all, transactionAPIs()...)
+	}
 	slices.SortFunc(all, func(a, b api) int { return int(a.key - b.key) })
 	return slices.DeleteFunc(all, func(a api) bool { return a.placer && !placed || a.group && !groups })
 }

@@ -39,5 +39,7 @@ func apiVersions(_ context.Context, s *Server, req *kmsg.ApiVersionsRequest, res
 	}
 	if req.Version == unsupportedVersion {
 		resp.ErrorCode = kerr.UnsupportedVersion.Code
+	} else if s.cfg.Transactions != nil {
+		describeFeatures(resp, s.cfg.Transactions.Version())
 	}
 }

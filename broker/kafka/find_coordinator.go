@@ -23,7 +23,7 @@ func findCoordinatorAPI() api {
 	}
 }
 
-// findCoordinator names the coordinator of each group. Before version 4, a request has one.
+// findCoordinator names the coordinator of each key. Before version 4, a request has one.
 func findCoordinator(ctx context.Context, s *Server, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
 	keys := req.CoordinatorKeys
 	if req.Version < 4 {
@@ -51,8 +51,10 @@ func findCoordinator(ctx context.Context, s *Server, req *kmsg.FindCoordinatorRe
 // coordinator returns the node that coordinates a key, or -1.
 func (s *Server) coordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest, key string) (int32, error) {
 	switch {
+	case req.CoordinatorType == forTransaction && s.cfg.Transactions == nil:
+		return -1, errNoTransactions
 	case req.CoordinatorType == forTransaction:
-		return s.refuseTransaction(req.Version, key)
+		return s.cfg.Transactions.Find(ctx, key)
 	case req.CoordinatorType != forGroup:
 		return -1, refuse(kerr.InvalidRequest, "coordinators of type %d are not supported", req.CoordinatorType)
 	case s.cfg.Groups == nil:
@@ -60,18 +62,4 @@ func (s *Server) coordinator(ctx context.Context, req *kmsg.FindCoordinatorReque
 		return -1, refuse(kerr.UnsupportedVersion, "consumer groups are not supported")
 	}
 	return s.cfg.Groups.Find(ctx, key)
-}
-
-// refuseTransaction returns the answer at which a transactional producer stops at once, and says
-// most. No answer does that for all clients, and the version is what tells them apart.
-func (s *Server) refuseTransaction(version int16, id string) (int32, error) {
-	const why = "transactions are not supported"
-	if version == 3 { // sarama repeats this request after any error, but not InitProducerId
-		return s.backend.Node().ID, nil
-	}
-	s.complaints.complain(slog.LevelWarn, nil, "transactional producer refused: "+why, "transactional.id", id)
-	if version < 3 { // librdkafka tries again after other errors
-		return -1, refuse(kerr.TransactionalIDAuthorizationFailed, why)
-	}
-	return -1, refuse(kerr.UnsupportedVersion, why) // Java shows no message with the error above
 }

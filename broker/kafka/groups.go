@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/broker/coordinator"
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // Coordinator keeps consumer groups. See coordinator.Coordinator for its methods.
@@ -54,9 +55,9 @@ func (c *conn) sender(rest []byte) coordinator.Client {
 	return from
 }
 
-// notInternal refuses what would break the records of groups, or move groups to other partitions.
+// notInternal rejects requests that would corrupt a coordinator's records, or change their partitions.
 func notInternal(topic string) error {
-	if topic == coordinator.Topic {
+	if replication.Internal(topic) {
 		return refuse(kerr.InvalidTopicException, "topic %s is internal", topic)
 	}
 	return nil

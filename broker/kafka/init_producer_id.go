@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"log/slog"
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,7 +10,7 @@ import (
 
 func initProducerIDAPI() api {
 	return api{
-		key: kmsg.InitProducerID, min: 0, max: 4,
+		key: kmsg.InitProducerID, min: 0, max: 5,
 		schema: schema{fields: []field{str(), bytesN(4), bytesN(8).from(3), bytesN(2).from(3)}, flexible: 2},
 		handle: handler(initProducerID),
 	}
@@ -19,15 +18,16 @@ func initProducerIDAPI() api {
 
 // initProducerID gives a producer a random 63-bit id: unique without any agreement between the
 // brokers. A producer that states the id and epoch that it has keeps the id and gets the next epoch
-// (KIP-360), until the epochs are used up.
-func initProducerID(_ context.Context, s *Server, req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) {
+// (KIP-360), until the epochs are used up. A transactional producer gets both from its coordinator.
+func initProducerID(ctx context.Context, s *Server, req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) {
 	resp.ProducerEpoch = -1
 	switch {
-	case req.TransactionalID != nil:
-		s.complaints.complain(slog.LevelWarn, nil, "transactional producer refused: transactions are not supported", "transactional.id", *req.TransactionalID)
-		resp.ErrorCode = kerr.UnsupportedVersion.Code
 	case req.ProducerID < -1 || req.ProducerEpoch < -1 || (req.ProducerID == -1) != (req.ProducerEpoch == -1):
 		resp.ErrorCode = kerr.InvalidRequest.Code
+	case req.TransactionalID != nil && s.cfg.Transactions == nil:
+		resp.ErrorCode = s.code(errNoTransactions)
+	case req.TransactionalID != nil:
+		*resp = *s.cfg.Transactions.Serve(ctx, req).(*kmsg.InitProducerIDResponse)
 	case req.ProducerID >= 0 && req.ProducerEpoch < math.MaxInt16:
 		resp.ProducerID, resp.ProducerEpoch = req.ProducerID, req.ProducerEpoch+1
 	default:

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/records"
 	"github.com/assay-project/assay/broker/replication"
 )
@@ -46,6 +47,7 @@ const maxRecordErrors = 10_000
 type stored struct {
 	appended replication.Appended
 	err      error
+	staged   *stagedBatch // a transactional batch, until appendStaged
 
 	stampedIn Readable // the partition, if the batch was given a log append time
 	stamp     int64    // that time, in ms
@@ -82,6 +84,9 @@ func (c *conn) startProduce(h header, req *kmsg.ProduceRequest) (*pending, bool)
 			t.Partitions[j].Records = nil // it is the backend's now
 		}
 	}
+	if req.TransactionID != nil && !c.s.appendStaged(req, results) {
+		failed = true
+	}
 	answered := c.loan.settle(results)
 	if req.Acks == acksNone {
 		if !failed {
@@ -104,7 +109,7 @@ func (c *conn) startProduce(h header, req *kmsg.ProduceRequest) (*pending, bool)
 }
 
 // append validates and stores one batch. From version 13 on, the topic is given by id, so a late
-// batch cannot land in a new topic of the same name.
+// batch cannot land in a new topic of the same name. A transactional batch is only staged.
 func (c *conn) append(h header, req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic, p *kmsg.ProduceRequestTopicPartition) stored {
 	s := c.s
 	if h.tooLarge > 0 {
@@ -116,9 +121,6 @@ func (c *conn) append(h header, req *kmsg.ProduceRequest, t *kmsg.ProduceRequest
 	case acksAll, acksNone, acksLeader:
 	default:
 		return stored{err: refuse(kerr.InvalidRequiredAcks, "bad acks %d (want -1, 0 or 1)", req.Acks)}
-	}
-	if req.TransactionID != nil {
-		return stored{err: refuse(kerr.InvalidTxnState, "transactions are not supported (transactional id %q)", *req.TransactionID)}
 	}
 	if req.Version < 7 && records.AnyZstd(p.Records) {
 		return stored{err: refuse(kerr.UnsupportedCompressionType, "Produce version %d has no zstd (want at least 7)", req.Version)}
@@ -144,6 +146,10 @@ func (c *conn) append(h header, req *kmsg.ProduceRequest, t *kmsg.ProduceRequest
 	var r stored
 	if at, ok := records.AppendTime(batch); ok {
 		r.stamp, r.stampedIn = at, replica
+	}
+	if head, err := partitions.ParseBatch(batch); err == nil && head.Transactional() {
+		r.staged, r.err = s.stage(req, replica, p.Partition, head, batch)
+		return r
 	}
 	r.appended, r.err = replica.Append(s.ctx, batch, req.Acks == acksAll)
 	return r

@@ -52,6 +52,8 @@ func (s *Server) bounds(p Partition, now int64) records.Bounds {
 		BatchBytes:  max(int(number(maxMessageBytes, int64(s.cfg.Records.MaxBatchBytes()))), 1),
 		RecordBytes: int(number(maxRecordBytes, 0)),
 		Earliest:    max(now-number(maxBehind, now), 0),
+
+		Transactional: s.cfg.Transactions != nil,
 	}
 	if ahead := number(maxAhead, s.cfg.MaxAhead.Milliseconds()); ahead < math.MaxInt64-now {
 		b.Latest = now + ahead

@@ -85,9 +85,6 @@ func TestProduceRefusals(t *testing.T) {
 			}
 		})
 	}
-	transactional := produceRequest(9, -1, "t", 0, batch("v"))
-	transactional.TransactionID = kmsg.StringPtr("tx")
-	require.Equal(t, kerr.InvalidTxnState.Code, onePart(w.raw(0), transactional).ErrorCode)
 	require.Zero(t, w.cluster.End("t", 0), "nothing was stored")
 	require.Zero(t, w.cluster.End("t", 1))
 }

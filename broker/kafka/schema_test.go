@@ -46,7 +46,7 @@ func populate(v reflect.Value, n int) {
 // The schemas say what kmsg says: every request that kmsg encodes, with nothing, with everything
 // and with several of everything, is walked to its last byte; without its last byte it is refused.
 func TestSchemasAgreeWithKmsg(t *testing.T) {
-	for _, a := range apis(true, true) {
+	for _, a := range apis(true, true, true) {
 		first := a.min
 		if a.refuse != nil {
 			first = 0 // older requests are read, to tell their clients

@@ -52,6 +52,8 @@ type Config struct {
 	Observer Observer
 	// Groups keeps consumer groups. nil: they are refused.
 	Groups Coordinator
+	// Transactions coordinates transactions. nil: they are rejected.
+	Transactions Transactions
 	// Clock is the reference for MaxAhead. nil: the machine's.
 	Clock wall.Clock
 }
@@ -152,7 +154,8 @@ func NewServer(cfg Config, backend Backend, logger *slog.Logger) *Server {
 	cfg = cfg.withDefaults()
 	return &Server{
 		cfg: cfg, memory: newMemories(cfg.MaxRequestBytes), backend: backend, placer: placer, log: logger, complaints: newComplaints(logger), ctx: ctx, cancel: cancel,
-		listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{}, apis: apis(placer != nil, cfg.Groups != nil),
+		listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{},
+		apis: apis(placer != nil, cfg.Groups != nil, cfg.Transactions != nil),
 	}
 }
 

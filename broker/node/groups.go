@@ -21,23 +21,25 @@ const loadBytes = 1 << 20
 // coordinator returns the node's part in coordinating consumer groups.
 func (n *Node) coordinator() *coordinator.Coordinator {
 	opts := n.mode.limits.Consumers
-	read := func(r replication.Replica, offset int64) ([]byte, error) {
-		f := replica.Frontend{Replica: r, Records: n.records, Counter: uncounted{}}
-		got, err := f.Read(nil, kafka.Query{As: kafka.Scanner, Offset: offset, MaxBytes: loadBytes, AtLeastOne: true, LeaderEpoch: -1})
-		return got.Batches, err
-	}
-	var store coordinator.Store = coordinator.TopicStore{Node: n.broker, Shards: opts.Shards, Read: read}
+	var store coordinator.Store = coordinator.TopicStore{Node: n.broker, Shards: opts.Shards, Read: n.scan}
 	if n.side != nil {
 		store = n.side
 	}
 	return coordinator.New(coordinator.Config{
-		Node: n.cfg.ID, Options: opts, Rand: split(n.env.Rand), Logger: n.logger, Store: store,
+		Node: n.cfg.ID, Options: opts, Rand: split(n.env.Rand), Logger: n.logger, Store: store, Verify: n.verifyOffsets,
 		Topics: func(ctx context.Context) []replication.Topic { return n.broker.Cluster(ctx).Topics },
 		Exists: func(id uuid.UUID) bool {
 			_, err := n.broker.Replica("", id, 0)
 			return err == nil || errors.Is(err, kerr.NotLeaderForPartition)
 		},
 	})
+}
+
+// scan implements coordinator.TopicStore.Read.
+func (n *Node) scan(r replication.Replica, offset int64) ([]byte, error) {
+	f := replica.Frontend{Replica: r, Records: n.records, Counter: uncounted{}}
+	got, err := f.Read(nil, kafka.Query{As: kafka.Scanner, Offset: offset, MaxBytes: loadBytes, AtLeastOne: true, LeaderEpoch: -1})
+	return got.Batches, err
 }
 
 // guest returns the protocol by which nodes copy offsets that are beside the log; nil if they are

@@ -20,8 +20,10 @@ import (
 	"github.com/assay-project/assay/broker/coordinator"
 	"github.com/assay-project/assay/broker/kafka"
 	"github.com/assay-project/assay/broker/partitions"
+	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/records"
 	"github.com/assay-project/assay/broker/replication"
+	"github.com/assay-project/assay/broker/txn"
 )
 
 // Node is one broker. New makes it, and Start runs it.
@@ -35,6 +37,7 @@ type Node struct {
 
 	broker replication.Broker
 	groups *coordinator.Coordinator
+	txns   *txn.Coordinator
 	side   *coordinator.SideStore // nil unless offsets=side
 	server *kafka.Server
 	http   *http.Server // nil without metrics
@@ -68,10 +71,15 @@ func New(cfg Config, env Env) (*Node, error) {
 		return nil, fmt.Errorf("node %d: %w", cfg.ID, err)
 	}
 	n.metrics = newMetrics(cfg.ID, n.State, func() kafka.Stats { return n.server.Stats() })
-	guest := n.guest()
+	guest, txnGuest := n.guest(), n.transactionGuest()
+	guests := []*peer.Guest{txnGuest}
+	if guest != nil {
+		guests = append(guests, guest)
+	}
 	n.broker, err = m.open(replication.Config{
 		Cluster: cfg.Cluster, Node: cfg.ID, Members: cfg.Nodes, FS: env.FS, Dial: env.Dial,
-		Rand: split(env.Rand), Logger: n.logger, Observer: n.metrics, Events: env.Events, Guest: guest, Clock: env.Clock,
+		Rand: split(env.Rand), Logger: n.logger, Observer: n.metrics, Events: env.Events, Guests: guests, Clock: env.Clock,
+		Poll: func() { n.txns.Poll() },
 	})
 	if err != nil {
 		return nil, fmt.Errorf("node %d: %w", cfg.ID, err)
@@ -85,7 +93,8 @@ func New(cfg Config, env Env) (*Node, error) {
 		Clock: env.Clock,
 	}
 	n.groups = n.coordinator()
-	server.Groups = n.groups
+	n.txns = n.transactions(txnGuest)
+	server.Groups, server.Transactions = n.groups, n.txns
 	if env.Events != nil {
 		server.Observer = answers{n}
 	}
@@ -170,6 +179,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	if n.started {
 		n.logger.Info("node stops")
 		errs = append(errs, n.server.Close())
+		n.txns.Close()
 		n.groups.Close()
 		if n.side != nil {
 			n.side.Close()

@@ -46,7 +46,9 @@ type Hello struct {
 	// the disk that should answer; see Runs.
 	Runs  []int64 `json:"runs,omitempty"`
 	Knows int64   `json:"knows,omitempty"`
-	Guest bool    `json:"guest,omitempty"` // the connection is for the port's Guest
+	Guest bool    `json:"guest,omitempty"` // the connection is for one of the port's guests
+	// GuestName is that guest's Name.
+	GuestName string `json:"guest_name,omitempty"`
 }
 
 // Types of messages. Protocols on top use Protocol and above.

@@ -27,7 +27,7 @@ type Config struct {
 	Cluster string
 	Node    int32  // this node
 	Disk    string // name of this node's disk; see Hello
-	Most    int    // largest number of accepted connections at a time
+	Most    int    // largest number of accepted connections at a time, plus one per guest and node
 	Dial    DialFunc
 	// Nodes has the configured nodes, this one too. It may be nil if callers know all addresses.
 	Nodes  map[int32]Contact
@@ -35,8 +35,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Serve serves an accepted connection until it ends or breaks the protocol. Each connection has
 	// a goroutine of its own for it.
-	Serve func(c *Conn) error
-	Guest *Guest // may be nil
+	Serve  func(c *Conn) error
+	Guests []*Guest
 }
 
 // Port manages all of a node's connections with others, in both directions. New makes it.
@@ -58,8 +58,8 @@ type Port struct {
 func New(cfg Config) *Port {
 	p := &Port{cfg: cfg, contacts: newContacts(&cfg), conns: make(map[*Conn]struct{})}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	if cfg.Guest != nil {
-		cfg.Guest.port = p
+	for _, g := range cfg.Guests {
+		g.port = p
 	}
 	return p
 }
@@ -81,7 +81,7 @@ func (p *Port) Listen(l net.Listener) {
 }
 
 func (p *Port) accept(l net.Listener) {
-	slots := make(chan struct{}, p.cfg.Most)
+	slots := make(chan struct{}, p.cfg.Most+len(p.cfg.Guests)*len(p.cfg.Nodes))
 	const least, most = 5 * time.Millisecond, time.Second
 	for pause := least; ; {
 		raw, err := l.Accept()

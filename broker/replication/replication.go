@@ -22,7 +22,7 @@ import (
 )
 
 // Config configures a node's part in replication, except for the options of its mode. Everything
-// but Observer, Events and Guest must be set.
+// but Observer, Events, Guests, Clock and Poll must be set.
 type Config struct {
 	Cluster  string
 	Node     int32
@@ -31,11 +31,14 @@ type Config struct {
 	Dial     peer.DialFunc
 	Rand     *rand.Rand // owned by the mode
 	Logger   *slog.Logger
-	Observer Observer    // may be nil
-	Events   events.Sink // is told what the node does; may be nil
-	Guest    *peer.Guest // shares the node's port for peers; may be nil
+	Observer Observer      // may be nil
+	Events   events.Sink   // is told what the node does; may be nil
+	Guests   []*peer.Guest // share the node's port for peers
 	// Clock dates segments and drives retention. nil: the machine's.
 	Clock wall.Clock
+	// Poll is called within about a second after the node has learned of a topic, also at its start,
+	// and possibly at other times. It may call Broker.Replica, and must not block. It may be nil.
+	Poll func()
 }
 
 // Member is a node of the cluster, as the others see it.
@@ -130,12 +133,19 @@ type TopicSpec struct {
 // GroupsTopic is the internal topic of consumer groups. It exists once a cluster has had one.
 const GroupsTopic = "__consumer_offsets"
 
+// TransactionsTopic is the internal topic of transactions. It exists once a client has looked for a
+// transaction coordinator.
+const TransactionsTopic = "__transaction_state"
+
+// Internal reports whether only the broker may write to a topic.
+func Internal(topic string) bool { return topic == GroupsTopic || topic == TransactionsTopic }
+
 // Cluster is a snapshot. The caller must not change it.
 type Cluster struct {
 	Controller int32 // the node that decides about topics; -1: not known
 	// Fenced are the nodes that the controllers count as down, or that were never up. Other modes
 	// have no controllers, and name only nodes that refuse connections and lead nothing, once there
-	// are consumer groups. They name a leader, up or not, until another one leads.
+	// are coordinators. They name a leader, up or not, until another one leads.
 	Fenced []int32
 	Topics []Topic
 	// Nodes are the nodes for clients, with those that the configuration does not name. nil: the

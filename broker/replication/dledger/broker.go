@@ -116,7 +116,7 @@ func Open(cfg Config) (*Broker, error) {
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.port = peer.New(peer.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, Disk: b.server.ID().Disk, Most: b.maxConns(), Dial: cfg.Dial, Nodes: replication.Contacts(cfg.Members), Runs: runs,
-		Logger: cfg.Logger, Serve: b.serve, Guest: cfg.Guest,
+		Logger: cfg.Logger, Serve: b.serve, Guests: cfg.Guests,
 	})
 	return b, nil
 }

@@ -238,7 +238,7 @@ func (b *Broker) watch(m replication.Member) {
 		gap := watchGap
 		in := b.server.IsMember()
 		leader, _ := b.server.Leader()
-		if matters := m.Group != b.self.Group || !in || leader.Node == 0; matters || b.HasConsumers() {
+		if matters := m.Group != b.self.Group || !in || leader.Node == 0; matters || b.HasCoordinators() {
 			if !in {
 				gap = beginGap
 			}

@@ -14,6 +14,9 @@ import (
 // retains removes what is too old or too much.
 func (b *Broker) retains() {
 	for range task.Ticks(b.ctx, b.server.Failed(), retention.Gap) {
+		if b.cfg.Poll != nil {
+			b.cfg.Poll()
+		}
 		b.server.Log().SetSegmentBytes(grouped.SegmentBytes(b.machine(), b.opts.Log.SegmentBytes))
 		b.compact()
 		b.removeSoon() // first, because what retain says now is not committed yet

@@ -167,7 +167,7 @@ func Open(cfg Config) (*Broker, error) {
 	})
 	b.port = peer.New(peer.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, Disk: disk, Most: connsPerPeer*len(cfg.Members) + adminConns, Dial: cfg.Dial, Nodes: replication.Contacts(cfg.Members), Runs: runs,
-		Logger: cfg.Logger, Serve: b.serve, Guest: cfg.Guest,
+		Logger: cfg.Logger, Serve: b.serve, Guests: cfg.Guests,
 	})
 	return b, nil
 }

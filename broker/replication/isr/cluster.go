@@ -46,6 +46,9 @@ func (b *Broker) follows() {
 		c, end := b.cluster, b.end
 		b.mu.Unlock()
 		b.follow(c)
+		if b.cfg.Poll != nil {
+			b.cfg.Poll()
+		}
 		b.mu.Lock()
 		b.followed = end
 		close(b.seen)

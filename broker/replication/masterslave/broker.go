@@ -142,7 +142,7 @@ func Open(cfg Config) (*Broker, error) {
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.port = peer.New(peer.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, Most: b.maxPeerConns(), Dial: cfg.Dial, Nodes: replication.Contacts(cfg.Members),
-		Logger: cfg.Logger, Serve: b.servePeer, Guest: cfg.Guest,
+		Logger: cfg.Logger, Serve: b.servePeer, Guests: cfg.Guests,
 	})
 	b.publish()
 	return b, nil

@@ -22,6 +22,9 @@ import (
 // retains removes what is too old or too much.
 func (b *Broker) retains() {
 	for range task.Ticks(b.ctx, b.failed, retention.Gap) {
+		if b.cfg.Poll != nil {
+			b.cfg.Poll()
+		}
 		now := b.cfg.Clock.Now()
 		if v := b.seen(); v.Failed == "" && !v.Rebuilding {
 			if err := retention.Compact(v.Machine, b.log, min(v.Committed, v.Visible)); err != nil {

@@ -17,6 +17,7 @@ type Server struct {
 	BatchBytes   int           // the largest record batch
 	Ahead        time.Duration // how far ahead of the node's clock a record's timestamp may be
 	Consumers    Consumers
+	Transactions Transactions
 }
 
 // Names, bounds and defaults of these options.
@@ -32,12 +33,12 @@ const (
 
 // ServerTable describes these options, sorted by name.
 func ServerTable() []Option {
-	all := append(consumersTable(), []Option{
+	all := slices.Concat(consumersTable(), transactionsTable(), []Option{
 		{Name: batchBytes, Default: strconv.Itoa(records.DefaultBatchBytes), Allowed: fmt.Sprintf("1 to %d", records.MostBatchBytes), Doc: "size of the largest record batch that a producer may send, unless its topic has max.message.bytes"},
 		{Name: maxAhead, Default: "3600000", Allowed: fmt.Sprintf("0 to %d", mostMS), Doc: "how far a record's timestamp " +
 			"may be ahead of the node's clock; topics can override it"},
 		{Name: requestBytes, Default: strconv.Itoa(defaultRequest), Allowed: fmt.Sprintf("%d to %d", leastRequest, mostRequest), Doc: "maximum size of a Produce request; a node buffers at most twice this amount of incoming requests"},
-	}...)
+	})
 	slices.SortFunc(all, func(a, b Option) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
@@ -49,5 +50,6 @@ func (r *Reader) Server() Server {
 		BatchBytes:   r.Number(batchBytes, 1, records.MostBatchBytes),
 		Ahead:        r.Millis(maxAhead, 0, mostMS),
 		Consumers:    r.consumers(),
+		Transactions: r.transactions(),
 	}
 }

@@ -209,13 +209,15 @@ func refusalOf(s Spec) error {
 	return err
 }
 
-// withGroups adds the defaults of the options of consumer groups.
+// withGroups adds the defaults of the options of consumer groups and transactions.
 func withGroups(options map[string]string) map[string]string {
 	maps.Copy(options, map[string]string{
 		"group.consumer.heartbeat.interval.ms": "5000", "group.consumer.session.timeout.ms": "45000", "group.initial.rebalance.delay.ms": "3000",
 		"group.max.session.timeout.ms": "1800000", "group.min.session.timeout.ms": "6000", "offsets": "log", "offsets.copy.interval.ms": "3000",
 		"offsets.flush.interval.ms": "5000", "offsets.retention.check.interval.ms": "600000", "offsets.retention.minutes": "10080",
 		"offsets.topic.num.partitions": "4", "reverse-sync": "false",
+		"transaction.max.timeout.ms": "900000", "transaction.partition.verification.enable": "true", "transaction.version": "2",
+		"transaction.state.log.num.partitions": "4", "transactional.id.expiration.ms": "604800000",
 	})
 	return options
 }

@@ -109,7 +109,7 @@ func (s *Topics) View(nodes []replication.Member) replication.Cluster {
 	for _, t := range m.Topics() {
 		c.Topics = append(c.Topics, placed(t, groups))
 	}
-	if s.Down == nil || !s.HasConsumers() {
+	if s.Down == nil || !s.HasCoordinators() {
 		return c
 	}
 	for _, member := range s.Members {
@@ -120,11 +120,11 @@ func (s *Topics) View(nodes []replication.Member) replication.Cluster {
 	return c
 }
 
-// HasConsumers reports whether the cluster has had a consumer group. From then on View must name
+// HasCoordinators reports whether the cluster has had a group or a transaction. Then View must name
 // the nodes that are down: sarama and franz-go keep a dead coordinator while Metadata lists it.
-func (s *Topics) HasConsumers() bool {
+func (s *Topics) HasCoordinators() bool {
 	m, _ := s.Log.Machine()
-	return m.TopicByName(replication.GroupsTopic) != nil
+	return m.TopicByName(replication.GroupsTopic) != nil || m.TopicByName(replication.TransactionsTopic) != nil
 }
 
 // placements returns where each group's partitions are. Within a group they are all alike.

@@ -1,0 +1,53 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/txn"
+)
+
+// Transactions is the node's transaction coordinator. See txn.Coordinator for its methods.
+type Transactions interface {
+	Find(ctx context.Context, transactionalID string) (node int32, err error)
+	Serve(ctx context.Context, req kmsg.Request) kmsg.Response
+	Verify(ctx context.Context, claim txn.Claim, partitions []txn.Partition) []error
+	Version() int16
+}
+
+var errNoTransactions = refuse(kerr.UnsupportedVersion, "this server has no transaction coordinator")
+
+// transactionAPIs lists the APIs that Transactions serves. AddPartitionsToTxn lacks the versions that
+// only Kafka's brokers send.
+func transactionAPIs() []api {
+	i8, i16, i32, i64 := bytesN(1), bytesN(2), bytesN(4), bytesN(8)
+	topics := list(str(), plainList(i32))
+	serve := func(ctx context.Context, s *Server, req kmsg.Request) kmsg.Response {
+		return s.cfg.Transactions.Serve(ctx, req)
+	}
+	of := func(key kmsg.Key, most, flexible int16, fields ...field) api {
+		return api{key: key, max: most, schema: schema{fields: fields, flexible: flexible}, handle: serve}
+	}
+	return []api{
+		of(kmsg.AddPartitionsToTxn, 3, 3, str(), i64, i16, topics),
+		of(kmsg.AddOffsetsToTxn, 4, 3, str(), i64, i16, str()),
+		of(kmsg.EndTxn, 5, 3, str(), i64, i16, i8),
+		of(kmsg.WriteTxnMarkers, 2, 1, list(i64, i16, i8, topics, i32, i8.from(2))),
+		of(kmsg.DescribeTransactions, 0, 0, plainList(str())),
+		of(kmsg.ListTransactions, 2, 0, plainList(str()), plainList(i64), i64.from(1), str().from(2)),
+	}
+}
+
+// describeFeatures advertises transaction.version, by which clients choose their protocol. As in
+// Kafka, level 0 is not listed, and a range from 0 needs ApiVersions 4 (KAFKA-17011).
+func describeFeatures(resp *kmsg.ApiVersionsResponse, level int16) {
+	const name = "transaction.version"
+	if resp.Version >= 4 {
+		resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: name, MaxVersion: 2}}
+	}
+	if resp.FinalizedFeaturesEpoch = 1; level > 0 {
+		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: name, MinVersionLevel: level, MaxVersionLevel: level}}
+	}
+}

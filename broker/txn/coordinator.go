@@ -1,0 +1,229 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/assay-project/assay/broker/coordinator"
+	"github.com/assay-project/assay/broker/internal/task"
+	"github.com/assay-project/assay/broker/peer"
+	"github.com/assay-project/assay/broker/replication"
+	"github.com/assay-project/assay/broker/replication/options"
+	"github.com/assay-project/assay/broker/wall"
+)
+
+// Topic is the internal topic that has the state of transactions. Clients may only read it.
+const Topic = replication.TransactionsTopic
+
+// Config configures a Coordinator. Everything but Clock must be set.
+type Config struct {
+	Node    int32
+	Options options.Transactions
+	Store   coordinator.Store // of Topic
+	Broker  Broker
+	Groups  Groups
+	Peers   *peer.Guest // its Serve must call ServePeer
+	Rand    *rand.Rand  // generates producer ids; owned by the coordinator
+	Clock   wall.Clock
+	Logger  *slog.Logger
+}
+
+// Broker is the part of replication.Broker that a Coordinator needs.
+type Broker interface {
+	Cluster(ctx context.Context) replication.Cluster
+	Replica(topic string, id uuid.UUID, partition int32) (replication.Replica, error)
+}
+
+// Groups is the node's group coordinator. See coordinator.Coordinator for its methods.
+type Groups interface {
+	Partition(ctx context.Context, group string) (int32, error)
+	Nodes(ctx context.Context) ([]int32, error)
+	Complete(ctx context.Context, partition int32, m coordinator.Marker) error
+}
+
+// Coordinator is one node's part in transactions: it coordinates the shards that the node leads, and
+// represents the node's partitions to other coordinators. Any number of goroutines may call its
+// methods.
+type Coordinator struct {
+	cfg    Config
+	ctx    context.Context // ends with Close
+	stop   context.CancelCauseFunc
+	wg     sync.WaitGroup
+	routes routes
+
+	mu       sync.Mutex // guards what follows, and cfg.Rand; never held across a wait
+	watching bool
+	shards   map[int32]*shard
+	links    map[int32]*link // by node
+}
+
+const (
+	// tick is the interval between checks for leadership changes and transaction timeouts.
+	tick = 200 * time.Millisecond
+	// writeTimeout bounds the wait for a write to Topic.
+	writeTimeout = 5 * time.Second
+	// busyTimeout is how long a request waits for its shard to load, or for the previous transaction
+	// to complete. That is usually much faster than the backoff of a client that is told to retry.
+	busyTimeout = time.Second
+)
+
+var errDeposed = reject(kerr.NotCoordinator, "this node does not coordinate the transactional id")
+
+// New returns a Coordinator. It starts no goroutine.
+func New(cfg Config) *Coordinator {
+	c := &Coordinator{cfg: cfg, routes: routes{broker: cfg.Broker, groups: cfg.Groups}}
+	c.ctx, c.stop = context.WithCancelCause(context.Background())
+	return c
+}
+
+// Close returns when all goroutines have ended. Waiting requests get NOT_COORDINATOR.
+func (c *Coordinator) Close() {
+	c.mu.Lock()
+	c.stop(errDeposed)
+	c.mu.Unlock()
+	c.wg.Wait()
+}
+
+// Poll starts the background work if Topic exists. The node must call it soon after its topics have
+// changed. It does not block.
+func (c *Coordinator) Poll() {
+	if !c.exists(Partition{Topic: Topic}) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.watching && c.ctx.Err() == nil {
+		c.watching = true
+		c.wg.Go(c.watch)
+	}
+}
+
+// watch loads each shard that this node leads. It cannot wait for a request: the transactions of a
+// producer that has crashed must end too.
+func (c *Coordinator) watch() {
+	for range task.Ticks(c.ctx, nil, tick) {
+		c.led()
+	}
+}
+
+// led returns the shards that this node leads. They may still be loading.
+func (c *Coordinator) led() (shards []*shard) {
+	for number := int32(0); c.exists(Partition{Topic, number}); number++ {
+		if s := c.shard(number); s != nil {
+			shards = append(shards, s)
+		}
+	}
+	return shards
+}
+
+// exists reports whether this node knows a partition.
+func (c *Coordinator) exists(p Partition) bool {
+	_, err := c.cfg.Broker.Replica(p.Topic, uuid.Nil, p.Index)
+	return !errors.Is(err, kerr.UnknownTopicOrPartition)
+}
+
+func (c *Coordinator) leads(number int32) bool {
+	r, err := c.cfg.Broker.Replica(Topic, uuid.Nil, number)
+	if err != nil {
+		return false
+	}
+	v, err := r.View()
+	return err == nil && v.Leading
+}
+
+// shard returns a shard, and starts to load it if necessary. It is nil if this node does not lead it.
+func (c *Coordinator) shard(number int32) *shard {
+	if !c.leads(number) {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	previous := c.shards[number]
+	switch {
+	case c.ctx.Err() != nil:
+		return nil
+	case previous != nil && previous.ctx.Err() == nil:
+		return previous
+	case c.shards == nil:
+		c.shards = make(map[int32]*shard)
+	}
+	s := newShard(c, number)
+	c.shards[number] = s
+	c.wg.Go(func() { s.run(previous) })
+	return s
+}
+
+// shardOf returns the loaded shard of a transactional id.
+func (c *Coordinator) shardOf(ctx context.Context, id string) (*shard, error) {
+	if err := checkID(id); err != nil {
+		return nil, err
+	}
+	count := len(c.routes.leaders(ctx, Topic))
+	if count == 0 {
+		return nil, errDeposed
+	}
+	s := c.shard(coordinator.ShardOf(id, count))
+	if s == nil {
+		return nil, errDeposed
+	}
+	return s, s.awaitLoad(ctx)
+}
+
+// Find returns the node that coordinates a transactional id. The error is Kafka's.
+func (c *Coordinator) Find(ctx context.Context, id string) (node int32, err error) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	nodes, err := c.cfg.Store.Coordinators(ctx, true)
+	if err != nil {
+		return -1, err
+	}
+	return coordinatorOf(id, nodes)
+}
+
+// coordinatorOf picks the coordinator of an id from the leaders of Topic.
+func coordinatorOf(id string, leaders []int32) (int32, error) {
+	if len(leaders) > 0 {
+		if node := leaders[coordinator.ShardOf(id, len(leaders))]; node >= 0 {
+			return node, nil
+		}
+	}
+	return -1, reject(kerr.CoordinatorNotAvailable, "no node coordinates transactional id %.200q at the moment", id)
+}
+
+// newProducerID returns 63 random bits, which are unique without any agreement between nodes.
+func (c *Coordinator) newProducerID() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cfg.Rand.Int64()
+}
+
+func checkID(id string) error {
+	if id == "" || len(id) > math.MaxInt16 {
+		return reject(kerr.InvalidRequest, "transactional id of %d bytes (want 1 to %d)", len(id), math.MaxInt16)
+	}
+	return nil
+}
+
+func reject(e *kerr.Error, format string, args ...any) error {
+	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), e)
+}
+
+// code returns Kafka's code of an error.
+func code(err error) int16 {
+	if err == nil {
+		return 0
+	}
+	if e, ok := errors.AsType[*kerr.Error](err); ok {
+		return e.Code
+	}
+	return kerr.RequestTimedOut.Code // a context has ended
+}

@@ -1,0 +1,153 @@
+package txn
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/assay-project/assay/broker/coordinator"
+	"github.com/assay-project/assay/broker/internal/task"
+	"github.com/assay-project/assay/broker/peer"
+)
+
+// Types of messages between nodes. A message has any number of requests of its type, or of results,
+// in Kafka's primitive types. Results may come in any order.
+//
+//	MsgMarkers  number u32 | producer | coordinator epoch i32 | commit bool | bumped bool | partitions
+//	MsgVerify   number u32 | transactional id | producer | add bool | partitions
+//	msgExists   number u32 | partitions
+//	MsgResults  number u32 | array of error code i16, one for each partition
+//
+//	producer    id i64 | epoch i16
+//	partitions  array of (topic | index i32)
+const (
+	MsgMarkers = peer.Protocol + 80 + iota
+	MsgVerify
+	MsgResults
+	msgExists
+)
+
+const (
+	// messageBytes is the size after which a message takes no more requests.
+	messageBytes = 256 << 10
+	// maxMessageBytes leaves space for one more request with maxPartitions.
+	maxMessageBytes = 4 << 20
+)
+
+var errMalformed = fmt.Errorf("%w: malformed transaction message", peer.ErrProtocol)
+
+// request asks a node to do something for each of some partitions.
+type request struct {
+	kind       byte
+	marker     coordinator.Marker // of MsgMarkers
+	claim      Claim              // of MsgVerify
+	partitions []Partition
+}
+
+func (q *request) appendTo(b []byte) []byte {
+	switch m := q.marker; q.kind {
+	case MsgMarkers:
+		b = kbin.AppendInt32(Producer{m.ProducerID, m.ProducerEpoch}.appendTo(b), m.CoordinatorEpoch)
+		b = kbin.AppendBool(kbin.AppendBool(b, m.Commit), m.Bumped)
+	case MsgVerify:
+		b = q.claim.Producer.appendTo(kbin.AppendString(b, q.claim.TransactionalID))
+		b = kbin.AppendBool(b, q.claim.Add)
+	}
+	b = kbin.AppendArrayLen(b, len(q.partitions))
+	for _, p := range q.partitions {
+		b = kbin.AppendInt32(kbin.AppendString(b, p.Topic), p.Index)
+	}
+	return b
+}
+
+func readRequest(kind byte, r *kbin.Reader) (*request, error) {
+	q := &request{kind: kind}
+	switch kind {
+	case MsgMarkers:
+		q.marker = coordinator.Marker{
+			ProducerID: r.Int64(), ProducerEpoch: r.Int16(), CoordinatorEpoch: r.Int32(), Commit: r.Bool(), Bumped: r.Bool(),
+		}
+	case MsgVerify:
+		q.claim = Claim{r.String(), readProducer(r), r.Bool()}
+	}
+	for range r.ArrayLen() {
+		p := Partition{r.String(), r.Int32()}
+		if p.Index < 0 || len(q.partitions) == maxPartitions {
+			return nil, errMalformed
+		}
+		q.partitions = append(q.partitions, p)
+	}
+	if !r.Ok() {
+		return nil, errMalformed
+	}
+	return q, nil
+}
+
+func appendResults(b []byte, results []error) []byte {
+	b = kbin.AppendArrayLen(b, len(results))
+	for _, err := range results {
+		b = kbin.AppendInt16(b, code(err))
+	}
+	return b
+}
+
+func readResults(r *kbin.Reader) (results []error) {
+	for range min(r.ArrayLen(), maxPartitions) {
+		results = append(results, kerr.ErrorForCode(r.Int16()))
+	}
+	return results
+}
+
+// outbox batches the requests or results that many goroutines send over one connection.
+type outbox struct {
+	wake chan struct{}
+
+	mu       sync.Mutex // guards messages
+	messages []message
+}
+
+type message struct {
+	kind byte
+	body []byte
+}
+
+func newOutbox() *outbox { return &outbox{wake: make(chan struct{}, 1)} }
+
+// put queues a request or result, which encode appends to a message. It does not block.
+func (o *outbox) put(kind byte, number uint32, encode func([]byte) []byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	i := 0
+	for i < len(o.messages) && (o.messages[i].kind != kind || len(o.messages[i].body) >= messageBytes) {
+		i++
+	}
+	if i == len(o.messages) {
+		o.messages = append(o.messages, message{kind, make([]byte, 0, 256)})
+	}
+	o.messages[i].body = encode(kbin.AppendUint32(o.messages[i].body, number))
+	task.Wake(o.wake)
+}
+
+// send sends queued messages until ctx ends or the connection fails. Then it closes the connection.
+func (o *outbox) send(ctx context.Context, conn *peer.Conn) {
+	defer conn.Close()
+	for {
+		select {
+		case <-o.wake:
+		case <-ctx.Done():
+			return
+		}
+		o.mu.Lock()
+		messages := o.messages
+		o.messages = nil
+		o.mu.Unlock()
+		for _, m := range messages {
+			if conn.Send(m.kind, m.body) != nil {
+				return
+			}
+		}
+	}
+}
