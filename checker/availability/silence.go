@@ -24,6 +24,9 @@ func (j *judge) part(p *recorded.Part) *part {
 	x := &part{Part: p, excused: merge(j.excused(p.ID)), acks: make([]int64, 0, len(p.Sends)+1), calls: make([]int32, 0, len(p.Sends))}
 	for _, i := range p.Sends {
 		s := &j.v.Sends[i]
+		if s.Txn != 0 { // it also needs its coordinator, and fails if its producer is fenced
+			continue
+		}
 		if s.Invoke > j.v.LoadOver {
 			x.probes = append(x.probes, i)
 			continue
@@ -218,7 +221,7 @@ func (j *judge) served(p *part, probe *recorded.Send) {
 		switch {
 		case has && r.F == histories.Poll:
 			return
-		case r.F == histories.Poll && r.From <= probe.Offset:
+		case r.F == histories.Poll && r.From <= probe.Offset && (!r.ReadCommitted || probe.Offset < r.LSO):
 			until = max(until, r.Return)
 		}
 		read = read || has

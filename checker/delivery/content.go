@@ -146,7 +146,7 @@ func (j *judge) elsewhere(s int32, at sighting) {
 func (j *judge) passed(send *recorded.Send) bool {
 	over := func(i int32) bool {
 		r := &j.v.Reads[i]
-		return r.From <= send.Offset && send.Offset < r.Next()
+		return r.From <= send.Offset && send.Offset < r.Next() && (!r.ReadCommitted || send.Txn == 0)
 	}
 	p := j.v.Part(send.Part)
 	return p.Truth.Known || slices.ContainsFunc(p.Reads, over) || slices.ContainsFunc(p.Scans, func(c recorded.Chain) bool {

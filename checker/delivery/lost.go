@@ -127,6 +127,9 @@ func (j *judge) lostWrite(p *recorded.Part, s, last int32) {
 	if held := j.holders[s]; len(held) > 0 {
 		fmt.Fprintf(&b, ", although it is still in the log of %s", strings.Join(held, " and "))
 	}
+	if t := j.v.Txn(send.Txn); t != nil && t.Outcome == histories.Fail {
+		b.WriteString(" (its transaction did not commit, so only read_uncommitted consumers are affected)")
+	}
 	a.Explanation = b.String() + j.faults(&a, since, p.Truth.At)
 	j.set.List(a)
 }

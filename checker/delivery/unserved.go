@@ -23,7 +23,7 @@ func (j *judge) unserved() {
 		returned := make(map[int32]bool)
 		var last *recorded.Read
 		for _, i := range p.Reads {
-			if r := &j.v.Reads[i]; r.F == histories.Final {
+			if r := &j.v.Reads[i]; r.F == histories.Final && !r.ReadCommitted {
 				last = r
 				for _, m := range r.Msgs {
 					returned[j.v.SendOf(m.Value)] = true

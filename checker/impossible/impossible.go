@@ -79,6 +79,7 @@ func (j *judge) checkError(inv, done *histories.Op) {
 	case code == histories.CodeStorageError:
 		j.checkStorageError(inv, done)
 	case code != histories.CodeOutOfOrderSequence || inv.F != histories.Send:
+	case inv.Txn != 0: // sequence numbers restart with each producer epoch
 	case done.Type == histories.Info:
 		j.refused(j.v.SendOf(inv.Sent()[0]))
 	case done.Type == histories.Fail:

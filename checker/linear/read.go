@@ -35,7 +35,7 @@ func (m *model) addRead(i int32) {
 		if m.on(ruleTail) && (r.F == histories.Poll || m.fresh(r)) {
 			e.maxLen = e.minLen
 		}
-	case r.HW == histories.Unset && n == 0:
+	case atEnd(r):
 		e.maxLen = m.rank(r.From)
 	case n == 0:
 		return
@@ -47,6 +47,11 @@ func (m *model) addRead(i int32) {
 // chunk of a final read that did not reach that end does not: the next one may state another.
 func tells(r *recorded.Read) bool {
 	return r.HW != histories.Unset && (r.F == histories.Poll || r.Next() >= r.HW)
+}
+
+// atEnd reports whether a read without a high watermark shows that the log ends at its position.
+func atEnd(r *recorded.Read) bool {
+	return r.HW == histories.Unset && len(r.Msgs) == 0 && r.Next() == r.From && !r.ReadCommitted
 }
 
 // content reports whether a log can hold what r returned. If not, the violation says why; it is nil
@@ -80,7 +85,7 @@ func (m *model) content(r *recorded.Read) (*violation, bool) {
 			return m.unexplained(msg, fmt.Sprintf("a read of partition %d from offset %d returned offset %d where offset %d or more was expected",
 				m.part.ID, r.From, msg.Offset, at)), false
 		}
-		if msg.Offset > at && m.on(ruleContent) {
+		if msg.Offset > at && m.on(ruleContent) && !r.ReadCommitted { // package order checks those gaps
 			if k := m.rank(at); k < m.rank(msg.Offset) {
 				return m.skipped(m.offsets[k], msg.Offset), false
 			}

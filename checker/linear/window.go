@@ -226,11 +226,14 @@ func (w *window) demand(a *act) {
 	if len(returned) > 0 {
 		below, passed = last.Next(), last.Next()
 	}
+	if last.ReadCommitted {
+		passed = first.From // it omits aborted records
+	}
 	switch {
 	case tells(last):
 		below = max(below, last.HW)
 		above = below
-	case last.HW == histories.Unset && len(returned) == 0:
+	case atEnd(last) && len(returned) == 0:
 		above = first.From
 	}
 	a.wants = a.wants[:0]

@@ -159,7 +159,7 @@ func (j *judge) reads(p *recorded.Part) {
 			hw[r.Proc] = r.HW
 		}
 		j.falls(nodes, i)
-		if r.F == histories.Poll && len(r.Msgs) == 0 && r.From < r.HW {
+		if r.F == histories.Poll && len(r.Msgs) == 0 && r.Next() == r.From && r.From < r.End() {
 			if barren = append(barren, i); len(barren) == maxBarren {
 				j.withheld(p, barren)
 			}
@@ -175,6 +175,9 @@ func (j *judge) reads(p *recorded.Part) {
 				j.gap(r, &known, at, m.Offset)
 			}
 			at = m.Offset + 1
+		}
+		if ordered && r.Resume > at {
+			j.gap(r, &known, at, r.Resume)
 		}
 		if r.HW != histories.Unset && (at > r.HW || !ordered) {
 			j.above(r)
@@ -207,32 +210,52 @@ func (j *judge) backwards(r *recorded.Read, k int) {
 // offsets are the offsets of a partition that certainly hold a message. They are found at the
 // first gap, as most logs have none.
 type offsets struct {
-	held   recorded.Grid[recorded.Claim]
-	sorted []int64 // the same offsets, in order
+	held      recorded.Grid[recorded.Claim]
+	sorted    []int64 // the same offsets, in order
+	committed []int64 // those of them that a read_committed consumer must not skip
+}
+
+// due returns the offsets that r must return if it passes them, in order.
+func (o *offsets) due(v *recorded.Run, r *recorded.Read) []int64 {
+	if o.sorted == nil {
+		o.held = v.Claims(v.Part(r.Part), func(recorded.Claim, histories.Message, int64) {})
+		o.sorted = o.held.Keys()
+	}
+	if !r.ReadCommitted {
+		return o.sorted
+	}
+	if o.committed == nil {
+		o.committed = slices.DeleteFunc(slices.Clone(o.sorted), func(offset int64) bool {
+			s := v.SendOf(o.held.Get(offset).Value)
+			return s >= 0 && v.MayHide(s)
+		})
+	}
+	return o.committed
 }
 
 // gap reports the messages that r jumped over in [from, to). An offset with no known message
 // may be empty: Kafka's logs have such gaps.
 func (j *judge) gap(r *recorded.Read, known *offsets, from, to int64) {
-	if known.sorted == nil {
-		known.held = j.v.Claims(j.v.Part(r.Part), func(recorded.Claim, histories.Message, int64) {})
-		known.sorted = known.held.Keys()
-	}
-	first, _ := slices.BinarySearch(known.sorted, from)
-	end, _ := slices.BinarySearch(known.sorted, to)
+	due := known.due(j.v, r)
+	first, _ := slices.BinarySearch(due, from)
+	end, _ := slices.BinarySearch(due, to)
 	if first == end {
 		return
 	}
 	a := checker.Anomaly{Class: checker.PollSkip, Part: r.Part, Witnesses: []int64{r.Invoke, r.Done}}
-	for _, k := range known.sorted[first:min(end, first+maxSkipped)] {
+	for _, k := range due[first:min(end, first+maxSkipped)] {
 		h := known.held.Get(k)
 		a.Values, a.Offsets = append(a.Values, h.Value), append(a.Offsets, k)
 		if len(a.Witnesses) < 8 {
 			a.Witnesses = append(a.Witnesses, h.Op)
 		}
 	}
-	a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d at %s and got offset %d, but not message %d at offset %d (known from op %d)",
-		r.Proc, r.Part, r.From, histories.Seconds(r.Return), to, a.Values[0], a.Offsets[0], known.held.Get(a.Offsets[0]).Op)
+	reached := fmt.Sprintf("got offset %d, but not", to)
+	if to == r.Resume {
+		reached = fmt.Sprintf("advanced to offset %d, but did not get", to)
+	}
+	a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d at %s and %s message %d at offset %d (known from op %d)",
+		r.Proc, r.Part, r.From, histories.Seconds(r.Return), reached, a.Values[0], a.Offsets[0], known.held.Get(a.Offsets[0]).Op)
 	if n := end - first - 1; n > 0 {
 		a.Explanation += fmt.Sprintf(", nor %d more", n)
 	}

@@ -21,6 +21,7 @@ type pair struct{ invoke, done int32 }
 // work. It has the lives of topics, too: a Delete ends one only if it is not refused later.
 type room struct {
 	sends, reads int
+	txns         int // an estimate: the number of commits and aborts
 	lives        lives
 }
 
@@ -35,6 +36,8 @@ func (r *room) add(op *histories.Op) {
 		r.sends += max(1, len(op.Msgs))
 	case op.Type == histories.OK && (op.F == histories.Poll || op.F == histories.Final || op.F == histories.Scan):
 		r.reads++
+	case op.Type == histories.Invoke && (op.F == histories.CommitTxn || op.F == histories.AbortTxn):
+		r.txns++
 	}
 }
 
@@ -44,6 +47,7 @@ func (v *Run) index(need room) *Run {
 	v.Topics, v.Firsts, v.parts, v.lives = make(map[int32]string), make(map[string][]int32), make(map[int32]*Part), need.lives
 	// Their texts and messages must be those of the ops.
 	v.Sends, v.Reads = rows.Unscanned[Send](need.sends, v.packed), rows.Unscanned[Read](need.reads, v.packed)
+	v.Txns = slices.Grow(v.Txns, need.txns)
 	v.pairs = make([]pair, 0, v.Len()/2)
 	v.Events = v.read()
 	v.Strikes, v.Timeline = v.Events.DisturbingNodes().Struck(), timeline.Of(v.Events)
@@ -53,6 +57,7 @@ func (v *Run) index(need room) *Run {
 	for _, p := range v.Parts {
 		v.chains(p)
 		v.findTruth(p)
+		v.findVisibility(p)
 	}
 	return v
 }

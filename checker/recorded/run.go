@@ -45,6 +45,8 @@ type Send struct {
 	Acks     string // see histories.Op
 	// Key is what the message belongs to, and Nth which one of that it is; 0: see histories.Op.
 	Key, Nth int64
+	// Txn is the number of its transaction, or 0. Type only says whether the record was appended.
+	Txn int64
 }
 
 // Read is one answered poll, final read or scan.
@@ -60,7 +62,11 @@ type Read struct {
 	HW     int64
 	Proc   int
 	Part   int32
-	Msgs   []histories.Message
+	// ReadCommitted means that Msgs omits aborted records, and ends before LSO.
+	ReadCommitted bool
+	LSO           int64
+	Resume        int64 // histories.Op.Next
+	Msgs          []histories.Message
 }
 
 // List is one answered look-up of an offset.
@@ -79,11 +85,19 @@ type List struct {
 
 // Next returns the position after the read: the first offset that it says nothing about.
 func (r *Read) Next() int64 {
-	next := r.From
+	next := max(r.From, r.Resume)
 	if n := len(r.Msgs); n > 0 {
 		next = max(next, r.Msgs[n-1].Offset+1)
 	}
 	return next
+}
+
+// End returns the offset up to which the reader could read at its isolation level.
+func (r *Read) End() int64 {
+	if r.ReadCommitted {
+		return r.LSO
+	}
+	return r.HW
 }
 
 // Chain is a full read of a partition, or of a replica of one, in chunks that follow each other
@@ -92,7 +106,7 @@ type Chain struct {
 	Node     string
 	Proc     int
 	Reads    []int32 // indexes into Run.Reads
-	End      int64   // the committed end (final) or the log end (scan) that the last chunk stated
+	End      int64   // Read.End of the last chunk
 	Complete bool    // the chunks reach End without a gap
 
 	next int64
@@ -101,10 +115,10 @@ type Chain struct {
 // Part is one partition.
 type Part struct {
 	ID     int32
-	Sends  []int32 // indexes into Run.Sends, in order of completion
-	Reads  []int32 // polls and finals, indexes into Run.Reads, in order of completion
-	Lists  []int32 // indexes into Run.Lists, in order of completion
-	Finals []Chain
+	Sends  []int32  // indexes into Run.Sends, in order of completion
+	Reads  []int32  // polls and finals, indexes into Run.Reads, in order of completion
+	Lists  []int32  // indexes into Run.Lists, in order of completion
+	Finals []Chain  // read_uncommitted
 	Scans  []Chain  // of each node the last complete one, or else its last
 	Tried  []string // nodes whose scan was asked for, answered or not
 	Asked  Asked    // the final reads, answered or not
@@ -112,6 +126,8 @@ type Part struct {
 	// did.
 	Leader string
 	Truth  Truth
+	// Committed is the last complete read_committed final read; zero if there is none.
+	Committed Chain
 	// Over is the first request to delete its topic that was not refused; zero if there was none.
 	// Later ops say nothing about this partition, and it needs no final read.
 	Over Over
@@ -133,7 +149,7 @@ type Asked struct {
 }
 
 // Truth is what a partition holds in the end: the complete final reads, or else the complete scan
-// of its leader.
+// of its leader. It includes the records of aborted and open transactions.
 type Truth struct {
 	Known  bool
 	Source string // how to name it in a sentence, e.g. "the final read"
@@ -151,6 +167,12 @@ type Run struct {
 	Reads []Read
 	Lists []List
 	Parts []*Part // by ID
+
+	// These are in order of completion; a transaction counts by its first completed operation.
+	Txns         []Txn
+	Inits        []Init
+	GroupOffsets []GroupOffset // all fetches, and the commits outside transactions
+
 	// Events are what the nemesis and the harness did. Strikes are the faults that took place, in
 	// the order of their injections.
 	Events  *histories.Events
@@ -189,6 +211,9 @@ type Run struct {
 	byValue Grid[int32] // value -> index of its Send + 1
 	inTruth []truth     // by index of Send
 	parts   map[int32]*Part
+
+	byNumber   Grid[int32]  // transaction number -> its index in Txns + 1
+	visibility []Visibility // by index of Send; nil without transactions
 }
 
 // Sound is Of for checkers that tell messages apart by their values. It fails if the run has a
@@ -242,8 +267,21 @@ func (v *Run) addTopic(inv *histories.Op) {
 
 func (v *Run) add(p pair, inv, done *histories.Op) {
 	v.pairs = append(v.pairs, p)
-	v.addTopic(inv)
+	if inv.Txn != 0 {
+		v.addToTxn(inv, done)
+	}
+	if inv.F != histories.InitTxn && inv.F != histories.CommitTxn && inv.F != histories.AbortTxn {
+		v.addTopic(inv)
+	}
 	switch inv.F {
+	case histories.InitTxn:
+		if inv.Transactor != nil {
+			v.Inits = append(v.Inits, Init{stepOf(inv, done), *inv.Transactor})
+		}
+	case histories.Commit, histories.Committed:
+		if inv.Txn == 0 || inv.F == histories.Committed {
+			v.GroupOffsets = append(v.GroupOffsets, groupOffsetOf(inv, done))
+		}
 	case histories.Send:
 		v.addSend(inv, done)
 	case histories.Poll, histories.Final, histories.Scan:
@@ -299,7 +337,7 @@ func (v *Run) addSend(inv, done *histories.Op) {
 	s := Send{
 		Offset: histories.Unset, Invoke: inv.Index, Done: histories.Unset, Call: inv.Time, Return: Never,
 		Proc: inv.Process, Part: inv.Part, Type: histories.Info, Node: inv.Node, Producer: inv.Producer, Acks: inv.Acks,
-		Key: inv.Key, Nth: inv.Nth,
+		Key: inv.Key, Nth: inv.Nth, Txn: inv.Txn,
 	}
 	if done != nil {
 		s.Done, s.Return, s.Type, s.Seq, s.Stamp, s.Acks = done.Index, done.Time, done.Type, done.Seq, done.Stamp, done.Acks
@@ -341,6 +379,10 @@ func (v *Run) keepSend(s Send) {
 	*slot = int32(len(v.Sends))
 	p := v.part(s.Part)
 	p.Sends = append(p.Sends, int32(len(v.Sends)-1))
+	if s.Txn != 0 {
+		t := v.Txn(s.Txn)
+		t.Sends = append(t.Sends, int32(len(v.Sends)-1))
+	}
 }
 
 func (v *Run) addRead(inv, done *histories.Op) {
@@ -352,7 +394,9 @@ func (v *Run) addRead(inv, done *histories.Op) {
 		}
 		v.Scanned = min(v.Scanned, inv.Index)
 	case histories.Final:
-		p.asked(inv, done)
+		if !inv.ReadCommitted {
+			p.asked(inv, done)
+		}
 	}
 	if done == nil || done.Type != histories.OK || v.lives.over(inv.Part, done.Index) {
 		return
@@ -364,8 +408,13 @@ func (v *Run) addRead(inv, done *histories.Op) {
 	v.Reads = append(v.Reads, Read{
 		F: inv.F, Node: cmp.Or(done.Node, inv.Node), Invoke: inv.Index, Done: done.Index, Call: inv.Time, Return: done.Time,
 		From: from, Start: done.Start, HW: done.HW, Proc: inv.Process, Part: inv.Part, Msgs: done.Msgs,
+		ReadCommitted: inv.ReadCommitted, LSO: done.LSO, Resume: done.Next,
 	})
 	i := int32(len(v.Reads) - 1)
+	if inv.Txn != 0 {
+		t := v.Txn(inv.Txn)
+		t.Reads = append(t.Reads, i)
+	}
 	if inv.F != histories.Scan {
 		p.Reads = append(p.Reads, i)
 	}

@@ -21,9 +21,12 @@ func (v *Run) sortParts() {
 
 // chains puts the chunks of finals and scans together.
 func (v *Run) chains(p *Part) {
-	p.Finals = v.chained(p, histories.Final)
+	p.Finals = v.chained(p, histories.Final, false)
+	if all := complete(v.chained(p, histories.Final, true)); len(all) > 0 {
+		p.Committed = all[len(all)-1]
+	}
 	best := make(map[string]Chain)
-	for _, c := range v.chained(p, histories.Scan) {
+	for _, c := range v.chained(p, histories.Scan, false) {
 		if old, ok := best[c.Node]; !ok || c.Complete || !old.Complete {
 			best[c.Node] = c
 		}
@@ -31,9 +34,9 @@ func (v *Run) chains(p *Part) {
 	p.Scans = slices.SortedFunc(maps.Values(best), func(a, b Chain) int { return strings.Compare(a.Node, b.Node) })
 }
 
-// chained returns the chains of one function. A chunk from offset 0 begins a new chain, and a chunk
-// beyond what its chain has reached breaks that chain.
-func (v *Run) chained(p *Part, f string) (all []Chain) {
+// chained returns the chains of one function and isolation level. A chunk from offset 0 begins a new
+// chain, and a chunk beyond what its chain has reached breaks that chain.
+func (v *Run) chained(p *Part, f string, readCommitted bool) (all []Chain) {
 	type owner struct {
 		proc int
 		node string // of a scan; a final read may go on at another node
@@ -46,7 +49,7 @@ func (v *Run) chained(p *Part, f string) (all []Chain) {
 			o.node = r.Node
 		}
 		switch at, ok := last[o]; {
-		case r.F != f:
+		case r.F != f, r.ReadCommitted != readCommitted:
 			continue
 		case r.From == 0:
 			last[o], all = len(all), append(all, Chain{Node: r.Node, Proc: r.Proc})
@@ -56,7 +59,7 @@ func (v *Run) chained(p *Part, f string) (all []Chain) {
 		}
 		c := &all[last[o]]
 		c.Reads, c.next = append(c.Reads, i), max(c.next, r.Next(), r.Start)
-		c.End, c.Complete = r.HW, r.HW >= 0 && c.next >= r.HW
+		c.End, c.Complete = r.End(), r.End() >= 0 && c.next >= r.End()
 	}
 	return all
 }

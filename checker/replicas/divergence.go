@@ -24,7 +24,7 @@ type slot struct {
 type replica struct {
 	chain recorded.Chain
 	log   recorded.Grid[slot]
-	next  int64 // after the last message
+	next  int64 // after the last message or transaction marker
 }
 
 // divergence compares every replica with a reference: the leader or who stands in for it, or where
@@ -70,6 +70,9 @@ func (j *judge) load(c recorded.Chain) *replica {
 		*r.log.At(m.Offset) = slot{m.Value, true}
 		r.next = max(r.next, m.Offset+1)
 	})
+	for _, i := range c.Reads {
+		r.next = max(r.next, j.v.Reads[i].Resume)
+	}
 	return r
 }
 

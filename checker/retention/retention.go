@@ -194,6 +194,9 @@ func (c *retention) logs() []*log {
 		sums := &l.over
 		if op.Type == histories.Invoke {
 			sums, size[op.Process] = &l.begun, batchMost+int64(max(1, len(op.Msgs)))*(recordMost+max(valueLeast, op.Bytes))
+			if op.Txn != 0 {
+				size[op.Process] += batchMost // its marker, which a new coordinator may repeat
+			}
 		}
 		*sums = append(*sums, sum{op.Time, (*sums)[len(*sums)-1].bytes + size[op.Process]})
 	}

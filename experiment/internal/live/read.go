@@ -200,9 +200,9 @@ func (c *reader) poll(ctx context.Context, r *reading, oneBatch bool) (ended boo
 		return true, ignorePastEnd(err)
 	}
 	op.Type, op.Time, op.Node, op.Start, op.Msgs = histories.OK, int64(c.m.cfg.Clock()), got.Node, got.Start, got.Msgs
-	op.HW = got.HW
+	op.HW, op.Next = got.HW, got.Next
 	c.m.post(op)
-	r.node, r.start, r.next = got.Node, max(r.start, got.Start), max(r.next, got.Start)
+	r.node, r.start, r.next = got.Node, max(r.start, got.Start), max(r.next, got.Start, got.Next)
 	for _, m := range got.Msgs {
 		r.msgs, r.has[m], r.next = append(r.msgs, m), true, max(r.next, m.Offset+1)
 		if s := c.m.byValue[m.Value]; s != nil {
@@ -222,7 +222,7 @@ func (c *reader) endsAt(ctx context.Context, r *reading) bool {
 	if err != nil {
 		return ignorePastEnd(err) == nil
 	}
-	return len(got.Msgs) == 0 && got.HW <= r.next
+	return len(got.Msgs) == 0 && got.HW <= max(r.next, got.Next)
 }
 
 func ignorePastEnd(err error) error {
