@@ -1,6 +1,7 @@
 package recorded
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/assay-project/assay/histories"
@@ -12,6 +13,7 @@ import (
 // to remove them: see package retention. The ops stay as they were recorded.
 func (v *Run) Retained() *Run {
 	w := *v
+	w.whole = v.Whole()
 	w.Sends, w.Reads, w.Lists, w.inTruth = slices.Clone(v.Sends), slices.Clone(v.Reads), slices.Clone(v.Lists), slices.Clone(v.inTruth)
 	w.Parts, w.parts = nil, make(map[int32]*Part)
 	for _, whole := range v.Parts {
@@ -30,6 +32,9 @@ func (v *Run) Retained() *Run {
 	}
 	return &w
 }
+
+// Whole undoes Retained.
+func (v *Run) Whole() *Run { return cmp.Or(v.whole, v) }
 
 // StartOf returns where a partition begins if the run is Retained.
 func (v *Run) StartOf(p *Part) (start int64) {

@@ -208,6 +208,7 @@ type Run struct {
 	passes  *atomic.Int64 // shared by the copies that WithNodes makes
 	pairs   []pair        // in the order of Pairs
 	lives   lives
+	whole   *Run        // nil unless the run is Retained
 	byValue Grid[int32] // value -> index of its Send + 1
 	inTruth []truth     // by index of Send
 	parts   map[int32]*Part

@@ -1,0 +1,89 @@
+// Committed transactions whose records or offsets are missing.
+
+package txn
+
+import (
+	"fmt"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+func (k *check) checkAtomicity() {
+	for i := range k.txns {
+		t := &k.txns[i]
+		if !t.committed() || len(t.missing) == 0 {
+			continue
+		}
+		a, absence := k.aboutMissing(t), k.describeMissing(t.missing[0])+andMore(len(t.missing)-1)
+		switch {
+		case !t.observed():
+			k.report(a, "%s %s, but no consumer saw any of it: %s", t, t.ending(), absence)
+		case k.lost(t):
+			k.report(a, "%s %s and %s, but it was later undone: %s", t, t.ending(), k.describeSeen(t.seen), absence)
+		default:
+			a.Class = checker.TornTransaction
+			k.report(a, "%s %s and took effect only in part: %s, but %s", t, t.ending(), k.describeSeen(t.seen), absence)
+		}
+	}
+}
+
+// lost reports whether an effect of t is missing, and none is known to remain.
+func (k *check) lost(t *transaction) bool {
+	return len(t.missing) > 0 && (!t.observed() || k.isMissing(t.seen))
+}
+
+// aboutMissing returns an anomaly that lists all missing records. Its witnesses show one missing
+// effect, and one that was seen.
+func (k *check) aboutMissing(t *transaction) checker.Anomaly {
+	first := t.missing[0]
+	a := t.anomaly(checker.LostTransaction, noPart, k.effectOps(first)...)
+	if t.observed() {
+		a.Witnesses = append(a.Witnesses, k.effectOps(t.seen)...)
+	}
+	if first.commit != nil {
+		a.Part, a.Offsets = first.commit.Part, []int64{first.commit.Offset}
+		return a
+	}
+	a.Part = k.run.Sends[first.send].Part
+	for _, e := range t.missing {
+		if e.commit == nil {
+			a.Values, a.Offsets = append(a.Values, k.run.Sends[e.send].Value), append(a.Offsets, k.records[e.send].offset)
+		}
+	}
+	return a
+}
+
+func (k *check) effectOps(e effect) []int64 {
+	if e.commit != nil {
+		return []int64{e.commit.Invoke, e.commit.Done, e.read}
+	}
+	return []int64{k.run.Sends[e.send].Invoke, k.run.Sends[e.send].Done, e.read}
+}
+
+func (k *check) describeSeen(e effect) string {
+	if c := e.commit; c != nil {
+		return fmt.Sprintf("its consumer offset %d for partition %d was committed", c.Offset, c.Part)
+	}
+	return k.describeRecord(e.send) + " was read"
+}
+
+func (k *check) describeMissing(e effect) string {
+	if c := e.commit; c != nil {
+		got := "no offset"
+		if c.missedBy.Offset >= 0 {
+			got = fmt.Sprint(c.missedBy.Offset)
+		}
+		return fmt.Sprintf("an offset fetch at %s returned %s for partition %d instead of the transaction's %d",
+			histories.Seconds(c.missedBy.Return), got, c.Part, c.Offset)
+	}
+	switch k.run.Visibility(e.send) {
+	case recorded.Hidden:
+		return k.describeRecord(e.send) + " is in the log and treated as aborted"
+	case recorded.Gone:
+		return k.describeRecord(e.send) + " is gone from the log"
+	default:
+		return "read_committed consumers passed over " + k.describeRecord(e.send)
+	}
+}

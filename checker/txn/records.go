@@ -1,0 +1,147 @@
+// What read_committed consumers saw of each record.
+
+package txn
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"sort"
+
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// record is the evidence about one send.
+type record struct {
+	firstRead int32 // the first read_committed read that returned it: index into Run.Reads + 1
+	offset    int64 // where that read found it, or else where it was acknowledged
+	missedBy  int64 // index of an op that proves it absent; 0: none
+}
+
+// observeRecords finds out which records were read, and which are missing.
+func (k *check) observeRecords() {
+	k.records = make([]record, len(k.run.Sends))
+	for s := range k.records {
+		k.records[s].offset = k.run.Sends[s].Offset
+	}
+	for i := range k.run.Reads {
+		r := &k.run.Reads[i]
+		if !r.ReadCommitted {
+			continue
+		}
+		for _, m := range r.Msgs {
+			if s := k.run.SendOf(m.Value); s >= 0 && k.records[s].firstRead == 0 {
+				k.records[s] = record{firstRead: int32(i) + 1, offset: m.Offset}
+			}
+		}
+	}
+	for _, p := range k.run.Parts {
+		k.findMissing(p)
+	}
+	for i := range k.txns {
+		t := &k.txns[i]
+		for _, s := range t.Sends {
+			if r := k.firstRead(s); r != nil {
+				k.noteSeen(t, effect{send: s, read: r.Done})
+			}
+			if op := k.records[s].missedBy; op != 0 {
+				t.missing = append(t.missing, effect{send: s, read: op})
+			}
+		}
+	}
+}
+
+// firstRead returns the first read_committed read that returned a send, or nil.
+func (k *check) firstRead(s int32) *recorded.Read {
+	if i := k.records[s].firstRead; i > 0 {
+		return &k.run.Reads[i-1]
+	}
+	return nil
+}
+
+func (k *check) noteSeen(t *transaction, e effect) {
+	if !t.observed() || k.isMissing(t.seen) && !k.isMissing(e) {
+		t.seen = e
+	}
+}
+
+func (k *check) isMissing(e effect) bool {
+	if e.commit != nil {
+		return e.commit.missedBy != nil
+	}
+	return k.records[e.send].missedBy != 0
+}
+
+// findMissing marks the acknowledged transactional records of p that consumers do not get. The final
+// reads decide. Where they cannot, a record is missing if a poll passed over it and none returned it.
+func (k *check) findMissing(p *recorded.Part) {
+	passed, superseded := k.coverageOf(p), k.supersededIn(p)
+	for _, s := range p.Sends {
+		send, r := &k.run.Sends[s], &k.records[s]
+		if send.Txn == 0 || send.Type != histories.OK && send.Type != histories.Weak || superseded(send) {
+			continue
+		}
+		switch state := k.run.Visibility(s); {
+		case state == recorded.Hidden:
+			r.missedBy = k.run.Reads[p.Committed.Reads[len(p.Committed.Reads)-1]].Done
+		case send.Type == histories.Weak: // it was not promised to stay in the log
+		case state == recorded.Gone:
+			r.missedBy = p.Truth.Done
+		case state == recorded.Undetermined && r.firstRead == 0 && send.Offset != histories.Unset:
+			r.missedBy = passed.at(send.Offset)
+		}
+	}
+}
+
+// supersededIn returns a function that reports whether compaction may have removed a record of p.
+// An aborted record supersedes nothing.
+func (k *check) supersededIn(p *recorded.Part) func(*recorded.Send) bool {
+	newest := make(map[int64]int64) // offsets by key
+	for _, s := range p.Sends {
+		send := &k.run.Sends[s]
+		if !k.Compacted || send.Key == 0 || send.Type == histories.Fail {
+			continue
+		}
+		if t := k.run.Txn(send.Txn); t != nil && t.Outcome == histories.Fail {
+			continue
+		}
+		offset := k.records[s].offset
+		if offset == histories.Unset {
+			offset = math.MaxInt64
+		}
+		newest[send.Key] = max(newest[send.Key], offset)
+	}
+	return func(s *recorded.Send) bool { return max(0, s.Offset) < newest[s.Key] }
+}
+
+// span is the range of offsets [from, to) that the read with index op went through.
+type span struct{ from, to, op int64 }
+
+// coverage is a list of spans in which both ends ascend.
+type coverage []span
+
+func (k *check) coverageOf(p *recorded.Part) coverage {
+	var all coverage
+	for _, i := range p.Reads {
+		if r := &k.run.Reads[i]; r.ReadCommitted && r.Next() > r.From {
+			all = append(all, span{max(r.From, r.Start), r.Next(), r.Done})
+		}
+	}
+	slices.SortFunc(all, func(a, b span) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.op, b.op)) })
+	ascending := all[:0]
+	for _, s := range all {
+		if len(ascending) == 0 || s.to > ascending[len(ascending)-1].to {
+			ascending = append(ascending, s)
+		}
+	}
+	return ascending
+}
+
+// at returns the index of a read that went through an offset, or 0.
+func (c coverage) at(offset int64) int64 {
+	if i := sort.Search(len(c), func(i int) bool { return c[i].to > offset }); i < len(c) && c[i].from <= offset {
+		return c[i].op
+	}
+	return 0
+}
