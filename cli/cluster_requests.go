@@ -33,6 +33,7 @@ func clusterRequests() []clusterRequest {
 			"TIMES is a count or \"always\""},
 		{"delay API DURATION [TIMES]", "OffsetCommit 5s always", "Process the next requests, but delay their responses"},
 		{"drop API [TIMES]", "Produce 2", "Process the next requests, but disconnect without responding"},
+		{"hold API [TIMES]", "EndTxn", "Deliver the next requests late: in a later transaction, or at the heal"},
 		{"create TOPIC [PARTITIONS]", "orders 3", "Create a topic"},
 		{"find NODE...", "leader:orders/0", "Resolve roles to node names"},
 		{"status", "", "Print the nodes and the partitions"},

@@ -108,7 +108,7 @@ type FaultEntry struct {
 }
 
 // FaultEntries lists the faults. A fault is possible in an environment if at least one target
-// supports it there in at least one mode.
+// supports one of its variants there in at least one mode.
 func (c Catalog) FaultEntries() ([]FaultEntry, error) {
 	set, err := nemesis.NewSet(c.Faults...)
 	if err != nil {
@@ -120,13 +120,16 @@ func (c Catalog) FaultEntries() ([]FaultEntry, error) {
 	}
 	var all []FaultEntry
 	for _, info := range set.Infos() {
-		faults, err := set.Faults(info.Name)
+		faults, err := set.Faults(append(each(info.Shapes, func(s string) string { return info.Name + "/" + s }), info.Name)...)
 		if err != nil {
 			return nil, err
 		}
+		supports := func(cl harness.Cluster) bool {
+			return slices.ContainsFunc(faults, func(f harness.Fault) bool { return f.Supports(cl) == nil })
+		}
 		entry := FaultEntry{Info: spellable(set, info)}
 		for _, env := range c.EnvironmentNames() {
-			if slices.ContainsFunc(clusters[env], func(cl harness.Cluster) bool { return faults[0].Supports(cl) == nil }) {
+			if slices.ContainsFunc(clusters[env], supports) {
 				entry.Envs = append(entry.Envs, env)
 			}
 		}

@@ -121,7 +121,11 @@ func (p *prepared) warnOfMismatch(file *planfile.File, timeouts harness.Timeouts
 	if err != nil {
 		return err
 	}
-	for _, feature := range file.Missing(planfile.FeaturesOf(c, timeouts)...) {
+	features := planfile.FeaturesOf(c, timeouts)
+	if p.performs(histories.CommitTxn) {
+		features = append(features, planfile.Transactions)
+	}
+	for _, feature := range file.Missing(features...) {
 		p.warnings = append(p.warnings, fmt.Sprintf("the plan needs the %q feature, which this configuration lacks", feature))
 	}
 	for _, assumed := range file.Assumed(timeouts) {

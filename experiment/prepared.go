@@ -62,8 +62,10 @@ func (p *prepared) needsServer() bool {
 // cluster creates the cluster of a run without starting it. The returned function releases its
 // resources.
 func (p *prepared) cluster(run *histories.Run, trace bool) (harness.Cluster, func() error, error) {
+	config := p.config
+	config.ProxyClients = p.plans(histories.SelectsClients)
 	c, closeIt, err := p.env.New(ClusterConfig{
-		Target: p.target, Config: p.config, Options: p.envOptions, Seed: p.Seed, Run: run, Trace: trace, clocks: p.shiftsClocks(),
+		Target: p.target, Config: config, Options: p.envOptions, Seed: p.Seed, Run: run, Trace: trace, clocks: p.shiftsClocks(),
 		warn: func(text string) { p.warnings = append(p.warnings, text) },
 	})
 	if closeIt == nil {

@@ -255,6 +255,7 @@ func (p *prepared) swarmPlan(played func(scenario string)) (harness.Plan, error)
 	plan, err := p.faults.SwarmPlan(nemesis.SwarmConfig{
 		Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Rate: p.Rate, Spares: p.spares(),
 		Played: played, Consumers: p.Workload == histories.ConsumerGroup, Timeouts: timeouts,
+		Transactions: p.performs(histories.CommitTxn),
 	})
 	if err == nil && confined(p.target, p.Seed) {
 		plan.Strikes = p.newForecast(c).confine(plan.Strikes)

@@ -153,6 +153,9 @@ func (f *forecast) facts(strikes []harness.Strike, sample uint64) contract.Facts
 		return facts
 	}
 	for _, s := range strikes {
+		if f.faults.Traits(s.Fault).Has(histories.SelectsClients) {
+			continue // as in contract.FactsOf
+		}
 		spec, k := f.parse(s.Fault)
 		rng := rand.New(rand.NewPCG(s.Pick+uint64(s.At), sample))
 		from, until := int64(s.At), int64(s.At+s.For)
@@ -199,7 +202,7 @@ func sampleRole(role string, nodes []string, rng *rand.Rand) []string {
 		nodes, count = nodes[1:], 1
 	case nemesis.RoleBehind:
 		nodes = nodes[1:]
-	case nemesis.RoleOne, nemesis.RoleController, nemesis.RoleCoordinator:
+	case nemesis.RoleOne, nemesis.RoleController, nemesis.RoleCoordinator, nemesis.RoleTxnCoordinator:
 		count = 1
 	case nemesis.RoleMinority:
 		count = (count - 1) / 2

@@ -84,6 +84,8 @@ type Effect struct {
 	Dropped *histories.Dropped
 	// ClockOffset is how far the fault shifted wall clocks.
 	ClockOffset time.Duration
+	// Late has the requests that the fault delivered late. nil: none.
+	Late *histories.Deliveries
 }
 
 // Undo ends a lasting fault and returns its effect. It must be called exactly once.
@@ -164,6 +166,10 @@ const (
 	KindProduced  = "produced" // an answer to a producer
 	KindFetched   = "fetched"  // an answer to a consumer
 	KindDecided   = "decided"  // the controllers' answer to a leader that asked for another ISR
+	KindMarker    = "marker"   // a transaction coordinator asks a leader to write markers
+	KindMarked    = "marked"   // the leader's response
+	KindVerify    = "verify"   // a leader asks a coordinator whether a write belongs to a transaction
+	KindVerified  = "verified" // the coordinator's response
 	// KindRare stands for some of the messages of all kinds that seldom occur: see MomentRare. A rule
 	// for it holds in both directions.
 	KindRare = "rare"
@@ -171,7 +177,10 @@ const (
 
 // MessageKinds returns all kinds of messages. The first one is the default of faults.
 func MessageKinds() []string {
-	return []string{KindAppended, KindHeartbeat, KindAppend, KindVote, KindVoted, KindTakeOver, KindSnapshot, KindProduced, KindFetched, KindDecided, KindRare}
+	return []string{
+		KindAppended, KindHeartbeat, KindAppend, KindVote, KindVoted, KindTakeOver, KindSnapshot, KindProduced, KindFetched,
+		KindDecided, KindMarker, KindMarked, KindVerify, KindVerified, KindRare,
+	}
 }
 
 // MessageRule drops or delays the messages of one kind that From sends to To. An empty name stands

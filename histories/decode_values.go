@@ -86,9 +86,11 @@ func (d *decoder) eventValue(to any) error {
 			{"promote", &e.Promote}, {"held", &e.Held}, {"load", &e.Load}, {"apart", &e.Apart}, {"cause", (*string)(&e.Cause)},
 			{"setting", &e.Setting}, {"traits", &e.Traits}, {"scenario", &e.Scenario}, {"outcome", (*string)(&e.Outcome)},
 			{"dropped", &e.Dropped}, {"observations", &e.Observations}, {"settings", &e.Settings}, {"version", &e.Version},
-			{"clock_offset", &e.ClockOffset},
+			{"clock_offset", &e.ClockOffset}, {"late", &e.Late},
 		})
 	case **VersionChange:
+		return standard(d, to)
+	case **Deliveries:
 		return standard(d, to)
 	case **Dropped:
 		return standard(d, to)

@@ -117,6 +117,8 @@ func supportsRole(c harness.Cluster, s Spec) error {
 		return fmt.Errorf("fault %s: this cluster has no controller: %w", s, harness.ErrUnsupported)
 	case s.Role == RoleCoordinator && !has[harness.Coordinated](c):
 		return fmt.Errorf("fault %s: this cluster has no group coordinator: %w", s, harness.ErrUnsupported)
+	case s.Role == RoleTxnCoordinator && !has[harness.TransactionCoordinated](c):
+		return fmt.Errorf("fault %s: this cluster does not report a transaction coordinator: %w", s, harness.ErrUnsupported)
 	case s.Role == RoleHelper && len(struck(c)) == len(c.Nodes()):
 		return fmt.Errorf("fault %s: this cluster has no auxiliary nodes: %w", s, harness.ErrUnsupported)
 	case !slices.Contains(Roles(), s.Role):
@@ -160,7 +162,9 @@ func (t *Nodes) draw(ctx context.Context, c harness.Cluster, at harness.Strike, 
 	case RoleController:
 		return d.controller(ctx)
 	case RoleCoordinator:
-		return d.coordinator(ctx)
+		return drawCoordinator(ctx, &d, harness.Coordinated.Coordinator, "group")
+	case RoleTxnCoordinator:
+		return drawCoordinator(ctx, &d, harness.TransactionCoordinated.TransactionCoordinator, "txn")
 	case RoleMinority:
 		return d.part(role, minority)
 	case RoleMajority:
@@ -255,20 +259,23 @@ func (d *drawing) controller(ctx context.Context) ([]harness.NodeID, error) {
 	return []harness.NodeID{n}, nil
 }
 
-// coordinator picks the node that serves the consumer group.
-func (d *drawing) coordinator(ctx context.Context) ([]harness.NodeID, error) {
-	c, ok := harness.Can[harness.Coordinated](d.c)
+// lookup asks a capability of the cluster for a node.
+type lookup[T any] func(T, context.Context) (harness.NodeID, error)
+
+// drawCoordinator picks the coordinator that a workload uses.
+func drawCoordinator[T any](ctx context.Context, d *drawing, find lookup[T], workload string) ([]harness.NodeID, error) {
+	c, ok := harness.Can[T](d.c)
 	if !ok {
 		return nil, fmt.Errorf("this cluster has no coordinator: %w", harness.ErrUnsupported)
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
-	n, err := c.Coordinator(ctx)
+	n, err := find(c, ctx)
 	if err != nil { // the node that was asked may be struck
 		return nil, fmt.Errorf("%w: finding the coordinator: %w", harness.ErrNotNow, err)
 	}
 	if n == "" || !d.usable(n) {
-		return nil, fmt.Errorf("%w: no coordinator is up (only --workload group has one)", harness.ErrNotNow)
+		return nil, fmt.Errorf("%w: no coordinator is up (only --workload %s has one)", harness.ErrNotNow, workload)
 	}
 	return []harness.NodeID{n}, nil
 }

@@ -172,5 +172,5 @@ func describeEffect(heal *histories.Op, effect harness.Effect) {
 		}
 	}
 	heal.Event.Outcome, heal.Event.Dropped = effect.Outcome, effect.Dropped
-	heal.Event.ClockOffset = int64(effect.ClockOffset)
+	heal.Event.ClockOffset, heal.Event.Late = int64(effect.ClockOffset), effect.Late
 }

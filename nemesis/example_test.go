@@ -81,5 +81,5 @@ func ExampleSet_ParseList() {
 	fmt.Println(set.ParseList("kill:king"))
 	// Output:
 	// [kill:leader partition/alone] <nil>
-	// [] fault "kill:king": unknown role "king" of kill (want one, leader, follower, minority, majority, all, isr, out-of-isr, controller, helper, everything or coordinator)
+	// [] fault "kill:king": unknown role "king" of kill (want one, leader, follower, minority, majority, all, isr, out-of-isr, controller, helper, everything, coordinator or txn-coordinator)
 }

@@ -83,6 +83,9 @@ func (k *Kind) traits(spec Spec) histories.Traits {
 	case k.Downs && !traits.Has(histories.StopsCleanly):
 		traits |= histories.Crashes
 	}
+	if spec.response {
+		traits &^= histories.ReordersRequests
+	}
 	if spec.WithClients {
 		traits |= histories.CutsClients
 	}

@@ -2,9 +2,11 @@ package nemesis
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 )
 
 // intercept keeps back the messages of one kind that its victims send, or ends their connections
@@ -20,6 +22,10 @@ func newDrop(s Spec, n *Nodes) harness.Fault { return newIntercept(Victims{s, n}
 // Supports implements harness.Fault.
 func (f *intercept) Supports(c harness.Cluster) error {
 	i, ok := harness.Can[harness.Interceptor](c)
+	if !ok && has[harness.RequestInterceptor](c) {
+		return fmt.Errorf("fault %s: outside the simulation, it needs a request type, as in %s/Produce or %[2]s/Fetch/%s: %w",
+			f.Spec, f.Spec.Name, response, harness.ErrUnsupported)
+	}
 	if !ok || !slices.Contains(i.Intercepts(), f.Spec.Shape) {
 		return Unsupported(f.Spec, "intercept messages of type "+f.Spec.Shape)
 	}
@@ -27,6 +33,9 @@ func (f *intercept) Supports(c harness.Cluster) error {
 }
 
 func newIntercept(v Victims, drop bool) harness.Fault {
+	if v.Spec.traits.Has(histories.SelectsClients) {
+		return requestFault{v, drop}
+	}
 	return &intercept{using(v, "intercept messages by type", func(ctx context.Context, i harness.Interceptor, _ harness.Stage, at harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 		to := at.To
 		if len(to) == 0 {

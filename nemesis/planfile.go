@@ -113,6 +113,8 @@ func (s *Set) checkStrike(all []harness.Strike, i int) error {
 		return fmt.Errorf("both the fault %s and the nodes key select nodes (want only one)", at.Fault)
 	case at.Rush < 0 || at.Rush > time.Second: // the strike comes that much later, and no load's time allows for it
 		return fmt.Errorf("rush is %v (want 0 to 1s)", at.Rush)
+	case len(at.To) > 0 && k.selectsRequests(spec.Shape):
+		return fmt.Errorf("%s affects clients, so select its brokers with nodes instead of \"to: %s\"", at.Fault, join(at.To))
 	case len(at.To) > 0 && (!k.ByName || k.Traits.Has(histories.ShiftsClock)):
 		return fmt.Errorf("%s does not intercept messages, so remove \"to: %s\"", at.Fault, join(at.To))
 	}

@@ -64,11 +64,13 @@ func (b *swarmBuilder) chooseScenarios(enabled map[string]bool) {
 	common := []harness.Feature{
 		planfile.ThreeNodes, planfile.Elections, planfile.ISR, planfile.Promotion, harness.FeatureCheckpoints,
 	}
-	var general, targeted, rare []*scenario
+	var general, targeted, rare, transactional []*scenario
 	for _, f := range b.candidates() {
 		sc := b.runnable(f, enabled)
 		slots := slices.Repeat([]*scenario{sc}, f.Swarm.Weight)
 		switch {
+		case slices.Contains(f.Needs, planfile.Transactions):
+			transactional = append(transactional, slots...)
 		case !f.Swarm.Targeted:
 			general = append(general, slots...)
 		case len(f.Missing(common...)) == 0:
@@ -81,6 +83,7 @@ func (b *swarmBuilder) chooseScenarios(enabled map[string]bool) {
 	b.general = newRotation(general, b.cfg.Seed, "scene")
 	b.targeted = newRotation(targeted, b.cfg.Seed, "aimed scene")
 	b.rare = newRotation(rare, b.cfg.Seed, "own scene")
+	b.transactional = newRotation(transactional, b.cfg.Seed, "transactions")
 }
 
 // candidates returns the scenarios that get slots, in order. Boosted scenarios appear again at the

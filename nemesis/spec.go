@@ -25,7 +25,8 @@ const (
 	RoleHelper     = "helper"     // an auxiliary node, such as a name server
 	RoleEverything = "everything" // every node, including auxiliary nodes and dedicated controllers
 
-	RoleCoordinator = "coordinator" // the group coordinator of the group workload
+	RoleCoordinator    = "coordinator"     // the group coordinator of the group workload
+	RoleTxnCoordinator = "txn-coordinator" // a transaction coordinator of the txn workload
 
 	roleGreatest = "greatest" // promote without a role: the promote itself chooses the node
 )
@@ -82,7 +83,10 @@ const (
 // Roles returns the roles that Nodes.Draw knows. The first one is the default of most faults. The
 // caller owns the slice.
 func Roles() []string {
-	return []string{RoleOne, RoleLeader, RoleFollower, RoleMinority, RoleMajority, RoleAll, RoleInSync, RoleBehind, RoleController, RoleHelper, RoleEverything, RoleCoordinator}
+	return []string{
+		RoleOne, RoleLeader, RoleFollower, RoleMinority, RoleMajority, RoleAll, RoleInSync, RoleBehind,
+		RoleController, RoleHelper, RoleEverything, RoleCoordinator, RoleTxnCoordinator,
+	}
 }
 
 // Spec is a fault, as written on the command line.
@@ -97,6 +101,8 @@ type Spec struct {
 
 	// awake: the victims need a process that answers. Parse sets it.
 	awake bool
+	// response: Shape is a request type, and the fault affects the responses.
+	response bool
 	// traits are set in the Spec that Kind.Build gets.
 	traits histories.Traits
 }
@@ -136,6 +142,9 @@ func (s *Set) Parse(text string) (Spec, error) {
 	if err := spec.parseShape(k, strings.Split(shapes, "/")); err != nil {
 		return Spec{}, err
 	}
+	if k.selectsRequests(spec.Shape) && !hasRole {
+		spec.Role = RoleAll // a random broker may get no such request
+	}
 	return spec, nil
 }
 
@@ -167,6 +176,7 @@ func (s *Set) whoHasShapes() string {
 // parseShape reads what follows the role: a shape, with-clients, or both in this order.
 func (s *Spec) parseShape(k *Kind, parts []string) error {
 	if parts[0] != withClients || !k.Clients {
+		parts[0] = k.canonicalShape(parts[0])
 		if !slices.Contains(k.Shapes, parts[0]) {
 			err := fmt.Errorf("fault %q: unknown variant %q (want %s%s)", s.Text, parts[0], strings.Join(k.Shapes, ", "), k.alsoClients())
 			return &usage.NameError{Name: parts[0], Valid: k.Shapes, Err: err}
@@ -176,6 +186,11 @@ func (s *Spec) parseShape(k *Kind, parts []string) error {
 	}
 	switch {
 	case len(parts) == 0:
+		return nil
+	case k.selectsRequests(s.Shape):
+		if s.response = slices.Equal(parts, []string{response}); !s.response {
+			return fmt.Errorf("fault %q: unexpected text after the request type (want only %s)", s.Text, response)
+		}
 		return nil
 	case !k.Clients:
 		return fmt.Errorf("fault %q: unexpected text after the variant of %s", s.Text, s.Name)

@@ -152,27 +152,30 @@ func networkKinds() []Kind {
 // messageKinds are the faults of single messages. Only plans, scenes and names have them: drawn
 // at random they are partitions.
 func messageKinds() []Kind {
+	types := func() []string { return append(harness.MessageKinds(), requestTypes()...) }
 	return []Kind{
 		{
 			Info: Info{
-				Name: "hold", Kind: Lasting, Roles: Roles(), Shapes: harness.MessageKinds(),
-				Doc: "delay the node's outgoing messages of one type, and later messages on the same connection",
+				Name: "hold", Kind: Lasting, Roles: Roles(), Shapes: types(),
+				Doc: "delay the node's outgoing messages of one type, and later messages on the same connection (sim only); " +
+					"or deliver a client's Kafka request late (hold/EndTxn), or delay its response (hold/EndTxn/response)",
 			},
 			Harm:        histories.HarmNone,
 			ByName:      true,
 			Traits:      histories.DelaysNetwork | histories.SelectsMessages,
-			ShapeTraits: map[string]histories.Traits{harness.KindRare: histories.SelectsRare},
+			ShapeTraits: messageTraits(histories.ReordersRequests),
 			Build:       newHold,
 		},
 		{
 			Info: Info{
-				Name: "drop", Kind: Lasting, Roles: Roles(), Shapes: harness.MessageKinds(),
-				Doc: "close a connection whenever the node is about to send a message of one type on it",
+				Name: "drop", Kind: Lasting, Roles: Roles(), Shapes: types(),
+				Doc: "close a connection whenever the node is about to send a message of one type on it (sim only), " +
+					"or instead of passing on a client's Kafka request (drop/EndTxn) or its response (drop/EndTxn/response)",
 			},
 			Harm:        histories.HarmNone,
 			ByName:      true,
 			Traits:      histories.DropsPackets | histories.SelectsMessages,
-			ShapeTraits: map[string]histories.Traits{harness.KindRare: histories.SelectsRare},
+			ShapeTraits: messageTraits(0),
 			Build:       newDrop,
 		},
 	}

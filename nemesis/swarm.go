@@ -43,6 +43,9 @@ type SwarmConfig struct {
 	// Consumers is true if the load has a consumer group. Some seeds then direct the faults for a
 	// leader at the group coordinator.
 	Consumers bool
+	// Transactions is true if the load has transactions. The plan then includes their scenarios, and
+	// some seeds direct the faults for a leader at a transaction coordinator.
+	Transactions bool
 	// Timeouts are the target's timeouts, to which scenarios are scaled. A timeout that is zero, or
 	// longer than half of Time, leaves the scenarios' default times in effect.
 	Timeouts harness.Timeouts
@@ -75,6 +78,9 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 		features:  planfile.FeaturesOf(cfg.Cluster, cfg.Timeouts),
 		rng:       rand.New(rand.NewPCG(cfg.Seed, 0x737761726d)),
 		variation: rand.New(rand.NewPCG(cfg.Seed, 0x76617279)),
+	}
+	if cfg.Transactions {
+		b.features = append(b.features, planfile.Transactions)
 	}
 	if err := b.chooseFaults(); err != nil {
 		return plan, err
@@ -184,6 +190,7 @@ type swarmBuilder struct {
 
 	general, targeted rotation
 	rare              rotation // targeted scenarios that need a rare feature
+	transactional     rotation // scenarios that need transactions
 
 	quietNext bool          // a quiet period precedes the next episode
 	healed    time.Duration // when the last fault so far ends
@@ -233,9 +240,12 @@ func (b *swarmBuilder) addEpisode(at time.Duration, n int) (next time.Duration) 
 }
 
 // targetedPool returns the rotation for episode n, or nil if it is not a targeted scenario. The
-// second episode tests a rare feature if the seed has one, because few other seeds can.
+// second episode tests a rare feature if the seed has one, because few other seeds can. With
+// transactions, every other episode tests those.
 func (b *swarmBuilder) targetedPool(choice float64, n int) *rotation {
 	switch {
+	case n%2 == 0 && !b.transactional.empty():
+		return &b.transactional
 	case n > 0 && !b.rare.empty() && (n == 1 || choice < rareShare):
 		return &b.rare
 	case !b.targeted.empty() && choice < targetedShare:

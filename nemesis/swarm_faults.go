@@ -90,7 +90,7 @@ func (b *swarmBuilder) variantsOf(k *Kind) []string {
 		if breaks && (role == RoleMajority || role == RoleAll || role == RoleInSync) {
 			continue // with no intact replica there is nothing to check
 		}
-		if role == RoleCoordinator {
+		if role == RoleCoordinator || role == RoleTxnCoordinator {
 			continue // see redirect
 		}
 		for _, shape := range shapes {
@@ -153,16 +153,22 @@ func (b *swarmBuilder) available(spec Spec, k *Kind) bool {
 	return b.supported[spec.Text]
 }
 
-// coordinatorShare is the share of seeds with a consumer group that inject faults into its
-// coordinator.
-const coordinatorShare = 0.6
+// The shares of seeds that inject a leader's faults into a coordinator instead.
+const (
+	coordinatorShare    = 0.6 // with a consumer group or transactions
+	txnCoordinatorShare = 0.4 // with transactions; part of coordinatorShare
+)
 
 // redirect turns a leader's fault into a coordinator's fault in those seeds.
 func (b *swarmBuilder) redirect(fault string) string {
-	if !b.cfg.Consumers || Even(b.cfg.Seed, "coordinator") >= coordinatorShare {
+	choice, role := Even(b.cfg.Seed, "coordinator"), RoleCoordinator
+	switch {
+	case b.cfg.Transactions && choice < txnCoordinatorShare:
+		role = RoleTxnCoordinator
+	case !b.cfg.Consumers || choice >= coordinatorShare:
 		return fault
 	}
-	if other := strings.Replace(fault, ":"+RoleLeader, ":"+RoleCoordinator, 1); b.allows(other) {
+	if other := strings.Replace(fault, ":"+RoleLeader, ":"+role, 1); b.allows(other) {
 		return other
 	}
 	return fault

@@ -11,12 +11,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/kafkaproxy"
 )
 
 // Always is the number of times of an answer that is given until Heal.
 const Always = -1
 
-// Answer is a chosen answer. It has one of Code, Delay and Drop.
+// Answer is a chosen answer. It has one of Code, Delay, Drop and Hold.
 type Answer struct {
 	API   string        // such as Produce or OffsetCommit
 	On    string        // TOPIC or TOPIC/PARTITION; "": all requests
@@ -24,10 +26,12 @@ type Answer struct {
 	Code  int16         // the request is refused with this error, and has no effect
 	Delay time.Duration // the request is done, and its answer waits
 	Drop  bool          // the request is done, and the connection ends instead of its answer
+	Hold  bool          // the request is delivered late: see kafkaproxy.Held
 
 	key  int16
 	aim  aim
 	used int
+	late int  // held requests that the broker has responded to
 	over bool // by Heal
 }
 
@@ -39,18 +43,13 @@ func (a *Answer) String() string {
 	}
 	switch {
 	case a.Code != 0:
-		return fmt.Sprintf("rejection of %s with %s", request, errorName(a.Code))
+		return fmt.Sprintf("rejection of %s with %s", request, kafkaproxy.ErrorName(a.Code))
+	case a.Hold:
+		return "hold of " + request
 	case a.Drop:
 		return "dropped response to " + request
 	}
 	return fmt.Sprintf("delay of %s by %v", request, a.Delay)
-}
-
-func errorName(code int16) string {
-	if known := kerr.TypedErrorForCode(code); known != nil && known.Code == code {
-		return known.Message
-	}
-	return "error " + strconv.Itoa(int(code))
 }
 
 // ErrorCode returns the code of one of Kafka's errors, by its number or its name.
@@ -63,7 +62,7 @@ func ErrorCode(word string) (int16, error) {
 		return kerr.NotLeaderForPartition.Code, nil
 	}
 	for code := int16(-1); code < 256; code++ {
-		if code != 0 && strings.EqualFold(plain.Replace(errorName(code)), plain.Replace(word)) {
+		if code != 0 && strings.EqualFold(plain.Replace(kafkaproxy.ErrorName(code)), plain.Replace(word)) {
 			return code, nil
 		}
 	}
@@ -89,7 +88,7 @@ func (c *Cluster) Choose(a Answer) (err error) {
 		return fmt.Errorf("unknown API %q (want Kafka's name, such as Produce, Fetch, Metadata or OffsetCommit)", a.API)
 	case a.Times < 1 && a.Times != Always:
 		return fmt.Errorf("injected response count %d (want at least 1)", a.Times)
-	case a.Code == 0 && !a.Drop && a.Delay <= 0:
+	case a.Code == 0 && !a.Drop && !a.Hold && a.Delay <= 0:
 		return errors.New("the injected response has no effect (want an error or a positive delay)")
 	}
 	if a.aim, err = c.parseAim(&a); err != nil {
@@ -114,23 +113,48 @@ func (c *Cluster) AllUsed() error {
 	if len(unused) > 0 {
 		return fmt.Errorf("no request triggered the injected %s", strings.Join(unused, ", or the "))
 	}
+	for _, a := range c.answers.all {
+		if a.Hold && a.late == 0 {
+			return fmt.Errorf("the held %s request was never delivered: "+
+				"write in a later transaction or heal the cluster, while its broker is running", a.API)
+		}
+	}
 	return nil
 }
 
 // take returns the answer for a request, or nil. An answer's first use is a fault of the ledger.
-func (s *answers) take(req kmsg.Request, l *ledger) *Answer {
+func (c *Cluster) take(r kafkaproxy.Request) *Answer {
+	s, req := &c.answers, r.Body
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range s.all {
 		if req == nil || a.key != req.Key() || a.spent() || !a.aim.matches(req) {
 			continue
 		}
+		if a.Hold && c.proxy.Holds(r) {
+			continue
+		}
 		if a.used++; a.used == 1 {
-			l.fault(a.String())
+			c.ledger.fault(a.String())
 		}
 		return a
 	}
 	return nil
+}
+
+// delivered records the broker's response to a held request.
+func (c *Cluster) delivered(a *Answer, d kafkaproxy.Delivery) {
+	if d.Response == nil {
+		return
+	}
+	result := "accepted"
+	if code := kafkaproxy.ErrorCode(d.Response); code != 0 {
+		result = kafkaproxy.ErrorName(code)
+	}
+	c.ledger.fault(fmt.Sprintf("late delivery of %s (%s)", a.API, result))
+	c.answers.mu.Lock()
+	defer c.answers.mu.Unlock()
+	a.late++
 }
 
 func (a *Answer) spent() bool { return a.over || a.used == a.Times }
@@ -226,3 +250,5 @@ func identifies(name string) bool {
 	}
 	return false
 }
+
+func errorName(code int16) string { return kafkaproxy.ErrorName(code) }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/kafkaproxy"
 )
 
 // This file limits an injected response to a topic or partition. One request can name several, so
@@ -42,7 +44,7 @@ func (c *Cluster) parseAim(a *Answer) (aim, error) {
 	case !slices.Contains(apis, a.API):
 		return at, fmt.Errorf("%s cannot be limited to %s (want one of %s)", a.API, a.On, strings.Join(apis, ", "))
 	case isSessionError(a.Code):
-		return at, fmt.Errorf("%s applies to a whole request, and cannot be limited to %s", errorName(a.Code), a.On)
+		return at, fmt.Errorf("%s applies to a whole request, and cannot be limited to %s", kafkaproxy.ErrorName(a.Code), a.On)
 	}
 	return at, nil
 }
@@ -129,30 +131,30 @@ func filterList(list reflect.Value, keep func(reflect.Value) bool) bool {
 }
 
 // reject applies the injected error to a request. It returns the frame to forward, or nil.
-func (e *exchange) reject(frame []byte) []byte {
-	at := e.chosen.aim
-	if e.req.Key() == kmsg.Metadata.Int16() { // without the list of brokers, a client could not retry
-		return frame
+func (a *Answer) reject(r kafkaproxy.Request) []byte {
+	at := a.aim
+	if r.Body.Key() == kmsg.Metadata.Int16() { // without the list of brokers, a client could not retry
+		return r.Frame
 	}
 	if at.topic == "" {
 		return nil
 	}
-	rest := at.part(e.req, false)
+	rest := at.part(r.Body, false)
 	if rest == nil {
 		return nil
 	}
 	if fetch, ok := rest.(*kmsg.FetchRequest); ok {
 		fetch.MaxWaitMillis = 0 // Kafka responds at once if a partition has an error
 	}
-	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(e.client)).AppendRequest(nil, rest, e.id)
+	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(r.ClientID)).AppendRequest(nil, rest, r.ID)
 }
 
 // addError puts the injected error into the response to the request that reject forwarded.
-func (e *exchange) addError(resp kmsg.Response) {
-	at, code := e.chosen.aim, e.chosen.Code
+func (a *Answer) addError(req kmsg.Request, resp kmsg.Response) {
+	at, code := a.aim, a.Code
 	metadata, ok := resp.(*kmsg.MetadataResponse)
 	if !ok {
-		at.merge(reflect.ValueOf(resp).Elem(), reflect.ValueOf(refusal(at.part(e.req, true), code)).Elem())
+		at.merge(reflect.ValueOf(resp).Elem(), reflect.ValueOf(refusal(at.part(req, true), code)).Elem())
 		return
 	}
 	for i := range metadata.Topics {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/reference"
+	"github.com/assay-project/assay/internal/kafkaproxy"
 )
 
 // askTime limits one question to a broker.
@@ -36,11 +37,11 @@ func ask[R kmsg.Response](ctx context.Context, c *Cluster, n harness.NodeID, req
 	if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)); err != nil {
 		return none, err
 	}
-	frame, err := readFrame(conn)
+	frame, err := kafkaproxy.ReadFrame(conn)
 	if err != nil {
 		return none, fmt.Errorf("%s does not respond: %w", n, err)
 	}
-	resp, ok := decodeAnswer(req, frame).(R)
+	resp, ok := kafkaproxy.DecodeResponse(req, frame).(R)
 	if !ok {
 		return none, fmt.Errorf("cannot decode the response from %s", n)
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/kafkaproxy"
 )
 
 // The brokers create an unknown topic only if the Metadata request allows it, as Kafka does. Most
@@ -31,9 +33,9 @@ type autoCreator struct {
 }
 
 // fromFranzGo reports whether a request identifies its connection as franz-go's.
-func (c call) fromFranzGo() bool {
-	versions, ok := c.req.(*kmsg.ApiVersionsRequest)
-	return c.client == franzGo || ok && versions.ClientSoftwareName == franzGo
+func fromFranzGo(r kafkaproxy.Request) bool {
+	versions, ok := r.Body.(*kmsg.ApiVersionsRequest)
+	return r.ClientID == franzGo || ok && versions.ClientSoftwareName == franzGo
 }
 
 // observe records unknown and deleted topics from a broker's response.

@@ -26,6 +26,7 @@ import (
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/reference"
+	"github.com/assay-project/assay/internal/kafkaproxy"
 	"github.com/assay-project/assay/internal/netsim"
 )
 
@@ -84,6 +85,7 @@ type Cluster struct {
 	cancel context.CancelFunc
 	relays sync.WaitGroup
 
+	proxy       kafkaproxy.Proxy
 	autoCreator autoCreator
 
 	turn    chan struct{} // a lock for faults, which wait; it guards lasting

@@ -75,7 +75,7 @@ func (c *Cluster) actions() map[string]action {
 		"kill": onNodes(c.Kill), "power": onNodes(c.PowerLoss), "restart": onNodes(c.Restart), "pause": onNodes(c.Pause),
 		"split": onNodes(c.Split), "find": onNodes(c.Find), "slow": c.slow,
 		"heal": func(ctx context.Context, _ *Request, _ *Reply) error { return c.Heal(ctx) },
-		"fail": c.choose, "delay": c.choose, "drop": c.choose, "create": c.create, "status": c.status,
+		"fail": c.choose, "delay": c.choose, "drop": c.choose, "hold": c.choose, "create": c.create, "status": c.status,
 		"handled": c.handled, "expect": c.expect, "processed": check(c.Processed), "stored": check(c.Stored),
 		"processed-once": check(c.ProcessedOnce), "stored-once": check(c.StoredOnce), "ordered": check(c.Ordered),
 		"stop": func(context.Context, *Request, *Reply) error { return c.AllUsed() },
@@ -112,7 +112,7 @@ func (c *Cluster) slow(ctx context.Context, r *Request, to *Reply) error {
 }
 
 func (c *Cluster) choose(_ context.Context, r *Request, _ *Reply) (err error) {
-	a := Answer{API: r.API, On: r.On, Times: cmp.Or(r.Times, 1), Drop: r.Do == "drop"}
+	a := Answer{API: r.API, On: r.On, Times: cmp.Or(r.Times, 1), Drop: r.Do == "drop", Hold: r.Do == "hold"}
 	switch r.Do {
 	case "fail":
 		a.Code, err = ErrorCode(r.Error)

@@ -177,7 +177,7 @@ func (c *Cluster) shape(ctx context.Context, nodes []harness.NodeID, like harnes
 	return err
 }
 
-// Heal ends all faults and chosen answers, and starts the nodes that are down.
+// Heal ends all faults and injected responses, starts stopped nodes, and delivers held requests.
 func (c *Cluster) Heal(ctx context.Context) error {
 	c.turn <- struct{}{}
 	defer c.give()
@@ -186,7 +186,11 @@ func (c *Cluster) Heal(ctx context.Context) error {
 	}
 	c.ledger.fault("heal")
 	c.answers.end()
-	return errors.Join(c.undo(ctx), c.boot(ctx, c.sim.Nodes()))
+	err := errors.Join(c.undo(ctx), c.boot(ctx, c.sim.Nodes()))
+	for _, held := range c.proxy.Undelivered() {
+		held.Release(ctx)
+	}
+	return err
 }
 
 // undo ends the lasting faults. The caller has the turn.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/kafkaproxy"
 )
 
 // This file implements Kafka's SASL protocol (KIP-43, KIP-152, KIP-368) in the proxy. The brokers
@@ -52,17 +54,17 @@ func (s *saslSession) allows(frame []byte) bool {
 
 // respond returns the response to a SASL request, or nil for any other request. If failed is true,
 // the connection must be closed after the response.
-func (s *saslSession) respond(c call, frame []byte) (response []byte, failed bool) {
+func (s *saslSession) respond(r kafkaproxy.Request) (response []byte, failed bool) {
 	if len(s.users) == 0 {
 		return nil, false
 	}
 	if s.next != nil && s.bare {
-		if challenge, ok := s.step(frame[4:]); ok {
-			return sized(append(make([]byte, 4), challenge...)), false
+		if challenge, ok := s.step(r.Frame[4:]); ok {
+			return kafkaproxy.Sized(append(make([]byte, 4), challenge...)), false
 		}
 		return []byte{}, true
 	}
-	switch req := c.req.(type) {
+	switch req := r.Body.(type) {
 	case *kmsg.SASLHandshakeRequest:
 		mechanisms := s.users.mechanisms()
 		resp := &kmsg.SASLHandshakeResponse{Version: req.Version, SupportedMechanisms: slices.Sorted(maps.Keys(mechanisms))}
@@ -70,7 +72,7 @@ func (s *saslSession) respond(c call, frame []byte) (response []byte, failed boo
 		if s.next == nil {
 			resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
 		}
-		return encodeAnswer(c.id, resp), s.next == nil
+		return kafkaproxy.EncodeResponse(r.ID, resp), s.next == nil
 	case *kmsg.SASLAuthenticateRequest:
 		resp := &kmsg.SASLAuthenticateResponse{Version: req.Version}
 		if s.next == nil {
@@ -81,7 +83,7 @@ func (s *saslSession) respond(c call, frame []byte) (response []byte, failed boo
 			resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
 			resp.ErrorMessage = new("Authentication failed: invalid user name or password")
 		}
-		return encodeAnswer(c.id, resp), resp.ErrorCode != 0
+		return kafkaproxy.EncodeResponse(r.ID, resp), resp.ErrorCode != 0
 	}
 	return nil, false
 }

@@ -29,6 +29,9 @@ func Parts(env any, s *System, down func(n harness.NodeID) (state harness.NodeSt
 	if s.StartTime > 0 {
 		parts = append(parts, startTime(s.StartTime))
 	}
+	if s.Requests != nil {
+		parts = append(parts, s.Requests)
+	}
 	if s.Operator != nil {
 		parts = append(parts, s.Operator)
 	}

@@ -133,6 +133,8 @@ type Config struct {
 	Program string
 	// Upgrade is the version that the upgrade fault installs: see ForNode. nil: none.
 	Upgrade *Location `json:",omitempty"`
+	// ProxyClients routes clients through a proxy, which System.Requests needs.
+	ProxyClients bool `json:",omitempty"`
 
 	rollout *rollout // set by Target.System
 }
@@ -318,6 +320,8 @@ type System struct {
 	// Operator is the admin client, with capabilities such as harness.Groups, Promoter or
 	// TopicMaker. nil: none.
 	Operator any
+	// Requests holds and drops the requests of Kafka clients. nil: not supported.
+	Requests harness.RequestInterceptor
 	// Close releases what the operator and the clients share. It is called once, before the nodes
 	// stop. nil: there is nothing.
 	Close func() error

@@ -15,10 +15,13 @@ const (
 	Promotion  harness.Feature = "promotion"   // an operator replaces leaders
 )
 
+// Transactions is the feature of a run whose workload uses transactions.
+const Transactions harness.Feature = "transactions"
+
 // knownFeatures returns the features that a plan can need.
 func knownFeatures() []harness.Feature {
 	return []harness.Feature{
-		ThreeNodes, Elections, ISR, Promotion,
+		ThreeNodes, Elections, ISR, Promotion, Transactions,
 		harness.FeatureCheckpoints, harness.FeatureEligible, harness.FeatureFollowerReads,
 		harness.FeatureLease, harness.FeatureRetention, harness.FeatureTimeout,
 		harness.FeatureTrims, harness.FeatureUnclean, harness.FeatureUnflushed,

@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
+	"github.com/assay-project/assay/harness/target/internal/requestfaults"
 )
 
 const optFirstID = "first.broker.id"
@@ -47,10 +48,10 @@ func newCompatible(c target.Config, at target.Place) (*target.System, error) {
 		s.brokers = slices.Insert(s.brokers, 0, target.NodeName(0))[:c.Nodes]
 	}
 	admin := compatible{s.operator, s.operator, s.operator}
-	return &target.System{
+	return requestfaults.Add(c, at, &target.System{
 		Nodes: s.brokers, Ports: []target.Port{{Name: portKafka, Number: 9092}},
 		Open: s.operator.open, Ready: admin.ready, Operator: admin, Close: s.operator.close,
-	}, nil
+	}), nil
 }
 
 // negotiate adapts the clients to the brokers' API versions, once, before any client is opened.

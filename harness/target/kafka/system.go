@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
+	"github.com/assay-project/assay/harness/target/internal/requestfaults"
 	"github.com/assay-project/assay/harness/target/internal/server"
 	"github.com/assay-project/assay/histories"
 )
@@ -80,7 +81,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 	for _, n := range s.helpers {
 		sys.Ports, sys.Helpers = ports[1:], append(sys.Helpers, target.Helper{Node: n, Ports: ports[:1]})
 	}
-	return sys, nil
+	return requestfaults.Add(c, at, sys), nil
 }
 
 // open is target.System.Open.

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
+	"github.com/assay-project/assay/harness/target/internal/requestfaults"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -59,7 +60,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		s.admin.Topics.Configs[optPolicy] = policy
 	}
 	s.operator = settings.mode.operator(&changer{admin: s.admin, settings: settings})
-	return &target.System{
+	return requestfaults.Add(c, at, &target.System{
 		Nodes:    target.NodeNames(c.Nodes + settings.controllers),
 		Ports:    []target.Port{{Name: portKafka, Number: 9092}, {Name: portPeer, Number: 9093}},
 		Open:     s.open,
@@ -71,7 +72,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		},
 		Process:   s.process,
 		Container: s.container,
-	}, nil
+	}), nil
 }
 
 // members are the nodes with their addresses as they are now.

@@ -70,7 +70,7 @@ func (d *definition) newCluster(config target.Config, at target.Place) (*cluster
 	}
 	c := &cluster{definition: d, config: config, at: at, brokers: base.Nodes[:config.Nodes], secret: rand.Text()}
 	s := &target.System{
-		Nodes: slices.Clone(c.brokers), Open: base.Open, Operator: base.Operator, Close: base.Close,
+		Nodes: slices.Clone(c.brokers), Open: base.Open, Operator: base.Operator, Requests: base.Requests, Close: base.Close,
 		StartTime: cmp.Or(d.startTime, base.StartTime),
 		Isolated:  true, // the server may listen on any address
 		Ready:     func(ctx context.Context) error { return c.ready(ctx, base) },

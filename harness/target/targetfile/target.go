@@ -171,7 +171,7 @@ func (d *definition) configure(c target.Config) (_ map[string]string, err error)
 
 // clientConfig returns the configuration of the protocol's own target.
 func (d *definition) clientConfig(c target.Config) (base target.Config, err error) {
-	base = target.Config{Mode: c.Mode, Nodes: c.Nodes, Options: make(map[string]string)}
+	base = target.Config{Mode: c.Mode, Nodes: c.Nodes, ProxyClients: c.ProxyClients, Options: make(map[string]string)}
 	for _, name := range d.protocol.Options {
 		if value, ok := c.Options[name]; ok {
 			base.Options[name] = value

@@ -1,0 +1,181 @@
+// Package kafkaproxy relays Kafka connections one request at a time. Its caller decides for each
+// request whether to forward, rewrite, drop or hold it, and what happens to the response.
+//
+// The package does not listen, and it works in the virtual time of testing/synctest.
+package kafkaproxy
+
+import (
+	"context"
+	"net"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// maxInFlight is how many requests of a connection may await their responses.
+const maxInFlight = 256
+
+// Proxy has the state that the connections to one cluster share. The zero value is ready for
+// concurrent use.
+type Proxy struct {
+	mu   sync.Mutex // guards held and Held.ended; never held across a wait
+	held []*Held    // not yet delivered
+}
+
+// Link is a client's connection and the connection to its broker.
+type Link struct {
+	Client, Broker net.Conn
+	// Handle is called for each request, in order.
+	Handle func(Request) Action
+}
+
+// Action says what happens to a request. The zero value forwards the request and its response.
+type Action struct {
+	Drop    bool   // close the connection instead of forwarding the request
+	Hold    *Held  // from Proxy.Hold: forward nothing more on this connection
+	Forward []byte // a frame to forward instead of the request
+	Respond []byte // a frame to respond with; the broker then gets nothing
+	Last    bool   // close the connection after the response
+
+	// Rewrite may change a response, and reports whether it did.
+	Rewrite func(kmsg.Response) bool
+	// Pass may delay the response until ctx ends. If it returns false, the connection is closed.
+	Pass func(ctx context.Context) bool
+	// Settle is called once with the response, or nil if none came, and whether the client gets it.
+	// It is not called with Drop or Hold.
+	Settle func(resp kmsg.Response, reached bool)
+}
+
+// exchange is a request that awaits its response.
+type exchange struct {
+	Request
+	Action
+	due []*Held // to be delivered if the request succeeds
+}
+
+func (e *exchange) settle(resp kmsg.Response, reached bool) {
+	if e.Settle != nil {
+		e.Settle(resp, reached)
+	}
+}
+
+// Relay passes requests and responses until a connection or ctx ends. It closes both connections.
+func (p *Proxy) Relay(ctx context.Context, link Link) {
+	ctx, disconnect := context.WithCancel(ctx)
+	open, responses := make(chan *exchange, maxInFlight), make(chan []byte)
+	var running sync.WaitGroup
+	running.Go(func() {
+		<-ctx.Done()
+		_, _ = link.Broker.Close(), link.Client.Close() // the peers notice by themselves
+	})
+	running.Go(func() {
+		defer close(open)
+		defer disconnect()
+		p.forward(link, open)
+	})
+	running.Go(func() {
+		defer close(responses)
+		for {
+			frame, err := ReadFrame(link.Broker)
+			if err != nil {
+				return
+			}
+			select {
+			case responses <- frame:
+			case <-ctx.Done():
+			}
+		}
+	})
+	respondInOrder(ctx, link.Client, open, responses)
+	disconnect()
+	for e := range open {
+		e.settle(nil, false)
+	}
+	running.Wait()
+}
+
+// forward reads a client's requests, and puts those that get a response into open.
+func (p *Proxy) forward(link Link, open chan<- *exchange) {
+	for {
+		frame, err := ReadFrame(link.Client)
+		if err != nil {
+			return
+		}
+		e := &exchange{Request: decodeRequest(frame)}
+		switch e.Action = link.Handle(e.Request); {
+		case e.Drop:
+			return
+		case e.Hold != nil:
+			e.Hold.stall(link.Client)
+			return
+		case e.OneWay():
+			e.settle(nil, false)
+		default:
+			e.due = p.track(e.Request)
+			open <- e
+		}
+		if e.Respond != nil {
+			continue
+		}
+		if e.Forward != nil {
+			frame = e.Forward
+		}
+		if _, err := link.Broker.Write(frame); err != nil {
+			return
+		}
+	}
+}
+
+// respondInOrder responds to the open requests. It returns when the broker closes the connection,
+// even an idle one.
+func respondInOrder(ctx context.Context, client net.Conn, open <-chan *exchange, responses <-chan []byte) {
+	for {
+		var e *exchange
+		var frame []byte
+		var ok bool
+		select {
+		case e, ok = <-open:
+			if ok && e.Respond == nil {
+				frame = <-responses
+			}
+		case frame, ok = <-responses: // its request is open, behind any that the proxy responds to
+			for ok {
+				if e, ok = <-open; !ok || e.Respond == nil {
+					break
+				}
+				ok = e.respond(ctx, client, nil)
+			}
+		}
+		if !ok || !e.respond(ctx, client, frame) {
+			return
+		}
+	}
+}
+
+// respond sends one response, and reports whether the connection stays open. frame is the broker's
+// response, or nil.
+func (e *exchange) respond(ctx context.Context, client net.Conn, frame []byte) bool {
+	if e.Respond != nil {
+		frame = e.Respond
+	} else if frame == nil || ctx.Err() != nil { // after a disconnect, it may belong to a later request
+		e.settle(nil, false)
+		return false
+	}
+	resp := DecodeResponse(e.Body, frame)
+	if resp != nil && e.Rewrite != nil && e.Rewrite(resp) {
+		frame = EncodeResponse(e.ID, resp)
+	}
+	if e.Pass != nil && (!e.Pass(ctx) || ctx.Err() != nil) {
+		e.settle(resp, false)
+		return false
+	}
+	e.settle(resp, true) // before the client can act on it
+	for _, held := range e.due {
+		if resp != nil && ErrorCode(resp) == 0 {
+			// The client waits for this response, so its transaction stays open meanwhile.
+			held.deliver(context.WithoutCancel(ctx), true)
+		}
+	}
+	_, err := client.Write(frame)
+	return err == nil && !e.Last
+}

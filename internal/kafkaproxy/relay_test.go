@@ -1,0 +1,35 @@
+package kafkaproxy
+
+import (
+	"context"
+	"net"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// After a disconnect, responses may be skipped, so the next one may belong to another request.
+func TestNoResponseCountsAfterADisconnect(t *testing.T) {
+	ctx, disconnect := context.WithCancel(t.Context())
+	disconnect()
+	client, _ := net.Pipe()
+	require.NoError(t, client.Close())
+	e, settled := exchange{Request: Request{Body: &kmsg.ProduceRequest{Version: 9, Acks: -1}}}, 0
+	e.Settle = func(resp kmsg.Response, reached bool) {
+		settled++
+		require.Nil(t, resp)
+		require.False(t, reached)
+	}
+	require.False(t, e.respond(ctx, client, EncodeResponse(0, e.Body.ResponseKind())))
+	require.Equal(t, 1, settled)
+}
+
+func TestErrorCodeFindsNestedErrors(t *testing.T) {
+	partitions := make([]kmsg.ProduceResponseTopicPartition, 2)
+	resp := &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{{}, {Partitions: partitions}}}
+	require.Equal(t, "NONE", ErrorName(ErrorCode(resp)))
+	partitions[1].ErrorCode = kerr.InvalidTxnState.Code
+	require.Equal(t, "INVALID_TXN_STATE", ErrorName(ErrorCode(resp)))
+}
