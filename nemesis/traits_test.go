@@ -26,7 +26,7 @@ func TestBuiltInTraitsMatchOldHistories(t *testing.T) {
 		for _, role := range without(k.Roles, roleGreatest) {
 			suffixes = append(suffixes, ":"+role)
 		}
-		for _, shape := range k.Shapes {
+		for _, shape := range without(k.Shapes, requestTypes()...) { // those are newer than traits
 			suffixes = append(suffixes, "/"+shape)
 			if k.Clients {
 				suffixes = append(suffixes, "/"+shape+"/"+withClients)

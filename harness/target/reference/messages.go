@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication/isr"
 	"github.com/assay-project/assay/broker/replication/masterslave"
+	"github.com/assay-project/assay/broker/txn"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 )
@@ -17,6 +18,7 @@ import (
 // intercepted are the kinds of messages that can be told apart in a mode.
 func intercepted(m *mode) []string {
 	kinds := []string{harness.KindProduced, harness.KindFetched, harness.KindAppend, harness.KindAppended, harness.KindRare}
+	kinds = append(kinds, harness.KindMarker, harness.KindMarked, harness.KindVerify, harness.KindVerified)
 	switch {
 	case m.name == DLedger:
 		kinds = append(kinds, harness.KindHeartbeat, harness.KindVote, harness.KindVoted, harness.KindTakeOver, harness.KindSnapshot)
@@ -103,7 +105,7 @@ func request(head []byte) string {
 // other messages to a function. Behind the length, each has a byte for its version and one for its
 // type; see package peer.
 func answered(other func(typ byte, length int) string) func(bool, int, []byte) string {
-	var asked string
+	var asked, results string
 	return func(_ bool, length int, head []byte) string {
 		switch {
 		case len(head) < 6:
@@ -111,6 +113,14 @@ func answered(other func(typ byte, length int) string) func(bool, int, []byte) s
 		case head[5] == peer.Request:
 			asked = request(head)
 			return asked
+		case head[5] == txn.MsgMarkers:
+			results = harness.KindMarked
+			return harness.KindMarker
+		case head[5] == txn.MsgVerify:
+			results = harness.KindVerified
+			return harness.KindVerify
+		case head[5] == txn.MsgResults:
+			return results
 		case head[5] != peer.Response:
 			return other(head[5], length)
 		case asked == alters:
