@@ -19,6 +19,7 @@ import (
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/workloads/group"
 	"github.com/assay-project/assay/workloads/log"
+	"github.com/assay-project/assay/workloads/txn"
 )
 
 // brokerSessionTimeout is Kafka's default for group.OptSession, in ms.
@@ -68,6 +69,9 @@ func (p *prepared) checkRemote() error {
 	case p.target.Attach == nil && len(able) > 0:
 		return fmt.Errorf("%s: target %s does not support existing clusters (want --target %s)",
 			flag, p.target.Name, harness.OneOf(able))
+	case p.Remote.Topic != "" && p.Workload == txn.Name:
+		return errors.New("--topic cannot be used with the txn workload, whose open transactions would block " +
+			"the topic's read_committed consumers: omit it to use a temporary topic")
 	case p.Remote.TopicPrefix != "" && p.Remote.Topic != "" && p.Workload != group.Name:
 		return errors.New("--topic-prefix and --topic cannot be combined: a run on an existing topic creates none")
 	case p.swarms():
@@ -135,7 +139,7 @@ func (p *prepared) attach() (err error) {
 // externalConfig is what the user has asked of the cluster.
 func (p *prepared) externalConfig() (cfg external.Config, err error) {
 	cfg = external.Config{Target: p.target, Config: target.Config{Mode: p.config.Mode, Options: make(map[string]string)}, RunID: "check", Seen: p.Remote.Seen}
-	cfg.Prefix, cfg.NeedsGroup = p.Remote.TopicPrefix, p.Workload == group.Name
+	cfg.Prefix, cfg.NeedsGroup = p.Remote.TopicPrefix, p.Workload == group.Name || p.Workload == txn.Name
 	if err := p.target.CheckMode(p.config.Mode); err != nil {
 		return cfg, err
 	}

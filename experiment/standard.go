@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/workloads/group"
 	"github.com/assay-project/assay/workloads/keyed"
 	"github.com/assay-project/assay/workloads/log"
+	"github.com/assay-project/assay/workloads/txn"
 )
 
 // Names of the standard environments.
@@ -33,7 +34,7 @@ const (
 func Standard() Catalog {
 	return Catalog{
 		Targets:      []*target.Target{reference.Target()},
-		Workloads:    []Workload{logWorkload(), keyedWorkload(), groupWorkload()},
+		Workloads:    []Workload{logWorkload(), keyedWorkload(), groupWorkload(), txnWorkload()},
 		Faults:       nemesis.Stock(),
 		Environments: []Environment{simEnvironment(), dockerEnvironment(), localEnvironment(), linuxEnvironment(), externalEnvironment()},
 	}
@@ -85,6 +86,15 @@ func groupWorkload() Workload {
 			cfg.NoScans = c.NoScans
 			return group.New(cfg)
 		},
+	}
+}
+
+// txnWorkload is the txn workload.
+func txnWorkload() Workload {
+	return Workload{
+		Name: txn.Name, Options: txn.Options(), Judging: txn.Judging,
+		Doc: "Kafka transactions with aborts, timeouts and zombie producers; checks atomicity and exactly-once processing",
+		New: func(c WorkloadConfig) (harness.Workload, error) { return txn.New(c.Options, !c.NoScans) },
 	}
 }
 

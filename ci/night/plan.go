@@ -203,7 +203,7 @@ type campaign struct {
 // unless all-ack says otherwise, and then nearly every seed ends in losses that are permitted.
 func campaigns() []campaign {
 	var all []campaign
-	for _, workload := range []string{"log", "keyed", "group"} {
+	for _, workload := range []string{"log", "keyed", "group", "txn"} {
 		for _, mode := range []string{"master-slave", "master-slave --set failover=controller --set all-ack=true", "dledger", "isr"} {
 			name, options, _ := strings.Cut(mode, " ")
 			if options != "" {

@@ -53,7 +53,6 @@ const (
 	mostMembers    = 100
 	leastSession   = 100 // ms
 	mostSession    = 60_000
-	never          = "never"
 )
 
 // Config configures the workload. ParseConfig returns one with the defaults.
@@ -113,37 +112,17 @@ func Options() []harness.Option {
 // ParseConfig reads the workload's options from the options of the run. Missing ones have their
 // defaults.
 func ParseConfig(options map[string]string) (Config, error) {
-	var errs []error
-	all := Options()
-	read := func(name string, good func(text string) bool) string {
-		o := all[slices.IndexFunc(all, func(o harness.Option) bool { return o.Name == name })]
-		text, given := options[name]
-		if !given {
-			text = o.Default
-		}
-		if !slices.Contains(o.Values, text) && (good == nil || !good(text)) {
-			errs = append(errs, fmt.Errorf("bad option %s=%q (want %s)", name, text, o.What()))
-		}
-		return text
-	}
-	number := func(name string, least, most int) (n int) {
-		read(name, func(text string) bool { n, _ = strconv.Atoi(text); return least <= n && n <= most })
-		return n
-	}
-	duration := func(name string) (d time.Duration) {
-		read(name, func(text string) bool { d, _ = time.ParseDuration(text); return text == never || d >= time.Millisecond })
-		return d
-	}
+	r := partitions.OptionReader{Declared: Options(), Given: options}
 	cfg := Config{
-		Partitions: number(OptPartitions, 1, mostPartitions), Members: number(OptMembers, 1, mostMembers), Protocol: read(OptProtocol, nil),
-		Session: time.Duration(number(OptSession, leastSession, mostSession)) * time.Millisecond, Churn: duration(OptChurn), Idle: duration(OptIdle),
-		CommitsFirst: read(OptCommit, nil) == "before", NoAcks: options[optAcks] == "0",
+		Partitions: r.Number(OptPartitions, 1, mostPartitions), Members: r.Number(OptMembers, 1, mostMembers), Protocol: r.Choice(OptProtocol),
+		Session: time.Duration(r.Number(OptSession, leastSession, mostSession)) * time.Millisecond, Churn: r.Duration(OptChurn), Idle: r.Duration(OptIdle),
+		CommitsFirst: r.Choice(OptCommit) == "before", NoAcks: options[optAcks] == "0",
 	}
-	cfg.Static = map[string]int{"some": (cfg.Members + 1) / 2, "all": cfg.Members}[read(OptStatic, nil)]
+	cfg.Static = map[string]int{"some": (cfg.Members + 1) / 2, "all": cfg.Members}[r.Choice(OptStatic)]
 	if least, _ := strconv.Atoi(options[optLeastSession]); cfg.Protocol != histories.ProtocolConsumer && cfg.Session > 0 && cfg.Session < time.Duration(least)*time.Millisecond {
-		errs = append(errs, fmt.Errorf("bad option %s=%d (want at most %s=%d, or no member could join)", optLeastSession, least, OptSession, cfg.Session.Milliseconds()))
+		return cfg, errors.Join(r.Err(), fmt.Errorf("bad option %s=%d (want at most %s=%d, or no member could join)", optLeastSession, least, OptSession, cfg.Session.Milliseconds()))
 	}
-	return cfg, errors.Join(errs...)
+	return cfg, r.Err()
 }
 
 // Workload is the workload group, for one run.
@@ -203,6 +182,15 @@ func (w *Workload) Setup(ctx context.Context, c harness.Cluster) error {
 		return partitions.Create(ctx, maker, harness.Topic{Name: Name, Partitions: w.cfg.Partitions})
 	}
 	return nil
+}
+
+// Generator implements harness.Workload. Half of the rate is left out, as it is for polls in other
+// workloads. Members poll at their own pace.
+func (w *Workload) Generator(seed uint64) harness.Generator {
+	acked := func(op *histories.Op) {
+		w.note(op.Part, func(p *progress) { p.sent = partitions.LastOffset(op) + 1 })
+	}
+	return &partitions.Sender{Seed: seed, Partitions: w.cfg.Partitions, Every: 2, NoAcks: w.cfg.NoAcks, Acked: acked}
 }
 
 // Finals implements harness.Workload. First there is one final read of each partition, then one

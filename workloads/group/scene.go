@@ -24,6 +24,12 @@ const (
 	overdue = time.Second
 )
 
+// Streams of random numbers that derive from the seed of the run.
+const (
+	idleStream   = 0x73656e65 + iota
+	memberStream // and one more for each member
+)
+
 // scene is the group during one run.
 type scene struct {
 	*Workload

@@ -130,7 +130,9 @@ func (c *client) readOwn(ctx context.Context, op histories.Op) (histories.Op, er
 		if got.Start > ask.From { // all messages read so far have been removed
 			ask.From, op.Start, op.Msgs = got.Start, got.Start, nil
 		}
-		if n := len(got.Msgs); n > 0 {
+		if got.Next > ask.From { // past transaction markers
+			ask.From = got.Next
+		} else if n := len(got.Msgs); n > 0 {
 			ask.From = got.Msgs[n-1].Offset + 1
 		} else if ask.From < min(end, got.HW) {
 			return op, fmt.Errorf("partition %d returned nothing at offset %d, before its end", op.Part, ask.From)

@@ -74,12 +74,19 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 		Settings: a.readTopicSettings,
 		Audit:    func(ctx context.Context, topics []string) (*target.Audit, error) { return a.audit(ctx, p, topics) },
 		Open:     func(ctx context.Context, process int) (harness.Client, error) { return a.open(ctx, process, r.Dial) },
-		Close: func() {
-			if _ = a.close(); a.admin != nil { // it returns no error
-				a.admin.Close()
-			}
-		},
+		Close:    a.detach,
 	}, nil
+}
+
+// detach is target.Attached.Close. It first aborts the transactions that an interrupted run left open.
+func (a *attached) detach() {
+	if _ = a.close(); a.admin == nil { // it returns no error
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), changeTime)
+	defer cancel()
+	_ = a.config.Topics.FenceProducers(ctx, a.admin) // after an error, their timeout aborts them
+	a.admin.Close()
 }
 
 // checkAll asks brokers at once for their metadata.

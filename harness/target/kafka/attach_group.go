@@ -22,7 +22,7 @@ func (a *attached) checkGroupSupport() error {
 		return nil
 	}
 	if !a.versions.Has(kmsg.OffsetFetch, offsetFetchWithGroups) {
-		return fmt.Errorf("the group workload needs OffsetFetch version %d, as in Kafka 3.0 or newer", offsetFetchWithGroups)
+		return fmt.Errorf("this workload needs OffsetFetch version %d, as in Kafka 3.0 or newer", offsetFetchWithGroups)
 	}
 	return a.versions.Require(kmsg.JoinGroup, kmsg.OffsetCommit, kmsg.DeleteGroups)
 }

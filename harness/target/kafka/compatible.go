@@ -118,11 +118,10 @@ func (c compatible) State(ctx context.Context, _ int, n harness.NodeID) (harness
 
 // Coordinator implements harness.Coordinated.
 func (c compatible) Coordinator(ctx context.Context) (harness.NodeID, error) {
-	o := c.admin
-	for _, n := range askEach(o, o.brokers, func(b broker) (harness.NodeID, error) { return o.config.Topics.Coordinator(ctx, b) }) {
-		if n != "" {
-			return n, nil
-		}
-	}
-	return "", nil
+	return c.admin.findCoordinator(ctx, c.admin.config.Topics.Coordinator), nil
+}
+
+// TransactionCoordinator returns the coordinator of one of the run's transactional IDs.
+func (c compatible) TransactionCoordinator(ctx context.Context) (harness.NodeID, error) {
+	return c.admin.findCoordinator(ctx, c.admin.config.Topics.TransactionCoordinator), nil
 }

@@ -33,6 +33,7 @@ const (
 	optReplicas     = "replication.factor"
 	optRetries      = "retries"
 	optSession      = "broker.session.timeout.ms"
+	optTxnVersion   = "transaction.version"
 	optUnclean      = "unclean.leader.election.enable"
 	optVary         = "vary"
 )
@@ -95,6 +96,10 @@ func options() []harness.Option {
 			Name: optRetries, Default: "0", VendorDefault: "2147483647", Allowed: "0 to 1000", Swarm: []string{"0", "0", "0", "5"},
 			Doc: "number of retries for a send that was rejected or got no response",
 		},
+		{
+			Name: optTxnVersion, Default: auto, Values: []string{auto, "0", "1", "2"},
+			Doc: "feature level of transactions; 2 enables the KIP-890 protocol; auto: 2 since 4.0",
+		},
 		{Name: optUnclean, Default: "false", Values: yesNo, Swarm: []string{"false", "false", "false", "true"}, Doc: "elect an out-of-sync replica if no in-sync replica is available"},
 		{
 			Name: optVary, Default: "true", Values: yesNo,
@@ -113,7 +118,11 @@ func reserved(key, value string) string {
 		return "set " + optFlush
 	case "offsets.topic.num.partitions":
 		return "a run has one consumer group, so one partition is enough"
-	case "default.replication.factor", "offsets.topic.replication.factor":
+	case "transaction.state.log.num.partitions":
+		return "a run has one transaction coordinator, so that faults can target it"
+	case "transaction.state.log.min.isr":
+		return "set " + optInSync
+	case "default.replication.factor", "offsets.topic.replication.factor", "transaction.state.log.replication.factor":
 		return "set " + optReplicas
 	case "cleanup.policy":
 		if value != "delete" {
@@ -149,6 +158,8 @@ func configure(c target.Config) (map[string]string, error) {
 		return nil, fmt.Errorf("kafka %s is too old (want 3.9 or newer)", s.all[target.OptVersion])
 	case s.all[optEligible] == "1" && !s.since(4, 0):
 		return nil, fmt.Errorf("option %s=1 needs kafka 4.0 or newer", optEligible)
+	case s.all[optTxnVersion] != auto && s.all[optTxnVersion] != "0" && !s.since(4, 0):
+		return nil, fmt.Errorf("option %s=%s needs kafka 4.0 or newer", optTxnVersion, s.all[optTxnVersion])
 	case s.inSync > s.replicas || s.replicas > s.brokers:
 		return nil, fmt.Errorf("%s=%d and %s=%d do not fit %d brokers (each of these numbers must be at most the next)",
 			optInSync, s.inSync, optReplicas, s.replicas, s.brokers)

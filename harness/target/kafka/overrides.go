@@ -14,8 +14,11 @@ func overrides(c target.Config) []harness.Option {
 	if s.since(4, 0) {
 		all = append(all, harness.Option{Name: optLinger, Default: s.all[optLinger], VendorDefault: "5"})
 	}
-	if c.Options["protocol"] != "" { // only the group workload has this option
+	if c.Options["protocol"] != "" { // only the group and txn workloads have this option
 		all = append(all, s.groupOverrides()...)
+	}
+	if c.Options["transaction.protocol"] != "" { // an option of the txn workload
+		all = append(all, s.txnOverrides()...)
 	}
 	if c.Options[optTombstones] != "" {
 		all = append(append(all, cleanerOverrides()...), compactedTopic()...)
@@ -50,5 +53,16 @@ func (s *settings) groupOverrides() []harness.Option {
 		{Name: "group.consumer.heartbeat.interval.ms", Default: heartbeat, VendorDefault: "5000"},
 		{Name: "group.consumer.min.heartbeat.interval.ms", Default: heartbeat, VendorDefault: "5000"},
 		{Name: "group.initial.rebalance.delay.ms", Default: "100", VendorDefault: "3000"},
+	}
+}
+
+// txnOverrides is like brokerOverrides, for the properties that affect only transactions. The
+// transaction log is as durable as the run's topic.
+func (s *settings) txnOverrides() []harness.Option {
+	return []harness.Option{
+		{Name: "transaction.state.log.replication.factor", Default: strconv.Itoa(s.replicas), VendorDefault: "3"},
+		{Name: "transaction.state.log.min.isr", Default: s.all[optInSync], VendorDefault: "2"},
+		{Name: "transaction.state.log.num.partitions", Default: "1", VendorDefault: "50"},
+		{Name: "transaction.abort.timed.out.transaction.cleanup.interval.ms", Default: "1000", VendorDefault: "10000"},
 	}
 }

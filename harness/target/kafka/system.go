@@ -176,7 +176,7 @@ func (s *system) properties(n harness.NodeID, data string) []byte {
 		all["advertised.listeners"] = listeners[0] + ",JAVA://" + s.relays.of[n].Addr().String()
 		all["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,JAVA:PLAINTEXT"
 	}
-	for _, o := range slices.Concat(s.settings.brokerOverrides(), s.settings.groupOverrides(), cleanerOverrides()) {
+	for _, o := range slices.Concat(s.settings.brokerOverrides(), s.settings.groupOverrides(), s.settings.txnOverrides(), cleanerOverrides()) {
 		all[o.Name] = o.Default
 	}
 	maps.Copy(all, s.settings.passed)
@@ -195,6 +195,9 @@ func (s *system) format(config string) []string {
 	}
 	if level := s.settings.all[optEligible]; level != auto && s.settings.since(4, 0) {
 		args = append(args, "--feature", optEligible+"="+level)
+	}
+	if level := s.settings.all[optTxnVersion]; level != auto && s.settings.since(4, 0) {
+		args = append(args, "--feature", optTxnVersion+"="+level)
 	}
 	return args
 }

@@ -5,6 +5,7 @@ package kafka
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
@@ -31,10 +32,10 @@ func Target() *target.Target {
 		Attach:       attach,
 		ReadSettings: readSettings,
 		Assumptions:  guaranteeAssumptions,
-		Functions: append([]string{
+		Functions: slices.Concat([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
 			histories.Put, histories.Tombstone,
-		}, kafkaclient.GroupFunctions()...),
+		}, kafkaclient.GroupFunctions(), kafkaclient.TxnFunctions()),
 		Partial: func(c target.Config) bool {
 			s, _ := parse(c) // Configure reports the error
 			return s.replicas < s.brokers

@@ -50,24 +50,23 @@ func (p *partition) leader() harness.NodeID {
 
 // view is what all brokers that answer say.
 type view struct {
-	brokers    map[harness.NodeID]*kmsg.MetadataResponse
-	parts      []*partition // by number
-	offsets    *partition   // of consumer groups; nil: the run has none
-	everywhere bool         // see operator
+	brokers      map[harness.NodeID]*kmsg.MetadataResponse
+	parts        []*partition // by number
+	offsets      *partition   // of consumer groups; nil: the run has none
+	transactions *partition   // the transaction log; nil: the run has none
+	everywhere   bool         // see operator
 	// before and after are the ends of each broker's logs, asked for twice. Under load, a follower
 	// that keeps up has later what its leader had before.
 	before, after map[harness.NodeID]map[place]int64
 }
 
-// ofOffsets stands for the number of view.offsets.
-const ofOffsets = -1
+// Stand-ins for the numbers of view.offsets and view.transactions.
+const ofOffsets, ofTransactions = -1, -2
 
 // logs returns all partitions that a broker has to keep up with.
 func (v *view) logs() []*partition {
-	if v.offsets == nil {
-		return v.parts
-	}
-	return append(slices.Clip(v.parts), v.offsets)
+	all := append(slices.Clip(v.parts), v.offsets, v.transactions)
+	return slices.DeleteFunc(all, func(p *partition) bool { return p == nil })
 }
 
 // look asks every broker for its metadata.
@@ -76,7 +75,7 @@ func (o *operator) look(ctx context.Context) *view {
 		_, _ = o.discover(ctx) // who stays unknown is missing in the view
 	}
 	return o.merge(askEach(o, o.brokers, func(b broker) (*kmsg.MetadataResponse, error) {
-		return metadata(ctx, b, o.config.Topics.WithOffsets())
+		return metadata(ctx, b, o.config.Topics.WithInternal())
 	}))
 }
 
@@ -96,6 +95,9 @@ func (o *operator) merge(answers map[harness.NodeID]*kmsg.MetadataResponse) *vie
 				if !ok || t.Topic == nil {
 					continue
 				}
+				if *t.Topic == kafkaclient.TransactionsTopic {
+					number = ofTransactions
+				}
 				p := &partition{MetadataResponseTopicPartition: said, place: place{*t.Topic, said.Partition}, number: number}
 				p.topicID = t.TopicID
 				p.living = t.IsInternal || slices.ContainsFunc(living, func(l harness.Topic) bool { return l.First == number-said.Partition })
@@ -105,7 +107,8 @@ func (o *operator) merge(answers map[harness.NodeID]*kmsg.MetadataResponse) *vie
 			}
 		}
 	}
-	v.offsets = latest[ofOffsets]
+	v.offsets, v.transactions = latest[ofOffsets], latest[ofTransactions]
+	delete(latest, ofTransactions)
 	delete(latest, ofOffsets)
 	v.parts = slices.SortedFunc(maps.Values(latest), func(a, b *partition) int { return cmp.Compare(a.number, b.number) })
 	return v

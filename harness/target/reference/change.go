@@ -87,6 +87,11 @@ func (c *changer) Coordinator(ctx context.Context) (harness.NodeID, error) {
 	return c.admin.Topics.Coordinator(ctx, c.next())
 }
 
+// TransactionCoordinator returns the coordinator of one of the run's transactional IDs.
+func (c *changer) TransactionCoordinator(ctx context.Context) (harness.NodeID, error) {
+	return c.admin.Topics.TransactionCoordinator(ctx, c.next())
+}
+
 // next returns the broker that gets the next request.
 func (c *changer) next() broker {
 	return broker{c.admin, c.admin.Members()[c.asked.Add(1)%int64(c.settings.Nodes)]}

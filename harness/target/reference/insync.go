@@ -80,7 +80,7 @@ func (i InSync) look(ctx context.Context) view {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 			defer cancel()
-			s, err := isr.QueryStatus(ctx, i.admin.asking, m.Peer, i.admin.Topics.WithOffsets()...)
+			s, err := isr.QueryStatus(ctx, i.admin.asking, m.Peer, i.admin.Topics.WithInternal()...)
 			if err != nil {
 				return // it is missing then
 			}
@@ -265,7 +265,7 @@ func (i InSync) operator() *isr.Operator {
 
 // Transfer implements harness.Transferrer.
 func (i InSync) Transfer(ctx context.Context, _ int, n harness.NodeID) error {
-	return i.admin.on(n, func(node int32) error { return i.operator().Transfer(ctx, i.admin.Topics.WithOffsets(), node) })
+	return i.admin.on(n, func(node int32) error { return i.operator().Transfer(ctx, i.admin.Topics.WithInternal(), node) })
 }
 
 // Join implements harness.Joiner. A node joins by itself, as long as there is an active controller,
@@ -302,7 +302,7 @@ func (v view) joined(n harness.NodeID) error {
 // are led by the one that has the most.
 func (i InSync) Recover(ctx context.Context, group int, gone []harness.NodeID) (harness.Promotion, error) {
 	return i.admin.recovers(ctx, gone, func(lost []int32) (harness.Promotion, error) {
-		done, err := i.operator().Recover(ctx, i.admin.Topics.WithOffsets(), lost)
+		done, err := i.operator().Recover(ctx, i.admin.Topics.WithInternal(), lost)
 		if errors.Is(err, isr.ErrLed) {
 			err = fmt.Errorf("%w: %w", harness.ErrNotStranded, err)
 		} else if errors.Is(err, isr.ErrUnclear) {

@@ -4,6 +4,8 @@
 package reference
 
 import (
+	"slices"
+
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
@@ -30,15 +32,12 @@ func Target() *target.Target {
 		},
 		New:      newSystem,
 		Timeouts: timeouts,
-		Functions: append([]string{
+		Functions: slices.Concat([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
 			histories.Trim,
-		}, kafkaclient.GroupFunctions()...),
-		Defaults: map[string]map[string]string{histories.ConsumerGroup: {
-			"group.consumer.heartbeat.interval.ms": "99", "group.consumer.session.timeout.ms": "2000", "group.min.session.timeout.ms": "100",
-			"group.initial.rebalance.delay.ms": "100", "offsets.retention.check.interval.ms": "2000",
-		}},
-		Draws: map[string]map[string][]string{histories.ConsumerGroup: {"offsets": mostly("log", 3, "side"), "reverse-sync": {"false", "true"}}},
+		}, kafkaclient.GroupFunctions(), kafkaclient.TxnFunctions()),
+		Defaults: map[string]map[string]string{histories.ConsumerGroup: groupDefaults(), kafkaclient.TxnWorkload: groupDefaults()},
+		Draws:    map[string]map[string][]string{histories.ConsumerGroup: {"offsets": mostly("log", 3, "side"), "reverse-sync": {"false", "true"}}},
 		Promise: func(c target.Config) (contract.Promise, error) {
 			cfg, err := promise.Parse(c.Mode, c.Nodes, c.Options)
 			if err != nil {
@@ -46,5 +45,13 @@ func Target() *target.Target {
 			}
 			return cfg.Promise(), nil
 		},
+	}
+}
+
+// groupDefaults returns timeouts with which a short run has many rebalances.
+func groupDefaults() map[string]string {
+	return map[string]string{
+		"group.consumer.heartbeat.interval.ms": "99", "group.consumer.session.timeout.ms": "2000", "group.min.session.timeout.ms": "100",
+		"group.initial.rebalance.delay.ms": "100", "offsets.retention.check.interval.ms": "2000",
 	}
 }

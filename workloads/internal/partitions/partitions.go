@@ -1,6 +1,5 @@
 // Package partitions is shared by the workloads that produce to topic partitions. It creates
-// topics, performs the final read of every partition and replica, and selects the checkers. It does
-// not generate load.
+// topics, performs the final read of every partition and replica, and selects the checkers.
 package partitions
 
 import (
@@ -75,7 +74,16 @@ func readOn(asked, answer histories.Op) (next histories.Op, done bool) {
 	if n := len(answer.Msgs); n > 0 {
 		asked.From = max(asked.From, answer.Msgs[n-1].Offset+1)
 	}
+	asked.From = max(asked.From, answer.Next)
+	if asked.ReadCommitted && answer.LSO != histories.Unset {
+		return asked, Position(&answer) >= answer.LSO
+	}
 	return asked, asked.From >= answer.HW
+}
+
+// Position returns the offset at which a consumer continues after a successful read.
+func Position(read *histories.Op) int64 {
+	return max(read.From, read.Start, read.Next, LastOffset(read)+1)
 }
 
 // Probe returns a send as a probe. It is polled from its own offset until a poll returns it.

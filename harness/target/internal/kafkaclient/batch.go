@@ -240,7 +240,7 @@ func batchCRC(batch []byte) uint32 {
 // decodeBatches appends the messages of concatenated record batches from offset on. A last batch
 // that is cut off is left out, as Kafka clients do. A message that this client cannot have written,
 // all those of a damaged or compressed batch included, has a negative value. The error says that
-// the bytes are no record batches.
+// the bytes are no record batches. Transaction markers are skipped.
 func decodeBatches(dst []histories.Message, batches []byte, from int64) ([]histories.Message, error) {
 	records := 0
 	for b := range wholeBatches(batches) {
@@ -306,7 +306,11 @@ func decodeBatch(dst []histories.Message, b []byte, from int64) ([]histories.Mes
 	if rb.Magic != 2 || rb.NumRecords < 0 || rb.NumRecords > maxBatchRecords {
 		return dst, fmt.Errorf("a record batch of magic %d with %d records", rb.Magic, rb.NumRecords)
 	}
-	good := uint32(rb.CRC) == batchCRC(b) && rb.Attributes == 0
+	good := uint32(rb.CRC) == batchCRC(b)
+	if good && rb.Attributes&^attrDeleteHorizon == attrTransactional|attrControl && markerKey(&rb) != "" {
+		return dst, nil
+	}
+	good = good && (rb.Attributes == 0 || rb.Attributes&^attrDeleteHorizon == attrTransactional)
 	rest := rb.Records
 	for i := range rb.NumRecords {
 		m := histories.Message{Offset: rb.FirstOffset + int64(i)}

@@ -79,6 +79,7 @@ type Client struct {
 	recent   map[sessionKey][2]fetch // the last poll, and the last one of another partition
 
 	coordinator coordinator
+	txn         txnState
 
 	mu      sync.Mutex         // guards the rest; held for its access only
 	retired error              // why it takes no more ops; nil: it does
@@ -223,7 +224,8 @@ func (c *Client) begin(abort context.CancelFunc) error {
 func (c *Client) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
 	var cancel context.CancelFunc
 	switch own, ok := ctx.(interface{ Abort() }); {
-	case op.F == histories.Final, op.F == histories.Scan, op.F == histories.Join: // they take as long as the caller allows
+	case op.F == histories.Final, op.F == histories.Scan, op.F == histories.Join, op.Transactor != nil:
+		// These take as long as the caller allows.
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel()
 	case ok && endsWithin(ctx, c.cfg.Timeout): // the load has made it for this op only
@@ -254,6 +256,9 @@ func (c *Client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 
 // change does what may be in doubt afterwards.
 func (c *Client) change(ctx context.Context, op histories.Op) (histories.Op, error) {
+	if op.Transactor != nil {
+		return c.txnOp(ctx, op)
+	}
 	switch op.F {
 	case histories.Send:
 		return c.send(ctx, op)

@@ -1,8 +1,8 @@
 package kafkaclient
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -53,19 +53,23 @@ func (t *Topics) group() (topic harness.Topic, name string, ok bool) {
 	if t.Group != "" && len(t.lives) > 0 {
 		return t.lives[0].Topic, t.Group, true
 	}
-	l := t.present(histories.ConsumerGroup)
+	l := cmp.Or(t.present(histories.ConsumerGroup), t.present(TxnWorkload))
 	if l == nil {
 		return topic, "", false
 	}
 	return l.Topic, t.Name(l.Topic), true
 }
 
-// WithOffsets is Names, and OffsetsTopic if the run has a consumer group.
-func (t *Topics) WithOffsets() []string {
+// WithInternal returns Names and the internal topics that the run uses.
+func (t *Topics) WithInternal() []string {
+	names := t.Names()
 	if _, _, ok := t.group(); ok {
-		return append(t.Names(), OffsetsTopic)
+		names = append(names, OffsetsTopic)
 	}
-	return t.Names()
+	if len(t.transactionalIDs()) > 0 {
+		names = append(names, TransactionsTopic)
+	}
+	return names
 }
 
 // Coordinator asks a broker who serves the run's consumer group. Empty: nobody, or the run has no
@@ -75,7 +79,11 @@ func (t *Topics) Coordinator(ctx context.Context, to kmsg.Requestor) (harness.No
 	if !ok {
 		return "", nil
 	}
-	resp, err := findRequest(name).RequestWith(ctx, to)
+	return askCoordinator(ctx, to, findRequest(name))
+}
+
+func askCoordinator(ctx context.Context, to kmsg.Requestor, req *kmsg.FindCoordinatorRequest) (harness.NodeID, error) {
+	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return "", err
 	}
@@ -109,22 +117,25 @@ type call struct {
 	group  string
 }
 
-// groupOp does one of GroupFunctions.
-func (c *Client) groupOp(ctx context.Context, op histories.Op) (histories.Op, error) {
-	x := call{Client: c, op: &op, member: op.Member}
+func (c *Client) groupCall(op *histories.Op) (*call, error) {
+	x := &call{Client: c, op: op, member: cmp.Or(op.Member, &histories.Member{})}
 	var ok bool
 	if x.topic, x.group, ok = c.cfg.Topics.group(); !ok || op.Member == nil && op.F != histories.Committed {
-		return op, notApplied("a %s needs the topic %s, and a member", op.F, histories.ConsumerGroup)
+		return nil, notApplied("a %s needs the topic %s, and a member", op.F, histories.ConsumerGroup)
 	}
 	x.name = c.cfg.Topics.Name(x.topic)
-	if x.member == nil {
-		x.member = &histories.Member{}
+	return x, nil
+}
+
+// groupOp does one of GroupFunctions.
+func (c *Client) groupOp(ctx context.Context, op histories.Op) (histories.Op, error) {
+	x, err := c.groupCall(&op)
+	if err != nil {
+		return op, err
 	}
 	if err := x.find(ctx); err != nil {
-		return op, notApplied("finding the coordinator: %w", err)
+		return op, err
 	}
-	op.Node = string(c.coordinator.node)
-	var err error
 	switch {
 	case op.F == histories.Commit:
 		err = x.commit(ctx)
@@ -142,29 +153,43 @@ func (c *Client) groupOp(ctx context.Context, op histories.Op) (histories.Op, er
 	return op, x.classify(err)
 }
 
-// find makes sure that a coordinator is known. It asks the brokers in turn, one for each op.
+// find makes sure that the group coordinator is known. Its errors are ErrNotApplied.
 func (x *call) find(ctx context.Context) error {
-	if x.coordinator.addr != "" {
+	if err := x.findCoordinator(ctx, &x.coordinator, findRequest(x.group), x.op.Process); err != nil {
+		return notApplied("finding the coordinator: %w", err)
+	}
+	x.op.Node = string(x.coordinator.node)
+	return nil
+}
+
+// findCoordinator fills in known if it is empty. Each call asks the next broker.
+func (c *Client) findCoordinator(ctx context.Context, known *coordinator, req *kmsg.FindCoordinatorRequest, process int) error {
+	if known.addr != "" {
 		return nil
 	}
-	x.turn++
-	got, err := x.ask(ctx, x.cfg.Seeds[(x.op.Process+x.turn)%len(x.cfg.Seeds)], findRequest(x.group), 0)
+	c.turn++
+	got, err := c.ask(ctx, c.cfg.Seeds[(process+c.turn)%len(c.cfg.Seeds)], req, 0)
 	if err == nil {
-		x.coordinator, err = coordinatorOf(got.(*kmsg.FindCoordinatorResponse))
+		*known, err = coordinatorOf(got.(*kmsg.FindCoordinatorResponse))
 	}
 	return err
 }
 
 // request sends a request to the coordinator, which may wait so long before it answers.
 func (x *call) request(ctx context.Context, req kmsg.Request, wait time.Duration) (kmsg.Response, error) {
-	if addr := x.coordinator.addr; !x.readers[addr].alive() {
-		p, err := x.openPipe(ctx, addr)
+	return x.requestAt(ctx, x.coordinator.addr, req, wait)
+}
+
+// requestAt is ask for a request with side effects: a failure to connect is errNotWritten.
+func (c *Client) requestAt(ctx context.Context, addr string, req kmsg.Request, wait time.Duration) (kmsg.Response, error) {
+	if !c.readers[addr].alive() {
+		p, err := c.openPipe(ctx, addr)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errNotWritten, err)
 		}
-		x.readers[addr] = p
+		c.readers[addr] = p
 	}
-	return x.ask(ctx, x.coordinator.addr, req, wait)
+	return c.ask(ctx, addr, req, wait)
 }
 
 // classify returns an error in the classes of harness.Client.Invoke, and notes what it tells the
@@ -174,9 +199,7 @@ func (x *call) request(ctx context.Context, req kmsg.Request, wait time.Duration
 // them of records that it has appended, and that did not get their copies in time
 // (CoordinatorOperationExceptionHelper in its source).
 func (x *call) classify(err error) error {
-	is := func(codes ...error) bool {
-		return slices.ContainsFunc(codes, func(code error) bool { return errors.Is(err, code) })
-	}
+	is := func(codes ...error) bool { return isAny(err, codes...) }
 	switch {
 	case err == nil:
 		return nil

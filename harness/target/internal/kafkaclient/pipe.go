@@ -203,7 +203,7 @@ func (p *pipe) read() {
 // decodeResponse decodes the bytes after the correlation id. In flexible versions, they start with
 // the number of tagged fields in the header.
 func decodeResponse(resp kmsg.Response, body []byte) error {
-	if !resp.IsFlexible() {
+	if !resp.IsFlexible() || resp.Key() == kmsg.ApiVersions.Int16() { // its header is never flexible
 		return resp.ReadFrom(body)
 	}
 	if len(body) == 0 || body[0] != 0 {

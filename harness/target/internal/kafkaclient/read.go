@@ -39,6 +39,40 @@ type fetch struct {
 	// beside is another partition, which the request also asks for; nil: none.
 	beside *fetch
 	style  fetchStyle
+	// committed means read_committed. Unlike styleCommitted, it stops at an open transaction.
+	committed bool
+}
+
+// chunk is the result of a fetch.
+type chunk struct {
+	msgs   []histories.Message
+	end    int64 // the high watermark
+	stable int64 // the last stable offset
+	next   int64 // the offset to fetch next
+}
+
+// addTo appends the chunk to the result of a read.
+func (k chunk) addTo(op *histories.Op) {
+	if op.Msgs == nil {
+		op.Msgs = k.msgs
+	} else {
+		op.Msgs = append(op.Msgs, k.msgs...)
+	}
+	op.HW, op.Next = k.end, 0
+	if k.next > position(op.Msgs, max(op.From, op.Start)) {
+		op.Next = k.next
+	}
+	if op.ReadCommitted {
+		op.LSO = k.stable
+	}
+}
+
+// position returns the offset after the last message, or from if there is none.
+func position(msgs []histories.Message, from int64) int64 {
+	if len(msgs) == 0 {
+		return from
+	}
+	return msgs[len(msgs)-1].Offset + 1
 }
 
 // stand is the place behind the last message of an answer. A client that reads on from there says
@@ -58,22 +92,21 @@ var errTruncated = harness.WithCode(errors.New("LOG_TRUNCATED"), histories.CodeL
 
 // do returns the messages from f.from on and the high watermark. Its errors are ErrNotApplied: a
 // read that failed changed nothing.
-func (c *Client) do(ctx context.Context, f fetch) ([]histories.Message, int64, error) {
-	var msgs []histories.Message
-	var hw int64
+func (c *Client) do(ctx context.Context, f fetch) (chunk, error) {
+	var got chunk
 	var err error
 	for _, r := range f.at {
-		if msgs, hw, err = c.tryFetch(ctx, f, r); !errors.Is(err, kerr.UnknownTopicID) {
+		if got, err = c.tryFetch(ctx, f, r); !errors.Is(err, kerr.UnknownTopicID) {
 			break
 		}
 	}
 	if err == nil {
-		return msgs, hw, nil
+		return got, nil
 	}
 	if movedOn(err) {
 		c.outdated(f.part)
 	}
-	return nil, histories.Unset, notApplied("reading partition %d from n%d at offset %d: %w", f.part, f.broker, f.from, err)
+	return chunk{}, notApplied("reading partition %d from n%d at offset %d: %w", f.part, f.broker, f.from, err)
 }
 
 // fetchAfter sends a Fetch for a reader whose last message had an epoch; -1: none. The answer is
@@ -86,7 +119,7 @@ func (c *Client) fetchAfter(ctx context.Context, f fetch, r route, epoch int32) 
 	}
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(f.wait.Milliseconds()), 1, f.bytes
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.name, TopicID: r.topic, Partitions: f.partitions(r, epoch)}}
-	if f.style&styleCommitted != 0 {
+	if f.committed || f.style&styleCommitted != 0 {
 		req.IsolationLevel = 1
 	}
 	resp, err := c.sendFetch(ctx, &f, req)
@@ -171,10 +204,11 @@ func hasBatch(batches []byte) bool {
 	return false
 }
 
-// intact reports whether batches have messages from an offset on, and no damaged ones.
+// intact reports whether batches have records from an offset on, and no damaged ones.
 func intact(batches []byte, from int64) bool {
 	msgs, err := decodeBatches(nil, batches, from)
-	return err == nil && len(msgs) > 0 && !slices.ContainsFunc(msgs, func(m histories.Message) bool { return m.Value < 0 })
+	advances := len(msgs) > 0 || offsetAfter(batches, from) > from
+	return err == nil && advances && !slices.ContainsFunc(msgs, func(m histories.Message) bool { return m.Value < 0 })
 }
 
 // partitions returns what a request asks for.
@@ -209,37 +243,42 @@ func (c *Client) companion(f fetch) *fetch {
 	return new(last)
 }
 
-func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Message, int64, error) {
+func (c *Client) tryFetch(ctx context.Context, f fetch, r route) (chunk, error) {
 	epoch, follows := c.stands[stand{f.part, f.from}]
 	if follows = follows && f.replica == replicaConsumer && f.epoch >= 0; !follows {
 		epoch = -1
 	}
 	answer, err := c.fetchAfter(ctx, f, r, epoch)
 	if err != nil {
-		return nil, 0, err
+		return chunk{}, err
 	}
 	f.beside = nil
 	if fork := answer.DivergingEpoch; follows && fork.EndOffset >= 0 {
 		delete(c.stands, stand{f.part, f.from}) // it knows now, and may go on
 		if c.cfg.Dialect.Forks && c.stillHas(ctx, f, r, epoch) {
-			return nil, 0, fmt.Errorf("%w: epoch %d reportedly ends at offset %d, but offset %d has epoch %d",
+			return chunk{}, fmt.Errorf("%w: epoch %d reportedly ends at offset %d, but offset %d has epoch %d",
 				harness.ErrContradiction, fork.Epoch, fork.EndOffset, f.from-1, epoch)
 		}
-		return nil, 0, fmt.Errorf("%w: the last record read was truncated, and epoch %d ends at offset %d",
+		return chunk{}, fmt.Errorf("%w: the last record read was truncated, and epoch %d ends at offset %d",
 			errTruncated, fork.Epoch, fork.EndOffset)
 	}
 	if c.cfg.decodes() {
 		answer.RecordBatches = asSent(answer.RecordBatches)
 	}
-	msgs, err := decodeBatches(nil, answer.RecordBatches, f.from)
+	visible := answer.RecordBatches
+	if f.committed {
+		visible = withoutAborted(visible, answer.AbortedTransactions)
+	}
+	msgs, err := decodeBatches(nil, visible, f.from)
 	if err != nil {
-		return nil, 0, fmt.Errorf("%w: %w", harness.ErrContradiction, err)
+		return chunk{}, fmt.Errorf("%w: %w", harness.ErrContradiction, err)
 	}
-	end := answer.HighWatermark
-	if len(msgs) == 0 {
-		return msgs, end, nil
+	next := offsetAfter(answer.RecordBatches, position(msgs, f.from))
+	got := chunk{msgs: msgs, end: answer.HighWatermark, stable: answer.LastStableOffset, next: next}
+	if next == f.from {
+		return got, nil
 	}
-	next, last := msgs[len(msgs)-1].Offset+1, lastEpoch(answer.RecordBatches)
+	last := lastEpoch(answer.RecordBatches)
 	if f.replica == replicaConsumer {
 		if c.cfg.Rewritten && len(c.stands) >= maxStands {
 			clear(c.stands)
@@ -247,12 +286,12 @@ func (c *Client) tryFetch(ctx context.Context, f fetch, r route) ([]histories.Me
 		c.stands[stand{f.part, next}] = last
 	}
 	if c.cfg.Dialect.EarlyWatermark {
-		end = max(end, next)
+		got.end, got.stable = max(got.end, next), max(got.stable, next)
 	}
 	if c.cfg.Dialect.Forks && follows && last > epoch {
 		err = c.forks(ctx, f, r, epoch, firstAfter(answer.RecordBatches, epoch))
 	}
-	return msgs, end, err
+	return got, err
 }
 
 // ask sends a request to a broker, which may wait so long before it answers. The answer is valid
@@ -290,23 +329,26 @@ func (c *Client) poll(ctx context.Context, op histories.Op) (histories.Op, error
 	} else if op.Member == nil {
 		f.beside = c.companion(f)
 	}
-	op.Msgs, op.HW, err = c.doFromStart(ctx, &f, &op)
+	got, err := c.doFromStart(ctx, &f, &op)
 	// A member must get on. As Kafka's consumer does, it turns to the leader if a follower has no
 	// such offset.
 	if r := f.at[0]; op.Member != nil && errors.Is(err, kerr.OffsetOutOfRange) && r.leader >= 0 && r.leader != f.broker {
 		f.broker, f.addr, f.epoch = r.leader, r.addr, r.epoch
-		op.Msgs, op.HW, err = c.doFromStart(ctx, &f, &op)
+		got, err = c.doFromStart(ctx, &f, &op)
 	}
-	op.Node = string(NodeName(f.broker))
+	op.Node, op.Msgs = string(NodeName(f.broker)), nil
+	if err == nil {
+		got.addTo(&op)
+	}
 	return op, err
 }
 
 // doFromStart is do, and goes on at the log's start where that is behind f.from: what was between
 // the two is removed. Then op.Start tells.
-func (c *Client) doFromStart(ctx context.Context, f *fetch, op *histories.Op) ([]histories.Message, int64, error) {
-	msgs, end, err := c.do(ctx, *f)
+func (c *Client) doFromStart(ctx context.Context, f *fetch, op *histories.Op) (chunk, error) {
+	got, err := c.do(ctx, *f)
 	if !errors.Is(err, kerr.OffsetOutOfRange) {
-		return msgs, end, err
+		return got, err
 	}
 	start, _, no := c.listOf(ctx, *f, histories.Earliest)
 	follows := errors.Is(no, kerr.NotLeaderForPartition)
@@ -317,12 +359,12 @@ func (c *Client) doFromStart(ctx context.Context, f *fetch, op *histories.Op) ([
 	}
 	switch {
 	case no == nil && start <= f.from && c.onlyTheEpoch(ctx, f):
-		return nil, histories.Unset, fmt.Errorf("%w (the broker does not know the epoch of the previous message)", err)
+		return chunk{}, fmt.Errorf("%w (the broker does not know the epoch of the previous message)", err)
 	case no == nil && start <= f.from:
 		err = fmt.Errorf("%w (past the end of the log, which begins at %d)", err, start)
-		return nil, histories.Unset, harness.WithCode(err, histories.CodePastEnd)
+		return chunk{}, harness.WithCode(err, histories.CodePastEnd)
 	case no != nil || follows:
-		return nil, histories.Unset, err
+		return chunk{}, err
 	}
 	f.from, op.Start = start, start
 	return c.do(ctx, *f)
@@ -337,7 +379,7 @@ func (c *Client) onlyTheEpoch(ctx context.Context, f *fetch) bool {
 		return false
 	}
 	delete(c.stands, at)
-	_, _, err := c.do(ctx, *f)
+	_, err := c.do(ctx, *f)
 	c.stands[at] = epoch
 	return !errors.Is(err, kerr.OffsetOutOfRange)
 }
@@ -345,7 +387,7 @@ func (c *Client) onlyTheEpoch(ctx context.Context, f *fetch) bool {
 // whom decides which broker a read asks: the node that op names, or else the leader or, where the
 // options say so and the read is one under load, a follower.
 func (c *Client) whom(ctx context.Context, op histories.Op) (fetch, error) {
-	f := fetch{replica: replicaConsumer, part: op.Part, from: max(op.From, 0), epoch: -1}
+	f := fetch{replica: replicaConsumer, part: op.Part, from: max(op.From, 0), epoch: -1, committed: op.ReadCommitted}
 	if op.F == histories.Scan {
 		f.replica = replicaScanner
 	}
@@ -397,7 +439,7 @@ func (c *Client) readToEnd(ctx context.Context, op histories.Op) (histories.Op, 
 	}
 	for first := true; ; first = false {
 		start := op.Start
-		msgs, end, err := c.doFromStart(ctx, &f, &op)
+		got, err := c.doFromStart(ctx, &f, &op)
 		if op.Start != start {
 			op.Msgs = nil // what was read before is removed by now
 		}
@@ -407,13 +449,12 @@ func (c *Client) readToEnd(ctx context.Context, op histories.Op) (histories.Op, 
 		if err != nil {
 			return op, nil
 		}
-		op.Msgs, op.HW = append(op.Msgs, msgs...), max(end, logEnd)
-		if len(msgs) > 0 {
-			f.from = msgs[len(msgs)-1].Offset + 1
-		}
-		if f.from >= end || len(msgs) == 0 || len(op.Msgs) >= readMost {
+		got.addTo(&op)
+		op.HW = max(op.HW, logEnd)
+		if got.next >= got.end || got.next == f.from || len(op.Msgs) >= readMost {
 			return op, nil
 		}
+		f.from = got.next
 	}
 }
 

@@ -27,6 +27,9 @@ const (
 func (c *Client) vary(f *fetch) {
 	c.polls++
 	f.style = fetchStyle(pick(int64(c.polls)<<32+f.from, int(styleCount)))
+	if len(c.cfg.Topics.transactionalIDs()) > 0 { // the op chooses the isolation level
+		f.style &^= styleCommitted
+	}
 	if len(f.at) != 1 {
 		return
 	}

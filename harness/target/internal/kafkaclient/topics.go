@@ -27,8 +27,9 @@ type Topics struct {
 
 	grown atomic.Int32 // the most partitions that were asked for the oldest topic
 
-	mu    sync.Mutex // guards lives; held for its access only
-	lives []*life    // in the order in which they began
+	mu     sync.Mutex // guards the rest; held for its access only
+	lives  []*life    // in the order in which they began
+	txnIDs []string   // in the order of their last initialization
 }
 
 // life is one life of a topic.

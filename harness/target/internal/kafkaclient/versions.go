@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/assay-project/assay/harness"
 )
 
 const (
@@ -32,16 +34,27 @@ func Negotiate(conn net.Conn) (Versions, error) {
 			return nil, err
 		}
 		resp := got.(*kmsg.ApiVersionsResponse)
-		v := make(Versions, len(resp.ApiKeys))
-		for _, k := range resp.ApiKeys {
-			v[kmsg.Key(k.ApiKey)] = k.MaxVersion
-		}
+		v := versionsOf(resp)
 		if resp.ErrorCode != kerr.UnsupportedVersion.Code || req.Version > 0 || !v.Has(kmsg.ApiVersions, 1) {
 			return v, Refusal(resp.ErrorCode, nil)
 		}
 		req.Version = min(v[kmsg.ApiVersions], req.MaxVersion())
 	}
 }
+
+func versionsOf(resp *kmsg.ApiVersionsResponse) Versions {
+	v := make(Versions, len(resp.ApiKeys))
+	for _, k := range resp.ApiKeys {
+		v[kmsg.Key(k.ApiKey)] = k.MaxVersion
+	}
+	return v
+}
+
+// versionError says that a broker lacks an API version.
+type versionError struct{ error }
+
+// Unwrap returns harness.ErrUnsupported.
+func (versionError) Unwrap() error { return harness.ErrUnsupported }
 
 // Has reports whether the broker supports an API in this version or a newer one.
 func (v Versions) Has(key kmsg.Key, version int16) bool {
@@ -62,10 +75,11 @@ func (v Versions) Intersect(other Versions) {
 func (v Versions) Require(keys ...kmsg.Key) error {
 	for _, key := range keys {
 		if !v.Has(key, 0) {
-			return fmt.Errorf("the broker does not support %s requests", key.Name())
+			return versionError{fmt.Errorf("the broker does not support %s requests", key.Name())}
 		}
 		if want := oldest(key); !v.Has(key, want) {
-			return fmt.Errorf("the broker supports %s only up to version %d (want %d or newer)", key.Name(), v[key], want)
+			return versionError{fmt.Errorf("the broker supports %s only up to version %d (want %d or newer)",
+				key.Name(), v[key], want)}
 		}
 	}
 	return nil
@@ -82,6 +96,8 @@ func oldest(key kmsg.Key) int16 {
 		return 5
 	case kmsg.ListOffsets, kmsg.CreateTopics:
 		return 1
+	case kmsg.ApiVersions, kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn:
+		return 0
 	default:
 		req := key.Request()
 		for !req.IsFlexible() && req.GetVersion() < req.MaxVersion() {

@@ -1,0 +1,161 @@
+package txn
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/workloads/internal/partitions"
+)
+
+const (
+	heartbeatsPerSession = 6
+	// inputBytes limits the input of one transaction, and so the size of its output batch.
+	inputBytes = 16 << 10
+)
+
+// member is a consume-transform-produce loop. As in Kafka Streams, its transactional ID is not tied
+// to its input partitions, so exactly-once processing depends on the group's fencing (KIP-447).
+type member struct {
+	*scene
+	consumer  *harness.Actor
+	producer  *producer
+	state     histories.Member
+	joined    bool
+	heartbeat time.Time
+	positions map[int32]int64 // without an entry, the member fetches the committed offset
+	turn      int
+}
+
+// process runs one group member until the load ends.
+func (s *scene) process(ctx context.Context, index int) {
+	m := &member{
+		scene: s, consumer: s.NewActor(), producer: s.newProducer(memberID(index), s.cfg.longestTimeout()),
+		state:     histories.Member{Name: "m" + strconv.Itoa(index+1), Protocol: s.cfg.rebalance, Session: s.cfg.session.Milliseconds()},
+		positions: make(map[int32]int64),
+	}
+	defer m.consumer.Close()
+	defer m.producer.close()
+	// At a low rate, the member must still run often enough to keep its session.
+	opsPerHeartbeat := max(1, int(s.Rate*s.cfg.session.Seconds()/heartbeatsPerSession))
+	steps := s.newSchedule(memberStream+uint64(index), min(opsPerTransform*s.cfg.members, opsPerHeartbeat))
+	for rng := steps.next(ctx); rng != nil; rng = steps.next(ctx) {
+		if !m.producer.initialize(ctx) || !m.keepMembership(ctx) {
+			continue
+		}
+		if input, ok := m.read(ctx); ok {
+			m.transform(ctx, &input, rng, steps.failure())
+		}
+	}
+}
+
+// do performs an op of the consumer.
+func (m *member) do(ctx context.Context, op histories.Op, limit time.Duration) histories.Op {
+	op.Member = m.state.Clone()
+	op = m.consumer.Do(ctx, op, limit)
+	m.obey(op.Member)
+	return op
+}
+
+// obey applies the group coordinator's response.
+func (m *member) obey(response *histories.Member) {
+	m.state.ID = response.ID
+	m.joined = m.joined && response.Told == ""
+	if response.Told == histories.ToldFenced {
+		m.assign(0, nil)
+	}
+}
+
+// assign changes the assignment. Another member may have advanced the offsets in between.
+func (m *member) assign(generation int64, parts []int32) {
+	if generation != m.state.Generation || !slices.Equal(parts, m.state.Parts) {
+		clear(m.positions)
+	}
+	m.state.Generation, m.state.Parts = generation, slices.Clone(parts)
+}
+
+// keepMembership sends a heartbeat or joins if necessary, and reports whether the member has
+// partitions. No transaction is open meanwhile.
+func (m *member) keepMembership(ctx context.Context) bool {
+	if m.joined && time.Since(m.heartbeat) >= m.cfg.session/heartbeatsPerSession {
+		m.heartbeat = time.Now()
+		if op := m.do(ctx, newOp(histories.Heartbeat, 0), harness.DefaultOpTimeout); op.Type == histories.OK {
+			m.assign(op.Member.Generation, op.Member.Parts)
+		}
+	}
+	if !m.joined {
+		if m.state.Protocol != histories.ProtocolCooperative {
+			m.assign(m.state.Generation, nil)
+		}
+		if op := m.do(ctx, newOp(histories.Join, 0), 2*m.cfg.session+harness.DefaultOpTimeout); op.Type == histories.OK {
+			m.joined, m.heartbeat = op.Member.Told == "", time.Now()
+			m.assign(op.Member.Generation, op.Member.Parts)
+		}
+	}
+	return m.joined && len(m.state.Parts) > 0
+}
+
+// read polls the next assigned partition, and reports whether it got any records.
+func (m *member) read(ctx context.Context) (histories.Op, bool) {
+	m.turn++
+	part := m.state.Parts[m.turn%len(m.state.Parts)]
+	if _, known := m.positions[part]; !known {
+		op := m.do(ctx, stableOffset(part), harness.DefaultOpTimeout)
+		if op.Type != histories.OK {
+			return op, false
+		}
+		m.positions[part] = max(0, op.Offset)
+	}
+	op := committedPoll(part, m.positions[part])
+	op.Bytes = inputBytes
+	if op = m.do(ctx, op, m.cfg.session/2); op.Type != histories.OK {
+		return op, false
+	}
+	m.positions[part] = partitions.Position(&op)
+	return op, len(op.Msgs) > 0
+}
+
+// transform processes polled records in one transaction. Unless that commits, the member seeks back
+// to the committed offset: Kafka does not rewind a consumer after an abort.
+func (m *member) transform(ctx context.Context, input *histories.Op, rng *rand.Rand, f failure) {
+	commitOffset := func() {
+		op := newOp(histories.Commit, input.Part)
+		op.Offset, op.Member = partitions.Position(input), m.state.Clone()
+		m.obey(m.producer.write(ctx, op).Member)
+	}
+	if !m.producer.run(ctx, transaction{
+		first:   func() { m.emit(ctx, input) },
+		last:    commitOffset,
+		pause:   func() { m.sleep(ctx, m.cfg.session*7/4) },
+		abort:   rng.IntN(100) < m.cfg.aborts,
+		failure: f,
+	}) {
+		delete(m.positions, input.Part)
+	}
+}
+
+// emit sends one record to the next partition for each input record. The group consumes these
+// outputs too, but they yield no further output.
+func (m *member) emit(ctx context.Context, input *histories.Op) {
+	processed := newOp(histories.Process, input.Part)
+	processed.Txn, processed.Member, processed.Msgs = m.producer.txn, m.state.Clone(), input.Msgs
+	m.consumer.Did(processed)
+	records := 0
+	for _, msg := range input.Msgs {
+		if _, derived := m.outputs.Load(msg.Value); !derived {
+			records++
+		}
+	}
+	if records == 0 {
+		return
+	}
+	send := m.senderFor(m.Seed).Send((input.Part+1)%int32(m.cfg.partitions), records)
+	for _, value := range send.Sent() {
+		m.outputs.Store(value, true)
+	}
+	m.producer.write(ctx, send)
+}

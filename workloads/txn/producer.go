@@ -1,0 +1,162 @@
+package txn
+
+import (
+	"context"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/workloads/internal/partitions"
+)
+
+const (
+	// opTimeout bounds a transactional op with all its retries. It outlasts most failovers.
+	opTimeout = 10 * time.Second
+	// crashDelay is how long a producer that crashes during a commit waits for the response.
+	crashDelay = 500 * time.Microsecond
+	retryGap   = 200 * time.Millisecond
+)
+
+func producerID(index int) string { return "producer-" + strconv.Itoa(index+1) }
+func memberID(index int) string   { return "member-" + strconv.Itoa(index+1) }
+
+// producer is one instance of a transactional producer. It belongs to one goroutine.
+type producer struct {
+	*scene
+	actor *harness.Actor
+	state histories.Transactor
+	// ready means that every op since the last InitTxn was ok. Otherwise the producer must not write
+	// or commit until it has a new epoch.
+	ready bool
+	txn   int64
+}
+
+func (s *scene) newProducer(id string, timeout time.Duration) *producer {
+	name := "p" + strconv.FormatInt(s.instances.Add(1), 10)
+	state := histories.Transactor{ID: id, Name: name, Protocol: s.cfg.protocol, Timeout: timeout.Milliseconds()}
+	return &producer{scene: s, actor: s.NewActor(), state: state}
+}
+
+// successor returns a new instance with the same transactional ID.
+func (p *producer) successor() *producer {
+	return p.newProducer(p.state.ID, time.Duration(p.state.Timeout)*time.Millisecond)
+}
+
+// replace ends the instance without a request, and continues as next.
+func (p *producer) replace(next *producer) {
+	p.close()
+	*p = *next
+}
+
+func (p *producer) close() { p.actor.Close() }
+
+func (p *producer) do(ctx context.Context, op histories.Op, limit time.Duration) histories.Op {
+	op.Txn, op.Transactor = p.txn, p.state.Clone()
+	op = p.actor.Do(ctx, op, limit)
+	p.state = *op.Transactor
+	p.ready = op.Type == histories.OK && (p.ready || op.F == histories.InitTxn)
+	return op
+}
+
+// initialize gets a new epoch if the producer needs one, and reports whether it is ready. After an
+// error the producer restarts, because it may have been fenced.
+func (p *producer) initialize(ctx context.Context) bool {
+	p.txn = 0
+	if !p.ready && p.do(ctx, newOp(histories.InitTxn, 0), opTimeout).Type != histories.OK {
+		p.replace(p.successor())
+	}
+	return p.ready
+}
+
+// write performs a send or an offset commit, unless the transaction has failed.
+func (p *producer) write(ctx context.Context, op histories.Op) histories.Op {
+	if !p.ready {
+		return op
+	}
+	return p.do(ctx, op, opTimeout)
+}
+
+// transaction is the script of one transaction.
+type transaction struct {
+	first, last func() // its writes, before and after a failure that interrupts them
+	pause       func() // waits until a timeout has passed
+	abort       bool
+	failure     failure
+}
+
+// run performs a transaction, and reports whether it is known to have committed.
+func (p *producer) run(ctx context.Context, t transaction) bool {
+	p.txn = p.transactions.Add(1)
+	var successor *producer
+	interrupt := func(zombie, pause failure) {
+		switch {
+		case p.ready && t.failure == zombie:
+			successor = p.successor()
+			successor.initialize(ctx)
+		case p.ready && t.failure == pause:
+			t.pause()
+		}
+	}
+	t.first()
+	interrupt(zombieWrites, pauseThenWrite)
+	t.last()
+	interrupt(zombieCommits, pauseThenCommit)
+	committed := false
+	switch {
+	case t.failure == crash:
+		successor = p.successor()
+	case !p.ready || t.abort && t.failure == noFailure:
+		p.do(ctx, newOp(histories.AbortTxn, 0), opTimeout)
+	case t.failure == crashInCommit:
+		p.do(ctx, newOp(histories.CommitTxn, 0), crashDelay)
+		successor = p.successor()
+	default:
+		committed = p.do(ctx, newOp(histories.CommitTxn, 0), opTimeout).Type == histories.OK
+	}
+	if successor != nil {
+		p.replace(successor)
+	}
+	return committed
+}
+
+// produce runs the transactions of one transactional ID until the load ends.
+func (s *scene) produce(ctx context.Context, index int) {
+	steps := s.newSchedule(producerStream+uint64(index), opsPerTransaction*s.cfg.producers)
+	p := s.newProducer(producerID(index), s.cfg.timeout)
+	defer p.close()
+	for rng := steps.next(ctx); rng != nil; rng = steps.next(ctx) {
+		if p.initialize(ctx) {
+			p.run(ctx, p.randomTransaction(ctx, rng, steps.failure()))
+		}
+	}
+}
+
+// randomTransaction returns two to four sends, to consecutive partitions or the same one again.
+// Some transactions also poll, and must not see their own records.
+func (p *producer) randomTransaction(ctx context.Context, rng *rand.Rand, f failure) transaction {
+	var sent histories.Op
+	part := rng.IntN(p.cfg.partitions)
+	send := func() {
+		part = (part + min(1, rng.IntN(4))) % p.cfg.partitions
+		sent = p.write(ctx, p.senderFor(p.Seed).Send(int32(part), 1+rng.IntN(3)))
+	}
+	first := func() {
+		for range 1 + rng.IntN(3) {
+			send()
+		}
+		if rng.IntN(4) == 0 && p.ready {
+			op := committedPoll(sent.Part, max(0, partitions.LastOffset(&sent)-rng.Int64N(10)))
+			op.Txn = p.txn
+			p.poll(ctx, p.actor, op, harness.DefaultOpTimeout)
+		}
+	}
+	// Only the coordinator's timeout can end the transaction and move the LSO past it.
+	abandon := func() {
+		for wait := p.cfg.timeout; p.sleep(ctx, wait) && p.stable[sent.Part].Load() <= partitions.LastOffset(&sent); {
+			wait = retryGap
+		}
+	}
+	return transaction{first: first, last: send, pause: abandon, abort: rng.IntN(100) < p.cfg.aborts, failure: f}
+}

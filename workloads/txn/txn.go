@@ -1,0 +1,153 @@
+// Package txn is the workload for Kafka transactions. All its clients share one topic:
+//
+//   - Transactional producers write to several partitions, and then commit or abort.
+//   - Group members consume, transform and produce, with their offsets in the transaction.
+//   - Plain producers write between the transactions.
+//   - Consumers read at both isolation levels.
+//
+// Producers crash, abandon transactions and continue as zombies. They always follow the protocol,
+// so every anomaly is the cluster's. histories.CommitTxn specifies the client's operations.
+package txn
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/workloads/internal/partitions"
+)
+
+// Name is the name of the workload, of its topic and of its consumer group.
+const Name = "txn"
+
+// Workload is the txn workload, for one run.
+type Workload struct {
+	cfg   config
+	scans bool
+
+	verified   atomic.Bool // Setup has checked that the cluster supports the workload
+	senderOnce sync.Once
+	sender     *partitions.Sender
+	stopped    chan struct{} // closed when Act returns
+
+	transactions, instances atomic.Int64   // counters, for unique numbers and names
+	stable                  []atomic.Int64 // by partition: the LSO in the latest response
+	outputs                 sync.Map       // the values that group members produced
+}
+
+var (
+	_ harness.Workload = (*Workload)(nil)
+	_ harness.Acting   = (*Workload)(nil)
+	_ harness.Settling = (*Workload)(nil)
+)
+
+// New returns the workload for the options of a run. scans says whether the target can read
+// individual replicas.
+func New(options map[string]string, scans bool) (*Workload, error) {
+	cfg, err := parseConfig(options)
+	if err != nil {
+		return nil, err
+	}
+	return &Workload{cfg: cfg, scans: scans, stopped: make(chan struct{}), stable: make([]atomic.Int64, cfg.partitions)}, nil
+}
+
+// Name implements harness.Workload.
+func (*Workload) Name() string { return Name }
+
+// Functions implements harness.Workload.
+func (w *Workload) Functions() []harness.Function {
+	const read = harness.FieldHW | harness.FieldMsgs | harness.FieldStart
+	const send = harness.FieldOffset | harness.FieldMsgs | harness.FieldSeq | harness.FieldStamp | harness.FieldAcks
+	all := []harness.Function{
+		{Name: histories.CommitTxn},
+		{Name: histories.AbortTxn},
+		{Name: histories.InitTxn},
+		{Name: histories.Send, Answer: send},
+		{Name: histories.Poll, ReadOnly: true, Answer: read},
+		{Name: histories.Final, ReadOnly: true, Answer: read},
+		{Name: histories.Join},
+		{Name: histories.Heartbeat},
+		{Name: histories.Commit},
+		{Name: histories.Committed, ReadOnly: true, Answer: harness.FieldOffset},
+	}
+	if w.scans {
+		all = append(all, harness.Function{Name: histories.Scan, ReadOnly: true, Answer: read})
+	}
+	return all
+}
+
+// Generator implements harness.Workload. It generates the non-transactional sends.
+func (w *Workload) Generator(seed uint64) harness.Generator { return w.senderFor(seed) }
+
+// senderFor returns the source of all the run's values.
+func (w *Workload) senderFor(seed uint64) *partitions.Sender {
+	w.senderOnce.Do(func() {
+		w.sender = &partitions.Sender{Seed: seed, Partitions: w.cfg.partitions, Every: opsPerSend, NoAcks: w.cfg.noAcks}
+	})
+	return w.sender
+}
+
+// scene is the state that the actors of a run share.
+type scene struct {
+	*Workload
+	harness.Scene
+	start time.Time
+}
+
+// Act implements harness.Acting. The actors stop when the load ends.
+func (w *Workload) Act(ctx context.Context, run harness.Scene) {
+	defer close(w.stopped)
+	s := &scene{w, run, time.Now()}
+	var actors sync.WaitGroup
+	for i := range w.cfg.producers {
+		actors.Go(func() { s.produce(ctx, i) })
+	}
+	for i := range w.cfg.members {
+		actors.Go(func() { s.process(ctx, i) })
+	}
+	for i := range consumers {
+		actors.Go(func() { s.consume(ctx, i) })
+	}
+	actors.Wait()
+}
+
+// Finals implements harness.Workload. Each partition is read at both isolation levels, which
+// distinguishes an aborted record from a missing one.
+func (w *Workload) Finals(c harness.Cluster) [][]harness.FinalRead {
+	stages := partitions.Finals(c, []harness.Topic{{Partitions: w.cfg.partitions}}, w.scans)
+	var committed []harness.FinalRead
+	for _, read := range stages[0] {
+		read.Op.ReadCommitted = true
+		committed = append(committed, read)
+		if w.cfg.members > 0 {
+			committed = append(committed, harness.FinalRead{Op: stableOffset(read.Op.Part)})
+		}
+	}
+	return slices.Insert(stages, 1, committed)
+}
+
+// Judging returns the checkers and the required evidence for a history of the workload.
+func Judging(t contract.Terms) judge.Rules {
+	rules := partitions.Judging(t)
+	rules.Evidence.Acknowledged = append(rules.Evidence.Acknowledged, histories.CommitTxn)
+	return rules
+}
+
+func newOp(f string, part int32) histories.Op {
+	op := histories.New(histories.Invoke, 0, f)
+	op.Part = part
+	return op
+}
+
+// stableOffset returns a request for the group's offset that fails while another one is pending.
+func stableOffset(part int32) histories.Op {
+	op := newOp(histories.Committed, part)
+	op.ReadCommitted = true
+	return op
+}
