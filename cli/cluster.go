@@ -48,6 +48,7 @@ NODE is one of:
   leader:TOPIC/PARTITION     the partition's leader
   follower:TOPIC/PARTITION   one of the partition's followers
   coordinator:GROUP          the consumer group's coordinator
+  txn-coordinator:ID         the transactional ID's coordinator
 
 Exit codes:
   0  success

@@ -8,8 +8,7 @@
 //	c.Ledger().MustBeProcessed(t)
 //
 // The brokers are instances of assay's reference broker. They run in the test process, with
-// in-memory disks and inter-broker links, and listen on loopback by default. They do not support
-// transactions.
+// in-memory disks and inter-broker links, and listen on loopback by default.
 //
 // Inside a testing/synctest bubble, time is virtual and the brokers do not listen on loopback.
 // Configure your client with [Cluster.Dial] or [Cluster.Dialer] instead. docs/your-code.md lists
@@ -158,6 +157,12 @@ func (c *Cluster) Follower(topic string, partition int) string {
 func (c *Cluster) Coordinator(group string) string {
 	c.t.Helper()
 	return c.find("coordinator:" + group)
+}
+
+// TxnCoordinator returns the name of a transactional ID's coordinator. It waits up to 30 s for one.
+func (c *Cluster) TxnCoordinator(transactionalID string) string {
+	c.t.Helper()
+	return c.find("txn-coordinator:" + transactionalID)
 }
 
 func (c *Cluster) strike(fault func(context.Context, ...string) ([]string, error), nodes []string) {

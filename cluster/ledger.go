@@ -11,6 +11,9 @@ import (
 // with the same topic, key and value are treated as attempts to send one message, but every
 // acknowledged send must be accounted for.
 //
+// The messages and offsets of a transaction count only if it commits. Every check also fails for a
+// transaction that was left open, and for an aborted message that is visible or was processed.
+//
 // Its checks wait as long as your program makes progress (see [Patience]). A failed check lists the
 // missing messages with the relevant times and faults. A check also fails if there are no messages.
 type Ledger struct {

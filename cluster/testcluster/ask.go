@@ -155,19 +155,24 @@ func (c *Cluster) Led(ctx context.Context, topic string, partition int) (found P
 
 // Coordinator waits until a consumer group has a coordinator that runs, and returns it.
 func (c *Cluster) Coordinator(ctx context.Context, group string) (node string, err error) {
+	return c.findCoordinator(ctx, "group", &kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: group})
+}
+
+// findCoordinator waits for a coordinator that runs. kind says what the request's key is.
+func (c *Cluster) findCoordinator(ctx context.Context, kind string, req *kmsg.FindCoordinatorRequest) (node string, err error) {
 	err = until(ctx, func() error {
 		for _, f := range c.fronts {
 			// A broker that is cut off may name itself although another has taken over.
 			if c.condition(f.node).split {
 				continue
 			}
-			resp, err := ask[*kmsg.FindCoordinatorResponse](ctx, c, f.node, &kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: group})
+			resp, err := ask[*kmsg.FindCoordinatorResponse](ctx, c, f.node, req)
 			if err == nil && resp.ErrorCode == 0 && !c.condition(reference.NodeName(resp.NodeID)).down {
 				node = string(reference.NodeName(resp.NodeID))
 				return nil
 			}
 		}
-		return fmt.Errorf("group %q has no coordinator", group)
+		return fmt.Errorf("%s %q has no coordinator", kind, req.CoordinatorKey)
 	})
 	return node, err
 }
@@ -220,7 +225,7 @@ func (c *Cluster) awaitMetadata(ctx context.Context, topic string) {
 }
 
 // Find returns the nodes that words name: n2, all, leader:TOPIC/PARTITION,
-// follower:TOPIC/PARTITION, coordinator:GROUP, or the address of a broker.
+// follower:TOPIC/PARTITION, coordinator:GROUP, txn-coordinator:ID, or the address of a broker.
 func (c *Cluster) Find(ctx context.Context, words ...string) (names []string, err error) {
 	nodes, err := c.resolve(ctx, words)
 	for _, n := range nodes {
@@ -261,8 +266,12 @@ func (c *Cluster) one(ctx context.Context, word string) (string, error) {
 	switch {
 	case role == "coordinator" && of != "":
 		return c.Coordinator(ctx, of)
+	case role == "txn-coordinator" && of != "":
+		req := &kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: of, CoordinatorType: 1}
+		return c.findCoordinator(ctx, "transactional ID", req)
 	case role != "leader" && role != "follower" || err != nil:
-		return "", fmt.Errorf("unknown node %q (want n1 to n%d, all, leader:TOPIC/PARTITION, follower:TOPIC/PARTITION or coordinator:GROUP)", word, len(c.sim.Nodes()))
+		return "", fmt.Errorf("unknown node %q (want n1 to n%d, all, leader:TOPIC/PARTITION, follower:TOPIC/PARTITION, "+
+			"coordinator:GROUP or txn-coordinator:ID)", word, len(c.sim.Nodes()))
 	}
 	p, err := c.Led(ctx, topic, partition)
 	if err != nil || role == "leader" {

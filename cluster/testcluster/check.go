@@ -57,11 +57,12 @@ type check struct {
 	before   time.Duration
 	patience time.Duration
 	Verdict
+	txnCheck
 	inFlight bool // a message may still be acknowledged
 	hints    []string
 	byID     map[uint64][]*message
 	appended map[partition]bool       // caches allAppended
-	keys     map[recordKey]keyHistory // built by missedTombstone
+	keys     map[recordKey]keyHistory // built by keyHistory
 	passed   map[passedKey][]commit
 }
 
@@ -84,12 +85,12 @@ func (c *Cluster) Stored(ctx context.Context, scope Scope) Verdict {
 }
 
 // await looks at the ledger until nothing is missing, or nothing was ticked off for the time of the
-// patience. Without needsLogs, the logs are read only once progress stalls.
+// patience. Without needsLogs or transactions, the logs are read only once progress stalls.
 func (c *Cluster) await(ctx context.Context, scope Scope, needsLogs bool, what string, judge func(*check, *message)) Verdict {
 	var before time.Duration
 	look := func(withLogs bool) *check {
 		k := &check{ledger: c.ledger, topics: scope.Topics, group: scope.Group, before: before, patience: c.cfg.Patience}
-		if withLogs {
+		if withLogs || c.ledger.transactional() {
 			k.logs = c.readLogs(ctx, scope.Topics)
 		}
 		k.run(judge)
@@ -125,7 +126,8 @@ func (k *check) run(judge func(*check, *message)) {
 	k.Missing, k.byID, k.passed = []Missing{}, map[uint64][]*message{}, map[passedKey][]commit{}
 	k.appended = map[partition]bool{}
 	var mine []*message
-	for _, m := range k.messages {
+	k.resolve()
+	for _, m := range k.due {
 		if k.inScope(m.topic) {
 			mine = append(mine, m)
 			for _, id := range m.ids {
@@ -136,13 +138,17 @@ func (k *check) run(judge func(*check, *message)) {
 	for _, m := range mine {
 		judge(k, m)
 	}
+	if k.patience > 0 { // a check that cannot wait follows one that has waited
+		k.checkTransactions()
+	}
 	for _, e := range k.meant {
 		if len(k.byID[e.id]) == 0 {
 			k.Messages++
-			why := fmt.Sprintf("the test expected it at %s, but it never reached a broker", k.when(e.moment))
+			why := "it never reached a broker"
 			if len(k.topics) > 0 {
 				why += " for " + harness.OneOf(k.topics)
 			}
+			why = fmt.Sprintf("the test expected it at %s, but %s", k.when(e.moment), cmp.Or(k.neverCommitted(e.id), why))
 			k.Missing = append(k.Missing, Missing{Message: e.name, Partition: -1, Offset: -1, Why: why})
 		}
 	}
@@ -283,7 +289,7 @@ func (k *check) processedAnyway(m *message) bool {
 	if k.reports {
 		return k.reported(m)
 	}
-	return slices.ContainsFunc(k.copies[m.content], func(s *stored) bool { return k.uncommitted(m, s) == "" })
+	return slices.ContainsFunc(k.copies[m.content], func(s *stored) bool { return k.counts(s) && k.uncommitted(m, s) == "" })
 }
 
 // groupsOf returns the checked groups that must process a topic.
@@ -315,6 +321,9 @@ func (k *check) subscribers(topic string) (groups []string) {
 
 // unread says why no client got a message.
 func (k *check) unread(m *message, s *stored) string {
+	if why := k.invisible(s); why != "" {
+		return cmp.Or(k.reusedSequence(s), why) + k.since(s.acked)
+	}
 	if k.lost(s) {
 		return cmp.Or(k.reusedSequence(s), "the brokers lost it before any client read it") + k.since(s.acked)
 	}
@@ -359,7 +368,7 @@ func (k *check) uncommitted(m *message, s *stored) string {
 
 // firstBeyond returns the first commit of a group beyond a copy, after a moment.
 func (k *check) firstBeyond(group string, s *stored, after moment) (commit, bool) {
-	commits := k.groups[group][s.topic][s.number]
+	commits := k.commitsOf(group, s.partition)
 	if i := slices.IndexFunc(commits, func(c commit) bool { return c.n > after.n && c.offset > s.offset }); i >= 0 {
 		return commits[i], true
 	}
@@ -372,7 +381,7 @@ func (k *check) passedSince(group string, s *stored) bool {
 	key := passedKey{group, s.partition}
 	highest, ok := k.passed[key] // for each commit, the highest offset from then on
 	if !ok {
-		highest = slices.Clone(k.groups[group][s.topic][s.number])
+		highest = slices.Clone(k.commitsOf(group, s.partition))
 		slices.SortFunc(highest, func(a, b commit) int { return a.n - b.n })
 		for i := len(highest) - 2; i >= 0; i-- {
 			highest[i].offset = max(highest[i].offset, highest[i+1].offset)
@@ -386,7 +395,14 @@ func (k *check) passedSince(group string, s *stored) bool {
 // verdict sums a check up. what says what is wrong with a missing message.
 func (k *check) verdict(what string) Verdict {
 	var b strings.Builder
+	if k.broken == len(k.Missing) {
+		what = "in broken or open transactions"
+	} else if k.broken > 0 {
+		what += ", or in broken or open transactions"
+	}
 	switch {
+	case k.Messages == 0 && k.uncommittedSends > 0:
+		b.WriteString("no message to check: every transaction was aborted")
 	case k.Messages == 0:
 		b.WriteString("no message to check: none was acknowledged")
 		if len(k.topics) > 0 {

@@ -49,6 +49,10 @@ type message struct {
 
 	partition partition // of the last attempt
 	senders   map[sender]bool
+
+	tombstone bool
+	plain     bool         // an attempt was outside any transaction
+	lastTxn   *transaction // the last that had an attempt; nil: none
 }
 
 // stored is a copy of a message at one place.
@@ -65,6 +69,10 @@ type stored struct {
 	what     content
 	placed   moment    // when a broker returned its offset, even if the response was dropped
 	reuses   []content // other messages that were sent earlier with its sequence number
+
+	txn           *transaction // that stored it; nil: none, or no broker returned its offset
+	transactional bool         // a client read it in a transactional batch
+	readCommitted bool         // a client got it with read_committed
 }
 
 // sequence names a batch of an idempotent producer. It is zero for other producers.
@@ -93,6 +101,7 @@ type moment struct {
 type commit struct {
 	offset int64
 	moment
+	txn *transaction // it counts only if this commits; nil: a plain commit
 }
 
 // fault is something that the test did to the cluster.
@@ -134,6 +143,12 @@ type ledger struct {
 	numbered map[numbering][]content  // the messages sent with each sequence number
 	placed   map[partition]int        // the number of copies whose offset a broker returned
 	unplaced map[partition][]*message // one for each attempt that may be stored at an unknown offset
+
+	txns     []*transaction               // in the order in which they began
+	current  map[incarnation]*transaction // the last of each producer
+	marked   map[partition]bool           // transactions have used it, so markers take some offsets
+	isolated map[partition]bool           // a client has fetched it with read_committed
+	deleted  moment                       // of the last request that deletes committed offsets
 }
 
 // meant is an id that the test expects to be sent.
@@ -150,6 +165,7 @@ func newLedger(id func(key, value []byte) string) *ledger {
 		groups: map[string]map[string]map[int32][]commit{}, handled: map[uint64][]report{},
 		claims: map[place][]*stored{}, numbered: map[numbering][]content{},
 		placed: map[partition]int{}, unplaced: map[partition][]*message{},
+		current: map[incarnation]*transaction{}, marked: map[partition]bool{}, isolated: map[partition]bool{},
 	}
 }
 
@@ -184,7 +200,11 @@ func (l *ledger) topic(name string, id [16]byte) string {
 	return name
 }
 
+// contentOf returns the zero content for a transaction marker: it takes an offset, but is no message.
 func (l *ledger) contentOf(topic string, r *kgo.Record) content {
+	if r.Attrs.IsControl() {
+		return content{}
+	}
 	return content{topic, maphash.Bytes(l.seed, r.Key), maphash.Bytes(l.seed, r.Value)}
 }
 
@@ -233,6 +253,14 @@ func (l *ledger) asked(node harness.NodeID, client net.Conn, req kmsg.Request) f
 	case *kmsg.OffsetCommitRequest:
 		asked := l.now() // it cannot be for what the client reads meanwhile
 		ended = func(resp kmsg.Response, _ bool) { l.committed(req, resp, asked) }
+	case *kmsg.InitProducerIDRequest:
+		ended = l.initProducer(req)
+	case *kmsg.TxnOffsetCommitRequest:
+		ended = l.commitInTxn(req)
+	case *kmsg.EndTxnRequest:
+		ended = l.endTxn(req)
+	case *kmsg.DeleteGroupsRequest, *kmsg.OffsetDeleteRequest, *kmsg.DeleteTopicsRequest:
+		l.deleted = l.now()
 	case *kmsg.JoinGroupRequest:
 		var member kmsg.ConsumerMemberMetadata
 		if req.ProtocolType == "consumer" && len(req.Protocols) > 0 && member.ReadFrom(req.Protocols[0].Metadata) == nil {
@@ -297,16 +325,21 @@ type numbering struct {
 type attempt struct {
 	*message
 	batch  sequence
-	reuses []content // as in stored
+	reuses []content    // as in stored
+	txn    *transaction // nil: none
 }
 
 // sending records the attempts in a batch.
-func (l *ledger) sending(client net.Conn, to partition, batch []byte) (all []attempt) {
+func (l *ledger) sending(client net.Conn, txnID *string, to partition, batch []byte) (all []attempt) {
 	records, _ := l.records(batch, 0)
 	seq := sequenceOf(batch)
 	for i, r := range records {
 		a := attempt{message: l.try(to.topic, r), batch: seq}
 		a.partition, a.senders[sender{conn: client}] = to, true
+		if txnID != nil && r.Attrs.IsTransactional() {
+			a.txn, l.marked[to] = l.ongoing(*txnID, incarnation{seq.producer, seq.epoch}), true
+		}
+		a.txn.add(a.message, l.now())
 		if seq.idempotent {
 			a.senders[sender{producer: seq.producer}] = true
 			n := numbering{to, seq}
@@ -325,7 +358,7 @@ func (l *ledger) produce(node harness.NodeID, client net.Conn, req *kmsg.Produce
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			to := partition{l.topic(t.Topic, t.TopicID), p.Partition}
-			batches[to] = append(batches[to], l.sending(client, to, p.Records)...)
+			batches[to] = append(batches[to], l.sending(client, req.TransactionID, to, p.Records)...)
 		}
 	}
 	return func(resp kmsg.Response, reached bool) {
@@ -349,6 +382,7 @@ func (l *ledger) produce(node harness.NodeID, client net.Conn, req *kmsg.Produce
 				if p == nil || p.ErrorCode != 0 {
 					l.unplaced[to] = append(l.unplaced[to], a.message)
 					if p != nil && reached {
+						a.txn.rejected(p.ErrorCode)
 						a.last = "got " + errorName(p.ErrorCode) + " from " + string(node)
 					}
 					continue
@@ -361,6 +395,9 @@ func (l *ledger) produce(node harness.NodeID, client net.Conn, req *kmsg.Produce
 				if s.placed.n == 0 {
 					l.placed[to]++
 				}
+				if reached || s.acked.n == 0 {
+					a.txn.own(s)
+				}
 				s.placed, s.reuses = now, a.reuses
 			}
 		}
@@ -372,7 +409,7 @@ func (l *ledger) try(topic string, r *kgo.Record) *message {
 	m := l.byText[what]
 	if m == nil {
 		m = &message{content: what, name: shortened(string(r.Value)), ids: []uint64{what.value}, sent: l.now()}
-		m.senders = map[sender]bool{}
+		m.senders, m.tombstone = map[sender]bool{}, r.Value == nil
 		switch {
 		case l.id != nil:
 			id := l.id(bytes.Clone(r.Key), bytes.Clone(r.Value))
@@ -397,9 +434,12 @@ func (l *ledger) fetched(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			of := partition{l.topic(t.Topic, t.TopicID), t.Partitions[i].Partition}
-			all, _ := l.records(t.Partitions[i].RecordBatches, from[of])
+			all, _ := l.delivered(&t.Partitions[i], from[of], req.IsolationLevel)
+			l.isolated[of] = l.isolated[of] || req.IsolationLevel == readCommitted
 			for _, r := range all {
 				s := l.copyOf(l.contentOf(of.topic, r), place{of, r.Offset})
+				s.transactional = r.Attrs.IsTransactional()
+				s.readCommitted = s.readCommitted || req.IsolationLevel == readCommitted
 				if s.reads++; s.reads == 1 {
 					s.read = l.now()
 				}
@@ -424,7 +464,7 @@ func (l *ledger) committed(req *kmsg.OffsetCommitRequest, resp kmsg.Response, as
 		l.subscribe(req.Group, topic)
 		for _, p := range t.Partitions {
 			if commits := l.groups[req.Group][topic]; !slices.Contains(refused, partition{topic, p.Partition}) {
-				commits[p.Partition] = append(commits[p.Partition], commit{p.Offset, asked})
+				commits[p.Partition] = append(commits[p.Partition], commit{offset: p.Offset, moment: asked})
 			}
 		}
 	}

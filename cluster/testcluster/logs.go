@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness"
@@ -14,11 +15,40 @@ import (
 
 // logs is what the leaders hold.
 type logs struct {
-	asked  moment // acknowledgements after it may be missing
-	has    map[content][]place
-	at     map[place]content
+	asked  moment              // acknowledgements after it may be missing
+	has    map[content][]place // without the records of aborted and open transactions
+	at     map[place]content   // with them, and with markers
 	ends   map[partition]ends
 	unread map[partition]error
+
+	// The rest is read only if there are transactions.
+	visible     map[place]bool      // with read_committed
+	stable      map[partition]int64 // the last stable offset
+	offsets     map[passedKey]groupOffset
+	offsetsRead map[string]bool // by group
+}
+
+// groupOffset is a committed offset as a group's coordinator has it.
+type groupOffset struct {
+	offset  int64
+	pending bool // the offset is unknown, because an open transaction may change it
+}
+
+// The isolation levels of a fetch.
+const (
+	readUncommitted int8 = iota
+	readCommitted
+)
+
+// delivered returns the records that a consumer takes from a response, with the transaction markers,
+// and its next offset.
+func (u unpacker) delivered(p *kmsg.FetchResponseTopicPartition, from int64, isolation int8) ([]*kgo.Record, int64) {
+	opts := kgo.ProcessFetchPartitionOpts{Offset: from, KeepControlRecords: true}
+	if isolation == readCommitted {
+		opts.IsolationLevel = kgo.ReadCommitted()
+	}
+	out, next := kgo.ProcessFetchPartition(opts, p, u, nil)
+	return out.Records, next
 }
 
 // ends holds a leader's log start offset, high watermark and log end offset.
@@ -32,7 +62,16 @@ func (c *Cluster) readLogs(ctx context.Context, topics []string) logs {
 	for at := range c.ledger.at {
 		l.unread[at.partition] = errors.New("no running broker hosts it")
 	}
+	groups := c.ledger.txnGroups()
+	if len(c.ledger.txns) > 0 {
+		topics = nil // a record in any topic can show that a transaction has committed
+		l.visible, l.stable = map[place]bool{}, map[partition]int64{}
+		l.offsets, l.offsetsRead = map[passedKey]groupOffset{}, map[string]bool{}
+	}
 	c.ledger.mu.Unlock()
+	for _, group := range groups {
+		l.offsetsRead[group] = c.readOffsets(ctx, group, &l)
+	}
 	all, _ := c.Partitions(ctx) // without an answer, all stay unread
 	for _, p := range all {
 		if len(topics) > 0 && !slices.Contains(topics, p.Topic) || strings.HasPrefix(p.Topic, "__") {
@@ -46,22 +85,68 @@ func (c *Cluster) readLogs(ctx context.Context, topics []string) logs {
 	return l
 }
 
+// readOffsets reads a group's offsets, and reports whether a broker coordinates it.
+func (c *Cluster) readOffsets(ctx context.Context, group string, l *logs) bool {
+	req := &kmsg.OffsetFetchRequest{Version: 7, Group: group, RequireStable: true}
+	fronts := slices.Clone(c.fronts) // an isolated broker comes last: it may have stale offsets
+	slices.SortStableFunc(fronts, func(a, b *front) int { return first(!c.condition(a.node).split, !c.condition(b.node).split) })
+	for _, f := range fronts {
+		resp, err := ask[*kmsg.OffsetFetchResponse](ctx, c, f.node, req)
+		if err != nil || resp.ErrorCode != 0 {
+			continue
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				l.offsets[passedKey{group, partition{t.Topic, p.Partition}}] = groupOffset{p.Offset, p.ErrorCode != 0}
+			}
+		}
+		return true
+	}
+	return false
+}
+
 func (c *Cluster) readLog(ctx context.Context, leader harness.NodeID, epoch int32, of partition, l *logs) error {
+	if l.visible != nil { // first, so that a record that is removed between the reads does not seem aborted
+		read, err := c.scan(ctx, leader, of, readCommitted, func(r *kgo.Record) { l.visible[place{of, r.Offset}] = true })
+		if err != nil {
+			return err
+		}
+		l.stable[of] = read.committed
+	}
+	read, err := c.scan(ctx, leader, of, readUncommitted, func(r *kgo.Record) {
+		what, at := c.ledger.contentOf(of.topic, r), place{of, r.Offset}
+		if l.at[at] = what; !r.Attrs.IsTransactional() || l.visible[at] {
+			l.has[what] = append(l.has[what], at)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	end, err := c.logEnd(ctx, leader, epoch, of)
+	if err == nil {
+		l.ends[of] = ends{read.start, read.committed, max(end, read.committed)}
+	}
+	return err
+}
+
+// scan reads a partition as a consumer does. With read_committed, it returns the last stable offset
+// in place of the high watermark.
+func (c *Cluster) scan(ctx context.Context, leader harness.NodeID, of partition, isolation int8, f func(*kgo.Record)) (ends, error) {
 	for from := int64(0); ; {
 		want := kmsg.NewFetchRequestTopicPartition()
 		want.Partition, want.FetchOffset, want.PartitionMaxBytes = of.number, from, 16<<20
 		req := kmsg.NewPtrFetchRequest()
-		req.Version, req.ReplicaID = 11, -1
+		req.Version, req.ReplicaID, req.IsolationLevel = 11, -1, isolation
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: of.topic, Partitions: []kmsg.FetchRequestTopicPartition{want}}}
 		resp, err := ask[*kmsg.FetchResponse](ctx, c, leader, req)
 		if err != nil {
-			return err
+			return ends{}, err
 		}
 		got := &resp.Topics[0].Partitions[0]
 		if got.ErrorCode == kerr.OffsetOutOfRange.Code {
 			start, err := c.logStart(ctx, leader, of)
 			if err != nil {
-				return err
+				return ends{}, err
 			}
 			if start > from {
 				from = start
@@ -69,19 +154,18 @@ func (c *Cluster) readLog(ctx context.Context, leader harness.NodeID, epoch int3
 			}
 		}
 		if err := kerr.ErrorForCode(got.ErrorCode); err != nil {
-			return err
+			return ends{}, err
 		}
-		all, next := c.ledger.records(got.RecordBatches, from)
+		all, next := c.ledger.delivered(got, from, isolation)
 		for _, r := range all {
-			what := c.ledger.contentOf(of.topic, r)
-			l.has[what], l.at[place{of, r.Offset}] = append(l.has[what], place{of, r.Offset}), what
+			f(r)
 		}
-		if next <= from || next >= got.HighWatermark {
-			end, err := c.logEnd(ctx, leader, epoch, of)
-			if err == nil {
-				l.ends[of] = ends{got.LogStartOffset, got.HighWatermark, max(end, got.HighWatermark)}
-			}
-			return err
+		end := got.HighWatermark
+		if isolation == readCommitted {
+			end = got.LastStableOffset
+		}
+		if next <= from || next >= end {
+			return ends{start: got.LogStartOffset, committed: end}, nil
 		}
 		from = next
 	}

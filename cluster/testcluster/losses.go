@@ -70,6 +70,8 @@ func (k *check) lacks(s *stored) string {
 	switch l := &k.logs; {
 	case k.reusedSequence(s) != "":
 		return k.reusedSequence(s)
+	case k.invisible(s) != "":
+		return k.invisible(s)
 	case k.lost(s):
 		return "the brokers have lost it"
 	case l.unread[s.partition] != nil:
@@ -86,7 +88,7 @@ func (k *check) lacks(s *stored) string {
 func (k *check) places(m *message) []place {
 	all := slices.Clone(k.logs.has[m.content])
 	for _, s := range k.copies[m.content] {
-		if k.logs.removed(s.place) && !k.lost(s) {
+		if k.logs.removed(s.place) && !k.lost(s) && k.counts(s) {
 			all = append(all, s.place)
 		}
 	}
@@ -102,7 +104,7 @@ func (k *check) holds(m *message) bool {
 func (k *check) allAppended(p partition) bool {
 	all, ok := k.appended[p]
 	if !ok {
-		all = k.logs.ends[p].committed >= int64(k.placed[p]+len(k.unplaced[p]))
+		all = !k.marked[p] && k.logs.ends[p].committed >= int64(k.placed[p]+len(k.unplaced[p]))
 		k.appended[p] = all
 	}
 	return all
@@ -130,6 +132,12 @@ type keyHistory struct {
 // missedTombstone reports whether a compacted copy was the last record of its key, and a client read
 // only an earlier value. That client never learns that the key was deleted.
 func (k *check) missedTombstone(s *stored) bool {
+	h := k.keyHistory(s)
+	return s.offset == h.newest && s.reads < h.mostReads
+}
+
+// keyHistory summarizes the records that have a copy's key, except those that were not committed.
+func (k *check) keyHistory(s *stored) keyHistory {
 	if k.keys == nil {
 		k.keys = map[recordKey]keyHistory{}
 		add := func(at place, what content, reads int) {
@@ -137,12 +145,15 @@ func (k *check) missedTombstone(s *stored) bool {
 			k.keys[key] = keyHistory{max(k.keys[key].newest, at.offset), max(k.keys[key].mostReads, reads)}
 		}
 		for _, seen := range k.at {
-			add(seen.place, seen.what, seen.reads)
+			if k.counts(seen) {
+				add(seen.place, seen.what, seen.reads)
+			}
 		}
-		for at, what := range k.logs.at {
-			add(at, what, 0)
+		for what, places := range k.logs.has {
+			for _, at := range places {
+				add(at, what, 0)
+			}
 		}
 	}
-	h := k.keys[recordKey{s.partition, s.what.key}]
-	return s.offset == h.newest && s.reads < h.mostReads
+	return k.keys[recordKey{s.partition, s.what.key}]
 }

@@ -24,7 +24,11 @@ func (c *Cluster) ProcessedOnce(ctx context.Context, scope Scope) Verdict {
 	if !c.ledger.reporting() {
 		return Verdict{Missing: []Missing{}, Text: "offset commits cannot show duplicate processing: report each handled message"}
 	}
-	return c.inspect(logs{}, scope, "processed more than once", (*check).processedOnce)
+	var read logs
+	if c.ledger.transactional() {
+		read = c.readLogs(ctx, scope.Topics)
+	}
+	return c.inspect(read, scope, "processed more than once", (*check).processedOnce)
 }
 
 func (l *ledger) reporting() bool {

@@ -52,7 +52,7 @@ func (k *check) reordered() map[*message]string {
 		n  int // when it was sent or handled
 	}
 	var log []entry
-	for _, m := range k.messages {
+	for _, m := range k.due {
 		if all := k.recordsOf(m); len(all) > 0 && k.attempts(m)[0] == m {
 			log = append(log, entry{m: m, at: all[0]})
 		}
