@@ -16,8 +16,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/txn"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/workloads/internal/partitions"
@@ -135,6 +137,7 @@ func (w *Workload) Finals(c harness.Cluster) [][]harness.FinalRead {
 // Judging returns the checkers and the required evidence for a history of the workload.
 func Judging(t contract.Terms) judge.Rules {
 	rules := partitions.Judging(t)
+	rules.Checkers = slices.Insert(rules.Checkers, 0, checker.Checker(txn.New(txn.Config{})))
 	rules.Evidence.Acknowledged = append(rules.Evidence.Acknowledged, histories.CommitTxn)
 	return rules
 }
