@@ -126,7 +126,7 @@ type Batch struct {
 	LastOffset int64
 	Producer   int64 // -1: none
 	Generation int16 // the producer's epoch
-	Sequence   int32 // of the first record
+	Sequence   int32 // of the first record; -1 with a Producer: a transaction marker
 }
 
 // TopicID shortens the id of a topic.

@@ -11,7 +11,7 @@ import (
 // allows no such loss.
 type LossPolicy struct {
 	Messages   Exposure
-	Offsets    Exposure // of consumer groups, which does not depend on the producers' acks
+	Offsets    Exposure // of what coordinators write, markers included, whatever the producers' acks
 	Unclean    UncleanElection
 	Undetected UndetectedLoss
 	// Controllers are the nodes that store the list of topics, if each partition has its own log.

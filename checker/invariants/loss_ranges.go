@@ -28,10 +28,10 @@ func (a allowedLosses) add(g *group, x *replay.Entry, reason *lossReason, at int
 	key := lossKey{replay.LogID{Topic: x.Topic, Part: x.Part}, x.Epoch, *reason}
 	l, ok := a[key]
 	if !ok {
-		l = checker.Loss{Group: int(g.id), First: x.Offset, From: x.Time, At: at, Full: full}
+		l = checker.Loss{Group: int(g.id), First: x.Offset, From: x.Time, At: at}
 		l.Reason, l.Why = reason.text, reason.String()
 	}
-	l.First, l.Last = min(l.First, x.Offset), max(l.Last, x.Last)
+	l.First, l.Last, l.Full = min(l.First, x.Offset), max(l.Last, x.Last), l.Full || full
 	l.From, l.Until, l.At = min(l.From, x.Time), max(l.Until, x.Time), min(l.At, at)
 	a[key] = l
 }
@@ -42,6 +42,7 @@ func (a allowedLosses) list(run *recorded.Run, topics replay.Topics) []checker.L
 	losses := []checker.Loss{}
 	for key, l := range a {
 		l.Parts, l.Offsets = partitions.Numbers(key.partition), topics.ByID(key.partition.Topic).HoldsOffsets()
+		l.Transactions = topics.ByID(key.partition.Topic).HoldsTransactions()
 		losses = append(losses, l)
 	}
 	slices.SortFunc(losses, func(a, b checker.Loss) int {

@@ -224,8 +224,10 @@ func (s *state) closeLedger(g *group) {
 			continue
 		}
 		exposure := s.policy.Messages
-		if s.topics.ByID(x.Topic).HoldsOffsets() {
+		if s.topics.ByID(x.Topic).Internal() {
 			exposure = s.policy.Offsets
+		} else if x.IsMarker() { // consumers see it like a message, but a coordinator wrote it
+			exposure = max(min(exposure, VisibleEarly), s.policy.Offsets)
 		}
 		if t := g.termOf(x); exposure != Hidden && t != nil && s.failoverExpected(x, t) {
 			s.lost = append(s.lost[:0], loss{reason: reason})

@@ -143,10 +143,15 @@ func ProducerSequence() Rule {
 		Source:    "Kafka's idempotent producer (ProducerStateManager)",
 	}, histories.NodeAppended)
 	r.newCheck = withMemory(func(indexes map[*node]*batchIndex, _ *state, n *node, e *event) outcome {
-		if !appendsBatch(e) || e.Producer <= 0 || !n.wrote(e) {
+		if !appendsBatch(e) || e.Producer <= 0 || e.Sequence < 0 || !n.wrote(e) {
 			return skipped()
 		}
-		prev := previousBatch(indexes, n, func(x *replay.Entry) stream { return stream{x.Topic, x.Part, x.Producer} })
+		prev := previousBatch(indexes, n, func(x *replay.Entry) stream {
+			if x.IsMarker() { // sequence numbers continue across it
+				return stream{}
+			}
+			return stream{x.Topic, x.Part, x.Producer}
+		})
 		if prev == nil || prev.Generation != e.Generation {
 			return skipped()
 		}

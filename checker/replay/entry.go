@@ -47,6 +47,10 @@ func (x *Entry) ID() int { return int(x.bits >> 1) }
 // Committed reports whether a leader that had the entry has declared it committed.
 func (x *Entry) Committed() bool { return x.bits&1 != 0 }
 
+// IsMarker reports whether the entry is a transaction marker: a batch with a producer, but without
+// a sequence number.
+func (x *Entry) IsMarker() bool { return x.Producer > 0 && x.Sequence < 0 }
+
 // IsBatch reports whether the entry has messages.
 func (x *Entry) IsBatch() bool { return x.Topic != 0 }
 

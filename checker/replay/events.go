@@ -94,6 +94,12 @@ type Topic struct {
 // HoldsOffsets reports whether this is the internal topic of the consumer groups.
 func (t Topic) HoldsOffsets() bool { return t.Name == "__consumer_offsets" }
 
+// HoldsTransactions reports whether this is the state log of the transaction coordinators.
+func (t Topic) HoldsTransactions() bool { return t.Name == "__transaction_state" }
+
+// Internal reports whether only coordinators write to the topic.
+func (t Topic) Internal() bool { return t.HoldsOffsets() || t.HoldsTransactions() }
+
 // Topics are topics in order of creation.
 type Topics []Topic
 

@@ -78,7 +78,7 @@ func (p Partitions) Numbers(id LogID) (parts []int32) {
 }
 
 // isCalled compares the topic with a name in a history, which is empty if clients use only one topic.
-func (t Topic) isCalled(name string) bool { return t.Name == name || name == "" && !t.HoldsOffsets() }
+func (t Topic) isCalled(name string) bool { return t.Name == name || name == "" && !t.Internal() }
 
 // ReplicaFor returns the replica in which a node stores a partition, or nil. If the node has one
 // log for all partitions, any ID finds it.

@@ -18,7 +18,7 @@ func (c *retention) segments(set *finding.Set, asked trims) {
 	deleted := make(map[uint64]bool)         // by topic
 	// The offsets topic is compacted, so its segments are removed at any age.
 	retained := func(x *replay.Entry) bool {
-		return x.Last > 0 && !deleted[x.Topic] && !state.Topics.ByID(x.Topic).HoldsOffsets()
+		return x.Last > 0 && !deleted[x.Topic] && !state.Topics.ByID(x.Topic).Internal()
 	}
 	for _, e := range c.v.NodeLog().All(histories.NodeOpened, histories.NodeFound, histories.NodeAppended,
 		histories.NodeCut, histories.NodeBegun, histories.NodeRemoved) {
