@@ -26,11 +26,12 @@ func Compaction(t *testing.T, m Mode) {
 		t.Run(name, func(t *testing.T) { m.Run(t, c, uint64(seed), func(w *World) { f(w.ledger()) }) })
 	}
 	run("uncommitted", c, 1, (*ledger).uncommitted)
+	run("transactions", c, 1, (*ledger).transactions)
 	for seed := range trials.Seeds(2) {
 		run("random/"+strconv.Itoa(seed), c, seed, (*ledger).random)
 	}
 	if trials.Fewer() > 1 {
-		t.Log("in the fast suite and with -race, only uncommitted and random run: they take the same steps as the others")
+		t.Log("in the fast suite and with -race, only uncommitted, transactions and random run: they take the same steps as the others")
 		return
 	}
 	run("policies", c, 1, (*ledger).policies)

@@ -37,6 +37,8 @@ func Test(t *testing.T, m Mode) {
 		"removals": removals,
 		"settings": settings,
 		"moves":    moves,
+		"markers":  markers,
+		"stable":   stableOffset,
 	} {
 		t.Run(name, func(t *testing.T) { m.Run(t, small, 1, f) })
 	}
