@@ -260,3 +260,6 @@ func (b *Builder) Recovered(whyNot string) {
 	op.Fault, op.Err = "recovery", whyNot
 	b.add(op)
 }
+
+// Len returns the number of ops so far.
+func (b *Builder) Len() int { return len(b.ops) }

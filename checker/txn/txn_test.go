@@ -1,0 +1,463 @@
+package txn_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/txn"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+func classesOf(all []checker.Anomaly) (classes []checker.Class) {
+	for i := range all {
+		classes = append(classes, all[i].Class)
+	}
+	slices.Sort(classes)
+	return slices.Compact(classes)
+}
+
+// story builds one of two similar histories. Both begin with a committed transaction in partition 9.
+type story struct {
+	*histtest.Builder
+	bad bool
+}
+
+func newStory(bad bool) story {
+	s := story{histtest.New(), bad}
+	s.write(99, 9).Commit().Done()
+	s.finals(9, 999)
+	return s
+}
+
+// either returns the argument for this twin.
+func (s story) either(bad, good int64) int64 {
+	if s.bad {
+		return bad
+	}
+	return good
+}
+
+func producer(name string) histories.Transactor { return histories.Transactor{ID: "a", Name: name} }
+
+// write begins transaction n, which sends the value 10n+p to offset 0 of each partition p.
+func (s story) write(n int64, parts ...int32) *histtest.Txn {
+	t := s.Txn(int(n), n).By(producer("p1"))
+	for _, p := range parts {
+		t.Send(p, 10*n+int64(p)).OK(0)
+	}
+	return t
+}
+
+// finals reads a log that ends with a marker. A negative value is aborted, and 0 is an empty offset.
+func (s story) finals(part int32, log ...int64) {
+	var all, committed []histories.Message
+	for offset, v := range log {
+		if v != 0 {
+			all = append(all, histtest.Msgs(int64(offset), max(v, -v))...)
+		}
+		if v > 0 {
+			committed = append(committed, all[len(all)-1])
+		}
+	}
+	end := int64(len(log)) + 1
+	s.Final(0, part, 0).Next(end).OK(end, all...)
+	s.Final(0, part, 0).Stable(end).OK(end, committed...)
+}
+
+// input puts the messages 500 and 501 into partition 5.
+func (s story) input() {
+	s.Batch(0, 5, 500, 501).OK(0)
+	s.finals(5, 500, 501)
+}
+
+// transform begins transaction n, which turns one input into the value 11n in partition n.
+func (s story) transform(n, offset int64) *histtest.Txn {
+	t := s.write(n, int32(n))
+	t.Processed(5, histtest.Msgs(offset, 500+offset)...)
+	t.Offset(5, offset+1).On("n1").Done()
+	return t
+}
+
+// blocked reads partition 0 after the recovery. Its message 10 is open throughout.
+func (s story) blocked(until time.Duration) {
+	s.Recovered("")
+	s.Poll(0, 0, 0).Stable(0).OK(1)
+	s.At(until).Final(0, 0, 0).OK(1, histtest.Msgs(0, 10)...)
+	s.Final(0, 0, 0).Stable(0).OK(1)
+}
+
+type twins struct {
+	name  string
+	want  []checker.Class
+	says  string
+	build func(s story)
+}
+
+func is(classes ...checker.Class) []checker.Class { return classes }
+
+func checkTwins(t *testing.T, cfg txn.Config, cases []twins) {
+	t.Helper()
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			good, bad := newStory(false), newStory(true)
+			c.build(good)
+			c.build(bad)
+			r := txn.New(cfg).Check(t.Context(), recorded.Of(good.History()).Retained())
+			require.Equal(t, checker.Valid, r.Verdict, "%+v", r)
+			r = txn.New(cfg).Check(t.Context(), recorded.Of(bad.History()).Retained())
+			require.ElementsMatch(t, c.want, classesOf(r.Anomalies), "%+v", r)
+			explanations := ""
+			for _, a := range r.Anomalies {
+				require.NotEmpty(t, a.Witnesses)
+				require.LessOrEqual(t, len(a.Witnesses), 10)
+				explanations += a.Explanation + "\n"
+			}
+			require.Contains(t, explanations, c.says)
+		})
+	}
+}
+
+func TestIsolation(t *testing.T) {
+	checkTwins(t, txn.Config{}, []twins{
+		{"aborted", is(checker.AbortedRead), "was aborted at", func(s story) {
+			s.write(1, 0).Abort().Info()
+			s.finals(0, s.either(10, -10))
+		}},
+		{"abandoned", is(checker.AbortedRead), "never requested a commit", func(s story) {
+			s.write(1, 0)
+			poll := s.Poll(0, 0, 0)
+			if s.bad {
+				poll.Stable(2)
+			}
+			poll.OK(2, histtest.Msgs(0, 10)...)
+			s.finals(0, -10)
+		}},
+		{"fenced after a lost response may have committed", is(checker.AbortedRead), "commit rejected", func(s story) {
+			x := s.write(1, 0)
+			if !s.bad {
+				x.Commit().Info()
+				x.Process++
+			}
+			x.Commit().Rejected("PRODUCER_FENCED")
+			s.finals(0, 10)
+		}},
+		{"an abort resolves a commit of its own epoch", is(checker.AbortedRead), "was aborted at", func(s story) {
+			x, by := s.write(1, 0), producer("p1")
+			x.Commit().Info()
+			x.Process, by.Epoch = 2, s.either(0, 1)
+			x.By(by).Abort().Done()
+			s.finals(0, 10)
+		}},
+		{"read before retention removed it", is(checker.AbortedRead), "message 10", func(s story) {
+			s.write(1, 0).Abort().Done()
+			s.Poll(0, 0, 0).Stable(2).OK(2, histtest.Msgs(0, 10)[:s.either(1, 0)]...)
+			s.Final(0, 0, 0).From(2).OK(2)
+			s.Final(0, 0, 0).From(2).Stable(2).OK(2)
+		}},
+		{"before the commit", is(checker.PrecommittedRead), "was still open", func(s story) {
+			x, poll := s.write(1, 0), s.Poll(0, 0, 0).Stable(2)
+			if s.bad {
+				poll.OK(2, histtest.Msgs(0, 10)...)
+			}
+			commit := x.Commit()
+			if !s.bad {
+				poll.OK(2, histtest.Msgs(0, 10)...)
+			}
+			commit.Done()
+			s.finals(0, 10)
+		}},
+	})
+}
+
+func TestAtomicity(t *testing.T) {
+	checkTwins(t, txn.Config{}, []twins{
+		{"lost", is(checker.LostTransaction), "no consumer saw any of it", func(s story) {
+			s.write(1, 0, 1).Commit().Done()
+			s.finals(0, s.either(-10, 10))
+			s.finals(1, s.either(-11, 11))
+		}},
+		{"wrongly aborted", is(checker.TornTransaction), "is in the log and treated as aborted", func(s story) {
+			s.write(1, 0, 1).Commit().Done()
+			s.finals(0, 10)
+			s.finals(1, s.either(-11, 11))
+		}},
+		{"gone, or removed by retention", is(checker.TornTransaction), "is gone from the log", func(s story) {
+			s.write(1, 0, 1).Commit().Done()
+			s.finals(0, 10)
+			s.Final(0, 1, 0).From(s.either(0, 1)).Next(2).OK(2)
+			s.Final(0, 1, 0).From(s.either(0, 1)).Stable(2).OK(2)
+		}},
+		{"removed between the final reads", is(checker.TornTransaction), "treated as aborted", func(s story) {
+			s.write(1, 0, 1).Commit().Done()
+			s.finals(0, 10)
+			s.Final(0, 1, 0).Next(2).OK(2, histtest.Msgs(0, 11)...)
+			s.Final(0, 1, 0).From(s.either(0, 1)).Stable(2).OK(2)
+		}},
+		{"indeterminate", is(checker.TornTransaction), "had an indeterminate commit", func(s story) {
+			s.write(1, 0, 1).Commit().Info()
+			s.finals(0, s.either(10, -10))
+			s.finals(1, -11)
+		}},
+		{"undone", is(checker.LostTransaction), "later undone", func(s story) {
+			s.write(1, 0).Commit()
+			s.Poll(0, 0, 0).Stable(2).OK(2, histtest.Msgs(0, 10)...)
+			s.finals(0, s.either(-10, 10))
+		}},
+	})
+}
+
+func TestOffsets(t *testing.T) {
+	checkTwins(t, txn.Config{}, []twins{
+		{"output without offset", is(checker.TornTransaction), "returned no offset", func(s story) {
+			s.input()
+			s.transform(1, 0).Commit().Info()
+			s.Recovered("")
+			s.StableOffset(0, 5).On("n2").OK(s.either(histories.Unset, 1))
+			s.finals(1, 11)
+		}},
+		{"offset without output", is(checker.TornTransaction, checker.SkippedMessage), "left no output", func(s story) {
+			s.input()
+			s.transform(1, 0).Commit().Info()
+			s.StableOffset(0, 5).OK(1)
+			s.finals(1, s.either(-11, 11))
+		}},
+		{"only a deposed coordinator may lag", is(checker.TornTransaction), "instead of the transaction's 1", func(s story) {
+			s.input()
+			s.transform(1, 0).Commit().Done()
+			s.StableOffset(0, 5).On([]string{"n1", "n2"}[s.either(0, 1)]).OK(histories.Unset)
+			s.StableOffset(0, 5).OK(1)
+			s.finals(1, 11)
+		}},
+		{"aborted, or retried", is(checker.AbortedRead, checker.SkippedMessage), "belongs to transaction 1", func(s story) {
+			s.input()
+			s.transform(1, 0).Abort().Done()
+			if !s.bad {
+				s.transform(2, 0).Commit().Info()
+				s.finals(2, 22)
+			}
+			s.StableOffset(0, 5).OK(1)
+			s.finals(1, -11)
+		}},
+		{"pending", is(checker.PrecommittedRead), "not yet requested", func(s story) {
+			s.input()
+			x := s.transform(1, 0)
+			s.StableOffset(0, 5).OK(s.either(1, histories.Unset))
+			x.Commit().Done()
+			s.StableOffset(0, 5).OK(1)
+			s.finals(1, 11)
+		}},
+		{"phantom", is(checker.PhantomOffset), "never committed", func(s story) {
+			s.StableOffset(0, 5).OK(s.either(1, histories.Unset))
+		}},
+		{"processed twice", is(checker.DuplicateProcessing), "message 500 at offset 0", func(s story) {
+			s.input()
+			s.transform(1, 0).Commit().Info()
+			s.transform(2, 0).Commit().Done()
+			s.StableOffset(0, 5).OK(1)
+			s.finals(1, s.either(11, -11))
+			s.finals(2, 22)
+		}},
+		{"never processed", is(checker.SkippedMessage), "no transaction processed it", func(s story) {
+			s.input()
+			s.transform(1, s.either(1, 0)).Commit().Done()
+			s.StableOffset(0, 5).OK(s.either(2, 1))
+			s.finals(1, 11)
+		}},
+	})
+}
+
+func TestFencing(t *testing.T) {
+	checkTwins(t, txn.Config{}, []twins{
+		{"after the successor, or concurrently", is(checker.FencedCommit), "successor p2", func(s story) {
+			s.InitTxn(1, producer("p1")).Done()
+			x, successor := s.write(1, 0), s.InitTxn(2, producer("p2"))
+			if s.bad {
+				successor.Done()
+			}
+			commit := x.Commit()
+			if !s.bad {
+				successor.Done()
+			}
+			commit.Done()
+			s.finals(0, 10)
+		}},
+		{"a zombie's next transaction", is(checker.FencedCommit), "producer p1", func(s story) {
+			s.InitTxn(1, producer("p1")).Done()
+			s.InitTxn(2, producer("p2")).Done()
+			if !s.bad {
+				s.InitTxn(1, producer("p1")).Done()
+			}
+			s.write(1, 0).Commit().Info()
+			s.finals(0, 10)
+		}},
+	})
+}
+
+func TestHanging(t *testing.T) {
+	hanging := is(checker.HangingTransaction)
+	checkTwins(t, txn.Config{}, []twins{
+		{"committed", hanging, "still open in partition 0", func(s story) {
+			s.write(1, 0).Commit().Done()
+			if s.blocked(20 * time.Second); !s.bad {
+				s.finals(0, 10)
+			}
+		}},
+		{"timed out", hanging, "never requested a commit", func(s story) {
+			s.Txn(1, 1).By(histories.Transactor{ID: "a", Timeout: 1000}).Send(0, 10).Info()
+			if s.blocked(30 * time.Second); !s.bad {
+				s.finals(0, -10)
+			}
+		}},
+		{"its records were removed", hanging, "every transaction has ended", func(s story) {
+			s.write(1, 0).Abort().Done()
+			s.Recovered("")
+			s.Poll(0, 0, 0).Stable(0).OK(2)
+			s.At(time.Minute).Final(0, 0, 0).From(1).Next(2).OK(2)
+			s.Final(0, 0, 0).From(1).Stable(s.either(1, 2)).OK(2)
+		}},
+		{"offset", hanging, "still pending", func(s story) {
+			s.input()
+			s.transform(1, 0).Commit().Done()
+			s.Recovered("")
+			s.StableOffset(0, 5).Rejected(histories.CodeUnstableOffsetCommit)
+			s.At(time.Minute).StableOffset(0, 5).Rejected(histories.CodeUnstableOffsetCommit)
+			if s.finals(1, 11); !s.bad {
+				s.StableOffset(0, 5).OK(1)
+			}
+		}},
+		{"coordinator", hanging, "never finished", func(s story) {
+			s.Recovered("")
+			s.InitTxn(0, producer("p2")).Rejected("CONCURRENT_TRANSACTIONS")
+			s.At(time.Minute).InitTxn(0, producer("p2")).Rejected("CONCURRENT_TRANSACTIONS")
+			if !s.bad {
+				s.InitTxn(0, producer("p2")).Done()
+			}
+		}},
+	})
+}
+
+// In Jepsen's histories all steps of a transaction are concurrent, and polls have no positions.
+func TestWithoutFinalReads(t *testing.T) {
+	poll := func(s story, n int64, part int32, msgs ...histories.Message) {
+		s.Txn(0, n).Poll(part, histories.Unset).Stable(histories.Unset).OK(histories.Unset, msgs...)
+	}
+	checkTwins(t, txn.Config{NoFinalReads: true}, []twins{
+		{"torn", is(checker.TornTransaction), "passed over message 11", func(s story) {
+			s.write(1, 0, 1).Commit().Info()
+			s.Send(0, 1, 7).OK(2)
+			poll(s, 0, 1, histtest.Msgs(2, 7)...)
+			poll(s, 0, 0, histtest.Msgs(0, 10)[:s.either(1, 0)]...)
+		}},
+		{"own record", is(checker.PrecommittedRead), "message 10", func(s story) {
+			commit := s.write(1, 0).Commit()
+			poll(s, s.either(1, 2), 0, histtest.Msgs(0, 10)...)
+			commit.Done()
+		}},
+		{"cycle of reads", is(checker.G1c), "transaction 2 read message 10 of transaction 1", func(s story) {
+			first, second := s.write(1, 0).Commit(), s.write(2, 1).Commit()
+			poll(s, 2, 0, histtest.Msgs(0, 10)...)
+			poll(s, s.either(1, 3), 1, histtest.Msgs(0, 21)...)
+			first.Done()
+			second.Done()
+		}},
+	})
+	s := newStory(false)
+	s.write(1, 0).Commit().Done()
+	require.Equal(t, checker.Unknown, txn.New(txn.Config{NoFinalReads: true}).Check(t.Context(), s.History()).Verdict)
+}
+
+func TestCompaction(t *testing.T) {
+	checkTwins(t, txn.Config{Compacted: true}, []twins{
+		{"only a committed record supersedes", is(checker.TornTransaction), "message 11", func(s story) {
+			x, later := s.write(1, 0), s.write(2)
+			x.Send(1, 11).Of(7, 1).OK(0)
+			x.Commit().Done()
+			if later.Send(1, 21).Of(7, 2).OK(2); !s.bad {
+				later.Commit().Done()
+			}
+			s.finals(0, 10)
+			s.finals(1, 0, 0, s.either(0, 21))
+		}},
+	})
+}
+
+func TestCyclesWithWritesArePermitted(t *testing.T) {
+	for _, class := range []checker.Class{checker.G0, checker.G1c, ""} {
+		s := newStory(false)
+		first, second := s.write(1, 0), s.write(2, 1)
+		second.Send(0, 20).OK(1)
+		second.Commit().Done()
+		log := []int64{21}
+		switch class {
+		case checker.G0:
+			first.Send(1, 11).OK(2)
+			log = append(log, 0, 11)
+		case checker.G1c:
+			first.Poll(1, 0).Stable(2).OK(2, histtest.Msgs(0, 21)...)
+		}
+		first.Commit().Done()
+		s.finals(0, 10, 20)
+		s.finals(1, log...)
+		r := txn.New(txn.Config{}).Check(t.Context(), s.History())
+		require.Equal(t, checker.Valid, r.Verdict)
+		if class == "" {
+			require.Empty(t, r.ByDesign)
+			continue
+		}
+		require.Len(t, r.ByDesign, 1)
+		require.Equal(t, class, r.ByDesign[0].First.Class)
+		require.ElementsMatch(t, []int64{1, 2}, r.ByDesign[0].First.Txns)
+	}
+}
+
+func TestMissingEvidenceIsUnknown(t *testing.T) {
+	for reason, build := range map[string]func(story){
+		"no transaction committed": func(s story) {
+			s.write(1, 0).Commit().Info()
+			s.finals(0, -10)
+		},
+		"no complete read_committed final read": func(s story) {
+			s.write(1, 0).Commit().Done()
+			s.Whole(0, 10)
+			s.Final(0, 0, 0).Stable(5).Next(2).OK(5, histtest.Msgs(0, 10)...)
+		},
+		"no complete read_uncommitted final read": func(s story) {
+			s.write(1, 0).Commit().Done()
+			s.Final(0, 0, 0).Stable(2).OK(2, histtest.Msgs(0, 10)...)
+		},
+		"final offset for partition 5 is unknown": func(s story) {
+			s.input()
+			s.StableOffset(0, 5).On("n1").OK(histories.Unset)
+			s.transform(1, 0).Commit().Done()
+			s.finals(1, 11)
+		},
+		"partition 0 still had an open": func(s story) { // its marker may still come
+			s.write(1, 0).Commit().Done()
+			s.blocked(10 * time.Second)
+		},
+		"open transaction at the final read": func(s story) { // nothing has ended it
+			s.write(1, 0)
+			s.blocked(time.Minute)
+		},
+		"could not be initialized": func(s story) {
+			s.Recovered("")
+			s.InitTxn(1, producer("p1")).Info()
+		},
+	} {
+		s := story{Builder: histtest.New()}
+		build(s)
+		r := txn.New(txn.Config{}).Check(t.Context(), s.History())
+		require.Equal(t, checker.Unknown, r.Verdict, reason)
+		require.Contains(t, r.Reason, reason)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	require.Equal(t, checker.Unknown, txn.New(txn.Config{}).Check(ctx, newStory(false).History()).Verdict)
+}
