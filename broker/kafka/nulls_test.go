@@ -32,6 +32,7 @@ var nullInKafka = map[string]string{
 	"Produce.Topics.Partitions.ErrorMessage":                   "there is no error",
 	"Metadata.Brokers.Rack":                                    "the broker has no rack",
 	"Metadata.Topics.Topic":                                    "the id is unknown",
+	"DescribeProducers.Topics.Partitions.ErrorMessage":         "there is no error",
 	"Fetch.Topics.Partitions.AbortedTransactions":              "the reader also wants what is not committed",
 	"DeleteTopics.Topics.Topic":                                "the id is unknown",
 	"DescribeConfigs.Resources.Configs.Documentation":          "the client does not want it",

@@ -211,6 +211,9 @@ func (s *shard) apply(e *entry, transition func(*state) error) error {
 	case e.phase == ongoing:
 		s.ongoing[e.id], e.started, e.deadline = e, e.updated, time.Now().Add(e.timeout)
 	case e.completing():
+		if phase != ongoing { // the abort of an empty transaction
+			e.started = e.updated
+		}
 		delete(s.ongoing, e.id)
 		s.startCompletion(e)
 	default:

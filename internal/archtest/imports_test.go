@@ -66,6 +66,7 @@ var layers = []layer{
 	{of: "internal/launch", may: []string{"internal/exactproc"}, why: "it runs any version of a node, so it imports none"},
 	{of: "internal/again", may: nil, why: "it knows go test only"},
 	{of: "internal/dockertest", may: []string{"internal"}, why: "it helps tests", libs: true},
+	{of: "internal/txnscript", may: nil, why: "it helps tests", libs: true},
 	{of: "internal/trials", may: nil, why: "it helps tests", libs: true},
 	{of: "internal/archtest", may: nil, why: "it has tests only", libs: true},
 	{of: "internal/forge", may: nil, why: "it has tests only", libs: true},

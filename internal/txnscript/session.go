@@ -1,0 +1,203 @@
+package txnscript
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	stepTimeout    = time.Minute
+	requestTimeout = 8 * time.Second
+	retryPause     = 200 * time.Millisecond
+)
+
+// Cluster says how to reach a cluster.
+type Cluster struct {
+	Seeds      []string // host:port
+	Dial       func(ctx context.Context, network, address string) (net.Conn, error)
+	Partitions int32 // of each session's topic
+}
+
+// Session is a producer whose transactional id, topic and consumer group have the same name.
+type Session struct {
+	// Settle makes each step wait until a completing transaction has completed.
+	Settle bool
+	// Only sends each request once, to this address. If it is empty, requests are routed and retried.
+	Only string
+
+	cluster Cluster
+	name    string
+	v2      bool
+	created bool
+	seed    int // the last one used
+
+	first     int64    // the first producer id
+	producer  producer // of requests
+	offered   producer // of the last response
+	sequences map[int32]int32
+	version   int16 // of the current step's request; -1: the protocol's
+}
+
+type producer struct {
+	id    int64
+	epoch int16
+}
+
+// Session returns a session that uses version 2 of the transaction protocol, or the old one.
+func (c Cluster) Session(name string, v2 bool) *Session {
+	return &Session{cluster: c, name: name, v2: v2, first: -1, producer: producer{id: 1 << 40}, sequences: make(map[int32]int32)}
+}
+
+// Do runs a step of the form "name[@version] [argument]", and describes the response.
+func (s *Session) Do(step string) string {
+	step, argument, _ := strings.Cut(step, " ")
+	name, version, _ := strings.Cut(step, "@")
+	run := s.steps()[name]
+	if run == nil {
+		return "unknown step"
+	}
+	if s.version = -1; !s.created {
+		s.created = true
+		s.retry(s.create, "")
+	}
+	if s.Settle {
+		s.retry(s.awaitState, "Prepare")
+	}
+	s.version = int16(number(cmp.Or(version, "-1")))
+	return s.retry(run, argument)
+}
+
+// retry repeats a step while the cluster is unavailable.
+func (s *Session) retry(run step, argument string) string {
+	transient := []*kerr.Error{
+		kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator, kerr.ConcurrentTransactions,
+		kerr.NotLeaderForPartition, kerr.LeaderNotAvailable, kerr.OffsetNotAvailable, kerr.UnknownTopicOrPartition,
+		kerr.NotEnoughReplicas, kerr.NotEnoughReplicasAfterAppend, kerr.RequestTimedOut,
+	}
+	for start := time.Now(); ; time.Sleep(retryPause) {
+		result, err := run(argument)
+		last := s.Only != "" || time.Since(start) > stepTimeout
+		switch e, coded := errors.AsType[*kerr.Error](err); {
+		case err == nil:
+			return result
+		case coded && (last || !slices.Contains(transient, e)):
+			return e.Message
+		case last:
+			return err.Error()
+		}
+	}
+}
+
+// A route finds the address for a request.
+type route func() (string, error)
+
+func (s *Session) anyNode() (string, error) {
+	s.seed++
+	return s.cluster.Seeds[s.seed%len(s.cluster.Seeds)], nil
+}
+
+// Coordinator returns the address of the transaction coordinator.
+func (s *Session) Coordinator() (string, error) { return s.find(1) }
+
+// GroupCoordinator returns the address of the group coordinator.
+func (s *Session) GroupCoordinator() (string, error) { return s.find(0) }
+
+func (s *Session) find(kind int8) (string, error) {
+	req := &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: s.name, CoordinatorType: kind}
+	resp, err := call[*kmsg.FindCoordinatorResponse](s, s.anyNode, req)
+	if err != nil {
+		return "", err
+	}
+	return net.JoinHostPort(resp.Host, fmt.Sprint(resp.Port)), kerr.ErrorForCode(resp.ErrorCode)
+}
+
+// Leader returns the address of a partition's leader.
+func (s *Session) Leader(partition int32) (string, error) {
+	req := &kmsg.MetadataRequest{Version: 8, Topics: []kmsg.MetadataRequestTopic{{Topic: &s.name}}}
+	resp, err := call[*kmsg.MetadataResponse](s, s.anyNode, req)
+	if err != nil {
+		return "", err
+	}
+	for _, p := range resp.Topics[0].Partitions {
+		for _, b := range resp.Brokers {
+			if p.Partition == partition && b.NodeID == p.Leader {
+				return net.JoinHostPort(b.Host, fmt.Sprint(b.Port)), nil
+			}
+		}
+	}
+	return "", kerr.LeaderNotAvailable
+}
+
+func (s *Session) leader(partition int32) route {
+	return func() (string, error) { return s.Leader(partition) }
+}
+
+// choose returns the version of the step's request.
+func (s *Session) choose(old, v2 int16) int16 {
+	switch {
+	case s.version >= 0:
+		return s.version
+	case s.v2:
+		return v2
+	}
+	return old
+}
+
+// call sends a request on a connection of its own.
+func call[R kmsg.Response](s *Session, to route, req kmsg.Request) (resp R, err error) {
+	address := s.Only
+	if address == "" {
+		if address, err = to(); err != nil {
+			return resp, err
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout/4)
+	defer cancel()
+	conn, err := s.cluster.Dial(ctx, "tcp", address)
+	if err != nil {
+		return resp, err
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(requestTimeout)) // the write reports a closed connection
+	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("script")).AppendRequest(nil, req, 1)); err != nil {
+		return resp, err
+	}
+	size := kbin.Reader{Src: make([]byte, 4)}
+	if _, err := io.ReadFull(conn, size.Src); err != nil {
+		return resp, err
+	}
+	frame := kbin.Reader{Src: make([]byte, size.Int32())}
+	if _, err := io.ReadFull(conn, frame.Src); err != nil {
+		return resp, err
+	}
+	frame.Int32() // correlation id
+	if resp = req.ResponseKind().(R); resp.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() {
+		kmsg.SkipTags(&frame)
+	}
+	return resp, resp.ReadFrom(frame.Src)
+}
+
+// number returns 0 for an argument that is no number.
+func number(argument string) int32 {
+	n, _ := strconv.ParseInt(argument, 10, 32)
+	return int32(n)
+}
+
+func codeName(code int16) string {
+	if code == 0 {
+		return "ok"
+	}
+	return kerr.TypedErrorForCode(code).Message
+}
