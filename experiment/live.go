@@ -22,6 +22,7 @@ import (
 	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/workloads/keyed"
 	"github.com/assay-project/assay/workloads/log"
+	"github.com/assay-project/assay/workloads/txn"
 )
 
 // liveCheck checks the windows of a run and announces their anomalies. The verdict of a canary
@@ -57,7 +58,7 @@ func (p *prepared) openLive() (stop func(), err error) {
 
 // checksLive reports whether the workload's messages stay in the log, as the live check assumes.
 func (p *prepared) checksLive() bool {
-	return p.Workload == log.Name || p.Workload == keyed.Name || p.Workload == histories.ConsumerGroup
+	return slices.Contains([]string{log.Name, keyed.Name, histories.ConsumerGroup, txn.Name}, p.Workload)
 }
 
 // checkLiveFlags rejects the settings that --canary and --metrics do not support.
@@ -67,7 +68,7 @@ func (p *prepared) checkLiveFlags() error {
 	case r.Metrics != "" && err != nil:
 		return fmt.Errorf("--metrics %q: %w", r.Metrics, err)
 	case r.Metrics != "" && !p.checksLive():
-		return fmt.Errorf("--metrics does not support the %s workload (want log, keyed or group)", p.Workload)
+		return fmt.Errorf("--metrics does not support the %s workload (want log, keyed, group or txn)", p.Workload)
 	case r.Canary && p.Workload != log.Name:
 		return fmt.Errorf("--canary does not support the %s workload (want log)", p.Workload)
 	case r.Canary && (len(p.Nemesis) > 0 || p.Plan.Plan != nil || r.Operator != ""):
@@ -225,6 +226,13 @@ func (w monitored) Finals(c harness.Cluster) [][]harness.FinalRead {
 		return nil
 	}
 	return w.Workload.Finals(c)
+}
+
+// Settle implements harness.Settling.
+func (w monitored) Settle(ctx context.Context, s harness.Scene) {
+	if inner, ok := w.Workload.(harness.Settling); ok {
+		inner.Settle(ctx, s)
+	}
 }
 
 // Act implements harness.Acting.

@@ -272,7 +272,10 @@ func newLatencies() *hdrhistogram.Histogram {
 // occasional reports whether ops of a function come so rarely that a long time without one says
 // nothing.
 func occasional(f string) bool {
-	return slices.Contains([]string{histories.List, histories.Create, histories.Delete, histories.Trim, histories.Join, histories.Leave}, f)
+	return slices.Contains([]string{
+		histories.List, histories.Create, histories.Delete, histories.Trim, histories.Join, histories.Leave,
+		histories.InitTxn, histories.AbortTxn,
+	}, f)
 }
 
 // functionRank orders functions: sends and polls, then all others, then the reads at the end.

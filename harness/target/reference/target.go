@@ -37,7 +37,10 @@ func Target() *target.Target {
 			histories.Trim,
 		}, kafkaclient.GroupFunctions(), kafkaclient.TxnFunctions()),
 		Defaults: map[string]map[string]string{histories.ConsumerGroup: groupDefaults(), kafkaclient.TxnWorkload: groupDefaults()},
-		Draws:    map[string]map[string][]string{histories.ConsumerGroup: {"offsets": mostly("log", 3, "side"), "reverse-sync": {"false", "true"}}},
+		Draws: map[string]map[string][]string{
+			histories.ConsumerGroup: {"offsets": mostly("log", 3, "side"), "reverse-sync": {"false", "true"}},
+			kafkaclient.TxnWorkload: {optPolicy: mostly("delete", 3, compact), "transaction.state.log.num.partitions": {"1", "2", "4"}},
+		},
 		Promise: func(c target.Config) (contract.Promise, error) {
 			cfg, err := promise.Parse(c.Mode, c.Nodes, c.Options)
 			if err != nil {
