@@ -169,7 +169,7 @@ func (f *firstMarker) Split(client bool, p []byte, each func(at int, kind string
 
 // A marker that arrives after its retry must not end the next transaction, even with equal epochs.
 func TestLateMarker(t *testing.T) {
-	withCluster(t, 3, isr, func(c *cluster) {
+	withCluster(t, 3, dledger+" groups=2", func(c *cluster) {
 		first := new(firstMarker)
 		c.nw.SplitBy(func(netsim.Addr) netsim.Splitter { return first })
 		release := c.nw.Intercept([]netsim.Message{{Kind: "marker"}})
