@@ -108,7 +108,12 @@ func (m *model) step(c int) {
 		m.txns++
 		m.processes++
 		m.open[c] = &modelTxn{Txn: m.Txn(m.processes, m.txns).By(m.producers[c])}
-		m.send(m.open[c], part)
+		if n < 8 { // it may end up with an offset and no record
+			m.process(m.open[c], part)
+		}
+		if m.open[c].offsets[part] == 0 {
+			m.send(m.open[c], part)
+		}
 	case n == 0:
 		t.fenced = true
 		m.initialize(c)

@@ -1,10 +1,10 @@
-// Transactions that never end: in a partition, in the consumer group's offsets, or at the coordinator.
+// Transactions that stay open in a partition, or in the consumer group's offsets.
 
 package txn
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -18,8 +18,6 @@ const (
 	markerTimeout = int64(15 * time.Second)
 	// expiryInterval is how often Kafka looks for timed-out transactions by default.
 	expiryInterval = int64(10 * time.Second)
-	// concurrentTransactions means that the coordinator is still ending the previous transaction.
-	concurrentTransactions histories.Code = "CONCURRENT_TRANSACTIONS"
 )
 
 func (k *check) checkHanging() {
@@ -29,7 +27,6 @@ func (k *check) checkHanging() {
 	for _, o := range k.offsets {
 		k.checkPendingOffset(o)
 	}
-	k.checkCoordinator()
 }
 
 // overdue reports whether the period between two times includes markerTimeout after the recovery.
@@ -40,92 +37,143 @@ func (k *check) overdue(from, to int64) bool {
 // endedBy returns the time by which the coordinator must have ended a transaction that was open at
 // the given time, or histories.Never. op is the index of the operation that ended it, if any.
 func (k *check) endedBy(t *transaction, open int64) (at, op int64) {
-	if t.End.Type == histories.OK {
-		return t.End.Return, t.End.Done
-	}
 	at, op = histories.Never, histories.Unset
-	if in := k.initAfter(t.By.ID, t.First.Invoke); in != nil {
+	if t.End.Type == histories.OK {
+		at, op = t.End.Return, t.End.Done
+	} else if in := k.initAfter(t.By.ID, t.First.Invoke); in != nil {
 		at, op = in.Return, in.Done
 	}
-	if t.By.Timeout > 0 {
-		at = min(at, open+t.By.Timeout*int64(time.Millisecond)+expiryInterval)
+	if expiry := open + t.By.Timeout*int64(time.Millisecond) + expiryInterval; t.By.Timeout > 0 && expiry < at {
+		return expiry, histories.Unset
 	}
 	return at, op
 }
 
-// checkStableOffset reports a last stable offset that stays below the high watermark to the end.
-func (k *check) checkStableOffset(p *recorded.Part) {
-	var first, last *recorded.Read
-	for _, i := range slices.Backward(p.Reads) {
+// quietSince returns the time at which the last fault before a given time was healed. It fails if one
+// was still active, or may have lasting effects: on stored data, or on a transaction's start time.
+func (k *check) quietSince(at int64) (since int64, ok bool) {
+	for i := range k.run.Events.Strikes {
+		switch s := &k.run.Events.Strikes[i]; {
+		case s.Missed, s.From > at:
+		case s.To > at, s.Harm != histories.HarmNone, s.ClockOffset != 0:
+			return 0, false
+		default:
+			since = max(since, s.To)
+		}
+	}
+	return since, true
+}
+
+// blockage is a series of read_committed reads with the same last stable offset, below the high
+// watermark.
+type blockage struct {
+	first, last *recorded.Read
+	final       bool // it lasts to the end of the history
+}
+
+// blockages returns the final blockage of p, and the earlier ones that lasted for markerTimeout.
+func (k *check) blockages(p *recorded.Part) (all []blockage) {
+	var b blockage
+	for _, i := range p.Reads {
 		r := &k.run.Reads[i]
 		if !r.ReadCommitted || r.LSO == histories.Unset {
 			continue
 		}
 		// Retention pushes a blocked last stable offset along with the log start offset.
-		if r.LSO >= r.HW || last != nil && r.LSO != last.LSO && last.LSO > last.Start {
-			break
+		if b.last != nil && (r.LSO >= r.HW || r.LSO != b.last.LSO && r.LSO > r.Start) {
+			if b.last.Call-b.first.Return >= markerTimeout {
+				all = append(all, b)
+			}
+			b = blockage{}
 		}
-		if first = r; last == nil {
-			last = r
+		if r.LSO < r.HW {
+			b.first, b.last = cmp.Or(b.first, r), r
 		}
 	}
-	if last != nil && k.reportBlocked(p, first, last) {
-		return
+	if b.last != nil {
+		all = append(all, blockage{b.first, b.last, true})
 	}
-	unstable := func(s int32) bool { return k.run.Sends[s].Txn != 0 && k.run.Visibility(s) == recorded.Unstable }
-	if last != nil && !k.NoFinalReads || slices.ContainsFunc(p.Sends, unstable) {
+	return all
+}
+
+func (k *check) checkStableOffset(p *recorded.Part) {
+	open := slices.ContainsFunc(p.Sends, func(s int32) bool { return k.run.Sends[s].Txn != 0 && k.run.Visibility(s) == recorded.Unstable })
+	blockages := k.blockages(p)
+	blockers := k.blockers(p, blockages)
+	for _, b := range blockages {
+		if hanging := k.reportBlockage(b, blockers[b.last.LSO]); b.final {
+			open = !hanging && !k.NoFinalReads
+		}
+	}
+	if open {
 		k.set.Undecided(fmt.Sprintf("partition %d still had an open transaction at the final read", p.ID))
 	}
 }
 
-// reportBlocked reports a hanging transaction if the reads from first to last prove one.
-func (k *check) reportBlocked(p *recorded.Part, first, last *recorded.Read) bool {
-	a, ended, cause := checker.Anomaly{Class: checker.HangingTransaction, Part: p.ID}, int64(0), ""
-	switch s := k.sendAt(p, last.LSO); {
-	case s != nil && s.Txn != 0:
-		t := &k.txns[k.run.TxnIndex(s.Txn)]
-		at, op := k.endedBy(t, min(first.Return, storedBy(s)))
-		a, ended = t.anomaly(a.Class, p.ID, s.Invoke, s.Done, op), at
-		a.Values = []int64{s.Value}
-		cause = fmt.Sprintf("%s %s, but is still open in partition %d", t, t.ending(), p.ID)
-	case s != nil || last.Start > 0 && last.LSO <= last.Start:
-		for i := range k.txns {
-			if t := &k.txns[i]; len(t.Sends) > 0 {
-				at, _ := k.endedBy(t, first.Return)
-				ended = max(ended, at)
-			}
-		}
-		cause = fmt.Sprintf("every transaction has ended, but partition %d still has an open one", p.ID)
-	default:
-		return false // it may belong to another application
+// blockers returns the sends that the final log has at the last stable offsets of the blockages.
+func (k *check) blockers(p *recorded.Part, blockages []blockage) map[int64]*recorded.Send {
+	sends := make(map[int64]*recorded.Send)
+	for _, b := range blockages {
+		sends[b.last.LSO] = nil
 	}
-	if !k.overdue(max(first.Return, ended), last.Call) {
-		return false
-	}
-	a.Offsets, a.Witnesses = []int64{last.LSO}, append(a.Witnesses, first.Done, last.Invoke, last.Done)
-	k.report(a, "%s: read_committed consumers were blocked from %s to %s, with the last stable offset at %d "+
-		"and the high watermark at %d", cause, histories.Seconds(first.Return), histories.Seconds(last.Return), last.LSO, last.HW)
-	return true
-}
-
-// storedBy returns the time by which a record was in the log, or histories.Never.
-func storedBy(s *recorded.Send) int64 {
-	if s.Type == histories.OK {
-		return s.Return
-	}
-	return histories.Never
-}
-
-// sendAt returns the send whose record is at an offset of the final log, or nil.
-func (k *check) sendAt(p *recorded.Part, offset int64) (send *recorded.Send) {
 	for _, c := range p.Truth.Chains {
 		k.run.Each(c, func(m histories.Message, _ *recorded.Read) {
-			if s := k.run.SendOf(m.Value); s >= 0 && m.Offset == offset {
-				send = &k.run.Sends[s]
+			if _, wanted := sends[m.Offset]; wanted && k.run.SendOf(m.Value) >= 0 {
+				sends[m.Offset] = &k.run.Sends[k.run.SendOf(m.Value)]
 			}
 		})
 	}
-	return send
+	return sends
+}
+
+// reportBlockage reports a hanging transaction if b proves one. s is the send at the last stable
+// offset, or nil.
+func (k *check) reportBlockage(b blockage, s *recorded.Send) bool {
+	part, since := b.last.Part, b.first.Return
+	a, hanging, cause := checker.Anomaly{Class: checker.HangingTransaction, Part: part}, false, ""
+	switch {
+	case s != nil && s.Txn != 0:
+		t := &k.txns[k.run.TxnIndex(s.Txn)]
+		ended, op := k.endedBy(t, since)
+		a, hanging = t.anomaly(a.Class, part, s.Invoke, s.Done, op), b.final && k.overdue(max(since, ended), b.last.Call) || k.stuck(t, b)
+		a.Values = []int64{s.Value}
+		why := t.ending()
+		if op == histories.Unset {
+			why = fmt.Sprintf("exceeded its timeout of %d ms", t.By.Timeout)
+		}
+		cause = fmt.Sprintf("%s %s, but stayed open in partition %d", t, why, part)
+	case !b.final:
+	case s != nil || b.last.Start > 0 && b.last.LSO <= b.last.Start: // otherwise it may be another application's
+		hanging = k.overdue(k.allEndedBy(since), b.last.Call)
+		cause = fmt.Sprintf("every transaction has ended, but partition %d still has an open one", part)
+	}
+	if hanging {
+		a.Offsets, a.Witnesses = []int64{b.last.LSO}, append(a.Witnesses, b.first.Done, b.last.Invoke, b.last.Done)
+		k.report(a, "%s: read_committed consumers were blocked from %s to %s, with the last stable offset at %d "+
+			"and the high watermark at %d", cause, histories.Seconds(since), histories.Seconds(b.last.Return), b.last.LSO, b.last.HW)
+	}
+	return hanging
+}
+
+// stuck reports whether t blocked a growing partition for too long while no fault was active. Such a
+// transaction may end later, for example when its producer is replaced.
+func (k *check) stuck(t *transaction, b blockage) bool {
+	quiet, ok := k.quietSince(b.last.Return)
+	since := max(quiet, b.first.Return)
+	ended, _ := k.endedBy(t, since)
+	return ok && b.last.HW > b.first.HW && b.last.Call-max(since, ended) >= markerTimeout
+}
+
+// allEndedBy is endedBy for any transaction that may have been open at the given time.
+func (k *check) allEndedBy(open int64) int64 {
+	latest := open
+	for i := range k.txns {
+		if t := &k.txns[i]; len(t.Sends) > 0 && t.First.Call <= open {
+			ended, _ := k.endedBy(t, open)
+			latest = max(latest, ended)
+		}
+	}
+	return latest
 }
 
 // rejections are the first and the last operation that failed with one code since the last success.
@@ -176,37 +224,4 @@ func (k *check) checkPendingOffset(o *offsetHistory) {
 	a.Witnesses = append(a.Witnesses, r.first.Done, r.last.Invoke, r.last.Done)
 	k.report(a, "every transaction has ended, but the consumer group's offset for partition %d is still pending: "+
 		"fetches failed with %s from %s to %s", o.part, r.last.Code, histories.Seconds(r.first.Return), histories.Seconds(r.last.Return))
-}
-
-// checkCoordinator reports transactional IDs that cannot be initialized after the recovery.
-func (k *check) checkCoordinator() {
-	busy, last := make(map[string]rejections), make(map[string]*recorded.Init)
-	for i := range k.run.Inits {
-		in := &k.run.Inits[i]
-		r := busy[in.By.ID]
-		r.add(&in.Step, concurrentTransactions)
-		busy[in.By.ID], last[in.By.ID] = r, in
-	}
-	recovered := k.recoveredAt()
-	for _, id := range slices.Sorted(maps.Keys(last)) {
-		if r := busy[id]; r.first != nil && k.overdue(r.first.Call, r.last.Call) {
-			k.reportBusy(id, r)
-		} else if in := last[id]; in.Type != histories.OK && in.Invoke > recovered {
-			k.set.Undecided(fmt.Sprintf("transactional ID %s could not be initialized after the recovery", id))
-		}
-	}
-}
-
-func (k *check) reportBusy(id string, r rejections) {
-	a := checker.Anomaly{Class: checker.HangingTransaction, Part: noPart}
-	for i := range slices.Backward(k.txns) {
-		t := &k.txns[i]
-		if t.By.ID == id && slices.ContainsFunc(t.Sends, func(s int32) bool { return k.run.Sends[s].Type == histories.OK }) {
-			a = t.anomaly(a.Class, noPart, t.First.Invoke)
-			break
-		}
-	}
-	a.Witnesses = append(a.Witnesses, r.first.Done, r.last.Invoke, r.last.Done)
-	k.report(a, "the coordinator never finished the last transaction of transactional ID %s: "+
-		"InitProducerId failed with %s from %s to %s", id, r.last.Code, histories.Seconds(r.first.Call), histories.Seconds(r.last.Return))
 }

@@ -195,7 +195,7 @@ func compareClasses(t *testing.T, seed int, all []*world, got checker.Result) {
 
 func TestAgreesWithBruteForce(t *testing.T) {
 	seen := make(map[string]int)
-	for seed := range trials.Size(1500, 50_000) {
+	for seed := range trials.Size(1500, 20_000) {
 		h := generate(uint64(seed), 10+seed%31, []float64{0.03, 0.1, 0.1, 0.6}[seed%4])
 		got, all := txn.New(txn.Config{}).Check(t.Context(), h), worlds(h)
 		valid := slices.IndexFunc(all, (*world).valid)

@@ -303,16 +303,35 @@ func TestFencing(t *testing.T) {
 func TestHanging(t *testing.T) {
 	hanging := is(checker.HangingTransaction)
 	checkTwins(t, txn.Config{}, []twins{
-		{"committed", hanging, "still open in partition 0", func(s story) {
+		{"committed", hanging, "stayed open in partition 0", func(s story) {
 			s.write(1, 0).Commit().Done()
 			if s.blocked(20 * time.Second); !s.bad {
 				s.finals(0, 10)
 			}
 		}},
-		{"timed out", hanging, "never requested a commit", func(s story) {
+		{"timed out", hanging, "exceeded its timeout", func(s story) {
 			s.Txn(1, 1).By(histories.Transactor{ID: "a", Timeout: 1000}).Send(0, 10).Info()
 			if s.blocked(30 * time.Second); !s.bad {
 				s.finals(0, -10)
+			}
+		}},
+		{"during the load, unless a fault delays it", hanging, "exceeded its timeout of 1000 ms", func(s story) {
+			x := s.Txn(1, 1).By(histories.Transactor{ID: "a", Timeout: 1000})
+			x.Send(0, 10).OK(0)
+			s.Poll(0, 0, 0).Stable(0).OK(1)
+			s.Inject("kill", "n1")
+			s.At(time.Duration(s.either(1, 10))*time.Second).Heal("kill", "n1")
+			s.Send(0, 0, 7).OK(1)
+			s.At(30*time.Second).Poll(0, 0, 0).Stable(0).OK(2)
+			x.Abort().Done()
+			s.finals(0, -10, 7)
+		}},
+		{"no commit after the recovery", is(checker.Stall), "no transaction committed", func(s story) {
+			s.Recovered("")
+			s.write(1).Commit().Fail()
+			s.At(time.Minute)
+			if s.write(2).Commit().Fail(); !s.bad {
+				s.write(3).Commit().Done()
 			}
 		}},
 		{"its records were removed", hanging, "every transaction has ended", func(s story) {

@@ -23,6 +23,8 @@ import (
 
 const hole = -1 // an offset without a message
 
+const marker = -2 // an offset with a transaction marker
+
 // rig is a monitored run against one partition in memory, in virtual time.
 type rig struct {
 	t        *testing.T
@@ -106,7 +108,9 @@ func (r *rig) Invoke(_ context.Context, op histories.Op) (histories.Op, error) {
 		op.Start = r.start
 	}
 	for at := max(op.From, r.start); at < op.HW && len(op.Msgs) < 20; at++ {
-		if r.log[at] != hole {
+		if r.log[at] == marker {
+			op.Next = at + 1
+		} else if r.log[at] != hole {
 			op.Msgs = append(op.Msgs, histories.Message{Offset: at, Value: r.log[at]})
 		}
 	}
@@ -160,6 +164,23 @@ func TestRetentionRaisesNoAlarm(t *testing.T) {
 			require.Zero(t, totals.Unverified)
 			require.Zero(t, totals.Unavailable)
 			require.Empty(t, r.outages)
+		})
+	}
+}
+
+func TestTransactionMarkersNeitherCauseNorHideALoss(t *testing.T) {
+	for lost := range 2 {
+		simulate(t, time.Hour, func(t *testing.T, r *rig) {
+			for i := range 50 {
+				if r.send(3); i == 49 {
+					r.truncate(lost)
+				}
+				r.with(func() { r.log = append(r.log, marker) })
+			}
+			totals := r.finish()
+			require.EqualValues(t, lost, totals.Lost)
+			require.Zero(t, totals.Unverified)
+			require.Equal(t, lost == 0, r.exit == judge.ExitValid, r.classes)
 		})
 	}
 }

@@ -1,0 +1,83 @@
+// Whether transactions work again after the recovery.
+
+package txn
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
+)
+
+// concurrentTransactions means that the coordinator is still ending the previous transaction.
+const concurrentTransactions histories.Code = "CONCURRENT_TRANSACTIONS"
+
+// checkInits reports transactional IDs that cannot be initialized after the recovery.
+func (k *check) checkInits() {
+	busy, failing, recovered := make(map[string]rejections), make(map[string]rejections), k.recoveredAt()
+	for i := range k.run.Inits {
+		in := &k.run.Inits[i]
+		b, f := busy[in.By.ID], failing[in.By.ID]
+		b.add(&in.Step, concurrentTransactions)
+		if in.Invoke > recovered {
+			f.add(&in.Step, in.Code)
+		}
+		busy[in.By.ID], failing[in.By.ID] = b, f
+	}
+	for _, id := range slices.Sorted(maps.Keys(busy)) {
+		if r := busy[id]; r.first != nil && k.overdue(r.first.Call, r.last.Call) {
+			k.reportBusy(id, r)
+		} else {
+			k.reportOutage(failing[id], fmt.Sprintf("transactional ID %s could not be initialized", id))
+		}
+	}
+}
+
+// checkCommits requires a commit among the transactions that began after the recovery, if any did.
+func (k *check) checkCommits() {
+	var r rejections
+	recovered := k.recoveredAt()
+	for i := range k.txns {
+		switch t := &k.txns[i]; {
+		case t.First.Invoke < recovered:
+		case t.Outcome == histories.OK:
+			return
+		case r.first == nil:
+			r = rejections{&t.First, &t.First}
+		default:
+			r.last = &t.First
+		}
+	}
+	k.reportOutage(r, "no transaction committed")
+}
+
+// reportOutage reports failures after the recovery as a stall. They are only inconclusive if they were
+// brief, or if a fault may have damaged the transaction log, whose recovery is not verified.
+func (k *check) reportOutage(r rejections, what string) {
+	if r.first == nil {
+		return
+	}
+	if _, harmless := k.quietSince(r.last.Call); !harmless || !k.overdue(r.first.Call, r.last.Call) {
+		k.set.Undecided(what + " after the recovery")
+		return
+	}
+	a := checker.Anomaly{Class: checker.Stall, Part: noPart, Witnesses: []int64{r.first.Invoke, r.first.Done, r.last.Invoke, r.last.Done}}
+	k.report(a, "%s after the recovery, despite attempts from %s to %s",
+		what, histories.Seconds(r.first.Call), histories.Seconds(r.last.Call))
+}
+
+func (k *check) reportBusy(id string, r rejections) {
+	a := checker.Anomaly{Class: checker.HangingTransaction, Part: noPart}
+	for i := range slices.Backward(k.txns) {
+		t := &k.txns[i]
+		if t.By.ID == id && slices.ContainsFunc(t.Sends, func(s int32) bool { return k.run.Sends[s].Type == histories.OK }) {
+			a = t.anomaly(a.Class, noPart, t.First.Invoke)
+			break
+		}
+	}
+	a.Witnesses = append(a.Witnesses, r.first.Done, r.last.Invoke, r.last.Done)
+	k.report(a, "the coordinator never finished the last transaction of transactional ID %s: "+
+		"InitProducerId failed with %s from %s to %s", id, r.last.Code, histories.Seconds(r.first.Call), histories.Seconds(r.last.Return))
+}
