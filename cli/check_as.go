@@ -27,7 +27,7 @@ const asHelp = `
 
 FILE may also be a history from Jepsen, Maelstrom, Knossos or Porcupine: EDN, JSON, Jepsen's log, or
 a directory with a history.edn; - is standard input. --as selects the model if it cannot
-be inferred from the operations. Transactions are not supported.`
+be inferred from the operations. Only the log model has transactions.`
 
 // asFlags are the flags for the history of another tool.
 type asFlags struct {

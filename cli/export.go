@@ -107,8 +107,13 @@ func writeCSV(w io.Writer, run *recorded.Run, start time.Time, polls bool) error
 		case op.F == histories.Send:
 			for _, value := range invoke.Sent() {
 				s := &run.Sends[run.SendOf(value)]
-				row("sent", histories.Message{Offset: s.Offset, Value: value}, s.Type.String(), [3]string{process, "", ""})
+				status := s.Type
+				if t := run.Txn(s.Txn); t != nil && t.Outcome != histories.OK && status != histories.Fail {
+					status = t.Outcome
+				}
+				row("sent", histories.Message{Offset: s.Offset, Value: value}, status.String(), [3]string{process, "", ""})
 			}
+		case len(run.Txns) > 0 && !op.ReadCommitted: // it may return aborted records
 		case op.Type == histories.OK && (op.F == histories.Poll && polls || op.F == histories.Final):
 			for _, m := range op.Msgs {
 				row("read", m, "", [3]string{"", process, groups[op.Index]})
@@ -140,6 +145,9 @@ func removed(run *recorded.Run, part int32, m histories.Message) bool {
 func finalGroups(run *recorded.Run) map[int64]string {
 	groups := make(map[int64]string)
 	for _, p := range run.Parts {
+		for _, r := range p.Committed.Reads {
+			groups[run.Reads[r].Done] = "final"
+		}
 		for i, chain := range slices.Backward(p.Finals) {
 			name := "final"
 			if earlier := len(p.Finals) - 1 - i; earlier > 0 {

@@ -24,7 +24,7 @@ func choose(h *jepsen.History, opts Options) (model, error) {
 		return model{}, unknownModel(name)
 	}
 	if o, what := transaction(h); o != nil && (name != "multi-register" || what != registers) {
-		return model{}, misfit(o, "the history has %s, and assay does not check transactions: use Elle", what)
+		return model{}, misfit(o, "the history has %s, and assay does not check transactions other than Kafka's: use Elle", what)
 	}
 	if name == "" && len(h.Ops) == 0 {
 		return model{}, errors.New("the history has no client operations")
@@ -47,7 +47,7 @@ func choose(h *jepsen.History, opts Options) (model, error) {
 
 func unknownModel(name string) error {
 	if slices.Contains([]string{"list-append", "rw-register", "long-fork", "txn", "comments"}, name) {
-		return errors.New(name + " is a transactional test, and assay does not check transactions: use Elle or Jepsen")
+		return errors.New(name + " is a transactional test, and assay does not check transactions other than Kafka's: use Elle or Jepsen")
 	}
 	return usage.Unknown("model", name, Names())
 }
@@ -62,24 +62,19 @@ func instead(h *jepsen.History) string {
 
 const registers = "transactions over registers (rw-register or long-fork)"
 
-// transaction returns the first op that is a transaction, and says of which kind.
+// transaction returns the first op that is a database transaction, and says of which kind.
 func transaction(h *jepsen.History) (first *op, what string) {
 	for i := range h.Ops {
 		o := &h.Ops[i]
 		if o.F != "txn" && o.F != "read" && o.F != "write" {
 			continue
 		}
-		steps := 0
 		for step := range o.In.Items() {
-			switch steps++; head(step) {
+			switch head(step) {
 			case "append":
 				return o, "transactions over lists (list-append)"
 			case "r", "w":
 				first, what = cmp.Or(first, o), registers
-			case "send", "poll":
-				if steps > 1 {
-					return o, "transactions that send and poll (:f :txn)"
-				}
 			}
 		}
 	}

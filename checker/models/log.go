@@ -67,11 +67,17 @@ type logs struct {
 	partitions []*partition
 	byKey      map[string]*partition
 	polled     map[*op][]batch
+
+	transactional bool
+	writes        map[*op][]write // of each transaction
+	proofs        map[*op]*op     // the read that proves an indeterminate transaction committed
 }
 
 // log judges sends and polls.
 func (j *judge) log(ops []*op) error {
 	l := &logs{judge: j, byKey: make(map[string]*partition), polled: make(map[*op][]batch)}
+	l.transactional, l.writes, l.proofs = slices.ContainsFunc(ops, isTransaction), make(map[*op][]write), make(map[*op]*op)
+	reopened := reopenCommits(ops)
 	for _, o := range ops {
 		if o.F == "delete" && o.Type != histories.Fail {
 			for key := range o.In.Items() {
@@ -81,7 +87,7 @@ func (j *judge) log(ops []*op) error {
 	}
 	for _, read := range []func(*op) error{l.readSends, l.readPolls} {
 		for _, o := range ops {
-			if o.F != "send" && o.F != "poll" && o.F != "txn" {
+			if !hasMicroOps(o) {
 				continue
 			}
 			if err := read(o); err != nil {
@@ -89,6 +95,7 @@ func (j *judge) log(ops []*op) error {
 			}
 		}
 	}
+	l.resolveCommits(ops, reopened)
 	l.consumers(ops)
 	for _, p := range l.partitions {
 		if j.key = p.key; !p.resent {
@@ -96,6 +103,11 @@ func (j *judge) log(ops []*op) error {
 			l.losses(p)
 			l.producers(p)
 		}
+	}
+	if l.transactional {
+		l.atomicity(ops)
+		l.unprocessed(ops)
+		l.cycles(ops)
 	}
 	if j.key = ""; !slices.ContainsFunc(l.partitions, (*partition).used) {
 		j.undecided("no message was acknowledged or read, so the history is inconclusive")
@@ -154,12 +166,12 @@ func (l *logs) readSends(o *op) error {
 			return misfit(o, "the micro-op %s %s", step.Short(), want)
 		}
 		value, offset := parts[2], int64(histories.Unset)
-		if i < len(done) && isOK(o) {
+		if i < len(done) {
 			answer := slices.Collect(done[i].Items())
 			if at, v, ok := lastOf(answer).Pair(); ok && (v == value || o.Invoke.Line == 0) {
 				value = v
 				offset, _ = offsetOf(at)
-			} else if lastOf(answer) != value {
+			} else if lastOf(answer) != value && isOK(o) {
 				return misfit(o, "the send of %s completes as %s (want [:send key [offset value]])", value.Short(), done[i].Short())
 			}
 		}
@@ -181,7 +193,13 @@ func (l *logs) sent(p *partition, o *op, value jepsen.Value, offset int64) {
 		l.key, p.resent = p.key, true
 		l.undecided("%s was sent twice (%s, %s): the values of a key must be unique", value, m.send, o)
 	}
-	if m.send = firstSource(m.send, o); m.send == o && !p.over(o) {
+	if m.send = firstSource(m.send, o); m.send != o || p.over(o) {
+		return
+	}
+	if l.transactional {
+		l.writes[o] = append(l.writes[o], write{p, record{m, offset, o}})
+	}
+	if isOK(o) {
 		m.offset = offset
 		l.claim(p, record{m, offset, o})
 	}
@@ -288,7 +306,7 @@ func (l *logs) losses(p *partition) {
 		if m.send == nil || p.deleted != nil || m.inFinal || m.removed(p.start) {
 			continue
 		}
-		switch acked := isOK(m.send); {
+		switch acked := l.committed(m.send); {
 		case p.final != nil && (m.send.Return < p.final.Call || !acked):
 			l.absent(p, m)
 		case !acked:
@@ -301,6 +319,7 @@ func (l *logs) losses(p *partition) {
 			l.found(checker.LostWrite, m.value, []*op{m.send, p.highest.by}, "%s was acknowledged at offset %d (%s) but never read, although %s read offset %d",
 				m.value, m.offset, m.send, p.highest.by, p.highest.offset)
 		case !p.exact && m.offset == histories.Unset && p.passed(m):
+			m.lost = true
 			l.found(checker.LostWrite, m.value, []*op{m.send, p.highest.send, p.highest.by}, "%s was acknowledged (%s) but never read, although %s read %s, which was sent later",
 				m.value, m.send, p.highest.by, p.highest.value)
 		case p.idle != nil && m.send.Return < p.idle.Call && (p.highest.by == nil || p.highest.by.Call <= p.idle.Call):
@@ -342,7 +361,7 @@ func (m *message) removed(start int64) bool {
 
 // absent judges a message that the final read lacks.
 func (l *logs) absent(p *partition, m *message) {
-	if m.lost = isOK(m.send); m.lost {
+	if m.lost = l.committed(m.send); m.lost {
 		l.found(checker.LostWrite, m.value, []*op{m.send, p.final}, "%s was acknowledged at offset %d (%s), but is missing from the final read, which begins with %s",
 			m.value, m.offset, m.send, p.final)
 		l.found(checker.Nonlinearizable, m.value, []*op{m.send, p.final}, "the final read (%s) began after %s was acknowledged (%s), but does not include it",

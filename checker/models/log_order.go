@@ -42,11 +42,12 @@ func (l *logs) consumers(ops []*op) {
 		switch {
 		case assigns(o):
 			l.assign(c, o)
-		case o.F != "poll" && (o.F != "txn" || head(lastOf(slices.Collect(o.In.Items()))) != "poll"),
-			o.Type == histories.Fail && len(l.polled[o]) == 0:
+		case o.F != "poll" && (o.F != "txn" || !has(o, "poll")), o.Type == histories.Fail && len(l.polled[o]) == 0:
 			if moved(o.More.Get("rebalance-log")) {
 				clear(c.last)
 			}
+		case !isOK(o) && l.transactional && len(l.polled[o]) > 0:
+			l.abortedPoll(c, o)
 		case !isOK(o):
 			clear(c.last) // the client may have got further than the history shows
 		case !hasPollResult(o): // Maelstrom records its final polls this way
@@ -69,8 +70,27 @@ func (l *logs) consumers(ops []*op) {
 
 // hasPollResult reports whether a poll's completion says what it returned, even if that is nothing.
 func hasPollResult(o *op) bool {
-	_, result, ok := lastOf(slices.Collect(o.Out.Items())).Pair()
-	return ok && result.IsMap()
+	recorded := false
+	for step := range o.Out.Items() {
+		if head(step) != "poll" {
+			continue
+		}
+		if _, result, _ := step.Pair(); !result.IsMap() {
+			return false
+		}
+		recorded = true
+	}
+	return recorded
+}
+
+// abortedPoll checks the polls of a transaction that did not end with ok. As in Jepsen, the client
+// must then rewind its consumer.
+func (l *logs) abortedPoll(c *consumer, o *op) {
+	before := maps.Clone(c.last)
+	l.poll(c, o)
+	if c.last = before; moved(o.More.Get("rebalance-log")) {
+		clear(c.last)
+	}
 }
 
 // markUnrecorded notes a poll without a recorded result in the partitions that it may have read.
@@ -115,6 +135,7 @@ func (l *logs) poll(c *consumer, o *op) bool {
 	batches, rebalanced := l.polled[o], moved(o.More.Get("rebalance-log")) || l.lenient && c.subscribed
 	from, exact := o.More.Get("from").Int()
 	end, stated := o.More.Get("end").Int()
+	showsEnd := isOK(o) && !has(o, "send") // an open transaction blocks its own polls
 	if c.subscribed || rebalanced {
 		clear(c.last)
 	}
@@ -123,7 +144,7 @@ func (l *logs) poll(c *consumer, o *op) bool {
 			start, _ := o.More.Get("start").Int()
 			b.exact, c.last[b.partition] = true, record{offset: max(from, start) - 1}
 			l.finalChunk(c, o, b)
-		} else if len(b.records) == 0 && (c.keys == nil || slices.Contains(c.keys, b.partition)) {
+		} else if showsEnd && len(b.records) == 0 && (c.keys == nil || slices.Contains(c.keys, b.partition)) {
 			b.idle = o
 		}
 		for _, r := range b.records {
@@ -139,7 +160,7 @@ func (l *logs) poll(c *consumer, o *op) bool {
 		}
 	}
 	// A poll may leave out some of its partitions, so only a poll of nothing shows all their ends.
-	if exact || slices.ContainsFunc(batches, func(b batch) bool { return len(b.records) > 0 }) {
+	if exact || !showsEnd || slices.ContainsFunc(batches, func(b batch) bool { return len(b.records) > 0 }) {
 		return false
 	}
 	for _, p := range c.keys {
@@ -170,6 +191,7 @@ func (l *logs) follows(p *partition, before, r record) {
 func (l *logs) finalChunk(c *consumer, o *op, b batch) {
 	from, _ := o.More.Get("from").Int()
 	start, _ := o.More.Get("start").Int()
+	next, _ := o.More.Get("next").Int() // past markers and aborted records
 	end, ok := o.More.Get("end").Int()
 	if !ok || o.More.Get("final?") != "true" {
 		return
@@ -181,7 +203,7 @@ func (l *logs) finalChunk(c *consumer, o *op, b batch) {
 	if f == nil || from > f.next {
 		return
 	}
-	b.start, f.next, f.records = max(b.start, start), max(f.next, start), append(f.records, b.records...)
+	b.start, f.next, f.records = max(b.start, start), max(f.next, start, next), append(f.records, b.records...)
 	for _, r := range b.records {
 		f.next = max(f.next, r.offset+1)
 	}
@@ -200,8 +222,7 @@ func (l *logs) finalChunk(c *consumer, o *op, b batch) {
 }
 
 // producers checks that the messages of each process have growing offsets. So must any two of which
-// one was acknowledged before the other was sent. Jepsen allows that inversion for the sake of
-// transactions, but no log without them has it.
+// one was acknowledged before the other was sent. Jepsen does not check the latter.
 func (l *logs) producers(p *partition) {
 	sent := slices.DeleteFunc(slices.Clone(p.messages), func(m *message) bool {
 		return m.send == nil || m.send.Type == histories.Fail || m.lost || m.at() < p.start || len(m.places) == 1 && m.places[0].offset != m.at()
@@ -214,7 +235,7 @@ func (l *logs) producers(p *partition) {
 			l.found(checker.NonmonotonicSend, m.value, []*op{before.send, m.send}, "process %s sent %s to offset %d (%s), and then %s to offset %d (%s)",
 				m.send.Process, before.value, before.at(), before.send, m.value, m.at(), m.send)
 		}
-		if isOK(m.send) {
+		if l.committed(m.send) {
 			last[m.send.Process] = m
 		}
 		spans = append(spans, span{m.send.Call, m.send.Return, int(m.at()), int(m.at()), m.send})

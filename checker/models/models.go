@@ -2,7 +2,7 @@
 // queue, a set, a log. docs/histories.md lists the models.
 //
 // Every model follows the rules of Knossos. An op that failed did not happen. An op that ended as
-// info, or never, may happen at any time after its invocation. No model has transactions.
+// info, or never, may happen at any time after its invocation. Only the log has transactions.
 package models
 
 import (

@@ -232,7 +232,7 @@ func TestModelIsInferredOrRefused(t *testing.T) {
 		"0 send 1":                                  "a send of 1 (want [[:send key value]",
 		"0 txn [[:append 1 1]]":                     "list-append",
 		"0 read [[:r 1 nil]]":                       "long-fork",
-		"0 txn [[:send 1 1] [:poll]]":               "transactions that send and poll",
+		"0 txn [[:send 1 1] [:poll]]":               "log",
 		"0 send [[:send 1 1]] -> [[:send 1 [0 2]]]": "the send of 1 completes as",
 	} {
 		res, err := models.Check(t.Context(), history(t, ops), models.Options{})

@@ -15,6 +15,7 @@ import (
 	"io"
 	"math"
 	"regexp"
+	"strconv"
 	"strings"
 	"unicode/utf16"
 
@@ -40,6 +41,7 @@ type Op struct {
 	Process Value
 	Key     Value // its :key, if it has one
 	In, Out Value // the values of the invocation and of the completion; Nil for none
+	Error   Value // the :error of a fail completion, if it has one
 	// More is a map of the other fields that a checker needs: see kept.
 	More Value
 	// Call and Return are positions in the file, which is in the order of real time. No two are
@@ -81,7 +83,7 @@ type History struct {
 
 // event is an invocation or a completion.
 type event struct {
-	typ, f, process, value, key, index, more Value
+	typ, f, process, value, key, index, more, err Value
 	own                                      bool // it has a field of assay's own format
 }
 
@@ -221,7 +223,7 @@ func (r *reader) op(inside bool) error {
 // kept reports whether Op.More keeps a field.
 func kept(name []byte) bool {
 	switch string(name) {
-	case "seek-to-beginning?", "rebalance-log", "final?", "from", "start", "end":
+	case "seek-to-beginning?", "rebalance-log", "final?", "from", "next", "start", "end":
 		return true
 	}
 	return false
@@ -281,6 +283,9 @@ func (r *reader) set(e *event, name, value []byte) bool {
 		e.value = Value(value)
 	case "index":
 		e.index = Value(value)
+	case "error":
+		e.err = Value(value)
+		return false // it may be a keyword with spaces, whose other words must be skipped
 	case "i", "p":
 		e.own = r.json
 	default:
@@ -336,7 +341,11 @@ func (r *reader) lines() error {
 		} else if err != nil && !isNemesis(parts[0]) {
 			return fmt.Errorf("the op cannot be read: %w", err)
 		}
-		if err := r.add(&event{process: parts[0], typ: parts[1], f: parts[2], value: parts[3]}, r.lineAt(start)); err != nil {
+		e := event{process: parts[0], typ: parts[1], f: parts[2], value: parts[3]}
+		if err == nil && e.typ == ":fail" {
+			e.err = loggedError(string(bytes.TrimSpace(rest[d.at:])))
+		}
+		if err := r.add(&e, r.lineAt(start)); err != nil {
 			return err
 		}
 	}
@@ -344,6 +353,14 @@ func (r *reader) lines() error {
 		return ErrNoHistory
 	}
 	return nil
+}
+
+// loggedError reads the last column of a text history, in which strings have no quotes.
+func loggedError(text string) Value {
+	if v, err := ParseValue(text); err == nil || text == "" {
+		return v
+	}
+	return Value(strconv.Quote(text))
 }
 
 // isOp reports whether the second word of a line is the type of an op.
@@ -403,6 +420,9 @@ func (r *reader) add(e *event, line int) error {
 	}
 	delete(r.open, who)
 	op.Type, op.Out, op.Done, op.More = typ, value, at, cmp.Or(e.more, op.More)
+	if typ == histories.Fail {
+		op.Error = e.err
+	}
 	if typ != histories.Info {
 		op.Return = r.events
 	}

@@ -19,12 +19,17 @@ import (
 //
 // Jepsen has no weak acknowledgement, so it becomes info. Jepsen's consumers do not seek, so an
 // assign without the partition and one with it stand for a seek. A poll has more fields, which
-// Jepsen ignores: :from, :start and :end are offsets (see histories.Op), and :final? marks a final
-// read of a cluster that has recovered.
+// Jepsen ignores: :from, :next, :start and :end are offsets (see histories.Op), and :final? marks a
+// final read of a cluster that has recovered.
+//
+// A transaction becomes one :txn op. If there are any, read_uncommitted reads are left out.
 func Write(w io.Writer, h histories.Reader) error {
 	e := &writer{w: bufio.NewWriter(w), next: make(map[int]map[int32]int64)}
+	txns := transactionsOf(h)
 	for op := range h.Ops() {
+		e.transaction(txns, op)
 		switch {
+		case txns.omits(op):
 		case op.Process == histories.NemesisProcess:
 			e.nemesis(op)
 		case op.F == histories.Send:
@@ -88,6 +93,11 @@ func (e *writer) nemesis(op *histories.Op) {
 }
 
 func (e *writer) send(op *histories.Op) {
+	e.line(op, op.Type, "send", "["+strings.Join(sendSteps(op), " ")+"]", "")
+}
+
+// sendSteps returns a micro-op for each message of a send.
+func sendSteps(op *histories.Op) []string {
 	msgs := op.Msgs
 	if len(msgs) == 0 {
 		msgs = []histories.Message{{Offset: op.Offset, Value: op.Value}}
@@ -100,7 +110,7 @@ func (e *writer) send(op *histories.Op) {
 			steps[i] = fmt.Sprintf("[:send %d %d]", op.Part, m.Value)
 		}
 	}
-	e.line(op, op.Type, "send", "["+strings.Join(steps, " ")+"]", "")
+	return steps
 }
 
 func pair(m histories.Message) string {
@@ -120,6 +130,9 @@ func (e *writer) poll(op *histories.Op) {
 	}
 	next := e.next[op.Process]
 	more := fmt.Sprintf(", :from %d", next[op.Part])
+	if op.Next > 0 {
+		more += fmt.Sprintf(", :next %d", op.Next)
+	}
 	if op.Start > 0 {
 		more += fmt.Sprintf(", :start %d", op.Start)
 	}
@@ -129,11 +142,22 @@ func (e *writer) poll(op *histories.Op) {
 	if op.F == histories.Final && !e.unwell {
 		more += ", :final? true"
 	}
+	if n := len(op.Msgs); n > 0 {
+		next[op.Part] = op.Msgs[n-1].Offset + 1
+	}
+	if op.Next > 0 {
+		next[op.Part] = op.Next
+	}
+	e.line(op, op.Type, "poll", "["+pollStep(op)+"]", more)
+}
+
+// pollStep returns the micro-op of a successful poll.
+func pollStep(op *histories.Op) string {
 	pairs := make([]string, len(op.Msgs))
 	for i, m := range op.Msgs {
-		pairs[i], next[op.Part] = pair(m), m.Offset+1
+		pairs[i] = pair(m)
 	}
-	e.line(op, op.Type, "poll", fmt.Sprintf("[[:poll {%d [%s]}]]", op.Part, strings.Join(pairs, " ")), more)
+	return fmt.Sprintf("[:poll {%d [%s]}]", op.Part, strings.Join(pairs, " "))
 }
 
 // seek writes the assigns that let a consumer go on where a poll begins.

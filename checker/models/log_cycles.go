@@ -1,0 +1,84 @@
+package models
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/cycles"
+)
+
+// dependency is the message that makes one transaction depend on another.
+type dependency struct {
+	*partition
+	*message
+}
+
+// dependencies returns the edges between committed transactions, and the reason for each edge.
+func (l *logs) dependencies(ops []*op) (edges []cycles.Edge, reasons []dependency) {
+	numbers := make(map[*op]int32, len(ops))
+	for i, o := range ops {
+		numbers[o] = int32(i)
+	}
+	add := func(from, to *op, kind cycles.Kind, d dependency) {
+		if from != nil && to != nil && l.committed(from) && l.committed(to) && !d.resent {
+			edges, reasons = append(edges, cycles.Edge{From: numbers[from], To: numbers[to], Kind: kind}), append(reasons, d)
+		}
+	}
+	for _, p := range l.partitions {
+		for i := 1; i < len(p.offsets); i++ {
+			earlier, later := p.claims[p.offsets[i-1]], p.claims[p.offsets[i]]
+			add(earlier.send, later.send, cycles.WriteWrite, dependency{p, earlier.message})
+		}
+	}
+	for _, o := range ops {
+		if len(l.writes[o]) == 0 { // nothing depends on it
+			continue
+		}
+		for _, b := range l.polled[o] {
+			for _, r := range b.records {
+				add(r.send, o, cycles.WriteRead, dependency{b.partition, r.message})
+			}
+		}
+	}
+	return edges, reasons
+}
+
+// cycles reports transactions that read each other's messages. Cycles with a write-write edge are
+// only noted, because Kafka does not isolate writers.
+func (l *logs) cycles(ops []*op) {
+	edges, reasons := l.dependencies(ops)
+	describe := func(c cycles.Cycle) (string, []*op) {
+		const mostSteps = 8
+		var steps []string
+		var witnesses []*op
+		for _, i := range c.Edges[:min(len(c.Edges), mostSteps)] {
+			from, to, verb := ops[edges[i].From], ops[edges[i].To], "read"
+			if edges[i].Kind == cycles.WriteWrite {
+				verb = "wrote after"
+			}
+			steps = append(steps, l.sentence("%s %s %s of %s in key %s", []any{to, verb, reasons[i].value, from, reasons[i].key}))
+			witnesses = append(witnesses, from, to)
+		}
+		if more := len(c.Edges) - mostSteps; more > 0 {
+			steps = append(steps, fmt.Sprintf("and %d more", more))
+		}
+		return strings.Join(steps, "; "), witnesses
+	}
+	byKind := make(map[cycles.Kind][]cycles.Cycle)
+	for _, c := range cycles.Find(len(ops), edges) {
+		byKind[c.Kind] = append(byKind[c.Kind], c)
+	}
+	for _, c := range byKind[cycles.WriteRead] {
+		steps, witnesses := describe(c)
+		l.found(checker.G1c, "", witnesses, "transactions read each other's messages, so one was read before it committed: %s", steps)
+	}
+	note := func(class checker.Class, all []cycles.Cycle) {
+		if len(all) > 0 {
+			steps, _ := describe(all[0])
+			l.res.Notes = append(l.res.Notes, fmt.Sprintf("%d %s, allowed by Kafka's design, for example: %s", len(all), class, steps))
+		}
+	}
+	note(checker.G0, byKind[cycles.WriteWrite])
+	note(checker.G1c, byKind[cycles.WriteWrite|cycles.WriteRead])
+}
