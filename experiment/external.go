@@ -184,6 +184,9 @@ func running(t *target.Target) *target.Target {
 			rules = append(rules, unproven(promise.Permitted))
 		}
 		promise.Permitted = contract.All(rules...)
+		if promise.Transactional != nil {
+			promise.Transactional = unproven(promise.Transactional)
+		}
 		return promise, err
 	}
 	return &r

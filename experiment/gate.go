@@ -35,9 +35,14 @@ type anomalyKind struct {
 
 func anomalyKinds() map[string]anomalyKind {
 	return map[string]anomalyKind{
-		"any":       {},
-		"lost":      {classes: []checker.Class{checker.LostWrite, checker.SkippedMessage}},
-		"duplicate": {[]checker.Class{checker.Duplicate, checker.Reprocessed}, []string{histories.Send, histories.Enqueue}},
+		"any": {},
+		"lost": {classes: []checker.Class{
+			checker.LostWrite, checker.SkippedMessage, checker.LostTransaction, checker.TornTransaction,
+		}},
+		"duplicate": {
+			[]checker.Class{checker.Duplicate, checker.Reprocessed, checker.DuplicateProcessing},
+			[]string{histories.Send, histories.Enqueue},
+		},
 		"reordered": {
 			[]checker.Class{checker.NonmonotonicSend, checker.NonmonotonicKey, checker.NonmonotonicPoll}, []string{histories.Send},
 		},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
@@ -64,7 +65,7 @@ func Explain(run *recorded.Run, j *judge.Judgement, system System) (causes []jud
 		}
 	}()
 	q := &inquiry{
-		run: run, j: j, system: system, options: system.Options,
+		run: run, j: j, system: system, options: system.Options, lives: txnlife.New(run),
 		views: make(map[int32]*partitionView), listed: make(map[kind][]*checker.Anomaly),
 		retained: make(map[*checker.Anomaly]bool), excused: make(map[int64]bool), scanned: make(map[int32]map[int64][]string),
 	}
@@ -110,6 +111,7 @@ type inquiry struct {
 	run      *recorded.Run
 	j        *judge.Judgement
 	system   System
+	lives    *txnlife.Index
 	views    map[int32]*partitionView // built on demand, like writes
 	writes   map[int64]*write
 	options  map[string]string
@@ -207,7 +209,7 @@ func (q *inquiry) explain(s *judge.AnomalySummary, list []*checker.Anomaly) []ju
 		}
 		key := t.key()
 		if byKey[key] == nil {
-			byKey[key] = &group{story: *t, part: a.Part}
+			byKey[key] = &group{story: *t, part: a.Part, txns: a.Txns}
 			cases = append(cases, byKey[key])
 		}
 		byKey[key].add(t, a)
@@ -248,6 +250,9 @@ func (q *inquiry) mayFollow(a *checker.Anomaly, isExcluded bool) bool {
 
 // tell returns the story of one anomaly; nil if the records have none.
 func (q *inquiry) tell(a *checker.Anomaly, isExcluded bool) *story {
+	if len(a.Txns) > 0 {
+		return q.ofTransaction(a, isExcluded)
+	}
 	var t *story
 	switch a.Class {
 	case checker.Duplicate:

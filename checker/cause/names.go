@@ -12,6 +12,9 @@ const (
 	SkippedByReader      = "skipped-by-reader"
 	SentAgain            = "sent-again"
 	FormerLeader         = "former-leader"
+	LateRequest          = "late-request"
+	LostMarker           = "lost-marker"
+	LostCoordinatorState = "lost-coordinator-state"
 	BrokenRule           = "broken-rule"
 	NotKnown             = "not-known"
 )
@@ -32,6 +35,9 @@ func Meanings() []Meaning {
 		{SkippedByReader, "The log has the messages, but a consumer or its group skipped them."},
 		{SentAgain, "A producer retried a send, and both attempts were stored."},
 		{FormerLeader, "A former leader served a consumer after a new leader had taken over."},
+		{LateRequest, "A delayed request took effect in a later transaction, which the old protocol cannot detect (KAFKA-17754)."},
+		{LostMarker, "A partition kept a transaction's records, but lost its commit or abort marker."},
+		{LostCoordinatorState, "The transaction state log or the offsets topic lost entries of a transaction."},
 		{BrokenRule, "A node violated a replication invariant, or panicked."},
 		{NotKnown, "The recorded evidence does not prove a cause, so only the observations are reported."},
 	}

@@ -18,6 +18,7 @@ import (
 // clauses, and rest. Stories with equal words are told as one, so the words are in the plural.
 type story struct {
 	name       string
+	opening    string // replaces the usual subject of the sentence
 	head, rest string
 	clauses    []clause
 	context    []clause // faults that destroyed nothing
@@ -49,6 +50,7 @@ type group struct {
 	count, read int64
 	part        int32
 	values      []int64
+	txns        []int64
 }
 
 func (g *group) add(t *story, a *checker.Anomaly) {
@@ -85,13 +87,15 @@ func (g *group) cause(class checker.Class, total int64, more bool) judge.Cause {
 	return judge.Cause{
 		Name: g.name, Text: subject + ": " + words + ".", Class: class, Count: total, Part: g.part,
 		Values: append([]int64{}, g.values...), Nodes: append([]string{}, g.nodes...), Faults: append([]int{}, g.faults...),
-		FromMS: g.at / 1e6, ToMS: max(g.last, g.until) / 1e6, Remedy: g.remedy,
+		FromMS: g.at / 1e6, ToMS: max(g.last, g.until) / 1e6, Remedy: g.remedy, Txns: g.txns,
 	}
 }
 
 // subject says what happened, and whether that counts the anomalies.
 func (g *group) subject(class checker.Class, n int64) (text string, counts bool) {
 	switch {
+	case g.opening != "":
+		return g.opening, false
 	case class == checker.LostWrite:
 		return plural(n, "1 message was lost", "%d messages were lost"), true
 	case class == checker.RolledBackRead:

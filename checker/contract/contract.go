@@ -33,6 +33,9 @@ type Promise struct {
 	// Permitted returns the anomalies that are permitted after the faults; nil: none. If Invariants
 	// decide about lost messages, permits for those do not count.
 	Permitted Rule
+	// Transactional replaces Permitted for the records and markers of transactions, which always use
+	// acks=all. It is nil if Permitted already fits them.
+	Transactional Rule
 	// Assumed adds to Facts.Assumed.
 	Assumed []string
 	// Resends means that producers retry when a response is lost, so an allowed loss may also cause a
@@ -69,9 +72,6 @@ type Promise struct {
 	Retention Retention
 	// Offsets says how the offsets of consumer groups are kept.
 	Offsets Offsets
-	// TransactionLog is Permitted for the transaction coordinator's state log and for markers, which
-	// are always written with acks=all. If nil, Permitted applies.
-	TransactionLog Rule
 	// Promoted: an operator names the next leader. Unflushed is about how long an acknowledged message
 	// may stay off the disks; 0: unknown. Only Risks uses them.
 	Promoted  bool
@@ -88,9 +88,11 @@ type Offsets struct {
 	// be lost, offset-regress, two-owners and stale-commit are permitted.
 	InLog bool
 	// Log is Promise.Permitted for those messages, if producers may ask for less. nil: the same.
+	// It also applies to the transaction state log, even if InLog is false.
 	Log Rule
 	// Beside means that offsets are stored outside the log. An exemption then covers all commits
 	// before its end, whenever their loss is observed. An offset may go back to the truncation point.
+	// An exemption for torn-transaction covers the pending offsets of open transactions.
 	Beside bool
 	// Moves, with Beside, means that leaders may change even without a fault. Offsets may then go back
 	// whenever the coordinator changes.

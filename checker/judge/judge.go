@@ -97,8 +97,10 @@ type Judgement struct {
 	// Gaps are the codes of everything that was inconclusive, whatever the verdict.
 	Gaps []Reason
 
-	sends   histories.OpCounts // see Summary
-	permits *permits
+	sends     histories.OpCounts // see Summary
+	permits   *permits
+	txns      *TxnSummary
+	witnesses map[int64]*TxnWitness // by transaction number
 }
 
 // Permits reports whether one anomaly of the Report is permitted, and why. The Judgement must come
@@ -139,7 +141,7 @@ func (j *Judgement) Fill(s *Summary) {
 	if n := j.Strength.Acknowledged; n > 0 {
 		s.Protected = new(float64(j.Strength.Protected) / float64(n))
 	}
-	s.Rules = nil
+	s.Rules, s.Transactions = nil, j.txns
 	for i := range j.Report.Results {
 		s.Rules = append(s.Rules, j.Report.Results[i].Result.Rules...)
 	}
@@ -192,6 +194,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 	}
 	permits := newPermits(run, &in.Promise, &j)
 	permits.load = rules.Permits
+	j.describeTxns(run.Whole())
 	excluded := j.sort(permits)
 	j.Strength = j.strength()
 	undecided, empty := j.gaps(&ev, &in)
@@ -268,7 +271,7 @@ func (j *Judgement) sort(permits *permits) (excluded bool) {
 			j.Anomalies = append(j.Anomalies, AnomalySummary{
 				Class: a.Class, Permitted: r.permitted, Doubtful: r.doubtful, Witnesses: append([]int64{}, a.Witnesses...),
 				Explanation: r.sentence(a.Explanation), Why: r.why.String(), Exemption: r.why,
-				FollowsLoss: slices.Contains(permits.follow, a.Class),
+				FollowsLoss: slices.Contains(permits.follow, a.Class), Transactions: j.TxnsOf(a),
 			})
 		}
 		j.Anomalies[at[k]].Count++

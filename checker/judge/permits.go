@@ -6,6 +6,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/retention"
 	"github.com/assay-project/assay/histories"
@@ -31,12 +32,14 @@ type permits struct {
 	ends     map[int32]map[int64][]int64     // see places; filled when first asked for
 	refused  map[int]bool                    // groups with a replica that its leader may refuse
 	reach    *reach
-	loss     *loss // of the message in question; nil for other anomalies
+	lives    *txnlife.Index
+	allAcks  *allAcks // nil if transactional writes have the same guarantee as the others
+	loss     *loss    // of the message in question; nil for other anomalies
 }
 
 func newPermits(run *recorded.Run, promise *contract.Promise, j *Judgement) *permits {
 	p := &permits{run: run, promise: promise, contract: &j.Contract, ends: make(map[int32]map[int64][]int64)}
-	p.reach = newReach(run)
+	p.reach, p.lives = newReach(run), txnlife.New(run)
 	for i, c := range j.Checkers {
 		if f, ok := c.(checker.Follower); ok {
 			p.follow = append(p.follow, f.FollowsLoss()...)
@@ -46,10 +49,20 @@ func newPermits(run *recorded.Run, promise *contract.Promise, j *Judgement) *per
 		}
 	}
 	if p.offsets = j.Contract; promise.Offsets.Log != nil {
-		p.offsets, _ = contract.Promise{Permitted: promise.Offsets.Log, Assumed: promise.Assumed}.After(contract.FactsOf(run.Events))
+		p.offsets = p.contractOf(promise.Offsets.Log)
+	}
+	if promise.Transactional != nil && len(run.Txns) > 0 {
+		k := p.contractOf(promise.Transactional)
+		p.allAcks = &allAcks{k, k.Doubts()}
 	}
 	p.refused = p.refusals(j.Report.Anomalies())
 	return p
+}
+
+// contractOf returns the exemptions that another rule of the promise gives in this run.
+func (p *permits) contractOf(rule contract.Rule) contract.Contract {
+	k, _ := contract.Promise{Permitted: rule, Assumed: p.promise.Assumed}.After(contract.FactsOf(p.run.Events))
+	return k
 }
 
 type exemption = contract.Exemption
@@ -64,6 +77,9 @@ type ruling struct {
 
 // rule decides about a.
 func (p *permits) rule(a *checker.Anomaly) ruling {
+	if p.transactional(a) && (p.load == nil || p.load(a) == "") {
+		return p.ofTransaction(a)
+	}
 	q := *p
 	if s := p.send(a); a.Class == checker.LostWrite && s != nil && s.Type == histories.OK {
 		q.loss = &loss{reach: p.reach, send: p.run.SendOf(s.Value), head: a.Kind == retention.Premature}
@@ -226,6 +242,9 @@ func (p *permits) send(a *checker.Anomaly) *recorded.Send {
 
 // lost reports whether a permitted loss explains a, and why that loss is permitted.
 func (p *permits) lost(a *checker.Anomaly, c contract.Case) (bool, exemption) {
+	if s := p.send(a); p.allAcks != nil && a.Class == checker.LostWrite && s != nil && s.Txn != 0 {
+		return p.lostDespiteAllAcks(a, c)
+	}
 	if p.losses == nil {
 		ok, why := p.covers(checker.LostWrite, c)
 		if !ok && a.Class != checker.LostWrite && c.Ack == contract.AckNone {
@@ -246,7 +265,7 @@ func (p *permits) lost(a *checker.Anomaly, c contract.Case) (bool, exemption) {
 
 // explains reports whether a is about the messages of a loss, or about their offsets.
 func (p *permits) explains(l *checker.Loss, a *checker.Anomaly, ack contract.Ack) bool {
-	elsewhere := l.Offsets || a.Part >= 0 && (p.group(a.Part) != l.Group || l.Parts != nil && !slices.Contains(l.Parts, a.Part))
+	elsewhere := l.Offsets || l.Transactions || a.Part >= 0 && (p.group(a.Part) != l.Group || l.Parts != nil && !slices.Contains(l.Parts, a.Part))
 	if elsewhere || ack == contract.AckFull && !l.Full {
 		return false
 	}
@@ -317,6 +336,10 @@ func (p *permits) short(a *checker.Anomaly) bool {
 		return false
 	}
 	first := slices.Min(a.Offsets)
+	endsBefore := func(c recorded.Chain) bool { return c.End <= first }
+	if len(p.run.Txns) > 0 && !slices.ContainsFunc(p.run.Part(a.Part).Scans, endsBefore) {
+		return false // it may have a marker in that place
+	}
 	for i, o := range a.Offsets {
 		if o == first && !slices.Contains(p.places(a.Part, a.Values[i]), o) {
 			return false

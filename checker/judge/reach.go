@@ -5,6 +5,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -54,6 +55,38 @@ func newReach(run *recorded.Run) *reach {
 		}
 	}
 	return r
+}
+
+// evidence returns what was seen of a partition.
+func (r *reach) evidence(part int32) *logEvidence {
+	if r.logs[part] == nil {
+		r.logs[part] = newLogEvidence(r, r.run.Part(part))
+	}
+	return r.logs[part]
+}
+
+// reachesMarker reports whether a permit's mechanism can have lost a transaction's marker.
+func (r *reach) reachesMarker(p *contract.Permit, part int32, life txnlife.Life) bool {
+	untouched := func(s *histories.Strike, node string) bool {
+		files, measured := s.Dropped.Of(node, part)
+		return measured && len(files) == 0
+	}
+	switch {
+	case p.Spares(part), p.Mechanism == contract.UnflushedData && r.flushed(p, life.Began, untouched):
+		return false
+	case p.Mechanism == contract.Corruption, p.Mechanism == contract.UnflushedReplica:
+		return true
+	}
+	// The other mechanisms lose a tail, so a survivor between the marker and the fault protects it.
+	for _, a := range r.evidence(part).acksFrom(life.Settled) {
+		if a.Return >= p.From-r.lag {
+			break
+		}
+		if a.survived && a.Call >= life.Settled {
+			return false
+		}
+	}
+	return true
 }
 
 // noSend stands for a write to a queue or a register, which has no place in a log.
@@ -157,10 +190,7 @@ func (l *loss) beyondReplica(m *recorded.Send, p *contract.Permit) string {
 
 // examine collects the evidence that does not depend on the permit.
 func (l *loss) examine(m *recorded.Send) {
-	if l.logs[m.Part] == nil {
-		l.logs[m.Part] = newLogEvidence(l.reach, l.run.Part(m.Part))
-	}
-	l.log = l.logs[m.Part]
+	l.log = l.evidence(m.Part)
 	gone, actual := l.log.finalRead(), l.run.Lost(l.send)
 	if actual {
 		gone = l.log.firstAbsence(m)
@@ -178,10 +208,10 @@ func (l *loss) examine(m *recorded.Send) {
 
 // flushed reports whether a permit is for a power loss, and no damage up to the permit's end can have
 // dropped a write that was sent at a time.
-func (l *loss) flushed(p *contract.Permit, sent int64, kept func(s *histories.Strike, node string) bool) bool {
+func (r *reach) flushed(p *contract.Permit, sent int64, kept func(s *histories.Strike, node string) bool) bool {
 	powerLoss := false
-	for i := range l.run.Strikes {
-		s := &l.run.Strikes[i]
+	for i := range r.run.Strikes {
+		s := &r.run.Strikes[i]
 		if !damages(s) || s.From > p.Until || s.To < min(sent, p.From) {
 			continue
 		}

@@ -104,7 +104,8 @@ func (e *logEvidence) sameTerm(a, b *ack) bool {
 	if a.Node != b.Node || b.Return-from > termGap || e.leaderChanged(a.Node, from, b.Return) {
 		return false
 	}
-	uncut := func(x *ack) bool { return x.survived || x.Offset < e.end && !e.final.Get(x.Offset) }
+	holes := len(e.run.Txns) == 0 // otherwise an offset without a message may hold a new marker
+	uncut := func(x *ack) bool { return x.survived || holes && x.Offset < e.end && !e.final.Get(x.Offset) }
 	adjacent := b.Offset == a.Offset+1
 	return adjacent && uncut(a) && uncut(b) || a.Node != "" && e.undisturbed(a.Node, from, b.Return)
 }
@@ -190,9 +191,10 @@ func (e *logEvidence) firstAbsence(m *recorded.Send) absence {
 
 // skips reports whether a read that lacks m passed its offset, in a log that is not a stale branch.
 func (e *logEvidence) skips(r *recorded.Read, m *recorded.Send) bool {
-	if max(r.From, r.Start) > m.Offset || r.Next() <= m.Offset {
+	if max(r.From, r.Start) > m.Offset || r.Next() <= m.Offset || len(r.Msgs) == 0 || r.ReadCommitted && m.Txn != 0 {
 		return false
 	}
-	last := e.run.SendOf(r.Msgs[len(r.Msgs)-1].Value)
-	return last >= 0 && e.run.InTruth(last) && !e.run.Moved(last)
+	end := r.Msgs[len(r.Msgs)-1]
+	last := e.run.SendOf(end.Value)
+	return last >= 0 && end.Offset >= m.Offset && e.run.InTruth(last) && !e.run.Moved(last)
 }

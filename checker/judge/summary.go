@@ -71,6 +71,8 @@ type AnomalySummary struct {
 	// Doubtful qualifies Permitted: the system leaves these anomalies unspecified, which makes the
 	// verdict unknown.
 	Doubtful bool `json:"doubtful,omitempty"`
+	// Transactions describes the transactions of the first one.
+	Transactions []TxnWitness `json:"transactions,omitempty"`
 }
 
 // Cause says why some anomalies happened, as far as the records of the run prove it.
@@ -86,6 +88,8 @@ type Cause struct {
 	Faults []int         `json:"faults"` // places in Summary.Faults, from 0
 	FromMS int64         `json:"from_ms"`
 	ToMS   int64         `json:"to_ms"`
+	// Txns are the transactions of the anomaly that the sentence describes.
+	Txns []int64 `json:"txns,omitempty"`
 	// Remedy is the setting that would have prevented it, as NAME=VALUE; empty if none is known.
 	Remedy string `json:"remedy,omitempty"`
 	// LogLine is a line in the server log of LogNode that shows it; empty if there is none.
@@ -160,6 +164,8 @@ type Summary struct {
 	WallMS      int64               `json:"wall_ms"`
 	CheckMS     int64               `json:"check_ms"`
 	Seeds       []SeedSummary       `json:"seeds,omitempty"`
+
+	Transactions *TxnSummary `json:"transactions,omitempty"` // nil in a run without transactions
 
 	Gate *GateResult `json:"gate,omitempty"` // only with --fail-on or --max-unavailable
 	// Sends counts the load's sends that asked for an acknowledgement.

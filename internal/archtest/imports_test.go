@@ -37,7 +37,7 @@ var layers = []layer{
 	{of: "checker/replay", may: []string{"histories", "checker/recorded", "checker/timeline", "internal/rows"}, why: "the replay derives state, and checks nothing", libs: true},
 	{of: "checker/contract", may: []string{"=checker", "checker/recorded", "checker/timeline", "histories"}, why: "a promise is data about anomalies and events", libs: true},
 	{of: "checker/judge", may: []string{"checker", "histories"}, why: "the judge is pure: it knows histories, checkers and contracts", libs: true},
-	{of: "checker/cause", may: []string{"=checker", "checker/contract", "checker/judge", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, why: "a cause is derived from records, after the verdict", libs: true},
+	{of: "checker/cause", may: []string{"=checker", "checker/contract", "checker/internal", "checker/judge", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, why: "a cause is derived from records, after the verdict", libs: true},
 	{of: "checker/internal", may: []string{"internal/trials", "=checker", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, why: "judges are pure and know only histories", libs: true},
 	{of: "checker", may: []string{"=checker", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, why: "judges are pure and know only histories", libs: true},
 	{of: "userlog", may: []string{"checker/judge", "internal/extsort"}, why: "it knows only files, and the exit codes", libs: true},

@@ -47,6 +47,8 @@ func (s *settings) promise() contract.Promise {
 	}
 	if s.client.Acks == -1 {
 		p.Copies = s.inSync
+	} else {
+		p.Transactional = p.Offsets.Log // the same settings, with acks=all
 	}
 	for key := range s.passed {
 		p.Retention.Removes = p.Retention.Removes || strings.HasPrefix(strings.TrimPrefix(key, "log."), "retention.")

@@ -269,6 +269,8 @@ func (c Config) Promise() contract.Promise {
 		Offsets:    c.offsets(),
 		Promoted:   c.Mode == MasterSlave,
 		Unflushed:  c.unflushed(),
+
+		Transactional: c.transactional(),
 	}
 }
 
@@ -291,6 +293,15 @@ func (c Config) committing() *Config {
 		c.OnTimeout = Refuse
 	}
 	return &c
+}
+
+// transactional returns the exemptions of transactional writes, if other producers use weaker acks.
+func (c Config) transactional() contract.Rule {
+	if c.Acks == "all" || c.Alone && c.Visible == Appended { // such a leader ignores acks=all
+		return nil
+	}
+	c.Acks = "all"
+	return c.permits
 }
 
 // offsets returns what is promised of consumer groups.

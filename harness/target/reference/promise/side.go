@@ -20,7 +20,11 @@ func (c *Config) sidePermits(f *contract.Facts) (all []contract.Permit) {
 	}
 	spans := f.PromoteSpans(func(p *contract.Promotion) bool { return p.Group == 0 })
 	spans = append(spans, f.DamageSpans(func(d *contract.Damage) bool { return d.Led && d.Group <= 0 })...)
+	var restarts []contract.Span
 	for i, s := range f.StrikeSpans() {
+		if x := &f.Strikes[i]; x.Led && !x.Spares {
+			restarts = append(restarts, s)
+		}
 		if c.setsBack(f, &f.Strikes[i]) {
 			spans = append(spans, s)
 		}
@@ -30,6 +34,9 @@ func (c *Config) sidePermits(f *contract.Facts) (all []contract.Permit) {
 	for _, class := range []checker.Class{checker.OffsetRegress, checker.TwoOwners, checker.StaleCommit} {
 		all = append(all, contract.Permits(class, reason, spans)...)
 	}
+	const pending = "with offsets=side, the pending offsets of open transactions are kept only in memory, " +
+		"and the coordinator restarted"
+	all = append(all, contract.Permits(checker.TornTransaction, pending, restarts)...)
 	for i := range all {
 		all[i].Rows = "VMS-17, VRF-20"
 	}

@@ -1,0 +1,133 @@
+// Package txnlife relates transactions to the events that can change their outcome: lost markers,
+// lost coordinator state and late requests. It does not decide whether an anomaly is allowed.
+package txnlife
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// Life is the period, in ns, in which a transaction's state and markers were written.
+type Life struct {
+	Began int64
+	// Settled is when the coordinator was first seen to accept new work for the transactional ID,
+	// which it does only after writing all markers. It is histories.Never if that was not seen.
+	Settled int64
+}
+
+// Index finds the lives of a run's transactions.
+type Index struct {
+	run    *recorded.Run
+	starts map[string][]start // by transactional ID, in order of call
+}
+
+// start is a successful initialization, or a transaction whose end was acknowledged.
+type start struct{ call, done int64 }
+
+// New indexes a run.
+func New(run *recorded.Run) *Index {
+	x := &Index{run: run, starts: make(map[string][]start)}
+	for i := range run.Inits {
+		if in := &run.Inits[i]; in.Type == histories.OK {
+			x.starts[in.By.ID] = append(x.starts[in.By.ID], start{in.Call, in.Return})
+		}
+	}
+	for i := range run.Txns {
+		// A partition with an open transaction accepts a send without asking the coordinator, so only
+		// an acknowledged end shows that the coordinator has moved on.
+		if t := &run.Txns[i]; t.End.Type == histories.OK && len(t.Sends)+len(t.Offsets) > 0 {
+			x.starts[t.By.ID] = append(x.starts[t.By.ID], start{t.First.Call, t.End.Return})
+		}
+	}
+	for _, all := range x.starts {
+		slices.SortFunc(all, func(a, b start) int { return cmp.Compare(a.call, b.call) })
+	}
+	return x
+}
+
+// Of returns the life of a transaction.
+func (x *Index) Of(t *recorded.Txn) Life {
+	last := max(t.First.Call, t.End.Call)
+	for _, s := range t.Sends {
+		last = max(last, x.run.Sends[s].Call)
+	}
+	all := x.starts[t.By.ID]
+	if i := sort.Search(len(all), func(i int) bool { return all[i].call > last }); i < len(all) {
+		return Life{t.First.Call, all[i].done}
+	}
+	return Life{t.First.Call, histories.Never}
+}
+
+// OfAnomaly returns the period that spans the lives of an anomaly's transactions, or the whole run
+// if it names none. A fenced commit also depends on the initialization of the successor.
+func (x *Index) OfAnomaly(a *checker.Anomaly) Life {
+	if len(a.Txns) == 0 {
+		return Life{0, histories.Never}
+	}
+	all := Life{Began: histories.Never}
+	for _, number := range a.Txns {
+		if t := x.run.Txn(number); t != nil {
+			life := x.Of(t)
+			all = Life{min(all.Began, life.Began), max(all.Settled, life.Settled)}
+		}
+	}
+	for _, w := range a.Witnesses {
+		if op := x.run.Op(w); a.Class == checker.FencedCommit && op != nil && op.Type == histories.Invoke {
+			all.Began = min(all.Began, op.Time)
+		}
+	}
+	return all
+}
+
+// Overlaps reports whether some of the lost entries were stored during the life.
+func (f Life) Overlaps(l *checker.Loss) bool { return l.From <= f.Settled && l.Until >= f.Began }
+
+// LostState reports whether a loss took the coordinator's state of the unfinished transaction. Once
+// all markers are written, that state no longer matters.
+func (f Life) LostState(l *checker.Loss) bool {
+	return l.Transactions && f.Overlaps(l) && l.At <= f.Settled
+}
+
+// LostMarker reports whether a loss can include the marker for a record of the transaction.
+func (f Life) LostMarker(l *checker.Loss, part int32, offset int64) bool {
+	return !l.Transactions && !l.Offsets && (l.Parts == nil || slices.Contains(l.Parts, part)) && f.Overlaps(l) && l.Last > offset
+}
+
+// Late is a held request that a broker accepted.
+type Late struct {
+	*histories.LateRequest
+	Fault *histories.Strike
+}
+
+// Late returns a request that crossed between t and another transaction of the same producer epoch,
+// or nil. Protocol v2 has an epoch per transaction, and must reject such requests.
+func (x *Index) Late(t *recorded.Txn) *Late {
+	if t == nil || t.By.Protocol == histories.TxnProtocolV2 {
+		return nil
+	}
+	ended := x.Of(t).Settled
+	if t.End.Type == histories.OK {
+		ended = t.End.Return
+	}
+	for i := range x.run.Events.Strikes {
+		s := &x.run.Events.Strikes[i]
+		for n := range s.Late {
+			r := &s.Late[n]
+			if r.TransactionalID != t.By.ID || r.Response != "NONE" && r.Response != "" {
+				continue
+			}
+			held, delivered := s.From+r.Held, s.From+r.Delivered
+			endsIt := r.API == "EndTxn" && held <= t.First.Call && t.First.Call <= delivered && delivered <= ended
+			writes := r.API == "Produce" || r.API == "TxnOffsetCommit"
+			if endsIt || writes && t.First.Call <= held && held <= ended && ended <= delivered {
+				return &Late{r, s}
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,249 @@
+package judge
+
+// This file decides about anomalies of transactions. No configuration allows one directly. It is
+// allowed only as the consequence of an allowed loss in a log that the transaction depends on: a
+// topic partition, the transaction state log or the offsets topic.
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/txnlife"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// transactional reports whether an anomaly is about transactions.
+func (p *permits) transactional(a *checker.Anomaly) bool {
+	return len(a.Txns) > 0 || a.Class == checker.HangingTransaction || a.Class == checker.SkippedMessage && len(p.run.Txns) > 0
+}
+
+// allAcks is the contract of Promise.Transactional.
+type allAcks struct{ contract, doubts contract.Contract }
+
+// lostDespiteAllAcks is permits.lost for a transactional record in a run whose other producers use
+// weaker acks. The event logs allow losses by those acks, so the stricter contract must agree.
+func (p *permits) lostDespiteAllAcks(a *checker.Anomaly, c contract.Case) (bool, exemption) {
+	q := *p
+	if q.contract, q.allAcks = &p.allAcks.contract, nil; p.doubts != nil {
+		q.doubts = &p.allAcks.doubts
+	}
+	if ok, _ := q.covers(checker.LostWrite, c); !ok {
+		return false, exemption{}
+	}
+	return q.lost(a, c)
+}
+
+// better returns the most lenient ruling: one explanation is enough.
+func better(all ...ruling) ruling { return slices.MaxFunc(all, compareRulings) }
+
+func compareRulings(a, b ruling) int {
+	leniency := func(r ruling) int {
+		switch {
+		case r.doubtful:
+			return 1
+		case r.permitted:
+			return 2
+		}
+		return 0
+	}
+	return leniency(a) - leniency(b)
+}
+
+// of returns the ruling on a consequence of the loss that r is about.
+func (r ruling) of(lost string) ruling {
+	switch {
+	case r.doubtful:
+		r.why.Reason = "a possible consequence of a loss of " + lost + ": " + r.why.Reason
+	case r.permitted:
+		r.why.Reason = "a consequence of an allowed loss of " + lost + ": " + r.why.Reason
+	}
+	return r
+}
+
+// txnCase is one anomaly of transactions.
+type txnCase struct {
+	*permits
+	life txnlife.Life
+	seen int64 // ns; a later loss cannot explain it
+}
+
+func (p *permits) ofTransaction(a *checker.Anomaly) ruling {
+	c, _ := p.caseOf(a)
+	t := txnCase{p, p.lives.OfAnomaly(a), c.Seen}
+	switch a.Class {
+	case checker.LostTransaction, checker.TornTransaction, checker.AbortedRead, checker.HangingTransaction:
+		switch {
+		case len(a.Values) > 0:
+			return t.records(a, a.Values)
+		case a.Class == checker.HangingTransaction && len(a.Offsets) > 0: // retention removed its record
+			return better(t.lostMarker(a.Part, 0), t.lostState())
+		case a.Part < 0:
+			return t.lostState()
+		}
+		return t.unlessLate(a, better(t.lostGroupState(a), t.lostState()))
+	case checker.PrecommittedRead, checker.FencedCommit:
+		return t.unlessLate(a, t.lostState())
+	case checker.DuplicateProcessing:
+		return t.unlessLate(a, better(t.lostGroupState(a), t.lostState()))
+	case checker.SkippedMessage:
+		return t.skipped(a)
+	}
+	return ruling{}
+}
+
+// unlessLate overrides a ruling if a late request explains the anomaly without any loss.
+func (t txnCase) unlessLate(a *checker.Anomaly, r ruling) ruling {
+	if r.permitted && slices.ContainsFunc(a.Txns, func(n int64) bool { return t.lives.Late(t.run.Txn(n)) != nil }) {
+		return ruling{denied: "a late request changed the outcome of the transaction"}
+	}
+	return r
+}
+
+// records decides about records with the wrong outcome. Each needs its own explanation.
+func (t txnCase) records(a *checker.Anomaly, values []int64) ruling {
+	all := make([]ruling, len(values))
+	for n, value := range values {
+		i := t.run.SendOf(value)
+		if i < 0 {
+			return ruling{}
+		}
+		s := &t.run.Sends[i]
+		if t.run.Visibility(i) == recorded.Gone && a.Class != checker.AbortedRead {
+			all[n] = t.lostRecord(s)
+			continue
+		}
+		all[n] = t.unlessLate(a, better(t.lostMarker(s.Part, s.Offset), t.lostState()))
+		if t.run.Visibility(i) == recorded.Undetermined && a.Class != checker.AbortedRead {
+			all[n] = better(all[n], t.lostRecord(s))
+		}
+	}
+	return slices.MinFunc(all, compareRulings)
+}
+
+// lostRecord applies the ruling on a lost-write of the record.
+func (t txnCase) lostRecord(s *recorded.Send) ruling {
+	lost := checker.Anomaly{Class: checker.LostWrite, Part: s.Part, Values: []int64{s.Value}, Offsets: []int64{s.Offset}}
+	if truth := &t.run.Part(s.Part).Truth; truth.Known {
+		lost.Witnesses = []int64{s.Invoke, truth.Done}
+	}
+	return t.rule(&lost).of("records")
+}
+
+// lostMarker decides whether the marker for a record may have been lost. The transaction is then open
+// again, until the producer's next marker ends it with either outcome.
+func (t txnCase) lostMarker(part int32, offset int64) ruling {
+	c := contract.Case{Group: t.group(part), Began: t.life.Began, Acked: t.life.Settled, Seen: t.seen, Ack: contract.AckAlone}
+	k := t.contract
+	if t.allAcks != nil {
+		k = &t.allAcks.contract
+	}
+	// The coordinator retries a marker until it is acknowledged, but a lone leader may acknowledge it.
+	alone, _ := k.Exempts(checker.LostWrite, c)
+	logged := func(l *checker.Loss) bool {
+		return l.Group == c.Group && (l.Full && t.allAcks == nil || alone) && t.life.LostMarker(l, part, offset)
+	}
+	reaches := func(p *contract.Permit) bool { return t.reach.reachesMarker(p, part, t.life) }
+	return t.lossIn(k, c, logged, reaches).of("a transaction marker")
+}
+
+// lostState decides whether the coordinator may have forgotten the unfinished transaction.
+func (t txnCase) lostState() ruling {
+	return t.internalLoss(min(t.seen, t.life.Settled), t.life.LostState).of("transaction coordinator state")
+}
+
+// lostGroupState decides whether the group may have lost the transaction's offsets or their marker.
+func (t txnCase) lostGroupState(a *checker.Anomaly) ruling {
+	const lost = "consumer offsets"
+	switch {
+	case t.promise.Offsets.InLog:
+		return t.internalLoss(t.seen, func(l *checker.Loss) bool { return l.Offsets && t.life.Overlaps(l) }).of(lost)
+	case !t.promise.Offsets.Beside, a.Class == checker.AbortedRead, a.Class == checker.HangingTransaction,
+		a.Class == checker.SkippedMessage:
+		return ruling{} // offsets outside the log can only go back
+	}
+	c := contract.Case{Group: contract.AnyGroup, Began: t.life.Began, Seen: t.seen}
+	ok, why := t.beside(checker.OffsetRegress, c)
+	if !ok { // pending offsets are lost more easily than committed ones
+		c.Seen = min(c.Seen, t.life.Settled)
+		ok, why = t.covers(checker.TornTransaction, c)
+	}
+	return ruling{permitted: ok, why: why}.of(lost)
+}
+
+// internalLoss decides whether an internal topic may have lost the transaction's entries by a time.
+func (t txnCase) internalLoss(by int64, logged func(*checker.Loss) bool) ruling {
+	c := contract.Case{Group: contract.AnyGroup, Began: t.life.Began, Acked: t.life.Settled, Seen: by, Ack: contract.AckAlone}
+	possible := t.lossIn(&t.offsets, c, logged, func(*contract.Permit) bool { return true })
+	// Internal topics are not sampled. If the fault spared every sampled partition, a loss is unproven.
+	possible.doubtful = possible.permitted
+	return better(t.lossIn(&t.offsets, c, logged, func(p *contract.Permit) bool {
+		return slices.ContainsFunc(t.run.Parts, func(part *recorded.Part) bool { return !p.Spares(part.ID) })
+	}), possible)
+}
+
+// lossIn looks for an allowed loss in the event logs or, without them, among the permits of k.
+func (t txnCase) lossIn(k *contract.Contract, c contract.Case, logged func(*checker.Loss) bool,
+	reaches func(*contract.Permit) bool,
+) ruling {
+	for i := range t.losses {
+		if l := &t.losses[i]; t.seen >= max(l.From, l.At) && logged(l) {
+			return ruling{permitted: true, why: exemptionOf(l)}
+		}
+	}
+	c.Seen += min(t.reach.lag, histories.Never-c.Seen)
+	if ok, why := k.ExemptsIf(checker.LostWrite, c, reaches); ok && t.losses == nil {
+		return ruling{permitted: true, why: why}
+	}
+	ok, why := k.Doubts().ExemptsIf(checker.LostWrite, c, reaches)
+	return ruling{permitted: ok, doubtful: ok, why: why}
+}
+
+// skipped decides about inputs that have no output. Either the transaction that processed them was
+// not atomic, or the group had passed their offsets before the input partition was truncated.
+func (t txnCase) skipped(a *checker.Anomaly) ruling {
+	r := t.reusedOffsets(a)
+	if len(a.Txns) == 0 || len(a.Values) == 0 {
+		return r
+	}
+	processor := t.run.Txn(a.Txns[0])
+	if processor == nil || !processed(processor, a.Values[0]) {
+		return r
+	}
+	t.life = t.lives.Of(processor)
+	var outputs []int64
+	for _, s := range processor.Sends {
+		outputs = append(outputs, t.run.Sends[s].Value)
+	}
+	if processor.Outcome != histories.Fail && len(outputs) > 0 {
+		t.seen = histories.Never // the final reads show that the outputs are missing
+		r = better(r, t.records(a, outputs))
+	}
+	if processor.Outcome != histories.OK || len(outputs) == 0 {
+		r = better(r, t.unlessLate(a, better(t.lostGroupState(a), t.lostState())))
+	}
+	return r
+}
+
+func processed(t *recorded.Txn, value int64) bool {
+	return slices.ContainsFunc(t.Inputs, func(in recorded.Input) bool {
+		return slices.ContainsFunc(in.Msgs, func(m histories.Message) bool { return m.Value == value })
+	})
+}
+
+// reusedOffsets decides whether skipped inputs may have taken the offsets of lost entries.
+func (t txnCase) reusedOffsets(a *checker.Anomaly) ruling {
+	s := t.send(a)
+	if s == nil || len(a.Offsets) == 0 {
+		return ruling{}
+	}
+	t.seen = histories.Never
+	c := contract.Case{Group: t.group(a.Part), Seen: s.Return}
+	logged := func(l *checker.Loss) bool { return t.explains(l, a, contract.AckNone) }
+	return t.lossIn(t.contract, c, logged, func(p *contract.Permit) bool {
+		return slices.ContainsFunc(t.reach.evidence(a.Part).acks, func(lost ack) bool {
+			return !lost.survived && lost.Offset+1 >= a.Offsets[0] && lost.Call <= min(p.Until, s.Return)
+		})
+	}).of("input records")
+}

@@ -1,0 +1,219 @@
+package judge_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/txn"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+// txnRun has six transactions of one producer. Transaction n begins at n*10 s, and writes the value
+// 10*n+p at offset 2*n of the partitions 0 and 1. The faults are in partition 1.
+type txnRun struct {
+	faults   map[int64]string // by transaction: hidden, gone, aborted (but visible) or open
+	protocol int64
+	late     *histories.LateRequest
+}
+
+func (r txnRun) history() histories.History {
+	b := histtest.New()
+	b.Did(histories.NewInject("hold", histories.Event{Strike: 1, Harm: histories.HarmNone}, "n1"))
+	var stored, visible [2][]histories.Message
+	const end = 14
+	stable := [2]int64{end, end}
+	for n := int64(1); n <= 6; n++ {
+		t := b.At(time.Duration(n)*10*time.Second).Txn(0, n).By(histories.Transactor{ID: "a", Protocol: r.protocol})
+		for p := range int32(2) {
+			m, fault := histories.Message{Offset: 2 * n, Value: 10*n + int64(p)}, r.faults[n]
+			t.Send(p, m.Value).OK(m.Offset)
+			if p == 0 || fault != "gone" {
+				stored[p] = append(stored[p], m)
+			}
+			if p == 1 && fault == "open" {
+				stable[p] = m.Offset
+			}
+			if m.Offset < stable[p] && (fault == "" || (fault == "aborted") == (p == 1)) {
+				visible[p] = append(visible[p], m)
+			}
+		}
+		if b.At(time.Duration(10*n+1) * time.Second); r.faults[n] == "aborted" {
+			t.Abort().Done()
+		} else {
+			t.Commit().Done()
+		}
+	}
+	heal := histories.NewHeal("hold", 1, "n1")
+	if r.late != nil {
+		heal.Event.Late = &histories.Deliveries{Requests: []histories.LateRequest{*r.late}}
+	}
+	b.Did(heal)
+	b.Recovered("")
+	b.Poll(1, 1, 0).Stable(stable[1]).OK(end, visible[1]...)
+	b.At(100 * time.Second)
+	for p := range int32(2) {
+		b.Final(2, p, 0).Next(end).OK(end, stored[p]...)
+		b.Final(3, p, 0).Stable(stable[p]).OK(end, visible[p]...)
+	}
+	return b.History()
+}
+
+// judge uses losses as the evidence of event logs, unless it is nil.
+func (r txnRun) judge(p contract.Promise, losses []checker.Loss) judge.Judgement {
+	in := judge.Input{History: r.history(), NoScans: true, Promise: p}
+	return judged(in, txn.New(txn.Config{}), says{Verdict: checker.Valid, Losses: losses})
+}
+
+// rulings lists each anomaly's transaction with the ruling on it.
+func rulings(j judge.Judgement) (all []string) {
+	for _, a := range j.Report.Anomalies() {
+		ruling := "forbidden"
+		if _, allowed, doubtful := j.Exemption(&a); doubtful {
+			ruling = "unspecified"
+		} else if allowed {
+			ruling = "allowed"
+		}
+		all = append(all, fmt.Sprint(a.Txns[0], " ", ruling))
+	}
+	return all
+}
+
+// markerLoss is the loss of the marker of transaction 3 in partition 1.
+func markerLoss(change func(*checker.Loss)) []checker.Loss {
+	l := checker.Loss{Parts: []int32{1}, First: 7, Last: 7, From: 31e9, Until: 32e9, At: 33e9, Full: true, Reason: "weak"}
+	change(&l)
+	return []checker.Loss{l}
+}
+
+// failoverAt33 allows a loss just after transaction 3.
+func failoverAt33(contract.Facts) []contract.Permit {
+	return contract.Through(contract.Failover, contract.Permits(checker.LostWrite, "weak", []contract.Span{{From: 33e9, Until: 35e9}}))
+}
+
+func TestALossExcusesOnlyTheTransactionsThatItReaches(t *testing.T) {
+	for name, c := range map[string]struct {
+		promise contract.Promise
+		losses  []checker.Loss
+	}{
+		"logged marker": {losses: markerLoss(func(*checker.Loss) {})},
+		"logged state":  {losses: markerLoss(func(l *checker.Loss) { l.Transactions, l.Parts, l.From = true, nil, 0 })},
+		"weak topic":    {promise: contract.Promise{Permitted: failoverAt33, Offsets: contract.Offsets{Log: contract.All()}}},
+		"weak state":    {promise: contract.Promise{Offsets: contract.Offsets{Log: failoverAt33}}},
+	} {
+		for _, fault := range []string{"hidden", "aborted", "open"} {
+			j := txnRun{faults: map[int64]string{3: fault}}.judge(c.promise, c.losses)
+			require.Equal(t, []string{"3 allowed"}, rulings(j), "%s, %s", name, fault)
+			require.Equal(t, judge.ExitPermitted, j.Exit, j.Unknown)
+
+			j = txnRun{faults: map[int64]string{1: "aborted", 3: "hidden", 5: fault}}.judge(c.promise, c.losses)
+			require.ElementsMatch(t, []string{"1 forbidden", "3 allowed", "5 forbidden"}, rulings(j), "%s, %s", name, fault)
+			require.Equal(t, judge.ExitInvalid, j.Exit)
+		}
+	}
+}
+
+func TestOtherLossesExcuseNoTransaction(t *testing.T) {
+	for name, change := range map[string]func(*checker.Loss){
+		"another partition":        func(l *checker.Loss) { l.Parts = []int32{0} },
+		"below the record":         func(l *checker.Loss) { l.First, l.Last = 5, 5 },
+		"an unacknowledged marker": func(l *checker.Loss) { l.Full = false },
+		"the offsets topic":        func(l *checker.Loss) { l.Offsets, l.Parts = true, nil },
+		"state after the markers":  func(l *checker.Loss) { l.Transactions, l.At = true, 50e9 },
+	} {
+		j := txnRun{faults: map[int64]string{3: "hidden"}}.judge(contract.Promise{}, markerLoss(change))
+		require.Equal(t, []string{"3 forbidden"}, rulings(j), name)
+	}
+	j := txnRun{faults: map[int64]string{3: "hidden"}}.judge(contract.Promise{Permitted: failoverAt33}, []checker.Loss{})
+	require.Equal(t, []string{"3 forbidden"}, rulings(j), "the event logs show that nothing was lost")
+}
+
+func TestAMissingRecordNeedsItsOwnExemption(t *testing.T) {
+	run := txnRun{faults: map[int64]string{3: "gone"}}
+	record := markerLoss(func(l *checker.Loss) { l.First, l.From = 6, 30e9 })
+	state := markerLoss(func(l *checker.Loss) { l.First, l.From, l.Transactions, l.Parts = 6, 30e9, true, nil })
+	require.Equal(t, []string{"3 allowed"}, rulings(run.judge(contract.Promise{}, record)))
+	require.Equal(t, []string{"3 forbidden"}, rulings(run.judge(contract.Promise{}, state)))
+}
+
+func TestWeakAcksOfOtherProducersExcuseNoTransaction(t *testing.T) {
+	safe := contract.Promise{Permitted: failoverAt33, Transactional: contract.All(), Offsets: contract.Offsets{Log: contract.All()}}
+	weak := safe
+	weak.Transactional = failoverAt33
+	for _, losses := range [][]checker.Loss{nil, markerLoss(func(l *checker.Loss) { l.First, l.From = 6, 30e9 })} {
+		for _, fault := range []string{"gone", "hidden"} {
+			run := txnRun{faults: map[int64]string{3: fault}}
+			require.Equal(t, []string{"3 forbidden"}, rulings(run.judge(safe, losses)), fault)
+			require.Equal(t, []string{"3 allowed"}, rulings(run.judge(weak, losses)), fault)
+		}
+	}
+}
+
+func TestUnknownReplicationOfTheStateLog(t *testing.T) {
+	existing := contract.Promise{Offsets: contract.Offsets{Log: contract.Doubtful(failoverAt33)}}
+	j := txnRun{faults: map[int64]string{3: "hidden", 5: "hidden"}}.judge(existing, nil)
+	require.Equal(t, []string{"3 unspecified", "5 forbidden"}, rulings(j))
+}
+
+func TestCausesOfATornTransaction(t *testing.T) {
+	late := func(id, response string, delivered int64) *histories.LateRequest {
+		return &histories.LateRequest{API: "EndTxn", TransactionalID: id, Held: 21e9, Delivered: delivered, Response: response}
+	}
+	for _, c := range []struct {
+		name     string
+		protocol int64
+		late     *histories.LateRequest
+		want     string
+		exit     int
+	}{
+		{"a late abort outweighs a loss", 1, late("a", "NONE", 30.5e9), cause.LateRequest, judge.ExitInvalid},
+		{"rejected", 1, late("a", "PRODUCER_FENCED", 30.5e9), cause.LostMarker, judge.ExitPermitted},
+		{"another producer", 1, late("b", "NONE", 30.5e9), cause.LostMarker, judge.ExitPermitted},
+		{"between transactions", 1, late("a", "NONE", 25e9), cause.LostMarker, judge.ExitPermitted},
+		{"protocol v2", 2, late("a", "NONE", 30.5e9), cause.LostMarker, judge.ExitPermitted},
+		{"lost state", 2, nil, cause.LostCoordinatorState, judge.ExitPermitted},
+	} {
+		run := txnRun{map[int64]string{3: "hidden"}, c.protocol, c.late}
+		j := run.judge(contract.Promise{}, markerLoss(func(l *checker.Loss) { l.Transactions = c.late == nil }))
+		got := cause.Of(recorded.Of(run.history()), &j, nil)[0]
+		require.Equal(t, []any{c.exit, c.want, []int64{3}}, []any{j.Exit, got.Name, got.Txns}, c.name)
+		require.Equal(t, c.want == cause.LateRequest, got.Remedy != "", c.name)
+	}
+}
+
+func TestTransactionWitness(t *testing.T) {
+	j := txnRun{faults: map[int64]string{3: "aborted"}}.judge(contract.Promise{}, nil)
+	w := j.Anomalies[0].Transactions[0]
+	require.Equal(t, []any{int64(3), "aborted"}, []any{w.Number, w.Outcome})
+	require.Equal(t, []any{"aborted", []string(nil)}, []any{w.Records[0].State, w.Records[0].Readers})
+	require.Equal(t, []any{"visible", []string{"p1", "final read"}}, []any{w.Records[1].State, w.Records[1].Readers})
+}
+
+func TestInterleavedTransactionsAreValid(t *testing.T) {
+	b := histtest.New()
+	first, second := b.Txn(0, 1), b.Txn(1, 2)
+	first.Send(0, 1).OK(0)
+	second.Send(0, 2).OK(1)
+	first.Send(0, 3).OK(2)
+	first.Commit().Done()
+	second.Commit().Done()
+	b.Recovered("")
+	b.Final(2, 0, 0).Next(5).OK(5, histtest.Msgs(0, 1, 2, 3)...)
+	b.Final(3, 0, 0).Stable(5).OK(5, histtest.Msgs(0, 1, 2, 3)...)
+	j := judged(judge.Input{History: b.History(), NoScans: true}, txn.New(txn.Config{}))
+	var s judge.Summary
+	j.Fill(&s)
+	require.Equal(t, judge.ExitValid, s.Exit, s.Unknown)
+	require.Empty(t, s.Anomalies)
+	require.EqualValues(t, 2, s.Transactions.Committed)
+	require.Equal(t, checker.G0, s.Transactions.ByDesign[0].Class)
+	require.Len(t, s.Transactions.ByDesign[0].Transactions, 2)
+}
