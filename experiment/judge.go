@@ -310,7 +310,7 @@ func findings(j *judge.Judgement) []report.Finding {
 	listed := make(map[kind]int)
 	var all []report.Finding
 	for _, a := range j.Report.Anomalies() {
-		f := report.Finding{Anomaly: a}
+		f := report.Finding{Anomaly: a, Transactions: j.TxnsOf(&a)}
 		f.Exemption, f.Permitted, f.Doubtful = j.Exemption(&a)
 		f.Why = f.Exemption.String()
 		k := kind{a.Class, f.Permitted, f.Doubtful}

@@ -31,10 +31,11 @@ func AnomalyText(w io.Writer, d *Document, h histories.Reader, n int, term Termi
 	if f.Why != "" {
 		p.paragraph(0, "exemption: "+exemptionText(f.Exemption, f.Why))
 	}
-	if f.Part >= 0 {
+	if f.Part >= 0 && len(f.Transactions) == 0 {
 		p.item(0, fmt.Sprintf("partition %d%s%s", f.Part, listed("values", f.Values), listed("offsets", f.Offsets)))
 	}
-	p.line("")
+	p.txnWitnesses(0, f.Transactions, maxDetailRecords)
+	p.gap()
 	about := subjectOf(f)
 	for _, l := range witnessLines(recorded.Of(h), f, maxFaultsShown) {
 		var paint func(string) string

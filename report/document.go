@@ -47,6 +47,8 @@ type Finding struct {
 	Exemption contract.Exemption `json:"exemption,omitzero"`
 	// Doubtful limits Permitted: see judge.AnomalySummary.
 	Doubtful bool `json:"doubtful,omitempty"`
+	// Transactions describes the transactions of Anomaly.Txns.
+	Transactions []judge.TxnWitness `json:"transactions,omitempty"`
 }
 
 // isOf reports whether a summary counts the finding.

@@ -137,6 +137,7 @@ func (p *page) whole(told []byte) g.Node {
 			p.noteSection(),
 			g.Iff(p.hasCharts(), p.chartSection),
 			g.If(len(p.groups) > 0, section("Anomalies", g.Map(p.groups, p.article))),
+			g.Iff(s.Transactions != nil, p.transactionSection),
 			g.If(picture, section("Linearizability (Porcupine visualization)", h.IFrame(
 				h.Title("Porcupine visualization of the partition that is not linearizable"),
 				g.Attr("sandbox", "allow-scripts"), h.Data("page", string(p.Picture))))),
@@ -191,7 +192,7 @@ func facts(s *judge.Summary, probes int64) []Setting {
 	all := []Setting{
 		{"target", system(s)}, {"environment", s.Env}, {"mode", s.Mode}, {"workload", s.Workload}, {"nemesis", s.Nemesis}, {"seed", fmt.Sprint(s.Seed)},
 		{"ok / weak / info / fail", fmt.Sprintf("%s / %s / %s / %s", text.Thousands(s.Ops.OK), text.Thousands(s.Ops.Weak), text.Thousands(s.Ops.Info), text.Thousands(s.Ops.Fail-probes))},
-		{"never sent", neverSent(&s.Ops)},
+		{"never sent", neverSent(&s.Ops)}, {"transactions", txnCounts(s.Transactions)},
 		{"faults", text.Thousands(int64(len(s.Faults)))}, {"virtual time", seconds(ms(s.VirtualMS))}, {"wall time", seconds(ms(s.WallMS))},
 		{"check time", seconds(ms(s.CheckMS))}, {"run", s.Run},
 	}

@@ -33,7 +33,7 @@ func (p *page) causeSections() g.Node {
 		if i < len(p.stories) && len(p.stories[i].moments) > 0 {
 			others = append(others, h.Details(h.Summary(g.Text(causes[i].Text)), causeDetails(&causes[i]), p.storyPicture(p.stories[i])))
 		} else {
-			others = append(others, h.P(g.Text(causes[i].Text)), causeDetails(&causes[i]))
+			others = append(others, h.P(g.Text(causes[i].Text)), causeDetails(&causes[i]), p.causeTransactions(&causes[i]))
 		}
 	}
 	first := p.stories[0]
@@ -42,6 +42,7 @@ func (p *page) causeSections() g.Node {
 		title += fmt.Sprintf(", in partition %d", first.Part)
 	}
 	return g.Group{
+		g.If(len(first.Txns) > 0, section("Affected transaction", h.ID("cause"), p.causeTransactions(first.Cause))),
 		g.If(len(first.moments) > 0, section(title, h.ID("cause"), p.storyPicture(first))),
 		g.If(len(others) > 0, section("Other causes", others)),
 	}

@@ -96,6 +96,7 @@ func (p *page) finding(f shownFinding) g.Node {
 	})
 	return h.Details(h.Class("finding"), h.ID(numbered("anomaly", f.Number)), g.If(first, g.Attr("open")),
 		h.Summary(h.Span(h.Class("num"), g.Textf("#%d", f.Number)), g.Text(" "+f.Explanation)),
+		txnTables(f.Transactions, f.Values),
 		h.Div(h.Class("scroll"), h.Table(h.Class("ops"), rows)),
 		g.If(more > 0, remark(g.Textf("and %d more lines: ", more), h.Code(g.Textf("%s show RUN --anomaly %d", p.program(), f.Number)))))
 }

@@ -10,7 +10,8 @@ import (
 
 // ofGroup reports whether an op is one of a consumer group, but for a poll.
 func ofGroup(op *histories.Op) bool {
-	return op.F == histories.Committed || op.Member != nil && op.F != histories.Poll
+	return op.F == histories.Committed || op.F == histories.Commit && op.Txn != 0 ||
+		op.Member != nil && op.F != histories.Poll && op.F != histories.Send
 }
 
 // doer names who does an op.
@@ -60,7 +61,7 @@ func toldOfGroup(op *histories.Op) (text string) {
 }
 
 func generation(m *histories.Member) string {
-	if m.Generation == 0 {
+	if m == nil || m.Generation == 0 {
 		return ""
 	}
 	return fmt.Sprintf(", generation %d", m.Generation)

@@ -38,6 +38,12 @@ func describe(op *histories.Op, about subject) string {
 	}
 	var b strings.Builder
 	b.WriteString(doer(op) + " " + asked(op))
+	if op.ReadCommitted && op.F != histories.Committed {
+		b.WriteString(", read_committed")
+	}
+	if op.Txn != 0 && op.F != histories.CommitTxn && op.F != histories.AbortTxn {
+		fmt.Fprintf(&b, ", in transaction %d", op.Txn)
+	}
 	if op.Node != "" {
 		b.WriteString(" at " + op.Node)
 	}
@@ -66,7 +72,14 @@ func describe(op *histories.Op, about subject) string {
 
 // asked says what a client asked for, without whom.
 func asked(op *histories.Op) string {
-	if ofGroup(op) {
+	switch {
+	case op.F == histories.CommitTxn:
+		return fmt.Sprintf("commit transaction %d", op.Txn)
+	case op.F == histories.AbortTxn:
+		return fmt.Sprintf("abort transaction %d", op.Txn)
+	case op.F == histories.InitTxn && op.Transactor != nil:
+		return fmt.Sprintf("initialize producer %s with transactional ID %s", op.Transactor.Name, op.Transactor.ID)
+	case ofGroup(op):
 		return askedOfGroup(op)
 	}
 	where := fmt.Sprintf("partition %d", op.Part)
@@ -241,6 +254,9 @@ func highWater(op *histories.Op) string {
 	}
 	if op.F == histories.Scan {
 		return fmt.Sprintf(", log end %d", op.HW)
+	}
+	if op.ReadCommitted && op.LSO != histories.Unset {
+		return fmt.Sprintf(", last stable offset %d, high watermark %d", op.LSO, op.HW)
 	}
 	return fmt.Sprintf(", high watermark %d", op.HW)
 }

@@ -62,6 +62,9 @@ type moment struct {
 
 func (p *page) storyOf(c *judge.Cause) *story {
 	s := &story{Cause: c, values: c.Values[:min(len(c.Values), maxStoryValues)]}
+	if len(c.Txns) > 0 { // replica contents do not show a transaction's outcome
+		return s
+	}
 	for i := range p.Topology.Partitions {
 		if part := &p.Topology.Partitions[i]; part.Number == c.Part {
 			s.leaders = part.Leaders

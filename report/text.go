@@ -32,6 +32,7 @@ func Text(w io.Writer, d *Document, st *Stats, term Terminal) error {
 	p.start = s.Start
 	p.cluster(s)
 	p.operations(d, st)
+	p.transactions(s.Transactions)
 	p.indented(shortLadder(s), 1)
 	p.faults(s)
 	p.versions(s)
@@ -152,7 +153,8 @@ func classTexts(s *judge.Summary) []string {
 // anomalyCount is like "7 lost writes" or "2 two-owners anomalies".
 func anomalyCount(a *judge.AnomalySummary) string {
 	switch class := string(a.Class); a.Class {
-	case checker.LostWrite, checker.Duplicate, checker.Stall, checker.StaleRead, checker.SkippedMessage:
+	case checker.LostWrite, checker.Duplicate, checker.Stall, checker.StaleRead, checker.SkippedMessage,
+		checker.LostTransaction, checker.TornTransaction, checker.HangingTransaction, checker.FencedCommit:
 		return text.Count(a.Count, strings.ReplaceAll(class, "-", " "))
 	case checker.Invariant:
 		return text.Count(a.Count, "invariant violation")
@@ -232,6 +234,7 @@ func (p *printer) anomalies(d *Document) {
 		if why != "" {
 			p.paragraph(4, "exemption: "+why)
 		}
+		p.txnWitnesses(4, a.Transactions, maxSummaryRecords)
 	}
 }
 

@@ -84,7 +84,7 @@ type History struct {
 // event is an invocation or a completion.
 type event struct {
 	typ, f, process, value, key, index, more, err Value
-	own                                      bool // it has a field of assay's own format
+	own                                           bool // it has a field of assay's own format
 }
 
 // reader puts events together.
