@@ -76,7 +76,8 @@ func (k *check) isMissing(e effect) bool {
 // findMissing marks the acknowledged transactional records of p that consumers do not get. The final
 // reads decide. Where they cannot, a record is missing if a poll passed over it and none returned it.
 func (k *check) findMissing(p *recorded.Part) {
-	passed, superseded := k.coverageOf(p), k.supersededIn(p)
+	var unread []int32
+	superseded := k.supersededIn(p)
 	for _, s := range p.Sends {
 		send, r := &k.run.Sends[s], &k.records[s]
 		if send.Txn == 0 || send.Type != histories.OK && send.Type != histories.Weak || superseded(send) {
@@ -89,9 +90,10 @@ func (k *check) findMissing(p *recorded.Part) {
 		case state == recorded.Gone:
 			r.missedBy = p.Truth.Done
 		case state == recorded.Undetermined && r.firstRead == 0 && send.Offset != histories.Unset:
-			r.missedBy = passed.at(send.Offset)
+			unread = append(unread, s)
 		}
 	}
+	k.findPassed(p, unread)
 }
 
 // supersededIn returns a function that reports whether compaction may have removed a record of p.
@@ -115,33 +117,29 @@ func (k *check) supersededIn(p *recorded.Part) func(*recorded.Send) bool {
 	return func(s *recorded.Send) bool { return max(0, s.Offset) < newest[s.Key] }
 }
 
-// span is the range of offsets [from, to) that the read with index op went through.
-type span struct{ from, to, op int64 }
-
-// coverage is a list of spans in which both ends ascend.
-type coverage []span
-
-func (k *check) coverageOf(p *recorded.Part) coverage {
-	var all coverage
-	for _, i := range p.Reads {
-		if r := &k.run.Reads[i]; r.ReadCommitted && r.Next() > r.From {
-			all = append(all, span{max(r.From, r.Start), r.Next(), r.Done})
+// findPassed marks those of the unread sends that a read_committed read passed over. A read from before
+// the send does not count: it saw a log that was later truncated.
+func (k *check) findPassed(p *recorded.Part, unread []int32) {
+	slices.SortFunc(unread, func(a, b int32) int { return cmp.Compare(k.records[a].offset, k.records[b].offset) })
+	// The latest read decides about a send. skip leads past the decided ones, with path compression.
+	skip := make([]int, len(unread)+1)
+	undecided := func(i int) int {
+		for ; skip[i] > 0; i += skip[i] {
+			skip[i] += skip[i+skip[i]]
+		}
+		return i
+	}
+	for _, read := range slices.Backward(p.Reads) {
+		r := &k.run.Reads[read]
+		if !r.ReadCommitted {
+			continue
+		}
+		first := sort.Search(len(unread), func(i int) bool { return k.records[unread[i]].offset >= max(r.From, r.Start) })
+		for i := undecided(first); i < len(unread) && k.records[unread[i]].offset < r.Next(); i = undecided(i) {
+			skip[i] = 1
+			if s := unread[i]; r.Done > k.run.Sends[s].Invoke {
+				k.records[s].missedBy = r.Done
+			}
 		}
 	}
-	slices.SortFunc(all, func(a, b span) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.op, b.op)) })
-	ascending := all[:0]
-	for _, s := range all {
-		if len(ascending) == 0 || s.to > ascending[len(ascending)-1].to {
-			ascending = append(ascending, s)
-		}
-	}
-	return ascending
-}
-
-// at returns the index of a read that went through an offset, or 0.
-func (c coverage) at(offset int64) int64 {
-	if i := sort.Search(len(c), func(i int) bool { return c[i].to > offset }); i < len(c) && c[i].from <= offset {
-		return c[i].op
-	}
-	return 0
 }

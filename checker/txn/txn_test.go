@@ -200,6 +200,14 @@ func TestAtomicity(t *testing.T) {
 			s.Final(0, 1, 0).Next(2).OK(2, histtest.Msgs(0, 11)...)
 			s.Final(0, 1, 0).From(s.either(0, 1)).Stable(2).OK(2)
 		}},
+		{"passed over before its removal, and after its send", is(checker.TornTransaction), "passed over", func(s story) {
+			s.Poll(0, 1, 0).Stable(5).OK(5)
+			s.write(1, 0, 1).Commit().Done()
+			s.Poll(0, 1, s.either(0, 1)).Stable(2).OK(2)
+			s.finals(0, 10)
+			s.Final(0, 1, 0).From(2).OK(2)
+			s.Final(0, 1, 0).From(2).Stable(2).OK(2)
+		}},
 		{"indeterminate", is(checker.TornTransaction), "had an indeterminate commit", func(s story) {
 			s.write(1, 0, 1).Commit().Info()
 			s.finals(0, s.either(10, -10))
