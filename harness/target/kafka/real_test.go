@@ -38,3 +38,11 @@ func TestRealGroupOutlivesItsCoordinator(t *testing.T) {
 		require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"min.insync.replicas": "2", "protocol": protocol}).Exit, protocol)
 	}
 }
+
+func TestRealTransactionsSurviveTheirCoordinator(t *testing.T) {
+	sys := realtest.Need(t, kafka.Target())
+	sys.Spec.Workload, sys.Spec.Time, sys.Spec.Rate = "txn", 25*time.Second, 40
+	kill := harness.Strike{ID: 1, Fault: "kill:txn-coordinator", At: 10 * time.Second, For: time.Second}
+	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{kill}}
+	require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"min.insync.replicas": "2"}).Exit)
+}

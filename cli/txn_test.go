@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/trials"
+)
+
+func TestTransactionsSurviveTheirCoordinator(t *testing.T) {
+	const common = "run --workload txn --set churn=4s --time 12s --interval 5s --rate 30 --seed 1 "
+	for _, flags := range []string{
+		"--mode master-slave --set replication=sync --set protocol=cooperative --nemesis pause:txn-coordinator",
+		"--mode dledger --set transaction.version=1 --nemesis power:txn-coordinator",
+		"--mode isr --set min.insync.replicas=2 --set protocol=consumer --nemesis kill:txn-coordinator",
+	} {
+		t.Run(flags, func(t *testing.T) {
+			t.Parallel()
+			r := runCLI(t, append(strings.Fields(common+flags), "--store", t.TempDir())...)
+			require.Zero(t, r.code, r.stdout+r.stderr)
+			require.Regexp(t, `commit-txn +[1-9]`, r.stdout)
+		})
+	}
+}
+
+// A late EndTxn breaks atomicity only with the old protocol (KAFKA-17754).
+func TestLateEndTxnReplaysAndShrinksExactly(t *testing.T) {
+	trials.Integration(t, "runs many simulations")
+	t.Chdir(t.TempDir())
+	flags := strings.Fields("--workload txn --nodes 2 --set aborts=50 --set churn=never --nemesis hold/EndTxn " +
+		"--time 20s --interval 4s --rate 60 --seed 1")
+	require.Zero(t, runJSON(t, flags...).Exit)
+	s := runJSON(t, append(flags, "--set", "transaction.protocol=v1")...)
+	require.Equal(t, judge.ExitInvalid, s.Exit, "%+v", s)
+
+	if why := sim.Repeatable().Why; why != "" {
+		t.Skipf("NOT TESTED: exact replay, because simulations are not byte-identical here: %s", why)
+	}
+	r := runCLI(t, "replay", s.Run)
+	require.Zero(t, r.code, r.stdout+r.stderr)
+	require.Contains(t, r.stdout, "byte-identical")
+
+	r = runCLI(t, "shrink", s.Run, "--json", "--within", "15s")
+	require.Equal(t, judge.ExitInvalid, r.code, r.stderr)
+	var small shrinkResult
+	require.NoError(t, json.Unmarshal([]byte(r.stdout), &small))
+	require.Less(t, small.After.Sends, small.Before.Sends)
+	require.Equal(t, small.Replays, *small.Reproduced)
+}
