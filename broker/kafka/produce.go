@@ -148,7 +148,7 @@ func (c *conn) append(h header, req *kmsg.ProduceRequest, t *kmsg.ProduceRequest
 		r.stamp, r.stampedIn = at, replica
 	}
 	if head, err := partitions.ParseBatch(batch); err == nil && head.Transactional() {
-		r.staged, r.err = s.stage(req, replica, p.Partition, head, batch)
+		r.staged, r.err = stage(req, replica, p.Partition, head, batch)
 		return r
 	}
 	r.appended, r.err = replica.Append(s.ctx, batch, req.Acks == acksAll)

@@ -26,7 +26,7 @@ type stagedBatch struct {
 }
 
 // stage prepares the append of a transactional batch.
-func (s *Server) stage(req *kmsg.ProduceRequest, p Partition, index int32, h partitions.BatchHeader, batch []byte) (*stagedBatch, error) {
+func stage(req *kmsg.ProduceRequest, p Partition, index int32, h partitions.BatchHeader, batch []byte) (*stagedBatch, error) {
 	if req.TransactionID == nil {
 		return nil, refuse(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a transactional id")
 	}

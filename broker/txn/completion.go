@@ -82,8 +82,11 @@ func (s *shard) finish(e *entry) {
 // that still need it. raise says that the next attempt needs a higher coordinator epoch.
 func (c *Coordinator) sendMarker(ctx context.Context, m coordinator.Marker, partitions []Partition) (rest []Partition, raise bool) {
 	var calls []*call
-	for _, p := range partitions {
-		leaders := c.routes.leaders(ctx, p.Topic)
+	var leaders []int32
+	for n, p := range partitions {
+		if n == 0 || p.Topic != partitions[n-1].Topic { // the lookup of an unknown topic is expensive
+			leaders = c.routes.leaders(ctx, p.Topic)
+		}
 		if int(p.Index) >= len(leaders) || leaders[p.Index] < 0 {
 			rest = append(rest, p)
 			continue

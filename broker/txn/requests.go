@@ -116,7 +116,9 @@ func (c *Coordinator) addPartitions(ctx context.Context, req *kmsg.AddPartitions
 		resp.Topics = append(resp.Topics, kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic, Partitions: results})
 	}
 	if err == nil {
-		err = c.update(ctx, req.TransactionalID, func(t *state) error { return t.add(Producer{req.ProducerID, req.ProducerEpoch}, valid) })
+		err = c.update(ctx, req.TransactionalID, func(t *state) error {
+			return t.add(Producer{req.ProducerID, req.ProducerEpoch}, valid)
+		})
 	}
 	for _, result := range codes {
 		*result = producerCode(err, req.Version >= 2)
