@@ -79,6 +79,9 @@ func auditText(audit *target.Audit) string {
 	if len(audit.Unchecked) > 0 {
 		b.WriteString("\nUnchecked: " + text.Count(len(audit.Unchecked), "topic") + "\n" + auditTopics(audit.Unchecked))
 	}
+	if audit.Transactions != nil {
+		b.WriteString(transactionsText(audit.Transactions))
+	}
 	return strings.Map(func(r rune) rune { // names and values come from the cluster
 		if unicode.IsControl(r) && r != '\n' {
 			return unicode.ReplacementChar

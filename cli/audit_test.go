@@ -243,3 +243,17 @@ func TestAuditOfManyTopicsWithABrokerDown(t *testing.T) {
 	require.Contains(t, group.Assumes, "unreachable brokers have the same defaults")
 	require.LessOrEqual(t, k.describes.Load(), int64(6))
 }
+
+func TestAuditAssessesTransactions(t *testing.T) {
+	topics := map[string]fakeTopic{"orders": {replicas: 3, isr: 3}}
+	require.Empty(t, startReadOnlyKafka(t, topics).audit().Transactions.Hazards)
+
+	k := startReadOnlyKafka(t, map[string]fakeTopic{"__transaction_state": {replicas: 1, isr: 1}})
+	for _, flags := range [][]string{nil, {"--set=transaction.protocol=v2"}} {
+		shown := strings.Join(strings.Fields(k.run(flags...).stdout), " ")
+		for _, want := range []string{"Which transaction state", "(KAFKA-17754): possible", "transaction.version=0 cluster"} {
+			require.Contains(t, shown, want)
+		}
+		require.NotContains(t, shown, "prevented")
+	}
+}

@@ -41,7 +41,13 @@ func risksText(r *experiment.Risks) string {
 		}
 	}
 	if len(r.Offsets) > 0 {
-		b.WriteString(offsetRisksText(r, r.Configurations[len(messages):]))
+		b.WriteString(internalRisksText(r, "committed consumer offsets", r.Offsets, r.Configurations[len(messages):]))
+	}
+	if t := r.Transactions; t != nil {
+		if len(t.Log) > 0 {
+			b.WriteString(internalRisksText(r, "transaction state", t.Log, t.Logs))
+		}
+		b.WriteString(transactionsText(&t.Transactions))
 	}
 	// Names come from users' files, and must not control the terminal.
 	return strings.Map(func(c rune) rune {
@@ -89,6 +95,7 @@ func settingLine(s target.Setting) string {
 	if s.File != "" {
 		source = strings.TrimPrefix(fmt.Sprintf("%s; %s, line %d", source, s.File, s.Line), "; ")
 	}
+	source = cmp.Or(source, string(s.Source)) // a live cluster has sources of its own
 	if s.Value == strconv.FormatInt(math.MaxInt64, 10) {
 		s.Value = "never"
 	}
@@ -99,20 +106,20 @@ func settingLine(s target.Setting) string {
 	return line
 }
 
-// offsetRisksText reports the offsets topic, with the settings in which it differs from messages.
-func offsetRisksText(r *experiment.Risks, all []experiment.Evaluated) string {
+// internalRisksText reports an internal topic, with the settings in which it differs from messages.
+func internalRisksText(r *experiment.Risks, data string, risks []experiment.Risk, all []experiment.Evaluated) string {
 	var b strings.Builder
-	b.WriteString("\nWhich committed consumer offsets can be lost?\n\n")
+	b.WriteString("\nWhich " + data + " can be lost?\n\n")
 	for _, s := range all[0].Settings {
 		if !hasSetting(r.Configurations[0].Settings, s) {
 			b.WriteString(settingLine(s))
 		}
 	}
 	b.WriteString("\n")
-	for i := range r.Offsets {
-		b.WriteString(indented(0, riskSentence(&r.Offsets[i])))
+	for i := range risks {
+		b.WriteString(indented(0, riskSentence(&risks[i])))
 		if len(all) > 1 {
-			b.WriteString(labelled("weakest", r.Offsets[i].Weakest))
+			b.WriteString(labelled("weakest", risks[i].Weakest))
 		}
 	}
 	return b.String()

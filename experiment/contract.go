@@ -27,21 +27,25 @@ type Evaluated struct {
 // assumptions on which the answer depends. The spec's options and pinned settings override the files.
 func (c Catalog) Contract(s Spec, paths []string) (_ *Risks, err error) {
 	defer harness.Guard("a catalog entry", &err)
-	all, err := c.candidates(s, paths)
+	found := &target.Settings{}
+	if len(paths) > 0 {
+		if s, found, err = c.readConfigFiles(s, paths); err != nil {
+			return nil, err
+		}
+	}
+	s, transactions, err := c.assessTransactions(s, found)
+	if err != nil {
+		return nil, err
+	}
+	all, err := c.candidates(s, configurationsOf(found), len(paths) > 0)
 	if err != nil {
 		return nil, err
 	}
 	r := all[0].prepared.risksHeader(all[0].spec)
-	r.Notes = candidateNotes(all)
+	r.Notes, r.Transactions = candidateNotes(all), transactions
 	var messages, offsets []*candidate
 	for _, k := range all {
-		e := Evaluated{Name: k.Name, Offsets: k.Offsets, Settings: append([]target.Setting{}, k.Deciding...), Loses: []string{}}
-		for _, risk := range k.answers {
-			if risk.Loses != "" {
-				e.Loses = append(e.Loses, risk.Accident)
-			}
-		}
-		r.Configurations = append(r.Configurations, e)
+		r.Configurations = append(r.Configurations, k.evaluated())
 		if k.Offsets {
 			offsets = append(offsets, k)
 		} else {
@@ -49,6 +53,9 @@ func (c Catalog) Contract(s Spec, paths []string) (_ *Risks, err error) {
 		}
 	}
 	r.Risks, r.Offsets = weakestRisks(messages), weakestRisks(offsets)
+	if err := c.addTransactionLog(r, s, found.TransactionLogs); err != nil {
+		return nil, err
+	}
 	return r, nil
 }
 
@@ -62,20 +69,28 @@ type candidate struct {
 	readings []otherReading
 }
 
-// candidates evaluates all configurations. It returns those of messages first, weakest first.
-func (c Catalog) candidates(s Spec, paths []string) (all []*candidate, err error) {
-	found := &target.Settings{}
-	if len(paths) > 0 {
-		if s, found, err = c.readConfigFiles(s, paths); err != nil {
-			return nil, err
+func (k *candidate) evaluated() Evaluated {
+	e := Evaluated{Name: k.Name, Offsets: k.Offsets, Settings: append([]target.Setting{}, k.Deciding...), Loses: []string{}}
+	for _, risk := range k.answers {
+		if risk.Loses != "" {
+			e.Loses = append(e.Loses, risk.Accident)
 		}
 	}
-	for _, settings := range append([]target.Settings{*found}, found.Others...) {
+	return e
+}
+
+func configurationsOf(found *target.Settings) []target.Settings {
+	return append([]target.Settings{*found}, found.Others...)
+}
+
+// candidates evaluates all configurations. It returns those of messages first, weakest first.
+func (c Catalog) candidates(s Spec, configurations []target.Settings, fromFiles bool) (all []*candidate, err error) {
+	for _, settings := range configurations {
 		k := &candidate{Settings: settings, spec: s}
-		if len(paths) > 0 {
+		if fromFiles {
 			k.applyFlags(s)
 		}
-		if err := k.evaluate(c, len(paths) > 0); err != nil {
+		if err := k.evaluate(c, fromFiles); err != nil {
 			if k.Name != "" {
 				err = fmt.Errorf("%s: %w", k.Name, err)
 			}

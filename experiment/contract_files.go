@@ -24,7 +24,11 @@ func (c Catalog) ReadSettings(s Spec, paths []string) (_ Spec, notes []string, e
 	if len(paths) == 0 {
 		return s, nil, errors.New("no configuration file was given")
 	}
-	all, err := c.candidates(s, paths)
+	withTarget, found, err := c.readConfigFiles(s, paths)
+	if err != nil {
+		return s, nil, err
+	}
+	all, err := c.candidates(withTarget, configurationsOf(found), true)
 	if err != nil {
 		return s, nil, err
 	}

@@ -31,6 +31,8 @@ type Risks struct {
 	// Catalog.Contract also sets these. Version, Mode, Nodes and Set describe the first configuration.
 	Configurations []Evaluated `json:"configurations,omitempty"` // messages before offsets, weakest first
 	Offsets        []Risk      `json:"offsets,omitempty"`        // the answers for committed consumer offsets
+
+	Transactions *TransactionRisks `json:"transactions,omitempty"`
 }
 
 // Risk is the answer for one failure scenario.

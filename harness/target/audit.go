@@ -9,6 +9,8 @@ type Audit struct {
 	Groups    []AuditGroup `json:"groups"`    // weakest first
 	Unchecked []AuditTopic `json:"unchecked"` // each has an Error
 	Notes     []string     `json:"notes"`
+
+	Transactions *Transactions `json:"transactions,omitempty"`
 }
 
 // AuditGroup is a set of topics that can lose the same data and need the same changes.

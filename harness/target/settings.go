@@ -26,6 +26,11 @@ type Settings struct {
 
 	// Others are the remaining brokers, topics and profiles. Each is evaluated separately.
 	Others []Settings
+
+	// Transactions are the settings of all brokers and clients that Target.Transactions needs.
+	Transactions []Setting
+	// TransactionLogs are the configurations of the transaction log, each with Offsets set.
+	TransactionLogs []Settings
 }
 
 // Origin says how the value of a Setting is known.

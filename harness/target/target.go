@@ -79,6 +79,9 @@ type Target struct {
 	// Assumptions returns the conditions of a configuration's guarantee that no file shows, for `assay
 	// contract`. It returns an error if the guarantee is unknown. It may be nil.
 	Assumptions func(Config) ([]Setting, error)
+	// Transactions assesses the transaction guarantee for `assay contract`, from Settings.Transactions
+	// and the options of the command line. It and its result may be nil.
+	Transactions func(known []Setting, flags map[string]string) (*Transactions, error)
 	// Remedies returns the settings that prevent losses. c has the options in force. nil: reports
 	// suggest none.
 	Remedies func(c Config) contract.Remedies

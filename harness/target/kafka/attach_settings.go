@@ -85,7 +85,7 @@ func (a *attached) resolve(ctx context.Context, found *target.Found, reported ma
 	if err := a.resolveTopic(found, reported); err != nil {
 		return err
 	}
-	found.Options[optEligible], found.Sources[optEligible] = readEligible(ctx, a.at(a.brokers[0]))
+	found.Options[optEligible], found.Sources[optEligible] = readFeature(ctx, a.at(a.brokers[0]), optEligible)
 	s, err := parse(target.Config{Nodes: len(found.Nodes), Options: found.Options})
 	if err != nil {
 		return err
@@ -107,8 +107,8 @@ func (a *attached) resolve(ctx context.Context, found *target.Found, reported ma
 	return nil
 }
 
-// readEligible returns whether the cluster has eligible leader replicas, as the value of its option.
-func readEligible(ctx context.Context, broker kmsg.Requestor) (string, histories.Source) {
+// readFeature returns the finalized level of one of the cluster's features.
+func readFeature(ctx context.Context, broker kmsg.Requestor, name string) (string, histories.Source) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "assay", "1"
 	resp, err := req.RequestWith(ctx, broker)
@@ -116,8 +116,8 @@ func readEligible(ctx context.Context, broker kmsg.Requestor) (string, histories
 		return "0", histories.SourceAssumed // the weaker guarantee
 	}
 	for _, f := range resp.FinalizedFeatures {
-		if f.Name == optEligible && f.MaxVersionLevel > 0 {
-			return "1", histories.SourceRead
+		if f.Name == name {
+			return strconv.Itoa(int(f.MaxVersionLevel)), histories.SourceRead
 		}
 	}
 	return "0", histories.SourceRead

@@ -19,7 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/atomicity"
+	"github.com/assay-project/assay/harness/target/internal/configfile"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 )
 
 const (
@@ -51,6 +54,8 @@ type auditor struct {
 	brokers               map[int32]*brokerConfigs
 	fallback              map[string]described // from the bootstrap broker
 	acks, eligible, roles target.Setting
+	txnLevel              target.Setting
+	clients               []target.Setting // what flags state about transactional clients
 }
 
 // audit is target.Attached.Audit.
@@ -59,10 +64,14 @@ func (a *attached) audit(ctx context.Context, p *properties, topics []string) (*
 	if err != nil {
 		return nil, err
 	}
+	clients, err := atomicity.WithFlags(nil, a.given)
+	if err != nil {
+		return nil, err
+	}
 	if _, err := a.connect(ctx); err != nil {
 		return nil, err
 	}
-	u, bootstrap := &auditor{acks: acks, brokers: make(map[int32]*brokerConfigs)}, a.admin.SeedBrokers()[0]
+	u, bootstrap := &auditor{acks: acks, clients: clients, brokers: make(map[int32]*brokerConfigs)}, a.admin.SeedBrokers()[0]
 	if err := u.readCluster(ctx, bootstrap, topics); err != nil {
 		return nil, err
 	}
@@ -102,8 +111,8 @@ func (a *attached) audit(ctx context.Context, p *properties, topics []string) (*
 func auditedAcks(given map[string]string, p *properties) (target.Setting, error) {
 	s := target.Setting{Name: optAcks, Value: "all", Source: target.Assumed, Hint: "--set acks=1 shows weaker producers"}
 	for _, key := range slices.Sorted(maps.Keys(given)) {
-		if key != optAcks {
-			return s, fmt.Errorf("--set %s: an audit reads the cluster's own settings (only %s can be set)", key, optAcks)
+		if allowed := []string{optAcks, atomicity.Protocol, configfile.KeyIsolation}; !slices.Contains(allowed, key) {
+			return s, fmt.Errorf("--set %s: an audit reads the cluster's own settings (only %s can be set)", key, text.And(allowed))
 		}
 	}
 	if value, ok := given[optAcks]; ok {
@@ -135,12 +144,16 @@ func (u *auditor) readCluster(ctx context.Context, broker kmsg.Requestor, topics
 		return errors.New("listing topics: the response has a topic without a name")
 	}
 	slices.SortFunc(u.metadata.Topics, func(a, b kmsg.MetadataResponseTopic) int { return cmp.Compare(*a.Topic, *b.Topic) })
-	value, source := readEligible(ctx, broker)
-	u.eligible = target.Setting{Name: optEligible, Value: value, Source: fromCluster}
-	if source != histories.SourceRead {
-		u.eligible.Source = target.Assumed
-	}
+	u.eligible, u.txnLevel = auditedFeature(ctx, broker, optEligible), auditedFeature(ctx, broker, atomicity.Level)
 	return nil
+}
+
+func auditedFeature(ctx context.Context, broker kmsg.Requestor, name string) target.Setting {
+	level, source := readFeature(ctx, broker, name)
+	if source != histories.SourceRead {
+		return target.Setting{Name: name, Value: level, Source: target.Assumed}
+	}
+	return target.Setting{Name: name, Value: level, Source: fromCluster}
 }
 
 // describeAll returns a result for each of the named resources. label names the broker.
@@ -149,7 +162,7 @@ func describeAll(
 ) map[string]described {
 	keys := auditedKeys()
 	if kind == kmsg.ConfigResourceTypeBroker {
-		keys = []string{keyRoles, keyOffsetsReplicas}
+		keys = []string{keyRoles, keyOffsetsReplicas, atomicity.Verification}
 	}
 	all, failure := make(map[string]described), errors.New("the DescribeConfigs response omits it")
 	for batch := range slices.Chunk(names, describeBatch) {

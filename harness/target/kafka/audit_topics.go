@@ -16,12 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/atomicity"
 )
 
 func (u *auditor) report() *target.Audit {
 	out := &target.Audit{
 		Brokers: len(u.brokers), Settings: []target.Setting{u.acks, u.eligible, u.roles},
-		Groups: []target.AuditGroup{}, Unchecked: []target.AuditTopic{}, Notes: u.notes(),
+		Groups: []target.AuditGroup{}, Unchecked: []target.AuditTopic{}, Notes: u.notes(), Transactions: u.transactions(),
 	}
 	risks, index := make(map[durability][]target.AuditRisk), make(map[string]int)
 	for i := range u.metadata.Topics {
@@ -145,6 +146,8 @@ func holds(t *kmsg.MetadataResponseTopic) string {
 	switch {
 	case *t.Topic == consumerOffsets:
 		return "committed offsets"
+	case *t.Topic == atomicity.StateTopic:
+		return "transaction state"
 	case t.IsInternal:
 		return "coordinator state"
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/atomicity"
 	"github.com/assay-project/assay/harness/target/internal/configfile"
 	"github.com/assay-project/assay/harness/target/internal/derive"
 )
@@ -39,6 +40,10 @@ func (p *party) brokerOnly() bool { return strings.EqualFold(p.Values[keyRoles].
 
 func (p *party) holdsOffsets() bool { return p.Kind == configfile.Topic && p.Name == consumerOffsets }
 
+func (p *party) holdsTransactions() bool {
+	return p.Kind == configfile.Topic && p.Name == atomicity.StateTopic
+}
+
 // meets reports whether two parties can belong to the same deployment.
 func (p *party) meets(o *party) bool {
 	return p.Cluster == "" || o.Cluster == "" || p.Cluster == o.Cluster
@@ -54,10 +59,11 @@ func (p *party) label() string {
 
 // signature is equal for parties that give the same answers.
 func (p *party) signature() string {
-	parts := []any{p.Kind, p.Cluster, p.holdsOffsets(), len(p.Gaps) > 0, p.has(keyZooKeeper)}
+	parts := []any{p.Kind, p.Cluster, p.holdsOffsets(), p.holdsTransactions(), len(p.Gaps) > 0, p.has(keyZooKeeper)}
 	for _, key := range []string{
 		keyDefaultReplicas, keyOffsetsReplicas, keyLogFlush, keyRoles, optReplicas, optInSync, optUnclean, optFlush, optAcks,
 		keyOffsetsAcks, configfile.KeyISR, configfile.KeyVersion, configfile.KeyEphemeral, configfile.KeyMetadataVersion,
+		keyTxnReplicas, keyTxnMinISR, atomicity.Verification,
 	} {
 		v, set := p.Values[key]
 		parts = append(parts, set, v.Text, v.Unresolved, v.Assumed, v.Caveat)
@@ -93,7 +99,8 @@ func (all parties) matching(kind configfile.Kind, keep func(*party) bool) []*par
 // brokers returns the brokers, and a placeholder for each cluster that has none.
 func (all parties) brokers() []*party {
 	brokers := slices.Clone(all[configfile.Broker])
-	for _, p := range slices.Concat(all[configfile.Topic], all[configfile.Controller], all[configfile.Producer]) {
+	clients := slices.Concat(all[configfile.Producer], all[configfile.Client])
+	for _, p := range slices.Concat(all[configfile.Topic], all[configfile.Controller], clients) {
 		if !slices.ContainsFunc(brokers, p.meets) {
 			unknown := missingParty(configfile.Broker)
 			unknown.Cluster = p.Cluster
@@ -127,8 +134,12 @@ func readSettings(files []target.UserFile, version string) (*target.Settings, er
 	}
 	all := groupScopes(scopes)
 	var found []*derive.Builder
+	var logs []writePath
 	for _, broker := range all.brokers() {
-		topics := all.matching(configfile.Topic, func(p *party) bool { return p.meets(broker) && !p.holdsOffsets() })
+		topics := all.matching(configfile.Topic, func(p *party) bool {
+			return p.meets(broker) && !p.holdsOffsets() && !p.holdsTransactions()
+		})
+		states := all.matching(configfile.Topic, func(p *party) bool { return p.meets(broker) && p.holdsTransactions() })
 		offsets := all.matching(configfile.Topic, func(p *party) bool { return p.meets(broker) && p.holdsOffsets() })
 		producers := all.matching(configfile.Producer, broker.meets)
 		for _, controller := range all.controllers(broker) {
@@ -142,6 +153,9 @@ func readSettings(files []target.UserFile, version string) (*target.Settings, er
 					found = append(found, path.messages(producer)...)
 				}
 			}
+			for _, path.topic = range states {
+				logs = append(logs, path)
+			}
 			for _, path.topic = range offsets {
 				if broker.given() || path.topic.given() {
 					found = append(found, path.offsets())
@@ -149,5 +163,9 @@ func readSettings(files []target.UserFile, version string) (*target.Settings, er
 			}
 		}
 	}
-	return derive.Join(found)
+	joined, err := derive.Join(found)
+	if err != nil {
+		return nil, err
+	}
+	return joined, addTransactions(joined, scopes, logs)
 }

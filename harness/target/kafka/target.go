@@ -32,6 +32,7 @@ func Target() *target.Target {
 		Attach:       attach,
 		ReadSettings: readSettings,
 		Assumptions:  guaranteeAssumptions,
+		Transactions: assessTransactions,
 		Functions: slices.Concat([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
 			histories.Put, histories.Tombstone,

@@ -30,8 +30,9 @@ func Target() *target.Target {
 			}
 			return s.Effective(), nil
 		},
-		New:      newSystem,
-		Timeouts: timeouts,
+		Transactions: assessTransactions,
+		New:          newSystem,
+		Timeouts:     timeouts,
 		Functions: slices.Concat([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
 			histories.Trim,

@@ -21,6 +21,7 @@ const (
 var (
 	kafkaBrokerKey = regexp.MustCompile(`^((broker|node)\.id|process\.roles|log\.dirs?|(advertised\.)?listeners|zookeeper\.connect|` +
 		`num\.partitions|(default|offsets\.topic|transaction\.state\.log)\.replication\.factor|min\.insync\.replicas|` +
+		`transaction\.(state\.log\.min\.isr|partition\.verification\.enable)|` +
 		`unclean\.leader\.election\.enable|log\.(flush|retention)\..*|controller\.quorum\..*|auto\.create\.topics\.enable)$`)
 	kafkaClientKey   = regexp.MustCompile(`^(bootstrap\.servers?|group\.id)$`)
 	kafkaProducerKey = regexp.MustCompile(`^((request\.required\.)?acks|enable\.idempotence|` +
@@ -139,6 +140,7 @@ func (l *loader) addProperties(s Scope, entries []entry) {
 	if hasKey(entries, kafkaProducerKey) || text("bootstrap.servers") != "" && text("group.id") == "" && !isKafkaBroker(entries) {
 		l.add(s.of(Kafka, Producer), renamed(entries, "request.required.acks", keyAcks), entries)
 	}
+	l.addTransactionClients(s, entries)
 	l.addChannels(s, entries)
 	l.addOtherProducers(s, entries)
 }

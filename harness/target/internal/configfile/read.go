@@ -33,7 +33,7 @@ func Read(files []target.UserFile, system System) ([]Scope, error) {
 	if l.load(); l.err != nil {
 		return nil, l.err
 	}
-	scopes := slices.DeleteFunc(l.scopes, func(s Scope) bool { return s.System != system })
+	scopes := slices.DeleteFunc(withoutPlainConsumers(l.scopes), func(s Scope) bool { return s.System != system })
 	if len(scopes) == 0 {
 		return nil, target.ErrOtherSystem
 	}
@@ -293,7 +293,7 @@ func (l *loader) reportUnread(src source, system System, scopes []Scope) {
 		reported[match[1]] = true
 		for j := range scopes {
 			s := &scopes[j]
-			overridable := (s.Kind == Producer) == strings.EqualFold(match[1], keyAcks)
+			overridable := s.Kind != Client && (s.Kind == Producer) == strings.EqualFold(match[1], keyAcks)
 			if overridable || l.isPart(src) || slices.Contains(s.Files, src.path) {
 				s.Gaps = append(slices.Clip(s.Gaps), Gap{"the setting " + match[1], src.at(i + 1)})
 			}

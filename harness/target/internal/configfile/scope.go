@@ -28,6 +28,7 @@ const (
 	Controller Kind = "controller" // a dedicated controller
 	Topic      Kind = "topic"
 	Producer   Kind = "producer"
+	Client     Kind = "client" // one setting of a producer or consumer that concerns transactions
 )
 
 // Keys for facts that the system itself has no setting for.

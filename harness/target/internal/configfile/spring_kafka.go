@@ -34,6 +34,7 @@ func (l *loader) addApplication(s Scope, entries []entry) {
 		l.add(s.of(Kafka, Producer), acks)
 	}
 	l.addStreamsProducer(s, entries)
+	l.addTransactionClients(s, entries)
 	l.addChannels(s, entries)
 	// Spring has no spring.kafka.acks, but applications read such keys themselves.
 	l.addOtherProducers(s, slices.DeleteFunc(slices.Clone(entries), func(e entry) bool { return springProducerKey.MatchString(e.key) }))

@@ -1,0 +1,19 @@
+package reference
+
+import (
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/atomicity"
+)
+
+// assessTransactions is target.Target.Transactions. It reports only if a flag concerns transactions.
+func assessTransactions(_ []target.Setting, flags map[string]string) (*target.Transactions, error) {
+	defaults := []target.Setting{
+		{Name: atomicity.Level, Value: "2", Source: target.FromDefault},
+		{Name: atomicity.Verification, Value: "true", Source: target.FromDefault},
+	}
+	known, err := atomicity.WithFlags(defaults, flags)
+	if err != nil || len(known) == len(defaults) {
+		return nil, err
+	}
+	return atomicity.Assess(known), nil
+}
