@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/reference"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis"
 )
@@ -129,6 +130,11 @@ func (p *prepared) adaptToCluster() error {
 		}
 		hint := fmt.Sprintf("%s list faults %s lists the supported faults", cmp.Or(p.catalog.Program, "assay"), flags)
 		return &usage.EnvError{Env: p.Env, Err: err, Hint: hint}
+	}
+	for _, fault := range nemesis.FaultsOf(p.plan) {
+		if p.faults.NeedsTransactions(fault) && !p.performs(histories.CommitTxn) {
+			return fmt.Errorf("fault %s: the %s workload has no transactions (use --workload txn)", fault, p.Workload)
+		}
 	}
 	return nil
 }

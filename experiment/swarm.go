@@ -252,10 +252,11 @@ func (p *prepared) swarmPlan(played func(scenario string)) (harness.Plan, error)
 	if err != nil {
 		return harness.Plan{}, err
 	}
+	transactions := p.performs(histories.CommitTxn)
+	consumers := p.Workload == histories.ConsumerGroup || transactions && p.options["members"] != "0"
 	plan, err := p.faults.SwarmPlan(nemesis.SwarmConfig{
 		Seed: p.Seed, Cluster: c, Time: p.Time, Interval: p.Interval, Rate: p.Rate, Spares: p.spares(),
-		Played: played, Consumers: p.Workload == histories.ConsumerGroup, Timeouts: timeouts,
-		Transactions: p.performs(histories.CommitTxn),
+		Played: played, Consumers: consumers, Transactions: transactions, Timeouts: timeouts,
 	})
 	if err == nil && confined(p.target, p.Seed) {
 		plan.Strikes = p.newForecast(c).confine(plan.Strikes)

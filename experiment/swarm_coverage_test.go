@@ -19,8 +19,9 @@ func leftOut() map[string]string {
 	return map[string]string{
 		`option (message\.max\.bytes|message\.timestamp\.after\.max\.ms|socket\.request\.max\.bytes)$`: "they refuse requests before replication sees them",
 		`option acks=0$`: "alone it acknowledges nothing that could be lost; acks=ladder has such producers",
-		`option (offsets|reverse-sync|group)\b|:coordinator$`:            "they concern only the workload group",
-		`option controllers=1$`:                                          "each fault at the only controller stops all elections",
+		`option (offsets|reverse-sync|group)\b|:coordinator$`: "they concern only the workload group",
+		`:txn-coordinator$`:     "it concerns only the txn workload",
+		`option controllers=1$`: "each fault at the only controller stops all elections",
 		`fault (corrupt|fsync|full|unreadable|wipe):(majority|all|isr)$`: "without a sound copy there is nothing to judge",
 		`fault \w+:(helper|everything)$`:                                 "helpers are struck only by name; a separate controller is drawn as the controller",
 		`fault clock\b`:                                                  "it is selected only by name",
@@ -147,6 +148,18 @@ func TestSwarmDrawsEverything(t *testing.T) {
 		for _, what := range append(c.unexplained(unused), both.missing(t)...) {
 			never = append(never, mode.Name+": "+what)
 		}
+	}
+	for seed := range uint64(battery) {
+		s := swarming(seed + 1)
+		s.Workload = "txn"
+		p, err := catalog.prepare(s)
+		require.NoError(t, err)
+		_, err = p.swarmPlan(func(scene string) {
+			if _, played := scenes[scene]; !played {
+				scenes[scene] = true
+			}
+		})
+		require.NoError(t, err)
 	}
 	var late []string
 	for _, scene := range nemesis.Scenes() {

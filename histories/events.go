@@ -170,6 +170,9 @@ func (r *EventReader) inject(op *Op, e Event) {
 	}
 	s.Outcome = s.outcome()
 	s.Name, s.Role, s.Shape = SplitFault(op.Fault)
+	if s.Traits.Has(SelectsClients) && !strings.Contains(op.Fault, ":") {
+		s.Role = "all" // the default for request types
+	}
 	if s.Instant {
 		s.To = s.From
 	}

@@ -17,11 +17,22 @@ const response = "response"
 
 // requestTypes returns the Kafka APIs that the workloads' clients use during the load.
 func requestTypes() []string {
-	return []string{
+	return append([]string{
 		"Produce", "Fetch", "ListOffsets", "Metadata", "FindCoordinator",
 		"OffsetCommit", "OffsetFetch", "JoinGroup", "SyncGroup", "Heartbeat", "LeaveGroup", "ConsumerGroupHeartbeat",
-		"InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "TxnOffsetCommit", "EndTxn",
-	}
+		"InitProducerId",
+	}, transactionRequests()...)
+}
+
+func transactionRequests() []string {
+	return []string{"AddPartitionsToTxn", "AddOffsetsToTxn", "TxnOffsetCommit", "EndTxn"}
+}
+
+// NeedsTransactions reports whether a fault has no effect unless the workload uses transactions.
+func (s *Set) NeedsTransactions(fault string) bool {
+	spec, k, err := s.parse(fault)
+	types := append(transactionRequests(), harness.KindMarker, harness.KindMarked, harness.KindVerify, harness.KindVerified)
+	return err == nil && (spec.Role == RoleTxnCoordinator || k.Traits.Has(histories.SelectsMessages) && slices.Contains(types, spec.Shape))
 }
 
 // messageTraits returns the Kind.ShapeTraits of hold or drop. Request types also get ofRequests.

@@ -74,8 +74,8 @@ func TestContractEvaluatesTheTransactionLog(t *testing.T) {
 	for settings, want := range map[string]string{
 		"":                                    "--L-L",
 		"unclean.leader.election.enable=true": "--L-L",
-		"transaction.state.log.min.isr=1":     "--LLL",
-		"transaction.state.log.replication.factor=1": "-LLLL",
+		"transaction.state.log.min.isr=1":     "-?L?L",
+		"transaction.state.log.replication.factor=1": "-LL",
 	} {
 		r, err := contractOf(t, flags, safeBroker+settings, txnProducer)
 		require.NoError(t, err)

@@ -250,5 +250,3 @@ func identifies(name string) bool {
 	}
 	return false
 }
-
-func errorName(code int16) string { return kafkaproxy.ErrorName(code) }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/kafkaproxy"
 )
 
 // partition is one of a topic.
@@ -383,7 +384,7 @@ func (l *ledger) produce(node harness.NodeID, client net.Conn, req *kmsg.Produce
 					l.unplaced[to] = append(l.unplaced[to], a.message)
 					if p != nil && reached {
 						a.txn.rejected(p.ErrorCode)
-						a.last = "got " + errorName(p.ErrorCode) + " from " + string(node)
+						a.last = "got " + kafkaproxy.ErrorName(p.ErrorCode) + " from " + string(node)
 					}
 					continue
 				}

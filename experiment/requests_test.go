@@ -1,0 +1,77 @@
+package experiment
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/nemesis"
+	"github.com/assay-project/assay/nemesis/planfile"
+	"github.com/assay-project/assay/nemesis/scenarios"
+)
+
+// KAFKA-17754 on the reference broker.
+func TestLateEndTxnBreaksOnlyTheOldProtocol(t *testing.T) {
+	run := func(protocol, response string) *judge.Summary {
+		s := short(t)
+		s.Workload, s.Mode, s.Time, s.Rate, s.Clients = "txn", "isr", 5*time.Second, 200, 5
+		s.Options = map[string]string{"transaction.protocol": protocol, "producers": "16", "members": "0", "churn": "never", "aborts": "50"}
+		s.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "hold/EndTxn", At: time.Second, For: 3500 * time.Millisecond}}}
+		res, err := Standard().Run(t.Context(), s, Hooks{})
+		require.NoError(t, err)
+		recorded := res.Recorded()
+		var responses []string
+		for _, late := range recorded.Events.Strikes[0].Late {
+			if late.InLaterTxn {
+				responses = append(responses, late.Response)
+			}
+		}
+		require.Contains(t, responses, response)
+		require.Empty(t, recorded.Strikes, "it must relax no check")
+		require.Empty(t, contract.FactsOf(recorded.Events).Strikes, "it must excuse no loss")
+		return &res.Summary
+	}
+	require.Equal(t, judge.ExitValid, run("v2", "PRODUCER_FENCED").Exit)
+	old := run("v1", "NONE")
+	require.Equal(t, judge.ExitInvalid, old.Exit)
+	require.Contains(t, each(old.Anomalies, func(a judge.AnomalySummary) string { return string(a.Class) }), string(checker.AbortedRead))
+}
+
+func TestTransactionFaultsNeedTransactions(t *testing.T) {
+	for _, fault := range []string{"hold/EndTxn", "drop/marker", "kill:txn-coordinator"} {
+		s := Default()
+		s.Nemesis = []string{fault}
+		require.ErrorContains(t, Standard().Validate(s), "--workload txn")
+		s.Workload = "txn"
+		require.NoError(t, Standard().Validate(s))
+	}
+}
+
+func TestSwarmPlaysTransactionScenariosOnlyWithTransactions(t *testing.T) {
+	for workload, want := range map[string]bool{"txn": true, "log": false, "group": false} {
+		played, proxied, aimed := map[string]bool{}, false, false
+		for seed := range uint64(20) {
+			s := swarming(seed)
+			s.Workload, s.Mode = workload, "isr"
+			p, err := Standard().prepare(s)
+			require.NoError(t, err)
+			proxied = proxied || p.plans(histories.SelectsClients)
+			for _, strike := range p.plan.Strikes {
+				played[strike.Scenario], aimed = true, aimed || strings.Contains(strike.Fault, nemesis.RoleTxnCoordinator)
+			}
+		}
+		require.Equal(t, []bool{want, want}, []bool{proxied, aimed}, workload)
+		for _, s := range scenarios.All() {
+			if len(s.Missing(planfile.Transactions)) < len(s.Needs) {
+				require.Equal(t, want, played[s.Name], "%s with %s", s.Name, workload)
+			}
+		}
+	}
+}
