@@ -48,6 +48,7 @@ func TestContractAssessesTransactions(t *testing.T) {
 		"variable":            {"", "app.env\nSPRING_KAFKA_PRODUCER_TRANSACTION_ID_PREFIX=t", "???"},
 		"default isolation":   {"", consumer + "group-id=g", "??P"},
 		"read committed":      {"", consumer + "isolation-level=read-committed", "???"},
+		"unknown isolation":   {"", consumer + "isolation-level=1", "???"},
 		"state topic":         {"", describedTopic("__transaction_state", "1", "1"), "???"},
 		"overridden isolation": {
 			"", consumer + "properties.isolation.level=read_uncommitted\nspring.kafka.consumer.isolation-level=read_committed", "??P",

@@ -51,11 +51,6 @@ type attached struct {
 
 // attach is target.Target.Attach.
 func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attached, error) {
-	for _, key := range slices.Sorted(maps.Keys(c.Options)) {
-		if can := slices.Concat(clientOptions(), topicOptions(), []string{optGroupSession}); !slices.Contains(can, key) {
-			return nil, fmt.Errorf("option %s cannot be set on an existing cluster (want %s)", key, harness.OneOf(can))
-		}
-	}
 	p, err := readProperties(r.ClientConfig, r.Dir)
 	if err != nil {
 		return nil, err
@@ -69,13 +64,28 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 		Topics: &kafkaclient.Topics{Configs: make(map[string]string), Group: r.Group},
 	}, func() []string { return a.addresses })
 	return &target.Attached{
-		Inspect: func(ctx context.Context) (target.Found, error) { return a.inspect(ctx, p) },
+		Inspect: func(ctx context.Context) (target.Found, error) {
+			if err := checkRunOptions(c); err != nil {
+				return target.Found{}, err
+			}
+			return a.inspect(ctx, p)
+		},
 		Prepare: a.prepare, Survey: a.survey, Observe: a.ObservePartitions, Remove: a.remove,
 		Settings: a.readTopicSettings,
 		Audit:    func(ctx context.Context, topics []string) (*target.Audit, error) { return a.audit(ctx, p, topics) },
 		Open:     func(ctx context.Context, process int) (harness.Client, error) { return a.open(ctx, process, r.Dial) },
 		Close:    a.detach,
 	}, nil
+}
+
+// checkRunOptions rejects options that a run cannot apply. An audit has options of its own.
+func checkRunOptions(c target.Config) error {
+	for _, key := range slices.Sorted(maps.Keys(c.Options)) {
+		if can := slices.Concat(clientOptions(), topicOptions(), []string{optGroupSession}); !slices.Contains(can, key) {
+			return fmt.Errorf("option %s cannot be set on an existing cluster (want %s)", key, harness.OneOf(can))
+		}
+	}
+	return nil
 }
 
 // detach is target.Attached.Close. It first aborts the transactions that an interrupted run left open.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/atomicity"
@@ -69,12 +70,12 @@ func indexOfSetting(b *derive.Builder, name string) int {
 func useClient(b *derive.Builder, client *configfile.Scope) {
 	words := func(key string, weakestFirst ...string) {
 		switch v, set := client.Values[key]; {
-		case v.Unresolved != "":
-			s := derive.Fact(key, configfile.Value{Text: weakestFirst[0], At: v.At})
-			derive.Rule{}.Assume(&s, "the placeholder "+v.Unresolved+" has no value")
-			b.Use(s)
-		case set:
+		case v.Unresolved == "" && slices.Contains(weakestFirst, strings.ToLower(v.Text)):
 			b.Use(b.Read(derive.Rule{Key: key, Words: weakestFirst}, client))
+		case set: // not an error, because an application may have its own spelling
+			s := derive.Fact(key, configfile.Value{Text: weakestFirst[0], At: v.At})
+			derive.Rule{}.Assume(&s, "the value is a placeholder, or is not one of Kafka's")
+			b.Use(s)
 		}
 	}
 	words(configfile.KeyIsolation, configfile.ReadUncommitted, configfile.ReadCommitted)

@@ -104,7 +104,7 @@ func (r *Reader) Misspelt(known ...string) []string {
 // letters returns a key in lower case and without separators.
 func letters(key string) string {
 	return strings.Map(func(r rune) rune {
-		if strings.ContainsRune("._-", r) {
+		if strings.ContainsRune("._-\u00a0", r) {
 			return -1
 		}
 		return r
