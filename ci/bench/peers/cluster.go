@@ -89,6 +89,9 @@ func (c *cluster) config(ctx context.Context, progress io.Writer) (cfg linux.Con
 			if c.jvm {
 				p.Args = serverJVM(p.Args)
 			}
+			if c.name == kafkaName {
+				p.Args = append(p.Args, kafkaTxnArgs()...)
+			}
 			return p, err
 		}
 		return sys, nil

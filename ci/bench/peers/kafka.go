@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -52,7 +53,7 @@ func (c *framed) read() ([]byte, error) {
 	return c.buf, err
 }
 
-// ask makes a request, in a version whose header has no tags.
+// ask makes a request.
 func (c *framed) ask(req kmsg.Request, resp kmsg.Response) error {
 	if _, err := c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)); err != nil {
 		return err
@@ -62,17 +63,26 @@ func (c *framed) ask(req kmsg.Request, resp kmsg.Response) error {
 		return err
 	}
 	resp.SetVersion(req.GetVersion())
-	return resp.ReadFrom(answer[4:])
+	body := kbin.Reader{Src: answer[4:]}
+	if resp.IsFlexible() {
+		kmsg.SkipTags(&body)
+	}
+	return resp.ReadFrom(body.Src)
+}
+
+func fetchRequest(topic string) *kmsg.FetchRequest {
+	req, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 11, 500, 1, fetchBytes
+	partition.PartitionMaxBytes = fetchBytes
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	return req
 }
 
 // fetching is protocol.consume. It reads the headers of the batches only.
 func fetching(conn net.Conn, topic string, records int) (step, error) {
 	c := framed{Conn: conn}
-	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 11, 500, 1, fetchBytes
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
+	req := fetchRequest(topic)
 	asked := &req.Topics[0].Partitions[0]
-	asked.PartitionMaxBytes = fetchBytes
 	return func() (got int, err error) {
 		var resp kmsg.FetchResponse
 		if err := c.ask(req, &resp); err != nil {

@@ -5,6 +5,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -20,7 +21,7 @@ import (
 
 // turn is what a cluster did under load.
 type turn struct {
-	perSecond         float64 // records
+	perSecond         float64 // records, or transactions
 	leader, followers float64 // processor time for a record, in microseconds; of both followers
 	compiling         float64 // the share of that time, 0..1, that went to the compilers of JVMs
 }
@@ -32,9 +33,12 @@ func (c *cluster) load(ctx context.Context, p point, length time.Duration) (t tu
 	if err != nil {
 		return t, err
 	}
-	open, count := c.protocol.produce, p.records
+	if p.txn {
+		return c.transact(ctx, leader, p, length)
+	}
+	open, count, stores := c.protocol.produce, p.records, 1
 	if p.consume {
-		open, count = c.protocol.consume, toConsume
+		open, count, stores = c.protocol.consume, toConsume, 0
 	}
 	steps := make([]step, p.inFlight)
 	for i := range steps {
@@ -48,11 +52,14 @@ func (c *cluster) load(ctx context.Context, p point, length time.Duration) (t tu
 			return t, err
 		}
 	}
+	return c.timed(steps, leader, length, stores)
+}
+
+// timed measures steps. stores is how many records the topic gains for each unit that they count.
+func (c *cluster) timed(steps []step, leader harness.NodeID, length time.Duration, stores int) (t turn, err error) {
 	repeated := func(length time.Duration) (int, error) {
 		records, err := repeat(steps, length)
-		if !p.consume {
-			c.records += records
-		}
+		c.records += stores * records
 		return records, err
 	}
 	if _, err := repeated(length / 5); err != nil || length == 0 {
@@ -169,7 +176,7 @@ func (c *cluster) insist(ctx context.Context, p point, length time.Duration, pro
 		if err == nil {
 			return t, nil
 		}
-		if try == tries || ctx.Err() != nil {
+		if try == tries || ctx.Err() != nil || errors.Is(err, errWrongRecords) {
 			return t, fmt.Errorf("%s at %s: %w", c.system, p, cmp.Or(ctx.Err(), err))
 		}
 		fmt.Fprintf(progress, "%s at %s: repeating the round: %v\n", c.system, p, err)

@@ -1,6 +1,6 @@
 // Command peers measures the reference broker beside Apache Kafka, RocketMQ, NATS JetStream and the
 // floor (see package bench). It prints the tables of docs/performance.md, and its progress on
-// standard error. It does not check whether messages are lost.
+// standard error. It verifies the records of transactions, but not whether other messages are lost.
 //
 // Each system has three nodes in the namespaces of the environment linux, and one partition. All
 // get the same load, in turns. Their data is on the machine's own disk, below $TMPDIR: the disk
@@ -59,10 +59,14 @@ type point struct {
 	fsync             bool
 	inFlight, records int
 	consume           bool // read what was sent in such requests
+	txn               bool // each request is a transaction, and those are counted
 }
 
-// String returns the name of the point: fsync/in flight/records, or consume.
+// String returns the name of the point: fsync/in flight/records, txn/in flight, or consume.
 func (p point) String() string {
+	if p.txn {
+		return fmt.Sprint("txn/", p.inFlight)
+	}
 	if p.consume {
 		return "consume"
 	}
@@ -81,6 +85,9 @@ func allPoints() (all []point) {
 		}
 		if !fsync {
 			all = append(all, point{inFlight: 1, records: 100, consume: true})
+			for _, inFlight := range []int{1, 16, 256} {
+				all = append(all, point{inFlight: inFlight, records: 10, txn: true})
+			}
 		}
 	}
 	return all
@@ -91,7 +98,8 @@ func parse(args []string, usage io.Writer) (p plan, err error) {
 	flags := flag.NewFlagSet("peers", flag.ContinueOnError)
 	flags.SetOutput(usage)
 	names := flags.String("systems", "", "comma-separated systems, such as 'kafka,isr,floor*' (default: all)")
-	points := flags.String("points", "", "comma-separated fsync/in-flight/records rows, such as 'no/*/100,consume' (default: all)")
+	points := flags.String("points", "",
+		"comma-separated fsync/in-flight/records rows, such as 'no/*/100,txn/*,consume' (default: all)")
 	flags.IntVar(&p.rounds, "rounds", 3, "rounds per system and row; the median is reported")
 	flags.DurationVar(&p.turn, "turn", 900*time.Millisecond, "duration of each system's round; the first fifth is discarded")
 	flags.DurationVar(&p.warm, "warm", 100*time.Second, "warm-up time for JVM-based systems")

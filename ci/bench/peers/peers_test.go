@@ -3,13 +3,17 @@ package main
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
+	"net"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/linux"
@@ -20,12 +24,12 @@ func TestParse(t *testing.T) {
 	all, err := parse(nil, io.Discard)
 	require.NoError(t, err)
 	require.Len(t, all.systems, 8)
-	require.Len(t, all.points, 13)
+	require.Len(t, all.points, 16)
 
 	p, err := parse(strings.Fields("-systems isr,floor* -points yes/1/1,no/*/100"), io.Discard)
 	require.NoError(t, err)
 	require.Equal(t, []string{"floor2", "floor3", "isr"}, []string{p.systems[0].name, p.systems[1].name, p.systems[2].name})
-	require.Equal(t, []point{{false, 1, 100, false}, {false, 16, 100, false}, {false, 256, 100, false}, {true, 1, 1, false}}, p.points)
+	require.Equal(t, "[no/1/100 no/16/100 no/256/100 yes/1/1]", fmt.Sprint(p.points))
 
 	for args, says := range map[string]string{
 		"-systems kafak": `unknown system "kafak"`, "-points no/2/1": `unknown point "no/2/1"`, "-points [": "unknown point",
@@ -81,6 +85,25 @@ func TestRepeatCountsOnlyAnswers(t *testing.T) {
 	require.Equal(t, 3, records)
 }
 
+func TestVerifyCommitted(t *testing.T) {
+	verify := func(want int, aborted ...kmsg.FetchResponseTopicPartitionAbortedTransaction) error {
+		client, server := net.Pipe()
+		defer client.Close()
+		p := kmsg.FetchResponseTopicPartition{HighWatermark: 3, AbortedTransactions: aborted}
+		p.RecordBatches = newTransactor("", "", 3).encode()
+		resp := kmsg.FetchResponse{Version: 11, Topics: []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{p}}}}
+		go func() {
+			defer server.Close() // the client reports any error
+			_, _ = (&framed{Conn: server}).read()
+			_, _ = server.Write(kbin.AppendBytes(nil, resp.AppendTo(make([]byte, 4))))
+		}()
+		return verifyCommitted(&framed{Conn: client}, "", 0, map[int64]int{0: want})
+	}
+	require.NoError(t, verify(3))
+	require.ErrorIs(t, verify(4), errWrongRecords)
+	require.ErrorIs(t, verify(3, kmsg.FetchResponseTopicPartitionAbortedTransaction{}), errWrongRecords)
+}
+
 // A short run in namespaces, without the systems that would have to be fetched.
 func TestRun(t *testing.T) {
 	trials.Integration(t, "needs Linux namespaces")
@@ -90,11 +113,12 @@ func TestRun(t *testing.T) {
 	}
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
-	p, err := parse(strings.Fields("-systems floor2,master-slave -points */1/1 -rounds 1 -turn 50ms"), io.Discard)
+	p, err := parse(strings.Fields("-systems floor2,master-slave -points */1/1,txn/16 -rounds 1 -turn 50ms"), io.Discard)
 	require.NoError(t, err)
 	var out bytes.Buffer
 	require.NoError(t, p.run(t.Context(), &out, t.Output()))
 	require.Regexp(t, `\| yes \| 1 \| 1 \| [0-9,]+ \| [0-9,]+ \(-, [0-9.]+\) \|`, out.String())
+	require.Regexp(t, `\| transactions \| 10 \| 16 \| - \| [1-9]`, out.String())
 	require.Regexp(t, `Memory per node \| [1-9][0-9]+ MB`, out.String())
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)

@@ -104,10 +104,14 @@ func (r *race) prepare(ctx context.Context, s system) error {
 // and they take little room.
 func (r *race) warmUp(ctx context.Context, c *cluster) error {
 	end := time.Now().Add(r.warm)
+	txns := c.protocol.kafka && slices.ContainsFunc(r.points, func(p point) bool { return p.txn })
+	onlyTxns := !slices.ContainsFunc(r.points, func(p point) bool { return !p.txn })
 	for i := 0; time.Now().Before(end); i++ {
 		at := point{inFlight: []int{256, 16, 256, 1}[i%4], records: 1}
 		length := min(r.warm/20, time.Until(end))
 		switch {
+		case txns && (onlyTxns || i%10 >= 7):
+			at.inFlight, at.txn = min(at.inFlight, 64), true
 		case i%10 == 4:
 			at, length = point{inFlight: 4, records: 100}, length/4
 		case i%10 == 5 && c.records >= toConsume:
@@ -189,7 +193,7 @@ func (r *race) measure(ctx context.Context, at point) error {
 	begin := time.Now()
 	for range r.rounds {
 		for _, s := range r.systems {
-			if at.consume && s.protocol.consume == nil {
+			if at.consume && s.protocol.consume == nil || at.txn && !s.protocol.kafka {
 				continue
 			}
 			t, err := r.warmTurn(ctx, s, at)

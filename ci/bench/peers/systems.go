@@ -89,6 +89,7 @@ func ours(mode string) system {
 	setting := func(fsync bool) bench.Setting {
 		s, _ := bench.SettingOf(mode, map[bool]string{true: "sync", false: "async"}[fsync]) // every mode has both
 		s.Options["segment.bytes"], s.Options["checkpoint.bytes"] = gibibyte, gibibyte
+		s.Options["transaction.state.log.num.partitions"] = txnLogPartitions
 		if !fsync && mode != "isr" {
 			s.Options["flush.interval.ms"] = "60000"
 		}

@@ -60,8 +60,12 @@ func (r results) compiling(of cell) float64 {
 
 // tell prints all that is known of a point.
 func (r results) tell(w io.Writer, at point, took time.Duration) {
-	fmt.Fprintf(w, "%s, in %.0f s: messages/s per round; CPU µs per message (leader, both followers); JIT share\n",
-		at, took.Seconds())
+	unit := "message"
+	if at.txn {
+		unit = "transaction"
+	}
+	fmt.Fprintf(w, "%s, in %.0f s: %[3]ss/s per round; CPU µs per %[3]s (leader, both followers); JIT share\n",
+		at, took.Seconds(), unit)
 	for _, s := range r.systems {
 		of := cell{at, s.name}
 		var rates string
@@ -86,6 +90,7 @@ func (r results) print(w io.Writer) {
 		fmt.Fprintf(w, "%s|\n", strings.Repeat("|---", len(first)))
 	}
 	fmt.Fprint(w, "Messages per second. In parentheses: the ratios to Kafka and to the baseline with the same replica count.\n"+
+		"The rows of transactions show commits per second, without fsync.\n"+
 		"A ~ marks a ratio within the noise: the rounds of the two systems overlap.\n"+
 		"Kafka and `isr` wait for three replicas, the others for two. With fsync, RocketMQ waits only for its master's disk.\n\n")
 	head([]string{"fsync", "Records per request", "Requests in flight"}, r.systems)
@@ -94,6 +99,8 @@ func (r results) print(w io.Writer) {
 		cells := []string{yesNo(at.fsync), strconv.Itoa(at.records), strconv.Itoa(at.inFlight)}
 		if at.consume {
 			cells[0] = "consuming"
+		} else if at.txn {
+			cells[0] = "transactions"
 		}
 		for _, s := range r.systems {
 			text := r.figure(at, s)
