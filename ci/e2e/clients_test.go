@@ -29,16 +29,11 @@ func TestClients(t *testing.T) {
 			continue
 		}
 		t.Run(mode, func(t *testing.T) {
-			options := map[string]string{
-				"master-slave": `replication: sync, copies: "2", flush: async`,
-				"dledger":      "flush: sync, read: quorum",
-				"isr":          `min.insync.replicas: "2"`,
-			}
 			var c *processes
 			if mode == kafka {
 				c = startKafka(t, 3)
 			} else {
-				c = startProcesses(t, 3, mode, options[mode]+", "+groupOptions)
+				c = startProcesses(t, 3, mode, modeOptions[mode]+", "+groupOptions)
 			}
 			results.begin(mode)
 			s := &suite{processes: c, results: results, topics: newAdmin(t, c)}
@@ -49,6 +44,13 @@ func TestClients(t *testing.T) {
 		})
 	}
 	results.check(t)
+}
+
+// modeOptions make each mode keep what it has acknowledged when one node fails.
+var modeOptions = map[string]string{
+	"master-slave": `replication: sync, copies: "2", flush: async`,
+	"dledger":      "flush: sync, read: quorum",
+	"isr":          `min.insync.replicas: "2"`,
 }
 
 // suite has all clients do everything in one cluster, side by side.
@@ -86,22 +88,10 @@ func (s *suite) run() {
 	s.t.Log("changing leaders")
 	s.changeLeaders()
 	s.t.Log("transactions")
-	s.together(s.transact)
+	s.transactions(s.mode != kafka)
 	if tries(classic, s.mode) {
 		s.loseCoordinator()
 	}
-}
-
-// transact has a client write in a transaction.
-func (s *suite) transact(c *client) {
-	topic := c.topic("own")
-	_, err := s.topics.CreateTopic(within(s.t, time.Minute), 1, 1, nil, topic)
-	require.NoError(s.t, err)
-	s.mark(topic)
-	began := time.Now()
-	_, how := c.do(soon, "transact", topic)
-	s.t.Logf("%s, %s: %v", c.name, transactions, time.Since(began).Round(time.Millisecond))
-	s.note(c, transactions, how)
 }
 
 // topic names a topic of a client.

@@ -49,8 +49,14 @@ const (
 	readsCodecs  = "reads all codecs"
 	classic      = "classic protocol"
 	kip848       = "protocol of KIP-848"
-	transactions = "transaction"
+	txnCommit    = "commit"
+	txnAbort     = "abort"
+	txnOffsets   = "offsets"
+	txnFencing   = "fencing"
+	txnIsolation = "read_committed"
 )
+
+var txnOperations = []string{txnCommit, txnAbort, txnOffsets, txnFencing, txnIsolation}
 
 // subjects are the printed tables, with their operations.
 var subjects = []struct {
@@ -61,7 +67,7 @@ var subjects = []struct {
 	{"Codecs", append(slices.Clone(codecs), readsCodecs)},
 	{"While leaders are killed and stopped", []string{waits, writes, reads, again}},
 	{"Groups, while the coordinator is killed", []string{classic, kip848}},
-	{"Transactions", []string{transactions}},
+	{"Transactions", txnOperations},
 }
 
 // tries reports whether this run does an operation in a mode. To save time, only `make clients` has
@@ -246,8 +252,7 @@ func (t *table) check(test *testing.T) {
 						continue
 					}
 					c := t.get(client, operation, mode)
-					missing := mode != kafka && operation == transactions
-					if c.verdict == wrong || c.verdict == untested || c.verdict == hangs || !missing && c.verdict == refused {
+					if c.verdict == wrong || c.verdict == untested || c.verdict == hangs || c.verdict == refused {
 						test.Errorf("%s, %s, %s: %s: %s", client, operation, mode, c.verdict, c.why)
 					}
 				}

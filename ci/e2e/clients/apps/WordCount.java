@@ -11,10 +11,11 @@ import org.apache.kafka.streams.kstream.TimeWindows;
 
 /**
  * Counts the words of topic "lines" in a window, and writes the counts to "totals". Arguments: the
- * brokers and a directory. Each byte of input restarts it without local state; end of input stops it.
+ * brokers, a directory and optionally the processing guarantee. Each byte of input restarts it without
+ * local state; end of input stops it.
  */
 public class WordCount {
-    static KafkaStreams create(String brokers, Path state) {
+    static KafkaStreams create(String brokers, Path state, String guarantee) {
         var builder = new StreamsBuilder();
         builder.<String, String>stream("lines")
             .flatMapValues(line -> List.of(line.split(" ")))
@@ -34,12 +35,18 @@ public class WordCount {
         config.put("repartition.purge.interval.ms", 200);
         config.put("default.key.serde", Serdes.StringSerde.class);
         config.put("default.value.serde", Serdes.StringSerde.class);
+        config.put("processing.guarantee", guarantee);
+        if (!guarantee.equals("at_least_once")) {
+            config.put("statestore.cache.max.bytes", 0); // every update is written
+            config.put("producer.transaction.timeout.ms", 120000); // outlasts a failover on a busy machine
+        }
         return new KafkaStreams(builder.build(), config);
     }
 
     public static void main(String[] args) throws Exception {
+        String guarantee = args.length > 2 ? args[2] : "at_least_once";
         for (int run = 0; ; run++) {
-            try (var streams = create(args[0], Path.of(args[1], "run-" + run))) {
+            try (var streams = create(args[0], Path.of(args[1], "run-" + run), guarantee)) {
                 streams.start();
                 System.out.println("started");
                 if (System.in.read() < 0) {

@@ -22,6 +22,8 @@ type client struct {
 	admin    *kadm.Client
 	topic    string
 	producer *kgo.Client
+	writers  map[string]*kgo.Client // transactional producers
+	sessions map[string]*kgo.GroupTransactSession
 }
 
 func main() {
@@ -31,18 +33,23 @@ func main() {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+	c.writers, c.sessions = map[string]*kgo.Client{}, map[string]*kgo.GroupTransactSession{}
 	c.admin = kadm.NewClient(conn)
 	c.Serve(map[string]line.Op{
-		"version":  line.Version("github.com/twmb/franz-go"),
-		"create":   c.create,
-		"describe": c.describe,
-		"alter":    c.alter,
-		"grow":     c.grow,
-		"delete":   c.remove,
-		"produce":  c.produce,
-		"read":     c.read,
-		"member":   c.member,
-		"transact": c.transact,
+		"version":   line.Version("github.com/twmb/franz-go"),
+		"create":    c.create,
+		"describe":  c.describe,
+		"alter":     c.alter,
+		"grow":      c.grow,
+		"delete":    c.remove,
+		"produce":   c.produce,
+		"read":      c.read,
+		"member":    c.member,
+		"begin":     c.begin,
+		"consume":   c.consume,
+		"write":     c.write,
+		"end":       c.end,
+		"committed": c.committed,
 	}, c.send)
 }
 
@@ -165,20 +172,4 @@ func (c *client) member(args []string) (string, error) {
 	go c.follow(args[0], member)
 	c.Leave[args[0]] = func() error { member.Close(); return nil }
 	return "", nil
-}
-
-func (c *client) transact(args []string) (string, error) {
-	writer, err := kgo.NewClient(c.brokers, kgo.TransactionalID("transaction-"+args[0]))
-	if err != nil {
-		return "", err
-	}
-	defer writer.Close()
-	if err := writer.BeginTransaction(); err != nil {
-		return "", err
-	}
-	ctx := within(30 * time.Second)
-	if err := writer.ProduceSync(ctx, &kgo.Record{Topic: args[0], Value: []byte("transaction")}).FirstErr(); err != nil {
-		return "", err
-	}
-	return "", writer.EndTransaction(ctx, kgo.TryCommit)
 }

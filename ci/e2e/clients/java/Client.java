@@ -16,6 +16,7 @@ class Client extends Line {
     private Admin admin;
     private String topic;
     private KafkaProducer<String, String> producer;
+    private final Map<String, KafkaProducer<String, String>> writers = new HashMap<>(); // transactional
 
     Client(String brokers) { this.brokers = brokers; }
 
@@ -53,9 +54,18 @@ class Client extends Line {
                 admin().deleteTopics(List.of(name)).all().get();
                 return null;
             case "produce": return produce(name, args.get(1));
-            case "read": return read(name, args.subList(1, args.size()));
+            case "read": return read(name, args.subList(1, args.size()), "read_uncommitted");
             case "member": return member(name, args);
-            case "transact": return transact(name);
+            case "committed": return read(name, args.subList(1, 2), "read_committed");
+            case "begin": return begin(name, args.get(1));
+            case "consume": return consume(name, args.get(1));
+            case "write":
+                writers.get(name).send(new ProducerRecord<>(args.get(1), args.get(2))).get();
+                return null;
+            case "end":
+                if (args.get(1).equals("commit")) writers.get(name).commitTransaction();
+                else writers.get(name).abortTransaction();
+                return null;
             default: throw new Cannot("has no such operation: " + op);
         }
     }
@@ -72,8 +82,9 @@ class Client extends Line {
     }
 
     /** What is not a valid position goes on at the end: so it shows when the broker says that wrongly. */
-    private String read(String name, List<String> topics) {
-        var c = new KafkaConsumer<>(with("auto.offset.reset", "latest"), new StringDeserializer(), new StringDeserializer());
+    private String read(String name, List<String> topics, String isolation) {
+        var props = with("auto.offset.reset", "latest", "isolation.level", isolation);
+        var c = new KafkaConsumer<>(props, new StringDeserializer(), new StringDeserializer());
         var assigned = topics.stream().map(t -> new TopicPartition(t, 0)).toList();
         c.assign(assigned);
         c.seekToBeginning(assigned);
@@ -118,14 +129,24 @@ class Client extends Line {
         return null;
     }
 
-    private String transact(String topic) throws Exception {
-        var props = with("transactional.id", "transaction-" + topic, "max.block.ms", 30000);
-        try (var p = new KafkaProducer<>(props, new StringSerializer(), new StringSerializer())) {
-            p.initTransactions();
-            p.beginTransaction();
-            p.send(new ProducerRecord<>(topic, "transaction"));
-            p.commitTransaction();
-            return null;
+    private String begin(String name, String id) {
+        if (!writers.containsKey(name)) {
+            writers.put(name, new KafkaProducer<>(with("transactional.id", id), new StringSerializer(), new StringSerializer()));
+            writers.get(name).initTransactions();
         }
+        writers.get(name).beginTransaction();
+        return null;
+    }
+
+    /** Commits as a member of a KIP-848 group. Kafka Streams and other clients cover the classic protocol. */
+    private String consume(String id, String topic) {
+        var props = with("group.id", id, "group.protocol", "consumer", "auto.offset.reset", "earliest", "enable.auto.commit", false);
+        try (var c = new KafkaConsumer<>(props, new StringDeserializer(), new StringDeserializer())) {
+            c.subscribe(List.of(topic));
+            var polled = c.poll(Duration.ofMinutes(1));
+            begin(id, id);
+            writers.get(id).sendOffsetsToTransaction(polled.nextOffsets(), c.groupMetadata());
+        }
+        return null;
     }
 }

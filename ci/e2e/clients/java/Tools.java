@@ -12,7 +12,7 @@ import org.apache.kafka.tools.consumer.group.ConsumerGroupCommand;
 /**
  * The client program of Kafka's command line tools. Each operation is the main method of a tool, with
  * the arguments of a shell, all in this JVM: one of its own for each would take seconds to start.
- * Two tools are operations themselves, which say what the tool printed.
+ * Three tools are operations themselves, which say what the tool printed.
  */
 class Tools extends Line {
     private interface Main { void main(String[] args) throws Exception; }
@@ -124,8 +124,14 @@ class Tools extends Line {
                 return null;
             case "kafka-consumer-groups": return tool(ConsumerGroupCommand::main, args.toArray(new String[0]));
             case "kafka-console-consumer": return tool(ConsoleConsumer::main, args.toArray(new String[0]));
+            case "kafka-transactions": return tool(TransactionsCommand::main, args.toArray(new String[0]));
+            case "committed":
+                consume(name, args.get(1), List.of("--partition", "0", "--offset", "earliest", "--isolation-level", "read_committed"));
+                return null;
+            case "begin", "consume": throw new Cannot("has no command for it");
             case "transact":
-                tool(ProducerPerformance::main, "--topic", name, "--num-records", "1", "--record-size", "9", "--throughput", "-1", "--transactional-id", "transaction-" + name);
+                tool(ProducerPerformance::main, "--topic", name, "--num-records", "1", "--payload-monotonic", "--throughput", "-1",
+                    "--transactional-id", "transaction-" + name);
                 return null;
             default: throw new Cannot("has no such operation: " + op);
         }

@@ -13,7 +13,7 @@ const kafka = new Kafka({
   logCreator: () => ({ log }) => { logged.push(`${log.message} ${log.error ?? ''}`); console.error(log) }
 })
 const admin = kafka.admin()
-const members = {}
+const members = {}, writers = {}, transactions = {}
 let connected, producer, topic, compression, waiting = [], sending = Promise.resolve()
 
 const asAdmin = async () => { connected ??= admin.connect(); await connected; return admin }
@@ -58,13 +58,20 @@ const ops = {
     consumer.run({ eachMessage: async ({ message }) => say({ read: name, topic, at: +message.offset, value: String(message.value) }) })
   },
   leave: name => members[name].disconnect(),
-  transact: async topic => {
-    const p = kafka.producer({ transactionalId: 'transaction-' + topic, idempotent: true, maxInFlightRequests: 1 })
-    await p.connect()
-    const transaction = await p.transaction()
-    await transaction.send({ topic, messages: [{ value: 'transaction' }] })
-    await transaction.commit()
-  }
+  committed: (name, topic) => ops.member(name, 'kafkajs-' + name, topic, 'classic'), // read_committed is its default
+  begin: async (name, transactionalId) => {
+    if (!writers[name]) {
+      writers[name] = kafka.producer({ transactionalId, idempotent: true, maxInFlightRequests: 1 })
+      await writers[name].connect()
+    }
+    transactions[name] = await writers[name].transaction()
+  },
+  consume: async (id, topic) => {
+    await ops.begin(id, id)
+    await transactions[id].sendOffsets({ consumerGroupId: id, topics: [{ topic, partitions: [{ partition: 0, offset: '1' }] }] })
+  },
+  write: async (name, topic, value) => { await transactions[name].send({ topic, messages: [{ value }] }) },
+  end: (name, how) => transactions[name][how]()
 }
 
 // Messages wait for the one before: kafkajs does not order what is sent side by side.

@@ -27,18 +27,23 @@ func main() {
 	brokers := strings.Split(os.Args[1], ",")
 	c := &client{Program: line.New(), brokers: brokers, admin: &kafka.Client{Addr: kafka.TCP(brokers...), Timeout: 30 * time.Second, Transport: transport()}}
 	c.Serve(map[string]line.Op{
-		"version":  line.Version("github.com/segmentio/kafka-go"),
-		"create":   c.create,
-		"describe": c.describe,
-		"alter":    c.alter,
-		"grow":     c.grow,
-		"delete":   c.remove,
-		"produce":  c.produce,
-		"read":     c.read,
-		"member":   c.member,
-		"transact": func([]string) (string, error) { return "", line.CannotError("has no transactions") },
+		"version":   line.Version("github.com/segmentio/kafka-go"),
+		"create":    c.create,
+		"describe":  c.describe,
+		"alter":     c.alter,
+		"grow":      c.grow,
+		"delete":    c.remove,
+		"produce":   c.produce,
+		"read":      c.read,
+		"member":    c.member,
+		"begin":     noTransactions,
+		"consume":   noTransactions,
+		"transact":  noTransactions,
+		"committed": noTransactions,
 	}, c.send)
 }
+
+func noTransactions([]string) (string, error) { return "", line.CannotError("has no transactions") }
 
 // transport asks who leads each second. By default it asks every 6 s only, and a writer gives up
 // before that.

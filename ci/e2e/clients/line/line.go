@@ -13,7 +13,12 @@
 //	read NAME TOPIC...                done when it has begun; "read" comes for each message
 //	member NAME GROUP TOPIC PROTOCOL  reads like "read", and commits; "classic" or "consumer" (KIP-848)
 //	leave NAME                        done when that member has left its group
-//	transact TOPIC                    writes a message in a transaction
+//	begin NAME ID                     begins a transaction; a new NAME starts a producer with that transactional ID
+//	consume ID TOPIC                  like "begin ID ID", and adds offset 1 of the topic for the group ID
+//	write NAME TOPIC VALUE            sends in the transaction; done when it is acknowledged
+//	end NAME commit|abort
+//	transact TOPIC                    commits the message "0" in a transaction; for clients that cannot "begin"
+//	committed NAME TOPIC              like "read", with read_committed
 //
 // An operation is answered with "done", and with "error" or "cannot" if it did not work. "cannot"
 // means that the client itself lacks it, whatever the broker does. Only the topics of groups have

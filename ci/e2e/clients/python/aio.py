@@ -79,16 +79,18 @@ class Aio(Client):
         sent = self.do(self.producer.send(self.topic, value.encode()))
         asyncio.run_coroutine_threadsafe(acknowledged(sent), self.loop)
 
-    async def placed(self, topics):
+    async def placed(self, topics, isolation):
         """A consumer at the start. What is not a valid position goes on at the end, as by default."""
-        consumer = await self.started(AIOKafkaConsumer, enable_auto_commit=False, auto_offset_reset="latest")
+        consumer = await self.started(
+            AIOKafkaConsumer, enable_auto_commit=False, auto_offset_reset="latest", isolation_level=isolation,
+        )
         assigned = [TopicPartition(topic, 0) for topic in topics]
         consumer.assign(assigned)
         await consumer.seek_to_beginning(*assigned)
         return consumer
 
-    def messages(self, topics):
-        consumer = self.do(self.placed(topics))
+    def messages(self, topics, isolation):
+        consumer = self.do(self.placed(topics, isolation))
         while True:
             for messages in self.do(consumer.getmany(timeout_ms=1000)).values():
                 for message in messages:
@@ -105,14 +107,14 @@ class Aio(Client):
 
         return poll, lambda: self.do(consumer.stop())
 
-    def transact(self, topic):
-        async def run():
-            producer = await self.started(AIOKafkaProducer, transactional_id="transaction-" + topic)
-            async with producer.transaction():
-                await producer.send_and_wait(topic, b"transaction")
-            await producer.stop()
+    def transactional(self, txn_id):
+        return self.do(self.started(AIOKafkaProducer, transactional_id=txn_id))
 
-        self.do(run())
+    def write(self, name, topic, value):
+        self.do(self.writers[name].send_and_wait(topic, value.encode()))
+
+    def add_offset(self, writer, group, topic):
+        self.do(writer.send_offsets_to_transaction({TopicPartition(topic, 0): 1}, group))
 
 
 Aio(sys.argv[1]).serve()

@@ -66,7 +66,8 @@ class Confluent(Client):
 
         self.producer.produce(self.topic, value.encode(), on_delivery=delivered)
 
-    def messages(self, topics):
+    def messages(self, topics, _):
+        # librdkafka uses read_committed by default.
         # What is not a valid position goes on at the end, as by default: so it shows when the broker
         # says that wrongly.
         consumer = Consumer({**self.conf, "group.id": "unused", "enable.auto.commit": False, "auto.offset.reset": "latest"})
@@ -95,12 +96,24 @@ class Confluent(Client):
 
         return poll, consumer.close
 
-    def transact(self, topic):
-        producer = Producer({**self.conf, "transactional.id": "transaction-" + topic})
-        producer.init_transactions(30)
-        producer.begin_transaction()
-        producer.produce(topic, b"transaction")
-        producer.commit_transaction(30)
+    def transactional(self, txn_id):
+        producer = Producer({**self.conf, "transactional.id": txn_id})
+        producer.init_transactions(60)
+        return producer
+
+    def write(self, name, topic, value):
+        errors = []
+        self.writers[name].produce(topic, value.encode(), on_delivery=lambda error, _: errors.append(error))
+        self.writers[name].flush(60)
+        if errors != [None]:
+            raise RuntimeError(f"not acknowledged: {errors}")
+
+    def add_offset(self, writer, group, topic):
+        consumer = Consumer({**self.conf, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False})
+        consumer.subscribe([topic])
+        consumer.poll(60)
+        writer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 60)
+        consumer.close()
 
 
 Confluent(sys.argv[1]).serve()

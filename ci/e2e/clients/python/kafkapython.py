@@ -58,8 +58,10 @@ class KafkaPython(Client):
         sent = self.producer.send(self.topic, value.encode())
         sent.add_callback(lambda _: self.told(value)).add_errback(lambda e: self.told(value, repr(e)))
 
-    def messages(self, topics):
-        consumer = kafka.KafkaConsumer(bootstrap_servers=self.brokers, enable_auto_commit=False, auto_offset_reset="latest")
+    def messages(self, topics, isolation):
+        consumer = kafka.KafkaConsumer(
+            bootstrap_servers=self.brokers, enable_auto_commit=False, auto_offset_reset="latest", isolation_level=isolation,
+        )
         assigned = [kafka.TopicPartition(topic, 0) for topic in topics]
         consumer.assign(assigned)
         consumer.seek_to_beginning(*assigned)
@@ -73,12 +75,16 @@ class KafkaPython(Client):
         )
         return lambda: [(m.offset, m.value) for some in consumer.poll(OFTEN).values() for m in some], consumer.close
 
-    def transact(self, topic):
-        producer = kafka.KafkaProducer(bootstrap_servers=self.brokers, transactional_id="transaction-" + topic)
+    def transactional(self, txn_id):
+        producer = kafka.KafkaProducer(bootstrap_servers=self.brokers, transactional_id=txn_id)
         producer.init_transactions()
-        producer.begin_transaction()
-        producer.send(topic, b"transaction")
-        producer.commit_transaction()
+        return producer
+
+    def write(self, name, topic, value):
+        self.writers[name].send(topic, value.encode()).get(60)
+
+    def add_offset(self, writer, group, topic):
+        writer.send_offsets_to_transaction({kafka.TopicPartition(topic, 0): kafka.OffsetAndMetadata(1, "", -1)}, group)
 
 
 KafkaPython(sys.argv[1]).serve()

@@ -27,7 +27,7 @@ class Kcat(Client):
     def create(self, *_):
         raise Cannot("has no command for it")
 
-    alter = grow = delete = describe = create
+    alter = grow = delete = describe = begin = create
 
     def produce(self, topic, codec):
         self.producing = [*self.kcat, "-P", "-t", topic, "-z", codec, "-X", "enable.idempotence=true"]
@@ -52,6 +52,8 @@ class Kcat(Client):
             reader = subprocess.Popen(args, stdout=subprocess.PIPE, text=True)
             threading.Thread(target=self.follow, args=(name, reader.stdout), daemon=True).start()
 
+    committed = read  # librdkafka uses read_committed by default
+
     def follow(self, name, lines):
         for line in lines:
             topic, offset, value = line.split()
@@ -67,7 +69,7 @@ class Kcat(Client):
         self.members[name] = lambda: (member.terminate(), member.wait())
 
     def transact(self, topic):
-        self.run("-P", "-t", topic, "-X", "transactional.id=transaction-" + topic, input="transaction\n")
+        self.run("-P", "-t", topic, "-X", "transactional.id=transaction-" + topic, input="0\n")
 
 
 Kcat(sys.argv[1]).serve()

@@ -19,6 +19,7 @@ class Client:
         self.lock = threading.Condition()
         self.sent = 0
         self.members = {}  # what ends each
+        self.writers = {}  # transactional producers
 
     def say(self, **fields):
         with self.lock:
@@ -37,14 +38,34 @@ class Client:
         with self.lock:
             self.lock.wait_for(lambda: self.sent == 0)
 
-    def read(self, name, *topics):
+    def read(self, name, *topics, isolation="read_uncommitted"):
         """Says what self.messages yields: (topic, offset, value)."""
 
         def follow():
-            for topic, offset, value in self.messages(topics):
+            for topic, offset, value in self.messages(topics, isolation):
                 self.say(read=name, topic=topic, at=offset, value=value.decode())
 
         threading.Thread(target=follow, daemon=True).start()
+
+    def committed(self, name, topic):
+        self.read(name, topic, isolation="read_committed")
+
+    def do(self, result):
+        """Waits for the result of a call, if the client is asynchronous."""
+        return result
+
+    def begin(self, name, txn_id):
+        if name not in self.writers:
+            self.writers[name] = self.transactional(txn_id)
+        self.do(self.writers[name].begin_transaction())
+
+    def consume(self, txn_id, topic):
+        self.begin(txn_id, txn_id)
+        self.add_offset(self.writers[txn_id], txn_id, topic)
+
+    def end(self, name, how):
+        writer = self.writers[name]
+        self.do(writer.commit_transaction() if how == "commit" else writer.abort_transaction())
 
     def protocols(self):
         return ["classic"]

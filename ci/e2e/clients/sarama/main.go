@@ -19,21 +19,26 @@ type client struct {
 	brokers  []string
 	topic    string
 	producer sarama.AsyncProducer
+	writers  map[string]sarama.SyncProducer // transactional producers
 }
 
 func main() {
-	c := &client{Program: line.New(), brokers: strings.Split(os.Args[1], ",")}
+	c := &client{Program: line.New(), brokers: strings.Split(os.Args[1], ","), writers: map[string]sarama.SyncProducer{}}
 	c.Serve(map[string]line.Op{
-		"version":  line.Version("github.com/IBM/sarama"),
-		"create":   c.admin(create),
-		"describe": c.admin(describe),
-		"alter":    c.admin(alter),
-		"grow":     c.admin(grow),
-		"delete":   c.admin(remove),
-		"produce":  c.produce,
-		"read":     c.read,
-		"member":   c.member,
-		"transact": c.transact,
+		"version":   line.Version("github.com/IBM/sarama"),
+		"create":    c.admin(create),
+		"describe":  c.admin(describe),
+		"alter":     c.admin(alter),
+		"grow":      c.admin(grow),
+		"delete":    c.admin(remove),
+		"produce":   c.produce,
+		"read":      c.read,
+		"member":    c.member,
+		"begin":     c.begin,
+		"consume":   c.consume,
+		"write":     c.write,
+		"end":       c.end,
+		"committed": c.committed,
 	}, c.send)
 }
 
@@ -132,8 +137,10 @@ func (c *client) send(value string) {
 	c.producer.Input() <- &sarama.ProducerMessage{Topic: c.topic, Value: sarama.StringEncoder(value), Metadata: value}
 }
 
-func (c *client) read(args []string) (string, error) {
-	consumer, err := sarama.NewConsumer(c.brokers, config())
+func (c *client) read(args []string) (string, error) { return c.readWith(config(), args) }
+
+func (c *client) readWith(conf *sarama.Config, args []string) (string, error) {
+	consumer, err := sarama.NewConsumer(c.brokers, conf)
 	if err != nil {
 		return "", err
 	}
@@ -190,21 +197,4 @@ func (c *client) member(args []string) (string, error) {
 	}()
 	c.Leave[args[0]] = func() error { cancel(); return group.Close() }
 	return "", nil
-}
-
-func (c *client) transact(args []string) (string, error) {
-	conf := config()
-	conf.Producer.Transaction.ID = "transaction-" + args[0]
-	producer, err := sarama.NewSyncProducer(c.brokers, conf)
-	if err != nil {
-		return "", err
-	}
-	defer func() { go func() { _ = producer.Close() }() }() // it may wait for what was refused
-	if err := producer.BeginTxn(); err != nil {
-		return "", err
-	}
-	if _, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: args[0], Value: sarama.StringEncoder("transaction")}); err != nil {
-		return "", err
-	}
-	return "", producer.CommitTxn()
 }
