@@ -71,7 +71,9 @@ func (v *Run) Txn(number int64) *Txn {
 func (v *Run) TxnIndex(number int64) int32 { return v.byNumber.Get(number) - 1 }
 
 func stepOf(inv, done *histories.Op) Step {
-	s := Step{F: inv.F, Node: inv.Node, Type: histories.Info, Invoke: inv.Index, Done: histories.Unset, Call: inv.Time, Return: Never}
+	s := Step{
+		F: inv.F, Node: inv.Node, Type: histories.Info, Invoke: inv.Index, Done: histories.Unset, Call: inv.Time, Return: Never,
+	}
 	if done != nil {
 		s.Node, s.Code, s.Type, s.Done, s.Return = cmp.Or(done.Node, inv.Node), done.Code, done.Type, done.Index, done.Time
 	}

@@ -63,7 +63,8 @@ func (k *check) reportOutage(r rejections, what string) {
 		k.set.Undecided(what + " after the recovery")
 		return
 	}
-	a := checker.Anomaly{Class: checker.Stall, Part: noPart, Witnesses: []int64{r.first.Invoke, r.first.Done, r.last.Invoke, r.last.Done}}
+	a := checker.Anomaly{Class: checker.Stall, Part: noPart}
+	a.Witnesses = []int64{r.first.Invoke, r.first.Done, r.last.Invoke, r.last.Done}
 	k.report(a, "%s after the recovery, despite attempts from %s to %s",
 		what, histories.Seconds(r.first.Call), histories.Seconds(r.last.Call))
 }
@@ -79,5 +80,6 @@ func (k *check) reportBusy(id string, r rejections) {
 	}
 	a.Witnesses = append(a.Witnesses, r.first.Done, r.last.Invoke, r.last.Done)
 	k.report(a, "the coordinator never finished the last transaction of transactional ID %s: "+
-		"InitProducerId failed with %s from %s to %s", id, r.last.Code, histories.Seconds(r.first.Call), histories.Seconds(r.last.Return))
+		"InitProducerId failed with %s from %s to %s",
+		id, r.last.Code, histories.Seconds(r.first.Call), histories.Seconds(r.last.Return))
 }

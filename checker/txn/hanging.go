@@ -97,7 +97,9 @@ func (k *check) blockages(p *recorded.Part) (all []blockage) {
 }
 
 func (k *check) checkStableOffset(p *recorded.Part) {
-	open := slices.ContainsFunc(p.Sends, func(s int32) bool { return k.run.Sends[s].Txn != 0 && k.run.Visibility(s) == recorded.Unstable })
+	open := slices.ContainsFunc(p.Sends, func(s int32) bool {
+		return k.run.Sends[s].Txn != 0 && k.run.Visibility(s) == recorded.Unstable
+	})
 	blockages := k.blockages(p)
 	blockers := k.blockers(p, blockages)
 	for _, b := range blockages {
@@ -135,7 +137,8 @@ func (k *check) reportBlockage(b blockage, s *recorded.Send) bool {
 	case s != nil && s.Txn != 0:
 		t := &k.txns[k.run.TxnIndex(s.Txn)]
 		ended, op := k.endedBy(t, since)
-		a, hanging = t.anomaly(a.Class, part, s.Invoke, s.Done, op), b.final && k.overdue(max(since, ended), b.last.Call) || k.stuck(t, b)
+		hanging = b.final && k.overdue(max(since, ended), b.last.Call) || k.stuck(t, b)
+		a = t.anomaly(a.Class, part, s.Invoke, s.Done, op)
 		a.Values = []int64{s.Value}
 		why := t.ending()
 		if op == histories.Unset {
@@ -223,5 +226,6 @@ func (k *check) checkPendingOffset(o *offsetHistory) {
 	}
 	a.Witnesses = append(a.Witnesses, r.first.Done, r.last.Invoke, r.last.Done)
 	k.report(a, "every transaction has ended, but the consumer group's offset for partition %d is still pending: "+
-		"fetches failed with %s from %s to %s", o.part, r.last.Code, histories.Seconds(r.first.Return), histories.Seconds(r.last.Return))
+		"fetches failed with %s from %s to %s",
+		o.part, r.last.Code, histories.Seconds(r.first.Return), histories.Seconds(r.last.Return))
 }
