@@ -206,11 +206,11 @@ func unproven(rule contract.Rule) contract.Rule {
 	}
 }
 
-// offsetsAtRisk covers committed offsets around faults. The settings of the run's topic say nothing
-// about the topic that stores them.
+// offsetsAtRisk covers committed offsets and transaction state around faults. The settings of the
+// run's topic say nothing about the topics that store them.
 func offsetsAtRisk(f contract.Facts) []contract.Permit {
 	spans := append(f.StrikeSpans(), f.DamageSpans(func(*contract.Damage) bool { return true })...)
-	return contract.Permits(checker.LostWrite, "the replication of the cluster's offsets topic is unknown", spans)
+	return contract.Permits(checker.LostWrite, "the replication of the cluster's internal topics is unknown", spans)
 }
 
 // describeCluster adds the clock time, the settings found and the positions of lost messages.

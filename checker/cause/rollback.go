@@ -29,6 +29,15 @@ type ack struct {
 	survivor  int64          // the highest offset that survived in the list so far, or -1
 }
 
+// maxMarkerRun is the longest gap between two offsets that is attributed to transaction markers.
+const maxMarkerRun = 64
+
+// continuedBy reports whether a send may be the next message in the log after a.
+func (a *ack) continuedBy(s *recorded.Send, markers bool) bool {
+	gap := s.Offset - a.Offset - 1
+	return gap == 0 || markers && gap > 0 && gap <= maxMarkerRun || s.Call < a.Return
+}
+
 // partitionView is what clients and observations show of one partition.
 type partitionView struct {
 	ends     []leaderEnd      // in order of time
@@ -87,8 +96,14 @@ func (v *partitionView) addObservations() {
 // addAcks adds the acknowledgements. Each shows where its leader's log ended.
 func (v *partitionView) addAcks(run *recorded.Run, p *recorded.Part) {
 	indeterminate := make(map[int64]bool) // offsets at which the final log has an unacknowledged message
+	markers := len(run.Txns) > 0          // they take offsets too, and no client sees their acknowledgements
 	for _, c := range p.Truth.Chains {
+		next := int64(histories.Never)
 		run.Each(c, func(m histories.Message, _ *recorded.Read) {
+			for o := max(next, m.Offset-maxMarkerRun); markers && o < m.Offset; o++ {
+				indeterminate[o] = true
+			}
+			next = m.Offset + 1
 			if i := run.SendOf(m.Value); i >= 0 && run.Sends[i].Offset == histories.Unset {
 				indeterminate[m.Offset] = true
 			}
@@ -112,7 +127,7 @@ func (v *partitionView) addAcks(run *recorded.Run, p *recorded.Part) {
 		a := ack{s, s, cmp.Or(previous.firstLost, s), previous.survivor}
 		if end.survives {
 			a.tail, a.firstLost, a.survivor = nil, nil, max(a.survivor, s.Offset)
-		} else if previous.tail != nil && (s.Offset == previous.Offset+1 || s.Call < previous.Return) {
+		} else if previous.tail != nil && previous.continuedBy(s, markers) {
 			a.tail = previous.tail
 		}
 		v.acks[s.Node] = append(v.acks[s.Node], a)

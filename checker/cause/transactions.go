@@ -117,10 +117,10 @@ func (q *inquiry) loggedLoss(a *checker.Anomaly, record *recorded.Send) *story {
 
 func (q *inquiry) lossStory(name, log string, l *checker.Loss, effect string) *story {
 	t := &story{name: name, at: l.From, until: max(l.At, l.Until), rest: ", " + effect}
-	t.head = log + " lost " + plural(l.Last-l.First+1, "1 record, written", "%d records, the first written")
+	t.head = log + " lost its tail from a record written"
 	harmful := timeline.Not(timeline.Harming(histories.HarmNone))
-	if k := q.run.Timeline.Last(timeline.At(t.until), harmful); k != nil {
-		t.rest = fmt.Sprintf(", after %s at %s%s", describeFault(k, k.Nodes), seconds(k.From), t.rest)
+	if k := q.run.Timeline.Last(timeline.Between(l.From, t.until), harmful); k != nil {
+		t.rest = fmt.Sprintf(" (%s at %s)%s", describeFault(k, k.Nodes), seconds(k.From), t.rest)
 		q.blame(t, k)
 	}
 	return t

@@ -95,6 +95,9 @@ func (p *permits) rule(a *checker.Anomaly) ruling {
 		r.permitted, r.why = q.anomaly(a)
 		r.doubtful = r.permitted
 	}
+	if a.Class == checker.PollSkip && p.byCommittedRead(a) {
+		return better(r, p.forgottenAborts(a.Values))
+	}
 	if !r.permitted && q.loss != nil {
 		r.denied = q.loss.denied
 	}

@@ -153,6 +153,35 @@ func (t txnCase) lostState() ruling {
 	return t.internalLoss(min(t.seen, t.life.Settled), t.life.LostState).of("transaction coordinator state")
 }
 
+// byCommittedRead reports whether the witnesses of a poll-skip include a read_committed request. Only
+// the skipping read is listed with its invocation.
+func (p *permits) byCommittedRead(a *checker.Anomaly) bool {
+	return slices.ContainsFunc(a.Witnesses, func(w int64) bool {
+		op := p.run.Op(w)
+		return op != nil && op.Type == histories.Invoke && op.ReadCommitted
+	})
+}
+
+// forgottenAborts decides about committed records that a consumer skipped as aborted. A coordinator
+// may have aborted their transactions, and accepted their commits after losing that decision.
+func (p *permits) forgottenAborts(values []int64) (r ruling) {
+	for n, value := range values {
+		i := p.run.SendOf(value)
+		if i < 0 || p.run.Sends[i].Txn == 0 {
+			return ruling{}
+		}
+		txn := p.run.Txn(p.run.Sends[i].Txn)
+		t := txnCase{p, p.lives.Of(txn), histories.Never}
+		if txn.Outcome == histories.OK {
+			t.life.Settled = txn.End.Return
+		}
+		if own := t.lostState(); n == 0 || compareRulings(own, r) < 0 {
+			r = own
+		}
+	}
+	return r
+}
+
 // lostGroupState decides whether the group may have lost the transaction's offsets or their marker.
 func (t txnCase) lostGroupState(a *checker.Anomaly) ruling {
 	const lost = "consumer offsets"
@@ -203,7 +232,7 @@ func (t txnCase) lossIn(k *contract.Contract, c contract.Case, logged func(*chec
 // skipped decides about inputs that have no output. Either the transaction that processed them was
 // not atomic, or the group had passed their offsets before the input partition was truncated.
 func (t txnCase) skipped(a *checker.Anomaly) ruling {
-	r := t.reusedOffsets(a)
+	r := better(t.reusedOffsets(a), t.forgottenAborts(a.Values))
 	if len(a.Txns) == 0 || len(a.Values) == 0 {
 		return r
 	}

@@ -2,6 +2,7 @@ package judge_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -175,6 +176,10 @@ func TestCausesOfATornTransaction(t *testing.T) {
 		exit     int
 	}{
 		{"a late abort outweighs a loss", 1, late("a", "NONE", 30.5e9), cause.LateRequest, judge.ExitInvalid},
+		{
+			"a late Produce", 1, &histories.LateRequest{API: "Produce", TransactionalID: "a", Held: 30.5e9, Delivered: 40.5e9},
+			cause.LateRequest, judge.ExitInvalid,
+		},
 		{"rejected", 1, late("a", "PRODUCER_FENCED", 30.5e9), cause.LostMarker, judge.ExitPermitted},
 		{"another producer", 1, late("b", "NONE", 30.5e9), cause.LostMarker, judge.ExitPermitted},
 		{"between transactions", 1, late("a", "NONE", 25e9), cause.LostMarker, judge.ExitPermitted},
@@ -216,4 +221,67 @@ func TestInterleavedTransactionsAreValid(t *testing.T) {
 	require.EqualValues(t, 2, s.Transactions.Committed)
 	require.Equal(t, checker.G0, s.Transactions.ByDesign[0].Class)
 	require.Len(t, s.Transactions.ByDesign[0].Transactions, 2)
+}
+
+func TestALostMarkerWithoutEventLogs(t *testing.T) {
+	for want, truncated := range map[string]bool{cause.LostMarker: true, cause.NotKnown: false} {
+		b := histtest.New()
+		committed := b.Txn(0, 1)
+		committed.Send(0, 1).OK(0)
+		committed.Commit().Done()
+		b.Poll(1, 0, 0).Stable(2).OK(2, histtest.Msgs(0, 1)...)
+		if truncated {
+			b.Send(2, 0, 2).OK(2)
+		}
+		b.Recovered("")
+		b.Final(3, 0, 0).Next(2).OK(2, histtest.Msgs(0, 1)...)
+		b.Final(4, 0, 0).Stable(2).OK(2)
+		j := judged(judge.Input{History: b.History(), NoScans: true}, txn.New(txn.Config{}))
+		require.Equal(t, want, cause.Of(recorded.Of(b.History()), &j, nil)[0].Name)
+	}
+}
+
+func TestWhichLogExcusesWhichClass(t *testing.T) {
+	// The columns are the state log, the offsets topic and a topic partition.
+	for class, want := range map[checker.Class][3]bool{
+		checker.FencedCommit:        {true, false, false},
+		checker.PrecommittedRead:    {true, false, false},
+		checker.DuplicateProcessing: {true, true, false},
+		checker.TornTransaction:     {true, true, false}, // without values, it is about a consumer offset
+		checker.G1c:                 {},
+	} {
+		for log, allowed := range want {
+			found := says{
+				Anomalies: []checker.Anomaly{{Class: class, Part: 1, Txns: []int64{3}}, {Class: class, Part: 1, Txns: []int64{5}}},
+				Losses:    markerLoss(func(l *checker.Loss) { l.Transactions, l.Offsets = log == 0, log == 1 }),
+			}
+			in := judge.Input{History: txnRun{}.history(), Promise: contract.Promise{Offsets: contract.Offsets{InLog: true}}}
+			got := rulings(judged(in, found))
+			require.Equal(t, []any{allowed, "5 forbidden"}, []any{got[0] == "3 allowed", got[1]}, "%s, log %d", class, log)
+		}
+	}
+}
+
+func TestAForgottenAbortExcusesASkip(t *testing.T) {
+	h := txnRun{}.history()
+	read := func(committed bool) []int64 {
+		i := slices.IndexFunc(h, func(op histories.Op) bool { return op.F == histories.Final && op.ReadCommitted == committed })
+		return []int64{int64(i)}
+	}
+	for name, c := range map[string]struct {
+		values, witnesses []int64
+		lostAt            int64
+		want              bool
+	}{
+		"lost before the commit":   {[]int64{31}, read(true), 30.5e9, true},
+		"lost after the commit":    {[]int64{31}, read(true), 33e9, false},
+		"with another transaction": {[]int64{31, 51}, read(true), 30.5e9, false},
+		"read_uncommitted":         {[]int64{31}, read(false), 30.5e9, false},
+	} {
+		j := judged(judge.Input{History: h}, says{
+			Anomalies: []checker.Anomaly{{Class: checker.PollSkip, Part: 1, Values: c.values, Witnesses: c.witnesses}},
+			Losses:    []checker.Loss{{Transactions: true, From: 30.2e9, Until: 30.2e9, At: c.lostAt}},
+		})
+		require.Equal(t, c.want, j.Anomalies[0].Permitted, name)
+	}
 }

@@ -5,6 +5,7 @@ package judge
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
@@ -32,7 +33,7 @@ type TxnWitness struct {
 	// Outcome is committed, aborted, rejected (its commit was), abandoned or indeterminate.
 	Outcome string      `json:"outcome"`
 	BeganMS int64       `json:"began_ms"`
-	EndedMS int64       `json:"ended_ms,omitempty"` // when the commit or abort was requested
+	EndedMS int64       `json:"ended_ms,omitempty"` // the commit's acknowledgement, or else the last request to end it
 	Records []TxnRecord `json:"records,omitempty"`
 	Inputs  []TxnOffset `json:"inputs,omitempty"`  // the records that it processed
 	Offsets []TxnOffset `json:"offsets,omitempty"` // the consumer offsets that it sent
@@ -48,8 +49,8 @@ type TxnOffset struct {
 type TxnRecord struct {
 	Value int64 `json:"message"`
 	TxnOffset
-	// State is its final state: visible, aborted, blocked (not below the last stable offset), missing
-	// or unknown.
+	// State is its final state: visible, aborted, blocked (not below the last stable offset), missing,
+	// rejected (its send was) or unknown.
 	State string `json:"state"`
 	// Readers are the read_committed consumers that received it, in order of their first read.
 	Readers     []string `json:"readers,omitempty"`
@@ -138,10 +139,17 @@ func witnessOf(run *recorded.Run, t *recorded.Txn) *TxnWitness {
 		recorded.Undetermined: "unknown", recorded.Gone: "missing", recorded.Hidden: "aborted",
 		recorded.Unstable: "blocked", recorded.Visible: "visible",
 	}
-	w := &TxnWitness{Number: t.Number, Producer: t.By, Outcome: outcomeOf(t), BeganMS: ms(t.First.Call), EndedMS: ms(t.End.Call)}
+	w := &TxnWitness{Number: t.Number, Producer: t.By, Outcome: outcomeOf(t), BeganMS: nearestMS(t.First.Call)}
+	if w.EndedMS = nearestMS(t.End.Call); t.Outcome == histories.OK {
+		w.EndedMS = nearestMS(t.End.Return)
+	}
 	for _, i := range t.Sends {
 		s := &run.Sends[i]
-		w.Records = append(w.Records, TxnRecord{Value: s.Value, TxnOffset: TxnOffset{s.Part, s.Offset}, State: states[run.Visibility(i)]})
+		r := TxnRecord{Value: s.Value, TxnOffset: TxnOffset{s.Part, s.Offset}, State: states[run.Visibility(i)]}
+		if s.Type == histories.Fail && !run.InTruth(i) {
+			r.State = "rejected"
+		}
+		w.Records = append(w.Records, r)
 	}
 	for _, in := range t.Inputs {
 		for _, m := range in.Msgs {
@@ -155,6 +163,9 @@ func witnessOf(run *recorded.Run, t *recorded.Txn) *TxnWitness {
 	}
 	return w
 }
+
+// nearestMS rounds as the explanations of anomalies do.
+func nearestMS(ns int64) int64 { return time.Duration(ns).Round(time.Millisecond).Milliseconds() }
 
 func outcomeOf(t *recorded.Txn) string {
 	switch {
@@ -184,7 +195,7 @@ func (r *TxnRecord) addRead(run *recorded.Run, read *recorded.Read, offset int64
 		reader = op.Member.Name
 	}
 	if len(r.Readers) == 0 {
-		r.FirstReadMS = ms(read.Return)
+		r.FirstReadMS = nearestMS(read.Return)
 	}
 	if !slices.Contains(r.Readers, reader) {
 		r.Readers = append(r.Readers, reader)

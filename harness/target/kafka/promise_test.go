@@ -159,3 +159,12 @@ func TestOffsetsDoNotDependOnAcks(t *testing.T) {
 		}
 	}
 }
+
+func TestTransactionsUseAllAcks(t *testing.T) {
+	f, _ := factsOf("kill:n1")
+	for _, acks := range []string{"acks=0", "acks=1"} {
+		require.NotEmpty(t, promiseOf(t, acks).Permitted(f))
+		require.Empty(t, promiseOf(t, acks).Transactional(f))
+		require.NotEmpty(t, promiseOf(t, acks+" unclean.leader.election.enable=true").Transactional(f))
+	}
+}

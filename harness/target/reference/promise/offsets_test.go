@@ -29,3 +29,14 @@ func TestCommitsAreMessagesWithAllAcks(t *testing.T) {
 	require.False(t, sends, "they are acknowledged weakly")
 	require.True(t, commits)
 }
+
+func TestTransactionsUseAllAcks(t *testing.T) {
+	c := sync(2, promise.Sync)
+	require.Nil(t, c.Promise().Transactional)
+	c.Acks = "1"
+	require.NotEmpty(t, c.Promise().Permitted(happened("power:leader")))
+	k, _ := contract.Promise{Permitted: c.Promise().Transactional}.After(happened("power:leader"))
+	lost, _ := k.Permits(checker.LostWrite)
+	require.False(t, lost)
+	require.NotNil(t, c.Promise().Transactional)
+}
