@@ -207,6 +207,7 @@ func (p *printer) anomalies(d *Document) {
 	}
 	p.section("Anomalies")
 	above, explained := make(map[checker.Class]bool), 0 // what is excluded stands before its permitted cause
+	witnessed := false
 	for _, a := range ordered(d.Summary.Anomalies) {
 		follows := above[a.Follows]
 		above[a.Class] = true
@@ -234,7 +235,10 @@ func (p *printer) anomalies(d *Document) {
 		if why != "" {
 			p.paragraph(4, "exemption: "+why)
 		}
-		p.txnWitnesses(4, a.Transactions, maxSummaryRecords)
+		if !witnessed { // later classes often repeat the same transaction
+			p.txnWitnesses(2, a.Transactions, maxSummaryRecords)
+			witnessed = len(a.Transactions) > 0
+		}
 	}
 }
 

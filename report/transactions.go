@@ -14,7 +14,7 @@ import (
 	"github.com/assay-project/assay/internal/text"
 )
 
-// The most records of one transaction in a run's summary, and elsewhere.
+// The most rows of records for one transaction in a run's summary, and elsewhere.
 const (
 	maxSummaryRecords = 6
 	maxDetailRecords  = 40
@@ -71,15 +71,15 @@ func txnHeading(t *judge.TxnWitness) string {
 }
 
 // txnNotes describes a transaction's inputs and consumer offsets, and counts the records not shown.
-func txnNotes(t *judge.TxnWitness, shown int) (notes []string) {
-	if more := len(t.Records) - shown; more > 0 {
-		notes = append(notes, "and "+text.Count(more, "more record"))
+func txnNotes(t *judge.TxnWitness, omitted int) (notes []string) {
+	if omitted > 0 {
+		notes = append(notes, "and "+text.Count(omitted, "more record"))
 	}
 	var offsets []int64
 	for i, in := range t.Inputs {
 		if offsets = append(offsets, in.Offset); i+1 == len(t.Inputs) || t.Inputs[i+1].Part != in.Part {
 			notes = append(notes, fmt.Sprintf("processed %s %s of partition %d",
-				text.Plural(len(offsets), "offset", "offsets"), joinFirst(offsets, maxShownMsgs), in.Part))
+				text.Plural(len(offsets), "offset", "offsets"), joinFirst(offsets, 3), in.Part))
 			offsets = nil
 		}
 	}
@@ -89,28 +89,55 @@ func txnNotes(t *judge.TxnWitness, shown int) (notes []string) {
 	return notes
 }
 
-// shownRecords returns the first records of a transaction, and the first one in each other state.
-func shownRecords(t *judge.TxnWitness, most int) (shown []judge.TxnRecord) {
-	for i, r := range t.Records {
-		if i < most || !slices.ContainsFunc(shown, func(o judge.TxnRecord) bool { return o.State == r.State }) {
-			shown = append(shown, r)
+// recordRange is consecutive records with the same state and readers, shown as one row.
+type recordRange struct {
+	judge.TxnRecord // the first
+	count           int64
+}
+
+func (r *recordRange) precedes(next *judge.TxnRecord) bool {
+	adjacent := next.Offset == r.Offset+r.count && r.Offset >= 0 || next.Offset < 0 && r.Offset < 0
+	alike := next.State == r.State && next.FirstReadMS == r.FirstReadMS && slices.Equal(next.Readers, r.Readers)
+	return next.Part == r.Part && next.Value == r.Value+r.count && adjacent && alike
+}
+
+// from writes the range's values or offsets, given the first.
+func (r *recordRange) from(first int64) string {
+	switch {
+	case first < 0:
+		return "-"
+	case r.count == 1:
+		return fmt.Sprint(first)
+	}
+	return fmt.Sprintf("%d-%d", first, first+r.count-1)
+}
+
+// shownRanges returns the first ranges of a transaction and the first one in each other state, with
+// the number of records left out.
+func shownRanges(t *judge.TxnWitness, most int) (shown []recordRange, omitted int) {
+	for _, r := range t.Records {
+		switch n := len(shown); {
+		case n > 0 && shown[n-1].precedes(&r):
+			shown[n-1].count++
+		case n < most || !slices.ContainsFunc(shown, func(o recordRange) bool { return o.State == r.State }):
+			shown = append(shown, recordRange{r, 1})
+		default:
+			omitted++
 		}
 	}
-	return shown
+	return shown, omitted
 }
 
 // recordRows is a table of records, with its head.
-func recordRows(records []judge.TxnRecord) [][]string {
-	rows := [][]string{{"message", "partition", "offset", "final state", "read by"}}
-	for _, r := range records {
-		offset, readers := "-", "no consumer"
-		if r.Offset >= 0 {
-			offset = fmt.Sprint(r.Offset)
-		}
+func recordRows(ranges []recordRange, mostReaders int) [][]string {
+	rows := [][]string{{"messages", "partition", "offsets", "state", "read by"}}
+	for _, r := range ranges {
+		readers := "no consumer"
 		if len(r.Readers) > 0 {
-			readers = joinFirst(slices.Concat([]string{r.Readers[0] + " at " + preciseMS(r.FirstReadMS)}, r.Readers[1:]), 3)
+			first := r.Readers[0] + " at " + preciseMS(r.FirstReadMS)
+			readers = joinFirst(append([]string{first}, r.Readers[1:]...), mostReaders)
 		}
-		rows = append(rows, []string{fmt.Sprint(r.Value), fmt.Sprint(r.Part), offset, clean(r.State), clean(readers)})
+		rows = append(rows, []string{r.from(r.Value), fmt.Sprint(r.Part), r.from(r.Offset), clean(r.State), clean(readers)})
 	}
 	return rows
 }
@@ -120,14 +147,14 @@ func (p *printer) txnWitnesses(indent int, all []judge.TxnWitness, most int) {
 	for i := range all {
 		p.gap()
 		p.item(indent, txnHeading(&all[i]))
-		records := shownRecords(&all[i], most)
-		if rows := recordRows(records); len(records) > 0 {
+		records, omitted := shownRanges(&all[i], most)
+		if rows := recordRows(records, 1); len(records) > 0 {
 			for _, row := range rows {
 				row[0] = strings.Repeat(" ", indent+2) + row[0]
 			}
 			p.table(rows, len(rows[0]))
 		}
-		for _, note := range txnNotes(&all[i], len(records)) {
+		for _, note := range txnNotes(&all[i], omitted) {
 			p.item(indent+2, note)
 		}
 		p.gap()
@@ -138,8 +165,8 @@ func (p *printer) txnWitnesses(indent int, all []judge.TxnWitness, most int) {
 func txnTables(all []judge.TxnWitness, wrong []int64) g.Node {
 	const layout = columns("rrrl")
 	return g.Map(all, func(t judge.TxnWitness) g.Node {
-		records := shownRecords(&t, maxDetailRecords)
-		rows := recordRows(records)
+		records, omitted := shownRanges(&t, maxDetailRecords)
+		rows := recordRows(records, maxShownMsgs)
 		var body g.Group
 		for i, r := range records {
 			body = append(body, h.Tr(g.If(slices.Contains(wrong, r.Value), h.Class("wrong")), layout.cells(h.Td, rows[i+1])))
@@ -147,7 +174,7 @@ func txnTables(all []judge.TxnWitness, wrong []int64) g.Node {
 		return h.Div(h.Class("txn"),
 			h.P(h.B(g.Text(txnHeading(&t)))),
 			g.If(len(body) > 0, layout.table(rows[0], h.TBody(body))),
-			g.Map(txnNotes(&t, len(records)), func(note string) g.Node { return remark(g.Text(note)) }))
+			g.Map(txnNotes(&t, omitted), func(note string) g.Node { return remark(g.Text(note)) }))
 	})
 }
 
@@ -167,7 +194,7 @@ func (p *page) transactionSection() g.Node {
 func (p *page) causeTransactions(c *judge.Cause) g.Node {
 	for i := range p.Findings {
 		if f := &p.Findings[i]; f.Class == c.Class && len(c.Txns) > 0 && slices.Equal(f.Txns, c.Txns) {
-			return txnTables(f.Transactions, f.Values)
+			return g.Group{h.P(g.Text(f.Explanation)), txnTables(f.Transactions, f.Values)}
 		}
 	}
 	return nil
