@@ -107,11 +107,11 @@ func writeCSV(w io.Writer, run *recorded.Run, start time.Time, polls bool) error
 		case op.F == histories.Send:
 			for _, value := range invoke.Sent() {
 				s := &run.Sends[run.SendOf(value)]
-				status := s.Type
+				status, offset := s.Type, s.Offset
 				if t := run.Txn(s.Txn); t != nil && t.Outcome != histories.OK && status != histories.Fail {
-					status = t.Outcome
+					status, offset = t.Outcome, histories.Unset // an offset would count as an acknowledgement
 				}
-				row("sent", histories.Message{Offset: s.Offset, Value: value}, status.String(), [3]string{process, "", ""})
+				row("sent", histories.Message{Offset: offset, Value: value}, status.String(), [3]string{process, "", ""})
 			}
 		case len(run.Txns) > 0 && !op.ReadCommitted: // it may return aborted records
 		case op.Type == histories.OK && (op.F == histories.Poll && polls || op.F == histories.Final):

@@ -8,6 +8,7 @@ package models
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
@@ -117,10 +118,14 @@ func (j *judge) log(ops []*op) error {
 }
 
 func (l *logs) partition(key jepsen.Value) *partition {
-	p := l.byKey[key.Text()]
+	name := key.Text()
+	if _, whole := key.Int(); whole { // JSON may have 7.0 in a send, and "7" in a poll
+		name = strings.TrimSuffix(name, ".0")
+	}
+	p := l.byKey[name]
 	if p == nil {
 		p = &partition{key: key, byValue: make(map[jepsen.Value]*message), claims: make(map[int64]record), highest: record{offset: histories.Unset}}
-		l.byKey[key.Text()], l.partitions = p, append(l.partitions, p)
+		l.byKey[name], l.partitions = p, append(l.partitions, p)
 	}
 	return p
 }

@@ -133,12 +133,12 @@ func (l *logs) resolveCommits(ops, reopened []*op) {
 // atomicity checks each transaction as a whole. It needs the result of losses.
 func (l *logs) atomicity(ops []*op) {
 	for _, o := range ops {
-		if !hasMicroOps(o) {
+		if len(l.writes[o]) == 0 {
 			continue
 		}
 		l.count(1, map[histories.Type]string{
 			histories.OK: "committed", histories.Fail: "aborted", histories.Info: "indeterminate",
-		}[o.Type]+" transactions: %d")
+		}[o.Type]+" transactions with sends: %d")
 		l.ownReads(o)
 		lost := slices.IndexFunc(l.writes[o], func(w write) bool { return w.lost })
 		kept := slices.IndexFunc(l.writes[o], func(w write) bool { return !w.lost && len(w.places) > 0 })

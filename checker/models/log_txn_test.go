@@ -32,11 +32,11 @@ func TestLogTransactions(t *testing.T) {
 	aborted := send(0, 1, 0) + send(0, 2, 2) + send(0, 3, 4) + poll("[0 1]") +
 		"| 9 invoke txn [[:poll] [:send 8 5]] | 9 fail txn [[:poll {7 [[2 2]]}] [:send 8 5]] |"
 	for _, c := range []struct{ name, ops, want, note string }{
-		{"committed", pair("ok", "") + both, "valid", "committed transactions: 3"},
+		{"committed", pair("ok", "") + both, "valid", "committed transactions with sends: 2"},
 		{"torn", pair("ok", "") + half, "1 lost-write, 1 torn-transaction", ""},
-		{"aborted", pair("fail", "") + neither, "valid", "aborted transactions: 1"},
+		{"aborted", pair("fail", "") + neither, "valid", "aborted transactions with sends: 1"},
 		{"aborted and read", pair("fail", "") + half, "1 aborted-read", ""},
-		{"info, committed", pair("info", "") + both, "valid", "indeterminate transactions: 1"},
+		{"info, committed", pair("info", "") + both, "valid", "indeterminate transactions with sends: 1"},
 		{"info, aborted", pair("info", "") + neither, "valid", ""},
 		{"info, torn", pair("info", "") + half, "1 lost-write, 1 torn-transaction", ""},
 		{"info without offsets, half read", "0 invoke send [[:send 7 1] [:send 8 2]] |" + half, "unknown", ""},
@@ -50,6 +50,7 @@ func TestLogTransactions(t *testing.T) {
 		{"fenced abort", pair("fail", `:error {:tried-commit? false :abort-error "ProducerFenced"}`) + both, "2 aborted-read", ""},
 		{"failed commit, then abort", pair("fail", ":error {:tried-commit? true :abort-ok? true}") + both, "2 aborted-read", ""},
 		{"failed commit and abort", pair("fail", ":error {:tried-commit? true :abort-ok? false}") + both, "unknown", ""},
+		{"a key with a decimal point", "0 txn [[:send 7.0 1]] -> [[:send 7.0 [0 1]]] |" + poll("[0 1]"), "valid", ""},
 		{"own write", "0 txn [[:send 7 1] [:poll]] -> [[:send 7 [0 1]] [:poll {7 [[0 1]]}]]", "1 precommitted-read", ""},
 		{"mutual reads", crossed + "1 ok txn [[:poll {7 [[0 1]]}] [:send 8 [0 2]]]", "1 G1c", ""},
 		{"one read", crossed + "1 ok txn [[:poll {}] [:send 8 [0 2]]] |" + poll("[0 1]"), "valid", ""},
