@@ -325,6 +325,27 @@ rows:
   availability: [longest gap < 3s]
   in: {docker: {availability: [longest gap < 10s]}}
 
+- id: VMS-26
+  # Transactions over two replication groups. Fault: a leader is isolated and loses its disk. With
+  # async replication, one group loses its part of a committed transaction, and the other keeps its
+  # part. RocketMQ has no such transactions. Source: MS fact 2, 13 (derived).
+  what: with asynchronous replication, losing a leader's disk tears committed transactions
+  workload: txn
+  nodes: 4
+  set: {groups: "2", producers: "6"}
+  plan: leader-loses-disk
+  seeds: 20
+  time: 20s
+  cases:
+  - case: async
+    set: {replication: async}
+    must: [torn-transaction]
+    may: &txn-losses [lost-write, lost-transaction, hanging-transaction, aborted-read, fenced-commit, skipped-message,
+      duplicate-processing, duplicate, stale-read]
+  - case: sync
+    set: {replication: sync, on-timeout: refuse}
+    must-not: &not-atomic [torn-transaction, lost-transaction, hanging-transaction, aborted-read]
+
 # Master-slave with controllers: automatic failover.
 
 - id: VCT-01
@@ -646,6 +667,20 @@ rows:
   - {case: outside the log, set: {offsets: side}, must: [offset-regress, reprocessed], may: [two-owners, stale-commit]}
   - {case: in the log, must-not: [offset-regress, reprocessed], needs: [coordinators > 1]}
 
+- id: VRF-21
+  # Transactions over two Raft groups. Fault: power:all. With async flush, the groups lose different
+  # tails, so a committed transaction survives only in part. Source: RF fact 6 (derived).
+  what: with async flush, a power loss on all nodes tears transactions that span Raft groups
+  mode: dledger
+  workload: txn
+  nodes: 6
+  set: {groups: "2"}
+  nemesis: power:all
+  time: 15s
+  cases:
+  - {case: async flush, set: {flush: async}, must: [torn-transaction], may: *txn-losses}
+  - {case: sync flush, must-not: *not-atomic}
+
 # ISR: Kafka's replication protocol.
 
 - id: VKF-01
@@ -964,3 +999,33 @@ rows:
   nemesis: corrupt
   time: 20s
   must-not: [lost-write, phantom, poll-skip]
+
+- id: VKF-25
+  # Transactions, and the ISR has shrunk to the leader. Fault: kill:leader. An unclean election
+  # truncates some partitions of a committed transaction, and nothing undoes the others. Source:
+  # IS fact 10 (derived).
+  what: an unclean leader election tears committed transactions
+  mode: isr
+  workload: txn
+  set: {producers: "6"}
+  seeds: 20
+  plan: unclean-election
+  in: {linux: {plan: left-alone-and-killed, set: {controllers: "3"}}}
+  time: 20s
+  cases:
+  - {case: unclean, set: {unclean.leader.election.enable: "true"}, must: [torn-transaction], may: *txn-losses}
+  - {case: clean, must-not: *not-atomic}
+
+- id: VKF-26
+  # Transactions, min.insync.replicas=2. Fault: power:all. Each partition and both internal topics
+  # lose different unflushed tails. A record that outlives its marker stays open, and blocks
+  # read_committed consumers. Source: IS fact 5 (derived).
+  what: a power loss on all nodes tears transactions and leaves some hanging, unless every write is flushed
+  mode: isr
+  workload: txn
+  set: {min.insync.replicas: "2"}
+  nemesis: power:all
+  time: 15s
+  cases:
+  - {case: no flush, must: [torn-transaction, hanging-transaction], may: *txn-losses}
+  - {case: flush.messages=1, set: {flush.messages: "1"}, must-not: *not-atomic}

@@ -83,7 +83,7 @@ func TestEveryRowCanBeRun(t *testing.T) {
 				}
 			}
 		}
-		require.Equal(t, 75, len(rows)) //nolint:testifylint // Len prints them all
+		require.Equal(t, 79, len(rows)) //nolint:testifylint // Len prints them all
 		require.LessOrEqual(t, todo, 10)
 	}
 }
