@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -44,8 +45,8 @@ func quoted(text string) string {
 	return out + line + "\n"
 }
 
-// firstCause returns the first cause of a run; the zero one if it has none.
-func firstCause(t *testing.T, binary, mutant, flags string, seed uint64) judge.Cause {
+// causesOf returns the causes of a run.
+func causesOf(t *testing.T, binary, mutant, flags string, seed uint64) []judge.Cause {
 	args := append([]string{"run", "--json", "--store", t.TempDir(), "--seed", strconv.FormatUint(seed, 10)}, strings.Fields(flags)...)
 	cmd := exec.CommandContext(t.Context(), binary, args...)
 	cmd.Env = append(os.Environ(), chooser+"="+mutant)
@@ -53,7 +54,14 @@ func firstCause(t *testing.T, binary, mutant, flags string, seed uint64) judge.C
 	var s judge.Summary
 	require.NoError(t, json.Unmarshal(out, &s))
 	require.Empty(t, s.Error)
-	return append(s.Causes, judge.Cause{})[0]
+	return s.Causes
+}
+
+// firstCause returns the first cause, or the zero one. Causes of transaction anomalies follow those
+// of lost writes, so one of them counts in any position if it has the wanted name.
+func firstCause(all []judge.Cause, want string) judge.Cause {
+	i := slices.IndexFunc(all, func(c judge.Cause) bool { return c.Name == want && len(c.Txns) > 0 })
+	return append(all, judge.Cause{})[max(i, 0)]
 }
 
 // causes runs the examples of docs/causes.md. One of ten seeds must give the sentence of the page.
@@ -72,7 +80,7 @@ func causes(t *testing.T, root string, common shared) {
 			first, _ := strconv.ParseUint(m[4], 10, 64) // it has digits only
 			var got []judge.Cause
 			for _, seed := range from(first, 10) {
-				c := firstCause(t, common.binary, m[2], m[3], seed)
+				c := firstCause(causesOf(t, common.binary, m[2], m[3], seed), m[1])
 				if got = append(got, c); c.Name == m[1] && *update {
 					head, _, _ := strings.Cut(m[0], " --seed ")
 					page = strings.Replace(page, m[0], fmt.Sprintf("%s --seed %d\n```\n\n<!-- %s: begin -->\n%s<!-- %[3]s: end -->", head, seed, m[1], quoted(c.Text)), 1)
