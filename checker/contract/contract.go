@@ -70,6 +70,8 @@ type Promise struct {
 	Endures time.Duration
 	// Retention says which old messages may be removed.
 	Retention Retention
+	// Compacts means that the topic is compacted, which removes the records of aborted transactions.
+	Compacts bool
 	// Offsets says how the offsets of consumer groups are kept.
 	Offsets Offsets
 	// Promoted: an operator names the next leader. Unflushed is about how long an acknowledged message

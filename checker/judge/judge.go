@@ -184,6 +184,9 @@ func Judge(ctx context.Context, in Input) Judgement {
 		rules.Checkers = append(slices.Clip(rules.Checkers), retention.New(run, r, in.Promise.Groups))
 		run = run.Retained()
 	}
+	if in.Promise.Compacts {
+		run = run.Compacted()
+	}
 	if run.NodeLog() != nil && (in.NodeEvents != nil || run.Nodes == nil) && in.Promise.Invariants != nil {
 		rules.Checkers = append(slices.Clip(rules.Checkers), in.Promise.Invariants(in.NodeEvents))
 	}

@@ -47,7 +47,7 @@ func (p *permits) countSends(s *Strength, report *checker.Report) {
 	for _, part := range p.run.Parts {
 		for _, i := range part.Sends {
 			m := &p.run.Sends[i]
-			if m.Type != histories.OK {
+			if m.Type != histories.OK || m.Removed && m.Txn != 0 && p.promise.Compacts {
 				continue
 			}
 			kind, isLost := lost[m.Value]

@@ -33,7 +33,7 @@ func (v *Run) Retained() *Run {
 	return &w
 }
 
-// Whole undoes Retained.
+// Whole undoes Retained and Compacted.
 func (v *Run) Whole() *Run { return cmp.Or(v.whole, v) }
 
 // StartOf returns where a partition begins if the run is Retained.

@@ -34,7 +34,7 @@ type Send struct {
 	Part   int32
 	Type   histories.Type // OK, Weak, Info or Fail; an open send is Info
 	// Removed: it was acknowledged below the start of its partition. It has no Offset, and counts as
-	// part of the truth. See Retained.
+	// part of the truth. See Retained, and Compacted for aborted records.
 	Removed bool
 	Node    string // who answered, or else who was asked; may be empty
 	// Producer is whose order the send belongs to, and Seq its place in that order; 0: see
@@ -208,7 +208,7 @@ type Run struct {
 	passes  *atomic.Int64 // shared by the copies that WithNodes makes
 	pairs   []pair        // in the order of Pairs
 	lives   lives
-	whole   *Run        // nil unless the run is Retained
+	whole   *Run        // nil unless the run is Retained or Compacted
 	byValue Grid[int32] // value -> index of its Send + 1
 	inTruth []truth     // by index of Send
 	parts   map[int32]*Part

@@ -150,7 +150,7 @@ func (a *attached) readTopicSettings(ctx context.Context) (map[string]string, er
 }
 
 // topicRetention returns what retention may remove, if the options have all of a topic's retention
-// settings. Compaction removes nothing, because each of assay's messages has its own key.
+// settings. Compaction removes only aborted records, because each message has its own key.
 func (s *settings) topicRetention() (contract.Retention, bool) {
 	policy, known := s.all[optCleanup]
 	bytes, badBytes := strconv.ParseInt(s.all[optRetentionBytes], 10, 64)

@@ -53,6 +53,7 @@ func (s *settings) promise() contract.Promise {
 	for key := range s.passed {
 		p.Retention.Removes = p.Retention.Removes || strings.HasPrefix(strings.TrimPrefix(key, "log."), "retention.")
 	}
+	p.Compacts = strings.Contains(s.all[optCleanup]+s.all["log."+optCleanup], "compact")
 	return p
 }
 

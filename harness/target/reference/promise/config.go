@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker"
@@ -69,6 +70,7 @@ type Config struct {
 	// RetentionBytes and Retention are what is kept of a group's log, at least; negative: everything.
 	RetentionBytes int
 	Retention      time.Duration
+	Compacts       bool // cleanup.policy includes compact
 	// OffsetMinutes is how long the offsets of a consumer group without members are kept. 0: longer
 	// than any run.
 	OffsetMinutes int
@@ -110,6 +112,7 @@ func Parse(mode string, nodes int, options map[string]string) (Config, error) {
 		return Config{}, fmt.Errorf("bad option groups=%d (want a number that divides %d nodes evenly)", c.Groups, nodes)
 	}
 	c.Nodes = nodes / c.Groups
+	c.Compacts = strings.Contains(options["cleanup.policy"], "compact")
 	if options["cleanup.policy"] == "compact" { // no key comes twice
 		c.RetentionBytes, c.Retention = -1, -time.Millisecond
 	}
@@ -266,6 +269,7 @@ func (c Config) Promise() contract.Promise {
 		Replaces:   c.replaces(),
 		Endures:    c.endures(),
 		Retention:  c.retention(),
+		Compacts:   c.Compacts,
 		Offsets:    c.offsets(),
 		Promoted:   c.Mode == MasterSlave,
 		Unflushed:  c.unflushed(),
