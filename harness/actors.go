@@ -28,8 +28,8 @@ type Acting interface {
 // Settling is an Acting workload that has work to finish between the recovery and the final reads,
 // such as ending open transactions.
 type Settling interface {
-	// Settle runs concurrently with Act. The final reads start when it returns. It must return when ctx
-	// ends, which happens after five minutes or when the run is interrupted.
+	// Settle runs concurrently with Act. The final reads wait until the followers have its writes. It
+	// must return when ctx ends, which happens after five minutes or when the run is interrupted.
 	Settle(ctx context.Context, s Scene)
 }
 
@@ -74,7 +74,8 @@ func (r *run) act(ctx context.Context) (err error) {
 	}()
 	defer func() { err = errors.Join(err, a.end()) }()
 	calm := func(context.Context) error { close(a.loadOver); return nil }
-	return r.inTurn(ctx, r.loadPhase, calm, r.recovery, a.settle, r.finals, a.await)
+	r.actors = a
+	return r.inTurn(ctx, r.loadPhase, calm, r.recovery, r.finals, a.await)
 }
 
 func (a *acting) scene() Scene {
@@ -85,10 +86,13 @@ func (a *acting) scene() Scene {
 	}
 }
 
-// settle calls Settling.Settle, if the workload has it.
-func (a *acting) settle(ctx context.Context) (err error) {
-	w, ok := a.r.t.Workload.(Settling)
-	if !ok {
+// lastWrites makes the probes, and then calls Settling.Settle if the workload has it.
+func (r *run) lastWrites(ctx context.Context) (err error) {
+	if err := r.probe(ctx); err != nil {
+		return err
+	}
+	w, ok := r.t.Workload.(Settling)
+	if !ok || r.actors == nil || r.interrupted(ctx) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, actTimeout)
@@ -97,13 +101,13 @@ func (a *acting) settle(ctx context.Context) (err error) {
 	defer cancel()
 	watcher.Go(func() {
 		for ctx.Err() == nil {
-			if !a.r.pause(ctx, stopPoll) {
+			if !r.pause(ctx, stopPoll) {
 				cancel()
 			}
 		}
 	})
 	defer Guard("settling the workload", &err)
-	w.Settle(ctx, a.scene())
+	w.Settle(ctx, r.actors.scene())
 	return nil
 }
 

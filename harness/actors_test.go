@@ -44,7 +44,8 @@ func TestSettlePrecedesTheFinalReadsAndCanBeInterrupted(t *testing.T) {
 			}
 			first := func(f string) int { return slices.IndexFunc(r.h, func(op histories.Op) bool { return op.F == f }) }
 			recovery := int(histories.EventsOf(r.h).Recovery().Index)
-			require.IsIncreasing(t, []int{recovery, first(histories.Process), first(histories.Final)})
+			caughtUp := int(notes(r.h, histories.NoteLeader)[0].Index)
+			require.IsIncreasing(t, []int{recovery, first(histories.Process), caughtUp, first(histories.Final)})
 		})
 	}
 }

@@ -32,7 +32,7 @@ func (r *run) recovery(ctx context.Context) error {
 		if err := r.noteRecovery("not measured: the cluster does not report its state"); err != nil {
 			return err
 		}
-		return r.probe(ctx)
+		return r.lastWrites(ctx)
 	}
 	w := r.newWatch(g)
 	if err := r.awaitWell(ctx, w); err != nil || r.interrupted(ctx) {
@@ -41,10 +41,10 @@ func (r *run) recovery(ctx context.Context) error {
 	if r.ex.Recovered {
 		r.setUpAgain(ctx)
 	}
-	if err := r.probe(ctx); err != nil || r.interrupted(ctx) {
+	if err := r.lastWrites(ctx); err != nil || r.interrupted(ctx) {
 		return err
 	}
-	if r.ex.Recovered { // the followers have to get the probes, too
+	if r.ex.Recovered { // the followers have to get those writes, too
 		if err := r.awaitWell(ctx, w); err != nil || r.interrupted(ctx) {
 			return err
 		}

@@ -49,6 +49,7 @@ type run struct {
 	load  *load
 	next  int // the first process number that was not used yet
 
+	actors    *acting             // nil: the workload has none
 	sampler   *sampler            // nil: the cluster is not observed
 	functions map[string]Function // of the workload, by name
 	unstarted bool                // starting the cluster or setting it up returned an error
