@@ -47,7 +47,7 @@ func TestLateEndTxnBreaksOnlyTheOldProtocol(t *testing.T) {
 func TestTransactionFaultsNeedTransactions(t *testing.T) {
 	for _, fault := range []string{"hold/EndTxn", "drop/marker", "kill:txn-coordinator"} {
 		s := Default()
-		s.Nemesis = []string{fault}
+		s.Mode, s.Nemesis = "isr", []string{fault}
 		require.ErrorContains(t, Standard().Validate(s), "--workload txn")
 		s.Workload = "txn"
 		require.NoError(t, Standard().Validate(s))

@@ -151,7 +151,7 @@ func TestSwarmDrawsEverything(t *testing.T) {
 	}
 	for seed := range uint64(battery) {
 		s := swarming(seed + 1)
-		s.Workload = "txn"
+		s.Workload, s.Mode = "txn", "isr"
 		p, err := catalog.prepare(s)
 		require.NoError(t, err)
 		_, err = p.swarmPlan(func(scene string) {

@@ -84,6 +84,11 @@ func TestKfakeExample(t *testing.T) {
 		exits(t, judge.ExitValid, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"),
 			"--workload=compacted", "--time=5s", "--rate=100", "--seed=1", "--store", t.TempDir())
 	})
+	t.Run("request faults", func(t *testing.T) {
+		out := exits(t, judge.ExitValid, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"),
+			"--nemesis=hold/Produce,drop/Fetch/response", "--interval=3s", "--time=8s", "--rate=100", "--seed=1", "--store", t.TempDir())
+		require.Regexp(t, `Produce\s+request\s+sent\s+late`, out)
+	})
 	t.Run("viewing executes nothing", func(t *testing.T) { viewingExecutesNothing(t, dir) })
 	t.Run("interrupt on linux", func(t *testing.T) { interruptLeavesNothing(t, dir, "linux", "unused") })
 	t.Run("interrupt on docker", func(t *testing.T) {

@@ -130,11 +130,18 @@ func (j *judge) recovery() bool {
 	return noted
 }
 
+// faults returns the injected faults that can keep clients from being served.
+func (j *judge) faults() []histories.Strike {
+	return slices.DeleteFunc(j.v.Events.Struck(), func(s histories.Strike) bool {
+		return !s.DisturbsNodes() && !s.Has(histories.SelectsClients)
+	})
+}
+
 // windows returns the times within the load at which no fault was on.
 func (j *judge) windows() []Span {
 	var quiet []Span
 	at := int64(0)
-	for _, f := range j.v.Strikes { // in order of injection
+	for _, f := range j.faults() { // in order of injection
 		if f.From > at {
 			quiet = append(quiet, Span{at, min(f.From, j.v.LoadEnd)})
 		}
@@ -147,7 +154,7 @@ func (j *judge) windows() []Span {
 // struck returns the times at which a fault was on, each with one budget after it.
 func (j *judge) struck(int32) []Span {
 	var all []Span
-	for _, f := range j.v.Strikes {
+	for _, f := range j.faults() {
 		all = append(all, Span{f.From, min(f.To, recorded.Never-j.budget) + j.budget})
 	}
 	return all

@@ -71,8 +71,15 @@ func (j *judge) refusals() {
 	}
 }
 
-// unreadable reports whether reads of a node's disk failed within a time.
+// unreadable reports whether a node's disk reads failed, or requests to it were intercepted, within
+// a time.
 func (j *judge) unreadable(node string, from, to int64) bool {
+	for i := range j.v.Events.Strikes {
+		s := &j.v.Events.Strikes[i]
+		if s.Has(histories.SelectsClients) && s.From <= to && s.To >= from && slices.Contains(s.Nodes, node) {
+			return true
+		}
+	}
 	return j.v.Timeline.Any(timeline.Between(from, to), timeline.On(node), timeline.With(histories.FailsReads))
 }
 

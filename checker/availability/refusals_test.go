@@ -120,3 +120,21 @@ func TestScansThatArePutOff(t *testing.T) {
 		}
 	}
 }
+
+func TestDroppedRequestsExcuseFailedPollsOnlyMeanwhile(t *testing.T) {
+	for beyond, want := range map[time.Duration]int{0: 0, 8 * s: 1} {
+		b := histtest.New()
+		reading(b, 0, 10*s, "n1", true)
+		b.Inject("drop/Fetch", "n1")
+		reading(b, 10*s, 20*s, "n1", false)
+		b.Heal("drop/Fetch", "n1")
+		reading(b, 20*s, 20*s+beyond, "n1", false)
+		h := b.History()
+		for i := range h {
+			if h[i].F == histories.Inject {
+				h[i].Event = &histories.Event{Traits: histories.SelectsClients | histories.DropsPackets}
+			}
+		}
+		require.Len(t, availability.New(availability.Config{Budget: 5 * s, Serves: true}).Check(t.Context(), h).Anomalies, want)
+	}
+}

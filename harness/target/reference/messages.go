@@ -16,9 +16,11 @@ import (
 )
 
 // intercepted are the kinds of messages that can be told apart in a mode.
-func intercepted(m *mode) []string {
+func intercepted(m *mode, groups int) []string {
 	kinds := []string{harness.KindProduced, harness.KindFetched, harness.KindAppend, harness.KindAppended, harness.KindRare}
-	kinds = append(kinds, harness.KindMarker, harness.KindMarked, harness.KindVerify, harness.KindVerified)
+	if m.placed || groups > 1 { // otherwise the transaction coordinator leads every partition
+		kinds = append(kinds, harness.KindMarker, harness.KindMarked, harness.KindVerify, harness.KindVerified)
+	}
 	switch {
 	case m.name == DLedger:
 		kinds = append(kinds, harness.KindHeartbeat, harness.KindVote, harness.KindVoted, harness.KindTakeOver, harness.KindSnapshot)

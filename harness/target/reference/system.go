@@ -68,7 +68,7 @@ func newSystem(c target.Config, at target.Place) (*target.System, error) {
 		Operator: s.operator,
 		Sim: &target.SimNode{
 			Start: s.startSim, Log: isLog, WaitsForRoom: waitsForRoom, Flushes: true, WallClock: true,
-			Messages: intercepted(&settings.mode), Split: split(settings.mode.placed),
+			Messages: intercepted(&settings.mode, settings.Groups()), Split: split(settings.mode.placed),
 		},
 		Process:   s.process,
 		Container: s.container,

@@ -106,7 +106,7 @@ func (i *interceptor) handle(r kafkaproxy.Request, to broker) kafkaproxy.Action 
 // InterceptRequests implements harness.RequestInterceptor.
 func (i *interceptor) InterceptRequests(rule harness.RequestRule) (harness.Undo, error) {
 	if i.ctx == nil {
-		return nil, errors.New("the clients do not use a proxy: create the cluster with target.Config.ProxyClients")
+		return nil, errors.New("the clients do not use a proxy: set ProxyClients in the cluster's configuration")
 	}
 	in := newInjection(rule, &i.proxy)
 	i.mu.Lock()
