@@ -89,6 +89,13 @@ func TestKfakeExample(t *testing.T) {
 			"--nemesis=hold/Produce,drop/Fetch/response", "--interval=3s", "--time=8s", "--rate=100", "--seed=1", "--store", t.TempDir())
 		require.Regexp(t, `Produce\s+request\s+sent\s+late`, out)
 	})
+	// This version omits the aborted transactions from a response that reaches the request's size limit.
+	t.Run("txn", func(t *testing.T) {
+		for aborts, want := range map[string]int{"aborts=0": judge.ExitValid, "aborts=50": judge.ExitInvalid} {
+			exits(t, want, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"), "--workload=txn",
+				"--set", aborts, "--set=churn=never", "--set=members=0", "--time=5s", "--seed=1", "--store", t.TempDir())
+		}
+	})
 	t.Run("viewing executes nothing", func(t *testing.T) { viewingExecutesNothing(t, dir) })
 	t.Run("interrupt on linux", func(t *testing.T) { interruptLeavesNothing(t, dir, "linux", "unused") })
 	t.Run("interrupt on docker", func(t *testing.T) {

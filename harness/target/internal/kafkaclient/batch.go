@@ -312,13 +312,15 @@ func decodeBatch(dst []histories.Message, b []byte, from int64) ([]histories.Mes
 	}
 	good = good && (rb.Attributes == 0 || rb.Attributes&^attrDeleteHorizon == attrTransactional)
 	rest := rb.Records
+	removed, skipped := max(0, rb.LastOffsetDelta+1-rb.NumRecords), int32(0) // records, by compaction
 	for i := range rb.NumRecords {
-		m := histories.Message{Offset: rb.FirstOffset + int64(i)}
+		m := histories.Message{Offset: rb.FirstOffset + int64(i+skipped)}
 		if good {
 			var r kmsg.Record
 			size, n := binary.Varint(rest)
-			good = n > 0 && size >= 0 && size <= int64(len(rest)-n) && r.ReadFrom(rest[:n+int(size)]) == nil && r.OffsetDelta == i
-			if good {
+			good = n > 0 && size >= 0 && size <= int64(len(rest)-n) && r.ReadFrom(rest[:n+int(size)]) == nil
+			if good = good && i+skipped <= r.OffsetDelta && r.OffsetDelta <= i+removed; good {
+				m.Offset, skipped = rb.FirstOffset+int64(r.OffsetDelta), r.OffsetDelta-i
 				if m.Offset >= from {
 					m.Value = messageValue(&r, rb.FirstTimestamp+r.TimestampDelta64)
 				}

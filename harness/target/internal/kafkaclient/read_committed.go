@@ -65,16 +65,17 @@ func markerKey(rb *kmsg.RecordBatch) string {
 	return ""
 }
 
-// offsetAfter returns the offset after the last transactional batch, or from if that is greater.
-// A consumer moves past such batches even if it gets no records from them.
+// offsetAfter returns the offset after the last intact batch, or from if that is greater. A consumer
+// also moves past markers, aborted records and the offsets that compaction has emptied.
 func offsetAfter(batches []byte, from int64) int64 {
 	const lastDeltaAt = batchAttrsAt + 2
 	for b := range wholeBatches(batches) {
-		if len(b) < batchHeader || b[batchAttrsAt+1]&attrTransactional == 0 {
-			continue
+		if len(b) < batchHeader {
+			break
 		}
-		if binary.BigEndian.Uint32(b[batchCRCAt:]) == batchCRC(b) {
-			from = max(from, int64(binary.BigEndian.Uint64(b))+int64(binary.BigEndian.Uint32(b[lastDeltaAt:]))+1)
+		next := int64(binary.BigEndian.Uint64(b)) + int64(binary.BigEndian.Uint32(b[lastDeltaAt:])) + 1
+		if next > from && binary.BigEndian.Uint32(b[batchCRCAt:]) == batchCRC(b) {
+			from = next
 		}
 	}
 	return from

@@ -167,3 +167,23 @@ func TestCorruptTransactionalBatchesAreReported(t *testing.T) {
 	}
 	require.Negative(t, visibleValues(t, txnBatch(0, 1, "junk"))[0])
 }
+
+func TestConsumerPassesCompactedOffsets(t *testing.T) {
+	empty := sealBatch((&kmsg.RecordBatch{Magic: 2, FirstOffset: 5, LastOffsetDelta: 3}).AppendTo(nil))
+	require.Empty(t, visibleValues(t, empty))
+	require.EqualValues(t, 9, offsetAfter(empty, 6))
+	require.True(t, intact(empty, 6))
+
+	sparse := func(deltas ...int32) []byte {
+		b := kmsg.RecordBatch{Magic: 2, FirstOffset: 5, LastOffsetDelta: 3, NumRecords: int32(len(deltas))}
+		for _, delta := range deltas {
+			b.Records = identity{value: int64(delta), size: 1}.appendRecord(b.Records, delta)
+		}
+		return sealBatch(b.AppendTo(nil))
+	}
+	msgs, err := decodeBatches(nil, sparse(1, 3), 0)
+	require.NoError(t, err)
+	require.Equal(t, []histories.Message{{Offset: 6, Value: 1}, {Offset: 8, Value: 3}}, msgs)
+	require.False(t, intact(sparse(1, 1), 0), "a repeated offset")
+	require.False(t, intact(sparse(1, 4), 0), "an offset after the batch")
+}
