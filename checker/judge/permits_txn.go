@@ -109,7 +109,7 @@ func (t txnCase) records(a *checker.Anomaly, values []int64) ruling {
 		if i < 0 {
 			return ruling{}
 		}
-		s := &t.run.Sends[i]
+		s := &t.run.Whole().Sends[i] // with its offset, even if retention removed it
 		if t.run.Visibility(i) == recorded.Gone && a.Class != checker.AbortedRead {
 			all[n] = t.lostRecord(s)
 			continue
