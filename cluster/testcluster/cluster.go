@@ -222,7 +222,7 @@ func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, 
 	case i < 0:
 		return nil, fmt.Errorf("%s is not a broker in this cluster (want %s)", address, harness.OneOf(c.Brokers()))
 	case c.memory != nil:
-		return c.memory.Host("client").Dial(ctx, network, address)
+		return c.dialMemory(ctx, network, address)
 	}
 	return new(net.Dialer).DialContext(ctx, network, c.fronts[i].local)
 }

@@ -25,10 +25,15 @@ type shop struct {
 
 // inShop runs a subtest in virtual time, with a transaction.version.
 func inShop(t *testing.T, name, version string, f func(*shop)) {
-	t.Run(name+", version "+version, func(t *testing.T) {
+	cfg := Default()
+	cfg.Options["transaction.version"] = version
+	inShopWith(t, name+", version "+version, cfg, f)
+}
+
+func inShopWith(t *testing.T, name string, cfg Config, f func(*shop)) {
+	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			cfg := Default()
-			cfg.Patience, cfg.Topics, cfg.Options["transaction.version"] = time.Second, map[string]int{"in": 1, "out": 1}, version
+			cfg.Patience, cfg.Topics = time.Second, map[string]int{"in": 1, "out": 1}
 			c, err := Start(t.Context(), cfg)
 			require.NoError(t, err)
 			t.Cleanup(func() { require.NoError(t, c.Stop()) })
@@ -368,6 +373,32 @@ func TestCompactionHidesNoTornTransaction(t *testing.T) {
 			} else {
 				s.passes(s.StoredOnce, 4)
 			}
+		})
+	}
+}
+
+// With offsets=side, a failover discards pending offsets. They must not stay pending.
+func TestPendingOffsetsThroughAFailover(t *testing.T) {
+	for _, store := range []string{"log", "side"} {
+		cfg := Default()
+		cfg.Mode, cfg.Options["offsets"] = "dledger", store
+		inShopWith(t, store, cfg, func(s *shop) {
+			s.producer = s.client(kgo.TransactionalID("t"))
+			s.readInput()
+			s.begin("output")
+			s.addOffset()
+			<-time.After(6 * time.Second) // the table is copied and saved
+			_, err := s.Kill(s.t.Context(), "coordinator:g")
+			require.NoError(s.t, err)
+			<-time.After(5 * time.Second)
+			s.end(kgo.TryCommit)
+			if store == "side" {
+				s.fails(s.Processed, "the brokers have lost the offset", "in")
+				s.begin("output")
+				s.addOffset()
+				s.end(kgo.TryCommit)
+			}
+			s.passes(s.Processed, 1, "in")
 		})
 	}
 }
