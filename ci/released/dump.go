@@ -44,6 +44,7 @@ func dump(ctx context.Context, addrs []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	delete(topics, txnTopic)
 	parts, err := offsets(ctx, admin, topics)
 	if err != nil {
 		return "", err

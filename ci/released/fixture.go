@@ -91,6 +91,9 @@ func fill(ctx context.Context, addrs []string) error {
 	if err := fillCompacted(ctx, addrs); err != nil {
 		return err
 	}
+	if err := fillTransactions(ctx, addrs); err != nil {
+		return err
+	}
 	if err := commitOffsets(ctx, addrs, "early", compactedTopic); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/assay-project/assay/internal/launch"
 	"github.com/assay-project/assay/internal/program/programtest"
@@ -102,7 +103,7 @@ func TestEveryReleasesDataOpens(t *testing.T) {
 	binary := programtest.Assay(t)
 	fixtures, err := filepath.Glob(filepath.Join("testdata", "nodes", "*.tar.gz"))
 	require.NoError(t, err)
-	require.GreaterOrEqual(t, len(fixtures), 7)
+	require.GreaterOrEqual(t, len(fixtures), 10)
 	for _, file := range fixtures {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".tar.gz"), func(t *testing.T) {
 			t.Parallel()
@@ -137,6 +138,39 @@ func opens(t *testing.T, binary, file string) {
 	require.NoError(t, s.Serve(binary))
 	require.NoError(t, launch.Await(ctx, nil, func() error { return serving(ctx, addrs, 1) }))
 	goesOn(t, ctx, addrs, filepath.Join(dir, producerFile))
+	if beforeTransactions := regexp.MustCompile(`^(c2de41a|52452cd|164e3d2d)-`); beforeTransactions.MatchString(filepath.Base(file)) {
+		require.NoError(t, create(ctx, addrs, txnTopic, 1))
+		require.Empty(t, committedValues(t, ctx, addrs))
+		return
+	}
+	values := committedValues(t, ctx, addrs)
+	require.Contains(t, values, fmt.Sprint("committed-", txnCount-2))
+	require.NotContains(t, values, "aborted")
+	require.NotContains(t, values, "open")
+}
+
+// committedValues fences the open transaction, commits one more record, and returns the values that
+// a read_committed consumer gets before it.
+func committedValues(t *testing.T, ctx context.Context, addrs []string) (values []string) {
+	t.Helper()
+	successor, err := transactor(addrs, openID)
+	require.NoError(t, err)
+	defer successor.Close()
+	require.NoError(t, beginWith(ctx, successor, "last", "last"))
+	require.NoError(t, successor.EndTransaction(ctx, kgo.TryCommit))
+	cl, err := connect(addrs, kgo.ConsumeTopics(txnTopic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	require.NoError(t, err)
+	defer cl.Close()
+	for {
+		fetches := cl.PollFetches(ctx)
+		require.NoError(t, fetches.Err())
+		for r := range fetches.RecordsAll() {
+			if string(r.Key) == "last" {
+				return values
+			}
+			values = append(values, string(r.Value))
+		}
+	}
 }
 
 // requireOffsets waits until the coordinator has loaded exactly the offsets that a file lists.
