@@ -127,7 +127,7 @@ type Op struct {
 	Offset int64
 	From   int64 // poll, final, scan: first offset asked for
 	HW     int64 // poll, final: the high watermark; scan: the log end offset
-	Bytes  int64 // send: size of each value; poll: response size limit; 0: the client's default
+	Bytes  int64 // send: size of each value; poll: response limit; commit: metadata size; 0: default
 	// Stamp is the timestamp of a send's records, in ms since 1970. For a list, it is the time
 	// asked for, Latest or Earliest. 0: none.
 	Stamp int64

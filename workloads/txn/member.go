@@ -16,6 +16,10 @@ const (
 	heartbeatsPerSession = 6
 	// inputBytes limits the input of one transaction, and so the size of its output batch.
 	inputBytes = 16 << 10
+	// One in oversizedEvery aborting transactions first commits an offset whose metadata exceeds
+	// Kafka's default offset.metadata.max.bytes. The rejected offset must leave no trace.
+	oversizedEvery    = 8
+	oversizedMetadata = 5000
 )
 
 // member is a consume-transform-produce loop. As in Kafka Streams, its transactional ID is not tied
@@ -122,16 +126,20 @@ func (m *member) read(ctx context.Context) (histories.Op, bool) {
 // transform processes polled records in one transaction. Unless that commits, the member seeks back
 // to the committed offset: Kafka does not rewind a consumer after an abort.
 func (m *member) transform(ctx context.Context, input *histories.Op, rng *rand.Rand, f failure) {
+	abort := rng.IntN(100) < m.cfg.aborts
 	commitOffset := func() {
 		op := newOp(histories.Commit, input.Part)
 		op.Offset, op.Member = partitions.Position(input), m.state.Clone()
+		if abort && f == noFailure && rng.IntN(oversizedEvery) == 0 {
+			op.Bytes = oversizedMetadata
+		}
 		m.obey(m.producer.write(ctx, op).Member)
 	}
 	if !m.producer.run(ctx, transaction{
 		first:   func() { m.emit(ctx, input) },
 		last:    commitOffset,
 		pause:   func() { m.sleep(ctx, m.cfg.session*7/4) },
-		abort:   rng.IntN(100) < m.cfg.aborts,
+		abort:   abort,
 		failure: f,
 	}) {
 		delete(m.positions, input.Part)

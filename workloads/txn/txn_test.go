@@ -110,6 +110,11 @@ func (c *model) transact(op *histories.Op) error {
 		return harness.ErrNotApplied
 	case op.F == histories.CommitTxn || op.F == histories.AbortTxn:
 		c.end(p.ID, op.F == histories.CommitTxn)
+	case op.F == histories.Commit && op.Bytes > 4096:
+		if c.bug == "applies rejected offsets" {
+			c.offset = op.Offset
+		}
+		return harness.ErrNotApplied
 	default:
 		deadline := time.Now().Add(time.Duration(p.Timeout) * time.Millisecond)
 		c.open[p.ID] = cmp.Or(c.open[p.ID], &modelTxn{open: true, deadline: deadline})
@@ -166,6 +171,7 @@ func TestWorkloadProvokesBugs(t *testing.T) {
 	require.Equal(t, checker.Valid, correct.Verdict, "%+v", correct)
 	for bug, want := range map[string]checker.Class{
 		"commits at the timeout":    checker.AbortedRead,
+		"applies rejected offsets":  checker.PhantomOffset,
 		"has no LSO":                checker.PrecommittedRead,
 		"does not fence producers":  checker.FencedCommit,
 		"does not fence members":    checker.DuplicateProcessing,

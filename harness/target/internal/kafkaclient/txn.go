@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -274,7 +275,7 @@ func (x *txnCall) addGroup(ctx context.Context, group string) error {
 
 func (x *txnCall) commitOffsetOnce(ctx context.Context, g *call) error {
 	p := kmsg.NewTxnOffsetCommitRequestTopicPartition()
-	p.Partition, p.Offset, p.Metadata = x.op.Part-g.topic.First, x.op.Offset, new(string)
+	p.Partition, p.Offset, p.Metadata = x.op.Part-g.topic.First, x.op.Offset, new(strings.Repeat("m", int(x.op.Bytes)))
 	got, err := g.request(ctx, &kmsg.TxnOffsetCommitRequest{
 		Version: x.version(offsetsV1, offsetsV2), TransactionalID: x.id, ProducerID: x.pid, ProducerEpoch: x.epoch,
 		Group: g.group, Generation: int32(g.member.Generation), MemberID: g.member.ID, InstanceID: g.instance(),

@@ -56,7 +56,7 @@ func txnRejected(err error) bool {
 	return isAny(err,
 		kerr.ConcurrentTransactions, kerr.CoordinatorLoadInProgress,
 		kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping,
-		kerr.InvalidTxnState, kerr.TransactionAbortable, kerr.InvalidTransactionTimeout,
+		kerr.InvalidTxnState, kerr.TransactionAbortable, kerr.InvalidTransactionTimeout, kerr.OffsetMetadataTooLarge,
 		kerr.TransactionalIDAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.UnsupportedVersion)
 }
 
