@@ -96,6 +96,7 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 	for n := 0; n == 0 || at < cfg.Time-tail-downMin; n++ {
 		at = b.addEpisode(at, n) + time.Duration(b.rng.Int64N(int64(interval)+1))
 	}
+	b.addClockJumps()
 	slices.SortStableFunc(plan.Strikes, func(x, y harness.Strike) int { return cmp.Compare(x.At, y.At) })
 	plan.Strikes = b.repairable(plan.Strikes)
 	for i := range plan.Strikes {
@@ -110,6 +111,23 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 // Under a light load, most faults would find no write in flight. In a simulation, burstShare of
 // them follow a request burst, within three network delays plus burstSyncs.
 const burstShare, burstSyncs = 0.75, 10 * time.Millisecond
+
+// addClockJumps overlays the episodes of some seeds with clock jumps, because transaction
+// coordinators store wall times. Real servers would need another build or a C compiler for that.
+// The last jump ends with the load, so that no restart hides its consequences.
+func (b *swarmBuilder) addClockJumps() {
+	const share, period, lasts = 0.3, 10 * time.Second, time.Second
+	const fault = "clock:" + RoleTxnCoordinator
+	if !b.cfg.Transactions || !has[harness.Simulator](b.cfg.Cluster) || Even(b.cfg.Seed, "clock jumps") >= share {
+		return
+	}
+	if spec, k, err := b.set.parse(fault); err != nil || !b.available(spec, k) {
+		return
+	}
+	for at := b.cfg.Time - tail - lasts; at > 0; at -= period {
+		b.addFault(fault, at, lasts)
+	}
+}
 
 // repairGap is the time that a damaged node is assumed to need to replicate the log again.
 const repairGap = 8 * time.Second

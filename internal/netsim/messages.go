@@ -17,12 +17,27 @@ type Splitter interface {
 type Message struct {
 	From, To, Kind string
 	Drop           bool // end the connection before the message; false: hold it and what follows
+	// FirstConn limits the rule to the first connection that it matches between each pair of hosts,
+	// so that a retry on a new connection overtakes a held message.
+	FirstConn bool
 }
 
 // messageSet is one call of Intercept. Guarded by Network.mu.
 type messageSet struct {
 	rules  []Message
 	counts Intercepted
+	first  []*stream // see Message.FirstConn
+}
+
+// isFirst reports whether no other stream between the same hosts has matched before.
+func (set *messageSet) isFirst(s *stream) bool {
+	for _, o := range set.first {
+		if o.src.host.name == s.src.host.name && o.dst.host.name == s.dst.host.name {
+			return o == s
+		}
+	}
+	set.first = append(set.first, s)
+	return true
 }
 
 // Intercepted counts what a set of rules did to messages.
@@ -106,6 +121,8 @@ func (s *stream) limit() (end int64, cut bool) {
 					continue
 				}
 				switch {
+				case r.FirstConn && !set.isFirst(s):
+					continue
 				case b.counted == set:
 				case r.Drop:
 					set.counts.Dropped++

@@ -109,3 +109,26 @@ func TestMessageHeldTwice(t *testing.T) {
 		reads(t, server, "x")
 	})
 }
+
+func TestRetryOvertakesHeldMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, client, server := lettered(t)
+		defer n.Close()
+		undo := n.Intercept([]netsim.Message{{Kind: "x", FirstConn: true}})
+		_, err := client.Write([]byte("x"))
+		require.NoError(t, err)
+		require.NoError(t, client.Close())
+		l, err := n.Host("b").Listen("tcp", ":2")
+		require.NoError(t, err)
+		retry, err := n.Host("a").Dial(t.Context(), "tcp", "b:2")
+		require.NoError(t, err)
+		accepted, err := l.Accept()
+		require.NoError(t, err)
+		_, err = retry.Write([]byte("x"))
+		require.NoError(t, err)
+		reads(t, accepted, "x")
+		silent(t, server)
+		require.Equal(t, netsim.Intercepted{Held: 1}, undo())
+		reads(t, server, "x")
+	})
+}

@@ -95,3 +95,12 @@ targeted: true
 strikes:
   - {fault: "hold:all/verified", at: 0s, for: 1.5s}
   - {fault: "hold:all/verified", at: 2.5s, for: 4s}
+---
+name: retries-overtake-markers
+why: A coordinator retries markers after a timeout. The first copies arrive while the next transactions are open.
+needs: [transactions]
+weight: 2
+targeted: true
+strikes:
+  - {fault: "hold:all/marker", at: 0s, for: 6s}
+  - {fault: drop/EndTxn, at: 2s, for: 6s}

@@ -193,6 +193,8 @@ func (c *Cluster) Intercept(_ context.Context, rules []harness.MessageRule) (har
 	set := make([]netsim.Message, len(rules))
 	for i, r := range rules {
 		set[i] = netsim.Message{From: string(r.From), To: string(r.To), Kind: r.Kind, Drop: r.Drop}
+		// These requests are retried, and are most dangerous when they arrive after their retry.
+		set[i].FirstConn = !r.Drop && (r.Kind == harness.KindMarker || r.Kind == harness.KindVerify)
 		if r.Kind == harness.KindRare {
 			set = append(set, netsim.Message{From: string(r.To), To: string(r.From), Kind: r.Kind, Drop: r.Drop})
 		}
