@@ -6,7 +6,8 @@
 // starts a node of this tree in each mode of replication, fills it, kills it, and packs its
 // directory into testdata/nodes/v1.2.3-MODE.tar.gz, together with a dump of all that a client could
 // see. The tests start a node of their own tree on each of these fixtures and compare. So a release
-// writes its fixtures once, and they are never changed.
+// writes its fixtures once, and they are never changed. The fixtures named state4 belong to no
+// release: they pin the first format with transaction state.
 package main
 
 import (
