@@ -22,8 +22,12 @@ func TestLateEndTxnBreaksOnlyTheOldProtocol(t *testing.T) {
 	run := func(protocol, response string) *judge.Summary {
 		s := short(t)
 		s.Workload, s.Mode, s.Time, s.Rate, s.Clients = "txn", "isr", 5*time.Second, 200, 5
-		s.Options = map[string]string{"transaction.protocol": protocol, "producers": "16", "members": "0", "churn": "never", "aborts": "50"}
-		s.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "hold/EndTxn", At: time.Second, For: 3500 * time.Millisecond}}}
+		s.Options = map[string]string{
+			"transaction.protocol": protocol, "producers": "16", "members": "0", "churn": "never", "aborts": "50",
+		}
+		s.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{
+			{ID: 1, Fault: "hold/EndTxn", At: time.Second, For: 3500 * time.Millisecond},
+		}}
 		res, err := Standard().Run(t.Context(), s, Hooks{})
 		require.NoError(t, err)
 		recorded := res.Recorded()
@@ -41,7 +45,8 @@ func TestLateEndTxnBreaksOnlyTheOldProtocol(t *testing.T) {
 	require.Equal(t, judge.ExitValid, run("v2", "PRODUCER_FENCED").Exit)
 	old := run("v1", "NONE")
 	require.Equal(t, judge.ExitInvalid, old.Exit)
-	require.Contains(t, each(old.Anomalies, func(a judge.AnomalySummary) string { return string(a.Class) }), string(checker.AbortedRead))
+	classes := each(old.Anomalies, func(a judge.AnomalySummary) string { return string(a.Class) })
+	require.Contains(t, classes, string(checker.AbortedRead))
 }
 
 func TestTransactionFaultsNeedTransactions(t *testing.T) {

@@ -31,8 +31,11 @@ func transactionRequests() []string {
 // NeedsTransactions reports whether a fault has no effect unless the workload uses transactions.
 func (s *Set) NeedsTransactions(fault string) bool {
 	spec, k, err := s.parse(fault)
+	if err != nil {
+		return false
+	}
 	types := append(transactionRequests(), harness.KindMarker, harness.KindMarked, harness.KindVerify, harness.KindVerified)
-	return err == nil && (spec.Role == RoleTxnCoordinator || k.Traits.Has(histories.SelectsMessages) && slices.Contains(types, spec.Shape))
+	return spec.Role == RoleTxnCoordinator || k.Traits.Has(histories.SelectsMessages) && slices.Contains(types, spec.Shape)
 }
 
 // messageTraits returns the Kind.ShapeTraits of hold or drop. Request types also get ofRequests.
