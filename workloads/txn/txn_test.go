@@ -227,3 +227,15 @@ func TestBadOptions(t *testing.T) {
 		require.ErrorContains(t, err, "option "+name)
 	}
 }
+
+func TestGroupThatNeverWorkedIsInconclusive(t *testing.T) {
+	check := func(ops ...histories.Op) checker.Result {
+		return groupEvidence{}.Check(t.Context(), histories.History(ops))
+	}
+	join := histories.Op{Type: histories.Fail, F: histories.Join, Member: &histories.Member{}, Err: "INVALID_SESSION_TIMEOUT"}
+	commit := histories.Op{Type: histories.OK, F: histories.Commit, Member: join.Member}
+	require.Equal(t, checker.Unknown, check(join).Verdict)
+	require.Contains(t, check(join).Reason, join.Err)
+	require.Equal(t, checker.Valid, check(join, commit).Verdict)
+	require.Equal(t, checker.Valid, check(histories.Op{F: histories.Send}).Verdict)
+}
