@@ -121,13 +121,16 @@ func (in *injection) heal(ctx context.Context) harness.Effect {
 	return harness.Effect{Count: count, Text: text.Count(count, noun) + verb}
 }
 
-// deliveries counts the late requests that the broker responded to. An EndTxn counts only inside a
+// deliveries counts the held requests. An EndTxn counts only if the broker responded to it during a
 // later transaction, because elsewhere it is an ordinary retry.
 func (in *injection) deliveries() (e harness.Effect) {
 	inside, responses := 0, map[string]int{}
 	for _, h := range in.held {
+		if !in.is(kmsg.EndTxn) || h.InLaterTxn && h.Response != nil {
+			e.Count++
+		}
 		if h.At.IsZero() {
-			responses["unreachable"]++
+			responses["lost: broker unreachable"]++
 			continue
 		}
 		late := in.record(h)
@@ -136,9 +139,6 @@ func (in *injection) deliveries() (e harness.Effect) {
 		responses[strings.Replace(cmp.Or(late.Response, "no response"), kafkaproxy.ErrorName(0), "accepted", 1)]++
 		if h.InLaterTxn {
 			inside++
-		}
-		if h.Response != nil && (h.InLaterTxn || !in.is(kmsg.EndTxn)) {
-			e.Count++
 		}
 	}
 	var counts []string
