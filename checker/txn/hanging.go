@@ -16,8 +16,8 @@ import (
 const (
 	// markerTimeout is how long a healthy cluster may take to write the markers of an ended transaction.
 	markerTimeout = int64(15 * time.Second)
-	// expiryInterval is how often Kafka looks for timed-out transactions by default.
-	expiryInterval = int64(10 * time.Second)
+	// defaultExpiryInterval is how often Kafka looks for timed-out transactions by default.
+	defaultExpiryInterval = 10 * time.Second
 )
 
 func (k *check) checkHanging() {
@@ -43,7 +43,8 @@ func (k *check) endedBy(t *transaction, open int64) (at, op int64) {
 	} else if in := k.initAfter(t.By.ID, t.First.Invoke); in != nil {
 		at, op = in.Return, in.Done
 	}
-	if expiry := open + t.By.Timeout*int64(time.Millisecond) + expiryInterval; t.By.Timeout > 0 && expiry < at {
+	limit := time.Duration(t.By.Timeout)*time.Millisecond + max(k.ExpiryInterval, defaultExpiryInterval)
+	if expiry := open + int64(limit); t.By.Timeout > 0 && expiry < at {
 		return expiry, histories.Unset
 	}
 	return at, op
@@ -104,7 +105,7 @@ func (k *check) checkStableOffset(p *recorded.Part) {
 	blockers := k.blockers(p, blockages)
 	for _, b := range blockages {
 		if hanging := k.reportBlockage(b, blockers[b.last.LSO]); b.final {
-			open = !hanging && !k.NoFinalReads
+			open = !hanging
 		}
 	}
 	if open {

@@ -51,15 +51,6 @@ func (k *check) readBeforeCommit(t *transaction) (int32, *recorded.Read) {
 			return s, r
 		}
 	}
-	// A transaction's own polls precede its commit, even if the history has no separate times for them.
-	for _, i := range t.Reads {
-		r := &k.run.Reads[i]
-		for _, m := range r.Msgs {
-			if s := k.run.SendOf(m.Value); r.ReadCommitted && s >= 0 && k.run.Sends[s].Txn == t.Number {
-				return s, r
-			}
-		}
-	}
 	return 0, nil
 }
 

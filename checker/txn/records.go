@@ -4,7 +4,6 @@ package txn
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"sort"
 
@@ -74,13 +73,12 @@ func (k *check) isMissing(e effect) bool {
 }
 
 // findMissing marks the acknowledged transactional records of p that consumers do not get. The final
-// reads decide. Where they cannot, a record is missing if a poll passed over it and none returned it.
+// reads decide. Where they cannot, a record is missing if the last poll of its offset passed over it.
 func (k *check) findMissing(p *recorded.Part) {
-	var unread []int32
-	superseded := k.supersededIn(p)
+	var sends []int32
 	for _, s := range p.Sends {
 		send, r := &k.run.Sends[s], &k.records[s]
-		if send.Txn == 0 || send.Type != histories.OK && send.Type != histories.Weak || superseded(send) {
+		if send.Txn == 0 || send.Type != histories.OK && send.Type != histories.Weak {
 			continue
 		}
 		switch state := k.run.Visibility(s); {
@@ -89,40 +87,30 @@ func (k *check) findMissing(p *recorded.Part) {
 		case send.Type == histories.Weak: // it was not promised to stay in the log
 		case state == recorded.Gone:
 			r.missedBy = p.Truth.Done
-		case state == recorded.Undetermined && r.firstRead == 0 && send.Offset != histories.Unset:
-			unread = append(unread, s)
+		case state == recorded.Undetermined && send.Offset != histories.Unset:
+			sends = append(sends, s)
 		}
 	}
-	k.findPassed(p, unread)
+	k.findPassed(p, sends)
 }
 
-// supersededIn returns a function that reports whether compaction may have removed a record of p.
-// An aborted record supersedes nothing.
-func (k *check) supersededIn(p *recorded.Part) func(*recorded.Send) bool {
-	newest := make(map[int64]int64) // offsets by key
-	for _, s := range p.Sends {
-		send := &k.run.Sends[s]
-		if !k.Compacted || send.Key == 0 || send.Type == histories.Fail {
-			continue
-		}
-		if t := k.run.Txn(send.Txn); t != nil && t.Outcome == histories.Fail {
-			continue
-		}
-		offset := k.records[s].offset
-		if offset == histories.Unset {
-			offset = math.MaxInt64
-		}
-		newest[send.Key] = max(newest[send.Key], offset)
+// passedOver reports whether a read whose range includes a record proves it absent. A read from before
+// the send saw a log that was later truncated. Once a node has returned the record, only its own
+// later reads count, because another node may be stale.
+func (k *check) passedOver(r *recorded.Read, s int32) bool {
+	first := k.firstRead(s)
+	if first == nil {
+		return r.Done > k.run.Sends[s].Invoke
 	}
-	return func(s *recorded.Send) bool { return max(0, s.Offset) < newest[s.Key] }
+	_, occupied := sort.Find(len(r.Msgs), func(i int) int { return cmp.Compare(k.records[s].offset, r.Msgs[i].Offset) })
+	return !occupied && r.Node == first.Node && r.Invoke > first.Done && k.records[s].offset == k.run.Sends[s].Offset
 }
 
-// findPassed marks those of the unread sends that a read_committed read passed over. A read from before
-// the send does not count: it saw a log that was later truncated.
-func (k *check) findPassed(p *recorded.Part, unread []int32) {
-	slices.SortFunc(unread, func(a, b int32) int { return cmp.Compare(k.records[a].offset, k.records[b].offset) })
+// findPassed marks those of the sends that a read_committed read passed over.
+func (k *check) findPassed(p *recorded.Part, sends []int32) {
+	slices.SortFunc(sends, func(a, b int32) int { return cmp.Compare(k.records[a].offset, k.records[b].offset) })
 	// The latest read decides about a send. skip leads past the decided ones, with path compression.
-	skip := make([]int, len(unread)+1)
+	skip := make([]int, len(sends)+1)
 	undecided := func(i int) int {
 		for ; skip[i] > 0; i += skip[i] {
 			skip[i] += skip[i+skip[i]]
@@ -134,10 +122,10 @@ func (k *check) findPassed(p *recorded.Part, unread []int32) {
 		if !r.ReadCommitted {
 			continue
 		}
-		first := sort.Search(len(unread), func(i int) bool { return k.records[unread[i]].offset >= max(r.From, r.Start) })
-		for i := undecided(first); i < len(unread) && k.records[unread[i]].offset < r.Next(); i = undecided(i) {
+		first := sort.Search(len(sends), func(i int) bool { return k.records[sends[i]].offset >= max(r.From, r.Start) })
+		for i := undecided(first); i < len(sends) && k.records[sends[i]].offset < r.Next(); i = undecided(i) {
 			skip[i] = 1
-			if s := unread[i]; r.Done > k.run.Sends[s].Invoke {
+			if s := sends[i]; k.passedOver(r, s) {
 				k.records[s].missedBy = r.Done
 			}
 		}

@@ -9,22 +9,19 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/text"
 )
 
-// Config describes the history. Its zero value fits the txn workload.
+// Config describes the cluster. Its zero value fits Kafka's defaults.
 type Config struct {
-	// NoFinalReads is for histories that have only polls, such as Jepsen's. They are conclusive if a
-	// poll returned every committed record. A poll without a position counts as one from the start.
-	NoFinalReads bool
-	// Compacted means that a record may have been removed if another record has the same key and is
-	// not known to precede it.
-	Compacted bool
+	// ExpiryInterval is how often the coordinator looks for timed-out transactions. Values below
+	// Kafka's default of 10 s count as that default.
+	ExpiryInterval time.Duration
 }
 
 // Checker checks transactions in O(n log n) time. It needs no search, because one record or offset
@@ -58,7 +55,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 	steps := []func(){
 		k.observeRecords, k.observeOffsets, // these decide the outcomes that the other steps use
 		k.checkIsolation, k.checkAtomicity, k.checkProcessing, k.checkFencing, k.checkHanging, k.checkCycles,
-		k.checkInits, k.checkCommits, k.checkEvidence, k.count,
+		k.checkInits, k.checkCommits, k.checkEvidence, k.requireFinalReads, k.count,
 	}
 	for step := range finding.InTime(ctx, &k.set, steps) {
 		step()
@@ -183,13 +180,8 @@ func (k *check) checkEvidence() {
 	switch {
 	case checked+unread == 0:
 		k.set.Undecided("no transaction committed a record")
-	case k.NoFinalReads && unread > 0:
-		k.set.Undecided("no poll reached " + text.Count(unread, "committed record"))
 	case checked == 0:
 		k.set.Undecided("no read_committed consumer read a committed record")
-	}
-	if !k.NoFinalReads {
-		k.requireFinalReads()
 	}
 }
 

@@ -102,16 +102,16 @@ type twins struct {
 
 func is(classes ...checker.Class) []checker.Class { return classes }
 
-func checkTwins(t *testing.T, cfg txn.Config, cases []twins) {
+func checkTwins(t *testing.T, cases []twins) {
 	t.Helper()
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			good, bad := newStory(false), newStory(true)
 			c.build(good)
 			c.build(bad)
-			r := txn.New(cfg).Check(t.Context(), recorded.Of(good.History()).Retained())
+			r := txn.New(txn.Config{}).Check(t.Context(), recorded.Of(good.History()).Retained())
 			require.Equal(t, checker.Valid, r.Verdict, "%+v", r)
-			r = txn.New(cfg).Check(t.Context(), recorded.Of(bad.History()).Retained())
+			r = txn.New(txn.Config{}).Check(t.Context(), recorded.Of(bad.History()).Retained())
 			require.ElementsMatch(t, c.want, classesOf(r.Anomalies), "%+v", r)
 			explanations := ""
 			for _, a := range r.Anomalies {
@@ -125,7 +125,7 @@ func checkTwins(t *testing.T, cfg txn.Config, cases []twins) {
 }
 
 func TestIsolation(t *testing.T) {
-	checkTwins(t, txn.Config{}, []twins{
+	checkTwins(t, []twins{
 		{"aborted", is(checker.AbortedRead), "was aborted at", func(s story) {
 			s.write(1, 0).Abort().Info()
 			s.finals(0, s.either(10, -10))
@@ -161,6 +161,17 @@ func TestIsolation(t *testing.T) {
 			s.Final(0, 0, 0).From(2).OK(2)
 			s.Final(0, 0, 0).From(2).Stable(2).OK(2)
 		}},
+		{"cycle of reads", is(checker.G1c, checker.PrecommittedRead), "transaction 2 read message 10", func(s story) {
+			first, second := s.write(1, 0), s.write(2, 1)
+			if s.bad {
+				first.Poll(1, 0).Stable(2).OK(2, histtest.Msgs(0, 21)...)
+			}
+			first.Commit().Done()
+			second.Poll(0, 0).Stable(2).OK(2, histtest.Msgs(0, 10)...)
+			second.Commit().Done()
+			s.finals(0, 10)
+			s.finals(1, 21)
+		}},
 		{"before the commit", is(checker.PrecommittedRead), "was still open", func(s story) {
 			x, poll := s.write(1, 0), s.Poll(0, 0, 0).Stable(2)
 			if s.bad {
@@ -177,7 +188,7 @@ func TestIsolation(t *testing.T) {
 }
 
 func TestAtomicity(t *testing.T) {
-	checkTwins(t, txn.Config{}, []twins{
+	checkTwins(t, []twins{
 		{"lost", is(checker.LostTransaction), "no consumer saw any of it", func(s story) {
 			s.write(1, 0, 1).Commit().Done()
 			s.finals(0, s.either(-10, 10))
@@ -208,6 +219,14 @@ func TestAtomicity(t *testing.T) {
 			s.Final(0, 1, 0).From(2).OK(2)
 			s.Final(0, 1, 0).From(2).Stable(2).OK(2)
 		}},
+		{"read, then passed over, then removed", is(checker.TornTransaction), "passed over message 11", func(s story) {
+			s.write(1, 0, 1).Commit().Done()
+			s.Poll(0, 1, 0).On("n1").Stable(2).OK(2, histtest.Msgs(0, 11)...)
+			s.Poll(2, 1, 0).On("n1").Stable(2).OK(2, histtest.Msgs(0, 11)[:s.either(0, 1)]...)
+			s.finals(0, 10)
+			s.Final(0, 1, 0).From(2).OK(2)
+			s.Final(0, 1, 0).From(2).Stable(2).OK(2)
+		}},
 		{"indeterminate", is(checker.TornTransaction), "had an indeterminate commit", func(s story) {
 			s.write(1, 0, 1).Commit().Info()
 			s.finals(0, s.either(10, -10))
@@ -222,7 +241,7 @@ func TestAtomicity(t *testing.T) {
 }
 
 func TestOffsets(t *testing.T) {
-	checkTwins(t, txn.Config{}, []twins{
+	checkTwins(t, []twins{
 		{"output without offset", is(checker.TornTransaction), "returned no offset", func(s story) {
 			s.input()
 			s.transform(1, 0).Commit().Info()
@@ -282,7 +301,7 @@ func TestOffsets(t *testing.T) {
 }
 
 func TestFencing(t *testing.T) {
-	checkTwins(t, txn.Config{}, []twins{
+	checkTwins(t, []twins{
 		{"after the successor, or concurrently", is(checker.FencedCommit), "successor p2", func(s story) {
 			s.InitTxn(1, producer("p1")).Done()
 			x, successor := s.write(1, 0), s.InitTxn(2, producer("p2"))
@@ -310,7 +329,7 @@ func TestFencing(t *testing.T) {
 
 func TestHanging(t *testing.T) {
 	hanging := is(checker.HangingTransaction)
-	checkTwins(t, txn.Config{}, []twins{
+	checkTwins(t, []twins{
 		{"committed", hanging, "stayed open in partition 0", func(s story) {
 			s.write(1, 0).Commit().Done()
 			if s.blocked(20 * time.Second); !s.bad {
@@ -370,49 +389,16 @@ func TestHanging(t *testing.T) {
 	})
 }
 
-// In Jepsen's histories all steps of a transaction are concurrent, and polls have no positions.
-func TestWithoutFinalReads(t *testing.T) {
-	poll := func(s story, n int64, part int32, msgs ...histories.Message) {
-		s.Txn(0, n).Poll(part, histories.Unset).Stable(histories.Unset).OK(histories.Unset, msgs...)
+func TestASlowExpiryIsNotHanging(t *testing.T) {
+	for interval, want := range map[time.Duration]checker.Verdict{0: checker.Invalid, time.Minute: checker.Valid} {
+		s := newStory(false)
+		s.Txn(1, 1).By(histories.Transactor{ID: "a", Timeout: 4000}).Send(0, 10).OK(0)
+		s.Poll(0, 0, 0).Stable(0).OK(1)
+		s.Send(0, 0, 7).OK(1)
+		s.At(time.Minute).Poll(0, 0, 0).Stable(0).OK(2)
+		s.finals(0, -10, 7)
+		require.Equal(t, want, txn.New(txn.Config{ExpiryInterval: interval}).Check(t.Context(), s.History()).Verdict)
 	}
-	checkTwins(t, txn.Config{NoFinalReads: true}, []twins{
-		{"torn", is(checker.TornTransaction), "passed over message 11", func(s story) {
-			s.write(1, 0, 1).Commit().Info()
-			s.Send(0, 1, 7).OK(2)
-			poll(s, 0, 1, histtest.Msgs(2, 7)...)
-			poll(s, 0, 0, histtest.Msgs(0, 10)[:s.either(1, 0)]...)
-		}},
-		{"own record", is(checker.PrecommittedRead), "message 10", func(s story) {
-			commit := s.write(1, 0).Commit()
-			poll(s, s.either(1, 2), 0, histtest.Msgs(0, 10)...)
-			commit.Done()
-		}},
-		{"cycle of reads", is(checker.G1c), "transaction 2 read message 10 of transaction 1", func(s story) {
-			first, second := s.write(1, 0).Commit(), s.write(2, 1).Commit()
-			poll(s, 2, 0, histtest.Msgs(0, 10)...)
-			poll(s, s.either(1, 3), 1, histtest.Msgs(0, 21)...)
-			first.Done()
-			second.Done()
-		}},
-	})
-	s := newStory(false)
-	s.write(1, 0).Commit().Done()
-	require.Equal(t, checker.Unknown, txn.New(txn.Config{NoFinalReads: true}).Check(t.Context(), s.History()).Verdict)
-}
-
-func TestCompaction(t *testing.T) {
-	checkTwins(t, txn.Config{Compacted: true}, []twins{
-		{"only a committed record supersedes", is(checker.TornTransaction), "message 11", func(s story) {
-			x, later := s.write(1, 0), s.write(2)
-			x.Send(1, 11).Of(7, 1).OK(0)
-			x.Commit().Done()
-			if later.Send(1, 21).Of(7, 2).OK(2); !s.bad {
-				later.Commit().Done()
-			}
-			s.finals(0, 10)
-			s.finals(1, 0, 0, s.either(0, 21))
-		}},
-	})
 }
 
 func TestCyclesWithWritesArePermitted(t *testing.T) {
