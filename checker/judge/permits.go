@@ -134,7 +134,7 @@ func (p *permits) anomaly(a *checker.Anomaly) (bool, exemption) {
 		c.Acked = p.ackedAt(a)
 		return p.lost(a, c)
 	}
-	if ok, why := p.covers(a.Class, c); ok || !p.follows(a) {
+	if ok, why := p.coversDirectly(a, c); ok || !p.follows(a) {
 		return ok, why
 	}
 	c.Began = first
@@ -291,7 +291,7 @@ func (p *permits) follows(a *checker.Anomaly) bool {
 	gone := func(value int64) bool { s := p.run.SendOf(value); return s >= 0 && !p.run.InTruth(s) }
 	switch a.Class {
 	case checker.Duplicate: // the retry does not find the first attempt
-		return p.resends()
+		return p.resends(a)
 	case checker.UncommittedRead: // the committed end falls
 		return true
 	case checker.NonmonotonicSend: // the checker leaves lost messages out, if it can tell which they are
@@ -299,21 +299,28 @@ func (p *permits) follows(a *checker.Anomaly) bool {
 	case checker.WeakAckLie: // a lost message has no copies
 		return known && slices.ContainsFunc(a.Values, gone)
 	case checker.SkippedMessage: // the group had processed a lost message at its offset
-		if len(a.Values) > 1 && p.resends() { // a retry may have stored that one again
+		if len(a.Values) > 1 && p.resends(a) { // a retry may have stored that one again
 			return true
 		}
 		return slices.ContainsFunc(a.Values, gone)
+	case checker.PollSkip:
+		if p.hidesStored(a) {
+			return false
+		}
 	case checker.PhantomOffset: // the offset was set back to the end of what is left
 		return p.promise.Offsets.Beside
 	case checker.InconsistentOffsets: // without retries, nothing but a loss frees an offset
-		return !known || p.resends() || slices.ContainsFunc(a.Values, gone)
+		return !known || p.resends(a) || slices.ContainsFunc(a.Values, gone)
 	}
 	return slices.Contains(p.follow, a.Class)
 }
 
-// resends reports whether producers may send a message again. A promise with the older type of
-// permissions cannot say that they do not.
-func (p *permits) resends() bool {
+// resends reports whether producers may send a message of a again. Transactional producers always
+// do. A promise with the older type of permissions cannot say that they do not.
+func (p *permits) resends(a *checker.Anomaly) bool {
+	if slices.ContainsFunc(a.Values, p.inTransaction) {
+		return true
+	}
 	return p.promise.Resends || p.promise.Permits != nil //nolint:staticcheck // such promises keep working
 }
 

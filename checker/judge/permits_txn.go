@@ -5,6 +5,7 @@ package judge
 // topic partition, the transaction state log or the offsets topic.
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
@@ -17,6 +18,30 @@ import (
 // transactional reports whether an anomaly is about transactions.
 func (p *permits) transactional(a *checker.Anomaly) bool {
 	return len(a.Txns) > 0 || a.Class == checker.HangingTransaction || a.Class == checker.SkippedMessage && len(p.run.Txns) > 0
+}
+
+// inTransaction reports whether a transaction sent a value.
+func (p *permits) inTransaction(value int64) bool {
+	s := p.run.SendOf(value)
+	return s >= 0 && p.run.Sends[s].Txn != 0
+}
+
+// coversDirectly is covers for the class of a. A permit to duplicate or reorder records without any
+// fault is for producers that are not idempotent, and transactional producers always are.
+func (p *permits) coversDirectly(a *checker.Anomaly, c contract.Case) (bool, exemption) {
+	if a.Class != checker.Duplicate && a.Class != checker.NonmonotonicSend || !slices.ContainsFunc(a.Values, p.inTransaction) {
+		return p.covers(a.Class, c)
+	}
+	return cmp.Or(p.doubts, p.contract).ExemptsIf(a.Class, c, func(permit *contract.Permit) bool { return permit.From > 0 })
+}
+
+// hidesStored reports whether a poll-skip is about a non-transactional record that is in the final
+// log, but not in the final read_committed read. No loss explains that.
+func (p *permits) hidesStored(a *checker.Anomaly) bool {
+	return slices.ContainsFunc(a.Values, func(value int64) bool {
+		s := p.run.SendOf(value)
+		return s >= 0 && p.run.Sends[s].Txn == 0 && p.run.Visibility(s) == recorded.Hidden
+	})
 }
 
 // allAcks is the contract of Promise.Transactional.
