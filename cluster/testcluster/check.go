@@ -348,7 +348,7 @@ func (k *check) unread(m *message, s *stored) string {
 func (k *check) uncommitted(m *message, s *stored) string {
 	groups := k.groupsOf(m.topic)
 	switch {
-	case s.read.n == 0:
+	case s.read.n == 0, k.onlyReadUncommitted(s):
 		return k.unread(m, s)
 	case len(groups) == 0:
 		k.hint(fmt.Sprintf("No consumer group reads topic %q. Specify the topics to check, or report the handled messages.", m.topic))

@@ -175,6 +175,12 @@ func (k *check) invisible(s *stored) string {
 	return ""
 }
 
+// onlyReadUncommitted reports whether a partition has read_committed consumers that cannot get a
+// committed copy. A fetch does not name its group, so other clients' reads then prove nothing.
+func (k *check) onlyReadUncommitted(s *stored) bool {
+	return k.isolated[s.partition] && !s.readCommitted && k.invisible(s) != ""
+}
+
 // compactedAsAborted reports whether compaction removed the last committed value of a key.
 func (k *check) compactedAsAborted(s *stored) bool {
 	return k.logs.removed(s.place) && s.offset >= k.logs.ends[s.partition].start &&
