@@ -311,8 +311,10 @@ func (l *logs) losses(p *partition) {
 		if m.send == nil || p.deleted != nil || m.inFinal || m.removed(p.start) {
 			continue
 		}
+		// An indeterminate transaction returns with the read that proves it, which may be a final read.
+		proven := l.proofs[m.send] != nil && m.offset != histories.Unset
 		switch acked := l.committed(m.send); {
-		case p.final != nil && (m.send.Return < p.final.Call || !acked):
+		case p.final != nil && (m.send.Return < p.final.Call || !acked || proven && m.send.Call < p.final.Call):
 			l.absent(p, m)
 		case !acked:
 		case len(m.places) > 0:

@@ -65,17 +65,14 @@ func (l *logs) cycles(ops []*op) {
 		}
 		return strings.Join(steps, "; "), witnesses
 	}
-	byKind := make(map[cycles.Kind][]cycles.Cycle)
-	for _, c := range cycles.Find(len(ops), edges) {
-		byKind[c.Kind] = append(byKind[c.Kind], c)
-	}
+	byKind := cycles.Find(len(ops), edges)
 	for _, c := range byKind[cycles.WriteRead] {
 		steps, witnesses := describe(c)
 		l.found(checker.G1c, "", witnesses, "transactions read each other's messages, so one was read before it committed: %s", steps)
 	}
 	note := func(class checker.Class, all []cycles.Cycle) {
 		if len(all) > 0 {
-			steps, _ := describe(all[0])
+			steps, _ := describe(cycles.Shortest(all))
 			l.res.Notes = append(l.res.Notes, fmt.Sprintf("%d %s, allowed by Kafka's design, for example: %s", len(all), class, steps))
 		}
 	}

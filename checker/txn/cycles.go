@@ -39,17 +39,14 @@ func (k *check) checkCycles() {
 			k.addReads(&d, int32(i))
 		}
 	}
-	byKind := make(map[cycles.Kind][]cycles.Cycle)
-	for _, c := range cycles.Find(len(k.txns), d.edges) {
-		byKind[c.Kind] = append(byKind[c.Kind], c)
-	}
+	byKind := cycles.Find(len(k.txns), d.edges)
 	for _, c := range byKind[cycles.WriteRead] {
 		a := k.aboutCycle(&d, c)
 		k.report(a, "transactions read each other's records: %s", a.Explanation)
 	}
 	for _, kind := range []cycles.Kind{cycles.WriteWrite, cycles.WriteWrite | cycles.WriteRead} {
 		if all := byKind[kind]; len(all) > 0 {
-			shortest := slices.MinFunc(all, func(a, b cycles.Cycle) int { return len(a.Edges) - len(b.Edges) })
+			shortest := cycles.Shortest(all)
 			k.byDesign = append(k.byDesign, checker.Examples{Count: int64(len(all)), First: k.aboutCycle(&d, shortest)})
 		}
 	}

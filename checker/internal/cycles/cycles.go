@@ -27,16 +27,21 @@ type Cycle struct {
 
 // Find returns one short cycle of each Kind per strongly connected component, for n transactions. It
 // ignores edges from a transaction to itself.
-func Find(n int, edges []Edge) []Cycle {
+func Find(n int, edges []Edge) map[Kind][]Cycle {
 	reads := newGraph(n, edges, WriteRead)
 	every := func(Edge) bool { return true }
 	// A cycle through such an edge must also have a write-write edge.
 	mixed := func(e Edge) bool { return e.Kind == WriteRead && reads.component[e.From] != reads.component[e.To] }
-	return slices.Concat(
-		newGraph(n, edges, WriteWrite).cycles(every),
-		reads.cycles(every),
-		newGraph(n, edges, WriteWrite|WriteRead).cycles(mixed),
-	)
+	return map[Kind][]Cycle{
+		WriteWrite:             newGraph(n, edges, WriteWrite).cycles(every),
+		WriteRead:              reads.cycles(every),
+		WriteWrite | WriteRead: newGraph(n, edges, WriteWrite|WriteRead).cycles(mixed),
+	}
+}
+
+// Shortest returns the cycle with the fewest edges. There must be one.
+func Shortest(all []Cycle) Cycle {
+	return slices.MinFunc(all, func(a, b Cycle) int { return len(a.Edges) - len(b.Edges) })
 }
 
 const none = -1
