@@ -40,6 +40,11 @@ func (c *Coordinator) Verify(ctx context.Context, claim Claim, partitions []Part
 
 // verify is the coordinator's side of Verify.
 func (c *Coordinator) verify(ctx context.Context, claim Claim, partitions []Partition) []error {
+	// A partition that this node does not know yet could later be taken for a deleted one, and miss
+	// its marker.
+	if claim.Add && slices.ContainsFunc(partitions, func(p Partition) bool { return !c.exists(p) }) {
+		return repeated(kerr.UnknownTopicOrPartition, len(partitions))
+	}
 	errs := make([]error, len(partitions))
 	err := c.update(ctx, claim.TransactionalID, func(t *state) error {
 		if claim.Add {
