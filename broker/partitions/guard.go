@@ -23,21 +23,47 @@ type Guard struct {
 	end  int64  // its log end offset at that time
 }
 
-// Guard begins the append of a transactional batch. It keeps no state, so it may be abandoned.
+// Guard begins the append of a transactional batch. The append may be abandoned.
 func (p *Index) Guard(h BatchHeader, v2 bool) Guard {
-	p.mu.RLock()
-	defer p.mu.RUnlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	w := p.producers.find(h.ProducerID)
+	if w == nil && !v2 {
+		p.producers.noteAttempt(h)
+	}
 	decided := w != nil && (h.ProducerEpoch < w.epoch || h.ProducerEpoch == w.epoch && w.open())
 	return Guard{V2: v2, Verify: !decided, part: p, end: p.next}
+}
+
+// attempt is the earliest batch that an unknown producer has tried to append.
+type attempt struct {
+	epoch    int16
+	sequence int32
+}
+
+func (ps *producers) noteAttempt(h BatchHeader) {
+	first, found := ps.attempts[h.ProducerID]
+	if found && h.ProducerEpoch < first.epoch || ps.overtakes(h) {
+		return
+	}
+	if ps.attempts == nil || len(ps.attempts) >= maxProducers {
+		ps.attempts = make(map[int64]attempt)
+	}
+	ps.attempts[h.ProducerID] = attempt{h.ProducerEpoch, h.BaseSequence}
+}
+
+// overtakes reports whether an unknown producer has tried to append an earlier batch of the epoch.
+func (ps *producers) overtakes(h BatchHeader) bool {
+	first, found := ps.attempts[h.ProducerID]
+	return found && h.ProducerEpoch == first.epoch && h.BaseSequence > first.sequence
 }
 
 // checkTransactional decides about a new transactional batch that producers.check accepts.
 func (p *Index) checkTransactional(h BatchHeader, g Guard) error {
 	w := p.producers.find(h.ProducerID)
 	// A pipelined batch must not overtake a first one whose verification failed. Under the old
-	// protocol, an evicted producer continues with its sequence numbers.
-	if w == nil && h.BaseSequence > 0 && (g.V2 || len(p.producers.byID) < maxProducers) {
+	// protocol, sequence numbers continue after an eviction, and in a recreated topic.
+	if w == nil && h.BaseSequence > 0 && (g.V2 || p.producers.overtakes(h)) {
 		return kerr.OutOfOrderSequenceNumber
 	}
 	if g.part == nil {

@@ -23,6 +23,7 @@ type producers struct {
 	// evictedMarkers is the offset after the last marker of any evicted producer. Only a Guard needs
 	// it, so it is not stored.
 	evictedMarkers int64
+	attempts       map[int64]attempt // by producer id; likewise
 }
 
 type producer struct {
@@ -113,6 +114,7 @@ func (ps *producers) find(id int64) *producer {
 func (ps *producers) record(h BatchHeader, baseOffset, end int64) *producer {
 	el := ps.byID[h.ProducerID]
 	if el == nil {
+		delete(ps.attempts, h.ProducerID)
 		ps.evict()
 		ps.restore(&producer{id: h.ProducerID})
 		el = ps.byAge.Back()

@@ -58,7 +58,8 @@ func TestTransactionalAppends(t *testing.T) {
 	}{
 		"first batch":              {batch: data(0, 0), verify: true},
 		"second batch":             {before: log{data(0, 0)}, batch: data(0, 1)},
-		"second overtakes first":   {batch: data(0, 1), verify: true, want: gap},
+		"recreated topic":          {batch: data(0, 1), verify: true},
+		"v2 starts at sequence 0":  {batch: data(0, 1), v2: true, verify: true, want: gap},
 		"sequence continues":       {before: log{data(0, 0), marker(0)}, batch: data(0, 1), verify: true},
 		"sequence restarts":        {before: log{data(0, 0), marker(1)}, batch: data(1, 0), v2: true, verify: true},
 		"sequence must restart":    {before: log{data(0, 0), marker(1)}, batch: data(1, 1), v2: true, verify: true, want: gap},
@@ -90,6 +91,27 @@ func TestTransactionalAppends(t *testing.T) {
 			require.False(t, duplicate)
 		})
 	}
+}
+
+func TestBatchCannotOvertakeAnAbandonedOne(t *testing.T) {
+	c := newCleaner(t)
+	try := func(producer int64, epoch int16, seq int32) error {
+		h := c.header(txnData(producer, epoch, seq))
+		_, _, err := c.p.CheckProducer(h, c.p.Guard(h, false))
+		return err
+	}
+	for range 2 {
+		require.NoError(t, try(1, 1, 4))
+		require.NoError(t, try(1, 0, 9), "the coordinator rejects an older epoch")
+		require.ErrorIs(t, try(1, 1, 5), kerr.OutOfOrderSequenceNumber)
+	}
+	c.store(txnData(1, 1, 4))
+	require.NoError(t, try(1, 1, 5))
+	require.Empty(t, c.p.producers.attempts)
+	for id := range int64(maxProducers + 1) {
+		require.NoError(t, try(2+id, 0, 0))
+	}
+	require.LessOrEqual(t, len(c.p.producers.attempts), maxProducers)
 }
 
 func TestGuardDoesNotSurviveTruncation(t *testing.T) {

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -18,10 +17,14 @@ func (p *Frontend) Guard(batch []byte, v2 bool) (partitions.Guard, error) {
 		return partitions.Guard{}, fmt.Errorf("%w: %w", err, kerr.CorruptMessage)
 	}
 	v, err := p.View()
-	if err != nil || !v.Leading {
-		return partitions.Guard{}, cmp.Or[error](err, kerr.NotLeaderForPartition)
+	if err != nil {
+		return partitions.Guard{}, err
 	}
-	return v.Part.Guard(h, v2), nil
+	g := v.Part.Guard(h, v2) // a follower notes the attempt too: it may lead when the next batch arrives
+	if !v.Leading {
+		return partitions.Guard{}, kerr.NotLeaderForPartition
+	}
+	return g, nil
 }
 
 // AppendTxn implements kafka.Partition.

@@ -18,8 +18,6 @@ func TestResponsesAreKafkas(t *testing.T) {
 		"FENCED; describe: CompleteAbort epoch 2 partitions 0": "FENCED; describe: Ongoing epoch 1 partitions 1",
 		// A producer that bumps its epoch during a transaction does not fence itself.
 		"at 0; resume: PRODUCER_FENCED; resume: PRODUCER_FENCED": "at 0; resume: epoch 1; resume: epoch 1",
-		// A batch cannot overtake the producer's first one.
-		"sequence 3; send: at 0": "sequence 3; send: OUT_OF_ORDER_SEQUENCE_NUMBER",
 	} {
 		require.Equal(t, 1, strings.Count(table, kafka), kafka)
 		table = strings.ReplaceAll(table, kafka, own)
