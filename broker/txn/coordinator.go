@@ -167,7 +167,7 @@ func (c *Coordinator) shardOf(ctx context.Context, id string) (*shard, error) {
 	if err := checkID(id); err != nil {
 		return nil, err
 	}
-	count := len(c.routes.leaders(ctx, Topic))
+	count := len(c.coordinators(ctx))
 	if count == 0 {
 		return nil, errDeposed
 	}
@@ -176,6 +176,18 @@ func (c *Coordinator) shardOf(ctx context.Context, id string) (*shard, error) {
 		return nil, errDeposed
 	}
 	return s, s.awaitLoad(ctx)
+}
+
+// coordinators returns the leaders of Topic, or none. If this node does not know the topic, it repeats
+// the creation, which may have reached only some replication groups.
+func (c *Coordinator) coordinators(ctx context.Context) []int32 {
+	leaders := c.routes.leaders(ctx, Topic)
+	if len(leaders) == 0 {
+		ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+		defer cancel()
+		leaders, _ = c.cfg.Store.Coordinators(ctx, true) // after an error, the client retries
+	}
+	return leaders
 }
 
 // Find returns the node that coordinates a transactional id. The error is Kafka's.

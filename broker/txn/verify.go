@@ -24,7 +24,7 @@ func (c *Coordinator) Verify(ctx context.Context, claim Claim, partitions []Part
 	if len(partitions) > maxPartitions {
 		return repeated(errTooLarge, len(partitions))
 	}
-	node, err := coordinatorOf(claim.TransactionalID, c.routes.leaders(ctx, Topic))
+	node, err := coordinatorOf(claim.TransactionalID, c.coordinators(ctx))
 	if err != nil {
 		return repeated(err, len(partitions))
 	}
