@@ -39,6 +39,9 @@ type TopicStore struct {
 	Shards int32  // partitions of the topic, when it is created
 	// Read returns record batches of a replica, committed or not, from the one that has an offset.
 	Read func(r replication.Replica, offset int64) ([]byte, error)
+	// Validate protects a user's topic from before the name was reserved. If it is set, the topic is
+	// written only if it is compacted, and Validate accepts the first records of the partition.
+	Validate func(Record) error
 }
 
 var _ Store = TopicStore{}
@@ -61,6 +64,9 @@ func (s TopicStore) name() string { return cmp.Or(s.Name, Topic) }
 // topic returns the store's topic; nil if there is none.
 func (s TopicStore) topic(ctx context.Context, create bool) (*replication.Topic, error) {
 	if t := catalog(s.Node.Cluster(ctx).Topics).named(s.name()); t != nil || !create {
+		if t != nil && s.Validate != nil && !partitions.Compacts(t.Configs[partitions.Policy]) {
+			return nil, refuse(kerr.CoordinatorNotAvailable, "topic %s is not compacted; %s", s.name(), reservedName)
+		}
 		return t, nil
 	}
 	spec := replication.TopicSpec{Name: s.name(), Partitions: s.Shards, Configs: map[string]string{"cleanup.policy": "compact"}}
@@ -81,6 +87,9 @@ func (s TopicStore) Open(ctx context.Context, shard int32, apply func(Record) er
 	v, err := r.View()
 	if err != nil || !v.Leading || v.Rebuilding {
 		return nil, refuse(kerr.NotCoordinator, "this node does not lead %s-%d", s.name(), shard)
+	}
+	if err := s.validate(ctx, r, v.Part); err != nil {
+		return nil, err
 	}
 	l := &topicLog{topic: s.name(), replica: r, epoch: v.Epoch, cut: v.Cut}
 	limited, cancel := context.WithTimeout(ctx, writeTimeout)
@@ -105,6 +114,28 @@ func (s TopicStore) Open(ctx context.Context, shard int32, apply func(Record) er
 		return nil, errDeposed
 	}
 	return l, nil
+}
+
+// reservedName is the remedy for a user's topic that has the name of the store's.
+const reservedName = "if a client created it, copy its records to another topic and delete it"
+
+// validate applies Validate to a partition.
+func (s TopicStore) validate(ctx context.Context, r replication.Replica, p *partitions.Index) error {
+	if s.Validate == nil {
+		return nil
+	}
+	start := p.LogStart()
+	if _, err := s.topic(ctx, false); err != nil || start == p.LogEnd() {
+		return err
+	}
+	batches, err := s.Read(r, start)
+	if err != nil {
+		return refuse(kerr.CoordinatorNotAvailable, "load %s-%d: %v", p.Name, p.Number, err)
+	}
+	if _, err := replay(batches, start, s.Validate); err != nil {
+		return refuse(kerr.CoordinatorNotAvailable, "load topic %s (%s): %v", p.Name, reservedName, err)
+	}
+	return nil
 }
 
 // replay applies the records from an offset on, and returns the offset after the last batch.

@@ -18,7 +18,7 @@ func (n *Node) transactions(peers *peer.Guest) *txn.Coordinator {
 	opts := n.mode.limits.Transactions
 	return txn.New(txn.Config{
 		Node: n.cfg.ID, Options: opts, Broker: backend{n.broker, n}, Groups: n.groups, Peers: peers,
-		Store: coordinator.TopicStore{Node: n.broker, Name: txn.Topic, Shards: opts.Shards, Read: n.scan},
+		Store: coordinator.TopicStore{Node: n.broker, Name: txn.Topic, Shards: opts.Shards, Read: n.scan, Validate: txn.ValidateRecord},
 		Rand:  n.env.Rand, Clock: n.env.Clock, Logger: n.logger,
 	})
 }

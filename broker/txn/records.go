@@ -41,6 +41,12 @@ func (s *state) record(id string) coordinator.Record {
 	return coordinator.Record{Key: key, Value: v.AppendTo(make([]byte, 0, 128))}
 }
 
+// ValidateRecord returns an error unless a record is the state of a transactional id.
+func ValidateRecord(r coordinator.Record) error {
+	_, _, err := parseRecord(r)
+	return err
+}
+
 // parseRecord is the inverse of state.record.
 func parseRecord(r coordinator.Record) (id string, s state, err error) {
 	var key kmsg.TxnMetadataKey
