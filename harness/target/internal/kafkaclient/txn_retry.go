@@ -50,12 +50,11 @@ func txnRetriable(err error) bool {
 }
 
 // txnRejected reports whether a broker rejected a transactional request before it stored anything.
-// NOT_COORDINATOR and COORDINATOR_NOT_AVAILABLE are also returned for a state change that was
-// appended and may yet be replicated.
+// NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE and COORDINATOR_LOAD_IN_PROGRESS are also returned for
+// a state change that was appended just before a leader change.
 func txnRejected(err error) bool {
 	return isAny(err,
-		kerr.ConcurrentTransactions, kerr.CoordinatorLoadInProgress,
-		kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping,
+		kerr.ConcurrentTransactions, kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping,
 		kerr.InvalidTxnState, kerr.TransactionAbortable, kerr.InvalidTransactionTimeout, kerr.OffsetMetadataTooLarge,
 		kerr.TransactionalIDAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.UnsupportedVersion)
 }

@@ -103,6 +103,7 @@ func TestCommitOutcomes(t *testing.T) {
 		"fenced after a rejection":     {[]int16{busy, fenced}, histories.Fail, "PRODUCER_FENCED"},
 		"fenced after a lost response": {[]int16{noResponse, fenced}, histories.Info, "PRODUCER_FENCED"},
 		"rejected after a failover":    {[]int16{moved, kerr.InvalidTxnState.Code}, histories.Info, "INVALID_TXN_STATE"},
+		"fenced after a reload":        {[]int16{kerr.CoordinatorLoadInProgress.Code, fenced}, histories.Info, "PRODUCER_FENCED"},
 		"always busy":                  {[]int16{busy}, histories.Fail, "CONCURRENT_TRANSACTIONS"},
 		"never a response":             {[]int16{noResponse}, histories.Info, histories.CodeOther},
 		"unclassified error":           {[]int16{kerr.UnknownServerError.Code}, histories.Info, "UNKNOWN_SERVER_ERROR"},
