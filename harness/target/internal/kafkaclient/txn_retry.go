@@ -22,7 +22,7 @@ const txnBackoffMin, txnBackoffMax = 10 * time.Millisecond, 250 * time.Milliseco
 // The result is fail only if every attempt was rejected. In particular, a commit whose response is
 // lost may have succeeded, even if its retry gets PRODUCER_FENCED.
 func retryTxn(ctx context.Context, attempt func(context.Context) error) error {
-	var indeterminate error
+	var indeterminate, previous error
 	for backoff := txnBackoffMin; ; backoff = min(2*backoff, txnBackoffMax) {
 		err := attempt(ctx)
 		if err == nil {
@@ -33,13 +33,23 @@ func retryTxn(ctx context.Context, attempt func(context.Context) error) error {
 			indeterminate = err
 		}
 		if txnRetriable(err) && harness.Sleep(ctx, backoff) {
+			previous = err
 			continue
+		}
+		if ctx.Err() != nil && !hasKafkaCode(err) && hasKafkaCode(previous) {
+			// The op's deadline cut the last attempt short, so the one before says why the op failed.
+			err = harness.WithCode(fmt.Errorf("%w; the previous attempt was %s", err, previous.Error()), harness.CodeOf(previous))
 		}
 		if rejected && indeterminate != nil { // wrapping err would make the result fail
 			return harness.WithCode(fmt.Errorf("%w; the last retry was %s", indeterminate, err.Error()), harness.CodeOf(err))
 		}
 		return err
 	}
+}
+
+func hasKafkaCode(err error) bool {
+	code, _ := errors.AsType[*kerr.Error](err)
+	return code != nil
 }
 
 func txnRetriable(err error) bool {
