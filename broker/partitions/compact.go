@@ -173,7 +173,8 @@ func (k kept) extended(p *Index, entries []Entry, o outcomes, c *Compaction, s S
 		all, data, k.end = append(all, keptBatch{data: data[:size], latest: e.MaxTimestamp}), data[size:], e.Next()
 	}
 	ripe := 0 // all[:ripe] are compacted
-	for c != nil && ripe < len(all) && (all[ripe].cleaned > 0 || all[ripe].entry().Next() <= o.stable && !c.young(all[ripe].latest, s.Now)) {
+	ready := func(b keptBatch) bool { return b.entry().Next() <= o.stable && !c.young(b.latest, s.Now) }
+	for c != nil && ripe < len(all) && (all[ripe].cleaned > 0 || ready(all[ripe])) {
 		k.clean = max(k.clean, all[ripe].entry().Next())
 		ripe++
 	}

@@ -206,7 +206,9 @@ func (l *ledger) transactions() {
 	fill()
 	expect("committed", "last")
 	for _, id := range l.All() {
-		require.False(l.T, slices.ContainsFunc(l.records(id, topic), func(k keyed) bool { return k.value == "aborted" || k.value == "open" }))
+		for _, k := range l.records(id, topic) {
+			require.NotContains(l.T, []string{"aborted", "open"}, k.value, "node %d", id)
+		}
 		require.Less(l.T, l.logged(id), int64(20<<10), "node %d", id)
 	}
 }
