@@ -19,9 +19,9 @@ func leftOut() map[string]string {
 	return map[string]string{
 		`option (message\.max\.bytes|message\.timestamp\.after\.max\.ms|socket\.request\.max\.bytes)$`: "they refuse requests before replication sees them",
 		`option acks=0$`: "alone it acknowledges nothing that could be lost; acks=ladder has such producers",
-		`option (offsets|reverse-sync|group)\b|:coordinator$`: "they concern only the workload group",
-		`:txn-coordinator$`:     "it concerns only the txn workload",
-		`option controllers=1$`: "each fault at the only controller stops all elections",
+		`option (offsets|reverse-sync|group)\b|:coordinator$`:            "they concern only the workload group",
+		`option transaction(al)?\.|:txn-coordinator$`:                    "they concern only the txn workload",
+		`option controllers=1$`:                                          "each fault at the only controller stops all elections",
 		`fault (corrupt|fsync|full|unreadable|wipe):(majority|all|isr)$`: "without a sound copy there is nothing to judge",
 		`fault \w+:(helper|everything)$`:                                 "helpers are struck only by name; a separate controller is drawn as the controller",
 		`fault clock\b`:                                                  "it is selected only by name",
