@@ -146,6 +146,7 @@ func (p *prepared) externalConfig() (cfg external.Config, err error) {
 	if cfg.Remote, err = p.Remote.resolve(); err != nil {
 		return cfg, err
 	}
+	cfg.Remote.Transactional = p.Workload == txn.Name
 	for key, value := range p.Options {
 		switch {
 		case key == log.OptPartitions:
@@ -178,7 +179,7 @@ func running(t *target.Target) *target.Target {
 	r.Promise = func(c target.Config) (contract.Promise, error) {
 		promise, err := t.Promise(c)
 		promise.Silences, promise.Replaces, promise.AckersServe = nil, 0, false
-		promise.Offsets.Silences, promise.Offsets.Log = nil, contract.Doubtful(offsetsAtRisk)
+		promise.Offsets.Silences, promise.Offsets.Log = nil, unknownReplication(offsetsTopic) // see rulesForRun
 		rules := []contract.Rule{outages}
 		if promise.Permitted != nil {
 			rules = append(rules, unproven(promise.Permitted))
@@ -204,13 +205,6 @@ func unproven(rule contract.Rule) contract.Rule {
 		f.Damages = nil
 		return slices.Concat(rule(f), doubts)
 	}
-}
-
-// offsetsAtRisk covers committed offsets and transaction state around faults. The settings of the
-// run's topic say nothing about the topics that store them.
-func offsetsAtRisk(f contract.Facts) []contract.Permit {
-	spans := append(f.StrikeSpans(), f.DamageSpans(func(*contract.Damage) bool { return true })...)
-	return contract.Permits(checker.LostWrite, "the replication of the cluster's internal topics is unknown", spans)
 }
 
 // describeCluster adds the clock time, the settings found and the positions of lost messages.

@@ -42,6 +42,12 @@ func (c Catalog) rulesForRun(m *harness.Manifest, assume map[string]string, run 
 	if err != nil {
 		return in, err
 	}
+	t, err := c.targetOf(recordedTarget(m))
+	if err != nil {
+		return in, err
+	}
+	in.Promise.Offsets.Log = internalLosses(t, m, run.Events, offsetsTopic)
+	in.Promise.TxnLog = internalLosses(t, m, run.Events, transactionsTopic)
 	in.Promise.Assumed = append(in.Promise.Assumed, assumed...)
 	if slices.ContainsFunc(run.Reads, func(r recorded.Read) bool { return r.Start > 0 }) {
 		in.Promise.Retention = externalRetention(in.Promise.Retention, assumed, run.Events)

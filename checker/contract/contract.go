@@ -36,6 +36,8 @@ type Promise struct {
 	// Transactional replaces Permitted for the records and markers of transactions, which always use
 	// acks=all. It is nil if Permitted already fits them.
 	Transactional Rule
+	// TxnLog is Permitted for the transaction state log. It is nil if Offsets.Log fits that log too.
+	TxnLog Rule
 	// Assumed adds to Facts.Assumed.
 	Assumed []string
 	// Resends means that producers retry when a response is lost, so an allowed loss may also cause a
@@ -90,7 +92,7 @@ type Offsets struct {
 	// be lost, offset-regress, two-owners and stale-commit are permitted.
 	InLog bool
 	// Log is Promise.Permitted for those messages, if producers may ask for less. nil: the same.
-	// It also applies to the transaction state log, even if InLog is false.
+	// It is also the default of Promise.TxnLog, even if InLog is false.
 	Log Rule
 	// Beside means that offsets are stored outside the log. An exemption then covers all commits
 	// before its end, whenever their loss is observed. An offset may go back to the truncation point.

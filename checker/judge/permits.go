@@ -25,6 +25,7 @@ type permits struct {
 	promise  *contract.Promise
 	contract *contract.Contract
 	offsets  contract.Contract               // of the log that has the offsets of consumer groups
+	txnLog   contract.Contract               // of the transaction state log
 	doubts   *contract.Contract              // permits too; nil unless the question is what is in doubt
 	load     func(a *checker.Anomaly) string // see Rules.Permits
 	losses   []checker.Loss                  // nil: the contract decides about them
@@ -50,6 +51,9 @@ func newPermits(run *recorded.Run, promise *contract.Promise, j *Judgement) *per
 	}
 	if p.offsets = j.Contract; promise.Offsets.Log != nil {
 		p.offsets = p.contractOf(promise.Offsets.Log)
+	}
+	if p.txnLog = p.offsets; promise.TxnLog != nil {
+		p.txnLog = p.contractOf(promise.TxnLog)
 	}
 	if promise.Transactional != nil && len(run.Txns) > 0 {
 		k := p.contractOf(promise.Transactional)

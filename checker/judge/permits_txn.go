@@ -175,7 +175,7 @@ func (t txnCase) lostMarker(part int32, offset int64) ruling {
 
 // lostState decides whether the coordinator may have forgotten the unfinished transaction.
 func (t txnCase) lostState() ruling {
-	return t.internalLoss(min(t.seen, t.life.Settled), t.life.LostState).of("transaction coordinator state")
+	return t.internalLoss(&t.txnLog, min(t.seen, t.life.Settled), t.life.LostState).of("transaction coordinator state")
 }
 
 // byCommittedRead reports whether the witnesses of a poll-skip include a read_committed request. Only
@@ -212,7 +212,7 @@ func (t txnCase) lostGroupState(a *checker.Anomaly) ruling {
 	const lost = "consumer offsets"
 	switch {
 	case t.promise.Offsets.InLog:
-		return t.internalLoss(t.seen, func(l *checker.Loss) bool { return l.Offsets && t.life.Overlaps(l) }).of(lost)
+		return t.internalLoss(&t.offsets, t.seen, func(l *checker.Loss) bool { return l.Offsets && t.life.Overlaps(l) }).of(lost)
 	case !t.promise.Offsets.Beside, a.Class == checker.AbortedRead, a.Class == checker.HangingTransaction,
 		a.Class == checker.SkippedMessage:
 		return ruling{} // offsets outside the log can only go back
@@ -227,12 +227,12 @@ func (t txnCase) lostGroupState(a *checker.Anomaly) ruling {
 }
 
 // internalLoss decides whether an internal topic may have lost the transaction's entries by a time.
-func (t txnCase) internalLoss(by int64, logged func(*checker.Loss) bool) ruling {
+func (t txnCase) internalLoss(k *contract.Contract, by int64, logged func(*checker.Loss) bool) ruling {
 	c := contract.Case{Group: contract.AnyGroup, Began: t.life.Began, Acked: t.life.Settled, Seen: by, Ack: contract.AckAlone}
-	possible := t.lossIn(&t.offsets, c, logged, func(*contract.Permit) bool { return true })
+	possible := t.lossIn(k, c, logged, func(*contract.Permit) bool { return true })
 	// Internal topics are not sampled. If the fault spared every sampled partition, a loss is unproven.
 	possible.doubtful = possible.permitted
-	return better(t.lossIn(&t.offsets, c, logged, func(p *contract.Permit) bool {
+	return better(t.lossIn(k, c, logged, func(p *contract.Permit) bool {
 		return slices.ContainsFunc(t.run.Parts, func(part *recorded.Part) bool { return !p.Spares(part.ID) })
 	}), possible)
 }

@@ -285,3 +285,11 @@ func TestAForgottenAbortExcusesASkip(t *testing.T) {
 		require.Equal(t, c.want, j.Anomalies[0].Permitted, name)
 	}
 }
+
+func TestAWeakOffsetsTopicExcusesNoRecord(t *testing.T) {
+	run := txnRun{faults: map[int64]string{3: "hidden"}}
+	p := contract.Promise{Offsets: contract.Offsets{InLog: true, Log: failoverAt33}, TxnLog: contract.All()}
+	require.Equal(t, []string{"3 forbidden"}, rulings(run.judge(p, nil)))
+	p.Offsets.Log, p.TxnLog = p.TxnLog, p.Offsets.Log
+	require.Equal(t, []string{"3 allowed"}, rulings(run.judge(p, nil)))
+}

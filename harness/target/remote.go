@@ -20,6 +20,8 @@ type Remote struct {
 	Topic string
 	// Group is the name of a new consumer group for the run. Empty: the workload needs none.
 	Group string
+	// Transactional means that the workload uses transactions. Their IDs start with Group.
+	Transactional bool
 	// Existing: the topic is the user's. It must never be created, deleted, trimmed or reconfigured.
 	Existing bool
 	// Partitions is how many partitions the run uses, from 0. With 0 the target chooses: all of an
@@ -49,6 +51,7 @@ type Attached struct {
 	Observe func(ctx context.Context) []histories.Observation
 	// Settings reads the current values of the topic's settings among Found.Options, and omits those
 	// that it may not read. It is called after Prepare, and its values replace those from Inspect.
+	// It may add those of __consumer_offsets and __transaction_state, named TOPIC/OPTION.
 	Settings func(ctx context.Context) (map[string]string, error)
 	// Audit reports what the named topics can lose, or all topics if none is named. It is called
 	// instead of a run, and must not create or change anything.

@@ -22,8 +22,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// This file uses an existing cluster. It sends only requests about the run's topic and
-// consumer group, and needs no right on the cluster itself.
+// This file uses an existing cluster. It sends only requests about the run's topic, its
+// coordinators and their topics, and needs no right on the cluster itself.
 
 const (
 	fewestPartitions = 3
@@ -41,6 +41,7 @@ type attached struct {
 	admin  *kgo.Client       // finds the broker for each request; nil before connect
 
 	versions kafkaclient.Versions // set by connect; after Inspect, those that all brokers support
+	internal map[string]string    // the settings of internal topics; set by prepare
 
 	// Inspect sets the rest.
 	addresses []string // of all brokers, so that clients do not depend on those of the bootstrap
@@ -71,7 +72,7 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 			return a.inspect(ctx, p)
 		},
 		Prepare: a.prepare, Survey: a.survey, Observe: a.ObservePartitions, Remove: a.remove,
-		Settings: a.readTopicSettings,
+		Settings: a.readRunSettings,
 		Audit:    func(ctx context.Context, topics []string) (*target.Audit, error) { return a.audit(ctx, p, topics) },
 		Open:     func(ctx context.Context, process int) (harness.Client, error) { return a.open(ctx, process, r.Dial) },
 		Close:    a.detach,
@@ -302,6 +303,7 @@ func (a *attached) prepare(ctx context.Context) error {
 	for {
 		t, err := a.usable(ctx)
 		if err == nil {
+			a.internal = a.readInternalTopics(ctx)
 			return a.config.Topics.Use(a.topic, t.TopicID)
 		}
 		if !kerr.IsRetriable(err) || !harness.Sleep(ctx, retryGap) { // a broker hears of a new topic late

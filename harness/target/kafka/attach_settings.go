@@ -123,8 +123,8 @@ func readFeature(ctx context.Context, broker kmsg.Requestor, name string) (strin
 	return "0", histories.SourceRead
 }
 
-// readTopicSettings is target.Attached.Settings. Without the DescribeConfigs permission, the result
-// is empty.
+// readTopicSettings reads the settings of the run's topic. Without the DescribeConfigs permission,
+// the result is empty.
 func (a *attached) readTopicSettings(ctx context.Context) (map[string]string, error) {
 	if !a.versions.Has(kmsg.DescribeConfigs, 0) {
 		return map[string]string{}, nil

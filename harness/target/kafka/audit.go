@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness/target"
@@ -71,27 +72,11 @@ func (a *attached) audit(ctx context.Context, p *properties, topics []string) (*
 	if _, err := a.connect(ctx); err != nil {
 		return nil, err
 	}
-	u, bootstrap := &auditor{acks: acks, clients: clients, brokers: make(map[int32]*brokerConfigs)}, a.admin.SeedBrokers()[0]
+	u, bootstrap := &auditor{acks: acks, clients: clients}, a.admin.SeedBrokers()[0]
 	if err := u.readCluster(ctx, bootstrap, topics); err != nil {
 		return nil, err
 	}
-	hosted := make(map[int32][]string)
-	for i := range u.metadata.Topics {
-		t := &u.metadata.Topics[i]
-		for _, id := range replicaBrokers(t) {
-			hosted[id] = append(hosted[id], *t.Topic)
-		}
-	}
-	var wg sync.WaitGroup
-	for _, b := range u.metadata.Brokers {
-		configs, broker, id := &brokerConfigs{}, a.admin.Broker(int(b.NodeID)), strconv.Itoa(int(b.NodeID))
-		u.brokers[b.NodeID] = configs
-		wg.Go(func() {
-			configs.own = describeAll(ctx, broker, "broker "+id, kmsg.ConfigResourceTypeBroker, []string{id})[id]
-			configs.topics = describeAll(ctx, broker, "broker "+id, kmsg.ConfigResourceTypeTopic, hosted[b.NodeID])
-		})
-	}
-	wg.Wait()
+	u.describeReplicas(ctx, a.admin, true)
 	var missing []string // the replicas are down, or their advertised addresses are unreachable
 	for i := range u.metadata.Topics {
 		t := &u.metadata.Topics[i]
@@ -105,6 +90,31 @@ func (a *attached) audit(ctx context.Context, p *properties, topics []string) (*
 	}
 	u.roles = u.processRoles()
 	return u.report(), nil
+}
+
+// describeReplicas asks each broker for the settings of the topics that it hosts, and optionally for
+// its own.
+func (u *auditor) describeReplicas(ctx context.Context, admin *kgo.Client, own bool) {
+	u.brokers = make(map[int32]*brokerConfigs)
+	hosted := make(map[int32][]string)
+	for i := range u.metadata.Topics {
+		t := &u.metadata.Topics[i]
+		for _, id := range replicaBrokers(t) {
+			hosted[id] = append(hosted[id], *t.Topic)
+		}
+	}
+	var wg sync.WaitGroup
+	for _, b := range u.metadata.Brokers {
+		configs, broker, id := &brokerConfigs{}, admin.Broker(int(b.NodeID)), strconv.Itoa(int(b.NodeID))
+		u.brokers[b.NodeID] = configs
+		wg.Go(func() {
+			if own {
+				configs.own = describeAll(ctx, broker, "broker "+id, kmsg.ConfigResourceTypeBroker, []string{id})[id]
+			}
+			configs.topics = describeAll(ctx, broker, "broker "+id, kmsg.ConfigResourceTypeTopic, hosted[b.NodeID])
+		})
+	}
+	wg.Wait()
 }
 
 // auditedAcks returns the producers' acks, which no broker knows.

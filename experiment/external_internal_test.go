@@ -1,0 +1,79 @@
+package experiment
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/kafka"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+// faultAt10 returns the facts of a fault of n1. If inSync is set, the run's topic keeps a full ISR.
+func faultAt10(outage, inSync bool) contract.Facts {
+	f := contract.Facts{Strikes: []contract.Strike{{From: 10e9, Until: 15e9, Nodes: []string{"n1"}}}}
+	if outage {
+		f.Damages = []contract.Damage{{Harm: histories.HarmDisk, Node: "n1", From: 10e9, Over: 15e9, Until: 16e9}}
+	}
+	f.Observations = make(map[int32][]histories.Observation)
+	for at := int64(0); inSync && at < int64(time.Minute); at += int64(time.Second) {
+		f.Observations[0] = append(f.Observations[0],
+			histories.Observation{Asked: at, Answered: at, Leader: "n2", ISR: []string{"n2", "n3"}})
+	}
+	return f
+}
+
+func lossUnder(rule contract.Rule, f contract.Facts) string {
+	k, _ := contract.Promise{Permitted: rule}.After(f)
+	c := contract.Case{Group: contract.AnyGroup, Began: 9e9, Seen: 20e9, Ack: contract.AckAlone}
+	if ok, _ := k.Covers(checker.LostWrite, c); ok {
+		return "allowed"
+	}
+	if ok, _ := k.Doubts().Covers(checker.LostWrite, c); ok {
+		return "unspecified"
+	}
+	return "forbidden"
+}
+
+func TestEachInternalTopicIsCheckedByItsOwnSettings(t *testing.T) {
+	const strong, single, unclean = "3 2 false", "1 1 false", "3 2 true"
+	keys := []string{"replication.factor", "min.insync.replicas", "unclean.leader.election.enable"}
+	catalog := Standard()
+	catalog.Targets = append(catalog.Targets, kafka.Target())
+	for name, c := range map[string]struct {
+		offsets, state string
+		facts          contract.Facts
+		want           string
+	}{
+		"strong":                     {strong, strong, faultAt10(true, false), "forbidden forbidden"},
+		"weak offsets":               {unclean, strong, faultAt10(false, false), "allowed forbidden"},
+		"weak state":                 {strong, unclean, faultAt10(false, false), "forbidden allowed"},
+		"no unclean election seen":   {unclean, unclean, faultAt10(false, true), "unspecified unspecified"},
+		"one replica keeps its disk": {single, single, faultAt10(false, false), "forbidden forbidden"},
+		"one replica may lose it":    {single, single, faultAt10(true, true), "unspecified unspecified"},
+		"unread state":               {strong, "", faultAt10(false, false), "forbidden unspecified"},
+		"unread":                     {"", "", faultAt10(false, false), "unspecified unspecified"},
+		"unread, without a fault":    {"", "", contract.Facts{}, "forbidden forbidden"},
+		"invalid values":             {"3 x false", strong, faultAt10(false, false), "unspecified forbidden"},
+	} {
+		run := recorded.Of(histtest.New().History())
+		run.Events.Settings = make(map[string]histories.EffectiveSetting)
+		for topic, values := range map[string]string{offsetsTopic: c.offsets, transactionsTopic: c.state} {
+			for i, value := range strings.Fields(values) {
+				run.Events.Settings[topic+"/"+keys[i]] = histories.EffectiveSetting{Value: value, Source: histories.SourceRead}
+			}
+		}
+		m := &harness.Manifest{Env: EnvExternal, Target: kafka.Name, Mode: "kraft", Nodes: 3, Workload: "txn"}
+		m.Options = map[string]string{"acks": "1", "unclean.leader.election.enable": "true"} // of the run's topic
+		in, err := catalog.rulesForRun(m, nil, run)
+		require.NoError(t, err)
+		require.Equal(t, c.want, lossUnder(in.Promise.Offsets.Log, c.facts)+" "+lossUnder(in.Promise.TxnLog, c.facts), name)
+	}
+}
