@@ -138,7 +138,7 @@ func (l *loader) addProperties(s Scope, entries []entry) {
 		l.add(s.of(Kafka, Broker).named(cmp.Or(s.Name, text("node.id"), text("broker.id"))), entries)
 	}
 	if hasKey(entries, kafkaProducerKey) || text("bootstrap.servers") != "" && text("group.id") == "" && !isKafkaBroker(entries) {
-		l.add(s.of(Kafka, Producer), renamed(entries, "request.required.acks", keyAcks), entries)
+		l.add(s.of(Kafka, Producer), transactionalAcks(entries), renamed(entries, "request.required.acks", keyAcks), entries)
 	}
 	l.addTransactionClients(s, entries)
 	l.addChannels(s, entries)

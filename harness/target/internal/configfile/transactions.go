@@ -5,6 +5,7 @@ package configfile
 import (
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // The keys of a Client scope, whatever a framework calls them.
@@ -57,6 +58,18 @@ func (l *loader) addTransactionClients(s Scope, entries []entry) {
 		l.add(s, isolation(Value{Text: ReadUncommitted, At: group.At, Default: true, Caveat: "the default depends on the client"}))
 	}
 	l.addBootConsumer(s, entries)
+}
+
+// transactionalAcks returns acks=all if a producer certainly uses transactions, which require it.
+func transactionalAcks(entries []entry) []entry {
+	v, _ := last(entries, KeyGuarantee)
+	if !strings.HasPrefix(letters(v.Text), "exactlyonce") {
+		v, _ = last(entries, KeyTransactionalID)
+	}
+	if v.Text == "" || v.Text == "null" || v.Unresolved != "" || v.Assumed != "" || template.MatchString(v.Text) {
+		return nil
+	}
+	return []entry{{keyAcks, Value{Text: "all", At: v.At, Default: true}}}
 }
 
 // addBootConsumer adds the consumer of Spring Boot, if it is configured.
