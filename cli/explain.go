@@ -54,13 +54,13 @@ func (a *app) explainCommand() *cobra.Command {
 
 // terms returns all that can be explained, kind by kind.
 func terms() ([]explained, error) {
-	var table struct{ Classes map[string]string }
+	var table struct{ Classes, Aliases map[string]string }
 	if err := yaml.Unmarshal([]byte(explainYAML), &table); err != nil {
 		return nil, fmt.Errorf("parsing explain.yaml: %w", err)
 	}
 	var all []explained
 	for _, class := range slices.Sorted(maps.Keys(table.Classes)) {
-		all = append(all, explained{id: class, kind: "an anomaly class", text: table.Classes[class]})
+		all = append(all, explained{id: class, alias: table.Aliases[class], kind: "an anomaly class", text: table.Classes[class]})
 	}
 	for _, m := range cause.Meanings() {
 		all = append(all, explained{id: m.Name, kind: "a cause", text: m.Text})
@@ -115,7 +115,8 @@ func termsText(all []explained) string {
 func (a *app) explainTerm(all []explained, word string) error {
 	id := strings.ReplaceAll(strings.Trim(word, "(),. "), " ", "-")
 	i := slices.IndexFunc(all, func(e explained) bool {
-		return strings.EqualFold(e.id, id) || e.alias == "rule-"+strings.TrimPrefix(strings.ToLower(id), "rule-")
+		return strings.EqualFold(e.id, id) || id != "" && strings.EqualFold(e.alias, id) ||
+			e.alias == "rule-"+strings.TrimPrefix(strings.ToLower(id), "rule-")
 	})
 	if i < 0 {
 		var ids []string

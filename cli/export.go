@@ -58,6 +58,9 @@ duplicates and losses. --polls includes them, without a consumer group.`,
 			if slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return p.Start > 0 || p.Over.Is() }) {
 				fmt.Fprintln(a.stderr, "note: messages removed by retention or topic deletion are omitted, not lost")
 			}
+			if len(run.Txns) > 0 {
+				fmt.Fprintln(a.stderr, "note: CSV has no transactions, so checking it finds no aborted reads; use --format edn")
+			}
 			return writeCSV(a.stdout, run, startOf(args[0]), polls)
 		},
 	}

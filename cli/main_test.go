@@ -74,6 +74,8 @@ var badInputs = []struct{ args, want string }{
 	{"run --nodes 0", "want 1 to 64"},
 	{"run --set flush", "want key=value"},
 	{"run --set flush=maybe", "want async, sync or leader"},
+	{"run --set transaction.protocol=v1", "it applies only to --workload txn"},
+	{"run --workload txn --nemesis hold:EndTxn", "write hold/EndTxn"},
 	{"run --set frob=1", `has no option "frob"`},
 	{"run --set flush=sync --set flush=async", "given twice"},
 	{"run --set copies=2", "needs replication=sync"},

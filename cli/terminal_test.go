@@ -88,6 +88,7 @@ func TestExplain(t *testing.T) {
 	require.Contains(t, runCLI(t, "explain", "vms-04").stdout, "loses unreplicated\n  records\n\n  Async replication")
 	require.Contains(t, runCLI(t, "explain", "never", "copied").stdout, "never-copied, a cause:\n  Only one node")
 	require.Contains(t, runCLI(t, "explain", "rule", "8").stdout, "A node appends nothing after a write or a sync has failed")
+	require.Contains(t, runCLI(t, "explain", "g1a").stdout, "aborted-read (G1a)")
 	byName := runCLI(t, "explain", "leader-completeness").stdout
 	require.Contains(t, byName, "- unclean-election: ")
 	for _, alias := range []string{"5", "rule-5", "Rule 5,"} {

@@ -139,7 +139,19 @@ func (p *prepared) unknownOption(key string) error {
 	if _, err := p.target.Effective(target.Config{Mode: p.config.Mode, Nodes: p.Nodes}); err != nil {
 		return err
 	}
-	return unknownOption(slices.Concat(p.target.Options, p.kind.Options, p.env.Options), p.config.Mode, key)
+	own := slices.Concat(p.target.Options, p.kind.Options, p.env.Options)
+	named := func(o harness.Option) bool { return o.Name == key }
+	var workloads []string
+	for i := range p.catalog.Workloads {
+		if w := &p.catalog.Workloads[i]; slices.ContainsFunc(w.Options, named) {
+			workloads = append(workloads, w.Name)
+		}
+	}
+	if workloads != nil && !slices.ContainsFunc(own, named) {
+		return fmt.Errorf("the %s workload has no option %q: it applies only to --workload %s",
+			p.Workload, key, harness.OneOf(workloads))
+	}
+	return unknownOption(own, p.config.Mode, key)
 }
 
 // unknownOption returns an error that lists the valid options.

@@ -128,6 +128,9 @@ func (s *Set) Parse(text string) (Spec, error) {
 		return spec, spec.checkMoment(k, hasRole || hasShape)
 	}
 	if hasRole {
+		if slices.Contains(k.Shapes, role) && !slices.Contains(k.Roles, role) {
+			return Spec{}, fmt.Errorf("fault %q: %s is a variant, not a role: write %s/%[2]s", text, role, name)
+		}
 		if !slices.Contains(k.Roles, role) || role == roleGreatest {
 			return Spec{}, usage.BadName(role, without(k.Roles, roleGreatest), "fault %q: unknown role %q of %s", text, role, name)
 		}

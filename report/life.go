@@ -85,7 +85,7 @@ func Life(h histories.Reader, value int64) (*MessageLife, error) {
 			}
 		}
 	}
-	l.Judgement = cmp.Or(l.judgeStored(run), l.judge(judge.FateOf(run, l.Part, value)))
+	l.Judgement = cmp.Or(l.judgeStored(run), l.judge(judge.FateOf(run, l.Part, value))) + txnFate(run, value)
 	return l, nil
 }
 

@@ -11,6 +11,8 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -68,6 +70,25 @@ func txnHeading(t *judge.TxnWitness) string {
 		heading += "commit "
 	}
 	return heading + t.Outcome + " at " + preciseMS(t.EndedMS)
+}
+
+// txnFate is a sentence about the transaction of a message, after a space, or "" if it has none.
+func txnFate(run *recorded.Run, value int64) string {
+	i := run.SendOf(value)
+	if i < 0 {
+		return ""
+	}
+	t := run.Txn(run.Sends[i].Txn)
+	if t == nil {
+		return ""
+	}
+	outcome := map[histories.Type]string{histories.OK: "committed", histories.Fail: "aborted", histories.Info: "is indeterminate"}
+	state := map[recorded.Visibility]string{
+		recorded.Visible:  "; read_committed consumers receive the message",
+		recorded.Hidden:   "; read_committed consumers skip the message as aborted",
+		recorded.Unstable: "; the last stable offset keeps read_committed consumers from the message",
+	}
+	return fmt.Sprintf(" Its transaction (%d) %s%s.", t.Number, outcome[t.Outcome], state[run.Visibility(i)])
 }
 
 // txnNotes describes a transaction's inputs and consumer offsets, and counts the records not shown.

@@ -53,3 +53,24 @@ func TestTransactionWitnesses(t *testing.T) {
 	}
 	require.NotContains(t, page.String(), "<b>id")
 }
+
+func TestALifeStatesWhatReadCommittedConsumersGet(t *testing.T) {
+	b := histtest.New()
+	committed := b.Txn(0, 1)
+	committed.Send(0, 10).OK(0)
+	committed.Commit().Done()
+	aborted := b.Txn(0, 2)
+	aborted.Send(0, 20).OK(2)
+	aborted.Abort().Done()
+	b.Recovered("")
+	log := []histories.Message{{Offset: 0, Value: 10}, {Offset: 2, Value: 20}}
+	b.Final(1, 0, 0).Next(4).OK(4, log...)
+	b.Final(2, 0, 0).Stable(4).OK(4, log[1])
+	for value, want := range map[int64]string{
+		10: "(1) committed; read_committed consumers skip", 20: "(2) aborted; read_committed consumers receive",
+	} {
+		life, err := report.Life(b.History(), value)
+		require.NoError(t, err)
+		require.Contains(t, life.Judgement, want)
+	}
+}

@@ -116,7 +116,11 @@ func (in *injection) heal(ctx context.Context) harness.Effect {
 		verb = " dropped"
 	}
 	if count == 0 {
-		return harness.Effect{Text: "no " + noun + " was sent during the fault"}
+		e := harness.Effect{Text: "no " + noun + " was sent during the fault"}
+		if in.is(kmsg.AddPartitionsToTxn) || in.is(kmsg.AddOffsetsToTxn) {
+			e.Text += " (only transaction.protocol=v1 uses it)"
+		}
+		return e
 	}
 	return harness.Effect{Count: count, Text: text.Count(count, noun) + verb}
 }
