@@ -74,6 +74,8 @@ type Promise struct {
 	Retention Retention
 	// Compacts means that the topic is compacted, which removes the records of aborted transactions.
 	Compacts bool
+	// TxnExpiry is how often the coordinator looks for timed-out transactions. 0: Kafka's default.
+	TxnExpiry time.Duration
 	// Offsets says how the offsets of consumer groups are kept.
 	Offsets Offsets
 	// Promoted: an operator names the next leader. Unflushed is about how long an acknowledged message
@@ -130,6 +132,7 @@ type Terms struct {
 	NoAcks       bool          // see Promise
 	AckersServe  bool          // see Promise
 	Replaces     time.Duration // see Promise
+	TxnExpiry    time.Duration // see Promise
 	Removes      bool          // see Retention
 	KeepsOffsets time.Duration // see Offsets.Retention
 	LinearReads  bool          // reads under load are linearizable, except during TwoLeaders
@@ -156,7 +159,7 @@ func (t *Terms) OneLeader(part int32, call, done int64) bool {
 // After returns the guarantees that hold given the facts of a run.
 func (p Promise) After(f Facts) (Contract, Terms) {
 	t := Terms{Groups: p.Groups, Copies: p.Copies, NoAcks: p.NoAcks, AckersServe: p.AckersServe, Replaces: p.Replaces, LinearReads: p.LinearReads != nil && p.LinearReads(f)}
-	t.Removes, t.KeepsOffsets = p.Retention.Removes, p.Offsets.Retention
+	t.Removes, t.KeepsOffsets, t.TxnExpiry = p.Retention.Removes, p.Offsets.Retention, p.TxnExpiry
 	if p.TwoLeaders != nil {
 		t.TwoLeaders = p.TwoLeaders(f)
 	}

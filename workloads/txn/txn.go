@@ -137,7 +137,7 @@ func (w *Workload) Finals(c harness.Cluster) [][]harness.FinalRead {
 // Judging returns the checkers and the required evidence for a history of the workload.
 func Judging(t contract.Terms) judge.Rules {
 	rules := partitions.Judging(t)
-	rules.Checkers = append([]checker.Checker{txn.New(txn.Config{}), groupEvidence{}}, rules.Checkers...)
+	rules.Checkers = append([]checker.Checker{txn.New(txn.Config{ExpiryInterval: t.TxnExpiry}), groupEvidence{}}, rules.Checkers...)
 	rules.Evidence.Acknowledged = append(rules.Evidence.Acknowledged, histories.CommitTxn)
 	return rules
 }

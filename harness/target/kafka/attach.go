@@ -81,8 +81,9 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 
 // checkRunOptions rejects options that a run cannot apply. An audit has options of its own.
 func checkRunOptions(c target.Config) error {
+	can := slices.Concat(clientOptions(), topicOptions(), []string{optGroupSession, optTxnExpiry})
 	for _, key := range slices.Sorted(maps.Keys(c.Options)) {
-		if can := slices.Concat(clientOptions(), topicOptions(), []string{optGroupSession}); !slices.Contains(can, key) {
+		if !slices.Contains(can, key) {
 			return fmt.Errorf("option %s cannot be set on an existing cluster (want %s)", key, harness.OneOf(can))
 		}
 	}

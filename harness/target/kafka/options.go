@@ -33,6 +33,7 @@ const (
 	optReplicas     = "replication.factor"
 	optRetries      = "retries"
 	optSession      = "broker.session.timeout.ms"
+	optTxnExpiry    = "transaction.abort.timed.out.transaction.cleanup.interval.ms"
 	optTxnVersion   = "transaction.version"
 	optUnclean      = "unclean.leader.election.enable"
 	optVary         = "vary"

@@ -63,6 +63,6 @@ func (s *settings) txnOverrides() []harness.Option {
 		{Name: "transaction.state.log.replication.factor", Default: strconv.Itoa(s.replicas), VendorDefault: "3"},
 		{Name: "transaction.state.log.min.isr", Default: s.all[optInSync], VendorDefault: "2"},
 		{Name: "transaction.state.log.num.partitions", Default: "1", VendorDefault: "50"},
-		{Name: "transaction.abort.timed.out.transaction.cleanup.interval.ms", Default: "1000", VendorDefault: "10000"},
+		{Name: optTxnExpiry, Default: "1000", VendorDefault: "10000"},
 	}
 }

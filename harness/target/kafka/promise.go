@@ -53,6 +53,8 @@ func (s *settings) promise() contract.Promise {
 	for key := range s.passed {
 		p.Retention.Removes = p.Retention.Removes || strings.HasPrefix(strings.TrimPrefix(key, "log."), "retention.")
 	}
+	expiry, _ := strconv.ParseInt(s.passed[optTxnExpiry], 10, 32) // 0 if it is not set
+	p.TxnExpiry = time.Duration(expiry) * time.Millisecond
 	p.Compacts = strings.Contains(s.all[optCleanup]+s.all["log."+optCleanup], "compact")
 	return p
 }
