@@ -19,11 +19,12 @@ import (
 
 // processes is a cluster of processes: `assay node`, or Kafka itself.
 type processes struct {
-	t     *testing.T
-	mode  string
-	bin   string // assay
-	nodes launch.Nodes
-	kafka []string
+	t      *testing.T
+	mode   string
+	bin    string // assay
+	nodes  launch.Nodes
+	kafka  []string
+	launch func(i int) error // starts the process of a node
 }
 
 // newProcesses kills the nodes when the test ends, and logs their output if it has failed.
@@ -44,17 +45,17 @@ func startProcesses(t *testing.T, n int, mode, options string) *processes {
 	nodes, err := launch.Configure(t.TempDir(), n, fmt.Sprintf("cluster: e2e\nmode: %s\noptions: {%s}", mode, options))
 	require.NoError(t, err)
 	c := newProcesses(t, mode, nodes)
-	c.bin = bin
+	c.bin, c.launch = bin, func(i int) error { return nodes[i].Serve(bin) }
 	for i := range n {
 		c.start(i)
 	}
 	return c
 }
 
-// start starts a reference node and waits until it listens: not every client retries a connection.
+// start starts a node and waits until it listens: not every client retries a connection.
 func (c *processes) start(i int) {
 	c.t.Helper()
-	require.NoError(c.t, c.nodes[i].Serve(c.bin))
+	require.NoError(c.t, c.launch(i))
 	ctx := within(c.t, 3*time.Minute)
 	require.NoError(c.t, launch.Await(ctx, c.nodes, func() error {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", c.kafka[i])

@@ -67,6 +67,8 @@ func startKafka(t *testing.T, size int) *processes {
 	defer func() { require.NoError(t, system.Close()) }()
 
 	c := newProcesses(t, kafka, nodes)
+	commands := make([]target.Process, size)
+	c.launch = func(i int) error { return nodes[i].Start(commands[i].Program, commands[i].Args...) }
 	for i, n := range nodes {
 		p, err := system.Process(system.Nodes[i])
 		require.NoError(t, err)
@@ -84,7 +86,8 @@ func startKafka(t *testing.T, size int) *processes {
 		}
 		require.NoError(t, n.Start(p.Program, p.Format...))
 		require.NoError(t, n.Wait())
-		require.NoError(t, n.Start(p.Program, p.Args...))
+		commands[i] = p
+		require.NoError(t, c.launch(i))
 	}
 	require.NoError(t, system.Await(within(t, 3*time.Minute), 100*time.Millisecond))
 	return c
