@@ -102,6 +102,10 @@ func (s *suite) writeThrough() int {
 			s.note(c, writes, how)
 		}
 	})
+	if s.mode == kafka { // the later steps need all nodes
+		s.start(dead)
+		s.inSync("leaders")
+	}
 	return n
 }
 
