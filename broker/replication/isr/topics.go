@@ -92,10 +92,11 @@ func (b *Broker) do(ctx context.Context, cmd controller.Command) error {
 
 // place chooses replicas for new partitions, as Kafka does: round robin from a random start, with
 // another distance between the replicas of a partition in each round. Brokers that are down get
-// replicas only if there are too few others.
+// replicas only if there are too few others, and never all replicas of a partition.
 func (b *Broker) place(c *controller.Cluster, count, want int) ([][]int32, error) {
 	all := slices.Sorted(maps.Keys(c.Brokers))
-	up := slices.DeleteFunc(slices.Clone(all), func(id int32) bool { return !c.Alive(id) })
+	alive := slices.DeleteFunc(slices.Clone(all), func(id int32) bool { return !c.Alive(id) })
+	up := alive
 	if want == 0 {
 		want = min(b.opts.Replicas, len(b.members(c)))
 	}
@@ -116,6 +117,9 @@ func (b *Broker) place(c *controller.Cluster, count, want int) ([][]int32, error
 		placed[i] = append(placed[i], up[leader])
 		for j := range want - 1 {
 			placed[i] = append(placed[i], up[(leader+1+(shift+j)%(n-1))%n])
+		}
+		if len(alive) > 0 && !slices.ContainsFunc(placed[i], c.Alive) {
+			placed[i][0] = alive[i%len(alive)]
 		}
 	}
 	return placed, nil
