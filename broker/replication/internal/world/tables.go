@@ -233,6 +233,7 @@ func disks(w *World) {
 		sent := append(w.Messages(1), w.Fill(3)...)
 		leader, _ := w.Leader()
 		b := w.Broker(leader)
+		time.Sleep(50 * time.Millisecond) // followers may commit the last message before the leader has synced it
 		fail(w.Disk(leader))
 		_, err := w.Send(leader, plain("in doubt"))
 		require.Equal(w.T, kerr.RequestTimedOut, code(err), "%v", err)
