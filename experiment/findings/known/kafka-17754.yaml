@@ -14,8 +14,8 @@ plan:
     - {fault: hold/EndTxn, at: 5500ms, for: 4s}
 shows: [aborted-read, torn-transaction, lost-transaction]
 symptom: atomicity broken
-bad: {target: kafka@4.4.0, run: --set transaction.protocol=v1, label: old client protocol, seen: 2/2}
-fixed: {target: kafka@4.4.0, run: --set transaction.protocol=v2, label: client protocol v2, seen: 0/2}
+bad: {target: kafka@4.4.0, run: --set transaction.protocol=v1, label: old client protocol, seen: 10/10}
+fixed: {target: kafka@4.4.0, run: --set transaction.protocol=v2, label: client protocol v2, seen: 0/10}
 why: >-
   In the old protocol, a producer uses one epoch for many transactions, so an EndTxn request does not
   identify its transaction. If the request arrives after its own retry, it commits or aborts whatever
