@@ -119,11 +119,7 @@ func reserved(key, value string) string {
 		return "set " + optFlush
 	case "offsets.topic.num.partitions":
 		return "a run has one consumer group, so one partition is enough"
-	case "transaction.state.log.num.partitions":
-		return "a run has one transaction coordinator, so that faults can target it"
-	case "transaction.state.log.min.isr":
-		return "set " + optInSync
-	case "default.replication.factor", "offsets.topic.replication.factor", "transaction.state.log.replication.factor":
+	case "default.replication.factor", "offsets.topic.replication.factor":
 		return "set " + optReplicas
 	case "cleanup.policy":
 		if value != "delete" {
@@ -139,6 +135,24 @@ func reserved(key, value string) string {
 	}
 	return ""
 }
+
+// checkTxnLog rejects properties of the transaction log in a run with transactions, whose guarantee
+// assumes txnOverrides. Other runs pass them to Kafka.
+func checkTxnLog(c target.Config) error {
+	for _, p := range []struct{ key, why string }{
+		{keyTxnReplicas, "set " + optReplicas},
+		{keyTxnMinISR, "set " + optInSync},
+		{keyTxnPartitions, "a run has one transaction coordinator, so that faults can target it"},
+	} {
+		if value, set := c.Options[p.key]; set && usesTransactions(c) {
+			return fmt.Errorf("cannot set %s=%q with the txn workload: %s", p.key, value, p.why)
+		}
+	}
+	return nil
+}
+
+// usesTransactions reports whether the options in force include those of the txn workload.
+func usesTransactions(c target.Config) bool { return c.Options["transaction.protocol"] != "" }
 
 // configure is target.Target.Configure.
 func configure(c target.Config) (map[string]string, error) {

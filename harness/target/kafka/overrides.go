@@ -17,7 +17,7 @@ func overrides(c target.Config) []harness.Option {
 	if c.Options["protocol"] != "" { // only the group and txn workloads have this option
 		all = append(all, s.groupOverrides()...)
 	}
-	if c.Options["transaction.protocol"] != "" { // an option of the txn workload
+	if usesTransactions(c) {
 		all = append(all, s.txnOverrides()...)
 	}
 	if c.Options[optTombstones] != "" {
@@ -60,9 +60,9 @@ func (s *settings) groupOverrides() []harness.Option {
 // transaction log is as durable as the run's topic.
 func (s *settings) txnOverrides() []harness.Option {
 	return []harness.Option{
-		{Name: "transaction.state.log.replication.factor", Default: strconv.Itoa(s.replicas), VendorDefault: "3"},
-		{Name: "transaction.state.log.min.isr", Default: s.all[optInSync], VendorDefault: "2"},
-		{Name: "transaction.state.log.num.partitions", Default: "1", VendorDefault: "50"},
+		{Name: keyTxnReplicas, Default: strconv.Itoa(s.replicas), VendorDefault: "3"},
+		{Name: keyTxnMinISR, Default: s.all[optInSync], VendorDefault: "2"},
+		{Name: keyTxnPartitions, Default: "1", VendorDefault: "50"},
 		{Name: optTxnExpiry, Default: "1000", VendorDefault: "10000"},
 	}
 }

@@ -168,3 +168,19 @@ func TestTransactionsUseAllAcks(t *testing.T) {
 		require.NotEmpty(t, promiseOf(t, acks+" unclean.leader.election.enable=true").Transactional(f))
 	}
 }
+
+func TestTransactionLogPropertiesAreRejectedOnlyWithTransactions(t *testing.T) {
+	for _, key := range []string{keyTxnReplicas, keyTxnMinISR, keyTxnPartitions} {
+		plain, transactional := threeWith(key+"=1"), threeWith(key+"=1 transaction.protocol=v2")
+		_, err := Target().Effective(plain)
+		require.NoError(t, err)
+		_, err = Target().Promise(plain)
+		require.NoError(t, err)
+		_, err = Target().Promise(transactional)
+		require.ErrorContains(t, err, "cannot set "+key)
+	}
+	_, err := assessTransactions(nil, map[string]string{keyTxnMinISR: "1"})
+	require.NoError(t, err)
+	_, err = assessTransactions(nil, map[string]string{keyTxnMinISR: "1", "transaction.protocol": "v2"})
+	require.ErrorContains(t, err, "in the broker's file")
+}

@@ -4,6 +4,7 @@ package kafka
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -16,8 +17,9 @@ import (
 )
 
 const (
-	keyTxnReplicas = "transaction.state.log.replication.factor"
-	keyTxnMinISR   = "transaction.state.log.min.isr"
+	keyTxnReplicas   = "transaction.state.log.replication.factor"
+	keyTxnMinISR     = "transaction.state.log.min.isr"
+	keyTxnPartitions = "transaction.state.log.num.partitions"
 )
 
 // assessTransactions is target.Target.Transactions.
@@ -26,7 +28,13 @@ func assessTransactions(known []target.Setting, flags map[string]string) (*targe
 		known = unsupportedIn(target.Setting{Value: version})
 	}
 	known, err := atomicity.WithFlags(known, flags)
-	return atomicity.Assess(known), err
+	assessed := atomicity.Assess(known)
+	for _, key := range []string{keyTxnReplicas, keyTxnMinISR} {
+		if _, set := flags[key]; set && assessed != nil && len(assessed.Hazards) > 0 {
+			return nil, fmt.Errorf("--set cannot change the transaction log: put %s in the broker's file", key)
+		}
+	}
+	return assessed, err
 }
 
 // unsupportedIn returns the transaction features that a Kafka version lacks.

@@ -4,6 +4,7 @@
 package kafka
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -56,7 +57,7 @@ func Target() *target.Target {
 			if retention, ok := s.topicRetention(); ok {
 				promise.Retention = retention
 			}
-			return promise, err
+			return promise, cmp.Or(err, checkTxnLog(c))
 		},
 	}
 }
