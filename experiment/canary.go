@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/experiment/internal/live"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -185,7 +186,7 @@ func (c *canary) complete(res *Result, ex *harness.Execution) {
 			s.Anomalies = append(s.Anomalies, a)
 		}
 	}
-	slices.SortStableFunc(s.Anomalies, judge.CompareAnomalies)
+	sorting.StableBy(s.Anomalies, judge.CompareAnomalies)
 	if c.deciding == nil && s.Exit == judge.ExitUnknown {
 		s.Unknown = []string{"no acknowledged message was read back"}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Evaluated is one of the configurations behind a Risks, such as a topic with its broker and producer.
@@ -107,7 +108,7 @@ func (c Catalog) candidates(s Spec, configurations []target.Settings, fromFiles 
 		}
 		return sum
 	}
-	slices.SortStableFunc(all, func(a, b *candidate) int { return cmp.Or(rank(a)-rank(b), a.prepared.Nodes-b.prepared.Nodes) })
+	sorting.StableBy(all, func(a, b *candidate) int { return cmp.Or(rank(a)-rank(b), a.prepared.Nodes-b.prepared.Nodes) })
 	return all, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Seeds sets the number of seeds (N) and of concurrent runs (Jobs). If Jobs is 0, simulations run
@@ -172,7 +173,7 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 		add(&sum.Unknown, s.Seed, s.Unknown...)
 		add(&sum.Incomplete, s.Seed, s.Incomplete...)
 	}
-	slices.SortStableFunc(sum.Anomalies, judge.CompareAnomalies)
+	sorting.StableBy(sum.Anomalies, judge.CompareAnomalies)
 	settle(&sum, sum.Exit)
 	sum.Causes = firstCause(all, sum.Exit)
 	for i := range all {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/nemesis/planfile"
 )
 
@@ -143,6 +144,6 @@ func (s *Set) ReadPlan(r io.Reader, load time.Duration) (harness.Plan, error) {
 	if err := s.checkPlan(p, load, file); err != nil {
 		return harness.Plan{}, err
 	}
-	slices.SortStableFunc(p.Strikes, func(a, b harness.Strike) int { return cmp.Compare(a.At, b.At) })
+	sorting.StableBy(p.Strikes, func(a, b harness.Strike) int { return cmp.Compare(a.At, b.At) })
 	return p, nil
 }

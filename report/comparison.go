@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Comparison is one experiment with several configurations.
@@ -151,7 +152,7 @@ func (c *Comparison) loaded() []string {
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b string) int { return cmp.Compare(functionRank(a), functionRank(b)) })
+	sorting.StableBy(all, func(a, b string) int { return cmp.Compare(functionRank(a), functionRank(b)) })
 	return all
 }
 
@@ -166,6 +167,6 @@ func (c *Comparison) others() []checker.Class {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b checker.Class) int { return a.Weight() - b.Weight() })
+	sorting.By(all, func(a, b checker.Class) int { return a.Weight() - b.Weight() })
 	return all
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -88,7 +89,7 @@ func (d *Document) first(a *judge.AnomalySummary) (int, *Finding) {
 // ordered returns the classes of anomalies as people want to read them.
 func ordered(all []judge.AnomalySummary) []judge.AnomalySummary {
 	sorted := slices.Clone(all)
-	slices.SortStableFunc(sorted, judge.CompareAnomalies)
+	sorting.StableBy(sorted, judge.CompareAnomalies)
 	return sorted
 }
 

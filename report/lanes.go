@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // minBand is the least room that a band has for its number, in percent of the width: enough on a
@@ -48,7 +49,7 @@ func faultLanes(faults []judge.FaultRecord, end time.Duration) [][]band {
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(faults[a].AtMS, faults[b].AtMS) })
+	sorting.StableBy(order, func(a, b int) int { return cmp.Compare(faults[a].AtMS, faults[b].AtMS) })
 	hueOf := map[string]int{}
 	var lanes [][]band
 	room := float64(minBand)
@@ -150,14 +151,14 @@ func byNode(faults []judge.FaultRecord, events *histories.Events) (rows [][]stri
 		}
 	}
 	for n, list := range hits {
-		slices.SortStableFunc(list, func(a, b hit) int { return cmp.Compare(a.at, b.at) })
+		sorting.StableBy(list, func(a, b hit) int { return cmp.Compare(a.at, b.at) })
 		var texts []string
 		for _, h := range list {
 			texts = append(texts, h.what+" at "+seconds(h.at))
 		}
 		rows = append(rows, []string{n, joinFirst(texts, 12)})
 	}
-	slices.SortFunc(rows, func(a, b []string) int {
+	sorting.By(rows, func(a, b []string) int {
 		return cmp.Or(len(a[0])-len(b[0]), strings.Compare(a[0], b[0])) // n2 before n10
 	})
 	return rows

@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // maxLatency is the largest latency that the histograms tell apart; longer ones count as this.
@@ -250,10 +251,10 @@ func (m *measure) finish() Stats {
 }
 
 func (s *Stats) sort() {
-	slices.SortFunc(s.Functions, func(a, b FunctionStats) int {
+	sorting.By(s.Functions, func(a, b FunctionStats) int {
 		return cmp.Or(cmp.Compare(functionRank(a.F), functionRank(b.F)), cmp.Compare(a.F, b.F))
 	})
-	slices.SortFunc(s.Parts, func(a, b PartGap) int { return cmp.Compare(a.Part, b.Part) })
+	sorting.By(s.Parts, func(a, b PartGap) int { return cmp.Compare(a.Part, b.Part) })
 }
 
 // quantiles are zero when nothing was answered.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/userlog/internal/stamp"
 	"github.com/assay-project/assay/userlog/internal/table"
 )
@@ -88,7 +89,7 @@ func (c *check) eventsOf(t *table.Table, p *stamp.Parser) error {
 			return fmt.Errorf("it has more than %d events", maxEvents)
 		}
 	}
-	slices.SortStableFunc(c.result.Events, func(a, b Event) int { return a.Time.Compare(b.Time) })
+	sorting.StableBy(c.result.Events, func(a, b Event) int { return a.Time.Compare(b.Time) })
 	return t.Err()
 }
 

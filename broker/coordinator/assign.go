@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/google/uuid"
+
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // The assignors of KIP-848, by Kafka's names.
@@ -71,7 +73,7 @@ func (s *share) UnmarshalJSON(b []byte) error {
 			*s = append(*s, partition{id, n})
 		}
 	}
-	slices.SortFunc(*s, partition.compare)
+	sorting.By(*s, partition.compare)
 	return err
 }
 
@@ -110,7 +112,7 @@ func assign(assignor string, topics []subscribed, before []share) []share {
 		}
 	}
 	for _, target := range targets {
-		slices.SortFunc(target, partition.compare)
+		sorting.By(target, partition.compare)
 	}
 	return targets
 }

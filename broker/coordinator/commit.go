@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/broker/replication"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // mostMetadata bounds the text that comes with an offset, in bytes: Kafka's default.
@@ -224,7 +225,7 @@ func (g *group) deleteOffsets(asked []kmsg.OffsetDeleteRequestTopic, topics cata
 		}
 		answers = append(answers, answer)
 	}
-	slices.SortFunc(gone, position.compare)
+	sorting.By(gone, position.compare)
 	g.forget(slices.Compact(gone))
 	return answers
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // mostSubscription bounds what a member says of itself, in bytes. Its record must fit into a write,
@@ -94,7 +96,7 @@ func checkBeat(req *kmsg.ConsumerGroupHeartbeatRequest) (b beat, err error) {
 				b.owned = append(b.owned, partition{t.TopicID, p})
 			}
 		}
-		slices.SortFunc(b.owned, partition.compare)
+		sorting.By(b.owned, partition.compare)
 	}
 	return b, nil
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // The states of a group, as Kafka names them.
@@ -137,7 +139,7 @@ func (g *group) positions() []position {
 			}
 		}
 	}
-	slices.SortFunc(all, position.compare)
+	sorting.By(all, position.compare)
 	return slices.Compact(all)
 }
 

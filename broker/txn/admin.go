@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // maxPatternBytes bounds the regular expression of ListTransactions.
@@ -61,7 +63,7 @@ func (c *Coordinator) list(ctx context.Context, req *kmsg.ListTransactionsReques
 		}
 	}
 	found, err := c.matching(ctx, req)
-	slices.SortFunc(found, func(a, b listing) int { return cmp.Compare(a.TransactionalID, b.TransactionalID) })
+	sorting.By(found, func(a, b listing) int { return cmp.Compare(a.TransactionalID, b.TransactionalID) })
 	resp.TransactionStates, resp.ErrorCode = found, code(err)
 	return resp
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -165,7 +166,7 @@ func (t *story) sequence() (words string) {
 	if len(before) > 0 {
 		words, subject = " after "+text.And(before), ""
 	}
-	slices.SortStableFunc(all, func(a, b clause) int { return cmp.Compare(a.at, b.at) })
+	sorting.StableBy(all, func(a, b clause) int { return cmp.Compare(a.at, b.at) })
 	for i, c := range all {
 		if words += ", "; i == len(all)-1 {
 			words += "and "

@@ -19,6 +19,7 @@ import (
 	"github.com/assay-project/assay/checker/retention"
 	"github.com/assay-project/assay/checker/stepdown"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Rules specify how to check the histories of a workload.
@@ -290,7 +291,7 @@ func (j *Judgement) sort(permits *permits) (excluded bool) {
 			}
 		}
 	}
-	slices.SortStableFunc(j.Anomalies, CompareAnomalies)
+	sorting.StableBy(j.Anomalies, CompareAnomalies)
 	j.follow(all)
 	return excluded
 }

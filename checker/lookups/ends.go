@@ -8,6 +8,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // ends are the committed ends that polls of one partition stated, of those that have to be fresh.
@@ -34,7 +35,7 @@ func newEnds(j *judge, p *recorded.Part) ends {
 			e.before[i].Read = e.before[i-1].Read
 		}
 	}
-	slices.SortFunc(e.after, func(a, b stated) int { return cmp.Compare(a.at, b.at) })
+	sorting.By(e.after, func(a, b stated) int { return cmp.Compare(a.at, b.at) })
 	for i := len(e.after) - 2; i >= 0; i-- {
 		if e.after[i+1].HW < e.after[i].HW {
 			e.after[i].Read = e.after[i+1].Read

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // times finds the first offset with a timestamp not before a given one, among the messages that
@@ -24,7 +25,7 @@ func newTimes(v *recorded.Run, all []stored) *times {
 			t.all = append(t.all, s)
 		}
 	}
-	slices.SortStableFunc(t.all, func(a, b stored) int { return cmp.Compare(a.offset, b.offset) })
+	sorting.StableBy(t.all, func(a, b stored) int { return cmp.Compare(a.offset, b.offset) })
 	for t.width < len(t.all) {
 		t.width *= 2
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Trace is a finished replay that also remembers the past, including the lifetime of every copy of
@@ -72,7 +73,7 @@ func (t *Trace) topicChanges() (all []*Entry) {
 			}
 		}
 	}
-	slices.SortStableFunc(all, byAge)
+	sorting.StableBy(all, byAge)
 	return all
 }
 
@@ -97,7 +98,7 @@ func (t *Trace) Batches(part int32, offset int64) (all []*Entry) {
 			}
 		}
 	}
-	slices.SortStableFunc(all, byAge)
+	sorting.StableBy(all, byAge)
 	return all
 }
 

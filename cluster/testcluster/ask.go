@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/internal/kafkaproxy"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // askTime limits one question to a broker.
@@ -112,7 +113,7 @@ func (c *Cluster) Partitions(ctx context.Context) ([]Partition, error) {
 		}
 	}
 	place := func(a, b Partition) int { return cmp.Or(strings.Compare(a.Topic, b.Topic), a.Partition-b.Partition) }
-	slices.SortStableFunc(all, func(a, b Partition) int { return cmp.Or(place(a, b), int(b.epoch-a.epoch), first(a.fresh, b.fresh)) })
+	sorting.StableBy(all, func(a, b Partition) int { return cmp.Or(place(a, b), int(b.epoch-a.epoch), first(a.fresh, b.fresh)) })
 	return slices.CompactFunc(all, func(a, b Partition) bool { return place(a, b) == 0 }), failed
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -80,7 +81,7 @@ func (k *check) reportsOf(m *message) (all []report) {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b report) int { return a.n - b.n })
+	sorting.By(all, func(a, b report) int { return a.n - b.n })
 	return all
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // ISRChange is a new set of in-sync replicas that one sample showed.
@@ -37,7 +38,7 @@ func isrChanges(observed *replay.State, partitions []Partition) (all []ISRChange
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b ISRChange) int { return cmp.Compare(a.Time, b.Time) })
+	sorting.StableBy(all, func(a, b ISRChange) int { return cmp.Compare(a.Time, b.Time) })
 	return all
 }
 

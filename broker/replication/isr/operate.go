@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/broker/controller"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // QueryStatus asks a node for its status, and for what it has of the given topics.
@@ -71,7 +72,7 @@ func Placed(all []Status) []Part {
 			}
 		}
 	}
-	slices.SortFunc(parts, func(a, b Part) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Partition, b.Partition)) })
+	sorting.By(parts, func(a, b Part) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Partition, b.Partition)) })
 	return parts
 }
 

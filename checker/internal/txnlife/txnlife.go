@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Life is the period, in ns, in which a transaction's state and markers were written.
@@ -45,7 +46,7 @@ func New(run *recorded.Run) *Index {
 		}
 	}
 	for _, all := range x.starts {
-		slices.SortFunc(all, func(a, b start) int { return cmp.Compare(a.call, b.call) })
+		sorting.By(all, func(a, b start) int { return cmp.Compare(a.call, b.call) })
 	}
 	return x
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 const (
@@ -70,7 +71,7 @@ func (p *partition) spans(sc scope) (all []span) {
 			all = append(all, span{first, slices.Max(s.offsets)})
 		}
 	}
-	slices.SortFunc(all, func(a, b span) int { return cmp.Compare(a.low, b.low) })
+	sorting.By(all, func(a, b span) int { return cmp.Compare(a.low, b.low) })
 	return append(all, recent)
 }
 

@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 type mapping = map[string]any
@@ -141,7 +143,7 @@ func (m *model) isolatePorts(service string, s mapping, keep bool) {
 		}
 	}
 	if !keep && len(ports) > 0 { // Compose rejects duplicates
-		slices.SortFunc(ports, func(a, b any) int { return strings.Compare(a.(string), b.(string)) })
+		sorting.By(ports, func(a, b any) int { return strings.Compare(a.(string), b.(string)) })
 		s["ports"] = slices.Compact(ports)
 	}
 }
