@@ -7,7 +7,6 @@ import (
 	_ "embed"
 	"fmt"
 	"strings"
-	"sync"
 )
 
 // Kafka has the scripts with the responses of Apache Kafka. Its comments explain the format.
@@ -15,22 +14,21 @@ import (
 //go:embed kafka.txt
 var Kafka string
 
-// Replay runs the scripts of a table like Kafka that are for a level of transaction.version, all at
-// once. It returns the table with this cluster's responses in those lines.
+// Replay runs the scripts of a table like Kafka that are for a level of transaction.version. It
+// returns the table with this cluster's responses in those lines.
+//
+// The scripts run one at a time. Kafka verifies concurrent writes in a batch, and chooses the error
+// codes of the whole batch by one request's version.
 func (c Cluster) Replay(table string, level int) string {
 	lines := strings.Split(table, "\n")
-	var wg sync.WaitGroup
 	for i, line := range lines {
 		head, script, _ := strings.Cut(line, " | ")
 		if protocol, ok := strings.CutPrefix(head, fmt.Sprint(level, " ")); ok {
-			wg.Go(func() {
-				s := c.Session(fmt.Sprint("script-", i), protocol == "v2")
-				s.Settle = true
-				lines[i] = head + " | " + s.Run(script)
-			})
+			s := c.Session(fmt.Sprint("script-", i), protocol == "v2")
+			s.Settle = true
+			lines[i] = head + " | " + s.Run(script)
 		}
 	}
-	wg.Wait()
 	return strings.Join(lines, "\n")
 }
 
