@@ -100,7 +100,7 @@ func (p *permits) rule(a *checker.Anomaly) ruling {
 		r.doubtful = r.permitted
 	}
 	if a.Class == checker.PollSkip && p.byCommittedRead(a) {
-		return better(r, p.forgottenAborts(a.Values))
+		return better(r, p.skippedAsAborted(a))
 	}
 	if !r.permitted && q.loss != nil {
 		r.denied = q.loss.denied

@@ -187,20 +187,24 @@ func (p *permits) byCommittedRead(a *checker.Anomaly) bool {
 	})
 }
 
-// forgottenAborts decides about committed records that a consumer skipped as aborted. A coordinator
-// may have aborted their transactions, and accepted their commits after losing that decision.
-func (p *permits) forgottenAborts(values []int64) (r ruling) {
-	for n, value := range values {
+// skippedAsAborted decides about committed records that a consumer skipped as aborted. Their commit
+// marker may have been lost before the read. Or a coordinator aborted their transactions, and accepted
+// their commits after losing that decision.
+func (p *permits) skippedAsAborted(a *checker.Anomaly) (r ruling) {
+	c, _ := p.caseOf(a)
+	for n, value := range a.Values {
 		i := p.run.SendOf(value)
 		if i < 0 || p.run.Sends[i].Txn == 0 {
 			return ruling{}
 		}
 		txn := p.run.Txn(p.run.Sends[i].Txn)
 		t := txnCase{p, p.lives.Of(txn), histories.Never}
+		s := &p.run.Whole().Sends[i]
+		marker := txnCase{p, t.life, c.Seen}.lostMarker(s.Part, s.Offset)
 		if txn.Outcome == histories.OK {
 			t.life.Settled = txn.End.Return
 		}
-		if own := t.lostState(); n == 0 || compareRulings(own, r) < 0 {
+		if own := better(t.lostState(), marker); n == 0 || compareRulings(own, r) < 0 {
 			r = own
 		}
 	}
@@ -257,7 +261,7 @@ func (t txnCase) lossIn(k *contract.Contract, c contract.Case, logged func(*chec
 // skipped decides about inputs that have no output. Either the transaction that processed them was
 // not atomic, or the group had passed their offsets before the input partition was truncated.
 func (t txnCase) skipped(a *checker.Anomaly) ruling {
-	r := better(t.reusedOffsets(a), t.forgottenAborts(a.Values))
+	r := better(t.reusedOffsets(a), t.skippedAsAborted(a))
 	if len(a.Txns) == 0 || len(a.Values) == 0 {
 		return r
 	}

@@ -286,6 +286,32 @@ func TestAForgottenAbortExcusesASkip(t *testing.T) {
 	}
 }
 
+func TestALostMarkerExcusesOnlyLaterSkipsOfItsRecords(t *testing.T) {
+	h := txnRun{}.history()
+	poll := int64(slices.IndexFunc(h, func(op histories.Op) bool { return op.F == histories.Poll }))
+	for name, c := range map[string]struct {
+		values []int64
+		lostAt int64
+		want   bool
+	}{
+		"lost before the read":     {[]int64{31}, 33e9, true},
+		"lost after the read":      {[]int64{31}, 90e9, false},
+		"an earlier transaction":   {[]int64{11}, 33e9, false},
+		"a later transaction":      {[]int64{51}, 33e9, false},
+		"with another transaction": {[]int64{11, 31}, 33e9, false},
+	} {
+		skip := checker.Anomaly{Class: checker.PollSkip, Part: 1, Values: c.values, Witnesses: []int64{poll}}
+		for _, value := range c.values {
+			skip.Offsets = append(skip.Offsets, 2*(value/10))
+		}
+		j := judged(judge.Input{History: h}, says{
+			Anomalies: []checker.Anomaly{skip},
+			Losses:    markerLoss(func(l *checker.Loss) { l.At = c.lostAt }),
+		})
+		require.Equal(t, c.want, j.Anomalies[0].Permitted, name)
+	}
+}
+
 func TestAWeakOffsetsTopicExcusesNoRecord(t *testing.T) {
 	run := txnRun{faults: map[int64]string{3: "hidden"}}
 	p := contract.Promise{Offsets: contract.Offsets{InLog: true, Log: failoverAt33}, TxnLog: contract.All()}
