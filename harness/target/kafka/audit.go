@@ -21,7 +21,6 @@ import (
 
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/atomicity"
-	"github.com/assay-project/assay/harness/target/internal/configfile"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
@@ -122,7 +121,7 @@ func (u *auditor) describeReplicas(ctx context.Context, admin *kgo.Client, own b
 func auditedAcks(given map[string]string, p *properties) (target.Setting, error) {
 	s := target.Setting{Name: optAcks, Value: "all", Source: target.Assumed, Hint: "--set acks=1 shows weaker producers"}
 	for _, key := range slices.Sorted(maps.Keys(given)) {
-		if allowed := []string{optAcks, atomicity.Protocol, configfile.KeyIsolation}; !slices.Contains(allowed, key) {
+		if allowed := []string{optAcks, atomicity.Protocol, atomicity.KeyIsolation}; !slices.Contains(allowed, key) {
 			return s, fmt.Errorf("--set %s: an audit reads the cluster's own settings (only %s can be set)", key, text.And(allowed))
 		}
 	}

@@ -86,11 +86,11 @@ func useClient(b *derive.Builder, client *configfile.Scope) {
 			b.Use(s)
 		}
 	}
-	words(configfile.KeyIsolation, configfile.ReadUncommitted, configfile.ReadCommitted)
-	words(configfile.KeyGuarantee, "exactly_once_v2", "exactly_once", "exactly_once_beta", "at_least_once")
-	if id, set := client.Values[configfile.KeyTransactionalID]; set {
+	words(atomicity.KeyIsolation, atomicity.ReadUncommitted, atomicity.ReadCommitted)
+	words(atomicity.KeyGuarantee, "exactly_once_v2", "exactly_once", "exactly_once_beta", "at_least_once")
+	if id, set := client.Values[atomicity.KeyTransactionalID]; set {
 		id.Text = "(set)" // the id may contain any variable's value
-		b.Use(derive.Fact(configfile.KeyTransactionalID, id))
+		b.Use(derive.Fact(atomicity.KeyTransactionalID, id))
 	}
 }
 

@@ -9,10 +9,9 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/harness/target/internal/configfile"
 )
 
-// The settings that Assess understands, besides the client keys of package configfile.
+// The settings that Assess understands, besides the client keys.
 const (
 	Level        = "transaction.version"
 	Protocol     = "transaction.protocol" // of the clients
@@ -65,14 +64,14 @@ func (f facts) all(name, value string) bool {
 func flagValues() map[string][]string {
 	return map[string][]string{
 		Level: {"auto", "0", "1", "2"}, Protocol: {"auto", "v1", "v2"}, Verification: {"true", "false"},
-		configfile.KeyIsolation: {configfile.ReadCommitted, configfile.ReadUncommitted},
+		KeyIsolation: {ReadCommitted, ReadUncommitted},
 	}
 }
 
 // WithFlags adds the options of the command line that concern transactions to the known settings.
 func WithFlags(known []target.Setting, flags map[string]string) ([]target.Setting, error) {
 	all := slices.Clone(known)
-	for _, name := range []string{Level, Protocol, Verification, configfile.KeyIsolation} {
+	for _, name := range []string{Level, Protocol, Verification, KeyIsolation} {
 		value, given := flags[name]
 		switch {
 		case !given:
@@ -90,9 +89,9 @@ func WithFlags(known []target.Setting, flags map[string]string) ([]target.Settin
 // Assess returns the hazards, or only a summary if nothing shows that transactions are used.
 func Assess(known []target.Setting) *target.Transactions {
 	f := facts(known)
-	t := &target.Transactions{Summary: summary, UsedBy: f.named(configfile.KeyTransactionalID, configfile.KeyGuarantee, StateTopic)}
+	t := &target.Transactions{Summary: summary, UsedBy: f.named(KeyTransactionalID, KeyGuarantee, StateTopic)}
 	for _, s := range f {
-		if s.Source == target.FromFlag || s.Name == configfile.KeyIsolation && s.Value == configfile.ReadCommitted {
+		if s.Source == target.FromFlag || s.Name == KeyIsolation && s.Value == ReadCommitted {
 			t.UsedBy = append(t.UsedBy, s)
 		}
 	}
@@ -151,14 +150,14 @@ func (f facts) lateWrite() target.Hazard {
 }
 
 func (f facts) abortedRead() target.Hazard {
-	const key = configfile.KeyIsolation
+	const key = KeyIsolation
 	h := target.Hazard{
 		Name: "aborted-read", Settings: f.named(key), Result: unknown,
 		Title: "Consumers read records of aborted or open transactions",
 		Why:   "Every consumer needs " + key + "=read_committed. That is the default of librdkafka, but not of Java.",
 	}
-	switch committed := f.all(key, configfile.ReadCommitted); {
-	case f.some(key, configfile.ReadUncommitted):
+	switch committed := f.all(key, ReadCommitted); {
+	case f.some(key, ReadUncommitted):
 		h.Result = possible
 	case committed && h.Settings[0].Source == target.FromFlag:
 		h.Result, h.Why = prevented, "Consumers stop at the last stable offset, and skip aborted records."

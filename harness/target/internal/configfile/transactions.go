@@ -6,19 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-)
 
-// The keys of a Client scope, whatever a framework calls them.
-const (
-	KeyTransactionalID = "transactional.id"
-	KeyGuarantee       = "processing.guarantee" // present only if it may be exactly-once
-	KeyIsolation       = "isolation.level"
-)
-
-// The values of KeyIsolation.
-const (
-	ReadCommitted   = "read_committed"
-	ReadUncommitted = "read_uncommitted"
+	"github.com/assay-project/assay/harness/target/internal/atomicity"
 )
 
 var (
@@ -49,22 +38,22 @@ func (l *loader) addTransactionClients(s Scope, entries []entry) {
 			}
 		case off && v.Unresolved == "" && v.Assumed == "":
 		case m[1] == "processingguarantee":
-			l.add(s, []entry{{KeyGuarantee, v}})
+			l.add(s, []entry{{atomicity.KeyGuarantee, v}})
 		default:
-			l.add(s, []entry{{KeyTransactionalID, v}})
+			l.add(s, []entry{{atomicity.KeyTransactionalID, v}})
 		}
 	}
-	if group, ok := last(entries, "group.id"); ok && !done[KeyIsolation] && !done["consumer."+KeyIsolation] {
-		l.add(s, isolation(Value{Text: ReadUncommitted, At: group.At, Default: true, Caveat: "the default depends on the client"}))
+	if group, ok := last(entries, "group.id"); ok && !done[atomicity.KeyIsolation] && !done["consumer."+atomicity.KeyIsolation] {
+		l.add(s, isolation(Value{Text: atomicity.ReadUncommitted, At: group.At, Default: true, Caveat: "the default depends on the client"}))
 	}
 	l.addBootConsumer(s, entries)
 }
 
 // transactionalAcks returns acks=all if a producer certainly uses transactions, which require it.
 func transactionalAcks(entries []entry) []entry {
-	v, _ := last(entries, KeyGuarantee)
+	v, _ := last(entries, atomicity.KeyGuarantee)
 	if !strings.HasPrefix(letters(v.Text), "exactlyonce") {
-		v, _ = last(entries, KeyTransactionalID)
+		v, _ = last(entries, atomicity.KeyTransactionalID)
 	}
 	if v.Text == "" || v.Text == "null" || v.Unresolved != "" || v.Assumed != "" || template.MatchString(v.Text) {
 		return nil
@@ -76,10 +65,10 @@ func transactionalAcks(entries []entry) []entry {
 func (l *loader) addBootConsumer(s Scope, entries []entry) {
 	var level []entry
 	if own := under(entries, "spring.kafka.consumer."); own != nil {
-		level = isolation(Value{Text: ReadUncommitted, At: own[0].At, Default: true})
+		level = isolation(Value{Text: atomicity.ReadUncommitted, At: own[0].At, Default: true})
 	}
 	for _, e := range under(entries, "spring.kafka.properties.", "spring.kafka.consumer.", "spring.kafka.consumer.properties.") {
-		if letters(e.key) == letters(KeyIsolation) {
+		if letters(e.key) == letters(atomicity.KeyIsolation) {
 			level = isolation(e.Value)
 		}
 	}
@@ -90,18 +79,18 @@ func (l *loader) addBootConsumer(s Scope, entries []entry) {
 
 // isolation normalizes the spellings that Spring accepts, such as read-committed.
 func isolation(v Value) []entry {
-	for _, level := range []string{ReadCommitted, ReadUncommitted} {
+	for _, level := range []string{atomicity.ReadCommitted, atomicity.ReadUncommitted} {
 		if letters(v.Text) == letters(level) {
 			v.Text = level
 		}
 	}
-	return []entry{{KeyIsolation, v}}
+	return []entry{{atomicity.KeyIsolation, v}}
 }
 
 // withoutPlainConsumers removes the consumers that set no isolation level, unless another client's
 // settings concern transactions.
 func withoutPlainConsumers(scopes []Scope) []Scope {
-	if slices.ContainsFunc(scopes, func(s Scope) bool { return s.Kind == Client && !s.Values[KeyIsolation].Default }) {
+	if slices.ContainsFunc(scopes, func(s Scope) bool { return s.Kind == Client && !s.Values[atomicity.KeyIsolation].Default }) {
 		return scopes
 	}
 	return slices.DeleteFunc(scopes, func(s Scope) bool { return s.Kind == Client })
