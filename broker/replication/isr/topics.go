@@ -147,7 +147,9 @@ func (b *Broker) CreateTopic(ctx context.Context, asked replication.TopicSpec) (
 		if want == 0 {
 			want = b.opts.Replicas
 		}
-		b.awaitBrokers(ctx, func(c *controller.Cluster) bool { return len(c.Brokers) >= min(want, len(b.members(c))) })
+		b.awaitBrokers(ctx, func(c *controller.Cluster) bool { // a broker is fenced until its first heartbeat
+			return len(c.Brokers) >= min(want, len(b.members(c))) && slices.ContainsFunc(b.members(c), c.Alive)
+		})
 	} else if err := b.awaitReplicas(ctx, asked.Replicas...); err != nil {
 		return out, false, err
 	}
