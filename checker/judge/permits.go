@@ -84,6 +84,9 @@ func (p *permits) rule(a *checker.Anomaly) ruling {
 	if p.transactional(a) && (p.load == nil || p.load(a) == "") {
 		return p.ofTransaction(a)
 	}
+	if a.Class == checker.PollSkip && len(a.Values) > 1 && len(a.Offsets) == len(a.Values) {
+		return p.eachRecord(a)
+	}
 	q := *p
 	if s := p.send(a); a.Class == checker.LostWrite && s != nil && s.Type == histories.OK {
 		q.loss = &loss{reach: p.reach, send: p.run.SendOf(s.Value), head: a.Kind == retention.Premature}
@@ -109,6 +112,22 @@ func (p *permits) rule(a *checker.Anomaly) ruling {
 		return ruling{permitted: true, doubtful: true, why: exemption{Reason: r.denied}}
 	}
 	return r
+}
+
+// eachRecord returns the strictest ruling on any record of a. A loss that explains one record says
+// nothing about its neighbours.
+func (p *permits) eachRecord(a *checker.Anomaly) ruling {
+	all := make([]ruling, len(a.Values))
+	for i := range all {
+		one := *a
+		one.Values, one.Offsets = a.Values[i:i+1], a.Offsets[i:i+1]
+		// The witnesses name the sends of only the first few records.
+		if s := p.send(&one); s != nil && s.Type == histories.OK {
+			one.Witnesses = append(slices.Clip(a.Witnesses), s.Done)
+		}
+		all[i] = p.rule(&one)
+	}
+	return slices.MinFunc(all, compareRulings)
 }
 
 // covers reports whether a permit covers a case, and why.

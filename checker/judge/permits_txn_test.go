@@ -299,6 +299,7 @@ func TestALostMarkerExcusesOnlyLaterSkipsOfItsRecords(t *testing.T) {
 		"an earlier transaction":   {[]int64{11}, 33e9, false},
 		"a later transaction":      {[]int64{51}, 33e9, false},
 		"with another transaction": {[]int64{11, 31}, 33e9, false},
+		"across the lost offset":   {[]int64{11, 31, 51}, 33e9, false},
 	} {
 		skip := checker.Anomaly{Class: checker.PollSkip, Part: 1, Values: c.values, Witnesses: []int64{poll}}
 		for _, value := range c.values {
