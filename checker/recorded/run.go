@@ -171,6 +171,7 @@ type Run struct {
 	// These are in order of completion; a transaction counts by its first completed operation.
 	Txns         []Txn
 	Inits        []Init
+	Membership   []Step        // joins and heartbeats, once a transaction has begun
 	GroupOffsets []GroupOffset // all fetches, and the commits outside transactions
 
 	// Events are what the nemesis and the harness did. Strikes are the faults that took place, in
@@ -278,6 +279,10 @@ func (v *Run) add(p pair, inv, done *histories.Op) {
 	case histories.InitTxn:
 		if inv.Transactor != nil {
 			v.Inits = append(v.Inits, Init{stepOf(inv, done), *inv.Transactor})
+		}
+	case histories.Join, histories.Heartbeat:
+		if len(v.Txns) > 0 && inv.Member != nil {
+			v.Membership = append(v.Membership, stepOf(inv, done))
 		}
 	case histories.Commit, histories.Committed:
 		if inv.Txn == 0 || inv.F == histories.Committed {

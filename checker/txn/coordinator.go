@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
@@ -36,12 +37,13 @@ func (k *check) checkInits() {
 }
 
 // checkCommits requires a commit among the transactions that began after the recovery, if any did.
+// Those with nothing but consumer offsets are left to checkGroup.
 func (k *check) checkCommits() {
 	var r rejections
 	recovered := k.recoveredAt()
 	for i := range k.txns {
 		switch t := &k.txns[i]; {
-		case t.First.Invoke < recovered:
+		case t.First.Invoke < recovered, len(t.Sends) == 0 && len(t.Offsets) > 0:
 		case t.Outcome == histories.OK:
 			return
 		case r.first == nil:
@@ -51,6 +53,32 @@ func (k *check) checkCommits() {
 		}
 	}
 	k.reportOutage(r, "no transaction committed")
+}
+
+// checkGroup requires a committed consumer offset after the recovery, if a member was active then.
+func (k *check) checkGroup() {
+	recovered := k.recoveredAt()
+	for i := range k.txns {
+		if t := &k.txns[i]; t.First.Invoke > recovered && t.Outcome == histories.OK && len(t.Offsets) > 0 {
+			return
+		}
+	}
+	if len(k.offsets) > 0 && !slices.ContainsFunc(k.offsets, func(o *offsetHistory) bool { return !o.hanging }) {
+		return // hanging transactions block every partition, and are already reported
+	}
+	var r rejections
+	for i := range k.run.Membership {
+		s := &k.run.Membership[i]
+		if s.Invoke < recovered {
+			continue
+		}
+		// A member may have to wait for the sessions of others to expire. That time does not count.
+		session := time.Duration(k.run.Op(s.Invoke).Member.Session) * time.Millisecond
+		if r.last = s; r.first == nil || r.first.Call < k.run.Events.Recovery().Time+int64(session) {
+			r.first = s
+		}
+	}
+	k.reportOutage(r, "the consumer group committed no offset")
 }
 
 // reportOutage reports failures after the recovery as a stall. They are only inconclusive if they were

@@ -19,7 +19,7 @@ func (groupEvidence) Check(_ context.Context, h histories.Reader) checker.Result
 	members, lastError := false, ""
 	for op := range h.Ops() {
 		switch {
-		case op.Member == nil:
+		case op.Member == nil, op.Transactor != nil && op.Transactor.ID == probeID:
 			continue
 		case op.F == histories.Commit && op.Type == histories.OK:
 			return checker.Result{Verdict: checker.Valid}

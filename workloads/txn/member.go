@@ -35,15 +35,23 @@ type member struct {
 	turn      int
 }
 
-// process runs one group member until the load ends.
-func (s *scene) process(ctx context.Context, index int) {
-	m := &member{
-		scene: s, consumer: s.NewActor(), producer: s.newProducer(memberID(index), s.cfg.longestTimeout()),
+func (s *scene) newMember(index int, transactionalID string) *member {
+	return &member{
+		scene: s, consumer: s.NewActor(), producer: s.newProducer(transactionalID, s.cfg.longestTimeout()),
 		state:     histories.Member{Name: "m" + strconv.Itoa(index+1), Protocol: s.cfg.rebalance, Session: s.cfg.session.Milliseconds()},
 		positions: make(map[int32]int64),
 	}
-	defer m.consumer.Close()
-	defer m.producer.close()
+}
+
+func (m *member) close() {
+	m.producer.close()
+	m.consumer.Close()
+}
+
+// process runs one group member until the load ends.
+func (s *scene) process(ctx context.Context, index int) {
+	m := s.newMember(index, memberID(index))
+	defer m.close()
 	// At a low rate, the member must still run often enough to keep its session.
 	opsPerHeartbeat := max(1, int(s.Rate*s.cfg.session.Seconds()/heartbeatsPerSession))
 	steps := s.newSchedule(memberStream+uint64(index), min(opsPerTransform*s.cfg.members, opsPerHeartbeat))
@@ -103,10 +111,25 @@ func (m *member) keepMembership(ctx context.Context) bool {
 	return m.joined && len(m.state.Parts) > 0
 }
 
+// nextPartition rotates through the assignment, which must not be empty.
+func (m *member) nextPartition() int32 {
+	m.turn++
+	return m.state.Parts[m.turn%len(m.state.Parts)]
+}
+
+// commitOffset adds an offset to the open transaction.
+func (m *member) commitOffset(ctx context.Context, part int32, offset int64, oversized bool) {
+	op := newOp(histories.Commit, part)
+	op.Offset, op.Member = offset, m.state.Clone()
+	if oversized {
+		op.Bytes = oversizedMetadata
+	}
+	m.obey(m.producer.write(ctx, op).Member)
+}
+
 // read polls the next assigned partition, and reports whether it got any records.
 func (m *member) read(ctx context.Context) (histories.Op, bool) {
-	m.turn++
-	part := m.state.Parts[m.turn%len(m.state.Parts)]
+	part := m.nextPartition()
 	if _, known := m.positions[part]; !known {
 		op := m.do(ctx, stableOffset(part), harness.DefaultOpTimeout)
 		if op.Type != histories.OK {
@@ -127,17 +150,10 @@ func (m *member) read(ctx context.Context) (histories.Op, bool) {
 // to the committed offset: Kafka does not rewind a consumer after an abort.
 func (m *member) transform(ctx context.Context, input *histories.Op, rng *rand.Rand, f failure) {
 	abort := rng.IntN(100) < m.cfg.aborts
-	commitOffset := func() {
-		op := newOp(histories.Commit, input.Part)
-		op.Offset, op.Member = partitions.Position(input), m.state.Clone()
-		if abort && f == noFailure && rng.IntN(oversizedEvery) == 0 {
-			op.Bytes = oversizedMetadata
-		}
-		m.obey(m.producer.write(ctx, op).Member)
-	}
+	oversized := abort && f == noFailure && rng.IntN(oversizedEvery) == 0
 	if !m.producer.run(ctx, transaction{
 		first:   func() { m.emit(ctx, input) },
-		last:    commitOffset,
+		last:    func() { m.commitOffset(ctx, input.Part, partitions.Position(input), oversized) },
 		pause:   func() { m.sleep(ctx, m.cfg.session*7/4) },
 		abort:   abort,
 		failure: f,

@@ -16,6 +16,7 @@ const settleTime = 30 * time.Second
 
 // Settle implements harness.Settling. It commits one more transaction, fences every
 // producer, and waits for the LSO. A transaction that is still open afterwards is hanging.
+// Finally, it tests the consumer group.
 func (w *Workload) Settle(ctx context.Context, run harness.Scene) {
 	select {
 	case <-w.stopped:
@@ -34,6 +35,10 @@ func (w *Workload) Settle(ctx context.Context, run harness.Scene) {
 	s.fence(ctx, probeID)
 	fences.Wait()
 	s.awaitStable(ctx)
+	if w.cfg.members > 0 {
+		s.probeGroup(ctx)
+		s.fence(ctx, probeID)
+	}
 }
 
 // retry calls try until it succeeds or the time has passed.
@@ -63,6 +68,30 @@ func (s *scene) probe(ctx context.Context) {
 		}
 	}
 	retry(ctx, settleTime, func() bool { return p.initialize(ctx) && p.run(ctx, transaction{first: sendAll, last: func() {}}) })
+}
+
+// probeGroup shows that a new member can join and commit an offset after the recovery. It commits the
+// current offset again, so it changes no evidence. The sessions of the other members expire first.
+func (s *scene) probeGroup(ctx context.Context) {
+	m := s.newMember(s.cfg.members, probeID)
+	defer m.close()
+	// The backoff of retry could exceed a short session.
+	gap, deadline := min(retryGap, s.cfg.session/heartbeatsPerSession), time.Now().Add(2*s.cfg.session+settleTime)
+	for time.Now().Before(deadline) {
+		if m.recommit(ctx) || !harness.Sleep(ctx, gap) {
+			return
+		}
+	}
+}
+
+// recommit makes one attempt to commit the group's current offset in a transaction.
+func (m *member) recommit(ctx context.Context) bool {
+	if !m.producer.initialize(ctx) || !m.keepMembership(ctx) {
+		return false
+	}
+	current := m.do(ctx, stableOffset(m.nextPartition()), harness.DefaultOpTimeout)
+	commit := func() { m.commitOffset(ctx, current.Part, max(0, current.Offset), false) }
+	return current.Type == histories.OK && m.producer.run(ctx, transaction{first: commit, last: func() {}})
 }
 
 // awaitStable polls until the LSO of every partition has reached its high watermark, and the group

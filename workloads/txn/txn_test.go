@@ -76,7 +76,8 @@ func (c *model) Invoke(_ context.Context, op histories.Op) (_ histories.Op, err 
 	switch m := op.Member; {
 	case op.F == histories.Poll || op.F == histories.Final:
 		c.read(&op)
-	case op.F == histories.Committed && pending && c.bug != "ignores RequireStable",
+	case c.generation > 2 && c.bug == "stops accepting "+op.F, // after some progress
+		op.F == histories.Committed && pending && c.bug != "ignores RequireStable",
 		op.F == histories.Join && time.Since(c.heard) < time.Second:
 		err = harness.ErrNotApplied
 	case op.F == histories.Committed:
@@ -177,6 +178,8 @@ func TestWorkloadProvokesBugs(t *testing.T) {
 		"does not fence members":    checker.DuplicateProcessing,
 		"ignores RequireStable":     checker.DuplicateProcessing,
 		"forgets open transactions": checker.HangingTransaction,
+		"stops accepting join":      checker.Stall,
+		"stops accepting commit":    checker.Stall,
 	} {
 		t.Run(bug, func(t *testing.T) { require.Positive(t, check(bug).Figures[string(want)]) })
 	}
@@ -237,5 +240,7 @@ func TestGroupThatNeverWorkedIsInconclusive(t *testing.T) {
 	require.Equal(t, checker.Unknown, check(join).Verdict)
 	require.Contains(t, check(join).Reason, join.Err)
 	require.Equal(t, checker.Valid, check(join, commit).Verdict)
+	commit.Transactor = &histories.Transactor{ID: probeID}
+	require.Equal(t, checker.Unknown, check(join, commit).Verdict, "the probe processes no input")
 	require.Equal(t, checker.Valid, check(histories.Op{F: histories.Send}).Verdict)
 }
