@@ -198,15 +198,41 @@ func (p *permits) skippedAsAborted(a *checker.Anomaly) (r ruling) {
 			return ruling{}
 		}
 		txn := p.run.Txn(p.run.Sends[i].Txn)
+		if p.lives.Late(txn) != nil {
+			return ruling{}
+		}
 		t := txnCase{p, p.lives.Of(txn), histories.Never}
-		s := &p.run.Whole().Sends[i]
-		marker := txnCase{p, t.life, c.Seen}.lostMarker(s.Part, s.Offset)
+		marker := txnCase{p, t.life, c.Seen}.abortedByMarkerLoss(i)
 		if txn.Outcome == histories.OK {
 			t.life.Settled = txn.End.Return
 		}
 		if own := better(t.lostState(), marker); n == 0 || compareRulings(own, r) < 0 {
 			r = own
 		}
+	}
+	return r
+}
+
+// abortedByMarkerLoss decides whether an abort marker may have replaced the lost commit marker of the
+// i-th send. If the record is visible at the end, a second loss must have removed that abort marker.
+func (t txnCase) abortedByMarkerLoss(i int32) ruling {
+	s := &t.run.Whole().Sends[i]
+	r := t.lostMarker(s.Part, s.Offset)
+	if !r.permitted || t.run.Visibility(i) != recorded.Visible {
+		return r
+	}
+	if t.losses == nil { // only event logs can count the losses
+		r.doubtful = true
+		return r
+	}
+	untilRead, times := txnlife.Life{Began: t.life.Began, Settled: t.seen}, make(map[int64]bool)
+	for n := range t.losses {
+		if l := &t.losses[n]; l.Group == t.group(s.Part) && untilRead.LostMarker(l, s.Part, s.Offset) {
+			times[l.At] = true
+		}
+	}
+	if len(times) < 2 {
+		return ruling{}
 	}
 	return r
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/txn"
 	"github.com/assay-project/assay/histories"
@@ -287,29 +288,48 @@ func TestAForgottenAbortExcusesASkip(t *testing.T) {
 }
 
 func TestALostMarkerExcusesOnlyLaterSkipsOfItsRecords(t *testing.T) {
-	h := txnRun{}.history()
-	poll := int64(slices.IndexFunc(h, func(op histories.Op) bool { return op.F == histories.Poll }))
+	gone := txnRun{faults: map[int64]string{1: "gone", 3: "gone", 5: "gone"}}
+	late := gone
+	late.late = &histories.LateRequest{API: "EndTxn", TransactionalID: "a", Held: 21e9, Delivered: 30.5e9}
 	for name, c := range map[string]struct {
-		values []int64
-		lostAt int64
-		want   bool
+		run            txnRun
+		values, lostAt []int64
+		want           bool
 	}{
-		"lost before the read":     {[]int64{31}, 33e9, true},
-		"lost after the read":      {[]int64{31}, 90e9, false},
-		"an earlier transaction":   {[]int64{11}, 33e9, false},
-		"a later transaction":      {[]int64{51}, 33e9, false},
-		"with another transaction": {[]int64{11, 31}, 33e9, false},
-		"across the lost offset":   {[]int64{11, 31, 51}, 33e9, false},
+		"lost before the read":     {gone, []int64{31}, []int64{33e9}, true},
+		"lost after the read":      {gone, []int64{31}, []int64{90e9}, false},
+		"an earlier transaction":   {gone, []int64{11}, []int64{33e9}, false},
+		"a later transaction":      {gone, []int64{51}, []int64{33e9}, false},
+		"with another transaction": {gone, []int64{11, 31}, []int64{33e9}, false},
+		"across the lost offset":   {gone, []int64{11, 31, 51}, []int64{33e9}, false},
+		"ended by a late request":  {late, []int64{31}, []int64{33e9}, false},
+		"visible after one loss":   {txnRun{}, []int64{31}, []int64{33e9}, false},
+		"visible after two losses": {txnRun{}, []int64{31}, []int64{33e9, 90e9}, true},
 	} {
+		h := c.run.history()
+		poll := int64(slices.IndexFunc(h, func(op histories.Op) bool { return op.F == histories.Poll }))
 		skip := checker.Anomaly{Class: checker.PollSkip, Part: 1, Values: c.values, Witnesses: []int64{poll}}
 		for _, value := range c.values {
 			skip.Offsets = append(skip.Offsets, 2*(value/10))
 		}
-		j := judged(judge.Input{History: h}, says{
-			Anomalies: []checker.Anomaly{skip},
-			Losses:    markerLoss(func(l *checker.Loss) { l.At = c.lostAt }),
-		})
-		require.Equal(t, c.want, j.Anomalies[0].Permitted, name)
+		found := says{Anomalies: []checker.Anomaly{skip}}
+		for _, at := range c.lostAt {
+			found.Losses = append(found.Losses, markerLoss(func(l *checker.Loss) { l.At = at })...)
+		}
+		require.Equal(t, c.want, judged(judge.Input{History: h}, found).Anomalies[0].Permitted, name)
+	}
+}
+
+func TestALossMustCoverAWholeSkip(t *testing.T) {
+	b := histtest.New()
+	for i := range int64(300) {
+		b.Send(0, 0, i+1).OK(i)
+	}
+	b.At(40*time.Second).Poll(1, 0, 0).OK(300, histtest.Msgs(299, 300)...)
+	for last, want := range map[int64]bool{3: false, 150: false, 298: true} {
+		loss := checker.Loss{Last: last, Until: 30e9, At: 33e9, Full: true}
+		j := judged(judge.Input{History: b.History()}, order.New(), says{Losses: []checker.Loss{loss}})
+		require.Equal(t, want, j.Anomalies[0].Permitted, "lost up to offset %d", last)
 	}
 }
 
