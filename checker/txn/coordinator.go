@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -31,7 +32,7 @@ func (k *check) checkInits() {
 		if r := busy[id]; r.first != nil && k.overdue(r.first.Call, r.last.Call) {
 			k.reportBusy(id, r)
 		} else {
-			k.reportOutage(failing[id], fmt.Sprintf("transactional ID %s could not be initialized", id))
+			k.reportOutage(checker.Stall, failing[id], 0, fmt.Sprintf("transactional ID %s could not be initialized", id))
 		}
 	}
 }
@@ -52,46 +53,40 @@ func (k *check) checkCommits() {
 			r.last = &t.First
 		}
 	}
-	k.reportOutage(r, "no transaction committed")
+	k.reportOutage(checker.Stall, r, 0, "no transaction committed")
 }
 
-// checkGroup requires a committed consumer offset after the recovery, if a member was active then.
+// checkGroup requires a committed consumer offset if a new member tried to join after the recovery.
 func (k *check) checkGroup() {
-	recovered := k.recoveredAt()
-	for i := range k.txns {
-		if t := &k.txns[i]; t.First.Invoke > recovered && t.Outcome == histories.OK && len(t.Offsets) > 0 {
-			return
-		}
+	steps := k.run.Membership
+	if len(steps) == 0 {
+		return
 	}
-	if len(k.offsets) > 0 && !slices.ContainsFunc(k.offsets, func(o *offsetHistory) bool { return !o.hanging }) {
-		return // hanging transactions block every partition, and are already reported
+	last := &steps[len(steps)-1]
+	member := k.run.Op(last.Invoke).Member
+	first := &steps[slices.IndexFunc(steps, func(s recorded.Step) bool { return k.run.Op(s.Invoke).Member.Name == member.Name })]
+	committed := slices.ContainsFunc(k.txns, func(t transaction) bool {
+		return t.First.Invoke > first.Invoke && t.Outcome == histories.OK && len(t.Offsets) > 0
+	})
+	// If hanging transactions block every partition, the cause is already reported.
+	blocked := len(k.offsets) > 0 && !slices.ContainsFunc(k.offsets, func(o *offsetHistory) bool { return !o.hanging })
+	if first.Invoke > k.recoveredAt() && !committed && !blocked {
+		expiry := time.Duration(member.Session) * time.Millisecond // of the other members' sessions
+		k.reportOutage(checker.StuckGroup, rejections{first, last}, expiry, "the consumer group committed no offset")
 	}
-	var r rejections
-	for i := range k.run.Membership {
-		s := &k.run.Membership[i]
-		if s.Invoke < recovered {
-			continue
-		}
-		// A member may have to wait for the sessions of others to expire. That time does not count.
-		session := time.Duration(k.run.Op(s.Invoke).Member.Session) * time.Millisecond
-		if r.last = s; r.first == nil || r.first.Call < k.run.Events.Recovery().Time+int64(session) {
-			r.first = s
-		}
-	}
-	k.reportOutage(r, "the consumer group committed no offset")
 }
 
-// reportOutage reports failures after the recovery as a stall. They are only inconclusive if they were
-// brief, or if a fault may have damaged the transaction log, whose recovery is not verified.
-func (k *check) reportOutage(r rejections, what string) {
+// reportOutage reports failures after the recovery that outlast a grace period. They are only inconclusive
+// if they were brief, or if a fault may have damaged an internal topic, whose recovery is not verified.
+func (k *check) reportOutage(class checker.Class, r rejections, grace time.Duration, what string) {
 	if r.first == nil {
 		return
 	}
-	if _, harmless := k.quietSince(r.last.Call); !harmless || !k.overdue(r.first.Call, r.last.Call) {
+	if _, harmless := k.quietSince(r.last.Call); !harmless || !k.overdue(r.first.Call+int64(grace), r.last.Call) {
 		k.set.Undecided(what + " after the recovery")
 		return
 	}
-	a := checker.Anomaly{Class: checker.Stall, Part: noPart}
+	a := checker.Anomaly{Class: class, Part: noPart}
 	a.Witnesses = []int64{r.first.Invoke, r.first.Done, r.last.Invoke, r.last.Done}
 	k.report(a, "%s after the recovery, despite attempts from %s to %s",
 		what, histories.Seconds(r.first.Call), histories.Seconds(r.last.Call))

@@ -11,9 +11,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// failedJoins recovers, and then records a rejected join every 10 s for a minute.
+// failedJoins records a rejected join every 10 s for a minute.
 func (s story) failedJoins(session time.Duration) {
-	s.Recovered("")
 	for at := 10 * time.Second; at <= time.Minute; at += 10 * time.Second {
 		op := histories.New(histories.Invoke, 7, histories.Join)
 		op.Member = &histories.Member{Name: "m1", Session: session.Milliseconds()}
@@ -24,8 +23,8 @@ func (s story) failedJoins(session time.Duration) {
 }
 
 // commitOffset commits a transaction without records.
-func (s story) commitOffset() {
-	t := s.Txn(8, 8).By(producer("p1"))
+func (s story) commitOffset(number int64) {
+	t := s.Txn(8, number).By(producer("p1"))
 	t.Offset(9, 0).Done()
 	t.Commit().Done()
 	s.StableOffset(0, 9).OK(0)
@@ -33,17 +32,19 @@ func (s story) commitOffset() {
 
 func TestRecordsAndOffsetsMustCommitAfterTheRecovery(t *testing.T) {
 	checkTwins(t, []twins{
-		{"only records commit", is(checker.Stall), "the consumer group committed no offset", func(s story) {
+		{"only records commit", is(checker.StuckGroup), "the consumer group committed no offset", func(s story) {
+			s.Recovered("")
+			s.commitOffset(7) // by a member of the load
 			s.failedJoins(6 * time.Second)
 			if s.write(1).Commit().Done(); !s.bad {
-				s.commitOffset()
+				s.commitOffset(8)
 			}
 		}},
 		{"only offsets commit", is(checker.Stall), "no transaction committed", func(s story) {
 			s.Recovered("")
 			s.write(1).Commit().Fail()
 			s.At(time.Minute)
-			s.commitOffset()
+			s.commitOffset(8)
 			if s.write(2).Commit().Fail(); !s.bad {
 				s.write(3).Commit().Done()
 			}
@@ -53,6 +54,7 @@ func TestRecordsAndOffsetsMustCommitAfterTheRecovery(t *testing.T) {
 
 func TestWaitingForSessionsToExpireIsNoStall(t *testing.T) {
 	s := newStory(false)
+	s.Recovered("")
 	s.failedJoins(time.Minute)
 	r := txn.New(txn.Config{}).Check(t.Context(), s.History())
 	require.Equal(t, checker.Unknown, r.Verdict)

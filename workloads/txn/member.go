@@ -63,6 +63,9 @@ func (s *scene) process(ctx context.Context, index int) {
 			m.transform(ctx, &input, rng, steps.failure())
 		}
 	}
+	if m.joined { // so that probeGroup need not wait for the session timeout
+		m.do(ctx, newOp(histories.Leave, 0), harness.DefaultOpTimeout)
+	}
 }
 
 // do performs an op of the consumer.

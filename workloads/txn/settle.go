@@ -11,8 +11,13 @@ import (
 	"github.com/assay-project/assay/workloads/internal/partitions"
 )
 
-// settleTime bounds each step of Settle. Kafka looks for expired transactions every 10 s.
-const settleTime = 30 * time.Second
+const (
+	// settleTime bounds each step of Settle. Kafka looks for expired transactions every 10 s.
+	settleTime = 30 * time.Second
+	// longestSession is how long a member that could not leave may keep its partitions. With the consumer
+	// protocol the broker chooses the session timeout, and this is Kafka's default maximum.
+	longestSession = time.Minute
+)
 
 // Settle implements harness.Settling. It commits one more transaction, fences every
 // producer, and waits for the LSO. A transaction that is still open afterwards is hanging.
@@ -71,12 +76,12 @@ func (s *scene) probe(ctx context.Context) {
 }
 
 // probeGroup shows that a new member can join and commit an offset after the recovery. It commits the
-// current offset again, so it changes no evidence. The sessions of the other members expire first.
+// current offset again, so it changes no evidence.
 func (s *scene) probeGroup(ctx context.Context) {
 	m := s.newMember(s.cfg.members, probeID)
 	defer m.close()
 	// The backoff of retry could exceed a short session.
-	gap, deadline := min(retryGap, s.cfg.session/heartbeatsPerSession), time.Now().Add(2*s.cfg.session+settleTime)
+	gap, deadline := min(retryGap, s.cfg.session/heartbeatsPerSession), time.Now().Add(longestSession+s.cfg.session+settleTime)
 	for time.Now().Before(deadline) {
 		if m.recommit(ctx) || !harness.Sleep(ctx, gap) {
 			return

@@ -75,6 +75,7 @@ func (w *Workload) Functions() []harness.Function {
 		{Name: histories.Final, ReadOnly: true, Answer: read},
 		{Name: histories.Join},
 		{Name: histories.Heartbeat},
+		{Name: histories.Leave},
 		{Name: histories.Commit},
 		{Name: histories.Committed, ReadOnly: true, Answer: harness.FieldOffset},
 	}

@@ -24,6 +24,7 @@ import (
 type model struct {
 	bug     string
 	initErr error
+	session time.Duration // overrides that second
 
 	mu                 sync.Mutex // guards the rest
 	log                []modelRecord
@@ -78,7 +79,7 @@ func (c *model) Invoke(_ context.Context, op histories.Op) (_ histories.Op, err 
 		c.read(&op)
 	case c.generation > 2 && c.bug == "stops accepting "+op.F, // after some progress
 		op.F == histories.Committed && pending && c.bug != "ignores RequireStable",
-		op.F == histories.Join && time.Since(c.heard) < time.Second:
+		op.F == histories.Join && time.Since(c.heard) < cmp.Or(c.session, time.Second):
 		err = harness.ErrNotApplied
 	case op.F == histories.Committed:
 		op.Offset = c.offset
@@ -87,6 +88,7 @@ func (c *model) Invoke(_ context.Context, op histories.Op) (_ histories.Op, err 
 		c.heard, m.Generation, m.Parts = time.Now(), c.generation, []int32{0}
 	case m != nil && m.Generation != c.generation && (op.F != histories.Commit || c.bug != "does not fence members"):
 		m.Told, err = histories.ToldFenced, harness.ErrNotApplied
+	case op.F == histories.Leave: // lost, so the session has to expire
 	case op.F == histories.Heartbeat:
 		c.heard = time.Now()
 	case op.Transactor != nil:
@@ -178,11 +180,18 @@ func TestWorkloadProvokesBugs(t *testing.T) {
 		"does not fence members":    checker.DuplicateProcessing,
 		"ignores RequireStable":     checker.DuplicateProcessing,
 		"forgets open transactions": checker.HangingTransaction,
-		"stops accepting join":      checker.Stall,
-		"stops accepting commit":    checker.Stall,
+		"stops accepting join":      checker.StuckGroup,
+		"stops accepting commit":    checker.StuckGroup,
 	} {
 		t.Run(bug, func(t *testing.T) { require.Positive(t, check(bug).Figures[string(want)]) })
 	}
+}
+
+func TestProbeOutlastsTheBrokersSessionTimeout(t *testing.T) {
+	c := newModel("")
+	c.session = time.Minute
+	r := txn.New(txn.Config{}).Check(t.Context(), runOn(t, c))
+	require.Equal(t, checker.Valid, r.Verdict, "%+v", r)
 }
 
 func TestWindowKeepsItsSteps(t *testing.T) {
