@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 )
@@ -118,15 +119,34 @@ func (k *check) hidden(s *stored) bool {
 	return k.present(s) && s.offset < k.logs.stable[s.partition] && !k.logs.visible[s.place]
 }
 
-// tookEffect reports whether a group has an offset that only this transaction can have committed.
+// tookEffect reports whether a group has an offset, and this transaction is its most likely source.
+// Of equally likely sources, the last one counts.
 func (k *check) tookEffect(t *transaction, o txnOffset) bool {
 	has, ok := k.logs.offsets[passedKey{o.group, o.partition}]
 	if !ok || has.pending || has.offset != o.offset {
 		return false
 	}
+	own := k.likelihood(t)
 	return !slices.ContainsFunc(k.groups[o.group][o.topic][o.number], func(c commit) bool {
-		return c.offset == o.offset && c.txn != t && (c.txn == nil || c.txn.outcome() != txnAborted)
+		if c.offset != o.offset || c.txn == t {
+			return false
+		}
+		return c.txn == nil || cmp.Or(k.likelihood(c.txn)-own, c.txn.began.n-t.began.n) > 0
 	})
+}
+
+// likelihood ranks the evidence that a transaction has committed, without using its offsets.
+func (k *check) likelihood(t *transaction) int {
+	const aborted, unlikely, possible, committed = 0, 1, 2, 3
+	switch outcome := t.outcome(); {
+	case outcome == txnAborted:
+		return aborted
+	case outcome == txnCommitted, slices.ContainsFunc(t.copies, k.visible):
+		return committed
+	case outcome == txnOpen, slices.ContainsFunc(t.copies, k.hidden):
+		return unlikely
+	}
+	return possible
 }
 
 // txnGroups returns the groups whose offsets were committed in transactions.

@@ -21,6 +21,7 @@ type shop struct {
 	t *testing.T
 	*Cluster
 	producer *kgo.Client
+	txnID    string
 }
 
 // inShop runs a subtest in virtual time, with a transaction.version.
@@ -59,6 +60,7 @@ func (s *shop) client(opts ...kgo.Opt) *kgo.Client {
 
 // restart abandons the producer, and starts another.
 func (s *shop) restart(id string) {
+	s.txnID = id
 	s.producer = s.client(kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Second))
 }
 
@@ -94,6 +96,21 @@ func (s *shop) commitUnanswered(a Answer) {
 	require.NoError(s.t, s.Heal(s.t.Context()))
 }
 
+// commitOffsetsUnanswered is commitUnanswered for a transaction without records, which the client
+// would not end.
+func (s *shop) commitOffsetsUnanswered(a Answer) {
+	id, epoch, err := s.producer.ProducerID(s.t.Context())
+	require.NoError(s.t, err)
+	a.API, a.Times = "EndTxn", Always
+	require.NoError(s.t, s.Choose(a))
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
+	defer cancel()
+	req := kmsg.EndTxnRequest{TransactionalID: s.txnID, ProducerID: id, ProducerEpoch: epoch, Commit: true}
+	resp, err := req.RequestWith(ctx, s.producer)
+	require.True(s.t, err != nil || resp.ErrorCode != 0)
+	require.NoError(s.t, s.Heal(s.t.Context()))
+}
+
 // lateEnd ends the open transaction without its producer, as a late request does (KAFKA-17754).
 func (s *shop) lateEnd(commit bool) {
 	id, epoch, err := s.producer.ProducerID(s.t.Context())
@@ -126,19 +143,21 @@ func (s *shop) readInput() {
 }
 
 // addOffset adds the offset after that message to the transaction, for the group "g".
-func (s *shop) addOffset() {
+func (s *shop) addOffset() { s.addOffsetAt(1) }
+
+func (s *shop) addOffsetAt(offset int64) {
 	ctx := s.t.Context()
 	id, epoch, err := s.producer.ProducerID(ctx)
 	require.NoError(s.t, err)
-	add := kmsg.AddOffsetsToTxnRequest{TransactionalID: "t", ProducerID: id, ProducerEpoch: epoch, Group: "g"}
+	add := kmsg.AddOffsetsToTxnRequest{TransactionalID: s.txnID, ProducerID: id, ProducerEpoch: epoch, Group: "g"}
 	_, err = add.RequestWith(ctx, s.producer)
 	require.NoError(s.t, err)
 	metadata, err := new(kmsg.MetadataRequest).RequestWith(ctx, s.producer)
 	require.NoError(s.t, err)
-	req := kmsg.TxnOffsetCommitRequest{TransactionalID: "t", ProducerID: id, ProducerEpoch: epoch, Group: "g", Generation: -1}
+	req := kmsg.TxnOffsetCommitRequest{TransactionalID: s.txnID, ProducerID: id, ProducerEpoch: epoch, Group: "g", Generation: -1}
 	for _, t := range metadata.Topics {
 		if *t.Topic == "in" {
-			offsets := []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 1}}
+			offsets := []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: offset}}
 			req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "in", TopicID: t.TopicID, Partitions: offsets}}
 		}
 	}
@@ -303,6 +322,32 @@ func TestOffsetsCountWhenTheirTransactionCommits(t *testing.T) {
 			s.fails(s.Stored, `the commit of group "g" at in/0 offset 1: .*`+want)
 		})
 	}
+}
+
+func TestIndeterminateTransactionsWithTheSameOffset(t *testing.T) {
+	rejected, dropped := Answer{Code: kerr.CoordinatorNotAvailable.Code}, Answer{Drop: true}
+	attempt := func(s *shop, a Answer, values ...string) {
+		s.begin(values...)
+		s.addOffset()
+		s.commitOffsetsUnanswered(a)
+		s.restart("t")
+		_, _, err := s.producer.ProducerID(s.t.Context())
+		require.NoError(s.t, err)
+	}
+	inBothVersions(t, "offsets only", func(s *shop) {
+		s.readInput()
+		attempt(s, rejected)
+		attempt(s, rejected)
+		s.fails(s.Processed, "never committed past it", "in")
+		attempt(s, dropped)
+		s.passes(s.Processed, 1, "in")
+	})
+	inBothVersions(t, "the later one has aborted records", func(s *shop) {
+		s.readInput()
+		attempt(s, dropped)
+		attempt(s, rejected, "output")
+		s.passes(s.Processed, 1)
+	})
 }
 
 // A marker leaves a gap between messages, like compaction. It must not hide a loss at its offset.
