@@ -57,6 +57,7 @@ type check struct {
 	// before leaves out what was sent or acknowledged later, as a time since the start; 0: nothing.
 	before   time.Duration
 	patience time.Duration
+	called   moment // when the test began to wait; zero: it does not wait
 	Verdict
 	txnCheck
 	inFlight bool // a message may still be acknowledged
@@ -89,8 +90,12 @@ func (c *Cluster) Stored(ctx context.Context, scope Scope) Verdict {
 // patience. Without needsLogs or transactions, the logs are read only once progress stalls.
 func (c *Cluster) await(ctx context.Context, scope Scope, needsLogs bool, what string, judge func(*check, *message)) Verdict {
 	var before time.Duration
+	c.ledger.mu.Lock()
+	called := c.ledger.now()
+	c.ledger.mu.Unlock()
 	look := func(withLogs bool) *check {
 		k := &check{ledger: c.ledger, topics: scope.Topics, group: scope.Group, before: before, patience: c.cfg.Patience}
+		k.called = called
 		if withLogs || c.ledger.transactional() {
 			k.logs = c.readLogs(ctx, scope.Topics)
 		}

@@ -18,6 +18,7 @@ const (
 	txnCommitted                    // all of it must take effect
 	txnAborted                      // none of it may
 	txnIndeterminate                // all or none: its commit has no definite response
+	txnRunning                      // too new for a check: see check.running
 )
 
 // incarnation is a transactional producer during one epoch.

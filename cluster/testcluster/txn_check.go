@@ -27,7 +27,7 @@ type txnCheck struct {
 func (k *check) checkTransactions() {
 	before := len(k.Missing)
 	for _, t := range k.txns {
-		if k.before > 0 && t.began.at > k.before {
+		if k.before > 0 && t.began.at > k.before || k.outcomes[t] == txnRunning {
 			continue
 		}
 		if k.outcomes[t] == txnOpen || k.outcomes[t] == txnAborted {

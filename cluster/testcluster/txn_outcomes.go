@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 )
 
 // This file reduces the ledger to what must take effect, so that the checks of messages need no
@@ -19,9 +20,16 @@ func (k *check) resolve() {
 		k.due = k.messages
 		return
 	}
+	active := map[string]bool{} // transactional IDs that have committed during the check
 	for _, t := range k.txns {
 		if k.outcomes[t] = t.outcome(); k.outcomes[t] == txnIndeterminate {
 			k.outcomes[t] = k.observed(t)
+		}
+		if active[t.id] && k.running(t) {
+			k.outcomes[t] = txnRunning
+		}
+		if k.called.n > 0 && t.told == txnCommitted && t.ended.n > k.called.n {
+			active[t.id] = true
 		}
 		for _, s := range t.sends {
 			if _, again := k.committedSends[s.m]; !again && k.outcomes[t] == txnCommitted {
@@ -39,6 +47,23 @@ func (k *check) resolve() {
 			k.dueByID[id] = append(k.dueByID[id], due)
 		}
 	}
+}
+
+// running reports whether a transaction began during the check, and the logs cannot show its result
+// yet. A busy producer always has one, so the check ignores it. Its offsets and messages do not count
+// either, so an input or an expected message still waits for it.
+func (k *check) running(t *transaction) bool {
+	if t.began.n < k.called.n || time.Since(k.start)-t.began.at >= k.patience || k.outcomes[t] == txnAborted {
+		return false
+	}
+	return t.told == txnOpen || t.ended.n > k.logs.asked.n ||
+		slices.ContainsFunc(t.copies, k.unstable) ||
+		slices.ContainsFunc(t.offsets, func(o txnOffset) bool { return k.pending(o) && k.lastTxnCommit(o) == t })
+}
+
+// pending reports whether a group's offset is unknown.
+func (k *check) pending(o txnOffset) bool {
+	return !k.logs.offsetsRead[o.group] || k.logs.offsets[passedKey{o.group, o.partition}].pending
 }
 
 // committedSend is the first send of a message in a transaction that committed.
@@ -83,9 +108,6 @@ func (k *check) commitsOf(group string, p partition) []commit {
 // observed returns the outcome of an indeterminate transaction by its effects. One visible part makes
 // all of it due. It stays indeterminate if its records were removed and its offsets overwritten.
 func (k *check) observed(t *transaction) outcome {
-	pending := func(o txnOffset) bool {
-		return !k.logs.offsetsRead[o.group] || k.logs.offsets[passedKey{o.group, o.partition}].pending
-	}
 	effective := func(o txnOffset) bool { return k.tookEffect(t, o) }
 	switch {
 	case slices.ContainsFunc(t.copies, k.visible), slices.ContainsFunc(t.offsets, effective):
@@ -94,7 +116,7 @@ func (k *check) observed(t *transaction) outcome {
 		return txnOpen
 	case slices.ContainsFunc(t.copies, k.hidden):
 		return txnAborted
-	case slices.ContainsFunc(t.offsets, pending):
+	case slices.ContainsFunc(t.offsets, k.pending):
 		return txnOpen
 	}
 	return txnIndeterminate
