@@ -57,6 +57,16 @@ type session struct {
 	id    int32                                      // 0: the broker has not created one
 	epoch int32                                      // of the next request; 0 asks for a new session
 	parts map[int32]kmsg.FetchResponseTopicPartition // their last reported offsets
+	conn  *pipe                                      // of the last request
+}
+
+// on returns the session for a request on a connection. A new connection replaces the session,
+// because a restarted broker may have given its id to another client.
+func (s session) on(conn *pipe) session {
+	if s.conn != conn || !conn.alive() {
+		return session{id: s.id}
+	}
+	return s
 }
 
 // sendFetch sends a request for one topic, in a session if the fetch asks for that. It restores
@@ -66,7 +76,7 @@ func (c *Client) sendFetch(ctx context.Context, f *fetch, req *kmsg.FetchRequest
 		return c.askFetch(ctx, f, req)
 	}
 	key := sessionKey{f.addr, req.Topics[0].Topic, req.Topics[0].TopicID}
-	s := c.sessions[key]
+	s := c.sessions[key].on(c.readers[f.addr])
 	c.sessions[key] = session{id: s.id} // after a failure, the next request replaces the session
 	resp, err := c.askFetch(ctx, f, s.request(*req))
 	if errors.Is(err, kerr.FetchSessionIDNotFound) || errors.Is(err, kerr.InvalidFetchSessionEpoch) {
@@ -76,7 +86,9 @@ func (c *Client) sendFetch(ctx context.Context, f *fetch, req *kmsg.FetchRequest
 	if err != nil {
 		return nil, err
 	}
-	c.sessions[key] = s.advance(req, resp)
+	s = s.advance(req, resp)
+	s.conn = c.readers[f.addr]
+	c.sessions[key] = s
 	return resp, nil
 }
 

@@ -153,6 +153,15 @@ func TestFetchSessionTracksItsPartitions(t *testing.T) {
 	require.Equal(t, session{id: 9}, s.advance(request(0), response(9, kerr.NotLeaderForPartition.Code)))
 }
 
+func TestANewConnectionReplacesTheFetchSession(t *testing.T) {
+	conn := &pipe{}
+	s := session{id: 9, epoch: 2, conn: conn}
+	require.Equal(t, s, s.on(conn))
+	require.Equal(t, session{id: 9}, s.on(&pipe{}), "another request has reconnected")
+	conn.over = net.ErrClosed
+	require.Equal(t, session{id: 9}, s.on(conn), "this request will reconnect")
+}
+
 func TestOnlyAResponseWithRecordsMayOmitAPartition(t *testing.T) {
 	var c Client
 	accepts := func(index int32, records ...byte) bool {
