@@ -34,6 +34,7 @@ func (*composeDownError) Error() string { return "--compose is supported only by
 type composeCluster struct {
 	*docker.Project
 	bootstrap []string
+	found     target.Found // its nodes are the ones mapped to containers
 	notes     []string
 }
 
@@ -120,7 +121,7 @@ func (c *composeCluster) await(ctx context.Context, cfg external.Config, stderr 
 		}
 		switch waited := time.Since(began); {
 		case err == nil && (assigned.Complete || time.Since(changed) > composeJoinTime || waited > composeStartTime):
-			c.notes = assigned.Notes
+			c.found, c.notes = found, assigned.Notes
 			return nil
 		case err != nil && waited > composeStartTime:
 			return fmt.Errorf("the cluster is not ready after %v (--bootstrap SERVICE:PORT selects a listener): %w",
@@ -194,6 +195,7 @@ func (p *prepared) useCompose(cfg *external.Config) error {
 		return &composeDownError{*cfg}
 	default:
 		cfg.Remote.Bootstrap, cfg.Remote.Dial, cfg.Driver = c.bootstrap, c.Dial, c
+		cfg.Found = c.found
 		p.warnings = append(p.warnings, c.notes...)
 	}
 	return nil

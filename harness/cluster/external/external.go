@@ -44,7 +44,8 @@ type Config struct {
 	// Prefix begins the names of the run's topic and consumer group. Empty: "assay-".
 	Prefix     string
 	NeedsGroup bool // the run gets a fresh consumer group
-	// Found is what Inspect said before the run. Start fails if the settings differ by then.
+	// Found is the result of an earlier Inspect. Inspect and Start wait until the cluster lists its
+	// nodes, and Start fails if the settings have changed.
 	Found target.Found
 	RunID string
 	// Seen gets a line for each change in the cluster. nil: only the history has them.
@@ -135,7 +136,27 @@ func Inspect(ctx context.Context, cfg Config) (target.Found, error) {
 	return found, err
 }
 
+// inspect waits until the cluster lists the nodes that were found earlier. A starting cluster can
+// list a broker, omit it while it is fenced, and then list it again.
 func (c *Config) inspect(ctx context.Context) (*target.Attached, target.Found, error) {
+	for deadline := time.Now().Add(readyTime); ; {
+		a, found, err := c.inspectOnce(ctx)
+		missing := without(c.Found.Nodes, found.Nodes)
+		if err != nil || len(missing) == 0 {
+			return a, found, err
+		}
+		a.Close()
+		if time.Now().After(deadline) {
+			return nil, target.Found{}, fmt.Errorf("after %v, the cluster still omits %s, which it listed earlier",
+				readyTime, list(missing))
+		}
+		if !harness.Sleep(ctx, surveyPause) {
+			return nil, target.Found{}, ctx.Err()
+		}
+	}
+}
+
+func (c *Config) inspectOnce(ctx context.Context) (*target.Attached, target.Found, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
 	a, err := attach(ctx, c.Target, c.Config, c.Remote)

@@ -2,11 +2,13 @@ package external_test
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,6 +18,8 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -40,6 +44,21 @@ func TestARunLeavesNothing(t *testing.T) {
 		require.Empty(t, records(t))
 		require.Contains(t, contentOf(t, res.Summary.Run), fmt.Sprintf(`"nodes": %d`, nodes))
 	}
+}
+
+func TestInspectWaitsForTheNodesThatWereListedEarlier(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t, 3)
+		cfg := external.Config{Target: f.target(), Found: target.Found{Nodes: f.nodes}}
+		f.fenced = 5
+		found, err := external.Inspect(t.Context(), cfg)
+		require.NoError(t, err)
+		require.Equal(t, f.nodes, found.Nodes)
+
+		f.fenced = math.MaxInt
+		_, err = external.Inspect(t.Context(), cfg)
+		require.ErrorContains(t, err, "still omits n2,n3")
+	})
 }
 
 func TestALossIsJudgedByWhatWasSeen(t *testing.T) {

@@ -49,6 +49,7 @@ type fake struct {
 	first   int64 // the offset of each log's first element
 	crowded bool  // another writer's message follows each of the run's
 	stuck   bool  // it deletes no topic
+	fenced  int   // the number of inspections that list only the first node
 	acked   int
 	late    func() // runs once, after a send is stored and before it is answered
 }
@@ -132,6 +133,11 @@ func (f *fake) attach(_ context.Context, _ target.Config, r target.Remote) (*tar
 	return &target.Attached{
 		Inspect: func(context.Context) (found target.Found, err error) {
 			found = target.Found{Nodes: f.nodes, Options: map[string]string{"copies": cmp.Or(f.copies, "2")}, Partitions: partitions}
+			f.with(func() {
+				if f.fenced > 0 {
+					found.Nodes, f.fenced = f.nodes[:1], f.fenced-1
+				}
+			})
 			if f.kafka {
 				found.Options[unclean], found.Sources = "true", map[string]histories.Source{unclean: histories.SourceAssumed}
 			}
