@@ -180,6 +180,7 @@ func running(t *target.Target) *target.Target {
 		promise, err := t.Promise(c)
 		promise.Silences, promise.Replaces, promise.AckersServe = nil, 0, false
 		promise.Offsets.Silences, promise.Offsets.Log = nil, unknownReplication(offsetsTopic) // see rulesForRun
+		promise.TxnLog = unknownReplication(transactionsTopic)
 		rules := []contract.Rule{outages}
 		if promise.Permitted != nil {
 			rules = append(rules, unproven(promise.Permitted))

@@ -37,7 +37,7 @@ const (
 func (s *settings) promise() contract.Promise {
 	p := contract.Promise{
 		Groups: 1, Copies: 1, NoAcks: s.client.Acks == 0, Resends: s.client.Idempotence || s.client.Retries > 0,
-		Permitted: s.permits, Offsets: s.offsets(),
+		Permitted: s.permits, Offsets: s.offsets(), TxnLog: s.txnLog(),
 		TwoLeaders: func(f contract.Facts) []contract.Span {
 			f = lingering(f)
 			return append(f.StrikeSpans(), contract.Span{Group: contract.AnyGroup, From: int64(rebalances), Until: histories.Never})
@@ -62,6 +62,15 @@ func (s *settings) promise() contract.Promise {
 // permits returns what the settings do not exclude after what happened.
 func (s *settings) permits(f contract.Facts) []contract.Permit {
 	return contract.All(s.failovers, s.lastCopies, s.controllersLost, s.badDisks, s.repeats)(f)
+}
+
+// txnLog is permits for the transaction state log. Kafka writes it with acks=all, and creates it
+// without unclean elections whatever the brokers' default is.
+func (s *settings) txnLog() contract.Rule {
+	log := *s
+	log.client.Acks, log.all = -1, maps.Clone(s.all)
+	log.all[optUnclean] = "false"
+	return log.permits
 }
 
 // lingering returns the facts with each strike lasting until its nodes may be in sync again.

@@ -65,7 +65,7 @@ func (d *definition) promise(c target.Config) (p contract.Promise, err error) {
 		brokers, auxiliary = contract.All(), exempt.ByHarm(contract.OneCopy(storage))
 	}
 	p.Permitted = contract.All(d.restrict(brokers, false), d.restrict(auxiliary, true), d.outages(where))
-	p.Silences, p.Offsets.Silences, p.Offsets.Log, p.Transactional = nil, nil, nil, nil
+	p.Silences, p.Offsets.Silences, p.Offsets.Log, p.TxnLog, p.Transactional = nil, nil, nil, nil, nil
 	p.StepsDown = 0 // that limit depends on the built-in server's timers
 	p.NeedsHelpers, p.Unflushed = len(d.Auxiliary) > 0, 0
 	p.Restarts, p.Replaces = max(p.Restarts, d.startTime), max(p.Replaces, 2*d.election)

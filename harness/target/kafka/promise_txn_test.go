@@ -18,3 +18,12 @@ func TestTheExpiryIntervalReachesTheCheckers(t *testing.T) {
 	_, terms := s.promise().After(contract.Facts{})
 	require.Equal(t, time.Minute, terms.TxnExpiry)
 }
+
+func TestUncleanElectionsSpareTheTransactionLog(t *testing.T) {
+	p := promiseOf(t, optUnclean+"=true acks=1")
+	killed, _ := factsOf("kill:n2")
+	require.NotEmpty(t, p.Offsets.Log(killed))
+	require.Empty(t, p.TxnLog(killed))
+	wiped, _ := factsOf("wipe:n1,n2,n3")
+	require.NotEmpty(t, p.TxnLog(wiped))
+}
