@@ -115,6 +115,10 @@ const (
 	AcrossResponses Kind = "across-responses"
 )
 
+// WithOffsets is the Kind of a LostTransaction or TornTransaction that lacks a consumer offset,
+// besides any records in its Values.
+const WithOffsets Kind = "with-offsets"
+
 // Anomaly is one violation: data first, then a sentence.
 type Anomaly struct {
 	Class Class `json:"class"`

@@ -127,7 +127,7 @@ func (p *permits) eachRecord(a *checker.Anomaly) ruling {
 		}
 		all[i] = p.rule(&one)
 	}
-	return slices.MinFunc(all, compareRulings)
+	return stricter(all...)
 }
 
 // covers reports whether a permit covers a case, and why.

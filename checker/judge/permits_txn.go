@@ -63,6 +63,9 @@ func (p *permits) lostDespiteAllAcks(a *checker.Anomaly, c contract.Case) (bool,
 // better returns the most lenient ruling: one explanation is enough.
 func better(all ...ruling) ruling { return slices.MaxFunc(all, compareRulings) }
 
+// stricter returns the strictest ruling: each part of an anomaly needs its own explanation.
+func stricter(all ...ruling) ruling { return slices.MinFunc(all, compareRulings) }
+
 func compareRulings(a, b ruling) int {
 	leniency := func(r ruling) int {
 		switch {
@@ -95,27 +98,100 @@ type txnCase struct {
 }
 
 func (p *permits) ofTransaction(a *checker.Anomaly) ruling {
-	c, _ := p.caseOf(a)
-	t := txnCase{p, p.lives.OfAnomaly(a), c.Seen}
+	t := txnCase{p, p.lives.OfAnomaly(a), p.provenAt(a)}
 	switch a.Class {
-	case checker.LostTransaction, checker.TornTransaction, checker.AbortedRead, checker.HangingTransaction:
-		switch {
-		case len(a.Values) > 0:
-			return t.records(a, a.Values)
-		case a.Class == checker.HangingTransaction && len(a.Offsets) > 0: // retention removed its record
-			return better(t.lostMarker(a.Part, 0), t.lostState())
-		case a.Part < 0:
-			return t.lostState()
-		}
-		return t.unlessLate(a, better(t.lostGroupState(a), t.lostState()))
+	case checker.LostTransaction, checker.TornTransaction:
+		return better(t.effects(a), t.partlyAborted(a))
+	case checker.AbortedRead, checker.HangingTransaction:
+		return t.effects(a)
 	case checker.PrecommittedRead, checker.FencedCommit:
 		return t.unlessLate(a, t.lostState())
 	case checker.DuplicateProcessing:
-		return t.unlessLate(a, better(t.lostGroupState(a), t.lostState()))
+		return t.consumerOffsets(a)
 	case checker.SkippedMessage:
 		return t.skipped(a)
 	}
 	return ruling{}
+}
+
+// provenAt returns the time by which a had happened. A read before any commit request is wrong at
+// once, however the transaction ends.
+func (p *permits) provenAt(a *checker.Anomaly) int64 {
+	c, _ := p.caseOf(a)
+	if a.Class != checker.AbortedRead && a.Class != checker.PrecommittedRead || p.subject(a) == nil {
+		return c.Seen
+	}
+	commit := &p.subject(a).Commit
+	for _, w := range a.Witnesses {
+		op := p.run.Op(w)
+		read := op != nil && op.Type == histories.OK && (op.F == histories.Poll || op.F == histories.Committed)
+		if read && (!commit.Is() || op.Index < commit.Invoke) {
+			return op.Time
+		}
+	}
+	return c.Seen
+}
+
+// subject returns the transaction that a is mainly about, or nil.
+func (p *permits) subject(a *checker.Anomaly) *recorded.Txn {
+	if len(a.Txns) == 0 {
+		return nil
+	}
+	return p.run.Txn(a.Txns[0])
+}
+
+// effects decides about records and consumer offsets with the wrong outcome.
+func (t txnCase) effects(a *checker.Anomaly) ruling {
+	switch {
+	case len(a.Values) > 0 && a.Kind == checker.WithOffsets:
+		return stricter(t.records(a, a.Values), t.consumerOffsets(a))
+	case len(a.Values) > 0:
+		return t.records(a, a.Values)
+	case a.Class == checker.HangingTransaction && len(a.Offsets) > 0: // retention removed its record
+		return better(t.lostMarker(a.Part, 0), t.lostState())
+	case a.Part < 0:
+		return t.lostState()
+	}
+	return t.consumerOffsets(a)
+}
+
+// consumerOffsets decides about consumer offsets with the wrong outcome.
+func (t txnCase) consumerOffsets(a *checker.Anomaly) ruling {
+	return t.unlessLate(a, better(t.lostGroupState(a), t.lostState()))
+}
+
+// partlyAborted decides whether an indeterminate transaction may have been aborted. Its missing
+// effects are then correct, and each effect that a consumer saw needs a lost abort marker.
+func (t txnCase) partlyAborted(a *checker.Anomaly) ruling {
+	txn := t.subject(a)
+	if txn == nil || txn.Outcome != histories.Info {
+		return ruling{}
+	}
+	var all []ruling
+	for _, i := range txn.Sends {
+		if s := &t.run.Whole().Sends[i]; t.wasRead(s) {
+			all = append(all, t.lostAbortMarker(s))
+		}
+	}
+	if len(all) == 0 {
+		return ruling{}
+	}
+	if len(txn.Offsets) > 0 && a.Kind != checker.WithOffsets {
+		all = append(all, t.lostGroupState(a))
+	}
+	return t.unlessLate(a, stricter(all...))
+}
+
+// wasRead reports whether a read_committed read returned a record.
+func (p *permits) wasRead(s *recorded.Send) bool {
+	run := p.run.Whole()
+	return slices.ContainsFunc(run.Part(s.Part).Reads, func(i int32) bool {
+		return run.Reads[i].ReadCommitted && hasValue(run.Reads[i].Msgs, s.Value)
+	})
+}
+
+func hasValue(msgs []histories.Message, value int64) bool {
+	return slices.ContainsFunc(msgs, func(m histories.Message) bool { return m.Value == value })
 }
 
 // unlessLate overrides a ruling if a late request explains the anomaly without any loss.
@@ -135,16 +211,19 @@ func (t txnCase) records(a *checker.Anomaly, values []int64) ruling {
 			return ruling{}
 		}
 		s := &t.run.Whole().Sends[i] // with its offset, even if retention removed it
-		if t.run.Visibility(i) == recorded.Gone && a.Class != checker.AbortedRead {
+		switch state := t.run.Visibility(i); {
+		case a.Class == checker.AbortedRead:
+			all[n] = t.unlessLate(a, better(t.lostAbortMarker(s), t.lostState()))
+		case state == recorded.Gone:
 			all[n] = t.lostRecord(s)
-			continue
-		}
-		all[n] = t.unlessLate(a, better(t.lostMarker(s.Part, s.Offset), t.lostState()))
-		if t.run.Visibility(i) == recorded.Undetermined && a.Class != checker.AbortedRead {
-			all[n] = better(all[n], t.lostRecord(s))
+		default:
+			all[n] = t.unlessLate(a, better(t.lostMarker(s.Part, s.Offset), t.lostState()))
+			if state == recorded.Undetermined {
+				all[n] = better(all[n], t.lostRecord(s))
+			}
 		}
 	}
-	return slices.MinFunc(all, compareRulings)
+	return stricter(all...)
 }
 
 // lostRecord applies the ruling on a lost-write of the record.
@@ -173,68 +252,17 @@ func (t txnCase) lostMarker(part int32, offset int64) ruling {
 	return t.lossIn(k, c, logged, reaches).of("a transaction marker")
 }
 
+// lostAbortMarker decides whether the marker of a later commit may have made an aborted record visible.
+func (t txnCase) lostAbortMarker(s *recorded.Send) ruling {
+	if txn := t.run.Txn(s.Txn); txn == nil || !t.lives.LaterCommit(txn, t.seen) {
+		return ruling{}
+	}
+	return t.lostMarker(s.Part, s.Offset)
+}
+
 // lostState decides whether the coordinator may have forgotten the unfinished transaction.
 func (t txnCase) lostState() ruling {
 	return t.internalLoss(&t.txnLog, min(t.seen, t.life.Settled), t.life.LostState).of("transaction coordinator state")
-}
-
-// byCommittedRead reports whether the witnesses of a poll-skip include a read_committed request. Only
-// the skipping read is listed with its invocation.
-func (p *permits) byCommittedRead(a *checker.Anomaly) bool {
-	return slices.ContainsFunc(a.Witnesses, func(w int64) bool {
-		op := p.run.Op(w)
-		return op != nil && op.Type == histories.Invoke && op.ReadCommitted
-	})
-}
-
-// skippedAsAborted decides about committed records that a consumer skipped as aborted. Their commit
-// marker may have been lost before the read. Or a coordinator aborted their transactions, and accepted
-// their commits after losing that decision.
-func (p *permits) skippedAsAborted(a *checker.Anomaly) (r ruling) {
-	c, _ := p.caseOf(a)
-	for n, value := range a.Values {
-		i := p.run.SendOf(value)
-		if i < 0 || p.run.Sends[i].Txn == 0 {
-			return ruling{}
-		}
-		txn := p.run.Txn(p.run.Sends[i].Txn)
-		if p.lives.Late(txn) != nil {
-			return ruling{}
-		}
-		t := txnCase{p, p.lives.Of(txn), histories.Never}
-		marker := txnCase{p, t.life, c.Seen}.abortedByMarkerLoss(i)
-		if txn.Outcome == histories.OK {
-			t.life.Settled = txn.End.Return
-		}
-		if own := better(t.lostState(), marker); n == 0 || compareRulings(own, r) < 0 {
-			r = own
-		}
-	}
-	return r
-}
-
-// abortedByMarkerLoss decides whether an abort marker may have replaced the lost commit marker of the
-// i-th send. If the record is visible at the end, a second loss must have removed that abort marker.
-func (t txnCase) abortedByMarkerLoss(i int32) ruling {
-	s := &t.run.Whole().Sends[i]
-	r := t.lostMarker(s.Part, s.Offset)
-	if !r.permitted || t.run.Visibility(i) != recorded.Visible {
-		return r
-	}
-	if t.losses == nil { // only event logs can count the losses
-		r.doubtful = true
-		return r
-	}
-	untilRead, times := txnlife.Life{Began: t.life.Began, Settled: t.seen}, make(map[int64]bool)
-	for n := range t.losses {
-		if l := &t.losses[n]; l.Group == t.group(s.Part) && untilRead.LostMarker(l, s.Part, s.Offset) {
-			times[l.At] = true
-		}
-	}
-	if len(times) < 2 {
-		return ruling{}
-	}
-	return r
 }
 
 // lostGroupState decides whether the group may have lost the transaction's offsets or their marker.
@@ -282,52 +310,4 @@ func (t txnCase) lossIn(k *contract.Contract, c contract.Case, logged func(*chec
 	}
 	ok, why := k.Doubts().ExemptsIf(checker.LostWrite, c, reaches)
 	return ruling{permitted: ok, doubtful: ok, why: why}
-}
-
-// skipped decides about inputs that have no output. Either the transaction that processed them was
-// not atomic, or the group had passed their offsets before the input partition was truncated.
-func (t txnCase) skipped(a *checker.Anomaly) ruling {
-	r := better(t.reusedOffsets(a), t.skippedAsAborted(a))
-	if len(a.Txns) == 0 || len(a.Values) == 0 {
-		return r
-	}
-	processor := t.run.Txn(a.Txns[0])
-	if processor == nil || !processed(processor, a.Values[0]) {
-		return r
-	}
-	t.life = t.lives.Of(processor)
-	var outputs []int64
-	for _, s := range processor.Sends {
-		outputs = append(outputs, t.run.Sends[s].Value)
-	}
-	if processor.Outcome != histories.Fail && len(outputs) > 0 {
-		t.seen = histories.Never // the final reads show that the outputs are missing
-		r = better(r, t.records(a, outputs))
-	}
-	if processor.Outcome != histories.OK || len(outputs) == 0 {
-		r = better(r, t.unlessLate(a, better(t.lostGroupState(a), t.lostState())))
-	}
-	return r
-}
-
-func processed(t *recorded.Txn, value int64) bool {
-	return slices.ContainsFunc(t.Inputs, func(in recorded.Input) bool {
-		return slices.ContainsFunc(in.Msgs, func(m histories.Message) bool { return m.Value == value })
-	})
-}
-
-// reusedOffsets decides whether skipped inputs may have taken the offsets of lost entries.
-func (t txnCase) reusedOffsets(a *checker.Anomaly) ruling {
-	s := t.send(a)
-	if s == nil || len(a.Offsets) == 0 {
-		return ruling{}
-	}
-	t.seen = histories.Never
-	c := contract.Case{Group: t.group(a.Part), Seen: s.Return}
-	logged := func(l *checker.Loss) bool { return t.explains(l, a, contract.AckNone) }
-	return t.lossIn(t.contract, c, logged, func(p *contract.Permit) bool {
-		return slices.ContainsFunc(t.reach.evidence(a.Part).acks, func(lost ack) bool {
-			return !lost.survived && lost.Offset+1 >= a.Offsets[0] && lost.Call <= min(p.Until, s.Return)
-		})
-	}).of("input records")
 }

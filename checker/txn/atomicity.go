@@ -42,6 +42,9 @@ func (k *check) aboutMissing(t *transaction) checker.Anomaly {
 	if t.observed() {
 		a.Witnesses = append(a.Witnesses, k.effectOps(t.seen)...)
 	}
+	if t.missing[len(t.missing)-1].commit != nil {
+		a.Kind = checker.WithOffsets
+	}
 	if first.commit != nil {
 		a.Part, a.Offsets = first.commit.Part, []int64{first.commit.Offset}
 		return a

@@ -23,8 +23,9 @@ type Life struct {
 
 // Index finds the lives of a run's transactions.
 type Index struct {
-	run    *recorded.Run
-	starts map[string][]start // by transactional ID, in order of call
+	run     *recorded.Run
+	starts  map[string][]start         // by transactional ID, in order of call
+	commits map[string][]*recorded.Txn // likewise; those that may have committed
 }
 
 // start is a successful initialization, or a transaction whose end was acknowledged.
@@ -32,23 +33,42 @@ type start struct{ call, done int64 }
 
 // New indexes a run.
 func New(run *recorded.Run) *Index {
-	x := &Index{run: run, starts: make(map[string][]start)}
+	x := &Index{run: run, starts: make(map[string][]start), commits: make(map[string][]*recorded.Txn)}
 	for i := range run.Inits {
 		if in := &run.Inits[i]; in.Type == histories.OK {
 			x.starts[in.By.ID] = append(x.starts[in.By.ID], start{in.Call, in.Return})
 		}
 	}
 	for i := range run.Txns {
+		t := &run.Txns[i]
+		if t.Commit.Is() {
+			x.commits[t.By.ID] = append(x.commits[t.By.ID], t)
+		}
 		// A partition with an open transaction accepts a send without asking the coordinator, so only
 		// an acknowledged end shows that the coordinator has moved on.
-		if t := &run.Txns[i]; t.End.Type == histories.OK && len(t.Sends)+len(t.Offsets) > 0 {
+		if t.End.Type == histories.OK && len(t.Sends)+len(t.Offsets) > 0 {
 			x.starts[t.By.ID] = append(x.starts[t.By.ID], start{t.First.Call, t.End.Return})
 		}
 	}
 	for _, all := range x.starts {
 		sorting.By(all, func(a, b start) int { return cmp.Compare(a.call, b.call) })
 	}
+	for _, all := range x.commits {
+		sorting.By(all, func(a, b *recorded.Txn) int { return cmp.Compare(a.Commit.Invoke, b.Commit.Invoke) })
+	}
 	return x
+}
+
+// LaterCommit reports whether another transaction with the ID of t requested a commit after t began
+// and by a given time. Only the marker of such a commit can replace a lost abort marker.
+func (x *Index) LaterCommit(t *recorded.Txn, by int64) bool {
+	all := x.commits[t.By.ID]
+	for _, u := range all[sort.Search(len(all), func(i int) bool { return all[i].Commit.Invoke > t.First.Invoke }):] {
+		if u.Number != t.Number {
+			return u.Commit.Call <= by
+		}
+	}
+	return false
 }
 
 // Of returns the life of a transaction.

@@ -1,0 +1,133 @@
+package judge_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/txn"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+// txnStory builds a history in which the transactional ID "a" begins its first transaction at 10 s.
+type txnStory struct{ *histtest.Builder }
+
+func (s txnStory) begin(number int64) *histtest.Txn {
+	return s.At(time.Duration(number)*10*time.Second).Txn(10+int(number), number).By(histories.Transactor{ID: "a"})
+}
+
+// finals reads a partition at both isolation levels.
+func (s txnStory) finals(part int32, end int64, stored, visible []histories.Message) {
+	s.Final(7, part, 0).Next(end).OK(end, stored...)
+	s.Final(8, part, 0).Stable(end).OK(end, visible...)
+}
+
+// commitNext commits a second transaction at 20 s, in a partition of its own.
+func (s txnStory) commitNext() {
+	t := s.begin(2)
+	t.Send(9, 99).OK(0)
+	t.Commit().Done()
+	s.finals(9, 2, histtest.Msgs(0, 99), histtest.Msgs(0, 99))
+}
+
+// rulings returns the rulings when the event logs show the losses, or else the promise decides.
+func (s txnStory) rulings(p contract.Promise, losses ...checker.Loss) []string {
+	in := judge.Input{History: s.History(), NoScans: true, Promise: p}
+	return rulings(judged(in, txn.New(txn.Config{}), says{Verdict: checker.Valid, Losses: losses}))
+}
+
+// lostAt is the loss, at a second, of the first entries of a partition. They were stored at 10 s.
+func lostAt(second int64, part int32) checker.Loss {
+	return checker.Loss{Parts: []int32{part}, Last: 1, From: 10e9, Until: 11e9, At: second * 1e9, Full: true, Reason: "weak"}
+}
+
+func TestOnlyAnEarlierLossExplainsADirtyRead(t *testing.T) {
+	for _, end := range []func(*histtest.Txn) *histtest.Pending{(*histtest.Txn).Abort, (*histtest.Txn).Commit} {
+		s := txnStory{histtest.New()}
+		x := s.begin(1)
+		x.Send(0, 10).OK(0)
+		s.At(15*time.Second).Poll(1, 0, 0).Stable(1).OK(1, histtest.Msgs(0, 10)...)
+		s.At(19 * time.Second)
+		end(x).Done()
+		s.commitNext()
+		s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
+		for second, want := range map[int64]string{12: "1 allowed", 18: "1 forbidden"} {
+			state := lostAt(second, 0)
+			require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, state), "no commit marker existed")
+			state.Transactions, state.Parts = true, nil
+			require.Equal(t, []string{want}, s.rulings(contract.Promise{}, state))
+		}
+	}
+}
+
+func TestALostRecordDoesNotExplainALostOffset(t *testing.T) {
+	s := txnStory{histtest.New()}
+	x := s.begin(1)
+	x.Send(0, 10).OK(0)
+	x.Offset(5, 1).On("n1").Done()
+	x.Commit().Done()
+	s.commitNext()
+	s.Recovered("")
+	s.StableOffset(4, 5).On("n1").OK(histories.Unset)
+	s.finals(0, 0, nil, nil)
+	p, record, offset := contract.Promise{Offsets: contract.Offsets{InLog: true}}, lostAt(12, 0), lostAt(12, 0)
+	offset.Offsets, offset.Parts = true, nil
+	require.Equal(t, []string{"1 forbidden"}, s.rulings(p, record))
+	require.Equal(t, []string{"1 forbidden"}, s.rulings(p, offset))
+	require.Equal(t, []string{"1 allowed"}, s.rulings(p, record, offset))
+}
+
+func TestALostAbortMarkerTearsOnlyAnIndeterminateTransaction(t *testing.T) {
+	for name, c := range map[string]struct {
+		end    func(*histtest.Pending)
+		losses []checker.Loss
+		want   string
+	}{
+		"both visible records": {func(p *histtest.Pending) { p.Info() }, []checker.Loss{lostAt(12, 0), lostAt(12, 1)}, "1 allowed"},
+		"one visible record":   {func(p *histtest.Pending) { p.Info() }, []checker.Loss{lostAt(12, 0)}, "1 forbidden"},
+		"acknowledged":         {func(p *histtest.Pending) { p.Done() }, []checker.Loss{lostAt(12, 0), lostAt(12, 1)}, "1 forbidden"},
+	} {
+		s := txnStory{histtest.New()}
+		x := s.begin(1)
+		for part := range int32(3) {
+			x.Send(part, 10+int64(part)).OK(0)
+		}
+		c.end(x.Commit())
+		s.commitNext()
+		s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
+		s.finals(1, 2, histtest.Msgs(0, 11), histtest.Msgs(0, 11))
+		s.finals(2, 2, histtest.Msgs(0, 12), nil)
+		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, c.losses...), name)
+	}
+}
+
+func TestALossMustCoverEverySkippedInput(t *testing.T) {
+	weak := func(contract.Facts) []contract.Permit {
+		return contract.Permits(checker.LostWrite, "weak", []contract.Span{{From: 5e9, Until: 7e9}})
+	}
+	// The lost log had one record, and markers up to its end. The group skips the offsets 0 to 7.
+	for end, want := range map[int64]string{2: "1 forbidden", 8: "1 allowed"} {
+		s := txnStory{histtest.New()}
+		s.At(5*time.Second).Send(3, 5, 499).OK(0)
+		s.Poll(4, 5, 0).Stable(end).OK(end, histtest.Msgs(0, 499)...)
+		inputs := histtest.Msgs(0, 500, 501, 502, 503, 504, 505, 506, 507, 508)
+		for _, m := range inputs {
+			s.At(8*time.Second).Send(3, 5, m.Value).OK(m.Offset)
+		}
+		x := s.begin(1)
+		x.Processed(5, inputs[8])
+		x.Send(0, 10).OK(0)
+		x.Offset(5, 9).On("n1").Done()
+		x.Commit().Done()
+		s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
+		s.finals(5, 9, inputs, inputs)
+		logged := checker.Loss{Parts: []int32{5}, Last: end - 1, From: 5e9, Until: 5e9, At: 6e9, Full: true}
+		require.Equal(t, []string{want}, s.rulings(contract.Promise{}, logged), "with event logs")
+		require.Equal(t, []string{want}, s.rulings(contract.Promise{Permitted: weak}), "without event logs")
+	}
+}

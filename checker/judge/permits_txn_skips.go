@@ -1,0 +1,137 @@
+package judge
+
+// This file decides about committed records that a consumer or its group skipped in a run with
+// transactions.
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/txnlife"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// byCommittedRead reports whether the witnesses of a poll-skip include a read_committed request. Only
+// the skipping read is listed with its invocation.
+func (p *permits) byCommittedRead(a *checker.Anomaly) bool {
+	return slices.ContainsFunc(a.Witnesses, func(w int64) bool {
+		op := p.run.Op(w)
+		return op != nil && op.Type == histories.Invoke && op.ReadCommitted
+	})
+}
+
+// skippedAsAborted decides about committed records that a consumer skipped as aborted. Their commit
+// marker may have been lost before the read. Or a coordinator aborted their transactions, and accepted
+// their commits after losing that decision.
+func (p *permits) skippedAsAborted(a *checker.Anomaly) (r ruling) {
+	c, _ := p.caseOf(a)
+	for n, value := range a.Values {
+		i := p.run.SendOf(value)
+		if i < 0 || p.run.Sends[i].Txn == 0 {
+			return ruling{}
+		}
+		txn := p.run.Txn(p.run.Sends[i].Txn)
+		if p.lives.Late(txn) != nil {
+			return ruling{}
+		}
+		t := txnCase{p, p.lives.Of(txn), histories.Never}
+		marker := txnCase{p, t.life, c.Seen}.abortedByMarkerLoss(i)
+		if txn.Outcome == histories.OK {
+			t.life.Settled = txn.End.Return
+		}
+		if own := better(t.lostState(), marker); n == 0 || compareRulings(own, r) < 0 {
+			r = own
+		}
+	}
+	return r
+}
+
+// abortedByMarkerLoss decides whether an abort marker may have replaced the lost commit marker of the
+// i-th send. If the record is visible at the end, a second loss must have removed that abort marker.
+func (t txnCase) abortedByMarkerLoss(i int32) ruling {
+	s := &t.run.Whole().Sends[i]
+	r := t.lostMarker(s.Part, s.Offset)
+	if !r.permitted || t.run.Visibility(i) != recorded.Visible {
+		return r
+	}
+	if t.losses == nil { // only event logs can count the losses
+		r.doubtful = true
+		return r
+	}
+	untilRead, times := txnlife.Life{Began: t.life.Began, Settled: t.seen}, make(map[int64]bool)
+	for n := range t.losses {
+		if l := &t.losses[n]; l.Group == t.group(s.Part) && untilRead.LostMarker(l, s.Part, s.Offset) {
+			times[l.At] = true
+		}
+	}
+	if len(times) < 2 {
+		return ruling{}
+	}
+	return r
+}
+
+// skipped decides about inputs that have no output. Either the transaction that processed them was
+// not atomic, or the group had passed their offsets before the input partition was truncated.
+func (t txnCase) skipped(a *checker.Anomaly) ruling {
+	if len(a.Values) == 0 || len(a.Offsets) != len(a.Values) {
+		return ruling{}
+	}
+	each := make([]ruling, len(a.Values))
+	for i := range each {
+		one := *a
+		one.Values, one.Offsets = a.Values[i:i+1], a.Offsets[i:i+1]
+		each[i] = better(t.reusedOffset(&one, a.Offsets[0]), t.skippedAsAborted(&one))
+	}
+	r, processor := stricter(each...), t.subject(a)
+	if processor == nil || !processed(processor, a.Values[0]) {
+		return r
+	}
+	t.life = t.lives.Of(processor)
+	var outputs []int64
+	for _, s := range processor.Sends {
+		outputs = append(outputs, t.run.Sends[s].Value)
+	}
+	if processor.Outcome != histories.Fail && len(outputs) > 0 {
+		t.seen = histories.Never // the final reads show that the outputs are missing
+		r = better(r, t.records(a, outputs))
+	}
+	if processor.Outcome != histories.OK || len(outputs) == 0 {
+		r = better(r, t.consumerOffsets(a))
+	}
+	return r
+}
+
+func processed(t *recorded.Txn, value int64) bool {
+	return slices.ContainsFunc(t.Inputs, func(in recorded.Input) bool { return hasValue(in.Msgs, value) })
+}
+
+// reusedOffset decides whether one skipped input may have taken the offset of a lost entry. The skip
+// began at the offset first.
+func (t txnCase) reusedOffset(a *checker.Anomaly, first int64) ruling {
+	s, offset := t.send(a), a.Offsets[0]
+	if s == nil {
+		return ruling{}
+	}
+	t.seen = histories.Never
+	c := contract.Case{Group: t.group(a.Part), Seen: s.Return}
+	logged := func(l *checker.Loss) bool { return t.explains(l, a, contract.AckNone) }
+	return t.lossIn(t.contract, c, logged, func(p *contract.Permit) bool {
+		lostUpTo := func(o int64) bool {
+			return slices.ContainsFunc(t.reach.evidence(a.Part).acks, func(lost ack) bool {
+				return !lost.survived && lost.Offset+1 >= o && lost.Call <= min(p.Until, s.Return)
+			})
+		}
+		// Markers and unacknowledged records take offsets too, which only a read shows.
+		return lostUpTo(offset) || lostUpTo(first) && t.readPast(s, offset)
+	}).of("input records")
+}
+
+// readPast reports whether a read passed an offset without returning the record that has it now.
+func (t txnCase) readPast(s *recorded.Send, offset int64) bool {
+	return slices.ContainsFunc(t.run.Part(s.Part).Reads, func(i int32) bool {
+		r := &t.run.Reads[i]
+		return r.From <= offset && offset < r.Next() && !hasValue(r.Msgs, s.Value)
+	})
+}
