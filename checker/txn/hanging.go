@@ -65,6 +65,21 @@ func (k *check) quietSince(at int64) (since int64, ok bool) {
 	return since, true
 }
 
+// healthySince returns a time from which the cluster could write markers until a given time. Brokers
+// need a while to return after a fault, so only a later commit that is relevant shows that they have.
+func (k *check) healthySince(until int64, relevant func(*transaction) bool) (since int64, ok bool) {
+	quiet, ok := k.quietSince(until)
+	if !ok || quiet == 0 {
+		return 0, ok
+	}
+	for i := range k.txns {
+		if t := &k.txns[i]; t.Outcome == histories.OK && t.First.Call >= quiet && relevant(t) {
+			return t.End.Return, true
+		}
+	}
+	return 0, false
+}
+
 // blockage is a series of read_committed reads with the same last stable offset, below the high
 // watermark.
 type blockage struct {
@@ -159,11 +174,13 @@ func (k *check) reportBlockage(b blockage, s *recorded.Send) bool {
 	return hanging
 }
 
-// stuck reports whether t blocked a growing partition for too long while no fault was active. Such a
+// stuck reports whether t blocked a growing partition of a healthy cluster for too long. Such a
 // transaction may end later, for example when its producer is replaced.
 func (k *check) stuck(t *transaction, b blockage) bool {
-	quiet, ok := k.quietSince(b.last.Return)
-	since := max(quiet, b.first.Return)
+	healthy, ok := k.healthySince(b.last.Return, func(u *transaction) bool {
+		return slices.ContainsFunc(u.Sends, func(s int32) bool { return k.run.Sends[s].Part == b.last.Part })
+	})
+	since := max(healthy, b.first.Return)
 	ended, _ := k.endedBy(t, since)
 	return ok && b.last.HW > b.first.HW && b.last.Call-max(since, ended) >= markerTimeout
 }
@@ -195,38 +212,54 @@ func (r *rejections) add(s *recorded.Step, code histories.Code) {
 	}
 }
 
-// checkPendingOffset reports a consumer offset that stays pending to the end.
+// checkPendingOffset reports each series of stable fetches that failed for too long.
 func (k *check) checkPendingOffset(o *offsetHistory) {
 	var r rejections
 	for _, f := range o.fetches {
-		if f.Stable {
-			r.add(&f.Step, histories.CodeUnstableOffsetCommit)
+		if !f.Stable {
+			continue
 		}
+		if f.Type == histories.OK && r.first != nil && r.last.Call-r.first.Return >= markerTimeout {
+			k.reportPending(o, r, false)
+		}
+		r.add(&f.Step, histories.CodeUnstableOffsetCommit)
 	}
 	if r.first == nil {
 		return
 	}
-	a, since := checker.Anomaly{Class: checker.HangingTransaction, Part: o.part}, r.first.Return
+	if o.hanging = k.reportPending(o, r, true); !o.hanging {
+		k.set.Undecided(fmt.Sprintf("the consumer group's offset for partition %d was still pending at the end", o.part))
+	}
+}
+
+// reportPending reports a hanging transaction if r proves one. final means that r lasts to the end.
+func (k *check) reportPending(o *offsetHistory, r rejections, final bool) bool {
+	healthy, ok := k.healthySince(r.last.Return, func(t *transaction) bool { return len(t.Sends)+len(t.Offsets) > 0 })
+	ended, endedIfHealthy := r.first.Return, max(healthy, r.first.Return)
 	var suspect *offsetCommit
 	for _, c := range o.commits {
-		if c.txn == nil {
+		if c.txn == nil || c.Invoke > r.last.Done {
 			continue
 		}
-		at, _ := k.endedBy(c.txn, min(c.Return, r.last.Return))
-		since = max(since, at)
+		open := min(c.Return, r.last.Return)
+		at, _ := k.endedBy(c.txn, open)
+		ended = max(ended, at)
+		at, _ = k.endedBy(c.txn, max(open, healthy))
+		endedIfHealthy = max(endedIfHealthy, at)
 		if c.Invoke < r.first.Done {
 			suspect = c
 		}
 	}
-	if o.hanging = k.overdue(since, r.last.Call); !o.hanging {
-		k.set.Undecided(fmt.Sprintf("the consumer group's offset for partition %d was still pending at the end", o.part))
-		return
+	if (!final || !k.overdue(ended, r.last.Call)) && (!ok || r.last.Call-endedIfHealthy < markerTimeout) {
+		return false
 	}
+	a := checker.Anomaly{Class: checker.HangingTransaction, Part: o.part}
 	if suspect != nil {
 		a = suspect.txn.anomaly(a.Class, a.Part, suspect.Invoke, suspect.Done)
 	}
 	a.Witnesses = append(a.Witnesses, r.first.Done, r.last.Invoke, r.last.Done)
-	k.report(a, "every transaction has ended, but the consumer group's offset for partition %d is still pending: "+
+	k.report(a, "every transaction had ended, but the consumer group's offset for partition %d was still pending: "+
 		"fetches failed with %s from %s to %s",
 		o.part, r.last.Code, histories.Seconds(r.first.Return), histories.Seconds(r.last.Return))
+	return true
 }

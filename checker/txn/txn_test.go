@@ -85,6 +85,13 @@ func (s story) transform(n, offset int64) *histtest.Txn {
 	return t
 }
 
+// commitAt commits another producer's message 7 at an offset of partition 0.
+func (s story) commitAt(offset int64) {
+	t := s.Txn(7, 7).By(histories.Transactor{ID: "b"})
+	t.Send(0, 7).OK(offset)
+	t.Commit().Done()
+}
+
 // blocked reads partition 0 after the recovery. Its message 10 is open throughout.
 func (s story) blocked(until time.Duration) {
 	s.Recovered("")
@@ -348,10 +355,45 @@ func TestHanging(t *testing.T) {
 			s.Poll(0, 0, 0).Stable(0).OK(1)
 			s.Inject("kill", "n1")
 			s.At(time.Duration(s.either(1, 10))*time.Second).Heal("kill", "n1")
-			s.Send(0, 0, 7).OK(1)
+			s.commitAt(1)
 			s.At(30*time.Second).Poll(0, 0, 0).Stable(0).OK(2)
 			x.Abort().Done()
 			s.finals(0, -10, 7)
+		}},
+		{"after a fault, unless the brokers are slow to return", hanging, "stayed open in partition 0", func(s story) {
+			x := s.write(1, 0)
+			s.Poll(0, 0, 0).Stable(0).OK(1)
+			s.Send(0, 0, 6).OK(1)
+			x.Commit().Done()
+			s.Inject("kill", "n2,n3")
+			s.At(6*time.Second).Heal("kill", "n2,n3")
+			s.At(time.Duration(s.either(6, 21)) * time.Second)
+			s.commitAt(2)
+			s.At(22*time.Second).Poll(0, 0, 0).Stable(0).OK(3)
+			s.finals(0, 10, 6, 7)
+		}},
+		{"offset, during the load", hanging, "still pending", func(s story) {
+			s.input()
+			x := s.transform(1, 0)
+			s.StableOffset(0, 5).Rejected(histories.CodeUnstableOffsetCommit)
+			s.At(time.Duration(s.either(1, 10)) * time.Second)
+			x.Commit().Done()
+			s.At(20*time.Second).StableOffset(0, 5).Rejected(histories.CodeUnstableOffsetCommit)
+			s.StableOffset(0, 5).OK(1)
+			s.finals(1, 11)
+		}},
+		{"offset, unless a fault delays it", hanging, "still pending", func(s story) {
+			s.input()
+			s.transform(1, 0).Commit().Done()
+			s.StableOffset(0, 5).Rejected(histories.CodeUnstableOffsetCommit)
+			s.Inject("kill", "n2,n3")
+			s.At(time.Second).Heal("kill", "n2,n3")
+			s.At(time.Duration(s.either(1, 10)) * time.Second)
+			s.commitAt(0)
+			s.At(20*time.Second).StableOffset(0, 5).Rejected(histories.CodeUnstableOffsetCommit)
+			s.StableOffset(0, 5).OK(1)
+			s.finals(0, 7)
+			s.finals(1, 11)
 		}},
 		{"no commit after the recovery", is(checker.Stall), "no transaction committed", func(s story) {
 			s.Recovered("")
@@ -373,7 +415,7 @@ func TestHanging(t *testing.T) {
 			s.transform(1, 0).Commit().Done()
 			s.Recovered("")
 			s.StableOffset(0, 5).Rejected(histories.CodeUnstableOffsetCommit)
-			s.At(time.Minute).StableOffset(0, 5).Rejected(histories.CodeUnstableOffsetCommit)
+			s.At(time.Duration(s.either(60, 10))*time.Second).StableOffset(0, 5).Rejected(histories.CodeUnstableOffsetCommit)
 			if s.finals(1, 11); !s.bad {
 				s.StableOffset(0, 5).OK(1)
 			}
