@@ -37,7 +37,7 @@ func isTransaction(o *op) bool {
 	if !hasMicroOps(o) {
 		return false
 	}
-	if o.F == "txn" || fenced(o) || o.Error.Get("tried-commit?") != "" {
+	if o.F == "txn" || isFencing(o.Error) || o.Error.Get("tried-commit?") != "" {
 		return true
 	}
 	var first jepsen.Value
@@ -54,10 +54,10 @@ func isTransaction(o *op) bool {
 	return false
 }
 
-// fenced reports whether an op's error says that its producer was fenced. Clients record a keyword,
-// an error code or the name of an exception.
-func fenced(o *op) bool {
-	name := strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(string(o.Error)), "-", ""), "_", "")
+// isFencing reports whether an error says that a producer was fenced. Clients record a keyword, an
+// error code or the name of an exception.
+func isFencing(err jepsen.Value) bool {
+	name := strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(string(err)), "-", ""), "_", "")
 	return strings.Contains(name, "producerfenced") || strings.Contains(name, "invalidproducerepoch")
 }
 
@@ -83,7 +83,7 @@ func reopenCommits(ops []*op) (reopened []*op) {
 			continue
 		}
 		tried := o.Error.Get("tried-commit?")
-		if tried == "true" || tried == "" && fenced(o) && (!recordsProgress || ranEveryStep(o)) {
+		if tried == "true" || tried == "" && isFencing(o.Error) && (!recordsProgress || ranEveryStep(o)) {
 			o.Type, o.Return, reopened = histories.Info, jepsen.Never, append(reopened, o)
 		}
 	}
@@ -118,14 +118,18 @@ func (l *logs) resolveCommits(ops, reopened []*op) {
 	}
 	l.key = ""
 	for _, o := range reopened {
+		tried := o.Error.Get("tried-commit?") == "true"
 		switch {
 		case !l.committed(o):
-		case fenced(o):
+		case tried && isFencing(o.Error.Get("body-error")), !tried && ranEveryStep(o):
 			l.count(1, "fenced commits that took effect, treated as info because a retry may have been fenced "+
 				"(Jepsen reports G1a): %d")
-		default:
+		case tried:
 			l.undecided("%s read a message of %s, whose commit and abort both failed: this is an aborted read "+
 				"unless the client had retried the commit", l.proofs[o], o)
+		default:
+			l.undecided("%s read a message of %s, whose producer was fenced at an unrecorded step: this is an "+
+				"aborted read unless that step was the commit", l.proofs[o], o)
 		}
 	}
 }

@@ -50,6 +50,13 @@ func TestLogTransactions(t *testing.T) {
 		{"fenced abort", pair("fail", `:error {:tried-commit? false :abort-error "ProducerFenced"}`) + both, "2 aborted-read", ""},
 		{"failed commit, then abort", pair("fail", ":error {:tried-commit? true :abort-ok? true}") + both, "2 aborted-read", ""},
 		{"failed commit and abort", pair("fail", ":error {:tried-commit? true :abort-ok? false}") + both, "unknown", ""},
+		{"fenced commit, failed abort", pair("fail", `:error {:tried-commit? true :body-error "ProducerFenced"}`) + both, "valid", "G1a"},
+		{"failed commit, fenced abort", pair("fail", `:error {:tried-commit? true :abort-error "ProducerFenced"}`) + both, "unknown", ""},
+		{
+			"fenced at an unknown step",
+			"0 invoke send [[:send 7 1] [:send 8 2]] | 0 fail send [[:send 7 1] [:send 8 2]] :error :producer-fenced |" + both,
+			"unknown", "",
+		},
 		{"a key with a decimal point", "0 txn [[:send 7.0 1]] -> [[:send 7.0 [0 1]]] |" + poll("[0 1]"), "valid", ""},
 		{"own write", "0 txn [[:send 7 1] [:poll]] -> [[:send 7 [0 1]] [:poll {7 [[0 1]]}]]", "1 precommitted-read", ""},
 		{"mutual reads", crossed + "1 ok txn [[:poll {7 [[0 1]]}] [:send 8 [0 2]]]", "1 G1c", ""},
