@@ -7,8 +7,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// groupEvidence makes a run inconclusive if it has group members, but none of them could add an
-// offset to a transaction. judge.Evidence cannot express that, because the members are optional.
+// groupEvidence makes a run inconclusive if it has group members, but none of them committed a
+// transaction with input. judge.Evidence cannot express that, because the members are optional.
 type groupEvidence struct{}
 
 // Name implements checker.Checker.
@@ -16,13 +16,15 @@ func (groupEvidence) Name() string { return "exactly-once" }
 
 // Check implements checker.Checker.
 func (groupEvidence) Check(_ context.Context, h histories.Reader) checker.Result {
-	members, lastError := false, ""
+	members, lastError, hasInput := false, "", make(map[int64]bool)
 	for op := range h.Ops() {
 		switch {
-		case op.Member == nil, op.Transactor != nil && op.Transactor.ID == probeID:
-			continue
-		case op.F == histories.Commit && op.Type == histories.OK:
+		case op.F == histories.Process:
+			hasInput[op.Txn] = true
+		case op.F == histories.CommitTxn && op.Type == histories.OK && hasInput[op.Txn]:
 			return checker.Result{Verdict: checker.Valid}
+		case op.Member == nil && !hasInput[op.Txn], op.Transactor != nil && op.Transactor.ID == probeID:
+			continue
 		case op.Err != "":
 			lastError = "; last error: " + op.Err
 		}
@@ -33,6 +35,6 @@ func (groupEvidence) Check(_ context.Context, h histories.Reader) checker.Result
 	}
 	return checker.Result{
 		Verdict: checker.Unknown,
-		Reason:  "no group member added an offset to a transaction (--set " + optMembers + "=0 runs without the group)" + lastError,
+		Reason:  "no group member committed a transaction (--set " + optMembers + "=0 runs without the group)" + lastError,
 	}
 }

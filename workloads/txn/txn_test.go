@@ -245,11 +245,14 @@ func TestGroupThatNeverWorkedIsInconclusive(t *testing.T) {
 		return groupEvidence{}.Check(t.Context(), histories.History(ops))
 	}
 	join := histories.Op{Type: histories.Fail, F: histories.Join, Member: &histories.Member{}, Err: "INVALID_SESSION_TIMEOUT"}
-	commit := histories.Op{Type: histories.OK, F: histories.Commit, Member: join.Member}
+	process := histories.Op{Type: histories.OK, F: histories.Process, Member: join.Member, Txn: 1}
+	offset := histories.Op{Type: histories.OK, F: histories.Commit, Member: join.Member, Txn: 1}
+	commit := histories.Op{Type: histories.OK, F: histories.CommitTxn, Txn: 1}
 	require.Equal(t, checker.Unknown, check(join).Verdict)
 	require.Contains(t, check(join).Reason, join.Err)
-	require.Equal(t, checker.Valid, check(join, commit).Verdict)
-	commit.Transactor = &histories.Transactor{ID: probeID}
-	require.Equal(t, checker.Unknown, check(join, commit).Verdict, "the probe processes no input")
+	require.Equal(t, checker.Valid, check(join, process, offset, commit).Verdict)
+	require.Equal(t, checker.Unknown, check(join, offset, commit).Verdict, "the probe processes no input")
+	commit.Type, commit.Err = histories.Fail, "INVALID_TXN_STATE"
+	require.Contains(t, check(join, process, offset, commit).Reason, commit.Err)
 	require.Equal(t, checker.Valid, check(histories.Op{F: histories.Send}).Verdict)
 }
