@@ -58,6 +58,7 @@ type check struct {
 	before   time.Duration
 	patience time.Duration
 	called   moment // when the test began to wait; zero: it does not wait
+	allSends bool   // every send must be stored, even if its producer was told that it failed
 	Verdict
 	txnCheck
 	inFlight bool // a message may still be acknowledged
@@ -87,15 +88,15 @@ func (c *Cluster) Stored(ctx context.Context, scope Scope) Verdict {
 }
 
 // await looks at the ledger until nothing is missing, or nothing was ticked off for the time of the
-// patience. Without needsLogs or transactions, the logs are read only once progress stalls.
-func (c *Cluster) await(ctx context.Context, scope Scope, needsLogs bool, what string, judge func(*check, *message)) Verdict {
+// patience. Without allSends or transactions, the logs are read only once progress stalls.
+func (c *Cluster) await(ctx context.Context, scope Scope, allSends bool, what string, judge func(*check, *message)) Verdict {
 	var before time.Duration
 	c.ledger.mu.Lock()
 	called := c.ledger.now()
 	c.ledger.mu.Unlock()
 	look := func(withLogs bool) *check {
 		k := &check{ledger: c.ledger, topics: scope.Topics, group: scope.Group, before: before, patience: c.cfg.Patience}
-		k.called = called
+		k.called, k.allSends = called, allSends
 		if withLogs || c.ledger.transactional() {
 			k.logs = c.readLogs(ctx, scope.Topics)
 		}
@@ -106,7 +107,7 @@ func (c *Cluster) await(ctx context.Context, scope Scope, needsLogs bool, what s
 	done, limit := -1, time.Now().Add(30*c.cfg.Patience)
 	for end := limit; ; {
 		began := time.Now()
-		k := look(needsLogs || time.Until(end) < c.cfg.Patience*9/10)
+		k := look(allSends || time.Until(end) < c.cfg.Patience*9/10)
 		if ticked := k.Messages - len(k.Missing); ticked > done {
 			done, end = ticked, time.Now().Add(c.cfg.Patience)
 		}
@@ -364,12 +365,21 @@ func (k *check) uncommitted(m *message, s *stored) string {
 		if !k.passedSince(group, s) {
 			return fmt.Sprintf("a client read it at %s, but group %q never committed past it%s", text.Seconds(s.read.at, 3), group, k.since(s.read))
 		}
+		if why := k.skippedBy(input{group, s}); why != "" {
+			k.hint("An abort does not rewind the consumer. Seek back to the committed offsets.")
+			return why
+		}
 	}
-	groups = slices.DeleteFunc(k.subscribers(m.topic), func(g string) bool { return !k.passedSince(g, s) })
+	groups = k.groupsPast(s)
 	if s.reads < len(groups) { // a fetch does not name its group
 		return fmt.Sprintf("too few clients read it: one of the groups %q has skipped it", groups)
 	}
 	return ""
+}
+
+// groupsPast returns all groups that have committed beyond a copy since it was read.
+func (k *check) groupsPast(s *stored) []string {
+	return slices.DeleteFunc(k.subscribers(s.topic), func(g string) bool { return !k.passedSince(g, s) })
 }
 
 // firstBeyond returns the first commit of a group beyond a copy, after a moment.

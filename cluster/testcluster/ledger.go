@@ -65,6 +65,8 @@ type stored struct {
 	batch sequence // that was acknowledged
 	read  moment   // when a client first got it; zero: never
 	reads int
+	// rereads has the later times at which a client got it.
+	rereads []moment
 	// replaced: its place was acknowledged again, for an equal message that is no repeat of it.
 	replaced bool
 	what     content
@@ -149,6 +151,7 @@ type ledger struct {
 	current  map[incarnation]*transaction // the last of each producer
 	marked   map[partition]bool           // transactions have used it, so markers take some offsets
 	isolated map[partition]bool           // a client has fetched it with read_committed
+	readEnd  map[partition]int64          // the offset after the highest that a client has read
 	deleted  moment                       // of the last request that deletes committed offsets
 }
 
@@ -167,6 +170,7 @@ func newLedger(id func(key, value []byte) string) *ledger {
 		claims: map[place][]*stored{}, numbered: map[numbering][]content{},
 		placed: map[partition]int{}, unplaced: map[partition][]*message{},
 		current: map[incarnation]*transaction{}, marked: map[partition]bool{}, isolated: map[partition]bool{},
+		readEnd: map[partition]int64{},
 	}
 }
 
@@ -443,7 +447,10 @@ func (l *ledger) fetched(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 				s.readCommitted = s.readCommitted || req.IsolationLevel == readCommitted
 				if s.reads++; s.reads == 1 {
 					s.read = l.now()
+				} else {
+					s.rereads = append(s.rereads, l.now())
 				}
+				l.readEnd[of] = max(l.readEnd[of], r.Offset+1)
 			}
 		}
 	}

@@ -33,12 +33,15 @@ type transaction struct {
 	incarnation
 	began   moment
 	sends   []txnSend
-	copies  []*stored // whose offsets a broker returned
-	offsets []txnOffset
+	copies  []*stored   // whose offsets a broker returned
+	offsets []txnOffset // that were not rejected
+
+	consumed map[passedKey]int64 // the last offset that it tried to commit, even if that was rejected
 
 	told     outcome // by the first successful EndTxn response that reached the producer
 	ended    moment  // when that arrived
 	commits  int     // commit requests that were not definitely rejected
+	intended bool    // the producer has sent a commit
 	aborting bool    // the producer has sent an abort
 	fenced   bool    // it can no longer be committed
 }
@@ -108,7 +111,7 @@ func (l *ledger) transactional() bool {
 func (l *ledger) ongoing(id string, by incarnation) *transaction {
 	t := l.current[by]
 	if t == nil || t.commits > 0 || t.aborting {
-		t = &transaction{id: id, incarnation: by, began: l.now()}
+		t = &transaction{id: id, incarnation: by, began: l.now(), consumed: map[passedKey]int64{}}
 		l.current[by], l.txns = t, append(l.txns, t)
 	}
 	return t
@@ -137,6 +140,7 @@ func (l *ledger) endTxn(req *kmsg.EndTxnRequest) func(kmsg.Response, bool) {
 	if req.Commit {
 		wanted = txnCommitted
 		t.commits++
+		t.intended = true
 	} else {
 		t.aborting = true
 	}
@@ -175,7 +179,9 @@ func (l *ledger) commitInTxn(req *kmsg.TxnOffsetCommitRequest) func(kmsg.Respons
 			l.subscribe(req.Group, topic)
 			commits := l.groups[req.Group][topic]
 			for _, p := range t.Partitions {
-				if of := (partition{topic, p.Partition}); codes[of] == 0 {
+				of := partition{topic, p.Partition}
+				txn.consumed[passedKey{req.Group, of}] = p.Offset
+				if codes[of] == 0 {
 					commits[p.Partition] = append(commits[p.Partition], commit{p.Offset, asked, txn})
 					txn.offsets = append(txn.offsets, txnOffset{req.Group, place{of, p.Offset}, ok && reached})
 				}

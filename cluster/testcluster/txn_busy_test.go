@@ -52,7 +52,7 @@ func TestBusyProducersHideNoOpenTransaction(t *testing.T) {
 	inBothVersions(t, "of another producer", func(s *shop) {
 		s.begin()
 		s.send(s.producer, "in", "a")
-		s.keepBusy("p", each, -1)
+		s.keepBusy("p", each, 6)
 		s.fails(s.Stored, `"a" .* left open`)
 	})
 	inBothVersions(t, "that began before the check", func(s *shop) {

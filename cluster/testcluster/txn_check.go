@@ -19,6 +19,10 @@ type txnCheck struct {
 	tears    map[*transaction]string // caches torn
 	lastTxns map[uint64]*transaction // built by neverCommitted
 
+	inputs     map[*transaction][]input // caches inputsOf
+	redoneTxns map[*transaction]bool    // caches redone
+	skipped    map[input]string         // built by findSkipped
+
 	uncommittedSends int // in the checked topics
 	broken           int // entries of Missing that checkTransactions added
 }
@@ -52,6 +56,8 @@ func (k *check) describe(t *transaction) string {
 	switch {
 	case t.told == txnCommitted:
 		return name + " was committed at " + k.when(t.ended)
+	case t.intended && t.outcome() == txnAborted:
+		return name + " failed to commit"
 	case t.told == txnAborted:
 		return name + " was aborted at " + k.when(t.ended)
 	case t.outcome() == txnIndeterminate:
@@ -101,15 +107,15 @@ func (k *check) wrongUncommitted(t *transaction, send txnSend, copies []*stored)
 		k.hint("Consumers of transactional topics need isolation.level=read_committed.")
 		return ", but " + who
 	}
-	if k.outcomes[t] != txnOpen {
+	// A producer may abort on purpose. After a failed commit, it has given up like any other producer.
+	if k.outcomes[t] != txnOpen && (!t.intended || !k.allSends) {
 		return ""
 	}
-	if err := k.logs.unread[m.partition]; err != nil {
+	if err := k.logs.unread[m.partition]; err != nil && k.outcomes[t] == txnOpen {
 		return "; its partition cannot be read: " + err.Error()
 	}
-	// The timeout has aborted it. That is harmless if another transaction has done its work.
-	sameTopic := func(o *message) bool { return o.topic == m.topic }
-	if k.isDue(m) || k.id != nil && slices.ContainsFunc(k.byID[m.ids[0]], sameTopic) {
+	// It was aborted against its producer's will. That is harmless if another transaction did its work.
+	if k.resent(m) || k.redone(t) {
 		return ""
 	}
 	return "; no transaction has committed the message"

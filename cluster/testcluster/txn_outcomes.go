@@ -16,6 +16,7 @@ func (k *check) resolve() {
 	k.outcomes = make(map[*transaction]outcome, len(k.txns))
 	k.committedSends, k.dueByID = map[*message]committedSend{}, map[uint64][]*message{}
 	k.commits, k.tears = map[passedKey][]commit{}, map[*transaction]string{}
+	k.inputs, k.redoneTxns = map[*transaction][]input{}, map[*transaction]bool{}
 	if len(k.txns) == 0 {
 		k.due = k.messages
 		return
@@ -114,7 +115,7 @@ func (k *check) observed(t *transaction) outcome {
 		return txnCommitted
 	case slices.ContainsFunc(t.copies, func(s *stored) bool { return k.unstable(s) || k.logs.unread[s.partition] != nil }):
 		return txnOpen
-	case slices.ContainsFunc(t.copies, k.hidden):
+	case slices.ContainsFunc(t.copies, k.hidden), slices.ContainsFunc(t.copies, k.lost):
 		return txnAborted
 	case slices.ContainsFunc(t.offsets, k.pending):
 		return txnOpen

@@ -232,7 +232,9 @@ func TestATransactionLeftOpenFails(t *testing.T) {
 		s.transact(kgo.TryCommit, "b")
 		s.passes(s.Stored, 1)
 		require.Error(s.t, zombie.EndTransaction(s.t.Context(), kgo.TryCommit))
-		s.passes(s.Stored, 1)
+		s.fails(s.Stored, `"a" .* failed to commit; no transaction has committed the message`)
+		s.transact(kgo.TryCommit, "a")
+		s.passes(s.StoredOnce, 2)
 	})
 	inBothVersions(t, "timed out", func(s *shop) {
 		s.begin("a")
@@ -262,7 +264,9 @@ func TestAnUnansweredCommitIsIndeterminate(t *testing.T) {
 		s.fails(s.Stored, "no definite response to its commit; an open transaction")
 		s.restart("t")
 		s.transact(kgo.TryCommit, "a")
-		s.passes(s.StoredOnce, 1)
+		s.fails(s.Stored, `1 of 2 messages\s+"b" .* no definite response to its commit; no transaction has committed`)
+		s.transact(kgo.TryCommit, "b")
+		s.passes(s.StoredOnce, 2)
 	})
 }
 
