@@ -39,6 +39,9 @@ func (l Ledger) Group(name string) Ledger {
 // Programs without a consumer group must call Handled. With a consumer group, it is the only way to
 // detect an offset that was committed before processing. Call it once without IDs before the
 // program starts; otherwise, a check that runs before the first report relies on committed offsets.
+//
+// With transactions, call it after the commit. If a commit with output takes effect but gets no
+// definite response, its inputs need no report.
 func (l Ledger) Handled(ids ...string) { l.inner.Handled(l.scope, ids...) }
 
 // Expect declares messages that your program has accepted and must send. It is the only way to
@@ -59,7 +62,8 @@ func (l Ledger) MustBeProcessed(t testing.TB) {
 }
 
 // MustBeStored calls t.Fatal if a sent or expected message is not in the brokers' logs, because
-// either its producer gave up or the brokers lost it. Every partition must have a leader.
+// either its producer gave up or the brokers lost it. Giving up includes a failed commit of a
+// transaction that is not retried. Every partition must have a leader.
 func (l Ledger) MustBeStored(t testing.TB) {
 	t.Helper()
 	if v := l.inner.Stored(context.Background(), l.scope); !v.OK {

@@ -98,10 +98,11 @@ func (k *check) unreported(m *message) (groups []string, missing bool) {
 	if k.group != "" && !slices.Contains(groups, k.group) {
 		groups = append(groups, k.group)
 	}
+	hasGroups := len(groups) > 0
 	groups = slices.DeleteFunc(groups, func(g string) bool {
-		return slices.ContainsFunc(reports, func(r report) bool { return k.sameGroup(r, g, m.topic) })
+		return slices.ContainsFunc(reports, func(r report) bool { return k.sameGroup(r, g, m.topic) }) || k.unreportable(g, m)
 	})
-	missing = len(reports) == 0 || unnamed < len(groups)
+	missing = !hasGroups && len(reports) == 0 || unnamed < len(groups)
 	if missing && unnamed > 0 {
 		k.hintAtGroups(m.topic)
 	}

@@ -19,9 +19,10 @@ type txnCheck struct {
 	tears    map[*transaction]string // caches torn
 	lastTxns map[uint64]*transaction // built by neverCommitted
 
-	inputs     map[*transaction][]input // caches inputsOf
-	redoneTxns map[*transaction]bool    // caches redone
-	skipped    map[input]string         // built by findSkipped
+	inputs        map[*transaction][]input // caches inputsOf
+	redoneTxns    map[*transaction]bool    // caches redone
+	skipped       map[input]string         // built by findSkipped
+	unreportables map[groupContent]bool    // built by unreportable
 
 	uncommittedSends int // in the checked topics
 	broken           int // entries of Missing that checkTransactions added

@@ -106,3 +106,29 @@ func (k *check) skippedBy(in input) string {
 	}
 	return k.skipped[in]
 }
+
+// groupContent is a message that a consumer group has to process.
+type groupContent struct {
+	group string
+	content
+}
+
+// unreportable reports whether a group processed a message in a transaction that committed without
+// its producer's knowledge. The application cannot report that message, and never gets it again. A
+// transaction without output does not count: it may be a commit before processing.
+func (k *check) unreportable(group string, m *message) bool {
+	if k.unreportables == nil {
+		k.unreportables = map[groupContent]bool{}
+		for _, t := range k.txns {
+			if k.outcomes[t] != txnCommitted || t.told == txnCommitted || len(t.sends) == 0 {
+				continue
+			}
+			for _, in := range k.inputsOf(t) {
+				if k.passedSince(in.group, in.stored) && k.skippedBy(in) == "" {
+					k.unreportables[groupContent{in.group, in.what}] = true
+				}
+			}
+		}
+	}
+	return k.unreportables[groupContent{group, m.content}]
+}

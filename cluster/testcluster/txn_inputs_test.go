@@ -164,3 +164,51 @@ func TestAZombieIsHarmlessOnceItsWorkIsRedone(t *testing.T) {
 		})
 	}
 }
+
+func TestACommitWithoutAResponseNeedsNoReport(t *testing.T) {
+	dropped := Answer{Drop: true}
+	// finish restarts the application, which processes and reports "in1".
+	finish := func(s *shop) {
+		s.restart("t")
+		s.feed(1, "in1")
+		s.transform(2, "b")
+		s.end(kgo.TryCommit)
+		s.Handled(Scope{}, "in1")
+	}
+	inBothVersions(t, "it took effect", func(s *shop) {
+		s.feed(0, "in0")
+		s.transform(1, "a")
+		s.commitUnanswered(dropped)
+		finish(s)
+		s.passes(s.ProcessedOnce, 2, "in")
+		s.Handled(Scope{}, "in0")
+		s.passes(s.ProcessedOnce, 2, "in")
+	})
+	for name, first := range map[string]func(*shop){
+		"it did not": func(s *shop) {
+			s.transform(1, "a")
+			s.commitUnanswered(Answer{Code: kerr.CoordinatorNotAvailable.Code})
+		},
+		"it got a response": func(s *shop) {
+			s.transform(1, "a")
+			s.end(kgo.TryCommit)
+		},
+		"it had no output": func(s *shop) {
+			s.transform(1)
+			s.commitOffsetsUnanswered(dropped)
+		},
+		"it skipped an aborted input": func(s *shop) {
+			s.transform(1, "a")
+			s.end(kgo.TryAbort)
+			s.transform(2, "b")
+			s.commitUnanswered(dropped)
+		},
+	} {
+		inShop(t, name, "2", func(s *shop) {
+			s.feed(0, "in0")
+			first(s)
+			finish(s)
+			s.fails(s.Processed, `1 of 2 messages\s+"in0" .* never handled`, "in")
+		})
+	}
+}
