@@ -75,8 +75,6 @@ func (ps *producers) check(h BatchHeader) (dup producedBatch, found bool, err er
 		return producedBatch{}, false, kerr.InvalidProducerEpoch
 	case p.open() && !h.Transactional():
 		return producedBatch{}, false, kerr.InvalidTxnState
-	case h.BaseSequence < 0: // written by a coordinator
-		return producedBatch{}, false, nil
 	case h.ProducerEpoch > p.epoch:
 		if h.BaseSequence != 0 {
 			return producedBatch{}, false, kerr.OutOfOrderSequenceNumber
