@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/broker/replication"
 )
 
 // fetching has the options of an OffsetFetch request.
@@ -77,6 +79,9 @@ func (c *Coordinator) fetchGroup(ctx context.Context, asked kmsg.OffsetFetchRequ
 			for _, t := range asked.Topics {
 				out.Topics = append(out.Topics, g.fetch(t, topics, how))
 			}
+			if how.stable {
+				return s.confirmTerm(topics)
+			}
 			return nil
 		})
 	}
@@ -84,6 +89,17 @@ func (c *Coordinator) fetchGroup(ctx context.Context, asked kmsg.OffsetFetchRequ
 		out.ErrorCode, out.Topics = code(err), nil
 	}
 	return out
+}
+
+// confirmTerm appends a record that a deposed coordinator cannot replicate. A member's producer may
+// have committed offsets at the successor while its consumer still asks here, and a stale offset would
+// make it process records twice. Clusters without transactions skip the write, and offsets=side
+// cannot replicate it.
+func (s *shard) confirmTerm(topics catalog) error {
+	if s.c.cfg.Options.Side.On || topics.named(replication.TransactionsTopic) == nil {
+		return nil
+	}
+	return s.write(Record{Key: termKey()})
 }
 
 // everything returns a question for all offsets of the group.

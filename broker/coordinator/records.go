@@ -17,7 +17,7 @@ import (
 //	key                                value
 //	1    | group | topic | partition   Kafka's OffsetCommitValue, version 4
 //	2    | group                       Kafka's GroupMetadataValue, version 4
-//	1000                               none: a coordinator's term begins
+//	1000                               none: begins or confirms a coordinator's term
 //	1001 | group                       consumersState as JSON
 //	1002 | group | member              consumerState as JSON
 //	1003 | producer id i64             see producer.record

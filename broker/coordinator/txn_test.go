@@ -287,3 +287,20 @@ func TestOnlyIdleProducersExpire(t *testing.T) {
 		w.is(nil, w.mark(Marker{ProducerID: 1})) // its epoch is forgotten
 	})
 }
+
+func TestAnIsolatedCoordinatorReturnsNoStableOffset(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.is(nil, w.commit("", -1, "a", 3))
+		release := w.hold()
+		w.stableOffset(3) // the cluster has no transactions
+		release()
+		w.set(func() { w.topics = append(w.topics, topic(replication.TransactionsTopic, 1, 1)) })
+		w.stableOffset(3)
+
+		w.hold()
+		require.EqualValues(t, 3, w.offset("a"))
+		req := fetchRequest("a")
+		req.RequireStable = true
+		w.is(kerr.CoordinatorNotAvailable, ask[*kmsg.OffsetFetchResponse](w, req).ErrorCode)
+	})
+}
