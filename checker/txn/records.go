@@ -94,13 +94,24 @@ func (k *check) findMissing(p *recorded.Part) {
 	k.findPassed(p, sends)
 }
 
-// passedOver reports whether a read whose range includes a record proves it absent. A read from before
-// the send saw a log that was later truncated. Once a node has returned the record, only its own
-// later reads count, because another node may be stale.
-func (k *check) passedOver(r *recorded.Read, s int32) bool {
+// readsByNode lists the reads of one partition in order of completion.
+type readsByNode map[string][]*recorded.Read
+
+// olderLog reports whether a read may have seen other entries at the offset of an acknowledged send,
+// from a log that was truncated later. That is so if it preceded the acknowledgement, or went to another
+// node whose log had already passed that offset.
+func (all readsByNode) olderLog(r *recorded.Read, s *recorded.Send) bool {
+	reads := all[r.Node]
+	n := sort.Search(len(reads), func(i int) bool { return reads[i].Done > s.Done })
+	return r.Done < s.Done || r.Node != s.Node && n > 0 && reads[n-1].HW > s.Offset
+}
+
+// passedOver reports whether a read whose range includes a record proves it absent. Once a node has
+// returned the record, only its own later reads count, because another node may be stale.
+func (k *check) passedOver(r *recorded.Read, s int32, all readsByNode) bool {
 	first := k.firstRead(s)
 	if first == nil {
-		return r.Done > k.run.Sends[s].Invoke
+		return !all.olderLog(r, &k.run.Sends[s])
 	}
 	_, occupied := sort.Find(len(r.Msgs), func(i int) int { return cmp.Compare(k.records[s].offset, r.Msgs[i].Offset) })
 	return !occupied && r.Node == first.Node && r.Invoke > first.Done && k.records[s].offset == k.run.Sends[s].Offset
@@ -109,6 +120,11 @@ func (k *check) passedOver(r *recorded.Read, s int32) bool {
 // findPassed marks those of the sends that a read_committed read passed over.
 func (k *check) findPassed(p *recorded.Part, sends []int32) {
 	slices.SortFunc(sends, func(a, b int32) int { return cmp.Compare(k.records[a].offset, k.records[b].offset) })
+	byNode := make(readsByNode)
+	for _, read := range p.Reads {
+		r := &k.run.Reads[read]
+		byNode[r.Node] = append(byNode[r.Node], r)
+	}
 	// The latest read decides about a send. skip leads past the decided ones, with path compression.
 	skip := make([]int, len(sends)+1)
 	undecided := func(i int) int {
@@ -125,7 +141,7 @@ func (k *check) findPassed(p *recorded.Part, sends []int32) {
 		first := sort.Search(len(sends), func(i int) bool { return k.records[sends[i]].offset >= max(r.From, r.Start) })
 		for i := undecided(first); i < len(sends) && k.records[sends[i]].offset < r.Next(); i = undecided(i) {
 			skip[i] = 1
-			if s := sends[i]; k.passedOver(r, s) {
+			if s := sends[i]; k.passedOver(r, s, byNode) {
 				k.records[s].missedBy = r.Done
 			}
 		}
