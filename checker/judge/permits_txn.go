@@ -169,25 +169,29 @@ func (t txnCase) partlyAborted(a *checker.Anomaly) ruling {
 	}
 	var all []ruling
 	for _, i := range txn.Sends {
-		if s := &t.run.Whole().Sends[i]; t.wasRead(s) {
-			all = append(all, t.lostAbortMarker(s))
+		s := &t.run.Whole().Sends[i]
+		if r := t.firstRead(s); r != nil {
+			all = append(all, txnCase{t.permits, t.life, r.Return}.lostAbortMarker(s))
 		}
 	}
 	if len(all) == 0 {
 		return ruling{}
 	}
 	if len(txn.Offsets) > 0 && a.Kind != checker.WithOffsets {
-		all = append(all, t.lostGroupState(a))
+		all = append(all, t.lostGroupState(&checker.Anomaly{Class: checker.AbortedRead}))
 	}
 	return t.unlessLate(a, stricter(all...))
 }
 
-// wasRead reports whether a read_committed read returned a record.
-func (p *permits) wasRead(s *recorded.Send) bool {
+// firstRead returns the first read_committed read that returned a record, or nil.
+func (p *permits) firstRead(s *recorded.Send) *recorded.Read {
 	run := p.run.Whole()
-	return slices.ContainsFunc(run.Part(s.Part).Reads, func(i int32) bool {
-		return run.Reads[i].ReadCommitted && hasValue(run.Reads[i].Msgs, s.Value)
-	})
+	for _, i := range run.Part(s.Part).Reads {
+		if r := &run.Reads[i]; r.ReadCommitted && hasValue(r.Msgs, s.Value) {
+			return r
+		}
+	}
+	return nil
 }
 
 func hasValue(msgs []histories.Message, value int64) bool {
@@ -254,7 +258,7 @@ func (t txnCase) lostMarker(part int32, offset int64) ruling {
 
 // lostAbortMarker decides whether the marker of a later commit may have made an aborted record visible.
 func (t txnCase) lostAbortMarker(s *recorded.Send) ruling {
-	if txn := t.run.Txn(s.Txn); txn == nil || !t.lives.LaterCommit(txn, t.seen) {
+	if txn := t.run.Txn(s.Txn); txn == nil || !t.lives.LaterCommit(txn, s.Part, t.seen) {
 		return ruling{}
 	}
 	return t.lostMarker(s.Part, s.Offset)

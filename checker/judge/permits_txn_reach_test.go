@@ -83,26 +83,43 @@ func TestALostRecordDoesNotExplainALostOffset(t *testing.T) {
 }
 
 func TestALostAbortMarkerTearsOnlyAnIndeterminateTransaction(t *testing.T) {
+	// Transaction 1 is visible in the partitions 0 and 1, and aborted in partition 2.
 	for name, c := range map[string]struct {
-		end    func(*histtest.Pending)
-		losses []checker.Loss
-		want   string
+		acknowledged, readEarly bool
+		lost, laterCommit       int32 // how many partitions lose a marker, and get one from transaction 2
+		want                    string
 	}{
-		"both visible records": {func(p *histtest.Pending) { p.Info() }, []checker.Loss{lostAt(12, 0), lostAt(12, 1)}, "1 allowed"},
-		"one visible record":   {func(p *histtest.Pending) { p.Info() }, []checker.Loss{lostAt(12, 0)}, "1 forbidden"},
-		"acknowledged":         {func(p *histtest.Pending) { p.Done() }, []checker.Loss{lostAt(12, 0), lostAt(12, 1)}, "1 forbidden"},
+		"both markers replaced":  {lost: 2, laterCommit: 2, want: "1 allowed"},
+		"one marker lost":        {lost: 1, laterCommit: 2, want: "1 forbidden"},
+		"one later marker":       {lost: 2, laterCommit: 1, want: "1 forbidden"},
+		"acknowledged":           {acknowledged: true, lost: 2, laterCommit: 2, want: "1 forbidden"},
+		"read before the losses": {readEarly: true, lost: 2, laterCommit: 2, want: "1 forbidden"},
 	} {
 		s := txnStory{histtest.New()}
 		x := s.begin(1)
 		for part := range int32(3) {
 			x.Send(part, 10+int64(part)).OK(0)
 		}
-		c.end(x.Commit())
-		s.commitNext()
-		s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
-		s.finals(1, 2, histtest.Msgs(0, 11), histtest.Msgs(0, 11))
+		if c.acknowledged {
+			x.Commit().Done()
+		} else {
+			x.Commit().Info()
+		}
+		if c.readEarly {
+			s.Poll(1, 0, 0).Stable(2).OK(2, histtest.Msgs(0, 10)...)
+		}
+		next := s.begin(2)
+		visible := [][]histories.Message{histtest.Msgs(0, 10), histtest.Msgs(0, 11)}
+		for part := range c.laterCommit {
+			next.Send(part, 20+int64(part)).OK(1)
+			visible[part] = append(visible[part], histtest.Msgs(1, 20+int64(part))...)
+		}
+		next.Commit().Done()
+		s.finals(0, 3, visible[0], visible[0])
+		s.finals(1, 3, visible[1], visible[1])
 		s.finals(2, 2, histtest.Msgs(0, 12), nil)
-		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, c.losses...), name)
+		losses := []checker.Loss{lostAt(12, 0), lostAt(12, 1)}[:c.lost]
+		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, losses...), name)
 	}
 }
 

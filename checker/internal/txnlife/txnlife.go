@@ -59,12 +59,13 @@ func New(run *recorded.Run) *Index {
 	return x
 }
 
-// LaterCommit reports whether another transaction with the ID of t requested a commit after t began
-// and by a given time. Only the marker of such a commit can replace a lost abort marker.
-func (x *Index) LaterCommit(t *recorded.Txn, by int64) bool {
+// LaterCommit reports whether another transaction with the ID of t, and with a send to a partition,
+// requested a commit after t began and by a given time. Only its marker can replace a lost abort marker.
+func (x *Index) LaterCommit(t *recorded.Txn, part int32, by int64) bool {
 	all := x.commits[t.By.ID]
+	inPartition := func(s int32) bool { return x.run.Sends[s].Part == part }
 	for _, u := range all[sort.Search(len(all), func(i int) bool { return all[i].Commit.Invoke > t.First.Invoke }):] {
-		if u.Number != t.Number {
+		if u.Number != t.Number && slices.ContainsFunc(u.Sends, inPartition) {
 			return u.Commit.Call <= by
 		}
 	}
