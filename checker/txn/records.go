@@ -108,10 +108,10 @@ func (all readsByNode) olderLog(r *recorded.Read, s *recorded.Send) bool {
 
 // passedOver reports whether a read whose range includes a record proves it absent. Once a node has
 // returned the record, only its own later reads count, because another node may be stale.
-func (k *check) passedOver(r *recorded.Read, s int32, all readsByNode) bool {
+func (k *check) passedOver(r *recorded.Read, s int32) bool {
 	first := k.firstRead(s)
 	if first == nil {
-		return !all.olderLog(r, &k.run.Sends[s])
+		return true
 	}
 	_, occupied := sort.Find(len(r.Msgs), func(i int) int { return cmp.Compare(k.records[s].offset, r.Msgs[i].Offset) })
 	return !occupied && r.Node == first.Node && r.Invoke > first.Done && k.records[s].offset == k.run.Sends[s].Offset
@@ -140,8 +140,12 @@ func (k *check) findPassed(p *recorded.Part, sends []int32) {
 		}
 		first := sort.Search(len(sends), func(i int) bool { return k.records[sends[i]].offset >= max(r.From, r.Start) })
 		for i := undecided(first); i < len(sends) && k.records[sends[i]].offset < r.Next(); i = undecided(i) {
-			skip[i] = 1
-			if s := sends[i]; k.passedOver(r, s, byNode) {
+			s := sends[i]
+			if k.firstRead(s) == nil && byNode.olderLog(r, &k.run.Sends[s]) {
+				i++
+				continue
+			}
+			if skip[i] = 1; k.passedOver(r, s) {
 				k.records[s].missedBy = r.Done
 			}
 		}

@@ -247,6 +247,17 @@ func TestAtomicity(t *testing.T) {
 			s.Final(0, 1, 0).From(2).OK(2)
 			s.Final(0, 1, 0).From(2).Stable(2).OK(2)
 		}},
+		{"passed over by the leader, then by a diverged replica", is(checker.TornTransaction), "passed over", func(s story) {
+			s.Poll(0, 1, 0).On("n2").Stable(5).OK(5)
+			x := s.write(1, 0)
+			x.Send(1, 11).On("n1").OK(0)
+			x.Commit().Done()
+			s.Poll(0, 1, s.either(0, 1)).On("n1").Stable(2).OK(2)
+			s.Poll(0, 1, 0).On("n2").Stable(5).OK(5)
+			s.finals(0, 10)
+			s.Final(0, 1, 0).From(2).OK(2)
+			s.Final(0, 1, 0).From(2).Stable(2).OK(2)
+		}},
 		{"read, then passed over, then removed", is(checker.TornTransaction), "passed over message 11", func(s story) {
 			s.write(1, 0, 1).Commit().Done()
 			s.Poll(0, 1, 0).On("n1").Stable(2).OK(2, histtest.Msgs(0, 11)...)
