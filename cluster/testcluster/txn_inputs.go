@@ -107,6 +107,22 @@ func (k *check) skippedBy(in input) string {
 	return k.skipped[in]
 }
 
+// abandoned reports whether the ID of t lost output between the last fetch of an input and t, in a
+// transaction that ended before it named its inputs. That output may belong to this input.
+func (k *check) abandoned(in input, t *transaction) bool {
+	fetched := in.read
+	for _, again := range in.rereads {
+		if again.n < t.began.n {
+			fetched = again
+		}
+	}
+	return slices.ContainsFunc(k.txns, func(u *transaction) bool {
+		between := u.id == t.id && fetched.n < u.began.n && u.began.n < t.began.n
+		return between && len(u.consumed) == 0 &&
+			slices.ContainsFunc(u.sends, func(s txnSend) bool { return !k.resent(s.m) })
+	})
+}
+
 // groupContent is a message that a consumer group has to process.
 type groupContent struct {
 	group string
@@ -124,7 +140,7 @@ func (k *check) unreportable(group string, m *message) bool {
 				continue
 			}
 			for _, in := range k.inputsOf(t) {
-				if k.passedSince(in.group, in.stored) && k.skippedBy(in) == "" {
+				if k.passedSince(in.group, in.stored) && k.skippedBy(in) == "" && !k.abandoned(in, t) {
 					k.unreportables[groupContent{in.group, in.what}] = true
 				}
 			}

@@ -165,6 +165,28 @@ func TestAZombieIsHarmlessOnceItsWorkIsRedone(t *testing.T) {
 	}
 }
 
+func TestACommitWithoutAResponseHidesNoEarlierAbort(t *testing.T) {
+	for name, rewinds := range map[string]bool{"rewound": true, "not rewound": false} {
+		inBothVersions(t, name, func(s *shop) {
+			s.Handled(Scope{})
+			s.feed(0, "in0")
+			s.begin("a")
+			s.end(kgo.TryAbort) // before the offsets
+			if rewinds {
+				s.fetchFrom(0)
+			}
+			s.feed(1, "in1")
+			s.transform(2, "b")
+			s.commitUnanswered(Answer{Drop: true})
+			if rewinds {
+				s.passes(s.Processed, 2, "in")
+			} else {
+				s.fails(s.Processed, `1 of 2 messages\s+"in0"`, "in")
+			}
+		})
+	}
+}
+
 func TestACommitWithoutAResponseNeedsNoReport(t *testing.T) {
 	dropped := Answer{Drop: true}
 	// finish restarts the application, which processes and reports "in1".
