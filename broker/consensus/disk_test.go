@@ -276,3 +276,37 @@ func TestNothingIsSentAfterAFailure(t *testing.T) {
 		require.Error(t, send())
 	})
 }
+
+// fillable is a file system that can report a full disk, while writes still succeed from its reserve.
+type fillable struct {
+	vfs.FS
+	full atomic.Bool
+}
+
+func (f *fillable) Room() error {
+	if f.full.Load() {
+		return vfs.ErrNoSpace
+	}
+	return nil
+}
+
+// The successor must have the uncommitted entries too, or it can lose the election to the old leader.
+func TestAFullLeaderReplicatesItsLastEntryBeforeTheHandover(t *testing.T) {
+	const margin = 20 * time.Millisecond
+	inGroup(t, 3, 1, usual(), func(g *cluster) {
+		g.edit = func(cfg *Config) { cfg.FS, cfg.Yields = &fillable{FS: cfg.FS}, true }
+		began := time.Now()
+		g.up()
+		old := g.leader()
+		time.Sleep(hangTick - time.Since(began)%hangTick + margin)
+		old.s.cfg.FS.(*fillable).full.Store(true)
+		for range hangTicks { // a slow write spans each check of the disk
+			require.NoError(t, old.say("fast"))
+			time.Sleep(hangTick - time.Since(began)%hangTick - margin)
+			old.disk.Freeze(true)
+			time.AfterFunc(2*margin, func() { old.disk.Freeze(false) })
+			require.NoError(t, old.say("slow"))
+		}
+		g.until("another node leads", func() bool { return g.leader() != old })
+	})
+}

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"sync"
 
@@ -90,6 +91,20 @@ func (q *queue) hold(on bool) bool {
 	changed := q.held != on
 	q.held = on
 	return changed
+}
+
+// lastIndex returns the highest index of an uncommitted group. It is the maximum value while a group
+// has no index yet.
+func (q *queue) lastIndex() (index uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, g := range q.groups {
+		if g.index == 0 {
+			return math.MaxUint64
+		}
+		index = max(index, g.index)
+	}
+	return index
 }
 
 // next makes a group of the waiting proposals, and returns its number, or 0 if the caller has

@@ -19,11 +19,14 @@ const handGap = 2 * time.Millisecond
 
 // Transfer hands over the leadership to a member, and returns when this server no longer leads.
 func (s *Server) Transfer(ctx context.Context, to ID) error {
-	return s.transfer(ctx, to, s.last)
+	return s.transfer(ctx, to, s.proposed)
 }
 
 // last returns the index of the last entry of the log.
 func (s *Server) last() uint64 { return uint64(s.log.Tail().Ordinal) }
+
+// proposed is like last, but includes entries that the library has accepted and not yet written.
+func (s *Server) proposed() uint64 { return max(s.queue.lastIndex(), s.last()) }
 
 // transfer is Transfer, once the other one has the log up to an index.
 func (s *Server) transfer(ctx context.Context, to ID, enough func() uint64) error {
