@@ -256,6 +256,10 @@ func (q *inquiry) tell(a *checker.Anomaly, isExcluded bool) *story {
 	}
 	var t *story
 	switch a.Class {
+	case checker.LostWrite:
+		if t = q.deduplicated(a); t != nil {
+			return t
+		}
 	case checker.Duplicate:
 		t = q.repeated(a)
 	case checker.StaleRead, checker.WrongListOffset:

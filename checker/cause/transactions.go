@@ -59,6 +59,24 @@ func (q *inquiry) ofTransaction(a *checker.Anomaly, isExcluded bool) (t *story) 
 	return t
 }
 
+// deduplicated explains a write that was dropped because two producers had the same epoch, or returns nil.
+func (q *inquiry) deduplicated(a *checker.Anomaly) *story {
+	if len(a.Values) == 0 {
+		return nil
+	}
+	if _, ok := q.lives.Deduplicated(a.Values[0]); !ok {
+		return nil
+	}
+	s := &q.run.Sends[q.run.SendOf(a.Values[0])]
+	t := &story{
+		name: LostCoordinatorState, head: s.Node + " acknowledged them", at: s.Return, loss: true,
+		rest: " without writing them, because the coordinator had granted the same epoch to two producers " +
+			"and the request looked like a retry",
+	}
+	t.names(s.Node)
+	return t
+}
+
 // survivor returns a record of the anomaly that its transaction sent and the log still has, or nil.
 func (q *inquiry) survivor(a *checker.Anomaly) *recorded.Send {
 	for _, value := range a.Values {

@@ -105,7 +105,7 @@ func (p *permits) rule(a *checker.Anomaly) ruling {
 	if a.Class == checker.PollSkip && p.byCommittedRead(a) {
 		return better(r, p.skippedAsAborted(a))
 	}
-	if !r.permitted && q.loss != nil {
+	if r = better(r, p.deduplicated(a)); !r.permitted && q.loss != nil {
 		r.denied = q.loss.denied
 	}
 	if onlyDoubts(r.denied) {

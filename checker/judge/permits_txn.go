@@ -221,7 +221,7 @@ func (t txnCase) records(a *checker.Anomaly, values []int64) ruling {
 		case state == recorded.Gone:
 			all[n] = t.lostRecord(s)
 		default:
-			all[n] = t.unlessLate(a, better(t.lostMarker(s.Part, s.Offset), t.lostState()))
+			all[n] = t.unlessLate(a, better(t.missingMarker(s), t.lostState()))
 			if state == recorded.Undetermined {
 				all[n] = better(all[n], t.lostRecord(s))
 			}
@@ -261,7 +261,12 @@ func (t txnCase) lostAbortMarker(s *recorded.Send) ruling {
 	if txn := t.run.Txn(s.Txn); txn == nil || !t.lives.LaterCommit(txn, s.Part, t.seen) {
 		return ruling{}
 	}
-	return t.lostMarker(s.Part, s.Offset)
+	return t.missingMarker(s)
+}
+
+// missingMarker decides whether the marker for a record may have been lost, or never sent.
+func (t txnCase) missingMarker(s *recorded.Send) ruling {
+	return better(t.lostMarker(s.Part, s.Offset), t.unregistered(s))
 }
 
 // lostState decides whether the coordinator may have forgotten the unfinished transaction.

@@ -52,7 +52,7 @@ func (p *permits) skippedAsAborted(a *checker.Anomaly) (r ruling) {
 // i-th send. If the record is visible at the end, a second loss must have removed that abort marker.
 func (t txnCase) abortedByMarkerLoss(i int32) ruling {
 	s := &t.run.Whole().Sends[i]
-	r := t.lostMarker(s.Part, s.Offset)
+	r := t.missingMarker(s)
 	if !r.permitted || t.run.Visibility(i) != recorded.Visible {
 		return r
 	}

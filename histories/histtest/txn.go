@@ -60,6 +60,12 @@ func (b *Builder) InitTxn(process int, producer histories.Transactor) *Pending {
 	return b.invoke(process, histories.InitTxn, 0, func(op *histories.Op) { op.Transactor = &producer })
 }
 
+// Granted completes an InitTxn with the producer's new ID and epoch.
+func (p *Pending) Granted(producer histories.Transactor) {
+	p.op.Transactor = &producer
+	p.Done()
+}
+
 // StableOffset invokes a fetch of the group's offset that waits for pending transactions. OK
 // completes it with the offset.
 func (b *Builder) StableOffset(process int, part int32) *Pending {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+	"sync"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
@@ -26,6 +27,7 @@ type Index struct {
 	run     *recorded.Run
 	starts  map[string][]start         // by transactional ID, in order of call
 	commits map[string][]*recorded.Txn // likewise; those that may have committed
+	reused  func() map[epoch][]grant
 }
 
 // start is a successful initialization, or a transaction whose end was acknowledged.
@@ -34,6 +36,7 @@ type start struct{ call, done int64 }
 // New indexes a run.
 func New(run *recorded.Run) *Index {
 	x := &Index{run: run, starts: make(map[string][]start), commits: make(map[string][]*recorded.Txn)}
+	x.reused = sync.OnceValue(func() map[epoch][]grant { return grantsOf(run) })
 	for i := range run.Inits {
 		if in := &run.Inits[i]; in.Type == histories.OK {
 			x.starts[in.By.ID] = append(x.starts[in.By.ID], start{in.Call, in.Return})

@@ -1,0 +1,136 @@
+package judge_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/delivery"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/order"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/txn"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+// epochStory has two producer instances, which initialize at 10 s and at 20 s. By default they get the
+// same epoch, because the coordinator loses its state at 15 s.
+type epochStory struct {
+	txnStory
+	first, second histories.Transactor
+	loss          checker.Loss
+	offset        int64 // of the second instance's send
+	read          bool  // a consumer reads that send
+	timeout       bool  // the first instance's send is indeterminate
+}
+
+func newEpochStory(change func(*epochStory)) *epochStory {
+	s := &epochStory{txnStory: txnStory{histtest.New()}, loss: lostAt(15, 0)}
+	s.loss.Transactions, s.loss.Parts = true, nil
+	s.first = histories.Transactor{ID: "a", Name: "p1", ProducerID: 5, Epoch: 3, Protocol: histories.TxnProtocolV2}
+	s.second = s.first
+	s.second.Name = "p2"
+	change(s)
+	return s
+}
+
+func (s *epochStory) start(number int64, by histories.Transactor) *histtest.Txn {
+	request := histories.Transactor{ID: by.ID, Name: by.Name}
+	s.At(time.Duration(number)*10*time.Second).InitTxn(10+int(number), request).Granted(by)
+	return s.Txn(10+int(number), number).By(by)
+}
+
+// deduplicate acknowledges the second instance's record without storing it.
+func (s *epochStory) deduplicate(p contract.Promise, losses ...checker.Loss) judge.Judgement {
+	if send := s.start(1, s.first).Send(0, 10); s.timeout {
+		send.Info()
+	} else {
+		send.OK(0)
+	}
+	x := s.start(2, s.second)
+	x.Send(0, 20).OK(s.offset)
+	x.Commit().Done()
+	if s.read {
+		s.Poll(1, 0, 0).OK(1, histtest.Msgs(0, 20)...)
+	}
+	s.finals(0, 2, histtest.Msgs(0, 10), nil)
+	in := judge.Input{History: s.History(), NoScans: true, Promise: p}
+	return judged(in, delivery.New(), order.New(), txn.New(txn.Config{}),
+		says{Verdict: checker.Valid, Losses: losses})
+}
+
+func requireLossAllowed(t *testing.T, j judge.Judgement, want bool) {
+	t.Helper()
+	require.Equal(t, 1, j.Report.Count(checker.LostWrite))
+	require.Equal(t, 1, j.Report.Count(checker.LostTransaction))
+	for _, a := range j.Report.Anomalies() {
+		if _, allowed, _ := j.Exemption(&a); a.Class != checker.PollSkip { // a missing marker explains a skip too
+			require.Equal(t, want, allowed, a.Class)
+		}
+	}
+}
+
+func TestALostEpochExplainsOnlyADeduplicatedSend(t *testing.T) {
+	for name, c := range map[string]struct {
+		change  func(*epochStory)
+		allowed bool
+	}{
+		"reused epoch":                {func(*epochStory) {}, true},
+		"indeterminate original":      {func(s *epochStory) { s.timeout = true }, true},
+		"new offset":                  {func(s *epochStory) { s.offset = 1 }, false},
+		"new offset after a timeout":  {func(s *epochStory) { s.offset, s.timeout = 1, true }, false},
+		"stored and then lost":        {func(s *epochStory) { s.read = true }, false},
+		"new epoch":                   {func(s *epochStory) { s.second.Epoch++ }, false},
+		"new producer ID":             {func(s *epochStory) { s.second.ProducerID++ }, false},
+		"same instance":               {func(s *epochStory) { s.second = s.first }, false},
+		"loss after the second grant": {func(s *epochStory) { s.loss.At = 25e9 }, false},
+		"loss of later entries":       {func(s *epochStory) { s.loss.From, s.loss.Until = 13e9, 14e9 }, false},
+		"loss in another log":         {func(s *epochStory) { s.loss.Transactions, s.loss.Offsets = false, true }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newEpochStory(c.change)
+			requireLossAllowed(t, s.deduplicate(contract.Promise{}, s.loss), c.allowed)
+		})
+	}
+}
+
+func TestTheCauseOfADeduplicatedSendIsTheReusedEpoch(t *testing.T) {
+	s := newEpochStory(func(*epochStory) {})
+	j := s.deduplicate(contract.Promise{}, s.loss)
+	got := cause.Of(recorded.Of(s.History()), &j, nil)[0]
+	require.Equal(t, cause.LostCoordinatorState, got.Name)
+	require.Contains(t, got.Text, "granted the same epoch to two producers")
+}
+
+func TestWithoutEventLogsAnExemptionMustLieBetweenTheGrants(t *testing.T) {
+	for from, allowed := range map[int64]bool{2e9: false, 11e9: true, 30e9: false} {
+		p := contract.Promise{TxnLog: func(contract.Facts) []contract.Permit {
+			return contract.Permits(checker.LostWrite, "weak", []contract.Span{{From: from, Until: from + 1e9}})
+		}}
+		requireLossAllowed(t, newEpochStory(func(*epochStory) {}).deduplicate(p), allowed)
+	}
+}
+
+func TestARecordThatJoinsAForgottenTransactionGetsNoMarker(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*epochStory)
+		want   string
+	}{
+		"reused epoch": {func(*epochStory) {}, "2 allowed"},
+		"new epoch":    {func(s *epochStory) { s.second.Epoch++ }, "2 forbidden"},
+		"old protocol": {func(s *epochStory) { s.second.Protocol = histories.TxnProtocolV1 }, "2 forbidden"},
+	} {
+		s := newEpochStory(c.change)
+		s.start(1, s.first).Send(0, 10).OK(0)
+		x := s.start(2, s.second)
+		x.Send(0, 20).OK(1)
+		x.Commit().Done()
+		s.finals(0, 3, histtest.Msgs(0, 10, 20), nil)
+		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss), name)
+	}
+}
