@@ -60,12 +60,8 @@ func (s *Server) watchDisk() {
 		if looks = 0; full { // the others' disks may be full as well
 			most = min(2*most, mostTicks)
 		}
-		enough := s.proposed // a successor with a shorter log may lose the election
-		if writes || flushes {
-			enough = s.store.committed // the rest does not count before it is on this disk
-		}
 		ctx, cancel := context.WithTimeout(s.ctx, transferTimeout)
-		err := s.handOver(ctx, enough)
+		err := s.handOver(ctx, s.store.committed) // the rest does not count before it is on this disk
 		cancel()
 		s.cfg.Logger.Warn("the disk is full or has stalled for seconds: attempted a leadership transfer", "full", full, "err", err)
 	}

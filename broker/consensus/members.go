@@ -308,7 +308,7 @@ func (s *Server) Remove(ctx context.Context, id ID) error {
 		return err
 	}
 	if id == s.id { // if only it had the entry, it could not be elected, and others would need its vote
-		if err := s.handOver(ctx, s.proposed); err != nil {
+		if err := s.handOver(ctx, s.last); err != nil {
 			return err
 		}
 		return ErrNotLeader // the new leader can do it

@@ -406,7 +406,7 @@ func (s *Server) Close() error {
 	s.life <- struct{}{}
 	defer func() { <-s.life }()
 	ctx, cancel := context.WithTimeout(s.ctx, transferTimeout)
-	if err := s.handOver(ctx, s.proposed); err != nil { // there will be an election
+	if err := s.handOver(ctx, s.last); err != nil { // there will be an election
 		s.cfg.Logger.Info("leadership transfer failed", "err", err)
 	}
 	cancel()

@@ -19,14 +19,11 @@ const handGap = 2 * time.Millisecond
 
 // Transfer hands over the leadership to a member, and returns when this server no longer leads.
 func (s *Server) Transfer(ctx context.Context, to ID) error {
-	return s.transfer(ctx, to, s.proposed)
+	return s.transfer(ctx, to, s.last)
 }
 
 // last returns the index of the last entry of the log.
 func (s *Server) last() uint64 { return uint64(s.log.Tail().Ordinal) }
-
-// proposed is like last, but includes entries that the library has accepted and not yet written.
-func (s *Server) proposed() uint64 { return max(s.queue.lastIndex(), s.last()) }
 
 // transfer is Transfer, once the other one has the log up to an index.
 func (s *Server) transfer(ctx context.Context, to ID, enough func() uint64) error {
@@ -48,7 +45,13 @@ func (s *Server) transfer(ctx context.Context, to ID, enough func() uint64) erro
 	}()
 	ctx, cancel := context.WithTimeout(ctx, 2*s.cfg.Election)
 	defer cancel()
-	all := func(r *run, term uint64) bool { return r.trans.peer(to).matchedIn(term) >= enough() }
+	// A successor without the entries in flight may lose the election. The wait for them is short,
+	// because this server's disk may have stalled.
+	deadline := time.Now().Add(min(s.cfg.Election, transferTimeout) / 4)
+	all := func(r *run, term uint64) bool {
+		matched := r.trans.peer(to).matchedIn(term)
+		return matched >= enough() && (matched >= s.queue.lastIndex() || time.Now().After(deadline))
+	}
 	if err := s.leading(ctx, handGap, all); err != nil {
 		return fmt.Errorf("server %s did not catch up: %w", to, err)
 	}
