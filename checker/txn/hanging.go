@@ -236,7 +236,6 @@ func (k *check) checkPendingOffset(o *offsetHistory) {
 func (k *check) reportPending(o *offsetHistory, r rejections, final bool) bool {
 	healthy, ok := k.healthySince(r.last.Return, func(t *transaction) bool { return len(t.Sends)+len(t.Offsets) > 0 })
 	ended, endedIfHealthy := r.first.Return, max(healthy, r.first.Return)
-	var suspect *offsetCommit
 	for _, c := range o.commits {
 		if c.txn == nil || c.Invoke > r.last.Done {
 			continue
@@ -246,20 +245,40 @@ func (k *check) reportPending(o *offsetHistory, r rejections, final bool) bool {
 		ended = max(ended, at)
 		at, _ = k.endedBy(c.txn, max(open, healthy))
 		endedIfHealthy = max(endedIfHealthy, at)
-		if c.Invoke < r.first.Done {
-			suspect = c
-		}
 	}
 	if (!final || !k.overdue(ended, r.last.Call)) && (!ok || r.last.Call-endedIfHealthy < markerTimeout) {
 		return false
 	}
 	a := checker.Anomaly{Class: checker.HangingTransaction, Part: o.part}
-	if suspect != nil {
-		a = suspect.txn.anomaly(a.Class, a.Part, suspect.Invoke, suspect.Done)
+	for _, c := range o.suspects(r.first.Done) {
+		one := c.txn.anomaly(a.Class, a.Part, c.Invoke, c.Done)
+		a.Txns, a.Witnesses = append(a.Txns, one.Txns...), append(a.Witnesses, one.Witnesses...)
 	}
 	a.Witnesses = append(a.Witnesses, r.first.Done, r.last.Invoke, r.last.Done)
 	k.report(a, "every transaction had ended, but the consumer group's offset for partition %d was still pending: "+
 		"fetches failed with %s from %s to %s",
 		o.part, r.last.Code, histories.Seconds(r.first.Return), histories.Seconds(r.last.Return))
 	return true
+}
+
+// suspects returns the commits that may be pending at an op index, latest first. An earlier commit
+// is ruled out by a successful stable fetch, or by the end of its producer's next transaction.
+func (o *offsetHistory) suspects(at int64) (all []*offsetCommit) {
+	stable := int64(histories.Unset)
+	for _, f := range o.fetches {
+		if f.Stable && f.Type == histories.OK && f.Done < at {
+			stable = max(stable, f.Invoke)
+		}
+	}
+	ended := make(map[int64]bool) // by producer ID
+	for _, c := range slices.Backward(o.commits) {
+		if c.txn == nil || c.Invoke > at || ended[c.txn.By.ProducerID] {
+			continue
+		}
+		if len(all) == 0 || c.Invoke > stable && c.txn != all[len(all)-1].txn {
+			all = append(all, c)
+		}
+		ended[c.txn.By.ProducerID] = c.txn.End.Type == histories.OK
+	}
+	return all
 }

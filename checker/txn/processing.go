@@ -150,13 +150,32 @@ func (k *check) findSkipped(p *recorded.Part, o *offsetHistory, inputs []input) 
 		if n == len(advances) {
 			return
 		}
-		if advances[n] != by || inputs[s].fruitless.txn != attempt.txn {
+		if now := o.blame(advances[n], m, inputs[s].fruitless); advances[n] != by || now.txn != attempt.txn {
 			k.reportSkipped(skipped, by, attempt)
-			skipped, by, attempt = nil, advances[n], inputs[s].fruitless
+			skipped, by, attempt = nil, advances[n], now
 		}
 		skipped = append(skipped, m)
 	})
 	k.reportSkipped(skipped, by, attempt)
+}
+
+// blame returns the attempt that explains a skipped input. Unless one committed, that is the attempt
+// whose offset the group got.
+func (o *offsetHistory) blame(by advance, m histories.Message, last processing) processing {
+	if last.txn == nil || last.txn.committed() || by.txn != nil {
+		return last
+	}
+	for _, c := range slices.Backward(o.byOffset[by.Offset]) {
+		if c.txn == nil || c.Invoke > by.Done {
+			continue
+		}
+		for _, in := range c.txn.Inputs {
+			if slices.ContainsFunc(in.Msgs, func(x histories.Message) bool { return x.Value == m.Value }) {
+				return processing{c.txn, in.Done, m.Offset}
+			}
+		}
+	}
+	return last
 }
 
 func (k *check) reportSkipped(skipped []histories.Message, by advance, attempt processing) {
