@@ -64,7 +64,7 @@ func (q *inquiry) deduplicated(a *checker.Anomaly) *story {
 	if len(a.Values) == 0 {
 		return nil
 	}
-	if _, ok := q.lives.Deduplicated(a.Values[0]); !ok {
+	if r, ok := q.lives.Deduplicated(a.Values[0]); !ok || !r.Survived {
 		return nil
 	}
 	s := &q.run.Sends[q.run.SendOf(a.Values[0])]

@@ -104,7 +104,9 @@ func (p *permits) ofTransaction(a *checker.Anomaly) ruling {
 		return better(t.effects(a), t.partlyAborted(a))
 	case checker.AbortedRead, checker.HangingTransaction:
 		return t.effects(a)
-	case checker.PrecommittedRead, checker.FencedCommit:
+	case checker.FencedCommit:
+		return better(t.unlessLate(a, t.lostState()), t.partlyAborted(a))
+	case checker.PrecommittedRead:
 		return t.unlessLate(a, t.lostState())
 	case checker.DuplicateProcessing:
 		return t.consumerOffsets(a)
@@ -151,6 +153,12 @@ func (t txnCase) effects(a *checker.Anomaly) ruling {
 		return better(t.lostMarker(a.Part, 0), t.lostState())
 	case a.Part < 0:
 		return t.lostState()
+	case a.Class == checker.HangingTransaction && len(a.Txns) > 1: // any of them may have the pending offset
+		each := make([]ruling, len(a.Txns))
+		for i, number := range a.Txns {
+			each[i] = txnCase{t.permits, t.lives.Of(t.run.Txn(number)), t.seen}.consumerOffsets(a)
+		}
+		return better(each...)
 	}
 	return t.consumerOffsets(a)
 }

@@ -25,8 +25,11 @@ type epochStory struct {
 	first, second histories.Transactor
 	loss          checker.Loss
 	offset        int64 // of the second instance's send
-	read          bool  // a consumer reads that send
+	read          bool  // a consumer polls before the final reads
 	timeout       bool  // the first instance's send is indeterminate
+	batch         bool  // it has two records
+	gone          bool  // it is not in the final log
+	bumped        bool  // the first instance got its epoch from an EndTxn
 }
 
 func newEpochStory(change func(*epochStory)) *epochStory {
@@ -41,25 +44,43 @@ func newEpochStory(change func(*epochStory)) *epochStory {
 
 func (s *epochStory) start(number int64, by histories.Transactor) *histtest.Txn {
 	request := histories.Transactor{ID: by.ID, Name: by.Name}
-	s.At(time.Duration(number)*10*time.Second).InitTxn(10+int(number), request).Granted(by)
+	initialization := s.At(time.Duration(number)*10*time.Second).InitTxn(10+int(number), request)
+	if previous := by; s.bumped && number == 1 {
+		previous.Epoch--
+		initialization.Granted(previous)
+		s.Txn(11, 3).By(previous).Abort().Done()
+	} else {
+		initialization.Granted(by)
+	}
 	return s.Txn(10+int(number), number).By(by)
 }
 
 // deduplicate acknowledges the second instance's record without storing it.
 func (s *epochStory) deduplicate(p contract.Promise, losses ...checker.Loss) judge.Judgement {
-	if send := s.start(1, s.first).Send(0, 10); s.timeout {
+	stored, first := histtest.Msgs(0, 10), s.start(1, s.first)
+	if send := first.Send(0, 10); s.timeout || s.gone {
 		send.Info()
 	} else {
 		send.OK(0)
+	}
+	if s.gone {
+		s.Poll(2, 0, 0).OK(1, stored...)
+		stored = nil
 	}
 	x := s.start(2, s.second)
 	x.Send(0, 20).OK(s.offset)
 	x.Commit().Done()
 	if s.read {
-		s.Poll(1, 0, 0).OK(1, histtest.Msgs(0, 20)...)
+		s.Poll(1, 0, 1).OK(2, histtest.Msgs(1, 20)...)
 	}
-	s.finals(0, 2, histtest.Msgs(0, 10), nil)
-	in := judge.Input{History: s.History(), NoScans: true, Promise: p}
+	s.finals(0, 2, stored, nil)
+	h := s.History()
+	for i := range h {
+		if op := &h[i]; s.batch && op.F == histories.Send && op.Value == 10 {
+			op.Msgs = []histories.Message{{Offset: histories.Unset, Value: 10}, {Offset: histories.Unset, Value: 11}}
+		}
+	}
+	in := judge.Input{History: h, NoScans: true, Promise: p}
 	return judged(in, delivery.New(), order.New(), txn.New(txn.Config{}),
 		says{Verdict: checker.Valid, Losses: losses})
 }
@@ -82,6 +103,9 @@ func TestALostEpochExplainsOnlyADeduplicatedSend(t *testing.T) {
 	}{
 		"reused epoch":                {func(*epochStory) {}, true},
 		"indeterminate original":      {func(s *epochStory) { s.timeout = true }, true},
+		"epoch from an EndTxn":        {func(s *epochStory) { s.bumped = true }, true},
+		"another batch size":          {func(s *epochStory) { s.batch, s.timeout = true, true }, false},
+		"offset may have been free":   {func(s *epochStory) { s.gone = true }, false},
 		"new offset":                  {func(s *epochStory) { s.offset = 1 }, false},
 		"new offset after a timeout":  {func(s *epochStory) { s.offset, s.timeout = 1, true }, false},
 		"stored and then lost":        {func(s *epochStory) { s.read = true }, false},
@@ -96,6 +120,22 @@ func TestALostEpochExplainsOnlyADeduplicatedSend(t *testing.T) {
 			s := newEpochStory(c.change)
 			requireLossAllowed(t, s.deduplicate(contract.Promise{}, s.loss), c.allowed)
 		})
+	}
+}
+
+func TestAnEpochMayBeGrantedThreeTimes(t *testing.T) {
+	s := newEpochStory(func(s *epochStory) { s.bumped = true })
+	third := s.second
+	third.Name = "p3"
+	s.start(1, s.first).Send(0, 10).OK(0)
+	s.start(2, s.second).Send(0, 20).OK(0)
+	s.start(4, third).Send(0, 40).OK(0)
+	s.finals(0, 2, histtest.Msgs(0, 10), nil)
+	j := judged(judge.Input{History: s.History(), NoScans: true}, delivery.New(), says{Verdict: checker.Valid, Losses: []checker.Loss{s.loss}})
+	require.Equal(t, 2, j.Report.Count(checker.LostWrite))
+	for _, a := range j.Report.Anomalies() {
+		_, allowed, _ := j.Exemption(&a)
+		require.True(t, allowed, a.Values)
 	}
 }
 
@@ -123,10 +163,14 @@ func TestARecordThatJoinsAForgottenTransactionGetsNoMarker(t *testing.T) {
 	}{
 		"reused epoch": {func(*epochStory) {}, "2 allowed"},
 		"new epoch":    {func(s *epochStory) { s.second.Epoch++ }, "2 forbidden"},
+		"seen to end":  {func(s *epochStory) { s.read = true }, "2 forbidden"},
 		"old protocol": {func(s *epochStory) { s.second.Protocol = histories.TxnProtocolV1 }, "2 forbidden"},
 	} {
 		s := newEpochStory(c.change)
 		s.start(1, s.first).Send(0, 10).OK(0)
+		if s.read {
+			s.Poll(1, 0, 0).Stable(1).OK(1)
+		}
 		x := s.start(2, s.second)
 		x.Send(0, 20).OK(1)
 		x.Commit().Done()

@@ -9,6 +9,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/checker/txn"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
@@ -147,4 +148,96 @@ func TestALossMustCoverEverySkippedInput(t *testing.T) {
 		require.Equal(t, []string{want}, s.rulings(contract.Promise{}, logged), "with event logs")
 		require.Equal(t, []string{want}, s.rulings(contract.Promise{Permitted: weak}), "without event logs")
 	}
+}
+
+func TestAPendingOffsetMayBeFromAnEarlierTransaction(t *testing.T) {
+	for between, want := range map[string]string{"nothing": "3 allowed", "fetch": "3 forbidden", "marker": "3 forbidden"} {
+		s := txnStory{histtest.New()}
+		x := s.begin(1)
+		x.Offset(5, 1).On("n1").Done()
+		x.Commit().Done()
+		s.commitNext()
+		if between == "fetch" {
+			s.StableOffset(4, 5).On("n1").OK(1)
+		}
+		x = s.begin(3)
+		x.Offset(5, 2).On("n1").Done()
+		if abort := x.Abort(); between == "marker" {
+			abort.Done()
+		} else {
+			abort.Fail()
+		}
+		s.InitTxn(20, histories.Transactor{ID: "a"}).Done()
+		s.Recovered("")
+		s.StableOffset(4, 5).Rejected(histories.CodeUnstableOffsetCommit)
+		s.At(200*time.Second).StableOffset(4, 5).Rejected(histories.CodeUnstableOffsetCommit)
+		marker := lostAt(12, 0)
+		marker.Offsets, marker.Parts = true, nil
+		require.Equal(t, []string{want}, s.rulings(contract.Promise{Offsets: contract.Offsets{InLog: true}}, marker), between)
+	}
+}
+
+func TestASkipWasCorrectIfTheAbortMarkerWasLostAfterIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		end     func(*histtest.Pending)
+		lostAt  int64
+		allowed bool
+	}{
+		"indeterminate":        {(*histtest.Pending).Info, 18, true},
+		"loss before the read": {(*histtest.Pending).Info, 12, false},
+		"committed":            {(*histtest.Pending).Done, 18, false},
+	} {
+		s := txnStory{histtest.New()}
+		x := s.begin(1)
+		x.Send(0, 10).OK(0)
+		s.Send(2, 0, 11).OK(1)
+		c.end(x.Commit())
+		s.At(15*time.Second).Poll(1, 0, 0).Stable(2).OK(3, histtest.Msgs(1, 11)...)
+		x = s.begin(2)
+		x.Send(0, 12).OK(2)
+		x.Commit().Done()
+		s.finals(0, 4, histtest.Msgs(0, 10, 11, 12), histtest.Msgs(0, 10, 11, 12))
+		marker := lostAt(c.lostAt, 0)
+		marker.First, marker.Last = 2, 2
+		j := judged(judge.Input{History: s.History(), NoScans: true}, order.New(), says{Verdict: checker.Valid, Losses: []checker.Loss{marker}})
+		require.Equal(t, 1, j.Report.Count(checker.PollSkip), name)
+		_, allowed, _ := j.Exemption(&j.Report.Anomalies()[0])
+		require.Equal(t, c.allowed, allowed, name)
+	}
+}
+
+func TestALostAbortMarkerExplainsOnlyAnUnacknowledgedFencedCommit(t *testing.T) {
+	for want, end := range map[string]func(*histtest.Pending){"1 allowed": (*histtest.Pending).Info, "1 forbidden": (*histtest.Pending).Done} {
+		s := newEpochStory(func(s *epochStory) { s.second.Epoch++ })
+		zombie := s.start(1, s.first)
+		zombie.Send(0, 10).OK(0)
+		x := s.start(2, s.second)
+		end(zombie.Commit())
+		s.At(30 * time.Second)
+		x.Send(0, 20).OK(1)
+		x.Commit().Done()
+		s.finals(0, 3, histtest.Msgs(0, 10, 20), histtest.Msgs(0, 10, 20))
+		require.Equal(t, []string{want}, s.rulings(contract.Promise{}, lostAt(25, 0)))
+		require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, lostAt(25, 1)))
+	}
+}
+
+func TestASkipIsBlamedOnTheAttemptWhoseOffsetTookEffect(t *testing.T) {
+	s := txnStory{histtest.New()}
+	s.Send(2, 5, 50).OK(0)
+	for _, number := range []int64{1, 2} {
+		x := s.begin(number)
+		x.Processed(5, histtest.Msgs(0, 50)...)
+		x.Offset(5, 1).On("n1").Done()
+		x.Abort().Done()
+		s.StableOffset(4, 5).On("n1").OK(1)
+	}
+	s.finals(5, 1, histtest.Msgs(0, 50), histtest.Msgs(0, 50))
+	var blamed []int64
+	for _, a := range txn.New(txn.Config{}).Check(t.Context(), s.History()).Anomalies {
+		if a.Class == checker.SkippedMessage {
+			blamed = append(blamed, a.Txns...)
+		}
+	}
+	require.Equal(t, []int64{1}, blamed)
 }

@@ -38,12 +38,33 @@ func (p *permits) skippedAsAborted(a *checker.Anomaly) (r ruling) {
 		}
 		t := txnCase{p, p.lives.Of(txn), histories.Never}
 		marker := txnCase{p, t.life, c.Seen}.abortedByMarkerLoss(i)
+		if txn.Outcome == histories.Info {
+			marker = better(marker, t.abortUndoneAfter(i, c.Seen))
+		}
 		if txn.Outcome == histories.OK {
 			t.life.Settled = txn.End.Return
 		}
 		if own := better(t.lostState(), marker); n == 0 || compareRulings(own, r) < 0 {
 			r = own
 		}
+	}
+	return r
+}
+
+// abortUndoneAfter decides whether the i-th send may have been aborted until a read, and lost its
+// abort marker afterwards.
+func (t txnCase) abortUndoneAfter(i int32, read int64) ruling {
+	s := &t.run.Whole().Sends[i]
+	r := t.lostAbortMarker(s)
+	if t.losses == nil { // only event logs can date the loss
+		r.doubtful = r.permitted
+		return r
+	}
+	untilRead := txnlife.Life{Began: t.life.Began, Settled: min(t.life.Settled, read)}
+	if !slices.ContainsFunc(t.losses, func(l checker.Loss) bool {
+		return l.Group == t.group(s.Part) && l.At >= read && untilRead.LostMarker(&l, s.Part, s.Offset)
+	}) {
+		return ruling{}
 	}
 	return r
 }

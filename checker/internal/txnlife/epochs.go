@@ -63,62 +63,105 @@ func grantTo(all []grant, instance string) *grant {
 	return nil
 }
 
-// Reuse describes two grants of one epoch.
+// reusedEpochs has the epochs with several grants, and the latest read of each record sent with one.
+type reusedEpochs struct {
+	grants map[epoch][]grant
+	reads  map[int64]sighting // by value
+}
+
+// sighting has the record's offset and the read's invocation index. Both are Unset without a read.
+type sighting struct{ offset, invoke int64 }
+
+func findReused(run *recorded.Run) reusedEpochs {
+	all := reusedEpochs{grantsOf(run), make(map[int64]sighting)}
+	for _, grants := range all.grants {
+		for _, g := range grants {
+			for _, s := range g.sends {
+				all.reads[run.Sends[s].Value] = sighting{histories.Unset, histories.Unset}
+			}
+		}
+	}
+	for i := range run.Reads {
+		r := &run.Reads[i]
+		for _, m := range r.Msgs {
+			if last, ok := all.reads[m.Value]; ok && r.Invoke > last.invoke {
+				all.reads[m.Value] = sighting{m.Offset, r.Invoke}
+			}
+		}
+	}
+	return all
+}
+
+// Reuse relates a send to an earlier one with the same epoch and partition, by another instance.
 type Reuse struct {
-	First Life  // when the coordinator stored the first grant
-	Again int64 // ns; when the second was acknowledged
+	First    Life  // when the coordinator stored the first grant
+	Again    int64 // ns; when the second was acknowledged
+	Earlier  *recorded.Send
+	Offset   int64 // of Earlier, or histories.Unset
+	Survived bool  // a read after the later send returned Earlier
 }
 
-// SharedEpoch reports whether another producer instance had used the epoch of s in its partition.
+// SharedEpoch reports whether the partition of s held a record of another instance with its epoch.
 func (x *Index) SharedEpoch(s *recorded.Send) (Reuse, bool) {
-	return x.reuse(s, func(*recorded.Send) bool { return true })
+	return x.reuse(s, func(r Reuse) bool { return r.Survived })
 }
 
-// Deduplicated reports whether a partition mistook a value's send for a retry: it was acknowledged at
-// the offset of a record that another producer instance had sent with the same epoch.
+// Deduplicated reports whether a partition may have mistaken a value's send for a retry. The value was
+// never read, and its batch was acknowledged at the offsets of another instance's batch.
 func (x *Index) Deduplicated(value int64) (Reuse, bool) {
-	run := x.run.Whole()
-	i := run.SendOf(value)
-	if i < 0 || run.Sends[i].Offset == histories.Unset {
+	i := x.run.SendOf(value)
+	if i < 0 {
 		return Reuse{}, false
 	}
-	s := &run.Sends[i]
-	r, ok := x.reuse(s, func(other *recorded.Send) bool {
-		return other.Offset == s.Offset || other.Type == histories.Info && x.readAt(other, s.Offset)
-	})
-	return r, ok && !x.readAt(s, s.Offset)
+	s := &x.run.Whole().Sends[i]
+	r, ok := x.reuse(s, func(r Reuse) bool { return r.Offset == s.Offset && x.batchSize(r.Earlier) == x.batchSize(s) })
+	return r, ok && s.Offset != histories.Unset && x.reused().reads[value].invoke == histories.Unset
 }
 
-// readAt reports whether any read returned the record of s at an offset.
-func (x *Index) readAt(s *recorded.Send, offset int64) bool {
-	run := x.run.Whole()
-	is := func(m histories.Message) bool { return m.Offset == offset && m.Value == s.Value }
-	return slices.ContainsFunc(run.Part(s.Part).Reads, func(i int32) bool {
-		r := &run.Reads[i]
-		return r.From <= offset && offset < r.Next() && slices.ContainsFunc(r.Msgs, is)
-	})
+func (x *Index) batchSize(s *recorded.Send) (n int) {
+	for _, i := range x.run.Txn(s.Txn).Sends {
+		if x.run.Sends[i].Invoke == s.Invoke {
+			n++
+		}
+	}
+	return n
 }
 
-// reuse looks for a matching earlier send by another instance, with the epoch and partition of s.
-func (x *Index) reuse(s *recorded.Send, matches func(*recorded.Send) bool) (Reuse, bool) {
+// reuse returns the best matching Reuse for s.
+func (x *Index) reuse(s *recorded.Send, matches func(Reuse) bool) (best Reuse, found bool) {
 	t := x.run.Txn(s.Txn)
 	if t == nil {
 		return Reuse{}, false
 	}
-	all := x.reused()[epochOf(t.By)]
+	all := x.reused().grants[epochOf(t.By)]
 	own := grantTo(all, t.By.Name)
-	precedes := func(i int32) bool {
-		other := &x.run.Whole().Sends[i]
-		return other.Part == s.Part && other.Type != histories.Fail && other.Call <= s.Return && matches(other)
-	}
 	for _, g := range all {
-		if own == nil || g.instance == own.instance || !slices.ContainsFunc(g.sends, precedes) {
+		if own == nil || g.instance == own.instance {
 			continue
 		}
+		r := Reuse{First: g.Life, Again: own.Settled}
 		if own.Settled < g.Settled { // s is from a zombie
-			return Reuse{own.Life, g.Settled}, true
+			r = Reuse{First: own.Life, Again: g.Settled}
 		}
-		return Reuse{g.Life, own.Settled}, true
+		for _, i := range g.sends {
+			other := &x.run.Whole().Sends[i]
+			read := x.reused().reads[other.Value]
+			if r.Earlier, r.Offset = other, other.Offset; other.Type == histories.Info {
+				r.Offset = read.offset
+			}
+			r.Survived = read.invoke > s.Invoke && read.offset == r.Offset
+			if other.Part == s.Part && other.Call <= s.Return && matches(r) && (!found || r.outranks(best)) {
+				best, found = r, true
+			}
+		}
 	}
-	return Reuse{}, false
+	return best, found
+}
+
+// outranks prefers the send that was really stored, because a later one may have been dropped too.
+func (r Reuse) outranks(other Reuse) bool {
+	if r.Survived != other.Survived {
+		return r.Survived
+	}
+	return r.Earlier.Invoke < other.Earlier.Invoke
 }

@@ -27,7 +27,7 @@ type Index struct {
 	run     *recorded.Run
 	starts  map[string][]start         // by transactional ID, in order of call
 	commits map[string][]*recorded.Txn // likewise; those that may have committed
-	reused  func() map[epoch][]grant
+	reused  func() reusedEpochs
 }
 
 // start is a successful initialization, or a transaction whose end was acknowledged.
@@ -36,7 +36,7 @@ type start struct{ call, done int64 }
 // New indexes a run.
 func New(run *recorded.Run) *Index {
 	x := &Index{run: run, starts: make(map[string][]start), commits: make(map[string][]*recorded.Txn)}
-	x.reused = sync.OnceValue(func() map[epoch][]grant { return grantsOf(run) })
+	x.reused = sync.OnceValue(func() reusedEpochs { return findReused(run.Whole()) })
 	for i := range run.Inits {
 		if in := &run.Inits[i]; in.Type == histories.OK {
 			x.starts[in.By.ID] = append(x.starts[in.By.ID], start{in.Call, in.Return})
