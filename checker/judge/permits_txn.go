@@ -105,7 +105,7 @@ func (p *permits) ofTransaction(a *checker.Anomaly) ruling {
 	case checker.AbortedRead, checker.HangingTransaction:
 		return t.effects(a)
 	case checker.FencedCommit:
-		return better(t.unlessLate(a, t.lostState()), t.partlyAborted(a))
+		return better(t.unlessLate(a, t.lostState()), t.partlyAborted(a), t.unfenced(a))
 	case checker.PrecommittedRead:
 		return t.unlessLate(a, t.lostState())
 	case checker.DuplicateProcessing:
@@ -264,12 +264,21 @@ func (t txnCase) lostMarker(part int32, offset int64) ruling {
 	return t.lossIn(k, c, logged, reaches).of("a transaction marker")
 }
 
-// lostAbortMarker decides whether the marker of a later commit may have made an aborted record visible.
+// lostAbortMarker decides whether another commit's marker may have made an aborted record visible.
+// That commit is a later one, or an earlier one that the coordinator repeated after losing its completion.
 func (t txnCase) lostAbortMarker(s *recorded.Send) ruling {
-	if txn := t.run.Txn(s.Txn); txn == nil || !t.lives.LaterCommit(txn, s.Part, t.seen) {
+	txn := t.run.Txn(s.Txn)
+	if txn == nil {
 		return ruling{}
 	}
-	return t.missingMarker(s)
+	if t.lives.LaterCommit(txn, s.Part, t.seen) {
+		return t.missingMarker(s)
+	}
+	earlier := t.lives.EarlierCommit(txn, s.Part)
+	if earlier == nil {
+		return ruling{}
+	}
+	return stricter(t.missingMarker(s), t.lostEntries(t.lives.Of(earlier), t.seen).of("transaction coordinator state"))
 }
 
 // missingMarker decides whether the marker for a record may have been lost, or never sent.
@@ -280,6 +289,12 @@ func (t txnCase) missingMarker(s *recorded.Send) ruling {
 // lostState decides whether the coordinator may have forgotten the unfinished transaction.
 func (t txnCase) lostState() ruling {
 	return t.internalLoss(&t.txnLog, min(t.seen, t.life.Settled), t.life.LostState).of("transaction coordinator state")
+}
+
+// lostEntries decides whether the state log may have lost, by a time, entries that it stored in a period.
+func (p *permits) lostEntries(stored txnlife.Life, by int64) ruling {
+	logged := func(l *checker.Loss) bool { return l.Transactions && stored.Overlaps(l) }
+	return txnCase{p, stored, by}.internalLoss(&p.txnLog, by, logged)
 }
 
 // lostGroupState decides whether the group may have lost the transaction's offsets or their marker.

@@ -15,8 +15,17 @@ import (
 
 // lostGrant decides whether the coordinator may have lost the first grant before it made the second.
 func (p *permits) lostGrant(r txnlife.Reuse) ruling {
-	logged := func(l *checker.Loss) bool { return l.Transactions && r.First.Overlaps(l) }
-	return txnCase{p, r.First, r.Again}.internalLoss(&p.txnLog, r.Again, logged).of("a producer epoch")
+	return p.lostEntries(r.First, r.Again).of("a producer epoch")
+}
+
+// unfenced decides whether a zombie could commit because its successor got the same epoch.
+func (p *permits) unfenced(a *checker.Anomaly) ruling {
+	if t := p.subject(a); t != nil {
+		if r, ok := p.lives.Unfenced(t); ok {
+			return p.lostGrant(r)
+		}
+	}
+	return ruling{}
 }
 
 // deduplicated decides about sends that were acknowledged as retries, and therefore never stored.

@@ -178,3 +178,16 @@ func TestARecordThatJoinsAForgottenTransactionGetsNoMarker(t *testing.T) {
 		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss), name)
 	}
 }
+
+func TestASuccessorWithTheSameEpochDoesNotFence(t *testing.T) {
+	for bump, want := range []string{"1 allowed", "1 forbidden"} {
+		s := newEpochStory(func(s *epochStory) { s.second.Epoch += int64(bump) })
+		zombie := s.start(1, s.first)
+		s.start(2, s.second)
+		zombie.Send(0, 10).OK(0)
+		zombie.Commit().Done()
+		s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
+		require.Equal(t, []string{want}, s.rulings(contract.Promise{}, s.loss))
+		require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}))
+	}
+}

@@ -241,3 +241,22 @@ func TestASkipIsBlamedOnTheAttemptWhoseOffsetTookEffect(t *testing.T) {
 	}
 	require.Equal(t, []int64{1}, blamed)
 }
+
+func TestARepeatedCommitMarkerNeedsTwoLosses(t *testing.T) {
+	s := txnStory{histtest.New()}
+	x := s.begin(1)
+	x.Send(0, 10).OK(0)
+	x.Commit().Done()
+	x = s.begin(2)
+	x.Send(0, 20).OK(2)
+	x.Abort().Done()
+	s.InitTxn(20, histories.Transactor{ID: "a"}).Done()
+	s.At(40 * time.Second)
+	visible := append(histtest.Msgs(0, 10), histtest.Msgs(2, 20)...)
+	s.finals(0, 4, visible, visible)
+	marker := checker.Loss{Parts: []int32{0}, First: 3, Last: 3, From: 20e9, Until: 21e9, At: 30e9, Full: true, Reason: "weak"}
+	state := checker.Loss{Transactions: true, From: 10e9, Until: 21e9, At: 30e9, Full: true, Reason: "weak"}
+	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker))
+	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, state))
+	require.Equal(t, []string{"2 allowed"}, s.rulings(contract.Promise{}, marker, state))
+}

@@ -101,6 +101,24 @@ type Reuse struct {
 	Survived bool  // a read after the later send returned Earlier
 }
 
+// Unfenced reports whether the last producer to initialize before the commit of t got the epoch of t
+// too. The Reuse has no send.
+func (x *Index) Unfenced(t *recorded.Txn) (Reuse, bool) {
+	for _, in := range slices.Backward(x.run.Inits) {
+		if in.Type != histories.OK || in.By.ID != t.By.ID || in.Done > t.Commit.Invoke {
+			continue
+		}
+		all := x.reused().grants[epochOf(t.By)]
+		own, successor := grantTo(all, t.By.Name), grantTo(all, in.By.Name)
+		if own == nil || successor == nil || own.Settled >= successor.Settled ||
+			successor.Settled < in.Return || successor.Began > t.Commit.Return {
+			break
+		}
+		return Reuse{First: own.Life, Again: successor.Settled}, true
+	}
+	return Reuse{}, false
+}
+
 // SharedEpoch reports whether the partition of s held a record of another instance with its epoch.
 func (x *Index) SharedEpoch(s *recorded.Send) (Reuse, bool) {
 	return x.reuse(s, func(r Reuse) bool { return r.Survived })

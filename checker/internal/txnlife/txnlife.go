@@ -63,7 +63,7 @@ func New(run *recorded.Run) *Index {
 }
 
 // LaterCommit reports whether another transaction with the ID of t, and with a send to a partition,
-// requested a commit after t began and by a given time. Only its marker can replace a lost abort marker.
+// requested a commit after t began and by a given time. Its marker can replace a lost abort marker.
 func (x *Index) LaterCommit(t *recorded.Txn, part int32, by int64) bool {
 	all := x.commits[t.By.ID]
 	inPartition := func(s int32) bool { return x.run.Sends[s].Part == part }
@@ -73,6 +73,22 @@ func (x *Index) LaterCommit(t *recorded.Txn, part int32, by int64) bool {
 		}
 	}
 	return false
+}
+
+// EarlierCommit returns the last transaction before t that requested a commit with the same epoch, and
+// had a send to a partition, or nil.
+func (x *Index) EarlierCommit(t *recorded.Txn, part int32) *recorded.Txn {
+	all := x.commits[t.By.ID]
+	inPartition := func(s int32) bool { return x.run.Sends[s].Part == part }
+	for _, u := range slices.Backward(all[:sort.Search(len(all), func(i int) bool { return all[i].Commit.Invoke > t.First.Invoke })]) {
+		if epochOf(u.By) != epochOf(t.By) {
+			break
+		}
+		if slices.ContainsFunc(u.Sends, inPartition) {
+			return u
+		}
+	}
+	return nil
 }
 
 // Of returns the life of a transaction.
