@@ -265,7 +265,7 @@ func (t txnCase) lostMarker(part int32, offset int64) ruling {
 }
 
 // lostAbortMarker decides whether another commit's marker may have made an aborted record visible.
-// That commit is a later one, or an earlier one that the coordinator repeated after losing its completion.
+// That commit is a later one in the partition or, if the coordinator lost the abort too, any in the epoch.
 func (t txnCase) lostAbortMarker(s *recorded.Send) ruling {
 	txn := t.run.Txn(s.Txn)
 	if txn == nil {
@@ -274,11 +274,10 @@ func (t txnCase) lostAbortMarker(s *recorded.Send) ruling {
 	if t.lives.LaterCommit(txn, s.Part, t.seen) {
 		return t.missingMarker(s)
 	}
-	earlier := t.lives.EarlierCommit(txn, s.Part)
-	if earlier == nil {
+	if !t.lives.CommitInEpoch(txn, t.seen) {
 		return ruling{}
 	}
-	return stricter(t.missingMarker(s), t.lostEntries(t.lives.Of(earlier), t.seen).of("transaction coordinator state"))
+	return stricter(t.missingMarker(s), t.lostEntries(t.lives.Of(txn), t.seen).of("transaction coordinator state"))
 }
 
 // missingMarker decides whether the marker for a record may have been lost, or never sent.

@@ -259,4 +259,6 @@ func TestARepeatedCommitMarkerNeedsTwoLosses(t *testing.T) {
 	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker))
 	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, state))
 	require.Equal(t, []string{"2 allowed"}, s.rulings(contract.Promise{}, marker, state))
+	state.Until = 11e9
+	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker, state), "the coordinator kept the abort")
 }

@@ -75,20 +75,12 @@ func (x *Index) LaterCommit(t *recorded.Txn, part int32, by int64) bool {
 	return false
 }
 
-// EarlierCommit returns the last transaction before t that requested a commit with the same epoch, and
-// had a send to a partition, or nil.
-func (x *Index) EarlierCommit(t *recorded.Txn, part int32) *recorded.Txn {
-	all := x.commits[t.By.ID]
-	inPartition := func(s int32) bool { return x.run.Sends[s].Part == part }
-	for _, u := range slices.Backward(all[:sort.Search(len(all), func(i int) bool { return all[i].Commit.Invoke > t.First.Invoke })]) {
-		if epochOf(u.By) != epochOf(t.By) {
-			break
-		}
-		if slices.ContainsFunc(u.Sends, inPartition) {
-			return u
-		}
-	}
-	return nil
+// CommitInEpoch reports whether another transaction with the producer epoch of t requested a commit by
+// a given time.
+func (x *Index) CommitInEpoch(t *recorded.Txn, by int64) bool {
+	return slices.ContainsFunc(x.commits[t.By.ID], func(u *recorded.Txn) bool {
+		return u.Number != t.Number && u.Commit.Call <= by && epochOf(u.By) == epochOf(t.By)
+	})
 }
 
 // Of returns the life of a transaction.
