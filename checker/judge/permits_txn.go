@@ -90,6 +90,12 @@ func (r ruling) of(lost string) ruling {
 	return r
 }
 
+// unproven makes a permission doubtful.
+func (r ruling) unproven() ruling {
+	r.doubtful = r.permitted
+	return r
+}
+
 // txnCase is one anomaly of transactions.
 type txnCase struct {
 	*permits
@@ -287,7 +293,7 @@ func (t txnCase) missingMarker(s *recorded.Send) ruling {
 
 // lostState decides whether the coordinator may have forgotten the unfinished transaction.
 func (t txnCase) lostState() ruling {
-	return t.internalLoss(&t.txnLog, min(t.seen, t.life.Settled), t.life.LostState).of("transaction coordinator state")
+	return t.lostEntries(t.life, min(t.seen, t.life.Settled)).of("transaction coordinator state")
 }
 
 // lostEntries decides whether the state log may have lost, by a time, entries that it stored in a period.
@@ -320,10 +326,9 @@ func (t txnCase) internalLoss(k *contract.Contract, by int64, logged func(*check
 	c := contract.Case{Group: contract.AnyGroup, Began: t.life.Began, Acked: t.life.Settled, Seen: by, Ack: contract.AckAlone}
 	possible := t.lossIn(k, c, logged, func(*contract.Permit) bool { return true })
 	// Internal topics are not sampled. If the fault spared every sampled partition, a loss is unproven.
-	possible.doubtful = possible.permitted
 	return better(t.lossIn(k, c, logged, func(p *contract.Permit) bool {
 		return slices.ContainsFunc(t.run.Parts, func(part *recorded.Part) bool { return !p.Spares(part.ID) })
-	}), possible)
+	}), possible.unproven())
 }
 
 // lossIn looks for an allowed loss in the event logs or, without them, among the permits of k.

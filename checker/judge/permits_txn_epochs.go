@@ -66,8 +66,7 @@ func (p *permits) mistakenRetry(r txnlife.Reuse, sent int64) ruling {
 	if p.losses != nil {
 		return ruling{}
 	}
-	grant.doubtful = grant.permitted
-	return grant
+	return grant.unproven()
 }
 
 // unregistered decides whether a record may have joined an open transaction that the coordinator forgot.

@@ -55,18 +55,8 @@ func (p *permits) skippedAsAborted(a *checker.Anomaly) (r ruling) {
 // abort marker afterwards.
 func (t txnCase) abortUndoneAfter(i int32, read int64) ruling {
 	s := &t.run.Whole().Sends[i]
-	r := t.lostAbortMarker(s)
-	if t.losses == nil { // only event logs can date the loss
-		r.doubtful = r.permitted
-		return r
-	}
-	untilRead := txnlife.Life{Began: t.life.Began, Settled: min(t.life.Settled, read)}
-	if !slices.ContainsFunc(t.losses, func(l checker.Loss) bool {
-		return l.Group == t.group(s.Part) && l.At >= read && untilRead.LostMarker(&l, s.Part, s.Offset)
-	}) {
-		return ruling{}
-	}
-	return r
+	afterRead := func(times []int64) bool { return slices.Max(times) >= read }
+	return t.ifMarkerLosses(t.lostAbortMarker(s), s, min(t.life.Settled, read), afterRead)
 }
 
 // abortedByMarkerLoss decides whether an abort marker may have replaced the lost commit marker of the
@@ -77,17 +67,23 @@ func (t txnCase) abortedByMarkerLoss(i int32) ruling {
 	if !r.permitted || t.run.Visibility(i) != recorded.Visible {
 		return r
 	}
-	if t.losses == nil { // only event logs can count the losses
-		r.doubtful = true
-		return r
+	return t.ifMarkerLosses(r, s, t.seen, func(times []int64) bool { return slices.Min(times) < slices.Max(times) })
+}
+
+// ifMarkerLosses returns r if markers for s, stored by a given time, were lost at suitable times. Only
+// event logs can show that.
+func (t txnCase) ifMarkerLosses(r ruling, s *recorded.Send, storedBy int64, suitable func(times []int64) bool) ruling {
+	if t.losses == nil {
+		return r.unproven()
 	}
-	untilRead, times := txnlife.Life{Began: t.life.Began, Settled: t.seen}, make(map[int64]bool)
+	var times []int64
+	stored := txnlife.Life{Began: t.life.Began, Settled: storedBy}
 	for n := range t.losses {
-		if l := &t.losses[n]; l.Group == t.group(s.Part) && untilRead.LostMarker(l, s.Part, s.Offset) {
-			times[l.At] = true
+		if l := &t.losses[n]; l.Group == t.group(s.Part) && stored.LostMarker(l, s.Part, s.Offset) {
+			times = append(times, l.At)
 		}
 	}
-	if len(times) < 2 {
+	if len(times) == 0 || !suitable(times) {
 		return ruling{}
 	}
 	return r
