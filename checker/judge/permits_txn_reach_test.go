@@ -179,30 +179,39 @@ func TestAPendingOffsetMayBeFromAnEarlierTransaction(t *testing.T) {
 
 func TestASkipWasCorrectIfTheAbortMarkerWasLostAfterIt(t *testing.T) {
 	for name, c := range map[string]struct {
-		end     func(*histtest.Pending)
-		lostAt  int64
-		allowed bool
+		end          func(*histtest.Pending)
+		lostAt, from int64
+		allowed      bool
 	}{
-		"indeterminate":        {(*histtest.Pending).Info, 18, true},
-		"loss before the read": {(*histtest.Pending).Info, 12, false},
-		"committed":            {(*histtest.Pending).Done, 18, false},
+		"indeterminate":        {(*histtest.Pending).Info, 18, 0, true},
+		"no read passed it":    {(*histtest.Pending).Info, 18, 1, false},
+		"loss before the read": {(*histtest.Pending).Info, 12, 0, false},
+		"committed":            {(*histtest.Pending).Done, 18, 0, false},
 	} {
 		s := txnStory{histtest.New()}
 		x := s.begin(1)
 		x.Send(0, 10).OK(0)
 		s.Send(2, 0, 11).OK(1)
 		c.end(x.Commit())
-		s.At(15*time.Second).Poll(1, 0, 0).Stable(2).OK(3, histtest.Msgs(1, 11)...)
+		s.At(15*time.Second).Poll(1, 0, c.from).Stable(2).OK(3, histtest.Msgs(1, 11)...)
+		member := s.Txn(30, 9).By(histories.Transactor{ID: "member"})
+		member.Processed(0, histtest.Msgs(1, 11)...)
+		member.Offset(0, 2).On("n1").Done()
+		member.Commit().Done()
 		x = s.begin(2)
 		x.Send(0, 12).OK(2)
 		x.Commit().Done()
 		s.finals(0, 4, histtest.Msgs(0, 10, 11, 12), histtest.Msgs(0, 10, 11, 12))
 		marker := lostAt(c.lostAt, 0)
 		marker.First, marker.Last = 2, 2
-		j := judged(judge.Input{History: s.History(), NoScans: true}, order.New(), says{Verdict: checker.Valid, Losses: []checker.Loss{marker}})
-		require.Equal(t, 1, j.Report.Count(checker.PollSkip), name)
-		_, allowed, _ := j.Exemption(&j.Report.Anomalies()[0])
-		require.Equal(t, c.allowed, allowed, name)
+		j := judged(judge.Input{History: s.History(), NoScans: true}, order.New(), txn.New(txn.Config{}),
+			says{Verdict: checker.Valid, Losses: []checker.Loss{marker}})
+		require.EqualValues(t, 1-c.from, j.Report.Count(checker.PollSkip), name)
+		require.Equal(t, 1, j.Report.Count(checker.SkippedMessage), name)
+		for _, a := range j.Report.Anomalies() {
+			_, allowed, _ := j.Exemption(&a)
+			require.Equal(t, c.allowed, allowed, "%s: %s", name, a.Class)
+		}
 	}
 }
 

@@ -39,7 +39,7 @@ func (p *permits) skippedAsAborted(a *checker.Anomaly) (r ruling) {
 		t := txnCase{p, p.lives.Of(txn), histories.Never}
 		marker := txnCase{p, t.life, c.Seen}.abortedByMarkerLoss(i)
 		if txn.Outcome == histories.Info {
-			marker = better(marker, t.abortUndoneAfter(i, c.Seen))
+			marker = better(marker, t.abortUndone(i, c.Seen))
 		}
 		if txn.Outcome == histories.OK {
 			t.life.Settled = txn.End.Return
@@ -51,10 +51,15 @@ func (p *permits) skippedAsAborted(a *checker.Anomaly) (r ruling) {
 	return r
 }
 
-// abortUndoneAfter decides whether the i-th send may have been aborted until a read, and lost its
-// abort marker afterwards.
-func (t txnCase) abortUndoneAfter(i int32, read int64) ruling {
+// abortUndone decides whether the i-th send may have been aborted until the last read that skipped it
+// by a given time, and lost its abort marker afterwards.
+func (t txnCase) abortUndone(i int32, by int64) ruling {
 	s := &t.run.Whole().Sends[i]
+	skip := t.readPast(s, s.Offset, by)
+	if skip == nil {
+		return ruling{}
+	}
+	read := skip.Return
 	afterRead := func(times []int64) bool { return slices.Max(times) >= read }
 	return t.ifMarkerLosses(t.lostAbortMarker(s), s, min(t.life.Settled, read), afterRead)
 }
@@ -141,14 +146,17 @@ func (t txnCase) reusedOffset(a *checker.Anomaly, first int64) ruling {
 			})
 		}
 		// Markers and unacknowledged records take offsets too, which only a read shows.
-		return lostUpTo(offset) || lostUpTo(first) && t.readPast(s, offset)
+		return lostUpTo(offset) || lostUpTo(first) && t.readPast(s, offset, histories.Never) != nil
 	}).of("input records")
 }
 
-// readPast reports whether a read passed an offset without returning the record that has it now.
-func (t txnCase) readPast(s *recorded.Send, offset int64) bool {
-	return slices.ContainsFunc(t.run.Part(s.Part).Reads, func(i int32) bool {
-		r := &t.run.Reads[i]
-		return r.From <= offset && offset < r.Next() && !hasValue(r.Msgs, s.Value)
-	})
+// readPast returns the last read, by a given time, that passed an offset without returning the record
+// that has it now, or nil.
+func (t txnCase) readPast(s *recorded.Send, offset, by int64) *recorded.Read {
+	for _, i := range slices.Backward(t.run.Part(s.Part).Reads) {
+		if r := &t.run.Reads[i]; r.Return <= by && r.From <= offset && offset < r.Next() && !hasValue(r.Msgs, s.Value) {
+			return r
+		}
+	}
+	return nil
 }
