@@ -1,6 +1,7 @@
 package judge_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -147,11 +148,48 @@ func TestTheCauseOfADeduplicatedSendIsTheReusedEpoch(t *testing.T) {
 	require.Contains(t, got.Text, "granted the same epoch to two producers")
 }
 
+// weakAt allows a loss for one second.
+func weakAt(from int64) contract.Rule {
+	return func(contract.Facts) []contract.Permit {
+		return contract.Permits(checker.LostWrite, "weak", []contract.Span{{From: from, Until: from + 1e9}})
+	}
+}
+
+// rulingOn returns the ruling on the only anomaly of a class.
+func rulingOn(t *testing.T, j judge.Judgement, class checker.Class) string {
+	t.Helper()
+	require.Equal(t, 1, j.Report.Count(class))
+	all := j.Report.Anomalies()
+	return rulingOf(j, &all[slices.IndexFunc(all, func(a checker.Anomaly) bool { return a.Class == class })])
+}
+
+func TestTheEarlierRecordMustOutlastADeduplicatedSend(t *testing.T) {
+	gone := func(s *epochStory) { s.gone = true }
+	for second, want := range map[int64]string{15: "forbidden", 25: "allowed"} {
+		s := newEpochStory(gone)
+		require.Equal(t, want, rulingOn(t, s.deduplicate(contract.Promise{}, s.loss, lostAt(second, 0)), checker.LostWrite))
+	}
+	j := newEpochStory(gone).deduplicate(contract.Promise{TxnLog: weakAt(11e9)})
+	require.Equal(t, "unspecified", rulingOn(t, j, checker.LostWrite), "without event logs")
+}
+
+func TestAZombieIsDeduplicatedOnlyInItsSuccessorsPartition(t *testing.T) {
+	for part, want := range []string{"allowed", "forbidden"} {
+		s := newEpochStory(func(*epochStory) {})
+		zombie := s.start(1, s.first)
+		s.start(2, s.second).Send(0, 20).OK(0)
+		zombie.Send(int32(part), 10).OK(0)
+		s.finals(0, 2, histtest.Msgs(0, 20), nil)
+		s.finals(1, 0, nil, nil)
+		in := judge.Input{History: s.History(), NoScans: true}
+		j := judged(in, delivery.New(), says{Verdict: checker.Valid, Losses: []checker.Loss{s.loss}})
+		require.Equal(t, want, rulingOn(t, j, checker.LostWrite))
+	}
+}
+
 func TestWithoutEventLogsAnExemptionMustLieBetweenTheGrants(t *testing.T) {
 	for from, allowed := range map[int64]bool{2e9: false, 11e9: true, 30e9: false} {
-		p := contract.Promise{TxnLog: func(contract.Facts) []contract.Permit {
-			return contract.Permits(checker.LostWrite, "weak", []contract.Span{{From: from, Until: from + 1e9}})
-		}}
+		p := contract.Promise{TxnLog: weakAt(from)}
 		requireLossAllowed(t, newEpochStory(func(*epochStory) {}).deduplicate(p), allowed)
 	}
 }
@@ -163,6 +201,7 @@ func TestARecordThatJoinsAForgottenTransactionGetsNoMarker(t *testing.T) {
 	}{
 		"reused epoch": {func(*epochStory) {}, "2 allowed"},
 		"new epoch":    {func(s *epochStory) { s.second.Epoch++ }, "2 forbidden"},
+		"record gone":  {func(s *epochStory) { s.gone = true }, "2 forbidden"},
 		"seen to end":  {func(s *epochStory) { s.read = true }, "2 forbidden"},
 		"old protocol": {func(s *epochStory) { s.second.Protocol = histories.TxnProtocolV1 }, "2 forbidden"},
 	} {
@@ -174,20 +213,30 @@ func TestARecordThatJoinsAForgottenTransactionGetsNoMarker(t *testing.T) {
 		x := s.start(2, s.second)
 		x.Send(0, 20).OK(1)
 		x.Commit().Done()
-		s.finals(0, 3, histtest.Msgs(0, 10, 20), nil)
+		stored := histtest.Msgs(0, 10, 20)
+		if s.gone {
+			stored = stored[1:]
+		}
+		s.finals(0, 3, stored, nil)
 		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss), name)
 	}
 }
 
 func TestASuccessorWithTheSameEpochDoesNotFence(t *testing.T) {
-	for bump, want := range []string{"1 allowed", "1 forbidden"} {
-		s := newEpochStory(func(s *epochStory) { s.second.Epoch += int64(bump) })
+	for _, c := range []struct {
+		epochs []int64 // of the successor's initializations
+		want   string
+	}{{[]int64{3}, "1 allowed"}, {[]int64{4}, "1 forbidden"}, {[]int64{3, 4}, "1 forbidden"}} {
+		s := newEpochStory(func(*epochStory) {})
 		zombie := s.start(1, s.first)
-		s.start(2, s.second)
+		for i, epoch := range c.epochs {
+			s.second.Epoch = epoch
+			s.start(2+int64(i), s.second)
+		}
 		zombie.Send(0, 10).OK(0)
 		zombie.Commit().Done()
 		s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
-		require.Equal(t, []string{want}, s.rulings(contract.Promise{}, s.loss))
+		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss))
 		require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}))
 	}
 }

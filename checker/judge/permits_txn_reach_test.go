@@ -212,6 +212,11 @@ func TestASkipWasCorrectIfTheAbortMarkerWasLostAfterIt(t *testing.T) {
 			_, allowed, _ := j.Exemption(&a)
 			require.Equal(t, c.allowed, allowed, "%s: %s", name, a.Class)
 		}
+		if c.allowed {
+			p := contract.Promise{Permitted: weakAt(18e9), TxnLog: weakAt(0)}
+			j = judged(judge.Input{History: s.History(), NoScans: true, Promise: p}, txn.New(txn.Config{}))
+			require.Equal(t, "unspecified", rulingOn(t, j, checker.SkippedMessage), "without event logs")
+		}
 	}
 }
 
@@ -252,22 +257,27 @@ func TestASkipIsBlamedOnTheAttemptWhoseOffsetTookEffect(t *testing.T) {
 }
 
 func TestARepeatedCommitMarkerNeedsTwoLosses(t *testing.T) {
-	s := txnStory{histtest.New()}
-	x := s.begin(1)
-	x.Send(0, 10).OK(0)
-	x.Commit().Done()
-	x = s.begin(2)
-	x.Send(0, 20).OK(2)
-	x.Abort().Done()
-	s.InitTxn(20, histories.Transactor{ID: "a"}).Done()
-	s.At(40 * time.Second)
-	visible := append(histtest.Msgs(0, 10), histtest.Msgs(2, 20)...)
-	s.finals(0, 4, visible, visible)
+	afterCommitIn := func(epoch int64) txnStory {
+		s := txnStory{histtest.New()}
+		x := s.begin(1).By(histories.Transactor{ID: "a", Epoch: epoch})
+		x.Send(0, 10).OK(0)
+		x.Commit().Done()
+		x = s.begin(2)
+		x.Send(0, 20).OK(2)
+		x.Abort().Done()
+		s.InitTxn(20, histories.Transactor{ID: "a"}).Done()
+		s.At(40 * time.Second)
+		visible := append(histtest.Msgs(0, 10), histtest.Msgs(2, 20)...)
+		s.finals(0, 4, visible, visible)
+		return s
+	}
+	s := afterCommitIn(0)
 	marker := checker.Loss{Parts: []int32{0}, First: 3, Last: 3, From: 20e9, Until: 21e9, At: 30e9, Full: true, Reason: "weak"}
 	state := checker.Loss{Transactions: true, From: 10e9, Until: 21e9, At: 30e9, Full: true, Reason: "weak"}
 	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker))
 	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, state))
 	require.Equal(t, []string{"2 allowed"}, s.rulings(contract.Promise{}, marker, state))
+	require.Equal(t, []string{"2 forbidden"}, afterCommitIn(1).rulings(contract.Promise{}, marker, state), "another epoch")
 	state.Until = 11e9
 	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker, state), "the coordinator kept the abort")
 }

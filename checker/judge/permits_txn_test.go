@@ -78,15 +78,19 @@ func (r txnRun) judge(p contract.Promise, losses []checker.Loss) judge.Judgement
 // rulings lists each anomaly's transaction with the ruling on it.
 func rulings(j judge.Judgement) (all []string) {
 	for _, a := range j.Report.Anomalies() {
-		ruling := "forbidden"
-		if _, allowed, doubtful := j.Exemption(&a); doubtful {
-			ruling = "unspecified"
-		} else if allowed {
-			ruling = "allowed"
-		}
-		all = append(all, fmt.Sprint(a.Txns[0], " ", ruling))
+		all = append(all, fmt.Sprint(a.Txns[0], " ", rulingOf(j, &a)))
 	}
 	return all
+}
+
+func rulingOf(j judge.Judgement, a *checker.Anomaly) string {
+	switch _, allowed, doubtful := j.Exemption(a); {
+	case doubtful:
+		return "unspecified"
+	case allowed:
+		return "allowed"
+	}
+	return "forbidden"
 }
 
 // markerLoss is the loss of the marker of transaction 3 in partition 1.
