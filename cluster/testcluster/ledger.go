@@ -121,7 +121,6 @@ type copyAt struct {
 
 // ledger has what clients sent, read and committed, as the fronts saw it.
 type ledger struct {
-	unpacker
 	start time.Time
 	seed  maphash.Seed
 	id    func(key, value []byte) string
@@ -164,7 +163,7 @@ type meant struct {
 
 func newLedger(id func(key, value []byte) string) *ledger {
 	return &ledger{
-		unpacker: newUnpacker(), start: time.Now(), seed: maphash.MakeSeed(), id: id, topics: map[[16]byte]string{}, byText: map[content]*message{},
+		start: time.Now(), seed: maphash.MakeSeed(), id: id, topics: map[[16]byte]string{}, byText: map[content]*message{},
 		copies: map[content][]*stored{}, at: map[copyAt]*stored{}, expected: map[uint64]bool{},
 		groups: map[string]map[string]map[int32][]commit{}, handled: map[uint64][]report{},
 		claims: map[place][]*stored{}, numbered: map[numbering][]content{},
@@ -336,7 +335,7 @@ type attempt struct {
 
 // sending records the attempts in a batch.
 func (l *ledger) sending(client net.Conn, txnID *string, to partition, batch []byte) (all []attempt) {
-	records, _ := l.records(batch, 0)
+	records := producedRecords(batch)
 	seq := sequenceOf(batch)
 	for i, r := range records {
 		a := attempt{message: l.try(to.topic, r), batch: seq}
@@ -439,7 +438,7 @@ func (l *ledger) fetched(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			of := partition{l.topic(t.Topic, t.TopicID), t.Partitions[i].Partition}
-			all, _ := l.delivered(&t.Partitions[i], from[of], req.IsolationLevel)
+			all, _ := fetchedRecords(&t.Partitions[i], from[of], req.IsolationLevel)
 			l.isolated[of] = l.isolated[of] || req.IsolationLevel == readCommitted
 			for _, r := range all {
 				s := l.copyOf(l.contentOf(of.topic, r), place{of, r.Offset})

@@ -41,17 +41,6 @@ const (
 	readCommitted
 )
 
-// delivered returns the records that a consumer takes from a response, with the transaction markers,
-// and its next offset.
-func (u unpacker) delivered(p *kmsg.FetchResponseTopicPartition, from int64, isolation int8) ([]*kgo.Record, int64) {
-	opts := kgo.ProcessFetchPartitionOpts{Offset: from, KeepControlRecords: true}
-	if isolation == readCommitted {
-		opts.IsolationLevel = kgo.ReadCommitted()
-	}
-	out, next := kgo.ProcessFetchPartition(opts, p, u, nil)
-	return out.Records, next
-}
-
 // ends holds a leader's log start offset, high watermark and log end offset.
 type ends struct{ start, committed, log int64 }
 
@@ -157,7 +146,7 @@ func (c *Cluster) scan(ctx context.Context, leader harness.NodeID, of partition,
 		if err := kerr.ErrorForCode(got.ErrorCode); err != nil {
 			return ends{}, err
 		}
-		all, next := c.ledger.delivered(got, from, isolation)
+		all, next := fetchedRecords(got, from, isolation)
 		for _, r := range all {
 			f(r)
 		}

@@ -1,40 +1,30 @@
 package testcluster
 
 import (
-	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/assay-project/assay/internal/kafkacodec"
 	"github.com/assay-project/assay/internal/kafkaproxy"
 )
 
-// unpacker reads batches. It has its own decoder for zstd: franz-go's is closed by a finalizer,
-// which is fatal if it was made in a bubble.
-type unpacker struct {
-	others kgo.Decompressor
-	zstd   *zstd.Decoder // starts no goroutine, so it need not be closed
-}
+var decompressor = kafkacodec.Decompressor{MaxZstd: kafkaproxy.MaxFrame}
 
-func newUnpacker() unpacker {
-	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(kafkaproxy.MaxFrame))
-	if err != nil {
-		panic(err) // cannot happen: the options are valid
-	}
-	return unpacker{kgo.DefaultDecompressor(), decoder}
-}
-
-// Decompress implements kgo.Decompressor.
-func (u unpacker) Decompress(packed []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	if codec == kgo.CodecZstd {
-		return u.zstd.DecodeAll(packed, nil)
-	}
-	return u.others.Decompress(packed, codec)
-}
-
-// records returns the records of batches from an offset on, and the offset after them. It leaves
-// out what cannot be read: no broker acknowledges that.
-func (u unpacker) records(batches []byte, from int64) ([]*kgo.Record, int64) {
+// producedRecords returns the records of a Produce request's batches. It omits those that cannot be
+// decoded, which no broker acknowledges.
+func producedRecords(batches []byte) []*kgo.Record {
 	in := kmsg.FetchResponseTopicPartition{RecordBatches: batches}
-	out, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, &in, u, nil)
+	out, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, &in, decompressor, nil)
+	return out.Records
+}
+
+// fetchedRecords returns the records that a consumer takes from a response, with the transaction
+// markers, and its next offset.
+func fetchedRecords(p *kmsg.FetchResponseTopicPartition, from int64, isolation int8) ([]*kgo.Record, int64) {
+	opts := kgo.ProcessFetchPartitionOpts{Offset: from, KeepControlRecords: true}
+	if isolation == readCommitted {
+		opts.IsolationLevel = kgo.ReadCommitted()
+	}
+	out, next := kgo.ProcessFetchPartition(opts, p, decompressor, nil)
 	return out.Records, next
 }

@@ -49,6 +49,7 @@ var layers = []layer{
 	{of: "internal/vfs", may: nil, why: "the disk knows nobody", libs: true},
 	{of: "internal/powerfs", may: nil, why: "the disk knows nobody", libs: true},
 	{of: "internal/netsim", may: nil, why: "the network knows nobody", libs: true},
+	{of: "internal/kafkacodec", may: nil, why: "it only compresses records", libs: true},
 	{of: "internal/kafkaproxy", may: nil, why: "it knows only the Kafka protocol", libs: true},
 	{of: "internal/sorting", may: nil, why: "every package may import it"},
 	{of: "internal/text", may: nil, why: "every package may import it"},
@@ -79,13 +80,13 @@ var layers = []layer{
 	{of: "=harness/target", may: []string{"=harness", "checker/contract", "histories", "internal/vfs"}, why: "what a target is depends on no target", libs: true},
 	{of: "harness/target/reference/promise", may: []string{"=checker", "checker/contract", "checker/invariants", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, why: "a promise imports no code of the system that gave it", libs: true},
 	{of: "harness/target/internal/realtest", may: []string{"=assaytest", "=experiment", "checker", "=harness/target", "harness/cluster/linux", "internal/trials"}, why: "it is for tests", libs: true},
-	{of: "harness/target", may: []string{"=harness", "=harness/target", "=checker", "checker/contract", "checker/timeline", "histories", "broker", "internal/filelock", "internal/kafkaproxy", "internal/wallclock"}, why: "a target knows no environment", libs: true},
+	{of: "harness/target", may: []string{"=harness", "=harness/target", "=checker", "checker/contract", "checker/timeline", "histories", "broker", "internal/filelock", "internal/kafkacodec", "internal/kafkaproxy", "internal/wallclock"}, why: "a target knows no environment", libs: true},
 	{of: "harness/cluster", may: []string{"=harness", "=harness/target", "histories", "internal"}, why: "an environment knows no target", libs: true},
 	{of: "workloads/internal", may: []string{"=harness", "checker", "histories"}, why: "what workloads share knows none of them", libs: true},
 	{of: "workloads", may: []string{"=harness", "checker", "histories"}, why: "a workload sees the system through harness interfaces", libs: true},
 	{of: "nemesis", may: []string{"=harness", "histories"}, why: "a fault sees the system through harness interfaces", libs: true},
 
-	{of: "cluster/testcluster", may: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/cluster/sim", "internal/kafkaproxy", "internal/netsim"}, why: "it must stay light: users' tests import it", libs: true},
+	{of: "cluster/testcluster", may: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/cluster/sim", "internal/kafkacodec", "internal/kafkaproxy", "internal/netsim"}, why: "it must stay light: users' tests import it", libs: true},
 	{of: "cluster", may: []string{"internal/again"}, why: "it must stay light: users' tests import it", libs: true},
 
 	{of: "experiment/series", may: []string{"=checker", "checker/judge", "=report"}, why: "its callers decide what to run"},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/kafkacodec"
 )
 
 // Compacted is the client of a compacted topic, in which keys repeat and offsets have gaps.
@@ -121,7 +122,7 @@ func (w keyWrite) batch(by sequence, stamp int64) []byte {
 // decodeKeyWrites returns the records of a response, and the offset to fetch next. kgo handles the
 // empty batches and delete horizons that the log cleaner leaves.
 func decodeKeyWrites(p *kmsg.FetchResponseTopicPartition, from int64) (msgs []histories.Message, next int64, err error) {
-	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, p, kgo.DefaultDecompressor(), nil)
+	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, p, kafkacodec.Decompressor{}, nil)
 	if got.Err != nil {
 		return nil, from, fmt.Errorf("%w: %w", harness.ErrNotApplied, got.Err)
 	}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/kafkacodec"
 )
 
 // This file has what happens on a connection before its first request.
@@ -22,7 +24,10 @@ func (c *Config) timeout() time.Duration { return max(cmp.Or(c.Timeout, DefaultT
 
 // Connect returns a kgo client that reaches the brokers as a Client does. The caller closes it.
 func (c Config) Connect(opts ...kgo.Opt) (*kgo.Client, error) {
-	own := []kgo.Opt{kgo.SeedBrokers(c.Seeds...), kgo.ClientID(clientID), kgo.Dialer(c.dial), kgo.DisableClientMetrics()}
+	own := []kgo.Opt{
+		kgo.SeedBrokers(c.Seeds...), kgo.ClientID(clientID), kgo.Dialer(c.dial), kgo.DisableClientMetrics(),
+		kgo.WithDecompressor(kafkacodec.Decompressor{}),
+	}
 	return kgo.NewClient(slices.Concat(own, opts, c.Kgo)...)
 }
 

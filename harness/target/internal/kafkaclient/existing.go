@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/kafkacodec"
 )
 
 // This file is for topics that others have made and configured.
@@ -29,7 +30,7 @@ func asSent(batches []byte) (plain []byte) {
 			plain = append(plain, b...)
 			continue
 		}
-		records, err := decompressor().Decompress(b[batchHeader:], kgo.CompressionCodecType(b[batchAttrsAt+1]&codec))
+		records, err := kafkacodec.Decompressor{}.Decompress(b[batchHeader:], kgo.CompressionCodecType(b[batchAttrsAt+1]&codec))
 		if err == nil {
 			b = slices.Concat(b[:batchHeader], records)
 			b[batchAttrsAt+1] &^= codec | appendTime

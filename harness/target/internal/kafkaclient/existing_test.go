@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -29,4 +30,20 @@ func TestAsSentUndoesOnlyWhatATopicDoes(t *testing.T) {
 
 	stored[batchCountAt-1] ^= 1
 	require.Equal(t, stored, asSent(stored), "a damaged batch does not get a good checksum")
+}
+
+// Codec state that outlives a synctest bubble is a fatal error when the next bubble uses it.
+func TestCompressedBatchesDecodeInSuccessiveBubbles(t *testing.T) {
+	cfg := Config{Options: Options{Variety: Variety{On: true}}}
+	for range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			codecs := map[byte]bool{}
+			for value := range int64(100) {
+				batch := cfg.encode([]int64{value}, 100, sequence{id: -1}, 1)
+				codecs[batch[batchAttrsAt+1]] = true
+				require.Equal(t, cfg.Options.Variety.encodeBatch([]int64{value}, 100, sequence{id: -1}, 1), asSent(batch))
+			}
+			require.Len(t, codecs, 5)
+		})
+	}
 }

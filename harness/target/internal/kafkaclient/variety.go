@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/kafkacodec"
 )
 
 // Variety selects the protocol features that a client uses. With the zero value, it sends
@@ -81,20 +83,7 @@ func (m identity) matches(r *kmsg.Record) bool {
 }
 
 // compressors has one compressor per codec, with zstd last. Clients share their buffers.
-var compressors = sync.OnceValue(func() (all []kgo.Compressor) {
-	for _, codec := range []kgo.CompressionCodec{
-		kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(),
-	} {
-		c, _ := kgo.DefaultCompressor(codec) // it rejects only unknown codecs
-		if codec == kgo.Lz4Compression() {
-			c = lz4Compressor{}
-		}
-		all = append(all, c)
-	}
-	return all
-})
-
-var decompressor = sync.OnceValue(func() kgo.Decompressor { return kgo.DefaultDecompressor() })
+var compressors = sync.OnceValue(kafkacodec.Compressors)
 
 // encode returns the record batch of a send. With variety, a third of the batches are compressed.
 // The same arguments give the same batch, so a retry equals the original.
