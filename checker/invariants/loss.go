@@ -24,7 +24,7 @@ func LeaderCompleteness() Rule {
 		Source:     raftProperties,
 		Exemptions: lossExemptions(),
 	}, histories.NodeLed, histories.NodeCommitted, histories.NodeInStep)
-	deposed := r.unless("deposed-leader", "the entry was committed in a later epoch than the leader's")
+	deposed := r.unless("deposed-leader", "a later epoch has committed the entry, or began with it after a fault damaged a copy")
 	expired := r.unlessExpired()
 	r.check = func(s *state, n *node, e *event) outcome {
 		result := holds()
@@ -32,7 +32,7 @@ func LeaderCompleteness() Rule {
 			switch {
 			case l.reason != nil:
 				result = result.and(l.reason.outcome())
-			case l.committedIn.epoch > e.Epoch:
+			case l.deposed:
 				result = result.and(deposed)
 			case !n.Lacks(l.entry):
 				result = result.and(expired)

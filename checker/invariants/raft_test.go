@@ -166,3 +166,36 @@ func TestCommittedNeverTruncated(t *testing.T) {
 func raft(lossy bool) invariants.LossPolicy {
 	return invariants.LossPolicy{Unclean: invariants.ForcedQuorum(), Undetected: invariants.VoterLostEntries(lossy)}
 }
+
+// A voter that lost an entry may elect n3, and then elect n1 and catch up before n3 learns that it won.
+func TestLeaderDeposedBeforeItsTermBegins(t *testing.T) {
+	for name, row := range map[string]struct {
+		powerLoss, commits bool
+		epoch              int64 // of n3; n1 leads epoch 3
+		want               checker.Verdict
+	}{
+		"already deposed":         {true, false, 2, checker.Valid},
+		"commits anyway":          {true, true, 2, checker.Invalid},
+		"has the highest epoch":   {true, false, 4, checker.Invalid},
+		"no voter lost the entry": {false, false, 2, checker.Invalid},
+	} {
+		f := elect()
+		f.batch(1, 0, "n1", "n2")
+		f.commit("n1", 1)
+		f.now += int64(time.Second)
+		if row.powerLoss {
+			f.healed(histories.HarmUnsynced, "n2")
+			f.now++
+			f.reopen("n2", 1, 1)
+			f.batch(1, 0, "n2")
+		}
+		f.led("n1", 3)
+		f.led("n3", row.epoch)
+		if row.commits {
+			f.commit("n3", row.epoch)
+		}
+		result := f.checkWith(t, raft(true), invariants.LeaderCompleteness())
+		require.Equal(t, row.want, result.Verdict, name)
+		require.Empty(t, result.Losses, name)
+	}
+}

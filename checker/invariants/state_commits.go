@@ -50,6 +50,7 @@ type loss struct {
 	entry       *replay.Entry
 	committedIn *term
 	reason      *lossReason // nil: nothing allows the loss
+	deposed     bool        // the leader was already deposed, so it need not have the entry
 }
 
 func (l *ledger) replicated(x *replay.Entry) bool { return l.marks[x.ID()].replicated }
@@ -82,7 +83,7 @@ func (s *state) trackCommits(n *node, e *event) {
 		// A deposed leader that still commits need not have its successor's entries.
 		if earlier != t && (earlier.epoch <= t.epoch || elected) {
 			t.stale = t.stale || earlier.epoch > t.epoch
-			s.recordLoss(earlier, t, e.Time)
+			s.recordLoss(earlier, t, e)
 		}
 	}
 	g.unsettled = slices.DeleteFunc(g.unsettled, func(earlier *term) bool { return earlier != t && t.inherits(earlier) })
@@ -173,7 +174,7 @@ func (s *state) lastFullyReplicated(t *term, now int64) int64 {
 }
 
 // recordLoss removes from the commits of t the entries that the leader of next lacks.
-func (s *state) recordLoss(t, next *term, now int64) {
+func (s *state) recordLoss(t, next *term, e *event) {
 	n, g := next.leader, next.leader.group
 	kept := sort.Search(len(t.committed), func(i int) bool { return !n.Covers(t.committed[i]) })
 	gone := t.committed[kept:]
@@ -186,10 +187,11 @@ func (s *state) recordLoss(t, next *term, now int64) {
 	if retained := gone.After(n.Start); len(retained) > 0 {
 		first = retained[0]
 	}
-	reason := s.explainLoss(t, next, first, now)
-	s.lost = append(s.lost, loss{first, t, reason})
-	if reason == nil && t.epoch > next.epoch {
-		return // next is already deposed, so nothing is lost yet
+	reason := s.explainLoss(t, next, first, e.Time)
+	deposed := t.epoch > next.epoch || e.Kind == histories.NodeLed && s.overtaken(next, first)
+	s.lost = append(s.lost, loss{first, t, reason, deposed})
+	if reason == nil && deposed {
+		return // nothing is lost yet
 	}
 	t.committed = t.committed[:kept]
 	if kept == 0 && next.election == nil {
@@ -201,6 +203,14 @@ func (s *state) recordLoss(t, next *term, now int64) {
 			s.allowed.add(g, x, reason, g.visibleFrom(x, t), true)
 		}
 	}
+}
+
+// overtaken reports whether t began after a later epoch whose leader has x, and a fault damaged a
+// copy of x. The replica may then have voted for t before that leader restored its copy.
+func (s *state) overtaken(t *term, x *replay.Entry) bool {
+	g := t.leader.group
+	return slices.ContainsFunc(g.terms, func(later *term) bool { return later.epoch > t.epoch && later.log.Has(x) }) &&
+		s.damagedCopies(g.nodes, x, t.began, destructive()...) > 0
 }
 
 // closeLedger records the losses that show only at the end of the run: those of a topic that had
