@@ -24,7 +24,7 @@ func LeaderCompleteness() Rule {
 		Source:     raftProperties,
 		Exemptions: lossExemptions(),
 	}, histories.NodeLed, histories.NodeCommitted, histories.NodeInStep)
-	deposed := r.unless("deposed-leader", "a later epoch has committed the entry, or began with it after a fault damaged a copy")
+	deposed := r.unless("deposed-leader", "a later epoch has committed the entry, or has restored a voter's lost, unflushed copy")
 	expired := r.unlessExpired()
 	r.check = func(s *state, n *node, e *event) outcome {
 		result := holds()

@@ -16,6 +16,8 @@ type LossPolicy struct {
 	Undetected UndetectedLoss
 	// Controllers are the nodes that store the list of topics, if each partition has its own log.
 	Controllers []string
+	// VotersLoseTail means that Raft members acknowledge entries before they flush them.
+	VotersLoseTail bool
 }
 
 // Exposure says which clients learn of a message before it is fully replicated.

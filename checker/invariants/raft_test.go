@@ -164,38 +164,35 @@ func TestCommittedNeverTruncated(t *testing.T) {
 
 // raft is how the mode dledger may lose messages.
 func raft(lossy bool) invariants.LossPolicy {
-	return invariants.LossPolicy{Unclean: invariants.ForcedQuorum(), Undetected: invariants.VoterLostEntries(lossy)}
+	return invariants.LossPolicy{Unclean: invariants.ForcedQuorum(), Undetected: invariants.VoterLostEntries(lossy), VotersLoseTail: lossy}
 }
 
 // A voter that lost an entry may elect n3, and then elect n1 and catch up before n3 learns that it won.
 func TestLeaderDeposedBeforeItsTermBegins(t *testing.T) {
-	for name, row := range map[string]struct {
-		powerLoss, commits bool
-		epoch              int64 // of n3; n1 leads epoch 3
-		want               checker.Verdict
-	}{
-		"already deposed":         {true, false, 2, checker.Valid},
-		"commits anyway":          {true, true, 2, checker.Invalid},
-		"has the highest epoch":   {true, false, 4, checker.Invalid},
-		"no voter lost the entry": {false, false, 2, checker.Invalid},
-	} {
+	for _, twist := range []string{"", "commits", "highest epoch", "no fault", "kept its log", "flushes"} {
 		f := elect()
 		f.batch(1, 0, "n1", "n2")
 		f.commit("n1", 1)
 		f.now += int64(time.Second)
-		if row.powerLoss {
+		if twist != "no fault" {
 			f.healed(histories.HarmUnsynced, "n2")
-			f.now++
+		}
+		if f.now++; twist == "kept its log" {
+			f.reopen("n2", 1, len(f.logs["n2"]))
+		} else {
 			f.reopen("n2", 1, 1)
 			f.batch(1, 0, "n2")
 		}
-		f.led("n1", 3)
-		f.led("n3", row.epoch)
-		if row.commits {
-			f.commit("n3", row.epoch)
+		if f.led("n1", 3); twist == "highest epoch" {
+			f.led("n3", 4)
+		} else {
+			f.led("n3", 2)
 		}
-		result := f.checkWith(t, raft(true), invariants.LeaderCompleteness())
-		require.Equal(t, row.want, result.Verdict, name)
-		require.Empty(t, result.Losses, name)
+		if twist == "commits" {
+			f.commit("n3", 2)
+		}
+		result := f.checkWith(t, raft(twist != "flushes"), invariants.LeaderCompleteness())
+		require.Equal(t, twist == "", result.Verdict == checker.Valid, twist)
+		require.Empty(t, result.Losses, twist)
 	}
 }

@@ -205,12 +205,15 @@ func (s *state) recordLoss(t, next *term, e *event) {
 	}
 }
 
-// overtaken reports whether t began after a later epoch whose leader has x, and a fault damaged a
-// copy of x. The replica may then have voted for t before that leader restored its copy.
+// overtaken reports whether t began after a later epoch whose leader has x. A replica that restarted
+// without x may have voted for t before that leader restored its copy.
 func (s *state) overtaken(t *term, x *replay.Entry) bool {
 	g := t.leader.group
-	return slices.ContainsFunc(g.terms, func(later *term) bool { return later.epoch > t.epoch && later.log.Has(x) }) &&
-		s.damagedCopies(g.nodes, x, t.began, destructive()...) > 0
+	restored := func(n *node) bool {
+		return n.recovery.kept < x.End && n.Log.Has(x) && s.damageToCopy(n, x, t.began, powerLoss, corruption) != nil
+	}
+	return s.policy.VotersLoseTail && slices.ContainsFunc(g.nodes, restored) &&
+		slices.ContainsFunc(g.terms, func(later *term) bool { return later.epoch > t.epoch && later.log.Has(x) })
 }
 
 // closeLedger records the losses that show only at the end of the run: those of a topic that had
