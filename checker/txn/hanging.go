@@ -87,6 +87,12 @@ type blockage struct {
 	final       bool // it lasts to the end of the history
 }
 
+// pushed reports whether retention may have moved the last stable offset away from the open
+// transaction, so that the record at that offset says nothing about it.
+func (b blockage) pushed() bool {
+	return b.first.LSO != b.last.LSO || b.first.Start > 0 && b.first.LSO <= b.first.Start
+}
+
 // blockages returns the final blockage of p, and the earlier ones that lasted for markerTimeout.
 func (k *check) blockages(p *recorded.Part) (all []blockage) {
 	var b blockage
@@ -150,10 +156,13 @@ func (k *check) reportBlockage(b blockage, s *recorded.Send) bool {
 	part, since := b.last.Part, b.first.Return
 	a, hanging, cause := checker.Anomaly{Class: checker.HangingTransaction, Part: part}, false, ""
 	switch {
-	case s != nil && s.Txn != 0:
+	case s != nil && s.Txn != 0 && !b.pushed():
 		t := &k.txns[k.run.TxnIndex(s.Txn)]
 		ended, op := k.endedBy(t, since)
-		hanging = b.final && k.overdue(max(since, ended), b.last.Call) || k.stuck(t, b)
+		hanging = b.final && k.overdue(max(since, ended), b.last.Call) || k.stuck(b, func(open int64) int64 {
+			at, _ := k.endedBy(t, open)
+			return at
+		})
 		a = t.anomaly(a.Class, part, s.Invoke, s.Done, op)
 		a.Values = []int64{s.Value}
 		why := t.ending()
@@ -161,9 +170,9 @@ func (k *check) reportBlockage(b blockage, s *recorded.Send) bool {
 			why = fmt.Sprintf("exceeded its timeout of %d ms", t.By.Timeout)
 		}
 		cause = fmt.Sprintf("%s %s, but stayed open in partition %d", t, why, part)
-	case !b.final:
+	case !b.final && (s == nil || !b.pushed()):
 	case s != nil || b.last.Start > 0 && b.last.LSO <= b.last.Start: // otherwise it may be another application's
-		hanging = k.overdue(k.allEndedBy(since), b.last.Call)
+		hanging = b.final && k.overdue(k.allEndedBy(since), b.last.Call) || k.stuck(b, k.allEndedBy)
 		cause = fmt.Sprintf("every transaction has ended, but partition %d still has an open one", part)
 	}
 	if hanging {
@@ -174,15 +183,14 @@ func (k *check) reportBlockage(b blockage, s *recorded.Send) bool {
 	return hanging
 }
 
-// stuck reports whether t blocked a growing partition of a healthy cluster for too long. Such a
+// stuck reports whether b blocked a growing partition of a healthy cluster for too long. The
 // transaction may end later, for example when its producer is replaced.
-func (k *check) stuck(t *transaction, b blockage) bool {
+func (k *check) stuck(b blockage, endedBy func(open int64) int64) bool {
 	healthy, ok := k.healthySince(b.last.Return, func(u *transaction) bool {
 		return slices.ContainsFunc(u.Sends, func(s int32) bool { return k.run.Sends[s].Part == b.last.Part })
 	})
 	since := max(healthy, b.first.Return)
-	ended, _ := k.endedBy(t, since)
-	return ok && b.last.HW > b.first.HW && b.last.Call-max(since, ended) >= markerTimeout
+	return ok && b.last.HW > b.first.HW && b.last.Call-max(since, endedBy(since)) >= markerTimeout
 }
 
 // allEndedBy is endedBy for any transaction that may have been open at the given time.
